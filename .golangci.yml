@@ -46,11 +46,12 @@ linters:
           files: ["**/httpapi/**/*.go", "**/loadgen/*.go", "**/cmd/oncelog/import/*.go", "**/cmd/oncelog/internal/**/*.go", "**/docs/examples/**/*.go", "!$test"]
           deny:
             - {pkg: github.com/hashicorp, desc: "clients and the API know nothing of Raft and gossip"}
-            - {pkg: github.com/oncelog/oncelog/raftfsm, desc: "clients and the API know no state machine"}
+            - {pkg: github.com/oncelog/oncelog/raftfsm$, desc: "clients and the API know no state machine"}
+            - {pkg: github.com/oncelog/oncelog/raftfsm/store, desc: "clients and the API know no store"}
             - {pkg: github.com/oncelog/oncelog/node, desc: "the node imports the API, not the other way"}
             - {pkg: github.com/oncelog/oncelog/gossip, desc: "clients and the API know no gossip"}
         query:
-          files: ["**/httpapi/query/*.go", "!$test"]
+          files: ["**/raftfsm/query/*.go", "!$test"]
           deny:
             - {pkg: net/http, desc: "the store evaluates queries, and knows no HTTP"}
             - {pkg: github.com/oncelog/oncelog/httpapi, desc: "the store evaluates queries, and knows no HTTP"}

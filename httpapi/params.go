@@ -14,8 +14,8 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
-	"github.com/oncelog/oncelog/httpapi/query"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // params are the parameters of a URL. All of them are known, and only the repeatable ones can occur

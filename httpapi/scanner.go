@@ -7,7 +7,7 @@ import (
 	"net/http"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/query"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // Scanner is a [Reader] that can look into payloads. If the [Log] isn't a Scanner, requests with

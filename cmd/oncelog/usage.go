@@ -15,8 +15,8 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
-	"github.com/oncelog/oncelog/httpapi/query"
 	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // usageError means that the command line, the environment or the configuration file is invalid.

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/query"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/query"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 const (

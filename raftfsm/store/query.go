@@ -16,7 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/query"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // LastID returns the id of the newest event that readers can see.

@@ -15,7 +15,8 @@ import (
 // node's status. So it finds the gate and the monitor only when it needs them.
 func (n *Node) newEraser() *erase.Eraser {
 	return &erase.Eraser{
-		Group: n.group, Ask: n.ask, CatchUp: n.catchUp, Members: n.cluster.Members, AskMembers: n.cluster.AskMembers,
+		Group: n.group, Ask: n.asCluster().Propose, CatchUp: n.asCluster().CatchUp,
+		Members: n.cluster.Members, AskMembers: n.cluster.AskMembers,
 		Knows:    func(ctx context.Context, kind raftfsm.Kind) error { return n.gate.Check(ctx, kind) },
 		Answers:  func() map[uuid.UUID]membership.Answer { return n.monitor.Answers() },
 		Patience: n.config.purgePatience, Logger: n.config.Logger.With("component", "erase"),

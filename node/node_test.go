@@ -153,7 +153,8 @@ func TestOneNodeFindsAnEvent(t *testing.T) {
 	}
 	trims, err := n.group.Store.PlanTrims(t.Context(), 1, func(string) store.Keep { return store.Keep{Events: 1} })
 	require.NoError(t, err)
-	require.NoError(t, n.operate(t.Context(), raftfsm.NewTrim(trims[0])))
+	_, err = n.asCluster().Propose(t.Context(), raftfsm.NewTrim(trims[0]))
+	require.NoError(t, err)
 	for id, want := range map[uint64]error{0: oncelog.ErrNotFound, 1: oncelog.ErrTrimmed, 2: nil, 3: oncelog.ErrNotFound, oncelog.Newest: oncelog.ErrNotFound} {
 		found, err := n.Event(t.Context(), id)
 		require.ErrorIs(t, err, want)

@@ -253,20 +253,18 @@ func (n *Node) startRaft() error {
 	n.topics = &ingest.TopicLimit{Max: n.config.MaxTopics, Store: n.group.Store, Logger: logger}
 	n.proposer = ingest.NewProposer(raftfsm.SessionID{Node: own.NodeID, Run: own.Session()}, n.submit, n.leaderMoved, n.config.QueueBytes)
 	n.proposer.OnAnswer, n.proposer.Renew = n.countAnswer, n.renewSession
-	n.tokens = tokens.New(n.group, n.operate, n.catchUp, n.Cluster)
+	n.tokens = tokens.NewRegistry(n.group, n.asCluster(), n.Cluster)
 	n.watchSchemas()
-	n.retention = retention.New(n.group, n.operate, n.catchUp, &n.clock, logger.With("component", "retention"))
+	n.retention = retention.NewTrimmer(n.group, n.asCluster(), &n.clock, logger.With("component", "retention"))
 	n.publications.Term = n.leaderTerm
 	n.aggregations = aggregate.NewRunner(n.group.Store)
 	n.gate = &gate.Gate{
-		FSM: n.group.FSM, Members: n.cluster.Members, Ask: n.cluster.AskMembers, Propose: n.group.Propose,
-		Leads:  func() bool { _, err := n.group.Leads(); return err == nil },
+		FSM: n.group.FSM, Roster: n.cluster, Group: n.group,
 		Rounds: make(chan map[uuid.UUID]membership.Status, 1), Logger: logger,
 	}
 	n.consumers = &consume.Keeper{
-		Ask: n.ask, CatchUp: n.catchUp, Knows: n.gate.Check,
-		FSM: n.group.FSM, Store: n.group.Store, Await: (&follow.Waiter{Store: n.group.Store, Raft: n.group.Raft}).Await,
-		Answers: func() map[uuid.UUID]membership.Answer { return n.monitor.Answers() }, Self: own.NodeID,
+		Cluster: n.asCluster(), FSM: n.group.FSM, Store: n.group.Store, Self: own.NodeID,
+		Await: (&follow.Waiter{Store: n.group.Store, Raft: n.group.Raft}).Await,
 	}
 	n.consumers.Start()
 	n.monitor = monitor.New(monitor.Config{
@@ -317,23 +315,6 @@ func (n *Node) askNodes(ctx context.Context) map[uuid.UUID]membership.Status {
 	n.clock.Learn(n.group.Voters(), answers)
 	n.gate.Hear(answers)
 	return answers
-}
-
-// operate is like ask, for operations without a result: changes to tokens, schemas and retention.
-func (n *Node) operate(ctx context.Context, operations ...raftfsm.Operation) error {
-	_, err := n.ask(ctx, operations...)
-	return err
-}
-
-// ask has the cluster apply operations. It returns an error if another log has replaced this one,
-// because the operations would have no effect there.
-func (n *Node) ask(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
-	if err := n.guard.Err(oncelog.ErrNotApplied); err != nil {
-		return 0, err
-	}
-	ctx, cancel := n.withTimeout(ctx)
-	defer cancel()
-	return n.proposer.Ask(ctx, operations...)
 }
 
 // leaderMoved returns a channel that is closed when the leader changes.

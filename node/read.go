@@ -132,9 +132,6 @@ func (n *Node) prepare(ctx context.Context, c oncelog.Consistency) error {
 	return cmp.Or(n.group.CatchUp(ctx), n.guard.Await(ctx))
 }
 
-// catchUp waits until this node has applied everything acknowledged before the call.
-func (n *Node) catchUp(ctx context.Context) error { return n.prepare(ctx, oncelog.Linearizable) }
-
 // Cluster returns the members of the cluster as this node knows them, and the progress that each
 // member last reported. This node asks all members once a second. Cluster needs no quorum.
 func (n *Node) Cluster(ctx context.Context) (oncelog.Cluster, error) {

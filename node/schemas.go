@@ -9,19 +9,11 @@ import (
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/node/internal/schemas"
 	"github.com/oncelog/oncelog/node/rpc"
-	"github.com/oncelog/oncelog/raftfsm"
 )
 
 // watchSchemas keeps the registry up to date with the schemas that this node has applied.
 func (n *Node) watchSchemas() {
-	n.schemas = schemas.Registry{
-		Ready:   func(ctx context.Context) error { return n.gate.Check(ctx, raftfsm.KindSchemas) },
-		Operate: n.operate, CatchUp: n.catchUp, Pending: n.tokens.Pending,
-		IsStored: func(e *oncelog.Event) (bool, error) {
-			_, found, err := n.group.Store.Lookup(e)
-			return found, err
-		},
-	}
+	n.schemas = schemas.Registry{Cluster: n.asCluster(), Store: n.group.Store, Pending: n.tokens.Pending}
 	n.group.FSM.OnSchemas(n.schemas.Replace)
 	if n.group.Store.Applied().Index > 0 {
 		return

@@ -36,7 +36,7 @@ func (k *Keeper) Ack(ctx context.Context, name string, a oncelog.Ack) (oncelog.A
 		if p.ack == nil {
 			return done, nil // the same ack was already recorded
 		}
-		ended, err := k.ask(ctx, name, raftfsm.NewAckClaim(*p.ack))
+		ended, err := k.propose(ctx, name, raftfsm.NewAckClaim(*p.ack))
 		if errors.Is(err, consumer.ErrChanged) {
 			// The steps start from positions that the lanes have left. They would be rejected again
 			// until this node has applied the change.

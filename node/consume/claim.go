@@ -58,7 +58,7 @@ func (k *Keeper) Claim(ctx context.Context, name string, r oncelog.ClaimRequest)
 	if r.Wait == 0 || r.Dead {
 		// If this node was behind, it tries again. So no matter which node a worker asks, it gets
 		// events that were acknowledged, released or moved before its request.
-		err := k.CatchUp(ctx)
+		err := k.cluster().CatchUp(ctx)
 		if err != nil || k.FSM.Consumers().Find(name) == got.seen.consumer && k.Store.LastID() == got.seen.last {
 			return got.Claimed, err
 		}
@@ -145,7 +145,7 @@ func (k *Keeper) attempt(ctx context.Context, d demand, ack *oncelog.Ack, first 
 		if !worth && !o.unread && !advances && !endsClaim {
 			return got, nil
 		}
-		number, err := k.ask(ctx, d.name, append(o.ack, raftfsm.NewTakeLanes(take))...)
+		number, err := k.propose(ctx, d.name, append(o.ack, raftfsm.NewTakeLanes(take))...)
 		outdated := errors.Is(err, consumer.ErrChanged)
 		if err != nil && !outdated {
 			return got, err
@@ -397,7 +397,7 @@ func (k *Keeper) share(c *consumer.Consumer, member string) (lanes, most int) {
 			left--
 		}
 	}
-	for id, a := range k.Answers() {
+	for id, a := range k.cluster().Answers() {
 		if id != k.Self && time.Since(a.At) < maxAnswerAge {
 			waiting += a.Waiting[c.Name]
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
@@ -24,7 +25,8 @@ func TestMembersAtADeadNodeHaveNoShare(t *testing.T) {
 	now := time.Now()
 	waiting := membership.Status{Waiting: map[string]int{"c": 1}}
 	answers := map[uuid.UUID]membership.Answer{{1}: {Status: waiting, At: now}, {2}: {Status: waiting, At: now.Add(-time.Minute)}}
-	k := Keeper{Answers: func() map[uuid.UUID]membership.Answer { return answers }}
+	k := lonely{fake: part.Funcs{AnswersFunc: func() map[uuid.UUID]membership.Answer { return answers }}}
+	k.Keeper = &Keeper{Cluster: &k.fake}
 	share, _ := k.share(&consumer.Consumer{Name: "c", Lanes: make([]consumer.Lane, 16)}, "m")
 	require.Equal(t, 8, share)
 }
@@ -36,8 +38,8 @@ func TestAWorkerWithFewerLanesGetsFewerEvents(t *testing.T) {
 	k := newKeeper(t)
 	k.publish(slices.Repeat([]string{"order"}, 1500)...)
 	k.put(oncelog.ConsumerSettings{Lanes: 3})
-	alone := k.Answers
-	k.Answers = func() map[uuid.UUID]membership.Answer {
+	alone := k.fake.AnswersFunc
+	k.fake.AnswersFunc = func() map[uuid.UUID]membership.Answer {
 		answers := maps.Clone(alone())
 		answers[uuid.UUID{2}] = membership.Answer{Status: membership.Status{Waiting: map[string]int{"c": 1}}, At: time.Now()}
 		return answers
@@ -45,7 +47,7 @@ func TestAWorkerWithFewerLanesGetsFewerEvents(t *testing.T) {
 	got, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "two lanes", Limit: 300})
 	require.NoError(t, err)
 	require.Len(t, got.Events, 300)
-	k.Answers = alone
+	k.fake.AnswersFunc = alone
 	got, err = k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "one lane", Limit: 300})
 	require.NoError(t, err)
 	require.Len(t, got.Events, 150)
@@ -76,7 +78,7 @@ func TestAFailureAndTheNextClaimAreOneEntry(t *testing.T) {
 	const quiet = 1100 * time.Millisecond // longer than the first pause
 	k.clock, k.seen = k.clock+uint64(quiet.Milliseconds()), k.seen.Add(-quiet)
 	var entries [][]raftfsm.Operation
-	k.Ask = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
+	k.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
 		// On a busy machine, the claim may also be renewed, in entries of their own.
 		if slices.ContainsFunc(operations, func(o raftfsm.Operation) bool { return o.Code == raftfsm.TakeLanes }) {
 			entries = append(entries, operations)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/gate"
+	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
@@ -34,23 +35,22 @@ const renewInterval = 250 * time.Millisecond
 
 // Keeper serves the durable consumers on one node. Its methods may be called from any goroutine.
 type Keeper struct {
-	// Ask has the cluster apply operations and returns their result. See [ingest.Proposer].
-	// CatchUp waits until this node has applied everything acknowledged before the call. Both limit
-	// how long they take.
-	Ask     func(context.Context, ...raftfsm.Operation) (uint64, error)
-	CatchUp func(context.Context) error
+	// Cluster proposes the operations.
+	Cluster part.Cluster
 	// FSM is the state machine.
 	FSM *raftfsm.FSM
 	// Store contains the events.
 	Store *store.Store
 	// Await waits for an event after a position that the query may select. See [follow.Waiter].
 	Await func(ctx context.Context, q oncelog.Query, after uint64) (uint64, error)
-	// Knows returns an [oncelog.ErrNotReady] unless all nodes know a kind of command. See
-	// [gate.Gate.Check].
-	Knows func(context.Context, raftfsm.Kind) error
-	// Answers returns the last reported status of each node.
+	Self  uuid.UUID
+
+	// Deprecated: Ask, CatchUp, Knows and Answers are only used if Cluster is nil. They stand in for
+	// its methods Propose, CatchUp, Knows and Answers.
+	Ask     func(context.Context, ...raftfsm.Operation) (uint64, error)
+	CatchUp func(context.Context) error
+	Knows   func(context.Context, raftfsm.Kind) error
 	Answers func() map[uuid.UUID]membership.Answer
-	Self    uuid.UUID
 
 	// readTime is maxReadTime, except in tests.
 	readTime time.Duration
@@ -72,7 +72,7 @@ type Keeper struct {
 	end  context.CancelFunc
 }
 
-// Start prepares the keeper for use. All exported fields must be set.
+// Start prepares the keeper for use. All exported fields must be set, except deprecated ones.
 func (k *Keeper) Start() {
 	k.readTime = maxReadTime
 	k.lines, k.lags, k.asked = make(map[string]*line), make(map[string]*measured), make(map[string]time.Time)
@@ -80,6 +80,14 @@ func (k *Keeper) Start() {
 	k.life, k.end = context.WithCancel(context.Background())
 	k.changed(nil)
 	k.FSM.OnConsumers(k.changed)
+}
+
+// cluster returns k.Cluster, or the deprecated fields that stand in for it.
+func (k *Keeper) cluster() part.Cluster {
+	if k.Cluster != nil {
+		return k.Cluster
+	}
+	return &part.Funcs{ProposeFunc: k.Ask, CatchUpFunc: k.CatchUp, KnowsFunc: k.Knows, AnswersFunc: k.Answers}
 }
 
 // Stop ends all waiting claims, which then return no events.
@@ -122,7 +130,7 @@ func (k *Keeper) now() uint64 {
 
 // ready returns an [oncelog.ErrNotReady] until all nodes support consumers.
 func (k *Keeper) ready(ctx context.Context) error {
-	if err := k.Knows(ctx, raftfsm.KindConsumers); err != nil {
+	if err := k.cluster().Knows(ctx, raftfsm.KindConsumers); err != nil {
 		return fmt.Errorf("%w, so durable consumers can't be used yet", err)
 	}
 	return nil
@@ -139,21 +147,21 @@ func (k *Keeper) MustSkipClaims(ctx context.Context) (bool, error) {
 	if !k.FSM.RepeatsClaims() {
 		return false, nil
 	}
-	err := k.Knows(ctx, raftfsm.KindRetries)
+	err := k.cluster().Knows(ctx, raftfsm.KindRetries)
 	if errors.Is(err, gate.ErrUnheard) {
 		return false, err
 	}
 	return err == nil, nil
 }
 
-// ask has the cluster apply operations. It returns errors meant for clients, or a
+// propose has the cluster apply operations. It returns errors meant for clients, or a
 // [consumer.ErrChanged].
-func (k *Keeper) ask(ctx context.Context, name string, operations ...raftfsm.Operation) (uint64, error) {
+func (k *Keeper) propose(ctx context.Context, name string, operations ...raftfsm.Operation) (uint64, error) {
 	// The leader checks this, too, but its refusal would be retried until the request times out.
 	if err := k.ready(ctx); err != nil {
 		return 0, err
 	}
-	result, err := k.Ask(ctx, operations...)
+	result, err := k.cluster().Propose(ctx, operations...)
 	switch {
 	case errors.Is(err, consumer.ErrUnknown):
 		return 0, unknown(name)
@@ -178,7 +186,7 @@ func (k *Keeper) find(ctx context.Context, name string, current bool) (consumer.
 	if c := state.Find(name); c != nil && !current {
 		return state, c, nil
 	}
-	if err := k.CatchUp(ctx); err != nil {
+	if err := k.cluster().CatchUp(ctx); err != nil {
 		return state, nil, err
 	}
 	state = k.FSM.Consumers()
@@ -202,7 +210,7 @@ func (k *Keeper) renewDuring(ctx context.Context, name string, a *oncelog.Ack) (
 		for {
 			select {
 			case <-time.After(renewInterval):
-				_, _ = k.ask(ctx, name, raftfsm.NewAckClaim(consumer.Ack{Name: name, Claim: claim}))
+				_, _ = k.propose(ctx, name, raftfsm.NewAckClaim(consumer.Ack{Name: name, Claim: claim}))
 			case <-ctx.Done():
 				return
 			}
@@ -225,7 +233,7 @@ func (k *Keeper) PutConsumer(ctx context.Context, name string, s oncelog.Consume
 	if err := cmp.Or(oncelog.CheckConsumerName(name), s.Validate()); err != nil {
 		return oncelog.Consumer{}, false, err
 	}
-	if err := k.CatchUp(ctx); err != nil {
+	if err := k.cluster().CatchUp(ctx); err != nil {
 		return oncelog.Consumer{}, false, err
 	}
 	whole := uint64(0)
@@ -239,7 +247,7 @@ func (k *Keeper) PutConsumer(ctx context.Context, name string, s oncelog.Consume
 	} else if s.After, whole, err = k.start(ctx, s.After, s.Topics); err != nil {
 		return oncelog.Consumer{}, false, err
 	}
-	created, err := k.ask(ctx, name, raftfsm.NewPutConsumer(consumer.Put{Name: name, Settings: s, Whole: whole, Tracks: tracks}))
+	created, err := k.propose(ctx, name, raftfsm.NewPutConsumer(consumer.Put{Name: name, Settings: s, Whole: whole, Tracks: tracks}))
 	if err != nil {
 		return oncelog.Consumer{}, false, err
 	}
@@ -255,7 +263,7 @@ func (k *Keeper) tracks(ctx context.Context, isNew bool, attempts int) (bool, er
 	if !isNew && attempts != oncelog.NoLimit {
 		return false, nil
 	}
-	err := k.Knows(ctx, raftfsm.KindRetries)
+	err := k.cluster().Knows(ctx, raftfsm.KindRetries)
 	switch {
 	case err == nil:
 		return true, nil
@@ -318,7 +326,7 @@ func (k *Keeper) RemoveConsumer(ctx context.Context, name string) error {
 	if _, _, err := k.find(ctx, name, false); err != nil { // the log doesn't accept names that are invalid for a consumer
 		return err
 	}
-	_, err := k.ask(ctx, name, raftfsm.NewDeleteConsumer(consumer.Delete{Name: name}))
+	_, err := k.propose(ctx, name, raftfsm.NewDeleteConsumer(consumer.Delete{Name: name}))
 	return err
 }
 
@@ -332,7 +340,7 @@ func (k *Keeper) SeekConsumer(ctx context.Context, name string, after uint64) (o
 	if err != nil {
 		return oncelog.Consumer{}, err
 	}
-	if _, err := k.ask(ctx, name, raftfsm.NewSeekConsumer(consumer.Seek{Name: name, After: after, Whole: whole})); err != nil {
+	if _, err := k.propose(ctx, name, raftfsm.NewSeekConsumer(consumer.Seek{Name: name, After: after, Whole: whole})); err != nil {
 		return oncelog.Consumer{}, err
 	}
 	return k.Consumer(ctx, name)
@@ -376,7 +384,7 @@ func (k *Keeper) RemoveDeadLetter(ctx context.Context, name string, id uint64) e
 	}
 	removed := uint64(0)
 	if id > 0 && id < math.MaxUint64 {
-		if removed, err = k.ask(ctx, name, raftfsm.NewDeleteConsumer(consumer.Delete{Name: name, Letter: id})); err != nil {
+		if removed, err = k.propose(ctx, name, raftfsm.NewDeleteConsumer(consumer.Delete{Name: name, Letter: id})); err != nil {
 			return err
 		}
 	}

@@ -58,8 +58,8 @@ func TestALaneContinuesAfterAnErasedEvent(t *testing.T) {
 		"it fails afterwards":  func(l *lonely, claim uint64) { l.erase(1); l.reportFailure(claim, 1, true) },
 		"the erasure overtakes the report": func(l *lonely, claim uint64) {
 			var erasure uint64
-			l.Ask = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
-				l.Ask = l.operate
+			l.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
+				l.fake.ProposeFunc = l.operate
 				l.erase(1)
 				erasure = l.FSM.Erasures().Index
 				return l.operate(ctx, operations...)
@@ -90,8 +90,8 @@ func TestAStalePlanDeliversNoErasedEvent(t *testing.T) {
 	l := newKeeper(t)
 	l.put(oncelog.ConsumerSettings{Lanes: 1})
 	l.publish("a", "a", "a")
-	l.Ask = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
-		l.Ask = l.operate
+	l.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
+		l.fake.ProposeFunc = l.operate
 		l.erase(2)
 		return l.operate(ctx, operations...)
 	}

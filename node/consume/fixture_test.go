@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/gate"
+	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -23,6 +24,8 @@ import (
 type lonely struct {
 	*Keeper
 	t *testing.T
+	// fake is the keeper's cluster. Tests replace its functions.
+	fake part.Funcs
 
 	// applying guards the fields below.
 	applying sync.Mutex
@@ -41,10 +44,12 @@ func newKeeper(t *testing.T) *lonely {
 	require.NoError(t, err)
 	own := uuid.UUID{1}
 	l := &lonely{t: t, clock: 1}
-	l.Keeper = &Keeper{
-		Ask: l.operate, CatchUp: func(context.Context) error { return nil }, FSM: fsm, Store: s, Self: own,
-		Answers: func() map[uuid.UUID]membership.Answer { return make(map[uuid.UUID]membership.Answer) },
+	l.fake = part.Funcs{
+		ProposeFunc: l.operate,
+		CatchUpFunc: func(context.Context) error { return nil },
+		AnswersFunc: func() map[uuid.UUID]membership.Answer { return make(map[uuid.UUID]membership.Answer) },
 	}
+	l.Keeper = &Keeper{Cluster: &l.fake, FSM: fsm, Store: s, Self: own}
 	l.nodesKnow(raftfsm.LatestKind)
 	l.Start()
 	l.readTime = time.Minute // the machine may be busy
@@ -60,11 +65,9 @@ func (l *lonely) nodesKnow(latest raftfsm.Kind) {
 	if latest > 0 {
 		answers[l.Self] = membership.Status{Commands: uint8(latest)}
 	}
-	l.Knows = (&gate.Gate{
-		FSM:     l.FSM,
-		Members: func() map[uuid.UUID]string { return map[uuid.UUID]string{l.Self: "n1"} },
-		Ask:     func(context.Context) map[uuid.UUID]membership.Status { return answers },
-	}).Check
+	l.fake.MembersFunc = func() map[uuid.UUID]string { return map[uuid.UUID]string{l.Self: "n1"} }
+	l.fake.AskMembersFunc = func(context.Context) map[uuid.UUID]membership.Status { return answers }
+	l.fake.KnowsFunc = (&gate.Gate{FSM: l.FSM, Roster: &l.fake}).Check
 }
 
 func (l *lonely) apply(kind raft.LogType, data []byte) any {

@@ -39,7 +39,7 @@ func TestALongBacklogIsCountedBitByBit(t *testing.T) {
 	k.publish(many()...)
 	k.put(oncelog.ConsumerSettings{})
 	hurry, cancel := context.WithCancel(t.Context())
-	k.Ask = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
+	k.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
 		defer cancel() // the time of the request is over when the log has the change
 		return k.operate(ctx, operations...)
 	}

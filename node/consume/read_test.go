@@ -33,7 +33,7 @@ func TestAClaimThatReadsForLongKeepsItsProgress(t *testing.T) {
 	k.publish("rare")
 	k.put(oncelog.ConsumerSettings{Source: "rare"})
 	ctx, cancel := context.WithCancel(t.Context())
-	k.Ask = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
+	k.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
 		defer cancel()
 		return k.operate(ctx, operations...)
 	}
@@ -94,13 +94,13 @@ func TestALongReadLosesNoLease(t *testing.T) {
 	ack := &oncelog.Ack{}
 	ack.Claim, _ = k.claim(oncelog.ClaimRequest{Limit: 1})
 	renewed, once := make(chan struct{}), sync.Once{}
-	k.Ask = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
+	k.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
 		if a, err := consumer.DecodeAck(operations[0].Argument); err == nil && a.Claim == ack.Claim && !a.All && !a.Release {
 			once.Do(func() { close(renewed) })
 		}
 		return k.operate(ctx, operations...)
 	}
-	k.Answers = func() map[uuid.UUID]membership.Answer { // a plan calls this function
+	k.fake.AnswersFunc = func() map[uuid.UUID]membership.Answer { // a plan calls this function
 		select {
 		case <-renewed:
 		case <-time.After(time.Minute):

@@ -166,8 +166,8 @@ func TestNothingIsConfirmed(t *testing.T) {
 	t.Parallel()
 	k := newKeeper(t)
 	k.put(oncelog.ConsumerSettings{})
-	k.CatchUp = func(context.Context) error {
-		k.CatchUp = func(context.Context) error { return nil }
+	k.fake.CatchUpFunc = func(context.Context) error {
+		k.fake.CatchUpFunc = func(context.Context) error { return nil }
 		k.publish("acknowledged before at another node")
 		return nil
 	}
@@ -177,7 +177,7 @@ func TestNothingIsConfirmed(t *testing.T) {
 	k = newKeeper(t)
 	k.put(oncelog.ConsumerSettings{})
 	cut := errors.New("no quorum")
-	k.CatchUp = func(context.Context) error { return cut }
+	k.fake.CatchUpFunc = func(context.Context) error { return cut }
 	_, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m"})
 	require.ErrorIs(t, err, cut)
 }
@@ -189,9 +189,9 @@ func TestAClaimHasNoRemovedEvents(t *testing.T) {
 	k.publish("order")
 	k.publish("order")
 	k.put(oncelog.ConsumerSettings{})
-	ask := k.Ask
-	k.Ask = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
-		k.Ask = ask
+	ask := k.fake.ProposeFunc
+	k.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
+		k.fake.ProposeFunc = ask
 		k.trim("order")
 		return ask(ctx, operations...)
 	}
@@ -211,7 +211,7 @@ func TestAskedForEvents(t *testing.T) {
 	require.Zero(t, k.state().Asked)
 	require.Empty(t, k.asked)
 	other := membership.Answer{Status: membership.Status{Asked: map[string]int{"c": 20}}, At: time.Now()}
-	k.Answers = func() map[uuid.UUID]membership.Answer { return map[uuid.UUID]membership.Answer{{2}: other} }
+	k.fake.AnswersFunc = func() map[uuid.UUID]membership.Answer { return map[uuid.UUID]membership.Answer{{2}: other} }
 	require.WithinDuration(t, time.Now().Add(-20*time.Second), k.state().Asked, 10*time.Second)
 }
 
@@ -249,9 +249,9 @@ func TestAClaimMissesOnlyItsOwnEvents(t *testing.T) {
 	}
 	k.trim("order")
 	k.put(oncelog.ConsumerSettings{Topics: []string{"mail", "order"}})
-	ask := k.Ask
-	k.Ask = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
-		k.Ask = ask
+	ask := k.fake.ProposeFunc
+	k.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
+		k.fake.ProposeFunc = ask
 		k.trim("other")
 		return ask(ctx, operations...)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/internal/leaderclock"
+	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -33,13 +34,10 @@ const (
 
 // Trimmer manages the retention rules of a cluster, and applies them while its node leads.
 type Trimmer struct {
-	// Operate has the cluster apply operations. It fails if another log continues instead of this
-	// one.
-	Operate func(context.Context, ...raftfsm.Operation) error
-	// CatchUp waits until this node has applied everything acknowledged before the call. Rules
-	// returns the rules that this node has applied.
-	CatchUp func(context.Context) error
-	Rules   func() []oncelog.RetentionRule
+	// Cluster proposes the operations.
+	Cluster part.Cluster
+	// Rules returns the rules that this node has applied.
+	Rules func() []oncelog.RetentionRule
 	// Tick returns the log's own time in milliseconds, if this node leads. TimeCheckpoints returns
 	// the recorded times.
 	Tick            func() uint64
@@ -50,6 +48,11 @@ type Trimmer struct {
 	Now    func() (time.Time, error)
 	Store  Store
 	Logger *slog.Logger
+
+	// Deprecated: Operate and CatchUp are only used if Cluster is nil. They stand in for its methods
+	// Propose and CatchUp.
+	Operate func(context.Context, ...raftfsm.Operation) error
+	CatchUp func(context.Context) error
 }
 
 // Store finds events to remove. It is a [store.Store].
@@ -59,10 +62,10 @@ type Store interface {
 	PlanTrims(ctx context.Context, most int, keep func(topic string) store.Keep) ([]store.Trim, error)
 }
 
-// New returns a node's trimmer.
-func New(g *consensus.Group, operate func(context.Context, ...raftfsm.Operation) error, catchUp func(context.Context) error, c *leaderclock.Clock, logger *slog.Logger) *Trimmer {
+// NewTrimmer returns a node's trimmer.
+func NewTrimmer(g *consensus.Group, cluster part.Cluster, c *leaderclock.Clock, logger *slog.Logger) *Trimmer {
 	return &Trimmer{
-		Operate: operate, CatchUp: catchUp, Rules: g.FSM.Retention, Tick: g.Tick, TimeCheckpoints: g.FSM.TimeCheckpoints,
+		Cluster: cluster, Rules: g.FSM.Retention, Tick: g.Tick, TimeCheckpoints: g.FSM.TimeCheckpoints,
 		Leads: func() error { _, err := g.Leads(); return err },
 		Now:   c.Quorum, Store: g.Store, Logger: logger,
 	}
@@ -70,7 +73,7 @@ func New(g *consensus.Group, operate func(context.Context, ...raftfsm.Operation)
 
 // All returns the rules, ordered by topic.
 func (t *Trimmer) All(ctx context.Context) ([]oncelog.RetentionRule, error) {
-	if err := t.CatchUp(ctx); err != nil {
+	if err := t.cluster().CatchUp(ctx); err != nil {
 		return nil, err
 	}
 	return t.Rules(), nil
@@ -84,7 +87,7 @@ func (t *Trimmer) Set(ctx context.Context, rule oncelog.RetentionRule) error {
 		return err
 	}
 	rule.Resting = false
-	err := t.Operate(ctx, raftfsm.NewRetention(rule))
+	_, err := t.cluster().Propose(ctx, raftfsm.NewRetention(rule))
 	if errors.Is(err, raftfsm.ErrTooManyRules) {
 		return fmt.Errorf("%w: %w: remove one, or use one rule for all topics", oncelog.ErrRefused, err)
 	}
@@ -104,7 +107,8 @@ func (t *Trimmer) Remove(ctx context.Context, topic string) error {
 		}
 		return fmt.Errorf("%w: there is no rule for the topic %q", oncelog.ErrNotFound, topic)
 	}
-	return t.Operate(ctx, raftfsm.NewRetention(oncelog.RetentionRule{Topic: topic}))
+	_, err = t.cluster().Propose(ctx, raftfsm.NewRetention(oncelog.RetentionRule{Topic: topic}))
+	return err
 }
 
 // Run applies the rules while this node leads, until ctx ends.
@@ -159,7 +163,8 @@ func (t *Trimmer) note(ctx context.Context) error {
 func (t *Trimmer) operate(ctx context.Context, operations ...raftfsm.Operation) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return t.Operate(ctx, operations...)
+	_, err := t.cluster().Propose(ctx, operations...)
+	return err
 }
 
 // trim removes events that exceed the rules. It stops if someone changes the rules.

@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/node/consensus"
+	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -25,20 +26,23 @@ const (
 // need a quorum.
 type Registry struct {
 	access.Tokens
-	// Operate has the cluster apply operations. It fails if another log continues instead of this
-	// one.
-	Operate func(context.Context, ...raftfsm.Operation) error
-	// CatchUp waits until this node has applied everything acknowledged before the call. Applied
-	// returns the index of the last entry that this node has applied.
-	CatchUp func(context.Context) error
+	// Applied returns the index of the last entry that this node has applied.
 	Applied func() uint64
 	// Cluster asks all nodes for their progress, and returns the cluster with their last responses.
 	Cluster func(context.Context) (oncelog.Cluster, error)
+
+	// Deprecated: A registry from [NewRegistry] doesn't use Operate and CatchUp. Any other registry
+	// calls them to propose operations, and to wait for everything acknowledged before the call.
+	Operate func(context.Context, ...raftfsm.Operation) error
+	CatchUp func(context.Context) error
+
+	delegate part.Cluster
 }
 
-// New returns a node's registry. The registry always has the tokens that the node has applied.
-func New(g *consensus.Group, operate func(context.Context, ...raftfsm.Operation) error, catchUp func(context.Context) error, cluster func(context.Context) (oncelog.Cluster, error)) *Registry {
-	r := &Registry{Operate: operate, CatchUp: catchUp, Cluster: cluster}
+// NewRegistry returns a node's registry, which always has the tokens that the node has applied. view
+// becomes [Registry.Cluster].
+func NewRegistry(g *consensus.Group, c part.Cluster, view func(context.Context) (oncelog.Cluster, error)) *Registry {
+	r := &Registry{delegate: c, Cluster: view}
 	r.Applied = func() uint64 { return g.Store.Applied().Index }
 	g.FSM.OnTokens(r.Replace)
 	return r
@@ -46,7 +50,7 @@ func New(g *consensus.Group, operate func(context.Context, ...raftfsm.Operation)
 
 // All returns all tokens, newest last.
 func (r *Registry) All(ctx context.Context) ([]access.Token, error) {
-	if err := r.CatchUp(ctx); err != nil {
+	if err := r.cluster().CatchUp(ctx); err != nil {
 		return nil, err
 	}
 	return r.List(), nil
@@ -57,7 +61,9 @@ func (r *Registry) All(ctx context.Context) ([]access.Token, error) {
 // this token is too long.
 func (r *Registry) Put(ctx context.Context, id uint32, value []byte) (pending []string, err error) {
 	if len(value) > raftfsm.MaxTokenBytes {
-		return nil, &oncelog.ValidationError{Fields: []oncelog.FieldError{{Pointer: "/topics", Detail: "are too long together: use beginnings of names with a * behind them"}}, What: "token"}
+		const detail = "are too long together: use beginnings of names with a * behind them"
+		fault := oncelog.FieldError{Pointer: "/topics", Detail: detail}
+		return nil, &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "token"}
 	}
 	return r.change(ctx, raftfsm.Operation{Code: raftfsm.PutToken, Subject: id, Argument: value})
 }
@@ -78,7 +84,7 @@ func (r *Registry) Remove(ctx context.Context, id uint32) (pending []string, err
 }
 
 func (r *Registry) change(ctx context.Context, o raftfsm.Operation) ([]string, error) {
-	err := r.Operate(ctx, o)
+	_, err := r.cluster().Propose(ctx, o)
 	if errors.Is(err, raftfsm.ErrTooManyTokens) {
 		return nil, fmt.Errorf("%w: %w: revoke tokens that nobody uses", oncelog.ErrRefused, err)
 	}
@@ -94,7 +100,7 @@ func (r *Registry) change(ctx context.Context, o raftfsm.Operation) ([]string, e
 func (r *Registry) Pending(ctx context.Context) (names []string) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	unknown := r.CatchUp(ctx) != nil
+	unknown := r.cluster().CatchUp(ctx) != nil
 	for index := r.Applied(); ; {
 		now, err := r.Cluster(ctx)
 		names = nil

@@ -22,6 +22,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/raftfsm"
 )
@@ -29,17 +30,21 @@ import (
 // ErrUnheard means that a member doesn't respond, and the log has no record of it.
 var ErrUnheard = errors.New("it hasn't responded yet")
 
+// Group is the Raft group, as package consensus implements it. The gate is below [part.Cluster], so
+// it writes its record to the log directly.
+type Group interface {
+	// Leads returns an error unless this node leads.
+	Leads() (term uint64, err error)
+	// Propose appends a command to the log of a leader.
+	Propose(command []byte) (any, error)
+}
+
 // Gate decides which kinds of commands may enter the log. Its methods may be called from any
 // goroutine.
 type Gate struct {
-	FSM *raftfsm.FSM
-	// Members maps the id of each member to its name.
-	Members func() map[uuid.UUID]string
-	// Ask returns the status of the members that respond in time, including this node.
-	Ask func(context.Context) map[uuid.UUID]membership.Status
-	// Leads reports whether this node leads. Propose then appends a command to the log.
-	Leads   func() bool
-	Propose func(command []byte) (any, error)
+	FSM    *raftfsm.FSM
+	Roster part.Roster
+	Group  Group
 	// Rounds passes responses from Hear to Run. It must have room for one value.
 	Rounds chan map[uuid.UUID]membership.Status
 	Logger *slog.Logger
@@ -58,8 +63,8 @@ func (g *Gate) Check(ctx context.Context, kind raftfsm.Kind) error {
 	if g.FSM.Uses(kind) {
 		return nil
 	}
-	members := g.Members()
-	known := g.known(members, g.Ask(ctx))
+	members := g.Roster.Members()
+	known := g.known(members, g.Roster.AskMembers(ctx))
 	var unheard error
 	if len(members) == 0 {
 		unheard = fmt.Errorf("%w: this node needs a response from a cluster, and %w", oncelog.ErrNotReady, ErrUnheard)
@@ -126,8 +131,8 @@ func (g *Gate) Run(ctx context.Context) {
 
 // record writes what the members know to the log, unless all of them already have that record.
 func (g *Gate) record(answers map[uuid.UUID]membership.Status) error {
-	known := g.known(g.Members(), answers)
-	if !g.Leads() || len(known) == 0 {
+	known := g.known(g.Roster.Members(), answers)
+	if _, err := g.Group.Leads(); err != nil || len(known) == 0 {
 		return nil
 	}
 	current := maps.Equal(known, g.FSM.Kinds())
@@ -141,7 +146,7 @@ func (g *Gate) record(answers map[uuid.UUID]membership.Status) error {
 	if current {
 		return nil
 	}
-	_, err := g.Propose(raftfsm.EncodeKinds(known))
+	_, err := g.Group.Propose(raftfsm.EncodeKinds(known))
 	applied, _ := g.FSM.Applied()
 	g.written = applied.Index
 	if err == nil {

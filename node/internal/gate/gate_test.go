@@ -47,15 +47,19 @@ func newLeader(t *testing.T) *leader {
 
 // restart makes the gate forget everything that isn't in the log.
 func (l *leader) restart() {
-	l.Gate = &Gate{
-		FSM:     l.FSM,
-		Logger:  slog.New(slog.DiscardHandler),
-		Members: func() map[uuid.UUID]string { return l.members },
-		Ask:     func(context.Context) map[uuid.UUID]membership.Status { l.asked++; return l.running },
-		Leads:   func() bool { return true },
-		Propose: func(command []byte) (any, error) { return l.apply(raft.LogCommand, command), nil },
-	}
+	l.Gate = &Gate{FSM: l.FSM, Roster: l, Group: l, Logger: slog.New(slog.DiscardHandler)}
 }
+
+func (l *leader) Members() map[uuid.UUID]string { return l.members }
+
+func (l *leader) AskMembers(context.Context) map[uuid.UUID]membership.Status {
+	l.asked++
+	return l.running
+}
+
+func (l *leader) Leads() (uint64, error) { return 1, nil }
+
+func (l *leader) Propose(command []byte) (any, error) { return l.apply(raft.LogCommand, command), nil }
 
 func (l *leader) apply(kind raft.LogType, data []byte) any {
 	l.index++

@@ -20,7 +20,7 @@ const detailedFaults = 10_000
 // [oncelog.ErrNotApplied].
 func (r *Registry) Check(ctx context.Context, events []oncelog.Event) error {
 	if r.Incomplete.Load() {
-		if err := r.CatchUp(ctx); err != nil {
+		if err := r.Cluster.CatchUp(ctx); err != nil {
 			return fmt.Errorf("%w: this node is new, and hasn't caught up yet: %s", oncelog.ErrNotApplied, err.Error())
 		}
 		r.Incomplete.Store(false)
@@ -46,14 +46,14 @@ func (r *Registry) check(ctx context.Context, events []oncelog.Event, caughtUp b
 			continue
 		}
 		if !caughtUp {
-			if err := r.CatchUp(ctx); err != nil {
+			if err := r.Cluster.CatchUp(ctx); err != nil {
 				return fmt.Errorf("%w: an event doesn't match its schema, and only a majority knows whether it's a retry: %s", oncelog.ErrNotApplied, err.Error())
 			}
 			if caughtUp = true; r.current.Load() != s {
 				return r.check(ctx, events, true) // this node was behind, and the event may match the new schema
 			}
 		}
-		switch stored, err := r.IsStored(&events[i]); {
+		switch _, stored, err := r.Store.Lookup(&events[i]); {
 		case err != nil:
 			return err
 		case stored:

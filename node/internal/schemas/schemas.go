@@ -16,28 +16,29 @@ import (
 	"sync/atomic"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/node/schema"
 	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 // Registry has the schemas that this node has applied. Its methods may be called from any goroutine.
 type Registry struct {
-	// Ready returns an [oncelog.ErrNotReady] unless all nodes support schemas.
-	Ready func(context.Context) error
-	// Operate has the cluster apply operations.
-	Operate func(context.Context, ...raftfsm.Operation) error
-	// CatchUp waits until this node has applied everything acknowledged before the call.
-	CatchUp func(context.Context) error
-	// Pending waits briefly for all nodes to do the same, and returns the names of any that don't.
+	Cluster part.Cluster
+	Store   Store
+	// Pending waits briefly until all nodes have caught up, and returns the names of any that haven't.
 	Pending func(context.Context) []string
-	// IsStored reports whether this node has applied an event with the same key.
-	IsStored func(*oncelog.Event) (bool, error)
 	// Incomplete is set while a node that started empty hasn't caught up once. The cluster may have
 	// schemas that the node hasn't copied yet.
 	Incomplete atomic.Bool
 
 	// current is nil while there are no schemas.
 	current atomic.Pointer[set]
+}
+
+// Store finds the events that this node has applied. It is a [store.Store].
+type Store interface {
+	Lookup(e *oncelog.Event) (o store.Outcome, found bool, err error)
 }
 
 // set has the schemas at one point in the log. It never changes.
@@ -78,10 +79,10 @@ func (r *Registry) entries() map[string]*entry {
 
 // latest returns the entries after all changes that were acknowledged before the call.
 func (r *Registry) latest(ctx context.Context) (map[string]*entry, error) {
-	if err := r.Ready(ctx); err != nil {
+	if err := r.Cluster.Knows(ctx, raftfsm.KindSchemas); err != nil {
 		return nil, err
 	}
-	if err := r.CatchUp(ctx); err != nil {
+	if err := r.Cluster.CatchUp(ctx); err != nil {
 		return nil, err
 	}
 	return r.entries(), nil
@@ -116,7 +117,7 @@ func (r *Registry) Set(ctx context.Context, s oncelog.Schema) (pending []string,
 	if _, err := schema.Compile(s.Document); err != nil {
 		return nil, err
 	}
-	if err := r.Ready(ctx); err != nil {
+	if err := r.Cluster.Knows(ctx, raftfsm.KindSchemas); err != nil {
 		return nil, err
 	}
 	return r.change(ctx, s)
@@ -131,7 +132,7 @@ func (r *Registry) Remove(ctx context.Context, topic string) (pending []string, 
 }
 
 func (r *Registry) change(ctx context.Context, s oncelog.Schema) ([]string, error) {
-	err := r.Operate(ctx, raftfsm.NewSchema(s.Topic, s.Document))
+	_, err := r.Cluster.Propose(ctx, raftfsm.NewSchema(s.Topic, s.Document))
 	if errors.Is(err, raftfsm.ErrTooManySchemas) {
 		return nil, fmt.Errorf("%w: %w: remove one, or use one schema for all topics with a prefix", oncelog.ErrRefused, err)
 	}

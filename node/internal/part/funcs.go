@@ -1,0 +1,56 @@
+package part
+
+import (
+	"context"
+
+	"github.com/google/uuid"
+
+	"github.com/oncelog/oncelog/node/membership"
+	"github.com/oncelog/oncelog/raftfsm"
+)
+
+// Funcs is a [Cluster] whose methods call the function of the same name. Only the functions that are
+// called must be set. It serves tests, and programs that set the deprecated function fields of a part.
+type Funcs struct {
+	ProposeFunc    func(context.Context, ...raftfsm.Operation) (uint64, error)
+	CatchUpFunc    func(context.Context) error
+	KnowsFunc      func(context.Context, raftfsm.Kind) error
+	AnswersFunc    func() map[uuid.UUID]membership.Answer
+	MembersFunc    func() map[uuid.UUID]string
+	AskMembersFunc func(context.Context) map[uuid.UUID]membership.Status
+}
+
+// Propose implements [Cluster].
+func (f *Funcs) Propose(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
+	return f.ProposeFunc(ctx, operations...)
+}
+
+// CatchUp implements [Cluster].
+func (f *Funcs) CatchUp(ctx context.Context) error { return f.CatchUpFunc(ctx) }
+
+// Knows implements [Cluster].
+func (f *Funcs) Knows(ctx context.Context, kind raftfsm.Kind) error { return f.KnowsFunc(ctx, kind) }
+
+// Answers implements [Cluster].
+func (f *Funcs) Answers() map[uuid.UUID]membership.Answer { return f.AnswersFunc() }
+
+// Members implements [Roster].
+func (f *Funcs) Members() map[uuid.UUID]string { return f.MembersFunc() }
+
+// AskMembers implements [Roster].
+func (f *Funcs) AskMembers(ctx context.Context) map[uuid.UUID]membership.Status {
+	return f.AskMembersFunc(ctx)
+}
+
+// Operating returns the cluster for a part that only has functions to catch up, and to propose
+// operations without a result.
+func Operating(
+	operate func(context.Context, ...raftfsm.Operation) error, catchUp func(context.Context) error,
+) Cluster {
+	return &Funcs{
+		ProposeFunc: func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
+			return 0, operate(ctx, operations...)
+		},
+		CatchUpFunc: catchUp,
+	}
+}

@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/oncelog/oncelog/gossip"
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/node/aggregate"
@@ -162,4 +164,27 @@ func (n *Node) raftAddr() string {
 		return n.config.RaftAdvertise
 	}
 	return n.config.advertised(n.config.RaftAddr, n.raftListener.Addr())
+}
+
+// withTimeout returns ctx with a deadline that is at most RequestTimeout away.
+func (n *Node) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= n.config.RequestTimeout {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, n.config.RequestTimeout)
+}
+
+// leaderMoved returns a channel that is closed when the leader changes.
+func (n *Node) leaderMoved() <-chan struct{} {
+	_, _, moved := n.group.Leader()
+	return moved
+}
+
+// leaderTerm returns the current leader's term, or 0 if no leader is known.
+func (n *Node) leaderTerm() uint64 {
+	leader, term := n.group.Term()
+	if leader == uuid.Nil {
+		return 0
+	}
+	return term
 }

@@ -1,0 +1,191 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/backup"
+	"github.com/oncelog/oncelog/node/consensus"
+	"github.com/oncelog/oncelog/node/internal/erase"
+	"github.com/oncelog/oncelog/node/membership"
+	"github.com/oncelog/oncelog/node/rpc"
+)
+
+// Cluster returns the members of the cluster as this node knows them, and the progress that each
+// member last reported. This node asks all members once a second. Cluster needs no quorum.
+func (n *Node) Cluster(ctx context.Context) (oncelog.Cluster, error) {
+	return n.monitor.View(ctx)
+}
+
+// clusterNow returns the cluster with the replies of its nodes, as [membership.Cluster.View] does,
+// and adds when this node's next token expires.
+func (n *Node) clusterNow(asked time.Time, answers map[uuid.UUID]membership.Answer) oncelog.Cluster {
+	c := n.cluster.View(asked, answers)
+	c.TokenExpires = n.tokens.NextExpiry(asked)
+	return c
+}
+
+// Watch returns this node's history of the last 15 minutes, followed by one frame per second until
+// ctx ends.
+func (n *Node) Watch(ctx context.Context) (oncelog.History, iter.Seq[oncelog.Frame]) {
+	past, frames := n.monitor.Watch(ctx)
+	return past, func(yield func(oncelog.Frame) bool) {
+		for f := range frames {
+			if f.Consumers, f.ConsumerCount = n.consumers.FurthestBehind(ctx, shownConsumers); !yield(f) {
+				return
+			}
+		}
+	}
+}
+
+// Ready returns nil if the node can serve requests: its log accepts events, it has caught up with
+// the leader, and its disk has enough space. Otherwise, the error names the problem.
+func (n *Node) Ready(ctx context.Context) error {
+	if err := cmp.Or(n.guard.Err(oncelog.ErrUnavailable), n.disk.Err()); err != nil {
+		return err
+	}
+	if n.dir.Identity().ClusterID == uuid.Nil {
+		return fmt.Errorf("%w: the node is not in a cluster yet", oncelog.ErrUnavailable)
+	}
+	ctx, cancel := context.WithTimeout(ctx, consensus.RoundTimeout)
+	defer cancel()
+	return cmp.Or(n.group.CatchUp(ctx), n.guard.MayAccept(oncelog.ErrUnavailable))
+}
+
+// TransferLeadership hands leadership to the node named to, or to any other node if to is "". It
+// returns the new leader's name.
+func (n *Node) TransferLeadership(ctx context.Context, to string) (string, error) {
+	target := uuid.Nil
+	if to != "" {
+		var err error
+		if target, err = n.cluster.IDOf(to); err != nil {
+			return "", err
+		}
+	}
+	leader, known, _ := n.group.Leader()
+	if !known {
+		return "", fmt.Errorf("%w: no leader is known", oncelog.ErrUnavailable)
+	}
+	if leader == target {
+		return to, nil
+	}
+	if err := n.cluster.TransferFrom(ctx, leader, target); err != nil {
+		return "", err
+	}
+	for {
+		next, known, moved := n.group.Leader()
+		if known && next != leader {
+			return n.cluster.NameOf(next), nil
+		}
+		select {
+		case <-moved:
+		case <-ctx.Done():
+			return "", fmt.Errorf("%w: leadership was handed over and no new leader is known yet", oncelog.ErrUnavailable)
+		}
+	}
+}
+
+// Leave removes a node from the cluster, by its name or id. The node stops when it learns of its
+// removal, and its data directory can't be used again. A node that doesn't respond is removed only
+// with force.
+//
+// The error is an [oncelog.ErrNotFound], an [oncelog.ErrRefused] if the remaining voters would have
+// no majority, or an [oncelog.ErrUnavailable] if no leader was found in time. If an ErrUnavailable
+// is also an [oncelog.ErrOutcomeUnknown], the node may have left or may still be removed.
+func (n *Node) Leave(ctx context.Context, node string, force bool) (oncelog.Departure, error) {
+	ctx, cancel := n.withTimeout(ctx)
+	defer cancel()
+	var unanswered error // from an attempt that may have removed the node, even if a later attempt fails differently
+	for {
+		leader, known, moved := n.group.Leader()
+		reply, err := membership.LeaveReply{}, fmt.Errorf("%w: no leader is known", oncelog.ErrNotApplied)
+		if known {
+			reply, err = n.askToLeave(ctx, leader, membership.LeaveRequest{Node: node, Force: force})
+		}
+		if errors.Is(err, oncelog.ErrOutcomeUnknown) {
+			unanswered = err
+		}
+		if err == nil && reply.Leads {
+			err = n.cluster.TransferFrom(ctx, leader, uuid.Nil)
+		} else if err == nil {
+			return reply.Departed, reply.Err()
+		}
+		select {
+		case <-moved:
+		case <-time.After(rpc.RetryPause):
+		case <-ctx.Done():
+			err = cmp.Or(unanswered, err)
+			outcome := "may or may not have left"
+			if errors.Is(err, oncelog.ErrNotApplied) {
+				outcome = "has not left"
+			}
+			return oncelog.Departure{}, fmt.Errorf("%w: node %s %s: %w", oncelog.ErrUnavailable, node, outcome, errors.Join(err, context.Cause(ctx)))
+		}
+	}
+}
+
+func (n *Node) askToLeave(ctx context.Context, leader uuid.UUID, r membership.LeaveRequest) (reply membership.LeaveReply, err error) {
+	if leader == n.group.Self {
+		return n.cluster.ServeLeave(ctx, r)
+	}
+	err = n.client.PostJSON(ctx, leader, rpc.MethodLeave, r, &reply)
+	return reply, err
+}
+
+// Retention returns the retention rules, ordered by topic.
+func (n *Node) Retention(ctx context.Context) ([]oncelog.RetentionRule, error) {
+	return n.retention.All(ctx)
+}
+
+// SetRetention sets the rule for a topic. Within seconds, all nodes remove the events that exceed
+// it, oldest first. The error is an [oncelog.ErrInvalid] if the rule has no limit, and an
+// [oncelog.ErrRefused] if there are already 1,000 rules.
+func (n *Node) SetRetention(ctx context.Context, rule oncelog.RetentionRule) error {
+	return n.retention.Set(ctx, rule)
+}
+
+// RemoveRetention removes the rule for a topic. Events that the rule removed don't come back. The
+// error is an [oncelog.ErrNotFound] if the rule doesn't exist.
+func (n *Node) RemoveRetention(ctx context.Context, topic string) error {
+	ctx, cancel := n.withTimeout(ctx)
+	defer cancel()
+	return n.retention.Remove(ctx, topic)
+}
+
+// Backup returns a backup of the whole log as one stream, and its exact size in bytes. Package
+// backup documents the format. With a linearizable read, the backup contains everything
+// acknowledged before the call, and nothing of the events that were erased before it. If the store
+// isn't purged in time, the error is an [oncelog.ErrUnavailable]. The caller must close the stream;
+// until then, files that the store no longer needs still use disk space.
+func (n *Node) Backup(ctx context.Context, c oncelog.Consistency) (io.ReadCloser, int64, error) {
+	if err := n.prepare(ctx, c); err != nil {
+		return nil, 0, err
+	}
+	erasure := uint64(0)
+	if c != oncelog.Stale {
+		erasure = n.group.FSM.Erasures().Index
+	}
+	ctx, cancel := n.withTimeout(ctx)
+	defer cancel()
+	if err := n.eraser.AwaitStore(ctx, erasure); err != nil {
+		return nil, 0, err
+	}
+	b, err := backup.New(n.group.Store, backup.Info{
+		Node: n.config.Name, NodeID: n.dir.Identity().NodeID, Program: n.config.Version, MadeAt: n.config.Clock().UTC(),
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	if b.Purged() < erasure { // a snapshot from the leader has replaced the store in between
+		return nil, 0, errors.Join(erase.ErrPurging, b.Close())
+	}
+	return b, b.Size, nil
+}

@@ -1,0 +1,77 @@
+package node
+
+import (
+	"context"
+	"os"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/node/follow"
+)
+
+// newAPI creates the HTTP API of this node, without serving it yet.
+func (n *Node) newAPI() (*httpapi.Server, error) {
+	access := httpapi.Access{TLS: n.credentials.APITLS(append([]string{n.Addr(), n.config.HTTPAddr}, n.apiNames()...))}
+	if n.credentials != nil {
+		access.IsRoot, access.Tokens, access.Insecure = n.credentials.IsRoot, n.tokens, n.credentials.Insecure()
+		access.SessionKeys, access.Accepted = n.credentials.SessionKeys, n.credentials.Accepted
+	}
+	files := openFiles()
+	most, _ := shareOfFiles(files)
+	if most < maxConnections {
+		n.config.Logger.Warn("few open files are allowed, and so few connections: raise LimitNOFILE or ulimit -n", "files", files, "connections", most)
+	}
+	return httpapi.New(httpapi.Config{
+		MaxConnections: most,
+		Consumers:      n.consumers,
+		Schemas:        n,
+		Eraser:         n,
+		OnInvalid:      n.metrics.Publish.Invalid,
+		Log:            service{n, &follow.Waiter{Store: n.group.Store, Raft: n.group.Raft}}, Lineage: n.lineage, Node: n.config.Name, Addr: n.Addr(), Names: n.apiNames(), RequestTimeout: n.config.RequestTimeout,
+		Access: access, Logger: n.config.Logger.With("component", "api"), Audit: n.config.Logger.With("component", "audit"), Metrics: n.metrics.Handler(), Inboxes: n.config.Inboxes,
+	})
+}
+
+// apiNames returns the configured names, plus the machine's name if it is a valid host name.
+func (n *Node) apiNames() []string {
+	machine, err := os.Hostname()
+	if err != nil || httpapi.CheckName(machine) != nil {
+		return n.config.APINames
+	}
+	return append([]string{machine}, n.config.APINames...)
+}
+
+// service implements [httpapi.Log] with a node. The API has already validated the events it passes
+// on, so service doesn't validate them again.
+type service struct {
+	*Node
+	*follow.Waiter
+}
+
+// Admit implements [httpapi.Publisher]. It returns the error that take would return for size bytes
+// now, or nil, so that the API can reject a request before reading the body.
+func (s service) Admit(size int64, timeout time.Duration) error {
+	if err := s.takesEvents(); err != nil {
+		return err
+	}
+	return s.proposer.CheckCapacity(size, time.Now().Add(timeout))
+}
+
+// IsLeader implements [httpapi.Leader].
+func (s service) IsLeader() bool { return s.group.State() == raft.Leader }
+
+// Publish implements [httpapi.Publisher].
+func (s service) Publish(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
+	return s.publish(ctx, events)
+}
+
+// Enqueue implements [httpapi.Publisher].
+func (s service) Enqueue(ctx context.Context, events []oncelog.Event) error {
+	if err := s.checkSchemas(ctx, events); err != nil {
+		return err
+	}
+	return s.enqueue(events)
+}

@@ -1,0 +1,113 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/node/ingest"
+	"github.com/oncelog/oncelog/node/rpc"
+	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// submit sends a command with one batch to the leader, once, and waits until it is applied. The
+// error is an [oncelog.ErrNotApplied], an [oncelog.ErrDiskFull], an [oncelog.ErrOutcomeUnknown] or
+// an error of the state machine.
+func (n *Node) submit(ctx context.Context, command []byte) ([]store.Outcome, error) {
+	leader, known, _ := n.group.Leader()
+	switch {
+	case !known:
+		return nil, fmt.Errorf("%w: no leader is known", oncelog.ErrNotApplied)
+	case leader == n.group.Self:
+		// Raft keeps the slice, and the proposer may resend the command, so Raft gets a copy.
+		return n.propose(ctx, slices.Clone(command), leader)
+	default:
+		reply, err := n.client.Post(ctx, leader, rpc.MethodForward, command)
+		if err != nil {
+			return nil, err
+		}
+		return ingest.DecodeReply(reply)
+	}
+}
+
+// acceptForwarded serves MethodForward. If this node isn't the leader, the call fails: each command
+// is forwarded only once, so it can't go in circles.
+func (n *Node) acceptForwarded(ctx context.Context, command []byte) ([]byte, error) {
+	outcomes, err := n.propose(ctx, command, rpc.Caller(ctx))
+	return ingest.EncodeReply(outcomes, err)
+}
+
+// propose appends a command from a node to the Raft log. It rejects events if the disk is low on
+// space. It always accepts operations, because they are small, and revoking a token must work on a
+// full disk.
+func (n *Node) propose(ctx context.Context, command []byte, from uuid.UUID) ([]store.Outcome, error) {
+	b, err := checkBatchCommand(command, from)
+	if err != nil {
+		return nil, err
+	}
+	if err := n.disk.Err(); err != nil && len(b.Operations) == 0 {
+		return nil, err
+	}
+	if err := n.gate.Check(ctx, raftfsm.KindOf(command)); err != nil {
+		return nil, fmt.Errorf("%w: %w", oncelog.ErrNotApplied, err)
+	}
+	if slices.ContainsFunc(b.Operations, func(o raftfsm.Operation) bool { return o.Code == raftfsm.TakeLanes }) {
+		if command, err = n.prepareClaim(ctx, command, b); err != nil {
+			return nil, err
+		}
+	}
+	return n.sequencer.Submit(command)
+}
+
+// prepareClaim returns the command to log for a batch that claims events.
+func (n *Node) prepareClaim(ctx context.Context, command []byte, b raftfsm.Batch) ([]byte, error) {
+	if _, err := n.group.Leads(); err != nil {
+		return nil, err // before that, the state machine may not have applied a recovery
+	}
+	skip, err := n.consumers.MustSkipClaims(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", oncelog.ErrNotApplied, err)
+	}
+	if !skip {
+		return command, nil
+	}
+	b.Operations = slices.Insert(b.Operations, 0, raftfsm.NewSkipClaims())
+	return raftfsm.EncodeOperations(b), nil
+}
+
+// checkBatchCommand decodes a command that a node sent. It returns an error unless the command
+// contains one valid batch of that node. The sender has checked the command too, but a mistake
+// would be costly: a command that can't be decoded would stop every node, each time it starts, and
+// a batch in another node's name would use up the numbers of that node's session.
+func checkBatchCommand(command []byte, from uuid.UUID) (b raftfsm.Batch, err error) {
+	c, err := raftfsm.Decode(command)
+	if err != nil {
+		return b, fmt.Errorf("%w: %w", oncelog.ErrNotApplied, err)
+	}
+	if len(c.Batches) != 1 {
+		return b, fmt.Errorf("%w: a node sends one batch in a command", oncelog.ErrNotApplied)
+	}
+	b = c.Batches[0]
+	if b.Session.Node != from {
+		return b, fmt.Errorf("%w: a batch of node %s, sent by node %s", oncelog.ErrNotApplied, b.Session.Node, from)
+	}
+	if err := store.ValidateRecords(b.Records); err != nil {
+		return b, fmt.Errorf("%w: %w", oncelog.ErrNotApplied, err)
+	}
+	return b, nil
+}
+
+// renewSession returns a session later than the last one that the state machine has recorded for
+// this node.
+func (n *Node) renewSession() raftfsm.SessionID {
+	own := n.dir.Identity().NodeID
+	if err := n.dir.Update(func(s *datadir.Identity) { s.Outrun(n.group.FSM.Session(own)) }); err != nil {
+		n.fail(err)
+	}
+	return raftfsm.SessionID{Node: own, Run: n.dir.Identity().Session()}
+}

@@ -1,0 +1,67 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/oncelog/oncelog/node/consensus"
+	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/node/membership"
+)
+
+// These errors of [New] and [Verify] mean that a node can't use its data directory.
+var (
+	// ErrDirectoryInUse means that another process has the directory open.
+	ErrDirectoryInUse = datadir.ErrInUse
+	// ErrForeignDirectory means that the directory belongs to another node, another cluster or
+	// something else.
+	ErrForeignDirectory = datadir.ErrForeign
+	// ErrLeft means that the directory's node has left its cluster.
+	ErrLeft = datadir.ErrLeft
+	// ErrRecovery means that the node can't apply the peers.json file in the directory.
+	ErrRecovery = membership.ErrRecovery
+)
+
+// These errors of [New] mean that another running node has this node's id or name.
+var (
+	// ErrNameTaken means that another node of the cluster already uses the name.
+	ErrNameTaken = errors.New("the name is taken")
+	// ErrCloned means that another node has this node's id, because one data directory is a copy of
+	// the other. Both nodes would vote, and Raft would count two votes.
+	ErrCloned = membership.ErrCloned
+)
+
+// joinTimeout bounds a new node's wait for gossip to join.
+const joinTimeout = 5 * time.Second
+
+// checkIdentity returns an error if another node has this node's id or name, or if this node was
+// removed from its cluster. It runs before Raft starts, because such a node must not vote. Gossip
+// may be out of date, so checkIdentity also contacts the other node.
+func (n *Node) checkIdentity() error {
+	// A member knows the others' addresses without gossip, and its cluster may be waiting for its
+	// vote. So if another node hangs, a member hardly waits for gossip. The replies still get their
+	// whole timeout: a slow one may be all that keeps this node from voting with a reset disk.
+	gossipWait := joinTimeout
+	if n.dir.Identity().ClusterID != uuid.Nil {
+		gossipWait = consensus.RoundTimeout / 2
+	}
+	select {
+	case <-n.gossip.Asked():
+	case <-time.After(gossipWait):
+	}
+	if err := n.cluster.Twin.Check(context.Background()); err != nil {
+		return err
+	}
+	if err := n.cluster.CheckMember(context.Background(), n.config.DataDir); err != nil {
+		return err
+	}
+	holder, taken := n.gossip.NameTaken(n.config.Name)
+	if id, err := uuid.Parse(holder.ID); taken && err == nil && n.dialer.Answers(id, holder.RaftAddr) {
+		return fmt.Errorf("%w: %q is node %s at %s; choose another", ErrNameTaken, holder.Name, holder.ID, holder.RaftAddr)
+	}
+	return nil
+}

@@ -1,0 +1,111 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/google/uuid"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/consensus"
+	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/node/membership"
+	"github.com/oncelog/oncelog/node/metrics"
+	"github.com/oncelog/oncelog/node/raftlog"
+	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// openStores opens the store and the Raft log, and checks that they belong to this node.
+func (n *Node) openStores() (err error) {
+	if n.config.DiskReserve == 0 {
+		_, reserve, err := DiskRoom(n.config.DataDir)
+		if err != nil {
+			return err
+		}
+		n.config.DiskReserve = int64(reserve)
+	}
+	own := n.dir.Identity()
+	if err := checkParts(n.config.DataDir, own.ClusterID); err != nil {
+		return err
+	}
+	if n.group, err = openStores(n.config, own, n.metrics, n.fail); err != nil {
+		return err
+	}
+	n.undo = append(n.undo, n.group.CloseStores)
+	if c := n.group.FSM.Cluster(); !own.Owns(c, n.group.Store.Applied().Index) {
+		return fmt.Errorf("%w: its store belongs to cluster %s and its %s says %s", ErrForeignDirectory, c, datadir.IdentityFile, own.ClusterID)
+	}
+	if err := membership.Recover(n.group, n.config.DataDir, n.dir); err != nil {
+		return err
+	}
+	return n.group.LoadMembers()
+}
+
+// checkParts returns an error if part of a node's data is missing. A node without a cluster may not
+// have any data yet.
+func checkParts(dir string, cluster uuid.UUID) error {
+	for _, part := range []string{"store", raftlog.File} {
+		if _, err := os.Stat(filepath.Join(dir, part)); err != nil && cluster != uuid.Nil {
+			return fmt.Errorf("%w: the node belongs to cluster %s and has lost part of its data; start it again with an empty directory, and keep this one until the others have all events: %w",
+				oncelog.ErrCorrupt, cluster, err)
+		}
+	}
+	return nil
+}
+
+// openStores opens the store with its state machine, and the Raft log. If one of them fails later,
+// it calls fail.
+func openStores(c Config, own datadir.Identity, m *metrics.Metrics, fail func(error)) (g *consensus.Group, err error) {
+	g = &consensus.Group{Self: own.NodeID, Logger: c.Logger, StorePath: filepath.Join(c.DataDir, "store"), Fail: fail}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, g.CloseStores())
+		}
+	}()
+	_, tables := shareOfFiles(openFiles())
+	options := store.Options{
+		OpenTables:    tables,
+		CacheBytes:    c.CacheBytes,
+		FilterBytes:   c.FilterBytes,
+		MemTableBytes: c.MemTableBytes,
+		DiskReserve:   uint64(c.DiskReserve),
+		Logger:        c.Logger.With("component", "store"),
+		OnError:       fail,
+		OnStall:       m.Stalls.Record,
+	}
+	c.store(&options)
+	if g.Store, err = store.Open(g.StorePath, options); err != nil {
+		return g, withAdvice(err)
+	}
+	if g.FSM, err = raftfsm.New(g.Store, func(err error) { fail(withAdvice(err)) }); err != nil {
+		return g, withAdvice(err)
+	}
+	g.Truncation = raftlog.NewTruncation(c.SnapshotBytes, c.TrailingBytes)
+	g.Log, err = raftlog.Open(c.DataDir, raftlog.Options{
+		Fail: fail, Written: g.Truncation.Append, Took: m.LogWritten, Applied: g.Store.Applied, Disk: c.disk,
+	})
+	if err != nil {
+		return g, withAdvice(err)
+	}
+	if err := g.Log.Claim(own.NodeID, own.ClusterID); err != nil {
+		return g, err
+	}
+	if err := g.Log.Reconcile(); err != nil {
+		return g, err
+	}
+	return g, g.Truncation.Seed(g.Log, g.Store.Applied().Index)
+}
+
+// withAdvice adds instructions to an error about data whose format this program doesn't know.
+func withAdvice(err error) error {
+	switch {
+	case errors.Is(err, raftfsm.ErrBadCommand):
+		return fmt.Errorf("%w (if other nodes run a later program, start this one with it too)", err)
+	case errors.Is(err, store.ErrFormat):
+		return fmt.Errorf("%w (start the program that wrote it)", err)
+	}
+	return err
+}

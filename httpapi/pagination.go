@@ -104,7 +104,7 @@ func (s *Server) link(p params, q *oncelog.Query, last oncelog.Moment, relation 
 		p.values.Set("cursor", wire.Cursor(last))
 	}
 	path := ""
-	if s.cfg.Lineage != nil && !p.values.Has("log") { // see checkLog
+	if s.cfg.Lineage != nil && !p.values.Has("log") { // see checkPlace
 		path = "/events"
 	}
 	return "<" + path + "?" + p.values.Encode() + `>; rel="` + relation + `"`

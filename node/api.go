@@ -10,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/node/follow"
+	"github.com/oncelog/oncelog/node/pin"
 )
 
 // newAPI creates the HTTP API of this node, without serving it yet.
@@ -74,4 +75,12 @@ func (s service) Enqueue(ctx context.Context, events []oncelog.Event) error {
 		return err
 	}
 	return s.enqueue(events)
+}
+
+// The API only checks this at run time, and would respond with 404.
+var _ httpapi.Scanner = service{}
+
+// Scan implements [httpapi.Scanner].
+func (s service) Scan(ctx context.Context, a oncelog.Aggregation, use pin.UseTotals) error {
+	return s.aggregations.Run(ctx, a, use)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/node/pin"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -130,7 +130,7 @@ func (n *Node) prepare(ctx context.Context, c oncelog.Consistency) error {
 // lineage returns the logs that this log continues, oldest first, followed by this log. linked
 // reports whether the API of every node supports lineage. Nodes that haven't replied yet count as
 // supporting it.
-func (n *Node) lineage() (logs []httpapi.Ancestor, linked bool) {
+func (n *Node) lineage() (logs []pin.Ancestor, linked bool) {
 	// Read the cluster first: if it changes before the next read, it is the last of its own
 	// ancestors.
 	own, ancestors := n.group.FSM.Cluster(), n.group.FSM.Ancestors()
@@ -138,11 +138,11 @@ func (n *Node) lineage() (logs []httpapi.Ancestor, linked bool) {
 		return nil, false
 	}
 	for _, a := range ancestors {
-		logs = append(logs, httpapi.Ancestor{Log: a.Cluster.String(), Last: a.Events})
+		logs = append(logs, pin.Ancestor{Log: a.Cluster.String(), Last: a.Events})
 	}
 	linked = true
 	for _, a := range n.monitor.Answers() {
 		linked = linked && a.Lineage
 	}
-	return append(logs, httpapi.Ancestor{Log: own.String(), Last: math.MaxUint64}), linked
+	return append(logs, pin.Ancestor{Log: own.String(), Last: math.MaxUint64}), linked
 }

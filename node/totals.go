@@ -2,10 +2,9 @@ package node
 
 import (
 	"context"
-	"iter"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/node/pin"
 )
 
 // Aggregate returns exact totals of the stored events. It scans them, which only ctx limits.
@@ -14,13 +13,24 @@ import (
 // much memory, an [oncelog.ErrQueueFull] if other aggregations are using that memory, an
 // [oncelog.ErrUnexpectedCount], an [oncelog.ErrCursorAhead], or one of those of [Node.Events].
 func (n *Node) Aggregate(ctx context.Context, a oncelog.Aggregation, c oncelog.Consistency) (oncelog.Totals, error) {
-	return n.api.Aggregate(ctx, a, c)
+	return pin.Aggregate(ctx, localLog{n}, a, c)
 }
 
-// The API only checks this at run time, and would respond with 404.
-var _ httpapi.Scanner = service{}
+// localLog implements [pin.Log] with this node's store.
+type localLog struct{ n *Node }
 
-// Scan implements [httpapi.Scanner].
-func (s service) Scan(ctx context.Context, a oncelog.Aggregation, use func(oncelog.Totals, iter.Seq[oncelog.Row]) error) error {
-	return s.aggregations.Run(ctx, a, use)
+func (l localLog) Newest(ctx context.Context, c oncelog.Consistency) (uint64, error) {
+	if err := l.n.prepare(ctx, c); err != nil {
+		return 0, err
+	}
+	return l.n.group.Store.LastID(), nil
+}
+
+func (l localLog) Lineage() pin.Lineage {
+	lineage, _ := l.n.lineage()
+	return lineage
+}
+
+func (l localLog) Scan(ctx context.Context, a oncelog.Aggregation, use pin.UseTotals) error {
+	return l.n.aggregations.Run(ctx, a, use)
 }

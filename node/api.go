@@ -15,25 +15,41 @@ import (
 
 // newAPI creates the HTTP API of this node, without serving it yet.
 func (n *Node) newAPI() (*httpapi.Server, error) {
-	access := httpapi.Access{TLS: n.credentials.APITLS(append([]string{n.Addr(), n.config.HTTPAddr}, n.apiNames()...))}
+	files := openFiles()
+	most, _ := shareOfFiles(files)
+	if most < maxConnections {
+		n.config.Logger.Warn("few open files are allowed, and so few connections: raise LimitNOFILE or ulimit -n",
+			"files", files, "connections", most)
+	}
+	return httpapi.New(httpapi.Config{
+		Log:            service{n, &follow.Waiter{Store: n.group.Store, Raft: n.group.Raft}},
+		Consumers:      n.consumers,
+		Schemas:        n,
+		Eraser:         n,
+		Lineage:        n.lineage,
+		Node:           n.config.Name,
+		Addr:           n.Addr(),
+		Names:          n.apiNames(),
+		Access:         n.apiAccess(),
+		Metrics:        n.metrics.Handler(),
+		OnInvalid:      n.metrics.Publish.Invalid,
+		Inboxes:        n.config.Inboxes,
+		Logger:         n.config.Logger.With("component", "api"),
+		Audit:          n.config.Logger.With("component", "audit"),
+		RequestTimeout: n.config.RequestTimeout,
+		MaxConnections: most,
+	})
+}
+
+// apiAccess returns who may use the API. Without a secret, that is everyone.
+func (n *Node) apiAccess() httpapi.Access {
+	hosts := append([]string{n.Addr(), n.config.HTTPAddr}, n.apiNames()...)
+	access := httpapi.Access{TLS: n.credentials.APITLS(hosts)}
 	if n.credentials != nil {
 		access.IsRoot, access.Tokens, access.Insecure = n.credentials.IsRoot, n.tokens, n.credentials.Insecure()
 		access.SessionKeys, access.Accepted = n.credentials.SessionKeys, n.credentials.Accepted
 	}
-	files := openFiles()
-	most, _ := shareOfFiles(files)
-	if most < maxConnections {
-		n.config.Logger.Warn("few open files are allowed, and so few connections: raise LimitNOFILE or ulimit -n", "files", files, "connections", most)
-	}
-	return httpapi.New(httpapi.Config{
-		MaxConnections: most,
-		Consumers:      n.consumers,
-		Schemas:        n,
-		Eraser:         n,
-		OnInvalid:      n.metrics.Publish.Invalid,
-		Log:            service{n, &follow.Waiter{Store: n.group.Store, Raft: n.group.Raft}}, Lineage: n.lineage, Node: n.config.Name, Addr: n.Addr(), Names: n.apiNames(), RequestTimeout: n.config.RequestTimeout,
-		Access: access, Logger: n.config.Logger.With("component", "api"), Audit: n.config.Logger.With("component", "audit"), Metrics: n.metrics.Handler(), Inboxes: n.config.Inboxes,
-	})
+	return access
 }
 
 // apiNames returns the configured names, plus the machine's name if it is a valid host name.
@@ -66,6 +82,10 @@ func (s service) IsLeader() bool { return s.group.State() == raft.Leader }
 
 // Publish implements [httpapi.Publisher].
 func (s service) Publish(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
+	if httpapi.IsWebhook(ctx) {
+		// Schemas don't apply: the sender can't fix the payload, and often doesn't retry.
+		return s.storeEvents(ctx, events)
+	}
 	return s.publish(ctx, events)
 }
 

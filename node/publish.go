@@ -46,15 +46,22 @@ func (n *Node) PublishBatch(ctx context.Context, events []oncelog.Event) ([]once
 	return n.publish(ctx, checked)
 }
 
-// publish is PublishBatch for valid events. Once the events are queued, publish clears the slice.
-// The queue holds them in their stored form, so memory would otherwise contain them twice.
-func (n *Node) publish(ctx context.Context, events []oncelog.Event) (receipts []oncelog.Receipt, err error) {
-	ctx, cancel := n.withTimeout(ctx)
+// publish is PublishBatch for events whose fields are valid.
+func (n *Node) publish(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
+	ctx, cancel := n.withTimeout(ctx) // one timeout covers both steps
 	defer cancel()
-	deadline, _ := ctx.Deadline()
 	if err := n.checkSchemas(ctx, events); err != nil {
 		return nil, err
 	}
+	return n.storeEvents(ctx, events)
+}
+
+// storeEvents is publish without the check of schemas. Once the events are queued, it clears the
+// slice. The queue holds them in their stored form, so memory would otherwise contain them twice.
+func (n *Node) storeEvents(ctx context.Context, events []oncelog.Event) (receipts []oncelog.Receipt, err error) {
+	ctx, cancel := n.withTimeout(ctx)
+	defer cancel()
+	deadline, _ := ctx.Deadline()
 	if err := n.topics.Check(events); err != nil {
 		return nil, err
 	}
@@ -84,7 +91,8 @@ func partError(err error, stored, all int) error {
 	if stored == 0 {
 		return err
 	}
-	return fmt.Errorf("%w: the first %d of %d events are stored; continue after them, or send all of them again: %s", oncelog.ErrOutcomeUnknown, stored, all, err.Error())
+	return fmt.Errorf("%w: the first %d of %d events are stored; continue after them, or send all of them again: %s",
+		oncelog.ErrOutcomeUnknown, stored, all, err.Error())
 }
 
 // enqueue queues valid events without waiting until they are stored. They are stored later, unless

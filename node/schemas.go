@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/node/internal/schemas"
 	"github.com/oncelog/oncelog/node/rpc"
 )
@@ -36,9 +35,6 @@ func (n *Node) watchSchemas() {
 
 // checkSchemas returns an error if new events don't match their schemas.
 func (n *Node) checkSchemas(ctx context.Context, events []oncelog.Event) error {
-	if httpapi.IsWebhook(ctx) {
-		return nil // the sender can't fix the payload, and often doesn't retry
-	}
 	if n.schemas.Incomplete.Load() {
 		if err := n.takesEvents(); err != nil {
 			return err // catching up would hide this reason

@@ -11,6 +11,7 @@ FUZZTIME ?= 30s
 BENCH ?=
 BENCHTIME ?= 1s
 CASES ?= 1000
+COUNT ?= 20
 MINUTES ?= 5
 KILLS ?= 30
 PAUSES ?= 5
@@ -61,15 +62,18 @@ compose-down: ## stop the containers; their data stays for the next "make compos
 test: ## the tests, except the long ones
 	go test -vet=off -pgo=off -count=1 -parallel 8 -timeout 20m ./...
 
+# The tag adds the long tests to the others, so -run names the tests of the files that need it.
 .PHONY: test-long
+test-long: IGNORED = $(shell go list -f '{{range .IgnoredGoFiles}}{{$$.Dir}}/{{.}} {{end}}' ./...)
+test-long: FILES = $(shell grep -l '^//go:build long' $(IGNORED))
+test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6- | paste -sd'|' -)
 test-long: ## the long tests
-	go test -vet=off -pgo=off -count=1 -timeout 40m -run "^($$(.ci/marked long | cut -d' ' -f2 | paste -sd'|' -))$$" \
-		$$(.ci/marked long | cut -d' ' -f1 | uniq)
+	@go test -tags long -vet=off -pgo=off -count=1 -timeout 40m -run '^($(NAMES))$$' $(sort $(dir $(FILES)))
 
 # The nodes of package cluster are separate programs, which the detector doesn't see.
 .PHONY: race
 race: ## the tests of what runs in one process, with the race detector; it needs a C compiler
-	CGO_ENABLED=1 GORACE=suppressions=$(CURDIR)/.ci/race-suppressions go test -race -vet=off -pgo=off -count=1 -parallel 4 -timeout 40m -run . $$(go list ./... | grep -v /cluster)
+	CGO_ENABLED=1 GORACE=suppressions=$(CURDIR)/.ci/race-suppressions go test -race -vet=off -pgo=off -count=1 -parallel 4 -timeout 40m $$(go list ./... | grep -v /cluster)
 
 # Only compiles, so that "make race" can start sooner.
 .PHONY: race-build
@@ -100,20 +104,20 @@ fixture: ## a data directory of format FORMAT (1) for the tests of later version
 
 .PHONY: chaos
 chaos: ## the nemesis: faults by chance under load, MINUTES long (5), again with SEED=, some with ONLY=disk
-	ONCELOG_SEED=$(SEED) ONCELOG_MINUTES=$(MINUTES) ONCELOG_ONLY='$(ONLY)' go test ./cluster -run '^TestNemesis$$' -count=1 -v -timeout 0
+	ONCELOG_SEED=$(SEED) ONCELOG_MINUTES=$(MINUTES) ONCELOG_ONLY='$(ONLY)' go test -tags long ./cluster -run '^TestNemesis$$' -count=1 -v -timeout 0
 
 .PHONY: faults
-faults: ## the tests of all faults, COUNT times each (20); some with ONLY=Clock
-	@COUNT="$(COUNT)" ONLY="$(ONLY)" .ci/faults
+faults: ## the tests of nodes and their parts, COUNT times each (20); some with ONLY=Clock
+	go test -tags long -vet=off -pgo=off -count=$(COUNT) -timeout 0 -run '$(ONLY)' ./cluster ./gossip ./node/... ./raftfsm/...
 
 .PHONY: failover
 failover: ## what a lost leader costs: KILLS (30), PAUSES (5), ROLLS (5), PROFILE (default); tables, and JSON in REPORT (bin/failover)
 	ONCELOG_KILLS=$(KILLS) ONCELOG_PAUSES=$(PAUSES) ONCELOG_ROLLS=$(ROLLS) ONCELOG_RAFT_PROFILE=$(PROFILE) ONCELOG_REPORT=$(abspath $(REPORT)) \
-		go test ./cluster -run '^(TestLeaderKilledAgainAndAgain|TestLeaderPausedAgainAndAgain|TestRollingRestart)$$' -count=1 -v -timeout 0
+		go test -tags long ./cluster -run '^(TestLeaderKilledAgainAndAgain|TestLeaderPausedAgainAndAgain|TestRollingRestart)$$' -count=1 -v -timeout 0
 
 .PHONY: saturate
 saturate: ## no election in MINUTES (5) of more load than the machine can take, PROFILE (default)
-	ONCELOG_SATURATED=$(MINUTES)m ONCELOG_RAFT_PROFILE=$(PROFILE) go test ./cluster -run '^TestSaturatedNodesKeepTheirLeader$$' -count=1 -v -timeout 0
+	ONCELOG_SATURATED=$(MINUTES)m ONCELOG_RAFT_PROFILE=$(PROFILE) go test -tags long ./cluster -run '^TestSaturatedNodesKeepTheirLeader$$' -count=1 -v -timeout 0
 
 .PHONY: lint
 lint: ## the linter, at its pinned version

@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -21,7 +23,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/rpc"
 	"github.com/oncelog/oncelog/node/security"
-	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/node/transport"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -253,7 +254,6 @@ func aliveMessage(m oncelog.Member, cluster, raftAddr string) []byte {
 // Anyone who reaches the ports of a cluster without a secret can destroy it. With a secret, the
 // same attacks must fail, both in plain text and with another cluster's secret.
 func TestAttacksNeedTheSecret(t *testing.T) {
-	testenv.Long(t)
 	viewOf := func(t *testing.T, c *Cluster) oncelog.Cluster {
 		t.Helper()
 		_, err := c.nodes[0].Client().Publish(t.Context(), anEvent("before", "the attack"))

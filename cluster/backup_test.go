@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -11,18 +13,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/backup"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // Takes a backup while events are published. A new cluster of three nodes that starts from the
 // backup must have every event that was acknowledged before, under the same id, and must recognize
 // it as a duplicate.
 func TestBackupUnderLoadBecomesANewCluster(t *testing.T) {
-	testenv.Long(t)
 	c := processes(t)
 	all, err := c.Client()
 	require.NoError(t, err)
@@ -77,28 +76,6 @@ func TestBackupUnderLoadBecomesANewCluster(t *testing.T) {
 		_, err := node.Verify(n.Dir())
 		require.NoError(t, err)
 	}
-}
-
-// restore starts a cluster of three nodes, whose first node has the content of a backup.
-func restore(t *testing.T, path string, info backup.Info) *Cluster {
-	t.Helper()
-	f, err := backup.Open(t.Context(), path)
-	require.NoError(t, err)
-	require.Equal(t, info, f.Info)
-	dir := t.TempDir()
-	_, err = f.Restore(filepath.Join(dir, "n1"), "n1")
-	require.NoError(t, err)
-	require.NoError(t, f.Close())
-	c, err := StartProcesses(t.Context(), nodetest.Program(t), Options{Timeout: patience, Dir: dir})
-	require.NoError(t, err)
-	closeLater(t, c)
-	stats, err := c.WaitCaughtUp(t.Context())
-	require.NoError(t, err)
-	for _, s := range stats {
-		require.Equal(t, info.Events, s.Unique, s.Node)
-		require.Equal(t, info.Received, s.Received, s.Node)
-	}
-	return c
 }
 
 func numbered(id string) oncelog.Event {

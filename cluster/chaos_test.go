@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -20,7 +22,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/loadgen"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // Variables that configure a run with random faults. Without them, the run is short and its seed is
@@ -60,12 +61,9 @@ func chaosTime(t *testing.T) time.Duration {
 // All faults, in random order, on a cluster of processes under load, while events are erased. The
 // responses to all clients must be possible for a single log that stores each event once. At the
 // end, the nodes must have stored exactly that log, and no file may contain an erased event.
-//
-//test:fault
 func TestNemesis(t *testing.T) {
-	testenv.Long(t)
 	seed, length := chaosSeed(t), chaosTime(t)
-	t.Logf("repeat with: %s=%d %s=%.2g go test ./cluster -run '^TestNemesis$' -count=1 -v -timeout 0",
+	t.Logf("repeat with: %s=%d %s=%.2g go test -tags long ./cluster -run '^TestNemesis$' -count=1 -v -timeout 0",
 		seedVariable, seed, minutesVariable, length.Minutes())
 	ch := newChaos(t, seed)
 	if only := os.Getenv(onlyVariable); only != "" {
@@ -84,10 +82,7 @@ func TestNemesis(t *testing.T) {
 
 // The checks of the history must find stale reads. This test records stale reads as linearizable,
 // while one node is paused and another is cut off.
-//
-//test:fault
 func TestStaleReadsAreFound(t *testing.T) {
-	testenv.Long(t)
 	ch := newChaos(t, chaosSeed(t))
 	ch.traffic.reads, ch.traffic.patiences = oncelog.Stale, ch.traffic.patiences[:2]
 	ch.underLoad(t, func(ctx context.Context) {

@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -20,23 +22,8 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/httpapi/wire"
-	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm"
 )
-
-// walkFiles calls visit with each file below a directory. It skips files that are deleted in the
-// meantime.
-func walkFiles(dir string, visit func(path string, d fs.DirEntry) error) error {
-	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.Type().IsRegular() {
-			err = visit(path, d)
-		}
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		return err
-	})
-}
 
 // filesWith returns the files below a directory that contain a text, like grep -rl.
 func filesWith(t *testing.T, dir, text string) (found []string) {
@@ -49,14 +36,6 @@ func filesWith(t *testing.T, dir, text string) (found []string) {
 		return err
 	}))
 	return found
-}
-
-// pending returns the nodes that are pending, or an error.
-func (c *Cluster) pending(ctx context.Context) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	e, err := c.Alive()[0].Client().Erasures(ctx)
-	return e.Pending, err
 }
 
 func (c *Cluster) awaitPurged(tb testing.TB) {
@@ -73,7 +52,6 @@ func (c *Cluster) awaitPurged(tb testing.TB) {
 // A password is published, quoted by a worker, and erased while one node is down. All nodes are
 // killed during their purges.
 func TestAnErasedPasswordIsInNoFile(t *testing.T) {
-	testenv.Long(t)
 	t.Parallel()
 	nodetest.SkipShort(t)
 	c, ctx, backups := processes(t), t.Context(), t.TempDir()
@@ -162,8 +140,6 @@ func failWith(t *testing.T, n *Node, topic, reason string) {
 // was used, the earlier version must refuse the directory, because it would ignore schemas and
 // erasures.
 func TestErasuresAndSchemasWaitForTheLastUpgrade(t *testing.T) {
-	testenv.Long(t)
-	nodetest.SkipShort(t)
 	if _, err := git(t.Context(), "..", "cat-file", "-e", beforeFences); err != nil {
 		t.Skipf("needs the whole history: %v", err)
 	}

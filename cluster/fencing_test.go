@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -20,7 +22,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // drillsVariable is how many times the power fails after a drill.
@@ -82,10 +83,7 @@ func (l *writtenLog) awaitStored(t *testing.T, id string, held *ledger) {
 
 // Someone restores a backup as a drill, without a cluster name. The copy steps back, and is left
 // running. Then the power fails again and again, and the machines boot in any order.
-//
-//test:fault
 func TestAForgottenDrillNeverStopsProduction(t *testing.T) {
-	testenv.Long(t)
 	t.Parallel()
 	production := &writtenLog{Cluster: processes(t)}
 	seed := chaosSeed(t)
@@ -123,10 +121,7 @@ func TestAForgottenDrillNeverStopsProduction(t *testing.T) {
 
 // The old machines are back and refuse events. Then a second node joins the restored log over a
 // slow link. While it copies, its store knows nothing about the log's origins.
-//
-//test:fault
 func TestOldMachinesStayFencedWhileANodeCopies(t *testing.T) {
-	testenv.Long(t)
 	t.Parallel()
 	ctx, old := t.Context(), &writtenLog{Cluster: processes(t)}
 	large := anEvent("large", "")
@@ -186,10 +181,7 @@ func randomText(size int) string {
 
 // A copy accepts events while production is off, so production yields when it starts. It explains
 // why, and a person lets it continue after all.
-//
-//test:fault
 func TestAPersonLetsAFencedLogContinue(t *testing.T) {
-	testenv.Long(t)
 	t.Parallel()
 	ctx, production := t.Context(), &writtenLog{Cluster: processes(t)}
 	held, elsewhere := production.publishSome(t, "before the backup"), newLedger()

@@ -9,8 +9,6 @@ import (
 
 // Kills followers under load, one after another. Clients of the other nodes, which never retry,
 // must not see an error. The leader stays leader, and every event is counted exactly once.
-//
-//test:fault
 func TestFollowerKilledAgainAndAgain(t *testing.T) {
 	c := processes(t)
 	const kills, between = 4, 400

@@ -16,8 +16,6 @@ import (
 // Two clusters are configured with each other's addresses by mistake, and a node of one cluster
 // starts at the addresses of a node of the other. Neither cluster may accept a node of the other,
 // and all members must keep their votes.
-//
-//test:fault
 func TestAForeignClusterChangesNothing(t *testing.T) {
 	t.Parallel()
 	ours := processes(t)
@@ -112,8 +110,6 @@ func requireMembers(t *testing.T, c *Cluster, before oncelog.Cluster) {
 
 // Two nodes are started with each other's directories. Both must refuse to start, and must not
 // change anything. With their own directories, they must start again.
-//
-//test:fault
 func TestSwappedDirectoriesAreRefused(t *testing.T) {
 	t.Parallel()
 	c := processes(t)

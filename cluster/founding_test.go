@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -14,7 +16,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // foundingsVariable is the number of clusters to create.
@@ -23,10 +24,7 @@ const foundingsVariable = "ONCELOG_FOUNDINGS"
 // Nodes start in random order, with pauses. One node is cut off, another loses its data before it
 // has joined a cluster, and each is killed while they found the cluster. There must never be more
 // than one cluster.
-//
-//test:fault
 func TestNeverTwoClusters(t *testing.T) {
-	testenv.Long(t)
 	t.Parallel()
 	seed := chaosSeed(t)
 	t.Logf("seed %d", seed)

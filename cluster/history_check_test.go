@@ -87,7 +87,6 @@ func TestHistoriesOfALog(t *testing.T) {
 	}
 }
 
-//test:fault
 func TestHistoriesThatNoLogCanHave(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -172,8 +171,6 @@ func TestHistoriesThatNoLogCanHave(t *testing.T) {
 
 // The history of a simulated log must pass, even if some responses are lost. With a single wrong
 // response, it must fail.
-//
-//test:fault
 func TestHistoriesOfASimulatedLog(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(60) {

@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -18,7 +20,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/loadgen"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 const (
@@ -151,10 +152,7 @@ func requireSound(t *testing.T, c *Cluster) {
 // All nodes get malformed input, compressed bombs and thousands of unused connections while events
 // are published. Each time, the publishers must make progress and lose nothing. No node may end or
 // use too much memory.
-//
-//test:fault
 func TestHostileInput(t *testing.T) {
-	testenv.Long(t)
 	c := processes(t)
 	tr := newTrial(t, c, func(cfg *loadgen.Config) {
 		steady(cfg)

@@ -30,7 +30,6 @@ func restartWithout(tb testing.TB, c *Cluster, hangs bool) time.Duration {
 	return took
 }
 
-//test:fault
 func TestTwoNodesRestartWhileTheThirdHangs(t *testing.T) {
 	t.Parallel()
 	c := processes(t)

@@ -27,7 +27,6 @@ func anEvent(topic, id string) oncelog.Event {
 	return oncelog.Event{Topic: topic, EventID: id, Source: "test", Timestamp: time.Unix(0, 0), Payload: []byte(`{}`)}
 }
 
-//test:fault
 func TestAnyStartOrderFoundsOneCluster(t *testing.T) {
 	t.Parallel()
 	nodetest.SkipShort(t)

@@ -149,7 +149,6 @@ func TestLoadIsExact(t *testing.T) {
 	}
 }
 
-//test:fault
 func TestLeaderKilledInMidLoad(t *testing.T) {
 	c := processes(t)
 	// The requests are small and slow enough that the leader is killed while the load is running.

@@ -16,6 +16,8 @@ import (
 const (
 	binaryVariable = "CLUSTER_TEST_BINARY"
 	parentVariable = "CLUSTER_TEST_PARENT_DIR"
+	// busyVariable makes this program do nothing but use CPU time.
+	busyVariable = "CLUSTER_TEST_BUSY"
 )
 
 // patience is the timeout of clusters in tests. A busy machine may need more than the default to
@@ -57,4 +59,10 @@ func closeLater(t *testing.T, c *Cluster) {
 		}
 		require.NoError(t, c.Close())
 	})
+}
+
+// beBusy uses CPU time until the process is killed.
+func beBusy() {
+	for n := uint64(1); n != 0; n++ {
+	}
 }

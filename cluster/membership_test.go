@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -13,16 +15,12 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // Two nodes join a cluster of three under load, and leave it again, one of them as leader. Clients
 // of the original three nodes, which never retry, must not see an error, and every event must be
 // counted exactly once.
-//
-//test:fault
 func TestThreeNodesBecomeFiveAndThreeAgain(t *testing.T) {
-	testenv.Long(t)
 	t.Parallel()
 	ctx := t.Context()
 	c, err := StartProcesses(ctx, nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir(), Joiners: 2})
@@ -86,17 +84,6 @@ func requireVoters(t *testing.T, c *Cluster, by []*Node, want int) {
 			}
 			return err
 		})
-	}))
-}
-
-// awaitStopped waits until a node has stopped on its own.
-func (c *Cluster) awaitStopped(t *testing.T, n *Node) {
-	t.Helper()
-	require.NoError(t, c.Await(t.Context(), n.Name()+" to stop", func(context.Context) error {
-		if n.running() {
-			return fmt.Errorf("%s runs", n)
-		}
-		return nil
 	}))
 }
 

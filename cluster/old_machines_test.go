@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -16,7 +18,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // restoresVariable is how many times a backup is restored next to old machines.
@@ -28,11 +29,7 @@ const restoresVariable = "ONCELOG_RESTORES"
 //
 // Logs can only notice each other while both run. So a node of the restored log must be running by
 // the time that a majority of the old machines is.
-//
-//test:fault
 func TestRestoreNextToOldMachines(t *testing.T) {
-	testenv.Long(t)
-	nodetest.SkipShort(t)
 	seed := chaosSeed(t)
 	t.Logf("repeat with: %s=%d", seedVariable, seed)
 	for i := range numberFrom(t, restoresVariable, 1) {

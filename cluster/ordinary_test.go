@@ -18,8 +18,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // ordinary is a group of HTTP clients that know nothing about oncelog. They keep their connections
@@ -211,8 +209,3 @@ func rollUnderOrdinaryClients(t *testing.T, clients, rolls int) {
 }
 
 func TestOrdinaryClientsNoticeNoRestart(t *testing.T) { rollUnderOrdinaryClients(t, 10, 1) }
-
-func TestManyOrdinaryClientsNoticeNoRestart(t *testing.T) {
-	testenv.Long(t)
-	rollUnderOrdinaryClients(t, 50, 2)
-}

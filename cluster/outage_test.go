@@ -1,4 +1,4 @@
-//go:build unix
+//go:build long && unix
 
 package cluster
 
@@ -24,7 +24,6 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // outageVariable is how long the database is locked, and outageEventsVariable is the number of
@@ -42,7 +41,6 @@ const countEvent = `WITH recorded AS (INSERT INTO oncelog_effects VALUES ($1, $2
 // event must have its effect once afterwards, and none may be dead-lettered. This applies to a Go
 // program, a command, and a webhook receiver.
 func TestWorkersOutliveAnOutage(t *testing.T) {
-	testenv.Long(t)
 	outage, events := 20*time.Second, 200
 	if text := os.Getenv(outageVariable); text != "" {
 		var err error

@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -7,9 +9,6 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -18,74 +17,11 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
-	"github.com/oncelog/oncelog/node"
-	"github.com/oncelog/oncelog/node/testenv"
 )
-
-// What the view Events shows.
-var (
-	eventCount = browsertest.Text("#summary b")
-	totalRows  = browsertest.Rows("#totals tbody tr")
-	eventRows  = browsertest.Rows("#list-rows tr")
-	notice     = browsertest.Text("#trouble")
-)
-
-const (
-	listedEvents = `document.getElementById('list-rows').rows.length`
-	chartName    = "Chart. The arrow keys move between its bars, and Enter narrows the time range to a bar."
-)
-
-// startForPage starts a cluster for a test with a browser.
-func startForPage(t *testing.T, o Options) *Cluster {
-	t.Helper()
-	browsertest.Chromium(t)
-	o.Timeout, o.Dir = patience, t.TempDir()
-	if o.Nodes > 1 {
-		o.RaftProfile = node.RaftSlow // A browser uses enough CPU time to cause an election.
-	}
-	c, err := StartProcesses(t.Context(), nodetest.Program(t), o)
-	require.NoError(t, err)
-	closeLater(t, c)
-	return c
-}
-
-// shellOutput runs a command line of oncelog against a node, and returns its standard output.
-func shellOutput(t *testing.T, n *Node, line string) string {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "sh", "-c", line)
-	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(nodetest.Program(t))+":"+os.Getenv("PATH"), "ONCELOG_TARGETS="+n.URL())
-	var messages strings.Builder
-	cmd.Stderr = &messages
-	out, err := cmd.Output()
-	require.NoError(t, err, "%s: %s", line, &messages)
-	return string(out)
-}
-
-// publishPayloads publishes one event for each payload.
-func publishPayloads(t *testing.T, n *Node, topic string, payloads ...string) {
-	t.Helper()
-	var events []oncelog.Event
-	for _, payload := range payloads {
-		id := fmt.Sprint(time.Now().UnixNano(), "-", len(events))
-		events = append(events, oncelog.Event{Topic: topic, EventID: id, Source: "test", Timestamp: time.Now(), Payload: []byte(payload)})
-	}
-	_, err := n.Client().PublishBatch(t.Context(), events)
-	require.NoError(t, err)
-}
-
-// awaitAnswer waits until the view Events has answered a question whose URL contains part.
-func awaitAnswer(page *browsertest.Page, part string) {
-	// The view learns of a new URL in a later task, which the timeout lets go first.
-	page.Await(fmt.Sprintf(`decodeURIComponent(location.hash).includes(%q) && await new Promise((resolve) => setTimeout(resolve, 20, true)) &&
-		document.getElementById('totals-part').ariaBusy === 'false' && !document.querySelector('[aria-busy="true"]')`, part), "true")
-}
 
 // TestPageShowsEvents starts with an empty log, fills it as the page suggests, and asks it questions.
 func TestPageShowsEvents(t *testing.T) {
-	testenv.Long(t)
 	c := startForPage(t, Options{Nodes: 2})
 	first, second := c.nodes[0], c.nodes[1]
 	home := browsertest.Open(t, first.URL())
@@ -274,20 +210,6 @@ func watchLive(t *testing.T, home *browsertest.Page, n *Node) {
 	page.Click("Update the chart")
 	page.Await(totals, `b 0\.2; .*`)
 	require.Empty(t, page.Messages())
-}
-
-// requireNoRescan requires that there are requests for events or totals, and that each starts at a
-// position.
-func requireNoRescan(t *testing.T, requests []string) {
-	t.Helper()
-	reads := 0
-	for _, request := range requests {
-		if strings.Contains(request, "/events?") || strings.Contains(request, "/aggregate?") {
-			require.Regexp(t, `[?&]after=[1-9]`, request)
-			reads++
-		}
-	}
-	require.NotZero(t, reads)
 }
 
 // askSlowly opens the page under a prefix, through a proxy that never answers one of the questions.

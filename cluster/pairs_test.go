@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -8,8 +10,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // healTime limits how long the nodes may take to be ready after the links are healed.
@@ -17,10 +17,7 @@ const healTime = 30 * time.Second
 
 // Cuts off each pair of nodes from each other, in both directions and in one, while the third node
 // reaches both. The nodes that the leader reaches must always accept events.
-//
-//test:fault
 func TestEachPairCutOff(t *testing.T) {
-	testenv.Long(t)
 	ch := newChaos(t, chaosSeed(t))
 	links, err := ch.cluster.Links(t.Context())
 	require.NoError(t, err)

@@ -30,8 +30,6 @@ func linked(t *testing.T) (*Cluster, *Links) {
 }
 
 // Cuts off the leader from both followers, in both directions or in one.
-//
-//test:fault
 func TestLeaderCutOff(t *testing.T) {
 	c, links := linked(t)
 	for name, fault := range map[string]func(*Links, *Node){
@@ -176,8 +174,6 @@ func (l *cutOff) requireAckAfterAll(t *testing.T) {
 
 // The leader's replies to forwarded batches are lost after it has applied the batches. The
 // followers then resend them. No event may be lost or counted twice.
-//
-//test:fault
 func TestRepliesLostAfterTheCommit(t *testing.T) {
 	c, links := linked(t)
 	tr := newTrialOnce(t, c, c.nodes, func(cfg *loadgen.Config) {

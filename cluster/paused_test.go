@@ -16,8 +16,6 @@ import (
 // A leader is paused, and the others elect a new one. Reads that were sent to the paused leader
 // wait in its sockets until it resumes. It then still believes that it's the leader, but none of
 // its responses may be stale.
-//
-//test:fault
 func TestReadsOfAPausedLeaderAreNotFromThePast(t *testing.T) {
 	c := processes(t)
 	for round := range 2 {

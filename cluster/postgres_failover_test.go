@@ -1,4 +1,4 @@
-//go:build unix
+//go:build long && unix
 
 package cluster
 
@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // newReplicatedShop returns a shop whose four workers, of two consumers, share three connections of
@@ -32,7 +31,6 @@ func (s *shop) effects(server *postgrestest.Server) int {
 // Writes 100,000 payments through PgBouncer. The primary is killed under load, and its synchronous
 // replica takes over.
 func TestPaymentsSurviveAFailover(t *testing.T) {
-	testenv.Long(t)
 	const payments = 100_000
 	s, pooler, replica := newReplicatedShop(t)
 	s.database.Set("synchronous_standby_names", "*")
@@ -60,7 +58,6 @@ func TestPaymentsSurviveAFailover(t *testing.T) {
 // behind takes over. No worker of the balances survives that, so only the database knows what it
 // lacks.
 func TestPaymentsSurviveAReplicaThatIsBehind(t *testing.T) {
-	testenv.Long(t)
 	const payments = 100_000
 	s, pooler, replica := newReplicatedShop(t)
 	s.open()
@@ -82,4 +79,10 @@ func TestPaymentsSurviveAReplicaThatIsBehind(t *testing.T) {
 	s.pay(payments)
 	s.finish()
 	t.Logf("the replica had %d of at least %d acknowledged payments", had, payments/2)
+}
+
+// Writes 100,000 payments into PostgreSQL. The leader, a worker and PostgreSQL are killed again and
+// again, and the cluster is restored from a backup.
+func TestPaymentsCountOnceWhateverDies(t *testing.T) {
+	countPayments(t, 100_000, 4, true)
 }

@@ -22,20 +22,12 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node/backup"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // This is the short version of the next test, without the backup.
 func TestPaymentsCountOnce(t *testing.T) {
 	t.Parallel()
 	countPayments(t, 3000, 1, false)
-}
-
-// Writes 100,000 payments into PostgreSQL. The leader, a worker and PostgreSQL are killed again and
-// again, and the cluster is restored from a backup.
-func TestPaymentsCountOnceWhateverDies(t *testing.T) {
-	testenv.Long(t)
-	countPayments(t, 100_000, 4, true)
 }
 
 // example is the directory with the tables and the statement that count payments.

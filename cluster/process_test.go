@@ -19,7 +19,6 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 )
 
-//test:fault
 func TestPausedLeaderIsReplacedAndFollows(t *testing.T) {
 	t.Parallel()
 	c := processes(t)

@@ -60,8 +60,6 @@ func accessTo(t *testing.T, c *Cluster) []string {
 
 // What these programs publish must be stored once, even if the leader is killed. If events are
 // refused, the programs must report them and store the others.
-//
-//test:fault
 func TestPublishersInOtherLanguages(t *testing.T) {
 	t.Parallel()
 	const events = 10_000
@@ -121,8 +119,6 @@ func TestPublishersInOtherLanguages(t *testing.T) {
 
 // After a temporary error or a lost connection, the program must send the same events to the next
 // node, but not earlier than the response allows. After any other error, it must exit.
-//
-//test:fault
 func TestPublishersTryAgain(t *testing.T) {
 	t.Parallel()
 	const receipt = `{"status":"stored","topic":"a","event_id":"1","id":1}` + "\n"

@@ -130,8 +130,6 @@ func requireAllOnce(t *testing.T, c *Cluster, raced []racing) {
 }
 
 // Sends each event to all three nodes at the same time, while the leader changes.
-//
-//test:fault
 func TestOneIDAtThreeNodesThroughALeaderChange(t *testing.T) {
 	c, links := linked(t)
 	var moved time.Time

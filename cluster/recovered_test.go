@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -12,15 +14,12 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // Two of three nodes are lost, and the third continues alone as the runbook describes. Then the
 // lost nodes return with their directories. They must stop, and every node that accepts events must
 // have the events stored since the recovery.
 func TestLostNodesThatComeBackAfterARecovery(t *testing.T) {
-	testenv.Long(t)
-	nodetest.SkipShort(t)
 	for name, test := range map[string]struct {
 		// apart is the time between the starts of the lost nodes.
 		apart    time.Duration

@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -15,7 +17,6 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/loadgen"
 	"github.com/oncelog/oncelog/node"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // storeBytes returns the size of a node's store on disk.
@@ -58,7 +59,6 @@ func (c *Cluster) awaitStores(t *testing.T, most int64) {
 // Retention removes old events under load. Their disk space must be freed, all nodes must agree,
 // and a removed event must still be a duplicate with its first id.
 func TestRetentionUnderLoad(t *testing.T) {
-	testenv.Long(t)
 	c, err := StartProcesses(t.Context(), ownProgram(t), Options{Dir: t.TempDir(), Timeout: time.Minute})
 	require.NoError(t, err)
 	closeLater(t, c)

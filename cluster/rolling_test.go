@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -7,8 +9,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // rollsVariable is how many times to restart all nodes.
@@ -16,10 +16,7 @@ const rollsVariable = "ONCELOG_ROLLS"
 
 // Restarts all nodes one after another under load. Clients that know all nodes and retry must not
 // see an error.
-//
-//test:fault
 func TestRollingRestart(t *testing.T) {
-	testenv.Long(t)
 	c := profiled(t)
 	rolls, report := numberFrom(t, rollsVariable, 1), newFailovers("node restarted in order")
 	for roll := range rolls {
@@ -56,10 +53,7 @@ func rollUnderLoad(t *testing.T, c *Cluster) (runs []failover) {
 
 // A node loses all its data, and a new node starts under the same name. Clients of the other nodes
 // must not see an error, and there must be three voters again.
-//
-//test:fault
 func TestNodeGoneForGoodIsReplaced(t *testing.T) {
-	testenv.Long(t)
 	c := processes(t)
 	gone, err := c.Leader(t.Context())
 	require.NoError(t, err)
@@ -83,4 +77,8 @@ func TestNodeGoneForGoodIsReplaced(t *testing.T) {
 	require.Empty(t, report.Errors, "clients of the survivors see no error")
 	tr.verify(t, report)
 	requireOneCluster(t, c)
+}
+
+func TestManyOrdinaryClientsNoticeNoRestart(t *testing.T) {
+	rollUnderOrdinaryClients(t, 50, 2)
 }

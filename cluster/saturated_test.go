@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -10,24 +12,15 @@ import (
 
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/loadgen"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 const (
 	// saturatedVariable is how long to saturate the machine, such as "10m". The test forbids
 	// elections only if this is set, because other programs on the machine can cause them.
 	saturatedVariable = "ONCELOG_SATURATED"
-	// busyVariable makes this program do nothing but use CPU time.
-	busyVariable = "CLUSTER_TEST_BUSY"
 	// busyProcesses is the number of such processes.
 	busyProcesses = 2
 )
-
-// beBusy uses CPU time until the process is killed.
-func beBusy() {
-	for n := uint64(1); n != 0; n++ {
-	}
-}
 
 // startBusy starts a process that uses all the CPU time it can get until the test ends.
 func startBusy(t *testing.T) {
@@ -45,7 +38,6 @@ func startBusy(t *testing.T) {
 // The nodes, their publishers and other processes together need more CPU time than the machine has.
 // No leader may be replaced because it's slow, and the counters must be exact.
 func TestSaturatedNodesKeepTheirLeader(t *testing.T) {
-	testenv.Long(t)
 	c := profiled(t)
 	length, asked := 3*time.Second, false
 	if text := os.Getenv(saturatedVariable); text != "" {

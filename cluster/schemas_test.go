@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -18,7 +20,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/node/backup"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 var tokensSchema = oncelog.Schema{Topic: "usage", Document: []byte(`{"properties":{"tokens":{"type":"integer","minimum":0},"data":{"$ref":"#"}}}`)}
@@ -51,20 +52,7 @@ func postTo(t *testing.T, n *Node, path, body string, headers ...string) (respon
 	return response
 }
 
-// setSchema sets a schema, and returns when all nodes have it.
-func setSchema(t testing.TB, c *Cluster, s oncelog.Schema) {
-	t.Helper()
-	require.NoError(t, c.Await(t.Context(), "a schema on all nodes", func(ctx context.Context) error {
-		pending, err := c.nodes[0].Client().SetSchema(ctx, s)
-		if len(pending) > 0 {
-			return fmt.Errorf("pending: %v", pending)
-		}
-		return err
-	}))
-}
-
 func TestASchemaGuardsEveryWayIn(t *testing.T) {
-	testenv.Long(t)
 	t.Parallel()
 	c, err := StartProcesses(t.Context(), nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir(), Config: inboxes(t)})
 	require.NoError(t, err)
@@ -158,7 +146,6 @@ func TestASchemaGuardsEveryWayIn(t *testing.T) {
 }
 
 func TestASchemaHoldsThroughFailuresAndARestore(t *testing.T) {
-	testenv.Long(t)
 	t.Parallel()
 	c := processes(t)
 	first, old, bad := c.nodes[0], usageEvent("old", `"lots"`), usageEvent("new", `"lots"`)

@@ -1,20 +1,14 @@
 package cluster
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
-	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node/security"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // newSecretFile creates a file with a new secret.
@@ -33,110 +27,6 @@ func securedProcesses(t *testing.T) *Cluster {
 	require.NoError(t, err)
 	closeLater(t, c)
 	return c
-}
-
-// restartAll restarts the nodes one after another with another configuration, while the load is
-// running.
-func (tr *trial) restartAll(ctx context.Context, t *testing.T, config security.Config) {
-	t.Helper()
-	c := tr.cluster
-	require.NoError(t, tr.meter.WaitAcked(ctx, 500))
-	tr.meter.ResetGap()
-	for _, n := range c.nodes {
-		require.NoError(t, n.Stop(ctx))
-		n.spec.Security = config
-		n.client.Close()
-		require.NoError(t, n.connect())
-		require.NoError(t, n.Start())
-		require.NoError(t, c.WaitReady(ctx))
-		require.NoError(t, tr.meter.WaitAcked(ctx, tr.meter.Acked()+500), "writes go on")
-	}
-	t.Logf("longest gap %s", tr.meter.LongestGap())
-}
-
-// A running cluster gets a secret through two rolling restarts. Clients that know all nodes must
-// not see an error, whether they connected before the first restart or after it.
-func TestARunningClusterGetsASecret(t *testing.T) {
-	testenv.Long(t)
-	c := processes(t)
-	secret := security.Config{SecretFile: newSecretFile(t)}
-	for _, insecure := range []bool{true, false} {
-		// In the first round, the clients have no secret. In the second round, they do.
-		tr := newTrial(t, c, steady)
-		report := tr.run(t, func(ctx context.Context) {
-			secret.Insecure = insecure
-			tr.restartAll(ctx, t, secret)
-		})
-		require.Empty(t, report.Errors)
-		tr.verify(t, report)
-	}
-	_, err := client.New([]string{"http://" + c.nodes[0].spec.HTTPAddr})
-	require.NoError(t, err)
-}
-
-// A running cluster changes its secret without a restart. Nothing may be lost.
-func TestARunningClusterChangesItsSecret(t *testing.T) {
-	testenv.Long(t)
-	c := securedProcesses(t)
-	file := c.nodes[0].spec.Security.SecretFile
-	next := func(ctx context.Context) {
-		secrets, err := security.Next(file)
-		require.NoError(t, err)
-		require.NoError(t, c.Await(ctx, "all nodes to have the secrets", func(ctx context.Context) error {
-			return c.eachAlive(func(n *Node) error { return n.hasSecrets(ctx, c, secrets.IDs()) })
-		}))
-		for _, n := range c.nodes {
-			n.client.Close()
-			require.NoError(t, n.connect())
-		}
-	}
-	next(t.Context())
-	secrets, err := security.Read(file)
-	require.NoError(t, err)
-	// The clients have both certificates, and the token that remains valid.
-	publisher, err := client.New(c.Targets(), client.WithAuthority(secrets.APIAuthorities()), client.WithToken(secrets[1].RootToken()))
-	require.NoError(t, err)
-	defer publisher.Close()
-	tr := newTrialBy(t, c, publisher, steady)
-	report := tr.run(t, func(ctx context.Context) {
-		require.NoError(t, tr.meter.WaitAcked(ctx, 500))
-		tr.meter.ResetGap()
-		for range 2 {
-			next(ctx)
-			require.NoError(t, tr.meter.WaitAcked(ctx, tr.meter.Acked()+500), "writes go on")
-		}
-		t.Logf("longest gap %s", tr.meter.LongestGap())
-	})
-	require.Empty(t, report.Errors)
-	tr.verify(t, report)
-	for _, n := range c.nodes {
-		require.Equal(t, 1, n.Runs())
-	}
-}
-
-// hasSecrets returns an error unless the node sees that all nodes have the secrets with the given
-// ids.
-func (n *Node) hasSecrets(ctx context.Context, c *Cluster, ids []string) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	// During the change, the node's certificate may belong to either secret.
-	if err := n.connect(); err != nil {
-		return err
-	}
-	defer n.client.Close()
-	view, err := n.client.Cluster(ctx)
-	if err != nil {
-		return err
-	}
-	for _, m := range view.Nodes {
-		if !slices.Equal(m.Secrets, ids) {
-			return fmt.Errorf("%s has the secrets %v", m.Name, m.Secrets)
-		}
-	}
-	if len(view.Nodes) != len(c.nodes) {
-		return errors.New("not all nodes are there")
-	}
-	return nil
 }
 
 // A node with another secret, or without one, can't join, and must log the reason within seconds.

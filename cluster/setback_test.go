@@ -14,8 +14,6 @@ import (
 // Two of three nodes have stored events. The disk of one of them is reset to an older state while
 // the other restarts. The third node also lacks the events, so these two can elect a leader without
 // them. The only node that still has the events must not follow that leader.
-//
-//test:fault
 func TestADiskIsResetWhileItsPartnerRestarts(t *testing.T) {
 	nodetest.SkipShort(t)
 	t.Parallel()

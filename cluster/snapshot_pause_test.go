@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -13,7 +15,6 @@ import (
 
 	"github.com/oncelog/oncelog/cluster/faultnet"
 	"github.com/oncelog/oncelog/loadgen"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // errNoSnapshot means that a node isn't receiving a snapshot.
@@ -34,10 +35,7 @@ func (n *Node) receives(context.Context) error {
 // A follower was down and is far behind. The leader is paused while it sends the follower a
 // snapshot. Raft receives snapshots on its main goroutine, so the follower can neither vote nor
 // accept entries until it stops waiting for the leader.
-//
-//test:fault
 func TestALeaderPausedWhileItSendsASnapshot(t *testing.T) {
-	testenv.Long(t)
 	c, err := StartProcesses(t.Context(), ownProgram(t), Options{Timeout: patience, Dir: t.TempDir(), Links: true})
 	require.NoError(t, err)
 	closeLater(t, c)
@@ -118,12 +116,4 @@ func pauseInSnapshot(ctx context.Context, m *nemesis, random *rand.Rand) error {
 	err = leader.Continue()
 	m.settle(ctx, random)
 	return err
-}
-
-// mustLead waits until there is a leader, and returns it.
-func (c *Cluster) mustLead(t *testing.T) *Node {
-	t.Helper()
-	n, err := c.Leader(t.Context())
-	require.NoError(t, err)
-	return n
 }

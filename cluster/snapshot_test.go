@@ -1,18 +1,17 @@
+//go:build long
+
 package cluster
 
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/loadgen"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // What Raft logs about snapshots.
@@ -20,20 +19,6 @@ const (
 	snapshotTaken     = "snapshot complete up to"
 	snapshotInstalled = "Installed remote snapshot"
 )
-
-// logged returns how many times a node's output contains a text.
-func logged(t *testing.T, n *Node, text string) int {
-	t.Helper()
-	count, err := n.said(text)
-	require.NoError(t, err)
-	return count
-}
-
-// said is like logged, but returns an error.
-func (n *Node) said(text string) (count int, err error) {
-	log, err := os.ReadFile(n.LogPath())
-	return strings.Count(string(log), text), err
-}
 
 // awaitSnapshots waits until a node has taken the given number of further snapshots.
 func awaitSnapshots(ctx context.Context, t *testing.T, c *Cluster, n *Node, more int) {
@@ -50,10 +35,7 @@ func awaitSnapshots(ctx context.Context, t *testing.T, c *Cluster, n *Node, more
 // Kills nodes right after a snapshot, when their Raft logs are almost empty. Some nodes restart
 // only when they are so far behind that they need another node's snapshot. Then the test publishes
 // all events again.
-//
-//test:fault
 func TestKilledRightAfterSnapshots(t *testing.T) {
-	testenv.Long(t)
 	c, err := StartProcesses(t.Context(), ownProgram(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
 	closeLater(t, c)

@@ -1,4 +1,4 @@
-//go:build unix
+//go:build long && unix
 
 package cluster
 
@@ -21,7 +21,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // usageEvents returns events of which three in ten repeat an earlier one. They span the night in
@@ -53,7 +52,6 @@ func usageEvents(random *rand.Rand, count int) []oncelog.Event {
 // 100,000 usage events are published while the leader is killed. Each node must then have the totals
 // that PostgreSQL computes from the same events, with its own unique index and its type numeric.
 func TestTotalsEqualThoseOfPostgreSQL(t *testing.T) {
-	testenv.Long(t)
 	const count, batch, publishers = 100_000, 100, 8
 	database := postgrestest.Start(t)
 	c := processes(t)
@@ -140,8 +138,6 @@ const beforeFilters = "1b91a2a20b8327297f328bb0481a2b099bd58ffa"
 // During a rolling upgrade, a node of the earlier version never returns unfiltered events, and the
 // client finds a node that can respond.
 func TestFiltersAndTotalsNextToAnEarlierVersion(t *testing.T) {
-	testenv.Long(t)
-	nodetest.SkipShort(t)
 	if _, err := git(t.Context(), "..", "cat-file", "-e", beforeFilters); err != nil {
 		t.Skipf("needs the whole history: %v", err)
 	}

@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -100,23 +102,6 @@ func (tr *traffic) run(ctx context.Context, clients int) {
 		})
 	}
 	asking.Wait()
-}
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// between returns a random duration that is at least least and less than most.
-func between(random *rand.Rand, least, most time.Duration) time.Duration {
-	return least + time.Duration(random.Int64N(int64(most-least)))
 }
 
 func (tr *traffic) fault(err error) {

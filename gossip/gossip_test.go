@@ -168,8 +168,6 @@ func TestQuickRestartAtAnotherAddress(t *testing.T) {
 
 // The others refuse the new address until they have detected that the old one is dead. The node
 // must then try again soon, and not only after rejoinInterval.
-//
-//test:fault
 func TestAMovedNodeRejoinsSoon(t *testing.T) {
 	t.Parallel()
 	lazy := func(id string, join ...string) Config {
@@ -281,7 +279,6 @@ func TestNameTaken(t *testing.T) {
 	require.False(t, taken, "a failed node holds no name")
 }
 
-//test:fault
 func TestForeignClusterIsRefusedBothWays(t *testing.T) {
 	t.Parallel()
 	var logs logBuffer
@@ -307,8 +304,6 @@ func TestForeignClusterIsRefusedBothWays(t *testing.T) {
 }
 
 // Two nodes know each other before they join different clusters.
-//
-//test:fault
 func TestForeignMembersAreDropped(t *testing.T) {
 	t.Parallel()
 	a := startNode(t, testConfig("a"))

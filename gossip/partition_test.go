@@ -12,8 +12,6 @@ import (
 
 // The node that introduced two others is gone. After the link between these two was interrupted,
 // they only find each other again because each of them keeps trying failed members.
-//
-//test:fault
 func TestPartitionHeals(t *testing.T) {
 	t.Parallel()
 	introducer := startNode(t, testConfig("i"))

@@ -11,8 +11,6 @@ import (
 
 // TestSilentStreamsMakeRoom opens more connections than allowed, and sends nothing on them. The
 // node must close the oldest, and another node must still be able to join.
-//
-//test:fault
 func TestSilentStreamsMakeRoom(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig("a")

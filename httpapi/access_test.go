@@ -87,7 +87,7 @@ func request(t *testing.T, trusted *x509.CertPool, method, url, token, body stri
 
 // Every path except these needs a token. Add new paths to this test.
 func TestPathsNeedAToken(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	log := new(fakeLog).fill(1, "{}")
 	addr, _, trusted := secured(t, log, nil)

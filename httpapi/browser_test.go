@@ -122,7 +122,7 @@ func attack(t *testing.T, host, api string, behind http.Handler) map[string]stri
 // against a node without the guard, and must succeed there. This proves that the guard stops the
 // attacks.
 func TestWebPagesCannotUseTheAPI(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	browsertest.Chromium(t)
 	t.Run("of another origin", func(t *testing.T) {
 		for _, open := range []bool{false, true} {
@@ -165,7 +165,7 @@ func TestWebPagesCannotUseTheAPI(t *testing.T) {
 // If the node requires a token, the page asks for it, explains what is wrong with an invalid one,
 // and continues with a valid one.
 func TestPageAsksForAToken(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	browsertest.Chromium(t)
 	log := new(fakeLog)
 	sendFrames(t, log)

@@ -20,7 +20,7 @@ import (
 // About 30 KB are enough for 32 MB of JSON. This test doesn't run in parallel with others, because
 // it measures all allocations.
 func TestSmallRequestsTakeLittleMemory(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	const settings, events = 12 << 20, 130 << 20
 	many := func(before, element, after string, n int) string {
 		return before + strings.Repeat(element+",", n) + element + after

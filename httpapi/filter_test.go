@@ -81,7 +81,7 @@ func (l *storedLog) allowedIDs(patterns []string, query url.Values) []uint64 {
 // A reader with a token gets the same events as from a filter over the whole log, page by page,
 // while new events and topics arrive.
 func TestPagesOfATokenAgainstAFilter(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		s, err := store.Open("data", store.Options{FS: vfs.NewMem(), MemTableBytes: 1 << 20})

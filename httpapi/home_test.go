@@ -27,7 +27,7 @@ const asBrowser = "Accept: text/html,application/xhtml+xml,application/xml;q=0.9
 // TestPageLoadsOnlyItsOwnFiles requests the page and all files that it names, compressed and
 // uncompressed, and then each of them again.
 func TestPageLoadsOnlyItsOwnFiles(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	log := new(fakeLog)
 	page := call(t, log, "GET", "/", "", asBrowser)
@@ -83,7 +83,7 @@ func TestOtherFilesAreNotServed(t *testing.T) {
 
 // TestPageWorksUnderTheNamesOfItsNode opens the page in a browser.
 func TestPageWorksUnderTheNamesOfItsNode(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	browsertest.Chromium(t)
 	log := new(fakeLog).fill(2, `{"html":"<img src=x onerror=alert(1)>"}`)
 	sendFrames(t, log)
@@ -107,7 +107,7 @@ func TestPageWorksUnderTheNamesOfItsNode(t *testing.T) {
 // TestPageShowsLabelsOnAPhone shows a change of leader with its label at each second of the page's
 // figure.
 func TestPageShowsLabelsOnAPhone(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	browsertest.Chromium(t)
 	log := new(fakeLog)
 	sendFrames(t, log)
@@ -127,7 +127,7 @@ func TestPageShowsLabelsOnAPhone(t *testing.T) {
 // TestPageShowsLargePayloads opens events with a mouse click. Only an open event may load its whole
 // payload of 1 MiB.
 func TestPageShowsLargePayloads(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	browsertest.Chromium(t)
 	log := new(fakeLog).fill(2, `{"n":12345678901234567890,"none":{},"2":1.50,"1":"\u00e9,\"b","list":[1,[]]}`)
 	log.records[1].Payload = []byte(`{"list":[` + strings.Repeat(`"é",`, 200_000) + `0]}`)
@@ -162,7 +162,7 @@ func TestPageShowsLargePayloads(t *testing.T) {
 // TestPageShowsConsumers checks what the view Cluster shows about consumers and topics, and that it
 // doesn't mention consumers if there are none.
 func TestPageShowsConsumers(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	browsertest.Chromium(t)
 	log := new(fakeLog)
 	sendFrames(t, log)

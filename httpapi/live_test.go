@@ -253,7 +253,7 @@ func TestFollowersAreLimited(t *testing.T) {
 // TestRareMatches has a filter that matches none of so many events that reading them takes minutes.
 // The position still advances during that time.
 func TestRareMatches(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log := new(fakeLog).fill(150_000, `{}`)

@@ -29,7 +29,7 @@ func heapInUse() int64 {
 // TestLongStreamsTakeLittleMemory sends tens of megabytes in each direction, and measures the heap
 // during that time. It doesn't run in parallel with other tests.
 func TestLongStreamsTakeLittleMemory(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	log := &nullLog{record: oncelog.Record{Event: benchEvent(0), ProcessedAt: time.Unix(1766126176, 0)}}
 	s, err := httpapi.New(httpapi.Config{Log: log, Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)

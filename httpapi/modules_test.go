@@ -16,7 +16,7 @@ import (
 
 // TestPageWorksOutValues calls the modules of the page that only compute, in a browser.
 func TestPageWorksOutValues(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	browsertest.Chromium(t)
 	log := new(fakeLog)
 	sendFrames(t, log)

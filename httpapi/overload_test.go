@@ -56,8 +56,6 @@ func TestLargeBodiesAreCheckedBeforeDecoding(t *testing.T) {
 
 // TestRefusedBodiesAreReadToTheirEnd sends a whole body before it reads the response, as simple
 // clients do, and then reuses the connection.
-//
-//test:fault
 func TestRefusedBodiesAreReadToTheirEnd(t *testing.T) {
 	t.Parallel()
 	log := &fakeLog{admitErr: func(int64, time.Duration) error { return oncelog.ErrQueueFull }}

@@ -220,7 +220,7 @@ func ids(t *testing.T, lines string) string {
 // TestPagesFollowEachOther follows the links from page to page. The events are so large that the
 // server reads some pages in two passes.
 func TestPagesFollowEachOther(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	log := new(fakeLog).fill(20, `{"x":"`+strings.Repeat("x", 200_000)+`"}`)
 	for _, c := range []struct{ target, want string }{
@@ -244,7 +244,7 @@ func TestPagesFollowEachOther(t *testing.T) {
 // TestPagesInTimeOrderAreASnapshot follows the links while events with earlier timestamps arrive.
 // The events are so large that the server reads some pages in two passes.
 func TestPagesInTimeOrderAreASnapshot(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for order, want := range map[string]string{
 		"timestamp":  "3 6 9 12 2 5 8 11 1 4 7 10",
@@ -278,7 +278,6 @@ func TestPagesInTimeOrderAreASnapshot(t *testing.T) {
 	require.Equal(t, "[]", w.Body.String())
 }
 
-//test:fault
 func TestErrorsOfTheLog(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

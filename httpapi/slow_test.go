@@ -76,8 +76,6 @@ func send(t *testing.T, conn net.Conn, text string) {
 
 // The clients stop in the middle of a request. The server must close each connection. If it has
 // received a whole header, it must respond first.
-//
-//test:fault
 func TestSlowPeersAreCut(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ text, status string }{
@@ -127,8 +125,6 @@ func TestSlowButSteadyBodyLives(t *testing.T) {
 }
 
 // The client requests much more than the sockets can hold, and reads nothing.
-//
-//test:fault
 func TestReaderThatStallsIsCut(t *testing.T) {
 	t.Parallel()
 	log := new(fakeLog).fill(200, `{"x":"`+strings.Repeat("x", 500_000)+`"}`)
@@ -278,8 +274,6 @@ func keepConnection(t *testing.T) {
 }
 
 // Only one connection is allowed, and it has a request in progress.
-//
-//test:fault
 func TestNewConnectionsWaitForBusyOnes(t *testing.T) {
 	t.Parallel()
 	taken, goOn := make(chan struct{}), make(chan struct{})
@@ -310,8 +304,6 @@ func TestNewConnectionsWaitForBusyOnes(t *testing.T) {
 // TestIdleConnectionsMakeRoom opens many connections that send nothing, send half of a header, or
 // are idle after a request. Another client, with a new connection for each request, must still be
 // served.
-//
-//test:fault
 func TestIdleConnectionsMakeRoom(t *testing.T) {
 	t.Parallel()
 	const most = 8
@@ -344,7 +336,6 @@ func TestIdleConnectionsMakeRoom(t *testing.T) {
 	}
 }
 
-//test:fault
 func TestHeaderIsLimited(t *testing.T) {
 	t.Parallel()
 	conn := dial(t, serve(t, new(fakeLog)))

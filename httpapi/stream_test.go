@@ -240,10 +240,8 @@ func TestCompressedBodies(t *testing.T) {
 }
 
 // TestBombs doesn't run in parallel, because it measures the allocations of the whole process.
-//
-//test:fault
 func TestBombs(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	url := serve(t, new(fakeLog))
 	zeros := make([]byte, 1<<20)
 	for _, encoding := range []string{"gzip", "zstd"} {
@@ -280,8 +278,6 @@ func heapAllocated() uint64 {
 }
 
 // TestBufferedBytesAreBounded uses up the memory for bodies with requests that never end.
-//
-//test:fault
 func TestBufferedBytesAreBounded(t *testing.T) {
 	t.Parallel()
 	url := serve(t, new(fakeLog), func(c *httpapi.Config) { c.MaxBufferedBytes = 1 << 20 })
@@ -322,8 +318,6 @@ func waitForThoseBefore(t *testing.T) {
 }
 
 // TestSameResultInThreeForms publishes random texts as a single event, as a batch and as a line.
-//
-//test:fault
 func TestSameResultInThreeForms(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {

@@ -143,7 +143,7 @@ func TestSession(t *testing.T) {
 
 // This test lists what each path of the API requires. Add new paths here.
 func TestPathsNeedARight(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const open, readAll = "", "read all"
 	needs := map[string]string{

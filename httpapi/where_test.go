@@ -126,7 +126,7 @@ func TestRareMatchesAreFoundThroughLinks(t *testing.T) {
 
 // The Go client finds rare matches, although that takes much longer than its timeout.
 func TestTheClientFindsRareMatches(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log := newScanner(numbered(1000)...)

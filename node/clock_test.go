@@ -24,8 +24,6 @@ func (c *wrongClock) now() time.Time { return time.Now().Add(time.Duration(c.Loa
 
 // The nodes' clocks differ by years, and jump while their nodes lead. This doesn't affect order,
 // duplicates or positions, and processed_at never decreases.
-//
-//test:fault
 func TestClocksThatAreOffMoveNothing(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()

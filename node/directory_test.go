@@ -11,8 +11,6 @@ import (
 
 // If a running node's directory is removed, the node could still write and sync its open files, but
 // wouldn't find them at the next start. So it must stop.
-//
-//test:fault
 func TestANodeWhoseDirectoryIsGoneStops(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {

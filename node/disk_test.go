@@ -18,8 +18,6 @@ import (
 
 // A node whose disk is nearly full accepts no events, isn't ready, and hands over leadership. It
 // still serves reads. Once the disk has space again, it works as before.
-//
-//test:fault
 func TestADiskThatIsNearlyFull(t *testing.T) {
 	t.Parallel()
 	free := map[string]*atomic.Uint64{}
@@ -65,8 +63,6 @@ func TestADiskThatIsNearlyFull(t *testing.T) {
 
 // If no node has disk space, an event that is already queued waits until its time is up. The error
 // then reports that the disk is full.
-//
-//test:fault
 func TestADiskThatIsNearlyFullEverywhere(t *testing.T) {
 	t.Parallel()
 	low := make(map[string]*atomic.Bool)

@@ -95,8 +95,6 @@ func (l *load) await(t *testing.T, more int64) {
 // After one failed write, a node stops, reports the reason, and acknowledges nothing more. Clients
 // of the other nodes see no error. When the disk works again, the node catches up under the same
 // leader.
-//
-//test:fault
 func TestADiskThatFailsStopsItsNodeAlone(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
@@ -164,8 +162,6 @@ func (l refusingLog) StoreLogs(logs []*raft.Log) error {
 
 // This is hashicorp/raft#612: with pipelining, a follower that had rejected one append could remain
 // behind until its leader was restarted.
-//
-//test:fault
 func TestAFollowerThatRefusesAppendsCatchesUp(t *testing.T) {
 	t.Parallel()
 	refusals := map[string]*atomic.Int64{}
@@ -199,8 +195,6 @@ func TestAFollowerThatRefusesAppendsCatchesUp(t *testing.T) {
 }
 
 // A leader whose disk hangs must stop. Raft alone would let it keep leading.
-//
-//test:fault
 func TestADiskThatHangsStopsItsNode(t *testing.T) {
 	t.Parallel()
 	fault := new(atomic.Pointer[diskFault])
@@ -227,8 +221,6 @@ func TestADiskThatHangsStopsItsNode(t *testing.T) {
 
 // If a byte in a node's tables has changed, the node neither returns wrong data nor sends any to
 // other nodes. It stops and names the file.
-//
-//test:fault
 func TestADamagedTableIsFoundAndNamed(t *testing.T) {
 	t.Parallel()
 	c := testNode(t, "alone")

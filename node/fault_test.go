@@ -225,8 +225,6 @@ func bulky(from, to int) []oncelog.Event {
 }
 
 // The log is truncated often. A follower that needs the truncated part gets a snapshot.
-//
-//test:fault
 func TestAFollowerBehindTheLogGetsASnapshotAndKnowsEveryKey(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(c *Config) { c.SnapshotBytes, c.TrailingBytes = 64<<10, 1 })
@@ -295,8 +293,6 @@ func (l *lossySubmitter) submit(ctx context.Context, command []byte) ([]store.Ou
 }
 
 // A node retries a batch whose reply was lost after the commit.
-//
-//test:fault
 func TestABatchWhoseReplyIsLostIsAppliedOnce(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(*Config) {})
@@ -326,8 +322,6 @@ func TestABatchWhoseReplyIsLostIsAppliedOnce(t *testing.T) {
 
 // A node that has lost its disk returns at its old address while another voter is down. It must not
 // vote: two of the three voters would then form a majority, but one of them remembers nothing.
-//
-//test:fault
 func TestAWipedNodeHasNoVoteUntilItHasCaughtUp(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(*Config) {})
@@ -370,8 +364,6 @@ func TestAWipedNodeHasNoVoteUntilItHasCaughtUp(t *testing.T) {
 }
 
 // A new leader has nothing to commit until someone publishes an event. It must still serve reads.
-//
-//test:fault
 func TestAReadRightAfterAnElectionAnswers(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(*Config) {})
@@ -387,8 +379,6 @@ func TestAReadRightAfterAnElectionAnswers(t *testing.T) {
 }
 
 // Raft alone would wait up to 10 s between attempts to reach a follower that was down.
-//
-//test:fault
 func TestAPeerThatIsBackIsReachedSoon(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(*Config) {})

@@ -15,8 +15,6 @@ import (
 
 // A follower whose store applies nothing accepts only a limited number of entries. The other nodes
 // keep running under the same leader. The follower catches up when its store works again.
-//
-//test:fault
 func TestAFollowerWhoseStoreLagsStaysSmall(t *testing.T) {
 	t.Parallel()
 	disk := &stuckTables{hold: make(chan struct{})}

@@ -26,8 +26,6 @@ func firstFormat(t *testing.T) string {
 
 // This version can read directories in all earlier formats, and finds the same data as the versions
 // that wrote them.
-//
-//test:fault
 func TestEarlierFormatsOpen(t *testing.T) {
 	t.Parallel()
 	archives, err := filepath.Glob("testdata/format-*.zip")
@@ -59,8 +57,6 @@ func TestEarlierFormatsOpen(t *testing.T) {
 }
 
 // A directory written by a later version is rejected and left unchanged.
-//
-//test:fault
 func TestALaterFormatIsRefusedByName(t *testing.T) {
 	t.Parallel()
 	c := testNode(t, "format-1")
@@ -79,7 +75,6 @@ func TestALaterFormatIsRefusedByName(t *testing.T) {
 	require.ErrorContains(t, err, "has version 2; this program knows version 1")
 }
 
-//test:fault
 func TestADamagedEntryIsAnErrorOfTheStart(t *testing.T) {
 	t.Parallel()
 	c := testNode(t, "format-1")

@@ -41,8 +41,6 @@ func awaitVoters(t *testing.T, by *Node, want int) oncelog.Cluster {
 
 // The nodes leave one after the other, including the leader, until one node remains. It has all
 // events.
-//
-//test:fault
 func TestNodesLeaveUntilOneIsLeft(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(c *Config) { c.Timing = patientTiming })
@@ -90,8 +88,6 @@ func TestNodesLeaveUntilOneIsLeft(t *testing.T) {
 
 // While one of three nodes is dead, neither of the others can leave. The dead node can be removed
 // with force. When it starts again, it finds out that it was removed.
-//
-//test:fault
 func TestALeaveThatWouldCostTheMajorityIsRefused(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(c *Config) { c.Timing = patientTiming })

@@ -16,8 +16,6 @@ import (
 // If two changes were decided for the same configuration, only the first one is made. For example,
 // two nodes want to leave at the same time. Each of them could leave alone, but together they could
 // cost the cluster its majority.
-//
-//test:fault
 func TestAChangeIsBoundToWhatItWasDecidedOn(t *testing.T) {
 	t.Parallel()
 	n := start(t, testNode(t, "n1"))
@@ -39,8 +37,6 @@ func TestAChangeIsBoundToWhatItWasDecidedOn(t *testing.T) {
 
 // The first node restarts on other ports, and the others on other hosts, until no old address is
 // left. All nodes remain the same members.
-//
-//test:fault
 func TestNodesMoveToOtherAddresses(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(c *Config) { c.Timing = patientTiming })
@@ -83,8 +79,6 @@ func TestNodesMoveToOtherAddresses(t *testing.T) {
 }
 
 // A dial that began with a node's old address finds the node at its new one.
-//
-//test:fault
 func TestAPeerThatHasMovedIsDialledWhereItIs(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(c *Config) { c.Timing = patientTiming })

@@ -15,8 +15,6 @@ import (
 
 // A new node that never catches up gets no vote. So the cluster still tolerates the failure of one
 // of the other three nodes.
-//
-//test:fault
 func TestANewNodeThatIsBehindHasNoVote(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(c *Config) { c.Timing = patientTiming })

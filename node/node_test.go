@@ -254,8 +254,6 @@ func TestLeadershipIsHandedOver(t *testing.T) {
 
 // A leader that can't hand leadership to a dead node keeps accepting events, and hands leadership
 // to a running node.
-//
-//test:fault
 func TestLeadershipThatIsNotTaken(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(c *Config) { c.Timing = patientTiming })
@@ -269,7 +267,6 @@ func TestLeadershipThatIsNotTaken(t *testing.T) {
 	require.Equal(t, alive.c.Name, handOver(t, leader.Node, ""))
 }
 
-//test:fault
 func TestANameThatIsTakenStopsTheNewcomer(t *testing.T) {
 	t.Parallel()
 	first := start(t, testNode(t, "n1"))
@@ -279,7 +276,6 @@ func TestANameThatIsTakenStopsTheNewcomer(t *testing.T) {
 	require.ErrorContains(t, err, first.ID())
 }
 
-//test:fault
 func TestACloneOfARunningNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(c *Config) { c.Timing = patientTiming })
@@ -295,7 +291,6 @@ func TestACloneOfARunningNodeIsRefused(t *testing.T) {
 	require.NoError(t, err, "the original goes on")
 }
 
-//test:fault
 func TestADirectoryThatHasLostAPartIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, part := range []string{"raft.db", "store"} {
@@ -318,8 +313,6 @@ func TestADirectoryThatHasLostAPartIsRefused(t *testing.T) {
 
 // If a node accepted an empty log, it could vote for a leader without the entries that this node
 // has acknowledged.
-//
-//test:fault
 func TestALogThatIsNotTheNodesOwnIsRefused(t *testing.T) {
 	t.Parallel()
 	c, other := testNode(t, "alone"), testNode(t, "other")
@@ -356,7 +349,6 @@ func TestANodeRestartsAtOtherAddresses(t *testing.T) {
 	require.NoError(t, err)
 }
 
-//test:fault
 func TestANewNodeJoinsAClusterAndGetsAVote(t *testing.T) {
 	t.Parallel()
 	first := start(t, testNode(t, "n1"))
@@ -406,8 +398,6 @@ func (l heldLeader) Submit(_ context.Context, command []byte) ([]store.Outcome, 
 
 // While an event waits for a quorum, memory contains it only once, and not also as part of its
 // request.
-//
-//test:fault
 func TestPublishLetsGoOfARequestWhileItWaits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

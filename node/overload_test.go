@@ -89,8 +89,6 @@ var largePayload = fmt.Appendf(nil, `{"text":"%s"}`, bytesOf('x', 32<<10))
 // them, and tell the clients when to retry. In the end, each event is stored once. The tests of
 // package ingest use a virtual clock to check that overload doesn't slow a node down, because here
 // that would depend on what else the machine is doing.
-//
-//test:fault
 func TestTenTimesWhatIsPossible(t *testing.T) {
 	nodes := startCluster(t, func(c *Config) {
 		c.Timing = Timing{Heartbeat: 3 * time.Second, Election: 3 * time.Second, Lease: 2 * time.Second}

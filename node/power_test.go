@@ -354,8 +354,6 @@ func (p *powered) missing() (missing []oncelog.Receipt) {
 
 // All nodes lose power at the same time, several times, at random moments. Afterwards, every
 // acknowledged event still has its id, and the nodes agree.
-//
-//test:fault
 func TestPowerLossOfAllNodesLosesNothingAcknowledged(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
@@ -380,8 +378,6 @@ func TestPowerLossOfAllNodesLosesNothingAcknowledged(t *testing.T) {
 
 // This verifies that the previous test would detect disks that acknowledge writes before syncing
 // them.
-//
-//test:fault
 func TestPowerLossTellsDisksThatAnswerTooEarly(t *testing.T) {
 	t.Parallel()
 	p := startPowered(t, rand.New(rand.NewPCG(1, 3)), true)

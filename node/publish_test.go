@@ -32,8 +32,6 @@ type log interface {
 var _ = []log{(*Node)(nil), (*client.Client)(nil)}
 
 // After an ErrQueueFull, the events must be unchanged, because a stream publishes them again.
-//
-//test:fault
 func TestEventsAreWholeAfterAFullQueue(t *testing.T) {
 	t.Parallel()
 	n := &Node{proposer: ingest.NewProposer(raftfsm.SessionID{Run: 1}, nil, nil, 1), disk: new(membership.DiskGuard), guard: new(membership.Guard), metrics: metrics.New()}

@@ -38,8 +38,6 @@ func writePeers(t *testing.T, dir, text string) {
 
 // Two of three data directories are lost. The last node recovers alone and has every event that it
 // acknowledged. Two new nodes join it and get votes.
-//
-//test:fault
 func TestTheLastOfThreeRecoversAlone(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(*Config) {})
@@ -87,8 +85,6 @@ func TestTheLastOfThreeRecoversAlone(t *testing.T) {
 
 // Two nodes survive, and one of them is behind. Both get the same file. Events that only the other
 // node has are kept.
-//
-//test:fault
 func TestTwoSurvivorsRecoverTogether(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(*Config) {})
@@ -121,8 +117,6 @@ func TestTwoSurvivorsRecoverTogether(t *testing.T) {
 // Two nodes that were excluded by a recovery return with their old directories. They are a majority
 // of the old voters, but no longer members. They detect this before Raft starts if they can reach
 // the other nodes at that time, and soon afterwards otherwise.
-//
-//test:fault
 func TestNodesThatWereGivenUpStayOut(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(*Config) {})
@@ -241,7 +235,6 @@ func TestANodeKnowsItsMembersFromTheLog(t *testing.T) {
 	require.Empty(t, g.FSM.Configuration().Servers)
 }
 
-//test:fault
 func TestARecoveryFileThatCanNotBeFollowedChangesNothing(t *testing.T) {
 	t.Parallel()
 	c := testNode(t, "alone")
@@ -309,8 +302,6 @@ func TestTheFirstClaimAfterARecovery(t *testing.T) {
 
 // If the node crashes after it has written the new configuration, peers.json is still there.
 // Applying it again changes nothing.
-//
-//test:fault
 func TestARecoveryThatWasCutShortGoesOn(t *testing.T) {
 	t.Parallel()
 	c := testNode(t, "alone")

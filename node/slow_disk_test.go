@@ -48,8 +48,6 @@ func slowCluster(t *testing.T, change func(*Config)) ([]*restartable, map[string
 // A slow disk that doesn't hang only costs time: no client sees an error, no node stops, and there
 // is no election. A slow follower doesn't delay the other nodes, and catches up when its disk is
 // fast again.
-//
-//test:fault
 func TestASlowDiskIsOnlySlow(t *testing.T) {
 	t.Parallel()
 	for _, who := range []string{"leader", "follower"} {
@@ -87,8 +85,6 @@ func TestASlowDiskIsOnlySlow(t *testing.T) {
 
 // A leader whose disk is too slow for the load rejects events that don't fit into its queue. It
 // stores exactly the events that it has accepted.
-//
-//test:fault
 func TestASlowDiskFillsNoMemory(t *testing.T) {
 	t.Parallel()
 	nodes, disks := slowCluster(t, func(c *Config) {

@@ -16,8 +16,6 @@ import (
 // A follower has acknowledged ten entries. Its leader has lost the responses, and sends a snapshot
 // that ends before these entries (hashicorp/raft#697). The follower must keep them. The test plays
 // the leader, using the id of a node that is down.
-//
-//test:fault
 func TestASnapshotThatEndsWithinTheLogLosesNothing(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(*Config) {})

@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -36,8 +35,6 @@ func (d *stuckTables) MaybeError(op errorfs.Op) error {
 
 // The leader's store hangs, but its log doesn't, because it may be on another disk. The leader
 // can't apply anything and must stop.
-//
-//test:fault
 func TestAStoreThatHangsStopsItsNode(t *testing.T) {
 	t.Parallel()
 	disk := &stuckTables{hold: make(chan struct{})}
@@ -60,23 +57,6 @@ func TestAStoreThatHangsStopsItsNode(t *testing.T) {
 	load.await(t, 50)
 	close(disk.hold)
 	load.end()
-}
-
-// Someone stops a node while its store's disk hangs.
-func TestADiskThatHangsKeepsNoNodeFromStopping(t *testing.T) {
-	testenv.Long(t)
-	t.Parallel()
-	disk := &stuckTables{hold: make(chan struct{})}
-	c := testNode(t, "alone")
-	c.store = func(o *store.Options) { o.FS = errorfs.Wrap(vfs.Default, disk) }
-	n, err := New(c)
-	require.NoError(t, err)
-	_, err = n.PublishBatch(t.Context(), []oncelog.Event{someEvent("a")})
-	require.NoError(t, err)
-	disk.stuck.Store(true)
-	require.ErrorContains(t, n.Close(), "the disk hangs")
-	close(disk.hold)
-	awaitReleased(t, c.DataDir)
 }
 
 // The store waits for its disk for a while. The node still reports its status and reaches the other

@@ -8,8 +8,6 @@ import (
 )
 
 // A node still truncates its log if it is restarted often.
-//
-//test:fault
 func TestTruncationKnowsTheLogAtTheStart(t *testing.T) {
 	t.Parallel()
 	c := testNode(t, "alone")

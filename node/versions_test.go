@@ -36,8 +36,6 @@ func laterCommands() map[string][]byte {
 
 // A newer leader has put a command into the log that this node doesn't know. The node must not skip
 // it. It stops, now and at each start, and explains what to do.
-//
-//test:fault
 func TestACommandOfALaterVersionStopsTheNode(t *testing.T) {
 	t.Parallel()
 	for words, command := range laterCommands() {
@@ -67,8 +65,6 @@ func TestACommandOfALaterVersionStopsTheNode(t *testing.T) {
 
 // An older leader rejects a newer follower's batch before it reaches the log, where it would stop
 // every older node.
-//
-//test:fault
 func TestAForwardedBatchOfALaterVersionIsNotTaken(t *testing.T) {
 	t.Parallel()
 	n := start(t, testNode(t, "alone"))
@@ -83,8 +79,6 @@ func TestAForwardedBatchOfALaterVersionIsNotTaken(t *testing.T) {
 }
 
 // If any part of a data directory has a later version, the error names that part.
-//
-//test:fault
 func TestADirectoryOfALaterVersionIsRefused(t *testing.T) {
 	t.Parallel()
 	for part, spoil := range map[string]func(t *testing.T, path string){

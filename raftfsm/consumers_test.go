@@ -379,7 +379,7 @@ func (w *team) run(size int) {
 
 // TestModelOfATeam runs teams with only the consumers' state, which is fast.
 func TestModelOfATeam(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		var state consumer.State
@@ -408,7 +408,7 @@ func TestModelOfATeam(t *testing.T) {
 // TestReplicasAgreeWithTheModelOfATeam runs teams with two state machines. One of them restarts,
 // crashes, replays entries and moves to another node as a snapshot. Both must have the same digest.
 func TestReplicasAgreeWithTheModelOfATeam(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		seed := rapid.Uint64().Draw(t, "seed")

@@ -160,7 +160,6 @@ func TestEntriesAtOrBelowTheAppliedIndexAreSkipped(t *testing.T) {
 	require.NotEqual(t, digest, again)
 }
 
-//test:fault
 func TestProcessedAtNeverStepsBack(t *testing.T) {
 	t.Parallel()
 	r, h := newReplica(t), &history{}

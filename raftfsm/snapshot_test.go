@@ -17,7 +17,6 @@ type localSink struct {
 
 func (s *localSink) Close() error { s.closed = true; return nil }
 
-//test:fault
 func TestNothingIsASnapshotBeforeItIsOnDisk(t *testing.T) {
 	t.Parallel()
 	r, h := newReplica(t), &history{}
@@ -49,7 +48,6 @@ func TestNothingIsASnapshotBeforeItIsOnDisk(t *testing.T) {
 	require.Equal(t, list[0].Index, r.store.Applied().Index)
 }
 
-//test:fault
 func TestASnapshotThatIsNotWholeIsRefusedAndLeavesNothing(t *testing.T) {
 	t.Parallel()
 	r, h := newReplica(t), &history{}
@@ -86,7 +84,6 @@ func TestASnapshotThatIsNotWholeIsRefusedAndLeavesNothing(t *testing.T) {
 	}
 }
 
-//test:fault
 func TestASnapshotOfAnotherIndexThanAnnouncedIsRefused(t *testing.T) {
 	t.Parallel()
 	r, h := newReplica(t), &history{}
@@ -146,7 +143,6 @@ func TestACancelledSnapshotLeavesNothing(t *testing.T) {
 	require.ElementsMatch(t, before, after)
 }
 
-//test:fault
 func TestRestoreTakesReceivedSnapshotsOnly(t *testing.T) {
 	t.Parallel()
 	r := newReplica(t)

@@ -1,3 +1,5 @@
+//go:build long
+
 package bench
 
 import (
@@ -6,13 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // The case "sustained" measures the middle of its load. The case "overload" fails if no request was
 // refused, because then there was no overload.
 func TestSustainedLoadIsMeasured(t *testing.T) {
-	testenv.Long(t)
 	t.Parallel()
 	o := DefaultOptions()
 	o.Binary, o.Dir = nodetest.Program(t), t.TempDir()

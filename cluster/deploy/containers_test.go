@@ -1,26 +1,32 @@
+//go:build long
+
 package deploy_test
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/node/datadir"
 )
 
 // "containers up" must start three nodes and verify what they have stored. When the containers are
 // gone and it runs again, it must find everything there and store nothing new. In between, the
 // nodes lose their leader, their network and their program, one after another, and no client may
 // see an error.
-//
-//test:fault
 func TestClusterInContainers(t *testing.T) {
-	testenv.Long(t)
 	p := newProject(t)
 	require.Regexp(t, `GOOD: \d+ checks on 3 nodes`, p.run("./containers", "up"))
 	p.requireUnique(14_000)
@@ -111,4 +117,44 @@ func (p *project) newImage(version string) {
 	cmd.Stdin = strings.NewReader("FROM " + p.name)
 	out, err := cmd.CombinedOutput()
 	require.NoError(p.t, err, "%s", out)
+}
+
+func TestContainersWithAPortInUse(t *testing.T) {
+	p := newProject(t)
+	taken, err := url.Parse(p.targets[1])
+	require.NoError(t, err)
+	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", taken.Host)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, l.Close()) })
+	requireSays(t, p.env, taken.Host+" is in use by another program: stop it, or choose other ports")
+}
+
+// A node with another cluster's volume would wait for that cluster, or become a cluster of its own.
+func TestContainersWithAVolumeOfAnotherCluster(t *testing.T) {
+	p := newProject(t)
+	p.run("./containers", "image")
+	p.run("./containers", "compose", "up", "--no-start")
+	ours, another := uuid.New(), uuid.New()
+	p.setIdentity("n1", datadir.Identity{Name: "n1", ClusterID: ours})
+	p.setIdentity("n2", datadir.Identity{Name: "n2", ClusterID: another})
+	requireSays(t, p.env, fmt.Sprintf("the volumes belong to different clusters: %s_n1 to %s, %s_n2 to %s, and one must go", p.name, ours, p.name, another))
+
+	// If a node stops, the error must show what that node logged, and not that the others wait for
+	// it.
+	p.run("./containers", "compose", "down", "--volumes")
+	p.run("./containers", "compose", "up", "--no-start")
+	p.setIdentity("n2", datadir.Identity{Name: "n9"})
+	requireSays(t, p.env, `n2 has stopped: .*/data belongs to node "n9", not "n2"`)
+}
+
+// setIdentity writes an identity file to a node's volume.
+func (p *project) setIdentity(node string, s datadir.Identity) {
+	p.t.Helper()
+	s.Version, s.NodeID = 1, uuid.New()
+	text, err := json.MarshalIndent(s, "", "  ")
+	require.NoError(p.t, err)
+	file := filepath.Join(p.t.TempDir(), datadir.IdentityFile)
+	require.NoError(p.t, os.WriteFile(file, text, 0o600))
+	require.NoError(p.t, os.Chmod(file, 0o644), "the container's user reads it")
+	p.run("docker", "cp", file, p.container(node)+":/data/")
 }

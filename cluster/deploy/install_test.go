@@ -1,3 +1,5 @@
+//go:build long
+
 package deploy_test
 
 import (
@@ -7,17 +9,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // "go install" must build the program from the module alone, as a proxy provides it. The program
 // must print its commit.
 func TestGoInstall(t *testing.T) {
-	testenv.Long(t)
-	if testing.Short() {
-		t.Skip("builds the program, which -short leaves out")
-	}
 	c := newCheckout(t, "checkout")
 	commit := c.run("git", "rev-parse", "HEAD")[:12]
 	const module = "github.com/oncelog/oncelog"

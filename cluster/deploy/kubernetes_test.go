@@ -1,3 +1,5 @@
+//go:build long
+
 package deploy_test
 
 import (
@@ -9,17 +11,13 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // The nodes of kubernetes.yaml form a cluster in three containers that are configured like its
 // pods. The test replaces them one after another, as an upgrade does, and no client may see an
 // error. One of them returns with another address, and one without its volume. A node that waits
 // for the others must pass its liveness probe, or Kubernetes would keep restarting it.
-//
-//test:fault
 func TestKubernetesInContainers(t *testing.T) {
-	testenv.Long(t)
 	k := newKubernetes(t)
 	k.start(0)
 	k.await(0, k.container.StartupProbe)

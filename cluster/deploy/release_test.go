@@ -8,8 +8,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // The version comes from the first heading in CHANGELOG.md. Between two releases, it's the last
@@ -44,53 +42,6 @@ func TestReleaseVersion(t *testing.T) {
 	require.Contains(t, c.fails("cluster/deploy/release"), `oncelog: "Next" is no version`)
 }
 
-// A release must be identical, byte for byte, if another user builds it in another directory and
-// with other tags. Its programs must print their version and commit.
-func TestRelease(t *testing.T) {
-	testenv.Long(t)
-	if testing.Short() {
-		t.Skip("builds the program three times, which -short leaves out")
-	}
-	first := newCheckout(t, "first")
-	sums := first.release()
-	require.Len(t, strings.Split(sums, "\n"), 3, "a program, its modules, a package")
-
-	second := first.clone("../another/place")
-	second.run("git", "tag", "v0.0.9")
-	second.env = append(second.env, "TZ=Asia/Tokyo", "GOAMD64=v3", "GOFLAGS=-buildvcs=true")
-	require.Equal(t, sums, second.release())
-
-	version, commit := first.run("cluster/deploy/release", "version"), first.run("git", "rev-parse", "HEAD")
-	said := first.run(first.built("oncelog-*-amd64"), "version")
-	require.Regexp(t, `^oncelog +`+quote(version)+"\n"+`revision +`+commit+" of 2027-01-02T03:04:05Z\n", said)
-
-	second.write("cmd/oncelog/new.txt", "")
-	require.NotEqual(t, sums, second.release())
-	said = second.run(second.built("oncelog-*-amd64"), "version")
-	require.Regexp(t, `^oncelog +\S+[+.]dirty\n`+`revision +`+commit+" of .*, modified\n", said)
-
-	t.Run("Debian package", func(t *testing.T) {
-		testDebianPackage(t, first.built("*.deb"), second.built("*.deb"))
-	})
-}
-
-// testDebianPackage installs, upgrades and removes the package in a copy of this machine.
-func testDebianPackage(t *testing.T, older, newer string) {
-	t.Helper()
-	if _, err := exec.LookPath("dpkg"); err != nil || os.Geteuid() != 0 {
-		t.Skip("installs a package in a copy of this machine, for which it needs root on Debian")
-	}
-	cmd := exec.CommandContext(t.Context(), "debian/lifecycle", older, newer)
-	out, err := cmd.CombinedOutput()
-	const noCopy = 77
-	if cmd.ProcessState.ExitCode() == noCopy {
-		t.Skipf("installs a package in a copy of this machine, which cannot be made here: %s", out)
-	}
-	require.NoError(t, err, "%s", out)
-}
-
-func quote(s string) string { return strings.NewReplacer(".", `\.`, "+", `\+`).Replace(s) }
-
 // checkout is a separate git repository with the current files of this one.
 type checkout struct {
 	t   *testing.T
@@ -123,24 +74,6 @@ func (c *checkout) clone(path string) *checkout {
 	dir := filepath.Join(c.dir, path)
 	c.run("sh", "-c", `umask 077; git clone --quiet . "$1"`, "sh", dir)
 	return &checkout{t: c.t, dir: dir, env: c.env}
-}
-
-// release builds a release and returns its checksums.
-func (c *checkout) release() string {
-	c.t.Helper()
-	c.run("cluster/deploy/release")
-	sums, err := os.ReadFile(filepath.Join(c.dir, "bin/release/SHA256SUMS"))
-	require.NoError(c.t, err)
-	return strings.TrimSpace(string(sums))
-}
-
-// built returns the path of the only file in the release whose name matches the pattern.
-func (c *checkout) built(name string) string {
-	c.t.Helper()
-	found, err := filepath.Glob(filepath.Join(c.dir, "bin/release", name))
-	require.NoError(c.t, err)
-	require.Len(c.t, found, 1)
-	return found[0]
 }
 
 func (c *checkout) write(file, text string) {

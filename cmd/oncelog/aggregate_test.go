@@ -18,7 +18,7 @@ import (
 
 // On a new cluster, the commands in docs/totals.md print the output below them, in this order.
 func TestCommandsOfTotals(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	skipShort(t)
 	for _, program := range []string{"curl", "jq"} {

@@ -52,7 +52,7 @@ func TestBench(t *testing.T) {
 
 // A second benchmark with the same data must publish different events.
 func TestBenchUsesDataAgain(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	skipShort(t)
 	dir := t.TempDir()
@@ -63,7 +63,7 @@ func TestBenchUsesDataAgain(t *testing.T) {
 }
 
 func TestBenchDelaysWhatNodesSend(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	skipShort(t)
 	out := good(t, "", "bench", "--events", "1000", "--rounds", "1", "--only", "alone-leader", "--delay", "20ms", "--output", "json")

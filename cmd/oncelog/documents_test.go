@@ -36,7 +36,7 @@ var example = regexp.MustCompile("(?s)```sh\n([^`]*)```\n```text\n([^`]*)```")
 
 // On a new cluster, the commands in docs/theory.md print the output below them, in this order.
 func TestCommandsOfTheDocuments(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	skipShort(t)
 	if _, err := exec.LookPath("curl"); err != nil {
@@ -81,7 +81,7 @@ func requirePrinted(t *testing.T, dir string, environment []string, commands, wa
 // The reader of docs/consuming.md gets each event once, in order, with one event in each response,
 // even behind a proxy.
 func TestReaderOfTheDocuments(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	skipShort(t)
 	text, err := os.ReadFile("../../docs/consuming.md")
@@ -116,7 +116,7 @@ func TestReaderOfTheDocuments(t *testing.T) {
 
 // The curl worker in docs/consuming.md gets the responses below its requests.
 func TestWorkerOfTheDocuments(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	skipShort(t)
 	text, err := os.ReadFile("../../docs/consuming.md")
@@ -153,7 +153,7 @@ func portsOfNewCluster(t *testing.T) *strings.Replacer {
 // If nginx is configured as in docs/webhooks.md, no webhook is lost when a node is silent. Like
 // GitHub, the sender waits for 10 s and never retries.
 func TestNginxOfTheDocuments(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	skipShort(t)
 	program := nginxProgram(t)
 	dir := t.TempDir()

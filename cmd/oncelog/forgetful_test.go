@@ -29,7 +29,7 @@ const forgetfulVariable = "FORGETS_DUPLICATES"
 
 // The demo must notice that duplicates are stored.
 func TestDemoWithoutDeduplication(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	skipShort(t)
 	t.Setenv(forgetfulVariable, "1")
 	f := do(t, "", "demo", "--events", "6000", "--rate", "2000", "--data-dir", t.TempDir())

@@ -109,7 +109,7 @@ func TestEveryTopicCanBeTyped(t *testing.T) {
 }
 
 func TestOneEventIsSingular(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	url, _ := startNode(t)
 	target, file := "--targets="+url, t.TempDir()+"/one.backup"

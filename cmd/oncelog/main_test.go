@@ -153,8 +153,6 @@ type failingWriter struct{}
 func (failingWriter) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
 
 // A command must fail if its output can't be written, even if the output is only a table.
-//
-//test:fault
 func TestAnOutputThatFails(t *testing.T) {
 	t.Parallel()
 	for _, form := range []string{outputTable, outputJSON} {

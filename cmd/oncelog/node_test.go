@@ -103,7 +103,6 @@ func TestLoadAndItsVerdict(t *testing.T) {
 	require.Contains(t, f.err, "oncelog: the verification failed")
 }
 
-//test:fault
 func TestFailures(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "file")

@@ -139,7 +139,6 @@ func TestSettingsFromTheEnvironmentOnly(t *testing.T) {
 	require.Equal(t, []string{"127.0.0.1:2", "127.0.0.1:3"}, o.node.Join)
 }
 
-//test:fault
 func TestBadSettings(t *testing.T) {
 	for name, tc := range map[string]struct {
 		variable, value string

@@ -29,7 +29,6 @@ func wounded() *oncelog.Cluster {
 	return view
 }
 
-//test:fault
 func TestStatusSaysHowTheClusterIs(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder

@@ -152,7 +152,7 @@ func TestTablesFitTheTerminal(t *testing.T) {
 
 // The demo kills the leader when a person presses Enter, and reports it.
 func TestDemoWaitsForEnter(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	skipShort(t)
 	tty, shown := openTerminal(t)

@@ -15,7 +15,6 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 )
 
-//test:fault
 func TestWrongUse(t *testing.T) {
 	t.Parallel()
 	for line, says := range map[string]string{

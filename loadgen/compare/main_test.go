@@ -62,7 +62,6 @@ func TestBothLogsTakeTheWorkload(t *testing.T) {
 	require.Empty(t, left)
 }
 
-//test:fault
 func TestWrongUse(t *testing.T) {
 	t.Parallel()
 	for line, says := range map[string]string{

@@ -1,3 +1,5 @@
+//go:build long
+
 package aggregate
 
 import (
@@ -23,11 +25,7 @@ func liveBytes() int {
 // The largest aggregations that the manual promises must fit even with the most workers, and their
 // share must cover what they really use. The test measures the heap, so it can't run in parallel.
 func TestPromisedAggregationsFit(t *testing.T) {
-	testenv.Long(t)
-	testenv.NoRace(t)
-	if testing.Short() {
-		t.Skip("aggregates millions of events")
-	}
+	testenv.Slow(t)
 	for events, a := range map[int]oncelog.Aggregation{
 		1_000_000: {Functions: []oncelog.Function{oncelog.Sum.Of("n")}, By: []string{"event_id"}, Window: "hour", Top: 1_000_000},
 		5_000_000: {Functions: []oncelog.Function{oncelog.Distinct.Of("event_id")}},

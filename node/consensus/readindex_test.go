@@ -49,8 +49,6 @@ func FuzzIndexRequest(f *testing.F) {
 
 // The error reports the missing quorum only once. It is never an ErrOutcomeUnknown, even if its
 // cause is.
-//
-//test:fault
 func TestAReadErrorKeepsOnlyTheTextOfItsCause(t *testing.T) {
 	t.Parallel()
 	const want = "no quorum within the deadline: no leader is known"

@@ -40,7 +40,6 @@ func TestIdentityIsKept(t *testing.T) {
 	require.NoError(t, again.Close())
 }
 
-//test:fault
 func TestIdentityRefusesForeignDirectories(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {

@@ -120,8 +120,6 @@ var halfPayload = `{"half":"` + strings.Repeat("h", raftfsm.MaxCommandBytes/2-20
 // TestProposerRefusesWhatWouldComeTooLate sends 25 times the number of requests that keep a leader
 // busy, to leaders with different speeds. Accepted requests finish in time, no outcome is unknown,
 // and the leader stores the same amount as without the overload.
-//
-//test:fault
 func TestProposerRefusesWhatWouldComeTooLate(t *testing.T) {
 	t.Parallel()
 	for _, pace := range []int64{1 << 20, 2 << 20, 4 << 20} {
@@ -146,7 +144,7 @@ func TestProposerRefusesWhatWouldComeTooLate(t *testing.T) {
 // Once a large request is accepted, it keeps its place in the queue, so no small request overtakes
 // it.
 func TestALargeRequestEndsInTimeUnderOverload(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var small crowd
 	stored := 0
@@ -174,10 +172,8 @@ func TestALargeRequestEndsInTimeUnderOverload(t *testing.T) {
 }
 
 // TestProposerFollowsThePace slows a leader down under overload, and then speeds it up again.
-//
-//test:fault
 func TestProposerFollowsThePace(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	var quick, slower, slow, again crowd
 	pacing(t, 8<<20, func(t *testing.T, p *Proposer, leader *pacedLeader) {
@@ -196,7 +192,7 @@ func TestProposerFollowsThePace(t *testing.T) {
 // TestALostLeaderIsNoOverload removes the leader for a while, under a load that a leader could
 // handle. No request is rejected, neither during that time nor afterwards.
 func TestALostLeaderIsNoOverload(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, gone := range []time.Duration{time.Second, 3 * time.Second, time.Minute} {
 		t.Run(gone.String(), func(t *testing.T) {

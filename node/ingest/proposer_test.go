@@ -194,7 +194,6 @@ func TestProposerJoinsWhatWaits(t *testing.T) {
 	})
 }
 
-//test:fault
 func TestProposerHasFullBatchesUnderWayByTheirBytes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -254,7 +253,6 @@ func TestProposerSendsTheSameBatchAgain(t *testing.T) {
 	})
 }
 
-//test:fault
 func TestProposerTellsTheOutcomeTruly(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
@@ -307,7 +305,6 @@ func TestProposerWithdrawsWhatNoBatchHas(t *testing.T) {
 	})
 }
 
-//test:fault
 func TestProposerBoundsItsQueue(t *testing.T) {
 	t.Parallel()
 	es := events(10, `{"k":"v"}`)

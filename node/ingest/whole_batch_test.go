@@ -35,7 +35,7 @@ func batchOfJSONSize(n, size int) []oncelog.Event {
 // No matter what is lost or delayed, and when its time runs out, a batch within the promised size
 // is stored completely or not at all. A larger batch shows that these faults do tear batches apart.
 func TestABatchIsStoredCompletelyOrNotAtAll(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		events, bytes int

@@ -18,7 +18,6 @@ func serverOf(id, name string, suffrage raft.ServerSuffrage) raft.Server {
 
 func voterOf(id, name string) raft.Server { return serverOf(id, name, raft.Voter) }
 
-//test:fault
 func TestDecideMembership(t *testing.T) {
 	t.Parallel()
 	member := func(id, name string, status oncelog.Liveness) gossip.Member {

@@ -9,8 +9,6 @@ import (
 
 // This node was a member at index 10. Another node that has applied less, for example after a
 // crash, may still have a configuration from before this node was added.
-//
-//test:fault
 func TestOnlyALaterConfigurationSaysWhoWasRemoved(t *testing.T) {
 	t.Parallel()
 	self, other := uuid.New(), uuid.New()

@@ -50,8 +50,6 @@ func values(t require.TestingT, dir string) map[uint64][]byte {
 
 // These are the bytes in existing data directories. Another version of go-msgpack would write the
 // time in a different format, and couldn't read this one.
-//
-//test:fault
 func TestChunksGolden(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -115,7 +113,7 @@ func TestAnEntryOfTooManyChunksIsRefused(t *testing.T) {
 // No matter what is stored, and truncated at either end, the log contains exactly the remaining
 // entries, and no leftover chunks.
 func TestChunksModel(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	newDir := t.TempDir
 	rapid.Check(t, func(t *rapid.T) {

@@ -130,7 +130,7 @@ func (b *busyLog) requireSurvives(when string, log, leftover []byte) {
 // transaction atomic and durable, so the disk then has the log's file as it is, any part of the
 // copy, and after the rename either of the two files until the directory is synced.
 func TestPowerLossBeforeEachWriteOfAPurge(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	b := newBusyLog(t)
 	oldFile := filepath.Join(t.TempDir(), "old")

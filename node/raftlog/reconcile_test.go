@@ -14,8 +14,6 @@ import (
 
 // After installing a snapshot, Raft asks whether to drop the whole log. The log contains entries 1
 // to 20, or as specified, all of term 2.
-//
-//test:fault
 func TestRaftDropsTheLogUnderASnapshot(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
@@ -52,8 +50,6 @@ func TestRaftDropsTheLogUnderASnapshot(t *testing.T) {
 
 // These cases compare a log with the state of the store after a crash. The log contains entries 1
 // to 20, or as specified, all of term 2.
-//
-//test:fault
 func TestALogThatTheStoreHasOvertakenIsDropped(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
@@ -101,8 +97,6 @@ func TestALogThatTheStoreHasOvertakenIsDropped(t *testing.T) {
 
 // If a log has a wide gap, the number of truncation steps depends only on the entries to remove,
 // not on the size of the gap.
-//
-//test:fault
 func TestTruncatingOverAGapIsQuick(t *testing.T) {
 	t.Parallel()
 	l, failed := openTestLog(t, t.TempDir())

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-//test:fault
 func TestTruncationKeepsBytesNotEntries(t *testing.T) {
 	t.Parallel()
 	r := NewTruncation(10<<20, 4<<20)

@@ -39,8 +39,6 @@ func unsynced(t *testing.T, dir string) (pages uint64, err error) {
 }
 
 // When the log confirms a write, the data is on disk, according to the kernel.
-//
-//test:fault
 func TestWhatTheLogHasTakenIsOnTheDisk(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

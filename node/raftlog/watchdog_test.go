@@ -10,8 +10,6 @@ import (
 
 // If a process was paused for a long time, its timer has expired when it resumes. This counts as
 // one tick, as if the timer had been on time.
-//
-//test:fault
 func TestATimeStoppedIsNoTimeHung(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -34,7 +34,6 @@ func listen(t *testing.T, name string) (*Listener, *datadir.Dir) {
 	return l, id
 }
 
-//test:fault
 func TestConnectionsForOthersAreRefused(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
@@ -77,7 +76,6 @@ func TestConnectionsForOthersAreRefused(t *testing.T) {
 	require.Equal(t, home, theirs.Identity().ClusterID)
 }
 
-//test:fault
 func TestConnectionWithoutHandshakeIsRefused(t *testing.T) {
 	t.Parallel()
 	l, _ := listen(t, "n1")
@@ -93,8 +91,6 @@ func TestConnectionWithoutHandshakeIsRefused(t *testing.T) {
 }
 
 // A node with a later version of the handshake is rejected, and both sides report the reason.
-//
-//test:fault
 func TestANodePortOfALaterVersionIsRefused(t *testing.T) {
 	t.Parallel()
 	theirs, err := datadir.Open(t.TempDir(), "n1")

@@ -14,8 +14,6 @@ import (
 )
 
 // More than maxPending connections send an incomplete handshake. A node can still connect.
-//
-//test:fault
 func TestANodeConnectsDuringAFlood(t *testing.T) {
 	t.Parallel()
 	l, theirs := listen(t, "n1")

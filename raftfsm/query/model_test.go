@@ -169,7 +169,7 @@ func aggregate(t require.TestingT, a oncelog.Aggregation, records []oncelog.Reco
 }
 
 func TestFiltersMatchTheModel(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		records := drawRecords(t, time.Unix(0, 0))
@@ -191,7 +191,7 @@ func TestFiltersMatchTheModel(t *testing.T) {
 }
 
 func TestTotalsMatchTheModel(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		clock := rapid.SampledFrom(oddClocks).Draw(t, "clock")
@@ -232,7 +232,7 @@ func TestTotalsMatchTheModel(t *testing.T) {
 
 // The random test picks few instants near each change. This test picks all that could be special.
 func TestWindowsFollowOddClocks(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, clock := range oddClocks {
 		var records []oncelog.Record

@@ -16,7 +16,7 @@ import (
 // TestBlocksAreWrittenOnce checks that a table of blocks is only moved after its flush, no matter
 // how often the dedup keys are rewritten.
 func TestBlocksAreWrittenOnce(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	s, err := Open(testDir, Options{FS: vfs.NewMem()})
 	require.NoError(t, err)

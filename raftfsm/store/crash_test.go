@@ -65,8 +65,6 @@ func (c *crasher) during(step func()) []crash {
 
 // TestCrashAtEachStepOfSwap checks that a crash leaves either the old or the new state, and that
 // the store works afterwards.
-//
-//test:fault
 func TestCrashAtEachStepOfSwap(t *testing.T) {
 	t.Parallel()
 	state, stream := sender(t)
@@ -106,8 +104,6 @@ func TestCrashAtEachStepOfSwap(t *testing.T) {
 
 // TestCrashAtEachStepOfOpenAndFlush checks that a crash never loses a position that Flush has
 // returned. It starts with the first write to an empty directory.
-//
-//test:fault
 func TestCrashAtEachStepOfOpenAndFlush(t *testing.T) {
 	t.Parallel()
 	c, fs := newCrasher()
@@ -152,8 +148,6 @@ func TestCrashAtEachStepOfOpenAndFlush(t *testing.T) {
 
 // TestCrashWithoutFlushIsAPrefix checks the state after a crash without a call of Flush: Pebble has
 // flushed some of the memtables, and replaying the rest of the log leads to the same state.
-//
-//test:fault
 func TestCrashWithoutFlushIsAPrefix(t *testing.T) {
 	t.Parallel()
 	disk := vfs.NewCrashableMem()
@@ -181,8 +175,6 @@ func TestCrashWithoutFlushIsAPrefix(t *testing.T) {
 
 // TestAFullMemtableEndsBetweenTransactions checks that a flush never splits a transaction: after a
 // crash right after the flush, the counters still match the events.
-//
-//test:fault
 func TestAFullMemtableEndsBetweenTransactions(t *testing.T) {
 	t.Parallel()
 	const flushes = 12

@@ -97,8 +97,6 @@ func (s stopped) reportsDamage(t *testing.T, disk vfs.FS, what string) bool {
 }
 
 // TestFlippedBits flips bits throughout every file of a closed store, one at a time.
-//
-//test:fault
 func TestFlippedBits(t *testing.T) {
 	t.Parallel()
 	stop := newStopped(t)
@@ -119,8 +117,6 @@ func TestFlippedBits(t *testing.T) {
 }
 
 // TestTruncatedAndMissingFiles truncates and removes every file.
-//
-//test:fault
 func TestTruncatedAndMissingFiles(t *testing.T) {
 	t.Parallel()
 	stop := newStopped(t)
@@ -144,7 +140,6 @@ func TestTruncatedAndMissingFiles(t *testing.T) {
 	require.Greater(t, refusals, 20, "the damage had an effect")
 }
 
-//test:fault
 func TestTableDamageIsNamed(t *testing.T) {
 	t.Parallel()
 	stop := newStopped(t)
@@ -170,8 +165,6 @@ func TestTableDamageIsNamed(t *testing.T) {
 // TestOlderStateIsRefused truncates the manifest to its length before the last flush. Pebble
 // assumes a crash and opens the older state, but the log that could replay the rest may no longer
 // exist.
-//
-//test:fault
 func TestOlderStateIsRefused(t *testing.T) {
 	t.Parallel()
 	disk := vfs.NewCrashableMem()
@@ -219,7 +212,6 @@ func TestContentsThatDoNotBelongTogether(t *testing.T) {
 	}
 }
 
-//test:fault
 func TestMissingCurrentIsRefused(t *testing.T) {
 	t.Parallel()
 	stop := newStopped(t)

@@ -42,8 +42,6 @@ func TestFilterKnowsWhatItHas(t *testing.T) {
 }
 
 // TestFilterIsAskedWhileItIsFilled checks that the last key to be added is never excluded.
-//
-//test:fault
 func TestFilterIsAskedWhileItIsFilled(t *testing.T) {
 	t.Parallel()
 	filters := make([]*keyFilter, 20_000)
@@ -151,8 +149,6 @@ func TestFilterThatIsNotFilledStaysIncomplete(t *testing.T) {
 
 // TestAFailedStoreWaitsForItsWorkToEnd checks that Close waits for the tasks of a failed store, so
 // that the lock is free for the next Open. If the disk doesn't respond, Close must not wait long.
-//
-//test:fault
 func TestAFailedStoreWaitsForItsWorkToEnd(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -56,7 +56,6 @@ func tableSync(op errorfs.Op) bool {
 	return strings.HasSuffix(op.Path, ".sst") && (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData || op.Kind == errorfs.OpFileClose)
 }
 
-//test:fault
 func TestFailedFlushStopsTheStore(t *testing.T) {
 	t.Parallel()
 	s, f, failures := brokenStore(t, tableSync)
@@ -99,8 +98,6 @@ func TestNothingIsWrittenAfterAFailure(t *testing.T) {
 
 // TestCommitDoesNotWaitForADeadDisk fills the memtables while every flush fails. Pebble would block
 // the writer forever.
-//
-//test:fault
 func TestCommitDoesNotWaitForADeadDisk(t *testing.T) {
 	t.Parallel()
 	s, f, failures := brokenStore(t, tableSync)
@@ -124,7 +121,6 @@ func TestCommitDoesNotWaitForADeadDisk(t *testing.T) {
 	}, time.Minute, 10*time.Millisecond)
 }
 
-//test:fault
 func TestFailedSwap(t *testing.T) {
 	t.Parallel()
 	_, stream := sender(t)
@@ -152,7 +148,6 @@ func TestFailedSwap(t *testing.T) {
 	}
 }
 
-//test:fault
 func TestFailedWriteOfCurrentStopsTheStore(t *testing.T) {
 	t.Parallel()
 	_, stream := sender(t)

@@ -114,7 +114,7 @@ func openModelStore(t *rapid.T, fs vfs.FS) *Store {
 // TestModel compares a store with the model through batches, flushes, restarts and power losses. A
 // second store applies each entry in its own transaction, and must have the same digest.
 func TestModel(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		m := newModel()
@@ -203,7 +203,7 @@ func TestUnflushedKeysAreFoundThroughFlushes(t *testing.T) {
 }
 
 func TestReadsAgainstTheModel(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	m := newModel()
 	s := openStore(t, vfs.NewMem())

@@ -162,7 +162,7 @@ func (m *retained) checkGap(t *rapid.T, s *Store, q oncelog.Query) {
 // TestRetentionModel compares a store with the model while random events are removed, through
 // flushes, restarts, power losses and snapshots.
 func TestRetentionModel(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	deleted, shrunk := 0, 0
 	run := func(t *rapid.T) {

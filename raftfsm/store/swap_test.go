@@ -162,7 +162,6 @@ func TestReadersGoOnAcrossSwap(t *testing.T) {
 	require.Len(t, seen, 20, "the upper bound was fixed at the start")
 }
 
-//test:fault
 func TestDiscardAndLeftovers(t *testing.T) {
 	t.Parallel()
 	_, stream := sender(t)
@@ -187,8 +186,6 @@ func TestDiscardAndLeftovers(t *testing.T) {
 }
 
 // TestStreamIsRefused truncates a stream, extends it and flips its bits.
-//
-//test:fault
 func TestStreamIsRefused(t *testing.T) {
 	t.Parallel()
 	_, stream := sender(t)
@@ -246,7 +243,6 @@ func stream(files ...[2]string) []byte {
 	return b.Bytes()
 }
 
-//test:fault
 func TestStreamOfHostileFiles(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
@@ -271,8 +267,6 @@ func TestStreamOfHostileFiles(t *testing.T) {
 
 // TestDamageIsNotPassedOn flips bits in the sender's tables. The checksums of the stream are still
 // right, but those of the tables aren't.
-//
-//test:fault
 func TestDamageIsNotPassedOn(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewMem()

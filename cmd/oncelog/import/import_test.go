@@ -285,7 +285,6 @@ func TestNothingIsSentToAnotherAPI(t *testing.T) {
 	require.Empty(t, out.String())
 }
 
-//test:fault
 func TestWrongUse(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {

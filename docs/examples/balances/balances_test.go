@@ -50,7 +50,7 @@ const journal = `
 // middle of its work, one hangs until others have its lanes and then resumes, and the leader of the
 // log is killed. Each payment counts once, and those of an account in their order.
 func TestBalances(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	rounds, least, pause := 1, 0, time.Duration(0)
 	if text := os.Getenv(paymentsVariable); text != "" {
 		var err error

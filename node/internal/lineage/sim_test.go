@@ -37,7 +37,7 @@ func (w *world) someNodes() int { return 1 + 2*w.random.IntN(2) }
 
 // Whatever happens after a drill has stepped back, it accepts nothing, and production continues.
 func TestSimulatedDrillStaysBack(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	simulate(t, func(w *world, production *simLog) {
 		production.published = w.random.IntN(2) == 0
@@ -92,7 +92,7 @@ func (w *world) restore(old *simLog, nodes int) *simLog {
 
 // The old machines return while new nodes copy the restored log. They never accept events again.
 func TestSimulatedOldMachinesStayBackWhileNodesCopy(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	simulate(t, func(w *world, old *simLog) {
 		restored := w.restore(old, 1)

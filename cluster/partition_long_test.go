@@ -1,8 +1,9 @@
+//go:build long
+
 package cluster
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"os"
 	"testing"
@@ -11,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // partitionVariable is how long the long partitions last, such as "70s".
@@ -31,10 +31,7 @@ func partitionTime(t *testing.T) time.Duration {
 // A node is unreachable for a long time. First its links fail, while gossip still sees it. Then
 // it's paused, so that gossip considers it failed, too. It must stay a voter, and all nodes must
 // find it again.
-//
-//test:fault
 func TestLongPartition(t *testing.T) {
-	testenv.Long(t)
 	t.Parallel()
 	length := partitionTime(t)
 	ch := newChaos(t, chaosSeed(t))
@@ -78,22 +75,6 @@ func (ch *chaos) staysVoter(t *testing.T, apart *Node, seen oncelog.Liveness, le
 	}
 }
 
-// sees returns an error if this node's gossip reports another status than want for the other node.
-func (n *Node) sees(ctx context.Context, other *Node, want oncelog.Liveness) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	view, err := n.Client().Cluster(ctx)
-	if err != nil {
-		return err
-	}
-	for _, m := range view.Nodes {
-		if m.Name == other.Name() && m.Status != want {
-			return fmt.Errorf("it sees %s %s", m.Name, m.Status)
-		}
-	}
-	return nil
-}
-
 // wholeAgain waits until all nodes are ready and gossip reports all of them alive.
 func (ch *chaos) wholeAgain(t *testing.T, after string) {
 	t.Helper()
@@ -116,10 +97,7 @@ func (ch *chaos) wholeAgain(t *testing.T, after string) {
 
 // Pauses the leader for 4 s under load. No read may be stale, and no acknowledged event may be
 // lost.
-//
-//test:fault
 func TestLeaderPausedForFourSeconds(t *testing.T) {
-	testenv.Long(t)
 	t.Parallel()
 	ch := newChaos(t, chaosSeed(t))
 	random := rand.New(rand.NewPCG(ch.seed, 0))

@@ -107,7 +107,7 @@ func (w *team) erase(m *worker) {
 	id := ids[w.r.IntN(len(ids))]
 	w.erased[id] = true
 	w.erasures++
-	_, err := w.apply(NewErasure(Erasure{Events: []store.ErasedEvent{{ID: id}}}))
+	_, err := w.apply(NewErasure(ErasurePlan{Events: []store.ErasedEvent{{ID: id}}}))
 	require.NoError(w.t, err)
 	if f := before.FindFailing(id); f != nil && !f.Aside {
 		lane := w.consumer().Lanes[f.Lane]

@@ -16,7 +16,7 @@ import (
 const (
 	maxErased      = 10_000_000
 	recentErasures = 100
-	// MaxErasureEvents is the maximum length of [Erasure.Events].
+	// MaxErasureEvents is the maximum length of [ErasurePlan.Events].
 	MaxErasureEvents = 100_000
 )
 
@@ -24,8 +24,8 @@ const (
 // changes nothing.
 var ErrTooManyErased = errors.New("a cluster can erase 10,000,000 events over its life")
 
-// Erasure is a request to erase events, as the node that received it has planned it.
-type Erasure struct {
+// ErasurePlan is an [oncelog.Erasure] after the node that received it has looked up its events.
+type ErasurePlan struct {
 	// Events is the result of [store.Store.PlanErasure].
 	Events []store.ErasedEvent
 	// Expired also purges the remains of all events that retention has removed.
@@ -34,13 +34,18 @@ type Erasure struct {
 	By, Reason string
 }
 
+// Erasure is the former name of [ErasurePlan].
+//
+// Deprecated: Use [ErasurePlan].
+type Erasure = ErasurePlan
+
 // NewErasure returns the operation that erases events. Its result is the number of events that were
 // still there. Its argument is:
 //
 //	u8            1 for Expired, else 0
 //	2 × text      By and Reason, each after its length as a u8
 //	n × u64, u32  the position and the topic id of each event, sorted by position
-func NewErasure(e Erasure) Operation {
+func NewErasure(e ErasurePlan) Operation {
 	argument := []byte{0}
 	if e.Expired {
 		argument[0] = 1
@@ -49,7 +54,7 @@ func NewErasure(e Erasure) Operation {
 	return Operation{Code: EraseEvents, Argument: append(argument, encodeList(e.Events)...)}
 }
 
-func decodeErasure(argument []byte) (e Erasure, err error) {
+func decodeErasure(argument []byte) (e ErasurePlan, err error) {
 	if len(argument) == 0 || argument[0] > 1 {
 		return e, errors.New("an erasure without valid flags")
 	}
@@ -95,8 +100,7 @@ func decodeTexts(data []byte, texts ...*string) (rest []byte, err error) {
 // Erasures describes the erasures of the log, except which events they erased. The store knows
 // that.
 type Erasures struct {
-	// Index is the last entry that requires a purge, or 0. A node that has purged its files through
-	// this entry has nothing left of any erased event.
+	// Index is the last entry that has started a purge, or 0. See also [FSM.PurgeDue].
 	Index uint64
 	// Count is the number of events that were ever erased.
 	Count uint64
@@ -132,7 +136,8 @@ func decodeErasures(data []byte) (e Erasures, err error) {
 		if len(data) < twoNumbers {
 			return e, fmt.Errorf("%d bytes aren't a request", len(data))
 		}
-		r := oncelog.ErasureRecord{At: time.Unix(0, int64(binary.BigEndian.Uint64(data))).UTC(), Count: binary.BigEndian.Uint64(data[8:])}
+		at := time.Unix(0, int64(binary.BigEndian.Uint64(data))).UTC()
+		r := oncelog.ErasureRecord{At: at, Count: binary.BigEndian.Uint64(data[8:])}
 		if data, err = decodeTexts(data[twoNumbers:], &r.By, &r.Reason); err != nil {
 			return e, err
 		}
@@ -145,34 +150,17 @@ func decodeErasures(data []byte) (e Erasures, err error) {
 // there. It adds the store's part of the work to step.
 func (m *machine) erase(argument []byte, change *consumer.Change, step *store.Step) (count uint64) {
 	e, _ := decodeErasure(argument) // check has accepted it
-	erasure := m.erased.Erase(e.Events)
-	erasure.Expired = e.Expired
-	count = erasure.After.Len() - m.erased.Len()
-	m.erased, change.IsErased = erasure.After, erasure.After.Has
-	change.Erase(erasure.IDs)
+	request := m.erased.Erase(e.Events)
+	request.Expired = e.Expired
+	count = request.After.Len() - m.erased.Len()
+	m.erased, change.IsErased = request.After, request.After.Has
+	change.Erase(request.IDs)
 
 	record := oncelog.ErasureRecord{At: time.Unix(0, m.clock).UTC(), By: e.By, Reason: e.Reason, Count: count}
 	older := m.erasures.Recent[:min(len(m.erasures.Recent), recentErasures-1)]
 	m.erasures.Count, m.erasures.Recent = m.erased.Len(), slices.Concat([]oncelog.ErasureRecord{record}, older)
-	m.requirePurge(erasure, step)
+	m.requirePurge(request, step)
 	return count
-}
-
-// requirePurge makes all nodes purge their files through the entry that is being applied.
-func (m *machine) requirePurge(e store.Erasure, step *store.Step) {
-	e.Index, m.erasures.Index = m.index, m.index
-	m.change(metaErasures, m.erasures.encode())
-	step.Erasures = append(step.Erasures, e)
-}
-
-// quotesErased reports whether a worker gives a reason for the failure of an erased event. A node
-// drops such a reason, but the erasure may have overtaken the worker's report.
-func (m *machine) quotesErased(o Operation) bool {
-	if o.Code != AckClaim || m.erased.Len() == 0 {
-		return false
-	}
-	ack, _ := consumer.DecodeAck(o.Argument) // check has accepted it
-	return slices.ContainsFunc(ack.Steps, func(s consumer.Step) bool { return s.Reason != "" && m.erased.Has(s.Failed) })
 }
 
 // Erasures returns the erasures at the applied index.

@@ -16,7 +16,7 @@ import (
 // These are the bytes in existing logs and stores.
 func TestSchemasAndErasuresGolden(t *testing.T) {
 	t.Parallel()
-	erasure := NewErasure(Erasure{Events: []store.ErasedEvent{{ID: 7, Topic: 2}}, Expired: true, By: "a", Reason: "bc"})
+	erasure := NewErasure(ErasurePlan{Events: []store.ErasedEvent{{ID: 7, Topic: 2}}, Expired: true, By: "a", Reason: "bc"})
 	require.Equal(t, "01"+"0161"+"026263"+"0000000000000007"+"00000002", hex.EncodeToString(erasure.Argument))
 	require.Equal(t, "02612a"+"7b7d", hex.EncodeToString(NewSchema("a*", []byte("{}")).Argument))
 	require.Equal(t, []Kind{6, 7}, []Kind{kindOf([]Operation{NewSchema("a", nil)}), kindOf([]Operation{erasure})})
@@ -36,8 +36,8 @@ func TestBadSchemasAndErasuresAreRefused(t *testing.T) {
 		"no flags":       {Code: EraseEvents},
 		"a cut text":     {Code: EraseEvents, Argument: []byte{0, 5, 'a'}},
 		"a cut event":    {Code: EraseEvents, Argument: []byte{0, 0, 0, 1}},
-		"the position 0": NewErasure(Erasure{Events: []store.ErasedEvent{{}}}),
-		"no order":       NewErasure(Erasure{Events: []store.ErasedEvent{{ID: 2}, {ID: 1}}}),
+		"the position 0": NewErasure(ErasurePlan{Events: []store.ErasedEvent{{}}}),
+		"no order":       NewErasure(ErasurePlan{Events: []store.ErasedEvent{{ID: 2}, {ID: 1}}}),
 	} {
 		_, err := Decode(EncodeOperations(operationsOf(nodeA, 1, 1, 1, o)))
 		require.ErrorIs(t, err, ErrBadCommand, name)
@@ -63,7 +63,7 @@ func TestSchemasAndErasuresAreLimited(t *testing.T) {
 	require.NoError(t, operate(NewSchema("0", []byte("false"))))
 
 	for i := range recentErasures + 1 {
-		require.NoError(t, operate(NewErasure(Erasure{Reason: fmt.Sprint(i)})))
+		require.NoError(t, operate(NewErasure(ErasurePlan{Reason: fmt.Sprint(i)})))
 	}
 	require.Len(t, m.erasures.Recent, recentErasures)
 	require.Equal(t, fmt.Sprint(recentErasures), m.erasures.Recent[0].Reason)
@@ -79,9 +79,9 @@ func TestErasedEventsAreLimited(t *testing.T) {
 		all[i].ID = uint64(i + 1)
 	}
 	m.erased = m.erased.Erase(all).After
-	_, _, err = m.operate([]Operation{NewErasure(Erasure{Events: []store.ErasedEvent{{ID: maxErased + 1}}})})
+	_, _, err = m.operate([]Operation{NewErasure(ErasurePlan{Events: []store.ErasedEvent{{ID: maxErased + 1}}})})
 	require.ErrorIs(t, err, ErrTooManyErased)
 	require.Empty(t, m.erasures.Recent)
-	_, _, err = m.operate([]Operation{NewErasure(Erasure{Events: []store.ErasedEvent{{ID: 1}, {ID: maxErased + 1, Topic: store.RemovedTopic}}})})
+	_, _, err = m.operate([]Operation{NewErasure(ErasurePlan{Events: []store.ErasedEvent{{ID: 1}, {ID: maxErased + 1, Topic: store.RemovedTopic}}})})
 	require.NoError(t, err, "events that are erased or removed don't count")
 }

@@ -175,13 +175,15 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 			f.setKinds(b)
 		case status.refused != nil:
 			result.Err = status.refused
+			steps = append(steps, store.Step{Index: log.Index, Refused: b.Events > 0})
 		case b.Operations != nil:
 			var step store.Step
 			*result, step = f.operateOnce(b.Operations, status)
 			steps = append(steps, step)
 		default:
 			steps = append(steps, store.Step{
-				Records: b.Records, ProcessedAt: f.clock, Repeated: status.repeated, IDs: status.ids, Outcomes: &result.Outcomes,
+				Index: log.Index, Records: b.Records, ProcessedAt: f.clock, Repeated: status.repeated,
+				IDs: status.ids, Outcomes: &result.Outcomes,
 			})
 		}
 	}

@@ -115,7 +115,7 @@ func (m *model) operate(operations []Operation) (result []store.Outcome) {
 
 // drawErasure draws an erasure of some of the events so far. Some may be erased already.
 func (m *model) drawErasure(t *rapid.T) Operation {
-	erasure := Erasure{By: "admin", Reason: rapid.StringN(0, 4, -1).Draw(t, "reason"), Expired: rapid.Bool().Draw(t, "expired")}
+	erasure := ErasurePlan{By: "admin", Reason: rapid.StringN(0, 4, -1).Draw(t, "reason"), Expired: rapid.Bool().Draw(t, "expired")}
 	var topics []string // in the order of their ids
 	for i, e := range m.events {
 		if !slices.Contains(topics, e.Topic) {

@@ -368,6 +368,7 @@ const (
 const (
 	metaAnchor  = 'a'
 	metaApplied = 's'
+	metaRetried = 'e'
 	metaShrunk  = 'r'
 	metaTopic   = 't'
 	metaNamed   = 'x'

@@ -37,6 +37,7 @@
 //	t  topic id u32, first id of a block u64    the topic's part of the block: events u32, bytes u32,
 //	                                            least and greatest timestamp u64
 //	ma first id of a block u64                  anchor: the digest chain before the block
+//	me                                          the last log entry that repeated an erased event: index u64
 //	mh name                                     metadata that earlier versions skip, see [Hidden]
 //	mr                                          the range in which blocks were rewritten, until the old ones
 //	                                            are freed: first id u64, end u64

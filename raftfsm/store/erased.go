@@ -47,6 +47,9 @@ func (s ErasedSet) Has(id uint64) bool {
 	return len(s.within(id, id)) > 0
 }
 
+// First returns the id of the oldest erased event. The set must not be empty.
+func (s ErasedSet) First() uint64 { return s.events[0].ID }
+
 // within returns the events from lo to hi.
 func (s ErasedSet) within(lo, hi uint64) []ErasedEvent {
 	compare := func(e ErasedEvent, id uint64) int { return cmp.Compare(e.ID, id) }
@@ -58,8 +61,8 @@ func (s ErasedSet) within(lo, hi uint64) []ErasedEvent {
 	return s.events[from : from+n]
 }
 
-// Erasure is the part of a [Step] that erases events.
-type Erasure struct {
+// PurgeRequest is the part of a [Step] that erases events, and queues a purge of the store's files.
+type PurgeRequest struct {
 	// Index is the index of the log entry. [Store.Purged] reaches it when the purge is complete.
 	Index uint64
 	// IDs contains the events to purge, in order. Expired adds all that retention has removed.
@@ -70,10 +73,15 @@ type Erasure struct {
 	added []ErasedEvent
 }
 
-// Erase returns the erasure that adds events to the set. They must be sorted by id. The caller sets
+// Erasure is the former name of [PurgeRequest].
+//
+// Deprecated: Use [PurgeRequest].
+type Erasure = PurgeRequest
+
+// Erase returns the request that adds events to the set. They must be sorted by id. The caller sets
 // its Index.
-func (s ErasedSet) Erase(events []ErasedEvent) Erasure {
-	e := Erasure{After: s, IDs: make([]uint64, 0, len(events)), added: make([]ErasedEvent, 0, len(events))}
+func (s ErasedSet) Erase(events []ErasedEvent) PurgeRequest {
+	e := PurgeRequest{After: s, IDs: make([]uint64, 0, len(events)), added: make([]ErasedEvent, 0, len(events))}
 	for _, event := range events {
 		e.IDs = append(e.IDs, event.ID)
 		if event.Topic != RemovedTopic && !s.Has(event.ID) {
@@ -121,7 +129,7 @@ func readErased(it *pebble.Iterator) (s ErasedSet, err error) {
 }
 
 // erase records an erasure, and queues its purge.
-func (t *txn) erase(e *Erasure) error {
+func (t *txn) erase(e *PurgeRequest) error {
 	t.erased, t.purge, t.applied.extended = e.After, e.Index, true
 	for _, event := range e.added {
 		if err := t.batch.Set(event.key(), event.value(), nil); err != nil {
@@ -129,6 +137,71 @@ func (t *txn) erase(e *Erasure) error {
 		}
 	}
 	return queuePurge(t.batch, e)
+}
+
+// noteRetry notices a batch that repeats an erased event. The store keeps nothing of such an event,
+// but the Raft log has it again. A refused batch is rare, so it counts without a closer look.
+func (t *txn) noteRetry(step *Step) {
+	if t.erased.Len() == 0 {
+		return
+	}
+	isErased := func(o Outcome) bool { return t.erased.Has(o.ID) }
+	if step.Refused || step.IDs != nil && slices.ContainsFunc(*step.Outcomes, isErased) {
+		t.retried = step.Index
+	}
+}
+
+// retriedKey is the key of what [Store.Retried] returns. Earlier versions skip it.
+func retriedKey() []byte { return []byte{kindMeta, metaRetried} }
+
+// writeRetried also writes the key with each erasure, because readRetried distrusts a store without
+// it.
+func (t *txn) writeRetried() error {
+	if t.purge == 0 && t.retried == t.store.retried {
+		return nil
+	}
+	return t.batch.Set(retriedKey(), binary.BigEndian.AppendUint64(nil, t.retried), nil)
+}
+
+// readRetried reads what [Store.Retried] returns, from a database that has erased events.
+func readRetried(it *pebble.Iterator, applied RaftPosition) (uint64, error) {
+	if !it.SeekPrefixGE(retriedKey()) {
+		// An earlier version wrote this store, and didn't look for retries. Any entry may be one.
+		return applied.Index, it.Error()
+	}
+	value, err := it.ValueAndErr()
+	if err != nil {
+		return 0, err
+	}
+	if len(value) != 8 {
+		return 0, fmt.Errorf("%w: entry %x of the last retry", oncelog.ErrCorrupt, value)
+	}
+	return binary.BigEndian.Uint64(value), nil
+}
+
+// Retried returns the index of the last log entry that may have repeated an event after its erasure,
+// or 0. It isn't part of the digest.
+func (s *Store) Retried() uint64 {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	return s.retried
+}
+
+// HasErased reports whether one of the records has the key of an erased event.
+func (s *Store) HasErased(records []byte) (bool, error) {
+	erased := s.Erased()
+	for erased.Len() > 0 && len(records) > 0 {
+		r, err := firstRecord(records)
+		if err != nil {
+			return false, err
+		}
+		records = records[len(r):]
+		o, found, err := s.Lookup(&oncelog.Event{Topic: string(r.topic()), EventID: string(r.eventID())})
+		if err != nil || found && erased.Has(o.ID) {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 // Erased returns the erased events after the last commit.

@@ -92,6 +92,9 @@ func (s *Store) writableOptions(blocks flushedTables) *pebble.Options {
 	o.L0StopWritesThreshold = stopSublevels
 	o.LBaseMaxBytes = baseBytes
 	o.Experimental.SpanPolicyFunc = spanPolicy
+	// Otherwise, a range deletion could leave its values in the file of a virtual table, at any time
+	// after a purge has looked for such tables.
+	o.Experimental.EnableDeleteOnlyCompactionExcises = func() bool { return false }
 	for i := range o.Levels {
 		o.Levels[i] = pebble.LevelOptions{
 			BlockSize:      tableBlockBytes,

@@ -52,7 +52,7 @@ func parsePurgeKey(key []byte) (index, id uint64, err error) {
 }
 
 // queuePurge adds an erasure to the queue.
-func queuePurge(batch *pebble.Batch, e *Erasure) error {
+func queuePurge(batch *pebble.Batch, e *PurgeRequest) error {
 	ids := append([]uint64{purgeRequest}, e.IDs...)
 	if e.Expired {
 		ids = append(ids, purgeExpired)
@@ -165,7 +165,9 @@ func (s *Store) purge(ctx context.Context, gen *generation) error {
 	if err := p.readQueue(queue.last, newest); err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context) error{p.blankBlocks, p.rewriteVirtualTables, p.mergeMetadata, p.awaitOldFiles, p.dequeue} {
+	for _, step := range []func(context.Context) error{
+		p.blankBlocks, p.rewriteVirtualTables, p.mergeMetadata, p.awaitOldFiles, p.dequeue,
+	} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -302,7 +304,7 @@ func (p *purge) rewriteVirtualTables(ctx context.Context) error {
 		if i < 0 {
 			return nil
 		}
-		key := slices.Clone(tables[i].Smallest.UserKey)
+		key := slices.Clone(tables[i].Smallest.UserKey) // Excise leaves tight bounds, so this key exists
 		value, err := getKey(p.gen.db, key, func(value []byte) ([]byte, error) { return slices.Clone(value), nil })
 		if err == nil {
 			err = p.gen.db.Set(key, value, pebble.NoSync)
@@ -330,10 +332,7 @@ func (p *purge) merge(ctx context.Context, ranges ...pebble.KeyRange) error {
 	if err != nil {
 		return err
 	}
-	var flushed pebble.SeqNum
-	for _, t := range slices.Concat(levels...) {
-		flushed = max(flushed, t.LargestSeqNum)
-	}
+	flushed := lastSeqNum(levels)
 	for _, keys := range ranges {
 		// One compaction nearly always does it. But Pebble chooses the lowest level first, and
 		// another compaction may then move the old version below that.
@@ -352,17 +351,28 @@ func (p *purge) merge(ctx context.Context, ranges ...pebble.KeyRange) error {
 	return context.Cause(ctx)
 }
 
+// lastSeqNum returns the sequence number of the newest write in the tables.
+func lastSeqNum(levels [][]pebble.SSTableInfo) (last pebble.SeqNum) {
+	for _, t := range slices.Concat(levels...) {
+		last = max(last, t.LargestSeqNum)
+	}
+	return last
+}
+
 // isMerged reports whether the writes to a range, up to a sequence number, are all in one level, or
 // in one table of L0. A key has only one version there, because the store uses no Pebble snapshots.
 func isMerged(levels [][]pebble.SSTableInfo, keys pebble.KeyRange, through pebble.SeqNum) bool {
 	places := 0
 	for level, tables := range levels {
 		for _, t := range tables {
-			if t.SmallestSeqNum > through || bytes.Compare(t.Largest.UserKey, keys.Start) < 0 || bytes.Compare(t.Smallest.UserKey, keys.End) >= 0 {
+			isOutside := bytes.Compare(t.Largest.UserKey, keys.Start) < 0 ||
+				bytes.Compare(t.Smallest.UserKey, keys.End) >= 0
+			// Tables with only later writes don't count, or steady writes could keep a purge busy.
+			if isOutside || t.SmallestSeqNum > through {
 				continue
 			}
 			if places++; level > 0 {
-				break
+				break // below L0, the tables of a level don't overlap
 			}
 		}
 	}

@@ -24,7 +24,7 @@ func erase(t *testing.T, s *Store, expired bool, ids ...uint64) uint64 {
 	require.NoError(t, err)
 	e := s.Erased().Erase(events)
 	e.Index, e.Expired = s.Applied().Index+1, expired
-	require.NoError(t, s.Write(RaftPosition{Index: e.Index, Term: 1}, []Step{{Erasures: []Erasure{e}}}, noMeta))
+	require.NoError(t, s.Write(RaftPosition{Index: e.Index, Term: 1}, []Step{{Erasures: []PurgeRequest{e}}}, noMeta))
 	return e.Index
 }
 
@@ -343,4 +343,21 @@ func TestVerifyFindsAnEventThatWasOverwritten(t *testing.T) {
 	_, err := verifyDatabase(s.gen.db, false)
 	require.ErrorIs(t, err, oncelog.ErrCorrupt)
 	require.ErrorContains(t, err, "event 2 is overwritten, but wasn't erased")
+}
+
+// Earlier versions didn't notice retries, so their Raft logs may contain erased events.
+func TestAStoreOfAnEarlierVersionCountsAsRetried(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	fillRandom(t, s, 1, "a")
+	erase(t, s, false, 1)
+	fillRandom(t, s, 1, "a")
+	sum, err := loadSummary(s.gen.db)
+	require.NoError(t, err)
+	require.Zero(t, sum.retried)
+
+	require.NoError(t, s.gen.db.Delete(retriedKey(), pebble.NoSync))
+	sum, err = loadSummary(s.gen.db)
+	require.NoError(t, err)
+	require.Equal(t, s.Applied().Index, sum.retried)
 }

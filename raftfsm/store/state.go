@@ -180,6 +180,8 @@ type summary struct {
 	// horizon describes what is removed or erased. It's never nil.
 	horizon *horizon
 	queue   purgeQueue
+	// retried is what [Store.Retried] returns.
+	retried uint64
 	// floor is the id of the first event in a block, or 0 if there are no blocks. It's set when the
 	// database is opened.
 	floor uint64
@@ -238,6 +240,9 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 	erased, err := readErased(it)
 	if err == nil {
 		sum.queue, err = readPurgeQueue(it)
+	}
+	if err == nil && erased.Len() > 0 {
+		sum.retried, err = readRetried(it, applied.position)
 	}
 	if err != nil {
 		return summary{}, err

@@ -12,6 +12,11 @@ import (
 
 // Step is one step of a [Store.Write]: a batch of events, or some trims and erasures.
 type Step struct {
+	// Index is the log entry that contains the batch.
+	Index uint64
+	// Refused means that the state machine has refused the batch, so the store doesn't get its
+	// events.
+	Refused bool
 	// Records contains the batch's records. They aren't copied, and must not change until Write
 	// returns.
 	Records []byte
@@ -28,7 +33,7 @@ type Step struct {
 	// Trims and Erasures are applied after the batch. Each erasure must come from the set that the
 	// one before has left.
 	Trims    []Trim
-	Erasures []Erasure
+	Erasures []PurgeRequest
 	// Extend makes the store use the extended format from now on, which versions without schemas
 	// and erasures refuse to open.
 	Extend bool
@@ -69,6 +74,8 @@ type txn struct {
 	// erasure, or 0.
 	erased ErasedSet
 	purge  uint64
+	// retried is what [Store.Retried] returns after the commit.
+	retried uint64
 }
 
 type stagedEvent struct {
@@ -127,7 +134,7 @@ func (s *Store) Write(pos RaftPosition, steps []Step, metadata func() map[string
 func (t *txn) begin(s *Store, gen *generation) {
 	t.store, t.gen = s, gen
 	t.batch = gen.db.NewBatch(pebble.WithMaxRetainedSizeBytes(4 << 20))
-	t.applied, t.others, t.erased = s.applied, s.others, s.horizon.erased
+	t.applied, t.others, t.erased, t.retried = s.applied, s.others, s.horizon.erased, s.retried
 	t.topics.known, t.topics.ids = s.topics, s.topicIDs
 	if t.hash == nil {
 		t.hash = sha256.New()
@@ -198,6 +205,7 @@ func (t *txn) apply(step *Step, events []stagedEvent) (err error) {
 	default:
 		*step.IDs, *step.Outcomes = t.decide(events, step.ProcessedAt)
 	}
+	t.noteRetry(step)
 	for _, cut := range step.Trims {
 		t.trim(cut)
 	}
@@ -270,6 +278,9 @@ func (t *txn) writeIndexes() error {
 	if err := t.batch.Set(appliedStateKey(), t.applied.encode(), nil); err != nil {
 		return err
 	}
+	if err := t.writeRetried(); err != nil {
+		return err
+	}
 	if err := t.writeMeta(); err != nil {
 		return err
 	}
@@ -292,7 +303,7 @@ func (t *txn) makeVisible() {
 	if t.purge > 0 {
 		s.queue.add(t.purge, s.applied.position.Index)
 	}
-	s.applied, s.others, s.lastMeta = t.applied, t.others, t.meta
+	s.applied, s.others, s.lastMeta, s.retried = t.applied, t.others, t.meta, t.retried
 	s.keepStateHash()
 	for _, name := range t.topics.fresh {
 		s.topicIDs[name] = uint32(len(s.topics))

@@ -1,0 +1,84 @@
+package raftfsm
+
+import (
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/oncelog/oncelog/raftfsm/consumer"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// There is one rule for purges: an entry that erases something, or that carries the bytes of an
+// erased event, requires a purge. [FSM.PurgeDue] is the last such entry.
+//
+// An operation that requires a purge also starts it, with requirePurge. A retry of an erased event
+// doesn't, because a publisher may repeat it every second, and because earlier versions wouldn't
+// notice. The store only notes the retry, outside the digest, and a node later proposes one
+// [FSM.NewPurge] for all retries so far.
+
+// requirePurge makes all nodes purge their stores and Raft logs through the entry that is being
+// applied. If the entry erases no events, request is m.erased.Erase(nil). For an operation that
+// calls requirePurge, mayCarry must return true unless it can find all that the operation erases.
+func (m *machine) requirePurge(request store.PurgeRequest, step *store.Step) {
+	request.Index, m.erasures.Index = m.index, m.index
+	m.change(metaErasures, m.erasures.encode())
+	step.Erasures = append(step.Erasures, request)
+}
+
+// quotesErased reports whether a worker gives a reason for the failure of an erased event. A node
+// drops such a reason, but the erasure may have overtaken the worker's report.
+func (m *machine) quotesErased(o Operation) bool {
+	if o.Code != AckClaim || m.erased.Len() == 0 {
+		return false
+	}
+	ack, _ := consumer.DecodeAck(o.Argument) // check has accepted it
+	return slices.ContainsFunc(ack.Steps, func(s consumer.Step) bool { return s.Reason != "" && m.erased.Has(s.Failed) })
+}
+
+// PurgeDue returns the last entry that requires a purge, or 0. A node that has purged its files
+// through this entry has nothing left of any erased event. While the result is after
+// [Erasures.Index], no purge has been started for it.
+func (f *FSM) PurgeDue() uint64 { return max(f.Erasures().Index, f.store.Retried()) }
+
+// NewPurge returns an operation that starts a purge and changes nothing else. The log must have an
+// erased event. The state machine refuses the operation, so ignore an error for which [IsRefusal]
+// returns true.
+//
+// The operation is an ack that quotes an erased event, because all versions with erasures purge
+// after that. No consumer has the empty name.
+func (f *FSM) NewPurge() Operation {
+	return NewAckClaim(consumer.Ack{Steps: []consumer.Step{{Failed: f.store.Erased().First(), Reason: "purge"}}})
+}
+
+// Carries reports whether an applied entry may contain something that is erased by now. A purge
+// can keep the entries at the end of the Raft log for which it returns false.
+func (f *FSM) Carries(entry *raft.Log) (bool, error) {
+	if entry.Type != raft.LogCommand {
+		return false, nil
+	}
+	c, err := Decode(entry.Data)
+	if err != nil {
+		return false, err
+	}
+	for _, b := range c.Batches {
+		if slices.ContainsFunc(b.Operations, f.shown.Load().mayCarry) {
+			return true, nil
+		}
+		if found, err := f.store.HasErased(b.Records); found || err != nil {
+			return found, err
+		}
+	}
+	return false, nil
+}
+
+// mayCarry is Carries for an operation. If an operation purges something that isn't in the set of
+// erased events, any earlier entry may contain that. The operation then stands for all of them.
+func (m *machine) mayCarry(o Operation) bool {
+	if o.Code != EraseEvents {
+		return m.quotesErased(o)
+	}
+	plan, _ := decodeErasure(o.Argument) // check has accepted it
+	isRemoved := func(e store.ErasedEvent) bool { return e.Topic == store.RemovedTopic }
+	return plan.Expired || slices.ContainsFunc(plan.Events, isRemoved)
+}

@@ -10,7 +10,12 @@ import (
 	"time"
 )
 
-var errTimestampForm = errors.New("is not a timestamp like 2025-12-19T06:36:16.388Z")
+var (
+	errTimestampForm = errors.New("is not a timestamp like 2025-12-19T06:36:16.388Z")
+	errShortened     = errors.New(
+		"is a Unix time that was shortened, as spreadsheets do; export it again with all its digits")
+	errDayOrMonth = errors.New("could begin with the day or with the month; write the year first, as in 2025-12-19")
+)
 
 // ParseTimestamp parses a timestamp and returns it in UTC. It accepts the formats that common
 // languages and databases write by default, unless they are ambiguous:
@@ -24,11 +29,19 @@ var errTimestampForm = errors.New("is not a timestamp like 2025-12-19T06:36:16.3
 // number that a spreadsheet has shortened, a leap second, a date or an offset that doesn't exist,
 // and a year outside [MinYear] to [MaxYear] in UTC.
 func ParseTimestamp(s string) (time.Time, error) {
+	t, _, err := ParseWallClock(s)
+	return t, err
+}
+
+// ParseWallClock is [ParseTimestamp] for callers that know the writer's time zone. hasOffset is false
+// if s is only a reading of some clock, such as "1 Mar 2026". t then shows the same reading in UTC.
+func ParseWallClock(s string) (t time.Time, hasOffset bool, err error) {
 	s = strings.TrimSpace(s)
 	// Package time is fast with the most common format.
 	if len(s) > 10 && s[10] == 'T' && (strings.HasSuffix(s, "Z") || strings.HasSuffix(s, "+00:00")) {
 		if t, err := time.Parse(time.RFC3339Nano, s); err == nil {
-			return checked(t)
+			t, err = checked(t)
+			return t, true, err
 		}
 	}
 	if len(s) > 8 && s[8] == 'T' {
@@ -38,9 +51,10 @@ func ParseTimestamp(s string) (time.Time, error) {
 	case len(s) >= len("2006-01-02") && (s[4] == '-' || s[4] == '/') && s[7] == s[4]:
 		return parseCivil(s)
 	case strings.IndexByte(s, '+') > 0 && shortened.MatchString(s):
-		return time.Time{}, errors.New("is a Unix time that was shortened, as spreadsheets do; export it again with all its digits")
+		return t, false, errShortened
 	case isNumber(s):
-		return parseUnix(s)
+		t, err = parseUnix(s)
+		return t, true, err
 	}
 	return parseNamed(s)
 }
@@ -56,29 +70,30 @@ var shortened = regexp.MustCompile(`^-?\d(([.,]\d{0,8})?E|([.,]\d{0,6})?e)\+\d+$
 
 // parseCivil parses a date, and the time of day if there is one. It writes them as in RFC 3339, and
 // leaves the rest to package time.
-func parseCivil(s string) (time.Time, error) {
+func parseCivil(s string) (t time.Time, hasOffset bool, err error) {
 	clock, offset := "00:00:00", time.Duration(0)
 	if rest := s[len("2006-01-02"):]; rest != "" {
 		zone := strings.TrimLeft(rest[1:], "0123456789:.,")
 		if clock = rest[1 : len(rest)-len(zone)]; len(clock) == len("15:04") {
 			clock += ":00"
 		}
-		var err error
+		hasOffset = zone != ""
 		if offset, err = parseZone(zone); err != nil {
-			return time.Time{}, err
+			return time.Time{}, false, err
 		}
 		if strings.IndexByte("Tt _", rest[0]) < 0 {
-			return time.Time{}, errTimestampForm
+			return time.Time{}, false, errTimestampForm
 		}
 	}
-	t, err := time.Parse(time.RFC3339Nano, s[:4]+"-"+s[5:7]+"-"+s[8:10]+"T"+clock+"Z")
+	t, err = time.Parse(time.RFC3339Nano, s[:4]+"-"+s[5:7]+"-"+s[8:10]+"T"+clock+"Z")
 	if fault := (*time.ParseError)(nil); errors.As(err, &fault) && fault.Message != "" {
-		return time.Time{}, fmt.Errorf("is not a time%s", fault.Message) // such as ": day out of range"
+		return time.Time{}, false, fmt.Errorf("is not a time%s", fault.Message) // such as ": day out of range"
 	}
 	if err != nil {
-		return time.Time{}, errTimestampForm
+		return time.Time{}, false, errTimestampForm
 	}
-	return checked(t.Add(-offset))
+	t, err = checked(t.Add(-offset))
+	return t, hasOffset, err
 }
 
 // parseZone parses what follows a time of day: nothing, "Z", "UTC", or an offset such as "+02:00",
@@ -88,7 +103,8 @@ func parseZone(s string) (offset time.Duration, err error) {
 	if s == "" || s == "Z" || s == "z" {
 		return 0, nil
 	}
-	rest, known := strings.Replace(strings.TrimPrefix(s, " "), "\u2212", "-", 1), false // the minus sign that ISO 8601 prefers
+	const minusSign = "\u2212" // which ISO 8601 prefers
+	rest, known := strings.Replace(strings.TrimPrefix(s, " "), minusSign, "-", 1), false
 	for _, utc := range [...]string{"Z", "UTC", "GMT"} {
 		if rest, known = strings.CutPrefix(rest, utc); known {
 			// "UTC +0200" is two hours ahead of UTC, but Z is an offset itself.
@@ -173,7 +189,12 @@ func isNumber(s string) bool {
 var unixUnits = [...]struct {
 	unit time.Duration
 	most int64
-}{{time.Second, 2e10}, {time.Millisecond, 253402300799999}, {time.Microsecond, 253402300799999999}, {time.Nanosecond, math.MaxInt64}}
+}{
+	{time.Second, 2e10},
+	{time.Millisecond, 253402300799999},
+	{time.Microsecond, 253402300799999999},
+	{time.Nanosecond, math.MaxInt64},
+}
 
 // parseUnix parses a Unix time. The size of the number determines its unit.
 func parseUnix(s string) (time.Time, error) {
@@ -249,16 +270,16 @@ var dayOrMonth = regexp.MustCompile(`^\d{1,2}[./-]\d{1,2}[./-]\d`)
 
 // parseNamed parses a timestamp that contains the name of a month. For any other text, it returns
 // an error that explains what is wrong.
-func parseNamed(s string) (time.Time, error) {
+func parseNamed(s string) (_ time.Time, hasOffset bool, _ error) {
 	if dayOrMonth.MatchString(s) {
-		return time.Time{}, errors.New("could begin with the day or with the month; write the year first, as in 2025-12-19")
+		return time.Time{}, false, errDayOrMonth
 	}
 	if !strings.Contains(s, ":") {
 		s += " 00:00:00"
 	}
 	parts := aroundZone.FindStringSubmatch(s)
 	if parts == nil {
-		return time.Time{}, errTimestampForm
+		return time.Time{}, false, errTimestampForm
 	}
 	// Package time doesn't get the zone, because it would look up a name in the machine's own zone.
 	local, zone := parts[1]+parts[3], parts[2]
@@ -272,11 +293,12 @@ func parseNamed(s string) (time.Time, error) {
 			err = fmt.Errorf("has the zone%s, which is not the same everywhere; write an offset such as +01:00", zone)
 		}
 		if err != nil {
-			return time.Time{}, err
+			return time.Time{}, false, err
 		}
-		return checked(t.Add(-offset))
+		t, err = checked(t.Add(-offset))
+		return t, zone != "", err
 	}
-	return time.Time{}, errTimestampForm
+	return time.Time{}, false, errTimestampForm
 }
 
 // timestampFault describes what is wrong with a timestamp. It returns "" if nothing is.

@@ -15,9 +15,9 @@ import (
 // or a duration such as 1h or 7d, which means that long before now. A timestamp without an offset
 // is a time on the zone's clock, see [InZone]. The result is in UTC.
 func ParseTime(text string, zone *time.Location, now time.Time) (time.Time, error) {
-	at, err := oncelog.ParseTimestamp(text)
+	at, hasOffset, err := oncelog.ParseWallClock(text)
 	if err == nil {
-		if wallClock.MatchString(strings.TrimSpace(text)) {
+		if !hasOffset {
 			at = InZone(at, zone).UTC()
 		}
 		return at, nil
@@ -27,10 +27,6 @@ func ParseTime(text string, zone *time.Location, now time.Time) (time.Time, erro
 	}
 	return time.Time{}, fmt.Errorf("%w; for a time before now, write 1h or 7d", err)
 }
-
-// wallClock matches the forms of a timestamp that have no offset: ISO 8601 with and without
-// separators, and the form of C's asctime.
-var wallClock = regexp.MustCompile(`^(\d{4}[-/]\d\d[-/]\d\d([Tt _][\d:.,]+)?|\d{8}T[\d:.,]+|\w{3} \w{3} +\d+ [\d:.,]+ \d{4})$`)
 
 // durationPart matches a number and its unit in a duration.
 var durationPart = regexp.MustCompile(`^[0-9.]+[a-zµμ]+`)

@@ -22,6 +22,18 @@ const (
 	contains
 )
 
+// String returns the usual spelling of an operator that has two sides.
+func (o operator) String() string {
+	return [...]string{
+		equal: "=", unequal: "!=", less: "<", lessOrEqual: "<=", greater: ">", greaterOrEqual: ">=", contains: "~",
+	}[o]
+}
+
+// isNegative reports whether the operator holds for a missing field.
+func (o operator) isNegative() bool { return o == absent || o == unequal }
+
+func (o operator) isOrder() bool { return less <= o && o <= greaterOrEqual }
+
 // spelling is one way to write an operator.
 type spelling struct {
 	text     string
@@ -56,6 +68,26 @@ type condition struct {
 	// operand is the right side without its quotes and escapes. quoted means that it had quotes.
 	operand string
 	quoted  bool
+	// name is the left side without its quotes and escapes. quotedName means that it had quotes.
+	name       string
+	quotedName bool
+}
+
+// writtenName returns the left side as its author would write it.
+func (c *condition) writtenName() string {
+	if c.quotedName {
+		return quote(c.name)
+	}
+	return c.name
+}
+
+// quote returns a text as a JSON string.
+func quote(text string) string {
+	var quoted strings.Builder
+	e := json.NewEncoder(&quoted)
+	e.SetEscapeHTML(false)
+	_ = e.Encode(text) // a string always has an encoding
+	return strings.TrimSuffix(quoted.String(), "\n")
 }
 
 // conditionParser reads a condition from left to right.
@@ -75,7 +107,7 @@ func parseCondition(text string) (c condition, err error) {
 		c.operator = absent
 		p.at++
 	}
-	if c.field, err = p.field(); err != nil || p.rest() == "" {
+	if err = p.field(&c); err != nil || p.rest() == "" {
 		return c, err
 	}
 	s, ok := p.operator()
@@ -86,7 +118,8 @@ func parseCondition(text string) (c condition, err error) {
 		return c, p.errorAt(p.at, "%s isn't an operator; %s. If a value starts with %s, put it in double quotes",
 			s.text, s.instead, s.text[len(s.text)-1:])
 	case c.operator == absent:
-		return c, p.errorAt(start, "! can't negate a comparison; write status!=500, or !status if the field must be missing")
+		return c, p.errorAt(start,
+			"! can't negate a comparison; write status!=500, or !status if the field must be missing")
 	}
 	c.operator = s.operator
 	p.at += len(s.text)
@@ -113,32 +146,34 @@ func (p *conditionParser) operator() (s spelling, ok bool) {
 	return spelling{}, false
 }
 
-// field reads the left side and the spaces around it.
-func (p *conditionParser) field() (f field, err error) {
+// field reads the left side and the spaces around it into c.
+func (p *conditionParser) field(c *condition) (err error) {
 	p.skipSpaces()
-	start := p.at
-	var name string
-	if strings.HasPrefix(p.rest(), `"`) {
-		if name, err = p.quoted(); err != nil {
-			return f, err
+	start, isPointer := p.at, strings.HasPrefix(p.rest(), "/")
+	if c.quotedName = strings.HasPrefix(p.rest(), `"`); c.quotedName {
+		if c.name, err = p.quoted(); err != nil {
+			return err
 		}
 	} else {
-		isPointer := strings.HasPrefix(p.rest(), "/")
 		for ; p.at < len(p.text); p.at++ {
 			if _, ok := p.operator(); ok && (!isPointer || !isPointerEscape(p.rest())) {
 				break
 			}
 		}
-		name = strings.TrimRight(p.text[start:p.at], " ")
+		c.name = strings.TrimRight(p.text[start:p.at], " ")
 	}
-	if name == "" {
-		return f, p.errorAt(start, "the field is missing; a condition looks like status=500, ms>250 or message~timeout")
+	if c.name == "" {
+		return p.errorAt(start, "the field is missing; a condition looks like status=500, ms>250 or message~timeout")
 	}
-	if f, err = parseField(name); err != nil {
-		return f, p.errorAt(start, "%v", err)
+	if c.field, err = parseField(c.name); err != nil {
+		return p.errorAt(start, "%v", err)
+	}
+	// In quotes and in a pointer, brackets are only part of a name.
+	if !c.quotedName && !isPointer && listStep.MatchString(c.name) {
+		c.field.origin = inList
 	}
 	p.skipSpaces()
-	return f, nil
+	return nil
 }
 
 // operand reads the right side of an operator.
@@ -146,7 +181,8 @@ func (p *conditionParser) operand(s spelling) (text string, quoted bool, err err
 	if p.rest() == "" && s.operator != equal && s.operator != unequal {
 		// This is usually a shell variable that isn't set. The condition would match nearly all
 		// events, or none.
-		return "", false, p.errorAt(p.at, `a value must follow %s, as in ms>250 or message~timeout; write "" for the empty text`, s.text)
+		return "", false, p.errorAt(p.at,
+			`a value must follow %s, as in ms>250 or message~timeout; write "" for the empty text`, s.text)
 	}
 	if !strings.HasPrefix(p.rest(), `"`) {
 		return p.rest(), false, nil
@@ -155,7 +191,8 @@ func (p *conditionParser) operand(s spelling) (text string, quoted bool, err err
 		return "", false, err
 	}
 	if p.skipSpaces(); p.rest() != "" {
-		return "", false, p.errorAt(p.at, `nothing can follow the quoted value; give each condition separately, as in level="error"`)
+		return "", false, p.errorAt(p.at,
+			`nothing can follow the quoted value; give each condition separately, as in level="error"`)
 	}
 	return text, true, nil
 }
@@ -167,7 +204,8 @@ func (p *conditionParser) quoted() (text string, err error) {
 		return "", p.errorAt(p.at, `the quote is never closed; close it, as in message="timed out"`)
 	}
 	if json.Unmarshal([]byte(p.text[p.at:end+1]), &text) != nil {
-		return "", p.errorAt(p.at, `the quoted text isn't a JSON string; escape backslashes and control characters, as in path="C:\\temp"`)
+		return "", p.errorAt(p.at,
+			`the quoted text isn't a JSON string; escape backslashes and control characters, as in path="C:\\temp"`)
 	}
 	p.at = end + 1
 	return text, nil

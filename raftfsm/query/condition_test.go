@@ -1,7 +1,6 @@
 package query
 
 import (
-	"encoding/json"
 	"go/build"
 	"slices"
 	"strings"
@@ -142,13 +141,17 @@ func TestZonesAreEmbedded(t *testing.T) {
 }
 
 // FuzzCondition checks that an error names its place, and that a condition means the same if it's
-// written again with everything in quotes.
+// written again with everything in quotes, where it raises no doubt.
 func FuzzCondition(f *testing.F) {
 	for _, text := range []string{"status>=500", `! "a b"`, `/payload/a~1b~0 ~ "\u00e9"`, "a=~b", `payload.topic == "x" `, "a!b!=!"} {
 		f.Add(text)
 	}
-	operators := map[operator]string{equal: "=", unequal: "!=", less: "<", lessOrEqual: "<=", greater: ">", greaterOrEqual: ">=", contains: "~"}
-	prefixes := map[origin]string{inTopic: "topic", inEventID: "event_id", inSource: "source", atDottedPath: "payload.", atPointer: "/payload/"}
+	for _, text := range []string{"tags[]!='a'", "!payload.a[0].b[]", `"a[]"=$1`, "a[*] IN (1,2)", "a>1,000"} {
+		f.Add(text)
+	}
+	prefixes := map[origin]string{
+		inTopic: "topic", inEventID: "event_id", inSource: "source", atDottedPath: "payload.", atPointer: "/payload/",
+	}
 	f.Fuzz(func(t *testing.T, text string) {
 		c, err := parseCondition(text)
 		if err != nil {
@@ -156,10 +159,13 @@ func FuzzCondition(f *testing.F) {
 			return
 		}
 		require.NoError(t, Check([]string{text}, nil))
-		quote := func(text string) string {
-			quoted, err := json.Marshal(text)
+		doubtAboutCondition(text) // must not panic
+		if c.field.origin == inList {
+			c.field.origin = atDottedPath
+			literal, err := parseCondition(WithoutLists([]string{text})[0])
 			require.NoError(t, err)
-			return string(quoted)
+			c.quotedName = true
+			require.Equal(t, c, literal)
 		}
 		written := quote(prefixes[c.field.origin] + c.field.path)
 		if c.field == (field{origin: atDottedPath}) {
@@ -168,10 +174,14 @@ func FuzzCondition(f *testing.F) {
 		if c.operator == absent {
 			written = "!" + written
 		} else if c.operator != present {
-			written, c.quoted = written+operators[c.operator]+quote(c.operand), true
+			written, c.quoted = written+c.operator.String()+quote(c.operand), true
 		}
 		again, err := parseCondition(written)
 		require.NoError(t, err)
+		c.name, c.quotedName = again.name, again.quotedName
 		require.Equal(t, c, again)
+		if again.quotedName {
+			require.Empty(t, doubtAboutCondition(written))
+		}
 	})
 }

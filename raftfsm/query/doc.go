@@ -5,7 +5,10 @@
 // A [Filter] decides whether one event matches. For an aggregation, each goroutine adds its share of
 // the events to a [Fold], and merges that into the one [Result].
 //
+// A valid query can still be a mistake. [Doubts] finds the likely ones, and never changes a result.
+//
 // The package guarantees:
+//   - The meaning of fields, conditions and numbers never changes. testdata/meaning.golden pins it.
 //   - No number passes through a float.
 //   - A result doesn't depend on the order of the events, or on how they are divided among folds.
 //   - Payloads are read in place, and all fields of a query are found in one pass.

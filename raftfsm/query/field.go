@@ -19,12 +19,15 @@ const (
 	// exactly, and also array indexes.
 	atDottedPath
 	atPointer
+	// A path into lists is a dotted path with brackets. Only conditions have one; see list.go.
+	inList
 )
 
 // field is a parsed field. Different spellings of the same field are equal.
 type field struct {
 	origin origin
-	// path is "user.country" for a dotted path, and "items/0/sku" for a pointer.
+	// path is "user.country" for a dotted path, "items/0/sku" for a pointer, and "items[].sku" for a
+	// path into lists.
 	path string
 }
 
@@ -45,7 +48,8 @@ func parseField(text string) (field, error) {
 	case text == "payload" || text == "payload.":
 		return field{}, errors.New("name a field of the payload, such as payload.tokens, or use search to look at all of them")
 	case text[0] == '.':
-		return field{}, fmt.Errorf("a field doesn't start with a dot; leave it out, or write payload.%s if it's part of the name", text)
+		return field{}, fmt.Errorf("a field doesn't start with a dot; leave it out, "+
+			"or write payload.%s if it's part of the name", text)
 	case text[0] == '/':
 		return parsePointer(text)
 	}
@@ -98,7 +102,7 @@ func (s *fieldSet) add(f field) (slot int) {
 			names[i] = pointerEscapes.Replace(names[i])
 		}
 		s.pointers = s.pointers.with(names, slot)
-	case inTopic, inEventID, inSource:
+	case inTopic, inEventID, inSource, inList:
 	}
 	return slot
 }

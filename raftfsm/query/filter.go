@@ -35,13 +35,16 @@ func NewFilter(where, search []string) (*Filter, error) {
 
 // criteria is the part of a filter that never changes.
 type criteria struct {
-	tests    []test
-	searches []needle
+	// lists has the tests that look into lists, and tests all others.
+	tests, lists []test
+	searches     []needle
 }
 
 // test is a condition that is ready to be evaluated, or all "=" conditions for one field.
 type test struct {
+	// slot is the field's slot. A test that looks into lists has a path for [lookup.anyValue] instead.
 	slot     int
+	path     string
 	operator operator
 	// With equal and unequal, any value can match one of texts, and a JSON number also one of
 	// numbers, which are in their plain form.
@@ -56,7 +59,8 @@ type test struct {
 // parseCriteria parses conditions and searches, and adds their fields to a set.
 func parseCriteria(where, search []string, fields *fieldSet) (*criteria, error) {
 	if n := len(where) + len(search); n > oncelog.MaxConditions {
-		return nil, &Error{"where", "", fmt.Sprintf("there are %d conditions and searches; at most %d are allowed", n, oncelog.MaxConditions)}
+		detail := fmt.Sprintf("there are %d conditions and searches; at most %d are allowed", n, oncelog.MaxConditions)
+		return nil, &Error{"where", "", detail}
 	}
 	c := new(criteria)
 	for _, text := range where {
@@ -64,7 +68,11 @@ func parseCriteria(where, search []string, fields *fieldSet) (*criteria, error) 
 		if err != nil {
 			return nil, &Error{"where", text, err.Error()}
 		}
-		c.add(parsed, fields.add(parsed.field))
+		if parsed.field.origin == inList {
+			c.lists = withTest(c.lists, &parsed, noSlot, "."+parsed.field.path)
+		} else {
+			c.tests = withTest(c.tests, &parsed, fields.add(parsed.field), "")
+		}
 	}
 	for _, text := range search {
 		if !utf8.ValidString(text) {
@@ -75,35 +83,37 @@ func parseCriteria(where, search []string, fields *fieldSet) (*criteria, error) 
 	return c, nil
 }
 
-func (c *criteria) add(parsed condition, slot int) {
-	i := slices.IndexFunc(c.tests, func(t test) bool { return t.slot == slot && t.operator == equal })
+// withTest adds a condition to tests. An "=" joins the test of an earlier "=" for its field.
+func withTest(tests []test, parsed *condition, slot int, path string) []test {
+	i := slices.IndexFunc(tests, func(t test) bool { return t.slot == slot && t.path == path && t.operator == equal })
 	if i < 0 || parsed.operator != equal {
-		i, c.tests = len(c.tests), append(c.tests, test{slot: slot, operator: parsed.operator, operand: []byte(parsed.operand)})
+		i = len(tests)
+		tests = append(tests, test{slot: slot, path: path, operator: parsed.operator, operand: []byte(parsed.operand)})
 	}
-	t := &c.tests[i]
+	t := &tests[i]
 	t.texts = append(t.texts, parsed.operand)
 	if t.operator == contains {
 		t.operand = appendFolded(nil, t.operand)
 	} else if number, ok := parseDecimal([]byte(parsed.operand)); ok && !parsed.quoted {
 		t.number, t.numeric, t.numbers = number, true, append(t.numbers, number.String())
 	}
+	return tests
 }
 
 // Match reports whether an event meets all conditions and searches.
 func (f *Filter) Match(e *Event) bool {
 	f.load(e)
 	for i := range f.tests {
-		if !f.passes(&f.tests[i]) {
+		if t := &f.tests[i]; !f.passes(t, &f.values[t.slot]) {
 			return false
 		}
 	}
-	return len(f.searches) == 0 || f.findsAll(e.Payload)
+	return (len(f.lists) == 0 || f.passesLists(e.Payload)) && (len(f.searches) == 0 || f.findsAll(e.Payload))
 }
 
-func (f *Filter) passes(t *test) bool {
-	v := &f.values[t.slot]
+func (f *Filter) passes(t *test, v *value) bool {
 	if v.missing() {
-		return t.operator == absent || t.operator == unequal
+		return t.operator.isNegative()
 	}
 	switch t.operator {
 	case present, absent:

@@ -87,7 +87,7 @@ func (l *lookup) load(e *Event) {
 			l.values[slot] = value{aString, e.EventID}
 		case inSource:
 			l.values[slot] = value{aString, e.Source}
-		case atDottedPath, atPointer:
+		default:
 			l.values[slot].kind = unseen
 			l.left++
 		}

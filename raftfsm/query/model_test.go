@@ -15,8 +15,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // oddClocks lists instants at which a zone's clock does something unusual.
@@ -41,11 +41,18 @@ var oddClocks = []struct{ zone, at string }{
 }
 
 var (
-	names = []string{"a", "b", "c", "a.b", "b.c", "a.b.c", "0", "", "x/~y", "ü😀", "topic", "p>=q", "fifteen_letters", "fifteen_letterz", "fifteen_letters_"}
+	names = []string{
+		"a", "b", "c", "a.b", "b.c", "a.b.c", "a[]", "b[0]", "0", "", "x/~y", "ü😀", "topic", "p>=q",
+		"fifteen_letters", "fifteen_letterz", "fifteen_letters_",
+	}
+	listFields = []string{
+		"a[]", "b[]", "payload.c[]", "a[0]", "b[0]", "a[1]", "a[].a", "a[].b", "a[0].a", "a.b[]", "a[][]", "a[][1]",
+		"a[].b[]", "topic[]", "[]",
+	}
 	// fields has no two spellings of one field, which plainMatch wouldn't recognize.
 	fields = []string{
 		"a", "b", "payload.c", "a.b", "b.c", "a.b.c", "a.0", "a.", "ü😀", "p>=q", "topic", "source", "event_id", "payload.topic",
-		"fifteen_letters", "fifteen_letters_",
+		"fifteen_letters", "fifteen_letters_", "a[]", "b[0]",
 		"/payload/a/0", "/payload/a/b", "/payload/a.b", "/payload/b/1/a", "/payload/x~1~0y", "/payload/",
 	}
 	texts = []string{
@@ -119,7 +126,10 @@ func drawRecords(t *rapid.T, around time.Time) []oncelog.Record {
 func drawCondition(t *rapid.T, records []oncelog.Record) (c plainCondition, text string) {
 	c.field = rapid.SampledFrom(fields).Draw(t, "field")
 	c.operator = rapid.SampledFrom([]string{"=", "!=", "~", ">=", "<", "<=", ">", "", "!"}).Draw(t, "operator")
-	if text = c.field; strings.Contains(text, "=") || rapid.Bool().Draw(t, "quoted field") {
+	if c.list = rapid.IntRange(0, 2).Draw(t, "list") == 2; c.list {
+		c.field = rapid.SampledFrom(listFields).Draw(t, "list field")
+		text = c.field
+	} else if text = c.field; strings.ContainsAny(text, "=[") || rapid.Bool().Draw(t, "quoted field") {
 		text = drawString(t, text)
 	}
 	if c.operator == "" || c.operator == "!" {
@@ -129,6 +139,9 @@ func drawCondition(t *rapid.T, records []oncelog.Record) (c plainCondition, text
 	if len(records) > 0 && rapid.Bool().Draw(t, "from an event") {
 		r := rapid.SampledFrom(records).Draw(t, "event")
 		c.operand = plainField(&r, c.field).text()
+		if elements := plainElements(&r, c.field); c.list && len(elements) > 0 {
+			c.operand = rapid.SampledFrom(elements).Draw(t, "element").text()
+		}
 	}
 	operand, space := c.operand, rapid.SampledFrom([]string{"", " "}).Draw(t, "space")
 	if c.quoted = operand == "" || strings.ContainsAny(operand[:1], ` "01`) && plainNumber(operand) == nil || rapid.IntRange(0, 3).Draw(t, "quoted") == 3; c.quoted {
@@ -268,6 +281,33 @@ func FuzzFields(f *testing.F) {
 		if isPayload(records[0].Payload) && isPayload(records[1].Payload) {
 			require.Equal(t, plainTotals(a, records), totals)
 			require.Equal(t, plainMatch(&records[0], nil, []string{search}), found)
+		}
+	})
+}
+
+// FuzzLists compares the conditions for lists with the model, in which a path is one of all the ways to
+// name a value. Bytes that aren't a payload must not cause a panic.
+func FuzzLists(f *testing.F) {
+	f.Add(`{"tags":["eu",null,"tri\u0061l"]}`, "tags[]", "trial")
+	f.Add(`{"items":[{"sku":"]"},{"a.b":[1.50,[2]]}],"items[1]":{"a":{"b":[3]}}}`, "items[1].a.b[]", "1.5")
+	f.Add(`{"a":[[1],[2,3]],"a[]":[4],"a[01]":[5]}`, "a[][1]", "3")
+	f.Add(`{"a":[{"b":`, "a[].b", "")
+	f.Fuzz(func(t *testing.T, payload, field, operand string) {
+		if !query.UsesLists([]string{field}) || strings.ContainsAny(field, "=<>~! ") || !utf8.ValidString(operand) ||
+			strings.Count(payload, "[") > 12 { // the model has two paths for each level
+			return
+		}
+		r := oncelog.Record{Event: oncelog.Event{Payload: []byte(payload)}}
+		for _, operator := range []string{"=", "!=", ">", "~"} {
+			c := plainCondition{field: field, operator: operator, operand: operand, list: true}
+			written := operand
+			if c.quoted = plainNumber(operand) == nil; c.quoted {
+				written = string(must(json.Marshal(operand)))
+			}
+			found := must(query.NewFilter([]string{field + operator + written}, nil)).Match(view(&r))
+			if isPayload(r.Payload) {
+				require.Equal(t, c.holds(&r), found, operator)
+			}
 		}
 	})
 }

@@ -73,6 +73,27 @@ func (v plainValue) pointer(names []string) (first plainValue) {
 	return first
 }
 
+// reachable adds every value inside v to all, under each path that a condition can write for it.
+func (v plainValue) reachable(path string, all map[string][]plainValue) {
+	all[path] = append(all[path], v)
+	v.children(func(name string, child plainValue) {
+		if v[0] == '{' {
+			child.reachable(path+"."+name, all)
+		} else {
+			child.reachable(path+"[]", all)
+			child.reachable(path+"["+name+"]", all)
+		}
+	})
+}
+
+// plainElements returns the values of a path into lists, without nulls.
+func plainElements(r *oncelog.Record, field string) []plainValue {
+	all := map[string][]plainValue{}
+	plainValue(r.Payload).reachable("", all)
+	isNull := func(v plainValue) bool { return string(v) == "null" }
+	return slices.DeleteFunc(all["."+strings.TrimPrefix(field, "payload.")], isNull)
+}
+
 func plainField(r *oncelog.Record, field string) (v plainValue) {
 	if own, ok := map[string]string{"topic": r.Topic, "source": r.Source, "event_id": r.EventID}[field]; ok {
 		return must(json.Marshal(own))
@@ -150,11 +171,22 @@ func (v plainValue) search(part string) (found bool) {
 // operand.
 type plainCondition struct {
 	field, operator, operand string
-	quoted                   bool
+	quoted, list             bool
 }
 
 func (c plainCondition) holds(r *oncelog.Record) bool {
-	v, number := plainField(r, c.field), plainNumber(c.operand)
+	if !c.list {
+		return c.holdsFor(plainField(r, c.field))
+	}
+	if positive, isNegative := strings.CutPrefix(c.operator, "!"); isNegative {
+		c.operator = positive
+		return !c.holds(r)
+	}
+	return slices.ContainsFunc(plainElements(r, c.field), c.holdsFor)
+}
+
+func (c plainCondition) holdsFor(v plainValue) bool {
+	number := plainNumber(c.operand)
 	if c.quoted {
 		number = nil
 	}
@@ -182,7 +214,8 @@ func (c plainCondition) holds(r *oncelog.Record) bool {
 func plainMatch(r *oncelog.Record, where []plainCondition, search []string) bool {
 	for _, c := range where {
 		if !c.holds(r) && !slices.ContainsFunc(where, func(other plainCondition) bool {
-			return c.operator == "=" && other.operator == "=" && other.field == c.field && other.holds(r)
+			return c.operator == "=" && other.operator == "=" && other.field == c.field && other.list == c.list &&
+				other.holds(r)
 		}) {
 			return false
 		}

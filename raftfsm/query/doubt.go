@@ -1,0 +1,174 @@
+package query
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/oncelog/oncelog"
+)
+
+// Doubts returns a warning for each part of a query that is valid, but probably doesn't mean what its
+// author thinks, such as the condition customer!='acme'. It looks only at what was written, not at
+// any event, and ignores the parts that [CheckAggregate] rejects.
+//
+// Unlike the meaning of a query, the doubts about it can change from one version to the next. So a
+// state machine must not depend on them.
+func Doubts(a oncelog.Aggregation) (warnings []oncelog.Warning) {
+	doubt := func(parameter, value, detail string) {
+		w := oncelog.Warning{Code: oncelog.WarnDoubtful, Parameter: parameter, Value: value, Detail: detail}
+		if detail != "" && !slices.Contains(warnings, w) {
+			warnings = append(warnings, w)
+		}
+	}
+	for _, text := range a.Where {
+		doubt("where", text, doubtAboutCondition(text))
+	}
+	for _, name := range a.By {
+		doubt("by", name, doubtAboutColumn(name))
+	}
+	for _, f := range a.Functions {
+		doubt(string(f.Kind), f.Field, doubtAboutColumn(f.Field))
+	}
+	doubt("since", timeText(a.Since), doubtAboutTime(a.Since))
+	doubt("until", timeText(a.Until), doubtAboutTime(a.Until))
+	doubt("zone", a.Zone, doubtAboutZone(a.Zone))
+	return slices.Concat(warnings, emptyRanges(&a.Query), emptyIntervals(a.Where))
+}
+
+// doubtAboutCondition returns what is probably wrong with a condition, or "". What is in double
+// quotes is meant literally.
+func doubtAboutCondition(text string) string {
+	c, err := parseCondition(text)
+	if err != nil {
+		return ""
+	}
+	if advice := adviceOn(&c, c.name, nameHabits, fieldHabits); advice != "" && !c.quotedName {
+		return advice + "; if the field has this name, put the name in double quotes"
+	}
+	if advice := adviceOn(&c, c.operand, valueHabits); advice != "" && c.operator > absent && !c.quoted {
+		return advice + "; if you mean this exact text, put it in double quotes"
+	}
+	return ""
+}
+
+// doubtAboutColumn returns what is probably wrong with the field of a group or a function, or "".
+func doubtAboutColumn(name string) string {
+	f, err := parseField(name)
+	if err != nil || name[0] == '/' {
+		return ""
+	}
+	advice := adviceOn(&condition{name: name}, name, fieldHabits)
+	switch {
+	case strings.Contains(f.path, "[]"):
+		advice = "only conditions can look at every element of a list"
+	case listStep.MatchString(f.path):
+		advice = "brackets work only in conditions; write " + pointerTo(f.path)
+	}
+	if advice == "" {
+		return ""
+	}
+	return advice + "; if the field has this name, write it as a JSON pointer"
+}
+
+// pointerTo returns the JSON pointer for a path such as items[0].sku.
+func pointerTo(path string) string {
+	return "/payload/" + strings.NewReplacer("~", "~0", "/", "~1", ".", "/", "[", "/", "]", "").Replace(path)
+}
+
+func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+
+// doubtAboutTime notices a small number that was meant as a duration, such as since=3600. The number
+// 0 is a common way to say "always".
+func doubtAboutTime(t time.Time) string {
+	if seconds := t.Unix(); seconds > 0 && seconds < 1e7 && t.Year() == 1970 && !isMidnightSomewhere(t) {
+		return fmt.Sprintf("a number is a Unix time, and this one is in 1970; for a time before now, add a unit, as in %ds", seconds)
+	}
+	return ""
+}
+
+// isMidnightSomewhere reports whether t could be the date 1970-01-01 in a zone west of Greenwich. The
+// first two hours don't count: as good as nobody lives there, but 3600 and 7200 are common.
+func isMidnightSomewhere(t time.Time) bool {
+	seconds := t.Unix()
+	return seconds%1800 == 0 && seconds > 2*3600 && seconds <= 12*3600
+}
+
+var (
+	zonesWithoutSummer = map[string]string{"EST": "America/New_York", "MST": "America/Denver"}
+	posixZone          = regexp.MustCompile(`^Etc/GMT([+-])([1-9][0-9]?)$`)
+)
+
+// doubtAboutZone notices the IANA names that don't mean what they seem to.
+func doubtAboutZone(name string) string {
+	if place, ok := zonesWithoutSummer[name]; ok {
+		return "this zone has no daylight saving time; name a place, such as " + place
+	}
+	if m := posixZone.FindStringSubmatch(name); m != nil {
+		return fmt.Sprintf("the sign in this name is reversed, so it means UTC%s%s; name a place, such as Europe/Berlin",
+			map[string]string{"+": "-", "-": "+"}[m[1]], m[2])
+	}
+	return ""
+}
+
+func emptyRange(parameter, value, format string, args ...any) oncelog.Warning {
+	detail := fmt.Sprintf(format, args...)
+	return oncelog.Warning{Code: oncelog.WarnEmptyRange, Parameter: parameter, Value: value, Detail: detail}
+}
+
+// emptyRanges returns the warnings about times and positions that end before they begin.
+func emptyRanges(q *oncelog.Query) (warnings []oncelog.Warning) {
+	switch until := timeText(q.Until); {
+	case q.Since.IsZero() || q.Until.IsZero():
+	case q.Until.Equal(q.Since):
+		warnings = append(warnings, emptyRange("until", until,
+			"it equals since and is exclusive, so no event can match; for a whole day, write the next day"))
+	case q.Until.Before(q.Since):
+		warnings = append(warnings, emptyRange("until", until,
+			"it's earlier than since (%s), so no event can match; swap them, or check the year", timeText(q.Since)))
+	}
+	// A reader who has seen everything below Before continues with After = Before-1, which is no mistake.
+	if q.Before > 0 && q.After >= q.Before && q.After != oncelog.Newest {
+		warnings = append(warnings, emptyRange("before", strconv.FormatUint(q.Before, 10),
+			"it isn't above after (%d), so no event can match; both bounds are exclusive", q.After))
+	}
+	return warnings
+}
+
+// emptyIntervals returns the warnings about two conditions that no number can meet, such as ms<10 and
+// ms>500. Their author expects that one of them is enough.
+func emptyIntervals(where []string) (warnings []oncelog.Warning) {
+	type bound struct {
+		condition
+		text   string
+		number decimal
+	}
+	var bounds []bound
+	for _, text := range where {
+		c, err := parseCondition(text)
+		// In a list, each of two conditions can hold for another element.
+		if number, ok := parseDecimal([]byte(c.operand)); err == nil && ok && !c.quoted && c.field.origin != inList {
+			bounds = append(bounds, bound{c, text, number})
+		}
+	}
+	for _, upper := range bounds {
+		i := slices.IndexFunc(bounds, func(lower bound) bool {
+			if lower.field != upper.field || !isAmong(lower.operator, greater, greaterOrEqual) ||
+				!isAmong(upper.operator, less, lessOrEqual) {
+				return false
+			}
+			order := lower.number.compare(upper.number)
+			return order > 0 || order == 0 && (lower.operator == greater || upper.operator == less)
+		})
+		if i >= 0 {
+			warnings = append(warnings, emptyRange("where", upper.text,
+				"all conditions must hold, and no number also meets %s; ask for each range separately", bounds[i].text))
+		}
+	}
+	return warnings
+}
+
+func isAmong(o operator, others ...operator) bool { return slices.Contains(others, o) }

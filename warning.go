@@ -1,0 +1,40 @@
+package oncelog
+
+import "fmt"
+
+// Warning says that a valid query probably doesn't mean what its author thinks, or that its result
+// may be incomplete. A warning never changes a result.
+type Warning struct {
+	Code WarningCode
+	// Parameter is the name in the API of the query's part that the warning is about, such as "where",
+	// and Value is that part's value. Both are "" for a warning about the whole query.
+	Parameter, Value string
+	// Detail names the problem and the likely intention. Its wording can change.
+	Detail string
+}
+
+// String returns a message for the user.
+func (w Warning) String() string {
+	if w.Parameter == "" {
+		return w.Detail
+	}
+	return fmt.Sprintf("%s %q: %s", w.Parameter, w.Value, w.Detail)
+}
+
+// WarningCode is the kind of a [Warning]. Later versions may add codes.
+type WarningCode string
+
+// The kinds of warnings.
+const (
+	// WarnDoubtful means that a condition, a field, a time or a zone looks like a mistake.
+	WarnDoubtful WarningCode = "doubtful"
+	// WarnUnknownTopic means that no event was ever stored in a topic.
+	WarnUnknownTopic WarningCode = "unknown_topic"
+	// WarnNotFound means that no event has a field, a source or a searched text. That can be a
+	// mistake, but such events may also have been erased, or may not have arrived yet.
+	WarnNotFound WarningCode = "not_found"
+	// WarnEmptyRange means that no time, position or number lies between two bounds.
+	WarnEmptyRange WarningCode = "empty_range"
+	// WarnRemoved means that totals may lack events that retention has removed.
+	WarnRemoved WarningCode = "removed"
+)

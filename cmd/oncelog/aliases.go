@@ -25,11 +25,11 @@ var aliases = map[string][]string{
 // listing are the commands that list something without a subcommand.
 var listing = []string{"oncelog consumers", "oncelog retention", "oncelog schema", "oncelog topics"}
 
-// acceptHabits makes cmd and the commands below it accept what people are used to typing in other
+// addAliases makes cmd and the commands below it accept what people are used to typing in other
 // programs. The help doesn't advertise the additional flags and commands.
-func acceptHabits(cmd *cobra.Command) {
+func addAliases(cmd *cobra.Command) {
 	for _, child := range cmd.Commands() {
-		acceptHabits(child)
+		addAliases(child)
 	}
 	cmd.Aliases = append(cmd.Aliases, aliases[cmd.CommandPath()]...)
 	if output := cmd.Flags().Lookup("output"); output != nil {

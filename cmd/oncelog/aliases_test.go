@@ -25,7 +25,7 @@ func startNode(t *testing.T) (string, *client.Client) {
 	return url, log
 }
 
-func TestHabitsFromOtherPrograms(t *testing.T) {
+func TestAliasesFromOtherPrograms(t *testing.T) {
 	t.Parallel()
 	url, log := startNode(t)
 	target := "--targets=" + url

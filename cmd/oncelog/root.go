@@ -107,7 +107,7 @@ invalid usage. It is 78 if a node's configuration file has invalid settings.`,
 	addGroup(root, "Operate a cluster:", newStatus(c), newHealth(), newDoctor(c), newConfig(c), newLeave(c), newUnfence(c), newConsumers(c), newSchema(c), newRetention(c), newErase(c), newSecret(c), newToken(c), newBackup(c))
 	addGroup(root, "Test and measure:", newDemo(c), newLoad(c), newSample(c), newVerify(c), newBench(c))
 	root.AddCommand(newVersion(c))
-	acceptHabits(root)
+	addAliases(root)
 	return root
 }
 

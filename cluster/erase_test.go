@@ -140,10 +140,7 @@ func failWith(t *testing.T, n *Node, topic, reason string) {
 // was used, the earlier version must refuse the directory, because it would ignore schemas and
 // erasures.
 func TestErasuresAndSchemasWaitForTheLastUpgrade(t *testing.T) {
-	if _, err := git(t.Context(), "..", "cat-file", "-e", beforeFences); err != nil {
-		t.Skipf("needs the whole history: %v", err)
-	}
-	earlier, this, ctx := release{"0.1.0", beforeFences}.build(t), nodetest.Program(t), t.Context()
+	earlier, this, ctx := beforeFences.build(t), nodetest.Program(t), t.Context()
 	c, err := StartProcesses(ctx, earlier, Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
 	closeLater(t, c)

@@ -132,16 +132,10 @@ func totalsOfPostgreSQL(t *testing.T, database string, events []oncelog.Event) [
 	return lines
 }
 
-// beforeFilters is the last commit whose nodes can't filter or aggregate.
-const beforeFilters = "1b91a2a20b8327297f328bb0481a2b099bd58ffa"
-
 // During a rolling upgrade, a node of the earlier version never returns unfiltered events, and the
 // client finds a node that can respond.
 func TestFiltersAndTotalsNextToAnEarlierVersion(t *testing.T) {
-	if _, err := git(t.Context(), "..", "cat-file", "-e", beforeFilters); err != nil {
-		t.Skipf("needs the whole history: %v", err)
-	}
-	c, err := NewProcesses(release{"0.1.0", beforeFilters}.build(t), Options{Timeout: patience, Dir: t.TempDir()})
+	c, err := NewProcesses(beforeFences.build(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
 	closeLater(t, c)
 	c.Node("n3").spec.binary = nodetest.Program(t)

@@ -34,13 +34,9 @@ import (
 // If only the downgrade fails, the earlier version can't read what this version writes.
 // docs/formats.md allows that if CHANGELOG.md mentions it.
 func TestRollingUpgrade(t *testing.T) {
-	last, err := lastRelease(t.Context(), "..")
-	if err != nil {
-		skipWithoutHistory(t, err)
-	}
 	this := nodetest.Program(t)
 	for name, earlier := range map[string]release{
-		"the last release": last, "the main branch": {last.version, beforeOneRound}, "the version before fences": {last.version, beforeFences},
+		"the first release": firstRelease, "the version before fences": beforeFences, "the last release": beforeMeters,
 	} {
 		t.Run("from "+name, func(t *testing.T) {
 			released := earlier.build(t)
@@ -49,7 +45,7 @@ func TestRollingUpgrade(t *testing.T) {
 			closeLater(t, c)
 			t.Logf("from %s, commit %s, to %s", earlier.version, earlier.commit, versionOf(t, this))
 			if t.Run("to this version", func(t *testing.T) { replaceUnderLoad(t, c, this) }) {
-				if earlier.commit == beforeFences {
+				if earlier != firstRelease {
 					t.Run("both compute the same digest", func(t *testing.T) { requireSameVerdict(t, c, this, released) })
 				}
 				t.Run("and back", func(t *testing.T) { replaceUnderLoad(t, c, released) })
@@ -57,14 +53,6 @@ func TestRollingUpgrade(t *testing.T) {
 		})
 	}
 }
-
-// beforeOneRound is the last commit whose nodes have several loops that ask each other questions.
-// People still run it.
-const beforeOneRound = "fd3796ec7be54bab5a8387f69687f0465ac950b4"
-
-// beforeFences is the last commit that stores neither fences nor the kinds of commands that members
-// know. People still run it.
-const beforeFences = "1b91a2a20b8327297f328bb0481a2b099bd58ffa"
 
 // requireSameVerdict has two programs verify the data directory of a node that is stopped for that.
 func requireSameVerdict(t *testing.T, c *Cluster, this, earlier string) {
@@ -131,17 +119,10 @@ func versionOf(t *testing.T, program string) string {
 	return said.Version
 }
 
-// beforeRetries is the last commit that always limits the attempts of consumers. People still run
-// it.
-const beforeRetries = "94aa15cacc82c4700d22f795191260a8d9a4af85"
-
 // Consumers, claims and dead letters must survive a rolling upgrade, and workers of the earlier
 // version must keep working. Only consumers that are created afterwards retry without a limit.
 func TestRollingUpgradeWithConsumers(t *testing.T) {
-	if _, err := git(t.Context(), "..", "cat-file", "-e", beforeRetries); err != nil {
-		t.Skipf("needs the whole history: %v", err)
-	}
-	earlier, this := release{"0.1.0", beforeRetries}.build(t), nodetest.Program(t)
+	earlier, this := beforeRetries.build(t), nodetest.Program(t)
 	c, err := StartProcesses(t.Context(), earlier, Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
 	closeLater(t, c)
@@ -267,10 +248,7 @@ func (n *Node) recordedKinds(t *testing.T) raftfsm.Kinds {
 // One member goes back to a version that knows consumers, but would stop at one without a limit of
 // attempts. The cluster refuses such a consumer until that member is upgraded again.
 func TestACommandThatAMemberDoesNotKnowIsRefused(t *testing.T) {
-	if _, err := git(t.Context(), "..", "cat-file", "-e", beforeRetries); err != nil {
-		t.Skipf("needs the whole history: %v", err)
-	}
-	earlier, ctx := release{"0.1.0", beforeRetries}.build(t), t.Context()
+	earlier, ctx := beforeRetries.build(t), t.Context()
 	c := processes(t)
 	older, upgraded := c.nodes[2], c.nodes[:2]
 	replace := func(program string) {

@@ -3,6 +3,7 @@ package wire
 import (
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/oncelog/oncelog"
 )
@@ -14,9 +15,17 @@ func CompactPayload(text []byte) ([]byte, error) {
 	return appendPayload(make([]byte, 0, len(text)), text)
 }
 
+// nameStacks holds memory for scanner.names. A local array would escape to the heap, and is larger
+// than most payloads.
+var nameStacks = sync.Pool{New: func() any { return new([fewNames][]byte) }}
+
 // appendPayload appends the result of CompactPayload to dst. On error, it appends nothing.
 func appendPayload(dst, text []byte) ([]byte, error) {
-	var names [fewNames][]byte
+	names := nameStacks.Get().(*[fewNames][]byte)
+	defer func() {
+		clear(names[:]) // they point into the text
+		nameStacks.Put(names)
+	}()
 	s := scanner{text: text, out: dst, names: names[:0]}
 	s.skipSpace()
 	isObject := s.peek() == '{'

@@ -265,6 +265,14 @@ func (l grantedLog) Stats(ctx context.Context, c oncelog.Consistency) (oncelog.S
 	return stats, err
 }
 
+type laterPartKey struct{}
+
+// asLaterPart returns the context for more events of a request that was already admitted. They count
+// toward the token's rate, but only the sender's next request has to wait for that.
+func asLaterPart(ctx context.Context) context.Context {
+	return context.WithValue(ctx, laterPartKey{}, true)
+}
+
 // admitted calls publish if the sender may publish all of the events now.
 func admitted(ctx context.Context, events []oncelog.Event, publish func() error) error {
 	g := grantOf(ctx)
@@ -278,7 +286,9 @@ func admitted(ctx context.Context, events []oncelog.Event, publish func() error)
 		return err
 	}
 	count := len(events)
-	if wait := g.Take(count); wait > 0 {
+	if ctx.Value(laterPartKey{}) != nil {
+		g.Charge(count)
+	} else if wait := g.Take(count); wait > 0 {
 		e := notNow(http.StatusTooManyRequests, wire.CodeRateLimited, "the token %q is limited to %d events/s on each node", g.Name, g.Rate)
 		return errors.Join(e, &oncelog.QueueFullError{RetryAfter: wait})
 	}

@@ -150,9 +150,12 @@ func (s *Server) serveRoute(plain http.ResponseWriter, r *http.Request, rt *rout
 		if !errors.Is(err, errStalled) {
 			s.drain(w, r)
 		}
-		if rt != nil && rt.needs.protocol != 0 {
+		switch {
+		case rt != nil && rt.needs.protocol != 0:
 			s.failShipper(w, r, rt.needs.protocol, err)
-		} else {
+		case isStrayShipment(r):
+			s.failStrayShipment(w, r, err)
+		default:
 			s.fail(w, r, err)
 		}
 	}

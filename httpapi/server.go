@@ -36,8 +36,10 @@ type Server struct {
 	webhooks *semaphore.Weighted
 	conns    *connections
 	requests *prometheus.CounterVec
-	// rejections limits the lines that recordRejected logs, and droppedRequests those of failShipper.
-	rejections, droppedRequests loglimit.Limiter
+	// rejections limits the lines that recordRejected logs. droppedRequests has a *loglimit.Limiter
+	// for each status that warnOfDrop logs.
+	rejections      loglimit.Limiter
+	droppedRequests sync.Map
 	// watchers limits the streams of GET /cluster, and backups the backups that are sent at the
 	// same time. waitingReaders limits the live streams of events together with the requests that
 	// wait for an event, to half of the connections.

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"encoding/base64"
 	"errors"
 	"net/http"
@@ -20,6 +21,9 @@ import (
 // shipperTimeout limits the wait for a majority. Exporters time out after 10 s, and some then drop
 // their batch, so they must get their 503 well before.
 const shipperTimeout = 5 * time.Second
+
+// partsTimeout limits the time for all parts of a request. Each part has its own shipperTimeout.
+const partsTimeout = time.Minute
 
 // protocol is a protocol of log shippers.
 type protocol int
@@ -40,7 +44,9 @@ func (s *Server) shipperRoutes() []route {
 		{"/elasticsearch/_bulk", elastic, methods{"POST": s.bulk, "PUT": s.bulk}},
 		{"/elasticsearch/{index}/_bulk", elastic, methods{"POST": s.bulk, "PUT": s.bulk}},
 		{"/elasticsearch", elastic, methods{"GET": s.elasticsearch}},
-		{"/elasticsearch/{api...}", elastic, methods{"GET": s.elasticsearch, "POST": s.elasticsearch, "PUT": s.elasticsearch}},
+		{"/elasticsearch/{api...}", elastic, methods{
+			"GET": s.elasticsearch, "POST": s.elasticsearch, "PUT": s.elasticsearch,
+		}},
 	}
 }
 
@@ -73,7 +79,8 @@ func (s *Server) exportLogs(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) bulk(w http.ResponseWriter, r *http.Request) error {
 	// contentType would take text/json for JSON.
 	if strings.HasPrefix(strings.ToLower(r.Header.Get("Content-Type")), "text/") {
-		return newProblem(http.StatusUnsupportedMediaType, codeMediaType, "the content type must be %s or %s", mediaLines, mediaJSON)
+		return newProblem(http.StatusUnsupportedMediaType, codeMediaType,
+			"the content type must be %s or %s", mediaLines, mediaJSON)
 	}
 	if _, err := contentType(r.Header, mediaLines, mediaJSON, "application/vnd.elasticsearch+x-ndjson"); err != nil {
 		return err
@@ -106,6 +113,9 @@ func (s *Server) bulk(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) elasticsearch(w http.ResponseWriter, r *http.Request) error {
 	s.drain(w, r) // Filebeat's template is larger than what net/http would discard
 	status, body := bulk.Answer(r.Method, r.PathValue("api"))
+	if status == http.StatusNotFound && isWrite(r) {
+		s.warnOfDrop(r, status, "oncelog doesn't have this API of Elasticsearch; send logs to /elasticsearch/_bulk")
+	}
 	setProduct(w)
 	s.write(w, status, jsonType, body)
 	return nil
@@ -117,7 +127,7 @@ func setProduct(w http.ResponseWriter) { w.Header().Set("X-Elastic-Product", "El
 // ship stores the records that decode finds in a request, and passes their results to respond.
 // source is the default source.
 func (s *Server) ship(w http.ResponseWriter, r *http.Request, source string,
-	decode func(*shipment.Shipment, []byte) error, respond func([]shipment.Result),
+	decode shipment.Decoder, respond func([]shipment.Result),
 ) error {
 	topic, err := fixedTopic(r)
 	if err != nil {
@@ -125,16 +135,20 @@ func (s *Server) ship(w http.ResponseWriter, r *http.Request, source string,
 	}
 	memory := reservation{budget: s.memory}
 	defer memory.release()
+	options := shipment.Options{Topic: topic, Source: source, Reserve: func(bytes int) error {
+		// A budget only has to cover the largest batch, and a reservation beyond the budget would
+		// never succeed.
+		return memory.grow(min(bytes, max(int(s.cfg.MaxBufferedBytes), 2*oncelog.MaxBodyBytes)))
+	}}
 	var sh *shipment.Shipment
-	timeout, err := s.receiveWithin(w, r, shipperTimeout, &memory, func(in *requestBuffer) (int, error) {
-		sh = shipment.New(shipment.Options{Topic: topic, Source: source, Now: time.Now().UTC(), Reserve: func(bytes int) error {
-			// A budget only has to cover the largest batch, so a larger reservation might never succeed.
-			return memory.grow(min(len(in.body)+bytes, 2*oncelog.MaxBodyBytes))
-		}})
-		if err := decode(sh, in.body); err != nil {
+	timeout, err := s.receiveWithin(w, r, shipperTimeout, &memory, func(in *requestBuffer) (_ int, err error) {
+		options.Now = time.Now().UTC()
+		if sh, err = shipment.Read(options, in.body, decode); err != nil {
 			return 0, err
 		}
-		sh.AssignIDs(in.body)
+		if sh.InParts() {
+			in.body = nil // the shipment keeps it, so the next request must not reuse it
+		}
 		return sh.Bytes(), nil
 	})
 	if errors.Is(err, shipment.ErrMalformed) {
@@ -143,14 +157,42 @@ func (s *Server) ship(w http.ResponseWriter, r *http.Request, source string,
 	if err != nil {
 		return err
 	}
-	ctx, cancel := startWork(r, timeout)
+	total := timeout
+	if sh.InParts() {
+		requested, _ := requestedTimeout(r.Header) // receiveWithin has checked it
+		total = min(requested, partsTimeout)
+	}
+	ctx, cancel := startWork(r, total)
 	defer cancel()
-	if err := sh.Publish(ctx, s.publishEvents); err != nil {
+	if err := sh.Publish(ctx, s.partPublisher(timeout)); err != nil {
 		return err
 	}
 	s.recordResults(r, sh.Results)
 	respond(sh.Results)
 	return nil
+}
+
+// partPublisher returns the function that stores the parts of one request, each within the timeout.
+//
+// Only the first part is turned away because of load. A retry starts over with the first part, so a
+// request whose first part uses up its token's rate, or fills the queue, might never get further.
+func (s *Server) partPublisher(timeout time.Duration) shipment.Publisher {
+	first := true
+	return func(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		if first {
+			receipts, err := s.publishEvents(ctx, events)
+			first = err != nil
+			return receipts, err
+		}
+		for {
+			receipts, err := s.publishEvents(asLaterPart(ctx), events)
+			if !errors.Is(err, oncelog.ErrQueueFull) || !sleep(ctx, queueFullDelay) {
+				return receipts, err
+			}
+		}
+	}
 }
 
 // fixedTopic returns the topic that a request sets for all its records, or "".
@@ -190,11 +232,8 @@ func (s *Server) failShipper(w *statusWriter, r *http.Request, proto protocol, e
 		p.Status = http.StatusServiceUnavailable
 	}
 	temporary := p.Status == http.StatusTooManyRequests || p.Status == http.StatusServiceUnavailable
-	if p.Status == http.StatusBadRequest || p.Status == http.StatusRequestEntityTooLarge || p.Status == http.StatusUnsupportedMediaType {
-		// The shipper drops the whole request, and may not tell anyone.
-		if skipped, ok := s.droppedRequests.Allow(time.Minute); ok {
-			s.cfg.Logger.Warn("a request with logs was rejected", "client", r.RemoteAddr, "path", r.URL.Path, "error", p.Detail, "not_logged", skipped)
-		}
+	if !temporary {
+		s.warnOfDrop(r, p.Status, p.Detail)
 	}
 	s.prepareFailure(w, r, &p, err)
 	switch {

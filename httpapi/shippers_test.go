@@ -326,10 +326,49 @@ func TestWebPagesCannotShipLogs(t *testing.T) {
 	})
 }
 
+func TestEachStatusThatDropsLogsIsLogged(t *testing.T) {
+	t.Parallel()
+	const warning = "a request with logs was rejected"
+	start := func(log *fakeLog) (*httpapi.Server, *testlog.Buffer) {
+		output := new(testlog.Buffer)
+		return newServer(t, log, func(c *httpapi.Config) { c.Logger = slog.New(slog.NewTextHandler(output, nil)) }), output
+	}
+	// One status doesn't hide another, but each is logged only once a minute.
+	shared, sharedOutput := start(new(fakeLog))
+	statuses := make(map[int]bool)
+	for _, m := range []struct {
+		target, header string
+		status         int
+	}{
+		{"/v1/logs", "Content-Encoding: gzip", 400},
+		{"/_bulk", "Origin: https://other.example", 403},
+		{"/v1/logs", "Content-Encoding: snappy", 415},
+		{"/_bulk", "Content-Encoding: zlib", 415},
+		{"http://other.example/v1/logs", "A: b", 421},
+		{"http://other.example/elasticsearch/_bulk", "A: b", 421},
+		{"/v1/logs/v1/logs", "A: b", 404},
+		{"/shop/_bulk", "A: b", 404},
+		{"/elasticsearch/shop/_doc", "A: b", 404},
+		{"/", "Content-Type: application/x-protobuf", 405},
+	} {
+		s, output := start(new(fakeLog))
+		require.Equal(t, m.status, shipTo(s, m.target, "{}", m.header).Code, m)
+		require.Regexp(t, fmt.Sprintf(`%s.* status=%d error=`, warning, m.status), output.String(), m)
+		shipTo(shared, m.target, "{}", m.header)
+		statuses[m.status] = true
+	}
+	require.Equal(t, len(statuses), strings.Count(sharedOutput.String(), warning))
+
+	s, output := start(failingWith(oncelog.ErrQueueFull))
+	require.Equal(t, 429, shipTo(s, "/_bulk", bulkShipper.body(shipped{})).Code)
+	require.Equal(t, 404, shipTo(s, "/pubilsh", good).Code)
+	require.NotContains(t, output.String(), warning)
+}
+
 // Each request is a few kilobytes that expand as far as they can. The test measures allocations, so
 // it doesn't run in parallel with others.
 func TestShippedRequestsTakeNoMoreMemoryThanABatch(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	allocated := func(path, body string, status int) uint64 {
 		small := compressed(t, "zstd", func(w io.Writer) { _, _ = io.WriteString(w, body) })
 		require.Less(t, len(small), 50_000)
@@ -368,6 +407,6 @@ func TestShippedRequestsTakeNoMoreMemoryThanABatch(t *testing.T) {
 		t.Logf("%s: %d MiB; a batch: %d MiB", name, used>>20, batch>>20)
 		require.LessOrEqual(t, used, batch, name)
 	}
-	// Cleaning triples these documents. It leaves garbage behind, so only the limit is checked.
-	allocated("/_bulk", fill(`{"index":{}}`+"\n"+`{"a":"`+strings.Repeat("\xff", 1000)+`"}`+"\n"), 413)
+	// Cleaning triples these documents. It leaves garbage behind, so only the status is checked.
+	allocated("/_bulk", strings.Repeat(`{"index":{}}`+"\n"+`{"a":"`+strings.Repeat("\xff", 1000)+`"}`+"\n", 12_000), 200)
 }

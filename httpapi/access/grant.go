@@ -142,7 +142,10 @@ func (g *Grant) Take(events int) (wait time.Duration) {
 	return 0
 }
 
-// Return undoes a call of Take whose events were not published.
+// Charge counts more events of a request that Take has already let through.
+func (g *Grant) Charge(events int) { g.Return(-events) }
+
+// Return undoes a call of Take or Charge whose events were not published.
 func (g *Grant) Return(events int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

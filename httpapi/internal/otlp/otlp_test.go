@@ -178,11 +178,13 @@ func TestMalformedRequests(t *testing.T) {
 }
 
 // A resource is copied into each record, even if the record is then rejected.
-func TestAResourceCannotMultiplyBeyondABatch(t *testing.T) {
-	testenv.NoRace(t)
+func TestAResourceCannotMultiplyWithoutLimit(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for _, record := range []string{"", nested(recordEventName, "\n")} {
-		body := inProtobuf(attribute(resourceAttributes, "a", strings.Repeat("x", 100_000)), slices.Repeat([]string{record}, 400)...)
+		const size = 1_000_000
+		records := slices.Repeat([]string{record}, shipment.MaxEventBytes/size+1)
+		body := inProtobuf(attribute(resourceAttributes, "a", strings.Repeat("x", size)), records...)
 		_, _, err := shipmenttest.Ship(t, Source, []byte(body), Protobuf.Decode)
 		require.ErrorIs(t, err, oncelog.ErrTooLarge)
 	}

@@ -12,17 +12,17 @@ import (
 // pendingID takes its place until then, and is as long as the longest.
 const (
 	requestBytes = 16
-	pendingID    = "00000000000000000000000000000000-99999"
+	pendingID    = "00000000000000000000000000000000-499999"
 )
 
-// AssignIDs gives an id to each record without one. body is the uncompressed request.
+// assignIDs gives an id to each record without one. body is the uncompressed request.
 //
 // The ids are derived from the body, so that a retry is stored once. But with a coarse clock, a
 // program that logs the same line twice sends the same body twice. The ids are random then, because
 // losing a line is worse than storing one twice.
 //
 // The format must not change: a retry may reach a node of another version.
-func (s *Shipment) AssignIDs(body []byte) {
+func (s *Shipment) assignIDs(body []byte) {
 	var prefix []byte
 	events := s.events
 	for i := range s.Results {
@@ -35,9 +35,10 @@ func (s *Shipment) AssignIDs(body []byte) {
 				prefix = s.idPrefix(body)
 			}
 			r.EventID = string(strconv.AppendInt(prefix, int64(i), 10))
-			events[0].EventID = r.EventID
 		}
-		events = events[1:]
+		if !s.inParts {
+			events[0].EventID, events = r.EventID, events[1:]
+		}
 	}
 }
 

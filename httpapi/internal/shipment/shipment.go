@@ -1,10 +1,17 @@
 // Package shipment has the rules that the protocols of log shippers share. A protocol adds the
 // records of a request to a [Shipment], and builds its response from the results.
 //
+// A small request can have far more events than fit in a batch, because OTLP copies a resource into
+// each of its records. A shipper can't split such a request, so it is stored in parts. It is then
+// decoded twice: [Read] checks all of it and assigns the ids, but keeps no events, and
+// [Shipment.Publish] decodes one part at a time.
+//
 // Invariants:
 //   - A record that can never be stored doesn't stop the others.
-//   - The events of a request stay within the limits of a batch, however small the request is.
+//   - Nothing is stored of a request that is malformed or too large.
+//   - The events in memory stay within the limits of a batch, however far a request expands.
 //   - Two records of one request never get the same id, unless their sender chose it.
+//   - The id of a record doesn't depend on the part that it is in.
 //   - The reason for a rejection contains neither the record's payload nor its id.
 //
 // The package does no I/O.
@@ -12,15 +19,23 @@ package shipment
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+// The limits of one request.
+const (
+	// MaxRecords bounds the memory for results, which a response needs all at the same time. Lines of
+	// 68 bytes reach the limit of a body first.
+	MaxRecords = 500_000
+	// MaxEventBytes bounds the work. A request that takes longer than its shipper waits would be
+	// retried forever.
+	MaxEventBytes = 256 << 20
 )
 
 // DefaultTopic is the topic of a record that names none.
@@ -37,9 +52,13 @@ type Options struct {
 	Source string
 	// Now is the timestamp of records without one.
 	Now time.Time
-	// Reserve is called with the memory that the records need so far. Its error ends the shipment.
+	// Reserve is called with the memory that the shipment needs so far. Its error ends the shipment.
 	Reserve func(bytes int) error
 }
+
+// Decoder calls [Shipment.Add] or [Shipment.Reject] for each record in the body of a request, and
+// stops at their first error. It must make the same calls whenever it gets the same body.
+type Decoder func(s *Shipment, body []byte) error
 
 // Shipment collects the records of one request.
 type Shipment struct {
@@ -47,11 +66,21 @@ type Shipment struct {
 	Results []Result
 
 	options Options
-	// events has an entry for each result without a fault, in order.
+	clock   clock
+	// size is the length of all names and payloads, and resultSize that of the texts in Results.
+	size, resultSize int
+	// events has an entry for each result without a fault, in order, unless inParts is set.
 	events []oncelog.Event
-	// size is the length of all names and payloads.
-	size  int
-	clock clock
+
+	// inParts is set once the records exceed the limits of a batch.
+	inParts bool
+	// body and decode yield the records. After Read, only a shipment in parts still has its body.
+	body   []byte
+	decode Decoder
+	// discarded is the memory for payloads that are only checked.
+	discarded []byte
+	// parts receives the records while the body is decoded for the second time.
+	parts *partWriter
 }
 
 // Result is what happened to one record.
@@ -71,16 +100,35 @@ func (r *Result) Rejection() string {
 	return r.Fault
 }
 
-// New returns an empty shipment.
-func New(o Options) *Shipment { return &Shipment{options: o} }
+// Read decodes the uncompressed body of a request. If the shipment is [Shipment.InParts], it keeps
+// body, which the caller must then leave unchanged.
+func Read(o Options, body []byte, decode Decoder) (*Shipment, error) {
+	s := &Shipment{options: o, body: body, decode: decode}
+	if err := decode(s, body); err != nil {
+		return nil, err
+	}
+	s.assignIDs(body)
+	if !s.inParts {
+		s.body = nil
+	}
+	return s, nil
+}
 
-// Payload returns a clean copy of a record's JSON. After an error, reject the record.
-func (s *Shipment) Payload(text []byte) ([]byte, error) {
+// InParts reports whether the records exceed the limits of a batch.
+func (s *Shipment) InParts() bool { return s.inParts }
+
+// Payload returns a clean copy of a record's JSON, which the caller may use until it has added the
+// record. After an error, reject the record.
+func (s *Shipment) Payload(text []byte) (payload []byte, err error) {
+	if s.inParts && s.parts == nil {
+		payload, err = wire.AppendCleanPayload(s.discarded[:0], text)
+		s.discarded = payload
+	} else {
+		payload, err = wire.AppendCleanPayload(make([]byte, 0, min(len(text), oncelog.MaxPayloadBytes)), text)
+	}
 	// Rejected payloads count too. Otherwise, nothing would limit how often a large resource is
 	// copied into records.
-	s.size += len(text)
-	payload, err := wire.AppendCleanPayload(make([]byte, 0, min(len(text), oncelog.MaxPayloadBytes)), text)
-	s.size += max(len(payload)-len(text), 0)
+	s.size += max(len(text), len(payload))
 	return payload, err
 }
 
@@ -99,8 +147,14 @@ func (s *Shipment) Add(e oncelog.Event) error {
 			return s.Reject(key, err)
 		}
 	}
+	if s.parts != nil {
+		return s.parts.add(e)
+	}
 	s.size += len(e.Topic) + len(e.EventID) + len(e.Source)
-	s.events = append(withRoom(s.events), e)
+	s.resultSize += len(e.EventID)
+	if !s.inParts {
+		s.events = append(withRoom(s.events, oncelog.MaxBatchEvents+1), e)
+	}
 	return s.add(Result{Receipt: oncelog.Receipt{Key: key}})
 }
 
@@ -109,10 +163,21 @@ func (s *Shipment) topicOf(own string) string { return cmp.Or(s.options.Topic, o
 // Reject adds a record that can't be stored, with as much of its key as is known. An error means
 // that the whole request must fail.
 func (s *Shipment) Reject(key oncelog.Key, reason error) error {
-	key.Topic = s.topicOf(key.Topic)
-	// A response may repeat the key, so it must not be long.
-	key.Topic, key.EventID = key.Topic[:min(len(key.Topic), oncelog.MaxNameBytes)], key.EventID[:min(len(key.EventID), oncelog.MaxNameBytes)]
+	if s.parts != nil {
+		s.parts.skip()
+		return nil
+	}
+	key.Topic, key.EventID = shortened(s.topicOf(key.Topic)), shortened(key.EventID)
+	s.resultSize += len(key.EventID)
 	return s.add(Result{Receipt: oncelog.Receipt{Key: key}, Fault: describe(wire.FieldErrors(reason)[0])})
+}
+
+// shortened returns the beginning of a name that is too long for a response to repeat it.
+func shortened(name string) string {
+	if len(name) <= oncelog.MaxNameBytes {
+		return name
+	}
+	return strings.Clone(name[:oncelog.MaxNameBytes]) // a slice would keep all of it in memory
 }
 
 func describe(f oncelog.FieldError) string {
@@ -121,105 +186,48 @@ func describe(f oncelog.FieldError) string {
 
 func (s *Shipment) add(r Result) error {
 	switch {
-	case len(s.Results) == oncelog.MaxBatchEvents:
-		return fmt.Errorf("more than %d records: %w; send smaller batches", oncelog.MaxBatchEvents, oncelog.ErrTooLarge)
-	case s.size > oncelog.MaxBodyBytes:
-		return fmt.Errorf("records whose events have more than %d bytes: %w; send smaller batches", oncelog.MaxBodyBytes, oncelog.ErrTooLarge)
+	case len(s.Results) == MaxRecords:
+		return fmt.Errorf("more than %d records: %w; send smaller batches", MaxRecords, oncelog.ErrTooLarge)
+	case s.size > MaxEventBytes:
+		return fmt.Errorf("records whose events have more than %d bytes: %w; send smaller batches",
+			MaxEventBytes, oncelog.ErrTooLarge)
+	case len(s.Results) == oncelog.MaxBatchEvents, s.size > oncelog.MaxBodyBytes:
+		s.inParts, s.events = true, nil
 	}
-	s.Results = append(withRoom(s.Results), r)
+	var previous Result
+	if len(s.Results) > 0 {
+		previous = s.Results[len(s.Results)-1]
+	}
+	r.Topic, r.Fault = s.keep(r.Topic, previous.Topic), s.keep(r.Fault, previous.Fault)
+	s.Results = append(withRoom(s.Results, MaxRecords), r)
 	return s.options.Reserve(s.Bytes())
 }
 
-// withRoom returns a list with room for one more record. append alone grows a long list in small
-// steps, which together allocate five times its size.
-func withRoom[T any](list []T) []T {
+// keep returns a text for a result. Most records have the same topic as the record before, and then
+// share its memory.
+func (s *Shipment) keep(text, previous string) string {
+	if text == previous {
+		return previous
+	}
+	s.resultSize += len(text)
+	return text
+}
+
+// withRoom returns a list with room for one more of at most longest records. append alone grows a
+// long list in small steps, which together allocate five times its size.
+func withRoom[T any](list []T, longest int) []T {
 	if len(list) < cap(list) {
 		return list
 	}
-	return append(make([]T, 0, min(4*len(list)+8, oncelog.MaxBatchEvents+1)), list...)
+	return append(make([]T, 0, min(4*len(list)+8, longest)), list...)
 }
 
-// Bytes returns about how much memory the shipment uses.
+// Bytes returns about how much memory the shipment needs, including the body while it has one.
 func (s *Shipment) Bytes() int {
-	const recordBytes = 176 // an event and a result
-	return s.size + len(s.Results)*recordBytes
-}
-
-// Publish stores the events and completes the results. It must be called after
-// [Shipment.AssignIDs]. If publish returns an [oncelog.ValidationError], the records that the error
-// names are rejected, and the others are published again.
-func (s *Shipment) Publish(ctx context.Context, publish func(context.Context, []oncelog.Event) ([]oncelog.Receipt, error)) error {
-	inParts := false
-	for open := s.Results; len(s.events) > 0; {
-		part := s.events
-		if inParts {
-			part = firstPart(part)
-		}
-		receipts, err := publish(ctx, part)
-		if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
-			// In a large batch, each payload gets fewer steps for its schema. A shipper never retries a
-			// rejected record, so only the result for a small batch counts.
-			if len(firstPart(part)) < len(part) && slices.ContainsFunc(invalid.Fields, isInPayload) {
-				inParts = true
-				continue
-			}
-			if s.remove(open, wire.ErrorsByEvent(invalid.Fields)) {
-				if ctx.Err() != nil {
-					return oncelog.ErrNotApplied
-				}
-				continue
-			}
-		}
-		if err != nil {
-			return err
-		}
-		for ; len(receipts) > 0; open = open[1:] {
-			if open[0].Fault == "" {
-				open[0].Receipt, receipts = receipts[0], receipts[1:]
-			}
-		}
-		s.events = s.events[len(part):]
+	const resultBytes, eventBytes = 72, 104
+	if s.inParts {
+		const part = partBytes + oncelog.MaxPayloadBytes + partEvents*eventBytes
+		return len(s.body) + s.resultSize + cap(s.Results)*resultBytes + part
 	}
-	s.events = nil
-	return nil
-}
-
-func isInPayload(f oncelog.FieldError) bool { return strings.Contains(f.Pointer, "/payload") }
-
-// firstPart returns the first events, up to the size at which a schema's budget starts to shrink.
-func firstPart(events []oncelog.Event) []oncelog.Event {
-	const mostEvents, mostBytes = 1000, 2_000_000
-	size := 0
-	for i := range events {
-		if size += len(events[i].Payload); i == mostEvents || size > mostBytes {
-			return events[:i]
-		}
-	}
-	return events
-}
-
-// remove rejects the events that have faults, given by their index. It reports whether there were
-// any. open has the results of the records that aren't published yet.
-func (s *Shipment) remove(open []Result, faults map[int][]oncelog.FieldError) bool {
-	// An error lists only the first events. Rejecting the other events of a forbidden topic too saves
-	// up to a thousand attempts.
-	forbidden := make(map[string]string)
-	kept, index := s.events[:0], 0
-	for i := range open {
-		r := &open[i]
-		if r.Fault != "" {
-			continue
-		}
-		if own := faults[index]; own == nil {
-			r.Fault = forbidden[r.Topic]
-		} else if r.Fault = describe(own[0]); own[0].Pointer == "/topic" {
-			forbidden[r.Topic] = r.Fault
-		}
-		if r.Fault == "" {
-			kept = append(kept, s.events[index])
-		}
-		index++
-	}
-	s.events = kept
-	return len(kept) < index
+	return len(s.body) + s.size + len(s.Results)*(resultBytes+eventBytes)
 }

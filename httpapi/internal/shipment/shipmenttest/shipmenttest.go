@@ -20,24 +20,31 @@ var Now = time.Date(2026, 12, 25, 12, 0, 0, 0, time.UTC)
 
 // Ship decodes a request, and returns the events that a log would get. It requires that they are
 // valid, that they share no memory with the request, and that an error is the sender's fault.
-func Ship(t *testing.T, source string, body []byte, decode func(*shipment.Shipment, []byte) error) (events []oncelog.Event, _ []shipment.Result, _ error) {
+func Ship(
+	t *testing.T, source string, body []byte, decode shipment.Decoder,
+) ([]oncelog.Event, []shipment.Result, error) {
 	t.Helper()
-	s := shipment.New(shipment.Options{Source: source, Now: Now, Reserve: func(int) error { return nil }})
 	body = slices.Clone(body)
-	if err := decode(s, body); err != nil {
+	options := shipment.Options{Source: source, Now: Now, Reserve: func(int) error { return nil }}
+	s, err := shipment.Read(options, body, decode)
+	if err != nil {
 		require.True(t, errors.Is(err, shipment.ErrMalformed) || errors.Is(err, oncelog.ErrTooLarge), "%v", err)
 		return nil, nil, err
 	}
-	s.AssignIDs(body)
-	clear(body) // as the next request does
-	require.NoError(t, s.Publish(t.Context(), func(_ context.Context, all []oncelog.Event) (receipts []oncelog.Receipt, _ error) {
+	if !s.InParts() {
+		clear(body) // as the next request does
+	}
+	var events []oncelog.Event
+	publish := func(_ context.Context, all []oncelog.Event) (receipts []oncelog.Receipt, _ error) {
 		for _, e := range all {
 			checked, err := wire.Checked(e)
 			require.NoError(t, err)
 			require.Equal(t, checked, e)
-			events, receipts = append(events, e), append(receipts, oncelog.Receipt{Key: e.Key(), Status: oncelog.Stored})
+			events = append(events, e)
+			receipts = append(receipts, oncelog.Receipt{Key: e.Key(), Status: oncelog.Stored})
 		}
 		return receipts, nil
-	}))
+	}
+	require.NoError(t, s.Publish(t.Context(), publish))
 	return events, s.Results, nil
 }

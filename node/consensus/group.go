@@ -145,6 +145,7 @@ func (g *Group) Start(c Config) error {
 	g.Transport = &raftTransport{
 		NetworkTransport: network,
 		requests:         make(chan raft.RPC),
+		terms:            &termStore{StableStore: g.Log},
 		group:            g,
 		logFull:          func() (bool, <-chan struct{}) { return g.Truncation.Full(g.CommitIndex()) },
 		silence:          g.Silence,
@@ -186,7 +187,7 @@ func (g *Group) newRaft(c *raft.Config) (r *raft.Raft, err error) {
 		free, _ := g.Store.Free() // 0 after an error: the log then keeps no extra entries, so the follower may need another copy
 		return g.Truncation.Hold(index, int64(free/heldShare))
 	}
-	return raft.NewRaft(c, fsm, g.recent, g.Log, snapshots, g.Transport)
+	return raft.NewRaft(c, fsm, g.recent, g.Transport.terms, snapshots, g.Transport)
 }
 
 // advance is called after the state machine has applied entries or a snapshot.

@@ -1,8 +1,10 @@
 package consensus
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -51,6 +53,7 @@ type simNode struct {
 	store *store.Store
 	fsm   *raftfsm.FSM
 	log   *raftlog.Log
+	disk  *simLog
 
 	// mu guards the fields below.
 	mu sync.Mutex
@@ -103,31 +106,43 @@ func (w *simWorld) newNode() *simNode {
 	require.NoError(w.t, err)
 	n.fsm, err = raftfsm.New(n.store, fail)
 	require.NoError(w.t, err)
-	n.log = raftlog.New(simLog{raft.NewInmemStore()}, "in memory", raftlog.Options{Fail: fail, Applied: n.store.Applied})
+	n.disk = &simLog{InmemStore: raft.NewInmemStore(), fail: fail}
+	n.log = raftlog.New(n.disk, "in memory", raftlog.Options{Fail: fail, Applied: n.store.Applied})
 	return n
 }
 
 // simLog is a log in memory that is as slow as a disk.
-type simLog struct{ *raft.InmemStore }
+type simLog struct {
+	*raft.InmemStore
+	fail func(error)
+	// beforeTerm, if set, is called when a write of Raft's current term begins.
+	beforeTerm atomic.Pointer[func()]
+}
 
-func (simLog) Close() error { return nil }
+func (*simLog) Close() error { return nil }
 
-func (l simLog) StoreLogs(logs []*raft.Log) error {
+func (l *simLog) StoreLogs(logs []*raft.Log) error {
 	sleepAbout(simSync)
 	return l.InmemStore.StoreLogs(logs)
 }
 
-func (l simLog) Set(key, value []byte) error {
+func (l *simLog) Set(key, value []byte) error {
 	sleepAbout(simSync)
 	return l.InmemStore.Set(key, value)
 }
 
-func (l simLog) SetUint64(key []byte, value uint64) error {
+func (l *simLog) SetUint64(key []byte, value uint64) error {
+	if before := l.beforeTerm.Load(); before != nil && bytes.Equal(key, raftlog.TermKey) {
+		(*before)()
+	}
 	sleepAbout(simSync)
+	if stored, _ := l.GetUint64(key); value < stored {
+		l.fail(fmt.Errorf("%s goes back from %d to %d", key, stored, value))
+	}
 	return l.InmemStore.SetUint64(key, value)
 }
 
-func (l simLog) Get(key []byte) ([]byte, error) {
+func (l *simLog) Get(key []byte) ([]byte, error) {
 	value, err := l.InmemStore.Get(key)
 	if err != nil {
 		err = raftboltdb.ErrKeyNotFound

@@ -35,6 +35,7 @@ type raftTransport struct {
 	requests chan raft.RPC
 	// heartbeat is Raft's handler for heartbeats, which bypasses its main goroutine.
 	heartbeat func(raft.RPC)
+	terms     *termStore
 	group     *Group
 	// logFull reports whether new entries have to wait. The channel is closed when that may have
 	// changed.
@@ -83,19 +84,6 @@ func (t *raftTransport) serve() {
 
 // SetHeartbeatHandler implements raft.Transport. Raft calls it once, before serve.
 func (t *raftTransport) SetHeartbeatHandler(handle func(raft.RPC)) { t.heartbeat = handle }
-
-// handleHeartbeat passes a heartbeat to Raft's handler, unless it begins a new term.
-//
-// The handler would enter that term while Raft's main goroutine still acts as the leader. That
-// goroutine would write its next entry with the new term, and nobody could tell it from the new
-// leader's entry at the same index. So the main goroutine must handle such a heartbeat itself.
-func (t *raftTransport) handleHeartbeat(ctx context.Context, rpc raft.RPC) {
-	if request, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && request.Term > t.group.CurrentTerm() {
-		t.toRaft(ctx, rpc)
-		return
-	}
-	t.heartbeat(rpc)
-}
 
 // stopOnClose returns a handler that does nothing after Close, and that Close waits for. Raft's
 // shutdown doesn't wait for heartbeats, and a late one could write a term to a closed log.

@@ -13,7 +13,6 @@ import (
 
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/datadir"
-	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/transport"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -84,12 +83,16 @@ func rewriteMembers(g *consensus.Group, c raft.Configuration, own datadir.Identi
 		}
 	}
 	next = raftfsm.Successor(end.cluster, c)
-	entry := &raft.Log{Index: end.last.Index + 1, Term: recoveryTerm(end.last.Term, c), Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
+	entry := &raft.Log{
+		Index: end.last.Index + 1, Term: recoveryTerm(end.last.Term, c),
+		Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c),
+	}
 	if end.last.Type == entry.Type && string(end.last.Data) == string(entry.Data) {
 		return next, former, nil
 	}
-	// Store the term first, because no entry may have a later term than Raft's current one.
-	if err := g.Log.SetUint64(raftlog.TermKey, entry.Term); err != nil {
+	// Store the term first, because no entry may have a later term than Raft's current one. A
+	// recovery with another file may have stored an even later term before it crashed.
+	if err := g.Log.RaiseTerm(entry.Term); err != nil {
 		return next, nil, err
 	}
 	return next, former, g.Log.StoreLogs([]*raft.Log{entry})

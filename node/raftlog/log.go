@@ -74,6 +74,8 @@ type Log struct {
 	purged atomic.Uint64
 	// started is set once Raft runs; see doOrHold.
 	started atomic.Bool
+	// termMu makes checking and writing a term one step.
+	termMu sync.Mutex
 }
 
 var (
@@ -289,28 +291,6 @@ func (l *Log) DeleteRange(from, to uint64) error {
 			return err
 		}
 	}
-}
-
-// Set implements raft.StableStore.
-func (l *Log) Set(key, value []byte) error {
-	return l.doOrHold("write the vote", func() error { return l.store.Set(key, value) })
-}
-
-// Get implements raft.StableStore.
-func (l *Log) Get(key []byte) (value []byte, err error) {
-	err = l.doOrHold("read the vote", func() error { value, err = l.store.Get(key); return err })
-	return value, err
-}
-
-// SetUint64 implements raft.StableStore.
-func (l *Log) SetUint64(key []byte, value uint64) error {
-	return l.doOrHold("write the term", func() error { return l.store.SetUint64(key, value) })
-}
-
-// GetUint64 implements raft.StableStore.
-func (l *Log) GetUint64(key []byte) (value uint64, err error) {
-	err = l.doOrHold("read the term", func() error { value, err = l.store.GetUint64(key); return err })
-	return value, err
 }
 
 // seal returns a copy of the entry with its checksum in Extensions, a field that Raft reserves for
@@ -617,9 +597,6 @@ func (l *Log) verifyEntries(first, last uint64) error {
 	return nil
 }
 
-// TermKey is Raft's key for its current term.
-var TermKey = []byte("CurrentTerm")
-
 // Begin creates the log of a new node whose store contains all entries up to at. The log is empty
 // and continues after that entry. Its term is the entry's term, because later entries can't have an
 // earlier one.
@@ -633,32 +610,9 @@ func Begin(dir string, node uuid.UUID, at store.RaftPosition) error {
 	}
 	err = l.Claim(node, uuid.Nil)
 	if err == nil {
-		err = l.SetUint64(TermKey, at.Term)
+		err = l.RaiseTerm(at.Term)
 	}
 	return errors.Join(err, l.Close())
-}
-
-// voteKey is Raft's key for the term of the node's last vote.
-var voteKey = []byte("LastVoteTerm")
-
-// UndoBootstrap resets a log if a crash interrupted its bootstrap. Raft first writes the first
-// term, then the first configuration. It refuses to bootstrap a log that already has a term, so the
-// node would never get a configuration. A node that has voted keeps its term.
-func (l *Log) UndoBootstrap() error {
-	switch term, err := l.GetUint64(TermKey); {
-	case err != nil && !expected(err):
-		return err
-	case term != 1 || l.Applied().Index > 0:
-		return nil
-	}
-	last, err := l.LastIndex()
-	if err != nil || last > 0 {
-		return err
-	}
-	if _, err := l.GetUint64(voteKey); !expected(err) {
-		return err
-	}
-	return l.SetUint64(TermKey, 0)
 }
 
 // StallLimit is how long one disk operation can take before the disk counts as hung.

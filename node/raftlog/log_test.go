@@ -179,6 +179,8 @@ func (s *brokenStore) StoreLogs([]*raft.Log) error {
 
 func (s *brokenStore) SetUint64([]byte, uint64) error { return s.err }
 
+func (s *brokenStore) GetUint64([]byte) (uint64, error) { return 0, nil }
+
 //test:fault
 func TestLogThatFailsEndsTheNode(t *testing.T) {
 	t.Parallel()

@@ -1,0 +1,61 @@
+package consensus
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+)
+
+// Raft has a handler for heartbeats that bypasses its main goroutine, so that a follower with a slow
+// disk still hears its leader. But that handler also writes the heartbeat's term, without a lock:
+//
+//   - If the term is new, the main goroutine may still act as the leader. It would write its next
+//     entry with the new term, and nobody could tell that from the new leader's entry.
+//   - If the node is a candidate, the main goroutine may be writing the next term. The term would
+//     go from 2 to 3, and back to 2.
+//
+// So the handler only gets heartbeats that change no term, and no term begins while it runs.
+
+// handleHeartbeat passes a heartbeat to Raft's handler if that is safe, and otherwise to Raft's main
+// goroutine.
+func (t *raftTransport) handleHeartbeat(ctx context.Context, rpc raft.RPC) {
+	if request, ok := rpc.Command.(*raft.AppendEntriesRequest); !ok || !t.bypass(rpc, request.Term) {
+		t.toRaft(ctx, rpc)
+	}
+}
+
+// bypass passes a heartbeat of a term to Raft's handler if that is safe, and reports whether it did.
+func (t *raftTransport) bypass(rpc raft.RPC, term uint64) bool {
+	// The state alone isn't enough: a follower can become a candidate right after the check.
+	t.terms.steady.Lock()
+	defer t.terms.steady.Unlock()
+	current := t.group.CurrentTerm()
+	follows := term == current && term == t.terms.latest.Load() && t.group.State() == raft.Follower
+	if !follows && term >= current { // Raft rejects an older term without changing anything
+		return false
+	}
+	t.heartbeat(rpc)
+	return true
+}
+
+// termStore is Raft's stable store. It knows of a new term before Raft's CurrentTerm shows it, which
+// only happens once the term is on disk.
+type termStore struct {
+	raft.StableStore
+	// latest is the highest term that Raft has begun to write. It doesn't change while someone else
+	// holds steady.
+	latest atomic.Uint64
+	steady sync.Mutex
+}
+
+// SetUint64 implements raft.StableStore. Raft's only numbers are terms.
+func (s *termStore) SetUint64(key []byte, term uint64) error {
+	if term > s.latest.Load() { // never true in the handler for heartbeats, whose caller holds steady
+		s.steady.Lock()
+		s.latest.Store(term)
+		s.steady.Unlock()
+	}
+	return s.StableStore.SetUint64(key, term)
+}

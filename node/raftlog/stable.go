@@ -1,0 +1,77 @@
+package raftlog
+
+import "fmt"
+
+// Raft doesn't export the names of its keys. TestRaftUsesTheKeysThatTheLogKnows checks them.
+var (
+	// TermKey is Raft's key for its current term.
+	TermKey = []byte("CurrentTerm")
+	// voteKey is Raft's key for the term of the node's last vote.
+	voteKey = []byte("LastVoteTerm")
+)
+
+// Set implements raft.StableStore.
+func (l *Log) Set(key, value []byte) error {
+	return l.doOrHold("write the vote", func() error { return l.store.Set(key, value) })
+}
+
+// Get implements raft.StableStore.
+func (l *Log) Get(key []byte) (value []byte, err error) {
+	err = l.doOrHold("read the vote", func() error { value, err = l.store.Get(key); return err })
+	return value, err
+}
+
+// SetUint64 implements raft.StableStore. Raft's only numbers are terms: its current one, and the
+// term of its last vote. A node that lowered one of them could vote twice in a term, or follow a
+// deposed leader. So SetUint64 stops the node instead.
+func (l *Log) SetUint64(key []byte, term uint64) error {
+	return l.doOrHold("write the term", func() error {
+		l.termMu.Lock()
+		defer l.termMu.Unlock()
+		switch stored, err := l.store.GetUint64(key); {
+		case err != nil && !expected(err):
+			return err
+		case term < stored:
+			return fmt.Errorf("%s must not go back from %d to %d", key, stored, term)
+		case term == stored && err == nil:
+			return nil
+		}
+		return l.store.SetUint64(key, term)
+	})
+}
+
+// GetUint64 implements raft.StableStore.
+func (l *Log) GetUint64(key []byte) (value uint64, err error) {
+	err = l.doOrHold("read the term", func() error { value, err = l.store.GetUint64(key); return err })
+	return value, err
+}
+
+// RaiseTerm makes sure that Raft starts in this term or a later one. Call it before Raft runs.
+func (l *Log) RaiseTerm(term uint64) error {
+	stored, err := l.GetUint64(TermKey)
+	if err != nil && !expected(err) {
+		return err
+	}
+	return l.SetUint64(TermKey, max(stored, term))
+}
+
+// UndoBootstrap resets a log if a crash interrupted its bootstrap. Raft first writes the first
+// term, then the first configuration. It refuses to bootstrap a log that already has a term, so the
+// node would never get a configuration. A node that has voted keeps its term.
+func (l *Log) UndoBootstrap() error {
+	switch term, err := l.GetUint64(TermKey); {
+	case err != nil && !expected(err):
+		return err
+	case term != 1 || l.Applied().Index > 0:
+		return nil
+	}
+	last, err := l.LastIndex()
+	if err != nil || last > 0 {
+		return err
+	}
+	if _, err := l.GetUint64(voteKey); !expected(err) {
+		return err
+	}
+	// This is the only term that goes back. Nothing was written or promised in it.
+	return l.do("write the term", func() error { return l.store.SetUint64(TermKey, 0) })
+}

@@ -3,6 +3,9 @@
 // addresses. The package uses hashicorp/memberlist (SWIM with Lifeguard) and adds oncelog's
 // metadata and rules.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // Gossip only informs; Raft decides. The directory may be outdated or wrong for a while. Nothing in
 // this package votes, elects a leader, or changes Raft's configuration.
 //

@@ -1,6 +1,9 @@
 // Package raftfsm is the replicated state machine. Every node applies the committed entries of the
 // Raft log in order, so all nodes store the same events at the same positions.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // The package guarantees:
 //   - The state after an entry depends only on the entries up to it. Clocks, random
 //     numbers, environment variables and the iteration order of maps don't affect it. The

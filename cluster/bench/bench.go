@@ -1,6 +1,9 @@
 // Package bench measures a whole cluster on one machine: how fast it publishes, forwards and reads
 // events. [Cases] lists what it measures. After each case, it checks that the log contains exactly
 // what was published.
+//
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
 package bench
 
 import (

@@ -1,4 +1,7 @@
 // Package demo shows that a cluster under load survives a kill -9 of its leader.
+//
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
 package demo
 
 import (

@@ -1,4 +1,7 @@
 // Package loglimit keeps events that clients and other nodes cause from flooding a log.
+//
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
 package loglimit
 
 import (

@@ -1,6 +1,9 @@
 // Package ui holds the files of a node's web page. They are embedded in the program, and the page
 // loads nothing from elsewhere.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // The scripts are ES modules, which browsers run as they are. app.js starts the page and shows one of
 // the views cluster.js, events.js and consumers.js. The first lines of each module describe its job.
 package ui

@@ -1,5 +1,8 @@
 // Package wire encodes and decodes the JSON of oncelog's API, for servers and clients.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // Requests are decoded strictly, because an event's identity depends on them. Events must be I-JSON
 // (RFC 7493): invalid UTF-8, lone surrogates, a byte order mark, duplicate names at any depth, and
 // anything after the value cause a [*SyntaxError]. If the JSON isn't an event, the error is an

@@ -1,6 +1,9 @@
 // Package backup creates and verifies backups of a running node, and creates the first node of a
 // new cluster from a backup.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // A backup is one file. It consists of a header that describes the backup and the stream of a store
 // checkpoint.
 //

@@ -1,5 +1,8 @@
 // Package consensus runs this node's part of a Raft group with hashicorp/raft.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // A [Group] starts and stops Raft and proposes commands. It also adds what Raft lacks:
 //
 //   - It reports which node leads, and when this node is ready to lead (leader.go).

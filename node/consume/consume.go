@@ -1,6 +1,9 @@
 // Package consume serves the durable consumers of a cluster. It translates workers' requests into
 // operations for the state machine.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // Nodes keep no consumer state of their own. The node that receives a request plans a claim based
 // on its copy of the log, and the state machine grants the part of the plan that is still possible.
 // Workers can therefore use any node, and switch nodes at any time.

@@ -1,5 +1,8 @@
 // Package datadir opens a node's data directory and keeps the node's identity in it.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // The identity contains the node's id, its cluster, the lineage of its log, and whether the node has
 // left that cluster. A node reads it before anything else, and writes each change to disk before
 // acting on it.

@@ -1,4 +1,7 @@
 // Package follow lets readers wait for new events.
+//
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
 package follow
 
 import (

@@ -2,6 +2,9 @@
 // costs each node the same few disk writes, no matter how large the entry is, so large entries
 // store more events per second.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // Events pass through two stages. On the node that received them, a [Proposer] combines the events
 // of all requests into batches, and resends each batch until the leader has responded. On the
 // leader, a [Sequencer] combines the batches of all nodes into entries. Neither uses a timer:

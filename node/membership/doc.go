@@ -1,6 +1,9 @@
 // Package membership decides which nodes belong to the cluster, which can vote, and which must
 // leave.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // A [Cluster] manages a member's life cycle:
 //
 //   - It forms a cluster from new nodes, or waits until an existing cluster adds this node (bootstrap.go).

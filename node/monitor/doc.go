@@ -1,5 +1,8 @@
 // Package monitor watches the cluster and remembers the last 15 minutes.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 //   - [Monitor] asks all nodes for their status once a second, and combines the responses into a frame.
 //     Everything that shows the cluster's state uses these frames, so that all views are consistent.
 //   - [Publications] measures how long this node's clients wait.

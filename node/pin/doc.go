@@ -1,8 +1,8 @@
-// Package pin is part of oncelog's implementation. Programs should use package node, cluster or
-// httpapi/client instead.
+// Package pin ties positions and totals to one log. These rules are the same for requests over HTTP
+// and for programs that embed a node, so they live below both, and know neither Raft nor the store.
 //
-// It ties positions and totals to one log. These rules are the same for requests over HTTP and for
-// programs that embed a node, so they live below both, and know neither Raft nor the store.
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
 //
 // A position refers to an event of one log. When a log is restored from a backup, or continues
 // without a majority of its nodes, its last events may be missing, and other events get their

@@ -1,5 +1,8 @@
 // Package raftlog keeps Raft's log, term and vote on disk, in one file of hashicorp/raft-boltdb.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 //   - [Log] is the log. It checks each entry that it reads. It stops the node after an error, if
 //     data is corrupted, and when the disk hangs.
 //   - [Async] sits between Raft and a Log. It lets a leader write entries to disk while it sends them.

@@ -1,6 +1,9 @@
 // Package retention manages the rules by which a cluster removes old events. The leader uses the
 // rules to decide which events to remove, and writes the decision to the log. So all nodes remove
 // the same events at the same index.
+//
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
 package retention
 
 import (

@@ -1,6 +1,9 @@
 // Package rpc carries calls between nodes. One connection carries many concurrent calls. Each call
 // is one frame in each direction. docs/decisions.md explains why the protocol isn't HTTP/2.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // Guarantees:
 //   - A call gets at most one reply. Replies may arrive in any order.
 //   - After an [ErrNotSent], no node ever executes the call.

@@ -1,5 +1,8 @@
 // Package security derives all keys and certificates of a cluster from its secret.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead. They only need [Config] from here, to configure a node.
+//
 // The secret is 32 random bytes in a file, which is the same on each node. A [Secret] provides the
 // keys and certificates that nodes use to authenticate each other, the key for gossip, the
 // certificates of the HTTP API, and the root token. So there is nothing else to copy, and nothing

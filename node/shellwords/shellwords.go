@@ -1,4 +1,7 @@
 // Package shellwords quotes commands that people copy into a shell.
+//
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
 package shellwords
 
 import (

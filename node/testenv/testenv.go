@@ -1,5 +1,8 @@
 // Package testenv decides which tests run, and keeps them out of each other's way. It is only for
 // oncelog's own tests. CONTRIBUTING.md explains the sizes of tests: quick, slow and long.
+//
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
 package testenv
 
 import (

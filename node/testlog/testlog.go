@@ -1,4 +1,7 @@
 // Package testlog collects a test's log output, and shows it if the test fails.
+//
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
 package testlog
 
 import (

@@ -1,5 +1,8 @@
 // Package tokens changes the tokens of a cluster through its log, and provides the tokens that this
 // node has applied.
+//
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
 package tokens
 
 import (

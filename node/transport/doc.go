@@ -1,5 +1,8 @@
 // Package transport implements the Raft port: the port that nodes use among themselves.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // A connection begins with a [Handshake], which contains the ids of both nodes, the cluster and the
 // purpose of the connection. [Listener] checks it and passes the connection to the [Streams] for
 // its

@@ -1,5 +1,8 @@
 // Package consumer is the part of the state machine that decides which worker gets which events.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // A durable consumer divides its events into lanes by a key. A worker claims free lanes and reports
 // its progress. If it's silent for too long, other workers may take over its lanes.
 //

@@ -2,6 +2,9 @@
 // exact decimals. It parses what users write, and evaluates it on events that the caller supplies.
 // It doesn't know where events are stored or how a request arrives.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // A [Filter] decides whether one event matches. For an aggregation, each goroutine adds its share of
 // the events to a [Fold], and merges that into the one [Result].
 //

@@ -2,6 +2,9 @@
 // the counters and the state machine's metadata in Pebble. An event's id is its position in the
 // log. A [RaftPosition] is a position in the Raft log.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // [Store.Write] takes batches of records in log order, drops the duplicates and writes the rest in
 // one Pebble batch, together with the log position of the batches.
 //

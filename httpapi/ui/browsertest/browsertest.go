@@ -1,4 +1,7 @@
 // Package browsertest opens web pages in a headless Chromium, for tests.
+//
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
 package browsertest
 
 import (

@@ -1,6 +1,9 @@
 //go:build unix
 
 // Package postgrestest starts PostgreSQL, its replicas and PgBouncer for tests.
+//
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
 package postgrestest
 
 import (

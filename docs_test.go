@@ -1,6 +1,8 @@
 package oncelog_test
 
 import (
+	"cmp"
+	"go/build"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -66,6 +68,61 @@ func TestCommandsHaveNoComments(t *testing.T) {
 		}
 		return err
 	}))
+}
+
+// Each arrow of the diagram must be an import, and each import between two of its packages must
+// follow from the arrows.
+func TestTheDiagramShowsTheRealImports(t *testing.T) {
+	t.Parallel()
+	arrows := diagramOfPackages(t)
+	require.Contains(t, arrows, "node")
+	for from, drawn := range arrows {
+		p, err := build.ImportDir(from, 0)
+		require.NoError(t, err)
+		for to := range arrows {
+			imports := slices.Contains(p.Imports, "github.com/oncelog/oncelog/"+to)
+			if imports && !arrows.lead(from, to) {
+				t.Errorf("%s imports %s, but no arrows in docs/architecture.md lead there", from, to)
+			}
+			if !imports && slices.Contains(drawn, to) {
+				t.Errorf("%s doesn't import %s, but docs/architecture.md has that arrow", from, to)
+			}
+		}
+	}
+}
+
+// diagram maps each package to the packages that its arrows point at.
+type diagram map[string][]string
+
+// lead reports whether a chain of arrows leads from one package to another.
+func (d diagram) lead(from, to string) bool {
+	return slices.ContainsFunc(d[from], func(next string) bool { return next == to || d.lead(next, to) })
+}
+
+// diagramOfPackages reads lines such as "node --> pin[node/pin] --> wire".
+func diagramOfPackages(t *testing.T) diagram {
+	t.Helper()
+	text, err := os.ReadFile("docs/architecture.md")
+	require.NoError(t, err)
+	_, graph, _ := strings.Cut(string(text), "graph TD\n")
+	graph, _, _ = strings.Cut(graph, "```")
+	arrows, labels := make(diagram), make(map[string]string)
+	for line := range strings.Lines(graph) {
+		from := ""
+		for box := range strings.SplitSeq(strings.TrimSpace(line), " --> ") {
+			id, label, _ := strings.Cut(strings.TrimSuffix(box, "]"), "[")
+			to := cmp.Or(label, labels[id], id)
+			labels[id] = to
+			if _, known := arrows[to]; !known {
+				arrows[to] = nil
+			}
+			if from != "" {
+				arrows[from] = append(arrows[from], to)
+			}
+			from = to
+		}
+	}
+	return arrows
 }
 
 // namesOfTests returns the tests, fuzz targets and benchmarks of all packages.

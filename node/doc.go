@@ -13,6 +13,7 @@
 //
 // Subpackages and their jobs:
 //   - ingest combines many small requests into a few large Raft entries.
+//   - consume serves durable consumers, aggregate computes totals, and retention removes old events.
 //   - consensus runs the Raft group, finds the leader and makes reads linearizable.
 //   - membership decides which nodes belong to the cluster and which can vote.
 //   - transport and rpc connect the nodes.

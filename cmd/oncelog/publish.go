@@ -15,9 +15,9 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/eventfile"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/textfile"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/shellwords"
 )
@@ -31,8 +31,11 @@ type publishOptions struct {
 	// eventIDFrom and timestampFrom name fields of the payloads in an input.
 	eventIDFrom   []string
 	timestampFrom string
-	keepGoing     bool
-	lines         bool
+	// numbers and booleans name columns of a table, and decimal is the mark of these numbers.
+	numbers, booleans []string
+	decimal           string
+	keepGoing         bool
+	lines             bool
 	// hasTimeout is set if --timeout is.
 	hasTimeout bool
 }
@@ -64,8 +67,9 @@ Set --event-id to make it safe to run the command again: without it, each run
 publishes a new event.
 
 With --event-id-from, the input contains only payloads: JSON objects, or CSV
-whose columns become fields with texts. The named field is the event_id, so it
-is safe to run the command again.
+whose columns become fields. The named field is the event_id, so it is safe to
+run the command again. Cells are strings, except in the columns that --numbers
+and --booleans name. For numbers such as 1.200,50, add --decimal comma.
 
 With --lines, the input is a log file. A line with a JSON object is a payload,
 and any other line becomes {"message": "..."}. A second run with the same
@@ -80,12 +84,17 @@ and any other line becomes {"message": "..."}. A second run with the same
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.hasTimeout = cmd.Flags().Changed("timeout")
 			switch {
+			case o.decimal != "" && len(o.numbers) == 0:
+				return usage("--decimal needs --numbers, which names the columns that it applies to")
+			case len(o.numbers)+len(o.booleans) > 0 && (len(o.eventIDFrom) == 0 || o.lines):
+				return usage("--numbers and --booleans are for a table: add --event-id-from, and leave out --lines")
 			case len(o.eventIDFrom) > 0 || o.lines:
 				return publishPayloads(cmd.Context(), c, o, args)
 			case o.timestampFrom != "":
 				return usage("--timestamp-from needs --event-id-from or --lines: it names a field of the payloads in a file")
 			case o.event.Topic != "" && o.keepGoing:
-				return usage("--keep-going is for several events; with --topic, name the field that identifies each, as in --event-id-from /order_id")
+				return usage("--keep-going is for several events; " +
+					"with --topic, name the field that identifies each, as in --event-id-from /order_id")
 			case o.event.Topic != "":
 				return publishOne(cmd.Context(), c, o, args)
 			case o.event.EventID != "" || o.event.Source != "" || o.timestamp != "":
@@ -109,7 +118,8 @@ func (o *publishOptions) checkArgs(cmd *cobra.Command, args []string) error {
 		switch f.Name {
 		case targetsFlag:
 			words = append(words, "--"+f.Name, flagtype.Join(o.targets.shown()...))
-		case "event-id-from", "timestamp-from", "keep-going", "lines": // a single event has no use for them
+		case "event-id-from", "timestamp-from", "keep-going", "lines", "numbers", "booleans", "decimal":
+			// A single event has no use for them.
 		default:
 			words = append(words, "--"+f.Name, f.Value.String())
 		}
@@ -119,15 +129,22 @@ func (o *publishOptions) checkArgs(cmd *cobra.Command, args []string) error {
 
 func (o *publishOptions) declare(flags *pflag.FlagSet) {
 	o.clientOptions.declare(flags)
-	flags.Lookup("timeout").Usage = "how long to wait for a response; without this flag, files and standard input have no limit"
+	flags.Lookup("timeout").Usage = "how long to wait for a response; " +
+		"without this flag, files and standard input have no limit"
 	flags.StringVarP(&o.event.Topic, "topic", "t", "", "topic of a single event, or of all payloads in a file")
 	flags.StringVar(&o.event.EventID, "event-id", "", "event_id of the single event (default a random one)")
-	flags.StringArrayVar(&o.eventIDFrom, "event-id-from", nil, "publish each line or row of a file as a payload, with the event_id in this `field`, such as /order_id; repeat it for an id of several parts")
+	flags.StringArrayVar(&o.eventIDFrom, "event-id-from", nil, "publish each line or row of a file as a payload, "+
+		"with the event_id in this `field`, such as /order_id; repeat it for an id of several parts")
 	flags.BoolVar(&o.lines, "lines", false, "publish each line of a log file as an event")
 	flags.BoolVar(&o.keepGoing, "keep-going", false, "report invalid lines and continue, instead of stopping at the first one")
 	flags.StringVar(&o.event.Source, "source", "", "source of the events (default this machine's name)")
 	flags.StringVar(&o.timestamp, "timestamp", "", "timestamp of the events (default now)")
 	flags.StringVar(&o.timestampFrom, "timestamp-from", "", "`field` of each payload with its timestamp, such as /created_at")
+	flagtype.ListVar(flags, &o.numbers, "numbers", "`columns` of a table whose cells become numbers instead of strings")
+	flagtype.ListVar(flags, &o.booleans, "booleans", "`columns` of a table whose cells become true or false")
+	flagtype.ChoiceVar(flags, &o.decimal, "decimal", "decimal mark of the --numbers", "point", "comma")
+	// Without the flag, no mark is assumed where that would be a guess.
+	o.decimal, flags.Lookup("decimal").DefValue = "", ""
 }
 
 // publishOne publishes the event that the flags describe.
@@ -174,7 +191,7 @@ func readPayload(ctx context.Context, c *console.Console) (string, error) {
 	read := make(chan error, 1)
 	go func() {
 		var err error
-		text, err = eventfile.ReadText(c.In)
+		text, err = textfile.ReadAll(c.In, oncelog.MaxBodyBytes)
 		read <- err
 	}()
 	select {
@@ -187,14 +204,17 @@ func readPayload(ctx context.Context, c *console.Console) (string, error) {
 	}
 	payload, err := wire.CompactPayload(text)
 	if err != nil {
-		return "", usage("standard input must contain one JSON object: %w; if it has several, name the field that identifies each, as in --event-id-from /order_id", err)
+		return "", usage("standard input must contain one JSON object: %w; "+
+			"if it has several, name the field that identifies each, as in --event-id-from /order_id", err)
 	}
 	return string(payload), nil
 }
 
 // again returns the command that publishes the same event again.
 func (o *publishOptions) again(event oncelog.Event, payload string) string {
-	words := []string{"oncelog", "publish", "--topic", event.Topic, "--event-id", event.EventID, "--timestamp", timeText(event.Timestamp)}
+	words := []string{
+		"oncelog", "publish", "--topic", event.Topic, "--event-id", event.EventID, "--timestamp", timeText(event.Timestamp),
+	}
 	if o.event.Source != "" {
 		words = append(words, "--source", event.Source)
 	}
@@ -212,7 +232,8 @@ func (o *publishOptions) complete(payload string) (event oncelog.Event, err erro
 		return event, event.Validate()
 	}
 	if _, missing := os.Stat(payload); missing == nil {
-		return event, usage("with --topic alone, the argument is a payload and not a file; if each line or row of the file is a payload, name the field that identifies it, as in --event-id-from /order_id")
+		return event, usage("with --topic alone, the argument is a payload and not a file; " +
+			"if each line or row of the file is a payload, name the field that identifies it, as in --event-id-from /order_id")
 	}
 	return event, usage("the payload %s: %w", payload, err)
 }

@@ -19,11 +19,14 @@ import (
 
 // publishInput publishes the events in a file or on standard input. If payloads is set, the input
 // contains only payloads.
-func publishInput(ctx context.Context, c *console.Console, o publishOptions, payloads *eventfile.Payloads, args []string) error {
+func publishInput(
+	ctx context.Context, c *console.Console, o publishOptions, payloads *eventfile.Payloads, args []string,
+) error {
 	if o.timeout <= 0 {
 		return usage("--timeout %s: must be more than 0", o.timeout)
 	}
-	p := &publication{Console: c, publishOptions: o, rows: newReceiptRows(c, o.output), progress: console.NewProgressLine(c, o.output == outputJSON)}
+	p := &publication{Console: c, publishOptions: o, rows: newReceiptRows(c, o.output)}
+	p.progress = console.NewProgressLine(c, o.output == outputJSON)
 	how := eventfile.Options{Payloads: payloads, KeepGoing: o.keepGoing}
 	if len(args) == 1 && args[0] != "-" {
 		f, err := os.Open(args[0])
@@ -31,13 +34,20 @@ func publishInput(ctx context.Context, c *console.Console, o publishOptions, pay
 			if payloads != nil {
 				return usage("--event-id-from needs a file, or - for standard input; for a single payload, use --event-id")
 			}
-			return usage("an event needs its topic too: --topic TOPIC %s; for a complete event, use a file or standard input", shellwords.Quote(args[0]))
+			return usage("an event needs its topic too: --topic TOPIC %s; "+
+				"for a complete event, use a file or standard input", shellwords.Quote(args[0]))
 		}
 		if err != nil {
 			return err
 		}
 		defer func() { _ = f.Close() }()
+		if err := checkLogFile(f, payloads); err != nil {
+			return err
+		}
 		return p.run(ctx, ctx, eventfile.NewBatches(f, how))
+	}
+	if err := checkLogFile(c.In, payloads); err != nil {
+		return err
 	}
 	keys, ok := c.Keyboard(ctx)
 	if !ok {
@@ -69,6 +79,8 @@ type publication struct {
 	progress console.ProgressLine
 	// typed is set if a person types the events.
 	typed bool
+	// isTable is set if the input is a table of payloads.
+	isTable bool
 	// last is the line on which the last published event begins.
 	last int
 }
@@ -110,6 +122,9 @@ func (p *publication) publishAll(ctx, reading context.Context, events *eventfile
 	}()
 	for {
 		b, err := events.Next(reading)
+		for _, warning := range b.Warnings {
+			p.say("warning: %s", warning)
+		}
 		switch {
 		case errors.Is(err, io.EOF):
 			return nil
@@ -121,6 +136,7 @@ func (p *publication) publishAll(ctx, reading context.Context, events *eventfile
 		for _, invalid := range b.Skipped {
 			p.skip(invalid)
 		}
+		p.isTable = events.IsTable()
 		if err := p.publish(ctx, b); err != nil {
 			return err
 		}
@@ -145,7 +161,7 @@ func (p *publication) publish(ctx context.Context, b eventfile.Batch) (err error
 		if err == nil {
 			return p.record(b, receipts)
 		}
-		rejected := rejectedEvents(err, b)
+		rejected := p.rejectedEvents(err, b)
 		if len(rejected) == 0 {
 			return unpublished(b, err)
 		}
@@ -167,19 +183,38 @@ func (p *publication) publish(ctx context.Context, b eventfile.Batch) (err error
 
 // rejectedEvents returns the errors of the events that a node rejected, by their index in a batch.
 // Only a node knows which topics the token allows, and whether there is room for another topic.
-func rejectedEvents(err error, b eventfile.Batch) map[int]*eventfile.LineError {
+func (p *publication) rejectedEvents(err error, b eventfile.Batch) map[int]*eventfile.LineError {
 	problem, ok := errors.AsType[*wire.Problem](err)
 	if !ok || errors.Is(err, oncelog.ErrOutcomeUnknown) {
 		return nil
 	}
-	rejected := make(map[int]*eventfile.LineError)
+	faults := make(map[int][]oncelog.FieldError)
 	for _, field := range problem.Errors {
 		index, name, _ := strings.Cut(strings.TrimPrefix(field.Pointer, "/"), "/")
 		if i, err := strconv.Atoi(index); err == nil && i >= 0 && i < len(b.Events) {
-			rejected[i] = &eventfile.LineError{Line: b.Lines[i], Err: fmt.Errorf("the node rejects /%s: %s", name, field.Detail), Skippable: true}
+			faults[i] = append(faults[i], oncelog.FieldError{Pointer: "/" + name, Detail: field.Detail})
 		}
 	}
+	rejected := make(map[int]*eventfile.LineError)
+	for i := range faults {
+		rejected[i] = &eventfile.LineError{Line: b.Lines[i], Err: p.rejection(&b.Events[i], faults[i]), Skippable: true}
+	}
 	return rejected
+}
+
+// maxFaults is how many faults of one event a message names.
+const maxFaults = 5
+
+// rejection describes the faults that a node has found in an event.
+func (p *publication) rejection(e *oncelog.Event, faults []oncelog.FieldError) error {
+	var texts []string
+	for _, f := range faults[:min(len(faults), maxFaults)] {
+		texts = append(texts, f.Pointer+": "+f.Detail)
+	}
+	if advice := eventfile.TypeAdvice(e, faults); p.isTable && advice != "" {
+		texts = append(texts, advice)
+	}
+	return errors.New("the node rejects " + strings.Join(texts, "; "))
 }
 
 // skip reports an invalid line that --keep-going passes over.
@@ -298,5 +333,6 @@ func unpublished(b eventfile.Batch, err error) error {
 	if first != last {
 		place = fmt.Sprintf("lines %d to %d", first, last)
 	}
-	return fmt.Errorf("%s may be stored or not, and nothing after that is; publish everything again, which stores no event twice: %w", place, err)
+	return fmt.Errorf("%s may be stored or not, and nothing after that is; "+
+		"publish everything again, which stores no event twice: %w", place, err)
 }

@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"io"
+	"os"
+	"slices"
 	"time"
 
-	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/eventfile"
 )
@@ -29,33 +31,68 @@ func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, 
 		return err
 	}
 	// If the flags are invalid, say so once instead of for each line.
-	sample := oncelog.Event{Topic: event.Topic, Source: event.Source, EventID: "1", Timestamp: time.Now(), Payload: []byte("{}")}
+	sample := event
+	sample.EventID, sample.Timestamp, sample.Payload = "1", time.Now(), []byte("{}")
 	if err := sample.Validate(); err != nil {
 		return usage("%w", err)
 	}
 	p := &eventfile.Payloads{Topic: event.Topic, Source: event.Source, Timestamp: event.Timestamp, Lines: o.lines}
-	for _, name := range o.eventIDFrom {
-		field, err := parseField("event-id-from", name)
-		if err != nil {
-			return err
-		}
-		p.IDs = append(p.IDs, field)
-	}
-	if o.timestampFrom != "" {
-		field, err := parseField("timestamp-from", o.timestampFrom)
-		if err != nil {
-			return err
-		}
-		p.Time = &field
+	if err := o.setFields(p); err != nil {
+		return err
 	}
 	return publishInput(ctx, c, o, p, args)
 }
 
-// parseField parses the value of a flag that names a field of the payloads.
-func parseField(flag, name string) (eventfile.Field, error) {
-	field, err := eventfile.ParseField(name)
-	if err != nil {
-		return field, usage("--%s %q: %w", flag, name, err)
+// setFields applies the flags that name fields of the payloads.
+func (o *publishOptions) setFields(p *eventfile.Payloads) (err error) {
+	if p.IDs, err = parseFields("event-id-from", o.eventIDFrom...); err != nil {
+		return err
 	}
-	return field, nil
+	if o.timestampFrom != "" {
+		fields, err := parseFields("timestamp-from", o.timestampFrom)
+		if err != nil {
+			return err
+		}
+		p.Time = &fields[0]
+	}
+	if i := slices.IndexFunc(o.numbers, func(name string) bool { return slices.Contains(o.booleans, name) }); i >= 0 {
+		return usage("the column %s is in both --numbers and --booleans", o.numbers[i])
+	}
+	if p.Numbers, err = parseFields("numbers", o.numbers...); err != nil {
+		return err
+	}
+	marks := map[string]eventfile.DecimalMark{"point": eventfile.DecimalPoint, "comma": eventfile.DecimalComma}
+	p.Decimal = marks[o.decimal]
+	p.Booleans, err = parseFields("booleans", o.booleans...)
+	return err
+}
+
+// parseFields parses the values of a flag that names fields of the payloads.
+func parseFields(flag string, names ...string) (fields []eventfile.Field, err error) {
+	for _, name := range names {
+		field, err := eventfile.ParseField(name)
+		if err != nil {
+			return nil, usage("--%s %q: %w", flag, name, err)
+		}
+		fields = append(fields, field)
+	}
+	return fields, nil
+}
+
+// checkLogFile returns an error if --event-id-from or --timestamp-from has no effect on a log file. Its
+// lines would keep the wrong id or time permanently. A pipe can't be read twice, so it only gets warnings.
+func checkLogFile(input io.Reader, p *eventfile.Payloads) error {
+	f, ok := input.(*os.File)
+	if !ok || p == nil || !p.Lines || len(p.IDs) == 0 && p.Time == nil {
+		return nil
+	}
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return err
+	}
+	start, err := f.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return err
+	}
+	return p.CheckFields(io.NewSectionReader(f, start, info.Size()-start))
 }

@@ -1,12 +1,35 @@
 package textfile
 
 import (
+	"compress/gzip"
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
+
+func gzipped(t *testing.T, text string) string {
+	t.Helper()
+	var b strings.Builder
+	w := gzip.NewWriter(&b)
+	_, err := w.Write([]byte(text))
+	require.NoError(t, errors.Join(err, w.Close()))
+	return b.String()
+}
+
+func TestTheLimitAppliesToTheText(t *testing.T) {
+	t.Parallel()
+	text, err := ReadAll(strings.NewReader("\ufeffabc"), 3)
+	require.NoError(t, err)
+	require.Equal(t, "abc", string(text))
+	for _, data := range []string{"abcd", "\ufeff\ufeffabc", gzipped(t, strings.Repeat("a", 1e5))} {
+		_, err := ReadAll(strings.NewReader(data), 3)
+		require.ErrorIs(t, err, ErrTooLarge)
+	}
+}
 
 func TestRead(t *testing.T) {
 	t.Parallel()
@@ -14,6 +37,10 @@ func TestRead(t *testing.T) {
 		"plain":                 "größe\r\n",
 		"UTF-8 with a mark":     "\xef\xbb\xbfgröße\r\n",
 		"UTF-16, little endian": "\xff\xfeg\x00r\x00\xf6\x00\xdf\x00e\x00\r\x00\n\x00",
+		"two marks":             "\ufeff\ufeffgröße\r\n",
+		"a doubled CR":          "größe\r\r\n",
+		"UTF-16 without a mark": "g\x00r\x00\xf6\x00\xdf\x00e\x00\r\x00\n\x00",
+		"joined gzip files":     gzipped(t, "grö") + gzipped(t, "") + gzipped(t, "ße\r\n"),
 		"UTF-16, big endian":    "\xfe\xff\x00g\x00r\x00\xf6\x00\xdf\x00e\x00\r\x00\n",
 	} {
 		t.Run(name, func(t *testing.T) {

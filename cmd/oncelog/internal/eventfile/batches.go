@@ -3,6 +3,7 @@ package eventfile
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 
@@ -17,6 +18,9 @@ type Batch struct {
 	// Skipped has the invalid lines among the events, with [Options.KeepGoing]. A batch may have
 	// nothing else.
 	Skipped []*LineError
+	// Warnings describe events that are valid, but probably not what their author meant. Each kind of
+	// warning appears once per input. A batch that comes with an error can have warnings too.
+	Warnings []string
 	// whole is set if the events are an array, which is published as a whole or not at all.
 	whole bool
 }
@@ -31,6 +35,7 @@ func (b *Batch) add(other Batch) {
 	b.Events = append(b.Events, other.Events...)
 	b.Lines = append(b.Lines, other.Lines...)
 	b.Skipped = append(b.Skipped, other.Skipped...)
+	b.Warnings = append(b.Warnings, other.Warnings...)
 }
 
 // takeFirst removes the first event and returns it.
@@ -56,6 +61,8 @@ type Batches struct {
 	source  io.Reader
 	options Options
 	input   eventReader // reads source, and is set once its first bytes are available
+	// warnings are what input has noticed since the last value.
+	warnings warnings
 	// most is how many single events go into one request. pause is how long the first of them waits
 	// for others.
 	most  int
@@ -143,13 +150,46 @@ func (b *Batches) Next(ctx context.Context) (singles Batch, err error) {
 // value reads one event, an array of events, or a line to skip.
 func (b *Batches) value() (v Batch, err error) {
 	if b.input == nil {
-		if b.input, err = open(b.source, b.options); err != nil {
+		if b.input, err = open(b.source, b.options, &b.warnings); err != nil {
 			return Batch{}, err
 		}
 	}
 	v, err = b.input.read()
 	if invalid, ok := errors.AsType[*LineError](err); ok && invalid.Skippable && b.options.KeepGoing {
-		return Batch{Skipped: []*LineError{invalid}}, nil
+		v, err = Batch{Skipped: []*LineError{invalid}}, nil
 	}
+	v.Warnings = b.warnings.take()
 	return v, err
+}
+
+// IsTable reports whether the text is a table of payloads. Call it only after Next has returned events.
+func (b *Batches) IsTable() bool {
+	_, isCSV := b.input.(*csvReader)
+	return isCSV && b.options.Payloads != nil
+}
+
+// warnings collects the warnings about an input. People ignore a warning that repeats for each line, so
+// it keeps only the first about each subject.
+type warnings struct {
+	subjects map[string]bool
+	pending  []string
+}
+
+func (w *warnings) has(subject string) bool { return w.subjects[subject] }
+
+func (w *warnings) add(subject, format string, args ...any) {
+	if w.has(subject) {
+		return
+	}
+	if w.subjects == nil {
+		w.subjects = make(map[string]bool)
+	}
+	w.subjects[subject], w.pending = true, append(w.pending, fmt.Sprintf(format, args...))
+}
+
+// take returns the warnings that are new since the last call.
+func (w *warnings) take() []string {
+	taken := w.pending
+	w.pending = nil
+	return taken
 }

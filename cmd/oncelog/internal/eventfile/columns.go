@@ -20,9 +20,16 @@ type schema struct {
 	name func(heading string) string
 	// check returns an error if the columns can't be used.
 	check func(columns []string) error
-	event func(columns, fields []string) (oncelog.Event, error)
+	event func(row) (oncelog.Event, error)
 	// lazyQuotes allows quotes that aren't escaped.
 	lazyQuotes bool
+}
+
+// row is a row of a table that has a field for each column.
+type row struct {
+	columns, fields []string
+	separator       string
+	line            int
 }
 
 // found returns how many of the required columns are among these.
@@ -36,7 +43,10 @@ func (s *schema) found(columns []string) (n int) {
 }
 
 // Stored events also have the storedColumns, which are ignored.
-var eventColumns, storedColumns = []string{"topic", "event_id", "timestamp", "source", "payload"}, []string{"id", "processed_at"}
+var (
+	eventColumns  = []string{"topic", "event_id", "timestamp", "source", "payload"}
+	storedColumns = []string{"id", "processed_at"}
+)
 
 // eventSchema describes a table that has a column for each field of an event.
 func eventSchema() *schema {
@@ -71,15 +81,16 @@ func checkEventColumns(columns []string) error {
 }
 
 var (
-	errNoEventColumns = errors.New(`is neither an event nor the names of its columns; events are JSON, as "oncelog events --output json" ` +
-		`prints them, or CSV whose first line is topic,event_id,timestamp,source,payload; for other tables, use --topic and --event-id-from`)
+	errNoEventColumns = errors.New(`is neither an event nor the names of its columns; events are JSON, ` +
+		`as "oncelog events --output json" prints them, or CSV whose first line is ` +
+		`topic,event_id,timestamp,source,payload; for other tables, use --topic and --event-id-from`)
 	errNotUTF8 = errors.New(`is not UTF-8; save the file as "CSV UTF-8"`)
 )
 
 // eventInRow returns the event in a row that has all its fields.
-func eventInRow(columns, fields []string) (e oncelog.Event, err error) {
-	for i, field := range fields {
-		switch columns[i] {
+func eventInRow(r row) (e oncelog.Event, err error) {
+	for i, field := range r.fields {
+		switch r.columns[i] {
 		case "topic":
 			e.Topic, err = nameInField(field)
 		case "event_id":
@@ -96,7 +107,7 @@ func eventInRow(columns, fields []string) (e oncelog.Event, err error) {
 			}
 		}
 		if err != nil {
-			return e, fmt.Errorf("%s %.40q %w", columns[i], field, err)
+			return e, fmt.Errorf("%s %.40q %w", r.columns[i], field, err)
 		}
 	}
 	return e, e.Validate()
@@ -111,7 +122,8 @@ var shortened = regexp.MustCompile(`^-?\d([.,]\d+)?[eE]\+\d+$`)
 func nameInField(field string) (string, error) {
 	switch {
 	case shortened.MatchString(field):
-		return "", errors.New("is a number that a spreadsheet has shortened; give the column the format text before you save it")
+		return "", errors.New("is a number that a spreadsheet has shortened; " +
+			"give the column the format text before you save it")
 	case strings.TrimSpace(field) != field:
 		return "", errors.New("has white space at its start or end; remove it, or publish the event as JSON")
 	case !utf8.ValidString(field):

@@ -162,7 +162,7 @@ func (c *csvReader) read() (Batch, error) {
 				return Batch{}, c.invalid(fmt.Errorf("%.40q is in a column without a name", field), true)
 			}
 		}
-		event, err := c.schema.event(c.columns, fields)
+		event, err := c.schema.event(row{c.columns, fields, c.rows.separator, t.line})
 		if err != nil {
 			return Batch{}, c.invalid(err, true)
 		}

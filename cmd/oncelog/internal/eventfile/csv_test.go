@@ -204,7 +204,7 @@ func FuzzRows(f *testing.F) {
 		text = strings.NewReplacer("\r", "r", byteOrderMark, "m").Replace(text)
 		theirs := csv.NewReader(strings.NewReader(text))
 		theirs.FieldsPerRecord = -1
-		for ours := (rowReader{text: newText(strings.NewReader(text)), separator: ","}); ; {
+		for ours := (rowReader{text: plainText(text), separator: ","}); ; {
 			for ours.text.hasAt(ours.text.next, "\n") { // encoding/csv skips empty lines
 				ours.text.next++
 			}
@@ -218,3 +218,6 @@ func FuzzRows(f *testing.F) {
 		}
 	})
 }
+
+// plainText returns a text whose encoding isn't detected.
+func plainText(s string) *text { return &text{source: strings.NewReader(s), loneCR: true, line: 1} }

@@ -51,9 +51,6 @@ func TestUTF16(t *testing.T) {
 		in(`{"id":"`) + half + in("\"}\n"+third):   {"skipped line 1: " + says, third},
 		in("id,of\n1,a\n2,b") + "\x00":             {first, "skipped line 3: " + says},
 	})
-	text, err := ReadText(strings.NewReader(in(byteOrderMark + first)))
-	require.NoError(t, err)
-	require.JSONEq(t, first, string(text))
 }
 
 // Wherever a compressed file is cut off, the error names that cause, and no part of a row is published.
@@ -87,7 +84,7 @@ func TestTruncatedFiles(t *testing.T) {
 func TestLayersOfCompression(t *testing.T) {
 	t.Parallel()
 	file := first
-	for range maxLayers {
+	for range 8 {
 		file = gzipped(t, file)
 	}
 	requireOutcomes(t, map[string][]string{file: {first}, gzipped(t, file): {"stopped the input is compressed more than 8 times"}})

@@ -4,11 +4,15 @@
 // A stored event can't be corrected, so the package doesn't guess: an event arrives as it was
 // written, or a [LineError] explains why it doesn't. Memory doesn't grow with the length of the input.
 //
-// The input passes through four layers:
+// Package textfile decompresses the input and converts it to UTF-8. It then passes through three
+// layers:
 //
-//	decode.go        decompresses it and converts it to UTF-8
 //	text.go          holds the bytes of the current event, and counts lines
 //	json.go, csv.go  find the events; format.go chooses between the two
 //	lines.go         takes their place for a log file
 //	batches.go       groups the events, and skips invalid ones if asked to
+//
+// If the input contains only payloads, payloads.go creates their events. field.go finds an id or a
+// time in a payload, and fielduse.go notices if no line of a log file has them. table.go turns a row
+// into a payload, and number.go reads a spreadsheet's numbers.
 package eventfile

@@ -19,13 +19,13 @@ type eventReader interface {
 }
 
 // open detects whether a source contains JSON or a table, and returns its reader.
-func open(source io.Reader, o Options) (eventReader, error) {
+func open(source io.Reader, o Options, w *warnings) (eventReader, error) {
 	t, err := decode(source)
 	if err != nil {
 		return nil, err
 	}
 	if o.Payloads != nil && o.Payloads.Lines {
-		return newLineReader(t, o.Payloads), nil
+		return newLineReader(t, o.Payloads, w), nil
 	}
 	if t.hasAt(0, byteOrderMark) {
 		t.drop(len(byteOrderMark))
@@ -33,10 +33,16 @@ func open(source io.Reader, o Options) (eventReader, error) {
 	// Events that were read from one log can be published to another.
 	event, schema := (&wire.Decoder{Stored: true}).Event, eventSchema()
 	if o.Payloads != nil {
-		event, schema = o.Payloads.event, o.Payloads.schema()
+		event, schema = o.Payloads.event, newTable(o.Payloads, w).schema()
+	}
+	asJSON := func() (eventReader, error) {
+		if isBlank := len(bytes.Trim(t.held, whiteSpace)) == 0; o.Payloads != nil && o.Payloads.hasTypes() && !isBlank {
+			return nil, errors.New("the input is JSON, whose values keep their types; leave out --numbers and --booleans")
+		}
+		return newJSONReader(t, event), nil
 	}
 	if beginsLikeJSON(t) {
-		return newJSONReader(t, event), nil
+		return asJSON()
 	}
 	table, err := newCSVReader(t, schema)
 	if err == nil {
@@ -44,7 +50,7 @@ func open(source io.Reader, o Options) (eventReader, error) {
 	}
 	// A program may print a greeting before its JSON. Only wait for the next line if that can help.
 	if errors.As(err, new(noHeaderError)) && (o.KeepGoing || t.next < len(t.held)) && t.hasAt(t.next, `{"`) {
-		return newJSONReader(t, event), nil
+		return asJSON()
 	}
 	// Signatures such as BM for bitmaps also begin ordinary texts. So they only explain why an input
 	// can't be read, and never decide it.

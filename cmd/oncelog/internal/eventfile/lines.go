@@ -29,10 +29,17 @@ type lineReader struct {
 	text *text
 	*Payloads
 	hash [sha256.Size]byte
+	// ids and times follow whether the lines have the fields that the flags name.
+	ids, times fieldUse
+	warnings   *warnings
 }
 
-func newLineReader(t *text, p *Payloads) *lineReader {
-	return &lineReader{text: t, Payloads: p, hash: sha256.Sum256([]byte(p.Source))}
+func newLineReader(t *text, p *Payloads, w *warnings) *lineReader {
+	return &lineReader{
+		text: t, Payloads: p, hash: sha256.Sum256([]byte(p.Source)), warnings: w,
+		ids:   fieldUse{flag: "--event-id-from", instead: "a hash as its event_id"},
+		times: fieldUse{flag: "--timestamp-from", instead: "the current time"},
+	}
 }
 
 var errLongLine = fmt.Errorf("is too long for a payload, which can have %d MiB", oncelog.MaxPayloadBytes>>20)
@@ -47,6 +54,8 @@ func (r *lineReader) read() (Batch, error) {
 			return Batch{}, &LineError{Line: number, Err: errLongLine, Skippable: true}
 		}
 		if errors.Is(err, io.EOF) {
+			r.ids.warnIfUnused(r.warnings)
+			r.times.warnIfUnused(r.warnings)
 			return Batch{}, err
 		}
 		if err != nil {
@@ -68,7 +77,8 @@ func (r *lineReader) read() (Batch, error) {
 // event returns the event for a line without its ending.
 func (r *lineReader) event(line []byte) (e oncelog.Event, err error) {
 	e = oncelog.Event{Topic: r.Topic, Source: r.Source}
-	if e.Payload, err = payloadOfLine(line); err != nil {
+	var isJSON bool
+	if e.Payload, isJSON, err = payloadOfLine(line); err != nil {
 		return e, err
 	}
 	// Lines with an id of their own extend the chain too. If the chain continued from such an id, the
@@ -77,23 +87,36 @@ func (r *lineReader) event(line []byte) (e oncelog.Event, err error) {
 	if e.Timestamp, err = r.timeOf(e.Payload); err != nil {
 		e.Timestamp = cmp.Or(r.Timestamp, time.Now())
 	}
-	// Cleaning replaces invalid bytes with U+FFFD, which could make two ids equal.
-	if e.EventID, err = r.id(e.Payload); err != nil || strings.ContainsRune(e.EventID, utf8.RuneError) || e.Validate() != nil {
+	r.times.note(r.warnings, r.text.line, isJSON, err)
+	if e.EventID, err = r.ownID(e); err != nil || len(r.IDs) == 0 {
 		e.EventID = hex.EncodeToString(r.hash[:16])
 	}
+	r.ids.note(r.warnings, r.text.line, isJSON, err)
 	return e, e.Validate()
 }
 
+// ownID returns the event_id in the payload of an event, or "" if no flag names one.
+func (r *lineReader) ownID(e oncelog.Event) (_ string, err error) {
+	if e.EventID, err = r.id(e.Payload); err != nil || len(r.IDs) == 0 {
+		return "", err
+	}
+	// Cleaning replaces invalid bytes with U+FFFD, which could make two ids equal.
+	if strings.ContainsRune(e.EventID, utf8.RuneError) {
+		return "", fmt.Errorf("%.40q isn't UTF-8", e.EventID)
+	}
+	return e.EventID, e.Validate()
+}
+
 // payloadOfLine returns a line that is a JSON object as it is, and any other line as a message.
-func payloadOfLine(line []byte) ([]byte, error) {
+func payloadOfLine(line []byte) (payload []byte, isJSON bool, err error) {
 	if bytes.HasPrefix(bytes.TrimLeft(line, whiteSpace), []byte("{")) {
 		if payload, err := wire.AppendCleanPayload(nil, line); err == nil {
-			return payload, nil
+			return payload, true, nil
 		}
 	}
-	payload, _ := jsontext.AppendQuote([]byte(`{"message":`), line) // It replaces invalid UTF-8.
+	payload, _ = jsontext.AppendQuote([]byte(`{"message":`), line) // It replaces invalid UTF-8.
 	if payload = append(payload, '}'); len(payload) > oncelog.MaxPayloadBytes {
-		return nil, errLongLine
+		return nil, false, errLongLine
 	}
-	return payload, nil
+	return payload, false, nil
 }

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/textfile"
 )
 
 // LineError explains why a line of the input can't be published.
@@ -24,7 +25,11 @@ func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e
 // Unwrap returns the cause.
 func (e *LineError) Unwrap() error { return e.Err }
 
-var errLongEvent = errors.New("an event has more than 32 MiB; is a quote or a bracket missing?")
+var (
+	errLongEvent     = errors.New("an event has more than 32 MiB; is a quote or a bracket missing?")
+	errHalfCharacter = errors.New("the input is UTF-16 and contains half a character, so two ids could become one; " +
+		"save it as UTF-8")
+)
 
 // byteOrderMark begins many files from Windows. Where files were joined, it's in the middle too.
 const byteOrderMark = "\ufeff"
@@ -47,7 +52,14 @@ type text struct {
 	line   int
 }
 
-func newText(source io.Reader) *text { return &text{source: source, loneCR: true, line: 1} }
+// decode returns the text in a source, which may be compressed and may be in UTF-16.
+func decode(source io.Reader) (*text, error) {
+	plain, err := textfile.NewReader(source)
+	if err != nil {
+		return nil, err
+	}
+	return &text{source: plain, wasUTF16: plain.WasUTF16, loneCR: true, line: 1}, nil
+}
 
 // fill reads more of the source. It fails if the text holds more than fits into a request.
 func (t *text) fill() error {
@@ -154,7 +166,8 @@ func (t *text) lineAt(i int) int {
 	before := t.held[:i]
 	line := t.line + bytes.Count(before, []byte("\n"))
 	if t.loneCR && bytes.IndexByte(before, '\r') >= 0 {
-		line += bytes.Count(before, []byte("\r")) - bytes.Count(before, []byte("\r\n")) - bytes.Count(before, []byte("\r\r\n"))
+		count := func(s string) int { return bytes.Count(before, []byte(s)) }
+		line += count("\r") - count("\r\n") - count("\r\r\n")
 	}
 	return line
 }

@@ -1,0 +1,121 @@
+package eventfile
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Field is the place of a value in a payload.
+type Field struct {
+	name string
+	path []string
+}
+
+// ParseField parses a JSON pointer, or the name of a field or a column.
+func ParseField(name string) (f Field, err error) {
+	switch {
+	case name == "" || name == "/":
+		return f, errors.New("must be the name of a field, such as order_id, or a JSON pointer, such as /order/id")
+	case name[0] != '/':
+		return Field{name, []string{name}}, nil
+	case !jsontext.Pointer(name).IsValid():
+		return f, errors.New("is not a JSON pointer: write ~1 for a slash in a name, and ~0 for a tilde")
+	}
+	return Field{name, slices.Collect(jsontext.Pointer(name).Tokens())}, nil
+}
+
+func (f *Field) String() string { return f.name }
+
+// isColumn reports whether the field is a column of a table.
+func (f *Field) isColumn(column string) bool { return len(f.path) == 1 && f.path[0] == column }
+
+// withoutPunctuation makes order_id, order-id and "order id" equal.
+var withoutPunctuation = strings.NewReplacer(" ", "", "_", "", "-", "", "@", "").Replace
+
+// suggest returns the name that differs from the field's only in case and punctuation, or else lists
+// the names. noun is what they are the names of.
+func (f *Field) suggest(noun string, names []string) string {
+	for _, name := range names {
+		if strings.EqualFold(withoutPunctuation(name), withoutPunctuation(strings.TrimPrefix(f.name, "/"))) {
+			return fmt.Sprintf("did you mean %q?", name)
+		}
+	}
+	return fmt.Sprintf("the %ss are %.200s", noun, strings.Join(names, ", "))
+}
+
+// missingFrom returns the error for a table that has no column for this field.
+func (f *Field) missingFrom(columns []string) error {
+	named := slices.DeleteFunc(slices.Clone(columns), func(column string) bool { return column == "" })
+	advice := f.suggest("column", named)
+	if !strings.HasSuffix(advice, "?") {
+		advice += "; their names must be on the first line"
+	}
+	return fmt.Errorf("there is no column %s; %s", strings.TrimPrefix(f.name, "/"), advice)
+}
+
+// missingError is the error of a payload that lacks a field. Its text is only built on demand, because
+// most lines of a log file may lack the field.
+type missingError struct {
+	field   *Field
+	payload jsontext.Value
+}
+
+func (e missingError) Error() string {
+	// Conditions write a nested field as order.id, so people try that here too.
+	nested := Field{path: strings.Split(strings.TrimLeft(e.field.name, "/$."), ".")}
+	if nested.in(e.payload) != nil {
+		return fmt.Sprintf("%s is missing; did you mean /%s?", e.field, strings.Join(nested.path, "/"))
+	}
+	var members map[string]jsontext.Value
+	if json.Unmarshal(e.payload, &members) != nil || len(members) == 0 || len(e.field.path) > 1 {
+		return fmt.Sprintf("%s is missing", e.field)
+	}
+	return fmt.Sprintf("%s is missing; %s", e.field, e.field.suggest("field", slices.Sorted(maps.Keys(members))))
+}
+
+// in returns the value of this field in a payload, or nil.
+func (f *Field) in(payload jsontext.Value) jsontext.Value {
+	for _, part := range f.path {
+		payload = memberOf(payload, part)
+	}
+	return payload
+}
+
+// of returns the text or the number in this field of a payload.
+func (f *Field) of(payload jsontext.Value) (text string, isNumber bool, err error) {
+	switch value := f.in(payload); value.Kind() {
+	case jsontext.KindInvalid:
+		return "", false, missingError{f, payload}
+	case jsontext.KindNumber:
+		return string(value), true, nil
+	case jsontext.KindString:
+		unquoted, err := jsontext.AppendUnquote(nil, value)
+		if err == nil && len(unquoted) == 0 {
+			err = fmt.Errorf("%s is empty", f)
+		}
+		return string(unquoted), false, err
+	default:
+		return "", false, fmt.Errorf("%s is %.40s, and must be a text or a number", f, value)
+	}
+}
+
+// memberOf returns a member of an object or an element of an array, or nil if there is none.
+func memberOf(value jsontext.Value, name string) jsontext.Value {
+	var members map[string]jsontext.Value
+	if json.Unmarshal(value, &members) == nil {
+		return members[name]
+	}
+	var elements []jsontext.Value
+	i, err := strconv.Atoi(name)
+	if err == nil && json.Unmarshal(value, &elements) == nil && i >= 0 && i < len(elements) {
+		return elements[i]
+	}
+	return nil
+}

@@ -1,0 +1,211 @@
+package eventfile
+
+import (
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+)
+
+func fieldsOf(names ...string) (fields []Field) {
+	for _, name := range names {
+		fields = append(fields, Field{name, []string{name}})
+	}
+	return fields
+}
+
+// readWarned returns the payloads in a text, and its warnings and its error, one per line.
+func readWarned(p Payloads, text string) (payloads, said string) {
+	p.Topic, p.Source = "usage", "shop"
+	if !p.Lines {
+		p.IDs = fieldsOf("id")
+	}
+	b := NewBatches(strings.NewReader(text), Options{Payloads: &p})
+	var lines []string
+	for {
+		v, err := b.value()
+		for _, e := range v.Events {
+			payloads += string(e.Payload)
+		}
+		lines = append(lines, v.Warnings...)
+		if err != nil {
+			if !errors.Is(err, io.EOF) {
+				lines = append(lines, err.Error())
+			}
+			return payloads, strings.Join(lines, "\n")
+		}
+	}
+}
+
+// oneCell returns a table with a cell in the column n.
+func oneCell(separator, cell string) string {
+	return "id" + separator + "n\n1" + separator + `"` + cell + `"`
+}
+
+func TestColumnsOfNumbers(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		mark                  DecimalMark
+		separator, cell, want string
+	}{
+		{0, ",", "1200", "1200"},
+		{0, ",", "1.200", "1.200"},
+		{0, ";", "0.125", "0.125"},
+		{0, ",", " +007 ", "7"},
+		{0, ",", "−.5", "-0.5"},
+		{0, ",", "1.5E-07", "1.5E-07"},
+		{0, ",", "12345678901234567890.10", "12345678901234567890.10"},
+		{0, ",", "1,200.50", "1200.50"},
+		{DecimalPoint, ",", "1,200", "1200"},
+		{DecimalPoint, ";", "1.200", "1.200"},
+		{DecimalPoint, ";", "1'200.50", "1200.50"},
+		{DecimalPoint, ",", "12,34,567.5", "1234567.5"},
+		{DecimalComma, ";", "1.200", "1200"},
+		{DecimalComma, ";", "-0,10", "-0.10"},
+		{DecimalComma, "\t", "1.200.000,5", "1200000.5"},
+		{DecimalComma, ";", "1\u202f200,50", "1200.50"},
+	} {
+		got, said := readWarned(Payloads{Numbers: fieldsOf("n"), Decimal: c.mark}, oneCell(c.separator, c.cell))
+		assert.Equal(t, `{"id":"1","n":`+c.want+`}`, got+said, c.cell)
+	}
+	for _, c := range []struct {
+		mark                  DecimalMark
+		separator, cell, says string
+	}{
+		{0, ";", "1.200", "could be 1.200 or 1200; add --decimal point or --decimal comma"},
+		{0, ",", "1,200", "could be 1200 or 1.200"},
+		{0, ";", "0,10", "is only a number with --decimal comma"},
+		{DecimalPoint, ";", "1,20", "is only a number with --decimal comma"},
+		{DecimalComma, ";", "0.10", "is only a number with --decimal point"},
+		{DecimalComma, ";", "01.03.2026", "is not a number"},
+		{DecimalComma, ";", "5,00 €", "is not a number; format the column as a plain number"},
+		{0, ",", "-", "is not a number"},
+		{0, ",", "#N/A", "is not a number"},
+	} {
+		got, said := readWarned(Payloads{Numbers: fieldsOf("n"), Decimal: c.mark}, oneCell(c.separator, c.cell))
+		assert.Empty(t, got, c.cell)
+		assert.Contains(t, said, `line 2: n "`+c.cell+`" `+c.says)
+	}
+}
+
+func TestColumnsWithTypes(t *testing.T) {
+	t.Parallel()
+	typed := Payloads{Numbers: fieldsOf("n"), Booleans: fieldsOf("b")}
+	for text, want := range map[string]string{
+		"n,id,b\n,1,TRUE\n2,2,f\n3,3, ": `{"id":"1","b":true}{"n":2,"id":"2","b":false}{"n":3,"id":"3"}`,
+		"n,id,b\n1,1,maybe":             `line 2: b "maybe" must be true or false, yes or no, or 1 or 0`,
+		"N,id,b\n1,1,1":                 `line 1: there is no column n; did you mean "N"?`,
+		`{"id":1,"n":"2"}`:              "the input is JSON, whose values keep their types; leave out --numbers and --booleans",
+		"\n":                            "",
+	} {
+		got, said := readWarned(typed, text)
+		assert.Equal(t, want, got+said)
+	}
+	got, said := readWarned(Payloads{Numbers: fieldsOf("id")}, "id,of\n7,a\n007,b")
+	require.JSONEq(t, `{"id":7,"of":"a"}`, got)
+	require.Contains(t, said, `line 3: id "007" would become another event_id`)
+}
+
+func TestWarningsAboutNumbers(t *testing.T) {
+	t.Parallel()
+	got, said := readWarned(Payloads{}, "id;tokens;net price\n1;1.200;0,10\n2;2.400;0,20\n")
+	require.Contains(t, got, `{"id":"1","tokens":"1.200","net price":"0,10"}`)
+	require.Equal(t, `line 2: tokens "1.200" counts as 1.2 in totals, and not as 1200; `+
+		"to sum this column, publish it with --numbers tokens --decimal comma\n"+
+		`line 2: net price "0,10" is not a number for totals, which skip it; `+
+		"to sum this column, publish it with --numbers 'net price' --decimal comma", said)
+	_, said = readWarned(Payloads{}, "id\tprice\ttokens\n1\t0,10\t1.200\n")
+	require.Contains(t, said, "counts as 1.2", "one decimal comma shows where a file comes from")
+
+	for cell, says := range map[string]string{
+		"1,200": "--decimal point", "1,200.50": "--decimal point", "1'200": "--decimal point", " 5": "--decimal point",
+		".5": "--decimal point", "1.200.000": "--decimal comma", "1 200,5": "--decimal comma",
+		"$5.00": "a plain number", "5,00 €": "a plain number", "12%": "a plain number", "(5.00)": "a plain number",
+	} {
+		_, said := readWarned(Payloads{}, oneCell(",", cell))
+		assert.Contains(t, said, says, cell)
+	}
+	for _, cell := range []string{
+		"", "1200", "-0.10", "0.125", "1234.567", "1e3", "007", "+4930123456", "030 123 456", "192.168.100.200", "1.2.3",
+		"01.03.2026", "2026-03-01", "10:15", "1,2,3", "A17", "5 apples", "555-0100", "(030) 1234",
+	} {
+		_, said := readWarned(Payloads{}, oneCell(";", cell))
+		assert.Empty(t, said, cell)
+	}
+	_, said = readWarned(Payloads{}, oneCell(",", "1.200"))
+	require.Empty(t, said)
+}
+
+func TestTypeAdvice(t *testing.T) {
+	t.Parallel()
+	e := &oncelog.Event{Payload: []byte(`{"a":"1","b":"2","n":1.5}`)}
+	for detail, want := range map[string]string{
+		"must be an integer":        "unless you add --numbers a,b",
+		"must be null or a number":  "unless you add --numbers a,b",
+		"must be one of 200, 404":   "unless you add --numbers a,b",
+		"must be a boolean":         "unless you add --booleans a,b",
+		"must be an array":          "so publish such payloads as JSON",
+		`must be one of "200", "x"`: "",
+		"must have the format date": "",
+	} {
+		var faults []oncelog.FieldError
+		for _, pointer := range []string{"/payload/a", "/payload/b", "/payload/n", "/topic"} {
+			faults = append(faults, oncelog.FieldError{Pointer: pointer, Detail: detail})
+		}
+		assert.Equal(t, want, strings.TrimPrefix(TypeAdvice(e, faults), "a table's cells are strings, "), detail)
+	}
+}
+
+func TestFlagsWithoutEffect(t *testing.T) {
+	t.Parallel()
+	const with, without = `{"timestamp":"2026-03-01"}` + "\n", `{"time":"2026-03-01","msg":"a"}` + "\n"
+	p := Payloads{Topic: "app", Source: "web1", Lines: true, Time: &fieldsOf("timestamp")[0]}
+	for _, c := range []struct {
+		text, warning string
+		refused       bool
+	}{
+		{"", "", false},
+		{"banner\n" + with + without + "plain\n", "", false},
+		{"banner\n" + without + without, "on line 2, so such a line gets the current time: " +
+			"timestamp is missing; the fields are msg, time", true},
+		{`{"@timestamp":"2026-03-01"}`, `did you mean "@timestamp"?`, true},
+		{`{"timestamp":"01/02/2026"}`, "could begin with the day or with the month", true},
+		{without + with, "on line 1", false},
+		{with + `{"timestamp":"soon"}`, "on line 2", false},
+		{"plain\nplain\n", "no line is a JSON object", false},
+		{strings.Repeat("plain\n", plainLines) + with, "no line is a JSON object", false},
+	} {
+		_, said := readWarned(p, c.text)
+		assert.Contains(t, said, c.warning, c.text)
+		assert.Equal(t, c.warning == "", said == "", said)
+		assert.NotContains(t, said, "\n", "one warning is enough")
+		assert.Equal(t, c.refused, p.CheckFields(strings.NewReader(c.text)) != nil, c.text)
+	}
+	p.Time, p.IDs = nil, fieldsOf("request.id")
+	require.ErrorContains(t, p.CheckFields(strings.NewReader(`{"request":{"id":7}}`)),
+		"--event-id-from has no effect on any line, so nothing was published; correct the flag, or leave it out: "+
+			"line 1: request.id is missing; did you mean /request/id?")
+}
+
+func TestAShortFirstLineInAnOpenPipe(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{"a\n", "ok\n", "(\n", "{}\n", "\xff\xfea\x00\n\x00", gzipped(t, "a\n")} {
+		synctest.Test(t, func(t *testing.T) {
+			pipe, tail := io.Pipe()
+			b := NewBatches(pipe, Options{Payloads: &Payloads{Topic: "app", Source: "web1", Lines: true}})
+			go b.Run(t.Context())
+			_, err := io.WriteString(tail, line)
+			require.NoError(t, err)
+			first, err := b.Next(t.Context()) // If this waits for more, synctest reports a deadlock.
+			require.NoError(t, err)
+			require.Len(t, first.Events, 1, "%q", line)
+			require.NoError(t, tail.Close())
+		})
+	}
+}

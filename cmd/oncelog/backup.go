@@ -21,8 +21,10 @@ func newBackup(c *console.Console) *cobra.Command {
 		Long: `Back up a running cluster, or start a new cluster from a backup.
 
 A backup is a single file with the whole log as it was at one moment. All
-commands verify every event in it.`,
+commands verify every event in it. With - as FILE, they use standard output or
+input, and need room for a temporary copy in $TMPDIR.`,
 		Example: `  oncelog backup save events.backup
+  oncelog backup save - | gzip >events.backup.gz
   oncelog backup inspect events.backup
   oncelog backup restore events.backup --data-dir /var/lib/oncelog`,
 	}, newBackupSave(c), newBackupInspect(c), newBackupRestore(c))
@@ -57,13 +59,20 @@ Without a majority, --consistency stale saves the events of one node.`,
 		Args:    maxArgs(1),
 	}, func(ctx context.Context, log *client.Client, args []string) error {
 		path, err := backupFile(args)
-		if err == nil {
-			err = backup.CheckNew(path)
-		}
 		if err != nil {
 			return err
 		}
-		return saveBackup(ctx, c, q.output, log, consistency, path)
+		if path == "-" {
+			return pipeBackup(ctx, c, q.output, log, consistency)
+		}
+		if err := backup.CheckNew(path); err != nil {
+			return err
+		}
+		info, size, err := saveBackup(ctx, c, log, consistency, path)
+		if err != nil {
+			return err
+		}
+		return showBackup(c, q.output, info, size)
 	})
 	consistencyVar(cmd.Flags(), &consistency)
 	return cmd
@@ -80,7 +89,7 @@ func newBackupInspect(c *console.Console) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			f, err := backup.Open(cmd.Context(), path)
+			f, err := openBackup(cmd.Context(), c, path)
 			if err != nil {
 				return err
 			}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/node"
-	"github.com/oncelog/oncelog/node/backup"
 	"github.com/oncelog/oncelog/node/shellwords"
 )
 
@@ -54,12 +53,16 @@ Start the new node first. Then add other nodes with empty directories.`,
 }
 
 func restoreBackup(ctx context.Context, c *console.Console, path, dir, name string) error {
-	c.Say("verifying %s", path)
-	f, err := backup.Open(ctx, path)
+	source := path
+	if path == "-" {
+		source = "standard input"
+	}
+	c.Say("verifying %s", source)
+	f, err := openBackup(ctx, c, path)
 	if err != nil {
 		return err
 	}
-	c.Say("%s is good; restoring %s into %s", path, console.Count(f.Events, "event"), dir)
+	c.Say("%s is good; restoring %s into %s", source, console.Count(f.Events, "event"), dir)
 	cluster, err := f.Restore(dir, name)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err

@@ -12,21 +12,19 @@ import (
 	"github.com/oncelog/oncelog/node/backup"
 )
 
-// saveBackup writes a backup to a new file and shows it. The timeout only applies to the start: the
+// saveBackup writes a backup to a new file. The timeout only applies to the start: the
 // backup may take any time, as long as the node sends data.
-func saveBackup(ctx context.Context, c *console.Console, output string, log *client.Client, consistency, path string) error {
+func saveBackup(
+	ctx context.Context, c *console.Console, log *client.Client, consistency, path string,
+) (backup.Info, int64, error) {
 	content, size, err := beginBackup(ctx, c, log, consistencyOf(consistency))
 	if err != nil {
-		return err
+		return backup.Info{}, 0, err
 	}
 	defer func() { _ = content.Close() }()
 	c.Say("receiving %s", console.Mebibytes(size))
 	received := &progressReader{Reader: content, console: c, size: size, told: time.Now()}
-	info, size, err := backup.Save(ctx, path, received)
-	if err != nil {
-		return err
-	}
-	return showBackup(c, output, info, size)
+	return backup.Save(ctx, path, received)
 }
 
 // beginBackup requests a backup. After an erasure, nodes send none until they have purged their

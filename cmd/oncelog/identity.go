@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"os"
-	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -58,11 +57,13 @@ func (i *identity) options() (options []client.Option, err error) {
 		if security.IsCredential(file) {
 			return nil, usage("--token-file: needs the name of a file; a token itself belongs in %s", tokenVariable)
 		}
-		text, err := textfile.Read(file)
-		if err != nil {
+		if token, err = textfile.ReadToken(file); err != nil {
 			return nil, usage("--token-file: %w", err)
 		}
-		token = strings.TrimSpace(string(text))
+		// The secret must never travel to a node, least of all to one that only poses as a node.
+		if _, err := security.Parse(file, token); err == nil {
+			return nil, usage(`--token-file: %s is the cluster's secret, not a token; name it in %s`, file, secretFileVariable)
+		}
 	}
 	if authority != nil {
 		options = append(options, client.WithAuthority(authority))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/httpapi/textfile"
 	"github.com/oncelog/oncelog/node/security"
 )
 
@@ -21,6 +22,8 @@ const (
 	// secretVariable has the contents of such a file, for platforms that only support variables.
 	secretVariable = envPrefix + "CLUSTER_SECRET"
 	secretFile     = "cluster.secret"
+	// maxSecretBytes leaves plenty of room for comments.
+	maxSecretBytes = 1 << 20
 )
 
 func newSecret(c *console.Console) *cobra.Command {
@@ -48,7 +51,14 @@ func secretFileOf(args []string) string {
 
 // secretsOf returns the secrets in that file. Without an argument, it prefers the secrets that
 // client commands use.
-func secretsOf(args []string) (security.Secrets, error) {
+func secretsOf(c *console.Console, args []string) (security.Secrets, error) {
+	if len(args) > 0 && args[0] == "-" {
+		text, err := textfile.ReadAll(c.In, maxSecretBytes)
+		if err != nil {
+			return nil, err
+		}
+		return security.Parse("standard input", string(text))
+	}
 	if len(args) == 0 {
 		if secrets, err := new(identity).secrets(); err != nil || len(secrets) > 0 {
 			return secrets, err
@@ -93,10 +103,14 @@ func newSecretNew(c *console.Console) *cobra.Command {
 		Long: `Create a secret in a new file.
 
 By default, FILE is $` + secretFileVariable + ` or cluster.secret. An
-existing file is never overwritten.`,
+existing file is never overwritten. With -, the command prints the secret.`,
 		Args: maxArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file := secretFileOf(args)
+			if file == "-" {
+				c.Print("%s", security.New().Text())
+				return nil
+			}
 			s, err := security.Create(file)
 			if err != nil {
 				return err
@@ -121,6 +135,9 @@ Take the next step when "oncelog status" shows the same secrets for all nodes.`,
 		Args: maxArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file := secretFileOf(args)
+			if file == "-" {
+				return usage("secret next changes a file in place: give its name instead of -")
+			}
 			secrets, err := security.Next(file)
 			if err != nil {
 				return err
@@ -149,7 +166,7 @@ has the secret could then impersonate any website.`,
 		Example: `  oncelog secret ca cluster.secret >ca.crt`,
 		Args:    maxArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			secrets, err := secretsOf(args)
+			secrets, err := secretsOf(c, args)
 			if err != nil {
 				return err
 			}
@@ -172,11 +189,11 @@ derived from the secret, and isn't stored anywhere.`,
   curl --cacert ca.crt -H "Authorization: Bearer $(cat root.token)" https://10.0.0.1:8080/stats`,
 		Args: maxArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			secrets, err := secretsOf(args)
+			secrets, err := secretsOf(c, args)
 			if err != nil {
 				return err
 			}
-			if out != "" {
+			if out != "" && out != "-" {
 				return saveToken(out, func() (string, error) { return secrets[0].RootToken(), nil })
 			}
 			c.Print("%s", secrets[0].RootToken())

@@ -77,6 +77,9 @@ and prefixes such as 'order*'.`,
 
 // createToken creates a token, and prints it, or writes it to the file out if that isn't "".
 func createToken(ctx context.Context, c *console.Console, q clientOptions, s access.Settings, out string) (err error) {
+	if out == "-" {
+		out = "" // standard output
+	}
 	var created wire.NewToken
 	create := func() (string, error) {
 		err := q.run(ctx, func(ctx context.Context, log *client.Client) (err error) {

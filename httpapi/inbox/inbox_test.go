@@ -68,6 +68,31 @@ func TestShortSecretsGetAWarning(t *testing.T) {
 	}
 }
 
+func TestSecretsAsPeopleSaveThem(t *testing.T) {
+	t.Parallel()
+	for _, s := range samples {
+		h, body := s.read(t)
+		for _, text := range []string{"\ufeff" + s.secret + "\r\n", " \n" + s.secret + "\n\t\n"} {
+			box := s.inbox(t, text)
+			require.NoError(t, box.Check())
+			require.Empty(t, box.Warning())
+			_, err := box.Event(h, body, time.Unix(s.signed, 0))
+			require.NoError(t, err)
+		}
+		for _, text := range []string{s.secret + " \r\n", `"` + s.secret + `"`, "# from the dashboard\n" + s.secret} {
+			box := s.inbox(t, text)
+			if box.Check() != nil {
+				require.ErrorContains(t, box.Check(), "line 1: must be whsec_ and base64")
+			} else if box.Warning() != "" {
+				require.Contains(t, box.Warning(), "the whole line counts as a secret")
+			} else {
+				_, err := box.Event(h, body, time.Unix(s.signed, 0))
+				require.NoError(t, err, "%q", text)
+			}
+		}
+	}
+}
+
 func TestSamplesBecomeEvents(t *testing.T) {
 	t.Parallel()
 	for _, s := range samples {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -190,14 +191,10 @@ const maxSecrets = 2
 // keys reads the secrets of the inbox. It rejects a file with more lines, which is probably another
 // file that isn't secret.
 func (i *Inbox) keys() ([][]byte, error) {
-	text, err := textfile.Read(i.SecretFile)
-	if fault, ok := errors.AsType[*fs.PathError](err); ok {
-		err = fmt.Errorf("the secret's file cannot be read: %w", fault.Err) // the file's name may be the secret itself
-	}
+	secrets, err := i.secrets()
 	if err != nil {
 		return nil, err
 	}
-	secrets := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' || r == '\r' })
 	if len(secrets) < 1 || len(secrets) > maxSecrets {
 		return nil, fmt.Errorf("%s has %d lines: it must have the sender's secret, and may have a second one while they change", i.SecretFile, len(secrets))
 	}
@@ -210,13 +207,36 @@ func (i *Inbox) keys() ([][]byte, error) {
 	return keys, nil
 }
 
+// secrets returns the lines of the secret's file that aren't blank. A space must never count as a second
+// secret, because anyone could sign with it.
+func (i *Inbox) secrets() ([]string, error) {
+	text, err := textfile.Read(i.SecretFile)
+	if fault, ok := errors.AsType[*fs.PathError](err); ok {
+		err = fmt.Errorf("the secret's file cannot be read: %w", fault.Err) // the file's name may be the secret itself
+	}
+	if err != nil {
+		return nil, err
+	}
+	lines := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' || r == '\r' })
+	return slices.DeleteFunc(lines, func(line string) bool { return strings.TrimSpace(line) == "" }), nil
+}
+
+var oddSecret = regexp.MustCompile(`^[\s\p{Zs}]|[\s\p{Zs}]$|^".*"$|^'.*'$|^# `)
+
 // shortestKey is the minimum length in bytes of a key that can't be guessed.
 const shortestKey = 16
 
-// Warning returns a sentence about a secret that is too short, or "". This isn't an error, because
-// senders may already use the secret.
+// Warning returns a sentence about a secret that is too short, or that looks like a mistake, or "".
+// This isn't an error, because senders may already use the secret.
 func (i *Inbox) Warning() string {
 	keys, _ := i.keys() // Check reports the error.
+	secrets, _ := i.secrets()
+	// Only where a line is the key itself, its spaces and quotes count. Windows' echo writes both.
+	isOdd := func(key []byte) bool { return slices.Contains(secrets, string(key)) && oddSecret.Match(key) }
+	if slices.ContainsFunc(keys, isOdd) {
+		return fmt.Sprintf("a line of %s has quotes or white space around it, or looks like a comment: "+
+			"the whole line counts as a secret, so remove whatever the sender's secret doesn't contain", i.SecretFile)
+	}
 	if !slices.ContainsFunc(keys, func(key []byte) bool { return len(key) < shortestKey }) {
 		return ""
 	}

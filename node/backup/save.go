@@ -94,7 +94,7 @@ func readHeader(r io.Reader) (i Info, length int64, err error) {
 		return i, 0, err
 	}
 	if string(b[:len(magic)]) != magic {
-		return i, 0, fmt.Errorf("%w: no backup: it begins with %q", oncelog.ErrCorrupt, b[:len(magic)])
+		return i, 0, fmt.Errorf("%w: no backup: %s", oncelog.ErrCorrupt, describeStart(string(b[:len(magic)])))
 	}
 	if v := b[len(magic)]; v != version {
 		return i, 0, fmt.Errorf("%w: %d; this program knows %d; use the program that made it", ErrVersion, v, version)
@@ -115,6 +115,21 @@ func readHeader(r io.Reader) (i Info, length int64, err error) {
 		return i, 0, fmt.Errorf("%w: description: %w", oncelog.ErrCorrupt, err)
 	}
 	return i, int64(len(b)), nil
+}
+
+// describeStart explains a file that doesn't begin like a backup.
+func describeStart(start string) string {
+	for signature, kind := range map[string]string{
+		"\x1f\x8b": "gzip", "\x28\xb5\x2f\xfd": "zstd", "\xfd7zXZ": "xz", "BZh": "bzip2", "PK\x03\x04": "zip",
+	} {
+		if strings.HasPrefix(start, signature) {
+			return fmt.Sprintf("it's compressed with %s; decompress it first", kind)
+		}
+	}
+	if strings.HasPrefix(start, "\xff\xfeo\x00n") || strings.HasPrefix(start, "\ufeffonce") {
+		return "a program has converted it to text, as PowerShell's > does; copy the original as a binary file"
+	}
+	return fmt.Sprintf("it begins with %q", start)
 }
 
 // readHeaderPart fills b. If the backup ends too early, it returns an [oncelog.ErrCorrupt].

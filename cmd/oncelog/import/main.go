@@ -93,8 +93,8 @@ func parse(args []string, errOut io.Writer) (options, error) {
 		return err
 	})
 	flags.Func("token-file", "for nodes with a secret: what \"oncelog secret token\" prints", func(file string) error {
-		token, err := textfile.Read(file)
-		identity = append(identity, client.WithToken(strings.TrimSpace(string(token))))
+		token, err := textfile.ReadToken(file)
+		identity = append(identity, client.WithToken(token))
 		return err
 	})
 	flags.Func("after", "begin behind the row with this id, where an earlier run has ended", func(s string) (err error) {

@@ -25,7 +25,7 @@ func (d delegate) Propose(ctx context.Context, operations ...raftfsm.Operation) 
 	}
 	ctx, cancel := d.n.withTimeout(ctx)
 	defer cancel()
-	return d.n.proposer.Ask(ctx, operations...)
+	return d.n.proposer.Propose(ctx, operations...)
 }
 
 func (d delegate) CatchUp(ctx context.Context) error { return d.n.prepare(ctx, oncelog.Linearizable) }

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
+	"math"
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
@@ -211,12 +211,12 @@ func Decode(data []byte) (Command, error) {
 		return Command{}, fmt.Errorf("%w: group %d; this program knows group 0", ErrBadCommand, group)
 	}
 	body := data[commandHeader:]
-	switch c.Kind {
-	case KindPublish:
+	switch {
+	case c.Kind == KindPublish:
 		return decodeBatches(c, body, decodeRecords)
-	case KindMixed, KindConsumers, KindRetries, KindSchemas, KindErasures:
+	case c.Kind >= KindMixed && c.Kind <= LatestKind:
 		return decodeMixed(c, body)
-	case KindOpen:
+	case c.Kind == KindOpen:
 		if len(body) != len(c.Cluster) {
 			return Command{}, fmt.Errorf("%w: a cluster id of %d bytes", ErrBadCommand, len(body))
 		}
@@ -310,56 +310,6 @@ const (
 	partOperations = 3
 )
 
-// Operation changes a part of the replicated state other than the events.
-type Operation struct {
-	Code OperationCode
-	// Subject is the id of the token or topic that the operation changes.
-	Subject uint32
-	// Argument depends on Code.
-	Argument []byte
-	// isNew means that only nodes that know KindRetries understand the operation.
-	isNew bool
-}
-
-// OperationCode is the kind of an operation. A node stops at a code that it doesn't know.
-type OperationCode uint8
-
-// Operations on durable consumers have no Subject. Package consumer defines their arguments.
-const (
-	PutConsumer OperationCode = 1 + iota
-	DeleteConsumer
-	TakeLanes
-	AckClaim
-	SeekConsumer
-)
-
-func concernsConsumers(operations []Operation) bool {
-	return slices.ContainsFunc(operations, func(o Operation) bool { return o.Code >= PutConsumer && o.Code <= SeekConsumer || o.Code == SkipClaims })
-}
-
-const (
-	// SetRetention sets or removes a retention rule, see [NewRetention].
-	SetRetention OperationCode = 6
-	// TrimTopic removes the oldest events of the topic Subject, see [NewTrim]. The code also
-	// carries time checkpoints, see [NewTimeCheckpoint].
-	TrimTopic OperationCode = 7
-	// PutToken adds or replaces the token Subject. Argument is the token's data, which has up to
-	// [MaxTokenBytes].
-	PutToken OperationCode = 8
-	// RemoveToken removes the token Subject if it exists.
-	RemoveToken OperationCode = 9
-	// SkipClaims makes the claim numbers jump ahead, see [FSM.RepeatsClaims].
-	SkipClaims OperationCode = 10
-	// SetSchema sets or removes the schema of a topic, see [NewSchema].
-	SetSchema OperationCode = 11
-	// EraseEvents erases events, see [NewErasure].
-	EraseEvents OperationCode = 12
-)
-
-func hasCode(operations []Operation, code OperationCode) bool {
-	return slices.ContainsFunc(operations, func(o Operation) bool { return o.Code == code })
-}
-
 // operationHeader is the length of an operation's fixed part: the code as a u8, the subject as a
 // u32 and the length of the argument as a u32.
 const operationHeader = 9
@@ -379,21 +329,6 @@ func EncodeOperations(b Batch) []byte {
 	data = append(b.appendHeader(data, len(b.Operations), len(content)), content...)
 	seal(data)
 	return data
-}
-
-// kindOf returns the earliest kind of command that can contain the operations.
-func kindOf(operations []Operation) Kind {
-	switch {
-	case hasCode(operations, EraseEvents):
-		return KindErasures
-	case hasCode(operations, SetSchema):
-		return KindSchemas
-	case slices.ContainsFunc(operations, func(o Operation) bool { return o.isNew }):
-		return KindRetries
-	case concernsConsumers(operations):
-		return KindConsumers
-	}
-	return KindMixed
 }
 
 // newMixed returns a command of this kind without any parts, but with space for size bytes of them.
@@ -469,33 +404,20 @@ func decodeOperations(b *Batch, count uint32, content []byte) error {
 	return nil
 }
 
-func (o *Operation) check() error {
-	size, valid := len(o.Argument), false
-	switch o.Code {
-	case PutToken:
-		valid = size > 0 && size <= MaxTokenBytes
-	case RemoveToken:
-		valid = size == 0
-	case TrimTopic:
-		valid = size == trimBytes
-	case SetRetention:
-		_, rest, err := decodeRule(o.Argument)
-		valid = err == nil && len(rest) == 0
-	case SetSchema:
-		_, _, valid = decodeSchema(o.Argument)
-	case EraseEvents:
-		_, err := decodeErasure(o.Argument)
-		return err
-	case PutConsumer, DeleteConsumer, TakeLanes, AckClaim, SeekConsumer, SkipClaims:
-		if _, err := o.decode(); err != nil {
-			return fmt.Errorf("operation %d on a consumer: %w", o.Code, err)
-		}
-		return nil
-	default:
-		return fmt.Errorf("unknown operation %d", o.Code)
+// A TrimTopic with one of these subjects isn't a trim. No topic has these ids, so earlier versions
+// accept the operation and change nothing. That lets a leader send it without waiting until all nodes
+// know a new code, and you can still go back to an earlier version.
+const (
+	// timeSubject marks a [timeReport].
+	timeSubject = math.MaxInt32
+	// kindsSubject marks an entry of the record of kinds, see [EncodeKinds].
+	kindsSubject = timeSubject - 1
+)
+
+// declaration returns what an operation means. It's zero if this program doesn't know the code.
+func (o *Operation) declaration() declaration {
+	if o.Code == TrimTopic && o.Subject == timeSubject {
+		return timeCheckpointDeclaration
 	}
-	if !valid {
-		return fmt.Errorf("operation %d with an argument of %d bytes", o.Code, size)
-	}
-	return nil
+	return declarations[o.Code]
 }

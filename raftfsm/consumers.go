@@ -77,6 +77,32 @@ func (o *Operation) decode() (apply func(*consumer.Change) (uint64, error), err 
 	}
 }
 
+func checkOnConsumers(o *Operation) error {
+	if _, err := o.decode(); err != nil {
+		return fmt.Errorf("operation %d on a consumer: %w", o.Code, err)
+	}
+	return nil
+}
+
+func (d *draft) applyOnConsumers(o *Operation) {
+	change := d.changeConsumers()
+	if d.err == nil {
+		apply, _ := o.decode() // check has accepted the operation
+		d.result, d.err = apply(change)
+	}
+	d.consumers, d.repeatsClaims = change.State, d.repeatsClaims && o.Code != SkipClaims
+}
+
+// changeConsumers returns the change that all operations of the batch share.
+func (d *draft) changeConsumers() *consumer.Change {
+	if d.consumerChange == nil {
+		d.consumerChange = d.consumers.Change(d.clock)
+		d.consumerChange.IsErased = d.erased.Has
+		d.consumerChanges = append(d.consumerChanges, d.consumerChange)
+	}
+	return d.consumerChange
+}
+
 // saveConsumers makes the next transaction write the consumers that have changed.
 func (m *machine) saveConsumers() {
 	if len(m.consumerChanges) == 0 {

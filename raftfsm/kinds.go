@@ -44,9 +44,6 @@ func decodeKinds(data []byte) (Kinds, error) {
 	return k, err
 }
 
-// kindsSubject is an id that no topic has. It marks the operations of [EncodeKinds].
-const kindsSubject = timeSubject - 1
-
 // EncodeKinds returns the command that replaces the record with k, which must not be empty.
 //
 // The record is needed most while the nodes run different versions, so it can't have a kind of its
@@ -84,20 +81,23 @@ func (f *FSM) Kinds() Kinds {
 	return k
 }
 
+// traces has a function for each kind that not all versions know. It reports whether a state shows
+// that the kind is in use.
+var traces = map[Kind]func(*machine) bool{
+	KindConsumers: func(m *machine) bool { return !m.consumers.IsZero() },
+	KindRetries: func(m *machine) bool {
+		return slices.ContainsFunc(m.consumers.All(), func(c *consumer.Consumer) bool { return c.Tracks })
+	},
+	KindSchemas:  func(m *machine) bool { return len(m.schemas) > 0 },
+	KindErasures: func(m *machine) bool { return m.erasures.Index > 0 },
+}
+
 // Uses reports whether the state shows that a kind of command is in use. A node that doesn't know
 // the kind can't run with this state anyway. For kinds that leave no trace here, Uses returns false.
 func (f *FSM) Uses(kind Kind) bool {
-	switch consumers := f.Consumers(); {
-	case kind <= KindMixed:
+	if kind <= KindMixed {
 		return true // all versions know these kinds
-	case kind == KindConsumers:
-		return !consumers.IsZero()
-	case kind == KindRetries:
-		return slices.ContainsFunc(consumers.All(), func(c *consumer.Consumer) bool { return c.Tracks })
-	case kind == KindSchemas:
-		return len(f.shown.Load().schemas) > 0
-	case kind == KindErasures:
-		return f.Erasures().Index > 0
 	}
-	return false
+	isUsed, ok := traces[kind]
+	return ok && isUsed(&f.shown.Load().machine)
 }

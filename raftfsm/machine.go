@@ -3,9 +3,7 @@ package raftfsm
 import (
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -281,115 +279,6 @@ func memberIDs(c configurationEntry) map[uuid.UUID]bool {
 		}
 	}
 	return members
-}
-
-// operateOnce applies the operations of a batch. If they were applied before, it recalls their
-// result. Erasures and operations on consumers have a number as their result. operateOnce also
-// returns the store's part of the work. The caller must apply it in log order: after the events of
-// earlier batches, and before those of later ones.
-func (m *machine) operateOnce(operations []Operation, status batchStatus) (BatchResult, store.Step) {
-	var step store.Step
-	if !status.repeated {
-		number, work, err := m.operate(operations)
-		// A session remembers one range of positions per batch. A batch of operations stores its
-		// result there instead. If Count is 1, First is the number that the operations returned.
-		// If Count is 0, First is the number of a refusal, or 0 for success.
-		*status.ids = store.Range{First: uint64(RefusalNumber(err))}
-		if err == nil && (concernsConsumers(operations) || hasCode(operations, EraseEvents)) {
-			*status.ids = store.Range{First: number, Count: 1}
-		}
-		step = work
-	}
-	// The entry is in the Raft log even if the batch was refused or repeated.
-	if slices.ContainsFunc(operations, m.quotesErased) {
-		m.requirePurge(m.erased.Erase(nil), &step)
-	}
-	if status.ids.Count > 0 {
-		return BatchResult{Outcomes: []store.Outcome{{ID: status.ids.First}}}, step
-	}
-	return BatchResult{Err: Refusal(int(status.ids.First))}, step
-}
-
-// operate applies all operations of a batch or none. It returns the result of the last one that
-// has a result.
-func (m *machine) operate(operations []Operation) (result uint64, step store.Step, err error) {
-	next := *m
-	next.changes = maps.Clone(m.changes)
-	var change *consumer.Change
-	for _, o := range operations {
-		if change == nil && (o.Code == EraseEvents || concernsConsumers([]Operation{o})) {
-			change = m.consumers.Change(m.clock)
-			change.IsErased = m.erased.Has
-			next.consumerChanges = append(next.consumerChanges, change)
-		}
-		switch o.Code {
-		case PutToken:
-			next.setToken(o.Subject, slices.Clone(o.Argument))
-		case RemoveToken:
-			next.setToken(o.Subject, nil)
-		case SetRetention:
-			next.setRule(o.Argument)
-		case TrimTopic:
-			if report, ok := o.timeReport(); ok {
-				next.recordTime(report)
-			} else {
-				step.Trims = append(step.Trims, o.trim())
-			}
-		case SetSchema:
-			next.setSchema(o.Argument)
-			step.Extend = true
-		case EraseEvents:
-			result = next.erase(o.Argument, change, &step)
-			next.consumers = change.State
-		case PutConsumer, DeleteConsumer, TakeLanes, AckClaim, SeekConsumer, SkipClaims:
-			apply, _ := o.decode() // check has accepted the operation
-			if err == nil {
-				result, err = apply(change)
-			}
-			next.consumers, next.repeatsClaims = change.State, next.repeatsClaims && o.Code != SkipClaims
-		}
-	}
-	// All versions must give the same reason, so the order of these checks must never change.
-	switch {
-	case len(next.tokens) > MaxTokens:
-		return 0, store.Step{}, ErrTooManyTokens
-	case len(next.rules) > MaxRules:
-		return 0, store.Step{}, ErrTooManyRules
-	case err != nil:
-		return 0, store.Step{}, err
-	case len(next.schemas) > maxSchemas:
-		return 0, store.Step{}, ErrTooManySchemas
-	case next.erased.Len() > maxErased:
-		return 0, store.Step{}, ErrTooManyErased
-	}
-	*m = next
-	return result, step, nil
-}
-
-// refusals are the errors of operations that can't be applied. Sessions store these errors, and
-// nodes exchange them, by their place in this list, which starts at 1. So the order must never
-// change.
-var refusals = []error{
-	ErrTooManyTokens, ErrTooManyRules,
-	consumer.ErrTooMany, consumer.ErrUnknown, consumer.ErrFixed, consumer.ErrLost, consumer.ErrChanged,
-	ErrTooManySchemas, ErrTooManyErased,
-}
-
-// IsRefusal reports whether err means that operations weren't applied, and never will be.
-func IsRefusal(err error) bool { return RefusalNumber(err) > 0 }
-
-// RefusalNumber returns the number of an error for which [IsRefusal] returns true, and 0 for any
-// other error.
-func RefusalNumber(err error) int {
-	return slices.IndexFunc(refusals, func(r error) bool { return errors.Is(err, r) }) + 1
-}
-
-// Refusal returns the error with this number, or nil if this program doesn't know it.
-func Refusal(number int) error {
-	if number < 1 || number > len(refusals) {
-		return nil
-	}
-	return refusals[number-1]
 }
 
 // departed contains the servers that were removed from the configuration, the latest one last. If a

@@ -84,14 +84,20 @@ func decodeRule(data []byte) (r oncelog.RetentionRule, rest []byte, err error) {
 	return r, numbers[24:], nil
 }
 
-// setRule applies the argument of a SetRetention.
-func (m *machine) setRule(argument []byte) {
-	rule, _, _ := decodeRule(argument) // check has accepted it
-	m.rules = maps.Clone(m.rules)
-	if m.rules[rule.Topic] = rule; rule == (oncelog.RetentionRule{Topic: rule.Topic}) {
-		delete(m.rules, rule.Topic)
+func checkRule(o *Operation) error {
+	if _, rest, err := decodeRule(o.Argument); err != nil || len(rest) > 0 {
+		return o.malformed()
 	}
-	m.change(metaRetention, m.rules.encode())
+	return nil
+}
+
+func (d *draft) applyRule(o *Operation) {
+	rule, _, _ := decodeRule(o.Argument) // check has accepted it
+	d.rules = maps.Clone(d.rules)
+	if d.rules[rule.Topic] = rule; rule == (oncelog.RetentionRule{Topic: rule.Topic}) {
+		delete(d.rules, rule.Topic)
+	}
+	d.change(metaRetention, d.rules.encode())
 }
 
 // rest returns a copy of the rules in which all of them rest.
@@ -150,3 +156,5 @@ func (o *Operation) trim() store.Trim {
 	n, _ := decodeList[uint64](o.Argument) // check has accepted it
 	return store.Trim{Topic: o.Subject, First: n[0], Removed: store.Removed{Last: n[1], Events: n[2], Bytes: n[3]}}
 }
+
+func (d *draft) applyTrim(o *Operation) { d.step.Trims = append(d.step.Trims, o.trim()) }

@@ -41,16 +41,23 @@ func decodeSchema(argument []byte) (topic string, document []byte, ok bool) {
 	return string(argument[1:end]), argument[end:], len(argument)-end <= maxSchemaBytes
 }
 
-// setSchema applies the argument of a SetSchema.
-func (m *machine) setSchema(argument []byte) {
-	topic, document, _ := decodeSchema(argument) // check has accepted it
-	m.schemas = maps.Clone(m.schemas)
-	delete(m.schemas, topic)
-	if len(document) > 0 {
-		m.schemas[topic] = slices.Clone(document)
+func checkSchema(o *Operation) error {
+	if _, _, ok := decodeSchema(o.Argument); !ok {
+		return o.malformed()
 	}
-	m.change(metaSchema+topic, m.schemas[topic])
-	m.schemasChanged = true
+	return nil
+}
+
+func (d *draft) applySchema(o *Operation) {
+	topic, document, _ := decodeSchema(o.Argument) // check has accepted it
+	d.schemas = maps.Clone(d.schemas)
+	delete(d.schemas, topic)
+	if len(document) > 0 {
+		d.schemas[topic] = slices.Clone(document)
+	}
+	d.change(metaSchema+topic, d.schemas[topic])
+	d.schemasChanged = true
+	d.step.Extend = true // earlier versions would ignore the schema, so they must not open the store
 }
 
 // appendTo appends the schemas, sorted by topic, to the data for the digest: for each schema the

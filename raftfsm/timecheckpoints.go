@@ -1,8 +1,6 @@
 package raftfsm
 
 import (
-	"math"
-
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -64,10 +62,7 @@ func (all timeline) last() TimeCheckpoint {
 // timeReport is the part of a [TimeCheckpoint] that the leader proposes. The state machine adds the
 // clock.
 //
-// In the Raft log, a report is a trim of a topic that doesn't exist. Nodes of earlier versions
-// accept it and change nothing. So the leader doesn't have to wait until all nodes know a new
-// operation, and you can still go back to an earlier version. Only [timeReport.operation] and
-// [Operation.timeReport] know this encoding:
+// In the Raft log, a report has the form of a trim, see [timeSubject]:
 //
 //	Topic        timeSubject
 //	First        last
@@ -75,21 +70,9 @@ func (all timeline) last() TimeCheckpoint {
 //	Last, Bytes  0
 type timeReport struct{ tick, last uint64 }
 
-// timeSubject is an id that no topic has.
-const timeSubject = math.MaxInt32
-
 // operation encodes the report.
 func (r timeReport) operation() Operation {
 	return NewTrim(store.Trim{Topic: timeSubject, First: r.last, Removed: store.Removed{Events: r.tick}})
-}
-
-// timeReport decodes a [TrimTopic] operation. It returns false if the operation trims a real topic.
-func (o *Operation) timeReport() (timeReport, bool) {
-	if o.Subject != timeSubject {
-		return timeReport{}, false
-	}
-	cut := o.trim()
-	return timeReport{tick: cut.Events, last: cut.First}, true
 }
 
 // NewTimeCheckpoint returns the operation that records a [TimeCheckpoint]. All versions accept it.
@@ -98,9 +81,10 @@ func NewTimeCheckpoint(tick, last uint64) Operation {
 }
 
 // recordTime applies an operation from [NewTimeCheckpoint].
-func (m *machine) recordTime(r timeReport) {
-	m.timeline = m.timeline.with(TimeCheckpoint{Tick: r.tick, Last: r.last, Clock: m.clock})
-	m.change(metaTimeline, encodeList(m.timeline))
+func (d *draft) recordTime(o *Operation) {
+	report := o.trim()
+	d.timeline = d.timeline.with(TimeCheckpoint{Tick: report.Events, Last: report.First, Clock: d.clock})
+	d.change(metaTimeline, encodeList(d.timeline))
 }
 
 // metaTimeline is the name of the timeline in the store's metadata, as encodeList returns it. The

@@ -40,6 +40,9 @@ func parseTokenName(name string) (id uint32, err error) {
 	return uint32(n), err
 }
 
+func (d *draft) putToken(o *Operation)    { d.setToken(o.Subject, slices.Clone(o.Argument)) }
+func (d *draft) removeToken(o *Operation) { d.setToken(o.Subject, nil) }
+
 // setToken adds, replaces or, if data is nil, removes a token.
 func (m *machine) setToken(id uint32, data []byte) {
 	m.tokens = maps.Clone(m.tokens)

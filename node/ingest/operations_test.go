@@ -18,7 +18,7 @@ import (
 
 // operate has the state machine apply an operation without a result.
 func operate(ctx context.Context, p *Proposer, o raftfsm.Operation) error {
-	_, err := p.Ask(ctx, o)
+	_, err := p.Propose(ctx, o)
 	return err
 }
 

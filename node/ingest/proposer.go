@@ -205,10 +205,17 @@ func (p *Proposer) Promise(pieces []*Piece) error {
 	return nil
 }
 
-// Ask has the state machine apply operations, either all or none, and waits for that. Only
-// operations on consumers have a result. The errors are the same as for events, or an error for
-// which [raftfsm.IsRefusal] returns true.
+// Ask calls [Proposer.Propose].
+//
+// Deprecated: Use Propose.
 func (p *Proposer) Ask(ctx context.Context, operations ...raftfsm.Operation) (result uint64, err error) {
+	return p.Propose(ctx, operations...)
+}
+
+// Propose has the state machine apply operations, either all or none, and waits for that. The result
+// is 0 for operations that have none. The errors are the same as for events, or an error for which
+// [raftfsm.IsRefusal] returns true.
+func (p *Proposer) Propose(ctx context.Context, operations ...raftfsm.Operation) (result uint64, err error) {
 	deadline, _ := ctx.Deadline()
 	pieces := []*Piece{{operations: operations, deadline: deadline, answer: make(chan raftfsm.BatchResult, 1)}}
 	if err := p.Reserve(pieces); err != nil {

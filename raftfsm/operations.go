@@ -1,0 +1,225 @@
+package raftfsm
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/oncelog/oncelog/raftfsm/consumer"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// Operation changes a part of the replicated state other than the events.
+type Operation struct {
+	Code OperationCode
+	// Subject is the id of the token or topic that the operation changes.
+	Subject uint32
+	// Argument depends on Code.
+	Argument []byte
+	// isNew means that only nodes that know KindRetries understand the operation.
+	isNew bool
+}
+
+// OperationCode is the kind of an operation. A node stops at a code that it doesn't know.
+type OperationCode uint8
+
+// Operations on durable consumers have no Subject. Package consumer defines their arguments.
+const (
+	PutConsumer OperationCode = 1 + iota
+	DeleteConsumer
+	TakeLanes
+	AckClaim
+	SeekConsumer
+)
+
+const (
+	// SetRetention sets or removes a retention rule, see [NewRetention].
+	SetRetention OperationCode = 6
+	// TrimTopic removes the oldest events of the topic Subject, see [NewTrim]. The code also
+	// carries time checkpoints, see [NewTimeCheckpoint].
+	TrimTopic OperationCode = 7
+	// PutToken adds or replaces the token Subject. Argument is the token's data, which has up to
+	// [MaxTokenBytes].
+	PutToken OperationCode = 8
+	// RemoveToken removes the token Subject if it exists.
+	RemoveToken OperationCode = 9
+	// SkipClaims makes the claim numbers jump ahead, see [FSM.RepeatsClaims].
+	SkipClaims OperationCode = 10
+	// SetSchema sets or removes the schema of a topic, see [NewSchema].
+	SetSchema OperationCode = 11
+	// EraseEvents erases events, see [NewErasure].
+	EraseEvents OperationCode = 12
+)
+
+// declaration contains everything that the codec and the state machine know about an operation.
+type declaration struct {
+	// kind is the earliest kind of command that can contain the operation.
+	kind Kind
+	// check returns an error if the argument is malformed. It runs whenever a command is decoded.
+	check func(*Operation) error
+	// apply applies an operation that check has accepted.
+	apply func(*draft, *Operation)
+	// hasResult means that apply sets the draft's result, which the proposer then receives.
+	hasResult bool
+}
+
+// declarations declares each operation. A new one needs a code above, and a row here.
+var declarations = map[OperationCode]declaration{
+	PutConsumer:    {KindConsumers, checkOnConsumers, (*draft).applyOnConsumers, true},
+	DeleteConsumer: {KindConsumers, checkOnConsumers, (*draft).applyOnConsumers, true},
+	TakeLanes:      {KindConsumers, checkOnConsumers, (*draft).applyOnConsumers, true},
+	AckClaim:       {KindConsumers, checkOnConsumers, (*draft).applyOnConsumers, true},
+	SeekConsumer:   {KindConsumers, checkOnConsumers, (*draft).applyOnConsumers, true},
+	SetRetention:   {KindMixed, checkRule, (*draft).applyRule, false},
+	TrimTopic:      {KindMixed, hasLength(trimBytes, trimBytes), (*draft).applyTrim, false},
+	PutToken:       {KindMixed, hasLength(1, MaxTokenBytes), (*draft).putToken, false},
+	RemoveToken:    {KindMixed, hasLength(0, 0), (*draft).removeToken, false},
+	SkipClaims:     {KindRetries, checkOnConsumers, (*draft).applyOnConsumers, true},
+	SetSchema:      {KindSchemas, checkSchema, (*draft).applySchema, false},
+	EraseEvents:    {KindErasures, checkErasure, (*draft).applyErasure, true},
+}
+
+// timeCheckpointDeclaration declares an operation without a code of its own, see [timeSubject].
+var timeCheckpointDeclaration = declaration{KindMixed, hasLength(trimBytes, trimBytes), (*draft).recordTime, false}
+
+// hasLength returns a check that accepts any argument with a length in a range.
+func hasLength(least, most int) func(*Operation) error {
+	return func(o *Operation) error {
+		if size := len(o.Argument); size < least || size > most {
+			return o.malformed()
+		}
+		return nil
+	}
+}
+
+func (o *Operation) malformed() error {
+	return fmt.Errorf("operation %d with an argument of %d bytes", o.Code, len(o.Argument))
+}
+
+// check returns an error unless the state machine can apply the operation.
+func (o *Operation) check() error {
+	d := o.declaration()
+	if d.check == nil {
+		return fmt.Errorf("unknown operation %d", o.Code)
+	}
+	return d.check(o)
+}
+
+func (o Operation) hasResult() bool { return o.declaration().hasResult }
+
+// kindOf returns the earliest kind of command that can contain the operations.
+func kindOf(operations []Operation) Kind {
+	kind := KindMixed
+	for _, o := range operations {
+		kind = max(kind, o.declaration().kind)
+		if o.isNew {
+			kind = max(kind, KindRetries)
+		}
+	}
+	return kind
+}
+
+// operateOnce applies the operations of a batch. If they were applied before, it recalls their
+// result. operateOnce also returns the store's part of the work. The caller must apply it in log
+// order: after the events of earlier batches, and before those of later ones.
+func (m *machine) operateOnce(operations []Operation, status batchStatus) (BatchResult, store.Step) {
+	var step store.Step
+	if !status.repeated {
+		number, work, err := m.operate(operations)
+		// A session remembers one range of positions per batch. A batch of operations stores its
+		// result there instead. If Count is 1, First is the number that the operations returned.
+		// If Count is 0, First is the number of a refusal, or 0 for success.
+		*status.ids = store.Range{First: uint64(RefusalNumber(err))}
+		if err == nil && slices.ContainsFunc(operations, Operation.hasResult) {
+			*status.ids = store.Range{First: number, Count: 1}
+		}
+		step = work
+	}
+	// The entry is in the Raft log even if the batch was refused or repeated.
+	if slices.ContainsFunc(operations, m.quotesErased) {
+		m.requirePurge(m.erased.Erase(nil), &step)
+	}
+	if status.ids.Count > 0 {
+		return BatchResult{Outcomes: []store.Outcome{{ID: status.ids.First}}}, step
+	}
+	return BatchResult{Err: Refusal(int(status.ids.First))}, step
+}
+
+// draft is the state while a batch of operations is applied. It only replaces the machine if the
+// whole batch succeeds.
+type draft struct {
+	machine
+	// step is the store's part of the work.
+	step store.Step
+	// consumerChange is nil until an operation concerns the consumers.
+	consumerChange *consumer.Change
+	// result is the result of the last operation that has one, and err the first refusal.
+	result uint64
+	err    error
+}
+
+// operate applies all operations of a batch or none. It returns the result of the last one that
+// has a result.
+func (m *machine) operate(operations []Operation) (result uint64, step store.Step, err error) {
+	// A shallow copy is enough, because operations replace the machine's maps and slices. Only
+	// changes is modified in place.
+	d := draft{machine: *m}
+	d.changes = maps.Clone(m.changes)
+	for i := range operations {
+		operations[i].declaration().apply(&d, &operations[i])
+	}
+	// The limits apply to the result, so a batch can replace a token in a full list. All versions
+	// must give the same reason, so the order of these checks must never change.
+	switch {
+	case len(d.tokens) > MaxTokens:
+		return 0, store.Step{}, ErrTooManyTokens
+	case len(d.rules) > MaxRules:
+		return 0, store.Step{}, ErrTooManyRules
+	case d.err != nil:
+		return 0, store.Step{}, d.err
+	case len(d.schemas) > maxSchemas:
+		return 0, store.Step{}, ErrTooManySchemas
+	case d.erased.Len() > maxErased:
+		return 0, store.Step{}, ErrTooManyErased
+	}
+	*m = d.machine
+	return d.result, d.step, nil
+}
+
+func checkErasure(o *Operation) error {
+	_, err := decodeErasure(o.Argument)
+	return err
+}
+
+func (d *draft) applyErasure(o *Operation) {
+	change := d.changeConsumers()
+	d.result = d.erase(o.Argument, change, &d.step)
+	d.consumers = change.State
+}
+
+// refusals are the errors of operations that can't be applied. Sessions store these errors, and
+// nodes exchange them, by their place in this list, which starts at 1. So the order must never
+// change.
+var refusals = []error{
+	ErrTooManyTokens, ErrTooManyRules,
+	consumer.ErrTooMany, consumer.ErrUnknown, consumer.ErrFixed, consumer.ErrLost, consumer.ErrChanged,
+	ErrTooManySchemas, ErrTooManyErased,
+}
+
+// IsRefusal reports whether err means that operations weren't applied, and never will be.
+func IsRefusal(err error) bool { return RefusalNumber(err) > 0 }
+
+// RefusalNumber returns the number of an error for which [IsRefusal] returns true, and 0 for any
+// other error.
+func RefusalNumber(err error) int {
+	return slices.IndexFunc(refusals, func(r error) bool { return errors.Is(err, r) }) + 1
+}
+
+// Refusal returns the error with this number, or nil if this program doesn't know it.
+func Refusal(number int) error {
+	if number < 1 || number > len(refusals) {
+		return nil
+	}
+	return refusals[number-1]
+}

@@ -34,11 +34,6 @@ type ErasurePlan struct {
 	By, Reason string
 }
 
-// Erasure is the former name of [ErasurePlan].
-//
-// Deprecated: Use [ErasurePlan].
-type Erasure = ErasurePlan
-
 // NewErasure returns the operation that erases events. Its result is the number of events that were
 // still there. Its argument is:
 //

@@ -4,16 +4,8 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"go/ast"
-	"go/build"
-	"go/doc"
-	"go/parser"
-	"go/token"
-	"go/types"
 	"os"
 	"path"
-	"path/filepath"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -40,7 +32,9 @@ var corrected = map[string]string{
 // they are released. UPDATE_GOLDEN=1 adds them, and never removes a line.
 func TestNothingPromisedIsTakenAway(t *testing.T) {
 	t.Parallel()
-	there := slices.Concat(goNames(t), commandLines(newRoot(&console.Console{})), settingLines(), apiLines(t), metricLines(t))
+	code := readModule(t, os.DirFS("../.."))
+	there := slices.Concat(code.public, commandLines(newRoot(&console.Console{})), settingLines(), apiLines(t),
+		metricLines(t))
 	text, err := os.ReadFile(promised)
 	require.NoError(t, err)
 	list := strings.Split(strings.TrimSpace(string(text)), "\n")
@@ -50,139 +44,9 @@ func TestNothingPromisedIsTakenAway(t *testing.T) {
 		list = slices.Compact(list)
 		require.NoError(t, os.WriteFile(promised, []byte(strings.Join(list, "\n")+"\n"), 0o600))
 	}
-	gone := slices.DeleteFunc(list, func(line string) bool {
-		_, isCorrected := corrected[line]
-		return isCorrected || slices.Contains(there, line)
-	})
-	require.Empty(t, gone, "Users rely on these, and they are gone or changed. Keep each as it was, and put what is new beside it. "+
-		"%s only grows: do not remove its lines.", promised)
-}
-
-// goNames returns the exported names of the packages that other programs import, with their types.
-func goNames(t *testing.T) (lines []string) {
-	t.Helper()
-	dirs := []string{"../..", "../../node", "../../cluster", "../../cluster/faultnet", "../../gossip", "../../loadgen"}
-	require.NoError(t, filepath.WalkDir("../../httpapi", func(dir string, d os.DirEntry, err error) error {
-		if err == nil && d.IsDir() && slices.Contains([]string{"testdata", "browsertest", "internal"}, d.Name()) {
-			return filepath.SkipDir
-		}
-		if err == nil && d.IsDir() {
-			dirs = append(dirs, dir)
-		}
-		return err
-	}))
-	platform := build.Default
-	platform.GOOS, platform.GOARCH, platform.BuildTags = "linux", "amd64", nil
-	for _, dir := range dirs {
-		p, err := platform.ImportDir(dir, 0)
-		require.NoError(t, err)
-		var files []*ast.File
-		set := token.NewFileSet()
-		for _, name := range p.GoFiles {
-			file, err := parser.ParseFile(set, filepath.Join(dir, name), nil, parser.SkipObjectResolution)
-			require.NoError(t, err)
-			files = append(files, file)
-		}
-		described, err := doc.NewFromFiles(set, files, dir)
-		require.NoError(t, err)
-		lines = append(lines, packageLines("go "+path.Join("oncelog", dir[len("../.."):])+" ", described)...)
-	}
-	return lines
-}
-
-// packageLines returns a line for each exported name of a package.
-func packageLines(prefix string, p *doc.Package) (lines []string) {
-	values, functions := slices.Concat(p.Consts, p.Vars), slices.Clone(p.Funcs)
-	for _, t := range p.Types {
-		values, functions = slices.Concat(values, t.Consts, t.Vars), slices.Concat(functions, t.Funcs, t.Methods)
-		for _, spec := range t.Decl.Specs {
-			lines = append(lines, typeLines(prefix, spec.(*ast.TypeSpec))...)
-		}
-	}
-	for _, f := range functions {
-		receiver := ""
-		if f.Recv != "" {
-			receiver = "(" + f.Recv + ") "
-		}
-		lines = append(lines, prefix+"func "+receiver+f.Name+strings.TrimPrefix(typeText(f.Decl.Type), "func"))
-	}
-	for _, group := range values {
-		for _, spec := range group.Decl.Specs {
-			spec := spec.(*ast.ValueSpec)
-			for i, name := range spec.Names {
-				line := prefix + group.Decl.Tok.String() + " " + name.Name
-				// The text of a constant is part of the API. A number is a limit, which may grow.
-				if i < len(spec.Values) {
-					if text, ok := spec.Values[i].(*ast.BasicLit); ok && text.Kind == token.STRING {
-						line += " = " + text.Value
-					}
-				}
-				if name.IsExported() {
-					lines = append(lines, line)
-				}
-			}
-		}
-	}
-	return lines
-}
-
-// typeLines returns a line for a type and for each of its fields, or methods of an interface.
-func typeLines(prefix string, spec *ast.TypeSpec) (lines []string) {
-	var members *ast.FieldList
-	kind := ""
-	switch t := spec.Type.(type) {
-	case *ast.StructType:
-		members, kind = t.Fields, "struct"
-	case *ast.InterfaceType:
-		members, kind = t.Methods, "interface"
-	default:
-		kind = typeText(t)
-	}
-	if spec.Assign.IsValid() {
-		kind = "= " + kind
-	}
-	lines = append(lines, prefix+"type "+spec.Name.Name+" "+kind)
-	if members == nil {
-		return lines
-	}
-	for _, m := range members.List {
-		text := typeText(m.Type)
-		if m.Tag != nil {
-			text += " " + reflect.StructTag(strings.Trim(m.Tag.Value, "`")).Get("json")
-		}
-		if len(m.Names) == 0 {
-			lines = append(lines, prefix+"embedded "+spec.Name.Name+" "+text)
-		}
-		for _, name := range m.Names {
-			lines = append(lines, prefix+"member "+spec.Name.Name+"."+name.Name+" "+text)
-		}
-	}
-	return lines
-}
-
-// typeText returns a type in one line, without the names of parameters, which don't matter to
-// callers.
-func typeText(t ast.Expr) string {
-	ast.Inspect(t, func(n ast.Node) bool {
-		f, ok := n.(*ast.FuncType)
-		if !ok {
-			return true
-		}
-		for _, list := range []*ast.FieldList{f.Params, f.Results} {
-			if list == nil {
-				continue
-			}
-			var unnamed []*ast.Field
-			for _, field := range list.List {
-				for range max(1, len(field.Names)) {
-					unnamed = append(unnamed, &ast.Field{Type: field.Type})
-				}
-			}
-			list.List = unnamed
-		}
-		return true
-	})
-	return types.ExprString(t)
+	gone := slices.DeleteFunc(code.missing(list, there), func(line string) bool { return corrected[line] != "" })
+	require.Empty(t, gone, "Users rely on these, and they are gone or changed. Keep each as it was, or leave an alias "+
+		"if it has moved. %s only grows: do not remove its lines.", promised)
 }
 
 // commandLines returns the commands below cmd, their flags, and the words that a flag accepts.
@@ -208,7 +72,9 @@ func commandLines(cmd *cobra.Command) (lines []string) {
 
 // settingLines returns the environment variables, and the names in the configuration file.
 func settingLines() (lines []string) {
-	for _, name := range []string{targetsVariable, secretFileVariable, secretVariable, caFileVariable, tokenFileVariable, tokenVariable} {
+	for _, name := range []string{
+		targetsVariable, secretFileVariable, secretVariable, caFileVariable, tokenFileVariable, tokenVariable,
+	} {
 		lines = append(lines, "variable "+name)
 	}
 	for _, name := range []string{inboxScheme, inboxSecretFile, inboxTopic} {

@@ -97,13 +97,15 @@ func (d *delegate) checkPeer(n *memberlist.Node) (Member, error) {
 	case meta.ID != n.Name:
 		err = fmt.Errorf("%w: its metadata has another id, %s", errRefused, meta.ID)
 	case !d.dir.accept(m):
-		err = fmt.Errorf("%w: it belongs to another cluster, %s", errRefused, strings.TrimSpace(meta.ClusterName+" "+meta.ClusterID))
+		err = fmt.Errorf("%w: it belongs to another cluster, %s",
+			errRefused, strings.TrimSpace(meta.ClusterName+" "+meta.ClusterID))
 		notify(d.changed)
 	}
 	if err != nil {
 		id, reason := shorten(n.Name), shorten(err.Error())
 		if d.limit.allow(id + " " + reason) {
-			d.limit.log.Warn("gossip from a node that cannot be a member was ignored", "id", id, "name", meta.Name, "addr", n.Address(), "reason", reason)
+			d.limit.log.Warn("gossip from a node that cannot be a member was ignored",
+				"id", id, "name", meta.Name, "addr", n.Address(), "reason", reason)
 		}
 		return Member{}, err
 	}

@@ -47,5 +47,6 @@ func setKeys(ring *memberlist.Keyring, keys [][]byte) error {
 var keyErrors = strings.NewReplacer(
 	"no installed keys could decrypt the message", "the other node has another cluster secret",
 	"encryption is configured but remote state is not encrypted", "the other node has no cluster secret",
-	"remote state is encrypted and encryption is not configured", "the other node has a cluster secret, and this one has none",
+	"remote state is encrypted and encryption is not configured",
+	"the other node has a cluster secret, and this one has none",
 )

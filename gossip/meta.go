@@ -94,7 +94,8 @@ func (m *Meta) validate() error {
 	size, longest := metaHeaderSize, field{value: new(string)}
 	for _, f := range m.fields(m.ClusterName != "") {
 		if len(*f.value) > maxFieldBytes {
-			return fmt.Errorf("%w: %s is %d bytes long; at most %d are allowed", ErrMeta, f.name, len(*f.value), maxFieldBytes)
+			return fmt.Errorf("%w: %s is %d bytes long; at most %d are allowed",
+				ErrMeta, f.name, len(*f.value), maxFieldBytes)
 		}
 		if !utf8.ValidString(*f.value) || strings.ContainsFunc(*f.value, unicode.IsControl) {
 			return fmt.Errorf("%w: %s is not plain UTF-8 text: %q", ErrMeta, f.name, *f.value)

@@ -91,7 +91,8 @@ func (j *joiner) round(ctx context.Context) (allAnswered bool) {
 			j.log.Info("a gossip address answers again", "addr", addr)
 		case err != nil && ctx.Err() == nil && !j.silent[addr]:
 			reason := cmp.Or(errors.Unwrap(err), err) // memberlist returns a list, whose text has several lines
-			j.log.Warn("a gossip address does not answer; retrying", "addr", addr, "error", keyErrors.Replace(reason.Error()))
+			j.log.Warn("a gossip address does not answer; retrying",
+				"addr", addr, "error", keyErrors.Replace(reason.Error()))
 		}
 		if err != nil {
 			silent[addr] = true

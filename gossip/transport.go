@@ -50,12 +50,15 @@ func listen(addr string, logger *log.Logger) (*transport, error) {
 		Logger:    logger,
 	})
 	if err != nil {
-		if text, taken := strings.CutSuffix(err.Error(), syscall.EADDRINUSE.Error()); taken { // memberlist drops the type
+		// memberlist drops the error's type, so only its text shows that the port is taken.
+		if text, taken := strings.CutSuffix(err.Error(), syscall.EADDRINUSE.Error()); taken {
 			err = fmt.Errorf("%s%w", text, syscall.EADDRINUSE)
 		}
 		return nil, fmt.Errorf("gossip: cannot listen on %s: %w", addr, err)
 	}
-	t := &transport{NetTransport: nt, bound: &net.TCPAddr{IP: bind.IP, Port: nt.GetAutoBindPort()}, accepted: make(chan net.Conn)}
+	t := &transport{
+		NetTransport: nt, bound: &net.TCPAddr{IP: bind.IP, Port: nt.GetAutoBindPort()}, accepted: make(chan net.Conn),
+	}
 	t.closing, t.close = context.WithCancel(context.Background())
 	t.stopped, t.stop = context.WithCancel(context.Background())
 	t.passing.Go(t.pass)

@@ -88,7 +88,8 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) (string, error
 		select {
 		case <-moved:
 		case <-ctx.Done():
-			return "", fmt.Errorf("%w: leadership was handed over and no new leader is known yet", oncelog.ErrUnavailable)
+			return "", fmt.Errorf("%w: leadership was handed over and no new leader is known yet",
+				oncelog.ErrUnavailable)
 		}
 	}
 }
@@ -127,12 +128,16 @@ func (n *Node) Leave(ctx context.Context, node string, force bool) (oncelog.Depa
 			if errors.Is(err, oncelog.ErrNotApplied) {
 				outcome = "has not left"
 			}
-			return oncelog.Departure{}, fmt.Errorf("%w: node %s %s: %w", oncelog.ErrUnavailable, node, outcome, errors.Join(err, context.Cause(ctx)))
+			reason := errors.Join(err, context.Cause(ctx))
+			return oncelog.Departure{}, fmt.Errorf("%w: node %s %s: %w",
+				oncelog.ErrUnavailable, node, outcome, reason)
 		}
 	}
 }
 
-func (n *Node) askToLeave(ctx context.Context, leader uuid.UUID, r membership.LeaveRequest) (reply membership.LeaveReply, err error) {
+func (n *Node) askToLeave(
+	ctx context.Context, leader uuid.UUID, r membership.LeaveRequest,
+) (reply membership.LeaveReply, err error) {
 	if leader == n.group.Self {
 		return n.cluster.ServeLeave(ctx, r)
 	}

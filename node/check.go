@@ -103,7 +103,8 @@ func Verify(dir string) (v Verified, err error) {
 		return v, err
 	}
 	if c := v.Store.Cluster; !own.Owns(c, v.Store.Applied.Index) {
-		return v, fmt.Errorf("%w: the store is of cluster %s, and %s says %s", oncelog.ErrCorrupt, c, filepath.Join(dir, datadir.IdentityFile), own.ClusterID)
+		return v, fmt.Errorf("%w: the store is of cluster %s, and %s says %s",
+			oncelog.ErrCorrupt, c, filepath.Join(dir, datadir.IdentityFile), own.ClusterID)
 	}
 	v.FirstIndex, v.LastIndex, err = raftlog.Verify(dir, own.NodeID, own.ClusterID, v.Store.Applied)
 	return v, err

@@ -61,7 +61,8 @@ func (n *Node) checkIdentity() error {
 	}
 	holder, taken := n.gossip.NameTaken(n.config.Name)
 	if id, err := uuid.Parse(holder.ID); taken && err == nil && n.dialer.Answers(id, holder.RaftAddr) {
-		return fmt.Errorf("%w: %q is node %s at %s; choose another", ErrNameTaken, holder.Name, holder.ID, holder.RaftAddr)
+		return fmt.Errorf("%w: %q is node %s at %s; choose another",
+			ErrNameTaken, holder.Name, holder.ID, holder.RaftAddr)
 	}
 	return nil
 }

@@ -26,25 +26,36 @@ func (n *Node) scrapeNode(s metrics.Scrape) {
 	_, err := n.group.Leads()
 	s.Gauge("oncelog_node_info", "The node: its name and id, its cluster and its program's version. Always 1.", 1,
 		"name", own.Name, "id", own.NodeID.String(), "cluster_id", own.Cluster(), "version", n.config.Version)
-	s.Gauge("oncelog_publish_queue_bytes", "Size of the events that were received and not yet confirmed.", float64(n.proposer.PendingBytes()))
+	s.Gauge("oncelog_publish_queue_bytes", "Size of the events that were received and not yet confirmed.",
+		float64(n.proposer.PendingBytes()))
 	s.Truth("oncelog_raft_has_leader", "1 while this node knows a leader, else 0.", hasLeader)
 	s.Truth("oncelog_raft_is_leader", "1 while this node leads and accepts events, else 0.", err == nil)
-	const refusing = "1 while this node's log accepts no events because it has yielded to a related log (fenced), or is still looking for such a log (starting), else 0."
+	const refusing = "1 while this node's log accepts no events because it has yielded to a related log (fenced), " +
+		"or is still looking for such a log (starting), else 0."
 	fenced := n.guard.IsFenced()
 	s.Truth("oncelog_cluster_refusing_events", refusing, fenced, "reason", "fenced")
-	s.Truth("oncelog_cluster_refusing_events", refusing, !fenced && hasLeader && n.guard.MayAccept(oncelog.ErrUnavailable) != nil, "reason", "starting")
+	starting := !fenced && hasLeader && n.guard.MayAccept(oncelog.ErrUnavailable) != nil
+	s.Truth("oncelog_cluster_refusing_events", refusing, starting, "reason", "starting")
 	s.Gauge("oncelog_raft_term", "The term that this node is in.", float64(n.group.CurrentTerm()))
-	s.Gauge("oncelog_raft_applied_index", "The last log entry that this node has applied.", float64(progress.Applied.Index))
-	s.Gauge("oncelog_store_events", "Events in this node's store, which is the id of the newest.", float64(progress.Unique))
-	s.Gauge("oncelog_store_retained_events", "Events that are neither removed by retention nor erased.", float64(progress.Retained))
+	s.Gauge("oncelog_raft_applied_index", "The last log entry that this node has applied.",
+		float64(progress.Applied.Index))
+	s.Gauge("oncelog_store_events", "Events in this node's store, which is the id of the newest.",
+		float64(progress.Unique))
+	s.Gauge("oncelog_store_retained_events", "Events that are neither removed by retention nor erased.",
+		float64(progress.Retained))
 	s.Gauge("oncelog_store_size_bytes", "Size of the store on disk.", metrics.OrNaN(store.Size()))
-	s.Truth("oncelog_erasure_pending", "1 while this node's files may still contain erased events, else 0.", n.eraser.IsPending())
-	s.Counter("oncelog_store_snapshots_received_total", "Full copies of the store that this node has received from a leader.", n.group.FSM.Restored())
+	s.Truth("oncelog_erasure_pending", "1 while this node's files may still contain erased events, else 0.",
+		n.eraser.IsPending())
+	s.Counter("oncelog_store_snapshots_received_total",
+		"Full copies of the store that this node has received from a leader.", n.group.FSM.Restored())
 	s.Gauge("oncelog_disk_free_bytes", "Free space on the disk of the data directory.", metrics.OrNaN(n.disk.Free()))
-	s.Gauge("oncelog_disk_reserve_bytes", "Free disk space below which this node accepts no events.", float64(n.config.DiskReserve))
-	s.End("oncelog_token_next_expiry_timestamp_seconds", "When the next token expires, in seconds since 1970; +Inf if there is none.",
+	s.Gauge("oncelog_disk_reserve_bytes", "Free disk space below which this node accepts no events.",
+		float64(n.config.DiskReserve))
+	s.End("oncelog_token_next_expiry_timestamp_seconds",
+		"When the next token expires, in seconds since 1970; +Inf if there is none.",
 		n.tokens.NextExpiry(time.Now()))
-	s.End("oncelog_api_certificate_expiry_timestamp_seconds", "When the certificate in api-cert-file expires, in seconds since 1970; +Inf if the node generates its own.",
+	s.End("oncelog_api_certificate_expiry_timestamp_seconds",
+		"When the certificate in api-cert-file expires, in seconds since 1970; +Inf if the node generates its own.",
 		n.credentials.CertificateExpires())
 }
 
@@ -55,28 +66,42 @@ func (n *Node) scrapeCluster(s metrics.Scrape) {
 		members[m.Status]++
 	}
 	for status, count := range members {
-		s.Gauge("oncelog_gossip_members", "Nodes that gossip knows, by status.", float64(count), "status", string(status))
+		s.Gauge("oncelog_gossip_members", "Nodes that gossip knows, by status.",
+			float64(count), "status", string(status))
 	}
 	// The first frame takes a moment after the start. Until then, there is nothing to report.
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	f, _ := n.monitor.Frame(ctx)
 	s.Gauge("oncelog_cluster_voters", "Nodes with a vote, as this node sees the cluster.", float64(f.Cluster.Voters))
-	s.Gauge("oncelog_cluster_failure_tolerance", "How many more voters may fail before writes stop, as this node sees the cluster.", float64(f.Cluster.FailureTolerance))
-	s.Truth("oncelog_cluster_second_log", "1 while another log accepts events that should be in this one, else 0.", f.Cluster.SecondLog != "")
-	s.Counter("oncelog_cluster_digest_mismatches_total", "How often another node had a different digest at the same log entry. Anything except 0 is a defect.", f.Differences)
+	s.Gauge("oncelog_cluster_failure_tolerance",
+		"How many more voters may fail before writes stop, as this node sees the cluster.",
+		float64(f.Cluster.FailureTolerance))
+	s.Truth("oncelog_cluster_second_log", "1 while another log accepts events that should be in this one, else 0.",
+		f.Cluster.SecondLog != "")
+	s.Counter("oncelog_cluster_digest_mismatches_total",
+		"How often another node had a different digest at the same log entry. Anything except 0 is a defect.",
+		f.Differences)
 	lag := make(map[string]uint64)
 	for _, m := range f.Cluster.Nodes {
 		lag[m.Name] = max(lag[m.Name], m.Lag) // a dead node and its successor have the same name
 	}
 	for name, entries := range lag {
-		s.Gauge("oncelog_cluster_lag_entries", "Committed log entries that a node has yet to apply, as this node sees the cluster.", float64(entries), "node", name)
+		s.Gauge("oncelog_cluster_lag_entries",
+			"Committed log entries that a node has yet to apply, as this node sees the cluster.",
+			float64(entries), "node", name)
 	}
 	for _, c := range n.consumers.Known(ctx) {
-		s.Gauge("oncelog_consumer_lag_events", "Events that a consumer still has to process, 1,000,000 at most.", float64(c.Lag), "consumer", c.Name)
-		s.End("oncelog_consumer_oldest_timestamp_seconds", "When the oldest event was stored that a consumer still has to process, in seconds since 1970; +Inf if there is none.", c.Oldest, "consumer", c.Name)
-		s.Gauge("oncelog_consumer_dead_letters", "Dead letters of a consumer: events that it stopped retrying.", float64(c.Dead), "consumer", c.Name)
-		s.Gauge("oncelog_consumer_failing_events", "Events that failed and that a consumer keeps retrying.", float64(c.Failing), "consumer", c.Name)
-		s.Truth("oncelog_consumer_blocked", "1 while a consumer hands out no events because it has too many dead letters, else 0.", c.Blocked != "", "consumer", c.Name)
+		s.Gauge("oncelog_consumer_lag_events", "Events that a consumer still has to process, 1,000,000 at most.",
+			float64(c.Lag), "consumer", c.Name)
+		s.End("oncelog_consumer_oldest_timestamp_seconds", "When the oldest event was stored that a consumer still "+
+			"has to process, in seconds since 1970; +Inf if there is none.", c.Oldest, "consumer", c.Name)
+		s.Gauge("oncelog_consumer_dead_letters", "Dead letters of a consumer: events that it stopped retrying.",
+			float64(c.Dead), "consumer", c.Name)
+		s.Gauge("oncelog_consumer_failing_events", "Events that failed and that a consumer keeps retrying.",
+			float64(c.Failing), "consumer", c.Name)
+		s.Truth("oncelog_consumer_blocked",
+			"1 while a consumer hands out no events because it has too many dead letters, else 0.",
+			c.Blocked != "", "consumer", c.Name)
 	}
 }

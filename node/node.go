@@ -106,7 +106,8 @@ func New(config Config) (*Node, error) {
 			return n, nil
 		}
 		err = errors.Join(err, n.unwind())
-		if !errors.Is(err, syscall.EADDRINUSE) && !errors.Is(err, ErrDirectoryInUse) || time.Since(n.started) > releaseTimeout {
+		inUse := errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, ErrDirectoryInUse)
+		if !inUse || time.Since(n.started) > releaseTimeout {
 			return nil, err
 		}
 		time.Sleep(releaseTimeout / 100)

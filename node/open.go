@@ -111,15 +111,19 @@ func (n *Node) startGossip() (err error) {
 
 // connectPeers opens the Raft port and creates the clients that call other nodes.
 func (n *Node) connectPeers() {
-	n.peerListener = transport.Listen(n.raftListener, n.raftAddr(), n.dir, n.credentials, n.config.Logger.With("component", "port"))
+	logger := n.config.Logger.With("component", "port")
+	n.peerListener = transport.Listen(n.raftListener, n.raftAddr(), n.dir, n.credentials, logger)
 	n.undo = append(n.undo, n.peerListener.Close)
-	n.dialer = &transport.Dialer{Dir: n.dir, Credentials: n.credentials, Gossip: n.gossip, Configuration: n.group.Members}
+	n.dialer = &transport.Dialer{
+		Dir: n.dir, Credentials: n.credentials, Gossip: n.gossip, Configuration: n.group.Members,
+	}
 	n.client = rpc.NewClient(n.dialer.DialCalls)
 	n.undo = append(n.undo, n.client.Close)
 	stranger := *n.dialer
 	stranger.AsStranger = true
 	n.guard = &membership.Guard{
-		Dir: n.dir, Group: n.group, Gossip: n.gossip, Dialer: &stranger, Addr: n.raftAddr(), URL: n.url(), Join: n.config.Join,
+		Dir: n.dir, Group: n.group, Gossip: n.gossip, Dialer: &stranger,
+		Addr: n.raftAddr(), URL: n.url(), Join: n.config.Join,
 		Client: n.client, Calls: n.peerListener, Started: time.Now(), Fail: n.fail, Logger: n.config.Logger,
 	}
 	n.cluster = &membership.Cluster{
@@ -137,7 +141,8 @@ func (n *Node) connectPeers() {
 func (n *Node) startRaft() error {
 	own, logger := n.dir.Identity(), n.config.Logger
 	err := n.group.Start(consensus.Config{
-		Cluster: func() uuid.UUID { return n.dir.Identity().ClusterID }, Timing: n.config.Timing, Regression: own.Regression,
+		Cluster: func() uuid.UUID { return n.dir.Identity().ClusterID },
+		Timing:  n.config.Timing, Regression: own.Regression,
 		Layer: transport.RaftLayer{Streams: n.peerListener.Raft, Dialer: n.dialer}, Streams: n.peerListener.Raft,
 		Addresses: n.dialer, Client: n.client, Dial: n.dialer.Dial, WrapLog: n.config.appends,
 	})
@@ -148,12 +153,15 @@ func (n *Node) startRaft() error {
 	n.clock.Own = n.config.Clock
 	n.sequencer = ingest.NewSequencer(n.commit)
 	n.sequencer.Far = n.group.FollowersFar
-	n.disk = &membership.DiskGuard{Reserve: uint64(n.config.DiskReserve), Free: n.group.Store.Free, Cluster: n.cluster, Logger: logger}
+	n.disk = &membership.DiskGuard{
+		Reserve: uint64(n.config.DiskReserve), Free: n.group.Store.Free, Cluster: n.cluster, Logger: logger,
+	}
 	if n.config.free != nil {
 		n.disk.Free = n.config.free
 	}
 	n.topics = &ingest.TopicLimit{Max: n.config.MaxTopics, Store: n.group.Store, Logger: logger}
-	n.proposer = ingest.NewProposer(raftfsm.SessionID{Node: own.NodeID, Run: own.Session()}, n.submit, n.leaderMoved, n.config.QueueBytes)
+	session := raftfsm.SessionID{Node: own.NodeID, Run: own.Session()}
+	n.proposer = ingest.NewProposer(session, n.submit, n.leaderMoved, n.config.QueueBytes)
 	n.proposer.OnAnswer, n.proposer.Renew = n.countAnswer, n.renewSession
 	n.tokens = tokens.NewRegistry(n.group, n.asCluster(), n.Cluster)
 	n.watchSchemas()
@@ -170,8 +178,10 @@ func (n *Node) startRaft() error {
 	}
 	n.consumers.Start()
 	n.monitor = monitor.New(monitor.Config{
-		Self: own.NodeID, Name: own.Name, Ask: n.askNodes, Cluster: n.clusterNow, Stats: n.briefStats, Stuck: n.consumers.Stuck,
-		LeaderChanged: n.leaderMoved, MembersChanged: n.gossip.Changed(), Outvoted: n.failOutvoted, OnNewLeader: n.metrics.LeaderChanged, Logger: logger,
+		Self: own.NodeID, Name: own.Name, Ask: n.askNodes,
+		Cluster: n.clusterNow, Stats: n.briefStats, Stuck: n.consumers.Stuck,
+		LeaderChanged: n.leaderMoved, MembersChanged: n.gossip.Changed(),
+		Outvoted: n.failOutvoted, OnNewLeader: n.metrics.LeaderChanged, Logger: logger,
 	})
 	return nil
 }

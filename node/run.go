@@ -180,14 +180,17 @@ func (n *Node) shutdown(ctx context.Context) error {
 		n.config.Logger.Warn("requests were cut off", "error", err)
 	}
 	if lost := n.proposer.Drain(drainPatience); lost > 0 {
-		n.config.Logger.Error("events that were answered with 202 may be lost: no majority has confirmed them before the stop", "events", lost)
+		n.config.Logger.Error("events that were answered with 202 may be lost: "+
+			"no majority has confirmed them before the stop", "events", lost)
 	}
 	// Don't use ctx here: the requests may have used up its time.
-	if terr := n.cluster.TransferTo(context.Background(), uuid.Nil); terr != nil && !errors.Is(terr, consensus.ErrNotLeader) {
+	terr := n.cluster.TransferTo(context.Background(), uuid.Nil)
+	if terr != nil && !errors.Is(terr, consensus.ErrNotLeader) {
 		n.config.Logger.Info("stopping as leader", "reason", terr)
 	}
 	watch := raftlog.StartWatchdog(closeTimeout, func() {
-		n.fail(fmt.Errorf("the disk hangs: the attempt to close the files in %s took more than %s", n.config.DataDir, closeTimeout))
+		n.fail(fmt.Errorf("the disk hangs: the attempt to close the files in %s took more than %s",
+			n.config.DataDir, closeTimeout))
 	})
 	defer watch.Stop()
 	n.stopBackground()

@@ -18,10 +18,12 @@ import (
 // newCallServer returns the server for calls from other nodes.
 func (n *Node) newCallServer() *rpc.Server {
 	return rpc.NewServer(map[rpc.Method]rpc.Handler{
-		rpc.MethodForward:    rpc.Handle(n.acceptForwarded),
-		rpc.MethodIndex:      rpc.Handle(n.group.ServeIndex),
-		rpc.MethodConfirm:    rpc.Handle(n.group.ServeTerm),
-		rpc.MethodStatus:     rpc.HandleJSON(func(context.Context, struct{}) (membership.Status, error) { return n.status(), nil }),
+		rpc.MethodForward: rpc.Handle(n.acceptForwarded),
+		rpc.MethodIndex:   rpc.Handle(n.group.ServeIndex),
+		rpc.MethodConfirm: rpc.Handle(n.group.ServeTerm),
+		rpc.MethodStatus: rpc.HandleJSON(func(context.Context, struct{}) (membership.Status, error) {
+			return n.status(), nil
+		}),
 		rpc.MethodPromise:    rpc.HandleJSON(n.cluster.ServePromise),
 		rpc.MethodTransfer:   rpc.HandleJSON(n.cluster.ServeTransfer),
 		rpc.MethodCommit:     rpc.Handle(n.group.ServeCommit),
@@ -74,7 +76,8 @@ func (n *Node) status() membership.Status {
 	if err := n.guard.Err(oncelog.ErrUnavailable); err != nil {
 		s.Problem = err.Error()
 	} else if own.Regression != nil {
-		s.Problem = fmt.Sprintf("its disk was reset to an older state: it can't vote until it has log entry %d again", own.Regression.Index)
+		s.Problem = fmt.Sprintf("its disk was reset to an older state: it can't vote until it has log entry %d again",
+			own.Regression.Index)
 	}
 	configuration := n.group.FSM.Configuration()
 	s.Members, s.Configured = membership.MemberIDs(configuration), membership.MemberIDs(n.group.Members())
@@ -110,6 +113,7 @@ func (n *Node) askNodes(ctx context.Context) map[uuid.UUID]membership.Status {
 func (n *Node) failOutvoted(entry uint64) {
 	n.fail(datadir.Outvoted(entry))
 	if err := n.dir.Update(func(s *datadir.Identity) { s.DiffersAt = entry }); err != nil {
-		n.config.Logger.Error("this node must not start with its data directory again, and could not write that down", "error", err)
+		n.config.Logger.Error("this node must not start with its data directory again, and could not write that down",
+			"error", err)
 	}
 }

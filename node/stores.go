@@ -36,7 +36,8 @@ func (n *Node) openStores() (err error) {
 	}
 	n.undo = append(n.undo, n.group.CloseStores)
 	if c := n.group.FSM.Cluster(); !own.Owns(c, n.group.Store.Applied().Index) {
-		return fmt.Errorf("%w: its store belongs to cluster %s and its %s says %s", ErrForeignDirectory, c, datadir.IdentityFile, own.ClusterID)
+		return fmt.Errorf("%w: its store belongs to cluster %s and its %s says %s",
+			ErrForeignDirectory, c, datadir.IdentityFile, own.ClusterID)
 	}
 	if err := membership.Recover(n.group, n.config.DataDir, n.dir); err != nil {
 		return err
@@ -49,7 +50,8 @@ func (n *Node) openStores() (err error) {
 func checkParts(dir string, cluster uuid.UUID) error {
 	for _, part := range []string{"store", raftlog.File} {
 		if _, err := os.Stat(filepath.Join(dir, part)); err != nil && cluster != uuid.Nil {
-			return fmt.Errorf("%w: the node belongs to cluster %s and has lost part of its data; start it again with an empty directory, and keep this one until the others have all events: %w",
+			return fmt.Errorf("%w: the node belongs to cluster %s and has lost part of its data; "+
+				"start it again with an empty directory, and keep this one until the others have all events: %w",
 				oncelog.ErrCorrupt, cluster, err)
 		}
 	}

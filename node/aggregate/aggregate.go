@@ -49,7 +49,9 @@ func NewRunner(s *store.Store) *Runner {
 // The error is that of use, an [oncelog.ErrInvalidQuery], an [oncelog.ErrTooManyGroups], an
 // [oncelog.ErrQueueFull] if other aggregations hold the memory, an error of
 // [store.Store.NewParallelScan] or its workers, or the reason why ctx ended.
-func (r *Runner) Run(ctx context.Context, a oncelog.Aggregation, use func(oncelog.Totals, iter.Seq[oncelog.Row]) error) error {
+func (r *Runner) Run(
+	ctx context.Context, a oncelog.Aggregation, use func(oncelog.Totals, iter.Seq[oncelog.Row]) error,
+) error {
 	result, err := query.NewResult(a)
 	if err != nil {
 		return err

@@ -57,8 +57,10 @@ func (e busyError) Error() string {
 func (s *share) grow(ctx context.Context, bytes int) error {
 	m, more := s.memory, int64(bytes-s.bytes)
 	if bytes > m.limit {
-		return fmt.Errorf("%w: the rows and distinct values need more than %d MiB; group by fewer fields, use a longer window, "+
-			"or aggregate a part of the events at a time, with since and until or with where", oncelog.ErrTooManyGroups, m.limit>>20)
+		return fmt.Errorf("%w: the rows and distinct values need more than %d MiB; "+
+			"group by fewer fields, use a longer window, "+
+			"or aggregate a part of the events at a time, with since and until or with where",
+			oncelog.ErrTooManyGroups, m.limit>>20)
 	}
 	if more <= 0 {
 		return nil

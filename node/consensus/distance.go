@@ -12,8 +12,8 @@ const (
 	// farTrip is the round trip to a follower that is far away. For nearer ones, a few large
 	// requests are faster than a pipeline of small ones.
 	farTrip = 10 * time.Millisecond
-	// keptTrips is how many heartbeats count, about five seconds of them with the default timeouts. Single ones can take long
-	// if a node is busy, so the fastest one determines the distance.
+	// keptTrips is how many heartbeats count, about five seconds of them with the default timeouts.
+	// Single ones can take long if a node is busy, so the fastest one determines the distance.
 	keptTrips = 32
 )
 

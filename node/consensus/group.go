@@ -184,7 +184,8 @@ func (g *Group) newRaft(c *raft.Config) (r *raft.Raft, err error) {
 	}
 	snapshots := raftfsm.NewSnapshots(g.Store)
 	snapshots.Hold = func(index uint64) func() {
-		free, _ := g.Store.Free() // 0 after an error: the log then keeps no extra entries, so the follower may need another copy
+		// After an error, free is 0. The log then keeps no extra entries, so the follower may need another copy.
+		free, _ := g.Store.Free()
 		return g.Truncation.Hold(index, int64(free/heldShare))
 	}
 	return raft.NewRaft(c, fsm, g.recent, g.Transport.terms, snapshots, g.Transport)
@@ -335,7 +336,8 @@ type watchedFSM struct {
 // to wait for its disk.
 func (f watchedFSM) ApplyBatch(logs []*raft.Log) []any {
 	watch := raftlog.StartWatchdog(raftlog.StallLimit, func() {
-		f.fail(fmt.Errorf("store %s: the disk hangs: the attempt to apply %d entries took more than %s", f.path, len(logs), raftlog.StallLimit))
+		f.fail(fmt.Errorf("store %s: the disk hangs: the attempt to apply %d entries took more than %s",
+			f.path, len(logs), raftlog.StallLimit))
 	})
 	defer watch.Stop()
 	defer f.advance()

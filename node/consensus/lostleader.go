@@ -88,7 +88,8 @@ func (g *Group) takeOver(ctx context.Context) {
 			if g.config.Streams.Connected(lost.Leader) {
 				why = oncelog.LeaderSilent
 			}
-			g.Logger.Info("the leader is lost: standing for election", "leader", lost.Leader.String(), "term", lost.Term,
+			g.Logger.Info("the leader is lost: standing for election",
+				"leader", lost.Leader.String(), "term", lost.Term,
 				"silent", g.Silence().Round(time.Millisecond).String())
 			g.Transport.startElection(ctx, Candidacy{Term: lost.Term + 1, Why: why})
 			return
@@ -107,7 +108,8 @@ func (g *Group) lostLeader() (lostLeader, bool) {
 	term := g.CurrentTerm()
 	leader, known, _ := g.Leader()
 	follows := known && leader != g.Self && g.State() == raft.Follower
-	return lostLeader{Leader: leader, Term: term}, follows && (!g.config.Streams.Connected(leader) || g.Silence() >= g.config.Timing.Heartbeat)
+	isLost := follows && (!g.config.Streams.Connected(leader) || g.Silence() >= g.config.Timing.Heartbeat)
+	return lostLeader{Leader: leader, Term: term}, isLost
 }
 
 // isBestCandidate asks the other voters, and reports whether this node should start an election.
@@ -149,7 +151,9 @@ func bestCandidate(reports map[uuid.UUID]lossReport, voters int) (best uuid.UUID
 			continue
 		}
 		b := reports[best]
-		if agreed++; agreed == 1 || cmp.Or(cmp.Compare(r.Term, b.Term), cmp.Compare(r.Index, b.Index), bytes.Compare(best[:], id[:])) > 0 {
+		// The lowest id breaks a tie, so that all nodes choose the same candidate.
+		order := cmp.Or(cmp.Compare(r.Term, b.Term), cmp.Compare(r.Index, b.Index), bytes.Compare(best[:], id[:]))
+		if agreed++; agreed == 1 || order > 0 {
 			best = id
 		}
 	}
@@ -171,7 +175,12 @@ func (g *Group) ServeLostLeader(ctx context.Context, body []byte) rpc.Reply {
 func (g *Group) report(ctx context.Context, lost lostLeader) lossReport {
 	leader, known, _ := g.Leader()
 	replaced := known && leader != lost.Leader || g.CurrentTerm() != lost.Term
-	if replaced || g.Silence() < g.config.Timing.Heartbeat && (g.config.Streams.Connected(lost.Leader) || !g.processEnded(ctx, lost.Leader)) {
+	if replaced {
+		return lossReport{}
+	}
+	// A leader that was heard recently is only lost if its process has ended.
+	heard := g.Silence() < g.config.Timing.Heartbeat
+	if heard && (g.config.Streams.Connected(lost.Leader) || !g.processEnded(ctx, lost.Leader)) {
 		return lossReport{}
 	}
 	last, err := g.Log.LastEntry()

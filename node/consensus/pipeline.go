@@ -71,7 +71,9 @@ func (t *raftTransport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAd
 
 // AppendEntries implements raft.AppendPipeline. It also sends the entries that Raft has left out,
 // and ends request with them, so that Raft continues there.
-func (p *pipeline) AppendEntries(request *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) (future raft.AppendFuture, err error) {
+func (p *pipeline) AppendEntries(
+	request *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse,
+) (future raft.AppendFuture, err error) {
 	end := p.transport.group.LastIndex()
 	for part := *request; ; {
 		sent := part // the future keeps a pointer to the request, so each part needs its own

@@ -152,7 +152,8 @@ func (g *Group) confirm(term uint64) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: term %d is confirmed by %d of %d voters only: %w", oncelog.ErrUnavailable, term, confirmed, len(voters), last)
+	return fmt.Errorf("%w: term %d is confirmed by %d of %d voters only: %w",
+		oncelog.ErrUnavailable, term, confirmed, len(voters), last)
 }
 
 // confirmWith returns nil if a voter is in this term. This node doesn't need to ask itself.
@@ -293,7 +294,8 @@ func (b *batcher) run() {
 		r.index, r.err = b.ask()
 		if r.err == nil {
 			if invariant.Enabled && r.index < b.last {
-				panic(fmt.Sprintf("read index %d after %d: a read could miss what an earlier one returned", r.index, b.last))
+				panic(fmt.Sprintf("read index %d after %d: a read could miss what an earlier one returned",
+					r.index, b.last))
 			}
 			b.last = r.index
 		}
@@ -365,13 +367,17 @@ const maxCommitPause = 16 * time.Millisecond
 func (g *Group) learnCommit(index, term uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), RoundTimeout)
 	defer cancel()
-	for pause := time.Millisecond; term > 0 && g.CommitIndex() < index && g.CurrentTerm() <= term; pause = min(2*pause, maxCommitPause) {
+	isNews := func() bool { return g.CommitIndex() < index && g.CurrentTerm() <= term }
+	for pause := time.Millisecond; term > 0 && isNews(); pause = min(2*pause, maxCommitPause) {
 		address, leader := g.LeaderWithID()
 		if leader != "" && g.CurrentTerm() == term && g.LastIndex() >= index {
-			g.Transport.handle(ctx, raft.RPC{RespChan: make(chan raft.RPCResponse, 1), Command: &raft.AppendEntriesRequest{
-				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: []byte(address)},
-				Term:      term, PrevLogEntry: index, PrevLogTerm: term, LeaderCommitIndex: index,
-			}}, term)
+			request := &raft.AppendEntriesRequest{
+				RPCHeader: raft.RPCHeader{
+					ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: []byte(address),
+				},
+				Term: term, PrevLogEntry: index, PrevLogTerm: term, LeaderCommitIndex: index,
+			}
+			g.Transport.handle(ctx, raft.RPC{RespChan: make(chan raft.RPCResponse, 1), Command: request}, term)
 			return
 		}
 		select {

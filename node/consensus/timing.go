@@ -49,13 +49,14 @@ const (
 
 // Timing returns the profile's timeouts, or an error that lists the valid profiles.
 func (p RaftProfile) Timing() (Timing, error) {
+	const ms = time.Millisecond
 	switch p {
 	case RaftFast:
-		return Timing{Heartbeat: 200 * time.Millisecond, Election: 300 * time.Millisecond, Lease: 150 * time.Millisecond}, nil
+		return Timing{Heartbeat: 200 * ms, Election: 300 * ms, Lease: 150 * ms}, nil
 	case RaftDefault:
-		return Timing{Heartbeat: 500 * time.Millisecond, Election: 750 * time.Millisecond, Lease: 400 * time.Millisecond}, nil
+		return Timing{Heartbeat: 500 * ms, Election: 750 * ms, Lease: 400 * ms}, nil
 	case RaftSlow:
-		return Timing{Heartbeat: 2 * time.Second, Election: 3 * time.Second, Lease: 1500 * time.Millisecond}, nil
+		return Timing{Heartbeat: 2000 * ms, Election: 3000 * ms, Lease: 1500 * ms}, nil
 	default:
 		return Timing{}, fmt.Errorf("raft profile %q: must be %s, %s or %s", p, RaftFast, RaftDefault, RaftSlow)
 	}
@@ -67,13 +68,16 @@ func (t Timing) Check() error {
 	case t.Heartbeat < minHeartbeat:
 		return fmt.Errorf("heartbeat time-out of %s: must be at least %s", t.Heartbeat, minHeartbeat)
 	case t.Election < t.Heartbeat:
-		return fmt.Errorf("election time-out of %s: must be at least the heartbeat time-out, %s", t.Election, t.Heartbeat)
+		return fmt.Errorf("election time-out of %s: must be at least the heartbeat time-out, %s",
+			t.Election, t.Heartbeat)
 	case t.Election > maxElection:
 		return fmt.Errorf("election time-out of %s: must be at most %s", t.Election, maxElection)
 	case t.Lease < t.Heartbeat/2:
-		return fmt.Errorf("leader lease of %s: must be at least half of the heartbeat time-out, %s: the leader would step down between two heartbeats", t.Lease, t.Heartbeat)
+		return fmt.Errorf("leader lease of %s: must be at least half of the heartbeat time-out, %s: "+
+			"the leader would step down between two heartbeats", t.Lease, t.Heartbeat)
 	case t.Lease > t.Heartbeat:
-		return fmt.Errorf("leader lease of %s: must be at most the heartbeat time-out, %s: there would be two leaders for a while", t.Lease, t.Heartbeat)
+		return fmt.Errorf("leader lease of %s: must be at most the heartbeat time-out, %s: "+
+			"there would be two leaders for a while", t.Lease, t.Heartbeat)
 	}
 	return nil
 }

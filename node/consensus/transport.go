@@ -136,7 +136,10 @@ func (t *raftTransport) handle(ctx context.Context, rpc raft.RPC, term uint64) {
 			t.refuse(rpc, &raft.AppendEntriesResponse{Term: term}, err)
 			return
 		}
-		if t.group.Writes.Wait() != nil || request.Term >= term && t.group.Log.Conflicts(request.Term, request.Entries) {
+		if t.group.Writes.Wait() != nil {
+			return // a write has failed, so the node is stopping
+		}
+		if request.Term >= term && t.group.Log.Conflicts(request.Term, request.Entries) {
 			return
 		}
 		// Limit the commit index to the last entry of this request. After that, this node's log may
@@ -192,7 +195,8 @@ func (t *raftTransport) skipSnapshot(rpc raft.RPC, request *raft.InstallSnapshot
 	if !held && err == nil {
 		return false
 	}
-	t.group.Logger.Info("a snapshot from the leader is not needed", "index", request.LastLogIndex, "term", request.LastLogTerm, "error", err)
+	t.group.Logger.Info("a snapshot from the leader is not needed",
+		"index", request.LastLogIndex, "term", request.LastLogTerm, "error", err)
 	t.tasks.start(func() {
 		// After an ErrTruncated, the leader retries with a newer snapshot, because it always sends
 		// the current state of its store.
@@ -215,7 +219,8 @@ func (t *raftTransport) startElection(ctx context.Context, c Candidacy) {
 		return
 	}
 	t.candidacy.Store(&c)
-	t.toRaft(ctx, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header}, RespChan: make(chan raft.RPCResponse, 1)})
+	request := &raft.TimeoutNowRequest{RPCHeader: header}
+	t.toRaft(ctx, raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)})
 }
 
 // minDialFailure is the shortest time after which a dial can fail, because the dialer keeps trying
@@ -248,7 +253,9 @@ const (
 // Raft sends maxAppendEntries at a time. The leader may add entries just as fast, so a distant
 // follower that is behind might never catch up, and a new leader that needs it for a majority would
 // have to wait. So AppendEntries adds small entries to a full request. Raft continues after them.
-func (t *raftTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
+func (t *raftTransport) AppendEntries(
+	id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
+) error {
 	for n := len(request.Entries); n > 0 && n%maxAppendEntries == 0 && n < catchUpEntries; n = len(request.Entries) {
 		next, err := t.group.following(*request)
 		if err != nil || len(next.Entries) == 0 || size(request)+size(&next) > catchUpBytes {
@@ -272,7 +279,9 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, r
 
 // acknowledged is called with each response that has arrived, before Raft gets it. Raft may then
 // commit the entries immediately, so acknowledged waits until this node also has them on disk.
-func (t *raftTransport) acknowledged(id raft.ServerID, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
+func (t *raftTransport) acknowledged(
+	id raft.ServerID, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
+) error {
 	if len(request.Entries) == 0 {
 		return nil
 	}
@@ -284,7 +293,9 @@ func (t *raftTransport) acknowledged(id raft.ServerID, request *raft.AppendEntri
 }
 
 // RequestVote implements raft.Transport.
-func (t *raftTransport) RequestVote(id raft.ServerID, to raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse) error {
+func (t *raftTransport) RequestVote(
+	id raft.ServerID, to raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse,
+) error {
 	if err := t.mayStand(); err != nil {
 		return err
 	}
@@ -292,7 +303,9 @@ func (t *raftTransport) RequestVote(id raft.ServerID, to raft.ServerAddress, req
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (t *raftTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse) error {
+func (t *raftTransport) RequestPreVote(
+	id raft.ServerID, to raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse,
+) error {
 	if err := t.mayStand(); err != nil {
 		return err
 	}
@@ -300,7 +313,9 @@ func (t *raftTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, 
 }
 
 // TimeoutNow implements raft.Transport.
-func (t *raftTransport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, request *raft.TimeoutNowRequest, response *raft.TimeoutNowResponse) error {
+func (t *raftTransport) TimeoutNow(
+	id raft.ServerID, to raft.ServerAddress, request *raft.TimeoutNowRequest, response *raft.TimeoutNowResponse,
+) error {
 	return t.retry(func() error { return t.NetworkTransport.TimeoutNow(id, to, request, response) })
 }
 
@@ -336,9 +351,13 @@ func (t *raftTransport) delay(ctx context.Context, rpc raft.RPC, request *raft.A
 		case <-changed:
 		case <-timeout.C:
 			last, err := t.group.Log.LastIndex()
-			t.group.Logger.Warn("the store does not keep up with the log: the leader has to wait", "index", last, "error", err)
+			t.group.Logger.Warn("the store does not keep up with the log: the leader has to wait",
+				"index", last, "error", err)
 			// After this response, the leader resends the entries, possibly with one more in front.
-			respond(rpc, &raft.AppendEntriesResponse{RPCHeader: header, Term: request.Term, LastLog: last, NoRetryBackoff: true}, err)
+			retry := &raft.AppendEntriesResponse{
+				RPCHeader: header, Term: request.Term, LastLog: last, NoRetryBackoff: true,
+			}
+			respond(rpc, retry, err)
 			return
 		case <-ctx.Done():
 			return
@@ -396,7 +415,8 @@ func (t *raftTransport) watchSnapshot(ctx context.Context, r *snapshotReader, le
 		checks++
 		waited := time.Duration(checks) * patience / silenceChecks
 		if waited >= transportTimeout || waited >= patience && t.silence() >= patience {
-			t.group.Logger.Warn("the leader sends no more of its snapshot: giving it up", "leader", string(leader), "waited", waited.String())
+			t.group.Logger.Warn("the leader sends no more of its snapshot: giving it up",
+				"leader", string(leader), "waited", waited.String())
 			t.hangUp(leader)
 			return
 		}

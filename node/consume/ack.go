@@ -103,7 +103,9 @@ func newAck(c *consumer.Consumer, a *oncelog.Ack) *consumer.Ack {
 
 // progressOfLanes does the work of [Keeper.progress] for a claim of lanes. The claim doesn't list
 // its events, so progressOfLanes reads them from the log again.
-func (k *Keeper) progressOfLanes(ctx context.Context, c *consumer.Consumer, claim *consumer.Claim, a *oncelog.Ack, pointer string) (progress, error) {
+func (k *Keeper) progressOfLanes(
+	ctx context.Context, c *consumer.Consumer, claim *consumer.Claim, a *oncelog.Ack, pointer string,
+) (progress, error) {
 	lanes, gone, err := k.claimed(ctx, c, claim, a)
 	if err != nil {
 		return progress{}, err
@@ -124,7 +126,8 @@ func (k *Keeper) progressOfLanes(ctx context.Context, c *consumer.Consumer, clai
 		if fault >= 0 && sameEvents {
 			return progress{}, &oncelog.ValidationError{What: "acknowledgment", Fields: []oncelog.FieldError{{
 				Pointer: fmt.Sprintf("%s/failed/%d/id", pointer, fault),
-				Detail:  fmt.Sprintf("must be the first event of its lane that is not done: event %d is before it", ids[len(ids)-open]),
+				Detail: fmt.Sprintf("must be the first event of its lane that is not done: event %d is before it",
+					ids[len(ids)-open]),
 			}}}
 		}
 		if fault >= 0 {
@@ -145,14 +148,15 @@ func (k *Keeper) progressOfLanes(ctx context.Context, c *consumer.Consumer, clai
 // checkIDs returns the errors for events that aren't in the claim.
 func checkIDs(a *oncelog.Ack, through uint64, pointer string) (faults []oncelog.FieldError) {
 	detail := fmt.Sprintf("must be an event of the claim, whose last one is %d", through)
+	outside := func(pointer string) { faults = append(faults, oncelog.FieldError{Pointer: pointer, Detail: detail}) }
 	for i, id := range a.Events {
 		if id == 0 || id > through {
-			faults = append(faults, oncelog.FieldError{Pointer: fmt.Sprintf("%s/events/%d", pointer, i), Detail: detail})
+			outside(fmt.Sprintf("%s/events/%d", pointer, i))
 		}
 	}
 	for i, f := range a.Failed {
 		if f.ID > through {
-			faults = append(faults, oncelog.FieldError{Pointer: fmt.Sprintf("%s/failed/%d/id", pointer, i), Detail: detail})
+			outside(fmt.Sprintf("%s/failed/%d/id", pointer, i))
 		}
 	}
 	return faults
@@ -161,7 +165,9 @@ func checkIDs(a *oncelog.Ack, through uint64, pointer string) (faults []oncelog.
 // claimed returns the unsettled events of a claim, grouped by lane. gone contains the events of the
 // ack that the consumer no longer selects, because they were removed or erased, or because the
 // consumer's topics have changed.
-func (k *Keeper) claimed(ctx context.Context, c *consumer.Consumer, claim *consumer.Claim, a *oncelog.Ack) (lanes [][]uint64, gone map[uint64]bool, err error) {
+func (k *Keeper) claimed(
+	ctx context.Context, c *consumer.Consumer, claim *consumer.Claim, a *oncelog.Ack,
+) (lanes [][]uint64, gone map[uint64]bool, err error) {
 	after := claim.Through
 	for _, lane := range c.Lanes {
 		if lane.Claim == claim.Number {

@@ -173,7 +173,8 @@ func (k *Keeper) propose(ctx context.Context, name string, operations ...raftfsm
 	case errors.Is(err, consumer.ErrFixed):
 		return 0, fmt.Errorf("%w: %w; create a consumer with another name", oncelog.ErrFixed, err)
 	case errors.Is(err, consumer.ErrTooMany):
-		return 0, &oncelog.ValidationError{Fields: []oncelog.FieldError{{Detail: err.Error() + ": remove one that nobody needs"}}, What: "consumer"}
+		fault := oncelog.FieldError{Detail: err.Error() + ": remove one that nobody needs"}
+		return 0, &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "consumer"}
 	}
 	return result, err
 }
@@ -232,7 +233,9 @@ func (k *Keeper) ConsumerSettings(ctx context.Context, name string) (s oncelog.C
 }
 
 // PutConsumer creates or changes a consumer.
-func (k *Keeper) PutConsumer(ctx context.Context, name string, s oncelog.ConsumerSettings) (oncelog.Consumer, bool, error) {
+func (k *Keeper) PutConsumer(
+	ctx context.Context, name string, s oncelog.ConsumerSettings,
+) (oncelog.Consumer, bool, error) {
 	if err := cmp.Or(oncelog.CheckConsumerName(name), s.Validate()); err != nil {
 		return oncelog.Consumer{}, false, err
 	}
@@ -250,12 +253,13 @@ func (k *Keeper) PutConsumer(ctx context.Context, name string, s oncelog.Consume
 	} else if s.After, whole, err = k.start(ctx, s.After, s.Topics); err != nil {
 		return oncelog.Consumer{}, false, err
 	}
-	created, err := k.propose(ctx, name, raftfsm.NewPutConsumer(consumer.Put{Name: name, Settings: s, Whole: whole, Tracks: tracks}))
+	put := consumer.Put{Name: name, Settings: s, Whole: whole, Tracks: tracks}
+	created, err := k.propose(ctx, name, raftfsm.NewPutConsumer(put))
 	if err != nil {
 		return oncelog.Consumer{}, false, err
 	}
-	put, err := k.Consumer(ctx, name)
-	return put, created == 1, err
+	shown, err := k.Consumer(ctx, name)
+	return shown, created == 1, err
 }
 
 // tracks reports whether a consumer should start tracking failing events. This isn't possible while
@@ -271,7 +275,8 @@ func (k *Keeper) tracks(ctx context.Context, isNew bool, attempts int) (bool, er
 	case err == nil:
 		return true, nil
 	case attempts == oncelog.NoLimit:
-		return false, fmt.Errorf("%w, so events can't be retried without a limit yet: retry later, or set max_attempts", err)
+		return false, fmt.Errorf("%w, so events can't be retried without a limit yet: retry later, or set max_attempts",
+			err)
 	case attempts == 0 && errors.Is(err, gate.ErrUnheard):
 		return false, fmt.Errorf("%w, so events may need a limit of attempts: retry, or set max_attempts", err)
 	}
@@ -281,7 +286,9 @@ func (k *Keeper) tracks(ctx context.Context, isNew bool, attempts int) (bool, er
 // start converts the requested start of a consumer into a position. 0 requests the first stored
 // event of the topics, and Newest the last one. start also returns whole, the first position from
 // which no event may be missing. This node must have caught up.
-func (k *Keeper) start(ctx context.Context, after uint64, topics oncelog.TopicPatterns) (position, whole uint64, err error) {
+func (k *Keeper) start(
+	ctx context.Context, after uint64, topics oncelog.TopicPatterns,
+) (position, whole uint64, err error) {
 	last := k.Store.LastID()
 	switch {
 	case after == oncelog.Newest:
@@ -326,7 +333,8 @@ func queryOf(s *oncelog.ConsumerSettings, after uint64) oncelog.Query {
 
 // RemoveConsumer removes a consumer with its claims and dead letters.
 func (k *Keeper) RemoveConsumer(ctx context.Context, name string) error {
-	if _, _, err := k.find(ctx, name, false); err != nil { // the log doesn't accept names that are invalid for a consumer
+	// The log doesn't accept names that are invalid for a consumer.
+	if _, _, err := k.find(ctx, name, false); err != nil {
 		return err
 	}
 	_, err := k.propose(ctx, name, raftfsm.NewDeleteConsumer(consumer.Delete{Name: name}))
@@ -343,7 +351,8 @@ func (k *Keeper) SeekConsumer(ctx context.Context, name string, after uint64) (o
 	if err != nil {
 		return oncelog.Consumer{}, err
 	}
-	if _, err := k.propose(ctx, name, raftfsm.NewSeekConsumer(consumer.Seek{Name: name, After: after, Whole: whole})); err != nil {
+	seek := consumer.Seek{Name: name, After: after, Whole: whole}
+	if _, err := k.propose(ctx, name, raftfsm.NewSeekConsumer(seek)); err != nil {
 		return oncelog.Consumer{}, err
 	}
 	return k.Consumer(ctx, name)
@@ -387,12 +396,14 @@ func (k *Keeper) RemoveDeadLetter(ctx context.Context, name string, id uint64) e
 	}
 	removed := uint64(0)
 	if id > 0 && id < math.MaxUint64 {
-		if removed, err = k.propose(ctx, name, raftfsm.NewDeleteConsumer(consumer.Delete{Name: name, Letter: id})); err != nil {
+		letter := consumer.Delete{Name: name, Letter: id}
+		if removed, err = k.propose(ctx, name, raftfsm.NewDeleteConsumer(letter)); err != nil {
 			return err
 		}
 	}
 	if removed == 0 {
-		return fmt.Errorf("%w: event %d isn't a dead letter of the consumer %q, and doesn't fail there", oncelog.ErrNotFound, id, name)
+		return fmt.Errorf("%w: event %d isn't a dead letter of the consumer %q, and doesn't fail there",
+			oncelog.ErrNotFound, id, name)
 	}
 	return nil
 }

@@ -163,8 +163,10 @@ func (k *Keeper) measureAll() (none any, err error) {
 // position, but aren't done.
 func (k *Keeper) show(c *consumer.Consumer, m measured) oncelog.Consumer {
 	shown := oncelog.Consumer{
-		Name: c.Name, ConsumerSettings: c.Settings, Done: m.done, Lag: min(m.lag+uint64(c.Aside()), oncelog.MaxLag), Oldest: m.oldest,
-		Dead: len(c.Dead), Failing: len(c.Failing), Asked: k.askedAt(c.Name), Selection: selectionText(&c.Settings), Origin: k.origin(),
+		Name: c.Name, ConsumerSettings: c.Settings, Done: m.done,
+		Lag: min(m.lag+uint64(c.Aside()), oncelog.MaxLag), Oldest: m.oldest,
+		Dead: len(c.Dead), Failing: len(c.Failing), Asked: k.askedAt(c.Name),
+		Selection: selectionText(&c.Settings), Origin: k.origin(),
 	}
 	if f := c.FirstAside(); f != nil {
 		shown.Done = min(shown.Done, f.ID-1)

@@ -51,7 +51,8 @@ func (k *sorter) lane(r *oncelog.Record) int {
 // valueAt returns the value at a pointer in a payload: the text of a string, or a number or literal
 // as written. It returns "" for a missing value, an object or an array.
 func valueAt(payload []byte, pointer []string) string {
-	d := jsontext.NewDecoder(bytes.NewBuffer(payload), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	d := jsontext.NewDecoder(bytes.NewBuffer(payload),
+		jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	for _, part := range pointer {
 		if !enter(d, part) {
 			return ""

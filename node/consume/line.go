@@ -107,7 +107,7 @@ func (k *Keeper) awaitEvent(ctx context.Context, s *oncelog.ConsumerSettings, af
 			return err
 		}
 		q.Limit = 1
-		for range k.Store.Events(ctx, q) { //nolint:errcheck // The next attempt meets an error again, and knows what it means.
+		for range k.Store.Events(ctx, q) { //nolint:errcheck // The next attempt handles the same error.
 			return nil
 		}
 		after = last

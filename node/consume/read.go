@@ -17,7 +17,9 @@ func (k *Keeper) soon() time.Time { return time.Now().Add(k.readTime) }
 
 // read is [store.Store.Read] up to the event last, and until a time, or without a limit if that is
 // zero. If q.Whole is 0, it skips the events that retention removes in the meantime.
-func (k *Keeper) read(ctx context.Context, until time.Time, q oncelog.Query, last uint64, visit func(oncelog.Record) (more bool)) (reached uint64, err error) {
+func (k *Keeper) read(
+	ctx context.Context, until time.Time, q oncelog.Query, last uint64, visit func(oncelog.Record) (more bool),
+) (reached uint64, err error) {
 	q.Before = last + 1
 	isOver := func() bool { return !until.IsZero() && !time.Now().Before(until) }
 	for {

@@ -23,7 +23,9 @@ func laneOf(id uint64) int { return oncelog.MaxLanes + int(id%(1<<30)) }
 // offerRedeliveries offers individual events: events that were set aside and whose pause has ended,
 // or dead letters if the request asks for them.
 func (k *Keeper) offerRedeliveries(ctx context.Context, c *consumer.Consumer, d demand) (o offer, err error) {
-	o.redeliveries = &consumer.Take{Name: c.Name, Member: d.member, Selection: consumer.SelectionOf(&c.Settings), Dead: d.dead}
+	o.redeliveries = &consumer.Take{
+		Name: c.Name, Member: d.member, Selection: consumer.SelectionOf(&c.Settings), Dead: d.dead,
+	}
 	if c.IsBlocked() && !d.dead {
 		return o, nil
 	}
@@ -37,7 +39,8 @@ func (k *Keeper) offerRedeliveries(ctx context.Context, c *consumer.Consumer, d 
 	}
 	candidates, selected := k.due(c), &c.Settings
 	if d.dead {
-		candidates, selected = k.deadAfter(c, d.after), new(oncelog.ConsumerSettings) // the consumer may have had other topics
+		// The consumer may have had other topics.
+		candidates, selected = k.deadAfter(c, d.after), new(oncelog.ConsumerSettings)
 	}
 	size := 0
 	for _, next := range candidates {
@@ -62,7 +65,8 @@ func (k *Keeper) offerRedeliveries(ctx context.Context, c *consumer.Consumer, d 
 			}
 			attempts = letter.Attempts
 		}
-		o.redeliveries.Redeliveries = append(o.redeliveries.Redeliveries, consumer.Redelivery{ID: next.ID, Attempts: attempts})
+		again := consumer.Redelivery{ID: next.ID, Attempts: attempts}
+		o.redeliveries.Redeliveries = append(o.redeliveries.Redeliveries, again)
 		o.redeliveries.Through = next.ID
 		o.events = append(o.events, oncelog.Delivery{Record: record, Lane: laneOf(next.ID), Attempt: int(attempts) + 1})
 		size += sizeOf(&record)
@@ -99,7 +103,9 @@ func (k *Keeper) deadAfter(c *consumer.Consumer, after uint64) (dead []consumer.
 }
 
 // event returns one event, unless retention has removed it or the settings don't select it.
-func (k *Keeper) event(ctx context.Context, s *oncelog.ConsumerSettings, id uint64) (r oncelog.Record, found bool, err error) {
+func (k *Keeper) event(
+	ctx context.Context, s *oncelog.ConsumerSettings, id uint64,
+) (r oncelog.Record, found bool, err error) {
 	q := queryOf(s, id-1)
 	q.Before = id + 1
 	for r, err := range k.Store.Events(ctx, q) {
@@ -130,7 +136,9 @@ func (k *Keeper) progressOfRedeliveries(c *consumer.Consumer, claim *consumer.Cl
 }
 
 // describe adds the events that keep failing to a consumer.
-func (k *Keeper) describe(ctx context.Context, shown *oncelog.Consumer, c *consumer.Consumer, waiting map[uint64]uint64) error {
+func (k *Keeper) describe(
+	ctx context.Context, shown *oncelog.Consumer, c *consumer.Consumer, waiting map[uint64]uint64,
+) error {
 	now := k.now()
 	for _, f := range c.Failing[:min(len(c.Failing), oncelog.MaxFailures)] {
 		known, _, err := k.FSM.Failing(c.Name, f.ID)
@@ -147,7 +155,8 @@ func (k *Keeper) describe(ctx context.Context, shown *oncelog.Consumer, c *consu
 		}
 		shown.Failures = append(shown.Failures, oncelog.FailingEvent{
 			ID: f.ID, Topic: record.Topic, EventID: record.EventID, Attempts: int(f.Attempts), Waiting: waiting[f.ID],
-			Reason: known.Reason, FailedAt: time.Unix(0, known.At).UTC(), Left: time.Duration(max(wait, now)-now) * time.Millisecond,
+			Reason: known.Reason, FailedAt: time.Unix(0, known.At).UTC(),
+			Left: time.Duration(max(wait, now)-now) * time.Millisecond,
 		})
 	}
 	return nil

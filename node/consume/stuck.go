@@ -29,7 +29,8 @@ type failure struct {
 // long ones, the last failure is old enough, and with short ones, the event's age keeps many quick
 // attempts from counting.
 func (f *failure) isStuck(now time.Time) bool {
-	return f.id != 0 && now.Sub(f.storedAt) >= stuckAfter && (f.attempts >= stuckAttempts || now.Sub(f.failedAt) >= stuckAfter)
+	isOld := f.id != 0 && now.Sub(f.storedAt) >= stuckAfter
+	return isOld && (f.attempts >= stuckAttempts || now.Sub(f.failedAt) >= stuckAfter)
 }
 
 // worstFailure returns the event of a consumer that has failed most often, or the zero failure.
@@ -43,7 +44,8 @@ func (k *Keeper) worstFailure(ctx context.Context, c *consumer.Consumer) (failur
 		return failure{}, err
 	}
 	r, _, err := k.event(ctx, new(oncelog.ConsumerSettings), worst.ID)
-	return failure{id: worst.ID, attempts: worst.Attempts, storedAt: r.ProcessedAt, failedAt: time.Unix(0, last.At)}, err
+	failedAt := time.Unix(0, last.At)
+	return failure{id: worst.ID, attempts: worst.Attempts, storedAt: r.ProcessedAt, failedAt: failedAt}, err
 }
 
 // heldLanes returns, for each lane that waits for a failing event, the position of that event.
@@ -60,7 +62,8 @@ func heldLanes(c *consumer.Consumer) map[int]uint64 {
 // Stuck returns the consumers that are stuck or blocked, as far as this node knows. It never waits,
 // and counts events only while some consumer has failing events or is blocked.
 func (k *Keeper) Stuck() []oncelog.Consumer {
-	if !slices.ContainsFunc(k.FSM.Consumers().All(), func(c *consumer.Consumer) bool { return len(c.Failing) > 0 || c.IsBlocked() }) {
+	mayBeStuck := func(c *consumer.Consumer) bool { return len(c.Failing) > 0 || c.IsBlocked() }
+	if !slices.ContainsFunc(k.FSM.Consumers().All(), mayBeStuck) {
 		return nil
 	}
 	k.measuring.DoChan("", k.measureAll) // for the next call

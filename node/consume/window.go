@@ -44,7 +44,9 @@ type reading struct{ selection, removed, erased, whole uint64 }
 // scan calls visit with a consumer's events after a position, in log order, until visit returns
 // false, the event last has been processed, or the time is up. It returns the position that it has
 // reached. removed is the number of events that retention has removed.
-func (k *Keeper) scan(ctx context.Context, c *consumer.Consumer, removed, after, last uint64, visit func(*oncelog.Delivery) (more bool)) (reached uint64, err error) {
+func (k *Keeper) scan(
+	ctx context.Context, c *consumer.Consumer, removed, after, last uint64, visit func(*oncelog.Delivery) (more bool),
+) (reached uint64, err error) {
 	w := k.windowOf(c.Name)
 	next := window{read: reading{consumer.SelectionOf(&c.Settings), removed, k.Store.Erased().Len(), c.Whole}}
 	if after, more := k.look(w, &next, after, visit); !more {
@@ -89,7 +91,9 @@ func (k *Keeper) scan(ctx context.Context, c *consumer.Consumer, removed, after,
 
 // look calls visit with the events in the window after a position. It returns the position that it
 // has reached, and records it in next.to.
-func (k *Keeper) look(w, next *window, after uint64, visit func(*oncelog.Delivery) (more bool)) (reached uint64, more bool) {
+func (k *Keeper) look(
+	w, next *window, after uint64, visit func(*oncelog.Delivery) (more bool),
+) (reached uint64, more bool) {
 	k.mu.Lock()
 	events, to := w.events, w.to
 	covers := w.read == next.read && w.from <= after && after < to
@@ -97,7 +101,9 @@ func (k *Keeper) look(w, next *window, after uint64, visit func(*oncelog.Deliver
 	if !covers {
 		return after, true
 	}
-	begin, _ := slices.BinarySearchFunc(events, after+1, func(e *oncelog.Delivery, id uint64) int { return cmp.Compare(e.ID, id) })
+	begin, _ := slices.BinarySearchFunc(events, after+1, func(e *oncelog.Delivery, id uint64) int {
+		return cmp.Compare(e.ID, id)
+	})
 	for i := begin; i < len(events); i++ {
 		if !visit(events[i]) {
 			return events[i].ID, false

@@ -105,7 +105,8 @@ func checkContents(dir string) error {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	if isAbsent(filepath.Join(dir, IdentityFile)) && len(names) > 0 {
-		return fmt.Errorf("%w: %s is not empty and has no %s, but %s; choose an empty directory", ErrForeign, dir, IdentityFile, listed(names))
+		return fmt.Errorf("%w: %s is not empty and has no %s, but %s; choose an empty directory",
+			ErrForeign, dir, IdentityFile, listed(names))
 	}
 	return nil
 }
@@ -239,7 +240,8 @@ func (d *Dir) Recover(next uuid.UUID, former []string) error {
 
 // Remember adds addresses of former members.
 func (d *Dir) Remember(former []string) error {
-	if known := d.Identity().Former; !slices.ContainsFunc(former, func(addr string) bool { return !slices.Contains(known, addr) }) {
+	known := d.Identity().Former
+	if !slices.ContainsFunc(former, func(addr string) bool { return !slices.Contains(known, addr) }) {
 		return nil
 	}
 	return d.Update(func(s *Identity) { s.remember(former) })
@@ -348,7 +350,8 @@ func (s Identity) checkName(dir, name string) error {
 	if s.Name == name {
 		return nil
 	}
-	return fmt.Errorf("%w: %s belongs to node %q, not %q; start with that name, or in another directory", ErrForeign, dir, s.Name, name)
+	return fmt.Errorf("%w: %s belongs to node %q, not %q; start with that name, or in another directory",
+		ErrForeign, dir, s.Name, name)
 }
 
 // checkClusterName returns an [ErrForeign] if the node's cluster has another human-readable name.
@@ -356,7 +359,8 @@ func (s Identity) checkClusterName(dir, name string) error {
 	if name == "" || s.ClusterName == "" || s.ClusterName == name {
 		return nil
 	}
-	return fmt.Errorf("%w: %s belongs to the cluster named %q, not %q; to work with a copy of its events, restore a backup", ErrForeign, dir, s.ClusterName, name)
+	return fmt.Errorf("%w: %s belongs to the cluster named %q, not %q; "+
+		"to work with a copy of its events, restore a backup", ErrForeign, dir, s.ClusterName, name)
 }
 
 // Cluster returns the cluster's id as text, or "" if the node doesn't belong to a cluster.
@@ -372,13 +376,16 @@ func (s Identity) Cluster() string {
 // the next leader's first command. A new node applies the entries of the old cluster before it
 // becomes a member.
 func (s Identity) Owns(cluster uuid.UUID, applied uint64) bool {
-	return cluster == uuid.Nil || cluster == s.ClusterID || applied < s.MemberAt || s.MemberAt == 0 || slices.Contains(s.Recovered, cluster)
+	isJoining := applied < s.MemberAt || s.MemberAt == 0
+	return cluster == uuid.Nil || cluster == s.ClusterID || isJoining || slices.Contains(s.Recovered, cluster)
 }
 
 // Outvoted returns the error for a node whose copy differs from the majority's at a log entry. Such
 // a node must not run, because its events can't be trusted, and it may have a vote.
 func Outvoted(entry uint64) error {
-	return fmt.Errorf("log entry %d: %w: this node's copy differs from the one that a majority of the nodes has: keep the data directory if you want to find out why, and start with an empty one; the node gets a whole copy then",
+	return fmt.Errorf("log entry %d: %w: this node's copy differs from the one that a majority of the nodes has: "+
+		"keep the data directory if you want to find out why, and start with an empty one; "+
+		"the node gets a whole copy then",
 		entry, oncelog.ErrCorrupt)
 }
 
@@ -400,10 +407,12 @@ func CheckLeft(dir string, own Identity) error {
 		return nil
 	}
 	if own.Successor != nil {
-		return fmt.Errorf("%w %s: it was given up by a recovery (peers.json), and the others continued as cluster %s; keep %s if it may have events that they lack, and start with an empty data directory to take part",
+		return fmt.Errorf("%w %s: it was given up by a recovery (peers.json), and the others continued as cluster %s; "+
+			"keep %s if it may have events that they lack, and start with an empty data directory to take part",
 			ErrLeft, own.ClusterID, *own.Successor, dir)
 	}
-	return fmt.Errorf("%w %s: %s cannot be used again; to take part, start with an empty data directory", ErrLeft, own.ClusterID, dir)
+	return fmt.Errorf("%w %s: %s cannot be used again; to take part, start with an empty data directory",
+		ErrLeft, own.ClusterID, dir)
 }
 
 // readIdentity reads an identity file. The file's version applies to the whole directory, because
@@ -418,7 +427,8 @@ func readIdentity(path string) (s Identity, err error) {
 	}
 	switch {
 	case s.Version != identityVersion:
-		return s, fmt.Errorf("%w: %s has version %d; this program knows version %d; start the program that wrote it", ErrForeign, path, s.Version, identityVersion)
+		return s, fmt.Errorf("%w: %s has version %d; this program knows version %d; start the program that wrote it",
+			ErrForeign, path, s.Version, identityVersion)
 	case s.NodeID == uuid.Nil:
 		return s, fmt.Errorf("%w: %s has no node id", ErrForeign, path)
 	}
@@ -468,7 +478,8 @@ func checkEmpty(dir string) error {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	if len(names) > 0 {
-		return fmt.Errorf("%w: %s has %s; choose an empty directory, or one that does not exist", ErrNotEmpty, dir, listed(names))
+		return fmt.Errorf("%w: %s has %s; choose an empty directory, or one that does not exist",
+			ErrNotEmpty, dir, listed(names))
 	}
 	return nil
 }
@@ -571,9 +582,11 @@ func contents(dir string) (names []string, err error) {
 // directories that someone has opened.
 var furniture = []string{
 	// ext2 to ext4 and XFS; snapshots of NetApp, ZFS, Ceph, FreeBSD and snapper; quotas
-	"lost+found", ".snapshot", ".snapshots", ".zfs", ".snap", "aquota.user", "aquota.group", "quota.user", "quota.group",
+	"lost+found", ".snapshot", ".snapshots", ".zfs", ".snap",
+	"aquota.user", "aquota.group", "quota.user", "quota.group",
 	// macOS
-	".DS_Store", ".Spotlight-V100", ".fseventsd", ".Trashes", ".TemporaryItems", ".DocumentRevisions-V100", ".VolumeIcon.icns", ".apdisk",
+	".DS_Store", ".Spotlight-V100", ".fseventsd", ".Trashes", ".TemporaryItems",
+	".DocumentRevisions-V100", ".VolumeIcon.icns", ".apdisk",
 	// Linux desktops
 	".directory", ".Trash",
 	// Windows, and shares from there
@@ -623,12 +636,15 @@ func checkOwnership(dir string, mode fs.FileMode, owner, self int) error {
 	case self == 0 && owner != 0:
 		// If root took over the directory, the service running as that user could no longer read
 		// it.
-		return fmt.Errorf("%w: %s belongs to user %d, who could change what is in it, and the node runs as root; run it as that user", ErrForeign, dir, owner)
+		return fmt.Errorf("%w: %s belongs to user %d, who could change what is in it, and the node runs as root; "+
+			"run it as that user", ErrForeign, dir, owner)
 	case owner != self && owner != 0:
-		return fmt.Errorf("%w: %s belongs to user %d, who could change what is in it, and the node runs as user %d; run it as that user, or give it the directory: chown -R %d %s",
+		return fmt.Errorf("%w: %s belongs to user %d, who could change what is in it, and the node runs as user %d; "+
+			"run it as that user, or give it the directory: chown -R %d %s",
 			ErrForeign, dir, owner, self, self, shellwords.Quote(dir))
 	case mode&0o002 != 0:
-		return fmt.Errorf("%w: every user may write to %s; look at what is in it, then: chmod o-w %s", ErrForeign, dir, shellwords.Quote(dir))
+		return fmt.Errorf("%w: every user may write to %s; look at what is in it, then: chmod o-w %s",
+			ErrForeign, dir, shellwords.Quote(dir))
 	}
 	return nil
 }

@@ -21,7 +21,8 @@ type Lineage struct {
 
 // Equal reports whether l and other contain the same facts.
 func (l Lineage) Equal(other Lineage) bool {
-	return l.Diverged == other.Diverged && slices.Equal(l.Origins, other.Origins) && slices.Equal(l.Fences, other.Fences)
+	return l.Diverged == other.Diverged &&
+		slices.Equal(l.Origins, other.Origins) && slices.Equal(l.Fences, other.Fences)
 }
 
 // Origin is a log that another one continues after the event at position Last.

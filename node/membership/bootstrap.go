@@ -111,7 +111,8 @@ func (c *Cluster) callers() string {
 	call := c.Mistaken()
 	switch {
 	case time.Since(call.At) < callPause:
-		return fmt.Sprintf("cluster %s to take this node in, since it knows this address as a member's; if that takes long, start this node with --join and the gossip address of another member", call.Cluster)
+		return fmt.Sprintf("cluster %s to take this node in, since it knows this address as a member's; "+
+			"if that takes long, start this node with --join and the gossip address of another member", call.Cluster)
 	case time.Since(c.entering) < aloneDelay:
 		return "nodes that know this address to call"
 	}
@@ -136,7 +137,8 @@ func (c *Cluster) newNodes(members []gossip.Member) (nodes []datadir.Founder, wa
 		case names[m.Name]:
 			return nil, fmt.Sprintf("one of two new nodes named %q to get another name", m.Name)
 		case m.Expect != c.Expect:
-			return nil, fmt.Sprintf("node %s, which expects %d nodes and not %d, to be corrected", m.Name, m.Expect, c.Expect)
+			return nil, fmt.Sprintf("node %s, which expects %d nodes and not %d, to be corrected",
+				m.Name, m.Expect, c.Expect)
 		}
 		id, err := uuid.Parse(m.ID)
 		if err != nil {
@@ -164,7 +166,8 @@ func (c *Cluster) found(ctx context.Context, own datadir.Identity) (waiting stri
 	}
 	var first raft.Configuration
 	for _, s := range own.Founding {
-		first.Servers = append(first.Servers, raft.Server{ID: raft.ServerID(s.ID.String()), Address: transport.ServerAddress(s.ID.String(), s.Addr, s.Name)})
+		address := transport.ServerAddress(s.ID.String(), s.Addr, s.Name)
+		first.Servers = append(first.Servers, raft.Server{ID: raft.ServerID(s.ID.String()), Address: address})
 	}
 	// After a crash, Raft may already have the configuration, and rejects it.
 	if err := c.Group.BootstrapCluster(first).Error(); err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
@@ -186,7 +189,8 @@ func (c *Cluster) replaceFounder(gone datadir.Founder) error {
 		if err != nil || m.Name != gone.Name || m.Status != oncelog.Alive || m.ClusterID != "" || id == gone.ID {
 			continue
 		}
-		c.Logger.Warn("a node lost its disk before the cluster was created, and a new one takes its place", "node", m.Name, "old", gone.ID.String(), "new", m.ID)
+		c.Logger.Warn("a node lost its disk before the cluster was created, and a new one takes its place",
+			"node", m.Name, "old", gone.ID.String(), "new", m.ID)
 		return c.Dir.Update(func(s *datadir.Identity) {
 			s.Founding = slices.Clone(s.Founding)
 			at := slices.IndexFunc(s.Founding, func(f datadir.Founder) bool { return f.ID == gone.ID })
@@ -217,7 +221,9 @@ func (c *Cluster) ServePromise(_ context.Context, p Promise) (Promise, error) {
 	if err := c.Dir.Join(p.Cluster); err != nil {
 		return Promise{}, fmt.Errorf("%w: %w", errNotNew, err)
 	}
-	c.Logger.Info("promised to belong to a new cluster; if the node that founds it loses its disk before the cluster is there, empty this node's directory, too", "cluster", p.Cluster.String())
+	c.Logger.Info("promised to belong to a new cluster; "+
+		"if the node that founds it loses its disk before the cluster is there, empty this node's directory, too",
+		"cluster", p.Cluster.String())
 	return p, nil
 }
 

@@ -112,7 +112,9 @@ func (c *Cluster) gather(ctx context.Context, servers []raft.Server, answers map
 
 // askSlow gives nodes without a vote more time if they haven't answered yet, so that slow nodes can
 // join, too. It returns all answers.
-func (c *Cluster) askSlow(ctx context.Context, v view, servers []raft.Server, answers map[uuid.UUID]Status) map[uuid.UUID]Status {
+func (c *Cluster) askSlow(
+	ctx context.Context, v view, servers []raft.Server, answers map[uuid.UUID]Status,
+) map[uuid.UUID]Status {
 	var slow []uuid.UUID
 	for _, s := range servers {
 		if v.isAlive(s) && s.Suffrage != raft.Voter {
@@ -134,7 +136,9 @@ func (c *Cluster) askSlow(ctx context.Context, v view, servers []raft.Server, an
 
 // caughtUpSince returns the servers that are caught up now, and since when each of them has been so
 // at every check. before is the result of the last check.
-func caughtUpSince(before map[string]time.Time, now time.Time, servers []raft.Server, isCaughtUp func(raft.Server) bool) map[string]time.Time {
+func caughtUpSince(
+	before map[string]time.Time, now time.Time, servers []raft.Server, isCaughtUp func(raft.Server) bool,
+) map[string]time.Time {
 	since := make(map[string]time.Time)
 	for _, s := range servers {
 		if id := string(s.ID); isCaughtUp(s) {
@@ -229,7 +233,8 @@ func (v view) decide() change {
 	// Keep the addresses in the configuration up to date. If someone starts a copy of a node's data
 	// directory, the copy finds the original node at that address (see Twin).
 	for _, s := range v.servers {
-		if node, ok := v.alive[string(s.ID)]; ok && node.RaftAddr != "" && node.RaftAddr != transport.HostPort(s.Address) {
+		node, ok := v.alive[string(s.ID)]
+		if ok && node.RaftAddr != "" && node.RaftAddr != transport.HostPort(s.Address) {
 			return change{readdress, node.ID, node.Name, node.RaftAddr}
 		}
 	}
@@ -357,12 +362,15 @@ func (c *Cluster) ServeLeave(ctx context.Context, r LeaveRequest) (LeaveReply, e
 		return LeaveReply{Leads: true}, nil
 	}
 	if err := c.pause(ctx, target); err != nil && !r.Force {
-		return LeaveReply{Refused: fmt.Sprintf("%s may have accepted events that are not stored yet; try again: %v", transport.NameIn(target.Address), err)}, nil
+		refusal := fmt.Sprintf("%s may have accepted events that are not stored yet; try again: %v",
+			transport.NameIn(target.Address), err)
+		return LeaveReply{Refused: refusal}, nil
 	}
 	if err := c.Group.RemoveServer(target.ID, at, changeTimeout).Error(); err != nil {
 		return LeaveReply{}, fmt.Errorf("%w: %w", oncelog.ErrOutcomeUnknown, err)
 	}
-	c.Logger.Warn("a node was told to leave the cluster", "node", transport.NameIn(target.Address), "id", string(target.ID), "force", r.Force, "voters", left.voters)
+	c.Logger.Warn("a node was told to leave the cluster",
+		"node", transport.NameIn(target.Address), "id", string(target.ID), "force", r.Force, "voters", left.voters)
 	return LeaveReply{Departed: departure(target, left)}, nil
 }
 
@@ -397,12 +405,16 @@ func mayLeave(target raft.Server, left quorum, answers, force bool) string {
 	name := transport.NameIn(target.Address)
 	switch {
 	case target.Suffrage == raft.Voter && left.voters == 0:
-		return fmt.Sprintf("%s is the last voter and has the only copy of the events: to shut the cluster down, stop the node", name)
+		return fmt.Sprintf("%s is the last voter and has the only copy of the events: "+
+			"to shut the cluster down, stop the node", name)
 	case target.Suffrage == raft.Voter && !left.hasMajority():
-		return fmt.Sprintf("without %s, %d of the other %d voters would be up to date, and %d are needed: start the others first, or wait until they have caught up",
+		return fmt.Sprintf("without %s, %d of the other %d voters would be up to date, and %d are needed: "+
+			"start the others first, or wait until they have caught up",
 			name, left.healthy, left.voters, left.majority())
 	case !answers && !force:
-		return fmt.Sprintf("%s does not answer: if it is only down, start it and retry; if it is permanently lost, start a new node with the same name to replace it, or remove it with --force", name)
+		return fmt.Sprintf("%s does not answer: if it is only down, start it and retry; "+
+			"if it is permanently lost, start a new node with the same name to replace it, or remove it with --force",
+			name)
 	}
 	return ""
 }
@@ -427,7 +439,8 @@ func (c *Cluster) findServer(servers []raft.Server, node string) (raft.Server, e
 	case 1:
 		return found, nil
 	}
-	return raft.Server{}, fmt.Errorf("%d nodes are named %s; name one by its id: %s", len(ids), node, strings.Join(ids, ", "))
+	return raft.Server{}, fmt.Errorf("%d nodes are named %s; name one by its id: %s",
+		len(ids), node, strings.Join(ids, ", "))
 }
 
 // findLeft returns a server that was removed earlier. The state machine knows the servers that were
@@ -446,5 +459,7 @@ func (c *Cluster) findLeft(node string, matches func(raft.Server) bool) (raft.Se
 }
 
 func departure(s raft.Server, left quorum) oncelog.Departure {
-	return oncelog.Departure{Name: transport.NameIn(s.Address), ID: string(s.ID), Voters: left.voters, FailureTolerance: left.tolerance()}
+	return oncelog.Departure{
+		Name: transport.NameIn(s.Address), ID: string(s.ID), Voters: left.voters, FailureTolerance: left.tolerance(),
+	}
 }

@@ -54,7 +54,11 @@ type Claim struct {
 // outranks reports whether c keeps running and other must stop. The process with the later log
 // wins, or else the one at the node's usual address.
 func (c Claim) outranks(other Claim) bool {
-	return cmp.Or(c.Last.Compare(other.Last), cmp.Compare(rank[c.Home], rank[other.Home]), cmp.Compare(c.Process.String(), other.Process.String())) > 0
+	return cmp.Or(
+		c.Last.Compare(other.Last),
+		cmp.Compare(rank[c.Home], rank[other.Home]),
+		cmp.Compare(c.Process.String(), other.Process.String()), // so that exactly one of the two wins
+	) > 0
 }
 
 // rank orders true after false.
@@ -93,7 +97,8 @@ func (t *Twin) errYields(own, other Claim) error {
 	if other.Last != own.Last {
 		log = fmt.Sprintf("a later log, up to entry %d where this one has %d", other.Last.Index, own.Last.Index)
 	}
-	return fmt.Errorf("%w: node %s also runs at %s, with %s; this process stops; to start another node here, use an empty directory, and keep this one until you know that the other has all its events",
+	return fmt.Errorf("%w: node %s also runs at %s, with %s; this process stops; to start another node here, "+
+		"use an empty directory, and keep this one until you know that the other has all its events",
 		ErrCloned, t.Group.Self, other.Addr, log)
 }
 
@@ -107,14 +112,16 @@ func (t *Twin) Check(ctx context.Context) error {
 	for _, addr := range t.addrs() {
 		yields, err := t.arbitrate(ctx, addr)
 		if errors.Is(err, errNoClaim) {
-			return fmt.Errorf("%w: node %s runs at %s; start with a directory of its own", ErrCloned, t.Group.Self, addr)
+			return fmt.Errorf("%w: node %s runs at %s; start with a directory of its own",
+				ErrCloned, t.Group.Self, addr)
 		}
 		if err != nil {
 			return err
 		}
 		for deadline := time.Now().Add(yieldTimeout); yields && t.Dialer.Answers(t.Group.Self, addr); {
 			if time.Now().After(deadline) {
-				return fmt.Errorf("%w: the process at %s has an older copy and does not stop: stop it, and start this one again", ErrCloned, addr)
+				return fmt.Errorf("%w: the process at %s has an older copy and does not stop: "+
+					"stop it, and start this one again", ErrCloned, addr)
 			}
 			time.Sleep(rpc.RetryPause)
 		}

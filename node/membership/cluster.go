@@ -221,7 +221,10 @@ func (c *Cluster) addProgress(members []oncelog.Member, asked time.Time, answers
 func (c *Cluster) viewMembers(servers []raft.Server, leader uuid.UUID) []oncelog.Member {
 	byID := make(map[string]*oncelog.Member)
 	for _, s := range servers {
-		m := &oncelog.Member{ID: string(s.ID), Role: oncelog.Follower, Status: oncelog.Failed, RaftAddr: transport.HostPort(s.Address), Name: transport.NameIn(s.Address)}
+		m := &oncelog.Member{
+			ID: string(s.ID), Role: oncelog.Follower, Status: oncelog.Failed,
+			RaftAddr: transport.HostPort(s.Address), Name: transport.NameIn(s.Address),
+		}
 		if s.Suffrage != raft.Voter {
 			m.Role = oncelog.Nonvoter
 		}

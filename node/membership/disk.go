@@ -87,7 +87,8 @@ func (d *DiskGuard) Check(ctx context.Context) {
 	switch low := d.low.Load(); {
 	case !low && free < d.Reserve:
 		d.low.Store(true)
-		d.Logger.Error("the disk is nearly full: no events are accepted until there is room", "free", free, "reserve", d.Reserve)
+		d.Logger.Error("the disk is nearly full: no events are accepted until there is room",
+			"free", free, "reserve", d.Reserve)
 	case low && free >= d.Reserve+d.Reserve/4:
 		d.low.Store(false)
 		d.Logger.Info("the disk has room again", "free", free)

@@ -58,7 +58,8 @@ func Recover(g *consensus.Group, dir string, identity *datadir.Dir) error {
 	if err != nil {
 		return fmt.Errorf("%w by %s: %w", ErrRecovery, path, err)
 	}
-	g.Logger.Warn("RECOVERED by "+recoveryFile+": this node's log is the truth from now on, whatever other nodes have acknowledged",
+	g.Logger.Warn("RECOVERED by "+recoveryFile+": "+
+		"this node's log is the truth from now on, whatever other nodes have acknowledged",
 		"file", path, "now", recoveredFile, "cluster", next.String(), "servers", fmt.Sprintf("%+v", c.Servers))
 	return nil
 }
@@ -66,7 +67,9 @@ func Recover(g *consensus.Group, dir string, identity *datadir.Dir) error {
 // rewriteMembers appends a configuration to the log, unless it is already there because of a crash.
 // It returns the id of the recovered cluster, and the addresses of the members that the
 // configuration excludes.
-func rewriteMembers(g *consensus.Group, c raft.Configuration, own datadir.Identity) (next uuid.UUID, former []string, err error) {
+func rewriteMembers(
+	g *consensus.Group, c raft.Configuration, own datadir.Identity,
+) (next uuid.UUID, former []string, err error) {
 	end, err := endOfLog(g)
 	if err != nil {
 		return next, nil, err
@@ -123,7 +126,10 @@ type logEnd struct {
 
 func endOfLog(g *consensus.Group) (end logEnd, err error) {
 	applied := g.Store.Applied()
-	end = logEnd{last: raft.Log{Index: applied.Index, Term: applied.Term}, known: g.FSM.Configuration().Servers, cluster: g.FSM.Cluster()}
+	end = logEnd{
+		last:  raft.Log{Index: applied.Index, Term: applied.Term},
+		known: g.FSM.Configuration().Servers, cluster: g.FSM.Cluster(),
+	}
 	last, err := g.Log.LastIndex()
 	if err != nil {
 		return end, err
@@ -140,7 +146,8 @@ func endOfLog(g *consensus.Group) (end logEnd, err error) {
 		if entry.Type == raft.LogConfiguration {
 			end.known = slices.Concat(end.known, raft.DecodeConfiguration(entry.Data).Servers)
 		}
-		if c, err := raftfsm.Decode(entry.Data); err == nil && entry.Type == raft.LogCommand && c.Kind == raftfsm.KindOpen {
+		c, err := raftfsm.Decode(entry.Data)
+		if err == nil && entry.Type == raft.LogCommand && c.Kind == raftfsm.KindOpen {
 			end.cluster = c.Cluster
 		}
 	}
@@ -156,7 +163,8 @@ func completeMembers(servers, known []raft.Server, self uuid.UUID) error {
 		s := &servers[i]
 		at := slices.IndexFunc(known, func(k raft.Server) bool { return k.ID == s.ID })
 		if at < 0 {
-			return fmt.Errorf("%s isn't a member that this node knows; name survivors only, because new nodes join on their own", s.ID)
+			return fmt.Errorf("%s isn't a member that this node knows; "+
+				"name survivors only, because new nodes join on their own", s.ID)
 		}
 		addr := transport.HostPort(s.Address)
 		if _, _, err := net.SplitHostPort(addr); err != nil {

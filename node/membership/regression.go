@@ -64,7 +64,8 @@ func (c *Cluster) noteRegression(last store.RaftPosition, answers map[uuid.UUID]
 	if r == nil {
 		return nil
 	}
-	c.Logger.Error("this node's disk was reset to an older state and lacks entries that the node had acknowledged: it can't vote until it has them again",
+	c.Logger.Error("this node's disk was reset to an older state and lacks entries that the node had acknowledged: "+
+		"it can't vote until it has them again",
 		"last_entry", last.Index, "acknowledged", r.Index)
 	return c.Dir.Update(func(s *datadir.Identity) { s.Regression = r })
 }

@@ -32,7 +32,8 @@ func (c *Cluster) checkRemoved(answers map[uuid.UUID]Status) (removed bool, err 
 		return false, c.Dir.Update(func(s *datadir.Identity) { s.MemberAt = at })
 	}
 	if removed, err = c.hasLeft(answers, c.Guard.lostMembers()); removed {
-		c.Logger.Warn("this node has left the cluster, and stops; it can join again only as a new node, with an empty data directory")
+		c.Logger.Warn("this node has left the cluster, and stops; " +
+			"it can join again only as a new node, with an empty data directory")
 		c.OnRemoved()
 	}
 	return removed, err
@@ -96,7 +97,8 @@ func wasRemoved(own datadir.Identity, term uint64, answers map[uuid.UUID]Status)
 }
 
 // errNotRecovered is returned on a survivor if the other nodes have begun a recovery without it.
-var errNotRecovered = fmt.Errorf("%w: the others have followed a peers.json that names this node; put the same file into its data directory, and start it again", ErrRecovery)
+var errNotRecovered = fmt.Errorf("%w: the others have followed a peers.json that names this node; "+
+	"put the same file into its data directory, and start it again", ErrRecovery)
 
 // recoveredWithout returns the log that continues this node's log after a recovery without this
 // node, or uuid.Nil if no responding member knows of one. One response is enough, because only

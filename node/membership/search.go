@@ -95,7 +95,8 @@ func (g *Guard) look(ctx context.Context, own lineage.Report) {
 			} else {
 				g.meet(ctx, other)
 			}
-			isMember := slices.ContainsFunc(own.Members, func(m datadir.Founder) bool { return m.ID == other.Node.ID && m.Addr == addr })
+			isOther := func(m datadir.Founder) bool { return m.ID == other.Node.ID && m.Addr == addr }
+			isMember := slices.ContainsFunc(own.Members, isOther)
 			if isMember && other.Log == own.Log {
 				// After a restart, gossip only knows the addresses in --join, and those machines
 				// may have been replaced.

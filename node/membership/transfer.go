@@ -78,7 +78,8 @@ func (c *Cluster) bestTarget(ctx context.Context, to uuid.UUID) (best Target, er
 	}
 	answers := statuses(ctx, c.Client, MemberIDs(raft.Configuration{Servers: asked}), consensus.RoundTimeout)
 	if len(answers) == 0 {
-		return best, fmt.Errorf("%w: leadership was not handed over: of %d voters none answers", oncelog.ErrUnavailable, len(asked))
+		return best, fmt.Errorf("%w: leadership was not handed over: of %d voters none answers",
+			oncelog.ErrUnavailable, len(asked))
 	}
 	for _, s := range asked {
 		status, answered := answers[serverID(s)]

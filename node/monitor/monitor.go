@@ -217,12 +217,16 @@ func (m *Monitor) tell(changes []oncelog.Change) {
 	for _, c := range changes {
 		if c.What == oncelog.LeaderChanged {
 			m.OnNewLeader(c.Gap)
-			m.Logger.Info("leader changed", "from", c.From, "to", c.To, "term", c.Term, "gap", c.Gap.Round(time.Millisecond).String(), "why", string(c.Why))
+			m.Logger.Info("leader changed",
+				"from", c.From, "to", c.To, "term", c.Term,
+				"gap", c.Gap.Round(time.Millisecond).String(), "why", string(c.Why))
 		}
 	}
 }
 
-func (m *Monitor) publish(f *oncelog.Frame, began time.Time, answers map[uuid.UUID]membership.Answer, changes []oncelog.Change) {
+func (m *Monitor) publish(
+	f *oncelog.Frame, began time.Time, answers map[uuid.UUID]membership.Answer, changes []oncelog.Change,
+) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.frame, m.began, m.answers = f, began, answers
@@ -370,18 +374,26 @@ func (w *leaderWatch) electing(at time.Time, leader string) time.Duration {
 }
 
 // look returns the changes that can be reported now.
-func (w *leaderWatch) look(at time.Time, cluster *oncelog.Cluster, answers map[uuid.UUID]membership.Status) (changes []oncelog.Change) {
+func (w *leaderWatch) look(
+	at time.Time, cluster *oncelog.Cluster, answers map[uuid.UUID]membership.Status,
+) (changes []oncelog.Change) {
 	if leader := cluster.Leader; leader != "" && (leader != w.name || cluster.Term != w.term) {
 		if w.pending != nil {
 			changes = append(changes, *w.pending)
 		}
 		w.pending = nil
 		if w.name != "" {
-			w.pending = &oncelog.Change{At: at, What: oncelog.LeaderChanged, From: w.name, To: leader, Why: oncelog.LeaderNext, Term: cluster.Term}
+			w.pending = &oncelog.Change{
+				At: at, What: oncelog.LeaderChanged, From: w.name,
+				To: leader, Why: oncelog.LeaderNext, Term: cluster.Term,
+			}
 		}
 		w.name, w.term = leader, cluster.Term
 	}
-	if w.pending != nil && (complete(w.pending, answers[leaderID(cluster)], answers) || at.Sub(w.pending.At) >= gapTime) {
+	isReady := func(c *oncelog.Change) bool {
+		return complete(c, answers[leaderID(cluster)], answers) || at.Sub(c.At) >= gapTime
+	}
+	if w.pending != nil && isReady(w.pending) {
 		changes = append(changes, *w.pending)
 		w.pending = nil
 	}
@@ -530,7 +542,9 @@ type sampler struct {
 
 // sample returns the sample for the last full second. If that second already has a sample, it
 // returns the same one.
-func (s *sampler) sample(at time.Time, cluster *oncelog.Cluster, answers map[uuid.UUID]membership.Status) oncelog.Sample {
+func (s *sampler) sample(
+	at time.Time, cluster *oncelog.Cluster, answers map[uuid.UUID]membership.Status,
+) oncelog.Sample {
 	second := at.Unix() - 1
 	if second == s.last.Second {
 		return s.last

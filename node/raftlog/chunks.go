@@ -127,7 +127,8 @@ func (c *chunks) StoreLogs(logs []*raft.Log) error {
 	all := make([]*raft.Log, 0, len(logs))
 	for _, log := range logs {
 		if len(log.Data) > maxEntryBytes {
-			return fmt.Errorf("entry %d has %d bytes of data; the log takes entries of up to %d", log.Index, len(log.Data), maxEntryBytes)
+			return fmt.Errorf("entry %d has %d bytes of data; the log takes entries of up to %d",
+				log.Index, len(log.Data), maxEntryBytes)
 		}
 		all = appendChunks(all, log)
 	}
@@ -184,7 +185,8 @@ func (c *chunks) getChunk(key uint64, log *raft.Log) error {
 	case err != nil:
 		return fmt.Errorf("%w: entry %d cannot be decoded: %w", oncelog.ErrCorrupt, key>>chunkBits, err)
 	case log.Index != key:
-		return fmt.Errorf("%w: entry %d holds a chunk of entry %d", oncelog.ErrCorrupt, key>>chunkBits, log.Index>>chunkBits)
+		return fmt.Errorf("%w: entry %d holds a chunk of entry %d",
+			oncelog.ErrCorrupt, key>>chunkBits, log.Index>>chunkBits)
 	}
 	return nil
 }

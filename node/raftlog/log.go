@@ -337,7 +337,8 @@ func CheckEntries(r *raft.AppendEntriesRequest) error {
 		case e == nil || e.Index != index:
 			return fmt.Errorf("%w: no entry %d after entry %d", ErrBadRequest, index, index-1)
 		case e.Term < term || e.Term > r.Term:
-			return fmt.Errorf("%w: entry %d is of term %d, after term %d, from a leader of term %d", ErrBadRequest, index, e.Term, term, r.Term)
+			return fmt.Errorf("%w: entry %d is of term %d, after term %d, from a leader of term %d",
+				ErrBadRequest, index, e.Term, term, r.Term)
 		}
 		term = e.Term
 		switch e.Type {
@@ -386,8 +387,11 @@ func (l *Log) SkipHeld(r *raft.AppendEntriesRequest) {
 // errConflict means that a leader's log differs from entries that this node has seen committed.
 // That can't happen with intact copies of one log. So one copy has continued from an older state
 // and lost acknowledged events, for example after a recovery or restore that not all nodes know of.
-var errConflict = fmt.Errorf("%w: the leader's log differs from what this node has stored: one of the two continued from an older state and lacks acknowledged events; "+
-	"this node changes nothing and stops; look at the others (oncelog status, oncelog verify), and keep this directory until it is clear which copy is right; to follow the others then, start with an empty one", oncelog.ErrCorrupt)
+var errConflict = fmt.Errorf("%w: the leader's log differs from what this node has stored: "+
+	"one of the two continued from an older state and lacks acknowledged events; "+
+	"this node changes nothing and stops; look at the others (oncelog status, oncelog verify), "+
+	"and keep this directory until it is clear which copy is right; "+
+	"to follow the others then, start with an empty one", oncelog.ErrCorrupt)
 
 // Conflicts reports whether entries of a leader differ from entries that this node has seen
 // committed. Raft would replace them, so Conflicts tells the node to stop. Leaders of earlier terms
@@ -413,7 +417,8 @@ func (l *Log) Conflicts(term uint64, entries []*raft.Log) bool {
 			return false // Raft is about to drop this log, because of a snapshot
 		}
 		if err == nil {
-			l.Fail(fmt.Errorf("raft log %s: entry %d of term %d, where the leader has term %d: %w", l.path, e.Index, own.Term, e.Term, errConflict))
+			l.Fail(fmt.Errorf("raft log %s: entry %d of term %d, where the leader has term %d: %w",
+				l.path, e.Index, own.Term, e.Term, errConflict))
 		}
 		return true
 	}
@@ -434,7 +439,8 @@ func (l *Log) checkTail(from, to, last uint64) error {
 	if err != nil || from <= first { // Raft truncates the head, or drops a log that the store has overtaken
 		return err
 	}
-	return fmt.Errorf("raft log %s: entries %d to %d were to be dropped, and entry %d is committed: %w", l.path, from, last, kept.Index, errConflict)
+	return fmt.Errorf("raft log %s: entries %d to %d were to be dropped, and entry %d is committed: %w",
+		l.path, from, last, kept.Index, errConflict)
 }
 
 // Reconcile drops the whole log if the store has overtaken it. Call it when a node starts, before
@@ -472,7 +478,8 @@ func (l *Log) overtaken(applied store.RaftPosition) (bool, error) {
 	}
 	switch {
 	case first > applied.Index+1:
-		return false, fmt.Errorf("%w: raft log %s begins at entry %d, and the store ends at %d", oncelog.ErrCorrupt, l.path, first, applied.Index)
+		return false, fmt.Errorf("%w: raft log %s begins at entry %d, and the store ends at %d",
+			oncelog.ErrCorrupt, l.path, first, applied.Index)
 	case last < applied.Index:
 		return true, nil
 	case first > applied.Index:
@@ -546,7 +553,8 @@ func (l *Log) IsMonotonic() bool {
 	}
 	last, err := l.LastIndex()
 	if err == nil && drop && last >= applied.Index {
-		l.Fail(fmt.Errorf("raft log %s: its entries from %d to %d were never committed, and are dropped for the leader's: start the node again", l.path, applied.Index, last))
+		l.Fail(fmt.Errorf("raft log %s: its entries from %d to %d were never committed, "+
+			"and are dropped for the leader's: start the node again", l.path, applied.Index, last))
 	}
 	return drop
 }
@@ -562,7 +570,10 @@ func Verify(dir string, node, cluster uuid.UUID, applied store.RaftPosition) (fi
 	l, err := Open(dir, o)
 	if errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) {
 		l = New(nil, path, o)
-		err = l.protect("open", func() (err error) { l.store, err = openChunks(path, bbolt.Options{ReadOnly: true}, nil); return err })
+		err = l.protect("open", func() (err error) {
+			l.store, err = openChunks(path, bbolt.Options{ReadOnly: true}, nil)
+			return err
+		})
 	}
 	if err != nil {
 		return 0, 0, err

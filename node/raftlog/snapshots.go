@@ -122,7 +122,8 @@ func (r *Truncation) check() {
 		return
 	}
 	if r.snapshot > r.applied || r.covered > r.applied || r.applied > r.total {
-		panic(fmt.Sprintf("truncation: snapshot %d, covered %d, applied %d, total %d", r.snapshot, r.covered, r.applied, r.total))
+		panic(fmt.Sprintf("truncation: snapshot %d, covered %d, applied %d, total %d",
+			r.snapshot, r.covered, r.applied, r.total))
 	}
 	for i := 1; i < len(r.marks); i++ {
 		if before, m := r.marks[i-1], r.marks[i]; before.index >= m.index || before.total > m.total {

@@ -82,9 +82,11 @@ func (p *pages) readMeta() (root uint64, ok bool) {
 		meta := p.data[at+pageHeader:][:metaSize]
 		sum := fnv.New64a()
 		_, _ = sum.Write(meta[:sumAt])
-		if version := order.Uint64(meta[versionAt:]); sum.Sum64() == order.Uint64(meta[sumAt:]) && (!ok || version > newest) {
+		isIntact := sum.Sum64() == order.Uint64(meta[sumAt:])
+		if version := order.Uint64(meta[versionAt:]); isIntact && (!ok || version > newest) {
 			newest, ok = version, true
-			root, p.end, p.size = order.Uint64(meta[rootAt:]), order.Uint64(meta[endAt:]), uint64(order.Uint32(meta[sizeAt:]))
+			root, p.end = order.Uint64(meta[rootAt:]), order.Uint64(meta[endAt:])
+			p.size = uint64(order.Uint32(meta[sizeAt:]))
 		}
 	}
 	return root, ok

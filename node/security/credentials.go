@@ -280,7 +280,8 @@ func (a *apiCertificates) choose(name string, k *keys, template x509.Certificate
 	}
 	now := time.Now()
 	// Someone may have set the clock back since the certificate was generated.
-	if a.made == nil || a.madeWith != k || now.Before(a.made.Leaf.NotBefore) || now.After(a.made.Leaf.NotBefore.Add(2*certificateAge)) {
+	isCurrent := func(since time.Time) bool { return !now.Before(since) && !now.After(since.Add(2*certificateAge)) }
+	if a.made == nil || a.madeWith != k || !isCurrent(a.made.Leaf.NotBefore) {
 		template.NotBefore, template.NotAfter = now.Add(-certificateAge), now.Add(certificateLife-certificateAge)
 		a.made, a.madeWith = k.secrets[0].authority(apiAuthorityInfo).issue(&template), k
 	}
@@ -311,8 +312,10 @@ func (c Config) CheckAddr(setting, addr string) error {
 	if c.HasSecret() || c.Insecure || IsLoopback(addr) {
 		return nil
 	}
-	return fmt.Errorf(`%s %s can be reached from other machines, and the cluster has no secret: whoever reaches it could read, change and destroy everything
-make one with "oncelog secret new cluster.secret", copy it to each node, and start them with --cluster-secret-file cluster.secret; or say --insecure`, setting, addr)
+	return fmt.Errorf("%s %s can be reached from other machines, and the cluster has no secret: "+
+		"whoever reaches it could read, change and destroy everything\n"+
+		`make one with "oncelog secret new cluster.secret", copy it to each node, `+
+		"and start them with --cluster-secret-file cluster.secret; or say --insecure", setting, addr)
 }
 
 // lookupTimeout limits the time for resolving a host name.

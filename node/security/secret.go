@@ -112,7 +112,8 @@ func Parse(name, text string) (Secrets, error) {
 	case len(secrets) == 0:
 		return nil, fmt.Errorf(`%w: %s is empty: make one with "oncelog secret new"`, ErrSecret, name)
 	case len(secrets) > maxSecrets:
-		return nil, fmt.Errorf("%w: %s has %d secrets: at most %d, the one in use and the next or the last one", ErrSecret, name, len(secrets), maxSecrets)
+		return nil, fmt.Errorf("%w: %s has %d secrets: at most %d, the one in use and the next or the last one",
+			ErrSecret, name, len(secrets), maxSecrets)
 	case len(secrets) == maxSecrets && secrets[0].ID() == secrets[1].ID():
 		return nil, fmt.Errorf("%w: %s has the same secret twice: remove a line", ErrSecret, name)
 	}
@@ -162,9 +163,11 @@ func readFile(file string) (string, error) {
 	text, err := textfile.Read(file)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return "", fmt.Errorf(`%w: there is no file %s: copy it from another node; only for a new cluster, make it with "oncelog secret new %s"`, ErrSecret, file, shellwords.Quote(file))
+		return "", fmt.Errorf(`%w: there is no file %s: copy it from another node; `+
+			`only for a new cluster, make it with "oncelog secret new %s"`, ErrSecret, file, shellwords.Quote(file))
 	case errors.Is(err, fs.ErrPermission):
-		return "", fmt.Errorf("%w: %s cannot be read by user %d: give it the file with chown %d %s", ErrSecret, file, os.Geteuid(), os.Geteuid(), shellwords.Quote(file))
+		return "", fmt.Errorf("%w: %s cannot be read by user %d: give it the file with chown %d %s",
+			ErrSecret, file, os.Geteuid(), os.Geteuid(), shellwords.Quote(file))
 	case err != nil:
 		return "", fmt.Errorf("%w: %w", ErrSecret, err)
 	}
@@ -186,7 +189,8 @@ func Create(file string) (Secret, error) {
 	s := New()
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return s, fmt.Errorf(`%w: %s exists: a cluster may use it; to change a cluster's secret, use "oncelog secret next"`, ErrSecret, file)
+		return s, fmt.Errorf("%w: %s exists: a cluster may use it; "+
+			`to change a cluster's secret, use "oncelog secret next"`, ErrSecret, file)
 	}
 	if err != nil {
 		return s, fmt.Errorf("%w: %w", ErrSecret, err)
@@ -225,7 +229,8 @@ func Next(file string) (Secrets, error) {
 	case strings.Contains(text, lastMark):
 		secrets = secrets[:1]
 	default:
-		return nil, fmt.Errorf("%w: %s has two secrets, and the second has no mark: write %q after it if no node uses it yet, or %q if all nodes use the first",
+		return nil, fmt.Errorf("%w: %s has two secrets, and the second has no mark: "+
+			"write %q after it if no node uses it yet, or %q if all nodes use the first",
 			ErrSecret, file, nextMark, lastMark)
 	}
 	lines := secrets[0].Text() + "\n"
@@ -314,7 +319,8 @@ func (s Secrets) GossipKeys() [][]byte { return s.derive(gossipInfo) }
 func (s Secrets) APIAuthorities() []byte {
 	var out []byte
 	for i := range s {
-		out = append(out, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s[i].authority(apiAuthorityInfo).certificate.Raw})...)
+		block := &pem.Block{Type: "CERTIFICATE", Bytes: s[i].authority(apiAuthorityInfo).certificate.Raw}
+		out = append(out, pem.EncodeToMemory(block)...)
 	}
 	return out
 }

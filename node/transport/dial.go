@@ -131,7 +131,9 @@ func (d *Dialer) DialAddr(ctx context.Context, target uuid.UUID, addr string, ki
 	return conn, err
 }
 
-func (d *Dialer) dialAddr(ctx context.Context, target uuid.UUID, addr string, kind Kind, encrypted bool) (_ net.Conn, err error) {
+func (d *Dialer) dialAddr(
+	ctx context.Context, target uuid.UUID, addr string, kind Kind, encrypted bool,
+) (_ net.Conn, err error) {
 	socket, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
@@ -180,7 +182,9 @@ func (d *Dialer) dialAddr(ctx context.Context, target uuid.UUID, addr string, ki
 // its port refused or reset the connection, or a proxy in front of it closed the connection. If the
 // process is only paused, or the network is interrupted, the dial times out instead.
 func ProcessEnded(err error) bool {
-	return slices.ContainsFunc([]error{syscall.ECONNREFUSED, syscall.ECONNRESET, io.EOF}, func(e error) bool { return errors.Is(err, e) })
+	return slices.ContainsFunc([]error{syscall.ECONNREFUSED, syscall.ECONNRESET, io.EOF}, func(e error) bool {
+		return errors.Is(err, e)
+	})
 }
 
 // Answers reports whether the node target responds at addr within handshakeTimeout.

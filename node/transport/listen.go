@@ -63,7 +63,9 @@ type Listener struct {
 
 // Listen starts accepting connections from listener, which Close closes. addr is the host:port that
 // other nodes use to reach it. credentials is nil if the cluster has no secret.
-func Listen(listener net.Listener, addr string, dir *datadir.Dir, credentials *security.Credentials, logger *slog.Logger) *Listener {
+func Listen(
+	listener net.Listener, addr string, dir *datadir.Dir, credentials *security.Credentials, logger *slog.Logger,
+) *Listener {
 	closing, cancel := context.WithCancel(context.Background())
 	own := dir.Identity()
 	l := &Listener{
@@ -142,7 +144,8 @@ func (l *Listener) serve(conn net.Conn, pending *stream) {
 	l.pending.forget(pending)
 	if err != nil {
 		if more, ok := l.refused.Allow(logInterval); ok {
-			l.logger.Warn("Raft port: connection rejected", "from", conn.RemoteAddr().String(), "error", err, "more_before", more)
+			l.logger.Warn("Raft port: connection rejected",
+				"from", conn.RemoteAddr().String(), "error", err, "more_before", more)
 		}
 		_ = conn.Close()
 		return
@@ -222,7 +225,8 @@ func (l *Listener) check(h Handshake) (Answer, *Streams) {
 	}
 	if err := l.dir.Join(h.Cluster); err != nil {
 		if more, ok := l.otherClusters.Allow(logInterval); ok {
-			l.logger.Warn("Raft port: stream of another cluster", "cluster", h.Cluster.String(), "error", err, "more_before", more)
+			l.logger.Warn("Raft port: stream of another cluster",
+				"cluster", h.Cluster.String(), "error", err, "more_before", more)
 		}
 		return wrongCluster, nil
 	}
@@ -299,7 +303,8 @@ func DecodeHandshake(b [HandshakeSize]byte) (Handshake, error) {
 	case [4]byte(b[:4]) != handshakeMagic:
 		return Handshake{}, fmt.Errorf("%w: it begins with %q", errBadHandshake, b[:4])
 	case b[4] != handshakeVersion:
-		return Handshake{}, fmt.Errorf("%w: version %d; this program knows version %d", errBadHandshake, b[4], handshakeVersion)
+		return Handshake{}, fmt.Errorf("%w: version %d; this program knows version %d",
+			errBadHandshake, b[4], handshakeVersion)
 	case binary.BigEndian.Uint32(b[56:]) != crc32.Checksum(b[:56], castagnoli):
 		return Handshake{}, fmt.Errorf("%w: wrong checksum", errBadHandshake)
 	}
@@ -352,7 +357,8 @@ func (a Answer) err() error {
 	case Accepted:
 		return nil
 	case badHandshake:
-		return fmt.Errorf("%w: it doesn't know version %d of the Raft port's protocol; both nodes need the same version of oncelog", ErrRefused, handshakeVersion)
+		return fmt.Errorf("%w: it doesn't know version %d of the Raft port's protocol; "+
+			"both nodes need the same version of oncelog", ErrRefused, handshakeVersion)
 	case wrongCluster:
 		return fmt.Errorf("%w: that node belongs to another cluster", ErrRefused)
 	case wrongTarget:
@@ -551,7 +557,8 @@ func CheckAddr(addr, advertised string) error {
 		return fmt.Errorf("port %q: must be 0 to 65535", port)
 	}
 	if advertised == "" && !Reachable(host) {
-		return errors.New("other nodes can't connect to this address: use the address of one interface, or set the advertise host")
+		return errors.New("other nodes can't connect to this address: " +
+			"use the address of one interface, or set the advertise host")
 	}
 	return nil
 }
@@ -570,7 +577,8 @@ func Reachable(host string) bool {
 func CheckFree(what, addr string, udp bool) error {
 	err := TryListen(context.Background(), addr, udp)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return fmt.Errorf("%s address %s: another program listens there; choose another port: %w", what, addr, syscall.EADDRINUSE)
+		return fmt.Errorf("%s address %s: another program listens there; choose another port: %w",
+			what, addr, syscall.EADDRINUSE)
 	}
 	return nil
 }

@@ -72,7 +72,8 @@ func (g *Gate) Check(ctx context.Context, kind raftfsm.Kind) error {
 	for id, name := range members {
 		switch latest, ok := known[id]; {
 		case !ok:
-			unheard = fmt.Errorf("%w: the version of node %s is unknown, because %w", oncelog.ErrNotReady, name, ErrUnheard)
+			unheard = fmt.Errorf("%w: the version of node %s is unknown, because %w",
+				oncelog.ErrNotReady, name, ErrUnheard)
 		case latest < kind:
 			return fmt.Errorf("%w: node %s runs an earlier version", oncelog.ErrNotReady, name)
 		}

@@ -72,7 +72,8 @@ func QuorumTime(voters []uuid.UUID, answers map[uuid.UUID]membership.Status) (ti
 	}
 	quorum := len(voters)/2 + 1
 	if len(clocks) < quorum {
-		return time.Time{}, fmt.Errorf("%w: the clocks of %d nodes are needed and %d answer", oncelog.ErrUnavailable, quorum, len(clocks))
+		return time.Time{}, fmt.Errorf("%w: the clocks of %d nodes are needed and %d answer",
+			oncelog.ErrUnavailable, quorum, len(clocks))
 	}
 	slices.SortFunc(clocks, func(a, b time.Time) int { return b.Compare(a) })
 	return clocks[quorum-1], nil

@@ -6,7 +6,8 @@ import (
 	"github.com/oncelog/oncelog/node/datadir"
 )
 
-const replaceAdvice = "to replace a lost node, stop this one and start it with an empty data directory and the other members in --join; " +
+const replaceAdvice = "to replace a lost node, " +
+	"stop this one and start it with an empty data directory and the other members in --join; " +
 	"to run two clusters, give each a --cluster-name of its own"
 
 // reasons explains each rule that can fence a log.
@@ -21,10 +22,12 @@ var reasons = map[int]string{
 // advice explains why a log is fenced, and what to do. It never advises removing the only copy of
 // an event.
 func advice(own Report, f datadir.Fence) string {
-	text := fmt.Sprintf("this log is fenced: cluster %s, with node %s at %s, continues instead of this one, %s, because %s; ",
+	text := fmt.Sprintf("this log is fenced: "+
+		"cluster %s, with node %s at %s, continues instead of this one, %s, because %s; ",
 		f.YieldsTo, f.Node.Name, f.Node.Addr, own.Log, reasons[f.Rule])
 	if own.Events > 0 {
-		text += "first copy what only this one may have: " + copyCommand(own.URL+" --consistency stale", f.Shared, f.URL) + "; "
+		command := copyCommand(own.URL+" --consistency stale", f.Shared, f.URL)
+		text += "first copy what only this one may have: " + command + "; "
 	}
 	return text + replaceAdvice + "; to let this log continue after all, run: oncelog unfence --targets " + own.URL
 }
@@ -32,10 +35,12 @@ func advice(own Report, f datadir.Fence) string {
 // warning explains that both logs accept events, and what to do.
 func warning(own, other Report) string {
 	last := shared(own, other)
-	return fmt.Sprintf("cluster %s, with node %s at %s, shares this one's events up to position %d, and both accept others; have all clients use one of them, and copy the other one's events: %s",
+	return fmt.Sprintf("cluster %s, with node %s at %s, shares this one's events up to position %d, "+
+		"and both accept others; have all clients use one of them, and copy the other one's events: %s",
 		other.Log, other.Node.Name, other.Node.Addr, last, copyCommand(other.URL, last, own.URL))
 }
 
 func copyCommand(from string, after uint64, to string) string {
-	return fmt.Sprintf("oncelog events --targets %s --after %d --output json | oncelog publish - --targets %s", from, after, to)
+	return fmt.Sprintf("oncelog events --targets %s --after %d --output json | oncelog publish - --targets %s",
+		from, after, to)
 }

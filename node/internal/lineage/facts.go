@@ -49,8 +49,11 @@ func mergeFences(own uuid.UUID, a, b []datadir.Fence) (merged []datadir.Fence) {
 	all := slices.Concat(a, b)
 	slices.SortFunc(all, func(a, b datadir.Fence) int {
 		// Two nodes can use the same epoch. A fence then beats its lifting, whose YieldsTo is zero.
-		return cmp.Or(bytes.Compare(a.Log[:], b.Log[:]), cmp.Compare(b.Epoch, a.Epoch), bytes.Compare(b.YieldsTo[:], a.YieldsTo[:]),
-			cmp.Compare(a.Rule, b.Rule), bytes.Compare(b.Despite[:], a.Despite[:]), a.At.Compare(b.At), cmp.Compare(a.URL, b.URL))
+		return cmp.Or(
+			bytes.Compare(a.Log[:], b.Log[:]), cmp.Compare(b.Epoch, a.Epoch),
+			bytes.Compare(b.YieldsTo[:], a.YieldsTo[:]), cmp.Compare(a.Rule, b.Rule),
+			bytes.Compare(b.Despite[:], a.Despite[:]), a.At.Compare(b.At), cmp.Compare(a.URL, b.URL),
+		)
 	})
 	all = slices.CompactFunc(all, func(a, b datadir.Fence) bool { return a.Log == b.Log })
 	slices.SortStableFunc(all, func(a, b datadir.Fence) int { return b.At.Compare(a.At) })
@@ -100,7 +103,8 @@ func (s *sighting) add(r Report, at time.Time, joins bool) {
 	if at.After(s.last) && (isInformed(r) || !isInformed(before) || at.Sub(s.last) > 2*OpenDelay) {
 		s.Report, s.last = r, at
 	}
-	s.Origins, s.Events, s.joins = mergeOrigins(before.Origins, r.Origins), max(before.Events, r.Events), s.joins || joins
+	s.Origins, s.Events = mergeOrigins(before.Origins, r.Origins), max(before.Events, r.Events)
+	s.joins = s.joins || joins
 	if len(s.Members) == 0 {
 		s.Members = before.Members
 	}

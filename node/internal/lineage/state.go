@@ -185,7 +185,9 @@ func (s *State) Step(now time.Time, in Input) {
 
 	// A node that was cut off can fence a log that the majority has kept open. So can a leader that
 	// was paused before the first event. Stopping that log would help nobody, so the fence goes.
-	if f := s.fence(); s.IsFenced() && s.IsOpen() && f.Rule != ruleEmptyDisk && (f.Rule != ruleUnused || s.Facts.Diverged == f.Log) {
+	f := s.fence()
+	isLiftable := f.Rule != ruleEmptyDisk && (f.Rule != ruleUnused || s.Facts.Diverged == f.Log)
+	if s.IsFenced() && s.IsOpen() && isLiftable {
 		s.setFence(now, datadir.Fence{Log: f.Log})
 	}
 
@@ -198,7 +200,8 @@ func (s *State) Step(now time.Time, in Input) {
 	case s.IsOpen():
 	case s.isExpected(own):
 		if now.Sub(s.started) >= callTimeout {
-			s.Refusal = fmt.Sprintf("node %s is alone in cluster %s, and another cluster calls a member at this address: %s", own.Node.Name, own.Log, replaceAdvice)
+			s.Refusal = fmt.Sprintf("node %s is alone in cluster %s, "+
+				"and another cluster calls a member at this address: %s", own.Node.Name, own.Log, replaceAdvice)
 		}
 	case !waiting && in.Looked && now.Sub(s.started) >= OpenDelay && s.speaksForLog():
 		s.opened = now
@@ -311,21 +314,24 @@ func (s *State) Lift(now time.Time, force bool) (uuid.UUID, error) {
 		return uuid.Nil, nil
 	}
 	if other := s.others[f.YieldsTo]; !force && other != nil && other.Open > 0 && now.Sub(other.last) <= validity {
-		return uuid.Nil, fmt.Errorf("%w: cluster %s, with node %s at %s, is accepting events: stop all its nodes and retry after %s, or use force to let both logs accept events",
+		return uuid.Nil, fmt.Errorf("%w: cluster %s, with node %s at %s, is accepting events: "+
+			"stop all its nodes and retry after %s, or use force to let both logs accept events",
 			oncelog.ErrRefused, other.Log, other.Node.Name, other.Node.Addr, validity)
 	}
 	s.setFence(now, datadir.Fence{Log: f.Log, Despite: f.YieldsTo})
 	// Without this fence, the other log would win again whenever it starts first.
 	own := s.in.Self
 	s.setFence(now, datadir.Fence{
-		Log: f.YieldsTo, YieldsTo: own.Log, Rule: ruleFenced, ClusterName: own.ClusterName, Node: own.Node, URL: own.URL, Shared: f.Shared,
+		Log: f.YieldsTo, YieldsTo: own.Log, Rule: ruleFenced,
+		ClusterName: own.ClusterName, Node: own.Node, URL: own.URL, Shared: f.Shared,
 	})
 	return f.YieldsTo, nil
 }
 
 func fenceFor(own, other Report, rule int) datadir.Fence {
 	return datadir.Fence{
-		Log: own.Log, YieldsTo: other.Log, Rule: rule, ClusterName: own.ClusterName, Node: other.Node, URL: other.URL, Shared: shared(own, other),
+		Log: own.Log, YieldsTo: other.Log, Rule: rule, ClusterName: own.ClusterName,
+		Node: other.Node, URL: other.URL, Shared: shared(own, other),
 	}
 }
 

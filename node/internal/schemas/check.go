@@ -47,7 +47,8 @@ func (r *Registry) check(ctx context.Context, events []oncelog.Event, caughtUp b
 		}
 		if !caughtUp {
 			if err := r.Cluster.CatchUp(ctx); err != nil {
-				return fmt.Errorf("%w: an event doesn't match its schema, and only a majority knows whether it's a retry: %s", oncelog.ErrNotApplied, err.Error())
+				return fmt.Errorf("%w: an event doesn't match its schema, "+
+					"and only a majority knows whether it's a retry: %s", oncelog.ErrNotApplied, err.Error())
 			}
 			if caughtUp = true; r.current.Load() != s {
 				return r.check(ctx, events, true) // this node was behind, and the event may match the new schema
@@ -91,11 +92,13 @@ func (s *set) check(ctx context.Context, e *oncelog.Event, b schema.Budget) ([]o
 	compiled, err := found.compiled()
 	if err != nil {
 		// Another version accepted the schema. The event isn't at fault, so don't wrap the ErrInvalid.
-		return nil, fmt.Errorf("%w: this node can't use the schema of the topic %q; set it again: %s", oncelog.ErrNotApplied, e.Topic, err.Error())
+		return nil, fmt.Errorf("%w: this node can't use the schema of the topic %q; set it again: %s",
+			oncelog.ErrNotApplied, e.Topic, err.Error())
 	}
 	faults, err := compiled.Check(ctx, e.Payload, b)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the events couldn't be checked against their schemas in time: %w", oncelog.ErrNotApplied, err)
+		return nil, fmt.Errorf("%w: the events couldn't be checked against their schemas in time: %w",
+			oncelog.ErrNotApplied, err)
 	}
 	return faults, nil
 }

@@ -134,7 +134,8 @@ func (r *Registry) Remove(ctx context.Context, topic string) (pending []string, 
 func (r *Registry) change(ctx context.Context, s oncelog.Schema) ([]string, error) {
 	_, err := r.Cluster.Propose(ctx, raftfsm.NewSchema(s.Topic, s.Document))
 	if errors.Is(err, raftfsm.ErrTooManySchemas) {
-		return nil, fmt.Errorf("%w: %w: remove one, or use one schema for all topics with a prefix", oncelog.ErrRefused, err)
+		return nil, fmt.Errorf("%w: %w: remove one, or use one schema for all topics with a prefix",
+			oncelog.ErrRefused, err)
 	}
 	if err != nil {
 		return nil, err

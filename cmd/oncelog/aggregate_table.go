@@ -40,14 +40,18 @@ func newTotalsTable(a *oncelog.Aggregation, rows []oncelog.Row) *totalsTable {
 		t.add(totalsColumn{name: name, cell: func(r *oncelog.Row) string { return r.Window.Format(layout) }})
 	}
 	for i, field := range a.By {
-		t.add(totalsColumn{name: field, shortens: true, cell: func(r *oncelog.Row) string { return valueText(r.By[i]) }})
+		cell := func(r *oncelog.Row) string { return valueText(r.By[i]) }
+		t.add(totalsColumn{name: field, shortens: true, cell: cell})
 	}
-	t.add(totalsColumn{name: "count", numeric: true, cell: func(r *oncelog.Row) string { return console.Number(r.Count).String() }})
+	count := func(r *oncelog.Row) string { return console.Number(r.Count).String() }
+	t.add(totalsColumn{name: "count", numeric: true, cell: count})
 	for i, f := range a.Functions {
 		if f.Kind == oncelog.Last {
-			t.add(totalsColumn{name: f.String(), shortens: true, cell: func(r *oncelog.Row) string { return valueText(r.Values[i]) }})
+			cell := func(r *oncelog.Row) string { return valueText(r.Values[i]) }
+			t.add(totalsColumn{name: f.String(), shortens: true, cell: cell})
 		} else {
-			t.add(totalsColumn{name: f.String(), numeric: true, cell: func(r *oncelog.Row) string { return decimalText(r.Values[i]) }})
+			cell := func(r *oncelog.Row) string { return decimalText(r.Values[i]) }
+			t.add(totalsColumn{name: f.String(), numeric: true, cell: cell})
 		}
 	}
 	return t
@@ -78,7 +82,8 @@ func windowForm(a *oncelog.Aggregation, rows []oncelog.Row) (name, layout string
 		name = "window"
 	}
 	layout = "2006-01-02 15:04"
-	if slices.ContainsFunc(rows, func(r oncelog.Row) bool { return r.Window.Second() != 0 || r.Window.Nanosecond() != 0 }) {
+	hasSeconds := func(r oncelog.Row) bool { return r.Window.Second() != 0 || r.Window.Nanosecond() != 0 }
+	if slices.ContainsFunc(rows, hasSeconds) {
 		layout += ":05.999999999"
 	}
 	if a.Zone != "" {

@@ -37,7 +37,9 @@ func addAliases(cmd *cobra.Command) {
 		json.NoOptDefVal, json.Hidden = "true", true
 	}
 	if slices.Contains(listing, cmd.CommandPath()) {
-		list := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: cmd.Short, Hidden: true, Args: maxArgs(0), RunE: cmd.RunE}
+		list := &cobra.Command{
+			Use: "list", Aliases: []string{"ls"}, Short: cmd.Short, Hidden: true, Args: maxArgs(0), RunE: cmd.RunE,
+		}
 		list.Flags().AddFlagSet(cmd.Flags())
 		cmd.AddCommand(list)
 	}

@@ -122,8 +122,10 @@ func showBackup(c *console.Console, output string, i backup.Info, size int64) er
 	t.AppendRow([]any{"cluster", i.ClusterID})
 	t.AppendRow([]any{"created", fmt.Sprintf("%s by %s", i.MadeAt.Format(time.RFC3339), i.Node)})
 	t.AppendRow([]any{"program", i.Program})
-	t.AppendRow([]any{"entry", fmt.Sprintf("%s of the Raft log, term %s", console.Number(i.LogIndex), console.Number(i.LogTerm))})
-	t.AppendRow([]any{"events", fmt.Sprintf("%s, not counting %s", console.Number(i.Events), console.Count(i.Duplicates, "duplicate"))})
+	entry := fmt.Sprintf("%s of the Raft log, term %s", console.Number(i.LogIndex), console.Number(i.LogTerm))
+	t.AppendRow([]any{"entry", entry})
+	events := fmt.Sprintf("%s, not counting %s", console.Number(i.Events), console.Count(i.Duplicates, "duplicate"))
+	t.AppendRow([]any{"events", events})
 	if i.Retained != i.Events {
 		t.AppendRow([]any{"retained", fmt.Sprintf("%s of the events", console.Number(i.Retained))})
 	}

@@ -67,16 +67,22 @@ func restoreBackup(ctx context.Context, c *console.Console, path, dir, name stri
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	c.Print("%s contains the %s up to entry %s of the Raft log, with the digest\n%s", dir, console.Count(f.Events, "event"), console.Number(f.LogIndex), f.Digest)
+	c.Print("%s contains the %s up to entry %s of the Raft log, with the digest\n%s",
+		dir, console.Count(f.Events, "event"), console.Number(f.LogIndex), f.Digest)
 	c.Print("It is the first node of the new cluster %s.", cluster)
-	c.Print("Next to nodes of the old cluster, it accepts no events. To replace one of them, start a new node with\nan empty directory instead. For a second cluster, start this one with a --cluster-name of its own.")
+	c.Print("Next to nodes of the old cluster, it accepts no events. To replace one of them, start a new node with\n" +
+		"an empty directory instead. For a second cluster, start this one with a --cluster-name of its own.")
 	if f.Tokens > 0 {
-		c.Print("It accepts the %s of %s. Revoke again what you have revoked since then: oncelog token list", console.Count(f.Tokens, "token"), f.MadeAt.Format("2006-01-02"))
+		c.Print("It accepts the %s of %s. Revoke again what you have revoked since then: oncelog token list",
+			console.Count(f.Tokens, "token"), f.MadeAt.Format("2006-01-02"))
 	}
 	if n := len(f.Retention); n > 0 {
-		c.Print("Its retention rules (%s) are paused until you confirm them. Check them first: oncelog retention", console.Number(n))
+		c.Print("Its retention rules (%s) are paused until you confirm them. Check them first: oncelog retention",
+			console.Number(n))
 	}
-	c.Print("\nStart the node with its addresses and secret:\n  oncelog serve --name %s --data-dir %s", shellwords.Quote(name), shellwords.Quote(dir))
-	c.Print("Then add new nodes with other names and empty directories:\n  oncelog serve --name n2 --data-dir DIR --join HOST:7946")
+	c.Print("\nStart the node with its addresses and secret:\n  oncelog serve --name %s --data-dir %s",
+		shellwords.Quote(name), shellwords.Quote(dir))
+	c.Print("Then add new nodes with other names and empty directories:\n" +
+		"  oncelog serve --name n2 --data-dir DIR --join HOST:7946")
 	return nil
 }

@@ -29,7 +29,9 @@ func saveBackup(
 
 // beginBackup requests a backup. After an erasure, nodes send none until they have purged their
 // stores. That can take longer than the client retries, so beginBackup continues while it lasts.
-func beginBackup(ctx context.Context, c *console.Console, log *client.Client, consistency oncelog.Consistency) (io.ReadCloser, int64, error) {
+func beginBackup(
+	ctx context.Context, c *console.Console, log *client.Client, consistency oncelog.Consistency,
+) (io.ReadCloser, int64, error) {
 	for purged := false; ; {
 		content, size, err := log.Backup(ctx, consistency)
 		isLate := errors.Is(err, oncelog.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded)

@@ -47,10 +47,13 @@ The cases:
 	flags.Int64Var(&o.Events, "events", o.Events, "number of events for cases with batches; other cases publish fewer")
 	flags.IntVar(&o.Rounds, "rounds", o.Rounds, "number of rounds")
 	flags.Uint64Var(&o.Seed, "seed", o.Seed, "seed of the random events")
-	flagtype.DurationVar(flags, &o.Delay, "delay", 0, "how long messages between nodes take, each way, as if the nodes were far apart")
+	flagtype.DurationVar(flags, &o.Delay, "delay", 0,
+		"how long messages between nodes take, each way, as if the nodes were far apart")
 	flagtype.ListVar(flags, &o.Only, "only", "cases to run (default all except the long ones)")
-	flags.StringVar(&o.Dir, "data-dir", "", "directory for the nodes; existing data is kept (default a temporary directory, removed unless a case fails)")
-	flags.StringVar(&o.ProfileDir, "profile-dir", "", "directory for CPU profiles, which take an additional round (default none)")
+	flags.StringVar(&o.Dir, "data-dir", "",
+		"directory for the nodes; existing data is kept (default a temporary directory, removed unless a case fails)")
+	flags.StringVar(&o.ProfileDir, "profile-dir", "",
+		"directory for CPU profiles, which take an additional round (default none)")
 	outputVar(flags, &output)
 	return cmd
 }

@@ -90,7 +90,8 @@ func clusterError(dir string, err error) error {
 	case errors.Is(err, cluster.ErrPortInUse):
 		// The other ports are most likely in use by the same program.
 		first, _, _ := strings.Cut(err.Error(), "\n")
-		return fmt.Errorf("%s; choose others with --http-port, --raft-port and --gossip-port, or with \"make cluster PORT=9080\"", first)
+		return fmt.Errorf("%s; choose others with --http-port, --raft-port and --gossip-port, "+
+			"or with \"make cluster PORT=9080\"", first)
 	}
 	return fmt.Errorf("%w; choose another with --data-dir", err)
 }
@@ -114,7 +115,9 @@ func printNodes(c *console.Console, nodes *cluster.Cluster, secured bool) {
 
 // watchNodes prints why each node that ends has ended, and how to restart it. It returns when ctx
 // ends, or when all nodes have ended.
-func watchNodes(ctx context.Context, c *console.Console, nodes *cluster.Cluster, failures <-chan cluster.Failure) error {
+func watchNodes(
+	ctx context.Context, c *console.Console, nodes *cluster.Cluster, failures <-chan cluster.Failure,
+) error {
 	for range nodes.Nodes() {
 		select {
 		case f := <-failures:

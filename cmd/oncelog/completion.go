@@ -33,11 +33,11 @@ func completion(t *targets, ask func(context.Context, *client.Client) ([]string,
 
 // completeTopics completes the flag --topic of a command.
 func completeTopics(cmd *cobra.Command, t *targets) {
-	err := cmd.RegisterFlagCompletionFunc("topic", completion(t, func(ctx context.Context, log *client.Client) ([]string, error) {
+	topics := func(ctx context.Context, log *client.Client) ([]string, error) {
 		names, err := topicNames(ctx, log)
 		return namesOf(names, func(name string) string { return flagtype.Join(name) }), err
-	}))
-	if err != nil {
+	}
+	if err := cmd.RegisterFlagCompletionFunc("topic", completion(t, topics)); err != nil {
 		panic(err) // The command has no such flag.
 	}
 }

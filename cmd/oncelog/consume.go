@@ -106,13 +106,19 @@ func (o *consumeOptions) declare(flags *pflag.FlagSet) {
 	o.databaseOptions.declare(flags)
 	flagtype.ListVarP(flags, (*[]string)(&o.settings.Topics), "topic", "t", topicHelp)
 	flags.StringVar(&o.settings.Source, "source", "", "only events from this source")
-	flags.StringVar(&o.settings.Key, "key", "", "process events with the same key in order: source, topic, or a part of the payload such as /payload/customer_id (default event_id, which promises no order)")
-	flags.IntVar(&o.settings.Lanes, "lanes", 0, "how many events all workers can process at the same time, 1 to 256 (default 16)")
-	flagtype.SecondsVar(flags, &o.settings.Lease, "lease", "how long a worker can be silent before other workers get its events (default 30s)")
-	flags.IntVar(&o.settings.MaxAttempts, "attempts", 0, "how often an event can fail before it becomes a dead letter, 1 to 100, or 0 for no limit (default no limit for a new consumer)")
-	flags.Var(&o.after, "after", "where a new consumer starts: after this position, or last for new events only (default the oldest event)")
+	flags.StringVar(&o.settings.Key, "key", "", "process events with the same key in order: source, topic, "+
+		"or a part of the payload such as /payload/customer_id (default event_id, which promises no order)")
+	flags.IntVar(&o.settings.Lanes, "lanes", 0,
+		"how many events all workers can process at the same time, 1 to 256 (default 16)")
+	flagtype.SecondsVar(flags, &o.settings.Lease, "lease",
+		"how long a worker can be silent before other workers get its events (default 30s)")
+	flags.IntVar(&o.settings.MaxAttempts, "attempts", 0, "how often an event can fail before it becomes a dead "+
+		"letter, 1 to 100, or 0 for no limit (default no limit for a new consumer)")
+	flags.Var(&o.after, "after",
+		"where a new consumer starts: after this position, or last for new events only (default the oldest event)")
 	flags.BoolVar(&o.dead, "dead", false, "process each dead letter once, and remove it if it succeeds")
-	flags.BoolVar(&o.changeTopics, "change-topics", false, "change the topics or the source, even if running workers get fewer events, or events are skipped")
+	flags.BoolVar(&o.changeTopics, "change-topics", false,
+		"change the topics or the source, even if running workers get fewer events, or events are skipped")
 	flags.BoolVar(&o.yes, "yes", false, "don't ask for confirmation")
 	flags.IntVar(&o.concurrency, "concurrency", 1, "how many events this worker processes at the same time")
 	flagtype.ChoiceVar(flags, &o.format, "format", "event format", formatOncelog, formatCloudEvents)
@@ -132,7 +138,8 @@ func (o *consumeOptions) check(c *console.Console, cmd *cobra.Command, args []st
 	case len(args) == 0 || dash == 0:
 		return nil, usage(`give the consumer a name, such as "oncelog consume mailer -- ./send-mail"`)
 	case len(args) > 1 && dash != 1:
-		return nil, usage("unexpected argument %q: a command comes after --, as in \"oncelog consume %s -- %s\"", args[1], shellwords.Quote(args[0]), shellwords.Join(args[1:]))
+		return nil, usage("unexpected argument %q: a command comes after --, as in \"oncelog consume %s -- %s\"",
+			args[1], shellwords.Quote(args[0]), shellwords.Join(args[1:]))
 	}
 	command = args[1:]
 	switch {
@@ -212,7 +219,10 @@ func consume(ctx context.Context, c *console.Console, o consumeOptions, name str
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	w := &worker{Console: c, consumeOptions: o, command: command, attempts: consumer.MaxAttempts, stop: stop, stdout: &sharedOutput{out: c.Out, stop: stop}}
+	w := &worker{
+		Console: c, consumeOptions: o, command: command, attempts: consumer.MaxAttempts,
+		stop: stop, stdout: &sharedOutput{out: c.Out, stop: stop},
+	}
 	work := w.show
 	switch {
 	case o.hook != nil:
@@ -242,7 +252,8 @@ func consume(ctx context.Context, c *console.Console, o consumeOptions, name str
 		err = consumer.Run(ctx, w.watch(ctx, work), client.Concurrency(o.concurrency), client.OnFailure(w.sayFailed))
 	}
 	if errors.Is(err, oncelog.ErrTrimmed) {
-		return fmt.Errorf("%w; to continue with the events that are left, run \"oncelog consumers seek %s 0\"", err, name)
+		return fmt.Errorf("%w; to continue with the events that are left, run \"oncelog consumers seek %s 0\"",
+			err, name)
 	}
 	if stopped, ok := errors.AsType[stopError](context.Cause(ctx)); ok {
 		return errors.Join(stopped, err)
@@ -271,7 +282,9 @@ type worker struct {
 
 // watch returns work that counts the events in progress. running ends when the program is to stop.
 // What stops it may have ended the work too, which isn't the event's fault.
-func (w *worker) watch(running context.Context, work func(context.Context, client.Delivery) error) func(context.Context, client.Delivery) error {
+func (w *worker) watch(
+	running context.Context, work func(context.Context, client.Delivery) error,
+) func(context.Context, client.Delivery) error {
 	return func(ctx context.Context, e client.Delivery) error {
 		w.underWay.Add(1)
 		defer w.underWay.Add(-1)
@@ -290,7 +303,8 @@ func (w *worker) watch(running context.Context, work func(context.Context, clien
 func (w *worker) sayFailed(e client.Delivery, err error) {
 	attempt, _ := errors.AsType[*oncelog.AttemptError](err)
 	if attempt != nil && attempt.Pause > 0 {
-		w.Say("event %d was not tried, and this worker pauses for %s: %v", e.ID, flagtype.DurationText(attempt.Pause), err)
+		w.Say("event %d was not tried, and this worker pauses for %s: %v",
+			e.ID, flagtype.DurationText(attempt.Pause), err)
 		return
 	}
 	if w.dead {

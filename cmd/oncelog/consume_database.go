@@ -23,8 +23,10 @@ type databaseOptions struct {
 }
 
 func (o *databaseOptions) declare(flags *pflag.FlagSet) {
-	flags.StringVar(&o.table, "table", postgres.DefaultTable, "the table of events to keep in PostgreSQL, also as schema.table")
-	flags.StringVar(&o.sql, "sql", "", "a statement to run in PostgreSQL once for each event, or @ and a file that contains it")
+	flags.StringVar(&o.table, "table", postgres.DefaultTable,
+		"the table of events to keep in PostgreSQL, also as schema.table")
+	flags.StringVar(&o.sql, "sql", "",
+		"a statement to run in PostgreSQL once for each event, or @ and a file that contains it")
 	flags.BoolVar(&o.allowNoRows, "allow-no-rows", false, "accept an UPDATE or DELETE in --sql that changes no row")
 }
 
@@ -79,7 +81,8 @@ func newDatabase(c *console.Console, o *consumeOptions, flags *pflag.FlagSet, co
 	}
 	d := &database{Console: c}
 	d.sink, err = postgres.New(postgres.Options{
-		URL: o.to, Table: table, SQL: o.sql, AllowNoRows: o.allowNoRows, Consumer: consumer, Say: c.Say, Waiting: d.report,
+		URL: o.to, Table: table, SQL: o.sql, AllowNoRows: o.allowNoRows,
+		Consumer: consumer, Say: c.Say, Waiting: d.report,
 	})
 	if err != nil {
 		return nil, usage("%w", err)

@@ -58,8 +58,10 @@ func (w *worker) checkpoint(ctx context.Context) time.Duration {
 	lost, isLost := errors.AsType[*postgres.LostError](err)
 	switch {
 	case isLost:
-		seek := append([]string{"oncelog", "consumers", "seek", d.sink.Consumer, fmt.Sprint(lost.After)}, w.targets.arguments()...)
-		w.stop(stopError{fmt.Errorf("%w; to repeat the missing effects, run this and start the worker again:\n  %s", lost, shellwords.Join(seek))})
+		seek := []string{"oncelog", "consumers", "seek", d.sink.Consumer, fmt.Sprint(lost.After)}
+		seek = append(seek, w.targets.arguments()...)
+		w.stop(stopError{fmt.Errorf("%w; to repeat the missing effects, run this and start the worker again:\n  %s",
+			lost, shellwords.Join(seek))})
 	case ctx.Err() != nil, errors.Is(err, errNoPosition): // The worker's claims report problems of the cluster.
 	case time.Since(d.failedAt) < 3*awayPause: // While events are being retried, their error matters more.
 	default:

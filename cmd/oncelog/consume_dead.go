@@ -18,9 +18,11 @@ func (o *consumeOptions) checkDead(flags *pflag.FlagSet, name string, command []
 		return nil
 	}
 	if o.to == "" && len(command) == 0 {
-		return usage("--dead needs a command or --to; to look at the dead letters, run \"oncelog consumers dead %s\"", name)
+		return usage("--dead needs a command or --to; to look at the dead letters, run \"oncelog consumers dead %s\"",
+			name)
 	}
-	for _, flag := range []string{"topic", "source", "key", "lanes", "lease", "attempts", "after", "change-topics", "yes"} {
+	changing := []string{"topic", "source", "key", "lanes", "lease", "attempts", "after", "change-topics", "yes"}
+	for _, flag := range changing {
 		if flags.Changed(flag) {
 			return usage("--%s: leave it out, because --dead doesn't change the consumer", flag)
 		}
@@ -38,7 +40,10 @@ func (o *consumeOptions) existing(ctx context.Context, log *client.Client, name 
 }
 
 // runDead processes each dead letter once, and returns an error if some are left.
-func (w *worker) runDead(ctx context.Context, log *client.Client, consumer *client.Consumer, work func(context.Context, client.Delivery) error) error {
+func (w *worker) runDead(
+	ctx context.Context, log *client.Client, consumer *client.Consumer,
+	work func(context.Context, client.Delivery) error,
+) error {
 	if consumer.Dead == 0 {
 		w.Say("%s has no dead letters", consumer.Name)
 		return nil
@@ -51,7 +56,8 @@ func (w *worker) runDead(ctx context.Context, log *client.Client, consumer *clie
 		}
 		return err
 	}
-	if err := consumer.RunDead(ctx, count, client.Concurrency(w.concurrency), client.OnFailure(w.sayFailed)); err != nil {
+	concurrency, onFailure := client.Concurrency(w.concurrency), client.OnFailure(w.sayFailed)
+	if err := consumer.RunDead(ctx, count, concurrency, onFailure); err != nil {
 		return err
 	}
 	// ctx may have ended, because someone has pressed Ctrl-C.
@@ -59,7 +65,8 @@ func (w *worker) runDead(ctx context.Context, log *client.Client, consumer *clie
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("dead letters done: %s of %s", console.Number(done.Load()), console.Number(int(done.Load())+state.Dead))
+	all := int(done.Load()) + state.Dead
+	text := fmt.Sprintf("dead letters done: %s of %s", console.Number(done.Load()), console.Number(all))
 	if state.Dead > 0 {
 		return fmt.Errorf("%s; to see the others, run: oncelog consumers dead %s", text, consumer.Name)
 	}

@@ -27,7 +27,8 @@ func (w *worker) execute(ctx context.Context, e client.Delivery) error {
 	cmd := exec.CommandContext(ctx, w.command[0], w.command[1:]...)
 	cmd.Env = append(os.Environ(),
 		fmt.Sprint(envPrefix, "ID=", e.ID), envPrefix+"TOPIC="+e.Topic, envPrefix+"EVENT_ID="+e.EventID,
-		fmt.Sprint(envPrefix, "LANE=", e.Lane), fmt.Sprint(envPrefix, "ATTEMPT=", e.Attempt), fmt.Sprint(envPrefix, "CLAIM=", e.Claim))
+		fmt.Sprint(envPrefix, "LANE=", e.Lane), fmt.Sprint(envPrefix, "ATTEMPT=", e.Attempt),
+		fmt.Sprint(envPrefix, "CLAIM=", e.Claim))
 	// In a process group of its own, the command doesn't get the Ctrl-C that stops this program.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }

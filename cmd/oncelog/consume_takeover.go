@@ -19,7 +19,9 @@ import (
 // join returns the consumer with the settings from the flags. Nobody should take events from other
 // workers by accident. So join first checks the existing consumer, and asks for confirmation if the
 // command would only show the events.
-func (o *consumeOptions) join(ctx context.Context, c *console.Console, log *client.Client, name string, onlyShows bool) (*client.Consumer, error) {
+func (o *consumeOptions) join(
+	ctx context.Context, c *console.Console, log *client.Client, name string, onlyShows bool,
+) (*client.Consumer, error) {
 	state, err := log.ConsumerState(ctx, name)
 	if errors.Is(err, oncelog.ErrNotFound) {
 		state = oncelog.Consumer{Name: name, Done: o.settings.After, ConsumerSettings: o.settings}
@@ -44,7 +46,9 @@ func (o *consumeOptions) join(ctx context.Context, c *console.Console, log *clie
 func checkTakeover(c *oncelog.Consumer, s *oncelog.ConsumerSettings) error {
 	var lost []string
 	if s.Topics != nil {
-		gone := slices.DeleteFunc(patternsOf(c), func(p string) bool { return slices.Contains(oncelog.TopicPatterns{p}.And(s.Topics), p) })
+		gone := slices.DeleteFunc(patternsOf(c), func(p string) bool {
+			return slices.Contains(oncelog.TopicPatterns{p}.And(s.Topics), p)
+		})
 		switch {
 		case slices.Contains(gone, "*"):
 			lost = append(lost, "all topics")
@@ -64,11 +68,14 @@ func checkTakeover(c *oncelog.Consumer, s *oncelog.ConsumerSettings) error {
 		return nil
 	case c.Asked.IsZero():
 		return fmt.Errorf("the consumer %s still has %s to do, and would skip those of %s. "+
-			"If it belongs to another service, choose another name for this consumer. To skip the events, add --change-topics",
+			"If it belongs to another service, choose another name for this consumer. "+
+			"To skip the events, add --change-topics",
 			c.Name, lagEvents(c.Lag), strings.Join(lost, " and "))
 	}
-	return fmt.Errorf("another worker uses the consumer %s: it asked for events %s ago, and would no longer get those of %s. "+
-		"If it belongs to another service, choose another name for this consumer. To change the events of all workers, add --change-topics",
+	return fmt.Errorf("another worker uses the consumer %s: "+
+		"it asked for events %s ago, and would no longer get those of %s. "+
+		"If it belongs to another service, choose another name for this consumer. "+
+		"To change the events of all workers, add --change-topics",
 		c.Name, waitText(c.Asked), strings.Join(lost, " and "))
 }
 
@@ -85,8 +92,10 @@ func (o *consumeOptions) confirmTaking(ctx context.Context, c *console.Console, 
 	if c.Screen == nil {
 		return nil
 	}
-	question := fmt.Sprintf("This shows the events of the consumer %s and marks them as done, so its other workers won't get them.\n"+
-		"To look at events without changing anything, run:\n  %s\nMark them as done? [y/N]", state.Name, o.lookCommand(state))
+	question := fmt.Sprintf("This shows the events of the consumer %s and marks them as done, "+
+		"so its other workers won't get them.\n"+
+		"To look at events without changing anything, run:\n  %s\nMark them as done? [y/N]",
+		state.Name, o.lookCommand(state))
 	return c.Confirm(ctx, question, "y", "Y", "yes", "Yes", "YES")
 }
 

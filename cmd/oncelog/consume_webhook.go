@@ -138,7 +138,8 @@ func (h *webhook) verdict(res *http.Response) error {
 	switch {
 	case res.StatusCode == http.StatusGone:
 		return stopError{fmt.Errorf("%w, which means that it wants no more events; the event was given back. "+
-			"If the receiver has moved, name its new URL with --to. If nobody needs the events, run \"oncelog consumers remove %s\"", err, h.consumer)}
+			"If the receiver has moved, name its new URL with --to. "+
+			"If nobody needs the events, run \"oncelog consumers remove %s\"", err, h.consumer)}
 	case res.StatusCode == http.StatusTooManyRequests:
 		return oncelog.NotTried(err, cmp.Or(pause, busyPause))
 	case pause > 0:

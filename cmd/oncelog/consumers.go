@@ -56,7 +56,10 @@ func showConsumers(c *console.Console, output string, consumers []oncelog.Consum
 	t := c.NewTable("name", "to do", "oldest", "dead", "failing", "topics")
 	for i := range consumers {
 		s := &consumers[i]
-		t.AppendRow([]any{s.Name, lagText(s.Lag), waitText(s.Oldest), alarming(c, s.Dead), alarming(c, s.Failing), topicsText(s.Topics)})
+		t.AppendRow([]any{
+			s.Name, lagText(s.Lag), waitText(s.Oldest),
+			alarming(c, s.Dead), alarming(c, s.Failing), topicsText(s.Topics),
+		})
 	}
 	t.Render()
 	for i := range consumers {
@@ -80,7 +83,8 @@ func printStuck(c *console.Console, s *oncelog.Consumer) {
 	case s.Blocked != "":
 		text = s.Name + " delivers no events: " + s.Blocked
 	case s.Stuck != 0:
-		text = fmt.Sprintf("%s is stuck: event %d has been failing for minutes, with %s held up", s.Name, s.Stuck, console.Count(s.Waiting, "event"))
+		text = fmt.Sprintf("%s is stuck: event %d has been failing for minutes, with %s held up",
+			s.Name, s.Stuck, console.Count(s.Waiting, "event"))
 	default:
 		return
 	}
@@ -199,7 +203,8 @@ func printFailures(c *console.Console, s *oncelog.Consumer) {
 	if s.Failing == 1 {
 		which = "This event keeps failing"
 	} else if s.Failing > len(s.Failures) {
-		which = fmt.Sprintf("%s events keep failing. These are the first %d", console.Number(s.Failing), len(s.Failures))
+		which = fmt.Sprintf("%s events keep failing. These are the first %d",
+			console.Number(s.Failing), len(s.Failures))
 	}
 	c.Print("\n%s:\n", which)
 	t := c.NewTable("id", "attempts", "next attempt", "holds up", "reason")
@@ -233,7 +238,9 @@ func newConsumersRemove(c *console.Console) *cobra.Command {
 }
 
 // consumerCommand is command for a consumer, whose name is the first argument. ask gets the others.
-func (q *clientOptions) consumerCommand(cmd *cobra.Command, ask func(context.Context, *client.Client, string, []string) error) *cobra.Command {
+func (q *clientOptions) consumerCommand(
+	cmd *cobra.Command, ask func(context.Context, *client.Client, string, []string) error,
+) *cobra.Command {
 	cmd.ValidArgsFunction = completeConsumer(&q.targets)
 	return q.command(cmd, func(ctx context.Context, log *client.Client, args []string) error {
 		name, err := consumerName(args)

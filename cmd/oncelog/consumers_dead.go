@@ -74,7 +74,8 @@ The consumer doesn't retry these events any more. They stay in the log.`,
 		Example: `  oncelog consumers dead remove mailer 54107 54113`,
 	}, func(ctx context.Context, log *client.Client, name string, args []string) error {
 		if len(args) == 0 {
-			return usage(`give the ids of the events: "oncelog consumers dead NAME" and "oncelog consumers show NAME" list them`)
+			return usage("give the ids of the events: " +
+				`"oncelog consumers dead NAME" and "oncelog consumers show NAME" list them`)
 		}
 		ids := make([]uint64, len(args))
 		for i, text := range args {

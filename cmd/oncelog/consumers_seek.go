@@ -61,7 +61,8 @@ func seekPosition(ctx context.Context, log *client.Client, name, text string) (u
 	}
 	since, err := parseTime("", text, false)
 	if err != nil {
-		return 0, usage("%q: must be the id of an event, 0 for the first one, last, or a time such as 2026-12-01T09:00:00Z or 2h", text)
+		return 0, usage("%q: must be the id of an event, 0 for the first one, last, "+
+			"or a time such as 2026-12-01T09:00:00Z or 2h", text)
 	}
 	return positionBefore(ctx, log, name, since)
 }
@@ -76,7 +77,8 @@ func positionBefore(ctx context.Context, log *client.Client, name string, since 
 	// Without such an event, the consumer continues after the newest one. Read that first, so that
 	// an event that arrives between the two reads isn't skipped.
 	q := oncelog.Query{Allowed: patternsOf(&s), Source: s.Source, Order: oncelog.ByIDDescending, Limit: 1}
-	if err := each(log.Events(ctx, q, oncelog.Linearizable), func(r *oncelog.Record) error { after = r.ID; return nil }); err != nil {
+	note := func(r *oncelog.Record) error { after = r.ID; return nil }
+	if err := each(log.Events(ctx, q, oncelog.Linearizable), note); err != nil {
 		return 0, err
 	}
 	q.Order, q.Since = oncelog.ByID, since

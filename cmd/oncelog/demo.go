@@ -46,7 +46,8 @@ If not, the exit status is 1.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&o.Dir, "data-dir", "", "empty directory for the nodes (default a temporary directory, removed unless the verification fails)")
+	flags.StringVar(&o.Dir, "data-dir", "",
+		"empty directory for the nodes (default a temporary directory, removed unless the verification fails)")
 	flags.Int64Var(&o.Workload.Events, "events", o.Workload.Events, "number of events")
 	flags.Float64Var(&o.Rate, "rate", o.Rate, "events per second; 0 for no limit")
 	flags.Uint64Var(&o.Workload.Seed, "seed", o.Workload.Seed, "seed of the random events")
@@ -101,7 +102,8 @@ func showDemo(c *console.Console, r *demo.Report, checks bool) {
 	c.Print("")
 	c.Print("  sent        %13s     stored twice  %6s", console.Number(load.Sent), console.Number(verdict.StoredTwice))
 	c.Print("  stored      %13s     lost          %6s", console.Number(load.Stored), console.Number(verdict.Lost))
-	c.Print("  duplicates  %13s     longest gap   %6s", console.Number(load.Duplicates), fmt.Sprintf("%.0f ms", 1000*r.GapSeconds))
+	c.Print("  duplicates  %13s     longest gap   %6s",
+		console.Number(load.Duplicates), fmt.Sprintf("%.0f ms", 1000*r.GapSeconds))
 	c.Print("  sum         %13s     wrong sums    %6d", decimalText(oncelog.Value{Text: r.Sum}), r.WrongSums)
 	showVerdict(c, verdict, demo.Nodes, checks)
 }

@@ -62,9 +62,11 @@ func checkRoom(free, reserve uint64) (result, text string) {
 	}
 	switch {
 	case free < reserve:
-		return findingFailure, fmt.Sprintf("%s: a node accepts no events below %s; free some space", text, console.SizeText(reserve))
+		return findingFailure, fmt.Sprintf("%s: a node accepts no events below %s; free some space",
+			text, console.SizeText(reserve))
 	case free < soon:
-		return findingWarning, fmt.Sprintf("%s: running low; a node accepts no events below %s", text, console.SizeText(reserve))
+		return findingWarning, fmt.Sprintf("%s: running low; a node accepts no events below %s",
+			text, console.SizeText(reserve))
 	}
 	return findingOK, text
 }
@@ -89,7 +91,8 @@ func (d *doctor) checkDisk() finding {
 	slices.Sort(times)
 	p99 := times[writes*99/100]
 	if p99 > slow {
-		return found(findingWarning, check, "fsync p99 %.1f ms over %d writes: slow, and a node waits for each write", ms(p99), writes)
+		return found(findingWarning, check, "fsync p99 %.1f ms over %d writes: slow, and a node waits for each write",
+			ms(p99), writes)
 	}
 	return found(findingOK, check, "fsync p99 %.1f ms over %d writes", ms(p99), writes)
 }
@@ -132,7 +135,8 @@ func (d *doctor) checkSecurity() finding {
 	case err != nil:
 		return found(findingFailure, "certificate", "%v", err)
 	case !expires.IsZero() && expires.Before(time.Now()):
-		return found(findingWarning, "certificate", "%s expired on %s: clients reject the node", config.APICertFile, expires.Format(time.DateOnly))
+		return found(findingWarning, "certificate", "%s expired on %s: clients reject the node",
+			config.APICertFile, expires.Format(time.DateOnly))
 	case warning != "":
 		return found(findingWarning, "secret", "%s", warning)
 	}
@@ -154,7 +158,8 @@ func (d *doctor) checkReadable(file string) error {
 	if user == 0 || user == owner || info.Mode()&0o044 != 0 {
 		return nil
 	}
-	return fmt.Errorf("%s can't be read by user %d, who owns the data directory: chown %d %s", file, user, user, shellwords.Quote(file))
+	return fmt.Errorf("%s can't be read by user %d, who owns the data directory: chown %d %s",
+		file, user, user, shellwords.Quote(file))
 }
 
 // checkPorts tries to listen on the node's ports. If the node is running, they must be in use by
@@ -232,7 +237,8 @@ func checkClock(ctx context.Context, t targets, secrets security.Secrets, target
 		return found(findingFailure, "secret", "%s has another secret: copy the file from that node", target)
 	}
 	if isOutOfTime(err) {
-		return found(findingWarning, check, "the certificate of %s isn't valid at this machine's time: run NTP on both, or renew it", target)
+		return found(findingWarning, check,
+			"the certificate of %s isn't valid at this machine's time: run NTP on both, or renew it", target)
 	}
 	if err != nil {
 		return found(findingWarning, check, "not compared: %s: %v", target, errors.Unwrap(err))
@@ -272,7 +278,8 @@ func checkGossip(ctx context.Context, secrets security.Secrets, addr string) fin
 	case errors.As(tcp, new(*net.DNSError)):
 		return found(findingFailure, "gossip", "%s: %v: check the name", addr, errors.Unwrap(tcp))
 	case tcp == nil:
-		return found(findingFailure, "gossip", "%s responds over TCP, but not over UDP: open UDP, and check that both nodes have the same secret", addr)
+		return found(findingFailure, "gossip",
+			"%s responds over TCP, but not over UDP: open UDP, and check that both nodes have the same secret", addr)
 	case udp == nil:
 		return found(findingFailure, "gossip", "%s responds over UDP, but not over TCP: open TCP", addr)
 	}
@@ -296,7 +303,8 @@ func reachUDP(secrets security.Secrets, addr string) error {
 	// Without an address in the ping, the node responds to where the ping came from. This machine
 	// may be behind NAT.
 	config.AdvertiseAddr, config.AdvertisePort = "0.0.0.0", 0
-	route, err := net.DialUDP("udp", nil, to) // This sends nothing, but finds out which of this machine's addresses to use.
+	// This sends nothing, but finds out which of this machine's addresses to use.
+	route, err := net.DialUDP("udp", nil, to)
 	if err != nil {
 		return err
 	}

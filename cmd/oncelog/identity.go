@@ -30,13 +30,16 @@ type identity struct {
 }
 
 func (i *identity) declare(flags *pflag.FlagSet) {
-	flags.StringVar(&i.caFile, "ca-file", "", "file with the cluster's certificate, which \"oncelog secret ca\" prints (default $"+caFileVariable+", or from the secret in $"+secretFileVariable+")")
-	flags.StringVar(&i.tokenFile, "token-file", "", "file with the API token (default $"+tokenFileVariable+", $"+tokenVariable+", or from the secret)")
+	flags.StringVar(&i.caFile, "ca-file", "", `file with the cluster's certificate, which "oncelog secret ca" prints `+
+		"(default $"+caFileVariable+", or from the secret in $"+secretFileVariable+")")
+	flags.StringVar(&i.tokenFile, "token-file", "",
+		"file with the API token (default $"+tokenFileVariable+", $"+tokenVariable+", or from the secret)")
 }
 
 // hasAuthority reports whether the nodes are expected to use HTTPS.
 func (i *identity) hasAuthority() bool {
-	return cmp.Or(i.caFile, os.Getenv(caFileVariable), i.secretFile, os.Getenv(secretFileVariable), os.Getenv(secretVariable)) != ""
+	secret := cmp.Or(i.secretFile, os.Getenv(secretFileVariable), os.Getenv(secretVariable))
+	return cmp.Or(i.caFile, os.Getenv(caFileVariable), secret) != ""
 }
 
 // options returns the options for a client.
@@ -62,7 +65,8 @@ func (i *identity) options() (options []client.Option, err error) {
 		}
 		// The secret must never travel to a node, least of all to one that only poses as a node.
 		if _, err := security.Parse(file, token); err == nil {
-			return nil, usage(`--token-file: %s is the cluster's secret, not a token; name it in %s`, file, secretFileVariable)
+			return nil, usage(`--token-file: %s is the cluster's secret, not a token; name it in %s`,
+				file, secretFileVariable)
 		}
 	}
 	if authority != nil {

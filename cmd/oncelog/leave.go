@@ -36,7 +36,8 @@ On a terminal, you must enter the node's name to confirm.`,
 			}
 			node, err := nodeToLeave(cmd.Context(), q, args)
 			if err == nil && !yes {
-				err = c.Confirm(cmd.Context(), fmt.Sprintf("This permanently removes %s. Its data directory can't be used again.\n"+
+				err = c.Confirm(cmd.Context(), fmt.Sprintf("This permanently removes %s. "+
+					"Its data directory can't be used again.\n"+
 					"To confirm, enter %s:", node, node), node)
 			}
 			if err != nil {
@@ -50,7 +51,8 @@ On a terminal, you must enter the node's name to confirm.`,
 				if q.output == outputJSON {
 					return c.PrintJSON(wire.AppendDeparture(nil, &departed))
 				}
-				_, err = fmt.Fprintf(c.Out, "%s (%s) has left; %s, the cluster survives %s\n", departed.Name, departed.ID,
+				_, err = fmt.Fprintf(c.Out, "%s (%s) has left; %s, the cluster survives %s\n",
+					departed.Name, departed.ID,
 					console.Count(departed.Voters, "voter"), console.Count(departed.FailureTolerance, "more failure"))
 				return err
 			})

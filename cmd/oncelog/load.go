@@ -39,7 +39,8 @@ same log, all events are duplicates.`,
 	flags, w := cmd.Flags(), &o.Workload
 	o.targets.declare(flags)
 	flags.Int64Var(&w.Events, "events", w.Events, "number of events, including duplicates; 0 for no limit")
-	flags.Float64Var(&w.Duplicates, "duplicates", w.Duplicates, "share of events that repeat an earlier event, from 0 to less than 1")
+	flags.Float64Var(&w.Duplicates, "duplicates", w.Duplicates,
+		"share of events that repeat an earlier event, from 0 to less than 1")
 	flagtype.ListVar(flags, &w.Topics, "topics", "topics of the events")
 	flags.IntVar(&w.PayloadBytes, "payload-bytes", w.PayloadBytes, "size of each payload in bytes")
 	flags.Uint64Var(&w.Seed, "seed", w.Seed, "seed of the random events")
@@ -47,8 +48,10 @@ same log, all events are duplicates.`,
 	flags.IntVar(&o.Batch, "batch", o.Batch, "number of events per request")
 	flags.Float64Var(&o.Rate, "rate", o.Rate, "events per second; 0 for no limit")
 	flagtype.DurationVar(flags, &o.Duration, "duration", o.Duration, "stop after this time, such as 30s")
-	flags.BoolVar(&o.Verify, "verify", o.Verify, "verify that every target has all events; if not, the exit status is 1")
-	flagtype.DurationVar(flags, &o.Settle, "settle", o.Settle, "how long --verify waits for all targets to apply the same events")
+	flags.BoolVar(&o.Verify, "verify", o.Verify,
+		"verify that every target has all events; if not, the exit status is 1")
+	flagtype.DurationVar(flags, &o.Settle, "settle", o.Settle,
+		"how long --verify waits for all targets to apply the same events")
 	checksVar(flags, &o.checks)
 	outputVar(flags, &o.output)
 	return cmd
@@ -93,7 +96,9 @@ func runLoad(ctx context.Context, c *console.Console, o loadOptions) error {
 }
 
 // publishLoad runs the load and verifies it if requested.
-func publishLoad(ctx context.Context, load *loadgen.Load, o loadOptions, nodes []loadgen.Node) (report loadgen.Report, err error) {
+func publishLoad(
+	ctx context.Context, load *loadgen.Load, o loadOptions, nodes []loadgen.Node,
+) (report loadgen.Report, err error) {
 	var baseline oncelog.Stats
 	if o.Verify {
 		if baseline, err = baselineOf(ctx, nodes); err != nil {

@@ -29,7 +29,8 @@ func showLoad(c *console.Console, r *loadgen.Report) {
 	}
 	row("not acknowledged", "%s", console.Number(r.Unacked))
 	if r.Resent > 0 {
-		row("retried", "%s with %s, because a node did not respond", console.Count(r.Resent, "request"), console.Count(r.ResentEvents, "event"))
+		row("retried", "%s with %s, because a node did not respond",
+			console.Count(r.Resent, "request"), console.Count(r.ResentEvents, "event"))
 	}
 	if r.Refused > 0 {
 		row("rejected", "%s, because a node's queue was full", console.Count(r.Refused, "request"))

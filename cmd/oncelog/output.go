@@ -19,7 +19,8 @@ const (
 
 // outputVar declares --output, with more formats than a table and JSON if there are any.
 func outputVar(flags *pflag.FlagSet, value *string, more ...string) {
-	flagtype.ChoiceVarP(flags, value, "output", "o", "output format", append([]string{outputTable, outputJSON}, more...)...)
+	formats := append([]string{outputTable, outputJSON}, more...)
+	flagtype.ChoiceVarP(flags, value, "output", "o", "output format", formats...)
 }
 
 // digestText returns a digest without the name of its hash, so that its table fits into 80 columns.

@@ -91,7 +91,8 @@ and any other line becomes {"message": "..."}. A second run with the same
 			case len(o.eventIDFrom) > 0 || o.lines:
 				return publishPayloads(cmd.Context(), c, o, args)
 			case o.timestampFrom != "":
-				return usage("--timestamp-from needs --event-id-from or --lines: it names a field of the payloads in a file")
+				return usage("--timestamp-from needs --event-id-from or --lines: " +
+					"it names a field of the payloads in a file")
 			case o.event.Topic != "" && o.keepGoing:
 				return usage("--keep-going is for several events; " +
 					"with --topic, name the field that identifies each, as in --event-id-from /order_id")
@@ -136,10 +137,12 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&o.eventIDFrom, "event-id-from", nil, "publish each line or row of a file as a payload, "+
 		"with the event_id in this `field`, such as /order_id; repeat it for an id of several parts")
 	flags.BoolVar(&o.lines, "lines", false, "publish each line of a log file as an event")
-	flags.BoolVar(&o.keepGoing, "keep-going", false, "report invalid lines and continue, instead of stopping at the first one")
+	flags.BoolVar(&o.keepGoing, "keep-going", false,
+		"report invalid lines and continue, instead of stopping at the first one")
 	flags.StringVar(&o.event.Source, "source", "", "source of the events (default this machine's name)")
 	flags.StringVar(&o.timestamp, "timestamp", "", "timestamp of the events (default now)")
-	flags.StringVar(&o.timestampFrom, "timestamp-from", "", "`field` of each payload with its timestamp, such as /created_at")
+	flags.StringVar(&o.timestampFrom, "timestamp-from", "",
+		"`field` of each payload with its timestamp, such as /created_at")
 	flagtype.ListVar(flags, &o.numbers, "numbers", "`columns` of a table whose cells become numbers instead of strings")
 	flagtype.ListVar(flags, &o.booleans, "booleans", "`columns` of a table whose cells become true or false")
 	flagtype.ChoiceVar(flags, &o.decimal, "decimal", "decimal mark of the --numbers", "point", "comma")
@@ -150,7 +153,8 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 // publishOne publishes the event that the flags describe.
 func publishOne(ctx context.Context, c *console.Console, o publishOptions, args []string) error {
 	if len(args) == 0 {
-		return usage(`--topic %s needs a payload, such as '{"total": 3}', or - to read it from standard input`, o.event.Topic)
+		return usage(`--topic %s needs a payload, such as '{"total": 3}', or - to read it from standard input`,
+			o.event.Topic)
 	}
 	payload := args[0]
 	if payload == "-" {
@@ -213,7 +217,8 @@ func readPayload(ctx context.Context, c *console.Console) (string, error) {
 // again returns the command that publishes the same event again.
 func (o *publishOptions) again(event oncelog.Event, payload string) string {
 	words := []string{
-		"oncelog", "publish", "--topic", event.Topic, "--event-id", event.EventID, "--timestamp", timeText(event.Timestamp),
+		"oncelog", "publish", "--topic", event.Topic, "--event-id",
+		event.EventID, "--timestamp", timeText(event.Timestamp),
 	}
 	if o.event.Source != "" {
 		words = append(words, "--source", event.Source)
@@ -233,7 +238,8 @@ func (o *publishOptions) complete(payload string) (event oncelog.Event, err erro
 	}
 	if _, missing := os.Stat(payload); missing == nil {
 		return event, usage("with --topic alone, the argument is a payload and not a file; " +
-			"if each line or row of the file is a payload, name the field that identifies it, as in --event-id-from /order_id")
+			"if each line or row of the file is a payload, name the field that identifies it, " +
+			"as in --event-id-from /order_id")
 	}
 	return event, usage("the payload %s: %w", payload, err)
 }

@@ -32,7 +32,8 @@ func publishInput(
 		f, err := os.Open(args[0])
 		if err != nil && strings.HasPrefix(args[0], "{") {
 			if payloads != nil {
-				return usage("--event-id-from needs a file, or - for standard input; for a single payload, use --event-id")
+				return usage("--event-id-from needs a file, or - for standard input; " +
+					"for a single payload, use --event-id")
 			}
 			return usage("an event needs its topic too: --topic TOPIC %s; "+
 				"for a complete event, use a file or standard input", shellwords.Quote(args[0]))

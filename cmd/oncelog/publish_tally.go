@@ -72,7 +72,8 @@ func (t *tally) conflictError(at targets) error {
 		events = fmt.Sprintf("the event on line %d is not stored", t.line)
 	}
 	look := slices.Concat([]string{"oncelog", "get"}, at.arguments(), getArguments(&t.conflict))
-	return fmt.Errorf("conflict: %s, because the log has another payload with the same event_id; to see that one, run: %s", events, shellwords.Join(look))
+	return fmt.Errorf("conflict: %s, because the log has another payload with the same event_id; "+
+		"to see that one, run: %s", events, shellwords.Join(look))
 }
 
 // getArguments returns the arguments of "oncelog get" that name the event of a receipt.

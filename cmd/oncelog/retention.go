@@ -83,7 +83,8 @@ func showRetention(c *console.Console, output string, rules []oncelog.RetentionR
 	}
 	t.Render()
 	if resting {
-		c.Print("%s", c.Wrap(`Rules from a restored backup are paused. They remove nothing until you run "oncelog retention confirm" or set them again.`))
+		c.Print("%s", c.Wrap("Rules from a restored backup are paused. "+
+			`They remove nothing until you run "oncelog retention confirm" or set them again.`))
 	}
 	return nil
 }
@@ -117,9 +118,12 @@ func newRetentionSet(c *console.Console) *cobra.Command {
 		}
 		return showRetention(c, q.output, []oncelog.RetentionRule{rule})
 	})
-	flagtype.SecondsVar(cmd.Flags(), &rule.MaxAge, "max-age", "remove events this long after they were stored, such as 12h or 30d")
-	cmd.Flags().Uint64Var(&rule.MaxEvents, "max-events", 0, "remove the oldest events when a topic has more than this number")
-	cmd.Flags().Var((*flagtype.Size)(&rule.MaxBytes), "max-bytes", "remove the oldest events when a topic is larger than this, such as 500MB or 10GiB")
+	flagtype.SecondsVar(cmd.Flags(), &rule.MaxAge, "max-age",
+		"remove events this long after they were stored, such as 12h or 30d")
+	cmd.Flags().Uint64Var(&rule.MaxEvents, "max-events", 0,
+		"remove the oldest events when a topic has more than this number")
+	cmd.Flags().Var((*flagtype.Size)(&rule.MaxBytes), "max-bytes",
+		"remove the oldest events when a topic is larger than this, such as 500MB or 10GiB")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show how many events the rule would remove now")
 	return cmd
 }
@@ -167,7 +171,8 @@ that exceed a limit are removed within seconds. This can't be undone.`,
 			confirmed := rules[i]
 			confirmed.Resting = false
 			if err := log.SetRetention(ctx, confirmed); err != nil {
-				failed = append(failed, fmt.Errorf("the rule of %q is still paused; remove it with \"oncelog retention remove\" if it is not needed: %w", confirmed.Topic, err))
+				failed = append(failed, fmt.Errorf("the rule of %q is still paused; "+
+					`remove it with "oncelog retention remove" if it is not needed: %w`, confirmed.Topic, err))
 				continue
 			}
 			rules[i] = confirmed

@@ -19,7 +19,9 @@ type excess struct {
 }
 
 // previewRetention shows what a rule would remove now.
-func previewRetention(ctx context.Context, c *console.Console, output string, log *client.Client, rule oncelog.RetentionRule) error {
+func previewRetention(
+	ctx context.Context, c *console.Console, output string, log *client.Client, rule oncelog.RetentionRule,
+) error {
 	all, err := excessOf(ctx, log, rule)
 	if err != nil {
 		return err
@@ -75,7 +77,9 @@ func excessOf(ctx context.Context, log *client.Client, rule oncelog.RetentionRul
 }
 
 // countOld returns how many events of each topic are older than a rule allows.
-func countOld(ctx context.Context, log *client.Client, rule oncelog.RetentionRule, newest uint64) (map[string]uint64, error) {
+func countOld(
+	ctx context.Context, log *client.Client, rule oncelog.RetentionRule, newest uint64,
+) (map[string]uint64, error) {
 	old := make(map[string]uint64)
 	if rule.MaxAge == 0 {
 		return old, nil

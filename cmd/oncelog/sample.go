@@ -43,10 +43,14 @@ The events stay in the log, so don't use a cluster that has real data.`,
 			return err
 		}
 		if o.output == outputJSON {
-			return console.WriteJSON(c.Out, map[string]console.Number{"stored": t.stored, "duplicates": t.duplicates, "conflicts": t.conflicts})
+			counts := map[string]console.Number{
+				"stored": t.stored, "duplicates": t.duplicates, "conflicts": t.conflicts,
+			}
+			return console.WriteJSON(c.Out, counts)
 		}
 		c.Print("%s", &t)
-		c.Say("To look at the events, open %s/#events?topic=%s", strings.TrimSuffix(o.targets.shown()[0], "/"), sample.Usage)
+		c.Say("To look at the events, open %s/#events?topic=%s",
+			strings.TrimSuffix(o.targets.shown()[0], "/"), sample.Usage)
 		return nil
 	})
 }

@@ -66,7 +66,8 @@ func secretsOf(c *console.Console, args []string) (security.Secrets, error) {
 	}
 	file := secretFileOf(args)
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) && !security.IsCredential(file) {
-		return nil, fmt.Errorf("there is no file %s: name that of the cluster's secret, behind the command or in %s", file, secretFileVariable)
+		return nil, fmt.Errorf("there is no file %s: name that of the cluster's secret, behind the command or in %s",
+			file, secretFileVariable)
 	}
 	return security.Read(file)
 }
@@ -115,7 +116,8 @@ existing file is never overwritten. With -, the command prints the secret.`,
 			if err != nil {
 				return err
 			}
-			c.Say("%s has a new secret, %s: copy it to each node, and start them with --%s %s", file, s.ID(), secretFlag, file)
+			c.Say("%s has a new secret, %s: copy it to each node, and start them with --%s %s",
+				file, s.ID(), secretFlag, file)
 			return nil
 		},
 	}
@@ -147,7 +149,8 @@ Take the next step when "oncelog status" shows the same secrets for all nodes.`,
 				c.Say("%s has only the new secret, %s: copy it to each node to complete the change", file, ids[0])
 				return nil
 			}
-			c.Say(`%s uses %s and accepts %s too: copy it to each node; when "oncelog status" shows "%s" for all of them, run this again`,
+			c.Say("%s uses %s and accepts %s too: copy it to each node; "+
+				`when "oncelog status" shows "%s" for all of them, run this again`,
 				file, ids[0], ids[1], strings.Join(ids, " "))
 			return nil
 		},
@@ -211,11 +214,15 @@ type securityOptions struct {
 }
 
 func (o *securityOptions) declare(flags *pflag.FlagSet) {
-	flags.StringVar(&o.SecretFile, secretFlag, "", "file with the cluster's secret, the same on all nodes (see \"oncelog secret\")")
-	flags.BoolVar(&o.Insecure, "insecure", false, "without a secret, allow addresses that other machines can reach; with a secret, also accept nodes and clients without it")
-	flags.StringVar(&o.APICertFile, "api-cert-file", "", "PEM file with the certificate for the API (default a certificate that the node generates)")
+	flags.StringVar(&o.SecretFile, secretFlag, "",
+		"file with the cluster's secret, the same on all nodes (see \"oncelog secret\")")
+	flags.BoolVar(&o.Insecure, "insecure", false, "without a secret, allow addresses that other machines can reach; "+
+		"with a secret, also accept nodes and clients without it")
+	flags.StringVar(&o.APICertFile, "api-cert-file", "",
+		"PEM file with the certificate for the API (default a certificate that the node generates)")
 	flags.StringVar(&o.APIKeyFile, "api-key-file", "", "PEM file with the certificate's private key")
-	flagtype.ChoiceVar(flags, &o.apiTLS, "api-tls", "HTTPS for the API of a cluster with a secret; use off if a proxy handles HTTPS", "on", "off")
+	flagtype.ChoiceVar(flags, &o.apiTLS, "api-tls",
+		"HTTPS for the API of a cluster with a secret; use off if a proxy handles HTTPS", "on", "off")
 }
 
 // scheme returns the scheme of the API's URL.

@@ -68,20 +68,30 @@ func (o *serveOptions) declare(flags *pflag.FlagSet) {
 	flags.StringVar(&o.node.DataDir, "data-dir", "", "directory for the node's data (default oncelog-data/NAME)")
 	flags.StringVar(&o.node.HTTPAddr, "http-addr", "127.0.0.1:8080", "API address, host:port")
 	flags.StringVar(&o.node.RaftAddr, "raft-addr", "127.0.0.1:7000", "Raft address for the other nodes, host:port")
-	flags.StringVar(&o.node.GossipAddr, "gossip-addr", "127.0.0.1:7946", "gossip address for the other nodes, host:port, TCP and UDP")
-	flags.StringVar(&o.node.AdvertiseHost, "advertise-host", "", "host name or IP address at which clients and nodes reach this node (default the host of each address)")
-	flagtype.ListVar(flags, &o.node.APINames, "api-names", "additional host names that clients use for the API (IP addresses, localhost, the advertised host and the machine's name always work)")
-	flags.StringVar(&o.node.RaftAdvertise, "raft-advertise", "", "host:port at which other nodes reach --raft-addr, such as the address of a proxy")
-	flags.IntVar(&o.node.BootstrapExpect, "bootstrap-expect", 0, "number of new nodes that create a cluster together, 1 to 7 (default 1 without --join; with --join, the node joins an existing cluster)")
-	flags.StringVar(&o.node.ClusterName, "cluster-name", "", "name that separates this cluster from others, such as production; must be the same on all nodes")
+	flags.StringVar(&o.node.GossipAddr, "gossip-addr", "127.0.0.1:7946",
+		"gossip address for the other nodes, host:port, TCP and UDP")
+	flags.StringVar(&o.node.AdvertiseHost, "advertise-host", "",
+		"host name or IP address at which clients and nodes reach this node (default the host of each address)")
+	flagtype.ListVar(flags, &o.node.APINames, "api-names", "additional host names that clients use for the API (IP "+
+		"addresses, localhost, the advertised host and the machine's name always work)")
+	flags.StringVar(&o.node.RaftAdvertise, "raft-advertise", "",
+		"host:port at which other nodes reach --raft-addr, such as the address of a proxy")
+	flags.IntVar(&o.node.BootstrapExpect, "bootstrap-expect", 0, "number of new nodes that create a cluster together, "+
+		"1 to 7 (default 1 without --join; with --join, the node joins an existing cluster)")
+	flags.StringVar(&o.node.ClusterName, "cluster-name", "",
+		"name that separates this cluster from others, such as production; must be the same on all nodes")
 	flagtype.ListVar(flags, &o.node.Join, "join", "gossip addresses of other nodes, host:port")
 	flags.StringVar(&o.pprofAddr, "pprof-addr", "", "loopback address for \"go tool pprof\", host:port (default none)")
 	flags.StringVar(&o.config, "config", "", "TOML configuration file")
 	o.security.declare(flags)
 	o.memory.declare(flags)
-	flags.IntVar(&o.node.MaxTopics, "max-topics", 100_000, "maximum number of topics; each topic permanently uses memory on every node")
-	flagtype.ChoiceVar(flags, (*string)(&o.node.RaftProfile), "raft-profile", "Raft timeouts, which must be the same on all nodes", string(node.RaftDefault), string(node.RaftFast), string(node.RaftSlow))
-	flagtype.ChoiceVar(flags, &o.logLevel, "log-level", "minimum level of the node's messages", "info", "debug", "warn", "error")
+	flags.IntVar(&o.node.MaxTopics, "max-topics", 100_000,
+		"maximum number of topics; each topic permanently uses memory on every node")
+	flagtype.ChoiceVar(flags, (*string)(&o.node.RaftProfile), "raft-profile",
+		"Raft timeouts, which must be the same on all nodes",
+		string(node.RaftDefault), string(node.RaftFast), string(node.RaftSlow))
+	flagtype.ChoiceVar(flags, &o.logLevel, "log-level", "minimum level of the node's messages",
+		"info", "debug", "warn", "error")
 	flagtype.ChoiceVar(flags, &o.logFormat, "log-format", "format of the node's messages", logText, logJSON)
 }
 
@@ -112,7 +122,8 @@ func (o *serveOptions) complete(flags *pflag.FlagSet) (err error) {
 		if err := checkProfilesAddr(place("pprof-addr"), addr); err != nil {
 			return err
 		}
-		if slices.Contains([]string{o.node.HTTPAddr, o.node.RaftAddr, o.node.GossipAddr}, addr) && !strings.HasSuffix(addr, ":0") {
+		taken := []string{o.node.HTTPAddr, o.node.RaftAddr, o.node.GossipAddr}
+		if slices.Contains(taken, addr) && !strings.HasSuffix(addr, ":0") {
 			return usage("%s %s: the node already listens there; choose another port", place("pprof-addr"), addr)
 		}
 	}
@@ -162,11 +173,13 @@ func serve(ctx context.Context, c *console.Console, o serveOptions) error {
 		o.node.Logger.Info("profiles are served", "url", fmt.Sprintf("http://%s/debug/pprof/", p.Addr))
 	}
 	if o.security.Insecure && !o.security.HasSecret() {
-		o.node.Logger.Warn("there is no secret: whoever reaches the ports of this node can read, change and destroy everything")
+		o.node.Logger.Warn("there is no secret: " +
+			"whoever reaches the ports of this node can read, change and destroy everything")
 	}
 	for i := range o.node.Inboxes {
 		if warning := o.node.Inboxes[i].Warning(); warning != "" {
-			o.node.Logger.Warn("the secret of an inbox is too short", "inbox", o.node.Inboxes[i].Name, "advice", warning)
+			o.node.Logger.Warn("the secret of an inbox is too short",
+				"inbox", o.node.Inboxes[i].Name, "advice", warning)
 		}
 	}
 	o.node.Version = version().Version
@@ -204,7 +217,9 @@ func printWelcome(c *console.Console, o serveOptions, url string) {
 const trySecured = "try, with the cluster's secret in " + secretFileVariable + ":\n  oncelog status --targets %s"
 
 func curlPublish(url string) string {
-	return fmt.Sprintf(`curl -H 'Content-Type: application/json' -d '{"topic":"greeting","event_id":"1","timestamp":"2026-01-01T00:00:00Z","source":"me","payload":{"hello":"world"}}' %s/publish`, url)
+	const event = `{"topic":"greeting","event_id":"1","timestamp":"2026-01-01T00:00:00Z",` +
+		`"source":"me","payload":{"hello":"world"}}`
+	return fmt.Sprintf(`curl -H 'Content-Type: application/json' -d '%s' %s/publish`, event, url)
 }
 
 func newLogger(w io.Writer, level, format string) *slog.Logger {

@@ -56,7 +56,8 @@ func readInbox(file *settingsFile, name string, table any) (inbox.Inbox, error) 
 		case inboxTopic:
 			box.Topic = value
 		default:
-			return box, file.wrong(place+"."+key, "%s: unknown setting %q; there are %s, %s and %s", place, key, inboxScheme, inboxSecretFile, inboxTopic)
+			return box, file.wrong(place+"."+key, "%s: unknown setting %q; there are %s, %s and %s",
+				place, key, inboxScheme, inboxSecretFile, inboxTopic)
 		}
 		if !ok {
 			return box, file.wrong(place+"."+key, "%s: %s: must be a string", place, key)
@@ -79,7 +80,8 @@ func (d *doctor) checkInbox(box *inbox.Inbox) finding {
 	case err != nil:
 		return found(findingFailure, check, "%v", err)
 	case info.Mode()&0o007 != 0:
-		return found(findingWarning, check, "every user of this machine can read %s: chmod o= removes that", box.SecretFile)
+		return found(findingWarning, check, "every user of this machine can read %s: chmod o= removes that",
+			box.SecretFile)
 	case warning != "":
 		return found(findingWarning, check, "%s", warning)
 	}

@@ -39,7 +39,8 @@ type logWriter struct {
 // newLogWriter returns a writer to w. Its lines about itself have the given format. The caller must
 // close it.
 func newLogWriter(w io.Writer, format string) *logWriter {
-	l := &logWriter{to: w, handler: newLogger(w, "", format).Handler(), changed: make(chan struct{}, 1), done: make(chan struct{})}
+	handler := newLogger(w, "", format).Handler()
+	l := &logWriter{to: w, handler: handler, changed: make(chan struct{}, 1), done: make(chan struct{})}
 	go l.run()
 	return l
 }
@@ -88,7 +89,8 @@ func (l *logWriter) run() {
 
 // report writes how many lines are missing.
 func (l *logWriter) report(missing int) error {
-	r := slog.NewRecord(time.Now(), slog.LevelWarn, "lines of this log are missing here: its reader did not take them", 0)
+	r := slog.NewRecord(time.Now(), slog.LevelWarn, "lines of this log are missing here: its reader did not take them",
+		0)
 	r.Add("lines", missing)
 	return l.handler.Handle(context.Background(), r)
 }

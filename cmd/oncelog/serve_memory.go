@@ -15,8 +15,10 @@ type memoryOptions struct {
 }
 
 func (o *memoryOptions) declare(flags *pflag.FlagSet) {
-	flags.Int64Var(&o.cache, "cache-mib", 16, "memory for cached data in MiB, 1 to 65536; more speeds up reads and the detection of old duplicates")
-	flags.Int64Var(&o.filter, "filter-mib", 16, "memory for the filter of known events in MiB, 1 to 65536; use 1 per million events in the log")
+	flags.Int64Var(&o.cache, "cache-mib", 16,
+		"memory for cached data in MiB, 1 to 65536; more speeds up reads and the detection of old duplicates")
+	flags.Int64Var(&o.filter, "filter-mib", 16,
+		"memory for the filter of known events in MiB, 1 to 65536; use 1 per million events in the log")
 	flags.Int64Var(&o.memTable, "memtable-mib", 16, "size of a memtable in MiB, 1 to 1024; a node has up to three")
 }
 

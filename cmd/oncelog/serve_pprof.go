@@ -20,7 +20,8 @@ func checkProfilesAddr(place, addr string) error {
 	if ip, err := netip.ParseAddr(host); host == "localhost" || err == nil && ip.IsLoopback() {
 		return nil
 	}
-	return usage("%s %s: must be a loopback address; from elsewhere: ssh -L %s:127.0.0.1:%s HOST", place, addr, port, port)
+	return usage("%s %s: must be a loopback address; from elsewhere: ssh -L %s:127.0.0.1:%s HOST",
+		place, addr, port, port)
 }
 
 // serveProfiles serves the profiles of this process to "go tool pprof", until the caller closes the

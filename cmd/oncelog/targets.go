@@ -33,7 +33,8 @@ type targets struct {
 }
 
 func (t *targets) declare(flags *pflag.FlagSet) {
-	flagtype.ListVar(flags, &t.list, targetsFlag, "URLs of the nodes (default $"+targetsVariable+" or "+defaultTarget+")")
+	flagtype.ListVar(flags, &t.list, targetsFlag,
+		"URLs of the nodes (default $"+targetsVariable+" or "+defaultTarget+")")
 	t.identity.declare(flags)
 }
 
@@ -137,7 +138,9 @@ func (q *clientOptions) open(options ...client.Option) (*client.Client, error) {
 }
 
 // command makes a command with these flags call ask with its arguments.
-func (q *clientOptions) command(cmd *cobra.Command, ask func(context.Context, *client.Client, []string) error) *cobra.Command {
+func (q *clientOptions) command(
+	cmd *cobra.Command, ask func(context.Context, *client.Client, []string) error,
+) *cobra.Command {
 	q.declare(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return q.run(cmd.Context(), func(ctx context.Context, log *client.Client) error { return ask(ctx, log, args) })

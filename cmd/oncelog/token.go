@@ -68,8 +68,10 @@ and prefixes such as 'order*'.`,
 	q.declare(cmd.Flags())
 	flagtype.ListVar(cmd.Flags(), &can, "can", "what the token allows: "+rightNames())
 	flagtype.ListVarP(cmd.Flags(), &topics, "topic", "t", "topics that the token can use (default all)")
-	cmd.Flags().IntVar(&s.Rate, "rate", 0, "how many events the token can publish per second, through each node (default no limit)")
-	cmd.Flags().StringVar(&expires, "expires", "", "when the token expires, such as 30d or 2027-06-30 (default in one year)")
+	cmd.Flags().IntVar(&s.Rate, "rate", 0,
+		"how many events the token can publish per second, through each node (default no limit)")
+	cmd.Flags().StringVar(&expires, "expires", "",
+		"when the token expires, such as 30d or 2027-06-30 (default in one year)")
 	outVar(cmd.Flags(), &out)
 	completeTopics(cmd, &q.targets)
 	return cmd
@@ -143,14 +145,16 @@ func newTokenList(c *console.Console) *cobra.Command {
 		}
 		t := c.NewTable("id", "name", "can", "topics", "events/s", "created", "expires")
 		for _, token := range tokens {
-			can, rate, expires := strings.Join(namesOf(token.Can, rightName), " "), "any", token.Expires.Format(time.DateOnly)
+			can := strings.Join(namesOf(token.Can, rightName), " ")
+			rate, expires := "any", token.Expires.Format(time.DateOnly)
 			if token.Rate > 0 {
 				rate = fmt.Sprint(console.Number(token.Rate))
 			}
 			if !token.Expires.After(time.Now()) {
 				expires += " (expired)"
 			}
-			t.AppendRow([]any{token.ID, token.Name, can, strings.Join(token.Topics, " "), rate, token.Created.Format(time.DateOnly), expires})
+			created := token.Created.Format(time.DateOnly)
+			t.AppendRow([]any{token.ID, token.Name, can, strings.Join(token.Topics, " "), rate, created, expires})
 		}
 		t.Render()
 		return nil

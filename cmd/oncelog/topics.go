@@ -28,7 +28,10 @@ func newTopics(c *console.Console) *cobra.Command {
 		}
 		t := c.NewTable("topic", "events", "newest id", "kept", "bytes", "oldest id")
 		for _, topic := range topics {
-			t.AppendRow([]any{topic.Topic, console.Number(topic.Count), topic.LastID, console.Number(topic.Retained), console.Number(topic.Bytes), topic.FirstID})
+			t.AppendRow([]any{
+				topic.Topic, console.Number(topic.Count), topic.LastID,
+				console.Number(topic.Retained), console.Number(topic.Bytes), topic.FirstID,
+			})
 		}
 		t.Render()
 		return nil

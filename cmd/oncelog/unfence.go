@@ -34,7 +34,8 @@ On a terminal, you must enter "unfence" to confirm.`,
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !yes {
-				const question = "This log will continue without the events that only the other log has.\nTo confirm, enter unfence:"
+				const question = "This log will continue without the events that only the other log has.\n" +
+					"To confirm, enter unfence:"
 				if err := c.Confirm(cmd.Context(), question, "unfence"); err != nil {
 					return err
 				}

@@ -45,9 +45,11 @@ func maxArgs(n int) cobra.PositionalArgs {
 			return nil
 		}
 		if topic := cmd.Flags().Lookup("topic"); topic != nil && topic.Usage == topicHelp {
-			return usage("unexpected argument %q: to select a topic, write --topic %s", args[n], shellwords.Quote(flagtype.Join(args[n])))
+			return usage("unexpected argument %q: to select a topic, write --topic %s",
+				args[n], shellwords.Quote(flagtype.Join(args[n])))
 		}
-		return usage("unexpected argument %q: %s accepts %s, and flags", args[n], cmd.CommandPath(), console.Count(n, "argument"))
+		return usage("unexpected argument %q: %s accepts %s, and flags",
+			args[n], cmd.CommandPath(), console.Count(n, "argument"))
 	}
 }
 
@@ -61,11 +63,14 @@ func flagError(cmd *cobra.Command, err error) error {
 		// The flags belong to a command whose name is wrong.
 		return checkCommand(cmd, cmd.Flags().Args())
 	case errors.As(err, &unknown):
-		return usage("unknown flag %s; the flags of %s are %s", dashed(unknown.GetSpecifiedName()), cmd.CommandPath(), "--"+strings.Join(flagNames(cmd.Flags()), ", --"))
+		return usage("unknown flag %s; the flags of %s are %s",
+			dashed(unknown.GetSpecifiedName()), cmd.CommandPath(), "--"+strings.Join(flagNames(cmd.Flags()), ", --"))
 	case errors.As(err, &bad):
-		return usage("--%s %q: must be %s", bad.GetFlag().Name, bad.GetValue(), expectedValue(bad.GetFlag(), bad.Unwrap()))
+		expected := expectedValue(bad.GetFlag(), bad.Unwrap())
+		return usage("--%s %q: must be %s", bad.GetFlag().Name, bad.GetValue(), expected)
 	case errors.As(err, &missing):
-		return usage("--%s: a value is required: %s", missing.GetFlag().Name, expectedValue(missing.GetFlag(), errors.New("see the help")))
+		return usage("--%s: a value is required: %s",
+			missing.GetFlag().Name, expectedValue(missing.GetFlag(), errors.New("see the help")))
 	}
 	return usageError{err}
 }

@@ -41,8 +41,9 @@ nodes. Don't publish events while it runs.`,
 		Args:    maxArgs(0),
 		PreRunE: refuseEmpty,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			hasDir, hasTargets := o.dataDir != "", o.targets.list != nil
 			switch {
-			case o.dataDir != "" && o.targets.list != nil, o.dataDir == "" && o.targets.list == nil && os.Getenv(targetsVariable) == "":
+			case hasDir && hasTargets, !hasDir && !hasTargets && os.Getenv(targetsVariable) == "":
 				return usage("verify needs either --data-dir, for a stopped node, or --targets, for running nodes")
 			case o.settle <= 0:
 				return usage("--settle %s: must be more than 0", o.settle)
@@ -56,7 +57,8 @@ nodes. Don't publish events while it runs.`,
 	flags.StringVar(&o.dataDir, "data-dir", "", "directory of a stopped node")
 	flagtype.ListVar(flags, &o.targets.list, targetsFlag, "URLs of running nodes (default $"+targetsVariable+")")
 	o.targets.identity.declare(flags)
-	flagtype.DurationVar(flags, &o.settle, "settle", 30*time.Second, "how long to wait for all nodes to apply the same events")
+	flagtype.DurationVar(flags, &o.settle, "settle", 30*time.Second,
+		"how long to wait for all nodes to apply the same events")
 	checksVar(flags, &o.checks)
 	outputVar(flags, &o.output)
 	return cmd
@@ -103,7 +105,8 @@ func verifyDirectory(c *console.Console, o verifyOptions) error {
 	t.AppendRow([]any{"conflicts", console.Number(found.Conflicts)})
 	t.AppendRow([]any{"applied index", console.Number(found.AppliedIndex)})
 	t.AppendRow([]any{"digest", digestText(found.Digest)})
-	t.AppendRow([]any{"log entries", fmt.Sprintf("%s to %s", console.Number(found.FirstEntry), console.Number(found.LastEntry))})
+	entries := fmt.Sprintf("%s to %s", console.Number(found.FirstEntry), console.Number(found.LastEntry))
+	t.AppendRow([]any{"log entries", entries})
 	t.Render()
 	c.Print("GOOD: every event, index, counter and log entry")
 	return nil

@@ -31,7 +31,10 @@ func version() buildVersion {
 		info = new(debug.BuildInfo)
 	}
 	if release != "" {
-		return buildVersion{Version: release, Revision: revision, Time: committed, Modified: strings.HasSuffix(release, "dirty"), Go: info.GoVersion}
+		return buildVersion{
+			Version: release, Revision: revision, Time: committed,
+			Modified: strings.HasSuffix(release, "dirty"), Go: info.GoVersion,
+		}
 	}
 	return versionOf(info)
 }

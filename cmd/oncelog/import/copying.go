@@ -95,7 +95,8 @@ func (c *copying) run(ctx context.Context) error {
 	case c.through == c.after:
 		return err
 	}
-	return fmt.Errorf("%w\nevery row up to id %d is done: continue with --after %d, or start from the beginning, which stores nothing twice", err, c.through, c.through)
+	return fmt.Errorf("%w\nevery row up to id %d is done: "+
+		"continue with --after %d, or start from the beginning, which stores nothing twice", err, c.through, c.through)
 }
 
 // sayEmpty reports that there is nothing to copy. Otherwise, the wrong database would look like a
@@ -105,7 +106,8 @@ func (c *copying) sayEmpty(database, table string) {
 	if c.after != fromStart {
 		which = fmt.Sprintf(" after the id %d", c.after)
 	}
-	_, _ = fmt.Fprintf(c.messages, "nothing is copied: table %s of the database %q has no rows%s\n", table, database, which)
+	_, _ = fmt.Fprintf(c.messages, "nothing is copied: table %s of the database %q has no rows%s\n",
+		table, database, which)
 }
 
 // add puts a row into the batch, and publishes the batch before it gets too large.
@@ -184,7 +186,8 @@ func (c *copying) compare(ctx context.Context) error {
 	}
 	for topic, rows := range c.topics {
 		if inLog[topic] < rows {
-			return fmt.Errorf("topic %q: %d rows were copied, but the log has %d events: is (topic, event_id) unique in the table?", topic, rows, inLog[topic])
+			return fmt.Errorf("topic %q: %d rows were copied, but the log has %d events: "+
+				"is (topic, event_id) unique in the table?", topic, rows, inLog[topic])
 		}
 	}
 	if c.refused > 0 {

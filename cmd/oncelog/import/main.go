@@ -97,7 +97,8 @@ func parse(args []string, errOut io.Writer) (options, error) {
 		identity = append(identity, client.WithToken(token))
 		return err
 	})
-	flags.Func("after", "begin behind the row with this id, where an earlier run has ended", func(s string) (err error) {
+	const afterHelp = "begin behind the row with this id, where an earlier run has ended"
+	flags.Func("after", afterHelp, func(s string) (err error) {
 		o.after, err = strconv.ParseInt(s, 10, 64)
 		return err
 	})
@@ -115,7 +116,8 @@ func parse(args []string, errOut io.Writer) (options, error) {
 	if o.database, err = postgres.ParseAddress(*from); err != nil {
 		return o, fmt.Errorf("--from: %w", err)
 	}
-	if o.nodes, err = client.New(strings.FieldsFunc(*targets, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }), identity...); err != nil {
+	urls := strings.FieldsFunc(*targets, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+	if o.nodes, err = client.New(urls, identity...); err != nil {
 		return o, fmt.Errorf("--targets: %w", err)
 	}
 	return o, nil

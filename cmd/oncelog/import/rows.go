@@ -25,8 +25,11 @@ func begin(ctx context.Context, conn *pgconn.PgConn) error {
 }
 
 // countRows returns the name of the database, and how many rows have an id greater than after.
-func countRows(ctx context.Context, conn *pgconn.PgConn, table string, after int64) (database string, rows int64, err error) {
-	result := conn.ExecParams(ctx, "SELECT current_database(), count(*) FROM "+table+" WHERE id > $1::bigint", numbers(after), nil, nil, nil).Read()
+func countRows(
+	ctx context.Context, conn *pgconn.PgConn, table string, after int64,
+) (database string, rows int64, err error) {
+	count := "SELECT current_database(), count(*) FROM " + table + " WHERE id > $1::bigint"
+	result := conn.ExecParams(ctx, count, numbers(after), nil, nil, nil).Read()
 	if result.Err != nil {
 		return "", 0, result.Err
 	}
@@ -46,11 +49,14 @@ func numbers(values ...int64) (texts [][]byte) {
 // time: PostgreSQL waits while f works. text is the row as a client of the API would publish it, or
 // nil if it is too long. PostgreSQL creates the text. A timestamp without a time zone gets no
 // offset, which the API interprets as UTC.
-func eachRow(ctx context.Context, conn *pgconn.PgConn, table string, after int64, f func(id int64, text []byte) error) error {
+func eachRow(
+	ctx context.Context, conn *pgconn.PgConn, table string, after int64, f func(id int64, text []byte) error,
+) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	rows := conn.ExecParams(ctx, `SELECT id, CASE WHEN octet_length(payload::text) > $2 THEN NULL ELSE
-		json_build_object('topic', topic, 'event_id', event_id, 'timestamp', "timestamp", 'source', source, 'payload', payload)::text END
+		json_build_object('topic', topic, 'event_id', event_id, 'timestamp', "timestamp",
+			'source', source, 'payload', payload)::text END
 		FROM `+table+` WHERE id > $1::bigint ORDER BY id`, numbers(after, maxRowBytes), nil, nil, nil)
 	for rows.NextRow() {
 		id, err := strconv.ParseInt(string(rows.Values()[0]), 10, 64)

@@ -53,7 +53,8 @@ func (p *process) URL(user string) string { return "postgres://" + user + "@/pos
 // test's process dies.
 func (p *process) start(signal string, program ...string) {
 	p.t.Helper()
-	cmd := exec.CommandContext(context.Background(), "sh", append([]string{"-c", `"$0" "$@" & cat; kill -` + signal + ` $!; wait`}, program...)...)
+	script := `"$0" "$@" & cat; kill -` + signal + ` $!; wait`
+	cmd := exec.CommandContext(context.Background(), "sh", append([]string{"-c", script}, program...)...)
 	cmd.Dir, cmd.SysProcAttr = p.dir, p.attributes
 	cmd.Stdout, cmd.Stderr = p.t.Output(), p.t.Output()
 	alive, err := cmd.StdinPipe()

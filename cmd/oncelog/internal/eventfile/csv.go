@@ -148,9 +148,11 @@ func (c *csvReader) read() (Batch, error) {
 		if c.isHeader(fields) {
 			switch {
 			case c.named == 1:
-				return Batch{}, c.invalid(fmt.Errorf("%q could be a value or a repeated header; remove it, or publish it as JSON", c.schema.required[0]), true)
+				const advice = "%q could be a value or a repeated header; remove it, or publish it as JSON"
+				return Batch{}, c.invalid(fmt.Errorf(advice, c.schema.required[0]), true)
 			case !slices.Equal(c.names(fields), c.columns):
-				return Batch{}, c.invalid(errors.New("another table begins here, with other columns; publish each table separately"), false)
+				const advice = "another table begins here, with other columns; publish each table separately"
+				return Batch{}, c.invalid(errors.New(advice), false)
 			}
 			continue
 		}
@@ -171,7 +173,8 @@ func (c *csvReader) read() (Batch, error) {
 }
 
 func (c *csvReader) countError(fields []string) error {
-	return fmt.Errorf("%s for %s, separated by %q; a field with a separator must be in quotes, and each quote in it doubled",
+	return fmt.Errorf("%s for %s, separated by %q; "+
+		"a field with a separator must be in quotes, and each quote in it doubled",
 		count(len(fields), "field"), count(len(c.columns), "column"), c.rows.separator)
 }
 
@@ -190,7 +193,8 @@ func isBlank(fields []string) bool {
 // languages with the row "id,Indonesian".
 func (c *csvReader) isHeader(fields []string) bool {
 	has := func(name string) bool {
-		return name != "" && slices.ContainsFunc(fields, func(field string) bool { return strings.EqualFold(strings.TrimSpace(field), name) })
+		isName := func(field string) bool { return strings.EqualFold(strings.TrimSpace(field), name) }
+		return name != "" && slices.ContainsFunc(fields, isName)
 	}
 	if !has(c.schema.required[0]) {
 		return false
@@ -209,7 +213,8 @@ func (c *csvReader) isHeader(fields []string) bool {
 // lines, a stray quote may have swallowed other rows, and it's unknown where the next one begins.
 func (c *csvReader) malformed(err error, ends bool) error {
 	if c.rows.hasLoneCR {
-		err = errors.New("the line endings are mixed: a carriage return is outside quotes; save the file with one kind of line ending")
+		err = errors.New("the line endings are mixed: a carriage return is outside quotes; " +
+			"save the file with one kind of line ending")
 	}
 	return c.invalid(err, ends && c.rows.lines == 1)
 }

@@ -37,7 +37,8 @@ func open(source io.Reader, o Options, w *warnings) (eventReader, error) {
 	}
 	asJSON := func() (eventReader, error) {
 		if isBlank := len(bytes.Trim(t.held, whiteSpace)) == 0; o.Payloads != nil && o.Payloads.hasTypes() && !isBlank {
-			return nil, errors.New("the input is JSON, whose values keep their types; leave out --numbers and --booleans")
+			return nil, errors.New("the input is JSON, whose values keep their types; " +
+				"leave out --numbers and --booleans")
 		}
 		return newJSONReader(t, event), nil
 	}

@@ -84,7 +84,9 @@ func (j *jsonReader) read() (Batch, error) {
 				return Batch{}, j.syntaxError(err)
 			}
 			if j.array = nil; a == nil {
-				j.array = &jsonArray{line: j.text.lineAt(j.index(j.values.InputOffset())), held: Batch{whole: true}, size: len("[]")}
+				j.array = &jsonArray{
+					line: j.text.lineAt(j.index(j.values.InputOffset())), held: Batch{whole: true}, size: len("[]"),
+				}
 			} else if len(a.held.Events) > 0 {
 				return a.held, nil
 			}

@@ -142,7 +142,9 @@ func TypeAdvice(e *oncelog.Event, faults []oncelog.FieldError) string {
 			continue
 		}
 		allows := func(types ...string) bool {
-			return slices.ContainsFunc(strings.Split(wanted, " or "), func(s string) bool { return slices.Contains(types, s) })
+			return slices.ContainsFunc(strings.Split(wanted, " or "), func(s string) bool {
+				return slices.Contains(types, s)
+			})
 		}
 		switch {
 		case allows("an integer", "a number") || mayBeNumber(wanted): // An enum or a const lists its numbers.

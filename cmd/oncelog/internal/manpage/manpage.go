@@ -21,7 +21,8 @@ func Render(root *cobra.Command, version string, date time.Time) string {
 	// A hyphenated flag can't be searched for or copied. After each example, groff restores the
 	// hyphenation from the register HY, so .nh alone isn't enough.
 	p.macro(".nr HY 0")
-	p.macro(`.TH %s 1 %s "%s %s" "User Commands"`, strings.ToUpper(name), date.UTC().Format(time.DateOnly), name, escape(version))
+	day := date.UTC().Format(time.DateOnly)
+	p.macro(`.TH %s 1 %s "%s %s" "User Commands"`, strings.ToUpper(name), day, name, escape(version))
 	p.macro(".nh\n.ad l")
 	p.macro(".SH NAME\n%s \\- %s", name, escape(root.Short))
 	p.macro(".SH SYNOPSIS\n.B %s\n.I command\n.RI [ arguments ]\n.RI [ flags ]", name)

@@ -34,7 +34,8 @@ const (
 	// The name of a WAL file starts with the timeline, which changes with each promotion and each
 	// point-in-time recovery. After pg_restore, the table has another OID instead.
 	readCheckpoint = `SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8) || '/' || $3::regclass::oid,
-		timeline, position, extract(epoch FROM created_at) FROM (SELECT) AS one LEFT JOIN TABLE_NAME ON consumer = $1 AND origin = $2`
+		timeline, position, extract(epoch FROM created_at)
+		FROM (SELECT) AS one LEFT JOIN TABLE_NAME ON consumer = $1 AND origin = $2`
 	writeCheckpoint = `INSERT INTO TABLE_NAME (consumer, origin, position, timeline) VALUES ($1, $2, $3, $4)
 		ON CONFLICT (consumer, origin) DO UPDATE SET position = excluded.position, timeline = excluded.timeline
 		RETURNING extract(epoch FROM created_at)`
@@ -137,7 +138,9 @@ func (s *Sink) warnOfNoCheckpoints(ctx context.Context, table pgx.Identifier, re
 		if err != nil {
 			return err
 		}
-		warning := explained{what: "this worker keeps no checkpoint, so it can't repeat effects that a failover loses", error: reason}
+		warning := explained{
+			what: "this worker keeps no checkpoint, so it can't repeat effects that a failover loses", error: reason,
+		}
 		if codeOf(reason) == noPermission {
 			warning.advice = "to change that, run this and restart the worker: " +
 				forTable(createCheckpoints+"; GRANT SELECT, INSERT, UPDATE ON TABLE_NAME TO ", table) + role[0]
@@ -207,7 +210,8 @@ func (s *Sink) rewind(ctx context.Context, c checkpoint, position uint64) (uint6
 		if err := s.consumer.Seek(ctx, position); err != nil {
 			return 0, fmt.Errorf("move the consumer back to event %d after a failover: %w", position, err)
 		}
-		s.Say("the database has failed over or was restored, so %s goes back to event %d, and repeats the effects that are missing", s.Consumer, position+1)
+		s.Say("the database has failed over or was restored, so %s goes back to event %d, "+
+			"and repeats the effects that are missing", s.Consumer, position+1)
 		s.moved = true
 	case lost:
 		return 0, &LostError{After: s.lowest}
@@ -227,7 +231,8 @@ func (s *Sink) readCheckpoint(ctx context.Context) (c checkpoint, err error) {
 		if c.lacksWitness, err = s.lacksWitness(ctx); err != nil || s.stored == nil {
 			return err
 		}
-		row, err := firstRow(ctx, s.conn, forTable(readCheckpoint, s.stored), s.Consumer, s.consumer.Origin(), s.stored.Sanitize())
+		sql := forTable(readCheckpoint, s.stored)
+		row, err := firstRow(ctx, s.conn, sql, s.Consumer, s.consumer.Origin(), s.stored.Sanitize())
 		if err != nil {
 			return err
 		}
@@ -261,7 +266,9 @@ func (s *Sink) writeCheckpoint(ctx context.Context, position uint64, timeline st
 		if err := s.exec(ctx, "SET LOCAL synchronous_commit = off"); err != nil {
 			return err
 		}
-		row, err := firstRow(ctx, s.conn, forTable(writeCheckpoint, s.stored), s.Consumer, s.consumer.Origin(), strconv.FormatUint(position, 10), timeline)
+		sql := forTable(writeCheckpoint, s.stored)
+		after := strconv.FormatUint(position, 10)
+		row, err := firstRow(ctx, s.conn, sql, s.Consumer, s.consumer.Origin(), after, timeline)
 		if row != nil {
 			s.createdAt = row[0]
 		}

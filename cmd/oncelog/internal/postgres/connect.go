@@ -42,7 +42,8 @@ func ParseAddress(text string) (Address, error) {
 			user, rest = rest[:end], rest[end+1:]
 		}
 		if urlParameter.MatchString(user) || strings.Contains(urlParameter.ReplaceAllString(rest, ""), "@") {
-			return "", errors.New("write the characters @, / and ? of a user or a password as %40, %2F and %3F, or set PGUSER and PGPASSWORD instead")
+			return "", errors.New("write the characters @, / and ? of a user or a password as %40, %2F and %3F, " +
+				"or set PGUSER and PGPASSWORD instead")
 		}
 	}
 	a := Address(scheme.ReplaceAllString(text, "postgres://"))
@@ -61,7 +62,8 @@ func (a Address) with(setting, value string) Address {
 		separator = "&"
 	}
 	// PostgreSQL doesn't read + as a space.
-	return Address(strings.TrimSuffix(text, separator) + separator + setting + "=" + strings.ReplaceAll(url.QueryEscape(value), "+", "%20"))
+	escaped := strings.ReplaceAll(url.QueryEscape(value), "+", "%20")
+	return Address(strings.TrimSuffix(text, separator) + separator + setting + "=" + escaped)
 }
 
 // Config returns the settings for one connection. It reads the password file, the service file and
@@ -74,7 +76,8 @@ func (a Address) Config() (*pgconn.Config, error) {
 	}
 	if err == nil && strings.HasPrefix(config.Host, "/") && config.RuntimeParams["hostaddr"] != "" {
 		// An IP address replaces the socket, which is the default host.
-		config, err = pgconn.ParseConfig(string(a.with("dbname", config.Database).with("host", config.RuntimeParams["hostaddr"])))
+		direct := a.with("dbname", config.Database).with("host", config.RuntimeParams["hostaddr"])
+		config, err = pgconn.ParseConfig(string(direct))
 	}
 	if invalid, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
 		// The error quotes the address, and pgx can't always find the password in an invalid one.
@@ -234,7 +237,10 @@ func (c *clientSettings) number(name string) int {
 // version takes a version of TLS, which is 0 by default.
 func (c *clientSettings) version(name string) uint16 {
 	value := c.take(name)
-	versions := map[string]uint16{"": 0, "tlsv1": tls.VersionTLS10, "tlsv1.1": tls.VersionTLS11, "tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13}
+	versions := map[string]uint16{
+		"": 0, "tlsv1": tls.VersionTLS10, "tlsv1.1": tls.VersionTLS11,
+		"tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13,
+	}
 	version, ok := versions[strings.ToLower(value)]
 	if !ok {
 		c.refuse(name, value, "must be TLSv1, TLSv1.1, TLSv1.2 or TLSv1.3")

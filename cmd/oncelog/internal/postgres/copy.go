@@ -26,7 +26,8 @@ func (s *Sink) checkCopy(ctx context.Context) error {
 	}
 	plain, err := firstRow(ctx, s.conn, `SELECT oid FROM pg_class c
 		WHERE oid = $1::regclass AND relkind = 'r' AND NOT (relhastriggers OR relhasrules OR relrowsecurity)
-		AND string_to_array($2, ',') <@ ARRAY(SELECT attname || ' ' || atttypid FROM pg_attribute WHERE attrelid = c.oid AND attidentity = '')`,
+		AND string_to_array($2, ',') <@ ARRAY(SELECT attname || ' ' || atttypid
+			FROM pg_attribute WHERE attrelid = c.oid AND attidentity = '')`,
 		s.table.Sanitize(), strings.Join(typed, ","))
 	s.canCopy = plain != nil
 	return err

@@ -112,7 +112,10 @@ var (
 // causeOf returns whose fault an error is.
 func causeOf(err error) cause {
 	// With several hosts, one may be down while another one isn't promoted yet.
-	for _, passing := range []error{pgconn.ErrReadOnlyConnection, pgconn.ErrStandbyConnection, errReadOnly, errUnreplicated, ErrMoved} {
+	notPrimaryYet := []error{
+		pgconn.ErrReadOnlyConnection, pgconn.ErrStandbyConnection, errReadOnly, errUnreplicated, ErrMoved,
+	}
+	for _, passing := range notPrimaryYet {
 		if errors.Is(err, passing) {
 			return theServer
 		}
@@ -125,8 +128,9 @@ func causeOf(err error) cause {
 	switch {
 	case errors.Is(err, errNoRows):
 		return theEvent
-	case isNetwork && failed.Op != "remote error", isLookup && !isUnknownHost(err), // A remote error is an alert of TLS.
-		errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, pgconn.ErrConnClosed), pgconn.Timeout(err):
+	case isNetwork && failed.Op != "remote error", // A remote error is an alert of TLS.
+		isLookup && !isUnknownHost(err), pgconn.Timeout(err),
+		errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, pgconn.ErrConnClosed):
 		return theServer
 	}
 	return theSetup

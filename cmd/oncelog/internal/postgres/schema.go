@@ -23,7 +23,8 @@ const effectsTable = "oncelog_effects"
 // In these statements, TABLE_NAME stands for the table.
 const (
 	createEvents = `CREATE TABLE TABLE_NAME (
-		topic text, event_id text, id bigint NOT NULL, "timestamp" timestamptz NOT NULL, processed_at timestamptz NOT NULL,
+		topic text, event_id text, id bigint NOT NULL, "timestamp" timestamptz NOT NULL,
+		processed_at timestamptz NOT NULL,
 		source text NOT NULL, payload jsonb NOT NULL, PRIMARY KEY (topic, event_id));
 	CREATE INDEX ON TABLE_NAME (id)`
 	// Whichever order the attempts at an event arrive in, the row that the log accepted last stays.
@@ -35,7 +36,8 @@ const (
 	findEvent = `SELECT FROM TABLE_NAME WHERE topic = @topic AND event_id = @event_id`
 
 	createEffects = `CREATE TABLE TABLE_NAME (
-		consumer text, topic text, event_id text, at timestamptz NOT NULL DEFAULT now(), PRIMARY KEY (consumer, topic, event_id))`
+		consumer text, topic text, event_id text, at timestamptz NOT NULL DEFAULT now(),
+		PRIMARY KEY (consumer, topic, event_id))`
 	recordEffect = `INSERT INTO TABLE_NAME (consumer, topic, event_id) VALUES (@consumer, @topic, @event_id)
 		ON CONFLICT (consumer, topic, event_id) DO NOTHING`
 	findEffect = findEvent + ` AND consumer = @consumer`
@@ -114,9 +116,12 @@ func (s *Sink) checkNoOtherEffects(ctx context.Context) error {
 		return err
 	}
 	schema, role, path := other[0], other[1], other[2]
-	return fmt.Errorf("the table %[1]s.%[2]s isn't in this role's search_path, and a second table would repeat effects; to use it, run: "+
-		"GRANT USAGE ON SCHEMA %[1]s TO %[3]s; GRANT SELECT, INSERT ON %[1]s.%[2]s TO %[3]s; ALTER ROLE %[3]s SET search_path = %[4]s; "+
-		"if it belongs to other consumers, run instead: CREATE TABLE %[2]s (LIKE %[1]s.%[2]s INCLUDING ALL)", schema, effectsTable, role, path)
+	return fmt.Errorf("the table %[1]s.%[2]s isn't in this role's search_path, "+
+		"and a second table would repeat effects; to use it, run: "+
+		"GRANT USAGE ON SCHEMA %[1]s TO %[3]s; GRANT SELECT, INSERT ON %[1]s.%[2]s TO %[3]s; "+
+		"ALTER ROLE %[3]s SET search_path = %[4]s; "+
+		"if it belongs to other consumers, run instead: CREATE TABLE %[2]s (LIKE %[1]s.%[2]s INCLUDING ALL)",
+		schema, effectsTable, role, path)
 }
 
 // findOrLock is [Table.Find]. If the table doesn't exist, no other worker creates a table until the
@@ -175,9 +180,11 @@ func (s *Sink) adviseIndex(ctx context.Context) error {
 		key = "consumer, " + key
 	}
 	// A unique index must contain all columns that a table, or one of its partitions, is partitioned by.
-	partitioned, err := firstRow(ctx, s.conn, `SELECT pg_get_partkeydef(partrelid) FROM pg_partitioned_table, unnest(partattrs::int2[]) AS k
+	partitioned, err := firstRow(ctx, s.conn, `SELECT pg_get_partkeydef(partrelid)
+		FROM pg_partitioned_table, unnest(partattrs::int2[]) AS k
 		LEFT JOIN LATERAL (SELECT attname FROM pg_attribute WHERE attrelid = partrelid AND attnum = k) a ON true
-		WHERE partrelid IN (SELECT relid FROM pg_partition_tree($1::regclass)) AND coalesce(attname, '') <> ALL (string_to_array($2, ', '))`,
+		WHERE partrelid IN (SELECT relid FROM pg_partition_tree($1::regclass))
+		AND coalesce(attname, '') <> ALL (string_to_array($2, ', '))`,
 		s.table.Sanitize(), key)
 	if err != nil {
 		return err
@@ -189,7 +196,8 @@ func (s *Sink) adviseIndex(ctx context.Context) error {
 	if s.effect != nil {
 		return errors.New(problem + "; partition it only by these columns")
 	}
-	values, err := firstRow(ctx, s.conn, `SELECT string_agg(quote_ident(attname), ', ' ORDER BY attnum), string_agg('@' || attname ||
+	values, err := firstRow(ctx, s.conn, `SELECT string_agg(quote_ident(attname), ', ' ORDER BY attnum),
+		string_agg('@' || attname ||
 			CASE WHEN atttypid = 'timestamp'::regtype THEN ' AT TIME ZONE $$UTC$$' ELSE '' END, ', ' ORDER BY attnum)
 		FROM pg_attribute WHERE attrelid = $1::regclass AND attname = ANY (string_to_array($2, ','))`,
 		s.table.Sanitize(), strings.Join(namesOf(columns), ","))
@@ -213,7 +221,8 @@ func (s *Sink) check(ctx context.Context, st *statement, describe func(error) er
 		}
 		// EXPLAIN finds missing permissions and indexes. But it can't explain every statement, and its
 		// parameters are null here, so its other errors mean nothing.
-		_, err = s.conn.ExecParams(ctx, "EXPLAIN "+st.sql, make([][]byte, len(st.parameters)), st.types(), nil, nil).Close()
+		nulls := make([][]byte, len(st.parameters))
+		_, err = s.conn.ExecParams(ctx, "EXPLAIN "+st.sql, nulls, st.types(), nil, nil).Close()
 		if code := codeOf(err); code == noUniqueIndex || code == noPermission || !s.isConnected() {
 			return describe(err)
 		}

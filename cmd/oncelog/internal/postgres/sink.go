@@ -136,7 +136,8 @@ const (
 	commitDurably = `SET LOCAL client_min_messages = warning;
 		SELECT set_config('synchronous_commit', CASE WHEN wanted IN ('off', 'local') THEN 'on' ELSE wanted END, true)
 		FROM current_setting('synchronous_commit') AS wanted;`
-	identify = `SELECT pg_backend_pid(), extract(epoch FROM pg_postmaster_start_time()), current_setting('transaction_read_only')`
+	identify = `SELECT pg_backend_pid(), extract(epoch FROM pg_postmaster_start_time()),
+		current_setting('transaction_read_only')`
 )
 
 // begin begins a transaction. The server may have closed a connection that was idle, so begin then

@@ -29,8 +29,8 @@ var columns = []column{
 	{"topic", pgtype.TextOID, func(e *oncelog.Delivery) string { return e.Topic }},
 	{"event_id", pgtype.TextOID, func(e *oncelog.Delivery) string { return e.EventID }},
 	{"id", pgtype.Int8OID, func(e *oncelog.Delivery) string { return strconv.FormatUint(e.ID, 10) }},
-	{"timestamp", pgtype.TimestamptzOID, func(e *oncelog.Delivery) string { return e.Timestamp.UTC().Format(time.RFC3339Nano) }},
-	{"processed_at", pgtype.TimestamptzOID, func(e *oncelog.Delivery) string { return e.ProcessedAt.UTC().Format(time.RFC3339Nano) }},
+	{"timestamp", pgtype.TimestamptzOID, func(e *oncelog.Delivery) string { return timeText(e.Timestamp) }},
+	{"processed_at", pgtype.TimestamptzOID, func(e *oncelog.Delivery) string { return timeText(e.ProcessedAt) }},
 	{"source", pgtype.TextOID, func(e *oncelog.Delivery) string { return e.Source }},
 	{"payload", pgtype.JSONBOID, func(e *oncelog.Delivery) string { return string(e.Payload) }},
 }
@@ -57,9 +57,11 @@ func newStatement(sql string, allowed []column) (*statement, error) {
 		case known < 0 && (operator == "<@" || operator == "@@" || operator == "^@" || operator == "@@@"):
 			continue // an operator in front of a column or a function, as in v@@to_tsquery('a')
 		case known < 0:
-			return nil, fmt.Errorf("there is no parameter @%s; the parameters are @%s", name, strings.Join(namesOf(columns), ", @"))
+			return nil, fmt.Errorf("there is no parameter @%s; the parameters are @%s",
+				name, strings.Join(namesOf(columns), ", @"))
 		case isAmbiguous(operator, name, after):
-			return nil, fmt.Errorf(`%[1]s@%[2]s is ambiguous; add a space, as in "%[1]s@ @%[2]s" or "%[1]s @%[2]s"`, before, name)
+			return nil, fmt.Errorf(`%[1]s@%[2]s is ambiguous; add a space, as in "%[1]s@ @%[2]s" or "%[1]s @%[2]s"`,
+				before, name)
 		}
 		if !slices.ContainsFunc(s.parameters, named) {
 			s.parameters = append(s.parameters, allowed[known])
@@ -80,7 +82,8 @@ func findParameters(sql string) (found [][]int) {
 		name := "p" + strconv.Itoa(i)
 		numbered, names[name], copied = numbered+sql[copied:m[4]]+name, m, m[5]
 	}
-	_, seen, _ := names.RewriteQuery(context.Background(), nil, numbered+sql[copied:], nil) // Only StrictNamedArgs can fail.
+	// Only StrictNamedArgs can fail.
+	_, seen, _ := names.RewriteQuery(context.Background(), nil, numbered+sql[copied:], nil)
 	for _, m := range seen {
 		if m, ok := m.([]int); ok {
 			found = append(found, m)
@@ -103,17 +106,20 @@ func isAmbiguous(operator, name, after string) bool {
 
 // sessionCommands would end the transaction that records the effect, or change the session of a
 // pooler's other clients. None of them is an effect.
-var sessionCommands = strings.Fields("ABORT BEGIN COMMIT DEALLOCATE DISCARD END LISTEN PREPARE RELEASE RESET ROLLBACK SAVEPOINT SET SHOW START")
+var sessionCommands = strings.Fields("ABORT BEGIN COMMIT DEALLOCATE DISCARD END LISTEN PREPARE RELEASE RESET " +
+	"ROLLBACK SAVEPOINT SET SHOW START")
 
 // checkHasEffect returns an error for a statement that would mark events as done without an effect.
 func checkHasEffect(sql string) error {
 	sql = skipComments(sql)
 	if sql == "" {
-		return errors.New("it's empty, or only a comment; a comment that starts with -- continues to the end of its line")
+		return errors.New("it's empty, or only a comment; " +
+			"a comment that starts with -- continues to the end of its line")
 	}
 	command := strings.ToUpper(sql[:len(sql)-len(strings.TrimLeftFunc(sql, unicode.IsLetter))])
 	if slices.Contains(sessionCommands, command) {
-		return fmt.Errorf("it can't be %s; write one statement, such as INSERT or CALL, and the worker runs it in a transaction", command)
+		return fmt.Errorf("it can't be %s; write one statement, such as INSERT or CALL, "+
+			"and the worker runs it in a transaction", command)
 	}
 	return nil
 }
@@ -160,3 +166,6 @@ func (s *statement) values(e *oncelog.Delivery) [][]byte {
 	}
 	return values
 }
+
+// timeText returns a time as PostgreSQL reads it.
+func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }

@@ -65,9 +65,11 @@ func (t Table) Find(ctx context.Context, conn *pgconn.PgConn) (name pgx.Identifi
 			schema = name[0]
 		}
 		// Unlike to_regclass, which asks a cache, this sees a table that another worker has just created.
-		found, err := firstRow(ctx, conn, `SELECT nspname, relname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
+		found, err := firstRow(ctx, conn, `SELECT nspname, relname
+		FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
 			WHERE relname = $2::name AND (nspname = $1::name OR $1 = '' AND nspname = ANY (current_schemas(true)))
-			AND relpersistence <> 't' ORDER BY array_position(current_schemas(true), nspname) LIMIT 1`, schema, name[len(name)-1])
+			AND relpersistence <> 't' ORDER BY array_position(current_schemas(true), nspname) LIMIT 1`,
+			schema, name[len(name)-1])
 		if found != nil || err != nil {
 			return found, found != nil, err
 		}

@@ -57,7 +57,8 @@ func (s *Sink) obstacle(ctx context.Context) error {
 		return nil
 	}
 	defer closeConn(conn)
-	row, _ := firstRow(ctx, conn, `SELECT own.wait_event, other.pid, other.usename, other.application_name FROM pg_stat_activity own
+	row, _ := firstRow(ctx, conn, `SELECT own.wait_event, other.pid, other.usename, other.application_name
+		FROM pg_stat_activity own
 		LEFT JOIN pg_stat_activity other ON other.pid = (pg_blocking_pids(own.pid))[1] WHERE own.pid = $1`, *backend)
 	switch {
 	case row == nil:
@@ -65,7 +66,8 @@ func (s *Sink) obstacle(ctx context.Context) error {
 	case row[0] == "SyncRep":
 		return errors.New("no synchronous replica has confirmed the commit yet")
 	case row[1] != "":
-		return fmt.Errorf("process %s holds a lock (user %s, application %s)", row[1], cmp.Or(row[2], "unknown"), cmp.Or(row[3], "unknown"))
+		return fmt.Errorf("process %s holds a lock (user %s, application %s)",
+			row[1], cmp.Or(row[2], "unknown"), cmp.Or(row[3], "unknown"))
 	}
 	return nil
 }

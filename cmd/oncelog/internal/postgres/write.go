@@ -144,8 +144,12 @@ func placeholder(e oncelog.Delivery) oncelog.Delivery {
 // A timeout looks the same whether a statement is slow or waits for a lock. revealLocks ends such a
 // wait before any other timeout does, and after a second at most, so that it gets an error of its
 // own.
-const revealLocks = `SELECT set_config('lock_timeout', least(1000, ceil(extract(epoch FROM min(timeout)) * 1000 / 2))::text, true)
-	FROM (SELECT current_setting(unnest('{lock_timeout,statement_timeout,transaction_timeout}'::text[]), true)::interval AS timeout) t
+const revealLocks = `SELECT set_config('lock_timeout',
+		least(1000, ceil(extract(epoch FROM min(timeout)) * 1000 / 2))::text, true)
+	FROM (
+		SELECT current_setting(unnest('{lock_timeout,statement_timeout,transaction_timeout}'::text[]), true)::interval
+			AS timeout
+	) t
 	WHERE timeout > '0';`
 
 // settings returns the settings for a transaction that writes events.

@@ -120,7 +120,9 @@ type model struct {
 }
 
 // models has the popular ones more than once.
-var models = []model{{"small", 600, 2}, {"small", 600, 2}, {"medium", 1400, 6}, {"medium", 1400, 6}, {"large", 2500, 15}}
+var models = []model{
+	{"small", 600, 2}, {"small", 600, 2}, {"medium", 1400, 6}, {"medium", 1400, 6}, {"large", 2500, 15},
+}
 
 func (h *hour) addUsage(c customer) {
 	const million = 1_000_000
@@ -149,7 +151,8 @@ func (h *hour) addLogs(s service) {
 	const half = time.Hour / 2
 	for _, from := range []time.Duration{0, half} {
 		log := func(level, message string, status int, ms float64) {
-			h.add(Logs, s.name, from, half, fmt.Appendf(nil, `{"service":%q,"level":%q,"message":%q,"customer":%q,"status":%d,"ms":%d}`,
+			const format = `{"service":%q,"level":%q,"message":%q,"customer":%q,"status":%d,"ms":%d}`
+			h.add(Logs, s.name, from, half, fmt.Appendf(nil, format,
 				s.name, level, message, customers[h.IntN(len(customers))].name, status, h.around(ms)))
 		}
 		for range 2 + h.IntN(4) {

@@ -137,15 +137,13 @@ func (k *Keeper) attempt(ctx context.Context, d demand, ack *oncelog.Ack, first 
 			got.Blocked = blockedByDead
 		}
 		take, worth := o.take()
-		// The store can't tell whether events removed by retention belonged to a source. So if a
-		// consumer has a source, each request advances its lanes once, even without any events.
-		advances := first && before.Settings.Source != "" && len(take.Idle) > 0
 		// A worker that asks again is done with its earlier claim, and only an entry can end that.
 		endsClaim := len(o.ack) > 0 || claimOf(before, d.member) > 0
-		if !worth && !o.unread && !advances && !endsClaim {
+		if !worth && !o.unread && !k.mustAdvance(before, &take, first) && !endsClaim {
 			return got, nil
 		}
 		number, err := k.propose(ctx, d.name, append(o.ack, raftfsm.NewTakeLanes(take))...)
+		// The ack was planned from an older state. Nothing was applied, so the next round sends it again.
 		outdated := errors.Is(err, consumer.ErrChanged)
 		if err != nil && !outdated {
 			return got, err
@@ -172,6 +170,17 @@ func (k *Keeper) attempt(ctx context.Context, d demand, ack *oncelog.Ack, first 
 		// Other workers were faster, or there is more to read. The next round continues from the
 		// new state.
 	}
+}
+
+// mustAdvance reports whether idle lanes must move past events that their workers never get. That
+// usually isn't worth an entry. But once retention has removed such events, the store can't always tell
+// that they weren't for this consumer, and would report a gap.
+func (k *Keeper) mustAdvance(c *consumer.Consumer, take *consumer.Take, first bool) bool {
+	erased := k.Store.Erased()
+	return slices.ContainsFunc(take.Idle, func(l consumer.SeenLane) bool {
+		// Other sources may publish all the time, so they only justify one entry per request.
+		return first && c.Settings.Source != "" || erased.Count(l.Done+1, take.Through) > 0
+	})
 }
 
 // offer returns what a worker could get after an ack, which may be nil.
@@ -209,6 +218,7 @@ func (k *Keeper) offer(ctx context.Context, d demand, ack *oncelog.Ack) (offer, 
 // before and after are the consumer before and after the worker's ack.
 func (k *Keeper) choose(ctx context.Context, d demand, before, after *consumer.Consumer, redeliverFirst bool) (offer, error) {
 	var again offer
+	// Redeliveries come first in some claims, so that busy lanes can't starve them.
 	if d.dead || redeliverFirst {
 		var err error
 		if again, err = k.offerRedeliveries(ctx, after, d); err != nil || d.dead || len(again.events) > 0 {
@@ -219,6 +229,7 @@ func (k *Keeper) choose(ctx context.Context, d demand, before, after *consumer.C
 	keeps := own%freshEvery != 0 // also false without a claim
 	o, err := k.offerLanes(ctx, after, d, func(lane int) bool { return keeps && before.Lanes[lane].Claim == own })
 	if err == nil && len(o.events) == 0 && keeps {
+		// The worker's own lanes are empty, but others may have events.
 		o, err = k.offerLanes(ctx, after, d, func(int) bool { return false })
 	}
 	if err != nil || len(o.events) > 0 || o.unread {
@@ -294,6 +305,7 @@ func (k *Keeper) offerLanes(ctx context.Context, c *consumer.Consumer, d demand,
 	// at the same pace. Otherwise, the workers would soon need different parts of the log, and this
 	// node would read each part several times.
 	limit := max(d.limit*share/most, min(d.limit, oncelog.DefaultClaimEvents))
+	// Read this before the scan, so that a worker that then waits notices every later event.
 	last := k.Store.LastID()
 	after, free := o.From()
 	o.seen = observation{last: last, free: free}
@@ -314,6 +326,7 @@ func (k *Keeper) offerLanes(ctx context.Context, c *consumer.Consumer, d demand,
 		return !full
 	})
 	if !full {
+		// The scan has seen all events up to reached, so lanes without any can move there.
 		o.End(reached)
 		o.unread = reached < last
 	}
@@ -387,6 +400,7 @@ func (k *Keeper) share(c *consumer.Consumer, member string) (lanes, most int) {
 	waiting, claims, left, now := 1, 0, len(c.Lanes), k.now()
 	held := make(map[uint64]bool)
 	for _, claim := range c.Claims {
+		// A claim of dead letters has no lanes, and the lanes of an expired claim are free.
 		if claim.Member != member && now < claim.Until && !claim.Dead {
 			held[claim.Number] = true
 			claims++
@@ -407,7 +421,7 @@ func (k *Keeper) share(c *consumer.Consumer, member string) (lanes, most int) {
 	if l := k.lines[c.Name]; l != nil {
 		waiting += len(l.members)
 		if l.members[member] > 0 {
-			waiting--
+			waiting-- // this worker was counted from the start
 		}
 	}
 	most = divideUp(len(c.Lanes), waiting+claims)

@@ -15,7 +15,7 @@ func (l *lonely) erase(ids ...uint64) {
 	l.t.Helper()
 	events, err := l.Store.PlanErasure(l.t.Context(), ids)
 	require.NoError(l.t, err)
-	_, err = l.operate(l.t.Context(), raftfsm.NewErasure(raftfsm.Erasure{Events: events}))
+	_, err = l.operate(l.t.Context(), raftfsm.NewErasure(raftfsm.ErasurePlan{Events: events}))
 	require.NoError(l.t, err)
 }
 
@@ -110,4 +110,23 @@ func TestErasedEventsLeaveTheLag(t *testing.T) {
 		require.Equal(t, 3-id, c.Lag)
 		l.erase(id + 1)
 	}
+}
+
+func TestAnIdleWorkerGetsNoGapForAnErasedEvent(t *testing.T) {
+	t.Parallel()
+	l := newKeeper(t)
+	l.put(oncelog.ConsumerSettings{Topics: []string{"a"}})
+	l.publish("b")
+	l.publish("a")
+	l.erase(2)
+	_, ids := l.claim(oncelog.ClaimRequest{})
+	require.Empty(t, ids)
+	applied := l.Store.Applied()
+	l.claim(oncelog.ClaimRequest{})
+	require.Equal(t, applied, l.Store.Applied(), "the lanes only have to move once")
+
+	l.publish("a")
+	l.trim("a")
+	_, ids = l.claim(oncelog.ClaimRequest{})
+	require.Equal(t, []uint64{3}, ids)
 }

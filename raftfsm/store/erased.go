@@ -47,6 +47,9 @@ func (s ErasedSet) Has(id uint64) bool {
 	return len(s.within(id, id)) > 0
 }
 
+// Count returns how many of the events from lo to hi are erased.
+func (s ErasedSet) Count(lo, hi uint64) uint64 { return uint64(len(s.within(lo, hi))) }
+
 // First returns the id of the oldest erased event. The set must not be empty.
 func (s ErasedSet) First() uint64 { return s.events[0].ID }
 

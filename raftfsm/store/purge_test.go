@@ -361,3 +361,14 @@ func TestAStoreOfAnEarlierVersionCountsAsRetried(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, s.Applied().Index, sum.retried)
 }
+
+func TestErasedEventsThatRetentionRemovesLeaveNoGap(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	fillRandom(t, s, 2, "a")
+	erase(t, s, false, 9, 10)
+	trim(t, s, "a", Keep{From: 11})
+	require.Len(t, collect(t, s, oncelog.Query{After: 8, Whole: 9}), 10)
+	_, err := s.Read(t.Context(), oncelog.Query{After: 7, Whole: 8}, nil, nil)
+	require.ErrorIs(t, err, oncelog.ErrTrimmed)
+}

@@ -273,7 +273,9 @@ func (s *Store) checkGap(w *plan, accepted *horizon) error {
 	check := func(topic uint32) {
 		removed := w.horizon.of(topic)
 		last = max(last, removed)
-		missing = missing || w.misses(removed, topic, accepted)
+		// A reader that could only have got erased events has missed nothing.
+		missing = missing ||
+			w.misses(removed, topic, accepted) && w.horizon.erased.Count(w.After+1, removed) < removed-w.After
 	}
 	switch {
 	case w.horizon.last <= w.After:

@@ -29,6 +29,9 @@ type Config struct {
 	// this log itself. linked reports whether all nodes support the parameter log of GET /events.
 	// Without Lineage, clients don't notice if the log was restored and has grown again.
 	Lineage func() (logs []Ancestor, linked bool)
+	// Serving returns a context that ends when the log begins to refuse everything but stale reads.
+	// Its cause is the reason. Requests that are in progress end then too. It may be nil.
+	Serving func() context.Context
 	// Node is the node's name, which the home page shows.
 	Node string
 	// Addr is the host:port that the home page shows to clients. The default is localhost:8080.
@@ -82,6 +85,9 @@ func (c Config) withDefaults() Config {
 	c.Audit = cmp.Or(c.Audit, c.Logger)
 	if c.OnInvalid == nil {
 		c.OnInvalid = func() {}
+	}
+	if c.Serving == nil {
+		c.Serving = context.Background
 	}
 	if c.Access.Accepted == nil {
 		c.Access.Accepted = context.Background

@@ -218,19 +218,23 @@ func (s *Server) takeClaim(r *http.Request, request oncelog.ClaimRequest) (claim
 }
 
 // awaitClaim waits until there are events for a worker. It ends when the client disconnects or
-// closes its sending side, when its token ends, and when the node stops. If the worker was given
-// events just before that, it gets them again with its next claim.
+// closes its sending side, when its token ends, when the log refuses requests, and when the node
+// stops. If the worker was given events just before that, it gets them again with its next claim.
 func (s *Server) awaitClaim(r *http.Request, request oncelog.ClaimRequest, timeout time.Duration) (oncelog.Claimed, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), timeout+request.Wait)
 	defer cancel()
 	defer context.AfterFunc(s.stopping, cancel)()
+	defer s.afterRefusal(oncelog.Linearizable, func(error) { cancel() })()
 	if g := grantOf(ctx); g != nil {
 		defer g.AfterEnd(cancel)()
 	}
 	peerOf(r).start(r.Context(), cancel)
 	claimed, err := s.cfg.Consumers.Claim(ctx, r.PathValue("name"), request)
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
-		return oncelog.Claimed{}, nil
+		claimed, err = oncelog.Claimed{}, nil
+	}
+	if err == nil && claimed.Claim == 0 {
+		err = context.Cause(s.cfg.Serving()) // "no events" would be wrong, because they go to another log
 	}
 	return claimed, asUnknown(err)
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,9 +20,8 @@ const (
 	// heartbeat is how long a live stream is silent before it sends its position, or a comment if
 	// the position hasn't changed.
 	heartbeat = 15 * time.Second
-	// confirmTimeout is how long a live stream waits for a quorum before it sends the events that
-	// this node has.
-	confirmTimeout = time.Second
+	// confirmedFor is how long a live stream keeps sending to a slow client before it confirms again.
+	confirmedFor = time.Second
 )
 
 // follow handles GET /events with Accept: text/event-stream. It sends the events that match, and
@@ -33,10 +33,15 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request, p params, q once
 	if err := resume(r.Header, &q); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(r.Context())
+	ctx, end := context.WithCancelCause(r.Context())
+	cancel := func() { end(nil) }
 	defer cancel()
 	defer context.AfterFunc(s.stopping, cancel)()
-	l := &liveStream{server: s, out: s.newStreamWriter(w, r, streamType), query: q, told: q.After, left: math.MaxInt, sent: time.Now()}
+	defer s.afterRefusal(c, end)()
+	l := &liveStream{
+		server: s, out: s.newStreamWriter(w, r, streamType),
+		query: q, consistency: c, told: q.After, left: math.MaxInt, sent: time.Now(),
+	}
 	l.out.peer.start(r.Context(), cancel)
 	if q.Limit > 0 {
 		l.left = q.Limit
@@ -50,11 +55,15 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request, p params, q once
 		return nil
 	}
 	defer s.waitingReaders.leave()
-	err := l.run(ctx, r.Method == http.MethodHead, c)
+	err := l.run(ctx, r.Method == http.MethodHead)
+	if refusal := context.Cause(ctx); errors.Is(refusal, oncelog.ErrUnavailable) {
+		err = refusal
+	}
 	if err != nil && s.stopping.Err() != nil {
 		err = errStopping
 	}
-	if p := wire.ProblemOf(err); err != nil && (p.Status == http.StatusTooManyRequests || p.Status >= http.StatusInternalServerError) {
+	status := wire.ProblemOf(err).Status
+	if err != nil && (status == http.StatusTooManyRequests || status >= http.StatusInternalServerError) {
 		l.putOff(s.report(r, err), retryTime())
 		return nil
 	}
@@ -65,8 +74,8 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request, p params, q once
 // time is random, so that the clients of a failed node don't all reconnect at the same time.
 func retryTime() time.Duration { return time.Duration(500+rand.IntN(2001)) * time.Millisecond }
 
-// putOff ends a stream that can't begin now. It doesn't send an error status, because a browser
-// wouldn't reconnect after that.
+// putOff ends a stream that can't begin or continue now. It doesn't send an error status, because a
+// browser wouldn't reconnect after that.
 func (l *liveStream) putOff(p wire.Problem, retry time.Duration) {
 	l.sendText(fmt.Sprintf("event: unavailable\nretry: %d\ndata: %s\n\n", retry.Milliseconds(), wire.AppendProblem(nil, &p)))
 }
@@ -90,13 +99,20 @@ func resume(h http.Header, q *oncelog.Query) error {
 //
 // A client that reconnects sends the last id that it has read. So the stream sends an id only after
 // all matching events up to it.
+//
+// Unless the client has asked for stale data, each part of the stream is a linearizable read. A node
+// that is behind could otherwise send an event whose erasure it has yet to apply.
 type liveStream struct {
 	server *Server
 	out    *chunkWriter
 	// check is Server.checkPlace for the position where the client continues.
 	check func(newest uint64, c oncelog.Consistency) error
 	// query selects what remains to be sent. Everything that matches up to query.After was sent.
-	query oncelog.Query
+	query       oncelog.Query
+	consistency oncelog.Consistency
+	// confirmed is when the node was last known to be up to date. It's zero after waiting for new
+	// events, because their erasure may already be on its way.
+	confirmed time.Time
 	// told is the last id that the client knows.
 	told uint64
 	// left is how many more events the client wants.
@@ -105,18 +121,21 @@ type liveStream struct {
 	sent time.Time
 }
 
-// run sends events until the stream must end. It returns an error only if it hasn't sent anything.
-func (l *liveStream) run(ctx context.Context, headOnly bool, c oncelog.Consistency) error {
-	newest, err := l.confirm(ctx, c)
-	if errors.Is(err, oncelog.ErrUnavailable) {
-		if other := l.check(0, oncelog.Stale); other != nil {
-			return other
-		}
-	}
+// run sends events until the stream must end. Once it has sent something, its error can only be an
+// [oncelog.ErrUnavailable].
+func (l *liveStream) run(ctx context.Context, headOnly bool) error {
+	newest, err := l.confirm(ctx)
 	switch {
-	case err != nil && !errors.Is(err, oncelog.ErrUnavailable):
+	case errors.Is(err, oncelog.ErrUnavailable):
+		// A client of another log should hear that, because reconnecting won't help it.
+		return cmp.Or(l.check(0, oncelog.Stale), err)
+	case err != nil:
 		return err
-	case l.complete():
+	}
+	if err := l.check(newest, l.consistency); err != nil {
+		return err
+	}
+	if l.complete() {
 		l.out.w.WriteHeader(http.StatusNoContent) // a browser doesn't reconnect after that
 		return nil
 	}
@@ -131,20 +150,15 @@ func (l *liveStream) run(ctx context.Context, headOnly bool, c oncelog.Consisten
 	if headOnly {
 		return nil
 	}
-	for errors.Is(err, oncelog.ErrUnavailable) {
-		// No quorum responds. Send what this node has, and try again.
-		if !l.next(ctx, confirmTimeout) {
-			return nil
-		}
-		newest, err = l.confirm(ctx, c)
+	more, err := l.sendUpTo(ctx, newest)
+	if more {
+		l.sendPosition("live")
 	}
-	if err != nil || !l.sendUpTo(ctx, newest) {
-		return nil // the client reconnects, and gets the error then
+	for more {
+		l.beat()
+		more, err = l.sendUpTo(ctx, l.await(ctx))
 	}
-	l.sendPosition("live")
-	for l.next(ctx, heartbeat) {
-	}
-	return nil
+	return err
 }
 
 // checkStart is startAfterGap for a client that starts with the events that retention has left.
@@ -157,32 +171,25 @@ func (l *liveStream) checkStart(ctx context.Context) error {
 	})
 }
 
-// confirm is Server.position with a limit of confirmTimeout. It also checks the position where the
-// client continues.
-func (l *liveStream) confirm(ctx context.Context, c oncelog.Consistency) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+// confirm is Server.position with the time limit of any other read.
+func (l *liveStream) confirm(ctx context.Context) (newest uint64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, l.server.cfg.RequestTimeout)
 	defer cancel()
-	newest, err := l.server.position(ctx, c)
-	if err == nil {
-		err = l.check(newest, c)
-	}
-	return max(newest, l.query.After), err
+	newest, err = l.server.position(ctx, l.consistency)
+	l.confirmed = time.Now()
+	return newest, err
 }
 
-// next waits for new events, at most for patience, and sends them. It returns false at the end of
-// the stream.
-func (l *liveStream) next(ctx context.Context, patience time.Duration) bool {
-	sleep, cancel := context.WithTimeout(ctx, min(patience, heartbeat-time.Since(l.sent)))
+// await waits for new events until the next heartbeat is due. It returns the id of the newest event.
+func (l *liveStream) await(ctx context.Context) uint64 {
+	sleep, cancel := context.WithTimeout(ctx, heartbeat-time.Since(l.sent))
+	defer cancel()
 	last, err := l.server.cfg.Log.Await(sleep, l.query, l.query.After)
-	cancel()
 	if err != nil {
 		l.abort(ctx, err)
 	}
-	if !l.sendUpTo(ctx, last) {
-		return false
-	}
-	l.beat()
-	return true
+	l.confirmed = time.Time{}
+	return last
 }
 
 // beat shows that the stream is alive if nothing else was sent for a heartbeat.
@@ -208,25 +215,30 @@ func (l *liveStream) sendPosition(name string) {
 	l.sendText(fmt.Sprintf("event: %s\nid: %d\ndata: {\"last_id\":%[2]d%s}\n\n", name, l.told, log))
 }
 
-// sendUpTo sends the events up to the id last. It returns false at the end of the stream.
-func (l *liveStream) sendUpTo(ctx context.Context, last uint64) bool {
+// sendUpTo sends the events up to the id last. more is false at the end of the stream. The error is
+// an [oncelog.ErrUnavailable] if the node can't confirm that it's up to date.
+func (l *liveStream) sendUpTo(ctx context.Context, last uint64) (more bool, err error) {
 	if l.query.Before > 0 {
 		last = min(last, l.query.Before-1)
 	}
 	for ctx.Err() == nil && l.left > 0 && last > l.query.After {
+		if time.Since(l.confirmed) >= confirmedFor {
+			if _, err := l.confirm(ctx); errors.Is(err, oncelog.ErrUnavailable) {
+				return false, err
+			} else if err != nil {
+				l.abort(ctx, err)
+			}
+		}
 		l.sendEvents(ctx, l.query.After+min(last-l.query.After, stride))
 		l.beat()
 	}
 	if ctx.Err() != nil || l.left == 0 {
-		return false
+		return false, nil
 	}
-	if l.complete() {
-		if l.query.After > l.told {
-			l.sendPosition("position")
-		}
-		return false
+	if l.complete() && l.query.After > l.told {
+		l.sendPosition("position")
 	}
-	return true
+	return !l.complete(), nil
 }
 
 // complete reports whether the client has all events up to the end of its query.
@@ -235,7 +247,8 @@ func (l *liveStream) complete() bool {
 }
 
 // sendEvents sends the events up to the id last, and moves the position there. A filtered stream may
-// get less far, so that rare matches and heartbeats aren't held back by a long search.
+// get less far, so that rare matches and heartbeats aren't held back by a long search. So may the
+// stream of a slow client, which has to confirm again.
 func (l *liveStream) sendEvents(ctx context.Context, last uint64) {
 	sc := l.server.getScratch()
 	defer l.server.putScratch(sc)
@@ -263,7 +276,10 @@ func (l *liveStream) sendEvents(ctx context.Context, last uint64) {
 			l.abort(ctx, err)
 		}
 		l.append(&record)
-		l.out.sendIfFull()
+		if l.out.sendIfFull(); len(l.out.buf) == 0 && time.Since(l.confirmed) >= confirmedFor {
+			last = record.ID
+			break
+		}
 	}
 	if l.left > 0 { // else the client's next request may get more events up to last
 		l.query.After = last
@@ -317,7 +333,8 @@ const maxWatchers = 64
 // that is too slow skips frames.
 func (s *Server) watchCluster(w http.ResponseWriter, r *http.Request) error {
 	if !s.watchers.enter() {
-		return newProblem(http.StatusServiceUnavailable, codeTooManyStreams, "%d clients watch the cluster through this node already; ask another one", maxWatchers)
+		return newProblem(http.StatusServiceUnavailable, codeTooManyStreams,
+			"%d clients watch the cluster through this node already; ask another one", maxWatchers)
 	}
 	defer s.watchers.leave()
 	// Don't use the request's context, which ends when the client closes its sending side. The next
@@ -329,11 +346,13 @@ func (s *Server) watchCluster(w http.ResponseWriter, r *http.Request) error {
 	out.peer.start(r.Context(), cancel)
 
 	past, frames := s.cfg.Log.Watch(ctx)
-	if err := out.sendEvent("history", func(dst []byte) ([]byte, error) { return wire.AppendHistory(dst, &past) }); err != nil || r.Method == http.MethodHead {
+	err := out.sendEvent("history", func(dst []byte) ([]byte, error) { return wire.AppendHistory(dst, &past) })
+	if err != nil || r.Method == http.MethodHead {
 		return err
 	}
 	for f := range frames {
-		if err := out.sendEvent("frame", func(dst []byte) ([]byte, error) { return wire.AppendFrame(dst, &f) }); err != nil {
+		err := out.sendEvent("frame", func(dst []byte) ([]byte, error) { return wire.AppendFrame(dst, &f) })
+		if err != nil {
 			return err
 		}
 	}

@@ -183,24 +183,44 @@ func TestLiveStreamHasItsEnd(t *testing.T) {
 	})
 }
 
+// unavailable matches a stream that ends without sending anything else.
+const unavailable = `^event: unavailable\nretry: \d+\ndata: .*"status":503.*\n\n$`
+
+func TestASlowLiveStreamConfirmsAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		log := new(fakeLog).fill(3, `"`+strings.Repeat("x", 100_000)+`"`)
+		f := followAt(t, newServer(t, log), "/events", "", link{lag: 600 * time.Millisecond})
+		time.Sleep(100 * time.Millisecond)
+		log.noQuorum.Store(true)
+		<-f.ended
+		text := f.next()
+		require.NotContains(t, text, "id: 3\n")
+		require.Contains(t, text, "event: unavailable\n")
+	})
+}
+
 func TestLiveStreamWithoutAQuorum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log := new(fakeLog).fill(1, `{}`)
 		log.noQuorum.Store(true)
 		f := follow(t, log, "/events", "")
-		ahead := follow(t, log, "/events", "7")
-		require.Regexp(t, retryLine+`id: 1\n.*\n\n$`, f.next(), "what the node has")
-		time.Sleep(20 * time.Second)
-		require.Equal(t, ":\n", f.next(), "nothing says live")
-		log.noQuorum.Store(false)
-		time.Sleep(3 * time.Second)
-		require.Equal(t, "event: live\nid: 1\ndata: {\"last_id\":1}\n\n", f.next())
-		f.leave()
 		<-f.ended
-		<-ahead.ended
-		require.Regexp(t, retryLine+":\n$", ahead.next(), "its cursor does not step back")
+		require.Regexp(t, unavailable, f.next(), "what the node has may be erased")
+		f = follow(t, log, "/events?consistency=stale&limit=1", "")
+		<-f.ended
+		require.Contains(t, f.next(), "id: 1\n")
 
+		log.noQuorum.Store(false)
+		f = follow(t, log, "/events", "")
+		require.Contains(t, f.next(), "event: live\nid: 1\n")
+		log.noQuorum.Store(true)
+		publishTo(t, log, "order")
+		<-f.ended
+		require.Regexp(t, unavailable, f.next(), "the node has fallen behind since the stream began")
+
+		log.noQuorum.Store(false)
 		log.awaitErr = oncelog.ErrUnavailable
 		f = follow(t, log, "/events", "")
 		<-f.ended

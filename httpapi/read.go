@@ -78,6 +78,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	defer s.cutAtRefusal(r, c)()
 	w.Header()["Vary"] = varyAccept
 	err = startAfterGap(w.Header(), &q, func() (started bool, err error) {
 		sc := s.getScratch()
@@ -351,6 +352,7 @@ func (s *Server) awaitEvents(w http.ResponseWriter, r *http.Request, p params, q
 	patience, hurry := context.WithTimeout(r.Context(), wait)
 	defer hurry()
 	defer context.AfterFunc(s.stopping, hurry)()
+	defer s.afterRefusal(c, func(error) { hurry() })()
 
 	newest, err := s.locate(ctx, w.Header(), r, p, &q, c)
 	if err != nil {
@@ -384,6 +386,11 @@ func (s *Server) awaitEvents(w http.ResponseWriter, r *http.Request, p params, q
 		}
 		if end == newest {
 			last, err := s.cfg.Log.Await(patience, q, newest)
+			// After waiting, the first check no longer counts. The node may have fallen behind, and
+			// lack the erasure of an event that it has just applied. Or its log may refuse reads.
+			if err == nil && (last > newest || s.cfg.Serving().Err() != nil) {
+				_, err = s.position(ctx, c)
+			}
 			if err != nil {
 				return q, err
 			}

@@ -100,6 +100,19 @@ func TestWaitIsLinearizable(t *testing.T) {
 	require.Equal(t, http.StatusServiceUnavailable, call(t, log, "GET", "/events?wait=1&after=1", "").Code, "the node has heard of no leader")
 }
 
+// A node that falls behind while a request waits may apply an event, but not yet its erasure.
+func TestWaitIsLinearizableAtItsEnd(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		log := new(fakeLog)
+		time.AfterFunc(time.Second, func() {
+			log.noQuorum.Store(true)
+			publishTo(t, log, "order")
+		})
+		require.Equal(t, http.StatusServiceUnavailable, call(t, log, "GET", "/events?wait=5", "").Code)
+	})
+}
+
 // A reader of new events learns its starting position, even if there are no new events yet, and
 // then misses none.
 func TestOnlyNewEvents(t *testing.T) {

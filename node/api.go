@@ -27,6 +27,7 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 		Schemas:        n,
 		Eraser:         n,
 		Lineage:        n.lineage,
+		Serving:        n.guard.Serving,
 		Node:           n.config.Name,
 		Addr:           n.Addr(),
 		Names:          n.apiNames(),

@@ -51,6 +51,9 @@ type Guard struct {
 	writing int
 	// lost maps the addresses of members that now belong to another log to their last reports.
 	lost map[string]lineage.Report
+	// serving is what Serving returns, or nil before the next call. stopServing ends it.
+	serving     context.Context
+	stopServing context.CancelCauseFunc
 }
 
 // refusal is an error of a kind, without the kind's own text, which would blame a missing quorum.
@@ -98,6 +101,28 @@ func (g *Guard) refuse(kind error, started bool) error {
 		return refusal{kind, starting}
 	}
 	return nil
+}
+
+// Serving returns a context that ends when [Guard.Err] begins to return an error. Its cause is that
+// error, as an oncelog.ErrUnavailable.
+func (g *Guard) Serving() context.Context {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.serving == nil {
+		g.serving, g.stopServing = context.WithCancelCause(context.Background())
+	}
+	serving := g.serving
+	g.endServing()
+	return serving
+}
+
+// endServing ends the context of Serving if the log refuses events. The next call of Serving gets a
+// new one, because a refusal can end. The caller must hold mu.
+func (g *Guard) endServing() {
+	if err := g.refuse(oncelog.ErrUnavailable, true); err != nil && g.serving != nil {
+		g.stopServing(err)
+		g.serving = nil
+	}
 }
 
 // IsFenced reports whether the log has yielded to another one.
@@ -218,6 +243,7 @@ func (g *Guard) step() {
 			g.Fail(err)
 		}
 	}
+	g.endServing()
 	switch refuses := g.state.Refusal != ""; {
 	case refuses && !refused:
 		g.Logger.Error("no events are accepted", "reason", g.state.Refusal)

@@ -112,8 +112,8 @@ type Config struct {
 	disk    func(raftlog.Store) raftlog.Store
 	appends func(*raftlog.Log) raft.LogStore
 	store   func(*store.Options)
-	// purgePatience is how long the Raft log keeps an erasure for members that are behind.
-	purgePatience time.Duration
+	// purgePause and purgePatience are the eraser's Pause and Patience.
+	purgePause, purgePatience time.Duration
 }
 
 func (c Config) withDefaults() Config {
@@ -133,7 +133,7 @@ func (c Config) withDefaults() Config {
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 16<<20)
 	c.TrailingBytes = cmp.Or(c.TrailingBytes, 48<<20)
 	c.MaxTopics = cmp.Or(c.MaxTopics, 100_000)
-	c.purgePatience = cmp.Or(c.purgePatience, time.Minute)
+	c.purgePause, c.purgePatience = cmp.Or(c.purgePause, time.Minute), cmp.Or(c.purgePatience, time.Hour)
 	c.Version = cmp.Or(c.Version, "devel")
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if c.Clock == nil {

@@ -3,23 +3,16 @@ package node
 import (
 	"context"
 
-	"github.com/google/uuid"
-
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/erase"
-	"github.com/oncelog/oncelog/node/membership"
-	"github.com/oncelog/oncelog/raftfsm"
 )
 
 // newEraser returns the node's eraser. It must exist before Raft starts, because it's a part of the
-// node's status. So it finds the gate and the monitor only when it needs them.
+// node's status.
 func (n *Node) newEraser() *erase.Eraser {
 	return &erase.Eraser{
-		Group: n.group, Ask: n.asCluster().Propose, CatchUp: n.asCluster().CatchUp,
-		Members: n.cluster.Members, AskMembers: n.cluster.AskMembers,
-		Knows:    func(ctx context.Context, kind raftfsm.Kind) error { return n.gate.Check(ctx, kind) },
-		Answers:  func() map[uuid.UUID]membership.Answer { return n.monitor.Answers() },
-		Patience: n.config.purgePatience, Logger: n.config.Logger.With("component", "erase"),
+		Group: n.group, Cluster: n.asCluster(), Pause: n.config.purgePause, Patience: n.config.purgePatience,
+		Logger: n.config.Logger.With("component", "erase"),
 	}
 }
 

@@ -68,6 +68,7 @@ func publishPassword(t *testing.T, n *Node) (oncelog.Event, uint64) {
 func TestErase(t *testing.T) {
 	t.Parallel()
 	c, ctx := testNode(t, "n1"), t.Context()
+	c.purgePause = time.Hour
 	n := start(t, c)
 	awaitReady(t, n)
 	e, id := publishPassword(t, n)
@@ -105,6 +106,7 @@ func TestErase(t *testing.T) {
 	_, again := publishPassword(t, n)
 	require.Equal(t, id, again)
 	require.True(t, hasPassword(t, c.DataDir), "the retry has passed through the Raft log")
+	awaitPending(t, n, "n1")
 	require.Zero(t, eraseAndPurge(t, n, oncelog.Erasure{IDs: []uint64{id}}).Count)
 	require.False(t, hasPassword(t, c.DataDir))
 	all, err := n.Erasures(ctx)
@@ -114,32 +116,47 @@ func TestErase(t *testing.T) {
 	require.Equal(t, oncelog.ErasureRecord{At: all.Recent[1].At, By: "admin", Reason: "ticket 4711", Count: 1}, all.Recent[1])
 }
 
-// The others stop waiting for a node that is down, so it gets a copy of the store when it returns.
+// An erasure costs a node that is down no full copy, unless it lacks an entry with the erased event
+// and stays away for too long.
 func TestANodeThatWasDownPurgesWhenItReturns(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, func(c *Config) { c.purgePatience = time.Second })
+	nodes := startCluster(t, func(c *Config) { c.purgePause, c.purgePatience = time.Millisecond, time.Second })
 	leader, others := leaderOf(t, nodes)
-	down := others[0]
+	down, ctx := others[0], t.Context()
 	_, id := publishPassword(t, leader.Node)
-	awaitSameState(t, nodes)
-	require.NoError(t, down.Close())
-	for i := range 20 { // more entries than the leader keeps in memory
-		_, err := leader.Publish(t.Context(), someEvent(strconv.Itoa(i)))
-		require.NoError(t, err)
-	}
-	_, err := others[1].Erase(t.Context(), oncelog.Erasure{IDs: []uint64{id}}, "")
+	_, err := leader.Publish(ctx, someEvent("kept"))
 	require.NoError(t, err)
-	awaitPending(t, leader.Node, down.c.Name)
-	for _, n := range nodes {
-		require.Equal(t, n == down, hasPassword(t, n.c.DataDir), n.c.Name)
+	applied := leader.group.Store.Applied().Index
+	require.Eventually(t, func() bool {
+		isBehind := func(n *Node) bool { return n.monitor.Answers()[down.group.Self].Applied < applied }
+		return !isBehind(leader.Node) && !isBehind(others[1].Node)
+	}, time.Minute, 20*time.Millisecond)
+	whileDown := func(work func()) {
+		t.Helper()
+		require.NoError(t, down.Close())
+		work()
+		awaitPending(t, leader.Node, down.c.Name)
+		require.False(t, hasPassword(t, leader.c.DataDir) || hasPassword(t, others[1].c.DataDir))
+		down.restart()
+		awaitPending(t, leader.Node)
+		require.False(t, hasPassword(t, down.c.DataDir))
+		awaitSameState(t, nodes)
 	}
 
-	down.restart()
-	awaitPending(t, leader.Node)
-	require.False(t, hasPassword(t, down.c.DataDir))
+	whileDown(func() {
+		for i := range 20 { // more entries than the leader keeps in memory
+			_, err := leader.Publish(ctx, someEvent(strconv.Itoa(i)))
+			require.NoError(t, err)
+		}
+		_, err := others[1].Erase(ctx, oncelog.Erasure{IDs: []uint64{id}}, "")
+		require.NoError(t, err)
+		require.True(t, hasPassword(t, down.c.DataDir))
+	})
+	require.Zero(t, down.group.FSM.Restored(), "the entries that it lacked had nothing to purge")
+
+	whileDown(func() { publishPassword(t, leader.Node) }) // nobody asks for this purge
 	require.Positive(t, down.group.FSM.Restored())
 	require.Zero(t, others[1].group.FSM.Restored(), "a node that is up to date needs no copy")
-	awaitSameState(t, nodes)
 	require.NoError(t, down.Close())
 	awaitPending(t, leader.Node)
 	_, err = Verify(down.c.DataDir)

@@ -2,12 +2,15 @@ package raftlog
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
 
 // file is the log's file. A purge can replace it while Raft uses it.
 type file struct {
+	// purged is what [Log.Purged] returns. It only changes while mu is held.
+	purged atomic.Uint64
 	// mu guards the fields below. Each operation holds a read lock, and a purge takes the write
 	// lock.
 	mu      sync.RWMutex
@@ -56,7 +59,18 @@ func (f *file) StoreLogs(logs []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore.
 func (f *file) DeleteRange(from, to uint64) error {
-	return f.use(func(c *chunks) error { return c.DeleteRange(from, to) })
+	return f.use(func(c *chunks) error {
+		last, err := c.LastIndex()
+		// Entries at the end may never have been committed. No state machine has checked them for
+		// erased events then, and their bytes stay in the file. So it needs another purge.
+		if err == nil && to >= last && f.purged.Swap(0) > 0 {
+			err = c.SetUint64(purgedKey, 0)
+		}
+		if err != nil {
+			return err
+		}
+		return c.DeleteRange(from, to)
+	})
 }
 
 // Set implements raft.StableStore.

@@ -42,13 +42,19 @@ var (
 // so a test of package node checks that a node stores no others.
 var copiedKeys = [][]byte{TermKey, voteKey, candidateKey, ownerKey, formatKey}
 
-// Purged returns the index up to which the log's file contains nothing of any entry.
-func (l *Log) Purged() uint64 { return l.purged.Load() }
+// Purged returns the index of the last purge that has rewritten the log's file. It's 0 if there was
+// none, or if the log has dropped its last entries since then.
+func (l *Log) Purged() uint64 {
+	if l.file == nil {
+		return 0
+	}
+	return l.file.purged.Load()
+}
 
 // readPurged sets what Purged returns.
 func (l *Log) readPurged() error {
 	index, err := l.file.GetUint64(purgedKey)
-	if l.purged.Store(index); expected(err) {
+	if l.file.purged.Store(index); expected(err) {
 		return nil
 	}
 	return err
@@ -59,14 +65,21 @@ func (l *Log) readPurged() error {
 // fails, the log is intact, or it has told the node to stop. Only one Purge may run at a time, and
 // not during Close.
 func (l *Log) Purge(ctx context.Context, through uint64) error {
-	p := &purge{log: l, through: through, copied: through, before: func(string) error { return nil }}
+	return l.PurgeKeeping(ctx, through, through)
+}
+
+// PurgeKeeping is like Purge, but keeps the entries after cut. The caller knows that those up to
+// index contain nothing that is erased.
+func (l *Log) PurgeKeeping(ctx context.Context, index, cut uint64) error {
+	p := &purge{log: l, index: index, through: cut, copied: cut, before: func(string) error { return nil }}
 	return p.run(ctx)
 }
 
 // purge is a call of [Log.Purge].
 type purge struct {
-	log     *Log
-	through uint64
+	log *Log
+	// index is what [Log.Purged] returns afterwards, and through is the last entry to remove.
+	index, through uint64
 	// next is the new file. copied is the index of the last entry that it needs no more.
 	next   *chunks
 	copied uint64
@@ -117,7 +130,7 @@ func (p *purge) create() error {
 	if err != nil {
 		return err
 	}
-	if err := p.do("mark", func() error { return p.next.SetUint64(purgedKey, p.through) }); err != nil {
+	if err := p.do("mark", func() error { return p.next.SetUint64(purgedKey, p.index) }); err != nil {
 		return err
 	}
 	return p.copyKeys(p.log.file)
@@ -144,6 +157,7 @@ func (p *purge) copyKeys(from Store) error {
 		if err != nil {
 			return err
 		}
+		// Each write costs a sync, and the last call runs while Raft waits.
 		if own, err := p.next.Get(key); err == nil && bytes.Equal(own, value) {
 			continue
 		}
@@ -167,7 +181,7 @@ func (p *purge) copyEntries(ctx context.Context, from Store, end uint64) error {
 			entry := new(raft.Log)
 			if err := from.GetLog(index, entry); err != nil {
 				if now, _ := from.FirstIndex(); errors.Is(err, raft.ErrLogNotFound) && now != first {
-					break
+					break // Raft has truncated the log; continue at its new beginning
 				}
 				return fmt.Errorf("entry %d: %s", index, err.Error()) // protect would hide an ErrLogNotFound
 			}
@@ -197,12 +211,13 @@ func (p *purge) replace(ctx context.Context) error {
 	}
 	f.current, p.next = p.next, f.current
 	// A power loss could still bring back the old file, which lacks whatever Raft stores next.
-	if err := p.do("sync the directory", func() error { return datadir.SyncDir(filepath.Dir(p.log.path)) }); err != nil {
+	dir := filepath.Dir(p.log.path)
+	if err := p.do("sync the directory", func() error { return datadir.SyncDir(dir) }); err != nil {
 		f.broken = fmt.Errorf("sync the directory after a purge: %w", err)
 		p.log.Fail(fmt.Errorf("raft log %s: %w", p.log.path, f.broken))
 		return f.broken
 	}
-	p.log.purged.Store(p.through)
+	f.purged.Store(p.index)
 	return nil
 }
 
@@ -212,6 +227,7 @@ func (p *purge) complete(ctx context.Context, old *chunks) error {
 	if err != nil {
 		return err
 	}
+	// Raft may have truncated the log, or dropped all of it, since the copy began.
 	truncated := first - 1
 	if last == 0 {
 		truncated = p.copied

@@ -137,7 +137,7 @@ func TestPowerLossBeforeEachWriteOfAPurge(t *testing.T) {
 	require.NoError(t, os.Link(b.path, oldFile))
 	require.True(t, hasSecret(t, b.dir))
 	var steps []string
-	p := &purge{log: b.Log, through: erasure, copied: erasure}
+	p := &purge{log: b.Log, index: erasure, through: erasure, copied: erasure}
 	p.before = func(step string) error {
 		steps = append(steps, step)
 		if raftCanWrite := b.file.mu.TryRLock(); raftCanWrite {
@@ -178,7 +178,7 @@ func TestEachWriteOfAPurgeFails(t *testing.T) {
 		t.Run(failing, func(t *testing.T) {
 			t.Parallel()
 			b := newBusyLog(t)
-			p := &purge{log: b.Log, through: erasure, copied: erasure}
+			p := &purge{log: b.Log, index: erasure, through: erasure, copied: erasure}
 			p.before = func(step string) error { return map[string]error{failing: broken}[step] }
 			require.ErrorIs(t, p.run(t.Context()), broken)
 			require.Zero(t, b.Purged())
@@ -199,7 +199,7 @@ func TestEachWriteOfAPurgeFails(t *testing.T) {
 func TestTheLogIsDroppedDuringAPurge(t *testing.T) {
 	t.Parallel()
 	b := newBusyLog(t)
-	p := &purge{log: b.Log, through: erasure, copied: erasure}
+	p := &purge{log: b.Log, index: erasure, through: erasure, copied: erasure}
 	p.before = func(step string) error {
 		if step == "copy entries" && b.applied < 100 {
 			require.NoError(t, b.DeleteRange(0, 100))
@@ -210,4 +210,31 @@ func TestTheLogIsDroppedDuringAPurge(t *testing.T) {
 	}
 	require.NoError(t, p.run(t.Context()))
 	b.requireWhole(b.Log, "after the purge")
+}
+
+func TestAPurgeCanKeepEntriesBeforeItsIndex(t *testing.T) {
+	t.Parallel()
+	b := newBusyLog(t)
+	require.NoError(t, b.PurgeKeeping(t.Context(), b.applied, erasure))
+	require.Equal(t, b.applied, b.Purged())
+	require.False(t, hasSecret(t, b.dir))
+	b.requireWhole(b.Log, "after the purge")
+}
+
+// A deposed leader may have written a retry of an erased event that was never committed.
+func TestDroppingTheLastEntriesRequiresAnotherPurge(t *testing.T) {
+	t.Parallel()
+	b := newBusyLog(t)
+	require.NoError(t, b.Purge(t.Context(), erasure))
+	require.NoError(t, b.DeleteRange(0, erasure+1))
+	require.Equal(t, uint64(erasure), b.Purged(), "the first entries were committed")
+	last := b.applied + 2
+	require.NoError(t, b.StoreLog(&raft.Log{Index: last, Term: b.term, Data: bytes.Repeat([]byte(secret), 1000)}))
+	require.NoError(t, b.DeleteRange(last, last))
+	require.True(t, hasSecret(t, b.dir))
+	require.Zero(t, b.Purged())
+	require.NoError(t, b.readPurged())
+	require.Zero(t, b.Purged(), "even after a restart")
+	require.NoError(t, b.Purge(t.Context(), erasure))
+	require.False(t, hasSecret(t, b.dir))
 }

@@ -1,7 +1,13 @@
 // Package erase erases events through the log, and purges them from this node's files.
 //
-// Each request to erase events is an entry of the Raft log. A node is pending until it has purged
-// both its store, which does that on its own, and its Raft log through the last such entry.
+// An entry of the Raft log requires a purge if it erases events, or carries the bytes of an erased
+// event. A node is pending until it has purged both its store and its Raft log through the last such
+// entry, which is [raftfsm.FSM.PurgeDue]. The store purges itself.
+//
+//   - erase.go turns a request into an entry.
+//   - retries.go starts one purge for many retries of erased events.
+//   - purge.go purges the Raft log.
+//   - pending.go finds the nodes that are pending.
 package erase
 
 import (
@@ -18,6 +24,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/consensus"
+	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -25,19 +32,11 @@ import (
 
 // Eraser serves erasures on one node. Its methods may be called from any goroutine.
 type Eraser struct {
-	Group *consensus.Group
-	// Ask has the cluster apply operations and returns their result. CatchUp waits until this node
-	// has applied everything acknowledged before the call. Both limit how long they take.
-	Ask     func(context.Context, ...raftfsm.Operation) (uint64, error)
-	CatchUp func(context.Context) error
-	// Knows returns an [oncelog.ErrNotReady] unless all nodes know a kind of command.
-	Knows func(context.Context, raftfsm.Kind) error
-	// Members maps the id of each member to its name. Answers returns the last status that each
-	// node has reported, and AskMembers the current status of the members that respond in time.
-	Members    func() map[uuid.UUID]string
-	Answers    func() map[uuid.UUID]membership.Answer
-	AskMembers func(context.Context) map[uuid.UUID]membership.Status
-	// Patience is how long the Raft log keeps an erasure for members that are behind.
+	Group   *consensus.Group
+	Cluster part.Cluster
+	// Pause is how long retries of erased events are collected before one purge removes them all.
+	Pause time.Duration
+	// Patience is how long the Raft log keeps an erased event for a member that lacks its entry.
 	Patience time.Duration
 	Logger   *slog.Logger
 
@@ -63,10 +62,12 @@ func (e *Eraser) Erase(ctx context.Context, r oncelog.Erasure, by string) (done 
 	// Only the dead letters of very many consumers need more than one operation.
 	for more := true; more; more = len(events) > 0 {
 		n := min(len(events), raftfsm.MaxErasureEvents)
-		count, err := e.Ask(ctx, raftfsm.NewErasure(raftfsm.Erasure{Events: events[:n], Expired: r.Expired, By: by, Reason: r.Reason}))
+		plan := raftfsm.ErasurePlan{Events: events[:n], Expired: r.Expired, By: by, Reason: r.Reason}
+		count, err := e.Cluster.Propose(ctx, raftfsm.NewErasure(plan))
 		if errors.Is(err, raftfsm.ErrTooManyErased) {
-			detail := fmt.Sprintf("are too many, because %v; let retention remove the events, and then erase what has expired", err)
-			return done, &oncelog.ValidationError{Fields: []oncelog.FieldError{{Pointer: "/ids", Detail: detail}}, What: "erasure"}
+			const remedy = "let retention remove the events, and then erase what has expired"
+			field := oncelog.FieldError{Pointer: "/ids", Detail: fmt.Sprintf("are too many, because %v; %s", err, remedy)}
+			return done, &oncelog.ValidationError{Fields: []oncelog.FieldError{field}, What: "erasure"}
 		}
 		if err != nil {
 			return done, err
@@ -80,10 +81,10 @@ func (e *Eraser) Erase(ctx context.Context, r oncelog.Erasure, by string) (done 
 
 // ready returns an error unless all nodes know erasures and this node has caught up.
 func (e *Eraser) ready(ctx context.Context) error {
-	if err := e.CatchUp(ctx); err != nil {
+	if err := e.Cluster.CatchUp(ctx); err != nil {
 		return err
 	}
-	if err := e.Knows(ctx, raftfsm.KindErasures); err != nil {
+	if err := e.Cluster.Knows(ctx, raftfsm.KindErasures); err != nil {
 		return fmt.Errorf("%w, so events can't be erased yet", err)
 	}
 	return nil
@@ -128,7 +129,8 @@ func (e *Eraser) lookUp(ctx context.Context, ids []uint64) ([]store.ErasedEvent,
 	more, err := e.Group.Store.PlanErasure(ctx, ids[len(events):])
 	if events = append(events, more...); err != nil && ctx.Err() != nil {
 		e.interrupted.Store(&events)
-		return nil, fmt.Errorf("only %d of the %d events were found in time, and none was erased; a retry continues from there: %w", len(events), len(ids), oncelog.ErrUnavailable)
+		return nil, fmt.Errorf("only %d of the %d events were found in time, and none was erased; "+
+			"a retry continues from there: %w", len(events), len(ids), oncelog.ErrUnavailable)
 	}
 	return events, err
 }
@@ -152,58 +154,4 @@ func (e *Eraser) failedEvents() (ids []uint64) {
 		}
 	}
 	return ids
-}
-
-// Erasures describes the log's erasures. A node that doesn't respond is pending, unless it has
-// reported the last purge to this node before.
-func (e *Eraser) Erasures(ctx context.Context) (oncelog.Erasures, error) {
-	if err := e.ready(ctx); err != nil {
-		return oncelog.Erasures{}, err
-	}
-	all := e.Group.FSM.Erasures()
-	shown := oncelog.Erasures{Count: all.Count, Recent: slices.Clone(all.Recent)}
-	if all.Index == 0 {
-		return shown, nil
-	}
-	latest := e.latestAnswers(ctx)
-	shown.Pending = e.names(func(id uuid.UUID) bool { return latest[id].Purged < all.Index })
-	return shown, nil
-}
-
-// latestAnswers asks the members, and returns the latest status that each of them has reported. It
-// remembers the responses, because a member may stop before the monitor asks it again.
-func (e *Eraser) latestAnswers(ctx context.Context) map[uuid.UUID]membership.Answer {
-	now := e.AskMembers(ctx)
-	at, monitored := time.Now(), e.Answers()
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	latest := make(map[uuid.UUID]membership.Answer)
-	for id := range e.Members() {
-		if s, responds := now[id]; responds {
-			latest[id] = membership.Answer{Status: s, At: at}
-		} else if latest[id] = e.heard[id]; supersedes(monitored[id], latest[id]) {
-			latest[id] = monitored[id]
-		}
-	}
-	e.heard = latest
-	return latest
-}
-
-// supersedes reports whether an answer that the monitor got is later than another one. The monitor
-// notes the end of its round, so the member may have responded up to a round earlier. In that case,
-// the answer with more progress is the later one.
-func supersedes(monitored, other membership.Answer) bool {
-	after := monitored.At.Sub(other.At)
-	return after > consensus.RoundTimeout || after > 0 && monitored.Purged > other.Purged
-}
-
-// names returns the sorted names of the members for which is returns true.
-func (e *Eraser) names(is func(uuid.UUID) bool) (names []string) {
-	for id, name := range e.Members() {
-		if is(id) {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names) // a dead node and its successor have the same name
 }

@@ -1,9 +1,15 @@
 package erase
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"math"
+	"sync"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -19,13 +25,8 @@ const (
 )
 
 // ErrPurging means that the store still contains erased events.
-var ErrPurging = fmt.Errorf("this node is still purging erased events from its files; try again: %w", oncelog.ErrUnavailable)
-
-// Purged returns the log index up to which none of this node's files contains an erased event.
-func (e *Eraser) Purged() uint64 { return min(e.Group.Store.AllPurged(), e.Group.Log.Purged()) }
-
-// IsPending reports whether this node has yet to purge an erasure that it has applied.
-func (e *Eraser) IsPending() bool { return e.Purged() < e.Group.FSM.Erasures().Index }
+var ErrPurging = fmt.Errorf("this node is still purging erased events from its files; try again: %w",
+	oncelog.ErrUnavailable)
 
 // AwaitStore waits until a new checkpoint of the store is purged up to a log index. If ctx ends
 // before that, it returns an [ErrPurging].
@@ -36,11 +37,14 @@ func (e *Eraser) AwaitStore(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// Run purges the Raft log after erasures, until ctx ends. One purge covers all erasures before it.
+// Run starts the purges that retries require, and purges this node's Raft log, until ctx ends.
 func (e *Eraser) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	running.Go(func() { e.purgeRetries(ctx) })
+	defer running.Wait()
 	for pause := idlePoll; sleep(ctx, pause); {
 		pause = idlePoll
-		index := e.Group.FSM.Erasures().Index
+		index := e.Group.FSM.Erasures().Index // one purge covers all entries before it
 		if index <= e.Group.Log.Purged() {
 			continue
 		}
@@ -53,23 +57,36 @@ func (e *Eraser) Run(ctx context.Context) {
 	}
 }
 
-// purgeLog purges the Raft log through the entry of an erasure.
+// purgeLog removes from the Raft log's file whatever the entries up to index have erased.
+//
+// A member that lacks an entry that the log has dropped needs a copy of the whole store, and its disk
+// may have no room for one. So the log keeps what the slowest member needs. If that includes an
+// erased event, the purge waits for the member, which is pending anyway.
 func (e *Eraser) purgeLog(ctx context.Context, index uint64) error {
 	g := e.Group
-	// A follower that is receiving an older copy of the store needs the entries after that copy.
-	// And a follower that needs a copy after the truncation should get a purged one.
-	if !await(ctx, func() bool { return g.Store.AllPurged() >= index }) || !await(ctx, func() bool { return e.hasPassed(index) }) {
+	// The store comes first. A follower that is receiving an older copy of the store needs the entries
+	// after that copy, and a follower that needs a copy later should get a purged one.
+	if !await(ctx, func() bool { return g.Store.AllPurged() >= index && e.hasPassed(index) }) {
 		return context.Cause(ctx)
 	}
-	// A member that lacks the erasure after this needs a copy of the whole store.
-	patient, cancel := context.WithTimeout(ctx, e.Patience)
-	defer cancel()
-	await(patient, func() bool { return e.othersHavePassed(index) })
-	// Only entries that the store has on disk may leave the log.
-	if _, err := g.Store.Flush(); err != nil {
+	cut, err := e.lastToDrop(ctx, index)
+	if err != nil {
 		return err
 	}
-	return g.Log.Purge(ctx, index)
+	isUnneeded := func() bool {
+		first, _ := g.Log.FirstIndex() // after an error, the log has stopped the node
+		return e.slowest() > cut || first > cut || first == 0
+	}
+	if !awaitFor(ctx, e.Patience, isUnneeded) && ctx.Err() == nil {
+		e.Logger.Warn("a member has been away for too long, and will need a full copy", "waited", e.Patience.String())
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if e.slowest() > index {
+		cut = index // the purge copies the rest of the log, so the shorter, the better
+	}
+	return g.PurgeLog(ctx, index, cut)
 }
 
 // hasPassed reports whether this node has applied an entry after index. The log must keep an entry,
@@ -83,15 +100,43 @@ func (e *Eraser) hasPassed(index uint64) bool {
 	return g.Store.Applied().Index > index
 }
 
-// othersHavePassed reports whether all other members have applied an entry after index.
-func (e *Eraser) othersHavePassed(index uint64) bool {
-	answers := e.Answers()
-	for id := range e.Members() {
-		if id != e.Group.Self && answers[id].Applied <= index {
-			return false
+// lastToDrop returns the last entry up to index that may contain something erased. It only reads the
+// entries that a member still needs, and assumes the worst of the others.
+func (e *Eraser) lastToDrop(ctx context.Context, index uint64) (uint64, error) {
+	// The slowest member needs its own last entry too, as the one from which Raft continues.
+	for ; index > 0 && index >= e.slowest(); index-- {
+		var entry raft.Log
+		err := e.Group.Log.GetLog(index, &entry)
+		if errors.Is(err, raft.ErrLogNotFound) {
+			break // the log begins later
+		}
+		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+			return 0, err
+		}
+		if carries, err := e.Group.FSM.Carries(&entry); carries || err != nil {
+			return index, err
 		}
 	}
-	return true
+	return index, nil
+}
+
+// slowest returns the last entry that all other members have applied. It's 0 if one of them hasn't
+// responded since this node started.
+func (e *Eraser) slowest() uint64 {
+	answers, applied := e.Cluster.Answers(), uint64(math.MaxUint64)
+	for id := range e.Cluster.Members() {
+		if id != e.Group.Self {
+			applied = min(applied, answers[id].Applied)
+		}
+	}
+	return applied
+}
+
+// awaitFor is await with a time limit.
+func awaitFor(ctx context.Context, limit time.Duration, isMet func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return await(ctx, isMet)
 }
 
 // await polls a condition until it's met. It returns false if ctx ends before that.

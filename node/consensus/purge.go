@@ -1,0 +1,22 @@
+package consensus
+
+import "context"
+
+// PurgeLog is [raftlog.Log.PurgeKeeping] for the log that Raft is using.
+func (g *Group) PurgeLog(ctx context.Context, index, cut uint64) error {
+	if err := g.truncate(cut); err != nil {
+		return err
+	}
+	return g.Log.PurgeKeeping(ctx, index, cut)
+}
+
+// truncate drops the entries up to an applied one from the log.
+func (g *Group) truncate(through uint64) error {
+	// Only entries that the store has on disk may leave the log.
+	if _, err := g.Store.Flush(); err != nil {
+		return err
+	}
+	// Go through Raft's cache. It would otherwise keep the last entries, and Raft could send them to a
+	// follower.
+	return g.recent.DeleteRange(0, through)
+}

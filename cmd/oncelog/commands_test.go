@@ -87,6 +87,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		{"schema show", "a " + target},
 		{"schema remove", "a " + target},
 		{"erase", "1 --yes --wait " + target},
+		{"erasures", target},
 		{"backup save", filepath.Join(dir, "backup") + " " + target},
 		{"backup inspect", filepath.Join(dir, "backup")},
 		{"verify", target},

@@ -79,12 +79,16 @@ func TestEraseCommand(t *testing.T) {
 	all, err := log.Erasures(t.Context())
 	require.NoError(t, err)
 	require.Empty(t, all.Recent, "nothing was sent so far")
+	require.Equal(t, "No events were erased.\n", good(t, "", "erasures", target))
 
 	require.JSONEq(t, `{"erased":2,"pending":[]}`, good(t, "", "erase", "--topic=signup", "--where=user.id=2", "--reason=ticket 4711", "--yes", "--wait", "--json", target))
 	all, err = log.Erasures(t.Context())
 	require.NoError(t, err)
 	require.Empty(t, all.Pending)
 	require.Equal(t, "ticket 4711", all.Recent[0].Reason)
+	require.Regexp(t, `Z +2 +\(none\) +ticket 4711\nErased in total: 2 events. No node's files contain erased events.\n$`,
+		good(t, "", "erasures", target))
+	require.Contains(t, good(t, "", "erasures", "--output=json", target), `"ticket 4711"`)
 	node.err.find(t, `events erased.*audit.*erased=2.*ticket 4711`)
 	require.WithinDuration(t, time.Now(), all.Recent[0].At, time.Hour)
 	require.Contains(t, do(t, "", "get", "2", target).err, "event 2 was erased")

@@ -60,7 +60,7 @@ func chaosTime(t *testing.T) time.Duration {
 
 // All faults, in random order, on a cluster of processes under load, while events are erased. The
 // responses to all clients must be possible for a single log that stores each event once. At the
-// end, the nodes must have stored exactly that log, and no file may contain an erased event.
+// end, the nodes must have stored exactly that log. See secrets for what is checked about erasures.
 func TestNemesis(t *testing.T) {
 	seed, length := chaosSeed(t), chaosTime(t)
 	t.Logf("repeat with: %s=%d %s=%.2g go test -tags long ./cluster -run '^TestNemesis$' -count=1 -v -timeout 0",
@@ -259,11 +259,12 @@ func (ch *chaos) summary(t *testing.T) string {
 	return fmt.Sprintf(`seed %d, %.0f s, healed %.2f s after the last fault
 operations: %d; stored %d, duplicate %d, not applied %d, unknown %d; reads: found %d, absent %d, counts %d, without an answer %d
 faults: %d of %d kinds: %s
-elections: %d; snapshots installed: %d; erasures: %d; purges of a Raft log: %d`,
+elections: %d; snapshots installed: %d; purges of a Raft log: %d
+%s`,
 		ch.seed, h.now().Seconds(), ch.healed.Seconds(),
 		len(h.all()), h.count(outcomeStored), h.count(outcomeDuplicate), h.count(outcomeNotApplied), h.count(outcomeUnknown),
 		h.count(outcomeFound), h.count(outcomeAbsent), h.count(outcomeCounted), h.count(outcomeNoAnswer),
-		total, kinds, ch.nemesis, elections, snapshots, ch.secrets.erased, purges)
+		total, kinds, ch.nemesis, elections, snapshots, purges, ch.secrets)
 }
 
 // alarms returns lines of the nodes' output that a correct program never writes.

@@ -25,16 +25,23 @@ import (
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
-// filesWith returns the files below a directory that contain a text, like grep -rl.
-func filesWith(t *testing.T, dir, text string) (found []string) {
-	t.Helper()
-	require.NoError(t, walkFiles(dir, func(path string, _ fs.DirEntry) error {
+// grep returns the files below a directory that contain a text, like grep -rl.
+func grep(dir, text string) (found []string, err error) {
+	err = walkFiles(dir, func(path string, _ fs.DirEntry) error {
 		data, err := os.ReadFile(path)
 		if bytes.Contains(data, []byte(text)) {
 			found = append(found, strings.TrimPrefix(path, dir+"/"))
 		}
 		return err
-	}))
+	})
+	return found, err
+}
+
+// filesWith is grep for a test's own goroutine.
+func filesWith(tb testing.TB, dir, text string) []string {
+	tb.Helper()
+	found, err := grep(dir, text)
+	require.NoError(tb, err)
 	return found
 }
 
@@ -63,7 +70,7 @@ func TestAnErasedPasswordIsInNoFile(t *testing.T) {
 		require.NoError(t, err, "%s", out)
 		t.Logf("$ oncelog %s\n%s", strings.Join(args, " "), out)
 	}
-	grep := func(when string) (found int) {
+	search := func(when string) (found int) {
 		t.Helper()
 		for _, dir := range []string{c.nodes[0].Dir(), c.nodes[1].Dir(), c.nodes[2].Dir(), backups} {
 			files := filesWith(t, dir, secretMark)
@@ -83,7 +90,7 @@ func TestAnErasedPasswordIsInNoFile(t *testing.T) {
 	failWith(t, c.nodes[0], "signup", "can't parse "+secretMark)
 	require.NoError(t, errors.Join(c.Stop(ctx), c.Start(ctx))) // a node that stops writes its tables
 	run("backup", "save", filepath.Join(backups, "old"))
-	require.Equal(t, 4, grep("before"))
+	require.Equal(t, 4, search("before"))
 	require.NoError(t, os.Remove(filepath.Join(backups, "old")))
 
 	down := c.nodes[2]
@@ -103,14 +110,17 @@ func TestAnErasedPasswordIsInNoFile(t *testing.T) {
 	}
 	run("backup", "save", filepath.Join(backups, "new"))
 	c.awaitPurged(t)
-	require.Zero(t, grep("after the purge"))
+	require.Zero(t, search("after the purge"))
 
 	receipt, err := log.Publish(ctx, signup)
 	require.NoError(t, err)
 	require.Equal(t, oncelog.Receipt{Key: signup.Key(), Status: oncelog.Duplicate, ID: 2}, receipt)
-	require.Positive(t, grep("after a retry"))
+	require.Positive(t, search("after a retry"))
+	pending, err := c.pending(ctx)
+	require.NoError(t, err)
+	require.Len(t, pending, len(c.nodes))
 	run("erase", "2", "--yes", "--wait")
-	require.Zero(t, grep("after erase --wait"))
+	require.Zero(t, search("after erase --wait"))
 	run("backup", "inspect", filepath.Join(backups, "new"))
 	require.NoError(t, c.Check(ctx))
 	require.NoError(t, c.Stop(ctx))

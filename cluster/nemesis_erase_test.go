@@ -6,6 +6,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,53 +24,89 @@ const (
 	secretMark  = "Zq8#vK2!xW9$mR4"
 )
 
-// secrets is a client that publishes one event after another and erases it, whatever faults are
-// going on. So the faults hit the nodes at all steps of their purges.
+// secretTimeout limits each request of the secrets.
+const secretTimeout = 4 * time.Second
+
+var allSecrets = oncelog.Query{Topics: []string{secretTopic}}
+
+// secrets is a client that publishes one event after another, retries it and erases it, whatever
+// faults are going on. So the faults hit the nodes at all steps of their purges. It checks both
+// promises of an erasure as it goes: after the response, no read or stream returns the event, and
+// while no node is pending, no file contains it.
 type secrets struct {
 	*asker
-	// sent counts the events, and erased those whose erasure was acknowledged.
-	sent, erased int
+	// sent counts the events, erased those whose erasure was acknowledged, and searches how often the
+	// files were searched.
+	sent, erased, searches int
+	// gone is the position of the last erased event. All earlier ones of the topic are erased too.
+	gone atomic.Uint64
+	// streamed counts the events that the streams have delivered in time.
+	streamed atomic.Int64
+	// late has an unseen for each event that a node applied only after the response to its erasure.
+	late sync.Map
+}
+
+// unseen is an event that one run of a node must never send.
+type unseen struct {
+	node *Node
+	run  int
+	id   uint64
 }
 
 func (s *secrets) run(ctx context.Context) {
-	for sleep(ctx, between(s.random, 0, 3*time.Second)) {
+	var following sync.WaitGroup
+	defer following.Wait()
+	for i, n := range s.nodes {
+		following.Go(func() { s.follow(ctx, n, rand.New(rand.NewPCG(s.seed, uint64(i)))) })
+	}
+	for sleep(ctx, between(s.random, 0, time.Second)) {
 		s.sent++
-		for !s.try(context.WithoutCancel(ctx)) && sleep(ctx, 200*time.Millisecond) {
+		for !s.eraseNext(context.WithoutCancel(ctx), s.random.IntN(4) == 0) {
+			if !sleep(ctx, 200*time.Millisecond) {
+				return
+			}
 		}
+		for end := time.Now().Add(4 * time.Second); !s.checkFiles(ctx) && time.Now().Before(end); {
+			sleep(ctx, 100*time.Millisecond)
+		}
+		// The history counts both payloads as the same one, so its checks reject a conflict.
+		s.publishSecret(context.WithoutCancel(ctx), s.node(), 1+s.random.IntN(s.sent), "a guess: "+secretMark)
+		s.checkFiles(ctx)
 	}
 }
 
-// try publishes the last event and erases it, at random nodes. It reports whether that worked.
-func (s *secrets) try(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, 4*time.Second)
-	defer cancel()
-	first, ok := s.publishSecret(ctx, fmt.Sprintf(`{"password":%q}`, secretMark))
+// eraseNext publishes the last event and erases it, at random nodes. It reports whether that worked.
+// If racing is set, a publisher retries the event during the erasure.
+func (s *secrets) eraseNext(ctx context.Context, racing bool) bool {
+	first, ok := s.publishSecret(ctx, s.node(), s.sent, secretMark)
 	if !ok {
 		return false
 	}
-	if _, err := s.node().Client().Erase(ctx, oncelog.Erasure{IDs: []uint64{first.ID}}); err != nil {
+	var retrying sync.WaitGroup
+	defer retrying.Wait()
+	if n := s.node(); racing {
+		retrying.Go(func() { s.publishSecret(ctx, n, s.sent, secretMark) })
+	}
+	request, cancel := context.WithTimeout(ctx, secretTimeout)
+	defer cancel()
+	if _, err := s.node().Client().Erase(request, oncelog.Erasure{IDs: []uint64{first.ID}}); err != nil {
 		if errors.Is(err, oncelog.ErrCursorAhead) || errors.Is(err, oncelog.ErrInvalid) {
 			s.fault(fmt.Errorf("the erasure of event %d: %w", first.ID, err))
 		}
 		return false
 	}
 	s.erased++
-	n := s.node()
-	for r, err := range n.Client().Events(ctx, oncelog.Query{Topics: []string{secretTopic}}, oncelog.Linearizable) {
-		if err == nil {
-			s.fault(fmt.Errorf("%s returns the erased event %d", n, r.ID))
-		}
-	}
-	// The history counts both payloads as the same one, so its checks reject a conflict.
-	s.publishSecret(ctx, `{"password":"a guess"}`)
+	s.gone.Store(first.ID)
+	s.checkReads(ctx, first.ID)
 	return true
 }
 
-// publishSecret publishes the last event, and records that in the history.
-func (s *secrets) publishSecret(ctx context.Context, payload string) (oncelog.Receipt, bool) {
-	n, e := s.node(), anEvent(secretTopic, fmt.Sprint(s.sent))
-	o := s.begin(n, askPublish)
-	o.key, e.Payload = e.Key(), []byte(payload)
+// publishSecret publishes the event with a number, and records that in the history.
+func (s *secrets) publishSecret(ctx context.Context, n *Node, number int, password string) (oncelog.Receipt, bool) {
+	ctx, cancel := context.WithTimeout(ctx, secretTimeout)
+	defer cancel()
+	e, o := anEvent(secretTopic, fmt.Sprint(number)), s.begin(n, askPublish)
+	o.key, e.Payload = e.Key(), fmt.Appendf(nil, `{"password":%q}`, password)
 	r, err := n.Client().Publish(ctx, e)
 	o.back, o.outcome = s.now(), s.outcome(err)
 	if err == nil {
@@ -77,12 +116,95 @@ func (s *secrets) publishSecret(ctx context.Context, payload string) (oncelog.Re
 	return r, err == nil
 }
 
-// requireGone erases the last event once more, because a request without a response may have passed
-// through the Raft log after the last erasure. Then no node's files may contain any of the events.
+// checkReads reads at all nodes right after the erasure of an event. It also notes the nodes that
+// haven't even applied the event, for follow.
+func (s *secrets) checkReads(ctx context.Context, id uint64) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	for _, n := range s.nodes {
+		if !n.running() {
+			continue
+		}
+		reading.Go(func() {
+			run := n.Runs()
+			if stats, err := n.Client().Stats(ctx, oncelog.Stale); err == nil && stats.Unique < id && n.Runs() == run {
+				s.late.Store(unseen{n, run, id}, true)
+			}
+			for r, err := range n.Client().Events(ctx, allSecrets, oncelog.Linearizable) {
+				if err == nil {
+					s.fault(fmt.Errorf("%s returns the erased event %d", n, r.ID))
+				}
+			}
+		})
+	}
+}
+
+// follow keeps a live stream open at a node, and starts over now and then. An event that arrives after
+// the response to its erasure may have been on its way. So it's only a fault if the stream began
+// after that response, or if the node didn't have the event by then.
+func (s *secrets) follow(ctx context.Context, n *Node, random *rand.Rand) {
+	for sleep(ctx, 100*time.Millisecond) {
+		if !n.running() {
+			continue
+		}
+		gone, run := s.gone.Load(), n.Runs()
+		stream, cancel := context.WithTimeout(ctx, between(random, time.Second, 20*time.Second))
+		for r, err := range n.Client().Follow(stream, allSecrets) {
+			if err != nil {
+				break
+			}
+			if _, late := s.late.Load(unseen{n, run, r.ID}); late || r.ID <= gone {
+				s.fault(fmt.Errorf("a stream of %s sends the erased event %d", n, r.ID))
+			}
+			s.streamed.Add(1)
+		}
+		cancel()
+	}
+}
+
+// checkFiles searches the files of the running nodes if no node is pending, and reports whether it
+// did. All events must be erased.
+func (s *secrets) checkFiles(ctx context.Context) bool {
+	if !isPurged(ctx, s.node()) {
+		return ctx.Err() != nil
+	}
+	s.searches++
+	for _, n := range s.nodes {
+		if !n.running() {
+			continue
+		}
+		// A retry without a response may just have reached the file, and the node only knows that once
+		// it has applied or dropped the entry. So a find must outlast two more linearizable reads there.
+		for round := 0; round == 0 || sleep(ctx, time.Second) && isPurged(ctx, n); round++ {
+			found, err := grep(n.Dir(), secretMark)
+			if err == nil && len(found) == 0 {
+				break
+			}
+			if round == 2 {
+				s.fault(errors.Join(err, fmt.Errorf("no node is pending, but %s has an erased event in %v", n, found)))
+				break
+			}
+		}
+	}
+	return true
+}
+
+// isPurged reports whether a node says that no node is pending.
+func isPurged(ctx context.Context, n *Node) bool {
+	ctx, cancel := context.WithTimeout(ctx, secretTimeout)
+	defer cancel()
+	e, err := n.Client().Erasures(ctx)
+	return err == nil && len(e.Pending) == 0
+}
+
+// requireGone completes the last erasure, which also starts the purge of the last retries without the
+// usual pause. Then no node's files may contain any of the events.
 func (s *secrets) requireGone(t *testing.T, c *Cluster) {
 	t.Helper()
 	require.NoError(t, c.Await(t.Context(), "the last erasure", func(ctx context.Context) error {
-		if !s.try(ctx) {
+		if !s.eraseNext(ctx, false) {
 			return errors.New("it has failed")
 		}
 		return nil
@@ -92,4 +214,10 @@ func (s *secrets) requireGone(t *testing.T, c *Cluster) {
 	for _, n := range c.Alive() {
 		require.Empty(t, filesWith(t, n.Dir(), secretMark))
 	}
+}
+
+// String describes what was checked.
+func (s *secrets) String() string {
+	return fmt.Sprintf("erasures: %d; events that streams sent before their erasure: %d; searches of the files: %d",
+		s.erased, s.streamed.Load(), s.searches)
 }

@@ -70,8 +70,9 @@ type Log struct {
 	// store wraps.
 	committed *committed
 	file      *file
-	// purged is what Purged returns.
-	purged atomic.Uint64
+	// dropped is the index at which Raft believes that the log ends, after it has dropped the log for
+	// a snapshot. It's 0 once the log has entries again. See IsMonotonic.
+	dropped atomic.Uint64
 	// started is set once Raft runs; see doOrHold.
 	started atomic.Bool
 	// termMu makes checking and writing a term one step.
@@ -233,6 +234,10 @@ func (l *Log) bounds() (first, last uint64, err error) { return boundsOf(l) }
 
 // GetLog implements raft.LogStore. It verifies the entry's checksum.
 func (l *Log) GetLog(index uint64, log *raft.Log) error {
+	if index <= l.dropped.Load() && index == l.Applied().Index+1 {
+		*log = raft.Log{Index: index, Type: raft.LogNoop} // no leader has an entry of term 0
+		return nil
+	}
 	return l.doOrHold("read", func() error {
 		if err := l.store.GetLog(index, log); err != nil {
 			return err
@@ -254,6 +259,7 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 	if err := l.do("write", func() error { return l.store.StoreLogs(sealed) }); err != nil {
 		return err
 	}
+	l.dropped.Store(0)
 	l.Took(time.Since(begin))
 	for _, log := range logs {
 		l.Written(log.Index, len(log.Data))
@@ -377,7 +383,10 @@ func (l *Log) SkipHeld(r *raft.AppendEntriesRequest) {
 		return
 	}
 	first, err := l.FirstIndex()
-	if err != nil || first == 0 || r.PrevLogEntry >= first {
+	if first == 0 && l.dropped.Load() > 0 {
+		first = applied.Index + 1 // Raft would compare the request with a dropped entry
+	}
+	if err != nil || r.PrevLogEntry >= first {
 		return
 	}
 	r.PrevLogEntry, r.PrevLogTerm = 0, 0 // every later leader's log contains the applied entries
@@ -542,8 +551,10 @@ func (l *Log) Contains(index, term uint64) (bool, error) {
 // wrong for any other log, because this node has acknowledged the entries after the snapshot.
 //
 // Raft keeps the index of the log's last entry in memory. If that index is at or after the
-// snapshot, Raft rejects all further entries from its leader (hashicorp/raft#697). Only a restart
-// helps, so IsMonotonic stops the node.
+// snapshot, Raft would reject all further entries from its leader, because it can't read the entries
+// to compare them with (hashicorp/raft#697). So until the log has entries again, SkipHeld spares Raft
+// the comparison with the snapshot's last entry, and GetLog returns a placeholder for the next one.
+// The leader's entry differs from that, so Raft replaces it, and corrects its index.
 func (l *Log) IsMonotonic() bool {
 	applied := l.Applied()
 	drop, err := l.overtaken(applied)
@@ -553,8 +564,7 @@ func (l *Log) IsMonotonic() bool {
 	}
 	last, err := l.LastIndex()
 	if err == nil && drop && last >= applied.Index {
-		l.Fail(fmt.Errorf("raft log %s: its entries from %d to %d were never committed, "+
-			"and are dropped for the leader's: start the node again", l.path, applied.Index, last))
+		l.dropped.Store(last)
 	}
 	return drop
 }

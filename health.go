@@ -66,7 +66,18 @@ func HealthOf(f *Frame) Health {
 			count(f.Cluster.RestingRules, "retention rule"))
 	}
 	h.Advice += endings(f)
-	return h.withConsumers(f.Consumers)
+	return h.withLostChanges(f.Cluster.LostChanges).withConsumers(f.Consumers)
+}
+
+// withLostChanges adds that a person must repeat changes. Until then, an erased event may be readable
+// or a revoked token valid.
+func (h Health) withLostChanges(lost []LostChange) Health {
+	if len(lost) == 0 {
+		return h
+	}
+	const advice = `The log that continues lacks what people have changed in a related log. ` +
+		`Repeat the changes that "oncelog status" lists, and then run "oncelog dismiss".`
+	return Health{Bad, sentences(h.Text, count(len(lost), "change")+" must be repeated."), sentences(h.Advice, advice)}
 }
 
 // sentences joins the sentences that aren't empty.

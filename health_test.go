@@ -269,6 +269,14 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			"Another log: cluster b, with node n4. All copies are identical up to event 56,149.",
 		},
 		{
+			"a related log had an erasure", "n2", 1,
+			[]oncelog.Member{level("n1"), level("n2"), level("n3")},
+			func(f *oncelog.Frame) { f.Cluster.LostChanges = make([]oncelog.LostChange, 1) },
+			oncelog.Bad, "3 of 3 nodes, n2 leads, the cluster survives 1 failure. 1 change must be repeated.",
+			"All copies are identical up to event 56,149. The log that continues lacks what people have changed in a " +
+				`related log. Repeat the changes that "oncelog status" lists, and then run "oncelog dismiss".`,
+		},
+		{
 			"another log continues", "n2", 1,
 			[]oncelog.Member{level("n1"), level("n2"), level("n3")},
 			func(f *oncelog.Frame) { f.Cluster.Nodes[1].Problem = "cluster b continues" },

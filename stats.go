@@ -81,6 +81,8 @@ type Cluster struct {
 	// SecondLog describes another log that accepts events that should be in this one. It's "" if
 	// there is none.
 	SecondLog string
+	// LostChanges are the changes that a person must repeat in the log that continues, oldest first.
+	LostChanges []LostChange
 	// Health summarizes the other fields in words.
 	Health Health
 }
@@ -131,6 +133,18 @@ type Unfenced struct {
 	InsteadOf string
 	// Accepting reports whether the log accepts events now, which also needs a majority.
 	Accepting bool
+}
+
+// LostChange is a change that a person has made, such as an erasure or a revoked token, but that
+// only one of two related logs has. The cluster reports it until someone dismisses it.
+type LostChange struct {
+	// ID identifies the change in a request to dismiss it.
+	ID string
+	// Log is the id of the log that has the change, and At is when it was made there.
+	Log string
+	At  time.Time
+	// Text says how to repeat the change, such as "revoke the token 5f3a9c01".
+	Text string
 }
 
 // Departure describes a node that has permanently left the cluster.

@@ -33,3 +33,12 @@ func (n *Node) Unfence(ctx context.Context, force bool) (oncelog.Unfenced, error
 	u.Accepting = n.guard.Await(ctx) == nil
 	return u, nil
 }
+
+// Dismiss confirms that a person has repeated the [oncelog.Cluster.LostChanges] with these ids, or
+// doesn't need them. This includes all earlier changes of the same logs. Dismiss ignores unknown ids,
+// and returns the changes that remain. The confirmation is on this node's disk when Dismiss returns,
+// and the other nodes copy it.
+func (n *Node) Dismiss(_ context.Context, ids []string) ([]oncelog.LostChange, error) {
+	n.guard.Dismiss(ids)
+	return n.guard.Lost(), nil
+}

@@ -179,6 +179,10 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 		t.AppendRow(row)
 	}
 	t.Render()
+	if len(view.LostChanges) > 0 {
+		c.Print("")
+		showLostChanges(c, view.LostChanges)
+	}
 	return nil
 }
 

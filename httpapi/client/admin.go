@@ -50,6 +50,13 @@ func (c *Client) Unfence(ctx context.Context, force bool) (oncelog.Unfenced, err
 	return ask(ctx, c, r, wire.DecodeUnfenced)
 }
 
+// Dismiss confirms that a person has repeated the [oncelog.Cluster.LostChanges] with these ids. It
+// returns the changes that remain.
+func (c *Client) Dismiss(ctx context.Context, ids []string) ([]oncelog.LostChange, error) {
+	r := request{method: http.MethodPost, path: "/cluster/dismiss", body: wire.AppendDismiss(nil, ids)}
+	return ask(ctx, c, r, wire.DecodeDismissed)
+}
+
 // Ready returns nil if at least one node is ready to serve requests. It asks each node at most
 // once.
 func (c *Client) Ready(ctx context.Context) error {

@@ -31,16 +31,24 @@ type topicDocument struct {
 }
 
 type clusterDocument struct {
-	ID               string           `json:"cluster_id"`
-	Leader           string           `json:"leader"`
-	Term             uint64           `json:"term"`
-	Voters           int              `json:"voters"`
-	FailureTolerance int              `json:"failure_tolerance"`
-	Nodes            []oncelog.Member `json:"nodes"`
-	TokenExpires     time.Time        `json:"token_expires_at,omitzero"`
-	RestingRules     int              `json:"resting_rules,omitzero"`
-	SecondLog        string           `json:"second_log,omitzero"`
-	Health           oncelog.Health   `json:"health,omitzero"`
+	ID               string               `json:"cluster_id"`
+	Leader           string               `json:"leader"`
+	Term             uint64               `json:"term"`
+	Voters           int                  `json:"voters"`
+	FailureTolerance int                  `json:"failure_tolerance"`
+	Nodes            []oncelog.Member     `json:"nodes"`
+	TokenExpires     time.Time            `json:"token_expires_at,omitzero"`
+	RestingRules     int                  `json:"resting_rules,omitzero"`
+	SecondLog        string               `json:"second_log,omitzero"`
+	LostChanges      []oncelog.LostChange `json:"lost_changes,omitempty"`
+	Health           oncelog.Health       `json:"health,omitzero"`
+}
+
+type lostChangeDocument struct {
+	ID   string    `json:"id"`
+	Log  string    `json:"cluster_id"`
+	At   time.Time `json:"at"`
+	Text string    `json:"text"`
 }
 
 type healthDocument struct {

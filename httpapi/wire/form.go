@@ -28,6 +28,7 @@ var forms = newForms(
 	like(func(t *oncelog.TopicStats) any { return (*topicDocument)(t) }),
 	like(func(c *oncelog.Cluster) any { return (*clusterDocument)(c) }),
 	like(func(h *oncelog.Health) any { return (*healthDocument)(h) }),
+	like(func(c *oncelog.LostChange) any { return (*lostChangeDocument)(c) }),
 	like(func(m *oncelog.Member) any { return (*memberDocument)(m) }),
 	like(func(d *oncelog.Departure) any { return (*departureDocument)(d) }),
 	like(func(s *oncelog.Sample) any { return (*sampleDocument)(s) }),

@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -17,12 +18,16 @@ type Lineage struct {
 	Diverged uuid.UUID `json:"diverged,omitzero"`
 	// Fences contains the latest Fence of the node's log and of related logs, newest first.
 	Fences []Fence `json:"fences,omitempty"`
+	// Lost contains the manual changes of related logs that the node's log lacks, oldest first.
+	Lost []Change `json:"lost,omitempty"`
+	// Settled maps a log to the index up to which nobody has to repeat its changes anymore.
+	Settled map[uuid.UUID]uint64 `json:"settled,omitempty"`
 }
 
 // Equal reports whether l and other contain the same facts.
 func (l Lineage) Equal(other Lineage) bool {
-	return l.Diverged == other.Diverged &&
-		slices.Equal(l.Origins, other.Origins) && slices.Equal(l.Fences, other.Fences)
+	return l.Diverged == other.Diverged && slices.Equal(l.Origins, other.Origins) &&
+		slices.Equal(l.Fences, other.Fences) && slices.Equal(l.Lost, other.Lost) && maps.Equal(l.Settled, other.Settled)
 }
 
 // Origin is a log that another one continues after the event at position Last.
@@ -50,4 +55,16 @@ type Fence struct {
 	Shared uint64  `json:"shared,omitempty"`
 	// Despite is the log that this one had yielded to, if a person has lifted the fence.
 	Despite uuid.UUID `json:"despite,omitzero"`
+}
+
+// Change is a change that a person has made in a log. See raftfsm.ManualChange for its fields.
+type Change struct {
+	Log      uuid.UUID `json:"log"`
+	Index    uint64    `json:"index"`
+	At       time.Time `json:"at"`
+	Text     string    `json:"text"`
+	Position uint64    `json:"position,omitzero"`
+	// Shared is the last position that the log with the change and the log without it have in common.
+	// It's only set in [Lineage.Lost].
+	Shared uint64 `json:"shared,omitzero"`
 }

@@ -12,6 +12,8 @@
 //   - A fence is permanent, so a node sets one only for reasons that a late message or a node that is
 //     behind can't feign. Where it isn't sure, it waits.
 //   - No report makes a node forget an origin, an event or a fence of another log.
+//   - A manual change that a related log reports, and this log lacks, is shown until a person
+//     dismisses it (changes.go).
 //   - A log that is accepting events is only fenced if it's a restored log without events of its own,
 //     or a single node in the place of another log's member.
 //   - No other log can keep a log waiting for longer than [Patience] without fencing it.

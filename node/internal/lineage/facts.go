@@ -20,6 +20,7 @@ const maxFences = 32
 // merge returns the facts of a and b, which are both from nodes of the given log.
 func merge(log uuid.UUID, a, b datadir.Lineage) datadir.Lineage {
 	merged := datadir.Lineage{Origins: mergeOrigins(a.Origins, b.Origins), Fences: mergeFences(log, a.Fences, b.Fences)}
+	merged.Lost, merged.Settled = mergeChanges(a, b)
 	if a.Diverged == log || b.Diverged == log { // a recovery changes the id, and starts over
 		merged.Diverged = log
 	}

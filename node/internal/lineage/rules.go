@@ -36,6 +36,8 @@ type Report struct {
 	// YieldsTo is the log that this one is fenced for, or uuid.Nil.
 	YieldsTo uuid.UUID       `json:"yields_to"`
 	Fences   []datadir.Fence `json:"fences,omitempty"`
+	// Changes are the last manual changes of the log and its origins. Earlier versions omit them.
+	Changes []datadir.Change `json:"changes,omitempty"`
 	// Age is the age of a report that another node forwards.
 	Age time.Duration `json:"age,omitempty"`
 }

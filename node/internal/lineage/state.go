@@ -130,7 +130,7 @@ func (s *State) Related(now time.Time) (logs []Report) {
 	for _, other := range s.others {
 		if v, _ := s.meeting(now, other).decide(); v != unrelated {
 			r := other.Report
-			r.Age = now.Sub(other.last)
+			r.Age, r.Changes = now.Sub(other.last), nil // the peers get the lost changes with the facts
 			logs = append(logs, r)
 		}
 	}
@@ -149,8 +149,14 @@ func (s *State) Meet(now time.Time, other Report, joins bool) {
 	seen.add(other, now.Add(-other.Age), joins)
 	s.others[other.Log] = seen
 	if own := s.Report(now); canMeet(own, other) {
-		if _, _, related := branches(own, seen.Report); related {
+		_, _, related := branches(own, seen.Report)
+		if related {
 			s.Facts.Fences = mergeFences(own.Log, s.Facts.Fences, other.Fences)
+		}
+		// A log that was founded on an empty disk yields without being related.
+		if related || other.YieldsTo == own.Log {
+			other.Origins = seen.Origins
+			s.compareChanges(own, other)
 		}
 	}
 }

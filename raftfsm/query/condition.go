@@ -81,6 +81,21 @@ func (c *condition) writtenName() string {
 	return c.name
 }
 
+// String returns the condition in its usual spelling.
+func (c *condition) String() string {
+	switch {
+	case c.operator == absent:
+		return "!" + c.writtenName()
+	case c.operator == present:
+		return c.writtenName()
+	case c.quoted:
+		return c.writtenName() + c.operator.String() + quote(c.operand)
+	case strings.IndexAny(c.operand, "=<>~") == 0 || c.operator == contains:
+		return c.writtenName() + " " + c.operator.String() + " " + c.operand // else they could merge
+	}
+	return c.writtenName() + c.operator.String() + c.operand
+}
+
 // quote returns a text as a JSON string.
 func quote(text string) string {
 	var quoted strings.Builder

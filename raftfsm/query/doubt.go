@@ -85,7 +85,8 @@ func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 // 0 is a common way to say "always".
 func doubtAboutTime(t time.Time) string {
 	if seconds := t.Unix(); seconds > 0 && seconds < 1e7 && t.Year() == 1970 && !isMidnightSomewhere(t) {
-		return fmt.Sprintf("a number is a Unix time, and this one is in 1970; for a time before now, add a unit, as in %ds", seconds)
+		return fmt.Sprintf("a number is a Unix time, and this one is in 1970; "+
+			"for a time before now, add a unit, as in %ds", seconds)
 	}
 	return ""
 }
@@ -108,7 +109,8 @@ func doubtAboutZone(name string) string {
 		return "this zone has no daylight saving time; name a place, such as " + place
 	}
 	if m := posixZone.FindStringSubmatch(name); m != nil {
-		return fmt.Sprintf("the sign in this name is reversed, so it means UTC%s%s; name a place, such as Europe/Berlin",
+		return fmt.Sprintf("the sign in this name is reversed, so it means UTC%s%s; "+
+			"name a place, such as Europe/Berlin",
 			map[string]string{"+": "-", "-": "+"}[m[1]], m[2])
 	}
 	return ""

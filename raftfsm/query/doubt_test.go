@@ -120,8 +120,9 @@ func TestTimesWithoutAnOffsetAreInTheZone(t *testing.T) {
 	zone := must(query.LoadZone("America/Los_Angeles"))
 	for want, texts := range map[string][]string{
 		"2026-03-01T08:00:00Z": {
-			"2026-03-01", " 2026/03/01 00:00 ", "2026-03-01T00:00:00.0", "20260301T000000", "1 Mar 2026", "1 March 2026",
-			"1-Mar-2026", "Mar 1, 2026", "March 1, 2026 00:00:00", "Sun, 1 Mar 2026 00:00:00", "Sun Mar  1 00:00:00 2026",
+			"2026-03-01", " 2026/03/01 00:00 ", "2026-03-01T00:00:00.0", "20260301T000000",
+			"1 Mar 2026", "1 March 2026", "1-Mar-2026", "Mar 1, 2026", "March 1, 2026 00:00:00",
+			"Sun, 1 Mar 2026 00:00:00", "Sun Mar  1 00:00:00 2026",
 			"Sun Mar 01 2026 00:00:00", "Sun Mar 01 2026", "01/Mar/2026:00:00:00",
 		},
 		"2026-03-01T00:00:00Z": {

@@ -96,8 +96,8 @@ var fieldHabits = []habit{
 	when(anyOperator, `^\[([^\d\]][^\]]*)\]$`, "the brackets are part of the field's name; write $1"),
 	when(anyOperator, `^\$\.(.+)`, "a field doesn't start with $$.; write $1"),
 	when(anyOperator, `^(.+)\[['"](.+)['"]\]$`, "a path has dots; write $1.$2"),
-	when(anyOperator, `(?i)^(?:lower|upper|trim|len|length|size|count|sum|avg|min|max|abs|round|cast|coalesce|date|year|`+
-		`month|exists|has|contains|isblank|isnull|any|json_\w+)\(.*\)$`,
+	when(anyOperator, `(?i)^(?:lower|upper|trim|len|length|size|count|sum|avg|min|max|abs|round|cast|coalesce|`+
+		`date|year|month|exists|has|contains|isblank|isnull|any|json_\w+)\(.*\)$`,
 		"a field is a name, and can't call a function"),
 	when(anyOperator, `^[\s\p{Z}\p{Cf}]|[\s\p{Z}\p{Cf}]$`,
 		"the field's name starts or ends with an invisible character"),
@@ -124,7 +124,8 @@ var valueHabits = []habit{
 	// Quotes, and the end of a statement.
 	when(anyOperator, `^`+foreignQuotes+`(-?\d[\d.]*)`+foreignQuotes+`;?$`,
 		"the quotes are part of the value; write FIELDOP$1"),
-	when(anyOperator, `^`+foreignQuotes+`(.*?)`+foreignQuotes+`;?$`, `the quotes are part of the value; write FIELDOP"$1"`),
+	when(anyOperator, `^`+foreignQuotes+`(.*?)`+foreignQuotes+`;?$`,
+		`the quotes are part of the value; write FIELDOP"$1"`),
 	when(anyOperator, `^`+foreignQuotes, "the quote is part of the value"),
 	when(anyOperator, `^[\s\p{Z}\p{Cf}]|[\s\p{Z}\p{Cf}]$`, "the value starts or ends with an invisible character"),
 	when(comparisons, `^([^(]*)(\))$|^([^{]*)(\})$|^([^;]*)([;,])$`,

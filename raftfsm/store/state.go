@@ -116,6 +116,19 @@ func (s *Store) HasTopic(name string) bool {
 	return ok
 }
 
+// TopicNames returns up to most of the topics that the patterns select, the oldest first. Nil selects
+// all topics.
+func (s *Store) TopicNames(patterns oncelog.TopicPatterns, most int) (names []string) {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	for i := 0; i < len(s.topics) && len(names) < most; i++ {
+		if name := s.topics[i].name; patterns == nil || patterns.Match(name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // Meta returns an entry of the state machine's metadata after the last commit, or nil if the entry
 // doesn't exist. An error may be an [oncelog.ErrCorrupt] or [oncelog.ErrClosed].
 func (s *Store) Meta(name string) ([]byte, error) {

@@ -1,0 +1,220 @@
+package query
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// The functions in this file guess what the author of a query meant, from what a sample contains.
+
+var (
+	// anIndex matches a step into a list, however it's written: [], [0] or .0.
+	anIndex      = regexp.MustCompile(`\[\d*\]|\.\d+\b`)
+	bracketIndex = regexp.MustCompile(`\[\d+\]`)
+	timeName     = regexp.MustCompile(`(?i)^(@?timestamp|time|ts|date|day|month|year|datetime|created(_?at)?)$`)
+)
+
+// generalPath returns a field as [sample.paths] would.
+func generalPath(f field) string {
+	switch f.origin {
+	case inList:
+		return bracketIndex.ReplaceAllString(f.path, "[]")
+	case atPointer:
+		return anIndex.ReplaceAllString(pointerEscapes.Replace(strings.ReplaceAll(f.path, "/", ".")), "[]")
+	default:
+		return f.path
+	}
+}
+
+// guessField returns advice to add to a sentence about a field that isn't among the paths, or "".
+func guessField(s *subject, paths []string) string {
+	wanted := anIndex.ReplaceAllString(generalPath(s.field), "")
+	var same, nested string
+	for _, path := range paths {
+		// Of tags and tags[], the later one is what a condition needs.
+		switch plain := anIndex.ReplaceAllString(path, ""); {
+		case plain == wanted:
+			same = path
+		case nested == "" && strings.HasSuffix(plain, "."+wanted):
+			nested = path
+		}
+	}
+	guess := same
+	switch {
+	case guess != "":
+	case wanted == "id" && nested == "":
+		return "; to select events by position, use after and before, and for the publisher's key, write event_id"
+	case timeName.MatchString(wanted) && Closest(wanted, paths) == "":
+		return "; for the event's own timestamp, use since, until and window"
+	case strings.HasSuffix(wanted, ".length") && slices.Contains(paths, strings.TrimSuffix(wanted, ".length")+"[]"):
+		return fmt.Sprintf("; a list has no length, but %s[2] requires a third element",
+			strings.TrimSuffix(wanted, ".length"))
+	case s.parameter != "where" && strings.Contains(wanted, ","):
+		return "; give each field separately"
+	case nested != "":
+		guess = nested
+	default:
+		guess = Closest(generalPath(s.field), append(paths, "topic", "source", "event_id"))
+	}
+	if s.parameter != "where" && strings.Contains(guess, "[]") {
+		guess = pointerTo(strings.ReplaceAll(guess, "[]", "[0]"))
+	}
+	return didYouMean(guess)
+}
+
+// misfitOfShape returns advice if a condition compares a whole list or object, or numbers as texts.
+// Such a condition can match events, but not the ones that its author has in mind.
+func misfitOfShape(c *condition, values []value) string {
+	startsWith := func(bracket byte) func(value) bool {
+		return func(v value) bool { return v.kind == aLiteral && v.raw[0] == bracket }
+	}
+	// An operand in JSON, and ~, look at the whole text on purpose.
+	whole := c.quotedName || c.operator == contains || strings.IndexAny(c.operand, "[{") == 0
+	switch {
+	case !whole && c.field.origin != atPointer && slices.ContainsFunc(values, startsWith('[')):
+		inList := *c
+		if inList.name += "[]"; c.name[0] == '/' {
+			inList.name = "payload." + c.field.path + "[]"
+		}
+		return fmt.Sprintf("%s is a list; to look at its elements, write %s", c.name, inList.String())
+	case !whole && all(values, startsWith('{')):
+		return fmt.Sprintf("%s is an object; name one of its fields, as in %[1]s.id", c.name)
+	case c.operator.isOrder() && !c.quoted && !IsNumeric(c.operand) && all(values, isNumeric):
+		return numbersAdvice(c)
+	}
+	return ""
+}
+
+func numbersAdvice(c *condition) string {
+	return fmt.Sprintf("%s has numbers, but %q is a text; a value can't be a range, a pattern or another field",
+		c.name, c.operand)
+}
+
+// misfitOfValue returns advice if a condition that matches none of its field's values nearly matches one,
+// or has another type than all of them.
+func misfitOfValue(c *condition, values []value) string {
+	number, numeric := parseDecimal([]byte(c.operand))
+	isBoolean := func(v value) bool { return v.kind == aLiteral && (v.raw[0] == 't' || v.raw[0] == 'f') }
+	switch {
+	case c.quoted || c.operator == contains:
+		return ""
+	case all(values, isBoolean) && (c.operator.isOrder() || c.operand != "true" && c.operand != "false"):
+		return fmt.Sprintf("%s is true or false; write %[1]s=true or %[1]s=false", c.writtenName())
+	case !numeric && all(values, func(v value) bool { return v.kind == aNumber }):
+		return numbersAdvice(c)
+	case c.operator.isOrder() && numeric && len(values) > 0 && !slices.ContainsFunc(values, isNumeric):
+		return fmt.Sprintf("%s has texts such as %.40q, which a number never matches; to compare texts, "+
+			"put the value in double quotes", c.name, values[0].raw)
+	case c.operator.isOrder():
+		return ""
+	}
+	for _, v := range values {
+		other, isNumber := v.number()
+		if strings.EqualFold(strings.TrimSpace(string(v.raw)), c.operand) ||
+			numeric && isNumber && other.compare(number) == 0 {
+			return fmt.Sprintf("texts must match exactly, and events have %q; if you mean your text, "+
+				"put it in double quotes", v.raw)
+		}
+	}
+	return ""
+}
+
+func isNumeric(v value) bool {
+	_, ok := v.number()
+	return ok
+}
+
+// all reports whether there are values, and is returns true for each.
+func all(values []value, is func(value) bool) bool {
+	return len(values) > 0 && !slices.ContainsFunc(values, func(v value) bool { return !is(v) })
+}
+
+// didYouMean returns a question to add to a sentence, or "" without a guess.
+func didYouMean(guess string) string {
+	if guess == "" {
+		return ""
+	}
+	return fmt.Sprintf("; did you mean %q?", guess)
+}
+
+// guessTopic returns the name that was probably meant by one that doesn't exist, or "".
+func guessTopic(wrong string, names []string) string {
+	// The command line splits a name at its commas, unless it's quoted.
+	hasPart := func(name string) bool { return slices.Contains(strings.Split(name, ","), wrong) }
+	if i := slices.IndexFunc(names, hasPart); i >= 0 {
+		return names[i]
+	}
+	return Closest(wrong, names)
+}
+
+// guessPrefix is didYouMean for a pattern that matches none of the names.
+func guessPrefix(pattern string, names []string) string {
+	if plain := strings.TrimRight(pattern, ".*"); slices.Contains(names, plain) {
+		return didYouMean(plain)
+	}
+	var patterns []string
+	for _, name := range names {
+		for n := min(len(name), len(pattern)); n >= max(1, len(pattern)-2); n-- {
+			patterns = append(patterns, strings.ToValidUTF8(name[:n], "")+"*")
+		}
+	}
+	return didYouMean(Closest(pattern, patterns))
+}
+
+// Closest returns the name that wrong is most likely a misspelling of, or "".
+func Closest(wrong string, names []string) (best string) {
+	typed := essenceOf(wrong)
+	// A longer name may have more mistakes. Among short names, everything is one mistake away.
+	limit := min(len(typed)/4, 2)
+	if len(typed) > maxPathBytes {
+		return ""
+	}
+	for _, name := range names {
+		known := essenceOf(name)
+		// Names that differ in a digit, such as line1 and line2, are siblings and not misspellings.
+		if max(len(known)-len(typed), len(typed)-len(known)) > limit || digitsOf(name) != digitsOf(wrong) {
+			continue
+		}
+		if d := editDistance(typed, known); d <= limit {
+			best, limit = name, d-1
+		}
+	}
+	return best
+}
+
+// essenceOf returns the letters and digits of a name in lowercase, so that userId equals user_id.
+func essenceOf(name string) []rune {
+	return slices.DeleteFunc([]rune(strings.ToLower(name)), func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r)
+	})
+}
+
+func digitsOf(name string) string {
+	return string(slices.DeleteFunc([]rune(name), func(r rune) bool { return !unicode.IsDigit(r) }))
+}
+
+// editDistance returns how many characters must be inserted, deleted, replaced or swapped with their
+// neighbor to turn a into b: the optimal string alignment distance.
+func editDistance(a, b []rune) int {
+	// These are the distances from three consecutive prefixes of a to each prefix of b.
+	older, old, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range a {
+		older, old, row = old, row, older
+		row[0] = i + 1
+		for j := range b {
+			row[j+1] = min(old[j+1], row[j], old[j]) + 1
+			if a[i] == b[j] {
+				row[j+1] = old[j]
+			} else if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
+				row[j+1] = min(row[j+1], older[j-1]+1)
+			}
+		}
+	}
+	return row[len(b)]
+}

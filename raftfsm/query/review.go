@@ -1,0 +1,272 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncelog/oncelog"
+)
+
+// Log is what [Review] needs to know about the stored events.
+type Log interface {
+	// Events yields the events that q selects. The caller may keep them.
+	Events(ctx context.Context, q oncelog.Query) iter.Seq2[oncelog.Record, error]
+	// HasTopic reports whether an event of a topic was ever stored.
+	HasTopic(name string) bool
+	// TopicNames returns up to most of the topics that the patterns select. Nil selects all.
+	TopicNames(patterns oncelog.TopicPatterns, most int) []string
+}
+
+// A review must cost little next to the query itself, whatever the size of the log.
+const (
+	// A review reads smallSample events, and largeSample only if they lack one of the query's fields.
+	smallSample = 64
+	largeSample = 1024
+	sampleBytes = 1 << 20
+	// Before a review claims that no event has something, it searches this many positions on both
+	// sides of its sample. All these searches together end after searchTime.
+	searchReach = 100_000
+	searchTime  = time.Second
+	// comparedTopics is how many topics are compared with a misspelled one.
+	comparedTopics = 10_000
+)
+
+// Review returns the [Doubts] about a valid query, and the warnings that take a look at the log: about
+// topics and fields that don't exist, and about conditions that don't fit their field's values.
+//
+// It forms suspicions from the newest of the selected events, and drops each one that another event
+// disproves. The warnings reveal nothing about topics outside of visible, unless that is nil.
+func Review(ctx context.Context, log Log, a oncelog.Aggregation, visible oncelog.TopicPatterns) []oncelog.Warning {
+	r := review{log: log, visible: visible, warnings: Doubts(a)}
+	for _, name := range a.Topics {
+		r.checkTopic("topic", name, name, false)
+	}
+	for _, pattern := range a.Allowed {
+		r.checkTopic("topics", pattern, pattern, strings.HasSuffix(pattern, "*"))
+	}
+	subjects := r.subjectsOf(&a)
+	if len(subjects) == 0 && a.Source == "" && !slices.ContainsFunc(a.Search, searchHabit.MatchString) {
+		return r.warnings
+	}
+	if r.takeSample(ctx, &a.Query, subjects); len(r.sample) == 0 {
+		return r.warnings
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchTime)
+	defer cancel()
+	for i := range subjects {
+		if s := &subjects[i]; r.checkField(ctx, s) && s.operator > absent {
+			r.checkValue(ctx, s)
+		}
+	}
+	r.checkSource(ctx, a.Source)
+	r.checkSearches(ctx, a.Search)
+	return r.warnings
+}
+
+// ExplainsNoMatch reports whether a warning can only explain why no event matches. A match disproves
+// such a warning, and the mistake that it suspects can't select too many events.
+func ExplainsNoMatch(w oncelog.Warning) bool {
+	if w.Code != oncelog.WarnNotFound {
+		return false
+	}
+	c, err := parseCondition(w.Value)
+	return w.Parameter == "source" || w.Parameter == "search" ||
+		w.Parameter == "where" && err == nil && !c.operator.isNegative()
+}
+
+// review is one call of [Review].
+type review struct {
+	log     Log
+	visible oncelog.TopicPatterns
+	sample  sample
+	// around selects the events that can disprove a suspicion.
+	around   oncelog.Query
+	warnings []oncelog.Warning
+}
+
+// subject is a condition of the query. The field of a group or a function is the condition that this
+// field is present.
+type subject struct {
+	condition
+	parameter, text string
+}
+
+func (r *review) warn(code oncelog.WarningCode, parameter, value, format string, args ...any) {
+	w := oncelog.Warning{Code: code, Parameter: parameter, Value: value, Detail: fmt.Sprintf(format, args...)}
+	if !slices.Contains(r.warnings, w) {
+		r.warnings = append(r.warnings, w)
+	}
+}
+
+// subjectsOf returns the parts of a query that name a field, except those that already have a warning.
+func (r *review) subjectsOf(a *oncelog.Aggregation) (subjects []subject) {
+	for _, text := range a.Where {
+		if c, err := parseCondition(text); err == nil {
+			subjects = append(subjects, subject{c, "where", text})
+		}
+	}
+	addColumn := func(parameter, name string) {
+		if f, err := parseField(name); err == nil && f.origin >= atDottedPath {
+			subjects = append(subjects, subject{condition{field: f, name: name, quotedName: true}, parameter, name})
+		}
+	}
+	for _, name := range a.By {
+		addColumn("by", name)
+	}
+	for _, f := range a.Functions {
+		addColumn(string(f.Kind), f.Field)
+	}
+	return slices.DeleteFunc(subjects, func(s subject) bool {
+		return slices.ContainsFunc(r.warnings, func(w oncelog.Warning) bool {
+			return w.Parameter == s.parameter && w.Value == s.text
+		})
+	})
+}
+
+// limited returns the patterns that select the visible ones among the topics of p.
+func (r *review) limited(p oncelog.TopicPatterns) oncelog.TopicPatterns {
+	switch {
+	case r.visible == nil:
+		return p
+	case p == nil:
+		return r.visible
+	}
+	return p.And(r.visible)
+}
+
+// checkTopic warns if no topic has a name, or matches a pattern.
+func (r *review) checkTopic(parameter, value, name string, isPattern bool) {
+	if isPattern && len(r.log.TopicNames(r.limited(oncelog.TopicPatterns{name}), 1)) > 0 ||
+		!isPattern && r.log.HasTopic(name) && (r.visible == nil || r.visible.Match(name)) {
+		return
+	}
+	names, advice := r.log.TopicNames(r.visible, comparedTopics), ""
+	switch {
+	case isPattern && len(names) > 0:
+		r.warn(oncelog.WarnUnknownTopic, parameter, value, "no topic starts like this%s", guessPrefix(name, names))
+		return
+	case len(names) == 0:
+		advice = "; there are no events yet"
+	case strings.ContainsAny(name, "*%"):
+		advice = "; only topics takes a pattern, which is a beginning followed by *"
+	case strings.ContainsAny(name, ",|"):
+		advice = "; give each topic separately"
+	default:
+		advice = didYouMean(guessTopic(name, names))
+	}
+	r.warn(oncelog.WarnUnknownTopic, parameter, value, "there is no such topic%s", advice)
+}
+
+// takeSample reads the newest events of the query's topics, positions and times.
+func (r *review) takeSample(ctx context.Context, q *oncelog.Query, subjects []subject) {
+	r.around = oncelog.Query{Topics: q.Topics, Allowed: r.limited(q.Allowed), Order: oncelog.ByIDDescending}
+	selected := r.around
+	selected.Before, selected.Since, selected.Until = q.Before, q.Since, q.Until
+	if r.sample = readSample(ctx, r.log, selected, smallSample); len(r.sample) == 0 {
+		// Other events of the topics still show which fields there are.
+		selected = r.around
+		r.sample = readSample(ctx, r.log, selected, smallSample)
+	}
+	isMissing := func(s subject) bool { return len(r.sample.valuesOf(s.field)) == 0 }
+	if len(r.sample) == smallSample && slices.ContainsFunc(subjects, isMissing) {
+		r.sample = readSample(ctx, r.log, selected, largeSample)
+	}
+	if n := len(r.sample); n > 0 {
+		r.around.After, r.around.Before = max(r.sample[n-1].ID, searchReach)-searchReach, r.sample[0].ID+searchReach
+	}
+}
+
+// finds reports whether an event around the sample meets the conditions, searches and source of q. It
+// adds that event to the sample.
+func (r *review) finds(ctx context.Context, q oncelog.Query) bool {
+	search := r.around
+	search.Where, search.Search, search.Source = q.Where, q.Search, q.Source
+	found := readSample(ctx, r.log, search, 1)
+	if r.sample.size() < 2*sampleBytes {
+		r.sample = append(r.sample, found...)
+	}
+	return len(found) > 0
+}
+
+// noEvent names the events that finds has looked at.
+func (r *review) noEvent() string {
+	if r.around.After > 0 {
+		return "no recent event"
+	}
+	return "no event"
+}
+
+// checkField reports whether events have a subject's field, and warns if they don't even name it.
+func (r *review) checkField(ctx context.Context, s *subject) bool {
+	if len(r.sample.valuesOf(s.field)) > 0 || r.finds(ctx, oncelog.Query{Where: []string{s.writtenName()}}) {
+		return true
+	}
+	paths := r.sample.paths()
+	if path := generalPath(s.field); slices.Contains(paths, path) {
+		return false // its values are null, or its lists are short
+	}
+	code, advice := oncelog.WarnDoubtful, guessField(s, paths)
+	if advice == "" {
+		code = oncelog.WarnNotFound
+	}
+	r.warn(code, s.parameter, s.text, "%s has the field %q%s", r.noEvent(), s.name, advice)
+	return false
+}
+
+// checkValue warns if a comparison doesn't fit the values that its field has.
+func (r *review) checkValue(ctx context.Context, s *subject) {
+	values := r.sample.valuesOf(s.field)
+	if advice := misfitOfShape(&s.condition, values); advice != "" {
+		r.warn(oncelog.WarnDoubtful, s.parameter, s.text, "%s", advice)
+		return
+	}
+	positive := s.condition
+	if positive.operator == unequal {
+		positive.operator = equal
+	}
+	if r.sample.matches(positive.String()) {
+		return
+	}
+	advice := misfitOfValue(&s.condition, values)
+	if shadowed := "payload." + s.name; s.field.origin < atDottedPath {
+		if r.sample.matches(shadowed + strings.TrimPrefix(positive.String(), s.writtenName())) {
+			advice = fmt.Sprintf("%s is the event's own field; for the payload's, write %s", s.name, shadowed)
+		} else if s.field.origin == inTopic && positive.operator == equal && !s.quoted {
+			r.checkTopic(s.parameter, s.text, s.operand, false)
+			return
+		}
+	}
+	if advice != "" && !r.finds(ctx, oncelog.Query{Where: []string{positive.String()}}) {
+		r.warn(oncelog.WarnDoubtful, s.parameter, s.text, "%s", advice)
+	}
+}
+
+// checkSource warns if no event is from a source.
+func (r *review) checkSource(ctx context.Context, source string) {
+	var sources []string
+	for i := range r.sample {
+		sources = append(sources, string(r.sample[i].Source))
+	}
+	if source != "" && !slices.Contains(sources, source) && !r.finds(ctx, oncelog.Query{Source: source}) {
+		r.warn(oncelog.WarnNotFound, "source", source, "%s has this source%s",
+			r.noEvent(), didYouMean(Closest(source, sources)))
+	}
+}
+
+// searchHabit matches the syntax of search engines: quotes, operators, wildcards and fields.
+var searchHabit = regexp.MustCompile(`^["'“‘].*["'”’]$|\s(AND|OR|NOT)\s|\*|\w\|\w|^[\pL_][\w.]*(!?=|:)[^\s/]+$`)
+
+// checkSearches warns about the searches that look like more than a text, and find nothing.
+func (r *review) checkSearches(ctx context.Context, searches []string) {
+	for _, text := range searches {
+		if searchHabit.MatchString(text) && !r.finds(ctx, oncelog.Query{Search: []string{text}}) {
+			r.warn(oncelog.WarnNotFound, "search", text, "%s contains exactly this text; a search has no quotes, "+
+				"operators or wildcards, and looks only at values", r.noEvent())
+		}
+	}
+}

@@ -153,9 +153,12 @@ func CheckCounters(nodes []Contents) error {
 	for _, n := range nodes {
 		s, first := n.Stats, nodes[0].Stats
 		if s.Received != s.Unique+s.Duplicates {
-			f.add("%s received %d, which is not %d unique and %d duplicates", n.Node, s.Received, s.Unique, s.Duplicates)
+			f.add("%s received %d, which is not %d unique and %d duplicates",
+				n.Node, s.Received, s.Unique, s.Duplicates)
 		}
-		if s.Received != first.Received || s.Unique != first.Unique || s.Duplicates != first.Duplicates || s.Conflicts != first.Conflicts {
+		sameCounts := s.Received == first.Received && s.Unique == first.Unique &&
+			s.Duplicates == first.Duplicates && s.Conflicts == first.Conflicts
+		if !sameCounts {
 			f.add("%s counts %d received, %d unique, %d duplicates, %d conflicts, and %s %d, %d, %d, %d",
 				n.Node, s.Received, s.Unique, s.Duplicates, s.Conflicts,
 				nodes[0].Node, first.Received, first.Unique, first.Duplicates, first.Conflicts)

@@ -15,7 +15,8 @@ import (
 // can't use the directory, and an [ErrPortInUse] if it can't use a port.
 func NewInProcess(o Options) (*Cluster, error) {
 	if o.Pprof || o.Config != "" {
-		return nil, fmt.Errorf("%w: only processes serve profiles and read a configuration file, and these nodes are none", ErrOptions)
+		return nil, fmt.Errorf("%w: only processes serve profiles and read a configuration file, "+
+			"and these nodes are none", ErrOptions)
 	}
 	return newCluster(o, "", startInProcess)
 }

@@ -83,7 +83,8 @@ func (o Options) validate() error {
 	case o.Nodes < 1 || o.Nodes > MaxNodes:
 		return fmt.Errorf("%w: %d nodes; 1 to %d are possible", ErrOptions, o.Nodes, MaxNodes)
 	case o.Joiners < 0 || o.all() > MaxNodes:
-		return fmt.Errorf("%w: %d nodes and %d to join; %d in all are possible", ErrOptions, o.Nodes, o.Joiners, MaxNodes)
+		return fmt.Errorf("%w: %d nodes and %d to join; %d in all are possible",
+			ErrOptions, o.Nodes, o.Joiners, MaxNodes)
 	case o.Dir == "":
 		return fmt.Errorf("%w: a data directory is required", ErrOptions)
 	case o.Links && o.SecretFile != "":
@@ -151,7 +152,8 @@ func (s spec) clientOptions() ([]client.Option, error) {
 	if err != nil {
 		return nil, err
 	}
-	return []client.Option{client.WithAuthority(secrets.APIAuthorities()), client.WithToken(secrets[0].RootToken())}, nil
+	authority := client.WithAuthority(secrets.APIAuthorities())
+	return []client.Option{authority, client.WithToken(secrets[0].RootToken())}, nil
 }
 
 // specs validates the options and returns the configuration of each node.

@@ -25,7 +25,8 @@ func Agree(ctx context.Context, nodes []Node, patience time.Duration) Verdict {
 		}
 		st := s.stats
 		v.add(s.Name+" counters", st.Received == st.Unique+st.Duplicates && st.Conflicts <= st.Duplicates,
-			"received %d = unique %d + duplicates %d, with %d conflicts", st.Received, st.Unique, st.Duplicates, st.Conflicts)
+			"received %d = unique %d + duplicates %d, with %d conflicts",
+			st.Received, st.Unique, st.Duplicates, st.Conflicts)
 		readable = append(readable, s)
 	}
 	if len(readable) > 0 {
@@ -64,7 +65,8 @@ func compareEvents(ctx context.Context, v *Verdict, nodes []nodeState) {
 	}
 	for i, next := range streams {
 		if r, err, more := next(); more {
-			v.add("events", false, "%s has a further event %d, which its statistics do not count: %v", nodes[i].Name, r.ID, err)
+			v.add("events", false, "%s has a further event %d, which its statistics do not count: %v",
+				nodes[i].Name, r.ID, err)
 			return
 		}
 	}

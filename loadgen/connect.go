@@ -35,7 +35,8 @@ func Connect(targets []string, concurrency int, options ...client.Option) (*Targ
 	}
 	t := &Targets{Publisher: publisher}
 	for _, target := range targets {
-		reader, err := client.New([]string{target}, slices.Concat(options, []client.Option{client.WithConcurrency(1)})...)
+		oneAtATime := slices.Concat(options, []client.Option{client.WithConcurrency(1)})
+		reader, err := client.New([]string{target}, oneAtATime...)
 		if err != nil {
 			t.Close()
 			return nil, fmt.Errorf("loadgen: %w", err)

@@ -125,7 +125,8 @@ func (l *Load) deliver(ctx context.Context, worker int, indexes []int64, events 
 	if l.ledger != nil {
 		l.ledger.record(indexes, receipts)
 	}
-	l.recordHistory(Operation{Worker: worker, Start: begin.Sub(l.start), End: end.Sub(l.start), Outcome: outcome}, events, receipts)
+	op := Operation{Worker: worker, Start: begin.Sub(l.start), End: end.Sub(l.start), Outcome: outcome}
+	l.recordHistory(op, events, receipts)
 }
 
 // retry sends a request until it succeeds, fails with a final error, or Config.Patience is over. If

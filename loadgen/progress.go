@@ -75,7 +75,8 @@ func (p Progress) String() string {
 	if p.Planned > 0 {
 		acked = fmt.Sprintf("%s of %d", acked, p.Planned)
 	}
-	line := fmt.Sprintf("%4.0f s  %s events  %.0f events/s  p99 %.1f ms", p.Elapsed.Seconds(), acked, p.EventsPerSecond, p.P99)
+	line := fmt.Sprintf("%4.0f s  %s events  %.0f events/s  p99 %.1f ms",
+		p.Elapsed.Seconds(), acked, p.EventsPerSecond, p.P99)
 	if p.Failures > 0 {
 		line += fmt.Sprintf("  %d failures", p.Failures)
 	}

@@ -29,7 +29,8 @@ func Scan(ctx context.Context, r Reader, c oncelog.Consistency) (events uint64, 
 // ScanRaw reads a whole log from the node at the base URL target, but only counts the lines. It
 // measures how fast a node can send events, without the time for decoding them.
 func ScanRaw(ctx context.Context, target string, c oncelog.Consistency) (events uint64, err error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, target+"/events?consistency="+c.String(), http.NoBody)
+	url := target + "/events?consistency=" + c.String()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
 		return 0, err
 	}

@@ -207,7 +207,8 @@ func (l *Load) checkNode(ctx context.Context, v *Verdict, s nodeState, baseline 
 	v.add(s.Name+" events", a.faults == 0, "%d found%s, %d lost, %d found twice, %d with a wrong id, %d altered%s",
 		a.found, removed, a.lost, a.twice, a.wrongID, a.altered, a.examples)
 	if s.stats.Retained == s.stats.Unique { // retention leaves gaps
-		v.add(s.Name+" ids without gaps", a.gaps == 0 && a.last == s.stats.Unique, "%d to %d in %d records, %d gaps; unique is %d%s",
+		v.add(s.Name+" ids without gaps", a.gaps == 0 && a.last == s.stats.Unique,
+			"%d to %d in %d records, %d gaps; unique is %d%s",
 			a.first, a.last, a.records, a.gaps, s.stats.Unique, a.gapExamples)
 	}
 	l.checkCounters(v, s, a, baseline, r)

@@ -62,7 +62,8 @@ func (w Workload) validate() error {
 	case len(w.Topics) == 0:
 		return errors.New("topics: there must be at least one")
 	case w.PayloadBytes < minPayloadBytes || w.PayloadBytes > oncelog.MaxPayloadBytes:
-		return fmt.Errorf("payload-bytes %d: must be %d to %d", w.PayloadBytes, minPayloadBytes, oncelog.MaxPayloadBytes)
+		return fmt.Errorf("payload-bytes %d: must be %d to %d",
+			w.PayloadBytes, minPayloadBytes, oncelog.MaxPayloadBytes)
 	}
 	for _, topic := range w.Topics {
 		sample := newCatalogue(w).event(0)

@@ -128,7 +128,8 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 			return Report{}, fmt.Errorf("profiles: %w", err)
 		}
 	}
-	if b.Cluster, err = cluster.NewProcesses(o.Binary, cluster.Options{Nodes: o.Nodes, Dir: o.Dir, Links: o.Delay > 0, Pprof: o.ProfileDir != ""}); err != nil {
+	options := cluster.Options{Nodes: o.Nodes, Dir: o.Dir, Links: o.Delay > 0, Pprof: o.ProfileDir != ""}
+	if b.Cluster, err = cluster.NewProcesses(o.Binary, options); err != nil {
 		return Report{}, err
 	}
 	defer func() { err = errors.Join(err, b.close()) }()
@@ -232,7 +233,8 @@ func (b *benchmark) conclude(ctx context.Context, before oncelog.Stats) error {
 	}
 	r := &b.report
 	r.Machine = Machine{
-		Cores: runtime.NumCPU(), OS: runtime.GOOS, Arch: runtime.GOARCH, Go: runtime.Version(), Oncelog: b.options.Version,
+		Cores: runtime.NumCPU(), OS: runtime.GOOS, Arch: runtime.GOARCH,
+		Go: runtime.Version(), Oncelog: b.options.Version,
 	}
 	r.Rounds, r.Seed, r.Events = b.options.Rounds, b.options.Seed, b.options.Events
 	r.Log = LogSize{EventsBefore: before.Unique, EventsAfter: stats[0].Unique}

@@ -57,30 +57,83 @@ const (
 
 // Cases returns all cases, in the order in which Run measures them.
 func Cases() []Case {
-	single, batch, alone := publishing(connections, 1, singleShare), publishing(batches, batchSize, 1), publishing(1, 1, aloneShare)
+	single, batch := publishing(connections, 1, singleShare), publishing(batches, batchSize, 1)
+	alone := publishing(1, 1, aloneShare)
 	fresh, stale := topicReading(oncelog.Linearizable), topicReading(oncelog.Stale)
 	return []Case{
-		{Name: "single", About: "one event a request, 64 at once, to all nodes", Unit: unitEvents, audience: askAll, run: single},
+		{
+			Name: "single", About: "one event a request, 64 at once, to all nodes",
+			Unit: unitEvents, audience: askAll, run: single,
+		},
 		{Name: "single-leader", About: "the same, to the leader", Unit: unitEvents, audience: askLeader, run: single},
-		{Name: "single-followers", About: "the same, to the others, which forward them", Unit: unitEvents, audience: askFollowers, run: single},
-		{Name: "batch", About: "1,000 events a request, 16 at once, to all nodes", Unit: unitEvents, audience: askAll, run: batch},
+		{
+			Name: "single-followers", About: "the same, to the others, which forward them",
+			Unit: unitEvents, audience: askFollowers, run: single,
+		},
+		{
+			Name: "batch", About: "1,000 events a request, 16 at once, to all nodes",
+			Unit: unitEvents, audience: askAll, run: batch,
+		},
 		{Name: "batch-leader", About: "the same, to the leader", Unit: unitEvents, audience: askLeader, run: batch},
-		{Name: "batch-followers", About: "the same, to the others, which forward them", Unit: unitEvents, audience: askFollowers, run: batch},
-		{Name: "alone-leader", About: "one publisher, one event after the other, to the leader", Unit: unitEvents, audience: askLeader, run: alone},
-		{Name: "alone-followers", About: "the same, to the others, which forward them", Unit: unitEvents, audience: askFollowers, run: alone},
-		{Name: "callers", About: "256 goroutines that publish one event a call, joined by the Go client", Unit: unitEvents, audience: askAll, run: calling()},
-		{Name: "callers-apart", About: "the same, one event a request", Unit: unitEvents, audience: askAll, run: calling(client.WithoutJoining())},
-		{Name: "read-leader", About: "the first event of a topic, 64 at once, linearizable, from the leader", Unit: unitReads, audience: askLeader, run: fresh},
-		{Name: "read-followers", About: "the same, from the others", Unit: unitReads, audience: askFollowers, run: fresh},
-		{Name: "stale-leader", About: "the same, stale, from the leader", Unit: unitReads, audience: askLeader, run: stale},
-		{Name: "stale-followers", About: "the same, stale, from the others", Unit: unitReads, audience: askFollowers, run: stale},
-		{Name: "stats", About: "the log's numbers, 64 at once, linearizable, from all nodes", Unit: unitReads, audience: askAll, run: statsReading},
-		{Name: "scan-raw", About: "the whole log as NDJSON, linearizable, lines only counted", Unit: unitEvents, audience: askAll, run: rawScanning},
+		{
+			Name: "batch-followers", About: "the same, to the others, which forward them",
+			Unit: unitEvents, audience: askFollowers, run: batch,
+		},
+		{
+			Name: "alone-leader", About: "one publisher, one event after the other, to the leader",
+			Unit: unitEvents, audience: askLeader, run: alone,
+		},
+		{
+			Name: "alone-followers", About: "the same, to the others, which forward them",
+			Unit: unitEvents, audience: askFollowers, run: alone,
+		},
+		{
+			Name: "callers", About: "256 goroutines that publish one event a call, joined by the Go client",
+			Unit: unitEvents, audience: askAll, run: calling(),
+		},
+		{
+			Name: "callers-apart", About: "the same, one event a request",
+			Unit: unitEvents, audience: askAll, run: calling(client.WithoutJoining()),
+		},
+		{
+			Name: "read-leader", About: "the first event of a topic, 64 at once, linearizable, from the leader",
+			Unit: unitReads, audience: askLeader, run: fresh,
+		},
+		{
+			Name: "read-followers", About: "the same, from the others",
+			Unit: unitReads, audience: askFollowers, run: fresh,
+		},
+		{
+			Name: "stale-leader", About: "the same, stale, from the leader",
+			Unit: unitReads, audience: askLeader, run: stale,
+		},
+		{
+			Name: "stale-followers", About: "the same, stale, from the others",
+			Unit: unitReads, audience: askFollowers, run: stale,
+		},
+		{
+			Name: "stats", About: "the log's numbers, 64 at once, linearizable, from all nodes",
+			Unit: unitReads, audience: askAll, run: statsReading,
+		},
+		{
+			Name: "scan-raw", About: "the whole log as NDJSON, linearizable, lines only counted",
+			Unit: unitEvents, audience: askAll, run: rawScanning,
+		},
 		{Name: "scan", About: "the same, every event parsed", Unit: unitEvents, audience: askAll, run: scanning},
 		// The comparison of these two shows what an overload costs.
-		{Name: "sustained", About: "1,000 events a request, 16 at once, for long (only where it is named)", Unit: unitEvents, audience: askAll, ByName: true, run: sustaining(batches)},
-		{Name: "overload", About: "the same, 400 at once, which is too much for all to be served in time", Unit: unitEvents, audience: askAll, ByName: true, run: overloading},
-		{Name: "live", About: "5,000 events/s to 1,000 live readers of 100 topics; ms from ack to reader (only where it is named)", Unit: unitEvents, audience: askAll, ByName: true, run: live},
+		{
+			Name: "sustained", About: "1,000 events a request, 16 at once, for long (only where it is named)",
+			Unit: unitEvents, audience: askAll, ByName: true, run: sustaining(batches),
+		},
+		{
+			Name: "overload", About: "the same, 400 at once, which is too much for all to be served in time",
+			Unit: unitEvents, audience: askAll, ByName: true, run: overloading,
+		},
+		{
+			Name:  "live",
+			About: "5,000 events/s to 1,000 live readers of 100 topics; ms from ack to reader (only where it is named)",
+			Unit:  unitEvents, audience: askAll, ByName: true, run: live,
+		},
 	}
 }
 
@@ -147,7 +200,9 @@ func publish(ctx context.Context, cfg loadgen.Config, c *client.Client) (measure
 			errIncomplete, r.Sent, r.Planned, r.Unacked, r.Conflicts, r.Errors)
 	}
 	return measured{
-		Round:     Round{Count: r.Sent, Seconds: r.ElapsedSeconds, Latency: &r.Latency, Resent: r.Resent, Refused: r.Refused},
+		Round: Round{
+			Count: r.Sent, Seconds: r.ElapsedSeconds, Latency: &r.Latency, Resent: r.Resent, Refused: r.Refused,
+		},
 		published: cfg.Workload, resentEvents: r.ResentEvents,
 	}, nil
 }
@@ -170,7 +225,10 @@ func (t *trial) read(ctx context.Context, share int64, ask loadgen.Question) (me
 	if err != nil {
 		return measured{}, err
 	}
-	return measured{Round: Round{Count: r.Requests, Seconds: r.ElapsedSeconds, Latency: &r.Latency, Resent: t.client.Resent() - resent}}, nil
+	round := Round{
+		Count: r.Requests, Seconds: r.ElapsedSeconds, Latency: &r.Latency, Resent: t.client.Resent() - resent,
+	}
+	return measured{Round: round}, nil
 }
 
 func scanning(ctx context.Context, t *trial) (measured, error) {

@@ -173,7 +173,10 @@ func (r Report) WriteTable(w io.Writer) {
 	t.SetOutputMirror(w)
 	t.SetStyle(table.StyleLight)
 	t.Style().Format.Header = text.FormatDefault
-	t.AppendHeader(table.Row{"case", "per second", "least..greatest", "p50 ms", "p99 ms", "p99.9 ms", "nodes µs", "load µs", "RSS MiB", "anon MiB", "readers MiB"})
+	t.AppendHeader(table.Row{
+		"case", "per second", "least..greatest", "p50 ms", "p99 ms", "p99.9 ms",
+		"nodes µs", "load µs", "RSS MiB", "anon MiB", "readers MiB",
+	})
 	var right []table.ColumnConfig
 	for column := 2; column <= 11; column++ {
 		right = append(right, table.ColumnConfig{Number: column, Align: text.AlignRight, AlignHeader: text.AlignRight})
@@ -189,8 +192,10 @@ func (r Report) WriteTable(w io.Writer) {
 
 func (r Result) row() table.Row {
 	row := table.Row{
-		r.Name, fmt.Sprintf("%.0f %s", r.PerSecond.Median, r.Unit), fmt.Sprintf("%.0f..%.0f", r.PerSecond.Least, r.PerSecond.Greatest),
-		median(r.P50, "%.2f"), median(r.P99, "%.2f"), median(r.P999, "%.2f"), median(r.NodesCPU, "%.1f"), median(r.LoadCPU, "%.1f"),
+		r.Name, fmt.Sprintf("%.0f %s", r.PerSecond.Median, r.Unit),
+		fmt.Sprintf("%.0f..%.0f", r.PerSecond.Least, r.PerSecond.Greatest),
+		median(r.P50, "%.2f"), median(r.P99, "%.2f"), median(r.P999, "%.2f"),
+		median(r.NodesCPU, "%.1f"), median(r.LoadCPU, "%.1f"),
 	}
 	if r.MostRSS == 0 {
 		return append(row, "", "", "")
@@ -212,7 +217,8 @@ func (r Report) legend() string {
 	for _, n := range r.Log.Nodes {
 		most = max(most, n.Bytes)
 	}
-	s := fmt.Sprintf(`Medians of %d rounds, seed %d. µs is processor time for one event or read, of all %d nodes and of the load;
+	s := fmt.Sprintf(`Medians of %d rounds, seed %d. `+
+		`µs is processor time for one event or read, of all %d nodes and of the load;
 RSS is the most memory that a node had, mapped files included, anon without them.
 The log went from %d to %d events, %d MiB a node.
 oncelog %s, %s %s/%s, %d cores for all of it.

@@ -147,7 +147,8 @@ func (t *trial) check(m measured, stats []oncelog.Stats) error {
 			return fmt.Errorf("%w: %s is in term %d, after term %d", errElection, s.Node, s.Term, t.before.Term)
 		}
 		if s.Digest != stats[0].Digest {
-			return fmt.Errorf("agreement %w: at index %d, %s and %s have different digests", cluster.ErrBroken, s.AppliedIndex, stats[0].Node, s.Node)
+			return fmt.Errorf("agreement %w: at index %d, %s and %s have different digests",
+				cluster.ErrBroken, s.AppliedIndex, stats[0].Node, s.Node)
 		}
 		contents[i] = cluster.Contents{Node: s.Node, Stats: s}
 	}
@@ -156,7 +157,8 @@ func (t *trial) check(m measured, stats []oncelog.Stats) error {
 	}
 	unique, received := int64(stats[0].Unique-t.before.Unique), int64(stats[0].Received-t.before.Received)
 	if unique != m.published.Unique() || received < m.published.Events || received > m.published.Events+m.resentEvents {
-		return fmt.Errorf("%w: the log has taken in %d events, %d of them new; sent were %d, %d of them new, and %d again",
+		return fmt.Errorf("%w: the log has taken in %d events, %d of them new; "+
+			"sent were %d, %d of them new, and %d again",
 			errIncomplete, received, unique, m.published.Events, m.published.Unique(), m.resentEvents)
 	}
 	return nil

@@ -28,5 +28,6 @@ func useOf(pid int) (processUse, error) {
 	if err != nil {
 		return processUse{}, err
 	}
-	return processUse{cpu: time.Duration(stat.CPUTime() * float64(time.Second)), rss: status.VmRSS, anon: status.RssAnon}, nil
+	cpu := time.Duration(stat.CPUTime() * float64(time.Second))
+	return processUse{cpu: cpu, rss: status.VmRSS, anon: status.RssAnon}, nil
 }

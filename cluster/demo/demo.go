@@ -88,7 +88,8 @@ type demonstration struct {
 // finish; the report shows whether the checks passed.
 func Run(ctx context.Context, o Options) (report Report, err error) {
 	if o.Workload.Events < MinEvents {
-		return Report{}, fmt.Errorf("%w: a demonstration with %d events; it takes %d", cluster.ErrOptions, o.Workload.Events, MinEvents)
+		return Report{}, fmt.Errorf("%w: a demonstration with %d events; it takes %d",
+			cluster.ErrOptions, o.Workload.Events, MinEvents)
 	}
 	c, err := cluster.NewProcesses(o.Binary, cluster.Options{Nodes: Nodes, Dir: o.Dir})
 	if err != nil {
@@ -192,7 +193,8 @@ func (d *demonstration) failover(ctx, during context.Context, leader *cluster.No
 	if err := d.meter.WaitAcked(during, d.report.AckedBefore+d.Workload.Events/10); err != nil {
 		return err
 	}
-	d.say("%s killed with kill -9, %s leads, %d ms without writes", leader.Name(), next.Name(), d.meter.LongestGap().Milliseconds())
+	d.say("%s killed with kill -9, %s leads, %d ms without writes",
+		leader.Name(), next.Name(), d.meter.LongestGap().Milliseconds())
 	if err := d.meter.WaitAcked(during, d.Workload.Events*2/3); err != nil {
 		return err
 	}

@@ -29,7 +29,8 @@ type stream struct {
 }
 
 func newStream(l *Link, kind transport.Kind, dialer, target *net.TCPConn) *stream {
-	return &stream{link: l, sockets: [2]*net.TCPConn{dialer, target}, replies: newReplies(kind), over: make(chan struct{})}
+	sockets := [2]*net.TCPConn{dialer, target}
+	return &stream{link: l, sockets: sockets, replies: newReplies(kind), over: make(chan struct{})}
 }
 
 // carry forwards bytes in both directions until a node or a fault ends the connection. first has

@@ -84,8 +84,15 @@ func compare(ctx context.Context, o options, progress io.Writer) (c comparison, 
 	for _, w := range []struct {
 		name string
 		load func(ctx context.Context) (workloadResult, error)
-	}{{workloadBatch, g.batch}, {workloadSingle, g.single}, {workloadSpread, g.spread}, {workloadMany, g.many}, {workloadConsume, g.consume}} {
-		if o.workload != w.name && (o.workload != workloadAll || w.name == workloadConsume || w.name == workloadSpread) {
+	}{
+		{workloadBatch, g.batch},
+		{workloadSingle, g.single},
+		{workloadSpread, g.spread},
+		{workloadMany, g.many},
+		{workloadConsume, g.consume},
+	} {
+		inAll := w.name != workloadConsume && w.name != workloadSpread
+		if o.workload != w.name && (o.workload != workloadAll || !inAll) {
 			continue
 		}
 		m, err := w.load(ctx)
@@ -170,7 +177,9 @@ func (g runner) bestWindow(ctx context.Context, cfg loadgen.Config) (best int, t
 }
 
 // compareLogs alternates between the logs, and publishes the workload to one of them at a time.
-func (g runner) compareLogs(ctx context.Context, name string, cfg loadgen.Config, logs ...system) (workloadResult, error) {
+func (g runner) compareLogs(
+	ctx context.Context, name string, cfg loadgen.Config, logs ...system,
+) (workloadResult, error) {
 	w := cfg.Workload
 	m := workloadResult{
 		Workload: name, Events: w.Events, Duplicates: w.Duplicates, Payload: w.PayloadBytes,

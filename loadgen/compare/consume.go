@@ -29,7 +29,8 @@ func (g runner) consume(ctx context.Context) (workloadResult, error) {
 	cfg := g.config(g.events, teamMembers, 1000)
 	cfg.Workload.Duplicates = 0
 	window := cmp.Or(g.window, 1024)
-	ours, theirs := oncelogOf(g.binary, client.WithoutJoining()), jetStreamOf(jetStreamOptions{sync: g.sync, conns: replicas, window: window})
+	ours := oncelogOf(g.binary, client.WithoutJoining())
+	theirs := jetStreamOf(jetStreamOptions{sync: g.sync, conns: replicas, window: window})
 	ours.consumes, theirs.consumes = true, true
 	m, err := g.compareLogs(ctx, workloadConsume, cfg, ours, theirs)
 	m.Window = window
@@ -105,7 +106,9 @@ func (l *onceLog) PIDs() (pids []int) {
 // acknowledgments. They don't wait for a response to each acknowledgment, but Consume returns only
 // after the servers have processed all of them.
 func (j *jetStream) Consume(ctx context.Context, work func(int) bool) error {
-	config := jetstream.ConsumerConfig{Durable: teamName, AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 10 * teamMembers * teamBatch}
+	config := jetstream.ConsumerConfig{
+		Durable: teamName, AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 10 * teamMembers * teamBatch,
+	}
 	if _, err := j.stream.CreateOrUpdateConsumer(ctx, config); err != nil {
 		return err
 	}

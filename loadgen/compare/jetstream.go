@@ -152,7 +152,9 @@ func (j *jetStream) Stats(ctx context.Context, _ oncelog.Consistency) (s oncelog
 }
 
 // Events implements [loadgen.Reader]. It returns all events, whatever the query is.
-func (j *jetStream) Events(ctx context.Context, _ oncelog.Query, _ oncelog.Consistency) iter.Seq2[oncelog.Record, error] {
+func (j *jetStream) Events(
+	ctx context.Context, _ oncelog.Query, _ oncelog.Consistency,
+) iter.Seq2[oncelog.Record, error] {
 	return func(yield func(oncelog.Record, error) bool) {
 		if err := j.read(ctx, yield); err != nil {
 			yield(oncelog.Record{}, fmt.Errorf("jetstream: %w", err))

@@ -111,7 +111,8 @@ func parse(args []string, errOut io.Writer) (options, error) {
 	flags.StringVar(&o.sync, "sync", syncAlways, "JetStream's sync_interval: always or default (2 minutes)")
 	flags.IntVar(&o.window, "window", 0, "JetStream's unacknowledged messages a connection; 0 tries 256 to 4096")
 	flags.StringVar(&o.binary, "binary", "", "oncelog's program (default built from the sources)")
-	flags.StringVar(&o.dir, "dir", "", "directory for the logs' data, on a disk (default the system's temporary directory)")
+	flags.StringVar(&o.dir, "dir", "",
+		"directory for the logs' data, on a disk (default the system's temporary directory)")
 	flags.StringVar(&o.output, "output", outputTable, "table or json")
 	if err := flags.Parse(args); err != nil {
 		return o, err
@@ -127,7 +128,10 @@ func (o options) validate() error {
 		name, value string
 		allowed     []string
 	}{
-		{"workload", o.workload, []string{workloadBatch, workloadSingle, workloadMany, workloadAll, workloadSpread, workloadConsume}},
+		{
+			"workload", o.workload,
+			[]string{workloadBatch, workloadSingle, workloadMany, workloadAll, workloadSpread, workloadConsume},
+		},
 		{"sync", o.sync, []string{syncAlways, syncDefault}},
 		{"output", o.output, []string{outputTable, outputJSON}},
 	} {

@@ -88,7 +88,8 @@ func startNATS(dir string, n int, sync string) (servers []*natsServer, err error
 	for i := range n {
 		name := fmt.Sprintf("n%d", i+1)
 		config := filepath.Join(dir, name+".conf")
-		if err := os.WriteFile(config, []byte(natsConfig(dir, name, clients[i], routes[i], routes, sync)), 0o600); err != nil {
+		text := natsConfig(dir, name, clients[i], routes[i], routes, sync)
+		if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 			return servers, err
 		}
 		// Don't use ctx, because stopNATS stops the server by closing its input.

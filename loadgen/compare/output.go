@@ -99,7 +99,8 @@ func median(rounds []round, measure func(round) float64) float64 {
 
 // String returns the round as one line of text.
 func (r round) String() string {
-	s := fmt.Sprintf("%s %.0f events/s, p50 %.1f ms, p99 %.1f ms", r.Log, r.EventsPerSecond, r.Latency.P50, r.Latency.P99)
+	s := fmt.Sprintf("%s %.0f events/s, p50 %.1f ms, p99 %.1f ms",
+		r.Log, r.EventsPerSecond, r.Latency.P50, r.Latency.P99)
 	if r.CPUSeconds > 0 {
 		s += fmt.Sprintf(", %.1f s of CPU time", r.CPUSeconds)
 	}
@@ -131,9 +132,14 @@ func (m workloadResult) String() string {
 	t := table.NewWriter()
 	t.SetStyle(table.StyleLight)
 	t.Style().Format.Header = text.FormatDefault
-	t.SetColumnConfigs([]table.ColumnConfig{{Number: 3, Align: text.AlignRight}, {Number: 4, Align: text.AlignRight}, {Number: 5, Align: text.AlignRight}})
+	t.SetColumnConfigs([]table.ColumnConfig{
+		{Number: 3, Align: text.AlignRight}, {Number: 4, Align: text.AlignRight}, {Number: 5, Align: text.AlignRight},
+	})
 	t.SuppressEmptyColumns()
-	t.AppendHeader(table.Row{"round", "log", "events/s", "p50 ms", "p99 ms", "sent", "stored", "duplicates", "sent again", "read back", "CPU s"})
+	t.AppendHeader(table.Row{
+		"round", "log", "events/s", "p50 ms", "p99 ms", "sent",
+		"stored", "duplicates", "sent again", "read back", "CPU s",
+	})
 	var below strings.Builder
 	for _, r := range m.Rounds {
 		verdict, cpu := "as sent", ""
@@ -152,7 +158,8 @@ func (m workloadResult) String() string {
 	t.AppendSeparator()
 	for _, log := range []string{nameOncelog, nameJetStream} {
 		if rs := validRounds(m.Rounds, log); len(rs) > 0 {
-			t.AppendRow(table.Row{"median", log, whole(median(rs, eventsPerSecond)), tenths(median(rs, p50)), tenths(median(rs, p99))})
+			rate := whole(median(rs, eventsPerSecond))
+			t.AppendRow(table.Row{"median", log, rate, tenths(median(rs, p50)), tenths(median(rs, p99))})
 		}
 	}
 	return fmt.Sprintf("%s\n%s\n%s\n%s", m.title(), t.Render(), m.Ratios, below.String())
@@ -162,7 +169,8 @@ func (m workloadResult) title() string {
 	title := fmt.Sprintf("%s: %d events, %.0f %% of them repeats, payloads of %d bytes, seed %d; %d publishers at once",
 		m.Workload, m.Events, 100*m.Duplicates, m.Payload, m.Seed, m.Concurrency)
 	if m.Batch > 1 {
-		title += fmt.Sprintf(" with requests of %d events; JetStream's window %d on each of %d connections", m.Batch, m.Window, replicas)
+		title += fmt.Sprintf(" with requests of %d events; JetStream's window %d on each of %d connections",
+			m.Batch, m.Window, replicas)
 	}
 	if m.Workload == workloadConsume {
 		title += fmt.Sprintf("; then %d workers consume them, in batches of up to %d", teamMembers, teamBatch)

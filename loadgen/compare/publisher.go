@@ -37,7 +37,8 @@ const publishPatience = 30 * time.Second
 func newPublisher(conns []*nats.Conn, concurrency, window int) (*publisher, error) {
 	streams := make([]jetstream.JetStream, len(conns))
 	for i, c := range conns {
-		js, err := jetstream.New(c, jetstream.WithPublishAsyncMaxPending(window), jetstream.WithPublishAsyncTimeout(publishPatience))
+		js, err := jetstream.New(c,
+			jetstream.WithPublishAsyncMaxPending(window), jetstream.WithPublishAsyncTimeout(publishPatience))
 		if err != nil {
 			return nil, err
 		}
@@ -105,7 +106,9 @@ func (p *publisher) pause(n int) {
 
 // publishWindowed publishes the events with the indexes in todo and sets their receipts. It returns
 // the indexes of the events to retry.
-func (p *publisher) publishWindowed(ctx context.Context, js jetstream.JetStream, events []oncelog.Event, receipts []oncelog.Receipt, todo []int) (refused []int, err error) {
+func (p *publisher) publishWindowed(
+	ctx context.Context, js jetstream.JetStream, events []oncelog.Event, receipts []oncelog.Receipt, todo []int,
+) (refused []int, err error) {
 	futures := make([]jetstream.PubAckFuture, len(todo))
 	for n, i := range todo {
 		m, err := message(events[i])

@@ -91,7 +91,8 @@ func build() (path string, err error) {
 	if os.Getenv(raceVariable) != "" {
 		args = append(args, "-race")
 	}
-	out, err := exec.CommandContext(context.Background(), "go", append(args, "github.com/oncelog/oncelog/cmd/oncelog")...).CombinedOutput()
+	args = append(args, "github.com/oncelog/oncelog/cmd/oncelog")
+	out, err := exec.CommandContext(context.Background(), "go", args...).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("build the program: %w\n%s", err, out)
 	}

@@ -66,7 +66,8 @@ func run(ctx context.Context, database string, nodes []string) error {
 		return err
 	}
 	defer log.Close()
-	payments, err := log.Consumer(ctx, "balances", oncelog.ConsumerSettings{Topics: []string{"payment"}, Key: "/payload/account"})
+	settings := oncelog.ConsumerSettings{Topics: []string{"payment"}, Key: "/payload/account"}
+	payments, err := log.Consumer(ctx, "balances", settings)
 	if err != nil {
 		return err
 	}

@@ -99,7 +99,7 @@ func (t *raftTransport) stopOnClose(handle func(raft.RPC)) func(raft.RPC) {
 // Close closes the network transport, and waits for requests and heartbeats in progress.
 func (t *raftTransport) Close() error {
 	err := t.NetworkTransport.Close()
-	t.cancel()
+	t.cancel() // a request may be waiting for Raft, which no longer takes any
 	t.tasks.close()
 	return err
 }
@@ -117,45 +117,70 @@ func (t *raftTransport) handle(ctx context.Context, rpc raft.RPC, term uint64) {
 	}
 	switch request := rpc.Command.(type) {
 	case *raft.InstallSnapshotRequest:
-		if err := raftlog.CheckConfiguration(request.Configuration); err != nil {
-			t.refuse(rpc, &raft.InstallSnapshotResponse{Term: term}, err)
-			return
-		}
-		if t.group.Writes.Wait() != nil {
-			return
-		}
-		if request.Term == term && t.skipSnapshot(rpc, request) {
-			return
-		}
-		reading, end := context.WithCancel(ctx)
-		reader := &snapshotReader{source: rpc.Reader, end: end}
-		rpc.Reader = reader
-		t.tasks.start(func() { t.watchSnapshot(reading, reader, raft.ServerID(request.ID)) })
+		t.handleSnapshot(ctx, rpc, request, term)
 	case *raft.AppendEntriesRequest:
-		if err := raftlog.CheckEntries(request); err != nil {
-			t.refuse(rpc, &raft.AppendEntriesResponse{Term: term}, err)
-			return
-		}
-		if t.group.Writes.Wait() != nil {
-			return // a write has failed, so the node is stopping
-		}
-		if request.Term >= term && t.group.Log.Conflicts(request.Term, request.Entries) {
-			return
-		}
-		// Limit the commit index to the last entry of this request. After that, this node's log may
-		// differ from the leader's, and Raft would commit the wrong entries.
-		request.LeaderCommitIndex = min(request.LeaderCommitIndex, request.PrevLogEntry+uint64(len(request.Entries)))
-		t.group.Log.SkipHeld(request)
-		if full, _ := t.logFull(); full && request.Term == term && len(request.Entries) > 0 {
-			t.tasks.start(func() { t.delay(ctx, rpc, request) })
-			return
-		}
+		t.handleEntries(ctx, rpc, request, term)
 	case *raft.TimeoutNowRequest:
+		// The error tells the leader immediately that its handover has failed.
 		if err := t.mayStand(); err != nil {
 			rpc.Respond(&raft.TimeoutNowResponse{RPCHeader: header}, err)
 			return
 		}
 		t.candidacy.Store(&Candidacy{Term: term + 1, Why: oncelog.LeaderHanded})
+		t.toRaft(ctx, rpc)
+	default:
+		t.toRaft(ctx, rpc)
+	}
+}
+
+// handleSnapshot is the part of handle for a snapshot.
+func (t *raftTransport) handleSnapshot(
+	ctx context.Context, rpc raft.RPC, request *raft.InstallSnapshotRequest, term uint64,
+) {
+	if err := raftlog.CheckConfiguration(request.Configuration); err != nil {
+		t.refuse(rpc, &raft.InstallSnapshotResponse{Term: term}, err)
+		return
+	}
+	if t.group.Writes.Wait() != nil {
+		return // a write has failed, so the node is stopping
+	}
+	// A response that Raft never sees must not acknowledge a leader that Raft doesn't follow.
+	if request.Term == term && t.skipSnapshot(rpc, request) {
+		return
+	}
+	reading, end := context.WithCancel(ctx)
+	reader := &snapshotReader{source: rpc.Reader, end: end}
+	rpc.Reader = reader
+	t.tasks.start(func() { t.watchSnapshot(reading, reader, raft.ServerID(request.ID)) })
+	t.toRaft(ctx, rpc)
+}
+
+// handleEntries is the part of handle for entries, or for a commit index without entries.
+func (t *raftTransport) handleEntries(
+	ctx context.Context, rpc raft.RPC, request *raft.AppendEntriesRequest, term uint64,
+) {
+	if err := raftlog.CheckEntries(request); err != nil {
+		t.refuse(rpc, &raft.AppendEntriesResponse{Term: term}, err)
+		return
+	}
+	if t.group.Writes.Wait() != nil {
+		return // a write has failed, so the node is stopping
+	}
+	// A deposed leader's entries may differ from committed ones, and Raft rejects them. Any other
+	// leader's would replace them, so Conflicts stops the node.
+	if request.Term >= term && t.group.Log.Conflicts(request.Term, request.Entries) {
+		return
+	}
+	// Limit the commit index to the last entry of this request. After that, this node's log may
+	// differ from the leader's, and Raft would commit the wrong entries. This must come before
+	// SkipHeld, which can clear PrevLogEntry.
+	request.LeaderCommitIndex = min(request.LeaderCommitIndex, request.PrevLogEntry+uint64(len(request.Entries)))
+	t.group.Log.SkipHeld(request)
+	// A request without entries never waits: its commit index may be what lets the store catch up.
+	if full, _ := t.logFull(); full && request.Term == term && len(request.Entries) > 0 {
+		// Wait in another goroutine, so that requests for votes still get through.
+		t.tasks.start(func() { t.delay(ctx, rpc, request) })
+		return
 	}
 	t.toRaft(ctx, rpc)
 }
@@ -189,7 +214,7 @@ func respond(rpc raft.RPC, response any, err error) {
 // skipSnapshot.
 func (t *raftTransport) skipSnapshot(rpc raft.RPC, request *raft.InstallSnapshotRequest) bool {
 	if t.group.Log.Conflicts(request.Term, []*raft.Log{{Index: request.LastLogIndex, Term: request.LastLogTerm}}) {
-		return true
+		return true // the node is stopping, and its log must stay as it is
 	}
 	held, err := t.group.Log.Contains(request.LastLogIndex, request.LastLogTerm)
 	if !held && err == nil {
@@ -219,6 +244,7 @@ func (t *raftTransport) startElection(ctx context.Context, c Candidacy) {
 		return
 	}
 	t.candidacy.Store(&c)
+	// Nobody reads the response, so the channel needs a buffer, or Raft would block.
 	request := &raft.TimeoutNowRequest{RPCHeader: header}
 	t.toRaft(ctx, raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)})
 }
@@ -256,21 +282,23 @@ const (
 func (t *raftTransport) AppendEntries(
 	id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
 ) error {
+	// Only a full request can have left entries out.
 	for n := len(request.Entries); n > 0 && n%maxAppendEntries == 0 && n < catchUpEntries; n = len(request.Entries) {
 		next, err := t.group.following(*request)
 		if err != nil || len(next.Entries) == 0 || size(request)+size(&next) > catchUpBytes {
-			break
+			break // the request is valid as it is, and Raft meets any error again with the next one
 		}
 		request.Entries = append(request.Entries, next.Entries...)
 	}
 	var began time.Time
 	err := t.retry(func() error {
-		began = time.Now()
+		began = time.Now() // failed attempts aren't part of the round trip
 		return t.NetworkTransport.AppendEntries(id, to, request, response)
 	})
 	if err != nil {
 		return err
 	}
+	// Only heartbeats measure the network alone. Other requests also wait for the follower's disk.
 	if request.PrevLogEntry == 0 && len(request.Entries) == 0 {
 		t.distances.note(id, time.Since(began))
 	}
@@ -286,6 +314,7 @@ func (t *raftTransport) acknowledged(
 		return nil
 	}
 	last := request.Entries[len(request.Entries)-1]
+	// The follower has the entries on disk. If it ever returns with less, its disk was rolled back.
 	if follower, err := uuid.Parse(string(id)); err == nil && response.Success {
 		t.group.MatchIndexes.Note(follower, store.RaftPosition{Term: last.Term, Index: last.Index})
 	}
@@ -296,6 +325,7 @@ func (t *raftTransport) acknowledged(
 func (t *raftTransport) RequestVote(
 	id raft.ServerID, to raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse,
 ) error {
+	// Raft's own timeouts can't be switched off, so a node that must not lead asks nobody.
 	if err := t.mayStand(); err != nil {
 		return err
 	}
@@ -322,6 +352,7 @@ func (t *raftTransport) TimeoutNow(
 // refuse responds to a request with an error.
 func (t *raftTransport) refuse(rpc raft.RPC, response any, err error) {
 	t.group.Logger.Error("a request of another node is refused", "error", err)
+	// Reading a snapshot to its end can take long, and other requests must not wait for that.
 	t.tasks.start(func() { respond(rpc, response, err) })
 }
 
@@ -408,12 +439,14 @@ func (t *raftTransport) watchSnapshot(ctx context.Context, r *snapshotReader, le
 			return
 		}
 		now := r.reads.Load()
+		// While Raft isn't waiting in Read, this node is the slow one, not the leader.
 		if now%2 == 0 || now != last {
 			checks, last = 0, now
 			continue
 		}
 		checks++
 		waited := time.Duration(checks) * patience / silenceChecks
+		// A leader that still sends heartbeats may only have a slow disk, so it gets more time.
 		if waited >= transportTimeout || waited >= patience && t.silence() >= patience {
 			t.group.Logger.Warn("the leader sends no more of its snapshot: giving it up",
 				"leader", string(leader), "waited", waited.String())

@@ -110,6 +110,7 @@ func (s *State) fence() datadir.Fence {
 func (s *State) Report(now time.Time) Report {
 	r := s.in.Self
 	r.Origins, r.Events = slices.Clone(s.Facts.Origins), max(r.Events, s.events)
+	// After a crash, the store may lack the log's own events. The log must not look unused then.
 	if r.Log != uuid.Nil && s.Facts.Diverged == r.Log {
 		r.Events = max(r.Events, r.base()+1)
 	}
@@ -119,7 +120,7 @@ func (s *State) Report(now time.Time) Report {
 		}
 	}
 	if s.IsOpen() {
-		r.Open = max(now.Sub(s.opened), 1)
+		r.Open = max(now.Sub(s.opened), 1) // 0 would mean that the log isn't open
 	}
 	r.YieldsTo, r.Fences = s.fence().YieldsTo, s.Facts.Fences
 	return r
@@ -150,12 +151,13 @@ func (s *State) Meet(now time.Time, other Report, joins bool) {
 	s.others[other.Log] = seen
 	if own := s.Report(now); canMeet(own, other) {
 		_, _, related := branches(own, seen.Report)
+		// Only a relative's fences count. Any other log could otherwise stop this one.
 		if related {
 			s.Facts.Fences = mergeFences(own.Log, s.Facts.Fences, other.Fences)
 		}
 		// A log that was founded on an empty disk yields without being related.
 		if related || other.YieldsTo == own.Log {
-			other.Origins = seen.Origins
+			other.Origins = seen.Origins // this report's node may still be copying
 			s.compareChanges(own, other)
 		}
 	}
@@ -175,7 +177,7 @@ func (s *State) Hear(asked time.Time, log uuid.UUID, p Peer) {
 	if s.peers == nil {
 		s.peers = make(map[uuid.UUID]heardPeer)
 	}
-	if !asked.Before(s.peers[p.ID].at) {
+	if !asked.Before(s.peers[p.ID].at) { // responses can overtake each other
 		s.peers[p.ID] = heard
 	}
 	s.events = max(s.events, p.Events)
@@ -203,8 +205,9 @@ func (s *State) Step(now time.Time, in Input) {
 	switch {
 	case s.IsFenced():
 		s.opened, s.Refusal, s.Warning = time.Time{}, advice(own, s.fence()), ""
-	case s.IsOpen():
+	case s.IsOpen(): // only a fence or the loss of its leader closes a log
 	case s.isExpected(own):
+		// Wait in any case, but only complain once the caller has had time to send its report.
 		if now.Sub(s.started) >= callTimeout {
 			s.Refusal = fmt.Sprintf("node %s is alone in cluster %s, "+
 				"and another cluster calls a member at this address: %s", own.Node.Name, own.Log, replaceAdvice)
@@ -219,9 +222,10 @@ func (s *State) follow(now time.Time, in Input) {
 	if now.Sub(s.stepped) > leaderless { // the node has just started, or was paused and missed calls
 		s.started = now
 	}
-	if now.Sub(s.led) > leaderless {
+	if now.Sub(s.led) > leaderless { // someone may have replaced the log in the meantime
 		s.opened = time.Time{}
 	}
+	// What the peers said before this moment doesn't count for opening the log (see speaksForLog).
 	if in.Leader != s.in.Leader || in.Self.Current != s.in.Self.Current || s.started.Equal(now) {
 		s.elected = now
 	}
@@ -229,9 +233,11 @@ func (s *State) follow(now time.Time, in Input) {
 		s.led = now
 	}
 	for id, p := range s.peers {
+		// The log is open if a peer says so. The earliest time counts, so that all nodes agree on it.
 		if !p.opened.IsZero() && now.Sub(p.at) < leaderless && (!s.IsOpen() || p.opened.Before(s.opened)) {
 			s.opened, s.led = p.opened, now
 		}
+		// Forget opened, or one old response would keep reopening the log.
 		s.peers[id] = heardPeer{at: p.at, isEarlier: p.isEarlier}
 		if now.Sub(p.at) > memory {
 			delete(s.peers, id)
@@ -244,6 +250,7 @@ func (s *State) follow(now time.Time, in Input) {
 func (s *State) learn() {
 	own := s.in.Self
 	applied := datadir.Lineage{Origins: own.Origins}
+	// With incomplete origins, inherited events would look like the log's own.
 	if !s.in.Partial && len(own.Origins) > 0 && own.Events > own.base() {
 		applied.Diverged = own.Log
 	}
@@ -261,12 +268,15 @@ func (s *State) meetAll(now time.Time) (waiting bool) {
 		}
 		m := s.meeting(now, other)
 		v, rule := m.decide()
+		// Rivals stay rivals through an election, until one of them yields.
 		other.wereRivals = (v == rivals || other.wereRivals) && m.other.YieldsTo == uuid.Nil
 		switch {
 		case v == rivals:
 			s.Warning = warning(m.own, m.other)
 		case now.Sub(other.last) > validity || s.IsFenced():
+			// An old report decides nothing, and the first fence keeps its reason.
 		case v == waits:
+			// Patience starts again with each leader, because a log without one couldn't have opened.
 			waiting = waiting || now.Sub(other.first) < Patience || now.Sub(s.elected) < Patience
 		case v == yields && (s.IsOpen() || now.Sub(s.started) >= OpenDelay):
 			// Before OpenDelay, a node that has restarted may not have heard that its log is open.
@@ -343,6 +353,7 @@ func fenceFor(own, other Report, rule int) datadir.Fence {
 
 // setFence replaces the fence of the log f.Log.
 func (s *State) setFence(now time.Time, f datadir.Fence) {
+	// The higher epoch lets this fence win against every copy of the old one.
 	f.Epoch, f.At = fenceOf(s.Facts.Fences, f.Log, "").Epoch+1, now.UTC().Truncate(time.Second)
 	s.Facts.Fences = mergeFences(s.in.Self.Log, s.Facts.Fences, []datadir.Fence{f})
 }

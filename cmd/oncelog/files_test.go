@@ -109,7 +109,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		}},
 		"certificate": {
 			stats + " --ca-file FILE", string(security.Secrets{secret}.APIAuthorities()), "status 1",
-			map[string]string{secret.Text(): "no certificate in PEM"},
+			map[string]string{secret.Text(): "no certificate in PEM", "": "no certificate in PEM"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -58,6 +58,8 @@ func ReadAll(source io.Reader, limit int) ([]byte, error) {
 		return nil, fmt.Errorf("%w: it has more than %d KiB", ErrTooLarge, limit>>10)
 	case r.WasUTF16 && !utf8.Valid(text):
 		return nil, errors.New("the input is UTF-16 and contains half a character; save it as UTF-8")
+	case len(text) == 0:
+		return []byte{}, nil // To a caller, nil may mean that there is no file.
 	case !bytes.Contains(text, []byte("\n")): // Old Macs end a line with CR.
 		return bytes.ReplaceAll(text, []byte("\r"), []byte("\n")), nil
 	}

@@ -25,6 +25,9 @@ func TestTheLimitAppliesToTheText(t *testing.T) {
 	text, err := ReadAll(strings.NewReader("\ufeffabc"), 3)
 	require.NoError(t, err)
 	require.Equal(t, "abc", string(text))
+	text, err = ReadAll(strings.NewReader(""), 3)
+	require.NoError(t, err)
+	require.NotNil(t, text)
 	for _, data := range []string{"abcd", "\ufeff\ufeffabc", gzipped(t, strings.Repeat("a", 1e5))} {
 		_, err := ReadAll(strings.NewReader(data), 3)
 		require.ErrorIs(t, err, ErrTooLarge)

@@ -246,7 +246,7 @@ func TestARecoveryFileThatCanNotBeFollowedChangesNothing(t *testing.T) {
 	before, err := Verify(c.DataDir)
 	require.NoError(t, err)
 	for name, test := range map[string]struct{ text, want string }{
-		"no JSON":            {`[{"id"`, "unexpected EOF"},
+		"no JSON":            {`[{"id"`, "line 1: unexpected end"},
 		"nobody":             {`[]`, "at least one voter"},
 		"one of old":         {`["127.0.0.1:7000"]`, "cannot unmarshal"},
 		"somebody else":      {fmt.Sprintf(`[{"id": %q, "address": "h:1"}]`, uuid.NewString()), "isn't a member that this node knows"},

@@ -38,7 +38,7 @@ const (
 // survivors with different logs (docs/decisions.md).
 func Recover(g *consensus.Group, dir string, identity *datadir.Dir) error {
 	path := filepath.Join(dir, recoveryFile)
-	c, err := raft.ReadConfigJSON(path)
+	c, err := readPeers(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}

@@ -38,6 +38,14 @@ func TestCommandsOfTotals(t *testing.T) {
 	require.NoError(t, os.Symlink(program, filepath.Join(here, "bin", "oncelog")))
 	ports := portsOfNewCluster(t)
 	environment := append(os.Environ(), ports.Replace("ONCELOG_TARGETS=http://127.0.0.1:8080"))
+	// A reader may follow both guides, so the schema in one must accept the events in the other.
+	guide, err := os.ReadFile("../../docs/schemas.md")
+	require.NoError(t, err)
+	_, schema, _ := strings.Cut(string(guide), "```json\n")
+	schema, _, _ = strings.Cut(schema, "```")
+	r := do(t, schema, "schema", "set", "usage", "-", "--timeout=1m", ports.Replace("--targets=http://127.0.0.1:8080"))
+	require.Equal(t, exitGood, r.status, r.err)
+	require.NotContains(t, r.err, "warning")
 	for _, e := range examples {
 		requirePrinted(t, here, environment, ports.Replace(e[1]), e[2])
 	}

@@ -79,6 +79,9 @@ func (n *Node) scrapeCluster(s metrics.Scrape) {
 		float64(f.Cluster.FailureTolerance))
 	s.Truth("oncelog_cluster_second_log", "1 while another log accepts events that should be in this one, else 0.",
 		f.Cluster.SecondLog != "")
+	s.Gauge("oncelog_cluster_lost_changes",
+		"Manual changes, such as erasures, that only one of two related logs has, and that nobody has dismissed.",
+		float64(len(n.guard.Lost())))
 	s.Counter("oncelog_cluster_digest_mismatches_total",
 		"How often another node had a different digest at the same log entry. Anything except 0 is a defect.",
 		f.Differences)

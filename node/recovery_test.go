@@ -184,10 +184,12 @@ func TestNodesThatAreBackAfterARecoveryStop(t *testing.T) {
 			t.Parallel()
 			nodes := startCluster(t, func(*Config) {})
 			awaitSameState(t, nodes)
-			for _, n := range nodes {
+			last, lost := nodes[0], nodes[1:]
+			require.NoError(t, last.Close())
+			require.NoError(t, lost[0].SetRetention(t.Context(), oncelog.RetentionRule{MaxEvents: 1000}))
+			for _, n := range lost {
 				require.NoError(t, n.Close())
 			}
-			last, lost := nodes[0], nodes[1:]
 			writePeers(t, last.c.DataDir, peersFile(last))
 			last.restart()
 			awaitReady(t, last.Node)
@@ -212,6 +214,7 @@ func TestNodesThatAreBackAfterARecoveryStop(t *testing.T) {
 				stats, err := n.Stats(t.Context(), oncelog.Linearizable)
 				require.NoError(t, err)
 				require.EqualValues(t, 10, stats.Unique)
+				awaitLostChanges(t, n, "set the default retention rule to 1000 events") // the survivor missed it
 			}
 		})
 	}

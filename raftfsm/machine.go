@@ -46,6 +46,7 @@ type machine struct {
 	consumers consumer.State
 	schemas   schemas
 	erasures  Erasures
+	manual    manualChanges
 	// erased is the store's set of erased events, with those of the transaction in progress. Only
 	// the machine of an FSM has it. index is the entry that is being applied.
 	erased store.ErasedSet
@@ -117,6 +118,8 @@ func decodeMetadata(entries map[string][]byte) (m *machine, unknown []string, er
 			m.timeline, err = decodeList[TimeCheckpoint](value)
 		case name == metaKinds:
 			m.kinds, err = decodeKinds(value)
+		case name == metaManualChanges:
+			m.manual, err = decodeManualChanges(value)
 		case name == metaErasures:
 			m.erasures, err = decodeErasures(value)
 		case strings.HasPrefix(name, metaSchema):
@@ -234,8 +237,8 @@ func (m *machine) change(name string, value []byte) {
 }
 
 // digestOf returns the digest of the whole state except what earlier versions don't know: the
-// ancestors, repeatsClaims, the timeline and the kinds. It's the SHA-256 of the store's digest, the
-// encoded machine, the length of the rules, the rules, the tokens, the consumers, the schemas and
+// ancestors, repeatsClaims, the timeline, the kinds and the manual changes. It's the SHA-256 of the
+// store's digest, the encoded machine, the length of the rules, the rules, the tokens, the consumers, the schemas and
 // the erasures.
 func digestOf(s store.State, encoded []byte, m *machine) Digest {
 	h := sha256.New()

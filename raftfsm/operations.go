@@ -183,6 +183,7 @@ func (m *machine) operate(operations []Operation) (result uint64, step store.Ste
 	case d.erased.Len() > maxErased:
 		return 0, store.Step{}, ErrTooManyErased
 	}
+	d.noteManualChanges(operations)
 	*m = d.machine
 	return d.result, d.step, nil
 }

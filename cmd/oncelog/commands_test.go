@@ -72,6 +72,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		{"stats", target},
 		{"status", target},
 		{"unfence", target},
+		{"dismiss", target},
 		{"consumers", target},
 		{"consumers show", "mailer " + target},
 		{"consumers dead", "mailer " + target},

@@ -163,7 +163,7 @@ func (c *Cluster) AskMembers(ctx context.Context) map[uuid.UUID]Status {
 // that round doesn't count as up to date. View needs no quorum and sends no requests.
 func (c *Cluster) View(asked time.Time, answers map[uuid.UUID]Answer) oncelog.Cluster {
 	leader, term := c.Group.Term()
-	view := oncelog.Cluster{ID: c.Dir.Identity().Cluster(), Term: term}
+	view := oncelog.Cluster{ID: c.Dir.Identity().Cluster(), Term: term, LostChanges: c.Guard.Lost()}
 	if leader != uuid.Nil {
 		view.Leader = c.NameOf(leader)
 	}

@@ -49,8 +49,8 @@ type Guard struct {
 	looked bool
 	// writing counts the commands that are on their way into the log.
 	writing int
-	// lost maps the addresses of members that now belong to another log to their last reports.
-	lost map[string]lineage.Report
+	// strays maps the addresses of members that now belong to another log to their last reports.
+	strays map[string]lineage.Report
 	// serving is what Serving returns, or nil before the next call. stopServing ends it.
 	serving     context.Context
 	stopServing context.CancelCauseFunc
@@ -260,22 +260,34 @@ func (g *Guard) gather() lineage.Input {
 	// origins from just before a change could count as complete.
 	_, notLeader := g.Group.Leads()
 	in := lineage.Input{
-		Self: lineage.Report{
-			Log: own.ClusterID, ClusterName: own.ClusterName, URL: g.URL, GossipAddr: g.Gossip.AdvertisedAddr(),
-			Node:    datadir.Founder{ID: own.NodeID, Name: own.Name, Addr: g.Addr},
-			Members: founders(g.Group.Members()), Events: g.Group.Store.Progress().Unique, Led: led, Current: notLeader == nil,
-		},
 		Stored: own.Lineage, Recovered: own.Recovered, Partial: g.Group.FSM.Cluster() != own.ClusterID,
 		Leader: leader, Voters: g.Group.Voters(), Writing: g.writing > 0,
 		Looked: g.looked || time.Since(g.Started) >= meetTimeout,
 	}
-	for _, a := range g.Group.FSM.Ancestors() {
-		in.Self.Origins = append(in.Self.Origins, datadir.Origin{Log: a.Cluster, Last: a.Events})
-	}
+	in.Self = g.stored(own)
+	in.Self.Led, in.Self.Current, in.Self.GossipAddr = led, notLeader == nil, g.Gossip.AdvertisedAddr()
 	if call := g.Calls.Mistaken(); time.Since(call.At) < callPause {
 		in.Caller = call.Cluster
 	}
 	return in
+}
+
+// stored returns the part of this node's report that needs neither Raft nor gossip.
+func (g *Guard) stored(own datadir.Identity) lineage.Report {
+	r := lineage.Report{
+		Log: own.ClusterID, ClusterName: own.ClusterName, URL: g.URL,
+		Node:    datadir.Founder{ID: own.NodeID, Name: own.Name, Addr: g.Addr},
+		Members: founders(g.Group.Members()), Events: g.Group.Store.Progress().Unique,
+	}
+	for _, a := range g.Group.FSM.Ancestors() {
+		r.Origins = append(r.Origins, datadir.Origin{Log: a.Cluster, Last: a.Events})
+	}
+	for _, c := range g.Group.FSM.ManualChanges() {
+		r.Changes = append(r.Changes, datadir.Change{
+			Log: c.Log, Index: c.Index, At: c.At, Text: c.Text, Position: c.Position,
+		})
+	}
+	return r
 }
 
 func founders(c raft.Configuration) (nodes []datadir.Founder) {

@@ -143,5 +143,21 @@ func (c *Cluster) CheckMember(ctx context.Context, dir string) error {
 	if gone, err := c.hasLeft(answers, members); err != nil || !gone {
 		return err
 	}
+	c.tellSurvivors(ctx, strangers, answers)
 	return datadir.CheckLeft(dir, c.Dir.Identity())
+}
+
+// tellSurvivors sends this node's report to the members that have continued in another log. They may
+// have missed the last manual changes before their recovery, and this node will never run again.
+func (c *Cluster) tellSurvivors(ctx context.Context, strangers *rpc.Client, answers map[uuid.UUID]Status) {
+	ctx, cancel := context.WithTimeout(ctx, meetTimeout)
+	defer cancel()
+	own := lineage.LastWords(c.Guard.stored(c.Dir.Identity()))
+	for id, s := range answers {
+		if slices.Contains(s.Ancestors, own.Log) {
+			if err := strangers.PostJSON(ctx, id, rpc.MethodMeet, own, new(lineage.Report)); err != nil {
+				c.Logger.Warn("a survivor wasn't told of this node's manual changes", "node", id.String(), "error", err)
+			}
+		}
+	}
 }

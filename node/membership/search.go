@@ -108,7 +108,7 @@ func (g *Guard) look(ctx context.Context, own lineage.Report) {
 	asking.Wait()
 	g.update(func(time.Time) {
 		g.looked = g.looked || !busy.Load()
-		maps.DeleteFunc(g.lost, func(addr string, _ lineage.Report) bool { return !slices.Contains(addrs, addr) })
+		maps.DeleteFunc(g.strays, func(addr string, _ lineage.Report) bool { return !slices.Contains(addrs, addr) })
 	})
 }
 
@@ -126,11 +126,11 @@ func listens(ctx context.Context, addr string) bool {
 func (g *Guard) noteLost(addr string, r lineage.Report, isLost bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.lost == nil {
-		g.lost = make(map[string]lineage.Report)
+	if g.strays == nil {
+		g.strays = make(map[string]lineage.Report)
 	}
-	if delete(g.lost, addr); isLost {
-		g.lost[addr] = r
+	if delete(g.strays, addr); isLost {
+		g.strays[addr] = r
 	}
 }
 
@@ -138,7 +138,7 @@ func (g *Guard) noteLost(addr string, r lineage.Report, isLost bool) {
 func (g *Guard) lostMembers() []lineage.Report {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return slices.Collect(maps.Values(g.lost))
+	return slices.Collect(maps.Values(g.strays))
 }
 
 // addrs returns the addresses of members, of former members and of nodes of other logs, except

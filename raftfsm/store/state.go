@@ -154,7 +154,7 @@ func (s *Store) Metadata() (map[string][]byte, error) {
 func readMetadata(db *pebble.DB) (map[string][]byte, error) {
 	return iterate(db, keysOf(kindMeta), func(it *pebble.Iterator) (map[string][]byte, error) {
 		entries := make(map[string][]byte)
-		for _, prefix := range [][]byte{{kindMeta, metaHidden}, namedKey("")} {
+		for _, prefix := range [][]byte{{kindMeta, metaHidden}, {kindMeta, metaSkipped}, namedKey("")} {
 			for ok := it.SeekGE(prefix); ok && bytes.HasPrefix(it.Key(), prefix); ok = it.Next() {
 				value, err := it.ValueAndErr()
 				if err != nil {
@@ -515,16 +515,26 @@ func (s *summary) keepStateHash() {
 // versions don't keep these entries, so nodes differ in them after a rolling upgrade.
 const Uncompared = "~"
 
-// Hidden is the prefix for the names of uncompared metadata that earlier versions don't even see.
-// Their "oncelog verify" reports every name that they don't know as corruption.
+// Hidden is the prefix for the names of uncompared metadata that version 0.1.0 doesn't even see.
+// Its "oncelog verify" reports every name that it doesn't know as corruption.
 const Hidden = Uncompared + "~"
 
-// metaHidden follows kindMeta in the keys of hidden metadata. All versions skip such keys.
-const metaHidden = 'h'
+// Skipped is like Hidden, for version 0.2.0, which reads all hidden names.
+const Skipped = Hidden + "~"
+
+// These bytes follow kindMeta in the keys of hidden and skipped metadata. All versions skip keys
+// with a byte that they don't know.
+const (
+	metaHidden  = 'h'
+	metaSkipped = 'k'
+)
 
 // metaKey returns the key of an entry of the state machine's metadata.
 func metaKey(name string) []byte {
-	if strings.HasPrefix(name, Hidden) {
+	switch {
+	case strings.HasPrefix(name, Skipped):
+		return append([]byte{kindMeta, metaSkipped}, name...)
+	case strings.HasPrefix(name, Hidden):
 		return append([]byte{kindMeta, metaHidden}, name...)
 	}
 	return namedKey(name)

@@ -17,11 +17,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The alerts must fire when they should, and not earlier, as alerts_test.yaml defines.
+// The alerts must fire when they should, and not earlier, as the files *_test.yaml define.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
 	requirePromtool(t)
-	promtool(t, nil, "test", "rules", "alerts_test.yaml")
+	promtool(t, nil, "test", "rules", "alerts_test.yaml", "alerts_hours_test.yaml")
 }
 
 // promtool must be able to parse the dashboard's queries. This test passes them to it as rules.
@@ -108,7 +108,7 @@ func TestAlertsAndDashboardNameMetricsThatExist(t *testing.T) {
 	text, err := os.ReadFile(listed)
 	require.NoError(t, err)
 	metrics := parse(t, text)
-	for _, file := range []string{"alerts.yaml", "alerts_test.yaml", "grafana.json"} {
+	for _, file := range []string{"alerts.yaml", "alerts_test.yaml", "alerts_hours_test.yaml", "grafana.json"} {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
 		names := metricName.FindAllString(string(text), -1)

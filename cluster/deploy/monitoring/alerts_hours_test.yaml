@@ -1,0 +1,37 @@
+# These alerts take hours to fire. promtool evaluates every rule at each step, so the steps are longer here.
+rule_files: [alerts.yaml]
+evaluation_interval: 5m
+tests:
+  # A disk that loses 4 GiB an hour has two days left of 200 GiB; another writes for half a second.
+  - interval: 1m
+    input_series:
+      - { series: 'oncelog_disk_free_bytes{job="o",instance="n1"}', values: '214748364800-71582788x480' }
+      - { series: 'oncelog_disk_reserve_bytes{job="o",instance="n1"}', values: '268435456x480' }
+      - { series: 'oncelog_disk_free_bytes{job="o",instance="n2"}', values: '214748364800x480' }
+      - { series: 'oncelog_disk_reserve_bytes{job="o",instance="n2"}', values: '268435456x480' }
+      - { series: 'oncelog_raft_log_write_duration_seconds_bucket{job="o",instance="n2",le="0.1"}', values: '0+90x480' }
+      - { series: 'oncelog_raft_log_write_duration_seconds_bucket{job="o",instance="n2",le="1"}', values: '0+100x480' }
+      - { series: 'oncelog_raft_log_write_duration_seconds_bucket{job="o",instance="n2",le="+Inf"}', values: '0+100x480' }
+    alert_rule_test:
+      - eval_time: 7h
+        alertname: OncelogDiskFilling
+        exp_alerts: [{ exp_labels: { severity: ticket, job: o, instance: n1 }, exp_annotations: { summary: 'n1 runs out of disk space within three days', do: 'Remove old events with "oncelog retention", or move the nodes to larger disks, one at a time.', runbook: troubleshooting.md#the-disk-fills-up } }]
+      - eval_time: 1h
+        alertname: OncelogSlowDisk
+        exp_alerts: [{ exp_labels: { severity: ticket, job: o, instance: n2 }, exp_annotations: { summary: 'One disk write in 100 takes 910ms or longer on n2', do: 'Run "iostat -x 1" there. Either another program uses the disk, or the disk is too slow.', runbook: troubleshooting.md#the-cluster-is-slow } }]
+  # A token and a certificate end 15 days after 1970 began; a node without either says +Inf.
+  - interval: 1m
+    input_series:
+      - { series: 'oncelog_token_next_expiry_timestamp_seconds{job="o",instance="n1"}', values: '1296000x2880' }
+      - { series: 'oncelog_api_certificate_expiry_timestamp_seconds{job="o",instance="n1"}', values: '1296000x2880' }
+      - { series: 'oncelog_token_next_expiry_timestamp_seconds{job="p",instance="n1"}', values: 'Inf+0x2880' }
+      - { series: 'oncelog_api_certificate_expiry_timestamp_seconds{job="p",instance="n1"}', values: 'Inf+0x2880' }
+    alert_rule_test:
+      - { eval_time: 23h, alertname: OncelogTokenExpires }
+      - { eval_time: 23h, alertname: OncelogCertificateExpires }
+      - eval_time: 36h
+        alertname: OncelogTokenExpires
+        exp_alerts: [{ exp_labels: { severity: ticket, job: o }, exp_annotations: { summary: A token expires in 13d 12h 0m 0s, do: '"oncelog token list" shows which one. Create a new token for its owner with "oncelog token create".', runbook: operations.md#renew-a-token-or-a-certificate } }]
+      - eval_time: 36h
+        alertname: OncelogCertificateExpires
+        exp_alerts: [{ exp_labels: { severity: ticket, job: o, instance: n1 }, exp_annotations: { summary: The certificate of n1's API expires in 13d 12h 0m 0s, do: Replace the files that --api-cert-file and --api-key-file name. The node reloads them on its own., runbook: operations.md#renew-a-token-or-a-certificate } }]

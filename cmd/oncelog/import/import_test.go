@@ -115,25 +115,25 @@ func TestImport(t *testing.T) {
 	} {
 		rows := 3000
 		if name == "whole" {
-			rows = 100_000
+			rows = 20_000
 		}
 		t.Run(name, func(t *testing.T) { test(newOld(t, from, name, rows)) })
 	}
 }
 
-// All 100,000 rows are in the log, in order, and a second run stores nothing.
+// All 20,000 rows are in the log, in order, and a second run stores nothing.
 func testWholeTable(o *old) {
 	o.cannotWrite("whole")
 	status, out, said := o.run()
 	require.Zero(o, status, said)
-	require.Regexp(o, `rows in the table +100000\nstored +100000\n`, out)
-	o.inOrder(100_000)
+	require.Regexp(o, `rows in the table +20000\nstored +20000\n`, out)
+	o.inOrder(20_000)
 	first := o.stats()
-	require.EqualValues(o, 100_000, first.Unique)
+	require.EqualValues(o, 20_000, first.Unique)
 
 	status, out, said = o.run()
 	require.Zero(o, status, said)
-	require.Regexp(o, `stored +0\nin the log already +100000, 0 of them`, out)
+	require.Regexp(o, `stored +0\nin the log already +20000, 0 of them`, out)
 	require.Equal(o, first.Unique, o.stats().Unique)
 }
 

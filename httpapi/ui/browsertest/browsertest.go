@@ -67,7 +67,10 @@ func Open(t *testing.T, url string) *Page {
 	t.Helper()
 	options := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]),
 		chromedp.ExecPath(Chromium(t)), chromedp.NoSandbox,
-		chromedp.Flag("no-proxy-server", true), chromedp.Flag("ignore-certificate-errors", true), chromedp.Flag("host-resolver-rules", "MAP * 127.0.0.1"))
+		// A graphics card that is emulated costs more CPU time than drawing without one.
+		chromedp.Flag("disable-gpu", true), chromedp.Flag("disable-software-rasterizer", true),
+		chromedp.Flag("no-proxy-server", true), chromedp.Flag("ignore-certificate-errors", true),
+		chromedp.Flag("host-resolver-rules", "MAP * 127.0.0.1"))
 	allocator, stop := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), options...)
 	ctx, _ := chromedp.NewContext(allocator)
 	t.Cleanup(func() {

@@ -7,10 +7,12 @@
 package postgrestest
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -44,7 +46,7 @@ func New(t testing.TB) *Server {
 		t.Skip("starts PostgreSQL and nodes, which -short leaves out")
 	}
 	s := newServer(t)
-	s.run("initdb", "-D", s.data(), "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
+	s.create()
 	access := "local all " + Locked + " scram-sha-256\nlocal all all trust\nlocal replication all trust\n"
 	require.NoError(t, os.WriteFile(filepath.Join(s.data(), "pg_hba.conf"), []byte(access), 0o600))
 	settings := "fsync = off\ntimezone = UTC\nwal_keep_size = 1GB\nwal_retrieve_retry_interval = 100ms\n"
@@ -52,6 +54,26 @@ func New(t testing.TB) *Server {
 	s.Start()
 	s.Query("CREATE USER " + Locked + " PASSWORD 'secret'")
 	return s
+}
+
+// fresh is a tar archive of the first data directory that initdb has created. Unpacking it takes a
+// tenth of the time that initdb needs.
+var fresh struct {
+	sync.Mutex
+	archive []byte
+}
+
+// create creates the server's data directory.
+func (s *Server) create() {
+	s.t.Helper()
+	fresh.Lock()
+	defer fresh.Unlock()
+	if fresh.archive != nil {
+		s.runWith(fresh.archive, "tar", "-xf", "-")
+		return
+	}
+	s.run("initdb", "-D", s.data(), "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
+	fresh.archive = s.runWith(nil, "tar", "-cf", "-", filepath.Base(s.data()))
 }
 
 // newServer returns a server that has no data yet.
@@ -65,10 +87,19 @@ func newServer(t testing.TB) *Server {
 // run runs one of PostgreSQL's programs.
 func (s *Server) run(program string, args ...string) {
 	s.t.Helper()
-	cmd := exec.CommandContext(s.t.Context(), filepath.Join(programs(s.t), program), args...)
+	s.runWith(nil, filepath.Join(programs(s.t), program), args...)
+}
+
+// runWith runs a program in the server's directory and as its user, and returns the output.
+func (s *Server) runWith(input []byte, program string, args ...string) []byte {
+	s.t.Helper()
+	var said strings.Builder
+	cmd := exec.CommandContext(s.t.Context(), program, args...)
 	cmd.Dir, cmd.SysProcAttr = s.dir, s.attributes
-	said, err := cmd.CombinedOutput()
-	require.NoError(s.t, err, "%s", said)
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(input), &said
+	output, err := cmd.Output()
+	require.NoError(s.t, err, "%s", &said)
+	return output
 }
 
 func (s *Server) data() string { return filepath.Join(s.dir, "data") }

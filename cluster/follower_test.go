@@ -10,6 +10,7 @@ import (
 // Kills followers under load, one after another. Clients of the other nodes, which never retry,
 // must not see an error. The leader stays leader, and every event is counted exactly once.
 func TestFollowerKilledAgainAndAgain(t *testing.T) {
+	t.Parallel()
 	c := processes(t)
 	const kills, between = 4, 400
 	var sent, unique uint64

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -159,4 +160,14 @@ func sleep(ctx context.Context, d time.Duration) bool {
 // between returns a random duration that is at least least and less than most.
 func between(random *rand.Rand, least, most time.Duration) time.Duration {
 	return least + time.Duration(random.Int64N(int64(most-least)))
+}
+
+func positionsOf(events iter.Seq2[oncelog.Record, error]) (positions []uint64, _ error) {
+	for r, err := range events {
+		if err != nil {
+			return positions, err
+		}
+		positions = append(positions, r.ID)
+	}
+	return positions, nil
 }

@@ -23,12 +23,14 @@ import (
 // Kills the leader under load, again and again. Clients of the other nodes, which never retry, must
 // not see an error, and every event must be counted exactly once.
 func TestLeaderKilledAgainAndAgain(t *testing.T) {
+	t.Parallel()
 	loseLeaders(t, loss{"leader killed", (*Node).Kill, (*Node).Start}, numberFrom(t, killsVariable, 3))
 }
 
 // Kills all nodes three times while events are published. Every acknowledged event must still be
 // there afterwards, and every request must succeed eventually.
 func TestAllKilledInMidLoad(t *testing.T) {
+	t.Parallel()
 	c := processes(t)
 	tr := newTrial(t, c, func(cfg *loadgen.Config) {
 		steady(cfg)

@@ -25,6 +25,7 @@ type loss struct {
 
 // Does the same with a leader that is paused until the others have a new one.
 func TestLeaderPausedAgainAndAgain(t *testing.T) {
+	t.Parallel()
 	loseLeaders(t, loss{"leader paused", (*Node).Pause, (*Node).Continue}, numberFrom(t, pausesVariable, 1))
 }
 

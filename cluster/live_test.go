@@ -17,15 +17,43 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
+// arrivals records the positions of the events that a reader has received.
+type arrivals struct {
+	// mu guards ids.
+	mu  sync.Mutex
+	ids []uint64
+}
+
+func (a *arrivals) add(position uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.ids = append(a.ids, position)
+}
+
+func (a *arrivals) count() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.ids)
+}
+
+// await waits until count events have arrived.
+func (a *arrivals) await(ctx context.Context, c *Cluster, count int) error {
+	return c.Await(ctx, "events at a reader", func(context.Context) error {
+		if n := a.count(); n < count {
+			return fmt.Errorf("it has %d of %d", n, count)
+		}
+		return nil
+	})
+}
+
 // eventSource reads live streams like a browser. It remembers the last id it received, and sends it
 // when it reconnects.
 type eventSource struct {
 	query  string
 	lastID string
 
-	// mu guards the fields below. ids has the ids of the events received.
-	mu  sync.Mutex
-	ids []uint64
+	// The mutex of arrivals also guards the fields below.
+	arrivals
 	// node serves the stream, or is nil if there is none. leave ends the stream. moves counts the
 	// streams so far.
 	node  *Node
@@ -92,30 +120,15 @@ func (s *eventSource) readLines(lines *bufio.Reader, live func()) error {
 				live()
 			}
 			if name == "" && data != "" {
-				if err := s.received(id); err != nil {
+				position, err := strconv.ParseUint(id, 10, 64)
+				if err != nil {
 					return err
 				}
+				s.add(position)
 			}
 			name, data = "", ""
 		}
 	}
-}
-
-func (s *eventSource) received(id string) error {
-	n, err := strconv.ParseUint(id, 10, 64)
-	if err != nil {
-		return err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.ids = append(s.ids, n)
-	return nil
-}
-
-func (s *eventSource) count() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.ids)
 }
 
 // follow reads from the current leader until ctx ends.
@@ -157,19 +170,10 @@ func (s *eventSource) moveTo(n *Node) error {
 	return fmt.Errorf("one is not at %s", n)
 }
 
-// await waits until count events have arrived.
-func (s *eventSource) await(ctx context.Context, c *Cluster, count int) error {
-	return c.Await(ctx, "events at a reader", func(context.Context) error {
-		if n := s.count(); n < count {
-			return fmt.Errorf("it has %d of %d", n, count)
-		}
-		return nil
-	})
-}
-
 // TestAsManyLiveReadersAsThereMayBe opens 1,024 live streams at one node. The node must refuse one
 // more, and clients must still be able to publish and read there.
 func TestAsManyLiveReadersAsThereMayBe(t *testing.T) {
+	t.Parallel()
 	const readers = 1024
 	c := processes(t)
 	n := c.Nodes()[1]

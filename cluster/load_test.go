@@ -153,30 +153,6 @@ func TestLeaderKilledInMidLoad(t *testing.T) {
 	c := processes(t)
 	// The requests are small and slow enough that the leader is killed while the load is running.
 	tr := newTrial(t, c, func(cfg *loadgen.Config) { cfg.Batch, cfg.Concurrency, cfg.Rate = 20, 32, 5000 })
-	report, s := tr.killLeader(t)
-
-	require.NoError(t, c.Kill())
-	require.Empty(t, c.Alive())
-	require.NoError(t, c.Start(t.Context()))
-	after := tr.verify(t, report)
-	require.Equal(t,
-		[]any{s.Received, s.Unique, s.Duplicates, s.Conflicts, s.Topics, s.Digest},
-		[]any{after.Received, after.Unique, after.Duplicates, after.Conflicts, after.Topics, after.Digest},
-		"kill -9 of all nodes loses nothing and counts nothing twice")
-}
-
-// 256 goroutines share a client, which joins their events into batches, while the leader is killed.
-// Each goroutine must get the receipt for its own event, and each event must be stored once.
-func TestCallersSurviveTheirLeader(t *testing.T) {
-	tr := newTrial(t, processes(t), func(cfg *loadgen.Config) { cfg.Batch, cfg.Concurrency, cfg.Rate = 1, 256, 5000 })
-	tr.killLeader(t)
-}
-
-// killLeader runs the load, kills the leader in the middle of it, restarts that node, and verifies
-// the log.
-func (tr *trial) killLeader(t *testing.T) (loadgen.Report, oncelog.Stats) {
-	t.Helper()
-	c := tr.cluster
 	report := tr.run(t, func(ctx context.Context) {
 		old, err := c.Leader(ctx)
 		require.NoError(t, err)
@@ -194,5 +170,13 @@ func (tr *trial) killLeader(t *testing.T) (loadgen.Report, oncelog.Stats) {
 	s := tr.verify(t, report)
 	require.Equal(t, uint64(14_000), s.Unique)
 	require.GreaterOrEqual(t, s.Received, uint64(20_000))
-	return report, s
+
+	require.NoError(t, c.Kill())
+	require.Empty(t, c.Alive())
+	require.NoError(t, c.Start(t.Context()))
+	after := tr.verify(t, report)
+	require.Equal(t,
+		[]any{s.Received, s.Unique, s.Duplicates, s.Conflicts, s.Topics, s.Digest},
+		[]any{after.Received, after.Unique, after.Duplicates, after.Conflicts, after.Topics, after.Digest},
+		"kill -9 of all nodes loses nothing and counts nothing twice")
 }

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // Variables for the processes that tests start.
@@ -34,6 +35,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "serve" {
 		os.Exit(beNode(os.Args[2:]))
 	}
+	testenv.SetParallel(6)
 	// memberlist's last exchange may run for one timeout after Shutdown.
 	goleak.VerifyTestMain(nodetest.Main{M: m},
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).triggerFunc"),

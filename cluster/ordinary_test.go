@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -157,10 +159,10 @@ for name in range(int(sys.argv[1])):
     threading.Thread(target=use, args=[name]).start()
 `
 
-// rollUnderOrdinaryClients restarts all nodes, one after another, while clients of each kind use
-// them. No client may see an error.
-func rollUnderOrdinaryClients(t *testing.T, clients, rolls int) {
-	t.Helper()
+// Restarts all nodes twice, one after another, while clients of each kind use them. No client may
+// see an error.
+func TestOrdinaryClientsNoticeNoRestart(t *testing.T) {
+	const clients, rolls = 50, 2
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux refuses new connections without resetting the queue")
 	}
@@ -207,5 +209,3 @@ func rollUnderOrdinaryClients(t *testing.T, clients, rolls int) {
 		require.Empty(t, o.failures, kind)
 	}
 }
-
-func TestOrdinaryClientsNoticeNoRestart(t *testing.T) { rollUnderOrdinaryClients(t, 10, 1) }

@@ -41,6 +41,7 @@ const countEvent = `WITH recorded AS (INSERT INTO oncelog_effects VALUES ($1, $2
 // event must have its effect once afterwards, and none may be dead-lettered. This applies to a Go
 // program, a command, and a webhook receiver.
 func TestWorkersOutliveAnOutage(t *testing.T) {
+	t.Parallel()
 	outage, events := 20*time.Second, 200
 	if text := os.Getenv(outageVariable); text != "" {
 		var err error

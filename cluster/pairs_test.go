@@ -18,6 +18,7 @@ const healTime = 30 * time.Second
 // Cuts off each pair of nodes from each other, in both directions and in one, while the third node
 // reaches both. The nodes that the leader reaches must always accept events.
 func TestEachPairCutOff(t *testing.T) {
+	t.Parallel()
 	ch := newChaos(t, chaosSeed(t))
 	links, err := ch.cluster.Links(t.Context())
 	require.NoError(t, err)

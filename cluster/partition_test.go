@@ -31,6 +31,7 @@ func linked(t *testing.T) (*Cluster, *Links) {
 
 // Cuts off the leader from both followers, in both directions or in one.
 func TestLeaderCutOff(t *testing.T) {
+	t.Parallel()
 	c, links := linked(t)
 	for name, fault := range map[string]func(*Links, *Node){
 		"both ways":    (*Links).Isolate,
@@ -175,6 +176,7 @@ func (l *cutOff) requireAckAfterAll(t *testing.T) {
 // The leader's replies to forwarded batches are lost after it has applied the batches. The
 // followers then resend them. No event may be lost or counted twice.
 func TestRepliesLostAfterTheCommit(t *testing.T) {
+	t.Parallel()
 	c, links := linked(t)
 	tr := newTrialOnce(t, c, c.nodes, func(cfg *loadgen.Config) {
 		steady(cfg)

@@ -11,19 +11,24 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
 )
 
 // A leader is paused, and the others elect a new one. Reads that were sent to the paused leader
 // wait in its sockets until it resumes. It then still believes that it's the leader, but none of
 // its responses may be stale.
 func TestReadsOfAPausedLeaderAreNotFromThePast(t *testing.T) {
+	t.Parallel()
 	c := processes(t)
 	for round := range 2 {
 		old, err := c.Leader(t.Context())
 		require.NoError(t, err)
 		require.NoError(t, old.Pause())
+		require.False(t, old.Alive())
 		next, err := c.Leader(t.Context())
 		require.NoError(t, err)
+		require.NotEqual(t, old.Name(), next.Name())
 		_, err = next.Client().Publish(t.Context(), anEvent("meanwhile", time.Now().String()))
 		require.NoError(t, err)
 		// Every later response must include what is acknowledged now.
@@ -38,7 +43,10 @@ func TestReadsOfAPausedLeaderAreNotFromThePast(t *testing.T) {
 		}
 		sent.Wait()
 		require.NoError(t, old.Continue())
+		positions, err := positionsOf(old.Client().Events(t.Context(), oncelog.Query{}, oncelog.Linearizable))
 		reading.Wait()
+		require.NoError(t, err)
+		require.Len(t, positions, want, "its first list has what it has missed")
 		answered := 0
 		for _, unique := range answers {
 			if unique < 0 {
@@ -50,6 +58,9 @@ func TestReadsOfAPausedLeaderAreNotFromThePast(t *testing.T) {
 		require.Positive(t, answered, "the old leader answers")
 		require.NoError(t, c.WaitReady(t.Context()))
 	}
+	require.NoError(t, c.Check(t.Context()))
+	require.NoError(t, c.nodes[0].Pause())
+	require.NoError(t, c.nodes[0].Stop(t.Context()), "a paused node can be stopped in order")
 }
 
 // uniqueAt requests the number of unique events from a node over a new connection, and calls

@@ -15,32 +15,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 )
-
-func TestPausedLeaderIsReplacedAndFollows(t *testing.T) {
-	t.Parallel()
-	c := processes(t)
-	old, err := c.Leader(t.Context())
-	require.NoError(t, err)
-	require.NoError(t, old.Pause())
-	require.False(t, old.Alive())
-	next, err := c.Leader(t.Context())
-	require.NoError(t, err)
-	require.NotEqual(t, old.Name(), next.Name())
-	_, err = next.Client().Publish(t.Context(), anEvent("meanwhile", "one"))
-	require.NoError(t, err)
-	require.NoError(t, old.Continue())
-	for r, err := range old.Client().Events(t.Context(), oncelog.Query{}, oncelog.Linearizable) {
-		require.NoError(t, err)
-		require.Equal(t, "meanwhile", r.Topic, "its first answer knows what it has missed")
-	}
-	require.NoError(t, c.WaitReady(t.Context()))
-	require.NoError(t, c.Check(t.Context()))
-	require.NoError(t, old.Pause(), "a paused node can be stopped in order")
-	require.NoError(t, old.Stop(t.Context()))
-}
 
 func TestEndOfANodeIsTold(t *testing.T) {
 	t.Parallel()

@@ -1,7 +1,10 @@
+//go:build long
+
 package cluster
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -96,11 +99,14 @@ func TestPublishersInOtherLanguages(t *testing.T) {
 			installed++
 			cmd.Stdout, cmd.Stderr = &said, &said
 			require.NoError(t, cmd.Start())
-			require.Eventually(t, func() bool { return len(stored(program)) > 0 }, time.Minute, time.Millisecond)
+			waiting, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			for _, err := range log.Follow(waiting, oncelog.Query{Topics: []string{program}, Limit: 1}) {
+				require.NoError(t, err)
+			}
 			leader, err := c.Leader(t.Context())
 			require.NoError(t, err)
 			require.NoError(t, leader.Kill())
-			t.Logf("%d events were stored when the leader was killed", len(stored(program)))
 			require.NoError(t, cmd.Wait(), "%s", &said)
 			require.NoError(t, leader.Start())
 			require.NoError(t, c.WaitReady(t.Context()))

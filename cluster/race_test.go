@@ -131,6 +131,7 @@ func requireAllOnce(t *testing.T, c *Cluster, raced []racing) {
 
 // Sends each event to all three nodes at the same time, while the leader changes.
 func TestOneIDAtThreeNodesThroughALeaderChange(t *testing.T) {
+	t.Parallel()
 	c, links := linked(t)
 	var moved time.Time
 	raced := raceThrough(t, c, "transfer", func(reach func(int64)) {

@@ -17,6 +17,7 @@ const rollsVariable = "ONCELOG_ROLLS"
 // Restarts all nodes one after another under load. Clients that know all nodes and retry must not
 // see an error.
 func TestRollingRestart(t *testing.T) {
+	t.Parallel()
 	c := profiled(t)
 	rolls, report := numberFrom(t, rollsVariable, 1), newFailovers("node restarted in order")
 	for roll := range rolls {
@@ -54,6 +55,7 @@ func rollUnderLoad(t *testing.T, c *Cluster) (runs []failover) {
 // A node loses all its data, and a new node starts under the same name. Clients of the other nodes
 // must not see an error, and there must be three voters again.
 func TestNodeGoneForGoodIsReplaced(t *testing.T) {
+	t.Parallel()
 	c := processes(t)
 	gone, err := c.Leader(t.Context())
 	require.NoError(t, err)
@@ -77,8 +79,4 @@ func TestNodeGoneForGoodIsReplaced(t *testing.T) {
 	require.Empty(t, report.Errors, "clients of the survivors see no error")
 	tr.verify(t, report)
 	requireOneCluster(t, c)
-}
-
-func TestManyOrdinaryClientsNoticeNoRestart(t *testing.T) {
-	rollUnderOrdinaryClients(t, 50, 2)
 }

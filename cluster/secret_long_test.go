@@ -37,6 +37,7 @@ func (tr *trial) restartAll(ctx context.Context, t *testing.T, config security.C
 // A running cluster gets a secret through two rolling restarts. Clients that know all nodes must
 // not see an error, whether they connected before the first restart or after it.
 func TestARunningClusterGetsASecret(t *testing.T) {
+	t.Parallel()
 	c := processes(t)
 	secret := security.Config{SecretFile: newSecretFile(t)}
 	for _, insecure := range []bool{true, false} {
@@ -55,6 +56,7 @@ func TestARunningClusterGetsASecret(t *testing.T) {
 
 // A running cluster changes its secret without a restart. Nothing may be lost.
 func TestARunningClusterChangesItsSecret(t *testing.T) {
+	t.Parallel()
 	c := securedProcesses(t)
 	file := c.nodes[0].spec.Security.SecretFile
 	next := func(ctx context.Context) {

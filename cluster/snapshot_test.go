@@ -36,6 +36,7 @@ func awaitSnapshots(ctx context.Context, t *testing.T, c *Cluster, n *Node, more
 // only when they are so far behind that they need another node's snapshot. Then the test publishes
 // all events again.
 func TestKilledRightAfterSnapshots(t *testing.T) {
+	t.Parallel()
 	c, err := StartProcesses(t.Context(), ownProgram(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
 	closeLater(t, c)

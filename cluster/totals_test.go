@@ -135,6 +135,7 @@ func totalsOfPostgreSQL(t *testing.T, database string, events []oncelog.Event) [
 // During a rolling upgrade, a node of the earlier version never returns unfiltered events, and the
 // client finds a node that can respond.
 func TestFiltersAndTotalsNextToAnEarlierVersion(t *testing.T) {
+	t.Parallel()
 	c, err := NewProcesses(beforeFences.build(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
 	closeLater(t, c)
@@ -168,14 +169,4 @@ func TestFiltersAndTotalsNextToAnEarlierVersion(t *testing.T) {
 			require.Equal(t, []uint64{2}, positions)
 		}
 	}
-}
-
-func positionsOf(events iter.Seq2[oncelog.Record, error]) (positions []uint64, _ error) {
-	for r, err := range events {
-		if err != nil {
-			return positions, err
-		}
-		positions = append(positions, r.ID)
-	}
-	return positions, nil
 }

@@ -34,6 +34,7 @@ import (
 // If only the downgrade fails, the earlier version can't read what this version writes.
 // docs/formats.md allows that if CHANGELOG.md mentions it.
 func TestRollingUpgrade(t *testing.T) {
+	t.Parallel()
 	this := nodetest.Program(t)
 	for name, earlier := range map[string]release{
 		"the first release": firstRelease, "the version before fences": beforeFences, "the last release": beforeMeters,
@@ -122,6 +123,7 @@ func versionOf(t *testing.T, program string) string {
 // Consumers, claims and dead letters must survive a rolling upgrade, and workers of the earlier
 // version must keep working. Only consumers that are created afterwards retry without a limit.
 func TestRollingUpgradeWithConsumers(t *testing.T) {
+	t.Parallel()
 	earlier, this := beforeRetries.build(t), nodetest.Program(t)
 	c, err := StartProcesses(t.Context(), earlier, Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
@@ -248,6 +250,7 @@ func (n *Node) recordedKinds(t *testing.T) raftfsm.Kinds {
 // One member goes back to a version that knows consumers, but would stop at one without a limit of
 // attempts. The cluster refuses such a consumer until that member is upgraded again.
 func TestACommandThatAMemberDoesNotKnowIsRefused(t *testing.T) {
+	t.Parallel()
 	earlier, ctx := beforeRetries.build(t), t.Context()
 	c := processes(t)
 	older, upgraded := c.nodes[2], c.nodes[:2]

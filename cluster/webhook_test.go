@@ -15,9 +15,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sync/errgroup"
-
-	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 )
 
 const webhookSecret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
@@ -53,57 +50,6 @@ func macOf(key, text string) []byte {
 	h := hmac.New(sha256.New, []byte(key))
 	h.Write([]byte(text))
 	return h.Sum(nil)
-}
-
-// Each webhook of three senders is delivered to each of three nodes, with retries until it
-// succeeds, while the leader is killed. Each webhook must become one event.
-func TestWebhooksSentAgainThroughALeadersDeath(t *testing.T) {
-	t.Parallel()
-	const count = 40
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	c, err := StartProcesses(ctx, nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir(), Config: inboxes(t)})
-	require.NoError(t, err)
-	closeLater(t, c)
-
-	var sending errgroup.Group
-	halfWay := make(chan struct{}, len(c.Nodes()))
-	for _, n := range c.Nodes() {
-		sending.Go(func() error {
-			for i := range count {
-				if i == count/2 {
-					halfWay <- struct{}{}
-				}
-				for sender, webhook := range webhookSenders {
-					if err := deliver(ctx, n.URL()+"/inbox/"+sender, func() (http.Header, string) { return webhook(i) }); err != nil {
-						return err
-					}
-				}
-			}
-			return nil
-		})
-	}
-	select {
-	case <-halfWay:
-	case <-ctx.Done():
-		require.NoError(t, ctx.Err())
-	}
-	leader, err := c.Leader(ctx)
-	require.NoError(t, err)
-	require.NoError(t, leader.Kill())
-	_, err = c.Leader(ctx)
-	require.NoError(t, err)
-	require.NoError(t, leader.Start())
-	require.NoError(t, sending.Wait())
-
-	require.NoError(t, c.Check(ctx))
-	contents, err := c.Contents(ctx)
-	require.NoError(t, err)
-	events := make(map[string]int)
-	for _, e := range contents[0].Entries {
-		events[e.Topic]++
-	}
-	require.Equal(t, map[string]int{"hooks.push": count, "hooks.invoice.paid": count, "hooks.contact.created": count}, events)
 }
 
 // inboxes returns the path of a configuration file with an inbox for each sender.

@@ -19,9 +19,11 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 func TestMain(m *testing.M) {
+	testenv.SetParallel(8)
 	// memberlist doesn't wait for its periodic tasks when it stops.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).triggerFunc"))
 }

@@ -100,9 +100,12 @@ func (l *link) forwardStreams() {
 // forwardStream forwards one exchange, which ends with the reply.
 func (l *link) forwardStream(conn net.Conn) {
 	defer func() { _ = conn.Close() }()
+	if l.cut.Load() {
+		return
+	}
 	var dialer net.Dialer
 	node, err := dialer.Dial("tcp", l.target)
-	if err != nil || l.cut.Load() {
+	if err != nil {
 		return
 	}
 	defer func() { _ = node.Close() }()

@@ -22,9 +22,13 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testenv.SetParallel(8)
+	goleak.VerifyTestMain(m)
+}
 
 // fakeLog is a log in memory. A test can replace its results.
 type fakeLog struct {

@@ -37,8 +37,8 @@ func TestGoInstall(t *testing.T) {
 
 	// Go has already downloaded the program's dependencies to build this test.
 	programs, downloaded := t.TempDir(), filepath.Join(c.run("go", "env", "GOMODCACHE"), "cache/download")
-	c.env = append(c.env, "GOBIN="+programs, "GOMODCACHE="+t.TempDir(), "GOFLAGS=-modcacherw -trimpath", "GOSUMDB=off", "CGO_ENABLED=0",
-		"GOPROXY=file://"+proxy+",file://"+downloaded)
+	c.env = append(c.env, "GOBIN="+programs, "GOMODCACHE="+t.TempDir(), goFlags("-modcacherw -trimpath"),
+		"GOSUMDB=off", "CGO_ENABLED=0", "GOPROXY=file://"+proxy+",file://"+downloaded)
 	c.dir = programs
 	c.run("go", "install", module+"/cmd/oncelog@"+version)
 	require.Regexp(t, `^oncelog +`+quote(version[1:])+"\nrevision +"+commit+" of 2027-01-02T03:04:05Z\n", c.run("./oncelog", "version"))

@@ -21,7 +21,7 @@ func TestRelease(t *testing.T) {
 
 	second := first.clone("../another/place")
 	second.run("git", "tag", "v0.0.9")
-	second.env = append(second.env, "TZ=Asia/Tokyo", "GOAMD64=v3", "GOFLAGS=-buildvcs=true")
+	second.env = append(second.env, "TZ=Asia/Tokyo", "GOAMD64=v3", goFlags("-buildvcs=true"))
 	require.Equal(t, sums, second.release())
 
 	version, commit := first.run("cluster/deploy/release", "version"), first.run("git", "rev-parse", "HEAD")
@@ -52,6 +52,10 @@ func testDebianPackage(t *testing.T, older, newer string) {
 	}
 	require.NoError(t, err, "%s", out)
 }
+
+// goFlags returns the variable GOFLAGS with more flags. It keeps those of the environment, because
+// Go has already compiled the packages with them.
+func goFlags(more string) string { return "GOFLAGS=" + os.Getenv("GOFLAGS") + " " + more }
 
 func quote(s string) string { return strings.NewReplacer(".", `\.`, "+", `\+`).Replace(s) }
 

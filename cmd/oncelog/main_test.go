@@ -13,6 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // programVariable makes the test binary run the program. It's set for all processes that tests
@@ -37,6 +39,7 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv(programVariable, "1"); err != nil {
 		panic(err)
 	}
+	testenv.SetParallel(8)
 	// memberlist's last exchange may run for one timeout after Shutdown. bolt leaves a goroutine
 	// behind when it panics on a damaged file.
 	goleak.VerifyTestMain(m,

@@ -15,11 +15,15 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/oncelog/oncelog/node/raftlog"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/node/testlog"
 	"github.com/oncelog/oncelog/node/transport"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testenv.SetParallel(8)
+	goleak.VerifyTestMain(m)
+}
 
 // newTestTransport returns the transport of a follower with this log. The test takes the place of
 // Raft and receives from requests, which has space for one request.

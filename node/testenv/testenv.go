@@ -7,6 +7,8 @@ package testenv
 
 import (
 	"flag"
+	"runtime"
+	"strconv"
 	"testing"
 
 	"github.com/oncelog/oncelog/raftfsm/invariant"
@@ -19,6 +21,15 @@ func Slow(t *testing.T) {
 	t.Helper()
 	if testing.Short() || invariant.Enabled { // true in builds with the race detector
 		t.Skip(`slow: "make test" runs it`)
+	}
+}
+
+// SetParallel lets n tests of a package run at the same time, unless the flag -parallel says
+// otherwise. Go's default is one test per core, which leaves the cores idle if the tests mostly wait
+// for nodes. Call it from TestMain.
+func SetParallel(n int) {
+	if err := flag.Set("test.parallel", strconv.Itoa(max(n, runtime.GOMAXPROCS(0)))); err != nil {
+		panic(err)
 	}
 }
 

@@ -57,10 +57,17 @@ compose: build ## three nodes in containers, on ports 8080 to 8082, and a publis
 compose-down: ## stop the containers; their data stays for the next "make compose"
 	@cluster/deploy/containers compose down
 
-# The tests mostly wait for nodes, so more of them run at once than there are cores. The linter vets the code.
+# The linter vets the code. With the profile in cmd/oncelog, Go would compile every package again.
+GO_TEST := go test -vet=off -pgo=off
+
+.PHONY: test-short
+test-short: ## the quick tests: those that start no nodes and compute little
+	$(GO_TEST) -short -p 4 ./...
+
+# Tests of nodes mostly wait, so more packages run at once than there are cores, the slowest first.
 .PHONY: test
-test: ## the tests, except the long ones
-	go test -vet=off -pgo=off -count=1 -parallel 8 -timeout 20m ./...
+test: ## the quick and the slow tests
+	$(GO_TEST) -count=1 -p 4 -timeout 20m ./cluster ./node ./cmd/oncelog ./...
 
 # The tag adds the long tests to the others, so -run names the tests of the files that need it.
 .PHONY: test-long
@@ -68,35 +75,36 @@ test-long: IGNORED = $(shell go list -f '{{range .IgnoredGoFiles}}{{$$.Dir}}/{{.
 test-long: FILES = $(shell grep -l '^//go:build long' $(IGNORED))
 test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6- | paste -sd'|' -)
 test-long: ## the long tests
-	@go test -tags long -vet=off -pgo=off -count=1 -timeout 40m -run '^($(NAMES))$$' $(sort $(dir $(FILES)))
+	@$(GO_TEST) -tags long -count=1 -parallel 4 -timeout 40m -run '^($(NAMES))$$' $(sort $(dir $(FILES)))
 
 # The nodes of package cluster are separate programs, which the detector doesn't see.
+RACE = -race -tags long $$(go list ./... | grep -v /cluster)
+
 .PHONY: race
 race: ## the tests of what runs in one process, with the race detector; it needs a C compiler
-	CGO_ENABLED=1 GORACE=suppressions=$(CURDIR)/.ci/race-suppressions go test -race -vet=off -pgo=off -count=1 -parallel 4 -timeout 40m $$(go list ./... | grep -v /cluster)
+	CGO_ENABLED=1 GORACE=suppressions=$(CURDIR)/.ci/race-suppressions \
+		$(GO_TEST) -count=1 -parallel 4 -timeout 40m $(RACE)
 
 # Only compiles, so that "make race" can start sooner.
 .PHONY: race-build
 race-build:
-	CGO_ENABLED=1 go list -race -pgo=off -test -deps -export $$(go list ./... | grep -v /cluster) >/dev/null
-
-.PHONY: test-short
-test-short: ## the quick tests: those that start no whole nodes
-	go test -short -pgo=off ./...
+	CGO_ENABLED=1 go list -pgo=off -test -deps -export $(RACE) >/dev/null
 
 # An empty program shows whether this machine runs 32-bit code, before Go compiles the whole state machine.
+# Without optimizations, it compiles sooner.
 .PHONY: test-32
+test-32: QUICKLY = -gcflags='all=-N -l -dwarf=false'
 test-32: ## the decoders of lengths where an int has 32 bits; on amd64
 	@dir=$$(mktemp -d); trap 'rm -r $$dir' EXIT; echo 'package main; func main() {}' >$$dir/empty.go; \
-	if [[ $$(GOARCH=386 go run $$dir/empty.go 2>&1) == *"exec format error"* ]]; then \
+	if [[ $$(GOARCH=386 go run $(QUICKLY) $$dir/empty.go 2>&1) == *"exec format error"* ]]; then \
 		echo "This machine can't run 32-bit programs, so the test is skipped."; \
 	else \
-		GOARCH=386 go test -vet=off -pgo=off -count=1 -run '^TestLengthsThatAreNegativeAsAnInt$$' ./raftfsm; \
+		GOARCH=386 $(GO_TEST) $(QUICKLY) -count=1 -run '^TestLengthsThatAreNegativeAsAnInt$$' ./raftfsm; \
 	fi
 
 .PHONY: model
 model: ## the state machine against a model of it, CASES random logs (1000)
-	go test -vet=off -run TestReplicasAgreeWithTheModelAndEachOther ./raftfsm -rapid.checks=$(CASES)
+	$(GO_TEST) -run TestReplicasAgreeWithTheModelAndEachOther ./raftfsm -rapid.checks=$(CASES)
 
 .PHONY: fixture
 fixture: ## a data directory of format FORMAT (1) for the tests of later versions; only before a release has it
@@ -108,12 +116,12 @@ chaos: ## the nemesis: faults by chance under load, MINUTES long (5), again with
 
 .PHONY: faults
 faults: ## the tests of nodes and their parts, COUNT times each (20); some with ONLY=Clock
-	go test -tags long -vet=off -pgo=off -count=$(COUNT) -timeout 0 -run '$(ONLY)' ./cluster ./gossip ./node/... ./raftfsm/...
+	$(GO_TEST) -tags long -count=$(COUNT) -timeout 0 -run '$(ONLY)' ./cluster ./gossip ./node/... ./raftfsm/...
 
 .PHONY: failover
 failover: ## what a lost leader costs: KILLS (30), PAUSES (5), ROLLS (5), PROFILE (default); tables, and JSON in REPORT (bin/failover)
 	ONCELOG_KILLS=$(KILLS) ONCELOG_PAUSES=$(PAUSES) ONCELOG_ROLLS=$(ROLLS) ONCELOG_RAFT_PROFILE=$(PROFILE) ONCELOG_REPORT=$(abspath $(REPORT)) \
-		go test -tags long ./cluster -run '^(TestLeaderKilledAgainAndAgain|TestLeaderPausedAgainAndAgain|TestRollingRestart)$$' -count=1 -v -timeout 0
+		go test -tags long ./cluster -run '^(TestLeaderKilledAgainAndAgain|TestLeaderPausedAgainAndAgain|TestRollingRestart)$$' -parallel 1 -count=1 -v -timeout 0
 
 .PHONY: saturate
 saturate: ## no election in MINUTES (5) of more load than the machine can take, PROFILE (default)
@@ -144,11 +152,12 @@ bench-go: ## the Go benchmarks of every package, BENCHTIME each (1s)
 compare: ## the same load through oncelog and NATS JetStream, in turns; COMPARE="--workload single"
 	cd loadgen/compare && go run . $(COMPARE)
 
-.PHONY: modules-check modules-test modules-lint
+.PHONY: modules-check modules-build modules-test modules-lint
 modules-check: modules-test modules-lint ## the tests and the linter of the modules that the product does not depend on
-modules-test: IN_EACH = go test -vet=off -pgo=off -count=1 ./...
+modules-build: IN_EACH = go list -pgo=off -test -deps -export ./... >/dev/null
+modules-test: IN_EACH = $(GO_TEST) -count=1 ./...
 modules-lint: IN_EACH = go mod tidy -diff && $(GOLANGCI_LINT) run ./...
-modules-test modules-lint:
+modules-build modules-test modules-lint:
 	@set -e; for file in $$(find . -mindepth 2 -name go.mod); do \
 		echo "== $$(dirname $$file)"; \
 		(cd $$(dirname $$file) && $(IN_EACH)); \
@@ -158,6 +167,11 @@ modules-test modules-lint:
 pgo: build ## a new profile for the compiler, from a run of the benchmark
 	rm -rf bin/profiles && $(BIN) bench --only single,batch,read-followers,stale-followers,scan-raw --rounds 1 --profile-dir bin/profiles
 	go tool pprof -proto bin/profiles/*.pprof > cmd/oncelog/default.pgo
+
+# For builds with -pgo=off: compiles one small package with the profile, which shows that Go can read it.
+.PHONY: pgo-check
+pgo-check:
+	go build -pgo=cmd/oncelog/default.pgo unicode/utf8
 
 .PHONY: tidy-check
 tidy-check: ## fail if go.mod or go.sum are not tidy

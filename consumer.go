@@ -300,8 +300,10 @@ func CheckConsumerName(name string) error {
 	allowed := func(r rune) bool {
 		return r >= 'A' && r <= 'Z' || r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r)
 	}
-	if name == "" || len(name) > MaxConsumerName || name == "." || name == ".." || strings.ContainsFunc(name, func(r rune) bool { return !allowed(r) }) {
-		detail := fmt.Sprintf("%q must have 1 to %d letters, digits and characters of ._-, and not be . or ..", name, MaxConsumerName)
+	hasOthers := strings.ContainsFunc(name, func(r rune) bool { return !allowed(r) })
+	if name == "" || len(name) > MaxConsumerName || name == "." || name == ".." || hasOthers {
+		detail := fmt.Sprintf("%q must have 1 to %d letters, digits and characters of ._-, and not be . or ..",
+			name, MaxConsumerName)
 		return &ValidationError{Fields: []FieldError{{Detail: detail}}, What: "consumer name"}
 	}
 	return nil
@@ -310,16 +312,19 @@ func CheckConsumerName(name string) error {
 // Validate returns a [*ValidationError] that lists the errors of all fields, or nil.
 func (s *ConsumerSettings) Validate() error {
 	var f faults
-	f.check(s.Topics == nil || len(s.Topics) > 0 && len(s.Topics) <= MaxConsumerTopics, "/topics", "must have 1 to %d topics; leave it out for all", MaxConsumerTopics)
+	f.check(s.Topics == nil || len(s.Topics) > 0 && len(s.Topics) <= MaxConsumerTopics, "/topics",
+		"must have 1 to %d topics; leave it out for all", MaxConsumerTopics)
 	for i, topic := range s.Topics[:min(len(s.Topics), MaxConsumerTopics)] {
 		f.add(fmt.Sprintf("/topics/%d", i), nameFault(topic))
 	}
 	if s.Source != "" {
 		f.add("/source", nameFault(s.Source))
 	}
-	f.check(s.Key == "" || isConsumerKey(s.Key), "/key", `must be event_id, source, topic, or a JSON pointer such as /payload/customer_id`)
+	f.check(s.Key == "" || isConsumerKey(s.Key), "/key",
+		`must be event_id, source, topic, or a JSON pointer such as /payload/customer_id`)
 	f.check(s.Lanes >= 0 && s.Lanes <= MaxLanes, "/lanes", "must be 1 to %d", MaxLanes)
-	f.check(s.Lease >= 0 && s.Lease <= MaxLease && s.Lease%time.Second == 0, "/lease_seconds", "must be 1 to %d", int(MaxLease.Seconds()))
+	f.check(s.Lease >= 0 && s.Lease <= MaxLease && s.Lease%time.Second == 0, "/lease_seconds",
+		"must be 1 to %d", int(MaxLease.Seconds()))
 	f.check(s.MaxAttempts >= 0 && s.MaxAttempts <= MaxAttempts || s.MaxAttempts == NoLimit,
 		"/max_attempts", "must be 1 to %d, or 0 for no limit", MaxAttempts)
 	return f.err("consumer")

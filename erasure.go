@@ -49,7 +49,8 @@ func (e *Erasure) Validate() error {
 			break
 		}
 	}
-	f.check(len(e.Reason) <= MaxErasureReasonBytes, "/reason", "is %d bytes long; at most %d are allowed", len(e.Reason), MaxErasureReasonBytes)
+	f.check(len(e.Reason) <= MaxErasureReasonBytes, "/reason", "is %d bytes long; at most %d are allowed",
+		len(e.Reason), MaxErasureReasonBytes)
 	f.check(utf8.ValidString(e.Reason), "/reason", "is not valid UTF-8")
 	return f.err("erasure")
 }

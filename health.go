@@ -62,7 +62,8 @@ func HealthOf(f *Frame) Health {
 	}
 	if f.Cluster.RestingRules > 0 && h.Tone != Bad {
 		h.Tone = Care
-		h.Advice += fmt.Sprintf(` This log was restored from a backup, and nothing is removed by its %s until you run "oncelog retention confirm".`,
+		h.Advice += fmt.Sprintf(` This log was restored from a backup, `+
+			`and nothing is removed by its %s until you run "oncelog retention confirm".`,
 			count(f.Cluster.RestingRules, "retention rule"))
 	}
 	h.Advice += endings(f)
@@ -104,17 +105,22 @@ func healthOfDisks(f *Frame) Health {
 	case len(full) == 0 || h.Tone == Bad:
 	case len(roomy) == 0:
 		return Health{
-			Bad, fmt.Sprintf("%s, %s leads, the disks are nearly full, nothing can be stored.", nodesThatRun(f), c.Leader),
-			sentences(`What is stored is safe and can be read. Make room: "oncelog retention" removes old events.`, adviceForSilent(f, silent)),
+			Bad,
+			fmt.Sprintf("%s, %s leads, the disks are nearly full, nothing can be stored.", nodesThatRun(f), c.Leader),
+			sentences(`What is stored is safe and can be read. Make room: "oncelog retention" removes old events.`,
+				adviceForSilent(f, silent)),
 		}
 	case len(silent) > 0 && c.FailureTolerance == 0:
 		// A node stops when its disk is full, and the cluster needs every node that is still
 		// running.
 		h.Tone = Care
-		h.Advice = sentences(h.Advice, fmt.Sprintf("The disk of %s is nearly full. Free some space there: if it fills up, writes stop.", names(full, " and ")))
+		advice := fmt.Sprintf("The disk of %s is nearly full. Free some space there: if it fills up, writes stop.",
+			names(full, " and "))
+		h.Advice = sentences(h.Advice, advice)
 	default:
 		h.Tone = Care
-		h.Advice = fmt.Sprintf("No events are accepted by %s: the disk is nearly full. Free some space there. %s", names(full, " and "), h.Advice)
+		h.Advice = fmt.Sprintf("No events are accepted by %s: the disk is nearly full. Free some space there. %s",
+			names(full, " and "), h.Advice)
 	}
 	return h
 }
@@ -129,7 +135,8 @@ func nodesThatRun(f *Frame) string {
 func healthOfVoters(f *Frame, takers int) Health {
 	c := &f.Cluster
 	silent := f.silent()
-	behind, _ := partition(c.Nodes, func(m Member) bool { return m.Role != Nonvoter && !m.SeenAt.Before(f.At) && !m.Level })
+	isBehind := func(m Member) bool { return m.Role != Nonvoter && !m.SeenAt.Before(f.At) && !m.Level }
+	behind, _ := partition(c.Nodes, isBehind)
 	nodes := nodesThatRun(f)
 	switch {
 	case c.Voters == 0:
@@ -152,7 +159,10 @@ func healthOfVoters(f *Frame, takers int) Health {
 		return Health{tone, nodes + survives, adviceForSilent(f, silent)}
 	case len(behind) > 0:
 		tone, _ := survival(tolerance, "failure")
-		return Health{tone, nodes + names(behind, " and ") + plural(behind, " is", " are") + " catching up.", lagOf(behind) + " to go."}
+		return Health{
+			tone, nodes + names(behind, " and ") + plural(behind, " is", " are") + " catching up.",
+			lagOf(behind) + " to go.",
+		}
 	}
 	tone, survives := survival(tolerance, "failure")
 	if c.Voters == 2 {
@@ -175,7 +185,8 @@ func adviceForNew(f *Frame) string {
 	if len(founded) == 0 {
 		return "It waits for the other nodes. Its output lists them."
 	}
-	return fmt.Sprintf("It waits for the cluster of %s. To see what that cluster needs: oncelog status --targets %s", names(founded, " and "), founded[0].HTTPAddr)
+	return fmt.Sprintf("It waits for the cluster of %s. To see what that cluster needs: oncelog status --targets %s",
+		names(founded, " and "), founded[0].HTTPAddr)
 }
 
 // adviceForFew explains how to add nodes to a cluster of one or two. That's the size of a cluster
@@ -190,7 +201,8 @@ func adviceForFew(f *Frame) string {
 			join = m.GossipAddr
 		}
 	}
-	return fmt.Sprintf("To survive a failure, the cluster needs three nodes. Start %s, each with its own name, an empty directory and --join %s.",
+	return fmt.Sprintf("To survive a failure, the cluster needs three nodes. "+
+		"Start %s, each with its own name, an empty directory and --join %s.",
 		count(3-f.Cluster.Voters, "more node"), join)
 }
 
@@ -209,10 +221,12 @@ func adviceWithoutLeader(f *Frame, silent []Member) string {
 	case missing > len(others) && len(replaced) == 0:
 		return "What is stored is safe."
 	case missing > len(others):
-		return fmt.Sprintf("What is stored is safe. %s %s started with an empty directory: start %s again with the old one. If that is lost, follow docs/backup.md, \"A lost majority\".",
+		return fmt.Sprintf("What is stored is safe. %s %s started with an empty directory: "+
+			"start %s again with the old one. If that is lost, follow docs/backup.md, \"A lost majority\".",
 			names(replaced, " and "), plural(replaced, "was", "were"), plural(replaced, "it", "them"))
 	}
-	return fmt.Sprintf("What is stored is safe. Start %s: %s will do.", names(others, " or "), count(missing, "more node"))
+	return fmt.Sprintf("What is stored is safe. Start %s: %s will do.",
+		names(others, " or "), count(missing, "more node"))
 }
 
 // adviceForSilent explains why nodes are silent or since when, and what to do about it. It leaves
@@ -227,10 +241,12 @@ func adviceForSilent(f *Frame, silent []Member) string {
 		if last.IsZero() {
 			said = "hasn't responded yet"
 		}
-		advice = append(advice, fmt.Sprintf("%s %s. Start %s again with the same directory.", names(silent, " and "), said, plural(silent, "it", "them")))
+		advice = append(advice, fmt.Sprintf("%s %s. Start %s again with the same directory.",
+			names(silent, " and "), said, plural(silent, "it", "them")))
 	}
 	if len(replaced) > 0 {
-		advice = append(advice, fmt.Sprintf("%s %s started with an empty directory, and gets the vote back with a whole copy.", names(replaced, " and "), plural(replaced, "was", "were")))
+		const format = "%s %s started with an empty directory, and gets the vote back with a whole copy."
+		advice = append(advice, fmt.Sprintf(format, names(replaced, " and "), plural(replaced, "was", "were")))
 	}
 	return strings.Join(advice, " ")
 }
@@ -256,7 +272,10 @@ func (f *Frame) secrets() []string {
 // frame uses a secret that the other doesn't accept.
 func (f *Frame) isLockedOut(m Member) bool {
 	own := f.secrets()
-	return len(own) > 0 && len(m.Secrets) > 0 && (!slices.Contains(own, m.Secrets[0]) || !slices.Contains(m.Secrets, own[0]))
+	if len(own) == 0 || len(m.Secrets) == 0 {
+		return false
+	}
+	return !slices.Contains(own, m.Secrets[0]) || !slices.Contains(m.Secrets, own[0])
 }
 
 // adviceForSecrets names the nodes whose secret files differ from the file of the node that made
@@ -269,7 +288,8 @@ func adviceForSecrets(f *Frame) string {
 	if len(own) == 0 || len(differ) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("The secrets of %s differ from those of %s: copy the newest secret file to every node.", names(differ, " and "), f.Node)
+	return fmt.Sprintf("The secrets of %s differ from those of %s: copy the newest secret file to every node.",
+		names(differ, " and "), f.Node)
 }
 
 // clockTolerance is how much clocks may differ. It allows for busy nodes, whose times arrive late.
@@ -315,8 +335,10 @@ func endings(f *Frame) (text string) {
 	}
 	ending, _ := partition(f.Cluster.Nodes, func(m Member) bool { return soon(m.CertificateExpires) })
 	if len(ending) > 0 {
-		first := slices.MinFunc(ending, func(a, b Member) int { return a.CertificateExpires.Compare(b.CertificateExpires) }).CertificateExpires
-		text += fmt.Sprintf(" The API's certificate of %s expires on %s: replace the file.", names(ending, " and "), first.Format(time.DateOnly))
+		byExpiry := func(a, b Member) int { return a.CertificateExpires.Compare(b.CertificateExpires) }
+		first := slices.MinFunc(ending, byExpiry).CertificateExpires
+		text += fmt.Sprintf(" The API's certificate of %s expires on %s: replace the file.",
+			names(ending, " and "), first.Format(time.DateOnly))
 	}
 	return text
 }
@@ -411,7 +433,8 @@ func (h Health) withConsumers(consumers []Consumer) Health {
 
 func adviceForConsumer(c *Consumer) string {
 	if c.Blocked != "" {
-		return fmt.Sprintf(`%s delivers no events, because it has too many dead letters: "oncelog consumers dead %[1]s" lists them.`, c.Name)
+		return fmt.Sprintf(`%s delivers no events, because it has too many dead letters: `+
+			`"oncelog consumers dead %[1]s" lists them.`, c.Name)
 	}
 	waiting := "no other event waits for it"
 	switch {
@@ -422,5 +445,6 @@ func adviceForConsumer(c *Consumer) string {
 	case c.Waiting > 1:
 		waiting = thousands(c.Waiting) + " events are held up"
 	}
-	return fmt.Sprintf(`Event %d has been failing for minutes, and %s: "oncelog consumers show %s" shows why.`, c.Stuck, waiting, c.Name)
+	return fmt.Sprintf(`Event %d has been failing for minutes, and %s: "oncelog consumers show %s" shows why.`,
+		c.Stuck, waiting, c.Name)
 }

@@ -71,7 +71,8 @@ type TopicPatterns []string
 // Match reports whether one of the patterns selects the topic.
 func (p TopicPatterns) Match(topic string) bool {
 	for _, pattern := range p {
-		if beginning, ok := strings.CutSuffix(pattern, "*"); ok && strings.HasPrefix(topic, beginning) || pattern == topic {
+		beginning, ok := strings.CutSuffix(pattern, "*")
+		if ok && strings.HasPrefix(topic, beginning) || pattern == topic {
 			return true
 		}
 	}

@@ -35,12 +35,14 @@ func (r *RetentionRule) Validate() error {
 	if r.Topic != "" {
 		detail := nameFault(r.Topic)
 		if detail == "" && strings.HasSuffix(r.Topic, "*") {
-			detail = "must be the whole name of one topic: a rule does not take the beginning of names with a * behind it"
+			detail = "must be the whole name of one topic: " +
+				"a rule does not take the beginning of names with a * behind it"
 		}
 		f.add("/topic", detail)
 	}
 	f.check(r.MaxAge >= 0 && r.MaxAge%time.Second == 0, "/max_age_seconds", "must be a whole number")
-	f.check(r.MaxAge != 0 || r.MaxEvents != 0 || r.MaxBytes != 0, "", "must have max_age_seconds, max_events or max_bytes")
+	hasLimit := r.MaxAge != 0 || r.MaxEvents != 0 || r.MaxBytes != 0
+	f.check(hasLimit, "", "must have max_age_seconds, max_events or max_bytes")
 	return f.err("retention rule")
 }
 
@@ -68,6 +70,7 @@ func (s *Schema) Validate() error {
 	var f faults
 	f.add("/topic", nameFault(s.Topic))
 	f.check(len(s.Document) > 0, "", "must not be empty")
-	f.check(len(s.Document) <= MaxSchemaBytes, "", "is %d bytes long; at most %d are allowed", len(s.Document), MaxSchemaBytes)
+	f.check(len(s.Document) <= MaxSchemaBytes, "", "is %d bytes long; at most %d are allowed",
+		len(s.Document), MaxSchemaBytes)
 	return f.err("schema")
 }

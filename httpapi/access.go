@@ -67,7 +67,8 @@ func (n need) check(g *access.Grant) error {
 	case !g.May(n.right):
 		return newProblem(http.StatusForbidden, codeForbidden, "%s", g.Refusal(n.right))
 	case n.allTopics && g.Allowed() != nil:
-		return newProblem(http.StatusForbidden, codeForbidden, "the token %q may read some topics, and this tells of all", g.Name)
+		return newProblem(http.StatusForbidden, codeForbidden,
+			"the token %q may read some topics, and this tells of all", g.Name)
 	}
 	return nil
 }
@@ -153,13 +154,15 @@ const (
 )
 
 var (
-	errTLSNeeded    = newProblem(http.StatusBadRequest, codeTLSNeeded, "this port speaks HTTPS: use https://")
-	errNoToken      = newProblem(http.StatusUnauthorized, codeUnauthenticated, `a token is needed: Authorization: Bearer …; "oncelog token create" makes one`)
+	errTLSNeeded = newProblem(http.StatusBadRequest, codeTLSNeeded, "this port speaks HTTPS: use https://")
+	errNoToken   = newProblem(http.StatusUnauthorized, codeUnauthenticated,
+		`a token is needed: Authorization: Bearer …; "oncelog token create" makes one`)
 	errUnknownToken = newProblem(http.StatusUnauthorized, codeUnauthenticated, "%v", access.ErrEnded)
 	// errAdminNeeded is for senders without a token who want to change tokens. Otherwise, a
 	// stranger could create a token before the cluster requires any.
 	errAdminNeeded = newProblem(http.StatusForbidden, codeForbidden,
-		"this needs a token with the right admin, even if requests without a token are accepted; a cluster has tokens if its nodes run with --cluster-secret-file")
+		"this needs a token with the right admin, even if requests without a token are accepted; "+
+			"a cluster has tokens if its nodes run with --cluster-secret-file")
 	// errNotReady replaces the reasons that only clients with a token may see.
 	errNotReady = errors.New("the node is not ready; a request with a token gets the reason")
 )
@@ -239,7 +242,9 @@ func (l grantedLog) Enqueue(ctx context.Context, events []oncelog.Event) error {
 }
 
 // Events implements [Reader].
-func (l grantedLog) Events(ctx context.Context, q oncelog.Query, c oncelog.Consistency) iter.Seq2[oncelog.Record, error] {
+func (l grantedLog) Events(
+	ctx context.Context, q oncelog.Query, c oncelog.Consistency,
+) iter.Seq2[oncelog.Record, error] {
 	limitToGrant(ctx, &q)
 	return l.Log.Events(ctx, q, c)
 }
@@ -289,7 +294,8 @@ func admitted(ctx context.Context, events []oncelog.Event, publish func() error)
 	if ctx.Value(laterPartKey{}) != nil {
 		g.Charge(count)
 	} else if wait := g.Take(count); wait > 0 {
-		e := notNow(http.StatusTooManyRequests, wire.CodeRateLimited, "the token %q is limited to %d events/s on each node", g.Name, g.Rate)
+		e := notNow(http.StatusTooManyRequests, wire.CodeRateLimited,
+			"the token %q is limited to %d events/s on each node", g.Name, g.Rate)
 		return errors.Join(e, &oncelog.QueueFullError{RetryAfter: wait})
 	}
 	err := publish()
@@ -456,7 +462,10 @@ func (l *refusals) add(logger *slog.Logger, r *http.Request, code wire.Code) {
 	if !ok {
 		return
 	}
-	attrs := []slog.Attr{slog.String("from", key.from), slog.String("path", r.URL.Path), slog.String("code", string(code)), slog.String("by", key.by)}
+	attrs := []slog.Attr{
+		slog.String("from", key.from), slog.String("path", r.URL.Path),
+		slog.String("code", string(code)), slog.String("by", key.by),
+	}
 	if more > 0 {
 		attrs = append(attrs, slog.Int("more_before", more))
 	}

@@ -51,7 +51,9 @@ func (s *Server) withTimeout(r *http.Request, ask func(context.Context) error) e
 }
 
 // readJSON decodes the body of a request that contains no events.
-func readJSON[T any](s *Server, w http.ResponseWriter, r *http.Request, decode func(*wire.Decoder, []byte) (T, error)) (doc T, err error) {
+func readJSON[T any](
+	s *Server, w http.ResponseWriter, r *http.Request, decode func(*wire.Decoder, []byte) (T, error),
+) (doc T, err error) {
 	if _, err := contentType(r.Header, mediaJSON); err != nil {
 		return doc, err
 	}
@@ -81,7 +83,10 @@ func optional[T any](decode func(*wire.Decoder, []byte) (T, error)) func(*wire.D
 }
 
 // answerWith calls ask within the request's timeout, and sends the result as JSON.
-func answerWith[T any](s *Server, w http.ResponseWriter, r *http.Request, ask func(context.Context) (T, error), encode func([]byte, T) ([]byte, error)) error {
+func answerWith[T any](
+	s *Server, w http.ResponseWriter, r *http.Request,
+	ask func(context.Context) (T, error), encode func([]byte, T) ([]byte, error),
+) error {
 	if _, err := accept(r.Header, mediaJSON); err != nil {
 		return err
 	}
@@ -176,7 +181,8 @@ func (s *Server) setRetention(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.RetentionRule, error) {
 		err := s.cfg.Log.SetRetention(ctx, rule)
 		if err == nil {
-			s.audit(r).Info("retention set", "topic", rule.Topic, "max_age", rule.MaxAge, "max_events", rule.MaxEvents, "max_bytes", rule.MaxBytes)
+			s.audit(r).Info("retention set",
+				"topic", rule.Topic, "max_age", rule.MaxAge, "max_events", rule.MaxEvents, "max_bytes", rule.MaxBytes)
 		}
 		return &rule, err
 	}, wire.AppendRule)
@@ -223,7 +229,9 @@ type Tokens interface {
 // createToken handles POST /tokens.
 func (s *Server) createToken(w http.ResponseWriter, r *http.Request) error {
 	now := time.Now()
-	settings, err := readJSON(s, w, r, func(d *wire.Decoder, text []byte) (access.Settings, error) { return d.TokenSettings(text, now) })
+	settings, err := readJSON(s, w, r, func(d *wire.Decoder, text []byte) (access.Settings, error) {
+		return d.TokenSettings(text, now)
+	})
 	if err != nil {
 		return err
 	}
@@ -274,7 +282,8 @@ const (
 
 // errBackupBusy rejects a second backup, because each backup keeps files that the store no longer
 // needs.
-var errBackupBusy = notNow(http.StatusServiceUnavailable, codeBackupBusy, "this node sends a backup already: wait until that has ended, or ask another node")
+var errBackupBusy = notNow(http.StatusServiceUnavailable, codeBackupBusy,
+	"this node sends a backup already: wait until that has ended, or ask another node")
 
 // backup handles GET /backup.
 func (s *Server) backup(w http.ResponseWriter, r *http.Request) (err error) {
@@ -300,7 +309,8 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request) (err error) {
 	}
 	defer func() {
 		if err := content.Close(); err != nil {
-			s.cfg.Logger.LogAttrs(r.Context(), slog.LevelWarn, "what a backup needed was not removed", slog.Any("error", err))
+			s.cfg.Logger.LogAttrs(r.Context(), slog.LevelWarn, "what a backup needed was not removed",
+				slog.Any("error", err))
 		}
 	}()
 	w.Header()["Content-Length"] = []string{strconv.FormatInt(size, 10)}

@@ -25,14 +25,18 @@ const maxSettingsBytes = 2 << 20
 
 // readBody reads a body into in.body and decompresses it. most limits the decompressed size. The
 // reservation covers the body and the events that are decoded from it.
-func (s *Server) readBody(w http.ResponseWriter, r *http.Request, in *requestBuffer, memory *reservation, most int) error {
+func (s *Server) readBody(
+	w http.ResponseWriter, r *http.Request, in *requestBuffer, memory *reservation, most int,
+) error {
 	if r.ContentLength > int64(most) {
 		return tooLongBody(most)
 	}
 	rc := http.NewResponseController(w)
 	// The compressed size is limited too, because a compressed body can contain any number of empty
 	// frames.
-	raw := &progressReader{src: io.LimitReader(r.Body, 2*int64(most)), rc: rc, stall: s.cfg.StallTimeout, credit: progressBytes}
+	raw := &progressReader{
+		src: io.LimitReader(r.Body, 2*int64(most)), rc: rc, stall: s.cfg.StallTimeout, credit: progressBytes,
+	}
 	src, release, err := s.decoded(r.Header, raw)
 	if err != nil {
 		return err
@@ -155,7 +159,8 @@ func (z *zstdReader) open(src io.Reader) (io.Reader, error) {
 		return nil, err
 	}
 	var err error
-	z.Decoder, err = zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(zstdWindow))
+	z.Decoder, err = zstd.NewReader(buffered,
+		zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(zstdWindow))
 	return z, err
 }
 

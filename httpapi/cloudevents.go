@@ -26,7 +26,8 @@ const (
 
 // isBinaryCloudEvent reports whether a request is a CloudEvent whose attributes are in the header.
 func isBinaryCloudEvent(h http.Header) bool {
-	return (h["Ce-Specversion"] != nil || h["Ce-Id"] != nil) && !strings.HasPrefix(strings.ToLower(h.Get("Content-Type")), anyCloudEvent)
+	hasAttributes := h["Ce-Specversion"] != nil || h["Ce-Id"] != nil
+	return hasAttributes && !strings.HasPrefix(strings.ToLower(h.Get("Content-Type")), anyCloudEvent)
 }
 
 // publishCloudEvent handles POST /publish with a CloudEvent. The response has no body: some brokers
@@ -63,7 +64,9 @@ func (s *Server) publishCloudEvent(w http.ResponseWriter, r *http.Request) error
 // storeCloudEvents is store for CloudEvents. Earlier versions kept the sender's order of
 // attributes. If the sender retries an event that such a node stored, the log reports a conflict,
 // which storeCloudEvents corrects.
-func (s *Server) storeCloudEvents(r *http.Request, timeout time.Duration, events []oncelog.Event) ([]oncelog.Receipt, error) {
+func (s *Server) storeCloudEvents(
+	r *http.Request, timeout time.Duration, events []oncelog.Event,
+) ([]oncelog.Receipt, error) {
 	ctx, cancel := startWork(r, timeout)
 	defer cancel()
 	hashes := make([]uint64, len(events)) // storing clears the events
@@ -183,7 +186,8 @@ func attributeValue(name, value string) string {
 // of another source, whose events may have the same ids. Python's quote doesn't escape slashes, but
 // no URI begins with https%3A//.
 func isEscapedURI(value, plain string) bool {
-	if strings.ContainsAny(value, ";/?:@&=+$,#") && otherEscape.MatchString(value) && !escapedScheme.MatchString(value) {
+	hasReserved := strings.ContainsAny(value, ";/?:@&=+$,#")
+	if hasReserved && otherEscape.MatchString(value) && !escapedScheme.MatchString(value) {
 		return false
 	}
 	_, err := url.PathUnescape(plain)

@@ -118,7 +118,8 @@ func (c *Config) validate() error {
 			return fmt.Errorf("httpapi: inbox %q: %w", c.Inboxes[i].Name, err)
 		}
 	}
-	if min(c.RequestTimeout, c.StallTimeout, c.IdleTimeout) < 0 || min(int64(c.MaxConnections), int64(c.MaxHeaderBytes), c.MaxBufferedBytes) < 0 {
+	leastSize := min(int64(c.MaxConnections), int64(c.MaxHeaderBytes), c.MaxBufferedBytes)
+	if min(c.RequestTimeout, c.StallTimeout, c.IdleTimeout) < 0 || leastSize < 0 {
 		return errors.New("httpapi: a time limit or another limit is negative")
 	}
 	return nil

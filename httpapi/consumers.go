@@ -40,7 +40,8 @@ func (s *Server) checkConsumer(r *http.Request) error {
 }
 
 func forbiddenConsumer(r *http.Request, g *access.Grant) error {
-	return newProblem(http.StatusForbidden, codeForbidden, "the consumer %q has topics that the token %q may not use", r.PathValue("name"), g.Name)
+	return newProblem(http.StatusForbidden, codeForbidden, "the consumer %q has topics that the token %q may not use",
+		r.PathValue("name"), g.Name)
 }
 
 // consumers handles GET /consumers.
@@ -87,7 +88,8 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 	var before oncelog.ConsumerSettings
 	created, status := false, http.StatusOK
 	err = s.withTimeout(r, func(ctx context.Context) (err error) {
-		if before, err = s.cfg.Consumers.ConsumerSettings(ctx, name); err != nil && !errors.Is(err, oncelog.ErrNotFound) {
+		before, err = s.cfg.Consumers.ConsumerSettings(ctx, name)
+		if err != nil && !errors.Is(err, oncelog.ErrNotFound) {
 			return err
 		}
 		c, created, err = s.cfg.Consumers.PutConsumer(ctx, name, settings)
@@ -100,8 +102,8 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 		s.audit(r).Info("consumer made", "consumer", name)
 		status = http.StatusCreated
 	} else if !slices.Equal(c.Topics, before.Topics) || c.Source != before.Source {
-		s.audit(r).Info("the consumer gets other events", "consumer", name, "topics", c.Topics, "topics_before", before.Topics,
-			"source", c.Source, "source_before", before.Source)
+		s.audit(r).Info("the consumer gets other events", "consumer", name,
+			"topics", c.Topics, "topics_before", before.Topics, "source", c.Source, "source_before", before.Source)
 	}
 	return answer(s, w, status, &c, wire.AppendConsumer)
 }
@@ -109,12 +111,14 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 // checkConsumerTopics returns an error if g doesn't allow all topics that a consumer would get.
 func checkConsumerTopics(g *access.Grant, topics oncelog.TopicPatterns, isNew bool) error {
 	if topics == nil && isNew && !g.MayUseAll(nil) {
-		return newProblem(http.StatusForbidden, codeForbidden, "/topics: the token %q may not use all topics: name those of the consumer", g.Name)
+		return newProblem(http.StatusForbidden, codeForbidden,
+			"/topics: the token %q may not use all topics: name those of the consumer", g.Name)
 	}
 	var faults []oncelog.FieldError
 	for i, topic := range topics {
 		if !g.MayUseAll(topics[i : i+1]) {
-			faults = append(faults, oncelog.FieldError{Pointer: fmt.Sprintf("/topics/%d", i), Detail: fmt.Sprintf("the token %q may not use %q", g.Name, topic)})
+			detail := fmt.Sprintf("the token %q may not use %q", g.Name, topic)
+			faults = append(faults, oncelog.FieldError{Pointer: fmt.Sprintf("/topics/%d", i), Detail: detail})
 		}
 	}
 	return forbiddenTopics(faults)
@@ -123,7 +127,9 @@ func checkConsumerTopics(g *access.Grant, topics oncelog.TopicPatterns, isNew bo
 // removeConsumer handles DELETE /consumers/{name}.
 func (s *Server) removeConsumer(w http.ResponseWriter, r *http.Request) error {
 	name := r.PathValue("name")
-	err := s.withTimeout(r, func(ctx context.Context) error { return asUnknown(s.cfg.Consumers.RemoveConsumer(ctx, name)) })
+	err := s.withTimeout(r, func(ctx context.Context) error {
+		return asUnknown(s.cfg.Consumers.RemoveConsumer(ctx, name))
+	})
 	if err != nil {
 		return err
 	}
@@ -220,7 +226,9 @@ func (s *Server) takeClaim(r *http.Request, request oncelog.ClaimRequest) (claim
 // awaitClaim waits until there are events for a worker. It ends when the client disconnects or
 // closes its sending side, when its token ends, when the log refuses requests, and when the node
 // stops. If the worker was given events just before that, it gets them again with its next claim.
-func (s *Server) awaitClaim(r *http.Request, request oncelog.ClaimRequest, timeout time.Duration) (oncelog.Claimed, error) {
+func (s *Server) awaitClaim(
+	r *http.Request, request oncelog.ClaimRequest, timeout time.Duration,
+) (oncelog.Claimed, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), timeout+request.Wait)
 	defer cancel()
 	defer context.AfterFunc(s.stopping, cancel)()
@@ -273,7 +281,9 @@ func (s *Server) deadLetters(w http.ResponseWriter, r *http.Request) error {
 
 // appendDeadLetters appends the dead letters that q selects by After and Limit, and advances After.
 // It stops once it has appended pageBytes, and returns whether there are more.
-func (s *Server) appendDeadLetters(ctx context.Context, dst []byte, name string, q *oncelog.Query) (_ []byte, more bool, err error) {
+func (s *Server) appendDeadLetters(
+	ctx context.Context, dst []byte, name string, q *oncelog.Query,
+) (_ []byte, more bool, err error) {
 	const step = 16 // each can have the largest payload
 	g := grantOf(ctx)
 	for begin, count := len(dst), 0; ; {

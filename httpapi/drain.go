@@ -52,7 +52,8 @@ func (c *connections) haveClients() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// On a busy machine, connections can wait in the queue for a while.
-	return slices.ContainsFunc(c.listeners, func(l *listener) bool { return queued(l.Listener) }) || time.Since(c.left) < notice
+	hasQueue := func(l *listener) bool { return queued(l.Listener) }
+	return slices.ContainsFunc(c.listeners, hasQueue) || time.Since(c.left) < notice
 }
 
 // poll calls endSilent until done returns true for its results, or ctx ends.

@@ -48,7 +48,8 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Erased, error) {
 		erased, err := s.cfg.Eraser.Erase(ctx, e, by)
 		if err == nil {
-			s.audit(r).Info("events erased", "erased", erased.Count, "positions", len(e.IDs), "expired", e.Expired, "reason", e.Reason)
+			s.audit(r).Info("events erased",
+				"erased", erased.Count, "positions", len(e.IDs), "expired", e.Expired, "reason", e.Reason)
 		}
 		return erased, err
 	}, wire.AppendErased)

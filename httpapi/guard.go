@@ -84,12 +84,14 @@ var hostName = regexp.MustCompile(`^[\w.][\w.-]*$`)
 // CheckName returns an error if name can't be one of [Config.Names].
 func CheckName(name string) error {
 	if !hostName.MatchString(name) {
-		return errors.New("must be a host name such as log.example.com, without scheme and port; write other letters than a to z in the xn-- form")
+		return errors.New("must be a host name such as log.example.com, without scheme and port; " +
+			"write other letters than a to z in the xn-- form")
 	}
 	return nil
 }
 
-var errCrossOrigin = newProblem(http.StatusForbidden, codeCrossOrigin, "web pages of another origin may not send this request")
+var errCrossOrigin = newProblem(http.StatusForbidden, codeCrossOrigin,
+	"web pages of another origin may not send this request")
 
 const (
 	codeCrossOrigin wire.Code = "cross_origin"

@@ -94,7 +94,8 @@ func (s *Server) openAPI(w http.ResponseWriter, r *http.Request) error {
 
 // pagePolicy lets the page load files and data only from its own node, and run no inline scripts.
 // So an event that contains HTML does no harm.
-var pagePolicy = []string{"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+var pagePolicy = []string{"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+	"connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"}
 
 var (

@@ -92,7 +92,9 @@ type Consumers interface {
 	// PutConsumer creates or changes a consumer. It returns an [oncelog.ErrFixed] if the key or the
 	// number of lanes would change, and an [oncelog.ErrCursorAhead] if the start is after the end
 	// of the log.
-	PutConsumer(ctx context.Context, name string, s oncelog.ConsumerSettings) (c oncelog.Consumer, created bool, err error)
+	PutConsumer(
+		ctx context.Context, name string, s oncelog.ConsumerSettings,
+	) (c oncelog.Consumer, created bool, err error)
 	// Consumers returns all consumers, sorted by name, without their claims.
 	Consumers(ctx context.Context) ([]oncelog.Consumer, error)
 	Consumer(ctx context.Context, name string) (oncelog.Consumer, error)

@@ -57,7 +57,8 @@ func contentType(h http.Header, offers ...string) (string, error) {
 				"the character set must be UTF-8, not %q", params["charset"])
 		case !slices.Contains(offers, media) || found != "" && media != found:
 			return "", newProblem(http.StatusUnsupportedMediaType, codeMediaType,
-				"the content type %q is not one of: %s", strings.Join(h["Content-Type"], ", "), strings.Join(offers, ", "))
+				"the content type %q is not one of: %s",
+				strings.Join(h["Content-Type"], ", "), strings.Join(offers, ", "))
 		}
 		found = media
 	}

@@ -22,7 +22,11 @@ func newRequestCounter() *prometheus.CounterVec {
 		Name: "oncelog_http_requests_total",
 		Help: "Completed requests, by documented path and status.",
 	}, []string{"path", "code"})
-	for _, path := range []string{"/publish", "/publish/batch", "/inbox/{name}", "/v1/logs", "/_bulk", "/elasticsearch/_bulk", "/elasticsearch/{index}/_bulk"} {
+	paths := []string{
+		"/publish", "/publish/batch", "/inbox/{name}",
+		"/v1/logs", "/_bulk", "/elasticsearch/_bulk", "/elasticsearch/{index}/_bulk",
+	}
+	for _, path := range paths {
 		for _, status := range []int{200, 400, 401, 403, 404, 405, 406, 408, 413, 415, 421, 422, 429, 500, 503, 507} {
 			requests.WithLabelValues(path, strconv.Itoa(status))
 		}

@@ -54,7 +54,8 @@ func badRequest(format string, args ...any) error {
 }
 
 var (
-	errMethod   = newProblem(http.StatusMethodNotAllowed, codeMethod, "this path does not support the method; see Allow")
+	errMethod = newProblem(http.StatusMethodNotAllowed, codeMethod,
+		"this path does not support the method; see Allow")
 	errStopping = fmt.Errorf("the node is shutting down: %w", oncelog.ErrClosed)
 	errStalled  = newProblem(http.StatusRequestTimeout, codeStalled, "the body did not arrive in time")
 )

@@ -39,7 +39,8 @@ func (s *Server) publish(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if prefers(r.Header, "respond-async") {
-		return singleEventError(s.enqueue(w, r, timeout, sc.events, jsonType, wire.AppendQueued(sc.out[:0], sc.events[0].EventID)))
+		queued := wire.AppendQueued(sc.out[:0], sc.events[0].EventID)
+		return singleEventError(s.enqueue(w, r, timeout, sc.events, jsonType, queued))
 	}
 	receipts, err := s.store(r, timeout, sc.events)
 	if err != nil {
@@ -111,7 +112,9 @@ func (s *Server) publishBatch(w http.ResponseWriter, r *http.Request) error {
 type storeFunc func(*http.Request, time.Duration, []oncelog.Event) ([]oncelog.Receipt, error)
 
 // storeBatch publishes the events in sc with store, and sends the response.
-func (s *Server) storeBatch(w http.ResponseWriter, r *http.Request, sc *scratch, timeout time.Duration, store storeFunc) error {
+func (s *Server) storeBatch(
+	w http.ResponseWriter, r *http.Request, sc *scratch, timeout time.Duration, store storeFunc,
+) error {
 	if len(sc.events) == 0 { // CloudEvents allows empty batches
 		s.writeReceipts(w, r, sc, nil)
 		return nil
@@ -135,8 +138,12 @@ func (s *Server) storeBatch(w http.ResponseWriter, r *http.Request, sc *scratch,
 
 // receive reads and decodes the body of a publication, and returns its timeout. It releases the
 // memory for the text, because the wait for the log may be long.
-func (s *Server) receive(w http.ResponseWriter, r *http.Request, memory *reservation, decode func(*requestBuffer) error) (time.Duration, error) {
-	return s.receiveWithin(w, r, s.cfg.RequestTimeout, memory, func(in *requestBuffer) (int, error) { return len(in.body), decode(in) })
+func (s *Server) receive(
+	w http.ResponseWriter, r *http.Request, memory *reservation, decode func(*requestBuffer) error,
+) (time.Duration, error) {
+	return s.receiveWithin(w, r, s.cfg.RequestTimeout, memory, func(in *requestBuffer) (int, error) {
+		return len(in.body), decode(in)
+	})
 }
 
 // receiveWithin is receive with a timeout of at most longest. decode returns the memory that its
@@ -187,7 +194,10 @@ func (s *Server) publishEvents(ctx context.Context, events []oncelog.Event) ([]o
 }
 
 // enqueue responds as soon as the events are in the queue, before they are stored.
-func (s *Server) enqueue(w http.ResponseWriter, r *http.Request, timeout time.Duration, events []oncelog.Event, contentType []string, answer []byte) error {
+func (s *Server) enqueue(
+	w http.ResponseWriter, r *http.Request, timeout time.Duration,
+	events []oncelog.Event, contentType []string, answer []byte,
+) error {
 	ctx, cancel := startWork(r, timeout)
 	defer cancel()
 	if err := s.cfg.Log.Enqueue(ctx, events); err != nil {

@@ -94,7 +94,9 @@ func (s *Server) publishLines(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 
-	st := &lineStream{server: s, request: r, lines: lines, timeout: timeout, most: most, out: s.newStreamWriter(w, r, linesType)}
+	st := &lineStream{
+		server: s, request: r, lines: lines, timeout: timeout, most: most, out: s.newStreamWriter(w, r, linesType),
+	}
 	return st.finish(st.run())
 }
 
@@ -194,7 +196,8 @@ var byteOrderMark = []byte("\xef\xbb\xbf")
 // have been lost.
 func explainJoined(err error, line []byte) error {
 	syntax, ok := errors.AsType[*wire.SyntaxError](err)
-	if ok && syntax.Offset < len(line) && line[syntax.Offset] == '{' && bytes.HasSuffix(bytes.TrimSpace(line[:syntax.Offset]), []byte("}")) {
+	endsObject := func(text []byte) bool { return bytes.HasSuffix(bytes.TrimSpace(text), []byte("}")) }
+	if ok && syntax.Offset < len(line) && line[syntax.Offset] == '{' && endsObject(line[:syntax.Offset]) {
 		return fmt.Errorf("%w: another event follows on the same line; %s", err, keepLineFeeds)
 	}
 	return err
@@ -240,7 +243,8 @@ func (st *lineStream) publish(ctx context.Context) ([]oncelog.Receipt, error) {
 	defer cancel()
 	for len(st.sc.events) > 0 {
 		receipts, err := st.server.publishEvents(ctx, st.sc.events)
-		if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok && st.removeInvalid(wire.ErrorsByEvent(invalid.Fields)) {
+		invalid, ok := errors.AsType[*oncelog.ValidationError](err)
+		if ok && st.removeInvalid(wire.ErrorsByEvent(invalid.Fields)) {
 			continue
 		}
 		if !errors.Is(err, oncelog.ErrQueueFull) || !sleep(ctx, queueFullDelay) {
@@ -321,7 +325,8 @@ func (s *Server) streamError(r *http.Request, err error) error {
 	return bodyError(err)
 }
 
-var errLineTooLong = fmt.Errorf("a line of more than %d bytes: %w; %s", oncelog.MaxBodyBytes, oncelog.ErrTooLarge, keepLineFeeds)
+var errLineTooLong = fmt.Errorf("a line of more than %d bytes: %w; %s",
+	oncelog.MaxBodyBytes, oncelog.ErrTooLarge, keepLineFeeds)
 
 // keepLineFeeds is the advice for lines that were joined by mistake.
 const keepLineFeeds = "curl keeps line feeds with --data-binary and removes them with -d"

@@ -101,7 +101,8 @@ func (s *Server) newRoutes() []route {
 		}...)
 	}
 	if s.cfg.Schemas != nil {
-		routes = append(routes, route{"/schemas", admin, methods{"GET": s.schemas, "PUT": s.setSchema, "DELETE": s.removeSchema}})
+		handlers := methods{"GET": s.schemas, "PUT": s.setSchema, "DELETE": s.removeSchema}
+		routes = append(routes, route{"/schemas", admin, handlers})
 	}
 	if s.cfg.Eraser != nil {
 		routes = append(routes, route{"/erasures", admin, methods{"GET": s.erasures, "POST": s.erase}})
@@ -117,7 +118,8 @@ func (s *Server) newRoutes() []route {
 // allow returns the methods of a route, for the header Allow.
 func (rt *route) allow() string {
 	methods := []string{"GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS"}
-	return strings.Join(slices.DeleteFunc(methods, func(m string) bool { return m != "OPTIONS" && rt.handlers[m] == nil }), ", ")
+	isMissing := func(m string) bool { return m != "OPTIONS" && rt.handlers[m] == nil }
+	return strings.Join(slices.DeleteFunc(methods, isMissing), ", ")
 }
 
 // serveHTTP finds the route for a request.

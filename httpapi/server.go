@@ -50,8 +50,8 @@ type Server struct {
 	// insecure counts the requests that only Access.Insecure allows.
 	insecure loglimit.Limiter
 	refusals refusals
-	// scratch holds *scratch, which a request uses until its response is sent. requestBuffers holds *requestBuffer, which a
-	// request uses only until it is decoded.
+	// scratch holds *scratch, which a request uses until its response is sent. requestBuffers holds
+	// *requestBuffer, which a request uses only until it is decoded.
 	scratch, requestBuffers sync.Pool
 
 	// draining is set when the node begins to stop. Each response then ends its connection.
@@ -74,9 +74,11 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg: cfg, scanner: scanner, leader: leader,
 		memory: semaphore.NewWeighted(cfg.MaxBufferedBytes), windows: semaphore.NewWeighted(cfg.MaxBufferedBytes / 2),
-		webhooks: semaphore.NewWeighted(cfg.MaxBufferedBytes / 4), pages: semaphore.NewWeighted(cfg.MaxBufferedBytes / 4), inboxes: make(map[string]*Inbox),
+		webhooks: semaphore.NewWeighted(cfg.MaxBufferedBytes / 4),
+		pages:    semaphore.NewWeighted(cfg.MaxBufferedBytes / 4), inboxes: make(map[string]*Inbox),
 		conns: newConnections(cfg.MaxConnections), requests: newRequestCounter(),
-		backups: make(room, 1), watchers: make(room, maxWatchers), waitingReaders: make(room, max(cfg.MaxConnections/2, 1)),
+		backups: make(room, 1), watchers: make(room, maxWatchers),
+		waitingReaders: make(room, max(cfg.MaxConnections/2, 1)),
 	}
 	for i := range cfg.Inboxes {
 		s.inboxes[cfg.Inboxes[i].Name] = &cfg.Inboxes[i]

@@ -60,10 +60,12 @@ func (s *Settings) Check(now time.Time) error {
 			faults = append(faults, oncelog.FieldError{Pointer: pointer, Detail: fmt.Sprintf(detail, args...)})
 		}
 	}
-	require(isName(s.Name) && len(s.Name) <= MaxNameBytes, "/name", "must be 1 to %d bytes without control characters", MaxNameBytes)
+	require(isName(s.Name) && len(s.Name) <= MaxNameBytes, "/name",
+		"must be 1 to %d bytes without control characters", MaxNameBytes)
 	require(len(s.Can) > 0, "/can", "must have at least one of %s", join(Rights))
 	for i, r := range s.Can[:min(len(s.Can), len(Rights)+1)] { // one more shows that a right is listed twice
-		require(slices.Contains(Rights, r) && !slices.Contains(s.Can[:i], r), fmt.Sprintf("/can/%d", i), "must be one of %s, each once", join(Rights))
+		require(slices.Contains(Rights, r) && !slices.Contains(s.Can[:i], r), fmt.Sprintf("/can/%d", i),
+			"must be one of %s, each once", join(Rights))
 	}
 	require(len(s.Topics) > 0 && len(s.Topics) <= MaxTopics, "/topics", "must have 1 to %d names", MaxTopics)
 	for i, pattern := range s.Topics[:min(len(s.Topics), MaxTopics)] {
@@ -71,7 +73,8 @@ func (s *Settings) Check(now time.Time) error {
 		require(isName(beginning) || open && beginning == "", fmt.Sprintf("/topics/%d", i),
 			"must be the name of a topic, or the beginning of names with a * behind it")
 	}
-	require(s.Rate >= 0 && s.Rate <= MaxRate, "/rate", "must be a number of events from 1 to %d, or 0 for any number", MaxRate)
+	require(s.Rate >= 0 && s.Rate <= MaxRate, "/rate",
+		"must be a number of events from 1 to %d, or 0 for any number", MaxRate)
 	require(s.Expires.After(now), "/expires", "must be a time to come")
 	if len(faults) > 0 {
 		return &oncelog.ValidationError{Fields: faults, What: "token"}

@@ -55,7 +55,8 @@ func newKnown(id uint32, value []byte) (knownToken, bool) {
 	if err := json.Unmarshal(value, &k, json.RejectUnknownMembers(true)); err != nil || len(k.Hash) != sha256.Size {
 		return knownToken{}, false
 	}
-	return knownToken{string(value), [sha256.Size]byte(k.Hash), newGrant(Token{Settings: k.Settings, ID: FormatID(id), Created: k.Created})}, true
+	grant := newGrant(Token{Settings: k.Settings, ID: FormatID(id), Created: k.Created})
+	return knownToken{string(value), [sha256.Size]byte(k.Hash), grant}, true
 }
 
 // grants returns the grants of all tokens, including expired ones, by the hashes of their texts.
@@ -109,6 +110,8 @@ func (t *Tokens) List() []Token {
 	for _, g := range t.grants() {
 		tokens = append(tokens, g.Token)
 	}
-	slices.SortFunc(tokens, func(a, b Token) int { return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(tokens, func(a, b Token) int {
+		return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
+	})
 	return tokens
 }

@@ -15,7 +15,8 @@ import (
 
 // Stats returns the log's statistics.
 func (c *Client) Stats(ctx context.Context, consistency oncelog.Consistency) (oncelog.Stats, error) {
-	return ask(ctx, c, request{method: http.MethodGet, path: "/stats?consistency=" + consistency.String()}, wire.DecodeStats)
+	r := request{method: http.MethodGet, path: "/stats?consistency=" + consistency.String()}
+	return ask(ctx, c, r, wire.DecodeStats)
 }
 
 // Topics returns the topics, sorted by name.
@@ -125,7 +126,9 @@ func (c *Client) RemoveRetention(ctx context.Context, topic string) error {
 
 // Backup returns a backup of the whole log, and its size in bytes. Read it before ctx ends, and
 // close it. A backup that is shorter than its size is incomplete.
-func (c *Client) Backup(ctx context.Context, consistency oncelog.Consistency) (backup io.ReadCloser, size int64, err error) {
+func (c *Client) Backup(
+	ctx context.Context, consistency oncelog.Consistency,
+) (backup io.ReadCloser, size int64, err error) {
 	// If a node stops sending, another node can't continue its backup. So the client waits for the
 	// node with its full patience, and not only for half of the remaining time.
 	r := request{method: http.MethodGet, path: "/backup?consistency=" + consistency.String(), silence: c.patience}

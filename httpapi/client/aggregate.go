@@ -18,11 +18,16 @@ import (
 //
 // The error is an [oncelog.ErrInvalidQuery], an [oncelog.ErrTooManyGroups] if the result needs too
 // much memory, an [oncelog.ErrUnexpectedCount], an [oncelog.ErrCursorAhead], or that of any read.
-func (c *Client) Aggregate(ctx context.Context, a oncelog.Aggregation, consistency oncelog.Consistency) (totals oncelog.Totals, err error) {
+func (c *Client) Aggregate(
+	ctx context.Context, a oncelog.Aggregation, consistency oncelog.Consistency,
+) (totals oncelog.Totals, err error) {
 	if err := a.Validate(); err != nil {
 		return totals, err
 	}
-	r := request{method: http.MethodGet, path: withParameters(aggregatePath, wire.AggregationParameters(&a, consistency)), silence: c.patience}
+	r := request{
+		method: http.MethodGet,
+		path:   withParameters(aggregatePath, wire.AggregationParameters(&a, consistency)), silence: c.patience,
+	}
 	err = c.persist(ctx, r, func(b *backoff) error {
 		r.waitsSince, r.probe = b.since, &probe{path: pathOf(&oncelog.Query{Before: 1}, consistency)}
 		var err error

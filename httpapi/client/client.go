@@ -193,7 +193,8 @@ func New(targets []string, options ...Option) (*Client, error) {
 			return nil, err
 		}
 		if user != nil && s.token != "" {
-			return nil, fmt.Errorf("client: the target %s has a user, and the client a token: a request can only have one of them", u)
+			return nil, fmt.Errorf("client: the target %s has a user, and the client a token: "+
+				"a request can only have one of them", u)
 		}
 		authorization := authorizationFor(u, user, s.token)
 		c.rotation.nodes = append(c.rotation.nodes, &target{
@@ -216,7 +217,8 @@ func baseURL(target, scheme string) (base *url.URL, user *url.Userinfo, err erro
 	switch {
 	case err != nil && hasUser:
 		// The text of err may contain a part of the password.
-		return nil, nil, fmt.Errorf("client: the target %q has a wrong port, or a password with special characters: write / as %%2F, for example", target)
+		return nil, nil, fmt.Errorf("client: the target %q has a wrong port, or a password with special characters: "+
+			"write / as %%2F, for example", target)
 	case err != nil:
 		return nil, nil, fmt.Errorf("client: the target %q: %w", target, errors.Unwrap(err))
 	}
@@ -292,7 +294,8 @@ func environmentProxy(base *url.URL, transport *http.Transport) string {
 	if os.Getenv(variable) == "" {
 		variable = strings.ToLower(variable)
 	}
-	return fmt.Sprintf("%s, which %s names; to reach the node without it, add %s to NO_PROXY", proxy.Redacted(), variable, base.Hostname())
+	return fmt.Sprintf("%s, which %s names; to reach the node without it, add %s to NO_PROXY",
+		proxy.Redacted(), variable, base.Hostname())
 }
 
 // Close closes the idle connections. Calls in progress continue.

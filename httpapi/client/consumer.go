@@ -19,7 +19,8 @@ type Consumer struct {
 	// Consumer is the state that [Client.Consumer] returned. It isn't updated.
 	oncelog.Consumer
 	// Warn, if set, gets each error that doesn't stop a worker, such as an [oncelog.ErrClaimLost],
-	// and the reason if the consumer hands out no events. Set it before you start a worker. Without it, workers use the logger of [WithLogger] or [slog.Default].
+	// and the reason if the consumer hands out no events. Set it before you start a worker.
+	// Without it, workers use the logger of [WithLogger] or [slog.Default].
 	Warn func(error)
 
 	client *Client
@@ -69,7 +70,9 @@ func (c *Client) SeekConsumer(ctx context.Context, name string, after uint64) (o
 }
 
 // askConsumer is ask for a request about a consumer, whose path begins after the consumer's name.
-func askConsumer[T any](ctx context.Context, c *Client, name string, r request, decode func([]byte) (T, error)) (answer T, err error) {
+func askConsumer[T any](
+	ctx context.Context, c *Client, name string, r request, decode func([]byte) (T, error),
+) (answer T, err error) {
 	if err := oncelog.CheckConsumerName(name); err != nil {
 		return answer, err
 	}

@@ -15,7 +15,9 @@ import (
 // The options, the leases and the errors of handle work as in [Consumer.Run]. After an
 // [oncelog.NotTried], RunDead continues with the same dead letter. If ctx ends, RunDead waits for
 // the calls in progress and returns nil.
-func (c *Consumer) RunDead(ctx context.Context, handle func(context.Context, Delivery) error, options ...RunOption) error {
+func (c *Consumer) RunDead(
+	ctx context.Context, handle func(context.Context, Delivery) error, options ...RunOption,
+) error {
 	s := newRunSettings(options)
 	w := c.newWorker(cmp.Or(s.batch, s.leastBatch()))
 	w.letters = &letters{tried: make(map[uint64]bool)}

@@ -35,10 +35,13 @@ type outcome struct {
 	err   error
 }
 
-func newDispatcher(w *worker, c *Claim, handle func(context.Context, Delivery) error, onFailure func(Delivery, error)) *dispatcher {
+func newDispatcher(
+	w *worker, c *Claim, handle func(context.Context, Delivery) error, onFailure func(Delivery, error),
+) *dispatcher {
 	d := &dispatcher{
 		worker: w, claim: c, handle: handle, onFailure: onFailure,
-		lanes: make(map[int][]*Delivery), outcomes: make(chan outcome, len(c.Events)), tried: make(map[uint64]bool, len(c.Events)),
+		lanes: make(map[int][]*Delivery), outcomes: make(chan outcome, len(c.Events)),
+		tried: make(map[uint64]bool, len(c.Events)),
 	}
 	for i := range c.Events {
 		e := &c.Events[i]

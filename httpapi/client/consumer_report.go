@@ -21,14 +21,17 @@ func (w *worker) reportFailure(onFailure func(Delivery, error), e *Delivery, err
 		return
 	}
 	if w.Warn != nil {
-		what := fmt.Sprintf("the consumer %s failed at event %d (%s %s), attempt %d", w.Name, e.ID, e.Topic, e.EventID, e.Attempt)
+		what := fmt.Sprintf("the consumer %s failed at event %d (%s %s), attempt %d",
+			w.Name, e.ID, e.Topic, e.EventID, e.Attempt)
 		if notTried {
-			what = fmt.Sprintf("the consumer %s takes no events for %s, and event %d was not tried", w.Name, attempt.Pause, e.ID)
+			what = fmt.Sprintf("the consumer %s takes no events for %s, and event %d was not tried",
+				w.Name, attempt.Pause, e.ID)
 		}
 		w.Warn(fmt.Errorf("%s: %w", what, err))
 		return
 	}
-	logger := w.logger().With("consumer", w.Name, "id", e.ID, "topic", e.Topic, "event_id", e.EventID, "attempt", e.Attempt, "error", err)
+	logger := w.logger().With("consumer", w.Name,
+		"id", e.ID, "topic", e.Topic, "event_id", e.EventID, "attempt", e.Attempt, "error", err)
 	if notTried {
 		logger.Warn("an event was not tried, and the worker pauses")
 	} else {

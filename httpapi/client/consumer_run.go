@@ -52,8 +52,9 @@ func OnFailure(f func(Delivery, error)) RunOption { return func(s *runSettings) 
 //
 //   - [oncelog.GiveUp] makes the event a dead letter.
 //   - [oncelog.RetryAfter] sets the pause before the next attempt.
-//   - [oncelog.NotTried] gives the event back without counting an attempt. Run finishes the events in progress, and takes no
-//     others during the pause. After it has reported one such event, it reports no others until an event succeeds.
+//   - [oncelog.NotTried] gives the event back without counting an attempt. Run finishes the events
+//     in progress, and takes no others during the pause. After it has reported one such event, it
+//     reports no others until an event succeeds.
 //
 // If ctx has ended and handle returns the error of ctx, Run gives the event back too.
 //

@@ -28,8 +28,8 @@
 //   - The deadline of the context limits one call.
 //   - [WithTimeout] limits every call, whatever its context is.
 //   - With neither of them, a call ends after a minute.
-//   - [WithPatience] limits how long one node can be silent before the client tries the next. The default suits almost every
-//     program.
+//   - [WithPatience] limits how long one node can be silent before the client tries the next. The
+//     default suits almost every program.
 //
 // These limits are for getting a response. A stream, such as that of Follow, lasts as long as its
 // context, and so does a node's scan for a filter or an aggregation.
@@ -44,7 +44,8 @@
 // Test errors with [errors.Is]:
 //
 //   - [oncelog.ErrOutcomeUnknown]: the event may be stored. Publish the same event again to find out.
-//   - [oncelog.ErrUnauthorized] and [oncelog.ErrForbidden]: the token is missing or invalid, or doesn't allow the request.
+//   - [oncelog.ErrUnauthorized] and [oncelog.ErrForbidden]: the token is missing or invalid, or
+//     doesn't allow the request.
 //   - [oncelog.ErrUnavailable]: no node responded to a read in time.
 //
 // If a publication returns any error other than an [oncelog.ErrOutcomeUnknown], the event isn't

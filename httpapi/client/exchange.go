@@ -75,7 +75,8 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	x := newExchange(ctx, c.patienceOf(waiting)+r.wait, connect)
 	res, err := x.do(c.http, t, r)
 	if r.events > 0 {
-		c.rotation.published(t, time.Now(), err == nil && res.StatusCode == http.StatusOK && res.Header.Get(leaderHeader) == "true")
+		leads := err == nil && res.StatusCode == http.StatusOK && res.Header.Get(leaderHeader) == "true"
+		c.rotation.published(t, time.Now(), leads)
 	}
 	if err != nil {
 		c.recordFailure(ctx, t, err, x.sent())
@@ -474,7 +475,8 @@ func (t *target) refusal(answer error) error {
 	if !t.withheld || !ok || problem.Status != http.StatusUnauthorized {
 		return answer
 	}
-	return fmt.Errorf("%w; the client has a token, and did not send it to %s, because others could read it on its way: use https://", answer, t.base)
+	return fmt.Errorf("%w; the client has a token, and did not send it to %s, "+
+		"because others could read it on its way: use https://", answer, t.base)
 }
 
 // RetryAfter returns the delay in the header Retry-After of a response, or 0. If the header

@@ -53,7 +53,8 @@ type request struct {
 // may have the name of the node that left. A repeated removal would report that there is nothing to
 // remove. Erasing the same positions again does no harm.
 func (r *request) repeatable() bool {
-	return r.method != http.MethodPost && r.method != http.MethodDelete || r.events > 0 || r.lasting || r.path == erasuresPath
+	isIdempotent := r.method != http.MethodPost && r.method != http.MethodDelete
+	return isIdempotent || r.events > 0 || r.lasting || r.path == erasuresPath
 }
 
 // changes reports whether the outcome of the request is unknown if its response is lost. Requests
@@ -130,7 +131,8 @@ func (c *Client) persist(ctx context.Context, r request, attempt func(*backoff) 
 		case err != nil && r.events > 0:
 			return publishError(err, maybeStored)
 		case err != nil && maybeStored && r.changes():
-			return &unknownError{last: err, operation: requestError(err), unsafe: r.method == http.MethodPost && !r.repeatable()}
+			unsafe := r.method == http.MethodPost && !r.repeatable()
+			return &unknownError{last: err, operation: requestError(err), unsafe: unsafe}
 		case err != nil:
 			return requestError(err)
 		}

@@ -22,7 +22,8 @@ func (c *Client) Schemas(ctx context.Context) ([]oncelog.Schema, error) {
 // Schema returns the schema that was set for a topic, or for a prefix followed by *. The error is an
 // [oncelog.ErrNotFound] if there is none.
 func (c *Client) Schema(ctx context.Context, topic string) (oncelog.Schema, error) {
-	return ask(ctx, c, request{method: http.MethodGet, path: schemaPath(topic)}, func(text []byte) (oncelog.Schema, error) {
+	get := request{method: http.MethodGet, path: schemaPath(topic)}
+	return ask(ctx, c, get, func(text []byte) (oncelog.Schema, error) {
 		return oncelog.Schema{Topic: topic, Document: bytes.Clone(text)}, nil
 	})
 }
@@ -34,7 +35,8 @@ func (c *Client) SetSchema(ctx context.Context, s oncelog.Schema) (pending []str
 	if err := s.Validate(); err != nil {
 		return nil, err
 	}
-	change, err := ask(ctx, c, request{method: http.MethodPut, path: schemaPath(s.Topic), body: s.Document}, wire.DecodeSchemaChange)
+	put := request{method: http.MethodPut, path: schemaPath(s.Topic), body: s.Document}
+	change, err := ask(ctx, c, put, wire.DecodeSchemaChange)
 	return change.Pending, err
 }
 

@@ -58,7 +58,10 @@ type watcher struct {
 // open connects to a node and reads the history. waitsSince is when the caller started to wait for
 // it.
 func (w *watcher) open(ctx context.Context, waitsSince time.Time) (past oncelog.History, err error) {
-	r := request{method: http.MethodGet, path: "/cluster", accept: "text/event-stream", silence: watchSilence, waitsSince: waitsSince}
+	r := request{
+		method: http.MethodGet, path: "/cluster", accept: "text/event-stream",
+		silence: watchSilence, waitsSince: waitsSince,
+	}
 	res, err := w.client.send(ctx, r) //nolint:bodyclose // watcher.close does it
 	if err != nil {
 		return past, err
@@ -111,7 +114,9 @@ func (w *watcher) close() {
 
 // readState reads the next message of a stream, which must have the given name, and decodes its
 // data.
-func readState[T any](ctx context.Context, stream *lines, name string, decode func([]byte) (T, error)) (state T, err error) {
+func readState[T any](
+	ctx context.Context, stream *lines, name string, decode func([]byte) (T, error),
+) (state T, err error) {
 	var m message
 	if err := m.read(stream); err != nil {
 		return state, incompleteAnswer(ctx, err)

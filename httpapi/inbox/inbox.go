@@ -44,13 +44,15 @@ const maxNameBytes = 64
 // setting.
 func (i *Inbox) Check() error {
 	if !pathName.MatchString(i.Name) || len(i.Name) > maxNameBytes {
-		return fmt.Errorf("name %q: must be 1 to %d of the characters A-Z a-z 0-9 . _ - and begin with a letter or a digit", i.Name, maxNameBytes)
+		return fmt.Errorf("name %q: must be 1 to %d of the characters A-Z a-z 0-9 . "+
+			"_ - and begin with a letter or a digit", i.Name, maxNameBytes)
 	}
 	if _, known := schemes[i.Scheme]; !known {
 		return fmt.Errorf("scheme %q: must be %s, %s or %s", i.Scheme, GitHub, Stripe, Standard)
 	}
 	if !isTopic(i.Topic) {
-		return fmt.Errorf("topic %q: must be 1 to %d bytes of UTF-8 without control characters", i.Topic, oncelog.MaxNameBytes)
+		return fmt.Errorf("topic %q: must be 1 to %d bytes of UTF-8 without control characters",
+			i.Topic, oncelog.MaxNameBytes)
 	}
 	if i.SecretFile == "" {
 		return errors.New(`secret-file "": must be the file with the sender's secret`)
@@ -133,7 +135,8 @@ func (s *scheme) identify(h http.Header, body []byte) (id, kind string, err erro
 	var missing []oncelog.FieldError
 	if id = text(members.ID); s.idHeader != "" {
 		if id = h.Get(s.idHeader); id == "" {
-			missing = append(missing, oncelog.FieldError{Pointer: "/event_id", Detail: "needs the header " + s.idHeader})
+			detail := "needs the header " + s.idHeader
+			missing = append(missing, oncelog.FieldError{Pointer: "/event_id", Detail: detail})
 		}
 	} else if id == "" {
 		id = fmt.Sprintf("sha256:%x", sha256.Sum256(body))

@@ -60,8 +60,11 @@ var schemes = map[Scheme]*scheme{
 		header: "X-Hub-Signature-256", signature: githubSignature, key: plainKey,
 		idHeader: "X-GitHub-Delivery", typeHeader: "X-GitHub-Event", hookHeader: "X-GitHub-Hook-ID",
 	},
-	Stripe:   {header: "Stripe-Signature", signature: stripeSignature, timed: true, key: plainKey},
-	Standard: {header: "Webhook-Signature", signature: standardSignature, timed: true, key: standardKey, idHeader: "Webhook-Id"},
+	Stripe: {header: "Stripe-Signature", signature: stripeSignature, timed: true, key: plainKey},
+	Standard: {
+		header: "Webhook-Signature", signature: standardSignature,
+		timed: true, key: standardKey, idHeader: "Webhook-Id",
+	},
 }
 
 // signature is the signature in a webhook's headers.
@@ -179,7 +182,8 @@ func (s *scheme) verify(keys [][]byte, h http.Header, body []byte, now time.Time
 	}
 	seconds, err := strconv.ParseInt(signed.seconds, 10, 64)
 	if s.timed && (err != nil || now.Sub(time.Unix(seconds, 0)).Abs() > tolerance) {
-		return fmt.Errorf("%w: it was signed at %s, which is more than %s from this node's time, %d", ErrSignature, signed.seconds, tolerance, now.Unix())
+		return fmt.Errorf("%w: it was signed at %s, which is more than %s from this node's time, %d",
+			ErrSignature, signed.seconds, tolerance, now.Unix())
 	}
 	return nil
 }
@@ -196,7 +200,8 @@ func (i *Inbox) keys() ([][]byte, error) {
 		return nil, err
 	}
 	if len(secrets) < 1 || len(secrets) > maxSecrets {
-		return nil, fmt.Errorf("%s has %d lines: it must have the sender's secret, and may have a second one while they change", i.SecretFile, len(secrets))
+		return nil, fmt.Errorf("%s has %d lines: it must have the sender's secret, "+
+			"and may have a second one while they change", i.SecretFile, len(secrets))
 	}
 	keys := make([][]byte, len(secrets))
 	for n, secret := range secrets {
@@ -240,7 +245,8 @@ func (i *Inbox) Warning() string {
 	if !slices.ContainsFunc(keys, func(key []byte) bool { return len(key) < shortestKey }) {
 		return ""
 	}
-	return fmt.Sprintf("the secret in %s has fewer than %d bytes: anyone who has seen one webhook can guess it, and then sign others; replace it",
+	return fmt.Sprintf("the secret in %s has fewer than %d bytes: "+
+		"anyone who has seen one webhook can guess it, and then sign others; replace it",
 		i.SecretFile, shortestKey)
 }
 

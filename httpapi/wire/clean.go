@@ -22,7 +22,9 @@ func AppendCleanPayload(dst, text []byte) ([]byte, error) {
 	if !errors.Is(err, ErrNotJSON) {
 		return out, err
 	}
-	c := cleaner{in: jsontext.NewDecoder(bytes.NewBuffer(text), jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true))}
+	in := jsontext.NewDecoder(bytes.NewBuffer(text),
+		jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true))
+	c := cleaner{in: in}
 	switch err := c.value(); {
 	case errors.Is(err, errTooDeep), errors.Is(err, errTooLong):
 		return dst, payloadError(err)

@@ -76,7 +76,9 @@ func (d *Decoder) CloudEvent(text []byte, now time.Time) (oncelog.Event, error) 
 // CloudEvents decodes an array of CloudEvents, as [Decoder.Batch] does for events. The array can be
 // empty.
 func (d *Decoder) CloudEvents(dst []oncelog.Event, text []byte, now time.Time) ([]oncelog.Event, error) {
-	return d.readBatch(dst, text, "must be an array of CloudEvents", func(e *oncelog.Event) error { return d.cloudEvent(e, now) })
+	return d.readBatch(dst, text, "must be an array of CloudEvents", func(e *oncelog.Event) error {
+		return d.cloudEvent(e, now)
+	})
 }
 
 // BinaryCloudEvent decodes a CloudEvent whose attributes are separate from its data. Depending on
@@ -103,7 +105,8 @@ func (d *Decoder) BinaryCloudEvent(attributes map[string]string, data []byte, no
 			return oncelog.Event{}, err
 		}
 	case len(data) > oncelog.MaxPayloadBytes:
-		return oncelog.Event{}, fmt.Errorf("data of %d bytes: %w (at most %d)", len(data), oncelog.ErrTooLarge, oncelog.MaxPayloadBytes)
+		return oncelog.Event{}, fmt.Errorf("data of %d bytes: %w (at most %d)",
+			len(data), oncelog.ErrTooLarge, oncelog.MaxPayloadBytes)
 	case isTextType(contentType) && utf8.Valid(data):
 		text = append(text, `"data":`...)
 		text = appendString(text, string(data))
@@ -127,7 +130,9 @@ const (
 	dataSchema
 )
 
-var attributeNames = [...]string{"specversion", "id", "source", "type", "time", "subject", "datacontenttype", "dataschema"}
+var attributeNames = [...]string{
+	"specversion", "id", "source", "type", "time", "subject", "datacontenttype", "dataschema",
+}
 
 // cloudEvent has the members of a CloudEvent as JSON values. Missing members are nil.
 type cloudEvent struct {
@@ -340,7 +345,8 @@ func (d *Decoder) identify(e *oncelog.Event, c *cloudEvent) error {
 	if texts[cloudTime] != "" {
 		_ = e.Timestamp.UnmarshalText([]byte(texts[cloudTime])) // attributeFault has checked it
 	}
-	e.Topic, e.Source, e.EventID = texts[cloudType], texts[cloudSource], cloudEventID(texts[cloudSource], texts[cloudID])
+	e.Topic, e.Source = texts[cloudType], texts[cloudSource]
+	e.EventID = cloudEventID(texts[cloudSource], texts[cloudID])
 	err := e.Validate()
 	var invalid *oncelog.ValidationError
 	if !errors.As(err, &invalid) {
@@ -471,5 +477,6 @@ func isURIReference(s string) bool {
 	}
 	// Only the address of a host can contain brackets, and only one # can start a fragment.
 	rest := strings.Replace(strings.Replace(s, u.Host, "", 1), "#", "", 1)
-	return !strings.ContainsAny(rest, " \"#<>[\\]^`{|}") && !strings.ContainsFunc(rest, func(c rune) bool { return c < ' ' || c > '~' })
+	isUnprintable := func(c rune) bool { return c < ' ' || c > '~' }
+	return !strings.ContainsAny(rest, " \"#<>[\\]^`{|}") && !strings.ContainsFunc(rest, isUnprintable)
 }

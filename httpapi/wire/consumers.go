@@ -158,7 +158,8 @@ func newSettingsDocument(s *oncelog.ConsumerSettings) settingsDocument {
 
 func (doc *settingsDocument) settings() oncelog.ConsumerSettings {
 	s := oncelog.ConsumerSettings{
-		Topics: doc.Topics, Source: doc.Source, Key: doc.Key, Lanes: doc.Lanes, After: uint64(doc.After), Lease: doc.Lease,
+		Topics: doc.Topics, Source: doc.Source, Key: doc.Key,
+		Lanes: doc.Lanes, After: uint64(doc.After), Lease: doc.Lease,
 	}
 	if doc.MaxAttempts != nil {
 		s.MaxAttempts = cmp.Or(*doc.MaxAttempts, oncelog.NoLimit)
@@ -181,7 +182,8 @@ func AppendConsumers(dst []byte, consumers []oncelog.Consumer) ([]byte, error) {
 
 func newConsumerDocument(c *oncelog.Consumer) consumerDocument {
 	doc := consumerDocument{
-		Name: c.Name, settingsDocument: newSettingsDocument(&c.ConsumerSettings), Done: c.Done, Lag: c.Lag, Dead: c.Dead, Blocked: c.Blocked,
+		Name: c.Name, settingsDocument: newSettingsDocument(&c.ConsumerSettings),
+		Done: c.Done, Lag: c.Lag, Dead: c.Dead, Blocked: c.Blocked,
 		Failing: c.Failing, Stuck: c.Stuck, Waiting: c.Waiting, Selection: c.Selection, Origin: c.Origin,
 	}
 	if c.Topics == nil {
@@ -209,7 +211,8 @@ func DecodeConsumers(text []byte) ([]oncelog.Consumer, error) {
 func (doc *consumerDocument) consumer() oncelog.Consumer {
 	c := oncelog.Consumer{
 		Name: doc.Name, Done: doc.Done, Lag: doc.Lag, Dead: doc.Dead, Blocked: doc.Blocked,
-		ConsumerSettings: doc.settings(), Failing: doc.Failing, Stuck: doc.Stuck, Waiting: doc.Waiting, Failures: doc.Failures, Selection: doc.Selection, Origin: doc.Origin, Claims: doc.Claims,
+		ConsumerSettings: doc.settings(), Failing: doc.Failing, Stuck: doc.Stuck, Waiting: doc.Waiting,
+		Failures: doc.Failures, Selection: doc.Selection, Origin: doc.Origin, Claims: doc.Claims,
 	}
 	if doc.Asked != nil {
 		c.Asked = *doc.Asked

@@ -49,16 +49,20 @@ func (d *Decoder) Event(text []byte) (oncelog.Event, error) {
 // returns the same errors as Event, with pointers that begin with the event's index ("/3/source").
 // On error, it appends nothing.
 func (d *Decoder) Batch(dst []oncelog.Event, text []byte) ([]oncelog.Event, error) {
-	events, err := d.readBatch(dst, text, "must be an array of events; one event per line needs Content-Type: application/x-ndjson", d.event)
+	events, err := d.readBatch(dst, text,
+		"must be an array of events; one event per line needs Content-Type: application/x-ndjson", d.event)
 	if err == nil && len(events) == len(dst) {
-		err = &oncelog.ValidationError{Fields: []oncelog.FieldError{{Detail: "must have at least one event"}}, What: "batch"}
+		empty := []oncelog.FieldError{{Detail: "must have at least one event"}}
+		err = &oncelog.ValidationError{Fields: empty, What: "batch"}
 	}
 	return events, err
 }
 
 // readBatch decodes an array, and calls event to decode each element. rule is the error for a text
 // that isn't an array.
-func (d *Decoder) readBatch(dst []oncelog.Event, text []byte, rule string, event func(*oncelog.Event) error) ([]oncelog.Event, error) {
+func (d *Decoder) readBatch(
+	dst []oncelog.Event, text []byte, rule string, event func(*oncelog.Event) error,
+) ([]oncelog.Event, error) {
 	events := dst
 	err := d.read(text, func() error {
 		if d.scan.peek() != '[' {

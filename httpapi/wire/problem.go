@@ -274,7 +274,8 @@ func DecodeProblem(text []byte) (*Problem, error) {
 		return nil, err
 	}
 	p := &Problem{
-		Status: doc.Status, Code: doc.Code, Detail: doc.Detail, Instance: doc.Instance, Errors: doc.Errors, Outcome: doc.Outcome, Log: doc.Log,
+		Status: doc.Status, Code: doc.Code, Detail: doc.Detail, Instance: doc.Instance,
+		Errors: doc.Errors, Outcome: doc.Outcome, Log: doc.Log,
 	}
 	if doc.Retryable != nil {
 		p.Retryable = *doc.Retryable

@@ -146,7 +146,9 @@ func (s State) Find(name string) *Consumer {
 }
 
 func (s State) search(name string) (int, bool) {
-	return slices.BinarySearchFunc(s.all, name, func(c *Consumer, name string) int { return strings.Compare(c.Name, name) })
+	return slices.BinarySearchFunc(s.all, name, func(c *Consumer, name string) int {
+		return strings.Compare(c.Name, name)
+	})
 }
 
 // Advance returns the state at a later tick.
@@ -167,7 +169,9 @@ func (s State) SkipClaims(now time.Time) State {
 
 // Claim returns the claim with this number, or nil if it has ended.
 func (c *Consumer) Claim(number uint64) *Claim {
-	i, ok := slices.BinarySearchFunc(c.Claims, number, func(k Claim, number uint64) int { return cmp.Compare(k.Number, number) })
+	i, ok := slices.BinarySearchFunc(c.Claims, number, func(k Claim, number uint64) int {
+		return cmp.Compare(k.Number, number)
+	})
 	if !ok {
 		return nil
 	}
@@ -362,7 +366,8 @@ func (c *Change) Take(p *Take) (uint64, error) {
 	}
 	c.forgetSettled(own)
 	claim := Claim{
-		Number: number, Member: p.Member, Until: c.Tick + leaseOf(own), Through: p.Through, Alone: p.Alone, Selection: p.Selection, Dead: p.Dead,
+		Number: number, Member: p.Member, Until: c.Tick + leaseOf(own),
+		Through: p.Through, Alone: p.Alone, Selection: p.Selection, Dead: p.Dead,
 	}
 	if len(p.Redeliveries)+len(p.Gone) > 0 {
 		claim.Redeliveries = c.redeliver(own, p)
@@ -378,7 +383,8 @@ func (c *Change) Take(p *Take) (uint64, error) {
 
 // SelectionOf returns a hash of the settings that determine the consumer's events and their lanes.
 func SelectionOf(s *oncelog.ConsumerSettings) uint64 {
-	return xxhash.Sum64(appendSettings(nil, &oncelog.ConsumerSettings{Topics: s.Topics, Source: s.Source, Key: s.Key, Lanes: s.Lanes}))
+	selection := oncelog.ConsumerSettings{Topics: s.Topics, Source: s.Source, Key: s.Key, Lanes: s.Lanes}
+	return xxhash.Sum64(appendSettings(nil, &selection))
 }
 
 func leaseOf(c *Consumer) uint64 { return uint64(c.Settings.Lease / time.Millisecond) }

@@ -265,7 +265,8 @@ func decodeConsumer(data []byte) (*Consumer, error) {
 	}
 	c.Claims = list(&r, maxLanes+MaxRedeliveryClaims, func() Claim {
 		k := Claim{
-			Number: r.number(), Member: r.text(maxMemberBytes), Until: r.number(), Through: r.number(), Alone: r.bool(), Selection: r.fixed(),
+			Number: r.number(), Member: r.text(maxMemberBytes), Until: r.number(),
+			Through: r.number(), Alone: r.bool(), Selection: r.fixed(),
 		}
 		if c.Tracks {
 			k.Redeliveries, k.Dead = r.redeliveries(), r.bool()
@@ -290,7 +291,9 @@ func (l *Letter) Encode() []byte {
 // DecodeLetter decodes what [Letter.Encode] returns.
 func DecodeLetter(consumer string, id uint64, data []byte) (Letter, error) {
 	r := reader{data: data}
-	l := Letter{Consumer: consumer, ID: id, Attempts: r.number(), Reason: r.text(maxReasonBytes), GivenUpAt: int64(r.number())}
+	l := Letter{
+		Consumer: consumer, ID: id, Attempts: r.number(), Reason: r.text(maxReasonBytes), GivenUpAt: int64(r.number()),
+	}
 	return l, r.end()
 }
 
@@ -333,7 +336,9 @@ func Load(from *Stored) (s State, err error) {
 			return s, err
 		}
 		c.Dead = slices.Sorted(slices.Values(from.Dead[c.Name]))
-		c.Failing = slices.SortedFunc(slices.Values(from.Failing[c.Name]), func(a, b Failing) int { return cmp.Compare(a.ID, b.ID) })
+		c.Failing = slices.SortedFunc(slices.Values(from.Failing[c.Name]), func(a, b Failing) int {
+			return cmp.Compare(a.ID, b.ID)
+		})
 		if slices.ContainsFunc(c.Failing, func(f Failing) bool { return int(f.Lane) >= len(c.Lanes) }) {
 			return s, fmt.Errorf("the consumer %s has no lane for a failing event", c.Name)
 		}

@@ -113,8 +113,9 @@ func (c *Consumer) Aside() (n int) {
 // IsRedelivering reports whether a claim of separate events includes this one. A claim whose lease
 // has ended by the tick doesn't count.
 func (c *Consumer) IsRedelivering(id uint64, dead bool, tick uint64) bool {
+	isEvent := func(p Redelivery) bool { return p.ID == id }
 	return slices.ContainsFunc(c.Claims, func(k Claim) bool {
-		return k.Dead == dead && tick < k.Until && slices.ContainsFunc(k.Redeliveries, func(p Redelivery) bool { return p.ID == id })
+		return k.Dead == dead && tick < k.Until && slices.ContainsFunc(k.Redeliveries, isEvent)
 	})
 }
 
@@ -168,7 +169,8 @@ func (c *Change) bury(own *Consumer, id, attempts uint64, reason string) {
 	if i, found := slices.BinarySearch(own.Dead, id); !found {
 		own.Dead = slices.Insert(slices.Clone(own.Dead), i, id)
 	}
-	c.Letters = append(c.Letters, Letter{Consumer: own.Name, ID: id, Attempts: attempts, Reason: reason, GivenUpAt: c.now})
+	letter := Letter{Consumer: own.Name, ID: id, Attempts: attempts, Reason: reason, GivenUpAt: c.now}
+	c.Letters = append(c.Letters, letter)
 }
 
 // failLane counts a failure of a lane's first unsettled event. The event then blocks its lane, is
@@ -269,7 +271,8 @@ func (c *Change) redeliver(own *Consumer, t *Take) (granted []Redelivery) {
 			if _, found := slices.BinarySearch(own.Dead, p.ID); found {
 				granted = append(granted, p)
 			}
-		} else if f := own.FindFailing(p.ID); f != nil && f.Aside && c.Tick >= f.Wait && (!f.Suspect || len(t.Redeliveries) == 1) {
+		} else if f := own.FindFailing(p.ID); f != nil && f.Aside && c.Tick >= f.Wait &&
+			(!f.Suspect || len(t.Redeliveries) == 1) {
 			granted = append(granted, Redelivery{f.ID, f.Attempts})
 		}
 	}

@@ -36,7 +36,10 @@ type planned struct {
 // furthest behind, and most of them would get nothing. tick is an estimate: the state machine
 // decides.
 func NewPlan(c *Consumer, member string, tick uint64, share int, kept func(lane int) bool) *Plan {
-	p := &Plan{take: Take{Name: c.Name, Member: member, Selection: SelectionOf(&c.Settings)}, lanes: make([]planned, len(c.Lanes))}
+	p := &Plan{
+		take:  Take{Name: c.Name, Member: member, Selection: SelectionOf(&c.Settings)},
+		lanes: make([]planned, len(c.Lanes)),
+	}
 	for i, lane := range c.Lanes {
 		holder := c.Claim(lane.Claim)
 		own := holder == nil || holder.Member == member

@@ -46,7 +46,8 @@ func parseField(text string) (field, error) {
 		return field{}, fmt.Errorf("%s isn't a field; select events by time with since and until, "+
 			"or write payload.%[1]s for the payload's field", text)
 	case text == "payload" || text == "payload.":
-		return field{}, errors.New("name a field of the payload, such as payload.tokens, or use search to look at all of them")
+		return field{}, errors.New("name a field of the payload, such as payload.tokens, " +
+			"or use search to look at all of them")
 	case text[0] == '.':
 		return field{}, fmt.Errorf("a field doesn't start with a dot; leave it out, "+
 			"or write payload.%s if it's part of the name", text)

@@ -19,7 +19,8 @@ const (
 )
 
 var functionsByKind = map[oncelog.FunctionKind]function{
-	oncelog.Sum: sum, oncelog.Min: minimum, oncelog.Max: maximum, oncelog.Avg: average, oncelog.Distinct: distinct, oncelog.Last: last,
+	oncelog.Sum: sum, oncelog.Min: minimum, oncelog.Max: maximum,
+	oncelog.Avg: average, oncelog.Distinct: distinct, oncelog.Last: last,
 }
 
 func (f function) isNumeric() bool { return f <= average }

@@ -66,7 +66,9 @@ func (t *table) keepTop(rows []sortedRow) (kept []sortedRow, otherGroups uint64)
 		g.score, g.to = g.score.plus(score), uint32(i+1)
 	}
 	// The rows are sorted by their texts, so from breaks a tie by text.
-	slices.SortFunc(groups, func(a, b group) int { return cmp.Or(b.score.compare(a.score), cmp.Compare(a.from, b.from)) })
+	slices.SortFunc(groups, func(a, b group) int {
+		return cmp.Or(b.score.compare(a.score), cmp.Compare(a.from, b.from))
+	})
 	for rank, g := range groups {
 		for i := g.from; i < g.to; i++ {
 			rows[i].lead = uint64(rank)

@@ -71,15 +71,24 @@ func newPlan(a *oncelog.Aggregation) (p *plan, err error) {
 func checkShape(a *oncelog.Aggregation) error {
 	switch {
 	case len(a.Functions) > oncelog.MaxFunctions:
-		return &Error{"functions", "", fmt.Sprintf("there are %d; at most %d are allowed", len(a.Functions), oncelog.MaxFunctions)}
+		return &Error{
+			"functions", "",
+			fmt.Sprintf("there are %d; at most %d are allowed", len(a.Functions), oncelog.MaxFunctions),
+		}
 	case len(a.By) > oncelog.MaxGroupFields:
-		return &Error{"by", "", fmt.Sprintf("there are %d fields; at most %d are allowed", len(a.By), oncelog.MaxGroupFields)}
+		return &Error{
+			"by", "", fmt.Sprintf("there are %d fields; at most %d are allowed", len(a.By), oncelog.MaxGroupFields),
+		}
 	case a.Top < 0:
 		return &Error{"top", fmt.Sprint(a.Top), "the number of groups to keep can't be negative"}
 	case a.Top > 0 && len(a.By) == 0:
-		return &Error{"top", "", "it keeps the largest groups, so it needs by with a field to group by, such as customer"}
+		return &Error{
+			"top", "", "it keeps the largest groups, so it needs by with a field to group by, such as customer",
+		}
 	case a.Order != oncelog.ByID || a.Limit != 0 || !a.From.Timestamp.IsZero():
-		return &Error{"aggregation", "", "it can't have an order, a cursor or a limit; use top to keep the largest groups"}
+		return &Error{
+			"aggregation", "", "it can't have an order, a cursor or a limit; use top to keep the largest groups",
+		}
 	}
 	return nil
 }

@@ -32,7 +32,10 @@ func NewResult(a oncelog.Aggregation) (*Result, error) {
 // NewFold returns an empty fold for the aggregation.
 func (r *Result) NewFold() *Fold {
 	p := r.table.plan
-	return &Fold{filter: Filter{criteria: p.criteria, lookup: newLookup(&p.fields)}, clock: clock{window: p.window}, table: newTable(p)}
+	return &Fold{
+		filter: Filter{criteria: p.criteria, lookup: newLookup(&p.fields)},
+		clock:  clock{window: p.window}, table: newTable(p),
+	}
 }
 
 // SizeWith returns the most memory in bytes that the result needs if f is merged into it, including
@@ -77,7 +80,8 @@ func (r *Result) Rows() iter.Seq[oncelog.Row] {
 				window = t.windowOf(number)
 				row.Window = p.window.start(int64(window ^ 1<<63))
 			}
-			row.Count, row.By, row.Values = *t.counts.at(number), appendTexts(row.By[:0], t.groupOf(number)), row.Values[:0]
+			row.Count, row.Values = *t.counts.at(number), row.Values[:0]
+			row.By = appendTexts(row.By[:0], t.groupOf(number))
 			for i, f := range p.functions {
 				if f == last {
 					row.Values = append(row.Values, t.latests[i].at(number).result())

@@ -40,7 +40,10 @@ func parseWindow(text, zone string) (w window, err error) {
 	if !named {
 		length, err := time.ParseDuration(text)
 		if err != nil || length <= 0 || time.Hour%length != 0 {
-			return w, &Error{"window", text, "use minute, hour, day, week, month, year, or a duration that divides an hour, such as 10s or 5m"}
+			return w, &Error{
+				"window", text,
+				"use minute, hour, day, week, month, year, or a duration that divides an hour, such as 10s or 5m",
+			}
 		}
 		w = window{period: partOfHour, length: length}
 	}
@@ -113,7 +116,9 @@ func (c *clock) offset(timestamp int64) (offset time.Duration, steady bool) {
 	if h.hour != hour || !h.known {
 		start := time.Unix(0, hour*hourNanos)
 		offset := offsetAt(start.Add(-time.Hour), c.zone)
-		*h = hourOffset{hour: hour, offset: offset, known: true, steady: offset == offsetAt(start.Add(time.Hour), c.zone)}
+		*h = hourOffset{
+			hour: hour, offset: offset, known: true, steady: offset == offsetAt(start.Add(time.Hour), c.zone),
+		}
 	}
 	if !h.steady {
 		return offsetAt(time.Unix(0, timestamp), c.zone), false

@@ -8,13 +8,18 @@ import (
 // LoadZone returns the IANA time zone with this name, or UTC for "". The error is an [*Error].
 func LoadZone(name string) (*time.Location, error) {
 	if name == "Local" || name == "localtime" {
-		return nil, &Error{"zone", name, "each node could have a different local zone; name one, such as Europe/Berlin or UTC"}
+		return nil, &Error{
+			"zone", name, "each node could have a different local zone; name one, such as Europe/Berlin or UTC",
+		}
 	}
 	zone, err := time.LoadLocation(name)
 	// IANA's names start with a capital. Other files that only some machines have don't, such as
 	// "posixrules".
 	if err != nil || name != "" && (name[0] < 'A' || name[0] > 'Z') {
-		return nil, &Error{"zone", name, "no time zone has this name; use an IANA name, such as Europe/Berlin, America/New_York or UTC"}
+		return nil, &Error{
+			"zone", name,
+			"no time zone has this name; use an IANA name, such as Europe/Berlin, America/New_York or UTC",
+		}
 	}
 	return zone, nil
 }

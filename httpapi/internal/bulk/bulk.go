@@ -34,7 +34,9 @@ const (
 	actionDelete
 )
 
-var actions = map[string]Action{"index": actionIndex, "create": actionCreate, "update": actionUpdate, "delete": actionDelete}
+var actions = map[string]Action{
+	"index": actionIndex, "create": actionCreate, "update": actionUpdate, "delete": actionDelete,
+}
 
 var (
 	errNoAction   = errors.New(`a line such as {"create":{}} must come before each document`)

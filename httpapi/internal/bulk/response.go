@@ -24,7 +24,10 @@ func AppendHead(dst []byte, results []shipment.Result, took time.Duration) []byt
 const Tail = "]}"
 
 // itemNames has the name of the item for each action. An item must have the name of a known action.
-var itemNames = [...]string{actionUnknown: "index", actionIndex: "index", actionCreate: "create", actionUpdate: "update", actionDelete: "delete"}
+var itemNames = [...]string{
+	actionUnknown: "index", actionIndex: "index", actionCreate: "create",
+	actionUpdate: "update", actionDelete: "delete",
+}
 
 // AppendItem appends the item for one record.
 func AppendItem(dst []byte, action Action, r *shipment.Result) []byte {

@@ -11,7 +11,8 @@ import (
 // majority is available.
 const (
 	about = `{"name":"oncelog","cluster_name":"oncelog","cluster_uuid":"oncelog","version":{"number":"8.19.0",` +
-		`"build_flavor":"default","minimum_wire_compatibility_version":"7.17.0","minimum_index_compatibility_version":"7.0.0"},` +
+		`"build_flavor":"default","minimum_wire_compatibility_version":"7.17.0",` +
+		`"minimum_index_compatibility_version":"7.0.0"},` +
 		`"tagline":"You Know, for Search"}`
 	health       = `{"cluster_name":"oncelog","status":"green","timed_out":false}`
 	healthTable  = `[{"cluster":"oncelog","status":"green"}]`
@@ -23,7 +24,8 @@ const (
 var (
 	// setups are the APIs that shippers use to prepare Elasticsearch.
 	setups = []string{
-		"_template", "_index_template", "_component_template", "_data_stream", "_ilm", "_ingest", "_alias", "_aliases", "_mapping", "_settings",
+		"_template", "_index_template", "_component_template", "_data_stream",
+		"_ilm", "_ingest", "_alias", "_aliases", "_mapping", "_settings",
 	}
 	searches = []string{"_search", "_msearch", "_async_search", "_count", "_mget", "_query", "_sql", "_eql"}
 )
@@ -43,14 +45,16 @@ func Answer(method, path string) (status int, body []byte) {
 	isIndex := api == "" && len(segments) == 1
 	switch {
 	case slices.Contains(searches, api), api == "_doc" && isRead:
-		return failure(http.StatusBadRequest, "oncelog can't run Elasticsearch's searches; read events with GET /events")
+		return failure(http.StatusBadRequest,
+			"oncelog can't run Elasticsearch's searches; read events with GET /events")
 	case (slices.Contains(setups, api) || isIndex) && isRead:
 		return http.StatusOK, []byte("{}")
 	// Any other write may contain a document, which must not be confirmed without being stored.
 	case slices.Contains(setups, api), isIndex && method == http.MethodPut:
 		return http.StatusOK, []byte(acknowledged)
 	}
-	return failure(http.StatusNotFound, "oncelog doesn't have this API of Elasticsearch; send logs to /elasticsearch/_bulk, and read them with GET /events")
+	return failure(http.StatusNotFound, "oncelog doesn't have this API of Elasticsearch; "+
+		"send logs to /elasticsearch/_bulk, and read them with GET /events")
 }
 
 var reads = map[string]string{

@@ -21,19 +21,23 @@ func (d *decoder) jsonRequest(body []byte) error {
 	var in shipment.Reader
 	in.Open(body)
 	t := &translator{in: &in}
-	scopes := jsonGroup{"scope", "logRecords", "log_records", (*translator).scope, d.setScope, &d.scopeFault, func() error {
-		fault, err := t.translate((*translator).record)
-		switch {
-		case err != nil:
-			return err
-		case fault != nil:
-			return d.shipment.Reject(oncelog.Key{}, fault)
-		}
-		return d.addRecord(t.out)
-	}}
-	resources := jsonGroup{"resource", "scopeLogs", "scope_logs", (*translator).resource, d.setResource, &d.resourceFault, func() error {
-		return scopes.read(t)
-	}}
+	scopes := jsonGroup{
+		"scope", "logRecords", "log_records", (*translator).scope, d.setScope, &d.scopeFault, func() error {
+			fault, err := t.translate((*translator).record)
+			switch {
+			case err != nil:
+				return err
+			case fault != nil:
+				return d.shipment.Reject(oncelog.Key{}, fault)
+			}
+			return d.addRecord(t.out)
+		},
+	}
+	resources := jsonGroup{
+		"resource", "scopeLogs", "scope_logs", (*translator).resource, d.setResource, &d.resourceFault,
+		func() error { return scopes.read(t) },
+	}
+
 	err := in.Members(func(name []byte) error {
 		if string(name) != "resourceLogs" && string(name) != "resource_logs" {
 			return in.SkipValue()

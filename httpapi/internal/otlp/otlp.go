@@ -57,7 +57,8 @@ func (e Encoding) Response(results []shipment.Result) []byte {
 	case rejected == 0:
 		return nil
 	case e == JSON:
-		return fmt.Appendf(nil, `{"partialSuccess":{"rejectedLogRecords":"%d","errorMessage":%s}}`, rejected, appendQuote(nil, message))
+		return fmt.Appendf(nil, `{"partialSuccess":{"rejectedLogRecords":"%d","errorMessage":%s}}`,
+			rejected, appendQuote(nil, message))
 	}
 	return protowire.AppendBytes([]byte{responsePartialSuccess}, numberAndText(rejected, message))
 }

@@ -25,7 +25,8 @@ func quote(text string) string {
 
 // Text returns an expression for the visible text of the element that a CSS selector finds.
 func Text(selector string) string {
-	return `[...document.querySelectorAll(` + quote(selector) + `)].find((e) => e.checkVisibility())?.innerText.trim() ?? ''`
+	return `[...document.querySelectorAll(` + quote(selector) + `)]` +
+		`.find((e) => e.checkVisibility())?.innerText.trim() ?? ''`
 }
 
 // Rows returns an expression for the visible rows that a CSS selector finds: one line for each, with
@@ -37,11 +38,13 @@ func Rows(selector string) string {
 
 const (
 	// controls is an expression for the controls that someone can use now.
-	controls = `[...(document.querySelector(':modal') ?? document).querySelectorAll('a, button, input, select, textarea, [tabindex="0"]')]
+	controls = `[...(document.querySelector(':modal') ?? document)
+		.querySelectorAll('a, button, input, select, textarea, [tabindex="0"]')]
 		.filter((e) => e.checkVisibility())`
 	// nameOf is a function that returns a control's label, or else its first text. It avoids the property
 	// labels, whose live lists would slow down each later change of the page.
-	nameOf = `((e) => (e.ariaLabel ?? [...(e.closest('label') ?? document.querySelector('label[for="' + e.id + '"]'))?.childNodes ?? []]
+	nameOf = `((e) => (e.ariaLabel
+		?? [...(e.closest('label') ?? document.querySelector('label[for="' + e.id + '"]'))?.childNodes ?? []]
 		.find((n) => n.data?.trim())?.data ?? e.innerText).trim().split('\n')[0])`
 	// Controls is an expression for the names of the controls that someone can use now, one per line.
 	Controls = controls + `.map(` + nameOf + `).join('\n')`
@@ -109,7 +112,8 @@ const aimAt = `((e) => {
 func (p *Page) Fill(name, text string) {
 	p.t.Helper()
 	p.Click(name)
-	p.do(chromedp.KeyEvent("a", chromedp.KeyModifiers(chromedp.ModifierCtrl)), call(input.InsertText, input.InsertTextParams{Text: text}))
+	selectAll := chromedp.KeyEvent("a", chromedp.KeyModifiers(chromedp.ModifierCtrl))
+	p.do(selectAll, call(input.InsertText, input.InsertTextParams{Text: text}))
 	p.Press(kb.Enter)
 }
 
@@ -151,8 +155,9 @@ func (p *Page) Back() {
 func (p *Page) Copy(selector string) string {
 	p.t.Helper()
 	for _, name := range []string{"clipboard-read", "clipboard-write"} {
-		_, err := chromedp.CallBrowser(p.ctx, browser.SetPermission,
-			browser.SetPermissionParams{Permission: &browser.PermissionDescriptor{Name: name}, Setting: browser.PermissionSettingGranted})
+		_, err := chromedp.CallBrowser(p.ctx, browser.SetPermission, browser.SetPermissionParams{
+			Permission: &browser.PermissionDescriptor{Name: name}, Setting: browser.PermissionSettingGranted,
+		})
 		require.NoError(p.t, err)
 	}
 	p.Value(`await navigator.clipboard.writeText('')`)

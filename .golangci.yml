@@ -1,5 +1,8 @@
 version: "2"
 
+run:
+  build-tags: [long]
+
 linters:
   default: none
   enable:
@@ -26,43 +29,100 @@ linters:
     - usetesting
   settings:
     depguard:
-      # Each rule carries an idea of docs/architecture.md. Imports run from node down to raftfsm/store;
-      # Go itself refuses circles.
+      # These rules hold the picture in docs/architecture.md. An entry is a prefix unless it ends with $,
+      # so "oncelog/" means every package but the vocabulary, and "allow" lists the exceptions.
+      # depguard matches absolute paths, and silently skips a rule whose files match nothing. After
+      # you change a rule, check that it rejects a wrong import.
       rules:
         vocabulary:
           list-mode: strict
-          files: ["*.go", "!$test", "!**/*/*.go"]
+          files: ["${config-path}/*.go", "!$test"]
           allow: ["$gostd"]
-        log:
-          files: ["**/raftfsm/**/*.go", "**/gossip/*.go", "!$test"]
           deny:
-            - {pkg: github.com/oncelog/oncelog/node, desc: "the state machine and gossip are below the node"}
-            - {pkg: net/http, desc: "the state machine and gossip know no HTTP"}
+            - {pkg: net/http, desc: "the vocabulary knows no HTTP"}
+        state-machine:
+          list-mode: lax
+          files: ["${config-path}/raftfsm/**.go", "!$test"]
+          allow:
+            - github.com/oncelog/oncelog/raftfsm
+          deny:
+            - {pkg: github.com/oncelog/oncelog/, desc: "the state machine stands only on the vocabulary"}
+            - {pkg: net/http, desc: "the state machine knows no HTTP"}
         store:
-          files: ["**/raftfsm/store/*.go", "!$test"]
+          files: ["${config-path}/raftfsm/*/**.go", "!$test"]
           deny:
-            - {pkg: github.com/hashicorp, desc: "the store knows nothing of Raft"}
-        api:
-          files: ["**/httpapi/**/*.go", "**/loadgen/*.go", "**/cmd/oncelog/import/*.go", "**/cmd/oncelog/internal/**/*.go", "**/docs/examples/**/*.go", "!$test"]
-          deny:
-            - {pkg: github.com/hashicorp, desc: "clients and the API know nothing of Raft and gossip"}
-            - {pkg: github.com/oncelog/oncelog/raftfsm$, desc: "clients and the API know no state machine"}
-            - {pkg: github.com/oncelog/oncelog/raftfsm/store, desc: "clients and the API know no store"}
-            - {pkg: github.com/oncelog/oncelog/node, desc: "the node imports the API, not the other way"}
-            - {pkg: github.com/oncelog/oncelog/gossip, desc: "clients and the API know no gossip"}
+            - {pkg: github.com/hashicorp, desc: "only raftfsm itself knows Raft"}
         query:
-          files: ["**/raftfsm/query/*.go", "!$test"]
+          files: ["${config-path}/raftfsm/query/**.go", "!$test"]
           deny:
-            - {pkg: net/http, desc: "the store evaluates queries, and knows no HTTP"}
-            - {pkg: github.com/oncelog/oncelog/httpapi, desc: "the store evaluates queries, and knows no HTTP"}
-            - {pkg: github.com/cockroachdb/pebble, desc: "clients check queries, and know no store"}
+            - {pkg: github.com/oncelog/oncelog/raftfsm/store, desc: "clients check queries, and know no store"}
+            - {pkg: github.com/cockroachdb, desc: "clients check queries, and know no store"}
+        gossip:
+          files: ["${config-path}/gossip/**.go", "!$test"]
+          deny:
+            - {pkg: github.com/oncelog/oncelog/, desc: "gossip stands only on the vocabulary"}
+            - {pkg: net/http, desc: "gossip knows no HTTP"}
         parts:
-          files: ["**/node/*/*.go", "!**/node/metrics/*.go", "!$test"]
+          list-mode: lax
+          files: ["${config-path}/node/*/**.go", "!$test"]
+          allow:
+            - github.com/oncelog/oncelog/httpapi/access
+            - github.com/oncelog/oncelog/httpapi/loglimit
+            - github.com/oncelog/oncelog/httpapi/textfile
+            - github.com/oncelog/oncelog/httpapi/wire
+          deny:
+            - {pkg: github.com/oncelog/oncelog/cluster, desc: "the parts are below the node"}
+            - {pkg: github.com/oncelog/oncelog/httpapi, desc: "only the node itself has an API"}
+            - {pkg: github.com/oncelog/oncelog/loadgen, desc: "the parts are below the node"}
+        parts-without-http:
+          files: ["${config-path}/node/*/**.go", "!${config-path}/node/metrics/*.go", "!$test"]
           deny:
             - {pkg: net/http, desc: "only the node itself has an API"}
-            - {pkg: github.com/oncelog/oncelog/httpapi$, desc: "only the node itself has an API"}
+        pin:
+          list-mode: lax
+          files: ["${config-path}/node/pin/**.go", "!$test"]
+          allow:
+            - github.com/oncelog/oncelog/httpapi/wire
+            - github.com/oncelog/oncelog/raftfsm/query
+          deny:
+            - {pkg: github.com/oncelog/oncelog/, desc: "the API imports this part, and knows no other"}
+            - {pkg: github.com/cockroachdb, desc: "the API imports this part, and knows no store"}
+            - {pkg: github.com/hashicorp, desc: "the API imports this part, and knows no Raft"}
+        api:
+          list-mode: lax
+          files: ["${config-path}/httpapi/**.go", "!$test"]
+          allow:
+            - github.com/oncelog/oncelog/httpapi
+            - github.com/oncelog/oncelog/node/pin
+            - github.com/oncelog/oncelog/raftfsm/query
+          deny:
+            - {pkg: github.com/oncelog/oncelog/, desc: "the node imports the API, not the other way around"}
+            - {pkg: github.com/cockroachdb, desc: "the API knows no store"}
+            - {pkg: github.com/hashicorp, desc: "the API knows neither Raft nor gossip"}
+        node:
+          files: ["${config-path}/node/*.go", "!$test"]
+          deny:
+            - {pkg: github.com/oncelog/oncelog/cluster, desc: "clusters are made of nodes"}
+            - {pkg: github.com/oncelog/oncelog/httpapi/client, desc: "a node calls its parts, not an API"}
+            - {pkg: github.com/oncelog/oncelog/loadgen, desc: "clusters and their load are above the node"}
+        clients:
+          list-mode: lax
+          files:
+            - "${config-path}/cmd/oncelog/import/*.go"
+            - "${config-path}/cmd/oncelog/internal/**.go"
+            - "${config-path}/docs/examples/**.go"
+            - "${config-path}/loadgen/*.go"
+            - "!$test"
+          allow:
+            - github.com/oncelog/oncelog/cmd/oncelog/internal
+            - github.com/oncelog/oncelog/httpapi
+            - github.com/oncelog/oncelog/raftfsm/query
+          deny:
+            - {pkg: github.com/oncelog/oncelog/, desc: "clients know only the API"}
+            - {pkg: github.com/cockroachdb, desc: "clients know no store"}
+            - {pkg: github.com/hashicorp, desc: "clients know neither Raft nor gossip"}
         measuring:
-          files: ["**/cluster/bench/*.go", "**/cluster/demo/*.go", "!$test"]
+          files: ["${config-path}/cluster/bench/*.go", "${config-path}/cluster/demo/*.go", "!$test"]
           deny:
             - {pkg: github.com/oncelog/oncelog/node, desc: "what is measured is what users see"}
     exhaustive:

@@ -26,3 +26,8 @@ type Mark = StateHash
 //
 // Deprecated: Use [HasStateHash].
 func HasMark(index uint64) bool { return HasStateHash(index) }
+
+// Erasure is the former name of [PurgeRequest].
+//
+// Deprecated: Use [PurgeRequest].
+type Erasure = PurgeRequest

@@ -76,11 +76,6 @@ type PurgeRequest struct {
 	added []ErasedEvent
 }
 
-// Erasure is the former name of [PurgeRequest].
-//
-// Deprecated: Use [PurgeRequest].
-type Erasure = PurgeRequest
-
 // Erase returns the request that adds events to the set. They must be sorted by id. The caller sets
 // its Index.
 func (s ErasedSet) Erase(events []ErasedEvent) PurgeRequest {

@@ -366,12 +366,13 @@ const (
 
 // In a metadata key, one of these bytes follows kindMeta.
 const (
-	metaAnchor  = 'a'
-	metaApplied = 's'
-	metaRetried = 'e'
-	metaShrunk  = 'r'
-	metaTopic   = 't'
-	metaNamed   = 'x'
+	metaAnchor       = 'a'
+	metaApplied      = 's'
+	metaRetried      = 'e'
+	metaShrunk       = 'r'
+	metaTopic        = 't'
+	metaRemovedTimes = 'w'
+	metaNamed        = 'x'
 )
 
 const (

@@ -46,6 +46,7 @@
 //	                                            are freed: first id u64, end u64
 //	ms                                          applied state: position, counters, digest chain
 //	mt topic id u32                             the topic's counters and name
+//	mw topic id u32                             when the topic's removed events happened, see [removedTimes]
 //	mx name                                     metadata of the state machine
 //
 // Topic ids start at 0, in the order in which the topics first occurred. A block contains at most

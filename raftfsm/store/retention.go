@@ -174,20 +174,24 @@ type Trim struct {
 // trim applies a trim. It does nothing if the trim no longer fits, because the topic has changed
 // since [Store.PlanTrims] returned it: another trim has removed as much, or a new event was stored
 // although none was to be kept.
-func (t *txn) trim(cut Trim) {
+func (t *txn) trim(cut Trim) error {
 	if int(cut.Topic) >= len(t.topics.known)+len(t.topics.fresh) {
-		return
+		return nil
 	}
 	v := t.topics.touch(cut.Topic)
 	none := cut.First == 0 && cut.Last == v.last && cut.Events == v.count && cut.Bytes == v.bytes
 	some := cut.First > cut.Last && cut.First <= v.last && cut.Events < v.count && cut.Bytes < v.bytes
 	if cut.Last <= v.removed.Last || !none && !some {
-		return
+		return nil
+	}
+	if err := t.noteRemovedTimes(&cut, &v.topic); err != nil {
+		return err
 	}
 	t.others -= v.hashRemoved()
 	v.removed, v.first = cut.Removed, cut.First
 	t.others += v.hashRemoved()
 	t.trimmed = true
+	return nil
 }
 
 // horizon describes which events are removed or erased, as of one commit. It's never modified, so a

@@ -68,8 +68,9 @@ type txn struct {
 	// meta contains the metadata to write, by name. commit copies others to the summary.
 	meta   map[string][]byte
 	others uint64
-	// trimmed means that events were removed.
-	trimmed bool
+	// trimmed means that events were removed. removedTimes has the new spans of their topics.
+	trimmed      bool
+	removedTimes map[uint32]span
 	// erased contains all erased events so far. purge is the log index of the transaction's last
 	// erasure, or 0.
 	erased ErasedSet
@@ -207,7 +208,7 @@ func (t *txn) apply(step *Step, events []stagedEvent) (err error) {
 	}
 	t.noteRetry(step)
 	for _, cut := range step.Trims {
-		t.trim(cut)
+		err = cmp.Or(err, t.trim(cut))
 	}
 	for i := range step.Erasures {
 		err = cmp.Or(err, t.erase(&step.Erasures[i]))

@@ -1,0 +1,149 @@
+package store
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog"
+)
+
+// removedTimes is the span of the timestamps of a topic's removed events. It tells a month that
+// retention has touched from one that is intact, after the events and their index entries are gone.
+//
+// Only a warning depends on it. Earlier versions skip its key and don't update it, so it isn't part of
+// the digest.
+//
+//	 0  u64  last
+//	 8  u64  least timestamp
+//	16  u64  greatest timestamp
+type removedTimes struct {
+	// last is the [Removed.Last] that the span was written for.
+	last uint64
+	span
+}
+
+const (
+	removedTimesLen = 3 * 8
+	// trimEntries is how many index entries one trim reads, because publishers wait meanwhile.
+	trimEntries = 1 << 17
+)
+
+// never is the span that contains no event.
+var never = span{math.MaxUint64, 0}
+
+func (s span) union(other span) span {
+	return span{min(s.least, other.least), max(s.greatest, other.greatest)}
+}
+
+func removedTimesKey(topic uint32) []byte {
+	return binary.BigEndian.AppendUint32([]byte{kindMeta, metaRemovedTimes}, topic)
+}
+
+func (r removedTimes) encode() []byte {
+	b := binary.BigEndian.AppendUint64(nil, r.last)
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(r.least)), uint64(r.greatest))
+}
+
+// timesRemovedFrom returns a span with the timestamps of a topic's removed events, as of the last commit.
+func (g *generation) timesRemovedFrom(id uint32, t *topic) (span, error) {
+	if t.removed.Last == 0 {
+		return never, nil
+	}
+	value, closer, err := g.db.Get(removedTimesKey(id))
+	if errors.Is(err, pebble.ErrNotFound) {
+		return g.timesBefore(t.first), nil
+	}
+	if err != nil {
+		return always, readError(err)
+	}
+	defer func() { _ = closer.Close() }() // only releases memory
+	if len(value) != removedTimesLen {
+		return always, fmt.Errorf("%w: times %x of removed events", oncelog.ErrCorrupt, value)
+	}
+	known := span{instant(binary.BigEndian.Uint64(value[8:])), instant(binary.BigEndian.Uint64(value[16:]))}
+	if binary.BigEndian.Uint64(value) < t.removed.Last { // an earlier version has removed more since
+		return known.union(g.timesBefore(t.first)), nil
+	}
+	return known, nil
+}
+
+// timesBefore estimates the timestamps of the events up to a position, without reading them: an event
+// rarely happens after it was received. It returns always if it can't read the event at that position.
+func (g *generation) timesBefore(id uint64) span {
+	times := always
+	if id > 0 {
+		_ = g.visitBlock(id, func(b block) { times.greatest = instantOf(time.Unix(0, b.processedAt)) })
+	}
+	return times
+}
+
+// noteRemovedTimes records the timestamps of the events that a trim is about to remove from a topic.
+func (t *txn) noteRemovedTimes(cut *Trim, before *topic) (err error) {
+	times, known := t.removedTimes[cut.Topic]
+	if !known {
+		if times, err = t.gen.timesRemovedFrom(cut.Topic, before); err != nil {
+			return err
+		}
+	}
+	// A trim removes whole blocks, so their entries in the topic index describe exactly its events.
+	from, to := topicKey(cut.Topic, before.removed.Last+1), topicKey(cut.Topic, cut.Last+1)
+	add := func(value []byte) error {
+		e, err := parseTopicEntry(value)
+		times = times.union(e.span)
+		return err
+	}
+	complete, err := iterate(t.gen.db, &pebble.IterOptions{LowerBound: from, UpperBound: to},
+		func(it *pebble.Iterator) (complete bool, err error) {
+			ok := it.First()
+			for n := 0; ok && err == nil && n < trimEntries; ok, n = it.Next(), n+1 {
+				err = add(it.Value())
+			}
+			return !ok, err
+		})
+	committed := t.store.applied.Unique
+	if !complete {
+		times = times.union(t.gen.timesBefore(min(cut.Last, committed)))
+	}
+	// A node that catches up can store and remove an event in the same transaction.
+	for r, more := t.batch.Reader(), cut.Last > committed; more && err == nil; {
+		var key, value []byte
+		if _, key, value, more, err = r.Next(); more && string(from) <= string(key) && string(key) < string(to) {
+			err = add(value)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if t.removedTimes == nil {
+		t.removedTimes = make(map[uint32]span)
+	}
+	t.removedTimes[cut.Topic] = times
+	return t.batch.Set(removedTimesKey(cut.Topic), removedTimes{cut.Last, times}.encode(), nil)
+}
+
+// MayLackRemoved reports whether one of the events that [ParallelScan.Removed] counts may have had a
+// timestamp that the query selects.
+func (c *ParallelScan) MayLackRemoved() (bool, error) {
+	w, s := &c.plan, c.plan.store
+	if c.Removed == 0 || w.times == always {
+		return c.Removed > 0, nil
+	}
+	gen, err := s.borrow()
+	if err != nil {
+		return false, err
+	}
+	defer s.genMu.RUnlock()
+	for id := range w.trimmable(w.horizon) {
+		if t, ok := s.topicAt(id); ok && w.horizon.of(id) > w.After {
+			if times, err := gen.timesRemovedFrom(id, &t); err != nil || times.overlaps(w.times) {
+				return err == nil, err
+			}
+		}
+	}
+	return false, nil
+}

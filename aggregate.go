@@ -119,6 +119,8 @@ type Totals struct {
 	// Permalink is the query of a URL, starting with "?". With it, GET /aggregate returns the same
 	// rows at any node and any later time, or an error.
 	Permalink string
+	// Warnings says why the totals may not be what you meant to ask for. Show them to people.
+	Warnings []Warning
 }
 
 // Row has the totals of one group in one window.

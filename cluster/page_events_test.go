@@ -65,7 +65,7 @@ func askForTokens(t *testing.T, page *browsertest.Page, n *Node) {
 		.map((cell) => [totals.rows[0].cells[cell.cellIndex].title, cell.parentNode.firstChild.textContent, cell.textContent.replaceAll(',', '')].join(' '))`), ","))
 	require.Equal(t, fmt.Sprint(len(sums)), page.Value(`document.querySelectorAll('#chart g rect').length`), "each sum has a bar")
 	t.Logf("%d actions; %d sums equal those of oncelog aggregate", page.Actions(), len(sums))
-	require.Equal(t, want, page.Download("Download CSV", "totals.csv"))
+	require.Equal(t, "\ufeff"+want, page.Download("Download CSV", "totals.csv"))
 	require.Equal(t, want, shellOutput(t, n, page.Copy("#copy-totals")+" --output csv"))
 
 	month := page.Value(totalRows)
@@ -131,9 +131,12 @@ func makeMistakes(t *testing.T, page *browsertest.Page) {
 	require.Equal(t, address, page.Value(`location.href`))
 	require.Equal(t, events, page.Value(eventRows))
 	page.Fill("Condition", "model=large region=eu-west")
-	page.Await(notice, "(?s)No events match.*is a single condition.*")
+	page.Await(notice, "(?s)No events match.*")
+	page.Await(browsertest.Text("#warnings"), "model=large region=eu-west: .*give each condition separately.*")
+	picture(page, "warning")
 	page.Click("Remove model=large region=eu-west")
 	page.Await(eventRows, regexp.QuoteMeta(events))
+	page.Await(browsertest.Text("#warnings"), "")
 
 	page.Choose("Window", "min")
 	page.Await(invalid, `window minute: window minute would make 43,\d+ bars.*`)

@@ -14,8 +14,9 @@ func (s *Server) Aggregate(ctx context.Context, a oncelog.Aggregation, c oncelog
 	if s.scanner == nil {
 		return oncelog.Totals{}, errNoScanner
 	}
+	log := scannedLog{s, a.Allowed}
 	limitToGrant(ctx, &a.Query)
-	return pin.Aggregate(ctx, scannedLog{s}, a, c)
+	return pin.Aggregate(ctx, log, a, c)
 }
 
 var errNoScanner = fmt.Errorf("%w: this server's log can't aggregate", oncelog.ErrNotFound)
@@ -25,12 +26,17 @@ func (s *Server) scan(ctx context.Context, a oncelog.Aggregation, c oncelog.Cons
 	if s.scanner == nil {
 		return errNoScanner
 	}
+	log := scannedLog{s, a.Allowed}
 	limitToGrant(ctx, &a.Query)
-	return pin.Scan(ctx, scannedLog{s}, a, c, use)
+	return pin.Scan(ctx, log, a, c, use)
 }
 
 // scannedLog implements [pin.Log] with a server whose Log is a [Scanner].
-type scannedLog struct{ s *Server }
+type scannedLog struct {
+	s *Server
+	// asked has the request's own patterns of topics. Those of its token aren't its mistake.
+	asked oncelog.TopicPatterns
+}
 
 func (l scannedLog) Newest(ctx context.Context, c oncelog.Consistency) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.s.cfg.RequestTimeout)
@@ -41,6 +47,11 @@ func (l scannedLog) Newest(ctx context.Context, c oncelog.Consistency) (uint64, 
 func (l scannedLog) Lineage() pin.Lineage {
 	lineage, _ := l.s.lineage()
 	return lineage
+}
+
+func (l scannedLog) Review(ctx context.Context, a oncelog.Aggregation) []oncelog.Warning {
+	a.Allowed = l.asked
+	return l.s.review(ctx, a)
 }
 
 func (l scannedLog) Scan(ctx context.Context, a oncelog.Aggregation, use pin.UseTotals) error {

@@ -56,8 +56,9 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 
 // parseAggregation parses the parameters of GET /aggregate.
 func parseAggregation(r *http.Request) (a oncelog.Aggregation, c oncelog.Consistency, err error) {
-	p, err := newParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone", "where", "search",
-		"whole", "log", "consistency", "sum", "min", "max", "avg", "distinct", "last", "by", "window", "top", "expect")
+	p, err := newParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone",
+		"where", wire.ListsParameter, "search", "whole", "log", "consistency",
+		"sum", "min", "max", "avg", "distinct", "last", "by", "window", "top", "expect")
 	if err != nil {
 		return a, c, err
 	}
@@ -171,4 +172,5 @@ func setTotalsHeaders(h http.Header, t *oncelog.Totals) {
 	h.Set("Oncelog-Removed", strconv.FormatUint(t.Removed, 10))
 	h.Set("Oncelog-Erased", strconv.FormatUint(t.Erased, 10))
 	h.Set("Oncelog-Permalink", t.Permalink)
+	wire.SetWarnings(h, t.Warnings)
 }

@@ -41,7 +41,7 @@ func TestTotalsInJSON(t *testing.T) {
 		{"window":"2025-12-19T00:00:00+01:00","by":{"c":"acme"},"count":2,"sum":{"t":"0.3"},"max":{"t":"0.2"},"distinct":{"u":2}},
 		{"window":"2025-12-19T00:00:00+01:00","by":{"c":"globex"},"count":1,"sum":{"t":"0"},"max":{"t":null},"distinct":{"u":1}},
 		{"window":"2025-12-19T00:00:00+01:00","by":{"c":null},"count":1,"sum":{"t":"-500"},"max":{"t":"-500"},"distinct":{"u":0}}],
-		"skipped":[{"field":"t","count":1,"first_id":3},{"field":"u","count":1,"first_id":4}],"other_groups":0,"removed":0,"erased":0,
+		"skipped":[{"field":"t","count":1,"first_id":3},{"field":"u","count":1,"first_id":4}],"other_groups":0,"removed":0,"erased":0,"warnings":[],
 		"permalink":"?before=5&by=c&distinct=u&expect=4&log=new&max=t&since=2025-11-30T23%3A00%3A00Z&sum=t&window=day&zone=Europe%2FBerlin"}`,
 		log.get(t, "/aggregate?by=c&sum=t&max=t&distinct=u&window=day&zone=Europe/Berlin&since=2025-12-01").Body.String())
 	for parameters, want := range map[string]string{

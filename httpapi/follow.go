@@ -46,7 +46,9 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request, p params, q once
 	if q.Limit > 0 {
 		l.left = q.Limit
 	}
+	warn := s.warnerFor(w, r, q)
 	l.check = func(newest uint64, c oncelog.Consistency) error {
+		warn() // the node has caught up, or has given up on that
 		return s.checkPlace(w.Header(), p, placeOf(r, p, &q), newest, c)
 	}
 	w.Header()["Vary"] = varyAccept

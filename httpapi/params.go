@@ -48,10 +48,26 @@ func (p params) query() (q oncelog.Query, c oncelog.Consistency, err error) {
 			return q, c, err
 		}
 	}
+	if err := p.lists(&q); err != nil {
+		return q, c, err
+	}
 	c, err = p.consistency()
 	err = cmp.Or(p.patterns(&q), p.name("event_id", &q.EventID), p.name("source", &q.Source), p.ids(&q), p.times(&q),
 		p.order(&q), p.cursor(&q), p.limit(&q), err)
 	return q, c, err
+}
+
+// lists reads [wire.ListsParameter]. Conditions look into lists without it too, except in a permalink:
+// one that lacks it is from a version in which brackets were only part of a name.
+func (p params) lists(q *oncelog.Query) error {
+	value, given := p.value(wire.ListsParameter)
+	if given && value != "true" {
+		return badRequest("%s must be true, not %q", wire.ListsParameter, value)
+	}
+	if !given && p.values.Has("expect") && p.values.Has("before") && p.values.Has("log") {
+		q.Where = query.WithoutLists(q.Where)
+	}
+	return nil
 }
 
 // value returns the value of a parameter, and whether the request has it.

@@ -31,8 +31,8 @@ var layouts = map[string]layout{
 
 // events handles GET /events.
 func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
-	p, err := newParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone", "where", "search",
-		"order", "cursor", "limit", "wait", "whole", "log", "consistency", "preview")
+	p, err := newParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone",
+		"where", wire.ListsParameter, "search", "order", "cursor", "limit", "wait", "whole", "log", "consistency", "preview")
 	if err != nil {
 		return err
 	}
@@ -70,6 +70,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	warn := s.warnerFor(w, r, q)
 	if wait > 0 {
 		q, err = s.awaitEvents(w, r, p, q, c, timeout, wait)
 	} else {
@@ -79,6 +80,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer s.cutAtRefusal(r, c)()
+	warn()
 	w.Header()["Vary"] = varyAccept
 	err = startAfterGap(w.Header(), &q, func() (started bool, err error) {
 		sc := s.getScratch()

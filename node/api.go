@@ -98,8 +98,8 @@ func (s service) Enqueue(ctx context.Context, events []oncelog.Event) error {
 	return s.enqueue(events)
 }
 
-// The API only checks this at run time, and would respond with 404.
-var _ httpapi.Scanner = service{}
+// The API only checks this at run time, and would respond with 404, or with fewer warnings.
+var _ httpapi.Reviewer = service{}
 
 // Scan implements [httpapi.Scanner].
 func (s service) Scan(ctx context.Context, a oncelog.Aggregation, use pin.UseTotals) error {

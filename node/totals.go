@@ -5,6 +5,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/pin"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // Aggregate returns exact totals of the stored events. It scans them, which only ctx limits.
@@ -14,6 +15,13 @@ import (
 // [oncelog.ErrUnexpectedCount], an [oncelog.ErrCursorAhead], or one of those of [Node.Events].
 func (n *Node) Aggregate(ctx context.Context, a oncelog.Aggregation, c oncelog.Consistency) (oncelog.Totals, error) {
 	return pin.Aggregate(ctx, localLog{n}, a, c)
+}
+
+// Review returns warnings about what is probably a mistake in a query, such as a misspelled topic or
+// field. Use it next to [Node.Events]; the result of [Node.Aggregate] already has the warnings. They
+// reveal nothing about topics outside of visible, unless that is nil.
+func (n *Node) Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns) []oncelog.Warning {
+	return query.Review(ctx, n.group.Store, a, visible)
 }
 
 // localLog implements [pin.Log] with this node's store.
@@ -29,6 +37,10 @@ func (l localLog) Newest(ctx context.Context, c oncelog.Consistency) (uint64, er
 func (l localLog) Lineage() pin.Lineage {
 	lineage, _ := l.n.lineage()
 	return lineage
+}
+
+func (l localLog) Review(ctx context.Context, a oncelog.Aggregation) []oncelog.Warning {
+	return l.n.Review(ctx, a, nil)
 }
 
 func (l localLog) Scan(ctx context.Context, a oncelog.Aggregation, use pin.UseTotals) error {

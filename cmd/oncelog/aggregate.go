@@ -41,7 +41,8 @@ func newAggregate(c *console.Console) *cobra.Command {
 		Long: `Count events and sum their fields, by group and by time.
 
 Each event counts once, however often it was published, and sums are exact.
-If a total leaves anything out, a note on standard error says so.
+If a total leaves anything out, or the question looks like a mistake, a note
+on standard error says so.
 
 A field is topic, source, event_id, a field of the payload such as tokens or
 user.country, or a JSON pointer such as /payload/items/0/sku.
@@ -140,6 +141,11 @@ func setFromPermalink(flags *pflag.FlagSet, permalink string) error {
 	if err != nil || !parameters.Has("before") || !parameters.Has("expect") {
 		return errors.New(`must be the whole permalink from "oncelog aggregate --output json", in quotes`)
 	}
+	// In a permalink without this parameter, brackets are part of a name. The client adds it again.
+	if !parameters.Has(wire.ListsParameter) && parameters.Has("where") {
+		parameters["where"] = query.WithoutLists(parameters["where"])
+	}
+	parameters.Del(wire.ListsParameter)
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
 		if !slices.Contains(permalinkParameters, name) {
 			return usage("unknown parameter %q", name)
@@ -183,6 +189,9 @@ func (o *aggregateOptions) show(ctx context.Context, c *console.Console, log *cl
 	if err := cmp.Or(err, out.Flush()); err != nil {
 		return err
 	}
+	// The warnings come last, because a long table would push them off the screen.
+	ctx = o.startWarning(ctx, c)
+	o.warner.warn(slices.Concat(query.Doubts(*a), totals.Warnings)...)
 	if totals.Count == 0 {
 		o.explainNothing(ctx, c, log)
 	}
@@ -192,10 +201,12 @@ func (o *aggregateOptions) show(ctx context.Context, c *console.Console, log *cl
 	return nil
 }
 
-// notesOn returns a sentence for everything that totals leave out, and for likely typos.
+// notesOn returns a sentence for everything that totals leave out, and that no warning mentions.
 func notesOn(a *oncelog.Aggregation, t *oncelog.Totals) (notes []string) {
 	for i, field := range a.By {
-		if t.Count > 0 && t.OtherGroups == 0 && !slices.ContainsFunc(t.Rows, func(r oncelog.Row) bool { return !r.By[i].Null }) {
+		warned := slices.ContainsFunc(t.Warnings, func(w oncelog.Warning) bool { return w.Value == field })
+		found := slices.ContainsFunc(t.Rows, func(r oncelog.Row) bool { return !r.By[i].Null })
+		if t.Count > 0 && t.OtherGroups == 0 && !found && !warned {
 			notes = append(notes, fmt.Sprintf("no matching event has the field %q", field))
 		}
 	}
@@ -210,9 +221,6 @@ func notesOn(a *oncelog.Aggregation, t *oncelog.Totals) (notes []string) {
 	}
 	if t.OtherGroups > 0 {
 		notes = append(notes, "--top left out "+counted(t.OtherGroups, "group"))
-	}
-	if t.Removed > 0 {
-		notes = append(notes, "retention has removed "+counted(t.Removed, "event")+" of these topics; totals may lack them")
 	}
 	if t.Erased > 0 {
 		notes = append(notes, "the totals leave out "+counted(t.Erased, "erased event"))

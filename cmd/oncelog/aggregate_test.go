@@ -112,15 +112,13 @@ func TestNotesOnTotals(t *testing.T) {
 	require.Equal(t, []string{
 		`no matching event has the field "usr"`,
 		`skipped 2 events without a value in "plan"; see "oncelog get 40061"`,
-		"retention has removed 1,200 events of these topics; totals may lack them",
 		"the totals leave out 1 erased event",
 	}, notesOn(&a, &oncelog.Totals{
 		Count: 2, Rows: []oncelog.Row{{By: []oncelog.Value{{Text: "acme"}, {Null: true}}}},
 		Skipped: []oncelog.Skipped{{Field: "plan", Count: 2, FirstID: 40061}}, Removed: 1200, Erased: 1,
 	}))
-	require.Contains(t, habitIn([]string{"a=1", "b>5 AND c<3"}), "a --where of its own")
-	require.Contains(t, habitIn([]string{"user = 'u1'"}), "single quotes")
-	require.Empty(t, habitIn([]string{"name=O'Brien", "band=order"}))
+	require.Equal(t, "retention has removed 1,200 events of these topics; totals may lack them",
+		warningText(oncelog.RemovedWarning(1200)))
 }
 
 // On a narrow terminal, texts are shortened, but numbers never are.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,6 +41,7 @@ func newErase(c *console.Console) *cobra.Command {
 
 Give the positions of the events, or select them as in "oncelog events". The
 command shows what it would erase, and asks. Without a terminal, it needs --yes.
+Even with --yes, it refuses a selection that looks like a mistake.
 
 An event's payload, event_id and source are erased. Its position stays, and a
 retry of the event is still a duplicate. Older backups and the copies that
@@ -95,7 +97,11 @@ func (o *eraseOptions) complete(args []string, changed func(string) bool) error 
 	if err := o.selection.complete(); err != nil {
 		return err
 	}
-	o.selects = q.After > 0 || slices.ContainsFunc([]string{"topic", "topics", "where", "search", "event-id", "source", "before", "since", "until"}, changed)
+	if doubts := o.doubts(); len(doubts) > 0 {
+		return usage("nothing was erased: %s", warningText(doubts[0]))
+	}
+	selectors := []string{"topic", "topics", "where", "search", "event-id", "source", "before", "since", "until"}
+	o.selects = q.After > 0 || slices.ContainsFunc(selectors, changed)
 	switch {
 	case o.selects && len(args) > 0:
 		return usage("give either positions or selectors such as --topic, not both")
@@ -122,10 +128,13 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *clien
 			return errors.New("the node isn't in a cluster yet")
 		}
 	}
-	if err := o.preview(ctx, c, log); err != nil {
+	if err := o.preview(o.startWarning(ctx, c), c, log); err != nil {
 		return err
 	}
 	if o.dryRun {
+		if o.isDoubtful() {
+			c.Say("without --dry-run, the command refuses a selection that gets such a warning")
+		}
 		return o.showDryRun(c)
 	}
 	var erased oncelog.Erased
@@ -152,6 +161,22 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *clien
 	}
 	c.Print("erased %s", console.Count(erased.Count, "event"))
 	sayPending(c, erased.Pending, "are still purging their files")
+	return nil
+}
+
+// isDoubtful reports whether the node has warned that the selectors may match other events than
+// intended. A field that no event has is no reason to fail if it only makes nothing match: an earlier
+// run may have erased all events that had it.
+func (o *eraseOptions) isDoubtful() bool {
+	return slices.ContainsFunc(o.warner.printed, func(w oncelog.Warning) bool { return !query.ExplainsNoMatch(w) })
+}
+
+// checkWarnings returns an error if the events must not be erased because of a warning, even with --yes.
+func (o *eraseOptions) checkWarnings() error {
+	if o.isDoubtful() && !o.dryRun {
+		return usage("nothing was erased, because the selection may not mean what you think; correct it, " +
+			"or give the positions of the events")
+	}
 	return nil
 }
 
@@ -186,11 +211,15 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 	}
 	if o.selects {
 		err = each(o.whileSearching(c, log.Events(ctx, o.query, oncelog.Linearizable)), func(r *oncelog.Record) error {
+			if err := o.checkWarnings(); err != nil {
+				return err
+			}
 			if o.erasure.IDs = append(o.erasure.IDs, r.ID); len(o.erasure.IDs) > shown {
 				return nil
 			}
 			return out.record(r)
 		})
+		err = cmp.Or(err, o.checkWarnings())
 	} else {
 		err = previewPositions(ctx, log, out, o.erasure.IDs, shown)
 	}

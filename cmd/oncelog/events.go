@@ -138,6 +138,7 @@ func showEvents(ctx context.Context, c *console.Console, log *client.Client, o e
 	if o.wide {
 		table = c.Unlimited()
 	}
+	ctx = o.startWarning(ctx, c)
 	out, shown, consistency := newRecordRows(table, o.output), 0, consistencyOf(o.consistency)
 	events := log.Events(ctx, o.query, consistency)
 	if newest {
@@ -194,7 +195,11 @@ func (s *selection) whileSearching(c *console.Console, events iter.Seq2[oncelog.
 	}
 	return func(yield func(oncelog.Record, error) bool) {
 		busy := console.NewBusyLine(c, "searching")
-		defer busy.Hide()
+		s.warner.busy = busy
+		defer func() {
+			busy.Hide()
+			s.warner.busy = nil
+		}()
 		busy.Show()
 		for r, err := range events {
 			if busy.Hide(); !yield(r, err) {

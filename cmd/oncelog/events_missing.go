@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,12 +13,13 @@ import (
 	"github.com/oncelog/oncelog/node/shellwords"
 )
 
-// explainNothing explains on a terminal why no event is shown. In a pipe, it prints nothing.
+// explainNothing explains on a terminal why no event is shown, unless a warning has done so. In a pipe,
+// it prints nothing.
 func (s *selection) explainNothing(ctx context.Context, c *console.Console, log *client.Client) {
-	if c.Screen == nil {
+	if c.Screen == nil || len(s.warner.printed) > 0 {
 		return
 	}
-	reason := "no stored event matches" + habitIn(s.query.Where)
+	reason := "no stored event matches"
 	if topics, err := log.Topics(ctx); err == nil {
 		for _, topic := range append([]string{""}, s.topics...) {
 			if why := missing(topics, topic); why != "" {
@@ -29,23 +29,6 @@ func (s *selection) explainNothing(ctx context.Context, c *console.Console, log 
 		}
 	}
 	c.Say("%s", reason)
-}
-
-// These habits from SQL make valid conditions, which match nothing.
-var (
-	joinedConditions = regexp.MustCompile(`(?i)\s(and|or)\s|&&|\|\|`)
-	singleQuotes     = regexp.MustCompile(`[=~<>]\s*'.*'$`)
-)
-
-// habitIn returns advice to add to a sentence if a condition looks like SQL, or "".
-func habitIn(conditions []string) string {
-	switch {
-	case slices.ContainsFunc(conditions, joinedConditions.MatchString):
-		return "; each condition needs a --where of its own"
-	case slices.ContainsFunc(conditions, singleQuotes.MatchString):
-		return "; single quotes in a condition are part of the value"
-	}
-	return ""
 }
 
 // missing explains that the log is empty, or that no topic matches a name or pattern. Otherwise it

@@ -17,6 +17,8 @@ type selection struct {
 	query              oncelog.Query
 	topics             []string
 	since, until, zone string
+	// warner is set by startWarning.
+	warner *warner
 }
 
 // The flags of all commands that read events.
@@ -30,7 +32,8 @@ func (s *selection) declare(flags *pflag.FlagSet) {
 	flagtype.ListVarP(flags, &s.topics, "topic", "t", topicHelp)
 	flagtype.ListVar(flags, (*[]string)(&s.query.Allowed), "topics", "only events of topics that also match one of these")
 	// These aren't lists, because their values may contain commas.
-	flags.StringArrayVar(&s.query.Where, "where", nil, "only events that meet a `condition`, such as 'status>=500', user.country=DE, message~timeout or '!error'; repeat it for more")
+	flags.StringArrayVar(&s.query.Where, "where", nil, "only events that meet a `condition`, such as 'status>=500', "+
+		"user.country=DE, 'tags[]=trial', message~timeout or '!error'; repeat it for more")
 	flags.StringArrayVar(&s.query.Search, "search", nil, "only events whose payload contains this `text` in a value, ignoring case; repeat it for more")
 	flags.Var((*flagtype.Position)(&s.query.After), "after", "start after this position, the id of an event, or last for new events only")
 	flags.Uint64Var(&s.query.Whole, wholeFlag, 0, "continue even if retention removed events before this position, the id of an event")

@@ -81,6 +81,7 @@ func follow(ctx context.Context, c *console.Console, o readOptions, newest bool)
 	defer f.log.Close()
 	ctx, stop := c.WhileRead(ctx)
 	defer stop()
+	ctx = f.startWarning(ctx, c)
 	if newest && o.newest == 0 {
 		f.query.After = oncelog.Newest
 	}

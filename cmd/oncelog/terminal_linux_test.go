@@ -90,7 +90,7 @@ func TestEventsDoNotControlTheTerminal(t *testing.T) {
 	}
 }
 
-// A person is told why there are no events. A program gets no output.
+// A person is told why there are no events. A program only gets warnings.
 func TestNothingToShow(t *testing.T) {
 	t.Parallel()
 	node := startCommand(t, serveArgs(t.TempDir())...)
@@ -112,10 +112,10 @@ func TestNothingToShow(t *testing.T) {
 	require.Equal(t, result{}, do(t, "", "events", target))
 	good(t, someEvents, "publish", target)
 	good(t, "", "publish", target, "--topic=order", "{}")
-	explained("no stored event matches", "events", "--source=nobody")
-	explained(`there is no topic "ordr"; did you mean order?`, "tail", "-t", "ordr")
-	explained(`there is no topic "x.*"`, "events", "-t", "a,x.*", "--after=1000", "--consistency=stale")
-	require.Equal(t, result{}, do(t, "", "events", target, "--topic=ordr"))
+	explained("no stored event matches", "events", "--event-id=nothing")
+	explained(`topic "ordr": there is no such topic; did you mean "order"?`, "tail", "-t", "ordr")
+	explained(`topic "x.*": no topic starts like this`, "events", "-t", "a,x.*", "--after=1000", "--consistency=stale")
+	require.Equal(t, result{}, do(t, "", "events", target, "--event-id=nothing"))
 }
 
 // Output for people must fit a terminal of 80 columns. It has colors unless NO_COLOR is set.

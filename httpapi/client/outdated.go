@@ -32,11 +32,14 @@ func asOutdated(t *target, r request, answer error) error {
 		return answer
 	}
 	// All earlier versions use these words. They have no code of their own.
-	noFilters := p.Status == http.StatusBadRequest && (p.Detail == `unknown parameter "where"` || p.Detail == `unknown parameter "search"`)
+	noFilters := p.Status == http.StatusBadRequest &&
+		(p.Detail == `unknown parameter "where"` || p.Detail == `unknown parameter "search"`)
 	noTotals := p.Code == wire.CodeNotFound && strings.HasPrefix(r.path, aggregatePath)
 	switch {
 	case noFilters || noTotals:
 		return &outdatedError{t, "filter or aggregate events", answer}
+	case p.Status == http.StatusBadRequest && p.Detail == `unknown parameter "`+wire.ListsParameter+`"`:
+		return &outdatedError{t, "look into lists", answer}
 	case p.Code != wire.CodeNotFound:
 	case r.path == erasuresPath:
 		return &outdatedError{t, "erase events", answer}

@@ -24,7 +24,8 @@ import (
 // After an [*oncelog.TrimmedError], query its Rest to get the remaining events.
 //
 // A query with Where or Search may take any time to find its next event, as long as the node stays
-// responsive: use the deadline of ctx to limit that.
+// responsive: use the deadline of ctx to limit that. To learn about likely mistakes in a query, use
+// [OnWarning].
 func (c *Client) Events(ctx context.Context, q oncelog.Query, consistency oncelog.Consistency) iter.Seq2[oncelog.Record, error] {
 	return func(yield func(oncelog.Record, error) bool) {
 		r := &eventReader{client: c, query: q, consistency: consistency, yield: yield}
@@ -100,6 +101,8 @@ type eventReader struct {
 	limitReached bool
 	// continues is set if a page has ended early, and the query was moved to the next page.
 	continues bool
+	// responded is set once a node has accepted the query.
+	responded bool
 	// retryAfter is how long the node asked the client to wait before its next request.
 	retryAfter time.Duration
 }
@@ -122,6 +125,7 @@ func (r *eventReader) read(ctx context.Context, call request, take func(context.
 		}
 		defer func() { _ = res.Body.Close() }()
 		r.remember(res.Header)
+		r.reportWarnings(ctx, res.Header)
 		stream := c.lines.Get().(*lines)
 		defer c.lines.Put(stream)
 		stream.reset(res.Body)

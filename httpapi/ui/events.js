@@ -54,6 +54,7 @@ function ask() {
   put($('list-zone'), `times in ${state.zone}`);
   put($('live-state'), '');
   update($('trouble'));
+  showWarnings([]);
   $('totals-part').hidden = false;
   asking.run(async (signal) => {
     const selection = await pin(state, signal);
@@ -92,6 +93,12 @@ function drawTotals(totals, span) {
   setBusy('totals-part', false);
   chart.show(totals, span);
   showTable(totals);
+  showWarnings(totals.warnings);
+}
+
+// showWarnings shows why the question may not mean what its author thinks.
+function showWarnings(warnings) {
+  update($('warnings'), warnings.map(({ value, detail }) => h('li', {}, value && [h('b', {}, value), ': '], detail)));
 }
 
 const setBusy = (id, isBusy) => set($(id), 'aria-busy', isBusy);
@@ -116,14 +123,11 @@ async function explainNothing(state, signal) {
   const topics = await get('topics', {}, signal);
   if (!topics.length) {
     $('totals-part').hidden = true;
+    showWarnings([]);
     update($('trouble'), h('h3', {}, 'No events yet'), may('publish') ? firstSteps() : h('p', {}, 'Events appear here when someone publishes them.'));
     return true;
   }
-  const isUnknown = selectionOf(state).topic && !topics.some((t) => t.topic === state.topic);
-  const joined = state.where.find((condition) => /^[^"]*[=<>~][^"]*\s\S+[=<>~]/.test(condition));
   update($('trouble'), h('h3', {}, 'No events match'),
-    isUnknown && h('p', {}, `No topic is called “${state.topic}”. To match the beginning of a name, end it with *.`),
-    joined && h('p', {}, `“${joined}” is a single condition. To combine conditions, press Enter after each one.`),
     (state.since || state.until) && h('p', {}, h('a', { href: linkTo({ ...state, since: '', until: '', window: '' }) }, 'Search all time')));
   return false;
 }
@@ -197,6 +201,7 @@ $('download').addEventListener('click', ({ target }) => {
   downloading.run(async (signal) => {
     set(target, 'aria-busy', true);
     const response = await request('aggregate', drawn.params, { signal, headers: { Accept: 'text/csv' } }).finally(() => set(target, 'aria-busy', false));
-    download('totals.csv', await response.blob());
+    // Without a byte order mark, Excel reads the file in a legacy encoding.
+    download('totals.csv', new Blob(['\ufeff', await response.blob()], { type: 'text/csv' }));
   }, fail);
 });

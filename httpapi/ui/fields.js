@@ -19,8 +19,9 @@ export function fieldAt(path) {
 export function conditions(field, json) {
   const left = /[=!<>"\s]/.test(field) ? JSON.stringify(field) : field;
   if (json === 'null') return { is: `!${left}`, isNot: left };
-  // Without quotes, the string "1.50" would also find the number 1.5.
-  const right = /^[\p{L}/][^\s"=<>~!]*$/u.test(plain(json)) ? plain(json) : json;
+  // Without quotes, the string "1.50" would also find the number 1.5, and "null" or "a,b" would get a warning.
+  const isWord = /^[\p{L}/][\p{L}\p{N}_./:@-]*$/u.test(plain(json));
+  const right = isWord && !/^"(null|nil|none|undefined|true|false)"$/i.test(json) ? plain(json) : json;
   return { is: `${left}=${right}`, isNot: `${left}!=${right}` };
 }
 

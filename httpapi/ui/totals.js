@@ -43,8 +43,11 @@ export class Totals {
 
   async load(signal) {
     const params = { ...this.params, top: this.by && this.top };
-    const { rows, count, skipped, removed, erased, other_groups: otherGroups } = await get('aggregate', params, signal);
-    Object.assign(this, { count, skipped, removed, erased, otherGroups });
+    const { rows, count, skipped, removed, erased, warnings, other_groups: otherGroups } = await get('aggregate', params, signal);
+    // A node of an earlier version sends no warnings, and doesn't know when removed events happened.
+    const mayLackRemoved = warnings?.some(isAboutRetention) ?? true;
+    Object.assign(this, { count, skipped, removed: mayLackRemoved ? removed : 0, erased, otherGroups });
+    this.#setWarnings(warnings);
     if (this.isAdditive) {
       rows.forEach((row) => this.#groupOf(row).add(row.window, this.#valueOf(row)));
       this.#rank();
@@ -59,7 +62,8 @@ export class Totals {
 
   // extend adds the response for the events that came after the selection, and takes the selection
   // that includes them. The totals must be additive. The groups keep their order, and so their colors.
-  extend({ rows, count, skipped }, selection) {
+  extend({ rows, count, skipped, warnings }, selection) {
+    this.#setWarnings(warnings); // The new events may have brought a missing topic or field.
     this.selection = selection;
     this.count += count;
     for (const row of rows) {
@@ -72,6 +76,9 @@ export class Totals {
     else this.skipped = skipped;
     this.#findStarts();
   }
+
+  // What retention has removed is one of the notes below the table.
+  #setWarnings(warnings = []) { this.warnings = warnings.filter((warning) => !isAboutRetention(warning)); }
 
   #nameOf(row) { return this.by ? row.by[this.by] : null; }
 
@@ -112,5 +119,7 @@ export class Totals {
     return this.measure.kind !== 'last' && isDecimal(value) ? withCommas(value) : shorten(value);
   }
 }
+
+const isAboutRetention = ({ code }) => code === 'removed';
 
 const newRest = () => new Series(undefined, 'All other groups');

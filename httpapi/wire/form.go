@@ -42,6 +42,7 @@ var forms = newForms(
 	like(func(s *oncelog.Schema) any { return (*schemaDocument)(s) }),
 	like(func(f *oncelog.FieldError) any { return (*faultDocument)(f) }),
 	like(func(s *oncelog.Skipped) any { return (*skippedDocument)(s) }),
+	like(func(w *oncelog.Warning) any { return (*warningDocument)(w) }),
 	like(func(t *access.Token) any { return (*tokenDocument)(t) }),
 	copied(newErasureRecordDocument, (*erasureRecordDocument).record),
 	copied(newChangeDocument, (*changeDocument).change),

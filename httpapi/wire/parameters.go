@@ -2,12 +2,21 @@ package wire
 
 import (
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/oncelog/oncelog"
 )
+
+// ListsParameter marks a request whose conditions may look into lists. A node of an earlier version
+// would take their brackets for part of a name, and select other events. It rejects this parameter.
+const ListsParameter = "lists"
+
+// listCondition matches at least the conditions that look into lists. Parsing them would make every
+// client include the time zones that package query needs.
+var listCondition = regexp.MustCompile(`^ *!? *([^"/=<>~ ][^=<>~]*)?\[\d*\]`)
 
 // QueryParameters returns the parameters of GET /events for a query. They leave out the query's Log,
 // which nodes of version 0.1.0 accept only as a header.
@@ -26,6 +35,7 @@ func QueryParameters(q *oncelog.Query, c oncelog.Consistency) url.Values {
 	p.set(!q.Until.IsZero(), "until", q.Until.UTC().Format(time.RFC3339Nano))
 	// Without this parameter, the node uses after+1.
 	p.set(q.Whole > 0 && (q.After == 0 || q.Whole > q.After+1), "whole", numberText(q.Whole))
+	p.set(slices.ContainsFunc(q.Where, listCondition.MatchString), ListsParameter, "true")
 	p["topic"], p["topics"] = slices.Clone(q.Topics), slices.Clone(q.Allowed)
 	p["where"], p["search"] = slices.Clone(q.Where), slices.Clone(q.Search)
 	return url.Values(p)

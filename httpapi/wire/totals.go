@@ -27,6 +27,7 @@ type totalsDocument struct {
 	Removed     uint64            `json:"removed"`
 	Erased      uint64            `json:"erased"`
 	Permalink   string            `json:"permalink"`
+	Warnings    []oncelog.Warning `json:"warnings"`
 }
 
 type skippedDocument struct {
@@ -50,14 +51,18 @@ func WriteTotals(w io.Writer, a *oncelog.Aggregation, t *oncelog.Totals, rows it
 	}
 	buf = appendText(append(buf, `],"skipped":`...), t.Skipped)
 	buf = fmt.Appendf(buf, `,"other_groups":%d,"removed":%d,"erased":%d,"permalink":`, t.OtherGroups, t.Removed, t.Erased)
-	_, err := w.Write(append(appendString(buf, t.Permalink), '}'))
+	buf = append(appendString(buf, t.Permalink), `,"warnings":`...)
+	_, err := w.Write(append(appendText(buf, t.Warnings), '}'))
 	return err
 }
 
 // SkippedHeader returns the field "skipped" of a response as JSON in ASCII, for a header.
-func SkippedHeader(skipped []oncelog.Skipped) string {
+func SkippedHeader(skipped []oncelog.Skipped) string { return asciiJSON(skipped) }
+
+// asciiJSON returns a value as JSON with escapes for all other characters than ASCII.
+func asciiJSON(value any) string {
 	var text []byte
-	for _, unit := range utf16.Encode([]rune(string(appendText(nil, skipped)))) {
+	for _, unit := range utf16.Encode([]rune(string(appendText(nil, value)))) {
 		if unit <= '~' {
 			text = append(text, byte(unit))
 		} else {
@@ -154,6 +159,13 @@ func ReadTotals(r io.Reader, a *oncelog.Aggregation) (oncelog.Totals, error) {
 	}
 	if len(doc.Rows) == 0 {
 		doc.Rows = nil
+	}
+	switch {
+	case doc.Warnings == nil && doc.Removed > 0:
+		// The node runs a version without warnings, which doesn't know when removed events happened.
+		doc.Warnings = []oncelog.Warning{oncelog.RemovedWarning(doc.Removed)}
+	case len(doc.Warnings) == 0:
+		doc.Warnings = nil
 	}
 	return oncelog.Totals(doc), err
 }

@@ -43,8 +43,8 @@ func NewRunner(s *store.Store) *Runner {
 }
 
 // Run computes the totals of the events that the store has now, and calls use with their Count,
-// Skipped, OtherGroups and Removed, and with the rows. The result counts toward the memory limit
-// until use returns. Run ignores a.Log and a.Expect.
+// Skipped, OtherGroups, Removed and the warning about that, and with the rows. The result counts toward
+// the memory limit until use returns. Run ignores a.Log and a.Expect.
 //
 // The error is that of use, an [oncelog.ErrInvalidQuery], an [oncelog.ErrTooManyGroups], an
 // [oncelog.ErrQueueFull] if other aggregations hold the memory, an error of
@@ -72,6 +72,12 @@ func (r *Runner) Run(
 		return err
 	}
 	totals.Removed, totals.Erased = scan.Removed, scan.Erased()
+	switch lacks, err := scan.MayLackRemoved(); {
+	case err != nil:
+		return err
+	case lacks:
+		totals.Warnings = append(totals.Warnings, oncelog.RemovedWarning(totals.Removed))
+	}
 	return use(totals, r.memory.limitingGarbage(result.Rows()))
 }
 

@@ -20,6 +20,8 @@ type Log interface {
 	Newest(ctx context.Context, c oncelog.Consistency) (uint64, error)
 	// Lineage returns the log's lineage as the node knows it now.
 	Lineage() Lineage
+	// Review returns the warnings about an aggregation, see [query.Review].
+	Review(ctx context.Context, a oncelog.Aggregation) []oncelog.Warning
 	// Scan computes the totals of the events that the node has, and returns the error of use.
 	Scan(ctx context.Context, a oncelog.Aggregation, use UseTotals) error
 }
@@ -45,7 +47,8 @@ func Aggregate(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Cons
 }
 
 // Scan computes totals with everything that makes them checkable: it fixes the last position, checks
-// the log and the expected count, and adds the permalink. Only ctx limits the scan itself.
+// the log and the expected count, and adds the permalink and the warnings. Only ctx limits the scan
+// itself.
 func Scan(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consistency, use UseTotals) error {
 	if err := a.Validate(); err != nil {
 		return err
@@ -53,9 +56,11 @@ func Scan(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consisten
 	if err := query.CheckAggregate(a); err != nil {
 		return err
 	}
+	asked := a
 	if err := pinQuery(ctx, l, &a.Query, c); err != nil {
 		return err
 	}
+	warnings := l.Review(ctx, asked) // only now: before it had caught up, the node could miss a new topic
 	err := l.Scan(ctx, a, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 		if a.Expect != nil && *a.Expect != t.Count {
 			return unexpectedCount(*a.Expect, &t)
@@ -63,6 +68,10 @@ func Scan(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consisten
 		t.Log, t.Through, t.Permalink = a.Log, a.Before-1, permalink(a, t.Count)
 		// The order of the functions depends on how a request was written.
 		slices.SortFunc(t.Skipped, func(x, y oncelog.Skipped) int { return strings.Compare(x.Field, y.Field) })
+		if t.Count > 0 {
+			warnings = slices.DeleteFunc(warnings, query.ExplainsNoMatch)
+		}
+		t.Warnings = slices.Concat(warnings, t.Warnings)
 		return use(t, rows)
 	})
 	if errors.Is(err, context.DeadlineExceeded) && wire.ProblemOf(err).Code == wire.CodeInternal {

@@ -90,7 +90,7 @@ func (c *condition) String() string {
 		return c.writtenName()
 	case c.quoted:
 		return c.writtenName() + c.operator.String() + quote(c.operand)
-	case strings.IndexAny(c.operand, "=<>~") == 0 || c.operator == contains:
+	case strings.IndexAny(c.operand, "=<>~") == 0 || c.operator == contains && c.name[0] == '/':
 		return c.writtenName() + " " + c.operator.String() + " " + c.operand // else they could merge
 	}
 	return c.writtenName() + c.operator.String() + c.operand

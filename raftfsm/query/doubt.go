@@ -47,10 +47,12 @@ func doubtAboutCondition(text string) string {
 		return ""
 	}
 	if advice := adviceOn(&c, c.name, nameHabits, fieldHabits); advice != "" && !c.quotedName {
-		return advice + "; if the field has this name, put the name in double quotes"
+		c.quotedName = true
+		return advice + "; if the field has this name, write " + c.String()
 	}
 	if advice := adviceOn(&c, c.operand, valueHabits); advice != "" && c.operator > absent && !c.quoted {
-		return advice + "; if you mean this exact text, put it in double quotes"
+		c.quoted = true
+		return advice + "; if you mean this exact text, write " + c.String()
 	}
 	return ""
 }

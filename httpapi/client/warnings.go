@@ -1,0 +1,28 @@
+package client
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+type warningKey struct{}
+
+// OnWarning returns a context with which [Client.Events] and [Client.Follow] call warn for each warning
+// about their query. They do so before they yield the first event, in the goroutine that iterates, and
+// at most once for each warning. The warnings of [Client.Aggregate] are in its result.
+func OnWarning(ctx context.Context, warn func(oncelog.Warning)) context.Context {
+	return context.WithValue(ctx, warningKey{}, warn)
+}
+
+// reportWarnings passes on the warnings of a query's first response.
+func (r *eventReader) reportWarnings(ctx context.Context, h http.Header) {
+	if warn, ok := ctx.Value(warningKey{}).(func(oncelog.Warning)); ok && !r.responded {
+		for _, w := range wire.WarningsOf(h) {
+			warn(w)
+		}
+	}
+	r.responded = true
+}

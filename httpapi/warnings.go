@@ -1,0 +1,49 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"sync"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// Reviewer is a [Scanner] that can compare a query with its events. If the [Log] isn't a Reviewer,
+// responses only warn about what [query.Doubts] finds.
+type Reviewer interface {
+	Scanner
+	// Review returns what [query.Review] does for the events that this node has.
+	Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns) []oncelog.Warning
+}
+
+// review returns the warnings about a query as its sender wrote it. The node must have caught up, or
+// it could call a new topic unknown.
+func (s *Server) review(ctx context.Context, a oncelog.Aggregation) []oncelog.Warning {
+	reviewer, ok := s.scanner.(Reviewer)
+	if !ok {
+		return query.Doubts(a)
+	}
+	var granted oncelog.Query
+	limitToGrant(ctx, &granted)
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout)
+	defer cancel()
+	return reviewer.Review(ctx, a, granted.Allowed)
+}
+
+// warnerFor returns a function that adds the warnings about a request for events to its response. Only
+// its first call has an effect.
+func (s *Server) warnerFor(w http.ResponseWriter, r *http.Request, q oncelog.Query) (warn func()) {
+	return sync.OnceFunc(func() {
+		asked := r.URL.Query()
+		a := oncelog.Aggregation{Query: q, Zone: asked.Get("zone")}
+		// A reader who follows links or reconnects has had the review with the first response.
+		if asked.Has("log") && asked.Has("after") || r.Header.Get("Last-Event-ID") != "" {
+			wire.SetWarnings(w.Header(), query.Doubts(a))
+			return
+		}
+		// A client that has closed its sending side still gets a response.
+		wire.SetWarnings(w.Header(), s.review(context.WithoutCancel(r.Context()), a))
+	})
+}

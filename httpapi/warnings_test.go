@@ -1,0 +1,66 @@
+package httpapi_test
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+func TestEveryFormOfResponseHasTheWarnings(t *testing.T) {
+	t.Parallel()
+	log := newScanner(`{"c":"é"}`)
+	const warning = `[{"code":"doubtful","parameter":"where","value":"c!='é'","detail":` +
+		`"the quotes are part of the value; write c!=\"é\"; if you mean this exact text, write c!=\"'é'\""}]`
+	where := "where=" + url.QueryEscape("c!='é'")
+	require.Contains(t, log.get(t, "/aggregate?"+where).Body.String(), `"warnings":`+warning)
+	for target, accept := range map[string]string{
+		"/aggregate?":      "text/csv",
+		"/events?":         "application/json",
+		"/events?wait=1&":  "application/x-ndjson",
+		"/events?limit=1&": "text/event-stream",
+	} {
+		h := log.get(t, target+where, "Accept: "+accept).Header()
+		require.Equal(t, strings.ReplaceAll(warning, "é", `\u00e9`), h.Get(wire.WarningsHeader), target)
+		require.NotContains(t, log.get(t, target+"where=c", "Accept: "+accept).Header(), wire.WarningsHeader, target)
+	}
+}
+
+func TestWarningsFitTheHeadersOfAProxy(t *testing.T) {
+	t.Parallel()
+	var many []string
+	for n := range 100 {
+		many = append(many, "c='"+strings.Repeat("x", n)+"'")
+	}
+	for _, where := range [][]string{many, {"c='" + strings.Repeat("😀", 3000) + "'"}} {
+		h := newScanner(`{}`).get(t, "/events?"+url.Values{"where": where}.Encode()).Header()
+		require.NotEmpty(t, wire.WarningsOf(h))
+		require.LessOrEqual(t, len(h.Get(wire.WarningsHeader)), 2000)
+	}
+}
+
+func TestPermalinksKeepTheirMeaningOfBrackets(t *testing.T) {
+	t.Parallel()
+	log := newScanner(`{"n":1,"tags":["a"]}`, `{"n":2,"tags[]":"a"}`, `{"n":4}`)
+	rows, permalink := totalsIn(t, log.get(t, "/aggregate?sum=n&where=tags[]=a").Body.String())
+	require.JSONEq(t, `[{"count":2,"sum":{"n":"3"}}]`, rows)
+	again, _ := totalsIn(t, log.get(t, permalink).Body.String())
+	require.Equal(t, rows, again)
+
+	// Version 0.2.0 wrote these.
+	for permalink, want := range map[string]string{
+		"/aggregate?before=4&expect=1&log=new&sum=n&where=tags%5B%5D%3Da":    `[{"count":1,"sum":{"n":"2"}}]`,
+		"/aggregate?before=4&expect=2&log=new&sum=n&where=tags%5B%5D%21%3Da": `[{"count":2,"sum":{"n":"5"}}]`,
+		"/aggregate?before=4&by=tags%5B0%5D&expect=3&log=new":                `[{"by":{"tags[0]":null},"count":3}]`,
+	} {
+		for range 2 { // the response's own permalink has the same meaning
+			rows, permalink = totalsIn(t, log.get(t, permalink).Body.String())
+			require.JSONEq(t, want, rows, permalink)
+		}
+	}
+	require.Equal(t, http.StatusBadRequest, log.get(t, "/events?lists=false").Code)
+}

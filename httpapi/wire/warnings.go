@@ -1,0 +1,56 @@
+package wire
+
+import (
+	"net/http"
+
+	"github.com/oncelog/oncelog"
+)
+
+// WarningsHeader has the warnings about a request's query, as a JSON array in ASCII. A response without
+// warnings lacks it.
+const WarningsHeader = "Oncelog-Warnings"
+
+// warningDocument is [oncelog.Warning] in JSON.
+type warningDocument struct {
+	Code      oncelog.WarningCode `json:"code"`
+	Parameter string              `json:"parameter,omitempty"`
+	Value     string              `json:"value,omitempty"`
+	Detail    string              `json:"detail"`
+}
+
+// By default, nginx fails a response whose headers together exceed 4 KiB.
+const (
+	warningsHeaderBytes = 2000
+	shortenedRunes      = 100
+)
+
+// SetWarnings sets [WarningsHeader] to as many of the warnings as fit, which is at least the first.
+func SetWarnings(h http.Header, warnings []oncelog.Warning) {
+	var fitting []oncelog.Warning
+	for _, w := range warnings {
+		if len(asciiJSON(w)) > warningsHeaderBytes/2 {
+			w.Value, w.Detail = shorten(w.Value, shortenedRunes/2), shorten(w.Detail, shortenedRunes)
+		}
+		fitting = append(fitting, w)
+		text := asciiJSON(fitting)
+		if len(text) > warningsHeaderBytes && len(fitting) > 1 {
+			return
+		}
+		h.Set(WarningsHeader, text)
+	}
+}
+
+func shorten(text string, most int) string {
+	if runes := []rune(text); len(runes) > most {
+		return string(runes[:most]) + "…"
+	}
+	return text
+}
+
+// WarningsOf returns the warnings in the header of a response.
+func WarningsOf(h http.Header) (warnings []oncelog.Warning) {
+	if text := h.Get(WarningsHeader); text != "" {
+		warnings, _ = decode[[]oncelog.Warning]([]byte(text)) // a garbled warning isn't worth failing a read
+	}
+	return warnings
+}

@@ -18,11 +18,12 @@ var (
 	// If you retried an acknowledgment because its response was lost, the first attempt may have
 	// succeeded. The events aren't redelivered then, so don't undo what you did for them.
 	ErrClaimLost = errors.New("the claim has ended: stop working on its events")
-	// ErrFixed means that a consumer exists with another key or another number of lanes. Neither
-	// can change.
+	// ErrFixed means that a consumer exists with another key or another number of lanes, or a meter
+	// with another definition. None of these can change.
 	ErrFixed = errors.New("fixed")
 	// ErrNotReady means that a node of the cluster runs a version that doesn't support the request,
-	// or that the node doesn't know yet which versions the other nodes run.
+	// or that the node doesn't know yet which versions the other nodes run. It also means that a meter
+	// is still counting earlier events.
 	ErrNotReady = errors.New("not ready")
 )
 

@@ -23,6 +23,9 @@ type Event struct {
 	// > and & in it, which results in a different payload. To keep these characters, call
 	// [json.Encoder.SetEscapeHTML] with false.
 	Payload json.RawMessage `json:"payload"`
+	// Limits makes the log refuse the event if it would take a [Meter] above a total. Limits aren't
+	// stored, and a retry may have other ones.
+	Limits Limits `json:"limits,omitempty"`
 }
 
 // NewEvent returns an event with the current time, a new event_id and this machine's hostname as
@@ -81,7 +84,7 @@ type Record struct {
 // Validate returns a [*ValidationError] that lists the errors of all fields, an error that matches
 // [ErrTooLarge], or nil. It checks the names, the range of the timestamp and the size of the
 // payload. It doesn't check that the payload is one JSON object without white space between its
-// tokens.
+// tokens, or the limits: only a node knows the meters.
 func (e *Event) Validate() error {
 	var f faults
 	f.add("/topic", nameFault(e.Topic))
@@ -129,6 +132,9 @@ const (
 	Stored Status = iota + 1
 	// Duplicate means that the log already had an event with the same key.
 	Duplicate
+	// Refused means that the event, or an earlier one with the same key, didn't pass one of its [Limits].
+	// It has no position, and no event with its key will ever be stored.
+	Refused
 )
 
 // String returns the API's name for s. The zero Status, which a failed publication has, is
@@ -139,11 +145,14 @@ func (s Status) String() string {
 		return "stored"
 	case Duplicate:
 		return "duplicate"
+	case Refused:
+		return "refused"
 	}
 	return "unknown"
 }
 
-// Receipt acknowledges a published event. A majority of the nodes has the event on disk.
+// Receipt acknowledges a published event. A majority of the nodes has the event, or its refusal, on
+// disk.
 type Receipt struct {
 	Key
 	Status Status
@@ -153,11 +162,20 @@ type Receipt struct {
 	// Conflict reports whether a duplicate has another payload than the stored event, which doesn't
 	// change.
 	Conflict bool
+	// Meter is the meter that refused the event. If the event exceeds several limits, it's the first
+	// name in byte order. A repeated refusal only names it if the event has limits.
+	Meter string
+	// Totals has the total of the event's row for each of its limits. It includes the event if that is
+	// stored, and may include later events if the event was retried.
+	Totals MeterTotals
 }
 
 // Err returns a [*ConflictError] if the event wasn't stored because the log has another payload for
-// its key. Otherwise, it returns nil.
+// its key, and an [*OverLimitError] if it was refused. Otherwise, it returns nil.
 func (r Receipt) Err() error {
+	if r.Status == Refused {
+		return &OverLimitError{Key: r.Key, Meter: r.Meter, Totals: r.Totals}
+	}
 	if !r.Conflict {
 		return nil
 	}

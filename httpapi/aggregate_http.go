@@ -84,10 +84,8 @@ func parseAggregation(r *http.Request) (a oncelog.Aggregation, c oncelog.Consist
 			return a, c, badRequest("window must not be empty; write hour, day, week, month, year, or a duration such as 5m")
 		}
 	}
-	if value, given := p.value("top"); given {
-		if a.Top, err = strconv.Atoi(value); err != nil || a.Top < 1 {
-			return a, c, badRequest("top must be a whole number of 1 or more, not %q", value)
-		}
+	if err := p.top(&a.Top); err != nil {
+		return a, c, err
 	}
 	if value, given := p.value("expect"); given {
 		expect, err := strconv.ParseUint(value, 10, 64)
@@ -171,6 +169,8 @@ func setTotalsHeaders(h http.Header, t *oncelog.Totals) {
 	h.Set("Oncelog-Other-Groups", strconv.FormatUint(t.OtherGroups, 10))
 	h.Set("Oncelog-Removed", strconv.FormatUint(t.Removed, 10))
 	h.Set("Oncelog-Erased", strconv.FormatUint(t.Erased, 10))
-	h.Set("Oncelog-Permalink", t.Permalink)
+	if t.Permalink != "" { // a meter has none
+		h.Set("Oncelog-Permalink", t.Permalink)
+	}
 	wire.SetWarnings(h, t.Warnings)
 }

@@ -51,6 +51,9 @@ func (s *Server) publishCloudEvent(w http.ResponseWriter, r *http.Request) error
 	if err != nil {
 		return cloudEventError(singleEventError(err))
 	}
+	if receipts[0].Status == oncelog.Refused {
+		return receipts[0].Err()
+	}
 	status := receipts[0].Status.String()
 	if receipts[0].Conflict {
 		status = "conflict"

@@ -144,21 +144,19 @@ func (p params) times(q *oncelog.Query) error {
 	}
 	p.values.Del("zone")
 	now := time.Now()
-	for _, bound := range []struct {
-		name string
-		at   *time.Time
-	}{{"since", &q.Since}, {"until", &q.Until}} {
-		value, given := p.value(bound.name)
-		if !given {
-			continue
-		}
-		at, err := query.ParseTime(plusOffset.ReplaceAllString(value, "$1+$2"), zone, now)
-		if err != nil {
-			return badRequest("%s %q %v", bound.name, value, err)
-		}
-		*bound.at = at
-		p.values.Set(bound.name, at.Format(time.RFC3339Nano))
+	return cmp.Or(p.time("since", zone, now, &q.Since), p.time("until", zone, now, &q.Until))
+}
+
+// time reads a parameter with a time, and replaces it with the absolute time.
+func (p params) time(name string, zone *time.Location, now time.Time, dst *time.Time) (err error) {
+	value, given := p.value(name)
+	if !given {
+		return nil
 	}
+	if *dst, err = query.ParseTime(plusOffset.ReplaceAllString(value, "$1+$2"), zone, now); err != nil {
+		return badRequest("%s %q %v", name, value, err)
+	}
+	p.values.Set(name, dst.Format(time.RFC3339Nano))
 	return nil
 }
 
@@ -258,4 +256,13 @@ func requestedTimeout(h http.Header) (time.Duration, error) {
 		return 0, badRequest("Request-Timeout must be a number of seconds above 0, not %q", value)
 	}
 	return time.Duration(min(seconds, endless.Seconds()) * float64(time.Second)), nil
+}
+
+func (p params) top(dst *int) (err error) {
+	if value, given := p.value("top"); given {
+		if *dst, err = strconv.Atoi(value); err != nil || *dst < 1 {
+			return badRequest("top must be a whole number of 1 or more, not %q", value)
+		}
+	}
+	return nil
 }

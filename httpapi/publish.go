@@ -46,19 +46,25 @@ func (s *Server) publish(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return singleEventError(err)
 	}
-	s.writeReceipt(w, sc, &receipts[0])
-	return nil
+	return s.writeReceipt(w, sc, &receipts[0])
 }
 
-// writeReceipt sends the receipt of a single event.
-func (s *Server) writeReceipt(w http.ResponseWriter, sc *scratch, receipt *oncelog.Receipt) {
+// writeReceipt sends the receipt of a single event, or returns the error for its refusal.
+func (s *Server) writeReceipt(w http.ResponseWriter, sc *scratch, receipt *oncelog.Receipt) error {
+	if receipt.Status == oncelog.Refused {
+		return receipt.Err()
+	}
 	sc.out = wire.AppendReceipt(sc.out[:0], receipt)
 	s.write(w, http.StatusOK, jsonType, sc.out)
+	return nil
 }
 
 // singleEventError removes the index of the event from the pointers of a validation error, because
 // the request contains no array.
 func singleEventError(err error) error {
+	if early, ok := errors.AsType[*oncelog.MeterNotReadyError](err); ok {
+		return &oncelog.MeterNotReadyError{Fields: wire.ErrorsByEvent(early.Fields)[0]}
+	}
 	var invalid *oncelog.ValidationError
 	if !errors.As(err, &invalid) {
 		return err
@@ -313,8 +319,7 @@ func (s *Server) storeWebhook(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return singleEventError(err)
 	}
-	s.writeReceipt(w, sc, &receipts[0])
-	return nil
+	return s.writeReceipt(w, sc, &receipts[0])
 }
 
 // checkWebhook checks everything that is known before the body arrives.

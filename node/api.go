@@ -25,6 +25,7 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 		Log:            service{n, &follow.Waiter{Store: n.group.Store, Raft: n.group.Raft}},
 		Consumers:      n.consumers,
 		Schemas:        n,
+		Meters:         n,
 		Eraser:         n,
 		Lineage:        n.lineage,
 		Serving:        n.guard.Serving,
@@ -93,6 +94,9 @@ func (s service) Publish(ctx context.Context, events []oncelog.Event) ([]oncelog
 // Enqueue implements [httpapi.Publisher].
 func (s service) Enqueue(ctx context.Context, events []oncelog.Event) error {
 	if err := s.checkSchemas(ctx, events); err != nil {
+		return err
+	}
+	if _, err := s.meters.Check(ctx, events, false); err != nil {
 		return err
 	}
 	return s.enqueue(events)

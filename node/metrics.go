@@ -48,6 +48,7 @@ func (n *Node) scrapeNode(s metrics.Scrape) {
 		n.eraser.IsPending())
 	s.Counter("oncelog_store_snapshots_received_total",
 		"Full copies of the store that this node has received from a leader.", n.group.FSM.Restored())
+	n.scrapeMeters(s)
 	s.Gauge("oncelog_disk_free_bytes", "Free space on the disk of the data directory.", metrics.OrNaN(n.disk.Free()))
 	s.Gauge("oncelog_disk_reserve_bytes", "Free disk space below which this node accepts no events.",
 		float64(n.config.DiskReserve))
@@ -106,5 +107,13 @@ func (n *Node) scrapeCluster(s metrics.Scrape) {
 		s.Truth("oncelog_consumer_blocked",
 			"1 while a consumer hands out no events because it has too many dead letters, else 0.",
 			c.Blocked != "", "consumer", c.Name)
+	}
+}
+
+func (n *Node) scrapeMeters(s metrics.Scrape) {
+	for _, m := range n.group.Store.Meters() {
+		s.Truth("oncelog_meter_ready", "1 once the meter has counted the earlier events, else 0.", m.IsReady(), "meter", m.Name)
+		s.CounterWith("oncelog_meter_refused_events_total", "Events that a limit on the meter has refused, in the whole cluster.",
+			m.Refused, "meter", m.Name)
 	}
 }

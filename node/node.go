@@ -20,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog/node/internal/erase"
 	"github.com/oncelog/oncelog/node/internal/gate"
 	"github.com/oncelog/oncelog/node/internal/leaderclock"
+	"github.com/oncelog/oncelog/node/internal/metering"
 	"github.com/oncelog/oncelog/node/internal/schemas"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/node/metrics"
@@ -62,6 +63,7 @@ type Node struct {
 	clock     leaderclock.Clock
 	consumers *consume.Keeper
 	eraser    *erase.Eraser
+	meters    *metering.Keeper
 	// aggregations shares this node's memory and cores among the scans for totals.
 	aggregations *aggregate.Runner
 

@@ -168,6 +168,7 @@ func (n *Node) startRaft() error {
 	n.retention = retention.NewTrimmer(n.group, n.asCluster(), &n.clock, logger.With("component", "retention"))
 	n.publications.Term = n.leaderTerm
 	n.aggregations = aggregate.NewRunner(n.group.Store)
+	n.meters = n.newMeterKeeper()
 	n.gate = &gate.Gate{
 		FSM: n.group.FSM, Roster: n.cluster, Group: n.group,
 		Rounds: make(chan map[uuid.UUID]membership.Status, 1), Logger: logger,

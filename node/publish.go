@@ -12,7 +12,8 @@ import (
 	"github.com/oncelog/oncelog/node/membership"
 )
 
-// Publish stores one event and returns its receipt. See [Node.PublishBatch].
+// Publish stores one event and returns its receipt. If a limit refuses the event, it returns an
+// [oncelog.ErrOverLimit] along with the receipt. See [Node.PublishBatch] for the other errors.
 func (n *Node) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt, error) {
 	e, err := wire.Checked(e)
 	if err != nil {
@@ -26,13 +27,18 @@ func (n *Node) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt, e
 	if err != nil {
 		return oncelog.Receipt{}, err
 	}
+	if receipts[0].Status == oncelog.Refused {
+		return receipts[0], receipts[0].Err()
+	}
 	return receipts[0], nil
 }
 
 // PublishBatch stores events. Once a quorum has them on disk, it returns one receipt per event, in
 // the same order. A batch can have up to [oncelog.MaxBatchEvents] events with
 // [oncelog.MaxBodyBytes] of payload. PublishBatch removes white space between the tokens of a
-// payload. A new event that doesn't match its topic's [oncelog.Schema] is invalid.
+// payload. A new event that doesn't match its topic's [oncelog.Schema] is invalid, and so is one
+// with [oncelog.Limits] that can't be applied. An event that exceeds a limit doesn't stop the batch: its
+// receipt has the status [oncelog.Refused].
 //
 // PublishBatch waits until ctx ends, but no longer than [Config.RequestTimeout]. After an
 // [oncelog.ErrOutcomeUnknown], the events may have been stored. After an [oncelog.ErrInvalid],
@@ -65,7 +71,11 @@ func (n *Node) storeEvents(ctx context.Context, events []oncelog.Event) (receipt
 	if err := n.topics.Check(events); err != nil {
 		return nil, err
 	}
-	pieces := ingest.Split(events, deadline)
+	limits, err := n.meters.Check(ctx, events, true)
+	if err != nil {
+		return nil, err
+	}
+	pieces := ingest.SplitLimited(events, limits.Limits, deadline)
 	receipts = ingest.NewReceipts(events)
 	if err := n.take(pieces, n.proposer.Reserve); err != nil {
 		n.metrics.Publish.Failed(len(events), err)
@@ -78,8 +88,9 @@ func (n *Node) storeEvents(ctx context.Context, events []oncelog.Event) (receipt
 	if err != nil {
 		return nil, partError(err, len(outcomes), len(receipts))
 	}
-	for i, o := range outcomes {
-		ingest.SetOutcome(&receipts[i], o)
+	for i := range outcomes {
+		ingest.SetOutcome(&receipts[i], outcomes[i])
+		limits.Complete(&receipts[i], i, &outcomes[i])
 	}
 	n.metrics.Publish.Took(time.Since(begin))
 	return receipts, nil

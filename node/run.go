@@ -52,6 +52,7 @@ func (n *Node) start() {
 	n.background.Go(func() { n.retention.Run(ctx) })
 	n.background.Go(func() { n.group.Truncation.Run(ctx, n.group.Raft, consensus.TrailingEntries, n.config.Logger) })
 	n.background.Go(func() { n.eraser.Run(ctx) })
+	n.background.Go(func() { n.meters.Run(ctx) })
 	n.background.Go(n.proposer.Run)
 	n.background.Go(n.sequencer.Run)
 	n.background.Go(func() { n.joinCluster(ctx) })

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 
+	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -47,10 +48,12 @@ const (
 	KindSchemas Kind = 6
 	// KindErasures is a KindSchemas that may also erase events.
 	KindErasures Kind = 7
+	// KindMeters is a KindErasures that may also change meters, and contain events with limits.
+	KindMeters Kind = 8
 
 	// LatestKind is the latest kind that this program understands. Nodes exchange it, because a
 	// leader must not write a kind at which another node would stop.
-	LatestKind = KindErasures
+	LatestKind = KindMeters
 )
 
 // The layout of a command, in big endian:
@@ -96,6 +99,8 @@ type Batch struct {
 	Events     int
 	// Records contains the encoded events, one after the other.
 	Records []byte
+	// Limits contains the limits of each event, or is empty if none has any.
+	Limits meter.Limits
 	// Operations is set if the batch contains operations instead of events.
 	Operations []Operation
 }
@@ -122,9 +127,15 @@ func EncodePublish(b Batch, parts ...[]byte) []byte {
 	for _, p := range parts {
 		size += len(p)
 	}
-	data := newMixed(KindMixed, partHeader+batchHeader+size)
-	data = appendPartHeader(data, partEvents, batchHeader+size)
-	data = b.appendHeader(data, b.Events, size)
+	kind, part, limits := KindMixed, byte(partEvents), []byte(nil)
+	if len(b.Limits) > 0 {
+		kind, part = KindMeters, partLimited
+		limits = append(binary.BigEndian.AppendUint32(nil, uint32(len(b.Limits))), b.Limits...)
+	}
+	size += len(limits)
+	data := newMixed(kind, partHeader+batchHeader+size)
+	data = appendPartHeader(data, part, batchHeader+size)
+	data = append(b.appendHeader(data, b.Events, size), limits...)
 	for _, p := range parts {
 		data = append(data, p...)
 	}
@@ -291,6 +302,19 @@ func decodeRecords(b *Batch, count uint32, records []byte) error {
 	return nil
 }
 
+// decodeLimited sets the limits and the events of a batch.
+func decodeLimited(b *Batch, count uint32, content []byte) error {
+	if len(content) < 4 || uint64(binary.BigEndian.Uint32(content)) > uint64(len(content)-4) {
+		return errors.New("the limits are cut off")
+	}
+	end := 4 + int(binary.BigEndian.Uint32(content))
+	if err := decodeRecords(b, count, content[end:]); err != nil {
+		return err
+	}
+	b.Limits = content[4:end:end]
+	return b.Limits.Check(b.Events)
+}
+
 // The body of a KindMixed, and of each later kind, begins with the log's own time as a u64, which
 // is 0 in a KindMixed. One or more parts follow:
 //
@@ -308,6 +332,9 @@ const (
 	partEvents = 1
 	// partOperations contains batches with operations instead of records.
 	partOperations = 3
+	// partLimited contains batches of events in which the records come after the length of the limits as
+	// a u32, and the limits. The limits are separate, because the store keeps the records as they are.
+	partLimited = 4
 )
 
 // operationHeader is the length of an operation's fixed part: the code as a u8, the subject as a
@@ -359,10 +386,12 @@ func decodeMixed(c Command, body []byte) (Command, error) {
 			return Command{}, fmt.Errorf("%w: a part of %d bytes where %d are left", ErrBadCommand, size, len(body))
 		}
 		decode := decodeRecords
-		switch kind {
-		case partEvents:
-		case partOperations:
+		switch {
+		case kind == partEvents:
+		case kind == partOperations:
 			decode = decodeOperations
+		case kind == partLimited && c.Kind >= KindMeters:
+			decode = decodeLimited
 		default:
 			return Command{}, fmt.Errorf("%w: unknown kind %d of a part", ErrBadCommand, kind)
 		}

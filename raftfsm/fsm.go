@@ -61,7 +61,7 @@ func New(s *store.Store, fail func(error)) (*FSM, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.erased = s.Erased()
+	m.erased, m.meters = s.Erased(), s.MeterSet()
 	f := &FSM{store: s, fail: fail, machine: *m}
 	f.show()
 	return f, nil
@@ -96,17 +96,15 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 // Apply applies one entry, like ApplyBatch.
 func (f *FSM) Apply(log *raft.Log) any { return f.ApplyBatch([]*raft.Log{log})[0] }
 
-// apply applies entries in one transaction. If the store keeps a [store.StateHash] after one of the
-// entries, the transaction ends there and another one starts. The hash describes the state
-// at that entry, which the nodes compare.
+// apply applies entries, in as few transactions as possible.
 func (f *FSM) apply(logs []*raft.Log, responses []any) error {
 	logs, responses = f.skipApplied(logs, responses)
 	for len(logs) > 0 {
-		n := 1
-		for n < len(logs) && !store.HasStateHash(logs[n-1].Index) {
-			n++
+		steps, n, err := f.decodeTransaction(logs, responses)
+		if err == nil {
+			err = f.commit(logs[n-1], steps)
 		}
-		if err := f.transact(logs[:n], responses[:n]); err != nil {
+		if err != nil {
 			return err
 		}
 		logs, responses = logs[n:], responses[n:]
@@ -114,16 +112,24 @@ func (f *FSM) apply(logs []*raft.Log, responses []any) error {
 	return nil
 }
 
-// transact decodes all entries of a transaction, and writes their changes together.
-func (f *FSM) transact(logs []*raft.Log, responses []any) error {
-	var steps []store.Step
+// decodeTransaction decodes the first n entries, which form one transaction, and returns their steps.
+func (f *FSM) decodeTransaction(logs []*raft.Log, responses []any) (steps []store.Step, n int, err error) {
+	bytes := 0
 	for i, log := range logs {
-		var err error
+		before := len(steps)
 		if steps, responses[i], err = f.decode(steps, log); err != nil {
-			return fmt.Errorf("log entry %d: %w", log.Index, err)
+			return nil, 0, fmt.Errorf("log entry %d: %w", log.Index, err)
+		}
+		// A state hash describes the state at its entry, which the nodes compare.
+		if bytes += len(log.Data); store.HasStateHash(log.Index) || f.endsForMeters(steps[before:], bytes) {
+			return steps, i + 1, nil
 		}
 	}
-	last := logs[len(logs)-1]
+	return steps, len(logs), nil
+}
+
+// commit writes the changes of a transaction that ends with the entry last.
+func (f *FSM) commit(last *raft.Log, steps []store.Step) error {
 	if err := f.store.Write(store.RaftPosition{Index: last.Index, Term: last.Term}, steps, f.save); err != nil || !f.schemasChanged {
 		return err
 	}
@@ -182,7 +188,7 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 			steps = append(steps, step)
 		default:
 			steps = append(steps, store.Step{
-				Index: log.Index, Records: b.Records, ProcessedAt: f.clock, Repeated: status.repeated,
+				Index: log.Index, Records: b.Records, Limits: b.Limits, ProcessedAt: f.clock, Repeated: status.repeated,
 				IDs: status.ids, Outcomes: &result.Outcomes,
 			})
 		}

@@ -90,6 +90,7 @@ var traces = map[Kind]func(*machine) bool{
 	},
 	KindSchemas:  func(m *machine) bool { return len(m.schemas) > 0 },
 	KindErasures: func(m *machine) bool { return m.erasures.Index > 0 },
+	KindMeters:   func(m *machine) bool { return m.meters.Last > 0 },
 }
 
 // Uses reports whether the state shows that a kind of command is in use. A node that doesn't know

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog/raftfsm/consumer"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -51,6 +52,9 @@ type machine struct {
 	// the machine of an FSM has it. index is the entry that is being applied.
 	erased store.ErasedSet
 	index  uint64
+	// meters is the store's set of meters, with the changes of the transaction in progress. Only the
+	// machine of an FSM has it.
+	meters meter.Set
 	// changes contains the metadata that the next transaction writes, except what every transaction
 	// writes and the consumers in consumerChanges. A consumer often changes several times in a
 	// transaction, and is encoded once.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -35,7 +36,7 @@ type ManualChange struct {
 //
 // Anyone who can read the cluster's status sees the text, and no purge removes it. So it must not
 // contain a secret, a value from an event, or the reason for an erasure.
-func (o *Operation) describe() (text string, position uint64) {
+func (o *Operation) describe(meters meter.Set) (text string, position uint64) {
 	switch o.Code { // check has accepted the argument, so decoding can't fail
 	case EraseEvents:
 		e, _ := decodeErasure(o.Argument)
@@ -57,6 +58,13 @@ func (o *Operation) describe() (text string, position uint64) {
 	case SetRetention:
 		rule, _, _ := decodeRule(o.Argument)
 		return describeRule(rule), 0
+	case CreateMeter:
+		m, _ := meter.Decode(0, o.Argument)
+		return fmt.Sprintf("create the meter %q", m.Name), 0
+	case RemoveMeter:
+		return "remove " + describeMeter(meters, o.Subject), 0
+	case ForgetRows:
+		return "forget rows of " + describeMeter(meters, o.Subject), 0
 	case DeleteConsumer:
 		if d, _ := consumer.DecodeDelete(o.Argument); d.Letter == 0 {
 			return fmt.Sprintf("remove the consumer %q", d.Name), 0
@@ -68,6 +76,13 @@ func (o *Operation) describe() (text string, position uint64) {
 
 // listedRanges limits the ranges of positions in the text of an erasure.
 const listedRanges = 32
+
+func describeMeter(meters meter.Set, number uint32) string {
+	if m := meters.Numbered(number); m != nil {
+		return fmt.Sprintf("the meter %q", m.Name)
+	}
+	return "a meter" // the same batch has created it
+}
 
 func describeErasure(e ErasurePlan) (text string, position uint64) {
 	var parts []string
@@ -156,11 +171,12 @@ func (all manualChanges) with(c ManualChange) manualChanges {
 	return all[1:]
 }
 
-// noteManualChanges lists the manual changes among operations that have just been applied.
-func (m *machine) noteManualChanges(operations []Operation) {
+// noteManualChanges lists the manual changes among operations that have just been applied. meters
+// are the meters before these operations.
+func (m *machine) noteManualChanges(operations []Operation, meters meter.Set) {
 	noted := false
 	for i := range operations {
-		if text, position := operations[i].describe(); text != "" {
+		if text, position := operations[i].describe(meters); text != "" {
 			at := time.Unix(0, m.clock).UTC().Truncate(time.Second)
 			m.manual = m.manual.with(ManualChange{Log: m.cluster, Index: m.index, At: at, Text: text, Position: position})
 			noted = true

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -40,7 +41,7 @@ func TestManualChangesSayHowToRepeatThem(t *testing.T) {
 		`remove the consumer "mailer"`:                      NewDeleteConsumer(consumer.Delete{Name: "mailer"}),
 		"":                                                  NewTrim(store.Trim{}),
 	} {
-		text, _ := o.describe()
+		text, _ := o.describe(meter.Set{})
 		require.Equal(t, want, text)
 	}
 }

@@ -1,6 +1,7 @@
 package raftfsm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,7 +14,7 @@ import (
 // Operation changes a part of the replicated state other than the events.
 type Operation struct {
 	Code OperationCode
-	// Subject is the id of the token or topic that the operation changes.
+	// Subject is the id of the token, topic or meter that the operation changes.
 	Subject uint32
 	// Argument depends on Code.
 	Argument []byte
@@ -50,6 +51,14 @@ const (
 	SetSchema OperationCode = 11
 	// EraseEvents erases events, see [NewErasure].
 	EraseEvents OperationCode = 12
+	// CreateMeter creates a meter, see [NewCreateMeter].
+	CreateMeter OperationCode = 13
+	// RemoveMeter removes the meter Subject.
+	RemoveMeter OperationCode = 14
+	// ForgetRows removes rows of the meter Subject, see [NewForgetRows].
+	ForgetRows OperationCode = 15
+	// BackfillMeter makes the meter Subject count earlier events, see [NewBackfillMeter].
+	BackfillMeter OperationCode = 16
 )
 
 // declaration contains everything that the codec and the state machine know about an operation.
@@ -78,6 +87,10 @@ var declarations = map[OperationCode]declaration{
 	SkipClaims:     {KindRetries, checkOnConsumers, (*draft).applyOnConsumers, true},
 	SetSchema:      {KindSchemas, checkSchema, (*draft).applySchema, false},
 	EraseEvents:    {KindErasures, checkErasure, (*draft).applyErasure, true},
+	CreateMeter:    {KindMeters, checkMeter, (*draft).createMeter, true},
+	RemoveMeter:    {KindMeters, hasLength(0, 0), (*draft).removeMeter, false},
+	ForgetRows:     {KindMeters, checkForgetRows, (*draft).forgetRows, false},
+	BackfillMeter:  {KindMeters, hasLength(backfillBytes, backfillBytes), (*draft).backfillMeter, false},
 }
 
 // timeCheckpointDeclaration declares an operation without a code of its own, see [timeSubject].
@@ -159,6 +172,9 @@ type draft struct {
 	err    error
 }
 
+// refuse makes the batch fail, unless an earlier operation has.
+func (d *draft) refuse(err error) { d.err = cmp.Or(d.err, err) }
+
 // operate applies all operations of a batch or none. It returns the result of the last one that
 // has a result.
 func (m *machine) operate(operations []Operation) (result uint64, step store.Step, err error) {
@@ -183,7 +199,7 @@ func (m *machine) operate(operations []Operation) (result uint64, step store.Ste
 	case d.erased.Len() > maxErased:
 		return 0, store.Step{}, ErrTooManyErased
 	}
-	d.noteManualChanges(operations)
+	d.noteManualChanges(operations, m.meters)
 	*m = d.machine
 	return d.result, d.step, nil
 }
@@ -206,6 +222,7 @@ var refusals = []error{
 	ErrTooManyTokens, ErrTooManyRules,
 	consumer.ErrTooMany, consumer.ErrUnknown, consumer.ErrFixed, consumer.ErrLost, consumer.ErrChanged,
 	ErrTooManySchemas, ErrTooManyErased,
+	ErrTooManyMeters, ErrMeterFixed, ErrUnknownMeter,
 }
 
 // IsRefusal reports whether err means that operations weren't applied, and never will be.

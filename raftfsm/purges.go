@@ -75,6 +75,9 @@ func (f *FSM) Carries(entry *raft.Log) (bool, error) {
 // mayCarry is Carries for an operation. If an operation purges something that isn't in the set of
 // erased events, any earlier entry may contain that. The operation then stands for all of them.
 func (m *machine) mayCarry(o Operation) bool {
+	if o.Code == ForgetRows || o.Code == RemoveMeter {
+		return true // a refused event is only in the Raft log
+	}
 	if o.Code != EraseEvents {
 		return m.quotesErased(o)
 	}

@@ -95,7 +95,8 @@ func (f *FSM) swap(incoming *store.Incoming) error {
 		return err
 	}
 	m.departed = f.departed.with(f.configuration, m.configuration)
-	m.erased, m.tokensChanged, m.schemasChanged = f.store.Erased(), true, true
+	m.erased, m.meters = f.store.Erased(), f.store.MeterSet()
+	m.tokensChanged, m.schemasChanged = true, true
 	f.machine = *m
 	f.tellTokens()
 	f.tellSchemas()

@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -28,6 +29,10 @@ const maxAnswerBytes = 256 << 20
 func (c *Client) attempt(ctx context.Context, r request, read func([]byte) error) error {
 	res, err := c.send(ctx, r)
 	if err != nil {
+		if over, ok := errors.AsType[*oncelog.OverLimitError](err); ok && r.refused != nil {
+			r.refused(over)
+			return nil
+		}
 		return err
 	}
 	defer func() { _ = res.Body.Close() }()
@@ -75,8 +80,8 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	x := newExchange(ctx, c.patienceOf(waiting)+r.wait, connect)
 	res, err := x.do(c.http, t, r)
 	if r.events > 0 {
-		leads := err == nil && res.StatusCode == http.StatusOK && res.Header.Get(leaderHeader) == "true"
-		c.rotation.published(t, time.Now(), leads)
+		decided := err == nil && (res.StatusCode == http.StatusOK || res.StatusCode == http.StatusPaymentRequired)
+		c.rotation.published(t, time.Now(), decided && res.Header.Get(leaderHeader) == "true")
 	}
 	if err != nil {
 		c.recordFailure(ctx, t, err, x.sent())

@@ -41,6 +41,8 @@ func asOutdated(t *target, r request, answer error) error {
 	case p.Status == http.StatusBadRequest && p.Detail == `unknown parameter "`+wire.ListsParameter+`"`:
 		return &outdatedError{t, "look into lists", answer}
 	case p.Code != wire.CodeNotFound:
+	case strings.HasPrefix(r.path, metersPath) && !strings.Contains(p.Detail, "meter "):
+		return &outdatedError{t, "use meters", answer}
 	case r.path == erasuresPath:
 		return &outdatedError{t, "erase events", answer}
 	case strings.HasPrefix(r.path, schemasPath) && !strings.Contains(p.Detail, "there is no schema"):

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"time"
@@ -18,6 +19,9 @@ import (
 // that. Each caller gets the receipt or the error of its own event. If the events of all callers
 // exceed 64 MiB, further callers wait.
 //
+// If one of the event's [oncelog.Limits] refuses it, Publish returns an [oncelog.ErrOverLimit] along with
+// the receipt. While a meter of its limits isn't ready, the client retries.
+//
 // If ctx ends before the client sends the event, the error is an [oncelog.ErrNotApplied]. If it
 // ends later, the error is an [oncelog.ErrOutcomeUnknown]. You can always publish the same event
 // again.
@@ -26,7 +30,7 @@ func (c *Client) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt,
 		return oncelog.Receipt{}, err
 	}
 	receipt, err := c.publish(ctx, &e)
-	if err == nil && c.conflicts {
+	if err == nil && (c.conflicts || receipt.Status == oncelog.Refused) {
 		err = receipt.Err()
 	}
 	return receipt, err
@@ -35,9 +39,13 @@ func (c *Client) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt,
 // publish publishes a valid event, together with others if the client joins them.
 func (c *Client) publish(ctx context.Context, e *oncelog.Event) (oncelog.Receipt, error) {
 	if c.joiner != nil {
-		ctx, cancel := c.limit(ctx, request{}, time.Now())
+		var cancel context.CancelFunc
+		ctx, cancel = c.limit(ctx, request{}, time.Now())
 		defer cancel()
-		return c.joiner.publish(ctx, e)
+		// An event whose meter isn't ready continues alone, so that the others don't wait for it.
+		if receipt, err := c.joiner.publish(ctx, e); !c.retry || !awaitsMeter(err) || ctx.Err() != nil {
+			return receipt, err
+		}
 	}
 	text, err := wire.AppendEvent(make([]byte, 0, sizeHint(e)), e)
 	if err != nil {
@@ -46,9 +54,16 @@ func (c *Client) publish(ctx context.Context, e *oncelog.Event) (oncelog.Receipt
 	return c.publishOne(ctx, c.do, text, e.Key())
 }
 
+// awaitsMeter reports whether an event was rejected because a meter of its limits isn't ready.
+func awaitsMeter(err error) bool {
+	p, ok := errors.AsType[*wire.Problem](err)
+	return ok && p.Code == wire.CodeNotReady && len(p.Errors) > 0
+}
+
 // PublishBatch stores 1 to [oncelog.MaxBatchEvents] events, whose JSON is at most
 // [oncelog.MaxBodyBytes] long. It returns a receipt for each event, in the same order. If an event
-// is invalid, none is stored. After an [oncelog.ErrOutcomeUnknown], some may be stored.
+// is invalid, none is stored. After an [oncelog.ErrOutcomeUnknown], some may be stored. An event that
+// exceeds a limit doesn't stop the batch: its receipt has the status [oncelog.Refused].
 func (c *Client) PublishBatch(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
 	body, err := encodeBatch(events)
 	if err != nil {
@@ -64,6 +79,9 @@ type exchangeFunc func(ctx context.Context, r request, read func([]byte) error) 
 // publishOne sends one event, given as JSON.
 func (c *Client) publishOne(ctx context.Context, exchange exchangeFunc, text []byte, key oncelog.Key) (receipt oncelog.Receipt, err error) {
 	r := request{method: http.MethodPost, path: "/publish", body: text, events: 1}
+	r.refused = func(over *oncelog.OverLimitError) {
+		receipt = oncelog.Receipt{Key: key, Status: oncelog.Refused, Meter: over.Meter, Totals: over.Totals}
+	}
 	err = exchange(ctx, r, func(answer []byte) (err error) {
 		if receipt, err = withDecoder(c, (*wire.Decoder).Receipt)(answer); err == nil && receipt.Key != key {
 			err = fmt.Errorf("%w: the receipt is for another event", wire.ErrAnswer)
@@ -102,8 +120,8 @@ func (c *Client) publishBatch(
 // The buffer isn't reused, because the HTTP client may still read a request when its response has
 // arrived.
 func sizeHint(e *oncelog.Event) int {
-	const fieldNames = 128
-	return fieldNames + len(e.Topic) + len(e.EventID) + len(e.Source) + len(e.Payload)
+	const fieldNames, limit = 128, 48
+	return fieldNames + limit*len(e.Limits) + len(e.Topic) + len(e.EventID) + len(e.Source) + len(e.Payload)
 }
 
 // encodeBatch returns a JSON array of events. It validates them first: encoding would replace

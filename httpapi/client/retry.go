@@ -36,6 +36,9 @@ type request struct {
 	searches bool
 	// events is the number of events that the request publishes.
 	events int
+	// refused, if set, receives the refusal of a single event. That is an outcome like a receipt, even
+	// after an attempt whose outcome is unknown.
+	refused func(*oncelog.OverLimitError)
 	// endless is set if only the context limits the time for retries.
 	endless bool
 	// lasting is set if the client retries after every error, except a response of the cluster that

@@ -93,6 +93,10 @@ func (d *Decoder) receipt(r *oncelog.Receipt) error {
 			r.EventID, err = d.stringValue()
 		case "id":
 			r.ID, err = s.uint()
+		case "meter":
+			r.Meter, err = d.stringValue()
+		case "totals":
+			r.Totals, err = d.meterTotals()
 		case "conflict":
 			r.Conflict = s.peek() == 't'
 			err = s.skip()
@@ -101,7 +105,7 @@ func (d *Decoder) receipt(r *oncelog.Receipt) error {
 		}
 		return err
 	})
-	if err == nil && (r.Status == 0 || r.ID == 0) {
+	if err == nil && (r.Status == 0 || r.ID == 0 && r.Status != oncelog.Refused) {
 		err = fmt.Errorf("%w: a receipt without a status or an id", ErrAnswer)
 	}
 	return err
@@ -112,7 +116,7 @@ func (d *Decoder) status() (oncelog.Status, error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, s := range [...]oncelog.Status{oncelog.Stored, oncelog.Duplicate} {
+	for _, s := range [...]oncelog.Status{oncelog.Stored, oncelog.Duplicate, oncelog.Refused} {
 		if word == s.String() {
 			return s, nil
 		}

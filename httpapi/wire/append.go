@@ -22,7 +22,7 @@ func AppendEvent(dst []byte, e *oncelog.Event) ([]byte, error) {
 	if err != nil {
 		return dst[:start], err
 	}
-	return append(dst, '}'), nil
+	return append(appendLimits(dst, e.Limits), '}'), nil
 }
 
 // appendFields appends an event's members, except the payload.
@@ -81,11 +81,18 @@ func AppendReceipt(dst []byte, r *oncelog.Receipt) []byte {
 	dst = appendString(dst, r.Topic)
 	dst = append(dst, `,"event_id":`...)
 	dst = appendString(dst, r.EventID)
-	dst = append(dst, `,"id":`...)
-	dst = strconv.AppendUint(dst, r.ID, 10)
+	if r.Status != oncelog.Refused {
+		dst = strconv.AppendUint(append(dst, `,"id":`...), r.ID, 10)
+	}
 	if r.Status == oncelog.Duplicate {
 		dst = append(dst, `,"conflict":`...)
 		dst = strconv.AppendBool(dst, r.Conflict)
+	}
+	if r.Meter != "" {
+		dst = appendString(append(dst, `,"meter":`...), r.Meter)
+	}
+	if !r.Totals.IsZero() {
+		dst = appendMeterTotals(append(dst, `,"totals":`...), r.Totals)
 	}
 	return append(dst, '}')
 }
@@ -94,18 +101,24 @@ func AppendReceipt(dst []byte, r *oncelog.Receipt) []byte {
 // receipts, separated by commas, and calls AppendBatchTail. If results is false, the response has
 // no receipts and is complete.
 func AppendBatchHead(dst []byte, receipts []oncelog.Receipt, results bool) []byte {
-	stored := 0
+	stored, refused, limited := 0, 0, false
 	for i := range receipts {
 		if receipts[i].Status == oncelog.Stored {
 			stored++
+		} else if receipts[i].Status == oncelog.Refused {
+			refused++
 		}
+		limited = limited || !receipts[i].Totals.IsZero()
 	}
 	dst = append(dst, `{"received":`...)
 	dst = strconv.AppendInt(dst, int64(len(receipts)), 10)
 	dst = append(dst, `,"stored":`...)
 	dst = strconv.AppendInt(dst, int64(stored), 10)
 	dst = append(dst, `,"duplicates":`...)
-	dst = strconv.AppendInt(dst, int64(len(receipts)-stored), 10)
+	dst = strconv.AppendInt(dst, int64(len(receipts)-stored-refused), 10)
+	if limited || refused > 0 { // a publisher that uses no limits gets the same response as ever
+		dst = strconv.AppendInt(append(dst, `,"refused":`...), int64(refused), 10)
+	}
 	if results {
 		return append(dst, `,"results":[`...)
 	}

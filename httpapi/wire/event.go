@@ -68,6 +68,8 @@ func (d *Decoder) field(e *oncelog.Event, f *fieldSet, name []byte) error {
 		return d.timestamp(e, f)
 	case "payload":
 		return d.payload(e, f)
+	case "limits":
+		return d.limits(e)
 	case "id", "processed_at":
 		if d.Stored {
 			return d.scan.skip()
@@ -92,7 +94,7 @@ func (d *Decoder) refuseCloudEvent() error {
 }
 
 func unknownField(name string) string {
-	for _, known := range fieldNames {
+	for _, known := range append(fieldNames[:], "limits") {
 		if strings.EqualFold(known, name) {
 			return fmt.Sprintf("is not a field of an event; its name is %q", known)
 		}

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/oncelog/oncelog"
 )
 
@@ -31,6 +33,7 @@ const (
 	CodeFixed          Code = "fixed"
 	CodeCursorAhead    Code = "cursor_ahead"
 	CodeTrimmed        Code = "trimmed"
+	CodeOverLimit      Code = "over_limit"
 	CodeErased         Code = "erased"
 	CodeInternal       Code = "internal"
 
@@ -66,6 +69,8 @@ type Problem struct {
 	Log    string
 	// Trimmed is set for CodeTrimmed, and names the missing events.
 	Trimmed *oncelog.TrimmedError
+	// OverLimit is set for CodeOverLimit, and describes the refused event.
+	OverLimit *oncelog.OverLimitError
 }
 
 // ErrNotJSON means that a text is not I-JSON. Every [*SyntaxError] matches it.
@@ -90,6 +95,7 @@ var errorKinds = []errorKind{
 	{oncelog.ErrTooManyGroups, http.StatusUnprocessableEntity, CodeTooManyGroups, "", false},
 	{oncelog.ErrInvalid, http.StatusUnprocessableEntity, CodeInvalidEvent, "", false},
 	{oncelog.ErrTooLarge, http.StatusRequestEntityTooLarge, CodeTooLarge, "", false},
+	{oncelog.ErrOverLimit, http.StatusPaymentRequired, CodeOverLimit, OutcomeNotApplied, false},
 	{oncelog.ErrNotFound, http.StatusNotFound, CodeNotFound, "", false},
 	{oncelog.ErrRefused, http.StatusConflict, CodeRefused, "", false},
 	{oncelog.ErrClaimLost, http.StatusConflict, CodeClaimLost, "", false},
@@ -130,7 +136,11 @@ func ProblemOf(err error) Problem {
 		if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
 			p.Errors = firstFaults(invalid.Fields)
 		}
+		if early, ok := errors.AsType[*oncelog.MeterNotReadyError](err); ok {
+			p.Errors = firstFaults(early.Fields)
+		}
 		errors.As(err, &p.Trimmed)
+		errors.As(err, &p.OverLimit)
 		if ahead := (*oncelog.CursorAheadError)(nil); errors.As(err, &ahead) {
 			p.LastID, p.Log = ahead.Last, ahead.Log
 		}
@@ -166,6 +176,9 @@ func (p *Problem) Unwrap() error {
 	}
 	if p.Code == CodeTrimmed && p.Trimmed != nil {
 		return p.Trimmed
+	}
+	if p.OverLimit != nil {
+		return p.OverLimit
 	}
 	if p.Code == CodeTrimmed {
 		return errTrimmedTotals
@@ -218,6 +231,10 @@ type problemMembers struct {
 	Log       string               `json:"log,omitzero"`
 	From      uint64               `json:"from,omitzero"`
 	First     uint64               `json:"first_id,omitzero"`
+	Topic     string               `json:"topic,omitzero"`
+	EventID   string               `json:"event_id,omitzero"`
+	Meter     string               `json:"meter,omitzero"`
+	Totals    jsontext.Value       `json:"totals,omitzero"`
 }
 
 type faultDocument struct {
@@ -238,6 +255,12 @@ func (p *Problem) members() problemMembers {
 	}
 	if p.Trimmed != nil {
 		m.From, m.First = p.Trimmed.From, p.Trimmed.First
+	}
+	if over := p.OverLimit; over != nil {
+		m.Topic, m.EventID, m.Meter = over.Topic, over.EventID, over.Meter
+		if !over.Totals.IsZero() {
+			m.Totals = appendMeterTotals(nil, over.Totals)
+		}
 	}
 	return m
 }
@@ -286,5 +309,15 @@ func DecodeProblem(text []byte) (*Problem, error) {
 	if doc.First > 0 {
 		p.Trimmed = &oncelog.TrimmedError{From: doc.From, First: doc.First}
 	}
-	return p, nil
+	if doc.Code == CodeOverLimit {
+		p.OverLimit = &oncelog.OverLimitError{Key: oncelog.Key{Topic: doc.Topic, EventID: doc.EventID}, Meter: doc.Meter}
+	}
+	if p.OverLimit != nil && doc.Totals != nil {
+		var d Decoder
+		err = d.read(doc.Totals, func() (err error) {
+			p.OverLimit.Totals, err = d.meterTotals()
+			return err
+		})
+	}
+	return p, err
 }

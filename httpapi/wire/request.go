@@ -62,6 +62,9 @@ var emptyFaults = map[string]error{
 	"member": errors.New("must not be empty"),
 	"node":   errors.New("must not be empty"),
 	"source": errors.New("must not be empty"),
+	"sum":    errors.New("must not be empty; leave it out to only count"),
+	"window": errors.New("must not be empty; leave it out for one total for all time"),
+	"zone":   errors.New("must not be empty; leave it out for UTC"),
 	"to":     errors.New("must not be empty"),
 	"topic":  errors.New("must not be empty; leave it out for all topics that have no rule of their own"),
 }

@@ -50,9 +50,11 @@ func WriteTotals(w io.Writer, a *oncelog.Aggregation, t *oncelog.Totals, rows it
 		buf, separator = buf[:0], ","
 	}
 	buf = appendText(append(buf, `],"skipped":`...), t.Skipped)
-	buf = fmt.Appendf(buf, `,"other_groups":%d,"removed":%d,"erased":%d,"permalink":`, t.OtherGroups, t.Removed, t.Erased)
-	buf = append(appendString(buf, t.Permalink), `,"warnings":`...)
-	_, err := w.Write(append(appendText(buf, t.Warnings), '}'))
+	buf = fmt.Appendf(buf, `,"other_groups":%d,"removed":%d,"erased":%d`, t.OtherGroups, t.Removed, t.Erased)
+	if t.Permalink != "" { // a meter has none
+		buf = appendString(append(buf, `,"permalink":`...), t.Permalink)
+	}
+	_, err := w.Write(append(appendText(append(buf, `,"warnings":`...), t.Warnings), '}'))
 	return err
 }
 
@@ -151,6 +153,17 @@ func ReadTotals(r io.Reader, a *oncelog.Aggregation) (oncelog.Totals, error) {
 	d := rowDecoder{Aggregation: a, values: make(map[rowKey]oncelog.Value)}
 	// Without the zone's rules, windows keep the offset that they were written with.
 	d.zone, _ = time.LoadLocation(a.Zone)
+	return d.readTotals(r)
+}
+
+// ReadMeterTotals is ReadTotals for the rows of a meter. It takes the fields from the first row, so the
+// caller needn't know the meter's definition.
+func ReadMeterTotals(r io.Reader) (oncelog.Totals, error) {
+	d := rowDecoder{Aggregation: new(oncelog.Aggregation), learns: true, values: make(map[rowKey]oncelog.Value)}
+	return d.readTotals(r)
+}
+
+func (d *rowDecoder) readTotals(r io.Reader) (oncelog.Totals, error) {
 	var doc totalsDocument
 	others, _ := json.GetOption(forms, json.WithUnmarshalers)
 	err := json.UnmarshalRead(r, &doc, json.WithUnmarshalers(json.JoinUnmarshalers(json.UnmarshalFromFunc(d.decode), others)))
@@ -174,6 +187,8 @@ func ReadTotals(r io.Reader, a *oncelog.Aggregation) (oncelog.Totals, error) {
 type rowDecoder struct {
 	*oncelog.Aggregation
 	zone *time.Location
+	// learns means that the fields of the current row are added to the aggregation.
+	learns bool
 	// values has the values in the objects of the current row.
 	values map[rowKey]oncelog.Value
 }
@@ -197,6 +212,7 @@ func (d *rowDecoder) decode(in *jsontext.Decoder, row *oncelog.Row) error {
 	if err != nil {
 		return err
 	}
+	d.learns = false
 	if d.Window != "" && d.zone != nil {
 		row.Window = row.Window.In(d.zone)
 	}
@@ -223,6 +239,11 @@ func (d *rowDecoder) readValues(in *jsontext.Decoder, object string) error {
 		token, err := in.ReadToken()
 		if err != nil {
 			return err
+		}
+		if d.learns && object == "by" {
+			d.By = append(d.By, field)
+		} else if d.learns {
+			d.Functions = append(d.Functions, oncelog.FunctionKind(object).Of(field))
 		}
 		if token.Kind() == jsontext.KindNull {
 			d.values[rowKey{object, field}] = oncelog.Value{Null: true}

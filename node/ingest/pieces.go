@@ -1,18 +1,24 @@
 package ingest
 
 import (
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 // Piece is a part of one request's events, or all operations of one request. It is never split
 // across batches. Operations have their own batch.
 type Piece struct {
-	records    []byte
+	records []byte
+	// limits has the limits of each event, or is empty if none has any. limitBytes is what they add to
+	// the command and to the reply.
+	limits     meter.Limits
+	limitBytes int
 	events     int
 	operations []raftfsm.Operation
 	deadline   time.Time
@@ -35,13 +41,16 @@ const pieceOverhead = 256
 
 func sizeOf(pieces []*Piece) (size int64) {
 	for _, c := range pieces {
-		size += pieceOverhead + int64(len(c.records))
+		size += pieceOverhead + int64(c.size())
 		for _, o := range c.operations {
 			size += int64(len(o.Argument))
 		}
 	}
 	return size
 }
+
+// size returns what the piece's events count toward the size of a batch.
+func (p *Piece) size() int { return len(p.records) + p.limitBytes }
 
 // joins reports whether a piece can be in the same batch as another one.
 func (p *Piece) joins(other *Piece) bool {
@@ -52,20 +61,38 @@ func (p *Piece) joins(other *Piece) bool {
 // its own piece. The records are already in the store's format, so no node has to encode them
 // again.
 func Split(events []oncelog.Event, deadline time.Time) (pieces []*Piece) {
-	for len(events) > 0 {
-		n, size := 1, recordSize(&events[0])
-		for n < len(events) && size+recordSize(&events[n]) <= maxPieceBytes {
-			size += recordSize(&events[n])
-			n++
+	return SplitLimited(events, nil, deadline)
+}
+
+// SplitLimited is Split for events with limits. limits has an element for each event, or is nil.
+func SplitLimited(events []oncelog.Event, limits [][]meter.Limit, deadline time.Time) (pieces []*Piece) {
+	for from := 0; from < len(events); {
+		piece := &Piece{deadline: deadline, answer: make(chan raftfsm.BatchResult, 1)}
+		size := 0
+		for i := from; i < len(events); i++ {
+			record, extra := recordSize(&events[i]), 0
+			if limits != nil {
+				extra = len(limits[i]) * bytesPerLimit
+			}
+			if i > from && size+piece.limitBytes+record+extra > maxPieceBytes {
+				break
+			}
+			size, piece.limitBytes, piece.events = size+record, piece.limitBytes+extra, piece.events+1
 		}
-		piece := &Piece{records: make([]byte, 0, size), events: n, deadline: deadline, answer: make(chan raftfsm.BatchResult, 1)}
-		for i := range events[:n] {
+		piece.records = make([]byte, 0, size)
+		for i := from; i < from+piece.events; i++ {
 			piece.records = store.AppendRecord(piece.records, &events[i])
+			if piece.limitBytes > 0 {
+				piece.limits = piece.limits.Append(limits[i])
+			}
 		}
-		pieces, events = append(pieces, piece), events[n:]
+		pieces, from = append(pieces, piece), from+piece.events
 	}
 	return pieces
 }
+
+// bytesPerLimit is an upper bound for a limit in a command, and also for its total in the reply.
+const bytesPerLimit = meter.MaxTotalBytes
 
 // recordOverhead is an upper bound for what the store adds to the size of an event's fields, which
 // is 24 bytes.
@@ -106,7 +133,22 @@ func (b *batch) encode() []byte {
 	for i, c := range b.pieces {
 		records[i] = c.records
 	}
+	encoded.Limits = b.limits()
 	return raftfsm.EncodePublish(encoded, records...)
+}
+
+// limits returns the limits of all events, or nil if none has any.
+func (b *batch) limits() (all meter.Limits) {
+	if !slices.ContainsFunc(b.pieces, func(p *Piece) bool { return len(p.limits) > 0 }) {
+		return nil
+	}
+	for _, p := range b.pieces {
+		all = append(all, p.limits...)
+		for i := 0; len(p.limits) == 0 && i < p.events; i++ {
+			all = all.Append(nil)
+		}
+	}
+	return all
 }
 
 // NewReceipts returns a receipt for each event, with its key but without an outcome. It copies the
@@ -135,5 +177,8 @@ func SetOutcome(r *oncelog.Receipt, o store.Outcome) {
 	r.Status, r.ID = oncelog.Stored, o.ID
 	if o.Duplicate {
 		r.Status, r.Conflict = oncelog.Duplicate, o.Conflict
+	}
+	if o.IsRefused() {
+		r.Status = oncelog.Refused
 	}
 }

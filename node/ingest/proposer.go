@@ -452,8 +452,8 @@ func (p *Proposer) oldestInFlight() uint64 {
 // one.
 func (q *queue) dequeue() []*Piece {
 	n, size := 0, 0
-	for n < len(q.pieces) && (n == 0 || q.pieces[0].joins(q.pieces[n]) && size+len(q.pieces[n].records) <= raftfsm.MaxCommandBytes) {
-		size += len(q.pieces[n].records)
+	for n < len(q.pieces) && (n == 0 || q.pieces[0].joins(q.pieces[n]) && size+q.pieces[n].size() <= raftfsm.MaxCommandBytes) {
+		size += q.pieces[n].size()
 		n++
 	}
 	pieces := slices.Clone(q.pieces[:n])

@@ -1,8 +1,6 @@
 package ingest
 
 import (
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -186,67 +184,4 @@ func (s *Sequencer) apply(commands [][]byte) ([]raftfsm.BatchResult, error) {
 		return nil, fmt.Errorf("%w: the state machine answered %T to %d batches", oncelog.ErrOutcomeUnknown, response, len(commands))
 	}
 	return results, nil
-}
-
-// A leader's reply to a forwarded batch consists of a code and one big-endian u64 per event: the id
-// shifted left by two, with bit 1 set for a duplicate and bit 0 for a conflict.
-const (
-	replyApplied   = 0
-	replyExpired   = 1
-	replyNotMember = 2
-	// replyRefused is added to a refusal's number. See [raftfsm.RefusalNumber].
-	replyRefused = 2
-)
-
-// EncodeReply encodes a leader's reply to a batch. Errors of the state machine become part of the
-// reply. EncodeReply returns all other errors, which the caller must report to the node.
-func EncodeReply(outcomes []store.Outcome, err error) ([]byte, error) {
-	switch {
-	case errors.Is(err, raftfsm.ErrSessionExpired):
-		return []byte{replyExpired}, nil
-	case errors.Is(err, raftfsm.ErrNotMember):
-		return []byte{replyNotMember}, nil
-	case raftfsm.IsRefusal(err):
-		return []byte{byte(replyRefused + raftfsm.RefusalNumber(err))}, nil
-	case err != nil:
-		return nil, err
-	}
-	reply := make([]byte, 1, 1+8*len(outcomes))
-	for _, o := range outcomes {
-		word := o.ID << 2
-		if o.Duplicate {
-			word |= 2
-		}
-		if o.Conflict {
-			word |= 1
-		}
-		reply = binary.BigEndian.AppendUint64(reply, word)
-	}
-	return reply, nil
-}
-
-// DecodeReply returns the arguments of EncodeReply. If it can't decode the reply, the error is an
-// oncelog.ErrOutcomeUnknown, because the leader may have applied the batch.
-func DecodeReply(reply []byte) ([]store.Outcome, error) {
-	if len(reply) == 0 || len(reply)%8 != 1 {
-		return nil, fmt.Errorf("%w: the leader's reply cannot be read: %d bytes", oncelog.ErrOutcomeUnknown, len(reply))
-	}
-	switch reply[0] {
-	case replyApplied:
-	case replyExpired:
-		return nil, raftfsm.ErrSessionExpired
-	case replyNotMember:
-		return nil, raftfsm.ErrNotMember
-	default:
-		if err := raftfsm.Refusal(int(reply[0]) - replyRefused); err != nil {
-			return nil, err
-		}
-		return nil, fmt.Errorf("%w: the leader's reply cannot be read: code %d", oncelog.ErrOutcomeUnknown, reply[0])
-	}
-	outcomes := make([]store.Outcome, 0, len(reply)/8)
-	for words := reply[1:]; len(words) > 0; words = words[8:] {
-		word := binary.BigEndian.Uint64(words)
-		outcomes = append(outcomes, store.Outcome{ID: word >> 2, Duplicate: word&2 != 0, Conflict: word&1 != 0})
-	}
-	return outcomes, nil
 }

@@ -82,7 +82,7 @@ type Publish struct {
 	events   *prometheus.CounterVec
 	duration prometheus.Histogram
 	// Each event is counted in exactly one of these counters.
-	stored, duplicate, conflict, invalid, refused, notApplied, unknown prometheus.Counter
+	stored, duplicate, conflict, invalid, overLimit, refused, notApplied, unknown prometheus.Counter
 }
 
 func newPublish() Publish {
@@ -101,6 +101,7 @@ func newPublish() Publish {
 		duplicate:  events.WithLabelValues("duplicate"),
 		conflict:   events.WithLabelValues("conflict"),
 		invalid:    events.WithLabelValues("invalid"),
+		overLimit:  events.WithLabelValues("over_limit"),
 		refused:    events.WithLabelValues("refused"),
 		notApplied: events.WithLabelValues("not_applied"),
 		unknown:    events.WithLabelValues("unknown"),
@@ -115,16 +116,19 @@ func (p *Publish) Invalid() { p.invalid.Inc() }
 
 // Applied records the outcomes of applied events.
 func (p *Publish) Applied(outcomes []store.Outcome) {
-	var duplicates, conflicts int
+	var duplicates, conflicts, overLimit int
 	for _, o := range outcomes {
 		switch {
+		case o.IsRefused():
+			overLimit++
 		case o.Conflict:
 			conflicts++
 		case o.Duplicate:
 			duplicates++
 		}
 	}
-	p.stored.Add(float64(len(outcomes) - duplicates - conflicts))
+	p.stored.Add(float64(len(outcomes) - duplicates - conflicts - overLimit))
+	p.overLimit.Add(float64(overLimit))
 	p.duplicate.Add(float64(duplicates))
 	p.conflict.Add(float64(conflicts))
 }
@@ -187,6 +191,11 @@ func (s Scrape) Gauge(name, help string, value float64, labels ...string) {
 // Counter sends a counter.
 func (s Scrape) Counter(name, help string, value uint64) {
 	s.send(prometheus.CounterValue, name, help, float64(value), nil)
+}
+
+// CounterWith sends a counter with labels, which alternate between names and values.
+func (s Scrape) CounterWith(name, help string, value uint64, labels ...string) {
+	s.send(prometheus.CounterValue, name, help, float64(value), labels)
 }
 
 // Truth sends a gauge that is 1 if is is true, and 0 otherwise.

@@ -65,14 +65,18 @@ func (f *Fold) rowKey(e *Event) []byte {
 		key = binary.BigEndian.AppendUint64(key, uint64(f.clock.key(e.Timestamp))^1<<63)
 	}
 	for _, slot := range f.table.plan.by {
-		if v := &f.filter.values[slot]; v.missing() {
-			key = append(key, nullText, endOfText)
-		} else {
-			key = append(append(key, f.filter.text(v)...), endOfText)
-		}
+		key = f.filter.appendGroupText(key, &f.filter.values[slot])
 	}
 	f.key = key
 	return key
+}
+
+// appendGroupText appends a value of the current event to the key of a row.
+func (f *Filter) appendGroupText(key []byte, v *value) []byte {
+	if v.missing() {
+		return append(key, nullText, endOfText)
+	}
+	return append(append(key, f.text(v)...), endOfText)
 }
 
 // see is [table.see] for a text of any length.

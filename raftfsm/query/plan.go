@@ -67,6 +67,8 @@ func newPlan(a *oncelog.Aggregation) (p *plan, err error) {
 	return p, nil
 }
 
+func (p *plan) newFilter() Filter { return Filter{criteria: p.criteria, lookup: newLookup(&p.fields)} }
+
 // checkShape checks the parts of an aggregation that don't need parsing.
 func checkShape(a *oncelog.Aggregation) error {
 	switch {

@@ -22,20 +22,21 @@ func NewResult(a oncelog.Aggregation) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newResult(p), nil
+}
+
+func newResult(p *plan) *Result {
 	r := &Result{table: newTable(p)}
 	if p.window.period == noWindow && len(p.by) == 0 {
 		r.table.row(nil) // this row exists even if no event matches
 	}
-	return r, nil
+	return r
 }
 
 // NewFold returns an empty fold for the aggregation.
 func (r *Result) NewFold() *Fold {
 	p := r.table.plan
-	return &Fold{
-		filter: Filter{criteria: p.criteria, lookup: newLookup(&p.fields)},
-		clock:  clock{window: p.window}, table: newTable(p),
-	}
+	return &Fold{filter: p.newFilter(), clock: clock{window: p.window}, table: newTable(p)}
 }
 
 // SizeWith returns the most memory in bytes that the result needs if f is merged into it, including

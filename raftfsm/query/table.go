@@ -8,7 +8,8 @@ import (
 
 // The key of a row consists of its window's key, if the plan has windows, and the texts of its
 // group. The window's key is big endian with the sign bit flipped. Each text is followed by
-// endOfText, and a missing one is nullText. UTF-8 contains neither byte.
+// endOfText, and a missing one is nullText. UTF-8 contains neither byte. A meter stores its rows'
+// texts in this form, so it's a format.
 const (
 	windowKeyLen = 8
 	nullText     = 0xfe

@@ -361,6 +361,7 @@ const (
 	kindMeta   = 'm'
 	kindTime   = 'o'
 	kindPurge  = 'p'
+	kindRow    = 'r'
 	kindTopic  = 't'
 )
 
@@ -368,6 +369,8 @@ const (
 const (
 	metaAnchor       = 'a'
 	metaApplied      = 's'
+	metaCounts       = 'c'
+	metaDefinition   = 'd'
 	metaRetried      = 'e'
 	metaShrunk       = 'r'
 	metaTopic        = 't'
@@ -499,7 +502,8 @@ func parseDedupKey(key []byte) (dedupKey, error) {
 }
 
 // stored is the value of a key in the dedup index: the event's id and the first 8 bytes of its
-// payload's SHA-256. If the id is 0, there's no such event.
+// payload's SHA-256. If the id is 0, there's no such event. The key of a refused event has a mark in
+// place of the id, see [refusedBit].
 type stored struct {
 	id      uint64
 	payload uint64

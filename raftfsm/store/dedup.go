@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
 // Outcome is the result for one event of a batch.
@@ -21,14 +22,22 @@ type Outcome struct {
 	Duplicate bool
 	// Conflict means that the event is a duplicate whose payload differs from the stored one.
 	Conflict bool
+	// Refusal is set if the event, or an earlier one with its key, didn't pass a limit. ID is then 0.
+	Refusal Refusal
+	// Totals has the total of the event's row for each of its limits, separated by commas. A total is
+	// empty if its meter is gone.
+	Totals string
 }
+
+// IsRefused reports whether the event was refused.
+func (o *Outcome) IsRefused() bool { return o.Refusal.Reason != 0 }
 
 // slot contains what the transaction knows about one dedup key. If the id is 0, no event with this
 // key is stored.
 type slot struct {
 	key dedupKey
 	stored
-	// fresh means that this transaction stores the event.
+	// fresh means that this transaction stores or refuses the event.
 	fresh bool
 	// recall is the number of the last recall that found the key.
 	recall uint32
@@ -72,29 +81,33 @@ func (t *txn) lookUpSlots() error {
 	return tables.close(err)
 }
 
-// decide determines which events of a batch are duplicates. The first event with a key is stored
-// under the next id. Every other event with that key is a duplicate. decide returns the new ids,
-// and an outcome for each event in order.
-func (t *txn) decide(events []stagedEvent, processedAt int64) (Range, []Outcome) {
+// decide determines the outcome of each event of a batch, in order. The first event with a key is
+// stored under the next id, unless a limit refuses it. Every other event with that key is a duplicate,
+// or refused too. decide also returns the new ids.
+func (t *txn) decide(events []stagedEvent, batchLimits meter.Limits, processedAt int64) (Range, []Outcome) {
 	given := Range{First: t.applied.Unique + 1}
 	outcomes := make([]Outcome, len(events))
 	var seen Counters
 	for i, e := range events {
-		seen.Received++
-		v := &t.slots[e.slot]
+		v, o, limits := &t.slots[e.slot], &outcomes[i], t.nextLimits(&batchLimits)
 		if v.id != 0 {
-			seen.Duplicates++
-			outcomes[i] = duplicate(v.stored, e.record, t.erased)
-			if outcomes[i].Conflict {
-				seen.Conflicts++
-			}
+			*o = t.repeat(v.stored, e.record, limits)
+			seen.addRepeated(o)
 			continue
 		}
-		v.stored = stored{id: given.First + seen.Unique, payload: e.record.payloadHash()}
-		v.fresh = true
+		id := given.First + seen.Unique
+		if len(t.meters.all) > 0 || len(limits) > 0 {
+			o.Refusal = t.admit(id, e.record, limits)
+			o.Totals = t.totals(limits)
+		}
+		if v.fresh = true; o.IsRefused() {
+			v.stored = o.Refusal.mark()
+			continue
+		}
+		v.stored, o.ID = stored{id: id, payload: e.record.payloadHash()}, id
+		seen.Received++
 		seen.Unique++
-		outcomes[i] = Outcome{ID: v.id}
-		t.addToBlock(v.id, e, processedAt)
+		t.addToBlock(id, e, processedAt)
 	}
 	t.closeBlock(processedAt)
 	t.applied.add(seen)
@@ -102,9 +115,10 @@ func (t *txn) decide(events []stagedEvent, processedAt int64) (Range, []Outcome)
 	return given, outcomes
 }
 
-// recall returns the same outcomes for a batch as the decide that stored it. first is the range of
-// ids that the batch stored. recall doesn't change the state or the counters.
-func (t *txn) recall(events []stagedEvent, first Range) ([]Outcome, error) {
+// recall returns the same outcomes for a batch as the decide that stored it, except that the totals
+// are the current ones. first is the range of ids that the batch stored. recall doesn't change the
+// state or the counters.
+func (t *txn) recall(events []stagedEvent, batchLimits meter.Limits, first Range) ([]Outcome, error) {
 	t.recalls++
 	outcomes := make([]Outcome, len(events))
 	for i, e := range events {
@@ -112,23 +126,36 @@ func (t *txn) recall(events []stagedEvent, first Range) ([]Outcome, error) {
 		if v.id == 0 {
 			return nil, fmt.Errorf("%w: event %d of a batch applied before is not stored", oncelog.ErrCorrupt, i)
 		}
-		outcomes[i] = duplicate(v.stored, e.record, t.erased)
+		outcomes[i] = t.repeat(v.stored, e.record, t.nextLimits(&batchLimits))
 		if first.contains(v.id) && v.recall != t.recalls {
-			outcomes[i] = Outcome{ID: v.id}
+			outcomes[i].Duplicate, outcomes[i].Conflict = false, false
 		}
 		v.recall = t.recalls
 	}
 	return outcomes, nil
 }
 
-// duplicate returns the outcome of an event whose key is stored. An erased event never conflicts,
+// repeat returns the outcome of an event whose key is stored. Its limits only select the totals.
+func (t *txn) repeat(v stored, r rawRecord, limits []meter.Limit) Outcome {
+	o := known(v, r, t.erased)
+	if len(limits) > 0 {
+		t.measure(r)
+		o.Totals = t.totals(limits)
+	}
+	return o
+}
+
+// known returns the outcome of an event whose key is stored. An erased event never conflicts,
 // because a publisher could then test guesses of its payload.
-func duplicate(v stored, r rawRecord, erased ErasedSet) Outcome {
+func known(v stored, r rawRecord, erased ErasedSet) Outcome {
+	if v.isRefused() {
+		return Outcome{Refusal: v.refusal()}
+	}
 	return Outcome{ID: v.id, Duplicate: true, Conflict: v.payload != r.payloadHash() && !erased.Has(v.id)}
 }
 
 // Lookup returns the outcome that publishing an event would have if its key is stored, even if it
-// was removed or erased since. Otherwise, found is false. Lookup doesn't count the event.
+// was refused, or removed or erased since. Otherwise, found is false. Lookup doesn't count the event.
 func (s *Store) Lookup(e *oncelog.Event) (o Outcome, found bool, err error) {
 	gen, err := s.borrow()
 	if err != nil {
@@ -137,9 +164,9 @@ func (s *Store) Lookup(e *oncelog.Event) (o Outcome, found bool, err error) {
 	defer s.genMu.RUnlock()
 	r := rawRecord(AppendRecord(nil, e))
 	s.stateMu.RLock()
-	topic, known := s.topicIDs[e.Topic]
+	topic, exists := s.topicIDs[e.Topic]
 	s.stateMu.RUnlock()
-	if !known {
+	if !exists {
 		return o, false, nil
 	}
 	var key [dedupKeyLen]byte
@@ -155,7 +182,7 @@ func (s *Store) Lookup(e *oncelog.Event) (o Outcome, found bool, err error) {
 	if err = errors.Join(err, closer.Close()); err != nil {
 		return o, false, err
 	}
-	return duplicate(v, r, s.Erased()), true, nil
+	return known(v, r, s.Erased()), true, nil
 }
 
 // find returns what is stored under a key that the filter doesn't exclude.
@@ -167,7 +194,7 @@ func (s *Store) find(k dedupKey, tables *dedupTables) (stored, error) {
 		return v, nil
 	}
 	v, err := tables.find(k)
-	if err == nil && v.id != 0 && s.locality.shouldRead(v.id) {
+	if err == nil && v.id != 0 && !v.isRefused() && s.locality.shouldRead(v.id) {
 		err = tables.gen.visitBlock(v.id, func(b block) { s.locality.add(b, s.topicIDs) })
 		if errors.Is(err, errRemoved) {
 			err = nil // the event was removed, but its dedup key is kept

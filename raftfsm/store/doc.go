@@ -32,14 +32,19 @@
 //
 //	key                                         value
 //	b  first id u64                             block: the new events of one batch, or a part of them
-//	d  topic id u32, SHA-256(event_id)[:16]     id u64, SHA-256(payload)[:8]
+//	d  topic id u32, SHA-256(event_id)[:16]     id u64, SHA-256(payload)[:8]; or the mark of a refusal
 //	e  id u64                                   an erased event: topic id u32
 //	o  class u8, least timestamp u64,           greatest timestamp u64: a span of time in
 //	   first id of a block u64                  which the block has events
-//	p  log index u64, id u64                    nothing: an event that is still to be purged
+//	p  log index u64, id u64                    nothing: an event that is still to be purged, or
+//	                                            with a prefix after the id, rows of a meter
+//	r  meter u32, 16 bytes per text of the      a meter's row: count, total and texts, see package meter
+//	   group, window u64
 //	t  topic id u32, first id of a block u64    the topic's part of the block: events u32, bytes u32,
 //	                                            least and greatest timestamp u64
 //	ma first id of a block u64                  anchor: the digest chain before the block
+//	mc meter u32                                a meter's counts
+//	md meter u32                                a meter's definition
 //	me                                          the last log entry that repeated an erased event: index u64
 //	mh name                                     metadata that earlier versions skip, see [Hidden]
 //	mr                                          the range in which blocks were rewritten, until the old ones

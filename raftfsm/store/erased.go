@@ -71,6 +71,8 @@ type PurgeRequest struct {
 	// IDs contains the events to purge, in order. Expired adds all that retention has removed.
 	IDs     []uint64
 	Expired bool
+	// Rows is the prefix of a meter's deleted rows that are to be purged too, or nil.
+	Rows []byte
 	// After contains all erased events after this erasure. added contains the new ones.
 	After ErasedSet
 	added []ErasedEvent

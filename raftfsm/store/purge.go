@@ -22,7 +22,8 @@ import (
 //
 //  1. It overwrites their records with zeros, and merges the new blocks with the old ones.
 //  2. It rewrites the tables that still have deleted blocks in their files.
-//  3. It merges the metadata, whose old versions contain the reasons that workers gave for failures.
+//  3. It merges the metadata, whose old versions contain the reasons that workers gave for failures,
+//     and the ranges in which rows of meters were deleted.
 //  4. It waits until Pebble has deleted the old files.
 //  5. It deletes the requests from the queue.
 //
@@ -33,6 +34,8 @@ const (
 	// also has one for purgeRequest. purgeExpired stands for all events that retention has removed.
 	purgeRequest = 0
 	purgeExpired = math.MaxUint64
+	// purgeRows is followed by the prefix of deleted rows.
+	purgeRows = math.MaxUint64 - 1
 	// purgeIDs limits a purge: once it has this many ids, it leaves further requests to the next
 	// one.
 	purgeIDs = 1 << 20
@@ -40,12 +43,14 @@ const (
 	purgePoll = 20 * time.Millisecond
 )
 
+const purgeKeyLen = 1 + 8 + 8
+
 func purgeKey(index, id uint64) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{kindPurge}, index), id)
 }
 
 func parsePurgeKey(key []byte) (index, id uint64, err error) {
-	if len(key) != 1+8+8 {
+	if len(key) < purgeKeyLen || len(key) > purgeKeyLen && binary.BigEndian.Uint64(key[9:]) != purgeRows {
 		return 0, 0, fmt.Errorf("%w: key %x of a purge", oncelog.ErrCorrupt, key)
 	}
 	return binary.BigEndian.Uint64(key[1:]), binary.BigEndian.Uint64(key[9:]), nil
@@ -62,7 +67,10 @@ func queuePurge(batch *pebble.Batch, e *PurgeRequest) error {
 			return err
 		}
 	}
-	return nil
+	if e.Rows == nil {
+		return nil
+	}
+	return batch.Set(append(purgeKey(e.Index, purgeRows), e.Rows...), nil, nil)
 }
 
 // purgeQueue describes the queue: it has the requests after the log index done, up to last.
@@ -189,6 +197,8 @@ type purge struct {
 	// ids contains the events to purge, in order. All events up to expired are examined too.
 	ids     []uint64
 	expired uint64
+	// rows contains the ranges of the deleted rows of meters.
+	rows []pebble.KeyRange
 }
 
 // readQueue reads the requests up to the log index last, or fewer if they have many ids. It ignores
@@ -205,6 +215,8 @@ func (p *purge) readQueue(last, newest uint64) error {
 				p.through = index
 			case id == purgeExpired:
 				p.expired = p.horizon.last
+			case id == purgeRows:
+				p.rows = append(p.rows, rowRange(it.Key()[purgeKeyLen:]))
 			case id <= newest:
 				p.ids = append(p.ids, id)
 			}
@@ -319,7 +331,7 @@ func (p *purge) rewriteVirtualTables(ctx context.Context) error {
 }
 
 func (p *purge) mergeMetadata(ctx context.Context) error {
-	return p.merge(ctx, pebble.KeyRange{Start: namedKey(""), End: []byte{kindMeta, metaNamed + 1}})
+	return p.merge(ctx, append(p.rows, pebble.KeyRange{Start: namedKey(""), End: []byte{kindMeta, metaNamed + 1}})...)
 }
 
 // merge compacts ranges of keys until the live tables have no version of a key that was replaced or

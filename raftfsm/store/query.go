@@ -685,7 +685,9 @@ func (s *Store) findIDs(topics []uint32, eventID string) ([]uint64, error) {
 		if err = errors.Join(err, closer.Close()); err != nil {
 			return nil, err
 		}
-		ids = append(ids, v.id)
+		if !v.isRefused() {
+			ids = append(ids, v.id)
+		}
 	}
 	return ids, nil
 }

@@ -570,7 +570,7 @@ func (s *Store) replace(next *generation, sum summary) {
 	s.stateMu.Lock()
 	defer s.stateMu.Unlock()
 	s.gen, s.summary = next, sum
-	s.recent, s.locality = recentKeys{}, localityCache{}
+	s.recent, s.locality, s.metering = recentKeys{}, localityCache{}, metering{}
 	s.rewrites.Add(1)
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
 // RaftPosition identifies an entry of the Raft log. It is unrelated to the position of an event.
@@ -43,6 +44,17 @@ func (c *Counters) add(more Counters) {
 	c.Unique += more.Unique
 	c.Duplicates += more.Duplicates
 	c.Conflicts += more.Conflicts
+}
+
+// addRepeated counts an event whose key was known. A refused event doesn't count as received.
+func (c *Counters) addRepeated(o *Outcome) {
+	if o.Duplicate {
+		c.Received++
+		c.Duplicates++
+	}
+	if o.Conflict {
+		c.Conflicts++
+	}
 }
 
 // Range is the range of ids that one batch stored: Count ids starting with First. It's empty if
@@ -76,9 +88,11 @@ func (s *Store) State() State {
 
 func (s *summary) state() State {
 	state := State{Applied: s.applied.position, Counters: s.applied.Counters, Retained: s.applied.Unique - s.horizon.missing, Digest: digest(&s.applied, s.topics, s.horizon.erased)}
-	state.Topics = make([]oncelog.TopicStats, len(s.topics))
+	state.Topics = make([]oncelog.TopicStats, 0, len(s.topics))
 	for i := range s.topics {
-		state.Topics[i] = s.stats(uint32(i))
+		if s.topics[i].count > 0 { // a topic whose events were all refused only has an id
+			state.Topics = append(state.Topics, s.stats(uint32(i)))
+		}
 	}
 	slices.SortFunc(state.Topics, func(a, b oncelog.TopicStats) int { return cmp.Compare(a.Topic, b.Topic) })
 	return state
@@ -188,6 +202,8 @@ type summary struct {
 	// Invariant: the counts add up to applied.Unique.
 	topics   []topic
 	topicIDs map[string]uint32
+	// meters is sorted by number, and replaced with each commit.
+	meters []meter.State
 	// allowed caches which topics readers may see.
 	allowed *allowedTopics
 	// horizon describes what is removed or erased. It's never nil.
@@ -254,6 +270,9 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 	if err == nil {
 		sum.queue, err = readPurgeQueue(it)
 	}
+	if err == nil {
+		sum.meters, err = readMeters(it)
+	}
 	if err == nil && erased.Len() > 0 {
 		sum.retried, err = readRetried(it, applied.position)
 	}
@@ -296,21 +315,26 @@ func lastBlockEnd(it *pebble.Iterator) (uint64, error) {
 var ErrFormat = errors.New("unknown format version")
 
 // appliedStateVersion is the version of the whole key space.
-// A store changes to extendedVersion with its first schema or erasure. Earlier versions would
-// ignore those, so they must not open the store from then on.
+// A store changes to extendedVersion with its first schema or erasure, and to meteredVersion with its
+// first meter. Earlier versions would ignore those, so they must not open the store from then on.
 const (
 	appliedStateVersion = 3
 	extendedVersion     = 4
+	meteredVersion      = 5
 )
 
 // appliedStateLen is the length of an encoded appliedState:
 //
-//	 0  u8       version, 3 or 4
+//	 0  u8       version, 3, 4 or 5
 //	 1  2 × u64  log index, term
 //	17  4 × u64  received, unique, duplicates, conflicts
 //	49  u64      blocks
 //	57  32       digest chain
-const appliedStateLen = 1 + 7*8 + sha256.Size
+//	89  2 × u64  only in version 5: the number of the last meter, and the hash of the meters
+const (
+	appliedStateLen = 1 + 7*8 + sha256.Size
+	meteredStateLen = appliedStateLen + 2*8
+)
 
 // anchorInterval is how many blocks apart the anchors are. An anchor stores the chain before a
 // block. With it, Verify can locate damage, and can check the rest of the chain if earlier blocks
@@ -326,10 +350,21 @@ type appliedState struct {
 	chain  chain
 	// extended means that the version is extendedVersion.
 	extended bool
+	// lastMeter is the number of the last meter that was ever created, or 0. meters is the sum of the
+	// hashes of all definitions, counts and keys of refused events. The counts include the rows' hashes.
+	lastMeter, meters uint64
+}
+
+// appendMeters appends what version 5 adds to the applied state and to its hashes.
+func (a *appliedState) appendMeters(dst []byte) []byte {
+	if a.lastMeter == 0 && a.meters == 0 {
+		return dst
+	}
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, a.lastMeter), a.meters)
 }
 
 func (a *appliedState) encode() []byte {
-	b := make([]byte, 0, appliedStateLen)
+	b := make([]byte, 0, meteredStateLen)
 	b = append(b, appliedStateVersion)
 	if a.extended {
 		b[0] = extendedVersion
@@ -337,7 +372,10 @@ func (a *appliedState) encode() []byte {
 	for _, n := range a.numbers() {
 		b = binary.BigEndian.AppendUint64(b, *n)
 	}
-	return append(b, a.chain[:]...)
+	if b = a.appendMeters(append(b, a.chain[:]...)); len(b) == meteredStateLen {
+		b[0] = meteredVersion
+	}
+	return b
 }
 
 func decodeAppliedState(value []byte) (appliedState, error) {
@@ -348,13 +386,16 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 	if value[0] < appliedStateVersion {
 		return a, fmt.Errorf("%w %d, from before the first release; this program knows %d and converts no older one", ErrFormat, value[0], appliedStateVersion)
 	}
-	if value[0] > extendedVersion {
-		return a, fmt.Errorf("%w %d; this program knows %d and %d", ErrFormat, value[0], appliedStateVersion, extendedVersion)
+	if value[0] > meteredVersion {
+		return a, fmt.Errorf("%w %d; this program knows %d to %d", ErrFormat, value[0], appliedStateVersion, meteredVersion)
 	}
-	if len(value) != appliedStateLen {
+	if value[0] == meteredVersion && len(value) == meteredStateLen {
+		meters := value[appliedStateLen:]
+		a.lastMeter, a.meters = binary.BigEndian.Uint64(meters), binary.BigEndian.Uint64(meters[8:])
+	} else if value[0] == meteredVersion || len(value) != appliedStateLen {
 		return a, fmt.Errorf("%w: applied state of %d bytes", oncelog.ErrCorrupt, len(value))
 	}
-	a.extended, value = value[0] == extendedVersion, value[1:]
+	a.extended, value = value[0] >= extendedVersion, value[1:]
 	for _, n := range a.numbers() {
 		*n, value = binary.BigEndian.Uint64(value), value[8:]
 	}
@@ -407,7 +448,7 @@ func hashOf(h hash.Hash, value []byte) (sum [sha256.Size]byte) {
 }
 
 // digest returns the hash of the whole state: the chain, the counters, the topics sorted by id, and
-// the erased events if there are any.
+// the erased events and the meters if there are any.
 func digest(a *appliedState, topics []topic, erased ErasedSet) [sha256.Size]byte {
 	h := sha256.New()
 	h.Write(a.chain[:])
@@ -423,6 +464,7 @@ func digest(a *appliedState, topics []topic, erased ErasedSet) [sha256.Size]byte
 	if erased.Len() > 0 {
 		h.Write(binary.BigEndian.AppendUint64(b[:0], erased.hash))
 	}
+	h.Write(a.appendMeters(b[:0]))
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
@@ -463,8 +505,8 @@ type StateHash struct {
 	Index uint64 `json:"index"`
 	// Hash is a hash of all events and the counters.
 	Hash uint64 `json:"hash"`
-	// Others is a hash of everything else: the state machine's metadata, and what retention has
-	// removed. Nodes of earlier versions omit it.
+	// Others is a hash of everything else: the state machine's metadata, the meters, and what
+	// retention has removed. Nodes of earlier versions omit it.
 	Others uint64 `json:"others,omitempty"`
 	// Events is how many events were stored. Nodes of version 0.1 omit it.
 	Events uint64 `json:"events"`
@@ -499,7 +541,7 @@ func (s *summary) stateHash() StateHash {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
 	hash := sha256.Sum256(b)
-	return StateHash{Index: a.position.Index, Hash: binary.BigEndian.Uint64(hash[:]), Others: s.others, Events: a.Unique}
+	return StateHash{Index: a.position.Index, Hash: binary.BigEndian.Uint64(hash[:]), Others: s.others + a.lastMeter + a.meters, Events: a.Unique}
 }
 
 // keepStateHash keeps the hash of the last commit if HasStateHash returns true for its index, and
@@ -558,7 +600,7 @@ func (s *Store) LargestTopics(n int) (largest []oncelog.TopicStats, all int) {
 	defer s.stateMu.RUnlock()
 	for i := range s.topics {
 		t := &s.topics[i]
-		if len(largest) == n && t.count <= largest[n-1].Count {
+		if t.count == 0 || len(largest) == n && t.count <= largest[n-1].Count {
 			continue
 		}
 		at, _ := slices.BinarySearchFunc(largest, t.count, func(l oncelog.TopicStats, count uint64) int {
@@ -743,11 +785,22 @@ func (y *topicTally) id(name []byte) uint32 {
 	if y.freshIDs == nil {
 		y.freshIDs = make(map[string]uint32)
 	}
-	id := uint32(len(y.known) + len(y.fresh))
+	id := y.count()
 	y.fresh = append(y.fresh, string(name))
 	y.freshIDs[y.fresh[len(y.fresh)-1]] = id
 	y.touch(id)
 	return id
+}
+
+// count returns the number of topics.
+func (y *topicTally) count() uint32 { return uint32(len(y.known) + len(y.fresh)) }
+
+// current returns a topic with the transaction's changes so far.
+func (y *topicTally) current(id uint32) *topic {
+	if int(id) < len(y.perTopic) && y.perTopic[id].touched {
+		return &y.perTopic[id].topic
+	}
+	return &y.known[id]
 }
 
 // touch returns the tally of a topic, and makes commit write the topic's entry.

@@ -59,6 +59,7 @@ type Store struct {
 	recent   recentKeys
 	locality localityCache
 	filter   *keyFilter
+	metering metering
 	// stopBackground ends the tasks that startBackground has started.
 	stopBackground func()
 	// flushed is set after each flush, because recent may then contain keys that it can drop.
@@ -241,6 +242,8 @@ type Options struct {
 	OnStall func(waiting bool)
 	// segment is how many keys fill a segment of recentKeys. 0 means segmentKeys.
 	segment int
+	// rowCache is the memory for the rows of meters. 0 means rowCacheBytes.
+	rowCache int
 	// Logger receives the messages of the store and of Pebble. Nil discards them.
 	Logger *slog.Logger
 	// OnError is called with the first failure in the background: a failed flush or compaction, or
@@ -256,6 +259,7 @@ func (o Options) withDefaults() (Options, error) {
 	o.MemTableBytes = cmp.Or(o.MemTableBytes, 16<<20)
 	o.FilterBytes = cmp.Or(o.FilterBytes, 16<<20)
 	o.segment = cmp.Or(o.segment, segmentKeys)
+	o.rowCache = cmp.Or(o.rowCache, rowCacheBytes)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.OnStall == nil {
 		o.OnStall = func(bool) {}

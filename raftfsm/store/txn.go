@@ -8,6 +8,8 @@ import (
 	"hash"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
 // Step is one step of a [Store.Write]: a batch of events, or some trims and erasures.
@@ -20,6 +22,8 @@ type Step struct {
 	// Records contains the batch's records. They aren't copied, and must not change until Write
 	// returns.
 	Records []byte
+	// Limits contains the limits of each event, or is empty if none has any.
+	Limits meter.Limits
 	// ProcessedAt is stored with the batch's new events.
 	ProcessedAt int64
 	// Repeated means that the batch was written before. Write then only returns the same outcomes
@@ -34,6 +38,8 @@ type Step struct {
 	// one before has left.
 	Trims    []Trim
 	Erasures []PurgeRequest
+	// Meters are applied last.
+	Meters []MeterChange
 	// Extend makes the store use the extended format from now on, which versions without schemas
 	// and erasures refuse to open.
 	Extend bool
@@ -47,7 +53,7 @@ type txn struct {
 	store *Store
 	gen   *generation
 	batch *pebble.Batch
-	// err is an error of adding something to batch.
+	// err is an error of adding something to batch, or of reading a meter's row. commit returns it.
 	err error
 	// applied is the state that commit will write.
 	applied appliedState
@@ -61,6 +67,7 @@ type txn struct {
 	slots   []slot
 	recalls uint32
 
+	meters *metering
 	topics topicTally
 	block  blockBuilder
 	// written contains the finished blocks.
@@ -137,6 +144,10 @@ func (t *txn) begin(s *Store, gen *generation) {
 	t.batch = gen.db.NewBatch(pebble.WithMaxRetainedSizeBytes(4 << 20))
 	t.applied, t.others, t.erased, t.retried = s.applied, s.others, s.horizon.erased, s.retried
 	t.topics.known, t.topics.ids = s.topics, s.topicIDs
+	if t.meters = &s.metering; !t.meters.isLoaded {
+		t.meters.load(s.meters)
+	}
+	t.meters.isLoaded = false // if the transaction fails, its changes must not be kept
 	if t.hash == nil {
 		t.hash = sha256.New()
 	}
@@ -202,9 +213,9 @@ func (t *txn) apply(step *Step, events []stagedEvent) (err error) {
 	switch {
 	case step.IDs == nil: // the step has no batch
 	case step.Repeated:
-		*step.Outcomes, err = t.recall(events, *step.IDs)
+		*step.Outcomes, err = t.recall(events, step.Limits, *step.IDs)
 	default:
-		*step.IDs, *step.Outcomes = t.decide(events, step.ProcessedAt)
+		*step.IDs, *step.Outcomes = t.decide(events, step.Limits, step.ProcessedAt)
 	}
 	t.noteRetry(step)
 	for _, cut := range step.Trims {
@@ -212,6 +223,9 @@ func (t *txn) apply(step *Step, events []stagedEvent) (err error) {
 	}
 	for i := range step.Erasures {
 		err = cmp.Or(err, t.erase(&step.Erasures[i]))
+	}
+	for i := range step.Meters {
+		err = cmp.Or(err, t.changeMeter(&step.Meters[i]))
 	}
 	t.applied.extended = t.applied.extended || step.Extend
 	return err
@@ -268,6 +282,9 @@ func (t *txn) writeIndexes() error {
 			op := t.batch.SetDeferred(dedupKeyLen, dedupValueLen)
 			v.key.put(op.Key)
 			v.put(op.Value)
+			if v.isRefused() { // no block has the event, so the digest of the blocks doesn't cover it
+				t.applied.meters += hashEntry(op.Key, op.Value)
+			}
 			t.finish(op)
 		}
 	}
@@ -275,6 +292,9 @@ func (t *txn) writeIndexes() error {
 		if err := t.batch.Set(topicMetaKey(id), t.topics.perTopic[id].encode(), nil); err != nil {
 			return err
 		}
+	}
+	if err := t.writeMeters(); err != nil {
+		return err
 	}
 	if err := t.batch.Set(appliedStateKey(), t.applied.encode(), nil); err != nil {
 		return err
@@ -305,6 +325,7 @@ func (t *txn) makeVisible() {
 		s.queue.add(t.purge, s.applied.position.Index)
 	}
 	s.applied, s.others, s.lastMeta, s.retried = t.applied, t.others, t.meta, t.retried
+	s.meters, t.meters.isLoaded = t.meters.states(), true
 	s.keepStateHash()
 	for _, name := range t.topics.fresh {
 		s.topicIDs[name] = uint32(len(s.topics))

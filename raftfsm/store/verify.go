@@ -96,13 +96,14 @@ func verifyDatabase(db pebble.Reader, all bool) (summary, error) {
 
 // audit adds up what verifyDatabase reads.
 type audit struct {
-	db    pebble.Reader
-	all   bool
-	sum   *summary
-	hash  hash.Hash
-	chain chain
-	times []instant
-	spans []span
+	db     pebble.Reader
+	all    bool
+	sum    *summary
+	hash   hash.Hash
+	chain  chain
+	times  []instant
+	spans  []span
+	meters meterAudit
 
 	last uint64
 	// kept contains the events of each topic that retention hasn't removed.
@@ -137,6 +138,10 @@ func (a *audit) add(key, value []byte) error {
 		return a.addBlock(key, value)
 	case kindDedup:
 		v, err := parseStored(value)
+		if v.isRefused() {
+			a.meters.entries += hashEntry(key, value)
+			return nil
+		}
 		if _, keyErr := parseDedupKey(key); err == nil && (keyErr != nil || v.id > a.last) {
 			err = fmt.Errorf("%w: dedup entry %x of event %d", oncelog.ErrCorrupt, key, v.id)
 		}
@@ -163,7 +168,12 @@ func (a *audit) add(key, value []byte) error {
 	case kindPurge:
 		_, _, err := parsePurgeKey(key)
 		return err
+	case kindRow:
+		return a.meters.addRow(key, value)
 	case kindMeta:
+		if len(key) >= 2 && (key[1] == metaDefinition || key[1] == metaCounts) {
+			a.meters.entries += hashEntry(key, value)
+		}
 		if len(key) < 2 || key[1] != metaAnchor {
 			return nil
 		}
@@ -297,7 +307,7 @@ func (a *audit) compare() error {
 	if a.chain != applied.chain {
 		return fmt.Errorf("%w: events %d to %d do not have the digest of the applied state", oncelog.ErrCorrupt, a.sound+1, a.last)
 	}
-	return nil
+	return a.meters.compare(a.sum)
 }
 
 // checkIndexes checks that the dedup index contains each record of a block with its id and payload,

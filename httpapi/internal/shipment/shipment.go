@@ -97,6 +97,9 @@ func (r *Result) Rejection() string {
 	if r.Conflict {
 		return fmt.Sprintf("event %d has the same id and another payload", r.ID)
 	}
+	if r.Status == oncelog.Refused {
+		return "an event with this id was refused by a limit, and a refusal is final"
+	}
 	return r.Fault
 }
 

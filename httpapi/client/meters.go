@@ -1,0 +1,115 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+const metersPath = "/meters"
+
+// meterRequest returns a request for a meter, or for the path below it.
+func meterRequest(method, name, below string, parameters url.Values) (request, error) {
+	// The rules are those for a consumer's name. Any other name could change the path.
+	if invalid, ok := errors.AsType[*oncelog.ValidationError](oncelog.CheckConsumerName(name)); ok {
+		return request{}, &oncelog.ValidationError{Fields: invalid.Fields, What: "meter name"}
+	}
+	return request{method: method, path: withParameters(metersPath+"/"+name+below, parameters)}, nil
+}
+
+func consistencyOnly(c oncelog.Consistency) url.Values {
+	return wire.MeterParameters(&oncelog.MeterQuery{}, c)
+}
+
+// CreateMeter creates a meter, unless the same one exists. The meter counts the stored events in the
+// background: [Client.AwaitMeter] waits until it can be used.
+//
+// The error is an [oncelog.ErrInvalid] if the definition is invalid or there are already
+// [oncelog.MaxMeters], and an [oncelog.ErrFixed] if the meter has another definition. Like the other
+// methods for meters, it returns an [oncelog.ErrNotReady] while a node runs a version without them.
+func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.MeterStatus, error) {
+	if err := m.Validate(); err != nil {
+		return oncelog.MeterStatus{}, err
+	}
+	r, err := meterRequest(http.MethodPut, m.Name, "", nil)
+	if err == nil {
+		r.body, err = wire.AppendMeter(nil, m)
+	}
+	if err != nil {
+		return oncelog.MeterStatus{}, err
+	}
+	return ask(ctx, c, r, wire.DecodeMeterStatus)
+}
+
+// meterPoll is how often AwaitMeter asks.
+const meterPoll = 100 * time.Millisecond
+
+// AwaitMeter waits until a meter has counted the events that were stored before it was created. While it
+// waits, it calls progress with the meter's status, unless progress is nil.
+func (c *Client) AwaitMeter(ctx context.Context, name string, progress func(oncelog.MeterStatus)) (oncelog.MeterStatus, error) {
+	for {
+		m, err := c.Meter(ctx, name, oncelog.Linearizable)
+		if err != nil || m.Ready {
+			return m, err
+		}
+		if progress != nil {
+			progress(m)
+		}
+		pause(ctx, meterPoll)
+	}
+}
+
+// Meters returns the meters whose topics the token may read, sorted by name.
+func (c *Client) Meters(ctx context.Context, consistency oncelog.Consistency) ([]oncelog.MeterStatus, error) {
+	r := request{method: http.MethodGet, path: withParameters(metersPath, consistencyOnly(consistency))}
+	return ask(ctx, c, r, wire.DecodeMeters)
+}
+
+// Meter returns one meter. The error is an [oncelog.ErrNotFound] if there is none with this name.
+func (c *Client) Meter(ctx context.Context, name string, consistency oncelog.Consistency) (oncelog.MeterStatus, error) {
+	r, err := meterRequest(http.MethodGet, name, "", consistencyOnly(consistency))
+	if err != nil {
+		return oncelog.MeterStatus{}, err
+	}
+	return ask(ctx, c, r, wire.DecodeMeterStatus)
+}
+
+// MeterTotals returns rows of a meter, in the form of [Client.Aggregate] but without a permalink.
+// Skipped, Removed and Erased are those of the whole meter. The error is an [oncelog.ErrNotFound], an
+// [oncelog.ErrInvalidQuery], an [oncelog.ErrNotReady], an [oncelog.ErrTooManyGroups] or that of any read.
+func (c *Client) MeterTotals(
+	ctx context.Context, name string, q oncelog.MeterQuery, consistency oncelog.Consistency,
+) (oncelog.Totals, error) {
+	r, err := meterRequest(http.MethodGet, name, "/totals", wire.MeterParameters(&q, consistency))
+	if err != nil {
+		return oncelog.Totals{}, err
+	}
+	return ask(ctx, c, r, func(text []byte) (oncelog.Totals, error) { return wire.ReadMeterTotals(bytes.NewReader(text)) })
+}
+
+// ForgetRows removes a meter's rows for the groups that where selects, with one FIELD=VALUE for each of
+// the meter's first fields. That also resets their allowances and credit. The nodes then purge the rows'
+// texts from their files, as after [Client.Erase], and [Client.Erasures] shows which of them are pending.
+func (c *Client) ForgetRows(ctx context.Context, name string, where []string) (oncelog.Forgotten, error) {
+	r, err := meterRequest(http.MethodDelete, name, "/totals", url.Values{"where": where})
+	if err != nil {
+		return oncelog.Forgotten{}, err
+	}
+	return ask(ctx, c, r, wire.DecodeForgotten)
+}
+
+// RemoveMeter removes a meter with its rows. The error is an [oncelog.ErrNotFound] if there is no such
+// meter.
+func (c *Client) RemoveMeter(ctx context.Context, name string) error {
+	r, err := meterRequest(http.MethodDelete, name, "", nil)
+	if err != nil {
+		return err
+	}
+	return c.do(ctx, r, ignore)
+}

@@ -1,0 +1,181 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+// Meters manages the meters of a cluster. The [Log] applies the limits of events.
+//
+// The error is an [oncelog.ErrNotFound] if a meter doesn't exist, and an [oncelog.ErrNotReady] while a
+// node of the cluster doesn't support meters, or while a meter whose rows are needed isn't ready.
+type Meters interface {
+	// CreateMeter returns an [oncelog.ErrFixed] if the meter exists with another definition.
+	CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.MeterStatus, created bool, err error)
+	// Meters returns all meters, sorted by name.
+	Meters(ctx context.Context, c oncelog.Consistency) ([]oncelog.MeterStatus, error)
+	Meter(ctx context.Context, name string, c oncelog.Consistency) (oncelog.MeterStatus, error)
+	// ReadMeter calls plan with the meter and its time zone to get the query, and then use with the
+	// totals and their rows. It returns the errors of both.
+	ReadMeter(
+		ctx context.Context, name string, c oncelog.Consistency,
+		plan func(*oncelog.Meter, *time.Location) (oncelog.MeterQuery, error),
+		use func(oncelog.Totals, iter.Seq[oncelog.Row]) error,
+	) error
+	ForgetRows(ctx context.Context, name string, where []string) (oncelog.Forgotten, error)
+	RemoveMeter(ctx context.Context, name string) error
+}
+
+// mayRead returns an error unless the sender may read all topics of a meter, including future ones.
+func mayRead(r *http.Request, m *oncelog.Meter) error {
+	g := grantOf(r.Context())
+	if g == nil || g.Allowed() == nil {
+		return nil
+	}
+	for _, pattern := range m.Topics {
+		if !slices.Contains(g.Allowed().And(oncelog.TopicPatterns{pattern}), pattern) {
+			return newProblem(http.StatusForbidden, codeForbidden,
+				"the token %q may not read all topics of the meter %s", g.Name, m.Name)
+		}
+	}
+	return nil
+}
+
+// forAdmins returns a handler that needs more than the other methods of its path.
+func forAdmins(h handler) handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		if err := (need{right: access.Admin}).check(grantOf(r.Context())); err != nil {
+			return err
+		}
+		return h(w, r)
+	}
+}
+
+// meters handles GET /meters.
+func (s *Server) meters(w http.ResponseWriter, r *http.Request) error {
+	c, err := onlyConsistency(r)
+	if err != nil {
+		return err
+	}
+	return answerWith(s, w, r, func(ctx context.Context) ([]oncelog.MeterStatus, error) {
+		all, err := s.cfg.Meters.Meters(ctx, c)
+		return slices.DeleteFunc(all, func(m oncelog.MeterStatus) bool { return mayRead(r, &m.Meter) != nil }), err
+	}, wire.AppendMeters)
+}
+
+// meter handles GET /meters/{name}.
+func (s *Server) meter(w http.ResponseWriter, r *http.Request) error {
+	c, err := onlyConsistency(r)
+	if err != nil {
+		return err
+	}
+	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
+		m, err := s.cfg.Meters.Meter(ctx, r.PathValue("name"), c)
+		return &m, cmp.Or(err, mayRead(r, &m.Meter))
+	}, wire.AppendMeterStatus)
+}
+
+// createMeter handles PUT /meters/{name}.
+func (s *Server) createMeter(w http.ResponseWriter, r *http.Request) error {
+	if _, err := newParams(r); err != nil {
+		return err
+	}
+	m, err := readJSON(s, w, r, (*wire.Decoder).Meter)
+	if err != nil {
+		return err
+	}
+	m.Name = r.PathValue("name")
+	var status oncelog.MeterStatus
+	var created bool
+	err = s.withTimeout(r, func(ctx context.Context) (err error) {
+		status, created, err = s.cfg.Meters.CreateMeter(ctx, m)
+		return asUnknown(err)
+	})
+	if err != nil {
+		return err
+	}
+	if !created {
+		return answer(s, w, http.StatusOK, &status, wire.AppendMeterStatus)
+	}
+	// The conditions are left out, because they may name a customer who is forgotten later.
+	s.audit(r).Info("meter created", "meter", m.Name, "topics", m.Topics, "sum", m.Sum, "by_fields", m.By, "window", m.Window)
+	return answer(s, w, http.StatusCreated, &status, wire.AppendMeterStatus)
+}
+
+// removeMeter handles DELETE /meters/{name}.
+func (s *Server) removeMeter(w http.ResponseWriter, r *http.Request) error {
+	// Someone who adds where wants to forget some rows, and must not lose all of them.
+	if r.URL.RawQuery != "" {
+		return badRequest("removing a meter takes no parameters; to remove some rows, use DELETE /meters/{name}/totals")
+	}
+	name := r.PathValue("name")
+	err := s.withTimeout(r, func(ctx context.Context) error { return asUnknown(s.cfg.Meters.RemoveMeter(ctx, name)) })
+	if err != nil {
+		return err
+	}
+	s.audit(r).Info("meter removed", "meter", name)
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// forgetRows handles DELETE /meters/{name}/totals.
+func (s *Server) forgetRows(w http.ResponseWriter, r *http.Request) error {
+	p, err := newParams(r, "where")
+	if err != nil {
+		return err
+	}
+	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Forgotten, error) {
+		forgotten, err := s.cfg.Meters.ForgetRows(ctx, r.PathValue("name"), p.values["where"])
+		if err == nil { // without the texts, which no journal may keep
+			s.audit(r).Info("rows of a meter forgotten", "meter", r.PathValue("name"), "rows", forgotten.Rows)
+		}
+		return forgotten, asUnknown(err)
+	}, wire.AppendForgotten)
+}
+
+// meterTotals handles GET /meters/{name}/totals.
+func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
+	if err := s.guardScan(r); err != nil {
+		return err
+	}
+	p, err := newParams(r, "where", "since", "until", "at", "top", "consistency")
+	if err != nil {
+		return badRequest("%v; a meter takes where, since, until, at, top and consistency, and /aggregate takes the others", err)
+	}
+	c, err := p.consistency()
+	if err != nil {
+		return err
+	}
+	media, err := accept(r.Header, mediaJSON, mediaCSV)
+	if err != nil {
+		return err
+	}
+	var a oncelog.Aggregation
+	plan := func(m *oncelog.Meter, zone *time.Location) (oncelog.MeterQuery, error) {
+		a = m.Aggregation()
+		q, err := p.meterQuery(zone)
+		return q, cmp.Or(mayRead(r, m), err)
+	}
+	return s.withTimeout(r, func(ctx context.Context) error {
+		return s.cfg.Meters.ReadMeter(ctx, r.PathValue("name"), c, plan, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+			s.writeTotals(w, r, media, &a, &t, rows)
+			return nil
+		})
+	})
+}
+
+// meterQuery parses the parameters that select a meter's rows. Times without an offset are in the zone.
+func (p params) meterQuery(zone *time.Location) (q oncelog.MeterQuery, err error) {
+	now := time.Now()
+	q.Where = p.values["where"]
+	err = cmp.Or(p.time("since", zone, now, &q.Since), p.time("until", zone, now, &q.Until), p.time("at", zone, now, &q.At), p.top(&q.Top))
+	return q, err
+}

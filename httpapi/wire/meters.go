@@ -1,0 +1,123 @@
+package wire
+
+import (
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/oncelog/oncelog"
+)
+
+// whatMeter names the request in errors.
+const whatMeter = "meter"
+
+// definitionDocument is an [oncelog.Meter] without its name, which is in the path of a request.
+type definitionDocument struct {
+	Name   string                `json:"-"`
+	Topics oncelog.TopicPatterns `json:"topics"`
+	Where  []string              `json:"where,omitempty"`
+	Sum    string                `json:"sum,omitempty"`
+	By     []string              `json:"by,omitempty"`
+	Window string                `json:"window,omitempty"`
+	Zone   string                `json:"zone,omitempty"`
+}
+
+type meterDocument struct {
+	Name string `json:"name"`
+	definitionDocument
+	Ready    bool              `json:"ready"`
+	Earlier  uint64            `json:"earlier"`
+	Examined uint64            `json:"examined"`
+	Refused  uint64            `json:"refused"`
+	Skipped  []oncelog.Skipped `json:"skipped"`
+	Removed  uint64            `json:"removed"`
+	Erased   uint64            `json:"erased"`
+}
+
+func newMeterDocument(m *oncelog.MeterStatus) meterDocument {
+	return meterDocument{
+		m.Name, definitionDocument(m.Meter), m.Ready, m.Earlier, m.Examined, m.Refused, m.Skipped, m.Removed, m.Erased,
+	}
+}
+
+func (d *meterDocument) status() oncelog.MeterStatus {
+	m := oncelog.MeterStatus{
+		Meter: oncelog.Meter(d.definitionDocument), Ready: d.Ready, Earlier: d.Earlier, Examined: d.Examined,
+		Refused: d.Refused, Removed: d.Removed, Erased: d.Erased,
+	}
+	m.Name, m.Skipped = d.Name, append(m.Skipped, d.Skipped...)
+	return m
+}
+
+// AppendMeter appends the body of the request to create a meter.
+func AppendMeter(dst []byte, m oncelog.Meter) ([]byte, error) {
+	return appendDocument(dst, definitionDocument(m))
+}
+
+// Meter decodes the body of the request to create a meter, as strictly as events. The caller must set
+// the meter's name, and validate it.
+func (d *Decoder) Meter(text []byte) (oncelog.Meter, error) {
+	var doc struct {
+		definitionDocument
+		strict
+	}
+	err := d.request(whatMeter, text, &doc, func() error { return nil })
+	return oncelog.Meter(doc.definitionDocument), err
+}
+
+// AppendMeterStatus appends the description of a meter.
+func AppendMeterStatus(dst []byte, m *oncelog.MeterStatus) ([]byte, error) {
+	return appendDocument(dst, newMeterDocument(m))
+}
+
+// DecodeMeterStatus decodes the text written by AppendMeterStatus.
+func DecodeMeterStatus(text []byte) (oncelog.MeterStatus, error) {
+	doc, err := decode[meterDocument](text)
+	return doc.status(), err
+}
+
+// AppendMeters appends a list of meters.
+func AppendMeters(dst []byte, all []oncelog.MeterStatus) ([]byte, error) {
+	docs := make([]meterDocument, len(all))
+	for i := range all {
+		docs[i] = newMeterDocument(&all[i])
+	}
+	return appendDocument(dst, docs)
+}
+
+// DecodeMeters decodes the text written by AppendMeters.
+func DecodeMeters(text []byte) (all []oncelog.MeterStatus, err error) {
+	docs, err := decode[[]meterDocument](text)
+	for i := range docs {
+		all = append(all, docs[i].status())
+	}
+	return all, err
+}
+
+type forgottenDocument struct {
+	Rows    uint64   `json:"forgotten"`
+	Pending []string `json:"pending"`
+}
+
+// AppendForgotten appends the response to the request to forget rows of a meter.
+func AppendForgotten(dst []byte, f oncelog.Forgotten) ([]byte, error) {
+	return appendDocument(dst, forgottenDocument(f))
+}
+
+// DecodeForgotten decodes the text written by AppendForgotten.
+func DecodeForgotten(text []byte) (oncelog.Forgotten, error) {
+	doc, err := decode[forgottenDocument](text)
+	return oncelog.Forgotten(doc), err
+}
+
+// MeterParameters returns the parameters of GET /meters/{name}/totals for a query.
+func MeterParameters(q *oncelog.MeterQuery, c oncelog.Consistency) url.Values {
+	p := parameters{"where": slices.Clone(q.Where)}
+	for name, t := range map[string]time.Time{"since": q.Since, "until": q.Until, "at": q.At} {
+		p.set(!t.IsZero(), name, t.UTC().Format(time.RFC3339Nano))
+	}
+	p.set(q.Top != 0, "top", strconv.Itoa(q.Top))
+	p.set(c != oncelog.Linearizable, "consistency", c.String())
+	return url.Values(p)
+}

@@ -1,0 +1,211 @@
+package oncelog
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// These limits apply to meters.
+const (
+	// MaxMeters is the maximum number of meters in a cluster.
+	MaxMeters = 16
+	// MaxMeterFields is the maximum length of [Meter.By].
+	MaxMeterFields = 4
+	// MaxMeterBytes is the maximum size of all texts of a [Meter] together.
+	MaxMeterBytes = 16 << 10
+	// MaxGroupBytes is the maximum length of an event's text in a field of [Meter.By].
+	MaxGroupBytes = 255
+	// MaxLimits is the maximum number of [Limits] of one event.
+	MaxLimits = 8
+)
+
+// Meter is an aggregation that the cluster keeps up to date. It counts each stored event once, and
+// neither retention nor an erasure lowers its totals. A meter's definition never changes.
+type Meter struct {
+	// Name follows the rules for a consumer's name.
+	Name string
+	// Topics selects the events. It must not be empty.
+	Topics TopicPatterns
+	// Where has conditions like [Query.Where], except those with ~.
+	Where []string
+	// Sum is the field to add up. Without it, the meter only counts.
+	Sum string
+	// By groups the events by the texts of these fields.
+	By []string
+	// Window is "hour", "day", "week", "month" or "year". With "", each group has one total.
+	Window string
+	// Zone is the IANA time zone whose clock the windows follow. "" means UTC.
+	Zone string
+}
+
+// Validate returns a [*ValidationError] that lists what is wrong with the definition, or nil. The node
+// checks the fields, the conditions and the zone.
+func (m *Meter) Validate() error {
+	var f faults
+	if invalid, ok := errors.AsType[*ValidationError](CheckConsumerName(m.Name)); ok {
+		f.add("/name", invalid.Fields[0].Detail)
+	}
+	f.check(len(m.Topics) > 0, "/topics", `must name at least one topic; "*" selects all`)
+	for i, topic := range m.Topics {
+		f.add(fmt.Sprintf("/topics/%d", i), nameFault(topic))
+		// Anywhere else, a * would be taken literally, and the meter would count nothing.
+		f.check(!strings.Contains(strings.TrimSuffix(topic, "*"), "*"), fmt.Sprintf("/topics/%d", i),
+			"can only have a * at its end, as in usage.*")
+	}
+	f.check(len(m.By) <= MaxMeterFields, "/by", "has %d fields; at most %d are allowed", len(m.By), MaxMeterFields)
+	f.check(slices.Contains([]string{"", "hour", "day", "week", "month", "year"}, m.Window), "/window",
+		"must be hour, day, week, month or year, not %q", m.Window)
+	texts := strings.Join(slices.Concat(m.Topics, m.Where, m.By, []string{m.Sum, m.Zone}), " ")
+	f.check(len(texts) <= MaxMeterBytes, "", "has %d bytes of text; at most %d are allowed", len(texts), MaxMeterBytes)
+	f.check(utf8.ValidString(texts), "", "has a text that is not valid UTF-8")
+	return f.err("meter")
+}
+
+// Aggregation returns the functions, the groups and the windows of the meter's rows, with its
+// conditions. To compare a meter with a scan, add the topics.
+func (m *Meter) Aggregation() Aggregation {
+	a := Aggregation{Query: Query{Where: m.Where}, By: m.By, Window: m.Window, Zone: m.Zone}
+	if m.Sum != "" {
+		a.Functions = []Function{Sum.Of(m.Sum)}
+	}
+	return a
+}
+
+// MeterStatus describes a meter, and what it couldn't count.
+type MeterStatus struct {
+	Meter
+	// Ready means that the meter has counted the events that were stored before it was created. Until
+	// then, reading it, forgetting its rows and using it for a limit fail with [ErrNotReady].
+	Ready bool
+	// Earlier is the number of events that were stored before the meter was created. It has examined
+	// Examined of them.
+	Earlier, Examined uint64
+	// Refused is the number of events that were refused because of a limit on this meter.
+	Refused uint64
+	// Skipped counts the events without a number in the Sum field, which add to their row's count only,
+	// and the events that were left out because a field of By has more than [MaxGroupBytes].
+	Skipped []Skipped
+	// Removed and Erased are the numbers of events of its topics that were gone before the meter could
+	// count them.
+	Removed, Erased uint64
+}
+
+// MeterQuery selects rows of a meter. The zero MeterQuery selects all.
+type MeterQuery struct {
+	// Where has conditions of the form FIELD=VALUE for fields of [Meter.By]. Several values for one
+	// field mean "one of these".
+	Where []string
+	// Since and Until select the windows that begin in this range. Each must be the start of a window,
+	// because half a window would be a wrong total.
+	Since, Until time.Time
+	// At selects the one window that contains this time.
+	At time.Time
+	// Top is like [Aggregation.Top].
+	Top int
+}
+
+// Forgotten is the result of removing rows from a meter.
+type Forgotten struct {
+	// Rows is the number of rows that were removed.
+	Rows uint64
+	// Pending names the nodes whose files may still contain their texts.
+	Pending []string
+}
+
+// Limits maps the names of meters to the total that an event's row must not exceed. An event's amount
+// is its [Meter.Sum] field, or 1 if the meter only counts. The event is refused if its amount is
+// positive, and would take its row above a limit. A refusal is final: to try again, use a new event_id.
+type Limits map[string]json.Number
+
+// Meters returns the names of the meters in byte order.
+func (l Limits) Meters() []string { return slices.Sorted(maps.Keys(l)) }
+
+// MeterTotals has the total of an event's row for each meter of its [Limits]. It isn't a map, so that a
+// [Receipt] can be compared with ==. The zero value has no totals.
+type MeterTotals struct {
+	// pairs has "name=total " for each meter. Neither a name nor a total can contain these separators.
+	pairs string
+}
+
+// With returns the totals with one more meter.
+func (t MeterTotals) With(meter, total string) MeterTotals {
+	return MeterTotals{t.pairs + meter + "=" + total + " "}
+}
+
+// All yields each meter with its total, in its shortest plain decimal form.
+func (t MeterTotals) All() iter.Seq2[string, string] {
+	return func(yield func(string, string) bool) {
+		for pair := range strings.FieldsSeq(t.pairs) {
+			if meter, total, _ := strings.Cut(pair, "="); !yield(meter, total) {
+				return
+			}
+		}
+	}
+}
+
+// Of returns the total for a meter, or "" if there is none.
+func (t MeterTotals) Of(meter string) string {
+	for name, total := range t.All() {
+		if name == meter {
+			return total
+		}
+	}
+	return ""
+}
+
+// IsZero reports whether there are no totals.
+func (t MeterTotals) IsZero() bool { return t.pairs == "" }
+
+// String returns the totals in the form "requests=7 tokens=4800".
+func (t MeterTotals) String() string { return strings.TrimSpace(t.pairs) }
+
+// ErrOverLimit means that an event was refused because of its [Limits]. It isn't stored, and no later
+// event with its key will be. The error is an [*OverLimitError].
+var ErrOverLimit = errors.New("over the limit")
+
+// OverLimitError describes a refused event. It matches [ErrOverLimit].
+type OverLimitError struct {
+	Key
+	// Meter and Totals are those of the event's [Receipt].
+	Meter  string
+	Totals MeterTotals
+}
+
+// Error names the event, the meter and its total.
+func (e *OverLimitError) Error() string {
+	const final = "; a refusal is final, so use a new event_id to try again"
+	event := fmt.Sprintf("the event_id %q of the topic %q", e.EventID, e.Topic)
+	switch total := e.Totals.Of(e.Meter); {
+	case e.Meter == "":
+		return fmt.Sprintf("%v: %s was refused earlier%s", ErrOverLimit, event, final)
+	case total == "":
+		return fmt.Sprintf("%v: the meter %s refused %s%s", ErrOverLimit, e.Meter, event, final)
+	default:
+		return fmt.Sprintf("%v: the meter %s, whose total is %s, refused %s%s", ErrOverLimit, e.Meter, total, event, final)
+	}
+}
+
+// Is makes an OverLimitError match [ErrOverLimit].
+func (e *OverLimitError) Is(target error) bool { return target == ErrOverLimit }
+
+// MeterNotReadyError means that events have a limit on a meter that is still counting earlier events.
+// Nothing was stored. It matches [ErrNotReady].
+type MeterNotReadyError struct {
+	// Fields points to each such limit.
+	Fields []FieldError
+}
+
+// Error describes the first limit.
+func (e *MeterNotReadyError) Error() string {
+	return fmt.Sprintf("%v: %s", ErrNotReady, e.Fields[0].Detail)
+}
+
+// Is makes a MeterNotReadyError match [ErrNotReady].
+func (e *MeterNotReadyError) Is(target error) bool { return target == ErrNotReady }

@@ -1,0 +1,71 @@
+package metering
+
+import (
+	"context"
+	"time"
+
+	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+)
+
+const (
+	// backfillBytes is the size of the events in one step. The state machine applies nothing else during
+	// a step, so publishers wait for up to that long: about 10 ms.
+	backfillBytes = 1 << 20
+	// restFactor is how many times as long as a step the leader rests afterwards, if events were
+	// published in the meantime. So publishing keeps most of the state machine's time.
+	restFactor = 2
+	// maxRest limits the rest after a step that has waited for something else, such as an election.
+	maxRest = time.Second
+	// idlePause is how often a node looks for a meter that isn't ready.
+	idlePause = 200 * time.Millisecond
+)
+
+// Run has new meters count the earlier events while this node leads, until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	published := k.Store.LastID()
+	for pause := idlePause; ; {
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+		begin := time.Now()
+		worked, err := k.backfill(ctx)
+		if err != nil && ctx.Err() == nil {
+			k.Logger.Info("a meter's earlier events could not be counted; retrying", "error", err)
+		}
+		switch last := k.Store.LastID(); {
+		case !worked || err != nil:
+			pause = idlePause
+		case last == published:
+			pause = 0
+		default:
+			pause, published = min(restFactor*time.Since(begin), maxRest), last
+		}
+	}
+}
+
+// backfill applies one step for the oldest meter that isn't ready. It reports whether there was one.
+func (k *Keeper) backfill(ctx context.Context) (worked bool, err error) {
+	for _, m := range k.Store.Meters() {
+		if !m.IsReady() {
+			return k.step(ctx, &m)
+		}
+	}
+	return false, nil
+}
+
+func (k *Keeper) step(ctx context.Context, m *meter.State) (worked bool, err error) {
+	if !k.Node.MayBackfill() {
+		return false, nil
+	}
+	step, err := k.Store.PlanBackfill(m, backfillBytes)
+	if err == nil {
+		_, err = k.Cluster.Propose(ctx, raftfsm.NewBackfillMeter(step))
+	}
+	if err == nil && step.Through == m.Earlier {
+		k.Logger.Info("a meter has counted the earlier events", "meter", m.Name, "events", m.Earlier)
+	}
+	return true, err
+}

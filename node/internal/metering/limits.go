@@ -1,0 +1,191 @@
+package metering
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// maxStaleness is how old this node's knowledge of the meters may be when it checks limits. A limit
+// carries its meter's number, and an event with the number of a removed meter is refused forever. A
+// removal waits for all nodes, or for longer than this. So once it has returned, even a node that was cut
+// off or has just restarted no longer uses the old number.
+const maxStaleness = time.Second
+
+// Checked contains the limits of a request's events, as the state machine needs them. The zero Checked
+// is for events without limits.
+type Checked struct {
+	// Limits has the limits of each event, sorted by the names of their meters.
+	Limits [][]meter.Limit
+	// meters has the meters that the limits refer to.
+	meters []meter.State
+}
+
+// Check prepares the limits of valid events. If a limit is a mistake, the error is an
+// [*oncelog.ValidationError] that names every such event, so that a stream can publish the others. If a
+// meter isn't ready, it's an [*oncelog.MeterNotReadyError]. If the publisher doesn't wait for the
+// outcome, every limit is a mistake.
+//
+// An event whose key is known passes, without its wrong limits: its outcome can't change anymore.
+func (k *Keeper) Check(ctx context.Context, events []oncelog.Event, waits bool) (Checked, error) {
+	if !hasLimits(events) {
+		return Checked{}, nil
+	}
+	if current := k.current.Load(); current != nil && time.Since(*current) < maxStaleness {
+		if c := check(events, k.Store.Meters(), waits); len(c.faults) == 0 {
+			return c.Checked, nil
+		}
+	}
+	// This node may be behind, so the meter may exist by now, or the event may be a retry.
+	now := time.Now()
+	if err := k.Cluster.CatchUp(ctx); err != nil {
+		return Checked{}, fmt.Errorf("%w: limits can only be checked with a majority: %s", oncelog.ErrNotApplied, err.Error())
+	}
+	k.current.Store(&now)
+	c := check(events, k.Store.Meters(), waits)
+	return c.Checked, k.errorFor(events, c.faults)
+}
+
+func hasLimits(events []oncelog.Event) bool {
+	for i := range events {
+		if len(events[i].Limits) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// errorFor returns the error for the faults of the events that are new.
+func (k *Keeper) errorFor(events []oncelog.Event, faults []fault) error {
+	var mistakes, early []oncelog.FieldError
+	for _, f := range faults {
+		switch _, known, err := k.Store.Lookup(&events[f.event]); {
+		case err != nil:
+			return err
+		case known:
+		case f.isEarly:
+			early = append(early, f.FieldError)
+		default:
+			mistakes = append(mistakes, f.FieldError)
+		}
+	}
+	switch {
+	case mistakes != nil:
+		return &oncelog.ValidationError{Fields: mistakes}
+	case early != nil:
+		return &oncelog.MeterNotReadyError{Fields: early}
+	}
+	return nil
+}
+
+// fault is a limit that can't be applied.
+type fault struct {
+	oncelog.FieldError
+	event int
+	// isEarly means that the limit is right, but its meter isn't ready.
+	isEarly bool
+}
+
+// checking is a Check in progress.
+type checking struct {
+	Checked
+	faults []fault
+}
+
+// check separates the limits that can be applied from those that can't.
+func check(events []oncelog.Event, meters []meter.State, waits bool) checking {
+	c := checking{Checked: Checked{Limits: make([][]meter.Limit, len(events)), meters: meters}}
+	for i := range events {
+		switch e := &events[i]; {
+		case len(e.Limits) == 0:
+		case !waits:
+			c.reject(i, "", "can't be used with Prefer: respond-async, because the publisher wouldn't learn of a refusal", false)
+		case len(e.Limits) > oncelog.MaxLimits:
+			c.reject(i, "", fmt.Sprintf("must name at most %d meters", oncelog.MaxLimits), false)
+		default:
+			c.addEvent(i, e)
+		}
+	}
+	return c
+}
+
+func (c *checking) addEvent(i int, e *oncelog.Event) {
+	for _, name := range e.Limits.Meters() {
+		m := find(c.meters, name)
+		most, isNumber := query.ParseAmount([]byte(e.Limits[name]))
+		switch mistake := mistakeOf(m, e); {
+		case mistake != "":
+			c.reject(i, name, mistake, false)
+		case !isNumber:
+			c.reject(i, name, `must be a number, such as 1000000 or "12.50"`, false)
+		case !m.IsReady():
+			c.reject(i, name, stillCounting(m), true)
+		default:
+			c.Limits[i] = append(c.Limits[i], meter.Limit{Meter: m.Number, Most: most})
+		}
+	}
+}
+
+var pointerEscaper = strings.NewReplacer("~", "~0", "/", "~1")
+
+// reject records a fault of the limit for a meter, or of all of an event's limits if name is "".
+func (c *checking) reject(event int, name, detail string, isEarly bool) {
+	pointer := fmt.Sprintf("/%d/limits", event)
+	if name != "" {
+		pointer += "/" + pointerEscaper.Replace(fmt.Sprintf("%.100s", name))
+	}
+	c.faults = append(c.faults, fault{oncelog.FieldError{Pointer: pointer, Detail: detail}, event, isEarly})
+}
+
+// mistakeOf returns why a meter, which may be nil, can't limit an event, or "". The result never quotes
+// the payload, because it may reach the node's output, which no purge cleans.
+func mistakeOf(m *meter.State, e *oncelog.Event) string {
+	if m == nil {
+		return `names no meter; "oncelog meter" lists them`
+	}
+	if !m.Topics.Match(e.Topic) {
+		return "names a meter that doesn't count this topic"
+	}
+	switch r, matches := m.Plan.Inspect(e); {
+	case !matches:
+		return "names a meter that wouldn't count this event, because it doesn't meet the meter's conditions"
+	case r.Missing != query.NoField:
+		return fmt.Sprintf("needs the field %q, by which the meter groups", m.By[r.Missing])
+	case r.Overlong != query.NoField:
+		return fmt.Sprintf("needs at most %d bytes in the field %q", oncelog.MaxGroupBytes, m.By[r.Overlong])
+	case !r.HasAmount:
+		return fmt.Sprintf("needs a number in the field %q, which the meter adds up", m.Sum)
+	}
+	return ""
+}
+
+// Complete adds the meter and the totals to the receipt of the event with an index.
+func (c *Checked) Complete(r *oncelog.Receipt, event int, o *store.Outcome) {
+	if c.Limits == nil || len(c.Limits[event]) == 0 {
+		return
+	}
+	r.Meter = c.nameOf(o.Refusal.Meter)
+	totals := o.Totals
+	for _, limit := range c.Limits[event] {
+		var total string
+		if total, totals, _ = strings.Cut(totals, ","); total != "" {
+			r.Totals = r.Totals.With(c.nameOf(limit.Meter), total)
+		}
+	}
+}
+
+// nameOf returns the name of the meter with a number, or "" if there is none.
+func (c *Checked) nameOf(number uint32) string {
+	for i := range c.meters {
+		if c.meters[i].Number == number {
+			return c.meters[i].Name
+		}
+	}
+	return ""
+}

@@ -1,0 +1,212 @@
+// Package metering is a node's part of meters. It creates, reads and removes them, checks the limits of
+// the events that this node receives, and lets the leader count earlier events.
+//
+// It decides nothing about a total or a limit: the state machine does that, with the rules of package
+// meter. The checks here only turn a publisher's mistake into an error, where the state machine could
+// only refuse the event forever.
+package metering
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/aggregate"
+	"github.com/oncelog/oncelog/node/internal/part"
+	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// Keeper manages the meters of a cluster. Its methods may be called from any goroutine.
+type Keeper struct {
+	Cluster part.Cluster
+	Node    Node
+	Store   *store.Store
+	Runner  *aggregate.Runner
+	Logger  *slog.Logger
+
+	// current is a time at which this node knew all meters, or nil.
+	current atomic.Pointer[time.Time]
+}
+
+// Node is what a Keeper needs to know about its own node.
+type Node interface {
+	// AwaitMembers waits up to 3 s until all nodes have caught up.
+	AwaitMembers(ctx context.Context)
+	// MayBackfill reports whether the node leads, and has enough disk space for more rows.
+	MayBackfill() bool
+}
+
+// meters returns the meters as a read with this consistency sees them, sorted by number.
+func (k *Keeper) meters(ctx context.Context, c oncelog.Consistency) ([]meter.State, error) {
+	if c != oncelog.Stale {
+		if err := k.Cluster.Knows(ctx, raftfsm.KindMeters); err != nil {
+			return nil, err
+		}
+		if err := k.Cluster.CatchUp(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return k.Store.Meters(), nil
+}
+
+func find(all []meter.State, name string) *meter.State {
+	for i := range all {
+		if all[i].Name == name {
+			return &all[i]
+		}
+	}
+	return nil
+}
+
+func (k *Keeper) meter(ctx context.Context, name string, c oncelog.Consistency) (*meter.State, error) {
+	all, err := k.meters(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if m := find(all, name); m != nil {
+		return m, nil
+	}
+	return nil, notFound(name)
+}
+
+func notFound(name string) error {
+	return fmt.Errorf("%w: there is no meter %.100q", oncelog.ErrNotFound, name)
+}
+
+// stillCounting describes a meter that isn't ready.
+func stillCounting(m *meter.State) string {
+	return fmt.Sprintf("the meter %s is still counting earlier events (%d%% done); try again later",
+		m.Name, 100*m.Cursor/m.Earlier)
+}
+
+// Meters returns all meters, sorted by name.
+func (k *Keeper) Meters(ctx context.Context, c oncelog.Consistency) (all []oncelog.MeterStatus, err error) {
+	states, err := k.meters(ctx, c)
+	for i := range states {
+		all = append(all, states[i].Status())
+	}
+	slices.SortFunc(all, func(a, b oncelog.MeterStatus) int { return cmp.Compare(a.Name, b.Name) })
+	return all, err
+}
+
+// Meter returns one meter.
+func (k *Keeper) Meter(ctx context.Context, name string, c oncelog.Consistency) (oncelog.MeterStatus, error) {
+	m, err := k.meter(ctx, name, c)
+	if err != nil {
+		return oncelog.MeterStatus{}, err
+	}
+	return m.Status(), nil
+}
+
+// CreateMeter creates a meter, unless the same one exists. It doesn't wait until the meter is ready.
+func (k *Keeper) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.MeterStatus, created bool, err error) {
+	definition, err := meter.Define(&m)
+	if err != nil {
+		return oncelog.MeterStatus{}, false, err
+	}
+	// A query with a doubtful condition only gets a warning. A meter would be wrong for its whole life.
+	if doubts := query.Doubts(m.Aggregation()); len(doubts) > 0 {
+		return oncelog.MeterStatus{}, false, meter.Invalid(doubts[0].Parameter, doubts[0].Value, doubts[0].Detail)
+	}
+	if err := k.Cluster.Knows(ctx, raftfsm.KindMeters); err != nil {
+		return oncelog.MeterStatus{}, false, err
+	}
+	result, err := k.Cluster.Propose(ctx, raftfsm.NewCreateMeter(definition))
+	switch {
+	case errors.Is(err, raftfsm.ErrMeterFixed):
+		err = fmt.Errorf("%w: the meter %s has another definition, which can't change; choose a new name, or remove it first",
+			oncelog.ErrFixed, m.Name)
+	case errors.Is(err, raftfsm.ErrTooManyMeters):
+		fault := oncelog.FieldError{Detail: err.Error() + "; remove one first"}
+		err = &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "meter"}
+	}
+	if err != nil {
+		return oncelog.MeterStatus{}, false, err
+	}
+	status, err := k.Meter(ctx, m.Name, oncelog.Linearizable)
+	if err != nil && !errors.Is(err, oncelog.ErrNotFound) {
+		// The error of the read would claim that nothing has changed.
+		err = fmt.Errorf("%w: the meter exists, but it can't be read: %s", oncelog.ErrOutcomeUnknown, err.Error())
+	}
+	return status, result == 1, err
+}
+
+// RemoveMeter removes a meter, and has all nodes purge its rows.
+func (k *Keeper) RemoveMeter(ctx context.Context, name string) error {
+	m, err := k.meter(ctx, name, oncelog.Linearizable)
+	if err == nil {
+		err = k.propose(ctx, name, raftfsm.NewRemoveMeter(m.Number))
+	}
+	if err == nil {
+		k.Node.AwaitMembers(ctx) // see maxStaleness
+	}
+	return err
+}
+
+// ForgetRows removes the rows of the groups that begin with some texts, and has all nodes purge them.
+func (k *Keeper) ForgetRows(ctx context.Context, name string, where []string) (done oncelog.Forgotten, err error) {
+	m, err := k.meter(ctx, name, oncelog.Linearizable)
+	if err != nil {
+		return done, err
+	}
+	selection, err := selectRows(m, &oncelog.MeterQuery{Where: where})
+	if err != nil {
+		return done, err
+	}
+	// With a doubtful condition, such as customer='acme', nothing would be forgotten.
+	if doubts := doubtsAbout(where); len(doubts) > 0 {
+		return done, &query.Error{Parameter: doubts[0].Parameter, Value: doubts[0].Value, Detail: doubts[0].Detail}
+	}
+	rows, err := prefixOf(m, &selection)
+	if err != nil {
+		return done, err
+	}
+	_, _, err = k.Store.ReadRows(ctx, m.Meter, &selection, func(int64, query.Group, meter.Row) error {
+		done.Rows++
+		return nil
+	})
+	if err == nil {
+		err = k.propose(ctx, name, raftfsm.NewForgetRows(rows))
+	}
+	if err != nil {
+		return oncelog.Forgotten{}, err
+	}
+	done.Pending = slices.Sorted(maps.Values(k.Cluster.Members())) // the purges have only just begun
+	return done, nil
+}
+
+// prefixOf returns the prefix of the selected rows, if they are one range of keys but not all rows.
+func prefixOf(m *meter.State, s *query.Selection) (meter.Prefix, error) {
+	prefix, fields := meter.PrefixOf(m.Number), 0
+	for ; fields < len(s.Texts) && len(s.Texts[fields]) == 1; fields++ {
+		prefix = prefix.With(s.Texts[fields][0])
+	}
+	switch {
+	case len(m.By) == 0:
+		return nil, &query.Error{Parameter: "where", Detail: "the meter has no groups to forget; remove the meter instead"}
+	case fields == 0 || len(slices.Concat(s.Texts[fields:]...)) > 0:
+		return nil, &query.Error{Parameter: "where", Detail: fmt.Sprintf(
+			"give exactly one value for each of the meter's first fields (%s), as in %s=VALUE", strings.Join(m.By, ", "), m.By[0])}
+	}
+	return prefix, nil
+}
+
+// propose applies an operation on a meter that someone else may have removed in the meantime.
+func (k *Keeper) propose(ctx context.Context, name string, o raftfsm.Operation) error {
+	_, err := k.Cluster.Propose(ctx, o)
+	if errors.Is(err, raftfsm.ErrUnknownMeter) {
+		return notFound(name)
+	}
+	return err
+}

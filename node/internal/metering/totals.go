@@ -1,0 +1,51 @@
+package metering
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// ReadMeter reads rows of a meter. plan receives the meter and its zone, and returns the query, so a
+// caller can check permissions and parse times for the very meter that is read. use receives the totals
+// without their Log and Rows, and the rows.
+func (k *Keeper) ReadMeter(
+	ctx context.Context, name string, c oncelog.Consistency,
+	plan func(*oncelog.Meter, *time.Location) (oncelog.MeterQuery, error),
+	use func(oncelog.Totals, iter.Seq[oncelog.Row]) error,
+) error {
+	m, err := k.meter(ctx, name, c)
+	if err != nil {
+		return err
+	}
+	q, err := plan(&m.Meter.Meter, m.Location)
+	if err != nil {
+		return err
+	}
+	selection, err := selectRows(m, &q)
+	if err != nil {
+		return err
+	}
+	return k.Runner.RunMeter(ctx, m.Meter, &selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+		t.Warnings = doubtsAbout(q.Where)
+		return use(t, rows)
+	})
+}
+
+func doubtsAbout(where []string) []oncelog.Warning {
+	return query.Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: where}})
+}
+
+// selectRows parses a query for a meter, which must be ready.
+func selectRows(m *meter.State, q *oncelog.MeterQuery) (query.Selection, error) {
+	selection, err := m.Plan.Select(q)
+	if err == nil && !m.IsReady() {
+		err = fmt.Errorf("%w: %s", oncelog.ErrNotReady, stillCounting(m))
+	}
+	return selection, err
+}

@@ -1,0 +1,90 @@
+package node
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/internal/metering"
+)
+
+func (n *Node) newMeterKeeper() *metering.Keeper {
+	return &metering.Keeper{
+		Cluster: n.asCluster(), Node: delegate{n}, Store: n.group.Store, Runner: n.aggregations,
+		Logger: n.config.Logger.With("component", "meters"),
+	}
+}
+
+func (d delegate) AwaitMembers(ctx context.Context) { d.n.tokens.Pending(ctx) }
+
+func (d delegate) MayBackfill() bool {
+	_, err := d.n.group.Leads()
+	return err == nil && d.n.takesEvents() == nil
+}
+
+// CreateMeter creates a meter. created is false if the same meter exists. The meter counts the stored
+// events in the background, and can be used once it's [oncelog.MeterStatus.Ready].
+//
+// The error is an [oncelog.ErrInvalid] if the definition is invalid or there are already
+// [oncelog.MaxMeters], and an [oncelog.ErrFixed] if the meter has another definition. Like the other
+// methods for meters, it returns an [oncelog.ErrNotReady] while a node runs a version without them.
+func (n *Node) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.MeterStatus, created bool, err error) {
+	return n.meters.CreateMeter(ctx, m)
+}
+
+// Meters returns all meters, sorted by name.
+func (n *Node) Meters(ctx context.Context, c oncelog.Consistency) ([]oncelog.MeterStatus, error) {
+	return n.meters.Meters(ctx, c)
+}
+
+// Meter returns one meter. The error is an [oncelog.ErrNotFound] if there is none with this name.
+func (n *Node) Meter(ctx context.Context, name string, c oncelog.Consistency) (oncelog.MeterStatus, error) {
+	return n.meters.Meter(ctx, name, c)
+}
+
+// MeterTotals returns rows of a meter, in the form of [Node.Aggregate] but without a permalink. Skipped,
+// Removed and Erased are those of the whole meter. The error is an [oncelog.ErrNotFound], an
+// [oncelog.ErrInvalidQuery], an [oncelog.ErrNotReady] or one of those of [Node.Aggregate].
+func (n *Node) MeterTotals(
+	ctx context.Context, name string, q oncelog.MeterQuery, c oncelog.Consistency,
+) (totals oncelog.Totals, err error) {
+	plan := func(*oncelog.Meter, *time.Location) (oncelog.MeterQuery, error) { return q, nil }
+	err = n.ReadMeter(ctx, name, c, plan, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+		totals = t
+		for row := range rows {
+			row.By, row.Values = slices.Clone(row.By), slices.Clone(row.Values)
+			totals.Rows = append(totals.Rows, row)
+		}
+		return nil
+	})
+	return totals, err
+}
+
+// ReadMeter is [Node.MeterTotals] for results that shouldn't be in memory twice. plan receives the meter
+// and its time zone, and returns the query. use receives the totals without their Rows, and the rows. A
+// row's slices are reused for the next row.
+func (n *Node) ReadMeter(
+	ctx context.Context, name string, c oncelog.Consistency,
+	plan func(*oncelog.Meter, *time.Location) (oncelog.MeterQuery, error),
+	use func(oncelog.Totals, iter.Seq[oncelog.Row]) error,
+) error {
+	return n.meters.ReadMeter(ctx, name, c, plan, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+		t.Log = n.group.FSM.Cluster().String()
+		return use(t, rows)
+	})
+}
+
+// ForgetRows removes a meter's rows for the groups that where selects, with one FIELD=VALUE for each of
+// the meter's first fields. That also resets their allowances and credit. The nodes then purge the rows'
+// texts from their files, as after [Node.Erase], and [Node.Erasures] shows which of them are pending.
+func (n *Node) ForgetRows(ctx context.Context, name string, where []string) (oncelog.Forgotten, error) {
+	return n.meters.ForgetRows(ctx, name, where)
+}
+
+// RemoveMeter removes a meter, and has the nodes purge its rows. The error is an [oncelog.ErrNotFound] if
+// there is no such meter.
+func (n *Node) RemoveMeter(ctx context.Context, name string) error {
+	return n.meters.RemoveMeter(ctx, name)
+}

@@ -1,0 +1,106 @@
+package meter
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// Counts is the state of a meter other than its rows. The store keeps its fields in this order, each as
+// a big endian u64.
+type Counts struct {
+	// Earlier is the last position before the meter was created. Later events are counted as they are
+	// stored. Those up to Earlier are counted in steps, and Cursor is the last one so far.
+	//
+	// Invariant: Cursor is at most Earlier, so no event is counted in both ways.
+	Earlier, Cursor uint64
+	// Unseen is the number of earlier events of the meter's topics that no step has found. Once the
+	// meter is ready, these are the events that retention had removed. Erased counts those that a step
+	// found erased.
+	Unseen, Erased uint64
+	Refused        uint64
+	// RowsHash is the sum of the hashes of the meter's rows.
+	RowsHash uint64
+	// NoAmount counts the events without a number to add, and Overlong those that were left out because
+	// of each field to group by.
+	NoAmount skipped
+	Overlong [oncelog.MaxMeterFields]skipped
+}
+
+type skipped struct{ Count, FirstID uint64 }
+
+func (s *skipped) add(count, id uint64) {
+	// Earlier events are counted after later ones.
+	if count > 0 && (s.Count == 0 || id < s.FirstID) {
+		s.FirstID = id
+	}
+	s.Count += count
+}
+
+// IsReady reports whether the meter has counted all earlier events.
+func (c *Counts) IsReady() bool { return c.Cursor == c.Earlier }
+
+// Count adds the event at a position to its row, and notes what it lacks. If the event has an overlong
+// text, it has no row, and row is nil.
+func (c *Counts) Count(id uint64, r *query.Reading, row *Row) {
+	if r.Overlong != query.NoField {
+		c.Overlong[r.Overlong].add(1, id)
+		return
+	}
+	if !r.HasAmount {
+		c.NoAmount.add(1, id)
+	}
+	row.Add(r)
+}
+
+// Encode returns the format of the store.
+func (c *Counts) Encode() []byte {
+	numbers := []uint64{c.Earlier, c.Cursor, c.Unseen, c.Erased, c.Refused, c.RowsHash, c.NoAmount.Count, c.NoAmount.FirstID}
+	for _, s := range c.Overlong {
+		numbers = append(numbers, s.Count, s.FirstID)
+	}
+	data, _ := binary.Append(nil, binary.BigEndian, numbers) // it only fails for other types
+	return data
+}
+
+// DecodeCounts decodes what Encode returns.
+func DecodeCounts(data []byte) (c Counts, err error) {
+	if n, err := binary.Decode(data, binary.BigEndian, &c); err != nil || n != len(data) || c.Cursor > c.Earlier {
+		return c, fmt.Errorf("%w: the counts of a meter are %x", oncelog.ErrCorrupt, data)
+	}
+	return c, nil
+}
+
+// State is a meter with its counts at one log index.
+type State struct {
+	*Meter
+	Counts
+}
+
+// Status returns the state as users see it.
+func (s *State) Status() oncelog.MeterStatus {
+	status := oncelog.MeterStatus{
+		Meter: s.Meter.Meter, Ready: s.IsReady(), Earlier: s.Earlier, Examined: s.Cursor, Refused: s.Refused, Erased: s.Erased,
+	}
+	status.Topics, status.Where, status.By = slices.Clone(s.Topics), slices.Clone(s.Where), slices.Clone(s.By)
+	if status.Ready {
+		status.Removed = s.Unseen
+	}
+	byField := map[string]skipped{s.Sum: s.NoAmount}
+	for i, field := range s.By {
+		both := byField[field] // a meter may add up a field that it also groups by
+		both.add(s.Overlong[i].Count, s.Overlong[i].FirstID)
+		byField[field] = both
+	}
+	for field, events := range byField {
+		if events.Count > 0 {
+			status.Skipped = append(status.Skipped, oncelog.Skipped{Field: field, Count: events.Count, FirstID: events.FirstID})
+		}
+	}
+	slices.SortFunc(status.Skipped, func(a, b oncelog.Skipped) int { return cmp.Compare(a.Field, b.Field) })
+	return status
+}

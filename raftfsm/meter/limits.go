@@ -1,0 +1,92 @@
+package meter
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// Limit is one of an event's limits.
+type Limit struct {
+	// Meter is the number of the meter.
+	Meter uint32
+	Most  query.Amount
+}
+
+// Limits contains the limits of a batch's events, one event after the other. Each event has the number
+// of its limits as a u8. Each limit is the meter's number as a u32, followed by the length of a number
+// as a u8 and the number as text. An event's limits are sorted by their meters' names.
+type Limits []byte
+
+// MaxTotalBytes is the most that one total adds to the outcome of an event with limits.
+const MaxTotalBytes = 104
+
+// Append appends the limits of the next event.
+func (l Limits) Append(limits []Limit) Limits {
+	l = append(l, byte(len(limits)))
+	for _, limit := range limits {
+		text := limit.Most.String()
+		l = append(append(binary.BigEndian.AppendUint32(l, limit.Meter), byte(len(text))), text...)
+	}
+	return l
+}
+
+var errLimits = errors.New("the limits of an event are cut off")
+
+// Next appends the limits of the first event to dst, and returns those of the other events.
+func (l Limits) Next(dst []Limit) (limits []Limit, rest Limits, err error) {
+	if len(l) == 0 {
+		return nil, nil, errLimits
+	}
+	if l[0] > oncelog.MaxLimits {
+		return nil, nil, fmt.Errorf("an event with %d limits", l[0])
+	}
+	const header = numberBytes + 1
+	rest = l[1:]
+	for range l[0] {
+		if len(rest) < header || len(rest) < header+int(rest[numberBytes]) {
+			return nil, nil, errLimits
+		}
+		end := header + int(rest[numberBytes])
+		most, ok := query.ParseAmount(rest[header:end])
+		if !ok {
+			return nil, nil, errors.New("a limit that isn't a number")
+		}
+		dst, rest = append(dst, Limit{Meter: binary.BigEndian.Uint32(rest), Most: most}), rest[end:]
+	}
+	return dst, rest, nil
+}
+
+// Check returns an error unless l has the limits of exactly so many events.
+func (l Limits) Check(events int) (err error) {
+	var buffer [oncelog.MaxLimits]Limit
+	for range events {
+		if _, l, err = l.Next(buffer[:0]); err != nil {
+			return err
+		}
+	}
+	if len(l) > 0 {
+		return fmt.Errorf("%d bytes after the limits of %d events", len(l), events)
+	}
+	return nil
+}
+
+// IsMeasured reports whether a limit can apply to an event with this reading. An event without a field
+// to group by would share one allowance with all other such events, and one without an amount would be
+// free.
+func IsMeasured(r *query.Reading) bool {
+	return r.HasAmount && r.Missing == query.NoField && r.Overlong == query.NoField
+}
+
+// Reason is why an event was refused. The store keeps it with the event's key.
+type Reason uint8
+
+const (
+	// OverLimit means that the event would have taken its row above the limit.
+	OverLimit Reason = 1
+	// Unmeasured means that the meter couldn't measure the event, because it had been removed.
+	Unmeasured Reason = 2
+)

@@ -1,0 +1,136 @@
+package meter
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// Meter is a definition that is ready for use. It never changes.
+type Meter struct {
+	oncelog.Meter
+	// Number identifies the meter in rows, limits and commands. It's never reused, so nothing that was
+	// meant for a removed meter can reach a new one with the same name.
+	Number uint32
+	// Location has the rules that the zone had when the meter was created.
+	Location *time.Location
+	Plan     *query.MeterPlan
+	// Definition is the result of [Define].
+	Definition []byte
+}
+
+// definition is a meter in commands and in the store, as JSON.
+type definition struct {
+	Name    string         `json:"name"`
+	Topics  []string       `json:"topics"`
+	Where   []string       `json:"where,omitempty"`
+	Sum     string         `json:"sum,omitempty"`
+	By      []string       `json:"by,omitempty"`
+	Window  string         `json:"window,omitempty"`
+	Zone    string         `json:"zone"`
+	Offsets []query.Offset `json:"offsets"`
+}
+
+// Define checks a meter, and encodes it with this machine's rules for its zone. The error is an
+// [*oncelog.ValidationError].
+func Define(m *oncelog.Meter) ([]byte, error) {
+	if err := m.Validate(); err != nil {
+		return nil, err
+	}
+	zone, err := query.LoadZone(m.Zone)
+	if err == nil {
+		_, err = query.NewMeterPlan(m, zone)
+	}
+	if invalid, ok := errors.AsType[*query.Error](err); ok {
+		return nil, Invalid(invalid.Parameter, invalid.Value, invalid.Detail)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(definition{
+		Name: m.Name, Topics: m.Topics, Where: m.Where, Sum: m.Sum, By: m.By,
+		Window: m.Window, Zone: cmp.Or(m.Zone, "UTC"), Offsets: query.OffsetsOf(zone),
+	})
+}
+
+// Invalid returns the error for a value in a field of a definition.
+func Invalid(field, value, detail string) error {
+	fault := oncelog.FieldError{Pointer: "/" + field, Detail: fmt.Sprintf("%q: %s", value, detail)}
+	return &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "meter"}
+}
+
+// Decode returns the meter with a number and the result of [Define]. It keeps a copy of data.
+func Decode(number uint32, data []byte) (*Meter, error) {
+	var d definition
+	if err := json.Unmarshal(data, &d); err != nil {
+		return nil, fmt.Errorf("the definition of a meter: %w", err)
+	}
+	m := &Meter{Number: number, Definition: slices.Clone(data), Meter: oncelog.Meter{
+		Name: d.Name, Topics: d.Topics, Where: d.Where, Sum: d.Sum, By: d.By, Window: d.Window, Zone: d.Zone,
+	}}
+	err := m.Validate()
+	if err == nil {
+		m.Location, err = query.ZoneOf(d.Zone, d.Offsets)
+	}
+	if err == nil {
+		m.Plan, err = query.NewMeterPlan(&m.Meter, m.Location)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the meter %q: %w", d.Name, err)
+	}
+	return m, nil
+}
+
+// CountsLike reports whether two meters have the same definition. The order of topics and conditions
+// doesn't matter, and neither does an update of the zone's rules.
+func (m *Meter) CountsLike(other *Meter) bool {
+	return haveSameTexts(m.Topics, other.Topics) && haveSameTexts(m.Where, other.Where) && m.Sum == other.Sum &&
+		slices.Equal(m.By, other.By) && m.Window == other.Window && m.Zone == other.Zone
+}
+
+func haveSameTexts(a, b []string) bool {
+	return slices.Equal(slices.Compact(slices.Sorted(slices.Values(a))), slices.Compact(slices.Sorted(slices.Values(b))))
+}
+
+// Set contains the meters of a log. It's never modified, and the zero Set is empty.
+type Set struct {
+	// All is sorted by number.
+	All []*Meter
+	// Last is the number of the last meter that was ever created, or 0.
+	Last uint32
+}
+
+// Named returns the meter with a name, or nil.
+func (s Set) Named(name string) *Meter {
+	for _, m := range s.All {
+		if m.Name == name {
+			return m
+		}
+	}
+	return nil
+}
+
+// Numbered returns the meter with a number, or nil.
+func (s Set) Numbered(number uint32) *Meter {
+	for _, m := range s.All {
+		if m.Number == number {
+			return m
+		}
+	}
+	return nil
+}
+
+// With returns the set with a new meter, whose number must be Last + 1.
+func (s Set) With(m *Meter) Set { return Set{All: append(slices.Clip(s.All), m), Last: m.Number} }
+
+// Without returns the set without a meter.
+func (s Set) Without(number uint32) Set {
+	s.All = slices.DeleteFunc(slices.Clone(s.All), func(m *Meter) bool { return m.Number == number })
+	return s
+}

@@ -1,0 +1,118 @@
+package meter
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// Row has the totals of one group in one window.
+type Row struct {
+	Count uint64
+	// Total is the sum of the events' amounts. It equals Count if the meter only counts.
+	Total query.Amount
+}
+
+// Add adds an event to the row.
+func (r *Row) Add(e *query.Reading) {
+	r.Count++
+	r.Total = r.Total.Plus(e.Amount)
+}
+
+// Admits reports whether an event may be added under a limit. An amount that isn't positive always
+// fits, so a refund is stored even if the row is above its limit.
+func (r *Row) Admits(e *query.Reading, limit query.Amount) bool {
+	return !e.Amount.Exceeds(query.Amount{}) || !r.Total.Plus(e.Amount).Exceeds(limit)
+}
+
+// A row's key is:
+//
+//	u32     the meter's number
+//	n × 16  the start of the SHA-256 of each text of the group
+//	u64     the window's number, with the sign bit flipped so that windows are sorted
+//
+// The texts themselves are only in the value, because Pebble's manifest keeps the first and the last
+// key of a table even after the table is gone. So the rows of one group, or of all groups that begin
+// with the same texts, are one range of keys, and a command can name that range without the texts.
+const (
+	numberBytes = 4
+	// HashBytes is the length of a text's hash.
+	HashBytes   = 16
+	windowBytes = 8
+)
+
+// Prefix is the start of the keys of some rows: a meter's number, and the hashes of the first texts of
+// their groups.
+type Prefix []byte
+
+// PrefixOf returns the prefix of all rows of a meter.
+func PrefixOf(number uint32) Prefix { return binary.BigEndian.AppendUint32(nil, number) }
+
+// Meter returns the number of the meter.
+func (p Prefix) Meter() uint32 { return binary.BigEndian.Uint32(p) }
+
+// Hashes returns the hashes of the texts.
+func (p Prefix) Hashes() []byte { return p[numberBytes:] }
+
+// With returns the prefix of the rows that have this text in their next field.
+func (p Prefix) With(text string) Prefix { return appendHash(slices.Clip(p), []byte(text)) }
+
+func appendHash(dst, text []byte) []byte {
+	hash := sha256.Sum256(text)
+	return append(dst, hash[:HashBytes]...)
+}
+
+// AppendKey appends the key of a row.
+func AppendKey(dst []byte, number uint32, group query.Group, window int64) []byte {
+	dst = binary.BigEndian.AppendUint32(dst, number)
+	for _, text := range group.Texts() {
+		dst = appendHash(dst, text)
+	}
+	return AppendWindow(dst, window)
+}
+
+// AppendWindow appends the last part of a row's key.
+func AppendWindow(dst []byte, window int64) []byte {
+	return binary.BigEndian.AppendUint64(dst, uint64(window)^1<<63)
+}
+
+// ParseKey returns the meter and the window of a row's key.
+func ParseKey(key []byte) (number uint32, window int64, err error) {
+	hashes := len(key) - numberBytes - windowBytes
+	if hashes < 0 || hashes%HashBytes != 0 {
+		return 0, 0, fmt.Errorf("%w: key %x of a meter's row", oncelog.ErrCorrupt, key)
+	}
+	return Prefix(key).Meter(), int64(binary.BigEndian.Uint64(key[numberBytes+hashes:]) ^ 1<<63), nil
+}
+
+// AppendValue appends the value of a row:
+//
+//	0  u64  count
+//	8  u8   length of the total, which has at most 60 digits before the point and 40 after it
+//	9       the total in its shortest plain form, followed by the group
+func (r *Row) AppendValue(dst []byte, group query.Group) []byte {
+	total := r.Total.String()
+	dst = append(binary.BigEndian.AppendUint64(dst, r.Count), byte(len(total)))
+	return append(append(dst, total...), group...)
+}
+
+var errRow = errors.New("a meter's row can't be decoded")
+
+// ParseValue decodes what AppendValue appends. The group shares memory with the value.
+func ParseValue(value []byte) (r Row, group query.Group, err error) {
+	const header = 8 + 1
+	if len(value) < header || len(value) < header+int(value[8]) {
+		return r, nil, fmt.Errorf("%w: %w", oncelog.ErrCorrupt, errRow)
+	}
+	end := header + int(value[8])
+	total, ok := query.ParseSum(value[header:end])
+	if !ok {
+		return r, nil, fmt.Errorf("%w: %w", oncelog.ErrCorrupt, errRow)
+	}
+	return Row{Count: binary.BigEndian.Uint64(value), Total: total}, value[end:], nil
+}

@@ -1,0 +1,122 @@
+package raftfsm
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// maxMeters is part of the log's format. The limit of the API is in package oncelog.
+const maxMeters = 16
+
+// An operation on a meter that fails with one of these errors changes nothing.
+var (
+	// ErrTooManyMeters means that there are already 16 meters.
+	ErrTooManyMeters = errors.New("there are 16 meters already")
+	// ErrMeterFixed means that a meter with this name has another definition.
+	ErrMeterFixed = errors.New("the meter has another definition")
+	// ErrUnknownMeter means that no meter has this number.
+	ErrUnknownMeter = errors.New("the meter doesn't exist")
+)
+
+// NewCreateMeter returns the operation that creates the meter with the result of [meter.Define]. Its
+// result is 1, or 0 if the same meter exists.
+func NewCreateMeter(definition []byte) Operation {
+	return Operation{Code: CreateMeter, Argument: definition}
+}
+
+// NewRemoveMeter returns the operation that removes a meter, and purges its rows.
+func NewRemoveMeter(number uint32) Operation { return Operation{Code: RemoveMeter, Subject: number} }
+
+// NewForgetRows returns the operation that removes and purges the rows with a prefix.
+func NewForgetRows(rows meter.Prefix) Operation {
+	return Operation{Code: ForgetRows, Subject: rows.Meter(), Argument: rows.Hashes()}
+}
+
+// NewBackfillMeter returns the operation that applies a step. Its argument is the step's two positions,
+// each as a u64.
+func NewBackfillMeter(step store.Backfill) Operation {
+	return Operation{Code: BackfillMeter, Subject: step.Meter, Argument: encodeList([]uint64{step.After, step.Through})}
+}
+
+const backfillBytes = 2 * 8
+
+func checkMeter(o *Operation) error {
+	if _, err := meter.Decode(0, o.Argument); err != nil {
+		return fmt.Errorf("operation %d: %s", o.Code, err.Error()) // it's not a user's mistake
+	}
+	return nil
+}
+
+func (d *draft) createMeter(o *Operation) {
+	m, _ := meter.Decode(d.meters.Last+1, o.Argument) // check has accepted it
+	switch existing := d.meters.Named(m.Name); {
+	case existing != nil && existing.CountsLike(m):
+		d.result = 0
+	case existing != nil:
+		d.refuse(ErrMeterFixed)
+	case len(d.meters.All) >= maxMeters:
+		d.refuse(ErrTooManyMeters)
+	default:
+		d.meters, d.result = d.meters.With(m), 1
+		d.step.Meters = append(d.step.Meters, store.MeterChange{Create: m})
+	}
+}
+
+func (d *draft) removeMeter(o *Operation) {
+	d.deleteRows(meter.PrefixOf(o.Subject), store.MeterChange{Remove: o.Subject})
+	d.meters = d.meters.Without(o.Subject)
+}
+
+func checkForgetRows(o *Operation) error {
+	texts := len(o.Argument) / meter.HashBytes
+	if texts == 0 || texts > oncelog.MaxMeterFields || len(o.Argument)%meter.HashBytes != 0 {
+		return o.malformed()
+	}
+	return nil
+}
+
+func (d *draft) forgetRows(o *Operation) {
+	rows := append(meter.PrefixOf(o.Subject), o.Argument...)
+	d.deleteRows(rows, store.MeterChange{Forget: rows})
+}
+
+// deleteRows applies a change that deletes rows, and has all nodes purge them.
+func (d *draft) deleteRows(rows meter.Prefix, change store.MeterChange) {
+	if d.meters.Numbered(rows.Meter()) == nil {
+		d.refuse(ErrUnknownMeter)
+		return
+	}
+	d.step.Meters = append(d.step.Meters, change)
+	// Even if there is no such row, the Raft log may have the texts, in an event that was refused.
+	purge := d.erased.Erase(nil)
+	purge.Rows = rows
+	d.requirePurge(purge, &d.step)
+}
+
+func (d *draft) backfillMeter(o *Operation) {
+	after, through := binary.BigEndian.Uint64(o.Argument), binary.BigEndian.Uint64(o.Argument[8:])
+	step := store.Backfill{Meter: o.Subject, After: after, Through: through}
+	d.step.Meters = append(d.step.Meters, store.MeterChange{Backfill: step})
+}
+
+// meteredBytes limits a transaction's bytes of events times the number of meters, and therefore the rows
+// that it keeps in memory until its commit.
+const meteredBytes = 8 << 20
+
+// endsForMeters reports whether a transaction must end after an entry. steps are the entry's steps, and
+// bytes is the size of all entries so far.
+func (m *machine) endsForMeters(steps []store.Step, bytes int) bool {
+	for i := range steps {
+		// A backfill reads committed blocks. So the events before a new meter must be committed before
+		// the next entry, on every node. And a backfill changes as many rows as a large entry.
+		if len(steps[i].Meters) > 0 {
+			return true
+		}
+	}
+	return bytes*len(m.meters.All) > meteredBytes
+}

@@ -1,0 +1,163 @@
+package query
+
+import (
+	"bytes"
+	"encoding/binary"
+	"iter"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/oncelog/oncelog"
+)
+
+// MeterPlan is a parsed meter. It reads events with the code of an aggregation, which is why a meter's
+// rows equal the scan's. It's safe for concurrent use.
+type MeterPlan struct {
+	plan *plan
+	// by has the fields as the meter's author wrote them.
+	by []string
+	// gauges has the idle gauges of Inspect.
+	gauges sync.Pool
+}
+
+// NewMeterPlan parses the fields and the conditions of a valid meter, whose windows follow the zone.
+// The error is an [*Error].
+func NewMeterPlan(m *oncelog.Meter, zone *time.Location) (*MeterPlan, error) {
+	a := m.Aggregation()
+	a.Zone = "" // this machine's rules for the zone may differ from the meter's
+	p, err := newPlan(&a)
+	if err != nil {
+		return nil, err
+	}
+	p.window.zone = zone
+	for _, text := range m.Where {
+		// Ignoring case depends on Go's Unicode tables, which differ between versions of a node.
+		if c, _ := parseCondition(text); c.operator == contains {
+			return nil, &Error{"where", text, "a meter can't use ~; compare the whole text with = or !="}
+		}
+	}
+	for i, slot := range p.by {
+		if slices.Index(p.by, slot) < i {
+			return nil, &Error{"by", m.By[i], "the meter already groups by this field"}
+		}
+	}
+	return &MeterPlan{plan: p, by: m.By}, nil
+}
+
+// Group contains the texts of a row's fields, in the form of a table's keys.
+type Group []byte
+
+// Texts yields the text of each field. For a missing field, it's a byte that no text contains.
+func (g Group) Texts() iter.Seq2[int, []byte] {
+	return func(yield func(int, []byte) bool) {
+		for i, rest := 0, []byte(g); len(rest) > 0; i++ {
+			var text []byte
+			if text, rest, _ = bytes.Cut(rest, []byte{endOfText}); !yield(i, text) {
+				return
+			}
+		}
+	}
+}
+
+// NoField is not the index of a field.
+const NoField = -1
+
+// Reading is what a meter sees in an event.
+type Reading struct {
+	// Window and Group identify the event's row. Windows are sorted like their numbers, and a meter
+	// without windows has only the number 0.
+	Window int64
+	Group  Group
+	// Amount is the number in the field to add up, or 1 if the meter only counts. If there is no number
+	// in that field, Amount is 0, and HasAmount is false.
+	Amount    Amount
+	HasAmount bool
+	// Missing is the index of the first field to group by that the event lacks, and Overlong of the
+	// first one with more than [oncelog.MaxGroupBytes]. Each is NoField if there is none.
+	Missing, Overlong int
+}
+
+// Gauge reads events for a meter. It isn't safe for concurrent use.
+type Gauge struct {
+	plan   *plan
+	filter Filter
+	clock  clock
+	// event and reading are buffers for Inspect.
+	event   Event
+	reading Reading
+}
+
+// NewGauge returns a gauge for the meter.
+func (m *MeterPlan) NewGauge() *Gauge {
+	p := m.plan
+	return &Gauge{plan: p, filter: p.newFilter(), clock: clock{window: p.window}}
+}
+
+// Read sets r to the reading of an event, and reuses the memory of r's group. It returns false if the
+// event doesn't meet the meter's conditions. The caller must check the topic.
+func (g *Gauge) Read(e *Event, r *Reading) bool {
+	if !g.filter.Match(e) {
+		return false
+	}
+	*r = Reading{Group: r.Group[:0], Amount: AmountOf(1), HasAmount: true, Missing: NoField, Overlong: NoField}
+	if g.clock.period != noWindow {
+		r.Window = g.clock.key(e.Timestamp)
+	}
+	for i, slot := range g.plan.by {
+		v, start := &g.filter.values[slot], len(r.Group)
+		r.Group = g.filter.appendGroupText(r.Group, v)
+		if v.missing() && r.Missing == NoField {
+			r.Missing = i
+		}
+		if len(r.Group)-start-1 > oncelog.MaxGroupBytes && r.Overlong == NoField {
+			r.Overlong = i
+		}
+	}
+	if len(g.plan.inputs) > 0 {
+		r.Amount.d, r.HasAmount = g.filter.values[g.plan.inputs[0].slot].number()
+	}
+	return true
+}
+
+// Inspect is [Gauge.Read] for an event that isn't stored. The reading has no group.
+func (m *MeterPlan) Inspect(e *oncelog.Event) (r Reading, matches bool) {
+	g, ok := m.gauges.Get().(*Gauge)
+	if !ok {
+		g = m.NewGauge()
+	}
+	defer m.gauges.Put(g)
+	g.event = Event{
+		Timestamp: e.Timestamp.UnixNano(), Payload: e.Payload, Topic: append(g.event.Topic[:0], e.Topic...),
+		EventID: append(g.event.EventID[:0], e.EventID...), Source: append(g.event.Source[:0], e.Source...),
+	}
+	matches = g.Read(&g.event, &g.reading)
+	r = g.reading
+	r.Group = nil
+	return r, matches
+}
+
+// NewResult returns an empty result for rows of the meter. Add them with [Fold.AddRow].
+func (m *MeterPlan) NewResult(top int) (*Result, error) {
+	if err := checkShape(&oncelog.Aggregation{By: m.by, Top: top}); err != nil {
+		return nil, err
+	}
+	p := *m.plan
+	p.top = top
+	return newResult(&p), nil
+}
+
+// AddRow adds a row of a meter. The fold must belong to a result from [MeterPlan.NewResult].
+func (f *Fold) AddRow(window int64, group Group, count uint64, total Amount) {
+	f.key = f.key[:0]
+	if f.clock.period != noWindow {
+		f.key = binary.BigEndian.AppendUint64(f.key, uint64(window)^1<<63)
+	}
+	f.key = append(f.key, group...)
+	t := &f.table
+	row := t.row(f.key)
+	*t.counts.at(row) += count
+	if len(t.tallies) > 0 {
+		t.indirect += t.tallies[0].at(row).add(sum, tally{count, total.d})
+	}
+}

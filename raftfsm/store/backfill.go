@@ -1,0 +1,84 @@
+package store
+
+import (
+	"errors"
+
+	"github.com/oncelog/oncelog/raftfsm/meter"
+)
+
+// Backfill makes a meter count a range of the events that were stored before it was created. The log
+// only carries the range. Each node reads the events from its own blocks.
+type Backfill struct {
+	Meter uint32
+	// After and Through are the last position before the range, and the last one in it.
+	After, Through uint64
+}
+
+// PlanBackfill returns the next step for a meter that isn't ready, with about so many bytes of events.
+func (s *Store) PlanBackfill(m *meter.State, bytes int) (Backfill, error) {
+	gen, err := s.borrow()
+	if err != nil {
+		return Backfill{}, err
+	}
+	defer s.genMu.RUnlock()
+	step := Backfill{Meter: m.Number, After: m.Cursor, Through: m.Earlier}
+	err = gen.visitBlocks(m.Cursor+1, m.Earlier, func(b block) (enough bool) {
+		step.Through = min(b.last(), m.Earlier)
+		bytes -= b.size()
+		return bytes <= 0
+	})
+	return step, err
+}
+
+// visitBlocks calls visit with each block that has events from first to last, until visit returns true.
+// It skips the blocks that retention has deleted.
+func (g *generation) visitBlocks(first, last uint64, visit func(block) (enough bool)) error {
+	r := reader{gen: g}
+	for id := first; id <= last; {
+		b, err := r.iterated(id)
+		switch {
+		case errors.Is(err, errRemoved):
+			id = g.floor.Load()
+		case err != nil || visit(b):
+			return r.close(err)
+		default:
+			id = b.last() + 1
+		}
+	}
+	return r.close(nil)
+}
+
+// backfill applies a step. It does nothing unless the step continues where the meter has got to, so a
+// step that two leaders have proposed counts once.
+func (t *txn) backfill(step Backfill) error {
+	m := t.meters.find(step.Meter)
+	// The events before a new meter may not be in the database yet.
+	if m == nil || m.isNew || step.After != m.Cursor || step.Through <= m.Cursor || step.Through > m.Earlier {
+		return nil
+	}
+	m.Cursor = step.Through
+	return t.gen.visitBlocks(step.After+1, step.Through, func(b block) (enough bool) {
+		for i, r := range b.events() {
+			if id := b.first + uint64(i); id > step.After && id <= step.Through {
+				t.countEarlier(m, id, r)
+			}
+		}
+		return false
+	})
+}
+
+// countEarlier counts a stored event, unless it's gone at this point of the log. Each node deletes and
+// overwrites records at its own pace, so the state decides that, and not whether the record is there.
+func (t *txn) countEarlier(m *liveMeter, id uint64, r rawRecord) {
+	if !m.Topics.Match(string(r.topic())) || id <= t.topics.current(t.topics.id(r.topic())).removed.Last {
+		return
+	}
+	m.Unseen--
+	if t.erased.Has(id) {
+		m.Erased++
+		return
+	}
+	r.view(id, &t.meters.event)
+	t.read(m, &t.meters.event)
+	t.count(m, id)
+}

@@ -1,0 +1,106 @@
+package store
+
+import (
+	"strings"
+
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// Refusal describes why an event was refused. The zero Refusal means that it wasn't.
+type Refusal struct {
+	Reason meter.Reason
+	// Meter is the number of the meter with the first limit that the event didn't pass.
+	Meter uint32
+}
+
+// A refused event leaves only its dedup key, so that each later attempt is refused too. In place of an
+// id, the key has refusedBit, the reason in bits 32 to 39, and the meter. No id gets that high.
+const refusedBit = 1 << 63
+
+func (r Refusal) mark() stored {
+	return stored{id: refusedBit | uint64(r.Reason)<<32 | uint64(r.Meter)}
+}
+
+func (v stored) isRefused() bool { return v.id&refusedBit != 0 }
+
+func (v stored) refusal() Refusal {
+	return Refusal{Reason: meter.Reason(v.id >> 32), Meter: uint32(v.id)}
+}
+
+// nextLimits removes the limits of a batch's next event from the batch's limits, and returns them. They
+// are valid until the next call.
+func (t *txn) nextLimits(batch *meter.Limits) []meter.Limit {
+	if len(*batch) == 0 {
+		return nil
+	}
+	limits, rest, err := batch.Next(t.meters.limits[:0])
+	if err != nil {
+		t.err = err
+	}
+	t.meters.limits, *batch = limits, rest
+	return limits
+}
+
+// measure makes an event the current one: each meter reads it, and finds its row.
+func (t *txn) measure(r rawRecord) {
+	r.view(0, &t.meters.event)
+	for _, m := range t.meters.all {
+		t.read(m, &t.meters.event)
+	}
+}
+
+func (t *txn) read(m *liveMeter, e *query.Event) {
+	m.takes, m.row = m.Topics.Match(string(e.Topic)) && m.gauge.Read(e, &m.reading), nil
+	if m.takes && m.reading.Overlong == query.NoField {
+		m.row = t.row(m.Number, &m.reading)
+	}
+}
+
+// admit decides whether a new event is stored. If it passes all its limits, the meters count it with
+// this id. Otherwise, admit returns the refusal, and no row changes.
+func (t *txn) admit(id uint64, r rawRecord, limits []meter.Limit) Refusal {
+	t.measure(r)
+	for _, limit := range limits {
+		m := t.meters.find(limit.Meter)
+		// The node that received the event has checked this, but the meter may be gone since. Storing
+		// the event then would switch its limit off.
+		if m == nil || !m.IsReady() || !m.takes || !meter.IsMeasured(&m.reading) {
+			return Refusal{meter.Unmeasured, limit.Meter}
+		}
+		if !m.row.Admits(&m.reading, limit.Most) {
+			m.Refused++
+			return Refusal{meter.OverLimit, limit.Meter}
+		}
+	}
+	for _, m := range t.meters.all {
+		t.count(m, id)
+	}
+	return Refusal{}
+}
+
+// count adds the current event to a meter, if the meter takes it.
+func (t *txn) count(m *liveMeter, id uint64) {
+	switch {
+	case !m.takes:
+	case m.row == nil:
+		m.Count(id, &m.reading, nil)
+	default:
+		m.Count(id, &m.reading, &m.row.Row)
+		t.meters.rows.touch(m.row)
+	}
+}
+
+// totals returns [Outcome.Totals] for the current event.
+func (t *txn) totals(limits []meter.Limit) string {
+	var buffer [8]string
+	totals := buffer[:0]
+	for _, limit := range limits {
+		total := ""
+		if m := t.meters.find(limit.Meter); m != nil && m.row != nil {
+			total = m.row.Total.String()
+		}
+		totals = append(totals, total)
+	}
+	return strings.Join(totals, ",")
+}

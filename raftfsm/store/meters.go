@@ -1,0 +1,228 @@
+package store
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// This file keeps the meters themselves. limits.go counts and refuses events, rows.go caches and writes
+// the rows, backfill.go counts earlier events, and totals.go reads rows.
+
+// MeterChange is the part of a [Step] that changes a meter. One of its fields is set.
+type MeterChange struct {
+	// Create adds a meter. Its number must be higher than any before.
+	Create *meter.Meter
+	// Remove is the number of a meter to remove, with its rows.
+	Remove uint32
+	// Forget removes the rows with this prefix.
+	Forget meter.Prefix
+	// Backfill counts some of the events that were stored before a meter was created.
+	Backfill Backfill
+}
+
+// metering is the part of a transaction that concerns meters. Unlike the rest, it lasts from one
+// transaction to the next.
+type metering struct {
+	// isLoaded means that all has the meters of the store's summary.
+	isLoaded bool
+	// all is sorted by number.
+	all  []*liveMeter
+	rows rowCache
+	// event and limits are buffers for the current event.
+	event  query.Event
+	limits []meter.Limit
+}
+
+// liveMeter is a meter with the changes of the transaction so far.
+type liveMeter struct {
+	meter.State
+	// written is what the database has as the meter's counts, unless the transaction creates the meter.
+	written meter.Counts
+	isNew   bool
+	gauge   *query.Gauge
+	// takes means that the current event has one of the meter's topics, and meets its conditions. Only
+	// then are reading and row set. row is nil if the event has an overlong text.
+	takes   bool
+	reading query.Reading
+	row     *cachedRow
+}
+
+// load sets the meters after the store was opened or replaced.
+func (m *metering) load(states []meter.State) {
+	*m = metering{isLoaded: true}
+	for _, s := range states {
+		m.all = append(m.all, &liveMeter{State: s, written: s.Counts, gauge: s.Plan.NewGauge()})
+	}
+}
+
+// find returns the meter with a number, or nil.
+func (m *metering) find(number uint32) *liveMeter {
+	for _, live := range m.all {
+		if live.Number == number {
+			return live
+		}
+	}
+	return nil
+}
+
+// states returns a copy of the meters for the summary.
+func (m *metering) states() (all []meter.State) {
+	for _, live := range m.all {
+		all = append(all, live.State)
+	}
+	return all
+}
+
+func (t *txn) changeMeter(c *MeterChange) error {
+	switch {
+	case c.Create != nil:
+		return t.createMeter(c.Create)
+	case c.Remove != 0:
+		return t.removeMeter(c.Remove)
+	case c.Forget != nil:
+		return t.forgetRows(c.Forget)
+	default:
+		return t.backfill(c.Backfill)
+	}
+}
+
+func (t *txn) createMeter(m *meter.Meter) error {
+	live := &liveMeter{State: meter.State{Meter: m}, isNew: true, gauge: m.Plan.NewGauge()}
+	for id := range t.topics.count() {
+		if topic := t.topics.current(id); m.Topics.Match(topic.name) {
+			live.Unseen += topic.count
+		}
+	}
+	if live.Earlier = t.applied.Unique; live.Unseen == 0 {
+		live.Cursor = live.Earlier // its topics have no events yet, so it's ready immediately
+	}
+	t.meters.all = append(t.meters.all, live)
+	t.applied.lastMeter = uint64(m.Number)
+	key := meterKey(metaDefinition, m.Number)
+	t.applied.meters += hashEntry(key, m.Definition)
+	return t.batch.Set(key, m.Definition, nil)
+}
+
+func (t *txn) removeMeter(number uint32) error {
+	live := t.meters.find(number)
+	if live == nil {
+		return nil
+	}
+	t.meters.all = slices.DeleteFunc(t.meters.all, func(m *liveMeter) bool { return m == live })
+	definition, counts := meterKey(metaDefinition, number), meterKey(metaCounts, number)
+	t.applied.meters -= hashEntry(definition, live.Definition) + live.writtenHash()
+	for _, key := range [][]byte{definition, counts} {
+		if err := t.batch.Delete(key, nil); err != nil {
+			return err
+		}
+	}
+	// The rows' hashes are a part of the counts, so there is no need to read them.
+	return t.deleteRows(meter.PrefixOf(number))
+}
+
+// writtenHash returns what the meter's counts have added to the hash of all meters.
+func (m *liveMeter) writtenHash() uint64 {
+	if m.isNew {
+		return 0
+	}
+	return hashEntry(meterKey(metaCounts, m.Number), m.written.Encode())
+}
+
+// writeMeters adds the rows and the counts that have changed to the Pebble batch.
+func (t *txn) writeMeters() error {
+	if err := t.writeRows(); err != nil {
+		return err
+	}
+	for _, m := range t.meters.all {
+		if m.Counts == m.written && !m.isNew {
+			continue
+		}
+		key, value := meterKey(metaCounts, m.Number), m.Counts.Encode()
+		t.applied.meters += hashEntry(key, value) - m.writtenHash()
+		m.written, m.isNew = m.Counts, false
+		if err := t.batch.Set(key, value, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hashEntry returns the hash of a key with its value. The state hash contains the sum of such hashes,
+// which doesn't depend on the order of the changes, or on how often an entry was written.
+func hashEntry(key, value []byte) uint64 {
+	var h xxhash.Digest
+	h.ResetWithSeed(xxhash.Sum64(key))
+	_, _ = h.Write(value)
+	return h.Sum64()
+}
+
+// meterKey returns the key of a meter's definition or counts.
+func meterKey(part byte, number uint32) []byte {
+	return binary.BigEndian.AppendUint32([]byte{kindMeta, part}, number)
+}
+
+// readMeters reads the meters of a database, sorted by number.
+func readMeters(it *pebble.Iterator) (all []meter.State, err error) {
+	prefix := []byte{kindMeta, metaDefinition}
+	for ok := it.SeekGE(prefix); ok && bytes.HasPrefix(it.Key(), prefix); ok = it.Next() {
+		value, err := it.ValueAndErr()
+		if err != nil {
+			return nil, err
+		}
+		if len(it.Key()) != len(meterKey(0, 0)) {
+			return nil, fmt.Errorf("%w: key %x of a meter", oncelog.ErrCorrupt, it.Key())
+		}
+		m, err := meter.Decode(binary.BigEndian.Uint32(it.Key()[len(prefix):]), value)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %s", oncelog.ErrCorrupt, err.Error()) // it's not a user's mistake
+		}
+		all = append(all, meter.State{Meter: m})
+	}
+	err = it.Error()
+	for i := 0; i < len(all) && err == nil; i++ {
+		var found bool
+		if all[i].Counts, found, err = readCounts(it, all[i].Number); err == nil && !found {
+			err = fmt.Errorf("%w: the counts of the meter %s are missing", oncelog.ErrCorrupt, all[i].Name)
+		}
+	}
+	return all, err
+}
+
+func readCounts(it *pebble.Iterator, number uint32) (c meter.Counts, found bool, err error) {
+	if !it.SeekPrefixGE(meterKey(metaCounts, number)) {
+		return c, false, it.Error()
+	}
+	value, err := it.ValueAndErr()
+	if err != nil {
+		return c, false, err
+	}
+	c, err = meter.DecodeCounts(value)
+	return c, err == nil, err
+}
+
+// Meters returns the meters after the last commit, sorted by number. The caller must not modify them.
+func (s *Store) Meters() []meter.State {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	return s.meters
+}
+
+// MeterSet returns the definitions of the meters after the last commit.
+func (s *Store) MeterSet() meter.Set {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	set := meter.Set{Last: uint32(s.applied.lastMeter)}
+	for _, m := range s.meters {
+		set.All = append(set.All, m.Meter)
+	}
+	return set
+}

@@ -1,0 +1,110 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"math"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// maxRowRanges limits how many ranges of keys a read seeks. Beyond that, it reads fewer and larger ones.
+const maxRowRanges = 1000
+
+// RowVisitor receives a row of a meter. The group is only valid during the call.
+type RowVisitor func(window int64, group query.Group, row meter.Row) error
+
+// ReadRows calls visit with the selected rows of a meter, in no particular order. It returns the meter's
+// state and the id of the last event, from the same commit as the rows. If the meter has been removed,
+// the error is an [oncelog.ErrNotFound].
+func (s *Store) ReadRows(
+	ctx context.Context, m *meter.Meter, selection *query.Selection, visit RowVisitor,
+) (state meter.State, last uint64, err error) {
+	gen, err := s.borrow()
+	if err != nil {
+		return state, 0, err
+	}
+	gen.refs.Add(1) // visit may wait, which must not block a Swap
+	s.genMu.RUnlock()
+	defer s.drop(gen)
+
+	// One iterator sees one commit, even if its bounds change.
+	_, err = iterate(gen.db, keysOf(kindMeta), func(it *pebble.Iterator) (none struct{}, err error) {
+		applied, err := readAppliedState(it)
+		if err != nil {
+			return none, err
+		}
+		counts, found, err := readCounts(it, m.Number)
+		if err == nil && !found {
+			err = fmt.Errorf("the meter %s: %w", m.Name, oncelog.ErrNotFound)
+		}
+		state, last = meter.State{Meter: m, Counts: counts}, applied.Unique
+		for _, keys := range selectedRanges(m.Number, selection) {
+			if err == nil {
+				it.SetBounds(keys.Start, keys.End)
+				err = visitRows(ctx, it, selection, visit)
+			}
+		}
+		return none, err
+	})
+	return state, last, err
+}
+
+// selectedRanges returns ranges of keys that contain all selected rows. If the selection has texts for
+// the first fields, the ranges contain no rows of other groups.
+func selectedRanges(number uint32, s *query.Selection) (ranges []pebble.KeyRange) {
+	prefixes, fields := []meter.Prefix{meter.PrefixOf(number)}, 0
+	for _, texts := range s.Texts {
+		if len(texts) == 0 || len(prefixes)*len(texts) > maxRowRanges {
+			break
+		}
+		var longer []meter.Prefix
+		for _, prefix := range prefixes {
+			for _, text := range texts {
+				longer = append(longer, prefix.With(text))
+			}
+		}
+		prefixes, fields = longer, fields+1
+	}
+	for _, prefix := range prefixes {
+		keys := rowRange(prefix)
+		if fields == len(s.Texts) { // the window comes next in the key
+			if s.Last < math.MaxInt64 {
+				keys.End = meter.AppendWindow(rowRange(prefix).Start, s.Last+1)
+			}
+			keys.Start = meter.AppendWindow(keys.Start, s.First)
+		}
+		ranges = append(ranges, keys)
+	}
+	return ranges
+}
+
+// visitRows visits the selected rows within the iterator's bounds.
+func visitRows(ctx context.Context, it *pebble.Iterator, selection *query.Selection, visit RowVisitor) error {
+	// A busy row has a version for each recent commit. NextPrefix jumps over them, where Next would step.
+	for ok := it.First(); ok; ok = it.NextPrefix() {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		value, err := it.ValueAndErr()
+		if err != nil {
+			return err
+		}
+		_, window, err := meter.ParseKey(it.Key()[1:])
+		if err != nil {
+			return err
+		}
+		row, group, err := meter.ParseValue(value)
+		if err == nil && selection.Has(window, group) {
+			err = visit(window, group, row)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return it.Error()
+}

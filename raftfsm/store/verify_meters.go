@@ -1,0 +1,44 @@
+package store
+
+import (
+	"fmt"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+)
+
+// meterAudit recomputes the hashes that the transactions have kept up to date.
+type meterAudit struct {
+	// entries is the sum of the hashes of all definitions, counts and keys of refused events. rows has
+	// the sum for the rows of each meter.
+	entries uint64
+	rows    map[uint32]uint64
+}
+
+func (a *meterAudit) addRow(key, value []byte) error {
+	number, _, err := meter.ParseKey(key[1:])
+	if err != nil {
+		return err
+	}
+	if a.rows == nil {
+		a.rows = make(map[uint32]uint64)
+	}
+	a.rows[number] += hashEntry(key, value)
+	return nil
+}
+
+func (a *meterAudit) compare(sum *summary) error {
+	for _, m := range sum.meters {
+		if a.rows[m.Number] != m.RowsHash {
+			return fmt.Errorf("%w: a row of the meter %s is damaged or missing", oncelog.ErrCorrupt, m.Name)
+		}
+		delete(a.rows, m.Number)
+	}
+	if len(a.rows) > 0 {
+		return fmt.Errorf("%w: there are rows of a meter that doesn't exist", oncelog.ErrCorrupt)
+	}
+	if a.entries != sum.applied.meters {
+		return fmt.Errorf("%w: a meter or the key of a refused event is damaged or missing", oncelog.ErrCorrupt)
+	}
+	return nil
+}

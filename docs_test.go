@@ -70,6 +70,33 @@ func TestCommandsHaveNoComments(t *testing.T) {
 	}))
 }
 
+// Whoever finds a package of the implementation must learn from its doc which ones to use instead.
+func TestTheImplementationPointsToTheAPI(t *testing.T) {
+	t.Parallel()
+	forPrograms := []string{
+		".", "node", "cluster", "cluster/faultnet", "loadgen",
+		"httpapi", "httpapi/access", "httpapi/client", "httpapi/inbox", "httpapi/query",
+	}
+	require.NoError(t, filepath.WalkDir(".", func(dir string, d fs.DirEntry, err error) error {
+		if err != nil || !d.IsDir() || slices.Contains(forPrograms, dir) {
+			return err
+		}
+		if name := d.Name(); name == "internal" || name == "testdata" || name[0] == '.' {
+			return fs.SkipDir
+		}
+		if p, err := build.ImportDir(dir, 0); err == nil && len(p.GoFiles) > 0 && !p.IsCommand() {
+			const notice = "// This package is part of the implementation."
+			if !slices.ContainsFunc(p.GoFiles, func(file string) bool {
+				text, _ := os.ReadFile(filepath.Join(dir, file))
+				return strings.Contains(string(text), notice)
+			}) {
+				t.Errorf("%s: make the package internal, or add to its doc: %s", dir, notice)
+			}
+		}
+		return nil
+	}))
+}
+
 // Each arrow of the diagram must be an import, and each import between two of its packages must
 // follow from the arrows.
 func TestTheDiagramShowsTheRealImports(t *testing.T) {

@@ -1,6 +1,9 @@
 // Package textfile reads the files that people hand to oncelog: events, schemas, settings, secrets,
 // tokens and certificates. It accepts them as editors, shells and spreadsheets save them, and knows
 // nothing about what they contain.
+//
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
 package textfile
 
 import (

@@ -167,10 +167,12 @@ func (c Config) check() error {
 		return err
 	}
 	if c.AdvertiseHost != "" && !transport.Reachable(c.AdvertiseHost) {
-		return fmt.Errorf("advertise host %q: must be a name or an IP address where others reach this node, without a port", c.AdvertiseHost)
+		return fmt.Errorf("advertise host %q: must be a name or an IP address where others reach this node, "+
+			"without a port", c.AdvertiseHost)
 	}
 	used := make(map[string]string)
-	for _, a := range []struct{ what, addr string }{{"HTTP", c.HTTPAddr}, {"Raft", c.RaftAddr}, {"gossip", c.GossipAddr}} {
+	addresses := []struct{ what, addr string }{{"HTTP", c.HTTPAddr}, {"Raft", c.RaftAddr}, {"gossip", c.GossipAddr}}
+	for _, a := range addresses {
 		if other := used[a.addr]; other != "" && !strings.HasSuffix(a.addr, ":0") {
 			return fmt.Errorf("%s address %q: is the %s address too; choose another port", a.what, a.addr, other)
 		}
@@ -208,13 +210,16 @@ func (c Config) check() error {
 	}
 	switch {
 	case c.BootstrapExpect < 0 || c.BootstrapExpect > MaxFounders:
-		return fmt.Errorf("bootstrap-expect %d: must be 1 to %d, or 0 to found no cluster", c.BootstrapExpect, MaxFounders)
+		return fmt.Errorf("bootstrap-expect %d: must be 1 to %d, or 0 to found no cluster",
+			c.BootstrapExpect, MaxFounders)
 	case c.BootstrapExpect == 1 && len(c.Join) > 0:
-		return errors.New("bootstrap-expect 1 with join addresses: a node that founds a cluster alone would join no other; leave one of them out")
+		return errors.New("bootstrap-expect 1 with join addresses: " +
+			"a node that founds a cluster alone would join no other; leave one of them out")
 	case c.QueueBytes < minQueueBytes:
 		return fmt.Errorf("queue of %d bytes: must be at least %d", c.QueueBytes, minQueueBytes)
 	case c.SnapshotBytes < 0 || c.TrailingBytes < 0:
-		return fmt.Errorf("snapshot of %d and trailing log of %d bytes: must be positive", c.SnapshotBytes, c.TrailingBytes)
+		return fmt.Errorf("snapshot of %d and trailing log of %d bytes: must be positive",
+			c.SnapshotBytes, c.TrailingBytes)
 	case c.DiskReserve < 0:
 		return fmt.Errorf("disk reserve of %d bytes: must be positive", c.DiskReserve)
 	case c.MaxTopics < 0:

@@ -61,7 +61,8 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		if new(identity).hasAuthority() || cmd.Flags().Changed("ca-file") {
 			c.Say("the nodes have another secret or certificate authority than this command was given")
 		} else {
-			c.Say(`to trust the nodes, name the cluster's secret in %s, or what "oncelog secret ca" prints with --ca-file`, secretFileVariable)
+			c.Say(`to trust the nodes, name the cluster's secret in %s, `+
+				`or what "oncelog secret ca" prints with --ca-file`, secretFileVariable)
 		}
 	}
 	if problem, ok := errors.AsType[*wire.Problem](err); ok && problem.Status == http.StatusUnauthorized {
@@ -103,8 +104,12 @@ invalid usage. It is 78 if a node's configuration file has invalid settings.`,
 	root.SetErr(c.Err)
 	root.SetFlagErrorFunc(flagError)
 	addGroup(root, "Run nodes:", newServe(c), newCluster(c))
-	addGroup(root, "Publish and read:", newPublish(c), newEvents(c), newGet(c), newTail(c), newAggregate(c), newConsume(c), newTopics(c), newStats(c))
-	addGroup(root, "Operate a cluster:", newStatus(c), newHealth(), newDoctor(c), newConfig(c), newLeave(c), newUnfence(c), newDismiss(c), newConsumers(c), newSchema(c), newRetention(c), newErase(c), newErasures(c), newSecret(c), newToken(c), newBackup(c))
+	addGroup(root, "Publish and read:",
+		newPublish(c), newEvents(c), newGet(c), newTail(c), newAggregate(c), newConsume(c), newTopics(c), newStats(c))
+	addGroup(root, "Operate a cluster:",
+		newStatus(c), newHealth(), newDoctor(c), newConfig(c), newLeave(c), newUnfence(c), newDismiss(c),
+		newConsumers(c), newSchema(c), newRetention(c), newErase(c), newErasures(c),
+		newSecret(c), newToken(c), newBackup(c))
 	addGroup(root, "Test and measure:", newDemo(c), newLoad(c), newSample(c), newVerify(c), newBench(c))
 	root.AddCommand(newVersion(c))
 	addAliases(root)

@@ -110,7 +110,11 @@ func knowsMore(a, b *oncelog.Cluster) bool {
 		}
 		return last
 	}
-	return cmp.Or(cmp.Compare(min(len(a.Leader), 1), min(len(b.Leader), 1)), cmp.Compare(a.Voters, b.Voters), cmp.Compare(end(a), end(b))) > 0
+	return cmp.Or(
+		cmp.Compare(min(len(a.Leader), 1), min(len(b.Leader), 1)), // whether it knows a leader
+		cmp.Compare(a.Voters, b.Voters),
+		cmp.Compare(end(a), end(b)),
+	) > 0
 }
 
 // watchStatus shows the status every second until ctx ends. It continues if nodes don't respond,
@@ -174,7 +178,8 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 			row = append(row, strings.Join(m.Secrets, " "))
 		}
 		if o.wide {
-			row = append(row, console.Number(m.Lag), m.RaftAddr, m.GossipAddr, console.SizeText(m.DiskFree), m.Version, m.ID)
+			free := console.SizeText(m.DiskFree)
+			row = append(row, console.Number(m.Lag), m.RaftAddr, m.GossipAddr, free, m.Version, m.ID)
 		}
 		t.AppendRow(row)
 	}

@@ -248,7 +248,8 @@ func createPartial(path string) (*os.File, error) {
 		return nil, err
 	}
 	for _, e := range entries {
-		if number := strings.TrimPrefix(e.Name(), prefix); number != e.Name() && strings.Trim(number, "0123456789") == "" {
+		number := strings.TrimPrefix(e.Name(), prefix)
+		if number != e.Name() && strings.Trim(number, "0123456789") == "" {
 			if err := removeUnlocked(filepath.Join(dir, e.Name())); err != nil {
 				return nil, err
 			}

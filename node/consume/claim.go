@@ -43,7 +43,8 @@ func (k *Keeper) Claim(ctx context.Context, name string, r oncelog.ClaimRequest)
 	if err := r.Validate(); err != nil {
 		return oncelog.Claimed{}, err
 	}
-	d := demand{name: name, member: r.Member, limit: cmp.Or(r.Limit, oncelog.DefaultClaimEvents), dead: r.Dead, after: r.After}
+	limit := cmp.Or(r.Limit, oncelog.DefaultClaimEvents)
+	d := demand{name: name, member: r.Member, limit: limit, dead: r.Dead, after: r.After}
 	if !r.Dead {
 		defer k.noteAsked(name) // while the worker waits, its place in line counts as a request
 	}
@@ -67,6 +68,7 @@ func (k *Keeper) Claim(ctx context.Context, name string, r oncelog.ClaimRequest)
 	}
 	l := k.join(name, r.Member)
 	defer k.leave(name, r.Member, l)
+	// Only the first worker in line reads the log, or each new event would cost one read per worker.
 	select {
 	case l.turn <- struct{}{}:
 		defer func() { <-l.turn }()
@@ -185,7 +187,7 @@ func (k *Keeper) mustAdvance(c *consumer.Consumer, take *consumer.Take, first bo
 
 // offer returns what a worker could get after an ack, which may be nil.
 func (k *Keeper) offer(ctx context.Context, d demand, ack *oncelog.Ack) (offer, error) {
-	defer k.renewDuring(ctx, d.name, ack)()
+	defer k.renewDuring(ctx, d.name, ack)() // otherwise a slow read could cost the worker its finished claim
 	state, before, err := k.findFor(ctx, d.name, ack)
 	if err != nil {
 		return offer{}, err
@@ -216,7 +218,9 @@ func (k *Keeper) offer(ctx context.Context, d demand, ack *oncelog.Ack) (offer, 
 
 // choose decides between redeliveries, the lanes that the worker already has, and other lanes.
 // before and after are the consumer before and after the worker's ack.
-func (k *Keeper) choose(ctx context.Context, d demand, before, after *consumer.Consumer, redeliverFirst bool) (offer, error) {
+func (k *Keeper) choose(
+	ctx context.Context, d demand, before, after *consumer.Consumer, redeliverFirst bool,
+) (offer, error) {
 	var again offer
 	// Redeliveries come first in some claims, so that busy lanes can't starve them.
 	if d.dead || redeliverFirst {
@@ -298,9 +302,13 @@ func (o *offer) take() (consumer.Take, bool) {
 
 // offerLanes reads the log, starting at the first event that the worker could get, until the claim
 // is full or the time is up. kept reports whether the worker keeps a lane of its last claim.
-func (k *Keeper) offerLanes(ctx context.Context, c *consumer.Consumer, d demand, kept func(lane int) bool) (offer, error) {
+func (k *Keeper) offerLanes(
+	ctx context.Context, c *consumer.Consumer, d demand, kept func(lane int) bool,
+) (offer, error) {
 	share, most := k.share(c, d.member)
-	o := offer{Plan: consumer.NewPlan(c, d.member, k.now(), share, kept), blocked: c.IsBlocked(), removed: k.Store.RemovedEvents()}
+	o := offer{Plan: consumer.NewPlan(c, d.member, k.now(), share, kept), blocked: c.IsBlocked()}
+	// Read this before the scan, so that granted notices whatever retention removes from now on.
+	o.removed = k.Store.RemovedEvents()
 	// A worker with fewer lanes than others gets fewer events at a time, so that all lanes advance
 	// at the same pace. Otherwise, the workers would soon need different parts of the log, and this
 	// node would read each part several times.
@@ -315,6 +323,7 @@ func (k *Keeper) offerLanes(ctx context.Context, c *consumer.Consumer, d demand,
 	size, full := 0, false
 	reached, err := k.scan(ctx, c, o.removed, after, last, func(e *oncelog.Delivery) (more bool) {
 		own := sizeOf(&e.Record)
+		// The first event always fits, or a large event would block its lane forever.
 		if full = len(o.events) > 0 && size+own > maxClaimBytes; full {
 			return false
 		}
@@ -344,7 +353,8 @@ func (k *Keeper) granted(ctx context.Context, name string, number uint64, o *off
 	state := k.FSM.Consumers()
 	c := state.Find(name)
 	if c == nil || c.Claim(number) == nil {
-		return got, nil // it has already ended: the worker has created another claim, or someone has moved the consumer
+		// The claim has already ended: the worker has created another one, or someone has moved the consumer.
+		return got, nil
 	}
 	// The check reads the log, so skip it unless retention has removed something since the offer.
 	if o.redeliveries == nil && o.removed != k.Store.RemovedEvents() {
@@ -353,7 +363,8 @@ func (k *Keeper) granted(ctx context.Context, name string, number uint64, o *off
 		}
 	}
 	claim := c.Claim(number)
-	got.Claim, got.Lease, got.Through, got.Selection = number, c.Settings.Lease, claim.Through, selectionText(&c.Settings)
+	got.Claim, got.Lease, got.Through = number, c.Settings.Lease, claim.Through
+	got.Selection = selectionText(&c.Settings)
 	got.Log = k.FSM.Cluster().String()
 	if all := k.FSM.Ancestors(); len(all) > 0 {
 		got.Last = all[len(all)-1].Events
@@ -412,6 +423,7 @@ func (k *Keeper) share(c *consumer.Consumer, member string) (lanes, most int) {
 		}
 	}
 	for id, a := range k.cluster().Answers() {
+		// This node's own status may be a second old, so its line is counted below.
 		if id != k.Self && time.Since(a.At) < maxAnswerAge {
 			waiting += a.Waiting[c.Name]
 		}

@@ -292,7 +292,8 @@ func (g *Guard) stored(own datadir.Identity) lineage.Report {
 
 func founders(c raft.Configuration) (nodes []datadir.Founder) {
 	for _, s := range c.Servers {
-		nodes = append(nodes, datadir.Founder{ID: serverID(s), Name: transport.NameIn(s.Address), Addr: transport.HostPort(s.Address)})
+		name, addr := transport.NameIn(s.Address), transport.HostPort(s.Address)
+		nodes = append(nodes, datadir.Founder{ID: serverID(s), Name: name, Addr: addr})
 	}
 	return nodes
 }

@@ -162,7 +162,8 @@ func (p *Page) Value(expression string) string {
 func (p *Page) evaluate(expression string) (string, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, patience)
 	defer cancel()
-	return chromedp.Run(ctx, chromedp.Evaluate[string]("(async () => String("+expression+"))()", chromedp.EvalAwaitPromise))
+	script := "(async () => String(" + expression + "))()"
+	return chromedp.Run(ctx, chromedp.Evaluate[string](script, chromedp.EvalAwaitPromise))
 }
 
 // Await waits until the value of a JavaScript expression, as text, matches a regular expression.
@@ -178,7 +179,8 @@ func (p *Page) Await(expression, want string) {
 		if time.Since(begin) > patience {
 			p.Screenshot("failed")
 			url, _ := p.evaluate("location.href")
-			require.FailNow(p.t, "the page does not show it", "%s\nis:     %s %v\nwanted: %s\nat:     %s\nconsole: %q", expression, got, err, want, url, p.Messages())
+			require.FailNow(p.t, "the page does not show it", "%s\nis:     %s %v\nwanted: %s\nat:     %s\nconsole: %q",
+				expression, got, err, want, url, p.Messages())
 		}
 	}
 }
@@ -186,8 +188,10 @@ func (p *Page) Await(expression, want string) {
 // View sets the width of the page and its colors, "light" or "dark".
 func (p *Page) View(width int64, colors string) {
 	p.t.Helper()
-	p.do(call(emulation.SetDeviceMetricsOverride, emulation.SetDeviceMetricsOverrideParams{Width: width, Height: 900, DeviceScaleFactor: 1}),
-		call(emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: colors}}}))
+	size := emulation.SetDeviceMetricsOverrideParams{Width: width, Height: 900, DeviceScaleFactor: 1}
+	scheme := &emulation.MediaFeature{Name: "prefers-color-scheme", Value: colors}
+	media := emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{scheme}}
+	p.do(call(emulation.SetDeviceMetricsOverride, size), call(emulation.SetEmulatedMedia, media))
 }
 
 // Screenshot writes a picture of the whole page to the directory in ONCELOG_SCREENSHOTS. Without

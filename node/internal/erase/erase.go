@@ -66,7 +66,9 @@ func (e *Eraser) Erase(ctx context.Context, r oncelog.Erasure, by string) (done 
 		count, err := e.Cluster.Propose(ctx, raftfsm.NewErasure(plan))
 		if errors.Is(err, raftfsm.ErrTooManyErased) {
 			const remedy = "let retention remove the events, and then erase what has expired"
-			field := oncelog.FieldError{Pointer: "/ids", Detail: fmt.Sprintf("are too many, because %v; %s", err, remedy)}
+			field := oncelog.FieldError{
+				Pointer: "/ids", Detail: fmt.Sprintf("are too many, because %v; %s", err, remedy),
+			}
 			return done, &oncelog.ValidationError{Fields: []oncelog.FieldError{field}, What: "erasure"}
 		}
 		if err != nil {

@@ -74,7 +74,8 @@ func mergeChanges(a, b datadir.Lineage) (lost []datadir.Change, settled map[uuid
 	}
 	order := func(a, b datadir.Change) int {
 		return cmp.Or(
-			a.At.Compare(b.At), bytes.Compare(a.Log[:], b.Log[:]), cmp.Compare(a.Index, b.Index), cmp.Compare(a.Text, b.Text),
+			a.At.Compare(b.At), bytes.Compare(a.Log[:], b.Log[:]),
+			cmp.Compare(a.Index, b.Index), cmp.Compare(a.Text, b.Text),
 		)
 	}
 	// Two nodes can disagree on Shared. The lower value warns of more positions.

@@ -107,7 +107,8 @@ func (s *Server) data() string { return filepath.Join(s.dir, "data") }
 // Start starts or restarts the server, and waits until it accepts connections.
 func (s *Server) Start() {
 	s.t.Helper()
-	s.start("QUIT", filepath.Join(programs(s.t), "postgres"), "-D", s.data(), "-c", "listen_addresses=", "-c", "unix_socket_directories="+s.dir)
+	s.start("QUIT", filepath.Join(programs(s.t), "postgres"), "-D", s.data(),
+		"-c", "listen_addresses=", "-c", "unix_socket_directories="+s.dir)
 	s.Await("1", "SELECT 1")
 }
 
@@ -158,7 +159,8 @@ func (s *Server) Snapshot() *Server {
 func (s *Server) copy(flags ...string) *Server {
 	s.t.Helper()
 	c := newServer(s.t)
-	c.run("pg_basebackup", append(flags, "-d", s.Database, "-D", c.data(), "--checkpoint=fast", "--no-sync", "--no-manifest")...)
+	flags = append(flags, "-d", s.Database, "-D", c.data(), "--checkpoint=fast", "--no-sync", "--no-manifest")
+	c.run("pg_basebackup", flags...)
 	return c
 }
 

@@ -25,7 +25,8 @@ func TestAShipmentInPartsIsStoredOnceThroughALeadersDeath(t *testing.T) {
 	require.NoError(t, err)
 	closeLater(t, c)
 	body := `{"resourceLogs":[{"resource":{"attributes":[{"key":"` + strings.Repeat("x", 4200) + `"}]},` +
-		`"scopeLogs":[{"logRecords":[` + strings.Repeat(`{"timeUnixNano":"1766126176000000001"},`, records-1) + `{}]}]}]}`
+		`"scopeLogs":[{"logRecords":[` +
+		strings.Repeat(`{"timeUnixNano":"1766126176000000001"},`, records-1) + `{}]}]}]}`
 
 	// If the leader is faster than the test, it has stored everything, and the test tries again.
 	for round := uint64(0); ; round++ {

@@ -168,7 +168,9 @@ func TestARequestInPartsKeepsOnePartInMemory(t *testing.T) {
 	testenv.Slow(t)
 	var most int64
 	log := &watchedLog{before: func() { most = max(most, heapInUse()) }}
-	s, err := httpapi.New(httpapi.Config{Log: log, Names: []string{"example.com"}, Logger: slog.New(slog.DiscardHandler)})
+	s, err := httpapi.New(httpapi.Config{
+		Log: log, Names: []string{"example.com"}, Logger: slog.New(slog.DiscardHandler),
+	})
 	require.NoError(t, err)
 	body, before := wideRequest(2*wideRecords, ""), heapInUse()
 	require.Equal(t, 200, shipTo(s, "/v1/logs", body).Code)

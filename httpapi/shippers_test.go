@@ -52,7 +52,8 @@ var (
 		var all []string
 		for _, r := range records {
 			all = append(all, fmt.Sprintf(
-				`{"eventName":%q,"attributes":[{"key":"log.record.uid","value":{"stringValue":%q}}],"body":{"stringValue":%q},"timeUnixNano":"%d"}`,
+				`{"eventName":%q,"attributes":[{"key":"log.record.uid","value":{"stringValue":%q}}],`+
+					`"body":{"stringValue":%q},"timeUnixNano":"%d"}`,
 				r.topic, r.id, r.text, map[bool]int64{false: r.at.UnixNano()}[r.at.IsZero()]))
 		}
 		return `{"resourceLogs":[{"scopeLogs":[{"logRecords":[` + strings.Join(all, ",") + `]}]}]}`
@@ -60,7 +61,8 @@ var (
 	bulkShipper = shipper{"/elasticsearch/_bulk", func(records ...shipped) string {
 		var body strings.Builder
 		for _, r := range records {
-			fmt.Fprintf(&body, `{"create":{"_index":%q,"_id":%q}}`+"\n"+`{"message":%q,"@timestamp":%q}`+"\n", r.topic, r.id, r.text, r.at.Format(time.RFC3339Nano))
+			fmt.Fprintf(&body, `{"create":{"_index":%q,"_id":%q}}`+"\n"+`{"message":%q,"@timestamp":%q}`+"\n",
+				r.topic, r.id, r.text, r.at.Format(time.RFC3339Nano))
 		}
 		return body.String()
 	}}
@@ -107,7 +109,8 @@ func TestShippedRetriesAreRecognizedOnlyWithAFineClock(t *testing.T) {
 			}
 			require.Len(t, log.records, 2, c.times)
 			hash := sha256.Sum256([]byte(body))
-			require.Equal(t, fmt.Sprintf("%x-1", hash[:16]), log.records[1].EventID, "nodes of all versions must derive the same id")
+			require.Equal(t, fmt.Sprintf("%x-1", hash[:16]), log.records[1].EventID,
+				"nodes of all versions must derive the same id")
 		}
 	})
 }
@@ -116,16 +119,20 @@ func TestBulkResponse(t *testing.T) {
 	t.Parallel()
 	log, body := new(fakeLog), bulkShipper.body(shipped{id: "1"}, shipped{id: "1"})
 	for path, media := range map[string]string{
-		"/_bulk": "application/x-ndjson", "/elasticsearch/_bulk?refresh=false&filter_path=items": "application/json; charset=utf-8",
-		"/elasticsearch/logs-2026.12.25/_bulk": "application/vnd.elasticsearch+x-ndjson; compatible-with=8",
+		"/_bulk": "application/x-ndjson",
+		"/elasticsearch/_bulk?refresh=false&filter_path=items": "application/json; charset=utf-8",
+		"/elasticsearch/logs-2026.12.25/_bulk":                 "application/vnd.elasticsearch+x-ndjson; compatible-with=8",
 	} {
 		for _, method := range []string{"POST", "PUT"} {
 			w := call(t, new(fakeLog), method, path, body, "Content-Type: "+media, "Accept: text/html")
-			require.Regexp(t, `^\{"took":\d+,"errors":false,"items":\[\{"create":\{[^}]*"status":201\}\},\{"create":\{"_index":"logs","_id":"1",[^}]*"status":200\}\}\]\}$`, w.Body.String())
+			require.Regexp(t, `^\{"took":\d+,"errors":false,"items":\[\{"create":\{[^}]*"status":201\}\},`+
+				`\{"create":\{"_index":"logs","_id":"1",[^}]*"status":200\}\}\]\}$`, w.Body.String())
 			require.Equal(t, "Elasticsearch", w.Header().Get("X-Elastic-Product"))
 		}
 	}
-	for _, media := range []string{"text/plain", "text/json", "application/x-www-form-urlencoded", "multipart/form-data"} {
+	for _, media := range []string{
+		"text/plain", "text/json", "application/x-www-form-urlencoded", "multipart/form-data",
+	} {
 		w := call(t, log, "POST", "/_bulk", body, "Content-Type: "+media)
 		require.Equal(t, 415, w.Code)
 		require.Equal(t, "Elasticsearch", w.Header().Get("X-Elastic-Product"))
@@ -149,7 +156,8 @@ func TestOTLPRespondsInTheEncodingOfTheRequest(t *testing.T) {
 		{"application/json", "{", 400, `{"code":3,"message":"the request is malformed: invalid JSON near byte 1"}`},
 	} {
 		w := call(t, new(fakeLog), "POST", "/v1/logs", c.body, "Content-Type: "+c.media)
-		require.Equal(t, []any{c.status, c.media, c.want}, []any{w.Code, w.Header().Get("Content-Type"), w.Body.String()})
+		require.Equal(t, []any{c.status, c.media, c.want},
+			[]any{w.Code, w.Header().Get("Content-Type"), w.Body.String()})
 	}
 	require.Equal(t, 415, call(t, new(fakeLog), "POST", "/v1/logs", "{}", "Content-Type: text/plain").Code)
 }
@@ -173,7 +181,9 @@ func rejecting(pointer string, isBad func(oncelog.Event) bool) *fakeLog {
 		var faults []oncelog.FieldError
 		for i, e := range events {
 			if isBad(e) && len(faults) < 100 {
-				faults = append(faults, oncelog.FieldError{Pointer: fmt.Sprintf("/%d/%s", i, pointer), Detail: "is not allowed"})
+				faults = append(faults, oncelog.FieldError{
+					Pointer: fmt.Sprintf("/%d/%s", i, pointer), Detail: "is not allowed",
+				})
 			}
 		}
 		if faults == nil {
@@ -193,7 +203,8 @@ func TestRecordsThatTheLogRejectsAreCountedAndLogged(t *testing.T) {
 			server := newServer(t, log, func(c *httpapi.Config) {
 				c.Logger, c.OnInvalid = slog.New(slog.NewTextHandler(output, nil)), func() { invalid++ }
 			})
-			records := append([]shipped{{id: "1"}}, slices.Repeat([]shipped{{topic: "mixed", id: "secret", text: "secret"}}, 250)...)
+			records := append([]shipped{{id: "1"}},
+				slices.Repeat([]shipped{{topic: "mixed", id: "secret", text: "secret"}}, 250)...)
 			records = append(records, shipped{id: "1", text: "conflict"}, shipped{topic: "mixed", id: "2"})
 			r := httptest.NewRequest("POST", s.path, strings.NewReader(s.body(records...)))
 			r.Header.Set("Content-Type", "application/json")
@@ -205,20 +216,24 @@ func TestRecordsThatTheLogRejectsAreCountedAndLogged(t *testing.T) {
 			require.Equal(t, want, invalid, "a conflict isn't invalid")
 			require.Len(t, log.records, len(records)-want-1)
 			if s.path == otlpShipper.path {
-				require.JSONEq(t, fmt.Sprintf(`{"partialSuccess":{"rejectedLogRecords":"%d","errorMessage":"record 2: %s is not allowed"}}`, want+1, pointer), w.Body.String())
+				require.JSONEq(t, fmt.Sprintf(`{"partialSuccess":{"rejectedLogRecords":"%d",`+
+					`"errorMessage":"record 2: %s is not allowed"}}`, want+1, pointer), w.Body.String())
 			} else {
 				require.Contains(t, w.Body.String(), `"errors":true`)
 				require.Equal(t, want+1, strings.Count(w.Body.String(), `"status":400`))
 			}
 			require.Equal(t, 1, strings.Count(output.String(), "an event was rejected"))
-			require.Contains(t, output.String(), `at="record 2" error="`+map[string]string{"topic": "topic is not allowed", "payload/a": "the payload doesn't match its schema"}[pointer])
+			require.Contains(t, output.String(), `at="record 2" error="`+map[string]string{
+				"topic": "topic is not allowed", "payload/a": "the payload doesn't match its schema",
+			}[pointer])
 			require.NotContains(t, output.String(), "secret")
 		}
 	})
 }
 
 var temporaryFailures = map[error]int{
-	oncelog.ErrQueueFull: 429, oncelog.ErrNotApplied: 503, oncelog.ErrOutcomeUnknown: 503, oncelog.ErrDiskFull: 503, errors.New("a bug"): 503,
+	oncelog.ErrQueueFull: 429, oncelog.ErrNotApplied: 503, oncelog.ErrOutcomeUnknown: 503,
+	oncelog.ErrDiskFull: 503, errors.New("a bug"): 503,
 }
 
 func failingWith(err error) *fakeLog {
@@ -281,7 +296,9 @@ func TestShippersAndTokens(t *testing.T) {
 		_, token := server.create(`{"name":"app","can":["publish"],"topics":["app*"]}`)
 		_, reader := server.create(`{"name":"reader","can":["read"]}`)
 		_, slow := server.create(`{"name":"slow","can":["publish"],"rate":1}`)
-		transport := &http.Transport{TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: server.trusted}}
+		transport := &http.Transport{
+			TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: server.trusted},
+		}
 		defer transport.CloseIdleConnections()
 		send := func(method, path, authorization, body string) int {
 			r, err := http.NewRequestWithContext(t.Context(), method, server.url+path, strings.NewReader(body))
@@ -295,7 +312,10 @@ func TestShippersAndTokens(t *testing.T) {
 		}
 		encoded := func(pair string) string { return base64.StdEncoding.EncodeToString([]byte(pair)) }
 		body := s.body(shipped{topic: "forbidden"}, shipped{topic: "app"})
-		for i, form := range []string{"Bearer " + token, "Basic " + encoded("me:"+token), "basic " + encoded(":"+token), "ApiKey " + token, "ApiKey " + encoded("a:b:"+token)} {
+		for i, form := range []string{
+			"Bearer " + token, "Basic " + encoded("me:"+token), "basic " + encoded(":"+token),
+			"ApiKey " + token, "ApiKey " + encoded("a:b:"+token),
+		} {
 			require.Equal(t, 200, send("POST", s.path, form, body), form)
 			require.Len(t, log.records, i+1)
 			require.Equal(t, "app", log.records[i].Topic)
@@ -320,8 +340,10 @@ func TestShippersAndTokens(t *testing.T) {
 func TestWebPagesCannotShipLogs(t *testing.T) {
 	eachShipper(t, func(t *testing.T, s shipper) {
 		log := new(fakeLog)
-		require.Equal(t, 403, call(t, log, "POST", s.path, s.body(shipped{}), append(shipperHeaders, "Origin: https://other.example")...).Code)
-		require.Equal(t, 421, call(t, log, "POST", "http://other.example"+s.path, s.body(shipped{}), shipperHeaders...).Code)
+		require.Equal(t, 403, call(t, log, "POST", s.path, s.body(shipped{}),
+			append(shipperHeaders, "Origin: https://other.example")...).Code)
+		require.Equal(t, 421, call(t, log, "POST", "http://other.example"+s.path, s.body(shipped{}),
+			shipperHeaders...).Code)
 		require.Empty(t, log.records)
 	})
 }
@@ -331,7 +353,8 @@ func TestEachStatusThatDropsLogsIsLogged(t *testing.T) {
 	const warning = "a request with logs was rejected"
 	start := func(log *fakeLog) (*httpapi.Server, *testlog.Buffer) {
 		output := new(testlog.Buffer)
-		return newServer(t, log, func(c *httpapi.Config) { c.Logger = slog.New(slog.NewTextHandler(output, nil)) }), output
+		logger := slog.New(slog.NewTextHandler(output, nil))
+		return newServer(t, log, func(c *httpapi.Config) { c.Logger = logger }), output
 	}
 	// One status doesn't hide another, but each is logged only once a minute.
 	shared, sharedOutput := start(new(fakeLog))
@@ -372,7 +395,9 @@ func TestShippedRequestsTakeNoMoreMemoryThanABatch(t *testing.T) {
 	allocated := func(path, body string, status int) uint64 {
 		small := compressed(t, "zstd", func(w io.Writer) { _, _ = io.WriteString(w, body) })
 		require.Less(t, len(small), 50_000)
-		s, err := httpapi.New(httpapi.Config{Log: new(nullLog), Names: []string{"example.com"}, Logger: slog.New(slog.DiscardHandler)})
+		s, err := httpapi.New(httpapi.Config{
+			Log: new(nullLog), Names: []string{"example.com"}, Logger: slog.New(slog.DiscardHandler),
+		})
 		require.NoError(t, err)
 		r := httptest.NewRequest("POST", path, strings.NewReader(small))
 		r.Header = http.Header{"Content-Type": {"application/json"}, "Content-Encoding": {"zstd"}}
@@ -389,24 +414,30 @@ func TestShippedRequestsTakeNoMoreMemoryThanABatch(t *testing.T) {
 	text := strings.Repeat("x", 210)
 	fill := func(part string) string { return strings.Repeat(part, (oncelog.MaxBodyBytes-200)/len(part)) }
 	otlp := func(resource, records string) string {
-		return `{"resourceLogs":[{"resource":{"attributes":[{"key":"` + resource + `"}]},"scopeLogs":[{"logRecords":[` + records + `{}]}]}]}`
+		return `{"resourceLogs":[{"resource":{"attributes":[{"key":"` + resource + `"}]},` +
+			`"scopeLogs":[{"logRecords":[` + records + `{}]}]}]}`
 	}
 	event := strings.Replace(good, `1}`, `"`+text+`"}`, 1)
 	largest := "[" + strings.Repeat(event+",", events-1) + event + "]"
 	batch := allocated("/publish/batch", largest+strings.Repeat(" ", oncelog.MaxBodyBytes-len(largest)), 200)
 	for name, used := range map[string]uint64{
-		"a resource in each record": allocated("/v1/logs", otlp(strings.Repeat("x", 40_000), strings.Repeat("{},", events-1)), 413),
-		"empty records":             allocated("/v1/logs", otlp("", fill("{},")), 413),
-		"invalid records":           allocated("/v1/logs", otlp("", fill("1,")), 413),
-		"full records":              allocated("/v1/logs", otlp("", strings.Repeat(`{"severityText":"`+text+`"},`, events-1)), 200),
-		"one long array":            allocated("/v1/logs", otlp("", `{"body":{"arrayValue":{"values":[`+fill("{},")+`{}]}}},`), 200),
-		"full documents":            allocated("/_bulk", strings.Repeat(`{"index":{}}`+"\n"+`{"a":"`+text+`"}`+"\n", events), 200),
-		"empty documents":           allocated("/_bulk", fill(`{"index":{}}`+"\n{}\n"), 413),
-		"one dirty document":        allocated("/_bulk", `{"index":{}}`+"\n{"+fill(`"":0,`)+`"":0}`, 200),
+		"a resource in each record": allocated("/v1/logs",
+			otlp(strings.Repeat("x", 40_000), strings.Repeat("{},", events-1)), 413),
+		"empty records":   allocated("/v1/logs", otlp("", fill("{},")), 413),
+		"invalid records": allocated("/v1/logs", otlp("", fill("1,")), 413),
+		"full records": allocated("/v1/logs",
+			otlp("", strings.Repeat(`{"severityText":"`+text+`"},`, events-1)), 200),
+		"one long array": allocated("/v1/logs",
+			otlp("", `{"body":{"arrayValue":{"values":[`+fill("{},")+`{}]}}},`), 200),
+		"full documents": allocated("/_bulk",
+			strings.Repeat(`{"index":{}}`+"\n"+`{"a":"`+text+`"}`+"\n", events), 200),
+		"empty documents":    allocated("/_bulk", fill(`{"index":{}}`+"\n{}\n"), 413),
+		"one dirty document": allocated("/_bulk", `{"index":{}}`+"\n{"+fill(`"":0,`)+`"":0}`, 200),
 	} {
 		t.Logf("%s: %d MiB; a batch: %d MiB", name, used>>20, batch>>20)
 		require.LessOrEqual(t, used, batch, name)
 	}
 	// Cleaning triples these documents. It leaves garbage behind, so only the status is checked.
-	allocated("/_bulk", strings.Repeat(`{"index":{}}`+"\n"+`{"a":"`+strings.Repeat("\xff", 1000)+`"}`+"\n", 12_000), 200)
+	allocated("/_bulk",
+		strings.Repeat(`{"index":{}}`+"\n"+`{"a":"`+strings.Repeat("\xff", 1000)+`"}`+"\n", 12_000), 200)
 }

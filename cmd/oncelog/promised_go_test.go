@@ -274,8 +274,9 @@ func TestANameMayMoveIfItLeavesAnAlias(t *testing.T) {
 		type Mark struct{ Next *Mark }
 		func (m *Mark) Mark() Mark { return *m }`
 	read := func(old, moved string) *module {
+		old = `import "github.com/oncelog/oncelog/internal/moved"; ` + old
 		return readModule(t, fstest.MapFS{
-			"old/a.go":            {Data: []byte(`package old; import "github.com/oncelog/oncelog/internal/moved"; ` + old)},
+			"old/a.go":            {Data: []byte("package old; " + old)},
 			"internal/moved/a.go": {Data: []byte("package moved; " + moved)},
 			"user/a.go":           {Data: []byte("package user; func Use(old.Mark) {}")},
 		})
@@ -291,7 +292,10 @@ func TestANameMayMoveIfItLeavesAnAlias(t *testing.T) {
 		{aliases, "Next *Hash", "Next Hash", "member Mark.Next *Mark"},
 		{aliases, "Mark()", "Hash()", "func (*Mark) Mark() Mark"},
 		{"type Mark = moved.Hash", "", "", `const Kind = "mark"`},
-		{"const Kind = moved.Kind", "Hash", "Mark", "func (*Mark) Mark() Mark; type Mark struct; member Mark.Next *Mark"},
+		{
+			"const Kind = moved.Kind", "Hash", "Mark",
+			"func (*Mark) Mark() Mark; type Mark struct; member Mark.Next *Mark",
+		},
 	} {
 		now := read(c.old, strings.ReplaceAll(moved, c.from, c.to))
 		var want []string

@@ -99,6 +99,11 @@ func (t *table) appendCell(dst []byte, r row, column, cell string) ([]byte, erro
 	case !isID && mayBeNumber(cell) && !t.warnings.has(column):
 		t.warnAboutNumber(r.line, column, cell, pointMayGroup)
 	}
+	// People type a space after each separator. No column has "" as its name, so this subject is free.
+	if strings.HasPrefix(cell, " ") && strings.TrimSpace(cell) != "" && !t.warnings.has(column) {
+		t.warnings.add("", "line %d: %s %.40q keeps its leading space, so it differs from %.40q in totals and "+
+			"conditions; remove any spaces after the separators", r.line, column, cell, strings.TrimSpace(cell))
+	}
 	return jsontext.AppendQuote(dst, cell)
 }
 

@@ -101,8 +101,9 @@ func TestColumnsWithTypes(t *testing.T) {
 		"n,id,b\n,1,TRUE\n2,2,f\n3,3, ": `{"id":"1","b":true}{"n":2,"id":"2","b":false}{"n":3,"id":"3"}`,
 		"n,id,b\n1,1,maybe":             `line 2: b "maybe" must be true or false, yes or no, or 1 or 0`,
 		"N,id,b\n1,1,1":                 `line 1: there is no column n; did you mean "N"?`,
-		`{"id":1,"n":"2"}`:              "the input is JSON, whose values keep their types; leave out --numbers and --booleans",
-		"\n":                            "",
+		`{"id":1,"n":"2"}`: "the input is JSON, whose values keep their types; " +
+			"leave out --numbers and --booleans",
+		"\n": "",
 	} {
 		got, said := readWarned(typed, text)
 		assert.Equal(t, want, got+said)
@@ -132,14 +133,22 @@ func TestWarningsAboutNumbers(t *testing.T) {
 		assert.Contains(t, said, says, cell)
 	}
 	for _, cell := range []string{
-		"", "1200", "-0.10", "0.125", "1234.567", "1e3", "007", "+4930123456", "030 123 456", "192.168.100.200", "1.2.3",
-		"01.03.2026", "2026-03-01", "10:15", "1,2,3", "A17", "5 apples", "555-0100", "(030) 1234",
+		"", "1200", "-0.10", "0.125", "1234.567", "1e3", "007", "+4930123456", "030 123 456", "192.168.100.200",
+		"1.2.3", "01.03.2026", "2026-03-01", "10:15", "1,2,3", "A17", "5 apples", "555-0100", "(030) 1234",
 	} {
 		_, said := readWarned(Payloads{}, oneCell(";", cell))
 		assert.Empty(t, said, cell)
 	}
 	_, said = readWarned(Payloads{}, oneCell(",", "1.200"))
 	require.Empty(t, said)
+}
+
+func TestSpacesAfterSeparatorsGetOneWarning(t *testing.T) {
+	t.Parallel()
+	got, said := readWarned(Payloads{}, "id, customer, user\n1, acme, u1\n2, acme, u2\n")
+	require.Contains(t, got, `{"id":"1","customer":" acme","user":" u1"}`)
+	require.Equal(t, `line 2: customer " acme" keeps its leading space, so it differs from "acme" in totals and `+
+		"conditions; remove any spaces after the separators", said)
 }
 
 func TestTypeAdvice(t *testing.T) {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"crypto/x509"
 	"os"
 
 	"github.com/spf13/pflag"
@@ -85,6 +86,9 @@ func (i *identity) authority(secrets security.Secrets) ([]byte, error) {
 	authority, err := textfile.Read(file)
 	if err != nil {
 		return nil, usage("--ca-file: %w", err)
+	}
+	if !x509.NewCertPool().AppendCertsFromPEM(authority) {
+		return nil, usage(`--ca-file: %s has no certificate in PEM; "oncelog secret ca" prints the right one`, file)
 	}
 	return authority, nil
 }

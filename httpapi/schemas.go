@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/textfile"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -51,7 +52,8 @@ func (s *Server) schemas(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Schema, error) { return s.cfg.Schemas.Schema(ctx, topic) },
+	find := func(ctx context.Context) (oncelog.Schema, error) { return s.cfg.Schemas.Schema(ctx, topic) }
+	return answerWith(s, w, r, find,
 		func(dst []byte, found oncelog.Schema) ([]byte, error) { return append(dst, found.Document...), nil })
 }
 
@@ -65,20 +67,40 @@ func (s *Server) setSchema(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	r.Header.Del("Content-Type") // readJSON only knows the first of the two
-	document, err := readJSON(s, w, r, func(_ *wire.Decoder, text []byte) ([]byte, error) { return bytes.Clone(text), nil })
-	if errors.Is(err, oncelog.ErrTooLarge) { // the same status as for a schema that is only a little too large
-		return &oncelog.ValidationError{Fields: []oncelog.FieldError{{Detail: fmt.Sprintf("must have at most %d bytes", oncelog.MaxSchemaBytes)}}, What: "schema"}
+	document, err := readJSON(s, w, r, decodeSchema)
+	// Use the same status as for a schema that is only a little too large.
+	if errors.Is(err, oncelog.ErrTooLarge) || errors.Is(err, textfile.ErrTooLarge) {
+		return invalidSchema(fmt.Sprintf("must have at most %d bytes", oncelog.MaxSchemaBytes))
 	}
 	if err != nil {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*wire.SchemaChange, error) {
 		pending, err := s.cfg.Schemas.SetSchema(ctx, oncelog.Schema{Topic: topic, Document: document})
-		if err == nil {
-			s.audit(r).Info("schema set", "topic", topic, "bytes", len(document), "pending", pending)
+		if err != nil {
+			return nil, err
 		}
-		return &wire.SchemaChange{Topic: topic, Pending: pending}, err
+		s.audit(r).Info("schema set", "topic", topic, "bytes", len(document), "pending", pending)
+		change := &wire.SchemaChange{Topic: topic, Pending: pending}
+		return change, nil
 	}, wire.AppendSchemaChange)
+}
+
+// decodeSchema returns the schema in a body, in UTF-8. People upload the file as their editor saved it.
+func decodeSchema(_ *wire.Decoder, body []byte) ([]byte, error) {
+	// Only Content-Encoding may compress a body, because readBody bounds the memory for that.
+	if textfile.IsCompressed(body) {
+		return nil, invalidSchema("is compressed; name the compression in Content-Encoding")
+	}
+	document, err := textfile.ReadAll(bytes.NewReader(body), oncelog.MaxSchemaBytes)
+	if err != nil && !errors.Is(err, textfile.ErrTooLarge) {
+		return nil, invalidSchema("can't be read: " + err.Error())
+	}
+	return document, err
+}
+
+func invalidSchema(detail string) error {
+	return &oncelog.ValidationError{Fields: []oncelog.FieldError{{Detail: detail}}, What: "schema"}
 }
 
 // removeSchema handles DELETE /schemas.

@@ -65,6 +65,11 @@ func TestSchemasOverHTTP(t *testing.T) {
 	}
 	require.Equal(t, 415, call(t, log, "PUT", "/schemas?topic=a", "true", "Content-Type: text/plain").Code)
 	require.Equal(t, 422, call(t, log, "PUT", "/schemas?topic=a", strings.Repeat(" ", 3<<20)).Code)
+	for _, saved := range []string{"\ufeff{}", "\xff\xfe{\x00}\x00"} {
+		require.Equal(t, 200, call(t, log, "PUT", "/schemas?topic=a", saved).Code)
+		require.Equal(t, "{}", string(log.schema.Document))
+	}
+	require.Contains(t, call(t, log, "PUT", "/schemas?topic=a", "\x1f\x8b\x08").Body.String(), "Content-Encoding")
 	log.operateErr = oncelog.ErrNotReady
 	require.Contains(t, call(t, log, "PUT", "/schemas?topic=a", "true").Body.String(), `"code":"not_ready"`)
 }

@@ -95,6 +95,10 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 			publish + " -t log --lines --timestamp-from at", "ü\n{\"at\":\"2026-03-01\"}\n", unchanged,
 			map[string]string{`{"time":"2026-03-01"}`: "nothing was published"},
 		},
+		"schema": {
+			"schema set other FILE --targets " + url, "{\n\"größe\": 1\n}\n", `warning: schema "/größe"`,
+			map[string]string{"{\n// usage\n}": "line 2, column 1: JSON has no comments", "type: object": "YAML"},
+		},
 		"settings": {
 			"config print --config FILE", "# one node\nname = \"größe\"\n", "größe",
 			map[string]string{"name: n1\n": `write name = "n1"`, "name = \"gr\xf6\xdfe\"\n": "FILE:1: "},
@@ -105,7 +109,8 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		},
 		"token": {stats + " --token-file FILE", "# for the shop\nabc=\n", "Bearer abc=", map[string]string{
 			"Bearer abc": "FILE:1: the line must contain only the token", `"abc"`: "without quotes", "T=abc": "TOKEN=",
-			"abc\nabd\n": "FILE:2: the file must contain only one token", secret.Text(): "the cluster's secret, not a token",
+			"abc\nabd\n":  "FILE:2: the file must contain only one token",
+			secret.Text(): "the cluster's secret, not a token",
 		}},
 		"certificate": {
 			stats + " --ca-file FILE", string(security.Secrets{secret}.APIAuthorities()), "status 1",
@@ -149,9 +154,10 @@ func TestADashIsNeverAFile(t *testing.T) {
 	saved := do(t, "", "backup", "save", "-", "--targets", url)
 	require.Equal(t, exitGood, saved.status, saved.err)
 	require.Contains(t, saved.err, good(t, saved.out, "backup", "inspect", "-"), "the summary")
-	require.Contains(t, good(t, saved.out, "backup", "restore", "-", "--data-dir", t.TempDir()), "contains the 3 events")
+	require.Contains(t, good(t, saved.out, "backup", "restore", "-", "--data-dir", t.TempDir()), "the 3 events")
 	for content, says := range map[string]string{
-		gzipped(t, saved.out): "compressed with gzip", "\ufeff" + saved.out: "converted it to text", "": "it ends within",
+		gzipped(t, saved.out): "compressed with gzip", "\ufeff" + saved.out: "converted it to text",
+		"": "it ends within",
 	} {
 		require.Contains(t, do(t, content, "backup", "inspect", "-").err, says)
 	}

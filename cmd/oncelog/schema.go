@@ -3,8 +3,8 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 
@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/textfile"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	validator "github.com/oncelog/oncelog/node/schema"
 )
@@ -95,7 +96,8 @@ func newSchemaRemove(c *console.Console) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		showRemoved(c, q.output, map[string]any{"topic": args[0], "pending": pending}, "the schema of %s is removed", args[0])
+		removed := map[string]any{"topic": args[0], "pending": pending}
+		showRemoved(c, q.output, removed, "the schema of %s is removed", args[0])
 		sayPending(c, pending, stillOldSchema)
 		return nil
 	})
@@ -117,7 +119,8 @@ FILE contains a JSON Schema. With -, the command reads standard input.
 
 The command first checks the newest 1,000 events. If some don't match, it shows
 them, and asks. Without a terminal, it then needs --yes. Stored events stay as
-they are.`,
+they are. The command warns about parts of the schema that check nothing, such
+as a misspelled keyword.`,
 		Example: `  oncelog schema set usage usage.schema.json
   oncelog schema set 'order.*' order.schema.json --dry-run
   echo false | oncelog schema set '*' -      reject topics without a schema`,
@@ -142,31 +145,44 @@ func readSchema(c *console.Console, path string) ([]byte, error) {
 	in := c.In
 	if path != "-" {
 		f, err := os.Open(path)
+		if err != nil && strings.HasPrefix(path, "{") {
+			return nil, usage("give the file with the schema, or pipe the schema into the command and write - instead")
+		}
 		if err != nil {
 			return nil, err
 		}
 		defer func() { _ = f.Close() }()
 		in = f
 	}
-	document, err := io.ReadAll(io.LimitReader(in, oncelog.MaxSchemaBytes+1))
-	if len(document) > oncelog.MaxSchemaBytes {
+	document, err := textfile.ReadAll(in, oncelog.MaxSchemaBytes)
+	switch {
+	case errors.Is(err, textfile.ErrTooLarge):
 		return nil, fmt.Errorf("%s: a schema can have at most %d KiB", path, oncelog.MaxSchemaBytes>>10)
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return document, err
+	return document, nil
 }
 
 func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *client.Client, s oncelog.Schema) error {
 	if err := s.Validate(); err != nil {
 		return err
 	}
+	// The node would warn too, but a person should see the warnings before the question, and in a dry run.
+	warnings := validator.Warnings(s.Document)
+	for _, w := range warnings {
+		c.Say("warning: %s", w)
+	}
 	checked, mismatches, err := trySchema(ctx, forPreview(c, o.output), log, s)
 	if err != nil {
 		return err
 	}
-	result := fmt.Sprintf("Of the newest %s, %s would be rejected.", console.Count(checked, "event"), console.Number(mismatches))
+	result := fmt.Sprintf("Of the newest %s, %s would be rejected.",
+		console.Count(checked, "event"), console.Number(mismatches))
 	switch {
 	case o.dryRun && o.output == outputJSON:
-		return c.PrintJSON(json.Marshal(map[string]any{"dry_run": true, "topic": s.Topic, "checked": checked, "mismatches": mismatches}))
+		report := map[string]any{"dry_run": true, "topic": s.Topic, "checked": checked, "mismatches": mismatches}
+		return c.PrintJSON(json.Marshal(report))
 	case o.dryRun:
 		c.Print("%s", result)
 		return nil
@@ -180,7 +196,8 @@ func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *cli
 		return err
 	}
 	if o.output == outputJSON {
-		return c.PrintJSON(wire.AppendSchemaChange(nil, &wire.SchemaChange{Topic: s.Topic, Pending: pending}))
+		change := &wire.SchemaChange{Topic: s.Topic, Pending: pending}
+		return c.PrintJSON(wire.AppendSchemaChange(nil, change))
 	}
 	c.Print("the schema of %s is set", s.Topic)
 	sayPending(c, pending, stillOldSchema)
@@ -197,7 +214,9 @@ const (
 
 // trySchema checks the newest events that a schema would apply to, and shows the first that don't
 // match.
-func trySchema(ctx context.Context, c *console.Console, log *client.Client, s oncelog.Schema) (checked, mismatches int, err error) {
+func trySchema(
+	ctx context.Context, c *console.Console, log *client.Client, s oncelog.Schema,
+) (checked, mismatches int, err error) {
 	compiled, err := validator.Compile(s.Document)
 	if err != nil {
 		return 0, 0, err

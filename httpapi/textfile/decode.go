@@ -71,6 +71,11 @@ func NewReader(source io.Reader) (*Reader, error) {
 	return nil, fmt.Errorf("the input is compressed more than %d times; decompress it first", maxLayers)
 }
 
+// IsCompressed reports whether [NewReader] would decompress data.
+func IsCompressed(data []byte) bool {
+	return bytes.HasPrefix(data, []byte(gzipMagic)) || bytes.HasPrefix(data, []byte(zstdMagic))
+}
+
 // sniff returns the bytes that show how a source is encoded, and a reader of the whole source.
 func sniff(source io.Reader) (head string, whole *bufio.Reader, err error) {
 	buffered := bufio.NewReader(source)

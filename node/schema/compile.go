@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"regexp/syntax"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -36,17 +35,40 @@ type checker struct {
 	root    *jsonschema.Schema
 	meter   meter
 	decoder decoder
+	tags    tags
 }
+
+// newBareChecker returns a checker without a schema.
+func newBareChecker() *checker { return &checker{meter: meter{left: math.MaxInt}} }
 
 // newChecker compiles a schema, or returns what is wrong with it.
 func newChecker(document []byte) (*checker, []oncelog.FieldError) {
-	c := &checker{meter: meter{left: math.MaxInt}}
+	c := newBareChecker()
+	doc, all, faults := c.compile(document)
+	if faults != nil {
+		return nil, faults
+	}
+	c.tags = countTags(all)
+	tracks := slices.ContainsFunc(all, func(s *jsonschema.Schema) bool {
+		return s.UnevaluatedProperties != nil || s.UnevaluatedItems != nil
+	})
+	for _, s := range all {
+		if hasEmptyEnum(s, doc) {
+			s.Bool = new(false)
+		}
+		c.meter.install(s, tracks)
+	}
+	return c, nil
+}
+
+// compile sets the root. It returns the decoded document and all its subschemas, which have no guards yet.
+func (c *checker) compile(document []byte) (doc any, all []*jsonschema.Schema, faults []oncelog.FieldError) {
 	doc, fault := c.decoder.decode(document)
 	if fault != nil {
-		return nil, []oncelog.FieldError{*fault}
+		return nil, nil, []oncelog.FieldError{*fault}
 	}
 	if pathBytes(doc, 0) > maxPaths {
-		return nil, []oncelog.FieldError{{Detail: "has too many deeply nested subschemas; move some of them to $defs"}}
+		return nil, nil, faultAt("", "has too many deeply nested subschemas; move some of them to $defs")
 	}
 	compiler := jsonschema.NewCompiler()
 	compiler.DefaultDraft(jsonschema.Draft2020)
@@ -58,28 +80,29 @@ func newChecker(document []byte) (*checker, []oncelog.FieldError) {
 		c.root, err = compiler.Compile(location)
 	}
 	if err != nil {
-		return nil, compileFaults(err)
+		return nil, nil, compileFaults(doc, err)
 	}
 	defined, err := definitions(compiler, doc, "")
 	if err != nil {
-		return nil, compileFaults(err)
+		return nil, nil, compileFaults(doc, err)
 	}
-	all := reachable(append(defined, c.root))
-	chains, tracks := make(map[*jsonschema.Schema]int), false
+	all = reachable(append(defined, c.root))
+	chains := make(map[*jsonschema.Schema]int)
 	for _, s := range all {
 		// The library has the schemas of the drafts built in, and needs no loader for them.
 		if !strings.HasPrefix(s.Location, location+"#") {
-			return nil, outside(s.Location)
+			return nil, nil, outside(doc, s.Location)
 		}
 		if chain(s, chains) > maxChain {
-			return nil, []oncelog.FieldError{{Detail: fmt.Sprintf("refers to itself in a loop, or nests more than %d subschemas for the same value", maxChain)}}
+			return nil, nil, faultAt(pointer(pathOf(s)),
+				"refers to itself in a loop, or nests more than %d subschemas for the same value", maxChain)
 		}
-		tracks = tracks || s.UnevaluatedProperties != nil || s.UnevaluatedItems != nil
 	}
-	for _, s := range all {
-		c.meter.install(s, tracks)
-	}
-	return c, nil
+	return doc, all, nil
+}
+
+func faultAt(pointer, format string, args ...any) []oncelog.FieldError {
+	return []oncelog.FieldError{{Pointer: pointer, Detail: fmt.Sprintf(format, args...)}}
 }
 
 // pathBytes returns about how long the pointers of all possible subschemas in v are together. own is
@@ -101,7 +124,8 @@ func pathBytes(v any, own int) (total int) {
 	return total
 }
 
-const errLargePatterns violation = "makes the patterns too large: use fewer Unicode classes, and maxLength instead of counts such as {1000}"
+const errLargePatterns violation = "makes the patterns too large: " +
+	"use fewer Unicode classes, and maxLength instead of counts such as {1000}"
 
 // patterns returns the function that compiles the patterns of one schema.
 func (m *meter) patterns() jsonschema.RegexpEngine {
@@ -115,7 +139,8 @@ func (m *meter) patterns() jsonschema.RegexpEngine {
 		}
 		re, err := syntax.Parse(text, syntax.Perl)
 		if err != nil {
-			return nil, violation("must be a pattern in the syntax of RE2: " + clip(strings.TrimPrefix(err.Error(), "error parsing regexp: ")))
+			problem := strings.TrimPrefix(err.Error(), "error parsing regexp: ")
+			return nil, violation("must be a pattern in the syntax of RE2: " + clip(problem))
 		}
 		if size += programSize(re); size > maxProgram {
 			return nil, errLargePatterns
@@ -130,34 +155,41 @@ func (m *meter) patterns() jsonschema.RegexpEngine {
 }
 
 // compileFaults describes an error of the compiler.
-func compileFaults(err error) []oncelog.FieldError {
+func compileFaults(doc any, err error) []oncelog.FieldError {
 	if load, ok := errors.AsType[*jsonschema.LoadURLError](err); ok {
-		return outside(load.URL)
+		return outside(doc, load.URL)
+	}
+	if missing, ok := errors.AsType[*jsonschema.JSONPointerNotFoundError](err); ok {
+		return dangling(doc, missing.URL)
+	}
+	if missing, ok := errors.AsType[*jsonschema.AnchorNotFoundError](err); ok {
+		return dangling(doc, missing.Reference)
 	}
 	if invalid, ok := errors.AsType[*jsonschema.SchemaValidationError](err); ok {
 		if mismatch, ok := errors.AsType[*jsonschema.ValidationError](invalid.Err); ok {
-			return faultsOf(mismatch)
+			// A part that only a $ref makes a subschema is checked separately, with paths that start there.
+			return (&faultList{doc: doc, base: pathIn(invalid.URL)}).of(mismatch)
 		}
 	}
-	return []oncelog.FieldError{{Detail: "can't be compiled: " + clip(strings.ReplaceAll(err.Error(), location, ""))}}
+	return faultAt("", "can't be compiled: %s", clip(strings.ReplaceAll(err.Error(), location, "")))
 }
 
-func outside(target string) []oncelog.FieldError {
-	target = clip(strings.TrimPrefix(target, "oncelog:///"))
-	return []oncelog.FieldError{{Detail: fmt.Sprintf("refers to %q, which is outside the schema; copy what it needs into $defs", target)}}
+func outside(doc any, target string) []oncelog.FieldError {
+	return faultAt(findReference(doc, target),
+		"refers to %q, which is outside the schema; copy what it needs into $defs",
+		clip(strings.TrimPrefix(target, "oncelog:///")))
+}
+
+func dangling(doc any, target string) []oncelog.FieldError {
+	return faultAt(findReference(doc, target), "refers to %q, which was not found in the schema",
+		clip(strings.TrimPrefix(target, location)))
 }
 
 // definitions returns the subschemas in v that the root may not lead to. fragment is v's place in the
 // document. An unused definition must not refer to the outside either, and a check can jump to any
 // $dynamicAnchor.
 func definitions(compiler *jsonschema.Compiler, v any, fragment string) (found []*jsonschema.Schema, err error) {
-	members, _ := v.(map[string]any)
-	if items, ok := v.([]any); ok {
-		members = make(map[string]any)
-		for i, item := range items {
-			members[strconv.Itoa(i)] = item
-		}
-	}
+	members := membersOf(v)
 	_, isAnchor := members["$dynamicAnchor"].(string)
 	if isAnchor || topDefinition.MatchString(fragment) {
 		s, err := compiler.Compile(location + "#" + fragment)

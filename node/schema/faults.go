@@ -18,30 +18,37 @@ import (
 // maxFaults limits the faults of one payload or schema.
 const maxFaults = 100
 
-// faultsOf turns the library's tree of errors into a sorted list.
-func faultsOf(mismatch *jsonschema.ValidationError) []oncelog.FieldError {
-	var l faultList
-	l.collect(mismatch)
-	slices.SortFunc(l, func(a, b oncelog.FieldError) int {
-		return cmp.Or(cmp.Compare(a.Pointer, b.Pointer), cmp.Compare(a.Detail, b.Detail))
-	})
-	return slices.Compact(l)
+// faultList collects the faults of a payload, or of a schema.
+type faultList struct {
+	faults []oncelog.FieldError
+	// tags is set for a payload.
+	tags tags
+	// doc is set for a schema, and base is the path in it of the part that was checked.
+	doc  any
+	base []string
 }
 
-type faultList []oncelog.FieldError
+// of turns the library's tree of errors into a sorted list.
+func (l *faultList) of(mismatch *jsonschema.ValidationError) []oncelog.FieldError {
+	l.collect(mismatch)
+	slices.SortFunc(l.faults, func(a, b oncelog.FieldError) int {
+		return cmp.Or(cmp.Compare(a.Pointer, b.Pointer), cmp.Compare(a.Detail, b.Detail))
+	})
+	return slices.Compact(l.faults)
+}
 
 // add adds a fault of the value at a path, or of each of the given members of that value.
 func (l *faultList) add(path []string, detail string, members ...string) {
-	if members == nil && len(*l) < maxFaults {
-		*l = append(*l, oncelog.FieldError{Pointer: pointer(path), Detail: detail})
+	if members == nil && len(l.faults) < maxFaults {
+		l.faults = append(l.faults, oncelog.FieldError{Pointer: pointer(l.base) + pointer(path), Detail: detail})
 	}
-	for _, name := range members[:min(len(members), maxFaults-len(*l))] {
+	for _, name := range members[:min(len(members), maxFaults-len(l.faults))] {
 		l.add(append(slices.Clip(path), name), detail)
 	}
 }
 
 func (l *faultList) collect(e *jsonschema.ValidationError) {
-	if len(*l) == maxFaults {
+	if len(l.faults) == maxFaults {
 		return
 	}
 	path := e.InstanceLocation
@@ -63,32 +70,32 @@ func (l *faultList) collect(e *jsonschema.ValidationError) {
 	case *kind.AdditionalProperties:
 		l.add(path, string(errNotAllowed), k.Properties...)
 	case *kind.PropertyNames:
-		// The library doesn't copy the path of this error, and overwrites it as it continues.
-		l.add(nil, fmt.Sprintf("contains the name %q, which propertyNames doesn't allow", clip(k.Property)))
+		l.collectName(e, k.Property)
 	default:
 		l.add(path, describe(k))
 	}
 }
 
-// collectAlternatives adds the faults of the only alternative that has the value's type, as in "null
-// or an object". With several candidates, it's unknown which one the sender meant.
-func (l *faultList) collectAlternatives(e *jsonschema.ValidationError, detail string) {
-	candidates := slices.DeleteFunc(slices.Clone(e.Causes), func(cause *jsonschema.ValidationError) bool {
-		k, ok := cause.ErrorKind.(*kind.Format)
-		return ok && len(cause.InstanceLocation) == len(e.InstanceLocation) && errors.As(k.Err, new(wrongType))
+// collectName adds the fault of a member's name. The library doesn't copy the path of this error, and
+// overwrites it as it continues.
+func (l *faultList) collectName(e *jsonschema.ValidationError, name string) {
+	// In a schema, the names with a rule are the patterns of patternProperties.
+	path := find(l.doc, func(keyword string, value any) bool {
+		_, has := membersOf(value)[name]
+		return keyword == "patternProperties" && has
 	})
-	if len(candidates) == 1 {
-		l.collect(candidates[0])
+	if path != nil && len(e.Causes) > 0 {
+		l.faults = append(l.faults, faultAt(pointer(append(path, name)), "%s", describe(e.Causes[0].ErrorKind))...)
 		return
 	}
-	l.add(e.InstanceLocation, detail)
+	l.add(nil, fmt.Sprintf("contains the name %q, which propertyNames doesn't allow", clip(name)))
 }
 
 // describe returns the detail for a keyword that a single value fails.
 func describe(k jsonschema.ErrorKind) string {
 	switch k := k.(type) {
 	case *kind.Format:
-		if errors.As(k.Err, new(violation)) || errors.As(k.Err, new(wrongType)) {
+		if errors.As(k.Err, new(violation)) || errors.As(k.Err, new(wrongType)) || errors.As(k.Err, new(wrongValue)) {
 			return k.Err.Error()
 		}
 		return "must have the format " + k.Want
@@ -130,7 +137,9 @@ func describe(k jsonschema.ErrorKind) string {
 
 // mustBe returns a detail such as "must be an integer or null".
 func mustBe(types []string) string {
-	articles := map[string]string{"object": "an ", "array": "an ", "integer": "an ", "string": "a ", "number": "a ", "boolean": "a "}
+	articles := map[string]string{
+		"object": "an ", "array": "an ", "integer": "an ", "string": "a ", "number": "a ", "boolean": "a ",
+	}
 	words := make([]string, len(types))
 	for i, name := range types {
 		words[i] = articles[name] + name
@@ -172,11 +181,13 @@ func pointer(path []string) string {
 	return text.String()
 }
 
+// maxClip is how many bytes of a text a message repeats.
+const maxClip = 200
+
 // clip shortens a text for a message.
 func clip(text string) string {
-	const most = 200
-	if len(text) <= most {
+	if len(text) <= maxClip {
 		return text
 	}
-	return strings.ToValidUTF8(text[:most], "") + "…"
+	return strings.ToValidUTF8(text[:maxClip], "") + "…"
 }

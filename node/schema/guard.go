@@ -19,6 +19,9 @@ func (v violation) Error() string { return string(v) }
 // wrongType is the violation of the keyword type.
 type wrongType struct{ violation }
 
+// wrongValue is the violation of an enum or a const.
+type wrongValue struct{ violation }
+
 // guard runs before the keywords of one subschema, and charges for them.
 //
 // It's installed as the subschema's format, which is the library's earliest hook. The keywords that
@@ -83,14 +86,14 @@ func (m *meter) install(s *jsonschema.Schema, tracks bool) {
 }
 
 func (m *meter) newChoice(rule string, values ...any) choice {
-	c := choice{keys: make(map[string]bool), other: violation(rule + listed(values))}
+	c := choice{keys: make(map[string]bool), other: wrongValue{violation(rule + listed(values))}}
 	for _, v := range values {
 		c.keys[string(m.appendKey(nil, v))] = true
 	}
 	return c
 }
 
-// check returns a [violation], a [wrongType] or nil.
+// check returns a [violation], a [wrongType], a [wrongValue] or nil.
 func (g *guard) check(v any) error {
 	g.meter.spend(g.cost(v))
 	err := g.keywords(v)

@@ -92,7 +92,7 @@ func (c *checker) check(payload []byte, b Budget) (faults []oncelog.FieldError) 
 		}
 	}()
 	if mismatch, ok := errors.AsType[*jsonschema.ValidationError](c.root.Validate(v)); ok {
-		return faultsOf(mismatch)
+		return (&faultList{tags: c.tags}).of(mismatch)
 	}
 	return nil
 }

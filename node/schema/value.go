@@ -47,12 +47,15 @@ func (d *decoder) decode(text []byte) (any, *oncelog.FieldError) {
 		if _, err = d.tokens.ReadToken(); errors.Is(err, io.EOF) {
 			return v, nil
 		}
-		return nil, &oncelog.FieldError{Detail: "must be a single JSON value"}
+		if err == nil {
+			return nil, &oncelog.FieldError{Detail: "must be a single JSON value"}
+		}
 	}
 	if broken, ok := errors.AsType[violation](err); ok {
-		return nil, &oncelog.FieldError{Pointer: pointer(slices.Collect(d.tokens.StackPointer().Tokens())), Detail: string(broken)}
+		path := slices.Collect(d.tokens.StackPointer().Tokens())
+		return nil, &oncelog.FieldError{Pointer: pointer(path), Detail: string(broken)}
 	}
-	return nil, &oncelog.FieldError{Detail: "is not JSON: " + strings.TrimPrefix(err.Error(), "jsontext: ")}
+	return nil, &oncelog.FieldError{Detail: "is not JSON: " + describeSyntax(text, err)}
 }
 
 func (d *decoder) value() (any, error) {
@@ -75,7 +78,8 @@ func (d *decoder) value() (any, error) {
 	case jsontext.KindNumber:
 		n := json.Number(token.String())
 		if digits, exponent := measure(n); digits > maxDigits || exponent > maxDigits {
-			return nil, violation(fmt.Sprintf("must have at most %d digits, and an exponent from -%[1]d to %[1]d", maxDigits))
+			const rule = "must have at most %d digits, and an exponent from -%[1]d to %[1]d"
+			return nil, violation(fmt.Sprintf(rule, maxDigits))
 		}
 		return n, nil
 	default:

@@ -27,6 +27,12 @@ type Schemas interface {
 	RemoveSchema(ctx context.Context, topic string) (pending []string, err error)
 }
 
+// SchemaReviewer is an optional interface of [Schemas]. Without it, a schema gets no warnings.
+type SchemaReviewer interface {
+	// SchemaWarnings returns the places where a valid schema probably doesn't check what its author thinks.
+	SchemaWarnings(document []byte) []oncelog.Warning
+}
+
 // webhookKey marks the context of a request to an inbox.
 type webhookKey struct{}
 
@@ -82,6 +88,9 @@ func (s *Server) setSchema(w http.ResponseWriter, r *http.Request) error {
 		}
 		s.audit(r).Info("schema set", "topic", topic, "bytes", len(document), "pending", pending)
 		change := &wire.SchemaChange{Topic: topic, Pending: pending}
+		if reviewer, ok := s.cfg.Schemas.(SchemaReviewer); ok {
+			change.Warnings = reviewer.SchemaWarnings(document)
+		}
 		return change, nil
 	}, wire.AppendSchemaChange)
 }

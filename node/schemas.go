@@ -8,6 +8,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/schemas"
 	"github.com/oncelog/oncelog/node/rpc"
+	"github.com/oncelog/oncelog/node/schema"
 )
 
 // watchSchemas keeps the registry up to date with the schemas that this node has applied.
@@ -59,6 +60,10 @@ func (n *Node) Schema(ctx context.Context, topic string) (oncelog.Schema, error)
 func (n *Node) SetSchema(ctx context.Context, s oncelog.Schema) (pending []string, err error) {
 	return n.schemas.Set(ctx, s)
 }
+
+// SchemaWarnings returns the places where a valid schema probably doesn't check what its author thinks,
+// such as a misspelled keyword.
+func (*Node) SchemaWarnings(document []byte) []oncelog.Warning { return schema.Warnings(document) }
 
 // RemoveSchema removes a schema. It returns the names of the nodes that haven't applied the change
 // within 3 s. The error is an [oncelog.ErrNotFound] if there is no such schema.

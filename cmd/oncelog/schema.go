@@ -196,7 +196,7 @@ func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *cli
 		return err
 	}
 	if o.output == outputJSON {
-		change := &wire.SchemaChange{Topic: s.Topic, Pending: pending}
+		change := &wire.SchemaChange{Topic: s.Topic, Pending: pending, Warnings: warnings}
 		return c.PrintJSON(wire.AppendSchemaChange(nil, change))
 	}
 	c.Print("the schema of %s is set", s.Topic)

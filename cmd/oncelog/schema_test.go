@@ -1,6 +1,10 @@
 package main
 
 import (
+	"errors"
+	"io"
+	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -31,6 +35,21 @@ func TestSchemaCommands(t *testing.T) {
 	require.Equal(t, exitFailed, r.status)
 	require.Contains(t, r.err, "/payload/tokens must be an integer")
 	require.Contains(t, good(t, "", "publish", "--topic=usage", "--event-id=2", `{"tokens":"lots"}`, target), "duplicate")
+
+	const misspelled = `{"requried":["tokens"]}`
+	const warned = `{"topic":"b","pending":[],"warnings":[{"code":"doubtful","parameter":"schema","value":"/requried",
+		"detail":"isn't a keyword, so it checks nothing; did you mean \"required\"?"}]}`
+	r = do(t, misspelled, "schema", "set", "b", "-", "--json", target)
+	require.Contains(t, r.err, `warning: schema "/requried": isn't a keyword`)
+	require.JSONEq(t, warned, r.out)
+	put, err := http.NewRequestWithContext(t.Context(), "PUT", url+"/schemas?topic=b", strings.NewReader(misspelled))
+	require.NoError(t, err)
+	put.Header.Set("Content-Type", "application/json")
+	response, err := http.DefaultClient.Do(put)
+	require.NoError(t, err)
+	body, err := io.ReadAll(response.Body)
+	require.NoError(t, errors.Join(err, response.Body.Close()))
+	require.JSONEq(t, warned, string(body))
 
 	good(t, "", "schema", "remove", "usage", target)
 	require.Contains(t, do(t, "", "schema", "show", "usage", target).err, `there is no schema for "usage"`)

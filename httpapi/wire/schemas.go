@@ -25,6 +25,8 @@ type SchemaChange struct {
 	Topic string `json:"topic"`
 	// Pending has the names of the nodes that haven't applied the change yet.
 	Pending []string `json:"pending"`
+	// Warnings has the places where a new schema probably doesn't check what its author thinks.
+	Warnings []oncelog.Warning `json:"warnings,omitempty"`
 }
 
 // AppendSchemaChange appends the response to the request to set or remove a schema.

@@ -35,7 +35,8 @@ type Aggregation struct {
 // checks the fields, the conditions, the window and the zone.
 func (a *Aggregation) Validate() error {
 	if a.Order != ByID || a.From.ID != 0 || !a.From.Timestamp.IsZero() || a.Limit != 0 {
-		return fmt.Errorf("%w: an aggregation can't have an Order, a From or a Limit; Top limits the groups", ErrInvalidQuery)
+		return fmt.Errorf("%w: an aggregation can't have an Order, a From or a Limit; Top limits the groups",
+			ErrInvalidQuery)
 	}
 	if a.Top < 0 {
 		return fmt.Errorf("%w: Top must not be negative", ErrInvalidQuery)

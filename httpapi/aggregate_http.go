@@ -49,7 +49,8 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 	})
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return notNow(http.StatusServiceUnavailable, wire.CodeUnavailable,
-			"the totals weren't ready within the Request-Timeout of %v; allow more time, or select fewer events with topic, since or after", timeout)
+			"the totals weren't ready within the Request-Timeout of %v; "+
+				"allow more time, or select fewer events with topic, since or after", timeout)
 	}
 	return err
 }
@@ -81,7 +82,8 @@ func parseAggregation(r *http.Request) (a oncelog.Aggregation, c oncelog.Consist
 	a.By = p.values["by"]
 	if value, given := p.value("window"); given {
 		if a.Window = value; value == "" {
-			return a, c, badRequest("window must not be empty; write hour, day, week, month, year, or a duration such as 5m")
+			return a, c, badRequest("window must not be empty; " +
+				"write hour, day, week, month, year, or a duration such as 5m")
 		}
 	}
 	if err := p.top(&a.Top); err != nil {
@@ -138,7 +140,10 @@ func hasLeft(r *http.Request) bool {
 }
 
 // writeTotals sends the response to an aggregation.
-func (s *Server) writeTotals(w http.ResponseWriter, r *http.Request, media string, a *oncelog.Aggregation, t *oncelog.Totals, rows iter.Seq[oncelog.Row]) {
+func (s *Server) writeTotals(
+	w http.ResponseWriter, r *http.Request, media string,
+	a *oncelog.Aggregation, t *oncelog.Totals, rows iter.Seq[oncelog.Row],
+) {
 	h := w.Header()
 	h["Vary"] = varyAccept
 	if t.Log != "" {

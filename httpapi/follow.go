@@ -26,7 +26,9 @@ const (
 
 // follow handles GET /events with Accept: text/event-stream. It sends the events that match, and
 // then new ones, until the client closes the connection or its sending side.
-func (s *Server) follow(w http.ResponseWriter, r *http.Request, p params, q oncelog.Query, c oncelog.Consistency) error {
+func (s *Server) follow(
+	w http.ResponseWriter, r *http.Request, p params, q oncelog.Query, c oncelog.Consistency,
+) error {
 	if _, given := p.value("wait"); given || q.Order != oncelog.ByID {
 		return badRequest("a live stream has the events in id order and waits for them: leave out order and wait")
 	}
@@ -79,7 +81,8 @@ func retryTime() time.Duration { return time.Duration(500+rand.IntN(2001)) * tim
 // putOff ends a stream that can't begin or continue now. It doesn't send an error status, because a
 // browser wouldn't reconnect after that.
 func (l *liveStream) putOff(p wire.Problem, retry time.Duration) {
-	l.sendText(fmt.Sprintf("event: unavailable\nretry: %d\ndata: %s\n\n", retry.Milliseconds(), wire.AppendProblem(nil, &p)))
+	l.sendText(fmt.Sprintf("event: unavailable\nretry: %d\ndata: %s\n\n",
+		retry.Milliseconds(), wire.AppendProblem(nil, &p)))
 }
 
 // resume makes a query begin after the last event that a client has seen.

@@ -166,7 +166,8 @@ var plusOffset = regexp.MustCompile(`^(\d.*:.*) (\d\d:?\d\d)$`)
 
 func (p params) order(q *oncelog.Query) error {
 	value, given := p.value("order")
-	for _, order := range []oncelog.Order{oncelog.ByID, oncelog.ByIDDescending, oncelog.ByTime, oncelog.ByTimeDescending} {
+	orders := []oncelog.Order{oncelog.ByID, oncelog.ByIDDescending, oncelog.ByTime, oncelog.ByTimeDescending}
+	for _, order := range orders {
 		if !given || value == order.String() {
 			q.Order = order
 			return nil
@@ -182,7 +183,8 @@ func (p params) cursor(q *oncelog.Query) (err error) {
 	case !given:
 		return nil
 	case !q.Order.IsByTime():
-		return badRequest("cursor is for the orders timestamp and -timestamp, not %v; in that order, pages continue with after or before", q.Order)
+		return badRequest("cursor is for the orders timestamp and -timestamp, not %v; "+
+			"in that order, pages continue with after or before", q.Order)
 	}
 	if q.From, err = wire.ParseCursor(value); err != nil {
 		return badRequest("cursor must be that of a Link header: %v", err)

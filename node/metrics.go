@@ -112,8 +112,10 @@ func (n *Node) scrapeCluster(s metrics.Scrape) {
 
 func (n *Node) scrapeMeters(s metrics.Scrape) {
 	for _, m := range n.group.Store.Meters() {
-		s.Truth("oncelog_meter_ready", "1 once the meter has counted the earlier events, else 0.", m.IsReady(), "meter", m.Name)
-		s.CounterWith("oncelog_meter_refused_events_total", "Events that a limit on the meter has refused, in the whole cluster.",
+		s.Truth("oncelog_meter_ready", "1 once the meter has counted the earlier events, else 0.",
+			m.IsReady(), "meter", m.Name)
+		s.CounterWith("oncelog_meter_refused_events_total",
+			"Events that a limit on the meter has refused, in the whole cluster.",
 			m.Refused, "meter", m.Name)
 	}
 }

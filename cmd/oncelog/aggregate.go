@@ -59,7 +59,9 @@ the same rows at any later time, or fails.`,
 			if err := o.complete(cmd.Flags()); err != nil {
 				return err
 			}
-			return o.run(cmd.Context(), func(ctx context.Context, log *client.Client) error { return o.show(ctx, c, log) })
+			return o.run(cmd.Context(), func(ctx context.Context, log *client.Client) error {
+				return o.show(ctx, c, log)
+			})
 		},
 	}
 	o.declare(cmd.Flags())
@@ -86,13 +88,15 @@ func (o *aggregateOptions) declare(flags *pflag.FlagSet) {
 		flagtype.ListVar(flags, o.fields[kind], string(kind), functionHelp[kind])
 	}
 	flagtype.ListVar(flags, &o.aggregation.By, "by", "one row for each value of these `fields`")
-	flags.StringVar(&o.aggregation.Window, "window", "", "one row for each minute, hour, day, week, month, year, or part of an hour such as 5m")
+	flags.StringVar(&o.aggregation.Window, "window", "",
+		"one row for each minute, hour, day, week, month, year, or part of an hour such as 5m")
 	flags.IntVar(&o.aggregation.Top, "top", 0, "only this many groups, with the greatest first --sum, or else count")
 	flags.Uint64Var(&o.expect, "expect", 0, "fail unless exactly this many events match")
 	flags.StringVar(&o.permalink, "permalink", "", "repeat the aggregation that returned this permalink")
 	consistencyVar(flags, &o.consistency)
 	// These flags mean a little more here than for reading events.
-	flags.Lookup("zone").Usage = "time zone for --window, and for times without an offset, such as Europe/Berlin (default UTC)"
+	flags.Lookup("zone").Usage = "time zone for --window, and for times without an offset, " +
+		"such as Europe/Berlin (default UTC)"
 	flags.Lookup(wholeFlag).Usage = "fail if retention removed events of the topics at this position or later"
 	flags.Lookup("timeout").Usage = "how long to wait for a node that shows no sign of life"
 }
@@ -217,7 +221,8 @@ func notesOn(a *oncelog.Aggregation, t *oncelog.Totals) (notes []string) {
 		}) {
 			lacking = "a number"
 		}
-		notes = append(notes, fmt.Sprintf(`skipped %s without %s in %q; see "oncelog get %d"`, counted(s.Count, "event"), lacking, s.Field, s.FirstID))
+		notes = append(notes, fmt.Sprintf(`skipped %s without %s in %q; see "oncelog get %d"`,
+			counted(s.Count, "event"), lacking, s.Field, s.FirstID))
 	}
 	if t.OtherGroups > 0 {
 		notes = append(notes, "--top left out "+counted(t.OtherGroups, "group"))

@@ -168,7 +168,9 @@ func showEvents(ctx context.Context, c *console.Console, log *client.Client, o e
 }
 
 // newestEvents yields the newest events that match a query, starting with the oldest of them.
-func newestEvents(ctx context.Context, log *client.Client, q oncelog.Query, consistency oncelog.Consistency, most int) iter.Seq2[oncelog.Record, error] {
+func newestEvents(
+	ctx context.Context, log *client.Client, q oncelog.Query, consistency oncelog.Consistency, most int,
+) iter.Seq2[oncelog.Record, error] {
 	return func(yield func(oncelog.Record, error) bool) {
 		q.Order, q.Limit = oncelog.ByIDDescending, most
 		var newest []oncelog.Record
@@ -189,7 +191,9 @@ func newestEvents(ctx context.Context, log *client.Client, q oncelog.Query, cons
 
 // whileSearching returns the events, and shows on a terminal when a filter takes long to find the next
 // one.
-func (s *selection) whileSearching(c *console.Console, events iter.Seq2[oncelog.Record, error]) iter.Seq2[oncelog.Record, error] {
+func (s *selection) whileSearching(
+	c *console.Console, events iter.Seq2[oncelog.Record, error],
+) iter.Seq2[oncelog.Record, error] {
 	if !s.query.IsFiltered() {
 		return events
 	}

@@ -44,8 +44,10 @@ func missing(topics []oncelog.TopicStats, wanted string) string {
 	}
 	reason := fmt.Sprintf("there is no topic %q", wanted)
 	// A comma separates two topics in --topic.
-	if i := slices.IndexFunc(names, func(name string) bool { return slices.Contains(flagtype.Split(name), wanted) }); i >= 0 {
-		return fmt.Sprintf("%s; for the topic %q, write --topic %s", reason, names[i], shellwords.Quote(flagtype.Join(names[i])))
+	hasWanted := func(name string) bool { return slices.Contains(flagtype.Split(name), wanted) }
+	if i := slices.IndexFunc(names, hasWanted); i >= 0 {
+		return fmt.Sprintf("%s; for the topic %q, write --topic %s",
+			reason, names[i], shellwords.Quote(flagtype.Join(names[i])))
 	}
 	if near := similar(wanted, names); len(near) > 0 {
 		reason += fmt.Sprintf("; did you mean %s?", strings.Join(near[:min(len(near), most)], " or "))

@@ -30,14 +30,19 @@ const (
 // declare declares the flags that all three commands have.
 func (s *selection) declare(flags *pflag.FlagSet) {
 	flagtype.ListVarP(flags, &s.topics, "topic", "t", topicHelp)
-	flagtype.ListVar(flags, (*[]string)(&s.query.Allowed), "topics", "only events of topics that also match one of these")
+	flagtype.ListVar(flags, (*[]string)(&s.query.Allowed), "topics",
+		"only events of topics that also match one of these")
 	// These aren't lists, because their values may contain commas.
 	flags.StringArrayVar(&s.query.Where, "where", nil, "only events that meet a `condition`, such as 'status>=500', "+
 		"user.country=DE, 'tags[]=trial', message~timeout or '!error'; repeat it for more")
-	flags.StringArrayVar(&s.query.Search, "search", nil, "only events whose payload contains this `text` in a value, ignoring case; repeat it for more")
-	flags.Var((*flagtype.Position)(&s.query.After), "after", "start after this position, the id of an event, or last for new events only")
-	flags.Uint64Var(&s.query.Whole, wholeFlag, 0, "continue even if retention removed events before this position, the id of an event")
-	flags.StringVar(&s.query.Log, "log", "", "id of the log that the position is from, to notice if a restore has lost events: the cluster_id in \"oncelog status --output json\"")
+	flags.StringArrayVar(&s.query.Search, "search", nil,
+		"only events whose payload contains this `text` in a value, ignoring case; repeat it for more")
+	flags.Var((*flagtype.Position)(&s.query.After), "after",
+		"start after this position, the id of an event, or last for new events only")
+	flags.Uint64Var(&s.query.Whole, wholeFlag, 0,
+		"continue even if retention removed events before this position, the id of an event")
+	flags.StringVar(&s.query.Log, "log", "", "id of the log that the position is from, "+
+		"to notice if a restore has lost events: the cluster_id in \"oncelog status --output json\"")
 }
 
 // declareStored declares the flags that tail lacks, because they are for events already stored.
@@ -45,7 +50,8 @@ func (s *selection) declareStored(flags *pflag.FlagSet) {
 	flags.StringVar(&s.query.EventID, "event-id", "", "only events with this event_id")
 	flags.StringVar(&s.query.Source, "source", "", "only events from this source")
 	flags.Uint64Var(&s.query.Before, "before", 0, "only events before this position, the id of an event")
-	flags.StringVar(&s.since, "since", "", "only events with this timestamp or a later one, such as 2026-01-01, or 1h for the last hour")
+	flags.StringVar(&s.since, "since", "",
+		"only events with this timestamp or a later one, such as 2026-01-01, or 1h for the last hour")
 	flags.StringVar(&s.until, "until", "", "only events with an earlier timestamp, in the same format as --since")
 	flags.StringVar(&s.zone, "zone", "", "time zone for times without an offset, such as Europe/Berlin (default UTC)")
 }

@@ -26,12 +26,15 @@ import (
 // A query with Where or Search may take any time to find its next event, as long as the node stays
 // responsive: use the deadline of ctx to limit that. To learn about likely mistakes in a query, use
 // [OnWarning].
-func (c *Client) Events(ctx context.Context, q oncelog.Query, consistency oncelog.Consistency) iter.Seq2[oncelog.Record, error] {
+func (c *Client) Events(
+	ctx context.Context, q oncelog.Query, consistency oncelog.Consistency,
+) iter.Seq2[oncelog.Record, error] {
 	return func(yield func(oncelog.Record, error) bool) {
 		r := &eventReader{client: c, query: q, consistency: consistency, yield: yield}
 		for more := true; more; more = r.continues {
 			r.continues = false
-			if err := r.read(ctx, request{accept: wire.SpacedLines, searches: q.IsFiltered()}, r.takeLines); err != nil {
+			get := request{accept: wire.SpacedLines, searches: q.IsFiltered()}
+			if err := r.read(ctx, get, r.takeLines); err != nil {
 				yield(oncelog.Record{}, err)
 				return
 			}
@@ -109,7 +112,9 @@ type eventReader struct {
 
 // read requests the remaining events from one node after the other. It ends when take returns nil:
 // the query is complete, or yield has stopped the iteration.
-func (r *eventReader) read(ctx context.Context, call request, take func(context.Context, *http.Response, *lines) error) error {
+func (r *eventReader) read(
+	ctx context.Context, call request, take func(context.Context, *http.Response, *lines) error,
+) error {
 	c := r.client
 	ctx, cancel := r.limitSearch(ctx, call)
 	defer cancel()
@@ -157,7 +162,9 @@ func (r *eventReader) limitSearch(ctx context.Context, call request) (context.Co
 		return ctx, func() {}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(r.client.timeout, func() { cancel(&endedError{context.DeadlineExceeded, r.client.expired}) })
+	timer := time.AfterFunc(r.client.timeout, func() {
+		cancel(&endedError{context.DeadlineExceeded, r.client.expired})
+	})
 	yield := r.yield
 	r.yield = func(record oncelog.Record, err error) bool {
 		timer.Stop() // the caller can take its time

@@ -166,7 +166,8 @@ func ReadMeterTotals(r io.Reader) (oncelog.Totals, error) {
 func (d *rowDecoder) readTotals(r io.Reader) (oncelog.Totals, error) {
 	var doc totalsDocument
 	others, _ := json.GetOption(forms, json.WithUnmarshalers)
-	err := json.UnmarshalRead(r, &doc, json.WithUnmarshalers(json.JoinUnmarshalers(json.UnmarshalFromFunc(d.decode), others)))
+	all := json.JoinUnmarshalers(json.UnmarshalFromFunc(d.decode), others)
+	err := json.UnmarshalRead(r, &doc, json.WithUnmarshalers(all))
 	if len(doc.Skipped) == 0 {
 		doc.Skipped = nil
 	}

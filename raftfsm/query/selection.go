@@ -43,7 +43,9 @@ func (m *MeterPlan) Select(q *oncelog.MeterQuery) (s Selection, err error) {
 		}
 		i := slices.IndexFunc(m.plan.by, func(slot int) bool { return m.plan.fields.list[slot] == c.field })
 		if i < 0 || c.operator != equal {
-			return s, &Error{"where", text, m.selectable() + "; for other conditions, use /aggregate or oncelog aggregate"}
+			return s, &Error{
+				"where", text, m.selectable() + "; for other conditions, use /aggregate or oncelog aggregate",
+			}
 		}
 		s.Texts[i] = append(s.Texts[i], c.operand)
 	}
@@ -91,7 +93,9 @@ func (m *MeterPlan) windows(q *oncelog.MeterQuery) (first, last int64, err error
 // windowAt returns the window that contains a time.
 func (m *MeterPlan) windowAt(parameter string, t time.Time) (int64, error) {
 	if m.plan.window.period == noWindow {
-		return 0, &Error{parameter, "", "the meter has no window, so it has one total for all time; use /aggregate for a range"}
+		return 0, &Error{
+			parameter, "", "the meter has no window, so it has one total for all time; use /aggregate for a range",
+		}
 	}
 	if year := t.UTC().Year(); year < oncelog.MinYear || year > oncelog.MaxYear {
 		return 0, &Error{parameter, "", fmt.Sprintf("the year must be from %d to %d", oncelog.MinYear, oncelog.MaxYear)}
@@ -112,7 +116,8 @@ func (m *MeterPlan) windowFrom(parameter string, t time.Time) (int64, error) {
 	for later := t; next == key; later = later.Add(10 * time.Minute) {
 		next = c.key(later.UnixNano())
 	}
-	detail := fmt.Sprintf("it's inside a window, and a meter only has whole ones; use %s or %s, or select the window with at",
+	detail := fmt.Sprintf("it's inside a window, and a meter only has whole ones; "+
+		"use %s or %s, or select the window with at",
 		c.start(key).Format(time.RFC3339), c.start(next).Format(time.RFC3339))
 	return 0, &Error{parameter, t.In(c.zone).Format(time.RFC3339Nano), detail}
 }

@@ -21,14 +21,14 @@ import (
 // the other. Both processes would vote, and Raft would count two votes.
 var ErrCloned = errors.New("the data directory is a copy of another node's")
 
-// yieldTimeout is how long a twin can take to stop.
+// yieldTimeout is how long a clone can take to stop.
 const yieldTimeout = 10 * time.Second
 
 // Twin makes sure that if two processes have this node's id, one of them stops. This can happen
 // when someone copies a data directory, moves it without removing the old one, or starts it
 // elsewhere as a test.
 //
-// A node searches for its twin at its own address in Raft's configuration, and at the address where
+// A node searches for its clone at its own address in Raft's configuration, and at the address where
 // gossip has seen its id. The two processes then compare their logs, and the one that is behind
 // stops.
 type Twin struct {
@@ -106,8 +106,8 @@ func (t *Twin) errYields(own, other Claim) error {
 // it runs an earlier version.
 var errNoClaim = errors.New("it makes no claim")
 
-// Check searches for a twin before this node takes part in the cluster. If this process must stop,
-// it returns an ErrCloned. If the twin must stop, Check waits until it has.
+// Check searches for a clone before this node takes part in the cluster. If this process must stop,
+// it returns an ErrCloned. If the clone must stop, Check waits until it has.
 func (t *Twin) Check(ctx context.Context) error {
 	for _, addr := range t.addrs() {
 		yields, err := t.arbitrate(ctx, addr)
@@ -129,7 +129,7 @@ func (t *Twin) Check(ctx context.Context) error {
 	return nil
 }
 
-// look searches for a twin. If this process must stop, it returns an ErrCloned.
+// look searches for a clone. If this process must stop, it returns an ErrCloned.
 func (t *Twin) look(ctx context.Context) error {
 	for _, addr := range t.addrs() {
 		if _, err := t.arbitrate(ctx, addr); err != nil && !errors.Is(err, errNoClaim) {
@@ -139,13 +139,13 @@ func (t *Twin) look(ctx context.Context) error {
 	return nil
 }
 
-// addrs returns the addresses where a twin could be running.
+// addrs returns the addresses where a clone could be running.
 func (t *Twin) addrs() (addrs []string) {
 	if home, ok := t.home(); ok && home != t.Addr {
 		addrs = append(addrs, home)
 	}
-	if twin, ok := t.Gossip.Twin(); ok && twin.RaftAddr != t.Addr && (len(addrs) == 0 || addrs[0] != twin.RaftAddr) {
-		addrs = append(addrs, twin.RaftAddr)
+	if clone, ok := t.Gossip.Twin(); ok && clone.RaftAddr != t.Addr && (len(addrs) == 0 || addrs[0] != clone.RaftAddr) {
+		addrs = append(addrs, clone.RaftAddr)
 	}
 	return addrs
 }

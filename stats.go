@@ -123,7 +123,16 @@ type Member struct {
 	// Problem explains why the node rejects events, can't vote or has stopped. It's "" if there's
 	// no problem.
 	Problem string
+	Vitals
 }
+
+// Vitals is what a node reports about itself, and what the cluster's status passes on unchanged. The
+// status that nodes exchange, [Member] and the API's document all embed it, so a new field is only
+// declared here, with its name in JSON. Nodes of earlier versions leave a new field out, so its zero
+// value must mean "unknown".
+//
+// Older fields, such as [Member.DiskFree], can't move here: programs name them in struct literals.
+type Vitals struct{}
 
 // Unfenced describes a log after the request to let it continue instead of a related log.
 type Unfenced struct {

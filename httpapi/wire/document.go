@@ -83,6 +83,7 @@ type memberDocument struct {
 	CertificateExpires time.Time        `json:"certificate_expires_at,omitzero"`
 	Secrets            []string         `json:"secrets,omitempty"`
 	Problem            string           `json:"problem,omitempty"`
+	oncelog.Vitals
 }
 
 // AppendStats appends the log's statistics.

@@ -202,6 +202,7 @@ func (c *Cluster) addProgress(members []oncelog.Member, asked time.Time, answers
 		m := &members[i]
 		id, _ := uuid.Parse(m.ID)
 		a, f := answers[id], c.farewells[id]
+		m.Vitals = a.Vitals
 		m.SeenAt, m.AppliedIndex, m.DiskFree, m.DiskLow = a.At, a.Applied, a.DiskFree, a.DiskLow
 		m.Clock, m.CertificateExpires, m.Secrets = a.Clock, a.CertificateExpires, a.Secrets
 		m.Lag = commit - min(commit, a.Applied)

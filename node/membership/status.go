@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/internal/lineage"
@@ -102,6 +103,9 @@ type Status struct {
 	Purged uint64 `json:"purged,omitempty"`
 	// Lineage means that the node's API accepts a log's id in addition to a position.
 	Lineage bool `json:"lineage"`
+
+	// Vitals has the fields that GET /cluster shows, too.
+	oncelog.Vitals
 }
 
 // Publishing describes how long a node's clients wait for their receipts.

@@ -46,7 +46,8 @@
 //	mc meter u32                                a meter's counts
 //	md meter u32                                a meter's definition
 //	me                                          the last log entry that repeated an erased event: index u64
-//	mh name                                     metadata that earlier versions skip, see [Hidden]
+//	mh name                                     metadata that version 0.1.0 skips, see [Hidden]
+//	mk name                                     metadata that version 0.2.0 skips, too, see [Skipped]
 //	mr                                          the range in which blocks were rewritten, until the old ones
 //	                                            are freed: first id u64, end u64
 //	ms                                          applied state: position, counters, digest chain

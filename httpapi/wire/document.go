@@ -44,12 +44,16 @@ type clusterDocument struct {
 	Health           oncelog.Health       `json:"health,omitzero"`
 }
 
+func (*clusterDocument) inMilliseconds() {}
+
 type lostChangeDocument struct {
 	ID   string    `json:"id"`
 	Log  string    `json:"cluster_id"`
 	At   time.Time `json:"at"`
 	Text string    `json:"text"`
 }
+
+func (*lostChangeDocument) inMilliseconds() {}
 
 type healthDocument struct {
 	Tone   oncelog.Tone `json:"tone"`
@@ -85,6 +89,8 @@ type memberDocument struct {
 	Problem            string           `json:"problem,omitempty"`
 	oncelog.Vitals
 }
+
+func (*memberDocument) inMilliseconds() {}
 
 // AppendStats appends the log's statistics.
 func AppendStats(dst []byte, s *oncelog.Stats) ([]byte, error) { return appendDocument(dst, s) }

@@ -28,21 +28,18 @@ type erasuresDocument struct {
 }
 
 type erasureRecordDocument struct {
-	At     textTime `json:"at"`
-	By     string   `json:"by"`
-	Reason string   `json:"reason"`
-	Count  uint64   `json:"count"`
+	At     time.Time `json:"at"`
+	By     string    `json:"by"`
+	Reason string    `json:"reason"`
+	Count  uint64    `json:"count"`
 }
 
-// textTime is a time in RFC 3339, even in a field for which [unitOf] chooses milliseconds.
-type textTime struct{ time.Time }
-
 func newErasureRecordDocument(r *oncelog.ErasureRecord) erasureRecordDocument {
-	return erasureRecordDocument{textTime{r.At.UTC()}, r.By, r.Reason, r.Count}
+	return erasureRecordDocument{r.At.UTC(), r.By, r.Reason, r.Count}
 }
 
 func (d *erasureRecordDocument) record() oncelog.ErasureRecord {
-	return oncelog.ErasureRecord{At: d.At.Time, By: d.By, Reason: d.Reason, Count: d.Count}
+	return oncelog.ErasureRecord{At: d.At, By: d.By, Reason: d.Reason, Count: d.Count}
 }
 
 // AppendErasure appends the body of the request to erase events.

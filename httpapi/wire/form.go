@@ -1,8 +1,7 @@
 package wire
 
 import (
-	"errors"
-	"math"
+	"slices"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -19,11 +18,9 @@ type form struct {
 	unmarshal *json.Unmarshalers
 }
 
-// forms has the forms of the types of package oncelog. Most of them are structs with the same
+// typeForms has the forms of the types of package oncelog. Most of them are structs with the same
 // fields and the names of the API, so Go can convert one to the other.
-var forms = newForms(
-	form{json.MarshalToFunc(marshalTime), json.UnmarshalFromFunc(unmarshalTime)},
-	form{json.MarshalToFunc(marshalDuration), json.UnmarshalFromFunc(unmarshalDuration)},
+var typeForms = []form{
 	like(func(s *oncelog.Stats) any { return (*statsDocument)(s) }),
 	like(func(t *oncelog.TopicStats) any { return (*topicDocument)(t) }),
 	like(func(c *oncelog.Cluster) any { return (*clusterDocument)(c) }),
@@ -47,23 +44,47 @@ var forms = newForms(
 	copied(newErasureRecordDocument, (*erasureRecordDocument).record),
 	copied(newChangeDocument, (*changeDocument).change),
 	copied(newConsumerDocument, (*consumerDocument).consumer),
-)
+}
+
+// forms are the options for most documents, and formsInMilliseconds those for an [inMilliseconds].
+var forms, formsInMilliseconds json.Options
+
+// The forms use these options for the documents that they write, so a variable's initializer would
+// refer to itself.
+func init() {
+	forms = newForms(slices.Concat(typeForms, timeForms(time.Second))...)
+	formsInMilliseconds = newForms(slices.Concat(typeForms, timeForms(time.Millisecond))...)
+}
+
+// formsOf returns the options for a pointer to a document.
+func formsOf(doc any) json.Options {
+	if _, ok := doc.(inMilliseconds); ok {
+		return formsInMilliseconds
+	}
+	return forms
+}
+
+func encodePart(e *jsontext.Encoder, doc any) error { return json.MarshalEncode(e, doc, formsOf(doc)) }
+
+func decodePart(d *jsontext.Decoder, doc any) error {
+	return json.UnmarshalDecode(d, doc, formsOf(doc))
+}
 
 // like returns the form of a type that looks like the struct that as returns for it.
 func like[T any](as func(*T) any) form {
 	return form{
-		json.MarshalToFunc(func(e *jsontext.Encoder, v *T) error { return json.MarshalEncode(e, as(v)) }),
-		json.UnmarshalFromFunc(func(d *jsontext.Decoder, v *T) error { return json.UnmarshalDecode(d, as(v)) }),
+		json.MarshalToFunc(func(e *jsontext.Encoder, v *T) error { return encodePart(e, as(v)) }),
+		json.UnmarshalFromFunc(func(d *jsontext.Decoder, v *T) error { return decodePart(d, as(v)) }),
 	}
 }
 
 // copied returns the form of a type whose document has other fields.
 func copied[T, D any](document func(*T) D, value func(*D) T) form {
 	return form{
-		json.MarshalToFunc(func(e *jsontext.Encoder, v *T) error { return json.MarshalEncode(e, document(v)) }),
+		json.MarshalToFunc(func(e *jsontext.Encoder, v *T) error { return encodePart(e, new(document(v))) }),
 		json.UnmarshalFromFunc(func(d *jsontext.Decoder, v *T) error {
 			var doc D
-			err := json.UnmarshalDecode(d, &doc)
+			err := decodePart(d, &doc)
 			*v = value(&doc)
 			return err
 		}),
@@ -76,53 +97,10 @@ func newForms(all ...form) json.Options {
 	for _, f := range all {
 		marshal, unmarshal = append(marshal, f.marshal), append(unmarshal, f.unmarshal)
 	}
-	return json.JoinOptions(json.WithMarshalers(json.JoinMarshalers(marshal...)), json.WithUnmarshalers(json.JoinUnmarshalers(unmarshal...)))
-}
-
-// unitOf returns the unit of a time or a duration in the API. Times are text if their unit is a
-// second.
-func unitOf(field jsontext.Pointer) time.Duration {
-	switch field.LastToken() {
-	case "at", "seen_at", "clock", "token_expires_at", "certificate_expires_at", "p50", "p99":
-		return time.Millisecond
-	}
-	return time.Second
-}
-
-// marshalTime writes the milliseconds since 1970, and 0 for the zero time.
-func marshalTime(e *jsontext.Encoder, t *time.Time) error {
-	switch {
-	case unitOf(e.StackPointer()) == time.Second:
-		return errors.ErrUnsupported
-	case t.IsZero():
-		return e.WriteToken(jsontext.Int(0))
-	}
-	return e.WriteToken(jsontext.Int(t.UnixMilli()))
-}
-
-func unmarshalTime(d *jsontext.Decoder, t *time.Time) error {
-	if d.PeekKind() != jsontext.KindNumber {
-		return errors.ErrUnsupported
-	}
-	var ms int64
-	err := json.UnmarshalDecode(d, &ms)
-	if *t = time.UnixMilli(ms).UTC(); ms == 0 {
-		*t = time.Time{}
-	}
-	return err
-}
-
-// marshalDuration writes two decimals.
-func marshalDuration(e *jsontext.Encoder, d *time.Duration) error {
-	n := float64(*d) / float64(unitOf(e.StackPointer()))
-	return e.WriteToken(jsontext.Float(math.Round(n*100) / 100))
-}
-
-func unmarshalDuration(d *jsontext.Decoder, v *time.Duration) error {
-	var n float64
-	err := json.UnmarshalDecode(d, &n)
-	*v = time.Duration(math.Round(n*100)) * (unitOf(d.StackPointer()) / 100)
-	return err
+	return json.JoinOptions(
+		json.WithMarshalers(json.JoinMarshalers(marshal...)),
+		json.WithUnmarshalers(json.JoinUnmarshalers(unmarshal...)),
+	)
 }
 
 func appendDocument(dst []byte, doc any) ([]byte, error) {

@@ -16,6 +16,8 @@ type sampleDocument struct {
 	Leader     string        `json:"leader"`
 }
 
+func (*sampleDocument) inMilliseconds() {}
+
 // changeDocument has only the fields that apply to What.
 type changeDocument struct {
 	At     time.Time            `json:"at"`
@@ -28,6 +30,8 @@ type changeDocument struct {
 	Name   string               `json:"name,omitzero"`
 	Behind *uint64              `json:"behind,omitzero"`
 }
+
+func (*changeDocument) inMilliseconds() {}
 
 type historyDocument struct {
 	Samples []oncelog.Sample `json:"samples"`
@@ -50,6 +54,8 @@ type frameDocument struct {
 	Differences   uint64             `json:"differences"`
 	Differ        bool               `json:"differ"`
 }
+
+func (*frameDocument) inMilliseconds() {}
 
 func newChangeDocument(c *oncelog.Change) changeDocument {
 	doc := changeDocument{At: c.At, What: c.What, From: c.From, To: c.To, Why: c.Why, Term: c.Term, Name: c.Name}

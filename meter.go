@@ -178,17 +178,16 @@ type OverLimitError struct {
 	Totals MeterTotals
 }
 
-// Error names the event, the meter and its total.
+// Error names the meter and its total.
 func (e *OverLimitError) Error() string {
-	const final = "; a refusal is final, so use a new event_id to try again"
-	event := fmt.Sprintf("the event_id %q of the topic %q", e.EventID, e.Topic)
+	const final = "to try again, use a new event_id"
 	switch total := e.Totals.Of(e.Meter); {
 	case e.Meter == "":
-		return fmt.Sprintf("%v: %s was refused earlier%s", ErrOverLimit, event, final)
+		return fmt.Sprintf("%v: this event was refused earlier; %s", ErrOverLimit, final)
 	case total == "":
-		return fmt.Sprintf("%v: the meter %s refused %s%s", ErrOverLimit, e.Meter, event, final)
+		return fmt.Sprintf("%v of the meter %s; %s", ErrOverLimit, e.Meter, final)
 	default:
-		return fmt.Sprintf("%v: the meter %s, whose total is %s, refused %s%s", ErrOverLimit, e.Meter, total, event, final)
+		return fmt.Sprintf("%v: %s is at %s; %s", ErrOverLimit, e.Meter, total, final)
 	}
 }
 

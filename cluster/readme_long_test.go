@@ -30,7 +30,11 @@ func TestReadmeWorksWhenPasted(t *testing.T) {
 			require.Len(t, examples, len(commands)-1, "each output stands below its commands")
 			r.start(t, s, commands[0])("press Ctrl-C")
 			for _, e := range examples {
-				require.Equal(t, strings.Fields(e[2]), strings.Fields(r.run(t, s, e[1])), e[1])
+				script := e[1]
+				if strings.Contains(e[2], "\noncelog: ") { // the last command is meant to fail
+					script = strings.TrimSpace(script) + " || test $? = 1\n"
+				}
+				require.Equal(t, strings.Fields(e[2]), strings.Fields(r.run(t, s, script)), e[1])
 			}
 			if i == 0 {
 				r.requireDemo(t, s, tryIt)

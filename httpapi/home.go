@@ -26,6 +26,11 @@ Events
   GET /aggregate                        count and sum them, by field and by time
   GET /topics, /stats                   count the events of each topic
 
+Meters, which keep totals ready and enforce an event's "limits"
+  GET /meters                           list them
+  GET, PUT, DELETE /meters/{name}       show, create and remove one
+  GET, DELETE /meters/{name}/totals     read its rows, or forget some
+
 Logs from shippers
   POST /v1/logs                         OpenTelemetry's protocol
   POST /elasticsearch/_bulk, /_bulk     Elasticsearch's bulk API

@@ -3,10 +3,10 @@ package httpapi
 import (
 	"context"
 	"errors"
+	"iter"
 	"net/http"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/pin"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -24,7 +24,7 @@ type Scanner interface {
 	//
 	// The server has validated a, and has set a.Before to at most the position after the newest
 	// event. It also checks a.Log and a.Expect, and sets the totals' Log, Through and Permalink.
-	Scan(ctx context.Context, a oncelog.Aggregation, use pin.UseTotals) error
+	Scan(ctx context.Context, a oncelog.Aggregation, use func(oncelog.Totals, iter.Seq[oncelog.Row]) error) error
 }
 
 // checkFilters returns an error unless the request may have the conditions and searches of q, and

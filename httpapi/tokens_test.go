@@ -154,7 +154,7 @@ func TestPathsNeedARight(t *testing.T) {
 		"/elasticsearch/_bulk": "publish", "/elasticsearch/{index}/_bulk": "publish",
 		"/stats": readAll, "/cluster": readAll, "/metrics": readAll,
 		"/cluster/transfer-leadership": "admin", "/cluster/leave": "admin", "/cluster/unfence": "admin", "/retention": "admin", "/tokens": "admin", "/tokens/{id}": "admin",
-		"/schemas": "admin", "/erasures": "admin",
+		"/meters": "read", "/meters/{name}": "read", "/meters/{name}/totals": "read", "/schemas": "admin", "/erasures": "admin",
 		"/consumers": "consume", "/consumers/{name}": "consume", "/consumers/{name}/claim": "consume", "/consumers/{name}/ack": "consume",
 		"/consumers/{name}/seek": "consume", "/consumers/{name}/dead": "consume", "/consumers/{name}/dead/{id}": "consume",
 	}
@@ -163,13 +163,17 @@ func TestPathsNeedARight(t *testing.T) {
 	for _, right := range access.Rights {
 		_, tokens[string(right)] = s.create(fmt.Sprintf(`{"name":"t","can":[%q]}`, right))
 	}
-	_, some := s.create(`{"name":"some","can":["read"],"topics":["o*"]}`)
+	_, some := s.create(`{"name":"some","can":["read"],"topics":["o*","usage"]}`)
 	server, _ := listen(t, new(fakeLog))
 	for path, allow := range server.Routes() {
 		needed, known := needs[path]
 		require.True(t, known, "%s is not in the table of this test", path)
 		target := strings.NewReplacer("{file}", "1", "{name}", "1", "{id}", "1").Replace(path)
 		for method := range strings.SplitSeq(allow, ", ") {
+			needed := needed
+			if strings.HasPrefix(path, "/meters") && (method == "PUT" || method == "DELETE") {
+				needed = "admin"
+			}
 			for right, token := range tokens {
 				may := needed == open || right == "admin" || strings.HasPrefix(needed, right)
 				res, text := request(t, s.trusted, method, s.url+target, token, "")

@@ -180,17 +180,7 @@ func (o *aggregateOptions) show(ctx context.Context, c *console.Console, log *cl
 	if err != nil {
 		return err
 	}
-	out := bufio.NewWriter(c.Out)
-	switch o.output {
-	case outputJSON:
-		err = wire.WriteTotals(out, a, &totals, slices.Values(totals.Rows))
-		_ = out.WriteByte('\n') // Flush returns the error.
-	case outputCSV:
-		err = query.WriteCSV(out, a, slices.Values(totals.Rows))
-	default:
-		newTotalsTable(a, totals.Rows).write(out, c.Width)
-	}
-	if err := cmp.Or(err, out.Flush()); err != nil {
+	if err := printTotals(c, o.output, a, &totals); err != nil {
 		return err
 	}
 	// The warnings come last, because a long table would push them off the screen.
@@ -203,6 +193,21 @@ func (o *aggregateOptions) show(ctx context.Context, c *console.Console, log *cl
 		c.Say("%s", note)
 	}
 	return nil
+}
+
+// printTotals prints totals in a format of --output.
+func printTotals(c *console.Console, output string, a *oncelog.Aggregation, totals *oncelog.Totals) (err error) {
+	out := bufio.NewWriter(c.Out)
+	switch output {
+	case outputJSON:
+		err = wire.WriteTotals(out, a, totals, slices.Values(totals.Rows))
+		_ = out.WriteByte('\n') // Flush returns the error.
+	case outputCSV:
+		err = query.WriteCSV(out, a, slices.Values(totals.Rows))
+	default:
+		newTotalsTable(a, totals.Rows).write(out, c.Width)
+	}
+	return cmp.Or(err, out.Flush())
 }
 
 // notesOn returns a sentence for everything that totals leave out, and that no warning mentions.

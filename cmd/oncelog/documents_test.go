@@ -34,15 +34,22 @@ import (
 // example is a block of commands, followed by the block of their output.
 var example = regexp.MustCompile("(?s)```sh\n([^`]*)```\n```text\n([^`]*)```")
 
-// On a new cluster, the commands in docs/theory.md print the output below them, in this order.
+// On a new cluster, the commands in a document print the output below them, in this order.
 func TestCommandsOfTheDocuments(t *testing.T) {
 	testenv.Slow(t)
+	t.Parallel()
+	for _, name := range []string{"theory.md", "meters.md"} {
+		t.Run(name, func(t *testing.T) { requireCommandsWork(t, name) })
+	}
+}
+
+func requireCommandsWork(t *testing.T, document string) {
 	t.Parallel()
 	skipShort(t)
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("no curl here, which the document uses")
 	}
-	text, err := os.ReadFile("../../docs/theory.md")
+	text, err := os.ReadFile("../../docs/" + document)
 	require.NoError(t, err)
 	examples := example.FindAllStringSubmatch(string(text), -1)
 	require.NotEmpty(t, examples)

@@ -209,11 +209,13 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 	if o.dryRun && o.output != outputJSON {
 		shown = oncelog.MaxErased
 	}
+	topics := make(map[string]bool)
 	if o.selects {
 		err = each(o.whileSearching(c, log.Events(ctx, o.query, oncelog.Linearizable)), func(r *oncelog.Record) error {
 			if err := o.checkWarnings(); err != nil {
 				return err
 			}
+			topics[r.Topic] = true
 			if o.erasure.IDs = append(o.erasure.IDs, r.ID); len(o.erasure.IDs) > shown {
 				return nil
 			}
@@ -221,7 +223,7 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 		})
 		err = cmp.Or(err, o.checkWarnings())
 	} else {
-		err = previewPositions(ctx, log, out, o.erasure.IDs, shown)
+		err = previewPositions(ctx, log, out, o.erasure.IDs, shown, topics)
 	}
 	out.flush()
 	switch found := len(o.erasure.IDs); {
@@ -231,11 +233,16 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 	case found == 0 && o.selects:
 		c.Say("no event matches; to purge the remains of events that retention has removed, use --expired")
 	}
+	if err == nil {
+		sayWhichMetersCount(ctx, c, log, topics)
+	}
 	return err
 }
 
-// previewPositions shows the first events at sorted positions.
-func previewPositions(ctx context.Context, log *client.Client, out *rows, ids []uint64, shown int) error {
+// previewPositions shows the first events at sorted positions, and adds their topics to a set.
+func previewPositions(
+	ctx context.Context, log *client.Client, out *rows, ids []uint64, shown int, topics map[string]bool,
+) error {
 	if len(ids) == 0 {
 		return nil
 	}
@@ -256,6 +263,7 @@ func previewPositions(ctx context.Context, log *client.Client, out *rows, ids []
 		case err != nil:
 			return err
 		default:
+			topics[r.Topic] = true
 			_ = out.record(&r) // only JSON can fail
 		}
 	}

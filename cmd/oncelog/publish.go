@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -20,6 +21,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/textfile"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // publishOptions are the flags of publish.
@@ -28,6 +30,8 @@ type publishOptions struct {
 	// event has the fields of a single event, whose payload is an argument.
 	event     oncelog.Event
 	timestamp string
+	// limits has the values of --limit, each METER=NUMBER.
+	limits []string
 	// eventIDFrom and timestampFrom name fields of the payloads in an input.
 	eventIDFrom   []string
 	timestampFrom string
@@ -57,9 +61,9 @@ The command stops at the first invalid line. With --keep-going, it reports such
 lines, publishes all valid events, even those of the same array, and exits with
 status 1.
 
-The exit status is 1 if an event was not stored because of a conflict: the log
-has another payload with the same event_id. While the command publishes a file
-or standard input, it waits for nodes that don't respond, unless you set
+The exit status is 1 if a limit refused an event, or if there is a conflict: the
+log has another payload with the same event_id. While the command publishes a
+file or standard input, it waits for nodes that don't respond, unless you set
 --timeout. After Ctrl-C, it publishes what it has read.
 
 With --topic, the argument is the payload, or - to read it from standard input.
@@ -83,6 +87,9 @@ and any other line becomes {"message": "..."}. A second run with the same
 		PreRunE: refuseEmpty,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.hasTimeout = cmd.Flags().Changed("timeout")
+			if err := o.parseLimits(); err != nil {
+				return err
+			}
 			switch {
 			case o.decimal != "" && len(o.numbers) == 0:
 				return usage("--decimal needs --numbers, which names the columns that it applies to")
@@ -119,6 +126,8 @@ func (o *publishOptions) checkArgs(cmd *cobra.Command, args []string) error {
 		switch f.Name {
 		case targetsFlag:
 			words = append(words, "--"+f.Name, flagtype.Join(o.targets.shown()...))
+		case "limit":
+			words = append(words, "--limit", flagtype.Join(o.limits...))
 		case "event-id-from", "timestamp-from", "keep-going", "lines", "numbers", "booleans", "decimal":
 			// A single event has no use for them.
 		default:
@@ -136,6 +145,8 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 	flags.StringVar(&o.event.EventID, "event-id", "", "event_id of the single event (default a random one)")
 	flags.StringArrayVar(&o.eventIDFrom, "event-id-from", nil, "publish each line or row of a file as a payload, "+
 		"with the event_id in this `field`, such as /order_id; repeat it for an id of several parts")
+	flagtype.ListVar(flags, &o.limits, "limit",
+		"refuse an event that would take its total in a meter above a number; a `list` such as tokens=1000000")
 	flags.BoolVar(&o.lines, "lines", false, "publish each line of a log file as an event")
 	flags.BoolVar(&o.keepGoing, "keep-going", false,
 		"report invalid lines and continue, instead of stopping at the first one")
@@ -148,6 +159,27 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 	flagtype.ChoiceVar(flags, &o.decimal, "decimal", "decimal mark of the --numbers", "point", "comma")
 	// Without the flag, no mark is assumed where that would be a guess.
 	o.decimal, flags.Lookup("decimal").DefValue = "", ""
+}
+
+// parseLimits sets the limits of the events from --limit.
+func (o *publishOptions) parseLimits() error {
+	if len(o.limits) > 0 && o.event.Topic == "" {
+		return usage(`--limit needs --topic; in a file of complete events, give each event its "limits"`)
+	}
+	for _, limit := range o.limits {
+		meter, most, _ := strings.Cut(limit, "=")
+		if !query.IsNumeric(most) {
+			return usage("--limit %q: write the meter's name, = and a number without commas, as in tokens=1000000", limit)
+		}
+		if _, repeated := o.event.Limits[meter]; repeated {
+			return usage("--limit: the meter %s has two limits", meter)
+		}
+		if o.event.Limits == nil {
+			o.event.Limits = make(oncelog.Limits)
+		}
+		o.event.Limits[meter] = json.Number(most)
+	}
+	return nil
 }
 
 // publishOne publishes the event that the flags describe.
@@ -172,7 +204,7 @@ func publishOne(ctx context.Context, c *console.Console, o publishOptions, args 
 		if errors.Is(err, oncelog.ErrOutcomeUnknown) {
 			return fmt.Errorf("%w; to publish this event safely again, run: %s", err, o.again(event, payload))
 		}
-		if err != nil {
+		if err != nil && receipt.Status != oncelog.Refused {
 			return err
 		}
 		out := newReceiptRows(c, o.output)
@@ -182,7 +214,7 @@ func publishOne(ctx context.Context, c *console.Console, o publishOptions, args 
 		out.flush()
 		var outcome tally
 		outcome.add(&receipt, 0)
-		return outcome.conflictError(o.targets)
+		return errors.Join(outcome.conflictError(o.targets), outcome.refusalError())
 	})
 }
 
@@ -222,6 +254,9 @@ func (o *publishOptions) again(event oncelog.Event, payload string) string {
 	}
 	if o.event.Source != "" {
 		words = append(words, "--source", event.Source)
+	}
+	if len(o.limits) > 0 {
+		words = append(words, "--limit", flagtype.Join(o.limits...))
 	}
 	return shellwords.Join(append(append(words, o.targets.arguments()...), payload))
 }

@@ -112,7 +112,7 @@ func (p *publication) run(ctx, reading context.Context, events *eventfile.Batche
 	case err == nil:
 		p.say("the input is empty: nothing was published")
 	}
-	return errors.Join(err, p.skippedError(p.lines), p.conflictError(p.targets))
+	return errors.Join(err, p.skippedError(p.lines), p.conflictError(p.targets), p.refusalError())
 }
 
 func (p *publication) publishAll(ctx, reading context.Context, events *eventfile.Batches) error {

@@ -37,6 +37,7 @@ func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, 
 		return usage("%w", err)
 	}
 	p := &eventfile.Payloads{Topic: event.Topic, Source: event.Source, Timestamp: event.Timestamp, Lines: o.lines}
+	p.Limits = event.Limits
 	if err := o.setFields(p); err != nil {
 		return err
 	}

@@ -15,13 +15,16 @@ import (
 
 // tally counts the results of published events.
 type tally struct {
-	stored, duplicates, conflicts console.Number
+	stored, duplicates, conflicts, refused console.Number
 	// skipped counts the invalid lines with --keep-going.
 	skipped console.Number
 	// conflict is the first conflict. line is where its event starts in the input, or 0 without an
 	// input.
 	conflict oncelog.Receipt
 	line     int
+	// refusal is the first refused event, and refusalLine its line.
+	refusal     oncelog.Receipt
+	refusalLine int
 }
 
 func (t *tally) add(r *oncelog.Receipt, line int) {
@@ -30,6 +33,10 @@ func (t *tally) add(r *oncelog.Receipt, line int) {
 		if t.conflicts++; t.conflicts == 1 {
 			t.conflict, t.line = *r, line
 		}
+	case r.Status == oncelog.Refused:
+		if t.refused++; t.refused == 1 {
+			t.refusal, t.refusalLine = *r, line
+		}
 	case r.Status == oncelog.Duplicate:
 		t.duplicates++
 	default:
@@ -37,10 +44,13 @@ func (t *tally) add(r *oncelog.Receipt, line int) {
 	}
 }
 
-func (t *tally) total() console.Number { return t.stored + t.duplicates + t.conflicts }
+func (t *tally) total() console.Number { return t.stored + t.duplicates + t.conflicts + t.refused }
 
 func (t *tally) String() string {
 	text := fmt.Sprintf("stored %s, duplicates %s, conflicts %s", t.stored, t.duplicates, t.conflicts)
+	if t.refused > 0 {
+		text += fmt.Sprintf(", refused %s", t.refused)
+	}
 	if t.skipped > 0 {
 		text += fmt.Sprintf(", skipped %s", t.skipped)
 	}
@@ -74,6 +84,19 @@ func (t *tally) conflictError(at targets) error {
 	look := slices.Concat([]string{"oncelog", "get"}, at.arguments(), getArguments(&t.conflict))
 	return fmt.Errorf("conflict: %s, because the log has another payload with the same event_id; "+
 		"to see that one, run: %s", events, shellwords.Join(look))
+}
+
+// refusalError returns an error that explains the refusals, or nil if there are none.
+func (t *tally) refusalError() error {
+	switch {
+	case t.refused == 0:
+		return nil
+	case t.refusalLine == 0:
+		return t.refusal.Err()
+	case t.refused == 1:
+		return fmt.Errorf("line %d: %w", t.refusalLine, t.refusal.Err())
+	}
+	return fmt.Errorf("%s events were refused, the first on line %d: %w", t.refused, t.refusalLine, t.refusal.Err())
 }
 
 // getArguments returns the arguments of "oncelog get" that name the event of a receipt.

@@ -61,7 +61,14 @@ func (r *rows) receipt(receipt *oncelog.Receipt) error {
 	if receipt.Conflict {
 		status += ", another payload"
 	}
-	r.addRow(receipt.ID, status, receipt.Topic, receipt.EventID)
+	var id any = receipt.ID
+	if receipt.Status == oncelog.Refused {
+		id = "-"
+	}
+	if !receipt.Totals.IsZero() {
+		status += ", " + receipt.Totals.String()
+	}
+	r.addRow(id, status, receipt.Topic, receipt.EventID)
 	return nil
 }
 

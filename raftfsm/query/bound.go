@@ -15,6 +15,9 @@ import (
 // or a duration such as 1h or 7d, which means that long before now. A timestamp without an offset
 // is a time on the zone's clock, see [InZone]. The result is in UTC.
 func ParseTime(text string, zone *time.Location, now time.Time) (time.Time, error) {
+	if text == "now" {
+		return now.UTC(), nil
+	}
 	at, hasOffset, err := oncelog.ParseWallClock(text)
 	if err == nil {
 		if !hasOffset {

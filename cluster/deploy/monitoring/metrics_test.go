@@ -46,8 +46,10 @@ func TestNodesShowTheListedMetrics(t *testing.T) {
 	want := shapes(parse(t, text))
 	_, err = c.Nodes()[0].Client().Consumer(t.Context(), "mailer", oncelog.ConsumerSettings{})
 	require.NoError(t, err)
+	_, err = c.Nodes()[0].Client().CreateMeter(t.Context(), oncelog.Meter{Name: "tokens", Topics: []string{"usage"}})
+	require.NoError(t, err)
 	for _, n := range c.Nodes() {
-		_, err := n.Client().ConsumerState(t.Context(), "mailer") // this makes the node know the consumer
+		_, err := n.Client().ConsumerState(t.Context(), "mailer") // this makes the node know both
 		require.NoError(t, err)
 		scraped := scrape(t, n)
 		families := parse(t, scraped)

@@ -14,7 +14,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -164,13 +163,13 @@ func (k *Keeper) ForgetRows(ctx context.Context, name string, where []string) (d
 	if err != nil {
 		return done, err
 	}
-	// With a doubtful condition, such as customer='acme', nothing would be forgotten.
-	if doubts := doubtsAbout(where); len(doubts) > 0 {
-		return done, &query.Error{Parameter: doubts[0].Parameter, Value: doubts[0].Value, Detail: doubts[0].Detail}
-	}
-	rows, err := prefixOf(m, &selection)
+	texts, err := m.Plan.FirstTexts(where)
 	if err != nil {
 		return done, err
+	}
+	rows := meter.PrefixOf(m.Number)
+	for _, text := range texts {
+		rows = rows.With(text)
 	}
 	_, _, err = k.Store.ReadRows(ctx, m.Meter, &selection, func(int64, query.Group, meter.Row) error {
 		done.Rows++
@@ -184,22 +183,6 @@ func (k *Keeper) ForgetRows(ctx context.Context, name string, where []string) (d
 	}
 	done.Pending = slices.Sorted(maps.Values(k.Cluster.Members())) // the purges have only just begun
 	return done, nil
-}
-
-// prefixOf returns the prefix of the selected rows, if they are one range of keys but not all rows.
-func prefixOf(m *meter.State, s *query.Selection) (meter.Prefix, error) {
-	prefix, fields := meter.PrefixOf(m.Number), 0
-	for ; fields < len(s.Texts) && len(s.Texts[fields]) == 1; fields++ {
-		prefix = prefix.With(s.Texts[fields][0])
-	}
-	switch {
-	case len(m.By) == 0:
-		return nil, &query.Error{Parameter: "where", Detail: "the meter has no groups to forget; remove the meter instead"}
-	case fields == 0 || len(slices.Concat(s.Texts[fields:]...)) > 0:
-		return nil, &query.Error{Parameter: "where", Detail: fmt.Sprintf(
-			"give exactly one value for each of the meter's first fields (%s), as in %s=VALUE", strings.Join(m.By, ", "), m.By[0])}
-	}
-	return prefix, nil
 }
 
 // propose applies an operation on a meter that someone else may have removed in the meantime.

@@ -32,13 +32,9 @@ func (k *Keeper) ReadMeter(
 		return err
 	}
 	return k.Runner.RunMeter(ctx, m.Meter, &selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
-		t.Warnings = doubtsAbout(q.Where)
+		t.Warnings = query.Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: q.Where}})
 		return use(t, rows)
 	})
-}
-
-func doubtsAbout(where []string) []oncelog.Warning {
-	return query.Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: where}})
 }
 
 // selectRows parses a query for a meter, which must be ready.

@@ -76,7 +76,7 @@ func (r *lineReader) read() (Batch, error) {
 
 // event returns the event for a line without its ending.
 func (r *lineReader) event(line []byte) (e oncelog.Event, err error) {
-	e = oncelog.Event{Topic: r.Topic, Source: r.Source}
+	e = oncelog.Event{Topic: r.Topic, Source: r.Source, Limits: r.Limits}
 	var isJSON bool
 	if e.Payload, isJSON, err = payloadOfLine(line); err != nil {
 		return e, err

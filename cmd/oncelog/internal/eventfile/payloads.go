@@ -13,6 +13,8 @@ import (
 // Payloads creates events from an input that contains only their payloads.
 type Payloads struct {
 	Topic, Source string
+	// Limits are the limits of each event.
+	Limits oncelog.Limits
 	// Lines is set for a log file, in which each line is a payload or a message. IDs and Time then
 	// apply to the lines that have these fields.
 	Lines bool
@@ -33,7 +35,7 @@ func (p *Payloads) hasTypes() bool { return len(p.Numbers)+len(p.Booleans) > 0 }
 
 // event returns the event for a payload.
 func (p *Payloads) event(text []byte) (e oncelog.Event, err error) {
-	e = oncelog.Event{Topic: p.Topic, Source: p.Source}
+	e = oncelog.Event{Topic: p.Topic, Source: p.Source, Limits: p.Limits}
 	if e.Payload, err = wire.CompactPayload(text); err != nil {
 		return e, err
 	}

@@ -1,0 +1,207 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+func newMeter(c *console.Console) *cobra.Command {
+	var q clientOptions
+	cmd := q.command(&cobra.Command{
+		Use:   "meter",
+		Short: "Keep totals that are always ready, and enforce allowances",
+		Long: `Keep totals that are always ready, and enforce allowances.
+
+A meter is an aggregation that the cluster keeps up to date. Reading a
+customer's total takes the same time however many events there are, and neither
+retention nor an erasure lowers it. An event that is published with --limit is
+refused if it would take its total above that limit.
+
+Without a command, it lists the meters.`,
+		Example: `  oncelog meter create tokens --topic usage --sum tokens --by customer
+  oncelog publish -t usage --limit tokens=5000 '{"customer":"acme","tokens":12}'
+  oncelog meter show tokens --where customer=acme`,
+		Args:                       checkCommand,
+		SuggestionsMinimumDistance: 2,
+	}, func(ctx context.Context, log *client.Client, _ []string) error {
+		all, err := log.Meters(ctx, oncelog.Linearizable)
+		if err != nil {
+			return err
+		}
+		return showMeters(c, q.output, all)
+	})
+	cmd.AddCommand(newMeterCreate(c), newMeterShow(c), newMeterForget(c), newMeterRemove(c))
+	return cmd
+}
+
+func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) error {
+	if output == outputJSON {
+		return c.PrintJSON(wire.AppendMeters(nil, all))
+	}
+	if len(all) == 0 {
+		c.Print(`There are no meters. "oncelog meter create" creates one.`)
+		return nil
+	}
+	t := c.NewTable("meter", "state", "refused", "counts")
+	for i := range all {
+		m, state := &all[i], "ready"
+		if !m.Ready {
+			state = fmt.Sprintf("counting, %d%%", percentExamined(m))
+		}
+		t.AppendRow([]any{m.Name, state, console.Number(m.Refused), definitionText(&m.Meter)})
+	}
+	t.Render()
+	return nil
+}
+
+func percentExamined(m *oncelog.MeterStatus) uint64 { return 100 * m.Examined / max(m.Earlier, 1) }
+
+// definitionText describes a meter, as in "tokens in usage by customer per month".
+func definitionText(m *oncelog.Meter) string {
+	text := cmp.Or(m.Sum, "events") + " in " + strings.Join(m.Topics, ", ")
+	if len(m.By) > 0 {
+		text += " by " + strings.Join(m.By, ", ")
+	}
+	if m.Window != "" {
+		text += " per " + m.Window
+	}
+	if m.Window != "" && m.Zone != "UTC" {
+		text += " (" + m.Zone + ")"
+	}
+	if len(m.Where) > 0 {
+		text += " where " + strings.Join(m.Where, ", ")
+	}
+	return text
+}
+
+// meterCommand completes a command whose argument is the name of a meter.
+func meterCommand(
+	q *clientOptions, cmd *cobra.Command, run func(ctx context.Context, log *client.Client, name string) error,
+	moreFormats ...string,
+) *cobra.Command {
+	cmd.Args, cmd.PreRunE = maxArgs(1), refuseEmpty
+	cmd.ValidArgsFunction = onlyFirst(completion(&q.targets, meterNames), cobra.ShellCompDirectiveNoFileComp)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 || args[0] == "" {
+			return usage(`give the name of the meter; "oncelog meter" lists the meters`)
+		}
+		return q.run(cmd.Context(), func(ctx context.Context, log *client.Client) error { return run(ctx, log, args[0]) })
+	}
+	q.declare(cmd.Flags(), moreFormats...)
+	return cmd
+}
+
+func meterNames(ctx context.Context, log *client.Client) ([]string, error) {
+	all, err := log.Meters(ctx, oncelog.Stale)
+	return namesOf(all, func(m oncelog.MeterStatus) string { return m.Name }), err
+}
+
+func newMeterCreate(c *console.Console) *cobra.Command {
+	var q clientOptions
+	var m oncelog.Meter
+	cmd := meterCommand(&q, &cobra.Command{
+		Use:   "create NAME",
+		Short: "Create a meter, and wait until it has counted the stored events",
+		Long: `Create a meter, and wait until it has counted the events that are already stored.
+Publishing continues in the meantime. If you stop waiting, the cluster continues
+to count.
+
+A meter's definition never changes. Creating the same meter again does nothing.
+Try the definition with "oncelog aggregate" first: it takes the same flags.`,
+		Example: `  oncelog meter create tokens -t usage --sum tokens --by customer --window month
+  oncelog meter create errors -t 'http.*' --where 'status>=500' --window hour
+  oncelog meter create credit -t usage,purchase --sum cents --by customer`,
+	}, func(ctx context.Context, log *client.Client, name string) error {
+		m.Name = name
+		if err := checkDefinition(&m); err != nil {
+			return err
+		}
+		return createMeter(ctx, c, log, &m, q.output)
+	})
+	flags := cmd.Flags()
+	flagtype.ListVarP(flags, (*[]string)(&m.Topics), "topic", "t", "count the events of these topics, or of topics with a prefix, such as 'usage.*'")
+	flags.StringArrayVar(&m.Where, "where", nil, "only count events that meet a `condition`, such as 'status<400'; repeat it for more")
+	flags.StringVar(&m.Sum, "sum", "", "the `field` to add up (default: only count)")
+	flagtype.ListVar(flags, &m.By, "by", "one total for each value of these `fields`")
+	flags.StringVar(&m.Window, "window", "", "one total for each hour, day, week, month or year (default: one for all time)")
+	flags.StringVar(&m.Zone, "zone", "", "time zone for --window, such as Europe/Berlin (default UTC)")
+	_ = cmd.RegisterFlagCompletionFunc("topic", completion(&q.targets, topicNames)) // the flag exists
+	return cmd
+}
+
+// checkDefinition returns a usage error, with the name of a flag, for what a node would reject.
+func checkDefinition(m *oncelog.Meter) error {
+	if len(m.Topics) == 0 {
+		return usage("give the topics to count with --topic, or --topic '*' for all")
+	}
+	if err := m.Validate(); err != nil {
+		return usage("%w", err)
+	}
+	zone, err := query.LoadZone(m.Zone)
+	if err == nil {
+		_, err = query.NewMeterPlan(m, zone)
+	}
+	if err != nil {
+		return flagFault(err)
+	}
+	if doubts := query.Doubts(m.Aggregation()); len(doubts) > 0 {
+		return usage("%s", warningText(doubts[0]))
+	}
+	return nil
+}
+
+func createMeter(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.Meter, output string) error {
+	status, err := log.CreateMeter(ctx, *m)
+	if err != nil {
+		return err
+	}
+	if !status.Ready {
+		told := time.Now()
+		status, err = log.AwaitMeter(ctx, m.Name, func(now oncelog.MeterStatus) {
+			if time.Since(told) >= progressInterval {
+				told = time.Now()
+				c.Say("examined %s of %s (%d%%)", console.Number(now.Examined), console.Count(now.Earlier, "event"), percentExamined(&now))
+			}
+		})
+	}
+	if err != nil {
+		return fmt.Errorf(`the meter exists, and "oncelog meter" shows when it's ready: %w`, err)
+	}
+	if output == outputJSON {
+		return c.PrintJSON(wire.AppendMeterStatus(nil, &status))
+	}
+	c.Print("the meter %s is ready", m.Name)
+	sayMeterNotes(c, &status.Meter, &oncelog.Totals{Skipped: status.Skipped, Removed: status.Removed, Erased: status.Erased})
+	warnOfUnknownNames(ctx, c, log, &status)
+	return nil
+}
+
+// warnOfUnknownNames prints the warnings that a query for the meter's events would get, such as for a
+// misspelled field. They don't prevent a meter, because its events may not have arrived yet.
+func warnOfUnknownNames(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.MeterStatus) {
+	const sample = 10_000
+	a := m.Aggregation()
+	a.Allowed, a.After = m.Topics, max(m.Earlier, sample)-sample
+	totals, err := log.Aggregate(ctx, a, oncelog.Stale)
+	if err != nil || totals.Count == 0 {
+		return // without events, every name is unknown
+	}
+	w := warner{console: c}
+	for _, warning := range totals.Warnings {
+		if warning.Code != oncelog.WarnRemoved {
+			w.warn(warning)
+		}
+	}
+}

@@ -1,0 +1,165 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// forgetOptions are the flags of meter forget.
+type forgetOptions struct {
+	clientOptions
+	consent
+	where []string
+	wait  bool
+}
+
+func newMeterForget(c *console.Console) *cobra.Command {
+	var o forgetOptions
+	cmd := meterCommand(&o.clientOptions, &cobra.Command{
+		Use:   "forget NAME",
+		Short: "Permanently remove a customer's rows from a meter",
+		Long: `Permanently remove rows from a meter, and their texts from the files of all
+nodes. That also resets their allowances and credit.
+
+Give one value for each of the meter's first --by fields. The command shows the
+rows, and asks. Without a terminal, it needs --yes. Stored events keep their
+texts until you remove them with "oncelog erase".`,
+		Example: `  oncelog meter forget tokens --where customer=acme --dry-run
+  oncelog meter forget tokens --where customer=acme --wait`,
+	}, func(ctx context.Context, log *client.Client, name string) error { return o.forget(ctx, c, log, name) })
+	flags := cmd.Flags()
+	flags.StringArrayVar(&o.where, "where", nil, "the rows to forget, as a `condition` such as customer=acme; repeat it for the next field")
+	flags.BoolVar(&o.wait, "wait", false, "wait until no node's files contain the rows")
+	o.consent.declare(flags)
+	return cmd
+}
+
+func (o *forgetOptions) forget(ctx context.Context, c *console.Console, log *client.Client, name string) error {
+	rows, err := o.preview(ctx, forPreview(c, o.output), log, name)
+	switch {
+	case err != nil:
+		return err
+	case o.dryRun && o.output == outputJSON:
+		return console.WriteJSON(c.Out, map[string]any{"dry_run": true, "meter": name, "rows": rows})
+	case o.dryRun:
+		c.Print("would forget %s", console.Count(rows, "row"))
+		return nil
+	}
+	// Even without rows, the purge matters: a node's files may have the texts in a refused event.
+	warning := fmt.Sprintf("This permanently removes %s, and resets their allowances and credit.", console.Count(rows, "row"))
+	if err := o.confirm(ctx, c, warning); err != nil {
+		return err
+	}
+	forgotten, err := log.ForgetRows(ctx, name, o.where)
+	if err != nil {
+		return err
+	}
+	if o.wait {
+		if err := awaitPurge(ctx, c, log, forgotten.Pending); err != nil {
+			return fmt.Errorf("forgot %s, but files may still contain them: %w", console.Count(forgotten.Rows, "row"), err)
+		}
+		forgotten.Pending = nil
+	}
+	if o.output == outputJSON {
+		return c.PrintJSON(wire.AppendForgotten(nil, forgotten))
+	}
+	c.Print("forgot %s", console.Count(forgotten.Rows, "row"))
+	sayPending(c, forgotten.Pending, "are still purging their files")
+	return nil
+}
+
+// preview checks the conditions, shows the first rows that they select, and returns the number of all.
+func (o *forgetOptions) preview(ctx context.Context, c *console.Console, log *client.Client, name string) (int, error) {
+	if len(o.where) == 0 {
+		return 0, usage(`select the rows with --where, as in customer=acme; "oncelog meter remove" removes all`)
+	}
+	if i := slices.IndexFunc(o.where, query.HasEmptyValue); i >= 0 { // usually a variable that isn't set
+		return 0, usage("--where %q: the value must not be empty", o.where[i])
+	}
+	m, err := log.Meter(ctx, name, oncelog.Linearizable)
+	if err != nil {
+		return 0, err
+	}
+	plan, err := query.NewMeterPlan(&m.Meter, nil)
+	if err == nil {
+		_, err = plan.FirstTexts(o.where)
+	}
+	if err != nil {
+		return 0, flagFault(err)
+	}
+	if !m.Ready {
+		return 0, stillCounting(&m)
+	}
+	totals, err := log.MeterTotals(ctx, name, oncelog.MeterQuery{Where: o.where}, oncelog.Linearizable)
+	if err != nil {
+		return 0, err
+	}
+	a, all := m.Aggregation(), len(totals.Rows)
+	if all > screenful && !o.dryRun {
+		totals.Rows = totals.Rows[:screenful]
+		defer c.Say("and %s more; --dry-run shows all", console.Number(all-screenful))
+	}
+	return all, printTotals(c, outputTable, &a, &totals)
+}
+
+func stillCounting(m *oncelog.MeterStatus) error {
+	return fmt.Errorf("the meter %s is still counting earlier events (%d%% done); try again later", m.Name, percentExamined(m))
+}
+
+func newMeterRemove(c *console.Console) *cobra.Command {
+	var q clientOptions
+	var asking consent
+	cmd := meterCommand(&q, &cobra.Command{
+		Use:   "remove NAME",
+		Short: "Remove a meter with all its totals",
+		Long: `Remove a meter with all its totals. Events with a limit on this meter are then
+rejected. On a terminal, the command asks first.
+
+A new meter can only count the events that are still stored.`,
+	}, func(ctx context.Context, log *client.Client, name string) error {
+		m, err := log.Meter(ctx, name, oncelog.Linearizable)
+		if _, canAsk := c.Keyboard(ctx); err == nil && canAsk {
+			err = asking.confirm(ctx, c, fmt.Sprintf("This permanently removes the totals of %s.", definitionText(&m.Meter)))
+		}
+		if err == nil {
+			err = log.RemoveMeter(ctx, name)
+		}
+		if err == nil {
+			showRemoved(c, q.output, map[string]any{"name": name}, "the meter %s is removed", name)
+		}
+		return err
+	})
+	cmd.Flags().BoolVar(&asking.yes, "yes", false, "don't ask for confirmation")
+	return cmd
+}
+
+// sayWhichMetersCount names the meters whose rows keep texts of erased events of these topics. An erasure
+// doesn't depend on it, so it says nothing if the meters can't be listed.
+func sayWhichMetersCount(ctx context.Context, c *console.Console, log *client.Client, topics map[string]bool) {
+	if len(topics) == 0 {
+		return
+	}
+	all, _ := log.Meters(ctx, oncelog.Stale)
+	for _, m := range all {
+		switch {
+		case !slices.ContainsFunc(slices.Collect(maps.Keys(topics)), m.Topics.Match):
+		case len(m.By) == 0:
+			c.Say("the meter %s counts these events, and an erasure doesn't lower it", m.Name)
+		default:
+			forget := shellwords.Join([]string{"oncelog", "meter", "forget", m.Name, "--where", m.By[0] + "=VALUE"})
+			c.Say("the meter %s keeps its totals, with the texts of %s; to remove them, run:\n  %s", m.Name, strings.Join(m.By, ", "), forget)
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// meterShowOptions are the flags of meter show.
+type meterShowOptions struct {
+	clientOptions
+	query                         oncelog.MeterQuery
+	since, until, at, consistency string
+}
+
+func newMeterShow(c *console.Console) *cobra.Command {
+	var o meterShowOptions
+	cmd := meterCommand(&o.clientOptions, &cobra.Command{
+		Use:   "show NAME",
+		Short: "Print the totals of a meter",
+		Long: `Print the totals of a meter.
+
+A meter only has whole windows, so --since and --until must each be the start of
+one. Times without an offset are in the meter's zone. For any other question,
+use "oncelog aggregate".`,
+		Example: `  oncelog meter show tokens --where customer=acme --at now
+  oncelog meter show tokens --since 2026-01-01 --until 2026-04-01 --output csv
+  oncelog meter show tokens --at now --top 10`,
+	}, func(ctx context.Context, log *client.Client, name string) error { return o.show(ctx, c, log, name) }, outputCSV)
+	flags := cmd.Flags()
+	flags.StringArrayVar(&o.query.Where, "where", nil, "only the groups that meet a `condition` such as customer=acme; repeat it for more")
+	flags.StringVar(&o.since, "since", "", "only the windows that begin at this time or later, such as 2026-01-01")
+	flags.StringVar(&o.until, "until", "", "only the windows that begin before this time")
+	flags.StringVar(&o.at, "at", "", "only the window that contains this time, which can be now")
+	flags.IntVar(&o.query.Top, "top", 0, "only this many groups, with the greatest totals")
+	consistencyVar(flags, &o.consistency)
+	return cmd
+}
+
+func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *client.Client, name string) error {
+	consistency := consistencyOf(o.consistency)
+	m, err := log.Meter(ctx, name, consistency)
+	if err != nil {
+		return err
+	}
+	if err := o.parseTimes(m.Zone); err != nil {
+		return err
+	}
+	if !m.Ready {
+		return stillCounting(&m)
+	}
+	totals, err := log.MeterTotals(ctx, name, o.query, consistency)
+	if err != nil {
+		return err
+	}
+	a := m.Aggregation()
+	if a.Zone == "UTC" {
+		a.Zone = "" // the table then leaves out the offsets
+	}
+	if err := printTotals(c, o.output, &a, &totals); err != nil {
+		return err
+	}
+	(&warner{console: c}).warn(totals.Warnings...)
+	if len(totals.Rows) == 0 {
+		c.Say("the meter has no such rows")
+	}
+	sayMeterNotes(c, &m.Meter, &totals)
+	return nil
+}
+
+func (o *meterShowOptions) parseTimes(zoneName string) error {
+	zone, err := query.LoadZone(zoneName)
+	for _, flag := range []struct {
+		name, text string
+		time       *time.Time
+	}{{"since", o.since, &o.query.Since}, {"until", o.until, &o.query.Until}, {"at", o.at, &o.query.At}} {
+		if err == nil {
+			*flag.time, err = parseTimeIn(flag.name, flag.text, zone)
+		}
+	}
+	return err
+}
+
+// sayMeterNotes prints a sentence for everything that a meter's totals leave out.
+func sayMeterNotes(c *console.Console, m *oncelog.Meter, t *oncelog.Totals) {
+	for _, s := range t.Skipped {
+		format := `the meter has skipped %s without a number in %q; see "oncelog get %d"`
+		if slices.Contains(m.By, s.Field) {
+			format = `the meter has left out %s with more than 255 bytes in %q; see "oncelog get %d"`
+		}
+		c.Say(format, console.Count(s.Count, "event"), s.Field, s.FirstID)
+	}
+	if t.OtherGroups > 0 {
+		c.Say("--top left out %s", console.Count(t.OtherGroups, "group"))
+	}
+	if t.Removed > 0 {
+		c.Say("retention had removed %s before the meter could count them", console.Count(t.Removed, "event"))
+	}
+	if t.Erased > 0 {
+		c.Say("the meter couldn't count %s", console.Count(t.Erased, "erased event"))
+	}
+}

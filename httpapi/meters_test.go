@@ -1,0 +1,79 @@
+package httpapi_test
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+)
+
+// The fake log has one meter with one row. Package node tests what meters do.
+var fakeMeter = oncelog.MeterStatus{
+	Meter: oncelog.Meter{
+		Name: "tokens", Topics: []string{"usage"}, Where: []string{"status<400"}, Sum: "tokens", By: []string{"customer"},
+		Window: "month", Zone: "UTC",
+	},
+	Ready: true, Skipped: []oncelog.Skipped{{Field: "tokens", Count: 1, FirstID: 2}},
+}
+
+func (l *fakeLog) CreateMeter(_ context.Context, m oncelog.Meter) (oncelog.MeterStatus, bool, error) {
+	return oncelog.MeterStatus{Meter: m}, m.Name != fakeMeter.Name, m.Validate()
+}
+
+func (l *fakeLog) Meters(context.Context, oncelog.Consistency) ([]oncelog.MeterStatus, error) {
+	return []oncelog.MeterStatus{fakeMeter}, nil
+}
+
+func (l *fakeLog) Meter(ctx context.Context, name string, _ oncelog.Consistency) (oncelog.MeterStatus, error) {
+	return fakeMeter, l.RemoveMeter(ctx, name)
+}
+
+func (l *fakeLog) ReadMeter(
+	_ context.Context, _ string, _ oncelog.Consistency,
+	plan func(*oncelog.Meter, *time.Location) (oncelog.MeterQuery, error), use func(oncelog.Totals, iter.Seq[oncelog.Row]) error,
+) error {
+	if _, err := plan(&fakeMeter.Meter, time.UTC); err != nil {
+		return err
+	}
+	row := oncelog.Row{By: []oncelog.Value{{Text: "acme"}}, Count: 1, Values: []oncelog.Value{{Text: "5"}}}
+	return use(oncelog.Totals{Log: "a", Count: 1}, slices.Values([]oncelog.Row{row}))
+}
+
+func (l *fakeLog) ForgetRows(ctx context.Context, name string, _ []string) (oncelog.Forgotten, error) {
+	return oncelog.Forgotten{Rows: 1}, l.RemoveMeter(ctx, name)
+}
+
+func (l *fakeLog) RemoveMeter(_ context.Context, name string) error {
+	if name != fakeMeter.Name {
+		return oncelog.ErrNotFound
+	}
+	return nil
+}
+
+// call compares each response with the OpenAPI document.
+func TestTheResponsesForMetersAreDescribed(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		method, target, body string
+		status               int
+	}{
+		{"GET", "/meters", "", 200},
+		{"GET", "/meters/tokens", "", 200},
+		{"GET", "/meters/other", "", 404},
+		{"PUT", "/meters/tokens", `{"topics":["usage"]}`, 200},
+		{"PUT", "/meters/other", `{"topics":["usage"]}`, 201},
+		{"PUT", "/meters/other", `{"topics":[]}`, 422},
+		{"GET", "/meters/tokens/totals?at=now&top=1", "", 200},
+		{"GET", "/meters/tokens/totals?by=customer", "", 400},
+		{"DELETE", "/meters/tokens/totals?where=customer=acme", "", 200},
+		{"DELETE", "/meters/tokens", "", 204},
+	} {
+		w := call(t, new(fakeLog), c.method, c.target, c.body, "Content-Type: application/json")
+		require.Equal(t, c.status, w.Code, "%s %s: %s", c.method, c.target, w.Body)
+	}
+}

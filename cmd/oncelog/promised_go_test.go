@@ -32,15 +32,19 @@ type module struct {
 	// public has the lines of the packages that other programs can import, and internal the others.
 	public, internal []string
 	// aliases has the target of each type or constant that only stands for another. qualified finds
-	// these aliases by [goName.String].
+	// these aliases by [goName.String], and those in literals.
 	aliases   map[goName]goName
 	qualified map[string]goName
+	// literals has the text of each alias for a function type.
+	literals map[goName]string
 }
 
 // readModule reads all packages except programs, as they are built for Linux.
 func readModule(t *testing.T, root fs.FS) *module {
 	t.Helper()
-	m := &module{aliases: make(map[goName]goName), qualified: make(map[string]goName)}
+	m := &module{
+		aliases: make(map[goName]goName), qualified: make(map[string]goName), literals: make(map[goName]string),
+	}
 	require.NoError(t, fs.WalkDir(root, ".", func(dir string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil || !d.IsDir():
@@ -106,6 +110,8 @@ func (m *module) readAliases(pkg string, file *ast.File) {
 		}
 		if target.pkg != "" && token.IsIdentifier(target.name) && token.IsExported(target.name) {
 			m.aliases[alias], m.qualified[alias.String()] = target, alias
+		} else if _, isFunc := value.(*ast.FuncType); isFunc {
+			m.literals[alias], m.qualified[alias.String()] = typeText(value), alias
 		}
 	}
 	for _, decl := range file.Decls {
@@ -151,18 +157,27 @@ func (m *module) withoutAliases(line string) string {
 	}
 	pkg, kind, member, rest := parts[1], parts[2], parts[4], parts[5]
 	if kind != "const " { // the rest of a constant is its text
-		rest = typeName.ReplaceAllStringFunc(rest, func(name string) string {
-			if !strings.Contains(name, ".") {
-				return m.resolve(goName{pkg, name}).String()
-			}
-			if alias, ok := m.qualified[name]; ok {
-				return m.resolve(alias).String()
-			}
-			return name
-		})
+		rest = m.expand(pkg, rest)
 	}
 	declared := m.resolve(goName{pkg, parts[3]})
 	return "go " + declared.pkg + " " + kind + declared.name + member + rest
+}
+
+// expand returns a type that was written in pkg without aliases, and with the package of each name.
+func (m *module) expand(pkg, text string) string {
+	return typeName.ReplaceAllStringFunc(text, func(written string) string {
+		name, isAlias := m.qualified[written]
+		if !strings.Contains(written, ".") {
+			name = goName{pkg, written}
+		} else if !isAlias {
+			return written
+		}
+		name = m.resolve(name)
+		if literal, ok := m.literals[name]; ok {
+			return m.expand(name.pkg, literal)
+		}
+		return name.String()
+	})
 }
 
 func (m *module) resolve(name goName) goName {
@@ -305,5 +320,14 @@ func TestANameMayMoveIfItLeavesAnAlias(t *testing.T) {
 			}
 		}
 		require.ElementsMatch(t, want, now.missing(promised, now.public), c)
+	}
+}
+
+func TestAFunctionTypeMayGetAnAliasButNoNewType(t *testing.T) {
+	t.Parallel()
+	promised := []string{"go oncelog/a func Each(func(Row))"}
+	for declaration, missing := range map[string][]string{"Use = func(r Row)": {}, "Use func(r Row)": promised} {
+		now := readModule(t, fstest.MapFS{"a/a.go": {Data: []byte("package a; func Each(Use) {}; type " + declaration)}})
+		require.Equal(t, missing, now.missing(promised, now.public))
 	}
 }

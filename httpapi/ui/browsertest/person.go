@@ -38,13 +38,13 @@ func Rows(selector string) string {
 
 const (
 	// controls is an expression for the controls that someone can use now.
-	controls = `[...(document.querySelector(':modal') ?? document)
-		.querySelectorAll('a, button, input, select, textarea, [tabindex="0"]')]
+	controls = `[...(document.querySelector(':modal') ?? document)` +
+		`.querySelectorAll('a, button, input, select, textarea, [tabindex="0"]')]
 		.filter((e) => e.checkVisibility())`
 	// nameOf is a function that returns a control's label, or else its first text. It avoids the property
 	// labels, whose live lists would slow down each later change of the page.
-	nameOf = `((e) => (e.ariaLabel
-		?? [...(e.closest('label') ?? document.querySelector('label[for="' + e.id + '"]'))?.childNodes ?? []]
+	nameOf = `((e) => (e.ariaLabel ` +
+		`?? [...(e.closest('label') ?? document.querySelector('label[for="' + e.id + '"]'))?.childNodes ?? []]
 		.find((n) => n.data?.trim())?.data ?? e.innerText).trim().split('\n')[0])`
 	// Controls is an expression for the names of the controls that someone can use now, one per line.
 	Controls = controls + `.map(` + nameOf + `).join('\n')`

@@ -44,16 +44,20 @@ func TestWhatTheLogHasTakenIsOnTheDisk(t *testing.T) {
 	dir := t.TempDir()
 	l, failed := openTestLog(t, dir)
 	defer func() { require.NoError(t, l.Close()) }()
-	for i := range uint64(20) {
-		require.NoError(t, l.StoreLogs(entries(1+10*i, 10+10*i)))
-		require.NoError(t, l.SetUint64(TermKey, i))
+	for i := range uint64(40) {
+		// Each write is checked on its own, because a sync also covers the writes before it.
+		if i%2 == 0 {
+			require.NoError(t, l.StoreLogs(entries(1+5*i, 10+5*i)))
+		} else {
+			require.NoError(t, l.SetUint64(TermKey, i))
+		}
 		pages, err := unsynced(t, dir)
 		if errors.Is(err, syscall.ENOSYS) {
 			t.Log("this kernel cannot tell: the test needs Linux 6.5")
 			return
 		}
 		require.NoError(t, err)
-		require.Zero(t, pages, "after round %d", i)
+		require.Zero(t, pages, "after write %d", i)
 	}
 	require.NoError(t, *failed)
 }

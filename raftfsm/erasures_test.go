@@ -71,7 +71,7 @@ func TestSchemasAndErasuresAreLimited(t *testing.T) {
 
 // This takes about 0.7 GB for a moment, so it doesn't run in parallel with other tests.
 func TestErasedEventsAreLimited(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	m, _, err := decodeMetadata(nil)
 	require.NoError(t, err)
 	all := make([]store.ErasedEvent, maxErased)

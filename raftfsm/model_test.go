@@ -336,7 +336,7 @@ func (r *replica) send(follower *replica) *raft.SnapshotMeta {
 }
 
 func TestReplicasAgreeWithTheModelAndEachOther(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		s := drawScenario(t)

@@ -38,8 +38,6 @@ func simFaults() map[string]simFault {
 // The nodes repeatedly lose their leader, while clients write and read through every node. A term
 // never has two leaders, another node takes over in time, and no read misses anything that was
 // acknowledged before it.
-//
-//test:fault
 func TestSimulatedElections(t *testing.T) {
 	t.Parallel()
 	for _, p := range []RaftProfile{RaftFast, RaftDefault, RaftSlow} {
@@ -328,8 +326,6 @@ func TestACommitIsLearntOfTheLeadersEntriesOnly(t *testing.T) {
 // A leader that was paused hears a heartbeat of its successor just before it receives a command. It
 // must not write that command with the successor's term: the successor's entry at the same index
 // would look identical, so the two logs would differ forever.
-//
-//test:fault
 func TestADeposedLeaderWritesNoEntryInTheNewTerm(t *testing.T) {
 	t.Parallel()
 	withLeader(t, simLatency, func(t *testing.T, _ *simWorld, leader *simNode, others []*simNode) {

@@ -155,8 +155,6 @@ func TestANewLeaderWaitsForOurOwnWrites(t *testing.T) {
 
 // Raft's shutdown doesn't wait for the goroutines that respond to heartbeats. Close must wait for
 // them, because the log is closed afterwards.
-//
-//test:fault
 func TestCloseWaitsForHeartbeats(t *testing.T) {
 	t.Parallel()
 	layer := transport.RaftLayer{Streams: transport.NewStreams("the test")}

@@ -116,7 +116,6 @@ func readLog(dir string, last uint64) (failed, err error) {
 	return failed, err
 }
 
-//test:fault
 func TestLogFindsAFlippedBit(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -142,7 +141,6 @@ func TestLogFindsAFlippedBit(t *testing.T) {
 	require.Equal(t, err, failed, "and the node is told to stop")
 }
 
-//test:fault
 func TestLogRefusesAFileThatIsNone(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -181,7 +179,6 @@ func (s *brokenStore) SetUint64([]byte, uint64) error { return s.err }
 
 func (s *brokenStore) GetUint64([]byte) (uint64, error) { return 0, nil }
 
-//test:fault
 func TestLogThatFailsEndsTheNode(t *testing.T) {
 	t.Parallel()
 	for name, operate := range map[string]func(*Log) error{
@@ -196,7 +193,6 @@ func TestLogThatFailsEndsTheNode(t *testing.T) {
 	}
 }
 
-//test:fault
 func TestLogThatHangsEndsTheNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

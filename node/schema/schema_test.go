@@ -151,7 +151,7 @@ var costly = map[string][2]string{
 }
 
 func TestCostlyChecksEnd(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	for name, tc := range costly {
 		assert.Equal(t, "/payload "+NewBudget(1, 1).exceeded(), check(t, tc[0], tc[1]), name)
 	}
@@ -185,7 +185,7 @@ func BenchmarkCostlySchemas(b *testing.B) {
 }
 
 func TestLargeOrdinaryPayloadsAreWithinTheBudget(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	for name, tc := range map[string][2]string{
 		"digits":     {field(`{"items":{"type":"integer","minimum":0}}`), `{"a":[` + repeated("1", 500_000) + `]}`},
 		"unique":     {field(`{"uniqueItems":true}`), `{"a":[` + repeated("#", 150_000) + `]}`},

@@ -80,7 +80,7 @@ func (r *repeated) Read(p []byte) (int, error) {
 // An array that fits into one request stays whole. A longer one is read piece by piece, so it can
 // have any length.
 func TestArraysOfAnyLength(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	b := NewBatches(strings.NewReader("["+strings.Repeat(oneEvent+",\n", oncelog.MaxBatchEvents-1)+oneEvent+"]"), Options{})
 	v, err := b.value()
@@ -106,7 +106,7 @@ func TestArraysOfAnyLength(t *testing.T) {
 
 // An unclosed quote must not make the command read everything into memory.
 func TestEventsWithoutAnEnd(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, begin := range []string{oneEvent + "\n" + `{"topic":"`, "topic,event_id,timestamp,source,payload\n\"", "topic,"} {
 		b := NewBatches(&repeated{begin, strings.Repeat("0123456789", 1000)}, Options{})

@@ -51,7 +51,7 @@ func TestKeepGoingInJSON(t *testing.T) {
 }
 
 func TestKeepGoingAfterALongLine(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	long := io.LimitReader(&repeated{`{"id":"`, strings.Repeat("x", 1<<20)}, oncelog.MaxBodyBytes*3/2)
 	require.Equal(t, []string{"skipped line 1: " + errLongEvent.Error(), third}, outcomes(io.MultiReader(long, strings.NewReader("\n"+third))))
@@ -70,7 +70,7 @@ func (m *depthMeter) Read(p []byte) (int, error) {
 }
 
 func TestEmptyArraysNeedNoMemory(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const lines = 1_100_000
 	source := &depthMeter{Reader: strings.NewReader(strings.Repeat("[]\n", lines) + first)}

@@ -107,7 +107,7 @@ func TestFieldsApplyToTheLinesThatHaveThem(t *testing.T) {
 }
 
 func TestLongLinesAreSkipped(t *testing.T) {
-	testenv.NoRace(t)
+	testenv.Slow(t)
 	t.Parallel()
 	text := "a\n" + strings.Repeat("x", oncelog.MaxPayloadBytes) + "\nb\n" + strings.Repeat("y", oncelog.MaxBodyBytes+1<<20) + "\nc\n"
 	events, skipped := readLog(t, Payloads{}, strings.NewReader(text))

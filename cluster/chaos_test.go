@@ -60,7 +60,8 @@ func chaosTime(t *testing.T) time.Duration {
 
 // All faults, in random order, on a cluster of processes under load, while events are erased. The
 // responses to all clients must be possible for a single log that stores each event once. At the
-// end, the nodes must have stored exactly that log. See secrets for what is checked about erasures.
+// end, the nodes must have stored exactly that log. See secrets for what is checked about erasures,
+// and allowances for meters and limits.
 func TestNemesis(t *testing.T) {
 	seed, length := chaosSeed(t), chaosTime(t)
 	t.Logf("repeat with: %s=%d %s=%.2g go test -tags long ./cluster -run '^TestNemesis$' -count=1 -v -timeout 0",
@@ -74,6 +75,7 @@ func TestNemesis(t *testing.T) {
 	ch.run(t, length)
 	t.Log(ch.summary(t))
 	ch.requireWhole(t)
+	ch.allowances.requireCounted(t, ch.cluster)
 	total, kinds := ch.nemesis.total()
 	require.Positive(t, total)
 	require.True(t, kinds > 1 || ch.nemesis.only != nil)
@@ -106,11 +108,12 @@ func TestStaleReadsAreFound(t *testing.T) {
 type chaos struct {
 	seed uint64
 	// dir has all files of the nodes. It's kept if the test fails.
-	dir     string
-	cluster *Cluster
-	traffic *traffic
-	nemesis *nemesis
-	secrets *secrets
+	dir        string
+	cluster    *Cluster
+	traffic    *traffic
+	nemesis    *nemesis
+	secrets    *secrets
+	allowances *allowances
 	// healed is how long it took after the last fault until all nodes were ready and had a vote.
 	healed time.Duration
 
@@ -139,6 +142,7 @@ func newChaos(t *testing.T, seed uint64) *chaos {
 	closeLater(t, ch.cluster)
 	ch.traffic = newTraffic(ch.cluster.nodes, seed)
 	ch.secrets = &secrets{asker: ch.traffic.asker(testsOwn + 1)}
+	ch.allowances = &allowances{traffic: ch.traffic}
 	ch.nemesis = newNemesis(ch.cluster, func(line string) { t.Log(line) })
 	ch.nemesis.clocks, ch.nemesis.traffic = own, ch.traffic
 	require.NoError(t, ch.cluster.Start(t.Context()))
@@ -173,12 +177,14 @@ func (ch *chaos) nodeFailed(f Failure) {
 // run causes faults for some time while the clients send requests, and then removes all faults.
 func (ch *chaos) run(t *testing.T, length time.Duration) {
 	t.Helper()
+	ch.allowances.start(t, ch.cluster)
 	ch.underLoad(t, func(ctx context.Context) {
 		failing, stop := context.WithTimeout(ctx, length)
 		defer stop()
-		var erasing sync.WaitGroup
-		erasing.Go(func() { ch.secrets.run(failing) })
-		defer erasing.Wait()
+		var others sync.WaitGroup
+		others.Go(func() { ch.secrets.run(failing) })
+		others.Go(func() { ch.allowances.run(failing) })
+		defer others.Wait()
 		ch.nemesis.run(failing, ch.seed)
 		begin := time.Now()
 		require.NoError(t, ch.nemesis.heal(ctx))
@@ -260,11 +266,12 @@ func (ch *chaos) summary(t *testing.T) string {
 operations: %d; stored %d, duplicate %d, not applied %d, unknown %d; reads: found %d, absent %d, counts %d, without an answer %d
 faults: %d of %d kinds: %s
 elections: %d; snapshots installed: %d; purges of a Raft log: %d
+%s
 %s`,
 		ch.seed, h.now().Seconds(), ch.healed.Seconds(),
 		len(h.all()), h.count(outcomeStored), h.count(outcomeDuplicate), h.count(outcomeNotApplied), h.count(outcomeUnknown),
 		h.count(outcomeFound), h.count(outcomeAbsent), h.count(outcomeCounted), h.count(outcomeNoAnswer),
-		total, kinds, ch.nemesis, elections, snapshots, purges, ch.secrets)
+		total, kinds, ch.nemesis, elections, snapshots, purges, ch.secrets, ch.allowances)
 }
 
 // alarms returns lines of the nodes' output that a correct program never writes.

@@ -39,6 +39,7 @@ type operation struct {
 	conflict bool
 	// stats is the response to askStats.
 	stats *oncelog.Stats
+	spending
 }
 
 // request is the kind of a request.
@@ -48,6 +49,7 @@ const (
 	askPublish request = "publish"
 	askRead    request = "read"
 	askStats   request = "stats"
+	askTotal   request = "total"
 )
 
 // outcome is the result of a request.
@@ -56,6 +58,7 @@ type outcome string
 const (
 	outcomeStored    outcome = "stored"
 	outcomeDuplicate outcome = "duplicate"
+	outcomeRefused   outcome = "refused"
 	// outcomeUnknown means that there was no response, or that the response was that the outcome is
 	// unknown. The event may be stored at any later time, or never.
 	outcomeUnknown outcome = "unknown"
@@ -64,6 +67,7 @@ const (
 	outcomeFound      outcome = "found"
 	outcomeAbsent     outcome = "absent"
 	outcomeCounted    outcome = "counted"
+	outcomeTotal      outcome = "total"
 	// outcomeNoAnswer means that a read failed.
 	outcomeNoAnswer outcome = "no answer"
 )
@@ -81,7 +85,8 @@ func (o operation) String() string {
 	if o.conflict {
 		answer += ", conflict"
 	}
-	return fmt.Sprintf("%10.6f-%10.6f client %d at %s, run %d: %s: %s", o.call.Seconds(), o.back.Seconds(), o.client, o.node, o.run, what, answer)
+	return fmt.Sprintf("%10.6f-%10.6f client %d at %s, run %d: %s: %s%s",
+		o.call.Seconds(), o.back.Seconds(), o.client, o.node, o.run, what, answer, o.spending)
 }
 
 // now returns the time since the start of the history.

@@ -17,12 +17,13 @@ import (
 // stored but no response has included its id.
 type keyState struct {
 	present bool
+	refused bool
 	id      uint64
 	payload byte
 }
 
 // keyModel models the log for a single key: the key is absent until an event is published, and then
-// stays present.
+// stays present. Once an event is refused, its key stays absent. checkLimits checks the reason.
 var keyModel = porcupine.Model{
 	Init: func() any { return keyState{} },
 	Step: func(state, input, _ any) (bool, any) {
@@ -37,10 +38,12 @@ var keyModel = porcupine.Model{
 func (s keyState) after(o operation) (bool, keyState) {
 	switch o.outcome {
 	case outcomeStored:
-		return !s.present, keyState{present: true, id: o.id, payload: o.payload}
+		return s == keyState{}, keyState{present: true, id: o.id, payload: o.payload}
+	case outcomeRefused:
+		return !s.present, keyState{refused: true}
 	case outcomeUnknown:
 		// If the request had no effect, that's the same as if it took effect after all others.
-		if s.present {
+		if s.present || s.refused {
 			return true, s
 		}
 		return true, keyState{present: true, payload: o.payload}
@@ -51,7 +54,7 @@ func (s keyState) after(o operation) (bool, keyState) {
 		return s.is(o.id) && o.payload == s.payload, keyState{present: true, id: o.id, payload: s.payload}
 	case outcomeAbsent:
 		return !s.present, s
-	case outcomeNotApplied, outcomeNoAnswer, outcomeCounted:
+	case outcomeNotApplied, outcomeNoAnswer, outcomeCounted, outcomeTotal:
 	}
 	return true, s
 }
@@ -82,7 +85,8 @@ const searchTime = time.Minute
 func checkKeys(ops []operation) *violation {
 	byKey := make(map[oncelog.Key][]operation)
 	for _, o := range ops {
-		if o.request != askStats && o.outcome != outcomeNotApplied && o.outcome != outcomeNoAnswer {
+		hasKey := o.request == askPublish || o.request == askRead
+		if hasKey && o.outcome != outcomeNotApplied && o.outcome != outcomeNoAnswer {
 			byKey[o.key] = append(byKey[o.key], o)
 		}
 	}

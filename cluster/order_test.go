@@ -64,7 +64,7 @@ func checkOrder(ops []operation) (broken *violation) {
 			known.raise(o.id, i)
 		case outcomeCounted:
 			known.raise(o.stats.Unique, i)
-		case outcomeAbsent, outcomeUnknown, outcomeNotApplied, outcomeNoAnswer:
+		case outcomeAbsent, outcomeUnknown, outcomeNotApplied, outcomeNoAnswer, outcomeRefused, outcomeTotal:
 		}
 	})
 	return broken
@@ -94,7 +94,7 @@ func checkReceived(ops []operation) (broken *violation) {
 	var begun, acked uint64
 	atLeast := make([]uint64, len(ops))
 	request := func(i int) {
-		if o := ops[i]; o.request == askPublish && o.outcome != outcomeNotApplied {
+		if o := ops[i]; o.request == askPublish && o.outcome != outcomeNotApplied && o.outcome != outcomeRefused {
 			begun++
 		}
 		atLeast[i] = acked

@@ -79,14 +79,17 @@ var payloads = [][]byte{
 // of the Raft log.
 const bulk = 5
 
-// payloadOf returns the index of a payload, or 255 if the payload was never published.
+// otherPayload stands for each payload that isn't in payloads.
+const otherPayload = 255
+
+// payloadOf returns the index of a payload, or otherPayload.
 func payloadOf(text []byte) byte {
 	for i, p := range payloads {
 		if bytes.Equal(p, text) {
 			return byte(i)
 		}
 	}
-	return 255
+	return otherPayload
 }
 
 // run sends requests until ctx ends, and returns when all of them have a response or have timed
@@ -219,14 +222,17 @@ func (a *asker) publishAll(ctx context.Context, n *Node, size int, variants ...b
 }
 
 // outcomeOf maps the status of a receipt to its outcome.
-var outcomeOf = map[oncelog.Status]outcome{oncelog.Stored: outcomeStored, oncelog.Duplicate: outcomeDuplicate}
+var outcomeOf = map[oncelog.Status]outcome{
+	oncelog.Stored: outcomeStored, oncelog.Duplicate: outcomeDuplicate, oncelog.Refused: outcomeRefused,
+}
 
 // acknowledge records the receipt of an event.
 func (a *asker) acknowledge(o *operation, r oncelog.Receipt) {
 	o.id, o.conflict = r.ID, r.Conflict
 	o.outcome = outcomeOf[r.Status]
-	known := *o
-	a.acked.Store(&known)
+	if known := *o; known.id != 0 {
+		a.acked.Store(&known)
+	}
 }
 
 // send sends a single event on its own, or several events as a batch.

@@ -1,0 +1,264 @@
+//go:build long
+
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+)
+
+const (
+	spenders = 64
+	// All spenders send at the start of each round, so that they race. Each customer gets a new allowance
+	// after two rounds, which is used up early in the second one.
+	spendingRound = 500 * time.Millisecond
+	customers     = 3
+	allowance     = 120
+	usageTopic    = "usage"
+	// meterTimeout limits each request for a meter.
+	meterTimeout = 4 * time.Second
+)
+
+var (
+	// usageMeter has the rows that the spenders race for.
+	usageMeter = oncelog.Meter{Name: "usage", Topics: []string{usageTopic}, Sum: "amount", By: []string{"row"}}
+	// recountMeter is built again and again. It has the large events too, so that this takes several steps.
+	recountMeter = oncelog.Meter{
+		Name: "recount", Topics: []string{usageTopic, trafficTopic}, Sum: "amount", By: []string{"topic", "row"},
+	}
+)
+
+// allowances is a set of publishers that race for a few allowances, and retry until they know the
+// outcome. The history has each attempt, for checkLimits. Meanwhile, another client keeps building a
+// meter, and compares it with a scan.
+type allowances struct {
+	*traffic
+	// built counts the meters that were compared with a scan.
+	built int
+}
+
+// start creates the meter for the limits.
+func (al *allowances) start(t *testing.T, c *Cluster) {
+	t.Helper()
+	require.NoError(t, c.Await(t.Context(), "a meter", func(ctx context.Context) error {
+		_, err := c.nodes[0].Client().CreateMeter(ctx, usageMeter)
+		return err
+	}))
+}
+
+// run sends requests until ctx ends, and returns when all of them have a response or have timed out.
+func (al *allowances) run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	const first = testsOwn + 2
+	for i := range spenders {
+		running.Go(func() {
+			s := spender{asker: al.asker(first + i)}
+			for sleep(ctx, spendingRound-al.now()%spendingRound) {
+				s.spend(ctx)
+			}
+		})
+	}
+	for a := al.asker(first + spenders); sleep(ctx, between(a.random, time.Second, 5*time.Second)); {
+		if a.recount(ctx) {
+			al.built++
+		}
+	}
+}
+
+// spender is one of the publishers.
+type spender struct {
+	*asker
+	// sent counts its events.
+	sent int
+}
+
+// spend publishes an event or a small batch until its outcome is known. Now and then, it repeats that
+// with other limits, or reads a total.
+func (s *spender) spend(ctx context.Context) {
+	ops := []operation{s.nextCharge()}
+	for s.random.IntN(6) == 0 {
+		ops = append(ops, s.nextCharge())
+	}
+	for !s.attempt(ctx, ops) {
+		if !sleep(ctx, between(s.random, 0, spendingRound)) {
+			return
+		}
+	}
+	switch s.random.IntN(8) {
+	case 0:
+		for i := range ops {
+			ops[i].limit = []int{0, 1000 * allowance, noLimit}[s.random.IntN(3)]
+		}
+		s.attempt(ctx, ops)
+	case 1:
+		s.readRow(ctx, ops[0].row)
+	}
+}
+
+// nextCharge returns a new event's operation. One in ten is a refund.
+func (s *spender) nextCharge() operation {
+	s.sent++
+	o := operation{key: oncelog.Key{Topic: usageTopic, EventID: fmt.Sprint(s.name, "-", s.sent)}, payload: otherPayload}
+	o.row = fmt.Sprintf("c%d/%d", s.random.IntN(customers), s.now()/(2*spendingRound))
+	o.amount, o.limit = 1+s.random.IntN(10), allowance+s.random.IntN(3)
+	if s.random.IntN(10) == 0 {
+		o.amount = -o.amount
+	}
+	return o
+}
+
+// attempt sends events to a random node once, and reports whether their outcome is known.
+func (s *spender) attempt(ctx context.Context, charges []operation) bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.patiences[s.random.IntN(len(s.patiences))])
+	defer cancel()
+	events := make([]oncelog.Event, len(charges))
+	for i, c := range charges {
+		events[i] = anEvent(c.key.Topic, c.key.EventID)
+		events[i].Payload = fmt.Appendf(nil, `{"row":%q,"amount":%d}`, c.row, c.amount)
+		if c.limit != noLimit {
+			events[i].Limits = oncelog.Limits{usageMeter.Name: json.Number(strconv.Itoa(c.limit))}
+		}
+	}
+	n := s.node()
+	request := s.begin(n, askPublish)
+	receipts, err := send(ctx, n, events)
+	if errors.Is(err, oncelog.ErrOverLimit) {
+		err = nil // the receipt says that too
+	}
+	request.back, request.outcome = s.now(), s.outcome(err)
+	for i, c := range charges {
+		o := request
+		o.key, o.payload, o.spending = c.key, c.payload, c.spending
+		if err == nil {
+			s.acknowledge(&o, receipts[i])
+		}
+		if err == nil && c.limit != noLimit {
+			s.noteTotal(&o, receipts[i].Totals.Of(usageMeter.Name))
+		}
+		s.add(o)
+	}
+	return err == nil
+}
+
+func (s *spender) noteTotal(o *operation, text string) {
+	total, err := strconv.Atoi(text)
+	if o.total, o.hasTotal = total, err == nil; err != nil {
+		s.fault(fmt.Errorf("the total of %s: %w", o, err))
+	}
+}
+
+// readRow reads a row's total at a random node.
+func (s *spender) readRow(ctx context.Context, row string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), meterTimeout)
+	defer cancel()
+	n, q := s.node(), oncelog.MeterQuery{Where: []string{"row=" + row}}
+	o := s.begin(n, askTotal)
+	totals, err := n.Client().MeterTotals(ctx, usageMeter.Name, q, s.reads)
+	if err != nil {
+		s.unavailable(err)
+		return
+	}
+	o.back, o.outcome, o.row, o.hasTotal = s.now(), outcomeTotal, row, true
+	for _, r := range totals.Rows {
+		s.noteTotal(&o, r.Values[0].String())
+	}
+	s.add(o)
+}
+
+// recount builds recountMeter, compares it with a scan, and removes it. It reports whether it got as far as
+// the comparison. Each request goes to a random node.
+func (a *asker) recount(ctx context.Context) bool {
+	insist := func(request func(context.Context, *Node) error) bool {
+		for ; ctx.Err() == nil; sleep(ctx, 100*time.Millisecond) {
+			limited, cancel := context.WithTimeout(ctx, meterTimeout)
+			err := request(limited, a.node())
+			if cancel(); err == nil {
+				return true
+			}
+		}
+		return false
+	}
+	// A request that has timed out may still create or remove the meter later. So each attempt creates it.
+	compared := insist(func(ctx context.Context, n *Node) error {
+		if _, err := n.Client().CreateMeter(ctx, recountMeter); err != nil {
+			return err
+		}
+		return a.compareWithScan(ctx, n, &recountMeter)
+	})
+	insist(func(ctx context.Context, n *Node) error {
+		if err := n.Client().RemoveMeter(ctx, recountMeter.Name); !errors.Is(err, oncelog.ErrNotFound) {
+			return err
+		}
+		return nil
+	})
+	return compared
+}
+
+// compareWithScan records a fault unless a meter's rows equal a scan of the same events. It returns an
+// error if it can't read them.
+func (tr *traffic) compareWithScan(ctx context.Context, n *Node, m *oncelog.Meter) error {
+	rows, err := n.Client().MeterTotals(ctx, m.Name, oncelog.MeterQuery{}, oncelog.Linearizable)
+	if err != nil {
+		return err
+	}
+	same := m.Aggregation()
+	same.Topics, same.Before = m.Topics, rows.Through+1
+	scan, err := n.Client().Aggregate(ctx, same, oncelog.Linearizable)
+	if err == nil && (rows.Count != scan.Count || !reflect.DeepEqual(rows.Rows, scan.Rows)) {
+		tr.fault(fmt.Errorf("%s: through event %d, the meter %s differs from the scan: %d events in %d rows, and %d in %d",
+			n, rows.Through, m.Name, rows.Count, len(rows.Rows), scan.Count, len(scan.Rows)))
+	}
+	return err
+}
+
+// requireCounted checks the meter of the limits at each node. The history must show all stored events.
+func (al *allowances) requireCounted(t *testing.T, c *Cluster) {
+	t.Helper()
+	stored, refused, open := al.outcomes()
+	require.Positive(t, stored, "the spenders ran")
+	require.Positive(t, refused, "the spenders reached their limits")
+	for _, n := range c.Alive() {
+		require.NoError(t, al.compareWithScan(t.Context(), n, &usageMeter))
+		m, err := n.Client().Meter(t.Context(), usageMeter.Name, oncelog.Linearizable)
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, m.Refused, refused, "each refused event is counted")
+		require.LessOrEqual(t, m.Refused, refused+open, "no refused event is counted twice")
+	}
+	require.NoError(t, al.err())
+}
+
+// outcomes counts the spenders' events. open counts those that were never stored, but may be refused.
+func (al *allowances) outcomes() (stored, refused, open uint64) {
+	for _, r := range rowsOf(al.all()) {
+		for _, c := range r.charges {
+			switch {
+			case c.id != 0:
+				stored++
+			case c.isRefused:
+				refused++
+			default:
+				open++
+			}
+		}
+	}
+	return stored, refused, open
+}
+
+// String describes what was checked.
+func (al *allowances) String() string {
+	stored, refused, open := al.outcomes()
+	return fmt.Sprintf("events with a limit: stored %d, refused %d, unknown %d; totals read: %d; meters built: %d",
+		stored, refused, open, al.count(outcomeTotal), al.built)
+}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"runtime"
@@ -16,6 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 const (
@@ -32,6 +35,8 @@ type generator struct {
 	payload []byte
 	// stamp returns the timestamp of event number k, in nanoseconds since 1970.
 	stamp func(k uint64) int64
+	// customers is the number of values of the field c. With 0, the events have neither c nor n.
+	customers uint64
 	// spent is the CPU time that was used to generate events.
 	spent time.Duration
 }
@@ -65,6 +70,10 @@ func (g *generator) append(dst []byte, k uint64) []byte {
 	p = strconv.AppendUint(p, k, 10)
 	p = append(p, `,"user":"user-`...)
 	p = strconv.AppendUint(p, k%1000, 10)
+	if g.customers > 0 {
+		p = strconv.AppendUint(append(p, `","c":"customer-`...), scrambled>>20%g.customers, 10)
+		p = strconv.AppendUint(append(p, `","n":"`...), k%100, 10)
+	}
 	p = append(p, `","noise":"`...)
 	p = append(p, g.noise[scrambled%(1<<20):][:90]...)
 	g.payload = append(p, `","status":"accepted","region":"eu-west"}`...)
@@ -88,21 +97,21 @@ func cpuTime(who int) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// meter measures the store including its work in the background, which is the whole process except
+// stopwatch measures the store including its work in the background, which is the whole process except
 // the generator. A benchmark that reports events/s runs with GOMAXPROCS=1, so the rate is that of a
 // single core.
-type meter struct {
+type stopwatch struct {
 	generator *generator
 	start     time.Time
 	cpu, made time.Duration
 	events    int
 }
 
-func (g *generator) meter() *meter {
-	return &meter{generator: g, start: time.Now(), cpu: cpuTime(syscall.RUSAGE_SELF), made: g.spent}
+func (g *generator) stopwatch() *stopwatch {
+	return &stopwatch{generator: g, start: time.Now(), cpu: cpuTime(syscall.RUSAGE_SELF), made: g.spent}
 }
 
-func (m *meter) report(b *testing.B) {
+func (m *stopwatch) report(b *testing.B) {
 	made := m.generator.spent - m.made
 	cpu := cpuTime(syscall.RUSAGE_SELF) - m.cpu - made
 	wall := time.Since(m.start) - made
@@ -138,6 +147,39 @@ func benchApply(b *testing.B, s *Store, records []byte) []Outcome {
 	return outcomes
 }
 
+// BenchmarkMeter measures batches of 1,000 usage events without a meter, and with one. Use -benchtime 1000x
+// or more, as for BenchmarkApply.
+func BenchmarkMeter(b *testing.B) {
+	for _, bench := range []struct {
+		name      string
+		meters    uint32
+		customers int
+		limit     uint64
+	}{
+		{"meters=0", 0, 10_000, 0},
+		{"meters=1/customers=10000", 1, 10_000, 0},
+		{"meters=1/customers=1/limits", 1, 1, math.MaxInt32},
+		{"meters=1/customers=1000000", 1, 1_000_000, 0},
+	} {
+		b.Run(bench.name, func(b *testing.B) {
+			s, g := benchStore(b), newGenerator()
+			g.customers = uint64(bench.customers)
+			for i := range bench.meters {
+				play(b, s, changing(MeterChange{Create: newMeter(b, i+1)}))
+			}
+			var limits meter.Limits
+			for i := 0; i < benchBatch && bench.limit > 0; i++ {
+				limits = limits.Append([]meter.Limit{{Meter: 1, Most: query.AmountOf(bench.limit)}})
+			}
+			m := g.stopwatch()
+			for ; b.Loop(); m.events += benchBatch {
+				play(b, s, Step{Records: g.batch(func(i int) uint64 { return uint64(m.events + i) }), Limits: limits})
+			}
+			m.report(b)
+		})
+	}
+}
+
 // BenchmarkApply measures batches of 1,000 events: new events in an empty store and in a store with
 // millions of events, and then duplicates. The results include flushes and compactions. There's
 // only one flush for about 45 batches, so use -benchtime 1000x or more.
@@ -145,7 +187,7 @@ func BenchmarkApply(b *testing.B) {
 	s, g := benchStore(b), newGenerator()
 	stored := 0
 	measureNew := func(b *testing.B) {
-		m := g.meter()
+		m := g.stopwatch()
 		for b.Loop() {
 			g.fill(b, s, stored, stored+benchBatch)
 			stored += benchBatch
@@ -168,7 +210,7 @@ func BenchmarkApply(b *testing.B) {
 		{"in-order", func(int) uint64 { sent++; return uint64(sent % (benchStored / 2)) }},
 	} {
 		b.Run("duplicates/"+bench.name, func(b *testing.B) {
-			m := g.meter()
+			m := g.stopwatch()
 			for b.Loop() {
 				if !benchApply(b, s, g.batch(bench.number))[0].Duplicate {
 					b.Fatal("not a duplicate")
@@ -197,7 +239,7 @@ func BenchmarkMixed(b *testing.B) {
 		}
 		return random.Uint64N(fresh)
 	}
-	m := g.meter()
+	m := g.stopwatch()
 	for b.Loop() {
 		benchApply(b, s, g.batch(next))
 		m.events += benchBatch

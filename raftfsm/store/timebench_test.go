@@ -60,7 +60,7 @@ func BenchmarkSmall(b *testing.B) {
 	base := time.Now().UnixNano()
 	g.stamp = func(k uint64) int64 { return base + int64(k)*100_000 }
 	stored := uint64(0)
-	m := g.meter()
+	m := g.stopwatch()
 	for b.Loop() {
 		records := g.batch(func(i int) uint64 { return stored + uint64(i) })
 		for len(records) > 0 {

@@ -138,6 +138,10 @@ func (k *Keeper) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.Me
 		// The error of the read would claim that nothing has changed.
 		err = fmt.Errorf("%w: the meter exists, but it can't be read: %s", oncelog.ErrOutcomeUnknown, err.Error())
 	}
+	// The meter may replace one whose removal hasn't returned, or never will. See maxStaleness.
+	if set := k.Store.MeterSet(); err == nil && int(set.Last) > len(set.All) {
+		k.Node.AwaitMembers(ctx)
+	}
 	return status, result == 1, err
 }
 

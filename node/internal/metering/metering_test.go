@@ -1,0 +1,101 @@
+package metering
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/internal/part"
+	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+var requests = oncelog.Meter{Name: "requests", Topics: []string{"usage"}}
+
+// lagging is a node that only applies a change of the meters when it catches up.
+type lagging struct {
+	*Keeper
+	t *testing.T
+	// behind has the changes that it hasn't applied. last is the number of the last meter.
+	behind []store.MeterChange
+	last   uint32
+	// awaited counts the calls of AwaitMembers.
+	awaited int
+}
+
+func newLagging(t *testing.T) *lagging {
+	t.Helper()
+	s, err := store.Open("/store", store.Options{FS: vfs.NewMem(), CacheBytes: 1 << 20, FilterBytes: 1 << 20})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, s.Close()) })
+	n := &lagging{t: t}
+	n.Keeper = &Keeper{Store: s, Node: n, Cluster: &part.Funcs{
+		KnowsFunc:   func(context.Context, raftfsm.Kind) error { return nil },
+		CatchUpFunc: n.catchUp,
+		ProposeFunc: func(context.Context, ...raftfsm.Operation) (uint64, error) { n.create(); return 1, nil },
+	}}
+	return n
+}
+
+func (n *lagging) AwaitMembers(context.Context) { n.awaited++ }
+
+func (n *lagging) MayBackfill() bool { return false }
+
+func (n *lagging) catchUp(context.Context) error {
+	steps, next := []store.Step{{Meters: n.behind}}, store.RaftPosition{Index: n.Store.Applied().Index + 1, Term: 1}
+	n.behind = nil
+	return n.Store.Write(next, steps, func() map[string][]byte { return nil })
+}
+
+func (n *lagging) create() {
+	definition, err := meter.Define(&requests)
+	require.NoError(n.t, err)
+	n.last++
+	m, err := meter.Decode(n.last, definition)
+	require.NoError(n.t, err)
+	n.behind = append(n.behind, store.MeterChange{Create: m})
+}
+
+func (n *lagging) remove() { n.behind = append(n.behind, store.MeterChange{Remove: n.last}) }
+
+// number returns the number of the meter that a limit gets now.
+func (n *lagging) number() uint32 {
+	e := oncelog.Event{Topic: "usage", EventID: "1", Payload: []byte("{}"), Limits: oncelog.Limits{requests.Name: "1"}}
+	checked, err := n.Check(n.t.Context(), []oncelog.Event{e}, true)
+	require.NoError(n.t, err)
+	return checked.Limits[0][0].Meter
+}
+
+func TestANodeThatIsBehindCatchesUpForALimit(t *testing.T) {
+	t.Parallel()
+	n := newLagging(t)
+	n.current.Store(new(time.Now()))
+	n.create()
+	require.Equal(t, uint32(1), n.number(), "before it calls a meter unknown")
+
+	n.remove()
+	n.create()
+	n.current.Store(new(time.Now().Add(-maxStaleness)))
+	require.Equal(t, uint32(2), n.number(), "before it uses a number that may be outdated")
+}
+
+// If the response to a removal is lost, the retry gets 404 immediately, and the meter may be created again
+// while a node still has its old number. That node would have events refused that fit.
+func TestCreatingAMeterAfterARemovalWaitsForAllNodes(t *testing.T) {
+	t.Parallel()
+	n := newLagging(t)
+	_, _, err := n.CreateMeter(t.Context(), requests)
+	require.NoError(t, err)
+	require.Zero(t, n.awaited, "no node can have an old number yet")
+
+	n.remove()
+	require.ErrorIs(t, n.RemoveMeter(t.Context(), requests.Name), oncelog.ErrNotFound)
+	_, _, err = n.CreateMeter(t.Context(), requests)
+	require.NoError(t, err)
+	require.Equal(t, 1, n.awaited)
+}

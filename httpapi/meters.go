@@ -36,15 +36,9 @@ type Meters interface {
 
 // mayRead returns an error unless the sender may read all topics of a meter, including future ones.
 func mayRead(r *http.Request, m *oncelog.Meter) error {
-	g := grantOf(r.Context())
-	if g == nil || g.Allowed() == nil {
-		return nil
-	}
-	for _, pattern := range m.Topics {
-		if !slices.Contains(g.Allowed().And(oncelog.TopicPatterns{pattern}), pattern) {
-			return newProblem(http.StatusForbidden, codeForbidden,
-				"the token %q may not read all topics of the meter %s", g.Name, m.Name)
-		}
+	if g := grantOf(r.Context()); g != nil && !g.MayUseAll(m.Topics) {
+		return newProblem(http.StatusForbidden, codeForbidden,
+			"the token %q may not read all topics of the meter %s", g.Name, m.Name)
 	}
 	return nil
 }

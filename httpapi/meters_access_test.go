@@ -1,0 +1,89 @@
+package httpapi_test
+
+import (
+	"context"
+	"iter"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi"
+)
+
+// fixedMeters has meters without rows. It accepts each change, and changes nothing.
+type fixedMeters []oncelog.MeterStatus
+
+func (f fixedMeters) Meters(context.Context, oncelog.Consistency) ([]oncelog.MeterStatus, error) {
+	return slices.Clone(f), nil
+}
+
+func (f fixedMeters) Meter(_ context.Context, name string, _ oncelog.Consistency) (oncelog.MeterStatus, error) {
+	return f[slices.IndexFunc(f, func(m oncelog.MeterStatus) bool { return m.Name == name })], nil
+}
+
+func (f fixedMeters) ReadMeter(
+	ctx context.Context, name string, c oncelog.Consistency,
+	plan func(*oncelog.Meter, *time.Location) (oncelog.MeterQuery, error),
+	use func(oncelog.Totals, iter.Seq[oncelog.Row]) error,
+) error {
+	m, _ := f.Meter(ctx, name, c)
+	if _, err := plan(&m.Meter, time.UTC); err != nil {
+		return err
+	}
+	return use(oncelog.Totals{}, slices.Values([]oncelog.Row{}))
+}
+
+func (fixedMeters) CreateMeter(_ context.Context, m oncelog.Meter) (oncelog.MeterStatus, bool, error) {
+	return oncelog.MeterStatus{Meter: m}, true, nil
+}
+
+func (fixedMeters) ForgetRows(context.Context, string, []string) (oncelog.Forgotten, error) {
+	return oncelog.Forgotten{}, nil
+}
+
+func (fixedMeters) RemoveMeter(context.Context, string) error { return nil }
+
+func TestWhoMayUseAMeter(t *testing.T) {
+	t.Parallel()
+	var meters fixedMeters
+	for name, topics := range map[string]string{"one": "usage", "two": "usage order", "open": "usage*", "all": "*"} {
+		meters = append(meters, oncelog.MeterStatus{Meter: oncelog.Meter{Name: name, Topics: strings.Fields(topics)}})
+	}
+	addr, lines, trusted := secured(t, new(fakeLog), func(c *httpapi.Config) { c.Meters = meters })
+	s := &tokenServer{t, "https://" + addr, lines, trusted}
+	for settings, readable := range map[string][]string{
+		`{"name":"a","can":["read"],"topics":["usage"]}`:         {"one"},
+		`{"name":"b","can":["read"],"topics":["order","usage"]}`: {"one", "two"},
+		`{"name":"c","can":["read"],"topics":["us*"]}`:           {"one", "open"},
+		`{"name":"d","can":["read","publish"],"topics":["*"]}`:   {"one", "two", "open", "all"},
+		`{"name":"e","can":["publish"],"topics":["*"]}`:          nil,
+		`{"name":"f","can":["admin"]}`:                           {"one", "two", "open", "all"},
+	} {
+		_, token := s.create(settings)
+		check := func(allowed bool, method, path, body string) {
+			t.Helper()
+			status, text := s.do(method, path, token, body)
+			require.Equal(t, allowed, status < http.StatusMultipleChoices, "%s %s with %s: %s", method, path, settings, text)
+			require.Equal(t, !allowed, status == http.StatusForbidden, "%s %s with %s: %s", method, path, settings, text)
+		}
+		_, list := s.do(http.MethodGet, "/meters", token, "")
+		for _, m := range meters {
+			mayRead := slices.Contains(readable, m.Name)
+			check(mayRead, http.MethodGet, "/meters/"+m.Name, "")
+			check(mayRead, http.MethodGet, "/meters/"+m.Name+"/totals", "")
+			require.Equal(t, mayRead, strings.Contains(list, `"name":"`+m.Name+`"`), "%s: %s", settings, list)
+		}
+		isAdmin := strings.Contains(settings, "admin")
+		check(isAdmin, http.MethodPut, "/meters/new", `{"topics":["usage"]}`)
+		check(isAdmin, http.MethodDelete, "/meters/one/totals?where=customer=acme", "")
+		check(isAdmin, http.MethodDelete, "/meters/one", "")
+	}
+	for _, change := range []string{"meter created", "rows of a meter forgotten", "meter removed"} {
+		require.Equal(t, 1, strings.Count(lines.String(), change), "the change is audited")
+	}
+}

@@ -81,6 +81,7 @@ func (s *Server) newRoutes() []route {
 		{"/cluster/transfer-leadership", admin, methods{"POST": s.transferLeadership}},
 		{"/cluster/leave", admin, methods{"POST": s.leave}},
 		{"/cluster/unfence", admin, methods{"POST": s.unfence}},
+		{"/cluster/dismiss", admin, methods{"POST": s.dismiss}},
 		{"/backup", admin, methods{"GET": s.backup}},
 		{"/retention", admin, methods{"GET": s.retention, "PUT": s.setRetention, "DELETE": s.removeRetention}},
 		{"/tokens", tokens, methods{"GET": s.listTokens, "POST": s.createToken}},

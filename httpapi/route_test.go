@@ -18,6 +18,7 @@ func TestMethodsOfPaths(t *testing.T) {
 		"/publish": write, "/publish/batch": write, "/inbox/shop": write,
 		"/events": read, "/events/7": read, "/topics": read, "/stats": read, "/backup": read,
 		"/cluster": read, "/cluster/transfer-leadership": write, "/cluster/leave": write, "/cluster/unfence": write,
+		"/cluster/dismiss":      write,
 		"/session":              "GET, HEAD, POST, DELETE, OPTIONS",
 		"/schemas":              "GET, HEAD, PUT, DELETE, OPTIONS",
 		"/meters":               "GET, HEAD, OPTIONS",

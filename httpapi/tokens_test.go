@@ -154,7 +154,8 @@ func TestPathsNeedARight(t *testing.T) {
 		"/elasticsearch/_bulk": "publish", "/elasticsearch/{index}/_bulk": "publish",
 		"/stats": readAll, "/cluster": readAll, "/metrics": readAll,
 		"/cluster/transfer-leadership": "admin", "/cluster/leave": "admin", "/cluster/unfence": "admin", "/retention": "admin", "/tokens": "admin", "/tokens/{id}": "admin",
-		"/meters": "read", "/meters/{name}": "read", "/meters/{name}/totals": "read", "/schemas": "admin", "/erasures": "admin",
+		"/cluster/dismiss": "admin",
+		"/meters":          "read", "/meters/{name}": "read", "/meters/{name}/totals": "read", "/schemas": "admin", "/erasures": "admin",
 		"/consumers": "consume", "/consumers/{name}": "consume", "/consumers/{name}/claim": "consume", "/consumers/{name}/ack": "consume",
 		"/consumers/{name}/seek": "consume", "/consumers/{name}/dead": "consume", "/consumers/{name}/dead/{id}": "consume",
 	}

@@ -8,9 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node/backup"
 	"github.com/oncelog/oncelog/node/membership"
 )
@@ -65,6 +67,7 @@ func TestOldMachinesReturnBesideARestoredLog(t *testing.T) {
 			requireStored(t, nodes[0].Node, "before the backup")
 			copied := backUp(t, nodes[0].Node)
 			requireStored(t, nodes[0].Node, "after the backup")
+			require.NoError(t, nodes[0].SetRetention(t.Context(), oncelog.RetentionRule{MaxEvents: 1000}))
 			for _, n := range nodes {
 				require.NoError(t, n.Close())
 			}
@@ -88,6 +91,7 @@ func TestOldMachinesReturnBesideARestoredLog(t *testing.T) {
 			awaitRefused(t, nodes[2].Node)
 			require.Contains(t, reason, "--after 1 --output json", "it says how to keep what only the old log has")
 			requireStored(t, restored, "later")
+			awaitLostChanges(t, restored, "set the default retention rule to 1000 events")
 			require.Eventually(t, func() bool { return nodes[1].group.Store.Progress().Unique == 2 }, time.Minute, 10*time.Millisecond)
 			for r, err := range nodes[1].Events(t.Context(), oncelog.Query{After: 1}, oncelog.Stale) {
 				require.NoError(t, err)
@@ -98,6 +102,68 @@ func TestOldMachinesReturnBesideARestoredLog(t *testing.T) {
 			require.EqualValues(t, 4, stats.Unique)
 		})
 	}
+}
+
+// awaitLostChanges waits until a node reports exactly these changes.
+func awaitLostChanges(t *testing.T, n *Node, texts ...string) (view oncelog.Cluster) {
+	t.Helper()
+	require.EventuallyWithT(t, func(c *assert.CollectT) {
+		var err error
+		view, err = n.Cluster(t.Context())
+		require.NoError(c, err)
+		var got []string
+		for _, change := range view.LostChanges {
+			got = append(got, change.Text)
+		}
+		require.Equal(c, texts, got)
+	}, time.Minute, 10*time.Millisecond)
+	require.InDelta(t, len(texts), metric(t, n, "oncelog_cluster_lost_changes", ""), 0)
+	return view
+}
+
+// Someone restores a backup and erases an event there. Then the old machine returns with later events,
+// and the restored log yields. The erased event is back, which nobody may overlook.
+func TestAnErasureInALogThatYieldsIsNotLostInSilence(t *testing.T) {
+	t.Parallel()
+	old := &restartable{t: t, c: testNode(t, "n1")}
+	old.restart()
+	t.Cleanup(func() { require.NoError(t, old.Close()) })
+	old.c.HTTPAddr, old.c.RaftAddr, old.c.GossipAddr = old.Addr(), old.raftAddr(), old.GossipAddr()
+	requireStored(t, old.Node, "a secret")
+	require.NoError(t, old.SetRetention(t.Context(), oncelog.RetentionRule{MaxEvents: 1000})) // both logs have this
+	copied := backUp(t, old.Node)
+	requireStored(t, old.Node, "after the backup")
+	require.NoError(t, old.Close())
+
+	c := testNode(t, "n1")
+	_, err := copied.Restore(c.DataDir, c.Name)
+	require.NoError(t, err)
+	restored := start(t, c)
+	awaitReady(t, restored)
+	_, err = restored.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{1}}, "ann")
+	require.NoError(t, err)
+
+	old.restart()
+	const erasure = "erase the event at position 1"
+	awaitLostChanges(t, restored, erasure)
+	awaitRefused(t, restored)
+	requireStored(t, old.Node, "later")
+	require.NoError(t, restored.Close())
+	require.NoError(t, old.Close())
+	old.restart()
+	view := awaitLostChanges(t, old.Node, erasure)
+	require.Contains(t, view.Health.Text, "1 change must be repeated")
+
+	log, err := client.New([]string{old.url()})
+	require.NoError(t, err)
+	defer log.Close()
+	view, err = log.Cluster(t.Context())
+	require.NoError(t, err)
+	left, err := log.Dismiss(t.Context(), []string{view.LostChanges[0].ID})
+	require.NoError(t, err)
+	require.Empty(t, left)
+	require.Empty(t, old.dir.Identity().Lineage.Lost)
+	awaitLostChanges(t, old.Node)
 }
 
 // Someone restores a backup while its cluster is running. The copy accepts events only if it has

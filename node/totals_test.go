@@ -34,8 +34,13 @@ func TestTotalsCanBeCheckedUntilTheirEventsAreRemoved(t *testing.T) {
 	a.Log, a.Before, a.Expect = invoice.Log, invoice.Through+1, &invoice.Count
 	again, err := n.Aggregate(t.Context(), a, oncelog.Linearizable)
 	require.NoError(t, err)
-	invoice.Removed = 1
+	invoice.Removed, invoice.Warnings = 1, []oncelog.Warning{oncelog.RemovedWarning(1)}
 	require.Equal(t, invoice, again)
+	later := oncelog.Aggregation{Query: oncelog.Query{Since: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}}
+	intact, err := n.Aggregate(t.Context(), later, oncelog.Linearizable)
+	require.NoError(t, err)
+	require.EqualValues(t, 1, intact.Removed)
+	require.Empty(t, intact.Warnings, "no removed event was in this range")
 
 	removeEvents(t, n, oncelog.RetentionRule{Topic: "usage", MaxEvents: 2})
 	_, err = n.Aggregate(t.Context(), a, oncelog.Linearizable)

@@ -10,8 +10,8 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// warner prints the warnings about a command's query on standard error, each of them once. It does so
-// in scripts too, because that is where a wrong total goes unnoticed for longest.
+// warner prints the warnings about a command's query on standard error, each of them once. Scripts get
+// them too, because a wrong total can go unnoticed there for a long time.
 type warner struct {
 	console *console.Console
 	// busy is the line that a warning must not be mixed with. It may be nil.
@@ -20,7 +20,7 @@ type warner struct {
 }
 
 // startWarning prints the doubts about the selection, which a node of an earlier version wouldn't send.
-// It returns a context with which reads print the node's warnings too.
+// Reads that use the returned context print the node's warnings too.
 func (s *selection) startWarning(ctx context.Context, c *console.Console) context.Context {
 	s.warner = &warner{console: c}
 	s.warner.warn(s.doubts()...)

@@ -16,7 +16,7 @@ func TestWarningsReachScriptsAndStopErasures(t *testing.T) {
 
 	for selection, want := range map[string]string{
 		"--where customer!='acme'":              `--where "customer!='acme'": the quotes are part of the value`,
-		"--where custmer!=acme":                 `--where "custmer!=acme": no event has the field "custmer"; did you mean`,
+		"--where custmer!=acme":                 `no event has the field "custmer"; did you mean "customer"?`,
 		"--where client!=acme":                  `--where "client!=acme": no event has the field "client"`,
 		"--where tags!=trial":                   "write tags[]!=trial",
 		"--topic usgae":                         `topic "usgae": there is no such topic; did you mean "usage"?`,

@@ -10,9 +10,9 @@ import (
 
 type warningKey struct{}
 
-// OnWarning returns a context with which [Client.Events] and [Client.Follow] call warn for each warning
-// about their query. They do so before they yield the first event, in the goroutine that iterates, and
-// at most once for each warning. The warnings of [Client.Aggregate] are in its result.
+// OnWarning returns a context that makes [Client.Events] and [Client.Follow] call warn once for each
+// warning about their query. They call it before they yield the first event, in the goroutine that
+// iterates. The warnings of [Client.Aggregate] are in its result.
 func OnWarning(ctx context.Context, warn func(oncelog.Warning)) context.Context {
 	return context.WithValue(ctx, warningKey{}, warn)
 }

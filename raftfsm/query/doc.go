@@ -8,8 +8,8 @@
 // A [Filter] decides whether one event matches. For an aggregation, each goroutine adds its share of
 // the events to a [Fold], and merges that into the one [Result].
 //
-// A valid query can still be a mistake. [Doubts] finds the likely ones in its text, and [Review] also
-// those that take a look at the events. Neither changes a result.
+// A valid query can still be a mistake. [Doubts] looks for likely mistakes in its text, and [Review]
+// also compares it with the events. Neither changes a result.
 //
 // The package guarantees:
 //   - The meaning of fields, conditions and numbers never changes. testdata/meaning.golden pins it.

@@ -134,7 +134,7 @@ func emptyRanges(q *oncelog.Query) (warnings []oncelog.Warning) {
 		warnings = append(warnings, emptyRange("until", until,
 			"it's earlier than since (%s), so no event can match; swap them, or check the year", timeText(q.Since)))
 	}
-	// A reader who has seen everything below Before continues with After = Before-1, which is no mistake.
+	// A reader who has seen everything below Before continues with After = Before-1, on purpose.
 	if q.Before > 0 && q.After >= q.Before && q.After != oncelog.Newest {
 		warnings = append(warnings, emptyRange("before", strconv.FormatUint(q.Before, 10),
 			"it isn't above after (%d), so no event can match; both bounds are exclusive", q.After))

@@ -140,7 +140,7 @@ func didYouMean(guess string) string {
 	return fmt.Sprintf("; did you mean %q?", guess)
 }
 
-// guessTopic returns the name that was probably meant by one that doesn't exist, or "".
+// guessTopic returns the likely intention behind a topic that doesn't exist, or "".
 func guessTopic(wrong string, names []string) string {
 	// The command line splits a name at its commas, unless it's quoted.
 	hasPart := func(name string) bool { return slices.Contains(strings.Split(name, ","), wrong) }

@@ -10,7 +10,7 @@ import (
 
 // In a condition, a dotted path can lead into lists: tags[] stands for every element, and items[0]
 // for the first. Such a path has any number of values in one event, so it has no slot in a
-// [fieldSet]. Each of these conditions walks through the payload by itself, and queries without them
+// [fieldSet]. Each of these conditions walks through the payload on its own, and queries without them
 // don't pay for that.
 
 // listStep matches the brackets that lead into a list.

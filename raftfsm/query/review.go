@@ -36,11 +36,11 @@ const (
 	comparedTopics = 10_000
 )
 
-// Review returns the [Doubts] about a valid query, and the warnings that take a look at the log: about
+// Review returns the [Doubts] about a valid query, and what a look at the log adds: warnings about
 // topics and fields that don't exist, and about conditions that don't fit their field's values.
 //
-// It forms suspicions from the newest of the selected events, and drops each one that another event
-// disproves. The warnings reveal nothing about topics outside of visible, unless that is nil.
+// It forms suspicions from the newest of the selected events, and drops a suspicion if another event
+// disproves it. The warnings reveal nothing about topics outside of visible, unless that is nil.
 func Review(ctx context.Context, log Log, a oncelog.Aggregation, visible oncelog.TopicPatterns) []oncelog.Warning {
 	r := review{log: log, visible: visible, warnings: Doubts(a)}
 	for _, name := range a.Topics {
@@ -103,7 +103,7 @@ func (r *review) warn(code oncelog.WarningCode, parameter, value, format string,
 	}
 }
 
-// subjectsOf returns the parts of a query that name a field, except those that already have a warning.
+// subjectsOf returns the parts of a query that name a field, unless they already have a warning.
 func (r *review) subjectsOf(a *oncelog.Aggregation) (subjects []subject) {
 	for _, text := range a.Where {
 		if c, err := parseCondition(text); err == nil {

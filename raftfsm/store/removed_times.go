@@ -13,7 +13,7 @@ import (
 )
 
 // removedTimes is the span of the timestamps of a topic's removed events. It tells a month that
-// retention has touched from one that is intact, after the events and their index entries are gone.
+// retention has touched from an intact month, after the events and their index entries are gone.
 //
 // Only a warning depends on it. Earlier versions skip its key and don't update it, so it isn't part of
 // the digest.
@@ -29,7 +29,7 @@ type removedTimes struct {
 
 const (
 	removedTimesLen = 3 * 8
-	// trimEntries is how many index entries one trim reads, because publishers wait meanwhile.
+	// trimEntries is how many index entries one trim reads, because publishers wait for it.
 	trimEntries = 1 << 17
 )
 

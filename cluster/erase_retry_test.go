@@ -63,7 +63,7 @@ func TestRetriesArePurgedNextToAnEarlierVersion(t *testing.T) {
 	require.NoError(t, c.Check(ctx), "the digests after the purge")
 	all, err := log.Erasures(ctx)
 	require.NoError(t, err)
-	require.Len(t, all.Recent, 1, "the purge is no request")
+	require.Len(t, all.Recent, 1, "the purge isn't listed as a request")
 
 	require.NoError(t, c.Stop(ctx))
 	for _, n := range c.nodes {

@@ -29,8 +29,8 @@ const secretTimeout = 4 * time.Second
 
 var allSecrets = oncelog.Query{Topics: []string{secretTopic}}
 
-// secrets is a client that publishes one event after another, retries it and erases it, whatever
-// faults are going on. So the faults hit the nodes at all steps of their purges. It checks both
+// secrets is a client that publishes one event after another, retries it and erases it, despite
+// all faults. So the faults hit the nodes at all steps of their purges. It checks both
 // promises of an erasure as it goes: after the response, no read or stream returns the event, and
 // while no node is pending, no file contains it.
 type secrets struct {

@@ -59,17 +59,19 @@ func TestCarries(t *testing.T) {
 	t.Parallel()
 	r, h, secret := afterErasure(t)
 	erasureOf := func(p ErasurePlan) *raft.Log { return h.operate(4, NewErasure(p)) }
+	others := batchOf(nodeA, 1, 4, 1, event("t", "kept", "{}"), event("u", "secret", "{}"))
+	removed := store.ErasedEvent{ID: 1, Topic: store.RemovedTopic}
 	for name, test := range map[string]struct {
 		entry *raft.Log
 		want  bool
 	}{
 		"the erased event":       {h.publish(secret), true},
-		"other events":           {h.publish(batchOf(nodeA, 1, 4, 1, event("t", "kept", "{}"), event("u", "secret", "{}"))), false},
+		"other events":           {h.publish(others), false},
 		"a quote":                {h.operate(4, r.fsm.NewPurge()), true},
 		"a configuration":        {h.members(nodeA), false},
 		"an erasure":             {erasureOf(ErasurePlan{Events: []store.ErasedEvent{{ID: 1}}}), false},
 		"one of expired events":  {erasureOf(ErasurePlan{Expired: true}), true},
-		"one of a removed event": {erasureOf(ErasurePlan{Events: []store.ErasedEvent{{ID: 1, Topic: store.RemovedTopic}}}), true},
+		"one of a removed event": {erasureOf(ErasurePlan{Events: []store.ErasedEvent{removed}}), true},
 	} {
 		got, err := r.fsm.Carries(test.entry)
 		require.NoError(t, err, name)

@@ -296,6 +296,7 @@ func eraseAll(ctx context.Context, c *console.Console, log *client.Client, e onc
 // awaitPurge waits until no node is pending. It outlasts restarts and elections.
 func awaitPurge(ctx context.Context, c *console.Console, log *client.Client, pending []string) error {
 	const pause = 250 * time.Millisecond
+	unusual := time.After(30 * time.Second)
 	for told := ""; len(pending) > 0; {
 		if names := strings.Join(pending, ", "); names != told {
 			told = names
@@ -303,6 +304,9 @@ func awaitPurge(ctx context.Context, c *console.Console, log *client.Client, pen
 		}
 		select {
 		case <-time.After(pause):
+		case <-unusual:
+			c.Say("still waiting; check for a node that is down, a running backup, " +
+				"or a publisher that keeps retrying erased events")
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

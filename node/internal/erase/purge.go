@@ -103,7 +103,7 @@ func (e *Eraser) hasPassed(index uint64) bool {
 // lastToDrop returns the last entry up to index that may contain something erased. It only reads the
 // entries that a member still needs, and assumes the worst of the others.
 func (e *Eraser) lastToDrop(ctx context.Context, index uint64) (uint64, error) {
-	// The slowest member needs its own last entry too, as the one from which Raft continues.
+	// The slowest member needs its own last entry too, because Raft continues there.
 	for ; index > 0 && index >= e.slowest(); index-- {
 		var entry raft.Log
 		err := e.Group.Log.GetLog(index, &entry)

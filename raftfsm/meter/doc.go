@@ -1,6 +1,9 @@
 // Package meter is a part of oncelog's implementation. Programs should use package node, cluster or
 // httpapi/client instead.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // It has the rules of meters: what a definition is, how an event changes a row, and when a limit
 // refuses an event. It does no I/O. The store keeps the rows, and applies these rules to each event in
 // log order, in the step that also recognizes duplicates.

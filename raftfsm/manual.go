@@ -178,7 +178,9 @@ func (m *machine) noteManualChanges(operations []Operation, meters meter.Set) {
 	for i := range operations {
 		if text, position := operations[i].describe(meters); text != "" {
 			at := time.Unix(0, m.clock).UTC().Truncate(time.Second)
-			m.manual = m.manual.with(ManualChange{Log: m.cluster, Index: m.index, At: at, Text: text, Position: position})
+			m.manual = m.manual.with(ManualChange{
+				Log: m.cluster, Index: m.index, At: at, Text: text, Position: position,
+			})
 			noted = true
 		}
 	}

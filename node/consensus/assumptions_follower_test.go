@@ -111,7 +111,8 @@ func newBareFollower(t *testing.T) *bareFollower {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, f.Shutdown().Error()) })
 	require.True(t, f.append(raft.AppendEntriesRequest{Entries: entries(1, 10)}))
-	require.Equal(t, []string{"SetUint64", "SetUint64"}, f.calls(), "Raft writes its term at the start, and enters bareTerm")
+	require.Equal(t, []string{"SetUint64", "SetUint64"}, f.calls(),
+		"Raft writes its term at the start, and enters bareTerm")
 	return f
 }
 

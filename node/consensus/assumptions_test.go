@@ -26,7 +26,8 @@ func TestTheAssumptionsWereCheckedForThisVersionOfRaft(t *testing.T) {
 	require.NoError(t, err)
 	checked := regexp.MustCompile(`from the source of (v\S+),`).FindSubmatch(readme)
 	require.NotNil(t, checked)
-	require.Equal(t, string(checked[1]), string(version[1]), "check the assumptions in README.md against the new version, and then name it there")
+	require.Equal(t, string(checked[1]), string(version[1]),
+		"check the assumptions in README.md against the new version, and then name it there")
 }
 
 func TestRaftContinuesAfterTheEntriesThatWereAddedToItsRequest(t *testing.T) {
@@ -123,13 +124,16 @@ func newBareRaft(t *testing.T, pipelined bool) *bareRaft {
 	_, inner := raft.NewInmemTransport("leader")
 	f := &playedFollower{
 		InmemTransport: inner, pipelined: pipelined, toLeader: make(chan raft.RPC),
-		requests: make(chan *raft.AppendEntriesRequest, 1), sent: make(chan struct{}), responses: make(chan raft.AppendFuture),
+		requests: make(chan *raft.AppendEntriesRequest,
+			1), sent: make(chan struct{}), responses: make(chan raft.AppendFuture),
 	}
 	c := raft.DefaultConfig()
 	c.LocalID, c.Logger, c.MaxAppendEntries = "leader", hclog.NewNullLogger(), maxAppendEntries
 	c.CommitTimeout = time.Hour // only new entries wake replication
 	log, snapshots := &observedLog{InmemStore: raft.NewInmemStore(), onDelete: func() {}}, raft.NewInmemSnapshotStore()
-	voters := raft.Configuration{Servers: []raft.Server{{ID: "leader", Address: "leader"}, {ID: "follower", Address: "follower"}}}
+	voters := raft.Configuration{
+		Servers: []raft.Server{{ID: "leader", Address: "leader"}, {ID: "follower", Address: "follower"}},
+	}
 	require.NoError(t, raft.BootstrapCluster(c, log, log, snapshots, f, voters))
 	leader, err := raft.NewRaft(c, new(raft.MockFSM), log, log, snapshots, f)
 	require.NoError(t, err)
@@ -183,7 +187,9 @@ func (r *bareRaft) receive(change func(*raft.AppendEntriesRequest)) *raft.Append
 func (r *bareRaft) respond(request *raft.AppendEntriesRequest, success bool) {
 	r.t.Helper()
 	select {
-	case r.follower.responses <- playedFuture{request, &raft.AppendEntriesResponse{Term: request.Term, Success: success}}:
+	case r.follower.responses <- playedFuture{
+		request, &raft.AppendEntriesResponse{Term: request.Term, Success: success},
+	}:
 	default:
 		r.t.Fatal("Raft doesn't wait for a response")
 	}
@@ -222,17 +228,23 @@ func (f *playedFollower) send(request *raft.AppendEntriesRequest) {
 
 func (f *playedFollower) Consumer() <-chan raft.RPC { return f.toLeader }
 
-func (f *playedFollower) RequestPreVote(_ raft.ServerID, _ raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse) error {
+func (f *playedFollower) RequestPreVote(
+	_ raft.ServerID, _ raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse,
+) error {
 	response.Term, response.Granted = request.Term, true
 	return nil
 }
 
-func (f *playedFollower) RequestVote(_ raft.ServerID, _ raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse) error {
+func (f *playedFollower) RequestVote(
+	_ raft.ServerID, _ raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse,
+) error {
 	response.Term, response.Granted = request.Term, true
 	return nil
 }
 
-func (f *playedFollower) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
+func (f *playedFollower) AppendEntries(
+	_ raft.ServerID, _ raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
+) error {
 	if isHeartbeat := request.PrevLogEntry == 0 && len(request.Entries) == 0; !isHeartbeat {
 		f.send(request)
 	}
@@ -250,7 +262,9 @@ func (f *playedFollower) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress
 
 type playedPipeline struct{ follower *playedFollower }
 
-func (p playedPipeline) AppendEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (p playedPipeline) AppendEntries(
+	request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
+) (raft.AppendFuture, error) {
 	p.follower.send(request)
 	return playedFuture{request, response}, nil
 }

@@ -25,16 +25,22 @@ func TestBadEntriesNeverReachRaft(t *testing.T) {
 		entries []*raft.Log
 		want    string
 	}{
-		"no entries":                           {nil, ""},
-		"the next entries":                     {[]*raft.Log{entry(11, 4), entry(12, 5)}, ""},
-		"a configuration":                      {[]*raft.Log{with(entry(11, 5), raft.LogConfiguration, testConfiguration)}, ""},
-		"an entry far ahead":                   {[]*raft.Log{entry(111, 5)}, "no entry 11 after entry 10"},
-		"a gap":                                {[]*raft.Log{entry(11, 5), entry(13, 5)}, "no entry 12 after entry 11"},
-		"a nil entry":                          {[]*raft.Log{nil}, "no entry 11"},
-		"an older term after a newer one":      {[]*raft.Log{entry(11, 5), entry(12, 4)}, "of term 4, after term 5"},
-		"a later term than the leader's":       {[]*raft.Log{entry(11, 6)}, "from a leader of term 5"},
-		"a configuration that does not decode": {[]*raft.Log{with(entry(11, 5), raft.LogConfiguration, []byte("no msgpack"))}, "entry 11: refused before it reaches the log: the configuration does not decode"},
-		"an unknown type":                      {[]*raft.Log{with(entry(11, 5), 77, nil)}, "unknown type 77"},
+		"no entries":       {nil, ""},
+		"the next entries": {[]*raft.Log{entry(11, 4), entry(12, 5)}, ""},
+		"a configuration": {
+			[]*raft.Log{with(entry(11, 5), raft.LogConfiguration, testConfiguration)}, "",
+		},
+		"an entry far ahead":              {[]*raft.Log{entry(111, 5)}, "no entry 11 after entry 10"},
+		"a gap":                           {[]*raft.Log{entry(11, 5), entry(13, 5)}, "no entry 12 after entry 11"},
+		"a nil entry":                     {[]*raft.Log{nil}, "no entry 11"},
+		"an older term after a newer one": {[]*raft.Log{entry(11, 5), entry(12, 4)}, "of term 4, after term 5"},
+		"a later term than the leader's":  {[]*raft.Log{entry(11, 6)}, "from a leader of term 5"},
+		"a configuration that does not decode": {
+			[]*raft.Log{
+				with(entry(11, 5), raft.LogConfiguration, []byte("no msgpack")),
+			}, "entry 11: refused before it reaches the log: the configuration does not decode",
+		},
+		"an unknown type": {[]*raft.Log{with(entry(11, 5), 77, nil)}, "unknown type 77"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -100,10 +100,14 @@ func TestTheLeaderIsAnsweredBeforeItsTimeout(t *testing.T) {
 func TestAFullLogDelaysNothingElse(t *testing.T) {
 	t.Parallel()
 	for name, command := range map[string]any{
-		"no entries":       &raft.AppendEntriesRequest{Term: 5, LeaderCommitIndex: 20},
-		"a vote":           &raft.RequestVoteRequest{Term: 6},
-		"of an old leader": &raft.AppendEntriesRequest{Term: 4, PrevLogEntry: 20, PrevLogTerm: 2, Entries: entries(21, 22)},
-		"of a new leader":  &raft.AppendEntriesRequest{Term: 6, PrevLogEntry: 20, PrevLogTerm: 2, Entries: entries(21, 22)},
+		"no entries": &raft.AppendEntriesRequest{Term: 5, LeaderCommitIndex: 20},
+		"a vote":     &raft.RequestVoteRequest{Term: 6},
+		"of an old leader": &raft.AppendEntriesRequest{
+			Term: 4, PrevLogEntry: 20, PrevLogTerm: 2, Entries: entries(21, 22),
+		},
+		"of a new leader": &raft.AppendEntriesRequest{
+			Term: 6, PrevLogEntry: 20, PrevLogTerm: 2, Entries: entries(21, 22),
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

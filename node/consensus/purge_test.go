@@ -42,7 +42,8 @@ func TestAnOldLeaderCatchesUpAfterAPurge(t *testing.T) {
 			w.await(hasApplied(others...))
 			for _, n := range others {
 				require.NoError(t, n.group.truncate(applied.Index-1))
-				require.ErrorIs(t, n.group.recent.GetLog(applied.Index-1, new(raft.Log)), raft.ErrLogNotFound, "in the cache")
+				require.ErrorIs(t, n.group.recent.GetLog(applied.Index-1, new(raft.Log)), raft.ErrLogNotFound,
+					"in the cache")
 			}
 
 			time.Sleep(2 * transportTimeout) // a request that is still dialing has the entries

@@ -183,7 +183,9 @@ func TestADistantFollowerCatchesUp(t *testing.T) {
 }
 
 // withLeader runs a test with three nodes that have a leader.
-func withLeader(t *testing.T, latency time.Duration, test func(t *testing.T, w *simWorld, leader *simNode, others []*simNode)) {
+func withLeader(
+	t *testing.T, latency time.Duration, test func(t *testing.T, w *simWorld, leader *simNode, others []*simNode),
+) {
 	t.Helper()
 	timing, err := RaftDefault.Timing()
 	require.NoError(t, err)
@@ -222,7 +224,8 @@ func TestAVoterReportsOnlyTheLeaderThatItHasLost(t *testing.T) {
 	t.Parallel()
 	withLeader(t, simLatency, func(t *testing.T, w *simWorld, leader *simNode, others []*simNode) {
 		n, lost := others[0], lostLeader{Leader: leader.id, Term: leader.group.CurrentTerm()}
-		require.Equal(t, lossReport{}, n.group.report(t.Context(), lostLeader{Leader: others[1].id, Term: lost.Term}), "it follows another")
+		require.Equal(t, lossReport{}, n.group.report(t.Context(), lostLeader{Leader: others[1].id, Term: lost.Term}),
+			"it follows another")
 		leader.mu.Lock()
 		leader.portClosed = true // its streams stay open
 		leader.mu.Unlock()
@@ -286,7 +289,9 @@ func TestFollowersOfAnIdleLeaderApplyItsLastEntry(t *testing.T) {
 			time.Sleep(rand.N(4 * quietTime))
 			w.write(leader)
 			begin, last := time.Now(), leader.group.LastIndex()
-			w.await(func() bool { return others[0].store.Applied().Index >= last && others[1].store.Applied().Index >= last })
+			w.await(func() bool {
+				return others[0].store.Applied().Index >= last && others[1].store.Applied().Index >= last
+			})
 			require.Less(t, time.Since(begin), 5*quietTime)
 		}
 	})
@@ -302,7 +307,9 @@ func TestACommitIsLearntOfTheLeadersEntriesOnly(t *testing.T) {
 		w.await(func() bool { return n.group.CommitIndex() == last })
 		fromLeader := func(r raft.AppendEntriesRequest) {
 			address, id := n.group.LeaderWithID()
-			r.RPCHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(address)}
+			r.RPCHeader = raft.RPCHeader{
+				ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(address),
+			}
 			answer := make(chan raft.RPCResponse, 1)
 			n.group.Transport.handle(t.Context(), raft.RPC{Command: &r, RespChan: answer}, term)
 			require.NoError(t, (<-answer).Error)
@@ -310,7 +317,11 @@ func TestACommitIsLearntOfTheLeadersEntriesOnly(t *testing.T) {
 		for _, w := range w.nodes {
 			w.silence(true)
 		}
-		fromLeader(raft.AppendEntriesRequest{Term: term, PrevLogEntry: last, PrevLogTerm: term, Entries: []*raft.Log{{Index: last + 1, Term: term, Type: raft.LogNoop}}})
+		fromLeader(raft.AppendEntriesRequest{
+			Term: term, PrevLogEntry: last, PrevLogTerm: term, Entries: []*raft.Log{
+				{Index: last + 1, Term: term, Type: raft.LogNoop},
+			},
+		})
 		fromLeader(raft.AppendEntriesRequest{Term: term + 1})
 		require.Equal(t, last+1, n.group.LastIndex())
 		n.group.learnCommit(last+1, term+1)
@@ -334,7 +345,8 @@ func TestADeposedLeaderWritesNoEntryInTheNewTerm(t *testing.T) {
 		heartbeat := raft.AppendEntriesRequest{RPCHeader: header, Term: g.CurrentTerm() + 1}
 		heartbeat.ID, heartbeat.Addr = []byte(successor.id.String()), []byte(successor.address())
 		var response raft.AppendEntriesResponse
-		require.NoError(t, successor.group.Transport.NetworkTransport.AppendEntries(raft.ServerID(leader.id.String()), leader.address(), &heartbeat, &response))
+		require.NoError(t, successor.group.Transport.NetworkTransport.AppendEntries(raft.ServerID(leader.id.String()),
+			leader.address(), &heartbeat, &response))
 		require.True(t, response.Success)
 
 		err := g.Barrier(0).Error()

@@ -102,7 +102,9 @@ func (w *simWorld) newNode() *simNode {
 	n := &simNode{world: w, id: uuid.New()}
 	fail := func(err error) { w.t.Error(err) }
 	var err error
-	n.store, err = store.Open("store", store.Options{FS: vfs.NewMem(), CacheBytes: 1 << 20, MemTableBytes: 1 << 20, FilterBytes: 64 << 10, OnError: fail})
+	n.store, err = store.Open("store", store.Options{
+		FS: vfs.NewMem(), CacheBytes: 1 << 20, MemTableBytes: 1 << 20, FilterBytes: 64 << 10, OnError: fail,
+	})
 	require.NoError(w.t, err)
 	n.fsm, err = raftfsm.New(n.store, fail)
 	require.NoError(w.t, err)

@@ -34,7 +34,11 @@ func newTestTransport(t *testing.T, l *raftlog.Log) *raftTransport {
 	}
 	return &raftTransport{
 		requests: make(chan raft.RPC, 1), logFull: func() (bool, <-chan struct{}) { return false, nil },
-		group: &Group{Log: l, Writes: raftlog.NewAsync(l), Logger: testlog.New(t), config: Config{Timing: Timing{Heartbeat: time.Minute}}},
+		group: &Group{
+			Log: l, Writes: raftlog.NewAsync(l), Logger: testlog.New(t), config: Config{
+				Timing: Timing{Heartbeat: time.Minute},
+			},
+		},
 	}
 }
 
@@ -53,7 +57,8 @@ func newTestLog(t *testing.T, logs []*raft.Log) *raftlog.Log {
 // entries returns entries of term 2. The range of indexes includes both ends.
 func entries(from, to uint64) (logs []*raft.Log) {
 	for i := from; i <= to; i++ {
-		logs = append(logs, &raft.Log{Index: i, Term: 2, Type: raft.LogCommand, Data: bytes.Repeat([]byte{byte(i)}, 100)})
+		logs = append(logs,
+			&raft.Log{Index: i, Term: 2, Type: raft.LogCommand, Data: bytes.Repeat([]byte{byte(i)}, 100)})
 	}
 	return logs
 }
@@ -67,9 +72,15 @@ func TestASnapshotThatEndsWithinTheLogIsNotInstalled(t *testing.T) {
 		request  raft.InstallSnapshotRequest
 		want     string
 	}{
-		"within the log":     {11, 20, raft.InstallSnapshotRequest{Term: 5, LastLogIndex: 15, LastLogTerm: 2}, acknowledged},
-		"at its end":         {11, 20, raft.InstallSnapshotRequest{Term: 5, LastLogIndex: 20, LastLogTerm: 2}, acknowledged},
-		"at its beginning":   {11, 20, raft.InstallSnapshotRequest{Term: 5, LastLogIndex: 11, LastLogTerm: 2}, acknowledged},
+		"within the log": {
+			11, 20, raft.InstallSnapshotRequest{Term: 5, LastLogIndex: 15, LastLogTerm: 2}, acknowledged,
+		},
+		"at its end": {
+			11, 20, raft.InstallSnapshotRequest{Term: 5, LastLogIndex: 20, LastLogTerm: 2}, acknowledged,
+		},
+		"at its beginning": {
+			11, 20, raft.InstallSnapshotRequest{Term: 5, LastLogIndex: 11, LastLogTerm: 2}, acknowledged,
+		},
 		"after its end":      {11, 20, raft.InstallSnapshotRequest{Term: 5, LastLogIndex: 21, LastLogTerm: 2}, toRaft},
 		"for an empty log":   {1, 0, raft.InstallSnapshotRequest{Term: 5, LastLogIndex: 21, LastLogTerm: 2}, toRaft},
 		"of other entries":   {11, 20, raft.InstallSnapshotRequest{Term: 5, LastLogIndex: 15, LastLogTerm: 3}, toRaft},
@@ -126,9 +137,11 @@ func TestANewLeaderWaitsForOurOwnWrites(t *testing.T) {
 		command any
 		waits   bool
 	}{
-		"entries":         {&raft.AppendEntriesRequest{Term: 6, PrevLogEntry: 5, Entries: entries(6, 6)}, true},
-		"no entries":      {&raft.AppendEntriesRequest{Term: 6, PrevLogEntry: 5}, true},
-		"a snapshot":      {&raft.InstallSnapshotRequest{Term: 6, LastLogIndex: 9, Configuration: testConfiguration}, true},
+		"entries":    {&raft.AppendEntriesRequest{Term: 6, PrevLogEntry: 5, Entries: entries(6, 6)}, true},
+		"no entries": {&raft.AppendEntriesRequest{Term: 6, PrevLogEntry: 5}, true},
+		"a snapshot": {
+			&raft.InstallSnapshotRequest{Term: 6, LastLogIndex: 9, Configuration: testConfiguration}, true,
+		},
 		"a vote":          {&raft.RequestVoteRequest{Term: 6}, false},
 		"a leader's exit": {&raft.TimeoutNowRequest{}, false},
 	} {

@@ -35,5 +35,6 @@ func TestInvariantsAreChecked(t *testing.T) {
 	}
 	self := uuid.New()
 	m := Cluster{Group: &consensus.Group{Self: self}}
-	require.PanicsWithValue(t, "membership: the leader takes itself for dead", func() { _ = m.applyChange(change{kind: removeReplaced, id: self.String()}, 1) })
+	require.PanicsWithValue(t, "membership: the leader takes itself for dead",
+		func() { _ = m.applyChange(change{kind: removeReplaced, id: self.String()}, 1) })
 }

@@ -32,19 +32,25 @@ func TestDecideMembership(t *testing.T) {
 		stable  bool
 		want    change
 	}{
-		"all is well":                {three, append(two, alive("c", "n3")), true, change{}},
-		"one is dead":                {three, append(two, member("c", "n3", oncelog.Failed)), true, change{}},
-		"one is unknown to gossip":   {three, two, true, change{}},
-		"a new node":                 {three, append(two, alive("d", "n4")), true, change{addNonvoter, "d", "n4", "h:2"}},
+		"all is well":              {three, append(two, alive("c", "n3")), true, change{}},
+		"one is dead":              {three, append(two, member("c", "n3", oncelog.Failed)), true, change{}},
+		"one is unknown to gossip": {three, two, true, change{}},
+		"a new node": {
+			three, append(two, alive("d", "n4")), true, change{addNonvoter, "d", "n4", "h:2"},
+		},
 		"a new node that has failed": {three, append(two, member("d", "n4", oncelog.Failed)), true, change{}},
 		"a node that has left":       {three, append(two, member("d", "n4", oncelog.Left)), true, change{}},
 		"two new nodes, one at a time": {
 			three, append(two, alive("d", "n4"), alive("e", "n5")), true,
 			change{addNonvoter, "d", "n4", "h:2"},
 		},
-		"a name that is taken":      {three, append(two, alive("d", "n2")), true, change{}},
-		"a replacement":             {three, append(two, alive("d", "n3")), true, change{addNonvoter, "d", "n3", "h:2"}},
-		"a replacement, not stable": {append(three, serverOf("d", "n3", raft.Nonvoter)), append(two, alive("d", "n3")), false, change{}},
+		"a name that is taken": {three, append(two, alive("d", "n2")), true, change{}},
+		"a replacement": {
+			three, append(two, alive("d", "n3")), true, change{addNonvoter, "d", "n3", "h:2"},
+		},
+		"a replacement, not stable": {
+			append(three, serverOf("d", "n3", raft.Nonvoter)), append(two, alive("d", "n3")), false, change{},
+		},
 		"a replacement, stable": {
 			append(three, serverOf("d", "n3", raft.Nonvoter)), append(two, alive("d", "n3")), true,
 			change{promote, "d", "n3", "h:2"},
@@ -66,7 +72,9 @@ func TestDecideMembership(t *testing.T) {
 			append(two, alive("d", "n3"), alive("f", "n6")), true,
 			change{kind: removeReplaced, id: "c", name: "n3"},
 		},
-		"too few would be alive":  {append(three, voterOf("d", "n3")), []gossip.Member{alive("d", "n3")}, true, change{}},
+		"too few would be alive": {
+			append(three, voterOf("d", "n3")), []gossip.Member{alive("d", "n3")}, true, change{},
+		},
 		"the replacement is dead": {append(three, voterOf("d", "n3")), append(two, alive("c", "n3")), true, change{}},
 		"equal names from the start, and the first is alive": {
 			[]raft.Server{voterOf("a", "n"), voterOf("b", "n")}, []gossip.Member{alive("a", "n")}, true, change{},
@@ -77,7 +85,9 @@ func TestDecideMembership(t *testing.T) {
 			change{readdress, "a", "n1", "h:2"},
 		},
 		"dead nodes without a name": {
-			[]raft.Server{{ID: "a", Address: "a@h:2"}, {ID: "b", Address: "b@h:2"}}, []gossip.Member{alive("b", "")}, true, change{},
+			[]raft.Server{
+				{ID: "a", Address: "a@h:2"}, {ID: "b", Address: "b@h:2"},
+			}, []gossip.Member{alive("b", "")}, true, change{},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

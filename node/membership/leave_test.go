@@ -16,11 +16,13 @@ func TestMayLeave(t *testing.T) {
 		answers, force bool
 		refused        string
 	}{
-		"three of four are left":         {voter, quorum{3, 3}, true, false, ""},
-		"two of three are left":          {voter, quorum{2, 2}, true, false, ""},
-		"one of two is left":             {voter, quorum{1, 1}, true, false, ""},
-		"a majority is left":             {voter, quorum{4, 3}, true, false, ""},
-		"half is left":                   {voter, quorum{4, 2}, true, false, "2 of the other 4 voters would be up to date, and 3 are needed"},
+		"three of four are left": {voter, quorum{3, 3}, true, false, ""},
+		"two of three are left":  {voter, quorum{2, 2}, true, false, ""},
+		"one of two is left":     {voter, quorum{1, 1}, true, false, ""},
+		"a majority is left":     {voter, quorum{4, 3}, true, false, ""},
+		"half is left": {
+			voter, quorum{4, 2}, true, false, "2 of the other 4 voters would be up to date, and 3 are needed",
+		},
 		"one of three is down already":   {voter, quorum{2, 1}, true, false, "start the others"},
 		"not even by force":              {voter, quorum{2, 1}, false, true, "2 are needed"},
 		"the last voter":                 {voter, quorum{0, 0}, true, true, "last voter"},

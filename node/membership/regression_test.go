@@ -44,8 +44,10 @@ func TestARegressedLeaderWaitsForAllThatIsCommitted(t *testing.T) {
 		uuid.New(): {Cluster: own.ClusterID, Term: 2, Applied: 200, MatchIndexes: matched},
 		uuid.New(): {Cluster: uuid.New(), Term: 9, Applied: 900},
 	}
-	require.Equal(t, &datadir.LogRegression{Term: 2, Index: 300}, regressionOf(own, store.RaftPosition{Term: 2, Index: 50}, answers))
-	require.Nil(t, regressionOf(own, store.RaftPosition{Term: 2, Index: 100}, answers), "a node that is only behind has forgotten nothing")
+	require.Equal(t, &datadir.LogRegression{Term: 2, Index: 300},
+		regressionOf(own, store.RaftPosition{Term: 2, Index: 50}, answers))
+	require.Nil(t, regressionOf(own, store.RaftPosition{Term: 2, Index: 100}, answers),
+		"a node that is only behind has forgotten nothing")
 }
 
 func TestAHealthyNodeIsNotTakenForRegressed(t *testing.T) {
@@ -56,14 +58,18 @@ func TestAHealthyNodeIsNotTakenForRegressed(t *testing.T) {
 		regression                  *datadir.LogRegression
 		lacks                       bool
 	}{
-		"set back":                               {at(2, 50), at(2, 100), at(2, 100), nil, true},
-		"set back, and the others went on":       {at(2, 50), at(2, 100), at(3, 200), nil, true},
-		"set back once more while it catches up": {at(2, 50), at(2, 100), at(2, 100), &datadir.LogRegression{Term: 2, Index: 80}, true},
-		"it knows already":                       {at(2, 50), at(2, 100), at(2, 100), &datadir.LogRegression{Term: 2, Index: 100}, false},
-		"level":                                  {at(2, 100), at(2, 100), at(2, 100), nil, false},
-		"behind":                                 {at(2, 50), at(2, 50), at(2, 100), nil, false},
-		"nobody remembers it":                    {at(2, 50), at(0, 0), at(2, 100), nil, false},
-		"it has more since the others answered":  {at(2, 120), at(2, 100), at(2, 90), nil, false},
+		"set back":                         {at(2, 50), at(2, 100), at(2, 100), nil, true},
+		"set back, and the others went on": {at(2, 50), at(2, 100), at(3, 200), nil, true},
+		"set back once more while it catches up": {
+			at(2, 50), at(2, 100), at(2, 100), &datadir.LogRegression{Term: 2, Index: 80}, true,
+		},
+		"it knows already": {
+			at(2, 50), at(2, 100), at(2, 100), &datadir.LogRegression{Term: 2, Index: 100}, false,
+		},
+		"level":                                 {at(2, 100), at(2, 100), at(2, 100), nil, false},
+		"behind":                                {at(2, 50), at(2, 50), at(2, 100), nil, false},
+		"nobody remembers it":                   {at(2, 50), at(0, 0), at(2, 100), nil, false},
+		"it has more since the others answered": {at(2, 120), at(2, 100), at(2, 90), nil, false},
 		"a new leader has dropped what was not committed":          {at(2, 50), at(2, 100), at(2, 50), nil, false},
 		"a new leader has replaced it by fewer entries of its own": {at(3, 51), at(2, 100), at(3, 51), nil, false},
 		"a snapshot has replaced the log":                          {at(3, 80), at(2, 100), at(3, 80), nil, false},

@@ -45,7 +45,10 @@ func idOf(name string) uuid.UUID { return uuid.NewSHA1(home, []byte(name)) }
 
 // watchWorld runs a monitor on n1 until the test ends. Call it in a synctest bubble.
 func watchWorld(t *testing.T) (*world, *Monitor) {
-	w := &world{status: make(map[string]membership.Status), silent: make(map[string]bool), leader: "n2", term: 7, changed: make(chan struct{})}
+	w := &world{
+		status: make(map[string]membership.Status), silent: make(map[string]bool), leader: "n2", term: 7,
+		changed: make(chan struct{}),
+	}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		w.status[name] = membership.Status{Cluster: home, Digests: []store.StateHash{{Index: 64, Hash: 1}}}
 	}
@@ -86,7 +89,9 @@ func (w *world) cluster(asked time.Time, answers map[uuid.UUID]membership.Answer
 	level := 0
 	for _, name := range []string{"n1", "n2", "n3"} {
 		a := answers[idOf(name)]
-		m := oncelog.Member{Name: name, ID: idOf(name).String(), Role: oncelog.Follower, SeenAt: a.At, AppliedIndex: a.Applied}
+		m := oncelog.Member{
+			Name: name, ID: idOf(name).String(), Role: oncelog.Follower, SeenAt: a.At, AppliedIndex: a.Applied,
+		}
 		if m.Level = a.At.Equal(asked) && a.Applied >= w.status["n1"].Applied; m.Level {
 			level++
 		}
@@ -187,9 +192,11 @@ func TestALeaderThatEndsIsToldOnceWithReasonAndGap(t *testing.T) {
 		require.False(t, changes[0].At.IsZero())
 		changes[0].At = time.Time{}
 		require.Equal(t, oncelog.Change{
-			What: oncelog.LeaderChanged, From: "n2", To: "n3", Why: oncelog.LeaderEnded, Term: 8, Gap: 21 * time.Millisecond,
+			What: oncelog.LeaderChanged, From: "n2", To: "n3", Why: oncelog.LeaderEnded,
+			Term: 8, Gap: 21 * time.Millisecond,
 		}, changes[0])
-		require.Equal(t, 1, strings.Count(w.log.String(), `msg="leader changed" from=n2 to=n3 term=8 gap=21ms why=ended`), w.log.String())
+		require.Equal(t, 1, strings.Count(w.log.String(),
+			`msg="leader changed" from=n2 to=n3 term=8 gap=21ms why=ended`), w.log.String())
 	})
 }
 
@@ -259,7 +266,8 @@ func TestCopiesAreCompared(t *testing.T) {
 			w.setStatus(name, func(s *membership.Status) { s.Digests = d })
 		}
 		w.change(func() {
-			digests("n1", store.StateHash{Index: 64, Hash: 1}, store.StateHash{Index: 128, Hash: 2}, store.StateHash{Index: 140, Hash: 9})
+			digests("n1", store.StateHash{Index: 64, Hash: 1}, store.StateHash{Index: 128, Hash: 2},
+				store.StateHash{Index: 140, Hash: 9})
 			digests("n2", store.StateHash{Index: 128, Hash: 2}, store.StateHash{Index: 192, Hash: 3})
 			digests("n3", store.StateHash{Index: 128, Hash: 2}, store.StateHash{Index: 141, Hash: 8})
 		})
@@ -306,7 +314,8 @@ func TestANodeThatIsAloneWithItsCopyStops(t *testing.T) {
 					if name == wrong {
 						hash = 4
 					}
-					w.setStatus(name, func(s *membership.Status) { s.Digests = []store.StateHash{{Index: 192, Hash: hash}} })
+					w.setStatus(name,
+						func(s *membership.Status) { s.Digests = []store.StateHash{{Index: 192, Hash: hash}} })
 				}
 			})
 			pass(5 * time.Second)
@@ -365,7 +374,8 @@ func TestOnlyVotersSayWhichCopyIsRight(t *testing.T) {
 			for index := uint64(128); index < 20*64; index += 64 {
 				w.change(func() {
 					for name, hash := range map[string]uint64{"n1": 4, "n2": 3, "n3": 3} {
-						w.setStatus(name, func(s *membership.Status) { s.Digests = []store.StateHash{{Index: index, Hash: hash}} })
+						w.setStatus(name,
+							func(s *membership.Status) { s.Digests = []store.StateHash{{Index: index, Hash: hash}} })
 					}
 				})
 				pass(2 * time.Second)
@@ -445,7 +455,8 @@ func TestSamplesOfAllNodesTogether(t *testing.T) {
 				w.setStatus(name, func(s *membership.Status) { s.Stored, s.Duplicates, s.Commit = 5000, 70, 900 })
 			}
 			w.setStatus("n1", func(s *membership.Status) { s.Publishing.Latencies = latencies(90, 4*time.Millisecond) })
-			w.setStatus("n3", func(s *membership.Status) { s.Publishing.Latencies = latencies(10, 80*time.Millisecond) })
+			w.setStatus("n3",
+				func(s *membership.Status) { s.Publishing.Latencies = latencies(10, 80*time.Millisecond) })
 		})
 		pass(time.Second)
 		s := frameOf(t, m).Sample
@@ -458,7 +469,8 @@ func TestSamplesOfAllNodesTogether(t *testing.T) {
 		require.InEpsilon(t, 80*time.Millisecond, s.P99, 0.1)
 		pass(time.Second)
 		s = frameOf(t, m).Sample
-		require.Equal(t, oncelog.Sample{Second: s.Second, Commit: 900, Leader: "n2"}, s, "totals that stay the same are nothing")
+		require.Equal(t, oncelog.Sample{Second: s.Second, Commit: 900, Leader: "n2"}, s,
+			"totals that stay the same are nothing")
 
 		pass(2000 * time.Second)
 		samples := historyOf(t, m).Samples

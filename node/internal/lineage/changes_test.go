@@ -81,12 +81,14 @@ func TestWhichLogsChangesCount(t *testing.T) {
 		set  func(n *scripted, other *Report)
 		lost int
 	}{
-		"a copy":                    {func(*scripted, *Report) {}, 1},
-		"a node that is leaving":    {func(_ *scripted, r *Report) { *r = LastWords(*r) }, 1},
-		"a copy with another name":  {func(_ *scripted, r *Report) { r.ClusterName = "staging" }, 0},
-		"an unrelated log":          {func(_ *scripted, r *Report) { r.Origins = nil }, 0},
-		"an empty disk that yields": {func(n *scripted, r *Report) { r.Origins, r.YieldsTo = nil, n.input.Self.Log }, 1},
-		"while the node copies":     {func(n *scripted, _ *Report) { n.input.Partial = true }, 0},
+		"a copy":                   {func(*scripted, *Report) {}, 1},
+		"a node that is leaving":   {func(_ *scripted, r *Report) { *r = LastWords(*r) }, 1},
+		"a copy with another name": {func(_ *scripted, r *Report) { r.ClusterName = "staging" }, 0},
+		"an unrelated log":         {func(_ *scripted, r *Report) { r.Origins = nil }, 0},
+		"an empty disk that yields": {
+			func(n *scripted, r *Report) { r.Origins, r.YieldsTo = nil, n.input.Self.Log }, 1,
+		},
+		"while the node copies": {func(n *scripted, _ *Report) { n.input.Partial = true }, 0},
 	} {
 		n := newScripted()
 		other := n.copyOf(100)

@@ -36,7 +36,8 @@ func TestFencesMergeInAnyOrder(t *testing.T) {
 
 	all := []datadir.Fence{set}
 	for i := range 2 * maxFences {
-		all = mergeFences(own, all, []datadir.Fence{{Log: uuid.New(), Epoch: 1, YieldsTo: own, At: time.Unix(int64(i), 0)}})
+		all = mergeFences(own, all,
+			[]datadir.Fence{{Log: uuid.New(), Epoch: 1, YieldsTo: own, At: time.Unix(int64(i), 0)}})
 	}
 	require.Len(t, all, maxFences+1)
 	require.Equal(t, set, all[maxFences], "the log's own fence is the oldest, and stays")

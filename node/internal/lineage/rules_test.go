@@ -51,45 +51,89 @@ func TestWhichLogContinues(t *testing.T) {
 		want verdict
 		rule int
 	}{
-		"a copy has a name of its own":  {meeting{own: with(unused, func(r *Report) { r.ClusterName = "staging" }), other: open(old)}, unrelated, 0},
+		"a copy has a name of its own": {
+			meeting{own: with(unused, func(r *Report) { r.ClusterName = "staging" }), other: open(old)}, unrelated, 0,
+		},
 		"a node without origins copies": {meeting{own: leading(old), other: Report{Log: used.Log}}, waits, 0},
 
-		"a fenced log stays fenced":            {meeting{own: fenced(leading(used), old), other: old}, yields, ruleFenced},
-		"nobody yields to a fenced log":        {meeting{own: leading(old), other: fenced(leading(used), old)}, continues, ruleFenced},
-		"it hasn't heard of its fence":         {meeting{own: leading(old), other: fenced(open(used), old)}, waits, ruleFenced},
-		"a person has decided":                 {meeting{own: leading(old), other: open(used), overruled: true}, continues, ruleFenced},
-		"a person has forced both to continue": {meeting{own: open(unused), other: open(old), overruled: true}, rivals, ruleFenced},
+		"a fenced log stays fenced": {
+			meeting{own: fenced(leading(used), old), other: old}, yields, ruleFenced,
+		},
+		"nobody yields to a fenced log": {
+			meeting{own: leading(old), other: fenced(leading(used), old)}, continues, ruleFenced,
+		},
+		"it hasn't heard of its fence": {
+			meeting{own: leading(old), other: fenced(open(used), old)}, waits, ruleFenced,
+		},
+		"a person has decided": {
+			meeting{own: leading(old), other: open(used), overruled: true}, continues, ruleFenced,
+		},
+		"a person has forced both to continue": {
+			meeting{own: open(unused), other: open(old), overruled: true}, rivals, ruleFenced,
+		},
 
-		"the first member lost its disk":              {meeting{own: open(founded), other: old}, yields, ruleEmptyDisk},
-		"the log that lost it":                        {meeting{own: leading(old), other: open(founded)}, unrelated, 0},
-		"another log has a member of the same name":   {meeting{own: open(elsewhere), other: open(old)}, unrelated, 0},
-		"the same, and this node was told to join it": {meeting{own: open(elsewhere), other: open(old), joins: true}, yields, ruleEmptyDisk},
-		"a new node copies at a member's address":     {meeting{own: copying, other: open(old)}, unrelated, 0},
+		"the first member lost its disk":            {meeting{own: open(founded), other: old}, yields, ruleEmptyDisk},
+		"the log that lost it":                      {meeting{own: leading(old), other: open(founded)}, unrelated, 0},
+		"another log has a member of the same name": {meeting{own: open(elsewhere), other: open(old)}, unrelated, 0},
+		"the same, and this node was told to join it": {
+			meeting{own: open(elsewhere), other: open(old), joins: true}, yields, ruleEmptyDisk,
+		},
+		"a new node copies at a member's address": {meeting{own: copying, other: open(old)}, unrelated, 0},
 
-		"a drill was open first":                    {meeting{own: open(unused), other: old}, yields, ruleUnused},
-		"production starts next to it":              {meeting{own: leading(old), other: open(unused)}, waits, ruleUnused},
-		"production hasn't replayed its events":     {meeting{own: having(old, 0), other: open(unused)}, waits, ruleUnused},
-		"the drill may be storing its first event":  {meeting{own: open(unused), other: old, writing: true}, continues, ruleUnused},
-		"the restored log hasn't replayed either":   {meeting{own: unused, other: leading(old)}, waits, ruleTogether},
-		"a copy of an earlier backup":               {meeting{own: open(unused), other: sibling}, yields, ruleUnused},
-		"a copy of a later backup":                  {meeting{own: open(sibling), other: leading(unused)}, continues, ruleUnused},
-		"a second restore keeps the first's events": {meeting{own: open(again), other: leading(old)}, continues, ruleRivals},
-		"production was once restored itself":       {meeting{own: open(used), other: leading(having(again, 99))}, continues, ruleRivals},
-		"a recovered log isn't a drill":             {meeting{own: open(recovered), other: leading(old)}, continues, ruleRivals},
+		"a drill was open first": {meeting{own: open(unused), other: old}, yields, ruleUnused},
+		"production starts next to it": {
+			meeting{own: leading(old), other: open(unused)}, waits, ruleUnused,
+		},
+		"production hasn't replayed its events": {
+			meeting{own: having(old, 0), other: open(unused)}, waits, ruleUnused,
+		},
+		"the drill may be storing its first event": {
+			meeting{own: open(unused), other: old, writing: true}, continues, ruleUnused,
+		},
+		"the restored log hasn't replayed either": {meeting{own: unused, other: leading(old)}, waits, ruleTogether},
+		"a copy of an earlier backup":             {meeting{own: open(unused), other: sibling}, yields, ruleUnused},
+		"a copy of a later backup": {
+			meeting{own: open(sibling), other: leading(unused)}, continues, ruleUnused,
+		},
+		"a second restore keeps the first's events": {
+			meeting{own: open(again), other: leading(old)}, continues, ruleRivals,
+		},
+		"production was once restored itself": {
+			meeting{own: open(used), other: leading(having(again, 99))}, continues, ruleRivals,
+		},
+		"a recovered log isn't a drill": {
+			meeting{own: open(recovered), other: leading(old)}, continues, ruleRivals,
+		},
 
-		"old machines return":                        {meeting{own: old, other: open(used)}, yields, ruleStartsLater},
-		"a backup is restored next to its idle log":  {meeting{own: unused, other: open(idle)}, yields, ruleStartsLater},
-		"an idle log starts next to its open backup": {meeting{own: leading(idle), other: open(unused)}, yields, ruleStartsLater},
-		"a used copy starts next to its log":         {meeting{own: leading(used), other: open(old)}, yields, ruleStartsLater},
+		"old machines return": {meeting{own: old, other: open(used)}, yields, ruleStartsLater},
+		"a backup is restored next to its idle log": {
+			meeting{own: unused, other: open(idle)}, yields, ruleStartsLater,
+		},
+		"an idle log starts next to its open backup": {
+			meeting{own: leading(idle), other: open(unused)}, yields, ruleStartsLater,
+		},
+		"a used copy starts next to its log": {
+			meeting{own: leading(used), other: open(old)}, yields, ruleStartsLater,
+		},
 
 		"both start, and the restored log has events": {meeting{own: leading(old), other: used}, yields, ruleTogether},
-		"the restored log waits for that":             {meeting{own: leading(used), other: leading(old)}, waits, ruleTogether},
-		"both start with the same events":             {meeting{own: leading(unused), other: leading(idle)}, yields, ruleTogether},
-		"the same, and the old log has no leader":     {meeting{own: leading(unused), other: idle}, waits, ruleTogether},
-		"lost nodes start with the survivors":         {meeting{own: leading(old), other: leading(recovered)}, yields, ruleTogether},
+		"the restored log waits for that": {
+			meeting{own: leading(used), other: leading(old)}, waits, ruleTogether,
+		},
+		"both start with the same events": {
+			meeting{own: leading(unused), other: leading(idle)}, yields, ruleTogether,
+		},
+		"the same, and the old log has no leader": {
+			meeting{own: leading(unused), other: idle}, waits, ruleTogether,
+		},
+		"lost nodes start with the survivors": {
+			meeting{own: leading(old), other: leading(recovered)}, yields, ruleTogether,
+		},
 
-		"both were accepting events":      {meeting{own: open(used), other: open(old)}, rivals, ruleRivals},
-		"a rival has had a long election": {meeting{own: leading(old), other: open(used), wereRivals: true}, continues, ruleRivals},
+		"both were accepting events": {meeting{own: open(used), other: open(old)}, rivals, ruleRivals},
+		"a rival has had a long election": {
+			meeting{own: leading(old), other: open(used), wereRivals: true}, continues, ruleRivals,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -135,8 +179,11 @@ func TestOneOfTwoLogsContinues(t *testing.T) {
 func TestAdviceKeepsTheOnlyCopy(t *testing.T) {
 	t.Parallel()
 	old := Report{Log: uuid.New(), URL: "http://old:8080", Events: 100}
-	restored := Report{Log: uuid.New(), URL: "http://new:8080", Origins: []datadir.Origin{{Log: old.Log, Last: 90}}, Events: 95}
+	restored := Report{
+		Log: uuid.New(), URL: "http://new:8080", Origins: []datadir.Origin{{Log: old.Log, Last: 90}}, Events: 95,
+	}
 	text := advice(old, fenceFor(old, restored, ruleStartsLater))
-	require.Contains(t, text, "oncelog events --targets http://old:8080 --consistency stale --after 90 --output json | oncelog publish - --targets http://new:8080")
+	require.Contains(t, text, "oncelog events --targets http://old:8080 --consistency stale --after 90 "+
+		"--output json | oncelog publish - --targets http://new:8080")
 	require.Contains(t, text, "oncelog unfence --targets http://old:8080")
 }

@@ -85,7 +85,8 @@ func (w *world) newID() (id uuid.UUID) {
 func (w *world) newLog(name string, nodes int, from *simLog) *simLog {
 	l := &simLog{name: name, id: w.newID(), former: from}
 	if from != nil {
-		l.events, l.origins = from.events, append(slices.Clone(from.origins), datadir.Origin{Log: from.id, Last: from.events})
+		l.events, l.origins = from.events, append(slices.Clone(from.origins),
+			datadir.Origin{Log: from.id, Last: from.events})
 	}
 	for range nodes {
 		n := w.addNode(l)
@@ -103,7 +104,8 @@ func (w *world) addNode(l *simLog) *simNode {
 }
 
 func (w *world) note(format string, args ...any) {
-	w.history = append(w.history, fmt.Sprintf("%6.1f ", w.now.Sub(time.Unix(1e9, 0)).Seconds())+fmt.Sprintf(format, args...))
+	w.history = append(w.history,
+		fmt.Sprintf("%6.1f ", w.now.Sub(time.Unix(1e9, 0)).Seconds())+fmt.Sprintf(format, args...))
 }
 
 func (w *world) check(holds bool, promise string) {
@@ -166,14 +168,16 @@ func (w *world) step(n *simNode) {
 	}
 	for _, m := range l.nodes {
 		if !n.copying && !m.copying {
-			in.Self.Origins, in.Self.Members, in.Voters = l.origins, append(in.Self.Members, m.Founder), append(in.Voters, m.ID)
+			in.Self.Origins, in.Self.Members, in.Voters = l.origins, append(in.Self.Members,
+				m.Founder), append(in.Voters, m.ID)
 		}
 	}
 	wasOpen, before := n.state.IsOpen(), fenceOf(n.disk.Fences, l.id, "")
 	n.state.Step(w.now, in)
 	n.disk = n.state.Facts
 	if f := n.state.fence(); f != before || wasOpen != n.state.IsOpen() {
-		w.note("%s: open %t, fenced %t by rule %d in epoch %d", n.Name, n.state.IsOpen(), n.state.IsFenced(), f.Rule, f.Epoch)
+		w.note("%s: open %t, fenced %t by rule %d in epoch %d", n.Name, n.state.IsOpen(), n.state.IsFenced(), f.Rule,
+			f.Epoch)
 	}
 }
 
@@ -288,7 +292,8 @@ func (w *world) run(d time.Duration) {
 				w.step(n)
 				w.look(n)
 			}
-			if opening := n.log.leader != nil && !n.state.IsOpen() && !n.state.IsFenced(); opening || !w.now.Before(n.nextAsk) {
+			opening := n.log.leader != nil && !n.state.IsOpen() && !n.state.IsFenced()
+			if opening || !w.now.Before(n.nextAsk) {
 				n.nextAsk = w.now.Add(time.Second)
 				w.ask(n)
 			}
@@ -330,5 +335,6 @@ func (l *simLog) accepts() bool { return l.leader != nil && l.leader.state.IsOpe
 
 // isFenced reports whether any node of the log has stored that the log is fenced.
 func (l *simLog) isFenced() bool {
-	return slices.ContainsFunc(l.nodes, func(n *simNode) bool { return fenceOf(n.disk.Fences, l.id, "").YieldsTo != uuid.Nil })
+	return slices.ContainsFunc(l.nodes,
+		func(n *simNode) bool { return fenceOf(n.disk.Fences, l.id, "").YieldsTo != uuid.Nil })
 }

@@ -10,12 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // TestIdleStreamsHoldLittleMemory opens many streams, which then stay idle, and publishes a large
 // batch at the same time.
 func TestIdleStreamsHoldLittleMemory(t *testing.T) {
 	t.Parallel()
+	testenv.Slow(t)
 	// Two zstd decoders would use all memory except half a megabyte.
 	const room, streams, lines = 33 << 19, 60, 2000
 	much := new(strings.Builder)

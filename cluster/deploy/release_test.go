@@ -8,12 +8,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // The version comes from the first heading in CHANGELOG.md. Between two releases, it's the last
 // release's version with the commit's time and hash.
 func TestReleaseVersion(t *testing.T) {
 	t.Parallel()
+	testenv.Slow(t)
 	c := newCheckout(t, "checkout")
 	commit := func(headings string) {
 		c.write("CHANGELOG.md", "# Changelog\n\n"+headings)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 )
 
@@ -97,6 +98,7 @@ func TestMovedToBeforeARemovedEvent(t *testing.T) {
 // the workers share.
 func TestAReadKeepsFewEvents(t *testing.T) {
 	t.Parallel()
+	testenv.Slow(t)
 	k := newKeeper(t)
 	const events = 64
 	payload := []byte(`"` + strings.Repeat("x", maxWindowBytes/16) + `"`)

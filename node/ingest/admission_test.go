@@ -122,6 +122,7 @@ var halfPayload = `{"half":"` + strings.Repeat("h", raftfsm.MaxCommandBytes/2-20
 // and the leader stores the same amount as without the overload.
 func TestProposerRefusesWhatWouldComeTooLate(t *testing.T) {
 	t.Parallel()
+	testenv.Slow(t)
 	for _, pace := range []int64{1 << 20, 2 << 20, 4 << 20} {
 		t.Run(fmt.Sprint(pace>>20, " MiB a second"), func(t *testing.T) {
 			t.Parallel()

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // erase applies an erasure as the next log entry, and returns its index.
@@ -294,6 +295,7 @@ func TestRemovedEventsArePurged(t *testing.T) {
 // be purged if it is, and it completes the purge otherwise.
 func TestCrashAtEachStepOfAPurge(t *testing.T) {
 	t.Parallel()
+	testenv.Slow(t)
 	c, fs := newCrasher()
 	s := openStore(t, fs)
 	all := fillAndTrim(t, s)

@@ -15,11 +15,14 @@ import (
 
 	"github.com/prometheus/common/model"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // The alerts must fire when they should, and not earlier, as the files *_test.yaml define.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
+	testenv.Slow(t)
 	requirePromtool(t)
 	promtool(t, nil, "test", "rules", "alerts_test.yaml", "alerts_hours_test.yaml")
 }

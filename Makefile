@@ -91,15 +91,13 @@ race-build:
 	CGO_ENABLED=1 go list -pgo=off -test -deps -export $(RACE) >/dev/null
 
 # An empty program shows whether this machine runs 32-bit code, before Go compiles the whole state machine.
-# Without optimizations, it compiles sooner.
 .PHONY: test-32
-test-32: QUICKLY = -gcflags='all=-N -l -dwarf=false'
 test-32: ## the decoders of lengths where an int has 32 bits; on amd64
 	@dir=$$(mktemp -d); trap 'rm -r $$dir' EXIT; echo 'package main; func main() {}' >$$dir/empty.go; \
-	if [[ $$(GOARCH=386 go run $(QUICKLY) $$dir/empty.go 2>&1) == *"exec format error"* ]]; then \
+	if [[ $$(GOARCH=386 go run $$dir/empty.go 2>&1) == *"exec format error"* ]]; then \
 		echo "This machine can't run 32-bit programs, so the test is skipped."; \
 	else \
-		GOARCH=386 $(GO_TEST) $(QUICKLY) -count=1 -run '^TestLengthsThatAreNegativeAsAnInt$$' ./raftfsm; \
+		GOARCH=386 $(GO_TEST) -count=1 -run '^TestLengthsThatAreNegativeAsAnInt$$' ./raftfsm; \
 	fi
 
 .PHONY: model

@@ -45,6 +45,9 @@ func TestRollingUpgrade(t *testing.T) {
 			require.NoError(t, err)
 			closeLater(t, c)
 			t.Logf("from %s, commit %s, to %s", earlier.version, earlier.commit, versionOf(t, this))
+			if earlier == beforeMeters {
+				t.Run("meters wait for all nodes", func(t *testing.T) { requireNoMeters(t, c, this) })
+			}
 			if t.Run("to this version", func(t *testing.T) { replaceUnderLoad(t, c, this) }) {
 				if earlier != firstRelease {
 					t.Run("both compute the same digest", func(t *testing.T) { requireSameVerdict(t, c, this, released) })

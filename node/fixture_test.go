@@ -35,6 +35,9 @@ type findings struct {
 	Topics   []oncelog.TopicStats
 	Records  string
 	ByTime   string
+	Meters   []oncelog.MeterStatus
+	// Rows has a line for each row of each meter.
+	Rows []string
 }
 
 func findingsOf(t *testing.T, n *Node) (f findings) {
@@ -47,6 +50,15 @@ func findingsOf(t *testing.T, n *Node) (f findings) {
 	f.Tokens, err = n.tokens.All(t.Context())
 	require.NoError(t, err)
 	f.Records, f.ByTime = checksumOf(t, n, oncelog.ByID), checksumOf(t, n, oncelog.ByTime)
+	f.Meters, err = n.Meters(t.Context(), oncelog.Linearizable)
+	require.NoError(t, err)
+	for _, m := range f.Meters {
+		totals, err := n.MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{}, oncelog.Linearizable)
+		require.NoError(t, err)
+		for _, row := range totals.Rows {
+			f.Rows = append(f.Rows, fmt.Sprint(m.Name, " ", row.WindowText(), " ", row.By, " ", row.Count, " ", row.Values))
+		}
+	}
 	return f
 }
 
@@ -81,8 +93,8 @@ func fixture(t *testing.T, name string) (dir string, want findings) {
 //
 // The directory contains everything that the formats can store: events with several topics, times
 // and sizes, duplicates, a conflict, a valid token, a revoked token, a topic with events
-// removed by retention, a schema, and erased events. The log was truncated after a snapshot, and
-// purged. The last event is only in the log, as if the process had been killed.
+// removed by retention, a schema, erased events, and meters. The log was truncated after a snapshot,
+// and purged. The last events are only in the log, as if the process had been killed.
 func TestWriteFixture(t *testing.T) {
 	name := os.Getenv(fixtureVariable)
 	if name == "" {
@@ -118,7 +130,10 @@ func TestWriteFixture(t *testing.T) {
 	_, err = n.asCluster().Propose(t.Context(), raftfsm.NewSchema("refund*", []byte(`{"type":"object"}`)))
 	require.NoError(t, err)
 	eraseAndPurge(t, n, oncelog.Erasure{IDs: []uint64{2, 3, 500}, Expired: true, Reason: "ticket 4711"})
-	_, err = n.Publish(t.Context(), someEvent("only in the log"))
+	useMeters(t, n)
+	_, err = n.PublishBatch(t.Context(), []oncelog.Event{
+		someEvent("only in the log"), usageEvent("fits", "acme", 40, "100"), usageEvent("too much", "acme", 1, "100"),
+	})
 	require.NoError(t, err)
 
 	// The node is idle now, so the copy looks as if the process had been killed.
@@ -153,6 +168,29 @@ func fixtureEvents(batch int) []oncelog.Event {
 	large := someEvent(fmt.Sprintf("large-%d", batch/10)) // it takes up several chunks in the log
 	large.Payload = fmt.Appendf(nil, `{"text":"%s"}`, strings.Repeat("y", 40_000))
 	return append(events, strange, large)
+}
+
+// useMeters leaves a meter of earlier events, a meter with a refusal and a forgotten row, and the number of
+// a removed meter.
+func useMeters(t *testing.T, n *Node) {
+	t.Helper()
+	for _, m := range []oncelog.Meter{
+		tokensMeter,
+		{Name: "batches", Topics: []string{"*"}, Sum: "batch", By: []string{"topic"}, Window: "year"},
+		{Name: "removed", Topics: []string{"*"}},
+	} {
+		_, _, err := n.CreateMeter(t.Context(), m)
+		require.NoError(t, err)
+		awaitMeter(t, n, m.Name)
+	}
+	_, err := n.PublishBatch(t.Context(), []oncelog.Event{
+		usageEvent("1", "acme", 60, "100"), usageEvent("2", "acme", 60, "100"), usageEvent("3", "bolt", 1, ""),
+	})
+	require.NoError(t, err)
+	_, err = n.ForgetRows(t.Context(), "tokens", []string{"customer=bolt"})
+	require.NoError(t, err)
+	require.NoError(t, n.RemoveMeter(t.Context(), "removed"))
+	awaitPending(t, n)
 }
 
 // removeEvents sets a rule and waits until no event exceeds it.

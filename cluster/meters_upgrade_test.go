@@ -1,0 +1,45 @@
+//go:build long
+
+package cluster
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+// requireNoMeters gives the first node a program that knows meters, which the others don't. A meter must
+// be refused, and no node may store an event without its limit, or stop.
+func requireNoMeters(t *testing.T, c *Cluster, program string) {
+	t.Helper()
+	upgraded := c.nodes[0]
+	require.NoError(t, upgraded.Stop(t.Context()))
+	upgraded.spec.binary = program
+	require.NoError(t, c.Start(t.Context()))
+	var refusal error
+	require.NoError(t, c.Await(t.Context(), "a response that isn't about an election", func(ctx context.Context) error {
+		if _, refusal = upgraded.Client().CreateMeter(ctx, usageMeter); errors.Is(refusal, oncelog.ErrNotReady) {
+			return nil
+		}
+		return refusal
+	}))
+	problem, ok := errors.AsType[*wire.Problem](refusal)
+	require.True(t, ok, "the meter is refused")
+	require.Equal(t, http.StatusServiceUnavailable, problem.Status)
+	require.Contains(t, problem.Detail, "an earlier version")
+
+	limited := anEvent(usageTopic, "limited")
+	limited.Payload, limited.Limits = []byte(`{"row":"acme","amount":2}`), oncelog.Limits{usageMeter.Name: "1"}
+	for _, n := range c.nodes {
+		_, err := n.Client().Publish(t.Context(), limited)
+		require.ErrorIs(t, err, oncelog.ErrInvalid, n.Name())
+	}
+	require.NoError(t, c.Check(t.Context()))
+	require.Len(t, c.Alive(), len(c.nodes))
+}

@@ -38,7 +38,7 @@ var building sync.Mutex
 
 // build returns the path of the release's program. A release never changes, so the program stays in
 // bin/releases for later runs.
-func (r release) build(t *testing.T) string {
+func (r release) build(t testing.TB) string {
 	t.Helper()
 	nodetest.SkipShort(t)
 	building.Lock()
@@ -62,7 +62,7 @@ func (r release) build(t *testing.T) string {
 
 // checkOut returns a directory with the release's source. A source archive or a shallow clone lacks
 // it, which skips the test. In a complete clone, a missing commit fails the test.
-func (r release) checkOut(t *testing.T) string {
+func (r release) checkOut(t testing.TB) string {
 	t.Helper()
 	archive := filepath.Join(t.TempDir(), "source.tar")
 	if _, missing := git(t.Context(), "archive", "--output", archive, r.commit); missing != nil {

@@ -160,7 +160,8 @@ func (r *rowHistory) check() string {
 	}
 	for _, c := range r.charges {
 		exceeds := func(o operation) bool {
-			return slices.ContainsFunc(r.totalsBetween(o.call, c.settled, 0), func(total int) bool { return !o.fits(total) })
+			met := r.totalsBetween(o.call, c.settled, 0)
+			return slices.ContainsFunc(met, func(total int) bool { return !o.fits(total) })
 		}
 		if c.isRefused && !c.wasDecidedBy(exceeds) {
 			return c.attempts[0].key.EventID + " is refused although it fits"
@@ -206,10 +207,12 @@ func TestHistoriesWithLimits(t *testing.T) {
 			spend(5, 9, refused, "b", 0, 5, 10), spend(6, 7, stored, "c", 2, -6, 10),
 		}},
 		"a lost refusal is repeated after a refund": {"", []operation{
-			spend(5, 6, unknown, "b", 0, 5, 10), spend(7, 8, stored, "c", 2, -6, 10), spend(9, 10, refused, "b", 0, 5, noLimit),
+			spend(5, 6, unknown, "b", 0, 5, 10), spend(7, 8, stored, "c", 2, -6, 10),
+			spend(9, 10, refused, "b", 0, 5, noLimit),
 		}},
 		"an event that only a read shows": {"", []operation{
-			spend(5, 6, unknown, "b", 0, 4, 10), spend(7, 8, refused, "c", 0, 1, 10), at(9, 10, askRead, outcomeFound, "b", 2),
+			spend(5, 6, unknown, "b", 0, 4, 10), spend(7, 8, refused, "c", 0, 1, 10),
+			at(9, 10, askRead, outcomeFound, "b", 2),
 		}},
 
 		"both win a race": {"takes its row to 11", []operation{spend(2, 4, stored, "b", 2, 5, 10)}},

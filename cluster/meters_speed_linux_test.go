@@ -399,7 +399,7 @@ func startAllowances(b *testing.B) (conns []*pgx.Conn) {
 
 func sqlLoad(conns []*pgx.Conn, customers int) *workload {
 	var sent atomic.Int64
-	return &workload{workers: len(conns), size: 1, work: func(ctx context.Context, i int, more func() bool) (err error) {
+	return &workload{workers: callers, size: 1, work: func(ctx context.Context, i int, more func() bool) (err error) {
 		for err == nil && more() {
 			var total int64 // it can't be null, so a duplicate or a refusal is an error
 			event := sent.Add(1)

@@ -217,7 +217,7 @@ func (tr *traffic) compareWithScan(ctx context.Context, n *Node, m *oncelog.Mete
 	same.Topics, same.Before = m.Topics, rows.Through+1
 	scan, err := n.Client().Aggregate(ctx, same, oncelog.Linearizable)
 	if err == nil && (rows.Count != scan.Count || !reflect.DeepEqual(rows.Rows, scan.Rows)) {
-		tr.fault(fmt.Errorf("%s: through event %d, the meter %s differs from the scan: %d events in %d rows, and %d in %d",
+		tr.fault(fmt.Errorf("%s: through %d, the meter %s differs from the scan: %d events in %d rows, and %d in %d",
 			n, rows.Through, m.Name, rows.Count, len(rows.Rows), scan.Count, len(scan.Rows)))
 	}
 	return err

@@ -68,8 +68,9 @@ func TestWhoMayUseAMeter(t *testing.T) {
 		check := func(allowed bool, method, path, body string) {
 			t.Helper()
 			status, text := s.do(method, path, token, body)
-			require.Equal(t, allowed, status < http.StatusMultipleChoices, "%s %s with %s: %s", method, path, settings, text)
-			require.Equal(t, !allowed, status == http.StatusForbidden, "%s %s with %s: %s", method, path, settings, text)
+			what := method + " " + path + " with " + settings + ": " + text
+			require.Equal(t, allowed, status < http.StatusMultipleChoices, what)
+			require.Equal(t, !allowed, status == http.StatusForbidden, what)
 		}
 		_, list := s.do(http.MethodGet, "/meters", token, "")
 		for _, m := range meters {

@@ -95,7 +95,8 @@ func TestARestoredClusterKeepsTotalsAndRefusals(t *testing.T) {
 	for _, r := range receipts {
 		got = append(got, r.Status.String()+" "+r.Totals.String())
 	}
-	require.Equal(t, []string{"duplicate tokens=60", "refused tokens=60", "refused tokens=60", "stored tokens=100"}, got)
+	want := []string{"duplicate tokens=60", "refused tokens=60", "refused tokens=60", "stored tokens=100"}
+	require.Equal(t, want, got)
 	m, err := n.Meter(ctx, "tokens", oncelog.Linearizable)
 	require.NoError(t, err)
 	require.Equal(t, oncelog.MeterStatus{Meter: tokensMeter, Ready: true, Refused: 2}, m)

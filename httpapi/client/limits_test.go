@@ -18,7 +18,7 @@ func whileCounting(events []oncelog.Event) error {
 	var early oncelog.MeterNotReadyError
 	for i, e := range events {
 		if len(e.Limits) > 0 {
-			early.Fields = append(early.Fields, oncelog.FieldError{Pointer: fmt.Sprintf("/%d/limits/m", i), Detail: "counting"})
+			early.Fields = append(early.Fields, oncelog.FieldError{Pointer: fmt.Sprintf("/%d/limits/m", i)})
 		}
 	}
 	if early.Fields == nil {

@@ -3,13 +3,14 @@
 package cluster
 
 import (
-	"encoding/csv"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -35,6 +36,7 @@ func TestPageShowsEvents(t *testing.T) {
 
 	t.Run("tokens per customer and day", func(t *testing.T) { askForTokens(t, home.NewTab(t, first.URL()), first) })
 	t.Run("errors of a service", func(t *testing.T) { askForErrors(t, home.NewTab(t, first.URL()), second) })
+	t.Run("meters", func(t *testing.T) { makeMeters(t, home.NewTab(t, first.URL()+"/#meters"), first) })
 	t.Run("mistakes", func(t *testing.T) { makeMistakes(t, home.NewTab(t, first.URL()+"/#events?topic=usage")) })
 	t.Run("keyboard", func(t *testing.T) { useOnlyTheKeyboard(t, home.NewTab(t, first.URL())) })
 	t.Run("live", func(t *testing.T) { watchLive(t, home, first) })
@@ -54,23 +56,21 @@ func askForTokens(t *testing.T, page *browsertest.Page, n *Node) {
 	picture(page, "events")
 
 	want := shellOutput(t, n, "oncelog aggregate -t usage --sum tokens --by customer --window day --zone "+browsertest.Zone+" --output csv")
-	rows, err := csv.NewReader(strings.NewReader(want)).ReadAll()
-	require.NoError(t, err)
-	var sums []string
-	for _, row := range rows[1:] {
-		sums = append(sums, row[0][:len(time.DateOnly)]+" "+row[1]+" "+row[3])
-	}
+	sums := sumsOf(t, want)
 	require.Greater(t, len(sums), 30*5)
-	require.ElementsMatch(t, sums, strings.Split(page.Value(`[...document.querySelectorAll('#totals td:nth-child(n+3)')].filter((cell) => cell.textContent !== '–')
-		.map((cell) => [totals.rows[0].cells[cell.cellIndex].title, cell.parentNode.firstChild.textContent, cell.textContent.replaceAll(',', '')].join(' '))`), ","))
+	require.ElementsMatch(t, sums, sumsIn(page, "totals"))
 	require.Equal(t, fmt.Sprint(len(sums)), page.Value(`document.querySelectorAll('#chart g rect').length`), "each sum has a bar")
 	t.Logf("%d actions; %d sums equal those of oncelog aggregate", page.Actions(), len(sums))
 	require.Equal(t, "\ufeff"+want, page.Download("Download CSV", "totals.csv"))
 	require.Equal(t, want, shellOutput(t, n, page.Copy("#copy-totals")+" --output csv"))
 
+	all := strings.Fields(shellOutput(t, n, "oncelog aggregate -t usage --sum tokens"))
+	require.Equal(t, all[3]+" sum of tokens in "+all[2]+" events", page.Value(browsertest.Text("#summary")))
+	require.Equal(t, slices.Max(sums)[:len(time.DateOnly)], page.Value(`totals.rows[0].cells[2].title`), "the newest day is first")
+
 	month := page.Value(totalRows)
 	day := page.Value(`totals.rows[1].firstChild.textContent + '|' +
-		[...totals.rows[1].querySelectorAll('td:nth-child(n+3)')].filter((cell) => cell.textContent !== '–')[10].textContent`)
+		[...totals.rows[1].querySelectorAll('td:nth-child(n+3)')].filter((cell) => cell.textContent !== '–').at(-11).textContent`)
 	page.ClickOn("#chart g rect:nth-child(11)")
 	awaitAnswer(page, "until=")
 	require.Contains(t, page.Value(totalRows), day+"|", "the bar's value is now the total")
@@ -93,6 +93,13 @@ func askForErrors(t *testing.T, page *browsertest.Page, other *Node) {
 	awaitAnswer(page, "#events")
 	page.Fill("Topic", "log*")
 	page.Choose("Time range", "Last h")
+	awaitAnswer(page, "since=1h")
+	levels := func(rows string) string {
+		return page.Value(`[...new Set([...document.querySelectorAll('` + rows + ` [data-field=level]')].map((e) => e.textContent))]`)
+	}
+	require.Equal(t, "error", levels("tr.error"))
+	require.Regexp(t, `^(info|warn|,)+$`, levels("tr:not(.error)"))
+	picture(page, "errors")
 	for _, condition := range []string{"level=error", "service=billing"} {
 		page.Fill("Condition", condition)
 		awaitAnswer(page, condition)
@@ -105,6 +112,10 @@ func askForErrors(t *testing.T, page *browsertest.Page, other *Node) {
 	page.Click(`Filter by message="card declined"`)
 	awaitAnswer(page, "declined")
 	require.Equal(t, "1 event", page.Value(eventCount))
+	var downloaded []struct{ Payload struct{ Message string } }
+	require.NoError(t, json.Unmarshal([]byte(page.Download("Download JSON", "events.json")), &downloaded))
+	require.Len(t, downloaded, 1)
+	require.Equal(t, "card declined", downloaded[0].Payload.Message)
 
 	page.ClickOn("#list-rows a")
 	page.Await(browsertest.Text("#event .payload"), "(?s).*card declined.*")
@@ -150,6 +161,16 @@ func makeMistakes(t *testing.T, page *browsertest.Page) {
 	require.Equal(t, page.Value(eventCount), page.Value(`[...totals.tBodies[0].rows].reduce((sum, row) =>
 		sum + Number(row.cells[1].textContent.replace(',', '')), 0).toLocaleString('en') + ' events'`), "the groups add up")
 	page.Choose("Time range", "Custom")
+	page.Fill("Since", "2020-01-15")
+	awaitAnswer(page, "since=2020-01-15")
+	// The calendar is the browser's own, and outside of the page.
+	page.Value(`HTMLInputElement.prototype.showPicker = function () {
+		this.stepUp();
+		this.dispatchEvent(new Event('change', { bubbles: true }));
+	}`)
+	page.Click("Pick a date for Since")
+	awaitAnswer(page, "since=2020-01-16+00:00")
+	picture(page, "range")
 	page.Fill("Since", "yesterday-ish")
 	page.Await(invalid, `since yesterday-ish: since "yesterday-ish" .*`)
 }

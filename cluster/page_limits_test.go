@@ -32,6 +32,9 @@ func TestPageShowsTextAsText(t *testing.T) {
 		require.NoError(t, err)
 	}
 	failEvents(t, n, consumer, name, name)
+	createPageMeter(t, n, oncelog.Meter{
+		Name: consumer, Topics: oncelog.TopicPatterns{name}, Sum: "n", By: []string{"source", "topic"}, Window: "hour",
+	})
 
 	page := browsertest.Open(t, n.URL())
 	check := func(view, selector string) {
@@ -60,6 +63,8 @@ func TestPageShowsTextAsText(t *testing.T) {
 	page.TabTo(chartName)
 	page.Press(kb.End)
 	check("events", "#totals th")
+	page.Click("Meters")
+	check("meters", "#meter-table tbody th")
 	page.Click("Consumers")
 	check("consumers", ".failures td:nth-child(2)")
 	page.Value(`location.hash = '#consumers?name=` + url.QueryEscape(name) + `'`)
@@ -100,7 +105,9 @@ func TestPageShowsWhatATokenMayUse(t *testing.T) {
 	for _, topic := range []string{"usage", "salaries"} {
 		publishPayloads(t, n, topic, slices.Repeat([]string{`{"about":"` + topic + `"}`}, 3)...)
 		failEvents(t, n, "of-"+topic, topic, "timeout")
+		createPageMeter(t, n, oncelog.Meter{Name: topic, Topics: oncelog.TopicPatterns{topic}})
 	}
+	createPageMeter(t, n, oncelog.Meter{Name: "all", Topics: oncelog.TopicPatterns{"*"}})
 	page := browsertest.Open(t, n.URL())
 	logIn := func(views string, topics oncelog.TopicPatterns, can ...access.Right) (id string) {
 		token, err := n.Client().CreateToken(t.Context(), access.Settings{Name: string(can[0]) + fmt.Sprint(len(topics)), Can: can, Topics: topics})
@@ -115,12 +122,17 @@ func TestPageShowsWhatATokenMayUse(t *testing.T) {
 		page.Click("Log out")
 	}
 
-	logIn("Events", oncelog.TopicPatterns{"usage"}, access.Read)
+	logIn(`Events\s+Meters`, oncelog.TopicPatterns{"usage"}, access.Read)
 	page.Await(eventCount, "3 events")
 	page.Fill("Group by", "topic")
 	page.Await(totalRows, `usage\|3\|.*`)
 	page.Click("Topic")
 	page.Await(`[...document.getElementById('topic-names').options].map((option) => option.value)`, "usage")
+	page.Click("Meters")
+	page.Await(meterRows, `All events\|3`)
+	require.Equal(t, "usage|ready|none refused", page.Value(meterList))
+	page.Value(`location.hash = '#meters?name=all'`)
+	page.Await(browsertest.Text("#meter"), "No meter is called “all”.")
 	page.Value(`location.hash = '#cluster'`)
 	awaitAnswer(page, "#events")
 	require.NotContains(t, page.Value(`document.body.textContent`), "salaries")
@@ -134,7 +146,7 @@ func TestPageShowsWhatATokenMayUse(t *testing.T) {
 	require.Equal(t, []string{"Consumers", "Log out", "of-usage", "Skip event 2 for of-usage", "Remove event 1 for of-usage", "openapi.json"}, controls())
 	logOut()
 
-	id := logIn(`Cluster\s+Events`, nil, access.Read)
+	id := logIn(`Cluster\s+Events\s+Meters`, nil, access.Read)
 	page.Await(browsertest.Rows("#consumers tr"), "(?s)of-.*")
 	for _, name := range []string{"Publish", "Copy as curl", "of-usage"} {
 		require.NotContains(t, controls(), name)
@@ -144,7 +156,7 @@ func TestPageShowsWhatATokenMayUse(t *testing.T) {
 	require.NoError(t, err)
 
 	// The page notices that its token is gone, and asks for another one.
-	logIn(`Cluster\s+Events\s+Consumers`, nil, access.Publish, access.Read, access.Consume)
+	logIn(`Cluster\s+Events\s+Meters\s+Consumers`, nil, access.Publish, access.Read, access.Consume)
 	page.Click("Publish")
 	page.Click("Publish it again")
 	page.Await(browsertest.Text("#receipts"), `stored as event 7, in .* ms\nduplicate of event 7, not stored again`)

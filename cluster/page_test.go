@@ -105,7 +105,7 @@ func publishUntilTheEnd(t *testing.T, c *Cluster) {
 
 // What the view Events shows.
 var (
-	eventCount = browsertest.Text("#summary b")
+	eventCount = browsertest.Text("#event-count")
 	totalRows  = browsertest.Rows("#totals tbody tr")
 	eventRows  = browsertest.Rows("#list-rows tr")
 	notice     = browsertest.Text("#trouble")

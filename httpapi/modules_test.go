@@ -38,6 +38,8 @@ func TestPageWorksOutValues(t *testing.T) {
 		// A number that is cut off is left out, and a string says that it's cut off.
 		{`[...valuesOf('{"a":{"b":1e400},"list":[{"c":1}],"d":123')].join(' ')`, "a.b,1e400"},
 		{`[...valuesOf('{"a":"x\\u00')].join(' ')`, `a,"x…"`},
+		{`errorsIn(valuesOf('{"log":{"level":"FATAL"},"status":503,"error":"no"}'))`, "log.level,status,error"},
+		{`errorsIn(valuesOf('{"level":"warn","status":404,"ms":500,"error":"","exception":null}'))`, ""},
 		// When the clocks go back, a day has 25 hours, which only the node knows.
 		{`Object.values(boundsOf('2026-10-25T00:00:00+02:00', 'day')).slice(0, 2)`, "2026-10-25,2026-10-26"},
 		{`boundsOf('2026-10-25T02:00:00+02:00', 'hour').until`, "2026-10-25T03:00:00+02:00"},

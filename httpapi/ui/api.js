@@ -63,6 +63,17 @@ export async function pause(ms, signal) {
   signal?.throwIfAborted();
 }
 
+// poll calls refresh every few seconds until signal aborts. After each call, report gets the error's
+// message, or "".
+export async function poll(refresh, report, signal) {
+  for (;;) {
+    const begin = performance.now();
+    await refresh(signal).then(() => report(''), (error) => signal.aborted || report(error.message));
+    // A large lag or a million rows keep the node busy, so a slow response earns it a longer rest.
+    await pause(Math.min(60_000, Math.max(2000, 50 * (performance.now() - begin))), signal);
+  }
+}
+
 // Latest runs one task at a time. Starting a task cancels the previous one and its requests.
 export class Latest {
   #controller = new AbortController();

@@ -2,7 +2,7 @@
 // Only pixels and the scale use floats. Each value that people read is the node's exact text.
 
 import { isDecimal } from './decimal.js';
-import { $, h, s, update } from './dom.js';
+import { h, s, update } from './dom.js';
 import { Series } from './totals.js';
 import { boundsOf, labelsOf, nameOf } from './windows.js';
 
@@ -16,7 +16,7 @@ export const colorOf = (rank) => rank < colors ? `color${rank}` : 'gray';
 const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
 
 export class Chart {
-  #root = $('chart');
+  #root;
   #svg = s('svg', { height, 'aria-hidden': 'true' });
   #tip = h('div', { class: 'tip', 'aria-live': 'polite' });
   #band = s('rect', { class: 'band', y: 0, height: height - below });
@@ -28,10 +28,11 @@ export class Chart {
   // #cursor is the index of the column that someone points at, or -1.
   #cursor = -1;
 
-  // choose is called with the bounds of a window that someone clicks.
-  constructor(choose) {
-    const root = this.#root;
-    const chooseCursor = () => this.#columns[this.#cursor] && choose(this.#columns[this.#cursor].bounds);
+  // The chart fills the element root. choose is called with the start and the bounds of a window that
+  // someone clicks.
+  constructor(root, choose) {
+    this.#root = root;
+    const chooseCursor = () => this.#columns[this.#cursor] && choose(this.#columns[this.#cursor]);
     root.append(this.#svg, this.#tip);
     new ResizeObserver(() => this.#draw()).observe(root);
     root.addEventListener('pointermove', (e) => this.#point(this.#columnAt(e)));
@@ -51,9 +52,10 @@ export class Chart {
     });
   }
 
-  // show draws totals. The axis covers their windows, and at least the span.
-  show(totals, span) {
-    if (totals !== this.#totals) this.#cursor = -1;
+  // show draws totals. The axis covers their windows, and at least the span, if there is one.
+  show(totals, span = { from: Infinity, to: -Infinity }) {
+    // New numbers for the same window mustn't take the tip away from someone who reads it.
+    if (totals.starts[this.#cursor] !== this.#columns[this.#cursor]?.start) this.#cursor = -1;
     [this.#totals, this.#span, this.#series] = [totals, span, seriesOf(totals)];
     this.#draw();
   }

@@ -1,10 +1,10 @@
 // The view Consumers: a list of all of them, and why the chosen one is behind.
 
 import { complete, linkTo, linkToEvent } from './address.js';
-import { get, Latest, nextOf, pause, request } from './api.js';
+import { get, Latest, nextOf, poll, request } from './api.js';
 import { command } from './commands.js';
 import { confirm } from './dialogs.js';
-import { $, facts, h, put, update, walkWithArrows } from './dom.js';
+import { $, facts, figure, h, put, update, walkWithArrows } from './dom.js';
 import { age, lagText, maxLag, several, whole } from './format.js';
 import { may } from './session.js';
 
@@ -33,14 +33,7 @@ export function hide() {
 }
 
 function watch() {
-  watching.run(async (signal) => {
-    for (;;) {
-      const begin = performance.now();
-      await refresh(signal).then(() => put($('consumers-error'), ''), (error) => signal.aborted || put($('consumers-error'), error.message));
-      // Counting a large lag keeps the node busy, so a slow response earns it a longer rest.
-      await pause(Math.min(60_000, Math.max(2000, 50 * (performance.now() - begin))), signal);
-    }
-  }, reportError);
+  watching.run((signal) => poll(refresh, (message) => put($('consumers-error'), message), signal), reportError);
 }
 
 async function refresh(signal) {
@@ -97,7 +90,6 @@ const ago = (time) => `${age((Date.now() - Date.parse(time)) / 1000)} ago`;
 
 function overview(c) {
   const { text, care } = stateOf(c);
-  const figure = (label, value) => h('li', {}, h('small', {}, label), h('b', {}, value));
   return h('section', {},
     h('h2', {}, c.name),
     h('p', { class: care ? 'care' : 'soft' }, text),

@@ -33,6 +33,17 @@ for (const form of [$('filters'), $('measure')]) {
   });
 }
 
+// A time can also be "3h", which a date input can't hold. So the browser's calendar fills a text input.
+for (const part of $('custom-range').children) {
+  const [text, date] = part.querySelectorAll('input');
+  part.querySelector('button').addEventListener('click', () => {
+    date.value = text.value.match(/^\d{4}-\d\d-\d\d/)?.[0] ?? '';
+    date.showPicker();
+  });
+  // The time shows that the range ends before the day in Until. The form hears of the change next.
+  date.addEventListener('change', () => text.value = date.value && `${date.value} 00:00`);
+}
+
 function chooseRange() {
   const isCustom = input.range.value === 'custom';
   $('custom-range').hidden = !isCustom;

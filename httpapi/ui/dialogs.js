@@ -1,6 +1,7 @@
 // Asks before something that can't be undone, and hands texts and files to the visitor.
 
-import { $, h, popOver, put } from './dom.js';
+import { request } from './api.js';
+import { $, h, popOver, put, set } from './dom.js';
 
 // confirm asks a question, and calls act if the visitor agrees. If act fails, the dialog stays open
 // and shows why.
@@ -31,8 +32,16 @@ export async function copy(button, text) {
   setTimeout(() => put(button, label), 1500);
 }
 
-export function download(name, blob) {
-  const href = URL.createObjectURL(blob);
-  h('a', { href, download: name }).click();
+// download has the browser save a URL as a file. It writes as the data arrives, so any size works.
+export const download = (name, href) => h('a', { href, download: name }).click();
+
+// downloadCSV saves totals as a file. The button looks busy until the node responds.
+export async function downloadCSV(button, name, path, params, signal) {
+  set(button, 'aria-busy', true);
+  const response = await request(path, params, { signal, headers: { Accept: 'text/csv' } })
+    .finally(() => set(button, 'aria-busy', false));
+  // Without a byte order mark, Excel reads the file in a legacy encoding.
+  const href = URL.createObjectURL(new Blob(['\ufeff', await response.blob()], { type: 'text/csv' }));
+  download(name, href);
   setTimeout(() => URL.revokeObjectURL(href), 60_000); // The browser may not have read it yet.
 }

@@ -1,25 +1,30 @@
 // The view Events: what happened, and how much? It scans the log once for each question. After that,
 // it asks only for the events that came later, and only if it's live.
 
-import { complete, go, here, linkTo } from './address.js';
-import { get, Latest, pause, Problem, request } from './api.js';
+import { complete, go, here, linkTo, linkToEvent } from './address.js';
+import { get, Latest, pause, Problem, toQuery } from './api.js';
 import { Chart } from './chart.js';
 import { command } from './commands.js';
 import { explain, onRerun, showControls, showWindow, suggestFields } from './controls.js';
-import { copy, download } from './dialogs.js';
+import { copy, download, downloadCSV } from './dialogs.js';
 import { $, h, put, set, update } from './dom.js';
+import { conditions } from './fields.js';
 import { calendar, several, whole } from './format.js';
 import { EventList } from './list.js';
+import { offerMeter } from './offer.js';
 import { measureOf, pin, selectionOf } from './query.js';
 import { may } from './session.js';
-import { showTable } from './table.js';
+import { defaultTop, moreGroups, showTable } from './table.js';
 import { Totals } from './totals.js';
 import { barsIn, lengths, maxBars, spanOf, windowFor } from './windows.js';
 
-const defaultTop = 20;
 const livePause = 2000;
 
-const chart = new Chart(narrow);
+const headlines = {
+  sum: 'sum of', avg: 'average of', min: 'minimum of', max: 'maximum of', distinct: 'values of', last: 'last',
+};
+
+const chart = new Chart($('chart'), narrow);
 const asking = new Latest(), following = new Latest(), downloading = new Latest();
 
 // question is the part of the URL that the view has asked the node about.
@@ -29,6 +34,8 @@ let question = null;
 let answer = null;
 // drawn has the totals in the chart, which may be there before the list.
 let drawn = null;
+// listed is the selection of the list when it started, which may be before the chart is there.
+let listed = null;
 
 export function show(state) {
   // The zone is always in the URL, so that a colleague elsewhere sees the same days.
@@ -57,7 +64,7 @@ function ask() {
   showWarnings([]);
   $('totals-part').hidden = false;
   asking.run(async (signal) => {
-    const selection = await pin(state, signal);
+    const selection = listed = await pin(state, signal);
     const list = new EventList(selection, signal);
     const [, charted] = await Promise.all([loadList(list), loadTotals(state, selection, signal)]);
     answer = { ...charted, list, selection, uncharted: 0, isEmptyLog: !charted.totals.count && await explainNothing(state, signal) };
@@ -86,14 +93,41 @@ async function loadTotals(state, selection, signal) {
 
 function drawTotals(totals, span) {
   drawn = totals;
-  const { since, until, zone } = totals.selection, time = calendar(zone);
-  const range = [since && `${until ? 'from' : 'since'} ${time(since)}`, until && `until ${time(until)}`].filter(Boolean).join(' ');
-  update($('summary'), h('b', {}, several(totals.count, 'event')), h('span', {}, ` ${range}`));
+  update($('summary'), headline(totals));
   $('totals-body').hidden = $('totals-tools').hidden = !totals.count;
   setBusy('totals-part', false);
   chart.show(totals, span);
-  showTable(totals);
+  showTable($('totals'), $('totals-notes'), totals, (texts) => linkToGroup(totals.by, ...texts), notesOn(totals));
   showWarnings(totals.warnings);
+}
+
+// headline starts with the number that the visitor has asked for, if all groups together have one.
+function headline(totals) {
+  const { selection: { since, until, zone }, measure: { kind, field }, overall, count } = totals, time = calendar(zone);
+  const range = [since && ` ${until ? 'from' : 'since'} ${time(since)}`, until && ` until ${time(until)}`];
+  const events = (tag) => h(tag, { id: 'event-count' }, several(count, 'event'));
+  if (!field || !count || overall === null) return [events('b'), h('span', {}, range)];
+  return [h('b', {}, totals.text(overall)), h('span', {}, ` ${headlines[kind]} ${field} in `, events('span'), range)];
+}
+
+function linkToGroup(field, text) {
+  const state = here(), where = [...new Set([...state.where, conditions(field, JSON.stringify(text)).is])];
+  return (text ?? '').length <= 200 && linkTo({ ...state, event: '', where });
+}
+
+// notesOn explains what the totals leave out, so that none is silently incomplete.
+function notesOn({ skipped, removed, erased, otherGroups, top, measure }) {
+  const needs = ['distinct', 'last'].includes(measure.kind) ? 'value' : 'number';
+  return [
+    ...skipped.map(({ field, count, first_id: id }) => [
+      `Left out: ${several(count, 'event')} without a ${needs} in ${field}, such as `,
+      h('a', { href: linkToEvent(id) }, `event ${whole(id)}`), '.',
+    ]),
+    removed > 0 && `Retention has removed ${several(removed, 'event')} from these topics. They aren't counted.`,
+    erased > 0 && `Erased and not counted: ${several(erased, 'event')}.`,
+    otherGroups > 0 &&
+      [`The table has no row of its own for ${several(otherGroups, 'smaller group')}. `, moreGroups(top)],
+  ];
 }
 
 // showWarnings shows why the question may not mean what its author thinks.
@@ -182,7 +216,7 @@ function fits(rows, { window }, { from, to }) {
 
 // narrow selects the time of a bar. The first and the last bar may be only partly selected, and
 // clicking them must not add events.
-function narrow(bar) {
+function narrow({ bounds: bar }) {
   const { since, until } = drawn.selection;
   go({ since: Date.parse(since) > bar.from ? since : bar.since, until: Date.parse(until) < bar.to ? until : bar.until, window: '', live: '' });
 }
@@ -197,11 +231,12 @@ $('copy-totals').addEventListener('click', (e) => {
   copy(e.target, command('aggregate', { ...selectionOf(here()), ...measure.params, by, window }));
 });
 
+$('make-meter').addEventListener('click', (e) => offerMeter(e.target, drawn));
+
 $('download').addEventListener('click', ({ target }) => {
-  downloading.run(async (signal) => {
-    set(target, 'aria-busy', true);
-    const response = await request('aggregate', drawn.params, { signal, headers: { Accept: 'text/csv' } }).finally(() => set(target, 'aria-busy', false));
-    // Without a byte order mark, Excel reads the file in a legacy encoding.
-    download('totals.csv', new Blob(['\ufeff', await response.blob()], { type: 'text/csv' }));
-  }, fail);
+  downloading.run((signal) => downloadCSV(target, 'totals.csv', 'aggregate', drawn.params, signal), fail);
+});
+
+$('download-events').addEventListener('click', () => {
+  download('events.json', `events${toQuery(answer?.selection ?? listed)}`);
 });

@@ -46,3 +46,16 @@ export function commonFields(payloads) {
   }
   return [...fields.values()].sort((a, b) => b.count - a.count);
 }
+
+// signsOfErrors has the names and the values with which logs usually report an error.
+const signsOfErrors = [
+  [/(^|\.)(level|severity(_?text)?|status)$/i, /^"(err(or)?|fatal|crit(ical)?|alert|emerg(ency)?|panic|failed)"$/i],
+  [/(^|\.)status(_?code)?$/i, /^"?5\d\d"?$/],
+  [/^(error|exception)(\.message)?$/i, /^(true$|"[^"])/],
+];
+
+// errorsIn returns the fields that report an error, in a result of valuesOf.
+export function errorsIn(values) {
+  const isError = (field) => signsOfErrors.some(([name, value]) => name.test(field) && value.test(values.get(field)));
+  return [...values.keys()].filter(isError);
+}

@@ -3,7 +3,7 @@
 import { linkToEvent } from './address.js';
 import { previews } from './api.js';
 import { $, h, put, walkWithArrows } from './dom.js';
-import { commonFields, valuesOf } from './fields.js';
+import { commonFields, errorsIn, valuesOf } from './fields.js';
 import { calendar, shorten, whole } from './format.js';
 import { isNumeric, plain } from './json.js';
 
@@ -112,15 +112,16 @@ export class EventList {
   }
 
   #row({ id, timestamp, topic, preview }) {
-    const values = valuesOf(preview);
+    const values = valuesOf(preview), errors = errorsIn(values);
     const cell = ({ name, numeric }) => {
       const json = values.get(name), text = json && shorten(plain(json));
       // A number that is cut off would look like another one, so it wraps instead.
-      return h('td', { class: [numeric && 'number', isNumeric(json) && 'exact'].filter(Boolean).join(' '), 'data-field': json && name, title: text }, text);
+      const kinds = [numeric && 'number', isNumeric(json) && 'exact', errors.includes(name) && 'care'];
+      return h('td', { class: kinds.filter(Boolean).join(' '), 'data-field': json && name, title: text }, text);
     };
     // An event of another kind would be a row of blanks.
     const fits = this.#columns.filter(({ name }) => values.has(name)).length * 2 > this.#columns.length;
-    return h('tr', { 'data-id': id },
+    return h('tr', { 'data-id': id, class: errors.length > 0 && 'error' },
       h('td', { class: 'id' }, h('a', { href: linkToEvent(id) }, whole(id))),
       h('td', { class: 'when' }, this.#time(timestamp)),
       h('td', { class: 'topic', title: topic }, topic),

@@ -9,7 +9,9 @@ export const may = (right) => session.can.includes(right);
 
 // allowedViews returns the views that the visitor may see. The page opens on the first one.
 export function allowedViews() {
-  const allowed = { cluster: may('read') && !session.topics, events: may('read'), consumers: may('consume') };
+  const allowed = {
+    cluster: may('read') && !session.topics, events: may('read'), meters: may('read'), consumers: may('consume'),
+  };
   return Object.keys(allowed).filter((view) => allowed[view]);
 }
 

@@ -1,17 +1,18 @@
-// The numbers of the chart and of its table. Each of them is an exact text.
+// The numbers of a chart and of its table. Each of them is an exact text.
 
 import { get } from './api.js';
 import { add, isDecimal, subtract, withCommas } from './decimal.js';
 import { shorten } from './format.js';
 
 // Series has the values of one group: one for each window, by the window's start, and one for all
-// windows together. The group's name is null for events that lack the field.
+// windows together. texts has the group's text in each field to group by, or null if its events lack the
+// field. A series that joins several groups has no texts.
 export class Series {
   values = new Map();
   total = null;
 
-  constructor(name, label) {
-    this.name = name;
+  constructor(texts, label) {
+    this.texts = texts;
     this.label = label;
   }
 
@@ -22,16 +23,17 @@ export class Series {
 }
 
 export class Totals {
-  // groups has the largest groups by name, the largest first. Without by, it has a single group.
+  // groups has the largest groups, the largest first. Without by, it has a single group.
   groups = new Map();
   // rest has all other groups together. It's null if there are none, or if values can't be added.
   rest = null;
   // starts has the start of each window with events, in order.
   starts = [];
 
-  // The selection must be pinned, and measure is a result of measureOf.
+  // measure is a result of measureOf. The totals of events need a pinned selection and at most one field
+  // in by. Those of a meter need no selection, and may have a list of fields and no window.
   constructor({ selection, measure, by, window, top }) {
-    Object.assign(this, { selection, measure, by, window, top });
+    Object.assign(this, { selection, measure, by, window, top, fields: [by].flat().filter(Boolean) });
   }
 
   // Counts and sums can be added up. A mean or a number of distinct values can't.
@@ -41,6 +43,20 @@ export class Totals {
 
   get series() { return [...this.groups.values(), this.rest].filter(Boolean); }
 
+  // overall is the value of all events together, or null if the groups don't tell it.
+  get overall() {
+    if (!this.isAdditive) return this.by ? null : this.series[0]?.total ?? null;
+    return this.otherGroups && !this.rest ? null : this.series.map(({ total }) => total).reduce(add, '0');
+  }
+
+  // fill takes the response of a meter.
+  fill({ rows, count, skipped, removed, erased, other_groups: otherGroups }) {
+    Object.assign(this, { count, skipped, removed, erased, otherGroups });
+    this.#addRows(rows);
+    if (this.window) this.#findStarts();
+  }
+
+  // load has the node scan the selected events.
   async load(signal) {
     const params = { ...this.params, top: this.by && this.top };
     const { rows, count, skipped, removed, erased, warnings, other_groups: otherGroups } = await get('aggregate', params, signal);
@@ -49,8 +65,7 @@ export class Totals {
     Object.assign(this, { count, skipped, removed: mayLackRemoved ? removed : 0, erased, otherGroups });
     this.#setWarnings(warnings);
     if (this.isAdditive) {
-      rows.forEach((row) => this.#groupOf(row).add(row.window, this.#valueOf(row)));
-      this.#rank();
+      this.#addRows(rows);
       if (otherGroups) this.#setRest(await get('aggregate', { ...this.params, by: '' }, signal));
     } else if (count) {
       const overall = await get('aggregate', { ...params, window: '' }, signal);
@@ -68,7 +83,7 @@ export class Totals {
     this.count += count;
     for (const row of rows) {
       // Once there is a rest, an unknown group may have earlier events in it.
-      const fits = this.groups.has(this.#nameOf(row)) || !this.rest && this.groups.size < this.top;
+      const fits = this.groups.has(this.#keyOf(row)) || !this.rest && this.groups.size < this.top;
       (fits ? this.#groupOf(row) : this.rest ??= newRest()).add(row.window, this.#valueOf(row));
     }
     // There is one function, so at most one field was skipped.
@@ -80,7 +95,9 @@ export class Totals {
   // What retention has removed is one of the notes below the table.
   #setWarnings(warnings = []) { this.warnings = warnings.filter((warning) => !isAboutRetention(warning)); }
 
-  #nameOf(row) { return this.by ? row.by[this.by] : null; }
+  #textsOf(row) { return this.fields.map((field) => row.by[field]); }
+
+  #keyOf(row) { return JSON.stringify(this.#textsOf(row)); }
 
   #valueOf(row) {
     const { kind, field } = this.measure;
@@ -89,14 +106,15 @@ export class Totals {
   }
 
   #groupOf(row) {
-    const name = this.#nameOf(row);
-    const label = !this.by ? 'All events' : name === null ? `(no ${this.by})` : shorten(name) || '(empty)';
-    if (!this.groups.has(name)) this.groups.set(name, new Series(name, label));
-    return this.groups.get(name);
+    const key = this.#keyOf(row), texts = this.#textsOf(row);
+    const labels = texts.map((text, i) => text === null ? `(no ${this.fields[i]})` : shorten(text) || '(empty)');
+    if (!this.groups.has(key)) this.groups.set(key, new Series(texts, labels.join(', ') || 'All events'));
+    return this.groups.get(key);
   }
 
-  // The rows are sorted by window first, so a large group that starts late comes late.
-  #rank() {
+  #addRows(rows) {
+    rows.forEach((row) => this.#groupOf(row).add(row.window, this.#valueOf(row)));
+    // The rows are sorted by window first, so a large group that starts late comes late.
     this.groups = new Map([...this.groups].sort(([, a], [, b]) => Math.sign(subtract(b.total, a.total))));
   }
 

@@ -5,7 +5,8 @@
 // httpapi/client instead.
 //
 // The scripts are ES modules, which browsers run as they are. app.js starts the page and shows one of
-// the views cluster.js, events.js and consumers.js. The first lines of each module describe its job.
+// the views cluster.js, events.js, meters.js and consumers.js. The first lines of each module describe
+// its job.
 package ui
 
 import (

@@ -1,0 +1,193 @@
+// The view Meters: a list of all of them, and the totals of the chosen one.
+
+import { complete, go, here, linkTo, linkToEvent } from './address.js';
+import { get, Latest, poll } from './api.js';
+import { Chart } from './chart.js';
+import { command } from './commands.js';
+import { copy, downloadCSV } from './dialogs.js';
+import { $, facts, figure, h, put, update, walkWithArrows } from './dom.js';
+import { conditions } from './fields.js';
+import { calendar, several, whole } from './format.js';
+import { measureOf } from './query.js';
+import { defaultTop, moreGroups, showTable } from './table.js';
+import { Totals } from './totals.js';
+import { lengths, maxBars, nameOf } from './windows.js';
+
+// A meter keeps its windows for years. If they are short, the view starts with this many days.
+const recentDays = { hour: 7, day: 90 };
+
+const form = $('meter-filters');
+const chart = new Chart($('meter-chart'), ({ start }) => go({ range: start }));
+const watching = new Latest(), downloading = new Latest();
+
+// watched is the part of the URL that the view keeps asking about, or null while it's hidden.
+let watched = null;
+// described is the part of the URL that the controls were last set to, or that they last submitted.
+let described = null;
+// drawn has the meter on the screen and the parameters that selected its rows. It's null until the
+// first response for the URL has arrived.
+let drawn = null;
+
+walkWithArrows($('meter-list'));
+
+const questionOf = (state) => linkTo({ ...state, event: '' });
+
+export function show(state) {
+  if (watched === questionOf(state)) return;
+  watched = questionOf(state);
+  // Nobody may take the previous meter's numbers for this one's.
+  if (state.name !== drawn?.meter.name) showOnly(h('p', { class: 'none' }, 'Loading …'));
+  drawn = null;
+  watching.run((signal) => poll(refresh, showError, signal), reportError);
+}
+
+export function hide() {
+  [watching, downloading].forEach((task) => task.cancel());
+  watched = drawn = null;
+}
+
+function showError(message) {
+  put($('meters-error'), message);
+  if (message && !drawn) $('meter-totals').hidden = true; // They belong to the previous URL.
+}
+
+function showOnly(overview) {
+  update($('meter-overview'), overview);
+  form.hidden = $('meter-totals').hidden = true;
+  described = null;
+}
+
+async function refresh(signal) {
+  const all = await get('meters', {}, signal);
+  if (!here().name && all.length) watched = questionOf(complete({ name: all[0].name }));
+  const state = here(), meter = all.find(({ name }) => name === state.name);
+  update($('meter-list'), all.map((m) => listItem(m, m === meter)));
+  $('meter-list').hidden = !all.length;
+  if (!state.name) return showOnly(noMeters());
+  if (!meter) return showOnly(h('p', { class: 'none' }, `No meter is called “${state.name}”.`));
+  if (!meter.ready) return showOnly(overview(meter));
+
+  // If the state came from the controls, someone may already be typing again.
+  if (described !== questionOf(state)) showControls(meter, state);
+  const params = selectionOf(meter, state), top = Number(state.top ?? defaultTop);
+  const totals = new Totals({ measure: measureOf(meter), by: meter.by, window: meter.window, top });
+  totals.fill(await get(`meters/${meter.name}/totals`, { ...params, top: meter.by && top }, signal));
+  drawn = { meter, params };
+  update($('meter-overview'), overview(meter));
+  drawTotals(meter, totals);
+}
+
+// keyOf returns the name under which the URL has the wanted text of a field, as in by.customer=acme.
+const keyOf = (field) => `by.${field}`;
+
+// selectionOf returns the parameters that select rows. The state's range is "all", a time in the one
+// window to show, or missing for the recent windows.
+function selectionOf({ by = [], window, zone = 'UTC' }, state) {
+  const where = by.filter((field) => state[keyOf(field)])
+    .map((field) => conditions(field, JSON.stringify(state[keyOf(field)])).is);
+  if (!window || state.range === 'all') return { where };
+  if (state.range) return { where, at: state.range };
+  // A meter only has whole windows, and a date in its zone is the start of both an hour and a day.
+  const days = recentDays[window];
+  return { where, since: days && calendar(zone)(Date.now() - (days - 1) * lengths.day).slice(0, 10) };
+}
+
+const percent = ({ examined, earlier }) => `${Math.floor(100 * examined / Math.max(earlier, 1))}%`;
+
+function listItem(meter, isChosen) {
+  const href = linkTo({ view: 'meters', name: meter.name });
+  return h('li', {}, h('a', { href, 'aria-current': isChosen && 'true' },
+    h('b', {}, meter.name),
+    h('span', {}, meter.ready ? 'ready' : `counting, ${percent(meter)}`),
+    h('small', {}, `${meter.refused ? whole(meter.refused) : 'none'} refused`)));
+}
+
+const noMeters = () => h('div', { class: 'notice' },
+  h('h3', {}, 'No meters yet'),
+  h('p', {}, 'A meter keeps a total up to date, and can enforce an allowance. This one counts tokens per month:'),
+  h('pre', {}, command('meter create tokens', { topic: 'usage', sum: 'tokens', by: 'customer', window: 'month' })));
+
+// overview has what holds for the whole meter, whichever rows are selected.
+function overview(meter) {
+  const { name, topics, where, sum, by, window, zone, refused, ready } = meter;
+  return [
+    h('h2', {}, name),
+    facts({
+      Topics: topics.join(', '), Conditions: where?.join(', '), Sum: sum, By: by?.join(', '),
+      Window: window && `${window} in ${zone ?? 'UTC'}`, Refused: refused && several(refused, 'event'),
+    }),
+    !ready && h('p', { class: 'none' }, `It's counting the events from before it existed: ${percent(meter)} so far.`),
+  ];
+}
+
+function showControls({ by = [], window }, state) {
+  const search = (field) => h('label', {}, field, h('input', {
+    name: keyOf(field), type: 'search', value: state[keyOf(field)], placeholder: 'Exact value',
+    autocomplete: 'off', spellcheck: 'false', autocapitalize: 'off',
+  }));
+  update($('meter-controls'), by.map(search), window && rangeMenu(window, state.range ?? ''));
+  form.reset(); // Otherwise, what someone has typed or chosen would win over the URL.
+  form.hidden = false;
+  described = questionOf(state);
+}
+
+function rangeMenu(window, chosen) {
+  const days = recentDays[window];
+  const ranges = new Map(days ? [['', `Last ${days} days`], ['all', 'All time']] : [['', 'All time']]);
+  ranges.set('now', window === 'day' ? 'Today' : `This ${window}`);
+  if (!ranges.has(chosen)) ranges.set(chosen, nameOf(chosen, window));
+  return h('label', {}, 'Time range', h('select', { name: 'range' },
+    [...ranges].map(([value, label]) => h('option', { value, selected: value === chosen }, label))));
+}
+
+function drawTotals(meter, totals) {
+  const { starts, series } = totals;
+  $('meter-totals').hidden = false;
+  update($('meter-figures'),
+    meter.sum && totals.overall !== null && figure(`Sum of ${meter.sum}`, totals.text(totals.overall)),
+    figure('Events', whole(totals.count)));
+  $('meter-figures').hidden = $('meter-table').hidden = !series.length;
+  $('meter-chart').hidden = !starts.length || starts.length > maxBars;
+  if (!$('meter-chart').hidden) chart.show(totals);
+  // A meter can't select the events that lack a field, and the URL can't hold an empty text.
+  const linkOf = (texts) => texts.every(Boolean) &&
+    linkTo({ ...here(), event: '', ...Object.fromEntries(texts.map((text, i) => [keyOf(meter.by[i]), text])) });
+  showTable($('meter-table'), $('meter-notes'), totals, linkOf, notesOn(meter, totals));
+}
+
+// notesOn explains what the totals leave out, so that none is silently incomplete.
+function notesOn({ by = [] }, { series, skipped, removed, erased, otherGroups, top }) {
+  const skip = ({ field, count, first_id: id }) => [
+    by.includes(field)
+      ? `The meter has left out ${several(count, 'event')} with more than 255 bytes in ${field}, such as `
+      : `The meter has counted ${several(count, 'event')} without a number in ${field}, such as `,
+    h('a', { href: linkToEvent(id) }, `event ${whole(id)}`), '.',
+  ];
+  return [
+    !series.length && 'The meter has counted no such events.',
+    otherGroups > 0 && [`Not shown: ${several(otherGroups, 'smaller group')}. `, moreGroups(top)],
+    ...skipped.map(skip),
+    removed > 0 && `Retention had removed ${several(removed, 'event')} before the meter could count them.`,
+    erased > 0 && `Erased before the meter could count them: ${several(erased, 'event')}.`,
+  ];
+}
+
+function submit(e) {
+  e.preventDefault();
+  go(Object.fromEntries(new FormData(form)));
+  described = questionOf(here());
+}
+
+form.addEventListener('submit', submit);
+form.addEventListener('change', submit);
+
+$('copy-meter').addEventListener('click', ({ target }) => {
+  if (drawn) copy(target, command(`meter show ${drawn.meter.name}`, drawn.params));
+});
+
+$('download-meter').addEventListener('click', ({ target }) => {
+  if (!drawn) return;
+  const { meter: { name }, params } = drawn;
+  downloading.run((signal) => downloadCSV(target, `${name}.csv`, `meters/${name}/totals`, params, signal),
+    (error) => showError(error.message));
+});

@@ -121,6 +121,7 @@ func TestPublishersInOtherLanguages(t *testing.T) {
 		})
 	}
 	require.Equal(t, map[payload]int{{N: 1}: installed, {N: 2}: installed}, stored("odd"))
+	t.Run("limits", func(t *testing.T) { spendAllowances(t, log, env) })
 }
 
 // After a temporary error or a lost connection, the program must send the same events to the next

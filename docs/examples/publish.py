@@ -1,10 +1,12 @@
 """Publishes events to oncelog, each exactly once. Copy this file into your service."""
 import http.client
 import json
+import math
 import os
 import random
 import socket
 import ssl
+import threading
 import time
 import urllib.parse
 import uuid
@@ -14,26 +16,61 @@ NODES = os.environ.get("ONCELOG_TARGETS", "http://localhost:8080,http://localhos
 HEADERS = {"Content-Type": "application/x-ndjson", "Authorization": "Bearer " + os.environ.get("ONCELOG_TOKEN", "").strip()}
 TLS = ssl.create_default_context(cafile=os.environ.get("ONCELOG_CA_FILE"))
 FAILED = dict.fromkeys(random.sample(NODES, len(NODES)), 0.0)  # when each node last failed
+FINAL = ("stored", "duplicate", "refused", "invalid")  # Retrying doesn't change these results.
+
+
+class OverLimit(ValueError):
+    """Limits have refused the events with the event_ids in args. That's final: to try again, use new ones."""
 
 
 def publish(events: list[dict[str, Any]], give_up_after: float = 60) -> None:
     """Publish events such as {"topic": "order", "payload": {"total": 5}}.
 
-    A ValueError says which were refused; the others are stored. A TimeoutError means that no node has taken a batch for
-    give_up_after seconds. Then publish the same list again: its events keep the ids that they have got here.
+    A ValueError names the events that are invalid or conflict with stored ones, and OverLimit those that a limit has
+    refused. The others are stored. A TimeoutError means that no node has accepted a batch for give_up_after seconds.
+    Then publish the same list again: its events keep the event_id that this function gave them.
     """
     for event in events:
         event.setdefault("event_id", str(uuid.uuid4()))
         event.setdefault("timestamp", time.time())
         event.setdefault("source", "my-service")
+    rejected: list[str] = []
     refused: list[str] = []
     for start in range(0, len(events), 1000):
         batch = events[start:start + 1000]
         for event, answer in zip(batch, _send(batch, give_up_after)):
-            if answer["status"] == "invalid" or answer.get("conflict"):
-                refused.append(f"{event['event_id']}: {answer.get('errors', 'stored before, with another payload')}")
+            if answer["status"] == "refused":
+                refused.append(event["event_id"])
+            elif answer["status"] == "invalid" or answer.get("conflict"):
+                rejected.append(f"{event['event_id']}: {answer.get('errors', 'already stored with another payload')}")
+    if rejected:
+        raise ValueError("rejected: " + "; ".join(rejected + [f"{event_id}: over the limit" for event_id in refused]))
     if refused:
-        raise ValueError("refused: " + "; ".join(refused))
+        raise OverLimit(*refused)
+
+
+def charge(event: dict[str, Any], amount: str, give_up_after: float = 10) -> bool:
+    """Publish an event with "limits", and return whether to serve the request that it pays for.
+
+    After a TimeoutError, deny the request, and don't use its event_id again. The event may be stored all the same, so a
+    thread finds out, and then refunds the number in the payload's field that amount names.
+    """
+    try:
+        publish([event], give_up_after)
+    except OverLimit:
+        return False
+    except TimeoutError:
+        threading.Thread(target=_refund, args=(event, amount), daemon=False).start()
+        raise
+    return True
+
+
+def _refund(event: dict[str, Any], amount: str) -> None:
+    """Retry until the event's outcome is known. Looking it up wouldn't do: an attempt may still be on its way."""
+    if charge(event, amount, math.inf):
+        # With the same timestamp, the refund counts toward the same month.
+        payload = {**event["payload"], amount: -event["payload"][amount]}
+        publish([{**event, "event_id": event["event_id"] + "/refund", "payload": payload, "limits": {}}], math.inf)
 
 
 def _send(batch: list[dict[str, Any]], give_up_after: float) -> list[dict[str, Any]]:
@@ -52,9 +89,9 @@ def _send(batch: list[dict[str, Any]], give_up_after: float) -> list[dict[str, A
             text = (response := connection.getresponse()).read().decode()
             after = response.headers.get("Retry-After", "")
             if response.status not in (200, 408, 422, 429, 500, 502, 503, 504, 507):
-                raise RuntimeError(f"{node} refuses everything: {response.status} {text}")
+                raise RuntimeError(f"{node} rejected the request: {response.status} {text}")
             answers = [json.loads(line) for line in text.split("\n") if line]
-            if len(answers) == len(batch) and all(a["status"] in ("stored", "duplicate", "invalid") for a in answers):
+            if len(answers) == len(batch) and all(a["status"] in FINAL for a in answers):
                 return answers
         except (OSError, http.client.HTTPException, ValueError) as e:
             text, silent = str(e), isinstance(e, socket.timeout)

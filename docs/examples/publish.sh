@@ -21,7 +21,7 @@ send() {
 	answer=$(curl -sSi --connect-timeout $((pause + 1)) --speed-time 15 "$2/publish/batch" -H 'Content-Type: application/x-ndjson' \
 		-K <(printf 'header = "Authorization: Bearer %s"\n' "${ONCELOG_TOKEN:-}") ${ONCELOG_CA_FILE:+--cacert "$ONCELOG_CA_FILE"} \
 		--data-binary "@$1" -w '\n%{http_code}') || true
-	grep -E '^\{"status":"(stored|duplicate|invalid)"' <<<"$answer" >"$dir/answers" || true
+	grep -E '^\{"status":"(stored|duplicate|refused|invalid)"' <<<"$answer" >"$dir/answers" || true
 	[ "$(wc -l <"$dir/answers")" -eq "$(wc -l <"$1")" ]
 }
 
@@ -41,7 +41,7 @@ for batch in "$dir"/batch.*; do
 		sleep "$after.$((RANDOM % 10))"
 		((++pause, ++node))
 	done
-	# Refused events are shown with the answer. All others are stored.
-	paste "$dir/answers" "$batch" | grep -E $'^[^\t]*("status":"invalid"|"conflict":true)' >&2 && status=1
+	# Events that are invalid, conflict, or were refused by a limit are shown with the response. All others are stored.
+	paste "$dir/answers" "$batch" | grep -E $'^[^\t]*("status":"(invalid|refused)"|"conflict":true)' >&2 && status=1
 done
 exit $status

@@ -144,6 +144,9 @@ linters:
       ignore-comments: true
     godot:
       scope: toplevel
+    misspell:
+      # Tests of the warnings about schemas need this mistake.
+      ignore-rules: [requried]
     nolintlint:
       require-explanation: true
       require-specific: true

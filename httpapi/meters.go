@@ -100,7 +100,8 @@ func (s *Server) createMeter(w http.ResponseWriter, r *http.Request) error {
 		return answer(s, w, http.StatusOK, &status, wire.AppendMeterStatus)
 	}
 	// The conditions are left out, because they may name a customer who is forgotten later.
-	s.audit(r).Info("meter created", "meter", m.Name, "topics", m.Topics, "sum", m.Sum, "by_fields", m.By, "window", m.Window)
+	s.audit(r).Info("meter created", "meter", m.Name, "topics", m.Topics, "sum", m.Sum, "by_fields", m.By, "window",
+		m.Window)
 	return answer(s, w, http.StatusCreated, &status, wire.AppendMeterStatus)
 }
 
@@ -142,7 +143,7 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 	}
 	p, err := newParams(r, "where", "since", "until", "at", "top", "consistency")
 	if err != nil {
-		return badRequest("%v; a meter takes where, since, until, at, top and consistency, and /aggregate takes the others", err)
+		return badRequest("%v; a meter takes where, since, until, at, top and consistency; try /aggregate", err)
 	}
 	c, err := p.consistency()
 	if err != nil {
@@ -158,11 +159,12 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 		q, err := p.meterQuery(zone)
 		return q, cmp.Or(mayRead(r, m), err)
 	}
+	write := func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+		s.writeTotals(w, r, media, &a, &t, rows)
+		return nil
+	}
 	return s.withTimeout(r, func(ctx context.Context) error {
-		return s.cfg.Meters.ReadMeter(ctx, r.PathValue("name"), c, plan, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
-			s.writeTotals(w, r, media, &a, &t, rows)
-			return nil
-		})
+		return s.cfg.Meters.ReadMeter(ctx, r.PathValue("name"), c, plan, write)
 	})
 }
 
@@ -170,6 +172,7 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 func (p params) meterQuery(zone *time.Location) (q oncelog.MeterQuery, err error) {
 	now := time.Now()
 	q.Where = p.values["where"]
-	err = cmp.Or(p.time("since", zone, now, &q.Since), p.time("until", zone, now, &q.Until), p.time("at", zone, now, &q.At), p.top(&q.Top))
+	err = cmp.Or(p.time("since", zone, now, &q.Since), p.time("until", zone, now, &q.Until),
+		p.time("at", zone, now, &q.At), p.top(&q.Top))
 	return q, err
 }

@@ -24,9 +24,12 @@ type layout struct {
 }
 
 var layouts = map[string]layout{
-	mediaJSON:        {contentType: jsonType, open: "[", between: ",", end: "]", appendEvent: wire.AppendRecord},
-	mediaLines:       {contentType: linesType, after: "\n", appendEvent: wire.AppendRecord},
-	mediaCloudEvents: {contentType: []string{mediaCloudEvents}, open: "[", between: ",", end: "]", appendEvent: wire.AppendCloudEvent},
+	mediaJSON:  {contentType: jsonType, open: "[", between: ",", end: "]", appendEvent: wire.AppendRecord},
+	mediaLines: {contentType: linesType, after: "\n", appendEvent: wire.AppendRecord},
+	mediaCloudEvents: {
+		contentType: []string{mediaCloudEvents}, open: "[", between: ",", end: "]",
+		appendEvent: wire.AppendCloudEvent,
+	},
 }
 
 // events handles GET /events.
@@ -86,7 +89,9 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 	err = startAfterGap(w.Header(), &q, func() (started bool, err error) {
 		sc := s.getScratch()
 		defer s.putScratch(sc)
-		a := &eventsAnswer{server: s, layout: form, timeout: timeout, headOnly: r.Method == http.MethodHead, partial: wait > 0}
+		a := &eventsAnswer{
+			server: s, layout: form, timeout: timeout, headOnly: r.Method == http.MethodHead, partial: wait > 0,
+		}
 		a.spaces = a.layout.open != "" || r.Header.Get("Accept") == wire.SpacedLines
 		a.out = s.newChunkWriter(w, r, a.layout.contentType, sc.out)
 		if q.Limit > 0 {
@@ -124,7 +129,10 @@ func (s *Server) startAtNewest(r *http.Request, p params) (bool, error) {
 // endAtNewest makes a query end at the newest event, and checks where the client continues. If the
 // events are ordered by position, the response gets a link to later events. Its relation is "next"
 // only if newOnly is set: clients follow such links to the end.
-func (s *Server) endAtNewest(w http.ResponseWriter, r *http.Request, p params, q *oncelog.Query, c oncelog.Consistency, timeout time.Duration, newOnly bool) error {
+func (s *Server) endAtNewest(
+	w http.ResponseWriter, r *http.Request, p params, q *oncelog.Query, c oncelog.Consistency, timeout time.Duration,
+	newOnly bool,
+) error {
 	ctx, cancel := startWork(r, timeout)
 	defer cancel()
 	newest, err := s.locate(ctx, w.Header(), r, p, q, c)
@@ -144,7 +152,9 @@ func (s *Server) endAtNewest(w http.ResponseWriter, r *http.Request, p params, q
 
 // locate returns the position of the newest event, or the client's own position if this node hasn't
 // reached it. It returns an error unless the client can continue at its position.
-func (s *Server) locate(ctx context.Context, h http.Header, r *http.Request, p params, q *oncelog.Query, c oncelog.Consistency) (uint64, error) {
+func (s *Server) locate(
+	ctx context.Context, h http.Header, r *http.Request, p params, q *oncelog.Query, c oncelog.Consistency,
+) (uint64, error) {
 	newest, err := s.position(ctx, c)
 	if err == nil {
 		err = s.checkPlace(h, p, placeOf(r, p, q), newest, c)
@@ -343,7 +353,10 @@ func (p params) wait(order oncelog.Order) (time.Duration, error) {
 // awaitEvents waits until an event matches q, at most for wait. It returns q narrowed to the events
 // that must be read: from the first match to the last position that it checked. The response gets a
 // link to the events after that position.
-func (s *Server) awaitEvents(w http.ResponseWriter, r *http.Request, p params, q oncelog.Query, c oncelog.Consistency, timeout, wait time.Duration) (oncelog.Query, error) {
+func (s *Server) awaitEvents(
+	w http.ResponseWriter, r *http.Request, p params, q oncelog.Query, c oncelog.Consistency,
+	timeout, wait time.Duration,
+) (oncelog.Query, error) {
 	if !s.waitingReaders.enter() {
 		return q, tooManyFollowers()
 	}

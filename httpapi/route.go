@@ -111,7 +111,10 @@ func (s *Server) newRoutes() []route {
 	if s.cfg.Meters != nil {
 		routes = append(routes, []route{
 			{"/meters", read, methods{"GET": s.meters}},
-			{"/meters/{name}", read, methods{"GET": s.meter, "PUT": forAdmins(s.createMeter), "DELETE": forAdmins(s.removeMeter)}},
+			{"/meters/{name}", read, methods{
+				"GET": s.meter, "PUT": forAdmins(s.createMeter),
+				"DELETE": forAdmins(s.removeMeter),
+			}},
 			{"/meters/{name}/totals", read, methods{"GET": s.meterTotals, "DELETE": forAdmins(s.forgetRows)}},
 		}...)
 	}

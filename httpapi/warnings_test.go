@@ -25,7 +25,8 @@ func TestEveryFormOfResponseHasTheWarnings(t *testing.T) {
 		"/events?limit=1&": "text/event-stream",
 	} {
 		h := log.get(t, target+where, "Accept: "+accept).Header()
-		require.Equal(t, strings.ReplaceAll(warning, "é", `\u00e9`), h.Get(wire.WarningsHeader), target)
+		inASCII := strings.ReplaceAll(warning, "é", `\u00e9`)
+		require.Equal(t, inASCII, h.Get(wire.WarningsHeader), target)
 		require.NotContains(t, log.get(t, target+"where=c", "Accept: "+accept).Header(), wire.WarningsHeader, target)
 	}
 }

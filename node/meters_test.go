@@ -146,10 +146,14 @@ func (c caller) runIntoLimit() {
 func (c caller) makeMistakes() {
 	const good, limit = `{"customer":"bolt","tokens":1}`, `,"limits":{"tokens":5}`
 	for _, mistake := range [][2]string{
-		{good, `,"limits":{"tokns":5}`}, {good, `,"limits":{"tokens":"lots"}`}, {good, `,"limits":{"tokens":null}`},
+		{good, `,"limits":{"tokns":5}`},
+		{good, `,"limits":{"tokens":"lots"}`},
+		{good, `,"limits":{"tokens":null}`},
 		{good, `,"limits":{"a":1,"b":1,"c":1,"d":1,"e":1,"f":1,"g":1,"h":1,"tokens":5}`},
-		{`{"customer":"bolt","tokens":1,"status":500}`, limit}, {`{"customer":"bolt","tokens":"one"}`, limit},
-		{`{"tokens":1}`, limit}, {`{"customer":"` + strings.Repeat("x", 256) + `","tokens":1}`, limit},
+		{`{"customer":"bolt","tokens":1,"status":500}`, limit},
+		{`{"customer":"bolt","tokens":"one"}`, limit},
+		{`{"tokens":1}`, limit},
+		{`{"customer":"` + strings.Repeat("x", 256) + `","tokens":1}`, limit},
 	} {
 		c.want("POST /publish", usageJSON("new", mistake[0], mistake[1]), 422, `"pointer":"/limits`)
 		c.want("POST /publish", usageJSON("r1", mistake[0], mistake[1]), 200, `"status":"duplicate"`)
@@ -169,8 +173,10 @@ func (c caller) readTotals() {
 	const acme = `{"window":"2026-03-01T00:00:00+01:00","by":{"customer":"acme"},"count":4,"sum":{"tokens":"100"}}`
 	all := c.want("GET /meters/tokens/totals", "", 200, `"through":7,"count":6,"rows":[`+acme+`,{`, `"skipped":[{"field":"tokens","count":1,"first_id":7}]`)
 	require.NotContains(c.t, all, "permalink")
-	for _, query := range []string{"where=customer=acme&where=customer=nobody", "top=1", "where=customer=acme&at=2026-03-31T23:30",
-		"where=customer=acme&since=2026-03-01&until=2026-04-01"} {
+	for _, query := range []string{
+		"where=customer=acme&where=customer=nobody", "top=1", "where=customer=acme&at=2026-03-31T23:30",
+		"where=customer=acme&since=2026-03-01&until=2026-04-01",
+	} {
 		c.want("GET /meters/tokens/totals?"+query, "", 200, `"rows":[`+acme+`]`)
 	}
 	c.want("GET /meters/tokens/totals?at=2026-04-01T00:30", "", 200, `"rows":[]`)

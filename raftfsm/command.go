@@ -403,7 +403,8 @@ func decodeMixed(c Command, body []byte) (Command, error) {
 	}
 	for _, b := range c.Batches {
 		if kind := kindOf(b.Operations); kind > c.Kind {
-			return Command{}, fmt.Errorf("%w: an operation of kind %d in a command of kind %d", ErrBadCommand, kind, c.Kind)
+			return Command{}, fmt.Errorf("%w: an operation of kind %d in a command of kind %d",
+				ErrBadCommand, kind, c.Kind)
 		}
 	}
 	return c, nil

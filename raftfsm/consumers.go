@@ -197,7 +197,9 @@ func (f *FSM) Failing(name string, id uint64) (t consumer.Trouble, found bool, e
 }
 
 // ofEvent returns the stored details of a consumer's event.
-func ofEvent[T any](f *FSM, kind, name string, id uint64, decode func(string, uint64, []byte) (T, error)) (known T, found bool, err error) {
+func ofEvent[T any](
+	f *FSM, kind, name string, id uint64, decode func(string, uint64, []byte) (T, error),
+) (known T, found bool, err error) {
 	data, err := f.store.Meta(eventName(kind, name, id))
 	if err != nil || data == nil {
 		return known, false, err

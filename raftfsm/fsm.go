@@ -130,7 +130,8 @@ func (f *FSM) decodeTransaction(logs []*raft.Log, responses []any) (steps []stor
 
 // commit writes the changes of a transaction that ends with the entry last.
 func (f *FSM) commit(last *raft.Log, steps []store.Step) error {
-	if err := f.store.Write(store.RaftPosition{Index: last.Index, Term: last.Term}, steps, f.save); err != nil || !f.schemasChanged {
+	position := store.RaftPosition{Index: last.Index, Term: last.Term}
+	if err := f.store.Write(position, steps, f.save); err != nil || !f.schemasChanged {
 		return err
 	}
 	// After a crash, a node takes events before it has replayed its log. It must know the schemas
@@ -163,7 +164,9 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 	if c.Kind == KindOpen {
 		parent, err := f.open(c.Cluster)
 		if parent != uuid.Nil {
-			steps = append(steps, store.Step{Before: func(last uint64) { f.ancestors = f.ancestors.with(parent, last) }})
+			steps = append(steps, store.Step{
+				Before: func(last uint64) { f.ancestors = f.ancestors.with(parent, last) },
+			})
 		}
 		return steps, nil, err
 	}

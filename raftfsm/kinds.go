@@ -52,7 +52,9 @@ func decodeKinds(data []byte) (Kinds, error) {
 func EncodeKinds(k Kinds) []byte {
 	b := Batch{Number: 1, OldestOpen: 1}
 	for _, m := range k.sorted() {
-		b.Operations = append(b.Operations, Operation{Code: TrimTopic, Subject: kindsSubject, Argument: encodeList([]memberKind{m})})
+		b.Operations = append(b.Operations, Operation{
+			Code: TrimTopic, Subject: kindsSubject, Argument: encodeList([]memberKind{m}),
+		})
 	}
 	return EncodeOperations(b)
 }

@@ -106,7 +106,10 @@ func decodeMetadata(entries map[string][]byte) (m *machine, unknown []string, er
 		return nil, nil, corruptMeta(metaMachine, err)
 	}
 	m.tokens, m.rules, m.schemas = make(Tokens), make(rules), make(schemas)
-	consumers := consumer.Stored{Clock: entries[metaConsumerClock], Dead: make(map[string][]uint64), Failing: make(map[string][]consumer.Failing)}
+	consumers := consumer.Stored{
+		Clock: entries[metaConsumerClock], Dead: make(map[string][]uint64),
+		Failing: make(map[string][]consumer.Failing),
+	}
 	for name, value := range entries {
 		switch {
 		case name == metaMachine, name == metaConsumerClock: // decoded outside this loop

@@ -33,7 +33,9 @@ func (m *machine) quotesErased(o Operation) bool {
 		return false
 	}
 	ack, _ := consumer.DecodeAck(o.Argument) // check has accepted it
-	return slices.ContainsFunc(ack.Steps, func(s consumer.Step) bool { return s.Reason != "" && m.erased.Has(s.Failed) })
+	return slices.ContainsFunc(ack.Steps, func(s consumer.Step) bool {
+		return s.Reason != "" && m.erased.Has(s.Failed)
+	})
 }
 
 // PurgeDue returns the last entry that requires a purge, or 0. A node that has purged its files

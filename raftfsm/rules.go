@@ -74,7 +74,8 @@ func decodeRule(data []byte) (r oncelog.RetentionRule, rest []byte, err error) {
 		return r, nil, fmt.Errorf("a retention rule of %d seconds", seconds)
 	}
 	r = oncelog.RetentionRule{
-		Topic: string(data[1:end]), MaxEvents: binary.BigEndian.Uint64(numbers[8:]), MaxBytes: binary.BigEndian.Uint64(numbers[16:]),
+		Topic: string(data[1:end]), MaxEvents: binary.BigEndian.Uint64(numbers[8:]),
+		MaxBytes: binary.BigEndian.Uint64(numbers[16:]),
 	}
 	if seconds >= restingSeconds && r.MaxEvents >= restingLimit && r.MaxBytes >= restingLimit {
 		seconds, r.MaxEvents, r.MaxBytes = seconds-restingSeconds, r.MaxEvents-restingLimit, r.MaxBytes-restingLimit
@@ -148,7 +149,9 @@ const trimBytes = 4 * 8
 
 // NewTrim returns the operation that applies a trim.
 func NewTrim(cut store.Trim) Operation {
-	return Operation{Code: TrimTopic, Subject: cut.Topic, Argument: encodeList([]uint64{cut.First, cut.Last, cut.Events, cut.Bytes})}
+	return Operation{
+		Code: TrimTopic, Subject: cut.Topic, Argument: encodeList([]uint64{cut.First, cut.Last, cut.Events, cut.Bytes}),
+	}
 }
 
 // trim returns the trim that was passed to NewTrim.

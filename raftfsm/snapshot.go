@@ -131,12 +131,15 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	if err != nil || position.Index == 0 {
 		return nil, err
 	}
-	return []*raft.SnapshotMeta{snapshotMeta("durable-"+strconv.FormatUint(position.Index, 10), position, configuration)}, nil
+	id := "durable-" + strconv.FormatUint(position.Index, 10)
+	return []*raft.SnapshotMeta{snapshotMeta(id, position, configuration)}, nil
 }
 
 // Create starts a snapshot. Raft writes nothing to the node's own snapshot. It only writes when it
 // receives a snapshot from the leader.
-func (s *Snapshots) Create(_ raft.SnapshotVersion, index, term uint64, c raft.Configuration, configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+func (s *Snapshots) Create(
+	_ raft.SnapshotVersion, index, term uint64, c raft.Configuration, configurationIndex uint64, _ raft.Transport,
+) (raft.SnapshotSink, error) {
 	return &snapshotSink{snapshots: s, meta: raft.SnapshotMeta{
 		Version: raft.SnapshotVersionMax,
 		ID:      fmt.Sprintf("received-%d-%d", term, index),
@@ -254,7 +257,8 @@ func (k *snapshotSink) Close() error {
 	}
 	if p := k.incoming.RaftPosition(); p.Index != k.meta.Index || p.Term != k.meta.Term {
 		return errors.Join(
-			fmt.Errorf("%w: the leader announced a snapshot of log index %d and sent one of %d", oncelog.ErrCorrupt, k.meta.Index, p.Index),
+			fmt.Errorf("%w: the leader announced a snapshot of log index %d and sent one of %d",
+				oncelog.ErrCorrupt, k.meta.Index, p.Index),
 			k.incoming.Discard())
 	}
 	return k.snapshots.setReceived(&receivedSnapshot{meta: k.meta, incoming: k.incoming})

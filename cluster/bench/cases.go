@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -56,10 +57,11 @@ const (
 )
 
 // Cases returns all cases, in the order in which Run measures them.
-func Cases() []Case {
+func Cases() []Case { return slices.Concat(publishingCases(), readingCases(), namedCases()) }
+
+func publishingCases() []Case {
 	single, batch := publishing(connections, 1, singleShare), publishing(batches, batchSize, 1)
 	alone := publishing(1, 1, aloneShare)
-	fresh, stale := topicReading(oncelog.Linearizable), topicReading(oncelog.Stale)
 	return []Case{
 		{
 			Name: "single", About: "one event a request, 64 at once, to all nodes",
@@ -95,6 +97,12 @@ func Cases() []Case {
 			Name: "callers-apart", About: "the same, one event a request",
 			Unit: unitEvents, audience: askAll, run: calling(client.WithoutJoining()),
 		},
+	}
+}
+
+func readingCases() []Case {
+	fresh, stale := topicReading(oncelog.Linearizable), topicReading(oncelog.Stale)
+	return []Case{
 		{
 			Name: "read-leader", About: "the first event of a topic, 64 at once, linearizable, from the leader",
 			Unit: unitReads, audience: askLeader, run: fresh,
@@ -120,6 +128,12 @@ func Cases() []Case {
 			Unit: unitEvents, audience: askAll, run: rawScanning,
 		},
 		{Name: "scan", About: "the same, every event parsed", Unit: unitEvents, audience: askAll, run: scanning},
+	}
+}
+
+// namedCases returns the cases that only run if they are named.
+func namedCases() []Case {
+	return []Case{
 		// The comparison of these two shows what an overload costs.
 		{
 			Name: "sustained", About: "1,000 events a request, 16 at once, for long (only where it is named)",

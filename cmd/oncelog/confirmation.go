@@ -8,16 +8,16 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 )
 
-// consent has the flags of commands that show what they would do, and then ask.
-type consent struct{ yes, dryRun bool }
+// confirmation has the flags of commands that show what they would do, and then ask.
+type confirmation struct{ yes, dryRun bool }
 
-func (o *consent) declare(flags *pflag.FlagSet) {
+func (o *confirmation) declare(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.yes, "yes", false, "don't ask for confirmation")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "only show what would happen")
 }
 
 // confirm returns an error unless the user accepts a warning. A script must do that with --yes.
-func (o *consent) confirm(ctx context.Context, c *console.Console, warning string) error {
+func (o *confirmation) confirm(ctx context.Context, c *console.Console, warning string) error {
 	if o.yes {
 		return nil
 	}

@@ -24,7 +24,7 @@ import (
 type eraseOptions struct {
 	clientOptions
 	selection
-	consent
+	confirmation
 	// erasure has the positions in the arguments, and later the positions that the selectors match.
 	erasure oncelog.Erasure
 	// selects is set if there is a selector.
@@ -56,7 +56,9 @@ readers made still contain it, so change any password that was published.`,
 			if err := o.complete(args, cmd.Flags().Changed); err != nil {
 				return err
 			}
-			return o.run(cmd.Context(), func(ctx context.Context, log *client.Client) error { return o.erase(ctx, c, log) })
+			return o.run(cmd.Context(), func(ctx context.Context, log *client.Client) error {
+				return o.erase(ctx, c, log)
+			})
 		},
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
@@ -64,9 +66,11 @@ readers made still contain it, so change any password that was published.`,
 	o.clientOptions.declare(flags)
 	o.selection.declare(flags)
 	o.declareStored(flags)
-	o.consent.declare(flags)
-	flags.BoolVar(&o.erasure.Expired, "expired", false, "purge what the files still contain of events that retention has removed")
-	flags.StringVar(&o.erasure.Reason, "reason", "", "a note for the list of erasures, such as a ticket number; don't put personal data in it")
+	o.confirmation.declare(flags)
+	flags.BoolVar(&o.erasure.Expired, "expired", false,
+		"purge what the files still contain of events that retention has removed")
+	flags.StringVar(&o.erasure.Reason, "reason", "",
+		"a note for the list of erasures, such as a ticket number; don't put personal data in it")
 	flags.BoolVar(&o.wait, "wait", false, "wait until no node's files contain the events")
 	completeTopics(cmd, &o.targets)
 	return cmd
@@ -78,7 +82,8 @@ func (o *eraseOptions) complete(args []string, changed func(string) bool) error 
 	for _, arg := range args {
 		id, err := strconv.ParseUint(arg, 10, 64)
 		if err != nil || id == 0 {
-			return usage("%q is not the position of an event; to name an event by its key, use --topic and --event-id", arg)
+			return usage("%q is not the position of an event; to name an event by its key, use --topic and --event-id",
+				arg)
 		}
 		o.erasure.IDs = append(o.erasure.IDs, id)
 	}
@@ -88,7 +93,8 @@ func (o *eraseOptions) complete(args []string, changed func(string) bool) error 
 	if i := slices.IndexFunc(q.Where, query.HasEmptyValue); i >= 0 {
 		return usage("--where %q: the value must not be empty", q.Where[i])
 	}
-	if slices.ContainsFunc(slices.Concat(q.Where, q.Search), func(text string) bool { return strings.TrimSpace(text) == "" }) {
+	if slices.ContainsFunc(slices.Concat(q.Where, q.Search),
+		func(text string) bool { return strings.TrimSpace(text) == "" }) {
 		return usage("--where and --search must not be empty")
 	}
 	if changed("before") && q.Before == 0 {
@@ -152,7 +158,8 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *clien
 	}
 	if o.wait {
 		if err := awaitPurge(ctx, c, log, erased.Pending); err != nil {
-			return fmt.Errorf("erased %s, but files may still contain them: %w", console.Count(erased.Count, "event"), err)
+			return fmt.Errorf("erased %s, but files may still contain them: %w",
+				console.Count(erased.Count, "event"), err)
 		}
 		erased.Pending = nil
 	}
@@ -196,7 +203,10 @@ func (o *eraseOptions) subject() string {
 func (o *eraseOptions) showDryRun(c *console.Console) error {
 	if o.output == outputJSON {
 		ids := append([]uint64{}, o.erasure.IDs...)
-		return console.WriteJSON(c.Out, map[string]any{"dry_run": true, "ids": ids, "expired": o.erasure.Expired, "log": o.erasure.Log})
+		return console.WriteJSON(c.Out, map[string]any{
+			"dry_run": true, "ids": ids, "expired": o.erasure.Expired,
+			"log": o.erasure.Log,
+		})
 	}
 	c.Print("would erase %s", o.subject())
 	return nil
@@ -271,13 +281,16 @@ func previewPositions(
 }
 
 // eraseAll sends an erasure with any number of positions, in several requests if necessary.
-func eraseAll(ctx context.Context, c *console.Console, log *client.Client, e oncelog.Erasure) (total oncelog.Erased, err error) {
+func eraseAll(
+	ctx context.Context, c *console.Console, log *client.Client, e oncelog.Erasure,
+) (total oncelog.Erased, err error) {
 	all, told := e.IDs, time.Now()
 	for done := 0; ; e.Expired = false {
 		e.IDs = all[done:min(done+oncelog.MaxErasureIDs, len(all))]
 		erased, err := log.Erase(ctx, e)
 		if err != nil && done > 0 {
-			err = fmt.Errorf("the first %s are erased; repeat the command for the rest: %w", console.Count(done, "event"), err)
+			err = fmt.Errorf("the first %s are erased; repeat the command for the rest: %w",
+				console.Count(done, "event"), err)
 		}
 		if err != nil {
 			return total, err

@@ -97,7 +97,9 @@ func meterCommand(
 		if len(args) == 0 || args[0] == "" {
 			return usage(`give the name of the meter; "oncelog meter" lists the meters`)
 		}
-		return q.run(cmd.Context(), func(ctx context.Context, log *client.Client) error { return run(ctx, log, args[0]) })
+		return q.run(cmd.Context(), func(ctx context.Context, log *client.Client) error {
+			return run(ctx, log, args[0])
+		})
 	}
 	q.declare(cmd.Flags(), moreFormats...)
 	return cmd
@@ -131,11 +133,14 @@ Try the definition with "oncelog aggregate" first: it takes the same flags.`,
 		return createMeter(ctx, c, log, &m, q.output)
 	})
 	flags := cmd.Flags()
-	flagtype.ListVarP(flags, (*[]string)(&m.Topics), "topic", "t", "count the events of these topics, or of topics with a prefix, such as 'usage.*'")
-	flags.StringArrayVar(&m.Where, "where", nil, "only count events that meet a `condition`, such as 'status<400'; repeat it for more")
+	flagtype.ListVarP(flags, (*[]string)(&m.Topics), "topic", "t",
+		"count the events of these topics, or of topics with a prefix, such as 'usage.*'")
+	flags.StringArrayVar(&m.Where, "where", nil,
+		"only count events that meet a `condition`, such as 'status<400'; repeat it for more")
 	flags.StringVar(&m.Sum, "sum", "", "the `field` to add up (default: only count)")
 	flagtype.ListVar(flags, &m.By, "by", "one total for each value of these `fields`")
-	flags.StringVar(&m.Window, "window", "", "one total for each hour, day, week, month or year (default: one for all time)")
+	flags.StringVar(&m.Window, "window", "",
+		"one total for each hour, day, week, month or year (default: one for all time)")
 	flags.StringVar(&m.Zone, "zone", "", "time zone for --window, such as Europe/Berlin (default UTC)")
 	_ = cmd.RegisterFlagCompletionFunc("topic", completion(&q.targets, topicNames)) // the flag exists
 	return cmd
@@ -172,7 +177,8 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 		status, err = log.AwaitMeter(ctx, m.Name, func(now oncelog.MeterStatus) {
 			if time.Since(told) >= progressInterval {
 				told = time.Now()
-				c.Say("examined %s of %s (%d%%)", console.Number(now.Examined), console.Count(now.Earlier, "event"), percentExamined(&now))
+				c.Say("examined %s of %s (%d%%)",
+					console.Number(now.Examined), console.Count(now.Earlier, "event"), percentExamined(&now))
 			}
 		})
 	}
@@ -183,7 +189,9 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 		return c.PrintJSON(wire.AppendMeterStatus(nil, &status))
 	}
 	c.Print("the meter %s is ready", m.Name)
-	sayMeterNotes(c, &status.Meter, &oncelog.Totals{Skipped: status.Skipped, Removed: status.Removed, Erased: status.Erased})
+	sayMeterNotes(c, &status.Meter, &oncelog.Totals{
+		Skipped: status.Skipped, Removed: status.Removed, Erased: status.Erased,
+	})
 	warnOfUnknownNames(ctx, c, log, &status)
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 // forgetOptions are the flags of meter forget.
 type forgetOptions struct {
 	clientOptions
-	consent
+	confirmation
 	where []string
 	wait  bool
 }
@@ -40,9 +40,10 @@ texts until you remove them with "oncelog erase".`,
   oncelog meter forget tokens --where customer=acme --wait`,
 	}, func(ctx context.Context, log *client.Client, name string) error { return o.forget(ctx, c, log, name) })
 	flags := cmd.Flags()
-	flags.StringArrayVar(&o.where, "where", nil, "the rows to forget, as a `condition` such as customer=acme; repeat it for the next field")
+	flags.StringArrayVar(&o.where, "where", nil,
+		"the rows to forget, as a `condition` such as customer=acme; repeat it for the next field")
 	flags.BoolVar(&o.wait, "wait", false, "wait until no node's files contain the rows")
-	o.consent.declare(flags)
+	o.confirmation.declare(flags)
 	return cmd
 }
 
@@ -58,7 +59,8 @@ func (o *forgetOptions) forget(ctx context.Context, c *console.Console, log *cli
 		return nil
 	}
 	// Even without rows, the purge matters: a node's files may have the texts in a refused event.
-	warning := fmt.Sprintf("This permanently removes %s, and resets their allowances and credit.", console.Count(rows, "row"))
+	warning := fmt.Sprintf("This permanently removes %s, and resets their allowances and credit.",
+		console.Count(rows, "row"))
 	if err := o.confirm(ctx, c, warning); err != nil {
 		return err
 	}
@@ -68,7 +70,8 @@ func (o *forgetOptions) forget(ctx context.Context, c *console.Console, log *cli
 	}
 	if o.wait {
 		if err := awaitPurge(ctx, c, log, forgotten.Pending); err != nil {
-			return fmt.Errorf("forgot %s, but files may still contain them: %w", console.Count(forgotten.Rows, "row"), err)
+			return fmt.Errorf("forgot %s, but files may still contain them: %w",
+				console.Count(forgotten.Rows, "row"), err)
 		}
 		forgotten.Pending = nil
 	}
@@ -115,12 +118,13 @@ func (o *forgetOptions) preview(ctx context.Context, c *console.Console, log *cl
 }
 
 func stillCounting(m *oncelog.MeterStatus) error {
-	return fmt.Errorf("the meter %s is still counting earlier events (%d%% done); try again later", m.Name, percentExamined(m))
+	return fmt.Errorf("the meter %s is still counting earlier events (%d%% done); try again later",
+		m.Name, percentExamined(m))
 }
 
 func newMeterRemove(c *console.Console) *cobra.Command {
 	var q clientOptions
-	var asking consent
+	var asking confirmation
 	cmd := meterCommand(&q, &cobra.Command{
 		Use:   "remove NAME",
 		Short: "Remove a meter with all its totals",
@@ -131,7 +135,8 @@ A new meter can only count the events that are still stored.`,
 	}, func(ctx context.Context, log *client.Client, name string) error {
 		m, err := log.Meter(ctx, name, oncelog.Linearizable)
 		if _, canAsk := c.Keyboard(ctx); err == nil && canAsk {
-			err = asking.confirm(ctx, c, fmt.Sprintf("This permanently removes the totals of %s.", definitionText(&m.Meter)))
+			err = asking.confirm(ctx, c, fmt.Sprintf("This permanently removes the totals of %s.",
+				definitionText(&m.Meter)))
 		}
 		if err == nil {
 			err = log.RemoveMeter(ctx, name)
@@ -159,7 +164,8 @@ func sayWhichMetersCount(ctx context.Context, c *console.Console, log *client.Cl
 			c.Say("the meter %s counts these events, and an erasure doesn't lower it", m.Name)
 		default:
 			forget := shellwords.Join([]string{"oncelog", "meter", "forget", m.Name, "--where", m.By[0] + "=VALUE"})
-			c.Say("the meter %s keeps its totals, with the texts of %s; to remove them, run:\n  %s", m.Name, strings.Join(m.By, ", "), forget)
+			c.Say("the meter %s keeps its totals, with the texts of %s; to remove them, run:\n  %s",
+				m.Name, strings.Join(m.By, ", "), forget)
 		}
 	}
 }

@@ -35,7 +35,8 @@ use "oncelog aggregate".`,
   oncelog meter show tokens --at now --top 10`,
 	}, func(ctx context.Context, log *client.Client, name string) error { return o.show(ctx, c, log, name) }, outputCSV)
 	flags := cmd.Flags()
-	flags.StringArrayVar(&o.query.Where, "where", nil, "only the groups that meet a `condition` such as customer=acme; repeat it for more")
+	flags.StringArrayVar(&o.query.Where, "where", nil,
+		"only the groups that meet a `condition` such as customer=acme; repeat it for more")
 	flags.StringVar(&o.since, "since", "", "only the windows that begin at this time or later, such as 2026-01-01")
 	flags.StringVar(&o.until, "until", "", "only the windows that begin before this time")
 	flags.StringVar(&o.at, "at", "", "only the window that contains this time, which can be now")

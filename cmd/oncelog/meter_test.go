@@ -24,8 +24,13 @@ func TestMeterCommands(t *testing.T) {
 	want("", words{"publish", "-t", "usage", march, `{"customer":"acme","tokens":1200}`}, exitGood)
 	want("", words{"meter"}, exitGood, "There are no meters")
 	for _, flags := range []words{
-		{}, {"--topic="}, {"-t=usage", "--sum="}, {"-t=usage", "--window=5m"}, {"-t=usage", "--zone=Mars"},
-		{"-t=usage", "--where=plan~pro"}, {"-t=usage", "--where=customer!='test'"},
+		{},
+		{"--topic="},
+		{"-t=usage", "--sum="},
+		{"-t=usage", "--window=5m"},
+		{"-t=usage", "--zone=Mars"},
+		{"-t=usage", "--where=plan~pro"},
+		{"-t=usage", "--where=customer!='test'"},
 	} {
 		want("", append(words{"meter", "create", "tokens"}, flags...), exitUsage)
 	}

@@ -169,7 +169,8 @@ func (o *publishOptions) parseLimits() error {
 	for _, limit := range o.limits {
 		meter, most, _ := strings.Cut(limit, "=")
 		if !query.IsNumeric(most) {
-			return usage("--limit %q: write the meter's name, = and a number without commas, as in tokens=1000000", limit)
+			return usage("--limit %q: write the meter's name, = and a number without commas, as in tokens=1000000",
+				limit)
 		}
 		if _, repeated := o.event.Limits[meter]; repeated {
 			return usage("--limit: the meter %s has two limits", meter)

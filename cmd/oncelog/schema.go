@@ -106,7 +106,7 @@ func newSchemaRemove(c *console.Console) *cobra.Command {
 // schemaSetOptions are the flags of schema set.
 type schemaSetOptions struct {
 	clientOptions
-	consent
+	confirmation
 }
 
 func newSchemaSet(c *console.Console) *cobra.Command {
@@ -135,7 +135,7 @@ as a misspelled keyword.`,
 		}
 		return o.set(ctx, c, log, oncelog.Schema{Topic: args[0], Document: document})
 	})
-	o.consent.declare(cmd.Flags())
+	o.confirmation.declare(cmd.Flags())
 	cmd.ValidArgsFunction = onlyFirst(completion(&o.targets, topicNames), cobra.ShellCompDirectiveDefault)
 	return cmd
 }

@@ -266,7 +266,9 @@ func (j *joiner) send(ctx context.Context, calls []*call) ([]oncelog.Receipt, er
 	}
 	body[0] = '['
 	body = append(body, ']')
-	return j.client.publishBatch(ctx, j.client.attempt, body, len(calls), func(i int) oncelog.Key { return calls[i].key })
+	return j.client.publishBatch(ctx, j.client.attempt, body, len(calls), func(i int) oncelog.Key {
+		return calls[i].key
+	})
 }
 
 // settle records how a request ended, and gives the calls their results where these are certain. It

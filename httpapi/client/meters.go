@@ -52,7 +52,9 @@ const meterPoll = 100 * time.Millisecond
 
 // AwaitMeter waits until a meter has counted the events that were stored before it was created. While it
 // waits, it calls progress with the meter's status, unless progress is nil.
-func (c *Client) AwaitMeter(ctx context.Context, name string, progress func(oncelog.MeterStatus)) (oncelog.MeterStatus, error) {
+func (c *Client) AwaitMeter(
+	ctx context.Context, name string, progress func(oncelog.MeterStatus),
+) (oncelog.MeterStatus, error) {
 	for {
 		m, err := c.Meter(ctx, name, oncelog.Linearizable)
 		if err != nil || m.Ready {
@@ -90,7 +92,9 @@ func (c *Client) MeterTotals(
 	if err != nil {
 		return oncelog.Totals{}, err
 	}
-	return ask(ctx, c, r, func(text []byte) (oncelog.Totals, error) { return wire.ReadMeterTotals(bytes.NewReader(text)) })
+	return ask(ctx, c, r, func(text []byte) (oncelog.Totals, error) {
+		return wire.ReadMeterTotals(bytes.NewReader(text))
+	})
 }
 
 // ForgetRows removes a meter's rows for the groups that where selects, with one FIELD=VALUE for each of

@@ -77,7 +77,9 @@ func (c *Client) PublishBatch(ctx context.Context, events []oncelog.Event) ([]on
 type exchangeFunc func(ctx context.Context, r request, read func([]byte) error) error
 
 // publishOne sends one event, given as JSON.
-func (c *Client) publishOne(ctx context.Context, exchange exchangeFunc, text []byte, key oncelog.Key) (receipt oncelog.Receipt, err error) {
+func (c *Client) publishOne(
+	ctx context.Context, exchange exchangeFunc, text []byte, key oncelog.Key,
+) (receipt oncelog.Receipt, err error) {
 	r := request{method: http.MethodPost, path: "/publish", body: text, events: 1}
 	r.refused = func(over *oncelog.OverLimitError) {
 		receipt = oncelog.Receipt{Key: key, Status: oncelog.Refused, Meter: over.Meter, Totals: over.Totals}

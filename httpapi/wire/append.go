@@ -103,10 +103,12 @@ func AppendReceipt(dst []byte, r *oncelog.Receipt) []byte {
 func AppendBatchHead(dst []byte, receipts []oncelog.Receipt, results bool) []byte {
 	stored, refused, limited := 0, 0, false
 	for i := range receipts {
-		if receipts[i].Status == oncelog.Stored {
+		switch receipts[i].Status {
+		case oncelog.Stored:
 			stored++
-		} else if receipts[i].Status == oncelog.Refused {
+		case oncelog.Refused:
 			refused++
+		default:
 		}
 		limited = limited || !receipts[i].Totals.IsZero()
 	}

@@ -310,7 +310,9 @@ func DecodeProblem(text []byte) (*Problem, error) {
 		p.Trimmed = &oncelog.TrimmedError{From: doc.From, First: doc.First}
 	}
 	if doc.Code == CodeOverLimit {
-		p.OverLimit = &oncelog.OverLimitError{Key: oncelog.Key{Topic: doc.Topic, EventID: doc.EventID}, Meter: doc.Meter}
+		p.OverLimit = &oncelog.OverLimitError{
+			Key: oncelog.Key{Topic: doc.Topic, EventID: doc.EventID}, Meter: doc.Meter,
+		}
 	}
 	if p.OverLimit != nil && doc.Totals != nil {
 		var d Decoder

@@ -15,7 +15,7 @@ import (
 // disk. Raft's handler for heartbeats would write the old term after the new one.
 func TestALateHeartbeatDoesNotTakeBackACandidatesTerm(t *testing.T) {
 	t.Parallel()
-	withLeader(t, simLatency, func(t *testing.T, w *simWorld, leader *simNode, others []*simNode) {
+	withLeader(t, simLatency, func(t *testing.T, _ *simWorld, leader *simNode, others []*simNode) {
 		const slowWrite = 30 * time.Millisecond
 		old := leader.group.CurrentTerm()
 		heartbeat := raft.AppendEntriesRequest{RPCHeader: header, Term: old}

@@ -97,7 +97,8 @@ func (a *admission) refuse(now time.Time, ahead, size int64, left time.Duration)
 		a.deferredBytes += float64(size)
 	}
 	return fmt.Errorf("%w: %d bytes wait already, about %s of work",
-		&oncelog.QueueFullError{RetryAfter: min(max(after, minRetryAfter), maxRetryAfter)}, ahead, wait.Round(time.Millisecond))
+		&oncelog.QueueFullError{RetryAfter: min(max(after, minRetryAfter), maxRetryAfter)},
+		ahead, wait.Round(time.Millisecond))
 }
 
 // maxFaults is the maximum number of events that one error lists.

@@ -125,7 +125,10 @@ func (b *batch) events() (n int) {
 
 // encode returns the command for a batch.
 func (b *batch) encode() []byte {
-	encoded := raftfsm.Batch{Session: b.session, Number: b.number, OldestOpen: b.oldestOpen, Events: b.events(), Operations: b.pieces[0].operations}
+	encoded := raftfsm.Batch{
+		Session: b.session, Number: b.number, OldestOpen: b.oldestOpen, Events: b.events(),
+		Operations: b.pieces[0].operations,
+	}
 	if encoded.Operations != nil {
 		return raftfsm.EncodeOperations(encoded)
 	}

@@ -452,7 +452,8 @@ func (p *Proposer) oldestInFlight() uint64 {
 // one.
 func (q *queue) dequeue() []*Piece {
 	n, size := 0, 0
-	for n < len(q.pieces) && (n == 0 || q.pieces[0].joins(q.pieces[n]) && size+q.pieces[n].size() <= raftfsm.MaxCommandBytes) {
+	fits := func(c *Piece) bool { return q.pieces[0].joins(c) && size+c.size() <= raftfsm.MaxCommandBytes }
+	for n < len(q.pieces) && (n == 0 || fits(q.pieces[n])) {
 		size += q.pieces[n].size()
 		n++
 	}
@@ -495,7 +496,8 @@ func (q *queue) check() {
 	switch {
 	case !invariant.Enabled:
 	case q.inFlight < 0, q.pending < q.inFlight, q.pending > q.limit, len(q.pieces) > 0 && q.pending == q.inFlight,
-		q.batches < 0, q.batches > q.maxBatches, (q.batches == 0) != (q.inFlight == 0), q.carried < 0, q.carried > 0 && q.batches == 0:
+		q.batches < 0, q.batches > q.maxBatches, (q.batches == 0) != (q.inFlight == 0),
+		q.carried < 0, q.carried > 0 && q.batches == 0:
 		panic(fmt.Sprintf("proposer: %d pieces are waiting, %d batches in flight with %d bytes, %d of at most %d bytes pending",
 			len(q.pieces), q.batches, q.inFlight, q.pending, q.limit))
 	}

@@ -76,13 +76,14 @@ func DecodeReply(reply []byte) ([]store.Outcome, error) {
 		return nil, fmt.Errorf("%w: the leader's reply cannot be read: code %d", oncelog.ErrOutcomeUnknown, reply[0])
 	}
 	outcomes := make([]store.Outcome, 0, len(reply)/8)
-	for rest, ok := reply[1:], true; len(rest) > 0; {
+	for rest := reply[1:]; len(rest) > 0; {
 		if len(rest) < 8 {
 			return nil, unreadable(reply)
 		}
 		word := binary.BigEndian.Uint64(rest)
 		o := store.Outcome{ID: word >> 2, Duplicate: word&2 != 0, Conflict: word&1 != 0}
 		if rest = rest[8:]; reply[0] == replyMetered {
+			var ok bool
 			if rest, ok = decodeMetered(rest, &o); !ok {
 				return nil, unreadable(reply)
 			}

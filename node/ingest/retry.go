@@ -76,7 +76,8 @@ func (p *Proposer) submit(ctx context.Context, b *batch) ([]store.Outcome, error
 			return nil, err
 		case !notApplied(err):
 			maybeApplied = true
-		case !maybeApplied && errors.Is(err, oncelog.ErrDiskFull) && !b.pieces[0].promised && time.Until(b.deadline) < attemptTime:
+		case !maybeApplied && errors.Is(err, oncelog.ErrDiskFull) && !b.pieces[0].promised &&
+			time.Until(b.deadline) < attemptTime:
 			return nil, err
 		}
 		p.uncount(b)
@@ -123,7 +124,8 @@ func (p *Proposer) makeWay(b *batch) bool {
 
 // notApplied reports whether err means that the attempt wasn't applied and never will be.
 func notApplied(err error) bool {
-	return errors.Is(err, oncelog.ErrNotApplied) || errors.Is(err, raftfsm.ErrNotMember) || errors.Is(err, oncelog.ErrDiskFull)
+	return errors.Is(err, oncelog.ErrNotApplied) || errors.Is(err, raftfsm.ErrNotMember) ||
+		errors.Is(err, oncelog.ErrDiskFull)
 }
 
 // attempt submits a command once. It stops when the leader changes, because the old leader may be

@@ -181,7 +181,8 @@ func (s *Sequencer) apply(commands [][]byte) ([]raftfsm.BatchResult, error) {
 	}
 	results, ok := response.([]raftfsm.BatchResult)
 	if !ok || len(results) != len(commands) {
-		return nil, fmt.Errorf("%w: the state machine answered %T to %d batches", oncelog.ErrOutcomeUnknown, response, len(commands))
+		return nil, fmt.Errorf("%w: the state machine answered %T to %d batches",
+			oncelog.ErrOutcomeUnknown, response, len(commands))
 	}
 	return results, nil
 }

@@ -59,7 +59,9 @@ func (c *Counts) Count(id uint64, r *query.Reading, row *Row) {
 
 // Encode returns the format of the store.
 func (c *Counts) Encode() []byte {
-	numbers := []uint64{c.Earlier, c.Cursor, c.Unseen, c.Erased, c.Refused, c.RowsHash, c.NoAmount.Count, c.NoAmount.FirstID}
+	numbers := []uint64{
+		c.Earlier, c.Cursor, c.Unseen, c.Erased, c.Refused, c.RowsHash, c.NoAmount.Count, c.NoAmount.FirstID,
+	}
 	for _, s := range c.Overlong {
 		numbers = append(numbers, s.Count, s.FirstID)
 	}
@@ -84,7 +86,8 @@ type State struct {
 // Status returns the state as users see it.
 func (s *State) Status() oncelog.MeterStatus {
 	status := oncelog.MeterStatus{
-		Meter: s.Meter.Meter, Ready: s.IsReady(), Earlier: s.Earlier, Examined: s.Cursor, Refused: s.Refused, Erased: s.Erased,
+		Meter: s.Meter.Meter, Ready: s.IsReady(), Earlier: s.Earlier, Examined: s.Cursor, Refused: s.Refused,
+		Erased: s.Erased,
 	}
 	status.Topics, status.Where, status.By = slices.Clone(s.Topics), slices.Clone(s.Where), slices.Clone(s.By)
 	if status.Ready {
@@ -98,7 +101,9 @@ func (s *State) Status() oncelog.MeterStatus {
 	}
 	for field, events := range byField {
 		if events.Count > 0 {
-			status.Skipped = append(status.Skipped, oncelog.Skipped{Field: field, Count: events.Count, FirstID: events.FirstID})
+			status.Skipped = append(status.Skipped, oncelog.Skipped{
+				Field: field, Count: events.Count, FirstID: events.FirstID,
+			})
 		}
 	}
 	slices.SortFunc(status.Skipped, func(a, b oncelog.Skipped) int { return cmp.Compare(a.Field, b.Field) })

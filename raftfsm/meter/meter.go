@@ -95,7 +95,8 @@ func (m *Meter) CountsLike(other *Meter) bool {
 }
 
 func haveSameTexts(a, b []string) bool {
-	return slices.Equal(slices.Compact(slices.Sorted(slices.Values(a))), slices.Compact(slices.Sorted(slices.Values(b))))
+	asSet := func(texts []string) []string { return slices.Compact(slices.Sorted(slices.Values(texts))) }
+	return slices.Equal(asSet(a), asSet(b))
 }
 
 // Set contains the meters of a log. It's never modified, and the zero Set is empty.

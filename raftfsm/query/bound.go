@@ -12,8 +12,8 @@ import (
 )
 
 // ParseTime parses the value of since or until: a timestamp as [oncelog.ParseTimestamp] accepts it,
-// or a duration such as 1h or 7d, which means that long before now. A timestamp without an offset
-// is a time on the zone's clock, see [InZone]. The result is in UTC.
+// or a duration such as 1h or 7d, which means that long before now, or "now". A timestamp without an
+// offset is a time on the zone's clock, see [InZone]. The result is in UTC.
 func ParseTime(text string, zone *time.Location, now time.Time) (time.Time, error) {
 	if text == "now" {
 		return now.UTC(), nil

@@ -103,7 +103,8 @@ func ask(t *testing.T, l *memoryLog, parameters string, visible oncelog.TopicPat
 		return "refused: " + err.Error()
 	}
 	count := 0
-	for range l.Events(t.Context(), a.Query) {
+	for _, err := range l.Events(t.Context(), a.Query) {
+		require.NoError(t, err)
 		count++
 	}
 	l.yielded = 0

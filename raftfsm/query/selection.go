@@ -142,8 +142,9 @@ func (m *MeterPlan) FirstTexts(where []string) (first []string, err error) {
 	case len(m.by) == 0:
 		return nil, &Error{"where", "", "the meter has no groups to forget; remove the meter instead"}
 	case len(first) == 0 || len(slices.Concat(rest...)) > 0:
-		return nil, &Error{"where", "", fmt.Sprintf("give exactly one value for each of the meter's first fields (%s), "+
-			"as in %s=VALUE", strings.Join(m.by, ", "), m.by[0])}
+		detail := fmt.Sprintf("give exactly one value for each of the meter's first fields (%s), as in %s=VALUE",
+			strings.Join(m.by, ", "), m.by[0])
+		return nil, &Error{"where", "", detail}
 	}
 	return first, nil
 }

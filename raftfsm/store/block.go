@@ -104,11 +104,13 @@ func (b block) check() error {
 		}
 		at += len(r)
 		if b.end(i) != at {
-			return fmt.Errorf("block %d, event %d: %w: ends at byte %d, not %d", b.first, i, oncelog.ErrCorrupt, at, b.end(i))
+			return fmt.Errorf("block %d, event %d: %w: ends at byte %d, not %d",
+				b.first, i, oncelog.ErrCorrupt, at, b.end(i))
 		}
 	}
 	if at != len(b.records) {
-		return fmt.Errorf("block %d: %w: %d bytes after the last record", b.first, oncelog.ErrCorrupt, len(b.records)-at)
+		return fmt.Errorf("block %d: %w: %d bytes after the last record",
+			b.first, oncelog.ErrCorrupt, len(b.records)-at)
 	}
 	return nil
 }
@@ -197,7 +199,9 @@ func (t *txn) closeBlock(processedAt int64) {
 	copy(op.Key, blockKey(b.first))
 	putBlock(op.Value, processedAt, b.records)
 	t.applied.chain.extend(t.hash, op.Key, hashOf(t.hash, op.Value))
-	t.written = append(t.written, &newestBlock{first: b.first, last: b.first + uint64(len(b.records)) - 1, size: len(op.Value)})
+	t.written = append(t.written, &newestBlock{
+		first: b.first, last: b.first + uint64(len(b.records)) - 1, size: len(op.Value),
+	})
 	t.finish(op)
 	t.topics.endBlock(func(topic uint32, e topicEntry) {
 		op := t.batch.SetDeferred(topicKeyLen, topicValueLen)

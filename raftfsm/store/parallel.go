@@ -147,7 +147,10 @@ type ScanWorker struct {
 
 // NewWorker returns a worker that adds its events to fold. The caller must close it.
 func (c *ParallelScan) NewWorker(fold Fold) *ScanWorker {
-	return &ScanWorker{scan: c, fold: fold, at: 1, tables: tableReader{store: c.plan.store, tables: c.tables}, skipThrough: make(map[string]uint64)}
+	return &ScanWorker{
+		scan: c, fold: fold, at: 1, tables: tableReader{store: c.plan.store, tables: c.tables},
+		skipThrough: make(map[string]uint64),
+	}
 }
 
 // Close closes the worker's file.
@@ -255,7 +258,8 @@ func (w *plan) isOvertaken(b block) bool {
 		return false
 	}
 	for _, e := range now.erased.within(max(b.first, w.lo), min(b.last(), w.hi)) {
-		if r := b.record(int(e.ID - b.first)); len(r) > 0 && r.isBlank() && !w.horizon.erased.Has(e.ID) && w.matchTopic(r) {
+		if r := b.record(int(e.ID - b.first)); len(r) > 0 && r.isBlank() && !w.horizon.erased.Has(e.ID) &&
+			w.matchTopic(r) {
 			return true
 		}
 	}

@@ -51,7 +51,9 @@ func newIndexWalk(w *plan, rewrites uint64) *indexWalk {
 	case w.times != always:
 		x.kind = kindTime
 		for class := range uint8(maxClass + 1) {
-			x.left = append(x.left, pebble.KeyRange{Start: openAt(class, w.times.least), End: timeKey(class, w.times.greatest, math.MaxUint64)})
+			x.left = append(x.left, pebble.KeyRange{
+				Start: openAt(class, w.times.least), End: timeKey(class, w.times.greatest, math.MaxUint64),
+			})
 		}
 	default:
 		return nil
@@ -83,7 +85,9 @@ func (x *indexWalk) step() error {
 		return err
 	}
 	defer s.genMu.RUnlock()
-	_, err = iterate(gen.db, keysOf(x.kind), func(it *pebble.Iterator) (none struct{}, err error) { return none, x.read(it) })
+	_, err = iterate(gen.db, keysOf(x.kind), func(it *pebble.Iterator) (none struct{}, err error) {
+		return none, x.read(it)
+	})
 	// Entries may be missing if their blocks were deleted, or if a snapshot has replaced the index.
 	if err == nil && (gen.floor.Load() > x.plan.lo || s.rewrites.Load() != x.rewrites) {
 		return errOvertaken

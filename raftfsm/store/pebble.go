@@ -278,7 +278,9 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 		return nil, summary{}, fmt.Errorf("%s: %w: holds the log up to index %d; it has held index %d",
 			dir, oncelog.ErrCorrupt, sum.applied.position.Index, durable.Index)
 	}
-	gen := &generation{number: number, dir: dir, flushedBlocks: make(flushedTables, moveQueue), trimmed: make(chan struct{}, 1)}
+	gen := &generation{
+		number: number, dir: dir, flushedBlocks: make(flushedTables, moveQueue), trimmed: make(chan struct{}, 1),
+	}
 	if gen.db, err = s.openPebble(dir, s.writableOptions(gen.flushedBlocks)); err != nil {
 		return nil, summary{}, err
 	}

@@ -66,7 +66,9 @@ func (s *Store) Events(ctx context.Context, q oncelog.Query) iter.Seq2[oncelog.R
 // isOver returns true. It returns the position that it has reached: a query that continues after it
 // misses nothing. Every call makes progress, whatever isOver returns. q must not sort by time, and
 // the position is only valid for ascending ids.
-func (s *Store) Read(ctx context.Context, q oncelog.Query, isOver func() bool, visit func(oncelog.Record) (more bool)) (reached uint64, err error) {
+func (s *Store) Read(
+	ctx context.Context, q oncelog.Query, isOver func() bool, visit func(oncelog.Record) (more bool),
+) (reached uint64, err error) {
 	end := max(q.After, min(s.LastID(), q.Before-1)) // if Before is 0, Before-1 is the highest id
 	reached = q.After
 	w, err := s.planQuery(q, nil)

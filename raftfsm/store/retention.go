@@ -84,7 +84,8 @@ func (g *generation) planTrim(id uint32, t *topic, keep Keep) (cut Trim, err err
 	}
 	var last, next uint64 // the last block that is removed and the first one that is kept
 	// The index is read after the topic's counters, so it contains all blocks that they count.
-	_, err = iterate(g.db, &pebble.IterOptions{LowerBound: topicKey(id, 0), UpperBound: topicKey(id+1, 0)}, func(it *pebble.Iterator) (none struct{}, err error) {
+	ofTopic := &pebble.IterOptions{LowerBound: topicKey(id, 0), UpperBound: topicKey(id+1, 0)}
+	_, err = iterate(g.db, ofTopic, func(it *pebble.Iterator) (none struct{}, err error) {
 		for ok := it.SeekLT(topicKey(id, t.first+1)); ok; ok = it.Next() {
 			_, first, err := parseTopicKey(it.Key())
 			if err != nil || first > t.last {
@@ -407,7 +408,8 @@ func (s *Store) deleteBlocks(ctx context.Context, gen *generation, h *horizon) e
 // lastAnchor returns the first id of the last block that has an anchor and begins at id or below.
 // It returns 0 if there's no such block.
 func lastAnchor(db pebble.Reader, id uint64) (uint64, error) {
-	return iterate(db, &pebble.IterOptions{LowerBound: anchorKey(0), UpperBound: anchorKey(id + 1)}, func(it *pebble.Iterator) (uint64, error) {
+	anchors := &pebble.IterOptions{LowerBound: anchorKey(0), UpperBound: anchorKey(id + 1)}
+	return iterate(db, anchors, func(it *pebble.Iterator) (uint64, error) {
 		if !it.Last() {
 			return 0, it.Error()
 		}
@@ -549,7 +551,9 @@ func (s *Store) pauseSearches(ctx context.Context) (resume func(), err error) {
 
 // shrinkSome rewrites the blocks that begin at from or later and below end, up to shrinkBytes of
 // them. It returns where to continue.
-func (s *Store) shrinkSome(ctx context.Context, gen *generation, h *horizon, from, end uint64) (next uint64, err error) {
+func (s *Store) shrinkSome(
+	ctx context.Context, gen *generation, h *horizon, from, end uint64,
+) (next uint64, err error) {
 	resume, err := s.pauseSearches(ctx)
 	if err != nil {
 		return end, err
@@ -564,7 +568,8 @@ func (s *Store) shrinkSome(ctx context.Context, gen *generation, h *horizon, fro
 		return end, err
 	}
 	w := plan{store: s, horizon: h}
-	return iterate(gen.db, &pebble.IterOptions{LowerBound: blockKey(from), UpperBound: blockKey(end)}, func(it *pebble.Iterator) (uint64, error) {
+	blocks := &pebble.IterOptions{LowerBound: blockKey(from), UpperBound: blockKey(end)}
+	return iterate(gen.db, blocks, func(it *pebble.Iterator) (uint64, error) {
 		read := 0
 		for ok := it.First(); ok; ok = it.Next() {
 			if err := context.Cause(ctx); err != nil {

@@ -348,7 +348,8 @@ func readFiles(r io.Reader, files uint32, left int64, take func(f streamedFile, 
 		return fmt.Errorf("%w: the snapshot is %d bytes longer than its files", oncelog.ErrCorrupt, left)
 	}
 	if n, err := io.ReadFull(r, make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) {
-		return fmt.Errorf("after the snapshot's last file, %q: %w: more bytes than announced (%w)", last, oncelog.ErrCorrupt, err)
+		return fmt.Errorf("after the snapshot's last file, %q: %w: more bytes than announced (%w)",
+			last, oncelog.ErrCorrupt, err)
 	}
 	return nil
 }
@@ -362,7 +363,8 @@ func checkDiskSpace(fs vfs.FS, dir string, size, reserve uint64) error {
 	case err != nil:
 		return err
 	case usage.AvailBytes < reserve || usage.AvailBytes-reserve < size:
-		return fmt.Errorf("%w: the snapshot has %d bytes, where %d are free and %d are held in reserve", oncelog.ErrDiskFull, size, usage.AvailBytes, reserve)
+		return fmt.Errorf("%w: the snapshot has %d bytes, where %d are free and %d are held in reserve",
+			oncelog.ErrDiskFull, size, usage.AvailBytes, reserve)
 	}
 	return nil
 }
@@ -376,7 +378,8 @@ func readHeader(r io.Reader) (files uint32, entries int64, err error) {
 		return 0, 0, fmt.Errorf("%w: no snapshot", oncelog.ErrCorrupt)
 	}
 	if b[len(streamMagic)-1] != streamMagic[len(streamMagic)-1] {
-		return 0, 0, fmt.Errorf("%w %d; this program knows %d", ErrFormat, b[len(streamMagic)-1], streamMagic[len(streamMagic)-1])
+		return 0, 0, fmt.Errorf("%w %d; this program knows %d",
+			ErrFormat, b[len(streamMagic)-1], streamMagic[len(streamMagic)-1])
 	}
 	if Checksum(b[:20]) != binary.BigEndian.Uint32(b[20:]) {
 		return 0, 0, fmt.Errorf("%w: checksum", oncelog.ErrCorrupt)

@@ -87,7 +87,10 @@ func (s *Store) State() State {
 }
 
 func (s *summary) state() State {
-	state := State{Applied: s.applied.position, Counters: s.applied.Counters, Retained: s.applied.Unique - s.horizon.missing, Digest: digest(&s.applied, s.topics, s.horizon.erased)}
+	state := State{
+		Applied: s.applied.position, Counters: s.applied.Counters, Retained: s.applied.Unique - s.horizon.missing,
+		Digest: digest(&s.applied, s.topics, s.horizon.erased),
+	}
 	state.Topics = make([]oncelog.TopicStats, 0, len(s.topics))
 	for i := range s.topics {
 		if s.topics[i].count > 0 { // a topic whose events were all refused only has an id
@@ -281,20 +284,23 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 	}
 	sum.horizon = newHorizon(sum.topics, applied.Unique, erased)
 	if events != applied.Unique || len(sum.topicIDs) != len(sum.topics) {
-		return summary{}, fmt.Errorf("%w: %d events in %d topics, but %d in the applied state", oncelog.ErrCorrupt, events, len(sum.topicIDs), applied.Unique)
+		return summary{}, fmt.Errorf("%w: %d events in %d topics, but %d in the applied state",
+			oncelog.ErrCorrupt, events, len(sum.topicIDs), applied.Unique)
 	}
 	last, err := lastBlockEnd(it)
 	if err != nil {
 		return sum, err
 	}
 	if last != applied.Unique {
-		return sum, fmt.Errorf("%w: the last block ends at event %d, the applied state at %d", oncelog.ErrCorrupt, last, applied.Unique)
+		return sum, fmt.Errorf("%w: the last block ends at event %d, the applied state at %d",
+			oncelog.ErrCorrupt, last, applied.Unique)
 	}
 	if it.SeekGE([]byte{kindBlock}) && it.Key()[0] == kindBlock {
 		sum.floor, err = parseBlockKey(it.Key())
 	}
 	if sum.floor > sum.horizon.first {
-		err = fmt.Errorf("%w: the first block begins at event %d, but event %d is kept", oncelog.ErrCorrupt, sum.floor, sum.horizon.first)
+		err = fmt.Errorf("%w: the first block begins at event %d, but event %d is kept",
+			oncelog.ErrCorrupt, sum.floor, sum.horizon.first)
 	}
 	return sum, err
 }
@@ -384,10 +390,12 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 		return a, fmt.Errorf("%w: the applied state is empty", oncelog.ErrCorrupt)
 	}
 	if value[0] < appliedStateVersion {
-		return a, fmt.Errorf("%w %d, from before the first release; this program knows %d and converts no older one", ErrFormat, value[0], appliedStateVersion)
+		return a, fmt.Errorf("%w %d, from before the first release; this program knows %d and converts no older one",
+			ErrFormat, value[0], appliedStateVersion)
 	}
 	if value[0] > meteredVersion {
-		return a, fmt.Errorf("%w %d; this program knows %d to %d", ErrFormat, value[0], appliedStateVersion, meteredVersion)
+		return a, fmt.Errorf("%w %d; this program knows %d to %d",
+			ErrFormat, value[0], appliedStateVersion, meteredVersion)
 	}
 	if value[0] == meteredVersion && len(value) == meteredStateLen {
 		meters := value[appliedStateLen:]
@@ -408,7 +416,9 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 
 // numbers returns the numeric fields in the order of the encoding.
 func (a *appliedState) numbers() [7]*uint64 {
-	return [...]*uint64{&a.position.Index, &a.position.Term, &a.Received, &a.Unique, &a.Duplicates, &a.Conflicts, &a.blocks}
+	return [...]*uint64{
+		&a.position.Index, &a.position.Term, &a.Received, &a.Unique, &a.Duplicates, &a.Conflicts, &a.blocks,
+	}
 }
 
 // hasAnchor reports whether the n-th block has an anchor. The first block has the number 1.
@@ -530,7 +540,9 @@ func (s *Store) Progress() Progress {
 	if len(hashes) == 0 || hashes[len(hashes)-1] != last {
 		hashes = append(hashes, last)
 	}
-	return Progress{Applied: applied.position, Counters: applied.Counters, Retained: applied.Unique - removed, StateHashes: hashes}
+	return Progress{
+		Applied: applied.position, Counters: applied.Counters, Retained: applied.Unique - removed, StateHashes: hashes,
+	}
 }
 
 // stateHash returns the StateHash of the last commit. The caller must hold stateMu.
@@ -541,7 +553,10 @@ func (s *summary) stateHash() StateHash {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
 	hash := sha256.Sum256(b)
-	return StateHash{Index: a.position.Index, Hash: binary.BigEndian.Uint64(hash[:]), Others: s.others + a.lastMeter + a.meters, Events: a.Unique}
+	return StateHash{
+		Index: a.position.Index, Hash: binary.BigEndian.Uint64(hash[:]), Others: s.others + a.lastMeter + a.meters,
+		Events: a.Unique,
+	}
 }
 
 // keepStateHash keeps the hash of the last commit if HasStateHash returns true for its index, and
@@ -667,7 +682,8 @@ func decodeTopic(value []byte) (topic, error) {
 		*n = binary.BigEndian.Uint64(value[8*i:])
 	}
 	t.name = string(value[topicHeader:])
-	if t.removed.Events > t.count || t.removed.Bytes > t.bytes || t.removed.Last > t.last || (t.first == 0) != (t.removed.Events == t.count) {
+	removedTooMuch := t.removed.Events > t.count || t.removed.Bytes > t.bytes || t.removed.Last > t.last
+	if removedTooMuch || (t.first == 0) != (t.removed.Events == t.count) {
 		return topic{}, fmt.Errorf("%w: the numbers of topic %q do not agree", oncelog.ErrCorrupt, t.name)
 	}
 	return t, nil

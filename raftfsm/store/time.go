@@ -176,7 +176,9 @@ type timeSearch struct {
 // searchTimes returns up to most events of a query, sorted by time. With a filter, it may return
 // fewer events although there are more. reached is then the place up to which it has examined all
 // events. Otherwise reached is zero.
-func (s *Store) searchTimes(ctx context.Context, q oncelog.Query, most int) (found []sortKey, reached oncelog.Moment, err error) {
+func (s *Store) searchTimes(
+	ctx context.Context, q oncelog.Query, most int,
+) (found []sortKey, reached oncelog.Moment, err error) {
 	search := new(timeSearch)
 	if err := s.beginSearch(search, q, most); err != nil {
 		return nil, reached, err
@@ -303,7 +305,9 @@ func (s *Store) searchSome(search *timeSearch) (more bool, err error) {
 // visit adds the block's wanted events to the search.
 func (s *timeSearch) visit(b block) {
 	for i, r := range b.events() {
-		m := sortKey{at: directed(s.plan.Order, r.instant()), id: b.first + uint64(i), block: b.first, size: uint32(len(r))}
+		m := sortKey{
+			at: directed(s.plan.Order, r.instant()), id: b.first + uint64(i), block: b.first, size: uint32(len(r)),
+		}
 		if !s.within.has(m.at) || m.compare(s.after) <= 0 || m.id < s.plan.lo || m.id > s.plan.hi {
 			continue
 		}

@@ -255,7 +255,8 @@ func (a *audit) checkAnchor(first uint64) error {
 		return err
 	}
 	if anchor != a.chain {
-		return fmt.Errorf("%w: events %d to %d do not have the digest of the anchor after them", oncelog.ErrCorrupt, a.sound+1, a.last)
+		return fmt.Errorf("%w: events %d to %d do not have the digest of the anchor after them",
+			oncelog.ErrCorrupt, a.sound+1, a.last)
 	}
 	a.sound = a.last
 	return nil
@@ -292,20 +293,24 @@ func (a *audit) compare() error {
 	}
 	// If blocks were deleted, the first remaining block has an anchor. So the number of deleted
 	// blocks is only known up to a multiple of anchorInterval.
-	sound := a.blocks == applied.blocks || a.sum.floor > 1 && a.blocks < applied.blocks && a.blocks%anchorInterval == applied.blocks%anchorInterval
+	wereDeleted := a.sum.floor > 1 && a.blocks < applied.blocks
+	sound := a.blocks == applied.blocks || wereDeleted && a.blocks%anchorInterval == applied.blocks%anchorInterval
 	if !sound || a.anchors != a.blocks/anchorInterval || a.timed != a.entries {
 		return fmt.Errorf("%w: %d blocks of %d, with %d anchors and %d of %d entries in the index of time",
 			oncelog.ErrCorrupt, a.blocks, applied.blocks, a.anchors, a.timed, a.entries)
 	}
 	for id, t := range a.sum.topics {
 		kept := &a.kept[id]
-		if kept.count != t.count-t.removed.Events || kept.bytes != t.bytes-t.removed.Bytes || kept.first != t.first || kept.last != t.last && kept.last != 0 {
-			return fmt.Errorf("%w: topic %q has %d events from %d to %d; it must have %d from %d to %d", oncelog.ErrCorrupt, t.name,
-				kept.count, kept.first, kept.last, t.count-t.removed.Events, t.first, t.last)
+		sameSize := kept.count == t.count-t.removed.Events && kept.bytes == t.bytes-t.removed.Bytes
+		sameRange := kept.first == t.first && (kept.last == t.last || kept.last == 0)
+		if !sameSize || !sameRange {
+			return fmt.Errorf("%w: topic %q has %d events from %d to %d; it must have %d from %d to %d",
+				oncelog.ErrCorrupt, t.name, kept.count, kept.first, kept.last, t.count-t.removed.Events, t.first, t.last)
 		}
 	}
 	if a.chain != applied.chain {
-		return fmt.Errorf("%w: events %d to %d do not have the digest of the applied state", oncelog.ErrCorrupt, a.sound+1, a.last)
+		return fmt.Errorf("%w: events %d to %d do not have the digest of the applied state",
+			oncelog.ErrCorrupt, a.sound+1, a.last)
 	}
 	return a.meters.compare(a.sum)
 }
@@ -326,7 +331,8 @@ func (a *audit) checkIndexes(b block) error {
 		}
 		payload := sha256.Sum256(r.payload())
 		if binary.BigEndian.Uint64(payload[:]) != r.payloadHash() {
-			return fmt.Errorf("%w: event %d: the payload has another hash than when it was stored", oncelog.ErrCorrupt, id)
+			return fmt.Errorf("%w: event %d: the payload has another hash than when it was stored",
+				oncelog.ErrCorrupt, id)
 		}
 		var k [dedupKeyLen]byte
 		newDedupKey(topic, r.eventID()).put(k[:])
@@ -355,7 +361,8 @@ func (a *audit) checkIndexes(b block) error {
 			return fmt.Errorf("block %d: index of time: %w", b.first, err)
 		}
 		if got.span != s {
-			return fmt.Errorf("%w: block %d has events from %v to %v; the index of time says to %v", oncelog.ErrCorrupt, b.first, s.least, s.greatest, got.greatest)
+			return fmt.Errorf("%w: block %d has events from %v to %v; the index of time says to %v",
+				oncelog.ErrCorrupt, b.first, s.least, s.greatest, got.greatest)
 		}
 	}
 	return nil

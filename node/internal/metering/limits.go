@@ -45,7 +45,8 @@ func (k *Keeper) Check(ctx context.Context, events []oncelog.Event, waits bool) 
 	// This node may be behind, so the meter may exist by now, or the event may be a retry.
 	now := time.Now()
 	if err := k.Cluster.CatchUp(ctx); err != nil {
-		return Checked{}, fmt.Errorf("%w: limits can only be checked with a majority: %s", oncelog.ErrNotApplied, err.Error())
+		return Checked{}, fmt.Errorf("%w: limits can only be checked with a majority: %s",
+			oncelog.ErrNotApplied, err.Error())
 	}
 	k.current.Store(&now)
 	c := check(events, k.Store.Meters(), waits)
@@ -105,7 +106,7 @@ func check(events []oncelog.Event, meters []meter.State, waits bool) checking {
 		switch e := &events[i]; {
 		case len(e.Limits) == 0:
 		case !waits:
-			c.reject(i, "", "can't be used with Prefer: respond-async, because the publisher wouldn't learn of a refusal", false)
+			c.reject(i, "", "can't be used with Prefer: respond-async, which would hide a refusal", false)
 		case len(e.Limits) > oncelog.MaxLimits:
 			c.reject(i, "", fmt.Sprintf("must name at most %d meters", oncelog.MaxLimits), false)
 		default:

@@ -124,7 +124,7 @@ func (k *Keeper) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.Me
 	result, err := k.Cluster.Propose(ctx, raftfsm.NewCreateMeter(definition))
 	switch {
 	case errors.Is(err, raftfsm.ErrMeterFixed):
-		err = fmt.Errorf("%w: the meter %s has another definition, which can't change; choose a new name, or remove it first",
+		err = fmt.Errorf("%w: the meter %s has another definition; choose a new name, or remove the meter first",
 			oncelog.ErrFixed, m.Name)
 	case errors.Is(err, raftfsm.ErrTooManyMeters):
 		fault := oncelog.FieldError{Detail: err.Error() + "; remove one first"}

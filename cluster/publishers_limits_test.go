@@ -21,7 +21,7 @@ import (
 )
 
 // chargers call the function charge of the example programs with the event in their argument, and print
-// the outcome. They give up after the first attempt.
+// the outcome. They time out after the first attempt.
 var chargers = map[string][]string{
 	"node": {"--input-type=module", "--eval", `import { charge, Timeout } from "../docs/examples/publish.mjs";
 await charge(JSON.parse(process.argv[1]), "tokens", { giveUpAfter: 0 }).then(
@@ -58,7 +58,7 @@ func spendAllowances(t *testing.T, log *client.Client, env []string) {
 	const file = "../docs/examples/usage.py"
 	source, err := os.ReadFile(file)
 	require.NoError(t, err)
-	require.Less(t, strings.Count(string(source), "\n"), 60, "docs/meters.md says so")
+	require.Less(t, strings.Count(string(source), "\n"), 60, "docs/meters.md promises that")
 	service := exampleCommand(t, env, "python3", "-B", file, "0")
 	service.Stderr = t.Output()
 	said, err := service.StdoutPipe()

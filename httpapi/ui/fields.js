@@ -47,7 +47,7 @@ export function commonFields(payloads) {
   return [...fields.values()].sort((a, b) => b.count - a.count);
 }
 
-// signsOfErrors has the names and the values with which logs usually report an error.
+// signsOfErrors has the names and the values that usually mean an error in a log.
 const signsOfErrors = [
   [/(^|\.)(level|severity(_?text)?|status)$/i, /^"(err(or)?|fatal|crit(ical)?|alert|emerg(ency)?|panic|failed)"$/i],
   [/(^|\.)status(_?code)?$/i, /^"?5\d\d"?$/],

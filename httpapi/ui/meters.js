@@ -77,7 +77,7 @@ async function refresh(signal) {
   drawTotals(meter, totals);
 }
 
-// keyOf returns the name under which the URL has the wanted text of a field, as in by.customer=acme.
+// keyOf returns the URL's parameter for the wanted text of a field, as in by.customer=acme.
 const keyOf = (field) => `by.${field}`;
 
 // selectionOf returns the parameters that select rows. The state's range is "all", a time in the one

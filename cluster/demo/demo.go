@@ -1,4 +1,4 @@
-// Package demo shows that a cluster under load survives a kill -9 of its leader.
+// Package demo shows that a cluster under load survives a kill -9 of its leader, and that its limits hold.
 //
 // This package is part of the implementation. Programs should use package node, cluster or
 // httpapi/client instead.
@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -65,6 +66,8 @@ type Report struct {
 	// the number of nodes whose aggregation failed or gave another sum.
 	Sum       string `json:"sum"`
 	WrongSums int    `json:"wrong_sums"`
+	// Race is what publishers got who raced for allowances during the load.
+	Race Race `json:"race"`
 	// Load is the load's report, including the verdict.
 	Load loadgen.Report `json:"load"`
 }
@@ -84,8 +87,8 @@ type demonstration struct {
 }
 
 // Run starts three nodes and publishes events. While it publishes, it kills the leader and restarts
-// it. Then it checks the events and a sum at each node. An error means that the demonstration couldn't
-// finish; the report shows whether the checks passed.
+// it. Then it checks the events, a sum and a meter at each node. An error means that the demonstration
+// couldn't finish; the report shows whether the checks passed.
 func Run(ctx context.Context, o Options) (report Report, err error) {
 	if o.Workload.Events < MinEvents {
 		return Report{}, fmt.Errorf("%w: a demonstration with %d events; it takes %d",
@@ -120,6 +123,9 @@ func (d *demonstration) run(ctx context.Context) error {
 		survivor = d.Nodes()[1]
 	}
 	d.say("three nodes are up, %s leads: watch them at %s", leader.Name(), survivor.PageURL())
+	if err := createMeter(ctx, leader.Client()); err != nil {
+		return err
+	}
 	baseline, err := loadgen.Baseline(ctx, d.Readers())
 	if err != nil {
 		return err
@@ -131,13 +137,14 @@ func (d *demonstration) run(ctx context.Context) error {
 	verdict, err := d.load.Verify(ctx, d.Readers(), baseline, d.report.Load)
 	if err == nil {
 		d.checkSums(ctx, &verdict)
+		d.checkRace(ctx, &verdict)
 	}
 	d.report.Load.Verdict = &verdict
 	return err
 }
 
-// publish runs the load while it kills and restarts the leader. If one of these fails, it ends the
-// other.
+// publish runs the load and the race while it kills and restarts the leader. If one of these fails, it
+// ends the others.
 func (d *demonstration) publish(ctx context.Context, leader *cluster.Node) error {
 	all, err := d.Client()
 	if err != nil {
@@ -152,22 +159,30 @@ func (d *demonstration) publish(ctx context.Context, leader *cluster.Node) error
 	if d.load, err = loadgen.New(cfg, d.books); err != nil {
 		return err
 	}
-	during, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	done := make(chan loadgen.Report, 1)
-	go func() {
-		done <- d.load.Run(during)
-		cancel(errLoadOver)
-	}()
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	during, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	var publishers sync.WaitGroup
+	publishers.Go(func() {
+		d.report.Load = d.load.Run(during)
+		end(errLoadOver)
+	})
+	publishers.Go(func() {
+		var fault error
+		if d.report.Race, fault = d.race(ctx, during.Done()); fault != nil {
+			fail(fault)
+		}
+	})
 	fault := d.failover(ctx, during, leader)
 	if fault == nil {
 		fault = d.bringBack(ctx, leader)
 	}
 	if fault != nil {
-		cancel(fault)
+		fail(fault)
 	}
-	d.report.Load = <-done
-	return fault
+	publishers.Wait()
+	return context.Cause(ctx)
 }
 
 // errLoadOver means that the load ended before the leader was killed, or soon after that.

@@ -24,6 +24,15 @@ func TestReport(t *testing.T) {
 	require.True(t, r.OK())
 }
 
+func TestRaceCountsWhatDidNotFit(t *testing.T) {
+	t.Parallel()
+	var r Race
+	for _, granted := range []int64{14, 16, 13} { // 14 of 24 requests fit
+		r.addCustomer(granted)
+	}
+	require.Equal(t, Race{Customers: 3, Granted: 43, Refused: 29, Overspent: 2, WrongRefusals: 1}, r)
+}
+
 func TestTooFewEvents(t *testing.T) {
 	t.Parallel()
 	o := DefaultOptions()

@@ -68,6 +68,7 @@ func (d *demonstration) checkSums(ctx context.Context, v *loadgen.Verdict) {
 	const decimals = 2
 	d.report.Sum = d.books.sum.FloatString(decimals)
 	a := oncelog.Aggregation{Functions: []oncelog.Function{oncelog.Sum.Of(summedField)}}
+	a.Topics = d.Workload.Topics
 	for _, n := range d.Nodes() {
 		check := loadgen.Check{Name: n.Name() + " sum"}
 		if totals, err := n.Client().Aggregate(ctx, a, oncelog.Linearizable); err != nil {

@@ -131,6 +131,7 @@ func TestDemo(t *testing.T) {
 		Killed    string
 		Successor string
 		Gap       float64 `json:"gap_seconds"`
+		Race      struct{ Granted, Refused int }
 		Load      struct {
 			Verdict struct{ OK bool }
 		}
@@ -139,6 +140,8 @@ func TestDemo(t *testing.T) {
 	require.True(t, report.Load.Verdict.OK)
 	require.NotEqual(t, report.Killed, report.Successor)
 	require.Positive(t, report.Gap)
+	require.Positive(t, report.Race.Granted)
+	require.Positive(t, report.Race.Refused)
 	require.Regexp(t, `^ +\d+\.\d s  three nodes are up, `+report.Killed+` leads: watch them at http://localhost:[0-9]+/\n`, f.err)
 	require.Regexp(t, report.Killed+` killed with kill -9, `+report.Successor+` leads, \d+ ms without writes`, f.err)
 	require.Regexp(t, report.Killed+` is back, and up to date \d+\.\d s later`, f.err)

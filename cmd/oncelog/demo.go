@@ -31,7 +31,8 @@ Three nodes start on free ports and receive events. The demo kills the leader
 with kill -9 when you press Enter, or after 5 seconds. After two thirds of the
 events, it starts the node again. At the end, it verifies that every node has
 each acknowledged event exactly once, and that the sum of their values is exact.
-If not, the exit status is 1.`,
+Meanwhile, eight publishers race for allowances, and must get exactly what fits.
+If a check fails, the exit status is 1.`,
 		Example: `  oncelog demo
   oncelog demo --checks --data-dir demo`,
 		Args: maxArgs(0),
@@ -105,6 +106,9 @@ func showDemo(c *console.Console, r *demo.Report, checks bool) {
 	c.Print("  duplicates  %13s     longest gap   %6s",
 		console.Number(load.Duplicates), fmt.Sprintf("%.0f ms", 1000*r.GapSeconds))
 	c.Print("  sum         %13s     wrong sums    %6d", decimalText(oncelog.Value{Text: r.Sum}), r.WrongSums)
+	c.Print("  granted     %13s     overspent     %6s", console.Number(r.Race.Granted), console.Number(r.Race.Overspent))
+	c.Print("  refused     %13s     wrong refusals%6s",
+		console.Number(r.Race.Refused), console.Number(r.Race.WrongRefusals))
 	showVerdict(c, verdict, demo.Nodes, checks)
 }
 

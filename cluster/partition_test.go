@@ -175,8 +175,9 @@ func (l *cutOff) requireAckAfterAll(t *testing.T) {
 
 // The leader's replies to forwarded batches are lost after it has applied the batches. The
 // followers then resend them. No event may be lost or counted twice.
+//
+// Each lost reply uses up part of a request's time, so this test doesn't share the cores with others.
 func TestRepliesLostAfterTheCommit(t *testing.T) {
-	t.Parallel()
 	c, links := linked(t)
 	tr := newTrialOnce(t, c, c.nodes, func(cfg *loadgen.Config) {
 		steady(cfg)

@@ -27,7 +27,9 @@ func newRequestCounter() *prometheus.CounterVec {
 		"/v1/logs", "/_bulk", "/elasticsearch/_bulk", "/elasticsearch/{index}/_bulk",
 	}
 	for _, path := range paths {
-		for _, status := range []int{200, 400, 401, 403, 404, 405, 406, 408, 413, 415, 421, 422, 429, 500, 503, 507} {
+		for _, status := range []int{
+			200, 400, 401, 402, 403, 404, 405, 406, 408, 413, 415, 421, 422, 429, 500, 503, 507,
+		} {
 			requests.WithLabelValues(path, strconv.Itoa(status))
 		}
 	}

@@ -196,7 +196,7 @@ func TestAppliedStateOfAnotherVersion(t *testing.T) {
 
 	for version, want := range map[byte]string{
 		2: "unknown format version 2, from before the first release; this program knows 3 and converts no older one",
-		5: "unknown format version 5; this program knows 3 and 4",
+		6: "unknown format version 6; this program knows 3 to 5",
 	} {
 		b[0] = version
 		_, err = decodeAppliedState(b)

@@ -110,8 +110,8 @@ func (publish Publisher) batch(ctx context.Context, open []Result, events []once
 			return err
 		}
 		for ; len(receipts) > 0; open = open[1:] {
-			if open[0].Fault == "" {
-				open[0].Receipt, receipts = receipts[0], receipts[1:]
+			if r := &receipts[0]; open[0].Fault == "" {
+				open[0], receipts = Result{Key: r.Key, ID: r.ID, Status: r.Status, Conflict: r.Conflict}, receipts[1:]
 			}
 		}
 		events = events[len(next):]

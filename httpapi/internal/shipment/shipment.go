@@ -83,11 +83,15 @@ type Shipment struct {
 	parts *partWriter
 }
 
-// Result is what happened to one record.
+// Result is what happened to one record. A request can have half a million, so it has only those parts
+// of an [oncelog.Receipt] that apply to events without limits.
 type Result struct {
-	// Receipt has only the key until the shipment is published. If the record has a fault, the
-	// key may be incomplete.
-	oncelog.Receipt
+	// Key may be incomplete if the record has a fault.
+	oncelog.Key
+	// ID, Status and Conflict are set once the shipment is published.
+	ID       uint64
+	Status   oncelog.Status
+	Conflict bool
 	// Fault is the reason why the record is invalid, or "".
 	Fault string
 }
@@ -158,7 +162,7 @@ func (s *Shipment) Add(e oncelog.Event) error {
 	if !s.inParts {
 		s.events = append(withRoom(s.events, oncelog.MaxBatchEvents+1), e)
 	}
-	return s.add(Result{Receipt: oncelog.Receipt{Key: key}})
+	return s.add(Result{Key: key})
 }
 
 func (s *Shipment) topicOf(own string) string { return cmp.Or(s.options.Topic, own, DefaultTopic) }
@@ -172,7 +176,7 @@ func (s *Shipment) Reject(key oncelog.Key, reason error) error {
 	}
 	key.Topic, key.EventID = shortened(s.topicOf(key.Topic)), shortened(key.EventID)
 	s.resultSize += len(key.EventID)
-	return s.add(Result{Receipt: oncelog.Receipt{Key: key}, Fault: describe(wire.FieldErrors(reason)[0])})
+	return s.add(Result{Key: key, Fault: describe(wire.FieldErrors(reason)[0])})
 }
 
 // shortened returns the beginning of a name that is too long for a response to repeat it.
@@ -227,7 +231,7 @@ func withRoom[T any](list []T, longest int) []T {
 
 // Bytes returns about how much memory the shipment needs, including the body while it has one.
 func (s *Shipment) Bytes() int {
-	const resultBytes, eventBytes = 72, 104
+	const resultBytes, eventBytes = 64, 112
 	if s.inParts {
 		const part = partBytes + oncelog.MaxPayloadBytes + partEvents*eventBytes
 		return len(s.body) + s.resultSize + cap(s.Results)*resultBytes + part

@@ -91,7 +91,7 @@ func SplitLimited(events []oncelog.Event, limits [][]meter.Limit, deadline time.
 	return pieces
 }
 
-// bytesPerLimit is an upper bound for a limit in a command, and also for its total in the reply.
+// bytesPerLimit is an upper bound for a limit in a command, and for its total in the reply.
 const bytesPerLimit = meter.MaxTotalBytes
 
 // recordOverhead is an upper bound for what the store adds to the size of an event's fields, which

@@ -99,7 +99,7 @@ type checking struct {
 	faults []fault
 }
 
-// check separates the limits that can be applied from those that can't.
+// check sorts the limits into applicable ones and faults.
 func check(events []oncelog.Event, meters []meter.State, waits bool) checking {
 	c := checking{Checked: Checked{Limits: make([][]meter.Limit, len(events)), meters: meters}}
 	for i := range events {

@@ -170,10 +170,15 @@ var attacks = map[string]func(context.Context, *attacker, *Cluster) error{
 		})
 	},
 	// After the greatest term, no further election is possible.
-	"the greatest term": func(_ context.Context, a *attacker, _ *Cluster) error {
+	"the greatest term": func(_ context.Context, a *attacker, c *Cluster) error {
 		response, err := a.appendEntries(a.follower(), &raft.AppendEntriesRequest{Term: math.MaxUint64})
 		if err == nil && response.Term != math.MaxUint64 {
 			err = fmt.Errorf("the node has term %d", response.Term)
+		}
+		// These nodes can't stop in order. A leader that stops starts an election, whose term would wrap
+		// around to 0, and a node fails rather than lower its term.
+		for i := 0; i < len(c.nodes) && err == nil; i++ {
+			err = c.nodes[i].Kill()
 		}
 		return err
 	},

@@ -3,7 +3,6 @@ package store
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"maps"
 	"slices"
 
@@ -86,20 +85,28 @@ func (t *txn) row(number uint32, r *query.Reading) *cachedRow {
 }
 
 // loadRow reads a row from the database, if it's there.
-func (t *txn) loadRow(row *cachedRow) error {
+func (t *txn) loadRow(row *cachedRow) (err error) {
 	if t.meters.rows.isDeleted(row.key) {
 		return nil
 	}
-	value, closer, err := t.gen.db.Get(row.key)
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil
+	// Unlike a Get for each row, one iterator keeps the tables and their filters open.
+	if t.rows == nil {
+		rows := keysOf(kindRow)
+		rows.UseL6Filters = true
+		if t.rows, err = t.gen.db.NewIter(rows); err != nil {
+			return err
+		}
 	}
+	if !t.rows.SeekPrefixGE(row.key) {
+		return readError(t.rows.Error())
+	}
+	value, err := t.rows.ValueAndErr()
 	if err != nil {
 		return readError(err)
 	}
 	row.Row, _, err = meter.ParseValue(value)
 	row.hash = hashEntry(row.key, value)
-	return errors.Join(err, closer.Close())
+	return err
 }
 
 // writeRows adds the changed rows to the Pebble batch, and to their meters' hashes.

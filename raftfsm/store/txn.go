@@ -68,6 +68,9 @@ type txn struct {
 	recalls uint32
 
 	meters *metering
+	// rows reads the rows that aren't cached, as they were before the transaction. It's nil until one is
+	// needed.
+	rows   *pebble.Iterator
 	topics topicTally
 	block  blockBuilder
 	// written contains the finished blocks.
@@ -156,6 +159,9 @@ func (t *txn) begin(s *Store, gen *generation) {
 // reset empties the transaction and keeps its buffers.
 func (t *txn) reset() {
 	old := *t
+	if old.rows != nil {
+		_ = old.rows.Close() // loadRow has reported its errors
+	}
 	old.topics.reset()
 	clear(old.written)
 	*t = txn{hash: old.hash, topics: old.topics, block: old.block.empty(), written: old.written[:0]}

@@ -79,16 +79,37 @@ func BenchmarkMeterLimit(b *testing.B) {
 	reportRatio(b, "limit", limited, "plain", plain)
 }
 
-// Batches in three clusters: one with a meter, one without, and one of the last version before meters.
+// Batches in a cluster with a meter, and in one without.
 func BenchmarkMeterBatches(b *testing.B) {
 	s := startSubject(b, nodetest.Program(b), 3)
 	s.create(b, tokensMeter)
 	metered := s.batches(manyCustomers)
 	plain := startSubject(b, nodetest.Program(b), 3).batches(manyCustomers)
-	earlier := startSubject(b, beforeMeters.build(b), 3).batches(manyCustomers)
-	inTurns(b, metered, plain, earlier)
+	inTurns(b, metered, plain)
 	reportRatio(b, "meter", metered, "plain", plain)
-	reportRatio(b, "plain", plain, "earlier", earlier)
+}
+
+// A cluster without meters, next to one of the last version before meters.
+func BenchmarkMeterUnused(b *testing.B) {
+	for name, newWorkload := range map[string]func(*testing.B, *subject) *workload{
+		"batches": func(_ *testing.B, s *subject) *workload { return s.batches(manyCustomers) },
+		"singles": func(_ *testing.B, s *subject) *workload { return s.singles(manyCustomers, "") },
+		"totals": func(b *testing.B, s *subject) *workload {
+			s.fill(b, manyCustomers, 300_000)
+			return reading(func(ctx context.Context, where []string) (oncelog.Totals, error) {
+				a := tokensMeter.Aggregation()
+				a.Where = where
+				return s.log.Aggregate(ctx, a, oncelog.Linearizable)
+			})
+		},
+	} {
+		b.Run(name, func(b *testing.B) {
+			now := newWorkload(b, startSubject(b, nodetest.Program(b), 3))
+			earlier := newWorkload(b, startSubject(b, beforeMeters.build(b), 3))
+			inTurns(b, now, earlier)
+			reportRatio(b, "now", now, "earlier", earlier)
+		})
+	}
 }
 
 // A meter is built over a large log while publishing continues. Then one customer's month is read from the

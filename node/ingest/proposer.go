@@ -182,7 +182,11 @@ func (p *Proposer) Send(ctx context.Context, pieces []*Piece) (outcomes []store.
 			p.drop(pieces[i+1:])
 			return outcomes, a.Err
 		}
-		outcomes = append(outcomes, a.Outcomes...)
+		if i == 0 {
+			outcomes = a.Outcomes // most requests have one piece, and the slice has no spare capacity
+		} else {
+			outcomes = append(outcomes, a.Outcomes...)
+		}
 	}
 	return outcomes, nil
 }

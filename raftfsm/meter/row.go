@@ -96,9 +96,11 @@ func ParseKey(key []byte) (number uint32, window int64, err error) {
 //	8  u8   length of the total, which has at most 60 digits before the point and 40 after it
 //	9       the total in its shortest plain form, followed by the group
 func (r *Row) AppendValue(dst []byte, group query.Group) []byte {
-	total := r.Total.String()
-	dst = append(binary.BigEndian.AppendUint64(dst, r.Count), byte(len(total)))
-	return append(append(dst, total...), group...)
+	dst = append(binary.BigEndian.AppendUint64(dst, r.Count), 0)
+	start := len(dst)
+	dst = r.Total.AppendTo(dst)
+	dst[start-1] = byte(len(dst) - start)
+	return append(dst, group...)
 }
 
 var errRow = errors.New("a meter's row can't be decoded")

@@ -44,3 +44,6 @@ func (a Amount) Exceeds(b Amount) bool { return a.d.compare(b.d) > 0 }
 // String returns the shortest plain form. Equal amounts have the same text, in whatever order they
 // were added up, although their representations in memory may differ.
 func (a Amount) String() string { return a.d.String() }
+
+// AppendTo appends the result of String.
+func (a Amount) AppendTo(dst []byte) []byte { return a.d.appendTo(dst) }

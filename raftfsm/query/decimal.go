@@ -151,20 +151,29 @@ func (d decimal) compare(e decimal) int {
 
 // String returns the shortest plain form.
 func (d decimal) String() string {
+	var buffer [len("-.") + 20 + narrowPlaces + 1]byte
+	return string(d.appendTo(buffer[:0]))
+}
+
+// appendTo appends the shortest plain form.
+func (d decimal) appendTo(dst []byte) []byte {
 	size, sign := d.narrow, ""
 	if size.hi < 0 {
 		size, sign = size.negated(), "-"
 	}
 	if d.wide != nil || uint64(size.hi) >= narrowUnit { // the whole part needs more than 64 bits
-		return formatScaled(d.scaled(), maxDigits)
+		return append(dst, formatScaled(d.scaled(), maxDigits)...)
 	}
 	whole, fraction := bits.Div64(uint64(size.hi), size.lo, narrowUnit)
-	text := sign + strconv.FormatUint(whole, 10)
+	dst = strconv.AppendUint(append(dst, sign...), whole, 10)
 	if fraction == 0 {
-		return text
+		return dst
 	}
-	// Adding the unit keeps the fraction's leading zeros, after a 1 that is cut off.
-	return text + "." + strings.TrimRight(strconv.FormatUint(narrowUnit+fraction, 10)[1:], "0")
+	// Adding the unit keeps the fraction's leading zeros, after a 1 that the point replaces.
+	point := len(dst)
+	dst = strconv.AppendUint(dst, narrowUnit+fraction, 10)
+	dst[point] = '.'
+	return bytes.TrimRight(dst, "0")
 }
 
 // mean returns the shortest plain form of d / n, rounded half to even to meanPlaces.

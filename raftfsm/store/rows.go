@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"maps"
 	"slices"
@@ -43,16 +44,24 @@ type rowCache struct {
 	young, old map[string]*cachedRow
 	youngBytes int
 	// changed lists the rows that the transaction has changed. It writes each of them once, at its end.
-	changed []*cachedRow
+	changed []changedRow
 	// deleted has the prefixes of the keys that the transaction has deleted. The database still shows
 	// their rows.
 	deleted [][]byte
 	buffer  []byte
 }
 
+// changedRow is a row with the start of its key, so that sorting needn't fetch keys from all over the
+// memory.
+type changedRow struct {
+	lead uint64
+	*cachedRow
+}
+
 func (c *rowCache) touch(r *cachedRow) {
 	if !r.changed {
-		r.changed, c.changed = true, append(c.changed, r)
+		// The lead has the last byte of the meter's number, and what follows it.
+		r.changed, c.changed = true, append(c.changed, changedRow{binary.BigEndian.Uint64(r.key[4:]), r})
 	}
 }
 
@@ -112,8 +121,8 @@ func (t *txn) loadRow(row *cachedRow) (err error) {
 // writeRows adds the changed rows to the Pebble batch, and to their meters' hashes.
 func (t *txn) writeRows() error {
 	c := &t.meters.rows
-	// Sorted keys are cheaper to insert into the memtable.
-	slices.SortFunc(c.changed, func(a, b *cachedRow) int { return bytes.Compare(a.key, b.key) })
+	// Keys that are nearly sorted are cheaper to insert into the memtable. No result depends on their order.
+	slices.SortFunc(c.changed, func(a, b changedRow) int { return cmp.Compare(a.lead, b.lead) })
 	for _, row := range c.changed {
 		c.buffer = append(row.AppendValue(c.buffer[:0], nil), row.cacheKey[cacheKeyHeader:]...)
 		hash := hashEntry(row.key, c.buffer)
@@ -167,7 +176,8 @@ func (t *txn) deleteRows(prefix meter.Prefix) error {
 	for _, rows := range []map[string]*cachedRow{c.young, c.old} {
 		maps.DeleteFunc(rows, func(_ string, row *cachedRow) bool { return isGone(row) })
 	}
-	c.changed, c.deleted = slices.DeleteFunc(c.changed, isGone), append(c.deleted, keys.Start)
+	c.changed = slices.DeleteFunc(c.changed, func(row changedRow) bool { return isGone(row.cachedRow) })
+	c.deleted = append(c.deleted, keys.Start)
 	return t.batch.DeleteRange(keys.Start, keys.End, nil)
 }
 

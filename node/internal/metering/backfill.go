@@ -14,7 +14,7 @@ const (
 	backfillBytes = 1 << 20
 	// restFactor is how many times as long as a step the leader rests afterwards, if events were
 	// published in the meantime. So publishing keeps most of the state machine's time.
-	restFactor = 2
+	restFactor = 4
 	// maxRest limits the rest after a step that has waited for something else, such as an election.
 	maxRest = time.Second
 	// idlePause is how often a node looks for a meter that isn't ready.

@@ -34,6 +34,22 @@ type Meters interface {
 	RemoveMeter(ctx context.Context, name string) error
 }
 
+// meterRoutes returns the routes for meters, if the server has any.
+func (s *Server) meterRoutes() []route {
+	if s.cfg.Meters == nil {
+		return nil
+	}
+	type methods = map[string]handler
+	read := need{right: access.Read}
+	return []route{
+		{"/meters", read, methods{"GET": s.meters}},
+		{"/meters/{name}", read, methods{
+			"GET": s.meter, "PUT": forAdmins(s.createMeter), "DELETE": forAdmins(s.removeMeter),
+		}},
+		{"/meters/{name}/totals", read, methods{"GET": s.meterTotals, "DELETE": forAdmins(s.forgetRows)}},
+	}
+}
+
 // mayRead returns an error unless the sender may read all topics of a meter, including future ones.
 func mayRead(r *http.Request, m *oncelog.Meter) error {
 	if g := grantOf(r.Context()); g != nil && !g.MayUseAll(m.Topics) {
@@ -159,12 +175,12 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 		q, err := p.meterQuery(zone)
 		return q, cmp.Or(mayRead(r, m), err)
 	}
-	write := func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
-		s.writeTotals(w, r, media, &a, &t, rows)
-		return nil
-	}
+	name := r.PathValue("name")
 	return s.withTimeout(r, func(ctx context.Context) error {
-		return s.cfg.Meters.ReadMeter(ctx, r.PathValue("name"), c, plan, write)
+		return s.cfg.Meters.ReadMeter(ctx, name, c, plan, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+			s.writeTotals(w, r, media, &a, &t, rows)
+			return nil
+		})
 	})
 }
 

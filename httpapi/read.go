@@ -89,9 +89,8 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 	err = startAfterGap(w.Header(), &q, func() (started bool, err error) {
 		sc := s.getScratch()
 		defer s.putScratch(sc)
-		a := &eventsAnswer{
-			server: s, layout: form, timeout: timeout, headOnly: r.Method == http.MethodHead, partial: wait > 0,
-		}
+		headOnly := r.Method == http.MethodHead
+		a := &eventsAnswer{server: s, layout: form, timeout: timeout, headOnly: headOnly, partial: wait > 0}
 		a.spaces = a.layout.open != "" || r.Header.Get("Accept") == wire.SpacedLines
 		a.out = s.newChunkWriter(w, r, a.layout.contentType, sc.out)
 		if q.Limit > 0 {

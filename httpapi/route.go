@@ -108,16 +108,7 @@ func (s *Server) newRoutes() []route {
 	if s.cfg.Eraser != nil {
 		routes = append(routes, route{"/erasures", admin, methods{"GET": s.erasures, "POST": s.erase}})
 	}
-	if s.cfg.Meters != nil {
-		routes = append(routes, []route{
-			{"/meters", read, methods{"GET": s.meters}},
-			{"/meters/{name}", read, methods{
-				"GET": s.meter, "PUT": forAdmins(s.createMeter),
-				"DELETE": forAdmins(s.removeMeter),
-			}},
-			{"/meters/{name}/totals", read, methods{"GET": s.meterTotals, "DELETE": forAdmins(s.forgetRows)}},
-		}...)
-	}
+	routes = append(routes, s.meterRoutes()...)
 	for _, rt := range routes {
 		if get := rt.handlers["GET"]; get != nil {
 			rt.handlers["HEAD"] = get

@@ -149,7 +149,7 @@ func BenchmarkMeterOfALargeLog(b *testing.B) {
 	reportRatio(b, "meter", fromLarge, "small-meter", fromSmall)
 }
 
-// One node has as many meters as possible. Each customer gets a first event, and then further ones in an
+// One node has 16 meters. Each customer gets a first event, and then further ones in an
 // order that no cache helps with.
 func BenchmarkMeterMemory(b *testing.B) {
 	s, customers := startSubject(b, nodetest.Program(b), 1), benchSize(b, customersVariable, 1_000_000)
@@ -223,7 +223,7 @@ func (w *workload) runFor(b *testing.B, length time.Duration) {
 func (w *workload) rate() float64 { return float64(w.count.Load()) / w.took.Seconds() }
 
 // inTurns runs each workload once per round. Every other round is in reverse order, and a pause follows
-// each turn, because compactions go on for a while.
+// each turn, because compactions continue for a while.
 func inTurns(b *testing.B, all ...*workload) {
 	for turn := turnLength(b); b.Loop(); slices.Reverse(all) {
 		for _, w := range all {
@@ -313,7 +313,7 @@ func (s *subject) batches(customers int) *workload {
 	})
 }
 
-// fill publishes at least so many events.
+// fill publishes at least that number of events.
 func (s *subject) fill(b *testing.B, customers, events int) *workload {
 	w := s.batches(customers)
 	w.most = int64(events)

@@ -19,8 +19,8 @@ type Counts struct {
 	// Invariant: Cursor is at most Earlier, so no event is counted in both ways.
 	Earlier, Cursor uint64
 	// Unseen is the number of earlier events of the meter's topics that no step has found. Once the
-	// meter is ready, these are the events that retention had removed. Erased counts those that a step
-	// found erased.
+	// meter is ready, these are the events that retention had removed. Erased counts the events that a
+	// step found erased.
 	Unseen, Erased uint64
 	Refused        uint64
 	// RowsHash is the sum of the hashes of the meter's rows.

@@ -60,7 +60,7 @@ func (l Limits) Next(dst []Limit) (limits []Limit, rest Limits, err error) {
 	return dst, rest, nil
 }
 
-// Check returns an error unless l has the limits of exactly so many events.
+// Check returns an error unless l has exactly one entry for each event.
 func (l Limits) Check(events int) (err error) {
 	var buffer [oncelog.MaxLimits]Limit
 	for range events {

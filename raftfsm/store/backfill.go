@@ -14,7 +14,7 @@ type Backfill struct {
 	After, Through uint64
 }
 
-// PlanBackfill returns the next step for a meter that isn't ready, with about so many bytes of events.
+// PlanBackfill returns the next step for a meter that isn't ready. bytes is about the size of its events.
 func (s *Store) PlanBackfill(m *meter.State, bytes int) (Backfill, error) {
 	gen, err := s.borrow()
 	if err != nil {

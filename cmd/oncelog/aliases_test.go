@@ -10,8 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/loadgen"
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
@@ -124,6 +126,7 @@ func TestOneEventIsSingular(t *testing.T) {
 		require.Zero(t, f.status, f.err)
 		said.WriteString(f.out + f.err)
 	}
+	showLoad(&console.Console{Out: &said}, &loadgen.Report{EventsPerSecond: 1.5}) // the load above, on a busy machine
 	worker := startCommand(t, "consume", "mailer", target)
 	said.WriteString(worker.err.find(t, `mailer has 1 event to do.*`))
 	require.NotRegexp(t, `(^|[^\d,.])1 (events|nodes|requests|duplicates|tokens)\b`, said.String())

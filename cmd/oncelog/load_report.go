@@ -42,7 +42,7 @@ func showLoad(c *console.Console, r *loadgen.Report) {
 		}
 		row("failed attempts", "%s", strings.Join(kinds, ", "))
 	}
-	row("speed", "%s events/s for %.2f s", console.Number(r.EventsPerSecond), r.ElapsedSeconds)
+	row("speed", "%s/s for %.2f s", console.Count(uint64(r.EventsPerSecond), "event"), r.ElapsedSeconds)
 	row("latency", "p50 %.1f  p90 %.1f  p99 %.1f  p99.9 %.1f  max %.1f ms",
 		r.Latency.P50, r.Latency.P90, r.Latency.P99, r.Latency.P999, r.Latency.Max)
 	t.Render()

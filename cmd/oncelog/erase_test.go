@@ -1,20 +1,20 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
-	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
@@ -109,32 +109,44 @@ func TestEraseSendsManyPositionsInSeveralRequests(t *testing.T) {
 	require.EqualValues(t, 1, stats.Retained)
 }
 
+// inMemory is a transport that calls a handler. Unlike a connection, it works in virtual time.
+type inMemory http.HandlerFunc
+
+func (h inMemory) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	h(w, r)
+	return w.Result(), nil
+}
+
 func TestBackupSaveOutlastsAPurge(t *testing.T) {
 	t.Parallel()
-	address, _ := startNode(t)
-	node, err := url.Parse(address)
-	require.NoError(t, err)
-	proxy := httputil.NewSingleHostReverseProxy(node)
-	defer http.DefaultTransport.(*http.Transport).CloseIdleConnections()
-	// The purge lasts until the client has timed out twice.
-	var asked atomic.Int32
-	purging := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch {
-		case r.URL.Path == "/erasures":
-			asked.Add(1)
-			_, _ = fmt.Fprint(w, `{"erased":1,"pending":["n1"],"recent":[{"count":1}]}`)
-		case asked.Load() < 2:
-			w.Header().Set("Content-Type", "application/problem+json")
-			w.WriteHeader(http.StatusServiceUnavailable)
-			_, _ = fmt.Fprint(w, `{"status":503,"code":"unavailable"}`)
-		default:
-			proxy.ServeHTTP(w, r)
-		}
-	}))
-	defer purging.Close()
-	r := do(t, "", "backup", "save", filepath.Join(t.TempDir(), "backup"), "--timeout=1s", "--targets="+purging.URL)
-	require.Equal(t, exitGood, r.status, r.err)
-	require.Contains(t, r.err, "delays the backup: n1")
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 10 * time.Second
+		purged := time.Now().Add(5 * timeout)
+		purging := inMemory(func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case r.URL.Path == "/erasures":
+				_, _ = fmt.Fprint(w, `{"erased":1,"pending":["n1"],"recent":[{"count":1}]}`)
+			case time.Now().Before(purged):
+				w.Header().Set("Content-Type", "application/problem+json")
+				w.WriteHeader(http.StatusServiceUnavailable)
+				_, _ = fmt.Fprint(w, `{"status":503,"code":"unavailable"}`)
+			default:
+				_, _ = fmt.Fprint(w, "the backup")
+			}
+		})
+		log, err := client.New([]string{"http://n1.test"},
+			client.WithHTTPClient(&http.Client{Transport: purging}), client.WithTimeout(timeout))
+		require.NoError(t, err)
+		defer log.Close()
+		var said strings.Builder
+		content, _, err := beginBackup(t.Context(), &console.Console{Err: &said}, log, oncelog.Linearizable)
+		require.NoError(t, err)
+		received, err := io.ReadAll(content)
+		require.NoError(t, errors.Join(err, content.Close()))
+		require.Equal(t, "the backup", string(received))
+		require.Contains(t, said.String(), "delays the backup: n1")
+	})
 }
 
 func TestRetentionDryRun(t *testing.T) {

@@ -38,7 +38,10 @@ type pipes struct {
 
 func newPipes() *pipes { return &pipes{conns: make(chan net.Conn), closed: make(chan struct{})} }
 
-func (p *pipes) dial(ctx context.Context, _ uuid.UUID) (net.Conn, error) {
+func (p *pipes) dial(ctx context.Context, to uuid.UUID) (net.Conn, error) {
+	if to != peer {
+		return nil, errors.New("no such node")
+	}
 	near, far := net.Pipe()
 	select {
 	case p.conns <- far:
@@ -89,35 +92,23 @@ func echoing(_ context.Context, body []byte) Reply { return Reply{Status: 3, Bod
 
 func TestManyCallsAtOnceGetTheirOwnReplies(t *testing.T) {
 	t.Parallel()
-	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	s := NewServer(map[Method]Handler{echo: echoing})
-	served := make(chan error, 1)
-	go func() { served <- s.Serve(listener) }()
-	dialled := 0
-	c := NewClient(func(ctx context.Context, to uuid.UUID) (net.Conn, error) {
-		require.Equal(t, peer, to)
-		dialled++
-		return (&net.Dialer{}).DialContext(ctx, "tcp", listener.Addr().String())
+	serving(t, map[Method]Handler{echo: echoing}, func(t *testing.T, c *Client, _ *Server, network *pipes) {
+		var calls sync.WaitGroup
+		for i := range maxConcurrent {
+			calls.Go(func() {
+				body := bytes.Repeat(binary.BigEndian.AppendUint64(nil, uint64(i)), 1+i%500)
+				if i == 77 {
+					body = make([]byte, MaxBody)
+				}
+				reply, err := c.Call(t.Context(), peer, echo, body)
+				require.NoError(t, err)
+				require.EqualValues(t, 3, reply.Status)
+				require.True(t, bytes.Equal(body, reply.Body))
+			})
+		}
+		calls.Wait()
+		require.EqualValues(t, 1, network.dialed.Load(), "over one connection")
 	})
-	var calls sync.WaitGroup
-	for i := range maxConcurrent {
-		calls.Go(func() {
-			body := bytes.Repeat(binary.BigEndian.AppendUint64(nil, uint64(i)), 1+i%500)
-			if i == 77 {
-				body = make([]byte, MaxBody)
-			}
-			reply, err := c.Call(t.Context(), peer, echo, body)
-			require.NoError(t, err)
-			require.EqualValues(t, 3, reply.Status)
-			require.True(t, bytes.Equal(body, reply.Body))
-		})
-	}
-	calls.Wait()
-	require.Equal(t, 1, dialled, "over one connection")
-	require.NoError(t, c.Close())
-	require.NoError(t, s.Shutdown(t.Context()))
-	require.ErrorIs(t, <-served, net.ErrClosed)
 }
 
 func TestAReplyOvertakesASlowOne(t *testing.T) {

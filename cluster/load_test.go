@@ -135,7 +135,8 @@ func (tr *trial) verify(t *testing.T, report loadgen.Report) oncelog.Stats {
 
 func TestLoadIsExact(t *testing.T) {
 	c := processes(t)
-	tr := newTrial(t, c, nil)
+	// A client with retries leaves a node that takes a second to accept a connection, as on a busy machine.
+	tr := newTrialOnce(t, c, c.nodes, nil)
 	report := tr.run(t, nil)
 	require.Zero(t, report.Resent, "a healthy cluster takes every request the first time")
 	tr.verify(t, report)

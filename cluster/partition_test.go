@@ -135,7 +135,7 @@ func (l *cutOff) publish(ctx context.Context) {
 	}()
 	go func() {
 		// The load may end before this request gets a response.
-		patient, cancel := context.WithTimeout(context.WithoutCancel(ctx), defaultTimeout)
+		patient, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*patience)
 		defer cancel()
 		c, err := client.New([]string{l.node.URL()})
 		if err == nil {

@@ -18,7 +18,8 @@ type Aggregation struct {
 	// By groups the events by the texts of these fields.
 	By []string
 	// Window groups the events by their timestamp: "minute", "hour", "day", "week", "month", "year",
-	// or a duration that divides an hour, such as "10s". With "", time doesn't matter.
+	// a duration that divides an hour, such as "10s", hours that divide a day, such as "6h", or a
+	// spelling that [WindowName] knows, such as "1d". With "", time doesn't matter.
 	Window string
 	// Zone is the IANA time zone whose clock the windows follow, such as "Europe/Berlin". "" means
 	// UTC.
@@ -29,6 +30,28 @@ type Aggregation struct {
 	// Expect, unless it's nil, is the number of events that must match. If another number does, the
 	// error is an [ErrUnexpectedCount].
 	Expect *uint64
+	// Empty adds a row with a count of 0 wherever a group has no events in a window between Since and
+	// Until. Without Since, the rows start with the first window that has events. Without Until, they end
+	// with the last such window, or at EmptyUntil if that's later. Empty needs a Window.
+	Empty bool
+	// EmptyUntil is the current time by default if Since is set. A permalink records it.
+	EmptyUntil time.Time
+}
+
+// WindowName returns the name of a window that is written as a duration, such as "day" for "1d". It
+// returns any other text unchanged.
+func WindowName(window string) string {
+	switch window {
+	case "1h":
+		return "hour"
+	case "1d", "24h":
+		return "day"
+	case "1w", "7d":
+		return "week"
+	case "1y":
+		return "year"
+	}
+	return window
 }
 
 // Validate returns an [ErrInvalidQuery] if a has parts that don't belong in an aggregation. The node
@@ -57,6 +80,8 @@ const (
 	MaxFunctions = 32
 	// MaxGroupFields is the maximum number of fields to group by.
 	MaxGroupFields = 8
+	// MaxRowsWithEmpty is the maximum number of rows if [Aggregation.Empty] is set.
+	MaxRowsWithEmpty = 1_000_000
 )
 
 // Function computes one value from a field of a row's events.
@@ -104,7 +129,8 @@ type Totals struct {
 	// Count is the number of matching events, including those of groups that Top left out.
 	Count uint64
 	// Rows are sorted by window, then by their rank if Top is set, then by the texts of By, with
-	// null last. Empty windows have no row. Without By and Window, there is always exactly one row.
+	// null last. Empty windows have no row, unless Empty is set. Without By and Window, there is always
+	// exactly one row.
 	Rows []Row
 	// Skipped lists the fields of functions that some matching events couldn't contribute to, sorted
 	// by name.

@@ -50,7 +50,8 @@ var (
 	// ErrInvalidQuery means that a condition, a field or another part of a [Query] or an
 	// [Aggregation] is invalid.
 	ErrInvalidQuery = errors.New("invalid query")
-	// ErrTooManyGroups means that an aggregation needs more memory than a node has for all of them.
+	// ErrTooManyGroups means that an aggregation needs more memory than a node has for all of them, or
+	// has more rows than [MaxRowsWithEmpty].
 	ErrTooManyGroups = errors.New("too many groups")
 	// ErrUnexpectedCount means that the number of matching events isn't [Aggregation.Expect]. If
 	// retention has removed events of the selected topics, the error is also an [ErrTrimmed].

@@ -39,7 +39,8 @@ type Meter struct {
 	Sum string
 	// By groups the events by the texts of these fields.
 	By []string
-	// Window is "hour", "day", "week", "month" or "year". With "", each group has one total.
+	// Window is "hour", "day", "week", "month" or "year". With "", each group has one total. A spelling
+	// such as "1d" is stored as its [WindowName].
 	Window string
 	// Zone is the IANA time zone whose clock the windows follow. "" means UTC.
 	Zone string
@@ -60,8 +61,9 @@ func (m *Meter) Validate() error {
 			"can only have a * at its end, as in usage.*")
 	}
 	f.check(len(m.By) <= MaxMeterFields, "/by", "has %d fields; at most %d are allowed", len(m.By), MaxMeterFields)
-	f.check(slices.Contains([]string{"", "hour", "day", "week", "month", "year"}, m.Window), "/window",
-		"must be hour, day, week, month or year, not %q", m.Window)
+	f.check(slices.Contains([]string{"", "hour", "day", "week", "month", "year"}, WindowName(m.Window)), "/window",
+		"must be hour, day, week, month or year, not %q; a meter by the hour can be read in windows such as 6h",
+		m.Window)
 	texts := strings.Join(slices.Concat(m.Topics, m.Where, m.By, []string{m.Sum, m.Zone}), " ")
 	f.check(len(texts) <= MaxMeterBytes, "", "has %d bytes of text; at most %d are allowed", len(texts), MaxMeterBytes)
 	f.check(utf8.ValidString(texts), "", "has a text that is not valid UTF-8")
@@ -109,6 +111,12 @@ type MeterQuery struct {
 	At time.Time
 	// Top is like [Aggregation.Top].
 	Top int
+	// Window joins the rows into longer windows, such as "6h" for a meter by the hour, or "month" for one
+	// by the day. At then selects such a window, while Since and Until still refer to the meter's own.
+	Window string
+	// Empty is like [Aggregation.Empty]. If Where has one value for each field of [Meter.By], that group
+	// gets its rows even if it has no events.
+	Empty bool
 }
 
 // Forgotten is the result of removing rows from a meter.

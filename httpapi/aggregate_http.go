@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"mime"
 	"net/http"
 	"strconv"
 	"sync"
@@ -20,14 +21,20 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 	if err := s.guardScan(r); err != nil {
 		return err
 	}
-	a, c, err := parseAggregation(r)
+	p, err := newParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone",
+		"where", wire.ListsParameter, "search", "whole", "log", "consistency",
+		"sum", "min", "max", "avg", "distinct", "last", "by", "window", "empty", "empty_until", "top", "expect", "format")
+	if err != nil {
+		return err
+	}
+	a, c, err := p.aggregation(r.Header)
 	if err != nil {
 		return err
 	}
 	if err := s.checkFilters(r, &a.Query); err != nil {
 		return err
 	}
-	media, err := accept(r.Header, mediaJSON, mediaCSV)
+	format, err := p.totalsFormat(r.Header, "totals")
 	if err != nil {
 		return err
 	}
@@ -44,7 +51,7 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 	defer scanned()
 	err = s.scan(ctx, a, c, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 		scanned()
-		s.writeTotals(w, r, media, &a, &t, rows)
+		s.writeTotals(w, r, format, &a, &t, rows)
 		return nil
 	})
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -55,14 +62,8 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-// parseAggregation parses the parameters of GET /aggregate.
-func parseAggregation(r *http.Request) (a oncelog.Aggregation, c oncelog.Consistency, err error) {
-	p, err := newParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone",
-		"where", wire.ListsParameter, "search", "whole", "log", "consistency",
-		"sum", "min", "max", "avg", "distinct", "last", "by", "window", "top", "expect")
-	if err != nil {
-		return a, c, err
-	}
+// aggregation parses the parameters of GET /aggregate.
+func (p params) aggregation(h http.Header) (a oncelog.Aggregation, c oncelog.Consistency, err error) {
 	a.Zone = p.values.Get("zone")
 	if p.values.Get("after") == "last" {
 		p.values.Set("after", strconv.FormatUint(oncelog.Newest, 10))
@@ -73,20 +74,17 @@ func parseAggregation(r *http.Request) (a oncelog.Aggregation, c oncelog.Consist
 	if !p.values.Has("whole") {
 		a.Whole = 0 // after doesn't imply it, because the response counts the removed events
 	}
-	a.Log = cmp.Or(p.values.Get("log"), r.Header.Get(logHeader))
+	a.Log = cmp.Or(p.values.Get("log"), h.Get(logHeader))
 	for _, kind := range oncelog.FunctionKinds() {
 		for _, field := range p.values[string(kind)] {
 			a.Functions = append(a.Functions, kind.Of(field))
 		}
 	}
 	a.By = p.values["by"]
-	if value, given := p.value("window"); given {
-		if a.Window = value; value == "" {
-			return a, c, badRequest("window must not be empty; " +
-				"write hour, day, week, month, year, or a duration such as 5m")
-		}
-	}
-	if err := p.top(&a.Top); err != nil {
+	zone, _ := query.LoadZone(a.Zone) // p.query has checked it
+	err = cmp.Or(p.window(&a.Window), p.empty(&a.Empty), p.time("empty_until", zone, time.Now(), &a.EmptyUntil),
+		p.top(&a.Top))
+	if err != nil {
 		return a, c, err
 	}
 	if value, given := p.value("expect"); given {
@@ -97,6 +95,45 @@ func parseAggregation(r *http.Request) (a oncelog.Aggregation, c oncelog.Consist
 		a.Expect = &expect
 	}
 	return a, c, nil
+}
+
+func (p params) window(dst *string) error {
+	value, given := p.value("window")
+	if *dst = value; given && value == "" {
+		return badRequest("window must not be empty; write hour, day, week, month, year, or a duration such as 5m")
+	}
+	return nil
+}
+
+func (p params) empty(dst *bool) error {
+	value, given := p.value("empty")
+	if *dst = value == "true"; given && !*dst && value != "false" {
+		return badRequest("empty must be true or false, not %q", value)
+	}
+	return nil
+}
+
+// totalsFormat is the form in which a client wants its totals.
+type totalsFormat struct {
+	media string
+	// file is the name under which a browser saves them, or "".
+	file string
+}
+
+// totalsFormat reads the parameter format, or else the Accept header. The parameter wins, because whoever
+// writes a link can't choose its headers. name is for the file.
+func (p params) totalsFormat(h http.Header, name string) (f totalsFormat, err error) {
+	switch value, given := p.value("format"); {
+	case !given:
+		f.media, err = accept(h, mediaJSON, mediaCSV)
+	case value == "json":
+		f.media = mediaJSON
+	case value == "csv":
+		f.media, f.file = mediaCSV, name+".csv"
+	default:
+		err = badRequest("format must be json or csv, not %q", value)
+	}
+	return f, err
 }
 
 // attendScan returns a context that also ends when the client has left or the node stops. The caller
@@ -141,7 +178,7 @@ func hasLeft(r *http.Request) bool {
 
 // writeTotals sends the response to an aggregation.
 func (s *Server) writeTotals(
-	w http.ResponseWriter, r *http.Request, media string,
+	w http.ResponseWriter, r *http.Request, format totalsFormat,
 	a *oncelog.Aggregation, t *oncelog.Totals, rows iter.Seq[oncelog.Row],
 ) {
 	h := w.Header()
@@ -149,11 +186,14 @@ func (s *Server) writeTotals(
 	if t.Log != "" {
 		h.Set(logHeader, t.Log)
 	}
+	if format.file != "" {
+		h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": format.file}))
+	}
 	out := s.newChunkWriter(w, r, jsonType, nil)
 	// The rows occupy memory that other aggregations may be waiting for.
 	out.patience = 3 * s.cfg.StallTimeout
 	var err error
-	if media == mediaCSV {
+	if format.media == mediaCSV {
 		out.contentType = csvType
 		setTotalsHeaders(h, t)
 		err = query.WriteCSV(out, a, rows)

@@ -80,11 +80,43 @@ YEAR,,1,3,
 	}
 }
 
+func TestALinkChoosesTheFormat(t *testing.T) {
+	t.Parallel()
+	log := usageLog()
+	link, asked := log.get(t, "/aggregate?by=c&sum=t&format=csv", "Accept: application/json"), log.get(t, "/aggregate?by=c&sum=t", "Accept: text/csv")
+	require.Equal(t, asked.Body.String(), link.Body.String())
+	asked.Header().Set("Content-Disposition", "attachment; filename=totals.csv")
+	require.Equal(t, asked.Header(), link.Header(), "even the permalink is the same")
+	require.Contains(t, log.get(t, "/aggregate?format=json", "Accept: text/html").Body.String(), `"count":4`)
+
+	failed := log.get(t, "/aggregate?format=csv&expect=1")
+	require.Equal(t, http.StatusGone, failed.Code)
+	require.Empty(t, failed.Header().Get("Content-Disposition"), "a browser must show the error, not save it")
+	require.Equal(t, "window,customer,count,sum(tokens)\n0001-01-01T00:00:00Z,acme,1,5\n", call(t, new(fakeLog), "GET", "/meters/tokens/totals?format=csv", "").Body.String())
+}
+
+// Without until, the empty windows reach the present. A permalink still returns the same rows.
+func TestAPermalinkKeepsItsEmptyWindows(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		log := usageLog()
+		const target = "/aggregate?window=1d&since=2d&empty=true&topic=none"
+		rows, permalink := totalsIn(t, log.get(t, target).Body.String())
+		require.Equal(t, `[{"window":"1999-12-30T00:00:00Z","count":0},{"window":"1999-12-31T00:00:00Z","count":0}]`, rows)
+		time.Sleep(72 * time.Hour)
+		again, same := totalsIn(t, log.get(t, permalink).Body.String())
+		require.Equal(t, []string{rows, permalink}, []string{again, same})
+		require.Contains(t, log.get(t, "/aggregate?window=1y&since=1d&empty=true").Body.String(), `"count":4,"rows"`, "later events still count")
+	})
+}
+
 func TestInvalidAggregations(t *testing.T) {
 	t.Parallel()
 	for parameters, want := range map[string]string{
 		"limit=1": "unknown parameter", "top=0&by=c": "top must be", "top=1": "by", "expect=-1": "expect must be", "window=": "window",
 		"window=7m": "window", "window=day&window=day": "2 times", "zone=Local": "zone", "sum=": "sum", "by=timestamp": "payload.timestamp",
+		"window=5h": "6h", "window=2d": "1d", "window=48h": "1d", "window=90m": "6h", "window=-6h": "6h", "format=xlsx": "json or csv", "format=": "json or csv",
+		"empty=true": "needs a window", "window=day&empty=1": "true or false", "window=day&empty_until=now": "needs empty",
 		strings.Repeat("sum=t&", 33): "32", strings.Repeat("by=c&", 9): "8", strings.Repeat("search=a&", 101): "100",
 	} {
 		w := usageLog().get(t, "/aggregate?"+parameters)

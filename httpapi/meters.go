@@ -157,15 +157,17 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 	if err := s.guardScan(r); err != nil {
 		return err
 	}
-	p, err := newParams(r, "where", "since", "until", "at", "top", "consistency")
+	p, err := newParams(r, "where", "since", "until", "at", "window", "empty", "top", "format", "consistency")
 	if err != nil {
-		return badRequest("%v; a meter takes where, since, until, at, top and consistency; try /aggregate", err)
+		return badRequest("%v; a meter takes where, since, until, at, window, empty, top, format and consistency; "+
+			"try /aggregate", err)
 	}
 	c, err := p.consistency()
 	if err != nil {
 		return err
 	}
-	media, err := accept(r.Header, mediaJSON, mediaCSV)
+	name := r.PathValue("name")
+	format, err := p.totalsFormat(r.Header, name)
 	if err != nil {
 		return err
 	}
@@ -175,10 +177,9 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 		q, err := p.meterQuery(zone)
 		return q, cmp.Or(mayRead(r, m), err)
 	}
-	name := r.PathValue("name")
 	return s.withTimeout(r, func(ctx context.Context) error {
 		return s.cfg.Meters.ReadMeter(ctx, name, c, plan, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
-			s.writeTotals(w, r, media, &a, &t, rows)
+			s.writeTotals(w, r, format, &a, &t, rows)
 			return nil
 		})
 	})
@@ -189,6 +190,6 @@ func (p params) meterQuery(zone *time.Location) (q oncelog.MeterQuery, err error
 	now := time.Now()
 	q.Where = p.values["where"]
 	err = cmp.Or(p.time("since", zone, now, &q.Since), p.time("until", zone, now, &q.Until),
-		p.time("at", zone, now, &q.At), p.top(&q.Top))
+		p.time("at", zone, now, &q.At), p.window(&q.Window), p.empty(&q.Empty), p.top(&q.Top))
 	return q, err
 }

@@ -421,7 +421,7 @@ func drawMeterScenario(t *rapid.T) *meterScenario {
 func meterRows(t require.TestingT, s *store.Store, m *meter.Meter, q oncelog.MeterQuery) []string {
 	selection, err := m.Plan.Select(&q)
 	require.NoError(t, err)
-	result, err := m.Plan.NewResult(q.Top)
+	result, err := selection.NewResult(q.Top)
 	require.NoError(t, err)
 	fold := result.NewFold()
 	_, _, err = s.ReadRows(context.Background(), m, &selection, func(window int64, group query.Group, row meter.Row) error {

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -31,6 +32,7 @@ type aggregateOptions struct {
 	fields                 map[oncelog.FunctionKind]*[]string
 	expect                 uint64
 	permalink, consistency string
+	emptyUntil             string
 }
 
 func newAggregate(c *console.Console) *cobra.Command {
@@ -51,7 +53,7 @@ The output of --output json contains a permalink. With it, --permalink prints
 the same rows at any later time, or fails.`,
 		Example: `  oncelog aggregate --by topic
   oncelog aggregate usage --sum tokens --by customer --window month
-  oncelog aggregate http --where 'status>=500' --window 5m --since 1h
+  oncelog aggregate http --where 'status>=500' --window 5m --since 1h --empty
   oncelog aggregate http --by path --avg ms --top 10 --output csv`,
 		Args:    topicArgs,
 		PreRunE: refuseEmpty,
@@ -68,6 +70,8 @@ the same rows at any later time, or fails.`,
 	completeTopics(cmd, &o.targets)
 	return cmd
 }
+
+const emptyHelp = "add rows with a count of 0 for the windows without events"
 
 var functionHelp = map[oncelog.FunctionKind]string{
 	oncelog.Sum:      "exact sum of each of these `fields`",
@@ -89,7 +93,10 @@ func (o *aggregateOptions) declare(flags *pflag.FlagSet) {
 	}
 	flagtype.ListVar(flags, &o.aggregation.By, "by", "one row for each value of these `fields`")
 	flags.StringVar(&o.aggregation.Window, "window", "",
-		"one row for each minute, hour, day, week, month, year, or part of an hour such as 5m")
+		"one row for each minute, hour, day, week, month, year, or duration such as 5m, 6h or 1d")
+	flags.BoolVar(&o.aggregation.Empty, "empty", false, emptyHelp)
+	flags.StringVar(&o.emptyUntil, "empty-until", "", "")
+	flags.Lookup("empty-until").Hidden = true // for permalinks
 	flags.IntVar(&o.aggregation.Top, "top", 0, "only this many groups, with the greatest first --sum, or else count")
 	flags.Uint64Var(&o.expect, "expect", 0, "fail unless exactly this many events match")
 	flags.StringVar(&o.permalink, "permalink", "", "repeat the aggregation that returned this permalink")
@@ -102,7 +109,7 @@ func (o *aggregateOptions) declare(flags *pflag.FlagSet) {
 }
 
 // complete sets the aggregation from the flags, and checks it.
-func (o *aggregateOptions) complete(flags *pflag.FlagSet) error {
+func (o *aggregateOptions) complete(flags *pflag.FlagSet) (err error) {
 	if err := setFromPermalink(flags, o.permalink); err != nil {
 		return usage("--permalink: %w", err)
 	}
@@ -111,6 +118,9 @@ func (o *aggregateOptions) complete(flags *pflag.FlagSet) error {
 	}
 	a := &o.aggregation
 	a.Query, a.Zone = o.query, o.zone
+	if a.EmptyUntil, err = parseTimeIn("empty-until", o.emptyUntil, time.UTC); err != nil {
+		return err
+	}
 	for _, kind := range oncelog.FunctionKinds() {
 		for _, field := range *o.fields[kind] {
 			a.Functions = append(a.Functions, kind.Of(field))
@@ -132,7 +142,7 @@ func (o *aggregateOptions) complete(flags *pflag.FlagSet) error {
 // as --targets, because it may come from anyone.
 var permalinkParameters = []string{
 	"topic", "topics", "event_id", "source", "after", "before", "since", "until", "where", "search", "log",
-	"sum", "min", "max", "avg", "distinct", "last", "by", "window", "zone", "top", "expect",
+	"sum", "min", "max", "avg", "distinct", "last", "by", "window", "zone", "empty", "empty_until", "top", "expect",
 }
 
 // setFromPermalink sets the flags that have the same names as the parameters of a permalink, which
@@ -150,6 +160,7 @@ func setFromPermalink(flags *pflag.FlagSet, permalink string) error {
 		parameters["where"] = query.WithoutLists(parameters["where"])
 	}
 	parameters.Del(wire.ListsParameter)
+	parameters.Del("format") // a link for a spreadsheet has it, but here --output decides
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
 		if !slices.Contains(permalinkParameters, name) {
 			return usage("unknown parameter %q", name)

@@ -69,16 +69,15 @@ func (t *totalsTable) add(c totalsColumn) {
 
 // windowForm returns the name of the column of windows, and the shortest layout that tells them apart.
 func windowForm(a *oncelog.Aggregation, rows []oncelog.Row) (name, layout string) {
-	switch a.Window {
+	switch name = oncelog.WindowName(a.Window); name {
 	case "year":
-		return a.Window, "2006"
+		return name, "2006"
 	case "month":
-		return a.Window, "2006-01"
+		return name, "2006-01"
 	case "week", "day":
-		return a.Window, time.DateOnly
-	case "hour", "minute":
-		name = a.Window
-	default:
+		return name, time.DateOnly
+	}
+	if a.Window != "hour" && a.Window != "minute" {
 		name = "window"
 	}
 	layout = "2006-01-02 15:04"

@@ -74,6 +74,19 @@ func TestAggregateAndFilters(t *testing.T) {
 	require.Equal(t, 2, strings.Count(good(t, "", "events", target, "--where=c=a,b", "-o", "json"), "\n"))
 	require.Equal(t, 1, strings.Count(good(t, "", "events", target, "--until=2026-10-25 03:00", "--where=t>0", "--zone=Europe/Berlin", "-o", "json"), "\n"))
 
+	require.Equal(t, `window                   count  max(t)
+2026-10-24 18:00 +02:00      0    null
+2026-10-25 00:00 +02:00      1  -1,000
+2026-10-25 06:00 +01:00      0    null
+`, good(t, "", "aggregate", target, "--where=t<0", "--max=t", "--window=6h", "--zone=Europe/Berlin", "--since=2026-10-24 20:00", "--until=2026-10-25 12:00", "--empty"))
+	var days struct{ Permalink string }
+	daily := good(t, "", "aggregate", target, "--window=1w", "--since=2026-10-01", "--empty", "-o", "json")
+	require.NoError(t, json.Unmarshal([]byte(daily), &days))
+	require.Equal(t, daily, good(t, "", "aggregate", target, "--permalink", days.Permalink+"&format=csv", "-o", "json"))
+	tooMany := do(t, "", "aggregate", target, "--window=1ms", "--empty")
+	require.Equal(t, exitFailed, tooMany.status)
+	require.Contains(t, tooMany.err, "more than 1000000 rows")
+
 	invoice := good(t, "", "aggregate", target, "--where=c=a,b", "--sum=t", "--since=2026-10-25", "--zone=Asia/Tokyo", "-o", "json")
 	var totals struct{ Permalink string }
 	require.NoError(t, json.Unmarshal([]byte(invoice), &totals))
@@ -92,6 +105,8 @@ func TestWrongUseOfFiltersAndTotals(t *testing.T) {
 		"tail --where timestamp":                              `--where "timestamp": `,
 		"events --zone Local":                                 `--zone "Local": `,
 		"aggregate --window 7m":                               `--window "7m": `,
+		"aggregate --empty":                                   "--empty: it adds the windows without events, so it needs a window",
+		"meter create m -t a --window 6h":                     "a meter by the hour can be read in windows such as 6h",
 		"events --search=":                                    "must not be empty",
 		"aggregate --top 3":                                   "--top",
 		"aggregate --by a --top 0":                            "--top 0: must be 1 or more",

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -32,7 +33,8 @@ one. Times without an offset are in the meter's zone. For any other question,
 use "oncelog aggregate".`,
 		Example: `  oncelog meter show tokens --where customer=acme --at now
   oncelog meter show tokens --since 2026-01-01 --until 2026-04-01 --output csv
-  oncelog meter show tokens --at now --top 10`,
+  oncelog meter show tokens --at now --top 10
+  oncelog meter show tokens --since 2026-01-01 --window year --empty`,
 	}, func(ctx context.Context, log *client.Client, name string) error { return o.show(ctx, c, log, name) }, outputCSV)
 	flags := cmd.Flags()
 	flags.StringArrayVar(&o.query.Where, "where", nil,
@@ -40,6 +42,8 @@ use "oncelog aggregate".`,
 	flags.StringVar(&o.since, "since", "", "only the windows that begin at this time or later, such as 2026-01-01")
 	flags.StringVar(&o.until, "until", "", "only the windows that begin before this time")
 	flags.StringVar(&o.at, "at", "", "only the window that contains this time, which can be now")
+	flags.StringVar(&o.query.Window, "window", "", "join the rows into longer windows, such as 6h, 1w or month")
+	flags.BoolVar(&o.query.Empty, "empty", false, emptyHelp)
 	flags.IntVar(&o.query.Top, "top", 0, "only this many groups, with the greatest totals")
 	consistencyVar(flags, &o.consistency)
 	return cmd
@@ -62,6 +66,7 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 		return err
 	}
 	a := m.Aggregation()
+	a.Window = cmp.Or(o.query.Window, a.Window)
 	if a.Zone == "UTC" {
 		a.Zone = "" // the table then leaves out the offsets
 	}

@@ -38,6 +38,11 @@ func TestMeterCommands(t *testing.T) {
 	want("", create, exitGood, "the meter tokens is ready")
 	want("", append(create, "--json"), exitGood, `"ready":true`)
 	want("", words{"meter", "create", "tokens", "-t=usage"}, exitFailed, "another definition")
+	want("", words{"meter", "create", "daily", "-t=usage", "--window=1d", "--json"}, exitGood, `"window":"day"`)
+	want("", words{"meter", "show", "daily", "--window=1w", "--since=2026-03-23", "--empty"}, exitGood,
+		"week        count\n2026-03-23      0\n2026-03-30      1\n2026-04-06      0\n")
+	want("", words{"meter", "show", "daily", "--window=6h"}, exitFailed, "shorter than the meter's own window")
+	want("", words{"meter", "remove", "daily"}, exitGood)
 	want("", words{"meter", "create", "typo", "-t=usage", "--by=custmer"}, exitGood, "warning", "customer")
 	want("", words{"meter", "remove", "typo"}, exitGood, "the meter typo is removed")
 

@@ -62,6 +62,23 @@ func TestNodesOfAnEarlierVersionAreSkipped(t *testing.T) {
 	})
 }
 
+func TestNodesWithoutEmptyOrLongerWindowsAreSkipped(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const windows = ": use minute, hour, day, week, month, year, or a duration that divides an hour, such as 10s or 5m"
+		for detail, isOutdated := range map[string]bool{
+			`unknown parameter "empty"`: true, `unknown parameter "empty_until"`: true, `unknown parameter "window"; a meter takes where`: true,
+			`window "6h"` + windows: true, `window "1d"` + windows: true, `window "7m"` + windows: false,
+		} {
+			old := newNode(t, fails(&wire.Problem{Status: http.StatusBadRequest, Code: "bad_request", Detail: detail})).URL
+			_, err := newClient(t, []string{old}).Aggregate(t.Context(), oncelog.Aggregation{}, oncelog.Linearizable)
+			require.Equal(t, isOutdated, errors.Is(err, errors.ErrUnsupported), detail)
+			_, err = newClient(t, []string{old, newNode(t, says(someTotals)).URL}).MeterTotals(t.Context(), "m", oncelog.MeterQuery{}, oncelog.Linearizable)
+			require.Equal(t, isOutdated, err == nil, detail)
+		}
+	})
+}
+
 func TestAggregateContinuesAtTheNextNode(t *testing.T) {
 	t.Parallel()
 	// diesLate passes all probes, and fails after longer than the client's timeout.

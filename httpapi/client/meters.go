@@ -37,6 +37,7 @@ func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.Mete
 	if err := m.Validate(); err != nil {
 		return oncelog.MeterStatus{}, err
 	}
+	m.Window = oncelog.WindowName(m.Window) // for a node of an earlier version
 	r, err := meterRequest(http.MethodPut, m.Name, "", nil)
 	if err == nil {
 		r.body, err = wire.AppendMeter(nil, m)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 
 	"github.com/oncelog/oncelog/httpapi/wire"
@@ -24,6 +25,10 @@ func (e *outdatedError) Error() string {
 
 func (e *outdatedError) Unwrap() []error { return []error{errors.ErrUnsupported, e.answer} }
 
+// unknownWindow matches how earlier versions reject a window such as 6h or 1d, and any window in a read
+// of a meter.
+var unknownWindow = regexp.MustCompile(`^window "\d+[hdwy]": .* such as 10s or 5m$|^unknown parameter "window"`)
+
 // asOutdated returns an [*outdatedError] if a node's response shows that it doesn't know the
 // request, and any other response unchanged.
 func asOutdated(t *target, r request, answer error) error {
@@ -40,6 +45,10 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "filter or aggregate events", answer}
 	case p.Status == http.StatusBadRequest && p.Detail == `unknown parameter "`+wire.ListsParameter+`"`:
 		return &outdatedError{t, "look into lists", answer}
+	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "empty`):
+		return &outdatedError{t, "add empty windows", answer}
+	case p.Status == http.StatusBadRequest && unknownWindow.MatchString(p.Detail):
+		return &outdatedError{t, "use this window", answer}
 	case p.Code != wire.CodeNotFound:
 	case strings.HasPrefix(r.path, metersPath) && !strings.Contains(p.Detail, "meter "):
 		return &outdatedError{t, "use meters", answer}

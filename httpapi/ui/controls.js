@@ -6,6 +6,7 @@ import { activeTopics, Latest } from './api.js';
 import { $, h, options, put, set, update } from './dom.js';
 import { ownFields } from './fields.js';
 import { functions, measureOf, pin, toMeasure } from './query.js';
+import { windowName } from './windows.js';
 
 const input = Object.fromEntries([...$('events-view').querySelectorAll('[name]')].map((element) => [element.name, element]));
 const checking = new Latest();
@@ -103,7 +104,7 @@ function valuesFor(state) {
   const { kind, field } = measureOf(state);
   const { topic = '', since = '', until = '', search = '', by = '', window = '', zone } = state;
   const isPreset = !until && optionOf(input.range, since);
-  return { topic, range: isPreset ? since : 'custom', since, until, search, function: kind, field, by, window, zone };
+  return { topic, range: isPreset ? since : 'custom', since, until, search, function: kind, field, by, window: windowName(window), zone };
 }
 
 const optionOf = (select, value) => [...select.options].find((option) => option.value === value);

@@ -16,7 +16,7 @@ import { measureOf, pin, selectionOf } from './query.js';
 import { may } from './session.js';
 import { defaultTop, moreGroups, showTable } from './table.js';
 import { Totals } from './totals.js';
-import { barsIn, lengths, maxBars, spanOf, windowFor } from './windows.js';
+import { barsIn, lengths, maxBars, spanOf, windowFor, windowName } from './windows.js';
 
 const livePause = 2000;
 
@@ -81,7 +81,7 @@ async function loadList(list) {
 
 async function loadTotals(state, selection, signal) {
   const span = await spanOf(selection, signal);
-  const window = state.window ?? windowFor(span);
+  const window = windowName(state.window) ?? windowFor(span);
   if (!Object.hasOwn(lengths, window)) throw new Problem(400, `window ${window} isn't offered here; choose another one`);
   if (barsIn(span, window) > maxBars) throw new Problem(400, `window ${window} would make ${whole(barsIn(span, window))} bars; choose a longer one, or a shorter time range`);
   const totals = new Totals({ selection, measure: measureOf(state), by: state.by, window, top: Number(state.top ?? defaultTop) });

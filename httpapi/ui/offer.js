@@ -28,6 +28,6 @@ function meterCommand({ selection: { topic, topics, where, zone }, measure, by, 
   const name = words?.join('-').slice(0, 40) ?? 'events';
   return command(`meter create ${name}`, {
     topic: topic ?? topics ?? '*', where, ...measure.params, by,
-    window: lengths[window] < lengths.hour ? 'hour' : window, zone, // A meter has no shorter windows.
+    window: lengths[window] < lengths.day ? 'hour' : window, zone, // A meter has no other window below a day.
   });
 }

@@ -5,11 +5,18 @@ import { previews } from './api.js';
 
 const second = 1000, minute = 60 * second, hour = 60 * minute, day = 24 * hour;
 
-// lengths has the windows that the page offers. Those of a day or more are only about that long.
+// lengths has the windows that the page offers. Those of more than an hour are only about that long.
 export const lengths = {
   '1s': second, '10s': 10 * second, minute, '5m': 5 * minute, '15m': 15 * minute, hour,
+  '2h': 2 * hour, '3h': 3 * hour, '4h': 4 * hour, '6h': 6 * hour, '8h': 8 * hour, '12h': 12 * hour,
   day, week: 7 * day, month: 30.4 * day, year: 365.25 * day,
 };
+
+// A link may spell a window as dashboards do.
+const spellings = new Map(Object.entries({ '1m': 'minute', '1h': 'hour', '1d': 'day', '24h': 'day', '1w': 'week', '7d': 'week', '1y': 'year' }));
+export const windowName = (window) => spellings.get(window) ?? window;
+
+const isPartOfDay = (window) => lengths[window] > hour && lengths[window] < day;
 
 // A chart gets about calmBars if nobody chooses a window, and never more than maxBars.
 const calmBars = 100;
@@ -17,7 +24,9 @@ export const maxBars = 1000;
 
 export const barsIn = ({ from, to }, window) => Math.ceil((to - from) / lengths[window]);
 
-export const windowFor = (span) => Object.keys(lengths).find((window) => barsIn(span, window) <= calmBars) ?? 'year';
+// windowFor goes from hours straight to days, which are easier to compare than parts of a day.
+export const windowFor = (span) =>
+  Object.keys(lengths).find((window) => !isPartOfDay(window) && barsIn(span, window) <= calmBars) ?? 'year';
 
 // spanOf returns the times that a pinned selection covers, as { from, to } in milliseconds. Where the
 // selection is open, the topic's first or last event is the limit, which the time index finds quickly.
@@ -32,17 +41,21 @@ export async function spanOf(selection, signal) {
   return { from, to: since && !until ? Math.max(to, Date.now()) : to };
 }
 
-// boundsOf returns the since and until that select the window that begins at start. Days and longer
-// windows are given as dates, so that the node accounts for days of 23 or 25 hours.
+// boundsOf returns the since and until that select the window that begins at start. Windows of more than
+// an hour are given without an offset, so that the node accounts for days of 23 or 25 hours.
 export function boundsOf(start, window) {
   const [wall, offset] = [start.slice(0, 19), start.slice(19)];
   const end = new Date(`${wall}Z`);
   if (window === 'year') end.setUTCFullYear(end.getUTCFullYear() + 1);
   else if (window === 'month') end.setUTCMonth(end.getUTCMonth() + 1);
+  // If the clock has skipped a window's first hour, start is later than usual, but the end isn't.
+  else if (isPartOfDay(window)) end.setTime((Math.floor(end / lengths[window]) + 1) * lengths[window]);
   else end.setTime(end.getTime() + lengths[window]);
   const until = end.toISOString().slice(0, 19) + offset;
   const [from, to] = [Date.parse(start), Date.parse(until)];
-  return lengths[window] < day ? { since: start, until, from, to } : { since: start.slice(0, 10), until: until.slice(0, 10), from, to };
+  if (lengths[window] <= hour) return { since: start, until, from, to };
+  const length = isPartOfDay(window) ? 16 : 10;
+  return { since: start.slice(0, length), until: until.slice(0, length), from, to };
 }
 
 const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];

@@ -118,6 +118,8 @@ func MeterParameters(q *oncelog.MeterQuery, c oncelog.Consistency) url.Values {
 		p.set(!t.IsZero(), name, t.UTC().Format(time.RFC3339Nano))
 	}
 	p.set(q.Top != 0, "top", strconv.Itoa(q.Top))
+	p.set(q.Window != "", "window", q.Window)
+	p.set(q.Empty, "empty", "true")
 	p.set(c != oncelog.Linearizable, "consistency", c.String())
 	return url.Values(p)
 }

@@ -48,6 +48,8 @@ func AggregationParameters(a *oncelog.Aggregation, c oncelog.Consistency) url.Va
 		p[string(f.Kind)] = append(p[string(f.Kind)], f.Field)
 	}
 	p["by"] = slices.Clone(a.By)
+	p.set(a.Empty, "empty", "true")
+	p.set(!a.EmptyUntil.IsZero(), "empty_until", a.EmptyUntil.UTC().Format(time.RFC3339Nano))
 	p.set(a.Log != "", "log", a.Log)
 	p.set(a.Top != 0, "top", strconv.Itoa(a.Top))
 	p.set(a.Whole > 0, "whole", numberText(a.Whole)) // here, after doesn't imply it

@@ -105,7 +105,7 @@ func (j *job) run(ctx context.Context, scan *store.ParallelScan, workers int) (t
 	j.share.shrink(j.share.bytes - j.foldBytes)
 	err = j.cores.run(ctx, func() error {
 		totals = j.result.Finish()
-		return nil
+		return j.result.CheckRows()
 	})
 	return totals, err
 }

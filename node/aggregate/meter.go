@@ -16,7 +16,7 @@ func (r *Runner) RunMeter(
 	ctx context.Context, m *meter.Meter, selection *query.Selection, top int,
 	use func(oncelog.Totals, iter.Seq[oncelog.Row]) error,
 ) error {
-	result, err := m.Plan.NewResult(top)
+	result, err := selection.NewResult(top)
 	if err != nil {
 		return err
 	}
@@ -38,6 +38,9 @@ func (r *Runner) RunMeter(
 	}
 	result.Merge(fold)
 	totals, status := result.Finish(), state.Status()
+	if err := result.CheckRows(); err != nil {
+		return err
+	}
 	totals.Through, totals.Skipped, totals.Removed, totals.Erased = last, status.Skipped, status.Removed, status.Erased
 	return use(totals, r.memory.limitingGarbage(result.Rows()))
 }

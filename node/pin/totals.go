@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
@@ -59,6 +60,11 @@ func Scan(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consisten
 	asked := a
 	if err := pinQuery(ctx, l, &a.Query, c); err != nil {
 		return err
+	}
+	if a.Empty && !a.Since.IsZero() && a.Until.IsZero() && a.EmptyUntil.IsZero() {
+		// "The last hour" ends now, even if its events end earlier. Setting Until would leave out events
+		// from clocks that are ahead.
+		a.EmptyUntil = time.Now()
 	}
 	warnings := l.Review(ctx, asked) // only now: before it had caught up, the node could miss a new topic
 	err := l.Scan(ctx, a, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {

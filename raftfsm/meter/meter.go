@@ -53,9 +53,10 @@ func Define(m *oncelog.Meter) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Nodes of earlier versions read the definition too, and they only know windows by their names.
 	return json.Marshal(definition{
 		Name: m.Name, Topics: m.Topics, Where: m.Where, Sum: m.Sum, By: m.By,
-		Window: m.Window, Zone: cmp.Or(m.Zone, "UTC"), Offsets: query.OffsetsOf(zone),
+		Window: oncelog.WindowName(m.Window), Zone: cmp.Or(m.Zone, "UTC"), Offsets: query.OffsetsOf(zone),
 	})
 }
 
@@ -75,6 +76,9 @@ func Decode(number uint32, data []byte) (*Meter, error) {
 		Name: d.Name, Topics: d.Topics, Where: d.Where, Sum: d.Sum, By: d.By, Window: d.Window, Zone: d.Zone,
 	}}
 	err := m.Validate()
+	if err == nil && d.Window != oncelog.WindowName(d.Window) { // all versions must accept the same definitions
+		err = fmt.Errorf("the window %q isn't a name", d.Window)
+	}
 	if err == nil {
 		m.Location, err = query.ZoneOf(d.Zone, d.Offsets)
 	}

@@ -100,7 +100,7 @@ func TestBadAggregations(t *testing.T) {
 		"can't be negative":              {Top: -1, By: some(1)},
 		"use top":                        {Query: oncelog.Query{Limit: 1}},
 		`window "7m"`:                    {Window: "7m"},
-		`window "2h"`:                    {Window: "2h"},
+		`window "5h"`:                    {Window: "5h"},
 		`window "0s"`:                    {Window: "0s"},
 		"a different local zone":         {Zone: "Local"},
 		`zone "Mars/Olympus"`:            {Zone: "Mars/Olympus"},

@@ -147,8 +147,12 @@ func (m *MeterPlan) NewResult(top int) (*Result, error) {
 	return newResult(&p), nil
 }
 
-// AddRow adds a row of a meter. The fold must belong to a result from [MeterPlan.NewResult].
+// AddRow adds a row of a meter. The fold must belong to a result from [MeterPlan.NewResult] or
+// [Selection.NewResult].
 func (f *Fold) AddRow(window int64, group Group, count uint64, total Amount) {
+	if stored := f.table.plan.stored; stored != nil {
+		window = f.clock.keyAround(stored, window)
+	}
 	f.key = f.key[:0]
 	if f.clock.period != noWindow {
 		f.key = binary.BigEndian.AppendUint64(f.key, uint64(window)^1<<63)

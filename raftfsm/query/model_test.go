@@ -2,6 +2,7 @@ package query_test
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -203,6 +204,24 @@ func TestFiltersMatchTheModel(t *testing.T) {
 	})
 }
 
+// drawSpan asks for the empty windows around a time, and returns the records that are still selected.
+func drawSpan(t *rapid.T, a *oncelog.Aggregation, around time.Time, records []oncelog.Record) []oncelog.Record {
+	// The model is slow, so there must not be many windows.
+	reach := cmp.Or(map[string]time.Duration{"10s": 3 * time.Minute, "minute": 20 * time.Minute, "20m": 4 * time.Hour, "hour": 4 * time.Hour}[a.Window], 30*time.Hour)
+	bound := func(name string) time.Time {
+		if rapid.IntRange(0, 3).Draw(t, "open") == 3 {
+			return time.Time{}
+		}
+		return around.Add(reach / 20 * time.Duration(rapid.IntRange(-20, 20).Draw(t, name)))
+	}
+	if a.Empty, a.Since, a.Until = true, bound("since"), bound("until"); a.Until.IsZero() {
+		a.EmptyUntil = bound("empty until")
+	}
+	return slices.DeleteFunc(records, func(r oncelog.Record) bool {
+		return r.Timestamp.Sub(around).Abs() > reach || r.Timestamp.Before(a.Since) || !a.Until.IsZero() && !r.Timestamp.Before(a.Until)
+	})
+}
+
 func TestTotalsMatchTheModel(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -212,7 +231,7 @@ func TestTotalsMatchTheModel(t *testing.T) {
 		for range 5 {
 			a := oncelog.Aggregation{
 				By: rapid.SliceOfN(rapid.SampledFrom(fields), 0, 2).Draw(t, "by"), Zone: clock.zone,
-				Window: rapid.SampledFrom([]string{"", "day", "hour", "20m", "minute", "10s", "week", "month", "year"}).Draw(t, "window"),
+				Window: rapid.SampledFrom([]string{"", "day", "hour", "20m", "minute", "10s", "week", "month", "year", "2h", "6h", "1d", "1w"}).Draw(t, "window"),
 			}
 			for _, field := range rapid.SliceOfN(rapid.SampledFrom(fields), 0, 5).Draw(t, "functions") {
 				a.Functions = append(a.Functions, rapid.SampledFrom(oncelog.FunctionKinds()).Draw(t, "kind").Of(field))
@@ -221,6 +240,10 @@ func TestTotalsMatchTheModel(t *testing.T) {
 				a.Top = rapid.IntRange(0, 3).Draw(t, "top")
 			}
 			matching := slices.Clone(records)
+			if a.Window != "" && rapid.Bool().Draw(t, "empty") {
+				matching = drawSpan(t, &a, must(time.Parse(time.RFC3339, clock.at)), matching)
+			}
+			selected := slices.Clone(matching)
 			if rapid.Bool().Draw(t, "filtered") {
 				c, text := drawCondition(t, records)
 				a.Where, matching = []string{text}, slices.DeleteFunc(matching, func(r oncelog.Record) bool { return !c.holds(&r) })
@@ -230,7 +253,7 @@ func TestTotalsMatchTheModel(t *testing.T) {
 			result, err := query.NewResult(a)
 			require.NoError(t, err)
 			folds := []*query.Fold{result.NewFold(), result.NewFold()}
-			for _, r := range rapid.Permutation(records).Draw(t, "order") {
+			for _, r := range rapid.Permutation(selected).Draw(t, "order") {
 				choice := rapid.IntRange(0, 9).Draw(t, "fold")
 				if folds[choice%2].Add(view(&r)); choice > 7 {
 					result.Merge(folds[choice%2])
@@ -255,9 +278,11 @@ func TestWindowsFollowOddClocks(t *testing.T) {
 				records = append(records, oncelog.Record{Event: oncelog.Event{Timestamp: timestamp}})
 			}
 		}
-		for _, window := range []string{"20m", "hour", "day", "week", "month", "year"} {
+		for _, window := range []string{"20m", "hour", "2h", "3h", "12h", "day", "week", "month", "year"} {
 			a := oncelog.Aggregation{Window: window, Zone: clock.zone}
 			require.Equal(t, plainTotals(a, records), aggregate(t, a, records), "%s at %v", window, clock)
+			a.Empty, a.Since, a.Until = true, at.Add(-3*time.Hour), at.Add(3*time.Hour)
+			require.Equal(t, plainTotals(a, nil), aggregate(t, a, nil), "empty %s at %v", window, clock)
 		}
 	}
 }

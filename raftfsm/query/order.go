@@ -15,6 +15,9 @@ type sortedRow struct {
 	number uint32
 }
 
+// windowKey returns the key of the row's window; see [clock.key].
+func (r sortedRow) windowKey() int64 { return int64(r.window ^ 1<<63) }
+
 // group is the rows with the same texts, in all windows.
 type group struct {
 	// score decides the group's rank.

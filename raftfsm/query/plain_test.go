@@ -226,7 +226,9 @@ func plainMatch(r *oncelog.Record, where []plainCondition, search []string) bool
 // plainWindow returns the start of the window with t, by watching the zone's clock.
 func plainWindow(t time.Time, window string, zone *time.Location) time.Time {
 	t = t.In(zone)
-	if length, err := time.ParseDuration(strings.NewReplacer("minute", "1m", "hour", "1h").Replace(window)); err == nil {
+	window = cmp.Or(map[string]string{"minute": "1m", "hour": "1h", "1d": "day", "1w": "week"}[window], window)
+	length, err := time.ParseDuration(window)
+	if err == nil && length <= time.Hour {
 		for t = t.Truncate(time.Second); ; t = t.Add(-time.Second) {
 			_, offset := t.Zone()
 			_, before := t.Add(-time.Second).Zone()
@@ -235,7 +237,10 @@ func plainWindow(t time.Time, window string, zone *time.Location) time.Time {
 			}
 		}
 	}
-	dateOf := func(t time.Time) time.Time { return time.Date(t.Year(), t.Month(), t.Day(), 0, 0, 0, 0, time.UTC) }
+	hours := cmp.Or(int(length.Hours()), 24)
+	dateOf := func(t time.Time) time.Time {
+		return time.Date(t.Year(), t.Month(), t.Day(), t.Hour()/hours*hours, 0, 0, 0, time.UTC)
+	}
 	date := dateOf(t)
 	for window == "week" && date.Weekday() != time.Monday || window == "month" && date.Day() != 1 || window == "year" && date.YearDay() != 1 {
 		date = date.AddDate(0, 0, -1)
@@ -329,10 +334,61 @@ func plainTotals(a oncelog.Aggregation, records []oncelog.Record) oncelog.Totals
 		totals.Rows = slices.DeleteFunc(totals.Rows, func(row oncelog.Row) bool { return rank(row) >= a.Top })
 		totals.OtherGroups = uint64(max(0, len(groups)-a.Top))
 	}
+	if a.Empty {
+		totals.Rows = plainWithEmpty(a, totals.Rows)
+	}
 	slices.SortFunc(totals.Rows, func(a, b oncelog.Row) int {
 		return cmp.Or(a.Window.Compare(b.Window), cmp.Compare(rank(a), rank(b)), compareTexts(a.By, b.By))
 	})
 	return totals
+}
+
+// plainWithEmpty adds the missing rows. It finds the windows by going back from each to the one before it.
+func plainWithEmpty(a oncelog.Aggregation, rows []oncelog.Row) []oncelog.Row {
+	groups, windows, has := map[string][]oncelog.Value{}, map[time.Time]bool{}, map[string]bool{}
+	if len(a.By) == 0 {
+		groups[fmt.Sprintf("%#v", oncelog.Row{}.By)] = nil
+	}
+	for _, row := range rows {
+		group := fmt.Sprintf("%#v", row.By)
+		groups[group], has[row.Window.String()+group] = row.By, true
+	}
+	zone, since, until := must(time.LoadLocation(a.Zone)), a.Since, cmp.Or(a.Until, a.EmptyUntil)
+	for _, row := range rows {
+		start := row.Window
+		if windows[start] = true; a.Since.IsZero() && (since.IsZero() || start.Before(since)) {
+			since = start
+		}
+		if a.Until.IsZero() && !start.Before(until) {
+			until = start.Add(1)
+		}
+	}
+	if !since.IsZero() && since.Before(until) {
+		first := plainWindow(since, a.Window, zone)
+		for t := until.Add(-1); !t.Before(since); t = t.Add(-1) {
+			start := plainWindow(t, a.Window, zone).UTC()
+			if !start.Before(first) {
+				windows[start] = true
+			}
+			// If the clock was set back in between, other windows may have interrupted this one.
+			if t.In(zone).Format("-070000") != start.In(zone).Format("-070000") && t.Sub(start) > time.Hour {
+				start = t.Add(-time.Hour)
+			}
+			t = start
+		}
+	}
+	for window := range windows {
+		for group, by := range groups {
+			row := oncelog.Row{Window: window, By: by}
+			for _, f := range a.Functions {
+				row.Values = append(row.Values, plainFunction(f, nil))
+			}
+			if !has[window.String()+group] {
+				rows = append(rows, row)
+			}
+		}
+	}
+	return rows
 }
 
 // plainRanking returns the groups, starting with the greatest.

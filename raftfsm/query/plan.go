@@ -19,12 +19,16 @@ type plan struct {
 	fields   fieldSet
 	criteria *criteria
 	window   window
+	// stored is the window of a meter whose rows are joined into longer windows, or nil.
+	stored *window
 	// by contains the slots of the fields to group by.
 	by        []int
 	functions []function
 	// inputs lists the fields of the functions, once for each spelling.
 	inputs []input
 	top    int
+	// empty is nil unless windows without events get rows.
+	empty *span
 	// seeds are for the two halves of a distinct text's hash. They are random, so nobody can publish
 	// texts that collide.
 	seeds [2]maphash.Seed
@@ -51,6 +55,9 @@ func newPlan(a *oncelog.Aggregation) (p *plan, err error) {
 	}
 	if p.window, err = parseWindow(a.Window, a.Zone); err != nil {
 		return nil, err
+	}
+	if a.Empty {
+		p.empty = &span{since: a.Since, until: a.Until, atLeastUntil: a.EmptyUntil}
 	}
 	for _, name := range a.By {
 		f, err := parseField(name)
@@ -87,6 +94,10 @@ func checkShape(a *oncelog.Aggregation) error {
 		return &Error{
 			"top", "", "it keeps the largest groups, so it needs by with a field to group by, such as customer",
 		}
+	case a.Empty && a.Window == "":
+		return &Error{"empty", "", "it adds the windows without events, so it needs a window, such as day"}
+	case !a.EmptyUntil.IsZero() && (!a.Empty || !a.Until.IsZero()):
+		return &Error{"empty_until", "", "it needs empty, and can't be combined with until"}
 	case a.Order != oncelog.ByID || a.Limit != 0 || !a.From.Timestamp.IsZero():
 		return &Error{
 			"aggregation", "", "it can't have an order, a cursor or a limit; use top to keep the largest groups",

@@ -8,21 +8,25 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// Result collects the totals of an aggregation. Merge all folds, call Finish, and then read Rows. A
-// Result isn't safe for concurrent use, but its folds are independent of it and of each other.
+// Result collects the totals of an aggregation. Merge all folds, call Finish and CheckRows, and then
+// read Rows. A Result isn't safe for concurrent use, but its folds are independent of it and of each
+// other.
 type Result struct {
 	table table
-	// order contains the rows of the response. Finish sets it.
-	order []sortedRow
+	// order contains the rows that have events, in the order of the response. If empty windows get rows
+	// too, groups has one row of each group, in the order within a window. Finish sets both.
+	order, groups []sortedRow
 }
 
-// NewResult returns the result of an aggregation before it has any events. The error is an [*Error].
+// NewResult returns the result of an aggregation before it has any events. The error is an [*Error], or
+// that of [Result.CheckRows].
 func NewResult(a oncelog.Aggregation) (*Result, error) {
 	p, err := newPlan(&a)
 	if err != nil {
 		return nil, err
 	}
-	return newResult(p), nil
+	r := newResult(p)
+	return r, r.CheckRows()
 }
 
 func newResult(p *plan) *Result {
@@ -46,6 +50,9 @@ func (r *Result) SizeWith(f *Fold) int {
 	if r.table.plan.top > 0 {
 		sorting += groupBytes
 	}
+	if r.table.plan.empty != nil {
+		sorting += sortedRowBytes
+	}
 	return r.table.sizeWith(&f.table) + (r.table.rows.len+f.table.rows.len)*sorting
 }
 
@@ -65,6 +72,9 @@ func (r *Result) Finish() (totals oncelog.Totals) {
 		}
 	}
 	r.order, totals.OtherGroups = t.sorted()
+	if t.plan.empty != nil {
+		r.groups = t.oneOfEachGroup(r.order)
+	}
 	return totals
 }
 
@@ -75,26 +85,36 @@ func (r *Result) Rows() iter.Seq[oncelog.Row] {
 		t, p := &r.table, r.table.plan
 		var row oncelog.Row
 		var window uint64
-		for n, sorted := range r.order {
-			number := int(sorted.number)
-			if p.window.period != noWindow && (n == 0 || t.windowOf(number) != window) {
-				window = t.windowOf(number)
-				row.Window = p.window.start(int64(window ^ 1<<63))
+		isFirst := true
+		for sorted, hasEvents := range r.allRows() {
+			if p.window.period != noWindow && (isFirst || sorted.window != window) {
+				window, isFirst = sorted.window, false
+				row.Window = p.window.start(sorted.windowKey())
 			}
-			row.Count, row.Values = *t.counts.at(number), row.Values[:0]
+			number := int(sorted.number)
 			row.By = appendTexts(row.By[:0], t.groupOf(number))
-			for i, f := range p.functions {
-				if f == last {
-					row.Values = append(row.Values, t.latests[i].at(number).result())
-				} else {
-					row.Values = append(row.Values, t.tallies[i].at(number).result(f))
-				}
+			if hasEvents {
+				row.Count, row.Values = *t.counts.at(number), t.appendValues(row.Values[:0], number)
+			} else {
+				row.Count, row.Values = 0, p.appendEmptyValues(row.Values[:0])
 			}
 			if !yield(row) {
 				return
 			}
 		}
 	}
+}
+
+// appendValues appends the result of each function for a row.
+func (t *table) appendValues(dst []oncelog.Value, row int) []oncelog.Value {
+	for i, f := range t.plan.functions {
+		if f == last {
+			dst = append(dst, t.latests[i].at(row).result())
+		} else {
+			dst = append(dst, t.tallies[i].at(row).result(f))
+		}
+	}
+	return dst
 }
 
 // windowOf returns the window in a row's key, or 0 if the plan has no windows.
@@ -107,7 +127,10 @@ func (t *table) windowOf(row int) uint64 {
 
 // groupOf returns the texts in a row's key.
 func (t *table) groupOf(row int) []byte {
-	if t.plan.window.period == noWindow {
+	switch {
+	case len(t.plan.by) == 0: // the row needn't exist; see [Result.allRows]
+		return nil
+	case t.plan.window.period == noWindow:
 		return t.rows.key(row)
 	}
 	return t.rows.key(row)[windowKeyLen:]

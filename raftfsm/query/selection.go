@@ -10,13 +10,21 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// Selection is a parsed [oncelog.MeterQuery].
+// Selection is a parsed [oncelog.MeterQuery]. It isn't safe for concurrent use.
 type Selection struct {
 	// Texts has the wanted texts for each field to group by, sorted and without duplicates. A field
 	// without texts may have any.
 	Texts [][]string
 	// First and Last are the numbers of the first and the last window, see [Reading].
 	First, Last int64
+
+	meter *MeterPlan
+	// longer has the windows that the rows are joined into, or is nil. If only isn't nil, it's the key of
+	// the one such window that is selected, and First and Last may include some rows around it.
+	longer *clock
+	only   *int64
+	// empty is nil unless windows without events get rows.
+	empty *span
 }
 
 // Has reports whether a row is selected.
@@ -26,7 +34,31 @@ func (s *Selection) Has(window int64, group Group) bool {
 			return false
 		}
 	}
-	return window >= s.First && window <= s.Last
+	return window >= s.First && window <= s.Last &&
+		(s.only == nil || s.longer.keyAround(&s.meter.plan.window, window) == *s.only)
+}
+
+// FillUntil sets [oncelog.Aggregation.EmptyUntil] for a query with a start and no end.
+func (s *Selection) FillUntil(now time.Time) {
+	if s.empty != nil && !s.empty.since.IsZero() {
+		s.empty.atLeastUntil = now
+	}
+}
+
+// NewResult is like [MeterPlan.NewResult], with the windows that the query asks for.
+func (s *Selection) NewResult(top int) (*Result, error) {
+	r, err := s.meter.NewResult(top)
+	if err != nil {
+		return nil, err
+	}
+	p := r.table.plan // the result has its own copy
+	if p.empty = s.empty; s.longer != nil {
+		p.window, p.stored = s.longer.window, &s.meter.plan.window
+	}
+	if s.empty != nil {
+		r.addGroup(s.Texts)
+	}
+	return r, r.CheckRows()
 }
 
 // Select parses a query for the meter's rows. The error is an [*Error].
@@ -53,8 +85,60 @@ func (m *MeterPlan) Select(q *oncelog.MeterQuery) (s Selection, err error) {
 		slices.Sort(texts)
 		s.Texts[i] = slices.Compact(texts)
 	}
-	s.First, s.Last, err = m.windows(q)
-	return s, err
+	s.meter = m
+	if s.First, s.Last, err = m.windows(q); err != nil {
+		return s, err
+	}
+	if q.Window != "" {
+		if err := s.join(q.Window, q.At); err != nil {
+			return s, err
+		}
+	}
+	switch {
+	case !q.Empty:
+	case m.plan.window.period == noWindow:
+		return s, &Error{"empty", "", "it adds the windows without events, and the meter has no window"}
+	case q.At.IsZero():
+		s.empty = &span{since: q.Since, until: q.Until}
+	default:
+		s.empty = &span{since: q.At, until: q.At.Add(1)}
+	}
+	return s, nil
+}
+
+// join makes the selection join the rows into longer windows. Unless at is zero, it selects the one that
+// contains this time.
+func (s *Selection) join(text string, at time.Time) error {
+	stored := &s.meter.plan.window
+	w, err := parseWindow(text, "")
+	switch {
+	case err != nil:
+		return err
+	case !w.consistsOf(stored):
+		return &Error{"window", text, s.meter.joinable() + "; for other windows, use /aggregate or oncelog aggregate"}
+	case w.period == stored.period:
+		return nil
+	}
+	w.zone = stored.zone
+	s.longer = &clock{window: w}
+	if !at.IsZero() {
+		s.only = new(s.longer.key(at.UnixNano()))
+		c, reach := clock{window: *stored}, w.length+fullDay // a clock is never set back by more than a day
+		s.First, s.Last = c.key(nanosOf(at.Add(-reach))), c.key(nanosOf(at.Add(reach)))
+	}
+	return nil
+}
+
+// joinable describes the windows in which the meter can be read.
+func (m *MeterPlan) joinable() string {
+	switch m.plan.window.period {
+	case noWindow:
+		return "the meter has no window"
+	case week:
+		return "the meter counts by the week, and weeks don't add up to any other window"
+	default:
+		return "it's shorter than the meter's own window"
+	}
 }
 
 // selectable describes the conditions that select rows.

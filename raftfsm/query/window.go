@@ -1,7 +1,11 @@
 package query
 
 import (
+	"iter"
+	"math"
 	"time"
+
+	"github.com/oncelog/oncelog"
 )
 
 // period is a kind of window.
@@ -11,6 +15,8 @@ const (
 	noWindow period = iota
 	// partOfHour is a duration that divides an hour.
 	partOfHour
+	// partOfDay is several hours that divide a day.
+	partOfDay
 	day
 	week
 	month
@@ -20,35 +26,48 @@ const (
 // window divides time by the clock of a zone.
 type window struct {
 	period period
-	// length is set for partOfHour.
+	// length is how far the zone's clock advances in a window, at most.
 	length time.Duration
 	zone   *time.Location
 }
+
+const fullDay = 24 * time.Hour
 
 var namedWindows = map[string]window{
 	"":       {period: noWindow},
 	"minute": {period: partOfHour, length: time.Minute},
 	"hour":   {period: partOfHour, length: time.Hour},
-	"day":    {period: day},
-	"week":   {period: week},
-	"month":  {period: month},
-	"year":   {period: year},
+	"day":    {period: day, length: fullDay},
+	"week":   {period: week, length: 7 * fullDay},
+	"month":  {period: month, length: 31 * fullDay},
+	"year":   {period: year, length: 366 * fullDay},
 }
 
 func parseWindow(text, zone string) (w window, err error) {
-	w, named := namedWindows[text]
+	w, named := namedWindows[oncelog.WindowName(text)]
 	if !named {
-		length, err := time.ParseDuration(text)
-		if err != nil || length <= 0 || time.Hour%length != 0 {
+		switch length, _ := time.ParseDuration(text); {
+		case length > 0 && time.Hour%length == 0:
+			w = window{period: partOfHour, length: length}
+		case length > 0 && length < fullDay && length%time.Hour == 0 && fullDay%length == 0:
+			w = window{period: partOfDay, length: length}
+		default:
 			return w, &Error{
-				"window", text,
-				"use minute, hour, day, week, month, year, or a duration that divides an hour, such as 10s or 5m",
+				"window", text, "use minute, hour, day or 1d, week or 1w, month, year, " +
+					"a duration that divides an hour, such as 5m, or hours that divide a day, such as 6h",
 			}
 		}
-		w = window{period: partOfHour, length: length}
 	}
 	w.zone, err = LoadZone(zone)
 	return w, err
+}
+
+// consistsOf reports whether each of these windows is made of whole windows of another kind.
+func (w *window) consistsOf(part *window) bool {
+	if part.period == week { // it can span two months or years
+		return w.period == week
+	}
+	return part.period != noWindow && w.length >= part.length
 }
 
 const (
@@ -58,10 +77,14 @@ const (
 
 // start returns the first instant of the window with this key; see [clock.key].
 func (w *window) start(key int64) time.Time {
-	if w.period == partOfHour {
+	switch w.period {
+	case partOfHour:
 		return time.Unix(0, key).In(w.zone)
+	case partOfDay:
+		return InZone(time.Unix(0, key).UTC(), w.zone)
+	default:
+		return InZone(midnightOf(key), w.zone)
 	}
-	return InZone(midnightOf(key), w.zone)
 }
 
 // midnightOf returns the start of a day in UTC, given in days since 1970.
@@ -85,7 +108,9 @@ type hourOffset struct {
 
 // key returns a number that identifies the window of a timestamp. Keys are sorted like their windows.
 // For a part of an hour, the key is the window's first instant, so an hour that the zone repeats has
-// two keys. For longer windows, it's the first date on the zone's calendar, in days since 1970.
+// two keys. For a part of a day, it's what the zone's clock shows at the start, so that window grows
+// and shrinks like a day. For longer windows, it's the first date on the zone's calendar, in days since
+// 1970.
 func (c *clock) key(timestamp int64) int64 {
 	offset, steady := c.offset(timestamp)
 	local := timestamp + int64(offset)
@@ -99,6 +124,8 @@ func (c *clock) key(timestamp int64) int64 {
 	}
 	date := floorDiv(local, dayNanos)
 	switch c.period {
+	case partOfDay:
+		return local - modulo(local, int64(c.length))
 	case week:
 		return date - modulo(date+3, 7) // January 1, 1970 was three days after a Monday
 	case month:
@@ -108,6 +135,48 @@ func (c *clock) key(timestamp int64) int64 {
 	default:
 		return date
 	}
+}
+
+// keyAround returns the key of the window that contains a shorter one; see [window.consistsOf].
+func (c *clock) keyAround(part *window, key int64) int64 { return c.key(part.start(key).UnixNano()) }
+
+// keys yields the keys of the windows from the one that contains since to the last one that starts before
+// until, in order. A window that the zone skips isn't among them.
+func (c *clock) keys(since, until int64) iter.Seq[int64] {
+	return func(yield func(int64) bool) {
+		// A window can only start where the clock shows a multiple of step, or where it jumps.
+		step, last := int64(min(c.length, fullDay)), int64(math.MinInt64)
+		for t := since; t < until; {
+			if key := c.key(t); key > last { // a clock that is set back can return to an earlier window
+				if last = key; !yield(key) {
+					return
+				}
+			}
+			offset, _ := c.offset(t)
+			next := t + step - modulo(t+int64(offset), step)
+			if later, _ := c.offset(next); later != offset {
+				next = offsetChange(time.Unix(0, t), time.Unix(0, next), c.zone).UnixNano()
+			}
+			t = next
+		}
+	}
+}
+
+// All timestamps of events are in this range, which excludes its end.
+var (
+	startOfTime = time.Date(oncelog.MinYear, 1, 1, 0, 0, 0, 0, time.UTC)
+	endOfTime   = time.Date(oncelog.MaxYear+1, 1, 1, 0, 0, 0, 0, time.UTC)
+)
+
+// nanosOf returns the nanoseconds since 1970 of the nearest time in that range. Other times could overflow.
+func nanosOf(t time.Time) int64 {
+	switch {
+	case t.Before(startOfTime):
+		t = startOfTime
+	case t.After(endOfTime):
+		t = endOfTime
+	}
+	return t.UnixNano()
 }
 
 func (c *clock) offset(timestamp int64) (offset time.Duration, steady bool) {

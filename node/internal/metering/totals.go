@@ -31,6 +31,7 @@ func (k *Keeper) ReadMeter(
 	if err != nil {
 		return err
 	}
+	selection.FillUntil(time.Now())
 	return k.Runner.RunMeter(ctx, m.Meter, &selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 		t.Warnings = query.Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: q.Where}})
 		return use(t, rows)

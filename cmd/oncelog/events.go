@@ -24,8 +24,8 @@ type readOptions struct {
 	newest int
 }
 
-func (o *readOptions) declare(flags *pflag.FlagSet) {
-	o.clientOptions.declare(flags)
+func (o *readOptions) declare(flags *pflag.FlagSet, moreFormats ...string) {
+	o.clientOptions.declare(flags, moreFormats...)
 	o.selection.declare(flags)
 	flags.IntVarP(&o.newest, "newest", "n", o.newest, "show this many of the newest events")
 }
@@ -44,6 +44,7 @@ type eventsOptions struct {
 	order        string
 	consistency  string
 	wide, follow bool
+	fields       []string
 	// abridged is set if only the newest events are shown because more wouldn't fit the terminal.
 	abridged bool
 }
@@ -56,12 +57,18 @@ func newEvents(c *console.Console) *cobra.Command {
 		Long: `Show stored events.
 
 On a terminal, the command shows the newest 20 events, unless you set --newest,
---limit, --after or --order. Otherwise, it shows all events.`,
+--limit, --after or --order. Otherwise, it shows all events.
+
+--output csv is for spreadsheets. After id, topic, event_id, timestamp and
+source, it has a column for each --field, or for each field in the payloads of
+the first 1,000 events. It puts a ' in front of a text that a spreadsheet would
+run as a formula, and of digits that it would change, such as 007.`,
 		Example: `  oncelog events
   oncelog events --topic 'order.*' --since 1h
   oncelog events --where 'status>=500' --search timeout
   oncelog events --newest 5 --follow
-  oncelog events --output json > events.ndjson`,
+  oncelog events --output json > events.ndjson
+  oncelog events --topic usage --output csv --field customer,tokens > usage.csv`,
 		Args:    maxArgs(0),
 		PreRunE: refuseEmpty,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -87,7 +94,9 @@ On a terminal, the command shows the newest 20 events, unless you set --newest,
 }
 
 func (o *eventsOptions) declare(flags *pflag.FlagSet) {
-	o.readOptions.declare(flags)
+	o.readOptions.declare(flags, outputCSV)
+	flagtype.ListVar(flags, &o.fields, "field",
+		"with --output csv, the `fields` of the payload that become columns (default: those of the first events)")
 	flags.BoolVarP(&o.follow, "follow", "f", false, "continue with each new event as it is stored")
 	o.declareStored(flags)
 	flags.IntVar(&o.query.Limit, "limit", 0, "maximum number of events; 0 for all")
@@ -129,26 +138,25 @@ func (o *eventsOptions) complete(changed func(string) bool) error {
 	if changed("newest") && o.newest == 0 && !o.follow {
 		return usage("--newest 0: shows no events; to wait for new ones, add --follow")
 	}
+	if err := o.checkCSV(); err != nil {
+		return err
+	}
 	return o.readOptions.complete()
 }
 
 // showEvents shows all events that match, or only the newest.
 func showEvents(ctx context.Context, c *console.Console, log *client.Client, o eventsOptions, newest bool) (err error) {
-	table := c
-	if o.wide {
-		table = c.Unlimited()
-	}
 	ctx = o.startWarning(ctx, c)
-	out, shown, consistency := newRecordRows(table, o.output), 0, consistencyOf(o.consistency)
+	shown, consistency := 0, consistencyOf(o.consistency)
 	events := log.Events(ctx, o.query, consistency)
 	if newest {
 		events = newestEvents(ctx, log, o.query, consistency, o.newest)
 	}
-	err = each(o.whileSearching(c, events), func(r *oncelog.Record) error {
-		shown++
-		return out.record(r)
-	})
-	out.flush()
+	if events = o.whileSearching(c, events); o.output == outputCSV {
+		shown, err = printCSV(c, events, o.fields)
+	} else {
+		shown, err = o.printRows(c, events)
+	}
 	if err == nil && shown == 0 {
 		o.explainNothing(ctx, c, log)
 	}
@@ -165,6 +173,20 @@ func showEvents(ctx context.Context, c *console.Console, log *client.Client, o e
 	}
 	c.Say("the newest %d of %s events in the log; --limit 0 shows all", shown, console.Number(stats.Unique))
 	return nil
+}
+
+// printRows prints events as a table or as JSON, and returns their number.
+func (o *eventsOptions) printRows(c *console.Console, events iter.Seq2[oncelog.Record, error]) (n int, err error) {
+	if o.wide {
+		c = c.Unlimited()
+	}
+	out := newRecordRows(c, o.output)
+	defer out.flush()
+	err = each(events, func(r *oncelog.Record) error {
+		n++
+		return out.record(r)
+	})
+	return n, err
 }
 
 // newestEvents yields the newest events that match a query, starting with the oldest of them.

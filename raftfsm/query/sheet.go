@@ -1,0 +1,246 @@
+package query
+
+import (
+	"io"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/oncelog/oncelog"
+)
+
+// ownColumns come before those of the payload.
+var ownColumns = []string{"id", "topic", "event_id", "timestamp", "source"}
+
+const (
+	// A sheet without fields takes its columns from sheetEvents events, or fewer if their payloads have
+	// sheetBytes. It takes at most maxColumns, because some payloads use ids as names.
+	sheetEvents = 1000
+	sheetBytes  = 64 << 20
+	maxColumns  = 1000
+	// maxNamed is how many of the fields without a column a sheet remembers.
+	maxNamed = 5
+)
+
+// Sheet writes events as CSV for a spreadsheet, with the payload's fields as columns. It isn't safe for
+// concurrent use.
+type Sheet struct {
+	// LeftOut describes the values that had no column. A sheet with chosen fields doesn't look for them.
+	LeftOut LeftOut
+
+	w    io.Writer
+	line csvLine
+	// names has the heading of each column of the payload, and used tells whether it has had a value.
+	names []string
+	used  []bool
+	// columns has the index of each name. It's nil if the fields were chosen, and lookup finds them.
+	columns map[string]int
+	lookup  lookup
+	// cells has the current event's value for each column.
+	cells []value
+	// Until the header is written, waiting has the events, whose payloads have waitingBytes.
+	hasHeader    bool
+	waiting      []oncelog.Record
+	waitingBytes int
+}
+
+// LeftOut counts the events with a value that a [Sheet] has no column for.
+type LeftOut struct {
+	// FirstID and LastID are the positions of the first and the last of these events to be written.
+	Events, FirstID, LastID uint64
+	// Fields has the first few names, and More is set if there are others.
+	Fields []string
+	More   bool
+}
+
+// NewSheet returns a sheet with a column for each field. Without fields, it takes those of the first
+// events. The error is an [*Error].
+func NewSheet(w io.Writer, fields []string) (*Sheet, error) {
+	s, set := &Sheet{w: w}, new(fieldSet)
+	if len(fields) == 0 {
+		s.columns = make(map[string]int)
+	}
+	for _, name := range fields {
+		if slices.Contains(ownColumns, name) {
+			continue
+		}
+		f, err := parseField(name)
+		if err != nil {
+			return nil, &Error{"field", name, err.Error()}
+		}
+		if set.add(f) == len(s.names) { // or else it's another spelling of an earlier field
+			s.addColumn(name)
+		}
+	}
+	s.lookup = newLookup(set)
+	return s, nil
+}
+
+func (s *Sheet) addColumn(name string) {
+	s.names, s.used, s.cells = append(s.names, name), append(s.used, false), append(s.cells, value{})
+}
+
+// Add adds a line for an event. It may keep the event's payload until Flush.
+func (s *Sheet) Add(r *oncelog.Record) error {
+	if s.hasHeader {
+		return s.write(r)
+	}
+	s.waiting, s.waitingBytes = append(s.waiting, *r), s.waitingBytes+len(r.Payload)
+	if s.columns == nil || len(s.waiting) == sheetEvents || s.waitingBytes >= sheetBytes {
+		return s.Flush()
+	}
+	return nil
+}
+
+// Flush writes the header and the events that were waiting for it, unless it has done so before.
+func (s *Sheet) Flush() error {
+	if s.hasHeader {
+		return nil
+	}
+	for i := range s.waiting {
+		s.load(&s.waiting[i])
+	}
+	waiting := s.waiting
+	s.hasHeader, s.waiting = true, nil
+	for _, name := range slices.Concat(ownColumns, s.names) {
+		s.addCell(name)
+	}
+	err := s.line.writeTo(s.w)
+	for i := 0; i < len(waiting) && err == nil; i++ {
+		err = s.write(&waiting[i])
+	}
+	return err
+}
+
+// Unused returns the chosen fields that no event had a value for.
+func (s *Sheet) Unused() (fields []string) {
+	for i, name := range s.names {
+		if s.columns == nil && !s.used[i] {
+			fields = append(fields, name)
+		}
+	}
+	return fields
+}
+
+func (s *Sheet) write(r *oncelog.Record) error {
+	s.load(r)
+	s.line.add(strconv.FormatUint(r.ID, 10))
+	s.addCell(r.Topic)
+	s.addCell(r.EventID)
+	s.line.add(r.Timestamp.UTC().Format(time.RFC3339Nano))
+	s.addCell(r.Source)
+	for i := range s.cells {
+		if v := &s.cells[i]; v.missing() {
+			s.line.addText(oncelog.Value{Null: true})
+		} else {
+			s.used[i] = true
+			s.addCell(string(s.lookup.text(v)))
+		}
+	}
+	return s.line.writeTo(s.w)
+}
+
+func (s *Sheet) addCell(text string) {
+	if losesDigits(text) {
+		text = "'" + text
+	}
+	s.line.addText(oncelog.Value{Text: text})
+}
+
+// losesDigits reports whether a spreadsheet would take an id for a number, and change it: it drops the
+// zeros of 007, keeps only 15 digits, and reads 12e3 as 12000.
+func losesDigits(text string) bool {
+	const kept = 15
+	digits, rest := cutDigits([]byte(strings.TrimPrefix(text, "-")))
+	if len(digits) == 0 || len(rest) == 0 {
+		return len(digits) > kept || len(digits) > 1 && digits[0] == '0'
+	}
+	exponent, tail := cutDigits(rest[1:])
+	return (rest[0] == 'e' || rest[0] == 'E') && len(exponent) > 0 && len(tail) == 0
+}
+
+// load sets the cells to the values of an event. Until the header is written, it adds missing columns.
+func (s *Sheet) load(r *oncelog.Record) {
+	if s.lookup.load(&Event{Payload: r.Payload}); s.columns == nil {
+		copy(s.cells, s.lookup.values)
+		return
+	}
+	clear(s.cells)
+	for path, v := range s.lookup.leavesOf(r.Payload) {
+		name := dottedName(path)
+		if i, ok := s.columns[name]; ok && s.cells[i].kind != unseen { // as in {"a.b":1,"a":{"b":2}}
+			name = pointerName(path)
+		}
+		i, ok := s.columns[name]
+		switch {
+		case ok:
+			s.cells[i] = v
+		case s.hasHeader && !v.missing():
+			s.LeftOut.add(r.ID, name)
+		case !s.hasHeader && len(s.names) < maxColumns:
+			s.addColumn(name)
+			s.columns[name], s.cells[len(s.names)-1] = len(s.names)-1, v
+		}
+	}
+}
+
+func (l *LeftOut) add(id uint64, field string) {
+	if l.Events == 0 {
+		l.FirstID = id
+	}
+	if l.LastID != id {
+		l.Events, l.LastID = l.Events+1, id
+	}
+	switch {
+	case slices.Contains(l.Fields, field):
+	case len(l.Fields) < maxNamed:
+		l.Fields = append(l.Fields, field)
+	default:
+		l.More = true
+	}
+}
+
+// leavesOf yields each value in a payload with the names that lead to it. It looks into objects, but a list
+// is one value. The names are only valid until the next value.
+func (l *lookup) leavesOf(payload []byte) iter.Seq2[[]string, value] {
+	return func(yield func([]string, value) bool) {
+		var walk func(path []string, object []byte) bool
+		walk = func(path []string, object []byte) bool {
+			for name, member := range l.membersOf(object) {
+				path := append(path, string(name))
+				isObject := len(member) > len("{}") && member[0] == '{'
+				if isObject && !walk(path, member) || !isObject && len(member) > 0 && !yield(path, l.valueAt(member)) {
+					return false
+				}
+			}
+			return true
+		}
+		walk(make([]string, 0, 4), payload)
+	}
+}
+
+// dottedName returns the usual way to write the field at a path into the payload. It's never the name of
+// one of the event's own columns.
+func dottedName(path []string) string {
+	name := strings.Join(path, ".")
+	switch f, _ := parseField(name); {
+	case name == "":
+		return pointerName(path)
+	case name == "id" || f != field{atDottedPath, name}:
+		return "payload." + name
+	}
+	return name
+}
+
+var pointerEscaper = strings.NewReplacer("~", "~0", "/", "~1")
+
+func pointerName(path []string) string {
+	var name strings.Builder
+	name.WriteString("/payload")
+	for _, step := range path {
+		name.WriteString("/" + pointerEscaper.Replace(step))
+	}
+	return name.String()
+}

@@ -1,0 +1,79 @@
+package query_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// sheetOf returns the lines of a sheet, without the five columns that every sheet has.
+func sheetOf(t *testing.T, fields []string, payloads ...string) (string, *query.Sheet) {
+	t.Helper()
+	var out strings.Builder
+	sheet, err := query.NewSheet(&out, fields)
+	require.NoError(t, err)
+	for i, payload := range payloads {
+		require.NoError(t, sheet.Add(new(goldenRecord(i+1, payload))))
+	}
+	require.NoError(t, sheet.Flush())
+	var text strings.Builder
+	for line := range strings.Lines(out.String()) {
+		cells := strings.SplitN(line, ",", 6)
+		text.WriteString(cells[len(cells)-1])
+	}
+	return text.String(), sheet
+}
+
+func TestASheetHasAColumnForEachField(t *testing.T) {
+	t.Parallel()
+	payloads := []string{
+		`{"user":{"name":"Zo\u00eb","tags":["a","b"]},"n":1.50,"none":null}`,
+		`{"id":7,"topic":"t","timestamp":1,"payload":{"x":true},"":{},"/":2,"=1":""}`,
+		`{"a.b":1,"a":{"b":2}}`,
+	}
+	const header = `user.name,user.tags,n,none,payload.id,payload.topic,payload.timestamp,payload.payload.x,/payload/,payload./,'=1,a.b,/payload/a/b`
+	const want = header + `
+Zoë,"[""a"",""b""]",1.5,,,,,,,,,,
+,,,,7,t,1,true,{},2,"",,
+,,,,,,,,,,,1,2
+`
+	got, sheet := sheetOf(t, nil, payloads...)
+	require.Equal(t, want, got)
+	require.Empty(t, sheet.Unused())
+
+	got, sheet = sheetOf(t, strings.Split("id,timestamp,"+strings.Replace(header, "'", "", 1)+",payload.n", ","), payloads...)
+	require.Equal(t, want, got, "each heading is the name of its field")
+	require.Equal(t, []string{"none"}, sheet.Unused())
+}
+
+func TestTextStaysTextInASheet(t *testing.T) {
+	t.Parallel()
+	for value, want := range map[string]string{
+		`"=1+1"`: "'=1+1", `"+4930123"`: "'+4930123", `"@a"`: "'@a", `"a;=1"`: `"a;=1"`, `"a\n\"b\""`: "\"a\n\"\"b\"\"\"",
+		`"007"`: "'007", `"-007"`: "'-007", `"12e3"`: "'12e3", `"1234567890123456"`: "'1234567890123456", `-1234567890123456`: "'-1234567890123456",
+		`123456789012345`: "123456789012345", `0`: "0", `-5`: "-5", `"0.10"`: "0.10", `12e3`: "12000", `"12ef"`: "12ef", `0.30000000000000004`: "0.30000000000000004",
+	} {
+		got, _ := sheetOf(t, nil, `{"v":`+value+`}`)
+		require.Equal(t, "v\n"+want+"\n", got)
+	}
+}
+
+func TestASheetReportsFieldsWithoutAColumn(t *testing.T) {
+	t.Parallel()
+	payloads := append(slices.Repeat([]string{`{"a":1}`}, 999), `{"b":2}`, `{"unset":null}`, `{"a":3,"c":4,"d":{"e":5}}`, `{"c":6}`)
+	got, sheet := sheetOf(t, nil, payloads...)
+	require.Equal(t, "a,b\n"+strings.Repeat("1,\n", 999)+",2\n,\n3,\n,\n", got)
+	require.Equal(t, query.LeftOut{Events: 2, FirstID: 1002, LastID: 1003, Fields: []string{"c", "d.e"}}, sheet.LeftOut)
+
+	members := make([]string, 1006)
+	for i := range members {
+		members[i] = fmt.Sprintf(`"%d":1`, i)
+	}
+	_, sheet = sheetOf(t, nil, "{"+strings.Join(members, ",")+"}")
+	require.Equal(t, query.LeftOut{Events: 1, FirstID: 1, LastID: 1, Fields: []string{"1000", "1001", "1002", "1003", "1004"}, More: true}, sheet.LeftOut)
+}

@@ -67,6 +67,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		{"publish", "--topic a {} " + target},
 		{"events", target},
 		{"get", "1 " + target},
+		{"export", "--dir " + filepath.Join(dir, "lake") + " " + target},
 		{"aggregate", "--sum n " + target},
 		{"meter create", "m --topic a --by source " + target},
 		{"meter", target},
@@ -126,7 +127,7 @@ func TestNoCommandPrintsAPassword(t *testing.T) {
 		"publish": "--topic a --event-id 1 {}", "get": "1", "consume": "mailer", "token create": "x --can read", "token revoke": "1",
 		"backup save": filepath.Join(t.TempDir(), "backup"), "leave": "n9", "retention set": "--max-age 1d",
 		"consumers show": "c", "consumers seek": "c 0", "consumers remove": "c", "consumers dead": "c", "consumers dead remove": "c 1",
-		"erase": "1 --yes", "schema show": "a", "schema remove": "a",
+		"erase": "1 --yes", "export": "--dir " + t.TempDir(), "schema show": "a", "schema remove": "a",
 		"doctor": "--data-dir " + t.TempDir() + " --http-addr 127.0.0.1:0 --raft-addr 127.0.0.1:0 --gossip-addr 127.0.0.1:0",
 	}
 	requireHidden := func(args ...string) string {

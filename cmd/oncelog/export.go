@@ -1,0 +1,188 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// exportOptions are the flags of export.
+type exportOptions struct {
+	clientOptions
+	selection
+	dir      string
+	fileSize flagtype.Size
+}
+
+func newExport(c *console.Console) *cobra.Command {
+	o := exportOptions{fileSize: 128 << 20}
+	cmd := &cobra.Command{
+		Use:   "export --dir DIR",
+		Short: "Write new events to files, for DuckDB and other engines",
+		Long: `Write events to files of gzipped JSON lines, for DuckDB and other engines.
+
+Each run adds the events since the last run, so run it from a timer. Each event
+is in exactly one file, even after a crash. You can move finished files
+(*.jsonl.gz) away at any time, but leave the hidden files in the directory.
+
+Each run must select the same events. --after and --since, even --since 1h, only
+set where the first run starts.`,
+		Example: `  oncelog export --topic usage --dir lake/usage
+  rclone move lake/usage s3:bucket/usage --include '*.jsonl.gz'`,
+		Args:    maxArgs(0),
+		PreRunE: refuseEmpty,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			selected, err := o.complete()
+			if err != nil {
+				return err
+			}
+			return o.run(cmd.Context(), func(ctx context.Context, log *client.Client) error {
+				return exportEvents(ctx, c, log, &o, selected)
+			})
+		},
+	}
+	flags := cmd.Flags()
+	o.clientOptions.declare(flags)
+	o.selection.declare(flags)
+	o.declareStored(flags)
+	flags.StringVar(&o.dir, "dir", "", "`directory` for the files and the export's state")
+	flags.Var(&o.fileSize, "file-size", "maximum size of a file before compression")
+	flags.Lookup("file-size").DefValue = "128MiB"
+	_ = cmd.MarkFlagDirname("dir") // the flag exists
+	completeTopics(cmd, &o.targets)
+	return cmd
+}
+
+// complete checks the flags, and returns which events they select.
+func (o *exportOptions) complete() (export.Selection, error) {
+	if o.dir == "" {
+		return export.Selection{}, usage("--dir is required: the directory for the files, such as lake/usage")
+	}
+	if err := o.selection.complete(); err != nil {
+		return export.Selection{}, err
+	}
+	q := &o.query
+	s := export.Selection{
+		Topics: q.Topics, EventID: q.EventID, Source: q.Source, Where: q.Where, Search: q.Search,
+		After: q.After, Before: q.Before, Since: q.Since, Until: q.Until, SinceAge: ageOf(o.since),
+	}
+	if q.Allowed != nil {
+		if s.Topics = q.Allowed; q.Topics != nil {
+			s.Topics = q.Allowed.And(q.Topics)
+		}
+		if len(s.Topics) == 0 {
+			return s, usage("--topic and --topics: no topic matches both; use one of them")
+		}
+	}
+	if ageOf(o.until) != "" {
+		return s, usage("--until %q: must be a fixed time, such as 2027-01-01, because an export never returns "+
+			"to events that it has passed over", o.until)
+	}
+	return s, nil
+}
+
+// ageOf returns how long before now a valid time such as 1h is, or "" if the time is fixed or empty.
+func ageOf(text string) string {
+	if _, _, err := oncelog.ParseWallClock(text); err == nil || text == "" {
+		return ""
+	}
+	now := time.Now()
+	at, _ := query.ParseTime(text, time.UTC, now)
+	return now.Sub(at).String()
+}
+
+// exportReport is what a run has done.
+type exportReport struct {
+	export.Position
+	Events uint64        `json:"events"`
+	Files  []export.File `json:"files"`
+}
+
+// exportEvents runs an export, and prints each file as it appears.
+func exportEvents(ctx context.Context, c *console.Console, log *client.Client, o *exportOptions, s export.Selection) error {
+	ctx = o.startWarning(ctx, c)
+	shown := &shownExport{Client: log, console: c, selection: &o.selection, progress: console.NewProgressLine(c, false)}
+	report := exportReport{Files: []export.File{}}
+	var err error
+	report.Position, err = export.Run(ctx, shown, export.Options{
+		Dir: o.dir, Selection: s, Log: o.query.Log, Whole: o.query.Whole, FileSize: uint64(o.fileSize),
+		OnFile: func(f export.File) {
+			report.Events, report.Files = report.Events+f.Events, append(report.Files, f)
+			if o.output != outputJSON {
+				shown.progress.Clear()
+				c.Print("%s  %s", filepath.Join(o.dir, f.Name), console.Count(f.Events, "event"))
+			}
+		},
+	})
+	shown.progress.Clear()
+	switch {
+	case err != nil:
+		return fmt.Errorf("export to %s: %w", o.dir, explainExport(ctx, err))
+	case o.output == outputJSON:
+		return console.WriteJSON(c.Out, report)
+	case len(report.Files) == 0:
+		c.Print("No new events through position %d.", report.ID)
+	default:
+		c.Print("Exported %s to %s, through position %d.",
+			console.Count(report.Events, "event"), console.Count(len(report.Files), "file"), report.ID)
+	}
+	return nil
+}
+
+// explainExport adds how to continue, if the error doesn't say so.
+func explainExport(ctx context.Context, err error) error {
+	if other, ok := errors.AsType[*export.SelectionError](err); ok {
+		return fmt.Errorf("%w; repeat that selection, or use another --dir\n  recorded: %s\n  given:    %s",
+			err, selectionText(&other.Recorded), selectionText(&other.Given))
+	}
+	if ctx.Err() != nil {
+		return errors.New("interrupted; run the command again to continue after the last finished file")
+	}
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return fmt.Errorf("%w; move finished files away, but don't delete the hidden ones, and run the command again", err)
+	}
+	return err
+}
+
+func selectionText(s *export.Selection) string {
+	if flags := s.Flags(); len(flags) > 0 {
+		return shellwords.Join(flags)
+	}
+	return "all events"
+}
+
+// shownExport is an [export.Log] that shows on a terminal how many events were read.
+type shownExport struct {
+	*client.Client
+	console   *console.Console
+	selection *selection
+	progress  console.ProgressLine
+}
+
+func (s *shownExport) Events(
+	ctx context.Context, q oncelog.Query, consistency oncelog.Consistency,
+) iter.Seq2[oncelog.Record, error] {
+	return func(yield func(oncelog.Record, error) bool) {
+		var read console.Number
+		for r, err := range s.selection.whileSearching(s.console, s.Client.Events(ctx, q, consistency)) {
+			read++
+			if s.progress.Show(read); !yield(r, err) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,131 @@
+package main
+
+import (
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/node/security"
+)
+
+// exportedText returns the lines of an export's files.
+func exportedText(t *testing.T, dir string) string {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(dir, "*.jsonl.gz"))
+	require.NoError(t, err)
+	var text strings.Builder
+	for _, path := range paths {
+		f, err := os.Open(path)
+		require.NoError(t, err)
+		r, err := gzip.NewReader(f)
+		require.NoError(t, err)
+		_, err = io.Copy(&text, r)
+		require.NoError(t, err)
+		require.NoError(t, f.Close())
+	}
+	return text.String()
+}
+
+func TestExport(t *testing.T) {
+	t.Parallel()
+	node := startCommand(t, serveArgs(t.TempDir())...)
+	target, dir := "--targets="+node.err.find(t, `n1 serves (http://[0-9.:]+);`), t.TempDir()
+	good(t, someEvents, "publish", target)
+	good(t, "", "publish", target, "--topic", "a.x", `{"n":1234567890123456.780,"text":"<é\u2028>"}`)
+	backup := filepath.Join(t.TempDir(), "backup")
+	good(t, "", "backup", "save", backup, target)
+
+	for _, selectors := range []string{
+		"", "--topic a", "--topic a* --topics a.x,b", "--topic a,b --topics b*", "--where n>1", "--search é", "--source test",
+		"--event-id 1", "--after 1 --before 4", "--since 1h", "--until 2026-01-01T01:00:01 --zone Europe/Berlin",
+	} {
+		dir, flags := t.TempDir(), append(strings.Fields(selectors), target)
+		events := good(t, "", append([]string{"events", "--json"}, flags...)...)
+		require.NotEmpty(t, events, selectors)
+		for range 2 {
+			good(t, "", append([]string{"export", "--dir", dir, "--file-size", "300"}, flags...)...)
+			require.Equal(t, events, exportedText(t, dir), selectors)
+		}
+	}
+
+	export := []string{"export", "--dir", dir, "--topic", "a"}
+	require.Equal(t, dir+"/00000000000000000001.jsonl.gz  2 events\nExported 2 events to 1 file, through position 4.\n",
+		good(t, "", append(export, target)...))
+	require.Equal(t, "No new events through position 4.\n", good(t, "", append(export, target)...))
+	require.Equal(t, result{status: exitFailed, err: "oncelog: export to " + dir + ": the directory has an export with " +
+		"another selection; repeat that selection, or use another --dir\n" +
+		"  recorded: --topic a\n  given:    --topic a --where 'n>1'\n"}, do(t, "", append(export, target, "--where", "n > 1")...))
+
+	good(t, "", "publish", target, "--topic", "a", `{"erased":true}`)
+	good(t, "", "publish", target, "--topic", "a", `{"lost":true}`)
+	good(t, "", "erase", "5", "--yes", target)
+	var report exportReport
+	require.NoError(t, json.Unmarshal([]byte(good(t, "", append(export, target, "--json")...)), &report))
+	require.EqualValues(t, []uint64{1, 6}, []uint64{report.Events, report.ID})
+	require.Equal(t, "00000000000000000005.jsonl.gz", report.Files[0].Name)
+
+	require.Equal(t, exitGood, node.end())
+	data := filepath.Join(t.TempDir(), "n1")
+	good(t, "", "backup", "restore", backup, "--name", "n1", "--data-dir", data)
+	restored := "--targets=" + startCommand(t, serveArgs(data)...).err.find(t, `n1 serves (http://[0-9.:]+);`)
+	good(t, "", "publish", restored, "--timeout", "1m", "--topic", "a", `{"new":true}`)
+	f := do(t, "", append(export, restored)...)
+	require.Equal(t, exitFailed, f.status)
+	require.Contains(t, f.err, "export to a new directory with --after 4,")
+	good(t, "", "export", "--dir", dir+"/new", "--topic", "a", "--after", "4", restored)
+	require.Regexp(t, `^{"id":5,.*"new":true.*\n$`, exportedText(t, dir+"/new"))
+}
+
+func TestExportWithATokenForSomeTopics(t *testing.T) {
+	dir := t.TempDir()
+	secret, token := filepath.Join(dir, "cluster.secret"), filepath.Join(dir, "lake.token")
+	_, err := security.Create(secret)
+	require.NoError(t, err)
+	t.Setenv(secretFileVariable, secret)
+	node := startCommand(t, append(serveArgs(filepath.Join(dir, "n1")), "--cluster-secret-file", secret)...)
+	target := "--targets=" + node.err.find(t, `n1 serves (https://[0-9.:]+);`)
+	good(t, someEvents, "publish", target)
+	good(t, "", "token", "create", "lake", "--can", "read", "--topic", "a", "--out", token, target)
+
+	export := []string{"export", "--dir", filepath.Join(dir, "lake"), "--token-file", token, target}
+	f := do(t, "", export...)
+	require.Equal(t, exitFailed, f.status)
+	require.Contains(t, f.err, "the token may only read the topics a,")
+	require.Contains(t, good(t, "", append(export, "--topic", "a")...), "Exported 2 events")
+}
+
+func TestExportRejectsFlagsBeforeItCreatesAnything(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "lake")
+	for flags, says := range map[string]string{
+		"--topic a":                              "--dir is required",
+		"--dir=":                                 "must not be empty",
+		"--dir " + dir + " --until 1h":           "must be a fixed time",
+		"--dir " + dir + " --until now":          "must be a fixed time",
+		"--dir " + dir + " --file-size 0":        "a number of bytes",
+		"--dir " + dir + " --topic a --topics b": "no topic matches both",
+	} {
+		f := do(t, "", append([]string{"export", "--targets", silentNode(t)}, strings.Fields(flags)...)...)
+		require.Equal(t, exitUsage, f.status, flags)
+		require.Contains(t, f.err, says)
+		require.NoDirExists(t, dir)
+	}
+}
+
+func TestExportExplainsHowToContinue(t *testing.T) {
+	t.Parallel()
+	full := &fs.PathError{Op: "write", Path: "draft", Err: syscall.ENOSPC}
+	require.ErrorContains(t, explainExport(t.Context(), full), "no space left on device; move finished files away")
+	ctx, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	require.ErrorContains(t, explainExport(ctx, ctx.Err()), "interrupted; run the command again")
+}

@@ -1,0 +1,21 @@
+// Package export writes the events of a log into files of gzipped JSON lines, each event into exactly
+// one file. Other programs may move finished files away at any time, so the package never concludes
+// anything from a finished file's absence.
+//
+// A file is made in three steps, each of which is on disk before the next begins:
+//
+//  1. Write the events to a draft: a hidden file that is named after the file's first position.
+//  2. Replace the state file with one that names the file, and has the position after it. This commits
+//     the file: its name and its events can't change any longer.
+//  3. Rename the draft, which makes the file appear.
+//
+// After a crash, the state and the drafts show what is left to do:
+//
+//	the next run finds                  the crash came  so the run
+//	a draft that the state doesn't name before step 2   deletes it, since nobody has seen it
+//	the draft that the state names      before step 3   renames it
+//	no draft                            after step 3    continues, whether the file is there or not
+//
+// So the events of a file that has appeared are never read again. A power failure can undo step 3.
+// The file then appears a second time, with the same name and the same bytes.
+package export

@@ -1,0 +1,257 @@
+package export
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+// Log is the cluster that an export reads. The Go client implements it.
+type Log interface {
+	Events(context.Context, oncelog.Query, oncelog.Consistency) iter.Seq2[oncelog.Record, error]
+	Aggregate(context.Context, oncelog.Aggregation, oncelog.Consistency) (oncelog.Totals, error)
+	AllowedTopics(context.Context) (oncelog.TopicPatterns, error)
+}
+
+// Options configures one run of an export.
+type Options struct {
+	// Dir is the directory for the files. It's created if it doesn't exist.
+	Dir string
+	// Selection must be the same in each run.
+	Selection Selection
+	// Log is the id of the log that Selection.After refers to, or "". Only the first run uses it.
+	Log string
+	// Whole lets the run continue if retention has removed events before this position.
+	Whole uint64
+	// FileSize is the most bytes that a file holds before compression. A larger event gets a file
+	// of its own.
+	FileSize uint64
+	// OnFile is called after a file has appeared.
+	OnFile func(File)
+}
+
+// File describes a finished file.
+type File struct {
+	Name string `json:"name"`
+	// The file has all selected events from position First through Last. LastEvent is the position of
+	// the newest of them.
+	First     uint64 `json:"first"`
+	Last      uint64 `json:"last"`
+	LastEvent uint64 `json:"last_event"`
+	Events    uint64 `json:"events"`
+}
+
+// Position is how far an export has come: it has all selected events of the log through ID.
+type Position struct {
+	Log string `json:"log"`
+	ID  uint64 `json:"position"`
+}
+
+// Run exports the events that earlier runs haven't exported, up to the newest event at its start. After
+// any error, and after ctx has ended, the next run continues behind the last finished file.
+func Run(ctx context.Context, log Log, o Options) (Position, error) {
+	files, err := lockDirectory(o.Dir)
+	if err != nil {
+		return Position{}, err
+	}
+	defer files.unlock()
+	return run(ctx, log, files, o)
+}
+
+// exporter is one run of an export.
+type exporter struct {
+	Options
+	log Log
+	dir directory
+	// state is ahead of the state file from start until the first commit.
+	state state
+	// draft is nil between two files.
+	draft *draft
+}
+
+func run(ctx context.Context, log Log, files fileSystem, o Options) (Position, error) {
+	e := &exporter{Options: o, log: log, dir: directory{files}}
+	end, err := e.start(ctx)
+	if err == nil {
+		err = e.exportThrough(ctx, end)
+	}
+	return e.state.Position, err
+}
+
+// start finds out where the run begins, and returns the position where it ends.
+func (e *exporter) start(ctx context.Context) (end uint64, err error) {
+	recorded, err := e.dir.load()
+	switch {
+	case err != nil:
+		return 0, err
+	case recorded == nil:
+		e.state = state{Format: format, Selection: e.Selection, Position: Position{e.Log, e.Selection.After}}
+	case !slices.Equal(recorded.Selection.Flags(), e.Selection.Flags()):
+		return 0, &SelectionError{Recorded: recorded.Selection, Given: e.Selection}
+	default:
+		e.state = *recorded
+	}
+	// This comes before the cluster can give a reason to stop. The user may then turn to another
+	// directory, and the events of a committed draft would be in no file.
+	renamed, err := e.dir.recover(e.state.File)
+	if err != nil {
+		return 0, err
+	}
+	if renamed {
+		e.OnFile(e.state.File)
+	}
+
+	newest, err := e.newest(ctx, e.state.Position)
+	if ahead, ok := errors.AsType[*oncelog.CursorAheadError](err); ok && recorded != nil {
+		if ahead.Last == 0 || ahead.Last < e.state.File.LastEvent {
+			return 0, lostError(e.state.Position, ahead)
+		}
+		// A restore has only lost events that the export passed over. Others have their positions now.
+		e.state.Position = Position{ahead.Log, ahead.Last}
+		newest, err = e.newest(ctx, e.state.Position)
+	}
+	if err != nil {
+		return 0, err
+	}
+	e.state.Log = newest.Log
+	if e.state.ID == oncelog.Newest {
+		e.state.ID = newest.ID
+	}
+	end = newest.ID
+	if before := e.Selection.Before; before > 0 {
+		end = max(min(end, before-1), e.state.ID)
+	}
+	return end, e.checkToken(ctx)
+}
+
+// newest returns the position of the log's newest event. If the log has lost anything up to the position
+// from, the error is an [*oncelog.CursorAheadError].
+func (e *exporter) newest(ctx context.Context, from Position) (Position, error) {
+	// Totals of no topic read no event, but name the log and its end. Unlike the log's statistics, they
+	// are open to a token that is limited to topics.
+	nothing := oncelog.Query{Allowed: oncelog.TopicPatterns{}, Log: from.Log, After: from.ID}
+	totals, err := e.log.Aggregate(ctx, oncelog.Aggregation{Query: nothing}, oncelog.Linearizable)
+	return Position{totals.Log, totals.Through}, err
+}
+
+// checkToken returns an error unless the token may read all selected topics. A node leaves the others out
+// without an error, so the export would pass over their events, and a better token would come too late.
+func (e *exporter) checkToken(ctx context.Context) error {
+	allowed, err := e.log.AllowedTopics(ctx)
+	if err != nil || allowed == nil {
+		return err
+	}
+	for _, topic := range e.Selection.topics() {
+		if !includes(allowed, topic) {
+			return fmt.Errorf("the token may only read the topics %s, so the export would miss events; "+
+				"use another token, or select only these topics with --topic", strings.Join(allowed, ", "))
+		}
+	}
+	return nil
+}
+
+// exportThrough writes the files for the events up to the position end.
+func (e *exporter) exportThrough(ctx context.Context, end uint64) error {
+	defer func() {
+		if e.draft != nil {
+			e.draft.discard()
+		}
+	}()
+	var line []byte
+	for record, err := range e.events(ctx, end) {
+		if trimmed, ok := errors.AsType[*oncelog.TrimmedError](err); ok {
+			// If retention has overtaken this run, the draft may have the last copy of its events.
+			if err := e.finishFile(ctx); err != nil {
+				return err
+			}
+			return &removedError{trimmed}
+		}
+		if err != nil {
+			return err
+		}
+		line = append(wire.AppendRecord(line[:0], &record), '\n')
+		if err := e.add(ctx, record.ID, line); err != nil {
+			return err
+		}
+	}
+	// Even without a file, the position moves. Otherwise each run would search the same events again,
+	// and stop once retention removes them.
+	return e.commit(ctx, end)
+}
+
+// events yields the selected events from the export's position through end.
+func (e *exporter) events(ctx context.Context, end uint64) iter.Seq2[oncelog.Record, error] {
+	// A node reports removed events even if they are beyond the range, which would stop an export that
+	// has reached its --before.
+	if e.state.ID == end && e.Selection.Before > 0 {
+		return func(func(oncelog.Record, error) bool) {}
+	}
+	q := e.state.Selection.query()
+	q.Log, q.After, q.Before = e.state.Log, e.state.ID, end+1
+	q.Whole = max(q.After+1, e.Whole) // with 0, a first run would start after a gap without an error
+	return e.log.Events(ctx, q, oncelog.Linearizable)
+}
+
+// add adds the line of an event to the draft, or to the next one if it doesn't fit.
+func (e *exporter) add(ctx context.Context, id uint64, line []byte) (err error) {
+	if e.draft != nil && e.draft.size+uint64(len(line)) > e.FileSize {
+		if err := e.finishFile(ctx); err != nil {
+			return err
+		}
+	}
+	if e.draft == nil {
+		if e.draft, err = newDraft(e.dir, e.state.ID+1); err != nil {
+			return err
+		}
+	}
+	return e.draft.add(id, line)
+}
+
+// finishFile commits the draft, if there is one, as a file that ends with its last event.
+func (e *exporter) finishFile(ctx context.Context) error {
+	if e.draft == nil {
+		return nil
+	}
+	return e.commit(ctx, e.draft.LastEvent)
+}
+
+// commit moves the export to the position last. If there is a draft, it becomes a file that ends there.
+func (e *exporter) commit(ctx context.Context, last uint64) error {
+	// If the log is restored during a read, the client continues in the new log, provided that it has the
+	// events read so far. The position would then be recorded with the wrong log.
+	now, err := e.newest(ctx, Position{e.state.Log, last})
+	if errors.Is(err, oncelog.ErrCursorAhead) || err == nil && now.Log != e.state.Log {
+		return errLogChanged
+	}
+	if err != nil {
+		return err
+	}
+	next, d := e.state, e.draft
+	next.ID = last
+	if d != nil {
+		if err := d.finish(); err != nil {
+			return err
+		}
+		next.File, next.File.Last = d.File, last
+		// From here on, the draft must not be discarded: even a save that fails may have committed it.
+		e.draft = nil
+	}
+	if err := e.dir.save(&next); err != nil {
+		return err
+	}
+	e.state = next
+	if d == nil {
+		return nil
+	}
+	if err := e.dir.reveal(next.File); err != nil {
+		return err
+	}
+	e.OnFile(next.File)
+	return nil
+}

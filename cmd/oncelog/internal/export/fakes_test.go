@@ -1,0 +1,237 @@
+package export
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"maps"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/node/pin"
+)
+
+// fakeLog is a log whose topics have one letter each.
+type fakeLog struct {
+	records []oncelog.Record
+	lineage pin.Lineage
+	// removed has the position of each topic's last event that retention has removed.
+	removed map[string]uint64
+	allowed oncelog.TopicPatterns
+	// before is called before a read gets to a position.
+	before func(id uint64)
+}
+
+func newLog(topics string) *fakeLog {
+	l := &fakeLog{lineage: pin.Lineage{{Log: "log-1", Last: math.MaxUint64}}, removed: map[string]uint64{}}
+	l.publish(topics)
+	return l
+}
+
+// publish adds an event for each letter. Up to position 9, their lines have the same length.
+func (l *fakeLog) publish(topics string) {
+	for _, topic := range topics {
+		id, at := uint64(len(l.records)+1), time.Unix(1e9, 0)
+		l.records = append(l.records, oncelog.Record{ID: id, ProcessedAt: at, Event: oncelog.Event{
+			Topic: string(topic), EventID: fmt.Sprint(id), Source: l.lineage.Own(), Timestamp: at,
+			Payload: []byte(`{"n":0.10000000000000000001}`),
+		}})
+	}
+}
+
+// restore continues the log under a new id after a position.
+func (l *fakeLog) restore(last uint64) {
+	l.records, l.lineage[len(l.lineage)-1].Last = l.records[:last], last
+	l.lineage = append(l.lineage, pin.Ancestor{Log: fmt.Sprint("log-", len(l.lineage)+1), Last: math.MaxUint64})
+}
+
+func (l *fakeLog) Events(ctx context.Context, q oncelog.Query, _ oncelog.Consistency) iter.Seq2[oncelog.Record, error] {
+	selects := func(topic string) bool { return len(q.Topics) == 0 || slices.Contains(q.Topics, topic) }
+	return func(yield func(oncelog.Record, error) bool) {
+		for id := q.After + 1; ; id++ {
+			if l.before != nil {
+				l.before(id)
+			}
+			err := ctx.Err()
+			for topic, last := range l.removed {
+				if selects(topic) && q.Whole > 0 && last >= max(id, q.Whole) {
+					err = &oncelog.TrimmedError{From: max(id, q.Whole), First: last + 1}
+				}
+			}
+			if err != nil {
+				yield(oncelog.Record{}, err)
+			}
+			if err != nil || id >= q.Before || id > uint64(len(l.records)) {
+				return
+			}
+			r := l.records[id-1]
+			if selects(r.Topic) && id > l.removed[r.Topic] && !r.Timestamp.Before(q.Since) && !yield(r, nil) {
+				return
+			}
+		}
+	}
+}
+
+func (l *fakeLog) Aggregate(_ context.Context, a oncelog.Aggregation, c oncelog.Consistency) (oncelog.Totals, error) {
+	totals := oncelog.Totals{Log: l.lineage.Own(), Through: uint64(len(l.records))}
+	if a.After == oncelog.Newest {
+		return totals, nil
+	}
+	if err := l.lineage.Check(pin.Place{Log: a.Log, Read: a.After, Seen: a.After}, c); err != nil {
+		return oncelog.Totals{}, err
+	}
+	if a.After > totals.Through {
+		return oncelog.Totals{}, l.lineage.AheadError(totals.Through, a.After)
+	}
+	return totals, nil
+}
+
+func (l *fakeLog) AllowedTopics(context.Context) (oncelog.TopicPatterns, error) {
+	return l.allowed, nil
+}
+
+// fakeDisk is a directory in memory that can lose what isn't synced.
+type fakeDisk struct {
+	mem *vfs.MemFS
+	// before is called before each change, which doesn't happen if it returns an error.
+	before func() error
+}
+
+func newDisk() *fakeDisk { return &fakeDisk{mem: vfs.NewCrashableMem()} }
+
+func (d *fakeDisk) change(do func() error) error {
+	if d.before != nil {
+		if err := d.before(); err != nil {
+			return err
+		}
+	}
+	return do()
+}
+
+func (d *fakeDisk) Create(name string) (_ file, err error) {
+	f := fakeFile{disk: d}
+	err = d.change(func() (err error) {
+		if _, err := d.mem.Stat(name); err == nil {
+			return fmt.Errorf("%s exists", name)
+		}
+		f.File, err = d.mem.Create(name, vfs.WriteCategoryUnspecified)
+		return err
+	})
+	return f, err
+}
+
+func (d *fakeDisk) ReadFile(name string) ([]byte, error) {
+	f, err := d.mem.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	text, err := io.ReadAll(f)
+	return text, errors.Join(err, f.Close())
+}
+
+func (d *fakeDisk) Rename(from, to string) error {
+	return d.change(func() error { return d.mem.Rename(from, to) })
+}
+
+func (d *fakeDisk) Remove(name string) error {
+	return d.change(func() error { return d.mem.Remove(name) })
+}
+
+func (d *fakeDisk) Names() ([]string, error) { return d.mem.List("/") }
+
+func (d *fakeDisk) Sync() error {
+	return d.change(func() error {
+		dir, err := d.mem.OpenDir("/")
+		if err != nil {
+			return err
+		}
+		return errors.Join(dir.Sync(), dir.Close())
+	})
+}
+
+// contents returns the content of each file by its name.
+func (d *fakeDisk) contents(t *testing.T) map[string]string {
+	t.Helper()
+	names, err := d.Names()
+	require.NoError(t, err)
+	files := make(map[string]string)
+	for _, name := range names {
+		text, err := d.ReadFile(name)
+		require.NoError(t, err)
+		files[name] = string(text)
+	}
+	return files
+}
+
+type fakeFile struct {
+	vfs.File
+	disk *fakeDisk
+}
+
+func (f fakeFile) Write(p []byte) (n int, err error) {
+	err = f.disk.change(func() error {
+		n, err = f.File.Write(bytes.Clone(p)) // Pebble's files may change their argument
+		return err
+	})
+	return n, err
+}
+
+func (f fakeFile) Sync() error { return f.disk.change(f.File.Sync) }
+
+// bucket is where finished files are moved to.
+type bucket map[string]string
+
+// take moves the finished files from a disk. A name that it already has must have the same content.
+func (b bucket) take(t *testing.T, d *fakeDisk) bucket {
+	t.Helper()
+	for name, content := range d.contents(t) {
+		if name[0] != '.' {
+			if earlier, ok := b[name]; ok {
+				require.Equal(t, earlier, content, "%s appeared again with other events", name)
+			}
+			b[name] = content
+			require.NoError(t, d.mem.Remove(name))
+		}
+	}
+	return b
+}
+
+// positions returns the positions of the events in each file.
+func (b bucket) positions(t *testing.T) map[string][]uint64 {
+	t.Helper()
+	positions := make(map[string][]uint64)
+	for name, content := range b {
+		r, err := gzip.NewReader(bytes.NewReader([]byte(content)))
+		require.NoError(t, err, name)
+		text, err := io.ReadAll(r)
+		require.NoError(t, err, name)
+		require.NotEmpty(t, text, name)
+		for line := range bytes.Lines(text) {
+			record, err := new(wire.Decoder).Record(line)
+			require.NoError(t, err, name)
+			positions[name] = append(positions[name], record.ID)
+		}
+	}
+	return positions
+}
+
+// all returns the positions of all events, in the order of the files' names.
+func (b bucket) all(t *testing.T) (all []uint64) {
+	t.Helper()
+	positions := b.positions(t)
+	for _, name := range slices.Sorted(maps.Keys(positions)) {
+		all = append(all, positions[name]...)
+	}
+	return all
+}

@@ -1,0 +1,34 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+// AllowedTopics returns the topics that the client's token is limited to, or nil if it has no such limit.
+// Reads leave out the events of other topics without an error. If the cluster needs a token and the node
+// doesn't know this one, the error is an [oncelog.ErrUnauthorized].
+func (c *Client) AllowedTopics(ctx context.Context) (oncelog.TopicPatterns, error) {
+	var session struct {
+		Can    []access.Right        `json:"can"`
+		Topics oncelog.TopicPatterns `json:"topics"`
+	}
+	err := c.do(ctx, request{method: http.MethodGet, path: "/session"}, func(text []byte) error {
+		if err := json.Unmarshal(text, &session); err != nil {
+			return fmt.Errorf("%w: %w", wire.ErrAnswer, err)
+		}
+		return nil
+	})
+	// The node responds to an unknown token with no rights and no topics, which must not pass for "no limit".
+	if err == nil && len(session.Can) == 0 {
+		err = fmt.Errorf("%w: the node doesn't know the token", oncelog.ErrUnauthorized)
+	}
+	return session.Topics, err
+}

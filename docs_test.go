@@ -18,8 +18,18 @@ var (
 	testFunc = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)[A-Z]\w*)\(`)
 	testName = regexp.MustCompile(`\b(?:Test|Fuzz|Benchmark)[A-Z]\w*`)
 	filePath = regexp.MustCompile("`((?:\\.ci|cluster|cmd|docs|gossip|httpapi|loadgen|node|raftfsm)/[\\w./-]*)`")
-	fileLink = regexp.MustCompile(`\]\(([^)#:]+)(?:#[^)]*)?\)`)
+
+	// localLink is a link within the repository, with its text, its file and its anchor.
+	localLink = regexp.MustCompile(`\[([^\]]*)\]\(([^)#:]*)(?:#([^)]*))?\)`)
+	codeBlock = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	heading   = regexp.MustCompile(`^#+ (.*)`)
+	// oldAnchor keeps links to a heading working after it was renamed.
+	oldAnchor = regexp.MustCompile(`<a id="(.*)">`)
+	// notInAnchor is what GitHub drops from a heading to get its anchor.
+	notInAnchor = regexp.MustCompile(`[^\pL\pN _-]`)
 )
+
+const index = "docs/README.md"
 
 // The documents and the Makefile mention tests and files of this repository. All of
 // them must exist.
@@ -42,11 +52,48 @@ func TestDocumentsNameWhatExists(t *testing.T) {
 				t.Errorf("%s names %s: there is no such file", document, path[1])
 			}
 		}
-		for _, link := range fileLink.FindAllStringSubmatch(string(text), -1) {
-			if _, err := os.Stat(filepath.Join(filepath.Dir(document), link[1])); err != nil {
-				t.Errorf("%s links to %s: there is no such file", document, link[1])
+	}
+}
+
+func TestLinksLeadToFilesAndHeadings(t *testing.T) {
+	t.Parallel()
+	for _, document := range allDocuments(t) {
+		for _, l := range linksOf(t, document) {
+			if _, err := os.Stat(l.file); err != nil {
+				t.Errorf("%s links to %s: there is no such file", document, l.file)
+			} else if l.anchor != "" && sectionsOf(t, l.file)[l.anchor] == "" {
+				t.Errorf("%s links to %s#%s: there is no such heading", document, l.file, l.anchor)
 			}
 		}
+	}
+}
+
+func TestTheIndexListsEveryPage(t *testing.T) {
+	t.Parallel()
+	pages, err := filepath.Glob("docs/*.md")
+	require.NoError(t, err)
+	links := linksOf(t, index)
+	for _, page := range pages {
+		if page != index && !slices.ContainsFunc(links, func(l link) bool { return l.file == page }) {
+			t.Errorf("%s doesn't link to %s", index, page)
+		}
+	}
+}
+
+// The README links to the index. There, a link that names the task leads to the section with the answer.
+func TestCommonQuestionsAreTwoClicksAway(t *testing.T) {
+	t.Parallel()
+	require.True(t, slices.ContainsFunc(linksOf(t, "README.md"), func(l link) bool { return l.file == index }))
+	links := linksOf(t, index)
+	for task, answer := range map[string]string{
+		"Enforce an allowance":           "--limit tokens=",
+		"Get events into your warehouse": "oncelog export",
+		"prove the erasure":              "oncelog erasures",
+		"Replace a dead node":            "with the same name",
+	} {
+		i := slices.IndexFunc(links, func(l link) bool { return l.text == task })
+		require.GreaterOrEqual(t, i, 0, "%s has no link %q", index, task)
+		require.Contains(t, sectionsOf(t, links[i].file)[links[i].anchor], answer, task)
 	}
 }
 
@@ -56,18 +103,13 @@ func TestCommandsHaveNoComments(t *testing.T) {
 	t.Parallel()
 	block := regexp.MustCompile("(?ms)^ *```(?:sh|)\n(.*?)^ *```")
 	comment := regexp.MustCompile(`(?m)^(?:.* )?# .*$`)
-	require.NoError(t, filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || filepath.Ext(path) != ".md" {
-			return err
-		}
-		text, err := os.ReadFile(path)
-		for _, commands := range block.FindAllSubmatch(text, -1) {
-			for _, line := range comment.FindAll(commands[1], -1) {
-				t.Errorf("%s: %s: say it in the text above or below", path, line)
+	for _, document := range allDocuments(t) {
+		for _, commands := range block.FindAllStringSubmatch(textOf(t, document), -1) {
+			for _, line := range comment.FindAllString(commands[1], -1) {
+				t.Errorf("%s: %s: say it in the text above or below", document, line)
 			}
 		}
-		return err
-	}))
+	}
 }
 
 // Whoever finds a package of the implementation must learn from its doc which ones to use instead.
@@ -166,4 +208,57 @@ func namesOfTests(t *testing.T) (names []string) {
 		return err
 	}))
 	return names
+}
+
+// allDocuments returns the paths of the repository's Markdown files.
+func allDocuments(t *testing.T) (paths []string) {
+	t.Helper()
+	require.NoError(t, filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		if filepath.Ext(path) == ".md" {
+			paths = append(paths, path)
+		}
+		return err
+	}))
+	return paths
+}
+
+func textOf(t *testing.T, document string) string {
+	t.Helper()
+	text, err := os.ReadFile(document)
+	require.NoError(t, err)
+	return string(text)
+}
+
+// link is a link in a document. Its file is relative to the repository's root.
+type link struct{ text, file, anchor string }
+
+func linksOf(t *testing.T, document string) (links []link) {
+	t.Helper()
+	prose := codeBlock.ReplaceAllString(textOf(t, document), "")
+	for _, match := range localLink.FindAllStringSubmatch(prose, -1) {
+		file := filepath.Join(filepath.Dir(document), cmp.Or(match[2], filepath.Base(document)))
+		links = append(links, link{text: match[1], file: file, anchor: match[3]})
+	}
+	return links
+}
+
+// sectionsOf maps each anchor of a document to its text, up to the next heading.
+func sectionsOf(t *testing.T, document string) map[string]string {
+	t.Helper()
+	sections := make(map[string]string)
+	anchor, inCode := "", false
+	for line := range strings.Lines(textOf(t, document)) {
+		if strings.HasPrefix(strings.TrimSpace(line), "```") {
+			inCode = !inCode
+		}
+		if title := heading.FindStringSubmatch(line); title != nil && !inCode {
+			anchor = strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(title[1]), ""), " ", "-")
+		} else if old := oldAnchor.FindStringSubmatch(line); old != nil {
+			anchor = old[1]
+		}
+		if anchor != "" {
+			sections[anchor] += line
+		}
+	}
+	return sections
 }

@@ -35,6 +35,9 @@ func TestPageShowsEvents(t *testing.T) {
 	require.Empty(t, home.Messages())
 
 	t.Run("tokens per customer and day", func(t *testing.T) { askForTokens(t, home.NewTab(t, first.URL()), first) })
+	t.Run("windows of dashboards", func(t *testing.T) {
+		askForHours(t, home.NewTab(t, first.URL()+"/#events?topic=usage&since=7d&window=1d"))
+	})
 	t.Run("errors of a service", func(t *testing.T) { askForErrors(t, home.NewTab(t, first.URL()), second) })
 	t.Run("meters", func(t *testing.T) { makeMeters(t, home.NewTab(t, first.URL()+"/#meters"), first) })
 	t.Run("mistakes", func(t *testing.T) { makeMistakes(t, home.NewTab(t, first.URL()+"/#events?topic=usage")) })
@@ -83,6 +86,20 @@ func askForTokens(t *testing.T, page *browsertest.Page, n *Node) {
 	page.Await(listedEvents, "100")
 	require.Equal(t, shellOutput(t, n, page.Copy("#copy-events")+` --order -id --limit 100 --output json | cut -d, -f1 | cut -d: -f2`),
 		page.Value(`[...document.querySelectorAll('#list-rows a')].slice(0, 100).map((a) => a.textContent.replace(',', '') + '\n').join('')`))
+	require.Empty(t, page.Messages())
+}
+
+func askForHours(t *testing.T, page *browsertest.Page) {
+	awaitAnswer(page, "window=1d")
+	require.Equal(t, "day", page.Value(`document.querySelector('[name=window]').value`))
+	page.Choose("Window", "6 h")
+	awaitAnswer(page, "window=6h")
+	page.TabTo(chartName)
+	page.Press(kb.End + kb.ArrowLeft)
+	page.Await(browsertest.Text(".tip"), `(?s)[-\d]{10} (00|06|12|18):00:00 .*All events\s+\d+`)
+	bar := page.Value(browsertest.Text(".tip span:last-child"))
+	page.Press(kb.Enter)
+	page.Await(eventCount, bar+" events?")
 	require.Empty(t, page.Messages())
 }
 

@@ -23,7 +23,8 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 	}
 	p, err := newParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone",
 		"where", wire.ListsParameter, "search", "whole", "log", "consistency",
-		"sum", "min", "max", "avg", "distinct", "last", "by", "window", "empty", "empty_until", "top", "expect", "format")
+		"sum", "min", "max", "avg", "distinct", "last",
+		"by", "window", "empty", "empty_until", "top", "expect", "format")
 	if err != nil {
 		return err
 	}
@@ -113,10 +114,10 @@ func (p params) empty(dst *bool) error {
 	return nil
 }
 
-// totalsFormat is the form in which a client wants its totals.
+// totalsFormat is how a client wants its totals.
 type totalsFormat struct {
 	media string
-	// file is the name under which a browser saves them, or "".
+	// file is the file name for a browser, or "".
 	file string
 }
 

@@ -10,10 +10,10 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// Rows for empty windows take no memory. They are made up while the result is read, by going through
+// Rows for empty windows take no memory. They are generated while the result is read, by going through
 // all windows, and through all groups in each window.
 
-// span is the time in which empty windows get rows; see [oncelog.Aggregation.Empty]. Each time may be zero.
+// span is the time range for empty rows; see [oncelog.Aggregation.Empty]. Each time may be zero.
 type span struct{ since, until, atLeastUntil time.Time }
 
 // oneOfEachGroup returns one of the rows of each group, in the order that groups have within a window.
@@ -61,7 +61,7 @@ func (r *Result) windows() iter.Seq[uint64] {
 				return
 			}
 		}
-		if len(rest) > 0 {
+		if len(rest) > 0 { // whatever the span is, no event may be lost
 			reach(rest[len(rest)-1].window)
 		}
 	}

@@ -39,6 +39,16 @@ func TestEmptyRowsEndWhereTimestampsDo(t *testing.T) {
 	require.Len(t, rows, oncelog.MaxYear-oncelog.MinYear+1)
 }
 
+// At 01:00 UTC, this clock returns from 03:00 to 01:00, which is in a window before that of since.
+func TestEmptyRowsNeverHideEvents(t *testing.T) {
+	t.Parallel()
+	change := time.Date(2026, 10, 25, 1, 0, 0, 0, time.UTC)
+	span := oncelog.Query{Since: change.Add(-time.Minute), Until: change.Add(time.Minute)}
+	a := oncelog.Aggregation{Query: span, Window: "2h", Zone: "Antarctica/Troll", Empty: true}
+	require.Equal(t, []oncelog.Row{{Window: change.Add(-3 * time.Hour), Count: 1}, {Window: change.Add(-time.Hour)}},
+		aggregate(t, a, []oncelog.Record{{Event: oncelog.Event{Timestamp: change}}}).Rows)
+}
+
 // readMeter returns the totals of a meter that has counted the records.
 func readMeter(m oncelog.Meter, q oncelog.MeterQuery, records []oncelog.Record) (oncelog.Totals, error) {
 	plan := must(query.NewMeterPlan(&m, must(time.LoadLocation(m.Zone))))

@@ -106,8 +106,8 @@ func (m *MeterPlan) Select(q *oncelog.MeterQuery) (s Selection, err error) {
 	return s, nil
 }
 
-// join makes the selection join the rows into longer windows. Unless at is zero, it selects the one that
-// contains this time.
+// join makes the selection join the rows into longer windows. Unless at is zero, it selects the
+// window that contains this time.
 func (s *Selection) join(text string, at time.Time) error {
 	stored := &s.meter.plan.window
 	w, err := parseWindow(text, "")
@@ -129,7 +129,7 @@ func (s *Selection) join(text string, at time.Time) error {
 	return nil
 }
 
-// joinable describes the windows in which the meter can be read.
+// joinable explains why the meter's rows don't add up to a window.
 func (m *MeterPlan) joinable() string {
 	switch m.plan.window.period {
 	case noWindow:

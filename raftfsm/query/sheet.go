@@ -32,7 +32,7 @@ type Sheet struct {
 
 	w    io.Writer
 	line csvLine
-	// names has the heading of each column of the payload, and used tells whether it has had a value.
+	// names has the heading of each column of the payload, and used records whether it has had a value.
 	names []string
 	used  []bool
 	// columns has the index of each name. It's nil if the fields were chosen, and lookup finds them.

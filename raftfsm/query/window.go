@@ -140,8 +140,8 @@ func (c *clock) key(timestamp int64) int64 {
 // keyAround returns the key of the window that contains a shorter one; see [window.consistsOf].
 func (c *clock) keyAround(part *window, key int64) int64 { return c.key(part.start(key).UnixNano()) }
 
-// keys yields the keys of the windows from the one that contains since to the last one that starts before
-// until, in order. A window that the zone skips isn't among them.
+// keys yields the keys of the windows from since up to until, in order. That includes the partial windows
+// at both ends, but no window that the zone skips.
 func (c *clock) keys(since, until int64) iter.Seq[int64] {
 	return func(yield func(int64) bool) {
 		// A window can only start where the clock shows a multiple of step, or where it jumps.

@@ -48,6 +48,9 @@ type Config struct {
 	// OnInvalid is called for each event that is rejected while the rest of its request is stored,
 	// such as an invalid line of a stream. It may be nil.
 	OnInvalid func()
+	// OnBackupReport records whether a nightly backup was saved. Without it, the path
+	// /backup/reports doesn't exist.
+	OnBackupReport func(saved bool) error
 	// Inboxes receive webhooks at POST /inbox/{name}.
 	Inboxes []Inbox
 	// Logger receives internal errors. Required.

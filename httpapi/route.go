@@ -108,6 +108,9 @@ func (s *Server) newRoutes() []route {
 	if s.cfg.Eraser != nil {
 		routes = append(routes, route{"/erasures", admin, methods{"GET": s.erasures, "POST": s.erase}})
 	}
+	if s.cfg.OnBackupReport != nil {
+		routes = append(routes, route{"/backup/reports", admin, methods{"POST": s.reportBackup}})
+	}
 	routes = append(routes, s.meterRoutes()...)
 	for _, rt := range routes {
 		if get := rt.handlers["GET"]; get != nil {

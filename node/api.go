@@ -35,6 +35,7 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 		Access:         n.apiAccess(),
 		Metrics:        n.metrics.Handler(),
 		OnInvalid:      n.metrics.Publish.Invalid,
+		OnBackupReport: n.recordBackup,
 		Inboxes:        n.config.Inboxes,
 		Logger:         n.config.Logger.With("component", "api"),
 		Audit:          n.config.Logger.With("component", "audit"),

@@ -10,20 +10,26 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// systemd must know every setting of the service, and must rate its exposure as low.
+// systemd must know every setting of the units, and must rate the services' exposure as low.
 func TestServiceIsLockedDown(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
 		t.Skipf("needs systemd-analyze: %v", err)
 	}
-	text, err := os.ReadFile("oncelog.service")
-	require.NoError(t, err)
-	// The program isn't installed here, so use the test's own program instead.
-	unit := filepath.Join(t.TempDir(), "oncelog.service")
-	require.NoError(t, os.WriteFile(unit, []byte(strings.ReplaceAll(string(text), "/usr/local/bin/oncelog", os.Args[0])), 0o600))
+	dir := t.TempDir()
+	install := func(name string) string {
+		text, err := os.ReadFile(name)
+		require.NoError(t, err)
+		// The program isn't installed here, so use the test's own program instead.
+		unit := filepath.Join(dir, name)
+		require.NoError(t, os.WriteFile(unit, []byte(strings.ReplaceAll(string(text), "/usr/local/bin/oncelog", os.Args[0])), 0o600))
+		return unit
+	}
+	node, backup, timer := install("oncelog.service"), install("oncelog-backup.service"), install("oncelog-backup.timer")
 	for _, args := range [][]string{
-		{"verify", unit},
-		{"security", "--offline=true", "--threshold=15", unit},
+		{"verify", node, backup, timer},
+		{"security", "--offline=true", "--threshold=15", node},
+		{"security", "--offline=true", "--threshold=15", backup},
 	} {
 		out, err := exec.CommandContext(t.Context(), "systemd-analyze", args...).CombinedOutput()
 		require.NoError(t, err, "%s", out)

@@ -25,9 +25,10 @@ commands verify every event in it. With - as FILE, they use standard output or
 input, and need room for a temporary copy in $TMPDIR.`,
 		Example: `  oncelog backup save events.backup
   oncelog backup save - | gzip >events.backup.gz
+  oncelog backup nightly --dir backups
   oncelog backup inspect events.backup
   oncelog backup restore events.backup --data-dir /var/lib/oncelog`,
-	}, newBackupSave(c), newBackupInspect(c), newBackupRestore(c))
+	}, newBackupSave(c), newBackupNightly(c), newBackupInspect(c), newBackupRestore(c))
 }
 
 // backupFile returns the file in the arguments.

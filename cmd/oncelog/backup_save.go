@@ -22,9 +22,7 @@ func saveBackup(
 		return backup.Info{}, 0, err
 	}
 	defer func() { _ = content.Close() }()
-	c.Say("receiving %s", console.Mebibytes(size))
-	received := &progressReader{Reader: content, console: c, size: size, told: time.Now()}
-	return backup.Save(ctx, path, received)
+	return backup.Save(ctx, path, withProgress(c, content, size))
 }
 
 // beginBackup requests a backup. After an erasure, nodes send none until they have purged their
@@ -57,6 +55,11 @@ type progressReader struct {
 	console    *console.Console
 	size, read int64
 	told       time.Time
+}
+
+func withProgress(c *console.Console, content io.Reader, size int64) io.Reader {
+	c.Say("receiving %s", console.Mebibytes(size))
+	return &progressReader{Reader: content, console: c, size: size, told: time.Now()}
 }
 
 func (p *progressReader) Read(b []byte) (int, error) {

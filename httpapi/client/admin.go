@@ -6,6 +6,8 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -141,4 +143,26 @@ func (c *Client) Backup(
 		return err
 	})
 	return backup, size, err
+}
+
+// ReportBackup tells the nodes whether a nightly backup was saved and verified, for their metrics.
+// Nodes don't replicate reports, so ReportBackup sends one request to each target. It returns nil if
+// at least one node has recorded the report. Nodes before version 0.3.0 record none.
+func (c *Client) ReportBackup(ctx context.Context, saved bool) error {
+	r := request{method: http.MethodPost, path: "/backup/reports", body: wire.AppendBackupReport(nil, saved)}
+	ctx, cancel := c.limit(ctx, r, time.Now())
+	defer cancel()
+	targets := c.rotation.all()
+	failures := make([]error, len(targets))
+	var reporting sync.WaitGroup
+	for i, t := range targets {
+		r := r
+		r.node = t
+		reporting.Go(func() { failures[i] = c.attempt(ctx, r, ignore) })
+	}
+	reporting.Wait()
+	if slices.Contains(failures, nil) {
+		return nil
+	}
+	return errors.Join(failures...)
 }

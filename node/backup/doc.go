@@ -13,5 +13,6 @@
 //   - [Open] returns only verified backups: it checks every checksum, every event and index, and
 //     the digest. It rejects a file that is truncated or has a single bit changed.
 //   - A file gets its final name only after it is complete, verified and on disk ([Save]).
+//   - A [Rotation] removes only backups that it has created, and only after it has saved a new one.
 //   - A directory becomes a node only after all of its data is on disk ([Restore]).
 package backup

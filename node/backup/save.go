@@ -242,21 +242,11 @@ func Save(ctx context.Context, path string, r io.Reader) (info Info, size int64,
 // createPartial creates the file that will become the backup at path, and locks it for as long as
 // it is open. It also removes unlocked partial files, whose writers were killed.
 func createPartial(path string) (*os.File, error) {
-	dir, prefix := filepath.Dir(path), filepath.Base(path)+partialSuffix
-	entries, err := os.ReadDir(dir)
-	if err != nil {
+	if err := removePartials(path); err != nil {
 		return nil, err
 	}
-	for _, e := range entries {
-		number := strings.TrimPrefix(e.Name(), prefix)
-		if number != e.Name() && strings.Trim(number, "0123456789") == "" {
-			if err := removeUnlocked(filepath.Join(dir, e.Name())); err != nil {
-				return nil, err
-			}
-		}
-	}
 	for {
-		f, err := os.CreateTemp(dir, prefix)
+		f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+partialSuffix)
 		if err != nil {
 			return nil, err
 		}
@@ -268,6 +258,24 @@ func createPartial(path string) (*os.File, error) {
 		}
 		_ = f.Close() // another process removed the file before it was locked
 	}
+}
+
+// removePartials removes the files that were to become the backup at path, unless they are locked.
+func removePartials(path string) error {
+	dir, prefix := filepath.Dir(path), filepath.Base(path)+partialSuffix
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		number := strings.TrimPrefix(e.Name(), prefix)
+		if number != e.Name() && strings.Trim(number, "0123456789") == "" {
+			if err := removeUnlocked(filepath.Join(dir, e.Name())); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // removeUnlocked removes a file unless another process has locked it.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -44,7 +45,7 @@ type Dir struct {
 // Open locks the data directory of the node called name and counts this run. It creates the
 // directory if necessary, and a new identity if the directory is empty.
 func Open(dir, name string) (*Dir, error) {
-	if err := makeDir(dir); err != nil {
+	if err := MakeDir(dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	if err := checkOwner(dir); err != nil {
@@ -187,7 +188,7 @@ func (d *Dir) Update(change func(*Identity)) error {
 	if err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
-	if err := replaceFile(d.path, append(data, '\n')); err != nil {
+	if err := ReplaceFile(d.path, append(data, '\n')); err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
 	d.state = next
@@ -318,6 +319,15 @@ type Identity struct {
 	// Successor is the cluster that continued without this node.
 	Left      bool       `json:"left,omitempty"`
 	Successor *uuid.UUID `json:"successor,omitempty"`
+	// Backups is only for the node's metrics. Earlier versions drop it, which does no harm.
+	Backups BackupReports `json:"backups,omitzero"`
+}
+
+// BackupReports records when a node last heard that a nightly backup was saved, and that one failed.
+// A zero time means never.
+type BackupReports struct {
+	Saved  time.Time `json:"saved,omitzero"`
+	Failed time.Time `json:"failed,omitzero"`
 }
 
 // LogRegression describes what a node has acknowledged but no longer knows, because its disk was
@@ -452,7 +462,7 @@ type Draft struct {
 // with Finish or Discard.
 func Create(dir string) (*Draft, error) {
 	made := isAbsent(dir)
-	if err := makeDir(dir); err != nil {
+	if err := MakeDir(dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	if err := checkOwner(dir); err != nil {
@@ -514,8 +524,8 @@ func (d *Draft) Discard() error {
 // newSuffix marks a file that will replace another one.
 const newSuffix = ".new"
 
-// replaceFile replaces a file atomically: after a crash, it has either its old or its new content.
-func replaceFile(path string, data []byte) (err error) {
+// ReplaceFile replaces a file atomically: after a crash, it has either its old or its new content.
+func ReplaceFile(path string, data []byte) (err error) {
 	// Remove a file left by a crash instead of writing to it, because it may be a link to another
 	// file.
 	if err := os.Remove(path + newSuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -546,8 +556,8 @@ func SyncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// makeDir creates a directory and its missing parents, and writes them to disk.
-func makeDir(dir string) error {
+// MakeDir creates a directory and its missing parents, and writes them to disk.
+func MakeDir(dir string) error {
 	var parents []string
 	for at := dir; isAbsent(at); at = filepath.Dir(at) {
 		parents = append(parents, filepath.Dir(at))

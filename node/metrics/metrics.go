@@ -217,6 +217,13 @@ func (s Scrape) End(name, help string, at time.Time, labels ...string) {
 	s.Gauge(name, help, value, labels...)
 }
 
+// Happened sends a gauge with a time in seconds since 1970, or nothing for the zero time.
+func (s Scrape) Happened(name, help string, at time.Time) {
+	if !at.IsZero() {
+		s.Gauge(name, help, float64(at.UnixMicro())/1e6)
+	}
+}
+
 func (s Scrape) send(kind prometheus.ValueType, name, help string, value float64, labels []string) {
 	var names, values []string
 	for i := 0; i < len(labels); i += 2 {

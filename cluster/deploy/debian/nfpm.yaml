@@ -20,6 +20,16 @@ contents:
   - src: bin/release/oncelog.service
     dst: /usr/lib/systemd/system/oncelog.service
     file_info: {mode: 0644}
+  - src: bin/release/oncelog-backup.service
+    dst: /usr/lib/systemd/system/oncelog-backup.service
+    file_info: {mode: 0644}
+  - src: cluster/deploy/oncelog-backup.timer
+    dst: /usr/lib/systemd/system/oncelog-backup.timer
+    file_info: {mode: 0644}
+  - src: cluster/deploy/debian/oncelog-backup.default
+    dst: /etc/default/oncelog-backup
+    type: config|noreplace
+    file_info: {mode: 0644}
   - src: cluster/deploy/debian/oncelog.toml
     dst: /etc/oncelog.toml
     type: config|noreplace

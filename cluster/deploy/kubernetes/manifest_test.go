@@ -1,15 +1,18 @@
-// Package kubernetes_test checks kubernetes.yaml with the types of Kubernetes. It's a separate
+// Package kubernetes_test checks the files for Kubernetes with its own types. It's a separate
 // module, so that oncelog doesn't depend on them.
 package kubernetes_test
 
 import (
 	"bytes"
+	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -18,43 +21,51 @@ import (
 	"k8s.io/pod-security-admission/policy"
 )
 
-// manifest has the objects of kubernetes.yaml, in order.
+// manifest has the objects of kubernetes.yaml and kubernetes-backup.yaml, in order.
 type manifest struct {
-	nodes, clients *corev1.Service
-	budget         *policyv1.PodDisruptionBudget
-	set            *appsv1.StatefulSet
+	nodes, clients corev1.Service
+	budget         policyv1.PodDisruptionBudget
+	set            appsv1.StatefulSet
+	backups        corev1.PersistentVolumeClaim
+	nightly        batchv1.CronJob
 }
 
-// read decodes kubernetes.yaml. Kubernetes must know every field.
-func read(t *testing.T) (m manifest) {
+func read(t *testing.T) *manifest {
+	t.Helper()
+	m := new(manifest)
+	decode(t, "../kubernetes.yaml", &m.nodes, &m.clients, &m.budget, &m.set)
+	decode(t, "../kubernetes-backup.yaml", &m.backups, &m.nightly)
+	return m
+}
+
+// decode decodes the documents of a file. Kubernetes must know every field.
+func decode(t *testing.T, file string, objects ...runtime.Object) {
 	t.Helper()
 	types := runtime.NewScheme()
-	for _, add := range []func(*runtime.Scheme) error{appsv1.AddToScheme, corev1.AddToScheme, policyv1.AddToScheme} {
-		require.NoError(t, add(types))
-	}
+	groups := runtime.NewSchemeBuilder(appsv1.AddToScheme, batchv1.AddToScheme, corev1.AddToScheme, policyv1.AddToScheme)
+	require.NoError(t, groups.AddToScheme(types))
 	decoder := json.NewSerializerWithOptions(json.DefaultMetaFactory, types, types, json.SerializerOptions{Yaml: true, Strict: true})
-	text, err := os.ReadFile("../kubernetes.yaml")
+	text, err := os.ReadFile(file)
 	require.NoError(t, err)
 	documents := bytes.Split(text, []byte("\n---\n"))
-	m = manifest{new(corev1.Service), new(corev1.Service), new(policyv1.PodDisruptionBudget), new(appsv1.StatefulSet)}
-	objects := []runtime.Object{m.nodes, m.clients, m.budget, m.set}
 	require.Len(t, documents, len(objects))
 	for i, object := range objects {
 		_, _, err := decoder.Decode(documents[i], nil, object)
 		require.NoError(t, err, "%s", documents[i])
 	}
-	return m
 }
 
 // A namespace that enforces the strictest Pod Security Standard must accept the pods.
 func TestPodsAreRestricted(t *testing.T) {
 	t.Parallel()
-	pod := read(t).set.Spec.Template
+	m := read(t)
 	checks, err := policy.NewEvaluator(policy.DefaultChecks(), nil)
 	require.NoError(t, err)
 	level := api.LevelVersion{Level: api.LevelRestricted, Version: api.LatestVersion()}
-	result := policy.AggregateCheckResults(checks.EvaluatePod(level, &pod.ObjectMeta, &pod.Spec))
-	require.True(t, result.Allowed, result.ForbiddenDetail())
+	for _, pod := range []*corev1.PodTemplateSpec{&m.set.Spec.Template, &m.nightly.Spec.JobTemplate.Spec.Template} {
+		result := policy.AggregateCheckResults(checks.EvaluatePod(level, &pod.ObjectMeta, &pod.Spec))
+		require.True(t, result.Allowed, result.ForbiddenDetail())
+	}
 }
 
 // References between objects, and between fields, must match. Kubernetes itself would accept wrong
@@ -87,4 +98,43 @@ func TestPartsFitTogether(t *testing.T) {
 	// As docs/operations.md explains, a node without a majority needs this long to stop.
 	const stop = 20 * time.Second
 	require.Greater(t, time.Duration(*pod.TerminationGracePeriodSeconds-node.Lifecycle.PreStop.Sleep.Seconds)*time.Second, stop)
+}
+
+func TestTheBackupFitsTheNodes(t *testing.T) {
+	t.Parallel()
+	m := read(t)
+	nodes, pod := &m.set.Spec.Template, &m.nightly.Spec.JobTemplate.Spec.Template
+	node, job := &nodes.Spec.Containers[0], &pod.Spec.Containers[0]
+	require.Equal(t, batchv1.ForbidConcurrent, m.nightly.Spec.ConcurrencyPolicy)
+	require.Equal(t, node.Image, job.Image)
+
+	// No service may lead to the backup's pod, and deleting the nodes' volumes must leave the backups.
+	const name = "app.kubernetes.io/name"
+	require.NotEqual(t, nodes.Labels[name], pod.Labels[name])
+	require.NotEqual(t, nodes.Labels[name], m.backups.Labels[name])
+
+	require.Equal(t, m.backups.Name, pod.Spec.Volumes[0].PersistentVolumeClaim.ClaimName)
+	require.Equal(t, pod.Spec.Volumes[0].Name, job.VolumeMounts[0].Name)
+	require.Contains(t, strings.Join(job.Args, " "), "--dir "+job.VolumeMounts[0].MountPath+" ")
+	require.Equal(t, nodes.Spec.Volumes[0], pod.Spec.Volumes[1], "the secret")
+	require.Equal(t, node.VolumeMounts[1], job.VolumeMounts[1], "the secret")
+	require.Equal(t, variable(node, "ONCELOG_CLUSTER_SECRET_FILE"), variable(job, "ONCELOG_CLUSTER_SECRET_FILE"))
+
+	// The job uses each node, by a name that is in the node's certificate.
+	require.Contains(t, strings.Split(variable(node, "ONCELOG_API_NAMES"), ","), "$(ONCELOG_NAME)."+m.nodes.Name)
+	var targets []string
+	for i := range *m.set.Spec.Replicas {
+		targets = append(targets, fmt.Sprintf("https://%s-%d.%s:%d", m.set.Name, i, m.nodes.Name, node.Ports[0].ContainerPort))
+	}
+	require.Equal(t, strings.Join(targets, ","), variable(job, "ONCELOG_TARGETS"))
+}
+
+// variable returns the value of a container's environment variable, or "".
+func variable(c *corev1.Container, name string) string {
+	for _, e := range c.Env {
+		if e.Name == name {
+			return e.Value
+		}
+	}
+	return ""
 }

@@ -89,6 +89,28 @@ groups:
           summary: "The certificate of {{ $labels.instance }}'s API expires in {{ $value | humanizeDuration }}"
           do: Replace the files that --api-cert-file and --api-key-file name. The node reloads them on its own.
           runbook: operations.md#renew-a-token-or-a-certificate
+      # These two metrics exist only after "oncelog backup nightly" has run. Each node has only the reports that
+      # reached it, so the latest of all nodes counts, including nodes that were lost in the last week.
+      - alert: OncelogBackupFailed
+        expr: >
+          max by (job) (last_over_time(oncelog_backup_last_failure_timestamp_seconds[7d]))
+          unless max by (job) (last_over_time(oncelog_backup_last_success_timestamp_seconds[7d]))
+          > max by (job) (last_over_time(oncelog_backup_last_failure_timestamp_seconds[7d]))
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: The last nightly backup failed
+          do: '"journalctl -u oncelog-backup" or the log of the Kubernetes job shows why. Fix the cause, and run the backup again.'
+          runbook: backup.md#nightly-backups
+      # 27 hours allow for a slow backup and for daylight saving time. Without abs, a clock that was far ahead
+      # would hide missing backups.
+      - alert: OncelogBackupMissing
+        expr: abs(time() - max by (job) (last_over_time(oncelog_backup_last_success_timestamp_seconds[7d]))) > 27 * 3600
+        labels: { severity: ticket }
+        annotations:
+          summary: "No nightly backup for {{ $value | humanizeDuration }}"
+          do: Check that the timer or the CronJob is on, and that its token is valid. Then run the backup again.
+          runbook: backup.md#nightly-backups
       - alert: OncelogNoSpare
         expr: oncelog_cluster_failure_tolerance == 0 and oncelog_cluster_voters >= 3 and oncelog_raft_is_leader == 1
         for: 3m

@@ -51,6 +51,9 @@ func TestNodesShowTheListedMetrics(t *testing.T) {
 	for _, n := range c.Nodes() {
 		_, err := n.Client().ConsumerState(t.Context(), "mailer") // this makes the node know both
 		require.NoError(t, err)
+		require.NotContains(t, string(scrape(t, n)), "oncelog_backup_", "there was no nightly backup yet")
+		require.NoError(t, n.Client().ReportBackup(t.Context(), true))
+		require.NoError(t, n.Client().ReportBackup(t.Context(), false))
 		scraped := scrape(t, n)
 		families := parse(t, scraped)
 		require.Equal(t, want, shapes(families), "the metrics of %s and %s", n, listed)

@@ -24,7 +24,7 @@ func TestAlerts(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t)
 	requirePromtool(t)
-	promtool(t, nil, "test", "rules", "alerts_test.yaml", "alerts_hours_test.yaml")
+	promtool(t, nil, "test", "rules", "alerts_test.yaml", "alerts_hours_test.yaml", "alerts_days_test.yaml")
 }
 
 // promtool must be able to parse the dashboard's queries. This test passes them to it as rules.
@@ -111,7 +111,9 @@ func TestAlertsAndDashboardNameMetricsThatExist(t *testing.T) {
 	text, err := os.ReadFile(listed)
 	require.NoError(t, err)
 	metrics := parse(t, text)
-	for _, file := range []string{"alerts.yaml", "alerts_test.yaml", "alerts_hours_test.yaml", "grafana.json"} {
+	files, err := filepath.Glob("alerts*.yaml")
+	require.NoError(t, err)
+	for _, file := range append(files, "grafana.json") {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
 		names := metricName.FindAllString(string(text), -1)

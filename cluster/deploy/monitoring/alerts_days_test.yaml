@@ -1,0 +1,69 @@
+# The alerts for nightly backups take days to fire. Each sample is an hour, and the first backup ends at 0.
+rule_files: [alerts.yaml]
+evaluation_interval: 1h
+tests:
+  - name: nobody has turned backups on
+    interval: 1h
+    input_series:
+      - { series: 'oncelog_raft_has_leader{job="o",instance="n1"}', values: '1x48' }
+    alert_rule_test:
+      - { eval_time: 48h, alertname: OncelogBackupFailed }
+      - { eval_time: 48h, alertname: OncelogBackupMissing }
+  - name: n2 misses the second report, and then n1, which has it, is down
+    interval: 1h
+    input_series:
+      - { series: 'oncelog_backup_last_success_timestamp_seconds{job="o",instance="n1"}', values: '0x24 90000x2 stale' }
+      - { series: 'oncelog_backup_last_success_timestamp_seconds{job="o",instance="n2"}', values: '0x48' }
+    alert_rule_test:
+      - { eval_time: 24h, alertname: OncelogBackupMissing }
+      - { eval_time: 48h, alertname: OncelogBackupMissing }
+      - { eval_time: 48h, alertname: OncelogBackupFailed }
+  - name: the second backup fails, the only node that knows is lost, and the third backup is reported to another
+    interval: 1h
+    input_series:
+      - { series: 'oncelog_backup_last_success_timestamp_seconds{job="o",instance="n1"}', values: '0x26 stale' }
+      - { series: 'oncelog_backup_last_failure_timestamp_seconds{job="o",instance="n1"}', values: '_x24 86400x2 stale' }
+      - { series: 'oncelog_backup_last_success_timestamp_seconds{job="o",instance="n2"}', values: '_x48 172800x2' }
+      # The backups of another cluster change nothing.
+      - { series: 'oncelog_backup_last_success_timestamp_seconds{job="p",instance="n1"}', values: '0+3600x50' }
+    alert_rule_test:
+      - { eval_time: 23h, alertname: OncelogBackupFailed }
+      - eval_time: 25h
+        alertname: OncelogBackupFailed
+        exp_alerts: &failed
+          - exp_labels: { severity: ticket, job: o }
+            exp_annotations:
+              summary: The last nightly backup failed
+              do: '"journalctl -u oncelog-backup" or the log of the Kubernetes job shows why. Fix the cause, and run the backup again.'
+              runbook: backup.md#nightly-backups
+      - { eval_time: 47h, alertname: OncelogBackupFailed, exp_alerts: *failed }
+      - { eval_time: 27h, alertname: OncelogBackupMissing }
+      - eval_time: 28h
+        alertname: OncelogBackupMissing
+        exp_alerts: &missing
+          - exp_labels: { severity: ticket, job: o }
+            exp_annotations:
+              summary: No nightly backup for 1d 4h 0m 0s
+              do: Check that the timer or the CronJob is on, and that its token is valid. Then run the backup again.
+              runbook: backup.md#nightly-backups
+      - { eval_time: 48h, alertname: OncelogBackupFailed }
+      - { eval_time: 48h, alertname: OncelogBackupMissing }
+  - name: the very first backup fails
+    interval: 1h
+    input_series:
+      - { series: 'oncelog_backup_last_failure_timestamp_seconds{job="o",instance="n1"}', values: '0x2' }
+    alert_rule_test:
+      - { eval_time: 1h, alertname: OncelogBackupFailed, exp_alerts: *failed }
+  - name: the timer stops without a report
+    interval: 1h
+    input_series:
+      - { series: 'oncelog_backup_last_success_timestamp_seconds{job="o",instance="n1"}', values: '0x28' }
+    alert_rule_test:
+      - { eval_time: 28h, alertname: OncelogBackupMissing, exp_alerts: *missing }
+      - { eval_time: 28h, alertname: OncelogBackupFailed }
+  - name: a node's clock was far ahead
+    interval: 1h
+    input_series:
+      - { series: 'oncelog_backup_last_success_timestamp_seconds{job="o",instance="n1"}', values: '104400x1' }
+    alert_rule_test:
+      - { eval_time: 1h, alertname: OncelogBackupMissing, exp_alerts: *missing }

@@ -1,0 +1,139 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/backup"
+)
+
+// nightlyBackup has the flags of "oncelog backup nightly".
+type nightlyBackup struct {
+	clientOptions
+	dir  string
+	keep int
+}
+
+func newBackupNightly(c *console.Console) *cobra.Command {
+	var n nightlyBackup
+	cmd := &cobra.Command{
+		Use:   "nightly --dir DIR",
+		Short: "Save a backup and remove the oldest ones, for a timer",
+		Long: `Save a backup in a directory, and remove the oldest ones. Run this once a day,
+from a timer.
+
+The file is named after the time in UTC. Old backups are removed only after the
+new one is verified and on disk, and only if this command has created them from
+the same log.
+
+The command reports its outcome to the nodes. From then on, an alert fires if a
+backup fails or is missing. For a single backup, use "oncelog backup save".`,
+		Example: `  oncelog backup nightly --dir backups
+  oncelog backup nightly --dir backups --keep 30`,
+		Args: maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error { return n.run(cmd.Context(), c) },
+	}
+	cmd.Flags().StringVar(&n.dir, "dir", "", "directory for the backups (required)")
+	cmd.Flags().IntVar(&n.keep, "keep", 7, "how many backups to keep, including the new one")
+	n.declare(cmd.Flags())
+	return cmd
+}
+
+func (n *nightlyBackup) run(ctx context.Context, c *console.Console) error {
+	if n.dir == "" {
+		return usage("--dir is required: name the directory for the backups")
+	}
+	if n.keep < 1 {
+		return usage("--keep %d: must be at least 1", n.keep)
+	}
+	// This client waits for the nodes, because a timer catches up while its machine is starting.
+	log, err := n.open()
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+
+	rotated, err := n.save(ctx, c, log)
+	if errors.Is(err, backup.ErrBusy) {
+		return err // the other run reports the outcome
+	}
+	reportBackup(ctx, c, log, err == nil)
+	if err != nil {
+		return err
+	}
+	return showRotated(c, n.output, &rotated)
+}
+
+func (n *nightlyBackup) save(ctx context.Context, c *console.Console, log *client.Client) (backup.Rotated, error) {
+	rotation, err := backup.OpenRotation(n.dir)
+	if err != nil {
+		return backup.Rotated{}, err
+	}
+	defer func() { _ = rotation.Close() }()
+	content, size, err := beginBackup(ctx, c, log, oncelog.Linearizable)
+	if err != nil {
+		return backup.Rotated{}, err
+	}
+	defer func() { _ = content.Close() }()
+	if err := checkRoomForBackup(n.dir, size); err != nil {
+		return backup.Rotated{}, err
+	}
+	return rotation.Save(ctx, withProgress(c, content, size), time.Now(), n.keep)
+}
+
+// checkRoomForBackup returns an error if a backup would nearly fill the disk. A node often shares
+// that disk, and stops accepting events when only its reserve is left.
+func checkRoomForBackup(dir string, size int64) error {
+	free, reserve, err := node.DiskRoom(dir)
+	if err != nil {
+		return err
+	}
+	if spare := 2 * reserve; free < uint64(max(size, 0))+spare {
+		return fmt.Errorf("%s has %s free, but the backup needs %s and must leave %s; "+
+			"free some space or use a larger disk", dir,
+			console.SizeText(free), console.SizeText(uint64(max(size, 0))), console.SizeText(spare))
+	}
+	return nil
+}
+
+// reportBackup tells the nodes the outcome, even if the command was interrupted. If that fails, it
+// only warns: a scheduler would repeat a failed command, and each repetition would displace a backup.
+func reportBackup(ctx context.Context, c *console.Console, log *client.Client, saved bool) {
+	const timeout = 10 * time.Second
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	defer cancel()
+	if err := log.ReportBackup(ctx, saved); err != nil {
+		c.Say("warning: no node has recorded this backup's outcome for the alerts "+
+			"(nodes before version 0.3.0 can't): %v", err)
+	}
+}
+
+// nightlyReport is the result of a nightly backup as JSON.
+type nightlyReport struct {
+	backup.Info
+	File    string   `json:"file"`
+	Bytes   int64    `json:"bytes"`
+	Removed []string `json:"removed"`
+}
+
+func showRotated(c *console.Console, output string, r *backup.Rotated) error {
+	for _, path := range r.Foreign {
+		c.Say("kept %s, which isn't a backup of this log; delete it when you no longer need it", path)
+	}
+	if output == outputJSON {
+		return console.WriteJSON(c.Out, nightlyReport{r.Info, r.Path, r.Size, append([]string{}, r.Removed...)})
+	}
+	c.Print("saved %s: %s, %s", r.Path, console.Count(r.Retained, "event"), console.Count(r.Size, "byte"))
+	for _, path := range r.Removed {
+		c.Print("removed %s", path)
+	}
+	return nil
+}

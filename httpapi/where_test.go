@@ -89,7 +89,7 @@ func TestLinksHaveAbsoluteTimes(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, url.Values{"after": {"1"}, "limit": {"1"}, "log": {"new"}, "since": {want}}, next.Query(), parameters)
 		}
-		for _, parameters := range []string{"zone=Local", "zone=Mars", "since=1y", "until=soon"} {
+		for _, parameters := range []string{"zone=Local", "zone=Mars", "since=1mo", "until=soon"} {
 			require.Equal(t, http.StatusBadRequest, newScanner().get(t, "/events?"+parameters).Code, parameters)
 		}
 	})

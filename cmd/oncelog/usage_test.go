@@ -71,7 +71,7 @@ func TestWrongUse(t *testing.T) {
 		"events --limit -1":                      "--limit -1: must be 0 or more",
 		"events --since yesterday":               `--since "yesterday": is not a timestamp like 2025-12-19T06:36:16.388Z; for a time before now, write 1h or 7d`,
 		"events --until 01/02/2026":              `--until "01/02/2026": could begin with the day or with the month`,
-		"retention set --max-age 1.5s":           `--max-age "1.5s": must be at least 1s, in whole seconds, minutes, hours or days, such as 90m or 30d`,
+		"retention set --max-age 1.5s":           `--max-age "1.5s": must be at least 1s, in whole seconds, such as 90m, 30d, 2w or 1y`,
 		"retention set --max-bytes much":         `--max-bytes "much": must be a number of bytes, such as 500MB or 10GiB`,
 		"events --newest -1":                     "--newest -1: must be 0 or more",
 		"events -n 0":                            "--newest 0: shows no events; to wait for new ones, add --follow",

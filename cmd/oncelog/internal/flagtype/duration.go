@@ -57,7 +57,7 @@ func (v durationValue) Set(text string) error {
 	d, err := query.ParseDuration(text)
 	switch {
 	case v.whole && (err != nil || d < time.Second || d%time.Second != 0):
-		return errors.New("at least 1s, in whole seconds, minutes, hours or days, such as 90m or 30d")
+		return errors.New("at least 1s, in whole seconds, such as 90m, 30d, 2w or 1y")
 	case err != nil:
 		return errors.New("a duration such as 1.5s, 2m or 7d")
 	}

@@ -43,6 +43,7 @@ const (
 	MaxClaimWait      = 30 * time.Second
 	MaxMemberBytes    = 255
 	MaxReasonBytes    = 255
+	MaxConditionBytes = 1024
 	MaxRetryPause     = 24 * time.Hour
 	MaxDeadLetters    = 10_000
 	DefaultLanes      = 16
@@ -68,6 +69,9 @@ type ConsumerSettings struct {
 	Topics TopicPatterns
 	// Source selects the events with this source. By default, events with any source are selected.
 	Source string
+	// Where selects the events that meet these conditions, as [Query.Where] does. An existing
+	// consumer keeps its conditions if Where is nil, and loses them if it's empty but not nil.
+	Where []string
 	// Key defines which events are processed one after the other: events with the same "source" or
 	// "topic", or with the same value at a JSON pointer that begins with "/payload/". The default,
 	// "event_id", promises no order. Key can't change.
@@ -112,7 +116,7 @@ type Consumer struct {
 	// Asked is when a worker last asked for events. It's the zero time if that was more than a
 	// minute ago.
 	Asked time.Time
-	// Selection changes whenever the consumer's topics or source change.
+	// Selection changes whenever the consumer's topics, source or conditions change.
 	Selection string
 	// Origin is the id of the original log. A log that was restored from a backup keeps its origin.
 	Origin string
@@ -310,7 +314,8 @@ func CheckConsumerName(name string) error {
 	return nil
 }
 
-// Validate returns a [*ValidationError] that lists the errors of all fields, or nil.
+// Validate returns a [*ValidationError] that lists the errors of all fields, or nil. It doesn't parse
+// the conditions.
 func (s *ConsumerSettings) Validate() error {
 	var f faults
 	f.check(s.Topics == nil || len(s.Topics) > 0 && len(s.Topics) <= MaxConsumerTopics, "/topics",
@@ -320,6 +325,11 @@ func (s *ConsumerSettings) Validate() error {
 	}
 	if s.Source != "" {
 		f.add("/source", nameFault(s.Source))
+	}
+	f.check(len(s.Where) <= MaxConditions, "/where", "must have at most %d conditions", MaxConditions)
+	for i, condition := range s.Where[:min(len(s.Where), MaxConditions)] {
+		f.check(len(condition) <= MaxConditionBytes, fmt.Sprintf("/where/%d", i),
+			"must have at most %d bytes", MaxConditionBytes)
 	}
 	f.check(s.Key == "" || isConsumerKey(s.Key), "/key",
 		`must be event_id, source, topic, or a JSON pointer such as /payload/customer_id`)

@@ -2,7 +2,6 @@ package oncelog
 
 import (
 	"encoding/json"
-	"strings"
 	"time"
 )
 
@@ -13,8 +12,9 @@ import (
 // Events are removed in blocks, so the log often keeps a few more than the rule requires, and never
 // fewer.
 type RetentionRule struct {
-	// Topic is the topic that the rule applies to. The default rule, whose Topic is "", applies to
-	// all topics without a rule of their own.
+	// Topic is the name of a topic, or a prefix followed by *. An exact name wins over any prefix,
+	// and a longer prefix over a shorter one. The default rule, whose Topic is "", applies to all
+	// other topics.
 	Topic string
 	// MaxAge is the maximum time since the log received an event, in whole seconds. MaxEvents and
 	// MaxBytes limit the whole topic. 0 means no limit.
@@ -25,24 +25,27 @@ type RetentionRule struct {
 	// restored from a backup, all its rules rest: most events could be older than the limit by
 	// then.
 	Resting bool
+	// Forever makes the rule keep all events, whatever a more general rule says. The rule must not
+	// have a limit then.
+	Forever bool
+	// Literal means that Topic ends in *, but isn't a prefix. Only version 0.1.0 could set such a
+	// rule, and an upgrade must not extend it to other topics.
+	Literal bool
 }
 
-// Validate returns a [*ValidationError] if the rule has no limit, an age with parts of a second, or
-// a topic that no event can have. A rule applies to one topic, so Validate also rejects a name that
-// ends in *, which would be a pattern for a token.
+// Validate returns a [*ValidationError] unless the rule can be set. It needs either a limit or
+// Forever, an age in whole seconds, and a topic that an event can have.
 func (r *RetentionRule) Validate() error {
 	var f faults
 	if r.Topic != "" {
-		detail := nameFault(r.Topic)
-		if detail == "" && strings.HasSuffix(r.Topic, "*") {
-			detail = "must be the whole name of one topic: " +
-				"a rule does not take the beginning of names with a * behind it"
-		}
-		f.add("/topic", detail)
+		f.add("/topic", nameFault(r.Topic))
 	}
+	f.check(r.Topic != "*", "/topic", "must have a prefix before the *; leave it out for the default rule")
+	f.check(!r.Literal, "/literal", "can't be set: a topic that ends in * is now a prefix")
 	f.check(r.MaxAge >= 0 && r.MaxAge%time.Second == 0, "/max_age_seconds", "must be a whole number")
 	hasLimit := r.MaxAge != 0 || r.MaxEvents != 0 || r.MaxBytes != 0
-	f.check(hasLimit, "", "must have max_age_seconds, max_events or max_bytes")
+	f.check(hasLimit || r.Forever, "", "must have max_age_seconds, max_events, max_bytes or forever")
+	f.check(!hasLimit || !r.Forever, "/forever", "can't be combined with a limit")
 	return f.err("retention rule")
 }
 

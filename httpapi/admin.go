@@ -182,7 +182,8 @@ func (s *Server) setRetention(w http.ResponseWriter, r *http.Request) error {
 		err := s.cfg.Log.SetRetention(ctx, rule)
 		if err == nil {
 			s.audit(r).Info("retention set",
-				"topic", rule.Topic, "max_age", rule.MaxAge, "max_events", rule.MaxEvents, "max_bytes", rule.MaxBytes)
+				"topic", rule.Topic, "max_age", rule.MaxAge, "max_events", rule.MaxEvents, "max_bytes", rule.MaxBytes,
+				"forever", rule.Forever)
 		}
 		return &rule, err
 	}, wire.AppendRule)

@@ -40,8 +40,8 @@ func TestBadRetentionRulesAreRefused(t *testing.T) {
 	t.Parallel()
 	for body, want := range map[string]string{
 		`[]`:                                `{"pointer":"","detail":"must be a JSON object"}`,
-		`{}`:                                `{"pointer":"","detail":"must have max_age_seconds, max_events or max_bytes"}`,
-		`{"topic":"a"}`:                     `{"pointer":"","detail":"must have max_age_seconds, max_events or max_bytes"}`,
+		`{}`:                                `{"pointer":"","detail":"must have max_age_seconds, max_events, max_bytes or forever"}`,
+		`{"topic":"a"}`:                     `{"pointer":"","detail":"must have max_age_seconds, max_events, max_bytes or forever"}`,
 		`{"max_events":0}`:                  `{"pointer":"/max_events","detail":"must be a whole number from 1 to`,
 		`{"max_events":-1}`:                 `{"pointer":"/max_events","detail":"must be a whole number`,
 		`{"max_bytes":1.5}`:                 `{"pointer":"/max_bytes","detail":"must be a whole number`,

@@ -50,10 +50,13 @@ const (
 	KindErasures Kind = 7
 	// KindMeters is a KindErasures that may also change meters, and contain events with limits.
 	KindMeters Kind = 8
+	// KindFilters is a KindMeters that may also set the conditions of a consumer, and retention
+	// rules that name a prefix or keep events forever.
+	KindFilters Kind = 9
 
 	// LatestKind is the latest kind that this program understands. Nodes exchange it, because a
 	// leader must not write a kind at which another node would stop.
-	LatestKind = KindMeters
+	LatestKind = KindFilters
 )
 
 // The layout of a command, in big endian:

@@ -175,7 +175,7 @@ func FuzzDecode(f *testing.F) {
 				return // published encodes one batch
 			}
 			again = published(c.Batches[0], c.ProcessedAt)
-		case KindMixed, KindConsumers, KindRetries, KindSchemas, KindErasures, KindMeters:
+		case KindMixed, KindConsumers, KindRetries, KindSchemas, KindErasures, KindMeters, KindFilters:
 			if len(c.Batches) > 1 || c.Kind != kindOf(c.Batches[0].Operations) {
 				return // command encodes one batch
 			}

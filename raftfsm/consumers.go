@@ -21,7 +21,7 @@ const (
 
 // NewPutConsumer returns the operation that creates a consumer or changes its settings.
 func NewPutConsumer(p consumer.Put) Operation {
-	return Operation{Code: PutConsumer, Argument: p.Encode(), isNew: p.IsNew()}
+	return Operation{Code: PutConsumer, Argument: p.Encode(), kind: kindOfPut(&p)}
 }
 
 // NewDeleteConsumer returns the operation that removes a consumer or a dead letter, or skips a
@@ -32,7 +32,7 @@ func NewDeleteConsumer(d consumer.Delete) Operation {
 
 // NewTakeLanes returns the operation that claims lanes.
 func NewTakeLanes(t consumer.Take) Operation {
-	return Operation{Code: TakeLanes, Argument: t.Encode(), isNew: t.IsNew()}
+	return Operation{Code: TakeLanes, Argument: t.Encode(), kind: kindOfTake(&t)}
 }
 
 // NewAckClaim returns the operation that reports a worker's progress with its claim.
@@ -44,21 +44,40 @@ func NewSeekConsumer(s consumer.Seek) Operation {
 }
 
 // NewSkipClaims returns the operation that makes the claim numbers jump ahead.
-func NewSkipClaims() Operation { return Operation{Code: SkipClaims, isNew: true} }
+func NewSkipClaims() Operation { return Operation{Code: SkipClaims} }
 
-// decode returns the function that applies an operation on consumers, and sets isNew.
+// kindOfPut returns the kind of command that the fields of p need, or 0 if any kind will do.
+func kindOfPut(p *consumer.Put) Kind {
+	switch {
+	case p.Settings.Where != nil:
+		return KindFilters
+	case p.IsNew():
+		return KindRetries
+	}
+	return 0
+}
+
+// kindOfTake is like kindOfPut.
+func kindOfTake(t *consumer.Take) Kind {
+	if t.IsNew() {
+		return KindRetries
+	}
+	return 0
+}
+
+// decode returns the function that applies an operation on consumers, and sets its kind.
 func (o *Operation) decode() (apply func(*consumer.Change) (uint64, error), err error) {
 	switch o.Code {
 	case PutConsumer:
 		p, err := consumer.DecodePut(o.Argument)
-		o.isNew = p.IsNew()
+		o.kind = kindOfPut(&p)
 		return func(c *consumer.Change) (uint64, error) { return c.Put(&p) }, err
 	case DeleteConsumer:
 		d, err := consumer.DecodeDelete(o.Argument)
 		return func(c *consumer.Change) (uint64, error) { return c.Delete(&d) }, err
 	case TakeLanes:
 		t, err := consumer.DecodeTake(o.Argument)
-		o.isNew = t.IsNew()
+		o.kind = kindOfTake(&t)
 		return func(c *consumer.Change) (uint64, error) { return c.Take(&t) }, err
 	case AckClaim:
 		a, err := consumer.DecodeAck(o.Argument)
@@ -67,7 +86,6 @@ func (o *Operation) decode() (apply func(*consumer.Change) (uint64, error), err 
 		s, err := consumer.DecodeSeek(o.Argument)
 		return func(c *consumer.Change) (uint64, error) { return c.Seek(&s) }, err
 	case SkipClaims:
-		o.isNew = true
 		if len(o.Argument) > 0 {
 			err = errors.New("it has an argument")
 		}

@@ -137,6 +137,9 @@ func describeRule(r oncelog.RetentionRule) string {
 	if r.MaxBytes > 0 {
 		limits = append(limits, fmt.Sprint(r.MaxBytes, " bytes"))
 	}
+	if r.Forever {
+		limits = append(limits, "forever")
+	}
 	if len(limits) == 0 {
 		return "remove " + rule
 	}

@@ -18,8 +18,8 @@ type Operation struct {
 	Subject uint32
 	// Argument depends on Code.
 	Argument []byte
-	// isNew means that only nodes that know KindRetries understand the operation.
-	isNew bool
+	// kind is set if Argument needs a later kind of command than Code does.
+	kind Kind
 }
 
 // OperationCode is the kind of an operation. A node stops at a code that it doesn't know.
@@ -125,13 +125,13 @@ func (o Operation) hasResult() bool { return o.declaration().hasResult }
 func kindOf(operations []Operation) Kind {
 	kind := KindMixed
 	for _, o := range operations {
-		kind = max(kind, o.declaration().kind)
-		if o.isNew {
-			kind = max(kind, KindRetries)
-		}
+		kind = max(kind, o.Kind())
 	}
 	return kind
 }
+
+// Kind returns the earliest kind of command that can contain the operation.
+func (o *Operation) Kind() Kind { return max(o.declaration().kind, o.kind) }
 
 // operateOnce applies the operations of a batch. If they were applied before, it recalls their
 // result. operateOnce also returns the store's part of the work. The caller must apply it in log
@@ -185,6 +185,8 @@ func (m *machine) operate(operations []Operation) (result uint64, step store.Ste
 	for i := range operations {
 		operations[i].declaration().apply(&d, &operations[i])
 	}
+	// Earlier versions would deliver or remove the wrong events, so they must not open the store.
+	d.step.Filters = kindOf(operations) == KindFilters
 	// The limits apply to the result, so a batch can replace a token in a full list. All versions
 	// must give the same reason, so the order of these checks must never change.
 	switch {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -34,6 +35,13 @@ const metaRetention = "retention"
 //	   3 × u64  seconds, events, bytes; 0 means no limit
 const ruleBytes = 1 + 3*8
 
+// These flags share the u64 of the seconds, and need [KindFilters]. A topic that ends in * is only a
+// prefix with prefixFlag, because version 0.1.0 accepted it as a name.
+const (
+	prefixFlag  = 1 << 63
+	foreverFlag = 1 << 62
+)
+
 // A resting rule removes nothing until someone sets it again. Earlier versions don't know resting
 // rules, but must not remove anything either when they lead. So a resting rule is stored with
 // limits that no log reaches: restingSeconds (136 years) is added to its age, and restingLimit to
@@ -48,7 +56,27 @@ const (
 // NewRetention returns the operation that sets the rule of a topic. To remove a topic's rule, set
 // one without a limit.
 func NewRetention(r oncelog.RetentionRule) Operation {
-	return Operation{Code: SetRetention, Argument: appendRule(nil, r)}
+	return Operation{Code: SetRetention, Argument: appendRule(nil, r), kind: kindOfRule(r)}
+}
+
+func isRemoval(r oncelog.RetentionRule) bool { return r == oncelog.RetentionRule{Topic: r.Topic} }
+
+func flagsOf(r oncelog.RetentionRule) (flags uint64) {
+	if strings.HasSuffix(r.Topic, "*") && !r.Literal && !isRemoval(r) {
+		flags |= prefixFlag
+	}
+	if r.Forever {
+		flags |= foreverFlag
+	}
+	return flags
+}
+
+// kindOfRule returns the kind of command that a rule needs, or 0 if any kind will do.
+func kindOfRule(r oncelog.RetentionRule) Kind {
+	if flagsOf(r) != 0 {
+		return KindFilters
+	}
+	return 0
 }
 
 func appendRule(dst []byte, r oncelog.RetentionRule) []byte {
@@ -59,7 +87,7 @@ func appendRule(dst []byte, r oncelog.RetentionRule) []byte {
 		seconds = min(seconds+restingSeconds, maxSeconds)
 		events, bytes = events|restingLimit, bytes|restingLimit
 	}
-	return append(dst, encodeList([]uint64{seconds, events, bytes})...)
+	return append(dst, encodeList([]uint64{seconds | flagsOf(r), events, bytes})...)
 }
 
 // decodeRule decodes the first rule in data.
@@ -69,43 +97,50 @@ func decodeRule(data []byte) (r oncelog.RetentionRule, rest []byte, err error) {
 	}
 	end := 1 + int(data[0])
 	numbers := data[end:]
-	seconds := binary.BigEndian.Uint64(numbers)
+	flags := binary.BigEndian.Uint64(numbers) & (prefixFlag | foreverFlag)
+	seconds := binary.BigEndian.Uint64(numbers) &^ flags
 	if seconds > maxSeconds {
 		return r, nil, fmt.Errorf("a retention rule of %d seconds", seconds)
 	}
 	r = oncelog.RetentionRule{
 		Topic: string(data[1:end]), MaxEvents: binary.BigEndian.Uint64(numbers[8:]),
-		MaxBytes: binary.BigEndian.Uint64(numbers[16:]),
+		MaxBytes: binary.BigEndian.Uint64(numbers[16:]), Forever: flags&foreverFlag != 0,
 	}
 	if seconds >= restingSeconds && r.MaxEvents >= restingLimit && r.MaxBytes >= restingLimit {
 		seconds, r.MaxEvents, r.MaxBytes = seconds-restingSeconds, r.MaxEvents-restingLimit, r.MaxBytes-restingLimit
 		r.Resting = true
 	}
 	r.MaxAge = time.Duration(seconds) * time.Second
+	r.Literal = flagsOf(r)&^flags == prefixFlag
+	if flagsOf(r) != flags {
+		return r, nil, fmt.Errorf("a retention rule for %q with the flags %#x", r.Topic, flags)
+	}
 	return r, numbers[24:], nil
 }
 
 func checkRule(o *Operation) error {
-	if _, rest, err := decodeRule(o.Argument); err != nil || len(rest) > 0 {
+	rule, rest, err := decodeRule(o.Argument)
+	if err != nil || len(rest) > 0 {
 		return o.malformed()
 	}
+	o.kind = kindOfRule(rule)
 	return nil
 }
 
 func (d *draft) applyRule(o *Operation) {
 	rule, _, _ := decodeRule(o.Argument) // check has accepted it
 	d.rules = maps.Clone(d.rules)
-	if d.rules[rule.Topic] = rule; rule == (oncelog.RetentionRule{Topic: rule.Topic}) {
+	if d.rules[rule.Topic] = rule; isRemoval(rule) {
 		delete(d.rules, rule.Topic)
 	}
 	d.change(metaRetention, d.rules.encode())
 }
 
-// rest returns a copy of the rules in which all of them rest.
+// rest returns a copy of the rules in which all that could remove events rest.
 func (r rules) rest() rules {
 	resting := make(rules, len(r))
 	for topic, rule := range r {
-		rule.Resting = true
+		rule.Resting = !rule.Forever
 		resting[topic] = rule
 	}
 	return resting

@@ -23,15 +23,17 @@ func newRetention(c *console.Console) *cobra.Command {
 		Short: "Show and set how long events are kept",
 		Long: `Show and set how long events are kept. Without a rule, all events are kept.
 
-A rule applies to one topic. The default rule applies to all topics without a
-rule of their own. When a topic exceeds a limit, the cluster removes its oldest
-events within seconds. This can't be undone. If a removed event is published
-again, it is still recognized as a duplicate.
+A rule names a topic, or a prefix such as 'usage.*'. An exact name wins, then
+the longest prefix, and then the default rule. Limits apply to each topic
+separately. When a topic exceeds a limit, the cluster removes its oldest events
+within seconds. This can't be undone. If a removed event is published again, it
+is still recognized as a duplicate.
 
 After a restore from a backup, the rules are paused: they remove nothing until
 you confirm them or set them again.`,
 		Example: `  oncelog retention set --max-age 30d
   oncelog retention set sensor --max-events 1000000 --max-bytes 10GiB
+  oncelog retention set 'invoice.*' --forever
   oncelog retention remove sensor
   oncelog retention confirm`,
 		Args:                       checkCommand,
@@ -66,6 +68,9 @@ func showRetention(c *console.Console, output string, rules []oncelog.RetentionR
 	t := c.NewTable(header...)
 	for _, r := range rules {
 		age, events, bytes := "any", "any", "any"
+		if r.Forever {
+			age = "forever"
+		}
 		if r.MaxAge > 0 {
 			age = flagtype.DurationText(r.MaxAge)
 		}
@@ -75,7 +80,11 @@ func showRetention(c *console.Console, output string, rules []oncelog.RetentionR
 		if r.MaxBytes > 0 {
 			bytes = console.Number(r.MaxBytes).String()
 		}
-		row := []any{cmp.Or(r.Topic, allTopics), age, events, bytes}
+		topic := cmp.Or(r.Topic, allTopics)
+		if r.Literal {
+			topic += " (not a prefix)"
+		}
+		row := []any{topic, age, events, bytes}
 		if r.Resting {
 			row = append(row, "paused")
 		}
@@ -95,9 +104,11 @@ func newRetentionSet(c *console.Console) *cobra.Command {
 	var dryRun bool
 	cmd := q.command(&cobra.Command{
 		Use:   "set [TOPIC]",
-		Short: "Set the rule of a topic, or the default rule",
+		Short: "Set the rule of a topic or a prefix, or the default rule",
 		Example: `  oncelog retention set --max-age 30d
-  oncelog retention set sensor --max-events 1000000 --max-bytes 10GiB`,
+  oncelog retention set 'usage.*' --max-age 1y
+  oncelog retention set sensor --max-events 1000000 --max-bytes 10GiB
+  oncelog retention set invoice --forever`,
 		Args:              maxArgs(1),
 		ValidArgsFunction: completion(&q.targets, topicNames),
 	}, func(ctx context.Context, log *client.Client, args []string) (err error) {
@@ -105,7 +116,10 @@ func newRetentionSet(c *console.Console) *cobra.Command {
 			return err
 		}
 		if (rule == oncelog.RetentionRule{Topic: rule.Topic}) {
-			return usage("give a limit: --max-age, --max-events or --max-bytes")
+			return usage("give a limit: --max-age, --max-events or --max-bytes; or --forever")
+		}
+		if rule.Forever && rule != (oncelog.RetentionRule{Topic: rule.Topic, Forever: true}) {
+			return usage("give a limit or --forever, not both")
 		}
 		if err := rule.Validate(); err != nil {
 			return usage("%w", err)
@@ -119,11 +133,12 @@ func newRetentionSet(c *console.Console) *cobra.Command {
 		return showRetention(c, q.output, []oncelog.RetentionRule{rule})
 	})
 	flagtype.SecondsVar(cmd.Flags(), &rule.MaxAge, "max-age",
-		"remove events this long after they were stored, such as 12h or 30d")
+		"remove events this long after they were stored, such as 12h, 30d, 2w or 1y (365 days)")
 	cmd.Flags().Uint64Var(&rule.MaxEvents, "max-events", 0,
 		"remove the oldest events when a topic has more than this number")
 	cmd.Flags().Var((*flagtype.Size)(&rule.MaxBytes), "max-bytes",
 		"remove the oldest events when a topic is larger than this, such as 500MB or 10GiB")
+	cmd.Flags().BoolVar(&rule.Forever, "forever", false, "keep all events, whatever a more general rule says")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show how many events the rule would remove now")
 	return cmd
 }
@@ -131,8 +146,11 @@ func newRetentionSet(c *console.Console) *cobra.Command {
 func newRetentionRemove(c *console.Console) *cobra.Command {
 	var q clientOptions
 	return q.command(&cobra.Command{
-		Use:               "remove [TOPIC]",
-		Short:             "Remove the rule of a topic, or the default rule",
+		Use:   "remove [TOPIC]",
+		Short: "Remove the rule of a topic or a prefix, or the default rule",
+		Long: `Remove the rule of a topic or a prefix, or the default rule.
+
+Its topics then follow the next more general rule, which may remove their events.`,
 		Args:              maxArgs(1),
 		ValidArgsFunction: completion(&q.targets, topicNames),
 	}, func(ctx context.Context, log *client.Client, args []string) error {

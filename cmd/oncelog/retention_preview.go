@@ -9,6 +9,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node/retention"
 )
 
 // excess is how many events of a topic exceed a retention rule.
@@ -56,10 +57,10 @@ func excessOf(ctx context.Context, log *client.Client, rule oncelog.RetentionRul
 	if err != nil {
 		return nil, err
 	}
-	all := []excess{}
+	others := slices.DeleteFunc(rules, func(r oncelog.RetentionRule) bool { return r.Topic == rule.Topic })
+	all, ruleOf := []excess{}, retention.Finder(append(others, rule))
 	for _, t := range stats.Topics {
-		hasRule := slices.ContainsFunc(rules, func(r oncelog.RetentionRule) bool { return r.Topic == t.Topic })
-		if t.Topic != rule.Topic && (rule.Topic != "" || hasRule) {
+		if ruleOf(t.Topic) != rule {
 			continue
 		}
 		events := old[t.Topic]
@@ -90,7 +91,7 @@ func countOld(
 	}
 	a := oncelog.Aggregation{Query: oncelog.Query{Before: young}, By: []string{"topic"}}
 	if rule.Topic != "" {
-		a.Topics = []string{rule.Topic}
+		a.Allowed = oncelog.TopicPatterns{rule.Topic}
 	}
 	totals, err := log.Aggregate(ctx, a, oncelog.Linearizable)
 	for _, row := range totals.Rows {

@@ -30,11 +30,26 @@ func TestRetentionCommands(t *testing.T) {
 	require.Equal(t, exitFailed, f.status)
 	require.Contains(t, f.err, `not found: there is no rule for the topic "a/b"`)
 
+	good(t, "", "retention", "set", "usage.*", "--max-age", "1y2w", target)
+	good(t, "", "retention", "set", "usage.paid", "--forever", target)
+	require.Equal(t, "topic         max age  max events  max bytes\n"+
+		"(all others)  30d      any         any\n"+
+		"usage.*       379d     any         any\n"+
+		"usage.paid    forever  any         any\n", good(t, "", "retention", target))
+	for _, topic := range []string{"usage.free", "usage.paid", "other"} {
+		good(t, "{\"n\": 1}\n{\"n\": 2}\n{\"n\": 3}\n", "publish", "--topic", topic, "--event-id-from", "n", target)
+	}
+	for rule, reached := range map[string]string{"usage.*": "usage.free", "o*": "other", "usage.paid": "usage.paid"} {
+		require.JSONEq(t, `{"dry_run":true,"topics":[{"topic":"`+reached+`","retained":3,"would_remove":2}]}`,
+			good(t, "", "retention", "set", rule, "--max-events", "1", "--dry-run", "--output", "json", target))
+	}
+
 	for want, args := range map[string][]string{
 		"give a limit: --max-age, --max-events or --max-bytes": {"set", "a"},
 		"the topic is empty; leave it out":                     {"set", "", "--max-events", "1"},
 		"the topic is empty":                                   {"remove", ""},
-		"must be the whole name of one topic":                  {"set", "sensor*", "--max-events", "1"},
+		"leave it out for the default rule":                    {"set", "*", "--max-events", "1"},
+		"give a limit or --forever, not both":                  {"set", "a", "--forever", "--max-age", "1y"},
 		"must be at least 1s":                                  {"set", "--max-age", "1ms"},
 		"such as 500MB or 10GiB":                               {"set", "--max-bytes", "10 apples"},
 		`unknown command "sett"; did you mean set?`:            {"sett"},

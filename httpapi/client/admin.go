@@ -104,9 +104,9 @@ func (c *Client) Retention(ctx context.Context) ([]oncelog.RetentionRule, error)
 	return ask(ctx, c, request{method: http.MethodGet, path: "/retention"}, wire.DecodeRules)
 }
 
-// SetRetention sets or replaces the retention rule of a topic. Without a topic, it sets the default
-// rule, for all topics that have no rule of their own. Within seconds, the nodes permanently remove
-// the events that exceed the rule.
+// SetRetention sets or replaces the retention rule of a topic or a prefix. Without a topic, it sets
+// the default rule, for all other topics. Within seconds, the nodes permanently remove the events
+// that exceed the rule.
 func (c *Client) SetRetention(ctx context.Context, rule oncelog.RetentionRule) error {
 	rule.Resting = false
 	body, err := wire.AppendRule(nil, &rule)

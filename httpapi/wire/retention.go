@@ -13,6 +13,8 @@ type ruleDocument struct {
 	MaxEvents uint64        `json:"max_events,omitzero"`
 	MaxBytes  uint64        `json:"max_bytes,omitzero"`
 	Resting   bool          `json:"resting,omitzero"`
+	Forever   bool          `json:"forever,omitzero"`
+	Literal   bool          `json:"literal,omitzero"`
 }
 
 // AppendRule appends a retention rule. It is both the body of the request to set the rule and the

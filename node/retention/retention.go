@@ -7,6 +7,7 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/internal/leaderclock"
 	"github.com/oncelog/oncelog/node/internal/part"
+	"github.com/oncelog/oncelog/node/schema"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -82,17 +84,24 @@ func (t *Trimmer) All(ctx context.Context) ([]oncelog.RetentionRule, error) {
 	return t.Rules(), nil
 }
 
-// Set sets the rule for a topic. A rule that was resting becomes active. The error is an
-// [oncelog.ErrInvalid] if the rule has no limit, and an [oncelog.ErrRefused] if there are too many
-// rules.
+// Set sets the rule for a topic or a prefix. A rule that was resting becomes active. The error is an
+// [oncelog.ErrInvalid] if the rule is invalid, an [oncelog.ErrRefused] if there are too many rules,
+// and an [oncelog.ErrNotReady] if a node's version doesn't know such rules.
 func (t *Trimmer) Set(ctx context.Context, rule oncelog.RetentionRule) error {
 	if err := rule.Validate(); err != nil {
 		return err
 	}
 	rule.Resting = false
-	_, err := t.cluster().Propose(ctx, raftfsm.NewRetention(rule))
+	set := raftfsm.NewRetention(rule)
+	if set.Kind() == raftfsm.KindFilters {
+		// The leader checks this, too, but its refusal would be retried until the request times out.
+		if err := t.cluster().Knows(ctx, raftfsm.KindFilters); err != nil {
+			return fmt.Errorf("%w, so a rule can't name a prefix or keep events forever yet", err)
+		}
+	}
+	_, err := t.cluster().Propose(ctx, set)
 	if errors.Is(err, raftfsm.ErrTooManyRules) {
-		return fmt.Errorf("%w: %w: remove one, or use one rule for all topics", oncelog.ErrRefused, err)
+		return fmt.Errorf("%w: %w: remove one, or use one rule for a prefix such as usage.*", oncelog.ErrRefused, err)
 	}
 	return err
 }
@@ -135,7 +144,7 @@ func (t *Trimmer) Run(ctx context.Context) {
 func (t *Trimmer) Work(ctx context.Context) error {
 	err := t.note(ctx)
 	rules := t.Rules()
-	if !slices.ContainsFunc(rules, func(r oncelog.RetentionRule) bool { return !r.Resting }) {
+	if !slices.ContainsFunc(rules, func(r oncelog.RetentionRule) bool { return !r.Resting && !r.Forever }) {
 		return nil // nothing will be removed, so the time can also be recorded later
 	}
 	if err != nil {
@@ -176,13 +185,9 @@ func (t *Trimmer) trim(ctx context.Context, rules []oncelog.RetentionRule) error
 	if err != nil {
 		return err
 	}
-	keep := func(topic string) store.Keep {
-		own, ok := keeps[topic]
-		if !ok {
-			own = keeps[""] // if there is no default rule, this keeps everything
-		}
-		return own
-	}
+	// For a topic without a rule, keeps has no entry, and the zero Keep keeps everything.
+	ruleOf := Finder(rules)
+	keep := func(topic string) store.Keep { return keeps[ruleOf(topic)] }
 	for more := true; more; {
 		trims, err := t.Store.PlanTrims(ctx, trimsAtOnce, keep)
 		if err != nil || len(trims) == 0 {
@@ -206,8 +211,23 @@ func (t *Trimmer) trim(ctx context.Context, rules []oncelog.RetentionRule) error
 	return nil
 }
 
-// keeps returns what to keep for each topic with a rule, and for all other topics under "".
-func (t *Trimmer) keeps(rules []oncelog.RetentionRule) (map[string]store.Keep, error) {
+// Finder returns a function that finds the rule of a topic: the one with its name, or else the one
+// with the longest prefix, or else the default rule. If there is none, the rule is zero.
+func Finder(rules []oncelog.RetentionRule) func(topic string) oncelog.RetentionRule {
+	patterns, literal := make(map[string]oncelog.RetentionRule), make(map[string]oncelog.RetentionRule)
+	for _, r := range rules {
+		if r.Literal {
+			literal[r.Topic] = r
+		} else {
+			patterns[cmp.Or(r.Topic, "*")] = r
+		}
+	}
+	table := schema.NewTable(patterns)
+	return func(topic string) oncelog.RetentionRule { return cmp.Or(literal[topic], table.Find(topic)) }
+}
+
+// keeps returns what each rule keeps.
+func (t *Trimmer) keeps(rules []oncelog.RetentionRule) (map[oncelog.RetentionRule]store.Keep, error) {
 	var now time.Time
 	if slices.ContainsFunc(rules, func(r oncelog.RetentionRule) bool { return r.MaxAge > 0 }) {
 		var err error
@@ -216,10 +236,10 @@ func (t *Trimmer) keeps(rules []oncelog.RetentionRule) (map[string]store.Keep, e
 		}
 	}
 	young := make(map[time.Duration]uint64)
-	keeps := make(map[string]store.Keep)
+	keeps := make(map[oncelog.RetentionRule]store.Keep)
 	for _, r := range rules {
 		if r.Resting {
-			keeps[r.Topic] = store.Keep{} // keep everything, even if the default rule is active
+			keeps[r] = store.Keep{} // keep everything, even if a more general rule is active
 			continue
 		}
 		if _, known := young[r.MaxAge]; !known && r.MaxAge > 0 {
@@ -229,7 +249,7 @@ func (t *Trimmer) keeps(rules []oncelog.RetentionRule) (map[string]store.Keep, e
 			}
 			young[r.MaxAge] = first
 		}
-		keeps[r.Topic] = store.Keep{Events: r.MaxEvents, Bytes: r.MaxBytes, From: young[r.MaxAge]}
+		keeps[r] = store.Keep{Events: r.MaxEvents, Bytes: r.MaxBytes, From: young[r.MaxAge]}
 	}
 	return keeps, nil
 }

@@ -236,7 +236,7 @@ func (c *Change) Skip() (uint64, error) {
 func (c *Change) Put(p *Put) (uint64, error) {
 	old := c.edit(p.Name)
 	if old != nil {
-		old.Tracks = old.Tracks || p.Tracks
+		old.Tracks = old.Tracks || p.IsNew()
 		err := old.set(p.Settings)
 		c.forgetSettled(old)
 		return 0, err
@@ -248,11 +248,12 @@ func (c *Change) Put(p *Put) (uint64, error) {
 	s.Key = cmp.Or(s.Key, defaultKey)
 	s.Lanes = cmp.Or(s.Lanes, defaultLanes)
 	s.Lease = cmp.Or(s.Lease, defaultLease)
-	if s.MaxAttempts == 0 && p.Tracks {
+	s.Where = slices.Concat(s.Where) // nil if it's empty, as after decoding
+	if s.MaxAttempts == 0 && p.IsNew() {
 		s.MaxAttempts = oncelog.NoLimit
 	}
 	s.MaxAttempts = cmp.Or(s.MaxAttempts, defaultAttempts)
-	made := &Consumer{Name: p.Name, Settings: s, Whole: p.Whole, Lanes: make([]Lane, s.Lanes), Tracks: p.Tracks}
+	made := &Consumer{Name: p.Name, Settings: s, Whole: p.Whole, Lanes: make([]Lane, s.Lanes), Tracks: p.IsNew()}
 	for i := range made.Lanes {
 		made.Lanes[i].Done = s.After
 	}
@@ -272,6 +273,9 @@ func (c *Consumer) set(s oncelog.ConsumerSettings) error {
 	before := SelectionOf(&c.Settings)
 	if s.Topics != nil {
 		c.Settings.Topics = s.Topics
+	}
+	if s.Where != nil {
+		c.Settings.Where = slices.Concat(s.Where) // nil if it's empty, as after decoding
 	}
 	c.Settings.Source = cmp.Or(s.Source, c.Settings.Source)
 	c.Settings.Lease = cmp.Or(s.Lease, c.Settings.Lease)
@@ -384,7 +388,7 @@ func (c *Change) Take(p *Take) (uint64, error) {
 // SelectionOf returns a hash of the settings that determine the consumer's events and their lanes.
 func SelectionOf(s *oncelog.ConsumerSettings) uint64 {
 	selection := oncelog.ConsumerSettings{Topics: s.Topics, Source: s.Source, Key: s.Key, Lanes: s.Lanes}
-	return xxhash.Sum64(appendSettings(nil, &selection))
+	return xxhash.Sum64(appendConditions(appendSettings(nil, &selection), s))
 }
 
 func leaseOf(c *Consumer) uint64 { return uint64(c.Settings.Lease / time.Millisecond) }

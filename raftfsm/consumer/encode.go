@@ -20,7 +20,7 @@ import (
 // consumer.
 //
 // A new consumer without a limit of attempts gets the limit 5, or none if Tracks is set. Versions
-// that don't know Tracks stop at an entry with it.
+// that don't know Tracks stop at an entry with it. Settings.Where implies Tracks.
 type Put struct {
 	Name     string
 	Settings oncelog.ConsumerSettings
@@ -98,14 +98,17 @@ type Seek struct {
 // Encode returns what [DecodePut] decodes.
 func (p *Put) Encode() []byte {
 	dst := binary.AppendUvarint(appendSettings(appendText(nil, p.Name), &p.Settings), p.Whole)
-	if p.Tracks {
+	if p.IsNew() {
 		dst = append(dst, 1)
+	}
+	if p.Settings.Where != nil {
+		dst = appendTexts(dst, p.Settings.Where)
 	}
 	return dst
 }
 
 // IsNew reports whether earlier versions stop at an entry with p.
-func (p *Put) IsNew() bool { return p.Tracks }
+func (p *Put) IsNew() bool { return p.Tracks || p.Settings.Where != nil }
 
 // IsNew reports whether earlier versions stop at an entry with t.
 func (t *Take) IsNew() bool { return t.redelivers() }
@@ -115,6 +118,9 @@ func DecodePut(data []byte) (p Put, err error) {
 	r := reader{data: data}
 	p.Name, p.Settings, p.Whole = r.name(), r.settings(), r.number()
 	p.Tracks = r.more() && r.bool()
+	if p.Tracks && r.more() {
+		p.Settings.Where = append([]string{}, r.conditions()...) // an empty list removes the conditions
+	}
 	return p, r.end()
 }
 
@@ -216,10 +222,11 @@ func DecodeAck(data []byte) (a Ack, err error) {
 }
 
 // An encoded consumer begins with its version. Version 2 added Tracks, and the Redeliveries and
-// Dead of claims.
+// Dead of claims. Version 3 added the conditions.
 const (
 	firstVersion    = 1
 	trackingVersion = 2
+	filteredVersion = 3
 )
 
 // Encode returns the consumer in the store's format, without its dead letters and failing events.
@@ -227,6 +234,9 @@ func (c *Consumer) Encode() []byte {
 	version := byte(firstVersion)
 	if c.Tracks {
 		version = trackingVersion
+	}
+	if len(c.Settings.Where) > 0 {
+		version = filteredVersion
 	}
 	dst := binary.AppendUvarint(appendSettings(appendText([]byte{version}, c.Name), &c.Settings), c.Whole)
 	for _, l := range c.Lanes {
@@ -247,7 +257,7 @@ func (c *Consumer) Encode() []byte {
 	for _, e := range c.Ended {
 		dst = binary.BigEndian.AppendUint64(binary.AppendUvarint(dst, e.Claim), e.Sum)
 	}
-	return dst
+	return appendConditions(dst, &c.Settings)
 }
 
 // decodeConsumer decodes what Encode returns. The store keeps dead letters and failing events
@@ -255,10 +265,10 @@ func (c *Consumer) Encode() []byte {
 func decodeConsumer(data []byte) (*Consumer, error) {
 	r := reader{data: data}
 	version := r.byte()
-	if version < firstVersion || version > trackingVersion {
-		return nil, fmt.Errorf("version %d; this program knows the versions up to %d", version, trackingVersion)
+	if version < firstVersion || version > filteredVersion {
+		return nil, fmt.Errorf("version %d; this program knows the versions up to %d", version, filteredVersion)
 	}
-	c := &Consumer{Name: r.name(), Settings: r.settings(), Whole: r.number(), Tracks: version == trackingVersion}
+	c := &Consumer{Name: r.name(), Settings: r.settings(), Whole: r.number(), Tracks: version >= trackingVersion}
 	c.Lanes = make([]Lane, c.Settings.Lanes)
 	for i := range c.Lanes {
 		c.Lanes[i] = Lane{Done: r.number(), Claim: r.number(), Suspect: r.number(), Fails: r.number(), Wait: r.number()}
@@ -274,6 +284,9 @@ func decodeConsumer(data []byte) (*Consumer, error) {
 		return k
 	})
 	c.Ended = list(&r, endedClaims, func() Ended { return Ended{r.number(), r.fixed()} })
+	if version == filteredVersion {
+		c.Settings.Where = r.conditions()
+	}
 	return c, r.end()
 }
 
@@ -371,18 +384,32 @@ func (s State) AppendTo(dst []byte) []byte {
 // noLimit represents [oncelog.NoLimit] in the log and in the store.
 const noLimit = 101
 
+// appendSettings appends the settings that all versions know.
 func appendSettings(dst []byte, s *oncelog.ConsumerSettings) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(s.Topics)))
-	for _, topic := range s.Topics {
-		dst = appendText(dst, topic)
-	}
-	dst = appendText(appendText(dst, s.Source), s.Key)
+	dst = appendText(appendText(appendTexts(dst, s.Topics), s.Source), s.Key)
 	attempts := uint64(s.MaxAttempts)
 	if s.MaxAttempts == oncelog.NoLimit {
 		attempts = noLimit
 	}
 	for _, n := range []uint64{uint64(s.Lanes), s.After, uint64(s.Lease / time.Second), attempts} {
 		dst = binary.AppendUvarint(dst, n)
+	}
+	return dst
+}
+
+// appendConditions appends nothing for a consumer without conditions, whose bytes must be the same in
+// all versions.
+func appendConditions(dst []byte, s *oncelog.ConsumerSettings) []byte {
+	if len(s.Where) == 0 {
+		return dst
+	}
+	return appendTexts(dst, s.Where)
+}
+
+func appendTexts(dst []byte, texts []string) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(texts)))
+	for _, text := range texts {
+		dst = appendText(dst, text)
 	}
 	return dst
 }
@@ -467,6 +494,10 @@ func (r *reader) settings() oncelog.ConsumerSettings {
 		s.MaxAttempts = oncelog.NoLimit
 	}
 	return s
+}
+
+func (r *reader) conditions() []string {
+	return list(r, maxConditions, func() string { return r.text(maxConditionBytes) })
 }
 
 // list reads a list. It returns nil if the list is empty.

@@ -58,7 +58,8 @@ func TestTheLogHasRoomForAllSettings(t *testing.T) {
 		"name": {oncelog.MaxConsumerName, maxNameBytes}, "topics": {oncelog.MaxConsumerTopics, maxTopics},
 		"topic": {oncelog.MaxNameBytes, maxTextBytes}, "member": {oncelog.MaxMemberBytes, maxMemberBytes},
 		"reason": {oncelog.MaxReasonBytes, maxReasonBytes}, "lanes": {oncelog.MaxLanes, maxLanes},
-		"lease": {int(oncelog.MaxLease), int(maxLease)},
+		"lease": {int(oncelog.MaxLease), int(maxLease)}, "conditions": {oncelog.MaxConditions, maxConditions},
+		"condition": {oncelog.MaxConditionBytes, maxConditionBytes},
 	} {
 		require.LessOrEqual(t, limits[0], limits[1], name)
 	}

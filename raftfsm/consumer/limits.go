@@ -17,6 +17,9 @@ const (
 	maxLanes       = 256
 	maxLease       = time.Hour
 
+	maxConditions     = 100
+	maxConditionBytes = 1024
+
 	defaultKey   = "event_id"
 	defaultLanes = 16
 	defaultLease = 30 * time.Second

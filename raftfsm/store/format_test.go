@@ -196,7 +196,7 @@ func TestAppliedStateOfAnotherVersion(t *testing.T) {
 
 	for version, want := range map[byte]string{
 		2: "unknown format version 2, from before the first release; this program knows 3 and converts no older one",
-		6: "unknown format version 6; this program knows 3 to 5",
+		7: "unknown format version 7; this program knows 3 to 6",
 	} {
 		b[0] = version
 		_, err = decodeAppliedState(b)
@@ -282,4 +282,22 @@ func FuzzDecodeCurrent(f *testing.F) {
 			require.Equal(t, text, p.encode())
 		}
 	})
+}
+
+// Earlier programs refuse version 6, whether or not the store has meters.
+func TestAStepWithFiltersRaisesTheVersion(t *testing.T) {
+	t.Parallel()
+	s, err := Open(t.TempDir(), Options{})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, s.Close()) }()
+	for i, step := range []Step{{Filters: true}, {}} {
+		require.NoError(t, s.Write(RaftPosition{Index: uint64(i + 1), Term: 1}, []Step{step}, func() map[string][]byte { return nil }))
+		require.EqualValues(t, 6, s.applied.encode()[0])
+	}
+	for _, meters := range []uint64{0, 7} {
+		a := appliedState{extended: true, filtered: true, lastMeter: meters, meters: meters}
+		decoded, err := decodeAppliedState(a.encode())
+		require.NoError(t, err)
+		require.Equal(t, a, decoded)
+	}
 }

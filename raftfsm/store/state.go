@@ -321,22 +321,24 @@ func lastBlockEnd(it *pebble.Iterator) (uint64, error) {
 var ErrFormat = errors.New("unknown format version")
 
 // appliedStateVersion is the version of the whole key space.
-// A store changes to extendedVersion with its first schema or erasure, and to meteredVersion with its
-// first meter. Earlier versions would ignore those, so they must not open the store from then on.
+// A store changes to extendedVersion with its first schema or erasure, to meteredVersion with its
+// first meter, and to filteredVersion with [Step.Filters]. Earlier versions would ignore those, so
+// they must not open the store from then on.
 const (
 	appliedStateVersion = 3
 	extendedVersion     = 4
 	meteredVersion      = 5
+	filteredVersion     = 6
 )
 
 // appliedStateLen is the length of an encoded appliedState:
 //
-//	 0  u8       version, 3, 4 or 5
+//	 0  u8       version, 3 to 6
 //	 1  2 × u64  log index, term
 //	17  4 × u64  received, unique, duplicates, conflicts
 //	49  u64      blocks
 //	57  32       digest chain
-//	89  2 × u64  only in version 5: the number of the last meter, and the hash of the meters
+//	89  2 × u64  from version 5 on: the number of the last meter, and the hash of the meters
 const (
 	appliedStateLen = 1 + 7*8 + sha256.Size
 	meteredStateLen = appliedStateLen + 2*8
@@ -354,8 +356,9 @@ type appliedState struct {
 	Counters
 	blocks uint64
 	chain  chain
-	// extended means that the version is extendedVersion.
-	extended bool
+	// extended means that the version is at least extendedVersion, and filtered that it's
+	// filteredVersion.
+	extended, filtered bool
 	// lastMeter is the number of the last meter that was ever created, or 0. meters is the sum of the
 	// hashes of all definitions, counts and keys of refused events. The counts include the rows' hashes.
 	lastMeter, meters uint64
@@ -381,6 +384,10 @@ func (a *appliedState) encode() []byte {
 	if b = a.appendMeters(append(b, a.chain[:]...)); len(b) == meteredStateLen {
 		b[0] = meteredVersion
 	}
+	if a.filtered {
+		b = b[:meteredStateLen] // without meters, their numbers are 0
+		b[0] = filteredVersion
+	}
 	return b
 }
 
@@ -393,17 +400,17 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 		return a, fmt.Errorf("%w %d, from before the first release; this program knows %d and converts no older one",
 			ErrFormat, value[0], appliedStateVersion)
 	}
-	if value[0] > meteredVersion {
+	if value[0] > filteredVersion {
 		return a, fmt.Errorf("%w %d; this program knows %d to %d",
-			ErrFormat, value[0], appliedStateVersion, meteredVersion)
+			ErrFormat, value[0], appliedStateVersion, filteredVersion)
 	}
-	if value[0] == meteredVersion && len(value) == meteredStateLen {
+	if value[0] >= meteredVersion && len(value) == meteredStateLen {
 		meters := value[appliedStateLen:]
 		a.lastMeter, a.meters = binary.BigEndian.Uint64(meters), binary.BigEndian.Uint64(meters[8:])
-	} else if value[0] == meteredVersion || len(value) != appliedStateLen {
+	} else if value[0] >= meteredVersion || len(value) != appliedStateLen {
 		return a, fmt.Errorf("%w: applied state of %d bytes", oncelog.ErrCorrupt, len(value))
 	}
-	a.extended, value = value[0] >= extendedVersion, value[1:]
+	a.extended, a.filtered, value = value[0] >= extendedVersion, value[0] == filteredVersion, value[1:]
 	for _, n := range a.numbers() {
 		*n, value = binary.BigEndian.Uint64(value), value[8:]
 	}

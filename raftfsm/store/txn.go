@@ -43,6 +43,9 @@ type Step struct {
 	// Extend makes the store use the extended format from now on, which versions without schemas
 	// and erasures refuse to open.
 	Extend bool
+	// Filters is like Extend, for the conditions of consumers and for retention rules that name a
+	// prefix or keep events forever.
+	Filters bool
 	// Before is called before the step is applied, with the id of the last event at that point. It
 	// may be nil.
 	Before func(last uint64)
@@ -234,6 +237,7 @@ func (t *txn) apply(step *Step, events []stagedEvent) (err error) {
 		err = cmp.Or(err, t.changeMeter(&step.Meters[i]))
 	}
 	t.applied.extended = t.applied.extended || step.Extend
+	t.applied.filtered = t.applied.filtered || step.Filters
 	return err
 }
 

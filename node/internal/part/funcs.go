@@ -52,5 +52,6 @@ func Operating(
 			return 0, operate(ctx, operations...)
 		},
 		CatchUpFunc: catchUp,
+		KnowsFunc:   func(context.Context, raftfsm.Kind) error { return nil }, // the leader still checks
 	}
 }

@@ -4,14 +4,11 @@ package cluster
 
 import (
 	"context"
-	"errors"
-	"net/http"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 // requireNoMeters gives the first node a program that knows meters, which the others don't. A meter must
@@ -22,16 +19,10 @@ func requireNoMeters(t *testing.T, c *Cluster, program string) {
 	require.NoError(t, upgraded.Stop(t.Context()))
 	upgraded.spec.binary = program
 	require.NoError(t, c.Start(t.Context()))
-	var refusal error
-	require.NoError(t, c.Await(t.Context(), "a response that isn't about an election", func(ctx context.Context) error {
-		if _, refusal = upgraded.Client().CreateMeter(ctx, usageMeter); errors.Is(refusal, oncelog.ErrNotReady) {
-			return nil
-		}
-		return refusal
-	}))
-	problem, ok := errors.AsType[*wire.Problem](refusal)
-	require.True(t, ok, "the meter is refused")
-	require.Equal(t, http.StatusServiceUnavailable, problem.Status)
+	problem := awaitNotReady(t, c, func(ctx context.Context) error {
+		_, err := upgraded.Client().CreateMeter(ctx, usageMeter)
+		return err
+	})
 	require.Contains(t, problem.Detail, "an earlier version")
 
 	limited := anEvent(usageTopic, "limited")

@@ -47,6 +47,7 @@ func TestRollingUpgrade(t *testing.T) {
 			t.Logf("from %s, commit %s, to %s", earlier.version, earlier.commit, versionOf(t, this))
 			if earlier == beforeMeters {
 				t.Run("meters wait for all nodes", func(t *testing.T) { requireNoMeters(t, c, this) })
+				t.Run("conditions and new rules wait for all nodes", func(t *testing.T) { requireNoFilters(t, c) })
 			}
 			if t.Run("to this version", func(t *testing.T) { replaceUnderLoad(t, c, this) }) {
 				if earlier != firstRelease {

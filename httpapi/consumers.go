@@ -101,9 +101,15 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 	if created {
 		s.audit(r).Info("consumer made", "consumer", name)
 		status = http.StatusCreated
-	} else if !slices.Equal(c.Topics, before.Topics) || c.Source != before.Source {
+	} else if !slices.Equal(c.Topics, before.Topics) || c.Source != before.Source || !slices.Equal(c.Where, before.Where) {
+		// Conditions can contain personal data, so the node's output only gets their number.
 		s.audit(r).Info("the consumer gets other events", "consumer", name,
-			"topics", c.Topics, "topics_before", before.Topics, "source", c.Source, "source_before", before.Source)
+			"topics", c.Topics, "topics_before", before.Topics, "source", c.Source, "source_before", before.Source,
+			"conditions", len(c.Where), "conditions_before", len(before.Where))
+	}
+	if len(settings.Where) > 0 {
+		selected := oncelog.Query{Allowed: c.Topics, Source: c.Source, Where: c.Where}
+		wire.SetWarnings(w.Header(), s.review(r.Context(), oncelog.Aggregation{Query: selected}))
 	}
 	return answer(s, w, status, &c, wire.AppendConsumer)
 }

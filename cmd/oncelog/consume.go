@@ -24,6 +24,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/inbox"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // consumeOptions are the flags of consume.
@@ -41,6 +42,8 @@ type consumeOptions struct {
 	// changeTopics allows changes that take topics from other workers. yes allows events to be
 	// marked as done that are only shown.
 	changeTopics, yes bool
+	// noWhere removes the consumer's conditions.
+	noWhere bool
 	// hook or database is what to describes. At most one of them is set.
 	hook     *webhook
 	database *database
@@ -83,6 +86,7 @@ finishes the events in progress and gives back the rest.`,
 		Example: `  oncelog consume mailer --topic order -- ./send-mail
   oncelog consume crm --topic 'order.*' --key /payload/customer_id --concurrency 8 -- ./sync
   oncelog consume hooks --to https://hooks.example.com/orders --secret-file hook.key
+  oncelog consume alerts --where level=error --to https://hooks.example.com/errors
   oncelog consume warehouse --topic 'order.*' --to postgres://app@db.example.com/shop
   oncelog consume stock --to postgres://app@db.example.com/shop --sql @stock.sql
   oncelog consume mailer --dead -- ./send-mail`,
@@ -106,6 +110,9 @@ func (o *consumeOptions) declare(flags *pflag.FlagSet) {
 	o.databaseOptions.declare(flags)
 	flagtype.ListVarP(flags, (*[]string)(&o.settings.Topics), "topic", "t", topicHelp)
 	flags.StringVar(&o.settings.Source, "source", "", "only events from this source")
+	flags.StringArrayVar(&o.settings.Where, "where", nil,
+		"only events that meet a `condition`, such as level=error or 'status>=500'; repeat it for more")
+	flags.BoolVar(&o.noWhere, "no-where", false, "remove the consumer's conditions")
 	flags.StringVar(&o.settings.Key, "key", "", "process events with the same key in order: source, topic, "+
 		"or a part of the payload such as /payload/customer_id (default event_id, which promises no order)")
 	flags.IntVar(&o.settings.Lanes, "lanes", 0,
@@ -118,7 +125,7 @@ func (o *consumeOptions) declare(flags *pflag.FlagSet) {
 		"where a new consumer starts: after this position, or last for new events only (default the oldest event)")
 	flags.BoolVar(&o.dead, "dead", false, "process each dead letter once, and remove it if it succeeds")
 	flags.BoolVar(&o.changeTopics, "change-topics", false,
-		"change the topics or the source, even if running workers get fewer events, or events are skipped")
+		"change the topics, source or conditions, even if running workers get fewer events, or events are skipped")
 	flags.BoolVar(&o.yes, "yes", false, "don't ask for confirmation")
 	flags.IntVar(&o.concurrency, "concurrency", 1, "how many events this worker processes at the same time")
 	flagtype.ChoiceVar(flags, &o.format, "format", "event format", formatOncelog, formatCloudEvents)
@@ -147,6 +154,8 @@ func (o *consumeOptions) check(c *console.Console, cmd *cobra.Command, args []st
 		return nil, usage("give a command or --to, not both")
 	case o.to == "" && o.secretFile != "":
 		return nil, usage("--secret-file needs --to: it signs what is sent there")
+	case o.noWhere && o.settings.Where != nil:
+		return nil, usage("give --where or --no-where, not both")
 	case o.timeout <= 0:
 		return nil, usage("--timeout %s: must be more than 0", o.timeout)
 	case o.concurrency < 1:
@@ -166,6 +175,9 @@ func (o *consumeOptions) check(c *console.Console, cmd *cobra.Command, args []st
 		}
 	}
 	o.settings.After = uint64(o.after)
+	if o.noWhere {
+		o.settings.Where = []string{}
+	}
 	if cmd.Flags().Changed("attempts") && o.settings.MaxAttempts == 0 {
 		o.settings.MaxAttempts = oncelog.NoLimit
 	}
@@ -180,6 +192,9 @@ func (o *consumeOptions) check(c *console.Console, cmd *cobra.Command, args []st
 
 // checkSettings returns an error that names the first invalid flag.
 func (o *consumeOptions) checkSettings() error {
+	if err := query.CheckStrictly(o.settings.Where); err != nil {
+		return flagFault(err)
+	}
 	invalid, ok := errors.AsType[*oncelog.ValidationError](o.settings.Validate())
 	if !ok {
 		return nil

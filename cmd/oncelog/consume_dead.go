@@ -21,7 +21,9 @@ func (o *consumeOptions) checkDead(flags *pflag.FlagSet, name string, command []
 		return usage("--dead needs a command or --to; to look at the dead letters, run \"oncelog consumers dead %s\"",
 			name)
 	}
-	changing := []string{"topic", "source", "key", "lanes", "lease", "attempts", "after", "change-topics", "yes"}
+	changing := []string{
+		"topic", "source", "where", "no-where", "key", "lanes", "lease", "attempts", "after", "change-topics", "yes",
+	}
 	for _, flag := range changing {
 		if flags.Changed(flag) {
 			return usage("--%s: leave it out, because --dead doesn't change the consumer", flag)

@@ -38,7 +38,8 @@ func (o *consumeOptions) join(
 			return nil, err
 		}
 	}
-	return log.Consumer(ctx, name, o.settings)
+	w := &warner{console: c}
+	return log.Consumer(client.OnWarning(ctx, func(warning oncelog.Warning) { w.warn(warning) }), name, o.settings)
 }
 
 // checkTakeover returns an error if the settings would take events from a running worker, or skip
@@ -63,6 +64,10 @@ func checkTakeover(c *oncelog.Consumer, s *oncelog.ConsumerSettings) error {
 	} else if s.Source != "" && c.Source != s.Source {
 		lost = append(lost, "the source "+c.Source)
 	}
+	// Even one condition less can select fewer events, because several "=" for a field mean "one of these".
+	if len(s.Where) > 0 && !slices.Equal(slices.Sorted(slices.Values(s.Where)), slices.Sorted(slices.Values(c.Where))) {
+		lost = append(lost, conditionsText(c.Where))
+	}
 	switch {
 	case len(lost) == 0 || c.Asked.IsZero() && c.Lag == 0:
 		return nil
@@ -77,6 +82,14 @@ func checkTakeover(c *oncelog.Consumer, s *oncelog.ConsumerSettings) error {
 		"If it belongs to another service, choose another name for this consumer. "+
 		"To change the events of all workers, add --change-topics",
 		c.Name, waitText(c.Asked), strings.Join(lost, " and "))
+}
+
+// conditionsText names the conditions of a consumer in the messages of checkTakeover.
+func conditionsText(where []string) string {
+	if len(where) == 0 {
+		return "its topics that don't meet the new conditions"
+	}
+	return "its current conditions (" + strings.Join(where, ", ") + ") that don't meet the new ones"
 }
 
 // patternsOf returns the topics of a consumer.
@@ -111,6 +124,13 @@ func (o *consumeOptions) lookCommand(state *oncelog.Consumer) string {
 	}
 	if state.Done == oncelog.Newest {
 		words = []string{"oncelog", "tail"}
+	}
+	where := state.Where
+	if o.settings.Where != nil {
+		where = o.settings.Where
+	}
+	for _, condition := range where {
+		words = append(words, "--where", condition)
 	}
 	topics := state.Topics
 	if o.settings.Topics != nil {

@@ -57,6 +57,27 @@ func TestNobodyTakesOverAConsumerByAccident(t *testing.T) {
 	}
 }
 
+func TestNobodyChangesConditionsByAccident(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		has, wants []string
+		lost       string
+	}{
+		{has: []string{"a=1"}},
+		{has: []string{"a=1"}, wants: []string{}},
+		{has: []string{"a=1", "b=2"}, wants: []string{"b=2", "a=1"}},
+		{wants: []string{"a=1"}, lost: "its topics that don't meet the new conditions"},
+		{has: []string{"a=1", "a=2"}, wants: []string{"a=1"}, lost: "its current conditions (a=1, a=2) that don't meet the new ones"},
+	} {
+		state := oncelog.Consumer{Lag: 1, ConsumerSettings: oncelog.ConsumerSettings{Where: c.has}}
+		if err := checkTakeover(&state, &oncelog.ConsumerSettings{Where: c.wants}); c.lost == "" {
+			require.NoError(t, err, "%+v", c)
+		} else {
+			require.ErrorContains(t, err, "would skip those of "+c.lost+". ")
+		}
+	}
+}
+
 func TestTheCommandToLookAtEvents(t *testing.T) {
 	t.Parallel()
 	existing := oncelog.Consumer{Done: 54000, ConsumerSettings: oncelog.ConsumerSettings{Topics: oncelog.TopicPatterns{"order.*", "payment"}, Source: "shop"}}
@@ -71,6 +92,7 @@ func TestTheCommandToLookAtEvents(t *testing.T) {
 			settings:      oncelog.ConsumerSettings{Topics: oncelog.TopicPatterns{"order"}},
 			clientOptions: clientOptions{targets: targets{list: []string{"http://h:1"}, identity: identity{tokenFile: "a token"}}},
 		}},
+		"oncelog events --limit 20 --where 'ms>5'": {all, consumeOptions{settings: oncelog.ConsumerSettings{Where: []string{"ms>5"}}}},
 		"oncelog tail": {oncelog.Consumer{Done: oncelog.Newest}, consumeOptions{}},
 	} {
 		require.Equal(t, want, c.o.lookCommand(&c.state))

@@ -10,6 +10,8 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -101,6 +103,48 @@ func TestAGoneReceiverStopsTheWorker(t *testing.T) {
 	require.Contains(t, f.err, `name its new URL with --to. If nobody needs the events, run "oncelog consumers remove hooks"`)
 	require.Equal(t, uuid.Version(5), uuid.MustParse(<-ids).Version(), "the node knows the first log")
 	require.Regexp(t, `(?s)to do +3\n.*dead letters +0\n.*No worker`, good(t, "", "consumers", "show", "hooks", target))
+}
+
+// The example in docs/consuming.md sends the errors to a webhook, and nothing else.
+func TestErrorsGoToAWebhook(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/consuming.md")
+	require.NoError(t, err)
+	_, section, _ := strings.Cut(string(page), "### Only some events")
+	shown := regexp.MustCompile("(?s)```sh\noncelog (.*?)\n```.*?```sh\n(.*?)```.*?```json\n(.*?)\n```").FindStringSubmatch(section)
+	require.Len(t, shown, 4)
+	node := startCommand(t, serveArgs(filepath.Join(t.TempDir(), "n1"))...)
+	target := "--targets=" + node.err.find(t, `n1 serves (http://[0-9.:]+);`)
+	bodies := make(chan string, 3)
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		bodies <- string(body)
+	}))
+	defer receiver.Close()
+	command := regexp.MustCompile(`https://\S+`).ReplaceAllString(shown[1], receiver.URL)
+	worker := startCommand(t, append(strings.Fields(command), target)...)
+	worker.err.find(t, "press Ctrl-C to stop")
+	for line := range strings.Lines(shown[2]) {
+		flags, payload, _ := strings.Cut(line, "'")
+		good(t, "", append(strings.Fields(flags)[1:], strings.TrimRight(payload, "'\n"), target)...)
+	}
+	want := regexp.QuoteMeta(strings.ReplaceAll(shown[3], "\n ", ""))
+	require.Regexp(t, strings.ReplaceAll(want, "…", ".*"), <-bodies)
+	require.Equal(t, exitGood, worker.end())
+	require.Empty(t, bodies)
+	require.Regexp(t, `(?s)where +level=error\n.*to do +0\n`, good(t, "", "consumers", "show", "alerts", target))
+
+	mistyped := startCommand(t, "consume", "typo", "--where", "levle=error", "--to", receiver.URL, target)
+	mistyped.err.find(t, `warning: --where "?levle=error`)
+	require.Equal(t, exitGood, mistyped.end())
+	f := do(t, "", "consume", "alerts", "--where", "level='error'", target)
+	require.Equal(t, exitUsage, f.status)
+	require.Contains(t, f.err, `--where "level='error'": `)
+
+	all := startCommand(t, "consume", "alerts", "--no-where", "--to", receiver.URL, target)
+	all.err.find(t, "press Ctrl-C to stop")
+	require.Equal(t, exitGood, all.end())
+	require.NotContains(t, good(t, "", "consumers", "show", "alerts", target), "where")
 }
 
 // The status is enough: a receiver that never finishes its response doesn't hold up the events.

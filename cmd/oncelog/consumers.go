@@ -156,6 +156,9 @@ func showConsumer(c *console.Console, output string, s *oncelog.Consumer) error 
 	if s.Source != "" {
 		t.AppendRow([]any{"source", s.Source})
 	}
+	for _, condition := range s.Where {
+		t.AppendRow([]any{"where", condition})
+	}
 	t.AppendRow([]any{"key", s.Key})
 	t.AppendRow([]any{"lanes", s.Lanes})
 	t.AppendRow([]any{"lease", flagtype.DurationText(s.Lease)})

@@ -40,7 +40,8 @@ func (c *Client) Consumer(ctx context.Context, name string, s oncelog.ConsumerSe
 	if err != nil {
 		return nil, err
 	}
-	state, err := askConsumer(ctx, c, name, request{method: http.MethodPut, body: body}, wire.DecodeConsumer)
+	r := request{method: http.MethodPut, body: body, reviewed: true}
+	state, err := askConsumer(ctx, c, name, r, wire.DecodeConsumer)
 	if err != nil {
 		return nil, err
 	}

@@ -66,8 +66,8 @@ func (w *worker) warnOf(blocked string) {
 	w.blocked = blocked
 }
 
-// warnOfTopics reports each change of the consumer's topics or source once. selection is the
-// Selection of the latest [oncelog.Claimed], which changes with them.
+// warnOfTopics reports each change of the consumer's topics, source or conditions once. selection is
+// the Selection of the latest [oncelog.Claimed], which changes with them.
 func (w *worker) warnOfTopics(ctx context.Context, selection string) {
 	const patience = 5 * time.Second // short, because claimed events wait for this
 	if selection == "" || selection == w.known.Selection {
@@ -86,11 +86,14 @@ func (w *worker) warnOfTopics(ctx context.Context, selection string) {
 	}
 }
 
-// selectionText returns the topics of a consumer, with the source if it has one.
+// selectionText returns the topics of a consumer, with its source and conditions.
 func selectionText(c *oncelog.Consumer) string {
 	text := strings.Join(c.Topics, ", ")
 	if c.Source != "" {
 		text += ", from the source " + c.Source
+	}
+	if len(c.Where) > 0 {
+		text += ", where " + strings.Join(c.Where, ", ")
 	}
 	return text
 }

@@ -45,6 +45,9 @@ func (c *Client) attempt(ctx context.Context, r request, read func([]byte) error
 	if err := read(text.Bytes()); err != nil {
 		return &transportError{cause: err, sent: true, complete: true}
 	}
+	if r.reviewed {
+		reportWarnings(ctx, res.Header)
+	}
 	return nil
 }
 

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -49,6 +51,10 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "add empty windows", answer}
 	case p.Status == http.StatusBadRequest && unknownWindow.MatchString(p.Detail):
 		return &outdatedError{t, "use this window", answer}
+	case hasFault(p, "/where", unknownField):
+		return &outdatedError{t, "give a consumer conditions", answer}
+	case hasFault(p, "/forever", unknownField), hasFault(p, "/topic", "must be the whole name of one topic"):
+		return &outdatedError{t, "use retention rules that name a prefix or keep events forever", answer}
 	case p.Code != wire.CodeNotFound:
 	case strings.HasPrefix(r.path, metersPath) && !strings.Contains(p.Detail, "meter "):
 		return &outdatedError{t, "use meters", answer}
@@ -58,6 +64,16 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "use schemas", answer}
 	}
 	return answer
+}
+
+// unknownField is how all versions describe a field that they don't know.
+const unknownField = "is not a field of this request"
+
+// hasFault reports whether a problem blames a field, with a detail that begins with these words.
+func hasFault(p *wire.Problem, pointer, words string) bool {
+	return slices.ContainsFunc(p.Errors, func(f oncelog.FieldError) bool {
+		return f.Pointer == pointer && strings.HasPrefix(f.Detail, words)
+	})
 }
 
 // hasNewerNodes reports whether err is an [*outdatedError], and some node hasn't returned one yet.

@@ -34,6 +34,8 @@ type request struct {
 	// searches is set for a filtered read. The node sends a page or a sign of life when the request
 	// times out, so that must happen well before the client's patience ends.
 	searches bool
+	// reviewed is set if the response's header may have warnings, see [OnWarning].
+	reviewed bool
 	// events is the number of events that the request publishes.
 	events int
 	// refused, if set, receives the refusal of a single event. That is an outcome like a receipt, even

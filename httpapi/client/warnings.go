@@ -12,17 +12,24 @@ type warningKey struct{}
 
 // OnWarning returns a context that makes [Client.Events] and [Client.Follow] call warn once for each
 // warning about their query. They call it before they yield the first event, in the goroutine that
-// iterates. The warnings of [Client.Aggregate] are in its result.
+// iterates. [Client.Consumer] does the same for a consumer's conditions. The warnings of
+// [Client.Aggregate] are in its result.
 func OnWarning(ctx context.Context, warn func(oncelog.Warning)) context.Context {
 	return context.WithValue(ctx, warningKey{}, warn)
 }
 
 // reportWarnings passes on the warnings of a query's first response.
 func (r *eventReader) reportWarnings(ctx context.Context, h http.Header) {
-	if warn, ok := ctx.Value(warningKey{}).(func(oncelog.Warning)); ok && !r.responded {
+	if !r.responded {
+		reportWarnings(ctx, h)
+	}
+	r.responded = true
+}
+
+func reportWarnings(ctx context.Context, h http.Header) {
+	if warn, ok := ctx.Value(warningKey{}).(func(oncelog.Warning)); ok {
 		for _, w := range wire.WarningsOf(h) {
 			warn(w)
 		}
 	}
-	r.responded = true
 }

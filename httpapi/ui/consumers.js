@@ -99,7 +99,8 @@ function overview(c) {
       figure('Failing', whole(c.failing)),
       figure('Dead letters', whole(c.dead))),
     facts({
-      Topics: (c.topics ?? ['*']).join(', '), Source: c.source, Key: c.key, Lanes: whole(c.lanes),
+      Topics: (c.topics ?? ['*']).join(', '), Source: c.source, Where: c.where?.join(', '),
+      Key: c.key, Lanes: whole(c.lanes),
       Attempts: c.max_attempts ? `up to ${c.max_attempts}` : 'no limit', 'Done up to position': whole(c.done),
     }));
 }

@@ -42,6 +42,7 @@ func (p *position) UnmarshalJSON(text []byte) error {
 type settingsDocument struct {
 	Topics oncelog.TopicPatterns `json:"topics,omitzero"`
 	Source string                `json:"source,omitzero"`
+	Where  []string              `json:"where,omitzero"`
 	Key    string                `json:"key,omitzero"`
 	Lanes  int                   `json:"lanes,omitzero"`
 	After  position              `json:"after,omitzero"`
@@ -145,7 +146,9 @@ func AppendConsumerSettings(dst []byte, s *oncelog.ConsumerSettings) ([]byte, er
 }
 
 func newSettingsDocument(s *oncelog.ConsumerSettings) settingsDocument {
-	doc := settingsDocument{Topics: s.Topics, Source: s.Source, Key: s.Key, Lanes: s.Lanes, Lease: s.Lease}
+	doc := settingsDocument{
+		Topics: s.Topics, Source: s.Source, Where: s.Where, Key: s.Key, Lanes: s.Lanes, Lease: s.Lease,
+	}
 	switch s.MaxAttempts {
 	case 0:
 	case oncelog.NoLimit:
@@ -158,7 +161,7 @@ func newSettingsDocument(s *oncelog.ConsumerSettings) settingsDocument {
 
 func (doc *settingsDocument) settings() oncelog.ConsumerSettings {
 	s := oncelog.ConsumerSettings{
-		Topics: doc.Topics, Source: doc.Source, Key: doc.Key,
+		Topics: doc.Topics, Source: doc.Source, Where: doc.Where, Key: doc.Key,
 		Lanes: doc.Lanes, After: uint64(doc.After), Lease: doc.Lease,
 	}
 	if doc.MaxAttempts != nil {

@@ -27,6 +27,9 @@ const (
 	// maxAnswerAge is the maximum age of another node's status for its waiting workers to count.
 	// The nodes ask each other once a second. If a node is down, its workers switch to other nodes.
 	maxAnswerAge = 5 * time.Second
+	// advanceInterval is how often a waiting worker moves its consumer past events that it doesn't
+	// select. They may arrive all the time, and each move costs an entry.
+	advanceInterval = 2 * time.Second
 )
 
 // Claim gives events to a worker. If no events are available, the worker waits in line for up to
@@ -77,11 +80,15 @@ func (k *Keeper) Claim(ctx context.Context, name string, r oncelog.ClaimRequest)
 	case <-k.life.Done():
 		return got.Claimed, nil
 	}
-	for {
-		if got, err = k.attempt(ctx, d, got.unsent, false); err != nil || got.Claim > 0 {
+	for advanceAt := time.Now().Add(advanceInterval); ; {
+		advance := !time.Now().Before(advanceAt)
+		if advance {
+			advanceAt = time.Now().Add(advanceInterval)
+		}
+		if got, err = k.attempt(ctx, d, got.unsent, advance); err != nil || got.Claim > 0 {
 			return got.Claimed, err
 		}
-		if more, err := k.wait(waiting, name, l, got.seen); !more {
+		if more, err := k.wait(waiting, name, l, got.seen, advanceAt); !more {
 			return got.Claimed, err
 		}
 	}
@@ -120,8 +127,8 @@ type observation struct {
 }
 
 // attempt processes an ack, which may be nil, and claims the events that are available now. It
-// writes to the log only if necessary. first is set for the first attempt of a request.
-func (k *Keeper) attempt(ctx context.Context, d demand, ack *oncelog.Ack, first bool) (outcome, error) {
+// writes to the log only if necessary. advance allows an entry that only passes over events.
+func (k *Keeper) attempt(ctx context.Context, d demand, ack *oncelog.Ack, advance bool) (outcome, error) {
 	got := outcome{unsent: ack}
 	for {
 		o, err := k.offer(ctx, d, got.unsent)
@@ -141,7 +148,7 @@ func (k *Keeper) attempt(ctx context.Context, d demand, ack *oncelog.Ack, first 
 		take, worth := o.take()
 		// A worker that asks again is done with its earlier claim, and only an entry can end that.
 		endsClaim := len(o.ack) > 0 || claimOf(before, d.member) > 0
-		if !worth && !o.unread && !k.mustAdvance(before, &take, first) && !endsClaim {
+		if !worth && !o.unread && !endsClaim && !k.mustAdvance(ctx, before, &take, advance) {
 			return got, nil
 		}
 		number, err := k.propose(ctx, d.name, append(o.ack, raftfsm.NewTakeLanes(take))...)
@@ -177,13 +184,20 @@ func (k *Keeper) attempt(ctx context.Context, d demand, ack *oncelog.Ack, first 
 // mustAdvance reports whether idle lanes must move past events that their workers never get. That
 // usually isn't worth an entry. But once retention has removed such events, the store can't always tell
 // that they weren't for this consumer, and would report a gap.
-func (k *Keeper) mustAdvance(c *consumer.Consumer, take *consumer.Take, first bool) bool {
-	erased := k.Store.Erased()
-	return slices.ContainsFunc(take.Idle, func(l consumer.SeenLane) bool {
-		// Other sources may publish all the time, so they only justify one entry per request.
-		return first && c.Settings.Source != "" || erased.Count(l.Done+1, take.Through) > 0
-	})
+func (k *Keeper) mustAdvance(ctx context.Context, c *consumer.Consumer, take *consumer.Take, advance bool) bool {
+	if len(take.Idle) == 0 {
+		return false
+	}
+	after := slices.MinFunc(take.Idle, func(a, b consumer.SeenLane) int { return cmp.Compare(a.Done, b.Done) }).Done
+	if k.Store.Erased().Count(after+1, take.Through) > 0 {
+		return true
+	}
+	// Events of other topics never look like a gap.
+	return advance && passesOver(&c.Settings) && k.hasEvent(ctx, &oncelog.ConsumerSettings{Topics: c.Settings.Topics}, after)
 }
+
+// passesOver reports whether a consumer leaves out some events of its topics.
+func passesOver(s *oncelog.ConsumerSettings) bool { return s.Source != "" || len(s.Where) > 0 }
 
 // offer returns what a worker could get after an ack, which may be nil.
 func (k *Keeper) offer(ctx context.Context, d demand, ack *oncelog.Ack) (offer, error) {

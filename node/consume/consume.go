@@ -29,6 +29,7 @@ import (
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
+	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -236,7 +237,7 @@ func (k *Keeper) ConsumerSettings(ctx context.Context, name string) (s oncelog.C
 func (k *Keeper) PutConsumer(
 	ctx context.Context, name string, s oncelog.ConsumerSettings,
 ) (oncelog.Consumer, bool, error) {
-	if err := cmp.Or(oncelog.CheckConsumerName(name), s.Validate()); err != nil {
+	if err := cmp.Or(oncelog.CheckConsumerName(name), s.Validate(), checkConditions(s.Where)); err != nil {
 		return oncelog.Consumer{}, false, err
 	}
 	if err := k.cluster().CatchUp(ctx); err != nil {
@@ -244,6 +245,14 @@ func (k *Keeper) PutConsumer(
 	}
 	whole := uint64(0)
 	c := k.FSM.Consumers().Find(name)
+	if len(s.Where) == 0 && (c == nil || c.Settings.Where == nil) {
+		s.Where = nil // there are no conditions to remove, so earlier versions can do this, too
+	}
+	if s.Where != nil {
+		if err := k.cluster().Knows(ctx, raftfsm.KindFilters); err != nil {
+			return oncelog.Consumer{}, false, fmt.Errorf("%w, so a consumer can't have conditions yet", err)
+		}
+	}
 	tracks, err := k.tracks(ctx, c == nil, s.MaxAttempts)
 	if err != nil {
 		return oncelog.Consumer{}, false, err
@@ -260,6 +269,20 @@ func (k *Keeper) PutConsumer(
 	}
 	shown, err := k.Consumer(ctx, name)
 	return shown, created == 1, err
+}
+
+// checkConditions returns an [*oncelog.ValidationError] unless a consumer can have these conditions.
+// With a mistyped one, it would permanently skip the events that were meant.
+func checkConditions(where []string) error {
+	invalid, ok := errors.AsType[*query.Error](query.CheckStrictly(where))
+	if !ok {
+		return nil
+	}
+	fault := oncelog.FieldError{Pointer: "/where", Detail: invalid.Detail}
+	if i := slices.Index(where, invalid.Value); i >= 0 {
+		fault.Pointer = fmt.Sprintf("/where/%d", i)
+	}
+	return &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "consumer"}
 }
 
 // tracks reports whether a consumer should start tracking failing events. This isn't possible while
@@ -320,7 +343,7 @@ func (k *Keeper) start(
 
 // queryOf returns the query for a consumer's events after a position.
 func queryOf(s *oncelog.ConsumerSettings, after uint64) oncelog.Query {
-	q := oncelog.Query{Source: s.Source, After: after}
+	q := oncelog.Query{Source: s.Source, Where: s.Where, After: after}
 	for _, topic := range s.Topics {
 		if topic[len(topic)-1] == '*' {
 			q.Topics, q.Allowed = nil, s.Topics

@@ -66,15 +66,19 @@ func (k *Keeper) Waiting() map[string]int {
 }
 
 // wait returns true when another attempt is worthwhile: the consumer has changed, a lease or a
-// pause has ended, or there is a new event. It returns false when ctx ends.
-func (k *Keeper) wait(ctx context.Context, name string, l *line, at observation) (bool, error) {
+// pause has ended, there is a new event, or it's time to advance. It returns false when ctx ends.
+func (k *Keeper) wait(ctx context.Context, name string, l *line, at observation, advanceAt time.Time) (bool, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	arrived := make(chan error, 1)
 	if at.free {
 		go func() { arrived <- k.awaitEvent(ctx, &at.consumer.Settings, at.last) }()
 	}
-	timer := time.NewTimer(k.untilFree(at.consumer))
+	pause := k.untilFree(at.consumer)
+	if passesOver(&at.consumer.Settings) {
+		pause = min(pause, time.Until(advanceAt))
+	}
+	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for {
 		if state := k.FSM.Consumers(); state.Find(name) != at.consumer {
@@ -98,20 +102,25 @@ func (k *Keeper) wait(ctx context.Context, name string, l *line, at observation)
 }
 
 // awaitEvent waits until a consumer has an event after a position, or ctx ends. Await alone would
-// also return for events of other sources and, if the consumer has topic patterns, of other topics.
+// also return for events that the consumer passes over and, if it has topic patterns, for other topics.
 func (k *Keeper) awaitEvent(ctx context.Context, s *oncelog.ConsumerSettings, after uint64) error {
 	for {
-		q := queryOf(s, after)
-		last, err := k.Await(ctx, q, after)
-		if err != nil || ctx.Err() != nil {
+		last, err := k.Await(ctx, queryOf(s, after), after)
+		if err != nil || ctx.Err() != nil || k.hasEvent(ctx, s, after) {
 			return err
-		}
-		q.Limit = 1
-		for range k.Store.Events(ctx, q) { //nolint:errcheck // The next attempt handles the same error.
-			return nil
 		}
 		after = last
 	}
+}
+
+// hasEvent reports whether the settings select an event after a position. It also returns true if the
+// log can't be read, which leaves that error to the next read.
+func (k *Keeper) hasEvent(ctx context.Context, s *oncelog.ConsumerSettings, after uint64) (found bool) {
+	_, err := k.read(ctx, time.Time{}, queryOf(s, after), k.Store.LastID(), func(oncelog.Record) (more bool) {
+		found = true
+		return false
+	})
+	return found || err != nil
 }
 
 // untilFree returns the time until the next lease or pause ends.

@@ -88,6 +88,7 @@ func TestCommonQuestionsAreTwoClicksAway(t *testing.T) {
 	for task, answer := range map[string]string{
 		"Enforce an allowance":           "--limit tokens=",
 		"Get events into your warehouse": "oncelog export",
+		"the flags of `publish`":         "--event-id-from",
 		"prove the erasure":              "oncelog erasures",
 		"Replace a dead node":            "with the same name",
 	} {

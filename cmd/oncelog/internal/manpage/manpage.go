@@ -1,6 +1,7 @@
-// Package manpage renders a tree of commands as one manual page, in the format of man(7).
+// Package manpage renders a tree of commands as one manual page in the format of man(7), or as a
+// shorter reference in Markdown.
 //
-// The page has the same text as the commands' help. Cobra's own generator isn't used, because it
+// Both have the same text as the commands' help. Cobra's own generator isn't used, because it
 // needs two more modules and reads the help as Markdown, which destroys its tables.
 package manpage
 
@@ -79,12 +80,20 @@ func (p *page) flag(f *pflag.Flag) {
 	if f.Hidden {
 		return
 	}
+	help := helpOf(f)
+	p.macro(".TP 7\n\\fB%s\\fR\n%s", escape(help.names), escape(help.description))
+}
+
+// flagHelp is a flag's line in the help, such as "-a, --max-age int" and "days to keep (default 7)".
+type flagHelp struct{ names, description string }
+
+func helpOf(f *pflag.Flag) flagHelp {
 	// Only pflag knows which defaults are worth showing, so take its line for this flag alone. Three
 	// spaces separate the names from the description.
 	alone := pflag.NewFlagSet("", pflag.ContinueOnError)
 	alone.AddFlag(f)
 	names, description, _ := strings.Cut(strings.TrimSpace(alone.FlagUsages()), "   ")
-	p.macro(".TP 7\n\\fB%s\\fR\n%s", escape(names), escape(strings.Join(strings.Fields(description), " ")))
+	return flagHelp{names, strings.Join(strings.Fields(description), " ")}
 }
 
 // prose adds a help text. Its paragraphs are filled to the width of the terminal, except for those

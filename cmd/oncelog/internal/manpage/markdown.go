@@ -12,7 +12,7 @@ import (
 const (
 	// commonFrom is how many commands must have the same flag for it to be described only once.
 	commonFrom = 10
-	// longTable is the number of flags from which a link is better than a second copy of their table.
+	// longTable is how many flags make a table too long to repeat. A link replaces the second copy.
 	longTable = 10
 )
 

@@ -89,6 +89,7 @@ func TestCommonQuestionsAreTwoClicksAway(t *testing.T) {
 		"Enforce an allowance":           "--limit tokens=",
 		"Get events into your warehouse": "oncelog export",
 		"the flags of `publish`":         "--event-id-from",
+		"Keep events for 90 days":        "--max-age 90d",
 		"prove the erasure":              "oncelog erasures",
 		"Replace a dead node":            "with the same name",
 	} {

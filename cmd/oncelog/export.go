@@ -113,9 +113,11 @@ type exportReport struct {
 }
 
 // exportEvents runs an export, and prints each file as it appears.
-func exportEvents(ctx context.Context, c *console.Console, log *client.Client, o *exportOptions, s export.Selection) error {
+func exportEvents(
+	ctx context.Context, c *console.Console, log *client.Client, o *exportOptions, s export.Selection,
+) error {
 	ctx = o.startWarning(ctx, c)
-	shown := &shownExport{Client: log, console: c, selection: &o.selection, progress: console.NewProgressLine(c, false)}
+	shown := &shownExport{log, c, &o.selection, console.NewProgressLine(c, false)}
 	report := exportReport{Files: []export.File{}}
 	var err error
 	report.Position, err = export.Run(ctx, shown, export.Options{
@@ -143,17 +145,21 @@ func exportEvents(ctx context.Context, c *console.Console, log *client.Client, o
 	return nil
 }
 
-// explainExport adds how to continue, if the error doesn't say so.
+// explainExport adds how to continue to the errors that don't explain it.
 func explainExport(ctx context.Context, err error) error {
 	if other, ok := errors.AsType[*export.SelectionError](err); ok {
-		return fmt.Errorf("%w; repeat that selection, or use another --dir\n  recorded: %s\n  given:    %s",
-			err, selectionText(&other.Recorded), selectionText(&other.Given))
+		remedy := "repeat that selection, or use another --dir"
+		if other.Empty {
+			remedy = "that export hasn't written a file yet, so you can delete the directory to start over"
+		}
+		return fmt.Errorf("%w; %s\n  recorded: %s\n  given:    %s",
+			err, remedy, selectionText(&other.Recorded), selectionText(&other.Given))
 	}
 	if ctx.Err() != nil {
 		return errors.New("interrupted; run the command again to continue after the last finished file")
 	}
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-		return fmt.Errorf("%w; move finished files away, but don't delete the hidden ones, and run the command again", err)
+		return fmt.Errorf("%w; move finished files away, but keep the hidden ones, and run the command again", err)
 	}
 	return err
 }

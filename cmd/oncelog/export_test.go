@@ -65,12 +65,16 @@ func TestExport(t *testing.T) {
 		"another selection; repeat that selection, or use another --dir\n" +
 		"  recorded: --topic a\n  given:    --topic a --where 'n>1'\n"}, do(t, "", append(export, target, "--where", "n > 1")...))
 
+	typo := []string{"export", "--dir", t.TempDir(), target, "--topic"}
+	require.Contains(t, do(t, "", append(typo, "aa")...).err, "there is no such topic")
+	require.Contains(t, do(t, "", append(typo, "a")...).err, "you can delete the directory to start over")
+
 	good(t, "", "publish", target, "--topic", "a", `{"erased":true}`)
 	good(t, "", "publish", target, "--topic", "a", `{"lost":true}`)
 	good(t, "", "erase", "5", "--yes", target)
 	var report exportReport
 	require.NoError(t, json.Unmarshal([]byte(good(t, "", append(export, target, "--json")...)), &report))
-	require.EqualValues(t, []uint64{1, 6}, []uint64{report.Events, report.ID})
+	require.Equal(t, []uint64{1, 6}, []uint64{report.Events, report.ID})
 	require.Equal(t, "00000000000000000005.jsonl.gz", report.Files[0].Name)
 
 	require.Equal(t, exitGood, node.end())

@@ -9,8 +9,8 @@ import (
 	"strconv"
 )
 
-// The names of all other files start with a dot and don't end in .jsonl.gz, so that neither a pattern for
-// the finished files nor an engine that reads the whole directory picks them up.
+// Except for finished files, all names start with a dot and don't end in .jsonl.gz, so that programs
+// that move or read the finished files don't pick them up.
 const (
 	stateName    = ".oncelog-export.state"
 	newStateName = ".oncelog-export.state.new"

@@ -5,7 +5,7 @@
 // A file is made in three steps, each of which is on disk before the next begins:
 //
 //  1. Write the events to a draft: a hidden file that is named after the file's first position.
-//  2. Replace the state file with one that names the file, and has the position after it. This commits
+//  2. Replace the state file. The new state names the file and its last position, which commits
 //     the file: its name and its events can't change any longer.
 //  3. Rename the draft, which makes the file appear.
 //

@@ -38,7 +38,8 @@ func newDraft(dir directory, first uint64) (*draft, error) {
 	}
 	buffer := bufio.NewWriterSize(out, chunkBytes)
 	return &draft{
-		File: File{Name: fileName(first), First: first}, dir: dir, gzip: gzip.NewWriter(buffer), buffer: buffer, out: out,
+		File: File{Name: fileName(first), First: first},
+		dir:  dir, gzip: gzip.NewWriter(buffer), buffer: buffer, out: out,
 	}, nil
 }
 
@@ -53,24 +54,26 @@ func (d *draft) add(id uint64, line []byte) error {
 
 // compress waits for the previous chunk and returns its error, or starts to compress the next.
 func (d *draft) compress() error {
-	if d.compressing.Wait(); d.err != nil {
-		return d.err
+	if err := d.wait(); err != nil {
+		return err
 	}
 	d.full, d.filling = d.filling, d.full[:0]
 	d.compressing.Go(func() { _, d.err = d.gzip.Write(d.full) })
 	return nil
 }
 
+// wait waits until the full chunk is compressed, and returns the error of that.
+func (d *draft) wait() error {
+	d.compressing.Wait()
+	return d.err
+}
+
 // finish completes the draft, and writes it to disk.
 func (d *draft) finish() error {
 	// The directory needs a sync too. If the state that commits the draft reached the disk before the
 	// draft's name, a power failure would make the file look as if it had been moved away.
-	wait := func() error {
-		d.compressing.Wait()
-		return d.err
-	}
 	for _, step := range []func() error{
-		d.compress, wait, d.gzip.Close, d.buffer.Flush, d.out.Sync, d.close, d.dir.Sync,
+		d.compress, d.wait, d.gzip.Close, d.buffer.Flush, d.out.Sync, d.close, d.dir.Sync,
 	} {
 		if err := step(); err != nil {
 			return err
@@ -89,6 +92,5 @@ func (d *draft) close() error {
 
 // discard deletes a draft that isn't committed, which frees its space on a full disk.
 func (d *draft) discard() {
-	d.compressing.Wait()
-	_ = errors.Join(d.close(), d.dir.Remove(draftName(d.First))) // if this fails, the next run deletes it
+	_ = errors.Join(d.wait(), d.close(), d.dir.Remove(draftName(d.First))) // if this fails, the next run deletes it
 }

@@ -15,7 +15,11 @@ var (
 )
 
 // SelectionError means that the directory belongs to an export of other events.
-type SelectionError struct{ Recorded, Given Selection }
+type SelectionError struct {
+	Recorded, Given Selection
+	// Empty is set if the export has never written a file, as after a misspelled topic.
+	Empty bool
+}
 
 func (*SelectionError) Error() string { return "the directory has an export with another selection" }
 
@@ -33,8 +37,8 @@ func (e *removedError) Unwrap() error { return e.gap }
 // back, because its next files would get the names of earlier ones, and replace them wherever they are.
 func lostError(at Position, ahead *oncelog.CursorAheadError) error {
 	if ahead.Last == 0 {
-		return fmt.Errorf("the export is from the log %s, but the cluster has the log %s, which has none of its events; "+
-			"check --targets, or export this log to a new directory", at.Log, ahead.Log)
+		return fmt.Errorf("the export is from the log %s, but the cluster has the log %s, which has none of its "+
+			"events; check --targets, or export this log to a new directory", at.Log, ahead.Log)
 	}
 	return fmt.Errorf("the log was restored or recovered, and has lost exported events after position %d; "+
 		"to continue, export to a new directory with --after %[1]d, and keep its files apart from the old ones. "+

@@ -54,7 +54,7 @@ type Position struct {
 }
 
 // Run exports the events that earlier runs haven't exported, up to the newest event at its start. After
-// any error, and after ctx has ended, the next run continues behind the last finished file.
+// any error, and after ctx has ended, the next run continues after the last finished file.
 func Run(ctx context.Context, log Log, o Options) (Position, error) {
 	files, err := lockDirectory(o.Dir)
 	if err != nil {
@@ -93,7 +93,7 @@ func (e *exporter) start(ctx context.Context) (end uint64, err error) {
 	case recorded == nil:
 		e.state = state{Format: format, Selection: e.Selection, Position: Position{e.Log, e.Selection.After}}
 	case !slices.Equal(recorded.Selection.Flags(), e.Selection.Flags()):
-		return 0, &SelectionError{Recorded: recorded.Selection, Given: e.Selection}
+		return 0, &SelectionError{Recorded: recorded.Selection, Given: e.Selection, Empty: recorded.File == File{}}
 	default:
 		e.state = *recorded
 	}
@@ -239,7 +239,7 @@ func (e *exporter) commit(ctx context.Context, last uint64) error {
 			return err
 		}
 		next.File, next.File.Last = d.File, last
-		// From here on, the draft must not be discarded: even a save that fails may have committed it.
+		// The draft must no longer be discarded: even a save that fails may have committed it.
 		e.draft = nil
 	}
 	if err := e.dir.save(&next); err != nil {

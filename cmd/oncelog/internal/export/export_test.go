@@ -18,6 +18,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -93,6 +94,7 @@ func TestAFileOfManyChunks(t *testing.T) {
 // The disk fails at each of a run's steps, and then at some step of the next run. Finished files are
 // moved away as soon as they appear, and new events arrive between the runs.
 func TestEachEventIsInOneFileWhereverARunFails(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const (
 		oneError = iota // such as a disk that is full for a moment
@@ -279,10 +281,23 @@ func TestSelectionsAreComparedInCanonicalForm(t *testing.T) {
 		require.Equal(t, same[0].Flags(), same[1].Flags())
 	}
 	different := []Selection{
-		{}, {Topics: []string{"a"}}, {Topics: []string{"a*"}}, {Topics: []string{"a", "b"}}, {Topics: []string{"a,b"}},
-		{EventID: "a"}, {Source: "a"}, {Where: []string{"a"}}, {Where: []string{"a=1"}}, {Where: []string{`a="1"`}},
-		{Search: []string{"a"}}, {After: 1}, {After: oncelog.Newest}, {Before: 1},
-		{Since: at}, {Since: at, SinceAge: "1h0m0s"}, {Until: at},
+		{},
+		{Topics: []string{"a"}},
+		{Topics: []string{"a*"}},
+		{Topics: []string{"a", "b"}},
+		{Topics: []string{"a,b"}},
+		{EventID: "a"},
+		{Source: "a"},
+		{Where: []string{"a"}},
+		{Where: []string{"a=1"}},
+		{Where: []string{`a="1"`}},
+		{Search: []string{"a"}},
+		{After: 1},
+		{After: oncelog.Newest},
+		{Before: 1},
+		{Since: at},
+		{Since: at, SinceAge: "1h0m0s"},
+		{Until: at},
 	}
 	for i, recorded := range different {
 		log, d, o := newLog("ab"), newDisk(), topicA()

@@ -9,7 +9,7 @@ import (
 	"syscall"
 )
 
-// fileSystem is one directory. Tests replace it with one that fills up and loses power.
+// fileSystem is one directory. In tests, it fills up and loses power.
 type fileSystem interface {
 	// Create creates a file that doesn't exist yet.
 	Create(name string) (file, error)

@@ -52,7 +52,7 @@ func (s *Selection) Flags() (words []string) {
 	return words
 }
 
-// topics returns the selected topics in order, without those that a prefix already selects. There is
+// topics returns the selected topics in order. It omits a topic that a prefix already selects. There is
 // always at least one.
 func (s *Selection) topics() (needed oncelog.TopicPatterns) {
 	if len(s.Topics) == 0 {

@@ -38,6 +38,8 @@ type findings struct {
 	Meters   []oncelog.MeterStatus
 	// Rows has a line for each row of each meter.
 	Rows []string
+	// Conditions has the conditions of all consumers.
+	Conditions []string
 }
 
 func findingsOf(t *testing.T, n *Node) (f findings) {
@@ -46,6 +48,9 @@ func findingsOf(t *testing.T, n *Node) (f findings) {
 	state, digest := n.group.FSM.State()
 	f.Counters, f.Topics, f.Digest = state.Counters, state.Topics, digest.String()
 	f.Rules = n.group.FSM.Retention()
+	for _, c := range n.group.FSM.Consumers().All() {
+		f.Conditions = append(f.Conditions, c.Settings.Where...)
+	}
 	var err error
 	f.Tokens, err = n.tokens.All(t.Context())
 	require.NoError(t, err)
@@ -93,8 +98,9 @@ func fixture(t *testing.T, name string) (dir string, want findings) {
 //
 // The directory contains everything that the formats can store: events with several topics, times
 // and sizes, duplicates, a conflict, a valid token, a revoked token, a topic with events
-// removed by retention, a schema, erased events, and meters. The log was truncated after a snapshot,
-// and purged. The last events are only in the log, as if the process had been killed.
+// removed by retention, a schema, erased events, meters, rules for a prefix and forever, and a consumer
+// with conditions. The log was truncated after a snapshot, and purged. The last events are only in the
+// log, as if the process had been killed.
 func TestWriteFixture(t *testing.T) {
 	name := os.Getenv(fixtureVariable)
 	if name == "" {
@@ -130,6 +136,10 @@ func TestWriteFixture(t *testing.T) {
 	_, err = n.asCluster().Propose(t.Context(), raftfsm.NewSchema("refund*", []byte(`{"type":"object"}`)))
 	require.NoError(t, err)
 	eraseAndPurge(t, n, oncelog.Erasure{IDs: []uint64{2, 3, 500}, Expired: true, Reason: "ticket 4711"})
+	require.NoError(t, n.SetRetention(t.Context(), oncelog.RetentionRule{Topic: "refund*", MaxAge: time.Hour}))
+	require.NoError(t, n.SetRetention(t.Context(), oncelog.RetentionRule{Topic: "order", Forever: true}))
+	_, _, err = n.consumers.PutConsumer(t.Context(), "late", oncelog.ConsumerSettings{Where: []string{"batch>30"}})
+	require.NoError(t, err)
 	useMeters(t, n)
 	_, err = n.PublishBatch(t.Context(), []oncelog.Event{
 		someEvent("only in the log"), usageEvent("fits", "acme", 40, "100"), usageEvent("too much", "acme", 1, "100"),

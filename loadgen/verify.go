@@ -36,17 +36,23 @@ func (v *Verdict) add(name string, ok bool, format string, args ...any) {
 // errNotKept means that Config.Verify was not set.
 var errNotKept = errors.New("loadgen: nothing to verify against: Config.Verify was not set")
 
-// Baseline returns the log's statistics before a run, from the first node that responds.
+// Baseline returns the log's statistics before a run, from the first node that responds. If the nodes
+// are only late, for example because they are still starting, it asks them a few more times.
 func Baseline(ctx context.Context, nodes []Node) (oncelog.Stats, error) {
-	var failures []error
-	for _, n := range nodes {
-		stats, err := n.stats(ctx, oncelog.Linearizable)
-		if err == nil {
-			return stats, nil
+	const rounds = 5
+	for round := 1; ; round++ {
+		var failures error
+		for _, n := range nodes {
+			stats, err := n.stats(ctx, oncelog.Linearizable)
+			if err == nil {
+				return stats, nil
+			}
+			failures = errors.Join(failures, fmt.Errorf("%s: %w", n.Name, err))
 		}
-		failures = append(failures, fmt.Errorf("%s: %w", n.Name, err))
+		if round == rounds || ctx.Err() != nil || !errors.Is(failures, context.DeadlineExceeded) {
+			return oncelog.Stats{}, fmt.Errorf("loadgen: no baseline: %w", failures)
+		}
 	}
-	return oncelog.Stats{}, fmt.Errorf("loadgen: no baseline: %w", errors.Join(failures...))
 }
 
 // stats returns a node's statistics. The timeout is short, because the node may be down.

@@ -320,6 +320,32 @@ func TestBaselineDoesNotWaitForASilentNode(t *testing.T) {
 	})
 }
 
+func TestBaselineWaitsForANodeThatIsStarting(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		log := newFakeLog()
+		others(log, 3)
+		stats, err := Baseline(t.Context(), []Node{{"n1", &startingNode{log, time.Now().Add(8 * time.Second)}}})
+		require.NoError(t, err)
+		require.Equal(t, uint64(3), stats.Unique)
+		_, err = Baseline(t.Context(), []Node{{"n1", &silentNode{log}}})
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+	})
+}
+
+// startingNode responds once it's ready.
+type startingNode struct {
+	*fakeLog
+	ready time.Time
+}
+
+func (n *startingNode) Stats(ctx context.Context, c oncelog.Consistency) (oncelog.Stats, error) {
+	if err := pause(ctx, time.Until(n.ready)); err != nil {
+		return oncelog.Stats{}, err
+	}
+	return n.fakeLog.Stats(ctx, c)
+}
+
 type silentNode struct{ *fakeLog }
 
 func (*silentNode) Stats(ctx context.Context, _ oncelog.Consistency) (oncelog.Stats, error) {

@@ -52,7 +52,8 @@ func putBlock(dst []byte, processedAt int64, records []rawRecord) {
 	}
 }
 
-// block is a decoded block. It shares memory with the value that was decoded.
+// block is a decoded block. It shares memory with the value that was decoded. Its methods take a
+// pointer, because a scan calls them for each event, and would spend 7% of its time on the copies.
 type block struct {
 	first       uint64
 	processedAt int64
@@ -92,7 +93,7 @@ func decodeBlock(first uint64, value []byte) (block, error) {
 }
 
 // check returns an error if the invariant of ends and records doesn't hold.
-func (b block) check() error {
+func (b *block) check() error {
 	at := 0
 	for i := range b.len() {
 		if b.written != nil && b.end(i) == at {
@@ -116,15 +117,15 @@ func (b block) check() error {
 }
 
 // has reports whether the block contains the event with this id.
-func (b block) has(id uint64) bool { return id-b.first < uint64(b.len()) }
+func (b *block) has(id uint64) bool { return id-b.first < uint64(b.len()) }
 
-func (b block) len() int      { return len(b.ends) / 4 }
-func (b block) last() uint64  { return b.first + uint64(b.len()) - 1 }
-func (b block) end(i int) int { return int(binary.BigEndian.Uint32(b.ends[4*i:])) }
-func (b block) size() int     { return len(b.ends) + len(b.records) }
+func (b *block) len() int      { return len(b.ends) / 4 }
+func (b *block) last() uint64  { return b.first + uint64(b.len()) - 1 }
+func (b *block) end(i int) int { return int(binary.BigEndian.Uint32(b.ends[4*i:])) }
+func (b *block) size() int     { return len(b.ends) + len(b.records) }
 
 // events yields the records that weren't removed, with their indexes.
-func (b block) events() iter.Seq2[int, rawRecord] {
+func (b *block) events() iter.Seq2[int, rawRecord] {
 	return func(yield func(int, rawRecord) bool) {
 		for i := range b.len() {
 			if r := b.record(i); len(r) > 0 && !yield(i, r) {
@@ -135,7 +136,7 @@ func (b block) events() iter.Seq2[int, rawRecord] {
 }
 
 // record returns the i-th record. It's empty if the event was removed and the block was shrunk.
-func (b block) record(i int) rawRecord {
+func (b *block) record(i int) rawRecord {
 	start, end := 0, b.end(i)
 	if i > 0 {
 		start = b.end(i - 1)

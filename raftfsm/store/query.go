@@ -391,7 +391,7 @@ type foundRecord struct {
 }
 
 // at returns the i-th record. It shares memory with the block.
-func (b block) at(i int) foundRecord {
+func (b *block) at(i int) foundRecord {
 	return foundRecord{raw: b.record(i), id: b.first + uint64(i), processedAt: b.processedAt}
 }
 

@@ -277,7 +277,7 @@ func readAnchor(db pebble.Reader, first uint64) (chain, error) {
 }
 
 // appendTimes appends the timestamps of the block's events.
-func (b block) appendTimes(dst []instant) []instant {
+func (b *block) appendTimes(dst []instant) []instant {
 	for _, r := range b.events() {
 		dst = append(dst, r.instant())
 	}

@@ -301,10 +301,16 @@ func parseNamed(s string) (_ time.Time, hasOffset bool, _ error) {
 	return time.Time{}, false, errTimestampForm
 }
 
+// A valid timestamp is at least firstTime, and before endTime.
+var (
+	firstTime = time.Date(MinYear, time.January, 1, 0, 0, 0, 0, time.UTC)
+	endTime   = time.Date(MaxYear+1, time.January, 1, 0, 0, 0, 0, time.UTC)
+)
+
 // timestampFault describes what is wrong with a timestamp. It returns "" if nothing is.
 func timestampFault(t time.Time) string {
-	if year := t.UTC().Year(); year < MinYear || year > MaxYear {
-		return fmt.Sprintf("is in the year %d; only %d to %d are kept", year, MinYear, MaxYear)
+	if t.Before(firstTime) || !t.Before(endTime) {
+		return fmt.Sprintf("is in the year %d; only %d to %d are kept", t.UTC().Year(), MinYear, MaxYear)
 	}
 	return ""
 }

@@ -449,7 +449,8 @@ func (r *recentKeys) segment(index uint64, full int) map[dedupKey]stored {
 	if n == 0 || len(r.segments[n-1].keys) >= full {
 		keys := r.spare
 		if r.spare = nil; keys == nil {
-			keys = make(map[dedupKey]stored)
+			// The first map starts small, for idle nodes. Later ones won't have to grow.
+			keys = make(map[dedupKey]stored, min(n, 1)*full)
 		}
 		r.segments = append(r.segments, keySegment{keys: keys})
 		n++

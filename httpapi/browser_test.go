@@ -1,26 +1,19 @@
 package httpapi_test
 
 import (
-	"bytes"
-	"context"
 	_ "embed"
 	"encoding/json"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
 //go:embed testdata/attack.html
@@ -74,7 +67,7 @@ func (a *attacker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a.err = json.NewDecoder(r.Body).Decode(&a.report)
 		close(a.done)
 	case "/reported":
-		// The browser exits when the page is loaded, so this response waits for the report.
+		// The test continues when the page is loaded, so this response waits for the report.
 		select {
 		case <-a.done:
 		case <-r.Context().Done():
@@ -86,50 +79,34 @@ func (a *attacker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // attack opens the page in a browser that resolves every name to this machine. The page has the
 // given host. It attacks the API at the given address, or at its own address if api is "".
-func attack(t *testing.T, host, api string, behind http.Handler) map[string]string {
+func attack(t *testing.T, browser *browsertest.Page, host, api string, behind http.Handler) map[string]string {
 	t.Helper()
 	a := &attacker{next: behind, done: make(chan struct{})}
 	server := httptest.NewServer(a)
 	defer server.Close()
 	own, err := url.Parse(server.URL)
 	require.NoError(t, err)
-	profile := filepath.Join(t.TempDir(), "profile")
-	t.Cleanup(func() {
-		// Chromium's children may write there for a moment after it exits.
-		require.Eventually(t, func() bool { return os.RemoveAll(profile) == nil }, time.Minute, 10*time.Millisecond)
-	})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, browsertest.Chromium(t), "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
-		"--no-first-run", "--no-proxy-server", "--disable-background-networking", "--user-data-dir="+profile,
-		"--host-resolver-rules=MAP * 127.0.0.1", "--dump-dom", "http://"+host+":"+own.Port()+"/page?api="+url.QueryEscape(api))
-	// Chromium's children may keep its output open after it was killed.
-	cmd.WaitDelay = 10 * time.Second
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
-	require.NoError(t, cmd.Run(), &out)
+	page := browser.NewTab(t, "http://"+host+":"+own.Port()+"/page?api="+url.QueryEscape(api))
 	select {
 	case <-a.done:
 	default:
-		require.Fail(t, "the page has reported nothing", out.String())
+		require.Fail(t, "the page has reported nothing", "%q", page.Messages())
 	}
 	require.NoError(t, a.err)
 	t.Log(a.report)
 	return a.report
 }
 
-// TestWebPagesCannotUseTheAPI opens pages in a browser that attack a node. Each attack also runs
+// testWebPagesCannotUseTheAPI opens pages in a browser that attack a node. Each attack also runs
 // against a node without the guard, and must succeed there. This proves that the guard stops the
 // attacks.
-func TestWebPagesCannotUseTheAPI(t *testing.T) {
-	testenv.Slow(t)
-	browsertest.Chromium(t)
+func testWebPagesCannotUseTheAPI(t *testing.T, browser *browsertest.Page) {
 	t.Run("of another origin", func(t *testing.T) {
 		for _, open := range []bool{false, true} {
 			v := newTargetNode(t, open)
 			server := httptest.NewServer(v)
 			defer server.Close()
-			report := attack(t, "other.example", server.URL, http.NotFoundHandler())
+			report := attack(t, browser, "other.example", server.URL, http.NotFoundHandler())
 			require.GreaterOrEqual(t, v.requests.Load(), int64(5), "the page reaches the node")
 			require.Equal(t, "failed", report["read"], "the browser lets it read nothing")
 			require.Equal(t, "failed", report["leave"])
@@ -145,7 +122,7 @@ func TestWebPagesCannotUseTheAPI(t *testing.T) {
 	t.Run("whose name leads to the node", func(t *testing.T) {
 		for _, open := range []bool{false, true} {
 			v := newTargetNode(t, open)
-			report := attack(t, "rebind.example", "", v)
+			report := attack(t, browser, "rebind.example", "", v)
 			require.GreaterOrEqual(t, v.requests.Load(), int64(5), "the page reaches the node")
 			if open {
 				require.Contains(t, report["read"], "secret", "it reads")
@@ -164,9 +141,7 @@ func TestWebPagesCannotUseTheAPI(t *testing.T) {
 
 // If the node requires a token, the page asks for it, explains what is wrong with an invalid one,
 // and continues with a valid one.
-func TestPageAsksForAToken(t *testing.T) {
-	testenv.Slow(t)
-	browsertest.Chromium(t)
+func testPageAsksForAToken(t *testing.T, browser *browsertest.Page) {
 	log := new(fakeLog)
 	sendFrames(t, log)
 	addr, _, trusted := secured(t, log, func(c *httpapi.Config) {
@@ -174,7 +149,7 @@ func TestPageAsksForAToken(t *testing.T) {
 	})
 	s := &tokenServer{t, "https://" + addr, nil, trusted}
 	_, publisher := s.create(`{"name":"shop","can":["publish"]}`)
-	page := browsertest.Open(t, s.url)
+	page := browser.NewTab(t, s.url)
 	page.Await(`document.getElementById('login').open`, "true")
 	page.Screenshot("login")
 	for token, says := range map[string]string{

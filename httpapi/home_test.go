@@ -81,10 +81,23 @@ func TestOtherFilesAreNotServed(t *testing.T) {
 	}
 }
 
-// TestPageWorksUnderTheNamesOfItsNode opens the page in a browser.
-func TestPageWorksUnderTheNamesOfItsNode(t *testing.T) {
+// These tests share a browser, because starting one takes more CPU time than most of them.
+func TestPagesInABrowser(t *testing.T) {
 	testenv.Slow(t)
-	browsertest.Chromium(t)
+	browser := browsertest.Open(t, "about:blank")
+	run := func(name string, test func(*testing.T, *browsertest.Page)) {
+		t.Run(name, func(t *testing.T) { test(t, browser) })
+	}
+	run("names of the node", testPageWorksUnderTheNamesOfItsNode)
+	run("labels on a phone", testPageShowsLabelsOnAPhone)
+	run("large payloads", testPageShowsLargePayloads)
+	run("consumers", testPageShowsConsumers)
+	run("values", testPageWorksOutValues)
+	run("other sites", testWebPagesCannotUseTheAPI)
+	run("token", testPageAsksForAToken) // last, because it leaves a cookie
+}
+
+func testPageWorksUnderTheNamesOfItsNode(t *testing.T, browser *browsertest.Page) {
 	log := new(fakeLog).fill(2, `{"html":"<img src=x onerror=alert(1)>"}`)
 	sendFrames(t, log)
 	node := serve(t, log, func(c *httpapi.Config) { c.Addr = "n1.example:8080" })
@@ -93,25 +106,23 @@ func TestPageWorksUnderTheNamesOfItsNode(t *testing.T) {
 	at := func(host string) string { return "http://" + host + ":" + address.Port() }
 	for _, home := range []string{at("localhost"), at("127.0.0.1"), at("n1.example"), newPrefixProxy(t, node)} {
 		t.Run(home, func(t *testing.T) {
-			page := browsertest.Open(t, home)
+			page := browser.NewTab(t, home)
 			page.Await(`document.getElementById('verdict').textContent`, "1 node, n2 leads.")
 			page.Await(`document.querySelector('#tail-rows .payload').textContent`, `{"html":"<img src=x onerror=alert\(1\)>"}`)
 			require.Empty(t, page.Messages())
 		})
 	}
-	page := browsertest.Open(t, at("rebind.example"))
+	page := browser.NewTab(t, at("rebind.example"))
 	page.Await(`document.body.textContent`, `.*"code":"misdirected".*`)
 	require.NotContains(t, strings.Join(page.Requests(), " "), "/ui/")
 }
 
-// TestPageShowsLabelsOnAPhone shows a change of leader with its label at each second of the page's
+// testPageShowsLabelsOnAPhone shows a change of leader with its label at each second of the page's
 // figure.
-func TestPageShowsLabelsOnAPhone(t *testing.T) {
-	testenv.Slow(t)
-	browsertest.Chromium(t)
+func testPageShowsLabelsOnAPhone(t *testing.T, browser *browsertest.Page) {
 	log := new(fakeLog)
 	sendFrames(t, log)
-	page := browsertest.Open(t, serve(t, log))
+	page := browser.NewTab(t, serve(t, log))
 	page.View(390, "light")
 	page.Value(`window.figure = (await import('./ui/cluster.js')).figure`)
 	page.Await(`figure.width < 390 && figure.samples.length > 0`, "true")
@@ -124,15 +135,13 @@ func TestPageShowsLabelsOnAPhone(t *testing.T) {
 	require.Empty(t, cut, "seconds ago")
 }
 
-// TestPageShowsLargePayloads opens events with a mouse click. Only an open event may load its whole
+// testPageShowsLargePayloads opens events with a mouse click. Only an open event may load its whole
 // payload of 1 MiB.
-func TestPageShowsLargePayloads(t *testing.T) {
-	testenv.Slow(t)
-	browsertest.Chromium(t)
+func testPageShowsLargePayloads(t *testing.T, browser *browsertest.Page) {
 	log := new(fakeLog).fill(2, `{"n":12345678901234567890,"none":{},"2":1.50,"1":"\u00e9,\"b","list":[1,[]]}`)
 	log.records[1].Payload = []byte(`{"list":[` + strings.Repeat(`"é",`, 200_000) + `0]}`)
 	sendFrames(t, log)
-	page := browsertest.Open(t, serve(t, log))
+	page := browser.NewTab(t, serve(t, log))
 	const lines = `[...document.querySelectorAll('#event .payload > div')]`
 	page.ClickOn("#tail-rows li:nth-child(2) a")
 	page.Await(lines+`.map((line) => line.textContent).join(' ')`,
@@ -159,14 +168,12 @@ func TestPageShowsLargePayloads(t *testing.T) {
 	require.Empty(t, page.Messages())
 }
 
-// TestPageShowsConsumers checks what the view Cluster shows about consumers and topics, and that it
+// testPageShowsConsumers checks what the view Cluster shows about consumers and topics, and that it
 // doesn't mention consumers if there are none.
-func TestPageShowsConsumers(t *testing.T) {
-	testenv.Slow(t)
-	browsertest.Chromium(t)
+func testPageShowsConsumers(t *testing.T, browser *browsertest.Page) {
 	log := new(fakeLog)
 	sendFrames(t, log)
-	page := browsertest.Open(t, serve(t, log))
+	page := browser.NewTab(t, serve(t, log))
 	page.Await(browsertest.Rows("#consumers tr"), `mailer\|1,000,000\+\|blocked\|\|10,000\nbilling\|1,234\|9\d s\|3\|2\nreports\|0\|\|\|`)
 	require.Equal(t, "and 9 more", page.Value(browsertest.Text("#consumers-count a")))
 	require.Equal(t, "order|2\nbrief|0 kept of 3", page.Value(browsertest.Rows("#topics a")), "retention has kept nothing of a topic")

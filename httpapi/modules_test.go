@@ -11,16 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
-	"github.com/oncelog/oncelog/node/testenv"
 )
 
-// TestPageWorksOutValues calls the modules of the page that only compute, in a browser.
-func TestPageWorksOutValues(t *testing.T) {
-	testenv.Slow(t)
-	browsertest.Chromium(t)
+// testPageWorksOutValues calls the modules of the page that only compute, in a browser.
+func testPageWorksOutValues(t *testing.T, browser *browsertest.Page) {
 	log := new(fakeLog)
 	sendFrames(t, log)
-	page := browsertest.Open(t, serve(t, log))
+	page := browser.NewTab(t, serve(t, log))
 	page.Value(`Object.assign(window, ...await Promise.all(['decimal', 'fields', 'windows', 'commands'].map((name) => import('./ui/' + name + '.js'))))`)
 
 	for _, c := range [][2]string{

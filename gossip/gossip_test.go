@@ -229,9 +229,16 @@ func TestFailedMembersAreTriedAgain(t *testing.T) {
 
 func TestLeaveIsNotAFailure(t *testing.T) {
 	t.Parallel()
-	a := startNode(t, testConfig("a"))
-	b := startNode(t, testConfig("b", a.Addr()))
-	c := startNode(t, testConfig("c", a.Addr()))
+	// On a busy machine, quick probes can make b believe that the others have failed. It then has
+	// nobody to tell.
+	trusting := func(id string, join ...string) Config {
+		cfg := testConfig(id, join...)
+		cfg.tune = func(m *memberlist.Config) { quick(m); m.ProbeInterval = time.Hour }
+		return cfg
+	}
+	a := startNode(t, trusting("a"))
+	b := startNode(t, trusting("b", a.Addr()))
+	c := startNode(t, trusting("c", a.Addr()))
 	awaitStatuses(t, b, "a=alive b=alive c=alive")
 	require.NoError(t, b.Leave(t.Context()))
 	require.ErrorIs(t, b.Leave(t.Context()), ErrClosed)

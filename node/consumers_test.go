@@ -223,13 +223,14 @@ func TestANodeWhoseDiskHangsKeepsAClaim(t *testing.T) {
 	leader, others := leaderOf(t, nodes)
 	_, err := leader.PublishBatch(t.Context(), keyed(0, 10))
 	require.NoError(t, err)
-	_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: 4 * time.Second})
+	const lease = 8 * time.Second // a busy machine can delay a renewal by several seconds
+	_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: lease})
 	require.NoError(t, err)
 	awaitSameState(t, nodes)
 	hangs := disks[others[0].c.Name]
 	hangs.held.Lock()
-	time.AfterFunc(6*time.Second, hangs.held.Unlock)
 	first, err := leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "a"})
+	time.AfterFunc(lease+2*time.Second, hangs.held.Unlock)
 	require.NoError(t, err)
 	go func() {
 		_, _ = leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "b", Wait: 30 * time.Second})

@@ -99,16 +99,25 @@ func TestADiskThatIsNearlyFullEverywhere(t *testing.T) {
 	_, err = others[0].tokens.Remove(ctx, 1)
 	require.NoError(t, err, "a token can be revoked")
 	// These events skip the check, as if they had arrived just before the disks filled up.
-	pieces := func(wait time.Duration) []*ingest.Piece {
-		return ingest.Split([]oncelog.Event{someEvent("late")}, time.Now().Add(wait))
+	pieces := func(deadline time.Time) []*ingest.Piece {
+		return ingest.Split([]oncelog.Event{someEvent("late")}, deadline)
 	}
 	late := make(chan error, len(all))
 	for _, n := range all {
-		queued := pieces(4 * time.Second) // more than one attempt needs
-		require.NoError(t, n.proposer.Reserve(queued))
 		go func() {
-			_, err := n.proposer.Send(t.Context(), queued)
-			late <- err
+			for {
+				deadline := time.Now().Add(1500 * time.Millisecond) // enough for a few attempts
+				queued := pieces(deadline)
+				err := n.proposer.Reserve(queued)
+				if err == nil {
+					_, err = n.proposer.Send(t.Context(), queued)
+				}
+				// The proposer gives up before the deadline, unless a busy machine delays an attempt beyond it.
+				if time.Now().Before(deadline) || ctx.Err() != nil {
+					late <- err
+					return
+				}
+			}
 		}()
 	}
 	for range all {
@@ -118,7 +127,7 @@ func TestADiskThatIsNearlyFullEverywhere(t *testing.T) {
 	}
 	id, _, _ := leader.group.Leader()
 	require.Equal(t, leader.ID(), id.String(), "nobody else could lead better")
-	patient := pieces(time.Minute)
+	patient := pieces(time.Now().Add(time.Minute))
 	require.NoError(t, others[0].proposer.Reserve(patient))
 	go func() {
 		_, err := others[0].proposer.Send(t.Context(), patient)

@@ -24,6 +24,8 @@ func startNode(t *testing.T) (string, *client.Client) {
 	log, err := client.New([]string{url})
 	require.NoError(t, err)
 	t.Cleanup(log.Close)
+	_, err = log.Stats(t.Context(), oncelog.Linearizable) // waits until the node leads
+	require.NoError(t, err)
 	return url, log
 }
 

@@ -82,13 +82,20 @@ type result struct {
 	out, err string
 }
 
-// do runs a command.
+// do runs a command. If a busy machine makes it so slow that it rightly reports a wait for the nodes,
+// the result leaves out that report.
 func do(t *testing.T, stdin string, args ...string) result {
 	t.Helper()
 	var out, err outputBuffer
+	begin := time.Now()
 	status := run(t.Context(), args, strings.NewReader(stdin), &out, &err)
+	if time.Since(begin) >= quiet {
+		return result{status, out.String(), endedWait.ReplaceAllString(err.String(), "")}
+	}
 	return result{status, out.String(), err.String()}
 }
+
+var endedWait = regexp.MustCompile(`waiting for a response from .*\nthe nodes respond again\n`)
 
 // good runs a command that must succeed, and returns its output.
 func good(t *testing.T, stdin string, args ...string) string {

@@ -27,10 +27,15 @@ func Slow(t *testing.T) {
 // SetParallel lets n tests of a package run at the same time, unless the flag -parallel says
 // otherwise. Go's default is one test per core, which leaves the cores idle if the tests mostly wait
 // for nodes. Call it from TestMain.
+//
+// It also lets the process use a thread for every two tests. A busy machine shares its time among
+// threads, and with one per core, the nodes of all these tests can stall for seconds.
 func SetParallel(n int) {
-	if err := flag.Set("test.parallel", strconv.Itoa(max(n, runtime.GOMAXPROCS(0)))); err != nil {
+	cores := runtime.GOMAXPROCS(0)
+	if err := flag.Set("test.parallel", strconv.Itoa(max(n, cores))); err != nil {
 		panic(err)
 	}
+	runtime.GOMAXPROCS(max(n/2, cores))
 }
 
 // Long skips a test unless the flag -run is set.

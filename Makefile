@@ -77,8 +77,9 @@ test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6
 test-long: ## the long tests
 	@$(GO_TEST) -tags long -count=1 -parallel 4 -timeout 40m -run '^($(NAMES))$$' $(sort $(dir $(FILES)))
 
-# The nodes of package cluster are separate programs, which the detector doesn't see.
-RACE = -race -tags long $$(go list ./... | grep -v /cluster)
+# The nodes of package cluster are separate programs, which the detector doesn't see. The
+# detector needs cgo, with which Pebble would compile zstd from C, although the store never uses it.
+RACE = -race -tags long,pebblegozstd $$(go list ./... | grep -v /cluster)
 
 .PHONY: race
 race: ## the tests of what runs in one process, with the race detector; it needs a C compiler

@@ -30,16 +30,17 @@ const restoresVariable = "ONCELOG_RESTORES"
 // Logs can only notice each other while both run. So a node of the restored log must be running by
 // the time that a majority of the old machines is.
 func TestRestoreNextToOldMachines(t *testing.T) {
+	t.Parallel()
 	seed := chaosSeed(t)
 	t.Logf("repeat with: %s=%d", seedVariable, seed)
 	for i := range numberFrom(t, restoresVariable, 1) {
-		for kind, name := range []string{"at their addresses", "at new addresses", "while the restored log restarts"} {
-			t.Run(fmt.Sprintf("%d, %s", i, name), func(t *testing.T) {
-				t.Parallel()
-				random := rand.New(rand.NewPCG(seed, uint64(3*i+kind)))
-				testOldMachines(t, random, kind == 1 || kind == 2 && random.IntN(2) == 0, kind == 2)
-			})
-		}
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			t.Parallel()
+			random := rand.New(rand.NewPCG(seed, uint64(i)))
+			// In the first round, the restored log restarts. TestOldMachinesReturnBesideARestoredLog in
+			// package node has the easier cases, in which it keeps running.
+			testOldMachines(t, random, random.IntN(2) == 0, i%3 == 0)
+		})
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 // lost nodes return with their directories. They must stop, and every node that accepts events must
 // have the events stored since the recovery.
 func TestLostNodesThatComeBackAfterARecovery(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		// apart is the time between the starts of the lost nodes.
 		apart    time.Duration

@@ -60,6 +60,7 @@ func requireStored(t *testing.T, n *Node, id string) {
 // back. The restored log continues and the old one accepts nothing, whether or not the restored log
 // uses an old member's address.
 func TestOldMachinesReturnBesideARestoredLog(t *testing.T) {
+	t.Parallel()
 	for name, atHome := range map[string]bool{"at an old address": true, "at a new address": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

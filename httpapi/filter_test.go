@@ -84,7 +84,7 @@ func TestPagesOfATokenAgainstAFilter(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		s, err := store.Open("data", store.Options{FS: vfs.NewMem(), MemTableBytes: 1 << 20})
+		s, err := store.Open("data", store.Options{FS: vfs.NewMem(), MemTableBytes: 1 << 20, FilterBytes: 64 << 10})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, s.Close()) }()
 		log, tokens := &storedLog{store: s}, new(fakeTokens)

@@ -33,7 +33,11 @@ func newReplica(t require.TestingT) *replica {
 
 func (r *replica) open() {
 	var err error
-	r.store, err = store.Open("data", store.Options{FS: r.fs, MemTableBytes: 1 << 20, OnError: func(err error) { r.failed = err }})
+	r.store, err = store.Open("data", store.Options{
+		FS: r.fs, OnError: func(err error) { r.failed = err },
+		// The models open thousands of stores. With the default sizes, they would mostly clear memory.
+		MemTableBytes: 1 << 20, FilterBytes: 64 << 10,
+	})
 	require.NoError(r.t, err)
 	r.fsm, err = New(r.store, func(err error) { r.failed = err })
 	require.NoError(r.t, err)

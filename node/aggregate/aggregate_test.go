@@ -44,7 +44,7 @@ const testEvents = 80_000
 // which is its last digit.
 func newTestRunner(t *testing.T) *Runner {
 	t.Helper()
-	s, err := store.Open("data", store.Options{FS: vfs.NewMem()})
+	s, err := store.Open("data", store.Options{FS: vfs.NewMem(), FilterBytes: 64 << 10})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	write(t, s, testEvents, 1000, func(i int) oncelog.Event {

@@ -37,7 +37,7 @@ type lonely struct {
 // newKeeper returns the keeper of a node without consumers.
 func newKeeper(t *testing.T) *lonely {
 	t.Helper()
-	s, err := store.Open(t.TempDir(), store.Options{})
+	s, err := store.Open(t.TempDir(), store.Options{FilterBytes: 64 << 10})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	fsm, err := raftfsm.New(s, func(err error) { t.Error(err) })

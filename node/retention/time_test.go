@@ -41,7 +41,7 @@ const maxAge = time.Hour
 
 func newTimedLog(t *testing.T, clocks ...time.Duration) *timedLog {
 	t.Helper()
-	s, err := store.Open("data", store.Options{FS: vfs.NewMem(), MemTableBytes: 1 << 20})
+	s, err := store.Open("data", store.Options{FS: vfs.NewMem(), MemTableBytes: 1 << 20, FilterBytes: 64 << 10})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	fsm, err := raftfsm.New(s, func(err error) { t.Error(err) })

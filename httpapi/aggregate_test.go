@@ -102,7 +102,7 @@ func TestAPermalinkKeepsItsEmptyWindows(t *testing.T) {
 		log := usageLog()
 		const target = "/aggregate?window=1d&since=2d&empty=true&topic=none"
 		rows, permalink := totalsIn(t, log.get(t, target).Body.String())
-		require.Equal(t, `[{"window":"1999-12-30T00:00:00Z","count":0},{"window":"1999-12-31T00:00:00Z","count":0}]`, rows)
+		require.JSONEq(t, `[{"window":"1999-12-30T00:00:00Z","count":0},{"window":"1999-12-31T00:00:00Z","count":0}]`, rows)
 		time.Sleep(72 * time.Hour)
 		again, same := totalsIn(t, log.get(t, permalink).Body.String())
 		require.Equal(t, []string{rows, permalink}, []string{again, same})

@@ -96,10 +96,11 @@ func checkRoomForBackup(dir string, size int64) error {
 	if err != nil {
 		return err
 	}
-	if spare := 2 * reserve; free < uint64(max(size, 0))+spare {
+	// The size is -1 if a proxy has dropped it.
+	if needed, spare := uint64(max(size, 0)), 2*reserve; free < needed+spare {
 		return fmt.Errorf("%s has %s free, but the backup needs %s and must leave %s; "+
 			"free some space or use a larger disk", dir,
-			console.SizeText(free), console.SizeText(uint64(max(size, 0))), console.SizeText(spare))
+			console.SizeText(free), console.SizeText(needed), console.SizeText(spare))
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ var ErrBusy = errors.New("another nightly backup is running")
 
 // Rotation is a directory that keeps the last few backups of a log. Open it once for each backup.
 //
-// A list in the directory records which files the rotation has created, and in which order. A file's
+// A list in the directory records the files that the rotation has created, and their order. A file's
 // name or time can prove neither: people copy files there, and clocks jump. If the list is lost, the
 // files stay.
 type Rotation struct {

@@ -22,15 +22,15 @@ func laterCommands() map[string][]byte {
 	version := raftfsm.EncodeOpen(uuid.New())
 	version[0]++
 	kind := raftfsm.EncodeOpen(uuid.New())
-	kind[1] = 9
+	kind[1] = 200
 	raftfsm.Stamp(kind, 0)
 	group := raftfsm.EncodeOpen(uuid.New())
 	group[3] = 1
 	raftfsm.Stamp(group, 0)
 	return map[string][]byte{
 		"version 2; this program knows version 1": version,
-		"unknown kind 9":                      kind,
-		"group 1; this program knows group 0": group,
+		"unknown kind 200":                        kind,
+		"group 1; this program knows group 0":     group,
 	}
 }
 

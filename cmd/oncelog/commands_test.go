@@ -97,6 +97,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		{"erasures", target},
 		{"backup save", filepath.Join(dir, "backup") + " " + target},
 		{"backup inspect", filepath.Join(dir, "backup")},
+		{"backup nightly", "--dir " + filepath.Join(dir, "nightly") + " " + target},
 		{"verify", target},
 		{"load", "--events 10 " + target},
 		{"sample", "--days 1 " + target},
@@ -128,7 +129,8 @@ func TestNoCommandPrintsAPassword(t *testing.T) {
 		"backup save": filepath.Join(t.TempDir(), "backup"), "leave": "n9", "retention set": "--max-age 1d",
 		"consumers show": "c", "consumers seek": "c 0", "consumers remove": "c", "consumers dead": "c", "consumers dead remove": "c 1",
 		"erase": "1 --yes", "export": "--dir " + t.TempDir(), "schema show": "a", "schema remove": "a",
-		"doctor": "--data-dir " + t.TempDir() + " --http-addr 127.0.0.1:0 --raft-addr 127.0.0.1:0 --gossip-addr 127.0.0.1:0",
+		"backup nightly": "--dir " + t.TempDir() + " --timeout 50ms",
+		"doctor":         "--data-dir " + t.TempDir() + " --http-addr 127.0.0.1:0 --raft-addr 127.0.0.1:0 --gossip-addr 127.0.0.1:0",
 	}
 	requireHidden := func(args ...string) string {
 		f := do(t, "", args...)

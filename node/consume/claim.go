@@ -28,8 +28,8 @@ const (
 	// The nodes ask each other once a second. If a node is down, its workers switch to other nodes.
 	maxAnswerAge = 5 * time.Second
 	// advanceInterval is how often a waiting worker moves its consumer past events that it doesn't
-	// select. They may arrive all the time, and each move costs an entry.
-	advanceInterval = 2 * time.Second
+	// select. Each move costs an entry, but retention may remove the events soon, see mustAdvance.
+	advanceInterval = 200 * time.Millisecond
 )
 
 // Claim gives events to a worker. If no events are available, the worker waits in line for up to

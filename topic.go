@@ -2,6 +2,7 @@ package oncelog
 
 import (
 	"encoding/json"
+	"strings"
 	"time"
 )
 
@@ -41,6 +42,9 @@ func (r *RetentionRule) Validate() error {
 		f.add("/topic", nameFault(r.Topic))
 	}
 	f.check(r.Topic != "*", "/topic", "must have a prefix before the *; leave it out for the default rule")
+	// Earlier versions accept a limit for a topic with a * in its name, so only new kinds of rules are strict.
+	prefix, isPrefix := strings.CutSuffix(r.Topic, "*")
+	f.check(!isPrefix && !r.Forever || !strings.Contains(prefix, "*"), "/topic", "can only have a * at its end")
 	f.check(!r.Literal, "/literal", "can't be set: a topic that ends in * is now a prefix")
 	f.check(r.MaxAge >= 0 && r.MaxAge%time.Second == 0, "/max_age_seconds", "must be a whole number")
 	hasLimit := r.MaxAge != 0 || r.MaxEvents != 0 || r.MaxBytes != 0

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -123,6 +124,9 @@ func newRetentionSet(c *console.Console) *cobra.Command {
 		}
 		if err := rule.Validate(); err != nil {
 			return usage("%w", err)
+		}
+		if strings.Contains(strings.TrimSuffix(rule.Topic, "*"), "*") {
+			c.Say("warning: a * only stands for other text at the end, so this rule is for one topic named %q", rule.Topic)
 		}
 		if dryRun {
 			return previewRetention(ctx, c, q.output, log, rule)

@@ -43,12 +43,14 @@ func TestRetentionCommands(t *testing.T) {
 		require.JSONEq(t, `{"dry_run":true,"topics":[{"topic":"`+reached+`","retained":3,"would_remove":2}]}`,
 			good(t, "", "retention", "set", rule, "--max-events", "1", "--dry-run", "--output", "json", target))
 	}
+	require.Contains(t, do(t, "", "retention", "set", "*.audit", "--max-age", "7y", target).err, "for one topic named")
 
 	for want, args := range map[string][]string{
 		"give a limit: --max-age, --max-events or --max-bytes": {"set", "a"},
 		"the topic is empty; leave it out":                     {"set", "", "--max-events", "1"},
 		"the topic is empty":                                   {"remove", ""},
 		"leave it out for the default rule":                    {"set", "*", "--max-events", "1"},
+		"can only have a * at its end":                         {"set", "*.audit", "--forever"},
 		"give a limit or --forever, not both":                  {"set", "a", "--forever", "--max-age", "1y"},
 		"must be at least 1s":                                  {"set", "--max-age", "1ms"},
 		"such as 500MB or 10GiB":                               {"set", "--max-bytes", "10 apples"},

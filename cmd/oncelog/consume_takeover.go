@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // join returns the consumer with the settings from the flags. Nobody should take events from other
@@ -65,17 +66,23 @@ func checkTakeover(c *oncelog.Consumer, s *oncelog.ConsumerSettings) error {
 		lost = append(lost, "the source "+c.Source)
 	}
 	// Even one condition less can select fewer events, because several "=" for a field mean "one of these".
-	if len(s.Where) > 0 && !slices.Equal(slices.Sorted(slices.Values(s.Where)), slices.Sorted(slices.Values(c.Where))) {
+	if len(s.Where) > 0 && !slices.Equal(inOrder(s.Where), inOrder(c.Where)) {
 		lost = append(lost, conditionsText(c.Where))
 	}
+	// A node counts the lag for only a second, so it may not reach the first event that meets the conditions.
+	isDone := c.Lag == 0 && len(c.Where) == 0
 	switch {
-	case len(lost) == 0 || c.Asked.IsZero() && c.Lag == 0:
+	case len(lost) == 0 || c.Asked.IsZero() && isDone:
 		return nil
 	case c.Asked.IsZero():
-		return fmt.Errorf("the consumer %s still has %s to do, and would skip those of %s. "+
+		left := "still has " + lagEvents(c.Lag)
+		if c.Lag == 0 {
+			left = "may still have events"
+		}
+		return fmt.Errorf("the consumer %s %s to do, and would skip those of %s. "+
 			"If it belongs to another service, choose another name for this consumer. "+
 			"To skip the events, add --change-topics",
-			c.Name, lagEvents(c.Lag), strings.Join(lost, " and "))
+			c.Name, left, strings.Join(lost, " and "))
 	}
 	return fmt.Errorf("another worker uses the consumer %s: "+
 		"it asked for events %s ago, and would no longer get those of %s. "+
@@ -83,6 +90,9 @@ func checkTakeover(c *oncelog.Consumer, s *oncelog.ConsumerSettings) error {
 		"To change the events of all workers, add --change-topics",
 		c.Name, waitText(c.Asked), strings.Join(lost, " and "))
 }
+
+// inOrder returns conditions in their usual spelling, and sorted.
+func inOrder(where []string) []string { return slices.Sorted(slices.Values(query.Canonical(where))) }
 
 // conditionsText names the conditions of a consumer in the messages of checkTakeover.
 func conditionsText(where []string) string {

@@ -65,11 +65,14 @@ func TestNobodyChangesConditionsByAccident(t *testing.T) {
 	}{
 		{has: []string{"a=1"}},
 		{has: []string{"a=1"}, wants: []string{}},
-		{has: []string{"a=1", "b=2"}, wants: []string{"b=2", "a=1"}},
+		{has: []string{"a=1", "b=2"}, wants: []string{"b == 2", "a=1"}},
 		{wants: []string{"a=1"}, lost: "its topics that don't meet the new conditions"},
 		{has: []string{"a=1", "a=2"}, wants: []string{"a=1"}, lost: "its current conditions (a=1, a=2) that don't meet the new ones"},
 	} {
-		state := oncelog.Consumer{Lag: 1, ConsumerSettings: oncelog.ConsumerSettings{Where: c.has}}
+		state := oncelog.Consumer{ConsumerSettings: oncelog.ConsumerSettings{Where: c.has}}
+		if c.has == nil {
+			state.Lag = 1 // with conditions, even a lag of 0 proves nothing
+		}
 		if err := checkTakeover(&state, &oncelog.ConsumerSettings{Where: c.wants}); c.lost == "" {
 			require.NoError(t, err, "%+v", c)
 		} else {

@@ -101,6 +101,7 @@ func TestFiltersRaiseTheVersionOfTheStore(t *testing.T) {
 			_, step, err := m.operate([]Operation{o})
 			require.NoError(t, err)
 			require.Equal(t, store.Step{Filters: want}, step)
+			require.Equal(t, want, traces[KindFilters](m))
 		}
 	}
 }

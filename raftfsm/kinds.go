@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -93,6 +94,11 @@ var traces = map[Kind]func(*machine) bool{
 	KindSchemas:  func(m *machine) bool { return len(m.schemas) > 0 },
 	KindErasures: func(m *machine) bool { return m.erasures.Index > 0 },
 	KindMeters:   func(m *machine) bool { return m.meters.Last > 0 },
+	KindFilters: func(m *machine) bool {
+		hasConditions := func(c *consumer.Consumer) bool { return len(c.Settings.Where) > 0 }
+		needsKind := func(r oncelog.RetentionRule) bool { return kindOfRule(r) == KindFilters }
+		return slices.ContainsFunc(m.consumers.All(), hasConditions) || slices.ContainsFunc(m.rules.sorted(), needsKind)
+	},
 }
 
 // Uses reports whether the state shows that a kind of command is in use. A node that doesn't know

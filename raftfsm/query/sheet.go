@@ -63,6 +63,9 @@ func NewSheet(w io.Writer, fields []string) (*Sheet, error) {
 		s.columns = make(map[string]int)
 	}
 	for _, name := range fields {
+		if name == "id" { // the column has the position, but in a query, this is a field of the payload
+			name = "payload.id"
+		}
 		if slices.Contains(ownColumns, name) {
 			continue
 		}

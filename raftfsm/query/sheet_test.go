@@ -46,9 +46,12 @@ Zoë,"[""a"",""b""]",1.5,,,,,,,,,,
 	require.Equal(t, want, got)
 	require.Empty(t, sheet.Unused())
 
-	got, sheet = sheetOf(t, strings.Split("id,timestamp,"+strings.Replace(header, "'", "", 1)+",payload.n", ","), payloads...)
+	got, sheet = sheetOf(t, strings.Split("timestamp,"+strings.Replace(header, "'", "", 1)+",payload.n", ","), payloads...)
 	require.Equal(t, want, got, "each heading is the name of its field")
 	require.Equal(t, []string{"none"}, sheet.Unused())
+
+	got, _ = sheetOf(t, []string{"id"}, `{"id":"P1"}`)
+	require.Equal(t, "payload.id\nP1\n", got, "as in a condition, id is a field of the payload")
 }
 
 func TestTextStaysTextInASheet(t *testing.T) {

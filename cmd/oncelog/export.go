@@ -39,8 +39,9 @@ Each run adds the events since the last run, so run it from a timer. Each event
 is in exactly one file, even after a crash. You can move finished files
 (*.jsonl.gz) away at any time, but leave the hidden files in the directory.
 
-Each run must select the same events. --after and --since, even --since 1h, only
-set where the first run starts.`,
+Each run must select the same events. To set where the first run starts, use
+--after. The first run also fixes the time of --since, even of --since 1h: later
+runs leave out events with an older timestamp, even if they arrive late.`,
 		Example: `  oncelog export --topic usage --dir lake/usage
   rclone move lake/usage s3:bucket/usage --include '*.jsonl.gz'`,
 		Args:    maxArgs(0),

@@ -134,8 +134,8 @@ func TestErrorsGoToAWebhook(t *testing.T) {
 	require.Empty(t, bodies)
 	require.Regexp(t, `(?s)where +level=error\n.*to do +0\n`, good(t, "", "consumers", "show", "alerts", target))
 
-	mistyped := startCommand(t, "consume", "typo", "--where", "levle=error", "--to", receiver.URL, target)
-	mistyped.err.find(t, `warning: --where "?levle=error`)
+	mistyped := startCommand(t, "consume", "typo", "--where", "severity=error", "--to", receiver.URL, target)
+	mistyped.err.find(t, `warning: --where "?severity=error`)
 	require.Equal(t, exitGood, mistyped.end())
 	f := do(t, "", "consume", "alerts", "--where", "level='error'", target)
 	require.Equal(t, exitUsage, f.status)

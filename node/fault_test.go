@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -198,19 +197,23 @@ func requireCounters(t *testing.T, nodes []*restartable, want store.Counters) {
 // digests.
 func awaitSameState(t *testing.T, nodes []*restartable) store.State {
 	t.Helper()
+	// The states are read first, because the cluster may write another entry at any time, as after an
+	// election.
+	states, digests := make([]store.State, len(nodes)), make([]raftfsm.Digest, len(nodes))
 	require.Eventually(t, func() bool {
-		first := nodes[0].group.Store.Applied()
-		return !slices.ContainsFunc(nodes, func(n *restartable) bool {
-			return n.group.Store.Applied() != first || n.group.CommitIndex() != first.Index
-		})
+		for i, n := range nodes {
+			states[i], digests[i] = n.group.FSM.State()
+			if at := states[0].Applied; states[i].Applied != at || n.group.CommitIndex() != at.Index {
+				return false
+			}
+		}
+		return true
 	}, time.Minute, 10*time.Millisecond, "the nodes get level")
-	first, digest := nodes[0].group.FSM.State()
-	for _, n := range nodes[1:] {
-		state, same := n.group.FSM.State()
-		require.Equal(t, first, state, "node %s", n.c.Name)
-		require.Equal(t, digest, same, "node %s", n.c.Name)
+	for i, n := range nodes {
+		require.Equal(t, states[0], states[i], "node %s", n.c.Name)
+		require.Equal(t, digests[0], digests[i], "node %s", n.c.Name)
 	}
-	return first
+	return states[0]
 }
 
 // bulky returns events that are large enough to fill small logs quickly.

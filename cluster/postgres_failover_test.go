@@ -82,7 +82,32 @@ func TestPaymentsSurviveAReplicaThatIsBehind(t *testing.T) {
 }
 
 // Writes 100,000 payments into PostgreSQL. The leader, a worker and PostgreSQL are killed again and
-// again, and the cluster is restored from a backup.
+// again, and the cluster is restored from a backup. In the end, each balance must be correct, and the
+// table of events must match the log.
 func TestPaymentsCountOnceWhateverDies(t *testing.T) {
-	countPayments(t, 100_000, 4, true)
+	const payments, kills = 100_000, 4
+	s := newShop(t)
+	s.open()
+	steps := 3 * kills
+	for step := range steps {
+		if step == steps/2 {
+			s.restore(payments / steps / 2)
+		}
+		s.pay(payments * (step + 1) / steps)
+		s.await(len(s.payments) - s.random.IntN(payments/steps))
+		switch step % 3 {
+		case 0:
+			leader, err := s.nodes.Leader(t.Context())
+			require.NoError(t, err)
+			require.NoError(t, leader.Kill())
+			require.NoError(t, leader.Start())
+		case 1:
+			s.kill(s.random.IntN(len(s.workers)))
+		case 2:
+			s.database.Kill()
+			s.database.Start()
+		}
+	}
+	s.finish()
+	t.Logf("the leader, a worker and PostgreSQL were killed: %d times each", kills)
 }

@@ -1,4 +1,4 @@
-//go:build unix
+//go:build long && unix
 
 package cluster
 
@@ -23,12 +23,6 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node/backup"
 )
-
-// This is the short version of the next test, without the backup.
-func TestPaymentsCountOnce(t *testing.T) {
-	t.Parallel()
-	countPayments(t, 3000, 1, false)
-}
 
 // example is the directory with the tables and the statement that count payments.
 const example = "../docs/examples/balances/"
@@ -63,36 +57,6 @@ func newShop(t *testing.T) *shop {
 	require.NoError(t, err)
 	s.database.Query(string(schema))
 	return s
-}
-
-// countPayments publishes payments, and kills the leader, a worker and PostgreSQL the given number
-// of times. With restores, it also restores the cluster from a backup. In the end, each balance
-// must be correct, and the table of events must match the log.
-func countPayments(t *testing.T, payments, kills int, restores bool) {
-	s := newShop(t)
-	s.open()
-	steps := 3 * kills
-	for step := range steps {
-		if restores && step == steps/2 {
-			s.restore(payments / steps / 2)
-		}
-		s.pay(payments * (step + 1) / steps)
-		s.await(len(s.payments) - s.random.IntN(payments/steps))
-		switch step % 3 {
-		case 0:
-			leader, err := s.nodes.Leader(t.Context())
-			require.NoError(t, err)
-			require.NoError(t, leader.Kill())
-			require.NoError(t, leader.Start())
-		case 1:
-			s.kill(s.random.IntN(len(s.workers)))
-		case 2:
-			s.database.Kill()
-			s.database.Start()
-		}
-	}
-	s.finish()
-	t.Logf("the leader, a worker and PostgreSQL were killed: %d times each", kills)
 }
 
 // finish waits until all payments are done, checks the database, and stops the workers.

@@ -136,7 +136,7 @@ func (d *draft) applyRule(o *Operation) {
 	d.change(metaRetention, d.rules.encode())
 }
 
-// rest returns a copy of the rules in which all that could remove events rest.
+// rest returns a copy of the rules. Each rule that could remove events rests there.
 func (r rules) rest() rules {
 	resting := make(rules, len(r))
 	for topic, rule := range r {

@@ -35,7 +35,9 @@ func SetParallel(n int) {
 	if err := flag.Set("test.parallel", strconv.Itoa(max(n, cores))); err != nil {
 		panic(err)
 	}
-	runtime.GOMAXPROCS(max(n/2, cores))
+	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" { // benchmarks measure the default
+		runtime.GOMAXPROCS(max(n/2, cores))
+	}
 }
 
 // Long skips a test unless the flag -run is set.

@@ -112,8 +112,14 @@ func (c *crowd) note(err error, took time.Duration) {
 func request(ctx context.Context, p *Proposer, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return ask(ctx, p, events(1, halfPayload))
+	piece := *halfBatch()
+	piece.deadline, _ = ctx.Deadline()
+	piece.answer = make(chan raftfsm.BatchResult, 1)
+	return askPieces(ctx, p, []*Piece{&piece}, 1)
 }
+
+// halfBatch is encoded only once, because that would take most of the tests' time.
+var halfBatch = sync.OnceValue(func() *Piece { return Split(events(1, halfPayload), time.Time{})[0] })
 
 var halfPayload = `{"half":"` + strings.Repeat("h", raftfsm.MaxCommandBytes/2-200) + `"}`
 

@@ -160,12 +160,16 @@ func ask(ctx context.Context, p *Proposer, es []oncelog.Event) error {
 	if !ok {
 		deadline = time.Now().Add(time.Minute)
 	}
-	pieces := Split(es, deadline)
+	return askPieces(ctx, p, Split(es, deadline), len(es))
+}
+
+// askPieces is ask for the pieces of a number of events.
+func askPieces(ctx context.Context, p *Proposer, pieces []*Piece, events int) error {
 	if err := p.Reserve(pieces); err != nil {
 		return err
 	}
 	outcomes, err := p.Send(ctx, pieces)
-	if err == nil && len(outcomes) != len(es) {
+	if err == nil && len(outcomes) != events {
 		return errors.New("not one answer per event")
 	}
 	return err

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -163,26 +162,6 @@ func TestSizeOf(t *testing.T) {
 	size, err = sizeOf(filepath.Join(dir, "none"))
 	require.NoError(t, err)
 	require.Zero(t, size)
-}
-
-// This test only runs one case. TestBench of cmd/oncelog runs all cases except the long ones.
-func TestProfilesAreTaken(t *testing.T) {
-	t.Parallel()
-	o := DefaultOptions()
-	o.Binary, o.Dir, o.ProfileDir = nodetest.Program(t), t.TempDir(), t.TempDir()
-	o.Nodes, o.Events, o.Rounds, o.Only = 1, MinEvents, 1, []string{"batch"}
-	var progress strings.Builder
-	o.Progress = &progress
-	report, err := Run(t.Context(), o)
-	require.NoError(t, err)
-	require.Len(t, report.Cases, 1)
-	require.Contains(t, progress.String(), "round 1 of 1  batch")
-	require.Contains(t, progress.String(), "profiles of batch")
-	for _, name := range []string{"batch.n1.pprof", "batch.load.pprof"} {
-		info, err := os.Stat(filepath.Join(o.ProfileDir, name))
-		require.NoError(t, err)
-		require.Positive(t, info.Size(), name)
-	}
 }
 
 func TestNodesThatEndAtOnce(t *testing.T) {

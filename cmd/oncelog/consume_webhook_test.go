@@ -129,7 +129,7 @@ func TestErrorsGoToAWebhook(t *testing.T) {
 		good(t, "", append(strings.Fields(flags)[1:], strings.TrimRight(payload, "'\n"), target)...)
 	}
 	want := regexp.QuoteMeta(strings.ReplaceAll(shown[3], "\n ", ""))
-	require.Regexp(t, strings.ReplaceAll(want, "…", ".*"), <-bodies)
+	require.Regexp(t, "^"+strings.ReplaceAll(want, "…", ".*")+"$", <-bodies)
 	require.Equal(t, exitGood, worker.end())
 	require.Empty(t, bodies)
 	require.Regexp(t, `(?s)where +level=error\n.*to do +0\n`, good(t, "", "consumers", "show", "alerts", target))

@@ -223,14 +223,15 @@ func TestANodeWhoseDiskHangsKeepsAClaim(t *testing.T) {
 	leader, others := leaderOf(t, nodes)
 	_, err := leader.PublishBatch(t.Context(), keyed(0, 10))
 	require.NoError(t, err)
-	const lease = 8 * time.Second // a busy machine can delay a renewal by several seconds
+	// A busy machine can delay a renewal by seconds. But after raftlog.StallLimit, the node would stop.
+	const lease, hang = 6 * time.Second, 7500 * time.Millisecond
 	_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: lease})
 	require.NoError(t, err)
 	awaitSameState(t, nodes)
 	hangs := disks[others[0].c.Name]
 	hangs.held.Lock()
+	time.AfterFunc(hang, hangs.held.Unlock)
 	first, err := leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "a"})
-	time.AfterFunc(lease+2*time.Second, hangs.held.Unlock)
 	require.NoError(t, err)
 	go func() {
 		_, _ = leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "b", Wait: 30 * time.Second})

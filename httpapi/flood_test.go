@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // flood opens a connection every millisecond and sends text on it, as long as turns has room. It
@@ -74,6 +75,7 @@ func (n narrow) Accept() (net.Conn, error) {
 // waiting in every possible way. During this time, the server must respond to health checks, and
 // must not close a stream that makes progress.
 func TestFloodsDoNotBlockOthers(t *testing.T) {
+	testenv.SkipShort(t)
 	const most = 300
 	head := func(method, path, more string) string {
 		return fmt.Sprintf("%s %s HTTP/1.1\r\nHost: x\r\n%s\r\n", method, path, more)

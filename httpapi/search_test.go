@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // If events are ordered by position, each response contains a link to continue. Clients follow
@@ -89,6 +90,7 @@ const searchRequest = "GET /events%s HTTP/1.1\r\nHost: x\r\nAccept: %s\r\n\r\n"
 // A response begins before the first event is found, so that clients don't consider the node
 // silent.
 func TestLongSearchesBeginTheirResponse(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	for media, want := range map[string]string{
 		"application/json": `^\[ *{"id":1,.*}]$`, "application/x-ndjson": `^{"id":1,`, wire.SpacedLines: `^ +{"id":1,`,

@@ -20,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/httpapi/internal/pipes"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // pipeServer is a server for a test in a synctest bubble.
@@ -195,6 +196,7 @@ func TestUnreadPagesLeaveRoomForPublishers(t *testing.T) {
 // TestLiveReaderThatStallsIsCut has two readers that request more than their sockets can hold. The
 // one that reads nothing is disconnected, and the other one gets everything.
 func TestLiveReaderThatStallsIsCut(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	const events = 60
 	log := new(fakeLog).fill(events, `{"x":"`+strings.Repeat("x", 500_000)+`"}`)

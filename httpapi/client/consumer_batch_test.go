@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // limits makes a consumer record how many events each claim requests.
@@ -217,6 +218,7 @@ func TestABatchEndsInTheMiddleOfAClaim(t *testing.T) {
 // Whatever happens to batches, an event that is done isn't redelivered, and no other event is
 // acknowledged.
 func TestRandomBatches(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	for seed := range uint64(200) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

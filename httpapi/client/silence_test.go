@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/internal/pipes"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // silent doesn't respond until the client cancels the request, like a paused node.
@@ -324,6 +325,7 @@ func TestASearchIsNotSilence(t *testing.T) {
 
 // A node that receives a large body slowly is not silent.
 func TestASlowBodyIsNotSilence(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var events []oncelog.Event

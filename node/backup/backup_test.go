@@ -20,6 +20,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -152,6 +153,7 @@ func TestRestoredDirectory(t *testing.T) {
 // A backup is rejected if it is truncated anywhere, if it has additional data at the end, or if any
 // bit has changed.
 func TestDamagedBackupIsRefused(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	content, info := newBackup(t)
 	header, err := info.encode()

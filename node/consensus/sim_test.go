@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // simFault is a fault of a node.
@@ -80,6 +82,7 @@ func simulate(t *testing.T, timing Timing, fault simFault) {
 // transfers. Everything that TestSimulatedElections checks still holds, except for the time limit.
 // In the end, all nodes have all entries.
 func TestSimulatedFaultsAtOnce(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	for profile, latency := range map[RaftProfile]time.Duration{RaftFast: simLatency, RaftDefault: farLatency} {
 		t.Run(string(profile), func(t *testing.T) {
@@ -161,6 +164,7 @@ func TestEntriesOfADistantLeaderDoNotWaitForEachOther(t *testing.T) {
 
 // A distant follower that was away gets its many small entries in a few round trips.
 func TestADistantFollowerCatchesUp(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	withLeader(t, farLatency, func(t *testing.T, w *simWorld, leader *simNode, others []*simNode) {
 		follower := others[0]

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/node/transport"
 )
 
@@ -106,6 +107,7 @@ func TestAFollowerCatchesUpOverASlowLink(t *testing.T) {
 }
 
 func TestALeaderNoticesSoonThatAFastLinkIsCut(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		send, cut := newSlowLink(t, 100<<20)

@@ -191,6 +191,7 @@ func TestAnEntryIsWholeOrAbsentAfterACrash(t *testing.T) {
 // Raft reads entries while it truncates the log and replaces them. A reader gets either a complete
 // entry or none.
 func TestAnEntryIsReadWholeWhileItIsReplaced(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	c := openTestChunks(t, t.TempDir())
 	defer func() { require.NoError(t, c.Close()) }()

@@ -11,12 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 // If a file changes while it is copied, the copy has some pages from before a commit and others
 // from after it.
 func TestACopyOfALogInUseIsNoticed(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	dir, node := t.TempDir(), uuid.New()
 	l, err := Open(dir, Options{Fail: func(err error) { t.Error(err) }})

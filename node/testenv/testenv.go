@@ -24,6 +24,14 @@ func Slow(t *testing.T) {
 	}
 }
 
+// SkipShort is like [Slow], for a test whose goroutines the race detector must still see.
+func SkipShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip(`slow: "make test" runs it`)
+	}
+}
+
 // SetParallel lets n tests of a package run at the same time, unless the flag -parallel says
 // otherwise. Go's default is one test per core, which leaves the cores idle if the tests mostly wait
 // for nodes. Call it from TestMain.

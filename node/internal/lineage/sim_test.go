@@ -127,6 +127,7 @@ func TestSimulatedLogsStartTogether(t *testing.T) {
 
 // The wrong log has won, and a person corrects that. The decision holds like any other.
 func TestSimulatedPersonLiftsAFence(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	simulate(t, func(w *world, old *simLog) {
 		restored := w.restore(old, w.someNodes())

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -98,8 +99,34 @@ func open(ctx context.Context, t *testing.T, url string) *Page {
 		// Each tab behaves as if it were in front.
 		call(emulation.SetFocusEmulationEnabled, emulation.SetFocusEmulationEnabledParams{Enabled: true}))
 	p.View(1440, "light")
-	p.do(chromedp.Navigate(url))
+	p.load(url)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the console of %s: %q", url, p.Messages())
+		}
+	})
 	return p
+}
+
+// load opens a URL. Chromium aborts requests whenever the machine's addresses change, as they do while
+// other tests start containers. The page would then lack scripts, so load starts over.
+func (p *Page) load(url string) {
+	p.t.Helper()
+	isAborted := func(text string) bool { return strings.Contains(text, "ERR_NETWORK_CHANGED") }
+	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	defer cancel()
+	for {
+		err := chromedp.Do(ctx, chromedp.Navigate(url))
+		if !slices.ContainsFunc(append(p.Messages(), fmt.Sprint(err)), isAborted) {
+			require.NoError(p.t, err)
+			return
+		}
+		// Without another page in between, a URL with a fragment wouldn't be loaded again.
+		require.NoError(p.t, chromedp.Do(ctx, chromedp.Navigate("about:blank")))
+		p.mu.Lock()
+		p.messages, p.requests = nil, nil
+		p.mu.Unlock()
+	}
 }
 
 // hear records what is written to the console, and which URLs are requested.

@@ -1,6 +1,7 @@
 package oncelog
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,7 +19,7 @@ const (
 	MaxMeters = 16
 	// MaxMeterFields is the maximum length of [Meter.By].
 	MaxMeterFields = 4
-	// MaxMeterBytes is the maximum size of all texts of a [Meter] together.
+	// MaxMeterBytes is the maximum size of all texts of a [Meter] together. An empty zone counts as "UTC".
 	MaxMeterBytes = 16 << 10
 	// MaxGroupBytes is the maximum length of an event's text in a field of [Meter.By].
 	MaxGroupBytes = 255
@@ -64,7 +65,8 @@ func (m *Meter) Validate() error {
 	f.check(slices.Contains([]string{"", "hour", "day", "week", "month", "year"}, WindowName(m.Window)), "/window",
 		"must be hour, day, week, month or year, not %q; a meter by the hour can be read in windows such as 6h",
 		m.Window)
-	texts := strings.Join(slices.Concat(m.Topics, m.Where, m.By, []string{m.Sum, m.Zone}), " ")
+	// The stored definition names the default zone, and must be valid too.
+	texts := strings.Join(slices.Concat(m.Topics, m.Where, m.By, []string{m.Sum, cmp.Or(m.Zone, "UTC")}), " ")
 	f.check(len(texts) <= MaxMeterBytes, "", "has %d bytes of text; at most %d are allowed", len(texts), MaxMeterBytes)
 	f.check(utf8.ValidString(texts), "", "has a text that is not valid UTF-8")
 	return f.err("meter")

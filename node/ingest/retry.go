@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -55,9 +56,11 @@ func (p *Proposer) renew(b *batch) {
 // submit keeps trying to have a batch applied. That is safe because the state machine applies each
 // number of a session once. After an attempt that may have been applied, only the state machine
 // knows what happened, so without its response the error is an [oncelog.ErrOutcomeUnknown]. If
-// submit returns a [raftfsm.ErrSessionExpired], nothing was applied.
+// submit returns a [raftfsm.ErrSessionExpired] or a [raftfsm.ErrBadCommand], nothing was applied.
 func (p *Proposer) submit(ctx context.Context, b *batch) ([]store.Outcome, error) {
 	maybeApplied, command := false, b.encode()
+	// Nearly all commands succeed immediately, so only those that fail are checked here.
+	check := sync.OnceValue(func() error { return checkCommand(command) })
 	for {
 		newLeader := p.leaderChanged()
 		outcomes, err := p.attempt(ctx, newLeader, command)
@@ -76,6 +79,9 @@ func (p *Proposer) submit(ctx context.Context, b *batch) ([]store.Outcome, error
 			return nil, err
 		case !notApplied(err):
 			maybeApplied = true
+		case !maybeApplied && check() != nil:
+			// No leader will ever accept the command, and retries would hold up the later batches.
+			return nil, check()
 		case !maybeApplied && errors.Is(err, oncelog.ErrDiskFull) && !b.pieces[0].promised &&
 			time.Until(b.deadline) < attemptTime:
 			return nil, err
@@ -94,6 +100,19 @@ func (p *Proposer) submit(ctx context.Context, b *batch) ([]store.Outcome, error
 			command = b.encode()
 		}
 	}
+}
+
+// checkCommand returns a [raftfsm.ErrBadCommand] if every leader would reject a command with one
+// batch. A leader's own verdict isn't enough, because that leader may run an earlier version.
+func checkCommand(command []byte) error {
+	c, err := raftfsm.Decode(command)
+	if err != nil {
+		return err
+	}
+	if err := store.ValidateRecords(c.Batches[0].Records); err != nil {
+		return fmt.Errorf("%w: %w", raftfsm.ErrBadCommand, err)
+	}
+	return nil
 }
 
 // uncount makes sure that no other batch waits for this one, which may be retried for a long time.

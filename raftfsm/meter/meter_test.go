@@ -2,6 +2,7 @@ package meter_test
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -27,4 +28,28 @@ func TestADefinitionNamesItsWindow(t *testing.T) {
 	}
 	_, err := define("6h")
 	require.ErrorIs(t, err, oncelog.ErrInvalid)
+}
+
+// A definition without a zone gets the zone UTC, which counts toward the limit on its size.
+func TestEveryDefinitionThatIsAcceptedCanBeDecoded(t *testing.T) {
+	t.Parallel()
+	accepted, rejected := 0, 0
+	for size := oncelog.MaxMeterBytes - 8; size <= oncelog.MaxMeterBytes+1; size++ {
+		m := oncelog.Meter{Name: "m"}
+		// A space follows each topic and the empty Sum.
+		for left := size - 1; left > 0; left -= 200 {
+			m.Topics = append(m.Topics, strings.Repeat("t", min(left, 200)-1))
+		}
+		definition, err := meter.Define(&m)
+		if err != nil {
+			require.ErrorIs(t, err, oncelog.ErrInvalid)
+			rejected++
+			continue
+		}
+		_, err = meter.Decode(1, definition)
+		require.NoError(t, err, "%d bytes", size)
+		accepted++
+	}
+	require.Positive(t, accepted)
+	require.Positive(t, rejected)
 }

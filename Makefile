@@ -6,7 +6,6 @@ BIN := bin/oncelog
 DATA ?= data
 # The environment of a shell often has a PORT of another program, so it does not count.
 PORT = 8080
-FORMAT ?= 1
 FUZZTIME ?= 30s
 BENCH ?=
 BENCHTIME ?= 1s
@@ -106,7 +105,8 @@ model: ## the state machine against a model of it, CASES random logs (1000)
 	$(GO_TEST) -run TestReplicasAgreeWithTheModelAndEachOther ./raftfsm -rapid.checks=$(CASES)
 
 .PHONY: fixture
-fixture: ## a data directory of format FORMAT (1) for the tests of later versions; only before a release has it
+fixture: ## a data directory of the new format FORMAT for the tests of later versions; it never overwrites one
+	$(if $(FORMAT),,$(error name the new format, as in "make fixture FORMAT=9"))
 	ONCELOG_FIXTURE=format-$(FORMAT) go test ./node -run '^TestWriteFixture$$' -count=1
 
 .PHONY: chaos

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -93,8 +94,46 @@ func fixture(t *testing.T, name string) (dir string, want findings) {
 	return dir, want
 }
 
+// fixtureKinds has the latest kind of command that each fixture uses, which tells the formats apart.
+var fixtureKinds = map[string]raftfsm.Kind{
+	"format-1": raftfsm.KindMixed,
+	"format-2": raftfsm.KindErasures,
+	"format-3": raftfsm.KindMeters,
+	"format-4": raftfsm.KindFilters,
+}
+
+// latestKindOf returns the latest kind of command that a node's state shows to be in use.
+func latestKindOf(n *Node) raftfsm.Kind {
+	kind := raftfsm.LatestKind
+	for !n.group.FSM.Uses(kind) {
+		kind--
+	}
+	return kind
+}
+
+// checkNewFixture returns an error unless this program may write the fixture with a name.
+func checkNewFixture(name string) error {
+	for _, path := range []string{name + ".zip", name + ".json"} {
+		if _, err := os.Stat(filepath.Join("testdata", path)); !errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("testdata/%s exists; remove it only if its format has never been released", path)
+		}
+	}
+	if fixtureKinds[name] != raftfsm.LatestKind {
+		return fmt.Errorf("this program writes kind %d; if that is %s, add it to fixtureKinds", raftfsm.LatestKind, name)
+	}
+	return nil
+}
+
+func TestNoFixtureIsOverwritten(t *testing.T) {
+	t.Parallel()
+	for name := range fixtureKinds {
+		require.ErrorContains(t, checkNewFixture(name), "exists")
+	}
+	require.ErrorContains(t, checkNewFixture("format-0"), "fixtureKinds")
+}
+
 // TestWriteFixture writes a data directory for [TestEarlierFormatsOpen]. "make fixture" runs it.
-// Never rewrite a fixture whose format has been released.
+// It never overwrites a fixture, because only the program of that time could write it again.
 //
 // The directory contains everything that the formats can store: events with several topics, times
 // and sizes, duplicates, a conflict, a valid token, a revoked token, a topic with events
@@ -106,6 +145,7 @@ func TestWriteFixture(t *testing.T) {
 	if name == "" {
 		t.Skipf("writes testdata/$%s.zip", fixtureVariable)
 	}
+	require.NoError(t, checkNewFixture(name))
 	c := testNode(t, name)
 	c.SnapshotBytes, c.TrailingBytes = 64<<10, 1
 	n, err := New(c)

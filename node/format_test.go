@@ -45,6 +45,7 @@ func TestEarlierFormatsOpen(t *testing.T) {
 
 			n := start(t, c)
 			require.Equal(t, want, findingsOf(t, n))
+			require.Equal(t, fixtureKinds[name], latestKindOf(n), "the fixture has another format than its name says")
 			known := fixtureEvents(0)[0]
 			receipt, err := n.Publish(t.Context(), known)
 			require.NoError(t, err)

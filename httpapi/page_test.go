@@ -25,6 +25,7 @@ func TestPagesInABrowser(t *testing.T) {
 	}
 	run("names of the node", testPageWorksUnderTheNamesOfItsNode)
 	run("labels on a phone", testPageShowsLabelsOnAPhone)
+	run("reelection", testPageShowsAReelection)
 	run("large payloads", testPageShowsLargePayloads)
 	run("consumers", testPageShowsConsumers)
 	run("values", testPageWorksOutValues)
@@ -50,6 +51,17 @@ func testPageWorksUnderTheNamesOfItsNode(t *testing.T, browser *browsertest.Page
 	page := browser.NewTab(t, at("rebind.example"))
 	page.Await(`document.body.textContent`, `.*"code":"misdirected".*`)
 	require.NotContains(t, strings.Join(page.Requests(), " "), "/ui/")
+}
+
+func testPageShowsAReelection(t *testing.T, browser *browsertest.Page) {
+	log := new(fakeLog)
+	sendFrames(t, log)
+	page := browser.NewTab(t, serve(t, log))
+	page.Await(browsertest.Text("#verdict"), "1 node, n2 leads.")
+	page.Value(`(await import('./ui/cluster.js')).remember({
+		samples: [], changes: [{ at: Date.now(), what: 'leads', why: 'next', from: 'n2', to: 'n2' }],
+	}), (await import('./ui/cluster.js')).show()`)
+	require.Contains(t, page.Value(browsertest.Text("#changes")), "n2 was elected again")
 }
 
 // testPageShowsLabelsOnAPhone shows a change of leader with its label at each second of the page's

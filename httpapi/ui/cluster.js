@@ -92,7 +92,7 @@ const reasons = {
 
 function changeText(c) {
   switch (c.what) {
-    case 'leads': return reasons[c.why](c);
+    case 'leads': return c.from === c.to ? `${c.to} was elected again` : reasons[c.why](c);
     case 'back': return `${c.name} is back${c.behind ? `, ${whole(c.behind)} ${c.behind === 1 ? 'entry' : 'entries'} behind` : ''}`;
     case 'level': return `${c.name} is up to date again`;
   }

@@ -166,18 +166,23 @@ func (k *Keeper) propose(ctx context.Context, name string, operations ...raftfsm
 		return 0, err
 	}
 	result, err := k.cluster().Propose(ctx, operations...)
+	return result, explain(name, err)
+}
+
+// explain turns a refusal of the state machine into an error for clients. It returns other errors as they are.
+func explain(name string, err error) error {
 	switch {
 	case errors.Is(err, consumer.ErrUnknown):
-		return 0, unknown(name)
+		return unknown(name)
 	case errors.Is(err, consumer.ErrLost):
-		return 0, oncelog.ErrClaimLost
+		return oncelog.ErrClaimLost
 	case errors.Is(err, consumer.ErrFixed):
-		return 0, fmt.Errorf("%w: %w; create a consumer with another name", oncelog.ErrFixed, err)
+		return fmt.Errorf("%w: %w; create a consumer with another name", oncelog.ErrFixed, err)
 	case errors.Is(err, consumer.ErrTooMany):
 		fault := oncelog.FieldError{Detail: err.Error() + ": remove one that nobody needs"}
-		return 0, &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "consumer"}
+		return &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "consumer"}
 	}
-	return result, err
+	return err
 }
 
 func unknown(name string) error {
@@ -263,6 +268,10 @@ func (k *Keeper) PutConsumer(
 		return oncelog.Consumer{}, false, err
 	}
 	put := consumer.Put{Name: name, Settings: s, Whole: whole, Tracks: tracks}
+	// Earlier versions stop at an entry of a later kind even if it's refused, so try the change here first.
+	if _, err := k.FSM.Consumers().Change(0).Put(&put); err != nil {
+		return oncelog.Consumer{}, false, explain(name, err)
+	}
 	created, err := k.propose(ctx, name, raftfsm.NewPutConsumer(put))
 	if err != nil {
 		return oncelog.Consumer{}, false, err

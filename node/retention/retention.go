@@ -98,13 +98,25 @@ func (t *Trimmer) Set(ctx context.Context, rule oncelog.RetentionRule) error {
 		if err := t.cluster().Knows(ctx, raftfsm.KindFilters); err != nil {
 			return fmt.Errorf("%w, so a rule can't name a prefix or keep events forever yet", err)
 		}
+		// Earlier versions stop at an entry of this kind even if it's refused.
+		all, err := t.All(ctx)
+		if err != nil {
+			return err
+		}
+		replaces := slices.ContainsFunc(all, func(r oncelog.RetentionRule) bool { return r.Topic == rule.Topic })
+		if len(all) >= raftfsm.MaxRules && !replaces {
+			return errTooManyRules
+		}
 	}
 	_, err := t.cluster().Propose(ctx, set)
 	if errors.Is(err, raftfsm.ErrTooManyRules) {
-		return fmt.Errorf("%w: %w: remove one, or use one rule for a prefix such as usage.*", oncelog.ErrRefused, err)
+		return errTooManyRules
 	}
 	return err
 }
+
+var errTooManyRules = fmt.Errorf("%w: %w: remove one, or use one rule for a prefix such as usage.*",
+	oncelog.ErrRefused, raftfsm.ErrTooManyRules)
 
 // Remove removes the rule for a topic. Events that the rule removed don't come back. The error is
 // an [oncelog.ErrNotFound] if the rule doesn't exist.

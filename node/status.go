@@ -79,6 +79,9 @@ func (n *Node) status() membership.Status {
 		s.Problem = fmt.Sprintf("its disk was reset to an older state: it can't vote until it has log entry %d again",
 			own.Regression.Index)
 	}
+	if err := n.group.Store.Damage(); err != nil {
+		s.Damage = err.Error()
+	}
 	configuration := n.group.FSM.Configuration()
 	s.Members, s.Configured = membership.MemberIDs(configuration), membership.MemberIDs(n.group.Members())
 	for _, server := range configuration.Servers {

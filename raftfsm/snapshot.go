@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -159,17 +160,25 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		return &r.meta, r, nil
 	}
 	s.mu.Unlock()
+	if err := s.store.Damage(); err != nil {
+		return nil, nil, fmt.Errorf("this node has no intact copy for a follower: %w", err)
+	}
 	checkpoint, err := s.store.Checkpoint()
 	if err != nil {
 		return nil, nil, fmt.Errorf("make a checkpoint for a follower: %w", err)
 	}
 	configuration, err := checkpoint.Meta(metaConfiguration)
 	if err != nil {
+		checkpoint.Verify()
 		return nil, nil, errors.Join(err, checkpoint.Close())
 	}
 	meta := snapshotMeta(id, checkpoint.RaftPosition(), configuration)
 	meta.Size = checkpoint.Size()
-	return meta, checkpointReader{checkpoint.Reader(), checkpoint, s.Hold(meta.Index)}, nil
+	content, release := checkpoint.Reader(), s.Hold(meta.Index)
+	return meta, &SentCopy{content: content, checkpoint: checkpoint, close: sync.OnceValue(func() error {
+		release()
+		return errors.Join(content.Close(), checkpoint.Close())
+	})}, nil
 }
 
 // setReceived keeps a received snapshot for Restore. It discards any earlier one.
@@ -194,17 +203,32 @@ func snapshotMeta(id string, p store.RaftPosition, configuration []byte) *raft.S
 	}
 }
 
-// checkpointReader streams a checkpoint. Close removes the checkpoint.
-type checkpointReader struct {
-	io.ReadCloser
+// SentCopy streams a checkpoint to a follower. It isn't safe for concurrent use.
+type SentCopy struct {
+	content    io.Reader
 	checkpoint *store.Checkpoint
-	release    func()
+	close      func() error
+	unreadable bool
 }
 
-func (r checkpointReader) Close() error {
-	r.release()
-	return errors.Join(r.ReadCloser.Close(), r.checkpoint.Close())
+// Read implements [io.Reader].
+func (c *SentCopy) Read(p []byte) (int, error) {
+	n, err := c.content.Read(p)
+	c.unreadable = c.unreadable || err != nil && !errors.Is(err, io.EOF)
+	return n, err
 }
+
+// Failed must be called before Close if the copy wasn't installed. If the reason suggests corrupted
+// files, Failed reads the whole copy to find out whether they are this node's. See [store.Store.Damage].
+func (c *SentCopy) Failed(reason error) {
+	// Only the text of the follower's error crosses the network.
+	if c.unreadable || strings.Contains(reason.Error(), oncelog.ErrCorrupt.Error()) {
+		c.checkpoint.Verify()
+	}
+}
+
+// Close removes the checkpoint. It can be called more than once.
+func (c *SentCopy) Close() error { return c.close() }
 
 // receivedSnapshot passes a received snapshot through Raft to Restore. Reading from it returns
 // nothing, because Restore uses incoming.

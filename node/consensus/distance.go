@@ -41,6 +41,16 @@ func (d *distances) note(id raft.ServerID, took time.Duration) {
 	d.trips[id] = append(last[max(0, len(last)-keptTrips+1):], trip{time.Now(), took})
 }
 
+// heard returns when a follower last responded to a heartbeat, or the zero time.
+func (d *distances) heard(id raft.ServerID) time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if trips := d.trips[id]; len(trips) > 0 {
+		return trips[len(trips)-1].at
+	}
+	return time.Time{}
+}
+
 // far reports whether a follower is far away.
 func (d *distances) far(id raft.ServerID) bool {
 	d.mu.Lock()

@@ -8,6 +8,7 @@
 //   - It reports which node leads, and when this node is ready to lead (leader.go).
 //   - It makes reads linearizable on any node (reads.go).
 //   - It starts an election as soon as a quorum agrees that the leader is lost (lostleader.go).
+//   - It hands over leadership, on request or if this node can't open its term (handover.go).
 //   - Its transport has flow control (transport.go), and sends distant followers many entries at a
 //     time (pipeline.go).
 //

@@ -86,6 +86,7 @@ type Group struct {
 	// heard is a lower bound for the log's own time, in milliseconds. HearTick sets it.
 	heard      atomic.Uint64
 	leadership leadership
+	proposals  proposals
 
 	// leaderIndex gets the read index for this node's reads from the leader. While this node is the
 	// leader, ownIndex determines the read index, for its own reads and for those of other nodes.
@@ -188,7 +189,7 @@ func (g *Group) newRaft(c *raft.Config) (r *raft.Raft, err error) {
 		free, _ := g.Store.Free()
 		return g.Truncation.Hold(index, int64(free/heldShare))
 	}
-	return raft.NewRaft(c, fsm, g.recent, g.Transport.terms, snapshots, g.Transport)
+	return raft.NewRaft(c, fsm, g.recent, g.Transport.terms, copies{snapshots}, g.Transport)
 }
 
 // advance is called after the state machine has applied entries or a snapshot.
@@ -225,6 +226,11 @@ func (g *Group) Stop() error {
 // committed and applied, Propose returns the state machine's result. The error is an
 // oncelog.ErrNotApplied or an oncelog.ErrOutcomeUnknown.
 func (g *Group) Propose(command []byte) (any, error) {
+	g.proposals.running.Add(1)
+	defer g.proposals.running.Add(-1)
+	if g.proposals.paused.Load() {
+		return nil, errHandingOver
+	}
 	defer g.clock.begin(g.CurrentTerm(), g.knownTime())()
 	future := g.Raft.Apply(command, enqueueTimeout)
 	if err := future.Error(); err != nil {

@@ -29,11 +29,12 @@ type leadership struct {
 }
 
 // Run does the work that Raft leaves to its users, until ctx ends: it tracks the leader, opens the
-// terms in which this node leads, stands for election when the leader is lost, and tells followers
-// what is committed. After Run has returned, reads fail.
+// terms in which this node leads or gives them up, stands for election when the leader is lost, and
+// tells followers what is committed. After Run has returned, reads fail.
 func (g *Group) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	running.Go(func() { g.followLeader(ctx) })
+	running.Go(func() { g.watchOpening(ctx) })
 	running.Go(func() { g.watchLeader(ctx) })
 	running.Go(func() { g.announceCommits(ctx) })
 	running.Wait()
@@ -57,6 +58,7 @@ func (g *Group) followLeader(ctx context.Context) {
 			g.leaderChanged()
 		case elected := <-g.LeaderCh():
 			if elected {
+				g.leaderChanged() // watchOpening must know of the term, however long openTerm takes
 				g.openTerm(ctx)
 			}
 			g.leaderChanged()
@@ -68,8 +70,8 @@ func (g *Group) followLeader(ctx context.Context) {
 
 // openTerm opens the current term by having a first command applied. Raft's own first entry of a
 // term never reaches the state machine, so only this command proves that the state machine has all
-// entries of earlier terms. openTerm retries while this node leads, because Raft rejects commands
-// during a leadership transfer, and the transfer may fail.
+// entries of earlier terms. openTerm retries while this node leads, because commands are paused
+// during a handover, and the handover may fail. If that takes too long, watchOpening ends the term.
 func (g *Group) openTerm(ctx context.Context) {
 	for g.State() == raft.Leader && ctx.Err() == nil {
 		term := g.CurrentTerm()

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -146,6 +147,9 @@ func newSimConn(c net.Conn, ends ...*simNode) *simConn {
 }
 
 func (c *simConn) Write(b []byte) (int, error) {
+	if c.ends[0].losesEntries.Load() && bytes.Contains(b, []byte("AppendedAt")) { // a field of each entry
+		return len(b), nil
+	}
 	latency := time.Duration(c.ends[0].world.latency.Load())
 	select {
 	case c.sent <- simData{slices.Clone(b), time.Now().Add(latency + rand.N(latency))}:

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -54,6 +55,8 @@ type simNode struct {
 	fsm   *raftfsm.FSM
 	log   *raftlog.Log
 	disk  *simLog
+	// losesEntries drops the requests with entries that the node sends. Its heartbeats still arrive.
+	losesEntries atomic.Bool
 
 	// mu guards the fields below.
 	mu sync.Mutex
@@ -89,7 +92,7 @@ func newSimWorld(t *testing.T, timing Timing, latency time.Duration) *simWorld {
 	for range 3 {
 		n := w.newNode()
 		w.nodes = append(w.nodes, n)
-		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(n.id.String()), Address: n.address()})
+		c.Servers = append(c.Servers, n.server())
 	}
 	for _, n := range w.nodes {
 		n.start()
@@ -213,7 +216,14 @@ func (n *simNode) startElection() {
 }
 
 // handOver transfers leadership to another node, if this node leads.
-func (n *simNode) handOver() { _ = n.current().group.LeadershipTransfer().Error() }
+func (n *simNode) handOver() {
+	others := slices.DeleteFunc(slices.Clone(n.world.nodes), func(other *simNode) bool { return other == n })
+	_ = n.current().group.HandOver(context.Background(), others[rand.N(len(others))].server())
+}
+
+func (n *simNode) server() raft.Server {
+	return raft.Server{ID: raft.ServerID(n.id.String()), Address: n.address()}
+}
 
 // kill stops the node. To the others, it looks as if the process had been killed.
 func (n *simNode) kill() {

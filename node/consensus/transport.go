@@ -20,6 +20,7 @@ import (
 //
 //   - It sends distant followers many requests at a time (pipeline).
 //   - It retries requests that were lost on an old connection (retry).
+//   - It holds back failures while a follower is away (awaitReturn).
 //   - Raft receives followers' responses only after this node has the entries on its own disk
 //     (acknowledged).
 //   - It rejects entries and snapshots that would make Raft panic (raftlog.CheckEntries).
@@ -291,15 +292,20 @@ func (t *raftTransport) AppendEntries(
 		request.Entries = append(request.Entries, next.Entries...)
 	}
 	var began time.Time
-	err := t.retry(func() error {
+	send := func() error {
 		began = time.Now() // failed attempts aren't part of the round trip
 		return t.NetworkTransport.AppendEntries(id, to, request, response)
-	})
+	}
+	isHeartbeat := request.PrevLogEntry == 0 && len(request.Entries) == 0
+	err := t.retry(send)
+	if err != nil && !isHeartbeat && t.awaitReturn(id, request.Term) {
+		err = t.retry(send) // an idle leader wouldn't try again before commitTimeout
+	}
 	if err != nil {
 		return err
 	}
 	// Only heartbeats measure the network alone. Other requests also wait for the follower's disk.
-	if request.PrevLogEntry == 0 && len(request.Entries) == 0 {
+	if isHeartbeat {
 		t.distances.note(id, time.Since(began))
 	}
 	return t.acknowledged(id, request, response)

@@ -31,8 +31,8 @@ const (
 	changeTimeout = 10 * time.Second
 )
 
-// Run checks after each round of questions (see Ask) whether this node must stop, and whether the
-// configuration should change. It returns when ctx ends or the node must stop.
+// Run checks after each round of questions (see Ask) whether this node must stop or hand over
+// leadership, and whether the configuration should change. It returns when ctx ends or the node must stop.
 func (c *Cluster) Run(ctx context.Context) {
 	for {
 		select {
@@ -47,6 +47,7 @@ func (c *Cluster) Run(ctx context.Context) {
 			if removed || err != nil {
 				return
 			}
+			c.stepDownIfDamaged(ctx)
 			c.makeChange(ctx, answers)
 		case <-ctx.Done():
 			return

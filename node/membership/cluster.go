@@ -170,6 +170,7 @@ func (c *Cluster) View(asked time.Time, answers map[uuid.UUID]Answer) oncelog.Cl
 	servers := c.Group.GetConfiguration().Configuration().Servers
 	view.Nodes = c.viewMembers(servers, leader)
 	c.addProgress(view.Nodes, asked, answers)
+	addDamage(view.Nodes, asked, answers)
 	q := countQuorum(servers, "", func(s raft.Server) bool {
 		return slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return m.ID == string(s.ID) && m.Level })
 	})
@@ -215,6 +216,29 @@ func (c *Cluster) addProgress(members []oncelog.Member, asked time.Time, answers
 		}
 	}
 	c.farewells = farewells
+}
+
+// addDamage reports corrupted stores as problems. A leader's problem would mean that no events are
+// accepted, which isn't the case here. So the leader's damage is shown for the members that it holds up.
+func addDamage(members []oncelog.Member, asked time.Time, answers map[uuid.UUID]Answer) {
+	for i, m := range members {
+		id, _ := uuid.Parse(m.ID)
+		a := answers[id]
+		if a.Damage == "" || !a.At.Equal(asked) {
+			continue
+		}
+		if m.Role != oncelog.Leader {
+			members[i].Problem = cmp.Or(m.Problem, "its store is corrupted; when the others are up to date, "+
+				"start it with an empty data directory: "+a.Damage)
+			continue
+		}
+		for j, other := range members {
+			if !other.Level && other.SeenAt.Equal(asked) && i != j {
+				members[j].Problem = cmp.Or(other.Problem, fmt.Sprintf("it can't get a copy from %s, "+
+					"whose store is corrupted; start an intact voter, or restore a backup: %s", m.Name, a.Damage))
+			}
+		}
+	}
 }
 
 // viewMembers returns the nodes in the configuration and the nodes that gossip knows, ordered by

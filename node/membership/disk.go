@@ -7,9 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/google/uuid"
-	"github.com/hashicorp/raft"
-
 	"github.com/oncelog/oncelog"
 )
 
@@ -93,18 +90,7 @@ func (d *DiskGuard) Check(ctx context.Context) {
 		d.low.Store(false)
 		d.Logger.Info("the disk has room again", "free", free)
 	}
-	if d.low.Load() && d.Cluster.Group.State() == raft.Leader {
-		d.stepDown(ctx)
-	}
-}
-
-// stepDown hands leadership to a voter with enough space, if there is one.
-func (d *DiskGuard) stepDown(ctx context.Context) {
-	best, err := d.Cluster.bestTarget(ctx, uuid.Nil)
-	if err != nil || best.DiskLow {
-		return
-	}
-	if err := d.Cluster.handTo(best); err != nil {
-		d.Logger.Warn("leadership could not be handed to a node with room", "to", string(best.ID), "error", err)
+	if d.low.Load() {
+		d.Cluster.stepDown(ctx, "its disk is nearly full", func(t Target) bool { return t.DiskLow })
 	}
 }

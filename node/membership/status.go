@@ -42,6 +42,8 @@ type Status struct {
 	MatchIndexes map[uuid.UUID]store.RaftPosition `json:"witnessed,omitempty"`
 	// Problem explains why the node doesn't accept events or can't vote, or is "".
 	Problem string `json:"problem,omitempty"`
+	// Damage describes a corrupted file that keeps the node from sending copies of its store, or is "".
+	Damage string `json:"damage,omitempty"`
 	// DiskLow means that the node accepts no events, because its disk is nearly full.
 	DiskLow bool `json:"disk_low"`
 	// Joined means that the node is or was a member.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sort"
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
@@ -15,7 +16,7 @@ import (
 
 // TransferTo transfers leadership to the voter with the given id. If the id is uuid.Nil, it chooses
 // the best voter. The error is a consensus.ErrNotLeader, an oncelog.ErrNotFound, or an
-// oncelog.ErrUnavailable if no voter takes over in time.
+// oncelog.ErrUnavailable if no voter is up to date and takes over in time.
 func (c *Cluster) TransferTo(ctx context.Context, to uuid.UUID) error {
 	if c.Group.State() != raft.Leader {
 		return consensus.ErrNotLeader
@@ -23,11 +24,11 @@ func (c *Cluster) TransferTo(ctx context.Context, to uuid.UUID) error {
 	if to == c.Group.Self {
 		return nil
 	}
-	next, err := c.bestTarget(ctx, to)
+	targets, err := c.targets(ctx, to)
 	if err != nil {
 		return err
 	}
-	return c.handTo(next)
+	return c.handTo(ctx, targets)
 }
 
 // TransferRequest asks the leader to transfer leadership to the node To, or to any voter if To is
@@ -56,44 +57,70 @@ type Target struct {
 	Status
 }
 
-// isBetterThan reports whether t is a better leader than other. A voter with enough disk space is
-// better than one without. Otherwise, the voter that has applied more is better.
+// isBetterThan reports whether t is a better leader than other. Enough disk space matters most, then an
+// intact store, and then how much the voter has applied.
 func (t Target) isBetterThan(other Target) bool {
-	if t.DiskLow != other.DiskLow {
+	switch {
+	case t.DiskLow != other.DiskLow:
 		return other.DiskLow
+	case (t.Damage == "") != (other.Damage == ""):
+		return t.Damage == ""
 	}
 	return t.Applied > other.Applied
 }
 
-// bestTarget returns the voter with the given id. If the id is uuid.Nil, it returns the best voter
-// other than this node. It only returns voters that have just responded: a leader doesn't accept
-// events during a transfer, and a transfer to a dead node would last until the dial fails.
-func (c *Cluster) bestTarget(ctx context.Context, to uuid.UUID) (best Target, err error) {
+// targets returns the voter with the given id. If the id is uuid.Nil, it returns the voters other than
+// this node, the best one first. It only returns voters that have just responded.
+func (c *Cluster) targets(ctx context.Context, to uuid.UUID) (all []Target, err error) {
 	asked := slices.DeleteFunc(slices.Clone(c.Group.FSM.Configuration().Servers), func(s raft.Server) bool {
 		id := serverID(s)
 		return s.Suffrage != raft.Voter || id == c.Group.Self || to != uuid.Nil && to != id
 	})
 	if len(asked) == 0 && to != uuid.Nil {
-		return best, fmt.Errorf("%w: no voter has the id %s", oncelog.ErrNotFound, to)
+		return nil, fmt.Errorf("%w: no voter has the id %s", oncelog.ErrNotFound, to)
 	}
 	answers := statuses(ctx, c.Client, MemberIDs(raft.Configuration{Servers: asked}), consensus.RoundTimeout)
 	if len(answers) == 0 {
-		return best, fmt.Errorf("%w: leadership was not handed over: of %d voters none answers",
+		return nil, fmt.Errorf("%w: leadership was not handed over: of %d voters none answers",
 			oncelog.ErrUnavailable, len(asked))
 	}
 	for _, s := range asked {
-		status, answered := answers[serverID(s)]
-		if next := (Target{s, status}); answered && (best.ID == "" || next.isBetterThan(best)) {
-			best = next
+		if status, answered := answers[serverID(s)]; answered {
+			all = append(all, Target{s, status})
 		}
 	}
-	return best, nil
+	sort.SliceStable(all, func(i, j int) bool { return all[i].isBetterThan(all[j]) })
+	return all, nil
 }
 
-// handTo transfers leadership to a target. The error is an oncelog.ErrUnavailable.
-func (c *Cluster) handTo(next Target) error {
-	if err := c.Group.LeadershipTransferToServer(next.ID, next.Address).Error(); err != nil {
-		return fmt.Errorf("%w: leadership was not handed over: %w", oncelog.ErrUnavailable, err)
+// handTo transfers leadership to the first of the targets that keeps up with the log.
+func (c *Cluster) handTo(ctx context.Context, targets []Target) error {
+	voters := make([]raft.Server, len(targets))
+	for i, t := range targets {
+		voters[i] = t.Server
 	}
-	return nil
+	return c.Group.HandOver(ctx, voters...)
+}
+
+// stepDown hands leadership to a voter that isn't unfit, if this node leads and there is such a voter.
+func (c *Cluster) stepDown(ctx context.Context, reason string, isUnfit func(Target) bool) {
+	if c.Group.State() != raft.Leader {
+		return
+	}
+	targets, _ := c.targets(ctx, uuid.Nil) // after an error, there are none
+	if targets = slices.DeleteFunc(targets, isUnfit); len(targets) == 0 {
+		return
+	}
+	if err := c.handTo(ctx, targets); err != nil {
+		c.Logger.Warn("this node should hand over leadership, but can't yet", "reason", reason, "error", err)
+	}
+}
+
+// stepDownIfDamaged hands over leadership if this node's store is corrupted, so that followers get their
+// copies from an intact node.
+func (c *Cluster) stepDownIfDamaged(ctx context.Context) {
+	if c.Group.Store.Damage() != nil {
+		// A voter with a full disk would hand leadership right back.
+		c.stepDown(ctx, "its store is corrupted", func(t Target) bool { return t.Damage != "" || t.DiskLow })
+	}
 }

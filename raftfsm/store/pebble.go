@@ -256,6 +256,8 @@ type generation struct {
 	floor atomic.Uint64
 	// trimmed receives a signal when events were removed or erased.
 	trimmed chan struct{}
+	// damage is the first corruption that was found in a checkpoint of the database, or nil.
+	damage atomic.Pointer[error]
 	// refs counts the store itself, its background tasks, and the calls into db that await has
 	// started, including calls that it no longer waits for.
 	refs atomic.Int64

@@ -8,6 +8,8 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"log/slog"
+	"os"
 	"slices"
 	"strings"
 
@@ -119,6 +121,9 @@ type Checkpoint struct {
 	db  *pebble.DB
 	// copies tracks dir.
 	copies *copies
+	// origin is the generation that the files are linked to, or nil for an archive.
+	origin *generation
+	log    *slog.Logger
 	summary
 	header []byte
 	files  []streamedFile
@@ -128,13 +133,14 @@ type Checkpoint struct {
 // Checkpoint flushes the store and creates a checkpoint of it. The cost doesn't depend on the
 // number of events.
 func (s *Store) Checkpoint() (_ *Checkpoint, err error) {
-	c := &Checkpoint{fs: s.fs, dir: s.transientDir(checkpointPrefix, s.Purged()), copies: &s.copies}
+	c := &Checkpoint{fs: s.fs, dir: s.transientDir(checkpointPrefix, s.Purged()), copies: &s.copies, log: s.log}
 	defer func() {
 		if err != nil {
+			c.noteDamage(err)
 			err = fmt.Errorf("checkpoint: %w", errors.Join(err, c.Close()))
 		}
 	}()
-	if err := s.linkFiles(c.dir); err != nil {
+	if err := s.linkFiles(c); err != nil {
 		return nil, err
 	}
 	if err := c.listFiles(); err != nil {
@@ -154,7 +160,7 @@ func (c *Checkpoint) open(s *Store) (err error) {
 
 // linkFiles creates the directory of a checkpoint, with hard links to the files of the live
 // generation.
-func (s *Store) linkFiles(dir string) error {
+func (s *Store) linkFiles(c *Checkpoint) error {
 	s.adminMu.Lock()
 	defer s.adminMu.Unlock()
 	if _, err := s.flush(); err != nil {
@@ -165,8 +171,14 @@ func (s *Store) linkFiles(dir string) error {
 		return err
 	}
 	defer s.genMu.RUnlock()
-	_, err = awaitIn(s, gen, func() (struct{}, error) { return struct{}{}, gen.db.Checkpoint(dir) })
-	return err
+	c.origin = gen
+	_, err = awaitIn(s, gen, func() (struct{}, error) { return struct{}{}, gen.db.Checkpoint(c.dir) })
+	if missing, ok := errors.AsType[*os.LinkError](err); ok && errors.Is(err, fs.ErrNotExist) {
+		if _, err := s.fs.Stat(missing.Old); errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%w: %s is missing", oncelog.ErrCorrupt, missing.Old)
+		}
+	}
+	return readError(err)
 }
 
 // listFiles lists the files to send. Call it before the database is opened, because that creates a
@@ -495,14 +507,23 @@ func (i *Incoming) receive(r io.Reader) error {
 	}
 	db, err := s.openPebble(i.dir, s.readOnlyOptions())
 	if err != nil {
-		return err
+		return i.blameSender(err)
 	}
 	sum, err := verifyDatabase(db, false)
 	i.position = sum.applied.position
 	if err = errors.Join(err, db.Close()); err != nil {
-		return fmt.Errorf("%s: %w", i.dir, err)
+		return i.blameSender(err)
 	}
 	return nil
+}
+
+// blameSender rewords an error about files that have arrived intact. Their temporary path would point to
+// this node's disk.
+func (i *Incoming) blameSender(err error) error {
+	if !errors.Is(err, oncelog.ErrCorrupt) {
+		return fmt.Errorf("%s: %w", i.dir, err)
+	}
+	return fmt.Errorf("the files arrived intact, so check the sender: %w", relocate(err, i.dir, "store"))
 }
 
 // RaftPosition returns the position of the snapshot.

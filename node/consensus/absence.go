@@ -1,0 +1,36 @@
+package consensus
+
+import (
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/oncelog/oncelog/node/transport"
+)
+
+// After each failed request, Raft doubles its pause before the next one, up to 10 s, and nothing can end
+// that pause. A follower that was away for two minutes would wait that long for its entries. Heartbeats
+// have a much shorter pause. So while a follower is away, the transport keeps the failure from Raft, and
+// lets the heartbeats find out when the follower is back.
+
+// responds reports whether a follower has recently responded to a heartbeat of this node.
+func (t *raftTransport) responds(id raft.ServerID) bool {
+	return time.Since(t.distances.heard(id)) < t.group.config.Timing.Heartbeat
+}
+
+// awaitReturn waits while a follower is away, and reports whether it was away and is back. It gives up when
+// this node no longer leads in the term, or the follower is removed.
+func (t *raftTransport) awaitReturn(id raft.ServerID, term uint64) bool {
+	if t.responds(id) {
+		return false // the request failed for another reason, and Raft's pause is appropriate
+	}
+	isFollower := func(s raft.Server) bool { return s.ID == id }
+	for t.group.leadsIn(term) && slices.ContainsFunc(t.group.GetConfiguration().Configuration().Servers, isFollower) {
+		if t.responds(id) {
+			return true
+		}
+		time.Sleep(transport.RedialPause)
+	}
+	return false
+}

@@ -1,0 +1,46 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/oncelog/oncelog"
+)
+
+// Damage returns an [oncelog.ErrCorrupt] if a checkpoint has shown that the store's files are corrupted.
+// The store keeps working until it needs the corrupted part itself, but it can't be copied. A snapshot
+// that replaces the files clears the error.
+func (s *Store) Damage() error {
+	s.genMu.RLock()
+	defer s.genMu.RUnlock()
+	if s.gen == nil || s.gen.damage.Load() == nil {
+		return nil
+	}
+	return *s.gen.damage.Load()
+}
+
+// Verify reads the whole checkpoint, and checks it like [Store.Receive]. [Store.Damage] has the result.
+func (c *Checkpoint) Verify() {
+	_, err := verifyDatabase(c.db, false)
+	c.noteDamage(err)
+}
+
+// noteDamage records an error if it shows that the files of the checkpoint are corrupted. They are the
+// store's own files under other names.
+func (c *Checkpoint) noteDamage(err error) {
+	if c.origin == nil || !errors.Is(err, oncelog.ErrCorrupt) {
+		return
+	}
+	err = relocate(err, c.dir, c.origin.dir)
+	if c.origin.damage.CompareAndSwap(nil, &err) {
+		c.log.Error("the store is corrupted, so this node can't copy it; when the other nodes are up to date, "+
+			"start this one with an empty data directory", "dir", c.origin.dir, "error", err)
+	}
+}
+
+// relocate returns an [oncelog.ErrCorrupt] like err that names another directory.
+func relocate(err error, from, to string) error {
+	detail := strings.Replace(err.Error(), oncelog.ErrCorrupt.Error()+": ", "", 1)
+	return fmt.Errorf("%w: %s", oncelog.ErrCorrupt, strings.ReplaceAll(detail, from, to))
+}

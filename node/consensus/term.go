@@ -42,20 +42,64 @@ func (t *raftTransport) bypass(rpc raft.RPC, term uint64) bool {
 
 // termStore is Raft's stable store. It knows of a new term before Raft's CurrentTerm shows it, which
 // only happens once the term is on disk.
+//
+// It also makes a vote one step. Raft writes the vote's term, and then its candidate. After a crash in
+// between, it would take a request of the previous candidate for a repetition, and grant it without
+// comparing the logs (hashicorp/raft#661).
 type termStore struct {
 	raft.StableStore
 	// latest is the highest term that Raft has begun to write. It doesn't change while someone else
 	// holds steady.
 	latest atomic.Uint64
 	steady sync.Mutex
+
+	// voting is the term of the vote that Raft is writing, and candidate is the last candidate that it
+	// has written since the start. Only Raft's main goroutine uses them.
+	voting    uint64
+	candidate []byte
 }
+
+// Raft's keys for its last vote.
+const voteTermKey, candidateKey = "LastVoteTerm", "LastVoteCand"
 
 // SetUint64 implements raft.StableStore. Raft's only numbers are terms.
 func (s *termStore) SetUint64(key []byte, term uint64) error {
+	if string(key) == voteTermKey {
+		s.voting = term // Set follows immediately
+		return nil
+	}
 	if term > s.latest.Load() { // never true in the handler for heartbeats, whose caller holds steady
 		s.steady.Lock()
 		s.latest.Store(term)
 		s.steady.Unlock()
 	}
 	return s.StableStore.SetUint64(key, term)
+}
+
+// Set implements raft.StableStore. Raft only calls it with the candidate of a vote.
+//
+// raft-boltdb has no transaction for two keys, so the term comes last and makes the vote valid. Until
+// then, the candidate belongs to the previous vote, whose term is over.
+func (s *termStore) Set(key, candidate []byte) error {
+	if err := s.StableStore.Set(key, candidate); err != nil {
+		return err
+	}
+	if err := s.StableStore.SetUint64([]byte(voteTermKey), s.voting); err != nil {
+		return err
+	}
+	s.candidate = candidate
+	return nil
+}
+
+// Get implements raft.StableStore. It doesn't trust the candidate on disk, which has no checksum, and
+// may be from a vote that an earlier version left torn. So after a restart, the node denies all
+// further requests in the term of its last vote. That costs one election at most.
+func (s *termStore) Get(key []byte) ([]byte, error) {
+	switch {
+	case string(key) != candidateKey:
+		return s.StableStore.Get(key)
+	case s.candidate == nil:
+		return []byte("unknown"), nil // with nil, Raft would vote again
+	}
+	return s.candidate, nil
 }

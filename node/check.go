@@ -39,13 +39,13 @@ func CheckConfig(c Config) error { return c.withDefaults().validate() }
 // CheckDirectory returns an error if no node can start in dir, for example because its node has
 // left the cluster. It changes nothing. Use [Identify] to find out which node owns the directory
 // and whether it is running.
-func CheckDirectory(dir string) error { return datadir.Check(dir, "", "") }
+func CheckDirectory(dir string) error { return withAdvice(datadir.Check(dir, "", "")) }
 
 // CheckDirectory returns an error if the configured node can't start in its data directory. It
 // changes nothing. The error is an [ErrDirectoryInUse] if the node is running.
 func (c Config) CheckDirectory() error {
 	if err := datadir.Check(c.DataDir, c.Name, c.ClusterName); err != nil {
-		return err
+		return withAdvice(err)
 	}
 	_, cluster, err := Identify(c.DataDir)
 	if err != nil {
@@ -91,8 +91,10 @@ type Verified struct {
 
 // Verify checks the data directory of a stopped node and changes nothing. It reads every event and
 // every entry of the Raft log, and compares them with the indexes, the counters and the digest. The
-// error names the corrupted part. It is an [ErrDirectoryInUse] if the node is running.
+// error names the corrupted part, or says what the directory is known to have lost. It is an
+// [ErrDirectoryInUse] if the node is running.
 func Verify(dir string) (v Verified, err error) {
+	defer func() { err = withAdvice(err) }()
 	own, lock, err := datadir.OpenStopped(dir)
 	if err != nil {
 		return v, err
@@ -107,5 +109,10 @@ func Verify(dir string) (v Verified, err error) {
 			oncelog.ErrCorrupt, c, filepath.Join(dir, datadir.IdentityFile), own.ClusterID)
 	}
 	v.FirstIndex, v.LastIndex, err = raftlog.Verify(dir, own.NodeID, own.ClusterID, v.Store.Applied)
+	end := max(v.LastIndex, v.Store.Applied.Index)
+	if r := own.Regression; err == nil && r != nil && (r.Unbounded || end < r.Index) {
+		err = fmt.Errorf("%w: according to %s, %s has lost entries or a vote, and the node hasn't caught up yet",
+			oncelog.ErrCorrupt, datadir.IdentityFile, filepath.Join(dir, raftlog.File))
+	}
 	return v, err
 }

@@ -110,7 +110,7 @@ func New(config Config) (*Node, error) {
 		err = errors.Join(err, n.unwind())
 		inUse := errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, ErrDirectoryInUse)
 		if !inUse || time.Since(n.started) > releaseTimeout {
-			return nil, err
+			return nil, withAdvice(err)
 		}
 		time.Sleep(releaseTimeout / 100)
 	}
@@ -133,7 +133,7 @@ func (n *Node) unwind() (err error) {
 // fail stops the node with err. Only the first error counts. fail never blocks.
 func (n *Node) fail(err error) {
 	select {
-	case n.failure <- err:
+	case n.failure <- withAdvice(err):
 	default:
 	}
 }

@@ -31,25 +31,40 @@ func (n *Node) openStores() (err error) {
 	if err := checkParts(n.config.DataDir, own.ClusterID); err != nil {
 		return err
 	}
-	if n.group, err = openStores(n.config, own, n.metrics, n.fail); err != nil {
+	if n.group, err = openStores(n.config, own, n.metrics, n.fail, n.noteLoss); err != nil {
 		return err
 	}
 	n.undo = append(n.undo, n.group.CloseStores)
 	if c := n.group.FSM.Cluster(); !own.Owns(c, n.group.Store.Applied().Index) {
-		return fmt.Errorf("%w: its store belongs to cluster %s and its %s says %s",
-			ErrForeignDirectory, c, datadir.IdentityFile, own.ClusterID)
+		return fmt.Errorf("%w: its store belongs to cluster %s and its %s says %s; %s",
+			ErrForeignDirectory, c, datadir.IdentityFile, own.ClusterID, replaceDirectory)
 	}
 	if err := membership.Recover(n.group, n.config.DataDir, n.dir); err != nil {
 		return err
 	}
-	return n.group.LoadMembers()
+	if err := n.group.LoadMembers(); err != nil {
+		return err
+	}
+	return membership.CheckOnlyVoter(n.group)
+}
+
+// noteLoss restricts this node's vote, because its Raft log has lost something.
+func (n *Node) noteLoss(committed store.RaftPosition, evidence error) error {
+	n.config.Logger.Error("this node may have lost entries that it had acknowledged: "+
+		"it can't vote until it has caught up with the others; check its disk", "evidence", evidence)
+	return membership.NoteLoss(n.dir, committed)
 }
 
 // checkParts returns an error if part of a node's data is missing. A node without a cluster may not
 // have any data yet.
 func checkParts(dir string, cluster uuid.UUID) error {
 	for _, part := range []string{"store", raftlog.File} {
-		if _, err := os.Stat(filepath.Join(dir, part)); err != nil && cluster != uuid.Nil {
+		path := filepath.Join(dir, part)
+		info, err := os.Stat(path)
+		if err == nil && !info.IsDir() && info.Size() == 0 {
+			err = fmt.Errorf("%s is empty", path)
+		}
+		if err != nil && cluster != uuid.Nil {
 			return fmt.Errorf("%w: the node belongs to cluster %s and has lost part of its data; "+
 				"start it again with an empty directory, and keep this one until the others have all events: %w",
 				oncelog.ErrCorrupt, cluster, err)
@@ -59,8 +74,10 @@ func checkParts(dir string, cluster uuid.UUID) error {
 }
 
 // openStores opens the store with its state machine, and the Raft log. If one of them fails later,
-// it calls fail.
-func openStores(c Config, own datadir.Identity, m *metrics.Metrics, fail func(error)) (g *consensus.Group, err error) {
+// it calls fail. lost is [raftlog.Options.Lost].
+func openStores(
+	c Config, own datadir.Identity, m *metrics.Metrics, fail func(error), lost func(store.RaftPosition, error) error,
+) (g *consensus.Group, err error) {
 	g = &consensus.Group{Self: own.NodeID, Logger: c.Logger, StorePath: filepath.Join(c.DataDir, "store"), Fail: fail}
 	defer func() {
 		if err != nil {
@@ -80,17 +97,18 @@ func openStores(c Config, own datadir.Identity, m *metrics.Metrics, fail func(er
 	}
 	c.store(&options)
 	if g.Store, err = store.Open(g.StorePath, options); err != nil {
-		return g, withAdvice(err)
+		return g, err
 	}
-	if g.FSM, err = raftfsm.New(g.Store, func(err error) { fail(withAdvice(err)) }); err != nil {
-		return g, withAdvice(err)
+	if g.FSM, err = raftfsm.New(g.Store, fail); err != nil {
+		return g, err
 	}
 	g.Truncation = raftlog.NewTruncation(c.SnapshotBytes, c.TrailingBytes)
 	g.Log, err = raftlog.Open(c.DataDir, raftlog.Options{
 		Fail: fail, Written: g.Truncation.Append, Took: m.LogWritten, Applied: g.Store.Applied, Disk: c.disk,
+		Lost: lost,
 	})
 	if err != nil {
-		return g, withAdvice(err)
+		return g, err
 	}
 	if err := g.Log.Claim(own.NodeID, own.ClusterID); err != nil {
 		return g, err
@@ -99,15 +117,4 @@ func openStores(c Config, own datadir.Identity, m *metrics.Metrics, fail func(er
 		return g, err
 	}
 	return g, g.Truncation.Seed(g.Log, g.Store.Applied().Index)
-}
-
-// withAdvice adds instructions to an error about data whose format this program doesn't know.
-func withAdvice(err error) error {
-	switch {
-	case errors.Is(err, raftfsm.ErrBadCommand):
-		return fmt.Errorf("%w (if other nodes run a later program, start this one with it too)", err)
-	case errors.Is(err, store.ErrFormat):
-		return fmt.Errorf("%w (start the program that wrote it)", err)
-	}
-	return err
 }

@@ -20,7 +20,8 @@ import (
 // So the nodes remember the positions that each other's logs have reached ([MatchIndexes]), and a
 // node asks the others for its own position when it starts, and every second. If its log has fallen
 // behind that position, it only votes for nodes that have everything it had acknowledged, until its
-// own log is up to date again.
+// own log is up to date again. The same holds if the node's own files show a loss, except that it
+// votes for nobody until the others have told it how much it may have lost.
 
 // MatchIndexes remembers the positions that the other nodes' logs have reached. Unlike Raft's
 // matchIndex, they outlast a term, and followers keep them too. It is safe for concurrent use.
@@ -56,12 +57,17 @@ var errRegressed = errors.New("this node's disk lacks entries that it had acknow
 func (t *raftTransport) mayVoteFor(term uint64, last store.RaftPosition) bool {
 	r := t.regression.Load()
 	// The disk may also have lost a vote, so the node must not vote again in any term up to Voted.
-	return r == nil || term > r.Voted && last.Compare(store.RaftPosition{Term: r.Term, Index: r.Index}) >= 0
+	return r == nil ||
+		!r.Unbounded && term > r.Voted && last.Compare(store.RaftPosition{Term: r.Term, Index: r.Index}) >= 0
 }
 
 // mayStand returns an errRegressed if this node isn't allowed to stand for election.
 func (t *raftTransport) mayStand() error {
-	if t.regression.Load() != nil {
+	if t.regression.Load() == nil {
+		return nil
+	}
+	// A candidate votes for itself.
+	if last, err := t.group.Log.LastEntry(); err != nil || !t.mayVoteFor(t.group.CurrentTerm()+1, last) {
 		return errRegressed
 	}
 	return nil

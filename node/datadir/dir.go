@@ -2,7 +2,6 @@ package datadir
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -184,11 +183,11 @@ func (d *Dir) Update(change func(*Identity)) error {
 	defer d.mu.Unlock()
 	next := d.state
 	change(&next)
-	data, err := json.MarshalIndent(next, "", "  ")
+	data, err := encodeIdentity(next)
 	if err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
-	if err := ReplaceFile(d.path, append(data, '\n')); err != nil {
+	if err := ReplaceFile(d.path, data); err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
 	d.state = next
@@ -331,13 +330,15 @@ type BackupReports struct {
 }
 
 // LogRegression describes what a node has acknowledged but no longer knows, because its disk was
-// reset to an older state.
+// reset to an older state, or its Raft log is damaged.
 type LogRegression struct {
 	// Term and Index are the position of the last entry that was on the node's disk.
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
 	// Voted is the last term in which the node may have voted.
 	Voted uint64 `json:"voted"`
+	// Unbounded means that the node may have lost more than that, and doesn't know how much yet.
+	Unbounded bool `json:"unbounded,omitempty"`
 }
 
 // Founder is one of the first nodes of a new cluster.
@@ -432,15 +433,17 @@ func readIdentity(path string) (s Identity, err error) {
 	if err != nil {
 		return s, fmt.Errorf("identity: %w", err)
 	}
-	if err := json.Unmarshal(data, &s); err != nil {
-		return s, fmt.Errorf("%w: %s: %w", ErrForeign, path, err)
+	if s, err = decodeIdentity(data); err != nil {
+		return s, fmt.Errorf("%w: %s: %w: %w", ErrForeign, path, oncelog.ErrCorrupt, err)
 	}
 	switch {
 	case s.Version != identityVersion:
-		return s, fmt.Errorf("%w: %s has version %d; this program knows version %d; start the program that wrote it",
+		return s, fmt.Errorf("%w: %s has version %d; this program knows version %d; "+
+			"if a later version has run here, start the program that wrote it; "+
+			"otherwise, the file is damaged: start the node with an empty directory",
 			ErrForeign, path, s.Version, identityVersion)
 	case s.NodeID == uuid.Nil:
-		return s, fmt.Errorf("%w: %s has no node id", ErrForeign, path)
+		return s, fmt.Errorf("%w: %w: %s has no node id", ErrForeign, oncelog.ErrCorrupt, path)
 	}
 	return s, nil
 }

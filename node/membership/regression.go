@@ -19,6 +19,9 @@ const regressionDelay = 500 * time.Millisecond
 // memory, without a restart of the node. watchLog reads the log after the others have responded, so
 // a healthy log contains everything they remember.
 func (c *Cluster) watchLog(answers map[uuid.UUID]Status) error {
+	if err := c.boundLoss(answers); err != nil {
+		return err
+	}
 	own := c.Dir.Identity()
 	last, err := c.Group.Log.LastEntry()
 	if err != nil {
@@ -94,7 +97,8 @@ func regressionOf(own datadir.Identity, last store.RaftPosition, answers map[uui
 			known = later(known, store.RaftPosition{Term: s.Term, Index: s.Applied})
 		}
 	}
-	return &datadir.LogRegression{Term: known.Term, Index: known.Index, Voted: voted}
+	unbounded := own.Regression != nil && own.Regression.Unbounded
+	return &datadir.LogRegression{Term: known.Term, Index: known.Index, Voted: voted, Unbounded: unbounded}
 }
 
 // later returns the later of two positions.
@@ -107,7 +111,10 @@ func later(a, b store.RaftPosition) store.RaftPosition {
 
 // catchUp restores the node's vote once its log, which ends at last, is as long as it was.
 func (c *Cluster) catchUp(r *datadir.LogRegression, last store.RaftPosition) error {
-	if r == nil || last.Compare(store.RaftPosition{Term: r.Term, Index: r.Index}) < 0 {
+	// With an entry of the term Voted, the node rejects every other candidate of that term, so a lost
+	// vote no longer matters.
+	if r == nil || r.Unbounded || last.Term < r.Voted ||
+		last.Compare(store.RaftPosition{Term: r.Term, Index: r.Index}) < 0 {
 		return nil
 	}
 	c.Group.SetRegression(nil)

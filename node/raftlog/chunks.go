@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -69,7 +70,7 @@ func openChunks(path string, o bbolt.Options, syncDir func(dir string) error) (*
 		return nil, err
 	}
 	c := &chunks{BoltStore: db}
-	err = c.checkFormat()
+	err = c.checkFormat(o.ReadOnly)
 	if !o.ReadOnly {
 		err = errors.Join(err, syncDir(filepath.Dir(path)))
 	}
@@ -87,12 +88,15 @@ var formatKey = []byte("oncelog-format")
 
 // checkFormat stores the format in a new file, and rejects a file with a different format, because
 // its keys would be misread.
-func (c *chunks) checkFormat() error {
+func (c *chunks) checkFormat(readOnly bool) error {
 	found, err := c.GetUint64(formatKey)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		last, err := c.BoltStore.LastIndex()
 		if err != nil {
 			return err
+		}
+		if last == 0 && readOnly {
+			return nil
 		}
 		if last == 0 {
 			return c.SetUint64(formatKey, format)
@@ -104,6 +108,24 @@ func (c *chunks) checkFormat() error {
 		return fmt.Errorf("%w %d; this program knows %d", store.ErrFormat, found, format)
 	}
 	return nil
+}
+
+// SetUint64 implements raft.StableStore. It stores the number (u64) with its checksum (u32). Earlier
+// versions read only the first eight bytes.
+func (c *chunks) SetUint64(key []byte, value uint64) error { return c.Set(key, encodeNumbers(value)) }
+
+// GetUint64 implements raft.StableStore.
+func (c *chunks) GetUint64(key []byte) (value uint64, err error) {
+	text, err := c.Get(key)
+	switch {
+	case err != nil:
+		return 0, err
+	case len(text) == 8: // an earlier version wrote it
+		return binary.BigEndian.Uint64(text), nil
+	case !decodeNumbers(text, &value):
+		return 0, fmt.Errorf("%w: %s has a wrong checksum", oncelog.ErrCorrupt, key)
+	}
+	return value, nil
 }
 
 // FirstIndex implements raft.LogStore.

@@ -1,10 +1,9 @@
 package raftlog
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
-	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
@@ -13,9 +12,19 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// committedFile is the name of the file, in a node's data directory, that stores the committed
-// position.
+// committedFile is the name of the file, in a node's data directory, that remembers how far the log
+// has come. It has two records, each followed by its checksum (u32):
+//
+//	bytes 0 to 19   index and term of the last entry that the node has seen committed (u64 each)
+//	bytes 20 to 47  index and term of the last entry in raft.db, and the term of the last vote
+//
+// Earlier versions read and write only the first record.
 const committedFile = "committed"
+
+const (
+	committedBytes = 2*8 + 4
+	writtenBytes   = 3*8 + 4
+)
 
 // committed remembers the last entry that this node has seen committed, even after a restart.
 //
@@ -24,8 +33,14 @@ const committedFile = "committed"
 // could try to if its disk was reset to an older state and it won an election before this node was
 // back.
 //
+// It also remembers what was last written to raft.db, so that a node notices if that file has gone
+// back (see loss.go).
+//
+// Invariant: the file is never ahead of raft.db and the store, unless one of them is damaged.
+//
 // The zero value remembers nothing.
 type committed struct {
+	// file is nil if the log is only read.
 	file *os.File
 	fail func(error)
 	// before is the position that the file contained when it was opened.
@@ -34,6 +49,10 @@ type committed struct {
 	// mu guards the fields below.
 	mu   sync.Mutex
 	last store.RaftPosition
+	// written is the last entry in raft.db, and voted is the term of the last vote there. Zero means
+	// unknown.
+	written store.RaftPosition
+	voted   uint64
 	// sync is set while a sync is scheduled.
 	sync *time.Timer
 }
@@ -41,54 +60,99 @@ type committed struct {
 // syncInterval bounds how much recent progress a node can forget if its machine loses power.
 const syncInterval = time.Second
 
-func openCommitted(dir string, fail func(error)) (*committed, error) {
-	f, err := os.OpenFile(filepath.Join(dir, committedFile), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
+// readCommitted reads the file. A record counts as zero if it is missing or has a wrong checksum,
+// which a power failure can cause.
+func readCommitted(dir string) (*committed, error) {
+	found, err := os.ReadFile(filepath.Join(dir, committedFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	text := make([]byte, committedBytes)
-	if _, err := f.ReadAt(text, 0); err != nil && !errors.Is(err, io.EOF) {
-		return nil, errors.Join(err, f.Close())
-	}
-	return &committed{file: f, fail: fail, before: decodeCommitted(text)}, nil
+	text := make([]byte, committedBytes+writtenBytes)
+	copy(text, found)
+	c := new(committed)
+	decodeNumbers(text[:committedBytes], &c.before.Index, &c.before.Term)
+	decodeNumbers(text[committedBytes:], &c.written.Index, &c.written.Term, &c.voted)
+	c.last = c.before
+	return c, nil
 }
 
-// committedBytes is the size of the file: an index, a term and their checksum.
-const committedBytes = 8 + 8 + 4
+// open opens the file for writing.
+func (c *committed) open(dir string, fail func(error)) (err error) {
+	c.fail = fail
+	c.file, err = os.OpenFile(filepath.Join(dir, committedFile), os.O_RDWR|os.O_CREATE, 0o600)
+	return err
+}
 
-func encodeCommitted(p store.RaftPosition) []byte {
-	text := binary.BigEndian.AppendUint64(make([]byte, 0, committedBytes), p.Index)
-	text = binary.BigEndian.AppendUint64(text, p.Term)
+// encodeNumbers returns numbers (u64 each), followed by their checksum.
+func encodeNumbers(numbers ...uint64) []byte {
+	text := make([]byte, 0, 8*len(numbers)+4)
+	for _, n := range numbers {
+		text = binary.BigEndian.AppendUint64(text, n)
+	}
 	return binary.BigEndian.AppendUint32(text, store.Checksum(text))
 }
 
-// decodeCommitted returns the zero position if the file is new, or incomplete after a power
-// failure.
-func decodeCommitted(text []byte) store.RaftPosition {
-	p := store.RaftPosition{Index: binary.BigEndian.Uint64(text), Term: binary.BigEndian.Uint64(text[8:])}
-	if !bytes.Equal(encodeCommitted(p), text) {
-		return store.RaftPosition{}
+// decodeNumbers reverses encodeNumbers. If the length or the checksum is wrong, it sets nothing and
+// returns false.
+func decodeNumbers(text []byte, numbers ...*uint64) bool {
+	end := 8 * len(numbers)
+	if len(text) != end+4 || binary.BigEndian.Uint32(text[end:]) != store.Checksum(text[:end]) {
+		return false
 	}
-	return p
+	for i, n := range numbers {
+		*n = binary.BigEndian.Uint64(text[8*i:])
+	}
+	return true
 }
 
 // note remembers that the entry at a position and all entries before it are committed. Call it
-// before telling anyone about them. The position survives the end of the process immediately, and a
-// power failure after syncInterval.
+// before telling anyone about them.
 func (c *committed) note(at store.RaftPosition) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if at.Compare(c.last) > 0 {
+		c.last = at
+		c.write(0, at.Index, at.Term)
+	}
+}
+
+// noteWritten remembers the last entry in raft.db. Call it once the entry is on disk, and before
+// acknowledging it.
+func (c *committed) noteWritten(at store.RaftPosition) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.written = at
+	c.write(committedBytes, at.Index, at.Term, c.voted)
+}
+
+// noteVote is like noteWritten, for the term of a vote.
+func (c *committed) noteVote(term uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.voted = term
+	c.write(committedBytes, c.written.Index, c.written.Term, term)
+}
+
+// forgetWritten forgets the last entry in raft.db, even if the power fails. Call it before removing
+// that entry, which would otherwise look like a loss.
+func (c *committed) forgetWritten() error {
+	if c.file == nil {
+		return nil
+	}
+	c.noteWritten(store.RaftPosition{})
+	return c.file.Sync()
+}
+
+// write writes a record. It survives the end of the process immediately, and a power failure after
+// syncInterval. The caller must hold mu.
+func (c *committed) write(offset int64, numbers ...uint64) {
 	if c.file == nil {
 		return
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if at.Compare(c.last) <= 0 {
-		return
-	}
-	if _, err := c.file.WriteAt(encodeCommitted(at), 0); err != nil {
+	if _, err := c.file.WriteAt(encodeNumbers(numbers...), offset); err != nil {
 		c.fail(err)
 		return
 	}
-	c.last = at
 	if c.sync == nil {
 		c.sync = time.AfterFunc(syncInterval, c.flush)
 	}

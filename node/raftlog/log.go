@@ -5,14 +5,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/google/uuid"
@@ -53,6 +51,10 @@ type Options struct {
 	Applied func() store.RaftPosition
 	// Disk, if set, wraps the log's file, for example to inject faults in a test.
 	Disk func(Store) Store
+	// Lost, if set, is called by Open with evidence that the file has lost entries or a vote, and with
+	// the last entry that the node had seen committed. Lost must record that on disk, because the
+	// evidence doesn't last. If it returns an error, Open fails.
+	Lost func(committed store.RaftPosition, evidence error) error
 }
 
 // Log is Raft's log on disk, with the term and the vote. Raft itself keeps running after errors of
@@ -86,31 +88,41 @@ var (
 )
 
 // Open opens the log in a data directory, and creates it if necessary. Errors name the file.
-func Open(dir string, o Options) (*Log, error) {
+func Open(dir string, o Options) (*Log, error) { return open(dir, o, writable) }
+
+func open(dir string, o Options, mode bbolt.Options) (_ *Log, err error) {
 	l := New(nil, filepath.Join(dir, File), o)
-	err := l.protect("open", func() error {
-		if err := checkPages(l.path); err != nil {
-			return err
+	if l.committed, err = readCommitted(dir); err != nil {
+		return nil, err
+	}
+	if err := l.checkFile(); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil && l.store != nil {
+			err = errors.Join(err, l.protect("close", l.Close))
 		}
-		c, err := openChunks(l.path, writable, datadir.SyncDir)
+	}()
+	err = l.protect("open", func() error {
+		c, err := openChunks(l.path, mode, datadir.SyncDir)
 		if err != nil {
 			return err
 		}
 		l.file = &file{current: c}
 		l.store = l.file
-		if err := l.readPurged(); err != nil {
-			return errors.Join(err, c.Close())
-		}
-		return nil
+		return l.readPurged()
 	})
+	if err == nil && !mode.ReadOnly {
+		err = l.committed.open(dir, l.Fail)
+	}
 	if err != nil {
 		return nil, err
 	}
-	if l.committed, err = openCommitted(dir, l.Fail); err != nil {
-		return nil, errors.Join(err, l.store.Close())
-	}
 	if o.Disk != nil {
 		l.store = o.Disk(l.store)
+	}
+	if err := l.checkLoss(); err != nil {
+		return nil, err
 	}
 	return l, nil
 }
@@ -259,6 +271,9 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 	if err := l.do("write", func() error { return l.store.StoreLogs(sealed) }); err != nil {
 		return err
 	}
+	if n := len(logs); n > 0 {
+		l.committed.noteWritten(store.RaftPosition{Index: logs[n-1].Index, Term: logs[n-1].Term})
+	}
 	l.dropped.Store(0)
 	l.Took(time.Since(begin))
 	for _, log := range logs {
@@ -279,6 +294,11 @@ func (l *Log) DeleteRange(from, to uint64) error {
 	if err := l.checkTail(from, to, last); err != nil {
 		l.Fail(err)
 		return err
+	}
+	if to >= last && last > l.Applied().Index {
+		if err := l.do("truncate", l.committed.forgetWritten); err != nil {
+			return err
+		}
 	}
 	for {
 		first, err := l.FirstIndex()
@@ -569,22 +589,22 @@ func (l *Log) IsMonotonic() bool {
 	return drop
 }
 
-// Verify reads every entry in the log of a stopped node. It checks that the log belongs to the node
-// and continues where its store ends. It returns the log's first and last index.
+// Verify reads every entry in the log of a stopped node, and changes nothing. It checks that the log
+// belongs to the node, continues where its store ends, and shows no sign of a loss. It returns the
+// log's first and last index.
 func Verify(dir string, node, cluster uuid.UUID, applied store.RaftPosition) (first, last uint64, err error) {
 	path := filepath.Join(dir, File)
-	if _, err := os.Stat(path); err != nil { // Open would create it
+	switch info, err := os.Stat(path); {
+	case err != nil:
 		return 0, 0, fmt.Errorf("raft log: %w", err)
+	case info.Size() == 0:
+		return 0, 0, fmt.Errorf("%w: raft log %s is empty", oncelog.ErrCorrupt, path)
 	}
-	o := Options{Fail: func(error) {}, Applied: func() store.RaftPosition { return applied }}
-	l, err := Open(dir, o)
-	if errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) {
-		l = New(nil, path, o)
-		err = l.protect("open", func() (err error) {
-			l.store, err = openChunks(path, bbolt.Options{ReadOnly: true}, nil)
-			return err
-		})
-	}
+	l, err := open(dir, Options{
+		Fail:    func(error) {}, // each operation also returns its error
+		Applied: func() store.RaftPosition { return applied },
+		Lost:    func(_ store.RaftPosition, evidence error) error { return evidence },
+	}, bbolt.Options{ReadOnly: true, Timeout: writable.Timeout})
 	if err != nil {
 		return 0, 0, err
 	}
@@ -608,6 +628,9 @@ func (l *Log) verifyEntries(first, last uint64) error {
 	for index := max(first, 1); index <= last; index++ {
 		var entry raft.Log
 		err := l.GetLog(index, &entry)
+		if errors.Is(err, raft.ErrLogNotFound) {
+			err = fmt.Errorf("%w: %w", oncelog.ErrCorrupt, err)
+		}
 		if err == nil {
 			err = raftfsm.VerifyEntry(&entry)
 		}

@@ -1,6 +1,9 @@
 package raftlog
 
-import "fmt"
+import (
+	"bytes"
+	"fmt"
+)
 
 // Raft doesn't export the names of its keys. TestRaftUsesTheKeysThatTheLogKnows checks them.
 var (
@@ -36,7 +39,11 @@ func (l *Log) SetUint64(key []byte, term uint64) error {
 		case term == stored && err == nil:
 			return nil
 		}
-		return l.store.SetUint64(key, term)
+		err := l.store.SetUint64(key, term)
+		if err == nil && bytes.Equal(key, voteKey) {
+			l.committed.noteVote(term)
+		}
+		return err
 	})
 }
 
@@ -46,10 +53,19 @@ func (l *Log) GetUint64(key []byte) (value uint64, err error) {
 	return value, err
 }
 
+// storedTerm returns the term under a key, or 0 if there is none.
+func (l *Log) storedTerm(key []byte) (uint64, error) {
+	term, err := l.GetUint64(key)
+	if expected(err) {
+		return 0, nil
+	}
+	return term, err
+}
+
 // RaiseTerm makes sure that Raft starts in this term or a later one. Call it before Raft runs.
 func (l *Log) RaiseTerm(term uint64) error {
-	stored, err := l.GetUint64(TermKey)
-	if err != nil && !expected(err) {
+	stored, err := l.storedTerm(TermKey)
+	if err != nil {
 		return err
 	}
 	return l.SetUint64(TermKey, max(stored, term))

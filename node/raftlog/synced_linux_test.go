@@ -13,12 +13,13 @@ import (
 )
 
 // unsynced asks the kernel how many pages of the files under dir aren't on disk yet (cachestat,
-// Linux 6.5 and later).
+// Linux 6.5 and later). It skips the file committed, which holds no data of the log, and is synced
+// later by design.
 func unsynced(t *testing.T, dir string) (pages uint64, err error) {
 	t.Helper()
 	const cachestat = 451
 	walk := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.Type().IsRegular() {
+		if err != nil || !entry.Type().IsRegular() || entry.Name() == committedFile {
 			return err
 		}
 		f, err := os.Open(path)

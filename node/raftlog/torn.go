@@ -8,16 +8,18 @@ import (
 	"hash/fnv"
 	"io/fs"
 	"os"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/oncelog/oncelog"
 )
 
-// checkPages detects that some pages of a log file are older than others, mainly because someone
-// copied the file while its node was running. bbolt detects this too when it opens the file, but
-// then panics on its own goroutine, which ends the process. So checkPages runs first. It doesn't
-// detect corrupted entries: log.go does, by their checksum.
+// checkPages detects damage to the structure of a log file: a flipped bit, or pages that are older
+// than others because someone copied the file while its node was running. bbolt has no checksums for
+// its pages. It detects some of this when it opens the file, but then panics on its own goroutine,
+// which ends the process. So checkPages runs first. It doesn't detect corrupted entries: log.go does,
+// by their checksum.
 
 // pages are the pages of a bbolt file.
 type pages struct {
@@ -35,6 +37,8 @@ const (
 	elementSize = 16
 	branchPage  = 1
 	leafPage    = 2
+	// bucketFlag marks an element of a leaf page whose value describes a bucket.
+	bucketFlag = 1
 	// metaSize is the length of the data in pages 0 and 1. The data ends with a checksum.
 	metaSize = 64
 	// The page size is that of the machine that created the file.
@@ -43,69 +47,100 @@ const (
 
 var order = binary.NativeEndian
 
-// checkPages returns an oncelog.ErrCorrupt if the pages of a file don't belong together. If the
-// file isn't a bbolt file, it returns nil and lets bbolt report the error.
-func checkPages(path string) error {
+// checkPages returns an oncelog.ErrCorrupt if the pages of a file don't belong together. It reports
+// whether one of the two meta pages is damaged. A missing or empty file is new. checkPages panics if
+// an element points outside its page, so it must run within Log.protect.
+func checkPages(path string) (damagedMeta bool, err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return false, nil
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer func() { _ = f.Close() }()
 	info, err := f.Stat()
-	if err != nil || info.Size() < 2*pageHeader+2*metaSize {
-		return err
+	if err != nil || info.Size() == 0 {
+		return false, err
 	}
 	data, err := unix.Mmap(int(f.Fd()), 0, int(info.Size()), unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer func() { _ = unix.Munmap(data) }()
 	p := pages{data: data}
-	root, ok := p.readMeta()
-	if !ok {
-		return nil
+	root, intact := p.readMeta()
+	if intact == 0 {
+		return false, fmt.Errorf("%w: the file has no intact meta page", oncelog.ErrCorrupt)
 	}
 	p.seen = make([]bool, uint64(len(data))/p.size+1)
-	_, err = p.check(root, nil, nil)
-	return err
+	if _, err = p.check(root, nil, nil); err != nil {
+		return false, err
+	}
+	return intact == 1, p.checkBuckets(root)
 }
 
-// readMeta reads the newer of the two pages that describe the file, and returns the id of the root
-// page.
-func (p *pages) readMeta() (root uint64, ok bool) {
+// readMeta reads the newer of the two pages that describe the file. It returns the id of the root
+// page, and how many of the two are intact.
+func (p *pages) readMeta() (root uint64, intact int) {
 	const sizeAt, rootAt, endAt, versionAt, sumAt = 8, 16, 40, 48, 56
 	newest := uint64(0)
 	for at := 0; at+pageHeader+metaSize <= len(p.data) && at <= largestPage; at = max(2*at, smallestPage) {
 		meta := p.data[at+pageHeader:][:metaSize]
 		sum := fnv.New64a()
 		_, _ = sum.Write(meta[:sumAt])
-		isIntact := sum.Sum64() == order.Uint64(meta[sumAt:])
-		if version := order.Uint64(meta[versionAt:]); isIntact && (!ok || version > newest) {
-			newest, ok = version, true
+		size := uint64(order.Uint32(meta[sizeAt:]))
+		if sum.Sum64() != order.Uint64(meta[sumAt:]) || at != 0 && uint64(at) != size {
+			continue
+		}
+		intact++
+		if version := order.Uint64(meta[versionAt:]); version >= newest {
+			newest, p.size = version, size
 			root, p.end = order.Uint64(meta[rootAt:]), order.Uint64(meta[endAt:])
-			p.size = uint64(order.Uint32(meta[sizeAt:]))
 		}
 	}
-	return root, ok
+	return root, intact
+}
+
+// checkBuckets checks that the root page has the two buckets of raft-boltdb, or none if the file is
+// new. raft-boltdb would replace a bucket that it doesn't find with an empty one.
+func (p *pages) checkBuckets(root uint64) error {
+	page := p.data[root*p.size:]
+	var names []string
+	for i := range int(order.Uint16(page[10:])) {
+		name, bucket, _ := p.element(page, leafPage, i)
+		if bucket == nil {
+			return fmt.Errorf("%w: %.20q isn't a bucket", oncelog.ErrCorrupt, name)
+		}
+		names = append(names, string(name))
+	}
+	if len(names) > 0 && !slices.Equal(names, []string{"conf", "logs"}) {
+		return fmt.Errorf("%w: the file has the buckets %.20q instead of conf and logs", oncelog.ErrCorrupt, names)
+	}
+	return nil
 }
 
 // check checks a page and the pages below it. All keys must be in order, starting at first and
 // ending before end. A nil limit means that there is no limit. check returns the last key.
 func (p *pages) check(id uint64, first, end []byte) (last []byte, err error) {
 	wrong := func(why string) error {
-		return fmt.Errorf("%w: page %d %s: was the file copied while its node ran?", oncelog.ErrCorrupt, id, why)
+		return fmt.Errorf("%w: page %d %s: the file is damaged, or was copied while its node ran",
+			oncelog.ErrCorrupt, id, why)
 	}
 	if id >= p.end || (id+1)*p.size > uint64(len(p.data)) {
 		return nil, wrong("is missing")
 	}
 	page := p.data[id*p.size:]
 	kind, count, more := order.Uint16(page[8:]), int(order.Uint16(page[10:])), uint64(order.Uint32(page[12:]))
-	if kind != branchPage && kind != leafPage || id+more >= p.end {
-		return nil, wrong("has another kind")
+	if order.Uint64(page) != id || kind != branchPage && kind != leafPage || id+more >= p.end {
+		return nil, wrong("has a wrong header")
 	}
+	// bbolt takes whatever follows the page for free space, and would overwrite elements there.
+	length := (more + 1) * p.size
+	if length > uint64(len(page)) {
+		return nil, wrong("is cut off")
+	}
+	page = page[:length:length]
 	for i := id; i <= id+more; i++ {
 		if p.seen[i] {
 			return nil, wrong("is in two places")
@@ -146,8 +181,9 @@ func (p *pages) element(page []byte, kind uint16, i int) (key, value []byte, chi
 		return element[order.Uint32(element):][:order.Uint32(element[4:])], nil, order.Uint64(element[8:])
 	}
 	key = element[order.Uint32(element[4:]):][:order.Uint32(element[8:])]
-	if order.Uint32(element) != 0 {
-		value = element[order.Uint32(element[4:])+order.Uint32(element[8:]):][:order.Uint32(element[12:])]
+	value = element[order.Uint32(element[4:])+order.Uint32(element[8:]):][:order.Uint32(element[12:])]
+	if order.Uint32(element)&bucketFlag == 0 {
+		value = nil
 	}
 	return key, value, 0
 }

@@ -1,0 +1,84 @@
+package raftlog
+
+import (
+	"fmt"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// raft.db can lose its newest contents and still be a valid file: bbolt goes back one transaction if
+// the newest meta page is damaged, a flipped bit can hide the last entries of a page, and someone can
+// put an older copy there. Raft would then vote as if the node had never acknowledged those entries.
+//
+// So Open looks for evidence of a loss, and tells Options.Lost. The evidence doesn't show how much is
+// lost, because the file committed may be a second behind after a power failure.
+
+// reportLoss passes evidence of a loss to Options.Lost.
+func (l *Log) reportLoss(format string, args ...any) error {
+	if l.Lost == nil {
+		return nil
+	}
+	return l.Lost(l.Committed(), fmt.Errorf("%w: raft log %s %s", oncelog.ErrCorrupt, l.path, fmt.Sprintf(format, args...)))
+}
+
+// checkFile checks the file before bbolt opens it. bbolt's first transaction overwrites a damaged
+// meta page, so the loss must be on record by then.
+func (l *Log) checkFile() error {
+	var damagedMeta bool
+	err := l.protect("open", func() (err error) { damagedMeta, err = checkPages(l.path); return err })
+	if err != nil || !damagedMeta {
+		return err
+	}
+	// Nothing shows reliably whether the damaged page was the newer one.
+	return l.reportLoss("has a damaged meta page, and may have lost its last write")
+}
+
+// checkLoss compares the log with the file committed. If Options.Lost accepts a loss, checkLoss
+// restores the term and the vote as far as they are known.
+func (l *Log) checkLoss() error {
+	if l.Lost == nil {
+		return nil
+	}
+	last, err := l.LastEntry()
+	if err != nil {
+		return err
+	}
+	term, err := l.storedTerm(TermKey)
+	if err != nil {
+		return err
+	}
+	voted, err := l.storedTerm(voteKey)
+	if err != nil {
+		return err
+	}
+	c := l.committed
+	// If the store has reached the index, the node has every committed entry up to there.
+	lacks := func(p store.RaftPosition) bool { return l.Applied().Index < p.Index && last.Compare(p) < 0 }
+	reached := max(last.Term, c.before.Term, c.written.Term, c.voted, voted)
+	switch {
+	case lacks(c.before):
+		err = l.reportLoss("ends at entry %d, but the node had applied entry %d", last.Index, c.before.Index)
+	case lacks(c.written):
+		err = l.reportLoss("ends at entry %d, but the node had stored entry %d", last.Index, c.written.Index)
+	case voted < c.voted:
+		err = l.reportLoss("has lost the node's vote of term %d", c.voted)
+	case term < reached:
+		err = l.reportLoss("is in term %d, but the node had reached term %d", term, reached)
+	default:
+		return nil
+	}
+	if err == nil {
+		err = l.RaiseTerm(reached)
+	}
+	if err == nil && voted < c.voted {
+		err = l.SetUint64(voteKey, c.voted)
+	}
+	return err
+}
+
+// Committed returns the last entry that the node had seen committed when it opened the log.
+func (l *Log) Committed() store.RaftPosition { return l.committed.before }
+
+// Path returns the path of the log's file.
+func (l *Log) Path() string { return l.path }

@@ -114,6 +114,10 @@ const (
 	Last FunctionKind = "last"
 )
 
+// Held is the sum of what the open holds reserve in a meter's row, see [MeterQuery.Held]. An aggregation
+// can't ask for it, so it isn't one of [FunctionKinds].
+const Held FunctionKind = "held"
+
 // FunctionKinds returns all kinds of functions, in the order of a response's columns.
 func FunctionKinds() []FunctionKind { return []FunctionKind{Sum, Min, Max, Avg, Distinct, Last} }
 

@@ -35,6 +35,23 @@ type Event struct {
 // If publishing fails, retry with the same Event. A second call of NewEvent returns an event with
 // another event_id, so the log would store both.
 func NewEvent(topic string, payload any) (Event, error) {
+	text, err := encodePayload(payload)
+	if err != nil {
+		return Event{}, err
+	}
+	source, err := os.Hostname()
+	if err != nil {
+		return Event{}, fmt.Errorf("the name of this machine: %w", err)
+	}
+	e := Event{
+		Topic: topic, EventID: rand.Text(), Timestamp: time.Now().Round(0).UTC(), // without the monotonic clock
+		Source: source, Payload: text,
+	}
+	return e, e.Validate()
+}
+
+// encodePayload returns the payload of [NewEvent] as JSON.
+func encodePayload(payload any) (json.RawMessage, error) {
 	switch text := payload.(type) {
 	case string:
 		payload = json.RawMessage(text)
@@ -45,20 +62,12 @@ func NewEvent(topic string, payload any) (Event, error) {
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(payload); err != nil {
-		return Event{}, fmt.Errorf("the payload: %w", err)
+		return nil, fmt.Errorf("the payload: %w", err)
 	}
 	if text.Bytes()[0] != '{' {
-		return Event{}, &ValidationError{Fields: []FieldError{{Pointer: "/payload", Detail: "must be a JSON object"}}}
+		return nil, &ValidationError{Fields: []FieldError{{Pointer: "/payload", Detail: "must be a JSON object"}}}
 	}
-	source, err := os.Hostname()
-	if err != nil {
-		return Event{}, fmt.Errorf("the name of this machine: %w", err)
-	}
-	e := Event{
-		Topic: topic, EventID: rand.Text(), Timestamp: time.Now().Round(0).UTC(), // without the monotonic clock
-		Source: source, Payload: bytes.TrimSpace(text.Bytes()),
-	}
-	return e, e.Validate()
+	return bytes.TrimSpace(text.Bytes()), nil
 }
 
 // Key identifies an event. The log stores at most one event per key.
@@ -168,13 +177,18 @@ type Receipt struct {
 	// Totals has the total of the event's row for each of its limits. It includes the event if that is
 	// stored, and may include later events if the event was retried.
 	Totals MeterTotals
+	// Left has each limit minus that total, and minus what is held in the row. It can be negative.
+	Left MeterTotals
+	// Resets is when the window of the row that refused the event ends, in UTC. It's zero if Meter is "",
+	// or has no window.
+	Resets time.Time
 }
 
 // Err returns a [*ConflictError] if the event wasn't stored because the log has another payload for
 // its key, and an [*OverLimitError] if it was refused. Otherwise, it returns nil.
 func (r Receipt) Err() error {
 	if r.Status == Refused {
-		return &OverLimitError{Key: r.Key, Meter: r.Meter, Totals: r.Totals}
+		return &OverLimitError{Key: r.Key, Meter: r.Meter, Totals: r.Totals, Left: r.Left, Resets: r.Resets}
 	}
 	if !r.Conflict {
 		return nil

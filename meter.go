@@ -82,6 +82,10 @@ func (m *Meter) Aggregation() Aggregation {
 	return a
 }
 
+// HeldFunction returns the function that [MeterQuery.Held] adds to the meter's rows. Its field is the
+// meter's Sum, or "count" if the meter only counts.
+func (m *Meter) HeldFunction() Function { return Held.Of(cmp.Or(m.Sum, "count")) }
+
 // MeterStatus describes a meter, and what it couldn't count.
 type MeterStatus struct {
 	Meter
@@ -119,6 +123,9 @@ type MeterQuery struct {
 	// Empty is like [Aggregation.Empty]. If Where has one value for each field of [Meter.By], that group
 	// gets its rows even if it has no events.
 	Empty bool
+	// Held appends what the open holds reserve to each row's Values, after the sum. A group that has only
+	// holds needs Empty, which is then allowed for a meter without a window too.
+	Held bool
 }
 
 // Forgotten is the result of removing rows from a meter.
@@ -131,7 +138,8 @@ type Forgotten struct {
 
 // Limits maps the names of meters to the total that an event's row must not exceed. An event's amount
 // is its [Meter.Sum] field, or 1 if the meter only counts. The event is refused if its amount is
-// positive, and would take its row above a limit. A refusal is final: to try again, use a new event_id.
+// positive, and would take its row's total plus what is held there above a limit. A refusal is final: to
+// try again, use a new event_id.
 type Limits map[string]json.Number
 
 // Meters returns the names of the meters in byte order.
@@ -177,21 +185,27 @@ func (t MeterTotals) IsZero() bool { return t.pairs == "" }
 func (t MeterTotals) String() string { return strings.TrimSpace(t.pairs) }
 
 // ErrOverLimit means that an event was refused because of its [Limits]. It isn't stored, and no later
-// event with its key will be. The error is an [*OverLimitError].
+// event with its key will be. It also means that a [Hold] doesn't fit. The error is an [*OverLimitError].
 var ErrOverLimit = errors.New("over the limit")
 
-// OverLimitError describes a refused event. It matches [ErrOverLimit].
+// OverLimitError describes a refused event or hold. It matches [ErrOverLimit].
 type OverLimitError struct {
 	Key
-	// Meter and Totals are those of the event's [Receipt].
-	Meter  string
-	Totals MeterTotals
+	// Meter, Totals, Left and Resets are those of the event's [Receipt].
+	Meter        string
+	Totals, Left MeterTotals
+	Resets       time.Time
+	// Hold means that only a hold was refused, which isn't final: its key can be used again.
+	Hold bool
 }
 
 // Error names the meter and its total.
 func (e *OverLimitError) Error() string {
 	const final = "to try again, use a new event_id"
 	switch total := e.Totals.Of(e.Meter); {
+	case e.Hold:
+		return fmt.Sprintf("%v: %s is at %s, and has %s left next to the open holds",
+			ErrOverLimit, e.Meter, total, e.Left.Of(e.Meter))
 	case e.Meter == "":
 		return fmt.Sprintf("%v: this event was refused earlier; %s", ErrOverLimit, final)
 	case total == "":

@@ -83,8 +83,8 @@ func (p params) aggregation(h http.Header) (a oncelog.Aggregation, c oncelog.Con
 	}
 	a.By = p.values["by"]
 	zone, _ := query.LoadZone(a.Zone) // p.query has checked it
-	err = cmp.Or(p.window(&a.Window), p.empty(&a.Empty), p.time("empty_until", zone, time.Now(), &a.EmptyUntil),
-		p.top(&a.Top))
+	err = cmp.Or(p.window(&a.Window), p.flag("empty", &a.Empty),
+		p.time("empty_until", zone, time.Now(), &a.EmptyUntil), p.top(&a.Top))
 	if err != nil {
 		return a, c, err
 	}
@@ -106,10 +106,10 @@ func (p params) window(dst *string) error {
 	return nil
 }
 
-func (p params) empty(dst *bool) error {
-	value, given := p.value("empty")
+func (p params) flag(name string, dst *bool) error {
+	value, given := p.value(name)
 	if *dst = value == "true"; given && !*dst && value != "false" {
-		return badRequest("empty must be true or false, not %q", value)
+		return badRequest("%s must be true or false, not %q", name, value)
 	}
 	return nil
 }

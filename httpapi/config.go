@@ -27,6 +27,8 @@ type Config struct {
 	Eraser  Eraser
 	// Meters manages the meters. Without it, the API has no paths for them.
 	Meters Meters
+	// Holds places and releases holds. Without it, the API has no paths for them.
+	Holds Holds
 	// Lineage returns the logs that this one continues, from the oldest to the latest, and then
 	// this log itself. linked reports whether all nodes support the parameter log of GET /events.
 	// Without Lineage, clients don't notice if the log was restored and has grown again.

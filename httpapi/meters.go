@@ -157,9 +157,9 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 	if err := s.guardScan(r); err != nil {
 		return err
 	}
-	p, err := newParams(r, "where", "since", "until", "at", "window", "empty", "top", "format", "consistency")
+	p, err := newParams(r, "where", "since", "until", "at", "window", "empty", "held", "top", "format", "consistency")
 	if err != nil {
-		return badRequest("%v; a meter takes where, since, until, at, window, empty, top, format and consistency; "+
+		return badRequest("%v; a meter takes where, since, until, at, window, empty, held, top, format and consistency; "+
 			"try /aggregate", err)
 	}
 	c, err := p.consistency()
@@ -175,6 +175,9 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 	plan := func(m *oncelog.Meter, zone *time.Location) (oncelog.MeterQuery, error) {
 		a = m.Aggregation()
 		q, err := p.meterQuery(zone)
+		if q.Held {
+			a.Functions = append(a.Functions, m.HeldFunction())
+		}
 		return q, cmp.Or(mayRead(r, m), err)
 	}
 	return s.withTimeout(r, func(ctx context.Context) error {
@@ -190,6 +193,7 @@ func (p params) meterQuery(zone *time.Location) (q oncelog.MeterQuery, err error
 	now := time.Now()
 	q.Where = p.values["where"]
 	err = cmp.Or(p.time("since", zone, now, &q.Since), p.time("until", zone, now, &q.Until),
-		p.time("at", zone, now, &q.At), p.window(&q.Window), p.empty(&q.Empty), p.top(&q.Top))
+		p.time("at", zone, now, &q.At), p.window(&q.Window), p.flag("empty", &q.Empty),
+		p.flag("held", &q.Held), p.top(&q.Top))
 	return q, err
 }

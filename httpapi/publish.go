@@ -77,7 +77,11 @@ func withFaults(err error, faults []oncelog.FieldError) error {
 	if wire.ProblemOf(err).Code == codeForbidden {
 		return forbiddenTopics(faults)
 	}
-	return &oncelog.ValidationError{Fields: faults}
+	other := &oncelog.ValidationError{Fields: faults}
+	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
+		other.What = invalid.What
+	}
+	return other
 }
 
 // publishBatch handles POST /publish/batch with an array of events or CloudEvents, or a stream of

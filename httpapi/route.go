@@ -111,7 +111,7 @@ func (s *Server) newRoutes() []route {
 	if s.cfg.OnBackupReport != nil {
 		routes = append(routes, route{"/backup/reports", admin, methods{"POST": s.reportBackup}})
 	}
-	routes = append(routes, s.meterRoutes()...)
+	routes = slices.Concat(routes, s.meterRoutes(), s.holdRoutes())
 	for _, rt := range routes {
 		if get := rt.handlers["GET"]; get != nil {
 			rt.handlers["HEAD"] = get

@@ -21,8 +21,10 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 		n.config.Logger.Warn("few open files are allowed, and so few connections: raise LimitNOFILE or ulimit -n",
 			"files", files, "connections", most)
 	}
+	log := service{n, &follow.Waiter{Store: n.group.Store, Raft: n.group.Raft}}
 	return httpapi.New(httpapi.Config{
-		Log:            service{n, &follow.Waiter{Store: n.group.Store, Raft: n.group.Raft}},
+		Log:            log,
+		Holds:          log,
 		Consumers:      n.consumers,
 		Schemas:        n,
 		Meters:         n,

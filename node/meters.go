@@ -24,6 +24,13 @@ func (d delegate) MayBackfill() bool {
 	return err == nil && d.n.takesEvents() == nil
 }
 
+func (d delegate) Tick() (tick uint64, leads bool) {
+	if _, err := d.n.group.Leads(); err != nil {
+		return 0, false
+	}
+	return d.n.group.Tick(), true
+}
+
 // CreateMeter creates a meter. created is false if the same meter exists. The meter counts the stored
 // events in the background, and can be used once it's [oncelog.MeterStatus.Ready].
 //

@@ -83,11 +83,7 @@ func awaitMeter(t *testing.T, n *Node, name string) {
 // The requests go to a follower, so the limits and the totals also travel between nodes.
 func TestMetersThroughTheAPI(t *testing.T) {
 	t.Parallel()
-	nodes := startThree(t)
-	c := caller{t, nodes[0]}
-	if _, err := c.n.group.Leads(); err == nil {
-		c.n = nodes[1]
-	}
+	c := caller{t, aFollower(startThree(t))}
 	c.want("POST /publish", usageJSON("early", `{"customer":"acme","tokens":60}`, ""), 200)
 	c.defineMeter()
 	c.runIntoLimit()
@@ -125,8 +121,8 @@ func (c caller) defineMeter() {
 
 func (c caller) runIntoLimit() {
 	const forty, limit = `{"customer":"acme","tokens":40}`, `,"limits":{"tokens":"100"}`
-	c.want("POST /publish", usageJSON("r1", forty, limit), 200, `"status":"stored"`, `"id":2,"totals":{"tokens":"100"}}`)
-	c.want("POST /publish", usageJSON("r1", forty, `,"limits":{"tokens":0}`), 200, `"conflict":false,"totals":{"tokens":"100"}}`)
+	c.want("POST /publish", usageJSON("r1", forty, limit), 200, `"status":"stored"`, `"id":2,"totals":{"tokens":"100"},"left":{"tokens":"0"}}`)
+	c.want("POST /publish", usageJSON("r1", forty, `,"limits":{"tokens":0}`), 200, `"conflict":false,"totals":{"tokens":"100"},"left":{"tokens":"-100"}}`)
 	refusal := []string{`"code":"over_limit"`, `"outcome":"not_applied"`, `"retryable":false`, `"meter":"tokens","totals":{"tokens":"100"}`}
 	c.want("POST /publish", usageJSON("r2", forty, limit), 402, refusal...)
 	c.want("POST /publish", usageJSON("r2", forty, `,"limits":{"tokens":1e9}`), 402, refusal...)
@@ -136,7 +132,7 @@ func (c caller) runIntoLimit() {
 
 	batch := []string{usageJSON("r3", forty, limit), usageJSON("refund", `{"customer":"acme","tokens":-40}`, limit), usageJSON("r4", forty, limit)}
 	c.want("POST /publish/batch", "["+strings.Join(batch, ",")+"]", 200, `{"received":3,"stored":2,"duplicates":0,"refused":1,`,
-		`{"status":"refused","topic":"usage","event_id":"r3","meter":"tokens","totals":{"tokens":"100"}}`, `"totals":{"tokens":"60"}`)
+		`{"status":"refused","topic":"usage","event_id":"r3","meter":"tokens","totals":{"tokens":"100"},"left":{"tokens":"0"},"resets":"2026-03-31T22:00:00Z"}`, `"totals":{"tokens":"60"}`)
 	c.want("GET /meters/tokens", "", 200, `"ready":true`, `"refused":2,"skipped":[],"removed":0,"erased":0`)
 	c.want("GET /stats", "", 200, `"total_received_queued":6`)
 	c.want("GET /metrics", "", 200, `oncelog_meter_refused_events_total{meter="tokens"} 2`)

@@ -120,6 +120,16 @@ func (n *Node) scrapeMeters(s metrics.Scrape) {
 			"Events that a limit on the meter has refused, in the whole cluster.",
 			m.Refused, "meter", m.Name)
 	}
+	holds := n.group.Store.Holds()
+	s.Gauge("oncelog_holds_open", "Holds that are open, in the whole cluster.", float64(holds.Open()))
+	for outcome, count := range map[string]uint64{
+		"granted": holds.Granted, "refused": holds.Refused,
+		"settled": holds.Settled, "released": holds.Released, "expired": holds.Expired,
+	} {
+		s.CounterWith("oncelog_holds_total",
+			"Holds that were granted or refused, and how the granted ones ended, in the whole cluster.",
+			count, "outcome", outcome)
+	}
 }
 
 // recordBackup records the outcome of a nightly backup. Only the client knows it, because a backup

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
@@ -53,10 +54,12 @@ const (
 	// KindFilters is a KindMeters that may also set the conditions of a consumer, and retention
 	// rules that name a prefix or keep events forever.
 	KindFilters Kind = 9
+	// KindHolds is a KindFilters that may also place, release and expire holds.
+	KindHolds Kind = 10
 
 	// LatestKind is the latest kind that this program understands. Nodes exchange it, because a
 	// leader must not write a kind at which another node would stop.
-	LatestKind = KindFilters
+	LatestKind = KindHolds
 )
 
 // The layout of a command, in big endian:
@@ -91,7 +94,7 @@ type SessionID struct {
 	Run uint64
 }
 
-// Batch contains events, or operations, that a node proposes together.
+// Batch contains events, holds or operations that a node proposes together.
 type Batch struct {
 	Session SessionID
 	// Number identifies the batch within its session. The first batch has the number 1.
@@ -104,6 +107,8 @@ type Batch struct {
 	Records []byte
 	// Limits contains the limits of each event, or is empty if none has any.
 	Limits meter.Limits
+	// Holds is set if the records are holds and releases instead of events, and has their terms.
+	Holds meter.Terms
 	// Operations is set if the batch contains operations instead of events.
 	Operations []Operation
 }
@@ -112,7 +117,7 @@ type Batch struct {
 type Command struct {
 	Kind        Kind
 	ProcessedAt int64
-	// Tick is the log's own time in milliseconds, which determines when consumers' leases expire.
+	// Tick is the log's own time in milliseconds, which determines when leases and holds expire.
 	// The leader measures it, and correcting a machine's clock doesn't change it. Only
 	// KindConsumers and later kinds contain it.
 	Tick uint64
@@ -134,6 +139,9 @@ func EncodePublish(b Batch, parts ...[]byte) []byte {
 	if len(b.Limits) > 0 {
 		kind, part = KindMeters, partLimited
 		limits = append(binary.BigEndian.AppendUint32(nil, uint32(len(b.Limits))), b.Limits...)
+	}
+	if len(b.Holds) > 0 {
+		kind, part, limits = KindHolds, partHolds, slices.Concat(b.Holds, limits)
 	}
 	size += len(limits)
 	data := newMixed(kind, partHeader+batchHeader+size)
@@ -318,6 +326,16 @@ func decodeLimited(b *Batch, count uint32, content []byte) error {
 	return b.Limits.Check(b.Events)
 }
 
+// decodeHolds sets the terms, the limits and the records of a batch of holds.
+func decodeHolds(b *Batch, count uint32, content []byte) error {
+	if uint64(count)*meter.TermBytes > uint64(len(content)) {
+		return errors.New("the terms of the holds are cut off")
+	}
+	end := int(count) * meter.TermBytes
+	b.Holds = content[:end:end]
+	return decodeLimited(b, count, content[end:])
+}
+
 // The body of a KindMixed, and of each later kind, begins with the log's own time as a u64, which
 // is 0 in a KindMixed. One or more parts follow:
 //
@@ -338,6 +356,9 @@ const (
 	// partLimited contains batches of events in which the records come after the length of the limits as
 	// a u32, and the limits. The limits are separate, because the store keeps the records as they are.
 	partLimited = 4
+	// partHolds contains batches of holds and releases. Each is like a batch in a partLimited, but begins
+	// with the [meter.Terms] of its records.
+	partHolds = 5
 )
 
 // operationHeader is the length of an operation's fixed part: the code as a u8, the subject as a
@@ -395,6 +416,8 @@ func decodeMixed(c Command, body []byte) (Command, error) {
 			decode = decodeOperations
 		case kind == partLimited && c.Kind >= KindMeters:
 			decode = decodeLimited
+		case kind == partHolds && c.Kind >= KindHolds:
+			decode = decodeHolds
 		default:
 			return Command{}, fmt.Errorf("%w: unknown kind %d of a part", ErrBadCommand, kind)
 		}

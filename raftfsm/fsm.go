@@ -61,7 +61,7 @@ func New(s *store.Store, fail func(error)) (*FSM, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.erased, m.meters = s.Erased(), s.MeterSet()
+	m.mirror(s)
 	f := &FSM{store: s, fail: fail, machine: *m}
 	f.show()
 	return f, nil
@@ -175,6 +175,12 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 		f.consumers = f.consumers.Advance(c.Tick)
 		f.change(metaConsumerClock, f.consumers.EncodeClock())
 	}
+	// Nodes divide the log into transactions differently, so holds only go by the time in the entries.
+	// FSM.Tick won't do: it includes the timeline, which not all nodes have.
+	now := f.consumers.Tick
+	if HasTick(log.Data) && f.usesHolds {
+		steps = append(steps, store.Step{Tick: now, Expire: true})
+	}
 	results := make([]BatchResult, len(c.Batches))
 	for i := range c.Batches {
 		b, result := &c.Batches[i], &results[i]
@@ -189,6 +195,11 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 			var step store.Step
 			*result, step = f.operateOnce(b.Operations, status)
 			steps = append(steps, step)
+		case b.Holds != nil:
+			f.usesHolds = true
+			steps = append(steps, store.Step{
+				Index: log.Index, Records: b.Records, Limits: b.Limits, Holds: b.Holds, Tick: now, Outcomes: &result.Outcomes,
+			})
 		default:
 			steps = append(steps, store.Step{
 				Index: log.Index, Records: b.Records, Limits: b.Limits, ProcessedAt: f.clock, Repeated: status.repeated,

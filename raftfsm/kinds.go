@@ -99,6 +99,7 @@ var traces = map[Kind]func(*machine) bool{
 		needsKind := func(r oncelog.RetentionRule) bool { return kindOfRule(r) == KindFilters }
 		return slices.ContainsFunc(m.consumers.All(), hasConditions) || slices.ContainsFunc(m.rules.sorted(), needsKind)
 	},
+	KindHolds: func(m *machine) bool { return m.usesHolds },
 }
 
 // Uses reports whether the state shows that a kind of command is in use. A node that doesn't know

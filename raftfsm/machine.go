@@ -55,6 +55,8 @@ type machine struct {
 	// meters is the store's set of meters, with the changes of the transaction in progress. Only the
 	// machine of an FSM has it.
 	meters meter.Set
+	// usesHolds is the same for [store.Holds.Used].
+	usesHolds bool
 	// changes contains the metadata that the next transaction writes, except what every transaction
 	// writes and the consumers in consumerChanges. A consumer often changes several times in a
 	// transaction, and is encoded once.
@@ -97,6 +99,11 @@ func loadMachine(s metadata) (*machine, error) {
 	}
 	m, _, err := decodeMetadata(entries)
 	return m, err
+}
+
+// mirror sets the fields that the machine copies from the store.
+func (m *machine) mirror(s *store.Store) {
+	m.erased, m.meters, m.usesHolds = s.Erased(), s.MeterSet(), s.Holds().Used
 }
 
 // decodeMetadata decodes the machine from its metadata. unknown contains the names of the entries

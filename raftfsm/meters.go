@@ -43,6 +43,10 @@ func NewBackfillMeter(step store.Backfill) Operation {
 	return Operation{Code: BackfillMeter, Subject: step.Meter, Argument: encodeList([]uint64{step.After, step.Through})}
 }
 
+// NewExpireHolds returns an operation that changes nothing itself. Like every entry with the log's own
+// time, its entry first ends up to [meter.MaxExpiries] holds whose time is up.
+func NewExpireHolds() Operation { return Operation{Code: ExpireHolds} }
+
 const backfillBytes = 2 * 8
 
 func checkMeter(o *Operation) error {

@@ -52,6 +52,14 @@ func (u *usage) event() oncelog.Event {
 	return oncelog.Event{Topic: u.topic, EventID: u.id, Timestamp: u.at, Source: "test", Payload: text}
 }
 
+func (u *usage) encodedLimits() (limits []meter.Limit) {
+	for _, limit := range u.limits {
+		most, _ := query.ParseAmount([]byte(limit.most))
+		limits = append(limits, meter.Limit{Meter: limit.meter, Most: most})
+	}
+	return limits
+}
+
 // modelMeters are the definitions that a scenario draws from, each with its encoding.
 var modelMeters = sync.OnceValue(func() map[string]*meter.Meter {
 	all := map[string]*meter.Meter{}
@@ -145,6 +153,10 @@ type meterModel struct {
 	removed, erased map[uint64]bool
 	meters          map[uint32]*modelMeter
 	last            uint32
+	// now is the log's own time.
+	now    uint64
+	holds  map[oncelog.Key]*modelHold
+	counts meter.HoldCounts
 }
 
 func (m *meterModel) decide(u *usage) store.Outcome {
@@ -155,6 +167,7 @@ func (m *meterModel) decide(u *usage) store.Outcome {
 		o.Duplicate = true
 		o.Conflict = !m.erased[o.ID] && string(m.events[o.ID-1].event().Payload) != string(u.event().Payload)
 	case !known:
+		m.end(key, &m.counts.Settled)
 		if o.Refusal = m.refusal(u); !o.IsRefused() {
 			m.events = append(m.events, u)
 			o.ID = uint64(len(m.events))
@@ -170,21 +183,32 @@ func (m *meterModel) decide(u *usage) store.Outcome {
 
 func (m *meterModel) refusal(u *usage) store.Refusal {
 	for _, limit := range u.limits {
-		each := m.meters[limit.meter]
-		if each == nil || each.cursor < each.earlier {
+		key, amount, ok := m.measured(limit.meter, u)
+		if !ok {
 			return store.Refusal{Reason: meter.Unmeasured, Meter: limit.meter}
 		}
-		key, amount, ok := each.measure(u)
-		if !ok || amount == nil || len(each.By) > 0 && (key.customer == "" || key.customer == overlong) {
-			return store.Refusal{Reason: meter.Unmeasured, Meter: limit.meter}
-		}
-		most, _ := new(big.Rat).SetString(limit.most)
-		if amount.Sign() > 0 && new(big.Rat).Add(each.total(key), amount).Cmp(most) > 0 {
-			each.refused++
+		if !m.fits(limit, key, amount) {
+			m.meters[limit.meter].refused++
 			return store.Refusal{Reason: meter.OverLimit, Meter: limit.meter}
 		}
 	}
 	return store.Refusal{}
+}
+
+// measured returns an event's row and amount. ok is false unless the meter can apply a limit to it.
+func (m *meterModel) measured(number uint32, u *usage) (key modelKey, amount *big.Rat, ok bool) {
+	each := m.meters[number]
+	if each == nil || each.cursor < each.earlier {
+		return key, nil, false
+	}
+	key, amount, ok = each.measure(u)
+	return key, amount, ok && amount != nil && (len(each.By) == 0 || key.customer != "" && key.customer != overlong)
+}
+
+func (m *meterModel) fits(limit usageLimit, key modelKey, amount *big.Rat) bool {
+	most, _ := new(big.Rat).SetString(limit.most)
+	used := new(big.Rat).Add(m.meters[limit.meter].total(key), m.held(limit.meter, key))
+	return amount.Sign() <= 0 || used.Add(used, amount).Cmp(most) <= 0
 }
 
 func (m *meterModel) totals(u *usage) string {
@@ -193,6 +217,9 @@ func (m *meterModel) totals(u *usage) string {
 		if each := m.meters[limit.meter]; each != nil {
 			if key, _, ok := each.measure(u); ok && key.customer != overlong {
 				totals[i] = plain(each.total(key))
+				if held := m.held(limit.meter, key); held.Sign() > 0 {
+					totals[i] += " " + plain(held)
+				}
 			}
 		}
 	}
@@ -226,8 +253,13 @@ type meterScenario struct {
 	planner *replica
 	planned int
 	batches uint64
-	// again repeats the last batch of events.
+	// again repeats the last batch of events or holds.
 	again func()
+	// requests has the holds that were asked for.
+	requests []holdRequest
+	// tick is the time in the last entry, and nextTick that in the next one. Most entries carry an
+	// earlier time than the log has reached, which must not set it back.
+	tick, nextTick uint64
 	// created means that the last entry creates a meter.
 	created bool
 }
@@ -236,11 +268,16 @@ func (s *meterScenario) add(command []byte, result BatchResult) {
 	last := len(s.logs) - 1
 	if results, ok := s.results[last].([]BatchResult); ok && last >= s.planned && rapid.Bool().Draw(s.t, "join") {
 		s.logs[last].Data = Join(s.logs[last].Data, command)
-		Stamp(s.logs[last].Data, 1)
 		s.results[last] = append(results, result)
-		return
+	} else {
+		s.logs, s.results, s.created = append(s.logs, s.h.command(command)), append(s.results, []BatchResult{result}), false
+		s.tick, s.nextTick = s.nextTick, 0
 	}
-	s.logs, s.results, s.created = append(s.logs, s.h.command(command)), append(s.results, []BatchResult{result}), false
+	entry := s.logs[len(s.logs)-1].Data
+	if HasTick(entry) {
+		StampTick(entry, s.tick)
+	}
+	Stamp(entry, 1)
 }
 
 func (s *meterScenario) batch() Batch {
@@ -278,6 +315,15 @@ func (s *meterScenario) drawMeter() uint32 {
 	return rapid.Uint32Range(1, s.model.last+1).Draw(s.t, "meter")
 }
 
+func (s *meterScenario) drawUsage() *usage {
+	t := s.t
+	return &usage{
+		topic: rapid.SampledFrom([]string{"usage", "usage", "usage.eu", "other"}).Draw(t, "topic"),
+		id:    fmt.Sprint(rapid.IntRange(0, 60).Draw(t, "id")), customer: genCustomer.Draw(t, "customer"),
+		tokens: genTokens.Draw(t, "tokens"), status: rapid.SampledFrom([]int{200, 200, 500}).Draw(t, "status"), at: genTime.Draw(t, "at"),
+	}
+}
+
 func (s *meterScenario) publish() {
 	t, b := s.t, s.batch()
 	var events []*usage
@@ -285,19 +331,17 @@ func (s *meterScenario) publish() {
 	var records []byte
 	limited := s.model.last > 0 && rapid.IntRange(0, 2).Draw(t, "limited") > 0
 	for range rapid.IntRange(1, 8).Draw(t, "events") {
-		u := &usage{
-			topic: rapid.SampledFrom([]string{"usage", "usage", "usage.eu", "other"}).Draw(t, "topic"),
-			id:    fmt.Sprint(rapid.IntRange(0, 60).Draw(t, "id")), customer: genCustomer.Draw(t, "customer"),
-			tokens: genTokens.Draw(t, "tokens"), status: rapid.SampledFrom([]int{200, 200, 500}).Draw(t, "status"), at: genTime.Draw(t, "at"),
+		u := s.drawUsage()
+		if len(s.requests) > 0 && rapid.IntRange(0, 3).Draw(t, "settlement") == 0 {
+			held := rapid.SampledFrom(s.requests).Draw(t, "held")
+			u.topic, u.id, u.customer, u.at = held.topic, held.id, held.customer, held.at
 		}
 		if limited {
-			var limits []meter.Limit
 			for range rapid.IntRange(0, 2).Draw(t, "limits") {
 				limit := usageLimit{s.drawMeter(), rapid.SampledFrom([]string{"0", "2", "5", "10.5", "-1", "1e39"}).Draw(t, "most")}
-				most, _ := query.ParseAmount([]byte(limit.most))
-				u.limits, limits = append(u.limits, limit), append(limits, meter.Limit{Meter: limit.meter, Most: most})
+				u.limits = append(u.limits, limit)
 			}
-			b.Limits = b.Limits.Append(limits)
+			b.Limits = b.Limits.Append(u.encodedLimits())
 		}
 		e := u.event()
 		events, records, outcomes = append(events, u), store.AppendRecord(records, &e), append(outcomes, s.model.decide(u))
@@ -364,6 +408,9 @@ func (s *meterScenario) deleteRows(all bool) {
 		return
 	}
 	each.lostRows = true
+	s.model.drop(func(h modelShare) bool {
+		return h.meter == number && (all || h.row.customer == customer && customer != "")
+	})
 	maps.DeleteFunc(each.rows, func(key modelKey, _ *modelRow) bool { return key.customer == customer && customer != "" })
 	s.operate(o, BatchResult{})
 }
@@ -395,15 +442,20 @@ func (s *meterScenario) erase() {
 	s.operate(NewErasure(ErasurePlan{Events: events}), BatchResult{Outcomes: stored(count)})
 }
 
-func drawMeterScenario(t *rapid.T) *meterScenario {
+func drawMeterScenario(t *rapid.T, withHolds bool) *meterScenario {
 	s := &meterScenario{t: t, h: &history{index: firstIndex - 1}, planner: newReplica(t), again: func() {}, model: meterModel{
 		first: map[oncelog.Key]store.Outcome{}, removed: map[uint64]bool{}, erased: map[uint64]bool{}, meters: map[uint32]*modelMeter{},
+		holds: map[oncelog.Key]*modelHold{},
 	}}
 	defer s.planner.close()
 	s.hashes, s.logs, s.results = knownHashes{}, []*raft.Log{s.h.members(nodeA)}, []any{nil}
 	actions := []func(){
 		s.publish, s.publish, s.publish, s.publish, s.publish, s.publish, s.create, s.create, func() { s.again() },
 		func() { s.backfill(s.drawMeter(), false) }, func() { s.backfill(s.drawMeter(), true) },
+	}
+	if withHolds {
+		s.create()
+		actions = append([]func(){s.hold, s.hold, s.hold, s.hold, s.passTime, s.passTime}, actions[3:]...)
 	}
 	if rapid.Bool().Draw(t, "removals") {
 		actions = append(actions, s.trim, s.erase, func() { s.deleteRows(false) }, func() { s.deleteRows(false) }, func() { s.deleteRows(true) })
@@ -424,10 +476,17 @@ func meterRows(t require.TestingT, s *store.Store, m *meter.Meter, q oncelog.Met
 	result, err := selection.NewResult(q.Top)
 	require.NoError(t, err)
 	fold := result.NewFold()
-	_, _, err = s.ReadRows(context.Background(), m, &selection, func(window int64, group query.Group, row meter.Row) error {
+	var addHeld store.HeldVisitor
+	if q.Held {
+		addHeld = func(window int64, group query.Group, held query.Amount) error {
+			fold.AddHeld(window, group, held)
+			return nil
+		}
+	}
+	_, _, err = s.ReadRowsAndHolds(context.Background(), m, &selection, func(window int64, group query.Group, row meter.Row) error {
 		fold.AddRow(window, group, row.Count, row.Total)
 		return nil
-	})
+	}, addHeld)
 	require.NoError(t, err)
 	return finishRows(result, fold)
 }
@@ -458,13 +517,18 @@ func (m *modelMeter) want(customer string) (rows []string) {
 		m.rows[modelKey{}] = new(modelRow)
 	}
 	for key, row := range m.rows {
-		by := []oncelog.Value{{Text: key.customer, Null: key.customer == ""}, {Text: key.topic}}[:len(m.By)]
-		values := []oncelog.Value{{Text: plain(&row.total)}}[:min(1, len(m.Sum))]
 		if customer == "" || key.customer == customer {
-			rows = append(rows, fmt.Sprint(max(key.window, "0001-01-01"), by, row.count, values))
+			rows = append(rows, m.describe(key, row))
 		}
 	}
 	return rows
+}
+
+// describe returns a row as finishRows does, with more values after its sum.
+func (m *modelMeter) describe(key modelKey, row *modelRow, more ...oncelog.Value) string {
+	by := []oncelog.Value{{Text: key.customer, Null: key.customer == ""}, {Text: key.topic}}[:len(m.By)]
+	values := []oncelog.Value{{Text: plain(&row.total)}}[:min(1, len(m.Sum))]
+	return fmt.Sprint(max(key.window, "0001-01-01"), by, row.count, append(values, more...))
 }
 
 func (m *meterModel) requireMeters(t *rapid.T, s *store.Store) {
@@ -493,19 +557,22 @@ func (m *meterModel) requireMeters(t *rapid.T, s *store.Store) {
 func TestMetersAgreeWithTheModelAndTheScan(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
-		s := drawMeterScenario(t)
-		one, two := newReplica(t), newReplica(t)
-		defer func() { one.close(); two.close() }()
-		one = s.feed(t, one)
-		two = s.feed(t, two).move()
-		state, digest := one.fsm.State()
-		other, same := two.fsm.State()
-		require.Equal(t, state, other)
-		require.Equal(t, digest, same)
-		require.Equal(t, uint64(len(s.model.events)), state.Unique)
-		require.Equal(t, state.Unique+state.Duplicates, state.Received)
-		s.model.requireMeters(t, one.store)
-		s.model.requireMeters(t, two.store)
-	})
+	rapid.Check(t, func(t *rapid.T) { drawMeterScenario(t, false).requireAgreement(t) })
+}
+
+func (s *meterScenario) requireAgreement(t *rapid.T) {
+	one, two := newReplica(t), newReplica(t)
+	defer func() { one.close(); two.close() }()
+	one = s.feed(t, one)
+	two = s.feed(t, two).move()
+	state, digest := one.fsm.State()
+	other, same := two.fsm.State()
+	require.Equal(t, state, other)
+	require.Equal(t, digest, same)
+	require.Equal(t, uint64(len(s.model.events)), state.Unique)
+	require.Equal(t, state.Unique+state.Duplicates, state.Received)
+	for _, r := range []*replica{one, two} {
+		s.model.requireMeters(t, r.store)
+		s.model.requireHolds(t, r.store)
+	}
 }

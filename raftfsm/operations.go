@@ -59,6 +59,8 @@ const (
 	ForgetRows OperationCode = 15
 	// BackfillMeter makes the meter Subject count earlier events, see [NewBackfillMeter].
 	BackfillMeter OperationCode = 16
+	// ExpireHolds only brings the log's own time into the log, see [NewExpireHolds].
+	ExpireHolds OperationCode = 17
 )
 
 // declaration contains everything that the codec and the state machine know about an operation.
@@ -91,6 +93,7 @@ var declarations = map[OperationCode]declaration{
 	RemoveMeter:    {KindMeters, hasLength(0, 0), (*draft).removeMeter, false},
 	ForgetRows:     {KindMeters, checkForgetRows, (*draft).forgetRows, false},
 	BackfillMeter:  {KindMeters, hasLength(backfillBytes, backfillBytes), (*draft).backfillMeter, false},
+	ExpireHolds:    {KindHolds, hasLength(0, 0), func(*draft, *Operation) {}, false},
 }
 
 // timeCheckpointDeclaration declares an operation without a code of its own, see [timeSubject].

@@ -96,7 +96,7 @@ func (f *FSM) swap(incoming *store.Incoming) error {
 		return err
 	}
 	m.departed = f.departed.with(f.configuration, m.configuration)
-	m.erased, m.meters = f.store.Erased(), f.store.MeterSet()
+	m.mirror(f.store)
 	m.tokensChanged, m.schemasChanged = true, true
 	f.machine = *m
 	f.tellTokens()

@@ -33,7 +33,7 @@ one. Times without an offset are in the meter's zone. For any other question,
 use "oncelog aggregate".`,
 		Example: `  oncelog meter show tokens --where customer=acme --at now
   oncelog meter show tokens --since 2026-01-01 --until 2026-04-01 --output csv
-  oncelog meter show tokens --at now --top 10
+  oncelog meter show tokens --at now --top 10 --held
   oncelog meter show tokens --since 2026-01-01 --window year --empty`,
 	}, func(ctx context.Context, log *client.Client, name string) error { return o.show(ctx, c, log, name) }, outputCSV)
 	flags := cmd.Flags()
@@ -44,6 +44,8 @@ use "oncelog aggregate".`,
 	flags.StringVar(&o.at, "at", "", "only the window that contains this time, which can be now")
 	flags.StringVar(&o.query.Window, "window", "", "join the rows into longer windows, such as 6h, 1w or month")
 	flags.BoolVar(&o.query.Empty, "empty", false, emptyHelp)
+	flags.BoolVar(&o.query.Held, "held", false,
+		"add what open holds reserve; a group that has only holds needs --where and --empty")
 	flags.IntVar(&o.query.Top, "top", 0, "only this many groups, with the greatest totals")
 	consistencyVar(flags, &o.consistency)
 	return cmd
@@ -67,6 +69,9 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 	}
 	a := m.Aggregation()
 	a.Window = cmp.Or(o.query.Window, a.Window)
+	if o.query.Held {
+		a.Functions = append(a.Functions, m.HeldFunction())
+	}
 	if a.Zone == "UTC" {
 		a.Zone = "" // the table then leaves out the offsets
 	}

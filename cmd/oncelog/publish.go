@@ -185,16 +185,9 @@ func (o *publishOptions) parseLimits() error {
 
 // publishOne publishes the event that the flags describe.
 func publishOne(ctx context.Context, c *console.Console, o publishOptions, args []string) error {
-	if len(args) == 0 {
-		return usage(`--topic %s needs a payload, such as '{"total": 3}', or - to read it from standard input`,
-			o.event.Topic)
-	}
-	payload := args[0]
-	if payload == "-" {
-		var err error
-		if payload, err = readPayload(ctx, c); err != nil {
-			return err
-		}
+	payload, err := o.payloadOf(ctx, c, args)
+	if err != nil {
+		return err
 	}
 	event, err := o.complete(payload)
 	if err != nil {
@@ -217,6 +210,18 @@ func publishOne(ctx context.Context, c *console.Console, o publishOptions, args 
 		outcome.add(&receipt, 0)
 		return errors.Join(outcome.conflictError(o.targets), outcome.refusalError())
 	})
+}
+
+// payloadOf returns the payload of a single event: the argument, or standard input.
+func (o *publishOptions) payloadOf(ctx context.Context, c *console.Console, args []string) (string, error) {
+	switch {
+	case len(args) == 0:
+		return "", usage(`--topic %s needs a payload, such as '{"total": 3}', or - to read it from standard input`,
+			o.event.Topic)
+	case args[0] == "-":
+		return readPayload(ctx, c)
+	}
+	return args[0], nil
 }
 
 // readPayload reads a single payload from standard input, until ctx ends.

@@ -106,7 +106,7 @@ invalid usage. It is 78 if a node's configuration file has invalid settings.`,
 	addGroup(root, "Run nodes:", newServe(c), newCluster(c))
 	addGroup(root, "Publish and read:",
 		newPublish(c), newEvents(c), newGet(c), newTail(c), newAggregate(c), newMeter(c),
-		newConsume(c), newExport(c), newTopics(c), newStats(c))
+		newHold(c), newRelease(c), newConsume(c), newExport(c), newTopics(c), newStats(c))
 	addGroup(root, "Operate a cluster:",
 		newStatus(c), newHealth(), newDoctor(c), newConfig(c), newLeave(c), newUnfence(c), newDismiss(c),
 		newConsumers(c), newSchema(c), newRetention(c), newErase(c), newErasures(c),

@@ -30,8 +30,8 @@ type Client struct {
 	// awaitsConnections is set if the transport limits the number of connections. A request can
 	// then wait for a connection even if the node is healthy.
 	awaitsConnections bool
-	// joiner is nil with WithoutJoining and WithoutRetries.
-	joiner *joiner
+	// Both joiners are nil with WithoutJoining and WithoutRetries.
+	joiner, holdJoiner *joiner
 	// expired is the reason why a call has ended after the timeout.
 	expired error
 	// These pools contain *wire.Decoder, *lines, and *bytes.Buffer for responses, in this order.
@@ -90,7 +90,7 @@ func WithoutRetries() Option { return func(s *settings) { s.retry = false } }
 // refused the connection. Without it, the call waits for a node to start.
 func WithoutAwaitingNodes() Option { return func(s *settings) { s.awaits = false } }
 
-// WithoutJoining makes [Client.Publish] send each event in a request of its own.
+// WithoutJoining makes [Client.Publish] and [Client.Hold] send a request for each call.
 func WithoutJoining() Option { return func(s *settings) { s.joins = false } }
 
 // WithoutPreferringLeader makes the client publish to all nodes in turn. Without it, the client sends
@@ -182,7 +182,9 @@ func New(targets []string, options ...Option) (*Client, error) {
 	c.answers.New = func() any { return new(bytes.Buffer) }
 	c.lines.New = func() any { return new(lines) }
 	if s.joins && s.retry {
-		c.joiner = &joiner{client: c, room: semaphore.NewWeighted(maxPublishBytes)}
+		room := semaphore.NewWeighted(maxPublishBytes)
+		c.joiner = &joiner{client: c, send: c.sendEvents, room: room}
+		c.holdJoiner = &joiner{client: c, send: c.sendHolds, room: room}
 	}
 	if len(targets) == 0 {
 		return nil, errors.New("client: no targets")

@@ -13,11 +13,11 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
 
-	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -29,8 +29,7 @@ const maxAnswerBytes = 256 << 20
 func (c *Client) attempt(ctx context.Context, r request, read func([]byte) error) error {
 	res, err := c.send(ctx, r)
 	if err != nil {
-		if over, ok := errors.AsType[*oncelog.OverLimitError](err); ok && r.refused != nil {
-			r.refused(over)
+		if p, ok := errors.AsType[*wire.Problem](err); ok && r.isOutcome != nil && r.isOutcome(p) {
 			return nil
 		}
 		return err
@@ -83,7 +82,7 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	x := newExchange(ctx, c.patienceOf(waiting)+r.wait, connect)
 	res, err := x.do(c.http, t, r)
 	if r.events > 0 {
-		decided := err == nil && (res.StatusCode == http.StatusOK || res.StatusCode == http.StatusPaymentRequired)
+		decided := err == nil && slices.Contains(outcomeStatuses, res.StatusCode)
 		c.rotation.published(t, time.Now(), decided && res.Header.Get(leaderHeader) == "true")
 	}
 	if err != nil {
@@ -97,6 +96,9 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	}
 	return res, nil
 }
+
+// outcomeStatuses has the statuses with which the cluster decides about an event or a hold.
+var outcomeStatuses = []int{http.StatusOK, http.StatusPaymentRequired, http.StatusConflict}
 
 // leaderHeader marks the leader's responses to publications.
 const leaderHeader = "Oncelog-Leader"

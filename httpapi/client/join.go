@@ -28,12 +28,15 @@ const (
 )
 
 // joiner sends the events of concurrent calls together. It has no timer that waits for more events:
-// while one request is in progress, it collects the events for the next one.
+// while one request is in progress, it collects the events for the next one. A second joiner does the
+// same for holds.
 //
 // A request that fails, or gets no response within maxTurn, no longer keeps the others waiting,
 // because its node may be silent.
 type joiner struct {
 	client *Client
+	// send makes one attempt, and returns a result for each call.
+	send func(context.Context, []*call) ([]result, error)
 	// room is how much of maxPublishBytes is free.
 	room *semaphore.Weighted
 
@@ -66,7 +69,7 @@ type batch struct {
 	admitted bool
 }
 
-// call is one call of [Client.Publish].
+// call is one call of [Client.Publish] or [Client.Hold].
 type call struct {
 	key   oncelog.Key
 	text  []byte
@@ -82,34 +85,35 @@ type call struct {
 	result chan result
 }
 
+// result has a receipt, a grant or an error.
 type result struct {
 	receipt oncelog.Receipt
+	grant   oncelog.Grant
 	err     error
 }
 
-// publish publishes a valid event. ctx must have a deadline.
-func (j *joiner) publish(ctx context.Context, e *oncelog.Event) (oncelog.Receipt, error) {
-	size := sizeHint(e)
+// call sends a valid event or hold, whose JSON has about size bytes. It only calls encode once there is
+// room for that. ctx must have a deadline.
+func (j *joiner) call(ctx context.Context, key oncelog.Key, size int, encode func() ([]byte, error)) result {
 	if j.room.Acquire(ctx, int64(size)) != nil {
-		return oncelog.Receipt{}, &noAnswerError{ended(ctx), oncelog.ErrNotApplied}
+		return result{err: &noAnswerError{ended(ctx), oncelog.ErrNotApplied}}
 	}
 	defer j.room.Release(int64(size))
-	text, err := wire.AppendEvent(make([]byte, 0, size), e)
+	text, err := encode()
 	if err != nil {
-		return oncelog.Receipt{}, err
+		return result{err: err}
 	}
-	c := &call{key: e.Key(), text: text, result: make(chan result, 1)}
+	c := &call{key: key, text: text, result: make(chan result, 1)}
 	deadline, _ := ctx.Deadline()
 	j.add(c, deadline)
 	select {
 	case r := <-c.result:
-		return r.receipt, r.err
+		return r
 	case <-ctx.Done():
 		if err := j.leave(c, ended(ctx)); err != nil {
-			return oncelog.Receipt{}, err
+			return result{err: err}
 		}
-		r := <-c.result
-		return r.receipt, r.err
+		return <-c.result
 	}
 }
 
@@ -198,12 +202,13 @@ func (j *joiner) deliver(b *batch) {
 	defer time.AfterFunc(maxTurn, func() { j.pass(b) }).Stop()
 	retries := j.client.newBackoff()
 	for calls := j.take(b); len(calls) > 0; calls = j.take(b) {
-		receipts, err := j.send(ctx, calls)
-		if err = j.settle(b, calls, receipts, err); err == nil {
+		results, err := j.send(ctx, calls)
+		if err = j.settle(b, calls, results, err); err == nil {
 			continue
 		}
 		j.pass(b)
-		if err = j.client.awaitRetry(ctx, len(calls), &retries, err, retryable(err)); err != nil {
+		again := retryable(err) || retries.hasNewerNodes(err)
+		if err = j.client.awaitRetry(ctx, len(calls), &retries, err, again); err != nil {
 			if j.isShutOut(ctx, b, err) {
 				calls = b.calls
 			}
@@ -250,12 +255,8 @@ func (j *joiner) take(b *batch) []*call {
 	return calls
 }
 
-// send makes one attempt to publish the events of calls.
-func (j *joiner) send(ctx context.Context, calls []*call) ([]oncelog.Receipt, error) {
-	if len(calls) == 1 {
-		receipt, err := j.client.publishOne(ctx, j.client.attempt, calls[0].text, calls[0].key)
-		return []oncelog.Receipt{receipt}, err
-	}
+// arrayOf returns the texts of calls as a JSON array.
+func arrayOf(calls []*call) []byte {
 	size := len("]")
 	for _, c := range calls {
 		size += len(",") + len(c.text)
@@ -265,21 +266,18 @@ func (j *joiner) send(ctx context.Context, calls []*call) ([]oncelog.Receipt, er
 		body = append(append(body, ','), c.text...)
 	}
 	body[0] = '['
-	body = append(body, ']')
-	return j.client.publishBatch(ctx, j.client.attempt, body, len(calls), func(i int) oncelog.Key {
-		return calls[i].key
-	})
+	return append(body, ']')
 }
 
 // settle records how a request ended, and gives the calls their results where these are certain. It
 // returns an error if the request failed for all calls.
-func (j *joiner) settle(b *batch, calls []*call, receipts []oncelog.Receipt, err error) error {
+func (j *joiner) settle(b *batch, calls []*call, results []result, err error) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for i, c := range calls {
 		c.sending = false
 		if err == nil {
-			b.answer(c, result{receipt: receipts[i]})
+			b.answer(c, results[i])
 			continue
 		}
 		c.maybeStored = c.maybeStored || mayHaveStored(err)
@@ -311,7 +309,7 @@ func (j *joiner) isShutOut(ctx context.Context, b *batch, err error) bool {
 	if b.admitted || len(b.calls) == 1 || !isBlocked(err) {
 		return false
 	}
-	_, err = j.client.publishOne(ctx, j.client.attempt, []byte("{}"), oncelog.Key{})
+	_, err = j.send(ctx, []*call{{text: []byte("{}")}})
 	b.admitted = !isBlocked(err)
 	return !b.admitted
 }
@@ -352,7 +350,11 @@ func refusals(err error, n int) map[int]error {
 			continue
 		}
 		own := *p
-		own.Errors, own.Detail = fields, (&oncelog.ValidationError{Fields: fields}).Error()
+		invalid := oncelog.ValidationError{Fields: fields}
+		if all, ok := errors.AsType[*oncelog.ValidationError](p); ok {
+			invalid.What = all.What
+		}
+		own.Errors, own.Detail = fields, invalid.Error()
 		if p.Code != wire.CodeInvalidEvent {
 			own.Detail = strings.TrimPrefix(own.Detail, oncelog.ErrInvalid.Error()+": ")
 		}

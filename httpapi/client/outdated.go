@@ -49,6 +49,8 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "look into lists", answer}
 	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "empty`):
 		return &outdatedError{t, "add empty windows", answer}
+	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "held"`):
+		return &outdatedError{t, "show what is held", answer}
 	case p.Status == http.StatusBadRequest && unknownWindow.MatchString(p.Detail):
 		return &outdatedError{t, "use this window", answer}
 	case hasFault(p, "/where", unknownField):
@@ -58,6 +60,8 @@ func asOutdated(t *target, r request, answer error) error {
 	case p.Code != wire.CodeNotFound:
 	case strings.HasPrefix(r.path, metersPath) && !strings.Contains(p.Detail, "meter "):
 		return &outdatedError{t, "use meters", answer}
+	case strings.HasPrefix(r.path, holdsPath):
+		return &outdatedError{t, "use holds", answer}
 	case r.path == erasuresPath:
 		return &outdatedError{t, "erase events", answer}
 	case strings.HasPrefix(r.path, schemasPath) && !strings.Contains(p.Detail, "there is no schema"):

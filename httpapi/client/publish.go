@@ -38,16 +38,18 @@ func (c *Client) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt,
 
 // publish publishes a valid event, together with others if the client joins them.
 func (c *Client) publish(ctx context.Context, e *oncelog.Event) (oncelog.Receipt, error) {
+	size := sizeHint(e)
+	encode := func() ([]byte, error) { return wire.AppendEvent(make([]byte, 0, size), e) }
 	if c.joiner != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = c.limit(ctx, request{}, time.Now())
 		defer cancel()
 		// An event whose meter isn't ready continues alone, so that the others don't wait for it.
-		if receipt, err := c.joiner.publish(ctx, e); !c.retry || !awaitsMeter(err) || ctx.Err() != nil {
-			return receipt, err
+		if r := c.joiner.call(ctx, e.Key(), size, encode); !awaitsMeter(r.err) || ctx.Err() != nil {
+			return r.receipt, r.err
 		}
 	}
-	text, err := wire.AppendEvent(make([]byte, 0, sizeHint(e)), e)
+	text, err := encode()
 	if err != nil {
 		return oncelog.Receipt{}, err
 	}
@@ -76,13 +78,34 @@ func (c *Client) PublishBatch(ctx context.Context, events []oncelog.Event) ([]on
 // and [Client.attempt] without.
 type exchangeFunc func(ctx context.Context, r request, read func([]byte) error) error
 
+// sendEvents makes one attempt to publish the events of calls.
+func (c *Client) sendEvents(ctx context.Context, calls []*call) ([]result, error) {
+	if len(calls) == 1 {
+		receipt, err := c.publishOne(ctx, c.attempt, calls[0].text, calls[0].key)
+		return []result{{receipt: receipt}}, err
+	}
+	receipts, err := c.publishBatch(ctx, c.attempt, arrayOf(calls), len(calls), func(i int) oncelog.Key {
+		return calls[i].key
+	})
+	results := make([]result, len(receipts))
+	for i := range receipts {
+		results[i].receipt = receipts[i]
+	}
+	return results, err
+}
+
 // publishOne sends one event, given as JSON.
 func (c *Client) publishOne(
 	ctx context.Context, exchange exchangeFunc, text []byte, key oncelog.Key,
 ) (receipt oncelog.Receipt, err error) {
 	r := request{method: http.MethodPost, path: "/publish", body: text, events: 1}
-	r.refused = func(over *oncelog.OverLimitError) {
-		receipt = oncelog.Receipt{Key: key, Status: oncelog.Refused, Meter: over.Meter, Totals: over.Totals}
+	r.isOutcome = func(p *wire.Problem) bool {
+		if over := p.OverLimit; over != nil {
+			receipt = oncelog.Receipt{
+				Key: key, Status: oncelog.Refused, Meter: over.Meter, Totals: over.Totals, Left: over.Left, Resets: over.Resets,
+			}
+		}
+		return p.OverLimit != nil
 	}
 	err = exchange(ctx, r, func(answer []byte) (err error) {
 		if receipt, err = withDecoder(c, (*wire.Decoder).Receipt)(answer); err == nil && receipt.Key != key {

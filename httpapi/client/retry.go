@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -36,11 +37,11 @@ type request struct {
 	searches bool
 	// reviewed is set if the response's header may have warnings, see [OnWarning].
 	reviewed bool
-	// events is the number of events that the request publishes.
+	// events is the number of events that the request publishes, or of holds that it places.
 	events int
-	// refused, if set, receives the refusal of a single event. That is an outcome like a receipt, even
-	// after an attempt whose outcome is unknown.
-	refused func(*oncelog.OverLimitError)
+	// isOutcome, if set, receives each problem, and reports whether it's the outcome of a single event or
+	// hold. Such a problem counts like a receipt, even after an attempt whose outcome is unknown.
+	isOutcome func(*wire.Problem) bool
 	// endless is set if only the context limits the time for retries.
 	endless bool
 	// lasting is set if the client retries after every error, except a response of the cluster that
@@ -56,10 +57,11 @@ type request struct {
 // repeatable reports whether the client retries after an attempt that may have had an effect. It
 // doesn't for most calls that change something: a consumer may have moved on since, or a new node
 // may have the name of the node that left. A repeated removal would report that there is nothing to
-// remove. Erasing the same positions again does no harm.
+// remove. Erasing the same positions again does no harm, and neither does releasing a hold again.
 func (r *request) repeatable() bool {
 	isIdempotent := r.method != http.MethodPost && r.method != http.MethodDelete
-	return isIdempotent || r.events > 0 || r.lasting || r.path == erasuresPath
+	return isIdempotent || r.events > 0 || r.lasting || r.path == erasuresPath ||
+		strings.HasPrefix(r.path, holdsPath)
 }
 
 // changes reports whether the outcome of the request is unknown if its response is lost. Requests

@@ -97,6 +97,10 @@ func (d *Decoder) receipt(r *oncelog.Receipt) error {
 			r.Meter, err = d.stringValue()
 		case "totals":
 			r.Totals, err = d.meterTotals()
+		case "left":
+			r.Left, err = d.meterTotals()
+		case "resets":
+			r.Resets, err = d.timeValue()
 		case "conflict":
 			r.Conflict = s.peek() == 't'
 			err = s.skip()

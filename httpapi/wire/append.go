@@ -91,8 +91,8 @@ func AppendReceipt(dst []byte, r *oncelog.Receipt) []byte {
 	if r.Meter != "" {
 		dst = appendString(append(dst, `,"meter":`...), r.Meter)
 	}
-	if !r.Totals.IsZero() {
-		dst = appendMeterTotals(append(dst, `,"totals":`...), r.Totals)
+	if dst = appendTotalsAndLeft(dst, r.Totals, r.Left); !r.Resets.IsZero() {
+		dst = appendTime(append(dst, `,"resets":`...), r.Resets)
 	}
 	return append(dst, '}')
 }

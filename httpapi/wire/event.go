@@ -35,14 +35,25 @@ type fieldSet struct {
 	count            int
 }
 
-func (d *Decoder) event(e *oncelog.Event) error {
+func (d *Decoder) event(e *oncelog.Event) error { return d.eventWith(e, nil) }
+
+// eventWith decodes an event that may have more fields. Unless more is nil, it gets the name of each
+// member first, and decodes the value if it knows that name.
+func (d *Decoder) eventWith(e *oncelog.Event, more func(name []byte) (known bool, err error)) error {
 	if d.scan.peek() != '{' {
 		d.member = ""
 		d.addError("", "must be a JSON object")
 		return d.scan.skip()
 	}
 	var f fieldSet
-	err := d.scan.members(func(name []byte) error { return d.field(e, &f, name) })
+	err := d.scan.members(func(name []byte) error {
+		if more != nil {
+			if known, err := more(name); known {
+				return err
+			}
+		}
+		return d.field(e, &f, name)
+	})
 	if err != nil {
 		return err
 	}
@@ -98,6 +109,9 @@ func unknownField(name string) string {
 		if strings.EqualFold(known, name) {
 			return fmt.Sprintf("is not a field of an event; its name is %q", known)
 		}
+	}
+	if name == "holder" || name == "ttl" {
+		return "is not a field of an event; send a hold to POST /holds, and leave this field out of its settlement"
 	}
 	return "is not a field of an event"
 }

@@ -44,6 +44,17 @@ func appendLimits(dst []byte, limits oncelog.Limits) []byte {
 	return append(dst[:len(dst)-1], '}')
 }
 
+// appendTotalsAndLeft appends the members "totals" and "left", each unless it's zero.
+func appendTotalsAndLeft(dst []byte, totals, left oncelog.MeterTotals) []byte {
+	if !totals.IsZero() {
+		dst = appendMeterTotals(append(dst, `,"totals":`...), totals)
+	}
+	if !left.IsZero() {
+		dst = appendMeterTotals(append(dst, `,"left":`...), left)
+	}
+	return dst
+}
+
 // appendMeterTotals appends totals as an object. They must not be zero.
 func appendMeterTotals(dst []byte, totals oncelog.MeterTotals) []byte {
 	dst = append(dst, '{')

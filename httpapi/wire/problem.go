@@ -1,10 +1,12 @@
 package wire
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -40,6 +42,11 @@ const (
 	CodeInvalidQuery    Code = "invalid_query"
 	CodeTooManyGroups   Code = "too_many_groups"
 	CodeUnexpectedCount Code = "unexpected_count"
+
+	CodeStored       Code = "stored"
+	CodeHeld         Code = "held"
+	CodeConflict     Code = "conflict"
+	CodeTooManyHolds Code = "too_many_holds"
 )
 
 // The outcomes of a failed request show whether its events were stored.
@@ -69,8 +76,11 @@ type Problem struct {
 	Log    string
 	// Trimmed is set for CodeTrimmed, and names the missing events.
 	Trimmed *oncelog.TrimmedError
-	// OverLimit is set for CodeOverLimit, and describes the refused event.
+	// OverLimit is set for CodeOverLimit, and describes the refused event or hold.
 	OverLimit *oncelog.OverLimitError
+	// Stored is set for CodeStored, and Held for CodeHeld.
+	Stored *oncelog.AlreadyStoredError
+	Held   *oncelog.AlreadyHeldError
 }
 
 // ErrNotJSON means that a text is not I-JSON. Every [*SyntaxError] matches it.
@@ -96,6 +106,10 @@ var errorKinds = []errorKind{
 	{oncelog.ErrInvalid, http.StatusUnprocessableEntity, CodeInvalidEvent, "", false},
 	{oncelog.ErrTooLarge, http.StatusRequestEntityTooLarge, CodeTooLarge, "", false},
 	{oncelog.ErrOverLimit, http.StatusPaymentRequired, CodeOverLimit, OutcomeNotApplied, false},
+	{oncelog.ErrAlreadyStored, http.StatusConflict, CodeStored, "", false},
+	{oncelog.ErrAlreadyHeld, http.StatusConflict, CodeHeld, "", false},
+	{oncelog.ErrOtherRows, http.StatusConflict, CodeConflict, "", false},
+	{oncelog.ErrTooManyHolds, http.StatusTooManyRequests, CodeTooManyHolds, OutcomeNotApplied, true},
 	{oncelog.ErrNotFound, http.StatusNotFound, CodeNotFound, "", false},
 	{oncelog.ErrRefused, http.StatusConflict, CodeRefused, "", false},
 	{oncelog.ErrClaimLost, http.StatusConflict, CodeClaimLost, "", false},
@@ -141,6 +155,8 @@ func ProblemOf(err error) Problem {
 		}
 		errors.As(err, &p.Trimmed)
 		errors.As(err, &p.OverLimit)
+		errors.As(err, &p.Stored)
+		errors.As(err, &p.Held)
 		if ahead := (*oncelog.CursorAheadError)(nil); errors.As(err, &ahead) {
 			p.LastID, p.Log = ahead.Last, ahead.Log
 		}
@@ -179,6 +195,12 @@ func (p *Problem) Unwrap() error {
 	}
 	if p.OverLimit != nil {
 		return p.OverLimit
+	}
+	if p.Stored != nil {
+		return p.Stored
+	}
+	if p.Held != nil {
+		return p.Held
 	}
 	if p.Code == CodeTrimmed {
 		return errTrimmedTotals
@@ -235,6 +257,11 @@ type problemMembers struct {
 	EventID   string               `json:"event_id,omitzero"`
 	Meter     string               `json:"meter,omitzero"`
 	Totals    jsontext.Value       `json:"totals,omitzero"`
+	Left      jsontext.Value       `json:"left,omitzero"`
+	Resets    time.Time            `json:"resets,omitzero"`
+	Hold      bool                 `json:"hold,omitzero"`
+	ID        uint64               `json:"id,omitzero"`
+	ExpiresIn time.Duration        `json:"expires_in,omitzero"`
 }
 
 type faultDocument struct {
@@ -257,10 +284,19 @@ func (p *Problem) members() problemMembers {
 		m.From, m.First = p.Trimmed.From, p.Trimmed.First
 	}
 	if over := p.OverLimit; over != nil {
-		m.Topic, m.EventID, m.Meter = over.Topic, over.EventID, over.Meter
+		m.Topic, m.EventID, m.Meter, m.Resets, m.Hold = over.Topic, over.EventID, over.Meter, over.Resets, over.Hold
 		if !over.Totals.IsZero() {
 			m.Totals = appendMeterTotals(nil, over.Totals)
 		}
+		if !over.Left.IsZero() {
+			m.Left = appendMeterTotals(nil, over.Left)
+		}
+	}
+	if p.Stored != nil {
+		m.Topic, m.EventID, m.ID = p.Stored.Topic, p.Stored.EventID, p.Stored.ID
+	}
+	if p.Held != nil {
+		m.Topic, m.EventID, m.ExpiresIn = p.Held.Topic, p.Held.EventID, p.Held.ExpiresIn
 	}
 	return m
 }
@@ -309,17 +345,27 @@ func DecodeProblem(text []byte) (*Problem, error) {
 	if doc.First > 0 {
 		p.Trimmed = &oncelog.TrimmedError{From: doc.From, First: doc.First}
 	}
-	if doc.Code == CodeOverLimit {
-		p.OverLimit = &oncelog.OverLimitError{
-			Key: oncelog.Key{Topic: doc.Topic, EventID: doc.EventID}, Meter: doc.Meter,
-		}
-	}
-	if p.OverLimit != nil && doc.Totals != nil {
-		var d Decoder
-		err = d.read(doc.Totals, func() (err error) {
-			p.OverLimit.Totals, err = d.meterTotals()
-			return err
-		})
+	switch key := (oncelog.Key{Topic: doc.Topic, EventID: doc.EventID}); doc.Code {
+	case CodeOverLimit:
+		p.OverLimit = &oncelog.OverLimitError{Key: key, Meter: doc.Meter, Resets: doc.Resets, Hold: doc.Hold}
+		err = cmp.Or(decodeMeterTotals(doc.Totals, &p.OverLimit.Totals), decodeMeterTotals(doc.Left, &p.OverLimit.Left))
+	case CodeStored:
+		p.Stored = &oncelog.AlreadyStoredError{Key: key, ID: doc.ID}
+	case CodeHeld:
+		p.Held = &oncelog.AlreadyHeldError{Key: key, ExpiresIn: doc.ExpiresIn}
+	default:
 	}
 	return p, err
+}
+
+// decodeMeterTotals decodes the value of a member, which is nil if the member is missing.
+func decodeMeterTotals(value []byte, totals *oncelog.MeterTotals) error {
+	if value == nil {
+		return nil
+	}
+	var d Decoder
+	return d.read(value, func() (err error) {
+		*totals, err = d.meterTotals()
+		return err
+	})
 }

@@ -90,12 +90,15 @@ type rowObject struct {
 	indexes []int
 }
 
+// rowKinds has the kinds of functions that a row can have, in their order.
+var rowKinds = append(oncelog.FunctionKinds(), oncelog.Held)
+
 func newRowForm(a *oncelog.Aggregation) rowForm {
 	form := rowForm{window: a.Window != "", by: rowObject{name: "by"}}
 	for i, field := range a.By {
 		form.by.add(field, i)
 	}
-	for _, kind := range oncelog.FunctionKinds() {
+	for _, kind := range rowKinds {
 		object := rowObject{name: string(kind)}
 		for i, f := range a.Functions {
 			if f.Kind == kind {
@@ -205,7 +208,7 @@ func (d *rowDecoder) decode(in *jsontext.Decoder, row *oncelog.Row) error {
 			return json.UnmarshalDecode(in, &row.Count)
 		case name == "window":
 			return json.UnmarshalDecode(in, &row.Window)
-		case name == "by" || slices.Contains(oncelog.FunctionKinds(), oncelog.FunctionKind(name)):
+		case name == "by" || slices.Contains(rowKinds, oncelog.FunctionKind(name)):
 			return d.readValues(in, name)
 		}
 		return in.SkipValue()

@@ -7,6 +7,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 // RunMeter is like Run for the selected rows of a meter, and also sets the totals' Through. Most reads
@@ -23,13 +24,24 @@ func (r *Runner) RunMeter(
 	j := job{cores: r.cores, result: result, share: share{memory: r.memory}, foldBytes: query.FoldBytes}
 	defer j.share.shrink(0)
 	fold, rows := result.NewFold(), 0
-	state, last, err := r.store.ReadRows(ctx, m, selection, func(window int64, group query.Group, row meter.Row) error {
-		fold.AddRow(window, group, row.Count, row.Total)
+	added := func() error {
 		if rows++; rows == freeRows || fold.Full() {
 			return j.merge(ctx, fold)
 		}
 		return nil
-	})
+	}
+	addRow := func(window int64, group query.Group, row meter.Row) error {
+		fold.AddRow(window, group, row.Count, row.Total)
+		return added()
+	}
+	var addHeld store.HeldVisitor
+	if selection.Held {
+		addHeld = func(window int64, group query.Group, held query.Amount) error {
+			fold.AddHeld(window, group, held)
+			return added()
+		}
+	}
+	state, last, err := r.store.ReadRowsAndHolds(ctx, m, selection, addRow, addHeld)
 	if err == nil && rows >= freeRows {
 		err = j.merge(ctx, fold)
 	}

@@ -11,7 +11,8 @@
 // events that arrive while others are in flight go into the next batch or entry.
 //
 // Operations, which change tokens, retention and consumers, take the same path. In a Proposer, they
-// have their own queue and batches, so operations and events don't compete for space.
+// have their own queue and batches, so operations and events don't compete for space. Holds and
+// releases share the queue of events, but have their own batches too.
 //
 // Terms, from small to large:
 //   - A piece is the part of a request's events that can be in flight at a time. A request submits its

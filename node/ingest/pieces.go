@@ -11,7 +11,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// Piece is a part of one request's events, or all operations of one request. It is never split
+// Piece is a part of one request's events or holds, or all operations of one request. It is never split
 // across batches. Operations have their own batch.
 type Piece struct {
 	records []byte
@@ -19,6 +19,8 @@ type Piece struct {
 	// the command and to the reply.
 	limits     meter.Limits
 	limitBytes int
+	// terms is set if the records are holds or a release, which never share a batch with events.
+	terms      meter.Terms
 	events     int
 	operations []raftfsm.Operation
 	deadline   time.Time
@@ -50,9 +52,11 @@ func sizeOf(pieces []*Piece) (size int64) {
 }
 
 // size returns what the piece's events count toward the size of a batch.
-func (p *Piece) size() int { return len(p.records) + p.limitBytes }
+func (p *Piece) size() int { return len(p.records) + p.limitBytes + len(p.terms) }
 
-// joins reports whether a piece can be in the same batch as another one.
+func (p *Piece) isHolds() bool { return p.terms != nil }
+
+// joins reports whether a piece can be in the same batch as another one, if both or neither are holds.
 func (p *Piece) joins(other *Piece) bool {
 	return p.operations == nil && p.promised == other.promised
 }
@@ -91,8 +95,8 @@ func SplitLimited(events []oncelog.Event, limits [][]meter.Limit, deadline time.
 	return pieces
 }
 
-// bytesPerLimit is an upper bound for a limit in a command, and for its total in the reply.
-const bytesPerLimit = meter.MaxTotalBytes
+// bytesPerLimit is an upper bound for a limit in a command, and for its total and held sum in the reply.
+const bytesPerLimit = 2 * meter.MaxTotalBytes
 
 // recordOverhead is an upper bound for what the store adds to the size of an event's fields, which
 // is 24 bytes.
@@ -134,15 +138,15 @@ func (b *batch) encode() []byte {
 	}
 	records := make([][]byte, len(b.pieces))
 	for i, c := range b.pieces {
-		records[i] = c.records
+		records[i], encoded.Holds = c.records, append(encoded.Holds, c.terms...)
 	}
 	encoded.Limits = b.limits()
 	return raftfsm.EncodePublish(encoded, records...)
 }
 
-// limits returns the limits of all events, or nil if none has any.
+// limits returns the limits of all records, or nil for events of which none has any.
 func (b *batch) limits() (all meter.Limits) {
-	if !slices.ContainsFunc(b.pieces, func(p *Piece) bool { return len(p.limits) > 0 }) {
+	if !slices.ContainsFunc(b.pieces, func(p *Piece) bool { return len(p.limits) > 0 || p.isHolds() }) {
 		return nil
 	}
 	for _, p := range b.pieces {

@@ -453,17 +453,24 @@ func (p *Proposer) oldestInFlight() uint64 {
 }
 
 // dequeue removes pieces from the start of the queue: as many as fit into one command, but at least
-// one.
+// one. Holds and their settlements alternate in the queue, but can't share a batch. So dequeue passes
+// over the other kind, or no batch would have more than a few pieces.
 func (q *queue) dequeue() []*Piece {
-	n, size := 0, 0
-	fits := func(c *Piece) bool { return q.pieces[0].joins(c) && size+c.size() <= raftfsm.MaxCommandBytes }
-	for n < len(q.pieces) && (n == 0 || fits(q.pieces[n])) {
-		size += q.pieces[n].size()
-		n++
+	first := q.pieces[0]
+	isOther := func(c *Piece) bool { return c.isHolds() != first.isHolds() }
+	var passed []*Piece
+	n, size := 1, first.size()
+	for ; n < len(q.pieces); n++ {
+		if c := q.pieces[n]; isOther(c) {
+			passed = append(passed, c)
+		} else if size += c.size(); !first.joins(c) || size > raftfsm.MaxCommandBytes {
+			break
+		}
 	}
-	pieces := slices.Clone(q.pieces[:n])
+	pieces := slices.DeleteFunc(slices.Clone(q.pieces[:n]), isOther)
 	clear(q.pieces[:n])
-	q.pieces = q.pieces[n:]
+	q.pieces = q.pieces[n-len(passed):]
+	copy(q.pieces, passed)
 	return pieces
 }
 
@@ -472,7 +479,7 @@ func (p *Proposer) answered(c *Piece, a raftfsm.BatchResult) {
 	if c.promised && a.Err != nil {
 		p.lost.Add(int64(c.events))
 	}
-	if p.OnAnswer != nil && c.operations == nil {
+	if p.OnAnswer != nil && c.operations == nil && !c.isHolds() {
 		p.OnAnswer(c.events, a)
 	}
 }

@@ -1,17 +1,16 @@
-// Package meter is a part of oncelog's implementation. Programs should use package node, cluster or
-// httpapi/client instead.
+// Package meter has the rules of meters: what a definition is, how an event changes a row, when a limit
+// refuses an event, and who gets a hold. It does no I/O. The store keeps the rows, and applies these
+// rules to each event in log order, in the step that also recognizes duplicates.
 //
 // This package is part of the implementation. Programs should use package node, cluster or
 // httpapi/client instead.
-//
-// It has the rules of meters: what a definition is, how an event changes a row, and when a limit
-// refuses an event. It does no I/O. The store keeps the rows, and applies these rules to each event in
-// log order, in the step that also recognizes duplicates.
 //
 // The package guarantees:
 //   - A row has one encoding, whatever the order in which its events were added.
 //   - Nothing depends on the machine. A definition carries the offsets of its time zone.
 //   - An event that a meter can't measure never passes a limit on that meter.
+//   - A key has at most one hold, which never changes a row. A row's held sum is the sum of the open
+//     holds' shares in it.
 //
 // Every node evaluates fields, conditions and numbers, so their meaning is a format: a change would
 // make the nodes' rows differ. The golden files here and in package query pin it.

@@ -81,7 +81,7 @@ func IsMeasured(r *query.Reading) bool {
 	return r.HasAmount && r.Missing == query.NoField && r.Overlong == query.NoField
 }
 
-// Reason is why an event was refused. The store keeps it with the event's key.
+// Reason is why an event was refused, which the store keeps with its key, or why a hold wasn't granted.
 type Reason uint8
 
 const (
@@ -89,4 +89,18 @@ const (
 	OverLimit Reason = 1
 	// Unmeasured means that the meter couldn't measure the event, because it had been removed.
 	Unmeasured Reason = 2
+)
+
+// A hold that isn't granted leaves no key, so the store keeps none of these reasons.
+const (
+	// NoRoom means that the hold doesn't fit next to a row's total and the other holds.
+	NoRoom Reason = 3
+	// NotHoldable is like Unmeasured, and also means a negative amount.
+	NotHoldable Reason = 4
+	// OtherHolder means that another holder has the key.
+	OtherHolder Reason = 5
+	// OtherRows means that the holder has the key, but for other rows.
+	OtherRows Reason = 6
+	// TooManyHolds means that [MaxHolds] are open.
+	TooManyHolds Reason = 7
 )

@@ -24,10 +24,11 @@ func (r *Row) Add(e *query.Reading) {
 	r.Total = r.Total.Plus(e.Amount)
 }
 
-// Admits reports whether an event may be added under a limit. An amount that isn't positive always
-// fits, so a refund is stored even if the row is above its limit.
+// Admits reports whether an event may be added under a limit, if nothing is held in the row.
+//
+// Deprecated: Use [Fits].
 func (r *Row) Admits(e *query.Reading, limit query.Amount) bool {
-	return !e.Amount.Exceeds(query.Amount{}) || !r.Total.Plus(e.Amount).Exceeds(limit)
+	return Fits(r.Total, e.Amount, limit)
 }
 
 // A row's key is:

@@ -38,6 +38,9 @@ func ParseSum(text []byte) (a Amount, ok bool) {
 // Plus returns a + b.
 func (a Amount) Plus(b Amount) Amount { return Amount{a.d.plus(b.d)} }
 
+// Minus returns a - b.
+func (a Amount) Minus(b Amount) Amount { return Amount{a.d.plus(b.d.negated())} }
+
 // Exceeds reports whether a is greater than b.
 func (a Amount) Exceeds(b Amount) bool { return a.d.compare(b.d) > 0 }
 

@@ -3,6 +3,7 @@ package query
 import (
 	"bytes"
 	"cmp"
+	"math"
 	"math/big"
 	"math/bits"
 	"strconv"
@@ -134,6 +135,15 @@ func (d decimal) plus(e decimal) decimal {
 		return decimal{int128{hi, lo}, new(big.Int).Add(d.wide, e.wide)}
 	}
 	return decimal{int128{hi, lo}, cmp.Or(d.wide, e.wide)}
+}
+
+func (d decimal) negated() decimal {
+	// The least int128 has no opposite.
+	if d.wide == nil && d.narrow != (int128{hi: math.MinInt64}) {
+		return decimal{narrow: d.narrow.negated()}
+	}
+	n := d.scaled()
+	return decimal{wide: n.Neg(n)}
 }
 
 // compare returns -1, 0 or 1 if d is less than, equal to or greater than e.

@@ -23,14 +23,11 @@ func (t *table) oneOfEachGroup(rows []sortedRow) []sortedRow {
 	return slices.CompactFunc(groups, func(a, b sortedRow) bool { return t.compareGroups(a, b) == 0 })
 }
 
-// addGroup makes sure that a group has rows, if there is exactly one text for each of its fields.
-func (r *Result) addGroup(texts [][]string) {
-	var group []byte
-	for _, wanted := range texts {
-		if len(wanted) != 1 {
-			return
-		}
-		group = append(append(group, wanted[0]...), endOfText)
+// addGroup makes sure that a group has rows.
+func (r *Result) addGroup(group Group) {
+	if r.table.plan.window.period == noWindow {
+		r.table.row(group)
+		return
 	}
 	for window := range r.windows() {
 		r.table.row(append(binary.BigEndian.AppendUint64(nil, window), group...))

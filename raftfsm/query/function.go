@@ -14,6 +14,8 @@ const (
 	minimum
 	maximum
 	average
+	// held is a sum of what holds reserve. Only the result for a meter has it, and it never decides a rank.
+	held
 	distinct
 	last
 )
@@ -23,7 +25,7 @@ var functionsByKind = map[oncelog.FunctionKind]function{
 	oncelog.Avg: average, oncelog.Distinct: distinct, oncelog.Last: last,
 }
 
-func (f function) isNumeric() bool { return f <= average }
+func (f function) isNumeric() bool { return f <= held }
 
 // tally is the state of a function other than last, in one row.
 type tally struct {
@@ -41,7 +43,7 @@ func (t *tally) add(f function, other tally) (grown int) {
 	wasWide := t.total.wide != nil
 	switch {
 	case other.n == 0:
-	case f == sum || f == average:
+	case f == sum || f == average || f == held:
 		t.total = t.total.plus(other.total)
 	case t.n == 0, f == minimum && other.total.compare(t.total) < 0, f == maximum && other.total.compare(t.total) > 0:
 		t.total = other.total
@@ -60,7 +62,7 @@ func (t *tally) result(f function) oncelog.Value {
 	switch {
 	case f == distinct:
 		return oncelog.Value{Text: strconv.FormatUint(t.n, 10)}
-	case t.n == 0 && f != sum:
+	case t.n == 0 && f != sum && f != held:
 		return oncelog.Value{Null: true}
 	case f == average:
 		return oncelog.Value{Text: t.total.mean(t.n)}

@@ -17,7 +17,7 @@ type MeterPlan struct {
 	plan *plan
 	// by has the fields as the meter's author wrote them.
 	by []string
-	// gauges has the idle gauges of Inspect.
+	// gauges has the idle gauges of Inspect and WindowEnd.
 	gauges sync.Pool
 }
 
@@ -122,10 +122,7 @@ func (g *Gauge) Read(e *Event, r *Reading) bool {
 
 // Inspect is [Gauge.Read] for an event that isn't stored. The reading has no group.
 func (m *MeterPlan) Inspect(e *oncelog.Event) (r Reading, matches bool) {
-	g, ok := m.gauges.Get().(*Gauge)
-	if !ok {
-		g = m.NewGauge()
-	}
+	g := m.idleGauge()
 	defer m.gauges.Put(g)
 	g.event = Event{
 		Timestamp: e.Timestamp.UnixNano(), Payload: e.Payload, Topic: append(g.event.Topic[:0], e.Topic...),
@@ -135,6 +132,30 @@ func (m *MeterPlan) Inspect(e *oncelog.Event) (r Reading, matches bool) {
 	r = g.reading
 	r.Group = nil
 	return r, matches
+}
+
+// WindowEnd returns the end of the window that contains a timestamp, in UTC. For a meter without windows,
+// it returns the zero time.
+func (m *MeterPlan) WindowEnd(timestamp time.Time) time.Time {
+	if m.plan.window.period == noWindow {
+		return time.Time{}
+	}
+	g := m.idleGauge()
+	defer m.gauges.Put(g)
+	own := g.clock.key(timestamp.UnixNano())
+	for key := range g.clock.keys(timestamp.UnixNano(), nanosOf(timestamp.Add(2*g.clock.length))) {
+		if key != own {
+			return g.clock.start(key).UTC()
+		}
+	}
+	return endOfTime
+}
+
+func (m *MeterPlan) idleGauge() *Gauge {
+	if g, ok := m.gauges.Get().(*Gauge); ok {
+		return g
+	}
+	return m.NewGauge()
 }
 
 // NewResult returns an empty result for rows of the meter. Add them with [Fold.AddRow].
@@ -150,6 +171,22 @@ func (m *MeterPlan) NewResult(top int) (*Result, error) {
 // AddRow adds a row of a meter. The fold must belong to a result from [MeterPlan.NewResult] or
 // [Selection.NewResult].
 func (f *Fold) AddRow(window int64, group Group, count uint64, total Amount) {
+	t, row := &f.table, f.meterRow(window, group)
+	*t.counts.at(row) += count
+	if len(t.plan.inputs) > 0 {
+		t.indirect += t.tallies[0].at(row).add(sum, tally{count, total.d})
+	}
+}
+
+// AddHeld adds what is held in a row of a meter. The fold must belong to the result of a [Selection]
+// with Held.
+func (f *Fold) AddHeld(window int64, group Group, amount Amount) {
+	t, row := &f.table, f.meterRow(window, group)
+	t.indirect += t.tallies[len(t.tallies)-1].at(row).add(held, tally{1, amount.d})
+}
+
+// meterRow returns the number of the table's row that a meter's row belongs to.
+func (f *Fold) meterRow(window int64, group Group) int {
 	if stored := f.table.plan.stored; stored != nil {
 		window = f.clock.keyAround(stored, window)
 	}
@@ -158,10 +195,5 @@ func (f *Fold) AddRow(window int64, group Group, count uint64, total Amount) {
 		f.key = binary.BigEndian.AppendUint64(f.key, uint64(window)^1<<63)
 	}
 	f.key = append(f.key, group...)
-	t := &f.table
-	row := t.row(f.key)
-	*t.counts.at(row) += count
-	if len(t.tallies) > 0 {
-		t.indirect += t.tallies[0].at(row).add(sum, tally{count, total.d})
-	}
+	return f.table.row(f.key)
 }

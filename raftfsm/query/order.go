@@ -38,6 +38,10 @@ func (t *table) sorted() (rows []sortedRow, otherGroups uint64) {
 	for i := range rows {
 		rows[i] = sortedRow{window: t.windowOf(i), lead: leadOf(t.groupOf(i)), number: uint32(i)}
 	}
+	if p := t.plan; p.empty == nil && p.window.period != noWindow && slices.Contains(p.functions, held) {
+		// A window that has only holds is an empty one.
+		rows = slices.DeleteFunc(rows, func(row sortedRow) bool { return *t.counts.at(int(row.number)) == 0 })
+	}
 	if t.plan.top > 0 {
 		rows, otherGroups = t.keepTop(rows)
 	}

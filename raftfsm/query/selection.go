@@ -17,6 +17,8 @@ type Selection struct {
 	Texts [][]string
 	// First and Last are the numbers of the first and the last window, see [Reading].
 	First, Last int64
+	// Held means that each row also gets what is held in it.
+	Held bool
 
 	meter *MeterPlan
 	// longer has the windows that the rows are joined into, or is nil. If only isn't nil, it's the key of
@@ -25,6 +27,20 @@ type Selection struct {
 	only   *int64
 	// empty is nil unless windows without events get rows.
 	empty *span
+	// showsEmpty is [oncelog.MeterQuery.Empty], which a meter without windows can have too.
+	showsEmpty bool
+}
+
+// Named returns the group that has rows even without events. There is one if the query asks for empty
+// rows, and has exactly one text for each field. A meter without fields and windows always has its row.
+func (s *Selection) Named() (group Group, ok bool) {
+	for _, wanted := range s.Texts {
+		if len(wanted) != 1 {
+			return nil, false
+		}
+		group = append(append(group, wanted[0]...), endOfText)
+	}
+	return group, s.showsEmpty || len(s.Texts) == 0 && s.meter.plan.window.period == noWindow
 }
 
 // Has reports whether a row is selected.
@@ -55,8 +71,12 @@ func (s *Selection) NewResult(top int) (*Result, error) {
 	if p.empty = s.empty; s.longer != nil {
 		p.window, p.stored = s.longer.window, &s.meter.plan.window
 	}
-	if s.empty != nil {
-		r.addGroup(s.Texts)
+	if s.Held {
+		p.functions = append(slices.Clip(p.functions), held)
+		*r = *newResult(p) // with a column for that function
+	}
+	if group, ok := s.Named(); ok {
+		r.addGroup(group)
 	}
 	return r, r.CheckRows()
 }
@@ -85,7 +105,7 @@ func (m *MeterPlan) Select(q *oncelog.MeterQuery) (s Selection, err error) {
 		slices.Sort(texts)
 		s.Texts[i] = slices.Compact(texts)
 	}
-	s.meter = m
+	s.meter, s.Held, s.showsEmpty = m, q.Held, q.Empty
 	if s.First, s.Last, err = m.windows(q); err != nil {
 		return s, err
 	}
@@ -95,7 +115,7 @@ func (m *MeterPlan) Select(q *oncelog.MeterQuery) (s Selection, err error) {
 		}
 	}
 	switch {
-	case !q.Empty:
+	case !q.Empty, q.Held && m.plan.window.period == noWindow:
 	case m.plan.window.period == noWindow:
 		return s, &Error{"empty", "", "it adds the windows without events, and the meter has no window"}
 	case q.At.IsZero():

@@ -70,7 +70,7 @@ func (t *txn) backfill(step Backfill) error {
 // countEarlier counts a stored event, unless it's gone at this point of the log. Each node deletes and
 // overwrites records at its own pace, so the state decides that, and not whether the record is there.
 func (t *txn) countEarlier(m *liveMeter, id uint64, r rawRecord) {
-	if !m.Topics.Match(string(r.topic())) || id <= t.topics.current(t.topics.id(r.topic())).removed.Last {
+	if !m.Topics.Match(string(r.topic())) || id <= t.topics.current(t.topics.find(r.topic())).removed.Last {
 		return
 	}
 	m.Unseen--

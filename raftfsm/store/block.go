@@ -363,6 +363,8 @@ const (
 	kindBlock  = 'b'
 	kindDedup  = 'd'
 	kindErased = 'e'
+	kindHold   = 'h'
+	kindHeld   = 'l'
 	kindMeta   = 'm'
 	kindTime   = 'o'
 	kindPurge  = 'p'

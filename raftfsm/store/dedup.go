@@ -14,9 +14,11 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
-// Outcome is the result for one event of a batch.
+// Outcome is the result for one event or hold of a batch. A hold whose key is stored or refused has the
+// outcome of a repeated event. Any other hold is granted unless Refusal is set.
 type Outcome struct {
-	// ID is the id of the stored event.
+	// ID is the id of the stored event. With [meter.OtherHolder], it's how many milliseconds that
+	// holder has left.
 	ID uint64
 	// Duplicate means that the event was already stored under ID.
 	Duplicate bool
@@ -25,7 +27,8 @@ type Outcome struct {
 	// Refusal is set if the event, or an earlier one with its key, didn't pass a limit. ID is then 0.
 	Refusal Refusal
 	// Totals has the total of the event's row for each of its limits, separated by commas. A total is
-	// empty if its meter is gone.
+	// empty if its meter is gone. If something is held in the row, a space and that sum follow the total.
+	// Nodes that don't know holds never see this form.
 	Totals string
 }
 
@@ -94,6 +97,10 @@ func (t *txn) decide(events []stagedEvent, batchLimits meter.Limits, processedAt
 			*o = t.repeat(v.stored, e.record, limits)
 			seen.addRepeated(o)
 			continue
+		}
+		// The event's own hold ends first, so that it doesn't count against the event's limits.
+		if t.meters.holds.Open() > 0 {
+			t.meters.holds.Settle(t.holdKey(e))
 		}
 		id := given.First + seen.Unique
 		if len(t.meters.all) > 0 || len(limits) > 0 {

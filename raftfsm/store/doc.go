@@ -34,6 +34,9 @@
 //	b  first id u64                             block: the new events of one batch, or a part of them
 //	d  topic id u32, SHA-256(event_id)[:16]     id u64, SHA-256(payload)[:8]; or the mark of a refusal
 //	e  id u64                                   an erased event: topic id u32
+//	h  deadline u64, SHA-256(topic)[:8],        an open hold: its holder and shares, see package meter
+//	   SHA-256(event_id)[:16]
+//	l  as in r                                  the sum of what is held in a row, as text
 //	o  class u8, least timestamp u64,           greatest timestamp u64: a span of time in
 //	   first id of a block u64                  which the block has events
 //	p  log index u64, id u64                    nothing: an event that is still to be purged, or

@@ -139,14 +139,15 @@ func (t *txn) erase(e *PurgeRequest) error {
 	return queuePurge(t.batch, e)
 }
 
-// noteRetry notices a batch that repeats an erased event. The store keeps nothing of such an event,
-// but the Raft log has it again. A refused batch is rare, so it counts without a closer look.
+// noteRetry notices a batch that repeats an erased event, or has a hold with its key. The store keeps
+// nothing of such an event, but the Raft log has it again. A refused batch is rare, so it counts without
+// a closer look.
 func (t *txn) noteRetry(step *Step) {
 	if t.erased.Len() == 0 {
 		return
 	}
-	isErased := func(o Outcome) bool { return t.erased.Has(o.ID) }
-	if step.Refused || step.IDs != nil && slices.ContainsFunc(*step.Outcomes, isErased) {
+	isErased := func(o Outcome) bool { return !o.IsRefused() && t.erased.Has(o.ID) }
+	if step.Refused || step.Outcomes != nil && slices.ContainsFunc(*step.Outcomes, isErased) {
 		t.retried = step.Index
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// Refusal describes why an event was refused. The zero Refusal means that it wasn't.
+// Refusal describes why an event was refused, or a hold wasn't granted. Otherwise, it's zero.
 type Refusal struct {
 	Reason meter.Reason
 	// Meter is the number of the meter with the first limit that the event didn't pass.
@@ -65,10 +65,10 @@ func (t *txn) admit(id uint64, r rawRecord, limits []meter.Limit) Refusal {
 		m := t.meters.find(limit.Meter)
 		// The node that received the event has checked this, but the meter may be gone since. Storing
 		// the event then would switch its limit off.
-		if m == nil || !m.IsReady() || !m.takes || !meter.IsMeasured(&m.reading) {
+		if !m.measures() {
 			return Refusal{meter.Unmeasured, limit.Meter}
 		}
-		if !m.row.Admits(&m.reading, limit.Most) {
+		if !meter.Fits(m.row.Total.Plus(t.held(m.row)), m.reading.Amount, limit.Most) {
 			m.Refused++
 			return Refusal{meter.OverLimit, limit.Meter}
 		}
@@ -78,6 +78,14 @@ func (t *txn) admit(id uint64, r rawRecord, limits []meter.Limit) Refusal {
 	}
 	return Refusal{}
 }
+
+// measures reports whether a meter, which may be nil, can apply a limit to the current event.
+func (m *liveMeter) measures() bool {
+	return m != nil && m.IsReady() && m.takes && meter.IsMeasured(&m.reading)
+}
+
+// held returns the sum of what the open holds reserve in a row.
+func (t *txn) held(row *cachedRow) query.Amount { return t.meters.holds.Held(row.key[1:]) }
 
 // count adds the current event to a meter, if the meter takes it.
 func (t *txn) count(m *liveMeter, id uint64) {
@@ -99,6 +107,9 @@ func (t *txn) totals(limits []meter.Limit) string {
 		total := ""
 		if m := t.meters.find(limit.Meter); m != nil && m.row != nil {
 			total = m.row.Total.String()
+			if held := t.held(m.row); held.Exceeds(query.Amount{}) {
+				total += " " + held.String()
+			}
 		}
 		totals = append(totals, total)
 	}

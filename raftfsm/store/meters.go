@@ -15,7 +15,7 @@ import (
 )
 
 // This file keeps the meters themselves. limits.go counts and refuses events, rows.go caches and writes
-// the rows, backfill.go counts earlier events, and totals.go reads rows.
+// the rows, backfill.go counts earlier events, holds.go keeps the holds, and totals.go reads rows.
 
 // MeterChange is the part of a [Step] that changes a meter. One of its fields is set.
 type MeterChange struct {
@@ -32,11 +32,14 @@ type MeterChange struct {
 // metering is the part of a transaction that concerns meters. Unlike the rest, it lasts from one
 // transaction to the next.
 type metering struct {
-	// isLoaded means that all has the meters of the store's summary.
+	// isLoaded means that the other fields match the store's summary.
 	isLoaded bool
 	// all is sorted by number.
-	all  []*liveMeter
-	rows rowCache
+	all   []*liveMeter
+	rows  rowCache
+	holds meter.Ledger
+	// topicHashes has the first part of a hold's key by the topic's id.
+	topicHashes map[uint32][8]byte
 	// event and limits are buffers for the current event.
 	event  query.Event
 	limits []meter.Limit
@@ -56,12 +59,14 @@ type liveMeter struct {
 	row     *cachedRow
 }
 
-// load sets the meters after the store was opened or replaced.
-func (m *metering) load(states []meter.State) {
-	*m = metering{isLoaded: true}
-	for _, s := range states {
+// load sets the meters and the holds after the store was opened or replaced.
+func (m *metering) load(db pebble.Reader, sum *summary) (err error) {
+	*m = metering{topicHashes: make(map[uint32][8]byte)}
+	for _, s := range sum.meters {
 		m.all = append(m.all, &liveMeter{State: s, written: s.Counts, gauge: s.Plan.NewGauge()})
 	}
+	m.holds, err = readLedger(db, &sum.applied.holds)
+	return err
 }
 
 // find returns the meter with a number, or nil.

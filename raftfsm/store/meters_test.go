@@ -108,8 +108,19 @@ func openWithRowCache(t *testing.T, fs vfs.FS, size int) *Store {
 // log then has the same outcomes as without the loss, also if the cache keeps no row.
 func TestCrashAtEachStepOfAMeter(t *testing.T) {
 	t.Parallel()
+	crashAtEachStep(t, lifeOfMeters(t), 3, "m1 acme 12", "m1 bolt 8")
+}
+
+func TestCrashAtEachStepOfAHold(t *testing.T) {
+	t.Parallel()
+	crashAtEachStep(t, lifeOfHolds(t), 1, "m1 acme 4")
+}
+
+// crashAtEachStep plays a log, after which the first meter has refused some events and has some rows.
+func crashAtEachStep(t *testing.T, log []Step, refused uint64, wantRows ...string) {
+	t.Helper()
 	c, fs := newCrasher()
-	s, log := openWithRowCache(t, fs, 1), lifeOfMeters(t)
+	s := openWithRowCache(t, fs, 1)
 	states, outcomes := []State{s.State()}, [][]Outcome(nil)
 	crashes := c.during(func() {
 		for _, step := range log {
@@ -120,8 +131,8 @@ func TestCrashAtEachStepOfAMeter(t *testing.T) {
 		awaitPurged(t, s, s.Applied().Index)
 	})
 	rows, meters := rowsOf(t, s), s.Meters()
-	require.Equal(t, []string{"m1 acme 12", "m1 bolt 8"}, rows)
-	require.Equal(t, uint64(3), meters[0].Refused)
+	require.Equal(t, wantRows, rows)
+	require.Equal(t, refused, meters[0].Refused)
 	require.NoError(t, s.Close())
 
 	seen := make(map[uint64]bool)
@@ -178,14 +189,24 @@ func TestCrashAtEachStepOfAPurgeOfRows(t *testing.T) {
 	}
 }
 
-// The follower has a meter with the same number, and other totals for the same rows in its cache.
+// The follower has a meter with the same number, other totals for the same rows in its cache, and a hold.
 func TestASnapshotBringsItsMeters(t *testing.T) {
 	t.Parallel()
-	log := lifeOfMeters(t)
+	snapshotAtEachStep(t, lifeOfMeters(t))
+}
+
+func TestASnapshotBringsItsHolds(t *testing.T) {
+	t.Parallel()
+	snapshotAtEachStep(t, lifeOfHolds(t))
+}
+
+func snapshotAtEachStep(t *testing.T, log []Step) {
+	t.Helper()
 	for cut := 1; cut < len(log); cut++ {
 		leader, follower := openStore(t, vfs.NewMem()), openStore(t, vfs.NewMem())
 		play(t, follower, changing(MeterChange{Create: newMeter(t, 1)}))
 		play(t, follower, spending("usage", "old", 0, "acme", "acme", "acme", "acme"))
+		play(t, follower, holding("usage", "old-hold", 0, 5000, "bolt"))
 		for _, step := range log[:cut] {
 			play(t, leader, step)
 		}

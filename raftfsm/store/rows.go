@@ -168,8 +168,8 @@ func (t *txn) forgetRows(prefix meter.Prefix) error {
 	return t.deleteRows(prefix)
 }
 
-// deleteRows deletes rows from the cache and the database. If a later event of the transaction needs one
-// of them, it starts at zero, and is written after the deletion.
+// deleteRows deletes rows from the cache and the database, with what is held in them. If a later event of
+// the transaction needs one of them, it starts at zero, and is written after the deletion.
 func (t *txn) deleteRows(prefix meter.Prefix) error {
 	c, keys := &t.meters.rows, rowRange(prefix)
 	isGone := func(row *cachedRow) bool { return bytes.HasPrefix(row.key, keys.Start) }
@@ -178,6 +178,7 @@ func (t *txn) deleteRows(prefix meter.Prefix) error {
 	}
 	c.changed = slices.DeleteFunc(c.changed, func(row changedRow) bool { return isGone(row.cachedRow) })
 	c.deleted = append(c.deleted, keys.Start)
+	t.meters.holds.Forget(prefix)
 	return t.batch.DeleteRange(keys.Start, keys.End, nil)
 }
 

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"math"
 	"slices"
 	"strings"
 
@@ -207,6 +208,8 @@ type summary struct {
 	topicIDs map[string]uint32
 	// meters is sorted by number, and replaced with each commit.
 	meters []meter.State
+	// nextDeadline is [Holds.NextDeadline]. It's 0 until the first commit has read the holds.
+	nextDeadline uint64
 	// allowed caches which topics readers may see.
 	allowed *allowedTopics
 	// horizon describes what is removed or erased. It's never nil.
@@ -322,23 +325,25 @@ var ErrFormat = errors.New("unknown format version")
 
 // appliedStateVersion is the version of the whole key space.
 // A store changes to extendedVersion with its first schema or erasure, to meteredVersion with its
-// first meter, and to filteredVersion with [Step.Filters]. Earlier versions would ignore those, so
-// they must not open the store from then on.
+// first meter, to filteredVersion with [Step.Filters], and to holdsVersion with [Step.Holds]. Earlier
+// versions would ignore those, so they must not open the store from then on.
 const (
 	appliedStateVersion = 3
 	extendedVersion     = 4
 	meteredVersion      = 5
 	filteredVersion     = 6
+	holdsVersion        = 7
 )
 
 // appliedStateLen is the length of an encoded appliedState:
 //
-//	 0  u8       version, 3 to 6
+//	 0  u8       version, 3 to 7
 //	 1  2 × u64  log index, term
 //	17  4 × u64  received, unique, duplicates, conflicts
 //	49  u64      blocks
 //	57  32       digest chain
 //	89  2 × u64  from version 5 on: the number of the last meter, and the hash of the meters
+//	105  6 × u64  from version 7 on: the hash of the holds, and their counts
 const (
 	appliedStateLen = 1 + 7*8 + sha256.Size
 	meteredStateLen = appliedStateLen + 2*8
@@ -356,12 +361,13 @@ type appliedState struct {
 	Counters
 	blocks uint64
 	chain  chain
-	// extended means that the version is at least extendedVersion, and filtered that it's
-	// filteredVersion.
+	// extended means that the version is at least extendedVersion, and filtered that it's at
+	// least filteredVersion.
 	extended, filtered bool
 	// lastMeter is the number of the last meter that was ever created, or 0. meters is the sum of the
 	// hashes of all definitions, counts and keys of refused events. The counts include the rows' hashes.
 	lastMeter, meters uint64
+	holds             holdsState
 }
 
 // appendMeters appends what version 5 adds to the applied state and to its hashes.
@@ -388,6 +394,10 @@ func (a *appliedState) encode() []byte {
 		b = b[:meteredStateLen] // without meters, their numbers are 0
 		b[0] = filteredVersion
 	}
+	if a.holds.used {
+		b = a.holds.appendTo(b[:meteredStateLen])
+		b[0] = holdsVersion
+	}
 	return b
 }
 
@@ -400,9 +410,18 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 		return a, fmt.Errorf("%w %d, from before the first release; this program knows %d and converts no older one",
 			ErrFormat, value[0], appliedStateVersion)
 	}
-	if value[0] > filteredVersion {
+	if value[0] > holdsVersion {
 		return a, fmt.Errorf("%w %d; this program knows %d to %d",
-			ErrFormat, value[0], appliedStateVersion, filteredVersion)
+			ErrFormat, value[0], appliedStateVersion, holdsVersion)
+	}
+	if a.holds.used = value[0] == holdsVersion; a.holds.used {
+		if len(value) != meteredStateLen+holdsStateLen {
+			return a, fmt.Errorf("%w: applied state of %d bytes", oncelog.ErrCorrupt, len(value))
+		}
+		for i, n := range a.holds.numbers() {
+			*n = binary.BigEndian.Uint64(value[meteredStateLen+8*i:])
+		}
+		value = value[:meteredStateLen]
 	}
 	if value[0] >= meteredVersion && len(value) == meteredStateLen {
 		meters := value[appliedStateLen:]
@@ -410,7 +429,7 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 	} else if value[0] >= meteredVersion || len(value) != appliedStateLen {
 		return a, fmt.Errorf("%w: applied state of %d bytes", oncelog.ErrCorrupt, len(value))
 	}
-	a.extended, a.filtered, value = value[0] >= extendedVersion, value[0] == filteredVersion, value[1:]
+	a.extended, a.filtered, value = value[0] >= extendedVersion, value[0] >= filteredVersion, value[1:]
 	for _, n := range a.numbers() {
 		*n, value = binary.BigEndian.Uint64(value), value[8:]
 	}
@@ -465,7 +484,7 @@ func hashOf(h hash.Hash, value []byte) (sum [sha256.Size]byte) {
 }
 
 // digest returns the hash of the whole state: the chain, the counters, the topics sorted by id, and
-// the erased events and the meters if there are any.
+// the erased events, the meters and the holds if there are any.
 func digest(a *appliedState, topics []topic, erased ErasedSet) [sha256.Size]byte {
 	h := sha256.New()
 	h.Write(a.chain[:])
@@ -481,7 +500,7 @@ func digest(a *appliedState, topics []topic, erased ErasedSet) [sha256.Size]byte
 	if erased.Len() > 0 {
 		h.Write(binary.BigEndian.AppendUint64(b[:0], erased.hash))
 	}
-	h.Write(a.appendMeters(b[:0]))
+	h.Write(a.holds.appendTo(a.appendMeters(b[:0])))
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
@@ -522,8 +541,8 @@ type StateHash struct {
 	Index uint64 `json:"index"`
 	// Hash is a hash of all events and the counters.
 	Hash uint64 `json:"hash"`
-	// Others is a hash of everything else: the state machine's metadata, the meters, and what
-	// retention has removed. Nodes of earlier versions omit it.
+	// Others is a hash of everything else: the state machine's metadata, the meters, the holds, and
+	// what retention has removed. Nodes of earlier versions omit it.
 	Others uint64 `json:"others,omitempty"`
 	// Events is how many events were stored. Nodes of version 0.1 omit it.
 	Events uint64 `json:"events"`
@@ -561,8 +580,8 @@ func (s *summary) stateHash() StateHash {
 	}
 	hash := sha256.Sum256(b)
 	return StateHash{
-		Index: a.position.Index, Hash: binary.BigEndian.Uint64(hash[:]), Others: s.others + a.lastMeter + a.meters,
-		Events: a.Unique,
+		Index: a.position.Index, Hash: binary.BigEndian.Uint64(hash[:]), Events: a.Unique,
+		Others: s.others + a.lastMeter + a.meters + a.holds.stateHash(),
 	}
 }
 
@@ -797,14 +816,22 @@ func (y *topicTally) reset() {
 	y.fresh, y.touched, y.inBlock = y.fresh[:0], y.touched[:0], y.inBlock[:0]
 }
 
-// id returns the id of a topic. A new topic gets the next id.
-func (y *topicTally) id(name []byte) uint32 {
+// noTopic is not the id of any topic, so no dedup key with it is stored.
+const noTopic = math.MaxUint32
+
+// find returns the id of a topic, or noTopic.
+func (y *topicTally) find(name []byte) uint32 {
 	if id, ok := y.ids[string(name)]; ok {
 		return id
 	}
 	if id, ok := y.freshIDs[string(name)]; ok {
 		return id
 	}
+	return noTopic
+}
+
+// create gives a new topic the next id.
+func (y *topicTally) create(name []byte) uint32 {
 	if y.freshIDs == nil {
 		y.freshIDs = make(map[string]uint32)
 	}

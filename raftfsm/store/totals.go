@@ -1,6 +1,8 @@
 package store
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -18,11 +20,23 @@ const maxRowRanges = 1000
 // RowVisitor receives a row of a meter. The group is only valid during the call.
 type RowVisitor func(window int64, group query.Group, row meter.Row) error
 
+// HeldVisitor receives what is held in a row of a meter. The group is only valid during the call.
+type HeldVisitor func(window int64, group query.Group, held query.Amount) error
+
 // ReadRows calls visit with the selected rows of a meter, in no particular order. It returns the meter's
 // state and the id of the last event, from the same commit as the rows. If the meter has been removed,
 // the error is an [oncelog.ErrNotFound].
 func (s *Store) ReadRows(
 	ctx context.Context, m *meter.Meter, selection *query.Selection, visit RowVisitor,
+) (state meter.State, last uint64, err error) {
+	return s.ReadRowsAndHolds(ctx, m, selection, visit, nil)
+}
+
+// ReadRowsAndHolds is like [Store.ReadRows]. Unless visitHeld is nil, it also receives the selected held
+// sums, from the same commit. Holds contain no texts, so these are only the sums of groups that have a
+// selected row, and of the selection's [query.Selection.Named] group.
+func (s *Store) ReadRowsAndHolds(
+	ctx context.Context, m *meter.Meter, selection *query.Selection, visit RowVisitor, visitHeld HeldVisitor,
 ) (state meter.State, last uint64, err error) {
 	gen, err := s.borrow()
 	if err != nil {
@@ -43,6 +57,20 @@ func (s *Store) ReadRows(
 			err = fmt.Errorf("the meter %s: %w", m.Name, oncelog.ErrNotFound)
 		}
 		state, last = meter.State{Meter: m, Counts: counts}, applied.Unique
+		if err == nil && visitHeld != nil && applied.holds.Open() > 0 {
+			held := heldReader{meter: m.Number, selection: selection, visit: visitHeld}
+			if held.it, err = it.Clone(pebble.CloneOptions{IterOptions: keysOf(kindHeld)}); err != nil {
+				return none, err
+			}
+			defer func() { err = cmp.Or(err, held.it.Close()) }()
+			if group, ok := selection.Named(); ok {
+				err = held.read(group)
+			}
+			visitRow := visit
+			visit = func(window int64, group query.Group, row meter.Row) error {
+				return cmp.Or(visitRow(window, group, row), held.read(group))
+			}
+		}
 		for _, keys := range selectedRanges(m.Number, selection) {
 			if err == nil {
 				it.SetBounds(keys.Start, keys.End)
@@ -107,4 +135,45 @@ func visitRows(ctx context.Context, it *pebble.Iterator, selection *query.Select
 		}
 	}
 	return it.Error()
+}
+
+// heldReader reads the held sums of one group after the other.
+type heldReader struct {
+	it        *pebble.Iterator
+	meter     uint32
+	selection *query.Selection
+	visit     HeldVisitor
+	// first is the key at which the last group begins. A group's rows are adjacent, so comparing with
+	// that key is enough to read each group once.
+	first []byte
+}
+
+// read visits the selected held sums of a group, unless it has just done that.
+func (r *heldReader) read(group query.Group) error {
+	first := meter.AppendKey([]byte{kindHeld}, r.meter, group, r.selection.First)
+	if bytes.Equal(first, r.first) {
+		return nil
+	}
+	r.first = first
+	r.it.SetBounds(first, append(meter.AppendKey([]byte{kindHeld}, r.meter, group, r.selection.Last), 0))
+	for ok := r.it.First(); ok; ok = r.it.NextPrefix() {
+		_, window, err := meter.ParseKey(r.it.Key()[1:])
+		if err != nil {
+			return err
+		}
+		value, err := r.it.ValueAndErr()
+		if err != nil {
+			return err
+		}
+		held, ok := query.ParseSum(value)
+		if !ok {
+			return errHolds
+		}
+		if r.selection.Has(window, group) {
+			if err := r.visit(window, group, held); err != nil {
+				return err
+			}
+		}
+	}
+	return r.it.Error()
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
-// Step is one step of a [Store.Write]: a batch of events, or some trims and erasures.
+// Step is one step of a [Store.Write]: a batch of events or holds, or some other changes.
 type Step struct {
 	// Index is the log entry that contains the batch.
 	Index uint64
@@ -24,13 +24,20 @@ type Step struct {
 	Records []byte
 	// Limits contains the limits of each event, or is empty if none has any.
 	Limits meter.Limits
+	// Holds is set if the records are holds and releases. Such a batch has no IDs. If it's repeated, it's
+	// simply decided again.
+	Holds meter.Terms
+	// Tick is the log's own time at the step's entry, which never decreases. Holds and Expire need it.
+	Tick uint64
+	// Expire ends holds whose time is up, see [meter.Ledger.Expire].
+	Expire bool
 	// ProcessedAt is stored with the batch's new events.
 	ProcessedAt int64
 	// Repeated means that the batch was written before. Write then only returns the same outcomes
 	// as the first time.
 	Repeated bool
 	// IDs is the range of ids that the batch stored. Write sets it, unless the batch is repeated.
-	// It's nil if the step has no batch.
+	// It's nil if the step has no events.
 	IDs *Range
 	// Outcomes receives an outcome for each of the batch's events, in order.
 	Outcomes *[]Outcome
@@ -136,8 +143,10 @@ func (s *Store) Write(pos RaftPosition, steps []Step, metadata func() map[string
 		return fmt.Errorf("%w: log index %d after %d", errOrder, pos.Index, last)
 	}
 	t := &s.txn
-	t.begin(s, gen)
 	defer t.reset()
+	if err := t.begin(s, gen); err != nil {
+		return err
+	}
 	if err := t.run(steps); err != nil {
 		return err
 	}
@@ -145,18 +154,21 @@ func (s *Store) Write(pos RaftPosition, steps []Step, metadata func() map[string
 	return t.commit(pos)
 }
 
-func (t *txn) begin(s *Store, gen *generation) {
+func (t *txn) begin(s *Store, gen *generation) error {
 	t.store, t.gen = s, gen
 	t.batch = gen.db.NewBatch(pebble.WithMaxRetainedSizeBytes(4 << 20))
 	t.applied, t.others, t.erased, t.retried = s.applied, s.others, s.horizon.erased, s.retried
 	t.topics.known, t.topics.ids = s.topics, s.topicIDs
 	if t.meters = &s.metering; !t.meters.isLoaded {
-		t.meters.load(s.meters)
+		if err := t.meters.load(gen.db, &s.summary); err != nil {
+			return err
+		}
 	}
 	t.meters.isLoaded = false // if the transaction fails, its changes must not be kept
 	if t.hash == nil {
 		t.hash = sha256.New()
 	}
+	return nil
 }
 
 // reset empties the transaction and keeps its buffers.
@@ -180,7 +192,7 @@ func (t *txn) reset() {
 func (t *txn) run(steps []Step) error {
 	ends := make([]int, len(steps))
 	for i := range steps {
-		if err := t.stage(steps[i].Records); err != nil {
+		if err := t.stage(&steps[i]); err != nil {
 			return err
 		}
 		ends[i] = len(t.events)
@@ -199,16 +211,19 @@ func (t *txn) run(steps []Step) error {
 	return nil
 }
 
-// stage adds the events of a batch. A new topic gets the next topic id. If a record is malformed,
-// stage returns an [oncelog.ErrCorrupt].
-func (t *txn) stage(records []byte) error {
-	for at := 0; at < len(records); {
+// stage adds the records of a batch. The new topic of an event gets the next topic id, while a hold
+// creates no topic. If a record is malformed, stage returns an [oncelog.ErrCorrupt].
+func (t *txn) stage(step *Step) error {
+	for at, records := 0, step.Records; at < len(records); {
 		r, err := firstRecord(records[at:])
 		if err != nil {
 			return fmt.Errorf("record at byte %d: %w", at, err)
 		}
 		at += len(r)
-		topic := t.topics.id(r.topic())
+		topic := t.topics.find(r.topic())
+		if topic == noTopic && step.Holds == nil {
+			topic = t.topics.create(r.topic())
+		}
 		t.keys = append(t.keys, stagedKey{newDedupKey(topic, r.eventID()), uint32(len(t.events))})
 		t.events = append(t.events, stagedEvent{record: r, topic: topic})
 	}
@@ -219,7 +234,12 @@ func (t *txn) apply(step *Step, events []stagedEvent) (err error) {
 	if step.Before != nil {
 		step.Before(t.applied.Unique)
 	}
+	if step.Expire {
+		t.meters.holds.Expire(step.Tick)
+	}
 	switch {
+	case step.Holds != nil:
+		*step.Outcomes = t.decideHolds(events, step)
 	case step.IDs == nil: // the step has no batch
 	case step.Repeated:
 		*step.Outcomes, err = t.recall(events, step.Limits, *step.IDs)
@@ -306,6 +326,9 @@ func (t *txn) writeIndexes() error {
 	if err := t.writeMeters(); err != nil {
 		return err
 	}
+	if err := t.writeHolds(); err != nil {
+		return err
+	}
 	if err := t.batch.Set(appliedStateKey(), t.applied.encode(), nil); err != nil {
 		return err
 	}
@@ -336,6 +359,7 @@ func (t *txn) makeVisible() {
 	}
 	s.applied, s.others, s.lastMeta, s.retried = t.applied, t.others, t.meta, t.retried
 	s.meters, t.meters.isLoaded = t.meters.states(), true
+	s.nextDeadline = t.meters.holds.NextDeadline()
 	s.keepStateHash()
 	for _, name := range t.topics.fresh {
 		s.topicIDs[name] = uint32(len(s.topics))

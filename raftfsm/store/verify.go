@@ -170,6 +170,9 @@ func (a *audit) add(key, value []byte) error {
 		return err
 	case kindRow:
 		return a.meters.addRow(key, value)
+	case kindHold, kindHeld:
+		a.meters.holds += hashEntry(key, value)
+		return nil
 	case kindMeta:
 		if len(key) >= 2 && (key[1] == metaDefinition || key[1] == metaCounts) {
 			a.meters.entries += hashEntry(key, value)
@@ -312,7 +315,11 @@ func (a *audit) compare() error {
 		return fmt.Errorf("%w: events %d to %d do not have the digest of the applied state",
 			oncelog.ErrCorrupt, a.sound+1, a.last)
 	}
-	return a.meters.compare(a.sum)
+	if err := a.meters.compare(a.sum); err != nil || !a.all {
+		return err
+	}
+	_, err := readLedger(a.db, &applied.holds) // so the held sums are those of the holds
+	return err
 }
 
 // checkIndexes checks that the dedup index contains each record of a block with its id and payload,

@@ -13,6 +13,8 @@ type meterAudit struct {
 	// the sum for the rows of each meter.
 	entries uint64
 	rows    map[uint32]uint64
+	// holds is the sum for the open holds and the held sums.
+	holds uint64
 }
 
 func (a *meterAudit) addRow(key, value []byte) error {
@@ -39,6 +41,9 @@ func (a *meterAudit) compare(sum *summary) error {
 	}
 	if a.entries != sum.applied.meters {
 		return fmt.Errorf("%w: a meter or the key of a refused event is damaged or missing", oncelog.ErrCorrupt)
+	}
+	if a.holds != sum.applied.holds.hash {
+		return errHolds
 	}
 	return nil
 }

@@ -17,12 +17,12 @@ const (
 	restFactor = 4
 	// maxRest limits the rest after a step that has waited for something else, such as an election.
 	maxRest = time.Second
-	// idlePause is how often a node looks for a meter that isn't ready.
+	// idlePause is how often a node looks for a meter that isn't ready, or a hold that is due.
 	idlePause = 200 * time.Millisecond
 )
 
-// Run has new meters count the earlier events while this node leads, until ctx ends.
-func (k *Keeper) Run(ctx context.Context) {
+// backfillMeters has new meters count the earlier events while this node leads, until ctx ends.
+func (k *Keeper) backfillMeters(ctx context.Context) {
 	published := k.Store.LastID()
 	for pause := idlePause; ; {
 		select {

@@ -9,7 +9,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/query"
-	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 // maxStaleness is how old this node's knowledge of the meters may be when it checks limits. A limit
@@ -25,7 +24,19 @@ type Checked struct {
 	Limits [][]meter.Limit
 	// meters has the meters that the limits refer to.
 	meters []meter.State
+	// timestamps has the timestamp of each event, which selects its windows.
+	timestamps []time.Time
 }
+
+// purpose is what limits are checked for.
+type purpose int
+
+const (
+	forEvents purpose = iota
+	// forQueuedEvents means that the publisher doesn't wait for the outcomes.
+	forQueuedEvents
+	forHolds
+)
 
 // Check prepares the limits of valid events. If a limit is a mistake, the error is an
 // [*oncelog.ValidationError] that names every such event, so that a stream can publish the others. If a
@@ -34,11 +45,24 @@ type Checked struct {
 //
 // An event whose key is known passes, without its wrong limits: its outcome can't change anymore.
 func (k *Keeper) Check(ctx context.Context, events []oncelog.Event, waits bool) (Checked, error) {
-	if !hasLimits(events) {
+	switch {
+	case !hasLimits(events):
 		return Checked{}, nil
+	case !waits:
+		return k.check(ctx, events, forQueuedEvents)
 	}
+	return k.check(ctx, events, forEvents)
+}
+
+// CheckHolds is like [Keeper.Check] for the events of holds. It's also a mistake if such an event has no
+// limits, or a negative amount.
+func (k *Keeper) CheckHolds(ctx context.Context, events []oncelog.Event) (Checked, error) {
+	return k.check(ctx, events, forHolds)
+}
+
+func (k *Keeper) check(ctx context.Context, events []oncelog.Event, p purpose) (Checked, error) {
 	if current := k.current.Load(); current != nil && time.Since(*current) < maxStaleness {
-		if c := check(events, k.Store.Meters(), waits); len(c.faults) == 0 {
+		if c := check(events, k.Store.Meters(), p); len(c.faults) == 0 {
 			return c.Checked, nil
 		}
 	}
@@ -49,7 +73,7 @@ func (k *Keeper) Check(ctx context.Context, events []oncelog.Event, waits bool) 
 			oncelog.ErrNotApplied, err.Error())
 	}
 	k.current.Store(&now)
-	c := check(events, k.Store.Meters(), waits)
+	c := check(events, k.Store.Meters(), p)
 	return c.Checked, k.errorFor(events, c.faults)
 }
 
@@ -96,16 +120,22 @@ type fault struct {
 // checking is a Check in progress.
 type checking struct {
 	Checked
-	faults []fault
+	purpose purpose
+	faults  []fault
 }
 
 // check sorts the limits into applicable ones and faults.
-func check(events []oncelog.Event, meters []meter.State, waits bool) checking {
-	c := checking{Checked: Checked{Limits: make([][]meter.Limit, len(events)), meters: meters}}
+func check(events []oncelog.Event, meters []meter.State, p purpose) checking {
+	c := checking{purpose: p, Checked: Checked{
+		Limits: make([][]meter.Limit, len(events)), meters: meters, timestamps: make([]time.Time, len(events)),
+	}}
 	for i := range events {
+		c.timestamps[i] = events[i].Timestamp
 		switch e := &events[i]; {
+		case len(e.Limits) == 0 && p == forHolds:
+			c.reject(i, "", `must name the meters to reserve in, such as {"tokens": 1000000}`, false)
 		case len(e.Limits) == 0:
-		case !waits:
+		case p == forQueuedEvents:
 			c.reject(i, "", "can't be used with Prefer: respond-async, which would hide a refusal", false)
 		case len(e.Limits) > oncelog.MaxLimits:
 			c.reject(i, "", fmt.Sprintf("must name at most %d meters", oncelog.MaxLimits), false)
@@ -120,7 +150,7 @@ func (c *checking) addEvent(i int, e *oncelog.Event) {
 	for _, name := range e.Limits.Meters() {
 		m := find(c.meters, name)
 		most, isNumber := query.ParseAmount([]byte(e.Limits[name]))
-		switch mistake := mistakeOf(m, e); {
+		switch mistake := c.mistakeOf(m, e); {
 		case mistake != "":
 			c.reject(i, name, mistake, false)
 		case !isNumber:
@@ -146,7 +176,7 @@ func (c *checking) reject(event int, name, detail string, isEarly bool) {
 
 // mistakeOf returns why a meter, which may be nil, can't limit an event, or "". The result never quotes
 // the payload, because it may reach the node's output, which no purge cleans.
-func mistakeOf(m *meter.State, e *oncelog.Event) string {
+func (c *checking) mistakeOf(m *meter.State, e *oncelog.Event) string {
 	if m == nil {
 		return `names no meter; "oncelog meter" lists them`
 	}
@@ -162,31 +192,8 @@ func mistakeOf(m *meter.State, e *oncelog.Event) string {
 		return fmt.Sprintf("needs at most %d bytes in the field %q", oncelog.MaxGroupBytes, m.By[r.Overlong])
 	case !r.HasAmount:
 		return fmt.Sprintf("needs a number in the field %q, which the meter adds up", m.Sum)
-	}
-	return ""
-}
-
-// Complete adds the meter and the totals to the receipt of the event with an index.
-func (c *Checked) Complete(r *oncelog.Receipt, event int, o *store.Outcome) {
-	if c.Limits == nil || len(c.Limits[event]) == 0 {
-		return
-	}
-	r.Meter = c.nameOf(o.Refusal.Meter)
-	totals := o.Totals
-	for _, limit := range c.Limits[event] {
-		var total string
-		if total, totals, _ = strings.Cut(totals, ","); total != "" {
-			r.Totals = r.Totals.With(c.nameOf(limit.Meter), total)
-		}
-	}
-}
-
-// nameOf returns the name of the meter with a number, or "" if there is none.
-func (c *Checked) nameOf(number uint32) string {
-	for i := range c.meters {
-		if c.meters[i].Number == number {
-			return c.meters[i].Name
-		}
+	case c.purpose == forHolds && (query.Amount{}).Exceeds(r.Amount):
+		return fmt.Sprintf("can't reserve the negative amount in the field %q; publish a credit as an event", m.Sum)
 	}
 	return ""
 }

@@ -1,5 +1,5 @@
 // Package metering is a node's part of meters. It creates, reads and removes them, checks the limits of
-// the events that this node receives, and lets the leader count earlier events.
+// the events and holds that this node receives, and lets the leader count earlier events and expire holds.
 //
 // It decides nothing about a total or a limit: the state machine does that, with the rules of package
 // meter. The checks here only turn a publisher's mistake into an error, where the state machine could
@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -44,6 +45,16 @@ type Node interface {
 	AwaitMembers(ctx context.Context)
 	// MayBackfill reports whether the node leads, and has enough disk space for more rows.
 	MayBackfill() bool
+	// Tick returns the log's own time in milliseconds, if the node leads.
+	Tick() (tick uint64, leads bool)
+}
+
+// Run does the leader's work whenever this node leads, until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	running.Go(func() { k.backfillMeters(ctx) })
+	running.Go(func() { k.expireHolds(ctx) })
+	running.Wait()
 }
 
 // meters returns the meters as a read with this consistency sees them, sorted by number.

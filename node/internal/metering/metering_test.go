@@ -99,3 +99,5 @@ func TestCreatingAMeterAfterARemovalWaitsForAllNodes(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 1, n.awaited)
 }
+
+func (*lagging) Tick() (tick uint64, leads bool) { return 0, false }

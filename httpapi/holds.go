@@ -1,0 +1,121 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+// Holds places and releases holds. The [Log] ends a hold when it publishes the hold's event.
+type Holds interface {
+	// PlaceHolds decides holds in order, and returns a result for each. Its errors are those of
+	// [Publisher.Publish], and an [oncelog.ErrNotReady] while a node doesn't support holds.
+	PlaceHolds(ctx context.Context, holds []oncelog.Hold) ([]wire.HoldResult, error)
+	// Release succeeds even if the holder has no hold with this key.
+	Release(ctx context.Context, key oncelog.Key, holder string) error
+}
+
+// holdRoutes returns the routes for holds, if the server has any.
+func (s *Server) holdRoutes() []route {
+	if s.cfg.Holds == nil {
+		return nil
+	}
+	publish := need{right: access.Publish}
+	return []route{
+		{"/holds", publish, map[string]handler{"POST": s.hold, "DELETE": s.release}},
+		{"/holds/batch", publish, map[string]handler{"POST": s.holdBatch}},
+	}
+}
+
+// hold handles POST /holds.
+func (s *Server) hold(w http.ResponseWriter, r *http.Request) error {
+	decoded := false
+	results, err := s.placeHolds(w, r, func(d *wire.Decoder, body []byte) ([]oncelog.Hold, error) {
+		h, err := d.Hold(body)
+		decoded = err == nil
+		return []oncelog.Hold{h}, err
+	})
+	switch {
+	case err != nil && decoded:
+		return singleEventError(err)
+	case err != nil:
+		return err
+	case results[0].Err != nil:
+		return results[0].Err
+	}
+	s.write(w, http.StatusOK, jsonType, wire.AppendGrant(make([]byte, 0, 256), &results[0].Grant))
+	return nil
+}
+
+// holdBatch handles POST /holds/batch.
+func (s *Server) holdBatch(w http.ResponseWriter, r *http.Request) error {
+	results, err := s.placeHolds(w, r, (*wire.Decoder).Holds)
+	if err != nil {
+		return err
+	}
+	s.write(w, http.StatusOK, jsonType, wire.AppendHoldResults(make([]byte, 0, 256*len(results)), results))
+	return nil
+}
+
+// placeHolds reads the holds of a request, and has them decided. It ignores Prefer: respond-async, because
+// only the outcome says whether to do the work.
+func (s *Server) placeHolds(
+	w http.ResponseWriter, r *http.Request, decode func(*wire.Decoder, []byte) ([]oncelog.Hold, error),
+) (results []wire.HoldResult, err error) {
+	s.markLeader(w)
+	if _, err := contentType(r.Header, mediaJSON); err != nil {
+		return nil, err
+	}
+	if _, err := accept(r.Header, mediaJSON); err != nil {
+		return nil, err
+	}
+	memory := reservation{budget: s.memory}
+	defer memory.release()
+	var holds []oncelog.Hold
+	timeout, err := s.receive(w, r, &memory, func(in *requestBuffer) (err error) {
+		holds, err = decode(&in.decoder, in.body)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := startWork(r, timeout)
+	defer cancel()
+	err = admitted(ctx, wire.EventsOf(holds), func() error {
+		results, err = s.cfg.Holds.PlaceHolds(ctx, holds)
+		return asUnknown(err)
+	})
+	return results, err
+}
+
+// release handles DELETE /holds. It doesn't count toward a token's rate, so that a client that is told to
+// slow down can still give back what it holds.
+func (s *Server) release(w http.ResponseWriter, r *http.Request) error {
+	p, err := newParams(r, "topic", "event_id", "holder")
+	if err != nil {
+		return err
+	}
+	if n := len(p.values["topic"]); n > 1 {
+		return badRequest("the parameter topic is given %d times", n)
+	}
+	key, holder := oncelog.Key{Topic: p.values.Get("topic"), EventID: p.values.Get("event_id")}, p.values.Get("holder")
+	if invalid, ok := errors.AsType[*oncelog.ValidationError](oncelog.CheckRelease(key, holder)); ok {
+		fault := invalid.Fields[0]
+		return badRequest("the parameter %s %s; a release needs the topic, event_id and holder of its hold",
+			strings.TrimPrefix(fault.Pointer, "/"), fault.Detail)
+	}
+	if g := grantOf(r.Context()); g != nil && !g.MayUse(key.Topic) {
+		return newProblem(http.StatusForbidden, codeForbidden, "the token %q may not publish to %q", g.Name, key.Topic)
+	}
+	err = s.withTimeout(r, func(ctx context.Context) error { return asUnknown(s.cfg.Holds.Release(ctx, key, holder)) })
+	if err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}

@@ -1,0 +1,111 @@
+package node
+
+import (
+	"context"
+	"errors"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/node/ingest"
+	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// Hold reserves an event's amounts without storing the event. Only do the work if the error is nil. Then
+// publish [oncelog.Hold.Settlement], or call [Node.Release].
+//
+// If the hold isn't granted, the error is an [oncelog.ErrOverLimit], [oncelog.ErrAlreadyStored],
+// [oncelog.ErrAlreadyHeld], [oncelog.ErrOtherRows] or [oncelog.ErrTooManyHolds]. It's an
+// [oncelog.ErrNotReady] while a node runs a version without holds. The other errors are those of
+// [Node.PublishBatch]. After an [oncelog.ErrOutcomeUnknown], repeat or release the hold.
+func (n *Node) Hold(ctx context.Context, h oncelog.Hold) (oncelog.Grant, error) {
+	err := h.Validate()
+	if err == nil {
+		h.Event, err = wire.Checked(h.Event)
+	}
+	if err != nil {
+		return oncelog.Grant{}, err
+	}
+	results, err := n.placeHolds(ctx, []oncelog.Hold{h})
+	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
+		invalid.Fields = wire.ErrorsByEvent(invalid.Fields)[0]
+	}
+	if err != nil {
+		return oncelog.Grant{}, err
+	}
+	return results[0].Grant, results[0].Err
+}
+
+// PlaceHolds implements [httpapi.Holds].
+func (s service) PlaceHolds(ctx context.Context, holds []oncelog.Hold) ([]wire.HoldResult, error) {
+	return s.placeHolds(ctx, holds)
+}
+
+// placeHolds decides holds whose fields are valid, in order.
+func (n *Node) placeHolds(ctx context.Context, holds []oncelog.Hold) (results []wire.HoldResult, err error) {
+	ctx, cancel := n.withTimeout(ctx)
+	defer cancel()
+	defer func() {
+		if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
+			invalid.What = "hold"
+		}
+	}()
+	// The leader checks this too, but a batch that it keeps rejecting would hold up this node's events.
+	if err := n.gate.Check(ctx, raftfsm.KindHolds); err != nil {
+		return nil, err
+	}
+	events := wire.EventsOf(holds)
+	// Whatever would reject the settlement must reject the hold, or the work could never be billed.
+	if err := n.checkSchemas(ctx, events); err != nil {
+		return nil, err
+	}
+	if err := n.topics.Check(events); err != nil {
+		return nil, err
+	}
+	limits, err := n.meters.CheckHolds(ctx, events)
+	if err != nil {
+		return nil, err
+	}
+	deadline, _ := ctx.Deadline()
+	outcomes, err := n.sendHolds(ctx, ingest.SplitHolds(holds, events, limits.Limits, deadline))
+	if err != nil {
+		return nil, err
+	}
+	results = make([]wire.HoldResult, len(holds))
+	for i := range results {
+		results[i].Grant, results[i].Err = limits.Verdict(holds[i].Key(), i, &outcomes[i])
+	}
+	return results, nil
+}
+
+// Release ends a hold without storing anything. It succeeds even if the holder has no hold with this key,
+// so retrying is always safe.
+func (n *Node) Release(ctx context.Context, key oncelog.Key, holder string) error {
+	if err := oncelog.CheckRelease(key, holder); err != nil {
+		return err
+	}
+	ctx, cancel := n.withTimeout(ctx)
+	defer cancel()
+	// Before the first hold, there is nothing to release. An entry would only keep the cluster from going
+	// back to a version without holds.
+	if fsm := n.group.FSM; !fsm.Uses(raftfsm.KindHolds) {
+		if err := n.asCluster().CatchUp(ctx); err != nil || !fsm.Uses(raftfsm.KindHolds) {
+			return err
+		}
+	}
+	deadline, _ := ctx.Deadline()
+	_, err := n.sendHolds(ctx, ingest.SplitRelease(key, holder, deadline))
+	return err
+}
+
+// sendHolds has the cluster decide the pieces of a request with holds or a release.
+func (n *Node) sendHolds(ctx context.Context, pieces []*ingest.Piece) ([]store.Outcome, error) {
+	if err := n.take(pieces, n.proposer.Reserve); err != nil {
+		return nil, err
+	}
+	outcomes, err := n.proposer.Send(ctx, pieces)
+	if err != nil && len(outcomes) > 0 {
+		err = oncelog.ErrOutcomeUnknown // the first holds may have been granted
+	}
+	return outcomes, err
+}

@@ -1,0 +1,79 @@
+package metering
+
+import (
+	"strings"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// Complete adds what concerns limits to the receipt of the event with an index.
+func (c *Checked) Complete(r *oncelog.Receipt, event int, o *store.Outcome) {
+	if c.Limits == nil || len(c.Limits[event]) == 0 {
+		return
+	}
+	if m := c.numbered(o.Refusal.Meter); m != nil {
+		r.Meter, r.Resets = m.Name, m.Plan.WindowEnd(c.timestamps[event])
+	}
+	rows := o.Totals
+	for _, limit := range c.Limits[event] {
+		var row string
+		if row, rows, _ = strings.Cut(rows, ","); row == "" {
+			continue
+		}
+		total, held, isHeld := strings.Cut(row, " ")
+		left := limit.Most.Minus(amountOf(total))
+		if isHeld {
+			left = left.Minus(amountOf(held))
+		}
+		name := c.numbered(limit.Meter).Name
+		r.Totals, r.Left = r.Totals.With(name, total), r.Left.With(name, left.String())
+	}
+}
+
+func amountOf(sum string) query.Amount {
+	amount, _ := query.ParseSum([]byte(sum)) // the state machine has written it
+	return amount
+}
+
+// Verdict turns the outcome of the hold with an index into a grant, or the reason why there is none.
+func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.Grant, error) {
+	r := oncelog.Receipt{Key: key}
+	c.Complete(&r, hold, o)
+	var err error
+	switch reason := o.Refusal.Reason; {
+	case o.Duplicate:
+		err = &oncelog.AlreadyStoredError{Key: key, ID: o.ID}
+	case !o.IsRefused():
+		return oncelog.Grant{Key: key, Totals: r.Totals, Left: r.Left}, nil
+	case reason == meter.NotHoldable:
+		err = &oncelog.ValidationError{What: "hold", Fields: []oncelog.FieldError{{
+			Pointer: "/limits/" + r.Meter, Detail: "names a meter that has just been removed",
+		}}}
+	case reason == meter.OtherHolder:
+		seconds := max(1, (o.ID+999)/1000)
+		err = &oncelog.AlreadyHeldError{Key: key, ExpiresIn: time.Duration(seconds) * time.Second}
+	case reason == meter.OtherRows:
+		err = oncelog.ErrOtherRows
+	case reason == meter.TooManyHolds:
+		err = oncelog.ErrTooManyHolds
+	default: // the hold doesn't fit, or a publication with its key was refused
+		err = &oncelog.OverLimitError{
+			Key: key, Meter: r.Meter, Totals: r.Totals, Left: r.Left, Resets: r.Resets, Hold: reason == meter.NoRoom,
+		}
+	}
+	return oncelog.Grant{}, err
+}
+
+// numbered returns the meter with a number, or nil.
+func (c *Checked) numbered(number uint32) *meter.State {
+	for i := range c.meters {
+		if c.meters[i].Number == number {
+			return &c.meters[i]
+		}
+	}
+	return nil
+}

@@ -1,0 +1,269 @@
+package meter
+
+import (
+	"bytes"
+	"encoding/binary"
+	"iter"
+	"strings"
+
+	"github.com/google/btree"
+
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// These limits are part of the log's format.
+const (
+	// MaxHolds is how many holds can be open.
+	MaxHolds = 500_000
+	// MaxExpiries is how many holds one entry of the Raft log expires.
+	MaxExpiries = 10_000
+)
+
+// HoldCounts counts holds since the log was created. A repetition doesn't count as granted again.
+type HoldCounts struct{ Granted, Refused, Settled, Released, Expired uint64 }
+
+// Open returns the number of open holds.
+func (c HoldCounts) Open() uint64 { return c.Granted - c.Settled - c.Released - c.Expired }
+
+// Ledger has all open holds in memory, and decides about new ones. It notes what changes, so that the
+// store can write that. The zero Ledger is empty. A Ledger isn't safe for concurrent use.
+type Ledger struct {
+	HoldCounts
+	// open has the holds in their encoded form, which the garbage collector needn't look into.
+	open map[HoldKey]openHold
+	// byDeadline has an element for each hold in open.
+	byDeadline *btree.BTreeG[expiry]
+	// held has the sum of all shares in each row.
+	//
+	// Invariant: each sum is positive. A row in which nothing is held has no element.
+	held map[string]query.Amount
+
+	// changedHolds lists the changes of open in order. changedRows has the former sum of each row whose
+	// element in held has changed.
+	changedHolds []HoldChange
+	changedRows  map[string]query.Amount
+}
+
+type openHold struct {
+	deadline uint64
+	value    string
+}
+
+// expiry is the place of a hold in the order in which holds expire.
+type expiry struct {
+	deadline uint64
+	key      HoldKey
+}
+
+func (e expiry) isBefore(other expiry) bool {
+	if e.deadline != other.deadline {
+		return e.deadline < other.deadline
+	}
+	return bytes.Compare(e.key[:], other.key[:]) < 0
+}
+
+// Held returns the sum of what the open holds reserve in a row.
+func (l *Ledger) Held(row []byte) query.Amount { return l.held[string(row)] }
+
+// Deadline returns when a hold expires, or 0 if it isn't open.
+func (l *Ledger) Deadline(key HoldKey) uint64 { return l.open[key].deadline }
+
+// NextDeadline returns when the next hold expires, or 0 if none is open.
+func (l *Ledger) NextDeadline() uint64 {
+	if len(l.open) == 0 {
+		return 0
+	}
+	first, _ := l.byDeadline.Min()
+	return first.deadline
+}
+
+// Place grants a hold, or returns the reason why it doesn't and changes no hold. With [NoRoom], it also
+// returns the first meter in which the hold doesn't fit. exists reports whether a meter is still there.
+//
+// If the holder already has the hold, each amount and the deadline become the larger of the old and the
+// new one. So the order in which repetitions arrive doesn't matter.
+func (l *Ledger) Place(key HoldKey, r *Request, exists func(meter uint32) bool) (_ Reason, meter uint32) {
+	old, isOpen := l.find(key)
+	switch {
+	case isOpen && old.Holder != r.Holder:
+		return OtherHolder, 0
+	case isOpen && !old.isRepeatedBy(r, exists):
+		return OtherRows, 0
+	}
+	next := Hold{Holder: r.Holder, Deadline: max(old.Deadline, r.Deadline)}
+	for _, w := range r.Wants {
+		// The row's held sum includes what this hold had, so only the increase must fit.
+		had, _ := old.amountIn(w.Row)
+		if !Fits(w.Total.Plus(l.held[w.Row]), w.Amount.Minus(had), w.Limit) {
+			l.Refused++
+			return NoRoom, w.Meter()
+		}
+		if had.Exceeds(w.Amount) {
+			w.Amount = had
+		}
+		next.Shares = append(next.Shares, w.Share)
+	}
+	switch {
+	case isOpen:
+		l.remove(key, &old)
+	case len(l.open) >= MaxHolds:
+		return TooManyHolds, 0
+	default:
+		l.Granted++
+	}
+	l.add(key, &next)
+	return 0, 0
+}
+
+// Release ends a hold if it's this holder's.
+func (l *Ledger) Release(key HoldKey, holder Holder) {
+	if h, isOpen := l.find(key); isOpen && h.Holder == holder {
+		l.remove(key, &h)
+		l.Released++
+	}
+}
+
+// Settle ends the hold of an event that is being published, whoever has the hold.
+func (l *Ledger) Settle(key HoldKey) {
+	if h, isOpen := l.find(key); isOpen {
+		l.remove(key, &h)
+		l.Settled++
+	}
+}
+
+// Expire ends up to [MaxExpiries] holds whose time is up, ordered by deadline and key.
+func (l *Ledger) Expire(now uint64) {
+	for n := 0; n < MaxExpiries && len(l.open) > 0; n++ {
+		first, _ := l.byDeadline.Min()
+		// Both times are rounded down to milliseconds, so at the deadline itself, a moment may be left.
+		if first.deadline >= now {
+			return
+		}
+		h, _ := l.find(first.key)
+		l.remove(first.key, &h)
+		l.Expired++
+	}
+}
+
+// Forget drops what is held in some rows. The holds stay open, so they keep their keys.
+func (l *Ledger) Forget(rows Prefix) {
+	prefix := string(rows)
+	var affected []HoldKey
+	for key, o := range l.open { // each hold is changed on its own, so the order doesn't matter
+		if strings.Contains(o.value, prefix) { // a quick test, which spares decoding nearly all others
+			affected = append(affected, key)
+		}
+	}
+	for _, key := range affected {
+		h, _ := l.find(key)
+		l.remove(key, &h)
+		for i := range h.Shares {
+			if s := &h.Shares[i]; strings.HasPrefix(s.Row, prefix) {
+				s.Amount = query.Amount{}
+			}
+		}
+		l.add(key, &h)
+	}
+}
+
+func (l *Ledger) find(key HoldKey) (h Hold, isOpen bool) {
+	o, isOpen := l.open[key]
+	if isOpen {
+		h, _ = decodeHold(o.deadline, o.value) // add has encoded it
+	}
+	return h, isOpen
+}
+
+// add and remove are the only methods that change the holds and their sums.
+func (l *Ledger) add(key HoldKey, h *Hold) {
+	if l.open == nil {
+		l.open, l.held = make(map[HoldKey]openHold), make(map[string]query.Amount)
+		l.byDeadline = btree.NewG(16, expiry.isBefore)
+	}
+	at, value := expiry{h.Deadline, key}, h.encodeValue()
+	l.open[key] = openHold{h.Deadline, value}
+	l.byDeadline.ReplaceOrInsert(at)
+	l.changedHolds = append(l.changedHolds, HoldChange{at: at, Value: value})
+	for _, s := range h.Shares {
+		l.addToRow(s.Row, s.Amount)
+	}
+}
+
+func (l *Ledger) remove(key HoldKey, h *Hold) {
+	at := expiry{h.Deadline, key}
+	l.changedHolds = append(l.changedHolds, HoldChange{at: at, Value: l.open[key].value, Removed: true})
+	delete(l.open, key)
+	l.byDeadline.Delete(at)
+	for _, s := range h.Shares {
+		l.addToRow(s.Row, query.Amount{}.Minus(s.Amount))
+	}
+}
+
+func (l *Ledger) addToRow(row string, amount query.Amount) {
+	before := l.held[row]
+	if l.changedRows == nil {
+		l.changedRows = make(map[string]query.Amount)
+	}
+	if _, noted := l.changedRows[row]; !noted {
+		l.changedRows[row] = before
+	}
+	if sum := before.Plus(amount); sum.Exceeds(query.Amount{}) {
+		l.held[row] = sum
+	} else {
+		delete(l.held, row)
+	}
+}
+
+// HoldChange is a hold that was added to a [Ledger], or removed from it.
+type HoldChange struct {
+	at      expiry
+	Value   string
+	Removed bool
+}
+
+// AppendKey appends the hold's key in the store: its deadline as a big endian u64, and its [HoldKey]. So
+// holds are written, and expire, nearly in the order of their keys, which is the cheapest for the store.
+func (c *HoldChange) AppendKey(dst []byte) []byte {
+	return append(binary.BigEndian.AppendUint64(dst, c.at.deadline), c.at.key[:]...)
+}
+
+// RowChange is a row whose held sum may have changed.
+type RowChange struct {
+	Row           string
+	Before, After query.Amount
+}
+
+// ChangedHolds returns the changes since [Ledger.Commit], in order.
+func (l *Ledger) ChangedHolds() []HoldChange { return l.changedHolds }
+
+// ChangedRows yields each row that has changed since [Ledger.Commit] once, in no particular order.
+func (l *Ledger) ChangedRows() iter.Seq[RowChange] {
+	return func(yield func(RowChange) bool) {
+		for row, before := range l.changedRows {
+			if !yield(RowChange{row, before, l.held[row]}) {
+				return
+			}
+		}
+	}
+}
+
+// Commit forgets the changes, which the store has written.
+func (l *Ledger) Commit() {
+	l.changedHolds, l.changedRows = nil, nil
+	if len(l.open) == 0 { // a map never shrinks
+		*l = Ledger{HoldCounts: l.HoldCounts}
+	}
+}
+
+// Restore adds a hold from its key and value in the store. It doesn't count the hold.
+func (l *Ledger) Restore(key, value []byte) error {
+	if len(key) != 8+len(HoldKey{}) {
+		return corruptHold(key)
+	}
+	h, ok := decodeHold(binary.BigEndian.Uint64(key), string(value))
+	if !ok {
+		return corruptHold(key)
+	}
+	l.add(HoldKey(key[8:]), &h)
+	return nil
+}

@@ -1,0 +1,49 @@
+package meter_test
+
+import (
+	"encoding/binary"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// The state machine's model test covers the rules. This test covers the two limits, which it can't reach.
+func TestTheLedgerIsBounded(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	require.Equal(t, oncelog.MaxHolds, meter.MaxHolds)
+	var l meter.Ledger
+	row := meter.AppendKey(nil, 1, nil, 0)
+	key := func(n int) (key meter.HoldKey) {
+		binary.BigEndian.PutUint32(key[:], uint32(n))
+		return key
+	}
+	place := func(n int, deadline uint64) meter.Reason {
+		want := meter.Want{Share: meter.Share{Row: string(row), Amount: query.AmountOf(1)}, Limit: query.AmountOf(1e9)}
+		reason, _ := l.Place(key(n), &meter.Request{Deadline: deadline, Wants: []meter.Want{want}}, func(uint32) bool { return true })
+		l.Commit()
+		return reason
+	}
+	for n := range meter.MaxHolds {
+		if place(n, 10) != 0 {
+			t.Fatalf("hold %d is not granted", n)
+		}
+	}
+	require.Equal(t, meter.TooManyHolds, place(meter.MaxHolds, 10))
+	require.Zero(t, place(0, 20), "a repetition needs no room")
+
+	l.Expire(10)
+	require.Zero(t, l.Expired)
+	l.Expire(11)
+	require.Equal(t, uint64(meter.MaxExpiries), l.Expired)
+	require.Equal(t, []uint64{20, 0, 0, 10}, []uint64{
+		l.Deadline(key(0)), l.Deadline(key(1)), l.Deadline(key(meter.MaxExpiries)), l.Deadline(key(meter.MaxExpiries + 1)),
+	}, "holds expire in the order of their deadlines and keys")
+	require.Equal(t, "490000", l.Held(row).String())
+	require.Zero(t, place(meter.MaxHolds, 10))
+}

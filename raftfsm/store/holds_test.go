@@ -1,0 +1,129 @@
+package store
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+)
+
+// holding returns a step in which each customer holds 4 of 12 at a time. A ttl of 0 releases the holds.
+func holding(topic, id string, now uint64, ttl uint32, customers ...string) Step {
+	step := spending(topic, id, 12, customers...)
+	for range customers {
+		step.Holds = step.Holds.Append(meter.HolderOf("holder"), ttl)
+	}
+	step.Tick = now
+	return step
+}
+
+// lifeOfHolds returns log entries with everything that can happen to a hold. In the end, acme has spent
+// 4, and holds 8.
+func lifeOfHolds(t *testing.T) []Step {
+	t.Helper()
+	return []Step{
+		changing(MeterChange{Create: newMeter(t, 1)}),
+		holding("usage", "a", 0, 100, "acme", "acme", "acme", "acme", "bolt"),
+		holding("only-held", "b", 0, 900, forgotten),
+		spending("usage", "a", 0, "acme"),
+		holding("usage", "a", 50, 900, "acme", "acme"),
+		{Tick: 101, Expire: true},
+		holding("usage", "c", 101, 900, "bolt"),
+		holding("usage", "c", 102, 0, "bolt"),
+		holding("usage", "d", 102, 900, "acme", "acme"),
+		changing(MeterChange{Forget: meter.PrefixOf(1).With(forgotten)}),
+		spending("usage", "e", 12, "acme"),
+	}
+}
+
+func TestTheLifeOfHolds(t *testing.T) {
+	t.Parallel()
+	fs := vfs.NewMem()
+	s := openStore(t, fs)
+	var last []Outcome
+	for _, step := range lifeOfHolds(t) {
+		last = play(t, s, step)
+		_, err := s.Flush()
+		require.NoError(t, err)
+		require.Empty(t, filesWith(t, fs, testDir, forgotten[4:]), "a hold contains no texts")
+	}
+	require.Equal(t, []Outcome{{Refusal: Refusal{meter.OverLimit, 1}, Totals: "4 8"}}, last)
+	counts := meter.HoldCounts{Granted: 7, Refused: 2, Settled: 1, Released: 1, Expired: 2}
+	require.Equal(t, Holds{HoldCounts: counts, Used: true, NextDeadline: 900}, s.Holds())
+	require.Equal(t, []string{"m1 acme 4"}, rowsOf(t, s))
+	require.Equal(t, Counters{Received: 1, Unique: 1}, s.State().Counters)
+	require.False(t, s.HasTopic("only-held"))
+}
+
+// The Raft log has the payload of such a hold, which is probably that of the erased event.
+func TestAHoldWithAnErasedKeyRequiresAPurge(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	play(t, s, changing(MeterChange{Create: newMeter(t, 1)}))
+	play(t, s, spending("usage", "a", 0, "acme"))
+	erase(t, s, false, 1)
+	retried := func(step Step) bool {
+		step.Index = s.Applied().Index + 1
+		play(t, s, step)
+		return s.Retried() == step.Index
+	}
+	require.False(t, retried(holding("usage", "b", 0, 1, "acme")))
+	rival := holding("usage", "b", 0, 1, "acme")
+	rival.Holds = meter.Terms(nil).Append(meter.HolderOf("rival"), 1)
+	require.False(t, retried(rival), "the 1 ms that the other hold has left is not the position 1")
+	require.True(t, retried(holding("usage", "a", 0, 1, "acme")))
+	require.True(t, retried(holding("usage", "a", 0, 0, "acme")))
+}
+
+func TestOnlyAHoldRaisesTheStoresVersion(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	play(t, s, changing(MeterChange{Create: newMeter(t, 1)}))
+	play(t, s, spending("usage", "a", 12, "acme", "acme", "acme"))
+	require.Equal(t, byte(meteredVersion), s.applied.encode()[0])
+	require.True(t, play(t, s, holding("usage", "b", 0, 1, "acme"))[0].IsRefused())
+	require.Equal(t, byte(holdsVersion), s.applied.encode()[0])
+}
+
+func TestVerifyFindsDamagedHolds(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []byte{kindHold, kindHeld} {
+		for name, damage := range map[string]func(db *pebble.DB, key, value []byte) error{
+			"missing": func(db *pebble.DB, key, _ []byte) error { return db.Delete(key, pebble.NoSync) },
+			"doubled": func(db *pebble.DB, key, value []byte) error {
+				key[len(key)-1]++
+				return db.Set(key, value, pebble.NoSync)
+			},
+			"another amount": func(db *pebble.DB, key, value []byte) error {
+				value[len(value)-1]++
+				return db.Set(key, value, pebble.NoSync)
+			},
+		} {
+			t.Run(fmt.Sprintf("%c %s", kind, name), func(t *testing.T) {
+				t.Parallel()
+				s := openStore(t, vfs.NewMem())
+				for _, step := range lifeOfHolds(t)[:5] {
+					play(t, s, step)
+				}
+				_, err := verifyDatabase(s.gen.db, true)
+				require.NoError(t, err)
+				_, err = iterate(s.gen.db, keysOf(kind), func(it *pebble.Iterator) (bool, error) {
+					return it.First(), damage(s.gen.db, slices.Clone(it.Key()), slices.Clone(it.Value()))
+				})
+				require.NoError(t, err)
+				_, err = verifyDatabase(s.gen.db, false)
+				require.ErrorIs(t, err, errHolds)
+				if kind == kindHold {
+					s.metering = metering{} // as after a start
+					require.ErrorIs(t, s.Write(RaftPosition{Index: 99, Term: 1}, nil, noMeta), oncelog.ErrCorrupt)
+				}
+			})
+		}
+	}
+}

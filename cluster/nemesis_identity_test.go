@@ -202,19 +202,24 @@ func (m *nemesis) setBackBeside(ctx context.Context, random *rand.Rand, n, partn
 	}
 	begin := time.Now()
 	err = m.cluster.Await(context.WithoutCancel(ctx), n.Name()+" to be level", func(ctx context.Context) error {
-		if err := n.ready(ctx); err != nil {
-			return err
-		}
-		if own, err := stateOf(n); err != nil || own.Regression != nil {
-			return errors.Join(err, fmt.Errorf("it lacks %+v", own.Regression))
-		}
-		if !m.publish(ctx, n) {
-			return errors.New("it takes no events")
-		}
-		return nil
+		return m.hasRecovered(ctx, n)
 	})
 	m.note("%s is level after %s", n, time.Since(begin).Round(time.Millisecond))
 	return err
+}
+
+// hasRecovered returns an error unless a node that has lost entries has them again, and accepts events.
+func (m *nemesis) hasRecovered(ctx context.Context, n *Node) error {
+	if err := n.ready(ctx); err != nil {
+		return err
+	}
+	if own, err := stateOf(n); err != nil || own.Regression != nil {
+		return errors.Join(err, fmt.Errorf("it lacks %+v", own.Regression))
+	}
+	if !m.publish(ctx, n) {
+		return errors.New("it takes no events")
+	}
+	return nil
 }
 
 // spread waits until every running node has everything that was acknowledged before. Otherwise, if
@@ -229,15 +234,12 @@ func (m *nemesis) spread(ctx context.Context) error {
 	})
 }
 
-// recoveryTime is about how long recoverAlone takes.
-const recoveryTime = 12 * time.Second
-
 // recoverAlone ends all nodes, and makes the node with the latest Raft log continue alone. The
 // others restart with their old directories, and must stop. Then recoverAlone replaces them, one
 // after another.
 func recoverAlone(ctx context.Context, m *nemesis, random *rand.Rand) error {
-	if end, ok := ctx.Deadline(); ok && time.Until(end) < recoveryTime {
-		return fmt.Errorf("%w: a recovery takes longer than the faults last", errNotNow)
+	if err := needsTime(ctx); err != nil {
+		return err
 	}
 	others, err := m.goOnAlone(ctx, random)
 	for _, n := range others {

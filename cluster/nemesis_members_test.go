@@ -124,6 +124,11 @@ func (m *nemesis) leave(ctx context.Context, random *rand.Rand, force bool) erro
 		m.note("leave %s: %v; no link fails until it is clear", n, err)
 		err = m.leaveForSure(ctx, n, by, force)
 	}
+	return m.finishLeave(ctx, random, n, force, err)
+}
+
+// finishLeave checks that a node that has left stops and stays away. err is the cluster's final response.
+func (m *nemesis) finishLeave(ctx context.Context, random *rand.Rand, n *Node, force bool, err error) error {
 	if errors.Is(err, oncelog.ErrRefused) {
 		err = fmt.Errorf("%w: %w", errNotNow, err)
 		if force {

@@ -37,15 +37,20 @@ var processFaults = []fault{
 	{"clock far off", clockFarOff},
 	onAny("restart", (*nemesis).restart),
 	{"transfer", transfer},
+	{"transfer to a node that is behind", transferToBehind},
 	onAny("wipe", (*nemesis).wipe),
 	{"join", join},
 	onAny("replaced machine returns", (*nemesis).replaceAndReturn),
 	{"leave", leave},
 	{"leave by force", leaveByForce},
+	{"leave while a node is behind", leaveWhileBehind},
 	onAny("copy", (*nemesis).clone),
 	onAny("restore", (*nemesis).restore),
 	onAny("set back", (*nemesis).setBack),
 	onAny("set back while another restarts", (*nemesis).setBackAndRestart),
+	damaging("damage", allHarms, false),
+	damaging("damage while a node is behind", allHarms, true),
+	damaging("damage the newest entries", logHarms, true),
 	{"recover", recoverAlone},
 	{"two at a time", twoAtATime},
 }
@@ -198,9 +203,14 @@ func transfer(ctx context.Context, m *nemesis, random *rand.Rand) error {
 	if random.IntN(2) == 0 {
 		to = m.any(random).Name()
 	}
+	m.askTransfer(ctx, n, to)
+	return nil
+}
+
+// askTransfer asks a node to make another one the leader, and logs the response.
+func (m *nemesis) askTransfer(ctx context.Context, n *Node, to string) {
 	asking, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	name, err := n.Client().TransferLeadership(asking, to)
 	m.note("transfer by %s to %q: %q leads, error %v", n, to, name, err)
-	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -22,7 +23,7 @@ import (
 )
 
 // nemesis causes faults in random order: one at a time on the processes, and one at a time on the
-// links between them.
+// links between them. After each fault, writes must resume.
 //
 // Invariant: at most one node at a time is without its data. No other node is wiped until that node
 // was replaced and has a vote.
@@ -39,6 +40,8 @@ type nemesis struct {
 
 	// linkFaults is held while a link fails, and whenever no link may fail.
 	linkFaults sync.Mutex
+	// wrote is when the last probe began whose event was accepted.
+	wrote atomic.Pointer[time.Time]
 
 	// mu guards the fields below.
 	mu     sync.Mutex
@@ -62,12 +65,23 @@ func newNemesis(c *Cluster, say func(string)) *nemesis {
 // errNotNow means that a fault isn't possible at the moment.
 var errNotNow = errors.New("not now")
 
+// longFault is about how long the faults take that call needsTime.
+const longFault = 12 * time.Second
+
+// needsTime returns an errNotNow if a long fault would outlast the run.
+func needsTime(ctx context.Context) error {
+	if end, ok := ctx.Deadline(); ok && time.Until(end) < longFault {
+		return fmt.Errorf("%w: it takes longer than the faults last", errNotNow)
+	}
+	return nil
+}
+
 // run causes faults until ctx ends. When it returns, all faults are removed, but nodes may still be
 // starting.
 func (m *nemesis) run(ctx context.Context, seed uint64) {
 	var lanes sync.WaitGroup
-	lanes.Go(func() { m.lane(ctx, rand.New(rand.NewPCG(seed, 1)), m.chosen(processFaults)) })
-	lanes.Go(func() { m.lane(ctx, rand.New(rand.NewPCG(seed, 2)), m.chosen(linkFaultKinds)) })
+	lanes.Go(func() { m.lane(ctx, rand.New(rand.NewPCG(seed, 1)), m.chosen(processFaults), m.resumesAfterProcesses) })
+	lanes.Go(func() { m.lane(ctx, rand.New(rand.NewPCG(seed, 2)), m.chosen(linkFaultKinds), m.resumesAfterLinks) })
 	lanes.Wait()
 }
 
@@ -78,20 +92,23 @@ func (m *nemesis) chosen(all []fault) []fault {
 
 // lane causes one fault after another. It stops when a fault returns an error, because the next
 // fault could hit a cluster that lacks a node's data. It causes every kind once before it repeats
-// any.
-func (m *nemesis) lane(ctx context.Context, random *rand.Rand, kinds []fault) {
+// any. After each fault, resumes must succeed.
+func (m *nemesis) lane(ctx context.Context, random *rand.Rand, kinds []fault, resumes func(context.Context) error) {
 	for len(kinds) > 0 {
 		for _, i := range random.Perm(len(kinds)) {
 			if !sleep(ctx, between(random, 200*time.Millisecond, 1500*time.Millisecond)) || m.err() != nil {
 				return
 			}
-			m.bring(ctx, random, kinds[i])
+			m.bring(ctx, random, kinds[i], resumes)
 		}
 	}
 }
 
-func (m *nemesis) bring(ctx context.Context, random *rand.Rand, f fault) {
+func (m *nemesis) bring(ctx context.Context, random *rand.Rand, f fault, resumes func(context.Context) error) {
 	err := f.bring(ctx, m, rand.New(rand.NewPCG(random.Uint64(), 0)))
+	if err == nil {
+		err = resumes(ctx)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
@@ -159,9 +176,17 @@ func (m *nemesis) started() []*Node {
 	return slices.DeleteFunc(slices.Clone(m.cluster.nodes), func(n *Node) bool { return !n.started() })
 }
 
+// startedBut returns the nodes that have been started, except for some.
+func (m *nemesis) startedBut(but ...*Node) []*Node {
+	return slices.DeleteFunc(m.started(), func(n *Node) bool { return slices.Contains(but, n) })
+}
+
 // any returns a random node.
-func (m *nemesis) any(random *rand.Rand) *Node {
-	nodes := m.started()
+func (m *nemesis) any(random *rand.Rand) *Node { return m.anyBut(random) }
+
+// anyBut returns a random node other than the given ones.
+func (m *nemesis) anyBut(random *rand.Rand, but ...*Node) *Node {
+	nodes := m.startedBut(but...)
 	return nodes[random.IntN(len(nodes))]
 }
 
@@ -184,9 +209,7 @@ func (m *nemesis) leader(ctx context.Context, random *rand.Rand) *Node {
 
 // follower returns a node that most likely isn't the leader.
 func (m *nemesis) follower(ctx context.Context, random *rand.Rand) *Node {
-	leader := m.leader(ctx, random)
-	others := slices.DeleteFunc(m.started(), func(n *Node) bool { return n == leader })
-	return others[random.IntN(len(others))]
+	return m.anyBut(random, m.leader(ctx, random))
 }
 
 // pair returns two different nodes.

@@ -35,6 +35,8 @@ type traffic struct {
 	// astray has the runs in which a node belonged to another cluster, by name and number. Its
 	// stale responses during those runs come from another log.
 	astray sync.Map
+	// damaged is set while a node may run with a damaged file.
+	damaged atomic.Bool
 	// lines sends the streams.
 	lines *http.Client
 
@@ -312,9 +314,11 @@ func (a *asker) count(ctx context.Context, n *Node, c oncelog.Consistency) {
 	}
 }
 
-// unavailable checks a read's error. Only one kind of error is allowed.
+// unavailable checks a read's error. Only one kind of error is allowed, except that a read may meet a
+// damaged file.
 func (a *asker) unavailable(err error) {
-	if !errors.Is(err, oncelog.ErrUnavailable) {
+	metDamage := a.damaged.Load() && strings.Contains(err.Error(), "its output has the reason")
+	if !errors.Is(err, oncelog.ErrUnavailable) && !metDamage {
 		a.fault(fmt.Errorf("an answer to a read: %w", err))
 	}
 }

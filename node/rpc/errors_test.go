@@ -34,6 +34,7 @@ func TestAnErrorKeepsItsKindOnTheWay(t *testing.T) {
 		"disk full":   {oncelog.ErrDiskFull, oncelog.ErrDiskFull},
 		"not applied": {oncelog.ErrNotApplied, oncelog.ErrNotApplied},
 		"not found":   {oncelog.ErrNotFound, oncelog.ErrNotFound},
+		"unavailable": {oncelog.ErrUnavailable, oncelog.ErrUnavailable},
 		"unknown":     {oncelog.ErrOutcomeUnknown, oncelog.ErrOutcomeUnknown},
 		"two kinds":   {fmt.Errorf("%w: %w", oncelog.ErrOutcomeUnknown, oncelog.ErrNotApplied), oncelog.ErrOutcomeUnknown},
 		"of no kind":  {errors.New("broken"), oncelog.ErrOutcomeUnknown},

@@ -233,6 +233,7 @@ var statusErrors = []struct {
 	{2, oncelog.ErrDiskFull},
 	{3, oncelog.ErrNotApplied},
 	{4, oncelog.ErrNotFound},
+	{5, oncelog.ErrUnavailable}, // earlier versions take it for an unknown outcome
 }
 
 // unavailable is the reply to a call that the server doesn't execute.

@@ -62,7 +62,7 @@ func TestRepeatedTransfersToANodeThatIsBehindStopNoWrites(t *testing.T) {
 }
 
 // A follower needs a copy of the store, and one of the leader's tables is corrupted. The leader must
-// find that out, say so, and let the intact node send the copy.
+// find that out, report it, and let the intact node send the copy.
 func TestALeaderWithACorruptedStoreHandsOver(t *testing.T) {
 	t.Parallel()
 	for name, at := range map[string]func(size int64) int64{

@@ -19,7 +19,7 @@ func (t *raftTransport) responds(id raft.ServerID) bool {
 	return time.Since(t.distances.heard(id)) < t.group.config.Timing.Heartbeat
 }
 
-// awaitReturn waits while a follower is away, and reports whether it was away and is back. It gives up when
+// awaitReturn waits while a follower is away, and reports whether it was away and is back. It stops when
 // this node no longer leads in the term, or the follower is removed.
 func (t *raftTransport) awaitReturn(id raft.ServerID, term uint64) bool {
 	if t.responds(id) {

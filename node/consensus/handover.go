@@ -45,7 +45,7 @@ type proposals struct {
 
 // HandOver hands leadership to one of the voters, and returns when this node no longer leads. It prefers
 // the first voter. If that one doesn't get this node's last entry within the election timeout, HandOver
-// chooses the first one that has it.
+// chooses the first voter that has it.
 //
 // Commands are only paused once such a voter is found, and for at most another election timeout. The error
 // is an ErrNotLeader or an oncelog.ErrUnavailable.
@@ -81,7 +81,7 @@ func (g *Group) handOver(ctx context.Context, term uint64, voters []raft.Server)
 		return errors.New("another handover is in progress")
 	}
 	defer g.proposals.paused.Store(false)
-	// Even if the caller gives up, commands must not resume in the middle of the election.
+	// Even if the caller stops waiting, commands must not resume in the middle of the election.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.config.Timing.Election)
 	defer cancel()
 	// A command in progress may not be in the log yet, and the successor would lose the election without
@@ -115,7 +115,7 @@ func (g *Group) callElection(ctx context.Context, term uint64, next raft.Server)
 	}
 }
 
-// await waits until done returns true, and reports whether it did. It gives up after a time limit, when
+// await waits until done returns true, and reports whether it did. It stops after a time limit, when
 // ctx ends, or when this node no longer leads in the term.
 func (g *Group) await(ctx context.Context, term uint64, limit time.Duration, done func() bool) bool {
 	for end := time.Now().Add(limit); g.leadsIn(term); time.Sleep(handoverPoll) {
@@ -140,7 +140,7 @@ func (g *Group) matchOf(s raft.Server) store.RaftPosition {
 	return g.MatchIndexes.last[id]
 }
 
-// watchOpening makes this node give up a term that it can't open, until ctx ends. Such a leader serves
+// watchOpening makes this node end a term that it can't open, until ctx ends. Such a leader serves
 // nobody, but its heartbeats keep the others from electing another one.
 func (g *Group) watchOpening(ctx context.Context) {
 	for {

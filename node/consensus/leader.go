@@ -29,7 +29,7 @@ type leadership struct {
 }
 
 // Run does the work that Raft leaves to its users, until ctx ends: it tracks the leader, opens the
-// terms in which this node leads or gives them up, stands for election when the leader is lost, and
+// terms in which this node leads or ends them, stands for election when the leader is lost, and
 // tells followers what is committed. After Run has returned, reads fail.
 func (g *Group) Run(ctx context.Context) {
 	var running sync.WaitGroup

@@ -13,7 +13,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// rejectingLeader rejects every command in the way a leader rejects one that it can't decode. Only the
+// rejectingLeader rejects every command in the way a leader rejects a malformed command. Only the
 // text of the reason crosses the network.
 type rejectingLeader struct{ attempts int }
 

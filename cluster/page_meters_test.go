@@ -80,7 +80,38 @@ func makeMeters(t *testing.T, page *browsertest.Page, n *Node) {
 	page.Click("tokens")
 	page.Await(browsertest.Text("#meter h2"), "tokens")
 	picture(page, "monthly")
+	showHolds(t, page, n)
 	require.Empty(t, page.Messages())
+}
+
+// showHolds continues with the monthly meter. Its table has a column for holds only while there are any.
+func showHolds(t *testing.T, page *browsertest.Page, n *Node) {
+	head := browsertest.Rows("#meter-table thead tr")
+	require.NotContains(t, page.Value(head), "Held")
+	var holds []oncelog.Hold
+	for _, customer := range []string{"acme", "acme", "newcomer"} {
+		estimate, err := oncelog.NewEvent("usage", map[string]any{"customer": customer, "tokens": 4000.25})
+		require.NoError(t, err)
+		holds = append(holds, oncelog.NewHold(estimate, oncelog.Limits{"tokens": "1e12"}))
+	}
+	// A group without events in this window isn't listed, and the sample may end in the last month.
+	earlier, err := oncelog.NewEvent("usage", `{"customer":"acme","tokens":1}`)
+	require.NoError(t, err)
+	earlier.Timestamp = holds[0].Timestamp
+	_, err = n.Client().Publish(t.Context(), earlier)
+	require.NoError(t, err)
+	for _, h := range holds {
+		h.Timestamp = earlier.Timestamp
+		_, err := n.Client().Hold(t.Context(), h)
+		require.NoError(t, err)
+	}
+	page.Await(meterRows, `(?s)(.*\n)?acme\|[\d,]+\|8,000\.5\|.*`)
+	require.Regexp(t, `^customer\|[^|]*\|Held\|`, page.Value(head))
+	picture(page, "held")
+	page.Fill("customer", "newcomer")
+	page.Await(meterRows, `newcomer\|0\|4,000\.25\|0`)
+	require.NoError(t, n.Client().Release(t.Context(), holds[2].Key(), holds[2].Holder))
+	page.Await(browsertest.Text("#meter-totals"), "The meter has counted no such events.")
 }
 
 // createPageMeter creates a meter, and waits until it's ready.

@@ -71,7 +71,9 @@ async function refresh(signal) {
   if (described !== questionOf(state)) showControls(meter, state);
   const params = selectionOf(meter, state), top = Number(state.top ?? defaultTop);
   const totals = new Totals({ measure: measureOf(meter), by: meter.by, window: meter.window, top });
-  totals.fill(await get(`meters/${meter.name}/totals`, { ...params, top: meter.by && top }, signal));
+  // A window that has only holds counts as empty. For all groups, the empty ones would be too many.
+  const empty = params.where.length === (meter.by?.length ?? 0);
+  totals.fill(await get(`meters/${meter.name}/totals`, { ...params, top: meter.by && top, held: true, empty }, signal));
   drawn = { meter, params };
   update($('meter-overview'), overview(meter));
   drawTotals(meter, totals);
@@ -156,7 +158,7 @@ function drawTotals(meter, totals) {
 }
 
 // notesOn explains what the totals leave out, so that none is silently incomplete.
-function notesOn({ by = [] }, { series, skipped, removed, erased, otherGroups, top }) {
+function notesOn({ by = [] }, { series, skipped, removed, erased, otherGroups, top, hasHolds }) {
   const skip = ({ field, count, first_id: id }) => [
     by.includes(field)
       ? `The meter has left out ${several(count, 'event')} with more than 255 bytes in ${field}, such as `
@@ -165,6 +167,7 @@ function notesOn({ by = [] }, { series, skipped, removed, erased, otherGroups, t
   ];
   return [
     !series.length && 'The meter has counted no such events.',
+    hasHolds && 'Held is reserved for work in progress. It counts against limits, but isn\'t part of the totals.',
     otherGroups > 0 && [`Not shown: ${several(otherGroups, 'smaller group')}. `, moreGroups(top)],
     ...skipped.map(skip),
     removed > 0 && `Retention had removed ${several(removed, 'event')} before the meter could count them.`,

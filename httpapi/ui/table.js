@@ -16,13 +16,14 @@ const maxTop = 1000;
 // showTable draws totals into a table, and notes on them into a list. linkOf receives a group's texts,
 // and returns where its name leads, or false. Notes that are false are left out.
 export function showTable(table, list, totals, linkOf, notes) {
-  const { series, window, measure, fields } = totals;
+  const { series, window, measure, fields, hasHolds } = totals;
   const fits = series.length * totals.starts.length <= maxCells;
   // The newest window comes first, so that nobody has to scroll to today.
   const starts = fits ? totals.starts.toReversed() : [];
   const head = h('tr', {},
     h('th', { scope: 'col' }, h('span', {}, fields.join(', '))),
     h('th', { scope: 'col' }, h('span', {}, measure.label)),
+    hasHolds && h('th', { scope: 'col' }, 'Held'),
     labelsOf(starts, window).map((label, i) => h('th', { scope: 'col', title: nameOf(starts[i], window) }, label)));
   const name = ({ texts, label }, rank) => {
     const href = texts?.length > 0 && linkOf(texts);
@@ -32,6 +33,7 @@ export function showTable(table, list, totals, linkOf, notes) {
   const row = (group, rank) => h('tr', {},
     h('th', { scope: 'row' }, name(group, rank)),
     cell(totals.text(group.total)),
+    hasHolds && cell(totals.text(group.held)),
     starts.map((start) => cell(totals.text(group.values.get(start)))));
   update(table, h('thead', {}, head), h('tbody', {}, series.map(row)));
   const tooMany = !fits && `There are too many numbers to show each ${window}. The CSV file has them all.`;

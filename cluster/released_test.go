@@ -31,6 +31,8 @@ var (
 	beforeFences = release{"0.1.0", "1b91a2a20b8327297f328bb0481a2b099bd58ffa"}
 	// beforeMeters has erasures and schemas, but no meters.
 	beforeMeters = release{"0.2.0", "bb27d21f252649ef3a992a2d2359546a12bdaa87"}
+	// beforeHolds has meters and limits, but no holds.
+	beforeHolds = release{"0.3.0", "877e52610ade9752a674b7d97db6a75fd16a4616"}
 )
 
 // building makes a test wait for a build that another test has started, instead of repeating it.

@@ -37,7 +37,8 @@ func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	this := nodetest.Program(t)
 	for name, earlier := range map[string]release{
-		"the first release": firstRelease, "the version before fences": beforeFences, "the last release": beforeMeters,
+		"the first release": firstRelease, "the version before fences": beforeFences,
+		"the version before meters": beforeMeters, "the last release": beforeHolds,
 	} {
 		t.Run("from "+name, func(t *testing.T) {
 			released := earlier.build(t)
@@ -48,6 +49,9 @@ func TestRollingUpgrade(t *testing.T) {
 			if earlier == beforeMeters {
 				t.Run("meters wait for all nodes", func(t *testing.T) { requireNoMeters(t, c, this) })
 				t.Run("conditions and new rules wait for all nodes", func(t *testing.T) { requireNoFilters(t, c) })
+			}
+			if earlier == beforeHolds {
+				t.Run("holds wait for all nodes", func(t *testing.T) { requireNoHolds(t, c, this) })
 			}
 			if t.Run("to this version", func(t *testing.T) { replaceUnderLoad(t, c, this) }) {
 				if earlier != firstRelease {

@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -41,6 +42,9 @@ type findings struct {
 	Rows []string
 	// Conditions has the conditions of all consumers.
 	Conditions []string
+	// Holds has the counts of holds, and Held a line for each row in which something is held.
+	Holds meter.HoldCounts
+	Held  []string
 }
 
 func findingsOf(t *testing.T, n *Node) (f findings) {
@@ -59,12 +63,17 @@ func findingsOf(t *testing.T, n *Node) (f findings) {
 	f.Meters, err = n.Meters(t.Context(), oncelog.Linearizable)
 	require.NoError(t, err)
 	for _, m := range f.Meters {
-		totals, err := n.MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{}, oncelog.Linearizable)
+		totals, err := n.MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{Held: true}, oncelog.Linearizable)
 		require.NoError(t, err)
 		for _, row := range totals.Rows {
-			f.Rows = append(f.Rows, fmt.Sprint(m.Name, " ", row.WindowText(), " ", row.By, " ", row.Count, " ", row.Values))
+			name, last := fmt.Sprint(m.Name, " ", row.WindowText(), " ", row.By), len(row.Values)-1
+			f.Rows = append(f.Rows, fmt.Sprint(name, " ", row.Count, " ", row.Values[:last]))
+			if held := row.Values[last].Text; held != "0" {
+				f.Held = append(f.Held, name+" "+held)
+			}
 		}
 	}
+	f.Holds = n.group.Store.Holds().HoldCounts
 	return f
 }
 
@@ -100,6 +109,7 @@ var fixtureKinds = map[string]raftfsm.Kind{
 	"format-2": raftfsm.KindErasures,
 	"format-3": raftfsm.KindMeters,
 	"format-4": raftfsm.KindFilters,
+	"format-5": raftfsm.KindHolds,
 }
 
 // latestKindOf returns the latest kind of command that a node's state shows to be in use.
@@ -181,6 +191,7 @@ func TestWriteFixture(t *testing.T) {
 	_, _, err = n.consumers.PutConsumer(t.Context(), "late", oncelog.ConsumerSettings{Where: []string{"batch>30"}})
 	require.NoError(t, err)
 	useMeters(t, n)
+	useHolds(t, n, "only in the log")
 	_, err = n.PublishBatch(t.Context(), []oncelog.Event{
 		someEvent("only in the log"), usageEvent("fits", "acme", 40, "100"), usageEvent("too much", "acme", 1, "100"),
 	})
@@ -239,8 +250,25 @@ func useMeters(t *testing.T, n *Node) {
 	require.NoError(t, err)
 	_, err = n.ForgetRows(t.Context(), "tokens", []string{"customer=bolt"})
 	require.NoError(t, err)
+	useHolds(t, n, "in the store")
 	require.NoError(t, n.RemoveMeter(t.Context(), "removed"))
 	awaitPending(t, n)
+}
+
+// useHolds settles a hold, releases one, and leaves one open.
+func useHolds(t *testing.T, n *Node, name string) {
+	t.Helper()
+	var holds []oncelog.Hold
+	for i := range 3 {
+		h := usageHold(fmt.Sprint(name, " ", i), "cato", 7, "100")
+		h.TTL = oncelog.MaxHoldTTL
+		_, err := n.Hold(t.Context(), h)
+		require.NoError(t, err)
+		holds = append(holds, h)
+	}
+	_, err := n.Publish(t.Context(), usageEvent(holds[0].EventID, "cato", 5, ""))
+	require.NoError(t, err)
+	require.NoError(t, n.Release(t.Context(), holds[1].Key(), holds[1].Holder))
 }
 
 // removeEvents sets a rule and waits until no event exceeds it.

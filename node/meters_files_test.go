@@ -55,6 +55,11 @@ func TestAForgottenCustomerIsInNoFileOrJournal(t *testing.T) {
 	require.ErrorIs(t, err, oncelog.ErrOverLimit)
 	forget(0)
 
+	// So is the payload of a hold.
+	_, err = log.Hold(ctx, usageHold("held", password, 1, "100"))
+	require.NoError(t, err)
+	forget(0)
+
 	_, err = log.Publish(ctx, usageEvent("mistake", password, 1, "lots"))
 	require.ErrorIs(t, err, oncelog.ErrInvalid)
 	_, err = log.ForgetRows(ctx, "tokens", []string{"client=" + password})
@@ -64,12 +69,15 @@ func TestAForgottenCustomerIsInNoFileOrJournal(t *testing.T) {
 	require.NotContains(t, journal.String(), url.QueryEscape(password))
 }
 
-func TestARestoredClusterKeepsTotalsAndRefusals(t *testing.T) {
+func TestARestoredClusterKeepsTotalsRefusalsAndHolds(t *testing.T) {
 	t.Parallel()
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "backup")
 	old, log := startMetered(t, testNode(t, "alone"))
 	events := []oncelog.Event{usageEvent("1", "acme", 60, "100"), usageEvent("2", "acme", 60, "100")}
 	_, err := log.PublishBatch(ctx, events)
+	require.NoError(t, err)
+	hold := usageHold("5", "bolt", 70, "100")
+	_, err = log.Hold(ctx, hold)
 	require.NoError(t, err)
 	content, _, err := log.Backup(ctx, oncelog.Linearizable)
 	require.NoError(t, err)
@@ -100,4 +108,13 @@ func TestARestoredClusterKeepsTotalsAndRefusals(t *testing.T) {
 	m, err := n.Meter(ctx, "tokens", oncelog.Linearizable)
 	require.NoError(t, err)
 	require.Equal(t, oncelog.MeterStatus{Meter: tokensMeter, Ready: true, Refused: 2}, m)
+
+	_, err = n.Hold(ctx, usageHold("5", "bolt", 1, "100"))
+	require.ErrorIs(t, err, oncelog.ErrAlreadyHeld)
+	rival := usageHold("6", "bolt", 31, "100")
+	_, err = n.Hold(ctx, rival)
+	require.ErrorIs(t, err, oncelog.ErrOverLimit)
+	require.NoError(t, n.Release(ctx, hold.Key(), hold.Holder))
+	_, err = n.Hold(ctx, rival)
+	require.NoError(t, err)
 }

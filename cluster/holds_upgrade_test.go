@@ -1,0 +1,60 @@
+//go:build long
+
+package cluster
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+)
+
+// requireNoHolds gives the first node a program that knows holds, which the others don't. A hold must get
+// 503 without disturbing other publishers, and neither it nor a release may keep the cluster from going back.
+func requireNoHolds(t *testing.T, c *Cluster, program string) {
+	t.Helper()
+	upgraded := c.nodes[0]
+	require.NoError(t, upgraded.Stop(t.Context()))
+	upgraded.spec.binary = program
+	require.NoError(t, c.Start(t.Context()))
+	eventually := func(what string, request func(context.Context) error) {
+		require.NoError(t, c.Await(t.Context(), what, request))
+	}
+	eventually("a meter", func(ctx context.Context) error {
+		_, err := upgraded.Client().CreateMeter(ctx, usageMeter)
+		return err
+	})
+	estimate := anEvent(usageTopic, "held")
+	estimate.Payload = []byte(`{"row":"acme","amount":2}`)
+	h := oncelog.NewHold(estimate, oncelog.Limits{usageMeter.Name: "5"})
+
+	tr := newTrial(t, c, steady)
+	report := tr.run(t, func(ctx context.Context) {
+		for range 20 {
+			problem := awaitNotReady(t, c, func(ctx context.Context) error {
+				_, err := upgraded.Client().Hold(ctx, h)
+				return err
+			})
+			require.Contains(t, problem.Detail, "an earlier version")
+			require.NoError(t, tr.meter.WaitAcked(ctx, tr.meter.Acked()+20), "writes continue")
+		}
+	})
+	require.Empty(t, report.Errors, "no publisher sees an error")
+	tr.verify(t, report)
+
+	_, err := c.nodes[1].Client().Hold(t.Context(), h)
+	require.ErrorIs(t, err, errors.ErrUnsupported)
+	eventually("a release", func(ctx context.Context) error { return upgraded.Client().Release(ctx, h.Key(), h.Holder) })
+	eventually("what is left, whichever version leads", func(ctx context.Context) error {
+		receipt, err := upgraded.Client().Publish(ctx, h.Event)
+		if err == nil {
+			require.Equal(t, usageMeter.Name+"=3", receipt.Left.String())
+		}
+		return err
+	})
+	require.NoError(t, c.Check(t.Context()))
+	require.Len(t, c.Alive(), len(c.nodes))
+}

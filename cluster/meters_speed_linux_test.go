@@ -60,7 +60,7 @@ var tokensMeter = oncelog.Meter{
 
 // Checks against limits from 64 callers, next to a PostgreSQL that makes the same promises on one disk.
 func BenchmarkMeterNextToPostgres(b *testing.B) {
-	s, conns := startSubject(b, nodetest.Program(b), 3), startAllowances(b)
+	s, conns := startSubject(b, nodetest.Program(b), 3), startPostgres(b, fmt.Sprintf(allowancesSQL, manyCustomers))
 	s.create(b, tokensMeter)
 	oneSQL, oneHTTP, oneGo := sqlLoad(conns, 1), s.singles(1, plenty), s.calls(1, plenty)
 	manySQL, manyGo := sqlLoad(conns, manyCustomers), s.calls(manyCustomers, plenty)
@@ -89,7 +89,7 @@ func BenchmarkMeterBatches(b *testing.B) {
 	reportRatio(b, "meter", metered, "plain", plain)
 }
 
-// A cluster without meters, next to one of the last version before meters.
+// A cluster without meters and holds, next to one of the last release.
 func BenchmarkMeterUnused(b *testing.B) {
 	for name, newWorkload := range map[string]func(*testing.B, *subject) *workload{
 		"batches": func(_ *testing.B, s *subject) *workload { return s.batches(manyCustomers) },
@@ -105,7 +105,7 @@ func BenchmarkMeterUnused(b *testing.B) {
 	} {
 		b.Run(name, func(b *testing.B) {
 			now := newWorkload(b, startSubject(b, nodetest.Program(b), 3))
-			earlier := newWorkload(b, startSubject(b, beforeMeters.build(b), 3))
+			earlier := newWorkload(b, startSubject(b, beforeHolds.build(b), 3))
 			inTurns(b, now, earlier)
 			reportRatio(b, "now", now, "earlier", earlier)
 		})
@@ -161,6 +161,11 @@ func BenchmarkMeterMemory(b *testing.B) {
 	first, further := s.fill(b, customers, customers), s.batches(customers)
 	inTurns(b, further)
 	reportRatio(b, "further", further, "first", first)
+	b.ReportMetric(s.peakMiB(b), "MiB-peak")
+}
+
+// peakMiB returns the most memory that a node has used.
+func (s *subject) peakMiB(b *testing.B) float64 {
 	var peak uint64
 	for _, n := range s.nodes {
 		p, err := procfs.NewProc(n.PID())
@@ -169,7 +174,7 @@ func BenchmarkMeterMemory(b *testing.B) {
 		require.NoError(b, err)
 		peak = max(peak, status.VmHWM)
 	}
-	b.ReportMetric(float64(peak)/(1<<20), "MiB-peak")
+	return float64(peak) / (1 << 20)
 }
 
 func benchSize(b *testing.B, variable string, otherwise int) int {
@@ -289,7 +294,10 @@ func appendUsage(dst []byte, event int64, customers int) []byte {
 
 // appendNext appends the next event as JSON, with a limit unless that is "".
 func (s *subject) appendNext(dst []byte, customers int, limit string) []byte {
-	event := s.sent.Add(1)
+	return appendEvent(dst, s.sent.Add(1), customers, limit)
+}
+
+func appendEvent(dst []byte, event int64, customers int, limit string) []byte {
 	dst = strconv.AppendInt(append(dst, `{"topic":"`+usageTopic+`","event_id":"r`...), event, 10)
 	dst = appendUsage(append(dst, `","timestamp":"`+usageTime+`","source":"api","payload":`...), event, customers)
 	if limit != "" {
@@ -321,38 +329,51 @@ func (s *subject) fill(b *testing.B, customers, events int) *workload {
 	return w
 }
 
-// posting has each worker send requests to the leader, on a connection of its own. It does without an
-// [http.Client], which would take much of the CPU from the nodes.
+// posting has each worker send requests to one path.
 func (s *subject) posting(workers, size int, path string, appendBody func([]byte) []byte) *workload {
+	return s.connected(workers, size, func(c *bareConn) error { return c.post(path, appendBody) })
+}
+
+// connected has each worker repeat some requests, on its own connection to the leader.
+func (s *subject) connected(workers, size int, requests func(*bareConn) error) *workload {
 	return &workload{workers: workers, size: size, work: func(ctx context.Context, _ int, more func() bool) error {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.leader)
 		if err != nil {
 			return err
 		}
 		defer func() { _ = conn.Close() }()
-		const head = "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n"
-		var body, request []byte
-		for responses, text := bufio.NewReader(conn), new(bytes.Buffer); err == nil && more(); {
-			body = appendBody(body[:0])
-			request = append(fmt.Appendf(request[:0], head, path, s.leader, len(body)), body...)
-			if _, err = conn.Write(request); err == nil {
-				err = readSuccess(responses, text)
-			}
+		for c := (&bareConn{Conn: conn, host: s.leader, responses: bufio.NewReader(conn)}); err == nil && more(); {
+			err = requests(c)
 		}
 		return err
 	}}
 }
 
-// readSuccess reads a response into a buffer, and returns an error unless its status is 200.
-func readSuccess(r *bufio.Reader, text *bytes.Buffer) error {
-	res, err := http.ReadResponse(r, nil)
+// bareConn does without an [http.Client], which would take much of the CPU from the nodes.
+type bareConn struct {
+	net.Conn
+	host          string
+	responses     *bufio.Reader
+	body, request []byte
+	text          bytes.Buffer
+}
+
+// post sends a request, and returns an error unless the response has the status 200.
+func (c *bareConn) post(path string, appendBody func([]byte) []byte) error {
+	const head = "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n"
+	c.body = appendBody(c.body[:0])
+	c.request = append(fmt.Appendf(c.request[:0], head, path, c.host, len(c.body)), c.body...)
+	if _, err := c.Write(c.request); err != nil {
+		return err
+	}
+	res, err := http.ReadResponse(c.responses, nil)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = res.Body.Close() }()
-	text.Reset()
-	if _, err = io.Copy(text, res.Body); res.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", res.Status, text)
+	c.text.Reset()
+	if _, err = io.Copy(&c.text, res.Body); res.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", res.Status, &c.text)
 	}
 	return err
 }
@@ -404,10 +425,10 @@ BEGIN
 END $$ LANGUAGE plpgsql;
 ANALYZE`
 
-// startAllowances starts a durable PostgreSQL with the function spend, and returns a connection per caller.
-func startAllowances(b *testing.B) (conns []*pgx.Conn) {
+// startPostgres starts a durable PostgreSQL with a schema, and returns a connection per caller.
+func startPostgres(b *testing.B, schema string) (conns []*pgx.Conn) {
 	server := postgrestest.New(b)
-	server.Query(fmt.Sprintf(allowancesSQL, manyCustomers))
+	server.Query(schema)
 	server.Set("fsync", "on")
 	for range callers {
 		conn, err := pgx.Connect(b.Context(), server.Database)

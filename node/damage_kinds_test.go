@@ -85,7 +85,7 @@ func logDamages() (all []damage) {
 		at   func(boltFile) int
 	}{
 		{"newest meta page", func(f boltFile) int { return f.meta() + boltTxAt }},
-		{"older meta page", func(f boltFile) int { return os.Getpagesize() - f.meta() + boltTxAt }},
+		{"older meta page", func(f boltFile) int { return f.olderMeta() + boltTxAt }},
 		{"number of buckets", func(f boltFile) int { return f.root() + boltCountAt }},
 		{"name of the entries' bucket", inRoot("logs", 3)},
 		{"root of the entries' bucket", inRoot("logs", 4)},
@@ -127,6 +127,8 @@ func (f boltFile) meta() int {
 	}
 	return 0
 }
+
+func (f boltFile) olderMeta() int { return os.Getpagesize() - f.meta() }
 
 // root returns the page with the two buckets. The bucket of keys is small enough to be in it.
 func (f boltFile) root() int { return f.number(f.meta()+boltRootAt) * os.Getpagesize() }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -13,12 +14,14 @@ import (
 	"testing"
 	"time"
 
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/node/testlog"
+	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 // damageVariable chooses the damages of TestOneDamagedFileLosesNothing: "all", or the seed of a
@@ -293,4 +296,56 @@ func TestASingleNodeDoesNotContinueWithoutItsEntries(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []oncelog.Status{oncelog.Duplicate, oncelog.Stored}, []oncelog.Status{receipts[0].Status, receipts[1].Status})
 	require.Eventually(t, func() bool { return n.dir.Identity().Regression == nil }, time.Minute, 10*time.Millisecond)
+}
+
+// A power failure can garble the page that each disk was writing. Every node then has evidence of a
+// loss, but together they have everything.
+func TestAClusterResumesAfterTornWritesOnAllNodes(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, func(*Config) {})
+	_, err := nodes[0].publish(t.Context(), bulky(0, 10))
+	require.NoError(t, err)
+	closeAll(t, nodes)
+	for _, n := range nodes {
+		flip(func(b []byte) int { return boltFile(b).olderMeta() + boltTxAt })(t, filepath.Join(n.c.DataDir, raftlog.File), "")
+	}
+
+	// The evidence is gone from raft.db after the first start, but the node remembers it.
+	nodes[0].restart()
+	require.Contains(t, nodes[0].status().Problem, "its Raft log was damaged")
+	require.NoError(t, nodes[0].Close())
+	_, err = Verify(nodes[0].c.DataDir)
+	require.ErrorContains(t, err, "hasn't caught up yet")
+
+	for _, n := range nodes {
+		n.restart()
+	}
+	for _, n := range nodes {
+		awaitReady(t, n.Node)
+		require.Eventually(t, func() bool { return n.status().Problem == "" }, time.Minute, 10*time.Millisecond)
+	}
+	requireCounters(t, nodes, store.Counters{Received: 10, Unique: 10})
+}
+
+// A flipped bit can hide entries in the middle of the log, which the store still needs.
+func TestAGapInTheLogIsNamed(t *testing.T) {
+	t.Parallel()
+	c := testNode(t, "format-1")
+	c.DataDir = firstFormat(t)
+	path := filepath.Join(c.DataDir, raftlog.File)
+	v, err := Verify(c.DataDir)
+	require.NoError(t, err)
+	hidden := v.LastIndex - 1
+	require.Greater(t, hidden, v.Store.Applied.Index)
+	s, err := raftboltdb.NewBoltStore(path)
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(s.DeleteRange(hidden<<8, v.LastIndex<<8-1), s.Close()))
+
+	_, verdict := Verify(c.DataDir)
+	_, refusal := New(c)
+	for _, err := range []error{refusal, verdict} {
+		require.ErrorIs(t, err, oncelog.ErrCorrupt)
+		require.ErrorContains(t, err, path)
+		require.ErrorContains(t, err, "an empty directory")
+	}
 }

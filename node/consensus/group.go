@@ -170,7 +170,7 @@ func (g *Group) Start(c Config) error {
 func (g *Group) newRaft(c *raft.Config) (r *raft.Raft, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: %v", oncelog.ErrCorrupt, p)
+			err = fmt.Errorf("%w: raft log %s: %v", oncelog.ErrCorrupt, g.Log.Path(), p)
 		}
 	}()
 	if err := g.Log.UndoBootstrap(); err != nil {
@@ -313,6 +313,9 @@ func (g *Group) LoadMembers() error {
 		if err = g.Log.GetLog(index, &entry); err == nil && entry.Type == raft.LogConfiguration {
 			g.logged, g.loggedAt = raft.DecodeConfiguration(entry.Data), index
 			return nil
+		}
+		if errors.Is(err, raft.ErrLogNotFound) {
+			return fmt.Errorf("%w: raft log %s has lost entry %d", oncelog.ErrCorrupt, g.Log.Path(), index)
 		}
 	}
 	return err

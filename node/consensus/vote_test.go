@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/raftlog"
 )
 
@@ -86,4 +87,30 @@ func (s *crashingStore) Set(key, value []byte) error {
 
 func (s *crashingStore) SetUint64(key []byte, value uint64) error {
 	return s.write(func() error { return s.StableStore.SetUint64(key, value) })
+}
+
+// A candidate votes for itself, so the same rules decide whether a node may stand and may vote.
+func TestANodeThatMayHaveLostEntriesElectsNobodyWhoLacksThem(t *testing.T) {
+	t.Parallel()
+	withLeader(t, simLatency, func(t *testing.T, w *simWorld, leader *simNode, others []*simNode) {
+		w.write(leader)
+		g := others[0].group
+		w.await(func() bool { return g.LastIndex() == leader.group.LastIndex() })
+		last, err := g.Log.LastEntry()
+		require.NoError(t, err)
+		term := g.CurrentTerm()
+		for name, test := range map[string]struct {
+			lost datadir.LogRegression
+			may  bool
+		}{
+			"it has everything again":   {datadir.LogRegression{Term: last.Term, Index: last.Index, Voted: term}, true},
+			"it lacks an entry":         {datadir.LogRegression{Term: last.Term, Index: last.Index + 1}, false},
+			"it may have voted already": {datadir.LogRegression{Voted: term + 1}, false},
+			"it may have lost anything": {datadir.LogRegression{Unbounded: true}, false},
+		} {
+			g.SetRegression(&test.lost)
+			require.Equal(t, test.may, g.Transport.mayVoteFor(term+1, last), name)
+			require.Equal(t, test.may, g.Transport.mayStand() == nil, name)
+		}
+	})
 }

@@ -64,18 +64,23 @@ var writable = bbolt.Options{
 
 // openChunks opens the file. If it is writable, openChunks creates it if necessary, and calls
 // syncDir to sync the directory, because bbolt syncs the contents of a new file but not its name.
-func openChunks(path string, o bbolt.Options, syncDir func(dir string) error) (*chunks, error) {
+func openChunks(path string, o bbolt.Options, syncDir func(dir string) error) (opened *chunks, err error) {
 	db, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &o})
 	if err != nil {
 		return nil, err
 	}
+	defer func() { // release the file's lock even if a corrupted file causes a panic
+		if opened == nil {
+			err = errors.Join(err, db.Close())
+		}
+	}()
 	c := &chunks{BoltStore: db}
 	err = c.checkFormat(o.ReadOnly)
 	if !o.ReadOnly {
 		err = errors.Join(err, syncDir(filepath.Dir(path)))
 	}
 	if err != nil {
-		return nil, errors.Join(err, db.Close())
+		return nil, err
 	}
 	return c, nil
 }

@@ -116,9 +116,11 @@ func TestNoFlippedBitGoesUnnoticed(t *testing.T) {
 	t.Parallel()
 	v := newVotedLog(t)
 	whole, committed := v.read(t, File), v.read(t, committedFile)
-	bits := rand.New(rand.NewPCG(1, 1)).Perm(8 * len(bytes.TrimRight(whole, "\x00")))
+	pages := len(bytes.TrimRight(whole, "\x00"))/os.Getpagesize() + 1
+	whole = whole[:pages*os.Getpagesize()] // bbolt reserves much more
+	bits := rand.New(rand.NewPCG(1, 1)).Perm(8 * len(whole))
 	if os.Getenv("ONCELOG_DAMAGE") != "all" {
-		bits = bits[:200]
+		bits = bits[:300]
 	}
 	noticed := 0
 	for _, bit := range bits {
@@ -128,6 +130,10 @@ func TestNoFlippedBitGoesUnnoticed(t *testing.T) {
 		last, err := v.verify()
 		if err != nil {
 			require.ErrorContains(t, err, File, "bit %d", bit)
+			// A start must not end the process either. Only for a start does bbolt walk all pages.
+			if l, err := Open(v.dir, Options{}); err == nil {
+				require.NoError(t, l.Close())
+			}
 			noticed++
 			continue
 		}

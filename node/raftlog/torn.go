@@ -27,6 +27,8 @@ type pages struct {
 	size uint64 // of a page
 	end  uint64 // the id after the last page's
 	seen []bool
+	// version counts the file's transactions. A new file has version 1.
+	version uint64
 }
 
 // A bbolt file uses the machine's byte order. A page begins with its id (u64), its kind and its
@@ -84,7 +86,6 @@ func checkPages(path string) (damagedMeta bool, err error) {
 // page, and how many of the two are intact.
 func (p *pages) readMeta() (root uint64, intact int) {
 	const sizeAt, rootAt, endAt, versionAt, sumAt = 8, 16, 40, 48, 56
-	newest := uint64(0)
 	for at := 0; at+pageHeader+metaSize <= len(p.data) && at <= largestPage; at = max(2*at, smallestPage) {
 		meta := p.data[at+pageHeader:][:metaSize]
 		sum := fnv.New64a()
@@ -94,16 +95,16 @@ func (p *pages) readMeta() (root uint64, intact int) {
 			continue
 		}
 		intact++
-		if version := order.Uint64(meta[versionAt:]); version >= newest {
-			newest, p.size = version, size
+		if version := order.Uint64(meta[versionAt:]); version >= p.version {
+			p.version, p.size = version, size
 			root, p.end = order.Uint64(meta[rootAt:]), order.Uint64(meta[endAt:])
 		}
 	}
 	return root, intact
 }
 
-// checkBuckets checks that the root page has the two buckets of raft-boltdb, or none if the file is
-// new. raft-boltdb would replace a bucket that it doesn't find with an empty one.
+// checkBuckets checks that the root page has the two buckets of raft-boltdb, unless the file is new.
+// raft-boltdb would replace a bucket that it doesn't find with an empty one.
 func (p *pages) checkBuckets(root uint64) error {
 	page := p.data[root*p.size:]
 	var names []string
@@ -114,7 +115,7 @@ func (p *pages) checkBuckets(root uint64) error {
 		}
 		names = append(names, string(name))
 	}
-	if len(names) > 0 && !slices.Equal(names, []string{"conf", "logs"}) {
+	if p.version > 1 && !slices.Equal(names, []string{"conf", "logs"}) {
 		return fmt.Errorf("%w: the file has the buckets %.20q instead of conf and logs", oncelog.ErrCorrupt, names)
 	}
 	return nil

@@ -31,8 +31,8 @@ func newVerify(c *console.Console) *cobra.Command {
 		Long: `Verify the data of a stopped node, or compare running nodes.
 
 With --data-dir, the command checks all events, indexes, counters, positions and
-the digest of a stopped node, and all entries of its Raft log. It changes
-nothing.
+the digest of a stopped node, and all entries of its Raft log. It also fails if
+the directory shows that entries were lost. It changes nothing.
 
 With --targets, the command compares the digests, counters and events of running
 nodes. Don't publish events while it runs.`,

@@ -11,6 +11,7 @@
 //   - Only one process at a time uses the directory.
 //   - A directory that belongs to another node, a later version or something else is rejected and
 //     left unchanged.
+//   - An identity with a wrong checksum is rejected.
 //   - When [Dir.Update] returns, the change is on disk. After a crash, the file has either its old or
 //     its new content.
 //   - A node never changes its cluster, except when it recovers a cluster that has lost its majority.

@@ -16,6 +16,8 @@
 //   - An entry is returned exactly as it was stored, or not at all.
 //   - A node starts only with its own log, and only if no entry is missing between the log and the
 //     node's store.
+//   - If the log ends before what the node is known to have stored, [Open] reports that
+//     (Options.Lost).
 //
 // Other parts handle the content of entries (package raftfsm), committing them (Raft), holding back
 // the followers' responses that must wait for Async (the transport in package consensus), and

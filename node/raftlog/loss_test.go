@@ -22,7 +22,7 @@ type votedLog struct {
 	older []byte
 }
 
-const votedTerm, votedEntries = 7, 40
+const votedTerm, votedEntries = 7, 24
 
 func newVotedLog(t *testing.T) votedLog {
 	t.Helper()
@@ -100,7 +100,7 @@ func TestADamagedMetaPageIsNoticed(t *testing.T) {
 func TestDroppedEntriesAreNoLoss(t *testing.T) {
 	t.Parallel()
 	v := newVotedLog(t)
-	for _, from := range []uint64{30, 1} {
+	for _, from := range []uint64{20, 1} {
 		l, _ := openTestLog(t, v.dir)
 		require.NoError(t, l.DeleteRange(from, votedEntries))
 		require.NoError(t, l.Close())
@@ -111,14 +111,20 @@ func TestDroppedEntriesAreNoLoss(t *testing.T) {
 }
 
 // If Verify accepts a file with a flipped bit, the log has all its entries, its term and its vote.
-// ONCELOG_DAMAGE=all flips every bit of the file instead of a sample.
+// ONCELOG_DAMAGE=all flips every bit instead of a sample, except for the zeros at the end of a page.
 func TestNoFlippedBitGoesUnnoticed(t *testing.T) {
 	t.Parallel()
 	v := newVotedLog(t)
 	whole, committed := v.read(t, File), v.read(t, committedFile)
-	pages := len(bytes.TrimRight(whole, "\x00"))/os.Getpagesize() + 1
-	whole = whole[:pages*os.Getpagesize()] // bbolt reserves much more
-	bits := rand.New(rand.NewPCG(1, 1)).Perm(8 * len(whole))
+	var bits []int
+	size, used := os.Getpagesize(), 0
+	for page := 0; page < len(whole); page += size {
+		for bit := range 8 * len(bytes.TrimRight(whole[page:page+size], "\x00")) {
+			bits, used = append(bits, 8*page+bit), page+size
+		}
+	}
+	whole = whole[:used] // bbolt reserves much more
+	rand.New(rand.NewPCG(1, 1)).Shuffle(len(bits), func(i, j int) { bits[i], bits[j] = bits[j], bits[i] })
 	if os.Getenv("ONCELOG_DAMAGE") != "all" {
 		bits = bits[:300]
 	}

@@ -91,7 +91,7 @@ type Verified struct {
 
 // Verify checks the data directory of a stopped node and changes nothing. It reads every event and
 // every entry of the Raft log, and compares them with the indexes, the counters and the digest. The
-// error names the corrupted part, or says what the directory is known to have lost. It is an
+// error names the corrupted part, or the evidence that entries were lost. It is an
 // [ErrDirectoryInUse] if the node is running.
 func Verify(dir string) (v Verified, err error) {
 	defer func() { err = withAdvice(err) }()

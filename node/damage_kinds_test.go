@@ -71,6 +71,15 @@ func allDamages() (all []damage) {
 		damage{table, "properties", flip(func(b []byte) int { return find(b, "rocksdb.") })},
 		damage{table, "footer", flip(func(b []byte) int { return len(b) - 50 })},
 	)
+	// A start only reads the newest tables, so damage in the others shows while the node runs.
+	for i, name := range []string{"first", "second"} {
+		all = append(all, damage{table, name + " table", func(t *testing.T, path, _ string) {
+			t.Helper()
+			tables, err := filepath.Glob(filepath.Join(filepath.Dir(path), "*.sst"))
+			require.NoError(t, err)
+			flip(func([]byte) int { return 20 })(t, tables[i], "")
+		}})
+	}
 	return append(all, logDamages()...)
 }
 

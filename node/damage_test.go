@@ -77,8 +77,8 @@ type crashed struct {
 var spent, overspent = usageEvent("spent", "acme", 100, "100"), usageEvent("overspent", "acme", 1, "100")
 
 // crashCluster runs a cluster, and copies its directories while it is idle, as a crash would leave
-// them. leads says whether the victim is the leader, and behind whether the third node misses the
-// last events.
+// them. If leads is set, the victim is the leader. If behind is set, the third node misses the last
+// events.
 func crashCluster(t *testing.T, leads, behind bool) *crashed {
 	t.Helper()
 	nodes := startCluster(t, func(*Config) {})

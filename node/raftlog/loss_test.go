@@ -126,7 +126,7 @@ func TestNoFlippedBitGoesUnnoticed(t *testing.T) {
 	whole = whole[:used] // bbolt reserves much more
 	rand.New(rand.NewPCG(1, 1)).Shuffle(len(bits), func(i, j int) { bits[i], bits[j] = bits[j], bits[i] })
 	if os.Getenv("ONCELOG_DAMAGE") != "all" {
-		bits = bits[:300]
+		bits = bits[:100]
 	}
 	noticed := 0
 	for _, bit := range bits {

@@ -71,8 +71,8 @@ func allDamages() (all []damage) {
 		damage{table, "properties", flip(func(b []byte) int { return find(b, "rocksdb.") })},
 		damage{table, "footer", flip(func(b []byte) int { return len(b) - 50 })},
 	)
-	// A start only reads the newest tables, so damage in the others shows while the node runs.
-	for i, name := range []string{"first", "second"} {
+	// A start doesn't read every table, so some of this damage only shows while the node runs.
+	for i, name := range []string{"first", "second", "third", "fourth"} {
 		all = append(all, damage{table, name + " table", func(t *testing.T, path, _ string) {
 			t.Helper()
 			tables, err := filepath.Glob(filepath.Join(filepath.Dir(path), "*.sst"))

@@ -103,7 +103,7 @@ func crashCluster(t *testing.T, leads, behind bool) *crashed {
 	}
 	caller{t, leader.Node}.want("PUT /meters/tokens", `{"topics":["usage"],"sum":"tokens","by":["customer"]}`, 201)
 	awaitMeter(t, leader.Node, "tokens")
-	for round := range 2 {
+	for round := range 3 {
 		for i := range 5 {
 			publish(bulky(50*round+10*i, 50*round+10*i+10)...)
 		}

@@ -1,0 +1,38 @@
+"""A client for oncelog, which stores and counts each event exactly once.
+
+    log = oncelog.Client()
+
+    with log.hold("usage", {"customer": "acme", "tokens": 4000}, limits={"tokens": 5000}) as hold:
+        answer = model(prompt)
+        hold.settle({"tokens": answer.tokens})
+
+AsyncClient has the same calls for asyncio.
+"""
+from ._blocking import Client, Hold
+from ._client import AsyncClient
+from ._errors import AlreadyHeld, AlreadyStored, Conflict, Error, Invalid, OverLimit, Unauthorized, Unavailable
+from ._events import Event, Receipt
+from ._hold import AsyncHold
+from ._queries import Totals
+
+__all__ = [
+    "AlreadyHeld",
+    "AlreadyStored",
+    "AsyncClient",
+    "AsyncHold",
+    "Client",
+    "Conflict",
+    "Error",
+    "Event",
+    "Hold",
+    "Invalid",
+    "OverLimit",
+    "Receipt",
+    "Totals",
+    "Unauthorized",
+    "Unavailable",
+]
+
+# Tracebacks and pickles then say oncelog.OverLimit, without the private module.
+for _error in (Error, *Error.__subclasses__()):
+    _error.__module__ = __name__

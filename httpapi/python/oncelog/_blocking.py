@@ -1,0 +1,149 @@
+"""Client and Hold, which run the coroutines of their asynchronous twins without an event loop."""
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from decimal import Decimal
+from typing import Any
+
+from ._client import AsyncClient
+from ._events import Event, Limits, Payload, Receipt, Time
+from ._hold import AsyncHold
+from ._queries import Names, Pages, Totals, Where
+from ._runtime import Threads, run
+from ._worker import Stop
+
+
+class _ThreadedClient(AsyncClient):
+    _runtime = Threads
+
+
+class Client:
+    """A client for a cluster. Create one, and share it between threads, even across a fork.
+
+    `targets` are the nodes' URLs. The defaults come from ONCELOG_TARGETS, ONCELOG_CA_FILE, and
+    ONCELOG_TOKEN_FILE or ONCELOG_TOKEN. `source` is this machine's name by default.
+
+    Each call retries at other nodes for `timeout` seconds, and then raises Unavailable.
+    """
+
+    def __init__(
+        self, targets: str | Sequence[str] | None = None, *, token: str | None = None,
+        ca_file: str | os.PathLike[str] | None = None, source: str | None = None, timeout: float = 10,
+    ) -> None:
+        self._client = _ThreadedClient(targets, token=token, ca_file=ca_file, source=source, timeout=timeout)
+
+    def publish(
+        self, topic: str, payload: Payload, *, event_id: str | None = None, timestamp: Time | None = None,
+        source: str | None = None, limits: Limits | None = None,
+    ) -> Receipt:
+        """Store an event once. By default, it gets a random event_id and the current time.
+
+        Raises OverLimit if a limit refuses it, and Conflict if its event_id has another payload.
+        """
+        return run(self._client.publish(
+            topic, payload, event_id=event_id, timestamp=timestamp, source=source, limits=limits))
+
+    def publish_batch(self, events: Iterable[Mapping[str, Any]]) -> list[Receipt]:
+        """Store events such as {"topic": "order", "payload": {"total": 5}}, in order.
+
+        Check the receipts: an invalid, refused or conflicting event raises nothing, and doesn't stop
+        the others. The timeout applies to each part of up to 1,000 events.
+        """
+        return run(self._client.publish_batch(events))
+
+    def hold(
+        self, topic: str, payload: Payload, *, limits: Limits, event_id: str | None = None,
+        timestamp: Time | None = None, source: str | None = None, ttl: float | str | None = None,
+    ) -> Hold:
+        """Reserve the estimate in `payload` for `ttl` seconds, or five minutes. Only work if this returns.
+
+        Raises OverLimit if it doesn't fit, and AlreadyStored or AlreadyHeld for a repeated request.
+        """
+        return Hold(run(self._client.hold(
+            topic, payload, limits=limits, event_id=event_id, timestamp=timestamp, source=source, ttl=ttl)))
+
+    def meter_totals(self, name: str, *, where: Where | None = None, **parameters: Any) -> Totals:
+        """Read a meter's rows, with the parameters of GET /meters/{name}/totals, such as at="now" or held=True.
+
+        In where={"customer": "acme"}, a value is literal text, and a list means "one of these".
+        """
+        return run(self._client.meter_totals(name, where=where, **parameters))
+
+    def aggregate(self, *, topics: Names | None = None, where: Where | None = None, **parameters: Any) -> Totals:
+        """Scan events, with the parameters of GET /aggregate, such as sum=["tokens"] or by=["customer"].
+
+        `where` is a mapping as for meter_totals, or a list of conditions such as "status<400".
+        """
+        return run(self._client.aggregate(topics=topics, where=where, **parameters))
+
+    def events(
+        self, *, topics: Names | None = None, after: int | str | None = None, follow: bool = False,
+    ) -> Iterator[Event]:
+        """Yield the events after a position, or after "last". With `follow`, keep waiting for new ones."""
+        pages = Pages(self._client._nodes, topics, after, follow)
+        while pages.more:
+            yield from run(pages.next())
+
+    def consume(
+        self, name: str, handle: Callable[[Event], object], *, stop: Stop | None = None, **settings: Any,
+    ) -> None:
+        """Call `handle` for one event of a consumer after the other, until the Event `stop` is set.
+
+        If `handle` raises an exception, the event is retried later. The settings are those of
+        PUT /consumers/{name}, such as topics=["order"]. Once it has started, a worker outlasts any outage.
+        """
+        run(self._client.consume(name, handle, stop=stop, **settings))
+
+    def close(self) -> None:
+        """Close the connections. That's optional."""
+        run(self._client.close())
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class Hold:
+    """An amount that is reserved for an event, until it's settled, is released or expires.
+
+    In a `with` block, an exception releases the hold. So does leaving the block without settle or
+    release, which also raises Invalid.
+    """
+
+    def __init__(self, hold: AsyncHold) -> None:
+        self._hold = hold
+
+    @property
+    def event_id(self) -> str:
+        return self._hold.event_id
+
+    @property
+    def totals(self) -> dict[str, Decimal]:
+        """What each meter had counted when the hold was placed or renewed, without any holds."""
+        return self._hold.totals
+
+    @property
+    def left(self) -> dict[str, Decimal]:
+        """What was left of each limit then, after all holds, including this one."""
+        return self._hold.left
+
+    def settle(self, changes: Payload | None = None) -> Receipt:
+        """Publish the estimate with these top-level fields replaced. No limit applies: the work is done."""
+        return run(self._hold.settle(changes))
+
+    def renew(self, changes: Payload | None = None) -> None:
+        """Extend the hold, and change its estimate. If more doesn't fit, raise OverLimit and keep the old hold."""
+        run(self._hold.renew(changes))
+
+    def release(self) -> None:
+        """End the hold without a charge. After settle, this does nothing."""
+        run(self._hold.release())
+
+    def __enter__(self) -> Hold:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        run(self._hold.__aexit__(kind))

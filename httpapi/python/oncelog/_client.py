@@ -1,0 +1,84 @@
+from __future__ import annotations
+
+import os
+import socket
+import ssl
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from typing import Any
+from urllib.parse import quote
+
+from . import _events, _queries, _settings
+from ._events import Event, Limits, Payload, Receipt, Time, complete
+from ._hold import AsyncHold, PendingHold
+from ._nodes import Nodes
+from ._queries import Names, Pages, Totals, Where, conditions, names, select
+from ._runtime import Runtime, Tasks
+from ._worker import Stop, Worker
+
+
+class AsyncClient:
+    """The calls of Client, which explains them, for asyncio."""
+
+    _runtime: Callable[[ssl.SSLContext], Runtime] = Tasks
+
+    def __init__(
+        self, targets: str | Sequence[str] | None = None, *, token: str | None = None,
+        ca_file: str | os.PathLike[str] | None = None, source: str | None = None, timeout: float = 10,
+    ) -> None:
+        ca_file = ca_file or os.environ.get("ONCELOG_CA_FILE")
+        urls = _settings.targets(targets, secure=bool(ca_file))
+        self._nodes = Nodes(urls, _settings.token(token), timeout, type(self)._runtime(_settings.tls(ca_file, urls)))
+        self._source = source or socket.gethostname()
+
+    async def publish(
+        self, topic: str, payload: Payload, *, event_id: str | None = None, timestamp: Time | None = None,
+        source: str | None = None, limits: Limits | None = None,
+    ) -> Receipt:
+        event = dict(topic=topic, payload=payload, event_id=event_id, timestamp=timestamp, source=source, limits=limits)
+        return await _events.publish(self._nodes, complete(event, self._source))
+
+    async def publish_batch(self, events: Iterable[Mapping[str, Any]]) -> list[Receipt]:
+        return await _events.publish_batch(self._nodes, [complete(event, self._source) for event in events])
+
+    def hold(
+        self, topic: str, payload: Payload, *, limits: Limits, event_id: str | None = None,
+        timestamp: Time | None = None, source: str | None = None, ttl: float | str | None = None,
+    ) -> PendingHold:
+        """Use it as `async with log.hold(...) as hold`, or as `hold = await log.hold(...)`."""
+        event = dict(topic=topic, payload=payload, event_id=event_id, timestamp=timestamp, source=source)
+        return PendingHold(AsyncHold(self._nodes, complete(event, self._source), limits, ttl)._place())
+
+    async def meter_totals(self, name: str, *, where: Where | None = None, **parameters: Any) -> Totals:
+        path = f"/meters/{quote(name, safe='')}/totals"
+        return await _queries.totals(self._nodes, path, {"where": conditions(where), **parameters})
+
+    async def aggregate(self, *, topics: Names | None = None, where: Where | None = None, **parameters: Any) -> Totals:
+        selection = {**select(topics), "where": conditions(where)}
+        return await _queries.totals(self._nodes, "/aggregate", {**selection, **parameters})
+
+    async def events(
+        self, *, topics: Names | None = None, after: int | str | None = None, follow: bool = False,
+    ) -> AsyncIterator[Event]:
+        pages = Pages(self._nodes, topics, after, follow)
+        while pages.more:
+            for event in await pages.next():
+                yield event
+
+    async def consume(
+        self, name: str, handle: Callable[[Event], object], *, stop: Stop | None = None, **settings: Any,
+    ) -> None:
+        """`handle` can be a coroutine function. Cancelling the task gives the remaining events back."""
+        for setting, convert in (("topics", names), ("where", conditions)):
+            if settings.get(setting) is not None:
+                settings[setting] = convert(settings[setting])
+        await Worker(self._nodes, name, handle, stop).run(settings)
+
+    async def close(self) -> None:
+        """Wait for the settlements of cancelled tasks, and close the connections."""
+        await self._nodes.runtime.close()
+
+    async def __aenter__(self) -> AsyncClient:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()

@@ -1,0 +1,70 @@
+from __future__ import annotations
+
+from datetime import datetime
+from decimal import Decimal
+from typing import Any
+
+from ._json import decimals
+
+
+class Error(Exception):
+    """The base of all errors of this package. `problem` is the node's error response, if there was one."""
+
+    def __init__(self, message: str, problem: dict[str, Any] | None = None) -> None:
+        super().__init__(message)
+        self.problem = problem or {}
+
+
+class OverLimit(Error):
+    """A limit has refused the event or the hold. `resets` is the end of the meter's window, if it has one."""
+
+    def __init__(self, message: str, problem: dict[str, Any] | None = None) -> None:
+        super().__init__(message, problem)
+        resets = self.problem.get("resets")
+        self.meter: str | None = self.problem.get("meter")
+        self.totals: dict[str, Decimal] = decimals(self.problem.get("totals"))
+        self.left: dict[str, Decimal] = decimals(self.problem.get("left"))
+        self.resets = datetime.fromisoformat(resets.replace("Z", "+00:00")) if resets else None
+
+
+class AlreadyStored(Error):
+    """The request has been served and paid for. Don't do its work again."""
+
+    @property
+    def id(self) -> int:
+        """The position of the stored event."""
+        return int(self.problem["id"])
+
+
+class AlreadyHeld(Error):
+    """The same request is being served elsewhere."""
+
+    @property
+    def expires_in(self) -> int:
+        """The seconds until the other hold expires, unless it's renewed."""
+        return int(self.problem["expires_in"])
+
+
+class Conflict(Error):
+    """The event_id is stored with another payload. The first event stays."""
+
+
+class Invalid(Error):
+    """The call has a mistake, so repeating it won't help."""
+
+
+class Unauthorized(Error):
+    """The token doesn't allow the call, or a node has the wrong certificate."""
+
+
+class Unavailable(Error):
+    """No node has responded in time, so the call may or may not have had its effect.
+
+    `event` is what publish or settle has sent, and `events` also covers publish_batch. It's safe to
+    save them, and to send them again with publish_batch. A hold has none: its estimate is no bill.
+    """
+
+    def __init__(self, message: str, problem: dict[str, Any] | None = None) -> None:
+        super().__init__(message, problem)
+        self.event: dict[str, Any] | None = None
+        self.events: list[dict[str, Any]] = []

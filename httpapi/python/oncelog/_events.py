@@ -1,0 +1,143 @@
+"""Events on their way to a node, and the receipts that come back."""
+from __future__ import annotations
+
+import time
+import uuid
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime, timezone
+from decimal import Decimal
+from typing import Any, TypedDict, Union
+
+import httpx
+
+from ._errors import Conflict, Invalid, Unavailable
+from ._json import decimals, dumps, loads
+from ._nodes import Call, Nodes
+
+Payload = Mapping[str, Any]
+Limits = Mapping[str, Union[int, float, Decimal, str]]
+Time = Union[datetime, str, float]
+
+_PART_EVENTS = 1000
+_PART_BYTES = 1 << 20
+
+
+class _Stored(TypedDict):
+    id: int
+    topic: str
+    event_id: str
+    timestamp: str
+    source: str
+    payload: dict[str, Any]
+    processed_at: str
+
+
+class Event(_Stored, total=False):
+    """A stored event. `id` is its position in the log. Only consume adds `lane` and `attempt`."""
+
+    lane: int
+    attempt: int
+
+
+@dataclass(frozen=True)
+class Receipt:
+    """What became of an event. `status` is "stored" or "duplicate", and in a batch also "refused" or "invalid"."""
+
+    status: str
+    event_id: str
+    id: int | None = None
+    conflict: bool = False
+    errors: list[dict[str, str]] = field(default_factory=list)
+    totals: dict[str, Decimal] = field(default_factory=dict)
+    left: dict[str, Decimal] = field(default_factory=dict)
+
+
+def complete(event: Mapping[str, Any], source: str) -> dict[str, Any]:
+    """Return a copy of an event with the fields that the caller has left out."""
+    if not isinstance(event, Mapping):
+        raise Invalid(f"an event must be a mapping with a topic and a payload, not {type(event).__name__}")
+    whole = {name: value for name, value in event.items() if value is not None}
+    if "event_id" not in whole:
+        whole["event_id"] = str(uuid.uuid4())
+    if "timestamp" not in whole:
+        whole["timestamp"] = datetime.fromtimestamp(time.time(), timezone.utc)
+    if isinstance(whole["timestamp"], datetime):
+        whole["timestamp"] = format_time(whole["timestamp"])
+    whole.setdefault("source", source)
+    return whole
+
+
+def format_time(moment: datetime) -> str:
+    # Python takes such a time for local and a node for UTC, and the two can be in different months.
+    if moment.utcoffset() is None:
+        raise Invalid(f"{moment} has no time zone: use datetime.now(timezone.utc), or set tzinfo")
+    return moment.isoformat()
+
+
+def encode(value: object) -> bytes:
+    try:
+        return dumps(value).encode()
+    except (TypeError, ValueError, RecursionError) as error:
+        raise Invalid(f"can't be sent as JSON: {error}") from None
+
+
+async def publish(nodes: Nodes, event: dict[str, Any]) -> Receipt:
+    try:
+        call = Call(nodes, "POST", "/publish", encode(event))
+        receipt = await call.run(lambda response: _receipt(loads(response.content), event))
+    except Unavailable as error:
+        error.event, error.events = event, [event]
+        raise
+    if receipt.conflict:
+        raise Conflict(f"{event['event_id']!r} is already stored with another payload, at position {receipt.id}")
+    return receipt
+
+
+async def publish_batch(nodes: Nodes, events: list[dict[str, Any]]) -> list[Receipt]:
+    receipts: dict[int, Receipt] = {}
+    lines: dict[int, bytes] = {}
+    for index, event in enumerate(events):
+        try:
+            lines[index] = encode(event) + b"\n"
+        except Invalid as error:
+            receipts[index] = Receipt("invalid", event["event_id"], errors=[{"pointer": "", "detail": str(error)}])
+
+    def read(response: httpx.Response) -> list[Receipt]:
+        # Even a 200 lacks results if the node failed halfway.
+        results = loads(b"[" + b",".join(response.content.splitlines()) + b"]")
+        if len(results) != len(part):
+            raise ValueError(f"{len(results)} results for {len(part)} events")
+        return [_receipt(result, events[index]) for index, result in zip(part, results)]
+
+    try:
+        for part in _parts(lines):
+            call = Call(nodes, "POST", "/publish/batch", b"".join(lines[index] for index in part), lines=True)
+            receipts.update(zip(part, await call.run(read)))
+    except Unavailable as error:
+        error.events = events
+        raise
+    return [receipts[index] for index in range(len(events))]
+
+
+def _parts(lines: dict[int, bytes]) -> Iterator[list[int]]:
+    """Yield the indexes of the lines for each request."""
+    part: list[int] = []
+    size = 0
+    for index, line in lines.items():
+        if part and (len(part) == _PART_EVENTS or size + len(line) > _PART_BYTES):
+            yield part
+            part, size = [], 0
+        part.append(index)
+        size += len(line)
+    if part:
+        yield part
+
+
+def _receipt(result: dict[str, Any], event: dict[str, Any]) -> Receipt:
+    if result["status"] not in ("stored", "duplicate", "refused", "invalid"):
+        raise ValueError(result.get("detail", result["status"]))
+    return Receipt(
+        result["status"], event["event_id"], result.get("id"), result.get("conflict", False),
+        result.get("errors", []), decimals(result.get("totals")), decimals(result.get("left")),
+    )

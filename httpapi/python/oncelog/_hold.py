@@ -1,0 +1,167 @@
+from __future__ import annotations
+
+import asyncio
+import re
+import uuid
+from collections.abc import Coroutine, Generator, Mapping
+from contextlib import suppress
+from decimal import Decimal
+from typing import Any
+from urllib.parse import urlencode
+
+import httpx
+
+from ._errors import Error, Invalid, Unauthorized
+from ._events import Limits, Payload, Receipt, encode, publish
+from ._json import decimals, loads
+from ._nodes import PATIENCE, Call, Nodes
+from ._runtime import logger
+
+
+class AsyncHold:
+    """An amount that is reserved for an event. See Hold.
+
+    Once they have begun, settle and release finish even if their task is cancelled.
+    """
+
+    def __init__(self, nodes: Nodes, event: dict[str, Any], limits: Limits, ttl: float | str | None) -> None:
+        self.event_id: str = event["event_id"]
+        self.totals: dict[str, Decimal] = {}
+        self.left: dict[str, Decimal] = {}
+        self._nodes = nodes
+        self._event = event
+        self._terms: dict[str, Any] = {"limits": limits, "holder": uuid.uuid4().hex}
+        if ttl is not None:
+            self._terms["ttl"] = ttl
+        self._settlements = 0  # that were sent, and not rejected
+        self._released = False
+
+    async def settle(self, changes: Payload | None = None) -> Receipt:
+        event = self._with(changes)
+        self._settlements += 1
+        return await self._nodes.runtime.shield(self._settle(event))
+
+    async def renew(self, changes: Payload | None = None) -> None:
+        event = self._with(changes)
+        self._released = False
+        await self._request(event).run(self._read_grant)
+        self._event = event
+
+    async def release(self) -> None:
+        # A settlement without a response may still be on its way. Releasing its hold would let a
+        # retry of the request do the work again.
+        if not self._settlements:
+            self._released = True
+            await self._nodes.runtime.shield(self._release())
+
+    async def __aenter__(self) -> AsyncHold:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if self._settlements or self._released:
+            return
+        try:
+            await self.release()
+        except Error as error:  # It must not hide the block's own exception.
+            logger.warning("the hold of %r stays until it expires: %s", self.event_id, error)
+        if kind is None:
+            raise Invalid(f"the block ended without settling {self.event_id!r}: call settle() or release()")
+
+    async def _place(self) -> AsyncHold:
+        call = self._request(self._event)
+        self._event, self._terms = _copy(self._event), _copy(self._terms)
+        try:
+            await call.run(self._read_grant)
+        except (Error, asyncio.CancelledError, KeyboardInterrupt):
+            if call.running or call.failure:  # Another attempt may have been granted.
+                self._nodes.runtime.spawn(self._abandon(call))
+            raise
+        return self
+
+    async def _abandon(self, call: Call) -> None:
+        for attempt in call.running:  # The release should not overtake them.
+            await self._nodes.runtime.wait([attempt], PATIENCE)
+        with suppress(Error):
+            await self._release()
+
+    def _request(self, event: dict[str, Any]) -> Call:
+        return Call(self._nodes, "POST", "/holds", encode({**event, **self._terms}))
+
+    def _read_grant(self, response: httpx.Response) -> None:
+        grant = loads(response.content)
+        if grant["status"] != "held":
+            raise ValueError(grant["status"])
+        self.totals, self.left = decimals(grant.get("totals")), decimals(grant.get("left"))
+
+    async def _settle(self, event: dict[str, Any]) -> Receipt:
+        try:
+            return await publish(self._nodes, event)
+        except (Invalid, Unauthorized):
+            self._settlements -= 1
+            raise
+
+    async def _release(self) -> None:
+        query = urlencode({"topic": self._event["topic"], "event_id": self.event_id, "holder": self._terms["holder"]})
+        await Call(self._nodes, "DELETE", f"/holds?{query}").run(lambda _: None)
+
+    def _with(self, changes: Payload | None) -> dict[str, Any]:
+        if not isinstance(changes, (Mapping, type(None))):
+            raise Invalid(f'changes must be a mapping such as {{"tokens": 1200}}, not {type(changes).__name__}')
+        estimate = self._event["payload"]
+        payload = {**estimate, **_copy(changes or {})}
+        _require_numbers(estimate, payload, "/payload")
+        return {**self._event, "payload": payload}
+
+
+class PendingHold(Coroutine[Any, Any, AsyncHold]):
+    """What AsyncClient.hold returns: await it, or use it in `async with`."""
+
+    def __init__(self, placing: Coroutine[Any, Any, AsyncHold]) -> None:
+        self._placing = placing
+
+    def __await__(self) -> Generator[Any, None, AsyncHold]:
+        return self._placing.__await__()
+
+    def send(self, value: Any) -> Any:
+        return self._placing.send(value)
+
+    def throw(self, *error: Any) -> Any:
+        return self._placing.throw(*error)
+
+    def close(self) -> None:
+        self._placing.close()
+
+    async def __aenter__(self) -> AsyncHold:
+        self._hold = await self._placing
+        return self._hold
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        await self._hold.__aexit__(kind)
+
+
+def _copy(value: Any) -> Any:
+    """Copy JSON's containers, so that the caller can keep changing them."""
+    if isinstance(value, Mapping):
+        return {name: _copy(item) for name, item in value.items()}
+    return [_copy(item) for item in value] if isinstance(value, (list, tuple)) else value
+
+
+def _require_numbers(estimate: Any, actual: Any, pointer: str) -> None:
+    """A meter skips a value that isn't a number, which would make the work free."""
+    if isinstance(estimate, dict):
+        for name, value in estimate.items():
+            _require_numbers(value, actual.get(name) if isinstance(actual, dict) else None, f"{pointer}/{name}")
+    elif isinstance(estimate, list):
+        items = dict(enumerate(actual)) if isinstance(actual, list) else {}
+        for index, value in enumerate(estimate):
+            _require_numbers(value, items.get(index), f"{pointer}/{index}")
+    elif _is_numeric(estimate) and not _is_numeric(actual):
+        # Digits in a string may also be a name, which another name can replace.
+        if not (isinstance(estimate, str) and isinstance(actual, str)):
+            raise Invalid(f"{pointer} is a number in the estimate, so it can't be {actual!r}: use 0 for no charge")
+
+
+def _is_numeric(value: object) -> bool:
+    if isinstance(value, str):
+        return re.fullmatch(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]+)?", value) is not None
+    return isinstance(value, (int, float, Decimal)) and not isinstance(value, bool)

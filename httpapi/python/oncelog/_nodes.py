@@ -1,0 +1,181 @@
+"""Gets a response from one of the nodes, whichever of them are dead, silent or slow."""
+from __future__ import annotations
+
+import math
+import random
+import ssl
+import time
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+import httpx
+
+from ._errors import AlreadyHeld, AlreadyStored, Error, Invalid, OverLimit, Unauthorized, Unavailable
+from ._json import loads
+from ._runtime import Attempt, Outcome, Runtime
+from ._settings import is_private
+
+T = TypeVar("T")
+
+PATIENCE = 0.8  # seconds until a silent node's request also goes to the next node
+_AVOID_SILENT = 60
+_MOST_ATTEMPTS = 3  # at the same time, unless there are more nodes
+_LINES = "application/x-ndjson"
+
+
+class Node:
+    def __init__(self, url: httpx.URL, token: str) -> None:
+        self.base = str(url).rstrip("/")
+        self.withholds_token = bool(token) and not is_private(url)
+        self.headers = {"Authorization": f"Bearer {token}"} if token and not self.withholds_token else {}
+        self.avoid_until = 0.0
+
+
+class Nodes:
+    """What all calls of a client share. It needs no lock: a lost update only changes the order of nodes."""
+
+    def __init__(self, urls: list[httpx.URL], token: str, timeout: float, runtime: Runtime) -> None:
+        if not 0 < timeout < math.inf:
+            raise Invalid(f"timeout must be a number of seconds above 0, not {timeout}")
+        self.all = [Node(url, token) for url in random.sample(urls, len(urls))]
+        self.preferred = self.all[0]
+        self.timeout = timeout
+        self.runtime = runtime
+
+    def in_order(self) -> list[Node]:
+        now = time.monotonic()
+        return sorted(self.all, key=lambda node: (node.avoid_until > now, node is not self.preferred))
+
+
+class Call:
+    """One request, with all its attempts.
+
+    A slow node looks like a frozen one. So an attempt that takes long continues, next to a new
+    attempt at another node, and the first response counts.
+
+    `wait` is how long a node may wait for events before it responds. With `exclusive`, a new attempt
+    undoes the earlier ones, so only its own response counts.
+    """
+
+    def __init__(
+        self, nodes: Nodes, method: str, path: str, body: bytes = b"", *,
+        lines: bool = False, wait: float = 0, exclusive: bool = False,
+    ) -> None:
+        self._nodes, self._method, self._path, self._body = nodes, method, path, body
+        self._type = _LINES if lines else "application/json"
+        self._wait, self._exclusive = wait, exclusive
+        self._untried: list[Node] = []
+        self._pause = 0.05
+        self._retry_after = 0
+        self.running: dict[Attempt, Node] = {}
+        self.failure = ""
+
+    async def run(self, read: Callable[[httpx.Response], T]) -> T:
+        """Return what `read` makes of the first response. If it can't make sense of one, try another node."""
+        nodes = self._nodes
+        now = next_attempt = time.monotonic()
+        deadline = now + self._wait + nodes.timeout
+        patience = min(PATIENCE + len(self._body) / 1e6, nodes.timeout / 3)
+        while now < deadline:
+            if now >= next_attempt:
+                self._attempt(deadline - now)
+                next_attempt = now + self._wait + patience
+            await nodes.runtime.wait(self.running, min(next_attempt, deadline) - now)
+            now = time.monotonic()
+            done = [attempt for attempt in self.running if attempt.done()]
+            for attempt in done:
+                node = self.running.pop(attempt)
+                try:
+                    return self._accept(node, attempt.result(), read)
+                except _Retry as retry:
+                    self.failure = f"{node.base}: {retry}"
+                    next_attempt = now + self._backoff(retry.after)
+            if self.running and not done and now >= next_attempt:
+                self._lose_patience(now)
+                patience *= 2
+        reason = self.failure or "no response from " + ", ".join(node.base for node in nodes.all)
+        raise Unavailable(f"no node has completed the request within {nodes.timeout:g} s: {reason}")
+
+    def _attempt(self, seconds: float) -> None:
+        if len(self.running) >= max(_MOST_ATTEMPTS, len(self._nodes.all)):
+            return
+        if not self._untried:
+            # If all are busy, one is asked twice: behind its URL may be a load balancer.
+            order = self._nodes.in_order()
+            self._untried = [node for node in order if node not in self.running.values()] or order[:1]
+        node = self._untried.pop(0)
+        request = httpx.Request(
+            self._method, node.base + self._path, content=self._body,
+            headers={**node.headers, "Content-Type": self._type},
+            extensions={"timeout": dict.fromkeys(("connect", "write", "read", "pool"), seconds)},
+        )
+        self.running[self._nodes.runtime.send(request)] = node
+
+    def _lose_patience(self, now: float) -> None:
+        for node in self.running.values():
+            node.avoid_until = now + _AVOID_SILENT
+        if self._exclusive:
+            self.running.clear()
+
+    def _backoff(self, retry_after: int) -> float:
+        """Return the pause after a failure. There is none until every node has had its turn."""
+        self._retry_after = max(self._retry_after, retry_after)
+        if self._untried:
+            return 0
+        pause = self._retry_after + random.uniform(self._pause / 2, self._pause)
+        self._pause, self._retry_after = min(2 * self._pause, 1), 0
+        return pause
+
+    def _accept(self, node: Node, outcome: Outcome, read: Callable[[httpx.Response], T]) -> T:
+        if isinstance(outcome, Exception):
+            if untrusted := _certificate_error(outcome):
+                raise Unauthorized(
+                    f"{node.base} has the wrong certificate: {untrusted.verify_message}; "
+                    'set ca_file or ONCELOG_CA_FILE to the file that "oncelog secret ca" prints')
+            raise _Retry(f"{type(outcome).__name__} {outcome}".strip())
+        status = outcome.status_code
+        if status >= 500 or status in (408, 425, 429):
+            after = outcome.headers.get("Retry-After", "")
+            raise _Retry(_problem(outcome)["detail"], int(after) if after.isdecimal() else 0)
+        self._nodes.preferred, node.avoid_until = node, 0
+        # A stream whose events are all invalid gets 422, with a result for each.
+        if status >= 300 and not outcome.headers.get("Content-Type", "").startswith(_LINES):
+            raise _error(node, outcome)
+        try:
+            return read(outcome)
+        except (ValueError, LookupError, TypeError) as error:
+            raise _Retry(f"unexpected response: {error!r}") from None
+
+
+class _Retry(Exception):
+    def __init__(self, reason: str, after: int = 0) -> None:
+        super().__init__(reason)
+        self.after = after
+
+
+def _certificate_error(error: BaseException | None) -> ssl.SSLCertVerificationError | None:
+    # How deeply it's wrapped depends on the version of httpx.
+    if error is None or isinstance(error, ssl.SSLCertVerificationError):
+        return error
+    return _certificate_error(error.__cause__ or error.__context__)
+
+
+def _problem(response: httpx.Response) -> dict[str, Any]:
+    try:
+        problem = loads(response.content)
+        if isinstance(problem, dict) and "detail" in problem:
+            return problem
+    except ValueError:
+        pass
+    return {"detail": f"{response.status_code} {response.text[:200]}".strip()}  # from a proxy
+
+
+def _error(node: Node, response: httpx.Response) -> Error:
+    problem = _problem(response)
+    detail = problem["detail"]
+    if response.status_code in (401, 403):
+        if node.withholds_token:
+            detail += f"; the token wasn't sent to {node.base}, because others could read it: use https://"
+        return Unauthorized(detail, problem)
+    kinds = {"over_limit": OverLimit, "stored": AlreadyStored, "held": AlreadyHeld}
+    return kinds.get(problem.get("code", ""), Invalid)(detail, problem)

@@ -1,0 +1,121 @@
+"""Reads totals and events."""
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from decimal import Decimal
+from typing import Any, Union
+from urllib.parse import urlencode
+
+import httpx
+
+from ._errors import Invalid
+from ._events import Event, encode, format_time
+from ._json import loads
+from ._nodes import Call, Nodes
+
+Names = Union[str, Sequence[str]]
+Where = Union[Mapping[str, Any], Names]
+
+_PAGE_EVENTS = 200
+_WAIT = 1  # seconds. While a node waits for events, it looks like a frozen one.
+
+
+class Totals(dict[str, Any]):
+    """The response of a meter or an aggregation, with the API's fields."""
+
+    @property
+    def rows(self) -> list[dict[str, Any]]:
+        """Rows such as {"by": {"customer": "acme"}, "count": 2, "sum": {"tokens": Decimal("4800")}}."""
+        rows: list[dict[str, Any]] = self["rows"]
+        return rows
+
+    @property
+    def warnings(self) -> list[dict[str, str]]:
+        """Likely mistakes in the query, such as a misspelled topic."""
+        warnings: list[dict[str, str]] = self.get("warnings", [])
+        return warnings
+
+
+async def totals(nodes: Nodes, path: str, parameters: Mapping[str, Any]) -> Totals:
+    return await Call(nodes, "GET", f"{path}?{_query(parameters)}").run(_read_totals)
+
+
+def _read_totals(response: httpx.Response) -> Totals:
+    result = Totals(loads(response.content))
+    for row in result.rows:
+        for function in row.keys() & {"sum", "held", "min", "max", "avg"}:
+            values = row[function]
+            if isinstance(values, dict):
+                row[function] = {name: text and Decimal(text) for name, text in values.items()}
+            else:  # what is held in a meter that only counts
+                row[function] = Decimal(values)
+    return result
+
+
+class Pages:
+    """Follows the links between pages of events. A link is valid at every node, and notices a restored log."""
+
+    def __init__(self, nodes: Nodes, topics: Names | None, after: int | str | None, follow: bool) -> None:
+        self._nodes, self._follow = nodes, follow
+        self._query = _query({**select(topics), "after": after, "limit": _PAGE_EVENTS})
+        self.more = True
+
+    async def next(self) -> list[Event]:
+        call = Call(self._nodes, "GET", f"/events?{self._query}", wait=_WAIT if self._follow else 0)
+        events, self._query, relation = await call.run(_read_page)
+        self.more = self._follow or relation == "next"
+        # The first request doesn't wait, so that after="last" becomes a position immediately.
+        if self._follow and "&wait=" not in self._query:
+            self._query += f"&wait={_WAIT}"
+        return events
+
+
+def _read_page(response: httpx.Response) -> tuple[list[Event], str, str]:
+    query, relation = re.findall(r'\?([^>]*)>; rel="(\w+)"', response.headers["Link"])[0]
+    return loads(response.content), query, relation
+
+
+def names(given: Names | None) -> list[str]:
+    return [given] if isinstance(given, str) else list(given or ())
+
+
+def select(topics: Names | None) -> dict[str, list[str]]:
+    # Only "topics" takes prefixes, and only "topic" warns about a misspelled name.
+    listed = names(topics)
+    return {"topics" if any(name.endswith("*") for name in listed) else "topic": listed}
+
+
+def conditions(where: Where | None) -> list[str]:
+    """Turn a mapping into conditions. Its values are quoted, so they can come from a customer."""
+    if not isinstance(where, Mapping):
+        return names(where)
+    result = []
+    for field, wanted in where.items():
+        values = list(wanted) if isinstance(wanted, (list, tuple, set, frozenset)) else [wanted]
+        if not values or None in values:  # Leaving the condition out would select everyone's events.
+            raise Invalid(f"where has no value for {field!r}")
+        name = encode(field).decode() if re.search('[=!<>~" ]', field) else field
+        result += [f"{name}={encode(_text(value)).decode()}" for value in values]
+    return result
+
+
+def _query(parameters: Mapping[str, Any]) -> str:
+    return urlencode([
+        (name, _text(value))
+        for name, given in parameters.items()
+        for value in (given if isinstance(given, (list, tuple)) else [given])
+        if value is not None and value is not False
+    ])
+
+
+def _text(value: object) -> str:
+    if isinstance(value, str):
+        return value
+    if isinstance(value, datetime):
+        return format_time(value)
+    if isinstance(value, (float, Decimal)):  # A node's text of 5.0 and 5e0 is "5".
+        plain = format(Decimal(encode(value).decode()), "f")
+        return plain.rstrip("0").rstrip(".") if "." in plain else plain
+    return encode(value).decode() if isinstance(value, int) else str(value)

@@ -1,0 +1,127 @@
+"""Processes the events of a consumer, each at least once."""
+from __future__ import annotations
+
+import inspect
+import os
+import socket
+import time
+import uuid
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any, Protocol
+from urllib.parse import quote
+
+import httpx
+
+from ._errors import Error, Invalid, Unavailable
+from ._events import Event, encode
+from ._json import loads
+from ._nodes import Call, Nodes
+from ._runtime import logger
+
+_WAIT = 1  # seconds. A worker can't stop while a node waits for events.
+
+
+class Stop(Protocol):
+    """An Event of threading, asyncio or multiprocessing."""
+
+    def is_set(self) -> bool: ...
+
+
+@dataclass
+class _Claim:
+    number: int
+    done: list[int] = field(default_factory=list)
+    failed: list[dict[str, Any]] = field(default_factory=list)
+    lost: bool = False
+
+    def ack(self) -> dict[str, Any]:
+        return {"claim": self.number, "events": self.done, "failed": self.failed}
+
+
+class Worker:
+    def __init__(self, nodes: Nodes, name: str, handle: Callable[[Event], object], stop: Stop | None) -> None:
+        self._nodes, self._name, self._handle, self._stop = nodes, name, handle, stop
+        self._path = "/consumers/" + quote(name, safe="")
+        self._member = f"{socket.gethostname()}.{os.getpid()}.{uuid.uuid4().hex[:12]}"
+        self._claim: _Claim | None = None
+        self._lease = 30
+        self._ended = False
+
+    async def run(self, settings: dict[str, Any]) -> None:
+        call = Call(self._nodes, "PUT", self._path, encode(settings))
+        self._lease = await call.run(lambda response: int(loads(response.content)["lease_seconds"]))
+        self._nodes.runtime.spawn(self._keep_lease())
+        try:
+            limit = 1
+            while not self._stopping():
+                events = await self._next_claim(limit)
+                begin = time.monotonic()
+                if self._claim:
+                    await self._process(self._claim, events)
+                # About a second of work, so that other workers get their share.
+                limit = min(max(int(len(events) / max(time.monotonic() - begin, 0.01)), 1), 100)
+        finally:
+            self._ended = True
+            if self._claim:
+                await self._nodes.runtime.shield(self._report(self._claim, {**self._claim.ack(), "release": True}))
+
+    def _stopping(self) -> bool:
+        return self._stop is not None and self._stop.is_set()
+
+    async def _next_claim(self, limit: int) -> list[Event]:
+        request: dict[str, Any] = {"member": self._member, "limit": limit, "wait": _WAIT}
+        if self._claim:
+            request["ack"] = self._claim.ack()
+        call = Call(self._nodes, "POST", self._path + "/claim", encode(request), wait=_WAIT, exclusive=True)
+        try:
+            self._claim, events = await call.run(self._read_claim)
+            return events
+        except Unavailable as error:
+            logger.warning("%s: still trying: %s", self._name, error)
+        except Invalid as error:
+            if error.problem.get("code") != "claim_lost":
+                raise
+            logger.warning("%s: another worker may process some events again: %s", self._name, error)
+            self._claim = None
+        return []
+
+    def _read_claim(self, response: httpx.Response) -> tuple[_Claim | None, list[Event]]:
+        claim = loads(response.content)
+        if not claim["claim"]:
+            return None, []
+        self._lease = claim["lease_seconds"]
+        return _Claim(claim["claim"]), claim["events"]
+
+    async def _process(self, claim: _Claim, events: list[Event]) -> None:
+        failed_lanes = set()
+        for event in events:
+            if self._stopping() or claim.lost:
+                return
+            if event["lane"] in failed_lanes:  # The events of a lane are processed in order.
+                continue
+            try:
+                result = self._handle(event)
+                if inspect.isawaitable(result):
+                    await result
+                claim.done.append(event["id"])
+            except Exception as error:
+                logger.exception("%s: event %s failed", self._name, event["id"])
+                reason = f"{type(error).__name__}: {error}".encode(errors="replace")[:255].decode(errors="ignore")
+                claim.failed.append({"id": event["id"], "reason": reason})
+                failed_lanes.add(event["lane"])
+
+    async def _keep_lease(self) -> None:
+        while not self._ended:
+            if claim := self._claim:
+                await self._report(claim, {"claim": claim.number, "events": list(claim.done)})
+            await self._nodes.runtime.wait((), min(self._lease, 30) / 3)
+
+    async def _report(self, claim: _Claim, ack: dict[str, Any]) -> None:
+        try:
+            await Call(self._nodes, "POST", self._path + "/ack", encode(ack)).run(lambda _: None)
+        except Error as error:
+            if error.problem.get("code") == "claim_lost":
+                claim.lost = True
+            else:
+                logger.warning("%s: can't report which events are done: %s", self._name, error)

@@ -1,0 +1,42 @@
+import type { Amounts, SentEvent } from "./types.js";
+/** The base of all errors of this package. */
+export declare class OncelogError extends Error {
+    readonly problem: Record<string, any>;
+    name: string;
+    /** @param problem The node's error response, if there was one. */
+    constructor(message: string, problem?: Record<string, any>);
+}
+/** A limit has refused the event or the hold. */
+export declare class OverLimit extends OncelogError {
+    readonly meter: string | undefined;
+    readonly totals: Amounts;
+    readonly left: Amounts;
+    /** The end of the meter's window, if it has one. */
+    readonly resets: Date | undefined;
+}
+/** The request has been served and paid for. Don't do its work again. */
+export declare class AlreadyStored extends OncelogError {
+    /** The position of the stored event. */
+    readonly id: number;
+}
+/** The same request is being served elsewhere. */
+export declare class AlreadyHeld extends OncelogError {
+    /** The seconds until the other hold expires, unless it's renewed. */
+    readonly expiresIn: number;
+}
+/** The key is stored with another payload. The first event stays. */
+export declare class Conflict extends OncelogError {
+}
+/** The call has a mistake, so repeating it won't help. */
+export declare class Invalid extends OncelogError {
+}
+/** The token doesn't allow the call, or a node has the wrong certificate. */
+export declare class Unauthorized extends OncelogError {
+}
+/** No node has responded in time, so the call may or may not have had its effect. */
+export declare class Unavailable extends OncelogError {
+    /** What publish or settle has sent. A hold has none: its estimate is no bill. */
+    event?: SentEvent;
+    /** The same as a list, also for publishBatch. It's safe to send them again with publishBatch. */
+    events: SentEvent[];
+}

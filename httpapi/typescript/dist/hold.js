@@ -1,0 +1,107 @@
+import { randomUUID } from "node:crypto";
+import { Call } from "./call.js";
+import { Invalid, Unauthorized, Unavailable } from "./errors.js";
+import { copy, parse, stringify } from "./json.js";
+import { publish } from "./publish.js";
+/** An amount that is reserved for an event, until it's settled, is released or expires. */
+export class Hold {
+    eventId;
+    /** What each meter had counted when the hold was placed or renewed, without any holds. */
+    totals = {};
+    /** What was left of each limit then, after all holds, including this one. */
+    left = {};
+    #cluster;
+    #terms;
+    #event;
+    #settlements = 0; // that were sent, and not rejected
+    constructor(cluster, estimate, ttl) {
+        const { limits, ...event } = copy(estimate);
+        this.eventId = event.event_id;
+        this.#cluster = cluster;
+        this.#terms = { limits, ttl, holder: randomUUID() };
+        this.#event = event;
+    }
+    /** @internal */
+    static async place(cluster, estimate, ttl) {
+        const hold = new Hold(cluster, estimate, ttl);
+        const call = hold.#request(hold.#event);
+        try {
+            await call.run(({ text }) => hold.#readGrant(text));
+        }
+        catch (error) {
+            // Another attempt may have been granted. If the release fails too, the hold expires.
+            if (call.attempts > 1 || error instanceof Unavailable)
+                hold.#release({ background: true }).catch(() => { });
+            throw error;
+        }
+        return hold;
+    }
+    /** Publishes the estimate with these top-level fields replaced. No limit applies: the work is done. */
+    async settle(changes = {}) {
+        const event = this.#with(changes);
+        this.#settlements++;
+        try {
+            return await publish(this.#cluster, event);
+        }
+        catch (error) {
+            if (error instanceof Invalid || error instanceof Unauthorized)
+                this.#settlements--;
+            throw error;
+        }
+    }
+    /** Extends the hold, and changes its estimate. If more doesn't fit, it throws OverLimit and keeps the old hold. */
+    async renew(changes = {}) {
+        const event = this.#with(changes);
+        await this.#request(event).run(({ text }) => this.#readGrant(text));
+        this.#event = event;
+    }
+    /** Ends the hold without a charge. After settle, this does nothing. */
+    async release() {
+        // A settlement without a response may still be on its way. Releasing its hold would let a retry of the
+        // request do the work again.
+        if (this.#settlements === 0)
+            await this.#release({ background: false });
+    }
+    #request(event) {
+        return new Call(this.#cluster, { method: "POST", path: "/holds", body: stringify({ ...event, ...this.#terms }) });
+    }
+    #readGrant(text) {
+        const { status, totals = {}, left = {} } = parse(text);
+        if (status !== "held")
+            throw new Error("not a hold");
+        this.totals = totals;
+        this.left = left;
+    }
+    #release({ background }) {
+        const query = new URLSearchParams({ topic: this.#event.topic, event_id: this.eventId, holder: this.#terms.holder });
+        return new Call(this.#cluster, { method: "DELETE", path: `/holds?${query}`, background }).run(() => { });
+    }
+    #with(changes) {
+        if (typeof changes !== "object" || Array.isArray(changes)) {
+            throw new Invalid("changes must be an object such as { tokens: 1200 }");
+        }
+        const payload = copy({ ...this.#event.payload, ...changes });
+        requireNumbers(this.#event.payload, payload, "/payload");
+        return { ...this.#event, payload };
+    }
+}
+/** A meter skips a value that isn't a number, which would make the work free. */
+function requireNumbers(estimate, actual, pointer) {
+    if (typeof estimate === "object" && estimate !== null) {
+        for (const [name, value] of Object.entries(estimate)) {
+            requireNumbers(value, typeof actual === "object" ? actual?.[name] : undefined, `${pointer}/${name}`);
+        }
+    }
+    else if (isNumeric(estimate) && !isNumeric(actual)) {
+        // Digits in a string may also be a name, which another name can replace.
+        if (typeof estimate === "string" && typeof actual === "string")
+            return;
+        const found = stringify(actual) ?? "missing";
+        throw new Invalid(`${pointer} is a number in the estimate, so it can't be ${found}: use 0 for no charge`);
+    }
+}
+function isNumeric(value) {
+    if (typeof value === "string")
+        return /^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?$/.test(value);
+    return typeof value === "number" || typeof value === "bigint";
+}

@@ -1,0 +1,3 @@
+export { Client } from "./client.js";
+export { AlreadyHeld, AlreadyStored, Conflict, Invalid, OncelogError, OverLimit, Unauthorized, Unavailable, } from "./errors.js";
+export * from "./types.js";

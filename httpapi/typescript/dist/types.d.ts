@@ -1,0 +1,181 @@
+/** A JSON object. A bigint is sent as a number. */
+export declare type Payload = Record<string, any>;
+/** The totals that meters must not exceed, by the meters' names. */
+export declare type Limits = Record<string, number | bigint | string>;
+/** Exact decimal numbers, by the names of meters or fields. */
+export declare type Amounts = Record<string, string>;
+/** A Date, a text such as "2026-03-01T10:15Z", or Unix time. */
+export declare type Time = Date | string | number;
+export declare type Names = string | readonly string[];
+/**
+ * Either `{ customer: "acme" }`, where a value is literal text and a list means "one of these", or
+ * conditions such as `["status<400"]`.
+ */
+export declare type Where = Record<string, Literal | readonly Literal[]> | Names;
+export declare type Literal = string | number | bigint | boolean;
+/** An AbortSignal. Under that name, it would need the types of Node.js or of a browser. */
+export interface Signal {
+    readonly aborted: boolean;
+}
+export interface ClientOptions {
+    /** The nodes' URLs. The default is ONCELOG_TARGETS, or else http://127.0.0.1:8080. */
+    targets?: Names;
+    /** The default comes from ONCELOG_TOKEN_FILE or ONCELOG_TOKEN. */
+    token?: string;
+    /** The file with the cluster's certificate. The default is ONCELOG_CA_FILE. */
+    caFile?: string;
+    /** The source of events that have none. The default is this machine's name. */
+    source?: string;
+    /** How many seconds a call can take, with all its retries. The default is 10. */
+    timeout?: number;
+}
+export interface PublishOptions {
+    /** The key that makes a retry safe. It's random by default. */
+    eventId?: string;
+    /** The default is the current time. */
+    timestamp?: Time;
+    source?: string;
+    limits?: Limits;
+}
+export interface HoldOptions extends PublishOptions {
+    limits: Limits;
+    /** How many seconds the hold lasts. The default is five minutes. */
+    ttl?: number | string;
+}
+/** A whole event, with the API's field names. */
+export interface NewEvent {
+    topic: string;
+    payload: Payload;
+    event_id?: string;
+    timestamp?: Time;
+    source?: string;
+    limits?: Limits;
+}
+export interface SentEvent extends NewEvent {
+    event_id: string;
+    timestamp: Time;
+    source: string;
+}
+export interface StoredEvent {
+    /** The position in the log. */
+    id: number;
+    topic: string;
+    event_id: string;
+    timestamp: string;
+    source: string;
+    /** Integers that are too large for a number are bigints. */
+    payload: Payload;
+    processed_at: string;
+}
+export interface Delivery extends StoredEvent {
+    lane: number;
+    attempt: number;
+}
+export interface Receipt {
+    /** Only a batch has "refused" and "invalid" receipts. */
+    status: "stored" | "duplicate" | "refused" | "invalid";
+    eventId: string;
+    /** The position of the stored event. */
+    id?: number;
+    /** Whether the key is stored with another payload. */
+    conflict: boolean;
+    errors: {
+        pointer: string;
+        detail: string;
+    }[];
+    totals: Amounts;
+    left: Amounts;
+}
+export interface TotalsQuery {
+    where?: Where;
+    since?: Time;
+    until?: Time;
+    window?: string;
+    empty?: boolean;
+    top?: number;
+    consistency?: "linearizable" | "stale";
+}
+/** The parameters of GET /meters/{name}/totals. */
+export interface MeterQuery extends TotalsQuery {
+    /** Selects the window that contains this time, which can be "now". */
+    at?: Time;
+    /** Adds `held` to each row. */
+    held?: boolean;
+}
+/** The parameters of GET /aggregate. */
+export interface AggregateQuery extends TotalsQuery {
+    topics?: Names;
+    source?: string;
+    search?: Names;
+    sum?: Names;
+    min?: Names;
+    max?: Names;
+    avg?: Names;
+    distinct?: Names;
+    last?: Names;
+    by?: Names;
+    zone?: string;
+    after?: number;
+    before?: number;
+    log?: string;
+    expect?: number;
+    whole?: number;
+}
+/** A row only has the fields that its query or its meter asks for. */
+export interface Row {
+    window?: string;
+    by?: Record<string, string | null>;
+    count: number;
+    sum?: Amounts;
+    held?: Amounts;
+    min?: Record<string, string | null>;
+    max?: Record<string, string | null>;
+    avg?: Record<string, string | null>;
+    distinct?: Record<string, number>;
+    last?: Record<string, string | null>;
+}
+/** The response of a meter or an aggregation, with the API's field names. */
+export interface Totals {
+    rows: Row[];
+    /** Likely mistakes in the query, such as a misspelled topic. */
+    warnings: {
+        code: string;
+        parameter: string;
+        value: string;
+        detail: string;
+    }[];
+    log: string;
+    through: number;
+    count: number;
+    skipped: {
+        field: string;
+        count: number;
+        first_id: number;
+    }[];
+    other_groups: number;
+    removed: number;
+    erased: number;
+    permalink?: string;
+}
+export interface EventsOptions {
+    topics?: Names;
+    /** A position, or "last" for only new events. */
+    after?: number | "last";
+    /** Keeps waiting for new events. */
+    follow?: boolean;
+    /** Ends the iteration. */
+    signal?: Signal;
+}
+/** The settings of PUT /consumers/{name}. An existing consumer keeps those that you leave out. */
+export interface ConsumeOptions {
+    topics?: Names;
+    source?: string;
+    where?: Where;
+    key?: string;
+    lanes?: number;
+    after?: number | "last";
+    leaseSeconds?: number;
+    maxAttempts?: number;
+    /** Makes the worker finish the event in progress, give back the others, and return. */
+    signal?: Signal;
+}

@@ -1,0 +1,170 @@
+// Gets a response from one of the nodes, whichever of them are dead, silent or slow. Times are in milliseconds.
+import { AlreadyHeld, AlreadyStored, Invalid, OncelogError, OverLimit, Unauthorized, Unavailable } from "./errors.js";
+import { LINES, type Node, type Request, type Response } from "./node.js";
+
+const PATIENCE = 800; // until a silent node's request also goes to the next node
+const AVOID_SILENT = 60_000;
+const MOST_ATTEMPTS = 3; // at the same time, unless there are more nodes
+
+/** @internal What all calls of a client share. */
+export class Cluster {
+  preferred: Node;
+  readonly timeout: number;
+
+  constructor(readonly nodes: Node[], seconds: number) {
+    if (!(seconds > 0 && Number.isFinite(seconds))) {
+      throw new Invalid(`timeout must be a number of seconds above 0, not ${seconds}`);
+    }
+    this.timeout = seconds * 1000;
+    nodes.push(...nodes.splice(0, Math.floor(Math.random() * nodes.length))); // spreads clients over the nodes
+    this.preferred = nodes[0];
+  }
+
+  inOrder(): Node[] {
+    const now = performance.now();
+    const rank = (node: Node) => (node.avoidUntil > now ? 2 : node === this.preferred ? 0 : 1);
+    return [...this.nodes].sort((a, b) => rank(a) - rank(b));
+  }
+}
+
+interface Attempt {
+  node: Node;
+  abort: () => void;
+  outcome?: Response | Error;
+}
+
+/**
+ * @internal One request, with all its attempts.
+ *
+ * A slow node looks like a frozen one. So an attempt that takes long continues, next to a new attempt at
+ * another node, and the first response counts.
+ */
+export class Call {
+  attempts = 0;
+  #running: Attempt[] = [];
+  #untried: Node[] = [];
+  #pause = 50;
+  #retryAfter = 0;
+  #wake = () => {};
+
+  constructor(readonly cluster: Cluster, readonly request: Request) {}
+
+  /** Returns what `read` makes of the first response. If it can't make sense of one, tries another node. */
+  async run<T>(read: (response: Response) => T): Promise<T> {
+    const { timeout, nodes } = this.cluster;
+    const wait = (this.request.wait ?? 0) * 1000;
+    let now = performance.now();
+    const deadline = now + wait + timeout;
+    let patience = Math.min(PATIENCE + (this.request.body?.length ?? 0) / 1000, timeout / 3);
+    let nextAttempt = now;
+    let failure = "";
+    try {
+      while (now < deadline) {
+        if (now >= nextAttempt) {
+          this.#attempt();
+          nextAttempt = now + wait + patience;
+        }
+        await this.#sleep(Math.min(nextAttempt, deadline) - now);
+        now = performance.now();
+        const done = this.#running.filter((attempt) => attempt.outcome);
+        this.#running = this.#running.filter((attempt) => !attempt.outcome);
+        for (const { node, outcome } of done) {
+          try {
+            return read(this.#accept(node, outcome!));
+          } catch (error) {
+            if (error instanceof OncelogError) throw error;
+            failure = `${node.base}: ${(error as Error).message || (error as NodeJS.ErrnoException).code}`;
+            nextAttempt = now + this.#backoff();
+          }
+        }
+        if (this.#running.length > 0 && done.length === 0 && now >= nextAttempt) {
+          for (const { node } of this.#running) node.avoidUntil = now + AVOID_SILENT;
+          if (this.request.exclusive) this.#abort();
+          patience *= 2;
+        }
+      }
+    } finally {
+      this.#abort();
+    }
+    failure ||= `no response from ${nodes.map((node) => node.base).join(", ")}`;
+    throw new Unavailable(`no node has completed the request within ${timeout / 1000} s: ${failure}`);
+  }
+
+  #attempt(): void {
+    if (this.#running.length >= Math.max(MOST_ATTEMPTS, this.cluster.nodes.length)) return;
+    if (this.#untried.length === 0) {
+      this.#untried = this.cluster.inOrder().filter((node) => !this.#running.some((other) => other.node === node));
+    }
+    // If all are busy, one is asked twice: behind its URL may be a load balancer.
+    const node = this.#untried.shift() ?? this.cluster.preferred;
+    const attempt: Attempt = {
+      node,
+      abort: node.send(this.request, (outcome) => {
+        attempt.outcome ??= outcome;
+        this.#wake();
+      }),
+    };
+    this.#running.push(attempt);
+    this.attempts++;
+  }
+
+  #abort(): void {
+    for (const attempt of this.#running.splice(0)) attempt.abort();
+  }
+
+  /** Waits until an attempt is done, or the time is up. */
+  #sleep(time: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, Math.min(time, 2 ** 31 - 1));
+      if (this.request.background) timer.unref();
+      this.#wake = () => {
+        clearTimeout(timer);
+        resolve();
+      };
+    });
+  }
+
+  /** Returns the pause after a failure. There is none until every node has had its turn. */
+  #backoff(): number {
+    if (this.#untried.length > 0) return 0;
+    const pause = this.#retryAfter + (this.#pause * (1 + Math.random())) / 2;
+    this.#pause = Math.min(2 * this.#pause, 1000);
+    this.#retryAfter = 0;
+    return pause;
+  }
+
+  /** Throws an OncelogError if the call has failed, and any other error if another attempt may succeed. */
+  #accept(node: Node, outcome: Response | Error): Response {
+    if (!("status" in outcome)) throw outcome;
+    const { status, headers } = outcome;
+    if (status >= 500 || [408, 425, 429].includes(status)) {
+      this.#retryAfter = Math.max(this.#retryAfter, 1000 * Number(headers["retry-after"]) || 0);
+      throw new Error(problemOf(outcome).detail);
+    }
+    this.cluster.preferred = node;
+    node.avoidUntil = 0;
+    // A stream whose events are all invalid gets 422, with a result for each.
+    if (status >= 300 && !headers["content-type"]?.startsWith(LINES)) throw errorOf(node, outcome);
+    return outcome;
+  }
+}
+
+function problemOf({ status, text }: Response): { detail: string; code?: string } {
+  try {
+    const problem = JSON.parse(text);
+    if (problem.detail) return problem;
+  } catch {
+    // The response is a proxy's.
+  }
+  return { detail: `${status} ${text.slice(0, 200)}`.trim() };
+}
+
+function errorOf(node: Node, response: Response): OncelogError {
+  const problem = problemOf(response);
+  if (response.status === 401 || response.status === 403) {
+    const withheld = `; the token wasn't sent to ${node.base}, because others could read it: use https://`;
+    return new Unauthorized(problem.detail + (node.withholdsToken ? withheld : ""), problem);
+  }
+  const kind = { over_limit: OverLimit, stored: AlreadyStored, held: AlreadyHeld }[problem.code ?? ""] ?? Invalid;
+  return new kind(problem.detail, problem);
+}

@@ -1,0 +1,40 @@
+// JSON that keeps every digit of a bigint. Node.js 20 has neither JSON.rawJSON nor access to a number's source.
+import { randomUUID } from "node:crypto";
+import { Invalid } from "./errors.js";
+
+// Inside JSON.stringify and JSON.parse, a bigint is a string with this prefix, which no payload can guess.
+const MARK = randomUUID();
+const MARKED = new RegExp(`"${MARK}(-?\\d+)"`, "g");
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+
+export function stringify(value: unknown): string {
+  let marked = false;
+  try {
+    const text = JSON.stringify(value, (_, item) => {
+      // JSON.stringify would send these as null and {}, and a meter would count nothing.
+      if ((typeof item === "number" && !Number.isFinite(item)) || item instanceof Map || item instanceof Set) {
+        throw new TypeError(`${item} is not a JSON value`);
+      }
+      if (typeof item !== "bigint") return item;
+      marked = true;
+      return MARK + item;
+    });
+    return marked ? text.replace(MARKED, "$1") : text;
+  } catch (error) {
+    throw new Invalid(`can't be sent as JSON: ${(error as Error).message}`);
+  }
+}
+
+export function parse(text: string): any {
+  if (!/[:,[]-?\d{16}/.test(text)) return JSON.parse(text);
+  const isLarge = (token: string) => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
+  return JSON.parse(
+    text.replace(STRING_OR_NUMBER, (token) => (isLarge(token) ? `"${MARK}${token}"` : token)),
+    (_, item) => (typeof item === "string" && item.startsWith(MARK) ? BigInt(item.slice(MARK.length)) : item),
+  );
+}
+
+/** Returns a value as a node would get it, so that the caller can keep changing the original. */
+export function copy<T extends object>(value: T): T {
+  return parse(stringify(value));
+}

@@ -1,0 +1,128 @@
+// Where the nodes are, and how to send one request to one of them. The defaults are those of the command line.
+import { readFileSync } from "node:fs";
+import * as http from "node:http";
+import * as https from "node:https";
+import type { TLSSocket } from "node:tls";
+import { urlToHttpOptions } from "node:url";
+import { Invalid, Unauthorized } from "./errors.js";
+import type { ClientOptions } from "./types.js";
+
+export const LINES = "application/x-ndjson";
+
+/** @internal */
+export interface Request {
+  method: string;
+  path: string;
+  body?: string;
+  /** Whether the body has one event per line. */
+  lines?: boolean;
+  /** How many seconds a node may wait for events before it responds. */
+  wait?: number;
+  /** Whether a new attempt undoes the earlier ones, so that only its own response counts. */
+  exclusive?: boolean;
+  /** Whether the process may end during the request. */
+  background?: boolean;
+}
+
+/** @internal */
+export interface Response {
+  status: number;
+  headers: http.IncomingHttpHeaders;
+  text: string;
+}
+
+/** @internal */
+export class Node {
+  readonly base: string;
+  readonly withholdsToken: boolean;
+  avoidUntil = 0;
+  readonly #agent: http.Agent;
+  readonly #address: http.RequestOptions;
+  readonly #prefix: string;
+  readonly #authorization: { Authorization?: string };
+
+  constructor(url: URL, token: string, ca: Buffer | undefined) {
+    const { protocol, hostname, port } = urlToHttpOptions(url);
+    const secure = protocol === "https:";
+    // This name is in every node's certificate, whatever the node's address is.
+    const trust = ca && { ca, servername: "api.oncelog.internal" };
+    this.#agent = secure ? new https.Agent({ keepAlive: true, ...trust }) : new http.Agent({ keepAlive: true });
+    this.#address = { protocol, hostname, port, agent: this.#agent };
+    this.#prefix = url.pathname.replace(/\/+$/, "");
+    this.base = url.origin + this.#prefix;
+    this.withholdsToken = token !== "" && !secure && !/^(localhost|127(\.\d+){3}|\[::1\])$/.test(url.hostname);
+    this.#authorization = token && !this.withholdsToken ? { Authorization: `Bearer ${token}` } : {};
+  }
+
+  /** Starts a request, and returns a function that aborts it. `end` may get more errors after its first call. */
+  send({ method, path, body, lines, background }: Request, end: (outcome: Response | Error) => void): () => void {
+    const headers = { "Content-Type": lines ? LINES : "application/json", ...this.#authorization };
+    const request = http.request({ ...this.#address, method, path: this.#prefix + path, headers }, (response) => {
+      let text = "";
+      response.setEncoding("utf8").on("data", (chunk) => (text += chunk)).on("error", end);
+      response.on("end", () => end({ status: response.statusCode!, headers: response.headers, text }));
+    });
+    request.on("error", (error) => {
+      if (!(request.socket as TLSSocket | null)?.authorizationError) return end(error);
+      const remedy = 'set caFile or ONCELOG_CA_FILE to the file that "oncelog secret ca" prints';
+      end(new Unauthorized(`${this.base} has the wrong certificate: ${error.message}; ${remedy}`));
+    });
+    if (background) {
+      request.on("socket", (socket) => {
+        socket.unref();
+        // While it connects, even such a socket keeps the process running.
+        setTimeout(() => socket.connecting && request.destroy(), 500).unref();
+      });
+    }
+    request.end(body);
+    return () => request.destroy();
+  }
+
+  close(): void {
+    this.#agent.destroy();
+  }
+}
+
+/** @internal */
+export function nodesOf({ targets, token, caFile }: ClientOptions): Node[] {
+  targets ??= process.env.ONCELOG_TARGETS || "127.0.0.1:8080";
+  caFile ||= process.env.ONCELOG_CA_FILE;
+  const texts = (typeof targets === "string" ? targets.split(",") : targets).map((t) => t.trim()).filter(Boolean);
+  if (texts.length === 0) throw new Invalid("targets is empty: name at least one node, such as http://127.0.0.1:8080");
+  const ca = caFile ? read(caFile, caFile) : undefined;
+  if (ca && !ca.includes("-----BEGIN CERTIFICATE-----")) {
+    throw new Invalid(`${caFile} has no certificate; "oncelog secret ca" prints the right one`);
+  }
+  const bearer = tokenOf(token);
+  return texts.map((text) => new Node(urlOf(text, ca !== undefined), bearer, ca));
+}
+
+function urlOf(text: string, secure: boolean): URL {
+  if (text.includes("@")) throw new Invalid("a target can't contain a user or a password: use token or ONCELOG_TOKEN");
+  try {
+    const url = new URL(text.includes("://") ? text : `${secure ? "https" : "http"}://${text}`);
+    if (/^https?:$/.test(url.protocol) && !url.search) return url;
+  } catch {
+    // The error below says more.
+  }
+  throw new Invalid(`the target "${text}" is not a base URL such as http://127.0.0.1:8080`);
+}
+
+function tokenOf(given: string | undefined): string {
+  const { ONCELOG_TOKEN_FILE: file, ONCELOG_TOKEN = "" } = process.env;
+  // The error doesn't name the file, which may be a token in the wrong variable.
+  const token = (given ?? (file ? read(file, "the file in ONCELOG_TOKEN_FILE").toString() : ONCELOG_TOKEN)).trim();
+  if (token.includes("oncelog_secret_")) {
+    throw new Invalid('the token is the cluster\'s secret: create a token with "oncelog token create"');
+  }
+  if (/[^!-~]/.test(token)) throw new Invalid("the token must be one line of ASCII, without spaces");
+  return token;
+}
+
+function read(file: string, name: string): Buffer {
+  try {
+    return readFileSync(file);
+  } catch (error) {
+    throw new Invalid(`can't read ${name}: ${(error as NodeJS.ErrnoException).code}`);
+  }
+}

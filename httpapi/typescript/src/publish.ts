@@ -1,0 +1,93 @@
+// Events on their way to a node, and the receipts that come back.
+import { randomUUID } from "node:crypto";
+import { Call, type Cluster } from "./call.js";
+import { Conflict, Invalid, Unavailable } from "./errors.js";
+import { stringify } from "./json.js";
+import type { NewEvent, Receipt, SentEvent } from "./types.js";
+
+const PART_EVENTS = 1000;
+const PART_LENGTH = 2 ** 20;
+
+/** @internal Returns a copy of an event with the fields that the caller has left out. */
+export function complete(event: NewEvent, source: string): SentEvent {
+  if (typeof event !== "object" || !event) throw new Invalid("an event must be an object with a topic and a payload");
+  const whole = {
+    ...event,
+    event_id: event.event_id ?? randomUUID(),
+    timestamp: event.timestamp ?? new Date().toISOString(),
+    source: event.source ?? source,
+  };
+  if (event.limits) {
+    // JSON leaves out a limit that is undefined, which would switch it off. A node rejects null.
+    whole.limits = Object.fromEntries(Object.entries(event.limits).map(([meter, limit]) => [meter, limit ?? null]));
+  }
+  return whole;
+}
+
+/** @internal */
+export async function publish(cluster: Cluster, event: SentEvent): Promise<Receipt> {
+  let receipt;
+  try {
+    const call = new Call(cluster, { method: "POST", path: "/publish", body: stringify(event) });
+    receipt = await call.run(({ text }) => receiptOf(text, event));
+  } catch (error) {
+    throw error instanceof Unavailable ? Object.assign(error, { event, events: [event] }) : error;
+  }
+  if (receipt.conflict) {
+    throw new Conflict(`"${event.event_id}" is already stored with another payload, at position ${receipt.id}`);
+  }
+  return receipt;
+}
+
+interface Line {
+  index: number;
+  text: string;
+}
+
+/** @internal */
+export async function publishBatch(cluster: Cluster, events: SentEvent[]): Promise<Receipt[]> {
+  const receipts = new Array<Receipt>(events.length);
+  const lines: Line[] = [];
+  events.forEach((event, index) => {
+    try {
+      lines.push({ index, text: stringify(event) + "\n" });
+    } catch (error) {
+      const errors = [{ pointer: "", detail: (error as Invalid).message }];
+      receipts[index] = { status: "invalid", eventId: event.event_id, conflict: false, errors, totals: {}, left: {} };
+    }
+  });
+  try {
+    for (const part of partsOf(lines)) {
+      const body = part.map((line) => line.text).join("");
+      await new Call(cluster, { method: "POST", path: "/publish/batch", body, lines: true }).run(({ text }) => {
+        // Even a 200 lacks results if the node failed halfway.
+        const results = text.trimEnd().split("\n");
+        if (results.length !== part.length) throw new Error(`${results.length} results for ${part.length} events`);
+        part.forEach(({ index }, i) => (receipts[index] = receiptOf(results[i], events[index])));
+      });
+    }
+  } catch (error) {
+    throw error instanceof Unavailable ? Object.assign(error, { events }) : error;
+  }
+  return receipts;
+}
+
+function* partsOf(lines: Line[]): Generator<Line[]> {
+  let part: Line[] = [];
+  let length = 0;
+  for (const line of lines) {
+    if (part.length === PART_EVENTS || (part.length > 0 && length + line.text.length > PART_LENGTH)) {
+      yield part;
+      [part, length] = [[], 0];
+    }
+    part.push(line);
+    length += line.text.length;
+  }
+  if (part.length > 0) yield part;
+}
+
+function receiptOf(text: string, event: SentEvent): Receipt {
+  const { status, id, conflict = false, errors = [], totals = {}, left = {}, detail } = JSON.parse(text);
+  if (!["stored", "duplicate", "refused", "invalid"].includes(status)) throw new Error(detail ?? "not a receipt");
+  return { status, eventId: event.event_id, id, conflict, errors, totals, left };
+}

@@ -1,0 +1,194 @@
+package packages
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// front has a proxy for each node. The proxies record the requests, and can break them.
+type front struct {
+	targets     []string
+	connections atomic.Int64
+	// holds keeps the order of requests about holds. On a busy machine, a client's second attempt could
+	// otherwise reach the log after its release.
+	holds sync.Mutex
+
+	// mu guards the fields below.
+	mu    sync.Mutex
+	seen  []attempt
+	fault fault
+}
+
+// attempt is a request as a proxy saw it.
+type attempt struct {
+	// line is the method and the path.
+	line, proxy, body string
+	at                time.Time
+}
+
+// fault handles a request in a node's place. It may pass it on to the node.
+type fault func(w http.ResponseWriter, r *http.Request, node http.Handler)
+
+func newFront(t *testing.T, targets []string) *front {
+	t.Helper()
+	f := &front{fault: pass}
+	transport := new(http.Transport)
+	t.Cleanup(transport.CloseIdleConnections)
+	for _, target := range targets {
+		address, err := url.Parse(target)
+		require.NoError(t, err)
+		node := httputil.NewSingleHostReverseProxy(address)
+		node.Transport, node.ErrorLog = transport, log.New(io.Discard, "", 0)
+		server := httptest.NewUnstartedServer(f.handler(node))
+		server.Config.BaseContext = func(net.Listener) context.Context { return t.Context() }
+		server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+			if state == http.StateNew {
+				f.connections.Add(1)
+			}
+		}
+		server.Start()
+		t.Cleanup(server.Close)
+		f.targets = append(f.targets, server.URL)
+	}
+	return f
+}
+
+func (f *front) handler(node http.Handler) http.HandlerFunc {
+	inOrder := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/holds" {
+			f.holds.Lock()
+			defer f.holds.Unlock()
+			ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
+			defer cancel()
+			r = r.WithContext(ctx)
+		}
+		node.ServeHTTP(w, r)
+	})
+	return func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		f.mu.Lock()
+		f.seen = append(f.seen, attempt{r.Method + " " + r.URL.Path, r.Host, string(body), time.Now()})
+		fault := f.fault
+		f.mu.Unlock()
+		fault(w, r, inOrder)
+	}
+}
+
+// set applies a fault to all further requests.
+func (f *front) set(fault fault) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.fault = fault
+}
+
+// attempts returns the requests whose method and path begin with a text.
+func (f *front) attempts(line string) []attempt {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(f.seen), func(a attempt) bool { return !strings.HasPrefix(a.line, line) })
+}
+
+func pass(w http.ResponseWriter, r *http.Request, node http.Handler) { node.ServeHTTP(w, r) }
+
+// drop closes the connection before the node gets the request.
+func drop(http.ResponseWriter, *http.Request, http.Handler) { panic(http.ErrAbortHandler) }
+
+// lose closes the connection after the node has responded.
+func lose(_ http.ResponseWriter, r *http.Request, node http.Handler) {
+	node.ServeHTTP(httptest.NewRecorder(), r)
+	panic(http.ErrAbortHandler)
+}
+
+// cut closes the connection in the middle of the response.
+func cut(w http.ResponseWriter, r *http.Request, node http.Handler) {
+	whole := httptest.NewRecorder()
+	node.ServeHTTP(whole, r)
+	w.Header()["Link"] = whole.Header()["Link"]
+	_, _ = w.Write(whole.Body.Bytes()[:whole.Body.Len()/2])
+	_ = http.NewResponseController(w).Flush()
+	panic(http.ErrAbortHandler)
+}
+
+// freeze never responds.
+func freeze(_ http.ResponseWriter, r *http.Request, _ http.Handler) {
+	<-r.Context().Done()
+	panic(http.ErrAbortHandler)
+}
+
+// trickle never ends its response, and is never silent for long.
+func trickle(w http.ResponseWriter, r *http.Request, _ http.Handler) {
+	for ; r.Context().Err() == nil; time.Sleep(50 * time.Millisecond) {
+		_, _ = io.WriteString(w, " ")
+		_ = http.NewResponseController(w).Flush()
+	}
+}
+
+func delay(d time.Duration) fault {
+	return func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		select {
+		case <-time.After(d):
+			node.ServeHTTP(w, r)
+		case <-r.Context().Done():
+		}
+	}
+}
+
+func respond(status int, body string) fault {
+	return func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+		if status == http.StatusTooManyRequests {
+			w.Header().Set("Retry-After", "1")
+		}
+		w.WriteHeader(status)
+		_, _ = io.WriteString(w, body)
+	}
+}
+
+// when applies a fault to the requests that meet a condition, and passes the others on.
+func when(condition func(*http.Request) bool, f fault) fault {
+	return func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		if condition(r) {
+			f(w, r, node)
+		} else {
+			node.ServeHTTP(w, r)
+		}
+	}
+}
+
+// first applies a fault to the next n requests.
+func first(n int64, f fault) fault {
+	var count atomic.Int64
+	return when(func(*http.Request) bool { return count.Add(1) <= n }, f)
+}
+
+// inTurn applies one fault after the other, and the last one to all further requests.
+func inTurn(faults ...fault) fault {
+	var count atomic.Int64
+	return func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		faults[min(int(count.Add(1)), len(faults))-1](w, r, node)
+	}
+}
+
+// oneNode applies a fault to all requests for the node that gets the next one.
+func oneNode(f fault) fault {
+	var proxy atomic.Value
+	return when(func(r *http.Request) bool {
+		proxy.CompareAndSwap(nil, r.Host)
+		return proxy.Load() == r.Host
+	}, f)
+}

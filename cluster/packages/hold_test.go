@@ -1,0 +1,169 @@
+package packages
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// row reads the row of the scene's customer.
+func (s *scene) row() outcome {
+	s.Helper()
+	return s.log.call("meter_totals", "tokens", with{"where": obj{"customer": s.name}, "at": march, "held": true, "empty": true})
+}
+
+func (s *scene) requireRow(used, held int) {
+	s.Helper()
+	s.row().returns(text(`{"rows":[{"sum":{"tokens":"%d"},"held":{"tokens":"%d"}}]}`, used, held))
+}
+
+func (s *scene) awaitHeld(want string) {
+	s.Helper()
+	s.await("held is "+want, func() bool {
+		return decode[struct {
+			Rows []struct{ Held map[string]string }
+		}](s.T, s.row().ok().Result).Rows[0].Held["tokens"] == want
+	})
+}
+
+func (s *scene) hold(tokens any, key string) outcome {
+	s.Helper()
+	return s.log.call("hold", "usage", s.usage(tokens), s.upTo(5000, key))
+}
+
+func TestHoldAndSettle(t *testing.T) {
+	each(t, func(s *scene) {
+		hold := s.hold(4000, "r1").returns(text(`{"event_id":"%s/r1","totals":{"tokens":"0"},"left":{"tokens":"1000"}}`, s.name)).object()
+		s.requireRow(0, 4000)
+		held := s.hold(4000, "r1").fails("AlreadyHeld", "")
+		require.Regexp(s, `"expires_in": ?[1-3]\d\d\b`, string(held.Result))
+		s.hold(4000, "r2").fails("OverLimit", "tokens").
+			has(`{"meter":"tokens","totals":{"tokens":"0"},"left":{"tokens":"1000"},"resets":"2026-04-01T00:00:00.000Z"}`)
+
+		// The work is done, so it's billed above the limit, and in the month of the hold.
+		id := decode[struct{ ID int }](s.T, hold.call("settle", obj{"tokens": 6000}).stores().Result).ID
+		s.requireRow(6000, 0)
+		s.hold(1, "r1").fails("AlreadyStored", "").has(text(`{"id":%d}`, id))
+		hold.call("settle", obj{"tokens": 6000}).returns(`{"status":"duplicate"}`)
+		hold.call("settle", obj{"tokens": 1}).fails("Conflict", "r1")
+		hold.call("renew").fails("AlreadyStored", "")
+
+		s.hold(-1, "r3").fails("Invalid", "")
+		s.log.call("hold", "usage", s.usage(1), with{"limits": obj{}}).fails("Invalid", "limits")
+	})
+}
+
+func TestRenewAndRelease(t *testing.T) {
+	each(t, func(s *scene) {
+		hold := s.hold(1000, "r1").object()
+		hold.call("renew").ok()
+		hold.call("renew", obj{"tokens": 3000}).ok()
+		hold.call("renew", obj{"tokens": 6000}).fails("OverLimit", "")
+		hold.call("renew", obj{"customer": "another"}).fails("Invalid", "")
+		s.requireRow(0, 3000)
+		hold.call("release").ok()
+		s.requireRow(0, 0)
+		hold.call("settle").stores()
+		s.requireRow(3000, 0)
+
+		options := s.upTo(5000, "r2")
+		options["ttl"] = 1
+		s.log.call("hold", "usage", s.usage(1000), options).ok()
+		s.awaitHeld("0")
+	})
+}
+
+func TestASettlementCannotMakeTheWorkFree(t *testing.T) {
+	each(t, func(s *scene) {
+		estimate := obj{"customer": s.name, "tokens": 10, "price": "0.10", "cost": obj{"parts": []any{obj{"cents": 1}}}, "note": "x"}
+		hold := s.log.call("hold", "usage", estimate, s.upTo(5000, "r1")).object()
+		for _, c := range []struct {
+			changes any
+			message string
+		}{
+			{obj{"tokens": nil}, "/payload/tokens"},
+			{obj{"tokens": "many"}, "/payload/tokens"},
+			{obj{"tokens": true}, "/payload/tokens"},
+			{obj{"tokens": exact("NaN")}, "NaN"},
+			{obj{"price": nil}, "/payload/price"},
+			{obj{"cost": nil}, "/payload/cost/parts/0/cents"},
+			{obj{"cost": obj{"parts": []any{}}}, "/payload/cost/parts/0/cents"},
+			{obj{"cost": obj{"parts": []any{obj{"euros": 1}}}}, "/payload/cost/parts/0/cents"},
+			{7, "changes must be"},
+		} {
+			hold.call("settle", c.changes).fails("Invalid", c.message)
+			hold.call("renew", c.changes).fails("Invalid", c.message)
+		}
+		require.Empty(s, s.front.attempts("POST /publish"))
+
+		// After a node has rejected the settlement, too, the hold can still be released.
+		hold.call("settle", obj{"note": strings.Repeat("x", 1<<20)}).fails("Invalid", "")
+		hold.call("release").ok()
+		s.requireRow(0, 0)
+		hold.call("settle", obj{"tokens": 0, "note": nil}).stores()
+	})
+}
+
+func TestAHoldSurvivesLostResponses(t *testing.T) {
+	each(t, func(s *scene) {
+		s.front.set(first(2, lose))
+		hold := s.hold(4000, "r1").object()
+		s.requireRow(0, 4000)
+		s.front.set(first(2, lose))
+		hold.call("settle", obj{"tokens": 1200}).returns(`{"status":"duplicate"}`)
+		hold.call("release").ok()
+		s.requireRow(1200, 0)
+		require.Empty(s, s.front.attempts("DELETE"))
+	})
+}
+
+func TestAFailedHoldIsReleased(t *testing.T) {
+	each(t, func(s *scene) {
+		// The first attempt is granted, but only the second one's refusal arrives.
+		s.front.set(inTurn(lose, respond(402, `{"code":"over_limit","detail":"over"}`), pass))
+		s.hold(4000, "r1").fails("OverLimit", "")
+		s.await("the release", func() bool { return len(s.front.attempts("DELETE")) > 0 })
+		s.awaitHeld("0")
+
+		// The call doesn't wait for the release, and its estimate isn't offered as an event to publish.
+		s.front.set(freeze)
+		before := len(s.front.attempts("DELETE"))
+		s.client(2*briefly).call("hold", "usage", s.usage(1), s.upTo(5000, "r2")).fails("Unavailable", "").has(`{"event":null,"events":[]}`)
+		s.await("the second release", func() bool { return len(s.front.attempts("DELETE")) > before })
+	})
+}
+
+func TestAnUnansweredSettlementKeepsItsHold(t *testing.T) {
+	each(t, func(s *scene) {
+		hold := s.client(8*briefly).call("hold", "usage", s.usage(4000), s.upTo(5000, "r1")).object()
+		s.front.set(drop)
+		failed := hold.call("settle", obj{"tokens": 1200}).fails("Unavailable", "").
+			has(text(`{"event":{"event_id":"%s/r1","timestamp":%q,"limits":null,"holder":null}}`, s.name, march))
+		s.front.set(pass)
+		hold.call("release").ok()
+		s.requireRow(0, 4000)
+		s.log.call("publish_batch", []json.RawMessage{decode[struct{ Event json.RawMessage }](s.T, failed.Result).Event}).stores()
+		s.requireRow(1200, 0)
+	})
+}
+
+func TestConcurrentHoldsShareAnAllowance(t *testing.T) {
+	each(t, func(s *scene) {
+		var calls []func() outcome
+		for n := range 24 {
+			calls = append(calls, s.log.begin("hold", "usage", s.usage(500), s.upTo(5000, text("r%d", n))))
+		}
+		granted := 0
+		for _, wait := range calls {
+			if o := wait(); o.Error == "" {
+				granted++
+			} else {
+				o.fails("OverLimit", "")
+			}
+		}
+		require.Equal(s, 10, granted)
+		s.requireRow(0, 5000)
+	})
+}

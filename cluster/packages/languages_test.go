@@ -1,0 +1,47 @@
+package packages
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestWhatOnlyPythonHas(t *testing.T) {
+	t.Parallel()
+	python := program(t, "python")
+	run(t, "", environment(sharedNodes(t).targets()), python, "testdata/python_test.py")
+}
+
+func TestWhatOnlyTypeScriptHas(t *testing.T) {
+	t.Parallel()
+	node := program(t, "node")
+	run(t, "", environment(sharedNodes(t).targets()), node, "testdata/typescript_test.mjs")
+}
+
+// After the refusal, the client tries to release the hold for ten minutes, and no node responds.
+func TestAReleaseInTheBackgroundLetsTheProcessEnd(t *testing.T) {
+	t.Parallel()
+	for name, args := range map[string][]string{
+		"Client": {"python", "-c", `import oncelog, time
+try: oncelog.Client(timeout=600).hold("usage", {}, limits={})
+except oncelog.OverLimit: time.sleep(0.2); print("refused")`},
+		"AsyncClient": {"python", "-c", `import asyncio, oncelog
+async def main():
+    try: await oncelog.AsyncClient(timeout=600).hold("usage", {}, limits={})
+    except oncelog.OverLimit: await asyncio.sleep(0.2); print("refused")
+asyncio.run(main())`},
+		"TypeScript": {"node", "--input-type=module", "--eval", `import { Client } from "../../httpapi/typescript/dist/index.js";
+await new Client({ timeout: 600 }).hold("usage", {}, { limits: {} }).catch(() => setTimeout(console.log, 200, "refused"));`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			args[0] = program(t, args[0])
+			f := newFront(t, sharedNodes(t).Targets()[:1])
+			f.set(inTurn(drop, respond(402, `{"code":"over_limit","detail":"over"}`), freeze))
+			begun := time.Now()
+			require.Equal(t, "refused\n", run(t, "", environment("ONCELOG_TARGETS="+f.targets[0]), args...))
+			require.Less(t, time.Since(begun), patience)
+		})
+	}
+}

@@ -1,0 +1,184 @@
+"""What only the Python package has. The cluster in ONCELOG_TARGETS has the meter "tokens"."""
+import asyncio
+import os
+import pickle
+import socket
+import subprocess
+import sys
+import time
+import unittest
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timezone
+from decimal import Decimal
+from types import MappingProxyType
+from unittest import mock
+
+import oncelog
+
+log = oncelog.Client(timeout=60)
+MARCH = datetime(2026, 3, 31, 23, 59, tzinfo=timezone.utc)
+
+
+class Customer:
+    def setUp(self):
+        self.name = uuid.uuid4().hex
+
+    def hold(self, client=log):
+        return client.hold("usage", {"customer": self.name, "tokens": 40}, timestamp=MARCH, limits={"tokens": 100})
+
+    def row(self):
+        row, = log.meter_totals("tokens", where={"customer": self.name}, at=MARCH, held=True, empty=True).rows
+        return row["sum"]["tokens"], row["held"]["tokens"]
+
+
+class Blocking(Customer, unittest.TestCase):
+    def test_a_block_settles_or_releases(self):
+        with self.hold() as hold:
+            self.assertEqual(hold.left, {"tokens": Decimal(60)})
+            hold.settle({"tokens": Decimal("0.1")})
+        with self.hold() as hold:
+            hold.release()
+        with self.assertRaises(KeyboardInterrupt), self.hold():
+            raise KeyboardInterrupt
+        with self.assertRaisesRegex(oncelog.Invalid, "without settling"), self.hold():
+            pass
+        with self.assertRaisesRegex(oncelog.Invalid, "without settling"), self.hold() as hold:
+            self.assertRaises(oncelog.Invalid, hold.settle, {"tokens": None})
+        self.assertEqual(self.row(), (Decimal("0.1"), 0))
+
+    def test_a_hold_keeps_its_own_estimate(self):
+        payload = {"customer": self.name, "tokens": 40}
+        hold = log.hold("usage", MappingProxyType(payload), timestamp=MARCH, limits={"tokens": Decimal(100)})
+        payload.clear()
+        hold.settle()
+        self.assertEqual(self.row(), (40, 0))
+
+    def test_values_that_json_lacks(self):
+        for value in (float("nan"), {1}, MARCH, "\ud800"):
+            self.assertRaises(oncelog.Invalid, log.publish, self.name, {"exact": Decimal(1), "value": value})
+        with self.assertRaisesRegex(oncelog.Invalid, "time zone"):
+            log.publish(self.name, {}, timestamp=datetime(2026, 3, 31))
+
+    def test_a_huge_integer_does_not_stop_a_reader(self):
+        log.publish(self.name, {"n": Decimal("9" * 5000)})
+        self.assertTrue(next(log.events(topics=self.name))["payload"]["n"] == 10**5000 - 1)
+
+    def test_errors_can_be_pickled(self):
+        with self.assertRaises(oncelog.OverLimit) as caught:
+            log.publish("usage", {"customer": self.name, "tokens": 2}, timestamp=MARCH, limits={"tokens": 1})
+        error = pickle.loads(pickle.dumps(caught.exception))
+        self.assertEqual((str(error), error.left), (str(caught.exception), {"tokens": 1}))
+        self.assertEqual(error.resets, datetime(2026, 4, 1, tzinfo=timezone.utc))
+
+    def test_threads_and_forks_get_their_own_responses(self):
+        def publish(worker):
+            return {log.publish(self.name, {}, event_id=f"{worker}/{n}").id: f"{worker}/{n}" for n in range(10)}
+
+        def work(process):
+            with ThreadPoolExecutor(4) as threads:
+                receipts = list(threads.map(publish, [f"{process}/{thread}" for thread in range(4)]))
+            stored = {event["id"]: event["event_id"] for event in log.events(topics=self.name)}
+            return all(len(own) == 10 and own.items() <= stored.items() for own in receipts)
+
+        self.assertTrue(work("before"))
+        if (child := os.fork()) == 0:
+            try:
+                os._exit(0 if work("child") else 1)
+            finally:
+                os._exit(2)
+        self.assertTrue(work("parent"))
+        self.assertEqual(os.waitpid(child, 0)[1], 0)
+
+    def test_requests_are_not_delayed_by_nagle(self):
+        with mock.patch("socket.socket.setsockopt") as setsockopt, oncelog.Client(timeout=60) as client:
+            client.publish(self.name, {})
+        setsockopt.assert_any_call(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+
+    def test_an_async_client_outlives_its_event_loop(self):
+        client = oncelog.AsyncClient(timeout=60)
+        for _ in range(3):
+            asyncio.run(client.publish(self.name, {}))
+        self.assertEqual(log.aggregate(topics=self.name)["count"], 3)
+
+    def test_publishing_works_while_python_exits(self):
+        script = f"import atexit, oncelog; atexit.register(oncelog.Client(timeout=60).publish, {self.name!r}, {{}})"
+        subprocess.run([sys.executable, "-c", script], check=True)
+        self.assertEqual(log.aggregate(topics=self.name)["count"], 1)
+
+    def test_a_token_only_travels_where_nobody_can_read_it(self):
+        private = ["https://node.invalid", "http://localhost", "http://127.0.0.2", "http://[::1]"]
+        client = oncelog.AsyncClient([*private, "http://node.invalid", "http://127.0.0.1.invalid"], token="t")
+        self.assertCountEqual([node.base for node in client._nodes.all if node.headers], private)
+
+
+class Async(Customer, unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self):
+        asyncio.get_running_loop().set_debug(False)
+        self.log = oncelog.AsyncClient(timeout=60)
+        self.addAsyncCleanup(self.log.close)
+
+    async def await_row(self, *want):
+        deadline = time.monotonic() + 60
+        while self.row() != want and time.monotonic() < deadline:
+            await asyncio.sleep(0.02)
+        self.assertEqual(self.row(), want)
+
+    async def test_a_block_settles_or_releases(self):
+        async with self.hold(self.log) as hold:
+            await hold.settle({"tokens": 7})
+        async with await asyncio.create_task(self.hold(self.log)) as hold:
+            await hold.release()
+        with self.assertRaises(ZeroDivisionError):
+            async with self.hold(self.log):
+                1 / 0
+        with self.assertRaisesRegex(oncelog.Invalid, "without settling"):
+            async with self.hold(self.log):
+                pass
+        self.assertEqual(self.row(), (7, 0))
+
+    async def test_cancelling_neither_loses_a_settlement_nor_leaves_a_hold(self):
+        async def serve(settles):
+            async with self.hold(self.log) as hold:
+                # Like Starlette, which cancels every await once the customer has disconnected.
+                asyncio.current_task().cancel()
+                if settles:
+                    await hold.settle({"tokens": 7})
+                try:
+                    await asyncio.sleep(60)
+                finally:
+                    asyncio.current_task().cancel()
+
+        for settles in (True, False):
+            with self.assertRaises(asyncio.CancelledError):
+                await asyncio.create_task(serve(settles))
+        await self.log.close()
+        self.assertEqual(self.row(), (7, 0))
+
+    async def test_a_cancelled_call_of_hold_is_released(self):
+        placing = asyncio.create_task(self.hold(self.log))
+        await asyncio.sleep(0)
+        # The task never sees the response.
+        others = asyncio.all_tasks() - {placing, asyncio.current_task()}
+        placing.cancel()
+        await asyncio.wait(others)
+        self.assertTrue(placing.cancelled())
+        self.assertEqual([attempt.result().status_code for attempt in others], [200])
+        await self.await_row(0, 0)
+
+    async def test_a_cancelled_worker_gives_its_event_back(self):
+        await self.log.publish(self.name, {})
+        for _ in range(2):
+            begun = asyncio.Event()
+
+            async def handle(event):
+                begun.set()
+                await asyncio.sleep(3600)
+
+            worker = asyncio.create_task(self.log.consume(self.name, handle, topics=self.name, lease_seconds=3600))
+            await asyncio.wait_for(begun.wait(), 60)
+            worker.cancel()
+            await asyncio.wait([worker])
+
+
+unittest.main(warnings="ignore")

@@ -1,0 +1,49 @@
+// What only the TypeScript package has. The cluster in ONCELOG_TARGETS has the meter "tokens".
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { test } from "node:test";
+import { Client, Invalid, OncelogError } from "../../../httpapi/typescript/dist/index.js";
+import { nodesOf } from "../../../httpapi/typescript/dist/node.js";
+
+const log = new Client({ timeout: 60 });
+const timestamp = new Date("2026-03-31T23:59Z");
+
+test("undefined and misspelled options never switch something off", async () => {
+  const payload = { customer: randomUUID(), tokens: 40 };
+  await assert.rejects(log.publish("usage", payload, { event_id: "r1" }), { name: "Invalid", message: /event_id/ });
+  await assert.rejects(log.publish("usage", payload, { limits: { tokens: undefined } }), Invalid);
+  await assert.rejects(log.publish("usage", new Map()), Invalid);
+  await assert.rejects(log.hold("usage", payload), Invalid);
+  await assert.rejects(log.meterTotals("tokens", { where: { customer: undefined } }), Invalid);
+  assert.throws(() => new Client({ ca_file: "ca.crt" }), OncelogError);
+  const hold = await log.hold("usage", payload, { limits: { tokens: 100n } });
+  await assert.rejects(hold.settle({ tokens: undefined }), Invalid);
+});
+
+test("a hold keeps its own estimate", async () => {
+  const customer = randomUUID();
+  const payload = { customer, tokens: 40 };
+  const hold = await log.hold("usage", payload, { timestamp, limits: { tokens: 100 } });
+  payload.tokens = 0;
+  await hold.settle();
+  assert.deepEqual((await log.meterTotals("tokens", { where: { customer }, at: timestamp })).rows[0].sum, { tokens: "40" });
+});
+
+test("only large integers are read as bigint, and a signal ends a reader", async () => {
+  const topic = randomUUID();
+  const payload = { safe: Number.MAX_SAFE_INTEGER, large: 2n ** 53n + 1n, fraction: 0.1234567890123456, text: '\\":9007199254740993' };
+  await log.publish(topic, payload);
+  const stop = new AbortController();
+  const read = [];
+  for await (const event of log.events({ topics: topic, follow: true, signal: stop.signal })) {
+    read.push(event.payload);
+    stop.abort();
+  }
+  assert.deepEqual(read, [payload]);
+});
+
+test("a token only travels where nobody can read it", () => {
+  const safe = ["https://node.invalid", "http://localhost", "http://127.0.0.2", "http://[::1]"];
+  const nodes = nodesOf({ targets: [...safe, "http://node.invalid", "http://127.0.0.1.invalid"], token: "t" });
+  assert.deepEqual(nodes.filter((node) => !node.withholdsToken).map((node) => node.base), safe);
+});

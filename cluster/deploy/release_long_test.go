@@ -17,7 +17,7 @@ import (
 func TestRelease(t *testing.T) {
 	first := newCheckout(t, "first")
 	sums := first.release()
-	require.Len(t, strings.Split(sums, "\n"), 3, "a program, its modules, a package")
+	require.Len(t, strings.Split(sums, "\n"), 5, "a program, its modules, and packages for Debian, Python and TypeScript")
 
 	second := first.clone("../another/place")
 	second.run("git", "tag", "v0.0.9")
@@ -25,6 +25,8 @@ func TestRelease(t *testing.T) {
 	require.Equal(t, sums, second.release())
 
 	version, commit := first.run("cluster/deploy/release", "version"), first.run("git", "rev-parse", "HEAD")
+	require.Contains(t, sums, " oncelog-"+version+"-py3-none-any.whl")
+	require.Contains(t, sums, " oncelog-"+version+".tgz")
 	said := first.run(first.built("oncelog-*-amd64"), "version")
 	require.Regexp(t, `^oncelog +`+quote(version)+"\n"+`revision +`+commit+" of 2027-01-02T03:04:05Z\n", said)
 

@@ -24,16 +24,17 @@ import (
 	"github.com/oncelog/oncelog/node/security"
 )
 
-// publishers are the example programs in docs/publish.md for people who don't use Go. Each
-// publishes the lines of its input to a topic, and stops retrying after a minute.
+// publishers are the example program in docs/publish.md, and the programs that people have copied
+// from earlier versions of the manual. Each publishes the lines of its input to a topic, and stops
+// retrying after a minute.
 var publishers = map[string][]string{
 	"bash": {"../docs/examples/publish.sh"},
 	"node": {"--input-type=module", "--eval", `import { text } from "node:stream/consumers";
-import { publish } from "../docs/examples/publish.mjs";
+import { publish } from "./testdata/copied/publish.mjs";
 const lines = (await text(process.stdin)).split("\n").filter((line) => line.trim());
 await publish(lines.map((line) => ({ topic: process.argv[1], payload: JSON.parse(line) })));`},
 	"python3": {"-Bc", `import json, sys
-sys.path.insert(0, "../docs/examples")
+sys.path.insert(0, "testdata/copied")
 import publish
 publish.publish([{"topic": sys.argv[1], "payload": json.loads(line)} for line in sys.stdin.buffer if line.strip()])`},
 }

@@ -27,11 +27,11 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
-// pythonWorker runs docs/examples/consume.py for a consumer and a topic with the same name. An
+// pythonWorker runs testdata/copied/consume.py for a consumer and a topic with the same name. An
 // event's payload determines what happens to it. The worker appends a line to a file when it begins
 // an event, and another when the event is done.
 const pythonWorker = `import json, os, sys, time
-sys.path.insert(0, "../docs/examples")
+sys.path.insert(0, "testdata/copied")
 import consume
 name, path, settings = sys.argv[1:]
 out = open(path, "a", buffering=1)
@@ -263,7 +263,7 @@ consume.consume("a", handle)`,
 			}()
 			// The programs shuffle the nodes. Turn that off, so that they try the silent node
 			// first.
-			cmd := exec.CommandContext(t.Context(), "python3", "-W", "error", "-Bc", "import sys, random\nsys.path.insert(0, '../docs/examples')\n"+
+			cmd := exec.CommandContext(t.Context(), "python3", "-W", "error", "-Bc", "import sys, random\nsys.path.insert(0, 'testdata/copied')\n"+
 				"random.sample = lambda nodes, k: nodes\n"+program)
 			cmd.Env = append(os.Environ(), "ONCELOG_CA_FILE="+ca, "ONCELOG_TARGETS=https://"+silent.Addr().String()+","+node.URL)
 			begin := time.Now()
@@ -312,7 +312,7 @@ func TestPythonWorkerRenewsItsLease(t *testing.T) {
 		t.Skip("no python3 here")
 	}
 	cmd := exec.CommandContext(t.Context(), "python3", "-W", "error", "-Bc", `import os, signal, sys, urllib.request
-sys.path.insert(0, "../docs/examples")
+sys.path.insert(0, "testdata/copied")
 import consume
 def handle(event):
     print(event["id"])

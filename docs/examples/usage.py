@@ -1,59 +1,73 @@
-"""An API with a monthly allowance and a usage page. It needs publish.py, and the meter "tokens" of meters.md.
+"""An API that streams its answers, and gives each customer a monthly allowance of tokens.
 
-    python3 usage.py 8000
-    curl localhost:8000/acme -d 'each word costs a token'
-    curl localhost:8000/acme
+It needs FastAPI, uvicorn, the package oncelog, and the meter "tokens" of meters.md:
+
+    uvicorn usage:app
+    curl -N localhost:8000/answers -H 'Customer: acme' -H 'Idempotency-Key: r1' --json '{"prompt": "say it loud"}'
+    curl localhost:8000/usage -H 'Customer: acme'
 """
+import asyncio
 import json
-import random
-import sys
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from urllib.parse import urlencode
-from urllib.request import Request, urlopen
+import logging
+from collections.abc import AsyncIterator
+from typing import Any
 
-from publish import HEADERS, NODES, TLS, charge
+import oncelog
+from fastapi import FastAPI, Header, HTTPException
+from fastapi.responses import StreamingResponse
+from pydantic import BaseModel, Field
 
-ALLOWANCES = {"acme": 10, "globex": 1_000_000}  # A real API would know its customer from an API key.
+ALLOWANCE = 5000
+TTL = 60  # seconds: longer than any answer takes
 
-
-def used_this_month(customer: str) -> str:
-    query = urlencode({"where": "customer=" + json.dumps(customer), "at": "now"})
-    request = Request(f"{random.choice(NODES)}/meters/tokens/totals?{query}", headers=HEADERS)
-    with urlopen(request, timeout=15, context=TLS) as response:
-        rows = json.load(response)["rows"]
-    return rows[0]["sum"]["tokens"] if rows else "0"
+app = FastAPI()
+log = oncelog.AsyncClient()
 
 
-def shout(customer: str, text: str) -> tuple[int, str]:
-    payload = {"customer": customer, "tokens": len(text.split())}
-    if not charge({"topic": "usage", "payload": payload, "limits": {"tokens": ALLOWANCES[customer]}}, "tokens"):
-        return 402, "This request exceeds your monthly allowance."
-    return 200, text.upper()
+class Question(BaseModel):
+    prompt: str
+    max_tokens: int = Field(default=100, gt=0, le=1000)
 
 
-class Handler(BaseHTTPRequestHandler):
-    def respond(self) -> tuple[int, str]:
-        customer, body = self.path[1:], self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        if customer not in ALLOWANCES:
-            return 404, "There is no such customer."
+async def model(question: Question) -> AsyncIterator[str]:
+    """Stands in for a language model. Each word is a token."""
+    for word in question.prompt.split()[:question.max_tokens]:
+        await asyncio.sleep(0.01)
+        yield word.upper() + " "
+
+
+# A real API would know its customer from an API key.
+@app.post("/answers")
+async def answer(question: Question, customer: str = Header(), idempotency_key: str = Header()) -> StreamingResponse:
+    try:
+        hold = await log.hold("usage", {"customer": customer, "tokens": question.max_tokens},
+                              event_id=f"{customer}/{idempotency_key}", limits={"tokens": ALLOWANCE}, ttl=TTL)
+    except oncelog.OverLimit as error:
+        raise HTTPException(402, f"This request exceeds your allowance, which resets at {error.resets}.")
+    except oncelog.AlreadyStored:
+        raise HTTPException(409, "This request has already been answered.")
+    except oncelog.AlreadyHeld:
+        raise HTTPException(409, "This request is still being answered.", {"Retry-After": "1"})
+    except oncelog.Unavailable:
+        raise HTTPException(503, "Please try again. This request costs you nothing.", {"Retry-After": "1"})
+
+    async def stream() -> AsyncIterator[str]:
+        tokens = 0
         try:
-            if self.command == "POST":
-                return shout(customer, body.decode(errors="replace"))
-            return 200, f"You have used {used_this_month(customer)} of {ALLOWANCES[customer]} tokens this month."
-        except OSError as error:  # which includes the TimeoutError of charge
-            self.log_error("%s", error)
-            return 503, "Please try again. This request costs you nothing."
+            async for token in model(question):
+                tokens += 1
+                yield token
+        finally:
+            # The customer pays for what was generated, even after hanging up. A cancellation doesn't stop settle.
+            try:
+                await hold.settle({"tokens": tokens})
+            except oncelog.Unavailable as error:
+                logging.error("send this event again: %s", json.dumps(error.event))
 
-    def do_GET(self) -> None:
-        status, text = self.respond()
-        self.send_response(status)
-        self.send_header("Content-Type", "text/plain; charset=utf-8")
-        self.end_headers()
-        self.wfile.write(text.encode() + b"\n")
-
-    do_POST = do_GET
+    return StreamingResponse(stream(), media_type="text/plain")
 
 
-server = ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler)
-print(f"http://127.0.0.1:{server.server_port}", flush=True)
-server.serve_forever()
+@app.get("/usage")
+async def usage(customer: str = Header()) -> dict[str, Any]:
+    totals = await log.meter_totals("tokens", where={"customer": customer}, at="now", held=True, empty=True)
+    return {"used": totals.rows[0]["sum"]["tokens"], "held": totals.rows[0]["held"]["tokens"], "allowance": ALLOWANCE}

@@ -1,0 +1,239 @@
+"""Runs the Python code of docs/meters.md: each recipe with a retry, a crash and the end of a month.
+
+The cluster in ONCELOG_TARGETS has the page's meters.
+"""
+import functools
+import os
+import re
+import time
+import unittest
+import uuid
+from datetime import datetime, timezone
+from pathlib import Path
+from unittest import mock
+
+import oncelog
+
+CODE = "\n".join(re.findall(r"```python\n(.*?)```", Path("../../docs/meters.md").read_text(), re.S))
+JANUARY = datetime(2026, 1, 31, 23, 59, 59, tzinfo=timezone.utc)
+FEBRUARY = datetime(2026, 2, 1, 0, 0, 1, tzinfo=timezone.utc)
+MARCH = datetime(2026, 3, 1, tzinfo=timezone.utc)
+
+
+class Recipe(unittest.TestCase):
+    code = CODE
+
+    def setUp(self):
+        self.customer, self.now, self.worked = uuid.uuid4().hex, JANUARY, 0
+        self.during_work = lambda: None
+        self.page = {"model": self.model}
+        exec(self.code, self.page)
+        self.log = self.page["log"] = oncelog.Client(timeout=60)
+        self.page["datetime"] = mock.Mock(now=lambda zone: self.now)
+        clock = mock.patch("time.time", lambda: self.now.timestamp())
+        clock.start()
+        self.addCleanup(clock.stop)
+
+    def model(self, prompt):
+        self.worked += 1
+        self.during_work()
+        return prompt.upper(), 1200
+
+    def call(self, function, *args, **options):
+        return self.page[function](self.customer, *args, **options)
+
+    def midnight(self):
+        self.now = FEBRUARY
+
+    def rows(self, meter="tokens", **options):
+        return self.log.meter_totals(meter, where={"customer": self.customer}, **options).rows
+
+    def months(self):
+        return {row["window"][5:7]: row["sum"]["tokens"] for row in self.rows()}
+
+    def crash(self, work):
+        """Run work in a process that dies as soon as it has a hold, or is done."""
+        if (child := os.fork()) == 0:
+            try:
+                hold = functools.partial(self.log.hold, ttl=1)
+                self.log.hold = lambda *args, **options: os._exit(0 if hold(*args, **options) else 1)
+                work()
+                os._exit(0)
+            finally:
+                os._exit(1)
+        self.assertEqual(os.waitpid(child, 0)[1], 0)
+
+    def retry(self, work):
+        """Repeat work until the hold of a crashed process has expired."""
+        deadline = time.monotonic() + 60
+        while True:
+            try:
+                return work()
+            except oncelog.AlreadyHeld:
+                self.assertLess(time.monotonic(), deadline)
+                time.sleep(0.1)
+
+
+class ACustomersKey(Recipe):
+    cost = 1200
+
+    def test_a_retry_is_neither_served_nor_billed(self):
+        self.during_work = lambda: self.assertRaises(oncelog.AlreadyHeld, self.call, "answer", "r1", "hi")
+        self.assertEqual(self.call("answer", "r1", "hi"), "HI")
+        self.assertRaises(oncelog.AlreadyStored, self.call, "answer", "r1", "hi")
+        self.assertEqual((self.worked, self.months()), (1, {"01": self.cost}))
+        self.customer += "-another"
+        self.assertEqual(self.call("answer", "r1", "hi"), "HI")
+
+    def test_a_crash_or_a_failure_costs_nothing(self):
+        self.crash(lambda: self.call("answer", "r1", "hi"))
+        self.during_work = lambda: 1 / 0
+        self.assertRaises(ZeroDivisionError, self.retry, lambda: self.call("answer", "r1", "hi"))
+        self.assertEqual(self.months(), {})
+        self.during_work = lambda: None
+        self.call("answer", "r1", "hi")
+        self.assertEqual(self.months(), {"01": self.cost})
+
+    def test_a_request_is_billed_in_the_month_of_its_hold(self):
+        self.during_work = self.midnight
+        self.call("answer", "r1", "hi")
+        self.assertRaises(oncelog.AlreadyStored, self.call, "answer", "r1", "hi")
+        self.now = JANUARY
+        with self.assertRaises(oncelog.OverLimit) as refused:
+            self.call("answer", "r2", "hi")
+        self.now = refused.exception.resets
+        self.call("answer", "r2", "hi")
+        self.assertEqual(self.months(), {"01": self.cost, "02": self.cost})
+
+
+class AKnownCostWithAHold(ACustomersKey):
+    code = CODE.replace('hold.settle({"tokens": tokens})', "hold.settle()")
+    cost = 4000
+
+
+class AKnownCostInOneStep(Recipe):
+    def test_a_retry_after_a_crash_and_after_midnight_is_a_duplicate(self):
+        self.crash(lambda: self.call("charge", "r1", JANUARY))
+        self.midnight()
+        receipt = self.call("charge", "r1", JANUARY)
+        self.assertEqual((receipt.status, receipt.totals), ("duplicate", {"tokens": 100}))
+        self.assertEqual(self.months(), {"01": 100})
+
+    def test_conflicts_and_refusals_charge_nothing(self):
+        self.log.publish("usage", {"customer": self.customer, "tokens": 4950}, event_id=f"{self.customer}/r1")
+        self.assertRaises(oncelog.Conflict, self.call, "charge", "r1", JANUARY)
+        self.assertRaises(oncelog.OverLimit, self.call, "charge", "r2", JANUARY)
+        self.assertRaises(oncelog.OverLimit, self.call, "charge", "r2", FEBRUARY)
+        self.call("charge", "r3", FEBRUARY)
+        self.assertEqual(self.months(), {"01": 4950, "02": 100})
+
+
+class PurchasedCredit(Recipe):
+    def setUp(self):
+        super().setUp()
+        for _ in range(2):
+            self.log.publish("purchase", {"customer": self.customer, "tokens": 2000}, event_id=self.customer)
+
+    def hold(self, key, tokens):
+        return self.call("hold_with_credit", key, tokens)
+
+    def left(self):
+        with self.hold(uuid.uuid4().hex, 0) as hold:
+            hold.release()
+        return hold.left["tokens"]
+
+    def test_credit_is_spent_once_and_only_above_the_allowance(self):
+        self.hold("r1", 7000).settle({"tokens": 5500})
+        self.assertRaises(oncelog.AlreadyStored, self.hold, "r1", 7000)
+        self.assertRaises(oncelog.OverLimit, self.hold, "r2", 1501)
+        self.midnight()
+        self.assertEqual(self.left(), 6500)
+        self.hold("r2", 6500).settle({"tokens": 1000})
+        self.now = MARCH
+        self.assertEqual(self.left(), 6500)
+
+    def test_a_hold_keeps_its_credit_across_the_end_of_the_month(self):
+        hold = self.hold("r1", 6500)
+        self.midnight()
+        self.assertEqual(self.left(), 5500)
+        hold.settle({"tokens": 5200})
+        self.assertEqual(self.left(), 6800)
+        self.hold("r2", 6000).settle()
+        self.now = JANUARY  # at a server whose clock is behind
+        self.assertEqual(self.left(), 800)
+
+    def test_an_overrun_does_not_shrink_later_allowances(self):
+        self.hold("r1", 7000).settle({"tokens": 9000})
+        self.midnight()
+        self.assertEqual(self.left(), 5000)
+
+    def test_a_crash_burns_no_credit(self):
+        self.crash(lambda: self.hold("r1", 7000))
+        self.midnight()
+        self.retry(lambda: self.hold("r1", 0)).release()
+        self.assertEqual(self.left(), 7000)
+
+
+class ExpiringCredit(Recipe):
+    def hold(self, key, tokens):
+        grants = [(MARCH, "bought", 1000), (FEBRUARY.replace(second=0), "trial", 500)]
+        return self.call("hold_from_grants", key, tokens, grants)
+
+    def grants(self):
+        return {row["by"]["grant"]: row["sum"]["tokens"] for row in self.rows("grants")}
+
+    def test_the_earliest_grant_that_fits_pays_once(self):
+        self.hold("r1", 400).settle()
+        hold = self.hold("r2", 400)
+        self.assertRaises(oncelog.AlreadyHeld, self.hold, "r2", 400)
+        hold.settle()
+        self.assertRaises(oncelog.AlreadyStored, self.hold, "r2", 400)
+        self.assertRaises(oncelog.OverLimit, self.hold, "r3", 601)
+        self.assertEqual(self.grants(), {"trial": 400, "bought": 400})
+
+    def test_a_crash_costs_nothing(self):
+        self.crash(lambda: self.hold("r1", 500))
+        self.retry(lambda: self.hold("r1", 500)).settle()
+        self.assertEqual(self.grants(), {"trial": 500})
+
+    def test_an_expired_grant_only_pays_for_work_that_has_begun(self):
+        hold = self.hold("r1", 100)
+        self.midnight()
+        hold.settle()
+        self.hold("r2", 200).settle()
+        self.now = MARCH
+        self.assertRaises(oncelog.OverLimit, self.hold, "r3", 1)
+        self.assertEqual(self.grants(), {"trial": 100, "bought": 200})
+
+
+class Notices(Recipe):
+    def hold(self, key, tokens, **options):
+        return self.call("hold_with_notices", key, tokens, **options)
+
+    def notices(self):
+        keys = (event["event_id"].split("/", 1) for event in self.log.events(topics=["warning", "refused"]))
+        return [notice for customer, notice in keys if customer == self.customer]
+
+    def test_each_month_and_allowance_warns_once(self):
+        self.hold("r1", 3999).settle()
+        self.assertEqual(self.notices(), [])
+        self.hold("r2", 1).release()
+        self.hold("r2", 1).settle()
+        self.hold("r3", 5000, allowance=10000).settle()
+        self.midnight()
+        self.hold("r4", 4000).settle()
+        self.assertEqual(self.notices(), ["2026-01/80-of-5000", "2026-01/80-of-10000", "2026-02/80-of-5000"])
+
+    def test_each_minute_with_refusals_is_recorded_once(self):
+        for self.now in (JANUARY, JANUARY, FEBRUARY):
+            self.assertRaises(oncelog.OverLimit, self.hold, "r1", 5001)
+        self.assertEqual(self.notices(), ["2026-01-31T23:59/refused", "2026-02-01T00:00/refused"])
+
+    def test_the_retry_sends_the_warning_that_a_crash_has_lost(self):
+        self.crash(lambda: self.hold("r1", 4500))
+        self.assertEqual(self.notices(), [])
+        self.retry(lambda: self.hold("r1", 4500)).settle()
+        self.assertEqual(self.notices(), ["2026-01/80-of-5000"])
+
+
+unittest.main(warnings="ignore")

@@ -148,7 +148,8 @@ func TestPathsNeedARight(t *testing.T) {
 	const open, readAll = "", "read all"
 	needs := map[string]string{
 		"/": open, "/ui/{file}": open, "/openapi.json": open, "/livez": open, "/healthz": open, "/readyz": open, "/session": open, "/inbox/{name}": open,
-		"/publish": "publish", "/publish/batch": "publish", "/backup": "admin", "/backup/reports": "admin",
+		"/publish": "publish", "/publish/batch": "publish", "/holds": "publish", "/holds/batch": "publish",
+		"/backup": "admin", "/backup/reports": "admin",
 		"/events": "read", "/events/{id}": "read", "/aggregate": "read", "/topics": "read",
 		"/v1/logs": "publish", "/_bulk": "publish", "/elasticsearch": "publish", "/elasticsearch/{api}": "publish",
 		"/elasticsearch/_bulk": "publish", "/elasticsearch/{index}/_bulk": "publish",
@@ -332,6 +333,12 @@ func TestTokenPublishesToItsTopics(t *testing.T) {
 	status, text = s.do("POST", "/publish/batch", token, "["+good+","+bad+"]")
 	require.Equal(t, 403, status)
 	require.Contains(t, text, `/1/topic: the token \"shop\" may not publish to \"payment\"`)
+	for topic, want := range map[string][2]int{"order": {200, 204}, "payment": {403, 403}} {
+		hold := `{"topic":"` + topic + `","event_id":"1","timestamp":0,"source":"s","payload":{},"holder":"h"}`
+		placed, _ := s.do("POST", "/holds", token, hold)
+		released, _ := s.do("DELETE", "/holds?event_id=1&holder=h&topic="+topic, token, "")
+		require.Equal(t, want, [2]int{placed, released}, topic)
+	}
 	require.Empty(t, log.records, "nothing of the batch is stored")
 	require.Equal(t, 1, strings.Count(s.lines.String(), "msg=refused from=127.0.0.1 path=/publish code=forbidden"), "one line for both")
 

@@ -253,7 +253,7 @@ func (g *Group) Tick() uint64 {
 // the leader's lease.
 func (g *Group) HearTick(term, tick uint64) {
 	unsure := 2 * uint64(g.config.Timing.Lease/time.Millisecond)
-	if term == g.CurrentTerm() && tick > max(unsure, g.FSM.Tick()) {
+	if term == g.CurrentTerm() && tick > unsure {
 		g.heard.Store(tick - unsure)
 	}
 }

@@ -55,6 +55,11 @@ func (g *Group) followLeader(ctx context.Context) {
 	for {
 		select {
 		case <-changes:
+			// Another leader may have continued from an earlier time than this node had heard of. If this node
+			// followed it with the later time, holds and leases would end early.
+			if id, known, _ := g.Leader(); known && id != g.Self {
+				g.heard.Store(0)
+			}
 			g.leaderChanged()
 		case elected := <-g.LeaderCh():
 			if elected {

@@ -42,3 +42,19 @@ func TestTheLogsOwnTime(t *testing.T) {
 		require.Equal(t, 22*time.Second, first.time(7, 22*time.Second))
 	})
 }
+
+// Only the third leader has heard how far the first one had counted. The second one has granted holds by
+// its own, earlier time.
+func TestTheLogsTimeDoesNotJumpAfterTwoChangesOfLeader(t *testing.T) {
+	t.Parallel()
+	withLeader(t, simLatency, func(t *testing.T, w *simWorld, first *simNode, others []*simNode) {
+		const hour = 3_600_000
+		second, third := others[0], others[1]
+		third.group.HearTick(first.group.CurrentTerm(), hour)
+		require.NoError(t, first.group.HandOver(t.Context(), second.server()))
+		require.Equal(t, second.id, w.settle().id)
+		require.NoError(t, second.group.HandOver(t.Context(), third.server()))
+		require.Equal(t, third.id, w.settle().id)
+		require.Less(t, third.group.Tick(), uint64(hour/2))
+	})
+}

@@ -72,31 +72,35 @@ func Split(events []oncelog.Event, deadline time.Time) (pieces []*Piece) {
 func SplitLimited(events []oncelog.Event, limits [][]meter.Limit, deadline time.Time) (pieces []*Piece) {
 	for from := 0; from < len(events); {
 		piece := &Piece{deadline: deadline, answer: make(chan raftfsm.BatchResult, 1)}
-		size := 0
+		size, count := 0, 0 // of the piece's records, and of its limits
 		for i := from; i < len(events); i++ {
-			record, extra := recordSize(&events[i]), 0
+			record, encoded, own := recordSize(&events[i]), piece.limits, 0
 			if limits != nil {
-				extra = len(limits[i]) * bytesPerLimit
+				encoded, own = encoded.Append(limits[i]), len(limits[i])
 			}
-			if i > from && size+piece.limitBytes+record+extra > maxPieceBytes {
+			if i > from && (size+record+len(encoded) > maxPieceBytes || count+own > maxPieceLimits) {
 				break
 			}
-			size, piece.limitBytes, piece.events = size+record, piece.limitBytes+extra, piece.events+1
+			size, count, piece.limits, piece.events = size+record, count+own, encoded, piece.events+1
+		}
+		if piece.limitBytes = count * bytesPerLimit; count == 0 {
+			piece.limits = nil
 		}
 		piece.records = make([]byte, 0, size)
 		for i := from; i < from+piece.events; i++ {
 			piece.records = store.AppendRecord(piece.records, &events[i])
-			if piece.limitBytes > 0 {
-				piece.limits = piece.limits.Append(limits[i])
-			}
 		}
 		pieces, from = append(pieces, piece), from+piece.events
 	}
 	return pieces
 }
 
-// bytesPerLimit is an upper bound for a limit in a command, and for its total and held sum in the reply.
-const bytesPerLimit = 2 * meter.MaxTotalBytes
+// maxPieceLimits keeps the reply for a piece below the 8 MiB that a call can return. Each limit adds a
+// total and a held sum to it, of up to [meter.MaxTotalBytes] each.
+const maxPieceLimits = 30_000
+
+// bytesPerLimit is what a limit counts toward the size of a queue and a batch, for the command and the reply.
+const bytesPerLimit = meter.MaxTotalBytes
 
 // recordOverhead is an upper bound for what the store adds to the size of an event's fields, which
 // is 24 bytes.

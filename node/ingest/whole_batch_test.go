@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,7 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/rpc"
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
 // wholeBatchBytes is the size of JSON up to which docs/semantics.md promises that a batch is stored
@@ -30,6 +33,21 @@ func batchOfJSONSize(n, size int) []oncelog.Event {
 		batch[i].Payload = []byte(`{"":"` + strings.Repeat("x", share) + `"}`)
 	}
 	return batch
+}
+
+func TestLimitsDoNotSplitABatchWithinThePromise(t *testing.T) {
+	t.Parallel()
+	const n = 10_000
+	// pieces returns into how many pieces 2 MB of events are split if each has so many limits.
+	pieces := func(each int) int {
+		limitsBytes := len(`"limits":{},`) + each*len(`"a":0,`) - len(",")
+		limits := slices.Repeat([][]meter.Limit{make([]meter.Limit, each)}, n)
+		return len(SplitLimited(batchOfJSONSize(n, wholeBatchBytes-n*limitsBytes), limits, time.Time{}))
+	}
+	require.Equal(t, 1, pieces(1))
+	require.Equal(t, 1, pieces(maxPieceLimits/n))
+	require.Equal(t, 2, pieces(maxPieceLimits/n+1))
+	require.Less(t, maxPieceLimits*2*meter.MaxTotalBytes, rpc.MaxBody-1<<20, "a reply also has an outcome for each event")
 }
 
 // No matter what is lost or delayed, and when its time runs out, a batch within the promised size

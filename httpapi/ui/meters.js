@@ -71,12 +71,22 @@ async function refresh(signal) {
   if (described !== questionOf(state)) showControls(meter, state);
   const params = selectionOf(meter, state), top = Number(state.top ?? defaultTop);
   const totals = new Totals({ measure: measureOf(meter), by: meter.by, window: meter.window, top });
-  // A window that has only holds counts as empty. For all groups, the empty ones would be too many.
-  const empty = params.where.length === (meter.by?.length ?? 0);
-  totals.fill(await get(`meters/${meter.name}/totals`, { ...params, top: meter.by && top, held: true, empty }, signal));
+  totals.fill(await readTotals(meter, { ...params, top: meter.by && top, held: true }, signal));
   drawn = { meter, params };
   update($('meter-overview'), overview(meter));
   drawTotals(meter, totals);
+}
+
+// readTotals also finds a row that has only holds, if one group is selected. Such a row counts as empty.
+// Only one window is searched for it, because a single wrong timestamp can cause millions of empty ones.
+async function readTotals({ name, by = [], window }, params, signal) {
+  const read = (changes) => get(`meters/${name}/totals`, { ...params, ...changes }, signal);
+  if (params.where.length < by.length) return read();
+  if (!window || params.at) return read({ empty: true });
+  const present = { since: undefined, at: new Date().toISOString(), empty: true };
+  const [all, { rows: [current] }] = await Promise.all([read(), read(present)]);
+  if (current && !current.count && !all.rows.some((row) => row.window === current.window)) all.rows.push(current);
+  return all;
 }
 
 // keyOf returns the URL's parameter for the wanted text of a field, as in by.customer=acme.

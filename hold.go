@@ -16,7 +16,7 @@ const (
 	MinHoldTTL     = time.Second
 	MaxHoldTTL     = 24 * time.Hour
 	DefaultHoldTTL = 5 * time.Minute
-	// MaxHolds is how many holds can be open in a cluster.
+	// MaxHolds is how many holds can be open in a cluster. It's part of the log's format.
 	MaxHolds = 500_000
 	// MaxBatchHolds is the maximum number of holds in one request.
 	MaxBatchHolds = 1000
@@ -31,7 +31,8 @@ const (
 type Hold struct {
 	// Event has the estimate in its payload. It must have Limits.
 	Event
-	// Holder names this attempt at the work. A key has one holder at a time. Keep it for retries.
+	// Holder names this attempt at the work. A key has one holder at a time. Keep it for retries, but choose
+	// a new one after a release: a delayed copy of the release would end the new hold.
 	Holder string
 	// TTL is how long the hold lasts. 0 means [DefaultHoldTTL].
 	TTL time.Duration
@@ -108,7 +109,7 @@ var (
 	ErrAlreadyHeld = errors.New("another holder has this key")
 	// ErrOtherRows means that the holder already has a hold with this key, but for other rows.
 	ErrOtherRows = errors.New("the holder has this key for other rows: " +
-		"repeat a hold with its first timestamp, groups and meters, or release it first")
+		"repeat a hold with its first timestamp, groups and meters, or release it and use a new holder")
 	// ErrTooManyHolds means that [MaxHolds] are open. Retry later.
 	ErrTooManyHolds = errors.New("500,000 holds are open, which is the most: retry later, and release unused holds")
 )

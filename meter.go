@@ -202,16 +202,17 @@ type OverLimitError struct {
 // Error names the meter and its total.
 func (e *OverLimitError) Error() string {
 	const final = "to try again, use a new event_id"
-	switch total := e.Totals.Of(e.Meter); {
+	switch total, left := e.Totals.Of(e.Meter), e.Left.Of(e.Meter); {
 	case e.Hold:
-		return fmt.Sprintf("%v: %s is at %s, and has %s left next to the open holds",
-			ErrOverLimit, e.Meter, total, e.Left.Of(e.Meter))
+		return fmt.Sprintf("%v: %s is at %s, with %s left after the open holds", ErrOverLimit, e.Meter, total, left)
 	case e.Meter == "":
 		return fmt.Sprintf("%v: this event was refused earlier; %s", ErrOverLimit, final)
 	case total == "":
 		return fmt.Sprintf("%v of the meter %s; %s", ErrOverLimit, e.Meter, final)
-	default:
+	case left == "": // from a node that doesn't know holds
 		return fmt.Sprintf("%v: %s is at %s; %s", ErrOverLimit, e.Meter, total, final)
+	default:
+		return fmt.Sprintf("%v: %s is at %s, with %s left; %s", ErrOverLimit, e.Meter, total, left, final)
 	}
 }
 

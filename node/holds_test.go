@@ -166,7 +166,7 @@ func TestHoldsInGo(t *testing.T) {
 				other, isHeld := errors.AsType[*oncelog.AlreadyHeldError](err)
 				switch {
 				case i%7 == 0:
-					assert.ErrorContains(t, err, "not a valid hold: /limits/tokns")
+					assert.Contains(t, fmt.Sprint(err), "not a valid hold: /limits/tokns")
 				case isOver:
 					assert.Equal(t, oncelog.OverLimitError{
 						Key: h.Key(), Meter: "tokens", Hold: true, Resets: time.Date(2026, 3, 31, 22, 0, 0, 0, time.UTC),
@@ -175,8 +175,7 @@ func TestHoldsInGo(t *testing.T) {
 				case isHeld:
 					assert.InDelta(t, oncelog.DefaultHoldTTL, other.ExpiresIn, float64(time.Minute))
 				default:
-					assert.NoError(t, err)
-					assert.Equal(t, h.Key(), grant.Key)
+					assert.Equal(t, h.Key(), grant.Key, "the error is %v", err)
 					granted.Add(1)
 				}
 			})

@@ -175,8 +175,8 @@ func FuzzDecode(f *testing.F) {
 				return // published encodes one batch
 			}
 			again = published(c.Batches[0], c.ProcessedAt)
-		case KindMixed, KindConsumers, KindRetries, KindSchemas, KindErasures, KindMeters, KindFilters:
-			if len(c.Batches) > 1 || c.Kind != kindOf(c.Batches[0].Operations) {
+		case KindMixed, KindConsumers, KindRetries, KindSchemas, KindErasures, KindMeters, KindFilters, KindHolds:
+			if len(c.Batches) > 1 || c.Kind != KindOf(command(c.Batches[0], 0)) {
 				return // command encodes one batch
 			}
 			if again = command(c.Batches[0], c.ProcessedAt); HasTick(again) {

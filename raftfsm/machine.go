@@ -55,7 +55,7 @@ type machine struct {
 	// meters is the store's set of meters, with the changes of the transaction in progress. Only the
 	// machine of an FSM has it.
 	meters meter.Set
-	// usesHolds is the same for [store.Holds.Used].
+	// usesHolds is [store.Holds.Used], with the changes of the transaction in progress.
 	usesHolds bool
 	// changes contains the metadata that the next transaction writes, except what every transaction
 	// writes and the consumers in consumerChanges. A consumer often changes several times in a

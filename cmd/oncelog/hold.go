@@ -30,9 +30,10 @@ func newHold(c *console.Console) *cobra.Command {
 event. The payload has your estimate.
 
 The exit status is 0 only if the hold is granted. Then do the work, and publish
-the event with the same --topic, --event-id and --timestamp, and with what was
-really used. That ends the hold. If the work fails, run "oncelog release", or
-let the hold expire: neither charges anything.
+the event with the same --topic and --event-id, and with what was really used.
+That ends the hold. Pass the hold's --timestamp too, so that the event counts in
+the same window even after midnight. If the work fails, run "oncelog release",
+or let the hold expire: neither charges anything.
 
 To renew or raise a hold, repeat it with its --holder and --timestamp.`,
 		Example: `  oncelog hold --topic usage --event-id r7 --limit tokens=5000 '{"customer": "acme", "tokens": 4000}'

@@ -29,7 +29,7 @@ func TestHoldCommands(t *testing.T) {
 	want(hold+"--event-id r7 --ttl 1h --holder "+first.Holder+" --timestamp "+first.Timestamp+estimate, exitGood,
 		first.Holder, first.Timestamp, "tokens=1000")
 	want(hold+"--event-id r7"+estimate, exitFailed, "another holder has this key")
-	want(hold+"--event-id r8 --json"+estimate, exitFailed, `"code":"over_limit"`, "has 1000 left")
+	want(hold+"--event-id r8 --json"+estimate, exitFailed, `"code":"over_limit"`, "with 1000 left")
 	want("meter show tokens --held --empty --where customer=acme", exitGood,
 		"customer  count  sum(tokens)  held(tokens)\nacme          0            0         4,000\n")
 

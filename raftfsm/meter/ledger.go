@@ -8,13 +8,14 @@ import (
 
 	"github.com/google/btree"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // These limits are part of the log's format.
 const (
 	// MaxHolds is how many holds can be open.
-	MaxHolds = 500_000
+	MaxHolds = oncelog.MaxHolds
 	// MaxExpiries is how many holds one entry of the Raft log expires.
 	MaxExpiries = 10_000
 )

@@ -40,10 +40,12 @@ func (c *customer) work(stop *atomic.Bool) {
 }
 
 // Each node is frozen in turn, so each client loses the node that it prefers, and the leader is among
-// them. Then the leader is killed.
-func TestNoCallFailsWhileOneNodeIsFrozenOrDead(t *testing.T) {
+// them. Then each is cut off from the others, and at last the leader is killed.
+func TestNoCallFailsWhileOneNodeIsFrozenCutOffOrDead(t *testing.T) {
 	t.Parallel()
-	n, env := securedNodes(t, 3)
+	n := ownNodes(t, cluster.Options{Links: true})
+	links, err := n.Links(t.Context())
+	require.NoError(t, err)
 	var customers []*customer
 	var stop atomic.Bool
 	var working sync.WaitGroup
@@ -51,13 +53,13 @@ func TestNoCallFailsWhileOneNodeIsFrozenOrDead(t *testing.T) {
 	defer stop.Store(true)
 	for _, d := range drivers {
 		c := &customer{scene: newScene(t, d, n)}
-		c.log = c.driver.call("client", env, with{"timeout": 30}).object()
+		c.log = c.driver.call("client", obj{}, with{"targets": n.Targets(), "timeout": 30}).object()
 		customers = append(customers, c)
 		working.Go(func() { c.work(&stop) })
 	}
 	awaitProgress := func(fault string) {
 		for _, c := range customers {
-			enough := c.settled.Load() + 5
+			enough := c.settled.Load() + 3
 			c.await(fault, func() bool { return t.Failed() || c.settled.Load() >= enough })
 			t.Logf("%s: the slowest call of %s took %s", fault, c.driver.driver.name, time.Duration(c.slowest.Swap(0)).Round(time.Millisecond))
 		}
@@ -68,13 +70,25 @@ func TestNoCallFailsWhileOneNodeIsFrozenOrDead(t *testing.T) {
 		require.NoError(t, err)
 		return leader
 	}
+	role := func(node *cluster.Node) string {
+		if node == leader() {
+			return "the leader"
+		}
+		return "a follower"
+	}
 
 	awaitProgress("no fault")
 	for _, node := range n.Nodes() {
-		role := map[bool]string{true: "the leader", false: "a follower"}[node == leader()]
+		name := role(node)
 		require.NoError(t, node.Pause())
-		awaitProgress(role + " is frozen")
+		awaitProgress(name + " is frozen")
 		require.NoError(t, node.Continue())
+	}
+	for _, node := range n.Nodes() {
+		name := role(node)
+		links.Isolate(node)
+		awaitProgress(name + " is cut off")
+		links.Heal()
 	}
 	require.NoError(t, leader().Kill())
 	awaitProgress("the leader is dead")

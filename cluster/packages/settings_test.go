@@ -7,7 +7,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -26,17 +25,17 @@ func writeFile(t *testing.T, content string) string {
 	return path
 }
 
-// securedNodes starts a cluster with a secret, and returns the variables that give full access to it.
-func securedNodes(t *testing.T, count int) (nodes, obj) {
+// securedNodes starts a node with a secret, and returns the variables that give full access to it.
+func securedNodes(t *testing.T) (nodes, obj) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "cluster.secret")
 	_, err := security.Create(file)
 	require.NoError(t, err)
 	secrets, err := security.Read(file)
 	require.NoError(t, err)
-	n := ownNodes(t, cluster.Options{Nodes: count, SecretFile: file})
+	n := ownNodes(t, cluster.Options{Nodes: 1, SecretFile: file})
 	return n, obj{
-		"ONCELOG_TARGETS":    strings.Join(n.Targets(), ", "),
+		"ONCELOG_TARGETS":    n.Targets()[0] + ", " + n.Targets()[0],
 		"ONCELOG_CA_FILE":    writeFile(t, string(secrets.APIAuthorities())),
 		"ONCELOG_TOKEN_FILE": writeFile(t, secrets[0].RootToken()+"\r\n"),
 		"ONCELOG_TOKEN":      "the-file-comes-first",
@@ -66,7 +65,7 @@ func forward(t *testing.T, node string) string {
 
 func TestCertificatesAndTokens(t *testing.T) {
 	t.Parallel()
-	n, env := securedNodes(t, 1)
+	n, env := securedNodes(t)
 	limited, err := n.log.CreateToken(t.Context(), access.Settings{Name: "shop", Can: []access.Right{access.Publish}, Topics: []string{"order"}})
 	require.NoError(t, err)
 	other := httptest.NewTLSServer(nil)

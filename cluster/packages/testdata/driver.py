@@ -43,9 +43,15 @@ class Reader:
 
     async def take(self, most):
         taken = []
-        while len(taken) < most and (event := await call(anext if ASYNC else next, self.events, None)):
+        while len(taken) < most and (event := await self.next()):
             taken.append(event)
         return taken
+
+    async def next(self):
+        if not ASYNC:
+            return await call(next, self.events, None)
+        async for event in self.events:
+            return event
 
 
 class Worker:

@@ -65,10 +65,14 @@ class Threads:
         self._tls = tls
         # By process id, because a forked child must not use its parent's connections.
         self._pools: dict[int, httpx.HTTPTransport] = {}
+        self._pool()  # Newer versions of httpx import modules here, which fails once Python is exiting.
+
+    def _pool(self) -> httpx.HTTPTransport:
+        pid = os.getpid()
+        return self._pools.get(pid) or self._pools.setdefault(pid, httpx.HTTPTransport(verify=self._tls, limits=_POOL))
 
     def send(self, request: httpx.Request) -> Attempt:
-        pid = os.getpid()
-        pool = self._pools.get(pid) or self._pools.setdefault(pid, httpx.HTTPTransport(verify=self._tls, limits=_POOL))
+        pool = self._pool()
         request.extensions = {**request.extensions, "trace": _send_without_delay}
         attempt: concurrent.futures.Future[Outcome] = concurrent.futures.Future()
 

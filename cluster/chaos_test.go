@@ -61,7 +61,7 @@ func chaosTime(t *testing.T) time.Duration {
 // All faults, in random order, on a cluster of processes under load, while events are erased. The
 // responses to all clients must be possible for a single log that stores each event once. At the
 // end, the nodes must have stored exactly that log. See secrets for what is checked about erasures,
-// and allowances for meters and limits.
+// allowances for meters and limits, and jobs for holds.
 func TestNemesis(t *testing.T) {
 	seed, length := chaosSeed(t), chaosTime(t)
 	t.Logf("repeat with: %s=%d %s=%.2g go test -tags long ./cluster -run '^TestNemesis$' -count=1 -v -timeout 0",
@@ -76,6 +76,7 @@ func TestNemesis(t *testing.T) {
 	t.Log(ch.summary(t))
 	ch.requireWhole(t)
 	ch.allowances.requireCounted(t, ch.cluster)
+	jobs{ch.traffic}.requireSettled(t, ch.cluster)
 	total, kinds := ch.nemesis.total()
 	require.Positive(t, total)
 	require.True(t, kinds > 1 || ch.nemesis.only != nil)
@@ -184,6 +185,7 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 		var others sync.WaitGroup
 		others.Go(func() { ch.secrets.run(failing) })
 		others.Go(func() { ch.allowances.run(failing) })
+		others.Go(func() { jobs{ch.traffic}.run(failing) })
 		defer others.Wait()
 		ch.nemesis.run(failing, ch.seed)
 		begin := time.Now()
@@ -267,11 +269,12 @@ operations: %d; stored %d, duplicate %d, not applied %d, unknown %d; reads: foun
 faults: %d of %d kinds: %s
 elections: %d; snapshots installed: %d; purges of a Raft log: %d
 %s
+%s
 %s`,
 		ch.seed, h.now().Seconds(), ch.healed.Seconds(),
 		len(h.all()), h.count(outcomeStored), h.count(outcomeDuplicate), h.count(outcomeNotApplied), h.count(outcomeUnknown),
 		h.count(outcomeFound), h.count(outcomeAbsent), h.count(outcomeCounted), h.count(outcomeNoAnswer),
-		total, kinds, ch.nemesis, elections, snapshots, purges, ch.secrets, ch.allowances)
+		total, kinds, ch.nemesis, elections, snapshots, purges, ch.secrets, ch.allowances, jobs{h})
 }
 
 // alarms returns lines of the nodes' output that a correct program never writes.

@@ -13,7 +13,7 @@ import (
 
 // checkHistory runs all checks on a history.
 func checkHistory(ops []operation) *violation {
-	for _, check := range []func([]operation) *violation{checkCounts, checkOrder, checkKeys, checkLimits} {
+	for _, check := range []func([]operation) *violation{checkCounts, checkOrder, checkKeys, checkLimits, checkHolds} {
 		if broken := check(ops); broken != nil {
 			return broken
 		}

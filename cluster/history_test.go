@@ -40,6 +40,7 @@ type operation struct {
 	// stats is the response to askStats.
 	stats *oncelog.Stats
 	spending
+	holding
 }
 
 // request is the kind of a request.
@@ -50,6 +51,8 @@ const (
 	askRead    request = "read"
 	askStats   request = "stats"
 	askTotal   request = "total"
+	askHold    request = "hold"
+	askRelease request = "release"
 )
 
 // outcome is the result of a request.
@@ -70,6 +73,13 @@ const (
 	outcomeTotal      outcome = "total"
 	// outcomeNoAnswer means that a read failed.
 	outcomeNoAnswer outcome = "no answer"
+
+	// These are the outcomes of holds and releases. A hold on the key of a refused event has outcomeRefused.
+	outcomeGranted  outcome = "granted"
+	outcomeNoRoom   outcome = "no room"
+	outcomeTaken    outcome = "held by another"
+	outcomePaid     outcome = "already stored"
+	outcomeReleased outcome = "released"
 )
 
 // String describes the operation in one line.
@@ -85,8 +95,8 @@ func (o operation) String() string {
 	if o.conflict {
 		answer += ", conflict"
 	}
-	return fmt.Sprintf("%10.6f-%10.6f client %d at %s, run %d: %s: %s%s",
-		o.call.Seconds(), o.back.Seconds(), o.client, o.node, o.run, what, answer, o.spending)
+	return fmt.Sprintf("%10.6f-%10.6f client %d at %s, run %d: %s: %s%s%s",
+		o.call.Seconds(), o.back.Seconds(), o.client, o.node, o.run, what, answer, o.spending, o.holding)
 }
 
 // now returns the time since the start of the history.

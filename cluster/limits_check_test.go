@@ -79,6 +79,9 @@ func (c *charge) wasDecidedBy(explains func(operation) bool) bool {
 type rowHistory struct {
 	ops     []operation
 	charges []*charge
+	byKey   map[oncelog.Key]*charge
+	// holds has the holds that were granted, or may have been.
+	holds []operation
 	// stored has the stored charges in the order of the log. totals[i] is the total before stored[i],
 	// and the last element is the final total.
 	stored []*charge
@@ -110,6 +113,9 @@ func rowsOf(ops []operation) map[string]*rowHistory {
 	}
 	for _, r := range rows {
 		r.addUp()
+		r.byKey, r.holds = charges, slices.DeleteFunc(withBounds(r.ops), func(o operation) bool {
+			return o.request != askHold || o.outcome != outcomeGranted && !o.mayHaveHeldUnseen()
+		})
 	}
 	return rows
 }
@@ -160,8 +166,8 @@ func (r *rowHistory) check() string {
 	}
 	for _, c := range r.charges {
 		exceeds := func(o operation) bool {
-			met := r.totalsBetween(o.call, c.settled, 0)
-			return slices.ContainsFunc(met, func(total int) bool { return !o.fits(total) })
+			met, held := r.totalsBetween(o.call, c.settled, 0), r.possiblyHeld(o.call, c.settled)
+			return slices.ContainsFunc(met, func(total int) bool { return !o.fits(total + held) })
 		}
 		if c.isRefused && !c.wasDecidedBy(exceeds) {
 			return c.attempts[0].key.EventID + " is refused although it fits"

@@ -20,10 +20,14 @@ type keyState struct {
 	refused bool
 	id      uint64
 	payload byte
+	// holder was granted the last hold, and hasn't released it. From until on, the hold may have ended.
+	holder string
+	until  time.Duration
 }
 
 // keyModel models the log for a single key: the key is absent until an event is published, and then
-// stays present. Once an event is refused, its key stays absent. checkLimits checks the reason.
+// stays present. Once an event is refused, its key stays absent. checkLimits checks the reason. An
+// absent key has at most one holder at a time.
 var keyModel = porcupine.Model{
 	Init: func() any { return keyState{} },
 	Step: func(state, input, _ any) (bool, any) {
@@ -38,7 +42,7 @@ var keyModel = porcupine.Model{
 func (s keyState) after(o operation) (bool, keyState) {
 	switch o.outcome {
 	case outcomeStored:
-		return s == keyState{}, keyState{present: true, id: o.id, payload: o.payload}
+		return !s.present && !s.refused, keyState{present: true, id: o.id, payload: o.payload}
 	case outcomeRefused:
 		return !s.present, keyState{refused: true}
 	case outcomeUnknown:
@@ -54,6 +58,14 @@ func (s keyState) after(o operation) (bool, keyState) {
 		return s.is(o.id) && o.payload == s.payload, keyState{present: true, id: o.id, payload: s.payload}
 	case outcomeAbsent:
 		return !s.present, s
+	case outcomePaid:
+		return s.is(o.id), keyState{present: true, id: o.id, payload: s.payload}
+	case outcomeGranted, outcomeNoRoom, outcomeTaken:
+		return s.afterHold(o)
+	case outcomeReleased:
+		if s.holder == o.holder {
+			return true, keyState{}
+		}
 	case outcomeNotApplied, outcomeNoAnswer, outcomeCounted, outcomeTotal:
 	}
 	return true, s
@@ -85,7 +97,7 @@ const searchTime = time.Minute
 func checkKeys(ops []operation) *violation {
 	byKey := make(map[oncelog.Key][]operation)
 	for _, o := range ops {
-		hasKey := o.request == askPublish || o.request == askRead
+		hasKey := o.request != askStats && o.request != askTotal
 		if hasKey && o.outcome != outcomeNotApplied && o.outcome != outcomeNoAnswer {
 			byKey[o.key] = append(byKey[o.key], o)
 		}
@@ -111,16 +123,17 @@ func compareKeys(a, b oncelog.Key) int {
 
 // timelineOf converts one key's operations for porcupine. An operation with an unknown outcome has
 // no end. If several such operations have the same payload, timelineOf only keeps the first,
-// because it can have every effect that a later one can have.
+// because it can have every effect that a later one can have. Holds and releases with an unknown outcome
+// would make the search exponential, so they only loosen the bounds of the other holds.
 func timelineOf(ops []operation) []porcupine.Operation {
 	var timeline []porcupine.Operation
 	open := make(map[byte]operation)
-	for _, o := range ops {
+	for _, o := range withBounds(ops) {
 		if o.outcome != outcomeUnknown {
 			timeline = append(timeline, porcupine.Operation{ClientId: o.client, Input: o, Call: int64(o.call), Return: int64(o.back)})
 			continue
 		}
-		if first, ok := open[o.payload]; !ok || o.call < first.call {
+		if first, ok := open[o.payload]; o.request == askPublish && (!ok || o.call < first.call) {
 			open[o.payload] = o
 		}
 	}

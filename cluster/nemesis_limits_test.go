@@ -124,12 +124,8 @@ func (s *spender) attempt(ctx context.Context, charges []operation) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.patiences[s.random.IntN(len(s.patiences))])
 	defer cancel()
 	events := make([]oncelog.Event, len(charges))
-	for i, c := range charges {
-		events[i] = anEvent(c.key.Topic, c.key.EventID)
-		events[i].Payload = fmt.Appendf(nil, `{"row":%q,"amount":%d}`, c.row, c.amount)
-		if c.limit != noLimit {
-			events[i].Limits = oncelog.Limits{usageMeter.Name: json.Number(strconv.Itoa(c.limit))}
-		}
+	for i := range charges {
+		events[i] = meteredEvent(&charges[i])
 	}
 	n := s.node()
 	request := s.begin(n, askPublish)
@@ -152,18 +148,37 @@ func (s *spender) attempt(ctx context.Context, charges []operation) bool {
 	return err == nil
 }
 
-func (s *spender) noteTotal(o *operation, text string) {
-	total, err := strconv.Atoi(text)
-	if o.total, o.hasTotal = total, err == nil; err != nil {
-		s.fault(fmt.Errorf("the total of %s: %w", o, err))
+// meteredEvent returns the event of an operation. All have the same timestamp, so a settlement has its hold's.
+func meteredEvent(o *operation) oncelog.Event {
+	e := anEvent(o.key.Topic, o.key.EventID)
+	e.Payload = fmt.Appendf(nil, `{"row":%q,"amount":%d}`, o.row, o.amount)
+	if o.limit != noLimit {
+		e.Limits = oncelog.Limits{usageMeter.Name: json.Number(strconv.Itoa(o.limit))}
 	}
+	return e
 }
 
-// readRow reads a row's total at a random node.
+func (s *spender) noteTotal(o *operation, text string) { o.total, o.hasTotal = s.number(o, text), true }
+
+// number parses a number in the response to an operation.
+func (s *spender) number(o *operation, text string) int {
+	number, err := strconv.Atoi(text)
+	if err != nil {
+		s.fault(fmt.Errorf("the response to %s: %w", o, err))
+	}
+	return number
+}
+
+// rowQuery asks for a row's total and held sum, even if the row has no events.
+func rowQuery(row string) oncelog.MeterQuery {
+	return oncelog.MeterQuery{Where: []string{"row=" + row}, Held: true, Empty: true}
+}
+
+// readRow reads a row's total and held sum at a random node.
 func (s *spender) readRow(ctx context.Context, row string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), meterTimeout)
 	defer cancel()
-	n, q := s.node(), oncelog.MeterQuery{Where: []string{"row=" + row}}
+	n, q := s.node(), rowQuery(row)
 	o := s.begin(n, askTotal)
 	totals, err := n.Client().MeterTotals(ctx, usageMeter.Name, q, s.reads)
 	if err != nil {
@@ -173,6 +188,7 @@ func (s *spender) readRow(ctx context.Context, row string) {
 	o.back, o.outcome, o.row, o.hasTotal = s.now(), outcomeTotal, row, true
 	for _, r := range totals.Rows {
 		s.noteTotal(&o, r.Values[0].String())
+		o.held, o.hasHeld = s.number(&o, r.Values[1].String()), true
 	}
 	s.add(o)
 }
@@ -239,7 +255,8 @@ func (al *allowances) requireCounted(t *testing.T, c *Cluster) {
 	require.NoError(t, al.err())
 }
 
-// outcomes counts the spenders' events. open counts those that were never stored, but may be refused.
+// outcomes counts the meter's events, including settlements.
+// open counts those that were never stored, but may be refused.
 func (al *allowances) outcomes() (stored, refused, open uint64) {
 	for _, r := range rowsOf(al.all()) {
 		for _, c := range r.charges {
@@ -259,6 +276,6 @@ func (al *allowances) outcomes() (stored, refused, open uint64) {
 // String describes what was checked.
 func (al *allowances) String() string {
 	stored, refused, open := al.outcomes()
-	return fmt.Sprintf("events with a limit: stored %d, refused %d, unknown %d; totals read: %d; meters built: %d",
+	return fmt.Sprintf("events with a limit, and settlements: stored %d, refused %d, unknown %d; totals read: %d; meters built: %d",
 		stored, refused, open, al.count(outcomeTotal), al.built)
 }

@@ -60,11 +60,12 @@ func checkOrder(ops []operation) (broken *violation) {
 			broken = firstOf(broken, "a count leaves out an id known before", ops[b.by], o)
 		}
 		switch o.outcome {
-		case outcomeStored, outcomeDuplicate, outcomeFound:
+		case outcomeStored, outcomeDuplicate, outcomeFound, outcomePaid:
 			known.raise(o.id, i)
 		case outcomeCounted:
 			known.raise(o.stats.Unique, i)
-		case outcomeAbsent, outcomeUnknown, outcomeNotApplied, outcomeNoAnswer, outcomeRefused, outcomeTotal:
+		case outcomeAbsent, outcomeUnknown, outcomeNotApplied, outcomeNoAnswer, outcomeRefused, outcomeTotal,
+			outcomeGranted, outcomeNoRoom, outcomeTaken, outcomeReleased:
 		}
 	})
 	return broken

@@ -1,0 +1,264 @@
+//go:build long
+
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/oncelog/oncelog"
+)
+
+const (
+	holders = 24
+	// Each round has fewer new jobs than there are holders. Each customer gets a new allowance after two
+	// rounds, which isn't enough for all of its jobs.
+	jobsPerRound = 12
+	jobCustomers = 2
+	jobAllowance = 35
+	// longTTL outlasts every run, so only a settlement or a release can end such a hold.
+	longTTL = oncelog.MaxHoldTTL
+)
+
+// jobs is a set of workers that race for the same keys and allowances. Each places a hold, and then settles
+// it, releases it or vanishes. They use the spenders' meter, but other rows. The history has each attempt,
+// for checkKeys and checkHolds.
+type jobs struct{ *traffic }
+
+// run sends requests until ctx ends, and returns when all of them have a response or have timed out.
+func (j jobs) run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	const first = testsOwn + 3 + spenders
+	for i := range holders {
+		running.Go(func() {
+			w := jobWorker{spender{asker: j.asker(first + i)}}
+			for sleep(ctx, spendingRound-j.now()%spendingRound) {
+				w.serve(ctx, w.nextJob())
+			}
+		})
+	}
+}
+
+// jobWorker is one of the workers.
+type jobWorker struct{ spender }
+
+// nextJob returns the settlement of a job of this round. Sometimes it returns an earlier job, which may be
+// paid, or whose hold may be about to expire. The key determines the row and the cost.
+func (w *jobWorker) nextJob() operation {
+	round, number := int(w.now()/spendingRound), w.random.IntN(jobsPerRound)
+	if w.random.IntN(3) == 0 {
+		round = max(0, round-w.random.IntN(6))
+	}
+	o := operation{key: oncelog.Key{Topic: usageTopic, EventID: fmt.Sprintf("job-%d-%d", round, number)}, payload: otherPayload}
+	o.row, o.amount, o.limit = fmt.Sprintf("j%d/%d", number%jobCustomers, round/2), 1+(round+7*number)%10, noLimit
+	return o
+}
+
+// serve makes one attempt at a job, under a new holder's name.
+func (w *jobWorker) serve(ctx context.Context, job operation) {
+	if w.random.IntN(12) == 0 { // an event with a limit competes with the holds
+		job.limit = jobAllowance
+		w.insist(ctx, func() bool { return w.attempt(ctx, []operation{job}) })
+		return
+	}
+	w.sent++
+	hold := job
+	hold.holder, hold.ttl = fmt.Sprint(w.name, "-", w.sent), longTTL
+	// A few estimates are too low.
+	hold.amount, hold.limit = job.amount-1+w.random.IntN(7), jobAllowance
+	vanishes := w.random.IntN(5) == 0
+	if vanishes || w.random.IntN(4) == 0 {
+		hold.ttl = between(w.random, oncelog.MinHoldTTL, 2*time.Second).Round(time.Millisecond)
+	}
+	if !w.isGranted(ctx, hold) {
+		return
+	}
+	w.work(ctx, hold)
+	switch {
+	case vanishes:
+	case w.random.IntN(3) == 0:
+		w.insist(ctx, func() bool { return w.release(ctx, hold) })
+	default:
+		w.insist(ctx, func() bool { return w.attempt(ctx, []operation{job}) })
+	}
+	if w.random.IntN(4) == 0 {
+		w.readRow(ctx, job.row)
+	}
+}
+
+// work takes some time, and may renew or raise the hold. A few jobs outlast a short TTL, or a fault.
+func (w *jobWorker) work(ctx context.Context, hold operation) {
+	longest := spendingRound / 3
+	if w.random.IntN(6) == 0 {
+		longest = 4 * time.Second
+	}
+	sleep(ctx, between(w.random, 0, longest))
+	if w.random.IntN(3) == 0 {
+		hold.amount = max(0, hold.amount-2+w.random.IntN(7))
+		w.isGranted(ctx, hold)
+	}
+}
+
+// insist repeats a request until its outcome is known, or ctx ends. It also ignores one response in ten, as
+// if it was lost. The history still has that response.
+func (w *jobWorker) insist(ctx context.Context, isKnown func() bool) {
+	for (!isKnown() || w.random.IntN(10) == 0) && sleep(ctx, between(w.random, 0, spendingRound)) {
+	}
+}
+
+// isGranted insists on a hold, and reports whether any attempt was granted.
+func (w *jobWorker) isGranted(ctx context.Context, hold operation) (granted bool) {
+	w.insist(ctx, func() bool {
+		answer := w.hold(ctx, hold)
+		granted = granted || answer == outcomeGranted
+		return answer != outcomeUnknown && answer != outcomeNotApplied
+	})
+	return granted
+}
+
+// request lets send make one request about a hold to a random node, and records it.
+func (w *jobWorker) request(ctx context.Context, what request, hold operation, send func(context.Context, *Node, *operation)) outcome {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.patiences[w.random.IntN(len(w.patiences))])
+	defer cancel()
+	n := w.node()
+	o := w.begin(n, what)
+	o.key, o.spending, o.holding = hold.key, hold.spending, hold.holding
+	send(ctx, n, &o)
+	o.back = w.now()
+	w.add(o)
+	return o.outcome
+}
+
+// hold asks for a hold once.
+func (w *jobWorker) hold(ctx context.Context, hold operation) outcome {
+	return w.request(ctx, askHold, hold, func(ctx context.Context, n *Node, o *operation) {
+		grant, err := n.Client().Hold(ctx, oncelog.Hold{Event: meteredEvent(o), Holder: o.holder, TTL: o.ttl})
+		over, isOver := errors.AsType[*oncelog.OverLimitError](err)
+		stored, isStored := errors.AsType[*oncelog.AlreadyStoredError](err)
+		switch {
+		case err == nil:
+			o.outcome = outcomeGranted
+			w.noteLeft(o, grant.Totals, grant.Left)
+		case isOver && over.Hold:
+			o.outcome = outcomeNoRoom
+			w.noteLeft(o, over.Totals, over.Left)
+		case isOver:
+			o.outcome = outcomeRefused
+		case isStored:
+			o.outcome, o.id = outcomePaid, stored.ID
+		case errors.Is(err, oncelog.ErrAlreadyHeld):
+			o.outcome = outcomeTaken
+		case errors.Is(err, oncelog.ErrNotReady): // a new node doesn't know yet that all nodes support holds
+			o.outcome = outcomeNotApplied
+		default:
+			o.outcome = w.outcome(err)
+		}
+	})
+}
+
+// noteLeft records the total in a response, and the held sum that follows from what is left.
+func (w *jobWorker) noteLeft(o *operation, totals, left oncelog.MeterTotals) {
+	w.noteTotal(o, totals.Of(usageMeter.Name))
+	o.held, o.hasHeld = o.limit-o.total-w.number(o, left.Of(usageMeter.Name)), true
+}
+
+// release asks once to release a hold, and reports whether that surely worked.
+func (w *jobWorker) release(ctx context.Context, hold operation) bool {
+	hold.amount, hold.ttl = 0, 0
+	return outcomeReleased == w.request(ctx, askRelease, hold, func(ctx context.Context, n *Node, o *operation) {
+		switch err := n.Client().Release(ctx, o.key, o.holder); {
+		case err == nil:
+			o.outcome = outcomeReleased
+		case errors.Is(err, oncelog.ErrUnavailable):
+			o.outcome = outcomeUnknown
+		default:
+			o.outcome = w.outcome(err)
+		}
+	})
+}
+
+// requireSettled checks at each node that nothing stays held, and that each total is what was settled. The
+// history must show all stored events.
+func (j jobs) requireSettled(t *testing.T, c *Cluster) {
+	t.Helper()
+	rows := rowsOf(j.all())
+	require.NoError(t, releaseLeftovers(t.Context(), c, rows))
+	for _, n := range c.Alive() {
+		require.NoError(t, c.Await(t.Context(), "all holds to end", func(context.Context) error {
+			if open := n.holdsMetric(t, "open"); open > 0 {
+				return fmt.Errorf("%s has %d open holds", n, open)
+			}
+			return nil
+		}))
+		for name, r := range rows {
+			if len(r.holds) == 0 {
+				continue
+			}
+			totals, err := n.Client().MeterTotals(t.Context(), usageMeter.Name, rowQuery(name), oncelog.Linearizable)
+			require.NoError(t, err)
+			require.Len(t, totals.Rows, 1)
+			require.Equal(t, strconv.Itoa(r.totals[len(r.stored)]), totals.Rows[0].Values[0].String(), "%s: the total of %s", n, name)
+			require.Equal(t, "0", totals.Rows[0].Values[1].String(), "%s: what stays held in %s", n, name)
+		}
+	}
+	for _, answer := range []outcome{outcomeGranted, outcomeNoRoom, outcomeTaken, outcomePaid, outcomeReleased} {
+		require.Positive(t, j.count(answer), "no worker got the response %q", answer)
+	}
+	for _, end := range []string{"settled", "released", "expired"} {
+		count := c.Alive()[0].holdsMetric(t, `total{outcome="`+end+`"}`)
+		require.Positive(t, count, "no hold was %s", end)
+		t.Logf("holds %s: %d", end, count)
+	}
+}
+
+// releaseLeftovers releases each hold with a long TTL that may rightly be open, because the run ended
+// during its job, or because a response was lost. All other holds must end without help.
+func releaseLeftovers(ctx context.Context, c *Cluster, rows map[string]*rowHistory) error {
+	var releasing errgroup.Group
+	releasing.SetLimit(holders)
+	for _, r := range rows {
+		for _, h := range r.holds {
+			if h.ttl != longTTL || !h.mayBeOpen(never, r.byKey[h.key]) {
+				continue
+			}
+			releasing.Go(func() error {
+				return c.Await(ctx, "a release", func(ctx context.Context) error {
+					return c.Alive()[0].Client().Release(ctx, h.key, h.holder)
+				})
+			})
+		}
+	}
+	return releasing.Wait()
+}
+
+// holdsMetric returns the value of the metric whose name continues after "oncelog_holds_".
+func (n *Node) holdsMetric(t *testing.T, rest string) int {
+	t.Helper()
+	found := regexp.MustCompile(`(?m)^oncelog_holds_` + regexp.QuoteMeta(rest) + ` (.*)`).FindStringSubmatch(n.metrics(t))
+	require.NotNil(t, found, rest)
+	value, err := strconv.ParseFloat(found[1], 64)
+	require.NoError(t, err)
+	return int(value)
+}
+
+// String describes what was checked.
+func (j jobs) String() string {
+	lost := 0
+	for _, o := range j.all() {
+		if o.holder != "" && o.outcome == outcomeUnknown {
+			lost++
+		}
+	}
+	return fmt.Sprintf("holds: granted %d, no room %d, held by another %d, already stored %d; releases: %d; without a response: %d",
+		j.count(outcomeGranted), j.count(outcomeNoRoom), j.count(outcomeTaken), j.count(outcomePaid), j.count(outcomeReleased), lost)
+}

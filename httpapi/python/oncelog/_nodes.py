@@ -6,6 +6,7 @@ import random
 import ssl
 import time
 from collections.abc import Callable
+from functools import lru_cache
 from typing import Any, TypeVar
 
 import httpx
@@ -21,6 +22,8 @@ PATIENCE = 0.8  # seconds until a silent node's request also goes to the next no
 _AVOID_SILENT = 60
 _MOST_ATTEMPTS = 3  # at the same time, unless there are more nodes
 _LINES = "application/x-ndjson"
+
+_url = lru_cache(maxsize=64)(httpx.URL)  # Parsing a URL is a good part of a request's cost.
 
 
 class Node:
@@ -105,7 +108,7 @@ class Call:
             self._untried = [node for node in order if node not in self.running.values()] or order[:1]
         node = self._untried.pop(0)
         request = httpx.Request(
-            self._method, node.base + self._path, content=self._body,
+            self._method, _url(node.base + self._path), content=self._body,
             headers={**node.headers, "Content-Type": self._type},
             extensions={"timeout": dict.fromkeys(("connect", "write", "read", "pool"), seconds)},
         )

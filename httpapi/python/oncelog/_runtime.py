@@ -13,7 +13,9 @@ import socket
 import ssl
 import threading
 import time
-from collections.abc import Collection, Coroutine
+from collections.abc import Callable, Collection, Coroutine
+from contextlib import suppress
+from queue import Empty, SimpleQueue
 from typing import Any, Protocol, TypeVar, Union
 
 import httpx
@@ -63,31 +65,31 @@ def run(work: Coroutine[Any, Any, T]) -> T:
 class Threads:
     def __init__(self, tls: ssl.SSLContext) -> None:
         self._tls = tls
-        # By process id, because a forked child must not use its parent's connections.
-        self._pools: dict[int, httpx.HTTPTransport] = {}
-        self._pool()  # Newer versions of httpx import modules here, which fails once Python is exiting.
+        # By process id, because a forked child lacks its parent's threads, and must not use its connections.
+        self._processes: dict[int, _Process] = {}
+        self._current()  # Newer versions of httpx import modules here, which fails once Python is exiting.
 
-    def _pool(self) -> httpx.HTTPTransport:
+    def _current(self) -> _Process:
         pid = os.getpid()
-        return self._pools.get(pid) or self._pools.setdefault(pid, httpx.HTTPTransport(verify=self._tls, limits=_POOL))
+        return self._processes.get(pid) or self._processes.setdefault(pid, _Process(self._tls))
 
     def send(self, request: httpx.Request) -> Attempt:
-        pool = self._pool()
+        current = self._current()
         request.extensions = {**request.extensions, "trace": _send_without_delay}
         attempt: concurrent.futures.Future[Outcome] = concurrent.futures.Future()
 
         def exchange() -> None:
             try:
-                response = pool.handle_request(request)
+                response = current.pool.handle_request(request)
                 response.read()
                 attempt.set_result(response)
             except Exception as error:
                 attempt.set_result(error)
 
-        # In its own thread, a slow attempt can continue next to a second one, and not even a name
+        # In another thread, a slow attempt can continue next to a second one, and not even a name
         # lookup can outlast the timeout.
         try:
-            threading.Thread(target=exchange, name="oncelog", daemon=True).start()
+            current.submit(exchange)
         except RuntimeError:  # Python 3.12 starts no threads once it's exiting.
             exchange()
         return attempt
@@ -109,8 +111,35 @@ class Threads:
         return await work
 
     async def close(self) -> None:
-        if pool := self._pools.pop(os.getpid(), None):
-            pool.close()
+        if current := self._processes.pop(os.getpid(), None):
+            current.pool.close()
+
+
+class _Process:
+    """Connections, and threads to use them. A ThreadPoolExecutor would keep the process from ending."""
+
+    def __init__(self, tls: ssl.SSLContext) -> None:
+        self.pool = httpx.HTTPTransport(verify=tls, limits=_POOL)
+        # Whoever removes an inbox from this list decides: submit gives it a job, or its thread ends.
+        self._idle: list[SimpleQueue[Callable[[], None]]] = []
+
+    def submit(self, job: Callable[[], None]) -> None:
+        try:
+            inbox = self._idle.pop()
+        except IndexError:
+            inbox = SimpleQueue()
+            threading.Thread(target=self._serve, args=(inbox,), name="oncelog", daemon=True).start()
+        inbox.put(job)
+
+    def _serve(self, inbox: SimpleQueue[Callable[[], None]]) -> None:
+        while True:
+            try:
+                inbox.get(timeout=1)()
+                self._idle.append(inbox)
+            except Empty:
+                with suppress(ValueError):
+                    self._idle.remove(inbox)
+                    return
 
 
 def _send_without_delay(step: str, details: dict[str, Any]) -> None:

@@ -126,6 +126,9 @@ type MeterQuery struct {
 	// Held appends what the open holds reserve to each row's Values, after the sum. A group that has only
 	// holds needs Empty, which is then allowed for a meter without a window too.
 	Held bool
+	// Ungrouped adds up the selected groups, so each window has one row, without By. It can't be combined
+	// with Top or Held.
+	Ungrouped bool
 }
 
 // Forgotten is the result of removing rows from a meter.

@@ -157,10 +157,11 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 	if err := s.guardScan(r); err != nil {
 		return err
 	}
-	p, err := newParams(r, "where", "since", "until", "at", "window", "empty", "held", "top", "format", "consistency")
+	p, err := newParams(r, "where", "since", "until", "at", "window", "empty", "held", "grouped", "top", "format",
+		"consistency")
 	if err != nil {
-		return badRequest("%v; a meter takes where, since, until, at, window, empty, held, top, format and consistency; "+
-			"try /aggregate", err)
+		return badRequest("%v; a meter takes where, since, until, at, window, empty, held, grouped, top, format and "+
+			"consistency; try /aggregate", err)
 	}
 	c, err := p.consistency()
 	if err != nil {
@@ -178,6 +179,9 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 		if q.Held {
 			a.Functions = append(a.Functions, m.HeldFunction())
 		}
+		if q.Ungrouped {
+			a.By = nil
+		}
 		return q, cmp.Or(mayRead(r, m), err)
 	}
 	return s.withTimeout(r, func(ctx context.Context) error {
@@ -192,8 +196,10 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 func (p params) meterQuery(zone *time.Location) (q oncelog.MeterQuery, err error) {
 	now := time.Now()
 	q.Where = p.values["where"]
+	var grouped bool
 	err = cmp.Or(p.time("since", zone, now, &q.Since), p.time("until", zone, now, &q.Until),
 		p.time("at", zone, now, &q.At), p.window(&q.Window), p.flag("empty", &q.Empty),
-		p.flag("held", &q.Held), p.top(&q.Top))
+		p.flag("held", &q.Held), p.flag("grouped", &grouped), p.top(&q.Top))
+	q.Ungrouped = p.values.Has("grouped") && !grouped
 	return q, err
 }

@@ -175,6 +175,15 @@ func (c caller) readTotals() {
 	} {
 		c.want("GET /meters/tokens/totals?"+query, "", 200, `"rows":[`+acme+`]`)
 	}
+	const march = `"rows":[{"window":"2026-03-01T00:00:00+01:00","count":`
+	c.want("GET /meters/tokens/totals?grouped=false", "", 200, march+`6,"sum":{"tokens":"101"}}]`)
+	c.want("GET /meters/tokens/totals?grouped=false&where=customer=acme&since=2026-03-01&until=2026-05-01&empty=true", "", 200,
+		march+`4,"sum":{"tokens":"100"}},{"window":"2026-04-01T00:00:00+02:00","count":0,"sum":{"tokens":"0"}}]`)
+	c.want("GET /meters/tokens/totals?grouped=false&window=year&format=csv", "", 200, "window,count,sum(tokens)\n2026-01-01T00:00:00+01:00,6,101\n")
+	c.want("GET /meters/tokens/totals?grouped=true", "", 200, acme)
+	for _, query := range []string{"grouped=false&top=1", "grouped=false&held=true", "grouped=no"} {
+		c.want("GET /meters/tokens/totals?"+query, "", 400, "grouped")
+	}
 	c.want("GET /meters/tokens/totals?at=2026-04-01T00:30", "", 200, `"rows":[]`)
 	c.want("GET /meters/tokens/totals?where=customer=acme&until=2026-03-01", "", 200, `"rows":[]`)
 	c.want("GET /meters/tokens/totals?since=2026-03-17", "", 400, "2026-03-01T00:00:00+01:00 or 2026-04-01T00:00:00+02:00")

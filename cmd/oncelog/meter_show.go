@@ -46,6 +46,7 @@ use "oncelog aggregate".`,
 	flags.BoolVar(&o.query.Empty, "empty", false, emptyHelp)
 	flags.BoolVar(&o.query.Held, "held", false,
 		"add what open holds reserve; a group that has only holds needs --where and --empty")
+	flags.BoolVar(&o.query.Ungrouped, "ungrouped", false, "add up all selected groups, for one total per window")
 	flags.IntVar(&o.query.Top, "top", 0, "only this many groups, with the greatest totals")
 	consistencyVar(flags, &o.consistency)
 	return cmd
@@ -71,6 +72,9 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 	a.Window = cmp.Or(o.query.Window, a.Window)
 	if o.query.Held {
 		a.Functions = append(a.Functions, m.HeldFunction())
+	}
+	if o.query.Ungrouped {
+		a.By = nil
 	}
 	if a.Zone == "UTC" {
 		a.Zone = "" // the table then leaves out the offsets

@@ -1,7 +1,7 @@
 // Draws totals over time: stacked bars if their values add up, and otherwise a line for each group.
 // Only pixels and the scale use floats. Each value that people read is the node's exact text.
 
-import { isDecimal } from './decimal.js';
+import { add, isDecimal } from './decimal.js';
 import { h, s, update } from './dom.js';
 import { Series } from './totals.js';
 import { boundsOf, labelsOf, nameOf } from './windows.js';
@@ -87,12 +87,16 @@ export class Chart {
     const column = this.#columns[index];
     this.#cursor = column ? index : -1;
     this.#root.classList.toggle('pointing', Boolean(column));
+    this.#tip.style.left = ''; // Even a hidden tip would widen the page after the window shrinks.
     if (!column) return update(this.#tip);
     const { start, x } = column, width = Math.min(column.width, widestBar + 32), totals = this.#totals;
     this.#band.setAttribute('x', x - width / 2);
     this.#band.setAttribute('width', width);
-    update(this.#tip, h('b', {}, nameOf(start, totals.window)), this.#series.map(({ label, values }, rank) => values.has(start) &&
-      h('p', {}, h('i', { class: `swatch ${colorOf(rank)}` }), h('span', {}, label), h('span', {}, totals.text(values.get(start))))));
+    const entry = (color, label, value) => h('p', {}, h('i', { class: `swatch ${color}` }), h('span', {}, label), h('span', {}, totals.text(value)));
+    update(this.#tip, h('b', {}, nameOf(start, totals.window)),
+      this.#series.map(({ label, values }, rank) => values.has(start) && entry(colorOf(rank), label, values.get(start))),
+      totals.isAdditive && this.#series.length > 1 &&
+        entry('', 'Total', this.#series.map(({ values }) => values.get(start) ?? '0').reduce(add, '0')));
     const aside = x < this.#root.clientWidth / 2 ? x + width / 2 + 8 : x - width / 2 - 8 - this.#tip.offsetWidth;
     this.#tip.style.left = `${Math.max(0, Math.min(aside, this.#root.clientWidth - this.#tip.offsetWidth))}px`;
   }
@@ -101,7 +105,7 @@ export class Chart {
 // seriesOf returns the groups that have a color, and then all others as one if they can be added.
 function seriesOf({ series, isAdditive }) {
   if (series.length <= colors || !isAdditive) return series.slice(0, colors);
-  const others = new Series(undefined, 'Others');
+  const others = new Series(undefined, 'All other groups');
   for (const { values } of series.slice(colors)) values.forEach((value, start) => others.add(start, value));
   return [...series.slice(0, colors), others];
 }

@@ -71,7 +71,9 @@ async function refresh(signal) {
   if (described !== questionOf(state)) showControls(meter, state);
   const params = selectionOf(meter, state), top = Number(state.top ?? defaultTop);
   const totals = new Totals({ measure: measureOf(meter), by: meter.by, window: meter.window, top });
-  totals.fill(await readTotals(meter, { ...params, top: meter.by && top, held: true }, signal));
+  const largest = await readTotals(meter, { ...params, top: meter.by && top, held: true }, signal);
+  // A meter can't be pinned. What is stored between these two reads counts for the other groups.
+  totals.fill(largest, largest.other_groups && await get(`meters/${meter.name}/totals`, { ...params, grouped: false }, signal));
   drawn = { meter, params };
   update($('meter-overview'), overview(meter));
   drawTotals(meter, totals);
@@ -156,7 +158,7 @@ function drawTotals(meter, totals) {
   const { starts, series } = totals;
   $('meter-totals').hidden = false;
   update($('meter-figures'),
-    meter.sum && totals.overall !== null && figure(`Sum of ${meter.sum}`, totals.text(totals.overall)),
+    meter.sum && figure(`Sum of ${meter.sum}`, totals.text(totals.overall)),
     figure('Events', whole(totals.count)));
   $('meter-figures').hidden = $('meter-table').hidden = !series.length;
   $('meter-chart').hidden = !starts.length || starts.length > maxBars;
@@ -178,7 +180,7 @@ function notesOn({ by = [] }, { series, skipped, removed, erased, otherGroups, t
   return [
     !series.length && 'The meter has counted no such events.',
     hasHolds && 'Held is reserved for work in progress. It counts against limits, but isn\'t part of the totals.',
-    otherGroups > 0 && [`Not shown: ${several(otherGroups, 'smaller group')}. `, moreGroups(top)],
+    otherGroups > 0 && [`The table has no row of its own for ${several(otherGroups, 'smaller group')}. `, moreGroups(top)],
     ...skipped.map(skip),
     removed > 0 && `Retention had removed ${several(removed, 'event')} before the meter could count them.`,
     erased > 0 && `Erased before the meter could count them: ${several(erased, 'event')}.`,

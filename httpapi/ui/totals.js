@@ -10,7 +10,7 @@ import { shorten } from './format.js';
 export class Series {
   values = new Map();
   total = null;
-  // held is what open holds reserve in a meter's rows of this group.
+  // held is what open holds reserve in a meter's rows of this group. It's null if that isn't known.
   held = '0';
 
   constructor(texts, label) {
@@ -45,22 +45,28 @@ export class Totals {
 
   get series() { return [...this.groups.values(), this.rest].filter(Boolean); }
 
-  get hasHolds() { return this.series.some(({ held }) => held !== '0'); }
+  get hasHolds() { return [...this.groups.values()].some(({ held }) => held !== '0'); }
 
   // overall is the value of all events together, or null if the groups don't tell it.
   get overall() {
     if (!this.isAdditive) return this.by ? null : this.series[0]?.total ?? null;
-    return this.otherGroups && !this.rest ? null : this.series.map(({ total }) => total).reduce(add, '0');
+    return this.series.map(({ total }) => total).reduce(add, '0');
   }
 
-  // fill takes the response of a meter, with what is held.
-  fill({ rows, count, skipped, removed, erased, other_groups: otherGroups }) {
+  // fill takes the response of a meter, with what is held. If that leaves groups out, ungrouped must be
+  // the response for all groups together.
+  fill({ rows, count, skipped, removed, erased, other_groups: otherGroups }, ungrouped) {
     Object.assign(this, { count, skipped, removed, erased, otherGroups });
     const heldIn = (row) => Object.values(row.held)[0];
     // Empty rows were only asked for because of their holds.
     const used = rows.filter((row) => row.count || heldIn(row) !== '0' || !this.window && !this.by);
     this.#addRows(used);
     for (const row of used) this.#groupOf(row).held = add(this.#groupOf(row).held, heldIn(row));
+    if (otherGroups) {
+      this.#setRest(ungrouped);
+      this.count = ungrouped.count;
+      this.rest.held = null;
+    }
     if (this.window) this.#findStarts();
   }
 

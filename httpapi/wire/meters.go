@@ -121,6 +121,7 @@ func MeterParameters(q *oncelog.MeterQuery, c oncelog.Consistency) url.Values {
 	p.set(q.Window != "", "window", q.Window)
 	p.set(q.Empty, "empty", "true")
 	p.set(q.Held, "held", "true")
+	p.set(q.Ungrouped, "grouped", "false")
 	p.set(c != oncelog.Linearizable, "consistency", c.String())
 	return url.Values(p)
 }

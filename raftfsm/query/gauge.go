@@ -194,6 +194,8 @@ func (f *Fold) meterRow(window int64, group Group) int {
 	if f.clock.period != noWindow {
 		f.key = binary.BigEndian.AppendUint64(f.key, uint64(window)^1<<63)
 	}
-	f.key = append(f.key, group...)
+	if len(f.table.plan.by) > 0 { // an ungrouped read has no fields, although the meter's rows do
+		f.key = append(f.key, group...)
+	}
 	return f.table.row(f.key)
 }

@@ -29,6 +29,7 @@ type Selection struct {
 	empty *span
 	// showsEmpty is [oncelog.MeterQuery.Empty], which a meter without windows can have too.
 	showsEmpty bool
+	ungrouped  bool
 }
 
 // Named returns the group that has rows even without events. There is one if the query asks for empty
@@ -75,7 +76,10 @@ func (s *Selection) NewResult(top int) (*Result, error) {
 		p.functions = append(slices.Clip(p.functions), held)
 		*r = *newResult(p) // with a column for that function
 	}
-	if group, ok := s.Named(); ok {
+	if s.ungrouped {
+		p.by = nil
+		*r = *newResult(p)
+	} else if group, ok := s.Named(); ok {
 		r.addGroup(group)
 	}
 	return r, r.CheckRows()
@@ -105,7 +109,13 @@ func (m *MeterPlan) Select(q *oncelog.MeterQuery) (s Selection, err error) {
 		slices.Sort(texts)
 		s.Texts[i] = slices.Compact(texts)
 	}
-	s.meter, s.Held, s.showsEmpty = m, q.Held, q.Empty
+	switch {
+	case q.Ungrouped && q.Top != 0:
+		return s, &Error{"top", "", "it keeps the largest groups, and an ungrouped read has none; leave one of them out"}
+	case q.Ungrouped && q.Held:
+		return s, &Error{"held", "", "an ungrouped read would miss the groups that have only holds; read the groups instead"}
+	}
+	s.meter, s.Held, s.showsEmpty, s.ungrouped = m, q.Held, q.Empty, q.Ungrouped
 	if s.First, s.Last, err = m.windows(q); err != nil {
 		return s, err
 	}

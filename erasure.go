@@ -36,12 +36,15 @@ type Erasure struct {
 	Log string
 	// Reason is kept in [Erasures.Recent], so it must not contain what you want to erase.
 	Reason string
+	// Refused also purges the payloads of all holds and refused events, which only the Raft logs have.
+	Refused bool
 }
 
 // Validate returns a [*ValidationError] if the request selects nothing or exceeds a limit.
 func (e *Erasure) Validate() error {
 	var f faults
-	f.check(len(e.IDs) > 0 || e.Expired, "/ids", "must have at least one position, unless expired is true")
+	f.check(len(e.IDs) > 0 || e.Expired || e.Refused, "/ids",
+		"must have at least one position, unless expired or refused is true")
 	f.check(len(e.IDs) <= MaxErasureIDs, "/ids", "has %d positions; at most %d are allowed", len(e.IDs), MaxErasureIDs)
 	for i, id := range e.IDs {
 		if id == 0 {
@@ -73,7 +76,8 @@ type Erasures struct {
 	Recent []ErasureRecord
 }
 
-// ErasureRecord is what the log remembers about an [Erasure].
+// ErasureRecord is what the log remembers about an [Erasure] or a [Forgetting]. If the request removed
+// something other than stored events, Reason begins by saying what.
 type ErasureRecord struct {
 	At time.Time
 	// By is the name of the token that sent the request, or "" if there was none.

@@ -131,6 +131,19 @@ type MeterQuery struct {
 	Ungrouped bool
 }
 
+// Forgetting is a request to remove rows from a meter, and their texts from the files of all nodes. That
+// also resets their allowances and credit. It's safe to repeat a Forgetting.
+type Forgetting struct {
+	Meter string
+	// Where has one FIELD=VALUE each for one or more of the meter's fields.
+	Where []string
+	// Reason is kept in [Erasures.Recent], so it must not contain what you want to forget.
+	Reason string
+}
+
+// Validate returns a [*ValidationError] if the reason exceeds its limit. Only a node can check the rest.
+func (f *Forgetting) Validate() error { return (&Erasure{Refused: true, Reason: f.Reason}).Validate() }
+
 // Forgotten is the result of removing rows from a meter.
 type Forgotten struct {
 	// Rows is the number of rows that were removed.

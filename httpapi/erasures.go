@@ -41,16 +41,21 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	by := ""
-	if g := grantOf(r.Context()); g != nil {
-		by = g.Name
-	}
 	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Erased, error) {
-		erased, err := s.cfg.Eraser.Erase(ctx, e, by)
+		erased, err := s.cfg.Eraser.Erase(ctx, e, tokenName(r))
 		if err == nil {
 			s.audit(r).Info("events erased",
-				"erased", erased.Count, "positions", len(e.IDs), "expired", e.Expired, "reason", e.Reason)
+				"erased", erased.Count, "positions", len(e.IDs), "expired", e.Expired, "reason", e.Reason,
+				"refused", e.Refused)
 		}
 		return erased, err
 	}, wire.AppendErased)
+}
+
+// tokenName returns the name of a request's token, or "" if it has none.
+func tokenName(r *http.Request) string {
+	if g := grantOf(r.Context()); g != nil {
+		return g.Name
+	}
+	return ""
 }

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"net/http"
 	"slices"
@@ -32,6 +33,11 @@ type Meters interface {
 	) error
 	ForgetRows(ctx context.Context, name string, where []string) (oncelog.Forgotten, error)
 	RemoveMeter(ctx context.Context, name string) error
+}
+
+// forgetter is [Meters] that can list a request to forget rows among the erasures.
+type forgetter interface {
+	Forget(ctx context.Context, f oncelog.Forgetting, by string) (oncelog.Forgotten, error)
 }
 
 // meterRoutes returns the routes for meters, if the server has any.
@@ -139,14 +145,22 @@ func (s *Server) removeMeter(w http.ResponseWriter, r *http.Request) error {
 
 // forgetRows handles DELETE /meters/{name}/totals.
 func (s *Server) forgetRows(w http.ResponseWriter, r *http.Request) error {
-	p, err := newParams(r, "where")
+	p, err := newParams(r, "where", "reason")
 	if err != nil {
 		return err
 	}
-	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Forgotten, error) {
-		forgotten, err := s.cfg.Meters.ForgetRows(ctx, r.PathValue("name"), p.values["where"])
+	f := oncelog.Forgetting{Meter: r.PathValue("name"), Where: p.values["where"], Reason: p.values.Get("reason")}
+	if invalid, ok := errors.AsType[*oncelog.ValidationError](f.Validate()); ok {
+		return badRequest("the parameter reason %s", invalid.Fields[0].Detail)
+	}
+	return answerWith(s, w, r, func(ctx context.Context) (forgotten oncelog.Forgotten, err error) {
+		if meters, ok := s.cfg.Meters.(forgetter); ok {
+			forgotten, err = meters.Forget(ctx, f, tokenName(r))
+		} else {
+			forgotten, err = s.cfg.Meters.ForgetRows(ctx, f.Meter, f.Where)
+		}
 		if err == nil { // without the texts, which no journal may keep
-			s.audit(r).Info("rows of a meter forgotten", "meter", r.PathValue("name"), "rows", forgotten.Rows)
+			s.audit(r).Info("rows of a meter forgotten", "meter", f.Meter, "rows", forgotten.Rows, "reason", f.Reason)
 		}
 		return forgotten, asUnknown(err)
 	}, wire.AppendForgotten)

@@ -83,11 +83,16 @@ func (n *Node) ReadMeter(
 	})
 }
 
-// ForgetRows removes a meter's rows for the groups that where selects, with one FIELD=VALUE for each of
-// the meter's first fields. That also resets their allowances and credit. The nodes then purge the rows'
-// texts from their files, as after [Node.Erase], and [Node.Erasures] shows which of them are pending.
+// Forget removes rows of a meter. The nodes then purge the rows' texts from their files, as after
+// [Node.Erase]. [Node.Erasures] lists the request with by, which names who asked for it, and shows which
+// nodes are pending.
+func (n *Node) Forget(ctx context.Context, f oncelog.Forgetting, by string) (oncelog.Forgotten, error) {
+	return n.meters.Forget(ctx, f, by)
+}
+
+// ForgetRows is [Node.Forget] without a reason or a name.
 func (n *Node) ForgetRows(ctx context.Context, name string, where []string) (oncelog.Forgotten, error) {
-	return n.meters.ForgetRows(ctx, name, where)
+	return n.Forget(ctx, oncelog.Forgetting{Meter: name, Where: where}, "")
 }
 
 // RemoveMeter removes a meter, and has the nodes purge its rows. The error is an [oncelog.ErrNotFound] if

@@ -169,6 +169,7 @@ func (n *Node) startRaft() error {
 	n.publications.Term = n.leaderTerm
 	n.aggregations = aggregate.NewRunner(n.group.Store)
 	n.meters = n.newMeterKeeper()
+	n.retention.Uncounted = n.meters.Uncounted
 	n.gate = &gate.Gate{
 		FSM: n.group.FSM, Roster: n.cluster, Group: n.group,
 		Rounds: make(chan map[uuid.UUID]membership.Status, 1), Logger: logger,

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -47,6 +48,20 @@ func NewErasure(e ErasurePlan) Operation {
 	}
 	argument = appendText(appendText(argument, e.By), e.Reason)
 	return Operation{Code: EraseEvents, Argument: append(argument, encodeList(e.Events)...)}
+}
+
+// KindOfNotes is the kind that a node must know to purge holds and refused events after a
+// [NewErasureNote]. Earlier versions list the note, but may keep them for a member that is behind.
+const KindOfNotes = KindHolds
+
+// NewErasureNote returns an erasure of no events. It adds what was done to [Erasures.Recent], in front of
+// the reason, and purges all holds and refused events from the Raft logs.
+func NewErasureNote(what, by, reason string) Operation {
+	if reason != "" {
+		what += "; " + reason
+	}
+	whole := strings.ToValidUTF8(what[:min(len(what), oncelog.MaxErasureReasonBytes)], "") // no half of a character
+	return NewErasure(ErasurePlan{By: by, Reason: whole})
 }
 
 func decodeErasure(argument []byte) (e ErasurePlan, err error) {

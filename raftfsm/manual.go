@@ -177,14 +177,15 @@ func (all manualChanges) with(c ManualChange) manualChanges {
 // noteManualChanges lists the manual changes among operations that have just been applied. meters
 // are the meters before these operations.
 func (m *machine) noteManualChanges(operations []Operation, meters meter.Set) {
-	noted := false
+	noted, last := false, ""
 	for i := range operations {
-		if text, position := operations[i].describe(meters); text != "" {
+		// One request to forget rows can take many operations.
+		if text, position := operations[i].describe(meters); text != "" && text != last {
 			at := time.Unix(0, m.clock).UTC().Truncate(time.Second)
 			m.manual = m.manual.with(ManualChange{
 				Log: m.cluster, Index: m.index, At: at, Text: text, Position: position,
 			})
-			noted = true
+			noted, last = true, text
 		}
 	}
 	if noted {

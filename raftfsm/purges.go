@@ -12,6 +12,9 @@ import (
 // There is one rule for purges: an entry that erases something, or that carries the bytes of an
 // erased event, requires a purge. [FSM.PurgeDue] is the last such entry.
 //
+// A refused event is only in the Raft log, so every purge removes it, and a retry of it then counts like
+// one of an erased event.
+//
 // An operation that requires a purge also starts it, with requirePurge. A retry of an erased event
 // doesn't, because a publisher may repeat it every second, and because earlier versions wouldn't
 // notice. The store only notes the retry, outside the digest, and a node later proposes one
@@ -41,15 +44,23 @@ func (m *machine) quotesErased(o Operation) bool {
 // PurgeDue returns the last entry that requires a purge, or 0. A node that has purged its files
 // through this entry has nothing left of any erased event. While the result is after
 // [Erasures.Index], no purge has been started for it.
-func (f *FSM) PurgeDue() uint64 { return max(f.Erasures().Index, f.store.Retried()) }
+func (f *FSM) PurgeDue() uint64 {
+	started := f.Erasures().Index
+	if started == 0 {
+		return 0 // no retry can bring anything back
+	}
+	return max(started, f.store.Retried())
+}
 
-// NewPurge returns an operation that starts a purge and changes nothing else. The log must have an
-// erased event. The state machine refuses the operation, so ignore an error for which [IsRefusal]
-// returns true.
+// NewPurge returns an operation that starts a purge. The state machine may refuse the operation, so
+// ignore an error for which [IsRefusal] returns true.
 //
-// The operation is an ack that quotes an erased event, because all versions with erasures purge
-// after that. No consumer has the empty name.
+// If possible, the operation is an ack that quotes an erased event, because all versions with erasures
+// purge after that, and it takes no place in [Erasures.Recent]. No consumer has the empty name.
 func (f *FSM) NewPurge() Operation {
+	if f.store.Erased().Len() == 0 {
+		return NewErasureNote("purged retries of refused events", "", "")
+	}
 	return NewAckClaim(consumer.Ack{Steps: []consumer.Step{{Failed: f.store.Erased().First(), Reason: "purge"}}})
 }
 
@@ -85,5 +96,5 @@ func (m *machine) mayCarry(o Operation) bool {
 	}
 	plan, _ := decodeErasure(o.Argument) // check has accepted it
 	isRemoved := func(e store.ErasedEvent) bool { return e.Topic == store.RemovedTopic }
-	return plan.Expired || slices.ContainsFunc(plan.Events, isRemoved)
+	return plan.Expired || len(plan.Events) == 0 || slices.ContainsFunc(plan.Events, isRemoved)
 }

@@ -28,9 +28,21 @@ type eraseOptions struct {
 	// erasure has the positions in the arguments, and later the positions that the selectors match.
 	erasure oncelog.Erasure
 	// selects is set if there is a selector.
-	selects bool
-	wait    bool
+	selects      bool
+	wait, meters bool
+	// keys has the events for the JSON of a dry run, and rows has what --meters forgets.
+	keys []erasedKey
+	rows []meterRows
 }
+
+// erasedKey is what to keep of an event, to erase it again after a restore.
+type erasedKey struct {
+	ID      uint64 `json:"id"`
+	Topic   string `json:"topic"`
+	EventID string `json:"event_id"`
+}
+
+const reasonHelp = "a note for the list of erasures, such as a ticket number; don't put personal data in it"
 
 func newErase(c *console.Console) *cobra.Command {
 	var o eraseOptions
@@ -45,10 +57,14 @@ Even with --yes, it refuses a selection that looks like a mistake.
 
 An event's payload, event_id and source are erased. Its position stays, and a
 retry of the event is still a duplicate. Older backups and the copies that
-readers made still contain it, so change any password that was published.`,
+readers made still contain it, so change any password that was published.
+
+Meters keep their rows, unless you add --meters. That also resets the allowances
+and credit in these rows.`,
 		Example: `  oncelog erase 40061 --wait
   oncelog erase --topic signup --where user.id=8812 --dry-run
   oncelog erase --topic signup --where user.id=8812 --reason 'ticket 4711'
+  oncelog erase --where customer=acme --meters --wait
   oncelog erase --expired`,
 		Args:    cobra.ArbitraryArgs,
 		PreRunE: refuseEmpty,
@@ -69,8 +85,10 @@ readers made still contain it, so change any password that was published.`,
 	o.confirmation.declare(flags)
 	flags.BoolVar(&o.erasure.Expired, "expired", false,
 		"purge what the files still contain of events that retention has removed")
-	flags.StringVar(&o.erasure.Reason, "reason", "",
-		"a note for the list of erasures, such as a ticket number; don't put personal data in it")
+	flags.BoolVar(&o.erasure.Refused, "refused", false, "purge the payloads of all holds and refused events, too")
+	flags.BoolVar(&o.meters, "meters", false,
+		"also forget the rows that --where selects, in every meter that groups by its fields; implies --refused")
+	flags.StringVar(&o.erasure.Reason, "reason", "", reasonHelp)
 	flags.BoolVar(&o.wait, "wait", false, "wait until no node's files contain the events")
 	completeTopics(cmd, &o.targets)
 	return cmd
@@ -113,11 +131,14 @@ func (o *eraseOptions) complete(args []string, changed func(string) bool) error 
 		return usage("give either positions or selectors such as --topic, not both")
 	case o.selects && o.erasure.Expired:
 		return usage("--expired applies to all topics, so it can't have selectors such as --topic")
-	case !o.selects && len(args) == 0 && !o.erasure.Expired:
+	case !o.selects && len(args) == 0 && !o.erasure.Expired && !o.erasure.Refused:
 		return usage("give the positions of the events, or select them with flags such as --topic and --where")
 	}
 	if err := (&oncelog.Erasure{Expired: true, Reason: o.erasure.Reason}).Validate(); err != nil {
 		return usage("--reason: %w", err)
+	}
+	if o.meters {
+		return o.checkMeters(changed)
 	}
 	return nil
 }
@@ -143,32 +164,51 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *clien
 		}
 		return o.showDryRun(c)
 	}
-	var erased oncelog.Erased
-	if len(o.erasure.IDs) == 0 && !o.erasure.Expired {
-		// An earlier run may have erased the events, and still be pending.
-		all, err := log.Erasures(ctx)
-		if err != nil {
-			return err
-		}
-		erased.Pending = all.Pending
-	} else if err := o.confirm(ctx, c, "This permanently erases "+o.subject()+"."); err != nil {
-		return err
-	} else if erased, err = eraseAll(ctx, c, log, o.erasure); err != nil {
+	erased, err := o.confirmAndErase(ctx, c, log)
+	if err != nil {
 		return err
 	}
 	if o.wait {
 		if err := awaitPurge(ctx, c, log, erased.Pending); err != nil {
-			return fmt.Errorf("erased %s, but files may still contain them: %w",
-				console.Count(erased.Count, "event"), err)
+			return fmt.Errorf("erased %s, but files may still contain them: %w", o.subject(erased.Count), err)
 		}
 		erased.Pending = nil
 	}
-	if o.output == outputJSON {
+	switch {
+	case o.output == outputJSON && o.meters:
+		return console.WriteJSON(c.Out, map[string]any{
+			"erased": erased.Count, "pending": append([]string{}, erased.Pending...), "meters": append([]meterRows{}, o.rows...),
+		})
+	case o.output == outputJSON:
 		return c.PrintJSON(wire.AppendErased(nil, erased))
+	case o.meters || o.erasure.Refused:
+		c.Print("%s", c.Wrap("erased "+o.subject(erased.Count)))
+	default:
+		c.Print("erased %s", console.Count(erased.Count, "event"))
 	}
-	c.Print("erased %s", console.Count(erased.Count, "event"))
 	sayPending(c, erased.Pending, "are still purging their files")
 	return nil
+}
+
+func (o *eraseOptions) confirmAndErase(
+	ctx context.Context, c *console.Console, log *client.Client,
+) (erased oncelog.Erased, err error) {
+	// Forgetting rows purges the refused events, too.
+	o.erasure.Refused = o.erasure.Refused || o.meters && len(o.rows) == 0
+	hasEvents := len(o.erasure.IDs) > 0 || o.erasure.Expired || o.erasure.Refused
+	if !hasEvents && !o.meters {
+		// An earlier run may have erased the events, and still be pending.
+		all, err := log.Erasures(ctx)
+		return oncelog.Erased{Pending: all.Pending}, err
+	}
+	err = o.confirm(ctx, c, "This permanently erases "+o.subject(uint64(len(o.erasure.IDs)))+".")
+	if err == nil && hasEvents {
+		erased, err = eraseAll(ctx, c, log, o.erasure)
+	}
+	if err == nil && len(o.rows) > 0 {
+		erased.Pending, err = o.forgetRows(ctx, log)
+	}
+	return erased, err
 }
 
 // isDoubtful reports whether the node has warned that the selectors may match other events than
@@ -187,45 +227,54 @@ func (o *eraseOptions) checkWarnings() error {
 	return nil
 }
 
-// subject describes what the erasure covers.
-func (o *eraseOptions) subject() string {
-	const expired = "the remains of all events that retention has removed"
-	events := console.Count(len(o.erasure.IDs), "event")
-	switch {
-	case !o.erasure.Expired:
-		return events
-	case len(o.erasure.IDs) == 0:
-		return expired
+// subject describes what the erasure covers, with this number of events.
+func (o *eraseOptions) subject(events uint64) string {
+	var parts []string
+	if events > 0 || o.meters || !o.erasure.Expired && !o.erasure.Refused {
+		parts = append(parts, console.Count(events, "event"))
 	}
-	return events + " and " + expired
+	if o.erasure.Expired {
+		parts = append(parts, "the remains of all events that retention has removed")
+	}
+	if o.meters {
+		parts = append(parts, o.rowsText())
+	} else if o.erasure.Refused {
+		parts = append(parts, "the payloads of all holds and refused events")
+	}
+	return strings.Join(parts, " and ")
 }
 
 func (o *eraseOptions) showDryRun(c *console.Console) error {
-	if o.output == outputJSON {
-		ids := append([]uint64{}, o.erasure.IDs...)
-		return console.WriteJSON(c.Out, map[string]any{
-			"dry_run": true, "ids": ids, "expired": o.erasure.Expired,
-			"log": o.erasure.Log,
-		})
+	if o.output != outputJSON {
+		c.Print("would erase %s", o.subject(uint64(len(o.erasure.IDs))))
+		return nil
 	}
-	c.Print("would erase %s", o.subject())
-	return nil
+	return console.WriteJSON(c.Out, map[string]any{
+		"dry_run": true, "ids": append([]uint64{}, o.erasure.IDs...), "events": append([]erasedKey{}, o.keys...),
+		"expired": o.erasure.Expired, "refused": o.erasure.Refused || o.meters, "log": o.erasure.Log,
+		"meters": append([]meterRows{}, o.rows...),
+	})
 }
 
 // preview shows the events, and finds their positions if there are selectors. Only a dry run shows
 // more than a screenful.
 func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *client.Client) (err error) {
 	out, shown := newRecordRows(forPreview(c, o.output), outputTable), screenful
-	if o.dryRun && o.output != outputJSON {
+	if o.dryRun && (o.output != outputJSON || !o.selects) { // JSON needs the key of each position
 		shown = oncelog.MaxErased
 	}
 	topics := make(map[string]bool)
+	note := func(r *oncelog.Record) {
+		if topics[r.Topic] = true; o.dryRun {
+			o.keys = append(o.keys, erasedKey{r.ID, r.Topic, r.EventID})
+		}
+	}
 	if o.selects {
 		err = each(o.whileSearching(c, log.Events(ctx, o.query, oncelog.Linearizable)), func(r *oncelog.Record) error {
 			if err := o.checkWarnings(); err != nil {
 				return err
 			}
-			topics[r.Topic] = true
+			note(r)
 			if o.erasure.IDs = append(o.erasure.IDs, r.ID); len(o.erasure.IDs) > shown {
 				return nil
 			}
@@ -233,25 +282,28 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 		})
 		err = cmp.Or(err, o.checkWarnings())
 	} else {
-		err = previewPositions(ctx, log, out, o.erasure.IDs, shown, topics)
+		err = previewPositions(ctx, log, out, o.erasure.IDs, shown, note)
 	}
 	out.flush()
 	switch found := len(o.erasure.IDs); {
 	case err != nil:
 	case found > shown:
 		c.Say("and %s more; --dry-run shows all", console.Number(found-shown))
-	case found == 0 && o.selects:
+	case found == 0 && o.query.EventID != "" && !o.erasure.Refused:
+		c.Say("no stored event matches; if it was refused or held, add --refused, " +
+			"and if retention has removed it, use --expired")
+	case found == 0 && o.selects && !o.meters && !o.erasure.Refused:
 		c.Say("no event matches; to purge the remains of events that retention has removed, use --expired")
 	}
-	if err == nil {
-		sayWhichMetersCount(ctx, c, log, topics)
+	if err != nil {
+		return err
 	}
-	return err
+	return o.previewMeters(ctx, c, log, topics)
 }
 
-// previewPositions shows the first events at sorted positions, and adds their topics to a set.
+// previewPositions shows the first events at sorted positions, and calls note with each.
 func previewPositions(
-	ctx context.Context, log *client.Client, out *rows, ids []uint64, shown int, topics map[string]bool,
+	ctx context.Context, log *client.Client, out *rows, ids []uint64, shown int, note func(*oncelog.Record),
 ) error {
 	if len(ids) == 0 {
 		return nil
@@ -273,7 +325,7 @@ func previewPositions(
 		case err != nil:
 			return err
 		default:
-			topics[r.Topic] = true
+			note(&r)
 			_ = out.record(&r) // only JSON can fail
 		}
 	}
@@ -285,7 +337,7 @@ func eraseAll(
 	ctx context.Context, c *console.Console, log *client.Client, e oncelog.Erasure,
 ) (total oncelog.Erased, err error) {
 	all, told := e.IDs, time.Now()
-	for done := 0; ; e.Expired = false {
+	for done := 0; ; e.Expired, e.Refused = false, false {
 		e.IDs = all[done:min(done+oncelog.MaxErasureIDs, len(all))]
 		erased, err := log.Erase(ctx, e)
 		if err != nil && done > 0 {

@@ -19,8 +19,8 @@ func newErasures(c *console.Console) *cobra.Command {
 	return q.command(&cobra.Command{
 		Use:   "erasures",
 		Short: "List past erasures, and the nodes that are still purging",
-		Long: `List the last 100 requests to erase events, newest first: when each was made,
-with which token and reason, and how many events it erased.
+		Long: `List the last 100 requests to erase events or to forget rows of a meter, newest
+first: when each was made, with which token and reason, and what it removed.
 
 The last line says whether any node's files may still contain erased events. It
 doesn't cover backups, or the copies that readers made.`,

@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -13,7 +11,6 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
-	"github.com/oncelog/oncelog/node/shellwords"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -21,8 +18,9 @@ import (
 type forgetOptions struct {
 	clientOptions
 	confirmation
-	where []string
-	wait  bool
+	where  []string
+	reason string
+	wait   bool
 }
 
 func newMeterForget(c *console.Console) *cobra.Command {
@@ -33,15 +31,16 @@ func newMeterForget(c *console.Console) *cobra.Command {
 		Long: `Permanently remove rows from a meter, and their texts from the files of all
 nodes. That also resets their allowances and credit.
 
-Give one value for each of the meter's first --by fields. The command shows the
+Give a value for one or more of the meter's --by fields. The command shows the
 rows, and asks. Without a terminal, it needs --yes. Stored events keep their
-texts until you remove them with "oncelog erase".`,
+texts; "oncelog erase --meters" removes both the events and the rows.`,
 		Example: `  oncelog meter forget tokens --where customer=acme --dry-run
   oncelog meter forget tokens --where customer=acme --wait`,
 	}, func(ctx context.Context, log *client.Client, name string) error { return o.forget(ctx, c, log, name) })
 	flags := cmd.Flags()
 	flags.StringArrayVar(&o.where, "where", nil,
-		"the rows to forget, as a `condition` such as customer=acme; repeat it for the next field")
+		"the rows to forget, as a `condition` such as customer=acme; repeat it for another field")
+	flags.StringVar(&o.reason, "reason", "", reasonHelp)
 	flags.BoolVar(&o.wait, "wait", false, "wait until no node's files contain the rows")
 	o.confirmation.declare(flags)
 	return cmd
@@ -64,7 +63,7 @@ func (o *forgetOptions) forget(ctx context.Context, c *console.Console, log *cli
 	if err := o.confirm(ctx, c, warning); err != nil {
 		return err
 	}
-	forgotten, err := log.ForgetRows(ctx, name, o.where)
+	forgotten, err := log.Forget(ctx, oncelog.Forgetting{Meter: name, Where: o.where, Reason: o.reason})
 	if err != nil {
 		return err
 	}
@@ -91,26 +90,37 @@ func (o *forgetOptions) preview(ctx context.Context, c *console.Console, log *cl
 	if i := slices.IndexFunc(o.where, query.HasEmptyValue); i >= 0 { // usually a variable that isn't set
 		return 0, usage("--where %q: the value must not be empty", o.where[i])
 	}
+	if err := (&oncelog.Forgetting{Reason: o.reason}).Validate(); err != nil {
+		return 0, usage("--reason: %w", err)
+	}
 	m, err := log.Meter(ctx, name, oncelog.Linearizable)
 	if err != nil {
 		return 0, err
 	}
 	plan, err := query.NewMeterPlan(&m.Meter, nil)
 	if err == nil {
-		_, err = plan.FirstTexts(o.where)
+		_, err = plan.SelectToForget(o.where)
 	}
 	if err != nil {
 		return 0, flagFault(err)
 	}
+	return showRowsToForget(ctx, c, log, &m, o.where, o.dryRun)
+}
+
+// showRowsToForget shows the rows that conditions select, and returns their number. Only a dry run shows
+// more than a screenful.
+func showRowsToForget(
+	ctx context.Context, c *console.Console, log *client.Client, m *oncelog.MeterStatus, where []string, dryRun bool,
+) (int, error) {
 	if !m.Ready {
-		return 0, stillCounting(&m)
+		return 0, stillCounting(m)
 	}
-	totals, err := log.MeterTotals(ctx, name, oncelog.MeterQuery{Where: o.where}, oncelog.Linearizable)
+	totals, err := log.MeterTotals(ctx, m.Name, oncelog.MeterQuery{Where: where}, oncelog.Linearizable)
 	if err != nil {
 		return 0, err
 	}
 	a, all := m.Aggregation(), len(totals.Rows)
-	if all > screenful && !o.dryRun {
+	if all > screenful && !dryRun {
 		totals.Rows = totals.Rows[:screenful]
 		defer c.Say("and %s more; --dry-run shows all", console.Number(all-screenful))
 	}
@@ -148,24 +158,4 @@ A new meter can only count the events that are still stored.`,
 	})
 	cmd.Flags().BoolVar(&asking.yes, "yes", false, "don't ask for confirmation")
 	return cmd
-}
-
-// sayWhichMetersCount names the meters whose rows keep texts of erased events of these topics. An erasure
-// doesn't depend on it, so it says nothing if the meters can't be listed.
-func sayWhichMetersCount(ctx context.Context, c *console.Console, log *client.Client, topics map[string]bool) {
-	if len(topics) == 0 {
-		return
-	}
-	all, _ := log.Meters(ctx, oncelog.Stale)
-	for _, m := range all {
-		switch {
-		case !slices.ContainsFunc(slices.Collect(maps.Keys(topics)), m.Topics.Match):
-		case len(m.By) == 0:
-			c.Say("the meter %s counts these events, and an erasure doesn't lower it", m.Name)
-		default:
-			forget := shellwords.Join([]string{"oncelog", "meter", "forget", m.Name, "--where", m.By[0] + "=VALUE"})
-			c.Say("the meter %s keeps its totals, with the texts of %s; to remove them, run:\n  %s",
-				m.Name, strings.Join(m.By, ", "), forget)
-		}
-	}
 }

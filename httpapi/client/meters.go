@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -98,15 +99,23 @@ func (c *Client) MeterTotals(
 	})
 }
 
-// ForgetRows removes a meter's rows for the groups that where selects, with one FIELD=VALUE for each of
-// the meter's first fields. That also resets their allowances and credit. The nodes then purge the rows'
-// texts from their files, as after [Client.Erase], and [Client.Erasures] shows which of them are pending.
-func (c *Client) ForgetRows(ctx context.Context, name string, where []string) (oncelog.Forgotten, error) {
-	r, err := meterRequest(http.MethodDelete, name, "/totals", url.Values{"where": where})
-	if err != nil {
+// Forget removes rows of a meter. The nodes then purge the rows' texts from their files, as after
+// [Client.Erase]. [Client.Erasures] lists the request, and shows which nodes are pending.
+func (c *Client) Forget(ctx context.Context, f oncelog.Forgetting) (oncelog.Forgotten, error) {
+	parameters := url.Values{"where": f.Where}
+	if f.Reason != "" { // earlier versions reject the parameter
+		parameters.Set("reason", f.Reason)
+	}
+	r, err := meterRequest(http.MethodDelete, f.Meter, "/totals", parameters)
+	if err = cmp.Or(err, f.Validate()); err != nil {
 		return oncelog.Forgotten{}, err
 	}
 	return ask(ctx, c, r, wire.DecodeForgotten)
+}
+
+// ForgetRows is [Client.Forget] without a reason.
+func (c *Client) ForgetRows(ctx context.Context, name string, where []string) (oncelog.Forgotten, error) {
+	return c.Forget(ctx, oncelog.Forgetting{Meter: name, Where: where})
 }
 
 // RemoveMeter removes a meter with its rows. The error is an [oncelog.ErrNotFound] if there is no such

@@ -14,6 +14,7 @@ type erasureDocument struct {
 	Expired bool     `json:"expired,omitzero"`
 	Log     string   `json:"log,omitempty"`
 	Reason  string   `json:"reason,omitempty"`
+	Refused bool     `json:"refused,omitzero"`
 }
 
 type erasedDocument struct {

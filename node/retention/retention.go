@@ -53,6 +53,9 @@ type Trimmer struct {
 	Now    func() (time.Time, error)
 	Store  Store
 	Logger *slog.Logger
+	// Uncounted returns the topics that must keep all events for now, because a new meter is still
+	// counting them. It may be nil.
+	Uncounted func() oncelog.TopicPatterns
 
 	// Deprecated: Operate and CatchUp are only used if Cluster is nil. They stand in for its methods
 	// Propose and CatchUp.
@@ -199,15 +202,23 @@ func (t *Trimmer) trim(ctx context.Context, rules []oncelog.RetentionRule) error
 	}
 	// For a topic without a rule, keeps has no entry, and the zero Keep keeps everything.
 	ruleOf := Finder(rules)
-	keep := func(topic string) store.Keep { return keeps[ruleOf(topic)] }
+	uncounted := t.uncounted()
+	keep := func(topic string) store.Keep {
+		if uncounted.Match(topic) {
+			return store.Keep{}
+		}
+		return keeps[ruleOf(topic)]
+	}
 	for more := true; more; {
 		trims, err := t.Store.PlanTrims(ctx, trimsAtOnce, keep)
 		if err != nil || len(trims) == 0 {
 			return err
 		}
 		// Planning takes a while. If someone corrects a rule in the meantime, the old rule must not
-		// remove anything after that.
-		if latest, err := t.All(ctx); err != nil || !slices.Equal(rules, latest) {
+		// remove anything after that. The same goes for the events of a new meter.
+		latest, err := t.All(ctx)
+		isNew := func(pattern string) bool { return !slices.Contains(uncounted, pattern) }
+		if err != nil || !slices.Equal(rules, latest) || slices.ContainsFunc(t.uncounted(), isNew) {
 			return err
 		}
 		operations := make([]raftfsm.Operation, len(trims))
@@ -221,6 +232,13 @@ func (t *Trimmer) trim(ctx context.Context, rules []oncelog.RetentionRule) error
 		more = len(trims) == trimsAtOnce
 	}
 	return nil
+}
+
+func (t *Trimmer) uncounted() oncelog.TopicPatterns {
+	if t.Uncounted == nil {
+		return nil
+	}
+	return t.Uncounted()
 }
 
 // Finder returns a function that finds the rule of a topic: the one with its name, or else the one

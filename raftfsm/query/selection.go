@@ -239,23 +239,18 @@ func (m *MeterPlan) windowFrom(parameter string, t time.Time) (int64, error) {
 // FirstTexts returns the texts that conditions give for the meter's first fields, to forget the rows of
 // the groups that begin with them. The error is an [*Error] unless they give exactly one text for each of
 // one or more first fields, and none for the others.
+//
+// Deprecated: Use [MeterPlan.SelectToForget], which accepts any of the fields.
 func (m *MeterPlan) FirstTexts(where []string) (first []string, err error) {
-	s, err := m.Select(&oncelog.MeterQuery{Where: where})
+	s, err := m.SelectToForget(where)
 	if err != nil {
 		return nil, err
-	}
-	// With a doubtful condition, such as customer='acme', the rows would stay without anyone noticing.
-	if doubts := Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: where}}); len(doubts) > 0 {
-		return nil, &Error{doubts[0].Parameter, doubts[0].Value, doubts[0].Detail}
 	}
 	rest := s.Texts
 	for ; len(rest) > 0 && len(rest[0]) == 1; rest = rest[1:] {
 		first = append(first, rest[0][0])
 	}
-	switch {
-	case len(m.by) == 0:
-		return nil, &Error{"where", "", "the meter has no groups to forget; remove the meter instead"}
-	case len(first) == 0 || len(slices.Concat(rest...)) > 0:
+	if len(slices.Concat(rest...)) > 0 {
 		detail := fmt.Sprintf("give exactly one value for each of the meter's first fields (%s), as in %s=VALUE",
 			strings.Join(m.by, ", "), m.by[0])
 		return nil, &Error{"where", "", detail}

@@ -130,7 +130,7 @@ func readErased(it *pebble.Iterator) (s ErasedSet, err error) {
 
 // erase records an erasure, and queues its purge.
 func (t *txn) erase(e *PurgeRequest) error {
-	t.erased, t.purge, t.applied.extended = e.After, e.Index, true
+	t.erased, t.purge, t.applied.extended, t.meters.refused = e.After, e.Index, true, nil
 	for _, event := range e.added {
 		if err := t.batch.Set(event.key(), event.value(), nil); err != nil {
 			return err
@@ -152,6 +152,30 @@ func (t *txn) noteRetry(step *Step) {
 	}
 }
 
+// maxRecentRefusals limits the memory of noteRefusals to a few MB.
+const maxRecentRefusals = 1 << 16
+
+// noteRefusals notices a batch that repeats an event which a purge has removed from the Raft log since it
+// was refused. It only remembers recent refusals, and in memory. So it may take a harmless retry for one
+// that needs a purge, but never the other way around.
+func (t *txn) noteRefusals(step *Step, events []stagedEvent) {
+	for _, e := range events {
+		v := &t.slots[e.slot]
+		if !v.isRefused() {
+			continue
+		}
+		_, isRecent := t.meters.refused[v.key]
+		if isNew := v.fresh && t.purge == 0; !isNew && !isRecent {
+			t.retried = step.Index
+			continue
+		}
+		if t.meters.refused == nil || len(t.meters.refused) >= maxRecentRefusals {
+			t.meters.refused = make(map[dedupKey]struct{})
+		}
+		t.meters.refused[v.key] = struct{}{}
+	}
+}
+
 // retriedKey is the key of what [Store.Retried] returns. Earlier versions skip it.
 func retriedKey() []byte { return []byte{kindMeta, metaRetried} }
 
@@ -164,9 +188,12 @@ func (t *txn) writeRetried() error {
 	return t.batch.Set(retriedKey(), binary.BigEndian.AppendUint64(nil, t.retried), nil)
 }
 
-// readRetried reads what [Store.Retried] returns, from a database that has erased events.
-func readRetried(it *pebble.Iterator, applied RaftPosition) (uint64, error) {
+// readRetried reads what [Store.Retried] returns.
+func readRetried(it *pebble.Iterator, applied RaftPosition, erased ErasedSet) (uint64, error) {
 	if !it.SeekPrefixGE(retriedKey()) {
+		if erased.Len() == 0 {
+			return 0, it.Error()
+		}
 		// An earlier version wrote this store, and didn't look for retries. Any entry may be one.
 		return applied.Index, it.Error()
 	}
@@ -181,7 +208,7 @@ func readRetried(it *pebble.Iterator, applied RaftPosition) (uint64, error) {
 }
 
 // Retried returns the index of the last log entry that may have repeated an event after its erasure,
-// or 0. It isn't part of the digest.
+// or a refused one after a purge, or 0. It isn't part of the digest.
 func (s *Store) Retried() uint64 {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()

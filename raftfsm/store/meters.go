@@ -40,6 +40,8 @@ type metering struct {
 	holds meter.Ledger
 	// topicHashes has the first part of a hold's key by the topic's id.
 	topicHashes map[uint32][8]byte
+	// refused has keys that were refused since the last purge began. See noteRefusals.
+	refused map[dedupKey]struct{}
 	// event and limits are buffers for the current event.
 	event  query.Event
 	limits []meter.Limit

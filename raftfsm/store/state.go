@@ -279,8 +279,8 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 	if err == nil {
 		sum.meters, err = readMeters(it)
 	}
-	if err == nil && erased.Len() > 0 {
-		sum.retried, err = readRetried(it, applied.position)
+	if err == nil {
+		sum.retried, err = readRetried(it, applied.position, erased)
 	}
 	if err != nil {
 		return summary{}, err

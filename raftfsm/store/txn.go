@@ -247,6 +247,7 @@ func (t *txn) apply(step *Step, events []stagedEvent) (err error) {
 		*step.IDs, *step.Outcomes = t.decide(events, step.Limits, step.ProcessedAt)
 	}
 	t.noteRetry(step)
+	t.noteRefusals(step, events)
 	for _, cut := range step.Trims {
 		err = cmp.Or(err, t.trim(cut))
 	}

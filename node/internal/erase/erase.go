@@ -59,8 +59,13 @@ func (e *Eraser) Erase(ctx context.Context, r oncelog.Erasure, by string) (done 
 	if err != nil {
 		return done, err
 	}
+	if r.Refused {
+		if err := e.purgeRefused(ctx, by, r.Reason); err != nil {
+			return done, err
+		}
+	}
 	// Only the dead letters of very many consumers need more than one operation.
-	for more := true; more; more = len(events) > 0 {
+	for more := len(events) > 0 || r.Expired; more; more = len(events) > 0 {
 		n := min(len(events), raftfsm.MaxErasureEvents)
 		plan := raftfsm.ErasurePlan{Events: events[:n], Expired: r.Expired, By: by, Reason: r.Reason}
 		count, err := e.Cluster.Propose(ctx, raftfsm.NewErasure(plan))
@@ -79,6 +84,15 @@ func (e *Eraser) Erase(ctx context.Context, r oncelog.Erasure, by string) (done 
 	// A purge takes longer than this response, so there's no need to ask anyone.
 	done.Pending = e.names(func(uuid.UUID) bool { return true })
 	return done, nil
+}
+
+// purgeRefused has all nodes purge the holds and refused events from their Raft logs.
+func (e *Eraser) purgeRefused(ctx context.Context, by, reason string) error {
+	if err := e.Cluster.Knows(ctx, raftfsm.KindOfNotes); err != nil {
+		return fmt.Errorf("%w, so refused events can't be purged yet", err)
+	}
+	_, err := e.Cluster.Propose(ctx, raftfsm.NewErasureNote("purged holds and refused events", by, reason))
+	return err
 }
 
 // ready returns an error unless all nodes know erasures and this node has caught up.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
@@ -19,6 +20,8 @@ const (
 	maxRest = time.Second
 	// idlePause is how often a node looks for a meter that isn't ready, or a hold that is due.
 	idlePause = 200 * time.Millisecond
+	// patience is how long retention waits for a meter whose steps keep failing.
+	patience = time.Minute
 )
 
 // backfillMeters has new meters count the earlier events while this node leads, until ctx ends.
@@ -32,7 +35,10 @@ func (k *Keeper) backfillMeters(ctx context.Context) {
 		}
 		begin := time.Now()
 		worked, err := k.backfill(ctx)
-		if err != nil && ctx.Err() == nil {
+		if err == nil {
+			k.stuck.Store(nil)
+		} else if ctx.Err() == nil {
+			k.stuck.CompareAndSwap(nil, &begin)
 			k.Logger.Info("a meter's earlier events could not be counted; retrying", "error", err)
 		}
 		switch last := k.Store.LastID(); {
@@ -44,6 +50,20 @@ func (k *Keeper) backfillMeters(ctx context.Context) {
 			pause, published = min(restFactor*time.Since(begin), maxRest), last
 		}
 	}
+}
+
+// Uncounted returns the topics that have events which a meter has yet to count, so that retention can keep
+// them. It returns none if counting can't continue, because the disk would then never be freed.
+func (k *Keeper) Uncounted() (topics oncelog.TopicPatterns) {
+	if since := k.stuck.Load(); !k.Node.MayBackfill() || since != nil && time.Since(*since) > patience {
+		return nil
+	}
+	for _, m := range k.Store.Meters() {
+		if !m.IsReady() {
+			topics = append(topics, m.Topics...)
+		}
+	}
+	return topics
 }
 
 // backfill applies one step for the oldest meter that isn't ready. It reports whether there was one.

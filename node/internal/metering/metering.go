@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -37,6 +36,8 @@ type Keeper struct {
 
 	// current is a time at which this node knew all meters, or nil.
 	current atomic.Pointer[time.Time]
+	// stuck is since when all steps of counting earlier events have failed, or nil.
+	stuck atomic.Pointer[time.Time]
 }
 
 // Node is what a Keeper needs to know about its own node.
@@ -168,41 +169,9 @@ func (k *Keeper) RemoveMeter(ctx context.Context, name string) error {
 	return err
 }
 
-// ForgetRows removes the rows of the groups that begin with some texts, and has all nodes purge them.
-func (k *Keeper) ForgetRows(ctx context.Context, name string, where []string) (done oncelog.Forgotten, err error) {
-	m, err := k.meter(ctx, name, oncelog.Linearizable)
-	if err != nil {
-		return done, err
-	}
-	selection, err := selectRows(m, &oncelog.MeterQuery{Where: where})
-	if err != nil {
-		return done, err
-	}
-	texts, err := m.Plan.FirstTexts(where)
-	if err != nil {
-		return done, err
-	}
-	rows := meter.PrefixOf(m.Number)
-	for _, text := range texts {
-		rows = rows.With(text)
-	}
-	_, _, err = k.Store.ReadRows(ctx, m.Meter, &selection, func(int64, query.Group, meter.Row) error {
-		done.Rows++
-		return nil
-	})
-	if err == nil {
-		err = k.propose(ctx, name, raftfsm.NewForgetRows(rows))
-	}
-	if err != nil {
-		return oncelog.Forgotten{}, err
-	}
-	done.Pending = slices.Sorted(maps.Values(k.Cluster.Members())) // the purges have only just begun
-	return done, nil
-}
-
-// propose applies an operation on a meter that someone else may have removed in the meantime.
-func (k *Keeper) propose(ctx context.Context, name string, o raftfsm.Operation) error {
-	_, err := k.Cluster.Propose(ctx, o)
+// propose applies operations on a meter that someone else may have removed in the meantime.
+func (k *Keeper) propose(ctx context.Context, name string, operations ...raftfsm.Operation) error {
+	_, err := k.Cluster.Propose(ctx, operations...)
 	if errors.Is(err, raftfsm.ErrUnknownMeter) {
 		return notFound(name)
 	}

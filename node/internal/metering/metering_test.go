@@ -2,6 +2,8 @@ package metering
 
 import (
 	"context"
+	"log/slog"
+	"sync"
 	"testing"
 	"time"
 
@@ -26,6 +28,8 @@ type lagging struct {
 	last   uint32
 	// awaited counts the calls of AwaitMembers.
 	awaited int
+	// mayBackfill is the result of MayBackfill.
+	mayBackfill bool
 }
 
 func newLagging(t *testing.T) *lagging {
@@ -44,7 +48,7 @@ func newLagging(t *testing.T) *lagging {
 
 func (n *lagging) AwaitMembers(context.Context) { n.awaited++ }
 
-func (n *lagging) MayBackfill() bool { return false }
+func (n *lagging) MayBackfill() bool { return n.mayBackfill }
 
 func (n *lagging) catchUp(context.Context) error {
 	steps, next := []store.Step{{Meters: n.behind}}, store.RaftPosition{Index: n.Store.Applied().Index + 1, Term: 1}
@@ -101,3 +105,30 @@ func TestCreatingAMeterAfterARemovalWaitsForAllNodes(t *testing.T) {
 }
 
 func (*lagging) Tick() (tick uint64, leads bool) { return 0, false }
+
+func TestRetentionOnlyWaitsForAMeterThatCanFinish(t *testing.T) {
+	t.Parallel()
+	n := newLagging(t)
+	var ids store.Range
+	record := store.AppendRecord(nil, &oncelog.Event{Topic: "usage", EventID: "1", Source: "s", Payload: []byte("{}")})
+	steps := []store.Step{{Records: record, IDs: &ids, Outcomes: new([]store.Outcome)}}
+	require.NoError(t, n.Store.Write(store.RaftPosition{Index: 1, Term: 1}, steps, func() map[string][]byte { return nil }))
+	n.create()
+	require.NoError(t, n.catchUp(t.Context()))
+	require.Empty(t, n.Uncounted(), "the disk is nearly full")
+
+	n.mayBackfill = true
+	require.Equal(t, oncelog.TopicPatterns{"usage"}, n.Uncounted())
+	n.Logger = slog.New(slog.DiscardHandler)
+	n.Cluster = &part.Funcs{ProposeFunc: func(context.Context, ...raftfsm.Operation) (uint64, error) {
+		return 0, oncelog.ErrCorrupt
+	}}
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { n.backfillMeters(ctx) })
+	require.Eventually(t, func() bool { return n.stuck.Load() != nil }, time.Minute, time.Millisecond)
+	cancel()
+	running.Wait()
+	n.stuck.Store(new(time.Now().Add(-patience - time.Second)))
+	require.Empty(t, n.Uncounted(), "every step fails")
+}

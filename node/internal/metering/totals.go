@@ -41,8 +41,15 @@ func (k *Keeper) ReadMeter(
 // selectRows parses a query for a meter, which must be ready.
 func selectRows(m *meter.State, q *oncelog.MeterQuery) (query.Selection, error) {
 	selection, err := m.Plan.Select(q)
-	if err == nil && !m.IsReady() {
-		err = fmt.Errorf("%w: %s", oncelog.ErrNotReady, stillCounting(m))
+	if err == nil {
+		err = checkReady(m)
 	}
 	return selection, err
+}
+
+func checkReady(m *meter.State) error {
+	if m.IsReady() {
+		return nil
+	}
+	return fmt.Errorf("%w: %s", oncelog.ErrNotReady, stillCounting(m))
 }

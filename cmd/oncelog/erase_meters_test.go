@@ -1,0 +1,54 @@
+package main
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestEraseNextToMeters(t *testing.T) {
+	t.Parallel()
+	node := startCommand(t, serveArgs(t.TempDir())...)
+	target := "--targets=" + node.err.find(t, `n1 serves (http://[0-9.:]+);`)
+	// want runs a command, checks its exit status and that it prints each of the parts, and returns its output.
+	want := func(line string, status int, parts ...string) string {
+		t.Helper()
+		got := do(t, "", append(strings.Fields(line), target)...)
+		require.Equal(t, status, got.status, "%s: %s", line, got.err)
+		for _, part := range parts {
+			require.Contains(t, got.out+got.err, part, line)
+		}
+		return got.out
+	}
+	want("meter create tokens -t usage --by model,customer", exitGood)
+	want("meter create calls -t usage --by model", exitGood)
+	want("meter create tickets -t support --by customer", exitGood)
+	want(`publish -t usage --event-id r1 {"customer":"acme","model":"m"}`, exitGood)
+	want(`publish -t support --event-id t1 {"customer":"acme"}`, exitGood)
+	want(`publish -t usage --event-id r2 --limit calls=0 {"model":"m"}`, exitFailed)
+
+	want("erase -t usage --meters --yes", exitUsage, "--meters needs --where")
+	want("erase --where customer=acme --since 1h --meters --yes", exitUsage, "--since")
+	want("erase --where customer=acme --meters", exitUsage, "--yes")
+	want("erase --where customer~acme --meters --dry-run", exitGood, "no meter has rows", "2 events and 0 rows")
+	want("erase -t us* --where customer=acme --meters --dry-run", exitGood,
+		"would erase 1 event and 1 row in 1 meter", "the meter calls keeps its totals")
+	var plan struct {
+		Events []erasedKey
+		Meters []meterRows
+	}
+	require.NoError(t, json.Unmarshal([]byte(want("erase --where customer=acme --meters --dry-run --json", exitGood)), &plan))
+	require.Equal(t, []erasedKey{{1, "usage", "r1"}, {2, "support", "t1"}}, plan.Events)
+	require.Equal(t, []meterRows{{"tickets", 1}, {"tokens", 1}}, plan.Meters)
+
+	want("erase --where customer=acme --yes", exitGood,
+		"erased 2 events", "keep their rows for customer=acme, unless you add --meters: tickets, tokens")
+	want("meter show tokens", exitGood, "acme")
+	want("erase --where customer=acme --meters --yes --reason t-4711", exitGood, "erased 0 events and 2 rows in 2 meters")
+	want("meter show tokens", exitGood, "no such rows")
+	want("meter show calls", exitGood, "m  ")
+	want("erase --refused --yes --wait", exitGood, "erased the payloads of all holds and refused events")
+	want("erasures", exitGood, "forgot 1 row of the meter tickets; t-4711", "purged holds and refused events")
+}

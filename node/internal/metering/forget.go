@@ -1,0 +1,92 @@
+package metering
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// prefixesAtOnce is how many ranges of rows one entry removes. For each of them, the state machine looks
+// through its cached rows and all open holds, while publishers wait.
+const prefixesAtOnce = 16
+
+// Forget removes the rows of some groups, lists that among the erasures, and has all nodes purge the
+// rows. by names who asked for it.
+func (k *Keeper) Forget(ctx context.Context, f oncelog.Forgetting, by string) (done oncelog.Forgotten, err error) {
+	if err := f.Validate(); err != nil {
+		return done, err
+	}
+	m, err := k.meter(ctx, f.Meter, oncelog.Linearizable)
+	if err != nil {
+		return done, err
+	}
+	selection, err := m.Plan.SelectToForget(f.Where)
+	if err != nil {
+		return done, err
+	}
+	if err := checkReady(m); err != nil {
+		return done, err
+	}
+	prefixes, rows, err := k.findRows(ctx, m, &selection)
+	if err != nil {
+		return done, err
+	}
+	if len(prefixes) == 0 { // the request then only purges refused events
+		if err := k.Cluster.Knows(ctx, raftfsm.KindOfNotes); err != nil {
+			return done, err
+		}
+	}
+	var operations []raftfsm.Operation
+	for _, prefix := range prefixes {
+		operations = append(operations, raftfsm.NewForgetRows(meter.Prefix(prefix)))
+	}
+	// The note comes last, so it's only listed if all rows are gone.
+	operations = append(operations, raftfsm.NewErasureNote(forgotten(rows, m.Name), by, f.Reason))
+	for batch := range slices.Chunk(operations, prefixesAtOnce) {
+		if err := k.propose(ctx, f.Meter, batch...); err != nil {
+			return done, err
+		}
+	}
+	// The purges have only just begun.
+	return oncelog.Forgotten{Rows: rows, Pending: slices.Sorted(maps.Values(k.Cluster.Members()))}, nil
+}
+
+func forgotten(rows uint64, name string) string {
+	if rows == 1 {
+		return "forgot 1 row of the meter " + name
+	}
+	return fmt.Sprintf("forgot %d rows of the meter %s", rows, name)
+}
+
+// findRows returns the number of the selected rows, and prefixes of keys that cover exactly these rows. A
+// prefix ends with the last field that has a condition. If an earlier field has none, there is one prefix
+// for each text that the rows have in it.
+func (k *Keeper) findRows(
+	ctx context.Context, m *meter.State, s *query.Selection,
+) (prefixes []string, rows uint64, err error) {
+	fields, found := len(s.Texts), make(map[string]bool)
+	for len(s.Texts[fields-1]) == 0 {
+		fields--
+	}
+	// Conditions on the first fields also reach what is held for a group that has no rows.
+	if !slices.ContainsFunc(s.Texts[:fields], func(texts []string) bool { return len(texts) == 0 }) {
+		named := meter.PrefixOf(m.Number)
+		for _, texts := range s.Texts[:fields] {
+			named = named.With(texts[0])
+		}
+		found[string(named)] = true
+	}
+	length := len(meter.PrefixOf(m.Number)) + fields*meter.HashBytes
+	_, _, err = k.Store.ReadRows(ctx, m.Meter, s, func(window int64, group query.Group, _ meter.Row) error {
+		found[string(meter.AppendKey(nil, m.Number, group, window)[:length])] = true
+		rows++
+		return nil
+	})
+	return slices.Sorted(maps.Keys(found)), rows, err
+}

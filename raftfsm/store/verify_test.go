@@ -81,7 +81,7 @@ func TestVerifyFindsWhatChecksumsDoNot(t *testing.T) {
 		require.NoError(t, err)
 		_, err = s.Receive(stream)
 		require.ErrorIs(t, err, oncelog.ErrCorrupt, name)
-		require.ErrorContains(t, err, incomingPrefix, "the error names the snapshot")
+		require.ErrorContains(t, err, "check the sender", "this node's disk isn't to blame")
 		require.NoError(t, c.Close())
 		if err := s.Close(); err != nil {
 			require.ErrorIs(t, err, oncelog.ErrCorrupt, "the flush finds that the applied state is missing")

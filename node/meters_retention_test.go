@@ -36,6 +36,10 @@ func TestRetentionWaitsForNewMeters(t *testing.T) {
 		require.True(t, time.Now().Before(deadline), "retention never continued")
 		retained = stats.Retained
 	}
+	require.Eventually(t, func() bool {
+		last, err := n.Meter(ctx, "m11", oncelog.Linearizable)
+		return err == nil && last.Ready
+	}, time.Minute, 10*time.Millisecond)
 	for i := range 12 {
 		totals, err := n.MeterTotals(ctx, fmt.Sprint("m", i), oncelog.MeterQuery{}, oncelog.Linearizable)
 		require.NoError(t, err)

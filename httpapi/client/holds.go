@@ -93,7 +93,8 @@ func (c *Client) sendHolds(ctx context.Context, calls []*call) (results []result
 }
 
 // Release ends a hold without storing anything. It succeeds even if the holder has no hold with this key,
-// so you can also call it after the settlement, for example with defer.
+// so retrying is always safe. Don't release a hold whose settlement has an unknown outcome, because another
+// holder could then repeat the work.
 func (c *Client) Release(ctx context.Context, key oncelog.Key, holder string) error {
 	if err := oncelog.CheckRelease(key, holder); err != nil {
 		return err

@@ -18,8 +18,9 @@ type Aggregation struct {
 	// By groups the events by the texts of these fields.
 	By []string
 	// Window groups the events by their timestamp: "minute", "hour", "day", "week", "month", "year",
-	// a duration that divides an hour, such as "10s", hours that divide a day, such as "6h", or a
-	// spelling that [WindowName] knows, such as "1d". With "", time doesn't matter.
+	// a duration that divides an hour, such as "10s", hours that divide a day, such as "6h", up to
+	// 366 whole days, such as "14d", or a spelling that [WindowName] knows, such as "1d". With "", time
+	// doesn't matter.
 	Window string
 	// Zone is the IANA time zone whose clock the windows follow, such as "Europe/Berlin". "" means
 	// UTC.

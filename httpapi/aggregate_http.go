@@ -83,6 +83,9 @@ func (p params) aggregation(h http.Header) (a oncelog.Aggregation, c oncelog.Con
 	}
 	a.By = p.values["by"]
 	zone, _ := query.LoadZone(a.Zone) // p.query has checked it
+	if a.Zone != "" {
+		a.Zone = zone.String() // for the permalink, since nodes of earlier versions don't know "utc"
+	}
 	err = cmp.Or(p.window(&a.Window), p.flag("empty", &a.Empty),
 		p.time("empty_until", zone, time.Now(), &a.EmptyUntil), p.top(&a.Top))
 	if err != nil {

@@ -115,7 +115,7 @@ func TestInvalidAggregations(t *testing.T) {
 	for parameters, want := range map[string]string{
 		"limit=1": "unknown parameter", "top=0&by=c": "top must be", "top=1": "by", "expect=-1": "expect must be", "window=": "window",
 		"window=7m": "window", "window=day&window=day": "2 times", "zone=Local": "zone", "sum=": "sum", "by=timestamp": "payload.timestamp",
-		"window=5h": "6h", "window=2d": "1d", "window=48h": "1d", "window=90m": "6h", "window=-6h": "6h", "format=xlsx": "json or csv", "format=": "json or csv",
+		"window=5h": "6h", "window=1.5d": "1d", "window=367d": "366", "window=90m": "6h", "window=-6h": "6h", "format=xlsx": "json or csv", "format=": "json or csv",
 		"empty=true": "needs a window", "window=day&empty=1": "true or false", "window=day&empty_until=now": "needs empty",
 		strings.Repeat("sum=t&", 33): "32", strings.Repeat("by=c&", 9): "8", strings.Repeat("search=a&", 101): "100",
 	} {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // totalsTable shows the rows of an aggregation. The usual table won't do: it cuts off what doesn't
@@ -76,6 +77,9 @@ func windowForm(a *oncelog.Aggregation, rows []oncelog.Row) (name, layout string
 		return name, "2006-01"
 	case "week", "day":
 		return name, time.DateOnly
+	}
+	if length, _ := query.ParseDuration(a.Window); length >= 24*time.Hour {
+		return "window", time.DateOnly
 	}
 	if a.Window != "hour" && a.Window != "minute" {
 		name = "window"

@@ -98,11 +98,11 @@ func (o *exportOptions) complete() (export.Selection, error) {
 
 // ageOf returns how long before now a valid time such as 1h is, or "" if the time is fixed or empty.
 func ageOf(text string) string {
-	if _, _, err := oncelog.ParseWallClock(text); err == nil || text == "" {
-		return ""
-	}
 	now := time.Now()
 	at, _ := query.ParseTime(text, time.UTC, now)
+	if later, _ := query.ParseTime(text, time.UTC, now.Add(time.Hour)); later.Equal(at) {
+		return ""
+	}
 	return now.Sub(at).String()
 }
 

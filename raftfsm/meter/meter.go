@@ -1,7 +1,6 @@
 package meter
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -53,10 +52,10 @@ func Define(m *oncelog.Meter) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Nodes of earlier versions read the definition too, and they only know windows by their names.
+	// Nodes of earlier versions read the definition too, and they only know windows and zones by their names.
 	return json.Marshal(definition{
 		Name: m.Name, Topics: m.Topics, Where: m.Where, Sum: m.Sum, By: m.By,
-		Window: oncelog.WindowName(m.Window), Zone: cmp.Or(m.Zone, "UTC"), Offsets: query.OffsetsOf(zone),
+		Window: oncelog.WindowName(m.Window), Zone: zone.String(), Offsets: query.OffsetsOf(zone),
 	})
 }
 

@@ -69,7 +69,7 @@ func readMeter(m oncelog.Meter, q oncelog.MeterQuery, records []oncelog.Record) 
 
 func TestLongerWindowsOfAMeterEqualTheScan(t *testing.T) {
 	t.Parallel()
-	longer := map[string][]string{"hour": {"1h", "2h", "6h", "1d", "month"}, "day": {"1w", "month", "year"}, "week": {"1w"}, "month": {"year"}}
+	longer := map[string][]string{"hour": {"1h", "2h", "6h", "1d", "2d", "month"}, "day": {"1w", "30d", "month", "year"}, "week": {"1w", "14d"}, "month": {"year"}}
 	for _, clock := range oddClocks {
 		var records []oncelog.Record
 		at, zone := must(time.Parse(time.RFC3339, clock.at)), must(time.LoadLocation(clock.zone))
@@ -94,7 +94,10 @@ func TestLongerWindowsOfAMeterEqualTheScan(t *testing.T) {
 
 func TestAMeterRejectsWindowsThatItsRowsCantMake(t *testing.T) {
 	t.Parallel()
-	for _, c := range [][2]string{{"", "day"}, {"hour", "30m"}, {"hour", "5h"}, {"day", "12h"}, {"week", "month"}, {"week", "year"}, {"month", "1w"}, {"year", "month"}} {
+	for _, c := range [][2]string{
+		{"", "day"}, {"hour", "30m"}, {"hour", "5h"}, {"day", "12h"}, {"week", "month"}, {"week", "year"}, {"month", "1w"}, {"year", "month"},
+		{"week", "30d"}, {"month", "62d"}, {"year", "366d"},
+	} {
 		_, err := readMeter(oncelog.Meter{Window: c[0]}, oncelog.MeterQuery{Window: c[1]}, nil)
 		require.ErrorIs(t, err, oncelog.ErrInvalidQuery, c)
 	}

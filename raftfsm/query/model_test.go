@@ -231,7 +231,7 @@ func TestTotalsMatchTheModel(t *testing.T) {
 		for range 5 {
 			a := oncelog.Aggregation{
 				By: rapid.SliceOfN(rapid.SampledFrom(fields), 0, 2).Draw(t, "by"), Zone: clock.zone,
-				Window: rapid.SampledFrom([]string{"", "day", "hour", "20m", "minute", "10s", "week", "month", "year", "2h", "6h", "1d", "1w"}).Draw(t, "window"),
+				Window: rapid.SampledFrom([]string{"", "day", "hour", "20m", "minute", "10s", "week", "month", "year", "2h", "6h", "1d", "1w", "14d", "30d"}).Draw(t, "window"),
 			}
 			for _, field := range rapid.SliceOfN(rapid.SampledFrom(fields), 0, 5).Draw(t, "functions") {
 				a.Functions = append(a.Functions, rapid.SampledFrom(oncelog.FunctionKinds()).Draw(t, "kind").Of(field))

@@ -245,6 +245,11 @@ func plainWindow(t time.Time, window string, zone *time.Location) time.Time {
 	for window == "week" && date.Weekday() != time.Monday || window == "month" && date.Day() != 1 || window == "year" && date.YearDay() != 1 {
 		date = date.AddDate(0, 0, -1)
 	}
+	if days, err := strconv.Atoi(strings.TrimSuffix(window, "d")); err == nil {
+		for monday := time.Date(1969, 12, 29, 0, 0, 0, 0, time.UTC); (date.Unix()-monday.Unix())/86400%int64(days) != 0; {
+			date = date.AddDate(0, 0, -1)
+		}
+	}
 	t = date.Add(-16 * time.Hour).In(zone)
 	for _, step := range []time.Duration{time.Minute, time.Second} {
 		for dateOf(t.Add(step)).Before(date) {

@@ -165,7 +165,11 @@ func (m *MeterPlan) joinable() string {
 	case noWindow:
 		return "the meter has no window"
 	case week:
-		return "the meter counts by the week, and weeks don't add up to any other window"
+		return "the meter counts by the week, and weeks only add up to several weeks, such as 14d"
+	case month:
+		return "the meter counts by the month, and months only add up to years"
+	case year:
+		return "the meter counts by the year, and years don't add up to any other window"
 	default:
 		return "it's shorter than the meter's own window"
 	}

@@ -19,6 +19,8 @@ const (
 	partOfDay
 	day
 	week
+	// severalDays is any other number of whole days.
+	severalDays
 	month
 	year
 )
@@ -31,30 +33,38 @@ type window struct {
 	zone   *time.Location
 }
 
-const fullDay = 24 * time.Hour
+const (
+	fullDay  = 24 * time.Hour
+	fullWeek = 7 * fullDay
+	leapYear = 366 * fullDay
+)
 
 var namedWindows = map[string]window{
 	"":       {period: noWindow},
 	"minute": {period: partOfHour, length: time.Minute},
 	"hour":   {period: partOfHour, length: time.Hour},
 	"day":    {period: day, length: fullDay},
-	"week":   {period: week, length: 7 * fullDay},
+	"week":   {period: week, length: fullWeek},
 	"month":  {period: month, length: 31 * fullDay},
-	"year":   {period: year, length: 366 * fullDay},
+	"year":   {period: year, length: leapYear},
 }
 
 func parseWindow(text, zone string) (w window, err error) {
 	w, named := namedWindows[oncelog.WindowName(text)]
 	if !named {
+		days, _ := ParseDuration(text)
 		switch length, _ := time.ParseDuration(text); {
 		case length > 0 && time.Hour%length == 0:
 			w = window{period: partOfHour, length: length}
 		case length > 0 && length < fullDay && length%time.Hour == 0 && fullDay%length == 0:
 			w = window{period: partOfDay, length: length}
+		case days > 0 && days <= leapYear && days%fullDay == 0:
+			w = window{period: severalDays, length: days}
 		default:
 			return w, &Error{
 				"window", text, "use minute, hour, day or 1d, week or 1w, month, year, " +
-					"a duration that divides an hour, such as 5m, or hours that divide a day, such as 6h",
+					"a duration that divides an hour, such as 5m, hours that divide a day, such as 6h, " +
+					"or up to 366 whole days, such as 14d",
 			}
 		}
 	}
@@ -64,8 +74,11 @@ func parseWindow(text, zone string) (w window, err error) {
 
 // consistsOf reports whether each of these windows is made of whole windows of another kind.
 func (w *window) consistsOf(part *window) bool {
-	if part.period == week { // it can span two months or years
-		return w.period == week
+	switch {
+	case part.period == week: // it can span two months or years
+		return w.period == week || w.period == severalDays && w.length%fullWeek == 0
+	case w.period == severalDays && part.period > week: // months and years differ in length
+		return false
 	}
 	return part.period != noWindow && w.length >= part.length
 }
@@ -126,8 +139,9 @@ func (c *clock) key(timestamp int64) int64 {
 	switch c.period {
 	case partOfDay:
 		return local - modulo(local, int64(c.length))
-	case week:
-		return date - modulo(date+3, 7) // January 1, 1970 was three days after a Monday
+	case week, severalDays:
+		// January 1, 1970 was three days after a Monday. Counting from there makes 14d two whole weeks.
+		return date - modulo(date+3, int64(c.length/fullDay))
 	case month:
 		return date - int64(midnightOf(date).Day()-1)
 	case year:

@@ -1,12 +1,17 @@
 package query
 
 import (
+	"strings"
 	"time"
 	_ "time/tzdata" // The container image has no zone files.
 )
 
-// LoadZone returns the IANA time zone with this name, or UTC for "". The error is an [*Error].
+// LoadZone returns the IANA time zone with this name, or UTC for "" and for "utc", which Grafana sends.
+// The error is an [*Error].
 func LoadZone(name string) (*time.Location, error) {
+	if strings.EqualFold(name, "UTC") {
+		return time.UTC, nil
+	}
 	if name == "Local" || name == "localtime" {
 		return nil, &Error{
 			"zone", name, "each node could have a different local zone; name one, such as Europe/Berlin or UTC",

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// meteredNode starts a node with three events, and a monthly meter that counts them. It returns a
+// function that runs a command line there.
+func meteredNode(t *testing.T) (run func(line string) result) {
+	t.Helper()
+	node := startCommand(t, serveArgs(t.TempDir())...)
+	target := "--targets=" + node.err.find(t, `n1 serves (http://[0-9.:]+);`)
+	good(t, "", "meter", "create", "tokens", "-t=usage", "--sum=tokens", "--by=account", "--window=month", "--zone=Europe/Berlin", target)
+	for at, payload := range map[string]string{
+		"2026-10-31T23:30Z": `{"account":1042,"tokens":1}`, // November in Berlin
+		"2026-11-20T12:00Z": `{"account":"1042.0","tokens":20}`,
+		"2026-12-05T12:00Z": `{"account":7e0,"tokens":300}`,
+	} {
+		good(t, "", "publish", "-t=usage", "--timestamp="+at, payload, target)
+	}
+	return func(line string) result { return do(t, "", append(strings.Fields(line), target)...) }
+}
+
+func TestTimesAsPeopleWriteThem(t *testing.T) {
+	t.Parallel()
+	run := meteredNode(t)
+	const november = "2026-11  1042         1            1\n2026-11  1042.0       1           20\n"
+	for line, want := range map[string]string{
+		"meter show tokens --at 2026-11":                            november,
+		"meter show tokens --since 2026-11 --until 2026/12":         november,
+		"aggregate --since 2026-11 --until 2026-12 -o csv":          "count\n1\n",
+		"aggregate --until 2026-11 --zone Europe/Berlin -o csv":     "count\n0\n",
+		"aggregate --window month --zone utc -o csv":                "2026-12-01T00:00:00Z,1\n",
+		"aggregate --window 14d":                                    "2026-10-19      1\n2026-11-16      1\n2026-11-30      1\n",
+		"aggregate --window 30d -o csv":                             "\n2026-11-30T00:00:00Z,1\n",
+		"meter create daily -t=usage --window=1d --zone=utc --json": `"window":"day","zone":"UTC"`,
+	} {
+		got := run(line)
+		assert.Equal(t, exitGood, got.status, "%s: %s", line, got.err)
+		assert.Contains(t, got.out, want, line)
+	}
+	require.Equal(t, run("aggregate --window 14d").out, run("meter show daily --window 14d").out)
+	require.Contains(t, run("meter show tokens --at 2026-13").err, "month out of range")
+	require.Contains(t, run("meter create fortnights -t=usage --window=14d").err, "must be hour, day, week, month or year")
+}
+
+// An export rejects a moving --until, and must not take a month for one.
+func TestAMonthIsAFixedTime(t *testing.T) {
+	t.Parallel()
+	for text, age := range map[string]string{"": "", "2026-11": "", "2026-11-05": "", "1h": "1h0m0s", "now": "0s"} {
+		require.Equal(t, age, ageOf(text), text)
+	}
+}

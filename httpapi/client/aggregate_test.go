@@ -69,6 +69,8 @@ func TestNodesWithoutEmptyOrLongerWindowsAreSkipped(t *testing.T) {
 		for detail, isOutdated := range map[string]bool{
 			`unknown parameter "empty"`: true, `unknown parameter "empty_until"`: true, `unknown parameter "window"; a meter takes where`: true,
 			`window "6h"` + windows: true, `window "1d"` + windows: true, `window "7m"` + windows: false,
+			`unknown parameter "grouped"; a meter takes where`: true, `window "14d": use minute, or hours that divide a day, such as 6h`: true,
+			`window "999d": use minute, or up to 366 whole days, such as 14d`: false,
 		} {
 			old := newNode(t, fails(&wire.Problem{Status: http.StatusBadRequest, Code: "bad_request", Detail: detail})).URL
 			_, err := newClient(t, []string{old}).Aggregate(t.Context(), oncelog.Aggregation{}, oncelog.Linearizable)

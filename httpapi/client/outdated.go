@@ -27,9 +27,10 @@ func (e *outdatedError) Error() string {
 
 func (e *outdatedError) Unwrap() []error { return []error{errors.ErrUnsupported, e.answer} }
 
-// unknownWindow matches how earlier versions reject a window such as 6h or 1d, and any window in a read
-// of a meter.
-var unknownWindow = regexp.MustCompile(`^window "\d+[hdwy]": .* such as 10s or 5m$|^unknown parameter "window"`)
+// unknownWindow matches how earlier versions reject a window such as 6h, 1d or 14d, and any window in a
+// read of a meter.
+var unknownWindow = regexp.MustCompile(
+	`^window "\d+[hdwy]": .* such as 10s or 5m$|^window "\d+[dw]": .* such as 6h$|^unknown parameter "window"`)
 
 // asOutdated returns an [*outdatedError] if a node's response shows that it doesn't know the
 // request, and any other response unchanged.
@@ -51,6 +52,8 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "add empty windows", answer}
 	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "held"`):
 		return &outdatedError{t, "show what is held", answer}
+	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "grouped"`):
+		return &outdatedError{t, "add up a meter's groups", answer}
 	case p.Status == http.StatusBadRequest && unknownWindow.MatchString(p.Detail):
 		return &outdatedError{t, "use this window", answer}
 	case hasFault(p, "/where", unknownField):

@@ -55,3 +55,18 @@ func TestAMonthIsAFixedTime(t *testing.T) {
 		require.Equal(t, age, ageOf(text), text)
 	}
 }
+
+func TestAMeterSelectsLikeAScan(t *testing.T) {
+	t.Parallel()
+	run := meteredNode(t)
+	for _, value := range []string{"1042.0", "1042", "1.042e3", `"1042.0"`, `"1042"`, "7.00", `"7.00"`, "07", "7.0 --where=account=1042.00"} {
+		scanned := run("aggregate --sum=tokens --by=account --window=month --zone=Europe/Berlin -o csv --where=account=" + value)
+		require.Equal(t, exitGood, scanned.status, scanned.err)
+		require.Equal(t, scanned.out, run("meter show tokens -o csv --where=account="+value).out, value)
+	}
+	// A text that only looks like a number still names its group.
+	require.Equal(t, "window,account,count,sum(tokens)\n2026-11-01T00:00:00+01:00,1.10,0,0\n",
+		run("meter show tokens -o csv --where=account=1.10 --at=2026-11-15 --empty").out)
+	require.Contains(t, run("meter forget tokens --where=account=7.0 --yes").out, "forgot 1 row")
+	require.NotContains(t, run("meter show tokens").out, "2026-12")
+}

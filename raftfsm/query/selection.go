@@ -12,8 +12,8 @@ import (
 
 // Selection is a parsed [oncelog.MeterQuery]. It isn't safe for concurrent use.
 type Selection struct {
-	// Texts has the wanted texts for each field to group by, sorted and without duplicates. A field
-	// without texts may have any.
+	// Texts has the wanted texts for each field to group by, without duplicates: first those that the
+	// conditions contain, and then the plain forms of their numbers. A field without texts may have any.
 	Texts [][]string
 	// First and Last are the numbers of the first and the last window, see [Reading].
 	First, Last int64
@@ -21,6 +21,8 @@ type Selection struct {
 	Held bool
 
 	meter *MeterPlan
+	// written is Texts without the plain forms.
+	written [][]string
 	// longer has the windows that the rows are joined into, or is nil. If only isn't nil, it's the key of
 	// the one such window that is selected, and First and Last may include some rows around it.
 	longer *clock
@@ -35,7 +37,7 @@ type Selection struct {
 // Named returns the group that has rows even without events. There is one if the query asks for empty
 // rows, and has exactly one text for each field. A meter without fields and windows always has its row.
 func (s *Selection) Named() (group Group, ok bool) {
-	for _, wanted := range s.Texts {
+	for _, wanted := range s.written {
 		if len(wanted) != 1 {
 			return nil, false
 		}
@@ -87,27 +89,8 @@ func (s *Selection) NewResult(top int) (*Result, error) {
 
 // Select parses a query for the meter's rows. The error is an [*Error].
 func (m *MeterPlan) Select(q *oncelog.MeterQuery) (s Selection, err error) {
-	if len(q.Where) > oncelog.MaxConditions {
-		detail := fmt.Sprintf("there are %d conditions; at most %d are allowed", len(q.Where), oncelog.MaxConditions)
-		return s, &Error{"where", "", detail}
-	}
-	s.Texts = make([][]string, len(m.by))
-	for _, text := range q.Where {
-		c, err := parseCondition(text)
-		if err != nil {
-			return s, &Error{"where", text, err.Error()}
-		}
-		i := slices.IndexFunc(m.plan.by, func(slot int) bool { return m.plan.fields.list[slot] == c.field })
-		if i < 0 || c.operator != equal {
-			return s, &Error{
-				"where", text, m.selectable() + "; for other conditions, use /aggregate or oncelog aggregate",
-			}
-		}
-		s.Texts[i] = append(s.Texts[i], c.operand)
-	}
-	for i, texts := range s.Texts {
-		slices.Sort(texts)
-		s.Texts[i] = slices.Compact(texts)
+	if s.written, s.Texts, err = m.wantedTexts(q.Where); err != nil {
+		return s, err
 	}
 	switch {
 	case q.Ungrouped && q.Top != 0:
@@ -134,6 +117,41 @@ func (m *MeterPlan) Select(q *oncelog.MeterQuery) (s Selection, err error) {
 		s.empty = &span{since: q.At, until: q.At.Add(1)}
 	}
 	return s, nil
+}
+
+// wantedTexts returns the texts that conditions contain for each field, and all texts that they select.
+func (m *MeterPlan) wantedTexts(where []string) (written, all [][]string, err error) {
+	if len(where) > oncelog.MaxConditions {
+		detail := fmt.Sprintf("there are %d conditions; at most %d are allowed", len(where), oncelog.MaxConditions)
+		return nil, nil, &Error{"where", "", detail}
+	}
+	written, numbers := make([][]string, len(m.by)), make([][]string, len(m.by))
+	for _, text := range where {
+		c, err := parseCondition(text)
+		if err != nil {
+			return nil, nil, &Error{"where", text, err.Error()}
+		}
+		i := slices.IndexFunc(m.plan.by, func(slot int) bool { return m.plan.fields.list[slot] == c.field })
+		if i < 0 || c.operator != equal {
+			return nil, nil, &Error{
+				"where", text, m.selectable() + "; for other conditions, use /aggregate or oncelog aggregate",
+			}
+		}
+		written[i] = append(written[i], c.operand)
+		// In a scan, account=1042.0 also matches the number 1042, whose row has the text 1042.
+		numbers[i] = append(numbers[i], withTest(nil, &c, noSlot, "")[0].numbers...)
+	}
+	for i := range written {
+		written[i] = slices.Compact(slices.Sorted(slices.Values(written[i])))
+		texts := slices.Clip(written[i])
+		for _, number := range numbers[i] {
+			if !slices.Contains(texts, number) {
+				texts = append(texts, number)
+			}
+		}
+		all = append(all, texts)
+	}
+	return written, all, nil
 }
 
 // join makes the selection join the rows into longer windows. Unless at is zero, it selects the
@@ -250,7 +268,7 @@ func (m *MeterPlan) FirstTexts(where []string) (first []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	rest := s.Texts
+	rest := s.written
 	for ; len(rest) > 0 && len(rest[0]) == 1; rest = rest[1:] {
 		first = append(first, rest[0][0])
 	}

@@ -68,7 +68,7 @@ After any other status, the event is retried after a pause. With --attempts, it
 becomes a dead letter at the limit. To process dead letters again, use --dead.
 
 With --to, events are sent to a URL instead, as Standard Webhooks. The receiver
-must respond with a 2xx status within --timeout, and within two thirds of the
+must respond with a 2xx status within --timeout, which can be longer than the
 lease. 429 pauses the worker, and 410 stops it.
 
 With the URL of a PostgreSQL database, --to keeps a table of the events up to
@@ -245,7 +245,6 @@ func consume(ctx context.Context, c *console.Console, o consumeOptions, name str
 			c.Say("%s", warning)
 		}
 		defer o.hook.http.CloseIdleConnections()
-		o.hook.http.Timeout = min(o.timeout, consumer.Lease*2/3)
 		o.hook.consumer, o.hook.origin = name, consumer.Origin
 		work = o.hook.send
 	case o.database != nil:

@@ -234,3 +234,28 @@ func TestWebhookIDs(t *testing.T) {
 	}
 	require.Equal(t, "7", id("", "order", "1", 7), "an older node doesn't know the origin")
 }
+
+// The worker renews its lease while it waits, so only --timeout limits the receiver.
+func TestAReceiverMayTakeLongerThanTheLease(t *testing.T) {
+	t.Parallel()
+	node := startCommand(t, serveArgs(t.TempDir())...)
+	target := "--targets=" + node.err.find(t, `n1 serves (http://[0-9.:]+);`)
+	waited := make(chan bool, 1)
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body) // only then does the server notice that the worker hangs up
+		select {
+		case <-time.After(2500 * time.Millisecond):
+		case <-r.Context().Done():
+		}
+		select {
+		case waited <- r.Context().Err() == nil:
+		default:
+		}
+	}))
+	defer receiver.Close()
+	good(t, "", "publish", "-t=order", "{}", target)
+	worker := startCommand(t, "consume", "slow", "--to", receiver.URL, "--lease=2s", "--timeout=60s", target)
+	require.True(t, <-waited, "the worker hung up")
+	require.Equal(t, exitGood, worker.end())
+	require.Regexp(t, `to do +0\n`, good(t, "", "consumers", "show", "slow", target))
+}

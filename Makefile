@@ -45,7 +45,7 @@ image: ## the container image oncelog, from scratch; another name with ONCELOG_I
 	@cluster/deploy/containers image
 
 .PHONY: release
-release: ## static programs, Debian packages, lists of modules and checksums in bin/release
+release: ## static programs, packages for Debian, Python and TypeScript, lists of modules and checksums in bin/release
 	@cluster/deploy/release
 
 .PHONY: compose
@@ -66,7 +66,8 @@ test-short: ## the quick tests: those that start no nodes and compute little
 # Tests of nodes mostly wait, so more packages run at once than there are cores, the slowest first.
 .PHONY: test
 test: ## the quick and the slow tests
-	$(GO_TEST) -count=1 -p 4 -timeout 20m ./cluster ./node ./cmd/oncelog ./...
+	$(GO_TEST) -count=1 -p 4 -timeout 20m ./cluster ./node ./cmd/oncelog ./cluster/packages ./...
+	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
 
 # The tag adds the long tests to the others, so -run names the tests of the files that need it.
 .PHONY: test-long
@@ -129,6 +130,10 @@ saturate: ## no election in MINUTES (5) of more load than the machine can take, 
 .PHONY: lint
 lint: ## the linter, at its pinned version
 	$(GOLANGCI_LINT) run ./...
+
+.PHONY: packages-lint
+packages-lint: ## flake8, mypy and tsc on the packages for Python and TypeScript
+	cluster/packages/lint
 
 .PHONY: fuzz
 fuzz: ## every fuzz target in turn, FUZZTIME each (30s)

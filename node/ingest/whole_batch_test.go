@@ -38,7 +38,7 @@ func batchOfJSONSize(n, size int) []oncelog.Event {
 func TestLimitsDoNotSplitABatchWithinThePromise(t *testing.T) {
 	t.Parallel()
 	const n = 10_000
-	// pieces returns into how many pieces 2 MB of events are split if each has so many limits.
+	// pieces splits 2 MB of events, each with a number of limits, and counts the pieces.
 	pieces := func(each int) int {
 		limitsBytes := len(`"limits":{},`) + each*len(`"a":0,`) - len(",")
 		limits := slices.Repeat([][]meter.Limit{make([]meter.Limit, each)}, n)

@@ -36,7 +36,7 @@ type Ledger struct {
 	byDeadline *btree.BTreeG[expiry]
 	// held has the sum of all shares in each row.
 	//
-	// Invariant: each sum is positive. A row in which nothing is held has no element.
+	// Invariant: each sum is positive. A row without holds has no element.
 	held map[string]query.Amount
 
 	// changedHolds lists the changes of open in order. changedRows has the former sum of each row whose
@@ -50,7 +50,7 @@ type openHold struct {
 	value    string
 }
 
-// expiry is the place of a hold in the order in which holds expire.
+// expiry is a hold's place in the order of expiry.
 type expiry struct {
 	deadline uint64
 	key      HoldKey
@@ -79,7 +79,7 @@ func (l *Ledger) NextDeadline() uint64 {
 }
 
 // Place grants a hold, or returns the reason why it doesn't and changes no hold. With [NoRoom], it also
-// returns the first meter in which the hold doesn't fit. exists reports whether a meter is still there.
+// returns the first meter that has no room. exists reports whether a meter is still there.
 //
 // If the holder already has the hold, each amount and the deadline become the larger of the old and the
 // new one. So the order in which repetitions arrive doesn't matter.

@@ -191,7 +191,7 @@ func readLedger(db pebble.Reader, state *holdsState) (meter.Ledger, error) {
 			if err != nil {
 				return 0, err
 			}
-			// Noting all holds as changes at once would double their memory.
+			// Noting all holds as changes at the same time would double their memory.
 			if ok = it.Next(); !ok || n%meter.MaxExpiries == 0 {
 				added, _ := commitLedger(&l, func(_, _ []byte) error { return nil })
 				hash += added

@@ -155,6 +155,7 @@ func (l *liveStream) run(ctx context.Context, headOnly bool) error {
 	if headOnly {
 		return nil
 	}
+	l.confirmed = time.Time{} // catching up is a wait for new events, too
 	more, err := l.sendUpTo(ctx, newest)
 	if more {
 		l.sendPosition("live")

@@ -200,6 +200,19 @@ func TestASlowLiveStreamConfirmsAgain(t *testing.T) {
 	})
 }
 
+// A node that is behind may get the first events long after it has asked the leader how far to catch up.
+// These events may have been erased by then.
+func TestALiveStreamConfirmsAfterCatchingUp(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		log := new(fakeLog).fill(1, `{}`)
+		log.afterRead = func() { log.noQuorum.Store(true) }
+		f := follow(t, log, "/events?whole=1&limit=1", "")
+		<-f.ended
+		require.NotContains(t, f.next(), "id: 1\n")
+	})
+}
+
 func TestLiveStreamWithoutAQuorum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -182,13 +182,18 @@ type Receipt struct {
 	// Resets is when the window of the row that refused the event ends, in UTC. It's zero if Meter is "",
 	// or has no window.
 	Resets time.Time
+	// MeterRemoved means that the event wasn't refused for its amount: the meter of one of its limits was
+	// removed while the event was on its way. Resets is zero then.
+	MeterRemoved bool
 }
 
 // Err returns a [*ConflictError] if the event wasn't stored because the log has another payload for
 // its key, and an [*OverLimitError] if it was refused. Otherwise, it returns nil.
 func (r Receipt) Err() error {
 	if r.Status == Refused {
-		return &OverLimitError{Key: r.Key, Meter: r.Meter, Totals: r.Totals, Left: r.Left, Resets: r.Resets}
+		return &OverLimitError{
+			Key: r.Key, Meter: r.Meter, Totals: r.Totals, Left: r.Left, Resets: r.Resets, MeterRemoved: r.MeterRemoved,
+		}
 	}
 	if !r.Conflict {
 		return nil

@@ -213,12 +213,21 @@ type OverLimitError struct {
 	Resets       time.Time
 	// Hold means that only a hold was refused, which isn't final: its key can be used again.
 	Hold bool
+	// MeterRemoved is [Receipt.MeterRemoved].
+	MeterRemoved bool
 }
 
 // Error names the meter and its total.
 func (e *OverLimitError) Error() string {
 	const final = "to try again, use a new event_id"
 	switch total, left := e.Totals.Of(e.Meter), e.Left.Of(e.Meter); {
+	case e.MeterRemoved:
+		meter := "its meter"
+		if e.Meter != "" {
+			meter = "the meter " + e.Meter
+		}
+		return fmt.Sprintf("refused: %s was removed while the event was on its way, so its limit couldn't be checked; %s",
+			meter, final)
 	case e.Hold:
 		return fmt.Sprintf("%v: %s is at %s, with %s left after the open holds", ErrOverLimit, e.Meter, total, left)
 	case e.Meter == "":

@@ -95,6 +95,9 @@ func (d *Decoder) receipt(r *oncelog.Receipt) error {
 			r.ID, err = s.uint()
 		case "meter":
 			r.Meter, err = d.stringValue()
+		case "meter_removed":
+			r.MeterRemoved = s.peek() == 't'
+			err = s.skip()
 		case "totals":
 			r.Totals, err = d.meterTotals()
 		case "left":

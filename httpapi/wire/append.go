@@ -91,6 +91,9 @@ func AppendReceipt(dst []byte, r *oncelog.Receipt) []byte {
 	if r.Meter != "" {
 		dst = appendString(append(dst, `,"meter":`...), r.Meter)
 	}
+	if r.MeterRemoved {
+		dst = append(dst, `,"meter_removed":true`...)
+	}
 	if dst = appendTotalsAndLeft(dst, r.Totals, r.Left); !r.Resets.IsZero() {
 		dst = appendTime(append(dst, `,"resets":`...), r.Resets)
 	}

@@ -256,6 +256,7 @@ type problemMembers struct {
 	Topic     string               `json:"topic,omitzero"`
 	EventID   string               `json:"event_id,omitzero"`
 	Meter     string               `json:"meter,omitzero"`
+	Removed   bool                 `json:"meter_removed,omitzero"`
 	Totals    jsontext.Value       `json:"totals,omitzero"`
 	Left      jsontext.Value       `json:"left,omitzero"`
 	Resets    time.Time            `json:"resets,omitzero"`
@@ -285,6 +286,7 @@ func (p *Problem) members() problemMembers {
 	}
 	if over := p.OverLimit; over != nil {
 		m.Topic, m.EventID, m.Meter, m.Resets, m.Hold = over.Topic, over.EventID, over.Meter, over.Resets, over.Hold
+		m.Removed = over.MeterRemoved
 		if !over.Totals.IsZero() {
 			m.Totals = appendMeterTotals(nil, over.Totals)
 		}
@@ -347,7 +349,9 @@ func DecodeProblem(text []byte) (*Problem, error) {
 	}
 	switch key := (oncelog.Key{Topic: doc.Topic, EventID: doc.EventID}); doc.Code {
 	case CodeOverLimit:
-		p.OverLimit = &oncelog.OverLimitError{Key: key, Meter: doc.Meter, Resets: doc.Resets, Hold: doc.Hold}
+		p.OverLimit = &oncelog.OverLimitError{
+			Key: key, Meter: doc.Meter, Resets: doc.Resets, Hold: doc.Hold, MeterRemoved: doc.Removed,
+		}
 		err = cmp.Or(decodeMeterTotals(doc.Totals, &p.OverLimit.Totals), decodeMeterTotals(doc.Left, &p.OverLimit.Left))
 	case CodeStored:
 		p.Stored = &oncelog.AlreadyStoredError{Key: key, ID: doc.ID}

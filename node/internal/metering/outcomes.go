@@ -12,11 +12,14 @@ import (
 
 // Complete adds what concerns limits to the receipt of the event with an index.
 func (c *Checked) Complete(r *oncelog.Receipt, event int, o *store.Outcome) {
+	r.MeterRemoved = o.Refusal.Reason == meter.Unmeasured // even for a retry without limits
 	if c.Limits == nil || len(c.Limits[event]) == 0 {
 		return
 	}
 	if m := c.numbered(o.Refusal.Meter); m != nil {
-		r.Meter, r.Resets = m.Name, m.Plan.WindowEnd(c.timestamps[event])
+		if r.Meter = m.Name; !r.MeterRemoved {
+			r.Resets = m.Plan.WindowEnd(c.timestamps[event])
+		}
 	}
 	rows := o.Totals
 	for _, limit := range c.Limits[event] {
@@ -63,6 +66,7 @@ func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.
 	default: // the hold doesn't fit, or a publication with its key was refused
 		err = &oncelog.OverLimitError{
 			Key: key, Meter: r.Meter, Totals: r.Totals, Left: r.Left, Resets: r.Resets, Hold: reason == meter.NoRoom,
+			MeterRemoved: r.MeterRemoved,
 		}
 	}
 	return oncelog.Grant{}, err

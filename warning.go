@@ -53,4 +53,6 @@ const (
 	WarnEmptyRange WarningCode = "empty_range"
 	// WarnRemoved means that totals may lack events that retention has removed.
 	WarnRemoved WarningCode = "removed"
+	// WarnRefused means that the event with a query's topic and event_id was refused; see [Refused].
+	WarnRefused WarningCode = "refused"
 )

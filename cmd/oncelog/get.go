@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -87,7 +88,7 @@ func (w wanted) find(ctx context.Context, log *client.Client) (r oncelog.Record,
 	case w.path != "":
 		r, w.key, err = findPath(ctx, log, w.path)
 	default:
-		r, err = log.EventByKey(ctx, w.key)
+		r, err = findKey(ctx, log, w.key)
 	}
 	switch {
 	case errors.Is(err, oncelog.ErrTrimmed):
@@ -98,6 +99,18 @@ func (w wanted) find(ctx context.Context, log *client.Client) (r oncelog.Record,
 	return r, err
 }
 
+// findKey is [client.Client.EventByKey], with an error of its own for an event that was refused.
+func findKey(ctx context.Context, log *client.Client, key oncelog.Key) (oncelog.Record, error) {
+	var refusal error
+	ctx = client.OnWarning(ctx, func(w oncelog.Warning) {
+		if w.Code == oncelog.WarnRefused {
+			refusal = fmt.Errorf("%s isn't stored: %s", wanted{key: key}, w.Detail)
+		}
+	})
+	r, err := log.EventByKey(ctx, key)
+	return r, cmp.Or(refusal, err)
+}
+
 // findPath returns the event with a path, and its key. If there is no such event, the key is the
 // most likely meaning of the path.
 func findPath(ctx context.Context, log *client.Client, path string) (r oncelog.Record, key oncelog.Key, err error) {
@@ -105,18 +118,24 @@ func findPath(ctx context.Context, log *client.Client, path string) (r oncelog.R
 	if err != nil {
 		return r, key, err
 	}
-	key.Topic, key.EventID, _ = strings.Cut(path, "/")
-	err = oncelog.ErrNotFound
 	for _, topic := range topics {
 		id, ok := strings.CutPrefix(path, topic.Topic+"/")
 		if !ok {
 			continue
 		}
 		key = oncelog.Key{Topic: topic.Topic, EventID: id}
-		if r, err = log.EventByKey(ctx, key); !errors.Is(err, oncelog.ErrNotFound) {
-			break
+		if r, err = findKey(ctx, log, key); !errors.Is(err, oncelog.ErrNotFound) {
+			return r, key, err
 		}
 	}
+	if key.Topic != "" {
+		return r, key, err
+	}
+	// A topic isn't listed if all its events were refused.
+	if key.Topic, key.EventID, _ = strings.Cut(path, "/"); key.Topic == "" {
+		return r, key, oncelog.ErrNotFound
+	}
+	r, err = findKey(ctx, log, key)
 	return r, key, err
 }
 

@@ -70,3 +70,25 @@ func TestAMeterSelectsLikeAScan(t *testing.T) {
 	require.Contains(t, run("meter forget tokens --where=account=7.0 --yes").out, "forgot 1 row")
 	require.NotContains(t, run("meter show tokens").out, "2026-12")
 }
+
+func TestGetSaysThatAnEventWasRefused(t *testing.T) {
+	t.Parallel()
+	run := meteredNode(t)
+	require.Equal(t, exitGood, run("meter create calls -t=call").status)
+	require.Equal(t, exitFailed, run(`publish -t=usage --event-id=r2 --limit=tokens=5 {"account":1,"tokens":6}`).status)
+	require.Equal(t, exitFailed, run(`publish -t=call --event-id=c1 --limit=calls=0 {}`).status) // the topic has no events
+	for line, want := range map[string]string{
+		"get usage r2": `event "r2" of the topic "usage" isn't stored: it was refused by a limit on the meter tokens`,
+		"get usage/r2": `event "r2" of the topic "usage" isn't stored: it was refused by a limit on the meter tokens`,
+		"get call/c1":  `event "c1" of the topic "call" isn't stored: it was refused by a limit on the meter calls`,
+		"get usage r3": `there is no event "r3"`,
+	} {
+		got := run(line)
+		require.Equal(t, exitFailed, got.status, line)
+		require.Contains(t, got.err, want, line)
+	}
+	require.Contains(t, run("events -t=usage --event-id=r2").err, `warning: --event-id "r2": it was refused`)
+	require.Equal(t, exitGood, run("erase -t=usage --event-id=r2 --refused --yes").status, "this warning is no reason to stop")
+	require.Equal(t, exitGood, run("meter remove calls").status)
+	require.Contains(t, run("get call c1").err, "it was refused by a limit on a meter that has been removed")
+}

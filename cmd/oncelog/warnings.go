@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
@@ -56,7 +57,7 @@ func warningText(w oncelog.Warning) string {
 	case "topic", "topics": // these may have been arguments
 		w.Parameter = "topic"
 	default:
-		w.Parameter = "--" + w.Parameter
+		w.Parameter = "--" + strings.ReplaceAll(w.Parameter, "_", "-")
 	}
 	return w.String()
 }

@@ -72,7 +72,7 @@ func Review(ctx context.Context, log Log, a oncelog.Aggregation, visible oncelog
 // such a warning, and the mistake that it suspects can't select too many events.
 func ExplainsNoMatch(w oncelog.Warning) bool {
 	if w.Code != oncelog.WarnNotFound {
-		return false
+		return w.Code == oncelog.WarnRefused
 	}
 	c, err := parseCondition(w.Value)
 	return w.Parameter == "source" || w.Parameter == "search" ||

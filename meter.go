@@ -103,6 +103,9 @@ type MeterStatus struct {
 	// Removed and Erased are the numbers of events of its topics that were gone before the meter could
 	// count them.
 	Removed, Erased uint64
+	// Rows is the number of the meter's rows. Above 10,000, the node counts them in the background, so the
+	// number may be out of date. It's nil until the node has counted them once, and from earlier versions.
+	Rows *uint64
 }
 
 // MeterQuery selects rows of a meter. The zero MeterQuery selects all.

@@ -18,7 +18,7 @@ var fakeMeter = oncelog.MeterStatus{
 		Name: "tokens", Topics: []string{"usage"}, Where: []string{"status<400"}, Sum: "tokens", By: []string{"customer"},
 		Window: "month", Zone: "UTC",
 	},
-	Ready: true, Skipped: []oncelog.Skipped{{Field: "tokens", Count: 1, FirstID: 2}},
+	Ready: true, Rows: new(uint64(1)), Skipped: []oncelog.Skipped{{Field: "tokens", Count: 1, FirstID: 2}},
 }
 
 func (l *fakeLog) CreateMeter(_ context.Context, m oncelog.Meter) (oncelog.MeterStatus, bool, error) {

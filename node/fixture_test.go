@@ -62,9 +62,12 @@ func findingsOf(t *testing.T, n *Node) (f findings) {
 	f.Records, f.ByTime = checksumOf(t, n, oncelog.ByID), checksumOf(t, n, oncelog.ByTime)
 	f.Meters, err = n.Meters(t.Context(), oncelog.Linearizable)
 	require.NoError(t, err)
-	for _, m := range f.Meters {
+	for i, m := range f.Meters {
 		totals, err := n.MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{Held: true}, oncelog.Linearizable)
 		require.NoError(t, err)
+		// No format has the number of rows, so it must be right for the data of any version.
+		require.Equal(t, new(uint64(len(totals.Rows))), m.Rows, m.Name)
+		f.Meters[i].Rows = nil
 		for _, row := range totals.Rows {
 			name, last := fmt.Sprint(m.Name, " ", row.WindowText(), " ", row.By), len(row.Values)-1
 			f.Rows = append(f.Rows, fmt.Sprint(name, " ", row.Count, " ", row.Values[:last]))

@@ -107,7 +107,7 @@ func TestARestoredClusterKeepsTotalsRefusalsAndHolds(t *testing.T) {
 	require.Equal(t, want, got)
 	m, err := n.Meter(ctx, "tokens", oncelog.Linearizable)
 	require.NoError(t, err)
-	require.Equal(t, oncelog.MeterStatus{Meter: tokensMeter, Ready: true, Refused: 2}, m)
+	require.Equal(t, oncelog.MeterStatus{Meter: tokensMeter, Ready: true, Refused: 2, Rows: new(uint64(1))}, m)
 
 	_, err = n.Hold(ctx, usageHold("5", "bolt", 1, "100"))
 	require.ErrorIs(t, err, oncelog.ErrAlreadyHeld)

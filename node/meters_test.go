@@ -135,7 +135,7 @@ func (c caller) runIntoLimit() {
 		`{"status":"refused","topic":"usage","event_id":"r3","meter":"tokens","totals":{"tokens":"100"},"left":{"tokens":"0"},"resets":"2026-03-31T22:00:00Z"}`, `"totals":{"tokens":"60"}`)
 	c.want("GET /meters/tokens", "", 200, `"ready":true`, `"refused":2,"skipped":[],"removed":0,"erased":0`)
 	c.want("GET /stats", "", 200, `"total_received_queued":6`)
-	c.want("GET /metrics", "", 200, `oncelog_meter_refused_events_total{meter="tokens"} 2`)
+	c.want("GET /metrics", "", 200, `oncelog_meter_refused_events_total{meter="tokens"} 2`, `oncelog_meter_rows{meter="tokens"} 1`)
 }
 
 // A mistake never switches a limit off, and never changes the outcome of a known key.
@@ -230,7 +230,7 @@ func TestCallersOfOneClientRaceForAnAllowance(t *testing.T) {
 	require.ErrorIs(t, err, oncelog.ErrOverLimit)
 	status, err := c.AwaitMeter(ctx, "tokens", nil)
 	require.NoError(t, err)
-	require.Equal(t, oncelog.MeterStatus{Meter: tokensMeter, Ready: true, Earlier: 1, Examined: 1, Refused: 29}, status)
+	require.Equal(t, oncelog.MeterStatus{Meter: tokensMeter, Ready: true, Earlier: 1, Examined: 1, Refused: 29, Rows: new(uint64(1))}, status)
 	remote, err := c.MeterTotals(ctx, "tokens", oncelog.MeterQuery{}, oncelog.Linearizable)
 	require.NoError(t, err)
 	local, err := n.MeterTotals(ctx, "tokens", oncelog.MeterQuery{}, oncelog.Linearizable)

@@ -54,13 +54,17 @@ func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) er
 		c.Print(`There are no meters. "oncelog meter create" creates one.`)
 		return nil
 	}
-	t := c.NewTable("meter", "state", "refused", "counts")
+	t := c.NewTable("meter", "state", "rows", "refused", "counts")
 	for i := range all {
 		m, state := &all[i], "ready"
 		if !m.Ready {
 			state = fmt.Sprintf("counting, %d%%", percentExamined(m))
 		}
-		t.AppendRow([]any{m.Name, state, console.Number(m.Refused), definitionText(&m.Meter)})
+		var rows any = "?"
+		if m.Rows != nil {
+			rows = console.Number(*m.Rows)
+		}
+		t.AppendRow([]any{m.Name, state, rows, console.Number(m.Refused), definitionText(&m.Meter)})
 	}
 	t.Render()
 	return nil

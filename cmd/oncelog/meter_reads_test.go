@@ -92,3 +92,11 @@ func TestGetSaysThatAnEventWasRefused(t *testing.T) {
 	require.Equal(t, exitGood, run("meter remove calls").status)
 	require.Contains(t, run("get call c1").err, "it was refused by a limit on a meter that has been removed")
 }
+
+func TestTheListOfMetersCountsTheirRows(t *testing.T) {
+	t.Parallel()
+	run := meteredNode(t)
+	require.Regexp(t, `^meter +state +rows +refused +counts\ntokens +ready +3 +0 `, run("meter").out)
+	require.Equal(t, exitGood, run("meter forget tokens --where=account=7 --yes").status)
+	require.Contains(t, run("meter --json").out, `"rows":2,`)
+}

@@ -57,7 +57,7 @@ func TestMeterCommands(t *testing.T) {
 	want("", words{"publish", "-", "--limit=tokens=5"}, exitUsage, "--limit needs --topic")
 	want("", words{"publish", "-t=usage", "--limit=tokns=5", "{}"}, exitFailed, "names no meter")
 
-	want("", words{"meter"}, exitGood, "tokens  ready        2  tokens in usage by customer per month (Europe/Berlin)")
+	want("", words{"meter"}, exitGood, "tokens  ready     1        2  tokens in usage by customer per month (Europe/Berlin)")
 	want("", words{"meter", "show", "tokens", "--since=2026-04-01"}, exitGood, "2026-04  acme          2        1,700")
 	want("", words{"meter", "show", "tokens", "--at=2026-04-15", "--output=csv"}, exitGood, "2026-04-01T00:00:00+02:00,acme,2,1700")
 	want("", words{"meter", "show", "tokens", "--where=customer=bolt"}, exitGood, "no such rows")

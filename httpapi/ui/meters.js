@@ -123,12 +123,13 @@ const noMeters = () => h('div', { class: 'notice' },
 
 // overview has what holds for the whole meter, whichever rows are selected.
 function overview(meter) {
-  const { name, topics, where, sum, by, window, zone, refused, ready } = meter;
+  const { name, topics, where, sum, by, window, zone, rows, refused, ready } = meter;
   return [
     h('h2', {}, name),
     facts({
       Topics: topics.join(', '), Conditions: where?.join(', '), Sum: sum, By: by?.join(', '),
-      Window: window && `${window} in ${zone ?? 'UTC'}`, Refused: refused && several(refused, 'event'),
+      Window: window && `${window} in ${zone ?? 'UTC'}`, Rows: rows && whole(rows),
+      Refused: refused && several(refused, 'event'),
     }),
     !ready && h('p', { class: 'none' }, `It's counting the events from before it existed: ${percent(meter)} so far.`),
   ];

@@ -82,6 +82,30 @@ func (s *Store) ReadRowsAndHolds(
 	return state, last, err
 }
 
+// CountRows counts the rows of the meter with a number, and stops at most. It also returns the
+// [meter.Counts.RowsHash] of the same commit. A meter that has been removed has no rows.
+func (s *Store) CountRows(ctx context.Context, number uint32, most uint64) (rows, hash uint64, err error) {
+	gen, err := s.borrow()
+	if err != nil {
+		return 0, 0, err
+	}
+	gen.refs.Add(1) // a long count must not block a Swap
+	s.genMu.RUnlock()
+	defer s.drop(gen)
+
+	hash, err = iterate(gen.db, keysOf(kindMeta), func(it *pebble.Iterator) (uint64, error) {
+		counts, _, err := readCounts(it, number)
+		keys := rowRange(meter.PrefixOf(number))
+		it.SetBounds(keys.Start, keys.End)
+		for ok := it.First(); ok && rows < most && err == nil; ok = it.NextPrefix() {
+			rows++
+			err = ctx.Err()
+		}
+		return counts.RowsHash, err
+	})
+	return rows, hash, err
+}
+
 // selectedRanges returns ranges of keys that contain all selected rows. If the selection has texts for
 // the first fields, the ranges contain no rows of other groups.
 func selectedRanges(number uint32, s *query.Selection) (ranges []pebble.KeyRange) {

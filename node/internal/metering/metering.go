@@ -38,6 +38,7 @@ type Keeper struct {
 	current atomic.Pointer[time.Time]
 	// stuck is since when all steps of counting earlier events have failed, or nil.
 	stuck atomic.Pointer[time.Time]
+	rows  rowCounts
 }
 
 // Node is what a Keeper needs to know about its own node.
@@ -50,11 +51,12 @@ type Node interface {
 	Tick() (tick uint64, leads bool)
 }
 
-// Run does the leader's work whenever this node leads, until ctx ends.
+// Run counts rows, and does the leader's work whenever this node leads, until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	running.Go(func() { k.backfillMeters(ctx) })
 	running.Go(func() { k.expireHolds(ctx) })
+	running.Go(func() { k.recountRows(ctx) })
 	running.Wait()
 }
 
@@ -105,7 +107,7 @@ func stillCounting(m *meter.State) string {
 func (k *Keeper) Meters(ctx context.Context, c oncelog.Consistency) (all []oncelog.MeterStatus, err error) {
 	states, err := k.meters(ctx, c)
 	for i := range states {
-		all = append(all, states[i].Status())
+		all = append(all, k.status(ctx, &states[i]))
 	}
 	slices.SortFunc(all, func(a, b oncelog.MeterStatus) int { return cmp.Compare(a.Name, b.Name) })
 	return all, err
@@ -117,7 +119,7 @@ func (k *Keeper) Meter(ctx context.Context, name string, c oncelog.Consistency) 
 	if err != nil {
 		return oncelog.MeterStatus{}, err
 	}
-	return m.Status(), nil
+	return k.status(ctx, m), nil
 }
 
 // CreateMeter creates a meter, unless the same one exists. It doesn't wait until the meter is ready.

@@ -1,0 +1,99 @@
+package metering
+
+import (
+	"context"
+	"maps"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+)
+
+// The store doesn't keep the number of a meter's rows, because nodes of earlier versions wouldn't update
+// it. So each node counts the keys: immediately for a small meter, and in the background for a large one.
+const (
+	// quickRows is how many rows a request may count, which takes about a millisecond.
+	quickRows = 10_000
+	// After a count in the background, a meter rests for recountFactor times as long, and at least for
+	// minRecount. So even 16 busy meters take less than a tenth of a core.
+	recountFactor = 200
+	minRecount    = 10 * time.Second
+)
+
+// rowCounts has the last count of each meter.
+type rowCounts struct {
+	// mu guards byNumber.
+	mu       sync.Mutex
+	byNumber map[uint32]rowCount
+}
+
+// rowCount is the number of a meter's rows. It's right for as long as their hash stays the same.
+type rowCount struct{ rows, hash uint64 }
+
+func (c *rowCounts) get(number uint32) (_ rowCount, known bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	count, known := c.byNumber[number]
+	return count, known
+}
+
+// set also drops the counts of the meters that no longer exist.
+func (c *rowCounts) set(number uint32, count rowCount, existing meter.Set) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.byNumber == nil {
+		c.byNumber = make(map[uint32]rowCount)
+	}
+	c.byNumber[number] = count
+	maps.DeleteFunc(c.byNumber, func(number uint32, _ rowCount) bool { return existing.Numbered(number) == nil })
+}
+
+// status returns a meter's status with its number of rows.
+func (k *Keeper) status(ctx context.Context, m *meter.State) oncelog.MeterStatus {
+	status := m.Status()
+	if rows, known := k.Rows(ctx, m); known {
+		status.Rows = &rows
+	}
+	return status
+}
+
+// Rows returns the number of a meter's rows; see [oncelog.MeterStatus.Rows].
+func (k *Keeper) Rows(ctx context.Context, m *meter.State) (rows uint64, known bool) {
+	count, known := k.rows.get(m.Number)
+	if !known || count.hash != m.RowsHash {
+		k.countRows(ctx, m.Number, quickRows)
+		count, known = k.rows.get(m.Number)
+	}
+	return count.rows, known
+}
+
+// countRows updates a meter's count, unless it has more than most rows.
+func (k *Keeper) countRows(ctx context.Context, number uint32, most uint64) {
+	// If the store can't be read, the last count stays. Reads of the rows report the error.
+	if rows, hash, err := k.Store.CountRows(ctx, number, most+1); err == nil && rows <= most {
+		k.rows.set(number, rowCount{rows, hash}, k.Store.MeterSet())
+	}
+}
+
+// recountRows counts the rows of the meters that have changed, until ctx ends.
+func (k *Keeper) recountRows(ctx context.Context) {
+	resting := make(map[uint32]time.Time) // until when
+	for tick := time.Tick(time.Second); ctx.Err() == nil; {
+		maps.DeleteFunc(resting, func(_ uint32, until time.Time) bool { return time.Now().After(until) })
+		for _, m := range k.Store.Meters() {
+			count, known := k.rows.get(m.Number)
+			if _, rests := resting[m.Number]; rests || known && count.hash == m.RowsHash {
+				continue
+			}
+			begin := time.Now()
+			k.countRows(ctx, m.Number, math.MaxInt64)
+			resting[m.Number] = time.Now().Add(max(minRecount, recountFactor*time.Since(begin)))
+		}
+		select {
+		case <-tick:
+		case <-ctx.Done():
+		}
+	}
+}

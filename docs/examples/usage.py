@@ -38,7 +38,9 @@ async def model(question: Question) -> AsyncIterator[str]:
 
 # A real API would know its customer from an API key.
 @app.post("/answers")
-async def answer(question: Question, customer: str = Header(), idempotency_key: str = Header()) -> StreamingResponse:
+async def answer(
+    question: Question, customer: str = Header(), idempotency_key: str = Header(max_length=100),
+) -> StreamingResponse:
     try:
         hold = await log.hold("usage", {"customer": customer, "tokens": question.max_tokens},
                               event_id=f"{customer}/{idempotency_key}", limits={"tokens": ALLOWANCE}, ttl=TTL)

@@ -146,6 +146,7 @@ class PurchasedCredit(Recipe):
         self.hold("r1", 7000).settle({"tokens": 5500})
         self.assertRaises(oncelog.AlreadyStored, self.hold, "r1", 7000)
         self.assertRaises(oncelog.OverLimit, self.hold, "r2", 1501)
+        self.assertEqual(self.call("credit_left"), 1500)
         self.midnight()
         self.assertEqual(self.left(), 6500)
         self.hold("r2", 6500).settle({"tokens": 1000})
@@ -166,6 +167,8 @@ class PurchasedCredit(Recipe):
         self.hold("r1", 7000).settle({"tokens": 9000})
         self.midnight()
         self.assertEqual(self.left(), 5000)
+        self.log.publish("purchase", {"customer": self.customer, "tokens": 2500})
+        self.assertEqual(self.call("credit_left"), 500)
 
     def test_a_crash_burns_no_credit(self):
         self.crash(lambda: self.hold("r1", 7000))

@@ -73,7 +73,7 @@ class AsyncHold:
         try:
             await call.run(self._read_grant)
         except (Error, asyncio.CancelledError, KeyboardInterrupt):
-            if call.running or call.failure:  # Another attempt may have been granted.
+            if call.running or call.failures:  # Another attempt may have been granted.
                 self._nodes.runtime.spawn(self._abandon(call))
             raise
         return self

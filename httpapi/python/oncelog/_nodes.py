@@ -71,7 +71,7 @@ class Call:
         self._pause = 0.05
         self._retry_after = 0
         self.running: dict[Attempt, Node] = {}
-        self.failure = ""
+        self.failures: dict[Node, str] = {}
 
     async def run(self, read: Callable[[httpx.Response], T]) -> T:
         """Return what `read` makes of the first response. If it can't make sense of one, try another node."""
@@ -91,13 +91,13 @@ class Call:
                 try:
                     return self._accept(node, attempt.result(), read)
                 except _Retry as retry:
-                    self.failure = f"{node.base}: {retry}"
+                    self.failures[node] = str(retry)
                     next_attempt = now + self._backoff(retry.after)
             if self.running and not done and now >= next_attempt:
                 self._lose_patience(now)
                 patience *= 2
-        reason = self.failure or "no response from " + ", ".join(node.base for node in nodes.all)
-        raise Unavailable(f"no node has completed the request within {nodes.timeout:g} s: {reason}")
+        reasons = "; ".join(f"{node.base}: {self.failures.get(node, 'no response')}" for node in nodes.all)
+        raise Unavailable(f"no node has completed the request within {nodes.timeout:g} s: {reasons}")
 
     def _attempt(self, seconds: float) -> None:
         if len(self.running) >= max(_MOST_ATTEMPTS, len(self._nodes.all)):

@@ -51,7 +51,7 @@ export class Call {
         const deadline = now + wait + timeout;
         let patience = Math.min(PATIENCE + (this.request.body?.length ?? 0) / 1000, timeout / 3);
         let nextAttempt = now;
-        let failure = "";
+        const failures = new Map();
         try {
             while (now < deadline) {
                 if (now >= nextAttempt) {
@@ -69,7 +69,7 @@ export class Call {
                     catch (error) {
                         if (error instanceof OncelogError)
                             throw error;
-                        failure = `${node.base}: ${error.message || error.code}`;
+                        failures.set(node, error.message || error.code);
                         nextAttempt = now + this.#backoff();
                     }
                 }
@@ -85,8 +85,8 @@ export class Call {
         finally {
             this.#abort();
         }
-        failure ||= `no response from ${nodes.map((node) => node.base).join(", ")}`;
-        throw new Unavailable(`no node has completed the request within ${timeout / 1000} s: ${failure}`);
+        const reasons = nodes.map((node) => `${node.base}: ${failures.get(node) ?? "no response"}`).join("; ");
+        throw new Unavailable(`no node has completed the request within ${timeout / 1000} s: ${reasons}`);
     }
     #attempt() {
         if (this.#running.length >= Math.max(MOST_ATTEMPTS, this.cluster.nodes.length))

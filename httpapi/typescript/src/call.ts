@@ -57,7 +57,7 @@ export class Call {
     const deadline = now + wait + timeout;
     let patience = Math.min(PATIENCE + (this.request.body?.length ?? 0) / 1000, timeout / 3);
     let nextAttempt = now;
-    let failure = "";
+    const failures = new Map<Node, string | undefined>();
     try {
       while (now < deadline) {
         if (now >= nextAttempt) {
@@ -73,7 +73,7 @@ export class Call {
             return read(this.#accept(node, outcome!));
           } catch (error) {
             if (error instanceof OncelogError) throw error;
-            failure = `${node.base}: ${(error as Error).message || (error as NodeJS.ErrnoException).code}`;
+            failures.set(node, (error as Error).message || (error as NodeJS.ErrnoException).code);
             nextAttempt = now + this.#backoff();
           }
         }
@@ -86,8 +86,8 @@ export class Call {
     } finally {
       this.#abort();
     }
-    failure ||= `no response from ${nodes.map((node) => node.base).join(", ")}`;
-    throw new Unavailable(`no node has completed the request within ${timeout / 1000} s: ${failure}`);
+    const reasons = nodes.map((node) => `${node.base}: ${failures.get(node) ?? "no response"}`).join("; ");
+    throw new Unavailable(`no node has completed the request within ${timeout / 1000} s: ${reasons}`);
   }
 
   #attempt(): void {

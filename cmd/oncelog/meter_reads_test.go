@@ -88,7 +88,7 @@ func TestGetSaysThatAnEventWasRefused(t *testing.T) {
 		require.Contains(t, got.err, want, line)
 	}
 	require.Contains(t, run("events -t=usage --event-id=r2").err, `warning: --event-id "r2": it was refused`)
-	require.Equal(t, exitGood, run("erase -t=usage --event-id=r2 --refused --yes").status, "this warning is no reason to stop")
+	require.Equal(t, exitGood, run("erase -t=usage --event-id=r2 --refused --yes").status, "this warning doesn't stop an erasure")
 	require.Equal(t, exitGood, run("meter remove calls").status)
 	require.Contains(t, run("get call c1").err, "it was refused by a limit on a meter that has been removed")
 }

@@ -95,8 +95,17 @@ func TestLongerWindowsOfAMeterEqualTheScan(t *testing.T) {
 func TestAMeterRejectsWindowsThatItsRowsCantMake(t *testing.T) {
 	t.Parallel()
 	for _, c := range [][2]string{
-		{"", "day"}, {"hour", "30m"}, {"hour", "5h"}, {"day", "12h"}, {"week", "month"}, {"week", "year"}, {"month", "1w"}, {"year", "month"},
-		{"week", "30d"}, {"month", "62d"}, {"year", "366d"},
+		{"", "day"},
+		{"hour", "30m"},
+		{"hour", "5h"},
+		{"day", "12h"},
+		{"week", "month"},
+		{"week", "year"},
+		{"month", "1w"},
+		{"year", "month"},
+		{"week", "30d"},
+		{"month", "62d"},
+		{"year", "366d"},
 	} {
 		_, err := readMeter(oncelog.Meter{Window: c[0]}, oncelog.MeterQuery{Window: c[1]}, nil)
 		require.ErrorIs(t, err, oncelog.ErrInvalidQuery, c)

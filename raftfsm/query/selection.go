@@ -12,8 +12,8 @@ import (
 
 // Selection is a parsed [oncelog.MeterQuery]. It isn't safe for concurrent use.
 type Selection struct {
-	// Texts has the wanted texts for each field to group by, without duplicates: first those that the
-	// conditions contain, and then the plain forms of their numbers. A field without texts may have any.
+	// Texts has the wanted texts for each field to group by, without duplicates: first the conditions'
+	// values as written, and then the plain forms of their numbers. A field without texts may have any.
 	Texts [][]string
 	// First and Last are the numbers of the first and the last window, see [Reading].
 	First, Last int64

@@ -79,17 +79,23 @@ func (k *Keeper) countRows(ctx context.Context, number uint32, most uint64) {
 
 // recountRows counts the rows of the meters that have changed, until ctx ends.
 func (k *Keeper) recountRows(ctx context.Context) {
-	resting := make(map[uint32]time.Time) // until when
+	// A rest ends when the meter gets ready, or a count from halfway would pass for the result.
+	type stage struct {
+		number  uint32
+		isReady bool
+	}
+	resting := make(map[stage]time.Time) // until when
 	for tick := time.Tick(time.Second); ctx.Err() == nil; {
-		maps.DeleteFunc(resting, func(_ uint32, until time.Time) bool { return time.Now().After(until) })
+		maps.DeleteFunc(resting, func(_ stage, until time.Time) bool { return time.Now().After(until) })
 		for _, m := range k.Store.Meters() {
 			count, known := k.rows.get(m.Number)
-			if _, rests := resting[m.Number]; rests || known && count.hash == m.RowsHash {
+			now := stage{m.Number, m.IsReady()}
+			if _, rests := resting[now]; rests || known && count.hash == m.RowsHash {
 				continue
 			}
 			begin := time.Now()
 			k.countRows(ctx, m.Number, math.MaxInt64)
-			resting[m.Number] = time.Now().Add(max(minRecount, recountFactor*time.Since(begin)))
+			resting[now] = time.Now().Add(max(minRecount, recountFactor*time.Since(begin)))
 		}
 		select {
 		case <-tick:

@@ -55,5 +55,16 @@ func TestALargeMeterIsCountedInTheBackground(t *testing.T) {
 		require.Equal(t, new(uint64(quickRows+1)), rows(), "the meter rests")
 		time.Sleep(minRecount)
 		require.Equal(t, new(uint64(quickRows+6)), rows())
+
+		m, err = meter.Decode(2, definition)
+		require.NoError(t, err)
+		n.behind = []store.MeterChange{{Remove: 1}, {Create: m}}
+		require.Equal(t, new(uint64(0)), rows())
+		add(1)
+		time.Sleep(2 * time.Second) // the new meter is counted before it's ready
+		n.behind = []store.MeterChange{{Backfill: store.Backfill{Meter: 2, Through: quickRows + 6}}}
+		require.NoError(t, n.catchUp(ctx))
+		time.Sleep(2 * time.Second)
+		require.Equal(t, new(uint64(quickRows+7)), rows(), "getting ready ends the rest")
 	})
 }

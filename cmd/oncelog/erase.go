@@ -281,6 +281,9 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 			return out.record(r)
 		})
 		err = cmp.Or(err, o.checkWarnings())
+		// Whoever erases a refused event by its key wants its payload gone.
+		isRefusal := func(w oncelog.Warning) bool { return w.Code == oncelog.WarnRefused }
+		o.erasure.Refused = o.erasure.Refused || slices.ContainsFunc(o.warner.printed, isRefusal)
 	} else {
 		err = previewPositions(ctx, log, out, o.erasure.IDs, shown, note)
 	}
@@ -290,8 +293,8 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 	case found > shown:
 		c.Say("and %s more; --dry-run shows all", console.Number(found-shown))
 	case found == 0 && o.query.EventID != "" && !o.erasure.Refused:
-		c.Say("no stored event matches; if it was refused or held, add --refused, " +
-			"and if retention has removed it, use --expired")
+		c.Say("no event matches; for the payload of a hold, add --refused, " +
+			"and for the remains of events that retention has removed, use --expired")
 	case found == 0 && o.selects && !o.meters && !o.erasure.Refused:
 		c.Say("no event matches; to purge the remains of events that retention has removed, use --expired")
 	}

@@ -49,6 +49,12 @@ func TestEraseNextToMeters(t *testing.T) {
 	want("erase --where customer=acme --meters --yes --reason t-4711", exitGood, "erased 0 events and 2 rows in 2 meters")
 	want("meter show tokens", exitGood, "no such rows")
 	want("meter show calls", exitGood, "m  ")
-	want("erase --refused --yes --wait", exitGood, "erased the payloads of all holds and refused events")
+	const refused = "erased the payloads of all holds and refused events"
+	want("erase --refused --yes", exitGood, refused)
+	want("erase -t usage --event-id r2 --yes --wait", exitGood, refused)
+	want("erase -t usage --event-id r3", exitGood, "add --refused", "erased 0 events")
+	want("meter create first -t trial", exitGood)
+	want("publish -t trial --event-id r1 --limit first=0 {}", exitFailed)
+	want("erase -t trial --event-id r1 --yes", exitGood, refused)
 	want("erasures", exitGood, "forgot 1 row of the meter tickets; t-4711", "purged holds and refused events")
 }

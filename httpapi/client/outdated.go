@@ -56,6 +56,10 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "add up a meter's groups", answer}
 	case p.Status == http.StatusBadRequest && unknownWindow.MatchString(p.Detail):
 		return &outdatedError{t, "use this window", answer}
+	case p.Status == http.StatusBadRequest && p.Detail == `unknown parameter "reason"`:
+		return &outdatedError{t, "keep a reason for forgetting rows", answer}
+	case hasFault(p, "/refused", unknownField):
+		return &outdatedError{t, "purge refused events", answer}
 	case hasFault(p, "/where", unknownField):
 		return &outdatedError{t, "give a consumer conditions", answer}
 	case hasFault(p, "/forever", unknownField), hasFault(p, "/topic", "must be the whole name of one topic"):

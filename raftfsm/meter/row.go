@@ -63,6 +63,22 @@ func (p Prefix) Hashes() []byte { return p[numberBytes:] }
 // With returns the prefix of the rows that have this text in their next field.
 func (p Prefix) With(text string) Prefix { return appendHash(slices.Clip(p), []byte(text)) }
 
+// Prefixes returns a prefix for each combination of the texts for a meter's first fields. There is none if
+// one of these fields has no text.
+func Prefixes(number uint32, texts [][]string) []Prefix {
+	prefixes := []Prefix{PrefixOf(number)}
+	for _, ofField := range texts {
+		var longer []Prefix
+		for _, prefix := range prefixes {
+			for _, text := range ofField {
+				longer = append(longer, prefix.With(text))
+			}
+		}
+		prefixes = longer
+	}
+	return prefixes
+}
+
 func appendHash(dst, text []byte) []byte {
 	hash := sha256.Sum256(text)
 	return append(dst, hash[:HashBytes]...)

@@ -109,20 +109,14 @@ func (s *Store) CountRows(ctx context.Context, number uint32, most uint64) (rows
 // selectedRanges returns ranges of keys that contain all selected rows. If the selection has texts for
 // the first fields, the ranges contain no rows of other groups.
 func selectedRanges(number uint32, s *query.Selection) (ranges []pebble.KeyRange) {
-	prefixes, fields := []meter.Prefix{meter.PrefixOf(number)}, 0
+	fields, combinations := 0, 1
 	for _, texts := range s.Texts {
-		if len(texts) == 0 || len(prefixes)*len(texts) > maxRowRanges {
+		if combinations *= len(texts); combinations == 0 || combinations > maxRowRanges {
 			break
 		}
-		var longer []meter.Prefix
-		for _, prefix := range prefixes {
-			for _, text := range texts {
-				longer = append(longer, prefix.With(text))
-			}
-		}
-		prefixes, fields = longer, fields+1
+		fields++
 	}
-	for _, prefix := range prefixes {
+	for _, prefix := range meter.Prefixes(number, s.Texts[:fields]) {
 		keys := rowRange(prefix)
 		if fields == len(s.Texts) { // the window comes next in the key
 			if s.Last < math.MaxInt64 {

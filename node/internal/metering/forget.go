@@ -75,12 +75,8 @@ func (k *Keeper) findRows(
 		fields--
 	}
 	// Conditions on the first fields also reach what is held for a group that has no rows.
-	if !slices.ContainsFunc(s.Texts[:fields], func(texts []string) bool { return len(texts) == 0 }) {
-		named := meter.PrefixOf(m.Number)
-		for _, texts := range s.Texts[:fields] {
-			named = named.With(texts[0])
-		}
-		found[string(named)] = true
+	for _, prefix := range meter.Prefixes(m.Number, s.Texts[:fields]) {
+		found[string(prefix)] = true
 	}
 	length := len(meter.PrefixOf(m.Number)) + fields*meter.HashBytes
 	_, _, err = k.Store.ReadRows(ctx, m.Meter, s, func(window int64, group query.Group, _ meter.Row) error {

@@ -156,7 +156,8 @@ func (s *secrets) follow(ctx context.Context, n *Node, random *rand.Rand) {
 				break
 			}
 			if _, late := s.late.Load(unseen{n, run, r.ID}); late || r.ID <= gone {
-				s.fault(fmt.Errorf("a stream of %s sends the erased event %d", n, r.ID))
+				s.fault(fmt.Errorf("a stream of %s sends the erased event %d; it began after the erasure of %d",
+					n, r.ID, gone))
 			}
 			s.streamed.Add(1)
 		}

@@ -5,14 +5,16 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/oncelog/oncelog/node/transport"
 )
 
 // After each failed request, Raft doubles its pause before the next one, up to 10 s, and nothing can end
 // that pause. A follower that was away for two minutes would wait that long for its entries. Heartbeats
 // have a much shorter pause. So while a follower is away, the transport keeps the failure from Raft, and
 // lets the heartbeats find out when the follower is back.
+
+// returnPoll is how often the transport checks whether a follower is back. A node that stops waits for that
+// check too.
+const returnPoll = 10 * time.Millisecond
 
 // responds reports whether a follower has recently responded to a heartbeat of this node.
 func (t *raftTransport) responds(id raft.ServerID) bool {
@@ -30,7 +32,7 @@ func (t *raftTransport) awaitReturn(id raft.ServerID, term uint64) bool {
 		if t.responds(id) {
 			return true
 		}
-		time.Sleep(transport.RedialPause)
+		time.Sleep(returnPoll)
 	}
 	return false
 }

@@ -370,6 +370,7 @@ func plainWithEmpty(a oncelog.Aggregation, rows []oncelog.Row) []oncelog.Row {
 	}
 	if !since.IsZero() && since.Before(until) {
 		first := plainWindow(since, a.Window, zone)
+		windows[first.UTC()] = true // a step of an hour can pass over it
 		for t := until.Add(-1); !t.Before(since); t = t.Add(-1) {
 			start := plainWindow(t, a.Window, zone).UTC()
 			if !start.Before(first) {

@@ -72,6 +72,8 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		{"meter create", "m --topic a --by source " + target},
 		{"meter", target},
 		{"meter show", "m " + target},
+		{"hold", `--topic a --event-id h --holder me --limit m=9 {"source":"x"} ` + target},
+		{"release", "--topic a --event-id h --holder me " + target},
 		{"meter forget", "m --where source=x --yes " + target},
 		{"meter remove", "m " + target},
 		{"topics", target},

@@ -103,7 +103,7 @@ func (s *subject) holdAll(b *testing.B, ttl func() time.Duration) {
 
 // awaitOpenHolds waits until the number of open holds at the first node meets a condition.
 func (s *subject) awaitOpenHolds(ctx context.Context, isMet func(open int) bool) error {
-	for metric := regexp.MustCompile(`(?m)^oncelog_holds_open (.*)`); sleep(ctx, 100*time.Millisecond); {
+	for metric := regexp.MustCompile(`(?m)^oncelog_holds_open (.*)`); sleep(ctx, 500*time.Millisecond); {
 		res, err := http.Get(s.nodes[0].URL() + "/metrics")
 		if err != nil {
 			return err

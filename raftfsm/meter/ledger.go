@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"iter"
+	"maps"
 	"strings"
 
 	"github.com/google/btree"
@@ -31,7 +32,8 @@ func (c HoldCounts) Open() uint64 { return c.Granted - c.Settled - c.Released - 
 type Ledger struct {
 	HoldCounts
 	// open has the holds in their encoded form, which the garbage collector needn't look into.
-	open map[HoldKey]openHold
+	open   map[HoldKey]openHold
+	filter keyFilter
 	// byDeadline has an element for each hold in open.
 	byDeadline *btree.BTreeG[expiry]
 	// held has the sum of all shares in each row.
@@ -168,6 +170,9 @@ func (l *Ledger) Forget(rows Prefix) {
 }
 
 func (l *Ledger) find(key HoldKey) (h Hold, isOpen bool) {
+	if !l.filter.mayHave(&key) {
+		return h, false
+	}
 	o, isOpen := l.open[key]
 	if isOpen {
 		h, _ = decodeHold(o.deadline, o.value) // add has encoded it
@@ -183,6 +188,7 @@ func (l *Ledger) add(key HoldKey, h *Hold) {
 	}
 	at, value := expiry{h.Deadline, key}, h.encodeValue()
 	l.open[key] = openHold{h.Deadline, value}
+	l.filter.add(&key)
 	l.byDeadline.ReplaceOrInsert(at)
 	l.changedHolds = append(l.changedHolds, HoldChange{at: at, Value: value})
 	for _, s := range h.Shares {
@@ -254,6 +260,7 @@ func (l *Ledger) Commit() {
 	if len(l.open) == 0 { // a map never shrinks
 		*l = Ledger{HoldCounts: l.HoldCounts}
 	}
+	l.filter.refresh(len(l.open), maps.Keys(l.open))
 }
 
 // Restore adds a hold from its key and value in the store. It doesn't count the hold.

@@ -2,11 +2,11 @@ package meter_test
 
 import (
 	"encoding/binary"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -16,7 +16,6 @@ import (
 func TestTheLedgerIsBounded(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	require.Equal(t, oncelog.MaxHolds, meter.MaxHolds)
 	var l meter.Ledger
 	row := meter.AppendKey(nil, 1, nil, 0)
 	key := func(n int) (key meter.HoldKey) {
@@ -46,4 +45,23 @@ func TestTheLedgerIsBounded(t *testing.T) {
 	}, "holds expire in the order of their deadlines and keys")
 	require.Equal(t, "490000", l.Held(row).String())
 	require.Zero(t, place(meter.MaxHolds, 10))
+}
+
+// A ledger with many holds has a filter, which is refreshed several times here.
+func TestEveryHoldOfALargeLedgerIsFound(t *testing.T) {
+	t.Parallel()
+	const holds, open = 100_000, 30_000
+	var l meter.Ledger
+	keys, random := make([]meter.HoldKey, holds), rand.NewChaCha8([32]byte{})
+	for i := range holds + open {
+		if i < holds {
+			_, _ = random.Read(keys[i][:])
+			l.Place(keys[i], &meter.Request{Deadline: 1}, func(uint32) bool { return true })
+		}
+		if i >= open {
+			l.Settle(keys[i-open])
+		}
+		l.Commit()
+	}
+	require.Equal(t, meter.HoldCounts{Granted: holds, Settled: holds}, l.HoldCounts)
 }

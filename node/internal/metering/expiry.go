@@ -8,12 +8,18 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
-// expiryPause limits how often a leader adds an entry only to expire holds.
-const expiryPause = time.Second
+const (
+	// expiryPause limits how often a leader adds an entry only to expire holds.
+	expiryPause = time.Second
+	// expiryRest is like restFactor, for a full entry of expiries. It's lower, because a hold that expires
+	// late blocks an allowance.
+	expiryRest = 2
+)
 
 // expireHolds makes holds expire while this node leads, until ctx ends. Any entry with the log's own time
 // does that, so this only matters if there is no other one.
 func (k *Keeper) expireHolds(ctx context.Context) {
+	published := k.Store.LastID()
 	for pause := idlePause; ; {
 		select {
 		case <-time.After(pause):
@@ -28,11 +34,18 @@ func (k *Keeper) expireHolds(ctx context.Context) {
 		if now, leads := k.Node.Tick(); !leads || before.NextDeadline >= now {
 			continue
 		}
-		pause = expiryPause
-		if _, err := k.Cluster.Propose(ctx, raftfsm.NewExpireHolds()); err != nil {
+		begin := time.Now()
+		_, err := k.Cluster.Propose(ctx, raftfsm.NewExpireHolds())
+		switch last := k.Store.LastID(); {
+		case err != nil:
 			k.Logger.Debug("holds could not be expired; retrying", "error", err)
-		} else if k.Store.Holds().Expired-before.Expired >= meter.MaxExpiries {
-			pause = 0 // the entry was full, so more may be due
+			pause = expiryPause
+		case k.Store.Holds().Expired-before.Expired < meter.MaxExpiries:
+			pause = expiryPause
+		case last == published: // the entry was full, so more may be due
+			pause = 0
+		default:
+			pause, published = min(expiryRest*time.Since(begin), maxRest), last
 		}
 	}
 }

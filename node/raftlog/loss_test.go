@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/google/uuid"
@@ -180,4 +181,18 @@ func TestTheCommittedPositionNeverGoesBack(t *testing.T) {
 		require.Contains(t, []uint64{0, 10}, l.committed.before.Index)
 		require.NoError(t, l.Close())
 	}
+}
+
+func TestABranchPageWithoutChildrenIsNoticed(t *testing.T) {
+	t.Parallel()
+	v := newVotedLog(t)
+	damaged := v.read(t, File)
+	for page := range slices.Chunk(damaged, os.Getpagesize()) {
+		if order.Uint16(page[8:]) == branchPage {
+			order.PutUint16(page[10:], 0)
+		}
+	}
+	v.write(t, damaged)
+	_, err := checkPages(filepath.Join(v.dir, File))
+	require.ErrorIs(t, err, oncelog.ErrCorrupt)
 }

@@ -136,6 +136,10 @@ func (p *pages) check(id uint64, first, end []byte) (last []byte, err error) {
 	if order.Uint64(page) != id || kind != branchPage && kind != leafPage || id+more >= p.end {
 		return nil, wrong("has a wrong header")
 	}
+	// bbolt would read a child from the page's header, and could descend until the memory is full.
+	if kind == branchPage && count == 0 {
+		return nil, wrong("has lost its children")
+	}
 	// bbolt takes whatever follows the page for free space, and would overwrite elements there.
 	length := (more + 1) * p.size
 	if length > uint64(len(page)) {

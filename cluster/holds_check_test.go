@@ -14,7 +14,7 @@ import (
 // checks work with two bounds: what was surely held, and what may have been held. keyModel checks who had
 // each key, and checkHolds checks the amounts in each row.
 
-// holding is what an operation has to do with holds. Its row, amount and limit are in its spending.
+// holding is the part of an operation that concerns holds. Its row, amount and limit are in its spending.
 type holding struct {
 	holder string
 	ttl    time.Duration
@@ -26,7 +26,7 @@ type holding struct {
 
 	// until is the earliest time at which a granted hold can have expired or been released.
 	until time.Duration
-	// gone is the time by which a hold was surely released, or was known not to be granted.
+	// gone is when a hold was known to be released, or known not to be granted.
 	gone time.Duration
 	// contested means that another holder may have the key without knowing it.
 	contested bool

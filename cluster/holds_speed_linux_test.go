@@ -41,7 +41,7 @@ func BenchmarkHoldNextToPostgres(b *testing.B) {
 	crowded.report(b, "64")
 }
 
-// Publishing while 500,000 holds of as many customers are open, next to a cluster without holds.
+// Publishing while 500,000 customers each have an open hold, next to a cluster without holds.
 func BenchmarkHoldsOpen(b *testing.B) {
 	holding, plain := startSubject(b, nodetest.Program(b), 3), startSubject(b, nodetest.Program(b), 3)
 	holding.create(b, tokensMeter)
@@ -85,7 +85,7 @@ func appendHold(dst []byte, event int64, customers int, ttl time.Duration) []byt
 	return append(strconv.AppendFloat(append(dst[:len(dst)-1], `,"holder":"h","ttl":`...), ttl.Seconds(), 'f', 3, 64), '}')
 }
 
-// holdAll places as many holds as can be open, each for its own customer.
+// holdAll places the maximum number of holds, each for its own customer.
 func (s *subject) holdAll(b *testing.B, ttl func() time.Duration) {
 	w := s.posting(1, oncelog.MaxBatchHolds, "/holds/batch", func(dst []byte) []byte {
 		for range oncelog.MaxBatchHolds {

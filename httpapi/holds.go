@@ -63,7 +63,7 @@ func (s *Server) holdBatch(w http.ResponseWriter, r *http.Request) error {
 }
 
 // placeHolds reads the holds of a request, and has them decided. It ignores Prefer: respond-async, because
-// only the outcome says whether to do the work.
+// the caller needs the outcome before it does the work.
 func (s *Server) placeHolds(
 	w http.ResponseWriter, r *http.Request, decode func(*wire.Decoder, []byte) ([]oncelog.Hold, error),
 ) (results []wire.HoldResult, err error) {

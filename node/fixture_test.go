@@ -42,7 +42,7 @@ type findings struct {
 	Rows []string
 	// Conditions has the conditions of all consumers.
 	Conditions []string
-	// Holds has the counts of holds, and Held a line for each row in which something is held.
+	// Holds has the counts of holds, and Held a line for each row with holds.
 	Holds meter.HoldCounts
 	Held  []string
 }

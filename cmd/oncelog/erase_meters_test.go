@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -10,18 +9,7 @@ import (
 
 func TestEraseNextToMeters(t *testing.T) {
 	t.Parallel()
-	node := startCommand(t, serveArgs(t.TempDir())...)
-	target := "--targets=" + node.err.find(t, `n1 serves (http://[0-9.:]+);`)
-	// want runs a command, checks its exit status and that it prints each of the parts, and returns its output.
-	want := func(line string, status int, parts ...string) string {
-		t.Helper()
-		got := do(t, "", append(strings.Fields(line), target)...)
-		require.Equal(t, status, got.status, "%s: %s", line, got.err)
-		for _, part := range parts {
-			require.Contains(t, got.out+got.err, part, line)
-		}
-		return got.out
-	}
+	want := commandsAtNewNode(t)
 	want("meter create tokens -t usage --by model,customer", exitGood)
 	want("meter create calls -t usage --by model", exitGood)
 	want("meter create tickets -t support --by customer", exitGood)

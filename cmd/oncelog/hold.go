@@ -15,7 +15,7 @@ import (
 	"github.com/oncelog/oncelog/node/shellwords"
 )
 
-// holdOptions are the flags of hold. Those that describe the event are the same as for publish.
+// holdOptions are the flags of hold. The flags for the event are the same as for publish.
 type holdOptions struct {
 	publishOptions
 	holder, ttl string

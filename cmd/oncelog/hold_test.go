@@ -8,11 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestHoldCommands(t *testing.T) {
-	t.Parallel()
+// commandsAtNewNode starts a node, and returns a function that runs a command there. That function checks the
+// exit status and that each of the parts is printed, and returns the output.
+func commandsAtNewNode(t *testing.T) func(line string, status int, parts ...string) string {
 	node := startCommand(t, serveArgs(t.TempDir())...)
 	target := "--targets=" + node.err.find(t, `n1 serves (http://[0-9.:]+);`)
-	want := func(line string, status int, parts ...string) string {
+	return func(line string, status int, parts ...string) string {
 		t.Helper()
 		got := do(t, "", append(strings.Fields(line), target)...)
 		require.Equal(t, status, got.status, "%s: %s", line, got.err)
@@ -21,6 +22,11 @@ func TestHoldCommands(t *testing.T) {
 		}
 		return got.out
 	}
+}
+
+func TestHoldCommands(t *testing.T) {
+	t.Parallel()
+	want := commandsAtNewNode(t)
 	const hold, estimate = "hold -t usage --limit tokens=5000 ", ` {"customer":"acme","tokens":4000}`
 	want("meter create tokens -t usage --sum tokens --by customer", exitGood)
 	var first struct{ Status, Holder, Timestamp string }

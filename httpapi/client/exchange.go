@@ -97,7 +97,7 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	return res, nil
 }
 
-// outcomeStatuses has the statuses with which the cluster decides about an event or a hold.
+// outcomeStatuses has the statuses that report the cluster's decision about an event or a hold.
 var outcomeStatuses = []int{http.StatusOK, http.StatusPaymentRequired, http.StatusConflict}
 
 // leaderHeader marks the leader's responses to publications.

@@ -28,8 +28,8 @@ type leadership struct {
 	opened uint64
 }
 
-// Run does the work that Raft leaves to its users, until ctx ends: it tracks the leader, opens the
-// terms in which this node leads or ends them, stands for election when the leader is lost, and
+// Run does the work that Raft leaves to its users, until ctx ends: it tracks the leader, opens this
+// node's terms or ends them if that fails, stands for election when the leader is lost, and
 // tells followers what is committed. After Run has returned, reads fail.
 func (g *Group) Run(ctx context.Context) {
 	var running sync.WaitGroup

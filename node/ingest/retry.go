@@ -59,7 +59,7 @@ func (p *Proposer) renew(b *batch) {
 // submit returns a [raftfsm.ErrSessionExpired] or a [raftfsm.ErrBadCommand], nothing was applied.
 func (p *Proposer) submit(ctx context.Context, b *batch) ([]store.Outcome, error) {
 	maybeApplied, command := false, b.encode()
-	// Nearly all commands succeed immediately, so only those that fail are checked here.
+	// Nearly all commands succeed immediately, so a command is only checked after a failure.
 	check := sync.OnceValue(func() error { return checkCommand(command) })
 	for {
 		newLeader := p.leaderChanged()

@@ -84,7 +84,7 @@ func (l *Ledger) NextDeadline() uint64 {
 // returns the first meter that has no room. exists reports whether a meter is still there.
 //
 // If the holder already has the hold, each amount and the deadline become the larger of the old and the
-// new one. So the order in which repetitions arrive doesn't matter.
+// new one. So repetitions can arrive in any order.
 func (l *Ledger) Place(key HoldKey, r *Request, exists func(meter uint32) bool) (_ Reason, meter uint32) {
 	old, isOpen := l.find(key)
 	switch {

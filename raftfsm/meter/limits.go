@@ -99,7 +99,7 @@ const (
 	NotHoldable Reason = 4
 	// OtherHolder means that another holder has the key.
 	OtherHolder Reason = 5
-	// OtherRows means that the holder has the key, but for other rows.
+	// OtherRows means that the holder's hold with this key has other rows.
 	OtherRows Reason = 6
 	// TooManyHolds means that [MaxHolds] are open.
 	TooManyHolds Reason = 7

@@ -326,7 +326,7 @@ var ErrFormat = errors.New("unknown format version")
 // appliedStateVersion is the version of the whole key space.
 // A store changes to extendedVersion with its first schema or erasure, to meteredVersion with its
 // first meter, to filteredVersion with [Step.Filters], and to holdsVersion with [Step.Holds]. Earlier
-// versions would ignore those, so they must not open the store from then on.
+// versions would ignore those, so they must not open the store after that.
 const (
 	appliedStateVersion = 3
 	extendedVersion     = 4
@@ -343,7 +343,7 @@ const (
 //	49  u64      blocks
 //	57  32       digest chain
 //	89  2 × u64  from version 5 on: the number of the last meter, and the hash of the meters
-//	105  6 × u64  from version 7 on: the hash of the holds, and their counts
+//	105  6 × u64  since version 7: the hash of the holds, and their counts
 const (
 	appliedStateLen = 1 + 7*8 + sha256.Size
 	meteredStateLen = appliedStateLen + 2*8

@@ -27,8 +27,11 @@ func (k *Keeper) ReadMeter(
 	if err != nil {
 		return err
 	}
-	selection, err := selectRows(m, &q)
+	selection, err := m.Plan.Select(&q)
 	if err != nil {
+		return err
+	}
+	if err := checkReady(m); err != nil {
 		return err
 	}
 	selection.FillUntil(time.Now())
@@ -36,15 +39,6 @@ func (k *Keeper) ReadMeter(
 		t.Warnings = query.Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: q.Where}})
 		return use(t, rows)
 	})
-}
-
-// selectRows parses a query for a meter, which must be ready.
-func selectRows(m *meter.State, q *oncelog.MeterQuery) (query.Selection, error) {
-	selection, err := m.Plan.Select(q)
-	if err == nil {
-		err = checkReady(m)
-	}
-	return selection, err
 }
 
 func checkReady(m *meter.State) error {

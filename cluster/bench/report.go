@@ -1,13 +1,8 @@
 package bench
 
 import (
-	"fmt"
-	"io"
 	"maps"
 	"slices"
-
-	"github.com/jedib0t/go-pretty/v6/table"
-	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/oncelog/oncelog/loadgen"
 )
@@ -165,70 +160,4 @@ func (r *Result) summarize() {
 			r.MostRSS, r.MostAnon = max(r.MostRSS, n.RSSBytes), max(r.MostAnon, n.AnonBytes)
 		}
 	}
-}
-
-// WriteTable writes r as a table with a legend. It ignores errors of w.
-func (r Report) WriteTable(w io.Writer) {
-	t := table.NewWriter()
-	t.SetOutputMirror(w)
-	t.SetStyle(table.StyleLight)
-	t.Style().Format.Header = text.FormatDefault
-	t.AppendHeader(table.Row{
-		"case", "per second", "least..greatest", "p50 ms", "p99 ms", "p99.9 ms",
-		"nodes µs", "load µs", "RSS MiB", "anon MiB", "readers MiB",
-	})
-	var right []table.ColumnConfig
-	for column := 2; column <= 11; column++ {
-		right = append(right, table.ColumnConfig{Number: column, Align: text.AlignRight, AlignHeader: text.AlignRight})
-	}
-	t.SetColumnConfigs(right)
-	t.SuppressEmptyColumns()
-	for _, c := range r.Cases {
-		t.AppendRow(c.row())
-	}
-	t.Render()
-	_, _ = fmt.Fprint(w, r.legend())
-}
-
-func (r Result) row() table.Row {
-	row := table.Row{
-		r.Name, fmt.Sprintf("%.0f %s", r.PerSecond.Median, r.Unit),
-		fmt.Sprintf("%.0f..%.0f", r.PerSecond.Least, r.PerSecond.Greatest),
-		median(r.P50, "%.2f"), median(r.P99, "%.2f"), median(r.P999, "%.2f"),
-		median(r.NodesCPU, "%.1f"), median(r.LoadCPU, "%.1f"),
-	}
-	if r.MostRSS == 0 {
-		return append(row, "", "", "")
-	}
-	return append(row, fmt.Sprint(r.MostRSS>>20), fmt.Sprint(r.MostAnon>>20), median(r.ReadersMiB, "%.0f"))
-}
-
-// median formats the median of s, or returns "" if s is nil.
-func median(s *Spread, format string) string {
-	if s == nil {
-		return ""
-	}
-	return fmt.Sprintf(format, s.Median)
-}
-
-// legend explains the columns, and describes the log and the machine.
-func (r Report) legend() string {
-	var most int64
-	for _, n := range r.Log.Nodes {
-		most = max(most, n.Bytes)
-	}
-	s := fmt.Sprintf(`Medians of %d rounds, seed %d. `+
-		`µs is processor time for one event or read, of all %d nodes and of the load;
-RSS is the most memory that a node had, mapped files included, anon without them.
-The log went from %d to %d events, %d MiB a node.
-oncelog %s, %s %s/%s, %d cores for all of it.
-`, r.Rounds, r.Seed, len(r.Log.Nodes), r.Log.EventsBefore, r.Log.EventsAfter, most>>20,
-		r.Machine.Oncelog, r.Machine.Go, r.Machine.OS, r.Machine.Arch, r.Machine.Cores)
-	if slices.ContainsFunc(r.Cases, func(c Result) bool { return c.ReadersMiB != nil }) {
-		s += "Readers is how much more memory a node had with the live readers than without them.\n"
-	}
-	if r.Elections > 0 {
-		s += fmt.Sprintf("Repeated because the leader changed meanwhile: %d.\n", r.Elections)
-	}
-	return s
 }

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"unicode/utf8"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -73,6 +75,24 @@ func TestReport(t *testing.T) {
 	document, err := json.MarshalIndent(report, "", "  ")
 	require.NoError(t, err)
 	requireGolden(t, "bench.json.golden", document)
+}
+
+func TestTheTablesOfAllCasesFitEightyColumns(t *testing.T) {
+	t.Parallel()
+	report := aReport()
+	wide := report.Cases[0]
+	wide.PerSecond = Spread{Median: 950_000, Least: 900_000, Greatest: 1_000_000}
+	seconds := &Spread{Median: 9999}
+	wide.P50, wide.P99, wide.P999, wide.ReadersMiB = seconds, seconds, seconds, &Spread{Median: 100}
+	for _, wide.Case = range Cases() {
+		report.Cases = append(report.Cases, wide)
+	}
+	var text bytes.Buffer
+	report.WriteTable(&text)
+	require.Contains(t, text.String(), "readers MiB")
+	for line := range strings.SplitSeq(text.String(), "\n") {
+		require.LessOrEqual(t, utf8.RuneCountInString(line), 80, line)
+	}
 }
 
 // On systems that don't report what processes use, the report leaves out those columns.

@@ -64,21 +64,21 @@ func publishingCases() []Case {
 	alone := publishing(1, 1, aloneShare)
 	return []Case{
 		{
-			Name: "single", About: "one event a request, 64 at once, to all nodes",
+			Name: "single", About: "64 concurrent requests with one event each, to all nodes",
 			Unit: unitEvents, audience: askAll, run: single,
 		},
 		{Name: "single-leader", About: "the same, to the leader", Unit: unitEvents, audience: askLeader, run: single},
 		{
-			Name: "single-followers", About: "the same, to the others, which forward them",
+			Name: "single-followers", About: "the same, to the followers, which forward them",
 			Unit: unitEvents, audience: askFollowers, run: single,
 		},
 		{
-			Name: "batch", About: "1,000 events a request, 16 at once, to all nodes",
+			Name: "batch", About: "16 concurrent requests with 1,000 events each, to all nodes",
 			Unit: unitEvents, audience: askAll, run: batch,
 		},
 		{Name: "batch-leader", About: "the same, to the leader", Unit: unitEvents, audience: askLeader, run: batch},
 		{
-			Name: "batch-followers", About: "the same, to the others, which forward them",
+			Name: "batch-followers", About: "the same, to the followers, which forward them",
 			Unit: unitEvents, audience: askFollowers, run: batch,
 		},
 		{
@@ -86,15 +86,15 @@ func publishingCases() []Case {
 			Unit: unitEvents, audience: askLeader, run: alone,
 		},
 		{
-			Name: "alone-followers", About: "the same, to the others, which forward them",
+			Name: "alone-followers", About: "the same, to the followers, which forward them",
 			Unit: unitEvents, audience: askFollowers, run: alone,
 		},
 		{
-			Name: "callers", About: "256 goroutines that publish one event a call, joined by the Go client",
+			Name: "callers", About: "256 goroutines whose single events the Go client joins",
 			Unit: unitEvents, audience: askAll, run: calling(),
 		},
 		{
-			Name: "callers-apart", About: "the same, one event a request",
+			Name: "callers-apart", About: "the same, with one request per event",
 			Unit: unitEvents, audience: askAll, run: calling(client.WithoutJoining()),
 		},
 	}
@@ -104,30 +104,30 @@ func readingCases() []Case {
 	fresh, stale := topicReading(oncelog.Linearizable), topicReading(oncelog.Stale)
 	return []Case{
 		{
-			Name: "read-leader", About: "the first event of a topic, 64 at once, linearizable, from the leader",
+			Name: "read-leader", About: "64 concurrent linearizable reads of one event, at the leader",
 			Unit: unitReads, audience: askLeader, run: fresh,
 		},
 		{
-			Name: "read-followers", About: "the same, from the others",
+			Name: "read-followers", About: "the same, at the followers",
 			Unit: unitReads, audience: askFollowers, run: fresh,
 		},
 		{
-			Name: "stale-leader", About: "the same, stale, from the leader",
+			Name: "stale-leader", About: "the same as stale reads, at the leader",
 			Unit: unitReads, audience: askLeader, run: stale,
 		},
 		{
-			Name: "stale-followers", About: "the same, stale, from the others",
+			Name: "stale-followers", About: "the same as stale reads, at the followers",
 			Unit: unitReads, audience: askFollowers, run: stale,
 		},
 		{
-			Name: "stats", About: "the log's numbers, 64 at once, linearizable, from all nodes",
+			Name: "stats", About: "64 concurrent linearizable reads of /stats, at all nodes",
 			Unit: unitReads, audience: askAll, run: statsReading,
 		},
 		{
-			Name: "scan-raw", About: "the whole log as NDJSON, linearizable, lines only counted",
+			Name: "scan-raw", About: "reads the whole log as NDJSON, and only counts the lines",
 			Unit: unitEvents, audience: askAll, run: rawScanning,
 		},
-		{Name: "scan", About: "the same, every event parsed", Unit: unitEvents, audience: askAll, run: scanning},
+		{Name: "scan", About: "the same, and parses every event", Unit: unitEvents, audience: askAll, run: scanning},
 	}
 }
 
@@ -136,16 +136,16 @@ func namedCases() []Case {
 	return []Case{
 		// The comparison of these two shows what an overload costs.
 		{
-			Name: "sustained", About: "1,000 events a request, 16 at once, for long (only where it is named)",
+			Name: "sustained", About: "like batch, but 20 times as long; needs --only",
 			Unit: unitEvents, audience: askAll, ByName: true, run: sustaining(batches),
 		},
 		{
-			Name: "overload", About: "the same, 400 at once, which is too much for all to be served in time",
+			Name: "overload", About: "the same with 400 requests, which overloads the nodes",
 			Unit: unitEvents, audience: askAll, ByName: true, run: overloading,
 		},
 		{
 			Name:  "live",
-			About: "5,000 events/s to 1,000 live readers of 100 topics; ms from ack to reader (only where it is named)",
+			About: "delay of 1,000 live streams at 5,000 events/s; needs --only",
 			Unit:  unitEvents, audience: askAll, ByName: true, run: live,
 		},
 	}
@@ -172,7 +172,7 @@ type measured struct {
 }
 
 // errIncomplete means that a case didn't do all of its work.
-var errIncomplete = errors.New("not all of it was done")
+var errIncomplete = errors.New("the case is incomplete")
 
 // publishing returns a case that publishes the given share of the benchmark's events, in batches
 // and with concurrent requests.

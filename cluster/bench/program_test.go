@@ -14,7 +14,7 @@ import (
 )
 
 // The case "sustained" measures the middle of its load. The case "overload" fails if no request was
-// refused, because then there was no overload.
+// rejected, because then there was no overload.
 func TestSustainedLoadIsMeasured(t *testing.T) {
 	t.Parallel()
 	o := DefaultOptions()
@@ -31,7 +31,7 @@ func TestSustainedLoadIsMeasured(t *testing.T) {
 	o.Only = []string{"overload"}
 	_, err = Run(t.Context(), o)
 	require.ErrorIs(t, err, errIncomplete)
-	require.ErrorContains(t, err, "overload, round 1: not all of it was done: of 400 requests at once none was refused")
+	require.ErrorContains(t, err, "overload, round 1: the case is incomplete: 400 concurrent requests caused no overload")
 }
 
 // This test only runs one case. TestBench of cmd/oncelog runs all cases except the long ones.

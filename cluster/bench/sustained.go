@@ -15,14 +15,14 @@ const (
 	// can store in time.
 	crowd = 400
 	// sustainedTimes is how many times more events these cases publish than the other cases with
-	// batches, so that flushes, compactions and refused batches affect the result.
+	// batches, so that flushes, compactions and rejected batches affect the result.
 	sustainedTimes = 20
 )
 
 func overloading(ctx context.Context, t *trial) (measured, error) {
 	m, err := sustaining(crowd)(ctx, t)
 	if err == nil && m.Refused == 0 {
-		err = fmt.Errorf("%w: of %d requests at once none was refused; it takes more events", errIncomplete, crowd)
+		err = fmt.Errorf("%w: %d concurrent requests caused no overload; raise --events", errIncomplete, crowd)
 	}
 	return m, err
 }
@@ -42,7 +42,7 @@ func pace(ctx context.Context, m *loadgen.Meter, from, to int64) (float64, error
 
 // sustaining returns a case that publishes for a long time with the given number of concurrent
 // requests. It measures from the end of the first fifth of the events to the end of the third. By
-// then, an overloaded node has refused requests, and all publishers are still active.
+// then, an overloaded node has rejected requests, and all publishers are still active.
 func sustaining(concurrency int) func(context.Context, *trial) (measured, error) {
 	return func(ctx context.Context, t *trial) (measured, error) {
 		acks := new(loadgen.Meter)

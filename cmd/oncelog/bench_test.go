@@ -57,8 +57,8 @@ func TestBenchUsesDataAgain(t *testing.T) {
 	skipShort(t)
 	dir := t.TempDir()
 	args := []string{"bench", "--nodes", "1", "--events", "1000", "--rounds", "2", "--only", "batch", "--data-dir", dir}
-	require.Contains(t, good(t, "", args...), "The log went from 0 to 2170 events")
-	require.Contains(t, good(t, "", args...), "The log went from 2170 to 4340 events")
+	require.Contains(t, good(t, "", args...), "The log grew from 0 to 2170 events")
+	require.Contains(t, good(t, "", args...), "The log grew from 2170 to 4340 events")
 	require.FileExists(t, filepath.Join(dir, "n1.log"))
 }
 

@@ -16,19 +16,23 @@
 // in _long_test.go need "-tags long". Benchmarks are in bench_ files, and helper_ files contain only
 // code that tests share.
 //
-// Start here for a promise in docs/semantics.md. TestNemesis also checks most of them under random
-// faults, with the rules in the helper_history and history_ files, such as keyModel for holds.
+// Start here for a promise in docs/semantics.md. TestNemesis in random_faults_long_test.go also checks
+// most of them under random faults, with the rules in the helper_history and history_ files.
 //
 //	stored, duplicate      exactly_once_concurrent_test.go     TestOneIDAtThreeNodesThroughALeaderChange
-//	refused, holds         random_faults_long_test.go          TestNemesis
+//	limits, holds          limits_and_holds_long_test.go       TestLimitsAndHoldsOutliveTheirLeaders
+//	exact totals           totals_long_test.go                 TestTotalsEqualThoseOfPostgreSQL
 //	no response            partition_leader_test.go            TestRepliesLostAfterTheCommit
 //	whole batches          ../node/ingest/whole_batch_test.go  TestABatchIsStoredCompletelyOrNotAtAll
 //	order, positions       failover_killed_long_test.go        TestLargeBatchesStayInOrder
-//	counters               exactly_once_under_load_test.go     TestLoadIsExact
+//	counters of /stats     exactly_once_under_load_test.go     TestLoadIsExact
 //	linearizable reads     failover_reads_test.go              TestReadsOfAPausedLeaderAreNotFromThePast
 //	one reader             failover_clients_test.go            TestClientsOutliveTheirLeaders
 //	a team of workers      workers_python_long_test.go         TestPythonWorkersOutliveAWorkerAndTheLeader
 //	erased events          erase_files_long_test.go            TestAnErasedPasswordIsInNoFile
+//	overload               ../node/ingest/admission_test.go    TestProposerRefusesWhatWouldComeTooLate
+//	bounded queues         ../node/slow_disk_test.go           TestASlowDiskFillsNoMemory
+//	upgrades               upgrade_rolling_long_test.go        TestRollingUpgrade
 //	a node dies            failover_killed_long_test.go        TestLeaderKilledAgainAndAgain
 //	all nodes die          failover_killed_long_test.go        TestAllKilledInMidLoad
 //	a disk is lost         restart_rolling_long_test.go        TestNodeGoneForGoodIsReplaced
@@ -54,7 +58,7 @@
 //	slow network       faultnet/link.go                Link.Delay
 //	lost replies       faultnet/link.go                Link.LoseReplies
 //	busy CPU           failover_busy_cpu_long_test.go  startBusy
-//	wrong clock        helper_nemesis_disk_test.go     clockFarOff
+//	wrong clock        helper_nemesis_clock_test.go    nemesis.setClock
 //	slow disk          helper_nemesis_disk_test.go     slowDisk
 //	failing disk       helper_nemesis_disk_test.go     failingDisk
 //	full disk          helper_nemesis_disk_test.go     fullDisk

@@ -211,14 +211,23 @@ func (j jobs) requireSettled(t *testing.T, c *Cluster) {
 			require.Equal(t, "0", totals.Rows[0].Values[1].String(), "%s: what stays held in %s", n, name)
 		}
 	}
+	require.NoError(t, j.checkEveryOutcome(t, c))
+}
+
+// checkEveryOutcome returns an error unless the workers have got every response, and holds have ended in every way.
+func (j jobs) checkEveryOutcome(t *testing.T, c *Cluster) error {
+	t.Helper()
 	for _, answer := range []outcome{outcomeGranted, outcomeNoRoom, outcomeTaken, outcomePaid, outcomeReleased} {
-		require.Positive(t, j.count(answer), "no worker got the response %q", answer)
+		if j.count(answer) == 0 {
+			return fmt.Errorf("no worker got the response %q", answer)
+		}
 	}
 	for _, end := range []string{"settled", "released", "expired"} {
-		count := c.Alive()[0].holdsMetric(t, `total{outcome="`+end+`"}`)
-		require.Positive(t, count, "no hold was %s", end)
-		t.Logf("holds %s: %d", end, count)
+		if c.Alive()[0].holdsMetric(t, `total{outcome="`+end+`"}`) == 0 {
+			return fmt.Errorf("no hold was %s", end)
+		}
 	}
+	return nil
 }
 
 // releaseLeftovers releases each hold with a long TTL that may rightly be open, because the run ended

@@ -210,32 +210,44 @@ class ExpiringCredit(Recipe):
 
 
 class Notices(Recipe):
-    def hold(self, key, tokens, **options):
-        return self.call("hold_with_notices", key, tokens, **options)
+    def hold(self, key, tokens, allowance=5000):
+        return self.log.hold("usage", {"customer": self.customer, "tokens": tokens},
+                             event_id=f"{self.customer}/{key}", limits={"tokens": allowance})
+
+    def serve(self, key, tokens, allowance=5000):
+        self.hold(key, tokens, allowance).settle()
+        self.call("after_each_request", refused=False, allowance=allowance)
 
     def notices(self):
         keys = (event["event_id"].split("/", 1) for event in self.log.events(topics=["warning", "refused"]))
         return [notice for customer, notice in keys if customer == self.customer]
 
     def test_each_month_and_allowance_warns_once(self):
-        self.hold("r1", 3999).settle()
+        self.serve("r1", 3999)
         self.assertEqual(self.notices(), [])
-        self.hold("r2", 1).release()
-        self.hold("r2", 1).settle()
-        self.hold("r3", 5000, allowance=10000).settle()
+        self.serve("r2", 1)
+        self.serve("r3", 1)
+        self.serve("r4", 5000, allowance=10000)
         self.midnight()
-        self.hold("r4", 4000).settle()
+        self.serve("r5", 4000)
         self.assertEqual(self.notices(), ["2026-01/80-of-5000", "2026-01/80-of-10000", "2026-02/80-of-5000"])
 
     def test_each_minute_with_refusals_is_recorded_once(self):
         for self.now in (JANUARY, JANUARY, FEBRUARY):
-            self.assertRaises(oncelog.OverLimit, self.hold, "r1", 5001)
+            self.call("after_each_request", refused=True)
         self.assertEqual(self.notices(), ["2026-01-31T23:59/refused", "2026-02-01T00:00/refused"])
 
-    def test_the_retry_sends_the_warning_that_a_crash_has_lost(self):
-        self.crash(lambda: self.hold("r1", 4500))
+    def test_an_estimate_doesnt_use_up_the_warning(self):
+        with self.hold("r1", 4500) as hold:
+            self.serve("r2", 10)
+            hold.settle({"tokens": 10})
+        self.serve("r3", 10)
         self.assertEqual(self.notices(), [])
-        self.retry(lambda: self.hold("r1", 4500)).settle()
+
+    def test_the_next_request_sends_the_warning_that_a_crash_has_lost(self):
+        self.hold("r1", 4500).settle()
+        self.assertEqual(self.notices(), [])
+        self.serve("r2", 1)
         self.assertEqual(self.notices(), ["2026-01/80-of-5000"])
 
 

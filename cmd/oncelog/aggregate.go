@@ -56,7 +56,7 @@ the same rows at any later time, or fails.`,
   oncelog aggregate http --where 'status>=500' --window 5m --since 1h --empty
   oncelog aggregate http --by path --avg ms --top 10 --output csv`,
 		Args:    topicArgs,
-		PreRunE: refuseEmpty,
+		PreRunE: rejectEmpty,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.complete(cmd.Flags()); err != nil {
 				return err

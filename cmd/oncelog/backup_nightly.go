@@ -44,7 +44,7 @@ or its copy fails. For a single backup, use "oncelog backup save".`,
 		Example: `  oncelog backup nightly --dir backups
   oncelog backup nightly --dir backups --keep 30 --copy-to s3:bucket/oncelog`,
 		Args:    maxArgs(0),
-		PreRunE: refuseEmpty,
+		PreRunE: rejectEmpty,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return n.run(cmd.Context(), c) },
 	}
 	cmd.Flags().StringVar(&n.dir, "dir", "", "directory for the backups (required)")

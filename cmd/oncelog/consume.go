@@ -90,7 +90,7 @@ finishes the events in progress and gives back the rest.`,
   oncelog consume warehouse --topic 'order.*' --to postgres://app@db.example.com/shop
   oncelog consume stock --to postgres://app@db.example.com/shop --sql @stock.sql
   oncelog consume mailer --dead -- ./send-mail`,
-		PreRunE: refuseEmpty,
+		PreRunE: rejectEmpty,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			command, err := o.check(c, cmd, args)
 			if err != nil {

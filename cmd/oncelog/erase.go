@@ -67,7 +67,7 @@ and credit in these rows.`,
   oncelog erase --where customer=acme --meters --wait
   oncelog erase --expired`,
 		Args:    cobra.ArbitraryArgs,
-		PreRunE: refuseEmpty,
+		PreRunE: rejectEmpty,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.complete(args, cmd.Flags().Changed); err != nil {
 				return err

@@ -70,7 +70,7 @@ run as a formula, and of digits that it would change, such as 007.`,
   oncelog events --output json > events.ndjson
   oncelog events --topic usage --output csv --field customer,tokens > usage.csv`,
 		Args:    maxArgs(0),
-		PreRunE: refuseEmpty,
+		PreRunE: rejectEmpty,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			changed := cmd.Flags().Changed
 			if err := o.complete(changed); err != nil {

@@ -55,7 +55,7 @@ runs leave out events with an older timestamp, even if they arrive late.`,
 		Example: `  oncelog export --topic usage --dir lake/usage
   oncelog export --topic usage --dir lake/usage --move-to s3:bucket/usage`,
 		Args:    maxArgs(0),
-		PreRunE: refuseEmpty,
+		PreRunE: rejectEmpty,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			selected, err := o.complete()
 			if err != nil {

@@ -39,7 +39,7 @@ To renew or raise a hold, repeat it with its --holder and --timestamp.`,
 		Example: `  oncelog hold --topic usage --event-id r7 --limit tokens=5000 '{"customer": "acme", "tokens": 4000}'
   oncelog publish --topic usage --event-id r7 '{"customer": "acme", "tokens": 1200}'`,
 		Args:    maxArgs(1),
-		PreRunE: refuseEmpty,
+		PreRunE: rejectEmpty,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			h, err := o.hold(cmd.Context(), c, args)
 			if err != nil {

@@ -95,7 +95,7 @@ func meterCommand(
 	q *clientOptions, cmd *cobra.Command, run func(ctx context.Context, log *client.Client, name string) error,
 	moreFormats ...string,
 ) *cobra.Command {
-	cmd.Args, cmd.PreRunE = maxArgs(1), refuseEmpty
+	cmd.Args, cmd.PreRunE = maxArgs(1), rejectEmpty
 	cmd.ValidArgsFunction = onlyFirst(completion(&q.targets, meterNames), cobra.ShellCompDirectiveNoFileComp)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 || args[0] == "" {

@@ -84,7 +84,7 @@ and any other line becomes {"message": "..."}. A second run with the same
   tail -n +1 -F access.log | oncelog publish --topic nginx --lines -
   oncelog events --output json | oncelog publish - --targets http://10.0.1.1:8080`,
 		Args:    o.checkArgs,
-		PreRunE: refuseEmpty,
+		PreRunE: rejectEmpty,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.hasTimeout = cmd.Flags().Changed("timeout")
 			if err := o.parseLimits(); err != nil {

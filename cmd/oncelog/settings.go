@@ -210,10 +210,10 @@ func checkEmpty(flags *pflag.FlagSet, except ...string) (err error) {
 	return err
 }
 
-// refuseEmpty is checkEmpty for commands that would otherwise read, publish or allow the wrong
+// rejectEmpty is checkEmpty for commands that would otherwise read, publish or allow the wrong
 // thing: with an empty --topic, a program would get the events of all topics. It accepts empty
 // flags for reaching the nodes, because they do no such harm.
-func refuseEmpty(cmd *cobra.Command, _ []string) error {
+func rejectEmpty(cmd *cobra.Command, _ []string) error {
 	return checkEmpty(cmd.Flags(), "targets", "ca-file", "token-file")
 }
 

@@ -27,7 +27,7 @@ program that remembers the position of its last event, use --after and
   oncelog tail --after last
   oncelog tail --after 40061 --output json | my-program`,
 		Args:    topicArgs,
-		PreRunE: refuseEmpty,
+		PreRunE: rejectEmpty,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !follows {
 				return usage("--follow=false: to see only stored events, run \"oncelog events\"")

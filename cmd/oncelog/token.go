@@ -46,7 +46,7 @@ and prefixes such as 'order*'.`,
   oncelog token create mailer --can consume --topic order
   oncelog token create reports --can read --expires 2027-06-30T00:00:00Z`,
 		Args:    maxArgs(1),
-		PreRunE: refuseEmpty,
+		PreRunE: rejectEmpty,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return usage("the token needs a name, such as that of the program that uses it")

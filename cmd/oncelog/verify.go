@@ -39,7 +39,7 @@ nodes. Don't publish events while it runs.`,
 		Example: `  oncelog verify --data-dir oncelog-data/n1
   oncelog verify --targets http://127.0.0.1:8080,http://127.0.0.1:8081,http://127.0.0.1:8082`,
 		Args:    maxArgs(0),
-		PreRunE: refuseEmpty,
+		PreRunE: rejectEmpty,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			hasDir, hasTargets := o.dataDir != "", o.targets.list != nil
 			switch {

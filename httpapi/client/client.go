@@ -169,7 +169,7 @@ func New(targets []string, options ...Option) (*Client, error) {
 			}
 			transport.TLSClientConfig, scheme = config, "https"
 		}
-		s.http = &http.Client{Transport: s.adapt(transport), CheckRedirect: refuseRedirects}
+		s.http = &http.Client{Transport: s.adapt(transport), CheckRedirect: rejectRedirects}
 	} else {
 		transport, _ = s.http.Transport.(*http.Transport)
 	}
@@ -246,10 +246,10 @@ func newTransport(concurrency int) *http.Transport {
 	}
 }
 
-// refuseRedirects makes the client return an error for a redirect. Nodes never redirect. If the
+// rejectRedirects makes the client return an error for a redirect. Nodes never redirect. If the
 // HTTP client followed a redirect, it would resend events, and the client couldn't count that as a
 // retry.
-func refuseRedirects(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+func rejectRedirects(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
 // apiName is in the certificate of every node, whatever the node's address is.
 const apiName = "api.oncelog.internal"

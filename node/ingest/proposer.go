@@ -513,7 +513,7 @@ func (q *queue) dequeue() []*Piece {
 		if c := q.pieces[n]; isOther(c) {
 			passed = append(passed, c)
 		} else if size += c.size(); !first.joins(c) || size > raftfsm.MaxCommandBytes {
-			// Skipping this piece would let smaller ones overtake it. Promised pieces can't join others,
+			// Skipping this piece would let smaller ones overtake it. Promised pieces only join each other,
 			// because only they are retried after their deadline.
 			break
 		}

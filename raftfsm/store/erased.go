@@ -140,7 +140,7 @@ func (t *txn) erase(e *PurgeRequest) error {
 }
 
 // noteRetry notices a batch that repeats an erased event, or has a hold with its key. The store keeps
-// nothing of such an event, but the Raft log has it again. A refused batch is rare, so it counts without
+// nothing of such an event, but the Raft log has it again. A rejected batch is rare, so it counts without
 // a closer look.
 func (t *txn) noteRetry(step *Step) {
 	if t.erased.Len() == 0 {

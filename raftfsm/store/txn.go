@@ -16,7 +16,7 @@ import (
 type Step struct {
 	// Index is the log entry that contains the batch.
 	Index uint64
-	// Refused means that the state machine has refused the batch, so the store doesn't get its
+	// Refused means that the state machine has rejected the batch, so the store doesn't get its
 	// events.
 	Refused bool
 	// Records contains the batch's records. They aren't copied, and must not change until Write

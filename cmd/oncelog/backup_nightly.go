@@ -36,8 +36,9 @@ The file is named after the time in UTC. Old backups are removed only after the
 new one is verified and on disk, and only if this command has created them from
 the same log.
 
-With --copy-to, rclone then copies the backups that aren't there yet. It never
-replaces or deletes a copy, so let the bucket expire old files.
+With --copy-to, rclone first copies the backups that aren't there yet. It never
+replaces or deletes a copy, so let the bucket expire old files. Old backups are
+removed even if the copy fails, so that the disk doesn't fill up.
 
 The command reports its outcome to the nodes, so that an alert fires if a backup
 or its copy fails. For a single backup, use "oncelog backup save".`,
@@ -75,6 +76,9 @@ func (n *nightlyBackup) run(ctx context.Context, c *console.Console) error {
 	}
 	reportBackup(ctx, c, log, err == nil)
 	if err != nil {
+		for _, path := range rotated.Removed {
+			c.Say("removed %s", path)
+		}
 		return err
 	}
 	return showRotated(c, n.output, &rotated)
@@ -94,16 +98,27 @@ func (n *nightlyBackup) save(ctx context.Context, c *console.Console, log *clien
 	if err := checkRoomForBackup(n.dir, size); err != nil {
 		return backup.Rotated{}, err
 	}
-	rotated, err := rotation.Save(ctx, withProgress(c, content, size), time.Now(), n.keep)
-	if err != nil || n.copyTo == "" {
+	rotated, err := rotation.Add(ctx, withProgress(c, content, size), time.Now())
+	if err != nil {
 		return rotated, err
 	}
-	// The directory is still locked, so no other run removes a backup while it's being copied.
+	// The copy comes first, because the oldest backup may still lack one. The directory is locked, so
+	// no other run removes a backup in the meantime.
+	copyErr := n.copy(ctx, c, rotated.Path)
+	rotated, err = rotation.Prune(rotated, n.keep)
+	return rotated, errors.Join(copyErr, err)
+}
+
+// copy copies the directory's backups to --copy-to, if that is set.
+func (n *nightlyBackup) copy(ctx context.Context, c *console.Console, saved string) error {
+	if n.copyTo == "" {
+		return nil
+	}
 	c.Say("copying to %s", n.copyTo)
 	if err := rclone.Remote(n.copyTo).Copy(ctx, n.dir, "*.backup"); err != nil {
-		return rotated, fmt.Errorf("saved %s, but can't %w", rotated.Path, err)
+		return fmt.Errorf("saved %s, but can't %w", saved, err)
 	}
-	return rotated, nil
+	return nil
 }
 
 // checkRoomForBackup returns an error if a backup would nearly fill the disk. A node often shares
@@ -151,7 +166,12 @@ func showRotated(c *console.Console, output string, r *backup.Rotated) error {
 	if output == outputJSON {
 		return console.WriteJSON(c.Out, nightlyReport{r.Info, r.Path, r.Size, append([]string{}, r.Removed...)})
 	}
-	c.Print("saved %s: %s, %s", r.Path, console.Count(r.Retained, "event"), console.Count(r.Size, "byte"))
+	// After a restore, readers go back to the number of all events, as "backup inspect" shows it.
+	events := console.Count(r.Events, "event")
+	if r.Retained != r.Events {
+		events += fmt.Sprintf(" (%s retained)", console.Number(r.Retained))
+	}
+	c.Print("saved %s: %s, %s", r.Path, events, console.Count(r.Size, "byte"))
 	for _, path := range r.Removed {
 		c.Print("removed %s", path)
 	}

@@ -232,3 +232,13 @@ func TestNightlyBackupUsage(t *testing.T) {
 		require.Contains(t, f.err, want)
 	}
 }
+
+func TestANightlyBackupCountsEventsAsInspectDoes(t *testing.T) {
+	t.Parallel()
+	node, _ := startNode(t)
+	target := "--targets=" + node
+	good(t, "{}\n{}\n", "publish", "--topic=a", "--lines", "-", target)
+	require.Contains(t, good(t, "", "backup", "nightly", "--dir", t.TempDir(), target), ": 2 events, ")
+	good(t, "", "erase", "1", "--yes", target)
+	require.Contains(t, good(t, "", "backup", "nightly", "--dir", t.TempDir(), target), ": 2 events (1 retained), ")
+}

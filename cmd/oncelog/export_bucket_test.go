@@ -196,6 +196,24 @@ func TestAFailedCopyIsAFailedBackup(t *testing.T) {
 	require.Len(t, eventsOfBackups(t, bucket), 2, "the next night catches up")
 }
 
+func TestABackupGetsALastChanceToBeCopied(t *testing.T) {
+	t.Parallel()
+	requireRclone(t)
+	node, _ := startNode(t)
+	dir, bucket := t.TempDir(), filepath.Join(t.TempDir(), "bucket")
+	timer := []string{"backup", "nightly", "--dir", dir, "--keep", "1", "--targets", node, "--copy-to", bucket}
+
+	require.NoError(t, os.WriteFile(bucket, nil, 0o600))
+	require.NotContains(t, do(t, "", timer...).err, "removed")
+	require.Regexp(t, `removed .*\.backup\n`, do(t, "", timer...).err, "the disk must not fill up")
+	require.Len(t, eventsOfBackups(t, dir), 1)
+
+	require.NoError(t, os.Remove(bucket))
+	good(t, "", timer...)
+	require.Len(t, eventsOfBackups(t, dir), 1)
+	require.Len(t, eventsOfBackups(t, bucket), 2)
+}
+
 func TestTheTimersExportReportsItsOutcome(t *testing.T) {
 	t.Parallel()
 	e := newBucketExport(t)

@@ -44,15 +44,15 @@ type Rotation struct {
 	names []string
 }
 
-// Rotated is the result of [Rotation.Save].
+// Rotated is the result of [Rotation.Save], or of [Rotation.Add] and [Rotation.Prune].
 type Rotated struct {
 	Info
 	// Path and Size describe the new file.
 	Path string
 	Size int64
-	// Removed has the paths of the backups that Save has removed.
+	// Removed has the paths of the backups that Prune has removed.
 	Removed []string
-	// Foreign has the paths of the listed files that aren't backups of this log. Save neither counts
+	// Foreign has the paths of the listed files that aren't backups of this log. Prune neither counts
 	// nor removes them.
 	Foreign []string
 }
@@ -89,9 +89,17 @@ func (r *Rotation) Close() error {
 	return r.lock.Close()
 }
 
-// Save saves the backup in content as [Save] does, and names it after now. Only if that succeeds, it
-// removes all but the last keep backups of the same log. It never removes the new backup.
+// Save calls Add, and only if that succeeds, Prune.
 func (r *Rotation) Save(ctx context.Context, content io.Reader, now time.Time, keep int) (Rotated, error) {
+	added, err := r.Add(ctx, content, now)
+	if err != nil {
+		return added, err
+	}
+	return r.Prune(added, keep)
+}
+
+// Add saves the backup in content as [Save] does, and names it after now.
+func (r *Rotation) Add(ctx context.Context, content io.Reader, now time.Time) (Rotated, error) {
 	name := r.newName(now)
 	// The name is listed before the file exists, so a crash can't leave a file that nobody removes.
 	// The next OpenRotation drops the names of files that don't exist, whatever the reason.
@@ -103,13 +111,17 @@ func (r *Rotation) Save(ctx context.Context, content io.Reader, now time.Time, k
 	if err != nil {
 		return Rotated{}, err
 	}
+	return Rotated{Info: info, Path: r.path(name), Size: size}, nil
+}
 
-	result := Rotated{Info: info, Path: r.path(name), Size: size}
+// Prune removes all but the last keep backups of the log that Add has just saved, but never the new
+// backup. It returns Add's result with Removed and Foreign, even if it fails.
+func (r *Rotation) Prune(result Rotated, keep int) (Rotated, error) {
 	var own []string
 	for _, name := range r.names {
 		// If a cluster starts again without its disks, it has a new, empty log. The backups of that
 		// log must not displace the ones that the operator now needs.
-		if path := r.path(name); logOf(path) == info.ClusterID {
+		if path := r.path(name); logOf(path) == result.ClusterID {
 			own = append(own, path)
 		} else {
 			result.Foreign = append(result.Foreign, path)

@@ -151,6 +151,9 @@ func exportEvents(
 			c.Say("warning: the export lacks the events that retention has removed between positions %d and %d",
 				gap.From, gap.First-1)
 		},
+		OnSplit: func(earlier string) {
+			c.Say("warning: %s has none of the earlier files; move them there from %s", o.moveTo, earlier)
+		},
 		OnMove: func(name string) { report.Moved = append(report.Moved, name) },
 		OnFile: func(f export.File) {
 			report.Events, report.Files = report.Events+f.Events, append(report.Files, f)

@@ -41,8 +41,10 @@ type Options struct {
 	// Bucket is nil if the files stay in the directory. OnMove is called after a file was moved there.
 	Bucket Bucket
 	OnMove func(name string)
-	// Place names the bucket. Only a run with Resume may change it.
-	Place string
+	// Place names the bucket. Only a run with Resume may change it. If the new place has no
+	// exported files, the run calls OnSplit with the earlier place.
+	Place   string
+	OnSplit func(earlier string)
 	// FileSize is the most bytes that a file holds before compression. A larger event gets a file
 	// of its own.
 	FileSize uint64
@@ -112,6 +114,7 @@ func (e *exporter) loadState() (isBehind bool, err error) {
 	if e.isNew = recorded == nil; !e.isNew {
 		e.state = *recorded
 	}
+	hasMoved := e.Place != "" && e.state.Place != "" && e.Place != e.state.Place
 	first, inBucket, err := e.newestFile()
 	isBehind = first > e.state.File.First
 	switch {
@@ -121,8 +124,11 @@ func (e *exporter) loadState() (isBehind bool, err error) {
 		return false, behindError(first, inBucket)
 	case !slices.Equal(e.state.Selection.Flags(), e.Selection.Flags()):
 		return false, &SelectionError{Recorded: e.state.Selection, Given: e.Selection, Empty: e.state.File == File{}}
-	case e.Place != "" && e.state.Place != "" && e.Place != e.state.Place && !e.Resume:
+	case hasMoved && !e.Resume:
 		return false, otherPlaceError(e.state.Place, e.Place)
+	case hasMoved && len(e.inBucket) == 0 && e.state.File != File{}:
+		// That's no error, because a loader may have taken the earlier files away.
+		e.OnSplit(e.state.Place)
 	}
 	e.state.Place = cmp.Or(e.Place, e.state.Place)
 	return isBehind, nil

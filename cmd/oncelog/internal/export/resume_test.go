@@ -176,6 +176,21 @@ func TestTwoRestoresOfALogThatTheExportNeverSaw(t *testing.T) {
 	require.ErrorContains(t, refused(t, log, b.disk, resuming(o)), "the number of events in the backup")
 }
 
+func TestResumingInAnEmptyPlaceWarns(t *testing.T) {
+	t.Parallel()
+	log := newLog("aa")
+	o, b := toBucket()
+	var warned []string
+	o.Place, o.OnSplit = "s3:bucket/usage", func(earlier string) { warned = append(warned, earlier) }
+	exported(t, log, b.disk, o)
+	o.Place = "s3:bucket/moved"
+	exported(t, log, b.disk, resuming(o))
+	require.Empty(t, warned, "the new place has the files")
+	o.Place, b.bucket = "s3:bucket/empty", bucket{}
+	exported(t, log, b.disk, resuming(o))
+	require.Equal(t, []string{"s3:bucket/moved"}, warned)
+}
+
 func TestAMistypedPlaceGetsNoFile(t *testing.T) {
 	t.Parallel()
 	log := newLog("aa")

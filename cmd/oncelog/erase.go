@@ -53,14 +53,14 @@ func newErase(c *console.Console) *cobra.Command {
 
 Give the positions of the events, or select them as in "oncelog events". The
 command shows what it would erase, and asks. Without a terminal, it needs --yes.
-Even with --yes, it refuses a selection that looks like a mistake.
+Even with --yes, it rejects a selection that looks like a mistake.
 
 An event's payload, event_id and source are erased. Its position stays, and a
 retry of the event is still a duplicate. Older backups and the copies that
 readers made still contain it, so change any password that was published.
 
-Meters keep their rows, unless you add --meters. That also resets the allowances
-and credit in these rows.`,
+Meters keep their rows, unless you add --meters. That also resets their
+allowances, credit and open holds.`,
 		Example: `  oncelog erase 40061 --wait
   oncelog erase --topic signup --where user.id=8812 --dry-run
   oncelog erase --topic signup --where user.id=8812 --reason 'ticket 4711'
@@ -144,8 +144,8 @@ func (o *eraseOptions) complete(args []string, changed func(string) bool) error 
 }
 
 func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *client.Client) error {
-	// Get the log's id before the positions. If the log is restored in between, the nodes then refuse
-	// to erase the other events that have these positions now.
+	// Get the log's id before the positions. If the log is restored in between, the nodes then don't
+	// erase the other events that have these positions now.
 	if o.erasure.Log = o.query.Log; o.erasure.Log == "" {
 		cluster, err := log.Cluster(ctx)
 		if err != nil {
@@ -160,7 +160,7 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *clien
 	}
 	if o.dryRun {
 		if o.isDoubtful() {
-			c.Say("without --dry-run, the command refuses a selection that gets such a warning")
+			c.Say("without --dry-run, the command rejects a selection that gets such a warning")
 		}
 		return o.showDryRun(c)
 	}
@@ -181,10 +181,8 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *clien
 		})
 	case o.output == outputJSON:
 		return c.PrintJSON(wire.AppendErased(nil, erased))
-	case o.meters || o.erasure.Refused:
-		c.Print("%s", c.Wrap("erased "+o.subject(erased.Count)))
 	default:
-		c.Print("erased %s", console.Count(erased.Count, "event"))
+		c.Print("%s", c.Wrap("erased "+o.subject(erased.Count)))
 	}
 	sayPending(c, erased.Pending, "are still purging their files")
 	return nil

@@ -93,6 +93,9 @@ func (o *eraseOptions) previewRows(
 ) error {
 	c.Print("\nthe meter %s:", m.Name)
 	rows, err := showRowsToForget(ctx, c, log, m, o.query.Where, o.dryRun)
+	if err == nil && rows == 0 {
+		c.Print("no rows")
+	}
 	o.rows = append(o.rows, meterRows{m.Name, uint64(rows)})
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -29,7 +30,7 @@ func newMeterForget(c *console.Console) *cobra.Command {
 		Use:   "forget NAME",
 		Short: "Permanently remove a customer's rows from a meter",
 		Long: `Permanently remove rows from a meter, and their texts from the files of all
-nodes. That also resets their allowances and credit.
+nodes. That also resets their allowances, credit and open holds.
 
 Give a value for one or more of the meter's --by fields. The command shows the
 rows, and asks. Without a terminal, it needs --yes. Stored events keep their
@@ -48,6 +49,8 @@ texts; "oncelog erase --meters" removes both the events and the rows.`,
 
 func (o *forgetOptions) forget(ctx context.Context, c *console.Console, log *client.Client, name string) error {
 	rows, err := o.preview(ctx, forPreview(c, o.output), log, name)
+	// A group can have holds without having a row.
+	resets := "the allowances, credit and open holds for " + strings.Join(o.where, " and ")
 	switch {
 	case err != nil:
 		return err
@@ -55,11 +58,11 @@ func (o *forgetOptions) forget(ctx context.Context, c *console.Console, log *cli
 		return console.WriteJSON(c.Out, map[string]any{"dry_run": true, "meter": name, "rows": rows})
 	case o.dryRun:
 		c.Print("would forget %s", console.Count(rows, "row"))
+		c.Say("that would also reset %s", resets)
 		return nil
 	}
 	// Even without rows, the purge matters: a node's files may have the texts in a refused event.
-	warning := fmt.Sprintf("This permanently removes %s, and resets their allowances and credit.",
-		console.Count(rows, "row"))
+	warning := fmt.Sprintf("This permanently removes %s, and resets %s.", console.Count(rows, "row"), resets)
 	if err := o.confirm(ctx, c, warning); err != nil {
 		return err
 	}

@@ -83,7 +83,11 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 		return err
 	}
 	(&warner{console: c}).warn(totals.Warnings...)
-	if len(totals.Rows) == 0 {
+	switch {
+	case len(totals.Rows) > 0:
+	case o.query.Held && !o.query.Empty:
+		c.Say("the meter has no such rows; to see what is held without a row, add --empty")
+	default:
 		c.Say("the meter has no such rows")
 	}
 	sayMeterNotes(c, &m.Meter, &totals)

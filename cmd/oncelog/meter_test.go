@@ -67,7 +67,9 @@ func TestMeterCommands(t *testing.T) {
 	for _, flags := range []words{{"--yes"}, {"--yes", "--where=customer="}, {"--yes", "--where=customer='acme'"}, {"--where=customer=acme"}} {
 		want("", append(words{"meter", "forget", "tokens"}, flags...), exitUsage)
 	}
-	want("", words{"meter", "forget", "tokens", "--where=customer=acme", "--dry-run"}, exitGood, "would forget 1 row")
+	want("", words{"meter", "forget", "tokens", "--where=customer=acme", "--dry-run"}, exitGood, "would forget 1 row",
+		"open holds for customer=acme")
+	want("", words{"meter", "show", "tokens", "--where=customer=bolt", "--held"}, exitGood, "add --empty")
 	want("", words{"meter", "forget", "tokens", "--where=customer=acme", "--yes", "--wait", "--json"}, exitGood, `{"forgotten":1,"pending":[]}`)
 	want("", words{"meter", "show", "tokens"}, exitGood, "no such rows")
 }

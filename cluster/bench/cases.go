@@ -90,7 +90,7 @@ func publishingCases() []Case {
 			Unit: unitEvents, audience: askFollowers, run: alone,
 		},
 		{
-			Name: "callers", About: "256 goroutines whose single events the Go client joins",
+			Name: "callers", About: "256 goroutines; the Go client batches their events",
 			Unit: unitEvents, audience: askAll, run: calling(),
 		},
 		{
@@ -112,11 +112,11 @@ func readingCases() []Case {
 			Unit: unitReads, audience: askFollowers, run: fresh,
 		},
 		{
-			Name: "stale-leader", About: "the same as stale reads, at the leader",
+			Name: "stale-leader", About: "the same, but stale, at the leader",
 			Unit: unitReads, audience: askLeader, run: stale,
 		},
 		{
-			Name: "stale-followers", About: "the same as stale reads, at the followers",
+			Name: "stale-followers", About: "the same, but stale, at the followers",
 			Unit: unitReads, audience: askFollowers, run: stale,
 		},
 		{

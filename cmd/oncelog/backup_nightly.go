@@ -36,9 +36,9 @@ The file is named after the time in UTC. Old backups are removed only after the
 new one is verified and on disk, and only if this command has created them from
 the same log.
 
-With --copy-to, rclone first copies the backups that aren't there yet. It never
+With --copy-to, rclone copies the backups that aren't there yet. It never
 replaces or deletes a copy, so let the bucket expire old files. Old backups are
-removed even if the copy fails, so that the disk doesn't fill up.
+removed afterwards, even if the copy fails, so that the disk doesn't fill up.
 
 The command reports its outcome to the nodes, so that an alert fires if a backup
 or its copy fails. For a single backup, use "oncelog backup save".`,

@@ -59,8 +59,8 @@ An event's payload, event_id and source are erased. Its position stays, and a
 retry of the event is still a duplicate. Older backups and the copies that
 readers made still contain it, so change any password that was published.
 
-Meters keep their rows, unless you add --meters. That also resets their
-allowances, credit and open holds.`,
+Meters keep their rows, unless you add --meters. That also resets the allowances
+and credit in these rows, and frees what open holds reserve there.`,
 		Example: `  oncelog erase 40061 --wait
   oncelog erase --topic signup --where user.id=8812 --dry-run
   oncelog erase --topic signup --where user.id=8812 --reason 'ticket 4711'

@@ -80,6 +80,9 @@ func (o *eraseOptions) previewMeters(
 				m.Name, strings.Join(m.By, ", "), forget)
 		}
 	}
+	if len(o.rows) > 0 {
+		c.Say("--meters will %s", whatForgettingResets(o.query.Where))
+	}
 	if where := strings.Join(o.query.Where, " and "); len(withRows) > 0 {
 		c.Say("these meters keep their rows for %s, unless you add --meters: %s", where, strings.Join(withRows, ", "))
 	} else if o.meters && len(o.rows) == 0 {

@@ -22,7 +22,7 @@ func TestEraseNextToMeters(t *testing.T) {
 	want("erase --where customer=acme --meters", exitUsage, "--yes")
 	want("erase --where customer~acme --meters --dry-run", exitGood, "no meter has rows", "2 events and 0 rows")
 	want("erase -t us* --where customer=acme --meters --dry-run", exitGood,
-		"would erase 1 event and 1 row in 1 meter", "the meter calls keeps its totals")
+		"would erase 1 event and 1 row in 1 meter", "the meter calls keeps its totals", "free what holds reserve")
 	var plan struct {
 		Events []erasedKey
 		Meters []meterRows
@@ -37,6 +37,8 @@ func TestEraseNextToMeters(t *testing.T) {
 	want("erase --where customer=acme --meters --yes --reason t-4711", exitGood, "erased 0 events and 2 rows in 2 meters")
 	want("meter show tokens", exitGood, "no such rows")
 	want("meter show calls", exitGood, "m  ")
+	want("erase --where customer=acme --meters --dry-run", exitGood, "the meter tokens:\nno rows")
+	want("erase --expired --yes", exitGood, "erased the remains of all events that retention has removed")
 	const refused = "erased the payloads of all holds and refused events"
 	want("erase --refused --yes", exitGood, refused)
 	want("erase -t usage --event-id r2 --yes --wait", exitGood, refused)

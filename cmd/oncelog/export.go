@@ -152,7 +152,8 @@ func exportEvents(
 				gap.From, gap.First-1)
 		},
 		OnSplit: func(earlier string) {
-			c.Say("warning: %s has none of the earlier files; move them there from %s", o.moveTo, earlier)
+			c.Say("warning: %s has no exported files yet; check its spelling, and move any files from %s there",
+				o.moveTo, earlier)
 		},
 		OnMove: func(name string) { report.Moved = append(report.Moved, name) },
 		OnFile: func(f export.File) {

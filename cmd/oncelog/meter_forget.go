@@ -30,7 +30,8 @@ func newMeterForget(c *console.Console) *cobra.Command {
 		Use:   "forget NAME",
 		Short: "Permanently remove a customer's rows from a meter",
 		Long: `Permanently remove rows from a meter, and their texts from the files of all
-nodes. That also resets their allowances, credit and open holds.
+nodes. That also resets their allowances and credit, and frees what open holds
+reserve in them.
 
 Give a value for one or more of the meter's --by fields. The command shows the
 rows, and asks. Without a terminal, it needs --yes. Stored events keep their
@@ -49,8 +50,6 @@ texts; "oncelog erase --meters" removes both the events and the rows.`,
 
 func (o *forgetOptions) forget(ctx context.Context, c *console.Console, log *client.Client, name string) error {
 	rows, err := o.preview(ctx, forPreview(c, o.output), log, name)
-	// A group can have holds without having a row.
-	resets := "the allowances, credit and open holds for " + strings.Join(o.where, " and ")
 	switch {
 	case err != nil:
 		return err
@@ -58,11 +57,12 @@ func (o *forgetOptions) forget(ctx context.Context, c *console.Console, log *cli
 		return console.WriteJSON(c.Out, map[string]any{"dry_run": true, "meter": name, "rows": rows})
 	case o.dryRun:
 		c.Print("would forget %s", console.Count(rows, "row"))
-		c.Say("that would also reset %s", resets)
+		c.Say("that would %s", whatForgettingResets(o.where))
 		return nil
 	}
 	// Even without rows, the purge matters: a node's files may have the texts in a refused event.
-	warning := fmt.Sprintf("This permanently removes %s, and resets %s.", console.Count(rows, "row"), resets)
+	warning := fmt.Sprintf("This permanently removes %s. It will %s.",
+		console.Count(rows, "row"), whatForgettingResets(o.where))
 	if err := o.confirm(ctx, c, warning); err != nil {
 		return err
 	}
@@ -83,6 +83,11 @@ func (o *forgetOptions) forget(ctx context.Context, c *console.Console, log *cli
 	c.Print("forgot %s", console.Count(forgotten.Rows, "row"))
 	sayPending(c, forgotten.Pending, "are still purging their files")
 	return nil
+}
+
+// whatForgettingResets names the effects that the rows don't show: a group can have holds, but no row.
+func whatForgettingResets(where []string) string {
+	return "reset the allowances and credit for " + strings.Join(where, " and ") + ", and free what holds reserve"
 }
 
 // preview checks the conditions, shows the first rows that they select, and returns the number of all.

@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node/shellwords"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -83,15 +84,26 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 		return err
 	}
 	(&warner{console: c}).warn(totals.Warnings...)
-	switch {
-	case len(totals.Rows) > 0:
-	case o.query.Held && !o.query.Empty:
-		c.Say("the meter has no such rows; to see what is held without a row, add --empty")
-	default:
+	if len(totals.Rows) == 0 {
 		c.Say("the meter has no such rows")
+	}
+	if len(totals.Rows) == 0 && o.query.Held {
+		c.Say("to see what is held without a row, use %s", flagsForEmptyRow(&m.Meter))
 	}
 	sayMeterNotes(c, &m.Meter, &totals)
 	return nil
+}
+
+// flagsForEmptyRow returns the flags that show a row even if it has no events.
+func flagsForEmptyRow(m *oncelog.Meter) string {
+	flags := []string{"--empty"}
+	for _, field := range m.By {
+		flags = append(flags, "--where", field+"=VALUE")
+	}
+	if m.Window != "" {
+		flags = append(flags, "--at", "now")
+	}
+	return shellwords.Join(flags)
 }
 
 func (o *meterShowOptions) parseTimes(zoneName string) error {

@@ -68,8 +68,11 @@ func TestMeterCommands(t *testing.T) {
 		want("", append(words{"meter", "forget", "tokens"}, flags...), exitUsage)
 	}
 	want("", words{"meter", "forget", "tokens", "--where=customer=acme", "--dry-run"}, exitGood, "would forget 1 row",
-		"open holds for customer=acme")
-	want("", words{"meter", "show", "tokens", "--where=customer=bolt", "--held"}, exitGood, "add --empty")
+		"for customer=acme, and free what holds reserve")
+	want("", words{"hold", "-t=usage", "--event-id=h", "--limit=tokens=9", `{"customer":"bolt","tokens":7}`}, exitGood)
+	showHeld := words{"meter", "show", "tokens", "--where=customer=bolt", "--held", "--output=csv"}
+	want("", showHeld, exitGood, "use --empty --where customer=VALUE --at now")
+	want("", append(showHeld, "--empty", "--at=now"), exitGood, ",bolt,0,0,7\n")
 	want("", words{"meter", "forget", "tokens", "--where=customer=acme", "--yes", "--wait", "--json"}, exitGood, `{"forgotten":1,"pending":[]}`)
 	want("", words{"meter", "show", "tokens"}, exitGood, "no such rows")
 }

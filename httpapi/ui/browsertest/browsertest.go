@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
@@ -53,6 +55,8 @@ type Page struct {
 	ctx context.Context
 	// actions counts what a person would have done with the mouse and the keyboard.
 	actions int
+	// incomplete is set if Chromium has aborted the request for the page, a script or a style sheet.
+	incomplete atomic.Bool
 	// mu guards the fields below, which the browser fills.
 	mu       sync.Mutex
 	messages []string
@@ -102,22 +106,24 @@ func open(ctx context.Context, t *testing.T, url string) *Page {
 	p.load(url)
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the console of %s: %q", url, p.Messages())
+			t.Logf("the console of %s: %q", url, p.console())
 		}
 	})
 	return p
 }
 
-// load opens a URL. Chromium aborts requests whenever the machine's addresses change, as they do while
-// other tests start containers. The page would then lack scripts, so load starts over.
+// isAborted reports whether an error means that Chromium has aborted a request because the machine's
+// addresses have changed. They do that whenever another test starts a container.
+func isAborted(text string) bool { return strings.Contains(text, "ERR_NETWORK_CHANGED") }
+
+// load opens a URL.
 func (p *Page) load(url string) {
 	p.t.Helper()
-	isAborted := func(text string) bool { return strings.Contains(text, "ERR_NETWORK_CHANGED") }
 	ctx, cancel := context.WithTimeout(p.ctx, patience)
 	defer cancel()
 	for {
 		err := chromedp.Do(ctx, chromedp.Navigate(url))
-		if !slices.ContainsFunc(append(p.Messages(), fmt.Sprint(err)), isAborted) {
+		if !p.incomplete.Swap(false) && !isAborted(fmt.Sprint(err)) {
 			require.NoError(p.t, err)
 			return
 		}
@@ -144,11 +150,19 @@ func (p *Page) hear(event any) {
 		p.messages = append(p.messages, e.Entry.Text+" "+e.Entry.URL)
 	case *network.EventRequestWillBeSent:
 		p.requests = append(p.requests, e.Request.URL)
+	case *network.EventLoadingFailed:
+		parts := []network.ResourceType{network.ResourceTypeDocument, network.ResourceTypeScript, network.ResourceTypeStylesheet}
+		if isAborted(e.ErrorText) && slices.Contains(parts, e.Type) {
+			p.incomplete.Store(true)
+		}
 	}
 }
 
-// Messages returns everything that was written to the console, including the browser's errors.
-func (p *Page) Messages() []string {
+// Messages returns everything that was written to the console, including the browser's errors. It
+// leaves out requests that were aborted because the machine's addresses changed.
+func (p *Page) Messages() []string { return slices.DeleteFunc(p.console(), isAborted) }
+
+func (p *Page) console() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.messages)
@@ -200,14 +214,17 @@ func (p *Page) Await(expression, want string) {
 	for begin := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		// There is an error while the browser changes pages.
 		got, err := p.evaluate(expression)
-		if err == nil && matches(got) {
+		if p.incomplete.Swap(false) {
+			// The page has loaded itself again, as after a login, and would never work.
+			p.do(call(page.Reload, page.ReloadParams{}))
+		} else if err == nil && matches(got) {
 			return
 		}
 		if time.Since(begin) > patience {
 			p.Screenshot("failed")
 			url, _ := p.evaluate("location.href")
 			require.FailNow(p.t, "the page does not show it", "%s\nis:     %s %v\nwanted: %s\nat:     %s\nconsole: %q",
-				expression, got, err, want, url, p.Messages())
+				expression, got, err, want, url, p.console())
 		}
 	}
 }

@@ -132,8 +132,11 @@ func TestNoResultDependsOnTheRowCache(t *testing.T) {
 func TestNeitherNewNorCachedRowsAreReadFromTheTables(t *testing.T) {
 	t.Parallel()
 	const customers = 2000
-	fs := vfs.NewMem()
-	s := openWithRowCache(t, fs, 0)
+	// Each process hashes rows with its own seed, which decides how many new keys the filter lets
+	// through. A filter of this size lets hardly any through, whatever the seed.
+	options := Options{FS: vfs.NewMem(), CacheBytes: 1 << 20, MemTableBytes: 1 << 20, FilterBytes: 16 << 20}
+	s, err := Open(testDir, options)
+	require.NoError(t, err)
 	play(t, s, changing(MeterChange{Create: newMeter(t, 1)}))
 	blocksRead := func(id, customer string) int64 {
 		_, err := s.Flush()
@@ -151,8 +154,9 @@ func TestNeitherNewNorCachedRowsAreReadFromTheTables(t *testing.T) {
 	blocksRead("a", "old")
 	require.NoError(t, s.Close())
 
-	s = openWithRowCache(t, fs, 0)
-	const few = 20 // the filter lets some new keys through
+	s, err = Open(testDir, options)
+	require.NoError(t, err)
+	const few = 20
 	require.Less(t, blocksRead("b", "new"), int64(few))
 	require.Greater(t, blocksRead("c", "old"), int64(few), "the restart has emptied the cache")
 	require.Less(t, blocksRead("d", "old"), int64(few))

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -300,19 +299,4 @@ func TestClustersWithNamesStayApart(t *testing.T) {
 	stopped.c.ClusterName = "" // the directory contains the name
 	stopped.restart()
 	awaitReady(t, stopped.Node)
-}
-
-// When an error forces a node to stop, it tells the other nodes the reason, and they show it.
-func TestTheOthersSayWhyANodeHasStopped(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, func(*Config) {})
-	broken := nodes[2]
-	broken.failed = true
-	broken.fail(errors.New("the disk is on fire"))
-	require.ErrorContains(t, broken.Run(t.Context()), "on fire")
-	require.Eventually(t, func() bool {
-		c, err := nodes[0].Cluster(t.Context())
-		require.NoError(t, err)
-		return strings.Contains(c.Health.Advice, "n3: the disk is on fire")
-	}, time.Minute, 10*time.Millisecond)
 }

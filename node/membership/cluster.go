@@ -93,6 +93,19 @@ func (c *Cluster) ServeFarewell(ctx context.Context, f Farewell) (struct{}, erro
 	return struct{}{}, nil
 }
 
+// forgetFarewells drops the farewells of nodes that are back, which they show by responding to a
+// request that was sent after the farewell. The end of the round would prove nothing: a node can
+// respond and then stop while the round still waits for another node.
+func (c *Cluster) forgetFarewells(sent time.Time, answers map[uuid.UUID]Status) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id := range answers {
+		if c.farewells[id].at.Before(sent) {
+			delete(c.farewells, id)
+		}
+	}
+}
+
 // everyone returns the other nodes that gossip sees alive, and the members that it doesn't see.
 func (c *Cluster) everyone() []uuid.UUID {
 	all := slices.Concat(c.others(), c.present())
@@ -120,6 +133,7 @@ func (c *Cluster) Ask(ctx context.Context) map[uuid.UUID]Status {
 	}
 	begin := time.Now()
 	answers := statuses(ctx, c.Client, asked, statusTimeout)
+	c.forgetFarewells(begin, answers)
 	cluster := c.Dir.Identity().ClusterID
 	for id, s := range answers {
 		if s.Cluster == cluster {
@@ -198,21 +212,20 @@ func (c *Cluster) addProgress(members []oncelog.Member, asked time.Time, answers
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	farewells := make(map[uuid.UUID]Farewell)
+	farewells := make(map[uuid.UUID]Farewell) // without the nodes that no longer exist
 	for i := range members {
 		m := &members[i]
 		id, _ := uuid.Parse(m.ID)
-		a, f := answers[id], c.farewells[id]
+		a := answers[id]
 		m.Vitals = a.Vitals
 		m.SeenAt, m.AppliedIndex, m.DiskFree, m.DiskLow = a.At, a.Applied, a.DiskFree, a.DiskLow
 		m.Clock, m.CertificateExpires, m.Secrets = a.Clock, a.CertificateExpires, a.Secrets
 		m.Lag = commit - min(commit, a.Applied)
-		m.Problem = f.Reason
+		if f, ok := c.farewells[id]; ok {
+			farewells[id], m.Problem = f, f.Reason
+		}
 		if a.At.Equal(asked) {
 			m.Problem, m.Level = a.Problem, a.caughtUp(commit)
-		}
-		if a.At.Before(f.at) { // otherwise, the node is back
-			farewells[id] = f
 		}
 	}
 	c.farewells = farewells

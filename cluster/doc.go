@@ -16,11 +16,12 @@
 // in _long_test.go need "-tags long". Benchmarks are in bench_ files, and helper_ files contain only
 // code that tests share.
 //
-// Start here for a promise in docs/semantics.md. TestNemesis in random_faults_long_test.go also checks
-// most of them under random faults, with the rules in the helper_history and history_ files.
+// Start here for a promise of the manual. TestNemesis in random_faults_long_test.go also checks most
+// of them under random faults, with the rules in the helper_history and history_ files.
 //
 //	stored, duplicate      exactly_once_concurrent_test.go     TestOneIDAtThreeNodesThroughALeaderChange
 //	limits, holds          limits_and_holds_long_test.go       TestLimitsAndHoldsOutliveTheirLeaders
+//	expiry of holds        ../node/holds_test.go               TestAHoldExpiresInAnIdleCluster
 //	exact totals           totals_long_test.go                 TestTotalsEqualThoseOfPostgreSQL
 //	no response            partition_leader_test.go            TestRepliesLostAfterTheCommit
 //	whole batches          ../node/ingest/whole_batch_test.go  TestABatchIsStoredCompletelyOrNotAtAll
@@ -38,7 +39,7 @@
 //	a disk is lost         restart_rolling_long_test.go        TestNodeGoneForGoodIsReplaced
 //	a node is cut off      partition_leader_test.go            TestLeaderCutOff
 //	power fails            ../node/power_test.go               TestPowerLossOfAllNodesLosesNothingAcknowledged
-//	a disk fills up        ../node/disk_test.go                TestADiskThatIsNearlyFull
+//	a disk is nearly full  ../node/disk_test.go                TestADiskThatIsNearlyFull
 //	damaged files          ../node/damage_test.go              TestOneDamagedFileLosesNothing
 //	one cluster stays one  fencing_old_machines_long_test.go   TestRestoreNextToOldMachines
 //	a rolled-back disk     recovery_disk_rolled_back_test.go   TestADiskIsResetWhileItsPartnerRestarts
@@ -46,8 +47,12 @@
 // # Causing a fault
 //
 // To start a cluster, call processes in main_test.go, or linked in partition_leader_test.go if its
-// network must fail. TestNemesis picks its faults from the helper_nemesis files, and
+// network must fail. Links carry only the Raft ports, so gossip and clients still get through.
 // helper_versions_test.go builds earlier versions.
+//
+// The faults in the helper_nemesis files need "-tags long" and a cluster from newChaos in
+// random_faults_long_test.go. A wrong clock also needs an odd seed. Disk faults need strace, which
+// delays a node's system calls or lets them fail.
 //
 //	crash a node       node.go                         Node.Kill
 //	crash all nodes    cluster.go                      Cluster.Kill

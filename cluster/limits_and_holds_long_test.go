@@ -13,7 +13,8 @@ import (
 
 // Publishers race for allowances with limits, and workers with holds. Twice, the leader is killed right
 // after it has refused an event, while others are in progress. No limit may be exceeded, no event that fits
-// may be refused, and no key may have two holders. TestNemesis checks the same, but may not kill a leader.
+// may be refused, no key may have two holders, and a hold that expires costs nothing. TestNemesis checks
+// the same, but some of its runs kill no leader.
 func TestLimitsAndHoldsOutliveTheirLeaders(t *testing.T) {
 	ch := newChaos(t, chaosSeed(t))
 	workers := jobs{ch.traffic}

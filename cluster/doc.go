@@ -51,8 +51,8 @@
 // helper_versions_test.go builds earlier versions.
 //
 // The faults in the helper_nemesis files need "-tags long" and a cluster from newChaos in
-// random_faults_long_test.go. A wrong clock also needs an odd seed. Disk faults need strace, which
-// delays a node's system calls or lets them fail.
+// random_faults_long_test.go. Only with an odd seed can its clocks be set. Disk faults need strace,
+// which delays a node's system calls or lets them fail.
 //
 //	crash a node       node.go                         Node.Kill
 //	crash all nodes    cluster.go                      Cluster.Kill

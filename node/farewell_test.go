@@ -55,14 +55,16 @@ func TestAResponseFromBeforeAFarewellDoesNotRevokeIt(t *testing.T) {
 	defer resume()
 	var asking sync.WaitGroup
 	asking.Go(func() { _, _ = nodes[0].Cluster(t.Context()) })
-	time.Sleep(100 * time.Millisecond) // if n3 hasn't responded by then, the test is only weaker
+	// Nothing shows that n3 has responded until the round ends, so there is no condition to wait for.
+	// If the pause is too short, the test misses the race, but it doesn't fail.
+	time.Sleep(100 * time.Millisecond)
 	breakDown(t, nodes[2])
 	resume()
 	asking.Wait()
 	awaitAdvice(t, nodes[0].Node, "n3: the disk is on fire")
 }
 
-// The reason is about one stop only. If the node returns and later stops cleanly, it isn't shown again.
+// If a node returns and later stops cleanly, the others don't show the reason for its earlier stop.
 func TestAFarewellIsForgottenWhenTheNodeIsBack(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(*Config) {})

@@ -93,9 +93,9 @@ func (c *Cluster) ServeFarewell(ctx context.Context, f Farewell) (struct{}, erro
 	return struct{}{}, nil
 }
 
-// forgetFarewells drops the farewells of nodes that are back, which they show by responding to a
-// request that was sent after the farewell. The end of the round would prove nothing: a node can
-// respond and then stop while the round still waits for another node.
+// forgetFarewells drops the farewells of nodes that are back. A node is back if it has responded to a
+// request that was sent after its farewell. It isn't enough that the round of requests ended after the
+// farewell, because a node can respond and then stop while the round still waits for another node.
 func (c *Cluster) forgetFarewells(sent time.Time, answers map[uuid.UUID]Status) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -212,7 +212,7 @@ func (c *Cluster) addProgress(members []oncelog.Member, asked time.Time, answers
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	farewells := make(map[uuid.UUID]Farewell) // without the nodes that no longer exist
+	farewells := make(map[uuid.UUID]Farewell) // replaces c.farewells, to drop the nodes that no longer exist
 	for i := range members {
 		m := &members[i]
 		id, _ := uuid.Parse(m.ID)

@@ -156,7 +156,7 @@ func TestNeitherNewNorCachedRowsAreReadFromTheTables(t *testing.T) {
 
 	s, err = Open(testDir, options)
 	require.NoError(t, err)
-	const few = 20
+	const few = 20 // a write reads some blocks even if it reads no row
 	require.Less(t, blocksRead("b", "new"), int64(few))
 	require.Greater(t, blocksRead("c", "old"), int64(few), "the restart has emptied the cache")
 	require.Less(t, blocksRead("d", "old"), int64(few))

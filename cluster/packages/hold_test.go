@@ -2,6 +2,7 @@ package packages
 
 import (
 	"encoding/json"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -138,10 +139,10 @@ func TestAFailedHoldIsReleased(t *testing.T) {
 func TestAnUnansweredSettlementKeepsItsHold(t *testing.T) {
 	each(t, func(s *scene) {
 		hold := s.client(8*briefly).call("hold", "usage", s.usage(4000), s.upTo(5000, "r1")).object()
-		s.front.set(drop)
+		// The fault stays, because the last attempt may reach the proxy after the client has given up.
+		s.front.set(when(func(r *http.Request) bool { return r.URL.Path == "/publish" }, drop))
 		failed := hold.call("settle", obj{"tokens": 1200}).fails("Unavailable", "").
 			has(text(`{"event":{"event_id":"%s/r1","timestamp":%q,"limits":null,"holder":null}}`, s.name, march))
-		s.front.set(pass)
 		hold.call("release").ok()
 		s.requireRow(0, 4000)
 		s.log.call("publish_batch", []json.RawMessage{decode[struct{ Event json.RawMessage }](s.T, failed.Result).Event}).stores()

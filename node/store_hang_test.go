@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -105,4 +106,21 @@ func TestAStoreThatWaitsHoldsUpNoStatus(t *testing.T) {
 		}
 	}
 	require.Less(t, applied(), n.group.CommitIndex(), "the store still waits")
+}
+
+// Some entries need work that grows with the state, and other programs may want the CPU. A node that
+// stopped for that would stop at each start, too.
+func TestABusyNodeIsNotTakenForAHungDisk(t *testing.T) {
+	t.Parallel()
+	c := testNode(t, "alone")
+	c.RequestTimeout = time.Minute
+	n, log := startMetered(t, c)
+	done := make(chan struct{})
+	work := sync.OnceFunc(func() { time.Sleep(raftlog.StallLimit + time.Second); close(done) })
+	n.group.FSM.OnConsumers(func([]string) { work() }) // it's called while an entry is applied
+	_, err := log.Consumer(t.Context(), "slow", oncelog.ConsumerSettings{Topics: []string{"usage"}})
+	require.NoError(t, err)
+	<-done
+	_, err = n.Publish(t.Context(), someEvent("a"))
+	require.NoError(t, err)
 }

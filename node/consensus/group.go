@@ -180,7 +180,7 @@ func (g *Group) newRaft(c *raft.Config) (r *raft.Raft, err error) {
 		return nil, err
 	}
 	fsm := watchedFSM{
-		FSM: g.FSM, path: g.StorePath, fail: g.Fail,
+		FSM: g.FSM, store: g.Store, path: g.StorePath, fail: g.Fail,
 		advance: g.advance,
 	}
 	snapshots := raftfsm.NewSnapshots(g.Store)
@@ -335,20 +335,21 @@ func (g *Group) Members() raft.Configuration {
 // Otherwise, Raft would keep such a node as leader, although it can't acknowledge anything.
 type watchedFSM struct {
 	*raftfsm.FSM
-	path string
-	fail func(error)
+	store *store.Store
+	path  string
+	fail  func(error)
 	// advance is called after the store's applied index may have changed.
 	advance func()
 }
 
-// ApplyBatch implements raft.BatchingFSM. It takes milliseconds, or about a second if the store has
-// to wait for its disk.
+// ApplyBatch implements raft.BatchingFSM. It usually takes milliseconds, but work that grows with the
+// state, such as loading all holds, can take any time on a busy machine. So only waits for the disk count.
 func (f watchedFSM) ApplyBatch(logs []*raft.Log) []any {
-	watch := raftlog.StartWatchdog(raftlog.StallLimit, func() {
+	stop := f.store.WatchDisk(raftlog.StallLimit, func() {
 		f.fail(fmt.Errorf("store %s: the disk hangs: the attempt to apply %d entries took more than %s",
 			f.path, len(logs), raftlog.StallLimit))
 	})
-	defer watch.Stop()
+	defer stop()
 	defer f.advance()
 	return f.FSM.ApplyBatch(logs)
 }

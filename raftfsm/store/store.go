@@ -28,6 +28,8 @@ type Store struct {
 	log   *slog.Logger
 	cache *pebble.Cache
 	lock  io.Closer
+	// diskCalls counts the calls of fs.
+	diskCalls *diskCalls
 
 	// failed is closed after the first failure in the background. failure is the reason, and is
 	// written before failed is closed.
@@ -94,7 +96,8 @@ func Open(dir string, o Options) (*Store, error) {
 
 // newStore returns a store that can open databases, but hasn't opened any yet.
 func newStore(dir string, o Options) *Store {
-	return &Store{dir: dir, fs: o.FS, opts: o, log: o.Logger, failed: make(chan struct{})}
+	fs := watchedFS{o.FS, new(diskCalls)}
+	return &Store{dir: dir, fs: fs, diskCalls: fs.calls, opts: o, log: o.Logger, failed: make(chan struct{})}
 }
 
 func (s *Store) open() error {

@@ -1,0 +1,91 @@
+package store
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// watchTicks is the number of intervals in a watchdog's limit.
+	watchTicks = 100
+	// forgivenTicks is how many intervals of waiting are forgiven for each interval without any. A disk that
+	// needs seconds for every call is as bad as a hung one, but occasional slow calls must not add up.
+	forgivenTicks = 4
+)
+
+// WatchDisk calls hangs once the store has waited for its disk for limit, with hardly a break. Time that
+// the store spends computing doesn't count, however long that takes. Neither does a pause of the whole
+// process. After stop has returned, hangs isn't called anymore. Only one watch may run at a time.
+func (s *Store) WatchDisk(limit time.Duration, hangs func()) (stop func()) {
+	w := &watchdog{calls: s.diskCalls, interval: limit / watchTicks, hangs: hangs}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timer = time.AfterFunc(w.interval, w.tick)
+	return w.stop
+}
+
+type watchdog struct {
+	calls    *diskCalls
+	interval time.Duration
+	hangs    func()
+
+	// mu guards the fields below.
+	mu      sync.Mutex
+	timer   *time.Timer
+	waited  int
+	stopped bool
+}
+
+// tick counts one interval, even if the timer fires late.
+func (w *watchdog) tick() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case w.stopped:
+		return
+	case w.calls.isStuck():
+		w.waited++
+	default:
+		w.waited = max(w.waited-forgivenTicks, 0)
+	}
+	if w.waited < watchTicks {
+		w.timer.Reset(w.interval)
+	} else {
+		w.hangs()
+	}
+}
+
+func (w *watchdog) stop() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stopped = true
+	w.timer.Stop()
+}
+
+// diskCalls counts the calls to the disk that are in progress. A new call belongs to the current round,
+// and the next round only begins when the previous one has no calls left. So two counters are enough.
+type diskCalls struct {
+	round   atomic.Uint32
+	running [2]atomic.Int32
+}
+
+// diskCall is a call in progress.
+type diskCall struct{ running *atomic.Int32 }
+
+func (d *diskCalls) begin() diskCall {
+	running := &d.running[d.round.Load()%2]
+	running.Add(1)
+	return diskCall{running}
+}
+
+func (c diskCall) end() { c.running.Add(-1) }
+
+// isStuck reports whether a call has been in progress ever since isStuck last returned false.
+func (d *diskCalls) isStuck() bool {
+	if d.running[(d.round.Load()-1)%2].Load() > 0 {
+		return true
+	}
+	d.round.Add(1)
+	return false
+}

@@ -4,7 +4,9 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"slices"
+	"strings"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -90,7 +92,7 @@ func (h *Hold) isRepeatedBy(r *Request, exists func(meter uint32) bool) bool {
 func (h *Hold) encodeValue() string {
 	value := append(make([]byte, 0, 128), h.Holder[:]...)
 	for _, s := range h.Shares {
-		value = append(append(value, byte(len(s.Row))), s.Row...)
+		value = appendCounted(value, s.Row)
 		start := len(value) + 1
 		value = s.Amount.AppendTo(append(value, 0))
 		value[start-1] = byte(len(value) - start)
@@ -119,6 +121,37 @@ func decodeHold(deadline uint64, value string) (h Hold, ok bool) {
 		h.Shares = append(h.Shares, s)
 	}
 	return h, true
+}
+
+// nothing is the encoded amount of a share that was forgotten.
+const nothing = "0"
+
+// encodedShares yields the row and the encoded amount of each share in a result of encodeValue.
+func encodedShares(value string) iter.Seq2[string, string] {
+	return func(yield func(row, amount string) bool) {
+		for rest := value[len(Holder{}):]; rest != ""; {
+			var row, amount string
+			row, rest, _ = cutCounted(rest)
+			if amount, rest, _ = cutCounted(rest); !yield(row, amount) {
+				return
+			}
+		}
+	}
+}
+
+// reservesIn reports whether an encoded hold reserves something in a row with a prefix.
+func reservesIn(value, prefix string) bool {
+	for row, amount := range encodedShares(value) {
+		if amount != nothing && strings.HasPrefix(row, prefix) {
+			return true
+		}
+	}
+	return false
+}
+
+// appendCounted appends a text after its length as a u8.
+func appendCounted(dst []byte, text string) []byte {
+	return append(append(dst, byte(len(text))), text...)
 }
 
 // cutCounted cuts off a text that follows its length as a u8.

@@ -2,9 +2,11 @@ package meter
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"iter"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/google/btree"
@@ -36,10 +38,7 @@ type Ledger struct {
 	filter keyFilter
 	// byDeadline has an element for each hold in open.
 	byDeadline *btree.BTreeG[expiry]
-	// held has the sum of all shares in each row.
-	//
-	// Invariant: each sum is positive. A row without holds has no element.
-	held map[string]query.Amount
+	held       heldSums
 
 	// changedHolds lists the changes of open in order. changedRows has the former sum of each row whose
 	// element in held has changed.
@@ -58,15 +57,17 @@ type expiry struct {
 	key      HoldKey
 }
 
-func (e expiry) isBefore(other expiry) bool {
+func (e expiry) compare(other expiry) int {
 	if e.deadline != other.deadline {
-		return e.deadline < other.deadline
+		return cmp.Compare(e.deadline, other.deadline)
 	}
-	return bytes.Compare(e.key[:], other.key[:]) < 0
+	return bytes.Compare(e.key[:], other.key[:])
 }
 
+func (e expiry) isBefore(other expiry) bool { return e.compare(other) < 0 }
+
 // Held returns the sum of what the open holds reserve in a row.
-func (l *Ledger) Held(row []byte) query.Amount { return l.held[string(row)] }
+func (l *Ledger) Held(row []byte) query.Amount { return l.held.get(row) }
 
 // Deadline returns when a hold expires, or 0 if it isn't open.
 func (l *Ledger) Deadline(key HoldKey) uint64 { return l.open[key].deadline }
@@ -97,7 +98,7 @@ func (l *Ledger) Place(key HoldKey, r *Request, exists func(meter uint32) bool) 
 	for _, w := range r.Wants {
 		// The row's held sum includes what this hold had, so only the increase must fit.
 		had, _ := old.amountIn(w.Row)
-		if !Fits(w.Total.Plus(l.held[w.Row]), w.Amount.Minus(had), w.Limit) {
+		if !Fits(w.Total.Plus(l.Held([]byte(w.Row))), w.Amount.Minus(had), w.Limit) {
 			l.Refused++
 			return NoRoom, w.Meter()
 		}
@@ -151,21 +152,31 @@ func (l *Ledger) Expire(now uint64) {
 // Forget drops what is held in some rows. The holds stay open, so they keep their keys.
 func (l *Ledger) Forget(rows Prefix) {
 	prefix := string(rows)
-	var affected []HoldKey
-	for key, o := range l.open { // each hold is changed on its own, so the order doesn't matter
-		if strings.Contains(o.value, prefix) { // a quick test, which spares decoding nearly all others
-			affected = append(affected, key)
+	var affected []expiry
+	for key, o := range l.open {
+		if reservesIn(o.value, prefix) {
+			affected = append(affected, expiry{o.deadline, key})
 		}
 	}
-	for _, key := range affected {
-		h, _ := l.find(key)
-		l.remove(key, &h)
-		for i := range h.Shares {
-			if s := &h.Shares[i]; strings.HasPrefix(s.Row, prefix) {
-				s.Amount = query.Amount{}
+	slices.SortFunc(affected, expiry.compare) // the store writes sorted keys much faster
+	l.changedHolds = slices.Grow(l.changedHolds, 2*len(affected))
+	var value []byte
+	// Removing a meter can affect every hold, so this leaves their other shares and their order alone.
+	for _, at := range affected {
+		old := l.open[at.key].value
+		value = append(value[:0], old[:len(Holder{})]...)
+		for row, text := range encodedShares(old) {
+			if strings.HasPrefix(row, prefix) {
+				amount, _ := query.ParseSum([]byte(text))
+				l.addToRow(row, query.Amount{}.Minus(amount))
+				text = nothing
 			}
+			value = appendCounted(appendCounted(value, row), text)
 		}
-		l.add(key, &h)
+		next := openHold{at.deadline, string(value)}
+		l.open[at.key] = next
+		l.changedHolds = append(l.changedHolds,
+			HoldChange{at: at, Value: old, Removed: true}, HoldChange{at: at, Value: next.value})
 	}
 }
 
@@ -180,16 +191,19 @@ func (l *Ledger) find(key HoldKey) (h Hold, isOpen bool) {
 	return h, isOpen
 }
 
-// add and remove are the only methods that change the holds and their sums.
-func (l *Ledger) add(key HoldKey, h *Hold) {
+// insert adds a hold without its shares' sums, and notes no change.
+func (l *Ledger) insert(at expiry, value string) {
 	if l.open == nil {
-		l.open, l.held = make(map[HoldKey]openHold), make(map[string]query.Amount)
-		l.byDeadline = btree.NewG(16, expiry.isBefore)
+		l.open, l.byDeadline = make(map[HoldKey]openHold), btree.NewG(16, expiry.isBefore)
 	}
-	at, value := expiry{h.Deadline, key}, h.encodeValue()
-	l.open[key] = openHold{h.Deadline, value}
-	l.filter.add(&key)
+	l.open[at.key] = openHold{at.deadline, value}
+	l.filter.add(&at.key)
 	l.byDeadline.ReplaceOrInsert(at)
+}
+
+func (l *Ledger) add(key HoldKey, h *Hold) {
+	at, value := expiry{h.Deadline, key}, h.encodeValue()
+	l.insert(at, value)
 	l.changedHolds = append(l.changedHolds, HoldChange{at: at, Value: value})
 	for _, s := range h.Shares {
 		l.addToRow(s.Row, s.Amount)
@@ -207,18 +221,14 @@ func (l *Ledger) remove(key HoldKey, h *Hold) {
 }
 
 func (l *Ledger) addToRow(row string, amount query.Amount) {
-	before := l.held[row]
+	before := l.Held([]byte(row))
 	if l.changedRows == nil {
 		l.changedRows = make(map[string]query.Amount)
 	}
 	if _, noted := l.changedRows[row]; !noted {
 		l.changedRows[row] = before
 	}
-	if sum := before.Plus(amount); sum.Exceeds(query.Amount{}) {
-		l.held[row] = sum
-	} else {
-		delete(l.held, row)
-	}
+	l.held.set([]byte(row), before.Plus(amount))
 }
 
 // HoldChange is a hold that was added to a [Ledger], or removed from it.
@@ -234,6 +244,11 @@ func (c *HoldChange) AppendKey(dst []byte) []byte {
 	return append(binary.BigEndian.AppendUint64(dst, c.at.deadline), c.at.key[:]...)
 }
 
+// Replaces reports whether the change adds a hold under the key that the previous change has removed.
+func (c *HoldChange) Replaces(previous *HoldChange) bool {
+	return previous.Removed && c.at == previous.at
+}
+
 // RowChange is a row whose held sum may have changed.
 type RowChange struct {
 	Row           string
@@ -247,7 +262,7 @@ func (l *Ledger) ChangedHolds() []HoldChange { return l.changedHolds }
 func (l *Ledger) ChangedRows() iter.Seq[RowChange] {
 	return func(yield func(RowChange) bool) {
 		for row, before := range l.changedRows {
-			if !yield(RowChange{row, before, l.held[row]}) {
+			if !yield(RowChange{row, before, l.Held([]byte(row))}) {
 				return
 			}
 		}
@@ -263,7 +278,29 @@ func (l *Ledger) Commit() {
 	l.filter.refresh(len(l.open), maps.Keys(l.open))
 }
 
+// Load adds a hold from its key and value in the store, which the caller must check for damage. It doesn't
+// count the hold, note a change, or add the shares to their rows: [Ledger.LoadHeld] sets those sums.
+func (l *Ledger) Load(key, value []byte) error {
+	if len(key) != 8+len(HoldKey{}) || len(value) < len(Holder{}) {
+		return corruptHold(key)
+	}
+	l.insert(expiry{binary.BigEndian.Uint64(key), HoldKey(key[8:])}, string(value))
+	return nil
+}
+
+// LoadHeld sets what is held in a row from the text in the store.
+func (l *Ledger) LoadHeld(row, text []byte) error {
+	sum, ok := query.ParseSum(text)
+	if !ok {
+		return corruptHold(row)
+	}
+	l.held.set(row, sum)
+	return nil
+}
+
 // Restore adds a hold from its key and value in the store. It doesn't count the hold.
+//
+// Deprecated: Use [Ledger.Load] and [Ledger.LoadHeld], which are faster.
 func (l *Ledger) Restore(key, value []byte) error {
 	if len(key) != 8+len(HoldKey{}) {
 		return corruptHold(key)

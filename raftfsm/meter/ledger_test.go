@@ -65,3 +65,22 @@ func TestEveryHoldOfALargeLedgerIsFound(t *testing.T) {
 	}
 	require.Equal(t, meter.HoldCounts{Granted: holds, Settled: holds}, l.HoldCounts)
 }
+
+// The ledger keeps sums with many digits in another form.
+func TestHeldSumsOfAnyLengthAreExact(t *testing.T) {
+	t.Parallel()
+	var l meter.Ledger
+	row := meter.AppendKey(nil, 1, nil, 0)
+	limit, _ := query.ParseAmount([]byte("1e30"))
+	sums := []string{"0", "999999999990", "1000000000000", "1000000000000.00000000000000000001"}
+	for i, text := range []string{"999999999990", "10", "1e-20"} {
+		amount, _ := query.ParseAmount([]byte(text))
+		want := meter.Want{Share: meter.Share{Row: string(row), Amount: amount}, Limit: limit}
+		l.Place(meter.HoldKey{byte(i)}, &meter.Request{Wants: []meter.Want{want}}, nil)
+		require.Equal(t, sums[i+1], l.Held(row).String())
+	}
+	for i := 2; i >= 0; i-- {
+		l.Settle(meter.HoldKey{byte(i)})
+		require.Equal(t, sums[i], l.Held(row).String())
+	}
+}

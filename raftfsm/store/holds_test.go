@@ -119,10 +119,8 @@ func TestVerifyFindsDamagedHolds(t *testing.T) {
 				require.NoError(t, err)
 				_, err = verifyDatabase(s.gen.db, false)
 				require.ErrorIs(t, err, errHolds)
-				if kind == kindHold {
-					s.metering = metering{} // as after a start
-					require.ErrorIs(t, s.Write(RaftPosition{Index: 99, Term: 1}, nil, noMeta), oncelog.ErrCorrupt)
-				}
+				s.metering = metering{} // as after a start
+				require.ErrorIs(t, s.Write(RaftPosition{Index: 99, Term: 1}, nil, noMeta), oncelog.ErrCorrupt)
 			})
 		}
 	}

@@ -2,6 +2,8 @@ package store
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -19,28 +21,45 @@ func (t *txn) writeHolds() error {
 		return nil
 	}
 	ledger := &t.meters.holds
-	added, err := commitLedger(ledger, func(key, value []byte) error {
-		if value == nil {
-			return t.batch.Delete(key, nil)
-		}
-		return t.batch.Set(key, value, nil)
-	})
+	if err := makeRoom(t.batch, ledger.ChangedHolds()); err != nil {
+		return err
+	}
+	added, err := commitLedger(ledger, t.batch)
 	t.applied.holds.hash += added
 	t.applied.holds.HoldCounts = ledger.HoldCounts
 	return err
 }
 
-// commitLedger calls write for each key that has changed, with nil for a key to delete. It returns what
-// the changes add to the hash of the holds.
-func commitLedger(l *meter.Ledger, write func(key, value []byte) error) (added uint64, err error) {
+// makeRoom grows a batch for very many changes in one step. Doubling it again and again would take up to
+// four times the memory.
+func makeRoom(batch *pebble.Batch, changes []meter.HoldChange) error {
+	if len(changes) <= meter.MaxHolds/10 {
+		return nil
+	}
+	const keyBytes = 64 // an estimate, which includes the keys of the held sums
+	size := len(changes) * keyBytes
+	for i := range changes {
+		if !changes[i].Removed {
+			size += len(changes[i].Value)
+		}
+	}
+	return batch.SetRepr(slices.Grow(batch.Repr(), size))
+}
+
+// commitLedger adds the ledger's changes to a batch. It returns what they add to the hash of the holds.
+func commitLedger(l *meter.Ledger, batch *pebble.Batch) (added uint64, err error) {
 	defer l.Commit()
 	var key, value []byte
-	for _, c := range l.ChangedHolds() {
+	changes := l.ChangedHolds()
+	for i, c := range changes {
 		key, value = c.AppendKey(append(key[:0], kindHold)), append(value[:0], c.Value...)
-		if c.Removed {
-			added, err = added-hashEntry(key, value), write(key, nil)
-		} else {
-			added, err = added+hashEntry(key, value), write(key, value)
+		switch {
+		case !c.Removed:
+			added, err = added+hashEntry(key, value), batch.Set(key, value, nil)
+		case i+1 < len(changes) && changes[i+1].Replaces(&c):
+			added -= hashEntry(key, value)
+		default:
+			added, err = added-hashEntry(key, value), batch.Delete(key, nil)
 		}
 		if err != nil {
 			return 0, err
@@ -54,9 +73,9 @@ func commitLedger(l *meter.Ledger, write func(key, value []byte) error) (added u
 		}
 		if c.After.Exceeds(query.Amount{}) {
 			value = c.After.AppendTo(value[:0])
-			added, err = added+hashEntry(key, value), write(key, value)
+			added, err = added+hashEntry(key, value), batch.Set(key, value, nil)
 		} else if c.Before.Exceeds(query.Amount{}) {
-			err = write(key, nil)
+			err = batch.Delete(key, nil)
 		}
 		if err != nil {
 			return 0, err
@@ -65,33 +84,61 @@ func commitLedger(l *meter.Ledger, write func(key, value []byte) error) (added u
 	return added, nil
 }
 
+// forgetHeld drops what is held in some rows. The ledger has to look through all holds for that, and a
+// request can name thousands of ranges. Most have nothing held, which the sorted keys show much sooner.
+func (t *txn) forgetHeld(rows meter.Prefix) error {
+	ledger := &t.meters.holds
+	if ledger.Open() == 0 {
+		return nil
+	}
+	keys := rowRange(rows)
+	keys.Start[0], keys.End[0] = kindHeld, keys.End[0]-kindRow+kindHeld
+	bounds := &pebble.IterOptions{LowerBound: keys.Start, UpperBound: keys.End}
+	isHeld, err := iterate(t.gen.db, bounds, func(it *pebble.Iterator) (bool, error) { return it.First(), nil })
+	prefix := string(rows)
+	for c := range ledger.ChangedRows() { // the database lacks this transaction's holds
+		if isHeld = isHeld || strings.HasPrefix(c.Row, prefix); isHeld {
+			break
+		}
+	}
+	if isHeld {
+		ledger.Forget(rows)
+	}
+	return err
+}
+
 var errHolds = fmt.Errorf("%w: a hold is damaged or missing", oncelog.ErrCorrupt)
 
-// readLedger reads the open holds. It adds up their shares again, and checks the result against the hash.
+// readLedger reads the open holds. It checks them and the held sums against the hash.
 func readLedger(db pebble.Reader, state *holdsState) (meter.Ledger, error) {
 	l := meter.Ledger{HoldCounts: state.HoldCounts}
 	if state.Open() == 0 {
 		return l, nil
 	}
-	hash, err := iterate(db, keysOf(kindHold), func(it *pebble.Iterator) (hash uint64, err error) {
-		for ok, n := it.First(), 1; ok; n++ {
+	holds, err := loadKeys(db, kindHold, l.Load)
+	if err != nil {
+		return l, err
+	}
+	sums, err := loadKeys(db, kindHeld, l.LoadHeld)
+	if err == nil && holds+sums != state.hash {
+		err = errHolds
+	}
+	return l, err
+}
+
+// loadKeys calls load for each key of a kind, without its first byte. It returns the sum of their hashes.
+func loadKeys(db pebble.Reader, kind byte, load func(key, value []byte) error) (uint64, error) {
+	return iterate(db, keysOf(kind), func(it *pebble.Iterator) (hash uint64, err error) {
+		for ok := it.First(); ok; ok = it.Next() {
 			value, err := it.ValueAndErr()
 			if err == nil {
-				err = l.Restore(it.Key()[1:], value)
+				err = load(it.Key()[1:], value)
 			}
 			if err != nil {
 				return 0, err
 			}
-			// Noting all holds as changes at the same time would double their memory.
-			if ok = it.Next(); !ok || n%meter.MaxExpiries == 0 {
-				added, _ := commitLedger(&l, func(_, _ []byte) error { return nil })
-				hash += added
-			}
+			hash += hashEntry(it.Key(), value)
 		}
 		return hash, nil
 	})
-	if err == nil && hash != state.hash {
-		err = errHolds
-	}
-	return l, err
 }

@@ -260,8 +260,7 @@ func (t *txn) deleteRows(prefix meter.Prefix) error {
 		}
 	}
 	rows.deleted = append(rows.deleted, keys.Start)
-	t.meters.holds.Forget(prefix)
-	return t.batch.DeleteRange(keys.Start, keys.End, nil)
+	return cmp.Or(t.forgetHeld(prefix), t.batch.DeleteRange(keys.Start, keys.End, nil))
 }
 
 // rowRange returns the range of the keys with a prefix.

@@ -161,7 +161,7 @@ func decodeErasures(data []byte) (e Erasures, err error) {
 func (m *machine) erase(argument []byte, change *consumer.Change, step *store.Step) (count uint64) {
 	e, _ := decodeErasure(argument) // check has accepted it
 	request := m.erased.Erase(e.Events)
-	request.Expired = e.Expired
+	request.Expired, request.Scope = e.Expired, e.scope(step.Erasures)
 	count = request.After.Len() - m.erased.Len()
 	m.erased, change.IsErased = request.After, request.After.Has
 	change.Erase(request.IDs)

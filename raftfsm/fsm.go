@@ -100,7 +100,11 @@ func (f *FSM) Apply(log *raft.Log) any { return f.ApplyBatch([]*raft.Log{log})[0
 func (f *FSM) apply(logs []*raft.Log, responses []any) error {
 	logs, responses = f.skipApplied(logs, responses)
 	for len(logs) > 0 {
+		lastPurge := f.erasures.Index
 		steps, n, err := f.decodeTransaction(logs, responses)
+		if len(steps) > 0 {
+			steps[0].LastPurge = lastPurge
+		}
 		if err == nil {
 			err = f.commit(logs[n-1], steps)
 		}

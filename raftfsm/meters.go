@@ -98,7 +98,7 @@ func (d *draft) deleteRows(rows meter.Prefix, change store.MeterChange) {
 	d.step.Meters = append(d.step.Meters, change)
 	// Even if there is no such row, the Raft log may have the texts, in an event that was refused.
 	purge := d.erased.Erase(nil)
-	purge.Rows = rows
+	purge.Rows, purge.Scope = rows, scopeOfRows(d.meters.Numbered(rows.Meter()), rows)
 	d.requirePurge(purge, &d.step)
 }
 

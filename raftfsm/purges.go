@@ -12,13 +12,12 @@ import (
 // There is one rule for purges: an entry that erases something, or that carries the bytes of an
 // erased event, requires a purge. [FSM.PurgeDue] is the last such entry.
 //
-// A refused event is only in the Raft log, so every purge removes it, and a retry of it then counts like
-// one of an erased event.
+// A refused event is only in the Raft log, and counts as erased if it's in an erasure's scope (scopes.go).
 //
 // An operation that requires a purge also starts it, with requirePurge. A retry of an erased event
 // doesn't, because a publisher may repeat it every second, and because earlier versions wouldn't
-// notice. The store only notes the retry, outside the digest, and a node later proposes one
-// [FSM.NewPurge] for all retries so far.
+// notice. The store only notes the retry, outside the digest, and a node later starts one purge
+// for all retries so far.
 
 // requirePurge makes all nodes purge their stores and Raft logs through the entry that is being
 // applied. If the entry erases no events, request is m.erased.Erase(nil). For an operation that
@@ -52,6 +51,9 @@ func (f *FSM) PurgeDue() uint64 {
 	return max(started, f.store.Retried())
 }
 
+// routineNote is the reason of a note that no person has asked for.
+const routineNote = "purged retries of refused events"
+
 // NewPurge returns an operation that starts a purge. The state machine may reject the operation, so
 // ignore an error for which [IsRejection] returns true.
 //
@@ -59,7 +61,7 @@ func (f *FSM) PurgeDue() uint64 {
 // purge after that, and it takes no place in [Erasures.Recent]. No consumer has the empty name.
 func (f *FSM) NewPurge() Operation {
 	if f.store.Erased().Len() == 0 {
-		return NewErasureNote("purged retries of refused events", "", "")
+		return NewErasureNote(routineNote, "", "")
 	}
 	return NewAckClaim(consumer.Ack{Steps: []consumer.Step{{Failed: f.store.Erased().First(), Reason: "purge"}}})
 }

@@ -379,6 +379,7 @@ const (
 	metaCounts       = 'c'
 	metaDefinition   = 'd'
 	metaRetried      = 'e'
+	metaScopes       = 'z'
 	metaShrunk       = 'r'
 	metaTopic        = 't'
 	metaRemovedTimes = 'w'

@@ -41,6 +41,8 @@ type slot struct {
 	stored
 	// fresh means that this transaction stores or refuses the event.
 	fresh bool
+	// noted means that noteRefusals has seen the refusal in this transaction.
+	noted bool
 	// recall is the number of the last recall that found the key.
 	recall uint32
 }

@@ -73,6 +73,8 @@ type PurgeRequest struct {
 	Expired bool
 	// Rows is the prefix of a meter's deleted rows that are to be purged too, or nil.
 	Rows []byte
+	// Scope selects the refused events whose retries require another purge.
+	Scope Scope
 	// After contains all erased events after this erasure. added contains the new ones.
 	After ErasedSet
 	added []ErasedEvent
@@ -130,13 +132,13 @@ func readErased(it *pebble.Iterator) (s ErasedSet, err error) {
 
 // erase records an erasure, and queues its purge.
 func (t *txn) erase(e *PurgeRequest) error {
-	t.erased, t.purge, t.applied.extended, t.meters.refused = e.After, e.Index, true, nil
+	t.erased, t.purge, t.applied.extended = e.After, e.Index, true
 	for _, event := range e.added {
 		if err := t.batch.Set(event.key(), event.value(), nil); err != nil {
 			return err
 		}
 	}
-	return queuePurge(t.batch, e)
+	return cmp.Or(t.addScope(e.Index, e.Scope), queuePurge(t.batch, e))
 }
 
 // noteRetry notices a batch that repeats an erased event, or has a hold with its key. The store keeps
@@ -149,30 +151,6 @@ func (t *txn) noteRetry(step *Step) {
 	isErased := func(o Outcome) bool { return !o.IsRefused() && t.erased.Has(o.ID) }
 	if step.Refused || step.Outcomes != nil && slices.ContainsFunc(*step.Outcomes, isErased) {
 		t.retried = step.Index
-	}
-}
-
-// maxRecentRefusals limits the memory of noteRefusals to a few MB.
-const maxRecentRefusals = 1 << 16
-
-// noteRefusals notices a batch that repeats an event which a purge has removed from the Raft log since it
-// was refused. It only remembers recent refusals, and in memory. So it may take a harmless retry for one
-// that needs a purge, but never the other way around.
-func (t *txn) noteRefusals(step *Step, events []stagedEvent) {
-	for _, e := range events {
-		v := &t.slots[e.slot]
-		if !v.isRefused() {
-			continue
-		}
-		_, isRecent := t.meters.refused[v.key]
-		if isNew := v.fresh && t.purge == 0; !isNew && !isRecent {
-			t.retried = step.Index
-			continue
-		}
-		if t.meters.refused == nil || len(t.meters.refused) >= maxRecentRefusals {
-			t.meters.refused = make(map[dedupKey]struct{})
-		}
-		t.meters.refused[v.key] = struct{}{}
 	}
 }
 
@@ -208,7 +186,7 @@ func readRetried(it *pebble.Iterator, applied RaftPosition, erased ErasedSet) (u
 }
 
 // Retried returns the index of the last log entry that may have repeated an event after its erasure,
-// or a refused one after a purge, or 0. It isn't part of the digest.
+// or a refused one in an erasure's [Scope], or 0. It isn't part of the digest.
 func (s *Store) Retried() uint64 {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()

@@ -2,7 +2,6 @@ package store
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -52,14 +51,11 @@ func readMetadata(db *pebble.DB) (map[string][]byte, error) {
 }
 
 func readMeta(db *pebble.DB, name string) ([]byte, error) {
-	value, closer, err := db.Get(metaKey(name))
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil, nil
-	}
+	value, err := getIfAny(db, metaKey(name))
 	if err != nil {
-		return nil, fmt.Errorf("metadata %q: %w", name, readError(err))
+		return nil, fmt.Errorf("metadata %q: %w", name, err)
 	}
-	return append([]byte{}, value...), closer.Close()
+	return value, nil
 }
 
 // Uncompared is the prefix for the names of metadata that nodes don't compare. Nodes of earlier

@@ -40,8 +40,8 @@ type metering struct {
 	holds meter.Ledger
 	// topicHashes has the first part of a hold's key by the topic's id.
 	topicHashes map[uint32][8]byte
-	// refused has keys that were refused since the last purge began. See noteRefusals.
-	refused map[dedupKey]struct{}
+	// scopes describes the refused events that erasures have covered.
+	scopes scopes
 	// event and limits are buffers for the current event.
 	event  query.Event
 	limits []meter.Limit
@@ -66,6 +66,9 @@ func (m *metering) load(db pebble.Reader, sum *summary) (err error) {
 	*m = metering{topicHashes: make(map[uint32][8]byte)}
 	for _, s := range sum.meters {
 		m.all = append(m.all, &liveMeter{State: s, written: s.Counts, gauge: s.Plan.NewGauge()})
+	}
+	if m.scopes, err = readScopes(db); err != nil {
+		return err
 	}
 	m.holds, err = readLedger(db, &sum.applied.holds)
 	return err

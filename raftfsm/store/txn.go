@@ -45,6 +45,8 @@ type Step struct {
 	// one before has left.
 	Trims    []Trim
 	Erasures []PurgeRequest
+	// LastPurge is the Index of the last erasure before this Write. Only its first step needs it.
+	LastPurge uint64
 	// Meters are applied last.
 	Meters []MeterChange
 	// Extend makes the store use the extended format from now on, which versions without schemas
@@ -94,6 +96,8 @@ type txn struct {
 	purge  uint64
 	// retried is what [Store.Retried] returns after the commit.
 	retried uint64
+	// indexes has what setIndex has added to batch, which can't be read.
+	indexes map[string]uint64
 }
 
 type stagedEvent struct {
@@ -255,7 +259,7 @@ func (t *txn) apply(step *Step, events []stagedEvent) (err error) {
 		*step.IDs, *step.Outcomes = t.decide(events, step.Limits, step.ProcessedAt)
 	}
 	t.noteRetry(step)
-	t.noteRefusals(step, events)
+	err = cmp.Or(err, t.noteRefusals(step, events))
 	// An error ends the transaction without a commit, so it does no harm to run the other changes.
 	for _, cut := range step.Trims {
 		err = cmp.Or(err, t.trim(cut))

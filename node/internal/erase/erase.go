@@ -42,6 +42,8 @@ type Eraser struct {
 
 	// interrupted contains the events that the last call of lookUp has found, if it was interrupted.
 	interrupted atomic.Pointer[[]store.ErasedEvent]
+	// unlisted is the last entry through which this node has started a purge on its own, see startPurge.
+	unlisted atomic.Uint64
 	// mu guards heard, which is the last result of latestAnswers. It's never modified.
 	mu    sync.Mutex
 	heard map[uuid.UUID]membership.Answer

@@ -44,7 +44,7 @@ func (e *Eraser) Run(ctx context.Context) {
 	defer running.Wait()
 	for pause := idlePoll; sleep(ctx, pause); {
 		pause = idlePoll
-		index := e.Group.FSM.Erasures().Index // one purge covers all entries before it
+		index := e.started() // one purge covers all entries before it
 		if index <= e.Group.Log.Purged() {
 			continue
 		}
@@ -103,8 +103,14 @@ func (e *Eraser) hasPassed(index uint64) bool {
 // lastToDrop returns the last entry up to index that may contain something erased. It only reads the
 // entries that a member still needs, and assumes the worst of the others.
 func (e *Eraser) lastToDrop(ctx context.Context, index uint64) (uint64, error) {
+	// Carries doesn't recognize the retry of a refused event. Only the store does, or the node that has
+	// started a purge without an entry.
+	if index > e.Group.FSM.Erasures().Index {
+		return index, nil
+	}
+	retried := e.Group.Store.Retried()
 	// The slowest member needs its own last entry too, because Raft continues there.
-	for ; index > 0 && index >= e.slowest(); index-- {
+	for ; index > retried && index >= e.slowest(); index-- {
 		var entry raft.Log
 		err := e.Group.Log.GetLog(index, &entry)
 		if errors.Is(err, raft.ErrLogNotFound) {

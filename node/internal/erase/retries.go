@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/consumer"
 )
 
 // purgeRetries starts a purge after a publisher has retried an erased event, until ctx ends. All
@@ -12,20 +13,70 @@ import (
 // It first waits for Pause, so a job that repeats the event every second costs one purge per Pause.
 // Every node does this, because the leader may run a version that doesn't notice retries.
 func (e *Eraser) purgeRetries(ctx context.Context) {
-	fsm := e.Group.FSM
 	for sleep(ctx, idlePoll) {
-		started := fsm.Erasures().Index
-		if fsm.PurgeDue() <= started {
+		started := e.started()
+		if e.Group.FSM.PurgeDue() <= started {
 			continue
 		}
 		// Any purge that starts in the meantime covers the retry, whichever node asks for it.
-		hasStarted := func() bool { return fsm.Erasures().Index > started }
+		hasStarted := func() bool { return e.started() > started }
 		if awaitFor(ctx, e.Pause, hasStarted) || ctx.Err() != nil {
 			continue
 		}
 		e.Logger.Info("the Raft log may contain erased events again, usually after a publisher's retry; purging it")
-		if _, err := e.Cluster.Propose(ctx, fsm.NewPurge()); err != nil && !raftfsm.IsRejection(err) && ctx.Err() == nil {
+		if err := e.startPurge(ctx); err != nil && !raftfsm.IsRejection(err) && ctx.Err() == nil {
 			e.Logger.Warn("the purge could not be started; retrying", "error", err)
 		}
 	}
+}
+
+// startPurge starts a purge of all retries so far.
+//
+// Until a stored event is erased, an entry that starts a purge is listed among the erasures, where it would
+// soon displace people's requests. So this node then purges its Raft log without such an entry, and the
+// others follow it. A node of version 0.4.0 doesn't follow, but it notices the retries itself.
+func (e *Eraser) startPurge(ctx context.Context) error {
+	fsm := e.Group.FSM
+	if fsm.Erasures().Count > 0 || e.hasMemberBeforeNotes() {
+		_, err := e.Cluster.Propose(ctx, fsm.NewPurge())
+		return err
+	}
+	// The log must keep an entry after the purged ones. No consumer has the empty name, so this one changes
+	// nothing.
+	due := fsm.PurgeDue()
+	_, err := e.Cluster.Propose(ctx, raftfsm.NewAckClaim(consumer.Ack{}))
+	if err == nil || raftfsm.IsRejection(err) {
+		e.unlisted.Store(due)
+	}
+	return err
+}
+
+// hasMemberBeforeNotes reports whether a member is known to run a version that doesn't notice retries of
+// refused events.
+func (e *Eraser) hasMemberBeforeNotes() bool {
+	answers := e.Cluster.Answers()
+	for id := range e.Cluster.Members() {
+		if a := answers[id]; !a.At.IsZero() && raftfsm.Kind(a.Commands) < raftfsm.KindOfNotes {
+			return true
+		}
+	}
+	return false
+}
+
+// started returns the last entry through which a purge has been started, with or without an entry.
+func (e *Eraser) started() uint64 {
+	applied, _ := e.Group.FSM.Applied()
+	erasures := e.Group.FSM.Erasures()
+	if erasures.Index == 0 || erasures.Count > 0 {
+		return erasures.Index
+	}
+	index := max(erasures.Index, e.unlisted.Load(), e.Group.Log.Purged())
+	// After an upgrade, nodes may disagree about a retry. The most careful one would call the others pending
+	// forever if they didn't follow it.
+	for _, answer := range e.Cluster.Answers() {
+		if answer.Purged <= applied.Index {
+			index = max(index, answer.Purged)
+		}
+	}
+	return index
 }

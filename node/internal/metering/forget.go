@@ -46,9 +46,12 @@ func (k *Keeper) Forget(ctx context.Context, f oncelog.Forgetting, by string) (d
 	for _, prefix := range prefixes {
 		operations = append(operations, raftfsm.NewForgetRows(meter.Prefix(prefix)))
 	}
-	// The note comes last, so it's only listed if all rows are gone.
-	operations = append(operations, raftfsm.NewErasureNote(forgotten(rows, m.Name), by, f.Reason))
-	for batch := range slices.Chunk(operations, prefixesAtOnce) {
+	// The note comes last, so it's only listed if all rows are gone. It must be in one batch with its scope.
+	last := max(len(operations)-prefixesAtOnce, 0)
+	note := raftfsm.NewErasureNote(forgotten(rows, m.Name), by, f.Reason)
+	end := append(raftfsm.NewScope(m.Number, selection.Texts), note)
+	batches := slices.Collect(slices.Chunk(operations[:last], prefixesAtOnce))
+	for _, batch := range append(batches, append(operations[last:], end...)) {
 		if err := k.propose(ctx, f.Meter, batch...); err != nil {
 			return done, err
 		}

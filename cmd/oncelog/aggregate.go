@@ -244,7 +244,8 @@ func notesOn(a *oncelog.Aggregation, t *oncelog.Totals) (notes []string) {
 		notes = append(notes, "--top left out "+counted(t.OtherGroups, "group"))
 	}
 	if t.Erased > 0 {
-		notes = append(notes, "the totals leave out "+counted(t.Erased, "erased event"))
+		// Their payloads are gone, so they may as well have been another customer's.
+		notes = append(notes, counted(t.Erased, "erased event")+" might have matched")
 	}
 	return notes
 }

@@ -30,6 +30,8 @@ func TestCommandsOfTotals(t *testing.T) {
 	require.NoError(t, err)
 	examples := example.FindAllStringSubmatch(string(text), -1)
 	require.Len(t, examples, strings.Count(string(text), "```sh"), "each command has its output")
+	_, afterSkip, _ := strings.Cut(string(text), `"skipped":[{`)
+	require.Contains(t, afterSkip, `"skipped":[]`, "the guide must lead from skipped events to a clean check")
 
 	here := t.TempDir()
 	program, err := os.Executable()
@@ -127,7 +129,7 @@ func TestNotesOnTotals(t *testing.T) {
 	require.Equal(t, []string{
 		`no matching event has the field "usr"`,
 		`skipped 2 events without a value in "plan"; see "oncelog get 40061"`,
-		"the totals leave out 1 erased event",
+		"1 erased event might have matched",
 	}, notesOn(&a, &oncelog.Totals{
 		Count: 2, Rows: []oncelog.Row{{By: []oncelog.Value{{Text: "acme"}, {Null: true}}}},
 		Skipped: []oncelog.Skipped{{Field: "plan", Count: 2, FirstID: 40061}}, Removed: 1200, Erased: 1,

@@ -123,8 +123,8 @@ function notesOn({ skipped, removed, erased, otherGroups, top, measure }) {
       `Left out: ${several(count, 'event')} without a ${needs} in ${field}, such as `,
       h('a', { href: linkToEvent(id) }, `event ${whole(id)}`), '.',
     ]),
-    removed > 0 && `Retention has removed ${several(removed, 'event')} from these topics. They aren't counted.`,
-    erased > 0 && `Erased and not counted: ${several(erased, 'event')}.`,
+    removed > 0 && `Retention has removed ${several(removed, 'event')} from these topics. They might have matched.`,
+    erased > 0 && `${several(erased, 'erased event')} might have matched.`,
     otherGroups > 0 &&
       [`The table has no row of its own for ${several(otherGroups, 'smaller group')}. `, moreGroups(top)],
   ];

@@ -92,7 +92,12 @@ type Function struct {
 }
 
 // String returns the name of the function's column, such as "sum(tokens)".
-func (f Function) String() string { return string(f.Kind) + "(" + f.Field + ")" }
+func (f Function) String() string {
+	if f.Field == "" {
+		return string(f.Kind)
+	}
+	return string(f.Kind) + "(" + f.Field + ")"
+}
 
 // FunctionKind is the name of a function in the API.
 type FunctionKind string
@@ -167,6 +172,8 @@ type Row struct {
 	// Values has the result of each of [Aggregation.Functions], in the same order. Min, Max, Avg and
 	// Last are null if no event had a value for them.
 	Values []Value
+	// Balance is only set in the rows of a meter with [Meter.Grants]. Count and Values then describe the usage.
+	Balance *Balance
 }
 
 // WindowText returns the start of the window in RFC 3339.

@@ -88,12 +88,13 @@ func TestCommonQuestionsAreTwoClicksAway(t *testing.T) {
 	}
 	links := linksOf(t, index)
 	for task, answer := range map[string]string{
-		"Enforce an allowance":           "--limit tokens=",
-		"Get events into your warehouse": "oncelog export",
-		"the flags of `publish`":         "--event-id-from",
-		"Keep events for 90 days":        "--max-age 90d",
-		"prove the erasure":              "oncelog erasures",
-		"Replace a dead node":            "with the same name",
+		"Enforce a limit":                  "--limit tokens=",
+		"Sell a subscription with top-ups": "--grants",
+		"Get events into your warehouse":   "oncelog export",
+		"the flags of `publish`":           "--event-id-from",
+		"Keep events for 90 days":          "--max-age 90d",
+		"prove the erasure":                "oncelog erasures",
+		"Replace a dead node":              "with the same name",
 
 		"Bill a request whose cost you only know afterwards": "hold.settle(",
 		"a customer everywhere":                              "--meters",

@@ -177,7 +177,8 @@ type Receipt struct {
 	// Totals has the total of the event's row for each of its limits. It includes the event if that is
 	// stored, and may include later events if the event was retried.
 	Totals MeterTotals
-	// Left has each limit minus that total, and minus what is held in the row. It can be negative.
+	// Left has each limit minus that total, and minus what is held in the row. It can be negative. For a
+	// meter with [Meter.Grants], it's the room that remains at the event's timestamp.
 	Left MeterTotals
 	// Resets is when the window of the row that refused the event ends, in UTC. It's zero if Meter is "",
 	// or has no window.
@@ -185,6 +186,9 @@ type Receipt struct {
 	// MeterRemoved means that the event wasn't refused for its amount: the meter of one of its limits was
 	// removed while the event was on its way. Resets is zero then.
 	MeterRemoved bool
+	// Balances is only set for a refused event. It has the [Balance.Amount] at the event's timestamp for each
+	// of its limits on a meter with [Meter.Grants]. If that covers the event, only open holds were in the way.
+	Balances MeterTotals
 }
 
 // Err returns a [*ConflictError] if the event wasn't stored because the log has another payload for
@@ -193,6 +197,7 @@ func (r Receipt) Err() error {
 	if r.Status == Refused {
 		return &OverLimitError{
 			Key: r.Key, Meter: r.Meter, Totals: r.Totals, Left: r.Left, Resets: r.Resets, MeterRemoved: r.MeterRemoved,
+			Balances: r.Balances,
 		}
 	}
 	if !r.Conflict {

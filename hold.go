@@ -95,7 +95,8 @@ type Grant struct {
 	Key
 	// Totals has the total of the hold's row for each of its limits. It never includes holds.
 	Totals MeterTotals
-	// Left has each limit minus that total, and minus all that is held in the row, including this hold.
+	// Left has each limit minus that total, and minus all that is held in the row, including this hold. For
+	// a meter with [Meter.Grants], it's the room that remains.
 	Left MeterTotals
 }
 

@@ -45,6 +45,24 @@ type Meter struct {
 	Window string
 	// Zone is the IANA time zone whose clock the windows follow. "" means UTC.
 	Zone string
+	// Grants is a topic whose events grant allowances and credit. With it, the meter keeps a [Balance] for
+	// each group, from which the events of Topics are paid, and a limit on the meter is an overdraft. Such a
+	// meter needs Sum, has no Window, and only counts the events after its creation.
+	//
+	// A grant's payload has the fields of Sum and By, and "expires": [Never] for credit, or a time in RFC 3339
+	// for an allowance, which may also have "starts".
+	Grants string
+}
+
+// IsBalance reports whether the meter keeps a [Balance] for each group.
+func (m *Meter) IsBalance() bool { return m.Grants != "" }
+
+// AllTopics returns the topics whose events change the meter: Topics, and that of its grants.
+func (m *Meter) AllTopics() TopicPatterns {
+	if !m.IsBalance() {
+		return m.Topics
+	}
+	return append(slices.Clip(m.Topics), m.Grants)
 }
 
 // Validate returns a [*ValidationError] that lists what is wrong with the definition, or nil. The node
@@ -65,8 +83,18 @@ func (m *Meter) Validate() error {
 	f.check(slices.Contains([]string{"", "hour", "day", "week", "month", "year"}, WindowName(m.Window)), "/window",
 		"must be hour, day, week, month or year, not %q; a meter by the hour can be read in windows such as 6h",
 		m.Window)
+	if m.IsBalance() {
+		f.add("/grants", nameFault(m.Grants))
+		f.check(!strings.Contains(m.Grants, "*"), "/grants", "must be the whole name of one topic, without *")
+		f.check(!m.Topics.Match(m.Grants), "/grants",
+			"is among the meter's topics, so each grant would also be usage; give the grants a topic of their own")
+		f.check(m.Sum != "", "/sum", "is required with grants: name the field that has the amount")
+		f.check(m.Window == "", "/window", "can't be combined with grants; each grant has its own starts and expires")
+		f.check(!slices.Contains(m.By, "topic"), "/by",
+			"can't have topic with grants, because grants and usage would never be in the same group")
+	}
 	// The stored definition names the default zone, and must be valid too.
-	texts := strings.Join(slices.Concat(m.Topics, m.Where, m.By, []string{m.Sum, cmp.Or(m.Zone, "UTC")}), " ")
+	texts := strings.Join(slices.Concat(m.AllTopics(), m.Where, m.By, []string{m.Sum, cmp.Or(m.Zone, "UTC")}), " ")
 	f.check(len(texts) <= MaxMeterBytes, "", "has %d bytes of text; at most %d are allowed", len(texts), MaxMeterBytes)
 	f.check(utf8.ValidString(texts), "", "has a text that is not valid UTF-8")
 	return f.err("meter")
@@ -98,7 +126,8 @@ type MeterStatus struct {
 	// Refused is the number of events that were refused because of a limit on this meter.
 	Refused uint64
 	// Skipped counts the events without a number in the Sum field, which add to their row's count only,
-	// and the events that were left out because a field of By has more than [MaxGroupBytes].
+	// and the events that were left out because a field of By has more than [MaxGroupBytes]. See also
+	// [SkippedGrants].
 	Skipped []Skipped
 	// Removed and Erased are the numbers of events of its topics that were gone before the meter could
 	// count them.
@@ -116,7 +145,8 @@ type MeterQuery struct {
 	// Since and Until select the windows that begin in this range. Each must be the start of a window,
 	// because half a window would be a wrong total.
 	Since, Until time.Time
-	// At selects the one window that contains this time.
+	// At selects the one window that contains this time. For a [Balance], it selects which allowances are
+	// valid, and is the current time by default. It doesn't go back in history.
 	At time.Time
 	// Top is like [Aggregation.Top].
 	Top int
@@ -159,6 +189,8 @@ type Forgotten struct {
 // is its [Meter.Sum] field, or 1 if the meter only counts. The event is refused if its amount is
 // positive, and would take its row's total plus what is held there above a limit. A refusal is final: to
 // try again, use a new event_id.
+//
+// For a meter with [Meter.Grants], the limit is the overdraft instead, so 0 means prepaid.
 type Limits map[string]json.Number
 
 // Meters returns the names of the meters in byte order.
@@ -218,6 +250,8 @@ type OverLimitError struct {
 	Hold bool
 	// MeterRemoved is [Receipt.MeterRemoved].
 	MeterRemoved bool
+	// Balances is [Receipt.Balances].
+	Balances MeterTotals
 }
 
 // Error names the meter and its total.
@@ -231,6 +265,13 @@ func (e *OverLimitError) Error() string {
 		}
 		return fmt.Sprintf("refused: %s was removed while the event was on its way, so its limit couldn't be checked; %s",
 			meter, final)
+	case e.Balances.Of(e.Meter) != "":
+		text := fmt.Sprintf("%v: %s has a balance of %s, and room for %s after the overdraft and the open holds",
+			ErrOverLimit, e.Meter, e.Balances.Of(e.Meter), left)
+		if e.Hold {
+			return text
+		}
+		return text + "; " + final
 	case e.Hold:
 		return fmt.Sprintf("%v: %s is at %s, with %s left after the open holds", ErrOverLimit, e.Meter, total, left)
 	case e.Meter == "":

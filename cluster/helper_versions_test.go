@@ -34,6 +34,8 @@ var (
 	beforeMeters = release{"0.2.0", "bb27d21f252649ef3a992a2d2359546a12bdaa87"}
 	// beforeHolds has meters and limits, but no holds.
 	beforeHolds = release{"0.3.0", "877e52610ade9752a674b7d97db6a75fd16a4616"}
+	// beforeBalances has holds, but no balances.
+	beforeBalances = release{"0.4.0", "8f90b44c9c0f98a8cf722da03168a903aae95804"}
 )
 
 // building makes a test wait for a build that another test has started, instead of repeating it.

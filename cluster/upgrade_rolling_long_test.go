@@ -38,7 +38,7 @@ func TestRollingUpgrade(t *testing.T) {
 	this := nodetest.Program(t)
 	for name, earlier := range map[string]release{
 		"the first release": firstRelease, "the version before fences": beforeFences,
-		"the version before meters": beforeMeters, "the last release": beforeHolds,
+		"the version before meters": beforeMeters, "the version before holds": beforeHolds, "the last release": beforeBalances,
 	} {
 		t.Run("from "+name, func(t *testing.T) {
 			released := earlier.build(t)
@@ -52,6 +52,9 @@ func TestRollingUpgrade(t *testing.T) {
 			}
 			if earlier == beforeHolds {
 				t.Run("holds wait for all nodes", func(t *testing.T) { requireNoHolds(t, c, this) })
+			}
+			if earlier == beforeBalances {
+				t.Run("balances wait for all nodes", func(t *testing.T) { requireNoBalances(t, c, this) })
 			}
 			if t.Run("to this version", func(t *testing.T) { replaceUnderLoad(t, c, this) }) {
 				if earlier != firstRelease {

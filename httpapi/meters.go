@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // Meters manages the meters of a cluster. The [Log] applies the limits of events.
@@ -58,7 +59,7 @@ func (s *Server) meterRoutes() []route {
 
 // mayRead returns an error unless the sender may read all topics of a meter, including future ones.
 func mayRead(r *http.Request, m *oncelog.Meter) error {
-	if g := grantOf(r.Context()); g != nil && !g.MayUseAll(m.Topics) {
+	if g := grantOf(r.Context()); g != nil && !g.MayUseAll(m.AllTopics()) {
 		return newProblem(http.StatusForbidden, codeForbidden,
 			"the token %q may not read all topics of the meter %s", g.Name, m.Name)
 	}
@@ -123,7 +124,7 @@ func (s *Server) createMeter(w http.ResponseWriter, r *http.Request) error {
 	}
 	// The conditions are left out, because they may name a customer who is forgotten later.
 	s.audit(r).Info("meter created", "meter", m.Name, "topics", m.Topics, "sum", m.Sum, "by_fields", m.By, "window",
-		m.Window)
+		m.Window, "grants", m.Grants)
 	return answer(s, w, http.StatusCreated, &status, wire.AppendMeterStatus)
 }
 
@@ -187,8 +188,9 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	var a oncelog.Aggregation
+	var isBalance bool
 	plan := func(m *oncelog.Meter, zone *time.Location) (oncelog.MeterQuery, error) {
-		a = m.Aggregation()
+		a, isBalance = m.Aggregation(), m.IsBalance()
 		q, err := p.meterQuery(zone)
 		if q.Held {
 			a.Functions = append(a.Functions, m.HeldFunction())
@@ -203,6 +205,9 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 		defer read()
 		return s.cfg.Meters.ReadMeter(ctx, name, c, plan, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 			read()
+			if isBalance && format.media == mediaCSV {
+				a, rows = query.WithBalanceColumns(a, rows)
+			}
 			s.writeTotals(w, r, format, &a, &t, rows)
 			return nil
 		})

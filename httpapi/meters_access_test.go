@@ -54,15 +54,16 @@ func TestWhoMayUseAMeter(t *testing.T) {
 	for name, topics := range map[string]string{"one": "usage", "two": "usage order", "open": "usage*", "all": "*"} {
 		meters = append(meters, oncelog.MeterStatus{Meter: oncelog.Meter{Name: name, Topics: strings.Fields(topics)}})
 	}
+	meters = append(meters, oncelog.MeterStatus{Meter: oncelog.Meter{Name: "wallet", Topics: []string{"usage"}, Grants: "order"}})
 	addr, lines, trusted := secured(t, new(fakeLog), func(c *httpapi.Config) { c.Meters = meters })
 	s := &tokenServer{t, "https://" + addr, lines, trusted}
 	for settings, readable := range map[string][]string{
 		`{"name":"a","can":["read"],"topics":["usage"]}`:         {"one"},
-		`{"name":"b","can":["read"],"topics":["order","usage"]}`: {"one", "two"},
+		`{"name":"b","can":["read"],"topics":["order","usage"]}`: {"one", "two", "wallet"},
 		`{"name":"c","can":["read"],"topics":["us*"]}`:           {"one", "open"},
-		`{"name":"d","can":["read","publish"],"topics":["*"]}`:   {"one", "two", "open", "all"},
+		`{"name":"d","can":["read","publish"],"topics":["*"]}`:   {"one", "two", "wallet", "open", "all"},
 		`{"name":"e","can":["publish"],"topics":["*"]}`:          nil,
-		`{"name":"f","can":["admin"]}`:                           {"one", "two", "open", "all"},
+		`{"name":"f","can":["admin"]}`:                           {"one", "two", "wallet", "open", "all"},
 	} {
 		_, token := s.create(settings)
 		check := func(allowed bool, method, path, body string) {

@@ -98,7 +98,7 @@ func (s service) PublishWebhook(ctx context.Context, events []oncelog.Event) ([]
 
 // Enqueue implements [httpapi.Publisher].
 func (s service) Enqueue(ctx context.Context, events []oncelog.Event) error {
-	if err := s.checkSchemas(ctx, events); err != nil {
+	if err := s.checkPayloads(ctx, events); err != nil {
 		return err
 	}
 	if _, err := s.meters.Check(ctx, events, false); err != nil {

@@ -45,6 +45,8 @@ type findings struct {
 	// Holds has the counts of holds, and Held a line for each row with holds.
 	Holds meter.HoldCounts
 	Held  []string
+	// Balances has one customer of each meter with grants.
+	Balances []oncelog.Balance
 }
 
 func findingsOf(t *testing.T, n *Node) (f findings) {
@@ -68,6 +70,11 @@ func findingsOf(t *testing.T, n *Node) (f findings) {
 		// No format has the number of rows, so it must be right for the data of any version.
 		require.Equal(t, new(uint64(len(totals.Rows))), m.Rows, m.Name)
 		f.Meters[i].Rows = nil
+		if m.IsBalance() {
+			acme, err := n.MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{Where: []string{"customer=acme"}}, oncelog.Linearizable)
+			require.NoError(t, err)
+			f.Balances = append(f.Balances, *acme.Rows[0].Balance)
+		}
 		for _, row := range totals.Rows {
 			name, last := fmt.Sprint(m.Name, " ", row.WindowText(), " ", row.By), len(row.Values)-1
 			f.Rows = append(f.Rows, fmt.Sprint(name, " ", row.Count, " ", row.Values[:last]))
@@ -113,6 +120,7 @@ var fixtureKinds = map[string]raftfsm.Kind{
 	"format-3": raftfsm.KindMeters,
 	"format-4": raftfsm.KindFilters,
 	"format-5": raftfsm.KindHolds,
+	"format-6": raftfsm.KindBalances,
 }
 
 // latestKindOf returns the latest kind of command that a node's state shows to be in use.
@@ -195,6 +203,7 @@ func TestWriteFixture(t *testing.T) {
 	require.NoError(t, err)
 	useMeters(t, n)
 	useHolds(t, n, "only in the log")
+	useBalance(t, n, "only in the log")
 	_, err = n.PublishBatch(t.Context(), []oncelog.Event{
 		someEvent("only in the log"), usageEvent("fits", "acme", 40, "100"), usageEvent("too much", "acme", 1, "100"),
 	})
@@ -254,6 +263,7 @@ func useMeters(t *testing.T, n *Node) {
 	_, err = n.ForgetRows(t.Context(), "tokens", []string{"customer=bolt"})
 	require.NoError(t, err)
 	useHolds(t, n, "in the store")
+	useBalance(t, n, "in the store")
 	require.NoError(t, n.RemoveMeter(t.Context(), "removed"))
 	awaitPending(t, n)
 }

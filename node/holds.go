@@ -56,7 +56,7 @@ func (n *Node) placeHolds(ctx context.Context, holds []oncelog.Hold) (results []
 	}
 	events := wire.EventsOf(holds)
 	// Whatever would reject the settlement must reject the hold, or the work could never be billed.
-	if err := n.checkSchemas(ctx, events); err != nil {
+	if err := n.checkPayloads(ctx, events); err != nil {
 		return nil, err
 	}
 	if err := n.topics.Check(events); err != nil {

@@ -33,7 +33,8 @@ func (d delegate) Tick() (tick uint64, leads bool) {
 // events in the background, and can be used once it's [oncelog.MeterStatus.Ready].
 //
 // The error is an [oncelog.ErrInvalid] if the definition is invalid or there are already
-// [oncelog.MaxMeters], and an [oncelog.ErrFixed] if the meter has another definition. Like the other
+// [oncelog.MaxMeters], and an [oncelog.ErrFixed] if the meter has another definition. It's an
+// [oncelog.ErrRefused] if the topic of grants has had events, or belongs to another meter. Like the other
 // methods for meters, it returns an [oncelog.ErrNotReady] while a node runs a version without them.
 func (n *Node) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.MeterStatus, created bool, err error) {
 	return n.meters.CreateMeter(ctx, m)

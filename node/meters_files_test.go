@@ -69,16 +69,10 @@ func TestAForgottenCustomerIsInNoFileOrJournal(t *testing.T) {
 	require.NotContains(t, journal.String(), url.QueryEscape(password))
 }
 
-func TestARestoredClusterKeepsTotalsRefusalsAndHolds(t *testing.T) {
-	t.Parallel()
+// restoredFrom saves a backup of a node, closes the node, and starts a new one from the backup.
+func restoredFrom(t *testing.T, old *Node, log *client.Client) *Node {
+	t.Helper()
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "backup")
-	old, log := startMetered(t, testNode(t, "alone"))
-	events := []oncelog.Event{usageEvent("1", "acme", 60, "100"), usageEvent("2", "acme", 60, "100")}
-	_, err := log.PublishBatch(ctx, events)
-	require.NoError(t, err)
-	hold := usageHold("5", "bolt", 70, "100")
-	_, err = log.Hold(ctx, hold)
-	require.NoError(t, err)
 	content, _, err := log.Backup(ctx, oncelog.Linearizable)
 	require.NoError(t, err)
 	_, _, err = backup.Save(ctx, path, content)
@@ -94,6 +88,20 @@ func TestARestoredClusterKeepsTotalsRefusalsAndHolds(t *testing.T) {
 	require.NoError(t, f.Close())
 	n := start(t, c)
 	awaitReady(t, n)
+	return n
+}
+
+func TestARestoredClusterKeepsTotalsRefusalsAndHolds(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	old, log := startMetered(t, testNode(t, "alone"))
+	events := []oncelog.Event{usageEvent("1", "acme", 60, "100"), usageEvent("2", "acme", 60, "100")}
+	_, err := log.PublishBatch(ctx, events)
+	require.NoError(t, err)
+	hold := usageHold("5", "bolt", 70, "100")
+	_, err = log.Hold(ctx, hold)
+	require.NoError(t, err)
+	n := restoredFrom(t, old, log)
 	receipts, err := n.PublishBatch(ctx, []oncelog.Event{
 		usageEvent("1", "acme", 60, "100"), usageEvent("2", "acme", 60, "1000"),
 		usageEvent("3", "acme", 41, "100"), usageEvent("4", "acme", 40, "100"),

@@ -119,6 +119,11 @@ func (n *Node) scrapeMeters(s metrics.Scrape) {
 		s.CounterWith("oncelog_meter_refused_events_total",
 			"Events that a limit on the meter has refused, in the whole cluster.",
 			m.Refused, "meter", m.Name)
+		if m.IsBalance() {
+			s.CounterWith("oncelog_meter_skipped_grants_total",
+				"Stored grants that the balance couldn't count, in the whole cluster.",
+				m.SkippedGrants.Count, "meter", m.Name)
+		}
 		if rows, known := n.meters.Rows(context.Background(), &m); known {
 			s.Gauge("oncelog_meter_rows", "Rows of the meter: one for each group and window.",
 				float64(rows), "meter", m.Name)

@@ -56,13 +56,23 @@ func (n *Node) PublishBatch(ctx context.Context, events []oncelog.Event) ([]once
 func (n *Node) publish(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
 	ctx, cancel := n.withTimeout(ctx) // one timeout covers both steps
 	defer cancel()
-	if err := n.checkSchemas(ctx, events); err != nil {
+	if err := n.checkPayloads(ctx, events); err != nil {
 		return nil, err
 	}
 	return n.storeEvents(ctx, events)
 }
 
-// storeEvents is publish without the check of schemas. Once the events are queued, it clears the
+// checkPayloads returns an error if new events don't match their schemas, or are grants that their balance
+// couldn't count.
+func (n *Node) checkPayloads(ctx context.Context, events []oncelog.Event) error {
+	// Schemas come first, because that check lets a new node catch up and learn its meters.
+	if err := n.checkSchemas(ctx, events); err != nil {
+		return err
+	}
+	return n.meters.CheckGrants(ctx, events, n.config.Clock())
+}
+
+// storeEvents is publish without checkPayloads. Once the events are queued, it clears the
 // slice. The queue holds them in their stored form, so memory would otherwise contain them twice.
 func (n *Node) storeEvents(ctx context.Context, events []oncelog.Event) (receipts []oncelog.Receipt, err error) {
 	ctx, cancel := n.withTimeout(ctx)

@@ -56,10 +56,12 @@ const (
 	KindFilters Kind = 9
 	// KindHolds is a KindFilters that may also place, release and expire holds.
 	KindHolds Kind = 10
+	// KindBalances is a KindHolds that may also create a meter with grants.
+	KindBalances Kind = 11
 
 	// LatestKind is the latest kind that this program understands. Nodes exchange it, because a
 	// leader must not write a kind at which another node would stop.
-	LatestKind = KindHolds
+	LatestKind = KindBalances
 )
 
 // The layout of a command, in big endian:

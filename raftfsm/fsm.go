@@ -135,11 +135,14 @@ func (f *FSM) decodeTransaction(logs []*raft.Log, responses []any) (steps []stor
 // commit writes the changes of a transaction that ends with the entry last.
 func (f *FSM) commit(last *raft.Log, steps []store.Step) error {
 	position := store.RaftPosition{Index: last.Index, Term: last.Term}
-	if err := f.store.Write(position, steps, f.save); err != nil || !f.schemasChanged {
+	if err := f.store.Write(position, steps, f.save); err != nil {
 		return err
 	}
+	if !f.schemasChanged && !slices.ContainsFunc(steps, createsBalance) {
+		return nil
+	}
 	// After a crash, a node takes events before it has replayed its log. It must know the schemas
-	// then.
+	// then, and which events are grants.
 	_, err := f.store.Flush()
 	return err
 }
@@ -197,8 +200,11 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 			steps = append(steps, store.Step{Index: log.Index, Refused: b.Events > 0})
 		case b.Operations != nil:
 			var step store.Step
+			// Nodes divide the log into transactions differently, so the store alone could give different answers.
+			earlier := steps
+			f.hasTopic = func(name string) bool { return f.store.HasTopicAfter(earlier, name) }
 			*result, step = f.operateOnce(b.Operations, status)
-			steps = append(steps, step)
+			steps, f.hasTopic = append(steps, step), nil
 		case b.Holds != nil:
 			f.usesHolds = true
 			steps = append(steps, store.Step{

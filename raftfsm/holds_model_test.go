@@ -113,7 +113,7 @@ func (m *meterModel) place(key oncelog.Key, r holdRequest) store.Outcome {
 		if had == nil {
 			had = new(big.Rat)
 		}
-		if !m.fits(r.limits[i], share.row, new(big.Rat).Sub(next.shares[share], had)) {
+		if !m.fits(r.limits[i], share.row, new(big.Rat).Sub(next.shares[share], had), r.at) {
 			m.counts.Refused++
 			return refused(meter.NoRoom, share.meter)
 		}
@@ -239,7 +239,7 @@ func TestHoldsAgreeWithTheModel(t *testing.T) {
 	t.Parallel()
 	seen := make(map[string]bool)
 	rapid.Check(t, func(t *rapid.T) {
-		s := drawMeterScenario(t, true)
+		s := drawMeterScenario(t, KindHolds)
 		s.requireAgreement(t)
 		counts := s.model.counts
 		for what, n := range map[string]uint64{"settled": counts.Settled, "released": counts.Released, "expired": counts.Expired} {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -99,7 +100,8 @@ var traces = map[Kind]func(*machine) bool{
 		needsKind := func(r oncelog.RetentionRule) bool { return kindOfRule(r) == KindFilters }
 		return slices.ContainsFunc(m.consumers.All(), hasConditions) || slices.ContainsFunc(m.rules.sorted(), needsKind)
 	},
-	KindHolds: func(m *machine) bool { return m.usesHolds },
+	KindHolds:    func(m *machine) bool { return m.usesHolds },
+	KindBalances: func(m *machine) bool { return slices.ContainsFunc(m.meters.All, (*meter.Meter).IsBalance) },
 }
 
 // Uses reports whether the state shows that a kind of command is in use. A node that doesn't know

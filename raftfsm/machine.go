@@ -57,6 +57,9 @@ type machine struct {
 	meters meter.Set
 	// usesHolds is [store.Holds.Used], with the changes of the transaction in progress.
 	usesHolds bool
+	// hasTopic is [store.Store.HasTopic] at the current place in the log. It's only set while operations are
+	// applied.
+	hasTopic func(name string) bool
 	// changes contains the metadata that the next transaction writes, except what every transaction
 	// writes and the consumers in consumerChanges. A consumer often changes several times in a
 	// transaction, and is encoded once.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
@@ -21,12 +22,18 @@ var (
 	ErrMeterFixed = errors.New("the meter has another definition")
 	// ErrUnknownMeter means that no meter has this number.
 	ErrUnknownMeter = errors.New("the meter doesn't exist")
+	// ErrGrantsTaken means that another meter has the same topic of grants, so each would count twice.
+	ErrGrantsTaken = errors.New("another meter gets its grants from this topic")
+	// ErrGrantsStored means that the topic of grants has had events, which a new balance would never count.
+	ErrGrantsStored = errors.New("the topic of grants has already had events")
 )
 
 // NewCreateMeter returns the operation that creates the meter with the result of [meter.Define]. Its
 // result is 1, or 0 if the same meter exists.
 func NewCreateMeter(definition []byte) Operation {
-	return Operation{Code: CreateMeter, Argument: definition}
+	o := Operation{Code: CreateMeter, Argument: definition}
+	_ = checkMeter(&o) // this sets the kind; decoding the command reports an error
+	return o
 }
 
 // NewRemoveMeter returns the operation that removes a meter, and purges its rows.
@@ -50,8 +57,12 @@ func NewExpireHolds() Operation { return Operation{Code: ExpireHolds} }
 const backfillBytes = 2 * 8
 
 func checkMeter(o *Operation) error {
-	if _, err := meter.Decode(0, o.Argument); err != nil {
+	m, err := meter.Decode(0, o.Argument)
+	if err != nil {
 		return fmt.Errorf("operation %d: %s", o.Code, err.Error()) // it's not a user's mistake
+	}
+	if m.IsBalance() { // earlier versions would take it for a plain meter
+		o.kind = KindBalances
 	}
 	return nil
 }
@@ -65,10 +76,19 @@ func (d *draft) createMeter(o *Operation) {
 		d.reject(ErrMeterFixed)
 	case len(d.meters.All) >= maxMeters:
 		d.reject(ErrTooManyMeters)
+	case m.IsBalance() && slices.ContainsFunc(d.meters.All, func(other *meter.Meter) bool { return other.Grants == m.Grants }):
+		d.reject(ErrGrantsTaken)
+	case m.IsBalance() && d.hasTopic(m.Grants):
+		d.reject(ErrGrantsStored)
 	default:
+		d.usesHolds = d.usesHolds || m.IsBalance()
 		d.meters, d.result = d.meters.With(m), 1
 		d.step.Meters = append(d.step.Meters, store.MeterChange{Create: m})
 	}
+}
+
+func createsBalance(step store.Step) bool {
+	return slices.ContainsFunc(step.Meters, func(c store.MeterChange) bool { return c.Create != nil && c.Create.IsBalance() })
 }
 
 func (d *draft) removeMeter(o *Operation) {

@@ -29,6 +29,8 @@ type usage struct {
 	status                      int
 	at                          time.Time
 	limits                      []usageLimit
+	// starts and expires are for grants.
+	starts, expires string
 }
 
 type usageLimit struct {
@@ -40,8 +42,10 @@ var overlong = strings.Repeat("x", oncelog.MaxGroupBytes+1)
 
 func (u *usage) event() oncelog.Event {
 	payload := map[string]any{"status": u.status}
-	if u.customer != "" {
-		payload["customer"] = u.customer
+	for field, text := range map[string]string{"customer": u.customer, "starts": u.starts, "expires": u.expires} {
+		if text != "" {
+			payload[field] = text
+		}
 	}
 	if _, isNumber := new(big.Rat).SetString(u.tokens); isNumber {
 		payload["tokens"] = json.Number(u.tokens)
@@ -68,6 +72,9 @@ var modelMeters = sync.OnceValue(func() map[string]*meter.Meter {
 		"credit": {Name: "b", Topics: []string{"usage*"}, Sum: "tokens", By: []string{"customer"}},
 		"calls":  {Name: "c", Topics: []string{"*"}, Where: []string{"status<400"}, By: []string{"customer", "topic"}, Window: "day"},
 		"all":    {Name: "a", Topics: []string{"other", "usage"}, Sum: "tokens"},
+		"wallet": {Name: "w", Topics: []string{"usage*"}, Where: []string{"status<400"}, Sum: "tokens", By: []string{"customer"}, Grants: "grant"},
+		"rival":  {Name: "r", Topics: []string{"usage"}, Sum: "tokens", By: []string{"customer"}, Grants: "grant"},
+		"late":   {Name: "l", Topics: []string{"usage"}, Sum: "tokens", By: []string{"customer"}, Grants: "other"},
 	} {
 		definition, err := meter.Define(&m)
 		if err == nil {
@@ -94,8 +101,9 @@ type modelMeter struct {
 type modelKey struct{ window, customer, topic string }
 
 type modelRow struct {
-	count uint64
-	total big.Rat
+	count   uint64
+	total   big.Rat
+	balance modelBalance
 }
 
 // measure returns an event's row and amount. ok is false if the meter doesn't take the event.
@@ -117,6 +125,9 @@ func (m *modelMeter) measure(u *usage) (key modelKey, amount *big.Rat, ok bool) 
 func (m *modelMeter) count(u *usage) {
 	key, amount, ok := m.measure(u)
 	switch {
+	case u.topic == m.Grants:
+		m.grant(u)
+		return
 	case !ok:
 		return
 	case key.customer == overlong:
@@ -131,6 +142,7 @@ func (m *modelMeter) count(u *usage) {
 		m.skipped["tokens"]++
 	} else {
 		m.rows[key].total.Add(&m.rows[key].total, amount)
+		m.rows[key].balance.use(amount, u.at)
 	}
 }
 
@@ -187,7 +199,7 @@ func (m *meterModel) refusal(u *usage) store.Refusal {
 		if !ok {
 			return store.Refusal{Reason: meter.Unmeasured, Meter: limit.meter}
 		}
-		if !m.fits(limit, key, amount) {
+		if !m.fits(limit, key, amount, u.at) {
 			m.meters[limit.meter].refused++
 			return store.Refusal{Reason: meter.OverLimit, Meter: limit.meter}
 		}
@@ -205,7 +217,10 @@ func (m *meterModel) measured(number uint32, u *usage) (key modelKey, amount *bi
 	return key, amount, ok && amount != nil && (len(each.By) == 0 || key.customer != "" && key.customer != overlong)
 }
 
-func (m *meterModel) fits(limit usageLimit, key modelKey, amount *big.Rat) bool {
+func (m *meterModel) fits(limit usageLimit, key modelKey, amount *big.Rat, at time.Time) bool {
+	if each := m.meters[limit.meter]; each.IsBalance() {
+		return amount.Sign() <= 0 || new(big.Rat).Add(amount, m.held(limit.meter, key)).Cmp(each.room(key, limit.most, at)) <= 0
+	}
 	most, _ := new(big.Rat).SetString(limit.most)
 	used := new(big.Rat).Add(m.meters[limit.meter].total(key), m.held(limit.meter, key))
 	return amount.Sign() <= 0 || used.Add(used, amount).Cmp(most) <= 0
@@ -217,7 +232,9 @@ func (m *meterModel) totals(u *usage) string {
 		if each := m.meters[limit.meter]; each != nil {
 			if key, _, ok := each.measure(u); ok && key.customer != overlong {
 				totals[i] = plain(each.total(key))
-				if held := m.held(limit.meter, key); held.Sign() > 0 {
+				if held := m.held(limit.meter, key); each.IsBalance() {
+					totals[i] += " " + plain(held.Sub(each.room(key, limit.most, u.at), held)) + " " + plain(each.room(key, "0", u.at))
+				} else if held.Sign() > 0 {
 					totals[i] += " " + plain(held)
 				}
 			}
@@ -262,6 +279,8 @@ type meterScenario struct {
 	tick, nextTick uint64
 	// created means that the last entry creates a meter.
 	created bool
+	// kind is the latest kind of command that the scenario uses.
+	kind Kind
 }
 
 func (s *meterScenario) add(command []byte, result BatchResult) {
@@ -277,7 +296,8 @@ func (s *meterScenario) add(command []byte, result BatchResult) {
 	if HasTick(entry) {
 		StampTick(entry, s.tick)
 	}
-	Stamp(entry, 1)
+	processedAt, _ := time.Parse(time.RFC3339, modelProcessedAt)
+	Stamp(entry, processedAt.UnixNano())
 }
 
 func (s *meterScenario) batch() Batch {
@@ -332,6 +352,9 @@ func (s *meterScenario) publish() {
 	limited := s.model.last > 0 && rapid.IntRange(0, 2).Draw(t, "limited") > 0
 	for range rapid.IntRange(1, 8).Draw(t, "events") {
 		u := s.drawUsage()
+		if s.kind >= KindBalances {
+			s.asGrant(u)
+		}
 		if len(s.requests) > 0 && rapid.IntRange(0, 3).Draw(t, "settlement") == 0 {
 			held := rapid.SampledFrom(s.requests).Draw(t, "held")
 			u.topic, u.id, u.customer, u.at = held.topic, held.id, held.customer, held.at
@@ -358,7 +381,12 @@ func (s *meterScenario) publish() {
 }
 
 func (s *meterScenario) create() {
-	m := modelMeters()[rapid.SampledFrom(slices.Sorted(maps.Keys(modelMeters()))).Draw(s.t, "definition")]
+	isTooNew := func(name string) bool { return modelMeters()[name].IsBalance() && s.kind < KindBalances }
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(modelMeters())), isTooNew)
+	s.createMeter(modelMeters()[rapid.SampledFrom(names).Draw(s.t, "definition")])
+}
+
+func (s *meterScenario) createMeter(m *meter.Meter) {
 	for _, other := range s.model.meters {
 		if other.Meter == m {
 			s.operate(NewCreateMeter(m.Definition), BatchResult{Outcomes: stored(0)})
@@ -368,8 +396,12 @@ func (s *meterScenario) create() {
 			return
 		}
 	}
+	if err := s.model.rejectionOf(m); err != nil {
+		s.operate(NewCreateMeter(m.Definition), BatchResult{Err: err})
+		return
+	}
 	each := &modelMeter{Meter: m, earlier: uint64(len(s.model.events)), skipped: map[string]uint64{}, rows: map[modelKey]*modelRow{}}
-	if !slices.ContainsFunc(s.model.events, func(u *usage) bool { return m.Topics.Match(u.topic) }) {
+	if m.IsBalance() || !slices.ContainsFunc(s.model.events, func(u *usage) bool { return m.Topics.Match(u.topic) }) {
 		each.cursor = each.earlier
 	}
 	s.model.last++
@@ -442,8 +474,8 @@ func (s *meterScenario) erase() {
 	s.operate(NewErasure(ErasurePlan{Events: events}), BatchResult{Outcomes: stored(count)})
 }
 
-func drawMeterScenario(t *rapid.T, withHolds bool) *meterScenario {
-	s := &meterScenario{t: t, h: &history{index: firstIndex - 1}, planner: newReplica(t), again: func() {}, model: meterModel{
+func drawMeterScenario(t *rapid.T, kind Kind) *meterScenario {
+	s := &meterScenario{t: t, kind: kind, h: &history{index: firstIndex - 1}, planner: newReplica(t), again: func() {}, model: meterModel{
 		first: map[oncelog.Key]store.Outcome{}, removed: map[uint64]bool{}, erased: map[uint64]bool{}, meters: map[uint32]*modelMeter{},
 		holds: map[oncelog.Key]*modelHold{},
 	}}
@@ -453,7 +485,14 @@ func drawMeterScenario(t *rapid.T, withHolds bool) *meterScenario {
 		s.publish, s.publish, s.publish, s.publish, s.publish, s.publish, s.create, s.create, func() { s.again() },
 		func() { s.backfill(s.drawMeter(), false) }, func() { s.backfill(s.drawMeter(), true) },
 	}
-	if withHolds {
+	if kind >= KindBalances {
+		s.createMeter(modelMeters()["wallet"])
+		actions = append(actions, s.publish, s.publish, s.publish, s.publish)
+		if rapid.IntRange(0, 3).Draw(t, "full") == 3 {
+			actions = append(actions, s.fillGroup)
+		}
+	}
+	if kind >= KindHolds {
 		s.create()
 		actions = append([]func(){s.hold, s.hold, s.hold, s.hold, s.passTime, s.passTime}, actions[3:]...)
 	}
@@ -546,7 +585,9 @@ func (m *meterModel) requireMeters(t *rapid.T, s *store.Store) {
 		if len(got.By) > 0 {
 			require.ElementsMatch(t, want.want("acme"), meterRows(t, s, got.Meter, oncelog.MeterQuery{Where: []string{"customer=acme"}}))
 		}
-		if len(m.removed)+len(m.erased) == 0 && !want.lostRows {
+		if got.IsBalance() {
+			want.requireBalances(t, s, got.Meter)
+		} else if len(m.removed)+len(m.erased) == 0 && !want.lostRows {
 			require.Equal(t, scannedRows(t, s, got.Meter), rows)
 		}
 	}
@@ -557,7 +598,7 @@ func (m *meterModel) requireMeters(t *rapid.T, s *store.Store) {
 func TestMetersAgreeWithTheModelAndTheScan(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) { drawMeterScenario(t, false).requireAgreement(t) })
+	rapid.Check(t, func(t *rapid.T) { drawMeterScenario(t, KindMeters).requireAgreement(t) })
 }
 
 func (s *meterScenario) requireAgreement(t *rapid.T) {

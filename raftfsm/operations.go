@@ -228,6 +228,7 @@ var rejections = []error{
 	consumer.ErrTooMany, consumer.ErrUnknown, consumer.ErrFixed, consumer.ErrLost, consumer.ErrChanged,
 	ErrTooManySchemas, ErrTooManyErased,
 	ErrTooManyMeters, ErrMeterFixed, ErrUnknownMeter,
+	ErrGrantsTaken, ErrGrantsStored,
 }
 
 // IsRejection reports whether err means that operations weren't applied, and never will be.

@@ -34,6 +34,6 @@ func TestRecipes(t *testing.T) {
 	t.Parallel()
 	python := program(t, "python")
 	n := ownNodes(t, cluster.Options{Nodes: 1})
-	createMeters(t, n, document(t, "docs/meters.md"))
+	createMeters(t, n, document(t, "docs/meters.md")+document(t, "docs/balances.md"))
 	t.Log(run(t, "", environment(n.targets()), python, "testdata/recipes_test.py"))
 }

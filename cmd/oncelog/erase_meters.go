@@ -37,7 +37,7 @@ func (o *eraseOptions) checkMeters(changed func(string) bool) error {
 // selectsRowsOf reports whether the selectors name groups of a meter: it counts one of the selected
 // topics, and each condition is FIELD=VALUE for one of its fields.
 func (o *eraseOptions) selectsRowsOf(m *oncelog.Meter) bool {
-	topics := m.Topics
+	topics := m.AllTopics()
 	for _, selected := range []oncelog.TopicPatterns{o.query.Topics, o.query.Allowed} {
 		if selected != nil {
 			topics = topics.And(selected)
@@ -69,7 +69,7 @@ func (o *eraseOptions) previewMeters(
 			if err := o.previewRows(ctx, forPreview(c, o.output), log, &m); err != nil {
 				return fmt.Errorf("nothing was erased: %w", err)
 			}
-		case !slices.ContainsFunc(slices.Collect(maps.Keys(topics)), m.Topics.Match):
+		case !slices.ContainsFunc(slices.Collect(maps.Keys(topics)), m.AllTopics().Match):
 		case selected:
 			withRows = append(withRows, m.Name)
 		case len(m.By) == 0:

@@ -21,13 +21,16 @@ func newMeter(c *console.Console) *cobra.Command {
 	var q clientOptions
 	cmd := q.command(&cobra.Command{
 		Use:   "meter",
-		Short: "Keep totals that are always ready, and enforce allowances",
-		Long: `Keep totals that are always ready, and enforce allowances.
+		Short: "Keep totals and balances, and enforce limits",
+		Long: `Keep totals and balances that are always ready, and enforce limits.
 
 A meter is an aggregation that the cluster keeps up to date. Reading a
 customer's total takes the same time however many events there are, and neither
 retention nor an erasure lowers it. An event that is published with --limit is
 refused if it would take its total above that limit.
+
+A meter with --grants keeps a balance for each customer: allowances that expire,
+and credit that doesn't. A limit on it is the overdraft, so 0 means prepaid.
 
 Without a command, it lists the meters.`,
 		Example: `  oncelog meter create tokens --topic usage --sum tokens --by customer
@@ -84,6 +87,9 @@ func definitionText(m *oncelog.Meter) string {
 	if m.Window != "" && m.Zone != "UTC" {
 		text += " (" + m.Zone + ")"
 	}
+	if m.IsBalance() {
+		text += ", paid from " + m.Grants
+	}
 	if len(m.Where) > 0 {
 		text += " where " + strings.Join(m.Where, ", ")
 	}
@@ -125,10 +131,14 @@ Publishing continues in the meantime. If you stop waiting, the cluster continues
 to count.
 
 A meter's definition never changes. Creating the same meter again does nothing.
-Try the definition with "oncelog aggregate" first: it takes the same flags.`,
+Try the definition with "oncelog aggregate" first: it takes the same flags.
+
+With --grants, the meter keeps balances, and only counts the events from now on.
+Create it before the first grant. A grant has the fields of --sum and --by, and
+"expires": a time for an allowance, or "never" for credit.`,
 		Example: `  oncelog meter create tokens -t usage --sum tokens --by customer --window month
   oncelog meter create errors -t 'http.*' --where 'status>=500' --window hour
-  oncelog meter create credit -t usage,purchase --sum cents --by customer`,
+  oncelog meter create wallet -t usage --sum usd --by customer --grants grant`,
 	}, func(ctx context.Context, log *client.Client, name string) error {
 		m.Name = name
 		if err := checkDefinition(&m); err != nil {
@@ -146,6 +156,7 @@ Try the definition with "oncelog aggregate" first: it takes the same flags.`,
 	flags.StringVar(&m.Window, "window", "",
 		"one total for each hour, day, week, month or year (default: one for all time)")
 	flags.StringVar(&m.Zone, "zone", "", "time zone for --window, such as Europe/Berlin (default UTC)")
+	flags.StringVar(&m.Grants, "grants", "", "keep balances, whose allowances and credit come from this `topic`")
 	_ = cmd.RegisterFlagCompletionFunc("topic", completion(&q.targets, topicNames)) // the flag exists
 	return cmd
 }

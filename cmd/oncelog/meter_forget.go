@@ -30,8 +30,8 @@ func newMeterForget(c *console.Console) *cobra.Command {
 		Use:   "forget NAME",
 		Short: "Permanently remove a customer's rows from a meter",
 		Long: `Permanently remove rows from a meter, and their texts from the files of all
-nodes. That also resets their allowances and credit, and frees what open holds
-reserve in them.
+nodes. That also resets their totals, allowances and credit, and frees what open
+holds reserve in them.
 
 Give a value for one or more of the meter's --by fields. The command shows the
 rows, and asks. Without a terminal, it needs --yes. Stored events keep their
@@ -87,7 +87,7 @@ func (o *forgetOptions) forget(ctx context.Context, c *console.Console, log *cli
 
 // whatForgettingResets names the effects that the rows don't show: a group can have holds, but no row.
 func whatForgettingResets(where []string) string {
-	return "reset the allowances and credit for " + strings.Join(where, " and ") + ", and free what holds reserve"
+	return "reset the totals, allowances and credit for " + strings.Join(where, " and ") + ", and free what holds reserve"
 }
 
 // preview checks the conditions, shows the first rows that they select, and returns the number of all.
@@ -132,7 +132,7 @@ func showRowsToForget(
 		totals.Rows = totals.Rows[:screenful]
 		defer c.Say("and %s more; --dry-run shows all", console.Number(all-screenful))
 	}
-	return all, printTotals(c, outputTable, &a, &totals)
+	return all, printMeterTotals(c, outputTable, &m.Meter, a, totals)
 }
 
 func stillCounting(m *oncelog.MeterStatus) error {
@@ -149,12 +149,12 @@ func newMeterRemove(c *console.Console) *cobra.Command {
 		Long: `Remove a meter with all its totals. Events with a limit on this meter are then
 rejected. On a terminal, the command asks first.
 
-A new meter can only count the events that are still stored.`,
+A new meter can only count the events that are still stored. Removing a meter
+with grants loses all its balances, and no new meter can bring them back.`,
 	}, func(ctx context.Context, log *client.Client, name string) error {
 		m, err := log.Meter(ctx, name, oncelog.Linearizable)
 		if _, canAsk := c.Keyboard(ctx); err == nil && canAsk {
-			err = asking.confirm(ctx, c, fmt.Sprintf("This permanently removes the totals of %s.",
-				definitionText(&m.Meter)))
+			err = asking.confirm(ctx, c, removalWarning(&m.Meter))
 		}
 		if err == nil {
 			err = log.RemoveMeter(ctx, name)
@@ -162,8 +162,18 @@ A new meter can only count the events that are still stored.`,
 		if err == nil {
 			showRemoved(c, q.output, map[string]any{"name": name}, "the meter %s is removed", name)
 		}
+		if err == nil && m.IsBalance() {
+			c.Say("all its balances are gone; a new meter needs a new topic for its grants")
+		}
 		return err
 	})
 	cmd.Flags().BoolVar(&asking.yes, "yes", false, "don't ask for confirmation")
 	return cmd
+}
+
+func removalWarning(m *oncelog.Meter) string {
+	if m.IsBalance() {
+		return fmt.Sprintf("This permanently removes all balances of %s, including credit that was paid for.", m.Name)
+	}
+	return fmt.Sprintf("This permanently removes the totals of %s.", definitionText(m))
 }

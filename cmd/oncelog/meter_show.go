@@ -31,11 +31,15 @@ func newMeterShow(c *console.Console) *cobra.Command {
 
 A meter only has whole windows, so --since and --until must each be the start of
 one. Times without an offset are in the meter's zone. For any other question,
-use "oncelog aggregate".`,
+use "oncelog aggregate".
+
+A meter with grants also shows each balance and credit. If --where names one
+group, its allowances follow, and --at selects which of them are valid.`,
 		Example: `  oncelog meter show tokens --where customer=acme --at now
   oncelog meter show tokens --since 2026-01-01 --until 2026-04-01 --output csv
   oncelog meter show tokens --at now --top 10 --held
-  oncelog meter show tokens --since 2026-01-01 --window year --empty`,
+  oncelog meter show tokens --since 2026-01-01 --window year --empty
+  oncelog meter show wallet --where customer=acme --held`,
 	}, func(ctx context.Context, log *client.Client, name string) error { return o.show(ctx, c, log, name) }, outputCSV)
 	flags := cmd.Flags()
 	flags.StringArrayVar(&o.query.Where, "where", nil,
@@ -80,7 +84,7 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 	if a.Zone == "UTC" {
 		a.Zone = "" // the table then leaves out the offsets
 	}
-	if err := printTotals(c, o.output, &a, &totals); err != nil {
+	if err := printMeterTotals(c, o.output, &m.Meter, a, totals); err != nil {
 		return err
 	}
 	(&warner{console: c}).warn(totals.Warnings...)
@@ -122,6 +126,11 @@ func (o *meterShowOptions) parseTimes(zoneName string) error {
 // sayMeterNotes prints a sentence for everything that a meter's totals leave out.
 func sayMeterNotes(c *console.Console, m *oncelog.Meter, t *oncelog.Totals) {
 	for _, s := range t.Skipped {
+		if m.IsBalance() && s.Field == oncelog.SkippedGrants {
+			c.Say(`in the whole meter, %s couldn't be added to a balance; see "oncelog get %d"`,
+				console.Count(s.Count, "stored grant"), s.FirstID)
+			continue
+		}
 		format := `the meter has skipped %s without a number in %q; see "oncelog get %d"`
 		if slices.Contains(m.By, s.Field) {
 			format = `the meter has left out %s with more than 255 bytes in %q; see "oncelog get %d"`

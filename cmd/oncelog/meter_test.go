@@ -76,3 +76,26 @@ func TestMeterCommands(t *testing.T) {
 	want("", words{"meter", "forget", "tokens", "--where=customer=acme", "--yes", "--wait", "--json"}, exitGood, `{"forgotten":1,"pending":[]}`)
 	want("", words{"meter", "show", "tokens"}, exitGood, "no such rows")
 }
+
+func TestABalanceOnTheCommandLine(t *testing.T) {
+	t.Parallel()
+	want := commandsAtNewNode(t)
+	want("meter create wallet -t usage --by customer --grants grant", exitUsage, "is required with grants")
+	want("meter create wallet -t usage --sum usd --by customer --grants grant", exitGood, "is ready")
+	want(`publish -t grant {"customer":"acme","usd":1000}`, exitFailed, `needs the field "expires"`)
+	want(`publish -t grant {"customer":"acme","usd":1000,"expires":"9999-01-01T10:30:00+01:00"}`, exitGood)
+	want(`publish -t usage --limit wallet=0 {"customer":"acme","usd":1001}`, exitFailed, "a balance of 1000")
+	want(`publish -t usage --limit wallet=5 {"customer":"acme","usd":1001}`, exitGood)
+	want("meter", exitGood, "paid from grant")
+	want("meter show wallet --where customer=acme", exitGood, `customer  count  sum(usd)  balance  credit
+acme          1     1,001        0      -1
+
+starts (UTC)  expires              valid  granted   used  left  overage
+-             9999-01-01 09:30:00  yes      1,000  1,000     0        1
+`)
+	require.Equal(t, "customer,count,sum(usd),balance,credit\nacme,1,1001,0,-1\n", want("meter show wallet --where customer=acme -o csv", exitGood))
+	want("meter show wallet --where customer=acme -o json", exitGood, `"credit":"-1","allowances":[{"expires":`)
+	want("erase -t grant --where customer=acme --dry-run", exitGood, "wallet")
+	want("erase --where customer=acme --meters --dry-run", exitGood, "9999-01-01", "2 events and 1 row in 1 meter")
+	want("meter remove wallet", exitGood, "all its balances are gone")
+}

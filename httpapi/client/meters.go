@@ -32,7 +32,8 @@ func consistencyOnly(c oncelog.Consistency) url.Values {
 // background: [Client.AwaitMeter] waits until it can be used.
 //
 // The error is an [oncelog.ErrInvalid] if the definition is invalid or there are already
-// [oncelog.MaxMeters], and an [oncelog.ErrFixed] if the meter has another definition. Like the other
+// [oncelog.MaxMeters], and an [oncelog.ErrFixed] if the meter has another definition. It's an
+// [oncelog.ErrRefused] if the topic of grants has had events, or belongs to another meter. Like the other
 // methods for meters, it returns an [oncelog.ErrNotReady] while a node runs a version without them.
 func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.MeterStatus, error) {
 	if err := m.Validate(); err != nil {

@@ -60,6 +60,8 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "keep a reason for forgetting rows", answer}
 	case hasFault(p, "/refused", unknownField):
 		return &outdatedError{t, "purge refused events", answer}
+	case hasFault(p, "/grants", unknownField):
+		return &outdatedError{t, "keep balances", answer}
 	case hasFault(p, "/where", unknownField):
 		return &outdatedError{t, "give a consumer conditions", answer}
 	case hasFault(p, "/forever", unknownField), hasFault(p, "/topic", "must be the whole name of one topic"):

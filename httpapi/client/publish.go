@@ -103,7 +103,7 @@ func (c *Client) publishOne(
 		if over := p.OverLimit; over != nil {
 			receipt = oncelog.Receipt{
 				Key: key, Status: oncelog.Refused, Meter: over.Meter, Totals: over.Totals, Left: over.Left, Resets: over.Resets,
-				MeterRemoved: over.MeterRemoved,
+				MeterRemoved: over.MeterRemoved, Balances: over.Balances,
 			}
 		}
 		return p.OverLimit != nil

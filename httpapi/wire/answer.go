@@ -102,6 +102,8 @@ func (d *Decoder) receipt(r *oncelog.Receipt) error {
 			r.Totals, err = d.meterTotals()
 		case "left":
 			r.Left, err = d.meterTotals()
+		case "balances":
+			r.Balances, err = d.meterTotals()
 		case "resets":
 			r.Resets, err = d.timeValue()
 		case "conflict":

@@ -97,6 +97,9 @@ func AppendReceipt(dst []byte, r *oncelog.Receipt) []byte {
 	if dst = appendTotalsAndLeft(dst, r.Totals, r.Left); !r.Resets.IsZero() {
 		dst = appendTime(append(dst, `,"resets":`...), r.Resets)
 	}
+	if !r.Balances.IsZero() {
+		dst = appendMeterTotals(append(dst, `,"balances":`...), r.Balances)
+	}
 	return append(dst, '}')
 }
 

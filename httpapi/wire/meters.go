@@ -21,6 +21,7 @@ type definitionDocument struct {
 	By     []string              `json:"by,omitempty"`
 	Window string                `json:"window,omitempty"`
 	Zone   string                `json:"zone,omitempty"`
+	Grants string                `json:"grants,omitempty"`
 }
 
 type meterDocument struct {

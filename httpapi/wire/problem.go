@@ -259,6 +259,7 @@ type problemMembers struct {
 	Removed   bool                 `json:"meter_removed,omitzero"`
 	Totals    jsontext.Value       `json:"totals,omitzero"`
 	Left      jsontext.Value       `json:"left,omitzero"`
+	Balances  jsontext.Value       `json:"balances,omitzero"`
 	Resets    time.Time            `json:"resets,omitzero"`
 	Hold      bool                 `json:"hold,omitzero"`
 	ID        uint64               `json:"id,omitzero"`
@@ -292,6 +293,9 @@ func (p *Problem) members() problemMembers {
 		}
 		if !over.Left.IsZero() {
 			m.Left = appendMeterTotals(nil, over.Left)
+		}
+		if !over.Balances.IsZero() {
+			m.Balances = appendMeterTotals(nil, over.Balances)
 		}
 	}
 	if p.Stored != nil {
@@ -352,7 +356,8 @@ func DecodeProblem(text []byte) (*Problem, error) {
 		p.OverLimit = &oncelog.OverLimitError{
 			Key: key, Meter: doc.Meter, Resets: doc.Resets, Hold: doc.Hold, MeterRemoved: doc.Removed,
 		}
-		err = cmp.Or(decodeMeterTotals(doc.Totals, &p.OverLimit.Totals), decodeMeterTotals(doc.Left, &p.OverLimit.Left))
+		err = cmp.Or(decodeMeterTotals(doc.Totals, &p.OverLimit.Totals), decodeMeterTotals(doc.Left, &p.OverLimit.Left),
+			decodeMeterTotals(doc.Balances, &p.OverLimit.Balances))
 	case CodeStored:
 		p.Stored = &oncelog.AlreadyStoredError{Key: key, ID: doc.ID}
 	case CodeHeld:

@@ -127,6 +127,13 @@ func (f *rowForm) append(dst []byte, row *oncelog.Row) []byte {
 	for i := range f.functions {
 		dst = f.functions[i].append(dst, row.Values)
 	}
+	if b := row.Balance; b != nil {
+		dst = appendString(append(dst, `"balance":`...), b.Amount)
+		if dst = appendString(append(dst, `,"credit":`...), b.Credit); b.Allowances != nil {
+			dst = appendText(append(dst, `,"allowances":`...), b.Allowances)
+		}
+		return append(dst, '}')
+	}
 	return append(dst[:len(dst)-1], '}')
 }
 
@@ -208,6 +215,12 @@ func (d *rowDecoder) decode(in *jsontext.Decoder, row *oncelog.Row) error {
 			return json.UnmarshalDecode(in, &row.Count)
 		case name == "window":
 			return json.UnmarshalDecode(in, &row.Window)
+		case name == "balance":
+			return json.UnmarshalDecode(in, &balanceOf(row).Amount)
+		case name == "credit":
+			return json.UnmarshalDecode(in, &balanceOf(row).Credit)
+		case name == "allowances":
+			return json.UnmarshalDecode(in, &balanceOf(row).Allowances)
 		case name == "by" || slices.Contains(rowKinds, oncelog.FunctionKind(name)):
 			return d.readValues(in, name)
 		}
@@ -235,6 +248,13 @@ func (d *rowDecoder) decode(in *jsontext.Decoder, row *oncelog.Row) error {
 		row.Values = append(row.Values, valueOf(string(f.Kind), f.Field))
 	}
 	return err
+}
+
+func balanceOf(row *oncelog.Row) *oncelog.Balance {
+	if row.Balance == nil {
+		row.Balance = new(oncelog.Balance)
+	}
+	return row.Balance
 }
 
 // readValues adds the values of an object to d.values.

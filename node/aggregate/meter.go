@@ -12,7 +12,7 @@ import (
 )
 
 // RunMeter is like Run for the selected rows of a meter, and also sets the totals' Through. Most reads
-// have a few rows, so they neither wait for a core nor reserve memory in advance: an allowance page stays
+// have a few rows, so they neither wait for a core nor reserve memory in advance: a usage page stays
 // fast while scans use both. A read of thousands of rows rests like a scan.
 func (r *Runner) RunMeter(
 	ctx context.Context, m *meter.Meter, selection *query.Selection, top int,
@@ -40,6 +40,12 @@ func (r *Runner) RunMeter(
 	}
 	addRow := func(window int64, group query.Group, row meter.Row) error {
 		fold.AddRow(window, group, row.Count, row.Total)
+		if b := row.Balance; b != nil {
+			fold.AddBalance(group, b.Room(query.Amount{}, selection.At), b.Credit)
+		}
+		if selection.ListsAllowances() {
+			result.SetAllowances(group, describeAllowances(row.Balance, selection.At))
+		}
 		return added()
 	}
 	var addHeld store.HeldVisitor
@@ -63,6 +69,16 @@ func (r *Runner) RunMeter(
 	}
 	totals.Through, totals.Skipped, totals.Removed, totals.Erased = last, status.Skipped, status.Removed, status.Erased
 	return use(totals, r.memory.limitingGarbage(result.Rows()))
+}
+
+func describeAllowances(b *meter.Balance, at time.Time) (all []oncelog.Allowance) {
+	for _, a := range b.Allowances {
+		all = append(all, oncelog.Allowance{
+			Starts: a.Starts, Expires: a.Expires, Valid: a.Contains(at),
+			Granted: a.Granted.String(), Used: a.Used.String(), Left: a.Left().String(), Overage: a.Overage.String(),
+		})
+	}
+	return all
 }
 
 // freeRows is how many rows a read of a meter can have before it takes its share of the memory: a

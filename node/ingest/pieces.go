@@ -76,7 +76,7 @@ func SplitLimited(events []oncelog.Event, limits [][]meter.Limit, deadline time.
 		for i := from; i < len(events); i++ {
 			record, encoded, own := recordSize(&events[i]), piece.limits, 0
 			if limits != nil {
-				encoded, own = encoded.Append(limits[i]), len(limits[i])
+				encoded, own = encoded.Append(limits[i]), countLimits(limits[i])
 			}
 			if i > from && (size+record+len(encoded) > maxPieceBytes || count+own > maxPieceLimits) {
 				break
@@ -98,6 +98,17 @@ func SplitLimited(events []oncelog.Event, limits [][]meter.Limit, deadline time.
 // maxPieceLimits keeps the reply for a piece below the 8 MiB that a call can return. Each limit adds a
 // total and a held sum to it, of up to [meter.MaxTotalBytes] each.
 const maxPieceLimits = 30_000
+
+// countLimits counts a limit on a balance twice, because it adds a third figure to the reply.
+func countLimits(limits []meter.Limit) int {
+	count := len(limits)
+	for i := range limits {
+		if limits[i].OnBalance {
+			count++
+		}
+	}
+	return count
+}
 
 // bytesPerLimit is what a limit counts toward the size of a queue and a batch, for the command and the reply.
 const bytesPerLimit = meter.MaxTotalBytes

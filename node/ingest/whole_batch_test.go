@@ -48,6 +48,8 @@ func TestLimitsDoNotSplitABatchWithinThePromise(t *testing.T) {
 	require.Equal(t, 1, pieces(maxPieceLimits/n))
 	require.Equal(t, 2, pieces(maxPieceLimits/n+1))
 	require.Less(t, maxPieceLimits*2*meter.MaxTotalBytes, rpc.MaxBody-1<<20, "a reply also has an outcome for each event")
+	balances := slices.Repeat([][]meter.Limit{{{OnBalance: true}, {OnBalance: true}}}, n)
+	require.Len(t, SplitLimited(batchOfJSONSize(n, wholeBatchBytes/2), balances, time.Time{}), 2, "they count twice")
 }
 
 // No matter what is lost or delayed, and when its time runs out, a batch within the promised size

@@ -23,12 +23,15 @@ type Counts struct {
 	// step found erased.
 	Unseen, Erased uint64
 	Refused        uint64
-	// RowsHash is the sum of the hashes of the meter's rows.
+	// RowsHash is the sum of the hashes of the meter's rows, and of its archived allowances.
 	RowsHash uint64
 	// NoAmount counts the events without a number to add, and Overlong those that were left out because
 	// of each field to group by.
 	NoAmount skipped
 	Overlong [oncelog.MaxMeterFields]skipped
+	// SkippedGrants counts the grants that a balance couldn't count. The store leaves it out while it's zero,
+	// so the counts of a plain meter are those that earlier versions write.
+	SkippedGrants skipped
 }
 
 type skipped struct{ Count, FirstID uint64 }
@@ -57,6 +60,9 @@ func (c *Counts) Count(id uint64, r *query.Reading, row *Row) {
 	row.Add(r)
 }
 
+// SkipGrant notes that the grant at a position hasn't changed any balance.
+func (c *Counts) SkipGrant(id uint64) { c.SkippedGrants.add(1, id) }
+
 // Encode returns the format of the store.
 func (c *Counts) Encode() []byte {
 	numbers := []uint64{
@@ -65,13 +71,17 @@ func (c *Counts) Encode() []byte {
 	for _, s := range c.Overlong {
 		numbers = append(numbers, s.Count, s.FirstID)
 	}
+	if s := c.SkippedGrants; s.Count > 0 {
+		numbers = append(numbers, s.Count, s.FirstID)
+	}
 	data, _ := binary.Append(nil, binary.BigEndian, numbers) // it only fails for other types
 	return data
 }
 
 // DecodeCounts decodes what Encode returns.
 func DecodeCounts(data []byte) (c Counts, err error) {
-	if n, err := binary.Decode(data, binary.BigEndian, &c); err != nil || n != len(data) || c.Cursor > c.Earlier {
+	padded := slices.Concat(data, make([]byte, binary.Size(c.SkippedGrants)))
+	if _, err := binary.Decode(padded, binary.BigEndian, &c); err != nil || len(c.Encode()) != len(data) || c.Cursor > c.Earlier {
 		return c, fmt.Errorf("%w: the counts of a meter are %x", oncelog.ErrCorrupt, data)
 	}
 	return c, nil
@@ -105,6 +115,9 @@ func (s *State) Status() oncelog.MeterStatus {
 				Field: field, Count: events.Count, FirstID: events.FirstID,
 			})
 		}
+	}
+	if g := s.SkippedGrants; g.Count > 0 {
+		status.Skipped = append(status.Skipped, oncelog.Skipped{Field: oncelog.SkippedGrants, Count: g.Count, FirstID: g.FirstID})
 	}
 	slices.SortFunc(status.Skipped, func(a, b oncelog.Skipped) int { return cmp.Compare(a.Field, b.Field) })
 	return status

@@ -1,12 +1,13 @@
 // Package meter has the rules of meters: what a definition is, how an event changes a row, when a limit
-// refuses an event, and who gets a hold. It does no I/O. The store keeps the rows, and applies these
-// rules to each event in log order, in the step that also recognizes duplicates.
+// refuses an event, who gets a hold, and how a balance pays for usage. It does no I/O. The store keeps the
+// rows, and applies these rules to each event in log order, in the step that also
+// recognizes duplicates.
 //
 // This package is part of the implementation. Programs should use package node, cluster or
 // httpapi/client instead.
 //
 // The package guarantees:
-//   - A row has one encoding, whatever the order in which its events were added.
+//   - A plain meter's row has one encoding, whatever the order in which its events were added.
 //   - Nothing depends on the machine. A definition carries the offsets of its time zone.
 //   - An event that a meter can't measure never passes a limit on that meter.
 //   - A key has at most one hold, which never changes a row. A row's held sum is the sum of the open

@@ -14,6 +14,8 @@ type Limit struct {
 	// Meter is the number of the meter.
 	Meter uint32
 	Most  query.Amount
+	// OnBalance means that the outcome will have a third figure for this limit. It isn't part of [Limits].
+	OnBalance bool
 }
 
 // Limits contains the limits of a batch's events, one event after the other. Each event has the number

@@ -20,6 +20,8 @@ type Meter struct {
 	// Location has the rules that the zone had when the meter was created.
 	Location *time.Location
 	Plan     *query.MeterPlan
+	// GrantPlan reads the grants of a balance. It's nil for a plain meter.
+	GrantPlan *query.MeterPlan
 	// Definition is the result of [Define].
 	Definition []byte
 }
@@ -34,6 +36,7 @@ type definition struct {
 	Window  string         `json:"window,omitempty"`
 	Zone    string         `json:"zone"`
 	Offsets []query.Offset `json:"offsets"`
+	Grants  string         `json:"grants,omitempty"`
 }
 
 // Define checks a meter, and encodes it with this machine's rules for its zone. The error is an
@@ -54,7 +57,7 @@ func Define(m *oncelog.Meter) ([]byte, error) {
 	}
 	// Nodes of earlier versions read the definition too, and they only know windows and zones by their names.
 	return json.Marshal(definition{
-		Name: m.Name, Topics: m.Topics, Where: m.Where, Sum: m.Sum, By: m.By,
+		Name: m.Name, Topics: m.Topics, Where: m.Where, Sum: m.Sum, By: m.By, Grants: m.Grants,
 		Window: oncelog.WindowName(m.Window), Zone: zone.String(), Offsets: query.OffsetsOf(zone),
 	})
 }
@@ -73,6 +76,7 @@ func Decode(number uint32, data []byte) (*Meter, error) {
 	}
 	m := &Meter{Number: number, Definition: slices.Clone(data), Meter: oncelog.Meter{
 		Name: d.Name, Topics: d.Topics, Where: d.Where, Sum: d.Sum, By: d.By, Window: d.Window, Zone: d.Zone,
+		Grants: d.Grants,
 	}}
 	err := m.Validate()
 	if err == nil && d.Window != oncelog.WindowName(d.Window) { // all versions must accept the same definitions
@@ -84,6 +88,9 @@ func Decode(number uint32, data []byte) (*Meter, error) {
 	if err == nil {
 		m.Plan, err = query.NewMeterPlan(&m.Meter, m.Location)
 	}
+	if err == nil && m.IsBalance() {
+		m.GrantPlan, err = query.NewGrantPlan(&m.Meter)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("the meter %q: %w", d.Name, err)
 	}
@@ -94,7 +101,7 @@ func Decode(number uint32, data []byte) (*Meter, error) {
 // doesn't matter, and neither does an update of the zone's rules.
 func (m *Meter) CountsLike(other *Meter) bool {
 	return haveSameTexts(m.Topics, other.Topics) && haveSameTexts(m.Where, other.Where) && m.Sum == other.Sum &&
-		slices.Equal(m.By, other.By) && m.Window == other.Window && m.Zone == other.Zone
+		slices.Equal(m.By, other.By) && m.Window == other.Window && m.Zone == other.Zone && m.Grants == other.Grants
 }
 
 func haveSameTexts(a, b []string) bool {

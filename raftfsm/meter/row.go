@@ -16,6 +16,8 @@ type Row struct {
 	Count uint64
 	// Total is the sum of the events' amounts. It equals Count if the meter only counts.
 	Total query.Amount
+	// Balance is set when the row of a balance is read for a query. It's only valid as long as the row's group.
+	Balance *Balance
 }
 
 // Add adds an event to the row.
@@ -113,11 +115,15 @@ func ParseKey(key []byte) (number uint32, window int64, err error) {
 //	8  u8   length of the total, which has at most 60 digits before the point and 40 after it
 //	9       the total in its shortest plain form, followed by the group
 func (r *Row) AppendValue(dst []byte, group query.Group) []byte {
-	dst = append(binary.BigEndian.AppendUint64(dst, r.Count), 0)
-	start := len(dst)
-	dst = r.Total.AppendTo(dst)
+	return append(appendAmount(binary.BigEndian.AppendUint64(dst, r.Count), r.Total), group...)
+}
+
+// appendAmount appends an amount's shortest plain form, after its length as a u8.
+func appendAmount(dst []byte, a query.Amount) []byte {
+	start := len(dst) + 1
+	dst = a.AppendTo(append(dst, 0))
 	dst[start-1] = byte(len(dst) - start)
-	return append(dst, group...)
+	return dst
 }
 
 var errRow = errors.New("a meter's row can't be decoded")

@@ -44,6 +44,22 @@ func (a Amount) Minus(b Amount) Amount { return Amount{a.d.plus(b.d.negated())} 
 // Exceeds reports whether a is greater than b.
 func (a Amount) Exceeds(b Amount) bool { return a.d.compare(b.d) > 0 }
 
+// Min returns the smaller of a and b.
+func (a Amount) Min(b Amount) Amount {
+	if a.Exceeds(b) {
+		return b
+	}
+	return a
+}
+
+// Max returns the larger of a and b.
+func (a Amount) Max(b Amount) Amount {
+	if b.Exceeds(a) {
+		return b
+	}
+	return a
+}
+
 // String returns the shortest plain form. Equal amounts have the same text, in whatever order they
 // were added up, although their representations in memory may differ.
 func (a Amount) String() string { return a.d.String() }

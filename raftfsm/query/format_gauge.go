@@ -30,7 +30,7 @@ func NewMeterPlan(m *oncelog.Meter, zone *time.Location) (*MeterPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.window.zone = zone
+	p.window.zone, p.isBalance = zone, m.IsBalance()
 	for _, text := range m.Where {
 		// Ignoring case depends on Go's Unicode tables, which differ between versions of a node.
 		if c, _ := parseCondition(text); c.operator == contains {
@@ -43,6 +43,16 @@ func NewMeterPlan(m *oncelog.Meter, zone *time.Location) (*MeterPlan, error) {
 		}
 	}
 	return &MeterPlan{plan: p, by: m.By}, nil
+}
+
+// NewGrantPlan is [NewMeterPlan] for the grants of a meter, to which its conditions don't apply.
+func NewGrantPlan(m *oncelog.Meter) (*MeterPlan, error) {
+	grants, err := NewMeterPlan(&oncelog.Meter{Sum: m.Sum, By: m.By}, time.UTC)
+	if err == nil {
+		p := grants.plan
+		p.starts, p.expires = p.fields.add(field{atDottedPath, "starts"}), p.fields.add(field{atDottedPath, "expires"})
+	}
+	return grants, err
 }
 
 // Group contains the texts of a row's fields, in the form of a table's keys.
@@ -120,6 +130,17 @@ func (g *Gauge) Read(e *Event, r *Reading) bool {
 	return true
 }
 
+// Period returns these two fields of the event that a gauge of a [NewGrantPlan] has just read.
+func (g *Gauge) Period() (starts, expires oncelog.Value) {
+	valueOf := func(v *value) oncelog.Value {
+		if v.missing() {
+			return oncelog.Value{Null: true}
+		}
+		return oncelog.Value{Text: string(v.raw)}
+	}
+	return valueOf(&g.filter.values[g.plan.starts]), valueOf(&g.filter.values[g.plan.expires])
+}
+
 // Inspect is [Gauge.Read] for an event that isn't stored. The reading has no group.
 func (m *MeterPlan) Inspect(e *oncelog.Event) (r Reading, matches bool) {
 	g := m.idleGauge()
@@ -164,7 +185,9 @@ func (m *MeterPlan) NewResult(top int) (*Result, error) {
 		return nil, err
 	}
 	p := *m.plan
-	p.top = top
+	if p.top = top; p.isBalance {
+		p.functions = []function{sum, balanceFunction: sum, creditFunction: sum}
+	}
 	return newResult(&p), nil
 }
 

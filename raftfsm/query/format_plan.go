@@ -27,6 +27,10 @@ type plan struct {
 	// inputs lists the fields of the functions, once for each spelling.
 	inputs []input
 	top    int
+	// isBalance means that the plan is for the usage of a meter with grants.
+	isBalance bool
+	// starts and expires are the slots of these fields, if the plan is for grants.
+	starts, expires int
 	// empty is nil unless windows without events get rows.
 	empty *span
 	// seeds are for the two halves of a distinct text's hash. They are random, so nobody can publish

@@ -19,6 +19,8 @@ type Selection struct {
 	First, Last int64
 	// Held means that each row also gets what is held in it.
 	Held bool
+	// At selects which allowances of a balance are valid.
+	At time.Time
 
 	meter *MeterPlan
 	// written is Texts without the plain forms.
@@ -44,6 +46,12 @@ func (s *Selection) Named() (group Group, ok bool) {
 		group = append(append(group, wanted[0]...), endOfText)
 	}
 	return group, s.showsEmpty || len(s.Texts) == 0 && s.meter.plan.window.period == noWindow
+}
+
+// ListsAllowances reports whether the query is for one group of a balance.
+func (s *Selection) ListsAllowances() bool {
+	isAmbiguous := func(wanted []string) bool { return len(wanted) != 1 }
+	return s.meter.plan.isBalance && !s.ungrouped && !slices.ContainsFunc(s.written, isAmbiguous)
 }
 
 // Has reports whether a row is selected.
@@ -84,6 +92,9 @@ func (s *Selection) NewResult(top int) (*Result, error) {
 	} else if group, ok := s.Named(); ok {
 		r.addGroup(group)
 	}
+	if s.ListsAllowances() {
+		r.allowances = make(map[string][]oncelog.Allowance)
+	}
 	return r, r.CheckRows()
 }
 
@@ -98,7 +109,7 @@ func (m *MeterPlan) Select(q *oncelog.MeterQuery) (s Selection, err error) {
 	case q.Ungrouped && q.Held:
 		return s, &Error{"held", "", "an ungrouped read would miss the groups that have only holds; read the groups instead"}
 	}
-	s.meter, s.Held, s.showsEmpty, s.ungrouped = m, q.Held, q.Empty, q.Ungrouped
+	s.meter, s.Held, s.At, s.showsEmpty, s.ungrouped = m, q.Held, q.At, q.Empty, q.Ungrouped
 	if s.First, s.Last, err = m.windows(q); err != nil {
 		return s, err
 	}
@@ -108,7 +119,7 @@ func (m *MeterPlan) Select(q *oncelog.MeterQuery) (s Selection, err error) {
 		}
 	}
 	switch {
-	case !q.Empty, q.Held && m.plan.window.period == noWindow:
+	case !q.Empty, m.plan.isBalance, q.Held && m.plan.window.period == noWindow:
 	case m.plan.window.period == noWindow:
 		return s, &Error{"empty", "", "it adds the windows without events, and the meter has no window"}
 	case q.At.IsZero():
@@ -204,7 +215,7 @@ func (m *MeterPlan) selectable() string {
 // windows returns the first and the last window that a query selects.
 func (m *MeterPlan) windows(q *oncelog.MeterQuery) (first, last int64, err error) {
 	first, last = math.MinInt64, math.MaxInt64
-	if !q.At.IsZero() {
+	if !q.At.IsZero() && !m.plan.isBalance {
 		if !q.Since.IsZero() || !q.Until.IsZero() {
 			return 0, 0, &Error{"at", "", "it selects one window, so it can't be combined with since or until"}
 		}

@@ -16,6 +16,8 @@ type Result struct {
 	// order contains the rows that have events, in the order of the response. If empty windows get rows
 	// too, groups has one row of each group, in the order within a window. Finish sets both.
 	order, groups []sortedRow
+	// allowances has the allowances of each group. It's nil unless the rows list them.
+	allowances map[string][]oncelog.Allowance
 }
 
 // NewResult returns the result of an aggregation before it has any events. The error is an [*Error], or
@@ -97,6 +99,9 @@ func (r *Result) Rows() iter.Seq[oncelog.Row] {
 				row.Count, row.Values = *t.counts.at(number), t.appendValues(row.Values[:0], number)
 			} else {
 				row.Count, row.Values = 0, p.appendEmptyValues(row.Values[:0])
+			}
+			if p.isBalance {
+				r.moveBalance(&row, t.groupOf(number))
 			}
 			if !yield(row) {
 				return

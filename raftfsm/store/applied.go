@@ -16,19 +16,21 @@ var ErrFormat = errors.New("unknown format version")
 
 // appliedStateVersion is the version of the whole key space.
 // A store changes to extendedVersion with its first schema or erasure, to meteredVersion with its
-// first meter, to filteredVersion with [Step.Filters], and to holdsVersion with [Step.Holds]. Earlier
-// versions would ignore those, so they must not open the store after that.
+// first meter, to filteredVersion with [Step.Filters], to holdsVersion with [Step.Holds], and to
+// balancesVersion with its first balance. Earlier versions would ignore those, so they must not open the
+// store after that.
 const (
 	appliedStateVersion = 3
 	extendedVersion     = 4
 	meteredVersion      = 5
 	filteredVersion     = 6
 	holdsVersion        = 7
+	balancesVersion     = 8
 )
 
 // appliedStateLen is the length of an encoded appliedState:
 //
-//	 0  u8       version, 3 to 7
+//	 0  u8       version, 3 to 8
 //	 1  2 × u64  log index, term
 //	17  4 × u64  received, unique, duplicates, conflicts
 //	49  u64      blocks
@@ -54,6 +56,8 @@ type appliedState struct {
 	// hashes of all definitions, counts and keys of refused events. The counts include the rows' hashes.
 	lastMeter, meters uint64
 	holds             holdsState
+	// balances means that the version is balancesVersion. It requires holds.used.
+	balances bool
 }
 
 // appendMeters appends what version 5 adds to the applied state and to its hashes.
@@ -84,6 +88,9 @@ func (a *appliedState) encode() []byte {
 		b = a.holds.appendTo(b[:meteredStateLen])
 		b[0] = holdsVersion
 	}
+	if a.balances {
+		b[0] = balancesVersion
+	}
 	return b
 }
 
@@ -96,11 +103,12 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 		return a, fmt.Errorf("%w %d, from before the first release; this program knows %d and converts no older one",
 			ErrFormat, value[0], appliedStateVersion)
 	}
-	if value[0] > holdsVersion {
+	if value[0] > balancesVersion {
 		return a, fmt.Errorf("%w %d; this program knows %d to %d",
-			ErrFormat, value[0], appliedStateVersion, holdsVersion)
+			ErrFormat, value[0], appliedStateVersion, balancesVersion)
 	}
-	if a.holds.used = value[0] == holdsVersion; a.holds.used {
+	a.balances = value[0] >= balancesVersion
+	if a.holds.used = value[0] >= holdsVersion; a.holds.used {
 		if len(value) != meteredStateLen+holdsStateLen {
 			return a, fmt.Errorf("%w: applied state of %d bytes", oncelog.ErrCorrupt, len(value))
 		}

@@ -360,16 +360,17 @@ func (r rawRecord) view(id uint64, e *query.Event) {
 
 // Each key begins with one of these bytes.
 const (
-	kindBlock  = 'b'
-	kindDedup  = 'd'
-	kindErased = 'e'
-	kindHold   = 'h'
-	kindHeld   = 'l'
-	kindMeta   = 'm'
-	kindTime   = 'o'
-	kindPurge  = 'p'
-	kindRow    = 'r'
-	kindTopic  = 't'
+	kindAllowance = 'a'
+	kindBlock     = 'b'
+	kindDedup     = 'd'
+	kindErased    = 'e'
+	kindHold      = 'h'
+	kindHeld      = 'l'
+	kindMeta      = 'm'
+	kindTime      = 'o'
+	kindPurge     = 'p'
+	kindRow       = 'r'
+	kindTopic     = 't'
 )
 
 // In a metadata key, one of these bytes follows kindMeta.

@@ -27,7 +27,8 @@ type Outcome struct {
 	HeldMillis uint32
 	// Totals has the total of the event's row for each of its limits, separated by commas. A total is
 	// empty if its meter is gone. If something is held in the row, a space and that sum follow the total.
-	// Nodes that don't know holds never see this form.
+	// Nodes that don't know holds never see this form. A limit on a balance always has three figures: the
+	// total, the room and the balance.
 	Totals string
 }
 
@@ -105,7 +106,7 @@ func (t *txn) decide(events []stagedEvent, batchLimits meter.Limits, processedAt
 		}
 		id := given.First + seen.Unique
 		if len(t.meters.all) > 0 || len(limits) > 0 {
-			o.Refusal = t.admit(id, e.record, limits)
+			o.Refusal = t.admit(id, e.record, limits, processedAt)
 			o.Totals = t.totals(limits)
 		}
 		if v.fresh = true; o.IsRefused() {

@@ -31,6 +31,7 @@
 // All integers are big endian. The first byte of a key is its kind.
 //
 //	key                                         value
+//	a  as in r, expires, starts                 an archived allowance of a balance, see package meter
 //	b  first id u64                             block: the new events of one batch, or a part of them
 //	d  topic id u32, SHA-256(event_id)[:16]     id u64, SHA-256(payload)[:8]; or the mark of a refusal
 //	e  id u64                                   an erased event: topic id u32
@@ -41,8 +42,8 @@
 //	   first id of a block u64                  which the block has events
 //	p  log index u64, id u64                    nothing: an event that is still to be purged, or
 //	                                            with a prefix after the id, rows of a meter
-//	r  meter u32, 16 bytes per text of the      a meter's row: count, total and texts, see package meter
-//	   group, window u64
+//	r  meter u32, 16 bytes per text of the      a meter's row: its balance if it has one, count, total
+//	   group, window u64                        and texts, see package meter
 //	t  topic id u32, first id of a block u64    the topic's part of the block: events u32, bytes u32,
 //	                                            least and greatest timestamp u64
 //	ma first id of a block u64                  anchor: the digest chain before the block

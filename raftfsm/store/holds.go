@@ -13,7 +13,7 @@ import (
 
 // holdsState is the part of the applied state that describes the holds.
 type holdsState struct {
-	// used means that the log has had a batch of holds, even if none was granted.
+	// used means that the log has had a batch of holds, even if none was granted, or a balance.
 	used bool
 	// hash is the sum of the hashes of the open holds, and of the rows' held sums.
 	hash uint64
@@ -49,7 +49,7 @@ func (h *holdsState) stateHash() uint64 {
 // Holds describes the holds after a commit.
 type Holds struct {
 	meter.HoldCounts
-	// Used means that the log has had a batch of holds, so earlier versions can't open the store.
+	// Used means that the log has had a batch of holds or a balance, so earlier versions can't open the store.
 	Used bool
 	// NextDeadline is at most the deadline of any open hold.
 	NextDeadline uint64
@@ -92,7 +92,7 @@ func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, no
 			return Outcome{Refusal: Refusal{meter.NotHoldable, limit.Meter}}
 		}
 		share := meter.Share{Row: string(m.row.key[1:]), Amount: m.reading.Amount}
-		request.Wants = append(request.Wants, meter.Want{Share: share, Total: t.total(m.row), Limit: limit.Most})
+		request.Wants = append(request.Wants, meter.Want{Share: share, Limit: t.room(m.row, limit.Most)})
 	}
 	ledger, key := &t.meters.holds, t.holdKey(e)
 	exists := func(number uint32) bool { return t.meters.find(number) != nil }

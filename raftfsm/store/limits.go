@@ -2,6 +2,7 @@ package store
 
 import (
 	"strings"
+	"time"
 
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -53,13 +54,13 @@ func (t *txn) measure(r rawRecord) {
 func (t *txn) read(m *liveMeter, e *query.Event) {
 	m.takes, m.row = m.Topics.Match(string(e.Topic)) && m.gauge.Read(e, &m.reading), nil
 	if m.takes && m.reading.Overlong == query.NoField {
-		m.row = t.meters.rows.open(m.Number, &m.reading)
+		m.row = t.meters.rows.open(m.Meter, &m.reading)
 	}
 }
 
 // admit decides whether a new event is stored. If it passes all its limits, the meters count it with
 // this id. Otherwise, admit returns the refusal, and no row changes.
-func (t *txn) admit(id uint64, r rawRecord, limits []meter.Limit) Refusal {
+func (t *txn) admit(id uint64, r rawRecord, limits []meter.Limit, processedAt int64) Refusal {
 	t.measure(r)
 	for _, limit := range limits {
 		m := t.meters.find(limit.Meter)
@@ -68,13 +69,19 @@ func (t *txn) admit(id uint64, r rawRecord, limits []meter.Limit) Refusal {
 		if !m.measures() {
 			return Refusal{meter.Unmeasured, limit.Meter}
 		}
-		if !meter.Fits(t.total(m.row).Plus(t.held(m.row)), m.reading.Amount, limit.Most) {
+		if !meter.Fits(t.held(m.row), m.reading.Amount, t.room(m.row, limit.Most)) {
 			m.Refused++
 			return Refusal{meter.OverLimit, limit.Meter}
 		}
 	}
 	for _, m := range t.meters.all {
-		t.count(m, id)
+		switch t.count(m, id); {
+		case !m.IsBalance():
+		case m.row != nil:
+			t.pay(m, time.Unix(0, processedAt))
+		case m.Grants == string(t.meters.event.Topic):
+			t.grant(m, id, time.Unix(0, processedAt))
+		}
 	}
 	return Refusal{}
 }
@@ -82,6 +89,15 @@ func (t *txn) admit(id uint64, r rawRecord, limits []meter.Limit) Refusal {
 // measures reports whether a meter, which may be nil, can apply a limit to the current event.
 func (m *liveMeter) measures() bool {
 	return m != nil && m.IsReady() && m.takes && meter.IsMeasured(&m.reading)
+}
+
+// room returns how much a limit leaves in a row for the current event and all holds together.
+func (t *txn) room(row *openRow, limit query.Amount) query.Amount {
+	if row.balance == nil {
+		return limit.Minus(t.total(row))
+	}
+	b, timestamp := t.balance(row)
+	return b.Room(limit, timestamp)
 }
 
 // held returns the sum of what the open holds reserve in a row.
@@ -105,7 +121,11 @@ func (t *txn) totals(limits []meter.Limit) string {
 	totals := buffer[:0]
 	for _, limit := range limits {
 		total := ""
-		if m := t.meters.find(limit.Meter); m != nil && m.row != nil {
+		switch m := t.meters.find(limit.Meter); {
+		case m == nil || m.row == nil:
+		case m.IsBalance():
+			total = t.balanceFigures(m.row, limit.Most)
+		default:
 			total = t.total(m.row).String()
 			if held := t.held(m.row); held.Exceeds(query.Amount{}) {
 				total += " " + held.String()

@@ -15,7 +15,8 @@ import (
 )
 
 // This file keeps the meters themselves. limits.go counts and refuses events, rows.go loads and writes
-// the rows, backfill.go counts earlier events, holds.go keeps the holds, and totals.go reads rows.
+// the rows, backfill.go counts earlier events, holds.go keeps the holds, balances.go the balances, and
+// totals.go reads rows.
 
 // MeterChange is the part of a [Step] that changes a meter. One of its fields is set.
 type MeterChange struct {
@@ -38,6 +39,8 @@ type metering struct {
 	all   []*liveMeter
 	rows  openRows
 	holds meter.Ledger
+	// allowances reads the database as it was before the transaction.
+	allowances allowanceReader
 	// topicHashes has the first part of a hold's key by the topic's id.
 	topicHashes map[uint32][8]byte
 	// scopes describes the refused events that erasures have covered.
@@ -53,7 +56,8 @@ type liveMeter struct {
 	// written is what the database has as the meter's counts, unless the transaction creates the meter.
 	written meter.Counts
 	isNew   bool
-	gauge   *query.Gauge
+	// grantGauge is nil for a plain meter.
+	gauge, grantGauge *query.Gauge
 	// takes means that the current event has one of the meter's topics, and meets its conditions. Only
 	// then are reading and row set. row is nil if the event has an overlong text.
 	takes   bool
@@ -61,11 +65,21 @@ type liveMeter struct {
 	row     *openRow
 }
 
+// newLiveMeter returns a meter that is ready for a transaction.
+func newLiveMeter(s meter.State) *liveMeter {
+	m := &liveMeter{State: s, written: s.Counts, gauge: s.Plan.NewGauge()}
+	if s.IsBalance() {
+		m.grantGauge = s.GrantPlan.NewGauge()
+	}
+	return m
+}
+
 // load sets the meters and the holds after the store was opened or replaced.
 func (m *metering) load(db pebble.Reader, sum *summary) (err error) {
 	*m = metering{topicHashes: make(map[uint32][8]byte)}
+	m.allowances.open = func() (*pebble.Iterator, error) { return db.NewIter(nil) }
 	for _, s := range sum.meters {
-		m.all = append(m.all, &liveMeter{State: s, written: s.Counts, gauge: s.Plan.NewGauge()})
+		m.all = append(m.all, newLiveMeter(s))
 	}
 	if m.scopes, err = readScopes(db); err != nil {
 		return err
@@ -106,14 +120,19 @@ func (t *txn) changeMeter(c *MeterChange) error {
 }
 
 func (t *txn) createMeter(m *meter.Meter) error {
-	live := &liveMeter{State: meter.State{Meter: m}, isNew: true, gauge: m.Plan.NewGauge()}
+	live := newLiveMeter(meter.State{Meter: m})
+	live.isNew = true
+	if m.IsBalance() {
+		t.applied.balances, t.applied.holds.used = true, true // the later version includes the earlier one
+	}
 	for id := range t.topics.count() {
-		if topic := t.topics.current(id); m.Topics.Match(topic.name) {
+		// A balance starts empty: earlier usage had no grants, so all of it would be a debt.
+		if topic := t.topics.current(id); m.Topics.Match(topic.name) && !m.IsBalance() {
 			live.Unseen += topic.count
 		}
 	}
 	if live.Earlier = t.applied.Unique; live.Unseen == 0 {
-		live.Cursor = live.Earlier // its topics have no events yet, so it's ready immediately
+		live.Cursor = live.Earlier // there is nothing to count, so it's ready immediately
 	}
 	t.meters.all = append(t.meters.all, live)
 	t.applied.lastMeter = uint64(m.Number)

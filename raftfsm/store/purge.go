@@ -216,7 +216,7 @@ func (p *purge) readQueue(last, newest uint64) error {
 			case id == purgeExpired:
 				p.expired = p.horizon.last
 			case id == purgeRows:
-				p.rows = append(p.rows, rowRange(it.Key()[purgeKeyLen:]))
+				p.rows = append(p.rows, groupRanges(it.Key()[purgeKeyLen:])...)
 			case id <= newest:
 				p.ids = append(p.ids, id)
 			}

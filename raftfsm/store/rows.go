@@ -28,6 +28,16 @@ type openRow struct {
 	// key is the row's key in the database.
 	key   []byte
 	group query.Group
+	// balance is nil in a plain meter's row. It needs isLoaded.
+	balance *openBalance
+}
+
+// reset makes the row one that the transaction has neither loaded nor changed.
+func (r *openRow) reset() {
+	*r = openRow{id: r.id, key: r.key, group: r.group, balance: r.balance}
+	if r.balance != nil {
+		r.balance.reset()
+	}
 }
 
 // openRows contains the rows that a transaction uses. The next transaction reuses their memory.
@@ -38,6 +48,8 @@ type openRows struct {
 	// deleted has the prefixes of the keys that the transaction has deleted. The database and the cache
 	// may still show their rows.
 	deleted [][]byte
+	// balances has the memory for the rows' balances, and unused ones beyond its length, or nil.
+	balances []*openBalance
 	// reader reads the rows as they were before the transaction. It's nil until it's needed.
 	reader *pebble.Iterator
 	// order and value are buffers.
@@ -71,29 +83,39 @@ func (o *openRows) reset() {
 			delete(o.byID, row.id)
 		}
 	}
-	o.all, o.deleted, o.reader = o.all[:0], nil, nil
+	o.all, o.balances, o.deleted, o.reader = o.all[:0], o.balances[:0], nil, nil
 }
 
 // open returns the row for a reading of a meter.
-func (o *openRows) open(number uint32, r *query.Reading) *openRow {
-	n := len(o.all)
-	o.all = slices.Grow(o.all, 1)
-	unused := &o.all[:n+1][n]
-	if *unused == nil {
-		*unused = new(openRow)
-	}
-	row := *unused
-	row.key = meter.AppendKey(append(row.key[:0], kindRow), number, r.Group, r.Window)
+func (o *openRows) open(m *meter.Meter, r *query.Reading) *openRow {
+	row := nextUnused(&o.all)
+	row.key = meter.AppendKey(append(row.key[:0], kindRow), m.Number, r.Group, r.Window)
 	id := idOfRow(row.key)
 	if known := o.byID[id]; known != nil {
 		return known
 	}
 	*row = openRow{id: id, key: row.key, group: append(row.group[:0], r.Group...)}
+	if m.IsBalance() {
+		row.balance = nextUnused(&o.balances)
+		row.balance.reset()
+		o.balances = append(o.balances, row.balance)
+	}
 	if o.byID == nil {
 		o.byID = make(map[rowID]*openRow)
 	}
-	o.all, o.byID[id] = o.all[:n+1], row
+	o.all, o.byID[id] = append(o.all, row), row
 	return row
+}
+
+// nextUnused returns the element right after the end of a list, and creates it if there is none to reuse.
+func nextUnused[T any](list *[]*T) *T {
+	n := len(*list)
+	*list = slices.Grow(*list, 1)
+	unused := &(*list)[:n+1][n]
+	if *unused == nil {
+		*unused = new(T)
+	}
+	return *unused
 }
 
 // sorted returns the rows from the first one on in the order of their keys. The result is valid until
@@ -112,8 +134,9 @@ func (o *openRows) sorted(first int) []sortedRow {
 	return o.order
 }
 
+// isDeleted reports whether the transaction has deleted the key of a row or of an archived allowance.
 func (o *openRows) isDeleted(key []byte) bool {
-	return slices.ContainsFunc(o.deleted, func(prefix []byte) bool { return bytes.HasPrefix(key, prefix) })
+	return slices.ContainsFunc(o.deleted, func(prefix []byte) bool { return bytes.HasPrefix(key[1:], prefix) })
 }
 
 // total returns the total of a row, including what the transaction has added.
@@ -150,7 +173,7 @@ func (t *txn) loadRow(row *openRow) error {
 	if row.isLoaded = true; wasLoaded || rows.isDeleted(row.key) {
 		return nil
 	}
-	value, found := t.store.rowCache.appendValue(rows.value[:0], row.id)
+	value, found := t.store.rowCache.appendRow(rows.value[:0], row)
 	if found {
 		value = append(value, row.group...)
 		rows.value = value
@@ -160,7 +183,7 @@ func (t *txn) loadRow(row *openRow) error {
 			return err
 		}
 	}
-	before, _, err := meter.ParseValue(value)
+	before, _, err := parseRow(value, row.balance)
 	if err != nil {
 		return err
 	}
@@ -168,7 +191,17 @@ func (t *txn) loadRow(row *openRow) error {
 	if found || row.changed { // it's cached already, or writeRows caches its new value
 		return nil
 	}
-	return t.store.rowCache.put(row.id, value)
+	return t.store.rowCache.putRow(row, value)
+}
+
+// parseRow decodes a row's value. balance must be nil exactly if the meter is a plain one.
+func parseRow(value []byte, balance *openBalance) (row meter.Row, group query.Group, err error) {
+	if balance != nil {
+		if value, err = balance.parse(value); err != nil {
+			return row, nil, err
+		}
+	}
+	return meter.ParseValue(value)
 }
 
 // readRow returns a row's value in the database, or nil. It's fastest if rows are read in order.
@@ -209,10 +242,17 @@ func (t *txn) writeRows() error {
 		if number := meter.Prefix(row.key[1:]).Meter(); m == nil || m.Number != number {
 			m = t.meters.find(number)
 		}
-		rows.value = row.AppendValue(rows.value[:0], row.group)
+		if rows.value = rows.value[:0]; row.balance != nil {
+			added, err := row.balance.writeArchived(t.batch, row.key)
+			if err != nil {
+				return err
+			}
+			m.RowsHash, rows.value = m.RowsHash+added, row.balance.AppendValue(rows.value)
+		}
+		rows.value = row.AppendValue(rows.value, row.group)
 		m.RowsHash += hashEntry(row.key, rows.value) - row.hash
 		// If the commit fails, the cache is cleared before its next use.
-		if err := cmp.Or(t.batch.Set(row.key, rows.value, nil), s.rowCache.put(row.id, rows.value)); err != nil {
+		if err := cmp.Or(t.batch.Set(row.key, rows.value, nil), s.rowCache.putRow(row.openRow, rows.value)); err != nil {
 			return err
 		}
 	}
@@ -225,9 +265,20 @@ func (t *txn) forgetRows(prefix meter.Prefix) error {
 	if m == nil {
 		return nil
 	}
-	keys := rowRange(prefix)
+	for _, keys := range groupRanges(prefix) {
+		hashes, err := t.uncache(keys)
+		if err != nil {
+			return err
+		}
+		m.RowsHash -= hashes
+	}
+	return t.deleteRows(prefix)
+}
+
+// uncache drops a range of keys from the cache, and returns the sum of their hashes in the database.
+func (t *txn) uncache(keys pebble.KeyRange) (hashes uint64, err error) {
 	bounds := &pebble.IterOptions{LowerBound: keys.Start, UpperBound: keys.End}
-	hashes, err := iterate(t.gen.db, bounds, func(it *pebble.Iterator) (sum uint64, err error) {
+	return iterate(t.gen.db, bounds, func(it *pebble.Iterator) (sum uint64, err error) {
 		for ok := it.First(); ok; ok = it.NextPrefix() {
 			value, err := it.ValueAndErr()
 			if err != nil {
@@ -240,11 +291,6 @@ func (t *txn) forgetRows(prefix meter.Prefix) error {
 		}
 		return sum, nil
 	})
-	if err != nil {
-		return err
-	}
-	m.RowsHash -= hashes
-	return t.deleteRows(prefix)
 }
 
 // deleteRows deletes rows from the database, with what is held in them. If a later event of the
@@ -253,19 +299,32 @@ func (t *txn) forgetRows(prefix meter.Prefix) error {
 // It leaves the cache to the caller. The rows of a removed meter may stay there until others replace them,
 // because a meter's number is never used again.
 func (t *txn) deleteRows(prefix meter.Prefix) error {
-	rows, keys := &t.meters.rows, rowRange(prefix)
+	rows := &t.meters.rows
 	for _, row := range rows.all {
-		if bytes.HasPrefix(row.key, keys.Start) {
-			*row = openRow{id: row.id, key: row.key, group: row.group}
+		if bytes.HasPrefix(row.key[1:], prefix) {
+			row.reset()
 		}
 	}
-	rows.deleted = append(rows.deleted, keys.Start)
-	return cmp.Or(t.forgetHeld(prefix), t.batch.DeleteRange(keys.Start, keys.End, nil))
+	rows.deleted = append(rows.deleted, prefix)
+	for _, keys := range groupRanges(prefix) {
+		if err := t.batch.DeleteRange(keys.Start, keys.End, nil); err != nil {
+			return err
+		}
+	}
+	return t.forgetHeld(prefix)
 }
 
-// rowRange returns the range of the keys with a prefix.
-func rowRange(prefix []byte) pebble.KeyRange {
-	start := append([]byte{kindRow}, prefix...)
+// groupRanges returns the ranges of the rows with a prefix, and of their archived allowances.
+func groupRanges(prefix []byte) []pebble.KeyRange {
+	return []pebble.KeyRange{rowRange(prefix), prefixRange(kindAllowance, prefix)}
+}
+
+// rowRange returns the range of the rows with a prefix.
+func rowRange(prefix []byte) pebble.KeyRange { return prefixRange(kindRow, prefix) }
+
+// prefixRange returns the range of the keys of a kind that continue with a prefix.
+func prefixRange(kind byte, prefix []byte) pebble.KeyRange {
+	start := append([]byte{kind}, prefix...)
 	end := slices.Clone(start)
 	for end[len(end)-1] == 0xff { // this stops at the first byte at the latest
 		end = end[:len(end)-1]

@@ -107,6 +107,7 @@ type rowCache struct {
 	// shardSlots is the most slots of one shard.
 	shardSlots int
 	shards     [rowShards]rowShard
+	balances   valueRing
 }
 
 type rowShard struct {
@@ -117,12 +118,28 @@ type rowShard struct {
 }
 
 func newRowCache(bytes int64) rowCache {
-	return rowCache{shardSlots: int(bytes / rowShards / rowSlotBytes)}
+	return rowCache{shardSlots: int(bytes / rowShards / rowSlotBytes), balances: valueRing{size: uint64(bytes)}}
 }
 
 func (c *rowCache) shardOf(id rowID) *rowShard { return &c.shards[id.lo>>32%rowShards] }
 
-// appendValue appends a row's value up to its group, if it's cached.
+// appendRow appends a row's value up to its group, if it's cached.
+func (c *rowCache) appendRow(dst []byte, row *openRow) (_ []byte, ok bool) {
+	if row.balance != nil {
+		return c.appendBalance(dst, row.id)
+	}
+	return c.appendValue(dst, row.id)
+}
+
+// putRow caches a row's value.
+func (c *rowCache) putRow(row *openRow, value []byte) error {
+	if row.balance != nil {
+		return c.putBalance(row.id, value[:len(value)-len(row.group)])
+	}
+	return c.put(row.id, value)
+}
+
+// appendValue is appendRow for a plain meter.
 func (c *rowCache) appendValue(dst []byte, id rowID) (_ []byte, ok bool) {
 	if slot := c.shardOf(id).find(id); slot != nil {
 		return slot.appendValue(dst)
@@ -130,19 +147,25 @@ func (c *rowCache) appendValue(dst []byte, id rowID) (_ []byte, ok bool) {
 	return dst, false
 }
 
-// put caches a row's value.
+// put is putRow for a plain meter.
 func (c *rowCache) put(id rowID, value []byte) error {
+	slot, err := c.claim(id)
+	if slot != nil {
+		slot.set(id, value)
+	}
+	return err
+}
+
+// claim is [rowShard.claim], and first lets the shard grow.
+func (c *rowCache) claim(id rowID) (*rowSlot, error) {
 	h := c.shardOf(id)
 	// Half-empty tables have shorter searches, so a shard grows early while it can.
 	if h.used >= h.slots()/2 && h.slots() < c.shardSlots {
 		if err := h.resize(min(max(firstSlots, 2*h.slots()), c.shardSlots)); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	if slot := h.claim(id); slot != nil {
-		slot.set(id, value)
-	}
-	return nil
+	return h.claim(id), nil
 }
 
 // drop removes a row's value.
@@ -158,6 +181,8 @@ func (c *rowCache) clear() {
 		c.shards[i].memory.free()
 		c.shards[i] = rowShard{}
 	}
+	c.balances.memory.free()
+	c.balances = valueRing{size: c.balances.size}
 }
 
 func (h *rowShard) slots() int { return len(h.memory) / rowSlotBytes }

@@ -27,6 +27,20 @@ func (s *Store) HasTopic(name string) bool {
 	return ok
 }
 
+// HasTopicAfter returns what HasTopic will return once these steps are written.
+func (s *Store) HasTopicAfter(steps []Step, name string) bool {
+	for i := range steps {
+		for rest := steps[i].Records; len(rest) > 0 && steps[i].Holds == nil; {
+			r, err := firstRecord(rest)
+			if err != nil || string(r.topic()) == name { // Write reports the error
+				return true
+			}
+			rest = rest[len(r):]
+		}
+	}
+	return s.HasTopic(name)
+}
+
 // TopicNames returns up to most of the topics that the patterns select, the oldest first. Nil selects
 // all topics.
 func (s *Store) TopicNames(patterns oncelog.TopicPatterns, most int) (names []string) {

@@ -74,7 +74,7 @@ func (s *Store) ReadRowsAndHolds(
 		for _, keys := range selectedRanges(m.Number, selection) {
 			if err == nil {
 				it.SetBounds(keys.Start, keys.End)
-				err = visitRows(ctx, it, selection, visit)
+				err = visitRows(ctx, it, m, selection, visit)
 			}
 		}
 		return none, err
@@ -130,7 +130,15 @@ func selectedRanges(number uint32, s *query.Selection) (ranges []pebble.KeyRange
 }
 
 // visitRows visits the selected rows within the iterator's bounds.
-func visitRows(ctx context.Context, it *pebble.Iterator, selection *query.Selection, visit RowVisitor) error {
+func visitRows(
+	ctx context.Context, it *pebble.Iterator, m *meter.Meter, selection *query.Selection, visit RowVisitor,
+) error {
+	var balance *openBalance
+	if m.IsBalance() {
+		balance = new(openBalance)
+	}
+	allowances := allowancesAt(it)
+	defer allowances.close()
 	// A busy row has a version for each recent commit. NextPrefix jumps over them, where Next would step.
 	for ok := it.First(); ok; ok = it.NextPrefix() {
 		if ctx.Err() != nil {
@@ -144,8 +152,17 @@ func visitRows(ctx context.Context, it *pebble.Iterator, selection *query.Select
 		if err != nil {
 			return err
 		}
-		row, group, err := meter.ParseValue(value)
-		if err == nil && selection.Has(window, group) {
+		row, group, err := parseRow(value, balance)
+		switch {
+		case err != nil:
+		case !selection.Has(window, group):
+			continue
+		case selection.ListsAllowances():
+			row.Balance, err = &balance.Balance, allowances.fetchAll(balance, it.Key())
+		case m.IsBalance():
+			row.Balance, err = &balance.Balance, allowances.fetchValid(balance, it.Key(), selection.At)
+		}
+		if err == nil {
 			err = visit(window, group, row)
 		}
 		if err != nil {

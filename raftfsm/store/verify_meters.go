@@ -17,8 +17,13 @@ type meterAudit struct {
 	holds uint64
 }
 
+// addRow adds a row, or an archived allowance.
 func (a *meterAudit) addRow(key, value []byte) error {
-	number, _, err := meter.ParseKey(key[1:])
+	row := key[1:]
+	if key[0] == kindAllowance {
+		row = row[:max(0, len(row)-meter.PeriodBytes)]
+	}
+	number, _, err := meter.ParseKey(row)
 	if err != nil {
 		return err
 	}

@@ -210,6 +210,19 @@ groups:
           summary: "The consumer {{ $labels.consumer }} hands out no more events: it has too many dead letters"
           do: '"oncelog consumers dead {{ $labels.consumer }}" shows why each event failed. Fix the cause, then process or remove the dead letters.'
           runbook: troubleshooting.md#a-consumer-falls-behind
+      # The alert lasts for a day. increase() would miss a grant that is skipped before a new meter's first
+      # scrape, and would fire again when a node replays its log.
+      - alert: OncelogGrantSkipped
+        expr: >
+          max by (job, meter) (oncelog_meter_skipped_grants_total) > 0
+          unless max by (job, meter) (oncelog_meter_skipped_grants_total)
+          == max by (job, meter) (max_over_time(oncelog_meter_skipped_grants_total[1h] offset 1d))
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "A stored grant is missing from the balances of {{ $labels.meter }}"
+          do: A customer may have paid for it. The nodes' output has its position and the reason. Publish a correct grant with a new event_id.
+          runbook: balances.md#a-grant-was-skipped
       - alert: OncelogSlowDisk
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(oncelog_raft_log_write_duration_seconds_bucket[5m]))) > 0.1
         for: 15m

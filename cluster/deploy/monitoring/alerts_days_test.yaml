@@ -121,3 +121,21 @@ tests:
               summary: No node has heard of the export c
               do: Turn its timer on. If it's on, "journalctl -u oncelog-export" shows why it can't reach the nodes.
               runbook: export.md#hourly-exports
+  - name: a grant is skipped before the first scrape and another after 30 hours, and n2 replays its log in between
+    interval: 1h
+    input_series:
+      - { series: 'oncelog_meter_skipped_grants_total{job="o",instance="n1",meter="wallet"}', values: '1x29 2x30' }
+      - { series: 'oncelog_meter_skipped_grants_total{job="o",instance="n2",meter="wallet"}', values: '1x26 0 1 1 2x30' }
+      - { series: 'oncelog_meter_skipped_grants_total{job="o",instance="n1",meter="fine"}', values: '0x60' }
+    alert_rule_test:
+      - eval_time: 2h
+        alertname: OncelogGrantSkipped
+        exp_alerts: &skipped
+          - exp_labels: { severity: ticket, job: o, meter: wallet }
+            exp_annotations:
+              summary: A stored grant is missing from the balances of wallet
+              do: A customer may have paid for it. The nodes' output has its position and the reason. Publish a correct grant with a new event_id.
+              runbook: balances.md#a-grant-was-skipped
+      - { eval_time: 29h, alertname: OncelogGrantSkipped }
+      - { eval_time: 32h, alertname: OncelogGrantSkipped, exp_alerts: *skipped }
+      - { eval_time: 56h, alertname: OncelogGrantSkipped }

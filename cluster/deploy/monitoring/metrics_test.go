@@ -46,7 +46,7 @@ func TestNodesShowTheListedMetrics(t *testing.T) {
 	want := shapes(parse(t, text))
 	_, err = c.Nodes()[0].Client().Consumer(t.Context(), "mailer", oncelog.ConsumerSettings{})
 	require.NoError(t, err)
-	_, err = c.Nodes()[0].Client().CreateMeter(t.Context(), oncelog.Meter{Name: "tokens", Topics: []string{"usage"}})
+	_, err = c.Nodes()[0].Client().CreateMeter(t.Context(), oncelog.Meter{Name: "tokens", Topics: []string{"usage"}, Sum: "tokens", Grants: "grant"})
 	require.NoError(t, err)
 	for _, n := range c.Nodes() {
 		_, err := n.Client().ConsumerState(t.Context(), "mailer") // this makes the node know both

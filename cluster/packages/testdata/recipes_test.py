@@ -1,6 +1,6 @@
-"""Runs the Python code of docs/meters.md: each recipe with a retry, a crash and the end of a month.
+"""Runs the Python code of docs/meters.md and balances.md: each recipe with a retry, a crash and a new month.
 
-The cluster in ONCELOG_TARGETS has the page's meters.
+The cluster in ONCELOG_TARGETS has the pages' meters.
 """
 import functools
 import os
@@ -9,19 +9,25 @@ import time
 import unittest
 import uuid
 from datetime import datetime, timezone
+from decimal import Decimal
 from pathlib import Path
 from unittest import mock
 
 import oncelog
 
-CODE = "\n".join(re.findall(r"```python\n(.*?)```", Path("../../docs/meters.md").read_text(), re.S))
+
+def code_of(page):
+    return "\n".join(re.findall(r"```python\n(.*?)```", Path("../../docs", page).read_text(), re.S))
+
+
+CODE = code_of("meters.md")
 JANUARY = datetime(2026, 1, 31, 23, 59, 59, tzinfo=timezone.utc)
 FEBRUARY = datetime(2026, 2, 1, 0, 0, 1, tzinfo=timezone.utc)
-MARCH = datetime(2026, 3, 1, tzinfo=timezone.utc)
 
 
 class Recipe(unittest.TestCase):
     code = CODE
+    spent = 1200
 
     def setUp(self):
         self.customer, self.now, self.worked = uuid.uuid4().hex, JANUARY, 0
@@ -29,7 +35,7 @@ class Recipe(unittest.TestCase):
         self.page = {"model": self.model}
         exec(self.code, self.page)
         self.log = self.page["log"] = oncelog.Client(timeout=60)
-        self.page["datetime"] = mock.Mock(now=lambda zone: self.now)
+        self.page["datetime"] = mock.Mock(side_effect=datetime, now=lambda zone: self.now)
         clock = mock.patch("time.time", lambda: self.now.timestamp())
         clock.start()
         self.addCleanup(clock.stop)
@@ -37,7 +43,7 @@ class Recipe(unittest.TestCase):
     def model(self, prompt):
         self.worked += 1
         self.during_work()
-        return prompt.upper(), 1200
+        return prompt.upper(), self.spent
 
     def call(self, function, *args, **options):
         return self.page[function](self.customer, *args, **options)
@@ -128,113 +134,74 @@ class AKnownCostInOneStep(Recipe):
         self.assertEqual(self.months(), {"01": 4950, "02": 100})
 
 
-class PurchasedCredit(Recipe):
-    def setUp(self):
-        super().setUp()
+class ABalance(Recipe):
+    code = code_of("balances.md")
+    spent = Decimal("0.4")
+
+    def balance(self):
+        return Decimal(self.rows("wallet", at=self.now)[0]["balance"])
+
+    def test_the_free_tier_is_granted_once_a_month_by_any_server(self):
+        for key in ("r1", "r2"):
+            self.call("answer", key, "hi")
+            self.page["grant_free_tier"].cache_clear()
+        self.assertRaises(oncelog.OverLimit, self.call, "answer", "r3", "hi")
+        self.midnight()
+        self.call("answer", "r3", "hi")
+        self.assertEqual(self.balance(), Decimal("0.6"))
+
+    def test_a_crash_burns_no_credit_and_a_retry_adds_none(self):
+        self.assertEqual(Decimal(self.call("balance")), 0)
         for _ in range(2):
-            self.log.publish("purchase", {"customer": self.customer, "tokens": 2000}, event_id=self.customer)
+            self.call("grant", "payment-1", 5)
+        self.crash(lambda: self.call("answer", "r1", "hi"))
+        for key in ("r1", "r2", "r3"):
+            self.retry(lambda: self.call("answer", key, "hi"))
+        self.assertEqual(Decimal(self.call("balance")), Decimal("4.8"))
 
-    def hold(self, key, tokens):
-        return self.call("hold_with_credit", key, tokens)
-
-    def left(self):
-        with self.hold(uuid.uuid4().hex, 0) as hold:
-            hold.release()
-        return hold.left["tokens"]
-
-    def test_credit_is_spent_once_and_only_above_the_allowance(self):
-        self.hold("r1", 7000).settle({"tokens": 5500})
-        self.assertRaises(oncelog.AlreadyStored, self.hold, "r1", 7000)
-        self.assertRaises(oncelog.OverLimit, self.hold, "r2", 1501)
-        self.assertEqual(self.call("credit_left"), 1500)
-        self.midnight()
-        self.assertEqual(self.left(), 6500)
-        self.hold("r2", 6500).settle({"tokens": 1000})
-        self.now = MARCH
-        self.assertEqual(self.left(), 6500)
-
-    def test_a_hold_keeps_its_credit_across_the_end_of_the_month(self):
-        hold = self.hold("r1", 6500)
-        self.midnight()
-        self.assertEqual(self.left(), 5500)
-        hold.settle({"tokens": 5200})
-        self.assertEqual(self.left(), 6800)
-        self.hold("r2", 6000).settle()
-        self.now = JANUARY  # at a server whose clock is behind
-        self.assertEqual(self.left(), 800)
-
-    def test_an_overrun_does_not_shrink_later_allowances(self):
-        self.hold("r1", 7000).settle({"tokens": 9000})
-        self.midnight()
-        self.assertEqual(self.left(), 5000)
-        self.log.publish("purchase", {"customer": self.customer, "tokens": 2500})
-        self.assertEqual(self.call("credit_left"), 500)
-
-    def test_a_crash_burns_no_credit(self):
-        self.crash(lambda: self.hold("r1", 7000))
-        self.midnight()
-        self.retry(lambda: self.hold("r1", 0)).release()
-        self.assertEqual(self.left(), 7000)
-
-
-class ExpiringCredit(Recipe):
-    def hold(self, key, tokens):
-        grants = [(MARCH, "bought", 1000), (FEBRUARY.replace(second=0), "trial", 500)]
-        return self.call("hold_from_grants", key, tokens, grants)
-
-    def grants(self):
-        return {row["by"]["grant"]: row["sum"]["tokens"] for row in self.rows("grants")}
-
-    def test_the_earliest_grant_that_fits_pays_once(self):
-        self.hold("r1", 400).settle()
-        hold = self.hold("r2", 400)
-        self.assertRaises(oncelog.AlreadyHeld, self.hold, "r2", 400)
-        hold.settle()
-        self.assertRaises(oncelog.AlreadyStored, self.hold, "r2", 400)
-        self.assertRaises(oncelog.OverLimit, self.hold, "r3", 601)
-        self.assertEqual(self.grants(), {"trial": 400, "bought": 400})
-
-    def test_a_crash_costs_nothing(self):
-        self.crash(lambda: self.hold("r1", 500))
-        self.retry(lambda: self.hold("r1", 500)).settle()
-        self.assertEqual(self.grants(), {"trial": 500})
-
-    def test_an_expired_grant_only_pays_for_work_that_has_begun(self):
-        hold = self.hold("r1", 100)
-        self.midnight()
-        hold.settle()
-        self.hold("r2", 200).settle()
-        self.now = MARCH
-        self.assertRaises(oncelog.OverLimit, self.hold, "r3", 1)
-        self.assertEqual(self.grants(), {"trial": 100, "bought": 200})
+    def test_a_refund_returns_to_the_month_of_its_request(self):
+        self.call("grant", "payment-1", 5)
+        self.call("answer", "r1", "hi")
+        self.call("answer", "r2", "hi")
+        self.during_work = self.midnight
+        self.call("answer", "r3", "hi")
+        for key in ("r3", "r3", "r2"):
+            self.call("refund", key, self.spent, JANUARY)
+        self.assertEqual(self.balance(), 5)
+        self.now = JANUARY
+        self.assertEqual(self.balance(), Decimal("5.6"))
 
 
 class Notices(Recipe):
-    def hold(self, key, tokens, allowance=5000):
+    def hold(self, key, tokens, limit=5000):
         return self.log.hold("usage", {"customer": self.customer, "tokens": tokens},
-                             event_id=f"{self.customer}/{key}", limits={"tokens": allowance})
+                             event_id=f"{self.customer}/{key}", limits={"tokens": limit})
 
-    def serve(self, key, tokens, allowance=5000):
-        self.hold(key, tokens, allowance).settle()
-        self.call("after_each_request", refused=False, allowance=allowance)
+    def serve(self, key, tokens, limit=5000):
+        self.hold(key, tokens, limit).settle()
+        self.call("after_each_request", limit=limit)
 
     def notices(self):
         keys = (event["event_id"].split("/", 1) for event in self.log.events(topics=["warning", "refused"]))
         return [notice for customer, notice in keys if customer == self.customer]
 
-    def test_each_month_and_allowance_warns_once(self):
+    def test_each_month_and_limit_warns_once(self):
         self.serve("r1", 3999)
         self.assertEqual(self.notices(), [])
         self.serve("r2", 1)
         self.serve("r3", 1)
-        self.serve("r4", 5000, allowance=10000)
+        self.serve("r4", 5000, limit=10000)
         self.midnight()
         self.serve("r5", 4000)
         self.assertEqual(self.notices(), ["2026-01/80-of-5000", "2026-01/80-of-10000", "2026-02/80-of-5000"])
 
     def test_each_minute_with_refusals_is_recorded_once(self):
         for self.now in (JANUARY, JANUARY, FEBRUARY):
-            self.call("after_each_request", refused=True)
+            self.serve(uuid.uuid4().hex, 100)
+            with self.assertRaises(oncelog.OverLimit) as refused:
+                self.hold("large", 5000)
+            self.call("after_a_refusal", refused.exception)
+        self.assertIn("4900 left", next(iter(self.log.events(topics=["refused"])))["payload"]["why"])
         self.assertEqual(self.notices(), ["2026-01-31T23:59/refused", "2026-02-01T00:00/refused"])
 
     def test_an_estimate_doesnt_use_up_the_warning(self):

@@ -158,7 +158,7 @@ func (c *checking) addEvent(i int, e *oncelog.Event) {
 		case !m.IsReady():
 			c.reject(i, name, stillCounting(m), true)
 		default:
-			c.Limits[i] = append(c.Limits[i], meter.Limit{Meter: m.Number, Most: most})
+			c.Limits[i] = append(c.Limits[i], meter.Limit{Meter: m.Number, Most: most, OnBalance: m.IsBalance()})
 		}
 	}
 }
@@ -180,20 +180,19 @@ func (c *checking) mistakeOf(m *meter.State, e *oncelog.Event) string {
 	if m == nil {
 		return `names no meter; "oncelog meter" lists them`
 	}
+	if e.Topic == m.Grants {
+		return "can't limit a grant for the same meter; leave it out"
+	}
 	if !m.Topics.Match(e.Topic) {
 		return "names a meter that doesn't count this topic"
 	}
 	switch r, matches := m.Plan.Inspect(e); {
 	case !matches:
 		return "names a meter that wouldn't count this event, because it doesn't meet the meter's conditions"
-	case r.Missing != query.NoField:
-		return fmt.Sprintf("needs the field %q, by which the meter groups", m.By[r.Missing])
-	case r.Overlong != query.NoField:
-		return fmt.Sprintf("needs at most %d bytes in the field %q", oncelog.MaxGroupBytes, m.By[r.Overlong])
-	case !r.HasAmount:
-		return fmt.Sprintf("needs a number in the field %q, which the meter adds up", m.Sum)
+	case !meter.IsMeasured(&r):
+		return m.Lack(&r)
 	case c.purpose == forHolds && (query.Amount{}).Exceeds(r.Amount):
-		return fmt.Sprintf("can't reserve the negative amount in the field %q; publish a credit as an event", m.Sum)
+		return fmt.Sprintf("can't reserve the negative amount in the field %q; publish a refund as an event", m.Sum)
 	}
 	return ""
 }

@@ -130,14 +130,21 @@ func (k *Keeper) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.Me
 	if doubts := query.Doubts(m.Aggregation()); len(doubts) > 0 {
 		return oncelog.MeterStatus{}, false, meter.Invalid(doubts[0].Parameter, doubts[0].Value, doubts[0].Detail)
 	}
-	if err := k.Cluster.Knows(ctx, raftfsm.KindMeters); err != nil {
+	operation := raftfsm.NewCreateMeter(definition)
+	if err := k.Cluster.Knows(ctx, operation.Kind()); err != nil {
 		return oncelog.MeterStatus{}, false, err
 	}
-	result, err := k.Cluster.Propose(ctx, raftfsm.NewCreateMeter(definition))
+	result, err := k.Cluster.Propose(ctx, operation)
 	switch {
 	case errors.Is(err, raftfsm.ErrMeterFixed):
 		err = fmt.Errorf("%w: the meter %s has another definition; choose a new name, or remove the meter first",
 			oncelog.ErrFixed, m.Name)
+	case errors.Is(err, raftfsm.ErrGrantsTaken):
+		err = fmt.Errorf("%w: another meter gets its grants from the topic %q; choose a new topic",
+			oncelog.ErrRefused, m.Grants)
+	case errors.Is(err, raftfsm.ErrGrantsStored):
+		err = fmt.Errorf("%w: the topic %q has already had events, which a new balance wouldn't count; "+
+			"choose a new topic for its grants", oncelog.ErrRefused, m.Grants)
 	case errors.Is(err, raftfsm.ErrTooManyMeters):
 		fault := oncelog.FieldError{Detail: err.Error() + "; remove one first"}
 		err = &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "meter"}
@@ -150,8 +157,9 @@ func (k *Keeper) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.Me
 		// The error of the read would claim that nothing has changed.
 		err = fmt.Errorf("%w: the meter exists, but it can't be read: %s", oncelog.ErrOutcomeUnknown, err.Error())
 	}
-	// The meter may replace one whose removal hasn't returned, or never will. See maxStaleness.
-	if set := k.Store.MeterSet(); err == nil && int(set.Last) > len(set.All) {
+	// The meter may replace one whose removal hasn't returned, or never will. See maxStaleness. And a node
+	// only checks grants once it knows their meter.
+	if set := k.Store.MeterSet(); err == nil && (int(set.Last) > len(set.All) || m.IsBalance() && result == 1) {
 		k.Cluster.AwaitMembers(ctx)
 	}
 	return status, result == 1, err

@@ -27,14 +27,27 @@ func (c *Checked) Complete(r *oncelog.Receipt, event int, o *store.Outcome) {
 		if row, rows, _ = strings.Cut(rows, ","); row == "" {
 			continue
 		}
-		total, held, isHeld := strings.Cut(row, " ")
-		left := limit.Most.Minus(amountOf(total))
-		if isHeld {
-			left = left.Minus(amountOf(held))
-		}
 		name := c.numbered(limit.Meter).Name
-		r.Totals, r.Left = r.Totals.With(name, total), r.Left.With(name, left.String())
+		total, left, balance := figuresOf(row, limit)
+		r.Totals, r.Left = r.Totals.With(name, total), r.Left.With(name, left)
+		if limit.OnBalance && o.IsRefused() {
+			r.Balances = r.Balances.With(name, balance)
+		}
 	}
+}
+
+// figuresOf decodes one limit's part of [store.Outcome.Totals].
+func figuresOf(row string, limit meter.Limit) (total, left, balance string) {
+	total, rest, hasMore := strings.Cut(row, " ")
+	if limit.OnBalance {
+		left, balance, _ = strings.Cut(rest, " ")
+		return total, left, balance
+	}
+	room := limit.Most.Minus(amountOf(total))
+	if hasMore {
+		room = room.Minus(amountOf(rest))
+	}
+	return total, room.String(), ""
 }
 
 func amountOf(sum string) query.Amount {
@@ -66,7 +79,7 @@ func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.
 	default: // the hold doesn't fit, or a publication with its key was refused
 		err = &oncelog.OverLimitError{
 			Key: key, Meter: r.Meter, Totals: r.Totals, Left: r.Left, Resets: r.Resets, Hold: reason == meter.NoRoom,
-			MeterRemoved: r.MeterRemoved,
+			MeterRemoved: r.MeterRemoved, Balances: r.Balances,
 		}
 	}
 	return oncelog.Grant{}, err

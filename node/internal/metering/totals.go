@@ -27,6 +27,9 @@ func (k *Keeper) ReadMeter(
 	if err != nil {
 		return err
 	}
+	if m.IsBalance() && q.At.IsZero() {
+		q.At = time.Now()
+	}
 	selection, err := m.Plan.Select(&q)
 	if err != nil {
 		return err

@@ -1,0 +1,48 @@
+//go:build long
+
+package cluster
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+)
+
+// requireNoBalances gives all nodes but one a program that knows balances. The last node would take a
+// balance for a plain meter, so creating one must get 503. Both versions must still agree on limits and holds.
+func requireNoBalances(t *testing.T, c *Cluster, program string) {
+	t.Helper()
+	for _, n := range c.nodes[:2] {
+		require.NoError(t, n.Stop(t.Context()))
+		n.spec.binary = program
+		require.NoError(t, c.Start(t.Context()))
+	}
+	upgraded := c.nodes[0].Client()
+	wallet := oncelog.Meter{Name: "wallet", Topics: []string{usageTopic}, Sum: "amount", Grants: "grant"}
+	problem := awaitNotReady(t, c, func(ctx context.Context) error {
+		_, err := upgraded.CreateMeter(ctx, wallet)
+		return err
+	})
+	require.Contains(t, problem.Detail, "an earlier version")
+	_, err := c.nodes[2].Client().CreateMeter(t.Context(), wallet)
+	require.ErrorIs(t, err, errors.ErrUnsupported)
+
+	estimate := anEvent(usageTopic, "held")
+	estimate.Payload = []byte(`{"row":"acme","amount":2}`)
+	h := oncelog.NewHold(estimate, oncelog.Limits{usageMeter.Name: "5"})
+	used := h.Event
+	used.EventID = "used"
+	require.NoError(t, c.Await(t.Context(), "a hold, an event and a forget", func(ctx context.Context) error {
+		_, creating := upgraded.CreateMeter(ctx, usageMeter)
+		_, holding := upgraded.Hold(ctx, h)
+		_, publishing := upgraded.Publish(ctx, used)
+		_, forgetting := upgraded.ForgetRows(ctx, usageMeter.Name, []string{"row=acme"})
+		return errors.Join(creating, holding, publishing, forgetting)
+	}))
+	require.NoError(t, c.Check(t.Context()))
+	require.Len(t, c.Alive(), len(c.nodes))
+}

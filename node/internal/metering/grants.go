@@ -1,0 +1,52 @@
+package metering
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+)
+
+// CheckGrants returns an [*oncelog.ValidationError] that names every new grant that its balance couldn't
+// count. If such a grant were stored, its key would be used up, and the payment lost. now is about the
+// events' processed_at.
+//
+// Only a request with grants waits for the check. It reserves nothing, so two grants that arrive at the same
+// time can both pass although only one fits. The meter reports the other as skipped.
+func (k *Keeper) CheckGrants(ctx context.Context, events []oncelog.Event, now time.Time) error {
+	if len(k.grantedBy(events)) == 0 {
+		return nil
+	}
+	// A downgrade may follow its allowance immediately, through another node.
+	if err := k.Cluster.CatchUp(ctx); err != nil {
+		return fmt.Errorf("%w: grants can only be checked with a majority: %s", oncelog.ErrNotApplied, err.Error())
+	}
+	var faults []fault
+	for _, m := range k.grantedBy(events) {
+		err := k.Store.TryGrants(ctx, m, events, now, func(event int, reason error) {
+			faults = append(faults, fault{event: event, FieldError: oncelog.FieldError{
+				Pointer: fmt.Sprintf("/%d/payload", event),
+				Detail:  fmt.Sprintf("isn't a valid grant for the meter %s: %v", m.Name, reason),
+			}})
+		})
+		if err != nil {
+			return fmt.Errorf("%w: the grants couldn't be checked: %w", oncelog.ErrNotApplied, err)
+		}
+	}
+	return k.errorFor(events, faults)
+}
+
+// grantedBy returns the meters for which some of the events are grants.
+func (k *Keeper) grantedBy(events []oncelog.Event) (granted []*meter.Meter) {
+	all := k.Store.Meters()
+	for i := range all {
+		m := all[i].Meter
+		if m.IsBalance() && slices.ContainsFunc(events, func(e oncelog.Event) bool { return e.Topic == m.Grants }) {
+			granted = append(granted, m)
+		}
+	}
+	return granted
+}

@@ -1,0 +1,75 @@
+package store
+
+import "encoding/binary"
+
+// A balance doesn't fit into a [rowSlot], and its length varies. So its value is in a ring buffer, and its
+// slot says where:
+//
+//	12  u32  the value's length, or 0 if the cache doesn't know the value
+//	16  u64  its position
+//	24  u32  the space that it has there
+//
+// A value is updated in place while it fits. Otherwise, it moves to the head of the ring, where it
+// overwrites the oldest values once the ring is full.
+type valueRing struct {
+	// memory is nil until the first value arrives.
+	memory offHeap
+	size   uint64
+	// head is the position for the next value. Positions only grow, and wrap around in memory.
+	head uint64
+}
+
+// spareBytes lets a value's numbers gain a few digits before it has to move.
+const spareBytes = 12
+
+// space returns the memory that a slot refers to, or nil if there is none or it has been overwritten.
+func (r *valueRing) space(s *rowSlot) []byte {
+	position, space := binary.LittleEndian.Uint64(s[16:]), binary.LittleEndian.Uint32(s[24:])
+	if space == 0 || r.head-position > r.size {
+		return nil
+	}
+	return r.memory[position%r.size:][:space]
+}
+
+// reserve gives a slot new space, unless that would exceed the whole ring.
+func (r *valueRing) reserve(s *rowSlot, space uint64) (err error) {
+	if space > r.size {
+		return nil
+	}
+	if r.memory == nil {
+		if r.memory, err = newOffHeap(int(r.size)); err != nil {
+			return err
+		}
+	}
+	if untilEnd := r.size - r.head%r.size; untilEnd < space {
+		r.head += untilEnd // a value is always in one piece
+	}
+	binary.LittleEndian.PutUint64(s[16:], r.head)
+	binary.LittleEndian.PutUint32(s[24:], uint32(space))
+	r.head += space
+	return nil
+}
+
+// appendBalance is [rowCache.appendRow] for a balance.
+func (c *rowCache) appendBalance(dst []byte, id rowID) (_ []byte, ok bool) {
+	if slot := c.shardOf(id).find(id); slot != nil {
+		if space := c.balances.space(slot); space != nil {
+			return append(dst, space[:binary.LittleEndian.Uint32(slot[12:])]...), true
+		}
+	}
+	return dst, false
+}
+
+// putBalance caches the value of a balance's row, up to its group.
+func (c *rowCache) putBalance(id rowID, value []byte) error {
+	slot, err := c.claim(id)
+	if slot == nil {
+		return err
+	}
+	if !slot.is(id) || len(c.balances.space(slot)) < len(value) {
+		slot.set(id, nil)
+		err = c.balances.reserve(slot, uint64(len(value)+spareBytes))
+	}
+	binary.LittleEndian.PutUint32(slot[12:], uint32(copy(c.balances.space(slot), value)))
+	return err
+}

@@ -34,20 +34,32 @@ func (o *eraseOptions) checkMeters(changed func(string) bool) error {
 	return nil
 }
 
-// selectsRowsOf reports whether the selectors name groups of a meter: it counts one of the selected
-// topics, and each condition is FIELD=VALUE for one of its fields.
-func (o *eraseOptions) selectsRowsOf(m *oncelog.Meter) bool {
+// selectedOf returns those of a meter's topics, or the parts of them, that the selectors include.
+func (o *eraseOptions) selectedOf(m *oncelog.Meter) oncelog.TopicPatterns {
 	topics := m.AllTopics()
 	for _, selected := range []oncelog.TopicPatterns{o.query.Topics, o.query.Allowed} {
 		if selected != nil {
 			topics = topics.And(selected)
 		}
 	}
+	return topics
+}
+
+// selectsAllTopicsOf reports whether a meter counts only selected topics. Otherwise, its rows also have
+// the bill for events that stay.
+func (o *eraseOptions) selectsAllTopicsOf(m *oncelog.Meter) bool {
+	selected := o.selectedOf(m)
+	return !slices.ContainsFunc(m.AllTopics(), func(topic string) bool { return !slices.Contains(selected, topic) })
+}
+
+// selectsRowsOf reports whether the selectors name groups of a meter: it counts one of the selected
+// topics, and each condition is FIELD=VALUE for one of its fields.
+func (o *eraseOptions) selectsRowsOf(m *oncelog.Meter) bool {
 	plan, err := query.NewMeterPlan(m, nil)
 	if err == nil {
 		_, err = plan.SelectToForget(o.query.Where)
 	}
-	return err == nil && len(topics) > 0
+	return err == nil && len(o.selectedOf(m)) > 0
 }
 
 // previewMeters finds the rows to forget if there is --meters. It also names the meters that will keep
@@ -65,12 +77,16 @@ func (o *eraseOptions) previewMeters(
 	var withRows []string
 	for _, m := range all {
 		switch selected := o.selectsRowsOf(&m.Meter); {
+		case selected && o.meters && !o.selectsAllTopicsOf(&m.Meter):
+			return usage("nothing was erased: the meter %s counts %s, so --meters would also forget the totals of "+
+				"topics that you didn't select; select all its topics, or leave out --meters",
+				m.Name, strings.Join(m.AllTopics(), ", "))
 		case selected && o.meters:
 			if err := o.previewRows(ctx, forPreview(c, o.output), log, &m); err != nil {
 				return fmt.Errorf("nothing was erased: %w", err)
 			}
 		case !slices.ContainsFunc(slices.Collect(maps.Keys(topics)), m.AllTopics().Match):
-		case selected:
+		case selected && o.selectsAllTopicsOf(&m.Meter):
 			withRows = append(withRows, m.Name)
 		case len(m.By) == 0:
 			c.Say("the meter %s counts these events, and an erasure doesn't lower it", m.Name)

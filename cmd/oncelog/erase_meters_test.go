@@ -48,3 +48,17 @@ func TestEraseNextToMeters(t *testing.T) {
 	want("erase -t trial --event-id r1 --yes", exitGood, refused)
 	want("erasures", exitGood, "forgot 1 row of the meter tickets; t-4711", "purged holds and refused events")
 }
+
+// A row can't lose only the events of some of its topics.
+func TestEraseKeepsTheBillOfOtherTopics(t *testing.T) {
+	t.Parallel()
+	want := commandsAtNewNode(t)
+	want("meter create bill -t usage.* --by customer", exitGood)
+	want(`publish -t usage.chat {"customer":"acme"}`, exitGood)
+	want(`publish -t usage.image {"customer":"acme"}`, exitGood)
+	for _, selector := range []string{"-t usage.chat", "-t usage.c*", "--topics usage.chat"} {
+		want("erase "+selector+" --where customer=acme --meters --yes", exitUsage, "the meter bill", "usage.*")
+	}
+	want("erase -t usage.chat --where customer=acme --dry-run", exitGood, "the meter bill keeps its totals")
+	want("erase -t usage* --where customer=acme --meters --yes", exitGood, "erased 2 events and 1 row in 1 meter")
+}

@@ -95,6 +95,7 @@ starts (UTC)  expires              valid  granted   used  left  overage
 `)
 	require.Equal(t, "customer,count,sum(usd),balance,credit\nacme,1,1001,0,-1\n", want("meter show wallet --where customer=acme -o csv", exitGood))
 	want("meter show wallet --where customer=acme -o json", exitGood, `"credit":"-1","allowances":[{"expires":`)
+	want("erase -t usage --where customer=acme --meters --yes", exitUsage, "wallet counts usage, grant")
 	want("erase -t grant --where customer=acme --dry-run", exitGood, "wallet")
 	want("erase --where customer=acme --meters --dry-run", exitGood, "9999-01-01", "2 events and 1 row in 1 meter")
 	want("meter remove wallet", exitGood, "all its balances are gone")

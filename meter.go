@@ -135,6 +135,9 @@ type MeterStatus struct {
 	// Rows is the number of the meter's rows. Above 10,000, the node counts them in the background, so the
 	// number may be out of date. It's nil until the node has counted them once, and from earlier versions.
 	Rows *uint64
+	// RefusedHolds is the number of attempts at a hold that didn't fit under a limit on this meter. The log
+	// doesn't keep it: it covers the whole cluster, but only since the node that responds has started.
+	RefusedHolds uint64
 }
 
 // MeterQuery selects rows of a meter. The zero MeterQuery selects all.

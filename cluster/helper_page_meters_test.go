@@ -49,7 +49,7 @@ func makeMeters(t *testing.T, page *browsertest.Page, n *Node) {
 		})
 		require.ErrorIs(t, err, want)
 	}
-	page.Await(meterList, `tokens\|ready\|none refused\ntokens-by-customer\|ready\|1 refused`)
+	page.Await(meterList, `tokens\|ready\|none refused\ntokens-by-customer\|ready\|1 event refused`)
 	page.Await(meterRows, `(?s).*\n`+markup+`\|700,000\.5\|.*`)
 	picture(page, "meters")
 	want := shellOutput(t, n, "oncelog meter show tokens-by-customer --output csv")
@@ -107,6 +107,11 @@ func showHolds(t *testing.T, page *browsertest.Page, n *Node) {
 	}
 	page.Await(meterRows, `(?s)(.*\n)?acme\|[\d,]+\|8,000\.5\|.*`)
 	require.Regexp(t, `^customer\|[^|]*\|Held\|`, page.Value(head))
+	_, err = n.Client().Hold(t.Context(), oncelog.NewHold(oncelog.Event{
+		Topic: "usage", EventID: "no room", Source: "test", Timestamp: earlier.Timestamp, Payload: earlier.Payload,
+	}, oncelog.Limits{"tokens": "0"}))
+	require.ErrorIs(t, err, oncelog.ErrOverLimit)
+	page.Await(meterList, `(?s)tokens\|ready\|1 hold refused.*`)
 	picture(page, "held")
 	page.Fill("customer", "newcomer")
 	page.Await(meterRows, `newcomer\|0\|4,000\.25\|0`)

@@ -97,3 +97,20 @@ func TestARetryOfARefusedEventIsPurgedToo(t *testing.T) {
 	awaitPending(t, n)
 	require.False(t, hasPassword(t, c.DataDir))
 }
+
+// The customer has a hold, but no row that would reveal its model.
+func TestForgetFindsAHoldWithoutARow(t *testing.T) {
+	t.Parallel()
+	n, _ := startMetered(t, testNode(t, "alone"))
+	c := caller{t, n}
+	c.want("PUT /meters/models", `{"topics":["usage"],"by":["model","customer"]}`, 201)
+	hold := func(id, customer string, status int) {
+		t.Helper()
+		c.want("POST /holds", usageJSON(id, `{"model":"m","customer":"`+customer+`"}`, `,"limits":{"models":1},"holder":"a"`), status)
+	}
+	hold("a1", "acme", 200)
+	hold("b1", "bolt", 200)
+	c.want("DELETE /meters/models/totals?where=customer=acme", "", 200, `"forgotten":0`)
+	hold("a2", "acme", 200)
+	hold("b2", "bolt", 402)
+}

@@ -32,7 +32,8 @@ refused if it would take its total above that limit.
 A meter with --grants keeps a balance for each customer: allowances that expire,
 and credit that doesn't. A limit on it is the overdraft, so 0 means prepaid.
 
-Without a command, it lists the meters.`,
+Without a command, it lists the meters. Their refused holds are counted since
+the start of the node that responds.`,
 		Example: `  oncelog meter create tokens --topic usage --sum tokens --by customer
   oncelog publish -t usage --limit tokens=5000 '{"customer":"acme","tokens":12}'
   oncelog meter show tokens --where customer=acme`,
@@ -67,10 +68,21 @@ func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) er
 		if m.Rows != nil {
 			rows = console.Number(*m.Rows)
 		}
-		t.AppendRow([]any{m.Name, state, rows, console.Number(m.Refused), definitionText(&m.Meter)})
+		t.AppendRow([]any{m.Name, state, rows, refusalsText(m), definitionText(&m.Meter)})
 	}
 	t.Render()
 	return nil
+}
+
+func refusalsText(m *oncelog.MeterStatus) any {
+	switch events, holds := console.Count(m.Refused, "event"), console.Count(m.RefusedHolds, "hold"); {
+	case m.RefusedHolds == 0:
+		return console.Number(m.Refused)
+	case m.Refused == 0:
+		return holds
+	default:
+		return events + ", " + holds
+	}
 }
 
 func percentExamined(m *oncelog.MeterStatus) uint64 { return 100 * m.Examined / max(m.Earlier, 1) }

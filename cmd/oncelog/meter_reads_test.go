@@ -100,3 +100,22 @@ func TestTheListOfMetersCountsTheirRows(t *testing.T) {
 	require.Equal(t, exitGood, run("meter forget tokens --where=account=7 --yes").status)
 	require.Contains(t, run("meter --json").out, `"rows":2,`)
 }
+
+func TestAMeterShowsItsRefusedHolds(t *testing.T) {
+	t.Parallel()
+	want := commandsAtNewNode(t)
+	want("meter create tokens -t usage --sum tokens --by customer", exitGood)
+	for range 2 {
+		want(`hold -t usage --event-id r1 --limit tokens=1 {"customer":"acme","tokens":2}`, exitFailed)
+	}
+	want("meter", exitGood, "2 holds")
+	want("meter -o json", exitGood, `"refused":0,"refused_holds":2`)
+}
+
+func TestSkippedEventsBelongToTheWholeMeter(t *testing.T) {
+	t.Parallel()
+	want := commandsAtNewNode(t)
+	want("meter create tokens -t usage --sum tokens --by customer", exitGood)
+	want(`publish -t usage {"customer":"bolt"}`, exitGood)
+	want("meter show tokens --where customer=acme", exitGood, "in the whole meter, ")
+}

@@ -123,7 +123,8 @@ func (o *meterShowOptions) parseTimes(zoneName string) error {
 	return err
 }
 
-// sayMeterNotes prints a sentence for everything that a meter's totals leave out.
+// sayMeterNotes prints a sentence for everything that a meter's totals leave out. The meter doesn't know
+// which groups those events belong to, so no sentence may seem to be about the selected ones.
 func sayMeterNotes(c *console.Console, m *oncelog.Meter, t *oncelog.Totals) {
 	for _, s := range t.Skipped {
 		if m.IsBalance() && s.Field == oncelog.SkippedGrants {
@@ -131,9 +132,9 @@ func sayMeterNotes(c *console.Console, m *oncelog.Meter, t *oncelog.Totals) {
 				console.Count(s.Count, "stored grant"), s.FirstID)
 			continue
 		}
-		format := `the meter has skipped %s without a number in %q; see "oncelog get %d"`
+		format := `in the whole meter, %s had no number in %q; see "oncelog get %d"`
 		if slices.Contains(m.By, s.Field) {
-			format = `the meter has left out %s with more than 255 bytes in %q; see "oncelog get %d"`
+			format = `in the whole meter, the totals leave out %s with more than 255 bytes in %q; see "oncelog get %d"`
 		}
 		c.Say(format, console.Count(s.Count, "event"), s.Field, s.FirstID)
 	}
@@ -141,9 +142,9 @@ func sayMeterNotes(c *console.Console, m *oncelog.Meter, t *oncelog.Totals) {
 		c.Say("--top left out %s", console.Count(t.OtherGroups, "group"))
 	}
 	if t.Removed > 0 {
-		c.Say("retention had removed %s before the meter could count them", console.Count(t.Removed, "event"))
+		c.Say("in the whole meter, retention had removed %s before the count", console.Count(t.Removed, "event"))
 	}
 	if t.Erased > 0 {
-		c.Say("the meter couldn't count %s", console.Count(t.Erased, "erased event"))
+		c.Say("in the whole meter, %s couldn't be counted", console.Count(t.Erased, "erased event"))
 	}
 }

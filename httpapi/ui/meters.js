@@ -108,12 +108,15 @@ function selectionOf({ by = [], window, zone = 'UTC' }, state) {
 
 const percent = ({ examined, earlier }) => `${Math.floor(100 * examined / Math.max(earlier, 1))}%`;
 
+const refusals = ({ refused, refused_holds: holds }) =>
+  [refused && several(refused, 'event'), holds && several(holds, 'hold')].filter(Boolean).join(', ');
+
 function listItem(meter, isChosen) {
   const href = linkTo({ view: 'meters', name: meter.name });
   return h('li', {}, h('a', { href, 'aria-current': isChosen && 'true' },
     h('b', {}, meter.name),
     h('span', {}, meter.ready ? 'ready' : `counting, ${percent(meter)}`),
-    h('small', {}, `${meter.refused ? whole(meter.refused) : 'none'} refused`)));
+    h('small', {}, `${refusals(meter) || 'none'} refused`)));
 }
 
 const noMeters = () => h('div', { class: 'notice' },
@@ -123,13 +126,13 @@ const noMeters = () => h('div', { class: 'notice' },
 
 // overview has what holds for the whole meter, whichever rows are selected.
 function overview(meter) {
-  const { name, topics, where, sum, by, window, zone, rows, refused, ready } = meter;
+  const { name, topics, where, sum, by, window, zone, rows, ready } = meter;
   return [
     h('h2', {}, name),
     facts({
       Topics: topics.join(', '), Conditions: where?.join(', '), Sum: sum, By: by?.join(', '),
       Window: window && `${window} in ${zone ?? 'UTC'}`, Rows: rows && whole(rows),
-      Refused: refused && several(refused, 'event'),
+      Refused: refusals(meter) + (meter.refused_holds ? ' since this node started' : ''),
     }),
     !ready && h('p', { class: 'none' }, `It's counting the events from before it existed: ${percent(meter)} so far.`),
   ];
@@ -174,8 +177,8 @@ function drawTotals(meter, totals) {
 function notesOn({ by = [] }, { series, skipped, removed, erased, otherGroups, top, hasHolds }) {
   const skip = ({ field, count, first_id: id }) => [
     by.includes(field)
-      ? `The meter has left out ${several(count, 'event')} with more than 255 bytes in ${field}, such as `
-      : `The meter has counted ${several(count, 'event')} without a number in ${field}, such as `,
+      ? `In the whole meter, the totals leave out ${several(count, 'event')} with more than 255 bytes in ${field}, such as `
+      : `In the whole meter, ${several(count, 'event')} had no number in ${field}, such as `,
     h('a', { href: linkToEvent(id) }, `event ${whole(id)}`), '.',
   ];
   return [
@@ -183,8 +186,8 @@ function notesOn({ by = [] }, { series, skipped, removed, erased, otherGroups, t
     hasHolds && 'Held is reserved for work in progress. It counts against limits, but isn\'t part of the totals.',
     otherGroups > 0 && [`The table has no row of its own for ${several(otherGroups, 'smaller group')}. `, moreGroups(top)],
     ...skipped.map(skip),
-    removed > 0 && `Retention had removed ${several(removed, 'event')} before the meter could count them.`,
-    erased > 0 && `Erased before the meter could count them: ${several(erased, 'event')}.`,
+    removed > 0 && `In the whole meter, retention had removed ${several(removed, 'event')} before the count.`,
+    erased > 0 && `In the whole meter, ${several(erased, 'erased event')} couldn't be counted.`,
   ];
 }
 

@@ -27,27 +27,28 @@ type definitionDocument struct {
 type meterDocument struct {
 	Name string `json:"name"`
 	definitionDocument
-	Ready    bool              `json:"ready"`
-	Earlier  uint64            `json:"earlier"`
-	Examined uint64            `json:"examined"`
-	Rows     *uint64           `json:"rows,omitzero"`
-	Refused  uint64            `json:"refused"`
-	Skipped  []oncelog.Skipped `json:"skipped"`
-	Removed  uint64            `json:"removed"`
-	Erased   uint64            `json:"erased"`
+	Ready        bool              `json:"ready"`
+	Earlier      uint64            `json:"earlier"`
+	Examined     uint64            `json:"examined"`
+	Rows         *uint64           `json:"rows,omitzero"`
+	Refused      uint64            `json:"refused"`
+	RefusedHolds uint64            `json:"refused_holds,omitzero"`
+	Skipped      []oncelog.Skipped `json:"skipped"`
+	Removed      uint64            `json:"removed"`
+	Erased       uint64            `json:"erased"`
 }
 
 func newMeterDocument(m *oncelog.MeterStatus) meterDocument {
 	return meterDocument{
-		m.Name, definitionDocument(m.Meter), m.Ready, m.Earlier, m.Examined, m.Rows, m.Refused, m.Skipped,
-		m.Removed, m.Erased,
+		m.Name, definitionDocument(m.Meter), m.Ready, m.Earlier, m.Examined, m.Rows, m.Refused, m.RefusedHolds,
+		m.Skipped, m.Removed, m.Erased,
 	}
 }
 
 func (d *meterDocument) status() oncelog.MeterStatus {
 	m := oncelog.MeterStatus{
 		Meter: oncelog.Meter(d.definitionDocument), Ready: d.Ready, Earlier: d.Earlier, Examined: d.Examined,
-		Rows: d.Rows, Refused: d.Refused, Removed: d.Removed, Erased: d.Erased,
+		Rows: d.Rows, Refused: d.Refused, RefusedHolds: d.RefusedHolds, Removed: d.Removed, Erased: d.Erased,
 	}
 	m.Name, m.Skipped = d.Name, append(m.Skipped, d.Skipped...)
 	return m

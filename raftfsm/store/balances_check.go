@@ -16,12 +16,10 @@ import (
 func (s *Store) TryGrants(
 	ctx context.Context, m *meter.Meter, events []oncelog.Event, now time.Time, reject func(event int, fault error),
 ) error {
-	gen, err := s.borrow()
+	gen, err := s.retain()
 	if err != nil {
 		return err
 	}
-	gen.refs.Add(1) // a large request must not block a Swap
-	s.genMu.RUnlock()
 	defer s.drop(gen)
 
 	// The keys and the balances must come from one commit. Otherwise, the retry of a grant that is just being

@@ -100,7 +100,27 @@ func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, no
 		o.ID = max(ledger.Deadline(key), now) - now // it may be due, but wait for its turn to expire
 		o.HeldMillis = uint32(o.ID)                 // a TTL has 32 bits, too
 	}
+	if o.Refusal.Reason == meter.NoRoom {
+		t.store.countRefusedHold(o.Refusal.Meter)
+	}
 	return o
+}
+
+// RefusedHolds returns how many holds didn't fit into a meter since the store was opened. It isn't part of
+// the state, because nodes of earlier versions wouldn't count it.
+func (s *Store) RefusedHolds(number uint32) uint64 {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	return s.refusedHolds[number]
+}
+
+func (s *Store) countRefusedHold(number uint32) {
+	s.stateMu.Lock()
+	defer s.stateMu.Unlock()
+	if s.refusedHolds == nil {
+		s.refusedHolds = make(map[uint32]uint64)
+	}
+	s.refusedHolds[number]++
 }
 
 // holdKey returns the key of an event's hold. Every new event needs it while a hold is open, so it reuses

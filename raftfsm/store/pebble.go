@@ -304,6 +304,17 @@ func (s *Store) inspect(dir string) (summary, error) {
 	return sum, nil
 }
 
+// retain is borrow for a read that may take long, and so must not block a Swap. The caller must drop the
+// generation.
+func (s *Store) retain() (*generation, error) {
+	gen, err := s.borrow()
+	if err == nil {
+		gen.refs.Add(1)
+		s.genMu.RUnlock()
+	}
+	return gen, err
+}
+
 // borrow returns the live generation with genMu locked for reading. The caller must unlock genMu.
 func (s *Store) borrow() (*generation, error) {
 	s.genMu.RLock()

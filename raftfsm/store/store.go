@@ -55,6 +55,8 @@ type Store struct {
 	stateMu sync.RWMutex
 	summary
 	sleepers sleepers
+	// refusedHolds has [Store.RefusedHolds] by the number of the meter.
+	refusedHolds map[uint32]uint64
 
 	// Only the goroutine of the state machine uses these fields, without a lock.
 	txn      txn

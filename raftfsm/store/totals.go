@@ -38,12 +38,10 @@ func (s *Store) ReadRows(
 func (s *Store) ReadRowsAndHolds(
 	ctx context.Context, m *meter.Meter, selection *query.Selection, visit RowVisitor, visitHeld HeldVisitor,
 ) (state meter.State, last uint64, err error) {
-	gen, err := s.borrow()
+	gen, err := s.retain()
 	if err != nil {
 		return state, 0, err
 	}
-	gen.refs.Add(1) // visit may wait, which must not block a Swap
-	s.genMu.RUnlock()
 	defer s.drop(gen)
 
 	// One iterator sees one commit, even if its bounds change.
@@ -85,12 +83,10 @@ func (s *Store) ReadRowsAndHolds(
 // CountRows counts the rows of the meter with a number, and stops at most. It also returns the
 // [meter.Counts.RowsHash] of the same commit. A meter that has been removed has no rows.
 func (s *Store) CountRows(ctx context.Context, number uint32, most uint64) (rows, hash uint64, err error) {
-	gen, err := s.borrow()
+	gen, err := s.retain()
 	if err != nil {
 		return 0, 0, err
 	}
-	gen.refs.Add(1) // a long count must not block a Swap
-	s.genMu.RUnlock()
 	defer s.drop(gen)
 
 	hash, err = iterate(gen.db, keysOf(kindMeta), func(it *pebble.Iterator) (uint64, error) {
@@ -104,6 +100,26 @@ func (s *Store) CountRows(ctx context.Context, number uint32, most uint64) (rows
 		return counts.RowsHash, err
 	})
 	return rows, hash, err
+}
+
+// ReadHeldKeys calls visit with the key of each row of a meter in which something is held, even if the row
+// has no events. The key is only valid during the call.
+func (s *Store) ReadHeldKeys(ctx context.Context, number uint32, visit func(row []byte)) error {
+	gen, err := s.retain()
+	if err != nil {
+		return err
+	}
+	defer s.drop(gen)
+
+	keys := prefixRange(kindHeld, meter.PrefixOf(number))
+	bounds := &pebble.IterOptions{LowerBound: keys.Start, UpperBound: keys.End}
+	_, err = iterate(gen.db, bounds, func(it *pebble.Iterator) (none struct{}, err error) {
+		for ok := it.First(); ok && ctx.Err() == nil; ok = it.NextPrefix() {
+			visit(it.Key()[1:])
+		}
+		return none, context.Cause(ctx)
+	})
+	return err
 }
 
 // selectedRanges returns ranges of keys that contain all selected rows. If the selection has texts for

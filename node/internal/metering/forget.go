@@ -69,7 +69,7 @@ func forgotten(rows uint64, name string) string {
 
 // findRows returns the number of the selected rows, and prefixes of keys that cover exactly these rows. A
 // prefix ends with the last field that has a condition. If an earlier field has none, there is one prefix
-// for each text that the rows have in it.
+// for each text that the rows and the open holds have in it.
 func (k *Keeper) findRows(
 	ctx context.Context, m *meter.State, s *query.Selection,
 ) (prefixes []string, rows uint64, err error) {
@@ -82,6 +82,17 @@ func (k *Keeper) findRows(
 		found[string(prefix)] = true
 	}
 	length := len(meter.PrefixOf(m.Number)) + fields*meter.HashBytes
+	if len(found) == 0 {
+		// Holds come first, because a hold that is settled between the two reads becomes a row.
+		err := k.Store.ReadHeldKeys(ctx, m.Number, func(row []byte) {
+			if prefix := meter.Prefix(row[:length]); prefix.HasOneOf(s.Texts[:fields]) {
+				found[string(prefix)] = true
+			}
+		})
+		if err != nil {
+			return nil, 0, err
+		}
+	}
 	_, _, err = k.Store.ReadRows(ctx, m.Meter, s, func(window int64, group query.Group, _ meter.Row) error {
 		found[string(meter.AppendKey(nil, m.Number, group, window)[:length])] = true
 		rows++

@@ -50,9 +50,10 @@ func (c *rowCounts) set(number uint32, count rowCount, existing meter.Set) {
 	maps.DeleteFunc(c.byNumber, func(number uint32, _ rowCount) bool { return existing.Numbered(number) == nil })
 }
 
-// status returns a meter's status with its number of rows.
+// status returns a meter's status with the numbers that only this node keeps.
 func (k *Keeper) status(ctx context.Context, m *meter.State) oncelog.MeterStatus {
 	status := m.Status()
+	status.RefusedHolds = k.Store.RefusedHolds(m.Number)
 	if rows, known := k.Rows(ctx, m); known {
 		status.Rows = &rows
 	}

@@ -39,6 +39,7 @@ func TestPageShowsEvents(t *testing.T) {
 		askForHours(t, home.NewTab(t, first.URL()+"/#events?topic=usage&since=7d&window=1d"))
 	})
 	t.Run("errors of a service", func(t *testing.T) { askForErrors(t, home.NewTab(t, first.URL()), second) })
+	t.Run("balances", func(t *testing.T) { showBalances(t, home.NewTab(t, first.URL()+"/#meters"), first) })
 	t.Run("meters", func(t *testing.T) { makeMeters(t, home.NewTab(t, first.URL()+"/#meters"), first) })
 	t.Run("mistakes", func(t *testing.T) { makeMistakes(t, home.NewTab(t, first.URL()+"/#events?topic=usage")) })
 	t.Run("keyboard", func(t *testing.T) { useOnlyTheKeyboard(t, home.NewTab(t, first.URL())) })

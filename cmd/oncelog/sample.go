@@ -28,9 +28,13 @@ The topic "usage" gets the tokens that each customer used, and "logs" gets the
 messages of three services. Some events are sent twice, and stored once. If you
 run the command again, it only adds the events since the last run.
 
+The meter "sample-wallet" keeps the customers' balances, from their plans and
+top-ups in the topic "sample-grant".
+
 The events stay in the log, so don't use a cluster that has real data.`,
 		Example: `  oncelog sample
-  oncelog aggregate -t usage --sum tokens --by customer`,
+  oncelog aggregate -t usage --sum tokens --by customer
+  oncelog meter show sample-wallet --where customer=acme`,
 		Args: maxArgs(0),
 	}
 	cmd.Flags().IntVar(&days, "days", 30, "number of days, up to now")
@@ -60,15 +64,29 @@ func publishSample(ctx context.Context, c *console.Console, log *client.Client, 
 	progress := console.NewProgressLine(c, false)
 	defer progress.Clear()
 	now := time.Now().UTC()
-	for batch := range sample.Batches(now.AddDate(0, 0, -days), now, batchSize) {
-		var receipts []oncelog.Receipt
-		if receipts, err = log.PublishBatch(ctx, batch); err != nil {
-			return t, err
+	since := now.AddDate(0, 0, -days)
+	publish := func(batch []oncelog.Event) error {
+		receipts, err := log.PublishBatch(ctx, batch)
+		if err != nil {
+			return err
 		}
 		for i := range receipts {
 			t.add(&receipts[i], 0)
 		}
 		progress.Show(t.total())
+		return nil
+	}
+	// The meter and its grants must come before the usage. The rest of the sample works without them, for
+	// example with a token that may only publish.
+	if _, err := log.CreateMeter(ctx, sample.Wallet()); err != nil {
+		c.Say("the sample has no balances, because their meter couldn't be created: %v", err)
+	} else if err := publish(sample.Grants(since, now)); err != nil {
+		return t, err
+	}
+	for batch := range sample.Batches(since, now, batchSize) {
+		if err := publish(batch); err != nil {
+			return t, err
+		}
 	}
 	return t, nil
 }

@@ -2,6 +2,7 @@
 
 import { complete, go, here, linkTo, linkToEvent } from './address.js';
 import { get, Latest, poll } from './api.js';
+import { balanceOf, balanceTable } from './balances.js';
 import { Chart } from './chart.js';
 import { command } from './commands.js';
 import { copy, downloadCSV } from './dialogs.js';
@@ -76,7 +77,9 @@ async function refresh(signal) {
   totals.fill(largest, largest.other_groups && await get(`meters/${meter.name}/totals`, { ...params, grouped: false }, signal));
   drawn = { meter, params };
   update($('meter-overview'), overview(meter));
-  drawTotals(meter, totals);
+  $('meter-totals').hidden = false;
+  if (meter.grants) drawBalances(meter, largest.rows, params.where, notesOn(meter, totals));
+  else drawTotals(meter, totals);
 }
 
 // readTotals also finds a row that has only holds, if one group is selected. Such a row counts as empty.
@@ -121,16 +124,16 @@ function listItem(meter, isChosen) {
 
 const noMeters = () => h('div', { class: 'notice' },
   h('h3', {}, 'No meters yet'),
-  h('p', {}, 'A meter keeps a total up to date, and can enforce an allowance. This one counts tokens per month:'),
+  h('p', {}, 'A meter keeps a total up to date, and can enforce a limit. This one counts tokens per month:'),
   h('pre', {}, command('meter create tokens', { topic: 'usage', sum: 'tokens', by: 'customer', window: 'month' })));
 
 // overview has what holds for the whole meter, whichever rows are selected.
 function overview(meter) {
-  const { name, topics, where, sum, by, window, zone, rows, ready } = meter;
+  const { name, topics, grants, where, sum, by, window, zone, rows, ready } = meter;
   return [
     h('h2', {}, name),
     facts({
-      Topics: topics.join(', '), Conditions: where?.join(', '), Sum: sum, By: by?.join(', '),
+      Topics: topics.join(', '), Grants: grants, Conditions: where?.join(', '), Sum: sum, By: by?.join(', '),
       Window: window && `${window} in ${zone ?? 'UTC'}`, Rows: rows && whole(rows),
       Refused: refusals(meter) + (meter.refused_holds ? ' since this node started' : ''),
     }),
@@ -160,29 +163,40 @@ function rangeMenu(window, chosen) {
 
 function drawTotals(meter, totals) {
   const { starts, series } = totals;
-  $('meter-totals').hidden = false;
+  update($('meter-balance'));
   update($('meter-figures'),
     meter.sum && figure(`Sum of ${meter.sum}`, totals.text(totals.overall)),
     figure('Events', whole(totals.count)));
   $('meter-figures').hidden = $('meter-table').hidden = !series.length;
   $('meter-chart').hidden = !starts.length || starts.length > maxBars;
   if (!$('meter-chart').hidden) chart.show(totals);
-  // A meter can't select the events that lack a field, and the URL can't hold an empty text.
-  const linkOf = (texts) => texts.every(Boolean) &&
-    linkTo({ ...here(), event: '', ...Object.fromEntries(texts.map((text, i) => [keyOf(meter.by[i]), text])) });
-  showTable($('meter-table'), $('meter-notes'), totals, linkOf, notesOn(meter, totals));
+  showTable($('meter-table'), $('meter-notes'), totals, linkToGroup(meter), notesOn(meter, totals));
+}
+
+// A meter can't select the events that lack a field, and the URL can't hold an empty text.
+const linkToGroup = ({ by }) => (texts) => texts.every(Boolean) &&
+  linkTo({ ...here(), event: '', ...Object.fromEntries(texts.map((text, i) => [keyOf(by[i]), text])) });
+
+function drawBalances(meter, rows, where, notes) {
+  const isOne = Boolean(rows[0]?.allowances);
+  $('meter-figures').hidden = $('meter-chart').hidden = true;
+  $('meter-table').hidden = isOne || !rows.length;
+  update($('meter-table'), balanceTable(meter, rows, linkToGroup(meter)));
+  update($('meter-balance'), isOne && balanceOf(meter, rows[0], where));
+  update($('meter-notes'), [!rows.length && 'There are no such balances yet.', ...notes].filter(Boolean).map((note) => h('li', {}, note)));
 }
 
 // notesOn explains what the totals leave out, so that none is silently incomplete.
-function notesOn({ by = [] }, { series, skipped, removed, erased, otherGroups, top, hasHolds }) {
+function notesOn({ by = [], grants }, { series, skipped, removed, erased, otherGroups, top, hasHolds }) {
   const skip = ({ field, count, first_id: id }) => [
-    by.includes(field)
+    grants && field === 'grants' ? `In the whole meter, ${several(count, 'stored grant')} couldn't be added to a balance, such as `
+    : by.includes(field)
       ? `In the whole meter, the totals leave out ${several(count, 'event')} with more than 255 bytes in ${field}, such as `
       : `In the whole meter, ${several(count, 'event')} had no number in ${field}, such as `,
     h('a', { href: linkToEvent(id) }, `event ${whole(id)}`), '.',
   ];
   return [
-    !series.length && 'The meter has counted no such events.',
+    !series.length && !grants && 'The meter has counted no such events.',
     hasHolds && 'Held is reserved for work in progress. It counts against limits, but isn\'t part of the totals.',
     otherGroups > 0 && [`The table has no row of its own for ${several(otherGroups, 'smaller group')}. `, moreGroups(top)],
     ...skipped.map(skip),

@@ -12,7 +12,7 @@ export function offerMeter(button, totals) {
   const line = meterCommand(totals);
   const copier = h('button', { type: 'button', click: () => copy(copier, line) }, 'Copy');
   popOver(button, h('div', { class: 'offer' },
-    h('p', {}, 'A meter keeps these totals up to date for all time, and can enforce an allowance. To create it, run:'),
+    h('p', {}, 'A meter keeps these totals up to date for all time, and can enforce a limit. To create it, run:'),
     h('pre', {}, line.split(/(?<= )(?=--)/).map((part) => h('span', {}, part))), // Lines break between flags.
     copier));
   copier.focus();

@@ -89,15 +89,17 @@ type customer struct {
 	users        int
 	// requests is the number of requests in an average hour of a working day.
 	requests float64
+	// plan and topUp are the dollars that it buys each month. They aren't enough for initech.
+	plan, topUp int
 }
 
 var customers = []customer{
-	{"acme", "eu-west", 40, 26},
-	{"globex", "us-east", 25, 17},
-	{"initech", "us-east", 12, 11},
-	{"umbrella", "eu-west", 9, 7},
-	{"hooli", "us-west", 6, 5},
-	{"vandelay", "ap-south", 3, 2},
+	{"acme", "eu-west", 40, 26, 250, 50},
+	{"globex", "us-east", 25, 17, 100, 75},
+	{"initech", "us-east", 12, 11, 25, 0},
+	{"umbrella", "eu-west", 9, 7, 100, 0},
+	{"hooli", "us-west", 6, 5, 25, 25},
+	{"vandelay", "ap-south", 3, 2, 25, 0},
 }
 
 // activity returns how busy a customer is at a time, where 1 is average. People work in the

@@ -1,0 +1,68 @@
+// The rows of a meter with grants: a table of all groups, or one group's balance with its allowances.
+
+import { linkTo } from './address.js';
+import { withCommas } from './decimal.js';
+import { figure, h } from './dom.js';
+import { whole } from './format.js';
+
+const isNegative = (amount) => amount.startsWith('-');
+
+// balanceTable returns the parts of a table. linkOf receives a group's texts, and returns where its name
+// leads, or false.
+export function balanceTable({ by = [], sum }, rows, linkOf) {
+  const head = [by.join(', '), 'Balance', 'Credit', 'Held', `sum(${sum})`];
+  const line = (row) => {
+    const texts = by.map((field) => row.by[field]), href = linkOf(texts);
+    const label = texts.map((text) => text ?? 'null').join(', ');
+    return h('tr', {},
+      h('th', { scope: 'row' }, h('span', { title: label }, href ? h('a', { href }, label) : label)),
+      [row.balance, row.credit, row.held[sum], row.sum[sum]].map((amount) =>
+        h('td', {}, h('span', { class: isNegative(amount) && 'care' }, withCommas(amount)))));
+  };
+  return [
+    h('thead', {}, h('tr', {}, head.map((name) => h('th', { scope: 'col' }, h('span', {}, name))))),
+    h('tbody', {}, rows.map(line)),
+  ];
+}
+
+// balanceOf describes the one group that the conditions in where select.
+export function balanceOf(meter, { balance, credit, held, sum, count, allowances }, where) {
+  const usage = (range) => meter.topics.map((topic) => h('a', {
+    href: linkTo({ view: 'events', topic, where: [...where, ...meter.where ?? []], sum: meter.sum, ...range }),
+  }, meter.topics.length > 1 ? `Usage in ${topic}` : 'Show the usage'));
+  // Support mostly asks about today, and a customer can have years of allowances.
+  const ordered = [...allowances.filter((a) => a.valid), ...allowances.filter((a) => !a.valid).toReversed()];
+  return [
+    h('ul', { class: 'figures' },
+      figure('Balance', withCommas(balance)),
+      isNegative(credit) ? figure('Debt', h('span', { class: 'care' }, withCommas(credit.slice(1)))) : figure('Credit', withCommas(credit)),
+      figure('Held', withCommas(held[meter.sum])),
+      figure('Used in total', withCommas(sum[meter.sum])),
+      figure('Events', whole(count))),
+    h('p', { class: 'links' }, usage(), h('a', { href: linkTo({ view: 'events', topic: meter.grants, where }) }, 'Show the grants')),
+    h('h3', {}, ordered.length ? 'Allowances' : 'No allowances'),
+    h('ul', { class: 'allowances' }, ordered.map((a) => allowance(a, usage(rangeOf(a))))),
+  ];
+}
+
+// rangeOf leaves out a time that no event can have, such as the year 9999, because a query rejects it.
+function rangeOf({ starts, expires }) {
+  const ifPossible = (time) => time >= '1678' && time < '2262' ? time : undefined;
+  return { since: ifPossible(starts), until: ifPossible(expires), zone: 'UTC' };
+}
+
+const timeText = (time) => time.replace('T00:00:00Z', '').replace('T', ' ').replace('Z', '');
+
+function allowance({ starts, expires, granted, used, left, overage, valid }, links) {
+  const period = `${starts ? `${timeText(starts)} to` : 'Until'} ${timeText(expires)} UTC`;
+  const isOver = !valid && Date.parse(expires) <= Date.now();
+  // Only the bar is rounded. After a downgrade, more can be used than granted.
+  const share = Math.min(1, Number(used) / Number(granted)) || 0;
+  return h('li', { class: valid && 'valid' },
+    h('p', {}, h('b', {}, period), h('small', {}, valid ? 'valid now' : isOver ? 'expired' : 'upcoming')),
+    h('div', { class: 'usage-bar', 'aria-hidden': 'true' }, h('i', { style: `width: ${100 * share}%;` })),
+    h('p', {},
+      h('span', {}, `${withCommas(used)} of ${withCommas(granted)} used, ${withCommas(left)} ${isOver ? 'unused' : 'left'}`,
+        overage !== '0' && `, ${withCommas(overage)} overage`),
+      h('span', { class: 'links' }, links)));
+}

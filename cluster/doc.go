@@ -21,6 +21,7 @@
 //
 //	stored, duplicate      exactly_once_concurrent_test.go     TestOneIDAtThreeNodesThroughALeaderChange
 //	limits, holds          limits_and_holds_long_test.go       TestLimitsAndHoldsOutliveTheirLeaders
+//	balances               limits_and_holds_long_test.go       TestLimitsAndHoldsOutliveTheirLeaders
 //	expiry of holds        ../node/holds_test.go               TestAHoldExpiresInAnIdleCluster
 //	exact totals           totals_long_test.go                 TestTotalsEqualThoseOfPostgreSQL
 //	no response            partition_leader_test.go            TestRepliesLostAfterTheCommit

@@ -19,6 +19,7 @@ func TestLimitsAndHoldsOutliveTheirLeaders(t *testing.T) {
 	ch := newChaos(t, chaosSeed(t))
 	workers := jobs{ch.traffic}
 	ch.allowances.start(t, ch.cluster)
+	ch.wallets.start(t, ch.cluster)
 	ch.underLoad(t, func(ctx context.Context) {
 		racing, stop := context.WithCancel(ctx)
 		var clients sync.WaitGroup
@@ -26,6 +27,7 @@ func TestLimitsAndHoldsOutliveTheirLeaders(t *testing.T) {
 		defer stop()
 		clients.Go(func() { ch.allowances.run(racing) })
 		clients.Go(func() { workers.run(racing) })
+		clients.Go(func() { ch.wallets.run(racing) })
 		random := rand.New(rand.NewPCG(ch.seed, 0))
 		for range 2 {
 			leader := ch.nemesis.leader(ctx, random)
@@ -40,8 +42,10 @@ func TestLimitsAndHoldsOutliveTheirLeaders(t *testing.T) {
 			return workers.checkEveryOutcome(t, ch.cluster)
 		}))
 	})
+	ch.wallets.finish(t, ch.cluster)
 	t.Logf("%s=%d\n%s\n%s", seedVariable, ch.seed, ch.allowances, workers)
 	ch.requireWhole(t)
 	ch.allowances.requireCounted(t, ch.cluster)
 	workers.requireSettled(t, ch.cluster)
+	ch.wallets.requireBalanced(t, ch.cluster)
 }

@@ -61,7 +61,7 @@ func chaosTime(t *testing.T) time.Duration {
 // All faults, in random order, on a cluster of processes under load, while events are erased. The
 // responses to all clients must be possible for a single log that stores each event once. At the
 // end, the nodes must have stored exactly that log. See secrets for what is checked about erasures,
-// allowances for meters and limits, and jobs for holds.
+// allowances for meters and limits, jobs for holds, and wallets for balances.
 func TestNemesis(t *testing.T) {
 	seed, length := chaosSeed(t), chaosTime(t)
 	t.Logf("repeat with: %s=%d %s=%.2g go test -tags long ./cluster -run '^TestNemesis$' -count=1 -v -timeout 0",
@@ -77,6 +77,7 @@ func TestNemesis(t *testing.T) {
 	ch.requireWhole(t)
 	ch.allowances.requireCounted(t, ch.cluster)
 	jobs{ch.traffic}.requireSettled(t, ch.cluster)
+	ch.wallets.requireBalanced(t, ch.cluster)
 	total, kinds := ch.nemesis.total()
 	require.Positive(t, total)
 	require.True(t, kinds > 1 || ch.nemesis.only != nil)
@@ -115,6 +116,7 @@ type chaos struct {
 	nemesis    *nemesis
 	secrets    *secrets
 	allowances *allowances
+	wallets    *wallets
 	// healed is how long it took after the last fault until all nodes were ready and had a vote.
 	healed time.Duration
 
@@ -144,6 +146,7 @@ func newChaos(t *testing.T, seed uint64) *chaos {
 	ch.traffic = newTraffic(ch.cluster.nodes, seed)
 	ch.secrets = &secrets{asker: ch.traffic.asker(testsOwn + 1)}
 	ch.allowances = &allowances{traffic: ch.traffic}
+	ch.wallets = &wallets{traffic: ch.traffic}
 	ch.nemesis = newNemesis(ch.cluster, func(line string) { t.Log(line) })
 	ch.nemesis.clocks, ch.nemesis.traffic = own, ch.traffic
 	require.NoError(t, ch.cluster.Start(t.Context()))
@@ -179,6 +182,7 @@ func (ch *chaos) nodeFailed(f Failure) {
 func (ch *chaos) run(t *testing.T, length time.Duration) {
 	t.Helper()
 	ch.allowances.start(t, ch.cluster)
+	ch.wallets.start(t, ch.cluster)
 	ch.underLoad(t, func(ctx context.Context) {
 		failing, stop := context.WithTimeout(ctx, length)
 		defer stop()
@@ -186,12 +190,14 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 		others.Go(func() { ch.secrets.run(failing) })
 		others.Go(func() { ch.allowances.run(failing) })
 		others.Go(func() { jobs{ch.traffic}.run(failing) })
+		others.Go(func() { ch.wallets.run(failing) })
 		defer others.Wait()
 		ch.nemesis.run(failing, ch.seed)
 		begin := time.Now()
 		require.NoError(t, ch.nemesis.heal(ctx))
 		ch.healed = time.Since(begin)
 	})
+	ch.wallets.finish(t, ch.cluster)
 }
 
 // underLoad calls during while the clients send requests. It returns after all requests have a

@@ -39,6 +39,8 @@ func showBalances(t *testing.T, page *browsertest.Page, n *Node) {
 	page.Back()
 
 	page.Await(figures, "(?s)Balance.*")
+	page.Fill("customer", "nobody")
+	page.Await(browsertest.Text("#meter-balance"), "This group has no usage.*")
 	page.Fill("customer", "initech")
 	page.Await(figures, `(?s).*Debt\|`+strings.TrimPrefix(read("initech").Credit, "-")+`\n.*`)
 	picture(page, "debt")

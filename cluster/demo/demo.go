@@ -66,7 +66,7 @@ type Report struct {
 	// the number of nodes whose aggregation failed or gave another sum.
 	Sum       string `json:"sum"`
 	WrongSums int    `json:"wrong_sums"`
-	// Race is what publishers got who raced for allowances during the load.
+	// Race is what publishers got who raced against limits during the load.
 	Race Race `json:"race"`
 	// Load is the load's report, including the verdict.
 	Load loadgen.Report `json:"load"`

@@ -31,7 +31,7 @@ Three nodes start on free ports and receive events. The demo kills the leader
 with kill -9 when you press Enter, or after 5 seconds. After two thirds of the
 events, it starts the node again. At the end, it verifies that every node has
 each acknowledged event exactly once, and that the sum of their values is exact.
-Meanwhile, eight publishers race for allowances, and must get exactly what fits.
+Meanwhile, eight publishers race against limits, and must get exactly what fits.
 If a check fails, the exit status is 1.`,
 		Example: `  oncelog demo
   oncelog demo --checks --data-dir demo`,

@@ -59,7 +59,7 @@ An event's payload, event_id and source are erased. Its position stays, and a
 retry of the event is still a duplicate. Older backups and the copies that
 readers made still contain it, so change any password that was published.
 
-Meters keep their rows, unless you add --meters. That also resets the allowances
+Meters keep their rows, unless you add --meters. That also resets the totals
 and credit in these rows, and frees what open holds reserve there.`,
 		Example: `  oncelog erase 40061 --wait
   oncelog erase --topic signup --where user.id=8812 --dry-run

@@ -55,7 +55,7 @@ To renew or raise a hold, repeat it with its --holder and --timestamp.`,
 	flags.StringVarP(&o.event.Topic, "topic", "t", "", "topic of the event")
 	flags.StringVar(&o.event.EventID, "event-id", "", "event_id of the event (default a random one)")
 	flagtype.ListVar(flags, &o.limits, "limit",
-		"the meters to reserve in, each with its allowance; a `list` such as tokens=1000000")
+		"the meters to reserve in, each with its limit; a `list` such as tokens=1000000")
 	flags.StringVar(&o.holder, "holder", "", "name of this attempt at the work (default a random one)")
 	flags.StringVar(&o.ttl, "ttl", "5m", "how long the hold lasts: a `duration` from 1s to 24h")
 	flags.StringVar(&o.event.Source, "source", "", "source of the event (default this machine's name)")

@@ -27,6 +27,10 @@ export function balanceTable({ by = [], sum }, rows, linkOf) {
 
 // balanceOf describes the one group that the conditions in where select.
 export function balanceOf(meter, { balance, credit, held, sum, count, allowances }, where) {
+  // Zeros would hide that the name is misspelled.
+  if (!count && !allowances.length && credit === '0' && held[meter.sum] === '0') {
+    return h('p', { class: 'none' }, 'This group has no usage, no allowances and no credit.');
+  }
   const usage = (range) => meter.topics.map((topic) => h('a', {
     href: linkTo({ view: 'events', topic, where: [...where, ...meter.where ?? []], sum: meter.sum, ...range }),
   }, meter.topics.length > 1 ? `Usage in ${topic}` : 'Show the usage'));

@@ -25,7 +25,7 @@ func HolderOf(name string) Holder {
 	return Holder(hash[:HashBytes])
 }
 
-// Hold is an event that hasn't happened yet. It takes its amounts out of the allowances of some rows.
+// Hold is an event that hasn't happened yet. It reserves its amounts in some rows.
 type Hold struct {
 	Holder Holder
 	// Deadline is when the hold expires, in milliseconds of the log's own time.
@@ -59,7 +59,7 @@ type Want struct {
 	Total, Limit query.Amount
 }
 
-// Fits reports whether an amount may be added to what is used of an allowance. An amount that isn't
+// Fits reports whether an amount may be added to what is used of a limit. An amount that isn't
 // positive always fits, so a refund is stored even if the row is above its limit.
 func Fits(used, amount, limit query.Amount) bool {
 	return !amount.Exceeds(query.Amount{}) || !used.Plus(amount).Exceeds(limit)

@@ -77,7 +77,7 @@ func (l Limits) Check(events int) (err error) {
 }
 
 // IsMeasured reports whether a limit can apply to an event with this reading. An event without a field
-// to group by would share one allowance with all other such events, and one without an amount would be
+// to group by would share one row with all other such events, and one without an amount would be
 // free.
 func IsMeasured(r *query.Reading) bool {
 	return r.HasAmount && r.Missing == query.NoField && r.Overlong == query.NoField

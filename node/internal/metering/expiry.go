@@ -12,7 +12,7 @@ const (
 	// expiryPause limits how often a leader adds an entry only to expire holds.
 	expiryPause = time.Second
 	// expiryRest is like restFactor, for a full entry of expiries. It's lower, because a hold that expires
-	// late blocks an allowance.
+	// late blocks its amount.
 	expiryRest = 2
 )
 

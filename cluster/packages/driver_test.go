@@ -60,6 +60,9 @@ type obj = map[string]any
 // exact is a number that the driver passes as a Decimal in Python. In TypeScript, an integer becomes a bigint.
 func exact(number string) obj { return obj{"$number": number} }
 
+// moment is a time that the driver passes as a datetime or a Date.
+func moment(rfc3339 string) obj { return obj{"$time": rfc3339} }
+
 func (d *driver) start(program string) error {
 	cmd := exec.CommandContext(context.Background(), program, d.args...)
 	cmd.Env, cmd.Stderr = environment(), os.Stderr

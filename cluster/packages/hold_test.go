@@ -150,7 +150,7 @@ func TestAnUnansweredSettlementKeepsItsHold(t *testing.T) {
 	})
 }
 
-func TestConcurrentHoldsShareAnAllowance(t *testing.T) {
+func TestConcurrentHoldsShareALimit(t *testing.T) {
 	each(t, func(s *scene) {
 		var calls []func() outcome
 		for n := range 24 {

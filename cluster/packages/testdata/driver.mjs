@@ -69,7 +69,8 @@ async function serve({ id, object, call, args, options }) {
 }
 
 const number = (text) => (/^-?\d+$/.test(text) ? BigInt(text) : Number(text));
+const revive = (_, value) => (value?.$number ? number(value.$number) : value?.$time ? new Date(value.$time) : value);
 for await (const line of createInterface({ input: process.stdin })) {
-  serve(JSON.parse(line, (_, value) => (value?.$number ? number(value.$number) : value)));
+  serve(JSON.parse(line, revive));
 }
 process.exit();

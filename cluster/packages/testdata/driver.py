@@ -101,7 +101,9 @@ def describe(value):
     raise TypeError(value)
 
 
-def number(value):
+def revive(value):
+    if "$time" in value:
+        return datetime.fromisoformat(value["$time"])
     return Decimal(value["$number"]) if "$number" in value else value
 
 
@@ -114,7 +116,8 @@ async def serve(request):
         response = {"result": await method(*request["args"], **request["options"])}
     except Exception as error:
         kind = type(error).__name__ if isinstance(error, oncelog.Error) else "other"
-        details = fields(error, "meter", "totals", "left", "resets", "id", "expires_in", "event", "events", "problem")
+        details = fields(error, "meter", "totals", "left", "balances", "resets", "id",
+                         "expires_in", "event", "events", "problem")
         response = {"error": kind, "message": str(error), "result": details}
     print(json.dumps({"id": request["id"], **response}, default=describe), flush=True)
 
@@ -124,7 +127,7 @@ async def main():
     objects.append(Root())
     serving = []
     while line := await asyncio.to_thread(sys.stdin.readline):
-        serving.append(asyncio.create_task(serve(json.loads(line, object_hook=number))))
+        serving.append(asyncio.create_task(serve(json.loads(line, object_hook=revive))))
     os._exit(0)
 
 

@@ -1,5 +1,6 @@
 """What only the Python package has. The cluster in ONCELOG_TARGETS has the meter "tokens"."""
 import asyncio
+import enum
 import os
 import pickle
 import socket
@@ -55,10 +56,40 @@ class Blocking(Customer, unittest.TestCase):
         self.assertEqual(self.row(), (40, 0))
 
     def test_values_that_json_lacks(self):
-        for value in (float("nan"), {1}, MARCH, "\ud800"):
+        for value in (float("nan"), {1}, datetime(2026, 3, 31), "\ud800"):
             self.assertRaises(oncelog.Invalid, log.publish, self.name, {"exact": Decimal(1), "value": value})
         with self.assertRaisesRegex(oncelog.Invalid, "time zone"):
             log.publish(self.name, {}, timestamp=datetime(2026, 3, 31))
+
+    def test_values_of_other_libraries_are_billed(self):
+        class Integer:
+            def __index__(self):
+                return 7
+
+        key = uuid.uuid4()
+        with log.hold("usage", {"customer": key, "tokens": 40}, event_id=key, limits={"tokens": 100}) as hold:
+            receipt = hold.settle({"tokens": Integer(), "ended": MARCH, "days": {key: MARCH.date()}})
+        self.assertEqual(receipt.event_id, str(key))
+        self.assertEqual(next(log.events(after=receipt.id - 1))["payload"], {
+            "customer": str(key), "tokens": 7, "ended": "2026-03-31T23:59:00+00:00", "days": {str(key): "2026-03-31"}})
+
+    def test_an_enum_is_its_text(self):
+        Text = enum.Enum("Text", dict(TOPIC="usage", FIELD="customer", NAME=self.name, METER="tokens"), type=str)
+        who = {Text.FIELD: Text.NAME}
+        hold = log.hold(Text.TOPIC, {**who, "tokens": 4}, event_id=Text.NAME, timestamp=MARCH, limits={Text.METER: 9})
+        hold.release()
+        self.assertEqual(self.row(), (0, 0))
+        hold.settle()
+        self.assertEqual(log.aggregate(topics=Text.TOPIC, where=who, sum=Text.METER).rows[0]["sum"], {"tokens": 4})
+        self.assertEqual(log.meter_totals(Text.METER, where=who).rows[0]["count"], 1)
+
+    def test_the_amounts_of_a_balance_are_decimals(self):
+        log.create_meter(self.name, topics=self.name, sum="usd", by="customer", grants=self.name + ".grant")
+        log.publish(self.name + ".grant", {"customer": "acme", "usd": 2, "expires": MARCH})
+        row, = log.meter_totals(self.name, where={"customer": "acme"}, at="2026-03-01").rows
+        self.assertEqual((row["balance"], row["credit"]), (2, 0))
+        self.assertEqual(row["allowances"], [
+            dict(starts=None, expires="2026-03-31T23:59:00Z", granted=2, used=0, left=2, overage=0, valid=True)])
 
     def test_a_huge_integer_does_not_stop_a_reader(self):
         log.publish(self.name, {"n": Decimal("9" * 5000)})

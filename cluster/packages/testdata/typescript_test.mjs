@@ -13,6 +13,7 @@ test("undefined and misspelled options never switch something off", async () => 
   await assert.rejects(log.publish("usage", payload, { event_id: "r1" }), { name: "Invalid", message: /event_id/ });
   await assert.rejects(log.publish("usage", payload, { limits: { tokens: undefined } }), Invalid);
   await assert.rejects(log.publish("usage", new Map()), Invalid);
+  await assert.rejects(log.publish("grant", { starts: new Date("soon") }), /starts is an invalid Date/);
   await assert.rejects(log.hold("usage", payload), Invalid);
   await assert.rejects(log.meterTotals("tokens", { where: { customer: undefined } }), Invalid);
   assert.throws(() => new Client({ ca_file: "ca.crt" }), OncelogError);

@@ -14,8 +14,10 @@ from ._errors import AlreadyHeld, AlreadyStored, Conflict, Error, Invalid, OverL
 from ._events import Event, Receipt
 from ._hold import AsyncHold
 from ._queries import Totals
+from ._types import Allowance, Row
 
 __all__ = [
+    "Allowance",
     "AlreadyHeld",
     "AlreadyStored",
     "AsyncClient",
@@ -28,6 +30,7 @@ __all__ = [
     "Invalid",
     "OverLimit",
     "Receipt",
+    "Row",
     "Totals",
     "Unauthorized",
     "Unavailable",

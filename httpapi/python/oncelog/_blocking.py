@@ -7,10 +7,11 @@ from decimal import Decimal
 from typing import Any
 
 from ._client import AsyncClient
-from ._events import Event, Limits, Payload, Receipt, Time
+from ._events import Event, Receipt
 from ._hold import AsyncHold
-from ._queries import Names, Pages, Totals, Where
+from ._queries import Pages, Totals
 from ._runtime import Threads, run
+from ._types import Limits, Names, Payload, Time, Where
 from ._worker import Stop
 
 
@@ -62,6 +63,17 @@ class Client:
         """
         return Hold(run(self._client.hold(
             topic, payload, limits=limits, event_id=event_id, timestamp=timestamp, source=source, ttl=ttl)))
+
+    def create_meter(
+        self, name: str, *, topics: Names, sum: str | None = None, by: Names | None = None,
+        where: Where | None = None, window: str | None = None, zone: str | None = None, grants: str | None = None,
+    ) -> None:
+        """Create a meter unless it exists, and wait until it has counted the stored events.
+
+        With the topic `grants`, it keeps balances. Raises Invalid if the meter has another definition.
+        """
+        run(self._client.create_meter(
+            name, topics=topics, sum=sum, by=by, where=where, window=window, zone=zone, grants=grants))
 
     def meter_totals(self, name: str, *, where: Where | None = None, **parameters: Any) -> Totals:
         """Read a meter's rows, with the parameters of GET /meters/{name}/totals, such as at="now" or held=True.

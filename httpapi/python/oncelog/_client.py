@@ -8,11 +8,13 @@ from typing import Any
 from urllib.parse import quote
 
 from . import _events, _queries, _settings
-from ._events import Event, Limits, Payload, Receipt, Time, complete
+from ._events import Event, Receipt, complete, encode
 from ._hold import AsyncHold, PendingHold
-from ._nodes import Nodes
-from ._queries import Names, Pages, Totals, Where, conditions, names, select
+from ._json import loads
+from ._nodes import Call, Nodes
+from ._queries import Pages, Totals, conditions, names, select
 from ._runtime import Runtime, Tasks
+from ._types import Limits, Names, Payload, Time, Where
 from ._worker import Stop, Worker
 
 
@@ -47,6 +49,19 @@ class AsyncClient:
         """Use it as `async with log.hold(...) as hold`, or as `hold = await log.hold(...)`."""
         event = dict(topic=topic, payload=payload, event_id=event_id, timestamp=timestamp, source=source)
         return PendingHold(AsyncHold(self._nodes, complete(event, self._source), limits, ttl)._place())
+
+    async def create_meter(
+        self, name: str, *, topics: Names, sum: str | None = None, by: Names | None = None,
+        where: Where | None = None, window: str | None = None, zone: str | None = None, grants: str | None = None,
+    ) -> None:
+        fields = dict(
+            topics=names(topics), sum=sum, by=names(by), where=conditions(where), window=window, zone=zone,
+            grants=grants)
+        body = encode({field: value for field, value in fields.items() if value is not None})
+        path, pause = f"/meters/{quote(name, safe='')}", 0.01
+        while not await Call(self._nodes, "PUT", path, body).run(lambda meter: bool(loads(meter.content)["ready"])):
+            await self._nodes.runtime.wait((), pause)
+            pause = min(2 * pause, 1)
 
     async def meter_totals(self, name: str, *, where: Where | None = None, **parameters: Any) -> Totals:
         path = f"/meters/{quote(name, safe='')}/totals"

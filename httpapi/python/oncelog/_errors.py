@@ -16,7 +16,10 @@ class Error(Exception):
 
 
 class OverLimit(Error):
-    """A limit has refused the event or the hold. `resets` is the end of the meter's window, if it has one."""
+    """A limit has refused the event or the hold. `resets` is the end of the meter's window, if it has one.
+
+    `balances` ignores holds, so it tells an empty balance from one that open holds have reserved.
+    """
 
     def __init__(self, message: str, problem: dict[str, Any] | None = None) -> None:
         super().__init__(message, problem)
@@ -24,6 +27,7 @@ class OverLimit(Error):
         self.meter: str | None = self.problem.get("meter")
         self.totals: dict[str, Decimal] = decimals(self.problem.get("totals"))
         self.left: dict[str, Decimal] = decimals(self.problem.get("left"))
+        self.balances: dict[str, Decimal] = decimals(self.problem.get("balances"))
         self.resets = datetime.fromisoformat(resets.replace("Z", "+00:00")) if resets else None
 
 

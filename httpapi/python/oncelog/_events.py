@@ -7,17 +7,13 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from decimal import Decimal
-from typing import Any, TypedDict, Union
+from typing import Any, Literal, TypedDict
 
 import httpx
 
 from ._errors import Conflict, Invalid, Unavailable
-from ._json import decimals, dumps, loads
+from ._json import decimals, dumps, loads, plain
 from ._nodes import Call, Nodes
-
-Payload = Mapping[str, Any]
-Limits = Mapping[str, Union[int, float, Decimal, str]]
-Time = Union[datetime, str, float]
 
 _PART_EVENTS = 1000
 _PART_BYTES = 1 << 20
@@ -44,13 +40,14 @@ class Event(_Stored, total=False):
 class Receipt:
     """What became of an event. `status` is "stored" or "duplicate", and in a batch also "refused" or "invalid"."""
 
-    status: str
+    status: Literal["stored", "duplicate", "refused", "invalid"]
     event_id: str
     id: int | None = None
     conflict: bool = False
     errors: list[dict[str, str]] = field(default_factory=list)
     totals: dict[str, Decimal] = field(default_factory=dict)
     left: dict[str, Decimal] = field(default_factory=dict)
+    balances: dict[str, Decimal] = field(default_factory=dict)
 
 
 def complete(event: Mapping[str, Any], source: str) -> dict[str, Any]:
@@ -62,17 +59,17 @@ def complete(event: Mapping[str, Any], source: str) -> dict[str, Any]:
         whole["event_id"] = str(uuid.uuid4())
     if "timestamp" not in whole:
         whole["timestamp"] = datetime.fromtimestamp(time.time(), timezone.utc)
-    if isinstance(whole["timestamp"], datetime):
-        whole["timestamp"] = format_time(whole["timestamp"])
+    whole["event_id"], whole["timestamp"] = copy(whole["event_id"]), copy(whole["timestamp"])
     whole.setdefault("source", source)
     return whole
 
 
-def format_time(moment: datetime) -> str:
-    # Python takes such a time for local and a node for UTC, and the two can be in different months.
-    if moment.utcoffset() is None:
-        raise Invalid(f"{moment} has no time zone: use datetime.now(timezone.utc), or set tzinfo")
-    return moment.isoformat()
+def copy(value: object) -> Any:
+    """Return a value as a node would get it, so that the caller can keep changing the original."""
+    try:
+        return plain(value)
+    except (TypeError, ValueError, RecursionError) as error:
+        raise Invalid(f"can't be sent as JSON: {error}") from None
 
 
 def encode(value: object) -> bytes:
@@ -140,4 +137,5 @@ def _receipt(result: dict[str, Any], event: dict[str, Any]) -> Receipt:
     return Receipt(
         result["status"], event["event_id"], result.get("id"), result.get("conflict", False),
         result.get("errors", []), decimals(result.get("totals")), decimals(result.get("left")),
+        decimals(result.get("balances")),
     )

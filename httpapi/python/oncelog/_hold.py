@@ -12,10 +12,11 @@ from urllib.parse import urlencode
 import httpx
 
 from ._errors import Error, Invalid, Unauthorized
-from ._events import Limits, Payload, Receipt, encode, publish
+from ._events import Receipt, copy, encode, publish
 from ._json import decimals, loads
 from ._nodes import PATIENCE, Call, Nodes
 from ._runtime import logger
+from ._types import Limits, Payload
 
 
 class AsyncHold:
@@ -69,7 +70,7 @@ class AsyncHold:
 
     async def _place(self) -> AsyncHold:
         call = self._request(self._event)
-        self._event, self._terms = _copy(self._event), _copy(self._terms)
+        self._event, self._terms = copy(self._event), copy(self._terms)
         try:
             await call.run(self._read_grant)
         except (Error, asyncio.CancelledError, KeyboardInterrupt):
@@ -108,7 +109,7 @@ class AsyncHold:
         if not isinstance(changes, (Mapping, type(None))):
             raise Invalid(f'changes must be a mapping such as {{"tokens": 1200}}, not {type(changes).__name__}')
         estimate = self._event["payload"]
-        payload = {**estimate, **_copy(changes or {})}
+        payload = {**estimate, **copy(changes or {})}
         _require_numbers(estimate, payload, "/payload")
         return {**self._event, "payload": payload}
 
@@ -137,13 +138,6 @@ class PendingHold(Coroutine[Any, Any, AsyncHold]):
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
         await self._hold.__aexit__(kind)
-
-
-def _copy(value: Any) -> Any:
-    """Copy JSON's containers, so that the caller can keep changing them."""
-    if isinstance(value, Mapping):
-        return {name: _copy(item) for name, item in value.items()}
-    return [_copy(item) for item in value] if isinstance(value, (list, tuple)) else value
 
 
 def _require_numbers(estimate: Any, actual: Any, pointer: str) -> None:

@@ -3,10 +3,38 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from datetime import date, datetime
 from decimal import Decimal
+from enum import Enum
+from numbers import Real
 from typing import Any
+from uuid import UUID
 
 _encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+
+
+def plain(value: Any) -> Any:
+    """Return a copy in JSON's own types, as far as that's possible. A Decimal stays as it is."""
+    if type(value) in (str, int, float, bool):
+        return value
+    if isinstance(value, Mapping):
+        return {plain(name): plain(item) for name, item in value.items()}
+    if isinstance(value, (list, tuple)):
+        return [plain(item) for item in value]
+    if isinstance(value, str):
+        return str.__str__(value)  # str() would return the name of an Enum's member.
+    if isinstance(value, Enum):
+        return plain(value.value)
+    # Python takes such a time for local and a node for UTC, and the two can be in different months.
+    if isinstance(value, datetime) and value.utcoffset() is None:
+        raise ValueError(f"{value} has no time zone: use datetime.now(timezone.utc), or set tzinfo")
+    if isinstance(value, date):
+        return value.isoformat()
+    if isinstance(value, UUID):
+        return str(value)
+    if hasattr(value, "__index__"):  # an integer of another library, such as NumPy
+        return value.__index__()
+    return float(str(value)) if isinstance(value, Real) else value
 
 
 def dumps(value: object) -> str:
@@ -23,10 +51,11 @@ def dumps(value: object) -> str:
             return "{" + ",".join(f"{_name(name)}:{dumps(item)}" for name, item in value.items()) + "}"
         if isinstance(value, (list, tuple)):
             return "[" + ",".join(map(dumps, value)) + "]"
-        raise
+        return _encode(plain(value))
 
 
 def _name(name: object) -> str:
+    name = plain(name)
     return _encode(name if isinstance(name, str) else _encode(name))
 
 

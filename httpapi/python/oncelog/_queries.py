@@ -2,21 +2,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
-from datetime import datetime
+from collections.abc import Mapping
 from decimal import Decimal
-from typing import Any, Union
+from typing import Any
 from urllib.parse import urlencode
 
 import httpx
 
 from ._errors import Invalid
-from ._events import Event, encode, format_time
+from ._events import Event, copy, encode
 from ._json import loads
 from ._nodes import Call, Nodes
-
-Names = Union[str, Sequence[str]]
-Where = Union[Mapping[str, Any], Names]
+from ._types import Names, Row, Where
 
 _PAGE_EVENTS = 200
 _WAIT = 1  # seconds. While a node waits for events, it looks like a frozen one.
@@ -26,9 +23,9 @@ class Totals(dict[str, Any]):
     """The response of a meter or an aggregation, with the API's fields."""
 
     @property
-    def rows(self) -> list[dict[str, Any]]:
+    def rows(self) -> list[Row]:
         """Rows such as {"by": {"customer": "acme"}, "count": 2, "sum": {"tokens": Decimal("4800")}}."""
-        rows: list[dict[str, Any]] = self["rows"]
+        rows: list[Row] = self["rows"]
         return rows
 
     @property
@@ -44,13 +41,17 @@ async def totals(nodes: Nodes, path: str, parameters: Mapping[str, Any]) -> Tota
 
 def _read_totals(response: httpx.Response) -> Totals:
     result = Totals(loads(response.content))
-    for row in result.rows:
+    for row in result["rows"]:
         for function in row.keys() & {"sum", "held", "min", "max", "avg"}:
             values = row[function]
             if isinstance(values, dict):
                 row[function] = {name: text and Decimal(text) for name, text in values.items()}
             else:  # what is held in a meter that only counts
                 row[function] = Decimal(values)
+        row.update({name: Decimal(row[name]) for name in row.keys() & {"balance", "credit"}})
+        for allowance in row.get("allowances", ()):
+            allowance.update({name: Decimal(allowance[name]) for name in ("granted", "used", "left", "overage")})
+            allowance.setdefault("starts", None)
     return result
 
 
@@ -92,7 +93,7 @@ def conditions(where: Where | None) -> list[str]:
     if not isinstance(where, Mapping):
         return names(where)
     result = []
-    for field, wanted in where.items():
+    for field, wanted in copy(where).items():
         values = list(wanted) if isinstance(wanted, (list, tuple, set, frozenset)) else [wanted]
         if not values or None in values:  # Leaving the condition out would select everyone's events.
             raise Invalid(f"where has no value for {field!r}")
@@ -111,10 +112,7 @@ def _query(parameters: Mapping[str, Any]) -> str:
 
 
 def _text(value: object) -> str:
-    if isinstance(value, str):
-        return value
-    if isinstance(value, datetime):
-        return format_time(value)
+    value = copy(value)
     if isinstance(value, (float, Decimal)):  # A node's text of 5.0 and 5e0 is "5".
         plain = format(Decimal(encode(value).decode()), "f")
         return plain.rstrip("0").rstrip(".") if "." in plain else plain

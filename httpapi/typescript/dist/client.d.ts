@@ -1,5 +1,5 @@
 import { Hold } from "./hold.js";
-import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, HoldOptions, MeterQuery, NewEvent, Payload, PublishOptions, Receipt, StoredEvent, Totals } from "./types.js";
+import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, HoldOptions, MeterDefinition, MeterQuery, NewEvent, Payload, PublishOptions, Receipt, StoredEvent, Totals } from "./types.js";
 /**
  * A client for a cluster. Create one, and share it.
  *
@@ -21,6 +21,12 @@ export declare class Client {
      * Throws OverLimit if it doesn't fit, and AlreadyStored or AlreadyHeld for a repeated request.
      */
     hold(topic: string, payload: Payload, options: HoldOptions): Promise<Hold>;
+    /**
+     * Creates a meter unless it exists, and waits until it has counted the stored events.
+     *
+     * Throws Invalid if the meter has another definition.
+     */
+    createMeter(name: string, definition: MeterDefinition): Promise<void>;
     /** Reads a meter's rows. */
     meterTotals(name: string, query?: MeterQuery): Promise<Totals>;
     /** Scans events, and returns their totals. */

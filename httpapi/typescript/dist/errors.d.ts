@@ -11,6 +11,8 @@ export declare class OverLimit extends OncelogError {
     readonly meter: string | undefined;
     readonly totals: Amounts;
     readonly left: Amounts;
+    /** Ignores holds, so it tells an empty balance from one that open holds have reserved. */
+    readonly balances: Amounts;
     /** The end of the meter's window, if it has one. */
     readonly resets: Date | undefined;
 }

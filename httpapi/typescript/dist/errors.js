@@ -13,6 +13,8 @@ export class OverLimit extends OncelogError {
     meter = this.problem.meter;
     totals = this.problem.totals ?? {};
     left = this.problem.left ?? {};
+    /** Ignores holds, so it tells an empty balance from one that open holds have reserved. */
+    balances = this.problem.balances ?? {};
     /** The end of the meter's window, if it has one. */
     resets = this.problem.resets && new Date(this.problem.resets);
 }

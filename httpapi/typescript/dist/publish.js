@@ -26,7 +26,7 @@ export async function publish(cluster, event) {
     let receipt;
     try {
         const call = new Call(cluster, { method: "POST", path: "/publish", body: stringify(event) });
-        receipt = await call.run(({ text }) => receiptOf(text, event));
+        receipt = await call.run(({ text }) => receiptOf(JSON.parse(text), event));
     }
     catch (error) {
         throw error instanceof Unavailable ? Object.assign(error, { event, events: [event] }) : error;
@@ -46,7 +46,7 @@ export async function publishBatch(cluster, events) {
         }
         catch (error) {
             const errors = [{ pointer: "", detail: error.message }];
-            receipts[index] = { status: "invalid", eventId: event.event_id, conflict: false, errors, totals: {}, left: {} };
+            receipts[index] = receiptOf({ status: "invalid", errors }, event);
         }
     });
     try {
@@ -57,7 +57,7 @@ export async function publishBatch(cluster, events) {
                 const results = text.trimEnd().split("\n");
                 if (results.length !== part.length)
                     throw new Error(`${results.length} results for ${part.length} events`);
-                part.forEach(({ index }, i) => (receipts[index] = receiptOf(results[i], events[index])));
+                part.forEach(({ index }, i) => (receipts[index] = receiptOf(JSON.parse(results[i]), events[index])));
             });
         }
     }
@@ -80,9 +80,9 @@ function* partsOf(lines) {
     if (part.length > 0)
         yield part;
 }
-function receiptOf(text, event) {
-    const { status, id, conflict = false, errors = [], totals = {}, left = {}, detail } = JSON.parse(text);
+function receiptOf(result, event) {
+    const { status, id, conflict = false, errors = [], totals = {}, left = {}, balances = {}, detail } = result;
     if (!["stored", "duplicate", "refused", "invalid"].includes(status))
         throw new Error(detail ?? "not a receipt");
-    return { status, eventId: event.event_id, id, conflict, errors, totals, left };
+    return { status, eventId: event.event_id, id, conflict, errors, totals, left, balances };
 }

@@ -1,4 +1,4 @@
-/** A JSON object. A bigint is sent as a number. */
+/** A JSON object. A bigint is sent as a number, and a Date in RFC 3339. */
 export declare type Payload = Record<string, any>;
 /** The totals that meters must not exceed, by the meters' names. */
 export declare type Limits = Record<string, number | bigint | string>;
@@ -85,6 +85,19 @@ export interface Receipt {
     }[];
     totals: Amounts;
     left: Amounts;
+    /** The balances of a refused event, without any holds. */
+    balances: Amounts;
+}
+/** The body of PUT /meters/{name}. */
+export interface MeterDefinition {
+    topics: Names;
+    where?: Where;
+    sum?: string;
+    by?: Names;
+    window?: string;
+    zone?: string;
+    /** The topic of grants. With it, the meter keeps a balance for each group. */
+    grants?: string;
 }
 export interface TotalsQuery {
     where?: Where;
@@ -133,6 +146,20 @@ export interface Row {
     avg?: Record<string, string | null>;
     distinct?: Record<string, number>;
     last?: Record<string, string | null>;
+    balance?: string;
+    credit?: string;
+    /** Only if `where` names one group. */
+    allowances?: Allowance[];
+}
+/** A part of a balance that expires. */
+export interface Allowance {
+    starts?: string;
+    expires: string;
+    granted: string;
+    used: string;
+    left: string;
+    overage: string;
+    valid: boolean;
 }
 /** The response of a meter or an aggregation, with the API's field names. */
 export interface Totals {

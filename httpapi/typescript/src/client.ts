@@ -1,13 +1,15 @@
 import { hostname } from "node:os";
-import { Cluster } from "./call.js";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Call, Cluster } from "./call.js";
 import { rejectUnknown } from "./errors.js";
 import { Hold } from "./hold.js";
+import { stringify } from "./json.js";
 import { nodesOf } from "./node.js";
 import { complete, publish, publishBatch } from "./publish.js";
 import { conditions, events, names, select, totals } from "./queries.js";
 import type {
-  AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, HoldOptions, MeterQuery, NewEvent, Payload,
-  PublishOptions, Receipt, SentEvent, StoredEvent, Totals,
+  AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, HoldOptions, MeterDefinition, MeterQuery,
+  NewEvent, Payload, PublishOptions, Receipt, SentEvent, StoredEvent, Totals,
 } from "./types.js";
 import { Worker } from "./worker.js";
 
@@ -48,6 +50,19 @@ export class Client {
   async hold(topic: string, payload: Payload, options: HoldOptions): Promise<Hold> {
     const { ttl, ...others } = { ...options };
     return Hold.place(this.#cluster, this.#event(topic, payload, others), ttl);
+  }
+
+  /**
+   * Creates a meter unless it exists, and waits until it has counted the stored events.
+   *
+   * Throws Invalid if the meter has another definition.
+   */
+  async createMeter(name: string, definition: MeterDefinition): Promise<void> {
+    const { topics, by, where, ...others } = { ...definition };
+    const body = stringify({ topics: names(topics), by: names(by), where: conditions(where), ...others });
+    const request = { method: "PUT", path: `/meters/${encodeURIComponent(name)}`, body };
+    const isReady = () => new Call(this.#cluster, request).run(({ text }) => JSON.parse(text).ready);
+    for (let pause = 10; (await isReady()) === false; pause = Math.min(2 * pause, 1000)) await sleep(pause);
   }
 
   /** Reads a meter's rows. */

@@ -15,6 +15,8 @@ export class OverLimit extends OncelogError {
   readonly meter: string | undefined = this.problem.meter;
   readonly totals: Amounts = this.problem.totals ?? {};
   readonly left: Amounts = this.problem.left ?? {};
+  /** Ignores holds, so it tells an empty balance from one that open holds have reserved. */
+  readonly balances: Amounts = this.problem.balances ?? {};
   /** The end of the meter's window, if it has one. */
   readonly resets: Date | undefined = this.problem.resets && new Date(this.problem.resets);
 }

@@ -10,11 +10,12 @@ const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 export function stringify(value: unknown): string {
   let marked = false;
   try {
-    const text = JSON.stringify(value, (_, item) => {
+    const text = JSON.stringify(value, function (name, item) {
       // JSON.stringify would send these as null and {}, and a meter would count nothing.
       if ((typeof item === "number" && !Number.isFinite(item)) || item instanceof Map || item instanceof Set) {
         throw new TypeError(`${item} is not a JSON value`);
       }
+      if (item === null && this[name] instanceof Date) throw new TypeError(`${name} is an invalid Date`);
       if (typeof item !== "bigint") return item;
       marked = true;
       return MARK + item;

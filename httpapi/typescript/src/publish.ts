@@ -29,7 +29,7 @@ export async function publish(cluster: Cluster, event: SentEvent): Promise<Recei
   let receipt;
   try {
     const call = new Call(cluster, { method: "POST", path: "/publish", body: stringify(event) });
-    receipt = await call.run(({ text }) => receiptOf(text, event));
+    receipt = await call.run(({ text }) => receiptOf(JSON.parse(text), event));
   } catch (error) {
     throw error instanceof Unavailable ? Object.assign(error, { event, events: [event] }) : error;
   }
@@ -53,7 +53,7 @@ export async function publishBatch(cluster: Cluster, events: SentEvent[]): Promi
       lines.push({ index, text: stringify(event) + "\n" });
     } catch (error) {
       const errors = [{ pointer: "", detail: (error as Invalid).message }];
-      receipts[index] = { status: "invalid", eventId: event.event_id, conflict: false, errors, totals: {}, left: {} };
+      receipts[index] = receiptOf({ status: "invalid", errors }, event);
     }
   });
   try {
@@ -63,7 +63,7 @@ export async function publishBatch(cluster: Cluster, events: SentEvent[]): Promi
         // Even a 200 lacks results if the node failed halfway.
         const results = text.trimEnd().split("\n");
         if (results.length !== part.length) throw new Error(`${results.length} results for ${part.length} events`);
-        part.forEach(({ index }, i) => (receipts[index] = receiptOf(results[i], events[index])));
+        part.forEach(({ index }, i) => (receipts[index] = receiptOf(JSON.parse(results[i]), events[index])));
       });
     }
   } catch (error) {
@@ -86,8 +86,8 @@ function* partsOf(lines: Line[]): Generator<Line[]> {
   if (part.length > 0) yield part;
 }
 
-function receiptOf(text: string, event: SentEvent): Receipt {
-  const { status, id, conflict = false, errors = [], totals = {}, left = {}, detail } = JSON.parse(text);
+function receiptOf(result: any, event: SentEvent): Receipt {
+  const { status, id, conflict = false, errors = [], totals = {}, left = {}, balances = {}, detail } = result;
   if (!["stored", "duplicate", "refused", "invalid"].includes(status)) throw new Error(detail ?? "not a receipt");
-  return { status, eventId: event.event_id, id, conflict, errors, totals, left };
+  return { status, eventId: event.event_id, id, conflict, errors, totals, left, balances };
 }

@@ -1,0 +1,42 @@
+package packages
+
+import "testing"
+
+func TestCreatingAMeterCanBeRepeated(t *testing.T) {
+	each(t, func(s *scene) {
+		s.fill(obj{"n": 1, "paid": true}, obj{"n": 2, "paid": true}, obj{"n": 4})
+		for range 2 {
+			s.log.call("create_meter", s.name, with{"topics": s.name, "sum": "n", "where": obj{"paid": true}}).ok()
+			s.log.call("meter_totals", s.name).returns(`{"rows":[{"sum":{"n":"3"}}]}`)
+		}
+		s.log.call("create_meter", s.name, with{"topics": s.name}).fails("Invalid", "").has(`{"problem":{"code":"fixed"}}`)
+	})
+}
+
+func TestBalances(t *testing.T) {
+	each(t, func(s *scene) {
+		grants := s.name + ".grant"
+		definition := with{"topics": s.name, "sum": "tokens", "by": "customer", "grants": grants}
+		s.log.call("create_meter", s.name, definition).ok()
+		s.log.call("publish", grants, obj{
+			"customer": s.name, "tokens": 20,
+			"starts": moment("2026-03-15T02:00:00+02:00"), "expires": moment("2026-04-15T00:00:00+00:00"),
+		}).stores()
+		s.log.call("publish", grants, obj{"customer": s.name, "tokens": 50, "expires": "never"}).stores()
+		s.log.call("publish", grants, s.usage(1)).fails("Invalid", "expires")
+		s.log.call("create_meter", s.name, definition).ok()
+
+		prepaid := with{"timestamp": march, "limits": obj{s.name: 0}}
+		hold := s.log.call("hold", s.name, s.usage(60), prepaid).object()
+		refusal := text(`{"left":{%q:"10"},"balances":{%[1]q:"70"},"resets":null}`, s.name)
+		s.log.call("hold", s.name, s.usage(11), prepaid).fails("OverLimit", "").has(refusal)
+		s.log.call("publish", s.name, s.usage(11), prepaid).fails("OverLimit", "").has(refusal)
+		s.log.call("publish_batch", []obj{{"topic": s.name, "payload": s.usage(11), "timestamp": march, "limits": prepaid["limits"]}}).
+			returns("[" + refusal + "]")
+
+		hold.call("settle", obj{"tokens": "0.12"}).stores()
+		s.log.call("meter_totals", s.name, with{"where": obj{"customer": s.name}, "at": march}).
+			returns(`{"rows":[{"balance":"69.88","credit":"50","allowances":[{"starts":"2026-03-15T00:00:00Z",
+				"expires":"2026-04-15T00:00:00Z","granted":"20","used":"0.12","left":"19.88","overage":"0","valid":true}]}]}`)
+	})
+}

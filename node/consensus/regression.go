@@ -73,6 +73,22 @@ func (t *raftTransport) mayStand() error {
 	return nil
 }
 
+// termFor returns the term with which this node rejects a pre-vote that it may not grant. current is
+// the node's own term.
+//
+// A pre-vote raises no term. So a candidate whose next term isn't after Voted would ask for that same
+// term forever, although it may be the only one with all entries. Such a candidate is told a later
+// term, which Raft then enters. That is always safe, because entering a term casts no vote. Voted
+// itself wouldn't do: Raft ignores a term unless it is later than the request's.
+func (t *raftTransport) termFor(request *raft.RequestPreVoteRequest, current uint64) uint64 {
+	last := store.RaftPosition{Term: request.LastLogTerm, Index: request.LastLogIndex}
+	// Any other candidate can't get this vote anyway, and its new term would only depose a leader.
+	if r := t.regression.Load(); r != nil && t.mayVoteFor(r.Voted+1, last) {
+		return max(current, r.Voted+1)
+	}
+	return current
+}
+
 // denyVote responds to a request for a vote that this node isn't allowed to cast, and reports
 // whether it did.
 func (t *raftTransport) denyVote(rpc raft.RPC, term uint64) bool {
@@ -84,7 +100,7 @@ func (t *raftTransport) denyVote(rpc raft.RPC, term uint64) bool {
 		}
 	case *raft.RequestPreVoteRequest:
 		if !t.mayVoteFor(request.Term, store.RaftPosition{Term: request.LastLogTerm, Index: request.LastLogIndex}) {
-			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: header, Term: term}, nil)
+			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: header, Term: t.termFor(request, term)}, nil)
 			return true
 		}
 	}

@@ -331,9 +331,10 @@ func (t *raftTransport) acknowledged(
 func (t *raftTransport) RequestVote(
 	id raft.ServerID, to raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse,
 ) error {
-	// Raft's own timeouts can't be switched off, so a node that must not lead asks nobody.
-	if err := t.mayStand(); err != nil {
-		return err
+	// Raft's own timeouts can't be switched off, so a node that must not lead asks nobody. mayStand
+	// would check the wrong term, because Raft has already entered the election's.
+	if !t.mayVoteFor(request.Term, store.RaftPosition{Term: request.LastLogTerm, Index: request.LastLogIndex}) {
+		return errRegressed
 	}
 	return t.retry(func() error { return t.NetworkTransport.RequestVote(id, to, request, response) })
 }
@@ -342,8 +343,10 @@ func (t *raftTransport) RequestVote(
 func (t *raftTransport) RequestPreVote(
 	id raft.ServerID, to raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse,
 ) error {
-	if err := t.mayStand(); err != nil {
-		return err
+	// A candidate needs its own vote, so it rejects itself as it would reject another.
+	if !t.mayVoteFor(request.Term, store.RaftPosition{Term: request.LastLogTerm, Index: request.LastLogIndex}) {
+		*response = raft.RequestPreVoteResponse{RPCHeader: header, Term: t.termFor(request, t.group.CurrentTerm())}
+		return nil
 	}
 	return t.retry(func() error { return t.NetworkTransport.RequestPreVote(id, to, request, response) })
 }

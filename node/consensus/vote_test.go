@@ -114,3 +114,15 @@ func TestANodeThatMayHaveLostEntriesElectsNobodyWhoLacksThem(t *testing.T) {
 		}
 	})
 }
+
+// Raft may have begun an election before the node finds out that it may have voted in that term.
+func TestANodeAsksForNoVotesInATermInWhichItMayHaveVoted(t *testing.T) {
+	t.Parallel()
+	withLeader(t, simLatency, func(t *testing.T, _ *simWorld, leader *simNode, others []*simNode) {
+		g := others[0].group
+		request := &raft.RequestVoteRequest{RPCHeader: header, Term: g.CurrentTerm()}
+		g.SetRegression(&datadir.LogRegression{Voted: request.Term})
+		err := g.Transport.RequestVote(leader.server().ID, leader.address(), request, new(raft.RequestVoteResponse))
+		require.ErrorIs(t, err, errRegressed)
+	})
+}

@@ -110,7 +110,7 @@ func Verify(dir string) (v Verified, err error) {
 	}
 	v.FirstIndex, v.LastIndex, err = raftlog.Verify(dir, own.NodeID, own.ClusterID, v.Store.Applied)
 	end := max(v.LastIndex, v.Store.Applied.Index)
-	if r := own.Regression; err == nil && r != nil && (r.Unbounded || end < r.Index) {
+	if r := own.Regression; err == nil && r != nil && !r.Intact && (r.Unbounded || end < r.Index) {
 		err = fmt.Errorf("%w: according to %s, %s has lost entries or a vote, and the node hasn't caught up yet",
 			oncelog.ErrCorrupt, datadir.IdentityFile, filepath.Join(dir, raftlog.File))
 	}

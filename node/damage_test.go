@@ -71,6 +71,8 @@ type crashed struct {
 	acknowledged []oncelog.Receipt
 	// lastIndex is where the victim's Raft log ends before the damage.
 	lastIndex uint64
+	// peers is a peers.json that lists the victim and the intact node.
+	peers string
 }
 
 // The first event takes the whole allowance, so the second one is refused.
@@ -90,7 +92,7 @@ func crashCluster(t *testing.T, leads, behind bool) *crashed {
 	if leads {
 		victim, intact = intact, victim
 	}
-	c := &crashed{victim: victim.c, intact: intact.c, third: third.c, images: t.TempDir()}
+	c := &crashed{victim: victim.c, intact: intact.c, third: third.c, images: t.TempDir(), peers: peersFile(victim, intact)}
 	publish := func(events ...oncelog.Event) {
 		receipts, err := leader.publish(t.Context(), events)
 		require.NoError(t, err)
@@ -152,15 +154,18 @@ func closeAll(t *testing.T, nodes []*restartable) {
 	closing.Wait()
 }
 
+// restore returns a stopped node with a copy of its image.
+func (c *crashed) restore(t *testing.T, config Config) *restartable {
+	t.Helper()
+	config.DataDir, config.Logger = filepath.Join(t.TempDir(), config.Name), testlog.New(t)
+	require.NoError(t, os.CopyFS(config.DataDir, os.DirFS(filepath.Join(c.images, config.Name))))
+	return &restartable{t: t, c: config}
+}
+
 // survives restarts the cluster from its images, with one damage.
 func (c *crashed) survives(t *testing.T, d damage) {
 	t.Helper()
-	restore := func(config Config) *restartable {
-		config.DataDir, config.Logger = filepath.Join(t.TempDir(), config.Name), testlog.New(t)
-		require.NoError(t, os.CopyFS(config.DataDir, os.DirFS(filepath.Join(c.images, config.Name))))
-		return &restartable{t: t, c: config}
-	}
-	victim, intact, third := restore(c.victim), restore(c.intact), restore(c.third)
+	victim, intact, third := c.restore(t, c.victim), c.restore(t, c.intact), c.restore(t, c.third)
 	victim.failed = true
 	d.apply(t, victim.c.DataDir, filepath.Join(c.images, "older"))
 	verified, verdict := Verify(victim.c.DataDir)

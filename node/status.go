@@ -75,6 +75,8 @@ func (n *Node) status() membership.Status {
 	}
 	if err := n.guard.Err(oncelog.ErrUnavailable); err != nil {
 		s.Problem = err.Error()
+	} else if own.Regression != nil && own.Regression.Intact {
+		s.Problem = "it is waiting for the newest data of all nodes in peers.json"
 	} else if own.Regression != nil && own.Regression.Unbounded {
 		s.Problem = "its Raft log was damaged: it can't vote until the other nodes have told it what it may have lost"
 	} else if own.Regression != nil {

@@ -341,6 +341,9 @@ type LogRegression struct {
 	Voted uint64 `json:"voted"`
 	// Unbounded means that the node may have lost more than that, and doesn't know how much yet.
 	Unbounded bool `json:"unbounded,omitempty"`
+	// Intact means that the node has lost nothing itself. It has survived a recovery, and restricts its
+	// vote because another survivor may have more. Only messages depend on it.
+	Intact bool `json:"intact,omitempty"`
 }
 
 // Founder is one of the first nodes of a new cluster.

@@ -72,7 +72,9 @@ func (c *Cluster) boundLoss(answers map[uuid.UUID]Status) error {
 	if err := checkRecoverable(c.Group, longest); err != nil {
 		return err
 	}
-	r := &datadir.LogRegression{Term: longest.Term, Index: longest.Index, Voted: max(voted, own.Regression.Voted)}
+	r := &datadir.LogRegression{
+		Term: longest.Term, Index: longest.Index, Voted: max(voted, own.Regression.Voted), Intact: own.Regression.Intact,
+	}
 	if err := c.Dir.Update(func(s *datadir.Identity) { s.Regression = r }); err != nil {
 		return err
 	}

@@ -47,6 +47,12 @@ func Recover(g *consensus.Group, dir string, identity *datadir.Dir) error {
 		next, former, err = rewriteMembers(g, c, identity.Identity())
 	}
 	if err == nil {
+		err = awaitSurvivors(identity, c)
+	}
+	if err == nil {
+		err = g.Log.AcceptLoss()
+	}
+	if err == nil {
 		err = identity.Recover(next, former)
 	}
 	if err == nil {
@@ -62,6 +68,21 @@ func Recover(g *consensus.Group, dir string, identity *datadir.Dir) error {
 		"this node's log is the truth from now on, whatever other nodes have acknowledged",
 		"file", path, "now", recoveredFile, "cluster", next.String(), "servers", fmt.Sprintf("%+v", c.Servers))
 	return nil
+}
+
+// awaitSurvivors keeps this node from voting until it knows where the other survivors' logs end (see
+// loss.go). A majority of them could otherwise elect a leader without the only survivor that has an
+// acknowledged entry.
+func awaitSurvivors(identity *datadir.Dir, c raft.Configuration) error {
+	return identity.Update(func(s *datadir.Identity) {
+		switch r := s.Regression; {
+		case r != nil:
+			// An earlier bound is useless: the recovery's term lifts even the shortest log above it.
+			s.Regression = &datadir.LogRegression{Voted: r.Voted, Unbounded: true, Intact: r.Intact}
+		case len(c.Servers) > 2: // with fewer, a leader needs every vote anyway
+			s.Regression = &datadir.LogRegression{Unbounded: true, Intact: true}
+		}
+	})
 }
 
 // rewriteMembers appends a configuration to the log, unless it is already there because of a crash.

@@ -43,7 +43,7 @@ type committed struct {
 	// file is nil if the log is only read.
 	file *os.File
 	fail func(error)
-	// before is the position that the file contained when it was opened.
+	// before is the position that the file contained when it was opened, unless lower has replaced it.
 	before store.RaftPosition
 
 	// mu guards the fields below.
@@ -114,6 +114,19 @@ func (c *committed) note(at store.RaftPosition) {
 		c.last = at
 		c.write(0, at.Index, at.Term)
 	}
+}
+
+// lower forgets that the entries after a position were committed, even if the power fails. Call it
+// before Raft runs.
+func (c *committed) lower(to store.RaftPosition) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.before, c.last = to, to
+	if c.file == nil {
+		return nil
+	}
+	c.write(0, to.Index, to.Term)
+	return c.file.Sync()
 }
 
 // noteWritten remembers the last entry in raft.db. Call it once the entry is on disk, and before

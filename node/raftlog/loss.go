@@ -77,6 +77,29 @@ func (l *Log) checkLoss() error {
 	return err
 }
 
+// AcceptLoss forgets the committed entries that the log has lost. A recovery calls it before Raft runs,
+// because other entries then take their indexes, and [Log.Conflicts] would take those for committed.
+// Entries that are still known to be committed stay protected.
+func (l *Log) AcceptLoss() error {
+	committed, applied := l.Committed(), l.Applied()
+	last, err := l.LastIndex()
+	if err != nil || committed.Index <= applied.Index {
+		return err
+	}
+	for index := min(last, committed.Index); index > applied.Index; index-- {
+		term, err := l.Term(index)
+		if err != nil {
+			return err
+		}
+		// One leader wrote both entries, so this one precedes the committed one. An entry of an earlier
+		// term proves nothing: an older copy of the file may have entries that were replaced since.
+		if term == committed.Term {
+			return l.committed.lower(store.RaftPosition{Term: term, Index: index})
+		}
+	}
+	return l.committed.lower(applied)
+}
+
 // Committed returns the last entry that the node had seen committed when it opened the log.
 func (l *Log) Committed() store.RaftPosition { return l.committed.before }
 

@@ -196,3 +196,25 @@ func TestABranchPageWithoutChildrenIsNoticed(t *testing.T) {
 	_, err := checkPages(filepath.Join(v.dir, File))
 	require.ErrorIs(t, err, oncelog.ErrCorrupt)
 }
+
+// A recovery's entry takes the index of a lost entry. A leader may replace it, but not the committed
+// entries before it.
+func TestAnAcceptedLossKeepsTheOtherCommittedEntries(t *testing.T) {
+	t.Parallel()
+	dir, options := t.TempDir(), Options{Fail: func(error) {}}
+	l, err := Open(dir, options)
+	require.NoError(t, err)
+	require.NoError(t, l.StoreLogs([]*raft.Log{{Index: 1, Term: 1}, {Index: 2, Term: 2}, {Index: 3, Term: 1 << 32}}))
+	l.NoteCommitted(store.RaftPosition{Index: 4, Term: 2})
+	require.NoError(t, l.Close())
+	for run := range 2 {
+		l, err = Open(dir, options)
+		require.NoError(t, err)
+		if run == 0 {
+			require.NoError(t, l.AcceptLoss())
+		}
+		require.False(t, l.Conflicts(1<<33, []*raft.Log{{Index: 3, Term: 2}}))
+		require.True(t, l.Conflicts(1<<33, []*raft.Log{{Index: 2, Term: 3}}))
+		require.NoError(t, l.Close())
+	}
+}

@@ -30,7 +30,7 @@ func Identify(dir string) (name string, cluster uuid.UUID, err error) {
 	if err != nil {
 		return "", uuid.Nil, err
 	}
-	return own.Name, own.ClusterID, lock.Close()
+	return own.Name, own.ClusterID, datadir.Release(lock)
 }
 
 // CheckConfig returns the [ErrConfig] that [New] would return for a configuration, or nil.
@@ -99,7 +99,7 @@ func Verify(dir string) (v Verified, err error) {
 	if err != nil {
 		return v, err
 	}
-	defer func() { err = errors.Join(err, lock.Close()) }()
+	defer func() { err = errors.Join(err, datadir.Release(lock)) }()
 	v.NodeID, v.Name, v.Cluster = own.NodeID, own.Name, own.ClusterID
 	if v.Store, err = raftfsm.Verify(filepath.Join(dir, "store"), store.Options{}); err != nil {
 		return v, err

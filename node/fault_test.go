@@ -89,7 +89,7 @@ func awaitReleased(t *testing.T, dir string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		_, lock, err := datadir.OpenStopped(dir)
-		return err == nil && lock.Close() == nil
+		return err == nil && datadir.Release(lock) == nil
 	}, time.Minute, 10*time.Millisecond, "the failed node lets go of its directory")
 }
 

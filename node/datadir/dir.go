@@ -59,7 +59,7 @@ func Open(dir, name string) (*Dir, error) {
 	}
 	d := &Dir{path: filepath.Join(dir, IdentityFile), lock: lock}
 	if err := d.load(name); err != nil {
-		return nil, errors.Join(err, lock.Close())
+		return nil, errors.Join(err, Release(lock))
 	}
 	return d, nil
 }
@@ -112,7 +112,7 @@ func checkContents(dir string) error {
 }
 
 // OpenStopped locks the directory of a stopped node and returns its identity. It changes nothing,
-// and needs no write permission. The caller must close the lock.
+// and needs no write permission. The caller must pass the lock to [Release].
 func OpenStopped(dir string) (own Identity, lock *os.File, err error) {
 	if own, err = readIdentity(filepath.Join(dir, IdentityFile)); err != nil {
 		return own, nil, err
@@ -136,6 +136,13 @@ func openLock(dir string, flag int) (*os.File, error) {
 		return nil, fmt.Errorf("%w: %s", ErrInUse, dir)
 	}
 	return f, nil
+}
+
+// Release unlocks a file and closes it. Closing isn't enough: a child process that another goroutine has
+// just forked shares the open file, and would keep the lock until it starts its program.
+func Release(lock *os.File) error {
+	_ = syscall.Flock(int(lock.Fd()), syscall.LOCK_UN) // if this fails, the lock still ends with the file
+	return lock.Close()
 }
 
 // Announce records the addresses that this node listens on, for [Announced].
@@ -276,7 +283,7 @@ func (d *Dir) CheckPresent() error {
 }
 
 // Close releases the lock.
-func (d *Dir) Close() error { return d.lock.Close() }
+func (d *Dir) Close() error { return Release(d.lock) }
 
 // IdentityFile is the name of the file that contains the node's identity.
 const IdentityFile = "node.json"
@@ -485,7 +492,7 @@ func Create(dir string) (*Draft, error) {
 	}
 	// Another process may have filled the directory before it was locked.
 	if err := checkEmpty(dir); err != nil {
-		return nil, errors.Join(err, lock.Close())
+		return nil, errors.Join(err, Release(lock))
 	}
 	return &Draft{path: dir, lock: lock, made: made}, nil
 }
@@ -514,7 +521,7 @@ func (d *Draft) Finish(name string, node, cluster uuid.UUID, former []string) er
 	if err != nil {
 		return err
 	}
-	return d.lock.Close()
+	return Release(d.lock)
 }
 
 // Discard removes everything that was written, and the directory itself if Create created it.
@@ -526,7 +533,7 @@ func (d *Draft) Discard() error {
 	if d.made {
 		err = errors.Join(err, os.Remove(d.path))
 	}
-	return errors.Join(err, d.lock.Close())
+	return errors.Join(err, Release(d.lock))
 }
 
 // newSuffix marks a file that will replace another one.

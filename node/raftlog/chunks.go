@@ -5,8 +5,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -48,6 +50,8 @@ const mmapBytes = 1 << 30
 // any size. Without chunks, entries of 512 KiB would therefore be written 4.5 times.
 type chunks struct {
 	*raftboltdb.BoltStore
+	// readOnly is bbolt's open file, unless that is writable.
+	readOnly *os.File
 	// mu keeps DeleteRange from removing an entry while GetLog reads it: raft-boltdb reads each
 	// chunk in a separate transaction.
 	mu sync.RWMutex
@@ -66,16 +70,25 @@ var writable = bbolt.Options{
 // openChunks opens the file. If it is writable, openChunks creates it if necessary, and calls
 // syncDir to sync the directory, because bbolt syncs the contents of a new file but not its name.
 func openChunks(path string, o bbolt.Options, syncDir func(dir string) error) (opened *chunks, err error) {
-	db, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &o})
-	if err != nil {
+	c := new(chunks)
+	if o.ReadOnly {
+		openFile := o.OpenFile
+		if openFile == nil {
+			openFile = os.OpenFile
+		}
+		o.OpenFile = func(path string, flag int, mode os.FileMode) (_ *os.File, err error) {
+			c.readOnly, err = openFile(path, flag, mode)
+			return c.readOnly, err
+		}
+	}
+	if c.BoltStore, err = raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &o}); err != nil {
 		return nil, err
 	}
 	defer func() { // release the file's lock even if a corrupted file causes a panic
 		if opened == nil {
-			err = errors.Join(err, db.Close())
+			err = errors.Join(err, c.Close())
 		}
 	}()
-	c := &chunks{BoltStore: db}
 	err = c.checkFormat(o.ReadOnly)
 	if !o.ReadOnly {
 		err = errors.Join(err, syncDir(filepath.Dir(path)))
@@ -84,6 +97,15 @@ func openChunks(path string, o bbolt.Options, syncDir func(dir string) error) (o
 		return nil, err
 	}
 	return c, nil
+}
+
+// Close unlocks the file and closes it. bbolt only unlocks a writable file, and closing isn't enough
+// (see datadir.Release).
+func (c *chunks) Close() error {
+	if c.readOnly != nil {
+		_ = syscall.Flock(int(c.readOnly.Fd()), syscall.LOCK_UN)
+	}
+	return c.BoltStore.Close()
 }
 
 // format is the version of the keys and values. The file stores it under formatKey, next to the

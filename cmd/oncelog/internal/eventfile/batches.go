@@ -187,6 +187,11 @@ func (w *warnings) add(subject, format string, args ...any) {
 	w.subjects[subject], w.pending = true, append(w.pending, fmt.Sprintf(format, args...))
 }
 
+// say adds a warning that is its own subject.
+func (w *warnings) say(format string, args ...any) {
+	w.add(fmt.Sprintf(format, args...), format, args...)
+}
+
 // take returns the warnings that are new since the last call.
 func (w *warnings) take() []string {
 	taken := w.pending

@@ -23,6 +23,17 @@ type schema struct {
 	event func(row) (oncelog.Event, error)
 	// lazyQuotes allows quotes that aren't escaped.
 	lazyQuotes bool
+	// respell implements spelledAs. It is only set if flags name the columns.
+	respell func(columns []string, w *warnings) *schema
+}
+
+// spelledAs returns a schema that has its names in the same case as these columns, and tells w which
+// names differ.
+func (s *schema) spelledAs(columns []string, w *warnings) *schema {
+	if s.respell == nil {
+		return s
+	}
+	return s.respell(columns, w)
 }
 
 // row is a row of a table that has a field for each column.

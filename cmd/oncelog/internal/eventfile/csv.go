@@ -19,6 +19,8 @@ type csvReader struct {
 	columns []string
 	// named is the number of columns that have a name.
 	named int
+	// hasTitle is set if lines above the header were ignored.
+	hasTitle bool
 }
 
 // noHeaderError is the error of a first line that names none of the required columns.
@@ -34,7 +36,7 @@ var usualSeparators = []string{",", ";", "\t", "|"}
 var separatorLine = regexp.MustCompile(`^\x{feff}?"?sep=([^"\r\n])"?[,;\t|]*\s*$`)
 
 // newCSVReader reads the header, which has the names of the columns.
-func newCSVReader(t *text, s *schema) (*csvReader, error) {
+func newCSVReader(t *text, s *schema, w *warnings) (*csvReader, error) {
 	c := &csvReader{rows: rowReader{text: t}, schema: s}
 	separators := usualSeparators
 	for {
@@ -49,9 +51,20 @@ func newCSVReader(t *text, s *schema) (*csvReader, error) {
 		}
 		t.drop(t.next)
 	}
-	if err := c.readHeader(separators); err != nil {
+	err := c.readHeader(separators)
+	// Someone who mistypes an event must get the error without typing more lines.
+	if err != nil && (s.respell != nil || t.next < len(t.held)) {
+		h, ambiguous := c.findHeader(separators)
+		if ambiguous != nil {
+			return nil, ambiguous
+		}
+		if h != nil {
+			err = c.useHeader(h, w)
+		}
+	}
+	if err != nil {
 		invalid := &LineError{Line: t.line, Err: t.cause(t.held[:t.next], err)}
-		if s.found(c.columns) == 0 {
+		if c.schema.found(c.columns) == 0 {
 			return nil, noHeaderError{invalid}
 		}
 		return nil, invalid
@@ -89,7 +102,7 @@ func (c *csvReader) readHeader(separators []string) error {
 	t.next = end
 	header := bytes.TrimSpace(t.held[:end])
 	switch {
-	case bytes.ContainsFunc(header, func(r rune) bool { return r < ' ' && !strings.ContainsRune(whiteSpace, r) }):
+	case bytes.ContainsFunc(header, isControl):
 		return errControl // An archive can contain a readable header after its own.
 	case !utf8.Valid(header):
 		return fmt.Errorf("%.40q %w", header, errNotUTF8)
@@ -105,6 +118,8 @@ func (c *csvReader) readHeader(separators []string) error {
 	}
 	return err
 }
+
+func isControl(r rune) bool { return r < ' ' && !strings.ContainsRune(whiteSpace, r) }
 
 // names returns the names of the columns in a header.
 func (c *csvReader) names(fields []string) []string {
@@ -158,6 +173,10 @@ func (c *csvReader) read() (Batch, error) {
 		}
 		if len(fields) != len(c.columns) {
 			return Batch{}, c.malformed(c.countError(fields), true)
+		}
+		if c.mayBeTitle(fields) {
+			const advice = "%.40q could be a row or another title; remove all titles, comments and footnotes"
+			return Batch{}, c.invalid(fmt.Errorf(advice, fields[0]), true)
 		}
 		for i, field := range fields {
 			if c.columns[i] == "" && field != "" {

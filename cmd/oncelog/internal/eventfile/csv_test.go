@@ -114,10 +114,11 @@ func TestHeaders(t *testing.T) {
 		"sep=x,id\na,1":                {`{"sep=x":"a","id":"1"}`},
 		",,\n\nid|of\n1|a":             {first},
 		"[of],id\na,1":                 {`{"[of]":"a","id":"1"}`},
-		"Orders of March,\nid,of\n1,a": {"stopped line 1: there is no column id; the columns are Orders of March; their names must be on the first line"},
+		"Orders of March,\nid,of\n1,a": {first},
 		"id,gr\xf6\xdfe\n1,a":          {`stopped line 1: "id,gr\xf6\xdfe" is not UTF-8`},
 		"id,\"of\n1,a":                 {"stopped line 1: a quote is never closed"},
-		"of,ID\na,1":                   {`stopped line 1: there is no column id; did you mean "ID"?`},
+		"of,ID\na,1":                   {`{"of":"a","ID":"1"}`},
+		"of,_id\na,1":                  {`stopped line 1: there is no column id; did you mean "_id"?`},
 		"id;of\n1,a":                   {`skipped line 2: 1 field for 2 columns, separated by ";"`},
 	})
 }

@@ -55,7 +55,7 @@ func (f *Field) missingFrom(columns []string) error {
 	named := slices.DeleteFunc(slices.Clone(columns), func(column string) bool { return column == "" })
 	advice := f.suggest("column", named)
 	if !strings.HasSuffix(advice, "?") {
-		advice += "; their names must be on the first line"
+		advice += "; if this line isn't the header, check the flags, or remove the lines above the header"
 	}
 	return fmt.Errorf("there is no column %s; %s", strings.TrimPrefix(f.name, "/"), advice)
 }

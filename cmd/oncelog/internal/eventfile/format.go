@@ -45,7 +45,7 @@ func open(source io.Reader, o Options, w *warnings) (eventReader, error) {
 	if beginsLikeJSON(t) {
 		return asJSON()
 	}
-	table, err := newCSVReader(t, schema)
+	table, err := newCSVReader(t, schema, w)
 	if err == nil {
 		return table, nil
 	}

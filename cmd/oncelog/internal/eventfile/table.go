@@ -29,7 +29,7 @@ func (t *table) schema() *schema {
 	if t.Time != nil {
 		fields = append(fields, *t.Time)
 	}
-	s := &schema{name: strings.TrimSpace, event: t.eventInRow}
+	s := &schema{name: strings.TrimSpace, event: t.eventInRow, respell: t.respell}
 	for _, f := range fields {
 		s.required = append(s.required, f.path[0])
 	}
@@ -42,6 +42,28 @@ func (t *table) schema() *schema {
 		return nil
 	}
 	return s
+}
+
+// respell changes the flags' names rather than the columns', so that a row has the same payload however
+// a flag is spelled. Otherwise, publishing the file again could cause conflicts.
+func (t *table) respell(columns []string, w *warnings) *schema {
+	respell := func(fields ...Field) (spelled []Field) {
+		for _, f := range fields {
+			fitting := slices.DeleteFunc(slices.Clone(columns), func(c string) bool { return !strings.EqualFold(c, f.path[0]) })
+			if len(f.path) == 1 && len(fitting) == 1 && !f.isColumn(fitting[0]) {
+				w.say("there is no column %q, so %q is used; the payloads keep that spelling", f.path[0], fitting[0])
+				f = Field{fitting[0], fitting}
+			}
+			spelled = append(spelled, f)
+		}
+		return spelled
+	}
+	p := *t.Payloads
+	p.IDs, p.Numbers, p.Booleans = respell(p.IDs...), respell(p.Numbers...), respell(p.Booleans...)
+	if p.Time != nil {
+		p.Time = &respell(*p.Time)[0]
+	}
+	return newTable(&p, t.warnings).schema()
 }
 
 func includes(fields []Field, column string) bool {

@@ -100,7 +100,7 @@ func TestColumnsWithTypes(t *testing.T) {
 	for text, want := range map[string]string{
 		"n,id,b\n,1,TRUE\n2,2,f\n3,3, ": `{"id":"1","b":true}{"n":2,"id":"2","b":false}{"n":3,"id":"3"}`,
 		"n,id,b\n1,1,maybe":             `line 2: b "maybe" must be true or false, yes or no, or 1 or 0`,
-		"N,id,b\n1,1,1":                 `line 1: there is no column n; did you mean "N"?`,
+		"N_,id,b\n1,1,1":                `line 1: there is no column n; did you mean "N_"?`,
 		`{"id":1,"n":"2"}`: "the input is JSON, whose values keep their types; " +
 			"leave out --numbers and --booleans",
 		"\n": "",

@@ -270,7 +270,7 @@ func (m *nemesis) goOnAlone(ctx context.Context, random *rand.Rand) (others []*N
 		return nil, err
 	}
 	m.note("recover with %s alone", last)
-	if err := errors.Join(last.writePeers(), last.Start()); err != nil {
+	if err := errors.Join(writePeers(last), last.Start()); err != nil {
 		return nil, err
 	}
 	if err := m.cluster.Await(context.WithoutCancel(ctx), last.Name()+" to go on alone", last.ready); err != nil {
@@ -366,17 +366,24 @@ func (n *Node) lastEntry() (last store.RaftPosition, err error) {
 	return g.Log.LastEntry()
 }
 
-// writePeers writes a peers.json that makes a node continue alone.
-func (n *Node) writePeers() error {
-	id, err := identityOf(n)
-	if err != nil {
-		return err
+// writePeers gives each of the survivors a peers.json that makes them continue without the others.
+func writePeers(survivors ...*Node) error {
+	var peers []map[string]string
+	for _, n := range survivors {
+		id, err := identityOf(n)
+		if err != nil {
+			return err
+		}
+		addr := n.spec.RaftAddr
+		if n.spec.AdvertiseHost != "" {
+			_, port, _ := net.SplitHostPort(addr)
+			addr = net.JoinHostPort(n.spec.AdvertiseHost, port)
+		}
+		peers = append(peers, map[string]string{"id": id, "address": addr})
 	}
-	addr := n.spec.RaftAddr
-	if n.spec.AdvertiseHost != "" {
-		_, port, _ := net.SplitHostPort(addr)
-		addr = net.JoinHostPort(n.spec.AdvertiseHost, port)
+	text, err := json.Marshal(peers)
+	for _, n := range survivors {
+		err = errors.Join(err, os.WriteFile(filepath.Join(n.Dir(), "peers.json"), text, 0o600))
 	}
-	text, err := json.Marshal([]map[string]string{{"id": id, "address": addr}})
-	return errors.Join(err, os.WriteFile(filepath.Join(n.Dir(), "peers.json"), text, 0o600))
+	return err
 }

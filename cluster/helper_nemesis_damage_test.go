@@ -229,3 +229,55 @@ func (m *nemesis) awaitVerdict(ctx context.Context, n *Node, advised int) (intac
 	m.note("the damaged %s has recovered", n)
 	return true, n.Start()
 }
+
+// recoverAfterDamage loses one node, and damages the Raft log of another. All survivors must continue
+// with a peers.json. Then it replaces the lost node.
+func recoverAfterDamage(ctx context.Context, m *nemesis, random *rand.Rand) error {
+	if err := needsTime(ctx); err != nil {
+		return err
+	}
+	ctx = context.WithoutCancel(ctx)
+	lost, damaged := m.pair(random)
+	old, err := identityOf(lost)
+	if err != nil {
+		return err
+	}
+	if err := m.continueWithout(ctx, random, lost, damaged); err != nil {
+		return err
+	}
+	return m.replace(ctx, random, lost, old)
+}
+
+// continueWithout is the part of recoverAfterDamage during which no link fails.
+func (m *nemesis) continueWithout(ctx context.Context, random *rand.Rand, lost, damaged *Node) (err error) {
+	m.linkFaults.Lock()
+	defer m.linkFaults.Unlock()
+	survivors, earlier := m.startedBut(lost), damaged.Dir()+".earlier"
+	defer func() { err = errors.Join(err, os.RemoveAll(earlier)) }()
+	// With spread, even the older log knows the current members, as peers.json requires.
+	if err := errors.Join(m.spread(ctx), m.setAside(damaged, earlier), m.cluster.WaitReady(ctx), lost.Kill()); err != nil {
+		return err
+	}
+	// After a write without the lost node, an intact survivor has everything that was acknowledged.
+	if err := errors.Join(m.requireWrites(ctx, resumeTime, survivors), each(survivors, (*Node).Kill)); err != nil {
+		return err
+	}
+	what, err := logHarms[random.IntN(len(logHarms))](random, damaged.Dir(), earlier)
+	m.note("lose %s, damage %s: %s", lost, damaged, what)
+	if err == nil && random.IntN(2) == 0 { // the operator first tries a restart
+		err = each(survivors, (*Node).Start)
+		sleep(ctx, between(random, time.Second, 3*time.Second))
+		err = errors.Join(err, each(survivors, (*Node).Kill))
+	}
+	m.note("recover with %v", survivors)
+	if err = errors.Join(err, writePeers(survivors...), each(survivors, (*Node).Start)); err != nil {
+		return err
+	}
+	err = m.cluster.Await(ctx, "the survivors to continue", func(ctx context.Context) error {
+		return each(survivors, func(n *Node) error { return m.hasRecovered(ctx, n) })
+	})
+	if err != nil {
+		return err
+	}
+	return m.comeBack(ctx, saysGivenUp, lost)
+}

@@ -52,6 +52,7 @@ var processFaults = []fault{
 	damaging("damage while a node is behind", allHarms, true),
 	damaging("damage the newest entries", logHarms, true),
 	{"recover", recoverAlone},
+	{"recover after damage", recoverAfterDamage},
 	{"two at a time", twoAtATime},
 }
 

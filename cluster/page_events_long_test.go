@@ -38,6 +38,15 @@ func TestPageShowsEvents(t *testing.T) {
 	t.Run("windows of dashboards", func(t *testing.T) {
 		askForHours(t, home.NewTab(t, first.URL()+"/#events?topic=usage&since=7d&window=1d"))
 	})
+	t.Run("periods", func(t *testing.T) {
+		for option, since := range map[string]string{"Today": "today", "This": "this-month"} {
+			page := home.NewTab(t, first.URL()+"/#events?topic=usage")
+			awaitAnswer(page, "topic=usage")
+			page.Choose("Time range", option)
+			awaitAnswer(page, "since="+since)
+			page.Await(browsertest.Text("#filters-mistake"), "")
+		}
+	})
 	t.Run("errors of a service", func(t *testing.T) { askForErrors(t, home.NewTab(t, first.URL()), second) })
 	t.Run("balances", func(t *testing.T) { showBalances(t, home.NewTab(t, first.URL()+"/#meters"), first) })
 	t.Run("meters", func(t *testing.T) { makeMeters(t, home.NewTab(t, first.URL()+"/#meters"), first) })

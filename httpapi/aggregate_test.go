@@ -95,6 +95,19 @@ func TestALinkChoosesTheFormat(t *testing.T) {
 	require.Equal(t, "window,customer,count,sum(tokens)\n0001-01-01T00:00:00Z,acme,1,5\n", call(t, new(fakeLog), "GET", "/meters/tokens/totals?format=csv", "").Body.String())
 }
 
+func TestAPermalinkKeepsItsDay(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		log := usageLog()
+		const target = "/aggregate?window=1d&since=yesterday&until=today&zone=America/New_York&empty=true&topic=none"
+		rows, permalink := totalsIn(t, log.get(t, target).Body.String())
+		require.JSONEq(t, `[{"window":"1999-12-30T00:00:00-05:00","count":0}]`, rows)
+		time.Sleep(72 * time.Hour)
+		again, same := totalsIn(t, log.get(t, permalink).Body.String())
+		require.Equal(t, []string{rows, permalink}, []string{again, same})
+	})
+}
+
 // Without until, the empty windows reach the present. A permalink still returns the same rows.
 func TestAPermalinkKeepsItsEmptyWindows(t *testing.T) {
 	t.Parallel()

@@ -174,7 +174,7 @@ func TestQueryErrors(t *testing.T) {
 	t.Parallel()
 	for _, query := range []string{
 		"tpoic=a", "Topic=a", "limit=1&limit=2", "source=a&source=a", "limit=0", "limit=-1", "limit=1.5", "limit=x", "limit=",
-		"after=-1", "after=x", "after=99999999999999999999", "before=0", "before=", "since=yesterday", "until=01/02/2025",
+		"after=-1", "after=x", "after=99999999999999999999", "before=0", "before=", "since=someday", "until=01/02/2025",
 		"order=up", "order=", "cursor=5_5", "order=-id&cursor=5_5", "order=timestamp&cursor=5", "order=-timestamp&cursor=5_0", "consistency=eventual",
 		"topic=", "event_id=", "source=", "topic=%ff", "topic=%zz", "a;b", "event_id=" + strings.Repeat("x", 256),
 	} {

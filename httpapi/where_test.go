@@ -74,6 +74,8 @@ func TestLinksHaveAbsoluteTimes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // where it's midnight on 2000-01-01
 		for parameters, want := range map[string]string{
 			"since=1h":                                      "1999-12-31T23:00:00Z",
+			"since=today&zone=Asia/Tokyo":                   "1999-12-31T15:00:00Z",
+			"since=last+month":                              "1999-12-01T00:00:00Z",
 			"since=7d&zone=Asia/Tokyo":                      "1999-12-25T00:00:00Z",
 			"since=60":                                      "1970-01-01T00:01:00Z",
 			"since=1700000000&zone=Asia/Tokyo":              "2023-11-14T22:13:20Z",

@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -118,7 +117,8 @@ func (o *aggregateOptions) complete(flags *pflag.FlagSet) (err error) {
 	}
 	a := &o.aggregation
 	a.Query, a.Zone = o.query, o.zone
-	if a.EmptyUntil, err = parseTimeIn("empty-until", o.emptyUntil, time.UTC); err != nil {
+	zone, _ := query.LoadZone(o.zone) // the selection has checked it
+	if a.EmptyUntil, err = parseTimeIn("empty-until", o.emptyUntil, zone); err != nil {
 		return err
 	}
 	for _, kind := range oncelog.FunctionKinds() {

@@ -112,7 +112,7 @@ func TestWrongUseOfFiltersAndTotals(t *testing.T) {
 		"events --search=":                                    "must not be empty",
 		"aggregate --top 3":                                   "--top",
 		"aggregate --by a --top 0":                            "--top 0: must be 1 or more",
-		"aggregate --since soon":                              "write 1h or 7d",
+		"aggregate --since soon":                              "write 1h, 7d, today or this-month",
 		"aggregate --permalink ?sum=a":                        "must be the whole permalink",
 		"aggregate --permalink ?before=1&expect=0&targets=a":  `unknown parameter "targets"`,
 		"aggregate --permalink ?before=1&expect=0 --before 2": "it already sets --before",

@@ -117,14 +117,19 @@ func (o *exportOptions) complete() (export.Selection, error) {
 	return s, nil
 }
 
-// ageOf returns how long before now a valid time such as 1h is, or "" if the time is fixed or empty.
+// ageOf returns how long before now a valid time such as 1h is, or "" if the time is fixed or empty. A
+// period such as today has no constant age, so ageOf returns its name.
 func ageOf(text string) string {
 	now := time.Now()
 	at, _ := query.ParseTime(text, time.UTC, now)
-	if later, _ := query.ParseTime(text, time.UTC, now.Add(time.Hour)); later.Equal(at) {
+	const shift = 366*24*time.Hour + time.Second // moves every period, but none by exactly this much
+	switch later, _ := query.ParseTime(text, time.UTC, now.Add(shift)); {
+	case later.Equal(at):
 		return ""
+	case later.Sub(at) == shift:
+		return now.Sub(at).String()
 	}
-	return now.Sub(at).String()
+	return strings.ToLower(text)
 }
 
 // exportReport is what a run has done.

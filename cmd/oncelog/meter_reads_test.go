@@ -51,7 +51,9 @@ func TestTimesAsPeopleWriteThem(t *testing.T) {
 // An export rejects a moving --until, and must not take a month for one.
 func TestAMonthIsAFixedTime(t *testing.T) {
 	t.Parallel()
-	for text, age := range map[string]string{"": "", "2026-11": "", "2026-11-05": "", "1h": "1h0m0s", "now": "0s"} {
+	for text, age := range map[string]string{
+		"": "", "2026-11": "", "2026-11-05": "", "1h": "1h0m0s", "now": "0s", "Today": "today", "this-year": "this-year",
+	} {
 		require.Equal(t, age, ageOf(text), text)
 	}
 }

@@ -51,7 +51,7 @@ func (s *selection) declareStored(flags *pflag.FlagSet) {
 	flags.StringVar(&s.query.Source, "source", "", "only events from this source")
 	flags.Uint64Var(&s.query.Before, "before", 0, "only events before this position, the id of an event")
 	flags.StringVar(&s.since, "since", "",
-		"only events with this timestamp or a later one, such as 2026-01-01, or 1h for the last hour")
+		"only events with this timestamp or a later one, such as 2026-01-01, today, this-month, or 1h for the last hour")
 	flags.StringVar(&s.until, "until", "", "only events with an earlier timestamp, in the same format as --since")
 	flags.StringVar(&s.zone, "zone", "", "time zone for times without an offset, such as Europe/Berlin (default UTC)")
 }

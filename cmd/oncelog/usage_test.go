@@ -69,7 +69,7 @@ func TestWrongUse(t *testing.T) {
 		"stats --targets http://h/path":          "--targets: must be base URLs",
 		"stats --consistency eventual":           `--consistency "eventual": must be linearizable or stale`,
 		"events --limit -1":                      "--limit -1: must be 0 or more",
-		"events --since yesterday":               `--since "yesterday": is not a timestamp like 2025-12-19T06:36:16.388Z; for a time before now, write 1h or 7d`,
+		"events --since someday":                 `--since "someday": is not a timestamp like 2025-12-19T06:36:16.388Z; for a time before now, write 1h, 7d, today or this-month`,
 		"events --until 01/02/2026":              `--until "01/02/2026": could begin with the day or with the month`,
 		"retention set --max-age 1.5s":           `--max-age "1.5s": must be at least 1s, in whole seconds, such as 90m, 30d, 2w or 1y`,
 		"retention set --max-bytes much":         `--max-bytes "much": must be a number of bytes, such as 500MB or 10GiB`,

@@ -199,7 +199,7 @@ func TestMistypedQueries(t *testing.T) {
 		{"since 2026", "refused", "could be a date or a Unix time"},
 		{"since 03/01/2026", "refused", "write the year first"},
 		{"since 2026-02-30", "refused", "day out of range"},
-		{"since now-1h", "refused", "write 1h or 7d"},
+		{"since now-1h", "refused", "write 1h, 7d, today or this-month"},
 		{"since 1 Mar 2026 00:00:00 PST", "refused", "write an offset"},
 		{"zone PST", "refused", "IANA"},
 		{"zone EST", "4, doubtful", "America/New_York"},

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
@@ -11,11 +12,14 @@ import (
 
 // ParseTime parses the value of since or until: a timestamp as [oncelog.ParseTimestamp] accepts it,
 // a month such as 2026-11, which means its start, a duration such as 1h or 7d, which means that long
-// before now, or "now". A timestamp without an offset is a time on the zone's clock, see [InZone]. The
-// result is in UTC.
+// before now, "now", or a period such as "today" or "last-month", which means its start. Periods and
+// timestamps without an offset are on the zone's clock, see [InZone]. The result is in UTC.
 func ParseTime(text string, zone *time.Location, now time.Time) (time.Time, error) {
 	if text == "now" {
 		return now.UTC(), nil
+	}
+	if start, ok := startOfPeriod(text, now.In(cmp.Or(zone, time.UTC))); ok {
+		return InZone(start, zone).UTC(), nil
 	}
 	at, hasOffset, err := oncelog.ParseWallClock(yearAndMonth.ReplaceAllString(text, "$0${1}01"))
 	if err == nil {
@@ -27,8 +31,38 @@ func ParseTime(text string, zone *time.Location, now time.Time) (time.Time, erro
 	if d, err := ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
 		return now.Add(-d.Abs()).UTC(), nil
 	}
-	return time.Time{}, fmt.Errorf("%w; for a time before now, write 1h or 7d", err)
+	return time.Time{}, fmt.Errorf("%w; for a time before now, write 1h, 7d, today or this-month", err)
 }
+
+// startOfPeriod returns the first day of the period with this name, as midnight on a clock in UTC.
+func startOfPeriod(name string, now time.Time) (start time.Time, ok bool) {
+	year, month, day := now.Date()
+	monday := day - (int(now.Weekday())+6)%7 // as for windows
+	switch withHyphens(strings.ToLower(name)) {
+	case "today":
+	case "yesterday":
+		day--
+	case "tomorrow":
+		day++
+	case "this-week":
+		day = monday
+	case "last-week":
+		day = monday - 7
+	case "this-month":
+		day = 1
+	case "last-month":
+		month, day = month-1, 1
+	case "this-year":
+		month, day = time.January, 1
+	case "last-year":
+		year, month, day = year-1, time.January, 1
+	default:
+		return start, false
+	}
+	return time.Date(year, month, day, 0, 0, 0, 0, time.UTC), true
+}
+
+var withHyphens = strings.NewReplacer(" ", "-", "_", "-").Replace
 
 // yearAndMonth matches a date without its day. That's enough for a bound, but not for an event's timestamp.
 var yearAndMonth = regexp.MustCompile(`^\d{4}([-/])\d\d$`)

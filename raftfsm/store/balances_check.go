@@ -2,6 +2,8 @@ package store
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -12,7 +14,7 @@ import (
 )
 
 // TryGrants finds out what would happen to a meter's grants if these events were published now. It calls
-// reject with the index of each grant that the meter would skip, and changes nothing.
+// reject with the index of each grant that the meter would skip, in no particular order, and changes nothing.
 func (s *Store) TryGrants(
 	ctx context.Context, m *meter.Meter, events []oncelog.Event, now time.Time, reject func(event int, fault error),
 ) error {
@@ -25,21 +27,15 @@ func (s *Store) TryGrants(
 	// The keys and the balances must come from one commit. Otherwise, the retry of a grant that is just being
 	// stored would count twice, or not at all.
 	_, err = iterate(gen.db, &pebble.IterOptions{}, func(it *pebble.Iterator) (none struct{}, err error) {
-		t := grantTrial{
-			meter: m, gauge: m.GrantPlan.NewGauge(), it: it, allowances: allowancesAt(it), now: now,
-			balances: make(map[string]*openBalance), counted: make(map[string]bool),
-		}
+		t := grantTrial{meter: m, now: now, reject: reject, it: it, allowances: allowancesAt(it)}
 		defer t.allowances.close()
 		s.stateMu.RLock()
 		t.topic, t.hasTopic = s.topicIDs[m.Grants]
 		s.stateMu.RUnlock()
-		for i := 0; i < len(events) && t.err == nil; i++ {
-			if e := &events[i]; e.Topic == m.Grants && !t.isDuplicate(e) {
-				if fault := t.add(e); fault != nil {
-					reject(i, fault)
-				}
-			}
-			if ctx.Err() != nil {
+		// One group at a time, because all balances of a large request could take gigabytes.
+		byRow := t.readNew(events)
+		for _, row := range slices.Sorted(maps.Keys(byRow)) {
+			if t.tryGroup([]byte(row), byRow[row]); ctx.Err() != nil {
 				return none, context.Cause(ctx)
 			}
 		}
@@ -50,9 +46,10 @@ func (s *Store) TryGrants(
 
 // grantTrial is a [Store.TryGrants] in progress.
 type grantTrial struct {
-	meter    *meter.Meter
-	gauge    *query.Gauge
-	now      time.Time
+	meter  *meter.Meter
+	now    time.Time
+	reject func(event int, fault error)
+	// topic is the id of the topic of grants, if that exists yet.
 	topic    uint32
 	hasTopic bool
 
@@ -60,48 +57,61 @@ type grantTrial struct {
 	allowances allowanceReader
 	// err is the first error of reading.
 	err error
-
-	// balances has the groups by the keys of their rows. They include the grants whose event_id is in counted.
-	balances map[string]*openBalance
-	counted  map[string]bool
 }
 
-func (t *grantTrial) isDuplicate(e *oncelog.Event) bool {
-	var key [dedupKeyLen]byte
-	newDedupKey(t.topic, []byte(e.EventID)).put(key[:])
-	return t.counted[e.EventID] || t.hasTopic && t.get(key[:]) != nil
+// triedGrant is a grant with the index of its event.
+type triedGrant struct {
+	meter.Grant
+	event int
 }
 
-// add adds a grant to its group, or returns why the meter would skip it.
-func (t *grantTrial) add(e *oncelog.Event) (fault error) {
+// readNew reads the grants that aren't duplicates, and returns those for allowances by the key of their row.
+// Credit always fits, and no other grant depends on it.
+func (t *grantTrial) readNew(events []oncelog.Event) (byRow map[string][]triedGrant) {
+	byRow = make(map[string][]triedGrant)
+	gauge, seen := t.meter.GrantPlan.NewGauge(), make(map[string]bool)
 	var event query.Event
 	var reading query.Reading
-	rawRecord(AppendRecord(nil, e)).view(0, &event)
-	g, fault := t.meter.ReadGrant(t.gauge, &event, &reading)
-	if fault == nil && !g.IsCredit() { // credit always fits, and no other grant depends on it
-		row := meter.AppendKey([]byte{kindRow}, t.meter.Number, reading.Group, 0)
-		b := t.balance(row)
-		if t.err == nil {
-			t.err = t.allowances.fetchForGrant(b, row, &g)
+	for i := range events {
+		e := &events[i]
+		if e.Topic != t.meter.Grants || seen[e.EventID] || t.isStored(e) {
+			continue
 		}
-		if t.err == nil {
-			fault = b.Grant(g, t.now)
+		rawRecord(AppendRecord(nil, e)).view(0, &event)
+		g, fault := t.meter.ReadGrant(gauge, &event, &reading)
+		if fault != nil {
+			t.reject(i, fault)
+			continue
+		}
+		if seen[e.EventID] = true; !g.IsCredit() {
+			row := string(meter.AppendKey([]byte{kindRow}, t.meter.Number, reading.Group, 0))
+			byRow[row] = append(byRow[row], triedGrant{g, i})
 		}
 	}
-	t.counted[e.EventID] = fault == nil
-	return fault
+	return byRow
 }
 
-func (t *grantTrial) balance(row []byte) *openBalance {
-	b := t.balances[string(row)]
-	if b == nil {
-		b = new(openBalance)
-		t.balances[string(row)] = b
-		if value := t.get(row); value != nil {
-			_, t.err = b.parse(value)
+func (t *grantTrial) isStored(e *oncelog.Event) bool {
+	var key [dedupKeyLen]byte
+	newDedupKey(t.topic, []byte(e.EventID)).put(key[:])
+	return t.hasTopic && t.get(key[:]) != nil
+}
+
+// tryGroup adds grants to a copy of a row's balance, in order.
+func (t *grantTrial) tryGroup(row []byte, grants []triedGrant) {
+	var b openBalance
+	if value := t.get(row); value != nil {
+		_, t.err = b.parse(value)
+	}
+	for i := 0; i < len(grants) && t.err == nil; i++ {
+		g := &grants[i]
+		if t.err = t.allowances.fetchForGrant(&b, row, &g.Grant); t.err != nil {
+			return
+		}
+		if fault := b.Grant(g.Grant, t.now); fault != nil {
+			t.reject(g.event, fault)
 		}
 	}
-	return b
 }
 
 // get returns the value of a key, or nil. It's valid until the next call.

@@ -67,6 +67,9 @@ type sortedRow struct {
 // keptRows is the maximum number of rows whose memory the next transaction reuses.
 const keptRows = 1 << 15
 
+// keptAllowances is the most allowances that a reused balance has memory for.
+const keptAllowances = 8
+
 // reset ends the transaction's use of all rows.
 func (o *openRows) reset() {
 	if o.reader != nil {
@@ -74,6 +77,12 @@ func (o *openRows) reset() {
 	}
 	if len(o.all) > keptRows {
 		*o = openRows{}
+	}
+	for _, b := range o.balances {
+		// Otherwise, one customer with many allowances would inflate one reused balance after the other.
+		if cap(b.Allowances)+cap(b.fetched) > keptAllowances {
+			*b = openBalance{}
+		}
 	}
 	// Clearing a map takes as long as when it was fullest, even after a transaction with one row.
 	if len(o.all) > cap(o.all)/16 {

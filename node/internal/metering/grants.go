@@ -36,6 +36,7 @@ func (k *Keeper) CheckGrants(ctx context.Context, events []oncelog.Event, now ti
 			return fmt.Errorf("%w: the grants couldn't be checked: %w", oncelog.ErrNotApplied, err)
 		}
 	}
+	slices.SortFunc(faults, func(a, b fault) int { return a.event - b.event })
 	return k.errorFor(events, faults)
 }
 

@@ -77,7 +77,7 @@ func (c caller) defineBalance() {
 	}
 	c.want("PUT /meters/wallet", walletJSON, 201, `"grants":"grant","ready":true`, `"rows":0`, `"removed":0`)
 	c.want("PUT /meters/second", walletJSON, 409, "another meter gets its grants")
-	c.want("POST /publish/batch", batchJSON(grantJSON("march", 20, march), grantJSON("top-up", 13, forever)), 200)
+	c.want("POST /publish/batch", batchJSON(grantJSON("march", 20, march), grantJSON("top-up", 13, `"starts":"",`+forever)), 200)
 	c.want("PUT /meters/wallet", walletJSON, 200)
 	c.want("PUT /meters/wallet", strings.Replace(walletJSON, `"grant"`, `"other"`, 1), 409, `"code":"fixed"`)
 	c.want("GET /meters/wallet/totals", "", 200, `{"by":{"customer":"acme"},"count":0,"sum":{"tokens":"0"},"balance":"13","credit":"13"}`)
@@ -117,6 +117,7 @@ func (c caller) makeMistakesWithGrants() {
 		grantJSON("g", 5, `"starts":"2026-03-01T00:00:00Z",`+forever):        "credit is valid immediately",
 		grantJSON("g", 5, strings.Replace(march, "03", "04", 1)):             "must be earlier",
 		grantJSON("g", -5, `"starts":null,"expires":"2026-04-01T00:00:00Z"`): "no allowance has its starts and expires",
+		grantJSON("g", 5, `"starts":"","expires":"2026-04-01T00:00:00Z"`):    `\"starts\" must be a time`,
 		grantJSON("g", -21, march):                                           "more from its allowance than was granted",
 		strings.Replace(grantJSON("g", 5, forever), "customer", "client", 1): `needs the field \"customer\"`,
 		strings.Replace(grantJSON("g", 5, forever), "tokens", "usd", 1):      "needs a number",

@@ -135,7 +135,7 @@ function overview(meter) {
     facts({
       Topics: topics.join(', '), Grants: grants, Conditions: where?.join(', '), Sum: sum, By: by?.join(', '),
       Window: window && `${window} in ${zone ?? 'UTC'}`, Rows: rows && whole(rows),
-      Refused: refusals(meter) + (meter.refused_holds ? ' since this node started' : ''),
+      Refused: refusals(meter) + (meter.refused_holds ? ' (holds count from this node\'s start)' : ''),
     }),
     !ready && h('p', { class: 'none' }, `It's counting the events from before it existed: ${percent(meter)} so far.`),
   ];

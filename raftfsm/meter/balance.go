@@ -115,8 +115,8 @@ func (b *Balance) Use(amount query.Amount, at time.Time) {
 	b.chargeCredit(amount, at)
 }
 
-// refund undoes Use, in reverse order. Only overage returns to the credit first, or a refund would turn an
-// allowance that expires into credit that doesn't.
+// refund undoes Use, in reverse order. The credit comes first, but only gets what it has paid within the
+// valid periods. Otherwise, each refund would turn an allowance that expires into credit that doesn't.
 func (b *Balance) refund(amount query.Amount, at time.Time) {
 	var overage query.Amount
 	for i := range b.Allowances {

@@ -51,7 +51,9 @@ var (
 
 func parsePeriod(starts, expires oncelog.Value) (p Period, err error) {
 	if expires.Text == oncelog.Never {
-		if !starts.Null {
+		// A row of a table can't leave out a cell. For an allowance, an empty text stays an error, because it
+		// would make next month's valid today.
+		if starts.Text != "" {
 			return p, errCreditStarts
 		}
 		return p, nil

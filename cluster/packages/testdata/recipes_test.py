@@ -139,7 +139,7 @@ class ABalance(Recipe):
     spent = Decimal("0.4")
 
     def balance(self):
-        return Decimal(self.rows("wallet", at=self.now)[0]["balance"])
+        return self.rows("wallet", at=self.now)[0]["balance"]
 
     def test_the_free_tier_is_granted_once_a_month_by_any_server(self):
         for key in ("r1", "r2"):
@@ -150,14 +150,19 @@ class ABalance(Recipe):
         self.call("answer", "r3", "hi")
         self.assertEqual(self.balance(), Decimal("0.6"))
 
+    def test_a_changed_free_tier_applies_from_the_next_month(self):
+        self.call("grant", "free/2026-01", 2, expires=FEBRUARY)
+        self.call("answer", "r1", "hi")
+        self.assertEqual(self.balance(), Decimal("1.6"))
+
     def test_a_crash_burns_no_credit_and_a_retry_adds_none(self):
-        self.assertEqual(Decimal(self.call("balance")), 0)
+        self.assertEqual(self.call("balance"), 0)
         for _ in range(2):
             self.call("grant", "payment-1", 5)
         self.crash(lambda: self.call("answer", "r1", "hi"))
         for key in ("r1", "r2", "r3"):
             self.retry(lambda: self.call("answer", key, "hi"))
-        self.assertEqual(Decimal(self.call("balance")), Decimal("4.8"))
+        self.assertEqual(self.call("balance"), Decimal("4.8"))
 
     def test_a_refund_returns_to_the_month_of_its_request(self):
         self.call("grant", "payment-1", 5)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"strings"
 	"syscall"
 	"time"
@@ -67,6 +68,10 @@ type Config struct {
 	BootstrapExpect int
 	// Join lists gossip addresses of other nodes.
 	Join []string
+	// Temporary is for a test's node, whose data is thrown away. It starts without the second in which
+	// a related log could call it. So it needs an empty DataDir, no Join, and port 0 in RaftAddr and
+	// GossipAddr: it then has neither the data nor the address of any log's member.
+	Temporary bool
 	// ClusterName keeps clusters apart: new nodes only form or join a cluster with the same name. A
 	// data directory keeps its cluster name. By default, there is no name.
 	ClusterName string
@@ -218,6 +223,8 @@ func (c Config) check() error {
 	case c.BootstrapExpect == 1 && len(c.Join) > 0:
 		return errors.New("bootstrap-expect 1 with join addresses: " +
 			"a node that founds a cluster alone would join no other; leave one of them out")
+	case c.Temporary && !c.isUnrelated():
+		return errors.New("a temporary node: must be alone, with an empty directory and port 0 for Raft and gossip")
 	case c.QueueBytes < minQueueBytes:
 		return fmt.Errorf("queue of %d bytes: must be at least %d", c.QueueBytes, minQueueBytes)
 	case c.SnapshotBytes < 0 || c.TrailingBytes < 0:
@@ -231,6 +238,13 @@ func (c Config) check() error {
 		return fmt.Errorf("request timeout %s: must be positive", c.RequestTimeout)
 	}
 	return nil
+}
+
+// isUnrelated reports whether the node can't be meant as a part of an existing log.
+func (c Config) isUnrelated() bool {
+	files, err := os.ReadDir(c.DataDir)
+	return err == nil && len(files) == 0 && c.BootstrapExpect == 1 && c.RaftAdvertise == "" &&
+		strings.HasSuffix(c.RaftAddr, ":0") && strings.HasSuffix(c.GossipAddr, ":0")
 }
 
 // CheckName returns an error if name isn't a valid node name.

@@ -3,6 +3,7 @@ package node
 import (
 	"math"
 	"net"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -33,6 +34,8 @@ func TestConfigNamesTheFieldAtFault(t *testing.T) {
 	t.Parallel()
 	for want, spoil := range map[string]func(*Config){
 		"data directory":            func(c *Config) { c.DataDir = "" },
+		"a temporary node":          func(c *Config) { c.Temporary, c.RaftAddr = true, "127.0.0.1:9" },
+		"with an empty directory":   func(c *Config) { c.Temporary, c.DataDir = true, filepath.Dir(t.TempDir()) },
 		"name":                      func(c *Config) { c.Name = "a\nb" },
 		"HTTP address":              func(c *Config) { c.HTTPAddr = "nowhere" },
 		"port \"99999\"":            func(c *Config) { c.RaftAddr = "127.0.0.1:99999" },

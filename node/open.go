@@ -123,13 +123,13 @@ func (n *Node) connectPeers() {
 	stranger.AsStranger = true
 	n.guard = &membership.Guard{
 		Dir: n.dir, Group: n.group, Gossip: n.gossip, Dialer: &stranger,
-		Addr: n.raftAddr(), URL: n.url(), Join: n.config.Join,
+		Addr: n.raftAddr(), URL: n.url(), Join: n.config.Join, Temporary: n.config.Temporary,
 		Client: n.client, Calls: n.peerListener, Started: time.Now(), Fail: n.fail, Logger: n.config.Logger,
 	}
 	n.cluster = &membership.Cluster{
 		Dir: n.dir, Group: n.group, Gossip: n.gossip, Client: n.client, Logger: n.config.Logger,
 		Expect: n.config.BootstrapExpect, Mistaken: n.peerListener.Mistaken, Guard: n.guard,
-		Status: n.status, OnRemoved: n.stopRemoved, Fail: n.fail,
+		Status: n.status, OnRemoved: n.stopRemoved, Fail: n.fail, Temporary: n.config.Temporary,
 		Rounds: make(chan map[uuid.UUID]membership.Status),
 		Twin: &membership.Twin{
 			Group: n.group, Gossip: n.gossip, Dialer: n.dialer, Addr: n.raftAddr(), Process: uuid.New(), Fail: n.fail,

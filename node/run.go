@@ -104,7 +104,7 @@ func (n *Node) Close() error {
 		go func() {
 			ctx, cancel := context.WithTimeout(context.Background(), requestsTimeout)
 			defer cancel()
-			if n.mayServe() {
+			if n.mayServe() && !n.config.Temporary { // whose clients have no other node to move to
 				moving, cancel := context.WithTimeout(ctx, movingTimeout)
 				n.api.Drain(moving)
 				cancel()

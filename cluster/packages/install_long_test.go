@@ -46,13 +46,21 @@ func codeOf(t *testing.T, page, language string) (code, output string) {
 	return match[1], match[2]
 }
 
+// testOf returns the test in a package's README.
+func testOf(t *testing.T, page, language string) string {
+	t.Helper()
+	_, section, _ := strings.Cut(page, "## Tests")
+	code, _ := codeOf(t, section+"\n", language)
+	return code
+}
+
 // outside returns the variables of a program that knows nothing about this checkout.
 func outside(n nodes) []string { return environment(n.targets(), "PYTHONPATH=") }
 
 func TestThePythonPackageInstallsAndRunsItsReadme(t *testing.T) {
 	t.Parallel()
 	python := program(t, "python")
-	skipUnless(t, canImport(t, python, "pip", "setuptools", "wheel"))
+	skipUnless(t, canImport(t, python, "pip", "pytest", "setuptools", "wheel"))
 	for name, source := range map[string]func(t *testing.T, clone string) string{
 		"git": func(_ *testing.T, clone string) string { return "git+file://" + clone + "#subdirectory=httpapi/python" },
 		"wheel": func(t *testing.T, clone string) string {
@@ -74,6 +82,9 @@ func TestThePythonPackageInstallsAndRunsItsReadme(t *testing.T) {
 			createMeters(t, n, page)
 			code, output := codeOf(t, page, "python")
 			requireOutput(t, output, run(t, dir, outside(n), installed, "-c", code))
+
+			require.NoError(t, os.WriteFile(dir+"/test_readme.py", []byte(testOf(t, page, "python")), 0o600))
+			require.Contains(t, run(t, dir, append(outside(n), binary(t)), installed, "-m", "pytest", "test_readme.py"), "1 passed")
 
 			// The project's README says that a second run is refused.
 			page = document(t, "README.md")
@@ -101,6 +112,8 @@ func TestTheTypeScriptPackageInstallsAndRunsItsReadme(t *testing.T) {
 	code, output := codeOf(t, page, "ts")
 	require.NoError(t, os.WriteFile(dir+"/readme.mjs", []byte(code), 0o600))
 	requireOutput(t, output, run(t, dir, env, node, "readme.mjs"))
+	require.NoError(t, os.WriteFile(dir+"/test.mjs", []byte(testOf(t, page, "ts")), 0o600))
+	require.Contains(t, run(t, dir, append(env, binary(t)), node, "--test", "test.mjs"), "pass 1")
 
 	// The types work without those of Node.js, and catch a mistake.
 	_, err = exec.LookPath("tsc")

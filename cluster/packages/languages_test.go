@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"os"
 	"testing"
 	"time"
 
@@ -43,5 +44,25 @@ await new Client({ timeout: 600 }).hold("usage", {}, { limits: {} }).catch(() =>
 			require.Equal(t, "refused\n", run(t, "", environment("ONCELOG_TARGETS="+f.targets[0]), args...))
 			require.Less(t, time.Since(begun), patience)
 		})
+	}
+}
+
+// A node shares its test's output, so run only returns once the node has ended too.
+func TestATestThatNeverStopsItsNodeLeavesNothingBehind(t *testing.T) {
+	t.Parallel()
+	for language, args := range map[string][]string{
+		"python": {"-uc", `import oncelog, os
+try: node = oncelog.testing.Node(); print(node.url); os._exit(0)
+except oncelog.Error as error: print(error)`},
+		"node": {"--input-type=module", "--eval", `import { startNode } from "../../httpapi/typescript/dist/testing.js";
+console.log(await startNode().then((node) => node.url, String));`},
+	} {
+		dir, command := t.TempDir(), append([]string{program(t, language)}, args...)
+		require.Contains(t, run(t, "", environment(binary(t), "TMPDIR="+dir), command...), "http://127.0.0.1:")
+		left, err := os.ReadDir(dir)
+		require.NoError(t, err)
+		require.Empty(t, left)
+		require.Regexp(t, "can't run .*/releases", run(t, "", environment("ONCELOG_BINARY="+dir+"/none"), command...))
+		require.Contains(t, run(t, "", environment("ONCELOG_BINARY=false"), command...), "has started no node")
 	}
 }

@@ -93,6 +93,12 @@ func environment(more ...string) []string {
 	return slices.Concat(env, []string{"PYTHONPATH=" + root + "/httpapi/python", "PYTHONDONTWRITEBYTECODE=1"}, more)
 }
 
+// binary returns the variable that names the program for temporary nodes.
+func binary(t testing.TB) string {
+	t.Helper()
+	return "ONCELOG_BINARY=" + nodetest.Program(t)
+}
+
 // run runs a program, which must succeed, and returns its output.
 func run(t testing.TB, dir string, env []string, args ...string) string {
 	t.Helper()

@@ -237,7 +237,7 @@ func (o *securityOptions) scheme() string {
 // address.
 func (o *securityOptions) complete(flags *pflag.FlagSet, addrs ...string) error {
 	o.PlainAPI = o.apiTLS == "off"
-	if text := os.Getenv(secretVariable); text != "" && o.SecretFile == "" {
+	if text := os.Getenv(secretVariable); text != "" && o.SecretFile == "" && !isTemporary(flags) {
 		var err error
 		if o.Secrets, err = security.Parse(secretVariable, text); err != nil {
 			return usageError{err}

@@ -48,11 +48,18 @@ func newServe(c *console.Console) *cobra.Command {
 Without flags, the node forms a cluster of its own. You can also configure it
 with environment variables, such as ONCELOG_DATA_DIR for --data-dir, and with a
 TOML file (--config). Flags override environment variables, and environment
-variables override the file.`,
+variables override the file.
+
+With --temporary, the node is for a test. It uses free loopback ports and a new
+directory, ignores ONCELOG_* variables, and prints {"url":"..."} when it's
+ready. When its standard input closes, it stops and removes the directory.`,
 		Example: `  oncelog serve
   oncelog serve --name n1 --bootstrap-expect 3 --join 127.0.0.1:7947,127.0.0.1:7948`,
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if o.node.Temporary {
+				return serveTemporary(cmd.Context(), c, &o, cmd.Flags())
+			}
 			if err := o.complete(cmd.Flags()); err != nil {
 				return err
 			}
@@ -60,6 +67,7 @@ variables override the file.`,
 		},
 	}
 	o.declare(cmd.Flags())
+	cmd.Flags().BoolVar(&o.node.Temporary, temporaryFlag, false, "run a node for a test, and remove its data at the end")
 	return cmd
 }
 
@@ -100,6 +108,11 @@ func (o *serveOptions) complete(flags *pflag.FlagSet) (err error) {
 	if o.node.Inboxes, err = applySettings(flags); err != nil {
 		return err
 	}
+	return o.check(flags)
+}
+
+// check validates the settings, and fills in those that follow from others.
+func (o *serveOptions) check(flags *pflag.FlagSet) error {
 	place := func(name string) string { return placeOf(flags, name) }
 	if o.node.DataDir == "" {
 		if filepath.Base(o.node.Name) != o.node.Name || !filepath.IsLocal(o.node.Name) {
@@ -191,6 +204,9 @@ func serve(ctx context.Context, c *console.Console, o serveOptions) error {
 		return err
 	}
 	url := o.security.scheme() + "://" + n.Addr()
+	if o.node.Temporary {
+		return runTemporary(ctx, c, n, url)
+	}
 	if o.logFormat == logJSON {
 		o.node.Logger.Info("serving", "name", o.node.Name, "api", url, "data", o.node.DataDir)
 	} else {

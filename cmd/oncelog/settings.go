@@ -43,7 +43,7 @@ func applySettings(flags *pflag.FlagSet) ([]inbox.Inbox, error) {
 		}
 		// A variable without a flag may be for another command or program. For example, Kubernetes
 		// sets some for every service.
-		if f := flags.Lookup(name); f != nil && !f.Changed {
+		if f := flags.Lookup(name); f != nil && !f.Changed && name != temporaryFlag {
 			if err := set(f, value, variable, variable); err != nil {
 				return nil, usage("%s %q: %w", variable, value, err)
 			}
@@ -80,7 +80,7 @@ func applyFile(flags *pflag.FlagSet, path string) ([]inbox.Inbox, error) {
 	delete(file.settings, inboxTable)
 	for _, name := range slices.Sorted(maps.Keys(file.settings)) {
 		f := flags.Lookup(name)
-		if f == nil || name == configFlag || name == "help" {
+		if f == nil || name == configFlag || name == temporaryFlag || name == "help" {
 			return nil, file.wrong(name, "unknown setting %q; %s", name, advice(flags, name))
 		}
 		if f.Changed {
@@ -96,7 +96,7 @@ func applyFile(flags *pflag.FlagSet, path string) ([]inbox.Inbox, error) {
 
 // advice suggests the setting that the user probably meant, or else lists all settings.
 func advice(flags *pflag.FlagSet, name string) string {
-	known := flagNames(flags, configFlag, "help")
+	known := flagNames(flags, configFlag, temporaryFlag, "help")
 	if near := similar(strings.ReplaceAll(name, "_", "-"), append(known, inboxTable)); len(near) > 0 {
 		return fmt.Sprintf("did you mean %s?", strings.Join(near, " or "))
 	}
@@ -268,5 +268,5 @@ func variableOfFlag(name string) string {
 // hasConfig reports whether a command was given a configuration file.
 func hasConfig(flags *pflag.FlagSet) bool {
 	f := flags.Lookup(configFlag)
-	return f != nil && cmp.Or(f.Value.String(), os.Getenv(variableOfFlag(configFlag))) != ""
+	return f != nil && !isTemporary(flags) && cmp.Or(f.Value.String(), os.Getenv(variableOfFlag(configFlag))) != ""
 }

@@ -2,9 +2,11 @@ package consensus
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -24,6 +26,10 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 	for i, a := range args {
 		if f, ok := a.(hclog.Format); ok && len(f) > 0 {
 			args[i] = fmt.Sprintf(f[0].(string), f[1:]...)
+		}
+		// A stopping node closes its Raft port before Raft.
+		if err, ok := a.(error); ok && msg == "failed to accept connection" && errors.Is(err, net.ErrClosed) {
+			level = hclog.Debug
 		}
 	}
 	if name != "" {

@@ -102,6 +102,9 @@ func (c *Cluster) tryToEnter(ctx context.Context) (belongs bool, waiting string,
 	if errors.Is(err, datadir.ErrForeign) {
 		return true, "", nil // this node has just promised to belong to another founder's cluster
 	}
+	if err == nil && c.Temporary {
+		return c.tryToEnter(ctx) // there are no promises to wait for
+	}
 	return false, "the promises of the other nodes", err
 }
 
@@ -113,7 +116,7 @@ func (c *Cluster) callers() string {
 	case time.Since(call.At) < callPause:
 		return fmt.Sprintf("cluster %s to take this node in, since it knows this address as a member's; "+
 			"if that takes long, start this node with --join and the gossip address of another member", call.Cluster)
-	case time.Since(c.entering) < aloneDelay:
+	case time.Since(c.entering) < aloneDelay && !c.Temporary:
 		return "nodes that know this address to call"
 	}
 	return ""

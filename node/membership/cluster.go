@@ -33,6 +33,8 @@ type Cluster struct {
 	Twin   *Twin
 	// Expect is the number of nodes that form the cluster, or 0 on a node that only joins one.
 	Expect int
+	// Temporary means that the node has a new address, so it doesn't wait for a cluster to call it.
+	Temporary bool
 	// Mistaken returns the last call that was meant for a member of another cluster. That cluster
 	// believes that its member has this node's address.
 	Mistaken func() transport.Mistaken

@@ -35,6 +35,8 @@ type Guard struct {
 	Calls     *transport.Listener
 	// Started is when the node opened its Raft port.
 	Started time.Time
+	// Temporary is passed on in [lineage.Input].
+	Temporary bool
 	// Fail stops the node with an error.
 	Fail   func(error)
 	Logger *slog.Logger
@@ -280,7 +282,7 @@ func (g *Guard) gather() lineage.Input {
 	_, notLeader := g.Group.Leads()
 	in := lineage.Input{
 		Stored: own.Lineage, Recovered: own.Recovered, Partial: g.Group.FSM.Cluster() != own.ClusterID,
-		Leader: leader, Voters: g.Group.Voters(), Writing: g.writing > 0,
+		Leader: leader, Voters: g.Group.Voters(), Writing: g.writing > 0, Temporary: g.Temporary,
 		// The timeout keeps a node that never responds from blocking the start forever.
 		Looked: g.looked || time.Since(g.Started) >= meetTimeout,
 	}

@@ -46,6 +46,9 @@ func (g *Guard) Run(ctx context.Context) {
 		pause := time.Until(nextLook)
 		if led && own.Open == 0 && g.Err(oncelog.ErrUnavailable) == nil {
 			pause = min(pause, openingInterval)
+			if g.Temporary { // A test is waiting, and there are no peers to ask.
+				pause = min(pause, openingInterval/20)
+			}
 			for _, id := range g.peers() {
 				calls.Go(func() { g.ask(ctx, id) })
 			}

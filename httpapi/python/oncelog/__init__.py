@@ -8,6 +8,7 @@
 
 AsyncClient has the same calls for asyncio.
 """
+from . import testing
 from ._blocking import Client, Hold
 from ._client import AsyncClient
 from ._errors import AlreadyHeld, AlreadyStored, Conflict, Error, Invalid, OverLimit, Unauthorized, Unavailable
@@ -34,6 +35,7 @@ __all__ = [
     "Totals",
     "Unauthorized",
     "Unavailable",
+    "testing",
 ]
 
 # Tracebacks and pickles then say oncelog.OverLimit, without the private module.

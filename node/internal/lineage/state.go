@@ -48,6 +48,8 @@ type Input struct {
 	Voters []uuid.UUID
 	// Looked means that the node has called every address where a related log could be.
 	Looked bool
+	// Temporary means that the node has a new directory and a new address, so no log has a reason to call it.
+	Temporary bool
 	// Caller is a log that has recently called one of its members at this node's address.
 	Caller uuid.UUID
 	// Writing means that a command is on its way into the log.
@@ -212,7 +214,7 @@ func (s *State) Step(now time.Time, in Input) {
 			s.Blocked = fmt.Sprintf("node %s is alone in cluster %s, "+
 				"and another cluster calls a member at this address: %s", own.Node.Name, own.Log, replaceAdvice)
 		}
-	case !waiting && in.Looked && now.Sub(s.started) >= OpenDelay && s.speaksForLog():
+	case !waiting && in.Looked && (now.Sub(s.started) >= OpenDelay || in.Temporary) && s.speaksForLog():
 		s.opened = now
 	}
 }

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/node"
+)
+
+// temporaryFlag only works on the command line, so that no stray variable makes a node discard its data.
+const temporaryFlag = "temporary"
+
+func isTemporary(flags *pflag.FlagSet) bool {
+	temporary, _ := flags.GetBool(temporaryFlag) // Only serve has the flag.
+	return temporary
+}
+
+// serveTemporary runs a node in a new directory until ctx ends or the standard input closes.
+func serveTemporary(ctx context.Context, c *console.Console, o *serveOptions, flags *pflag.FlagSet) (err error) {
+	for _, name := range []string{
+		configFlag, "data-dir", "join", "bootstrap-expect", "raft-addr", "gossip-addr", "raft-advertise",
+	} {
+		if flags.Changed(name) {
+			return usage("--%s with --temporary: a temporary node runs alone, in a directory of its own", name)
+		}
+	}
+	if err := checkEmpty(flags); err != nil {
+		return err
+	}
+	const freePort = "127.0.0.1:0"
+	o.node.RaftAddr, o.node.GossipAddr = freePort, freePort
+	if !flags.Changed("http-addr") {
+		o.node.HTTPAddr = freePort
+	}
+	if !flags.Changed("log-level") {
+		o.logLevel = "warn"
+	}
+	dir, err := os.MkdirTemp("", "oncelog-temporary-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	o.node.DataDir = dir
+	if err := o.check(flags); err != nil {
+		return err
+	}
+
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	go func() { // A read can't be interrupted, so this may only end with the process.
+		_, _ = io.Copy(io.Discard, c.In)
+		stop()
+	}()
+	return serve(ctx, c, *o)
+}
+
+// runTemporary runs a node, and prints its URL once it accepts events.
+func runTemporary(ctx context.Context, c *console.Console, n *node.Node, url string) error {
+	var announcing sync.WaitGroup
+	defer announcing.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	announcing.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(2 * time.Millisecond) {
+			if n.Ready(ctx) == nil {
+				c.Print(`{"url":%q}`, url)
+				return
+			}
+		}
+	})
+	return n.Run(ctx)
+}

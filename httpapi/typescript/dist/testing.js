@@ -1,0 +1,28 @@
+// A fresh node for each test. It's the real program, started with "oncelog serve --temporary".
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { createInterface } from "node:readline";
+import { OncelogError } from "./errors.js";
+const ADVICE = "get the current program from https://github.com/oncelog/oncelog/releases, " +
+    "and put it on the PATH or name it in ONCELOG_BINARY";
+/** Starts an empty node. It ends with stop(), or with this process. */
+export async function startNode() {
+    const binary = process.env.ONCELOG_BINARY || "oncelog";
+    const child = spawn(binary, ["serve", "--temporary"], { stdio: ["pipe", "pipe", "inherit"] });
+    await once(child, "spawn").catch((error) => {
+        throw new OncelogError(`can't run ${binary}: ${error.code}; ${ADVICE}`);
+    });
+    const ended = once(child, "exit");
+    const stop = async () => {
+        child.ref();
+        child.stdin.destroy();
+        await ended;
+    };
+    for await (const line of createInterface({ input: child.stdout })) {
+        // A test that fails before stop() must not keep its process running.
+        child.stdout.destroy();
+        child.unref();
+        return { url: JSON.parse(line).url, stop };
+    }
+    throw new OncelogError(`${binary} has started no node, and its output says why. If it's too old, ${ADVICE}`);
+}

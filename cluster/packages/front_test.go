@@ -70,7 +70,7 @@ func newFront(t *testing.T, targets []string) *front {
 
 func (f *front) handler(node http.Handler) http.HandlerFunc {
 	inOrder := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/holds" {
+		if strings.HasPrefix(r.URL.Path, "/holds") {
 			f.holds.Lock()
 			defer f.holds.Unlock()
 			ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
@@ -192,3 +192,5 @@ func oneNode(f fault) fault {
 		return proxy.Load() == r.Host
 	}, f)
 }
+
+func isPublish(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/publish") }

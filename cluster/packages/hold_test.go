@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
 )
 
 // row reads the row of the scene's customer.
@@ -79,6 +81,7 @@ func TestRenewAndRelease(t *testing.T) {
 func TestASettlementCannotMakeTheWorkFree(t *testing.T) {
 	each(t, func(s *scene) {
 		estimate := obj{"customer": s.name, "tokens": 10, "price": "0.10", "cost": obj{"parts": []any{obj{"cents": 1}}}, "note": "x"}
+		estimate["user"], estimate["model"] = obj{"team": "red"}, "4"
 		hold := s.log.call("hold", "usage", estimate, s.upTo(5000, "r1")).object()
 		for _, c := range []struct {
 			changes any
@@ -89,6 +92,10 @@ func TestASettlementCannotMakeTheWorkFree(t *testing.T) {
 			{obj{"tokens": true}, "/payload/tokens"},
 			{obj{"tokens": exact("NaN")}, "NaN"},
 			{obj{"price": nil}, "/payload/price"},
+			{obj{"price": "NaN"}, "/payload/price"},
+			{obj{"price": "undefined"}, "/payload/price"},
+			{obj{"price": "0,12"}, "/payload/price"},
+			{obj{"user": obj{}}, "/payload/user/team"},
 			{obj{"cost": nil}, "/payload/cost/parts/0/cents"},
 			{obj{"cost": obj{"parts": []any{}}}, "/payload/cost/parts/0/cents"},
 			{obj{"cost": obj{"parts": []any{obj{"euros": 1}}}}, "/payload/cost/parts/0/cents"},
@@ -103,7 +110,26 @@ func TestASettlementCannotMakeTheWorkFree(t *testing.T) {
 		hold.call("settle", obj{"note": strings.Repeat("x", 1<<20)}).fails("Invalid", "")
 		hold.call("release").ok()
 		s.requireRow(0, 0)
-		hold.call("settle", obj{"tokens": 0, "note": nil}).stores()
+		hold.call("settle", obj{"tokens": 0, "note": nil, "model": "4o"}).stores()
+	})
+}
+
+// A client can't tell a wrong name from an added field, and doesn't know which fields a meter groups by.
+func TestASchemaCatchesAWrongNameInASettlement(t *testing.T) {
+	const schema = `{"required": ["customer", "usd"], "additionalProperties": false,
+		"properties": {"customer": {"type": "string"}, "usd": {"type": ["number", "string"], "pattern": "^-?[0-9]+([.][0-9]+)?$"}}}`
+	each(t, func(s *scene) {
+		s.await("all nodes have the schema", func() bool {
+			pending, err := s.nodes.log.SetSchema(s.Context(), oncelog.Schema{Topic: s.name, Document: []byte(schema)})
+			require.NoError(s, err)
+			return len(pending) == 0
+		})
+		s.log.call("create_meter", s.name, with{"topics": s.name, "sum": "usd", "by": "customer"}).ok()
+		hold := s.log.call("hold", s.name, obj{"customer": "acme", "usd": "0.50"}, with{"limits": obj{s.name: 1}}).object()
+		hold.call("settle", obj{"cost": "0.12"}).fails("Invalid", "cost")
+		hold.call("settle", obj{"customer": nil}).fails("Invalid", "customer")
+		hold.call("settle", obj{"usd": "free"}).fails("Invalid", "usd")
+		hold.call("settle", obj{"usd": "0.12"}).stores()
 	})
 }
 

@@ -77,6 +77,8 @@ func TestThePythonPackageInstallsAndRunsItsReadme(t *testing.T) {
 			installed := dir + "/bin/python"
 			run(t, dir, outside(n), installed, "-m", "pip", "install", "--no-index", "--no-build-isolation", source(t, freshClone(t)))
 			require.FileExists(t, strings.TrimSpace(run(t, dir, outside(n), installed, "-c", "import oncelog; print(oncelog.__path__[0])"))+"/py.typed")
+			run(t, dir, outside(n), installed, "-c", `import importlib.metadata as m, oncelog
+assert m.version("oncelog") == oncelog.__version__ and "LICENSE" in [file.name for file in m.files("oncelog")]`)
 
 			page := document(t, "httpapi/python/README.md")
 			createMeters(t, n, page)
@@ -106,7 +108,10 @@ func TestTheTypeScriptPackageInstallsAndRunsItsReadme(t *testing.T) {
 	page := document(t, "httpapi/typescript/README.md")
 	install, _ := codeOf(t, page, "sh")
 	require.NoError(t, os.WriteFile(dir+"/package.json", []byte("{}"), 0o600))
-	run(t, dir, env, "sh", "-ec", strings.Replace(install, "path/to/oncelog", freshClone(t), 1))
+	// npm takes a path such as httpapi/typescript for a repository on GitHub.
+	require.NoError(t, os.Symlink(freshClone(t)+"/httpapi", dir+"/httpapi"))
+	run(t, dir, env, "sh", "-ec", strings.Replace(install, "path/to/oncelog/", "", 1))
+	require.FileExists(t, dir+"/node_modules/oncelog/LICENSE")
 
 	createMeters(t, n, page)
 	code, output := codeOf(t, page, "ts")
@@ -115,12 +120,31 @@ func TestTheTypeScriptPackageInstallsAndRunsItsReadme(t *testing.T) {
 	require.NoError(t, os.WriteFile(dir+"/test.mjs", []byte(testOf(t, page, "ts")), 0o600))
 	require.Contains(t, run(t, dir, append(env, binary(t)), node, "--test", "test.mjs"), "pass 1")
 
+	// Every Node.js that the manifest allows can require the package, and errors survive a minifier.
+	require.Contains(t, document(t, "httpapi/typescript/package.json"), `"node": "^20.19 || >=22.12"`)
+	run(t, dir, env, node, "--eval", `if (process.features.require_module) require("oncelog"), require("oncelog/testing")`)
+	_, err = exec.LookPath("esbuild")
+	skipUnless(t, err)
+	require.NoError(t, os.WriteFile(dir+"/errors.mjs", []byte(`import { Client, Invalid } from "oncelog";
+new Client().events({ after: 1e9 }).next().catch((error) => console.log(error.name, error instanceof Invalid, error.lastId));`), 0o600))
+	for format, file := range map[string]string{"cjs": "bundle.cjs", "esm": "bundle.mjs"} {
+		run(t, dir, env, "esbuild", "errors.mjs", "--bundle", "--minify", "--platform=node", "--format="+format, "--outfile="+file)
+		require.Equal(t, "CursorAhead true 2\n", run(t, dir, env, node, file))
+	}
+
 	// The types work without those of Node.js, and catch a mistake.
 	_, err = exec.LookPath("tsc")
 	skipUnless(t, err)
-	mistake := "// @ts-expect-error\nawait log.hold(\"usage\", estimate, {});\n"
+	const mistake = `// @ts-expect-error
+await log.hold("usage", estimate, {});
+import { Conflict, Invalid } from "oncelog";
+export { startNode } from "oncelog/testing";
+await log.publish("order", {}, { eventId: undefined, signal: new AbortController().signal });
+export const describe = (error: Conflict | Invalid) => (error instanceof Conflict ? "" : error.message);
+`
 	require.NoError(t, os.WriteFile(dir+"/readme.mts", []byte(code+mistake), 0o600))
-	run(t, dir, env, "tsc", "--strict", "--noEmit", "--module", "node16", "--target", "es2022", "--skipDefaultLibCheck", "readme.mts")
+	run(t, dir, env, "tsc", "--strict", "--noEmit", "--module", "node16", "--target", "es2022", "--skipDefaultLibCheck",
+		"--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess", "--noPropertyAccessFromIndexSignature", "--isolatedModules", "readme.mts")
 }
 
 // requireOutput allows for a busy machine, where the client retries and gets a duplicate.

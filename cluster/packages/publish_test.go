@@ -47,6 +47,7 @@ func TestPublishWithALimit(t *testing.T) {
 		s.log.call("publish", "usage", s.usage(70), s.upTo(100, "r2")).fails("OverLimit", "tokens").
 			has(`{"meter":"tokens","totals":{"tokens":"70"},"left":{"tokens":"30"},"resets":"2026-04-01T00:00:00.000Z"}`)
 		s.log.call("publish", "usage", s.usage(1), s.upTo(nil, "r3")).fails("Invalid", "/limits")
+		s.log.call("meter_totals", "tokens", with{"where": obj{"customer": s.name}, "grouped": false}).returns(`{"rows":[{"by":null,"count":1}]}`)
 	})
 }
 

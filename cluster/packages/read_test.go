@@ -89,7 +89,32 @@ func TestEventsContinueAtAnotherNode(t *testing.T) {
 
 		after := s.nodes.events(s.T, s.name)[897].ID
 		s.log.call("events", with{"topics": []string{s.name, "none*"}, "after": after}).object().call("take", 9).requireNumbers(898, 900)
-		s.log.call("events", with{"after": 1 << 40}).object().call("take", 1).fails("Invalid", "").has(`{"problem":{"code":"cursor_ahead"}}`)
+		s.log.call("events", with{"after": 1 << 40}).object().call("take", 1).fails("CursorAhead", "").has(`{"problem":{"code":"cursor_ahead"}}`)
+	})
+}
+
+func TestEventsTakeTheParametersOfTheAPI(t *testing.T) {
+	each(t, func(s *scene) {
+		s.fill(numbered(0, 300)...)
+		read := func(options with) outcome {
+			options["topics"] = s.name
+			return s.log.call("events", options).object().call("take", 1000)
+		}
+		third := s.nodes.events(s.T, s.name)[2]
+		read(with{"where": "n<100", "order": "-id", "limit": 2}).returns(`[{"payload":{"n":99}},{"payload":{"n":98}}]`)
+		read(with{"where": obj{"n": []int{7, 8}}, "since": "1d"}).requireNumbers(7, 9)
+		read(with{"order": "timestamp"}).requireNumbers(0, 300)
+		read(with{"limit": 250, "follow": true}).requireNumbers(0, 250)
+		read(with{"before": third.ID, "follow": true}).requireNumbers(0, 2)
+		read(with{"event_id": third.EventID}).requireNumbers(2, 3)
+		read(with{"until": moment("2020-01-01T00:00:00+02:00")}).returns(`[]`)
+		read(with{"limit": 0}).returns(`[]`)
+		read(with{"limit": -1}).fails("Invalid", "limit")
+		read(with{"sort": "id"}).fails("Invalid", "sort")
+		read(with{"order": "-id", "follow": true}).fails("Invalid", "follow")
+		read(with{"search": strings.Repeat("x", 70_000)}).fails("Invalid", "")
+		s.front.set(respond(410, `{"code":"trimmed","detail":"removed","first_id":7}`))
+		read(with{"after": 1}).fails("Trimmed", "removed")
 	})
 }
 

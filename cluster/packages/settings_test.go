@@ -4,9 +4,11 @@ import (
 	"encoding/pem"
 	"io"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 	"time"
 
@@ -92,8 +94,54 @@ func TestCertificatesAndTokens(t *testing.T) {
 			client(env, with{"token": "wrong"}).call("aggregate").fails("Unauthorized", "token")
 			client(env, with{"ca_file": otherCA}).call("aggregate").fails("Unauthorized", "oncelog secret ca")
 			client(obj{}, with{"targets": n.Targets()}).call("aggregate").fails("Unauthorized", "certificate")
+
+			old, err := n.log.CreateToken(t.Context(), access.Settings{Name: s.name, Can: []access.Right{access.Publish}})
+			require.NoError(t, err)
+			file := writeFile(t, old.Text)
+			renewed := client(obj{"ONCELOG_TOKEN_FILE": file}, with{"targets": n.Targets(), "ca_file": env["ONCELOG_CA_FILE"]})
+			renewed.call("publish", "order", obj{}).stores()
+			_, err = n.log.RevokeToken(t.Context(), old.ID)
+			require.NoError(t, err)
+			renewed.call("publish", "order", obj{}).fails("Unauthorized", "token")
+			require.NoError(t, os.WriteFile(file, []byte(limited.Text), 0o600))
+			renewed.call("publish", "order", obj{}).stores()
 		})
 	}
+}
+
+func TestTheAdviceForACompanysCAWorks(t *testing.T) {
+	t.Parallel()
+	proxy := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"status":"stored"}`)
+	}))
+	defer proxy.Close()
+	ca := writeFile(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: proxy.Certificate().Raw})))
+	for language, args := range map[string][]string{
+		"python": {"-c", `import oncelog
+try: print(oncelog.Client(timeout=60).publish("order", {}).status)
+except oncelog.Unauthorized as error: print(error)`},
+		"node": {"--input-type=module", "--eval", `import { Client } from "../../httpapi/typescript/dist/index.js";
+console.log(await new Client({ timeout: 60 }).publish("order", {}).then((receipt) => receipt.status, String));`},
+	} {
+		publish := func(variable string) string {
+			return run(t, "", environment("ONCELOG_TARGETS="+proxy.URL, variable+"="+ca), append([]string{program(t, language)}, args...)...)
+		}
+		advice := regexp.MustCompile(`name that CA in (\w+)`).FindStringSubmatch(publish("ONCELOG_CA_FILE"))
+		require.NotNil(t, advice)
+		require.Equal(t, "stored\n", publish(advice[1]))
+	}
+}
+
+func TestAProxySeesTheVersionAndItsRedirectIsNamed(t *testing.T) {
+	each(t, func(s *scene) {
+		s.front.set(func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
+			http.Redirect(w, r, "https://127.0.0.1/"+r.UserAgent(), http.StatusPermanentRedirect)
+		})
+		message := s.log.call("publish", s.name, obj{}).fails("Invalid", "redirects to https://127.0.0.1/oncelog-").Message
+		version := regexp.MustCompile(`oncelog-\w+/([^:]+)`).FindStringSubmatch(message)[1]
+		require.Contains(s, document(s.T, "httpapi/python/pyproject.toml"), text("version = %q", version))
+		require.Contains(s, document(s.T, "httpapi/typescript/package.json"), text(`"version": %q`, version))
+	})
 }
 
 func TestMistakesInTheSettings(t *testing.T) {
@@ -101,6 +149,7 @@ func TestMistakesInTheSettings(t *testing.T) {
 		for message, options := range map[string]with{
 			"targets is empty":   {"targets": []string{}},
 			"not a base URL":     {"targets": "ftp://127.0.0.1"},
+			"99999":              {"targets": "127.0.0.1:99999"},
 			"user or a password": {"targets": "http://me:hidden@127.0.0.1"},
 			"timeout":            {"timeout": 0},
 			"one line":           {"token": "hidden\nhidden"},

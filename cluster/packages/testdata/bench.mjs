@@ -29,7 +29,7 @@ async function turn({ work, times }, callers) {
 }
 
 async function compare(name, ...works) {
-  for (const callers of [1, 16]) {
+  for (const callers of [1, 64]) {
     for (const work of works) await turn({ work, times: [] }, callers); // opens the connections
     const sides = works.map((work) => ({ work, times: [], spent: 0 }));
     for (let number = 0; number < (1000 * seconds) / TURN; number++) {

@@ -84,7 +84,7 @@ def asynchronous():
 
 
 def compare(client, name, turn, package, bare):
-    for callers in (1, 16):
+    for callers in (1, 64):
         times, spent = {package: [], bare: []}, {package: 0.0, bare: 0.0}
         for number in range(1 + round(SECONDS / TURN)):
             for work in (package, bare) if number % 2 else (bare, package):

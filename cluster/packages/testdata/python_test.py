@@ -126,6 +126,28 @@ class Blocking(Customer, unittest.TestCase):
             client.publish(self.name, {})
         setsockopt.assert_any_call(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
+    def test_a_silent_address_leaves_time_for_the_next(self):
+        host, port = os.environ["ONCELOG_TARGETS"].split(",")[0].removeprefix("http://").split(":")
+        # Once its backlog is full, a port ignores further connections.
+        with socket.create_server(("127.0.0.1", 0), backlog=0) as full, socket.create_connection(full.getsockname()):
+            found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", to) for to in (full.getsockname(), (host, int(port)))]
+            with mock.patch("socket.getaddrinfo", return_value=found):
+                oncelog.Client(f"localhost:{port}", timeout=60).publish(self.name, {})
+
+    def test_closing_ignores_attempts_that_are_still_running(self):
+        with socket.create_server(("127.0.0.1", 0)) as silent, ThreadPoolExecutor() as threads:
+            client = oncelog.Client("%s:%d" % silent.getsockname(), timeout=1)
+            call = threads.submit(client.publish, self.name, {})
+            with silent.accept()[0]:
+                client.close()
+                self.assertIsInstance(call.exception(), oncelog.Unavailable)
+
+    def test_new_errors_are_caught_like_the_old_ones(self):
+        self.assertTrue(issubclass(oncelog.Trimmed, oncelog.Invalid))
+        with self.assertRaises(oncelog.Invalid) as caught:
+            next(log.events(after=1 << 40))
+        list(log.events(after=caught.exception.last_id, limit=1))
+
     def test_an_async_client_outlives_its_event_loop(self):
         client = oncelog.AsyncClient(timeout=60)
         for _ in range(3):
@@ -140,7 +162,7 @@ class Blocking(Customer, unittest.TestCase):
     def test_a_token_only_travels_where_nobody_can_read_it(self):
         private = ["https://node.invalid", "http://localhost", "http://127.0.0.2", "http://[::1]"]
         client = oncelog.AsyncClient([*private, "http://node.invalid", "http://127.0.0.1.invalid"], token="t")
-        self.assertCountEqual([node.base for node in client._nodes.all if node.headers], private)
+        self.assertCountEqual([node.base for node in client._nodes.all if node.gets_token], private)
 
 
 class Async(Customer, unittest.IsolatedAsyncioTestCase):
@@ -188,14 +210,24 @@ class Async(Customer, unittest.IsolatedAsyncioTestCase):
 
     async def test_a_cancelled_call_of_hold_is_released(self):
         placing = asyncio.create_task(self.hold(self.log))
-        await asyncio.sleep(0)
-        # The task never sees the response.
-        others = asyncio.all_tasks() - {placing, asyncio.current_task()}
+        # The loop takes one step at a time, so the hold is granted, but the task never sees the response.
+        while self.row() != (0, 40) and not placing.done():
+            await asyncio.sleep(0)
         placing.cancel()
-        await asyncio.wait(others)
+        await asyncio.wait([placing])
         self.assertTrue(placing.cancelled())
-        self.assertEqual([attempt.result().status_code for attempt in others], [200])
         await self.await_row(0, 0)
+
+    async def test_a_cancellation_only_affects_its_own_call(self):
+        calls = [asyncio.create_task(self.log.hold(
+            "usage", {"customer": self.name, "tokens": 1}, timestamp=MARCH, limits={"tokens": 100})) for _ in range(20)]
+        await asyncio.sleep(0)
+        calls.pop().cancel()  # while it waits
+        while self.row()[1] < 17:  # Two have gone alone.
+            await asyncio.sleep(0)
+        self.assertTrue(calls.pop().cancel())  # while its batch is on its way
+        await asyncio.gather(*calls)
+        await self.await_row(0, 18)
 
     async def test_a_cancelled_worker_gives_its_event_back(self):
         await self.log.publish(self.name, {})

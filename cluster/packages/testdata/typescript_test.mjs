@@ -1,6 +1,8 @@
 // What only the TypeScript package has. The cluster in ONCELOG_TARGETS has the meter "tokens".
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { createServer } from "node:http";
 import { test } from "node:test";
 import { Client, Invalid, OncelogError } from "../../../httpapi/typescript/dist/index.js";
 import { nodesOf } from "../../../httpapi/typescript/dist/node.js";
@@ -19,6 +21,34 @@ test("undefined and misspelled options never switch something off", async () => 
   assert.throws(() => new Client({ ca_file: "ca.crt" }), OncelogError);
   const hold = await log.hold("usage", payload, { limits: { tokens: 100n } });
   await assert.rejects(hold.settle({ tokens: undefined }), Invalid);
+  await assert.rejects(hold.settle({ customer: undefined }), /customer is in the estimate/);
+  await assert.rejects(hold.settle({ customer: Promise.resolve("acme") }), Invalid);
+});
+
+test("a signal only ends its own call, and its hold is released", { timeout: 120_000 }, async () => {
+  const customer = randomUUID();
+  const hold = (tokens, signal) => log.hold("usage", { customer, tokens }, { timestamp, limits: { tokens: 100 }, signal });
+  await assert.rejects(log.publish("usage", { customer, tokens: 1 }, { timestamp, signal: AbortSignal.abort() }), { name: "AbortError" });
+  const stop = new AbortController();
+  const [aborted, kept] = [hold(40, stop.signal), hold(2)];
+  await null; // The batch is on its way.
+  stop.abort(new RangeError());
+  await assert.rejects(aborted, RangeError);
+  assert.equal((await kept).left.tokens, "58");
+  const row = async () => (await log.meterTotals("tokens", { where: { customer }, at: timestamp, held: true, empty: true })).rows[0];
+  while ((await row()).held.tokens !== "2");
+});
+
+test("no connection is used again after a freeze", async (t) => {
+  const ports = [];
+  const server = createServer((request, response) => response.end(`{"rows":[${request.socket.remotePort}]}`));
+  await once(server.listen(0, "127.0.0.1").unref(), "listening");
+  const client = new Client({ targets: `127.0.0.1:${server.address().port}`, timeout: 60 });
+  t.after(() => client.close());
+  for (const { rows } of await Promise.all([1, 2, 3, 4].map(() => client.aggregate()))) ports.push(...rows);
+  const later = Date.now() + 65_000;
+  t.mock.method(Date, "now", () => later);
+  assert.ok(!ports.includes((await client.aggregate()).rows[0]));
 });
 
 test("a hold keeps its own estimate", async () => {
@@ -45,6 +75,6 @@ test("only large integers are read as bigint, and a signal ends a reader", async
 
 test("a token only travels where nobody can read it", () => {
   const safe = ["https://node.invalid", "http://localhost", "http://127.0.0.2", "http://[::1]"];
-  const nodes = nodesOf({ targets: [...safe, "http://node.invalid", "http://127.0.0.1.invalid"], token: "t" });
-  assert.deepEqual(nodes.filter((node) => !node.withholdsToken).map((node) => node.base), safe);
+  const nodes = nodesOf({ targets: [...safe, "http://node.invalid", "http://127.0.0.1.invalid"] });
+  assert.deepEqual(nodes.filter((node) => node.getsToken).map((node) => node.base), safe);
 });

@@ -11,11 +11,14 @@ AsyncClient has the same calls for asyncio.
 from . import testing
 from ._blocking import Client, Hold
 from ._client import AsyncClient
-from ._errors import AlreadyHeld, AlreadyStored, Conflict, Error, Invalid, OverLimit, Unauthorized, Unavailable
+from ._errors import (
+    AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Error, Invalid, OverLimit, Trimmed, Unauthorized, Unavailable,
+)
 from ._events import Event, Receipt
 from ._hold import AsyncHold
 from ._queries import Totals
 from ._types import Allowance, Row
+from ._version import __version__
 
 __all__ = [
     "Allowance",
@@ -25,6 +28,7 @@ __all__ = [
     "AsyncHold",
     "Client",
     "Conflict",
+    "CursorAhead",
     "Error",
     "Event",
     "Hold",
@@ -33,11 +37,13 @@ __all__ = [
     "Receipt",
     "Row",
     "Totals",
+    "Trimmed",
     "Unauthorized",
     "Unavailable",
+    "__version__",
     "testing",
 ]
 
 # Tracebacks and pickles then say oncelog.OverLimit, without the private module.
-for _error in (Error, *Error.__subclasses__()):
+for _error in (Error, *Error.__subclasses__(), *Invalid.__subclasses__()):
     _error.__module__ = __name__

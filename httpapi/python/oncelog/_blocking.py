@@ -4,15 +4,18 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ._client import AsyncClient
 from ._events import Event, Receipt
 from ._hold import AsyncHold
 from ._queries import Pages, Totals
 from ._runtime import Threads, run
-from ._types import Limits, Names, Payload, Time, Where
+from ._types import AggregateQuery, ConsumerSettings, EventsQuery, Limits, MeterQuery, Names, Payload, Time, Where
 from ._worker import Stop
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
 
 
 class _ThreadedClient(AsyncClient):
@@ -75,14 +78,16 @@ class Client:
         run(self._client.create_meter(
             name, topics=topics, sum=sum, by=by, where=where, window=window, zone=zone, grants=grants))
 
-    def meter_totals(self, name: str, *, where: Where | None = None, **parameters: Any) -> Totals:
+    def meter_totals(self, name: str, *, where: Where | None = None, **parameters: Unpack[MeterQuery]) -> Totals:
         """Read a meter's rows, with the parameters of GET /meters/{name}/totals, such as at="now" or held=True.
 
         In where={"customer": "acme"}, a value is literal text, and a list means "one of these".
         """
         return run(self._client.meter_totals(name, where=where, **parameters))
 
-    def aggregate(self, *, topics: Names | None = None, where: Where | None = None, **parameters: Any) -> Totals:
+    def aggregate(
+        self, *, topics: Names | None = None, where: Where | None = None, **parameters: Unpack[AggregateQuery],
+    ) -> Totals:
         """Scan events, with the parameters of GET /aggregate, such as sum=["tokens"] or by=["customer"].
 
         `where` is a mapping as for meter_totals, or a list of conditions such as "status<400".
@@ -91,14 +96,19 @@ class Client:
 
     def events(
         self, *, topics: Names | None = None, after: int | str | None = None, follow: bool = False,
+        where: Where | None = None, limit: int | None = None, **parameters: Unpack[EventsQuery],
     ) -> Iterator[Event]:
-        """Yield the events after a position, or after "last". With `follow`, keep waiting for new ones."""
-        pages = Pages(self._client._nodes, topics, after, follow)
+        """Yield the events after a position, or after "last". With `follow`, keep waiting for new ones.
+
+        It takes the parameters of GET /events: order="-id" and limit=50 select the last 50 events.
+        """
+        pages = Pages(self._client._nodes, topics, where, limit, follow, {"after": after, **parameters})
         while pages.more:
             yield from run(pages.next())
 
     def consume(
-        self, name: str, handle: Callable[[Event], object], *, stop: Stop | None = None, **settings: Any,
+        self, name: str, handle: Callable[[Event], object], *, stop: Stop | None = None,
+        **settings: Unpack[ConsumerSettings],
     ) -> None:
         """Call `handle` for one event of a consumer after the other, until the Event `stop` is set.
 

@@ -4,24 +4,28 @@ import os
 import socket
 import ssl
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 from . import _events, _queries, _settings
 from ._events import Event, Receipt, complete, encode
 from ._hold import AsyncHold, PendingHold
 from ._json import loads
-from ._nodes import Call, Nodes
+from ._nodes import Nodes
 from ._queries import Pages, Totals, conditions, names, select
+from ._queue import Call
 from ._runtime import Runtime, Tasks
-from ._types import Limits, Names, Payload, Time, Where
+from ._types import AggregateQuery, ConsumerSettings, EventsQuery, Limits, MeterQuery, Names, Payload, Time, Where
 from ._worker import Stop, Worker
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
 
 
 class AsyncClient:
     """The calls of Client, which explains them, for asyncio."""
 
-    _runtime: Callable[[ssl.SSLContext], Runtime] = Tasks
+    _runtime: Callable[[Callable[[], ssl.SSLContext]], Runtime] = Tasks
 
     def __init__(
         self, targets: str | Sequence[str] | None = None, *, token: str | None = None,
@@ -29,7 +33,7 @@ class AsyncClient:
     ) -> None:
         ca_file = ca_file or os.environ.get("ONCELOG_CA_FILE")
         urls = _settings.targets(targets, secure=bool(ca_file))
-        self._nodes = Nodes(urls, _settings.token(token), timeout, type(self)._runtime(_settings.tls(ca_file, urls)))
+        self._nodes = Nodes(urls, _settings.Token(token), timeout, type(self)._runtime(_settings.tls(ca_file, urls)))
         self._source = source or socket.gethostname()
 
     async def publish(
@@ -63,33 +67,38 @@ class AsyncClient:
             await self._nodes.runtime.wait((), pause)
             pause = min(2 * pause, 1)
 
-    async def meter_totals(self, name: str, *, where: Where | None = None, **parameters: Any) -> Totals:
+    async def meter_totals(self, name: str, *, where: Where | None = None, **parameters: Unpack[MeterQuery]) -> Totals:
         path = f"/meters/{quote(name, safe='')}/totals"
         return await _queries.totals(self._nodes, path, {"where": conditions(where), **parameters})
 
-    async def aggregate(self, *, topics: Names | None = None, where: Where | None = None, **parameters: Any) -> Totals:
+    async def aggregate(
+        self, *, topics: Names | None = None, where: Where | None = None, **parameters: Unpack[AggregateQuery],
+    ) -> Totals:
         selection = {**select(topics), "where": conditions(where)}
         return await _queries.totals(self._nodes, "/aggregate", {**selection, **parameters})
 
     async def events(
         self, *, topics: Names | None = None, after: int | str | None = None, follow: bool = False,
+        where: Where | None = None, limit: int | None = None, **parameters: Unpack[EventsQuery],
     ) -> AsyncIterator[Event]:
-        pages = Pages(self._nodes, topics, after, follow)
+        pages = Pages(self._nodes, topics, where, limit, follow, {"after": after, **parameters})
         while pages.more:
             for event in await pages.next():
                 yield event
 
     async def consume(
-        self, name: str, handle: Callable[[Event], object], *, stop: Stop | None = None, **settings: Any,
+        self, name: str, handle: Callable[[Event], object], *, stop: Stop | None = None,
+        **settings: Unpack[ConsumerSettings],
     ) -> None:
         """`handle` can be a coroutine function. Cancelling the task gives the remaining events back."""
+        body: dict[str, Any] = dict(settings)
         for setting, convert in (("topics", names), ("where", conditions)):
-            if settings.get(setting) is not None:
-                settings[setting] = convert(settings[setting])
-        await Worker(self._nodes, name, handle, stop).run(settings)
+            if body.get(setting) is not None:
+                body[setting] = convert(body[setting])
+        await Worker(self._nodes, name, handle, stop).run(body)
 
     async def close(self) -> None:
-        """Wait for the settlements of cancelled tasks, and close the connections."""
+        """Wait for the settlements in progress, and close the connections. Call it before the event loop ends."""
         await self._nodes.runtime.close()
 
     async def __aenter__(self) -> AsyncClient:

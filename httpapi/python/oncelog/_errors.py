@@ -57,6 +57,22 @@ class Invalid(Error):
     """The call has a mistake, so repeating it won't help."""
 
 
+class CursorAhead(Invalid):
+    """The log was restored, and lacks events that you have read. To continue, read after `last_id`."""
+
+    @property
+    def last_id(self) -> int:
+        return int(self.problem.get("last_id", 0))
+
+
+class Trimmed(Invalid):
+    """Retention has removed events that you haven't read. To continue without them, pass `first_id` as `whole`."""
+
+    @property
+    def first_id(self) -> int:
+        return int(self.problem["first_id"])
+
+
 class Unauthorized(Error):
     """The token doesn't allow the call, or a node has the wrong certificate."""
 
@@ -72,3 +88,9 @@ class Unavailable(Error):
         super().__init__(message, problem)
         self.event: dict[str, Any] | None = None
         self.events: list[dict[str, Any]] = []
+
+
+def error_of(problem: dict[str, Any]) -> Error:
+    kinds = dict(over_limit=OverLimit, stored=AlreadyStored, held=AlreadyHeld, cursor_ahead=CursorAhead,
+                 trimmed=Trimmed)
+    return kinds.get(problem.get("code", ""), Invalid)(problem["detail"], problem)

@@ -13,10 +13,8 @@ import httpx
 
 from ._errors import Conflict, Invalid, Unavailable
 from ._json import decimals, dumps, loads, plain
-from ._nodes import Call, Nodes
-
-_PART_EVENTS = 1000
-_PART_BYTES = 1 << 20
+from ._nodes import Nodes
+from ._queue import BATCH_BYTES, BATCH_EVENTS, Call
 
 
 class _Stored(TypedDict):
@@ -79,12 +77,12 @@ def encode(value: object) -> bytes:
         raise Invalid(f"can't be sent as JSON: {error}") from None
 
 
-async def publish(nodes: Nodes, event: dict[str, Any]) -> Receipt:
+async def publish(nodes: Nodes, event: dict[str, Any], body: bytes = b"") -> Receipt:
     try:
-        call = Call(nodes, "POST", "/publish", encode(event))
-        receipt = await call.run(lambda response: _receipt(loads(response.content), event))
+        receipt = _receipt(await Call(nodes, "POST", "/publish", body or encode(event)).join(), event)
     except Unavailable as error:
-        error.event, error.events = event, [event]
+        sent = copy(event)
+        error.event, error.events = sent, [sent]
         raise
     if receipt.conflict:
         raise Conflict(f"{event['event_id']!r} is already stored with another payload, at position {receipt.id}")
@@ -122,7 +120,7 @@ def _parts(lines: dict[int, bytes]) -> Iterator[list[int]]:
     part: list[int] = []
     size = 0
     for index, line in lines.items():
-        if part and (len(part) == _PART_EVENTS or size + len(line) > _PART_BYTES):
+        if part and (len(part) == BATCH_EVENTS or size + len(line) > BATCH_BYTES):
             yield part
             part, size = [], 0
         part.append(index)

@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import asyncio
 import re
 import uuid
 from collections.abc import Coroutine, Generator, Mapping
@@ -9,12 +8,11 @@ from decimal import Decimal
 from typing import Any
 from urllib.parse import urlencode
 
-import httpx
-
-from ._errors import Error, Invalid, Unauthorized
+from ._errors import Error, Invalid, Unauthorized, Unavailable
 from ._events import Receipt, copy, encode, publish
-from ._json import decimals, loads
-from ._nodes import PATIENCE, Call, Nodes
+from ._json import decimals
+from ._nodes import PATIENCE, Nodes
+from ._queue import Call
 from ._runtime import logger
 from ._types import Limits, Payload
 
@@ -39,13 +37,14 @@ class AsyncHold:
 
     async def settle(self, changes: Payload | None = None) -> Receipt:
         event = self._with(changes)
+        body = encode(event)
         self._settlements += 1
-        return await self._nodes.runtime.shield(self._settle(event))
+        return await self._nodes.runtime.shield(self._settle(event, body), f"send this event again: {body.decode()}")
 
     async def renew(self, changes: Payload | None = None) -> None:
         event = self._with(changes)
         self._released = False
-        await self._request(event).run(self._read_grant)
+        self._read_grant(await self._request(event).join())
         self._event = event
 
     async def release(self) -> None:
@@ -53,7 +52,7 @@ class AsyncHold:
         # retry of the request do the work again.
         if not self._settlements:
             self._released = True
-            await self._nodes.runtime.shield(self._release())
+            await self._nodes.runtime.shield(self._release(), f"the hold of {self.event_id!r} stays until it expires")
 
     async def __aenter__(self) -> AsyncHold:
         return self
@@ -72,15 +71,21 @@ class AsyncHold:
         call = self._request(self._event)
         self._event, self._terms = copy(self._event), copy(self._terms)
         try:
-            await call.run(self._read_grant)
-        except (Error, asyncio.CancelledError, KeyboardInterrupt):
-            if call.running or call.failures:  # Another attempt may have been granted.
+            self._read_grant(await call.join())
+        except GeneratorExit:  # The event loop is gone.
+            raise
+        except BaseException as error:
+            refused = isinstance(error, Error) and not isinstance(error, Unavailable)
+            # Each attempt but the one that was refused may have been granted.
+            if any(request.attempts > (1 if refused else 0) for request in call.requests):
                 self._nodes.runtime.spawn(self._abandon(call))
             raise
         return self
 
     async def _abandon(self, call: Call) -> None:
-        for attempt in call.running:  # The release should not overtake them.
+        # The release should not overtake an attempt, and a batch continues for its other callers.
+        await self._nodes.runtime.wait([call.outcome], self._nodes.timeout)
+        for attempt in list(call.requests[-1].running):
             await self._nodes.runtime.wait([attempt], PATIENCE)
         with suppress(Error):
             await self._release()
@@ -88,15 +93,12 @@ class AsyncHold:
     def _request(self, event: dict[str, Any]) -> Call:
         return Call(self._nodes, "POST", "/holds", encode({**event, **self._terms}))
 
-    def _read_grant(self, response: httpx.Response) -> None:
-        grant = loads(response.content)
-        if grant["status"] != "held":
-            raise ValueError(grant["status"])
+    def _read_grant(self, grant: dict[str, Any]) -> None:
         self.totals, self.left = decimals(grant.get("totals")), decimals(grant.get("left"))
 
-    async def _settle(self, event: dict[str, Any]) -> Receipt:
+    async def _settle(self, event: dict[str, Any], body: bytes) -> Receipt:
         try:
-            return await publish(self._nodes, event)
+            return await publish(self._nodes, event, body)
         except (Invalid, Unauthorized):
             self._settlements -= 1
             raise
@@ -111,6 +113,7 @@ class AsyncHold:
         estimate = self._event["payload"]
         payload = {**estimate, **copy(changes or {})}
         _require_numbers(estimate, payload, "/payload")
+        _require_fields(estimate, payload, "/payload")
         return {**self._event, "payload": payload}
 
 
@@ -149,10 +152,23 @@ def _require_numbers(estimate: Any, actual: Any, pointer: str) -> None:
         items = dict(enumerate(actual)) if isinstance(actual, list) else {}
         for index, value in enumerate(estimate):
             _require_numbers(value, items.get(index), f"{pointer}/{index}")
-    elif _is_numeric(estimate) and not _is_numeric(actual):
-        # Digits in a string may also be a name, which another name can replace.
-        if not (isinstance(estimate, str) and isinstance(actual, str)):
-            raise Invalid(f"{pointer} is a number in the estimate, so it can't be {actual!r}: use 0 for no charge")
+    elif _is_numeric(estimate) and not _is_numeric(actual) and not _is_renamed(estimate, actual):
+        raise Invalid(f"{pointer} is a number in the estimate, so it can't be {actual!r}: use 0 for no charge")
+
+
+def _require_fields(estimate: dict[str, Any], actual: Any, pointer: str) -> None:
+    """Without a field that a meter groups by, the work would be billed to nobody."""
+    for name, value in estimate.items():
+        if not isinstance(actual, dict) or name not in actual:
+            raise Invalid(f"{pointer}/{name} is in the estimate, so it can't be removed")
+        if isinstance(value, dict):
+            _require_fields(value, actual[name], f"{pointer}/{name}")
+
+
+def _is_renamed(estimate: object, actual: object) -> bool:
+    """Digits in a string may be a name, which another name can replace. A failed calculation yields no name."""
+    name = r"(?i)(?!(s?nan|inf|infinity|none|null|undefined)$)(?=.*[a-z])\w[\w./:@-]*"
+    return isinstance(estimate, str) and isinstance(actual, str) and re.fullmatch(name, actual) is not None
 
 
 def _is_numeric(value: object) -> bool:

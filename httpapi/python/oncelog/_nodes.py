@@ -6,15 +6,17 @@ import random
 import ssl
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any, TypeVar
 
 import httpx
 
-from ._errors import AlreadyHeld, AlreadyStored, Error, Invalid, OverLimit, Unauthorized, Unavailable
+from ._errors import Error, Invalid, Unauthorized, Unavailable, error_of
 from ._json import loads
-from ._runtime import Attempt, Outcome, Runtime
-from ._settings import is_private
+from ._runtime import Future, Outcome, Runtime
+from ._settings import Token, is_private
+from ._version import __version__
 
 T = TypeVar("T")
 
@@ -27,21 +29,22 @@ _url = lru_cache(maxsize=64)(httpx.URL)  # Parsing a URL is a good part of a req
 
 
 class Node:
-    def __init__(self, url: httpx.URL, token: str) -> None:
+    def __init__(self, url: httpx.URL) -> None:
         self.base = str(url).rstrip("/")
-        self.withholds_token = bool(token) and not is_private(url)
-        self.headers = {"Authorization": f"Bearer {token}"} if token and not self.withholds_token else {}
+        self.gets_token = is_private(url)
         self.avoid_until = 0.0
+        self.failure = ""  # the last one, unless the node has responded since
 
 
 class Nodes:
     """What all calls of a client share. It needs no lock: a lost update only changes the order of nodes."""
 
-    def __init__(self, urls: list[httpx.URL], token: str, timeout: float, runtime: Runtime) -> None:
+    def __init__(self, urls: list[httpx.URL], token: Token, timeout: float, runtime: Runtime) -> None:
         if not 0 < timeout < math.inf:
             raise Invalid(f"timeout must be a number of seconds above 0, not {timeout}")
-        self.all = [Node(url, token) for url in random.sample(urls, len(urls))]
+        self.all = [Node(url) for url in random.sample(urls, len(urls))]
         self.preferred = self.all[0]
+        self.token = token
         self.timeout = timeout
         self.runtime = runtime
 
@@ -49,39 +52,50 @@ class Nodes:
         now = time.monotonic()
         return sorted(self.all, key=lambda node: (node.avoid_until > now, node is not self.preferred))
 
+    def unavailable(self) -> Unavailable:
+        reasons = "; ".join(f"{node.base}: {node.failure or 'no response'}" for node in self.all)
+        return Unavailable(f"no node has completed the request within {self.timeout:g} s: {reasons}")
 
-class Call:
+
+class Postponed(Error):
+    """Some events or holds of a shared request must wait, although the cluster accepts others."""
+
+
+class Request:
     """One request, with all its attempts.
 
     A slow node looks like a frozen one. So an attempt that takes long continues, next to a new
     attempt at another node, and the first response counts.
 
     `wait` is how long a node may wait for events before it responds. With `exclusive`, a new attempt
-    undoes the earlier ones, so only its own response counts.
+    undoes the earlier ones, so only its own response counts. A `shared` request keeps other calls waiting,
+    so it raises Postponed instead of retrying for a reason that doesn't apply to them.
     """
 
     def __init__(
         self, nodes: Nodes, method: str, path: str, body: bytes = b"", *,
-        lines: bool = False, wait: float = 0, exclusive: bool = False,
+        lines: bool = False, wait: float = 0, exclusive: bool = False, shared: bool = False,
     ) -> None:
         self._nodes, self._method, self._path, self._body = nodes, method, path, body
         self._type = _LINES if lines else "application/json"
-        self._wait, self._exclusive = wait, exclusive
+        self._wait, self._exclusive, self._shared = wait, exclusive, shared
         self._untried: list[Node] = []
         self._pause = 0.05
         self._retry_after = 0
-        self.running: dict[Attempt, Node] = {}
-        self.failures: dict[Node, str] = {}
+        self.running: dict[Future, Node] = {}
+        self.attempts = 0
 
-    async def run(self, read: Callable[[httpx.Response], T]) -> T:
+    async def run(
+        self, read: Callable[[httpx.Response], T], deadline: float = 0, wanted: Callable[[], bool] = lambda: True,
+    ) -> T:
         """Return what `read` makes of the first response. If it can't make sense of one, try another node."""
         nodes = self._nodes
         now = next_attempt = time.monotonic()
-        deadline = now + self._wait + nodes.timeout
+        deadline = deadline or now + self._wait + nodes.timeout
         patience = min(PATIENCE + len(self._body) / 1e6, nodes.timeout / 3)
-        while now < deadline:
+        while now < deadline and wanted():
             if now >= next_attempt:
-                self._attempt(deadline - now)
+                self._attempt(deadline - now, patience)
                 next_attempt = now + self._wait + patience
             await nodes.runtime.wait(self.running, min(next_attempt, deadline) - now)
             now = time.monotonic()
@@ -91,15 +105,14 @@ class Call:
                 try:
                     return self._accept(node, attempt.result(), read)
                 except _Retry as retry:
-                    self.failures[node] = str(retry)
+                    node.failure = str(retry)
                     next_attempt = now + self._backoff(retry.after)
             if self.running and not done and now >= next_attempt:
                 self._lose_patience(now)
                 patience *= 2
-        reasons = "; ".join(f"{node.base}: {self.failures.get(node, 'no response')}" for node in nodes.all)
-        raise Unavailable(f"no node has completed the request within {nodes.timeout:g} s: {reasons}")
+        raise nodes.unavailable()
 
-    def _attempt(self, seconds: float) -> None:
+    def _attempt(self, seconds: float, patience: float) -> None:
         if len(self.running) >= max(_MOST_ATTEMPTS, len(self._nodes.all)):
             return
         if not self._untried:
@@ -107,12 +120,19 @@ class Call:
             order = self._nodes.in_order()
             self._untried = [node for node in order if node not in self.running.values()] or order[:1]
         node = self._untried.pop(0)
+        headers = {"Content-Type": self._type, "User-Agent": f"oncelog-python/{__version__}"}
+        if node.gets_token and self._nodes.token.text:
+            headers["Authorization"] = f"Bearer {self._nodes.token.text}"
+        # Each address of a name gets the whole time to connect, so a silent one must leave time for the next.
+        timeouts = dict(connect=min(1.5 * patience, seconds), write=seconds, read=seconds, pool=seconds)
+        try:
+            url = _url(node.base + self._path)
+        except httpx.InvalidURL as error:
+            raise Invalid(f"the call doesn't fit into a URL: {error}") from None
         request = httpx.Request(
-            self._method, _url(node.base + self._path), content=self._body,
-            headers={**node.headers, "Content-Type": self._type},
-            extensions={"timeout": dict.fromkeys(("connect", "write", "read", "pool"), seconds)},
-        )
+            self._method, url, content=self._body, headers=headers, extensions={"timeout": timeouts})
         self.running[self._nodes.runtime.send(request)] = node
+        self.attempts += 1
 
     def _lose_patience(self, now: float) -> None:
         for node in self.running.values():
@@ -134,16 +154,25 @@ class Call:
             if untrusted := _certificate_error(outcome):
                 raise Unauthorized(
                     f"{node.base} has the wrong certificate: {untrusted.verify_message}; "
-                    'set ca_file or ONCELOG_CA_FILE to the file that "oncelog secret ca" prints')
+                    'set ca_file or ONCELOG_CA_FILE to the file that "oncelog secret ca" prints. '
+                    "If the certificate is from your company's CA, set neither, and name that CA in SSL_CERT_FILE")
             raise _Retry(f"{type(outcome).__name__} {outcome}".strip())
         status = outcome.status_code
         if status >= 500 or status in (408, 425, 429):
-            after = outcome.headers.get("Retry-After", "")
-            raise _Retry(_problem(outcome)["detail"], int(after) if after.isdecimal() else 0)
-        self._nodes.preferred, node.avoid_until = node, 0
+            problem, after = _problem(outcome), outcome.headers.get("Retry-After", "")
+            if self._shared and (problem.get("errors") or problem.get("code") == "too_many_holds"):
+                raise Postponed(problem["detail"], problem)
+            raise _Retry(problem["detail"], int(after) if after.isdecimal() else 0)
+        token = self._nodes.token
+        if status == 401 and node.gets_token:
+            with suppress(Invalid):
+                token.reload()
+            if token.text and outcome.request.headers.get("Authorization") != f"Bearer {token.text}":
+                raise _Retry("the token has been renewed")
+        self._nodes.preferred, node.avoid_until, node.failure = node, 0, ""
         # A stream whose events are all invalid gets 422, with a result for each.
         if status >= 300 and not outcome.headers.get("Content-Type", "").startswith(_LINES):
-            raise _error(node, outcome)
+            raise _error(node, token, outcome)
         try:
             return read(outcome)
         except (ValueError, LookupError, TypeError) as error:
@@ -173,12 +202,13 @@ def _problem(response: httpx.Response) -> dict[str, Any]:
     return {"detail": f"{response.status_code} {response.text[:200]}".strip()}  # from a proxy
 
 
-def _error(node: Node, response: httpx.Response) -> Error:
+def _error(node: Node, token: Token, response: httpx.Response) -> Error:
     problem = _problem(response)
     detail = problem["detail"]
     if response.status_code in (401, 403):
-        if node.withholds_token:
+        if token.text and not node.gets_token:
             detail += f"; the token wasn't sent to {node.base}, because others could read it: use https://"
         return Unauthorized(detail, problem)
-    kinds = {"over_limit": OverLimit, "stored": AlreadyStored, "held": AlreadyHeld}
-    return kinds.get(problem.get("code", ""), Invalid)(detail, problem)
+    if location := response.headers.get("Location"):
+        return Invalid(f"{node.base} redirects to {location}: put the new address into targets", problem)
+    return error_of(problem)

@@ -1,6 +1,7 @@
 """Reads totals and events."""
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Mapping
 from decimal import Decimal
@@ -12,7 +13,8 @@ import httpx
 from ._errors import Invalid
 from ._events import Event, copy, encode
 from ._json import loads
-from ._nodes import Call, Nodes
+from ._nodes import Nodes, Request
+from ._queue import Call
 from ._types import Names, Row, Where
 
 _PAGE_EVENTS = 200
@@ -58,15 +60,27 @@ def _read_totals(response: httpx.Response) -> Totals:
 class Pages:
     """Follows the links between pages of events. A link is valid at every node, and notices a restored log."""
 
-    def __init__(self, nodes: Nodes, topics: Names | None, after: int | str | None, follow: bool) -> None:
+    def __init__(
+        self, nodes: Nodes, topics: Names | None, where: Where | None, limit: int | None, follow: bool,
+        parameters: Mapping[str, Any],
+    ) -> None:
+        if follow and parameters.get("order") not in (None, "id"):
+            raise Invalid('follow needs the order "id"')
         self._nodes, self._follow = nodes, follow
-        self._query = _query({**select(topics), "after": after, "limit": _PAGE_EVENTS})
-        self.more = True
+        self._left = math.inf if limit is None else limit
+        page = min(self._left, _PAGE_EVENTS)
+        self._query = _query({**select(topics), "where": conditions(where), **parameters, "limit": page})
+        self.more = limit != 0
 
     async def next(self) -> list[Event]:
-        call = Call(self._nodes, "GET", f"/events?{self._query}", wait=_WAIT if self._follow else 0)
-        events, self._query, relation = await call.run(_read_page)
-        self.more = self._follow or relation == "next"
+        path = f"/events?{self._query}"
+        if self._follow:  # While it waits for events, it must not keep other calls waiting in a queue.
+            events, self._query, relation = await Request(self._nodes, "GET", path, wait=_WAIT).run(_read_page)
+        else:
+            events, self._query, relation = await Call(self._nodes, "GET", path).run(_read_page)
+        events = events[:int(min(self._left, len(events)))]
+        self._left -= len(events)
+        self.more = self._left > 0 and (relation == "next" or self._follow and relation == "monitor")
         # The first request doesn't wait, so that after="last" becomes a position immediately.
         if self._follow and "&wait=" not in self._query:
             self._query += f"&wait={_WAIT}"
@@ -74,6 +88,8 @@ class Pages:
 
 
 def _read_page(response: httpx.Response) -> tuple[list[Event], str, str]:
+    if "Link" not in response.headers and "Oncelog-Log" in response.headers:  # No event can follow.
+        return loads(response.content), "", ""
     query, relation = re.findall(r'\?([^>]*)>; rel="(\w+)"', response.headers["Link"])[0]
     return loads(response.content), query, relation
 
@@ -107,8 +123,8 @@ def _query(parameters: Mapping[str, Any]) -> str:
         (name, _text(value))
         for name, given in parameters.items()
         for value in (given if isinstance(given, (list, tuple)) else [given])
-        if value is not None and value is not False
-    ])
+        if value is not None and (value is not False or name == "grouped")  # the only switch that is on by default
+    ], errors="surrogatepass")
 
 
 def _text(value: object) -> str:

@@ -5,9 +5,8 @@ import ipaddress
 import os
 import re
 import ssl
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any
 
 import httpx
 
@@ -28,9 +27,9 @@ def targets(given: str | Sequence[str] | None, secure: bool) -> list[httpx.URL]:
 def _url(text: str) -> httpx.URL:
     try:
         url = httpx.URL(text)
-        if url.scheme in ("http", "https") and url.host and not url.query:
+        if url.scheme in ("http", "https") and url.host and not url.query and (url.port or 0) < 65536:
             return url
-    except httpx.InvalidURL:
+    except (httpx.InvalidURL, ValueError):
         pass
     raise Invalid(f"the target {text!r} is not a base URL such as http://127.0.0.1:8080")
 
@@ -43,14 +42,27 @@ def is_private(url: httpx.URL) -> bool:
         return False
 
 
-def token(given: str | None) -> str:
-    if given is None and (file := os.environ.get("ONCELOG_TOKEN_FILE")):
+class Token:
+    """A token, and the file in which it may be renewed."""
+
+    def __init__(self, given: str | None) -> None:
+        self._file = os.environ.get("ONCELOG_TOKEN_FILE") if given is None else None
+        if self._file:
+            self.reload()
+        else:
+            self.text = _checked(os.environ.get("ONCELOG_TOKEN", "") if given is None else given)
+
+    def reload(self) -> None:
         try:
-            given = Path(file).read_text(encoding="utf-8-sig", errors="replace")
+            if self._file:
+                self.text = _checked(Path(self._file).read_text(encoding="utf-8-sig", errors="replace"))
         except OSError as error:
             # Without the name, which may be a token in the wrong variable.
             raise Invalid(f"can't read the file in ONCELOG_TOKEN_FILE: {error.strerror}") from None
-    text = (os.environ.get("ONCELOG_TOKEN", "") if given is None else given).strip()
+
+
+def _checked(token: str) -> str:
+    text = token.strip()
     if "oncelog_secret_" in text:
         raise Invalid('the token is the cluster\'s secret: create a token with "oncelog token create"')
     if not re.fullmatch("[!-~]*", text):
@@ -58,28 +70,28 @@ def token(given: str | None) -> str:
     return text
 
 
-class _ClusterContext(ssl.SSLContext):
-    """Expects the name that is in every node's certificate, whatever the node's address is.
-
-    httpx 0.23 has no option for that.
-    """
-
-    def wrap_socket(self, *args: Any, **options: Any) -> ssl.SSLSocket:
-        options["server_hostname"] = "api.oncelog.internal"
-        return super().wrap_socket(*args, **options)
-
-    def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *_: Any, **__: Any) -> ssl.SSLObject:
-        return super().wrap_bio(incoming, outgoing, server_hostname="api.oncelog.internal")
-
-
-def tls(ca_file: str | os.PathLike[str] | None, urls: list[httpx.URL]) -> ssl.SSLContext:
+def tls(ca_file: str | os.PathLike[str] | None, urls: list[httpx.URL]) -> Callable[[], ssl.SSLContext]:
+    """Return a function that creates a context. A context stops working once gevent has patched ssl."""
     if not ca_file:
         # Loading the system's certificates takes longer than many requests.
         needed = any(url.scheme == "https" for url in urls)
-        return ssl.create_default_context() if needed else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context = _ClusterContext(ssl.PROTOCOL_TLS_CLIENT)
+        return lambda: ssl.create_default_context() if needed else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     try:
-        context.load_verify_locations(ca_file)
-    except OSError as error:
+        certificates = Path(ca_file).read_text(encoding="ascii", errors="ignore")
+        _cluster_context(certificates)
+    except (OSError, ValueError) as error:
         raise Invalid(f'can\'t load {ca_file}: {error}; "oncelog secret ca" prints the certificate') from None
+    return lambda: _cluster_context(certificates)
+
+
+def _cluster_context(certificates: str) -> ssl.SSLContext:
+    """Expect the name that is in every node's certificate, whatever the node's address is."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(cadata=certificates)
+    # httpx 0.23 has no option for the name. With a subclass, anyio would need a free thread to connect.
+    name, wrap_socket, wrap_bio = "api.oncelog.internal", context.wrap_socket, context.wrap_bio
+    vars(context).update(
+        wrap_socket=lambda sock, **_: wrap_socket(sock, server_hostname=name),
+        wrap_bio=lambda incoming, outgoing, *_, **__: wrap_bio(incoming, outgoing, server_hostname=name),
+    )
     return context

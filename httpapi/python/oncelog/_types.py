@@ -4,13 +4,69 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from decimal import Decimal
-from typing import Any, TypedDict, Union
+from typing import Any, Literal, TypedDict, Union
 
 Payload = Mapping[str, Any]
 Limits = Mapping[str, Union[int, float, Decimal, str]]
 Time = Union[datetime, str, float]
 Names = Union[str, Sequence[str]]
 Where = Union[Mapping[str, Any], Names]
+
+
+class _Query(TypedDict, total=False):
+    since: Time | None
+    until: Time | None
+    consistency: Literal["linearizable", "stale"] | None
+
+
+class _ScanQuery(TypedDict, total=False):
+    source: str | None
+    search: Names | None
+    lists: bool
+    zone: str | None
+    before: int | None
+    log: str | None
+    whole: int | None
+
+
+class _TotalsQuery(_Query, total=False):
+    window: str | None
+    empty: bool
+    top: int | None
+
+
+class EventsQuery(_Query, _ScanQuery, total=False):
+    event_id: str | None
+    order: Literal["id", "-id", "timestamp", "-timestamp"] | None
+
+
+class MeterQuery(_TotalsQuery, total=False):
+    at: Time | None
+    held: bool
+    grouped: bool
+
+
+class AggregateQuery(_ScanQuery, _TotalsQuery, total=False):
+    sum: Names | None
+    min: Names | None
+    max: Names | None
+    avg: Names | None
+    distinct: Names | None
+    last: Names | None
+    by: Names | None
+    after: int | None
+    expect: int | None
+
+
+class ConsumerSettings(TypedDict, total=False):
+    topics: Names | None
+    source: str
+    where: Where | None
+    key: str
+    lanes: int
+    after: int | Literal["last"]
+    lease_seconds: int
+    max_attempts: int
 
 
 class Allowance(TypedDict):

@@ -16,7 +16,7 @@ import httpx
 from ._errors import Error, Invalid, Unavailable
 from ._events import Event, encode
 from ._json import loads
-from ._nodes import Call, Nodes
+from ._nodes import Nodes, Request
 from ._runtime import logger
 
 _WAIT = 1  # seconds. A worker can't stop while a node waits for events.
@@ -49,7 +49,7 @@ class Worker:
         self._ended = False
 
     async def run(self, settings: dict[str, Any]) -> None:
-        call = Call(self._nodes, "PUT", self._path, encode(settings))
+        call = Request(self._nodes, "PUT", self._path, encode(settings))
         self._lease = await call.run(lambda response: int(loads(response.content)["lease_seconds"]))
         self._nodes.runtime.spawn(self._keep_lease())
         try:
@@ -64,7 +64,8 @@ class Worker:
         finally:
             self._ended = True
             if self._claim:
-                await self._nodes.runtime.shield(self._report(self._claim, {**self._claim.ack(), "release": True}))
+                report = self._report(self._claim, {**self._claim.ack(), "release": True})
+                await self._nodes.runtime.shield(report, f"{self._name}: the last events will be redelivered")
 
     def _stopping(self) -> bool:
         return self._stop is not None and self._stop.is_set()
@@ -73,7 +74,7 @@ class Worker:
         request: dict[str, Any] = {"member": self._member, "limit": limit, "wait": _WAIT}
         if self._claim:
             request["ack"] = self._claim.ack()
-        call = Call(self._nodes, "POST", self._path + "/claim", encode(request), wait=_WAIT, exclusive=True)
+        call = Request(self._nodes, "POST", self._path + "/claim", encode(request), wait=_WAIT, exclusive=True)
         try:
             self._claim, events = await call.run(self._read_claim)
             return events
@@ -119,7 +120,7 @@ class Worker:
 
     async def _report(self, claim: _Claim, ack: dict[str, Any]) -> None:
         try:
-            await Call(self._nodes, "POST", self._path + "/ack", encode(ack)).run(lambda _: None)
+            await Request(self._nodes, "POST", self._path + "/ack", encode(ack)).run(lambda _: None)
         except Error as error:
             if error.problem.get("code") == "claim_lost":
                 claim.lost = True

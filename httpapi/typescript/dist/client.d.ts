@@ -31,7 +31,7 @@ export declare class Client {
     meterTotals(name: string, query?: MeterQuery): Promise<Totals>;
     /** Scans events, and returns their totals. */
     aggregate(query?: AggregateQuery): Promise<Totals>;
-    /** Yields the events after a position. If a node fails, it continues at another without a gap or a repetition. */
+    /** Yields the events that match. If a node fails, it continues at another without a gap or a repetition. */
     events(options?: EventsOptions): AsyncGenerator<StoredEvent, void>;
     /**
      * Calls `handle` for one event of a consumer after the other, until `signal` is aborted.
@@ -39,6 +39,6 @@ export declare class Client {
      * If `handle` throws, the event is retried later. Once it has started, a worker outlasts any outage.
      */
     consume(name: string, handle: (event: Delivery) => unknown, options?: ConsumeOptions): Promise<void>;
-    /** Closes the connections. That's optional: idle connections don't keep the process running. */
-    close(): void;
+    /** Waits for the settlements in progress, and closes the connections. Await it before process.exit(). */
+    close(): Promise<void>;
 }

@@ -1,12 +1,14 @@
 import { hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Call, Cluster } from "./call.js";
+import { Cluster } from "./exchange.js";
 import { rejectUnknown } from "./errors.js";
 import { Hold } from "./hold.js";
 import { stringify } from "./json.js";
-import { nodesOf } from "./node.js";
+import { nodesOf, Token } from "./node.js";
 import { complete, publish, publishBatch } from "./publish.js";
 import { conditions, events, names, select, totals } from "./queries.js";
+import { Call } from "./queue.js";
+import { settlementsOf } from "./settlements.js";
 import { Worker } from "./worker.js";
 /**
  * A client for a cluster. Create one, and share it.
@@ -19,12 +21,12 @@ export class Client {
     constructor(options = {}) {
         const { targets, token, caFile, source, timeout = 10, ...unknown } = options;
         rejectUnknown(unknown);
-        this.#cluster = new Cluster(nodesOf({ targets, token, caFile }), timeout);
+        this.#cluster = new Cluster(nodesOf({ targets, caFile }), new Token(token), timeout);
         this.#source = source || hostname();
     }
     /** Stores an event once. Throws OverLimit if a limit refuses it, and Conflict if its key has another payload. */
     async publish(topic, payload, options = {}) {
-        return publish(this.#cluster, this.#event(topic, payload, options));
+        return publish(this.#cluster, this.#event(topic, payload, options), options.signal);
     }
     /**
      * Stores events, in order. Check the receipts: an invalid, refused or conflicting event throws nothing, and
@@ -40,7 +42,7 @@ export class Client {
      */
     async hold(topic, payload, options) {
         const { ttl, ...others } = { ...options };
-        return Hold.place(this.#cluster, this.#event(topic, payload, others), ttl);
+        return Hold.place(this.#cluster, this.#event(topic, payload, others), ttl, others.signal);
     }
     /**
      * Creates a meter unless it exists, and waits until it has counted the stored events.
@@ -65,11 +67,9 @@ export class Client {
         const { topics, where, ...others } = query;
         return totals(this.#cluster, "/aggregate", { ...select(topics), where: conditions(where), ...others });
     }
-    /** Yields the events after a position. If a node fails, it continues at another without a gap or a repetition. */
+    /** Yields the events that match. If a node fails, it continues at another without a gap or a repetition. */
     events(options = {}) {
-        const { topics, after, follow, signal, ...unknown } = options;
-        rejectUnknown(unknown);
-        return events(this.#cluster, { topics, after, follow, signal });
+        return events(this.#cluster, options);
     }
     /**
      * Calls `handle` for one event of a consumer after the other, until `signal` is aborted.
@@ -86,13 +86,17 @@ export class Client {
             ...others,
         });
     }
-    /** Closes the connections. That's optional: idle connections don't keep the process running. */
-    close() {
+    /** Waits for the settlements in progress, and closes the connections. Await it before process.exit(). */
+    async close() {
+        for (let open; (open = settlementsOf(this.#cluster)).length > 0;) {
+            await Promise.allSettled(open);
+            await sleep(0); // The callers get to handle their errors.
+        }
         for (const node of this.#cluster.nodes)
             node.close();
     }
     #event(topic, payload, options) {
-        const { eventId, timestamp, source, limits, ...unknown } = options;
+        const { eventId, timestamp, source, limits, signal, ...unknown } = options;
         rejectUnknown(unknown);
         return complete({ topic, payload, event_id: eventId, timestamp, source, limits }, this.#source);
     }

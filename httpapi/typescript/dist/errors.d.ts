@@ -8,6 +8,7 @@ export declare class OncelogError extends Error {
 }
 /** A limit has refused the event or the hold. */
 export declare class OverLimit extends OncelogError {
+    readonly name = "OverLimit";
     readonly meter: string | undefined;
     readonly totals: Amounts;
     readonly left: Amounts;
@@ -18,25 +19,41 @@ export declare class OverLimit extends OncelogError {
 }
 /** The request has been served and paid for. Don't do its work again. */
 export declare class AlreadyStored extends OncelogError {
+    readonly name = "AlreadyStored";
     /** The position of the stored event. */
     readonly id: number;
 }
 /** The same request is being served elsewhere. */
 export declare class AlreadyHeld extends OncelogError {
+    readonly name = "AlreadyHeld";
     /** The seconds until the other hold expires, unless it's renewed. */
     readonly expiresIn: number;
 }
 /** The key is stored with another payload. The first event stays. */
 export declare class Conflict extends OncelogError {
+    readonly name = "Conflict";
 }
 /** The call has a mistake, so repeating it won't help. */
 export declare class Invalid extends OncelogError {
+    readonly name: "Invalid" | "CursorAhead" | "Trimmed";
+}
+/** The log was restored, and lacks events that you have read. To continue, read after `lastId`. */
+export declare class CursorAhead extends Invalid {
+    readonly name = "CursorAhead";
+    readonly lastId: number;
+}
+/** Retention has removed events that you haven't read. To continue without them, pass `firstId` as `whole`. */
+export declare class Trimmed extends Invalid {
+    readonly name = "Trimmed";
+    readonly firstId: number;
 }
 /** The token doesn't allow the call, or a node has the wrong certificate. */
 export declare class Unauthorized extends OncelogError {
+    readonly name = "Unauthorized";
 }
 /** No node has responded in time, so the call may or may not have had its effect. */
 export declare class Unavailable extends OncelogError {
+    readonly name = "Unavailable";
     /** What publish or settle has sent. A hold has none: its estimate is no bill. */
     event?: SentEvent;
     /** The same as a list, also for publishBatch. It's safe to send them again with publishBatch. */

@@ -4,17 +4,21 @@ import * as http from "node:http";
 import * as https from "node:https";
 import { urlToHttpOptions } from "node:url";
 import { Invalid, Unauthorized } from "./errors.js";
+import { version } from "./version.js";
 export const LINES = "application/x-ndjson";
+const MOST_IDLE = 60000; // milliseconds
 /** @internal */
 export class Node {
     base;
-    withholdsToken;
+    getsToken;
     avoidUntil = 0;
+    /** The last failure, unless the node has responded since. */
+    failure;
     #agent;
     #address;
     #prefix;
-    #authorization;
-    constructor(url, token, ca) {
+    #lastUse = new WeakMap();
+    constructor(url, ca) {
         const { protocol, hostname, port } = urlToHttpOptions(url);
         const secure = protocol === "https:";
         // This name is in every node's certificate, whatever the node's address is.
@@ -23,13 +27,18 @@ export class Node {
         this.#address = { protocol, hostname, port, agent: this.#agent };
         this.#prefix = url.pathname.replace(/\/+$/, "");
         this.base = url.origin + this.#prefix;
-        this.withholdsToken = token !== "" && !secure && !/^(localhost|127(\.\d+){3}|\[::1\])$/.test(url.hostname);
-        this.#authorization = token && !this.withholdsToken ? { Authorization: `Bearer ${token}` } : {};
+        this.getsToken = secure || /^(localhost|127(\.\d+){3}|\[::1\])$/.test(url.hostname);
     }
     /** Starts a request, and returns a function that aborts it. `end` may get more errors after its first call. */
-    send({ method, path, body, lines, background }, end) {
-        const headers = { "Content-Type": lines ? LINES : "application/json", ...this.#authorization };
+    send({ method, path, body, lines, background }, token, end) {
+        this.#closeOldSockets();
+        const headers = {
+            "Content-Type": lines ? LINES : "application/json",
+            "User-Agent": `oncelog-typescript/${version}`,
+            ...(token && this.getsToken && { Authorization: `Bearer ${token}` }),
+        };
         const request = http.request({ ...this.#address, method, path: this.#prefix + path, headers }, (response) => {
+            this.#lastUse.set(response.socket, Date.now());
             let text = "";
             response.setEncoding("utf8").on("data", (chunk) => (text += chunk)).on("error", end);
             response.on("end", () => end({ status: response.statusCode, headers: response.headers, text }));
@@ -37,7 +46,8 @@ export class Node {
         request.on("error", (error) => {
             if (!request.socket?.authorizationError)
                 return end(error);
-            const remedy = 'set caFile or ONCELOG_CA_FILE to the file that "oncelog secret ca" prints';
+            const remedy = 'set caFile or ONCELOG_CA_FILE to the file that "oncelog secret ca" prints. ' +
+                "If the certificate is from your company's CA, set neither, and name that CA in NODE_EXTRA_CA_CERTS";
             end(new Unauthorized(`${this.base} has the wrong certificate: ${error.message}; ${remedy}`));
         });
         if (background) {
@@ -53,9 +63,17 @@ export class Node {
     close() {
         this.#agent.destroy();
     }
+    /** A firewall forgets idle connections. No timer runs while a process is frozen, as in AWS Lambda. */
+    #closeOldSockets() {
+        for (const sockets of Object.values(this.#agent.freeSockets)) {
+            for (const socket of sockets ?? [])
+                if (Date.now() - this.#lastUse.get(socket) > MOST_IDLE)
+                    socket.destroy();
+        }
+    }
 }
 /** @internal */
-export function nodesOf({ targets, token, caFile }) {
+export function nodesOf({ targets, caFile }) {
     targets ??= process.env.ONCELOG_TARGETS || "127.0.0.1:8080";
     caFile ||= process.env.ONCELOG_CA_FILE;
     const texts = (typeof targets === "string" ? targets.split(",") : targets).map((t) => t.trim()).filter(Boolean);
@@ -65,8 +83,7 @@ export function nodesOf({ targets, token, caFile }) {
     if (ca && !ca.includes("-----BEGIN CERTIFICATE-----")) {
         throw new Invalid(`${caFile} has no certificate; "oncelog secret ca" prints the right one`);
     }
-    const bearer = tokenOf(token);
-    return texts.map((text) => new Node(urlOf(text, ca !== undefined), bearer, ca));
+    return texts.map((text) => new Node(urlOf(text, ca !== undefined), ca));
 }
 function urlOf(text, secure) {
     if (text.includes("@"))
@@ -81,10 +98,28 @@ function urlOf(text, secure) {
     }
     throw new Invalid(`the target "${text}" is not a base URL such as http://127.0.0.1:8080`);
 }
-function tokenOf(given) {
-    const { ONCELOG_TOKEN_FILE: file, ONCELOG_TOKEN = "" } = process.env;
-    // The error doesn't name the file, which may be a token in the wrong variable.
-    const token = (given ?? (file ? read(file, "the file in ONCELOG_TOKEN_FILE").toString() : ONCELOG_TOKEN)).trim();
+/** @internal A token, and the file in which it may be renewed. */
+export class Token {
+    text;
+    #load;
+    constructor(given) {
+        const { ONCELOG_TOKEN_FILE: file, ONCELOG_TOKEN = "" } = process.env;
+        // The error doesn't name the file, which may be a token in the wrong variable.
+        this.#load = () => checked(given ?? (file ? String(read(file, "the file in ONCELOG_TOKEN_FILE")) : ONCELOG_TOKEN));
+        this.text = this.#load();
+    }
+    reload() {
+        try {
+            this.text = this.#load();
+        }
+        catch {
+            // The node's rejection of the old token says more.
+        }
+        return this.text;
+    }
+}
+function checked(text) {
+    const token = text.trim();
     if (token.includes("oncelog_secret_")) {
         throw new Invalid('the token is the cluster\'s secret: create a token with "oncelog token create"');
     }

@@ -1,10 +1,8 @@
 // Events on their way to a node, and the receipts that come back.
 import { randomUUID } from "node:crypto";
-import { Call } from "./call.js";
 import { Conflict, Invalid, Unavailable } from "./errors.js";
 import { stringify } from "./json.js";
-const PART_EVENTS = 1000;
-const PART_LENGTH = 2 ** 20;
+import { BATCH_BYTES, BATCH_EVENTS, Call } from "./queue.js";
 /** @internal Returns a copy of an event with the fields that the caller has left out. */
 export function complete(event, source) {
     if (typeof event !== "object" || !event)
@@ -22,11 +20,11 @@ export function complete(event, source) {
     return whole;
 }
 /** @internal */
-export async function publish(cluster, event) {
+export async function publish(cluster, event, signal) {
     let receipt;
     try {
-        const call = new Call(cluster, { method: "POST", path: "/publish", body: stringify(event) });
-        receipt = await call.run(({ text }) => receiptOf(JSON.parse(text), event));
+        const call = new Call(cluster, { method: "POST", path: "/publish", body: stringify(event) }, signal);
+        receipt = receiptOf(await call.join(), event);
     }
     catch (error) {
         throw error instanceof Unavailable ? Object.assign(error, { event, events: [event] }) : error;
@@ -70,12 +68,13 @@ function* partsOf(lines) {
     let part = [];
     let length = 0;
     for (const line of lines) {
-        if (part.length === PART_EVENTS || (part.length > 0 && length + line.text.length > PART_LENGTH)) {
+        const bytes = Buffer.byteLength(line.text);
+        if (part.length === BATCH_EVENTS || (part.length > 0 && length + bytes > BATCH_BYTES)) {
             yield part;
             [part, length] = [[], 0];
         }
         part.push(line);
-        length += line.text.length;
+        length += bytes;
     }
     if (part.length > 0)
         yield part;

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Call } from "./call.js";
+import { Exchange } from "./exchange.js";
 import { OncelogError, Unavailable } from "./errors.js";
 import { parse, stringify } from "./json.js";
 const WAIT = 1; // seconds. A worker can't stop while a node waits for events.
@@ -104,7 +104,8 @@ export class Worker {
     }
     #send(method, action, body, options = {}) {
         const path = `/consumers/${encodeURIComponent(this.name)}${action}`;
-        return new Call(this.cluster, { method, path, body: stringify(body), ...options }).run(({ text }) => parse(text));
+        const request = { method, path, body: stringify(body), ...options };
+        return new Exchange(this.cluster, request).run(({ text }) => parse(text));
     }
     #warn(what, error) {
         console.warn(`oncelog: ${this.name}: ${what}: ${error}`);

@@ -2,7 +2,8 @@ import type { Amounts, SentEvent } from "./types.js";
 
 /** The base of all errors of this package. */
 export class OncelogError extends Error {
-  override name = this.constructor.name;
+  // Each class spells out its name, because a minifier renames classes. It also tells their types apart.
+  override name = "OncelogError";
 
   /** @param problem The node's error response, if there was one. */
   constructor(message: string, readonly problem: Record<string, any> = {}) {
@@ -12,6 +13,7 @@ export class OncelogError extends Error {
 
 /** A limit has refused the event or the hold. */
 export class OverLimit extends OncelogError {
+  override readonly name = "OverLimit";
   readonly meter: string | undefined = this.problem.meter;
   readonly totals: Amounts = this.problem.totals ?? {};
   readonly left: Amounts = this.problem.left ?? {};
@@ -23,31 +25,60 @@ export class OverLimit extends OncelogError {
 
 /** The request has been served and paid for. Don't do its work again. */
 export class AlreadyStored extends OncelogError {
+  override readonly name = "AlreadyStored";
   /** The position of the stored event. */
   readonly id: number = this.problem.id;
 }
 
 /** The same request is being served elsewhere. */
 export class AlreadyHeld extends OncelogError {
+  override readonly name = "AlreadyHeld";
   /** The seconds until the other hold expires, unless it's renewed. */
   readonly expiresIn: number = this.problem.expires_in;
 }
 
 /** The key is stored with another payload. The first event stays. */
-export class Conflict extends OncelogError {}
+export class Conflict extends OncelogError {
+  override readonly name = "Conflict";
+}
 
 /** The call has a mistake, so repeating it won't help. */
-export class Invalid extends OncelogError {}
+export class Invalid extends OncelogError {
+  override readonly name: "Invalid" | "CursorAhead" | "Trimmed" = "Invalid";
+}
+
+/** The log was restored, and lacks events that you have read. To continue, read after `lastId`. */
+export class CursorAhead extends Invalid {
+  override readonly name = "CursorAhead";
+  readonly lastId: number = this.problem.last_id ?? 0;
+}
+
+/** Retention has removed events that you haven't read. To continue without them, pass `firstId` as `whole`. */
+export class Trimmed extends Invalid {
+  override readonly name = "Trimmed";
+  readonly firstId: number = this.problem.first_id;
+}
 
 /** The token doesn't allow the call, or a node has the wrong certificate. */
-export class Unauthorized extends OncelogError {}
+export class Unauthorized extends OncelogError {
+  override readonly name = "Unauthorized";
+}
 
 /** No node has responded in time, so the call may or may not have had its effect. */
 export class Unavailable extends OncelogError {
+  override readonly name = "Unavailable";
   /** What publish or settle has sent. A hold has none: its estimate is no bill. */
   event?: SentEvent;
   /** The same as a list, also for publishBatch. It's safe to send them again with publishBatch. */
   events: SentEvent[] = [];
+}
+
+/** @internal */
+export function errorOf(problem: { detail: string; code?: string }): OncelogError {
+  const kind = {
+    over_limit: OverLimit, stored: AlreadyStored, held: AlreadyHeld, cursor_ahead: CursorAhead, trimmed: Trimmed,
+  }[problem.code ?? ""] ?? Invalid;
+  return new kind(problem.detail, problem);
 }
 
 /** @internal Catches what types can't in JavaScript: with `event_id` for `eventId`, each retry would be billed. */

@@ -1,9 +1,10 @@
 import { randomUUID } from "node:crypto";
-import { Call, type Cluster } from "./call.js";
-import { Invalid, Unauthorized, Unavailable } from "./errors.js";
-import { copy, parse, stringify } from "./json.js";
-import { publish } from "./publish.js";
-import type { Amounts, Payload, Receipt, SentEvent } from "./types.js";
+import type { Cluster } from "./exchange.js";
+import { Invalid, OncelogError, Unauthorized, Unavailable } from "./errors.js";
+import { copy, stringify } from "./json.js";
+import { Call } from "./queue.js";
+import { settle } from "./settlements.js";
+import type { Amounts, Payload, Receipt, SentEvent, Signal } from "./types.js";
 
 /** An amount that is reserved for an event, until it's settled, is released or expires. */
 export class Hold {
@@ -26,14 +27,18 @@ export class Hold {
   }
 
   /** @internal */
-  static async place(cluster: Cluster, estimate: SentEvent, ttl: number | string | undefined): Promise<Hold> {
+  static async place(cluster: Cluster, estimate: SentEvent, ttl?: number | string, signal?: Signal): Promise<Hold> {
     const hold = new Hold(cluster, estimate, ttl);
-    const call = hold.#request(hold.#event);
+    const call = hold.#request(hold.#event, signal);
     try {
-      await call.run(({ text }) => hold.#readGrant(text));
+      hold.#readGrant(await call.join());
     } catch (error) {
-      // Another attempt may have been granted. If the release fails too, the hold expires.
-      if (call.attempts > 1 || error instanceof Unavailable) hold.#release({ background: true }).catch(() => {});
+      const refused = error instanceof OncelogError && !(error instanceof Unavailable);
+      // Each attempt but the one that was refused may have been granted.
+      if (call.exchanges.some(({ attempts }) => attempts > (refused ? 1 : 0))) {
+        // The release must not overtake a batch that continues for other callers. If it fails, the hold expires.
+        call.delivered?.finally(() => hold.#release({ background: true })).catch(() => {});
+      }
       throw error;
     }
     return hold;
@@ -44,7 +49,7 @@ export class Hold {
     const event = this.#with(changes);
     this.#settlements++;
     try {
-      return await publish(this.#cluster, event);
+      return await settle(this.#cluster, event);
     } catch (error) {
       if (error instanceof Invalid || error instanceof Unauthorized) this.#settlements--;
       throw error;
@@ -54,7 +59,7 @@ export class Hold {
   /** Extends the hold, and changes its estimate. If more doesn't fit, it throws OverLimit and keeps the old hold. */
   async renew(changes: Payload = {}): Promise<void> {
     const event = this.#with(changes);
-    await this.#request(event).run(({ text }) => this.#readGrant(text));
+    this.#readGrant(await this.#request(event).join());
     this.#event = event;
   }
 
@@ -65,13 +70,12 @@ export class Hold {
     if (this.#settlements === 0) await this.#release({ background: false });
   }
 
-  #request(event: SentEvent): Call {
-    return new Call(this.#cluster, { method: "POST", path: "/holds", body: stringify({ ...event, ...this.#terms }) });
+  #request(event: SentEvent, signal?: Signal): Call {
+    const body = stringify({ ...event, ...this.#terms });
+    return new Call(this.#cluster, { method: "POST", path: "/holds", body }, signal);
   }
 
-  #readGrant(text: string): void {
-    const { status, totals = {}, left = {} } = parse(text);
-    if (status !== "held") throw new Error("not a hold");
+  #readGrant({ totals = {}, left = {} }): void {
     this.totals = totals;
     this.left = left;
   }
@@ -87,6 +91,7 @@ export class Hold {
     }
     const payload = copy({ ...this.#event.payload, ...changes });
     requireNumbers(this.#event.payload, payload, "/payload");
+    requireFields(this.#event.payload, payload, "/payload");
     return { ...this.#event, payload };
   }
 }
@@ -97,12 +102,23 @@ function requireNumbers(estimate: unknown, actual: any, pointer: string): void {
     for (const [name, value] of Object.entries(estimate)) {
       requireNumbers(value, typeof actual === "object" ? actual?.[name] : undefined, `${pointer}/${name}`);
     }
-  } else if (isNumeric(estimate) && !isNumeric(actual)) {
-    // Digits in a string may also be a name, which another name can replace.
-    if (typeof estimate === "string" && typeof actual === "string") return;
+  } else if (isNumeric(estimate) && !isNumeric(actual) && !isRenamed(estimate, actual)) {
     const found = stringify(actual) ?? "missing";
     throw new Invalid(`${pointer} is a number in the estimate, so it can't be ${found}: use 0 for no charge`);
   }
+}
+
+/** Without a field that a meter groups by, the work would be billed to nobody. */
+function requireFields(estimate: unknown, actual: any, pointer: string): void {
+  if (actual === undefined) throw new Invalid(`${pointer} is in the estimate, so it can't be removed`);
+  if (typeof estimate !== "object" || estimate === null || Array.isArray(estimate)) return;
+  for (const [name, value] of Object.entries(estimate)) requireFields(value, actual?.[name], `${pointer}/${name}`);
+}
+
+/** Digits in a string may be a name, which another name can replace. A failed calculation yields no name. */
+function isRenamed(estimate: unknown, actual: unknown): boolean {
+  const name = /^(?!(s?nan|inf|infinity|none|null|undefined)$)(?=.*[a-z])\w[\w./:@-]*$/i;
+  return typeof estimate === "string" && typeof actual === "string" && name.test(actual);
 }
 
 function isNumeric(value: unknown): boolean {

@@ -7,12 +7,14 @@ const MARK = randomUUID();
 const MARKED = new RegExp(`"${MARK}(-?\\d+)"`, "g");
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
+const isOpaque = (item: unknown) => item instanceof Map || item instanceof Set || item instanceof Promise;
+
 export function stringify(value: unknown): string {
   let marked = false;
   try {
     const text = JSON.stringify(value, function (name, item) {
       // JSON.stringify would send these as null and {}, and a meter would count nothing.
-      if ((typeof item === "number" && !Number.isFinite(item)) || item instanceof Map || item instanceof Set) {
+      if ((typeof item === "number" && !Number.isFinite(item)) || isOpaque(item)) {
         throw new TypeError(`${item} is not a JSON value`);
       }
       if (item === null && this[name] instanceof Date) throw new TypeError(`${name} is an invalid Date`);

@@ -1,12 +1,10 @@
 // Events on their way to a node, and the receipts that come back.
 import { randomUUID } from "node:crypto";
-import { Call, type Cluster } from "./call.js";
+import type { Cluster } from "./exchange.js";
 import { Conflict, Invalid, Unavailable } from "./errors.js";
 import { stringify } from "./json.js";
-import type { NewEvent, Receipt, SentEvent } from "./types.js";
-
-const PART_EVENTS = 1000;
-const PART_LENGTH = 2 ** 20;
+import { BATCH_BYTES, BATCH_EVENTS, Call } from "./queue.js";
+import type { NewEvent, Receipt, SentEvent, Signal } from "./types.js";
 
 /** @internal Returns a copy of an event with the fields that the caller has left out. */
 export function complete(event: NewEvent, source: string): SentEvent {
@@ -25,11 +23,11 @@ export function complete(event: NewEvent, source: string): SentEvent {
 }
 
 /** @internal */
-export async function publish(cluster: Cluster, event: SentEvent): Promise<Receipt> {
+export async function publish(cluster: Cluster, event: SentEvent, signal?: Signal): Promise<Receipt> {
   let receipt;
   try {
-    const call = new Call(cluster, { method: "POST", path: "/publish", body: stringify(event) });
-    receipt = await call.run(({ text }) => receiptOf(JSON.parse(text), event));
+    const call = new Call(cluster, { method: "POST", path: "/publish", body: stringify(event) }, signal);
+    receipt = receiptOf(await call.join(), event);
   } catch (error) {
     throw error instanceof Unavailable ? Object.assign(error, { event, events: [event] }) : error;
   }
@@ -76,12 +74,13 @@ function* partsOf(lines: Line[]): Generator<Line[]> {
   let part: Line[] = [];
   let length = 0;
   for (const line of lines) {
-    if (part.length === PART_EVENTS || (part.length > 0 && length + line.text.length > PART_LENGTH)) {
+    const bytes = Buffer.byteLength(line.text);
+    if (part.length === BATCH_EVENTS || (part.length > 0 && length + bytes > BATCH_BYTES)) {
       yield part;
       [part, length] = [[], 0];
     }
     part.push(line);
-    length += line.text.length;
+    length += bytes;
   }
   if (part.length > 0) yield part;
 }

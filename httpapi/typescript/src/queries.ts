@@ -1,7 +1,9 @@
 // Reads totals and events.
-import { Call, type Cluster } from "./call.js";
+import { type Cluster, Exchange } from "./exchange.js";
 import { Invalid } from "./errors.js";
 import { parse, stringify } from "./json.js";
+import type { Response } from "./node.js";
+import { Call } from "./queue.js";
 import type { EventsOptions, Names, StoredEvent, Totals, Where } from "./types.js";
 
 const PAGE_EVENTS = 200;
@@ -17,24 +19,35 @@ export function totals(cluster: Cluster, path: string, parameters: object): Prom
 }
 
 /** @internal Follows the links between pages. A link is valid at every node, and notices a restored log. */
-export async function* events(cluster: Cluster, { topics, after, follow, signal }: EventsOptions) {
-  let query = queryOf({ ...select(topics), after, limit: PAGE_EVENTS });
-  while (!signal?.aborted) {
-    const call = new Call(cluster, { method: "GET", path: `/events?${query}`, wait: follow ? WAIT : 0 });
-    const page = await call.run(({ headers, text }) => {
-      const link = /\?([^>]*)>; rel="(\w+)"/.exec(String(headers.link));
-      if (!link) throw new Error("the response has no Link");
-      return { events: parse(text) as StoredEvent[], next: link[1], more: link[2] === "next" };
-    });
+export async function* events(cluster: Cluster, options: EventsOptions) {
+  const { topics, where, eventId, limit, follow, signal, ...others } = options;
+  if (follow && (others.order ?? "id") !== "id") throw new Invalid('follow needs the order "id"');
+  let left = limit ?? Infinity;
+  const selection = { ...select(topics), where: conditions(where), event_id: eventId };
+  let query = queryOf({ ...selection, ...others, limit: Math.min(left, PAGE_EVENTS) });
+  while (left !== 0 && !signal?.aborted) {
+    const request = { method: "GET", path: `/events?${query}` };
+    // While it waits for events, a request must not keep other calls waiting in a queue.
+    const page = await (follow
+      ? new Exchange(cluster, { ...request, wait: WAIT }).run(readPage)
+      : new Call(cluster, request).run(readPage));
     for (const event of page.events) {
       if (signal?.aborted) return;
       yield event;
+      if (--left <= 0) return;
     }
-    if (!follow && !page.more) return;
+    if (!page.next || (!follow && !page.more)) return;
     query = new URLSearchParams(page.next);
     // The first request doesn't wait, so that after: "last" becomes a position immediately.
     if (follow) query.set("wait", String(WAIT));
   }
+}
+
+function readPage({ headers, text }: Response) {
+  const link = /\?([^>]*)>; rel="(\w+)"/.exec(String(headers.link));
+  // A node only leaves out the link if no event can follow.
+  if (!link && !headers["oncelog-log"]) throw new Error("the response has no Link");
+  return { events: parse(text) as StoredEvent[], next: link?.[1], more: link?.[2] === "next" };
 }
 
 /** @internal */
@@ -66,7 +79,8 @@ function queryOf(parameters: object): URLSearchParams {
   const query = new URLSearchParams();
   for (const [name, given] of Object.entries(parameters)) {
     for (const value of [given].flat()) {
-      if (value != null && value !== false) query.append(name, textOf(value));
+      // "grouped" is the only switch that is on by default.
+      if (value != null && (value !== false || name === "grouped")) query.append(name, textOf(value));
     }
   }
   return query;

@@ -22,44 +22,48 @@ export type Literal = string | number | bigint | boolean;
 /** An AbortSignal. Under that name, it would need the types of Node.js or of a browser. */
 export interface Signal {
   readonly aborted: boolean;
+  readonly reason?: unknown;
+  addEventListener?(type: "abort", listener: () => void): void;
 }
 
 export interface ClientOptions {
   /** The nodes' URLs. The default is ONCELOG_TARGETS, or else http://127.0.0.1:8080. */
-  targets?: Names;
+  targets?: Names | undefined;
   /** The default comes from ONCELOG_TOKEN_FILE or ONCELOG_TOKEN. */
-  token?: string;
+  token?: string | undefined;
   /** The file with the cluster's certificate. The default is ONCELOG_CA_FILE. */
-  caFile?: string;
+  caFile?: string | undefined;
   /** The source of events that have none. The default is this machine's name. */
-  source?: string;
+  source?: string | undefined;
   /** How many seconds a call can take, with all its retries. The default is 10. */
-  timeout?: number;
+  timeout?: number | undefined;
 }
 
 export interface PublishOptions {
   /** The key that makes a retry safe. It's random by default. */
-  eventId?: string;
+  eventId?: string | undefined;
   /** The default is the current time. */
-  timestamp?: Time;
-  source?: string;
-  limits?: Limits;
+  timestamp?: Time | undefined;
+  source?: string | undefined;
+  limits?: Limits | undefined;
+  /** Ends the call with the signal's reason. An event may still be stored, and a hold is released. */
+  signal?: Signal | undefined;
 }
 
 export interface HoldOptions extends PublishOptions {
   limits: Limits;
   /** How many seconds the hold lasts. The default is five minutes. */
-  ttl?: number | string;
+  ttl?: number | string | undefined;
 }
 
 /** A whole event, with the API's field names. */
 export interface NewEvent {
   topic: string;
   payload: Payload;
-  event_id?: string;
-  timestamp?: Time;
-  source?: string;
-  limits?: Limits;
+  event_id?: string | undefined;
+  timestamp?: Time | undefined;
+  source?: string | undefined;
+  limits?: Limits | undefined;
 }
 
 export interface SentEvent extends NewEvent {
@@ -103,51 +107,53 @@ export interface Receipt {
 /** The body of PUT /meters/{name}. */
 export interface MeterDefinition {
   topics: Names;
-  where?: Where;
-  sum?: string;
-  by?: Names;
-  window?: string;
-  zone?: string;
+  where?: Where | undefined;
+  sum?: string | undefined;
+  by?: Names | undefined;
+  window?: string | undefined;
+  zone?: string | undefined;
   /** The topic of grants. With it, the meter keeps a balance for each group. */
-  grants?: string;
+  grants?: string | undefined;
 }
 
 export interface TotalsQuery {
-  where?: Where;
-  since?: Time;
-  until?: Time;
-  window?: string;
-  empty?: boolean;
-  top?: number;
-  consistency?: "linearizable" | "stale";
+  where?: Where | undefined;
+  since?: Time | undefined;
+  until?: Time | undefined;
+  window?: string | undefined;
+  empty?: boolean | undefined;
+  top?: number | undefined;
+  consistency?: "linearizable" | "stale" | undefined;
 }
 
 /** The parameters of GET /meters/{name}/totals. */
 export interface MeterQuery extends TotalsQuery {
   /** Selects the window that contains this time, which can be "now". */
-  at?: Time;
+  at?: Time | undefined;
   /** Adds `held` to each row. */
-  held?: boolean;
+  held?: boolean | undefined;
+  /** With false, the selected groups are added up. */
+  grouped?: boolean | undefined;
 }
 
 /** The parameters of GET /aggregate. */
 export interface AggregateQuery extends TotalsQuery {
-  topics?: Names;
-  source?: string;
-  search?: Names;
-  sum?: Names;
-  min?: Names;
-  max?: Names;
-  avg?: Names;
-  distinct?: Names;
-  last?: Names;
-  by?: Names;
-  zone?: string;
-  after?: number;
-  before?: number;
-  log?: string;
-  expect?: number;
-  whole?: number;
+  topics?: Names | undefined;
+  source?: string | undefined;
+  search?: Names | undefined;
+  sum?: Names | undefined;
+  min?: Names | undefined;
+  max?: Names | undefined;
+  avg?: Names | undefined;
+  distinct?: Names | undefined;
+  last?: Names | undefined;
+  by?: Names | undefined;
+  zone?: string | undefined;
+  after?: number | undefined;
+  before?: number | undefined;
+  log?: string | undefined;
+  expect?: number | undefined;
+  whole?: number | undefined;
 }
 
 /** A row only has the fields that its query or its meter asks for. */
@@ -194,26 +200,42 @@ export interface Totals {
   permalink?: string;
 }
 
+/** The parameters of GET /events. */
 export interface EventsOptions {
-  topics?: Names;
+  topics?: Names | undefined;
+  eventId?: string | undefined;
+  source?: string | undefined;
+  where?: Where | undefined;
+  search?: Names | undefined;
+  lists?: boolean | undefined;
+  since?: Time | undefined;
+  until?: Time | undefined;
+  zone?: string | undefined;
+  order?: "id" | "-id" | "timestamp" | "-timestamp" | undefined;
+  /** The most events in all. */
+  limit?: number | undefined;
+  consistency?: "linearizable" | "stale" | undefined;
+  log?: string | undefined;
+  whole?: number | undefined;
+  before?: number | undefined;
   /** A position, or "last" for only new events. */
-  after?: number | "last";
+  after?: number | "last" | undefined;
   /** Keeps waiting for new events. */
-  follow?: boolean;
+  follow?: boolean | undefined;
   /** Ends the iteration. */
-  signal?: Signal;
+  signal?: Signal | undefined;
 }
 
 /** The settings of PUT /consumers/{name}. An existing consumer keeps those that you leave out. */
 export interface ConsumeOptions {
-  topics?: Names;
-  source?: string;
-  where?: Where;
-  key?: string;
-  lanes?: number;
-  after?: number | "last";
-  leaseSeconds?: number;
-  maxAttempts?: number;
+  topics?: Names | undefined;
+  source?: string | undefined;
+  where?: Where | undefined;
+  key?: string | undefined;
+  lanes?: number | undefined;
+  after?: number | "last" | undefined;
+  leaseSeconds?: number | undefined;
+  maxAttempts?: number | undefined;
   /** Makes the worker finish the event in progress, give back the others, and return. */
-  signal?: Signal;
+  signal?: Signal | undefined;
 }

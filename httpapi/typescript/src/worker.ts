@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Call, type Cluster } from "./call.js";
+import { type Cluster, Exchange } from "./exchange.js";
 import { OncelogError, Unavailable } from "./errors.js";
 import { parse, stringify } from "./json.js";
 import type { Delivery, Signal } from "./types.js";
@@ -102,7 +102,8 @@ export class Worker {
 
   #send(method: string, action: string, body: object, options = {}): Promise<any> {
     const path = `/consumers/${encodeURIComponent(this.name)}${action}`;
-    return new Call(this.cluster, { method, path, body: stringify(body), ...options }).run(({ text }) => parse(text));
+    const request = { method, path, body: stringify(body), ...options };
+    return new Exchange(this.cluster, request).run(({ text }) => parse(text));
   }
 
   #warn(what: string, error: unknown): void {

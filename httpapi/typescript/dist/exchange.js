@@ -1,5 +1,5 @@
 // Gets a response from one of the nodes, whichever of them are dead, silent or slow. Times are in milliseconds.
-import { AlreadyHeld, AlreadyStored, Invalid, OncelogError, OverLimit, Unauthorized, Unavailable } from "./errors.js";
+import { errorOf, Invalid, OncelogError, Unauthorized, Unavailable } from "./errors.js";
 import { LINES } from "./node.js";
 const PATIENCE = 800; // until a silent node's request also goes to the next node
 const AVOID_SILENT = 60000;
@@ -7,10 +7,13 @@ const MOST_ATTEMPTS = 3; // at the same time, unless there are more nodes
 /** @internal What all calls of a client share. */
 export class Cluster {
     nodes;
+    token;
     preferred;
     timeout;
-    constructor(nodes, seconds) {
+    queues = {};
+    constructor(nodes, token, seconds) {
         this.nodes = nodes;
+        this.token = token;
         if (!(seconds > 0 && Number.isFinite(seconds))) {
             throw new Invalid(`timeout must be a number of seconds above 0, not ${seconds}`);
         }
@@ -23,6 +26,13 @@ export class Cluster {
         const rank = (node) => (node.avoidUntil > now ? 2 : node === this.preferred ? 0 : 1);
         return [...this.nodes].sort((a, b) => rank(a) - rank(b));
     }
+    unavailable() {
+        const reasons = this.nodes.map((node) => `${node.base}: ${node.failure ?? "no response"}`).join("; ");
+        return new Unavailable(`no node has completed the request within ${this.timeout / 1000} s: ${reasons}`);
+    }
+}
+/** @internal Some events or holds of a shared request must wait, although the cluster accepts others. */
+export class Postponed extends OncelogError {
 }
 /**
  * @internal One request, with all its attempts.
@@ -30,7 +40,7 @@ export class Cluster {
  * A slow node looks like a frozen one. So an attempt that takes long continues, next to a new attempt at
  * another node, and the first response counts.
  */
-export class Call {
+export class Exchange {
     cluster;
     request;
     attempts = 0;
@@ -44,16 +54,15 @@ export class Call {
         this.request = request;
     }
     /** Returns what `read` makes of the first response. If it can't make sense of one, tries another node. */
-    async run(read) {
-        const { timeout, nodes } = this.cluster;
+    async run(read, deadline, wanted = () => true) {
+        const { timeout } = this.cluster;
         const wait = (this.request.wait ?? 0) * 1000;
         let now = performance.now();
-        const deadline = now + wait + timeout;
+        deadline ??= now + wait + timeout;
         let patience = Math.min(PATIENCE + (this.request.body?.length ?? 0) / 1000, timeout / 3);
         let nextAttempt = now;
-        const failures = new Map();
         try {
-            while (now < deadline) {
+            while (now < deadline && wanted()) {
                 if (now >= nextAttempt) {
                     this.#attempt();
                     nextAttempt = now + wait + patience;
@@ -62,14 +71,14 @@ export class Call {
                 now = performance.now();
                 const done = this.#running.filter((attempt) => attempt.outcome);
                 this.#running = this.#running.filter((attempt) => !attempt.outcome);
-                for (const { node, outcome } of done) {
+                for (const { node, token, outcome } of done) {
                     try {
-                        return read(this.#accept(node, outcome));
+                        return read(this.#accept(node, token, outcome));
                     }
                     catch (error) {
                         if (error instanceof OncelogError)
                             throw error;
-                        failures.set(node, error.message || error.code);
+                        node.failure = error.message || error.code;
                         nextAttempt = now + this.#backoff();
                     }
                 }
@@ -85,8 +94,7 @@ export class Call {
         finally {
             this.#abort();
         }
-        const reasons = nodes.map((node) => `${node.base}: ${failures.get(node) ?? "no response"}`).join("; ");
-        throw new Unavailable(`no node has completed the request within ${timeout / 1000} s: ${reasons}`);
+        throw this.cluster.unavailable();
     }
     #attempt() {
         if (this.#running.length >= Math.max(MOST_ATTEMPTS, this.cluster.nodes.length))
@@ -96,9 +104,11 @@ export class Call {
         }
         // If all are busy, one is asked twice: behind its URL may be a load balancer.
         const node = this.#untried.shift() ?? this.cluster.preferred;
+        const token = this.cluster.token.text;
         const attempt = {
             node,
-            abort: node.send(this.request, (outcome) => {
+            token,
+            abort: node.send(this.request, token, (outcome) => {
                 attempt.outcome ??= outcome;
                 this.#wake();
             }),
@@ -132,19 +142,24 @@ export class Call {
         return pause;
     }
     /** Throws an OncelogError if the call has failed, and any other error if another attempt may succeed. */
-    #accept(node, outcome) {
+    #accept(node, token, outcome) {
         if (!("status" in outcome))
             throw outcome;
         const { status, headers } = outcome;
         if (status >= 500 || [408, 425, 429].includes(status)) {
             this.#retryAfter = Math.max(this.#retryAfter, 1000 * Number(headers["retry-after"]) || 0);
-            throw new Error(problemOf(outcome).detail);
+            const problem = problemOf(outcome);
+            const postponed = this.request.shared && (problem.errors || problem.code === "too_many_holds");
+            throw postponed ? new Postponed(problem.detail, problem) : new Error(problem.detail);
         }
+        if (status === 401 && this.cluster.token.reload() !== token)
+            throw new Error("the token has been renewed");
         this.cluster.preferred = node;
         node.avoidUntil = 0;
+        node.failure = undefined;
         // A stream whose events are all invalid gets 422, with a result for each.
         if (status >= 300 && !headers["content-type"]?.startsWith(LINES))
-            throw errorOf(node, outcome);
+            throw rejection(node, token, outcome);
         return outcome;
     }
 }
@@ -159,12 +174,14 @@ function problemOf({ status, text }) {
     }
     return { detail: `${status} ${text.slice(0, 200)}`.trim() };
 }
-function errorOf(node, response) {
+function rejection(node, token, response) {
     const problem = problemOf(response);
     if (response.status === 401 || response.status === 403) {
         const withheld = `; the token wasn't sent to ${node.base}, because others could read it: use https://`;
-        return new Unauthorized(problem.detail + (node.withholdsToken ? withheld : ""), problem);
+        return new Unauthorized(problem.detail + (token && !node.getsToken ? withheld : ""), problem);
     }
-    const kind = { over_limit: OverLimit, stored: AlreadyStored, held: AlreadyHeld }[problem.code ?? ""] ?? Invalid;
-    return new kind(problem.detail, problem);
+    const { location } = response.headers;
+    if (location)
+        return new Invalid(`${node.base} redirects to ${location}: put the new address into targets`, problem);
+    return errorOf(problem);
 }

@@ -1,6 +1,7 @@
 // Gets a response from one of the nodes, whichever of them are dead, silent or slow. Times are in milliseconds.
-import { AlreadyHeld, AlreadyStored, Invalid, OncelogError, OverLimit, Unauthorized, Unavailable } from "./errors.js";
-import { LINES, type Node, type Request, type Response } from "./node.js";
+import { errorOf, Invalid, OncelogError, Unauthorized, Unavailable } from "./errors.js";
+import { LINES, type Node, type Request, type Response, type Token } from "./node.js";
+import type { Queue } from "./queue.js";
 
 const PATIENCE = 800; // until a silent node's request also goes to the next node
 const AVOID_SILENT = 60_000;
@@ -10,8 +11,9 @@ const MOST_ATTEMPTS = 3; // at the same time, unless there are more nodes
 export class Cluster {
   preferred: Node;
   readonly timeout: number;
+  readonly queues: Record<string, Queue> = {};
 
-  constructor(readonly nodes: Node[], seconds: number) {
+  constructor(readonly nodes: Node[], readonly token: Token, seconds: number) {
     if (!(seconds > 0 && Number.isFinite(seconds))) {
       throw new Invalid(`timeout must be a number of seconds above 0, not ${seconds}`);
     }
@@ -25,10 +27,19 @@ export class Cluster {
     const rank = (node: Node) => (node.avoidUntil > now ? 2 : node === this.preferred ? 0 : 1);
     return [...this.nodes].sort((a, b) => rank(a) - rank(b));
   }
+
+  unavailable(): Unavailable {
+    const reasons = this.nodes.map((node) => `${node.base}: ${node.failure ?? "no response"}`).join("; ");
+    return new Unavailable(`no node has completed the request within ${this.timeout / 1000} s: ${reasons}`);
+  }
 }
+
+/** @internal Some events or holds of a shared request must wait, although the cluster accepts others. */
+export class Postponed extends OncelogError {}
 
 interface Attempt {
   node: Node;
+  token: string;
   abort: () => void;
   outcome?: Response | Error;
 }
@@ -39,7 +50,7 @@ interface Attempt {
  * A slow node looks like a frozen one. So an attempt that takes long continues, next to a new attempt at
  * another node, and the first response counts.
  */
-export class Call {
+export class Exchange {
   attempts = 0;
   #running: Attempt[] = [];
   #untried: Node[] = [];
@@ -50,16 +61,15 @@ export class Call {
   constructor(readonly cluster: Cluster, readonly request: Request) {}
 
   /** Returns what `read` makes of the first response. If it can't make sense of one, tries another node. */
-  async run<T>(read: (response: Response) => T): Promise<T> {
-    const { timeout, nodes } = this.cluster;
+  async run<T>(read: (response: Response) => T, deadline?: number, wanted = () => true): Promise<T> {
+    const { timeout } = this.cluster;
     const wait = (this.request.wait ?? 0) * 1000;
     let now = performance.now();
-    const deadline = now + wait + timeout;
+    deadline ??= now + wait + timeout;
     let patience = Math.min(PATIENCE + (this.request.body?.length ?? 0) / 1000, timeout / 3);
     let nextAttempt = now;
-    const failures = new Map<Node, string | undefined>();
     try {
-      while (now < deadline) {
+      while (now < deadline && wanted()) {
         if (now >= nextAttempt) {
           this.#attempt();
           nextAttempt = now + wait + patience;
@@ -68,12 +78,12 @@ export class Call {
         now = performance.now();
         const done = this.#running.filter((attempt) => attempt.outcome);
         this.#running = this.#running.filter((attempt) => !attempt.outcome);
-        for (const { node, outcome } of done) {
+        for (const { node, token, outcome } of done) {
           try {
-            return read(this.#accept(node, outcome!));
+            return read(this.#accept(node, token, outcome!));
           } catch (error) {
             if (error instanceof OncelogError) throw error;
-            failures.set(node, (error as Error).message || (error as NodeJS.ErrnoException).code);
+            node.failure = (error as Error).message || (error as NodeJS.ErrnoException).code;
             nextAttempt = now + this.#backoff();
           }
         }
@@ -86,8 +96,7 @@ export class Call {
     } finally {
       this.#abort();
     }
-    const reasons = nodes.map((node) => `${node.base}: ${failures.get(node) ?? "no response"}`).join("; ");
-    throw new Unavailable(`no node has completed the request within ${timeout / 1000} s: ${reasons}`);
+    throw this.cluster.unavailable();
   }
 
   #attempt(): void {
@@ -97,9 +106,11 @@ export class Call {
     }
     // If all are busy, one is asked twice: behind its URL may be a load balancer.
     const node = this.#untried.shift() ?? this.cluster.preferred;
+    const token = this.cluster.token.text;
     const attempt: Attempt = {
       node,
-      abort: node.send(this.request, (outcome) => {
+      token,
+      abort: node.send(this.request, token, (outcome) => {
         attempt.outcome ??= outcome;
         this.#wake();
       }),
@@ -134,22 +145,26 @@ export class Call {
   }
 
   /** Throws an OncelogError if the call has failed, and any other error if another attempt may succeed. */
-  #accept(node: Node, outcome: Response | Error): Response {
+  #accept(node: Node, token: string, outcome: Response | Error): Response {
     if (!("status" in outcome)) throw outcome;
     const { status, headers } = outcome;
     if (status >= 500 || [408, 425, 429].includes(status)) {
       this.#retryAfter = Math.max(this.#retryAfter, 1000 * Number(headers["retry-after"]) || 0);
-      throw new Error(problemOf(outcome).detail);
+      const problem = problemOf(outcome);
+      const postponed = this.request.shared && (problem.errors || problem.code === "too_many_holds");
+      throw postponed ? new Postponed(problem.detail, problem) : new Error(problem.detail);
     }
+    if (status === 401 && this.cluster.token.reload() !== token) throw new Error("the token has been renewed");
     this.cluster.preferred = node;
     node.avoidUntil = 0;
+    node.failure = undefined;
     // A stream whose events are all invalid gets 422, with a result for each.
-    if (status >= 300 && !headers["content-type"]?.startsWith(LINES)) throw errorOf(node, outcome);
+    if (status >= 300 && !headers["content-type"]?.startsWith(LINES)) throw rejection(node, token, outcome);
     return outcome;
   }
 }
 
-function problemOf({ status, text }: Response): { detail: string; code?: string } {
+function problemOf({ status, text }: Response): { detail: string; code?: string; errors?: unknown } {
   try {
     const problem = JSON.parse(text);
     if (problem.detail) return problem;
@@ -159,12 +174,13 @@ function problemOf({ status, text }: Response): { detail: string; code?: string 
   return { detail: `${status} ${text.slice(0, 200)}`.trim() };
 }
 
-function errorOf(node: Node, response: Response): OncelogError {
+function rejection(node: Node, token: string, response: Response): OncelogError {
   const problem = problemOf(response);
   if (response.status === 401 || response.status === 403) {
     const withheld = `; the token wasn't sent to ${node.base}, because others could read it: use https://`;
-    return new Unauthorized(problem.detail + (node.withholdsToken ? withheld : ""), problem);
+    return new Unauthorized(problem.detail + (token && !node.getsToken ? withheld : ""), problem);
   }
-  const kind = { over_limit: OverLimit, stored: AlreadyStored, held: AlreadyHeld }[problem.code ?? ""] ?? Invalid;
-  return new kind(problem.detail, problem);
+  const { location } = response.headers;
+  if (location) return new Invalid(`${node.base} redirects to ${location}: put the new address into targets`, problem);
+  return errorOf(problem);
 }

@@ -1,0 +1,12 @@
+"""Checked by mypy, which also fails if one of the marked mistakes goes unnoticed."""
+from decimal import Decimal
+
+import oncelog
+
+
+def balance(log: oncelog.Client) -> Decimal:
+    log.meter_totals("wallet", hold=True)  # type: ignore[call-arg]
+    log.events(order="newest")  # type: ignore[arg-type]
+    print(log.publish("order", {}).status == "ok")  # type: ignore[comparison-overlap]
+    row = log.meter_totals("wallet", at="now").rows[0]
+    return row["allowances"][0]["left"]

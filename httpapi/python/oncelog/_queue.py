@@ -1,0 +1,167 @@
+"""Bounds the requests in progress, and joins the events or holds that wait into batches.
+
+There is no timer: a call only waits while its queue has all the requests that it may have.
+"""
+from __future__ import annotations
+
+import threading
+import time
+from collections import deque
+from collections.abc import Callable
+from typing import Any, TypeVar, cast
+
+import httpx
+
+from ._errors import Error, Unavailable, error_of
+from ._json import loads
+from ._nodes import Nodes, Postponed, Request
+
+T = TypeVar("T")
+
+BATCH_EVENTS = 1000
+BATCH_BYTES = 1 << 20  # the default limit of nginx
+_MOST_REQUESTS = 16
+_MOST_BATCHES = 2  # With one, a signal handler's call would wait for the call that it has interrupted.
+_ALONE = object()  # the outcome of a call that must be sent again, in a request of its own
+
+
+class Call:
+    """What one caller waits for."""
+
+    def __init__(self, nodes: Nodes, method: str, path: str, body: bytes = b"", *, lines: bool = False) -> None:
+        self._nodes, self.method, self.path, self.body, self.lines = nodes, method, path, body, lines
+        self.deadline = time.monotonic() + nodes.timeout
+        self.wanted = self.queued = False
+        self.requests: list[Request] = []  # that have carried it
+
+    async def run(self, read: Callable[[httpx.Response], T], joins: bool = False) -> T:
+        """Return what `read` makes of the response."""
+        self.read: Callable[[httpx.Response], object] = read
+        while (outcome := await self._wait(joins)) is _ALONE:
+            joins = False
+        if isinstance(outcome, Unavailable):  # Each caller adds its own event to the error.
+            raise self._nodes.unavailable()
+        if isinstance(outcome, Exception):
+            raise outcome
+        return cast(T, outcome)
+
+    async def join(self) -> dict[str, Any]:
+        """Return the result of an event or a hold, which may travel with others."""
+        return await self.run(lambda response: self.check(loads(response.content)), len(self.body) < BATCH_BYTES // 16)
+
+    def check(self, result: dict[str, Any]) -> dict[str, Any]:
+        if result["status"] not in (("held",) if self.path == "/holds" else ("stored", "duplicate")):
+            raise ValueError(result["status"])
+        return result
+
+    async def _wait(self, joins: bool) -> object:
+        runtime = self._nodes.runtime
+        queues, name = runtime.local(), self.path if joins else self.method
+        queue: _Queue = queues.get(name) or queues.setdefault(name, _Queue(self._nodes, joins))
+        self.outcome, self.wanted = runtime.future(), True
+        try:
+            queue.add(self)
+            while not self.outcome.done():
+                if (left := queue.deadline(self) - time.monotonic()) <= 0:
+                    raise self._nodes.unavailable()
+                await runtime.wait([self.outcome], left)
+            return self.outcome.result()
+        finally:
+            self.wanted = False
+
+
+class _Queue:
+    def __init__(self, nodes: Nodes, joins: bool) -> None:
+        self._nodes, self._joins = nodes, joins
+        self._responded = 0.0
+        self._lock = threading.RLock()  # guards the next two. Invariant: while calls wait, nothing is free.
+        self._waiting: deque[Call] = deque()
+        self._free = _MOST_BATCHES if joins else _MOST_REQUESTS
+
+    def deadline(self, call: Call) -> float:
+        # While the calls ahead get responses, the wait is this client's own delay, and not an outage.
+        return max(call.deadline, self._responded + self._nodes.timeout) if call.queued else call.deadline
+
+    def add(self, call: Call) -> None:
+        with self._lock:
+            if not self._free:
+                call.queued = True
+                self._waiting.append(call)
+                return
+            self._free -= 1
+        self._start([call], here=True)
+
+    def _next(self) -> None:
+        calls: list[Call] = []
+        most, size = BATCH_EVENTS if self._joins else 1, len("[")
+        with self._lock:
+            while self._waiting and len(calls) < most:
+                size += len(self._waiting[0].body) + len(",")
+                if calls and size > BATCH_BYTES:
+                    break
+                call = self._waiting.popleft()
+                call.deadline, call.queued = self.deadline(call), False
+                if call.wanted:
+                    calls.append(call)
+            if not calls:
+                self._free += 1
+                return
+        self._start(calls, here=False)
+
+    def _start(self, calls: list[Call], here: bool) -> None:
+        outcomes: dict[Call, object] = {}
+
+        def finish() -> None:
+            for call in calls:
+                call.outcome.set_result(outcomes.get(call, _ALONE))
+            self._next()
+
+        self._nodes.runtime.start(self._deliver(calls, outcomes), finish, here)
+
+    async def _deliver(self, calls: list[Call], outcomes: dict[Call, object]) -> None:
+        """Fill in the outcomes. A call that a batch was rejected for is sent alone, to get exactly its own error."""
+        while calls := [call for call in calls if call.wanted and call not in outcomes]:
+            try:
+                outcomes.update(zip(calls, await self._send(calls)))
+            except Exception as error:
+                if isinstance(error, Unavailable) or not isinstance(error, Error):
+                    outcomes.update(dict.fromkeys(calls, error))
+                    return
+                if len(calls) == 1 and not isinstance(error, Postponed):
+                    outcomes[calls[0]] = error
+                else:
+                    outcomes.update(dict.fromkeys(_blamed(calls, error), _ALONE))
+            self._responded = time.monotonic()
+
+    async def _send(self, calls: list[Call]) -> list[object]:
+        first = calls[0]
+        path, body = first.path, first.body
+        if len(calls) > 1:
+            path, body = path + "/batch", b"[" + b",".join(call.body for call in calls) + b"]"
+        request = Request(self._nodes, first.method, path, body, lines=first.lines, shared=self._joins)
+        for call in calls:
+            call.requests.append(request)
+
+        def read(response: httpx.Response) -> list[object]:
+            if len(calls) == 1:
+                return [first.read(response)]
+            results = loads(response.content)["results"]
+            return [_outcome(call, results[index]) for index, call in enumerate(calls)]
+
+        return await request.run(read, max(call.deadline for call in calls), lambda: any(call.wanted for call in calls))
+
+
+def _blamed(calls: list[Call], error: Error) -> list[Call]:
+    """Return the calls that a rejection names in pointers such as /3/payload, or else all."""
+    named = {field["pointer"][1:].partition("/")[0] for field in error.problem.get("errors", ())}
+    return [call for index, call in enumerate(calls) if str(index) in named] or calls
+
+
+def _outcome(call: Call, result: dict[str, Any]) -> object:
+    """Turn a result in a batch into what the call would have gotten alone."""
+    if result["status"] == "refused":
+        detail = f"refused by the limit of {result.get('meter', 'a meter')}; to try again, use a new event_id"
+        return error_of({**result, "status": 402, "code": "over_limit", "detail": detail})
+    if isinstance(result["status"], int):
+        return error_of(result) if result["status"] in (402, 409) else _ALONE
+    return call.check(result)

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -27,8 +28,8 @@ import (
 
 const (
 	customers, requests, threads = 50, 1500, 16
-	// About half of the customers run into the allowance.
-	allowance, maxTokens = 190, 12
+	// About half of the customers use up their allowance and their top-up.
+	allowance, topUp, maxTokens = 150, 40, 12
 	// holdSeconds is how long the killed process blocks its requests.
 	holdSeconds = 15
 )
@@ -39,12 +40,12 @@ type service struct {
 	url, journal string
 }
 
-func startService(t *testing.T, python string, n nodes, crashes bool) *service {
+func startService(t *testing.T, python string, targets []string, crashes bool) *service {
 	t.Helper()
 	s := &service{journal: filepath.Join(t.TempDir(), "journal")}
 	s.Cmd = exec.CommandContext(t.Context(), python, "testdata/serve_usage.py",
 		s.journal, text("%d", allowance), text("%d", holdSeconds), text("%t", crashes))
-	s.Env, s.Stderr = environment(n.targets()), t.Output()
+	s.Env, s.Stderr = environment("ONCELOG_TARGETS="+strings.Join(targets, ",")), t.Output()
 	out, err := s.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, s.Start())
@@ -53,6 +54,15 @@ func startService(t *testing.T, python string, n nodes, crashes bool) *service {
 	require.NoError(t, err)
 	s.url = "http://127.0.0.1:" + strings.TrimSpace(port)
 	return s
+}
+
+// sell gives each of the first n customers a subscription and a top-up.
+func (s *service) sell(t *testing.T, n int) {
+	t.Helper()
+	for i := range n {
+		post(t, s.url+"/periods", text(`{"customer":"c%d","starts":"2020-01-01T00:00:00Z","expires":"2120-01-01T00:00:00Z"}`, i))
+		post(t, s.url+"/top-ups", text(`{"customer":"c%d","payment":"p%[1]d","tokens":%d}`, i, topUp))
+	}
 }
 
 // step is a line of a service's journal: it began to work, or it sent a settlement.
@@ -133,7 +143,10 @@ func TestTheExampleBillsCorrectly(t *testing.T) {
 	python := program(t, "python")
 	skipUnless(t, canImport(t, python, "fastapi", "uvicorn"))
 	n := ownNodes(t, cluster.Options{})
-	services := []*service{startService(t, python, n, true), startService(t, python, n, false)}
+	services := []*service{startService(t, python, n.Targets(), true), startService(t, python, n.Targets(), false)}
+	for _, s := range services { // The second service's grants are duplicates.
+		s.sell(t, customers)
+	}
 	questions := make([]question, requests)
 	for i := range questions {
 		// All customers use the same keys, and several threads work for one customer at a time.
@@ -153,7 +166,7 @@ func TestTheExampleBillsCorrectly(t *testing.T) {
 					if leader, err := n.Leader(t.Context()); assert.NoError(t, err) {
 						assert.NoError(t, leader.Kill())
 					}
-				case requests / 3: // Nobody is near the allowance yet.
+				case requests / 3: // Nobody is out of tokens yet.
 					// The process is killed in the middle of this answer, and of whichever others.
 					questions[i].word, questions[i].words, questions[i].hangsUp = "crash", maxTokens, false
 					if _, err := questions[i].attempt(t, services[0].url); err == nil {
@@ -168,19 +181,67 @@ func TestTheExampleBillsCorrectly(t *testing.T) {
 
 	used := awaitNothingHeld(t, services[1])
 	bills := requireBills(t, n, services, questions)
-	totals, err := n.log.MeterTotals(t.Context(), "tokens", oncelog.MeterQuery{}, oncelog.Linearizable)
+	totals, err := n.log.MeterTotals(t.Context(), "wallet", oncelog.MeterQuery{}, oncelog.Linearizable)
 	require.NoError(t, err)
 	metered := make(map[string]int)
 	for _, row := range totals.Rows {
 		tokens := decode[int](t, []byte(row.Values[0].Text))
-		require.LessOrEqual(t, tokens, allowance)
+		require.LessOrEqual(t, tokens, allowance+topUp)
 		metered[row.By[0].Text] += tokens
 	}
 	require.Len(t, metered, customers)
 	require.Equal(t, bills, metered)
-	if len(totals.Rows) == customers { // else the month has just ended
-		require.Equal(t, bills, used)
+	require.Equal(t, bills, used)
+}
+
+func TestTheExampleExplainsRefusalsAndLosesNoBillAtShutdown(t *testing.T) {
+	t.Parallel()
+	python := program(t, "python")
+	skipUnless(t, canImport(t, python, "fastapi", "uvicorn"))
+	n := ownNodes(t, cluster.Options{Nodes: 1})
+	f := newFront(t, n.Targets())
+	s := startService(t, python, f.targets, false)
+	s.sell(t, threads+1)
+	reserved := text("c%d", threads)
+	post(t, f.targets[0]+"/holds", text(`{"topic":"usage","event_id":"all","timestamp":%q,"source":"test",
+		"payload":{"customer":%q,"tokens":%d},"limits":{"wallet":0},"holder":"test"}`, march, reserved, allowance+topUp))
+	for customer, status := range map[string]int{"stranger": http.StatusPaymentRequired, reserved: http.StatusTooManyRequests} {
+		q := question{customer: customer, key: "r", words: 1}
+		_, err := q.attempt(t, s.url)
+		require.NoError(t, err)
+		require.Equal(t, status, q.status)
 	}
+
+	// uvicorn doesn't wait for the settlement of a customer who has hung up.
+	f.set(when(isPublish, delay(500*time.Millisecond)))
+	var asked atomic.Int64
+	var asking sync.WaitGroup
+	for i := range threads {
+		asking.Go(func() {
+			for err := error(nil); err == nil; {
+				number := asked.Add(1)
+				if number == 5*threads {
+					assert.NoError(t, s.Process.Signal(syscall.SIGTERM))
+				}
+				q := question{customer: text("c%d", i), key: text("r%d", number), word: "word", words: maxTokens, hangsUp: true}
+				_, err = q.attempt(t, s.url)
+			}
+		})
+	}
+	asking.Wait()
+	_ = s.Wait() // The status depends on the version of uvicorn.
+	var begun, stored []string
+	for _, step := range s.steps(t) {
+		if step.Settled != nil {
+			begun = append(begun, step.Key)
+		}
+	}
+	for _, record := range n.events(t, "usage") {
+		stored = append(stored, record.EventID)
+	}
+	t.Logf("%d settlements begun, %d stored", len(begun), len(stored))
+	require.NotEmpty(t, begun)
+	require.ElementsMatch(t, begun, stored)
 }
 
 // awaitNothingHeld returns what each customer has used, according to the service.
@@ -197,10 +258,11 @@ func awaitNothingHeld(t *testing.T, s *service) map[string]int {
 			require.NoError(c, err)
 			defer func() { _ = response.Body.Close() }()
 			require.Equal(c, http.StatusOK, response.StatusCode)
-			var usage struct{ Used, Held json.Number }
+			var usage struct{ Used, Held, Balance json.Number }
 			require.NoError(c, json.NewDecoder(response.Body).Decode(&usage))
 			require.EqualValues(c, "0", usage.Held)
 			used[customer] = decode[int](t, []byte(usage.Used))
+			require.EqualValues(c, text("%d", allowance+topUp-used[customer]), usage.Balance)
 		}, patience, 100*time.Millisecond)
 	}
 	return used

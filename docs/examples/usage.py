@@ -1,8 +1,9 @@
-"""An API that streams its answers, and gives each customer a monthly allowance of tokens.
+"""An API that streams its answers, and sells a subscription of tokens with top-ups.
 
-It needs FastAPI, uvicorn, the package oncelog, and the meter "tokens" of meters.md:
+It needs FastAPI, uvicorn and the package oncelog:
 
     uvicorn usage:app
+    curl localhost:8000/top-ups --json '{"customer": "acme", "payment": "p1", "tokens": 1000}'
     curl -N localhost:8000/answers -H 'Customer: acme' -H 'Idempotency-Key: r1' --json '{"prompt": "say it loud"}'
     curl localhost:8000/usage -H 'Customer: acme'
 """
@@ -10,6 +11,8 @@ import asyncio
 import json
 import logging
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from datetime import datetime
 from typing import Any
 
 import oncelog
@@ -17,11 +20,33 @@ from fastapi import FastAPI, Header, HTTPException
 from fastapi.responses import StreamingResponse
 from pydantic import BaseModel, Field
 
-ALLOWANCE = 5000
+ALLOWANCE = 5000  # tokens per billing period
 TTL = 60  # seconds: longer than any answer takes
 
-app = FastAPI()
 log = oncelog.AsyncClient()
+
+
+@asynccontextmanager
+async def lifespan(_: object) -> AsyncIterator[None]:
+    async with log:  # At shutdown, this waits for the settlements in progress.
+        await log.create_meter("wallet", topics="usage", sum="tokens", by="customer", grants="grant")
+        yield
+
+
+app = FastAPI()
+app.router.lifespan_context = lifespan  # the same as FastAPI(lifespan=lifespan), which needs version 0.93
+
+
+class Period(BaseModel):
+    customer: str
+    starts: datetime
+    expires: datetime
+
+
+class TopUp(BaseModel):
+    customer: str
+    payment: str
+    tokens: int = Field(gt=0)
 
 
 class Question(BaseModel):
@@ -36,6 +61,19 @@ async def model(question: Question) -> AsyncIterator[str]:
         yield word.upper() + " "
 
 
+# In a real API, only the billing system may call these two. It announces each period before it starts.
+@app.post("/periods")
+async def subscribe(period: Period) -> None:
+    grant = {"customer": period.customer, "tokens": ALLOWANCE, "starts": period.starts, "expires": period.expires}
+    await log.publish("grant", grant, event_id=f"period/{period.customer}/{period.starts.timestamp():.0f}")
+
+
+@app.post("/top-ups")
+async def top_up(paid: TopUp) -> None:
+    grant = {"customer": paid.customer, "tokens": paid.tokens, "expires": "never"}
+    await log.publish("grant", grant, event_id=f"payment/{paid.payment}")
+
+
 # A real API would know its customer from an API key.
 @app.post("/answers")
 async def answer(
@@ -43,9 +81,11 @@ async def answer(
 ) -> StreamingResponse:
     try:
         hold = await log.hold("usage", {"customer": customer, "tokens": question.max_tokens},
-                              event_id=f"{customer}/{idempotency_key}", limits={"tokens": ALLOWANCE}, ttl=TTL)
+                              event_id=f"{customer}/{idempotency_key}", limits={"wallet": 0}, ttl=TTL)
     except oncelog.OverLimit as error:
-        raise HTTPException(402, f"This request exceeds your allowance, which resets at {error.resets}.")
+        if error.balances.get("wallet", 0) >= question.max_tokens:
+            raise HTTPException(429, "Your other requests have reserved your balance.", {"Retry-After": "1"})
+        raise HTTPException(402, "Your balance is too low for this request. Please top it up.")
     except oncelog.AlreadyStored:
         raise HTTPException(409, "This request has already been answered.")
     except oncelog.AlreadyHeld:
@@ -71,5 +111,5 @@ async def answer(
 
 @app.get("/usage")
 async def usage(customer: str = Header()) -> dict[str, Any]:
-    totals = await log.meter_totals("tokens", where={"customer": customer}, at="now", held=True, empty=True)
-    return {"used": totals.rows[0]["sum"]["tokens"], "held": totals.rows[0]["held"]["tokens"], "allowance": ALLOWANCE}
+    row, = (await log.meter_totals("wallet", where={"customer": customer}, held=True, empty=True)).rows
+    return {"balance": row["balance"], "used": row["sum"]["tokens"], "held": row["held"]["tokens"]}

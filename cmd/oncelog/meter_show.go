@@ -94,6 +94,9 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 	if len(totals.Rows) == 0 && o.query.Held {
 		c.Say("to see what is held without a row, use %s", flagsForEmptyRow(&m.Meter))
 	}
+	if m.IsBalance() && o.at != "" && o.at != "now" {
+		c.Say("--at only selects the valid allowances; all amounts are the current ones")
+	}
 	sayMeterNotes(c, &m.Meter, &totals)
 	return nil
 }

@@ -84,7 +84,7 @@ func TestABalanceOnTheCommandLine(t *testing.T) {
 	want("meter create wallet -t usage --sum usd --by customer --grants grant", exitGood, "is ready")
 	want(`publish -t grant {"customer":"acme","usd":1000}`, exitFailed, `needs the field "expires"`)
 	want(`publish -t grant {"customer":"acme","usd":1000,"expires":"9999-01-01T10:30:00+01:00"}`, exitGood)
-	want(`publish -t usage --limit wallet=0 {"customer":"acme","usd":1001}`, exitFailed, "a balance of 1000")
+	want(`publish -t usage --limit wallet=0 {"customer":"acme","usd":1001}`, exitFailed, "a balance of 1000", "refused, balance wallet=1000")
 	want(`publish -t usage --limit wallet=5 {"customer":"acme","usd":1001}`, exitGood)
 	want("meter", exitGood, "paid from grant")
 	want("meter show wallet --where customer=acme", exitGood, `customer  count  sum(usd)  balance  credit

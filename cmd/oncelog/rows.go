@@ -65,7 +65,9 @@ func (r *rows) receipt(receipt *oncelog.Receipt) error {
 	if receipt.Status == oncelog.Refused {
 		id = "-"
 	}
-	if !receipt.Totals.IsZero() {
+	if !receipt.Balances.IsZero() { // here, a total would pass for the balance
+		status += ", balance " + receipt.Balances.String()
+	} else if !receipt.Totals.IsZero() {
 		status += ", " + receipt.Totals.String()
 	}
 	r.addRow(id, status, receipt.Topic, receipt.EventID)

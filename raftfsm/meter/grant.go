@@ -44,7 +44,7 @@ const aTime = `a time with an offset, such as "2027-01-15T00:00:00Z"`
 
 var (
 	errExpires      = errors.New(`it needs the field "expires" with "never", or with ` + aTime)
-	errStarts       = errors.New(`its field "starts" must be ` + aTime)
+	errStarts       = errors.New(`its field "starts" must be ` + aTime + "; to start now, give the current time")
 	errStartsLate   = errors.New(`its "starts" must be earlier than its "expires"`)
 	errCreditStarts = errors.New(`credit is valid immediately, so leave out "starts", or give "expires" a time`)
 )

@@ -138,8 +138,14 @@ class ABalance(Recipe):
     code = code_of("balances.md")
     spent = Decimal("0.4")
 
-    def balance(self):
-        return self.rows("wallet", at=self.now)[0]["balance"]
+    def test_a_subscription_from_the_31st_changes_its_plan(self):
+        subscribed = datetime(2025, 12, 31, 9, tzinfo=timezone.utc)
+        self.assertRaises(oncelog.Invalid, self.call, "grant_month", "down", -5, subscribed, 1)
+        for key, usd in (("sub", 20), ("down", -5), ("down", -5), ("sub", 15)):
+            for month in (1, 2):
+                self.call("grant_month", key, usd, subscribed, month)
+        for self.now in (JANUARY, datetime(2026, 2, 28, 9, tzinfo=timezone.utc), JANUARY.replace(month=3, hour=8)):
+            self.assertEqual(self.call("balance"), 16)
 
     def test_the_free_tier_is_granted_once_a_month_by_any_server(self):
         for key in ("r1", "r2"):
@@ -148,33 +154,33 @@ class ABalance(Recipe):
         self.assertRaises(oncelog.OverLimit, self.call, "answer", "r3", "hi")
         self.midnight()
         self.call("answer", "r3", "hi")
-        self.assertEqual(self.balance(), Decimal("0.6"))
+        self.assertEqual(self.call("balance"), Decimal("0.6"))
 
     def test_a_changed_free_tier_applies_from_the_next_month(self):
-        self.call("grant", "free/2026-01", 2, expires=FEBRUARY)
+        self.call("grant_month", "free", 2, datetime(2026, 1, 1, tzinfo=timezone.utc))
         self.call("answer", "r1", "hi")
-        self.assertEqual(self.balance(), Decimal("1.6"))
+        self.assertEqual(self.call("balance"), Decimal("1.6"))
 
     def test_a_crash_burns_no_credit_and_a_retry_adds_none(self):
-        self.assertEqual(self.call("balance"), 0)
+        self.assertEqual(self.call("balance"), 1)
         for _ in range(2):
-            self.call("grant", "payment-1", 5)
+            self.call("top_up", self.customer, 5)
         self.crash(lambda: self.call("answer", "r1", "hi"))
         for key in ("r1", "r2", "r3"):
             self.retry(lambda: self.call("answer", key, "hi"))
         self.assertEqual(self.call("balance"), Decimal("4.8"))
 
     def test_a_refund_returns_to_the_month_of_its_request(self):
-        self.call("grant", "payment-1", 5)
+        self.call("top_up", self.customer, 5)
         self.call("answer", "r1", "hi")
         self.call("answer", "r2", "hi")
         self.during_work = self.midnight
         self.call("answer", "r3", "hi")
         for key in ("r3", "r3", "r2"):
-            self.call("refund", key, self.spent, JANUARY)
-        self.assertEqual(self.balance(), 5)
+            self.call("refund", key)
+        self.assertEqual(self.call("balance"), 6)
         self.now = JANUARY
-        self.assertEqual(self.balance(), Decimal("5.6"))
+        self.assertEqual(self.call("balance"), Decimal("5.6"))
 
 
 class Notices(Recipe):

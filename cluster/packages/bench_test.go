@@ -1,15 +1,19 @@
 package packages
 
 import (
+	"bufio"
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 )
 
 // BenchmarkPackages prints each client's calls per second and latency, next to the same requests through its
@@ -39,4 +43,21 @@ func BenchmarkPackages(b *testing.B) {
 	}
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(lowest, "lowest-%")
+}
+
+// BenchmarkTemporaryNode measures how long a test waits until its node is ready.
+func BenchmarkTemporaryNode(b *testing.B) {
+	program := nodetest.Program(b)
+	for b.Loop() {
+		cmd := exec.CommandContext(b.Context(), program, "serve", "--temporary")
+		in, err := cmd.StdinPipe()
+		require.NoError(b, err)
+		out, err := cmd.StdoutPipe()
+		require.NoError(b, err)
+		require.NoError(b, cmd.Start())
+		_, err = bufio.NewReader(out).ReadString('\n')
+		b.StopTimer()
+		require.NoError(b, errors.Join(err, in.Close(), cmd.Wait()))
+		b.StartTimer()
+	}
 }

@@ -59,6 +59,21 @@ func TestJoinedCallsGetTheirOwnOutcomes(t *testing.T) {
 	})
 }
 
+// With 16 at a time, the last calls only get their turn after the timeout.
+func TestWaitingForATurnIsNoOutage(t *testing.T) {
+	each(t, func(s *scene) {
+		s.front.set(delay(briefly * 7 / 10))
+		log := s.client(8 * briefly)
+		var calls []func() outcome
+		for range 16 * 13 {
+			calls = append(calls, log.begin("meter_totals", "tokens", with{"where": obj{"customer": s.name}}))
+		}
+		for _, wait := range calls {
+			wait().ok()
+		}
+	})
+}
+
 // containing applies a fault to the requests with a text in their body.
 func containing(part string, f fault) fault {
 	return when(func(r *http.Request) bool {

@@ -220,8 +220,8 @@ func TestTheExampleExplainsRefusalsAndLosesNoBillAtShutdown(t *testing.T) {
 		asking.Go(func() {
 			for err := error(nil); err == nil; {
 				number := asked.Add(1)
-				if number == 5*threads {
-					assert.NoError(t, s.Process.Signal(syscall.SIGTERM))
+				if number == 5*threads && !assert.NoError(t, s.Process.Signal(syscall.SIGTERM)) {
+					return
 				}
 				q := question{customer: text("c%d", i), key: text("r%d", number), word: "word", words: maxTokens, hangsUp: true}
 				_, err = q.attempt(t, s.url)

@@ -298,6 +298,22 @@ func (l *Ledger) LoadHeld(row, text []byte) error {
 	return nil
 }
 
+// HasRightSums adds up all shares again, and reports whether that gives the sums from [Ledger.LoadHeld].
+func (l *Ledger) HasRightSums() bool {
+	var sums heldSums
+	for _, o := range l.open {
+		h, ok := decodeHold(o.deadline, o.value)
+		if !ok {
+			return false
+		}
+		for _, s := range h.Shares {
+			sums.set([]byte(s.Row), sums.get([]byte(s.Row)).Plus(s.Amount))
+		}
+	}
+	isSame := func(a, b query.Amount) bool { return !a.Exceeds(b) && !b.Exceeds(a) }
+	return maps.Equal(sums.short, l.held.short) && maps.EqualFunc(sums.long, l.held.long, isSame)
+}
+
 // Restore adds a hold from its key and value in the store. It doesn't count the hold.
 //
 // Deprecated: Use [Ledger.Load] and [Ledger.LoadHeld], which are faster.

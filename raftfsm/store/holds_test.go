@@ -125,3 +125,18 @@ func TestVerifyFindsDamagedHolds(t *testing.T) {
 		}
 	}
 }
+
+// The hash fits, as it would if a faulty program had written the sum.
+func TestVerifyAddsUpTheHolds(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	for _, step := range lifeOfHolds(t)[:5] {
+		play(t, s, step)
+	}
+	key, sum, applied := append([]byte{kindHeld}, "a row without holds"...), []byte("7"), s.applied
+	applied.holds.hash += hashEntry(key, sum)
+	require.NoError(t, s.gen.db.Set(key, sum, pebble.NoSync))
+	require.NoError(t, s.gen.db.Set(appliedStateKey(), applied.encode(), pebble.NoSync))
+	_, err := verifyDatabase(s.gen.db, true)
+	require.ErrorIs(t, err, errHolds)
+}

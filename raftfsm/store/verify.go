@@ -318,7 +318,11 @@ func (a *audit) compare() error {
 	if err := a.meters.compare(a.sum); err != nil || !a.all {
 		return err
 	}
-	_, err := readLedger(a.db, &applied.holds) // so the held sums are those of the holds
+	// The hash only shows that the sums are as they were written. A start trusts that, to be quick.
+	ledger, err := readLedger(a.db, &applied.holds)
+	if err == nil && !ledger.HasRightSums() {
+		return errHolds
+	}
 	return err
 }
 

@@ -159,7 +159,7 @@ func BenchmarkMeterMemory(b *testing.B) {
 // peakMiB returns the most memory that a node has used.
 func (s *subject) peakMiB(b *testing.B) float64 {
 	var peak uint64
-	for _, n := range s.nodes {
+	for _, n := range s.Alive() {
 		p, err := procfs.NewProc(n.PID())
 		require.NoError(b, err)
 		status, err := p.NewStatus()

@@ -23,7 +23,7 @@ const (
 )
 
 // startBusy starts a process that uses all the CPU time it can get until the test ends.
-func startBusy(t *testing.T) {
+func startBusy(t testing.TB) {
 	t.Helper()
 	busy := exec.CommandContext(t.Context(), os.Args[0])
 	busy.Env = append(os.Environ(), busyVariable+"=1")

@@ -58,6 +58,7 @@
 //	mt topic id u32                             the topic's counters and name
 //	mw topic id u32                             when the topic's removed events happened, see [removedTimes]
 //	mx name                                     metadata of the state machine
+//	mz                                          which refused events the erasures cover, see refusals.go
 //
 // Topic ids start at 0, in the order in which the topics first occurred. A block contains at most
 // about 64 KiB of records, all from one batch.

@@ -91,8 +91,7 @@ func (t *txn) forgetHeld(rows meter.Prefix) error {
 	if ledger.Open() == 0 {
 		return nil
 	}
-	keys := rowRange(rows)
-	keys.Start[0], keys.End[0] = kindHeld, keys.End[0]-kindRow+kindHeld
+	keys := prefixRange(kindHeld, rows)
 	bounds := &pebble.IterOptions{LowerBound: keys.Start, UpperBound: keys.End}
 	isHeld, err := iterate(t.gen.db, bounds, func(it *pebble.Iterator) (bool, error) { return it.First(), nil })
 	prefix := string(rows)

@@ -179,16 +179,14 @@ func (f *fullNode) awaitHolds(n int) {
 	require.NoError(f.b, f.awaitOpenHolds(ctx, func(open int) bool { return open == n }))
 }
 
-// rows fills one meter, whose first field has the same text in all rows. So one request forgets them all.
+// rows gives each customer a row. The customer is the meter's first field, because otherwise a forget must
+// read all rows within the time of one request, which a busy machine may never manage.
 func (f *fullNode) rows(n int) (remove func()) {
-	m := tokensMeter
-	m.By = []string{"model", "customer"}
-	f.create(f.b, m)
+	f.create(f.b, tokensMeter)
 	f.fill(f.b, n, n)
 	return func() {
-		f.forget(m.Name, "customer=c1")
-		f.forget(m.Name, "model=medium")
-		f.removeMeter(m.Name)
+		f.forget(tokensMeter.Name, "customer=c1")
+		f.removeMeter(tokensMeter.Name)
 	}
 }
 
@@ -220,6 +218,7 @@ func (f *fullNode) deadLetters(name string, n int) {
 	for claim, err := range c.Claims(f.b.Context(), 1) {
 		require.NoError(f.b, err)
 		claim.Fail(claim.Events[0].ID, errors.New(strings.Repeat("x", oncelog.MaxReasonBytes)))
+		claim.Done()
 		if dead++; dead == n {
 			break
 		}

@@ -40,8 +40,8 @@ const maxFieldLists = 64
 
 // scopes sums up the scopes of all erasures.
 type scopes struct {
-	// Seen is the log index of the last purge that is included. Last is that of the last one that covered
-	// any refused events, and All that of the last one that covered all.
+	// These are log indexes. Seen is the last purge that is included, Last is the last erasure that covered
+	// any refused events, and All is the last erasure that covered them all.
 	Seen uint64 `json:"seen"`
 	Last uint64 `json:"last"`
 	All  uint64 `json:"all"`

@@ -6,6 +6,7 @@ import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timezone
+from threading import Barrier
 
 import httpx
 import oncelog
@@ -33,6 +34,10 @@ def blocking():
     hooks = {"request": [lambda request: request.extensions.update(trace=oncelog._runtime._send_without_delay)]}
     log, http = oncelog.Client(URL), httpx.Client(base_url=URL, trust_env=False, event_hooks=hooks)
 
+    # Starting the threads would take up most of a turn.
+    threads, started = ThreadPoolExecutor(64), Barrier(64)
+    list(threads.map(lambda _: started.wait(), range(64)))
+
     def bare_hold():
         result(http.post("/holds", json=held(e := event())))
         result(http.post("/publish", json=e))
@@ -46,8 +51,7 @@ def blocking():
             return times
 
         end = time.perf_counter() + TURN
-        with ThreadPoolExecutor(callers) as threads:
-            return sum(threads.map(loop, range(callers)), [])
+        return sum(threads.map(loop, range(callers)), [])
 
     compare("Client", "publish", turn,
             lambda: log.publish("usage", PAYLOAD), lambda: result(http.post("/publish", json=event())))

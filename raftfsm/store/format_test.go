@@ -196,7 +196,7 @@ func TestAppliedStateOfAnotherVersion(t *testing.T) {
 
 	for version, want := range map[byte]string{
 		2: "unknown format version 2, from before the first release; this program knows 3 and converts no older one",
-		8: "unknown format version 8; this program knows 3 to 7",
+		9: "unknown format version 9; this program knows 3 to 8",
 	} {
 		b[0] = version
 		_, err = decodeAppliedState(b)

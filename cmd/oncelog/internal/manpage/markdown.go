@@ -19,7 +19,7 @@ const (
 // Markdown returns the sections of a reference: a list of root's commands by group, the flags that
 // many of them share, and each command with its usage and its flags. It leaves out the longer help.
 func Markdown(root *cobra.Command) string {
-	r := reference{uses: make(map[flagHelp]int), tables: make(map[string]*cobra.Command)}
+	r := reference{uses: make(map[flagHelp]int), tables: make(map[string]string)}
 	var commands []*cobra.Command
 	for _, group := range append(slices.Clone(root.Groups()), &cobra.Group{Title: "Other commands:"}) {
 		var links []string
@@ -68,8 +68,8 @@ type reference struct {
 	strings.Builder
 	// uses counts the commands that have each flag.
 	uses map[flagHelp]int
-	// tables maps each table of flags to a command whose section has it.
-	tables map[string]*cobra.Command
+	// tables maps each table of flags to a link to the section that has it.
+	tables map[string]string
 }
 
 func (r *reference) printf(format string, args ...any) { fmt.Fprintf(&r.Builder, format, args...) }
@@ -107,10 +107,13 @@ func (r *reference) command(cmd *cobra.Command) {
 		r.printf("\nUsage: `%s`\n", usage)
 	}
 	rows := table(own)
-	if first := r.tables[rows]; first != nil && len(own) >= longTable {
-		r.printf("\nIt takes the flags of %s.\n", link(first.CommandPath(), first))
+	if first := r.tables[rows]; first != "" && len(own) >= longTable {
+		r.printf("\nIt takes the flags of %s.\n", first)
 	} else if len(own) > 0 {
-		r.tables[rows] = cmd
+		r.tables[rows] = link(cmd.CommandPath(), cmd)
+		for i, f := range own { // another command may have all of these flags but one
+			r.tables[table(slices.Concat(own[:i], own[i+1:]))] = fmt.Sprintf("%s, except `%s`", r.tables[rows], f.names)
+		}
 		r.printf("\n%s", rows)
 	}
 	if len(common) > 0 {

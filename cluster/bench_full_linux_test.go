@@ -179,10 +179,11 @@ func (f *fullNode) awaitHolds(n int) {
 	require.NoError(f.b, f.awaitOpenHolds(ctx, func(open int) bool { return open == n }))
 }
 
-// rows gives each customer a row. The customer is the meter's first field, because otherwise a forget must
-// read all rows within the time of one request, which a busy machine may never manage.
+// rows gives each customer a row. The customer isn't the meter's first field, so a forget must search.
 func (f *fullNode) rows(n int) (remove func()) {
-	f.create(f.b, tokensMeter)
+	m := tokensMeter
+	m.By = []string{"model", "customer"}
+	f.create(f.b, m)
 	f.fill(f.b, n, n)
 	return func() {
 		f.forget(tokensMeter.Name, "customer=c1")

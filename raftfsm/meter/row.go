@@ -1,7 +1,6 @@
 package meter
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -65,20 +64,6 @@ func (p Prefix) Hashes() []byte { return p[numberBytes:] }
 
 // With returns the prefix of the rows that have this text in their next field.
 func (p Prefix) With(text string) Prefix { return appendHash(slices.Clip(p), []byte(text)) }
-
-// HasOneOf reports whether each field of the prefix has one of that field's texts. A field without texts
-// may have any.
-func (p Prefix) HasOneOf(texts [][]string) bool {
-	for i, wanted := range texts {
-		isOwn := func(text string) bool {
-			return bytes.HasPrefix(p.Hashes()[i*HashBytes:], appendHash(nil, []byte(text)))
-		}
-		if len(wanted) > 0 && !slices.ContainsFunc(wanted, isOwn) {
-			return false
-		}
-	}
-	return true
-}
 
 // Prefixes returns a prefix for each combination of the texts for a meter's first fields. There is none if
 // one of these fields has no text.

@@ -69,10 +69,11 @@ func (s *Store) ReadRowsAndHolds(
 				return cmp.Or(visitRow(window, group, row), held.read(group))
 			}
 		}
+		pattern := meter.PatternOf(selection.Texts)
 		for _, keys := range selectedRanges(m.Number, selection) {
 			if err == nil {
 				it.SetBounds(keys.Start, keys.End)
-				err = visitRows(ctx, it, m, selection, visit)
+				err = visitRows(ctx, it, m, selection, pattern, visit)
 			}
 		}
 		return none, err
@@ -147,7 +148,8 @@ func selectedRanges(number uint32, s *query.Selection) (ranges []pebble.KeyRange
 
 // visitRows visits the selected rows within the iterator's bounds.
 func visitRows(
-	ctx context.Context, it *pebble.Iterator, m *meter.Meter, selection *query.Selection, visit RowVisitor,
+	ctx context.Context, it *pebble.Iterator, m *meter.Meter, selection *query.Selection, pattern meter.Pattern,
+	visit RowVisitor,
 ) error {
 	var balance *openBalance
 	if m.IsBalance() {
@@ -156,10 +158,7 @@ func visitRows(
 	allowances := allowancesAt(it)
 	defer allowances.close()
 	// A busy row has a version for each recent commit. NextPrefix jumps over them, where Next would step.
-	for ok := it.First(); ok; ok = it.NextPrefix() {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
+	for it.First(); skipToMatch(ctx, it, pattern); it.NextPrefix() {
 		value, err := it.ValueAndErr()
 		if err != nil {
 			return err
@@ -185,7 +184,19 @@ func visitRows(
 			return err
 		}
 	}
-	return it.Error()
+	return cmp.Or(context.Cause(ctx), it.Error())
+}
+
+// skipToMatch moves an iterator past the rows that don't match. It returns false at the end, or if ctx ends.
+func skipToMatch(ctx context.Context, it *pebble.Iterator, pattern meter.Pattern) bool {
+	for it.Valid() && ctx.Err() == nil {
+		next := pattern.Skip(it.Key()[1:])
+		if next == nil {
+			return true
+		}
+		it.SeekGE(append([]byte{kindRow}, next...))
+	}
+	return false
 }
 
 // heldReader reads the held sums of one group after the other.

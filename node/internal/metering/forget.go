@@ -83,10 +83,11 @@ func (k *Keeper) findRows(
 	}
 	length := len(meter.PrefixOf(m.Number)) + fields*meter.HashBytes
 	if len(found) == 0 {
+		pattern := meter.PatternOf(s.Texts)
 		// Holds come first, because a hold that is settled between the two reads becomes a row.
 		err := k.Store.ReadHeldKeys(ctx, m.Number, func(row []byte) {
-			if prefix := meter.Prefix(row[:length]); prefix.HasOneOf(s.Texts[:fields]) {
-				found[string(prefix)] = true
+			if pattern.Skip(row) == nil {
+				found[string(row[:length])] = true
 			}
 		})
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node/ingest"
+	"github.com/oncelog/oncelog/node/internal/metering"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/node/metrics"
 	"github.com/oncelog/oncelog/node/testlog"
@@ -36,7 +37,8 @@ func TestEventsAreWholeAfterAFullQueue(t *testing.T) {
 	t.Parallel()
 	n := &Node{proposer: ingest.NewProposer(raftfsm.SessionID{Run: 1}, nil, nil, 1), disk: new(membership.DiskGuard), guard: new(membership.Guard), metrics: metrics.New()}
 	n.topics = &ingest.TopicLimit{Max: 10, Store: new(store.Store)}
-	n.config.RequestTimeout = time.Minute
+	n.meters = &metering.Keeper{Store: new(store.Store)}
+	n.config.RequestTimeout, n.config.Clock = time.Minute, time.Now
 	events := []oncelog.Event{someEvent("a")}
 	_, err := service{Node: n}.Publish(t.Context(), events)
 	require.ErrorIs(t, err, oncelog.ErrQueueFull)

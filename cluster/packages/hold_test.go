@@ -116,8 +116,8 @@ func TestASettlementCannotMakeTheWorkFree(t *testing.T) {
 
 // A client can't tell a wrong name from an added field, and doesn't know which fields a meter groups by.
 func TestASchemaCatchesAWrongNameInASettlement(t *testing.T) {
-	const schema = `{"required": ["customer", "usd"], "additionalProperties": false,
-		"properties": {"customer": {"type": "string"}, "usd": {"type": ["number", "string"], "pattern": "^-?[0-9]+([.][0-9]+)?$"}}}`
+	_, schema, _ := strings.Cut(document(t, "docs/meters.md"), "```json\n")
+	schema, _, _ = strings.Cut(strings.ReplaceAll(schema, "tokens", "usd"), "```")
 	each(t, func(s *scene) {
 		s.await("all nodes have the schema", func() bool {
 			pending, err := s.nodes.log.SetSchema(s.Context(), oncelog.Schema{Topic: s.name, Document: []byte(schema)})

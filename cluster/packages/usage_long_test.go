@@ -215,13 +215,14 @@ func TestTheExampleExplainsRefusalsAndLosesNoBillAtShutdown(t *testing.T) {
 	// uvicorn doesn't wait for the settlement of a customer who has hung up.
 	f.set(when(isPublish, delay(500*time.Millisecond)))
 	var asked atomic.Int64
+	var signalErr error
 	var asking sync.WaitGroup
 	for i := range threads {
 		asking.Go(func() {
 			for err := error(nil); err == nil; {
 				number := asked.Add(1)
-				if number == 5*threads && !assert.NoError(t, s.Process.Signal(syscall.SIGTERM)) {
-					return
+				if number == 5*threads {
+					signalErr = s.Process.Signal(syscall.SIGTERM)
 				}
 				q := question{customer: text("c%d", i), key: text("r%d", number), word: "word", words: maxTokens, hangsUp: true}
 				_, err = q.attempt(t, s.url)
@@ -229,6 +230,7 @@ func TestTheExampleExplainsRefusalsAndLosesNoBillAtShutdown(t *testing.T) {
 		})
 	}
 	asking.Wait()
+	require.NoError(t, signalErr)
 	_ = s.Wait() // The status depends on the version of uvicorn.
 	var begun, stored []string
 	for _, step := range s.steps(t) {

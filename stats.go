@@ -132,7 +132,19 @@ type Member struct {
 // value must mean "unknown".
 //
 // Older fields, such as [Member.DiskFree], can't move here: programs name them in struct literals.
-type Vitals struct{}
+type Vitals struct {
+	// Index is nil if the node indexes no field.
+	Index *IndexStatus `json:"index,omitempty"`
+}
+
+// IndexStatus says how far a node's index has come.
+type IndexStatus struct {
+	// Fields is the node's setting.
+	Fields []string `json:"fields"`
+	// Through is the position up to which all events are indexed. Behind is how many events follow it.
+	Through uint64 `json:"through"`
+	Behind  uint64 `json:"behind"`
+}
 
 // Unfenced describes a log after the request to let it continue instead of a related log.
 type Unfenced struct {

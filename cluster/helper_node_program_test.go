@@ -57,6 +57,10 @@ func beNode(args []string) int {
 		c.Join = strings.Split(s, ",")
 		return nil
 	})
+	flags.Func("index", "", func(s string) error {
+		c.Index = strings.Split(s, ",")
+		return nil
+	})
 	if err := flags.Parse(args); err != nil {
 		return 2
 	}

@@ -39,6 +39,7 @@ func serveArgs(s spec) []string {
 	add("--join", strings.Join(s.Join, ","))
 	add("--advertise-host", s.AdvertiseHost)
 	add("--raft-profile", string(s.RaftProfile))
+	add("--index", strings.Join(s.Index, ","))
 	add("--cluster-secret-file", s.Security.SecretFile)
 	if s.Security.PlainAPI {
 		args = append(args, "--api-tls", "off")

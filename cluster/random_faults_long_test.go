@@ -61,7 +61,7 @@ func chaosTime(t *testing.T) time.Duration {
 // All faults, in random order, on a cluster of processes under load, while events are erased. The
 // responses to all clients must be possible for a single log that stores each event once. At the
 // end, the nodes must have stored exactly that log. See secrets for what is checked about erasures,
-// allowances for meters and limits, jobs for holds, and wallets for balances.
+// allowances for meters and limits, jobs for holds, wallets for balances, and lookups for the index.
 func TestNemesis(t *testing.T) {
 	seed, length := chaosSeed(t), chaosTime(t)
 	t.Logf("repeat with: %s=%d %s=%.2g go test -tags long ./cluster -run '^TestNemesis$' -count=1 -v -timeout 0",
@@ -117,6 +117,7 @@ type chaos struct {
 	secrets    *secrets
 	allowances *allowances
 	wallets    *wallets
+	lookups    *lookups
 	// healed is how long it took after the last fault until all nodes were ready and had a vote.
 	healed time.Duration
 
@@ -147,6 +148,8 @@ func newChaos(t *testing.T, seed uint64) *chaos {
 	ch.secrets = &secrets{asker: ch.traffic.asker(testsOwn + 1)}
 	ch.allowances = &allowances{traffic: ch.traffic}
 	ch.wallets = &wallets{traffic: ch.traffic}
+	ch.lookups = &lookups{asker: ch.traffic.asker(testsOwn + 3 + spenders + holders + payers), wallets: ch.wallets}
+	indexEveryOtherNode(ch.cluster)
 	ch.nemesis = newNemesis(ch.cluster, func(line string) { t.Log(line) })
 	ch.nemesis.clocks, ch.nemesis.traffic = own, ch.traffic
 	require.NoError(t, ch.cluster.Start(t.Context()))
@@ -191,6 +194,7 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 		others.Go(func() { ch.allowances.run(failing) })
 		others.Go(func() { jobs{ch.traffic}.run(failing) })
 		others.Go(func() { ch.wallets.run(failing) })
+		others.Go(func() { ch.lookups.run(failing) })
 		defer others.Wait()
 		ch.nemesis.run(failing, ch.seed)
 		begin := time.Now()
@@ -276,11 +280,12 @@ faults: %d of %d kinds: %s
 elections: %d; snapshots installed: %d; purges of a Raft log: %d
 %s
 %s
+%s
 %s`,
 		ch.seed, h.now().Seconds(), ch.healed.Seconds(),
 		len(h.all()), h.count(outcomeStored), h.count(outcomeDuplicate), h.count(outcomeNotApplied), h.count(outcomeUnknown),
 		h.count(outcomeFound), h.count(outcomeAbsent), h.count(outcomeCounted), h.count(outcomeNoAnswer),
-		total, kinds, ch.nemesis, elections, snapshots, purges, ch.secrets, ch.allowances, jobs{h})
+		total, kinds, ch.nemesis, elections, snapshots, purges, ch.secrets, ch.allowances, jobs{h}, ch.lookups)
 }
 
 // alarms returns lines of the nodes' output that a correct program never writes.

@@ -19,6 +19,7 @@ import (
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/security"
 	"github.com/oncelog/oncelog/node/transport"
+	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -107,6 +108,9 @@ type Config struct {
 	// an [oncelog.ErrInvalid]. Each topic uses about 600 bytes of memory on every node. Default
 	// 100,000.
 	MaxTopics int
+	// Index lists up to four fields, such as "customer". A query with a condition FIELD=VALUE on one of them
+	// skips the other events. The node builds the index in the background, and it changes no result.
+	Index []string
 	// Version is the program's version, as shown to other nodes and to people.
 	Version string
 	// Logger receives the node's output. By default, it is discarded.
@@ -163,6 +167,9 @@ var ErrConfig = errors.New("bad configuration")
 func (c Config) validate() error {
 	if err := c.check(); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	if _, err := query.NewIndexFields(c.Index); err != nil {
+		return fmt.Errorf("%w: index: %w", ErrConfig, err)
 	}
 	return nil
 }

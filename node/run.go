@@ -53,6 +53,7 @@ func (n *Node) start() {
 	n.background.Go(func() { n.group.Truncation.Run(ctx, n.group.Raft, consensus.TrailingEntries, n.config.Logger) })
 	n.background.Go(func() { n.eraser.Run(ctx) })
 	n.background.Go(func() { n.meters.Run(ctx) })
+	n.background.Go(func() { n.aggregations.RunIndex(ctx) })
 	n.background.Go(n.proposer.Run)
 	n.background.Go(n.sequencer.Run)
 	n.background.Go(func() { n.joinCluster(ctx) })

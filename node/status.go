@@ -65,6 +65,7 @@ func (n *Node) status() membership.Status {
 		GossipAddr:         n.gossip.AdvertisedAddr(),
 		Clock:              n.config.Clock(),
 	}
+	s.Index = n.indexStatus()
 	n.guard.Tell(&s)
 	s.Ancestors = append(s.Ancestors, own.Recovered...)
 	for _, a := range n.group.FSM.Ancestors() {
@@ -102,6 +103,17 @@ func (n *Node) status() membership.Status {
 	s.Last, _ = n.group.Log.LastEntry()
 	s.Joined = own.MemberAt > 0 || slices.Contains(s.Members, own.NodeID)
 	return s
+}
+
+// indexStatus returns nil if the node indexes no field.
+func (n *Node) indexStatus() *oncelog.IndexStatus {
+	through, ok := n.group.Store.Indexed()
+	if !ok {
+		return nil
+	}
+	return &oncelog.IndexStatus{
+		Fields: slices.Clone(n.config.Index), Through: through, Behind: n.group.Store.LastID() - through,
+	}
 }
 
 // askNodes returns the status of all nodes that reply. Their clocks show whether this node's clock

@@ -91,6 +91,7 @@ func openStores(
 		RowCacheBytes: c.RowCacheBytes,
 		FilterBytes:   c.FilterBytes,
 		MemTableBytes: c.MemTableBytes,
+		Index:         c.Index,
 		DiskReserve:   uint64(c.DiskReserve),
 		Logger:        c.Logger.With("component", "store"),
 		OnError:       fail,

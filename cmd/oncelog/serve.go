@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 const serveCommand = "serve"
@@ -93,6 +94,8 @@ func (o *serveOptions) declare(flags *pflag.FlagSet) {
 	flags.StringVar(&o.config, "config", "", "TOML configuration file")
 	o.security.declare(flags)
 	o.memory.declare(flags)
+	flagtype.ListVar(flags, &o.node.Index, "index",
+		"up to 4 fields, such as customer, by which this node finds events without reading all others")
 	flags.IntVar(&o.node.MaxTopics, "max-topics", 100_000,
 		"maximum number of topics; each topic permanently uses memory on every node")
 	flagtype.ChoiceVar(flags, (*string)(&o.node.RaftProfile), "raft-profile",
@@ -152,6 +155,9 @@ func (o *serveOptions) check(flags *pflag.FlagSet) error {
 		if err := httpapi.CheckName(name); err != nil {
 			return usage("%s %q: %w", place("api-names"), name, err)
 		}
+	}
+	if _, err := query.NewIndexFields(o.node.Index); err != nil {
+		return usage("%s: %w", place("index"), err)
 	}
 	if n := o.node.MaxTopics; n < 1 {
 		return usage("%s %d: must be 1 or more", place("max-topics"), n)

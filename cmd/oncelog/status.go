@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -160,6 +161,10 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 	c.Print("%s\n%s\n", sentence, advice)
 	header := []any{"node", "role", "state", "API", "entry"}
 	secured := slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return len(m.Secrets) > 0 })
+	indexing := slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return m.Index != nil })
+	if indexing {
+		header = append(header, "index")
+	}
 	if secured {
 		header = append(header, "secret")
 	}
@@ -174,6 +179,9 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 			name = c.Paint(console.Blue, m.Name)
 		}
 		row := []any{name, m.Role, stateOf(&m, view.Nodes), m.HTTPAddr, console.Number(m.AppliedIndex)}
+		if indexing {
+			row = append(row, indexProgress(m.Index))
+		}
 		if secured {
 			row = append(row, strings.Join(m.Secrets, " "))
 		}
@@ -189,6 +197,17 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 		showLostChanges(c, view.LostChanges)
 	}
 	return nil
+}
+
+// indexProgress says how much of the log a node's index covers.
+func indexProgress(x *oncelog.IndexStatus) string {
+	switch {
+	case x == nil:
+		return ""
+	case x.Behind == 0:
+		return "100%"
+	}
+	return fmt.Sprintf("%.0f%%", 100*float64(x.Through)/float64(x.Through+x.Behind))
 }
 
 // stateOf describes the state of a node. all has the nodes from the same response.

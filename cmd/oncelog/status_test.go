@@ -53,6 +53,19 @@ n4    nonvoter  catching up  127.0.0.1:8083       7
 	require.Regexp(t, `(?m)^node .* behind  raft  gossip  disk free  version  id$`, out.String(), "not cut")
 }
 
+func TestStatusShowsHowFarTheIndexIs(t *testing.T) {
+	t.Parallel()
+	view := wounded()
+	view.Nodes[0].Index = &oncelog.IndexStatus{Fields: []string{"customer"}, Through: 420, Behind: 580}
+	view.Nodes[2].Index = &oncelog.IndexStatus{Fields: []string{"customer"}}
+	require.Contains(t, do(t, "", "status", "--targets", fakeNode(t, view)).out, `
+node  role      state        API              entry  index
+n1    follower  up to date   127.0.0.1:8080  53,926  42%
+n2    follower  no response  127.0.0.1:8081  53,412
+n3    leader    up to date   127.0.0.1:8082  53,926  100%
+`)
+}
+
 // Programs must get the same state as people.
 func TestStatusAsJSON(t *testing.T) {
 	t.Parallel()

@@ -38,6 +38,8 @@ func TestWrongUse(t *testing.T) {
 		"serve --data-dir=":                      `--data-dir "": must not be empty`,
 		"serve --name ../n1":                     `--name "../n1": cannot be used as the name of a directory; set --data-dir`,
 		"serve --name ..":                        `--name "..": cannot be used as the name of a directory`,
+		"serve --index a,b,c,d,e":                "--index: 5 fields are too many; name at most 4",
+		"serve --index tags[]":                   `--index: "tags[]" leads into a list`,
 		"serve --max-topics 0":                   "--max-topics 0: must be 1 or more",
 		"serve --bootstrap-expect 8":             "--bootstrap-expect 8: must be 1 to 7",
 		"serve --pprof-addr nowhere":             "--pprof-addr",

@@ -24,6 +24,9 @@ func (r *Runner) Review(ctx context.Context, a oncelog.Aggregation, visible once
 	return query.Review(ctx, pacedLog{r.store, r.cores.run}, a, visible)
 }
 
+// RunIndex does what [store.Store.RunIndex] does. It takes turns with the aggregations.
+func (r *Runner) RunIndex(ctx context.Context) { r.store.RunIndex(ctx, r.cores.run) }
+
 // pacedLog is a store whose searches all take turns.
 type pacedLog struct {
 	*store.Store

@@ -16,6 +16,7 @@
 //     this is a replicated format.
 //   - totals_ collects and sorts the rows of a response, and csv_ presents responses.
 //   - input_ reads and tidies what users type, before anything is stored.
+//   - index_ hashes values for the index, which each node builds for itself.
 //   - advice_ guesses at mistakes, and may change in any version. The linter keeps the state machine
 //     from calling it, and from calling the csv_ and input_ files.
 //

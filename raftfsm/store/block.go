@@ -321,7 +321,7 @@ func firstRecord(b []byte) (rawRecord, error) {
 }
 
 func (r rawRecord) timestamp() int64    { return int64(binary.BigEndian.Uint64(r)) }
-func (r rawRecord) instant() instant    { return instant(binary.BigEndian.Uint64(r) ^ 1<<63) }
+func (r rawRecord) instant() instant    { return instantOfNanos(r.timestamp()) }
 func (r rawRecord) payloadHash() uint64 { return binary.BigEndian.Uint64(r[8:]) }
 
 // ends returns the offsets at which the topic, the event_id and the source end.

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"hash"
 	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
 )
 
 // digest returns the hash of the whole state: the chain, the counters, the topics sorted by id, and
@@ -48,6 +50,53 @@ func hashOf(h hash.Hash, value []byte) (sum [sha256.Size]byte) {
 	h.Write(value)
 	h.Sum(sum[:0])
 	return sum
+}
+
+// writtenHash returns the hash of the block's original value. value is its current one.
+func (b *block) writtenHash(h hash.Hash, value []byte) [sha256.Size]byte {
+	if b.written != nil {
+		return [sha256.Size]byte(b.written)
+	}
+	return hashOf(h, value)
+}
+
+// chainAfter returns the chain after the block with an event. It reads the blocks since the last anchor.
+func (s *Store) chainAfter(id uint64) (c chain, err error) {
+	gen, err := s.borrow()
+	if err != nil {
+		return c, err
+	}
+	defer s.genMu.RUnlock()
+	from, err := lastAnchor(gen.db, id)
+	if err == nil && from > 0 {
+		_, err = getKey(gen.db, anchorKey(from), func(value []byte) (int, error) { return copy(c[:], value), nil })
+	}
+	if err == nil {
+		blocks := &pebble.IterOptions{LowerBound: blockKey(from), UpperBound: blockKey(id + 1)}
+		c, err = iterate(gen.db, blocks, c.with)
+	}
+	// Retention may have deleted the anchor or the blocks during these reads. It sets floor before that.
+	if id < gen.floor.Load() {
+		return c, errRemoved
+	}
+	return c, readError(err)
+}
+
+// with returns the chain after all blocks of an iterator.
+func (c chain) with(it *pebble.Iterator) (chain, error) {
+	h := sha256.New()
+	for ok := it.First(); ok; ok = it.Next() {
+		value, err := it.ValueAndErr()
+		if err != nil {
+			return c, err
+		}
+		b, err := currentBlock(it)
+		if err != nil {
+			return c, err
+		}
+		c.extend(h, it.Key(), b.writtenHash(h, value))
+	}
+	return c, nil
 }
 
 // anchorInterval is how many blocks apart the anchors are. An anchor stores the chain before a

@@ -67,7 +67,9 @@ type ParallelScan struct {
 	Removed uint64
 
 	plan plan
-	// wanted is nil if all blocks from plan.lo to plan.hi are read.
+	// values is the cursor that each worker starts with.
+	values indexCursor
+	// wanted has the blocks to read wherever values knows no candidates. It's nil for all blocks.
 	wanted *blockSet
 	// tables contains the files that the workers try first.
 	tables []blockTable
@@ -80,14 +82,18 @@ type ParallelScan struct {
 // retention has removed. It's complete when all workers are done.
 func (c *ParallelScan) Erased() uint64 { return c.erased.Load() }
 
-// NewParallelScan prepares a scan. It ignores q's Where, Search, Order, From and Limit. If q.Whole
+// NewParallelScan prepares a scan. It ignores q's Search, Order, From and Limit. The caller must also check
+// q's Where, which only lets the scan skip events with the help of [Options.Index]. If q.Whole
 // is set, the error may be an [*oncelog.TrimmedError], as in [Store.Events].
 func (s *Store) NewParallelScan(ctx context.Context, q oncelog.Query, pace Pace) (*ParallelScan, error) {
-	q.Where, q.Search, q.Order = nil, nil, oncelog.ByID
 	c := new(ParallelScan)
 	index, err := c.begin(s, q)
 	if err == nil && index != nil {
-		err = c.beginWithIndex(ctx, s, q, pace)
+		// Reading the topic or time index takes longer with every event of other customers.
+		var isEnough bool
+		if isEnough, err = c.values.coversNearlyAll(ctx, pace, c.plan.lo, c.plan.hi); err == nil && !isEnough {
+			err = c.beginWithIndex(ctx, s, q, pace)
+		}
 	}
 	if err == nil && c.plan.hi >= c.plan.lo+cachedIDs {
 		c.tables, err = s.blockTables(c.plan.lo, c.plan.hi)
@@ -114,7 +120,8 @@ func (c *ParallelScan) beginWithIndex(ctx context.Context, s *Store, q oncelog.Q
 
 // begin fixes the state that the scan sees. It returns the index that is worth reading, or nil.
 func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *indexWalk, err error) {
-	w := &c.plan
+	w, where := &c.plan, q.Where
+	q.Where, q.Search, q.Order = nil, nil, oncelog.ByID
 	rewrites := s.rewrites.Load() // before anything is read
 	for counted := false; !counted; {
 		if *w, err = s.planQuery(q, nil); err != nil {
@@ -130,6 +137,7 @@ func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *indexWalk, err e
 	case w.byKey:
 		w.lo, w.hi = w.scan.ahead[0], w.scan.ahead[len(w.scan.ahead)-1]
 	}
+	c.values = newIndexCursor(w, where)
 	return newIndexWalk(w, rewrites), nil
 }
 
@@ -153,10 +161,19 @@ func (c *ParallelScan) Parts() uint64 { return (c.plan.hi + partEvents - c.plan.
 type ScanWorker struct {
 	scan *ParallelScan
 	fold Fold
-	// The worker still has to read the blocks that begin from at to end.
+	// onErased is called with the timestamp of each erased event that the worker reads, unless it's nil.
+	onErased func(instant)
+	// The worker still has to read the events from at to end, which is where its part ends.
 	at, end uint64
-	tables  tableReader
-	event   query.Event
+	values  indexCursor
+	// stretch is the piece of the part that the worker is in. If isErasedCounted is set, the scan has
+	// already counted its erased events.
+	stretch         stretch
+	isErasedCounted bool
+	// cost is the work of the current step, in the unit of stepBytes.
+	cost   int
+	tables tableReader
+	event  query.Event
 	// skipThrough caches the result of [ScanWorker.lastSkipped] for each topic, and topic and
 	// through for the latest one.
 	skipThrough map[string]uint64
@@ -168,7 +185,7 @@ type ScanWorker struct {
 func (c *ParallelScan) NewWorker(fold Fold) *ScanWorker {
 	return &ScanWorker{
 		scan: c, fold: fold, at: 1, tables: tableReader{store: c.plan.store, tables: c.tables},
-		skipThrough: make(map[string]uint64),
+		values: c.values, skipThrough: make(map[string]uint64),
 	}
 }
 
@@ -184,66 +201,120 @@ func (k *ScanWorker) Step() (more bool, err error) {
 	}
 	defer k.scan.plan.store.genMu.RUnlock()
 	r := reader{gen: gen}
-	err = r.read(k, k.visit())
+	k.cost = 0
+	err = r.read(k, k.visit)
 	if errors.Is(err, errRemoved) {
 		err = errOvertaken
 	}
 	return k.at <= k.end || k.scan.taken.Load() < k.scan.Parts(), err
 }
 
-// next returns the worker's next block.
+// next returns the block with the worker's next event, or no block at the end of the step.
 func (k *ScanWorker) next(r *reader) (b block, err error) {
-	w := &k.scan.plan
-	for {
-		if k.at = k.scan.wanted.next(k.at, k.end); k.at > k.end {
-			part := k.scan.taken.Add(1) - 1
-			if part >= k.scan.Parts() {
-				return block{}, nil
-			}
-			k.at = w.lo + part*partEvents
-			k.end = min(k.at+partEvents-1, w.hi)
-			continue
-		}
-		from, found := k.at, false
-		if b, found = k.tables.block(from); !found {
-			if b, err = r.iterated(from); err != nil {
-				return block{}, err
-			}
-		}
-		k.at = b.last() + 1
-		switch {
-		case b.first < from && from > w.lo: // it belongs to the previous part, or isn't wanted
-		case b.written != nil && w.isOvertaken(b):
-			// Events that are only trimmed are still in their blocks, so most trims do no harm.
-			return block{}, errRemoved
-		default:
-			return b, nil
+	for k.at = k.skip(k.at); k.at > k.stretch.last; {
+		if k.at = k.stretch.last + 1; k.cost >= stepBytes || !k.nextStretch() {
+			return block{}, nil
 		}
 	}
+	b, found := k.tables.block(k.at)
+	if !found {
+		b, err = r.iterated(k.at)
+	}
+	// Events that are only trimmed are still in their blocks, so most trims do no harm.
+	if err == nil && b.written != nil && k.scan.plan.isOvertaken(b) {
+		err = errRemoved
+	}
+	return b, err
 }
 
-// visit returns the function that adds the blocks of one step to the fold.
-func (k *ScanWorker) visit() func(block) (enough bool) {
-	w, e, cost := &k.scan.plan, &k.event, 0
-	anyTopic := len(w.Topics) == 0 && w.Allowed == nil
-	return func(b block) bool {
-		erased := ErasedSet{events: w.horizon.erased.within(b.first, b.last())}
-		for id, last := max(b.first, w.lo), min(b.last(), w.hi); id <= last; id++ {
-			r := b.record(int(id - b.first))
-			if len(r) == 0 || !w.times.has(r.instant()) {
-				continue
-			}
-			r.view(id, e)
-			switch {
-			case (!anyTopic || id <= w.horizon.last) && id <= k.lastSkipped(r):
-			case erased.Has(id):
-				k.scan.erased.Add(1)
-			case w.matchNames(r):
-				k.fold.Add(e)
-			}
+// skip returns the first event from this one on that the worker has to read, or an id after the stretch.
+func (k *ScanWorker) skip(id uint64) uint64 {
+	if k.stretch.isIndexed {
+		return k.stretch.next(id)
+	}
+	// wanted only has the first id of each block, and a stretch can begin in the middle of one.
+	if id == k.stretch.first && k.scan.wanted.mayContinueAt(id) {
+		return id
+	}
+	return k.scan.wanted.next(id, k.stretch.last)
+}
+
+// nextStretch moves to the next stretch, in the next part if necessary. It returns false if no part is left.
+func (k *ScanWorker) nextStretch() bool {
+	if k.at > k.end {
+		part := k.scan.taken.Add(1) - 1
+		if part >= k.scan.Parts() {
+			return false
 		}
-		cost += b.size() + blockCost
-		return cost >= stepBytes || k.fold.Full()
+		k.at = k.scan.plan.lo + part*partEvents
+		k.end = min(k.at+partEvents-1, k.scan.plan.hi)
+	}
+	lookups := k.values.lookups
+	k.stretch = *k.values.at(k.at)
+	k.stretch.first, k.stretch.last = k.at, min(k.stretch.last, k.end)
+	k.cost += (k.values.lookups - lookups) * stepBytes / stepLookups
+	k.includeErased()
+	k.at = k.skip(k.at)
+	return true
+}
+
+// includeErased makes sure that the stretch's erased events are counted, although the index has no entries
+// for them.
+func (k *ScanWorker) includeErased() {
+	w, s := &k.scan.plan, &k.stretch
+	k.isErasedCounted = false
+	erased := w.horizon.erased.within(s.first, s.last)
+	if !s.isIndexed || len(erased) == 0 || !w.times.overlaps(s.times) {
+		return
+	}
+	// Only the blocks have the timestamps, but they don't matter if the query selects them all.
+	k.isErasedCounted = w.times.encloses(s.times)
+	var selected []uint64
+	for _, e := range erased {
+		if w.hasTopic(e.Topic) && e.ID > w.horizon.of(e.Topic) {
+			selected = append(selected, e.ID)
+		}
+	}
+	if k.isErasedCounted {
+		k.scan.erased.Add(uint64(len(selected)))
+		return
+	}
+	s.candidates = append(selected, s.candidates...)
+	slices.Sort(s.candidates)
+}
+
+// visit adds the worker's events in a block to the fold. If the block reaches into another stretch, it's read
+// again there.
+func (k *ScanWorker) visit(b block) (enough bool) {
+	w, e := &k.scan.plan, &k.event
+	anyTopic := w.hasAllTopics()
+	erased := ErasedSet{events: w.horizon.erased.within(b.first, b.last())}
+	last := min(b.last(), k.stretch.last)
+	for id := k.at; id <= last; id = k.stretch.next(id + 1) {
+		r := b.record(int(id - b.first))
+		if len(r) == 0 || !w.times.has(r.instant()) {
+			continue
+		}
+		r.view(id, e)
+		switch {
+		case (!anyTopic || id <= w.horizon.last) && id <= k.lastSkipped(r):
+		case erased.Has(id):
+			k.countErased(r)
+		case w.matchNames(r):
+			k.fold.Add(e)
+		}
+	}
+	k.at = last + 1
+	k.cost += b.size() + blockCost
+	return k.cost >= stepBytes || k.fold.Full()
+}
+
+func (k *ScanWorker) countErased(r rawRecord) {
+	if !k.isErasedCounted {
+		k.scan.erased.Add(1)
+	}
+	if k.onErased != nil {
+		k.onErased(r.instant())
 	}
 }
 
@@ -292,7 +363,7 @@ func (w *plan) isOvertaken(b block) bool {
 
 // trimmable yields the query's topics that may have removed events at a horizon.
 func (w *plan) trimmable(h *horizon) iter.Seq[uint32] {
-	if len(w.Topics) > 0 || w.Allowed != nil {
+	if !w.hasAllTopics() {
 		return slices.Values(w.topics)
 	}
 	return func(yield func(uint32) bool) {

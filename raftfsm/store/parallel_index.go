@@ -167,3 +167,9 @@ func (s *blockSet) next(from, end uint64) uint64 {
 	}
 	return from
 }
+
+// mayContinueAt reports whether one of the set's blocks may contain an event.
+func (s *blockSet) mayContinueAt(id uint64) bool {
+	const blockEvents = maxBlockBytes / recordHeader // no block has more
+	return s == nil || s.next(id-min(id-s.lo, blockEvents), id) <= id
+}

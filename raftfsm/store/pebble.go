@@ -346,6 +346,7 @@ const (
 	lockName         = "LOCK"
 	currentName      = "CURRENT"
 	currentTemp      = "CURRENT.tmp"
+	indexName        = "index"
 	generationPrefix = "gen-"
 	checkpointPrefix = "checkpoint-"
 	incomingPrefix   = "incoming-"

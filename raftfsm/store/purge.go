@@ -25,7 +25,8 @@ import (
 //  3. It merges the metadata, whose old versions contain the reasons that workers gave for failures,
 //     and the ranges in which rows of meters were deleted.
 //  4. It waits until Pebble has deleted the old files.
-//  5. It deletes the requests from the queue.
+//  5. It deletes the files of the field index that cover the events.
+//  6. It deletes the requests from the queue.
 //
 // Every step can be repeated, so after a crash the purge starts again.
 
@@ -174,7 +175,7 @@ func (s *Store) purge(ctx context.Context, gen *generation) error {
 		return err
 	}
 	for _, step := range []func(context.Context) error{
-		p.blankBlocks, p.rewriteVirtualTables, p.mergeMetadata, p.awaitOldFiles, p.dequeue,
+		p.blankBlocks, p.rewriteVirtualTables, p.mergeMetadata, p.awaitOldFiles, p.cleanIndex, p.dequeue,
 	} {
 		if err := step(ctx); err != nil {
 			return err
@@ -426,6 +427,8 @@ func (p *purge) awaitOldFiles(ctx context.Context) error {
 		}
 	}
 }
+
+func (p *purge) cleanIndex(context.Context) error { return p.store.index.Load().clean() }
 
 // dequeue deletes the requests from the queue durably, so that the next start doesn't repeat them.
 func (p *purge) dequeue(context.Context) error {

@@ -19,7 +19,7 @@ import (
 )
 
 // erase applies an erasure as the next log entry, and returns its index.
-func erase(t *testing.T, s *Store, expired bool, ids ...uint64) uint64 {
+func erase(t anyT, s *Store, expired bool, ids ...uint64) uint64 {
 	t.Helper()
 	events, err := s.PlanErasure(t.Context(), ids)
 	require.NoError(t, err)
@@ -29,7 +29,7 @@ func erase(t *testing.T, s *Store, expired bool, ids ...uint64) uint64 {
 	return e.Index
 }
 
-func awaitPurged(t *testing.T, s *Store, index uint64) {
+func awaitPurged(t anyT, s *Store, index uint64) {
 	t.Helper()
 	require.Eventually(t, func() bool { return s.Purged() >= index }, time.Minute, time.Millisecond)
 }

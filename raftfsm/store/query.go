@@ -97,7 +97,7 @@ func (s *Store) read(
 		}
 		// The first chunk doesn't wait, so a reader that is up to date never queues behind scans.
 		readErr := pace.stepIf(ctx, c.isSparse, func() (err error) {
-			c = &chunk{plan: &w, limit: left}
+			c = &chunk{plan: &w, limit: left, lookups: w.scan.values.lookups}
 			return s.readChunk(c)
 		})
 		if errors.Is(readErr, errRemoved) || w.horizon != s.currentHorizon() {
@@ -222,6 +222,7 @@ func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (w plan, err error
 	case w.times != always:
 		w.scan.index = w.times.findBlocks
 	}
+	w.scan.values = newIndexCursor(&w, q.Where)
 	return w, nil
 }
 
@@ -309,6 +310,14 @@ func (w *plan) matchNames(r rawRecord) bool {
 	return (w.EventID == "" || string(r.eventID()) == w.EventID) && (w.Source == "" || string(r.source()) == w.Source)
 }
 
+func (w *plan) hasAllTopics() bool { return len(w.Topics) == 0 && w.Allowed == nil }
+
+// hasTopic reports whether the query selects the topic with this id.
+func (w *plan) hasTopic(id uint32) bool {
+	_, found := slices.BinarySearch(w.topics, id)
+	return found || w.hasAllTopics()
+}
+
 // matchTopic reports whether the query selects a record's topic.
 func (w *plan) matchTopic(r rawRecord) bool {
 	if len(w.Topics) > 0 && !slices.ContainsFunc(w.Topics, func(t string) bool { return string(r.topic()) == t }) {
@@ -335,6 +344,8 @@ type chunk struct {
 	// seen is the size of the blocks that were read. It's 0 at the end of the query.
 	// kept is the size of the records that were copied.
 	seen, kept int
+	// lookups is the count of the plan's [indexCursor] before the chunk.
+	lookups int
 	// isSparse means that a search has read sparseBytes, and found little.
 	isSparse bool
 	// reached is the last event that was examined.
@@ -383,7 +394,7 @@ func (c *chunk) visit(b block) (enough bool) {
 	case !c.plan.isSearch():
 		return c.seen >= chunkBytes
 	}
-	c.isSparse = c.seen >= sparseBytes
+	c.isSparse = c.seen >= sparseBytes || c.plan.scan.values.lookups-c.lookups >= stepLookups
 	return c.isSparse || c.kept >= chunkBytes
 }
 
@@ -402,7 +413,11 @@ func (w *plan) matches(b block) iter.Seq[int] {
 			if w.Order == oncelog.ByIDDescending {
 				i = to - 1 - n
 			}
-			if r := b.record(i); len(r) > 0 && w.match(b.first+uint64(i), r) && !yield(i) {
+			id := b.first + uint64(i)
+			if w.scan.values.current.next(id) != id {
+				continue
+			}
+			if r := b.record(i); len(r) > 0 && w.match(id, r) && !yield(i) {
 				return
 			}
 		}
@@ -607,6 +622,8 @@ type blockScan struct {
 	// begun is set after the first block. In an ascending scan, no block that begins before at is
 	// needed after that.
 	begun bool
+	// values takes the place of index wherever the field index knows the candidates.
+	values indexCursor
 	// index calls add for the next blocks.
 	index func(r *reader, c *blockScan) error
 	// ahead contains an event of each of the next blocks, in the scan's order. It has at most most
@@ -636,26 +653,19 @@ func (c *blockScan) readOnly(ids []uint64) {
 }
 
 func (c *blockScan) next(r *reader) (b block, err error) {
-	if c.at < c.lo || c.at > c.hi {
-		return block{}, nil
+	from := c.at
+	switch c.at = c.values.skip(c.at, c.lo, c.hi, c.descending); {
+	case c.at < c.lo || c.at > c.hi:
+	case c.at != from || c.values.current.isIndexed:
+		// A skip can end in the middle of a block, which index would miss. So that block is read even
+		// where the field index ends.
+		b, err = r.block(c.at)
+	default:
+		b, err = c.nextOfIndex(r)
 	}
-	if len(c.ahead) == 0 {
-		if c.begun {
-			c.most = min(2*c.most, manyBlocks)
-		}
-		err = c.index(r, c)
-	}
-	if err != nil || len(c.ahead) == 0 {
+	if err != nil || b.len() == 0 {
 		c.at = 0 // the end
 		return block{}, err
-	}
-	if distance := max(c.at, c.ahead[0]) - min(c.at, c.ahead[0]); c.firsts && (!c.long || distance >= nearIDs) {
-		b, err = r.blockAt(c.ahead[0])
-	} else {
-		b, err = r.block(c.ahead[0])
-	}
-	for len(c.ahead) > 0 && b.has(c.ahead[0]) {
-		c.ahead = c.ahead[1:]
 	}
 	c.begun = true
 	if c.descending {
@@ -663,18 +673,40 @@ func (c *blockScan) next(r *reader) (b block, err error) {
 	} else {
 		c.at = max(c.at, b.last()+1) // the first block may end before at
 	}
-	return b, err
+	for len(c.ahead) > 0 && c.compare(c.ahead[0], c.at) < 0 {
+		c.ahead = c.ahead[1:]
+	}
+	return b, nil
+}
+
+// nextOfIndex returns the first block of ahead, which it refills if necessary.
+func (c *blockScan) nextOfIndex(r *reader) (block, error) {
+	if len(c.ahead) == 0 {
+		if c.begun {
+			c.most = min(2*c.most, manyBlocks)
+		}
+		if err := c.index(r, c); err != nil || len(c.ahead) == 0 {
+			return block{}, err
+		}
+	}
+	if distance := max(c.at, c.ahead[0]) - min(c.at, c.ahead[0]); c.firsts && (!c.long || distance >= nearIDs) {
+		return r.blockAt(c.ahead[0])
+	}
+	return r.block(c.ahead[0])
+}
+
+// compare sorts ids in the scan's order.
+func (c *blockScan) compare(a, b uint64) int {
+	if c.descending {
+		return cmp.Compare(b, a)
+	}
+	return cmp.Compare(a, b)
 }
 
 // add adds the block with an event to the next blocks. It returns false if there are enough blocks
 // before this one.
 func (c *blockScan) add(id uint64) (more bool) {
-	i, found := slices.BinarySearchFunc(c.ahead, id, func(a, b uint64) int {
-		if c.descending {
-			a, b = b, a
-		}
-		return cmp.Compare(a, b)
-	})
+	i, found := slices.BinarySearchFunc(c.ahead, id, c.compare)
 	if found || i == c.most {
 		return found
 	}

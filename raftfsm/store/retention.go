@@ -284,7 +284,7 @@ func (s *Store) checkGap(w *plan, accepted *horizon) error {
 	}
 	switch {
 	case w.horizon.last <= w.After:
-	case len(w.Topics) == 0 && w.Allowed == nil:
+	case w.hasAllTopics():
 		for topic := range w.horizon.removed {
 			check(uint32(topic))
 		}
@@ -372,7 +372,7 @@ func (s *Store) deleteRemoved(ctx context.Context, gen *generation) {
 		}
 		if since := h.removedBytes - cleaned; err == nil && since > 0 && since*cleanShare >= h.keptBytes {
 			cleaned = h.removedBytes
-			if err = cleanIndexes(ctx, gen, gen.floor.Load()); err == nil {
+			if err = cmp.Or(s.index.Load().clean(), cleanIndexes(ctx, gen, gen.floor.Load())); err == nil {
 				err = s.shrinkBlocks(ctx, gen, h)
 			}
 		}

@@ -583,7 +583,14 @@ func (s *Store) Swap(i *Incoming) error {
 	}
 	// The background tasks work on the old generation, which is about to be closed.
 	s.stopBackground()
+	index, err := s.openIndex(&sum)
+	if err != nil {
+		// The files may have entries of events that the snapshot has purged.
+		s.fail(fmt.Errorf("swap in a snapshot: %w", err))
+		return errors.Join(s.failure, s.closeDB(next.db))
+	}
 	s.replace(next, sum)
+	s.index.Store(index) // not earlier, or its files would be verified against the old generation
 	// No commit announces the snapshot's events, so waiting readers would miss them until the next one.
 	s.sleepers.wakeAll()
 	s.startBackground()

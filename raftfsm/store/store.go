@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // Store is the database of one node. Its methods are safe for concurrent use, except Write and
@@ -78,6 +79,11 @@ type Store struct {
 	// serial numbers the temporary directories.
 	serial atomic.Uint64
 	copies copies
+
+	// indexed has the fields of [Options.Index], and index belongs to the live generation. Both are nil if no
+	// field is indexed.
+	indexed *query.IndexFields
+	index   atomic.Pointer[fieldIndex]
 }
 
 // Open opens the store in dir, and creates it if dir doesn't contain one. Errors include the path.
@@ -88,6 +94,11 @@ func Open(dir string, o Options) (*Store, error) {
 		return nil, err
 	}
 	s := newStore(dir, o)
+	if len(o.Index) > 0 {
+		if s.indexed, err = query.NewIndexFields(o.Index); err != nil {
+			return nil, fmt.Errorf("%w: index: %w", errOption, err)
+		}
+	}
 	s.cache, s.searches = newCache(o), make(chan struct{}, searchTurns)
 	s.rowCache = newRowCache(o.RowCacheBytes)
 	if err := s.open(); err != nil {
@@ -128,6 +139,11 @@ func (s *Store) open() error {
 	if err := s.removeLeftovers(generationName(p.generation)); err != nil {
 		return errors.Join(err, s.closeDB(gen.db))
 	}
+	index, err := s.openIndex(&sum)
+	if err != nil {
+		return errors.Join(err, s.closeDB(gen.db))
+	}
+	s.index.Store(index)
 	s.gen, s.summary, s.durable = gen, sum, p.durable
 	s.startBackground()
 	return nil
@@ -250,6 +266,11 @@ type Options struct {
 	OpenTables int
 	// DiskReserve is how many bytes must stay free on the disk while a snapshot is received.
 	DiskReserve uint64
+	// Index lists the fields by whose values queries find events without a scan, once [Store.RunIndex] has
+	// covered them. Open removes the index of any other fields.
+	Index []string
+	// indexFileIDs is how many ids a file of the index covers. 0 means the constant of that name.
+	indexFileIDs uint64
 	// OnStall is called with true when writes start to wait for the disk, and with false when they
 	// continue. It must not block.
 	OnStall func(waiting bool)
@@ -270,6 +291,7 @@ func (o Options) withDefaults() (Options, error) {
 	o.MemTableBytes = cmp.Or(o.MemTableBytes, 16<<20)
 	o.FilterBytes = cmp.Or(o.FilterBytes, 16<<20)
 	o.segment = cmp.Or(o.segment, segmentKeys)
+	o.indexFileIDs = cmp.Or(o.indexFileIDs, indexFileIDs)
 	o.RowCacheBytes = cmp.Or(o.RowCacheBytes, 128<<20)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.OnStall == nil {
@@ -299,7 +321,7 @@ var errOption = errors.New("bad option")
 // have ended. Call it before the first commit to the generation, because commits add their keys to
 // the new filter.
 func (s *Store) startBackground() {
-	gen, f := s.gen, newKeyFilter(s.opts.FilterBytes)
+	gen, index, f := s.gen, s.index.Load(), newKeyFilter(s.opts.FilterBytes)
 	s.filter = f
 	ctx, stop := context.WithCancel(context.Background())
 	var tasks sync.WaitGroup
@@ -315,6 +337,7 @@ func (s *Store) startBackground() {
 		stop()
 		_ = s.finish(func() error {
 			tasks.Wait()
+			index.close()
 			s.drop(gen)
 			return nil
 		})

@@ -31,6 +31,14 @@ func openStore(t testing.TB, fs vfs.FS) *Store {
 	return s
 }
 
+// anyT is a test, or a case of a property test.
+type anyT interface {
+	require.TestingT
+	Helper()
+	Cleanup(func())
+	Context() context.Context
+}
+
 // event returns an event whose timestamp and source are derived from the arguments.
 func event(topic, id, payload string) *oncelog.Event {
 	return &oncelog.Event{

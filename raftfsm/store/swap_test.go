@@ -28,7 +28,7 @@ func sender(t *testing.T) (State, []byte) {
 	return s.State(), streamOf(t, s)
 }
 
-func streamOf(t *testing.T, s *Store) []byte {
+func streamOf(t anyT, s *Store) []byte {
 	t.Helper()
 	c, err := s.Checkpoint()
 	require.NoError(t, err)

@@ -594,8 +594,11 @@ func instantOf(t time.Time) instant {
 	case t.After(time.Unix(0, math.MaxInt64)):
 		return math.MaxUint64
 	}
-	return instant(uint64(t.UnixNano()) ^ 1<<63)
+	return instantOfNanos(t.UnixNano())
 }
+
+// instantOfNanos flips the sign bit, so that times before 1970 sort first.
+func instantOfNanos(nanos int64) instant { return instant(nanos) ^ 1<<63 }
 
 func (i instant) time() time.Time { return time.Unix(0, int64(i^1<<63)).UTC() }
 
@@ -609,6 +612,8 @@ func (s span) has(at instant) bool { return s.least <= at && at <= s.greatest }
 func (s span) overlaps(other span) bool {
 	return s.least <= other.greatest && other.least <= s.greatest
 }
+
+func (s span) encloses(other span) bool { return s.has(other.least) && s.has(other.greatest) }
 
 // class is the bit length of the width, from 0 to maxClass.
 func (s span) class() uint8 { return uint8(bits.Len64(uint64(s.greatest - s.least))) }

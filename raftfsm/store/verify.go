@@ -222,11 +222,7 @@ func (a *audit) addBlock(key, value []byte) error {
 	a.times = b.appendTimes(a.times[:0])
 	a.spans = appendSpans(a.spans[:0], a.times)
 	a.entries += uint64(len(a.spans))
-	written := hashOf(a.hash, value)
-	if b.written != nil {
-		written = [sha256.Size]byte(b.written)
-	}
-	a.chain.extend(a.hash, key, written)
+	a.chain.extend(a.hash, key, b.writtenHash(a.hash, value))
 	a.last = b.last()
 	if a.all {
 		return a.checkIndexes(b)

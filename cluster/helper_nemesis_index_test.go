@@ -1,0 +1,99 @@
+//go:build long
+
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/oncelog/oncelog"
+)
+
+// lookups is a client that asks all nodes for the events and totals of the wallets' customers. Every other
+// node has an index, and all must give the same answer.
+type lookups struct {
+	*asker
+	wallets *wallets
+	// compared counts the answers for which a node's index was complete, and that a node without one confirmed.
+	compared int
+}
+
+func indexEveryOtherNode(c *Cluster) {
+	for i := 0; i < len(c.nodes); i += 2 {
+		c.nodes[i].spec.Index = []string{"customer", "password"}
+	}
+}
+
+func (l *lookups) run(ctx context.Context) {
+	for sleep(ctx, 500*time.Millisecond) {
+		l.compare(ctx)
+	}
+}
+
+func (l *lookups) compare(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	generations := int(l.now()/spendingRound/walletRounds) + 1
+	q := oncelog.Query{
+		Where: []string{fmt.Sprint("customer=w", l.random.IntN(generations)), fmt.Sprint("customer=h", l.random.IntN(generations))},
+		// The wallets' events are never erased, so the answer up to an acknowledged one doesn't change.
+		Before: 1 + l.wallets.acknowledged.Load()*uint64(80+l.random.IntN(21))/100,
+		Topics: []string{walletMeter.Topics[0], walletMeter.Grants},
+	}
+	order := []oncelog.Order{oncelog.ByID, oncelog.ByIDDescending}[l.random.IntN(2)]
+	answers, covered := make([]string, len(l.nodes)), make([]bool, len(l.nodes))
+	var asking sync.WaitGroup
+	for i, n := range l.nodes {
+		if n.running() {
+			asking.Go(func() { covered[i], answers[i] = n.indexed(ctx) >= q.Before, lookUp(ctx, n, q, order) })
+		}
+	}
+	asking.Wait()
+	for i, n := range l.nodes {
+		for j, other := range l.nodes {
+			switch {
+			case answers[i] == "" || answers[j] == "":
+			case answers[i] != answers[j]:
+				l.fault(fmt.Errorf("%+v: %s returns %s, but %s returns %s", q, n, answers[i], other, answers[j]))
+			case covered[i] && other.spec.Index == nil:
+				l.compared++
+			}
+		}
+	}
+}
+
+// lookUp returns "" after an error. Other clients check the errors of reads.
+func lookUp(ctx context.Context, n *Node, q oncelog.Query, order oncelog.Order) string {
+	a := oncelog.Aggregation{Query: q, By: []string{"amount"}}
+	totals, err := n.Client().Aggregate(ctx, a, oncelog.Linearizable)
+	if err != nil {
+		return ""
+	}
+	var ids []uint64
+	q.Order = order
+	for r, err := range n.Client().Events(ctx, q, oncelog.Linearizable) {
+		if err != nil {
+			return ""
+		}
+		ids = append(ids, r.ID)
+	}
+	return fmt.Sprintf("the events %v, and %d in %d rows", ids, totals.Count, len(totals.Rows))
+}
+
+// indexed returns the position up to which a node has indexed the events, or 0 if it doesn't say.
+func (n *Node) indexed(ctx context.Context) uint64 {
+	view, _ := n.Client().Cluster(ctx)
+	for _, m := range view.Nodes {
+		if m.Name == n.Name() && m.Index != nil {
+			return m.Index.Through
+		}
+	}
+	return 0
+}
+
+// String describes what was checked.
+func (l *lookups) String() string {
+	return fmt.Sprintf("index: %d answers were compared with a scan's", l.compared)
+}

@@ -1,0 +1,249 @@
+package store
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// fieldIndex finds events by the values of [Options.Index]. It divides the ids into ranges of equal length,
+// and has at most one file for each. index_build.go writes the files, and index_lookup.go uses them.
+//
+// The index is derived from the blocks, and queries scan what it doesn't cover. So any file that is in doubt
+// is simply dropped.
+//
+// Invariant: a verified file has an entry for each value of each live event that it covers.
+type fieldIndex struct {
+	store *Store
+	dir   string
+
+	// dirMu guards changes to the directory, and closed. Lock it before the store's stateMu.
+	dirMu  sync.Mutex
+	closed bool
+	// cleanings counts the calls of clean.
+	cleanings atomic.Uint64
+
+	// mu guards files, whose keys are their first ids. Nobody waits for the disk while holding mu.
+	mu    sync.Mutex
+	files map[uint64]*indexFile
+}
+
+// indexFile is a file of the index.
+type indexFile struct {
+	indexHeader
+	// missing is [horizon.missing] at a time when the file was complete. A query with an earlier horizon
+	// needs events that the file may lack.
+	missing uint64
+	// verified is set once the header's Chain is known to be the store's.
+	verified atomic.Bool
+}
+
+// openIndex returns the index for a generation that is about to become live, or nil if no field is indexed.
+// It removes outdated files before it returns: the generation may count as purged, although the purge was
+// done by another node, or by a version that knew nothing of these files.
+func (s *Store) openIndex(sum *summary) (*fieldIndex, error) {
+	x := &fieldIndex{store: s, dir: s.fs.PathJoin(s.dir, indexName), files: make(map[uint64]*indexFile)}
+	if s.indexed == nil {
+		return nil, s.fs.RemoveAll(x.dir)
+	}
+	names, err := x.list()
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		h, err := readIndexHeader(s.fs, s.fs.PathJoin(x.dir, name))
+		switch {
+		case err != nil:
+			x.warnOfDamage(name, err)
+		// After a crash, a file can be ahead of the store, which only has what was flushed.
+		case h.name() == name && h.Fields == s.indexed.ID() && h.Last <= sum.applied.Unique:
+			x.files[h.First] = &indexFile{indexHeader: h, missing: sum.horizon.missing}
+		}
+	}
+	return x, x.keepOnly(sum.liveEvents())
+}
+
+// close leaves the directory to the index of the next generation, or of the next process.
+func (x *fieldIndex) close() {
+	if x == nil {
+		return
+	}
+	x.dirMu.Lock()
+	defer x.dirMu.Unlock()
+	x.closed = true
+	for _, f := range x.all() {
+		x.drop(f)
+	}
+}
+
+// rangeOf returns the first and the last id of the range with an event.
+func (x *fieldIndex) rangeOf(id uint64) (first, last uint64) {
+	length := x.store.opts.indexFileIDs
+	first = id - (id-1)%length
+	return first, first + length - 1
+}
+
+// file returns the file of the range that begins with first, or nil.
+func (x *fieldIndex) file(first uint64) *indexFile {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.files[first]
+}
+
+func (x *fieldIndex) all() []*indexFile {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return slices.Collect(maps.Values(x.files))
+}
+
+func (x *fieldIndex) path(f *indexFile) string { return x.store.fs.PathJoin(x.dir, f.name()) }
+
+// drop stops using a file, and reports whether it was still in use. The next sweep deletes it.
+func (x *fieldIndex) drop(f *indexFile) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.files[f.First] != f {
+		return false
+	}
+	delete(x.files, f.First)
+	return true
+}
+
+// read calls use with the open file. If either fails, it drops the file and returns false.
+func (x *fieldIndex) read(f *indexFile, use func(vfs.File) error) (ok bool) {
+	file, err := x.store.fs.Open(x.path(f))
+	if err == nil {
+		err = cmp.Or(use(file), file.Close())
+	}
+	// A file that is no longer in use was deleted on purpose.
+	if err != nil && x.drop(f) {
+		x.warnOfDamage(f.name(), err)
+	}
+	return err == nil
+}
+
+func (x *fieldIndex) warnOfDamage(name string, err error) {
+	x.store.log.Warn("a file of the index can't be read, and will be rebuilt", "name", name, "error", err)
+}
+
+// clean durably deletes the files that may have entries of removed or erased events.
+func (x *fieldIndex) clean() error {
+	if x == nil {
+		return nil
+	}
+	x.dirMu.Lock()
+	defer x.dirMu.Unlock()
+	x.cleanings.Add(1)
+	return x.keepOnly(x.store.currentLiveEvents())
+}
+
+// keepOnly durably deletes the files that weren't built from exactly these events.
+func (x *fieldIndex) keepOnly(live liveEvents) error {
+	for _, f := range x.all() {
+		if !live.matches(&f.indexHeader) {
+			x.drop(f)
+		}
+	}
+	err := x.sweep()
+	if err == nil {
+		err = syncDir(x.store.fs, x.dir)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("delete outdated files of the index: %w", err)
+	}
+	return nil
+}
+
+// sweep deletes everything in the directory that isn't in use.
+func (x *fieldIndex) sweep() error {
+	used := make(map[string]bool)
+	for _, f := range x.all() {
+		used[f.name()] = true
+	}
+	names, err := x.list()
+	for _, name := range names {
+		if !used[name] {
+			err = cmp.Or(err, x.store.fs.RemoveAll(x.store.fs.PathJoin(x.dir, name)))
+		}
+	}
+	return err
+}
+
+// list returns the names in the directory, which operators may delete at any time.
+func (x *fieldIndex) list() ([]string, error) {
+	names, err := x.store.fs.List(x.dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return names, err
+}
+
+// Indexed returns the id up to which the index covers all events. ok is false if no field is indexed.
+func (s *Store) Indexed() (through uint64, ok bool) {
+	x := s.index.Load()
+	if x == nil {
+		return 0, false
+	}
+	for through = s.currentHorizon().first - 1; ; {
+		first, _ := x.rangeOf(through + 1)
+		f := x.file(first)
+		if f == nil || !f.verified.Load() || f.Last <= through {
+			return through, true
+		}
+		through = f.Last
+	}
+}
+
+// liveEvents describes which events are neither removed nor erased, as of one commit.
+type liveEvents struct {
+	// firsts has each topic's first event that retention has kept, or 0.
+	firsts  []uint64
+	horizon *horizon
+}
+
+func (s *summary) liveEvents() liveEvents {
+	live := liveEvents{firsts: make([]uint64, len(s.topics)), horizon: s.horizon}
+	for id := range s.topics {
+		live.firsts[id] = s.topics[id].first
+	}
+	return live
+}
+
+func (s *Store) currentLiveEvents() liveEvents {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	return s.liveEvents()
+}
+
+// unknownLive is the [indexHeader.Live] of a file whose parts were built from different states. It matches
+// no state.
+const unknownLive = 0
+
+// hash changes when one of the events from first to last is removed or erased. It stays the same when events
+// are added, and while retention is still working on earlier ones.
+func (l liveEvents) hash(first, last uint64) uint64 {
+	sum := uint64(unknownLive + 1)
+	var b [8 + 8]byte
+	for topic, kept := range l.firsts {
+		if kept != 0 && kept <= last {
+			binary.BigEndian.PutUint64(b[:], uint64(topic))
+			binary.BigEndian.PutUint64(b[8:], max(kept, first))
+			sum += xxhash.Sum64(b[:])
+		}
+	}
+	for _, e := range l.horizon.erased.within(first, last) {
+		sum += e.hash()
+	}
+	return sum
+}
+
+func (l liveEvents) matches(h *indexHeader) bool { return h.Live == l.hash(h.First, h.Last) }

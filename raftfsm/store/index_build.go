@@ -1,0 +1,219 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+const (
+	// indexInterval is how often the index looks for new events, and indexRetry how long it waits after an
+	// error, such as a full disk.
+	indexInterval = time.Second
+	indexRetry    = time.Minute
+	// The newest file is rewritten once there is a new event for every indexGrowth that it has. So a trickle
+	// of events causes few writes, and fewer than 4,096 are left to be scanned.
+	indexGrowth = 64
+)
+
+var errIndexSpace = errors.New("the disk is nearly full")
+
+// RunIndex builds the index of [Options.Index], and keeps it up to date until ctx ends. It must return before
+// the store is closed.
+func (s *Store) RunIndex(ctx context.Context, pace Pace) {
+	for s.indexed != nil && ctx.Err() == nil {
+		wait := indexInterval
+		if err := s.index.Load().update(ctx, pace); err != nil && ctx.Err() == nil {
+			s.log.Warn("the index is falling behind, so queries read more events", "error", err)
+			wait = indexRetry
+		}
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// update covers the events that the store has now, except the newest few.
+func (x *fieldIndex) update(ctx context.Context, pace Pace) error {
+	// Verifying is much faster than building, so it comes first for all files.
+	for _, f := range x.all() {
+		if !f.verified.Load() {
+			if err := pace(ctx, func() error { return x.verify(f) }); err != nil {
+				return err
+			}
+		}
+	}
+	for id, newest := x.store.currentHorizon().first, x.store.LastID(); id <= newest; {
+		first, end := x.rangeOf(id)
+		id = end + 1
+		last := min(end, newest)
+		if f := x.file(first); f != nil && !f.isWorthExtending(last, end) {
+			continue
+		}
+		switch err := x.build(ctx, pace, first, last); {
+		case errors.Is(err, errOvertaken), errors.Is(err, errRemoved): // the next update tries again
+		case errors.Is(err, oncelog.ErrClosed): // a snapshot has arrived, and has its own index
+			return nil
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+// isWorthExtending reports whether to rewrite the file so that it reaches last. Its range reaches end.
+func (f *indexFile) isWorthExtending(last, end uint64) bool {
+	return last > f.Last && (last == end || (last-f.Last)*indexGrowth > f.Last-f.First)
+}
+
+// verify drops a file unless it was built from this store's events. After a restore or a recovery, the same
+// ids can belong to other events.
+func (x *fieldIndex) verify(f *indexFile) error {
+	switch chain, err := x.store.chainAfter(f.Last); {
+	case err == nil && chain == f.Chain:
+		f.verified.Store(true)
+	case err == nil || errors.Is(err, errRemoved):
+		x.drop(f)
+	default:
+		return err
+	}
+	return nil
+}
+
+// indexBuilder is the [Fold] that collects the entries of a file.
+type indexBuilder struct {
+	indexHeader
+	table    indexTable
+	hashesOf func(*query.Event) []uint64
+	// cleanings is the index's count from before the builder has read anything.
+	cleanings uint64
+}
+
+// Add implements [Fold].
+func (b *indexBuilder) Add(e *query.Event) {
+	b.addTime(instantOfNanos(e.Timestamp))
+	for _, hash := range b.hashesOf(e) {
+		b.table.add(hash, e.ID-b.First)
+	}
+}
+
+// Full implements [Fold].
+func (*indexBuilder) Full() bool { return false }
+
+func (b *indexBuilder) addTime(at instant) {
+	b.Least, b.Greatest = min(b.Least, at), max(b.Greatest, at)
+}
+
+// build writes the file for the ids from first to last. It only reads the events that the range's previous
+// file lacks.
+func (x *fieldIndex) build(ctx context.Context, pace Pace, first, last uint64) error {
+	s := x.store
+	if free, err := s.Free(); err == nil && free < s.opts.DiskReserve {
+		return errIndexSpace
+	}
+	b := &indexBuilder{hashesOf: s.indexed.Hasher(), cleanings: x.cleanings.Load()}
+	live := s.currentLiveEvents()
+	b.indexHeader = indexHeader{
+		Fields: s.indexed.ID(), First: first, Last: last, Live: live.hash(first, last), Least: always.greatest,
+	}
+	covered := first - 1
+	if old := x.file(first); old != nil && x.read(old, func(file vfs.File) error { return b.load(file, old) }) {
+		if covered = old.Last; !live.matches(&old.indexHeader) {
+			b.Live = unknownLive
+		}
+	}
+	if err := b.scan(ctx, s, pace, covered); err != nil {
+		return err
+	}
+	return pace(ctx, func() (err error) {
+		if b.Chain, err = s.chainAfter(last); err != nil {
+			return err
+		}
+		return x.save(b)
+	})
+}
+
+// load starts with the entries of an earlier file. If it fails, the builder is unchanged.
+func (b *indexBuilder) load(file io.Reader, old *indexFile) error {
+	content := make([]byte, old.Size)
+	_, err := io.ReadFull(file, content)
+	r := newIndexReader(bytes.NewReader(content), &old.indexHeader)
+	var table indexTable
+	for bucket := 0; bucket < indexBuckets && err == nil; bucket++ {
+		table[bucket], err = r.bucket(bucket)
+	}
+	if err == nil {
+		b.table, b.Least, b.Greatest = table, old.Least, old.Greatest
+	}
+	return err
+}
+
+// scan adds the events after an id.
+func (b *indexBuilder) scan(ctx context.Context, s *Store, pace Pace, after uint64) error {
+	scan, err := s.NewParallelScan(ctx, oncelog.Query{After: after, Before: b.Last + 1}, pace)
+	if err != nil {
+		return err
+	}
+	// Even if it's short, this scan isn't repeated, so its blocks don't belong in the cache.
+	if scan.tables, err = s.blockTables(after+1, b.Last); err != nil {
+		return err
+	}
+	worker := scan.NewWorker(b)
+	defer worker.Close()
+	worker.onErased = b.addTime
+	for more := true; more && err == nil; {
+		err = pace(ctx, func() (err error) {
+			more, err = worker.Step()
+			return err
+		})
+	}
+	return err
+}
+
+// save writes a file, and starts to use it. It doesn't sync the file: the checksums reveal what a power loss
+// does to it.
+func (x *fieldIndex) save(b *indexBuilder) error {
+	x.dirMu.Lock()
+	defer x.dirMu.Unlock()
+	if x.closed {
+		return oncelog.ErrClosed
+	}
+	live := x.store.currentLiveEvents()
+	if !live.matches(&b.indexHeader) {
+		// The file may have entries of erased events. That's fine as long as their purge is still to come.
+		if b.cleanings != x.cleanings.Load() {
+			return errOvertaken
+		}
+		b.Live = unknownLive
+	}
+	f := &indexFile{indexHeader: b.indexHeader, missing: live.horizon.missing}
+	f.verified.Store(true)
+	err := x.write(x.path(f), b.table.encode(&f.indexHeader))
+	if err == nil {
+		x.mu.Lock()
+		x.files[f.First] = f
+		x.mu.Unlock()
+	}
+	return cmp.Or(err, x.sweep())
+}
+
+func (x *fieldIndex) write(path string, content []byte) error {
+	if err := x.store.fs.MkdirAll(x.dir, 0o700); err != nil {
+		return err
+	}
+	file, err := x.store.fs.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(content)
+	return cmp.Or(err, file.Close())
+}

@@ -1,0 +1,180 @@
+package store
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// A file of the field index is a hash table for a range of ids:
+//
+//	the indexHeader, and its CRC-32C
+//	for each bucket: where its entries start u32, their CRC-32C u32
+//	where the last bucket ends u32
+//	the entries, u32 each: 14 bits of a value's hash, and the event's offset from First in 18 bits
+//
+// The bucket's number has 10 more bits of the hash. So a lookup takes two small reads, and finds about one
+// wrong event per 16 million entries.
+const (
+	// indexVersion is the version of this layout. Files of other versions are rebuilt.
+	indexVersion = 1
+	offsetBits   = 18
+	// indexFileIDs is how many ids a complete file covers.
+	indexFileIDs = 1 << offsetBits
+	indexBuckets = 1 << 10
+
+	indexEntryLen = 4
+	indexSlotLen  = 4 + 4
+)
+
+var (
+	indexHeaderLen = binary.Size(indexHeader{}) + 4
+	indexEntriesAt = indexHeaderLen + indexBuckets*indexSlotLen + 4
+
+	errIndexFile = errors.New("the file is corrupted, or of another version")
+)
+
+// indexHeader says what a file of the index was built from.
+type indexHeader struct {
+	// Size is the length of the file.
+	Version, Size uint32
+	// Fields identifies the indexed fields.
+	Fields uint64
+	// First and Last are the ids that the file covers.
+	First, Last uint64
+	// Chain is the digest chain after the block with Last. It identifies all events up to there.
+	Chain chain
+	// Live identifies those of the events that were neither removed nor erased: see [liveEvents.hash].
+	Live uint64
+	// Least and Greatest enclose the timestamps of the live and the erased events.
+	Least, Greatest instant
+}
+
+func (h *indexHeader) name() string { return fmt.Sprintf("%012d-%012d.index", h.First, h.Last) }
+func (h *indexHeader) times() span  { return span{h.Least, h.Greatest} }
+
+func (h *indexHeader) encode() []byte {
+	b, _ := binary.Append(nil, binary.BigEndian, h) // it only fails for types without a fixed size
+	return b
+}
+
+// readIndexHeader reads and checks the header of a file.
+func readIndexHeader(fs vfs.FS, path string) (h indexHeader, err error) {
+	file, err := fs.Open(path)
+	if err != nil {
+		return h, err
+	}
+	defer func() { _ = file.Close() }()
+	info, err := file.Stat()
+	if err != nil {
+		return h, err
+	}
+	b := make([]byte, indexHeaderLen)
+	if _, err := io.ReadFull(file, b); err != nil {
+		return h, err
+	}
+	n, err := binary.Decode(b, binary.BigEndian, &h)
+	if err != nil || Checksum(b[:n]) != binary.BigEndian.Uint32(b[n:]) ||
+		h.Version != indexVersion || int64(h.Size) != info.Size() {
+		return h, errIndexFile
+	}
+	return h, nil
+}
+
+// splitHash returns the bucket of a value's hash, and the bits that its entries have above the offset.
+func splitHash(hash uint64) (bucket int, tag uint32) {
+	return int(hash % indexBuckets), uint32(hash>>32) &^ (indexFileIDs - 1)
+}
+
+// bucketChecksum includes the header and the bucket's number. Otherwise zeros would pass as an empty
+// bucket, and so hide events, as would the intact bucket of another file.
+func bucketChecksum(header []byte, bucket int, entries []byte) uint32 {
+	return Checksum(header, entries) + uint32(bucket)
+}
+
+// indexTable has the encoded entries of each bucket, while a file is being built.
+type indexTable [indexBuckets][]byte
+
+func (t *indexTable) add(hash, offset uint64) {
+	bucket, tag := splitHash(hash)
+	t[bucket] = binary.BigEndian.AppendUint32(t[bucket], tag|uint32(offset))
+}
+
+// encode completes the header, and returns the content of the file.
+func (t *indexTable) encode(h *indexHeader) []byte {
+	h.Version, h.Size = indexVersion, uint32(indexEntriesAt)
+	for _, entries := range t {
+		h.Size += uint32(len(entries))
+	}
+	header := h.encode()
+	b := binary.BigEndian.AppendUint32(append(make([]byte, 0, h.Size), header...), Checksum(header))
+	start := indexEntriesAt
+	for bucket, entries := range t {
+		b = binary.BigEndian.AppendUint32(b, uint32(start))
+		b = binary.BigEndian.AppendUint32(b, bucketChecksum(header, bucket, entries))
+		start += len(entries)
+	}
+	b = binary.BigEndian.AppendUint32(b, h.Size)
+	for _, entries := range t {
+		b = append(b, entries...)
+	}
+	return b
+}
+
+// indexReader reads the buckets of a file whose header is known.
+type indexReader struct {
+	file    io.ReaderAt
+	header  *indexHeader
+	encoded []byte
+}
+
+func newIndexReader(file io.ReaderAt, h *indexHeader) indexReader {
+	return indexReader{file, h, h.encode()}
+}
+
+// bucket returns the encoded entries of a bucket.
+func (r indexReader) bucket(bucket int) ([]byte, error) {
+	slot := make([]byte, indexSlotLen+4) // a bucket ends where the next one starts
+	if _, err := r.file.ReadAt(slot, int64(indexHeaderLen+bucket*indexSlotLen)); err != nil {
+		return nil, err
+	}
+	start, end := binary.BigEndian.Uint32(slot), binary.BigEndian.Uint32(slot[indexSlotLen:])
+	if start > end || end > r.header.Size {
+		return nil, errIndexFile
+	}
+	entries := make([]byte, end-start)
+	// Reading nothing at the end of a file may return io.EOF, so the length decides.
+	if n, err := r.file.ReadAt(entries, int64(start)); n < len(entries) {
+		return nil, err
+	}
+	if bucketChecksum(r.encoded, bucket, entries) != binary.BigEndian.Uint32(slot[4:]) {
+		return nil, errIndexFile
+	}
+	return entries, nil
+}
+
+// find returns the sorted ids of the events with one of the hashes. ok is false if there are more than
+// limit.
+func (r indexReader) find(hashes []uint64, limit int) (ids []uint64, ok bool, err error) {
+	for _, hash := range hashes {
+		bucket, tag := splitHash(hash)
+		entries, err := r.bucket(bucket)
+		if err != nil {
+			return nil, false, err
+		}
+		for ; len(entries) >= indexEntryLen; entries = entries[indexEntryLen:] {
+			// With the same tag, only the offset is left.
+			if offset := binary.BigEndian.Uint32(entries) ^ tag; offset < indexFileIDs {
+				if ids = append(ids, r.header.First+uint64(offset)); len(ids) > limit {
+					return nil, false, nil
+				}
+			}
+		}
+	}
+	slices.Sort(ids)
+	return ids, true, nil
+}

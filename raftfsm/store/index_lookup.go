@@ -1,0 +1,184 @@
+package store
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+const (
+	// manyCandidates is how many events of a file are worth reading one by one. A value with more is in
+	// nearly all blocks, which a scan reads faster.
+	manyCandidates = indexFileIDs / 32
+	// manyCandidatesInTime takes its place if the query selects only a part of the file's time, because the
+	// time index may then find far fewer blocks.
+	manyCandidatesInTime = indexFileIDs / 256
+	// stepLookups is how many files a query consults in one step, which takes a few milliseconds.
+	stepLookups = 128
+)
+
+// stretch is a range of ids, with what the field index knows about a query's events in it.
+type stretch struct {
+	first, last uint64
+	// If isIndexed is set, only the candidates can match, which are sorted. Otherwise any event can.
+	isIndexed  bool
+	candidates []uint64
+	// times encloses the timestamps in an indexed stretch.
+	times span
+}
+
+func (s *stretch) has(id uint64) bool { return s.first <= id && id <= s.last }
+
+// next returns the first id from this one on that the stretch doesn't rule out. It may be outside of the stretch.
+func (s *stretch) next(id uint64) uint64 {
+	if !s.isIndexed { // the usual case, which this check lets the compiler inline
+		return id
+	}
+	return s.seek(id, false)
+}
+
+// seek is next for either direction.
+func (s *stretch) seek(id uint64, descending bool) uint64 {
+	if !s.isIndexed || !s.has(id) {
+		return id
+	}
+	switch i, found := slices.BinarySearch(s.candidates, id); {
+	case found:
+		return id
+	case descending && i > 0:
+		return s.candidates[i-1]
+	case descending:
+		return s.first - 1
+	case i < len(s.candidates):
+		return s.candidates[i]
+	}
+	return s.last + 1
+}
+
+// indexCursor looks up a query in one file of the index after another. The zero value rules out nothing.
+type indexCursor struct {
+	store *Store
+	// required is the result of [query.IndexFields.Required].
+	required [][]uint64
+	times    span
+	horizon  *horizon
+	// limit is the most candidates that are of use in one file.
+	limit int
+
+	// current is the stretch of the last lookup, and lookups counts them.
+	current stretch
+	lookups int
+}
+
+// newIndexCursor returns a cursor for a plan with these conditions.
+func newIndexCursor(w *plan, where []string) indexCursor {
+	s := w.store
+	if s.indexed == nil || w.byKey || len(where) == 0 && w.Source == "" {
+		return indexCursor{}
+	}
+	c := indexCursor{
+		store: s, required: s.indexed.Required(where, w.Source),
+		times: w.times, horizon: w.horizon, limit: manyCandidates,
+	}
+	if !w.open {
+		// If the topics are rarer than the value, the topic index finds fewer blocks.
+		files := (s.LastID()-w.horizon.first)/s.opts.indexFileIDs + 1
+		c.limit = int(min(s.countEvents(w.topics)/files, manyCandidates))
+	}
+	return c
+}
+
+func (c *indexCursor) isUsed() bool { return len(c.required) > 0 }
+
+// at returns the stretch with an event. It's valid until the next call.
+func (c *indexCursor) at(id uint64) *stretch {
+	if !c.current.has(id) {
+		c.current = c.lookUp(id)
+		c.lookups++
+	}
+	return &c.current
+}
+
+func (c *indexCursor) lookUp(id uint64) stretch {
+	if !c.isUsed() {
+		return stretch{first: 1, last: math.MaxUint64}
+	}
+	x := c.store.index.Load()
+	first, last := x.rangeOf(id)
+	f := x.file(first)
+	switch {
+	case f == nil || !f.verified.Load() || f.missing > c.horizon.missing:
+		return stretch{first: first, last: last}
+	case id > f.Last:
+		return stretch{first: f.Last + 1, last: last}
+	}
+	s := stretch{first: first, last: f.Last, times: f.times(), isIndexed: true}
+	if c.times.overlaps(s.times) {
+		s.candidates, s.isIndexed = c.candidatesIn(x, f)
+	}
+	return s
+}
+
+// candidatesIn returns the events of a file that may match. ok is false if the file can't be read, or if all
+// required values are too frequent.
+func (c *indexCursor) candidatesIn(x *fieldIndex, f *indexFile) (candidates []uint64, ok bool) {
+	limit := c.limit
+	if !c.times.encloses(f.times()) {
+		limit = min(limit, manyCandidatesInTime)
+	}
+	isIntact := x.read(f, func(file vfs.File) error {
+		r := newIndexReader(file, &f.indexHeader)
+		for _, hashes := range c.required {
+			switch ids, areFew, err := r.find(hashes, limit); {
+			case err != nil:
+				return err
+			case areFew && ok:
+				candidates = intersect(candidates, ids)
+			case areFew:
+				candidates, ok = ids, true
+			}
+		}
+		return nil
+	})
+	return candidates, ok && isIntact
+}
+
+// intersect returns the elements of a that are also in the sorted b. It overwrites a.
+func intersect(a, b []uint64) []uint64 {
+	return slices.DeleteFunc(a, func(id uint64) bool {
+		_, found := slices.BinarySearch(b, id)
+		return !found
+	})
+}
+
+// skip moves from an id past the events that can't match, until it's outside of lo to hi. It stops early after
+// stepLookups files, so that a search for an absent value can be paced and canceled like any other.
+func (c *indexCursor) skip(id, lo, hi uint64, descending bool) uint64 {
+	for end := c.lookups + stepLookups; lo <= id && id <= hi && c.lookups < end; {
+		s := c.at(id)
+		if id = s.seek(id, descending); s.has(id) {
+			break
+		}
+	}
+	return id
+}
+
+// coversNearlyAll reports whether the cursor knows the candidates from lo to hi, except among so few events
+// that a scan reads them in a few milliseconds.
+func (c *indexCursor) coversNearlyAll(ctx context.Context, pace Pace, lo, hi uint64) (covers bool, err error) {
+	unknown := uint64(0)
+	for covers = c.isUsed(); covers && lo <= hi && err == nil; {
+		err = pace(ctx, func() error {
+			for end := c.lookups + stepLookups; covers && lo <= hi && c.lookups < end; lo = c.current.last + 1 {
+				if s := c.at(lo); !s.isIndexed {
+					unknown += min(s.last, hi) - lo + 1
+				}
+				covers = unknown <= c.store.opts.indexFileIDs/8
+			}
+			return nil
+		})
+	}
+	return covers, err
+}

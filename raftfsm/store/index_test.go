@@ -1,0 +1,340 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+func openIndexed(t anyT, fs vfs.FS, fileIDs uint64, fields ...string) *Store {
+	s, err := Open("store", Options{
+		FS: fs, Index: fields, indexFileIDs: fileIDs, MemTableBytes: 1 << 20, FilterBytes: 64 << 10, CacheBytes: 1 << 20,
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		if err := s.Close(); err != nil {
+			require.ErrorIs(t, err, oncelog.ErrClosed)
+		}
+	})
+	return s
+}
+
+func updateIndex(t anyT, s *Store) { require.NoError(t, s.index.Load().update(t.Context(), unpaced)) }
+
+func requireIndexed(t *testing.T, s *Store, want uint64) {
+	t.Helper()
+	through, ok := s.Indexed()
+	require.True(t, ok)
+	require.Equal(t, want, through)
+}
+
+func indexPaths(s *Store) (paths []string) {
+	names, _ := s.fs.List("store/index")
+	for _, name := range slices.Sorted(slices.Values(names)) {
+		paths = append(paths, "store/index/"+name)
+	}
+	return paths
+}
+
+// contentOf returns nothing if the file is gone.
+func contentOf(fs vfs.FS, path string) []byte {
+	f, err := fs.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = f.Close() }()
+	content, _ := io.ReadAll(f)
+	return content
+}
+
+// requireOnlyLiveEntries reads all intact buckets in the directory, whether the store uses them or not.
+func requireOnlyLiveEntries(t anyT, s *Store) {
+	live := ids(collect(t, s, oncelog.Query{}))
+	for _, path := range indexPaths(s) {
+		h, err := readIndexHeader(s.fs, path)
+		r := newIndexReader(bytes.NewReader(contentOf(s.fs, path)), &h)
+		for bucket := 0; err == nil && bucket < indexBuckets; bucket++ {
+			entries, _ := r.bucket(bucket)
+			for entry := range slices.Chunk(entries, indexEntryLen) {
+				id := h.First + uint64(binary.BigEndian.Uint32(entry)%indexFileIDs)
+				if _, isLive := slices.BinarySearch(live, id); !isLive {
+					require.Failf(t, "an entry is left", "%s has event %d", path, id)
+				}
+			}
+		}
+	}
+}
+
+// filterFold is a total: the events that meet the conditions, among those that a scan has read.
+type filterFold struct {
+	filter *query.Filter
+	read   int
+	answer struct {
+		ids             []uint64
+		removed, erased uint64
+	}
+}
+
+func (f *filterFold) Full() bool { return false }
+func (f *filterFold) Add(e *query.Event) {
+	if f.read++; f.filter.Match(e) {
+		f.answer.ids = append(f.answer.ids, e.ID)
+	}
+}
+
+func total(t anyT, s *Store, q oncelog.Query) *filterFold {
+	scan, err := s.NewParallelScan(t.Context(), q, unpaced)
+	require.NoError(t, err)
+	return finishTotal(t, scan, q)
+}
+
+func finishTotal(t anyT, scan *ParallelScan, q oncelog.Query) *filterFold {
+	filter, err := query.NewFilter(q.Where, nil)
+	require.NoError(t, err)
+	f := &filterFold{filter: filter}
+	worker := scan.NewWorker(f)
+	defer worker.Close()
+	for more := true; more; {
+		more, err = worker.Step()
+		require.NoError(t, err)
+	}
+	f.answer.removed, f.answer.erased = scan.Removed, scan.Erased()
+	return f
+}
+
+// publishCalls publishes batches of 50 events. The event with the id n has the timestamp n, and belongs to
+// the customer (n+shift)%100. Every 30th is in the topic "rare".
+func publishCalls(t *testing.T, s *Store, events, shift uint64) {
+	for id, last := s.LastID()+1, s.LastID()+events; id <= last; {
+		var batch []*oncelog.Event
+		for ; len(batch) < 50 && id <= last; id++ {
+			e := event("call", fmt.Sprint(id), fmt.Sprintf(`{"customer":%d,"plan":"free"}`, (id+shift)%100))
+			if e.Timestamp = time.Unix(int64(id), 0); id%30 == 7 {
+				e.Topic = "rare"
+			}
+			batch = append(batch, e)
+		}
+		publish(t, s, batch...)
+	}
+}
+
+var customer7 = oncelog.Query{Where: []string{"customer=7"}}
+
+// indexedCalls returns a store whose 1,000 events are in four files.
+func indexedCalls(t *testing.T, fs vfs.FS) *Store {
+	s := openIndexed(t, fs, 256, "customer")
+	publishCalls(t, s, 1000, 0)
+	updateIndex(t, s)
+	requireIndexed(t, s, 1000)
+	return s
+}
+
+// blocksRead returns how many blocks a query by position reads.
+func blocksRead(t *testing.T, s *Store, q oncelog.Query) (n int) {
+	w, err := s.planQuery(q, nil)
+	require.NoError(t, err)
+	require.NoError(t, (&reader{gen: s.gen}).read(w.scan, func(block) bool { n++; return false }))
+	return n
+}
+
+func TestTheIndexSkipsOtherCustomers(t *testing.T) {
+	t.Parallel()
+	s := indexedCalls(t, vfs.NewMem())
+	require.Equal(t, 10, total(t, s, customer7).read)
+	for _, order := range []oncelog.Order{oncelog.ByID, oncelog.ByIDDescending} {
+		require.Equal(t, 10, blocksRead(t, s, oncelog.Query{Where: customer7.Where, Order: order}))
+		require.Zero(t, blocksRead(t, s, oncelog.Query{Where: []string{"customer=nobody"}, Order: order}))
+	}
+
+	publishCalls(t, s, 100, 0)
+	require.Equal(t, 10+100, total(t, s, customer7).read, "the new events are scanned")
+	updateIndex(t, s)
+	require.Equal(t, 11, total(t, s, customer7).read)
+	require.Len(t, indexPaths(s), 5)
+}
+
+// The model's logs are too short for several parts, for frequent values, and for a walk through another index.
+func TestTheIndexNextToOtherIndexes(t *testing.T) {
+	t.Parallel()
+	const events = 2*partEvents + 1000
+	plain, s := openIndexed(t, vfs.NewMem(), 0), openIndexed(t, vfs.NewMem(), 10_003, "customer", "plan")
+	for _, s := range []*Store{plain, s} {
+		publishCalls(t, s, events, 0)
+		awaitPurged(t, s, erase(t, s, false, 7, 8, 10_004, 10_027, 25_000, partEvents+1, 49_999, 50_001))
+	}
+	updateIndex(t, s)
+	for _, dropped := range []uint64{0, 10_004, 30_010} {
+		if x := s.index.Load(); dropped > 0 {
+			require.True(t, x.drop(x.file(dropped)))
+		}
+		for _, q := range []oncelog.Query{
+			{Topics: []string{"rare"}},
+			{Topics: []string{"rare"}, After: 13, Order: oncelog.ByIDDescending},
+			{Since: time.Unix(9_990, 0), Until: time.Unix(50_000, 0)},
+		} {
+			for _, q.Where = range [][]string{{"customer=7", "customer=27", "plan=free"}, {"plan=free"}} {
+				require.Equal(t, total(t, plain, q).answer, total(t, s, q).answer, "%+v", q)
+				require.Equal(t, ids(collect(t, plain, q)), ids(collect(t, s, q)), "%+v", q)
+			}
+		}
+	}
+}
+
+func TestASearchThroughManyFilesHasSteps(t *testing.T) {
+	t.Parallel()
+	s := openIndexed(t, vfs.NewMem(), 2, "customer")
+	publishCalls(t, s, 3*2*stepLookups, 0)
+	updateIndex(t, s)
+	q := oncelog.Query{Where: []string{"customer=nobody"}}
+	reached, err := s.Read(t.Context(), q, func() bool { return true }, nil)
+	require.NoError(t, err)
+	require.InDelta(t, 2*stepLookups, reached, 50)
+
+	worker := newScan(t, s, q).NewWorker(new(idFold))
+	defer worker.Close()
+	more, err := worker.Step()
+	require.NoError(t, err)
+	require.True(t, more)
+}
+
+func TestADamagedIndexIsRebuilt(t *testing.T) {
+	t.Parallel()
+	s := indexedCalls(t, vfs.NewMem())
+	want, path := total(t, s, customer7), indexPaths(s)[1]
+	content := contentOf(s.fs, path)
+	clear(content[indexHeaderLen:])
+	require.NoError(t, s.index.Load().write(path, content))
+	require.Equal(t, want.answer, total(t, s, customer7).answer)
+	requireIndexed(t, s, 256)
+	updateIndex(t, s)
+	require.Equal(t, want.read, total(t, s, customer7).read)
+
+	require.NoError(t, s.fs.RemoveAll("store/index"))
+	require.Equal(t, want.answer, total(t, s, customer7).answer)
+	updateIndex(t, s)
+	require.Len(t, indexPaths(s), 4)
+}
+
+func TestTheIndexFollowsItsSetting(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		fields []string
+		kept   int
+	}{{[]string{"payload.customer"}, 4}, {[]string{"customer", "plan"}, 0}, {nil, 0}} {
+		fs := vfs.NewMem()
+		require.NoError(t, indexedCalls(t, fs).Close())
+		s := openIndexed(t, fs, 256, c.fields...)
+		require.Len(t, indexPaths(s), c.kept)
+		if x := s.index.Load(); c.kept > 0 {
+			before := x.all()
+			updateIndex(t, s)
+			require.ElementsMatch(t, before, x.all())
+			requireIndexed(t, s, 1000)
+		}
+	}
+}
+
+// An earlier version, or a person who copies directories, can put an index next to any state of any log.
+func TestTheIndexOfAnotherStateIsNotUsed(t *testing.T) {
+	t.Parallel()
+	same := func(t *testing.T, s *Store) { publishCalls(t, s, 1000, 0) }
+	for name, fill := range map[string]func(*testing.T, *Store){
+		"other events":       func(t *testing.T, s *Store) { publishCalls(t, s, 1000, 1) },
+		"another last block": func(t *testing.T, s *Store) { publishCalls(t, s, 950, 0); publishCalls(t, s, 50, 50) },
+		"fewer events":       func(t *testing.T, s *Store) { publishCalls(t, s, 800, 0) },
+		"erased":             func(t *testing.T, s *Store) { same(t, s); awaitPurged(t, s, erase(t, s, false, 307)) },
+		"removed and purged": func(t *testing.T, s *Store) {
+			same(t, s)
+			trim(t, s, "rare", Keep{From: 400})
+			awaitPurged(t, s, erase(t, s, true))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for _, pair := range [][2]func(*testing.T, *Store){{same, fill}, {fill, same}} {
+				fs := vfs.NewMem()
+				from, to := openIndexed(t, vfs.NewMem(), 256, "customer"), openIndexed(t, fs, 0)
+				pair[0](t, from)
+				pair[1](t, to)
+				updateIndex(t, from)
+				want := total(t, to, customer7).answer
+				require.NoError(t, to.Close())
+				_, err := vfs.Clone(from.fs, fs, "store/index", "store/index")
+				require.NoError(t, err)
+
+				to = openIndexed(t, fs, 256, "customer")
+				requireOnlyLiveEntries(t, to)
+				require.Equal(t, want, total(t, to, customer7).answer)
+				updateIndex(t, to)
+				require.Equal(t, want, total(t, to, customer7).answer)
+				requireIndexed(t, to, to.LastID())
+			}
+		})
+	}
+}
+
+func TestAPurgeAtEachStepOfABuild(t *testing.T) {
+	t.Parallel()
+	for _, erased := range []uint64{907, 1007} { // one that the previous file has, and a new one
+		for at, steps := 1, 1; at <= steps; at++ {
+			s := indexedCalls(t, vfs.NewMem())
+			publishCalls(t, s, 20, 0)
+			steps = 0
+			require.NoError(t, s.index.Load().update(t.Context(), func(_ context.Context, step func() error) error {
+				if steps++; steps == at {
+					awaitPurged(t, s, erase(t, s, false, erased))
+				}
+				return step()
+			}))
+			steps = max(steps, 2) // a build that the purge has overtaken skips its last step
+			requireOnlyLiveEntries(t, s)
+			require.GreaterOrEqual(t, len(indexPaths(s)), 3, "the other files stay")
+			updateIndex(t, s)
+			requireIndexed(t, s, 1020)
+			requireOnlyLiveEntries(t, s)
+		}
+	}
+}
+
+func TestATotalIgnoresFilesOfALaterState(t *testing.T) {
+	t.Parallel()
+	s := openIndexed(t, vfs.NewMem(), 256, "customer")
+	publishCalls(t, s, 1000, 0)
+	scan := newScan(t, s, customer7)
+	trim(t, s, "rare", Keep{From: 400})
+	updateIndex(t, s)
+	require.Len(t, finishTotal(t, scan, customer7).answer.ids, 10)
+}
+
+func TestRetentionFreesTheIndex(t *testing.T) {
+	t.Parallel()
+	s := indexedCalls(t, vfs.NewMem())
+	trim(t, s, "rare", Keep{From: 600})
+	trim(t, s, "call", Keep{From: 600})
+	require.Eventually(t, func() bool { return len(indexPaths(s)) == 1 }, time.Minute, time.Millisecond)
+	updateIndex(t, s)
+	require.Len(t, indexPaths(s), 2)
+	requireIndexed(t, s, 1000)
+	requireOnlyLiveEntries(t, s)
+}
+
+func TestTheIndexLeavesTheDiskReserve(t *testing.T) {
+	t.Parallel()
+	s, err := Open("store", Options{FS: smallDisk{vfs.NewMem(), 1 << 20}, DiskReserve: 2 << 20, Index: []string{"customer"}})
+	require.NoError(t, err)
+	publishCalls(t, s, 100, 0)
+	require.ErrorIs(t, s.index.Load().update(t.Context(), unpaced), errIndexSpace)
+	require.Equal(t, []uint64{7}, ids(collect(t, s, customer7)))
+	require.NoError(t, s.Close())
+}

@@ -72,9 +72,10 @@ func (a *Async) Wait() error {
 // WaitFor is like Wait, but only for the entries up to index.
 func (a *Async) WaitFor(index uint64) error {
 	a.mu.Lock()
-	before := a.last == nil || index < a.last.first
+	// Earlier writes are done, so a response about their entries doesn't wait for the newest write.
+	onDisk := a.last == nil || index < a.last.first
 	a.mu.Unlock()
-	if before {
+	if onDisk {
 		return nil
 	}
 	return a.Wait()
@@ -85,6 +86,7 @@ func (a *Async) StoreLog(log *raft.Log) error { return a.StoreLogs([]*raft.Log{l
 
 // StoreLogs implements raft.LogStore. Raft calls it from one goroutine only.
 func (a *Async) StoreLogs(logs []*raft.Log) error {
+	// If this write overtook the previous one, or followed a failed one, the log could have a gap.
 	if err := a.Wait(); err != nil {
 		return err
 	}
@@ -99,8 +101,12 @@ func (a *Async) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
+// mayReturnEarly reports whether committing the entries needs another voter's response, which the
+// transport can hold back until they are on disk.
 func (a *Async) mayReturnEarly(logs []*raft.Log) bool {
 	for _, log := range logs {
+		// The new configuration may make this node the only voter, and othersCommit doesn't know it
+		// yet.
 		if log.Type == raft.LogConfiguration {
 			return false
 		}

@@ -26,6 +26,7 @@ const (
 	chunkBytes = 16<<10 - 256
 	// chunkBits is the number of bits in a key that number an entry's chunks.
 	chunkBits = 8
+	chunkMask = 1<<chunkBits - 1
 	// maxEntryBytes bounds the data of an entry. An entry's last chunk is never full.
 	maxEntryBytes = chunkBytes<<chunkBits - 1
 )
@@ -61,8 +62,8 @@ var _ Store = (*chunks)(nil)
 
 // writable are the options for a node's log.
 var writable = bbolt.Options{
-	Timeout:         time.Second,
-	NoFreelistSync:  true, // the list of free pages would grow with the log
+	Timeout:         time.Second, // for the file's lock; bbolt would otherwise wait forever
+	NoFreelistSync:  true,        // the list of free pages would grow with the log
 	FreelistType:    bbolt.FreelistMapType,
 	InitialMmapSize: mmapBytes,
 }
@@ -71,6 +72,7 @@ var writable = bbolt.Options{
 // syncDir to sync the directory, because bbolt syncs the contents of a new file but not its name.
 func openChunks(path string, o bbolt.Options, syncDir func(dir string) error) (opened *chunks, err error) {
 	c := new(chunks)
+	// Close must unlock a read-only file itself, and this hook is the only way to get it from bbolt.
 	if o.ReadOnly {
 		openFile := o.OpenFile
 		if openFile == nil {
@@ -123,6 +125,8 @@ func (c *chunks) checkFormat(readOnly bool) error {
 		if err != nil {
 			return err
 		}
+		// Only a file without entries is new. One with entries but no format is rejected below, as
+		// format 0.
 		if last == 0 && readOnly {
 			return nil
 		}
@@ -176,6 +180,7 @@ func (c *chunks) StoreLog(log *raft.Log) error { return c.StoreLogs([]*raft.Log{
 func (c *chunks) StoreLogs(logs []*raft.Log) error {
 	all := make([]*raft.Log, 0, len(logs))
 	for _, log := range logs {
+		// Further chunks would get the keys of the next entry.
 		if len(log.Data) > maxEntryBytes {
 			return fmt.Errorf("entry %d has %d bytes of data; the log takes entries of up to %d",
 				log.Index, len(log.Data), maxEntryBytes)
@@ -194,6 +199,7 @@ func appendChunks(to []*raft.Log, log *raft.Log) []*raft.Log {
 		n := min(len(rest), chunkBytes)
 		chunk.Data, rest = rest[:n], rest[n:]
 		to = append(to, &chunk)
+		// No length is stored, so data that fills its last chunk needs an empty one to mark its end.
 		if n < chunkBytes {
 			return to
 		}
@@ -216,15 +222,16 @@ func (c *chunks) GetLog(index uint64, log *raft.Log) error {
 		key++
 		var next raft.Log
 		err := c.getChunk(key, &next)
+		// ErrLogNotFound would pass for a truncated entry, and the node would keep running.
 		if errors.Is(err, raft.ErrLogNotFound) {
-			return fmt.Errorf("%w: entry %d has lost its chunk %d", oncelog.ErrCorrupt, index, key&(1<<chunkBits-1))
+			return fmt.Errorf("%w: entry %d has lost its chunk %d", oncelog.ErrCorrupt, index, key&chunkMask)
 		}
 		if err != nil {
 			return err
 		}
 		parts = append(parts, next.Data)
 	}
-	if len(parts) > 1 {
+	if len(parts) > 1 { // Join would copy even a single part
 		log.Data = bytes.Join(parts, nil)
 	}
 	return nil
@@ -249,5 +256,5 @@ func (c *chunks) getChunk(key uint64, log *raft.Log) error {
 func (c *chunks) DeleteRange(from, to uint64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.BoltStore.DeleteRange(from<<chunkBits, to<<chunkBits|(1<<chunkBits-1))
+	return c.BoltStore.DeleteRange(from<<chunkBits, to<<chunkBits|chunkMask)
 }

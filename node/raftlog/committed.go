@@ -43,18 +43,19 @@ type committed struct {
 	// file is nil if the log is only read.
 	file *os.File
 	fail func(error)
-	// before is the position that the file contained when it was opened, unless lower has replaced it.
-	before store.RaftPosition
+	// atOpen is the position that the file contained when it was opened, unless lower has replaced it.
+	atOpen store.RaftPosition
 
 	// mu guards the fields below.
-	mu   sync.Mutex
+	mu sync.Mutex
+	// last is the newest entry that the node has seen committed.
 	last store.RaftPosition
 	// written is the last entry in raft.db, and voted is the term of the last vote there. Zero means
 	// unknown.
 	written store.RaftPosition
 	voted   uint64
-	// sync is set while a sync is scheduled.
-	sync *time.Timer
+	// syncTimer is set while a sync is scheduled.
+	syncTimer *time.Timer
 }
 
 // syncInterval bounds how much recent progress a node can forget if its machine loses power.
@@ -67,12 +68,14 @@ func readCommitted(dir string) (*committed, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	// The file is shorter if it's new, or from an earlier version. Zeros stand in for the missing
+	// records.
 	text := make([]byte, committedBytes+writtenBytes)
 	copy(text, found)
 	c := new(committed)
-	decodeNumbers(text[:committedBytes], &c.before.Index, &c.before.Term)
+	decodeNumbers(text[:committedBytes], &c.atOpen.Index, &c.atOpen.Term)
 	decodeNumbers(text[committedBytes:], &c.written.Index, &c.written.Term, &c.voted)
-	c.last = c.before
+	c.last = c.atOpen
 	return c, nil
 }
 
@@ -110,6 +113,7 @@ func decodeNumbers(text []byte, numbers ...*uint64) bool {
 func (c *committed) note(at store.RaftPosition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// After a crash, the store applies old entries again. That must not lower the record.
 	if at.Compare(c.last) > 0 {
 		c.last = at
 		c.write(0, at.Index, at.Term)
@@ -121,7 +125,7 @@ func (c *committed) note(at store.RaftPosition) {
 func (c *committed) lower(to store.RaftPosition) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.before, c.last = to, to
+	c.atOpen, c.last = to, to
 	if c.file == nil {
 		return nil
 	}
@@ -166,16 +170,19 @@ func (c *committed) write(offset int64, numbers ...uint64) {
 		c.fail(err)
 		return
 	}
-	if c.sync == nil {
-		c.sync = time.AfterFunc(syncInterval, c.flush)
+	// Records change with every commit, so they share a later sync instead of each waiting for the
+	// disk.
+	if c.syncTimer == nil {
+		c.syncTimer = time.AfterFunc(syncInterval, c.flush)
 	}
 }
 
 // flush syncs the file. The node can call note in the meantime.
 func (c *committed) flush() {
 	c.mu.Lock()
-	c.sync = nil
+	c.syncTimer = nil
 	c.mu.Unlock()
+	// close doesn't wait for a timer that has already fired.
 	if err := c.file.Sync(); err != nil && !errors.Is(err, os.ErrClosed) {
 		c.fail(err)
 	}
@@ -187,8 +194,8 @@ func (c *committed) close() error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.sync != nil {
-		c.sync.Stop()
+	if c.syncTimer != nil {
+		c.syncTimer.Stop()
 	}
 	return c.file.Close()
 }

@@ -43,7 +43,7 @@ func TestAFileOfCommittedEntriesThatWasNotWritten(t *testing.T) {
 			dir := t.TempDir()
 			require.NoError(t, os.WriteFile(filepath.Join(dir, committedFile), text, 0o600))
 			l, _ := openTestLog(t, dir)
-			require.Zero(t, l.committed.before)
+			require.Zero(t, l.committed.atOpen)
 			require.NoError(t, l.Close())
 		})
 	}

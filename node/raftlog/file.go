@@ -24,6 +24,8 @@ var _ Store = (*file)(nil)
 
 // use runs an operation on the current file.
 func (f *file) use(operation func(*chunks) error) error {
+	// A read lock is enough even for a write: it only keeps the file in place, and bbolt orders the
+	// writes.
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	if f.broken != nil {
@@ -62,7 +64,8 @@ func (f *file) DeleteRange(from, to uint64) error {
 	return f.use(func(c *chunks) error {
 		last, err := c.LastIndex()
 		// Entries at the end may never have been committed. No state machine has checked them for
-		// erased events then, and their bytes stay in the file. So it needs another purge.
+		// erased events then, and their bytes stay in the file. So it needs another purge. That is
+		// recorded first, or a crash in between would leave those bytes in a file that counts as purged.
 		if err == nil && to >= last && f.purged.Swap(0) > 0 {
 			err = c.SetUint64(purgedKey, 0)
 		}

@@ -27,9 +27,9 @@ import (
 // File is the name of the log in a node's data directory.
 const File = "raft.db"
 
-// truncatedAtOnce bounds the entries that one transaction removes from the start of the log. Larger
+// truncationBatch bounds the entries that one transaction removes from the start of the log. Larger
 // transactions would block writers for too long.
-const truncatedAtOnce = 512
+const truncationBatch = 512
 
 // Store keeps a Raft log, with the term and the vote. When a call returns, its data is on disk.
 type Store interface {
@@ -78,7 +78,7 @@ type Log struct {
 	// newest is the last entry that StoreLogs has written, which may have been deleted since. It's nil
 	// before the first write, and during each write.
 	newest atomic.Pointer[store.RaftPosition]
-	// started is set once Raft runs; see doOrHold.
+	// started is set once Raft runs; see doOrBlock.
 	started atomic.Bool
 	// termMu makes checking and writing a term one step.
 	termMu sync.Mutex
@@ -151,11 +151,12 @@ func (l *Log) Close() error { return errors.Join(l.committed.close(), l.store.Cl
 // before it are committed.
 func (l *Log) NoteCommitted(at store.RaftPosition) { l.committed.note(at) }
 
-// keeps returns the position of the last entry that must not be replaced.
-func (l *Log) keeps() store.RaftPosition {
+// lastProtected returns the position of the last entry that must not be replaced.
+func (l *Log) lastProtected() store.RaftPosition {
 	applied := l.Applied()
-	if l.committed.before.Index > applied.Index {
-		return l.committed.before
+	// A crash takes the store back to its last flush, but the entries since then are still committed.
+	if l.committed.atOpen.Index > applied.Index {
+		return l.committed.atOpen
 	}
 	return applied
 }
@@ -175,7 +176,7 @@ func (l *Log) Claim(node, cluster uuid.UUID) error {
 	switch {
 	case errors.Is(err, raftboltdb.ErrKeyNotFound) && cluster == uuid.Nil:
 		return l.Set(ownerKey, node[:])
-	case err != nil && !expected(err):
+	case err != nil && !isNotFound(err):
 		return err
 	case !bytes.Equal(owner, node[:]):
 		return fmt.Errorf("raft log %s: %w", l.path, errOwner)
@@ -193,25 +194,25 @@ func (l *Log) do(what string, operation func() error) error {
 	})
 	defer watchdog.Stop()
 	err := l.protect(what, operation)
-	if err != nil && !expected(err) {
+	if err != nil && !isNotFound(err) {
 		l.Fail(err)
 	}
 	return err
 }
 
-// doOrHold is like do, for operations whose errors make Raft panic. A panic would end the whole
-// program before it could report the reason. So once Raft is running, doOrHold never returns an
+// doOrBlock is like do, for operations whose errors make Raft panic. A panic would end the whole
+// program before it could report the reason. So once Raft is running, doOrBlock never returns an
 // unexpected error. It blocks one of Raft's goroutines instead, in a node that is about to stop.
-func (l *Log) doOrHold(what string, operation func() error) error {
+func (l *Log) doOrBlock(what string, operation func() error) error {
 	err := l.do(what, operation)
-	if err != nil && !expected(err) && l.started.Load() {
+	if err != nil && !isNotFound(err) && l.started.Load() {
 		select {}
 	}
 	return err
 }
 
-// expected reports whether err is a normal result for Raft: a missing entry or key.
-func expected(err error) bool {
+// isNotFound reports whether err is a normal result for Raft: a missing entry or key.
+func isNotFound(err error) bool {
 	return errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, raftboltdb.ErrKeyNotFound)
 }
 
@@ -219,6 +220,8 @@ func expected(err error) bool {
 // panics, or reads beyond the end of its mapping, which is a memory fault. protect returns expected
 // errors unchanged, because Raft compares them with ==.
 func (l *Log) protect(what string, operation func() error) (err error) {
+	// The inner call turns memory faults into panics now, and the deferred one restores the old
+	// setting.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
@@ -226,7 +229,7 @@ func (l *Log) protect(what string, operation func() error) (err error) {
 		}
 	}()
 	err = operation()
-	if err == nil || expected(err) {
+	if err == nil || isNotFound(err) {
 		return err
 	}
 	return fmt.Errorf("raft log %s: %s: %w", l.path, what, err)
@@ -249,11 +252,12 @@ func (l *Log) bounds() (first, last uint64, err error) { return boundsOf(l) }
 
 // GetLog implements raft.LogStore. It verifies the entry's checksum.
 func (l *Log) GetLog(index uint64, log *raft.Log) error {
+	// Raft still believes that it has this entry, and needs something to replace (see IsMonotonic).
 	if index <= l.dropped.Load() && index == l.Applied().Index+1 {
 		*log = raft.Log{Index: index, Type: raft.LogNoop} // no leader has an entry of term 0
 		return nil
 	}
-	return l.doOrHold("read", func() error {
+	return l.doOrBlock("read", func() error {
 		if err := l.store.GetLog(index, log); err != nil {
 			return err
 		}
@@ -280,7 +284,7 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 		l.committed.noteWritten(newest)
 		l.newest.Store(&newest)
 	}
-	l.dropped.Store(0)
+	l.dropped.Store(0) // Raft takes its last index from this write, so it needs no placeholder anymore
 	l.Took(time.Since(begin))
 	for _, log := range logs {
 		l.Written(log.Index, len(log.Data))
@@ -301,6 +305,7 @@ func (l *Log) DeleteRange(from, to uint64) error {
 		l.Fail(err)
 		return err
 	}
+	// The next start would report the missing last entry as a loss, unless the store has reached it.
 	if to >= last && last > l.Applied().Index {
 		if err := l.do("truncate", l.committed.forgetWritten); err != nil {
 			return err
@@ -311,13 +316,14 @@ func (l *Log) DeleteRange(from, to uint64) error {
 		if err != nil {
 			return err
 		}
+		// This skips what the previous round has removed. first is 0 once the log is empty.
 		from = max(from, first)
 		if from > to || first == 0 {
 			return nil
 		}
 		upTo := to
-		if from == first && to < last {
-			upTo = min(to, from+truncatedAtOnce-1)
+		if onlyHead := from == first && to < last; onlyHead {
+			upTo = min(to, from+truncationBatch-1)
 		}
 		if err := l.do("truncate", func() error { return l.store.DeleteRange(from, upTo) }); err != nil || upTo == to {
 			return err
@@ -368,6 +374,7 @@ func CheckEntries(r *raft.AppendEntriesRequest) error {
 		switch {
 		case e == nil || e.Index != index:
 			return fmt.Errorf("%w: no entry %d after entry %d", ErrBadRequest, index, index-1)
+		// Terms never decrease within a log, and no leader has an entry from a term after its own.
 		case e.Term < term || e.Term > r.Term:
 			return fmt.Errorf("%w: entry %d is of term %d, after term %d, from a leader of term %d",
 				ErrBadRequest, index, e.Term, term, r.Term)
@@ -404,16 +411,22 @@ func CheckConfiguration(data []byte) (err error) {
 // rejects everything, there may be no majority for a newer snapshot.
 func (l *Log) SkipHeld(r *raft.AppendEntriesRequest) {
 	applied := l.Applied()
-	if r.PrevLogEntry == 0 || r.PrevLogEntry > applied.Index || r.Term < applied.Term ||
-		r.PrevLogEntry == applied.Index && r.PrevLogTerm != applied.Term {
-		return
+	switch {
+	case r.PrevLogEntry == 0:
+		return // Raft compares nothing
+	case r.PrevLogEntry > applied.Index:
+		return // the entry may not be committed, so only Raft's comparison shows that the logs match
+	case r.Term < applied.Term:
+		return // a deposed leader may lack applied entries
+	case r.PrevLogEntry == applied.Index && r.PrevLogTerm != applied.Term:
+		return // the logs differ, and skipping the comparison would hide that
 	}
 	first, err := l.FirstIndex()
 	if first == 0 && l.dropped.Load() > 0 {
 		first = applied.Index + 1 // Raft would compare the request with a dropped entry
 	}
 	if err != nil || r.PrevLogEntry >= first {
-		return
+		return // the entry wasn't truncated, or the error is already stopping the node
 	}
 	r.PrevLogEntry, r.PrevLogTerm = 0, 0 // every later leader's log contains the applied entries
 	r.Entries = slices.DeleteFunc(r.Entries, func(e *raft.Log) bool { return e.Index < first })
@@ -432,12 +445,13 @@ var errConflict = fmt.Errorf("%w: the leader's log differs from what this node h
 // committed. Raft would replace them, so Conflicts tells the node to stop. Leaders of earlier terms
 // never conflict, because Raft rejects their requests anyway.
 func (l *Log) Conflicts(term uint64, entries []*raft.Log) bool {
-	kept := l.keeps()
-	if term < kept.Term {
+	protected := l.lastProtected()
+	if term < protected.Term {
 		return false
 	}
 	for _, e := range entries {
-		if e.Index > kept.Index {
+		// A leader may replace entries that aren't known to be committed.
+		if e.Index > protected.Index {
 			return false
 		}
 		var own raft.Log
@@ -445,13 +459,15 @@ func (l *Log) Conflicts(term uint64, entries []*raft.Log) bool {
 		if errors.Is(err, raft.ErrLogNotFound) {
 			continue // the log begins later
 		}
+		// Two copies that continued separately can reach the same term and index, so the data counts
+		// too. There is no data if the entry only stands for the end of a snapshot.
 		if err == nil && own.Term == e.Term && (e.Data == nil || bytes.Equal(own.Data, e.Data)) {
 			continue
 		}
 		if overtaken, err := l.overtaken(l.Applied()); err == nil && overtaken {
 			return false // Raft is about to drop this log, because of a snapshot
 		}
-		if err == nil {
+		if err == nil { // otherwise, GetLog has already stopped the node
 			l.Fail(fmt.Errorf("raft log %s: entry %d of term %d, where the leader has term %d: %w",
 				l.path, e.Index, own.Term, e.Term, errConflict))
 		}
@@ -463,11 +479,13 @@ func (l *Log) Conflicts(term uint64, entries []*raft.Log) bool {
 // checkTail returns an errConflict if the log is about to lose committed entries at its end. It is
 // the last safeguard against losing acknowledged events, whatever the cause.
 func (l *Log) checkTail(from, to, last uint64) error {
+	// Before Raft runs, Reconcile drops the end of an overtaken log on purpose.
 	if !l.started.Load() || to < last {
 		return nil
 	}
-	kept := l.keeps()
-	if from > kept.Index || l.Applied().Index > last {
+	protected := l.lastProtected()
+	// Nothing is lost if the entries aren't known to be committed, or if the store is past all of them.
+	if from > protected.Index || l.Applied().Index > last {
 		return nil
 	}
 	first, err := l.FirstIndex()
@@ -475,7 +493,7 @@ func (l *Log) checkTail(from, to, last uint64) error {
 		return err
 	}
 	return fmt.Errorf("raft log %s: entries %d to %d were to be dropped, and entry %d is committed: %w",
-		l.path, from, last, kept.Index, errConflict)
+		l.path, from, last, protected.Index, errConflict)
 }
 
 // Reconcile drops the whole log if the store has overtaken it. Call it when a node starts, before
@@ -518,7 +536,7 @@ func (l *Log) overtaken(applied store.RaftPosition) (bool, error) {
 	case last < applied.Index:
 		return true, nil
 	case first > applied.Index:
-		return false, nil
+		return false, nil // the log continues right after the store, so there is no entry to compare
 	}
 	term, err := l.Term(applied.Index)
 	return err == nil && term != applied.Term, err
@@ -540,6 +558,7 @@ func (l *Log) LastEntry() (p store.RaftPosition, err error) {
 	for range 3 { // Raft may replace the last entry between the calls, but not each time
 		applied := l.Applied()
 		p.Index, err = l.LastIndex()
+		// After a snapshot or a purge, the log may be empty although the node has all of these entries.
 		if err != nil || p.Index <= applied.Index {
 			return applied, err
 		}
@@ -593,6 +612,7 @@ func (l *Log) IsMonotonic() bool {
 		return false
 	}
 	last, err := l.LastIndex()
+	// A log that ends before the snapshot needs no placeholder: Raft then continues from the snapshot.
 	if err == nil && drop && last >= applied.Index {
 		l.dropped.Store(last)
 	}
@@ -604,6 +624,7 @@ func (l *Log) IsMonotonic() bool {
 // log's first and last index.
 func Verify(dir string, node, cluster uuid.UUID, applied store.RaftPosition) (first, last uint64, err error) {
 	path := filepath.Join(dir, File)
+	// open would take a missing or empty file for a new log.
 	switch info, err := os.Stat(path); {
 	case err != nil:
 		return 0, 0, fmt.Errorf("raft log: %w", err)
@@ -635,7 +656,7 @@ func Verify(dir string, node, cluster uuid.UUID, applied store.RaftPosition) (fi
 }
 
 func (l *Log) verifyEntries(first, last uint64) error {
-	for index := max(first, 1); index <= last; index++ {
+	for index := max(first, 1); index <= last; index++ { // an empty log has the bounds 0 and 0
 		var entry raft.Log
 		err := l.GetLog(index, &entry)
 		if errors.Is(err, raft.ErrLogNotFound) {
@@ -692,6 +713,7 @@ type Watchdog struct {
 // StartWatchdog calls hangs once after limit, unless the watchdog is stopped first.
 func StartWatchdog(limit time.Duration, hangs func()) *Watchdog {
 	w := &Watchdog{interval: limit / watchdogTicks, hangs: hangs}
+	// The first tick uses w.timer, and could come before the assignment.
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.timer = time.AfterFunc(w.interval, w.tick)
@@ -710,7 +732,7 @@ func (w *Watchdog) tick() {
 		return
 	}
 	w.over = true
-	w.hangs()
+	w.hangs() // under mu, so that Stop can't return before this call
 }
 
 // Stop ends the watch. Once Stop has returned, hangs isn't called anymore.

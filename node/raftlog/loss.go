@@ -55,10 +55,11 @@ func (l *Log) checkLoss() error {
 	c := l.committed
 	// If the store has reached the index, the node has every committed entry up to there.
 	lacks := func(p store.RaftPosition) bool { return l.Applied().Index < p.Index && last.Compare(p) < 0 }
-	reached := max(last.Term, c.before.Term, c.written.Term, c.voted, voted)
+	// A node enters a term before it stores an entry or votes in it, so each of these is a lower bound.
+	reached := max(last.Term, c.atOpen.Term, c.written.Term, c.voted, voted)
 	switch {
-	case lacks(c.before):
-		err = l.reportLoss("ends at entry %d, but the node had applied entry %d", last.Index, c.before.Index)
+	case lacks(c.atOpen):
+		err = l.reportLoss("ends at entry %d, but the node had applied entry %d", last.Index, c.atOpen.Index)
 	case lacks(c.written):
 		err = l.reportLoss("ends at entry %d, but the node had stored entry %d", last.Index, c.written.Index)
 	case voted < c.voted:
@@ -68,6 +69,8 @@ func (l *Log) checkLoss() error {
 	default:
 		return nil
 	}
+	// The repairs destroy evidence, so they must wait until the loss is on record. Without them, the
+	// node could follow a deposed leader, or vote twice in a term.
 	if err == nil {
 		err = l.RaiseTerm(reached)
 	}
@@ -83,7 +86,7 @@ func (l *Log) checkLoss() error {
 func (l *Log) AcceptLoss() error {
 	committed, applied := l.Committed(), l.Applied()
 	last, err := l.LastIndex()
-	if err != nil || committed.Index <= applied.Index {
+	if err != nil || committed.Index <= applied.Index { // the store has them all
 		return err
 	}
 	for index := min(last, committed.Index); index > applied.Index; index-- {
@@ -101,7 +104,7 @@ func (l *Log) AcceptLoss() error {
 }
 
 // Committed returns the last entry that the node had seen committed when it opened the log.
-func (l *Log) Committed() store.RaftPosition { return l.committed.before }
+func (l *Log) Committed() store.RaftPosition { return l.committed.atOpen }
 
 // Path returns the path of the log's file.
 func (l *Log) Path() string { return l.path }

@@ -178,7 +178,7 @@ func TestTheCommittedPositionNeverGoesBack(t *testing.T) {
 		l, _ := openTestLog(t, dir)
 		require.NoError(t, l.StoreLogs(entries(1, 20)))
 		l.NoteCommitted(store.RaftPosition{Index: index, Term: 2})
-		require.Contains(t, []uint64{0, 10}, l.committed.before.Index)
+		require.Contains(t, []uint64{0, 10}, l.committed.atOpen.Index)
 		require.NoError(t, l.Close())
 	}
 }

@@ -54,7 +54,7 @@ func (l *Log) Purged() uint64 {
 // readPurged sets what Purged returns.
 func (l *Log) readPurged() error {
 	index, err := l.file.GetUint64(purgedKey)
-	if l.file.purged.Store(index); expected(err) {
+	if l.file.purged.Store(index); isNotFound(err) {
 		return nil
 	}
 	return err
@@ -80,7 +80,7 @@ type purge struct {
 	log *Log
 	// index is what [Log.Purged] returns afterwards, and through is the last entry to remove.
 	index, through uint64
-	// next is the new file. copied is the index of the last entry that it needs no more.
+	// next is the new file. The entries up to copied are either in it or left out on purpose.
 	next   *chunks
 	copied uint64
 	// before is called before each change to the disk. Tests cut the power there.
@@ -120,6 +120,7 @@ func (p *purge) do(step string, change func() error) error {
 
 // create creates the new file, with the term and the vote.
 func (p *purge) create() error {
+	// A copy from before a crash may contain entries that this purge must remove.
 	if err := p.do("remove a leftover", p.discard); err != nil {
 		return err
 	}
@@ -130,6 +131,7 @@ func (p *purge) create() error {
 	if err != nil {
 		return err
 	}
+	// The mark can precede the entries, because it only takes effect with the rename.
 	if err := p.do("mark", func() error { return p.next.SetUint64(purgedKey, p.index) }); err != nil {
 		return err
 	}
@@ -173,7 +175,9 @@ func (p *purge) copyKeys(from Store) error {
 func (p *purge) copyEntries(ctx context.Context, from Store, end uint64) error {
 	for ctx.Err() == nil {
 		first, last, err := boundsOf(from)
-		if last = min(last, end); err != nil || last <= p.copied || last < first {
+		last = min(last, end)
+		allCopied, restTruncated := last <= p.copied, last < first
+		if err != nil || allCopied || restTruncated {
 			return err
 		}
 		var entries []*raft.Log
@@ -232,20 +236,22 @@ func (p *purge) complete(ctx context.Context, old *chunks) error {
 	if last == 0 {
 		truncated = p.copied
 	}
-	if own, err := p.next.FirstIndex(); err != nil {
+	if copyFirst, err := p.next.FirstIndex(); err != nil {
 		return err
-	} else if own != 0 && own <= truncated {
+	} else if copyFirst != 0 && copyFirst <= truncated {
 		if err := p.do("truncate the copy", func() error { return p.next.DeleteRange(0, truncated) }); err != nil {
 			return err
 		}
 	}
+	// Raft is waiting, so it can't replace the entries that aren't applied yet. The term and the vote
+	// may have changed since create.
 	if err := errors.Join(p.copyEntries(ctx, old, last), p.copyKeys(old)); err != nil {
 		return err
 	}
 	// This is the last safeguard against losing entries, whatever the cause.
-	ownFirst, ownLast, err := boundsOf(p.next)
-	if err == nil && (ownFirst != first || ownLast != last) {
-		err = fmt.Errorf("the copy has the entries %d to %d instead of %d to %d", ownFirst, ownLast, first, last)
+	copyFirst, copyLast, err := boundsOf(p.next)
+	if err == nil && (copyFirst != first || copyLast != last) {
+		err = fmt.Errorf("the copy has the entries %d to %d instead of %d to %d", copyFirst, copyLast, first, last)
 	}
 	return err
 }

@@ -74,6 +74,8 @@ type hold struct {
 // store.
 const holdTime = time.Minute
 
+// mark records the log's total size up to an entry. Marks convert between indexes and bytes, without a
+// record for each entry.
 type mark struct {
 	index uint64
 	total int64
@@ -93,6 +95,7 @@ func (r *Truncation) Append(index uint64, size int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.total += int64(size)
+	// An index repeats when a new leader replaces the end of the log. The marks must keep in order.
 	for n := len(r.marks); n > 0 && r.marks[n-1].index >= index; n-- {
 		r.marks = r.marks[:n-1]
 	}
@@ -108,10 +111,11 @@ func (r *Truncation) Append(index uint64, size int) {
 func (r *Truncation) Advance(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	// upTo returns 0 for an index before the first mark, and the counters must not go back.
 	r.applied = max(r.applied, r.upTo(index))
 	r.index = max(r.index, index)
 	if r.applied-r.snapshot >= r.snapshotBytes || r.index-r.begun >= snapshotEntries {
-		r.ask()
+		r.requestSnapshot()
 	}
 	r.check()
 }
@@ -169,18 +173,20 @@ func (r *Truncation) Seed(log raft.LogStore, applied uint64) error {
 			return err
 		}
 		to := min(at+step-1, last)
-		r.Append(to, len(entry.Data)*int(to-at+1))
+		r.Append(to, len(entry.Data)*int(to-at+1)) // the sample stands for all entries up to the next one
 	}
+	// Otherwise, all entries since the cluster's first one would count toward snapshotEntries.
 	r.begun = applied
 	r.Advance(applied)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	// What the store has on disk is no backlog, and must not make the leader wait (see Full).
 	r.covered = r.applied
 	return nil
 }
 
-// ask requests a snapshot.
-func (r *Truncation) ask() {
+// requestSnapshot wakes Run. It never blocks, because one snapshot serves all waiting requests.
+func (r *Truncation) requestSnapshot() {
 	select {
 	case r.due <- struct{}{}:
 	default:
@@ -193,25 +199,29 @@ func (r *Truncation) begin(last, limit uint64) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.snapshot, r.begun = r.applied, r.index
-	stay, needless := limit, 0
+	// Cut at the newest mark that leaves at least trailingBytes.
+	keep, firstNeeded := limit, 0
 	for i, m := range r.marks {
 		if r.total-m.total < r.trailingBytes {
 			break
 		}
-		stay = last - min(last, m.index)
+		keep = last - min(last, m.index)
+		// Advance and Full still look up entries that aren't applied, so their marks must stay.
 		if m.total <= r.applied {
-			needless = i
+			firstNeeded = i
 		}
 	}
-	r.marks = r.marks[needless:]
+	r.marks = r.marks[firstNeeded:]
 	r.check()
-	stay = min(limit, stay)
+	keep = min(limit, keep)
+	// A hold overrides the limit, but only within its size, so that a slow follower can't fill the
+	// disk.
 	for h := range r.holds {
 		if r.total-h.total <= h.bytes {
-			stay = max(stay, last-min(last, h.index))
+			keep = max(keep, last-min(last, h.index))
 		}
 	}
-	return stay
+	return keep
 }
 
 // Hold keeps the entries after index in the log while a follower receives a copy of the store, as
@@ -228,7 +238,7 @@ func (r *Truncation) Hold(index uint64, bytes int64) (release func()) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			delete(r.holds, h)
-			r.ask()
+			r.requestSnapshot() // an idle node would otherwise keep the entries
 		})
 	}
 }
@@ -252,13 +262,15 @@ func (r *Truncation) Run(ctx context.Context, group *raft.Raft, trailing uint64,
 			return
 		}
 		err := r.take(group, trailing)
+		// A retry wouldn't change either of these errors.
 		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) || errors.Is(err, raft.ErrRaftShutdown) {
 			continue
 		}
 		logger.Warn("the log could not be truncated; it will be tried again", "error", err)
 		select {
+		// New entries can't be relied on to trigger the retry, because a full follower accepts none.
 		case <-time.After(snapshotRetry):
-			r.ask()
+			r.requestSnapshot()
 		case <-ctx.Done():
 			return
 		}

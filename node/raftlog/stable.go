@@ -15,12 +15,12 @@ var (
 
 // Set implements raft.StableStore.
 func (l *Log) Set(key, value []byte) error {
-	return l.doOrHold("write the vote", func() error { return l.store.Set(key, value) })
+	return l.doOrBlock("write the vote", func() error { return l.store.Set(key, value) })
 }
 
 // Get implements raft.StableStore.
 func (l *Log) Get(key []byte) (value []byte, err error) {
-	err = l.doOrHold("read the vote", func() error { value, err = l.store.Get(key); return err })
+	err = l.doOrBlock("read the vote", func() error { value, err = l.store.Get(key); return err })
 	return value, err
 }
 
@@ -28,18 +28,20 @@ func (l *Log) Get(key []byte) (value []byte, err error) {
 // term of its last vote. A node that lowered one of them could vote twice in a term, or follow a
 // deposed leader. So SetUint64 stops the node instead.
 func (l *Log) SetUint64(key []byte, term uint64) error {
-	return l.doOrHold("write the term", func() error {
+	return l.doOrBlock("write the term", func() error {
 		l.termMu.Lock()
 		defer l.termMu.Unlock()
 		switch stored, err := l.store.GetUint64(key); {
-		case err != nil && !expected(err):
+		case err != nil && !isNotFound(err):
 			return err
 		case term < stored:
 			return fmt.Errorf("%s must not go back from %d to %d", key, stored, term)
 		case term == stored && err == nil:
-			return nil
+			return nil // it's already on disk, and a write would cost two syncs
 		}
 		err := l.store.SetUint64(key, term)
+		// A second record of the vote lets the next start notice if this file has lost it (see
+		// checkLoss).
 		if err == nil && bytes.Equal(key, voteKey) {
 			l.committed.noteVote(term)
 		}
@@ -49,14 +51,14 @@ func (l *Log) SetUint64(key []byte, term uint64) error {
 
 // GetUint64 implements raft.StableStore.
 func (l *Log) GetUint64(key []byte) (value uint64, err error) {
-	err = l.doOrHold("read the term", func() error { value, err = l.store.GetUint64(key); return err })
+	err = l.doOrBlock("read the term", func() error { value, err = l.store.GetUint64(key); return err })
 	return value, err
 }
 
 // storedTerm returns the term under a key, or 0 if there is none.
 func (l *Log) storedTerm(key []byte) (uint64, error) {
 	term, err := l.GetUint64(key)
-	if expected(err) {
+	if isNotFound(err) {
 		return 0, nil
 	}
 	return term, err
@@ -75,8 +77,10 @@ func (l *Log) RaiseTerm(term uint64) error {
 // term, then the first configuration. It refuses to bootstrap a log that already has a term, so the
 // node would never get a configuration. A node that has voted keeps its term.
 func (l *Log) UndoBootstrap() error {
+	// An interrupted bootstrap leaves term 1 and nothing else: no applied entry, no stored entry, no
+	// vote.
 	switch term, err := l.GetUint64(TermKey); {
-	case err != nil && !expected(err):
+	case err != nil && !isNotFound(err):
 		return err
 	case term != 1 || l.Applied().Index > 0:
 		return nil
@@ -85,8 +89,8 @@ func (l *Log) UndoBootstrap() error {
 	if err != nil || last > 0 {
 		return err
 	}
-	if _, err := l.GetUint64(voteKey); !expected(err) {
-		return err
+	if _, err := l.GetUint64(voteKey); !isNotFound(err) {
+		return err // nil if the node has voted
 	}
 	// This is the only term that goes back. Nothing was written or promised in it.
 	return l.do("write the term", func() error { return l.store.SetUint64(TermKey, 0) })

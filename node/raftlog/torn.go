@@ -26,7 +26,7 @@ type pages struct {
 	data []byte
 	size uint64 // of a page
 	end  uint64 // the id after the last page's
-	seen []bool
+	seen []bool // by id; a page with two parents could make check loop forever
 	// version counts the file's transactions. A new file has version 1.
 	version uint64
 }
@@ -36,6 +36,9 @@ type pages struct {
 // follow, and then their keys and values.
 const (
 	pageHeader  = 16
+	kindAt      = 8
+	countAt     = 10
+	overflowAt  = 12
 	elementSize = 16
 	branchPage  = 1
 	leafPage    = 2
@@ -86,12 +89,15 @@ func checkPages(path string) (damagedMeta bool, err error) {
 // page, and how many of the two are intact.
 func (p *pages) readMeta() (root uint64, intact int) {
 	const sizeAt, rootAt, endAt, versionAt, sumAt = 8, 16, 40, 48, 56
+	// The second meta page is one page into the file. The page size is in the first one, which may be
+	// damaged, so try every possible size.
 	for at := 0; at+pageHeader+metaSize <= len(p.data) && at <= largestPage; at = max(2*at, smallestPage) {
 		meta := p.data[at+pageHeader:][:metaSize]
 		sum := fnv.New64a()
 		_, _ = sum.Write(meta[:sumAt])
 		size := uint64(order.Uint32(meta[sizeAt:]))
-		if sum.Sum64() != order.Uint64(meta[sumAt:]) || at != 0 && uint64(at) != size {
+		isMetaPage := at == 0 || uint64(at) == size
+		if !isMetaPage || sum.Sum64() != order.Uint64(meta[sumAt:]) {
 			continue
 		}
 		intact++
@@ -108,7 +114,7 @@ func (p *pages) readMeta() (root uint64, intact int) {
 func (p *pages) checkBuckets(root uint64) error {
 	page := p.data[root*p.size:]
 	var names []string
-	for i := range int(order.Uint16(page[10:])) {
+	for i := range int(order.Uint16(page[countAt:])) {
 		name, bucket, _ := p.element(page, leafPage, i)
 		if bucket == nil {
 			return fmt.Errorf("%w: %.20q isn't a bucket", oncelog.ErrCorrupt, name)
@@ -132,8 +138,9 @@ func (p *pages) check(id uint64, first, end []byte) (last []byte, err error) {
 		return nil, wrong("is missing")
 	}
 	page := p.data[id*p.size:]
-	kind, count, more := order.Uint16(page[8:]), int(order.Uint16(page[10:])), uint64(order.Uint32(page[12:]))
-	if order.Uint64(page) != id || kind != branchPage && kind != leafPage || id+more >= p.end {
+	kind, count := order.Uint16(page[kindAt:]), int(order.Uint16(page[countAt:]))
+	overflow := uint64(order.Uint32(page[overflowAt:]))
+	if order.Uint64(page) != id || kind != branchPage && kind != leafPage || id+overflow >= p.end {
 		return nil, wrong("has a wrong header")
 	}
 	// bbolt would read a child from the page's header, and could descend until the memory is full.
@@ -141,12 +148,12 @@ func (p *pages) check(id uint64, first, end []byte) (last []byte, err error) {
 		return nil, wrong("has lost its children")
 	}
 	// bbolt takes whatever follows the page for free space, and would overwrite elements there.
-	length := (more + 1) * p.size
+	length := (overflow + 1) * p.size
 	if length > uint64(len(page)) {
 		return nil, wrong("is cut off")
 	}
 	page = page[:length:length]
-	for i := id; i <= id+more; i++ {
+	for i := id; i <= id+overflow; i++ {
 		if p.seen[i] {
 			return nil, wrong("is in two places")
 		}
@@ -155,11 +162,15 @@ func (p *pages) check(id uint64, first, end []byte) (last []byte, err error) {
 	last = first
 	for i := range count {
 		key, value, child := p.element(page, kind, i)
-		if c := bytes.Compare(last, key); c > 0 || c == 0 && i > 0 || end != nil && bytes.Compare(key, end) >= 0 {
+		// Only a page's first key may equal the one before it, because the parent repeats that key.
+		tooLow := bytes.Compare(key, last) < 0 || i > 0 && bytes.Equal(key, last)
+		tooHigh := end != nil && bytes.Compare(key, end) >= 0
+		if tooLow || tooHigh {
 			return nil, wrong("has keys of another one")
 		}
 		last = key
 		if kind == branchPage {
+			// A child's keys end where those of the next child begin.
 			next := end
 			if i+1 < count {
 				next, _, _ = p.element(page, kind, i+1)
@@ -167,7 +178,7 @@ func (p *pages) check(id uint64, first, end []byte) (last []byte, err error) {
 			last, err = p.check(child, key, next)
 		} else if value != nil {
 			if root := order.Uint64(value); root != 0 { // 0 means that the bucket is inline, within the value
-				_, err = p.check(root, nil, nil)
+				_, err = p.check(root, nil, nil) // a bucket is a tree of its own, with unrelated keys
 			}
 		}
 		if err != nil {
@@ -179,15 +190,21 @@ func (p *pages) check(id uint64, first, end []byte) (last []byte, err error) {
 
 // element returns the key of an element. In a branch page, child is the id of the page below the
 // element. In a leaf page, value is the element's value if it describes a bucket, and nil
-// otherwise.
+// otherwise. An element has these fields, and the offset counts from the element's own start:
+//
+//	branch  offset of the key (u32), its length (u32), child (u64)
+//	leaf    flags (u32), offset of the key (u32), its length (u32), length of the value after it (u32)
 func (p *pages) element(page []byte, kind uint16, i int) (key, value []byte, child uint64) {
 	element := page[pageHeader+i*elementSize:]
 	if kind == branchPage {
-		return element[order.Uint32(element):][:order.Uint32(element[4:])], nil, order.Uint64(element[8:])
+		keyAt, keyLength := order.Uint32(element), order.Uint32(element[4:])
+		return element[keyAt:][:keyLength], nil, order.Uint64(element[8:])
 	}
-	key = element[order.Uint32(element[4:]):][:order.Uint32(element[8:])]
-	value = element[order.Uint32(element[4:])+order.Uint32(element[8:]):][:order.Uint32(element[12:])]
-	if order.Uint32(element)&bucketFlag == 0 {
+	flags, keyAt := order.Uint32(element), order.Uint32(element[4:])
+	keyLength, valueLength := order.Uint32(element[8:]), order.Uint32(element[12:])
+	// Even a value that isn't returned is sliced, because that panics if it reaches beyond its page.
+	key, value = element[keyAt:][:keyLength], element[keyAt+keyLength:][:valueLength]
+	if flags&bucketFlag == 0 {
 		value = nil
 	}
 	return key, value, 0

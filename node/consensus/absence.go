@@ -27,6 +27,8 @@ func (t *raftTransport) awaitReturn(id raft.ServerID, term uint64) bool {
 	if t.responds(id) {
 		return false // the request failed for another reason, and Raft's pause is appropriate
 	}
+	// Raft can't end this follower's replication while it waits here, so the loop checks for that
+	// itself.
 	isFollower := func(s raft.Server) bool { return s.ID == id }
 	for t.group.leadsIn(term) && slices.ContainsFunc(t.group.GetConfiguration().Configuration().Servers, isFollower) {
 		if t.responds(id) {

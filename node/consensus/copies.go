@@ -34,17 +34,20 @@ func (t *raftTransport) InstallSnapshot(
 ) error {
 	err := t.NetworkTransport.InstallSnapshot(id, to, request, response, data)
 	if err == nil {
+		// A copy counts like acknowledged entries: a follower that returns with less has lost data.
 		if follower, err := uuid.Parse(string(id)); err == nil && response.Success {
 			t.group.MatchIndexes.Note(follower, store.RaftPosition{Term: request.LastLogTerm, Index: request.LastLogIndex})
 		}
 		return nil
 	}
 	if sent, ok := data.(*raftfsm.SentCopy); ok {
+		// If this node's own files are corrupted, it would otherwise send the same copy forever.
 		sent.Failed(err)
 		// An open copy would keep old files and entries for as long as the follower is away. Raft closes it
 		// again, and gets the same result.
 		_ = sent.Close()
 	}
+	// Unlike entries, the copy can't be sent again from here. Raft opens a new one after the error.
 	t.awaitReturn(id, request.Term)
 	return err
 }

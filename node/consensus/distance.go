@@ -19,6 +19,7 @@ const (
 
 // distances measures how far away the followers are, while this node leads.
 type distances struct {
+	// mu guards trips.
 	mu sync.Mutex
 	// trips are the last heartbeats of each follower, the newest one last.
 	trips map[raft.ServerID][]trip
@@ -37,8 +38,9 @@ func (d *distances) note(id raft.ServerID, took time.Duration) {
 	if d.trips == nil {
 		d.trips = make(map[raft.ServerID][]trip)
 	}
-	last := d.trips[id]
-	d.trips[id] = append(last[max(0, len(last)-keptTrips+1):], trip{time.Now(), took})
+	trips := d.trips[id]
+	dropped := max(0, len(trips)+1-keptTrips)
+	d.trips[id] = append(trips[dropped:], trip{time.Now(), took})
 }
 
 // heard returns when a follower last responded to a heartbeat, or the zero time.
@@ -58,6 +60,7 @@ func (d *distances) far(id raft.ServerID) bool {
 	return isFar(d.trips[id])
 }
 
+// isFar needs a full set of slow trips, because a few may only mean that a node was busy.
 func isFar(trips []trip) bool {
 	return len(trips) == keptTrips && !slices.ContainsFunc(trips, func(t trip) bool { return t.took < farTrip })
 }
@@ -67,7 +70,7 @@ func (g *Group) FollowersFar() bool {
 	d := &g.Transport.distances
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	far := false
+	far := false // a leader without followers waits for no round trip
 	for _, trips := range d.trips {
 		if time.Since(trips[len(trips)-1].at) > transportTimeout {
 			continue // it's no longer a follower, or it's down

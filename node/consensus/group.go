@@ -40,7 +40,7 @@ const (
 	// commitTimeout is how long Raft on an idle leader waits before it sends its commit index to
 	// the followers. They usually have it by then, thanks to announceCommits.
 	commitTimeout = time.Second
-	// transportTimeout limits each request of Raft's transport. On slow links, patientLayer gives
+	// transportTimeout limits each request of Raft's transport. On slow links, slowLinkLayer gives
 	// large requests more time.
 	transportTimeout = 10 * time.Second
 	// The log keeps entries for a follower that is receiving a copy of the store, in up to
@@ -76,6 +76,7 @@ type Group struct {
 	logged   raft.Configuration
 	loggedAt uint64
 
+	// Start sets the fields from here on. Raft is nil until then.
 	*raft.Raft
 	Transport *raftTransport
 	Writes    *raftlog.Async
@@ -83,16 +84,16 @@ type Group struct {
 	recent *raft.LogCache
 	config Config
 	clock  logClock
-	// heard is a lower bound for the log's own time, in milliseconds. HearTick sets it.
-	heard      atomic.Uint64
+	// heardTick is a lower bound for the log's own time, in milliseconds. HearTick sets it.
+	heardTick  atomic.Uint64
 	leadership leadership
 	proposals  proposals
 
 	// leaderIndex gets the read index for this node's reads from the leader. While this node is the
 	// leader, ownIndex determines the read index, for its own reads and for those of other nodes.
 	leaderIndex, ownIndex batcher
-	// questions are requests for a read index in progress, and commands from resend.
-	questions tasks
+	// background tracks the goroutines that Run must wait for: those that serve reads, and those of resend.
+	background tasks
 }
 
 // CloseStores closes the log and the store.
@@ -130,11 +131,11 @@ type Config struct {
 func (g *Group) Start(c Config) error {
 	g.config = c
 	g.leadership.changed = make(chan struct{})
-	g.leaderIndex = batcher{ask: g.askLeader, tasks: &g.questions}
-	g.ownIndex = batcher{ask: g.confirmedIndex, tasks: &g.questions}
+	g.leaderIndex = batcher{ask: g.askLeader, tasks: &g.background}
+	g.ownIndex = batcher{ask: g.confirmedIndex, tasks: &g.background}
 	logger := raftLogger(g.Logger.With("component", "raft"))
 	network := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:                  &patientLayer{StreamLayer: c.Layer},
+		Stream:                  &slowLinkLayer{StreamLayer: c.Layer},
 		ServerAddressProvider:   c.Addresses,
 		MaxPool:                 maxPool,
 		MaxRPCsInFlight:         pipelinedRequests,
@@ -152,12 +153,14 @@ func (g *Group) Start(c Config) error {
 		silence:          g.Silence,
 		hangUp:           c.Streams.HangUp,
 	}
+	// Raft can ask for votes as soon as it exists, so the restriction must be in place first.
 	g.Transport.regression.Store(c.Regression)
 	g.Transport.candidacy.Store(new(Candidacy))
 	var err error
 	if g.Raft, err = g.newRaft(raftConfig(g.Self, c.Timing, logger)); err != nil {
 		return errors.Join(fmt.Errorf("raft: %w", err), network.Close())
 	}
+	// Both the log's callback and the transport's handlers use g.Raft, so they can only start now.
 	isOther := func(voter uuid.UUID) bool { return voter != g.Self }
 	g.Writes.Start(func() bool { return g.State() == raft.Leader && slices.ContainsFunc(g.Voters(), isOther) })
 	g.Transport.serve()
@@ -226,16 +229,20 @@ func (g *Group) Stop() error {
 // committed and applied, Propose returns the state machine's result. The error is an
 // oncelog.ErrNotApplied or an oncelog.ErrOutcomeUnknown.
 func (g *Group) Propose(command []byte) (any, error) {
+	// Count first, and check afterward. In the other order, a handover could miss this command.
 	g.proposals.running.Add(1)
 	defer g.proposals.running.Add(-1)
 	if g.proposals.paused.Load() {
 		return nil, errHandingOver
 	}
-	defer g.clock.begin(g.CurrentTerm(), g.knownTime())()
+	// If the command hangs, the log's own time stops, so that leases don't expire while nobody can renew them.
+	end := g.clock.begin(g.CurrentTerm(), g.knownTime())
+	defer end()
 	future := g.Raft.Apply(command, enqueueTimeout)
 	if err := future.Error(); err != nil {
 		return nil, outcomeOf(err)
 	}
+	// The entry is committed, so other nodes may apply it even though this state machine has failed.
 	if err, ok := future.Response().(error); ok {
 		return nil, fmt.Errorf("%w: %w", oncelog.ErrOutcomeUnknown, err)
 	}
@@ -252,21 +259,24 @@ func (g *Group) Tick() uint64 {
 // reporting leader may have just lost its quorum without knowing it, so HearTick subtracts twice
 // the leader's lease.
 func (g *Group) HearTick(term, tick uint64) {
-	unsure := 2 * uint64(g.config.Timing.Lease/time.Millisecond)
-	if term == g.CurrentTerm() && tick > unsure {
-		g.heard.Store(tick - unsure)
+	margin := 2 * uint64(g.config.Timing.Lease/time.Millisecond)
+	// A deposed leader's time may be ahead of its successor's. Nodes that don't lead report 0.
+	if term == g.CurrentTerm() && tick > margin {
+		g.heardTick.Store(tick - margin)
 	}
 }
 
 // knownTime returns a lower bound for the log's own time.
 func (g *Group) knownTime() time.Duration {
-	return time.Duration(max(g.heard.Load(), g.FSM.Tick())) * time.Millisecond
+	return time.Duration(max(g.heardTick.Load(), g.FSM.Tick())) * time.Millisecond
 }
 
 // outcomeOf returns an oncelog.ErrNotApplied if Raft's error guarantees that the command isn't in
 // the log, and an oncelog.ErrOutcomeUnknown otherwise.
 func outcomeOf(err error) error {
 	outcome := oncelog.ErrOutcomeUnknown
+	// Raft returns these before it appends the command. After others, such as ErrLeadershipLost, the
+	// next leader may still commit it.
 	for _, e := range []error{raft.ErrNotLeader, raft.ErrLeadershipTransferInProgress, raft.ErrEnqueueTimeout} {
 		if errors.Is(err, e) {
 			outcome = oncelog.ErrNotApplied
@@ -308,6 +318,7 @@ func (g *Group) Voters() (ids []uuid.UUID) {
 // LoadMembers reads the last configuration in the log. Call it before Members.
 func (g *Group) LoadMembers() error {
 	index, err := g.Log.LastIndex()
+	// The search ends at the applied entries, because the state machine knows their last configuration.
 	for applied := g.Store.Applied().Index; err == nil && index > applied; index-- {
 		var entry raft.Log
 		if err = g.Log.GetLog(index, &entry); err == nil && entry.Type == raft.LogConfiguration {

@@ -26,8 +26,8 @@ import (
 const (
 	// handoverPoll is how often a handover checks its progress.
 	handoverPoll = time.Millisecond
-	// openPatience is how many election timeouts a leader gets to open its term.
-	openPatience = 6
+	// openTimeouts is how many election timeouts a leader gets to open its term.
+	openTimeouts = 6
 )
 
 var (
@@ -68,6 +68,8 @@ func (g *Group) handOver(ctx context.Context, term uint64, voters []raft.Server)
 	if len(voters) == 0 {
 		return errors.New("no other voter responds")
 	}
+	// The target stays fixed while commands keep arriving. A voter that reaches it is close enough to
+	// get the rest during a short pause.
 	last := store.RaftPosition{Term: term, Index: g.LastIndex()}
 	hasLast := func(s raft.Server) bool { return g.matchOf(s).Compare(last) >= 0 }
 	g.await(ctx, term, g.config.Timing.Election, func() bool { return hasLast(voters[0]) })
@@ -87,7 +89,11 @@ func (g *Group) handOver(ctx context.Context, term uint64, voters []raft.Server)
 	// A command in progress may not be in the log yet, and the successor would lose the election without
 	// it. But a command that waits for a slow store must not prevent the handover.
 	g.await(ctx, term, g.config.Timing.Election/4, func() bool { return g.proposals.running.Load() == 0 })
-	if !g.await(ctx, term, g.config.Timing.Election, func() bool { last.Index = g.LastIndex(); return hasLast(next) }) {
+	hasAll := func() bool {
+		last.Index = g.LastIndex() // such a command can still make the log grow
+		return hasLast(next)
+	}
+	if !g.await(ctx, term, g.config.Timing.Election, hasAll) {
 		return fmt.Errorf("%s %w", transport.NameIn(next.Address), errBehind)
 	}
 	return g.callElection(ctx, term, next)
@@ -104,6 +110,7 @@ func (g *Group) callElection(ctx context.Context, term uint64, next raft.Server)
 			failed <- err
 		}
 	})
+	// Success needs no condition: the voter's election ends this node's term, and with it the wait.
 	g.await(ctx, term, g.config.Timing.Election, func() bool { return len(failed) > 0 })
 	switch name := transport.NameIn(next.Address); {
 	case !g.leadsIn(term):
@@ -134,10 +141,16 @@ func (g *Group) leadsIn(term uint64) bool { return g.State() == raft.Leader && g
 
 // matchOf returns the position that a server's log is known to have reached.
 func (g *Group) matchOf(s raft.Server) store.RaftPosition {
-	id, _ := uuid.Parse(string(s.ID))
+	id, _ := uuid.Parse(string(s.ID)) // an invalid id has no position, so its server counts as behind
 	g.MatchIndexes.mu.Lock()
 	defer g.MatchIndexes.mu.Unlock()
 	return g.MatchIndexes.last[id]
+}
+
+// isOpening reports whether this node is the leader of a term, but hasn't opened it yet.
+func (g *Group) isOpening(term uint64) bool {
+	_, err := g.Leads()
+	return err != nil && g.leadsIn(term)
 }
 
 // watchOpening makes this node end a term that it can't open, until ctx ends. Such a leader serves
@@ -147,15 +160,15 @@ func (g *Group) watchOpening(ctx context.Context) {
 		_, _, changed := g.Leader()
 		term := g.CurrentTerm()
 		var overdue <-chan time.Time
-		if _, err := g.Leads(); err != nil && g.leadsIn(term) {
-			overdue = time.After(openPatience * g.config.Timing.Election)
+		if g.isOpening(term) {
+			overdue = time.After(openTimeouts * g.config.Timing.Election)
 		}
 		select {
 		case <-changed:
 		case <-overdue:
-			if _, err := g.Leads(); err != nil && g.leadsIn(term) {
+			if g.isOpening(term) {
 				g.Logger.Warn("this node can't open its term: handing over leadership", "term", term)
-				if err := g.makeWay(ctx, term); err != nil {
+				if err := g.abandonTerm(ctx, term); err != nil {
 					g.Logger.Warn("no other node can take over", "term", term, "error", err)
 				}
 			}
@@ -165,8 +178,9 @@ func (g *Group) watchOpening(ctx context.Context) {
 	}
 }
 
-// makeWay ends this node's term in favor of the responding voter with the longest log.
-func (g *Group) makeWay(ctx context.Context, term uint64) error {
+// abandonTerm ends this node's term in favor of the responding voter with the longest log.
+func (g *Group) abandonTerm(ctx context.Context, term uint64) error {
+	// This also leaves out this node, which sends itself no heartbeats.
 	others := slices.DeleteFunc(slices.Clone(g.GetConfiguration().Configuration().Servers), func(s raft.Server) bool {
 		return s.Suffrage != raft.Voter || !g.Transport.responds(s.ID)
 	})

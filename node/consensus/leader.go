@@ -38,12 +38,14 @@ func (g *Group) Run(ctx context.Context) {
 	running.Go(func() { g.watchLeader(ctx) })
 	running.Go(func() { g.announceCommits(ctx) })
 	running.Wait()
-	g.questions.close()
+	g.background.close()
 }
 
 // followLeader opens each term in which this node leads, and wakes everyone waiting for a change of
 // leader.
 func (g *Group) followLeader(ctx context.Context) {
+	// The observer doesn't block Raft, which drops observations if the channel is full. That loses
+	// nothing, because each one only prompts a look at the current leader.
 	changes := make(chan raft.Observation, 16)
 	observer := raft.NewObserver(changes, false, func(o *raft.Observation) bool {
 		_, ok := o.Data.(raft.LeaderObservation)
@@ -51,14 +53,14 @@ func (g *Group) followLeader(ctx context.Context) {
 	})
 	g.RegisterObserver(observer)
 	defer g.DeregisterObserver(observer)
-	g.leaderChanged()
+	g.leaderChanged() // Raft may have found a leader before the observer was registered
 	for {
 		select {
 		case <-changes:
 			// Another leader may have continued from an earlier time than this node had heard of. If this node
 			// followed it with the later time, holds and leases would end early.
 			if id, known, _ := g.Leader(); known && id != g.Self {
-				g.heard.Store(0)
+				g.heardTick.Store(0)
 			}
 			g.leaderChanged()
 		case elected := <-g.LeaderCh():
@@ -81,6 +83,7 @@ func (g *Group) openTerm(ctx context.Context) {
 	for g.State() == raft.Leader && ctx.Err() == nil {
 		term := g.CurrentTerm()
 		_, err := g.Propose(raftfsm.EncodeOpen(g.config.Cluster()))
+		// If the term has changed in the meantime, it's unknown which term the command belongs to.
 		if err == nil && g.CurrentTerm() == term {
 			g.setOpened(term)
 			g.Logger.Info("leading", "term", term)
@@ -114,6 +117,7 @@ func (g *Group) leaderChanged() {
 // Leader returns the leader's id, and a channel that is closed at the next change of leader. If
 // there is no leader, known is false.
 func (g *Group) Leader() (id uuid.UUID, known bool, changed <-chan struct{}) {
+	// Take the channel before reading the leader, or the caller could miss a change in between.
 	g.leadership.mu.Lock()
 	changed = g.leadership.changed
 	g.leadership.mu.Unlock()

@@ -28,7 +28,7 @@ func TestTheLogsOwnTime(t *testing.T) {
 		require.Equal(t, 12*time.Second, c.time(1, 0))
 
 		time.Sleep(time.Hour) // the process is paused
-		require.Equal(t, 12*time.Second+maxUnasked, c.time(1, 0))
+		require.Equal(t, 12*time.Second+maxStep, c.time(1, 0))
 
 		time.Sleep(time.Hour) // another node leads, and then this one leads again
 		c.begin(3, 13*time.Second)()

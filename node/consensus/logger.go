@@ -13,6 +13,8 @@ import (
 
 // raftLogger returns the hclog.Logger that Raft requires. It writes to a slog.Logger.
 func raftLogger(to *slog.Logger) hclog.Logger {
+	// A sink gets the messages of all levels, so the logger's own output is off, and slog does the
+	// filtering.
 	logger := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Off})
 	logger.RegisterSink(slogSink{to})
 	return logger
@@ -24,6 +26,7 @@ type slogSink struct{ logger *slog.Logger }
 // Accept implements hclog.SinkAdapter.
 func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any) {
 	for i, a := range args {
+		// An hclog.Format is a format string with its arguments, which slog would print as a list.
 		if f, ok := a.(hclog.Format); ok && len(f) > 0 {
 			args[i] = fmt.Sprintf(f[0].(string), f[1:]...)
 		}

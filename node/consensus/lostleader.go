@@ -57,10 +57,12 @@ type lossReport struct {
 // first check may be wrong, but the leader's messages arrive before the second one.
 func (g *Group) watchLeader(ctx context.Context) {
 	for wasSilent := false; ; {
+		// Sleep until the silence could be long enough. Once it is, the minimum prevents a busy loop.
+		untilCheck := max(g.config.Timing.Heartbeat-g.Silence(), g.config.Timing.Heartbeat/silenceChecks)
 		select {
-		case <-g.config.Streams.Gone:
+		case <-g.config.Streams.Gone: // for any node; takeOver checks whether it was the leader
 			g.takeOver(ctx)
-		case <-time.After(max(g.config.Timing.Heartbeat-g.Silence(), g.config.Timing.Heartbeat/silenceChecks)):
+		case <-time.After(untilCheck):
 			silent := g.Silence() >= g.config.Timing.Heartbeat
 			if wasSilent && silent {
 				g.takeOver(ctx)
@@ -78,8 +80,11 @@ func (g *Group) takeOver(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, g.config.Timing.Heartbeat)
 	defer cancel()
 	lost, isLost := g.lostLeader()
+	// The voters notice the loss at slightly different times, so the first round may find no quorum.
 	for pause := takeoverPause; isLost; pause = min(2*pause, takeoverMaxPause) {
 		best := g.isBestCandidate(ctx, lost)
+		// Asking takes time. An election would now depose a leader that has returned, or was just
+		// elected.
 		if now, still := g.lostLeader(); !still || now != lost {
 			return
 		}
@@ -125,6 +130,7 @@ func (g *Group) isBestCandidate(ctx context.Context, lost lostLeader) bool {
 	var asking sync.WaitGroup
 	var mu sync.Mutex // guards reports
 	for _, id := range voters {
+		// Asking a paused leader would make each round last the whole timeout.
 		if id == own || id == lost.Leader {
 			continue
 		}
@@ -153,7 +159,8 @@ func bestCandidate(reports map[uuid.UUID]lossReport, voters int) (best uuid.UUID
 		b := reports[best]
 		// The lowest id breaks a tie, so that all nodes choose the same candidate.
 		order := cmp.Or(cmp.Compare(r.Term, b.Term), cmp.Compare(r.Index, b.Index), bytes.Compare(best[:], id[:]))
-		if agreed++; agreed == 1 || order > 0 {
+		agreed++
+		if isFirst := agreed == 1; isFirst || order > 0 {
 			best = id
 		}
 	}
@@ -174,6 +181,8 @@ func (g *Group) ServeLostLeader(ctx context.Context, body []byte) rpc.Reply {
 // all of its requests have been handled, so no more entries of that leader can arrive.
 func (g *Group) report(ctx context.Context, lost lostLeader) lossReport {
 	leader, known, _ := g.Leader()
+	// If this node knows another leader or term, agreeing could start an election against a healthy
+	// leader.
 	replaced := known && leader != lost.Leader || g.CurrentTerm() != lost.Term
 	if replaced {
 		return lossReport{}

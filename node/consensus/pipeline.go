@@ -54,7 +54,7 @@ type pipeline struct {
 // entries.
 func (t *raftTransport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
 	if !t.distances.far(id) {
-		return nil, raft.ErrPipelineReplicationNotSupported
+		return nil, raft.ErrPipelineReplicationNotSupported // the only error that Raft doesn't log
 	}
 	inner, err := t.NetworkTransport.AppendEntriesPipeline(id, to)
 	if err != nil {
@@ -74,9 +74,11 @@ func (t *raftTransport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAd
 func (p *pipeline) AppendEntries(
 	request *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse,
 ) (future raft.AppendFuture, err error) {
+	// The end is fixed now, or a busy leader might never return to Raft.
 	end := p.transport.group.LastIndex()
 	for part := *request; ; {
 		sent := part // the future keeps a pointer to the request, so each part needs its own
+		// Count the part before waiting, so that Close resends it even if it never leaves.
 		p.unconfirmed.Add(1)
 		if err := p.room.Acquire(p.open, size(&sent)); err != nil {
 			return nil, raft.ErrPipelineShutdown
@@ -100,6 +102,7 @@ func size(request *raft.AppendEntriesRequest) (n int64) {
 	for _, entry := range request.Entries {
 		n += int64(len(entry.Data))
 	}
+	// A larger request could never acquire its room. This way, it travels alone.
 	return min(n, pipelinedBytes)
 }
 
@@ -113,6 +116,7 @@ func (p *pipeline) receive() {
 		case f := <-p.AppendPipeline.Consumer():
 			p.room.Release(size(f.Request()))
 			response := f.Response()
+			// Raft only looks at the response, not at the future's error.
 			if f.Error() != nil || p.transport.acknowledged(p.follower, f.Request(), response) != nil {
 				response.Success = false
 			}
@@ -152,7 +156,7 @@ func (p *pipeline) Close() error {
 // that opens a term, which is harmless to repeat.
 func (g *Group) resend() {
 	// If the proposal fails, another node leads and sends the entries.
-	g.questions.start(func() { _, _ = g.Propose(raftfsm.EncodeOpen(g.config.Cluster())) })
+	g.background.start(func() { _, _ = g.Propose(raftfsm.EncodeOpen(g.config.Cluster())) })
 }
 
 // following returns the request with the next entries after a request, or an error if this node no

@@ -28,6 +28,7 @@ func (g *Group) CatchUp(ctx context.Context) error {
 	// reason is the error of the last attempt that ctx didn't interrupt.
 	var reason error
 	for {
+		// Take the channel first, so that a change of leader during the attempt ends the pause below.
 		_, _, changed := g.Leader()
 		index, err := g.leaderIndex.get(ctx)
 		if err == nil {
@@ -59,6 +60,7 @@ func readError(cause error) error {
 
 // askLeader returns the leader's read index.
 func (g *Group) askLeader() (uint64, error) {
+	// Many reads share this round, so none of their contexts may end it.
 	ctx, cancel := context.WithTimeout(context.Background(), RoundTimeout)
 	defer cancel()
 	leader, known, _ := g.Leader()
@@ -74,8 +76,9 @@ func (g *Group) askLeader() (uint64, error) {
 		return 0, err
 	}
 	index, term, err := decodeReadIndex(reply)
+	// The read would otherwise wait for the leader's next message, which can take up to commitTimeout.
 	if err == nil && g.CommitIndex() < index {
-		g.questions.start(func() { g.learnCommit(index, term) })
+		g.background.start(func() { g.learnCommit(index, term) })
 	}
 	return index, err
 }
@@ -137,9 +140,10 @@ func (g *Group) confirm(term uint64) error {
 	voters := g.Voters()
 	ctx, cancel := context.WithTimeout(context.Background(), RoundTimeout)
 	defer cancel()
+	// The buffer lets the slower voters' goroutines end after a quorum has made confirm return.
 	answers := make(chan error, len(voters))
 	for _, id := range voters {
-		if !g.questions.start(func() { answers <- g.confirmWith(ctx, id, term) }) {
+		if !g.background.start(func() { answers <- g.confirmWith(ctx, id, term) }) {
 			return errStopping
 		}
 	}
@@ -285,7 +289,7 @@ func (b *batcher) run() {
 	for {
 		b.mu.Lock()
 		r := b.next
-		b.next = nil
+		b.next = nil // later calls must not join a round that has begun
 		b.running = r != nil
 		b.mu.Unlock()
 		if r == nil {
@@ -324,6 +328,7 @@ func (g *Group) announceCommits(ctx context.Context) {
 		}
 		_, next = g.FSM.Applied() // before the commit index is read, so that no entry is missed
 		index := g.CommitIndex()
+		// If more entries are on their way, their commit leads to another announcement.
 		if term, err := g.Leads(); err == nil && index == g.LastIndex() {
 			g.announceCommit(ctx, encodeReadIndex(index, term))
 		}
@@ -367,9 +372,12 @@ const maxCommitPause = 16 * time.Millisecond
 func (g *Group) learnCommit(index, term uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), RoundTimeout)
 	defer cancel()
+	// Once this node is in a later term, Raft would reject the request.
 	isNews := func() bool { return g.CommitIndex() < index && g.CurrentTerm() <= term }
 	for pause := time.Millisecond; term > 0 && isNews(); pause = min(2*pause, maxCommitPause) {
 		address, leader := g.LeaderWithID()
+		// Raft takes the request's sender for its leader, so the sender must be the known leader of
+		// this term.
 		if leader != "" && g.CurrentTerm() == term && g.LastIndex() >= index {
 			request := &raft.AppendEntriesRequest{
 				RPCHeader: raft.RPCHeader{

@@ -37,6 +37,7 @@ func (m *MatchIndexes) Note(node uuid.UUID, at store.RaftPosition) {
 	if m.last == nil {
 		m.last = make(map[uuid.UUID]store.RaftPosition)
 	}
+	// A lower position is either a late report or the very loss that this record must reveal.
 	if at.Compare(m.last[node]) > 0 {
 		m.last[node] = at
 	}
@@ -56,9 +57,16 @@ var errRegressed = errors.New("this node's disk lacks entries that it had acknow
 // mayVoteFor reports whether this node may vote in a term for a candidate whose log ends at last.
 func (t *raftTransport) mayVoteFor(term uint64, last store.RaftPosition) bool {
 	r := t.regression.Load()
-	// The disk may also have lost a vote, so the node must not vote again in any term up to Voted.
-	return r == nil ||
-		!r.Unbounded && term > r.Voted && last.Compare(store.RaftPosition{Term: r.Term, Index: r.Index}) >= 0
+	switch {
+	case r == nil:
+		return true
+	case r.Unbounded:
+		return false // any candidate might lack an entry that this node has acknowledged
+	case term <= r.Voted:
+		return false // the disk may also have lost a vote in this term
+	}
+	// Raft compares the candidate's log with this node's, which is shorter than it was.
+	return last.Compare(store.RaftPosition{Term: r.Term, Index: r.Index}) >= 0
 }
 
 // mayStand returns an errRegressed if this node isn't allowed to stand for election.

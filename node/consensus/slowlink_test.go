@@ -125,7 +125,7 @@ func newSlowLink(t *testing.T, speed int) (send func() error, cut func()) {
 	t.Helper()
 	streams := transport.NewStreams("the follower")
 	follower := raft.NewNetworkTransport(transport.RaftLayer{Streams: streams}, maxPool, transportTimeout, io.Discard)
-	leader := raft.NewNetworkTransport(&patientLayer{StreamLayer: slowLayer{
+	leader := raft.NewNetworkTransport(&slowLinkLayer{StreamLayer: slowLayer{
 		transport.RaftLayer{Streams: transport.NewStreams("the leader")}, streams, speed,
 	}}, maxPool, transportTimeout, io.Discard)
 	ctx, cut := context.WithCancel(t.Context())

@@ -32,6 +32,7 @@ func (t *raftTransport) bypass(rpc raft.RPC, term uint64) bool {
 	t.terms.steady.Lock()
 	defer t.terms.steady.Unlock()
 	current := t.group.CurrentTerm()
+	// latest is ahead of current while Raft's main goroutine is still syncing a new term.
 	follows := term == current && term == t.terms.latest.Load() && t.group.State() == raft.Follower
 	if !follows && term >= current { // Raft rejects an older term without changing anything
 		return false

@@ -217,8 +217,9 @@ func (t *raftTransport) skipSnapshot(rpc raft.RPC, request *raft.InstallSnapshot
 	if t.group.Log.Conflicts(request.Term, []*raft.Log{{Index: request.LastLogIndex, Term: request.LastLogTerm}}) {
 		return true // the node is stopping, and its log must stay as it is
 	}
-	held, err := t.group.Log.Contains(request.LastLogIndex, request.LastLogTerm)
-	if !held && err == nil {
+	inLog, err := t.group.Log.Contains(request.LastLogIndex, request.LastLogTerm)
+	// Only a snapshot that ends beyond the log, or differs from it, brings this node anything new.
+	if !inLog && err == nil {
 		return false
 	}
 	t.group.Logger.Info("a snapshot from the leader is not needed",
@@ -296,8 +297,11 @@ func (t *raftTransport) AppendEntries(
 		began = time.Now() // failed attempts aren't part of the round trip
 		return t.NetworkTransport.AppendEntries(id, to, request, response)
 	}
+	// A request that only carries the commit index has no entries either, but it names a previous
+	// entry.
 	isHeartbeat := request.PrevLogEntry == 0 && len(request.Entries) == 0
 	err := t.retry(send)
+	// Heartbeats must not wait here, because they are what finds out that the follower is back.
 	if err != nil && !isHeartbeat && t.awaitReturn(id, request.Term) {
 		err = t.retry(send) // an idle leader wouldn't try again before commitTimeout
 	}
@@ -437,8 +441,8 @@ func (r *snapshotReader) Read(p []byte) (int, error) {
 // ctx ends with the snapshot. watchSnapshot counts checks instead of measuring time, so that a
 // pause of this node doesn't look like silence of the leader.
 func (t *raftTransport) watchSnapshot(ctx context.Context, r *snapshotReader, leader raft.ServerID) {
-	patience := t.group.config.Timing.Heartbeat
-	tick := time.NewTicker(patience / silenceChecks)
+	maxSilence := t.group.config.Timing.Heartbeat
+	tick := time.NewTicker(maxSilence / silenceChecks)
 	defer tick.Stop()
 	var last int64
 	for checks := 0; ; {
@@ -447,16 +451,16 @@ func (t *raftTransport) watchSnapshot(ctx context.Context, r *snapshotReader, le
 		case <-ctx.Done():
 			return
 		}
-		now := r.reads.Load()
+		reads := r.reads.Load()
 		// While Raft isn't waiting in Read, this node is the slow one, not the leader.
-		if now%2 == 0 || now != last {
-			checks, last = 0, now
+		if reads%2 == 0 || reads != last {
+			checks, last = 0, reads
 			continue
 		}
 		checks++
-		waited := time.Duration(checks) * patience / silenceChecks
+		waited := time.Duration(checks) * maxSilence / silenceChecks
 		// A leader that still sends heartbeats may only have a slow disk, so it gets more time.
-		if waited >= transportTimeout || waited >= patience && t.silence() >= patience {
+		if waited >= transportTimeout || waited >= maxSilence && t.silence() >= maxSilence {
 			t.group.Logger.Warn("the leader sends no more of its snapshot: giving it up",
 				"leader", string(leader), "waited", waited.String())
 			t.hangUp(leader)

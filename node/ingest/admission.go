@@ -14,25 +14,25 @@ import (
 const (
 	// waitShare decides when a request is rejected: if it would have to wait for the events ahead
 	// of it for more than 1/waitShare of its time. The rest of the time is a reserve in case the
-	// pace drops or the leader changes.
+	// throughput drops or the leader changes.
 	waitShare = 4
-	// freeBytes is how many bytes can be ahead of a request before the estimated wait matters, so a
+	// lightLoadBytes is how many bytes can be ahead of a request before the estimated wait matters, so a
 	// wrong estimate never rejects light loads. It is twice the maximum in flight, so the next
 	// batches are ready when the previous ones are done.
-	freeBytes = 2 * maxInFlightBytes
-	// busyBytes is enough to keep the leader busy. The pace is only measured while at least this
+	lightLoadBytes = 2 * maxInFlightBytes
+	// busyBytes is enough to keep the leader busy. The throughput is only measured while at least this
 	// much is pending.
 	busyBytes = maxInFlightBytes
-	// paceMemory is the time after which a measurement's weight has dropped to 1/e.
-	paceMemory = 4 * time.Second
+	// decayTime is the time after which a measurement's weight has dropped to 1/e.
+	decayTime = 4 * time.Second
 	// maxGap limits how much a single wait for a response adds to the measured time, because a lost
 	// leader isn't a slow leader.
 	maxGap = time.Second
-	// initialPace, in bytes per second, is the assumed pace at the start. It has the weight of a
-	// measurement that took initialPaceTime. It is low enough that even a disk with a quarter of
-	// this pace can store a first burst in time.
-	initialPace     = 4 << 20
-	initialPaceTime = 250 * time.Millisecond
+	// initialThroughput, in bytes per second, is the assumed throughput at the start. It has the weight of a
+	// measurement that took initialWeight. It is low enough that even a disk with a quarter of
+	// this throughput can store a first burst in time.
+	initialThroughput = 4 << 20
+	initialWeight     = 250 * time.Millisecond
 	// minRetryAfter and maxRetryAfter bound the delay after which rejected clients are told to
 	// retry.
 	minRetryAfter = time.Second
@@ -42,10 +42,10 @@ const (
 // admission rejects events that would probably wait too long. A limit in bytes isn't enough,
 // because one disk may need a minute for what another stores in a second. Also, clients retry
 // requests that time out while waiting, so a queue that is too long reduces throughput. By Little's
-// law, the wait is the size of the events ahead divided by the pace at which they are stored.
+// law, the wait is the size of the events ahead divided by the throughput.
 //
-// The pace is measured only while enough events are pending. At other times, the clients determine
-// the pace, which doesn't show what the leader could do. (BBR ignores the samples of idle senders
+// The throughput is measured only while enough events are pending. At other times, the clients determine
+// the throughput, which doesn't show what the leader could do. (BBR ignores the samples of idle senders
 // for the same reason: Cardwell et al. 2016.)
 //
 // The Proposer's mu guards admission.
@@ -65,14 +65,16 @@ type admission struct {
 }
 
 func newAdmission() admission {
-	return admission{bytes: initialPace * initialPaceTime.Seconds(), seconds: initialPaceTime.Seconds()}
+	return admission{bytes: initialThroughput * initialWeight.Seconds(), seconds: initialWeight.Seconds()}
 }
 
 // answered records that a batch of size bytes is done while pending bytes remain.
 func (a *admission) answered(now time.Time, size, pending int64) {
 	if a.busy {
 		took := min(now.Sub(a.answeredAt), maxGap).Seconds()
-		keep := math.Exp(-took / paceMemory.Seconds())
+		// Weights decay with time, not per batch, so the estimate adapts equally fast for any size of
+		// batch.
+		keep := math.Exp(-took / decayTime.Seconds())
 		a.bytes = a.bytes*keep + float64(size)
 		a.seconds = a.seconds*keep + took
 	}
@@ -90,9 +92,14 @@ func (a *admission) timeFor(size int64) time.Duration {
 // by up to half of the permitted wait, so that the queue doesn't run empty.
 func (a *admission) reject(now time.Time, ahead, size int64, left time.Duration) error {
 	wait := a.timeFor(ahead)
-	a.deferredBytes = max(a.deferredBytes-now.Sub(a.rejectedAt).Seconds()*a.bytes/a.seconds, 0)
+	storableSince := now.Sub(a.rejectedAt).Seconds() * a.bytes / a.seconds
+	a.deferredBytes = max(a.deferredBytes-storableSince, 0)
 	a.rejectedAt = now
-	after := wait + a.timeFor(int64(a.deferredBytes)) - min(wait, max(left, 0)/waitShare)/2
+	permittedWait := max(left, 0) / waitShare
+	headStart := min(wait, permittedWait) / 2
+	after := wait + a.timeFor(int64(a.deferredBytes)) - headStart
+	// A client whose delay is capped returns before its turn. Counting its events at each rejection would
+	// make the estimate grow without limit.
 	if after < maxRetryAfter {
 		a.deferredBytes += float64(size)
 	}
@@ -118,10 +125,11 @@ type TopicLimit struct {
 // always accepts events of existing topics.
 func (l *TopicLimit) Check(events []oncelog.Event) error {
 	known := l.Store.Topics()
-	if known >= l.Max-l.Max/5 && !l.warned.Swap(true) {
+	if nearlyFull := known >= l.Max-l.Max/5; nearlyFull && !l.warned.Swap(true) {
 		l.Logger.Warn("there will soon be as many topics as are allowed: put what differs into event_id or payload",
 			"topics", known, "max_topics", l.Max)
 	}
+	// Even a new topic for each event would fit, so there is no need to look any of them up.
 	if known+len(events) <= l.Max {
 		return nil
 	}

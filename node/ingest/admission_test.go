@@ -20,9 +20,9 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// pacedLeader stores pace bytes per second, one batch after the other.
-type pacedLeader struct {
-	pace atomic.Int64
+// throttledLeader stores throughput bytes per second, one batch after the other.
+type throttledLeader struct {
+	throughput atomic.Int64
 	// turn has space for the one batch that is being stored.
 	turn chan struct{}
 	// While there is no leader, away contains a channel, and all attempts wait until it is closed.
@@ -30,18 +30,18 @@ type pacedLeader struct {
 	away atomic.Pointer[chan struct{}]
 }
 
-// pacing runs a proposer with a queue of the default size and a pacedLeader.
-func pacing(t *testing.T, pace int64, test func(t *testing.T, p *Proposer, leader *pacedLeader)) {
+// throttling runs a proposer with a queue of the default size and a throttledLeader.
+func throttling(t *testing.T, throughput int64, test func(t *testing.T, p *Proposer, leader *throttledLeader)) {
 	t.Helper()
-	leader := new(pacedLeader)
-	leader.pace.Store(pace)
+	leader := new(throttledLeader)
+	leader.throughput.Store(throughput)
 	proposing(t, leader, 64<<20, func(t *testing.T, p *Proposer) {
 		leader.turn = make(chan struct{}, 1) // created here, so that synctest knows it
 		test(t, p, leader)
 	})
 }
 
-func (l *pacedLeader) Submit(ctx context.Context, command []byte) ([]store.Outcome, error) {
+func (l *throttledLeader) Submit(ctx context.Context, command []byte) ([]store.Outcome, error) {
 	if away := l.away.Load(); away != nil {
 		select {
 		case <-*away:
@@ -54,7 +54,7 @@ func (l *pacedLeader) Submit(ctx context.Context, command []byte) ([]store.Outco
 	case <-ctx.Done():
 		return nil, oncelog.ErrNotApplied
 	}
-	time.Sleep(time.Duration(int64(len(command)) * int64(time.Second) / l.pace.Load()))
+	time.Sleep(time.Duration(int64(len(command)) * int64(time.Second) / l.throughput.Load()))
 	<-l.turn
 	c, err := raftfsm.Decode(command)
 	if err != nil {
@@ -65,7 +65,7 @@ func (l *pacedLeader) Submit(ctx context.Context, command []byte) ([]store.Outco
 
 // crowd counts the outcomes of the requests of many clients.
 type crowd struct {
-	stored, refused, late, failed int
+	stored, rejected, late, failed int
 	// slowest is the longest time that a stored request took.
 	slowest time.Duration
 }
@@ -100,7 +100,7 @@ func (c *crowd) note(err error, took time.Duration) {
 		c.stored++
 		c.slowest = max(c.slowest, took)
 	case errors.Is(err, oncelog.ErrQueueFull):
-		c.refused++
+		c.rejected++
 	case errors.Is(err, oncelog.ErrOutcomeUnknown):
 		c.late++
 	default:
@@ -129,20 +129,20 @@ var halfPayload = `{"half":"` + strings.Repeat("h", raftfsm.MaxCommandBytes/2-20
 func TestProposerRefusesWhatWouldComeTooLate(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t)
-	for _, pace := range []int64{1 << 20, 2 << 20, 4 << 20} {
-		t.Run(fmt.Sprint(pace>>20, " MiB a second"), func(t *testing.T) {
+	for _, throughput := range []int64{1 << 20, 2 << 20, 4 << 20} {
+		t.Run(fmt.Sprint(throughput>>20, " MiB a second"), func(t *testing.T) {
 			t.Parallel()
 			var few, many crowd
-			pacing(t, pace, func(t *testing.T, p *Proposer, _ *pacedLeader) {
+			throttling(t, throughput, func(t *testing.T, p *Proposer, _ *throttledLeader) {
 				few.send(t, p, 16, 20*time.Second)
 				many.send(t, p, 400, 20*time.Second)
 			})
-			require.Zero(t, few.refused+few.late+few.failed, "what keeps the leader busy is no overload")
+			require.Zero(t, few.rejected+few.late+few.failed, "what keeps the leader busy is no overload")
 			require.Zero(t, many.late+many.failed, "%+v", many)
 			require.GreaterOrEqual(t, many.stored, few.stored*95/100, "%+v after %+v", many, few)
 			require.Less(t, many.slowest, 5*time.Second)
-			require.Positive(t, many.refused)
-			require.Less(t, many.refused, 4*400, "each is told its own turn")
+			require.Positive(t, many.rejected)
+			require.Less(t, many.rejected, 4*400, "each is told its own turn")
 		})
 	}
 }
@@ -155,7 +155,7 @@ func TestALargeRequestEndsInTimeUnderOverload(t *testing.T) {
 	t.Parallel()
 	var small crowd
 	stored := 0
-	pacing(t, 16<<20, func(t *testing.T, p *Proposer, _ *pacedLeader) {
+	throttling(t, 16<<20, func(t *testing.T, p *Proposer, _ *throttledLeader) {
 		var sending sync.WaitGroup
 		sending.Go(func() { small.send(t, p, 400, 20*time.Second) })
 		sending.Go(func() {
@@ -174,21 +174,21 @@ func TestALargeRequestEndsInTimeUnderOverload(t *testing.T) {
 		sending.Wait()
 	})
 	require.Positive(t, stored)
-	require.Positive(t, small.refused)
+	require.Positive(t, small.rejected)
 	require.Zero(t, small.late+small.failed, "%+v", small)
 }
 
-// TestProposerFollowsThePace slows a leader down under overload, and then speeds it up again.
-func TestProposerFollowsThePace(t *testing.T) {
+// TestProposerFollowsTheThroughput slows a leader down under overload, and then speeds it up again.
+func TestProposerFollowsTheThroughput(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	var quick, slower, slow, again crowd
-	pacing(t, 8<<20, func(t *testing.T, p *Proposer, leader *pacedLeader) {
+	throttling(t, 8<<20, func(t *testing.T, p *Proposer, leader *throttledLeader) {
 		quick.send(t, p, 400, 10*time.Second)
-		leader.pace.Store(1 << 20)
-		slower.send(t, p, 400, 20*time.Second) // too much was accepted at the old pace
+		leader.throughput.Store(1 << 20)
+		slower.send(t, p, 400, 20*time.Second) // too much was accepted at the old throughput
 		slow.send(t, p, 400, 20*time.Second)
-		leader.pace.Store(8 << 20)
+		leader.throughput.Store(8 << 20)
 		again.send(t, p, 400, 10*time.Second)
 	})
 	require.Zero(t, slow.late+slow.failed+again.late+again.failed)
@@ -205,7 +205,7 @@ func TestALostLeaderIsNoOverload(t *testing.T) {
 		t.Run(gone.String(), func(t *testing.T) {
 			t.Parallel()
 			var load crowd
-			pacing(t, 8<<20, func(t *testing.T, p *Proposer, leader *pacedLeader) {
+			throttling(t, 8<<20, func(t *testing.T, p *Proposer, leader *throttledLeader) {
 				var leaders sync.WaitGroup
 				leaders.Go(func() {
 					time.Sleep(5 * time.Second)
@@ -218,33 +218,33 @@ func TestALostLeaderIsNoOverload(t *testing.T) {
 				load.send(t, p, 32, gone+20*time.Second)
 				leaders.Wait()
 			})
-			require.Zero(t, load.refused, "%+v", load)
+			require.Zero(t, load.rejected, "%+v", load)
 			require.Equal(t, gone > 10*time.Second, load.failed > 0, "a request outlives what is shorter than its time")
 		})
 	}
 }
 
-// TestIdleTimeSaysNothingOfThePace sends a few small requests, far apart, followed by a load that
+// TestIdleTimeSaysNothingOfTheThroughput sends a few small requests, far apart, followed by a load that
 // keeps the leader busy.
-func TestIdleTimeSaysNothingOfThePace(t *testing.T) {
+func TestIdleTimeSaysNothingOfTheThroughput(t *testing.T) {
 	t.Parallel()
 	var load crowd
-	pacing(t, 4<<20, func(t *testing.T, p *Proposer, _ *pacedLeader) {
+	throttling(t, 4<<20, func(t *testing.T, p *Proposer, _ *throttledLeader) {
 		for range 100 {
 			require.NoError(t, ask(t.Context(), p, events(1, "{}")))
 			time.Sleep(time.Minute)
 		}
 		load.send(t, p, 32, 10*time.Second)
 	})
-	require.Zero(t, load.refused+load.late+load.failed, "%+v", load)
+	require.Zero(t, load.rejected+load.late+load.failed, "%+v", load)
 }
 
 // TestARejectionSaysWhenThereIsRoom retries a request at the time that the rejection specified. The
 // request is then accepted.
 func TestARejectionSaysWhenThereIsRoom(t *testing.T) {
 	t.Parallel()
-	pacing(t, 4<<20, func(t *testing.T, p *Proposer, _ *pacedLeader) {
-		new(crowd).send(t, p, 32, 10*time.Second) // measures the pace
+	throttling(t, 4<<20, func(t *testing.T, p *Proposer, _ *throttledLeader) {
+		new(crowd).send(t, p, 32, 10*time.Second) // measures the throughput
 		var waiting sync.WaitGroup
 		var full *oncelog.QueueFullError
 		for full == nil {

@@ -24,6 +24,8 @@ func SplitHolds(holds []oncelog.Hold, events []oncelog.Event, limits [][]meter.L
 
 // SplitRelease returns the one piece that releases a hold. Its record only carries the key.
 func SplitRelease(key oncelog.Key, holder string, deadline time.Time) []*Piece {
+	// A release has the format of a hold with a TTL of 0. The other fields are placeholders that make
+	// the record valid.
 	pieces := Split([]oncelog.Event{{
 		Topic: key.Topic, EventID: key.EventID, Timestamp: time.Unix(0, 0), Source: "-", Payload: []byte("{}"),
 	}}, deadline)

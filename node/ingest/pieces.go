@@ -14,13 +14,15 @@ import (
 // Piece is a part of one request's events or holds, or all operations of one request. It is never split
 // across batches. Operations have their own batch.
 type Piece struct {
+	// records has the events in the store's format.
 	records []byte
 	// limits has the limits of each event, or is empty if none has any. limitBytes is what they add to
 	// the command and to the reply.
 	limits     meter.Limits
 	limitBytes int
 	// terms is set if the records are holds or a release, which never share a batch with events.
-	terms      meter.Terms
+	terms meter.Terms
+	// events is the number of records. A piece has either records or operations.
 	events     int
 	operations []raftfsm.Operation
 	deadline   time.Time
@@ -41,10 +43,11 @@ const maxPieceBytes = maxInFlightBytes - 4<<10
 // pieceOverhead is the approximate memory that a piece needs in addition to its contents.
 const pieceOverhead = 256
 
+// sizeOf returns what pieces count toward the limit of their queue.
 func sizeOf(pieces []*Piece) (size int64) {
-	for _, c := range pieces {
-		size += pieceOverhead + int64(c.size())
-		for _, o := range c.operations {
+	for _, piece := range pieces {
+		size += pieceOverhead + int64(piece.size())
+		for _, o := range piece.operations {
 			size += int64(len(o.Argument))
 		}
 	}
@@ -72,21 +75,28 @@ func Split(events []oncelog.Event, deadline time.Time) (pieces []*Piece) {
 func SplitLimited(events []oncelog.Event, limits [][]meter.Limit, deadline time.Time) (pieces []*Piece) {
 	for from := 0; from < len(events); {
 		piece := &Piece{deadline: deadline, answer: make(chan raftfsm.BatchResult, 1)}
-		size, count := 0, 0 // of the piece's records, and of its limits
+		// Find the end of the piece first, so that its records need only one allocation.
+		recordBytes, limitCount := 0, 0
 		for i := from; i < len(events); i++ {
-			record, encoded, own := recordSize(&events[i]), piece.limits, 0
+			// This is what the piece would have with the event.
+			nextBytes, nextCount, nextLimits := recordBytes+recordSize(&events[i]), limitCount, piece.limits
 			if limits != nil {
-				encoded, own = encoded.Append(limits[i]), countLimits(limits[i])
+				nextCount, nextLimits = limitCount+countLimits(limits[i]), piece.limits.Append(limits[i])
 			}
-			if i > from && (size+record+len(encoded) > maxPieceBytes || count+own > maxPieceLimits) {
+			// Limits count with their encoded size here. With bytesPerLimit, a request well below 2 MB
+			// could be split, and then be stored in part during a failover.
+			fits := nextBytes+len(nextLimits) <= maxPieceBytes && nextCount <= maxPieceLimits
+			if !fits && i > from {
 				break
 			}
-			size, count, piece.limits, piece.events = size+record, count+own, encoded, piece.events+1
+			recordBytes, limitCount, piece.limits = nextBytes, nextCount, nextLimits
+			piece.events++
 		}
-		if piece.limitBytes = count * bytesPerLimit; count == 0 {
-			piece.limits = nil
+		piece.limitBytes = limitCount * bytesPerLimit
+		if limitCount == 0 {
+			piece.limits = nil // it only has an empty list for each event
 		}
-		piece.records = make([]byte, 0, size)
+		piece.records = make([]byte, 0, recordBytes)
 		for i := from; i < from+piece.events; i++ {
 			piece.records = store.AppendRecord(piece.records, &events[i])
 		}
@@ -129,7 +139,7 @@ type batch struct {
 	// oldestOpen is the lowest number that was in flight when the batch got its number.
 	oldestOpen uint64
 	pieces     []*Piece
-	// carried is how many of the pieces the queue counts as carried.
+	// carried is the batch's part of queue.carried: the number of its pieces, or 0 once it's being retried.
 	carried int
 	// deadline is the latest of the pieces' deadlines. begun is when the batch left the queue.
 	deadline, begun time.Time
@@ -152,8 +162,8 @@ func (b *batch) encode() []byte {
 		return raftfsm.EncodeOperations(encoded)
 	}
 	records := make([][]byte, len(b.pieces))
-	for i, c := range b.pieces {
-		records[i], encoded.Holds = c.records, append(encoded.Holds, c.terms...)
+	for i, piece := range b.pieces {
+		records[i], encoded.Holds = piece.records, append(encoded.Holds, piece.terms...)
 	}
 	encoded.Limits = b.limits()
 	return raftfsm.EncodePublish(encoded, records...)
@@ -166,6 +176,8 @@ func (b *batch) limits() (all meter.Limits) {
 	}
 	for _, p := range b.pieces {
 		all = append(all, p.limits...)
+		// Limits are matched with records by their order, so each event without any needs an empty
+		// list.
 		for i := 0; len(p.limits) == 0 && i < p.events; i++ {
 			all = all.Append(nil)
 		}
@@ -181,6 +193,7 @@ func NewReceipts(events []oncelog.Event) []oncelog.Receipt {
 		size += len(events[i].Topic) + len(events[i].EventID)
 	}
 	var keys strings.Builder
+	// All keys share this one allocation.
 	keys.Grow(size)
 	keep := func(s string) string {
 		start := keys.Len()

@@ -25,7 +25,7 @@ const (
 	nearTime = 10 * time.Millisecond
 	// smallBytes is the size below which a piece costs less than the call that carries it.
 	smallBytes = 8 << 10
-	// maxOperations is the same limit for operations. Each operation is a separate batch.
+	// maxOperations is like maxBatches, for operations. Each operation is a separate batch.
 	maxOperations = 32
 	// maxInFlightBytes is how many bytes of events or of operations can be in flight before the
 	// next batch has to wait. That much from each of three nodes keeps the leader busy. More would
@@ -156,16 +156,16 @@ func (p *Proposer) Reserve(pieces []*Piece) error {
 	q.pending += size
 	q.requests++
 	// The queue is sorted by this number, so a request's later pieces don't start again at the back.
-	for _, c := range pieces {
-		c.request = q.requests
+	for _, piece := range pieces {
+		piece.request = q.requests
 	}
 	q.check()
 	return nil
 }
 
 // queueOf returns the queue for a piece.
-func (p *Proposer) queueOf(c *Piece) *queue {
-	if c.operations != nil {
+func (p *Proposer) queueOf(piece *Piece) *queue {
+	if piece.operations != nil {
 		return &p.operations
 	}
 	return &p.events
@@ -181,22 +181,22 @@ func (p *Proposer) queueOf(c *Piece) *queue {
 // When ctx ends, Send withdraws a piece that is still waiting. If the piece is in flight, Send
 // waits briefly for its result.
 func (p *Proposer) Send(ctx context.Context, pieces []*Piece) (outcomes []store.Outcome, err error) {
-	for i, c := range pieces {
+	for i, piece := range pieces {
 		if ctx.Err() != nil {
 			p.drop(pieces[i:])
 			return outcomes, oncelog.ErrNotApplied
 		}
-		p.enqueue(c)
-		a := p.await(ctx, c)
-		if a.Err != nil {
+		p.enqueue(piece)
+		result := p.await(ctx, piece)
+		if result.Err != nil {
 			// Piece i isn't dropped here: await or the end of its batch releases its space.
 			p.drop(pieces[i+1:])
-			return outcomes, a.Err
+			return outcomes, result.Err
 		}
 		if i == 0 {
-			outcomes = a.Outcomes // most requests have one piece, and the slice has no spare capacity
+			outcomes = result.Outcomes // most requests have one piece, and the slice has no spare capacity
 		} else {
-			outcomes = append(outcomes, a.Outcomes...)
+			outcomes = append(outcomes, result.Outcomes...)
 		}
 	}
 	return outcomes, nil
@@ -206,8 +206,8 @@ func (p *Proposer) Send(ctx context.Context, pieces []*Piece) (outcomes []store.
 // Proposer then keeps sending the events until they are stored or the node stops, even after their
 // deadline. The errors are those of Reserve.
 func (p *Proposer) Promise(pieces []*Piece) error {
-	for _, c := range pieces {
-		c.promised = true
+	for _, piece := range pieces {
+		piece.promised = true
 	}
 	if err := p.Reserve(pieces); err != nil {
 		return err
@@ -271,51 +271,51 @@ func (p *Proposer) checkCapacity(q *queue, size int64, deadline time.Time) error
 		return fmt.Errorf("%w: the node is about to leave its cluster", oncelog.ErrNotApplied)
 	// The first condition bounds memory. The second bounds the wait: on a slow disk, a request that fits
 	// could still time out in the queue, and its retry would add to the load.
-	case q.pending+size > q.limit, q.pending > freeBytes && q.admission.timeFor(q.pending) > left/waitShare:
+	case q.pending+size > q.limit, q.pending > lightLoadBytes && q.admission.timeFor(q.pending) > left/waitShare:
 		return q.admission.reject(now, q.pending, size, left)
 	}
 	return nil
 }
 
 // enqueue makes a piece available to the next batch.
-func (p *Proposer) enqueue(c *Piece) {
+func (p *Proposer) enqueue(piece *Piece) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	q := p.queueOf(c)
-	at, _ := slices.BinarySearchFunc(q.pieces, c, func(a, b *Piece) int { return cmp.Compare(a.request, b.request) })
-	q.pieces = slices.Insert(q.pieces, at, c)
+	q := p.queueOf(piece)
+	at, _ := slices.BinarySearchFunc(q.pieces, piece, func(a, b *Piece) int { return cmp.Compare(a.request, b.request) })
+	q.pieces = slices.Insert(q.pieces, at, piece)
 	q.check()
 	q.changed.Signal()
 }
 
 // await returns the result of a piece. If ctx ends first, it behaves as described at Send.
-func (p *Proposer) await(ctx context.Context, c *Piece) raftfsm.BatchResult {
+func (p *Proposer) await(ctx context.Context, piece *Piece) raftfsm.BatchResult {
 	select {
-	case a := <-c.answer:
-		return a
+	case result := <-piece.answer:
+		return result
 	case <-ctx.Done():
 	}
 	// Only a piece that no batch has taken is certain not to be applied.
-	if p.withdraw(c) {
-		p.drop([]*Piece{c})
+	if p.withdraw(piece) {
+		p.drop([]*Piece{piece})
 		return raftfsm.BatchResult{Err: oncelog.ErrNotApplied}
 	}
 	// If the batch ends at the same deadline, it's about to report whether it may have been applied, which
 	// can save the client an unknown outcome. But it may also keep trying for another request.
 	select {
-	case a := <-c.answer:
-		return a
+	case result := <-piece.answer:
+		return result
 	case <-time.After(answerGrace):
 		return raftfsm.BatchResult{Err: oncelog.ErrOutcomeUnknown}
 	}
 }
 
 // withdraw keeps a piece from being sent. It returns false if the piece is already in a batch.
-func (p *Proposer) withdraw(c *Piece) bool {
+func (p *Proposer) withdraw(piece *Piece) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	q := p.queueOf(c)
-	i := slices.Index(q.pieces, c)
+	q := p.queueOf(piece)
+	i := slices.Index(q.pieces, piece)
 	if i >= 0 {
 		q.pieces = slices.Delete(q.pieces, i, i+1)
 	}
@@ -326,9 +326,9 @@ func (p *Proposer) withdraw(c *Piece) bool {
 func (p *Proposer) drop(pieces []*Piece) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for i, c := range pieces {
-		p.answered(c, raftfsm.BatchResult{Err: oncelog.ErrNotApplied})
-		p.queueOf(c).pending -= sizeOf(pieces[i : i+1])
+	for i, piece := range pieces {
+		p.answered(piece, raftfsm.BatchResult{Err: oncelog.ErrNotApplied})
+		p.queueOf(piece).pending -= sizeOf(pieces[i : i+1])
 	}
 	p.wake()
 }
@@ -372,10 +372,10 @@ func (p *Proposer) Close() {
 }
 
 // Drain calls Close, and then waits for the pending pieces, however long that takes. It only calls
-// Abort if no piece gets a result for as long as patience. Drain returns how many of all promised
+// Abort if no piece gets a result for as long as stallTimeout. Drain returns how many of all promised
 // events were never confirmed by a majority, and may be lost. Run must have been called, or Drain
 // never returns.
-func (p *Proposer) Drain(patience time.Duration) (lost int64) {
+func (p *Proposer) Drain(stallTimeout time.Duration) (lost int64) {
 	p.Close()
 	ticker := time.NewTicker(drainInterval)
 	defer ticker.Stop()
@@ -389,7 +389,7 @@ func (p *Proposer) Drain(patience time.Duration) (lost int64) {
 		// events just because the disk is slow.
 		if now := p.PendingBytes(); now != pending {
 			pending, since = now, time.Now()
-		} else if time.Since(since) >= patience {
+		} else if time.Since(since) >= stallTimeout {
 			p.Abort()
 		}
 	}
@@ -426,14 +426,15 @@ func (p *Proposer) Abort() { p.cancelSending() }
 func (p *Proposer) nextBatch(q *queue) *batch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// The state machine remembers each applied batch from the oldest one in flight onward. Without the
-	// span, one stuck batch would make that list grow without limit on every node.
 	for yielded := false; ; {
+		// The state machine remembers each applied batch from the oldest one in flight onward. Without the
+		// span, one stuck batch would make that list grow without limit on every node.
 		if q.mayStart() && p.nextNumber-p.oldestInFlight() < maxNumberSpan {
 			if yielded || !q.isCrowded() {
 				break
 			}
-			// Requests that have already arrived can still join the batch.
+			// Requests that have already arrived can still join the batch, if their goroutines get to run.
+			// The queue can change without the lock, so the loop checks it again.
 			p.mu.Unlock()
 			runtime.Gosched()
 			p.mu.Lock()
@@ -456,25 +457,30 @@ func (p *Proposer) nextBatch(q *queue) *batch {
 	p.number(b)
 	// The latest deadline counts, so that one impatient request can't make the others fail. That request
 	// stops waiting on its own (see await).
-	for _, c := range b.pieces {
-		if c.deadline.After(b.deadline) {
-			b.deadline = c.deadline
+	for _, piece := range b.pieces {
+		if piece.deadline.After(b.deadline) {
+			b.deadline = piece.deadline
 		}
 	}
 	return b
 }
 
-// mayStart reports whether another batch can be sent. Once a quarter of all batches are in flight,
-// the next one waits until it has its share of the pieces, one in maxBatches. Otherwise, a few tiny
-// batches would use up all slots, and all later pieces would wait for a whole round trip to the
-// leader.
-//
-// If the leader is near, the share is a half. Such a leader commits one entry at a time, so a batch that
-// left earlier would only wait there, and each call costs CPU time on both nodes.
+// mayStart reports whether another batch can be sent.
 func (q *queue) mayStart() bool {
-	small := q.batches >= q.maxBatches/4 && len(q.pieces)*q.maxBatches < q.carried ||
-		q.isCrowded() && len(q.pieces)*2 < q.carried
-	return len(q.pieces) > 0 && !small && q.batches < q.maxBatches && q.inFlight < maxInFlightBytes
+	waiting := len(q.pieces)
+	switch {
+	case waiting == 0, q.batches >= q.maxBatches, q.inFlight >= maxInFlightBytes:
+		return false
+	// A few tiny batches must not use up all slots, or all later pieces would wait for a whole round trip
+	// to the leader. So once slots get scarce, a batch waits for its share of the pieces, one in maxBatches.
+	case q.batches >= q.maxBatches/4 && waiting*q.maxBatches < q.carried:
+		return false
+	// If the leader is near, the share is a half. Such a leader commits one entry at a time, so a batch that
+	// left earlier would only wait there, and each call costs CPU time on both nodes.
+	case q.isCrowded() && waiting*2 < q.carried:
+		return false
+	}
+	return true
 }
 
 // isCrowded reports whether small pieces wait while several others are on their way to a leader that is near.
@@ -506,13 +512,13 @@ func (p *Proposer) oldestInFlight() uint64 {
 // over the other kind, or no batch would have more than a few pieces.
 func (q *queue) dequeue() []*Piece {
 	first := q.pieces[0]
-	isOther := func(c *Piece) bool { return c.isHolds() != first.isHolds() }
+	isOther := func(piece *Piece) bool { return piece.isHolds() != first.isHolds() }
 	var passed []*Piece
 	n, size := 1, first.size()
 	for ; n < len(q.pieces); n++ {
-		if c := q.pieces[n]; isOther(c) {
-			passed = append(passed, c)
-		} else if size += c.size(); !first.joins(c) || size > raftfsm.MaxCommandBytes {
+		if piece := q.pieces[n]; isOther(piece) {
+			passed = append(passed, piece)
+		} else if size += piece.size(); !first.joins(piece) || size > raftfsm.MaxCommandBytes {
 			// Skipping this piece would let smaller ones overtake it. Promised pieces only join each other,
 			// because only they are retried after their deadline.
 			break
@@ -528,14 +534,14 @@ func (q *queue) dequeue() []*Piece {
 }
 
 // answered records the outcome of a piece.
-func (p *Proposer) answered(c *Piece, a raftfsm.BatchResult) {
+func (p *Proposer) answered(piece *Piece, result raftfsm.BatchResult) {
 	// Other publishers get the error and can retry. These were already told that their events are
 	// accepted.
-	if c.promised && a.Err != nil {
-		p.lost.Add(int64(c.events))
+	if piece.promised && result.Err != nil {
+		p.lost.Add(int64(piece.events))
 	}
-	if p.OnAnswer != nil && c.operations == nil && !c.isHolds() {
-		p.OnAnswer(c.events, a)
+	if p.OnAnswer != nil && piece.operations == nil && !piece.isHolds() {
+		p.OnAnswer(piece.events, result)
 	}
 }
 
@@ -558,6 +564,8 @@ func (p *Proposer) end(b *batch, stored bool) {
 		if q == &p.events && now.Sub(b.begun) < nearTime {
 			q.quickAt = now
 		}
+		// A slow batch may only mean that a node was busy, whereas a quick one proves that the leader
+		// is near.
 		q.isNear = now.Sub(q.quickAt) < time.Second
 	}
 	// The queues share their numbers, so the other queue may have been waiting for this batch, too.

@@ -25,6 +25,13 @@ const (
 	replyMetered = 255
 )
 
+// These are the low bits of an event's u64.
+const (
+	conflictBit  = 1
+	duplicateBit = 2
+	flagBits     = 2
+)
+
 // EncodeReply encodes a leader's reply to a batch. Errors of the state machine become part of the
 // reply. EncodeReply returns all other errors, which the caller must report to the node.
 func EncodeReply(outcomes []store.Outcome, err error) ([]byte, error) {
@@ -39,16 +46,18 @@ func EncodeReply(outcomes []store.Outcome, err error) ([]byte, error) {
 		return nil, err
 	}
 	reply := make([]byte, 1, 1+8*len(outcomes))
+	// The code stays replyApplied whenever that is enough, because versions without meters know no
+	// other.
 	if slices.ContainsFunc(outcomes, isMetered) {
 		reply[0] = replyMetered
 	}
 	for _, o := range outcomes {
-		word := o.ID << 2
+		word := o.ID << flagBits
 		if o.Duplicate {
-			word |= 2
+			word |= duplicateBit
 		}
 		if o.Conflict {
-			word |= 1
+			word |= conflictBit
 		}
 		if reply = binary.BigEndian.AppendUint64(reply, word); reply[0] == replyMetered {
 			reply = appendMetered(reply, &o)
@@ -81,7 +90,7 @@ func DecodeReply(reply []byte) ([]store.Outcome, error) {
 			return nil, unreadable(reply)
 		}
 		word := binary.BigEndian.Uint64(rest)
-		o := store.Outcome{ID: word >> 2, Duplicate: word&2 != 0, Conflict: word&1 != 0}
+		o := store.Outcome{ID: word >> flagBits, Duplicate: word&duplicateBit != 0, Conflict: word&conflictBit != 0}
 		if rest = rest[8:]; reply[0] == replyMetered {
 			var ok bool
 			if rest, ok = decodeMetered(rest, &o); !ok {
@@ -119,6 +128,8 @@ func decodeMetered(data []byte, o *store.Outcome) (rest []byte, ok bool) {
 		return nil, false
 	}
 	o.Refusal = store.Refusal{Reason: meter.Reason(data[0]), Meter: binary.BigEndian.Uint32(data[1:])}
+	// The format has no field for the time that the other holder has left. A hold has no position, so
+	// the time takes the place of the id.
 	if o.Refusal.Reason == meter.OtherHolder {
 		o.HeldMillis = uint32(o.ID)
 	}

@@ -17,27 +17,36 @@ import (
 // its pieces.
 func (p *Proposer) send(b *batch) {
 	ctx, cancel := p.sending, func() {}
+	// Nobody would retry promised events, so they have no deadline. They never share a batch with
+	// others.
 	if !b.pieces[0].promised {
 		ctx, cancel = context.WithDeadline(ctx, b.deadline)
 	}
 	defer cancel()
 	outcomes, err := p.submit(ctx, b)
+	// submit only returns this error if nothing was applied, so a new session can't apply the batch
+	// twice.
 	for errors.Is(err, raftfsm.ErrSessionExpired) {
 		p.renew(b)
 		outcomes, err = p.submit(ctx, b)
 	}
 	isEvents := b.pieces[0].operations == nil
+	// Outcomes are matched with events by their order, so with a wrong count, none can be trusted.
 	if events := b.events(); err == nil && isEvents && len(outcomes) != events {
 		err = fmt.Errorf("%w: %d results for %d events", oncelog.ErrOutcomeUnknown, len(outcomes), events)
 	}
+	// Release the space first, so that a publisher's next request isn't rejected because of its last
+	// one.
 	p.end(b, err == nil)
-	for _, c := range b.pieces {
+	for _, piece := range b.pieces {
 		answer := raftfsm.BatchResult{Outcomes: outcomes, Err: err}
 		if err == nil && isEvents {
-			answer.Outcomes, outcomes = outcomes[:c.events:c.events], outcomes[c.events:]
+			// Limit the capacity: Send appends to this slice, and would overwrite another request's
+			// outcomes.
+			answer.Outcomes, outcomes = outcomes[:piece.events:piece.events], outcomes[piece.events:]
 		}
-		p.answered(c, answer)
-		c.answer <- answer
+		p.answered(piece, answer)
+		piece.answer <- answer
 	}
 }
 
@@ -47,6 +56,8 @@ func (p *Proposer) send(b *batch) {
 func (p *Proposer) renew(b *batch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// Other batches of the session are rejected too. If each began a new one, they would expire each
+	// other's.
 	if p.session == b.session {
 		p.session = p.Renew()
 	}
@@ -62,6 +73,8 @@ func (p *Proposer) submit(ctx context.Context, b *batch) ([]store.Outcome, error
 	// Nearly all commands succeed immediately, so a command is only checked after a failure.
 	check := sync.OnceValue(func() error { return checkCommand(command) })
 	for {
+		// Take the channel first, so that a change of leader during the attempt also ends the pause
+		// below.
 		newLeader := p.leaderChanged()
 		outcomes, err := p.attempt(ctx, newLeader, command)
 		switch {
@@ -76,17 +89,18 @@ func (p *Proposer) submit(ctx context.Context, b *batch) ([]store.Outcome, error
 			// again, the state machine would even apply another attempt as a new batch.
 			return nil, unknown(err)
 		case raftfsm.IsRejection(err):
-			return nil, err
+			return nil, err // the state machine has decided, so the outcome is certain
 		case !notApplied(err):
-			maybeApplied = true
+			maybeApplied = true // and stays so: a later failure says nothing about this attempt
 		case !maybeApplied && check() != nil:
 			// No leader will ever accept the command, and retries would hold up the later batches.
 			return nil, check()
 		case !maybeApplied && errors.Is(err, oncelog.ErrDiskFull) && !b.pieces[0].promised &&
 			time.Until(b.deadline) < attemptTime:
+			// The deadline could interrupt another attempt, and turn this clear error into an unknown outcome.
 			return nil, err
 		}
-		p.uncount(b)
+		p.markRetried(b)
 		select {
 		case <-newLeader:
 		case <-time.After(retryPause):
@@ -96,7 +110,10 @@ func (p *Proposer) submit(ctx context.Context, b *batch) ([]store.Outcome, error
 			}
 			return nil, neverApplied(err)
 		}
-		if errors.Is(err, oncelog.ErrDiskFull) && (!maybeApplied || b.pieces[0].promised) && p.makeWay(b) {
+		// Under a new number, a batch that was already applied would report its own events as duplicates.
+		// That is only acceptable for promised events, whose receipts nobody reads.
+		mayRenumber := !maybeApplied || b.pieces[0].promised
+		if errors.Is(err, oncelog.ErrDiskFull) && mayRenumber && p.renumber(b) {
 			command = b.encode()
 		}
 	}
@@ -115,8 +132,8 @@ func checkCommand(command []byte) error {
 	return nil
 }
 
-// uncount makes sure that no other batch waits for this one, which may be retried for a long time.
-func (p *Proposer) uncount(b *batch) {
+// markRetried makes sure that no other batch waits for this one, which may be retried for a long time.
+func (p *Proposer) markRetried(b *batch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.queueOf(b.pieces[0]).carried -= b.carried
@@ -124,12 +141,12 @@ func (p *Proposer) uncount(b *batch) {
 	p.wake()
 }
 
-// makeWay gives a new number to a batch that waits for disk space, once other batches have used
+// renumber gives a new number to a batch that waits for disk space, once other batches have used
 // half of maxNumberSpan. It reports whether it did. With its old number, the batch would end up
 // blocking all others, including the operation that frees disk space, because promised events may
 // wait for days. If an earlier attempt has stored the events, the next one finds duplicates, and
 // counts them as such.
-func (p *Proposer) makeWay(b *batch) bool {
+func (p *Proposer) renumber(b *batch) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.nextNumber-b.number < maxNumberSpan/2 {

@@ -15,7 +15,7 @@ const (
 	maxEntries = 8
 	// maxFarEntries is how many entries of any size can be in flight if the followers are far away.
 	maxFarEntries = 16
-	// farShare is the share of an entry: it waits until it has one in farShare of the commands in
+	// If the followers are far away, an entry waits until it has 1/farShare as many commands as are in
 	// flight.
 	farShare = 8
 )
@@ -106,12 +106,13 @@ func (s *Sequencer) nextEntry() []*submission {
 	for {
 		n, full := s.fit()
 		if n > 0 && s.mayStart(n, full) {
-			entry := slices.Clone(s.queue[:n])
+			entry := slices.Clone(s.queue[:n]) // Delete reuses the array
 			s.queue = slices.Delete(s.queue, 0, n)
 			s.inFlight++
 			s.carried += n
 			return entry
 		}
+		// Even after Close, each queued command needs a result, because Submit waits without a timeout.
 		if s.closed && n == 0 {
 			return nil
 		}
@@ -129,16 +130,19 @@ func (s *Sequencer) nextEntry() []*submission {
 // use up all slots, and all later commands would wait for a whole round trip. The caller must hold
 // mu.
 func (s *Sequencer) mayStart(n int, full bool) bool {
-	return s.inFlight == 0 || full && s.inFlight < maxEntries ||
-		s.inFlight < maxFarEntries && (full || n*farShare >= s.carried) && s.Far != nil && s.Far()
+	if s.inFlight == 0 || full && s.inFlight < maxEntries {
+		return true
+	}
+	hasShare := full || n*farShare >= s.carried // a full entry can't grow, so waiting would gain nothing
+	return hasShare && s.inFlight < maxFarEntries && s.Far != nil && s.Far()
 }
 
 // fit returns how many commands from the start of the queue go into the next entry, and whether the
 // entry is full. A command that is too large for an entry gets its own. The caller must hold mu.
 func (s *Sequencer) fit() (n int, full bool) {
 	size := 0
-	for _, w := range s.queue {
-		size += len(w.command)
+	for _, submitted := range s.queue {
+		size += len(submitted.command)
 		if n > 0 && size > raftfsm.MaxCommandBytes {
 			return n, true
 		}
@@ -150,8 +154,8 @@ func (s *Sequencer) fit() (n int, full bool) {
 // send commits an entry and passes the results to its commands.
 func (s *Sequencer) send(entry []*submission) {
 	commands := make([][]byte, len(entry))
-	for i, w := range entry {
-		commands[i] = w.command
+	for i, submitted := range entry {
+		commands[i] = submitted.command
 	}
 	results, err := s.apply(commands)
 	s.mu.Lock()
@@ -159,20 +163,20 @@ func (s *Sequencer) send(entry []*submission) {
 	s.carried -= len(entry)
 	s.changed.Signal()
 	s.mu.Unlock()
-	for i, w := range entry {
+	for i, submitted := range entry {
 		if err != nil {
-			w.result.Err = err
+			submitted.result.Err = err
 		} else {
-			w.result = results[i]
+			submitted.result = results[i]
 		}
-		close(w.done)
+		close(submitted.done)
 	}
 }
 
 // apply commits commands as one entry and returns the result of each.
 func (s *Sequencer) apply(commands [][]byte) ([]raftfsm.BatchResult, error) {
 	entry := commands[0]
-	if len(commands) > 1 {
+	if len(commands) > 1 { // a single command is already a valid entry, and needs no copy
 		entry = raftfsm.Join(commands...)
 	}
 	response, err := s.commit(entry)
@@ -180,6 +184,7 @@ func (s *Sequencer) apply(commands [][]byte) ([]raftfsm.BatchResult, error) {
 		return nil, err
 	}
 	results, ok := response.([]raftfsm.BatchResult)
+	// The entry is committed, so its events may be stored.
 	if !ok || len(results) != len(commands) {
 		return nil, fmt.Errorf("%w: the state machine answered %T to %d batches",
 			oncelog.ErrOutcomeUnknown, response, len(commands))

@@ -25,9 +25,9 @@ const (
 	// aloneDelay is how long a node waits before it founds a cluster alone. If a cluster knows the
 	// node's address, it calls the node within that time.
 	aloneDelay = time.Second
-	// callPause is how long a call counts as a sign that another cluster expects one of its members
+	// callTTL is how long a call counts as a sign that another cluster expects one of its members
 	// at this node's address. Such a cluster calls more often than that.
-	callPause = 15 * time.Second
+	callTTL = 15 * time.Second
 	// reportInterval is how often a new node logs what it is waiting for. firstReport is the delay
 	// before the first report.
 	reportInterval = 10 * time.Second
@@ -76,18 +76,21 @@ func (c *Cluster) tryToEnter(ctx context.Context) (belongs bool, waiting string,
 		if len(own.Founding) == 0 {
 			return true, "", nil
 		}
-		waiting, err := c.found(ctx, own)
+		// This node is the founder. Its decision is on disk, so it resumes at step 3, even after a
+		// crash.
+		waiting, err := c.finishFounding(ctx, own)
 		return waiting == "" && err == nil, waiting, err
 	}
 	nodes, waiting := c.newNodes(c.Gossip.Members())
 	if waiting != "" {
 		return false, waiting, nil
 	}
+	// Nodes with the same view agree on the lowest id without an election.
 	if nodes[0].ID != own.NodeID {
 		return false, "node " + nodes[0].Name + " to found the cluster", nil
 	}
 	if len(nodes) == 1 {
-		if waiting := c.callers(); waiting != "" {
+		if waiting := c.reasonNotToFoundAlone(); waiting != "" {
 			return false, waiting, nil
 		}
 	}
@@ -108,12 +111,12 @@ func (c *Cluster) tryToEnter(ctx context.Context) (belongs bool, waiting string,
 	return false, "the promises of the other nodes", err
 }
 
-// callers returns what a node must wait for before it founds a cluster alone, or "". The node may
+// reasonNotToFoundAlone returns what a node must wait for before it founds a cluster alone, or "". The node may
 // have lost its disk, and its old cluster may still be calling it.
-func (c *Cluster) callers() string {
+func (c *Cluster) reasonNotToFoundAlone() string {
 	call := c.Mistaken()
 	switch {
-	case time.Since(call.At) < callPause:
+	case time.Since(call.At) < callTTL:
 		return fmt.Sprintf("cluster %s to take this node in, since it knows this address as a member's; "+
 			"if that takes long, start this node with --join and the gossip address of another member", call.Cluster)
 	case time.Since(c.entering) < aloneDelay && !c.Temporary:
@@ -133,10 +136,12 @@ func (c *Cluster) newNodes(members []gossip.Member) (nodes []datadir.Founder, wa
 		if m.ClusterID != "" { // there is a cluster, even if this member of it has failed
 			return nil, "the leader of cluster " + m.ClusterID + " to take this node in"
 		}
+		// A node without Expect only joins. The leader adds it once the cluster exists.
 		if m.Status != oncelog.Alive || m.Expect == 0 {
 			continue
 		}
 		switch {
+		// The name decides which node replaces a dead one, so it must be unique.
 		case names[m.Name]:
 			return nil, fmt.Sprintf("one of two new nodes named %q to get another name", m.Name)
 		case m.Expect != c.Expect:
@@ -150,6 +155,7 @@ func (c *Cluster) newNodes(members []gossip.Member) (nodes []datadir.Founder, wa
 		names[m.Name] = true
 		nodes = append(nodes, datadir.Founder{ID: id, Name: m.Name, Addr: m.RaftAddr})
 	}
+	// Too many is wrong, too: different subsets of the nodes could each form a cluster.
 	if len(nodes) != c.Expect {
 		return nil, fmt.Sprintf("exactly %d new nodes; gossip sees %d", c.Expect, len(nodes))
 	}
@@ -157,8 +163,8 @@ func (c *Cluster) newNodes(members []gossip.Member) (nodes []datadir.Founder, wa
 	return nodes, ""
 }
 
-// found asks the other nodes for their promises, and then gives Raft the first configuration.
-func (c *Cluster) found(ctx context.Context, own datadir.Identity) (waiting string, err error) {
+// finishFounding asks the other nodes for their promises, and then gives Raft the first configuration.
+func (c *Cluster) finishFounding(ctx context.Context, own datadir.Identity) (waiting string, err error) {
 	for _, other := range own.Founding {
 		if other.ID == own.NodeID {
 			continue
@@ -177,6 +183,7 @@ func (c *Cluster) found(ctx context.Context, own datadir.Identity) (waiting stri
 		return "", fmt.Errorf("found the cluster: %w", err)
 	}
 	c.Group.Stand(ctx)
+	// This comes last, so that a crash before it repeats the steps above.
 	return "", c.Dir.Update(func(s *datadir.Identity) { s.Founding = nil })
 }
 
@@ -189,13 +196,14 @@ func (c *Cluster) replaceFounder(gone datadir.Founder) error {
 	}
 	for _, m := range c.Gossip.Members() {
 		id, err := uuid.Parse(m.ID)
-		if err != nil || m.Name != gone.Name || m.Status != oncelog.Alive || m.ClusterID != "" || id == gone.ID {
+		isNew := err == nil && m.Status == oncelog.Alive && m.ClusterID == ""
+		if !isNew || m.Name != gone.Name || id == gone.ID {
 			continue
 		}
 		c.Logger.Warn("a node lost its disk before the cluster was created, and a new one takes its place",
 			"node", m.Name, "old", gone.ID.String(), "new", m.ID)
 		return c.Dir.Update(func(s *datadir.Identity) {
-			s.Founding = slices.Clone(s.Founding)
+			s.Founding = slices.Clone(s.Founding) // earlier copies of the identity share the array
 			at := slices.IndexFunc(s.Founding, func(f datadir.Founder) bool { return f.ID == gone.ID })
 			s.Founding[at] = datadir.Founder{ID: id, Name: m.Name, Addr: m.RaftAddr}
 		})

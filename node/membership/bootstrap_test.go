@@ -16,11 +16,11 @@ func TestANodeThatIsCalledFoundsNoClusterAlone(t *testing.T) {
 	t.Parallel()
 	called := transport.Mistaken{Cluster: uuid.New()}
 	c := &Cluster{Mistaken: func() transport.Mistaken { return called }}
-	require.Empty(t, c.callers(), "nobody calls")
+	require.Empty(t, c.reasonNotToFoundAlone(), "nobody calls")
 	called.At = time.Now().Add(-3 * time.Second)
-	require.Contains(t, c.callers(), called.Cluster.String())
+	require.Contains(t, c.reasonNotToFoundAlone(), called.Cluster.String())
 	called.At = time.Now().Add(-time.Minute)
-	require.Empty(t, c.callers())
+	require.Empty(t, c.reasonNotToFoundAlone())
 	c.entering = time.Now()
-	require.NotEmpty(t, c.callers(), "somebody may call yet")
+	require.NotEmpty(t, c.reasonNotToFoundAlone(), "somebody may call yet")
 }

@@ -63,7 +63,7 @@ func (c *Cluster) Run(ctx context.Context) {
 // instead, and need the new nodes.
 func (c *Cluster) makeChange(ctx context.Context, answers map[uuid.UUID]Status) {
 	if _, err := c.Group.Leads(); err != nil || c.Guard.MayAccept(oncelog.ErrUnavailable) != nil {
-		c.caughtUp = nil
+		c.caughtUp = nil // stableTime must pass without a gap in the checks
 		return
 	}
 	servers, at := c.Configuration()
@@ -91,6 +91,8 @@ func (c *Cluster) Configuration() (servers []raft.Server, at uint64) {
 // report whether they are new or have caught up.
 func (c *Cluster) gather(ctx context.Context, servers []raft.Server, answers map[uuid.UUID]Status) view {
 	v := newView(servers, c.Gossip.Members())
+	// Use the commit index from the same round. Under load, the current one would make all nodes seem
+	// behind.
 	commit := answers[c.Group.Self].Commit
 	answers = c.askSlow(ctx, v, servers, answers)
 	c.caughtUp = caughtUpSince(c.caughtUp, time.Now(), servers, func(s raft.Server) bool {
@@ -103,6 +105,8 @@ func (c *Cluster) gather(ctx context.Context, servers []raft.Server, answers map
 	own := c.Dir.Identity().ClusterID
 	for _, g := range v.nonMembers() {
 		id, _ := uuid.Parse(g.ID)
+		// A node that was removed while it caught up never saw itself as a member, and still claims to
+		// be new.
 		_, removed := c.Group.FSM.Departed(func(s raft.Server) bool { return string(s.ID) == g.ID })
 		if status, answered := answers[id]; answered && status.isNew(own) && !removed {
 			v.joining = append(v.joining, g)
@@ -223,11 +227,14 @@ func (v view) decide() change {
 		}
 	}
 	for i, s := range v.servers {
+		// Gossip can be wrong about a death, so that alone never costs a node its vote. And without a
+		// live majority, the remaining voters couldn't commit the change.
 		if !v.isAlive(s) && v.isReplaced(i) && v.majorityWithout(s.ID) {
 			return change{kind: removeReplaced, id: string(s.ID), name: transport.NameIn(s.Address)}
 		}
 	}
 	if len(v.joining) > 0 {
+		// An empty voter would count toward the majority before it can acknowledge any new entry.
 		m := v.joining[0]
 		return change{addNonvoter, m.ID, m.Name, m.RaftAddr}
 	}
@@ -343,25 +350,29 @@ func (c *Cluster) ServeLeave(ctx context.Context, r LeaveRequest) (LeaveReply, e
 	}
 	servers, at := c.Configuration()
 	target, err := c.findServer(servers, r.Node)
-	if err != nil && !errors.Is(err, errHasLeft) {
+	hasLeft := errors.Is(err, errHasLeft)
+	if err != nil && !hasLeft {
 		return LeaveReply{Unknown: err.Error()}, nil
 	}
 	answers := statuses(ctx, c.Client, c.others(), leaveTimeout)
-	left := countQuorum(servers, target.ID, func(s raft.Server) bool {
+	// Being alive isn't enough here: writes would stall until a voter that is far behind has caught up.
+	remaining := countQuorum(servers, target.ID, func(s raft.Server) bool {
 		status, answered := answers[serverID(s)]
 		return serverID(s) == c.Group.Self || answered && status.caughtUp(c.Group.CommitIndex())
 	})
-	if err != nil { // errHasLeft
-		return LeaveReply{Departed: departure(target, left)}, nil
+	// Repeating a removal succeeds, so a caller can retry after an unknown outcome.
+	if hasLeft {
+		return LeaveReply{Departed: departure(target, remaining)}, nil
 	}
 	_, answered := answers[serverID(target)]
 	leads := serverID(target) == c.Group.Self
-	if reason := mayLeave(target, left, leads || answered, r.Force); reason != "" {
+	if reason := mayLeave(target, remaining, leads || answered, r.Force); reason != "" {
 		return LeaveReply{Refused: reason}, nil
 	}
 	if leads {
 		return LeaveReply{Leads: true}, nil
 	}
+	// Once removed, the node can't store the events that it has accepted with a 202.
 	if err := c.pause(ctx, target); err != nil && !r.Force {
 		rejection := fmt.Sprintf("%s may have accepted events that are not stored yet; try again: %v",
 			transport.NameIn(target.Address), err)
@@ -371,8 +382,8 @@ func (c *Cluster) ServeLeave(ctx context.Context, r LeaveRequest) (LeaveReply, e
 		return LeaveReply{}, fmt.Errorf("%w: %w", oncelog.ErrOutcomeUnknown, err)
 	}
 	c.Logger.Warn("a node was told to leave the cluster",
-		"node", transport.NameIn(target.Address), "id", string(target.ID), "force", r.Force, "voters", left.voters)
-	return LeaveReply{Departed: departure(target, left)}, nil
+		"node", transport.NameIn(target.Address), "id", string(target.ID), "force", r.Force, "voters", remaining.voters)
+	return LeaveReply{Departed: departure(target, remaining)}, nil
 }
 
 // PauseTimeout limits how long a leaving node can take to store the events that it has accepted.
@@ -400,19 +411,19 @@ func (c *Cluster) pause(ctx context.Context, target raft.Server) error {
 	return err
 }
 
-// mayLeave returns the reason why a node can't leave, or "". left contains the number of remaining
+// mayLeave returns the reason why a node can't leave, or "". remaining contains the number of remaining
 // voters, and how many of them have caught up.
-func mayLeave(target raft.Server, left quorum, answers, force bool) string {
+func mayLeave(target raft.Server, remaining quorum, responds, force bool) string {
 	name := transport.NameIn(target.Address)
 	switch {
-	case target.Suffrage == raft.Voter && left.voters == 0:
+	case target.Suffrage == raft.Voter && remaining.voters == 0:
 		return fmt.Sprintf("%s is the last voter and has the only copy of the events: "+
 			"to shut the cluster down, stop the node", name)
-	case target.Suffrage == raft.Voter && !left.hasMajority():
+	case target.Suffrage == raft.Voter && !remaining.hasMajority():
 		return fmt.Sprintf("without %s, %d of the other %d voters would be up to date, and %d are needed: "+
 			"start the others first, or wait until they have caught up",
-			name, left.healthy, left.voters, left.majority())
-	case !answers && !force:
+			name, remaining.healthy, remaining.voters, remaining.majority())
+	case !responds && !force:
 		return fmt.Sprintf("%s does not answer: if it is only down, start it and retry; "+
 			"if it is permanently lost, start a new node with the same name to replace it, or remove it with --force",
 			name)
@@ -440,6 +451,7 @@ func (c *Cluster) findServer(servers []raft.Server, node string) (raft.Server, e
 	case 1:
 		return found, nil
 	}
+	// A dead node shares its name with its replacement until the leader removes it.
 	return raft.Server{}, fmt.Errorf("%d nodes are named %s; name one by its id: %s",
 		len(ids), node, strings.Join(ids, ", "))
 }
@@ -459,8 +471,8 @@ func (c *Cluster) findLeft(node string, matches func(raft.Server) bool) (raft.Se
 	return raft.Server{}, fmt.Errorf("no node of the cluster has the name or the id %s", node)
 }
 
-func departure(s raft.Server, left quorum) oncelog.Departure {
+func departure(s raft.Server, remaining quorum) oncelog.Departure {
 	return oncelog.Departure{
-		Name: transport.NameIn(s.Address), ID: string(s.ID), Voters: left.voters, FailureTolerance: left.tolerance(),
+		Name: transport.NameIn(s.Address), ID: string(s.ID), Voters: remaining.voters, FailureTolerance: remaining.tolerance(),
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -85,6 +86,7 @@ func (t *Twin) home() (string, bool) {
 // process outranks it.
 func (t *Twin) Serve(_ context.Context, other Claim) (Claim, error) {
 	own, err := t.claim()
+	// A process can reach itself under another address.
 	if err == nil && other.Process != own.Process && other.outranks(own) {
 		t.Fail(t.errYields(own, other))
 	}
@@ -111,6 +113,7 @@ var errNoClaim = errors.New("it makes no claim")
 func (t *Twin) Check(ctx context.Context) error {
 	for _, addr := range t.addrs() {
 		yields, err := t.arbitrate(ctx, addr)
+		// A process of an earlier version never yields, so the one that is starting must.
 		if errors.Is(err, errNoClaim) {
 			return fmt.Errorf("%w: node %s runs at %s; start with a directory of its own",
 				ErrCloned, t.Group.Self, addr)
@@ -118,6 +121,7 @@ func (t *Twin) Check(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		// Until the clone has stopped, both processes could vote.
 		for deadline := time.Now().Add(yieldTimeout); yields && t.Dialer.Answers(t.Group.Self, addr); {
 			if time.Now().After(deadline) {
 				return fmt.Errorf("%w: the process at %s has an older copy and does not stop: "+
@@ -129,7 +133,8 @@ func (t *Twin) Check(ctx context.Context) error {
 	return nil
 }
 
-// look searches for a clone. If this process must stop, it returns an ErrCloned.
+// look searches for a clone while the node runs. If this process must stop, it returns an ErrCloned.
+// Unlike Check, it ignores a clone that makes no claim.
 func (t *Twin) look(ctx context.Context) error {
 	for _, addr := range t.addrs() {
 		if _, err := t.arbitrate(ctx, addr); err != nil && !errors.Is(err, errNoClaim) {
@@ -144,7 +149,7 @@ func (t *Twin) addrs() (addrs []string) {
 	if home, ok := t.home(); ok && home != t.Addr {
 		addrs = append(addrs, home)
 	}
-	if clone, ok := t.Gossip.Twin(); ok && clone.RaftAddr != t.Addr && (len(addrs) == 0 || addrs[0] != clone.RaftAddr) {
+	if clone, ok := t.Gossip.Twin(); ok && clone.RaftAddr != t.Addr && !slices.Contains(addrs, clone.RaftAddr) {
 		addrs = append(addrs, clone.RaftAddr)
 	}
 	return addrs

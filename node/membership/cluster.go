@@ -138,6 +138,7 @@ func (c *Cluster) Ask(ctx context.Context) map[uuid.UUID]Status {
 	c.forgetFarewells(begin, answers)
 	cluster := c.Dir.Identity().ClusterID
 	for id, s := range answers {
+		// Positions and times mean nothing outside of their own log.
 		if s.Cluster == cluster {
 			c.Group.MatchIndexes.Note(id, s.Last)
 			c.Group.HearTick(s.Voting, s.Tick)
@@ -192,6 +193,7 @@ func (c *Cluster) View(asked time.Time, answers map[uuid.UUID]Answer) oncelog.Cl
 	})
 	view.Voters, view.FailureTolerance = q.voters, q.tolerance()
 	for _, a := range answers {
+		// The last response of a node that is down would keep its warning alive.
 		if a.At.Equal(asked) {
 			view.SecondLog = cmp.Or(view.SecondLog, a.SecondLog)
 		}
@@ -219,6 +221,7 @@ func (c *Cluster) addProgress(members []oncelog.Member, asked time.Time, answers
 		m := &members[i]
 		id, _ := uuid.Parse(m.ID)
 		a := answers[id]
+		// A node that is down keeps its last figures, and SeenAt shows their age.
 		m.Vitals = a.Vitals
 		m.SeenAt, m.AppliedIndex, m.DiskFree, m.DiskLow = a.At, a.Applied, a.DiskFree, a.DiskLow
 		m.Clock, m.CertificateExpires, m.Secrets = a.Clock, a.CertificateExpires, a.Secrets
@@ -226,6 +229,7 @@ func (c *Cluster) addProgress(members []oncelog.Member, asked time.Time, answers
 		if f, ok := c.farewells[id]; ok {
 			farewells[id], m.Problem = f, f.Reason
 		}
+		// Only a response to the last round says how the node is now.
 		if a.At.Equal(asked) {
 			m.Problem, m.Level = a.Problem, a.caughtUp(commit)
 		}
@@ -248,7 +252,8 @@ func addDamage(members []oncelog.Member, asked time.Time, answers map[uuid.UUID]
 			continue
 		}
 		for j, other := range members {
-			if !other.Level && other.SeenAt.Equal(asked) && i != j {
+			// A member that is down has another problem than the leader's store.
+			if runsButLags := !other.Level && other.SeenAt.Equal(asked); runsButLags && i != j {
 				members[j].Problem = cmp.Or(other.Problem, fmt.Sprintf("it can't get a copy from %s, "+
 					"whose store is corrupted; start an intact voter, or restore a backup: %s", m.Name, a.Damage))
 			}
@@ -261,6 +266,7 @@ func addDamage(members []oncelog.Member, asked time.Time, answers map[uuid.UUID]
 func (c *Cluster) viewMembers(servers []raft.Server, leader uuid.UUID) []oncelog.Member {
 	byID := make(map[string]*oncelog.Member)
 	for _, s := range servers {
+		// Gossip forgets dead nodes, so a member counts as failed unless gossip says otherwise below.
 		m := &oncelog.Member{
 			ID: string(s.ID), Role: oncelog.Follower, Status: oncelog.Failed,
 			RaftAddr: transport.HostPort(s.Address), Name: transport.NameIn(s.Address),
@@ -278,7 +284,7 @@ func (c *Cluster) viewMembers(servers []raft.Server, leader uuid.UUID) []oncelog
 		if m == nil && g.Status == oncelog.Failed {
 			continue // another node has replaced it
 		}
-		if m == nil {
+		if m == nil { // it's waiting to be added, or has left
 			m = &oncelog.Member{ID: g.ID, Role: oncelog.Nonvoter}
 			byID[g.ID] = m
 		}
@@ -291,6 +297,7 @@ func (c *Cluster) viewMembers(servers []raft.Server, leader uuid.UUID) []oncelog
 		members = append(members, *m)
 	}
 	slices.SortFunc(members, func(a, b oncelog.Member) int {
+		// The id keeps the order stable while a dead node and its replacement share a name.
 		return strings.Compare(a.Name+"\x00"+a.ID, b.Name+"\x00"+b.ID)
 	})
 	return members

@@ -31,6 +31,7 @@ type DiskGuard struct {
 	Cluster *Cluster
 	Logger  *slog.Logger
 
+	// low is set while the node accepts no events, and room is the free space at the last check.
 	low  atomic.Bool
 	room atomic.Uint64
 }
@@ -90,6 +91,7 @@ func (d *DiskGuard) Check(ctx context.Context) {
 		d.low.Store(false)
 		d.Logger.Info("the disk has room again", "free", free)
 	}
+	// Try at every check: the last handover may have failed, or this node may have been elected since.
 	if d.low.Load() {
 		d.Cluster.stepDown(ctx, "its disk is nearly full", func(t Target) bool { return t.DiskLow })
 	}

@@ -32,7 +32,8 @@ type Guard struct {
 	// addresses it was told to join.
 	Addr, URL string
 	Join      []string
-	Calls     *transport.Listener
+	// Calls is the Raft port, which notices if another cluster expects a member at this address.
+	Calls *transport.Listener
 	// Started is when the node opened its Raft port.
 	Started time.Time
 	// Temporary is passed on in [lineage.Input].
@@ -207,15 +208,16 @@ func (g *Guard) meet(ctx context.Context, other lineage.Report) lineage.Report {
 // Tell adds to this node's status what the other nodes of its log need to know (see Hear).
 func (g *Guard) Tell(s *Status) {
 	s.Former = g.Dir.Identity().Former
-	_, led, _ := g.Group.Leader()
+	_, hasLeader, _ := g.Group.Leader()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now, facts := time.Now(), g.state.Facts
 	s.Facts, s.OtherLogs, s.SecondLog = &facts, g.state.Related(now), g.state.Warning
 	own := g.state.Report(now)
+	s.YieldsTo = own.YieldsTo
 	// A node that hears Open takes it as a sign of a leader. Nodes without a leader would otherwise keep
 	// each other's log open, although a restored log may have replaced it.
-	if s.YieldsTo = own.YieldsTo; led {
+	if hasLeader {
 		s.Open = own.Open
 	}
 }
@@ -231,6 +233,8 @@ func (g *Guard) Hear(asked time.Time, answers map[uuid.UUID]Status) error {
 		}
 		peer := lineage.Peer{ID: id, Facts: s.Facts, Events: s.Stored, Open: s.Open, Related: s.OtherLogs}
 		g.update(func(time.Time) { g.state.Hear(asked, log, peer) })
+		// A node that joined after a recovery or restore must also know where the old machines may
+		// return.
 		if err := g.Dir.Remember(s.Former); err != nil {
 			return err
 		}
@@ -276,7 +280,7 @@ func (g *Guard) step() {
 // gather collects the input for a step. The caller must hold mu.
 func (g *Guard) gather() lineage.Input {
 	own := g.Dir.Identity()
-	leader, led, _ := g.Group.Leader()
+	leader, hasLeader, _ := g.Group.Leader()
 	// Read the events after the leadership, and the origins after the cluster. Otherwise, events or
 	// origins from just before a change could count as complete.
 	_, notLeader := g.Group.Leads()
@@ -287,8 +291,10 @@ func (g *Guard) gather() lineage.Input {
 		Looked: g.looked || time.Since(g.Started) >= meetTimeout,
 	}
 	in.Self = g.stored(own)
-	in.Self.Led, in.Self.Current, in.Self.GossipAddr = led, notLeader == nil, g.Gossip.AdvertisedAddr()
-	if call := g.Calls.Mistaken(); time.Since(call.At) < callPause {
+	in.Self.Led, in.Self.Current, in.Self.GossipAddr = hasLeader, notLeader == nil, g.Gossip.AdvertisedAddr()
+	// If another log expects its member here, this node may have lost its disk and founded a second
+	// log.
+	if call := g.Calls.Mistaken(); time.Since(call.At) < callTTL {
 		in.Caller = call.Cluster
 	}
 	return in
@@ -312,6 +318,8 @@ func (g *Guard) stored(own datadir.Identity) lineage.Report {
 	return r
 }
 
+// founders converts a configuration to the type in which reports list any members, not just the first
+// ones.
 func founders(c raft.Configuration) (nodes []datadir.Founder) {
 	for _, s := range c.Servers {
 		name, addr := transport.NameIn(s.Address), transport.HostPort(s.Address)

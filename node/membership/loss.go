@@ -30,6 +30,7 @@ func NoteLoss(dir *datadir.Dir, committed store.RaftPosition) error {
 		if s.Regression != nil {
 			r = *s.Regression
 		}
+		// A second loss must not weaken what an earlier one makes the node wait for.
 		known := later(committed, store.RaftPosition{Term: r.Term, Index: r.Index})
 		s.Regression = &datadir.LogRegression{Term: known.Term, Index: known.Index, Voted: r.Voted, Unbounded: true}
 	})
@@ -69,6 +70,7 @@ func (c *Cluster) boundLoss(answers map[uuid.UUID]Status) error {
 	if !ok {
 		return nil
 	}
+	// Otherwise, the bound would let this node help elect a leader that lacks acknowledged events.
 	if err := checkRecoverable(c.Group, longest); err != nil {
 		return err
 	}
@@ -103,8 +105,11 @@ func boundOf(
 			intact++
 		}
 	}
+	// A majority leaves out len(voters)-quorum voters, so it can't leave out all of a larger set.
+	quorum := len(voters)/2 + 1
+	meetsEveryMajority := intact > len(voters)-quorum
 	// If all have responded, there is nobody left to wait for. That lets a cluster resume after a
 	// power failure has torn the last, unacknowledged write on several nodes.
-	quorum := len(voters)/2 + 1
-	return longest, term, intact > len(voters)-quorum || responded == len(voters)-1
+	allResponded := responded == len(voters)-1
+	return longest, term, meetsEveryMajority || allResponded
 }

@@ -32,9 +32,10 @@ func readPeers(path string) (c raft.Configuration, err error) {
 	}
 	_ = json.Unmarshal(text, &fields) // It's a list of objects, as the first call has shown.
 	for i, peer := range peers {
+		// Ignoring a field such as "nonvoter" would give the member a vote against the operator's intent.
 		// Other fields are harmless notes, such as a node's name.
 		for name := range fields[i] {
-			lower := strings.ToLower(name)
+			lower := strings.ToLower(name) // Unmarshal ignores case, too
 			if lower != "non_voter" && strings.Contains(lower, "vot") || lower == "suffrage" {
 				return c, fmt.Errorf(`unknown field %q; to remove a member's vote, write "non_voter": true`, name)
 			}

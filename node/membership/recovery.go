@@ -55,6 +55,7 @@ func Recover(g *consensus.Group, dir string, identity *datadir.Dir) error {
 	if err == nil {
 		err = identity.Recover(next, former)
 	}
+	// The file goes last, because it's what makes the next start repeat an interrupted recovery.
 	if err == nil {
 		err = os.Rename(path, filepath.Join(dir, recoveredFile))
 	}
@@ -101,6 +102,7 @@ func rewriteMembers(
 	if err := completeMembers(c.Servers, end.known, own.NodeID); err != nil {
 		return next, nil, err
 	}
+	// The excluded machines may return with the old log, so the Guard keeps calling their addresses.
 	for _, k := range end.known {
 		if !slices.ContainsFunc(c.Servers, func(s raft.Server) bool { return s.ID == k.ID }) {
 			former = append(former, transport.HostPort(k.Address))
@@ -111,7 +113,9 @@ func rewriteMembers(
 		Index: end.last.Index + 1, Term: recoveryTerm(end.last.Term, c),
 		Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c),
 	}
-	if end.last.Type == entry.Type && string(end.last.Data) == string(entry.Data) {
+	// A second entry would raise the term again, and this log would outrank survivors that have more.
+	alreadyAppended := end.last.Type == entry.Type && string(end.last.Data) == string(entry.Data)
+	if alreadyAppended {
 		return next, former, nil
 	}
 	// Store the term first, because no entry may have a later term than Raft's current one. A
@@ -155,6 +159,7 @@ func endOfLog(g *consensus.Group) (end logEnd, err error) {
 	if err != nil {
 		return end, err
 	}
+	// Begin with the applied entry itself: if it's the last one, rewriteMembers needs its contents.
 	for index := applied.Index; index <= last; index++ {
 		var entry raft.Log
 		switch err := g.Log.GetLog(index, &entry); {
@@ -179,7 +184,7 @@ func endOfLog(g *consensus.Group) (end logEnd, err error) {
 // addresses. It accepts only known members, because a node with an empty directory could outvote
 // the survivors, and acknowledged events would be lost.
 func completeMembers(servers, known []raft.Server, self uuid.UUID) error {
-	voter := false
+	selfVotes := false
 	for i := range servers {
 		s := &servers[i]
 		at := slices.IndexFunc(known, func(k raft.Server) bool { return k.ID == s.ID })
@@ -192,9 +197,9 @@ func completeMembers(servers, known []raft.Server, self uuid.UUID) error {
 			return fmt.Errorf("%s: the address %q: %w", s.ID, s.Address, err)
 		}
 		s.Address = transport.ServerAddress(string(s.ID), addr, transport.NameIn(known[at].Address))
-		voter = voter || string(s.ID) == self.String() && s.Suffrage == raft.Voter
+		selfVotes = selfVotes || string(s.ID) == self.String() && s.Suffrage == raft.Voter
 	}
-	if !voter {
+	if !selfVotes {
 		return fmt.Errorf("it does not name this node, %s, as a voter", self)
 	}
 	return nil

@@ -29,7 +29,7 @@ func (c *Cluster) watchLog(answers map[uuid.UUID]Status) error {
 	}
 	if !lacks(own, last, answers) {
 		c.suspectedAt = time.Time{}
-		return c.catchUp(own.Regression, last)
+		return c.endRegression(own.Regression, last)
 	}
 	if c.suspectedAt.IsZero() {
 		c.suspectedAt = time.Now()
@@ -47,6 +47,7 @@ func (c *Cluster) watchLog(answers map[uuid.UUID]Status) error {
 // new leader may replace them in a healthy log. A false positive is harmless: the node still votes
 // for every rightful leader, because such a leader has all committed entries.
 func lacks(own datadir.Identity, last store.RaftPosition, answers map[uuid.UUID]Status) bool {
+	// A loss that is already on record is no news.
 	if r := own.Regression; r != nil {
 		last = later(last, store.RaftPosition{Term: r.Term, Index: r.Index})
 	}
@@ -61,7 +62,7 @@ func lacks(own datadir.Identity, last store.RaftPosition, answers map[uuid.UUID]
 
 // noteRegression compares this node's log, which ends at last, with what the other nodes remember
 // about it. If they remember more, its disk was reset to an older state. noteRegression then
-// records what is missing, which restricts the node's votes until catchUp.
+// records what is missing, which restricts the node's votes until endRegression.
 func (c *Cluster) noteRegression(last store.RaftPosition, answers map[uuid.UUID]Status) error {
 	r := regressionOf(c.Dir.Identity(), last, answers)
 	if r == nil {
@@ -83,6 +84,7 @@ func regressionOf(own datadir.Identity, last store.RaftPosition, answers map[uui
 	}
 	for _, s := range answers {
 		if s.Cluster == own.ClusterID {
+			// The lost votes are unknown, so assume one in each term that another node has reached.
 			known, voted = later(known, s.MatchIndexes[own.NodeID]), max(voted, s.Voting)
 		}
 	}
@@ -97,6 +99,7 @@ func regressionOf(own datadir.Identity, last store.RaftPosition, answers map[uui
 			known = later(known, store.RaftPosition{Term: s.Term, Index: s.Applied})
 		}
 	}
+	// What a few nodes remember doesn't bound a loss. Only boundLoss checks that enough have responded.
 	unbounded := own.Regression != nil && own.Regression.Unbounded
 	return &datadir.LogRegression{Term: known.Term, Index: known.Index, Voted: voted, Unbounded: unbounded}
 }
@@ -109,12 +112,16 @@ func later(a, b store.RaftPosition) store.RaftPosition {
 	return a
 }
 
-// catchUp restores the node's vote once its log, which ends at last, is as long as it was.
-func (c *Cluster) catchUp(r *datadir.LogRegression, last store.RaftPosition) error {
+// endRegression restores the node's vote once its log, which ends at last, is as long as it was.
+func (c *Cluster) endRegression(r *datadir.LogRegression, last store.RaftPosition) error {
+	if r == nil || r.Unbounded {
+		return nil
+	}
+	hasEntries := last.Compare(store.RaftPosition{Term: r.Term, Index: r.Index}) >= 0
 	// With an entry of the term Voted, the node rejects every other candidate of that term, so a lost
 	// vote no longer matters.
-	if r == nil || r.Unbounded || last.Term < r.Voted ||
-		last.Compare(store.RaftPosition{Term: r.Term, Index: r.Index}) < 0 {
+	pastLostVotes := last.Term >= r.Voted
+	if !hasEntries || !pastLostVotes {
 		return nil
 	}
 	c.Group.SetRegression(nil)

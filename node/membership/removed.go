@@ -24,14 +24,15 @@ const maxSilence = 2 * time.Second
 // because the leader sends nothing to a removed node, so the node relies on what the others report.
 // checkRemoved returns true if this node was removed. In that case, it has told the node to stop.
 func (c *Cluster) checkRemoved(answers map[uuid.UUID]Status) (removed bool, err error) {
-	own, now := c.Dir.Identity(), answers[c.Group.Self]
-	if own.MemberAt == 0 && slices.Contains(now.Members, own.NodeID) {
+	own, status := c.Dir.Identity(), answers[c.Group.Self]
+	// Until a node has been a member, its absence from a configuration only means that it's still new.
+	if own.MemberAt == 0 && slices.Contains(status.Members, own.NodeID) {
 		// Read the index after the members. An index from before this node was added would make
 		// older configurations look like its removal.
 		at := c.Group.Store.Applied().Index
 		return false, c.Dir.Update(func(s *datadir.Identity) { s.MemberAt = at })
 	}
-	if removed, err = c.hasLeft(answers, c.Guard.lostMembers()); removed {
+	if removed, err = c.hasLeft(answers, c.Guard.strayMembers()); removed {
 		c.Logger.Warn("this node has left the cluster, and stops; " +
 			"it can join again only as a new node, with an empty data directory")
 		c.OnRemoved()
@@ -40,13 +41,14 @@ func (c *Cluster) checkRemoved(answers map[uuid.UUID]Status) (removed bool, err 
 }
 
 // hasLeft reports whether this node was removed, or whether the cluster was recovered without it,
-// and writes that to disk. lost contains what the members report that may belong to another log
+// and writes that to disk. strays contains what the members report that may belong to another log
 // now.
-func (c *Cluster) hasLeft(answers map[uuid.UUID]Status, lost []lineage.Report) (bool, error) {
+func (c *Cluster) hasLeft(answers map[uuid.UUID]Status, strays []lineage.Report) (bool, error) {
 	own := c.Dir.Identity()
 	if wasRemoved(own, c.Group.Store.Applied().Term, answers) {
 		return true, c.Dir.Leave(uuid.Nil)
 	}
+	// Leaving is final, so a recovery elsewhere must not stop the nodes of a log that still works.
 	for _, s := range answers {
 		if s.Cluster == own.ClusterID && s.Open > 0 {
 			return false, nil // this log has kept its majority and continues
@@ -55,7 +57,7 @@ func (c *Cluster) hasLeft(answers map[uuid.UUID]Status, lost []lineage.Report) (
 	if c.Guard.MayAccept(oncelog.ErrUnavailable) == nil {
 		return false, nil // it's only choosing another leader
 	}
-	successor, err := recoveredWithout(own, lost)
+	successor, err := recoveredWithout(own, strays)
 	if err != nil || successor == uuid.Nil {
 		return false, err
 	}
@@ -71,7 +73,7 @@ func (c *Cluster) hasLeft(answers map[uuid.UUID]Status, lost []lineage.Report) (
 // leave. That is final, because a removed node is never added again. MemberAt is on disk because
 // after a crash, a node may go back to a configuration from before it was added.
 func wasRemoved(own datadir.Identity, term uint64, answers map[uuid.UUID]Status) bool {
-	says := func(s Status) bool {
+	saysRemoved := func(s Status) bool {
 		return own.MemberAt > 0 && s.Cluster == own.ClusterID && s.hasRemoved(own.NodeID, own.MemberAt)
 	}
 	var newest Status
@@ -80,20 +82,21 @@ func wasRemoved(own datadir.Identity, term uint64, answers map[uuid.UUID]Status)
 		// the cluster (recoveryTerm), and its response is enough. This only happens after a
 		// recovery with version 0.1.0, which kept the cluster's id. recoveredWithout detects all
 		// other recoveries.
-		if says(s) && (id == own.NodeID || s.Term>>32 > term>>32) {
+		hasRecovered := s.Term>>32 > term>>32
+		if saysRemoved(s) && (id == own.NodeID || hasRecovered) {
 			return true
 		}
-		if says(s) && s.Applied > newest.Applied {
+		if saysRemoved(s) && s.Applied > newest.Applied {
 			newest = s
 		}
 	}
-	removed := 0
+	agreed := 0
 	for _, id := range newest.Members {
-		if says(answers[id]) {
-			removed++
+		if saysRemoved(answers[id]) {
+			agreed++
 		}
 	}
-	return removed > len(newest.Members)/2
+	return agreed > len(newest.Members)/2
 }
 
 // errNotRecovered is returned on a survivor if the other nodes have begun a recovery without it.
@@ -106,11 +109,12 @@ var errNotRecovered = fmt.Errorf("%w: the others have followed a peers.json that
 func recoveredWithout(own datadir.Identity, members []lineage.Report) (uuid.UUID, error) {
 	for _, m := range members {
 		if !slices.ContainsFunc(m.Origins, func(o datadir.Origin) bool { return o.Log == own.ClusterID }) {
-			continue
+			continue // its log doesn't descend from this one
 		}
 		if m.YieldsTo != uuid.Nil {
 			continue // the recovered log is fenced, so no log would be left if this node stopped
 		}
+		// This node only lacks the file. It must not leave, because it may have the newest events.
 		if slices.ContainsFunc(m.Members, func(survivor datadir.Founder) bool { return survivor.ID == own.NodeID }) {
 			return uuid.Nil, errNotRecovered
 		}
@@ -154,6 +158,7 @@ func (c *Cluster) tellSurvivors(ctx context.Context, strangers *rpc.Client, answ
 	defer cancel()
 	own := lineage.LastWords(c.Guard.stored(c.Dir.Identity()))
 	for id, s := range answers {
+		// Only a log that continues this one can be missing its changes.
 		if slices.Contains(s.Ancestors, own.Log) {
 			if err := strangers.PostJSON(ctx, id, rpc.MethodMeet, own, new(lineage.Report)); err != nil {
 				c.Logger.Warn("a survivor wasn't told of this node's manual changes", "node", id.String(), "error", err)

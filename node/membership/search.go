@@ -37,14 +37,16 @@ func (g *Guard) Run(ctx context.Context) {
 	defer calls.Wait()
 	var nextLook time.Time
 	for {
-		_, led, moved := g.Group.Leader()
+		_, hasLeader, leaderChanged := g.Group.Leader()
 		own := g.Decide()
 		if !time.Now().Before(nextLook) {
 			nextLook = time.Now().Add(UntilNext(lookInterval))
 			calls.Go(func() { g.look(ctx, own) })
 		}
 		pause := time.Until(nextLook)
-		if led && own.Open == 0 && g.Err(oncelog.ErrUnavailable) == nil {
+		// Clients wait until the log is open, and the regular round of Cluster.Ask comes only once a second.
+		isOpening := hasLeader && own.Open == 0 && g.Err(oncelog.ErrUnavailable) == nil
+		if isOpening {
 			pause = min(pause, openingInterval)
 			if g.Temporary { // A test is waiting, and there are no peers to ask.
 				pause = min(pause, openingInterval/20)
@@ -54,7 +56,7 @@ func (g *Guard) Run(ctx context.Context) {
 			}
 		}
 		select {
-		case <-moved:
+		case <-leaderChanged:
 		case <-time.After(pause):
 		case <-ctx.Done():
 			return
@@ -92,25 +94,28 @@ func (g *Guard) look(ctx context.Context, own lineage.Report) {
 			if callAt(ctx, g.Dialer, addr, uuid.Nil, rpc.MethodMeet, own, &other) != nil {
 				other = lineage.Report{}
 				// The dial times out before meetTimeout, even if a node is there and only too busy.
-				if begin.Sub(g.Started) < meetTimeout && time.Since(begin) >= statusTimeout && listens(ctx, addr) {
+				// If a starting log overlooked that node, both logs could accept events.
+				isStarting, failedSlowly := begin.Sub(g.Started) < meetTimeout, time.Since(begin) >= statusTimeout
+				if isStarting && failedSlowly && listens(ctx, addr) {
 					busy.Store(true)
 				}
 			} else {
 				g.meet(ctx, other)
 			}
-			isOther := func(m datadir.Founder) bool { return m.ID == other.Node.ID && m.Addr == addr }
-			isMember := slices.ContainsFunc(own.Members, isOther)
+			isResponder := func(m datadir.Founder) bool { return m.ID == other.Node.ID && m.Addr == addr }
+			isMember := slices.ContainsFunc(own.Members, isResponder)
 			if isMember && other.Log == own.Log {
 				// After a restart, gossip only knows the addresses in --join, and those machines
 				// may have been replaced.
 				g.Gossip.Introduce(other.GossipAddr)
 			}
-			g.noteLost(addr, other, isMember && other.Log != own.Log)
+			g.noteStray(addr, other, isMember && other.Log != own.Log)
 		})
 	}
 	asking.Wait()
 	g.update(func(time.Time) {
 		g.looked = g.looked || !busy.Load()
+		// No call would ever replace the report from an address that is no longer searched.
 		maps.DeleteFunc(g.strays, func(addr string, _ lineage.Report) bool { return !slices.Contains(addrs, addr) })
 	})
 }
@@ -125,20 +130,20 @@ func listens(ctx context.Context, addr string) bool {
 	return err == nil
 }
 
-// noteLost records whether the member at an address belongs to another log.
-func (g *Guard) noteLost(addr string, r lineage.Report, isLost bool) {
+// noteStray records whether the member at an address belongs to another log.
+func (g *Guard) noteStray(addr string, r lineage.Report, isStray bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.strays == nil {
 		g.strays = make(map[string]lineage.Report)
 	}
-	if delete(g.strays, addr); isLost {
+	if delete(g.strays, addr); isStray {
 		g.strays[addr] = r
 	}
 }
 
-// lostMembers returns the last reports of members that now belong to another log.
-func (g *Guard) lostMembers() []lineage.Report {
+// strayMembers returns the last reports of members that now belong to another log.
+func (g *Guard) strayMembers() []lineage.Report {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return slices.Collect(maps.Values(g.strays))
@@ -158,16 +163,16 @@ func (g *Guard) addrs(own lineage.Report) []string {
 		addrs = append(addrs, other.Node.Addr)
 	}
 	g.mu.Unlock()
-	present := []string{g.Addr, ""}
+	skipped := []string{g.Addr, ""} // "" is the address of a node that hasn't reported one
 	for _, member := range own.Members {
 		// If a member has come back at another address, a restored log may have taken its old one.
 		addrs = append(addrs, member.Addr)
 		if m, ok := g.Gossip.Lookup(member.ID.String()); ok && m.Status == oncelog.Alive {
-			present = append(present, m.RaftAddr)
+			skipped = append(skipped, m.RaftAddr)
 		}
 	}
 	slices.Sort(addrs)
-	return slices.DeleteFunc(slices.Compact(addrs), func(addr string) bool { return slices.Contains(present, addr) })
+	return slices.DeleteFunc(slices.Compact(addrs), func(addr string) bool { return slices.Contains(skipped, addr) })
 }
 
 // joins reports whether one of the Join addresses is addr.
@@ -181,6 +186,7 @@ func (g *Guard) joins(ctx context.Context, addr string) bool {
 		if joinHost == host {
 			return true
 		}
+		// --join may have a host name where the other node reports an IP address.
 		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 		ips, _ := net.DefaultResolver.LookupHost(ctx, joinHost)
 		if cancel(); slices.Contains(ips, host) {

@@ -67,7 +67,8 @@ type Status struct {
 	// an earlier version. YieldsTo is the log that the node's log is fenced for, or uuid.Nil.
 	Facts    *datadir.Lineage `json:"facts,omitempty"`
 	YieldsTo uuid.UUID        `json:"yields_to,omitzero"`
-	// Missing contains the names of the members that gossip doesn't see alive.
+	// Missing contains the names of the members that gossip doesn't see alive. Nodes of earlier
+	// versions read it.
 	Missing []string `json:"missing,omitempty"`
 
 	// Stored and Duplicates count the events up to Applied.
@@ -174,6 +175,7 @@ func (s Status) caughtUp(commit uint64) bool { return s.Applied+maxLag >= commit
 // which it was a member. Older configurations don't count, because they may be from before it was
 // added.
 func (s Status) hasRemoved(member uuid.UUID, at uint64) bool {
+	// A status without any members says nothing about who was removed.
 	return s.Applied >= at && len(s.Members) > 0 && !slices.Contains(s.Members, member)
 }
 
@@ -185,7 +187,7 @@ func (s Status) report() lineage.Report {
 	}
 	// After a recovery, the node applies the last configuration only once there is a leader.
 	members := s.Configured
-	if len(members) == 0 {
+	if len(members) == 0 { // the node runs an earlier version
 		members = s.Members
 	}
 	for _, id := range members {

@@ -74,7 +74,8 @@ func (t Target) isBetterThan(other Target) bool {
 func (c *Cluster) targets(ctx context.Context, to uuid.UUID) (all []Target, err error) {
 	asked := slices.DeleteFunc(slices.Clone(c.Group.FSM.Configuration().Servers), func(s raft.Server) bool {
 		id := serverID(s)
-		return s.Suffrage != raft.Voter || id == c.Group.Self || to != uuid.Nil && to != id
+		isWanted := to == uuid.Nil || to == id
+		return s.Suffrage != raft.Voter || id == c.Group.Self || !isWanted
 	})
 	if len(asked) == 0 && to != uuid.Nil {
 		return nil, fmt.Errorf("%w: no voter has the id %s", oncelog.ErrNotFound, to)
@@ -108,6 +109,7 @@ func (c *Cluster) stepDown(ctx context.Context, reason string, isUnfit func(Targ
 		return
 	}
 	targets, _ := c.targets(ctx, uuid.Nil) // after an error, there are none
+	// If all voters have the same problem, they would only pass leadership around.
 	if targets = slices.DeleteFunc(targets, isUnfit); len(targets) == 0 {
 		return
 	}

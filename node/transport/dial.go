@@ -98,6 +98,8 @@ func (d *Dialer) dialAny(ctx context.Context, target uuid.UUID, addrs []string, 
 	var first error
 	for i, addr := range addrs {
 		attempt, cancel := ctx, context.CancelFunc(func() {})
+		// A machine that is off doesn't respond at all, and would use up the time for the other
+		// addresses.
 		if i < len(addrs)-1 {
 			attempt, cancel = context.WithTimeout(ctx, attemptTimeout(ctx))
 		}
@@ -125,6 +127,7 @@ func attemptTimeout(ctx context.Context) time.Duration {
 // [ErrRefused] if a node responded there but rejected the connection.
 func (d *Dialer) DialAddr(ctx context.Context, target uuid.UUID, addr string, kind Kind) (net.Conn, error) {
 	conn, err := d.dialAddr(ctx, target, addr, kind, d.Credentials != nil)
+	// A running cluster gets its secret by rolling restarts. Until they are done, some nodes have none.
 	if errors.Is(err, errNoTLS) && d.Credentials.Insecure() {
 		return d.dialAddr(ctx, target, addr, kind, false)
 	}
@@ -144,6 +147,7 @@ func (d *Dialer) dialAddr(
 			_ = conn.Close()
 		}
 	}()
+	// Reads and writes ignore ctx, so closing the socket is what interrupts them.
 	stop := context.AfterFunc(ctx, func() { _ = socket.Close() })
 	defer stop()
 	_ = socket.SetDeadline(time.Now().Add(handshakeTimeout))
@@ -163,6 +167,8 @@ func (d *Dialer) dialAddr(
 	}
 	var reply [AnswerSize]byte
 	if _, err := io.ReadFull(conn, reply[:]); err != nil {
+		// In TLS 1.3, a client only learns with its first read that the server has rejected its
+		// certificate.
 		return nil, fmt.Errorf("node %s at %s gave no answer: %w", target, addr, explainTLS(err))
 	}
 	answer, err := decodeAnswer(reply)
@@ -172,7 +178,7 @@ func (d *Dialer) dialAddr(
 	if err != nil {
 		return nil, fmt.Errorf("node %s at %s: %w", target, addr, err)
 	}
-	if !stop() {
+	if !stop() { // ctx has just ended, so the socket is being closed
 		return nil, context.Cause(ctx)
 	}
 	return conn, conn.SetDeadline(time.Time{})
@@ -256,6 +262,7 @@ func (r RaftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.
 	defer cancel()
 	conn, err := r.redial(ctx, target, HostPort(address))
 	if err != nil {
+		// If the node is stopping, report that instead of the dial that it has interrupted.
 		return nil, cmp.Or(context.Cause(r.open), err)
 	}
 	tracked, ok := r.Track(conn, uuid.Nil)

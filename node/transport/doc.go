@@ -5,9 +5,8 @@
 //
 // A connection begins with a [Handshake], which contains the ids of both nodes, the cluster and the
 // purpose of the connection. [Listener] checks it and passes the connection to the [Streams] for
-// its
-// [Kind]: one is for Raft, the other for the calls of package rpc. [Dialer] connects to a node by its
-// id, so a node can change its address.
+// its [Kind]: one is for Raft, the other for the calls of package rpc. [Dialer] connects to a node by
+// its id, so a node can change its address.
 //
 // Guarantees:
 //   - Raft never gets a connection that was meant for another node or comes from another cluster.

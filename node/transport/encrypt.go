@@ -34,12 +34,13 @@ func encryptAsServer(conn net.Conn, c *security.Credentials) (_ net.Conn, encryp
 	if _, err := io.ReadFull(conn, first[:]); err != nil {
 		return conn, false, fmt.Errorf("%w: %w", errBadHandshake, err)
 	}
-	read := unreadConn{conn, io.MultiReader(bytes.NewReader(first[:]), conn)}
+	peeked := peekedConn{conn, io.MultiReader(bytes.NewReader(first[:]), conn)}
+	// The caller decides whether plain text is allowed. If not, it can still tell the other node why.
 	if first[0] != tlsHandshakeRecord {
-		return read, false, nil
+		return peeked, false, nil
 	}
 	config, accepted := c.NodeTLS()
-	conn, err = handshakeTLS(accepted, tls.Server(read, config))
+	conn, err = handshakeTLS(accepted, tls.Server(peeked, config))
 	return conn, true, err
 }
 
@@ -50,9 +51,12 @@ func handshakeTLS(accepted context.Context, conn *tls.Conn) (net.Conn, error) {
 	err := conn.Handshake() //nolint:noctx // The connection has a deadline.
 	if err == nil {
 		c := &encryptedConn{Conn: conn}
+		// A connection must not outlive the secret that it was authenticated with.
 		c.stop = context.AfterFunc(accepted, func() { _ = conn.NetConn().Close() })
 		return c, nil
 	}
+	// A slow or interrupted handshake says nothing about the secret, and is no reason to try plain
+	// text.
 	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed) {
 		return conn.NetConn(), err
 	}
@@ -63,9 +67,11 @@ func handshakeTLS(accepted context.Context, conn *tls.Conn) (net.Conn, error) {
 func explainTLS(err error) error {
 	var alert *net.OpError
 	switch {
+	// Either this node has rejected the other's certificate, or the other node has sent an alert.
+	// crypto/tls reports an alert as an OpError with this Op.
 	case errors.As(err, new(x509.UnknownAuthorityError)), errors.As(err, &alert) && alert.Op == "remote error":
 		return fmt.Errorf("%w (%w)", errOtherSecret, err)
-	case errors.As(err, new(tls.RecordHeaderError)):
+	case errors.As(err, new(tls.RecordHeaderError)): // the response was in plain text
 		return fmt.Errorf("%w (%w)", errNoSecret, err)
 	}
 	return err
@@ -75,6 +81,7 @@ func explainTLS(err error) error {
 // wait up to 5 s for a node that has stopped reading.
 type encryptedConn struct {
 	*tls.Conn
+	// stop ends the wait for the secret's removal, which would keep the connection in memory.
 	stop func() bool
 }
 
@@ -84,11 +91,11 @@ func (c *encryptedConn) Close() error {
 	return c.NetConn().Close()
 }
 
-// unreadConn is a connection whose first byte was read in advance. all reads it again.
-type unreadConn struct {
+// peekedConn is a connection whose first byte was read in advance. all reads it again.
+type peekedConn struct {
 	net.Conn
 	all io.Reader
 }
 
 // Read implements [net.Conn].
-func (c unreadConn) Read(p []byte) (int, error) { return c.all.Read(p) }
+func (c peekedConn) Read(p []byte) (int, error) { return c.all.Read(p) }

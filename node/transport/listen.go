@@ -51,11 +51,12 @@ type Listener struct {
 	pending *Streams
 
 	// Each of these limits the log messages about one kind of event.
-	failedAccepts, refused, otherClusters loglimit.Limiter
+	failedAccepts, rejections, otherClusters loglimit.Limiter
 
 	// mistaken is the last connection from another cluster that was meant for another node.
 	mistaken atomic.Pointer[Mistaken]
 
+	// Close ends closing, and then waits for done: the accept loop and the handshakes in progress.
 	closing context.Context
 	close   context.CancelFunc
 	done    sync.WaitGroup
@@ -79,7 +80,7 @@ func Listen(
 		closing:     closing,
 		close:       cancel,
 	}
-	l.pending.most = maxPending
+	l.pending.maxPerNode = maxPending
 	l.done.Go(l.accept)
 	return l
 }
@@ -106,6 +107,7 @@ func (l *Listener) Close() error {
 	if errors.Is(err, net.ErrClosed) {
 		err = nil
 	}
+	// Close these before waiting, or a silent connection would delay the stop by handshakeTimeout.
 	err = errors.Join(err, l.pending.Close())
 	l.done.Wait()
 	return errors.Join(err, l.Raft.Close(), l.Calls.Close())
@@ -116,8 +118,9 @@ func (l *Listener) accept() {
 		conn, err := l.listener.Accept()
 		if err == nil {
 			// Register the connection before the next one is accepted. Otherwise, the order in
-			// pending would depend on which goroutine runs first.
-			if pending, ok := l.pending.Track(conn, uuid.Max); ok { // an id that stands for all nodes
+			// pending would depend on which goroutine runs first. The dialer isn't known yet, so all pending
+			// connections share one id, and with it one limit.
+			if pending, ok := l.pending.Track(conn, uuid.Max); ok {
 				l.done.Go(func() { l.serve(conn, pending.(*stream)) })
 			} else {
 				_ = conn.Close()
@@ -127,8 +130,8 @@ func (l *Listener) accept() {
 		if l.closing.Err() != nil {
 			return
 		}
-		if more, ok := l.failedAccepts.Allow(logInterval); ok {
-			l.logger.Error("Raft port: accept failed", "error", err, "more_before", more)
+		if notLogged, ok := l.failedAccepts.Allow(logInterval); ok {
+			l.logger.Error("Raft port: accept failed", "error", err, "more_before", notLogged)
 		}
 		select {
 		case <-time.After(acceptPause):
@@ -143,9 +146,9 @@ func (l *Listener) serve(conn net.Conn, pending *stream) {
 	conn, streams, from, err := l.handshake(conn)
 	l.pending.forget(pending)
 	if err != nil {
-		if more, ok := l.refused.Allow(logInterval); ok {
+		if notLogged, ok := l.rejections.Allow(logInterval); ok {
 			l.logger.Warn("Raft port: connection rejected",
-				"from", conn.RemoteAddr().String(), "error", err, "more_before", more)
+				"from", conn.RemoteAddr().String(), "error", err, "more_before", notLogged)
 		}
 		_ = conn.Close()
 		return
@@ -174,7 +177,7 @@ func (l *Listener) handshake(conn net.Conn) (_ net.Conn, _ *Streams, _ uuid.UUID
 	switch {
 	case err != nil && raw[0] == tlsHandshakeRecord:
 		err = errHasSecret
-	case err != nil:
+	case err != nil: // the response stays badHandshake
 	case !encrypted && !l.credentials.Insecure():
 		answer, err = needsSecret, errNoSecret
 	default:
@@ -209,24 +212,27 @@ func (l *Listener) check(h Handshake) (Answer, *Streams) {
 	case h.Target == uuid.Nil && h.Kind == KindCalls && h.Cluster == uuid.Nil: // a stranger asks which node this is
 		return Accepted, l.Calls
 	case h.Target != own.NodeID:
+		// This node may be that cluster's member with a new disk, and must not found a second cluster
+		// then.
 		if h.Cluster != uuid.Nil && h.Cluster != own.ClusterID {
 			l.mistaken.Store(&Mistaken{Cluster: h.Cluster, At: time.Now()})
 		}
 		return wrongTarget, nil
 	case h.Kind == KindCalls:
+		// Either side may have no cluster, because founding and joining one take calls.
 		if h.Cluster != uuid.Nil && own.ClusterID != uuid.Nil && h.Cluster != own.ClusterID {
 			return wrongCluster, nil
 		}
 		return Accepted, l.Calls
 	case h.Kind != KindRaft:
 		return unknownKind, nil
-	case h.Cluster == uuid.Nil:
+	case h.Cluster == uuid.Nil: // unlike calls, Raft's requests only come from nodes with a cluster
 		return wrongCluster, nil
 	}
 	if err := l.dir.Join(h.Cluster); err != nil {
-		if more, ok := l.otherClusters.Allow(logInterval); ok {
+		if notLogged, ok := l.otherClusters.Allow(logInterval); ok {
 			l.logger.Warn("Raft port: stream of another cluster",
-				"cluster", h.Cluster.String(), "error", err, "more_before", more)
+				"cluster", h.Cluster.String(), "error", err, "more_before", notLogged)
 		}
 		return wrongCluster, nil
 	}
@@ -342,6 +348,7 @@ func (a Answer) Encode() [AnswerSize]byte {
 }
 
 func decodeAnswer(b [AnswerSize]byte) (Answer, error) {
+	// The version isn't checked, so that a rejection by a node of another version can still be read.
 	if [4]byte(b[:4]) != handshakeMagic {
 		return 0, fmt.Errorf("%w: the answer begins with %q", errBadHandshake, b[:4])
 	}
@@ -379,10 +386,10 @@ type Streams struct {
 	// Gone receives a value when the last connection from some node has ended.
 	Gone chan struct{}
 
-	// most is the highest number of connections from one node.
-	most     int
-	addr     streamAddr
-	accepted chan net.Conn
+	// maxPerNode is the highest number of connections from one node.
+	maxPerNode int
+	addr       streamAddr
+	accepted   chan net.Conn
 	// open ends with Close. Its cause is net.ErrClosed.
 	open context.Context
 	end  context.CancelCauseFunc
@@ -404,7 +411,7 @@ func (a streamAddr) String() string { return string(a) }
 
 // NewStreams returns streams whose Addr is addr.
 func NewStreams(addr string) *Streams {
-	s := &Streams{Gone: make(chan struct{}, 1), most: maxStreams, addr: streamAddr(addr), accepted: make(chan net.Conn)}
+	s := &Streams{Gone: make(chan struct{}, 1), maxPerNode: maxStreams, addr: streamAddr(addr), accepted: make(chan net.Conn)}
 	s.open, s.end = context.WithCancelCause(context.Background())
 	return s
 }
@@ -447,7 +454,7 @@ func (s *Streams) Track(conn net.Conn, from uuid.UUID) (net.Conn, bool) {
 // keeps three more.
 const maxStreams = 16
 
-// limit closes the oldest connection from a node if the node has more than most. The caller must
+// limit closes the oldest connection from a node if the node has more than maxPerNode. The caller must
 // hold mu.
 func (s *Streams) limit(from uuid.UUID) {
 	count := 0
@@ -455,18 +462,22 @@ func (s *Streams) limit(from uuid.UUID) {
 		if c.from != from {
 			continue
 		}
-		if count++; count > s.most {
+		if count++; count > s.maxPerNode {
+			// Rejecting the newest instead would let silent connections lock the node out. This
+			// bypasses c.Close, which needs mu.
 			_ = c.Conn.Close()
 			s.conns = slices.Delete(s.conns, i, i+1)
 		}
 	}
 }
 
+// forget unregisters a connection without closing it.
 func (s *Streams) forget(c *stream) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.conns = slices.DeleteFunc(s.conns, func(other *stream) bool { return other == c })
 	if c.from != uuid.Nil && !s.connected(c.from) {
+		// One pending signal is enough, because the receiver uses Connected to find out who is gone.
 		select {
 		case s.Gone <- struct{}{}:
 		default:
@@ -495,6 +506,7 @@ func (s *Streams) HangUp(from raft.ServerID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.conns {
+		// The connection stays registered until its reader notices the error and closes it.
 		if c.from == id {
 			_ = c.Conn.Close()
 		}
@@ -568,6 +580,7 @@ func Reachable(host string) bool {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return !ip.IsUnspecified()
 	}
+	// These characters mean a port or a bracketed address, not a host name.
 	return host != "" && !strings.ContainsAny(host, ":[]")
 }
 

@@ -5,10 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"runtime/debug"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,7 +18,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/datadir"
-	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -360,142 +357,6 @@ func checksum(log *raft.Log) uint32 {
 	return store.Checksum(head[:], log.Data)
 }
 
-// ErrBadRequest is returned for an invalid request from a faulty node or a node with a different
-// version.
-var ErrBadRequest = errors.New("rejected before it reaches the log")
-
-// CheckEntries returns an error if the entries of a request don't form a valid continuation of a
-// log. Raft trusts its peers: it would store such entries, and panic on a configuration that can't
-// be decoded, now and each time the node starts.
-func CheckEntries(r *raft.AppendEntriesRequest) error {
-	index, term := r.PrevLogEntry, r.PrevLogTerm
-	for _, e := range r.Entries {
-		index++
-		switch {
-		case e == nil || e.Index != index:
-			return fmt.Errorf("%w: no entry %d after entry %d", ErrBadRequest, index, index-1)
-		// Terms never decrease within a log, and no leader has an entry from a term after its own.
-		case e.Term < term || e.Term > r.Term:
-			return fmt.Errorf("%w: entry %d is of term %d, after term %d, from a leader of term %d",
-				ErrBadRequest, index, e.Term, term, r.Term)
-		}
-		term = e.Term
-		switch e.Type {
-		case raft.LogCommand, raft.LogNoop, raft.LogBarrier:
-		case raft.LogConfiguration:
-			if err := CheckConfiguration(e.Data); err != nil {
-				return fmt.Errorf("entry %d: %w", index, err)
-			}
-		default:
-			return fmt.Errorf("%w: entry %d is of the unknown type %d", ErrBadRequest, index, e.Type)
-		}
-	}
-	return nil
-}
-
-// CheckConfiguration returns an error if Raft would panic when it decodes a configuration.
-func CheckConfiguration(data []byte) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: the configuration does not decode: %v", ErrBadRequest, p)
-		}
-	}()
-	raft.DecodeConfiguration(data)
-	return nil
-}
-
-// SkipHeld removes entries from a leader's request that this node has already truncated from its
-// log, because the store contains them. Raft compares the entry before the request's first one with
-// its own log, and rejects the request if that entry was truncated. The leader would then send a
-// snapshot, which doesn't help if the snapshot ends before this log begins. And while this follower
-// rejects everything, there may be no majority for a newer snapshot.
-func (l *Log) SkipHeld(r *raft.AppendEntriesRequest) {
-	applied := l.Applied()
-	switch {
-	case r.PrevLogEntry == 0:
-		return // Raft compares nothing
-	case r.PrevLogEntry > applied.Index:
-		return // the entry may not be committed, so only Raft's comparison shows that the logs match
-	case r.Term < applied.Term:
-		return // a deposed leader may lack applied entries
-	case r.PrevLogEntry == applied.Index && r.PrevLogTerm != applied.Term:
-		return // the logs differ, and skipping the comparison would hide that
-	}
-	first, err := l.FirstIndex()
-	if first == 0 && l.dropped.Load() > 0 {
-		first = applied.Index + 1 // Raft would compare the request with a dropped entry
-	}
-	if err != nil || r.PrevLogEntry >= first {
-		return // the entry wasn't truncated, or the error is already stopping the node
-	}
-	r.PrevLogEntry, r.PrevLogTerm = 0, 0 // every later leader's log contains the applied entries
-	r.Entries = slices.DeleteFunc(r.Entries, func(e *raft.Log) bool { return e.Index < first })
-}
-
-// errConflict means that a leader's log differs from entries that this node has seen committed.
-// That can't happen with intact copies of one log. So one copy has continued from an older state
-// and lost acknowledged events, for example after a recovery or restore that not all nodes know of.
-var errConflict = fmt.Errorf("%w: the leader's log differs from what this node has stored: "+
-	"one of the two continued from an older state and lacks acknowledged events; "+
-	"this node changes nothing and stops; look at the others (oncelog status, oncelog verify), "+
-	"and keep this directory until it is clear which copy is right; "+
-	"to follow the others then, start with an empty one", oncelog.ErrCorrupt)
-
-// Conflicts reports whether entries of a leader differ from entries that this node has seen
-// committed. Raft would replace them, so Conflicts tells the node to stop. Leaders of earlier terms
-// never conflict, because Raft rejects their requests anyway.
-func (l *Log) Conflicts(term uint64, entries []*raft.Log) bool {
-	protected := l.lastProtected()
-	if term < protected.Term {
-		return false
-	}
-	for _, e := range entries {
-		// A leader may replace entries that aren't known to be committed.
-		if e.Index > protected.Index {
-			return false
-		}
-		var own raft.Log
-		err := l.GetLog(e.Index, &own)
-		if errors.Is(err, raft.ErrLogNotFound) {
-			continue // the log begins later
-		}
-		// Two copies that continued separately can reach the same term and index, so the data counts
-		// too. There is no data if the entry only stands for the end of a snapshot.
-		if err == nil && own.Term == e.Term && (e.Data == nil || bytes.Equal(own.Data, e.Data)) {
-			continue
-		}
-		if overtaken, err := l.overtaken(l.Applied()); err == nil && overtaken {
-			return false // Raft is about to drop this log, because of a snapshot
-		}
-		if err == nil { // otherwise, GetLog has already stopped the node
-			l.Fail(fmt.Errorf("raft log %s: entry %d of term %d, where the leader has term %d: %w",
-				l.path, e.Index, own.Term, e.Term, errConflict))
-		}
-		return true
-	}
-	return false
-}
-
-// checkTail returns an errConflict if the log is about to lose committed entries at its end. It is
-// the last safeguard against losing acknowledged events, whatever the cause.
-func (l *Log) checkTail(from, to, last uint64) error {
-	// Before Raft runs, Reconcile drops the end of an overtaken log on purpose.
-	if !l.started.Load() || to < last {
-		return nil
-	}
-	protected := l.lastProtected()
-	// Nothing is lost if the entries aren't known to be committed, or if the store is past all of them.
-	if from > protected.Index || l.Applied().Index > last {
-		return nil
-	}
-	first, err := l.FirstIndex()
-	if err != nil || from <= first { // Raft truncates the head, or drops a log that the store has overtaken
-		return err
-	}
-	return fmt.Errorf("raft log %s: entries %d to %d were to be dropped, and entry %d is committed: %w",
-		l.path, from, last, protected.Index, errConflict)
-}
-
 // Reconcile drops the whole log if the store has overtaken it. Call it when a node starts, before
 // Raft runs.
 func (l *Log) Reconcile() error {
@@ -619,59 +480,6 @@ func (l *Log) IsMonotonic() bool {
 	return drop
 }
 
-// Verify reads every entry in the log of a stopped node, and changes nothing. It checks that the log
-// belongs to the node, continues where its store ends, and shows no sign of a loss. It returns the
-// log's first and last index.
-func Verify(dir string, node, cluster uuid.UUID, applied store.RaftPosition) (first, last uint64, err error) {
-	path := filepath.Join(dir, File)
-	// open would take a missing or empty file for a new log.
-	switch info, err := os.Stat(path); {
-	case err != nil:
-		return 0, 0, fmt.Errorf("raft log: %w", err)
-	case info.Size() == 0:
-		return 0, 0, fmt.Errorf("%w: raft log %s is empty", oncelog.ErrCorrupt, path)
-	}
-	l, err := open(dir, Options{
-		Fail:    func(error) {}, // each operation also returns its error
-		Applied: func() store.RaftPosition { return applied },
-		Lost:    func(_ store.RaftPosition, evidence error) error { return evidence },
-	}, bbolt.Options{ReadOnly: true, Timeout: writable.Timeout})
-	if err != nil {
-		return 0, 0, err
-	}
-	// With a corrupted file, even Close may panic.
-	defer func() { err = errors.Join(err, l.protect("close", l.Close)) }()
-	if cluster != uuid.Nil { // without a cluster, Claim could write
-		if err := l.Claim(node, cluster); err != nil {
-			return 0, 0, err
-		}
-	}
-	if first, last, err = l.bounds(); err != nil {
-		return 0, 0, err
-	}
-	if overtaken, err := l.overtaken(applied); err != nil || overtaken {
-		return first, last, err // the next start drops it
-	}
-	return first, last, l.verifyEntries(first, last)
-}
-
-func (l *Log) verifyEntries(first, last uint64) error {
-	for index := max(first, 1); index <= last; index++ { // an empty log has the bounds 0 and 0
-		var entry raft.Log
-		err := l.GetLog(index, &entry)
-		if errors.Is(err, raft.ErrLogNotFound) {
-			err = fmt.Errorf("%w: %w", oncelog.ErrCorrupt, err)
-		}
-		if err == nil {
-			err = raftfsm.VerifyEntry(&entry)
-		}
-		if err != nil {
-			return fmt.Errorf("raft log %s: entry %d: %w", l.path, index, err)
-		}
-	}
-	return nil
-}
-
 // Begin creates the log of a new node whose store contains all entries up to at. The log is empty
 // and continues after that entry. Its term is the entry's term, because later entries can't have an
 // earlier one.
@@ -688,57 +496,4 @@ func Begin(dir string, node uuid.UUID, at store.RaftPosition) error {
 		err = l.RaiseTerm(at.Term)
 	}
 	return errors.Join(err, l.Close())
-}
-
-// StallLimit is how long one disk operation can take before the disk counts as hung.
-const StallLimit = 10 * time.Second
-
-// watchdogTicks is the number of intervals in a Watchdog's limit.
-const watchdogTicks = 10
-
-// Watchdog detects an operation that hangs. It only counts time while the process is running. After
-// a pause, for example of a virtual machine, all of a process's timers have expired, although its
-// disk may be fine. A Watchdog then counts only one of its ten intervals.
-type Watchdog struct {
-	interval time.Duration
-	hangs    func()
-
-	// mu guards the fields below.
-	mu    sync.Mutex
-	timer *time.Timer
-	ticks int
-	over  bool
-}
-
-// StartWatchdog calls hangs once after limit, unless the watchdog is stopped first.
-func StartWatchdog(limit time.Duration, hangs func()) *Watchdog {
-	w := &Watchdog{interval: limit / watchdogTicks, hangs: hangs}
-	// The first tick uses w.timer, and could come before the assignment.
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.timer = time.AfterFunc(w.interval, w.tick)
-	return w
-}
-
-// tick counts one interval, even if the timer fires late.
-func (w *Watchdog) tick() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.over {
-		return
-	}
-	if w.ticks++; w.ticks < watchdogTicks {
-		w.timer.Reset(w.interval)
-		return
-	}
-	w.over = true
-	w.hangs() // under mu, so that Stop can't return before this call
-}
-
-// Stop ends the watch. Once Stop has returned, hangs isn't called anymore.
-func (w *Watchdog) Stop() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.over = true
-	w.timer.Stop()
 }

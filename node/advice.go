@@ -3,9 +3,9 @@ package node
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/internal/remedy"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -18,16 +18,16 @@ const replaceDirectory = "move the data directory away and start the node with a
 // doesn't know. It returns any other error unchanged.
 func withAdvice(err error) error {
 	switch {
-	case err == nil || strings.Contains(err.Error(), " an empty "): // it has instructions of its own
+	case err == nil || remedy.IsIncluded(err):
 		return err
 	case errors.Is(err, raftfsm.ErrBadCommand):
-		return fmt.Errorf("%w (if other nodes run a later program, start this one with it too)", err)
+		return remedy.Included(fmt.Errorf("%w (if other nodes run a later program, start this one with it too)", err))
 	case errors.Is(err, store.ErrFormat):
 		// Earlier versions stored the format's number without a checksum.
-		return fmt.Errorf("%w (if a later version has run here, start the program that wrote it; "+
-			"otherwise, the file is damaged: %s)", err, replaceDirectory)
+		return remedy.Included(fmt.Errorf("%w (if a later version has run here, start the program that wrote it; "+
+			"otherwise, the file is damaged: %s)", err, replaceDirectory))
 	case errors.Is(err, oncelog.ErrCorrupt):
-		return fmt.Errorf("%w (%s)", err, replaceDirectory)
+		return remedy.Included(fmt.Errorf("%w (%s)", err, replaceDirectory))
 	}
 	return err
 }

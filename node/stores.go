@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/node/internal/remedy"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/node/metrics"
 	"github.com/oncelog/oncelog/node/raftlog"
@@ -65,9 +66,9 @@ func checkParts(dir string, cluster uuid.UUID) error {
 			err = fmt.Errorf("%s is empty", path)
 		}
 		if err != nil && cluster != uuid.Nil {
-			return fmt.Errorf("%w: the node belongs to cluster %s and has lost part of its data; "+
+			return remedy.Included(fmt.Errorf("%w: the node belongs to cluster %s and has lost part of its data; "+
 				"start it again with an empty directory, and keep this one until the others have all events: %w",
-				oncelog.ErrCorrupt, cluster, err)
+				oncelog.ErrCorrupt, cluster, err))
 		}
 	}
 	return nil

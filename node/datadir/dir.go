@@ -17,6 +17,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/internal/remedy"
 	"github.com/oncelog/oncelog/node/shellwords"
 )
 
@@ -406,10 +407,11 @@ func (s Identity) Owns(cluster uuid.UUID, applied uint64) bool {
 // Outvoted returns the error for a node whose copy differs from the majority's at a log entry. Such
 // a node must not run, because its events can't be trusted, and it may have a vote.
 func Outvoted(entry uint64) error {
-	return fmt.Errorf("log entry %d: %w: this node's copy differs from the one that a majority of the nodes has: "+
-		"keep the data directory if you want to find out why, and start with an empty one; "+
-		"the node gets a whole copy then",
-		entry, oncelog.ErrCorrupt)
+	return remedy.Included(fmt.Errorf(
+		"log entry %d: %w: this node's copy differs from the one that a majority of the nodes has: "+
+			"keep the data directory if you want to find out why, and start with an empty one; "+
+			"the node gets a whole copy then",
+		entry, oncelog.ErrCorrupt))
 }
 
 // checkUsable returns an error if the data in dir must not be used anymore.

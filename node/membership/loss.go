@@ -10,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/node/internal/remedy"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -54,10 +55,11 @@ func checkRecoverable(g *consensus.Group, longest store.RaftPosition) error {
 	if err != nil || later(last, longest).Compare(committed) >= 0 {
 		return err
 	}
-	return fmt.Errorf("%w: raft log %s ends at entry %d, but the node had applied entry %d, and no other voter has it; "+
-		"keep this directory, and restore a backup into an empty directory, "+
-		"or continue without the lost events by creating %s (docs/recovery.md)",
-		oncelog.ErrCorrupt, g.Log.Path(), last.Index, committed.Index, recoveryFile)
+	return remedy.Included(fmt.Errorf(
+		"%w: raft log %s ends at entry %d, but the node had applied entry %d, and no other voter has it; "+
+			"keep this directory, and restore a backup into an empty directory, "+
+			"or continue without the lost events by creating %s (docs/recovery.md)",
+		oncelog.ErrCorrupt, g.Log.Path(), last.Index, committed.Index, recoveryFile))
 }
 
 // boundLoss bounds this node's regression, if enough voters have responded.

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/internal/remedy"
 )
 
 // ErrBadRequest is returned for an invalid request from a faulty node or a node with a different
@@ -86,11 +87,11 @@ func (l *Log) SkipHeld(r *raft.AppendEntriesRequest) {
 // errConflict means that a leader's log differs from entries that this node has seen committed.
 // That can't happen with intact copies of one log. So one copy has continued from an older state
 // and lost acknowledged events, for example after a recovery or restore that not all nodes know of.
-var errConflict = fmt.Errorf("%w: the leader's log differs from what this node has stored: "+
+var errConflict = remedy.Included(fmt.Errorf("%w: the leader's log differs from what this node has stored: "+
 	"one of the two continued from an older state and lacks acknowledged events; "+
 	"this node changes nothing and stops; look at the others (oncelog status, oncelog verify), "+
 	"and keep this directory until it is clear which copy is right; "+
-	"to follow the others then, start with an empty one", oncelog.ErrCorrupt)
+	"to follow the others then, start with an empty one", oncelog.ErrCorrupt))
 
 // Conflicts reports whether entries of a leader differ from entries that this node has seen
 // committed. Raft would replace them, so Conflicts tells the node to stop. Leaders of earlier terms

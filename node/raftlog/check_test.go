@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/internal/remedy"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -37,6 +38,7 @@ func TestALeaderCanNotReplaceWhatIsApplied(t *testing.T) {
 			if test.conflict {
 				require.ErrorIs(t, *failed, oncelog.ErrCorrupt)
 				require.ErrorContains(t, *failed, "lacks acknowledged events")
+				require.True(t, remedy.IsIncluded(*failed), "the usual advice would be to replace this copy")
 			} else {
 				require.NoError(t, *failed)
 			}

@@ -208,6 +208,25 @@ func TestWithoutALeaderTheNodeSaysWhy(t *testing.T) {
 	}
 }
 
+func TestOnlyANewNodePrintsTheAdviceForANewCluster(t *testing.T) {
+	t.Parallel()
+	args := serveArgs(t.TempDir())
+	welcome := func() string {
+		node := startCommand(t, append(args, "--bootstrap-expect", "3")...)
+		defer node.end()
+		node.err.find(t, `(press Ctrl-C)`)
+		return node.err.String()
+	}
+	const advice = "a new cluster accepts events when 3 nodes"
+	require.Contains(t, welcome(), advice)
+	require.Contains(t, welcome(), advice, "the node has restarted, but still has no cluster")
+
+	member := startCommand(t, args...)
+	await(t, 0, "", "stats", "--targets="+member.err.find(t, `serves (http://[0-9.:]+);`))
+	member.end()
+	require.NotContains(t, welcome(), advice)
+}
+
 // A client command must use ONCELOG_TARGETS, and find the nodes in it that are running.
 func TestTargetsFromTheEnvironment(t *testing.T) {
 	node := startCommand(t, serveArgs(t.TempDir())...)

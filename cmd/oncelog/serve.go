@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -202,6 +203,7 @@ func serve(ctx context.Context, c *console.Console, o serveOptions) error {
 		}
 	}
 	o.node.Version = version().Version
+	founds := foundsCluster(o.node) // before New locks the directory
 	n, err := node.New(o.node)
 	if errors.Is(err, node.ErrConfig) {
 		return usageError{err}
@@ -216,15 +218,25 @@ func serve(ctx context.Context, c *console.Console, o serveOptions) error {
 	if o.logFormat == logJSON {
 		o.node.Logger.Info("serving", "name", o.node.Name, "api", url, "data", o.node.DataDir)
 	} else {
-		printWelcome(c, o, url)
+		printWelcome(c, o, url, founds)
 	}
 	return n.Run(ctx)
 }
 
+// foundsCluster reports whether a node will wait for others to form a new cluster. The setting alone
+// doesn't show that, because members usually restart with their original settings.
+func foundsCluster(c node.Config) bool {
+	if c.BootstrapExpect <= 1 {
+		return false
+	}
+	_, cluster, err := node.Identify(c.DataDir)
+	return err == nil && cluster == uuid.Nil // node.New reports an unusable directory
+}
+
 // printWelcome prints the address of the API and some commands to try.
-func printWelcome(c *console.Console, o serveOptions, url string) {
+func printWelcome(c *console.Console, o serveOptions, url string, founds bool) {
 	c.Say("node %s serves %s; its data is in %s", o.node.Name, url, o.node.DataDir)
-	if o.node.BootstrapExpect > 1 {
+	if founds {
 		c.Say("a new cluster accepts events when %d nodes have found each other", o.node.BootstrapExpect)
 	}
 	if o.security.HasSecret() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -112,8 +113,10 @@ func partError(err error, stored, all int) error {
 	if stored == 0 {
 		return err
 	}
+	// A bare "not applied" would read as if it were about the whole request.
+	reason := strings.ReplaceAll(err.Error(), oncelog.ErrNotApplied.Error(), "the remaining events failed")
 	return fmt.Errorf("%w: the first %d of %d events are stored; continue after them, or send all of them again: %s",
-		oncelog.ErrOutcomeUnknown, stored, all, err.Error())
+		oncelog.ErrOutcomeUnknown, stored, all, reason)
 }
 
 // enqueue queues valid events without waiting until they are stored. They are stored later, unless

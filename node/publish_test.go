@@ -113,3 +113,11 @@ func TestAStopWithoutAMajoritySaysWhatIsLost(t *testing.T) {
 	require.Contains(t, log.String(), "answered with 202")
 	require.Contains(t, log.String(), "events=100")
 }
+
+func TestAPartlyStoredRequestDoesNotSayNotApplied(t *testing.T) {
+	t.Parallel()
+	err := partError(fmt.Errorf("%w: no leader is known", oncelog.ErrNotApplied), 2, 5)
+	require.ErrorIs(t, err, oncelog.ErrOutcomeUnknown)
+	require.ErrorContains(t, err, "no leader is known")
+	require.NotContains(t, err.Error(), "not applied")
+}

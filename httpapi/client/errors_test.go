@@ -55,6 +55,17 @@ func TestRetryable(t *testing.T) {
 	})
 }
 
+func TestAnUnknownOutcomeDoesNotSayNotApplied(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, fails(oncelog.ErrOutcomeUnknown), fails(oncelog.ErrNotApplied))
+		_, err := newClient(t, []string{n.URL}).Publish(t.Context(), event("a"))
+		require.ErrorIs(t, err, oncelog.ErrOutcomeUnknown)
+		require.ErrorContains(t, err, "the last attempt failed: no quorum")
+		require.NotContains(t, err.Error(), "not applied")
+	})
+}
+
 // Two nodes are busy, and the third has a different problem. The result doesn't depend on which
 // node was tried last.
 func TestRetryableIsNotAboutASingleNode(t *testing.T) {

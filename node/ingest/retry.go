@@ -191,7 +191,9 @@ func neverApplied(cause error) error {
 // which may be an [oncelog.ErrNotApplied] for the last attempt, although an earlier attempt may
 // have been applied.
 func unknown(cause error) error {
-	detail, named := strings.CutPrefix(cause.Error(), oncelog.ErrOutcomeUnknown.Error())
+	// For the same reason, the message must not say "not applied".
+	text := strings.ReplaceAll(cause.Error(), oncelog.ErrNotApplied.Error(), "the last attempt failed")
+	detail, named := strings.CutPrefix(text, oncelog.ErrOutcomeUnknown.Error())
 	if !named {
 		detail = ": " + detail
 	}

@@ -50,6 +50,12 @@ func TestACommandThatNoLeaderCanAcceptIsNotRetried(t *testing.T) {
 	}
 }
 
+func TestAnUnknownOutcomeDoesNotSayNotApplied(t *testing.T) {
+	t.Parallel()
+	err := unknown(fmt.Errorf("%w: no leader is known", oncelog.ErrNotApplied))
+	require.EqualError(t, err, oncelog.ErrOutcomeUnknown.Error()+": the last attempt failed: no leader is known")
+}
+
 // A leader of an earlier version rejects commands that the next leader may know.
 func TestACommandThatOnlyTheLeaderFindsBadIsRetried(t *testing.T) {
 	t.Parallel()

@@ -47,7 +47,7 @@ func (t *raftTransport) InstallSnapshot(
 		// again, and gets the same result.
 		_ = sent.Close()
 	}
-	// Unlike entries, the copy can't be sent again from here. Raft opens a new one after the error.
+	// Unlike entries, the copy can't be resent from here. Raft opens a new one after the error.
 	t.awaitReturn(id, request.Term)
 	return err
 }

@@ -76,7 +76,7 @@ type Group struct {
 	logged   raft.Configuration
 	loggedAt uint64
 
-	// Start sets the fields from here on. Raft is nil until then.
+	// Raft, Transport and Writes are nil until Start.
 	*raft.Raft
 	Transport *raftTransport
 	Writes    *raftlog.Async
@@ -92,7 +92,7 @@ type Group struct {
 	// leaderIndex gets the read index for this node's reads from the leader. While this node is the
 	// leader, ownIndex determines the read index, for its own reads and for those of other nodes.
 	leaderIndex, ownIndex batcher
-	// background tracks the goroutines that Run must wait for: those that serve reads, and those of resend.
+	// background tracks the goroutines of reads and of resend, so that Run can wait for them.
 	background tasks
 }
 

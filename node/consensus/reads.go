@@ -76,7 +76,7 @@ func (g *Group) askLeader() (uint64, error) {
 		return 0, err
 	}
 	index, term, err := decodeReadIndex(reply)
-	// The read would otherwise wait for the leader's next message, which can take up to commitTimeout.
+	// The read would otherwise wait for the leader's next message, which may only come after commitTimeout.
 	if err == nil && g.CommitIndex() < index {
 		g.background.start(func() { g.learnCommit(index, term) })
 	}

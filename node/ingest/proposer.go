@@ -282,7 +282,8 @@ func (p *Proposer) enqueue(piece *Piece) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	q := p.queueOf(piece)
-	at, _ := slices.BinarySearchFunc(q.pieces, piece, func(a, b *Piece) int { return cmp.Compare(a.request, b.request) })
+	byRequest := func(a, b *Piece) int { return cmp.Compare(a.request, b.request) }
+	at, _ := slices.BinarySearchFunc(q.pieces, piece, byRequest)
 	q.pieces = slices.Insert(q.pieces, at, piece)
 	q.check()
 	q.changed.Signal()

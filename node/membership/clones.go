@@ -113,7 +113,7 @@ var errNoClaim = errors.New("it makes no claim")
 func (t *Twin) Check(ctx context.Context) error {
 	for _, addr := range t.addrs() {
 		yields, err := t.arbitrate(ctx, addr)
-		// A process of an earlier version never yields, so the one that is starting must.
+		// A process of an earlier version never yields, so this process must.
 		if errors.Is(err, errNoClaim) {
 			return fmt.Errorf("%w: node %s runs at %s; start with a directory of its own",
 				ErrCloned, t.Group.Self, addr)

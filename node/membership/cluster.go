@@ -229,7 +229,7 @@ func (c *Cluster) addProgress(members []oncelog.Member, asked time.Time, answers
 		if f, ok := c.farewells[id]; ok {
 			farewells[id], m.Problem = f, f.Reason
 		}
-		// Only a response to the last round says how the node is now.
+		// Only a response to the last round shows the node's current state.
 		if a.At.Equal(asked) {
 			m.Problem, m.Level = a.Problem, a.caughtUp(commit)
 		}
@@ -252,7 +252,7 @@ func addDamage(members []oncelog.Member, asked time.Time, answers map[uuid.UUID]
 			continue
 		}
 		for j, other := range members {
-			// A member that is down has another problem than the leader's store.
+			// A member that is down isn't waiting for a copy.
 			if runsButLags := !other.Level && other.SeenAt.Equal(asked); runsButLags && i != j {
 				members[j].Problem = cmp.Or(other.Problem, fmt.Sprintf("it can't get a copy from %s, "+
 					"whose store is corrupted; start an intact voter, or restore a backup: %s", m.Name, a.Damage))

@@ -318,8 +318,8 @@ func (g *Guard) stored(own datadir.Identity) lineage.Report {
 	return r
 }
 
-// founders converts a configuration to the type in which reports list any members, not just the first
-// ones.
+// founders lists a configuration's members for a report. Despite the type's name, they needn't have
+// founded the cluster.
 func founders(c raft.Configuration) (nodes []datadir.Founder) {
 	for _, s := range c.Servers {
 		name, addr := transport.NameIn(s.Address), transport.HostPort(s.Address)

@@ -88,7 +88,8 @@ func (c *Cluster) ServeLeave(ctx context.Context, r LeaveRequest) (LeaveReply, e
 		return LeaveReply{}, fmt.Errorf("%w: %w", oncelog.ErrOutcomeUnknown, err)
 	}
 	c.Logger.Warn("a node was told to leave the cluster",
-		"node", transport.NameIn(target.Address), "id", string(target.ID), "force", r.Force, "voters", remaining.voters)
+		"node", transport.NameIn(target.Address), "id", string(target.ID), "force", r.Force,
+		"voters", remaining.voters)
 	return LeaveReply{Departed: departure(target, remaining)}, nil
 }
 
@@ -179,6 +180,7 @@ func (c *Cluster) findLeft(node string, matches func(raft.Server) bool) (raft.Se
 
 func departure(s raft.Server, remaining quorum) oncelog.Departure {
 	return oncelog.Departure{
-		Name: transport.NameIn(s.Address), ID: string(s.ID), Voters: remaining.voters, FailureTolerance: remaining.tolerance(),
+		Name: transport.NameIn(s.Address), ID: string(s.ID),
+		Voters: remaining.voters, FailureTolerance: remaining.tolerance(),
 	}
 }

@@ -47,7 +47,7 @@ func (c *Cluster) watchLog(answers map[uuid.UUID]Status) error {
 // new leader may replace them in a healthy log. A false positive is harmless: the node still votes
 // for every rightful leader, because such a leader has all committed entries.
 func lacks(own datadir.Identity, last store.RaftPosition, answers map[uuid.UUID]Status) bool {
-	// A loss that is already on record is no news.
+	// Only a loss beyond the recorded one counts.
 	if r := own.Regression; r != nil {
 		last = later(last, store.RaftPosition{Term: r.Term, Index: r.Index})
 	}

@@ -180,7 +180,7 @@ func (r *Truncation) Seed(log raft.LogStore, applied uint64) error {
 	r.Advance(applied)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// What the store has on disk is no backlog, and must not make the leader wait (see Full).
+	// What the store has on disk isn't a backlog, and must not make the leader wait (see Full).
 	r.covered = r.applied
 	return nil
 }

@@ -42,7 +42,9 @@ func (a streamAddr) String() string { return string(a) }
 
 // NewStreams returns streams whose Addr is addr.
 func NewStreams(addr string) *Streams {
-	s := &Streams{Gone: make(chan struct{}, 1), maxPerNode: maxStreams, addr: streamAddr(addr), accepted: make(chan net.Conn)}
+	s := &Streams{
+		Gone: make(chan struct{}, 1), maxPerNode: maxStreams, addr: streamAddr(addr), accepted: make(chan net.Conn),
+	}
 	s.open, s.end = context.WithCancelCause(context.Background())
 	return s
 }

@@ -23,3 +23,12 @@ func TestAConflictIsAnError(t *testing.T) {
 	require.Equal(t, &oncelog.ConflictError{Key: r.Key, ID: 7}, r.Err())
 	require.EqualError(t, r.Err(), `another payload is stored for the event_id "A1" of the topic "order": see event 7`)
 }
+
+// Other versions read these words, because the protocols have no field for them. A leader recognizes
+// a follower's corrupted copy by the first message, and the Go client takes What from the second.
+func TestMessagesThatAreFormatsStayTheSame(t *testing.T) {
+	t.Parallel()
+	require.EqualError(t, oncelog.ErrCorrupt, "corrupt data")
+	invalid := &oncelog.ValidationError{What: "hold", Fields: []oncelog.FieldError{{Detail: "is empty"}}}
+	require.EqualError(t, invalid, "not a valid hold: is empty")
+}

@@ -10,8 +10,8 @@ import (
 	"github.com/oncelog/oncelog/node/internal/metering"
 )
 
-func (n *Node) newMeterKeeper() *metering.Keeper {
-	return &metering.Keeper{
+func (n *Node) newMetering() *metering.Service {
+	return &metering.Service{
 		Cluster: n.asCluster(), Node: delegate{n}, Store: n.group.Store, Runner: n.aggregations,
 		Logger: n.config.Logger.With("component", "meters"),
 	}

@@ -63,7 +63,7 @@ type Node struct {
 	clock     leaderclock.Clock
 	consumers *consume.Keeper
 	eraser    *erase.Eraser
-	meters    *metering.Keeper
+	meters    *metering.Service
 	// aggregations shares this node's memory and cores among the scans for totals.
 	aggregations *aggregate.Runner
 

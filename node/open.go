@@ -168,7 +168,7 @@ func (n *Node) startRaft() error {
 	n.retention = retention.NewTrimmer(n.group, n.asCluster(), &n.clock, logger.With("component", "retention"))
 	n.publications.Term = n.leaderTerm
 	n.aggregations = aggregate.NewRunner(n.group.Store)
-	n.meters = n.newMeterKeeper()
+	n.meters = n.newMetering()
 	n.retention.Uncounted = n.meters.Uncounted
 	n.gate = &gate.Gate{
 		FSM: n.group.FSM, Roster: n.cluster, Group: n.group,

@@ -3,8 +3,6 @@ package store
 import (
 	"cmp"
 	"time"
-
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // This file applies the rules of package meter for balances to the current event of a transaction. Unlike a total, a
@@ -45,13 +43,4 @@ func (t *txn) grant(m *liveMeter, id uint64, processedAt time.Time) {
 	// first position, and each of these may be a payment that someone must look up.
 	m.SkipGrant(id)
 	t.store.log.Warn("a stored grant wasn't added to its balance", "meter", m.Name, "position", id, "reason", fault)
-}
-
-// balanceFigures returns the part of [Outcome.Totals] for a limit on a balance.
-func (t *txn) balanceFigures(row *openRow, limit query.Amount) string {
-	b, timestamp := t.balance(row)
-	var buffer [64]byte
-	text := append(row.Total.AppendTo(buffer[:0]), ' ')
-	text = append(b.Room(limit, timestamp).Minus(t.held(row)).AppendTo(text), ' ')
-	return string(b.Room(query.Amount{}, timestamp).AppendTo(text))
 }

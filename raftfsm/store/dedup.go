@@ -14,8 +14,8 @@ import (
 // Outcome is the result for one event or hold of a batch. A hold whose key is stored or refused has the
 // outcome of a repeated event. Any other hold is granted unless Refusal is set.
 type Outcome struct {
-	// ID is the id of the stored event. With [meter.OtherHolder], it repeats HeldMillis, because
-	// replies between nodes carry that number in its place.
+	// ID is the id of the stored event. With [meter.OtherHolder], it repeats HeldMillis, for programs
+	// that are older than that field.
 	ID uint64
 	// Duplicate means that the event was already stored under ID.
 	Duplicate bool
@@ -25,10 +25,7 @@ type Outcome struct {
 	Refusal Refusal
 	// HeldMillis is how many milliseconds the other holder has left, with [meter.OtherHolder].
 	HeldMillis uint32
-	// Totals has the total of the event's row for each of its limits, separated by commas. A total is
-	// empty if its meter is gone. If something is held in the row, a space and that sum follow the total.
-	// Nodes that don't know holds never see this form. A limit on a balance always has three figures: the
-	// total, the room and the balance.
+	// Totals has the encoded figures of the event's limits, which [Outcome.Figures] decodes.
 	Totals string
 }
 
@@ -107,7 +104,7 @@ func (t *txn) decide(events []stagedEvent, batchLimits meter.Limits, processedAt
 		id := given.First + seen.Unique
 		if len(t.meters.all) > 0 || len(limits) > 0 {
 			o.Refusal = t.admit(id, e.record, limits, processedAt)
-			o.Totals = t.totals(limits)
+			o.Totals = t.encodeFigures(limits)
 		}
 		if v.fresh = true; o.IsRefused() {
 			v.stored = o.Refusal.mark()
@@ -149,7 +146,7 @@ func (t *txn) repeat(v stored, r rawRecord, limits []meter.Limit) Outcome {
 	o := known(v, r, t.erased)
 	if len(limits) > 0 {
 		t.measure(r)
-		o.Totals = t.totals(limits)
+		o.Totals = t.encodeFigures(limits)
 	}
 	return o
 }

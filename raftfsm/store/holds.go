@@ -75,7 +75,7 @@ func (t *txn) decideHolds(events []stagedEvent, step *Step) []Outcome {
 			t.meters.holds.Release(t.holdKey(e), holder)
 		default:
 			outcomes[i] = t.place(e, limits, holder, step.Tick, uint64(ttl))
-			outcomes[i].Totals = t.totals(limits)
+			outcomes[i].Totals = t.encodeFigures(limits)
 		}
 	}
 	return outcomes
@@ -97,8 +97,9 @@ func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, no
 	ledger, key := &t.meters.holds, t.holdKey(e)
 	exists := func(number uint32) bool { return t.meters.find(number) != nil }
 	if o.Refusal.Reason, o.Refusal.Meter = ledger.Place(key, &request, exists); o.Refusal.Reason == meter.OtherHolder {
-		o.ID = max(ledger.Deadline(key), now) - now // it may be due, but wait for its turn to expire
-		o.HeldMillis = uint32(o.ID)                 // a TTL has 32 bits, too
+		// The hold may be due, but still wait for its turn to expire. Like its TTL, the rest fits 32 bits.
+		o.HeldMillis = uint32(max(ledger.Deadline(key), now) - now)
+		o.ID = uint64(o.HeldMillis)
 	}
 	if o.Refusal.Reason == meter.NoRoom {
 		t.store.countRefusedHold(o.Refusal.Meter)

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog/raftfsm/meter"
@@ -113,25 +112,4 @@ func (t *txn) count(m *liveMeter, id uint64) {
 		m.Count(id, &m.reading, &m.row.Row)
 		m.row.changed = true
 	}
-}
-
-// totals returns [Outcome.Totals] for the current event.
-func (t *txn) totals(limits []meter.Limit) string {
-	var buffer [8]string
-	totals := buffer[:0]
-	for _, limit := range limits {
-		total := ""
-		switch m := t.meters.find(limit.Meter); {
-		case m == nil || m.row == nil:
-		case m.IsBalance():
-			total = t.balanceFigures(m.row, limit.Most)
-		default:
-			total = t.total(m.row).String()
-			if held := t.held(m.row); held.Exceeds(query.Amount{}) {
-				total += " " + held.String()
-			}
-		}
-		totals = append(totals, total)
-	}
-	return strings.Join(totals, ",")
 }

@@ -25,8 +25,8 @@ const (
 )
 
 // backfillMeters has new meters count the earlier events while this node leads, until ctx ends.
-func (k *Keeper) backfillMeters(ctx context.Context) {
-	published := k.Store.LastID()
+func (s *Service) backfillMeters(ctx context.Context) {
+	published := s.Store.LastID()
 	for pause := idlePause; ; {
 		select {
 		case <-time.After(pause):
@@ -34,14 +34,14 @@ func (k *Keeper) backfillMeters(ctx context.Context) {
 			return
 		}
 		begin := time.Now()
-		worked, err := k.backfill(ctx)
+		worked, err := s.backfill(ctx)
 		if err == nil {
-			k.stuck.Store(nil)
+			s.stuck.Store(nil)
 		} else if ctx.Err() == nil {
-			k.stuck.CompareAndSwap(nil, &begin)
-			k.Logger.Info("a meter's earlier events could not be counted; retrying", "error", err)
+			s.stuck.CompareAndSwap(nil, &begin)
+			s.Logger.Info("a meter's earlier events could not be counted; retrying", "error", err)
 		}
-		switch last := k.Store.LastID(); {
+		switch last := s.Store.LastID(); {
 		case !worked || err != nil:
 			pause = idlePause
 		case last == published:
@@ -54,11 +54,11 @@ func (k *Keeper) backfillMeters(ctx context.Context) {
 
 // Uncounted returns the topics that have events which a meter has yet to count, so that retention can keep
 // them. It returns none if counting can't continue, because the disk would then never be freed.
-func (k *Keeper) Uncounted() (topics oncelog.TopicPatterns) {
-	if since := k.stuck.Load(); !k.Node.MayBackfill() || since != nil && time.Since(*since) > patience {
+func (s *Service) Uncounted() (topics oncelog.TopicPatterns) {
+	if since := s.stuck.Load(); !s.Node.MayBackfill() || since != nil && time.Since(*since) > patience {
 		return nil
 	}
-	for _, m := range k.Store.Meters() {
+	for _, m := range s.Store.Meters() {
 		if !m.IsReady() {
 			topics = append(topics, m.Topics...)
 		}
@@ -67,25 +67,25 @@ func (k *Keeper) Uncounted() (topics oncelog.TopicPatterns) {
 }
 
 // backfill applies one step for the oldest meter that isn't ready. It reports whether there was one.
-func (k *Keeper) backfill(ctx context.Context) (worked bool, err error) {
-	for _, m := range k.Store.Meters() {
+func (s *Service) backfill(ctx context.Context) (worked bool, err error) {
+	for _, m := range s.Store.Meters() {
 		if !m.IsReady() {
-			return k.step(ctx, &m)
+			return s.step(ctx, &m)
 		}
 	}
 	return false, nil
 }
 
-func (k *Keeper) step(ctx context.Context, m *meter.State) (worked bool, err error) {
-	if !k.Node.MayBackfill() {
+func (s *Service) step(ctx context.Context, m *meter.State) (worked bool, err error) {
+	if !s.Node.MayBackfill() {
 		return false, nil
 	}
-	step, err := k.Store.PlanBackfill(m, backfillBytes)
+	step, err := s.Store.PlanBackfill(m, backfillBytes)
 	if err == nil {
-		_, err = k.Cluster.Propose(ctx, raftfsm.NewBackfillMeter(step))
+		_, err = s.Cluster.Propose(ctx, raftfsm.NewBackfillMeter(step))
 	}
 	if err == nil && step.Through == m.Earlier {
-		k.Logger.Info("a meter has counted the earlier events", "meter", m.Name, "events", m.Earlier)
+		s.Logger.Info("a meter has counted the earlier events", "meter", m.Name, "events", m.Earlier)
 	}
 	return true, err
 }

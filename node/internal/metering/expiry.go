@@ -18,8 +18,8 @@ const (
 
 // expireHolds makes holds expire while this node leads, until ctx ends. Any entry with the log's own time
 // does that, so this only matters if there is no other one.
-func (k *Keeper) expireHolds(ctx context.Context) {
-	published := k.Store.LastID()
+func (s *Service) expireHolds(ctx context.Context) {
+	published := s.Store.LastID()
 	for pause := idlePause; ; {
 		select {
 		case <-time.After(pause):
@@ -27,20 +27,20 @@ func (k *Keeper) expireHolds(ctx context.Context) {
 			return
 		}
 		pause = idlePause
-		before := k.Store.Holds()
+		before := s.Store.Holds()
 		if before.Open() == 0 {
 			continue
 		}
-		if now, leads := k.Node.Tick(); !leads || before.NextDeadline >= now {
+		if now, leads := s.Node.Tick(); !leads || before.NextDeadline >= now {
 			continue
 		}
 		begin := time.Now()
-		_, err := k.Cluster.Propose(ctx, raftfsm.NewExpireHolds())
-		switch last := k.Store.LastID(); {
+		_, err := s.Cluster.Propose(ctx, raftfsm.NewExpireHolds())
+		switch last := s.Store.LastID(); {
 		case err != nil:
-			k.Logger.Debug("holds could not be expired; retrying", "error", err)
+			s.Logger.Debug("holds could not be expired; retrying", "error", err)
 			pause = expiryPause
-		case k.Store.Holds().Expired-before.Expired < meter.MaxExpiries:
+		case s.Store.Holds().Expired-before.Expired < meter.MaxExpiries:
 			pause = expiryPause
 		case last == published: // the entry was full, so more may be due
 			pause = 0

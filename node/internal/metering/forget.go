@@ -18,11 +18,11 @@ const prefixesAtOnce = 16
 
 // Forget removes the rows of some groups, lists that among the erasures, and has all nodes purge the
 // rows. by names who asked for it.
-func (k *Keeper) Forget(ctx context.Context, f oncelog.Forgetting, by string) (done oncelog.Forgotten, err error) {
+func (s *Service) Forget(ctx context.Context, f oncelog.Forgetting, by string) (done oncelog.Forgotten, err error) {
 	if err := f.Validate(); err != nil {
 		return done, err
 	}
-	m, err := k.meter(ctx, f.Meter, oncelog.Linearizable)
+	m, err := s.meter(ctx, f.Meter, oncelog.Linearizable)
 	if err != nil {
 		return done, err
 	}
@@ -33,12 +33,12 @@ func (k *Keeper) Forget(ctx context.Context, f oncelog.Forgetting, by string) (d
 	if err := checkReady(m); err != nil {
 		return done, err
 	}
-	prefixes, rows, err := k.findRows(ctx, m, &selection)
+	prefixes, rows, err := s.findRows(ctx, m, &selection)
 	if err != nil {
 		return done, err
 	}
 	if len(prefixes) == 0 { // the request then only purges refused events
-		if err := k.Cluster.Knows(ctx, raftfsm.KindOfNotes); err != nil {
+		if err := s.Cluster.Knows(ctx, raftfsm.KindOfNotes); err != nil {
 			return done, err
 		}
 	}
@@ -52,12 +52,12 @@ func (k *Keeper) Forget(ctx context.Context, f oncelog.Forgetting, by string) (d
 	end := append(raftfsm.NewScope(m.Number, selection.Texts), note)
 	batches := slices.Collect(slices.Chunk(operations[:last], prefixesAtOnce))
 	for _, batch := range append(batches, append(operations[last:], end...)) {
-		if err := k.propose(ctx, f.Meter, batch...); err != nil {
+		if err := s.propose(ctx, f.Meter, batch...); err != nil {
 			return done, err
 		}
 	}
 	// The purges have only just begun.
-	return oncelog.Forgotten{Rows: rows, Pending: slices.Sorted(maps.Values(k.Cluster.Members()))}, nil
+	return oncelog.Forgotten{Rows: rows, Pending: slices.Sorted(maps.Values(s.Cluster.Members()))}, nil
 }
 
 func forgotten(rows uint64, name string) string {
@@ -70,22 +70,22 @@ func forgotten(rows uint64, name string) string {
 // findRows returns the number of the selected rows, and prefixes of keys that cover exactly these rows. A
 // prefix ends with the last field that has a condition. If an earlier field has none, there is one prefix
 // for each text that the rows and the open holds have in it.
-func (k *Keeper) findRows(
-	ctx context.Context, m *meter.State, s *query.Selection,
+func (s *Service) findRows(
+	ctx context.Context, m *meter.State, selection *query.Selection,
 ) (prefixes []string, rows uint64, err error) {
-	fields, found := len(s.Texts), make(map[string]bool)
-	for len(s.Texts[fields-1]) == 0 {
+	fields, found := len(selection.Texts), make(map[string]bool)
+	for len(selection.Texts[fields-1]) == 0 {
 		fields--
 	}
 	// Conditions on the first fields also reach what is held for a group that has no rows.
-	for _, prefix := range meter.Prefixes(m.Number, s.Texts[:fields]) {
+	for _, prefix := range meter.Prefixes(m.Number, selection.Texts[:fields]) {
 		found[string(prefix)] = true
 	}
 	length := len(meter.PrefixOf(m.Number)) + fields*meter.HashBytes
 	if len(found) == 0 {
-		pattern := meter.PatternOf(s.Texts)
+		pattern := meter.PatternOf(selection.Texts)
 		// Holds come first, because a hold that is settled between the two reads becomes a row.
-		err := k.Store.ReadHeldKeys(ctx, m.Number, func(row []byte) {
+		err := s.Store.ReadHeldKeys(ctx, m.Number, func(row []byte) {
 			if pattern.Skip(row) == nil {
 				found[string(row[:length])] = true
 			}
@@ -94,7 +94,7 @@ func (k *Keeper) findRows(
 			return nil, 0, err
 		}
 	}
-	_, _, err = k.Store.ReadRows(ctx, m.Meter, s, func(window int64, group query.Group, _ meter.Row) error {
+	_, _, err = s.Store.ReadRows(ctx, m.Meter, selection, func(window int64, group query.Group, _ meter.Row) error {
 		found[string(meter.AppendKey(nil, m.Number, group, window)[:length])] = true
 		rows++
 		return nil

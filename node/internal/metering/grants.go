@@ -16,17 +16,17 @@ import (
 //
 // Only a request with grants waits for the check. It reserves nothing, so two grants that arrive at the same
 // time can both pass although only one fits. The meter reports the other as skipped.
-func (k *Keeper) CheckGrants(ctx context.Context, events []oncelog.Event, now time.Time) error {
-	if len(k.grantedBy(events)) == 0 {
+func (s *Service) CheckGrants(ctx context.Context, events []oncelog.Event, now time.Time) error {
+	if len(s.grantedBy(events)) == 0 {
 		return nil
 	}
 	// A downgrade may follow its allowance immediately, through another node.
-	if err := k.Cluster.CatchUp(ctx); err != nil {
+	if err := s.Cluster.CatchUp(ctx); err != nil {
 		return fmt.Errorf("%w: grants can only be checked with a majority: %s", oncelog.ErrNotApplied, err.Error())
 	}
 	var faults []fault
-	for _, m := range k.grantedBy(events) {
-		err := k.Store.TryGrants(ctx, m, events, now, func(event int, reason error) {
+	for _, m := range s.grantedBy(events) {
+		err := s.Store.TryGrants(ctx, m, events, now, func(event int, reason error) {
 			faults = append(faults, fault{event: event, FieldError: oncelog.FieldError{
 				Pointer: fmt.Sprintf("/%d/payload", event),
 				Detail:  fmt.Sprintf("isn't a valid grant for the meter %s: %v", m.Name, reason),
@@ -37,12 +37,12 @@ func (k *Keeper) CheckGrants(ctx context.Context, events []oncelog.Event, now ti
 		}
 	}
 	slices.SortFunc(faults, func(a, b fault) int { return a.event - b.event })
-	return k.errorFor(events, faults)
+	return s.errorFor(events, faults)
 }
 
 // grantedBy returns the meters for which some of the events are grants.
-func (k *Keeper) grantedBy(events []oncelog.Event) (granted []*meter.Meter) {
-	all := k.Store.Meters()
+func (s *Service) grantedBy(events []oncelog.Event) (granted []*meter.Meter) {
+	all := s.Store.Meters()
 	for i := range all {
 		m := all[i].Meter
 		if m.IsBalance() && slices.ContainsFunc(events, func(e oncelog.Event) bool { return e.Topic == m.Grants }) {

@@ -44,37 +44,37 @@ const (
 // outcome, every limit is a mistake.
 //
 // An event whose key is known passes, without its wrong limits: its outcome can't change anymore.
-func (k *Keeper) Check(ctx context.Context, events []oncelog.Event, waits bool) (Checked, error) {
+func (s *Service) Check(ctx context.Context, events []oncelog.Event, waits bool) (Checked, error) {
 	switch {
 	case !hasLimits(events):
 		return Checked{}, nil
 	case !waits:
-		return k.check(ctx, events, forQueuedEvents)
+		return s.check(ctx, events, forQueuedEvents)
 	}
-	return k.check(ctx, events, forEvents)
+	return s.check(ctx, events, forEvents)
 }
 
-// CheckHolds is like [Keeper.Check] for the events of holds. It's also a mistake if such an event has no
+// CheckHolds is like [Service.Check] for the events of holds. It's also a mistake if such an event has no
 // limits, or a negative amount.
-func (k *Keeper) CheckHolds(ctx context.Context, events []oncelog.Event) (Checked, error) {
-	return k.check(ctx, events, forHolds)
+func (s *Service) CheckHolds(ctx context.Context, events []oncelog.Event) (Checked, error) {
+	return s.check(ctx, events, forHolds)
 }
 
-func (k *Keeper) check(ctx context.Context, events []oncelog.Event, p purpose) (Checked, error) {
-	if current := k.current.Load(); current != nil && time.Since(*current) < maxStaleness {
-		if c := check(events, k.Store.Meters(), p); len(c.faults) == 0 {
+func (s *Service) check(ctx context.Context, events []oncelog.Event, p purpose) (Checked, error) {
+	if current := s.current.Load(); current != nil && time.Since(*current) < maxStaleness {
+		if c := check(events, s.Store.Meters(), p); len(c.faults) == 0 {
 			return c.Checked, nil
 		}
 	}
 	// This node may be behind, so the meter may exist by now, or the event may be a retry.
 	now := time.Now()
-	if err := k.Cluster.CatchUp(ctx); err != nil {
+	if err := s.Cluster.CatchUp(ctx); err != nil {
 		return Checked{}, fmt.Errorf("%w: limits can only be checked with a majority: %s",
 			oncelog.ErrNotApplied, err.Error())
 	}
-	k.current.Store(&now)
-	c := check(events, k.Store.Meters(), p)
-	return c.Checked, k.errorFor(events, c.faults)
+	s.current.Store(&now)
+	c := check(events, s.Store.Meters(), p)
+	return c.Checked, s.errorFor(events, c.faults)
 }
 
 func hasLimits(events []oncelog.Event) bool {
@@ -87,10 +87,10 @@ func hasLimits(events []oncelog.Event) bool {
 }
 
 // errorFor returns the error for the faults of the events that are new.
-func (k *Keeper) errorFor(events []oncelog.Event, faults []fault) error {
+func (s *Service) errorFor(events []oncelog.Event, faults []fault) error {
 	var mistakes, early []oncelog.FieldError
 	for _, f := range faults {
-		switch _, known, err := k.Store.Lookup(&events[f.event]); {
+		switch _, known, err := s.Store.Lookup(&events[f.event]); {
 		case err != nil:
 			return err
 		case known:

@@ -26,8 +26,8 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// Keeper manages the meters of a cluster. Its methods may be called from any goroutine.
-type Keeper struct {
+// Service manages the meters of a cluster. Its methods may be called from any goroutine.
+type Service struct {
 	Cluster part.AwaitingCluster
 	Node    Node
 	Store   *store.Store
@@ -41,7 +41,7 @@ type Keeper struct {
 	rows  rowCounts
 }
 
-// Node is what a Keeper needs to know about its own node.
+// Node is what a Service needs to know about its own node.
 type Node interface {
 	// MayBackfill reports whether the node leads, and has enough disk space for more rows.
 	MayBackfill() bool
@@ -50,25 +50,25 @@ type Node interface {
 }
 
 // Run counts rows, and does the leader's work whenever this node leads, until ctx ends.
-func (k *Keeper) Run(ctx context.Context) {
+func (s *Service) Run(ctx context.Context) {
 	var running sync.WaitGroup
-	running.Go(func() { k.backfillMeters(ctx) })
-	running.Go(func() { k.expireHolds(ctx) })
-	running.Go(func() { k.recountRows(ctx) })
+	running.Go(func() { s.backfillMeters(ctx) })
+	running.Go(func() { s.expireHolds(ctx) })
+	running.Go(func() { s.recountRows(ctx) })
 	running.Wait()
 }
 
 // meters returns the meters as a read with this consistency sees them, sorted by number.
-func (k *Keeper) meters(ctx context.Context, c oncelog.Consistency) ([]meter.State, error) {
+func (s *Service) meters(ctx context.Context, c oncelog.Consistency) ([]meter.State, error) {
 	if c != oncelog.Stale {
-		if err := k.Cluster.Knows(ctx, raftfsm.KindMeters); err != nil {
+		if err := s.Cluster.Knows(ctx, raftfsm.KindMeters); err != nil {
 			return nil, err
 		}
-		if err := k.Cluster.CatchUp(ctx); err != nil {
+		if err := s.Cluster.CatchUp(ctx); err != nil {
 			return nil, err
 		}
 	}
-	return k.Store.Meters(), nil
+	return s.Store.Meters(), nil
 }
 
 func find(all []meter.State, name string) *meter.State {
@@ -80,8 +80,8 @@ func find(all []meter.State, name string) *meter.State {
 	return nil
 }
 
-func (k *Keeper) meter(ctx context.Context, name string, c oncelog.Consistency) (*meter.State, error) {
-	all, err := k.meters(ctx, c)
+func (s *Service) meter(ctx context.Context, name string, c oncelog.Consistency) (*meter.State, error) {
+	all, err := s.meters(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -102,26 +102,26 @@ func stillCounting(m *meter.State) string {
 }
 
 // Meters returns all meters, sorted by name.
-func (k *Keeper) Meters(ctx context.Context, c oncelog.Consistency) (all []oncelog.MeterStatus, err error) {
-	states, err := k.meters(ctx, c)
+func (s *Service) Meters(ctx context.Context, c oncelog.Consistency) (all []oncelog.MeterStatus, err error) {
+	states, err := s.meters(ctx, c)
 	for i := range states {
-		all = append(all, k.status(ctx, &states[i]))
+		all = append(all, s.status(ctx, &states[i]))
 	}
 	slices.SortFunc(all, func(a, b oncelog.MeterStatus) int { return cmp.Compare(a.Name, b.Name) })
 	return all, err
 }
 
 // Meter returns one meter.
-func (k *Keeper) Meter(ctx context.Context, name string, c oncelog.Consistency) (oncelog.MeterStatus, error) {
-	m, err := k.meter(ctx, name, c)
+func (s *Service) Meter(ctx context.Context, name string, c oncelog.Consistency) (oncelog.MeterStatus, error) {
+	m, err := s.meter(ctx, name, c)
 	if err != nil {
 		return oncelog.MeterStatus{}, err
 	}
-	return k.status(ctx, m), nil
+	return s.status(ctx, m), nil
 }
 
 // CreateMeter creates a meter, unless the same one exists. It doesn't wait until the meter is ready.
-func (k *Keeper) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.MeterStatus, created bool, err error) {
+func (s *Service) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.MeterStatus, created bool, err error) {
 	definition, err := meter.Define(&m)
 	if err != nil {
 		return oncelog.MeterStatus{}, false, err
@@ -131,10 +131,10 @@ func (k *Keeper) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.Me
 		return oncelog.MeterStatus{}, false, meter.Invalid(doubts[0].Parameter, doubts[0].Value, doubts[0].Detail)
 	}
 	operation := raftfsm.NewCreateMeter(definition)
-	if err := k.Cluster.Knows(ctx, operation.Kind()); err != nil {
+	if err := s.Cluster.Knows(ctx, operation.Kind()); err != nil {
 		return oncelog.MeterStatus{}, false, err
 	}
-	result, err := k.Cluster.Propose(ctx, operation)
+	result, err := s.Cluster.Propose(ctx, operation)
 	switch {
 	case errors.Is(err, raftfsm.ErrMeterFixed):
 		err = fmt.Errorf("%w: the meter %s has another definition; choose a new name, or remove the meter first",
@@ -152,34 +152,34 @@ func (k *Keeper) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.Me
 	if err != nil {
 		return oncelog.MeterStatus{}, false, err
 	}
-	status, err := k.Meter(ctx, m.Name, oncelog.Linearizable)
+	status, err := s.Meter(ctx, m.Name, oncelog.Linearizable)
 	if err != nil && !errors.Is(err, oncelog.ErrNotFound) {
 		// The error of the read would claim that nothing has changed.
 		err = fmt.Errorf("%w: the meter exists, but it can't be read: %s", oncelog.ErrOutcomeUnknown, err.Error())
 	}
 	// The meter may replace one whose removal hasn't returned, or never will. See maxStaleness. And a node
 	// only checks grants once it knows their meter.
-	if set := k.Store.MeterSet(); err == nil && (int(set.Last) > len(set.All) || m.IsBalance() && result == 1) {
-		k.Cluster.AwaitMembers(ctx)
+	if set := s.Store.MeterSet(); err == nil && (int(set.Last) > len(set.All) || m.IsBalance() && result == 1) {
+		s.Cluster.AwaitMembers(ctx)
 	}
 	return status, result == 1, err
 }
 
 // RemoveMeter removes a meter, and has all nodes purge its rows.
-func (k *Keeper) RemoveMeter(ctx context.Context, name string) error {
-	m, err := k.meter(ctx, name, oncelog.Linearizable)
+func (s *Service) RemoveMeter(ctx context.Context, name string) error {
+	m, err := s.meter(ctx, name, oncelog.Linearizable)
 	if err == nil {
-		err = k.propose(ctx, name, raftfsm.NewRemoveMeter(m.Number))
+		err = s.propose(ctx, name, raftfsm.NewRemoveMeter(m.Number))
 	}
 	if err == nil {
-		k.Cluster.AwaitMembers(ctx) // see maxStaleness
+		s.Cluster.AwaitMembers(ctx) // see maxStaleness
 	}
 	return err
 }
 
 // propose applies operations on a meter that someone else may have removed in the meantime.
-func (k *Keeper) propose(ctx context.Context, name string, operations ...raftfsm.Operation) error {
-	_, err := k.Cluster.Propose(ctx, operations...)
+func (s *Service) propose(ctx context.Context, name string, operations ...raftfsm.Operation) error {
+	_, err := s.Cluster.Propose(ctx, operations...)
 	if errors.Is(err, raftfsm.ErrUnknownMeter) {
 		return notFound(name)
 	}

@@ -21,7 +21,7 @@ var requests = oncelog.Meter{Name: "requests", Topics: []string{"usage"}}
 
 // lagging is a node that only applies a change of the meters when it catches up.
 type lagging struct {
-	*Keeper
+	*Service
 	t *testing.T
 	// behind has the changes that it hasn't applied. last is the number of the last meter.
 	behind []store.MeterChange
@@ -38,7 +38,7 @@ func newLagging(t *testing.T) *lagging {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	n := &lagging{t: t}
-	n.Keeper = &Keeper{Store: s, Node: n, Cluster: &part.Funcs{
+	n.Service = &Service{Store: s, Node: n, Cluster: &part.Funcs{
 		KnowsFunc:        func(context.Context, raftfsm.Kind) error { return nil },
 		CatchUpFunc:      n.catchUp,
 		ProposeFunc:      func(context.Context, ...raftfsm.Operation) (uint64, error) { n.create(); return 1, nil },

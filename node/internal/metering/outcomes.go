@@ -1,12 +1,10 @@
 package metering
 
 import (
-	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -21,38 +19,13 @@ func (c *Checked) Complete(r *oncelog.Receipt, event int, o *store.Outcome) {
 			r.Resets = m.Plan.WindowEnd(c.timestamps[event])
 		}
 	}
-	rows := o.Totals
-	for _, limit := range c.Limits[event] {
-		var row string
-		if row, rows, _ = strings.Cut(rows, ","); row == "" {
-			continue
-		}
+	for limit, figures := range o.Figures(c.Limits[event]) {
 		name := c.numbered(limit.Meter).Name
-		total, left, balance := figuresOf(row, limit)
-		r.Totals, r.Left = r.Totals.With(name, total), r.Left.With(name, left)
+		r.Totals, r.Left = r.Totals.With(name, figures.Total), r.Left.With(name, figures.Left)
 		if limit.OnBalance && o.IsRefused() {
-			r.Balances = r.Balances.With(name, balance)
+			r.Balances = r.Balances.With(name, figures.Balance)
 		}
 	}
-}
-
-// figuresOf decodes one limit's part of [store.Outcome.Totals].
-func figuresOf(row string, limit meter.Limit) (total, left, balance string) {
-	total, rest, hasMore := strings.Cut(row, " ")
-	if limit.OnBalance {
-		left, balance, _ = strings.Cut(rest, " ")
-		return total, left, balance
-	}
-	room := limit.Most.Minus(amountOf(total))
-	if hasMore {
-		room = room.Minus(amountOf(rest))
-	}
-	return total, room.String(), ""
-}
-
-func amountOf(sum string) query.Amount {
-	amount, _ := query.ParseSum([]byte(sum)) // the state machine has written it
-	return amount
 }
 
 // Verdict turns the outcome of the hold with an index into a grant, or the reason why there is none.

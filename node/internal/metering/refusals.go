@@ -4,18 +4,18 @@ import "github.com/oncelog/oncelog"
 
 // Refusals returns a warning if a query asks for one key, and the event with that key was refused. It
 // reveals nothing about topics outside of visible, unless that is nil.
-func (k *Keeper) Refusals(q *oncelog.Query, visible oncelog.TopicPatterns) []oncelog.Warning {
+func (s *Service) Refusals(q *oncelog.Query, visible oncelog.TopicPatterns) []oncelog.Warning {
 	if len(q.Topics) != 1 || q.EventID == "" || max(len(q.Topics[0]), len(q.EventID)) > oncelog.MaxNameBytes ||
 		visible != nil && !visible.Match(q.Topics[0]) {
 		return nil
 	}
 	// If the store can't be read, the query itself reports that.
-	o, found, _ := k.Store.Lookup(&oncelog.Event{Topic: q.Topics[0], EventID: q.EventID})
+	o, found, _ := s.Store.Lookup(&oncelog.Event{Topic: q.Topics[0], EventID: q.EventID})
 	if !found || !o.IsRefused() {
 		return nil
 	}
 	which := "a meter that has been removed"
-	if m := k.Store.MeterSet().Numbered(o.Refusal.Meter); m != nil {
+	if m := s.Store.MeterSet().Numbered(o.Refusal.Meter); m != nil {
 		which = "the meter " + m.Name
 	}
 	return []oncelog.Warning{{

@@ -51,35 +51,35 @@ func (c *rowCounts) set(number uint32, count rowCount, existing meter.Set) {
 }
 
 // status returns a meter's status with the numbers that only this node keeps.
-func (k *Keeper) status(ctx context.Context, m *meter.State) oncelog.MeterStatus {
+func (s *Service) status(ctx context.Context, m *meter.State) oncelog.MeterStatus {
 	status := m.Status()
-	status.RefusedHolds = k.Store.RefusedHolds(m.Number)
-	if rows, known := k.Rows(ctx, m); known {
+	status.RefusedHolds = s.Store.RefusedHolds(m.Number)
+	if rows, known := s.Rows(ctx, m); known {
 		status.Rows = &rows
 	}
 	return status
 }
 
 // Rows returns the number of a meter's rows; see [oncelog.MeterStatus.Rows].
-func (k *Keeper) Rows(ctx context.Context, m *meter.State) (rows uint64, known bool) {
-	count, known := k.rows.get(m.Number)
+func (s *Service) Rows(ctx context.Context, m *meter.State) (rows uint64, known bool) {
+	count, known := s.rows.get(m.Number)
 	if !known || count.hash != m.RowsHash {
-		k.countRows(ctx, m.Number, quickRows)
-		count, known = k.rows.get(m.Number)
+		s.countRows(ctx, m.Number, quickRows)
+		count, known = s.rows.get(m.Number)
 	}
 	return count.rows, known
 }
 
 // countRows updates a meter's count, unless it has more than most rows.
-func (k *Keeper) countRows(ctx context.Context, number uint32, most uint64) {
+func (s *Service) countRows(ctx context.Context, number uint32, most uint64) {
 	// If the store can't be read, the last count stays. Reads of the rows report the error.
-	if rows, hash, err := k.Store.CountRows(ctx, number, most+1); err == nil && rows <= most {
-		k.rows.set(number, rowCount{rows, hash}, k.Store.MeterSet())
+	if rows, hash, err := s.Store.CountRows(ctx, number, most+1); err == nil && rows <= most {
+		s.rows.set(number, rowCount{rows, hash}, s.Store.MeterSet())
 	}
 }
 
 // recountRows counts the rows of the meters that have changed, until ctx ends.
-func (k *Keeper) recountRows(ctx context.Context) {
+func (s *Service) recountRows(ctx context.Context) {
 	// A rest ends when the meter gets ready, or a count from halfway would pass for the result.
 	type stage struct {
 		number  uint32
@@ -88,14 +88,14 @@ func (k *Keeper) recountRows(ctx context.Context) {
 	resting := make(map[stage]time.Time) // until when
 	for tick := time.Tick(time.Second); ctx.Err() == nil; {
 		maps.DeleteFunc(resting, func(_ stage, until time.Time) bool { return time.Now().After(until) })
-		for _, m := range k.Store.Meters() {
-			count, known := k.rows.get(m.Number)
+		for _, m := range s.Store.Meters() {
+			count, known := s.rows.get(m.Number)
 			now := stage{m.Number, m.IsReady()}
 			if _, rests := resting[now]; rests || known && count.hash == m.RowsHash {
 				continue
 			}
 			begin := time.Now()
-			k.countRows(ctx, m.Number, math.MaxInt64)
+			s.countRows(ctx, m.Number, math.MaxInt64)
 			resting[now] = time.Now().Add(max(minRecount, recountFactor*time.Since(begin)))
 		}
 		select {

@@ -14,12 +14,12 @@ import (
 // ReadMeter reads rows of a meter. plan receives the meter and its zone, and returns the query, so a
 // caller can check permissions and parse times for the very meter that is read. use receives the totals
 // without their Log and Rows, and the rows.
-func (k *Keeper) ReadMeter(
+func (s *Service) ReadMeter(
 	ctx context.Context, name string, c oncelog.Consistency,
 	plan func(*oncelog.Meter, *time.Location) (oncelog.MeterQuery, error),
 	use func(oncelog.Totals, iter.Seq[oncelog.Row]) error,
 ) error {
-	m, err := k.meter(ctx, name, c)
+	m, err := s.meter(ctx, name, c)
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (k *Keeper) ReadMeter(
 		return err
 	}
 	selection.FillUntil(time.Now())
-	return k.Runner.RunMeter(ctx, m.Meter, &selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+	return s.Runner.RunMeter(ctx, m.Meter, &selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 		t.Warnings = query.Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: q.Where}})
 		return use(t, rows)
 	})

@@ -68,6 +68,7 @@ linters:
           allow:
             - github.com/oncelog/oncelog/httpapi/access
             - github.com/oncelog/oncelog/httpapi/loglimit
+            - github.com/oncelog/oncelog/httpapi/pin
             - github.com/oncelog/oncelog/httpapi/textfile
             - github.com/oncelog/oncelog/httpapi/wire
           deny:
@@ -78,22 +79,11 @@ linters:
           files: ["${config-path}/node/*/**.go", "!${config-path}/node/metrics/*.go", "!$test"]
           deny:
             - {pkg: net/http, desc: "only the node itself has an API"}
-        pin:
-          list-mode: lax
-          files: ["${config-path}/node/pin/**.go", "!$test"]
-          allow:
-            - github.com/oncelog/oncelog/httpapi/wire
-            - github.com/oncelog/oncelog/raftfsm/query
-          deny:
-            - {pkg: github.com/oncelog/oncelog/, desc: "the API imports this part, and knows no other"}
-            - {pkg: github.com/cockroachdb, desc: "the API imports this part, and knows no store"}
-            - {pkg: github.com/hashicorp, desc: "the API imports this part, and knows no Raft"}
         api:
           list-mode: lax
           files: ["${config-path}/httpapi/**.go", "!$test"]
           allow:
             - github.com/oncelog/oncelog/httpapi
-            - github.com/oncelog/oncelog/node/pin
             - github.com/oncelog/oncelog/raftfsm/query
           deny:
             - {pkg: github.com/oncelog/oncelog/, desc: "the node imports the API, not the other way around"}

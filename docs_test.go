@@ -177,7 +177,7 @@ func (d diagram) lead(from, to string) bool {
 	return slices.ContainsFunc(d[from], func(next string) bool { return next == to || d.lead(next, to) })
 }
 
-// diagramOfPackages reads lines such as "node --> pin[node/pin] --> wire".
+// diagramOfPackages reads lines such as "node --> pin[httpapi/pin] --> wire".
 func diagramOfPackages(t *testing.T) diagram {
 	t.Helper()
 	text, err := os.ReadFile("docs/architecture.md")

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/pin"
+	"github.com/oncelog/oncelog/httpapi/pin"
 )
 
 // Aggregate returns what GET /aggregate would, for a program that runs the server itself. Only ctx

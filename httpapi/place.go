@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/pin"
+	"github.com/oncelog/oncelog/httpapi/pin"
 )
 
 // logHeader names the log that the ids of a response belong to. A client sends it back as the

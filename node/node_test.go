@@ -406,7 +406,7 @@ func TestPublishLetsGoOfARequestWhileItWaits(t *testing.T) {
 		hold, never := make(chan struct{}), make(chan struct{})
 		n := &Node{proposer: ingest.NewProposer(raftfsm.SessionID{Run: 1}, heldLeader(hold).Submit, func() <-chan struct{} { return never }, 1<<30), disk: new(membership.DiskGuard), guard: new(membership.Guard), metrics: metrics.New()}
 		n.topics = &ingest.TopicLimit{Max: 10, Store: new(store.Store)}
-		n.meters, n.config.Clock = &metering.Keeper{Store: new(store.Store)}, time.Now
+		n.meters, n.config.Clock = &metering.Service{Store: new(store.Store)}, time.Now
 		n.config.RequestTimeout = time.Minute
 		n.publications.Term = func() uint64 { return 1 }
 		go n.proposer.Run()

@@ -37,7 +37,7 @@ func TestEventsAreWholeAfterAFullQueue(t *testing.T) {
 	t.Parallel()
 	n := &Node{proposer: ingest.NewProposer(raftfsm.SessionID{Run: 1}, nil, nil, 1), disk: new(membership.DiskGuard), guard: new(membership.Guard), metrics: metrics.New()}
 	n.topics = &ingest.TopicLimit{Max: 10, Store: new(store.Store)}
-	n.meters = &metering.Keeper{Store: new(store.Store)}
+	n.meters = &metering.Service{Store: new(store.Store)}
 	n.config.RequestTimeout, n.config.Clock = time.Minute, time.Now
 	events := []oncelog.Event{someEvent("a")}
 	_, err := service{Node: n}.Publish(t.Context(), events)

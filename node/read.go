@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/pin"
+	"github.com/oncelog/oncelog/httpapi/pin"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/pin"
+	"github.com/oncelog/oncelog/httpapi/pin"
 )
 
 // Aggregate returns exact totals of the stored events. It scans them, which only ctx limits.

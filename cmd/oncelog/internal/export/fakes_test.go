@@ -18,8 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/pin"
 	"github.com/oncelog/oncelog/httpapi/wire"
-	"github.com/oncelog/oncelog/node/pin"
 )
 
 // fakeLog is a log whose topics have one letter each.

@@ -110,7 +110,8 @@ func (c *Cluster) pause(ctx context.Context, target raft.Server) error {
 	var p Paused
 	err := c.Client.PostJSON(ctx, serverID(target), rpc.MethodPause, struct{}{}, &p)
 	switch {
-	case errors.Is(err, oncelog.ErrNotApplied):
+	// A call that wasn't sent isn't applied either, but says nothing about the node's version.
+	case errors.Is(err, oncelog.ErrNotApplied) && !errors.Is(err, rpc.ErrNotSent):
 		return nil
 	case err == nil && p.PendingBytes > 0:
 		return fmt.Errorf("%d bytes are pending", p.PendingBytes)

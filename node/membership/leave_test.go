@@ -1,10 +1,15 @@
 package membership
 
 import (
+	"context"
+	"net"
 	"testing"
 
+	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/node/rpc"
 )
 
 func TestMayLeave(t *testing.T) {
@@ -56,4 +61,13 @@ func TestANameOfTwoNodesIsAmbiguous(t *testing.T) {
 	s, err := m.findServer(servers, "b")
 	require.NoError(t, err)
 	require.Equal(t, servers[1], s)
+}
+
+// The node may have accepted events with a 202 since it sent its status.
+func TestAnUnreachableNodeDoesNotCountAsPaused(t *testing.T) {
+	t.Parallel()
+	client := rpc.NewClient(func(context.Context, uuid.UUID) (net.Conn, error) { return nil, net.ErrClosed })
+	err := (&Cluster{Client: client}).pause(t.Context(), raft.Server{ID: raft.ServerID(uuid.NewString())})
+	require.ErrorIs(t, err, rpc.ErrNotSent)
+	require.NoError(t, client.Close())
 }

@@ -137,7 +137,10 @@ func (c *Cluster) CheckMember(ctx context.Context, dir string) error {
 	asked := time.Now()
 	answers := statuses(ctx, strangers, c.everyone(), consensus.RoundTimeout)
 	last, err := c.Group.Log.LastEntry()
-	if err := cmp.Or(err, c.noteRegression(last, answers), c.Guard.Hear(asked, answers)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(c.noteRegression(last, answers), c.Guard.Hear(asked, answers)); err != nil {
 		return err
 	}
 	var members []lineage.Report

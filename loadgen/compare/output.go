@@ -33,14 +33,14 @@ func (r ratio) String() string {
 	return fmt.Sprintf("%.2f (%.2f to %.2f)", r.OfMedians, r.Low, r.High)
 }
 
-// String returns the ratios as one line of text.
+// String returns the ratios, one per line.
 func (r *ratios) String() string {
 	if r == nil {
 		return "no ratio: one log has no valid round"
 	}
-	s := fmt.Sprintf("oncelog / jetstream: events/s %s", r.EventsPerSecond)
+	s := fmt.Sprintf("oncelog / jetstream:\n  events/s %s", r.EventsPerSecond)
 	if r.P50.OfMedians > 0 { // consuming has no latency
-		s += fmt.Sprintf(", p50 %s, p99 %s", r.P50, r.P99)
+		s += fmt.Sprintf("\n  p50      %s\n  p99      %s", r.P50, r.P99)
 	}
 	return s
 }
@@ -127,20 +127,12 @@ func (c comparison) write(w io.Writer, form string) error {
 	return err
 }
 
-// String returns a table, followed by the ratios and the faults.
+// String returns the tables, followed by the ratios and the faults. One table with all columns
+// wouldn't fit into a terminal.
 func (m workloadResult) String() string {
-	t := table.NewWriter()
-	t.SetStyle(table.StyleLight)
-	t.Style().Format.Header = text.FormatDefault
-	t.SetColumnConfigs([]table.ColumnConfig{
-		{Number: 3, Align: text.AlignRight}, {Number: 4, Align: text.AlignRight}, {Number: 5, Align: text.AlignRight},
-	})
-	t.SuppressEmptyColumns()
-	t.AppendHeader(table.Row{
-		"round", "log", "events/s", "p50 ms", "p99 ms", "sent",
-		"stored", "duplicates", "sent again", "read back", "CPU s",
-	})
-	var below strings.Builder
+	speed := newTable("events/s", "p50 ms", "p99 ms", "CPU s")
+	counts := newTable("sent", "stored", "duplicates", "retried", "read back")
+	var faults strings.Builder
 	for _, r := range m.Rounds {
 		verdict, cpu := "as sent", ""
 		if r.CPUSeconds > 0 {
@@ -148,32 +140,49 @@ func (m workloadResult) String() string {
 		}
 		if !r.valid() {
 			verdict = "INVALID"
-			fmt.Fprintf(&below, "round %d of %s: %s\n", r.Round, r.Log, strings.Join(r.Faults, "; "))
+			fmt.Fprintf(&faults, "round %d of %s: %s\n", r.Round, r.Log, strings.Join(r.Faults, "; "))
 		}
-		t.AppendRow(table.Row{
-			r.Round, r.Log, whole(r.EventsPerSecond), tenths(r.Latency.P50), tenths(r.Latency.P99),
-			r.Sent, r.Stored, r.Duplicates, r.ResentEvents, verdict, cpu,
+		counts.AppendRow(table.Row{r.Round, r.Log, r.Sent, r.Stored, r.Duplicates, r.ResentEvents, verdict})
+		speed.AppendRow(table.Row{
+			r.Round, r.Log, whole(r.EventsPerSecond), tenths(r.Latency.P50), tenths(r.Latency.P99), cpu,
 		})
 	}
-	t.AppendSeparator()
+	speed.AppendSeparator()
 	for _, log := range []string{nameOncelog, nameJetStream} {
 		if rs := validRounds(m.Rounds, log); len(rs) > 0 {
 			rate := whole(median(rs, eventsPerSecond))
-			t.AppendRow(table.Row{"median", log, rate, tenths(median(rs, p50)), tenths(median(rs, p99))})
+			speed.AppendRow(table.Row{"median", log, rate, tenths(median(rs, p50)), tenths(median(rs, p99))})
 		}
 	}
-	return fmt.Sprintf("%s\n%s\n%s\n%s", m.title(), t.Render(), m.Ratios, below.String())
+	return strings.Join([]string{m.title(), counts.Render(), speed.Render(), m.Ratios.String(), faults.String()}, "\n")
+}
+
+// newTable returns a table with columns for the round and the log, and then the given ones.
+func newTable(columns ...string) table.Writer {
+	header := table.Row{"round", "log"}
+	configs := []table.ColumnConfig{{Name: "round", Align: text.AlignLeft}}
+	for _, name := range columns {
+		header = append(header, name)
+		configs = append(configs, table.ColumnConfig{Name: name, Align: text.AlignRight})
+	}
+	t := table.NewWriter()
+	t.SetStyle(table.StyleLight)
+	t.Style().Format.Header = text.FormatDefault
+	t.SetColumnConfigs(configs)
+	t.SuppressEmptyColumns()
+	t.AppendHeader(header)
+	return t
 }
 
 func (m workloadResult) title() string {
-	title := fmt.Sprintf("%s: %d events, %.0f %% of them repeats, payloads of %d bytes, seed %d; %d publishers at once",
+	title := fmt.Sprintf("%s: %d events, %.0f%% of them repeats, payloads of %d bytes, seed %d\n%d publishers",
 		m.Workload, m.Events, 100*m.Duplicates, m.Payload, m.Seed, m.Concurrency)
 	if m.Batch > 1 {
-		title += fmt.Sprintf(" with requests of %d events; JetStream's window %d on each of %d connections",
+		title += fmt.Sprintf(" with requests of %d events\nJetStream's window is %d on each of %d connections",
 			m.Batch, m.Window, replicas)
 	}
 	if m.Workload == workloadConsume {
-		title += fmt.Sprintf("; then %d workers consume them, in batches of up to %d", teamMembers, teamBatch)
+		title += fmt.Sprintf("\nthen %d workers consume the events, in batches of up to %d", teamMembers, teamBatch)
 	}
 	return title
 }

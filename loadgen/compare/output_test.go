@@ -58,18 +58,33 @@ func TestTable(t *testing.T) {
 	require.NoError(t, c.write(&out, outputTable))
 	require.Equal(t, `a machine, sync_interval always
 
-batch: 10 events, 30 % of them repeats, payloads of 300 bytes, seed 1; 12 publishers at once with requests of 1000 events; JetStream's window 512 on each of 3 connections
-┌────────┬───────────┬──────────┬────────┬────────┬──────┬────────┬────────────┬────────────┬───────────┐
-│ round  │ log       │ events/s │ p50 ms │ p99 ms │ sent │ stored │ duplicates │ sent again │ read back │
-├────────┼───────────┼──────────┼────────┼────────┼──────┼────────┼────────────┼────────────┼───────────┤
-│ 1      │ oncelog   │      300 │    1.0 │    4.0 │   10 │      7 │          3 │          0 │ as sent   │
-│ 1      │ jetstream │      100 │    2.0 │    2.0 │   10 │      7 │          3 │          0 │ as sent   │
-│ 2      │ jetstream │        0 │    0.0 │    0.0 │   10 │      7 │          3 │          0 │ INVALID   │
-├────────┼───────────┼──────────┼────────┼────────┼──────┼────────┼────────────┼────────────┼───────────┤
-│ median │ oncelog   │      300 │    1.0 │    4.0 │      │        │            │            │           │
-│ median │ jetstream │      100 │    2.0 │    2.0 │      │        │            │            │           │
-└────────┴───────────┴──────────┴────────┴────────┴──────┴────────┴────────────┴────────────┴───────────┘
-oncelog / jetstream: events/s 3.00 (3.00 to 3.00), p50 0.50 (0.50 to 0.50), p99 2.00 (2.00 to 2.00)
+batch: 10 events, 30% of them repeats, payloads of 300 bytes, seed 1
+12 publishers with requests of 1000 events
+JetStream's window is 512 on each of 3 connections
+┌───────┬───────────┬──────┬────────┬────────────┬─────────┬───────────┐
+│ round │ log       │ sent │ stored │ duplicates │ retried │ read back │
+├───────┼───────────┼──────┼────────┼────────────┼─────────┼───────────┤
+│ 1     │ oncelog   │   10 │      7 │          3 │       0 │   as sent │
+│ 1     │ jetstream │   10 │      7 │          3 │       0 │   as sent │
+│ 2     │ jetstream │   10 │      7 │          3 │       0 │   INVALID │
+└───────┴───────────┴──────┴────────┴────────────┴─────────┴───────────┘
+┌────────┬───────────┬──────────┬────────┬────────┐
+│ round  │ log       │ events/s │ p50 ms │ p99 ms │
+├────────┼───────────┼──────────┼────────┼────────┤
+│ 1      │ oncelog   │      300 │    1.0 │    4.0 │
+│ 1      │ jetstream │      100 │    2.0 │    2.0 │
+│ 2      │ jetstream │        0 │    0.0 │    0.0 │
+├────────┼───────────┼──────────┼────────┼────────┤
+│ median │ oncelog   │      300 │    1.0 │    4.0 │
+│ median │ jetstream │      100 │    2.0 │    2.0 │
+└────────┴───────────┴──────────┴────────┴────────┘
+oncelog / jetstream:
+  events/s 3.00 (3.00 to 3.00)
+  p50      0.50 (0.50 to 0.50)
+  p99      2.00 (2.00 to 2.00)
 round 2 of jetstream: it died
 `, out.String())
+
+	m.Events, m.Rounds[0].Sent, m.Rounds[0].Stored, m.Rounds[0].CPUSeconds = 50_000_000, 50_000_000, 35_000_000, 1000
+	require.NotRegexp(t, `.{81}`, m.String(), "a long run fits into 80 columns too")
 }

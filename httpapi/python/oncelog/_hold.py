@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 from ._errors import Error, Invalid, Unauthorized, Unavailable
 from ._events import Receipt, copy, encode, publish
 from ._json import decimals
-from ._nodes import PATIENCE, Nodes
+from ._nodes import HEDGING_DELAY, Nodes
 from ._queue import Call
 from ._runtime import logger
 from ._types import Limits, Payload
@@ -86,7 +86,7 @@ class AsyncHold:
         # The release should not overtake an attempt, and a batch continues for its other callers.
         await self._nodes.runtime.wait([call.outcome], self._nodes.timeout)
         for attempt in list(call.requests[-1].running):
-            await self._nodes.runtime.wait([attempt], PATIENCE)
+            await self._nodes.runtime.wait([attempt], HEDGING_DELAY)
         with suppress(Error):
             await self._release()
 

@@ -20,7 +20,7 @@ from ._version import __version__
 
 T = TypeVar("T")
 
-PATIENCE = 0.8  # seconds until a silent node's request also goes to the next node
+HEDGING_DELAY = 0.8  # seconds until a silent node's request also goes to the next node
 _AVOID_SILENT = 60
 _MOST_ATTEMPTS = 3  # at the same time, unless there are more nodes
 _LINES = "application/x-ndjson"
@@ -51,6 +51,10 @@ class Nodes:
     def in_order(self) -> list[Node]:
         now = time.monotonic()
         return sorted(self.all, key=lambda node: (node.avoid_until > now, node is not self.preferred))
+
+    def hedging_delay(self, body_size: int) -> float:
+        """A large body takes longer to send, and a short timeout must leave time for another node."""
+        return min(HEDGING_DELAY + body_size / 1e6, self.timeout / 3)
 
     def unavailable(self) -> Unavailable:
         reasons = "; ".join(f"{node.base}: {node.failure or 'no response'}" for node in self.all)
@@ -92,11 +96,11 @@ class Request:
         nodes = self._nodes
         now = next_attempt = time.monotonic()
         deadline = deadline or now + self._wait + nodes.timeout
-        patience = min(PATIENCE + len(self._body) / 1e6, nodes.timeout / 3)
+        hedging_delay = nodes.hedging_delay(len(self._body))
         while now < deadline and wanted():
             if now >= next_attempt:
-                self._attempt(deadline - now, patience)
-                next_attempt = now + self._wait + patience
+                self._attempt(deadline - now, hedging_delay)
+                next_attempt = now + self._wait + hedging_delay
             await nodes.runtime.wait(self.running, min(next_attempt, deadline) - now)
             now = time.monotonic()
             done = [attempt for attempt in self.running if attempt.done()]
@@ -108,11 +112,11 @@ class Request:
                     node.failure = str(retry)
                     next_attempt = now + self._backoff(retry.after)
             if self.running and not done and now >= next_attempt:
-                self._lose_patience(now)
-                patience *= 2
+                self._avoid_silent_nodes(now)
+                hedging_delay *= 2
         raise nodes.unavailable()
 
-    def _attempt(self, seconds: float, patience: float) -> None:
+    def _attempt(self, seconds: float, hedging_delay: float) -> None:
         if len(self.running) >= max(_MOST_ATTEMPTS, len(self._nodes.all)):
             return
         if not self._untried:
@@ -124,7 +128,7 @@ class Request:
         if node.gets_token and self._nodes.token.text:
             headers["Authorization"] = f"Bearer {self._nodes.token.text}"
         # Each address of a name gets the whole time to connect, so a silent one must leave time for the next.
-        timeouts = dict(connect=min(1.5 * patience, seconds), write=seconds, read=seconds, pool=seconds)
+        timeouts = dict(connect=min(1.5 * hedging_delay, seconds), write=seconds, read=seconds, pool=seconds)
         try:
             url = _url(node.base + self._path)
         except httpx.InvalidURL as error:
@@ -134,7 +138,7 @@ class Request:
         self.running[self._nodes.runtime.send(request)] = node
         self.attempts += 1
 
-    def _lose_patience(self, now: float) -> None:
+    def _avoid_silent_nodes(self, now: float) -> None:
         for node in self.running.values():
             node.avoid_until = now + _AVOID_SILENT
         if self._exclusive:

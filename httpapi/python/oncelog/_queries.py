@@ -45,11 +45,7 @@ def _read_totals(response: httpx.Response) -> Totals:
     result = Totals(loads(response.content))
     for row in result["rows"]:
         for function in row.keys() & {"sum", "held", "min", "max", "avg"}:
-            values = row[function]
-            if isinstance(values, dict):
-                row[function] = {name: text and Decimal(text) for name, text in values.items()}
-            else:  # what is held in a meter that only counts
-                row[function] = Decimal(values)
+            row[function] = {name: text and Decimal(text) for name, text in row[function].items()}
         row.update({name: Decimal(row[name]) for name in row.keys() & {"balance", "credit"}})
         for allowance in row.get("allowances", ()):
             allowance.update({name: Decimal(allowance[name]) for name in ("granted", "used", "left", "overage")})

@@ -1,7 +1,7 @@
 // Gets a response from one of the nodes, whichever of them are dead, silent or slow. Times are in milliseconds.
 import { errorOf, Invalid, OncelogError, Unauthorized, Unavailable } from "./errors.js";
 import { LINES } from "./node.js";
-const PATIENCE = 800; // until a silent node's request also goes to the next node
+const HEDGING_DELAY = 800; // until a silent node's request also goes to the next node
 const AVOID_SILENT = 60000;
 const MOST_ATTEMPTS = 3; // at the same time, unless there are more nodes
 /** @internal What all calls of a client share. */
@@ -25,6 +25,10 @@ export class Cluster {
         const now = performance.now();
         const rank = (node) => (node.avoidUntil > now ? 2 : node === this.preferred ? 0 : 1);
         return [...this.nodes].sort((a, b) => rank(a) - rank(b));
+    }
+    /** A large body takes longer to send, and a short timeout must leave time for another node. */
+    hedgingDelay(bodySize) {
+        return Math.min(HEDGING_DELAY + bodySize / 1000, this.timeout / 3);
     }
     unavailable() {
         const reasons = this.nodes.map((node) => `${node.base}: ${node.failure ?? "no response"}`).join("; ");
@@ -59,13 +63,13 @@ export class Exchange {
         const wait = (this.request.wait ?? 0) * 1000;
         let now = performance.now();
         deadline ??= now + wait + timeout;
-        let patience = Math.min(PATIENCE + (this.request.body?.length ?? 0) / 1000, timeout / 3);
+        let hedgingDelay = this.cluster.hedgingDelay(this.request.body?.length ?? 0);
         let nextAttempt = now;
         try {
             while (now < deadline && wanted()) {
                 if (now >= nextAttempt) {
                     this.#attempt();
-                    nextAttempt = now + wait + patience;
+                    nextAttempt = now + wait + hedgingDelay;
                 }
                 await this.#sleep(Math.min(nextAttempt, deadline) - now);
                 now = performance.now();
@@ -87,7 +91,7 @@ export class Exchange {
                         node.avoidUntil = now + AVOID_SILENT;
                     if (this.request.exclusive)
                         this.#abort();
-                    patience *= 2;
+                    hedgingDelay *= 2;
                 }
             }
         }

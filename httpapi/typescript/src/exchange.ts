@@ -3,7 +3,7 @@ import { errorOf, Invalid, OncelogError, Unauthorized, Unavailable } from "./err
 import { LINES, type Node, type Request, type Response, type Token } from "./node.js";
 import type { Queue } from "./queue.js";
 
-const PATIENCE = 800; // until a silent node's request also goes to the next node
+const HEDGING_DELAY = 800; // until a silent node's request also goes to the next node
 const AVOID_SILENT = 60_000;
 const MOST_ATTEMPTS = 3; // at the same time, unless there are more nodes
 
@@ -26,6 +26,11 @@ export class Cluster {
     const now = performance.now();
     const rank = (node: Node) => (node.avoidUntil > now ? 2 : node === this.preferred ? 0 : 1);
     return [...this.nodes].sort((a, b) => rank(a) - rank(b));
+  }
+
+  /** A large body takes longer to send, and a short timeout must leave time for another node. */
+  hedgingDelay(bodySize: number): number {
+    return Math.min(HEDGING_DELAY + bodySize / 1000, this.timeout / 3);
   }
 
   unavailable(): Unavailable {
@@ -66,13 +71,13 @@ export class Exchange {
     const wait = (this.request.wait ?? 0) * 1000;
     let now = performance.now();
     deadline ??= now + wait + timeout;
-    let patience = Math.min(PATIENCE + (this.request.body?.length ?? 0) / 1000, timeout / 3);
+    let hedgingDelay = this.cluster.hedgingDelay(this.request.body?.length ?? 0);
     let nextAttempt = now;
     try {
       while (now < deadline && wanted()) {
         if (now >= nextAttempt) {
           this.#attempt();
-          nextAttempt = now + wait + patience;
+          nextAttempt = now + wait + hedgingDelay;
         }
         await this.#sleep(Math.min(nextAttempt, deadline) - now);
         now = performance.now();
@@ -90,7 +95,7 @@ export class Exchange {
         if (this.#running.length > 0 && done.length === 0 && now >= nextAttempt) {
           for (const { node } of this.#running) node.avoidUntil = now + AVOID_SILENT;
           if (this.request.exclusive) this.#abort();
-          patience *= 2;
+          hedgingDelay *= 2;
         }
       }
     } finally {

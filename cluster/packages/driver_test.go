@@ -192,8 +192,7 @@ func (o outcome) object() object {
 	return object{o.of.t, o.of.driver, decode[struct{ Object int }](o.of.t, o.ok().Result).Object}
 }
 
-func decode[T any](t *testing.T, text []byte) (value T) {
-	t.Helper()
+func decode[T any](t require.TestingT, text []byte) (value T) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	require.NoError(t, d.Decode(&value), "%.2000s", text)
@@ -251,10 +250,20 @@ func each(t *testing.T, scenario func(*scene)) {
 			program(t, d.language)
 			s := newScene(t, d, sharedNodes(t))
 			s.front = newFront(t, s.nodes.Targets())
+			s.setHedging(false)
+			defer s.setHedging(true) // Another test's server may get a proxy's port.
 			s.log = s.client(patience / 2)
 			scenario(s)
 		})
 	}
+}
+
+// setHedging decides whether the scene's clients send a slow request to another node too. That's off
+// unless a scenario asks for it. On a busy machine, any request can be slow, and its extra attempts
+// would open connections, and use up faults that are meant for the next call.
+func (s *scene) setHedging(on bool) {
+	s.Helper()
+	s.driver.call("set_hedging", s.front.targets, on).ok()
 }
 
 // client returns another client that uses the proxies.

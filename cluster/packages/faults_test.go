@@ -37,6 +37,15 @@ func TestRetriesSendTheSameBytesToAnotherNode(t *testing.T) {
 	})
 }
 
+// The scenarios that count requests rely on this.
+func TestWithoutHedgingASlowCallIsOneRequest(t *testing.T) {
+	each(t, func(s *scene) {
+		s.front.set(noRowsAfter(2 * briefly))
+		s.row().ok()
+		require.Len(s, s.front.attempts("GET"), 1)
+	})
+}
+
 func TestRetryAfterIsRespected(t *testing.T) {
 	each(t, func(s *scene) {
 		s.front.set(first(3, respond(http.StatusTooManyRequests, `{"detail":"wait"}`)))
@@ -48,6 +57,7 @@ func TestRetryAfterIsRespected(t *testing.T) {
 
 func TestASilentNodeIsTriedLast(t *testing.T) {
 	each(t, func(s *scene) {
+		s.setHedging(true)
 		s.front.set(oneNode(freeze))
 		took := s.log.call("publish", s.name, obj{}).stores().took
 		s.Logf("the silent node cost %s", took)
@@ -55,6 +65,7 @@ func TestASilentNodeIsTriedLast(t *testing.T) {
 		silent := s.front.attempts("POST")[0].proxy
 
 		// Even if the next node fails too, the third one comes first.
+		s.setHedging(false)
 		s.front.set(first(1, drop))
 		before := len(s.front.attempts("POST"))
 		s.log.call("publish", s.name, obj{}).stores()
@@ -69,6 +80,7 @@ func TestASilentNodeIsTriedLast(t *testing.T) {
 // Every response takes longer than the client waits before it turns to the next node.
 func TestSlowNodesSucceed(t *testing.T) {
 	each(t, func(s *scene) {
+		s.setHedging(true)
 		s.front.set(delay(3 * time.Second))
 		s.log.call("publish", s.name, obj{}).stores()
 		require.LessOrEqual(s, len(s.front.attempts("POST")), 3, "the first attempt wasn't abandoned")
@@ -79,6 +91,7 @@ func TestSlowNodesSucceed(t *testing.T) {
 // Behind one URL may be a load balancer, and one of its nodes may be frozen.
 func TestASingleTargetIsAskedAgain(t *testing.T) {
 	each(t, func(s *scene) {
+		s.setHedging(true)
 		s.front.targets = s.front.targets[:1]
 		s.front.set(first(1, freeze))
 		s.client(patience/2).call("publish", s.name, obj{}).stores()
@@ -87,6 +100,7 @@ func TestASingleTargetIsAskedAgain(t *testing.T) {
 
 func TestTheTimeoutBoundsTheWholeCall(t *testing.T) {
 	each(t, func(s *scene) {
+		s.setHedging(true)
 		log := s.client(briefly)
 		var unsent []json.RawMessage
 		for _, f := range []fault{freeze, trickle, lose, respond(503, `{"detail":"no majority"}`)} {

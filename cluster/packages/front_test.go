@@ -149,6 +149,14 @@ func delay(d time.Duration) fault {
 	}
 }
 
+// noRowsAfter responds to a request for totals by itself, so a slow node can't add to the delay.
+func noRowsAfter(d time.Duration) fault {
+	noRows := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"rows":[],"warnings":[]}`)
+	})
+	return func(w http.ResponseWriter, r *http.Request, _ http.Handler) { delay(d)(w, r, noRows) }
+}
+
 func respond(status int, body string) fault {
 	return func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
 		if status == http.StatusTooManyRequests {

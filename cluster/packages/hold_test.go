@@ -157,7 +157,7 @@ func TestAFailedHoldIsReleased(t *testing.T) {
 		// The call doesn't wait for the release, and its estimate isn't offered as an event to publish.
 		s.front.set(freeze)
 		before := len(s.front.attempts("DELETE"))
-		s.client(2*briefly).call("hold", "usage", s.usage(1), s.upTo(5000, "r2")).fails("Unavailable", "").has(`{"event":null,"events":[]}`)
+		s.client(6*briefly).call("hold", "usage", s.usage(1), s.upTo(5000, "r2")).fails("Unavailable", "").has(`{"event":null,"events":[]}`)
 		s.await("the second release", func() bool { return len(s.front.attempts("DELETE")) > before })
 	})
 }

@@ -62,14 +62,10 @@ func TestJoinedCallsGetTheirOwnOutcomes(t *testing.T) {
 // With 16 at a time, the last calls only get their turn after the timeout.
 func TestWaitingForATurnIsNoOutage(t *testing.T) {
 	each(t, func(s *scene) {
-		// The proxies respond themselves, so a slow node can't add to the delay.
-		noRows := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			_, _ = io.WriteString(w, `{"rows":[],"warnings":[]}`)
-		})
-		s.front.set(func(w http.ResponseWriter, r *http.Request, _ http.Handler) { delay(briefly*7/10)(w, r, noRows) })
-		log := s.client(8 * briefly)
+		s.front.set(noRowsAfter(briefly * 3 / 2))
+		log := s.client(10 * briefly)
 		var calls []func() outcome
-		for range 16 * 13 {
+		for range 16 * 8 {
 			calls = append(calls, log.begin("meter_totals", "tokens", with{"where": obj{"customer": s.name}}))
 		}
 		for _, wait := range calls {

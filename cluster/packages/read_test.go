@@ -230,6 +230,7 @@ func TestAWorkerRenewsItsLease(t *testing.T) {
 func TestAWorkerOutlastsAnOutageAndSlowNodes(t *testing.T) {
 	each(t, func(s *scene) {
 		const timeout = 6 * briefly
+		s.setHedging(true)
 		s.fill(numbered(0, 1)...)
 		w := s.worker(s.client(timeout), with{})
 		w.call("take").ok()

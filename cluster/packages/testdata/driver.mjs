@@ -1,9 +1,16 @@
 // Makes the calls that the scenarios ask for. driver_test.go has the protocol.
 import { createInterface } from "node:readline";
 import { PassThrough } from "node:stream";
+import { Cluster } from "../../../httpapi/typescript/dist/exchange.js";
 import { Client, OncelogError } from "../../../httpapi/typescript/dist/index.js";
 
 console.warn = console.error = () => {}; // The scenarios make events fail on purpose.
+
+const hedging = {}; // by target
+const usualDelay = Cluster.prototype.hedgingDelay;
+Cluster.prototype.hedgingDelay = function (size) {
+  return (hedging[this.nodes[0].base] ?? true) ? usualDelay.call(this, size) : 3_600_000;
+};
 
 const camel = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
 
@@ -23,6 +30,10 @@ const root = {
       for (const name of Object.keys(env)) delete process.env[name];
       Object.assign(process.env, before);
     }
+  },
+
+  setHedging(targets, on) {
+    for (const target of targets) hedging[target] = on;
   },
 
   // Its handler hands each event to take(), and ends as finish() says.

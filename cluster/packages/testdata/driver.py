@@ -15,10 +15,15 @@ from decimal import Decimal
 from unittest import mock
 
 import oncelog
+from oncelog._nodes import Nodes
 
 ASYNC = sys.argv[1] == "AsyncClient"
 objects = []
 logging.disable()  # The scenarios make events fail on purpose.
+
+hedging = {}  # by target
+usual_delay = Nodes.hedging_delay
+Nodes.hedging_delay = lambda nodes, size: usual_delay(nodes, size) if hedging.get(nodes.all[0].base, True) else 3600
 
 
 async def call(function, *args, **options):
@@ -32,6 +37,9 @@ class Root:
     async def client(self, env, **options):
         with mock.patch.dict(os.environ, env):
             return getattr(oncelog, sys.argv[1])(**options)
+
+    async def set_hedging(self, targets, on):
+        hedging.update(dict.fromkeys(targets, on))
 
     async def worker(self, log, name, **settings):
         return Worker(objects[log], name, settings)

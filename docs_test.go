@@ -19,8 +19,8 @@ var (
 	testName = regexp.MustCompile(`\b(?:Test|Fuzz|Benchmark)[A-Z]\w*`)
 	filePath = regexp.MustCompile("`((?:\\.ci|cluster|cmd|docs|gossip|httpapi|loadgen|node|raftfsm)/[\\w./-]*)`")
 
-	// localLink is a link within the repository, with its text, its file and its anchor.
-	localLink = regexp.MustCompile(`\[([^\]]*)\]\(([^)#:]*)(?:#([^)]*))?\)`)
+	// localLink is a link within the repository, with its file and its anchor.
+	localLink = regexp.MustCompile(`\[[^\]]*\]\(([^)#:]*)(?:#([^)]*))?\)`)
 	codeBlock = regexp.MustCompile("(?ms)^ *```.*?^ *```")
 	heading   = regexp.MustCompile(`^#+ (.*)`)
 	// oldAnchor keeps links to a heading working after it was renamed.
@@ -80,29 +80,35 @@ func TestTheIndexListsEveryPage(t *testing.T) {
 	}
 }
 
-// The README links to the index. There, a link that names the task leads to the section with the answer.
+// Each answer is recognized by its code or a link's target, so link texts, headings and sentences can be reworded.
 func TestCommonQuestionsAreTwoClicksAway(t *testing.T) {
 	t.Parallel()
+	links := linksOf(t, "README.md")
 	for _, page := range []string{index, "httpapi/python/README.md"} {
-		require.True(t, slices.ContainsFunc(linksOf(t, "README.md"), func(l link) bool { return l.file == page }), page)
+		require.True(t, slices.ContainsFunc(links, func(l link) bool { return l.file == page }), page)
 	}
-	links := linksOf(t, index)
-	for task, answer := range map[string]string{
-		"Enforce a limit":                  "--limit tokens=",
-		"Sell a subscription with top-ups": "--grants",
-		"Get events into your warehouse":   "oncelog export",
-		"the flags of `publish`":           "--event-id-from",
-		"Keep events for 90 days":          "--max-age 90d",
-		"prove the erasure":                "oncelog erasures",
-		"Replace a dead node":              "with the same name",
-
-		"Bill a request whose cost you only know afterwards": "hold.settle(",
-		"a customer everywhere":                              "--meters",
-		"Recover from a damaged disk":                        "with an empty directory",
+	links = append(links, linksOf(t, index)...)
+	for question, answer := range map[string]struct{ page, code string }{
+		"enforce a limit":                  {"meters.md", "--limit tokens="},
+		"bill a cost that is known later":  {"meters.md", "hold.settle("},
+		"sell a subscription with top-ups": {"balances.md", "--grants"},
+		"show a customer their calls":      {"getting-started.md", "where=customer="},
+		"test a service":                   {"configuration.md", "serve --temporary"},
+		"get events into a warehouse":      {"export.md", "oncelog export"},
+		"look up the flags of publish":     {"commands.md", "--event-id-from"},
+		"keep events for 90 days":          {"retention.md", "--max-age 90d"},
+		"prove an erasure":                 {"erasing.md", "oncelog erasures"},
+		"erase a customer everywhere":      {"erasing.md", "--meters"},
+		"replace a dead node":              {"operations.md", "(#add-a-node)"},
+		"recover from a damaged disk":      {"recovery.md", "mv /var/lib/oncelog/"},
 	} {
-		i := slices.IndexFunc(links, func(l link) bool { return l.text == task })
-		require.GreaterOrEqual(t, i, 0, "%s has no link %q", index, task)
-		require.Contains(t, sectionsOf(t, links[i].file)[links[i].anchor], answer, task)
+		page := "docs/" + answer.page
+		sections := sectionsOf(t, page)
+		if !slices.ContainsFunc(links, func(l link) bool {
+			return l.file == page && strings.Contains(sections[l.anchor], answer.code)
+		}) {
+			t.Errorf("how to %s: neither README.md nor %s links to a section of %s with %q", question, index, page, answer.code)
+		}
 	}
 }
 
@@ -239,14 +245,14 @@ func textOf(t *testing.T, document string) string {
 }
 
 // link is a link in a document. Its file is relative to the repository's root.
-type link struct{ text, file, anchor string }
+type link struct{ file, anchor string }
 
 func linksOf(t *testing.T, document string) (links []link) {
 	t.Helper()
 	prose := codeBlock.ReplaceAllString(textOf(t, document), "")
 	for _, match := range localLink.FindAllStringSubmatch(prose, -1) {
-		file := filepath.Join(filepath.Dir(document), cmp.Or(match[2], filepath.Base(document)))
-		links = append(links, link{text: match[1], file: file, anchor: match[3]})
+		file := filepath.Join(filepath.Dir(document), cmp.Or(match[1], filepath.Base(document)))
+		links = append(links, link{file: file, anchor: match[2]})
 	}
 	return links
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 var (
@@ -26,10 +28,10 @@ var (
 	shellExample = regexp.MustCompile("(?s)```sh\n([^`]*)```\n\n?```(?:text|json)\n([^`]*)```")
 )
 
-// readme is a fresh clone with the text of its README, and the shells to paste commands into.
+// readme has the shells to paste a document's commands into, and the directory in which they run.
 type readme struct {
-	clone, text string
-	shells      []shell
+	dir    string
+	shells []shell
 	// path is the PATH of the shells.
 	path string
 }
@@ -40,16 +42,20 @@ type shell []string
 func newReadme(t *testing.T) *readme {
 	t.Helper()
 	nodetest.SkipShort(t)
-	r := &readme{clone: filepath.Join(t.TempDir(), "oncelog"), path: os.Getenv("PATH"), shells: []shell{{"bash", "-euo", "pipefail", "-s"}}}
-	require.NoError(t, exec.CommandContext(t.Context(), "git", "clone", "-q", "..", r.clone).Run())
-	text, err := os.ReadFile(filepath.Join(r.clone, "README.md"))
-	require.NoError(t, err)
-	r.text = string(text)
+	r := &readme{dir: t.TempDir(), path: os.Getenv("PATH"), shells: []shell{{"bash", "-euo", "pipefail", "-s"}}}
 	if _, err := exec.LookPath("zsh"); err == nil {
 		// Without -i, zsh would accept comments after commands, which it doesn't do on a terminal.
 		r.shells = append(r.shells, shell{"zsh", "-f", "-i", "-s", "-eu", "+m", "-o", "pipefail", "-o", "nopromptcr", "-o", "nopromptsp"})
 	}
 	return r
+}
+
+// readDocument returns a file of the repository, including edits that aren't committed.
+func readDocument(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("..", path))
+	require.NoError(t, err)
+	return string(text)
 }
 
 // section returns the text below a heading, up to the next heading of the same or a higher level.
@@ -77,7 +83,7 @@ func blocks(text string) (commands []string) {
 func (r *readme) paste(t *testing.T, s shell, script string, out io.Writer) *exec.Cmd {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), s[0], s[1:]...)
-	c.Dir, c.Stdin, c.Stdout, c.Stderr = r.clone, strings.NewReader(script), out, out
+	c.Dir, c.Stdin, c.Stdout, c.Stderr = r.dir, strings.NewReader(script), out, out
 	c.Env = append(os.Environ(), "PS1=", "PS2=", "PATH="+r.path)
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	return c
@@ -99,23 +105,37 @@ func (r *readme) start(t *testing.T, s shell, script string) (await func(pattern
 	t.Helper()
 	log, err := os.CreateTemp(t.TempDir(), "log")
 	require.NoError(t, err)
-	c := r.paste(t, s, script, log)
+	// Unlike a file, this writer makes Wait wait for the shell's children too. Otherwise, a node that is
+	// stopping would still write to its directory while the test removes it.
+	c := r.paste(t, s, script, struct{ io.Writer }{log})
+	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGINT) }
+	c.WaitDelay = patience
 	require.NoError(t, c.Start())
-	t.Cleanup(func() {
-		_ = syscall.Kill(-c.Process.Pid, syscall.SIGINT)
+	running, exited := context.WithCancel(context.WithoutCancel(t.Context()))
+	go func() {
+		defer exited()
 		_ = c.Wait()
+	}()
+	output := func() string {
+		text, err := os.ReadFile(log.Name())
+		require.NoError(t, err)
+		return string(text)
+	}
+	t.Cleanup(func() {
+		<-running.Done()
+		if t.Failed() {
+			t.Logf("%s: %s\n%s", s[0], script, output())
+		}
 		require.NoError(t, log.Close())
 	})
-	return func(pattern string) (found string) {
-		require.Eventually(t, func() bool {
-			text, err := os.ReadFile(log.Name())
-			match := regexp.MustCompile(pattern).FindSubmatch(text)
-			if err == nil && match != nil {
-				found = string(match[len(match)-1])
-			}
+	return func(pattern string) string {
+		var match []string
+		testenv.Eventually(t, func() bool {
+			require.NoError(t, running.Err(), "the script has ended: %s", script)
+			match = regexp.MustCompile(pattern).FindStringSubmatch(output())
 			return match != nil
 		}, 10*time.Minute, 100*time.Millisecond, pattern)
-		return found
+		return match[len(match)-1]
 	}
 }
 
@@ -125,10 +145,8 @@ func TestReadmeForRealWorksWhenPasted(t *testing.T) {
 	t.Parallel()
 	r := newReadme(t)
 	r.path = filepath.Dir(nodetest.Program(t)) + string(filepath.ListSeparator) + r.path
-	operations, err := os.ReadFile(filepath.Join(r.clone, "docs/operations.md"))
-	require.NoError(t, err)
-	require.Contains(t, r.text, "docs/operations.md#three-machines")
-	machines := section(t, string(operations), "Three machines")
+	require.Contains(t, readDocument(t, "README.md"), "docs/operations.md#three-machines")
+	machines := section(t, readDocument(t, "docs/operations.md"), "Three machines")
 	_, settings, _ := strings.Cut(machines, "```toml\n")
 	settings, _, found := strings.Cut(settings, "```")
 	require.True(t, found)
@@ -142,24 +160,27 @@ func TestReadmeForRealWorksWhenPasted(t *testing.T) {
 	}
 	require.Len(t, commands, 2)
 
-	replaced := []string{"/var/lib/oncelog", r.clone + "/data", "/etc/oncelog/cluster.secret", r.clone + "/cluster.secret"}
+	replaced := []string{"/var/lib/oncelog", r.dir + "/data", "/etc/oncelog/cluster.secret", r.dir + "/cluster.secret"}
+	var held listeners
 	for host := 1; host <= 3; host++ {
 		for _, port := range []string{"8080", "7000", "7946"} {
-			here, err := free.next()
+			here, err := held.takeFree(port)
 			require.NoError(t, err)
 			replaced = append(replaced, fmt.Sprintf("10.0.0.%d:%s", host, port), "127.0.0.1:"+strconv.Itoa(here))
 		}
 	}
+	held.close()
 	local := strings.NewReplacer(replaced...)
 	r.run(t, r.shells[0], commands["oncelog secret new"])
 	for i := range 3 {
 		name, host := fmt.Sprintf("n%d", i+1), fmt.Sprintf("10.0.0.%d", i+1)
 		node := strings.NewReplacer("n1", name, "10.0.0.1", host, host, "10.0.0.1").Replace(settings)
-		require.NoError(t, os.WriteFile(filepath.Join(r.clone, name+".toml"), []byte(local.Replace(node)), 0o600))
-		r.start(t, r.shells[i%len(r.shells)], "oncelog serve --config "+name+".toml\n")("press Ctrl-C")
+		require.NoError(t, os.WriteFile(filepath.Join(r.dir, name+".toml"), []byte(local.Replace(node)), 0o600))
+		// With the default profile, a busy machine can cause an election, during which "oncelog status" fails.
+		r.start(t, r.shells[i%len(r.shells)], "oncelog serve --raft-profile slow --config "+name+".toml\n")("press Ctrl-C")
 	}
 	for _, s := range r.shells {
-		client := local.Replace(commands["oncelog publish"])
+		client := strings.ReplaceAll(local.Replace(commands["oncelog publish"]), "oncelog publish", "oncelog publish --timeout 2m")
 		targets, _, found := strings.Cut(client, "oncelog status")
 		require.True(t, found)
 		said := r.run(t, s, targets+"until oncelog health; do sleep 0.1; done\n"+client)

@@ -88,8 +88,8 @@ assert m.version("oncelog") == oncelog.__version__ and "LICENSE" in [file.name f
 			require.NoError(t, os.WriteFile(dir+"/test_readme.py", []byte(testOf(t, page, "python")), 0o600))
 			require.Contains(t, run(t, dir, append(outside(n), binary(t)), installed, "-m", "pytest", "test_readme.py"), "1 passed")
 
-			// The project's README says that a second run is refused.
-			page = document(t, "README.md")
+			// The first guide says that a second run is refused.
+			page = document(t, "docs/getting-started.md")
 			createMeters(t, n, page)
 			code, _ = codeOf(t, page, "python")
 			twice := "import sys\nexec(sys.argv[1])\ntry: exec(sys.argv[1])\nexcept oncelog.OverLimit as error: print(error.left['tokens'])"

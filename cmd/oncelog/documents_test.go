@@ -128,10 +128,7 @@ func TestWorkerOfTheDocuments(t *testing.T) {
 	skipShort(t)
 	text, err := os.ReadFile("../../docs/consuming.md")
 	require.NoError(t, err)
-	_, worker, found := strings.Cut(string(text), "**With curl**")
-	require.True(t, found)
-	worker, _, _ = strings.Cut(worker, "\n### ")
-	requests := regexp.MustCompile("(?s)```sh\n([^`]*)```\n\n```json\n([^`]*)```").FindAllStringSubmatch(worker, -1)
+	requests := regexp.MustCompile("(?s)```sh\n(curl [^`]*/consumers/[^`]*)```\n\n```json\n([^`]*)```").FindAllStringSubmatch(string(text), -1)
 	require.Len(t, requests, 2)
 	ports := portsOfNewCluster(t)
 	for _, id := range []string{"A17", "A18", "A19"} {

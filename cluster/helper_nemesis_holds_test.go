@@ -253,8 +253,14 @@ func releaseLeftovers(ctx context.Context, c *Cluster, rows map[string]*rowHisto
 // holdsMetric returns the value of the metric whose name continues after "oncelog_holds_".
 func (n *Node) holdsMetric(t *testing.T, rest string) int {
 	t.Helper()
-	found := regexp.MustCompile(`(?m)^oncelog_holds_` + regexp.QuoteMeta(rest) + ` (.*)`).FindStringSubmatch(n.metrics(t))
-	require.NotNil(t, found, rest)
+	return n.metric(t, "oncelog_holds_"+rest)
+}
+
+// metric returns the value of a metric. The name includes its labels.
+func (n *Node) metric(t *testing.T, name string) int {
+	t.Helper()
+	found := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(name) + ` (.*)`).FindStringSubmatch(n.metrics(t))
+	require.NotNil(t, found, name)
 	value, err := strconv.ParseFloat(found[1], 64)
 	require.NoError(t, err)
 	return int(value)

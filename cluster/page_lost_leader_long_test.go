@@ -21,6 +21,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
 	"github.com/oncelog/oncelog/loadgen"
 	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 const (
@@ -45,8 +46,12 @@ func TestPageShowsALostLeader(t *testing.T) {
 	page.Await(lanes, "up to date,up to date,up to date")
 	old := c.leadElsewhere(t, own)
 
+	// The page only shows a pause if an event has waited for the election, which takes milliseconds.
+	require.NoError(t, old.Pause())
+	published := own.beginPublishing(t)
 	killed := time.Now()
 	require.NoError(t, old.Kill())
+	require.NoError(t, <-published)
 	next := c.others(old) // for a moment, the page may still name the old leader
 	page.Await(verdict, fmt.Sprintf(`2 of 3 nodes, (%s|%s) leads, one more failure stops writes.`, next[0].Name(), next[1].Name()))
 	t.Logf("the page names the next leader %v after the kill", time.Since(killed))
@@ -70,6 +75,24 @@ func TestPageShowsALostLeader(t *testing.T) {
 
 	require.NoError(t, own.Kill())
 	page.Await(`document.getElementById('from').textContent`, "seen from "+c.others(own)[0].Name()+"|seen from "+c.others(own)[1].Name())
+}
+
+// beginPublishing returns once an event waits in the node's queue, or has left it again.
+func (n *Node) beginPublishing(t *testing.T) <-chan error {
+	t.Helper()
+	const size = 100_000 // more than publishUntilTheEnd ever has in the queue
+	event, err := oncelog.NewEvent("large", map[string]string{"text": strings.Repeat("x", size)})
+	require.NoError(t, err)
+	event.Source = "test"
+	published := make(chan error, 1)
+	go func() {
+		_, err := n.Client().Publish(t.Context(), event)
+		published <- err
+	}()
+	testenv.Eventually(t, func() bool {
+		return len(published) > 0 || n.metric(t, "oncelog_publish_queue_bytes") >= size
+	}, patience, 5*time.Millisecond, "the event is in the queue")
+	return published
 }
 
 // picture takes screenshots of the page in both themes, on a phone and on a desktop.

@@ -28,7 +28,7 @@ var (
 	shellExample = regexp.MustCompile("(?s)```sh\n([^`]*)```\n\n?```(?:text|json)\n([^`]*)```")
 )
 
-// readme has the shells to paste a document's commands into, and the directory in which they run.
+// readme has the shells to paste a document's commands into, and their working directory.
 type readme struct {
 	dir    string
 	shells []shell

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // Every event must be processed, and only a few of them twice, while a worker and the leader are
@@ -30,7 +32,7 @@ func TestPythonWorkersOutliveAWorkerAndTheLeader(t *testing.T) {
 	times := make(map[int]int)
 	awaitDone := func(most int) {
 		t.Helper()
-		require.Eventually(t, func() bool {
+		testenv.Eventually(t, func() bool {
 			clear(times)
 			for _, w := range workers {
 				for _, n := range w.tasks(t, "done") {

@@ -25,6 +25,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // pythonWorker runs testdata/copied/consume.py for a consumer and a topic with the same name. An
@@ -155,7 +156,7 @@ func TestPythonWorkerFailsAndStops(t *testing.T) {
 	settings := `{"lease_seconds": 3600, "max_attempts": 2, "key": "/payload/key"}`
 	await := func(w *worker, word string, want ...int) {
 		t.Helper()
-		require.Eventually(t, func() bool {
+		testenv.Eventually(t, func() bool {
 			got := w.tasks(t, word)
 			return !slices.ContainsFunc(want, func(n int) bool { return !slices.Contains(got, n) })
 		}, time.Minute, 10*time.Millisecond)
@@ -169,7 +170,7 @@ func TestPythonWorkerFailsAndStops(t *testing.T) {
 	require.Less(t, slices.Index(done, 5), slices.Index(done, 2), "other keys are not held up")
 	require.Less(t, slices.Index(done, 2), slices.Index(done, 3), "events with the same key stay in order")
 	var dead []oncelog.DeadLetter
-	require.Eventually(t, func() bool {
+	testenv.Eventually(t, func() bool {
 		dead = nil
 		for letter, err := range log.DeadLetters(t.Context(), "odd") {
 			require.NoError(t, err)

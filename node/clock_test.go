@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -73,7 +74,7 @@ func TestNewEventsAreNotOld(t *testing.T) {
 	})
 	clocks[handOver(t, nodes[0].Node, "n2")].Store(-int64(2 * time.Hour))
 	began, next := time.Now(), uint64(0)
-	require.Eventually(t, func() bool {
+	testenv.Eventually(t, func() bool {
 		r, err := nodes[0].Publish(t.Context(), someEvent(fmt.Sprint(next)))
 		require.NoError(t, err)
 		next = r.ID

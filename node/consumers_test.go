@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -9,9 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // keyed returns events with ten different customers in turn.
@@ -39,13 +42,13 @@ func TestMembersShareTheEventsOfAConsumer(t *testing.T) {
 	var mu sync.Mutex
 	seen, byLane := map[uint64]int{}, map[int][]uint64{}
 	var members sync.WaitGroup
+	deadline := time.Now().Add(time.Minute)
 	for i, n := range nodes {
 		members.Go(func() {
 			r := oncelog.ClaimRequest{Member: fmt.Sprint("m", i), Limit: 50, Wait: time.Second}
 			for {
 				got, err := n.consumers.Claim(t.Context(), "mailer", r)
-				if err != nil || got.Claim == 0 {
-					require.NoError(t, err)
+				if !assert.NoError(t, err) {
 					return
 				}
 				mu.Lock()
@@ -53,8 +56,13 @@ func TestMembersShareTheEventsOfAConsumer(t *testing.T) {
 					seen[e.ID]++
 					byLane[e.Lane] = append(byLane[e.Lane], e.ID)
 				}
+				allSeen := len(seen) == events
 				mu.Unlock()
-				r.Ack = &oncelog.Ack{Claim: got.Claim, Through: got.Through}
+				if r.Ack = nil; got.Claim > 0 {
+					r.Ack = &oncelog.Ack{Claim: got.Claim, Through: got.Through}
+				} else if allSeen || time.Now().After(deadline) { // A slow node's wait can end before its events arrive.
+					return
+				}
 			}
 		})
 	}
@@ -100,7 +108,7 @@ func TestAcksOfAClaim(t *testing.T) {
 	_, _, err = k.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, MaxAttempts: 2})
 	require.NoError(t, err)
 	claim := func(member string) oncelog.Claimed {
-		got, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: member, Wait: 5 * time.Second})
+		got, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: member, Wait: oncelog.MaxClaimWait})
 		require.NoError(t, err)
 		return got
 	}
@@ -155,9 +163,9 @@ func TestAcksOfAClaim(t *testing.T) {
 	require.ErrorIs(t, err, oncelog.ErrNotFound)
 }
 
-// A worker renews its lease while the disks hang, and gets no response for longer than the lease.
-// It keeps its claim, although another worker is waiting for it. The node that it asks may not even
-// know the claim yet.
+// A worker renews its lease while the disks hang, and gets no response. The log's own time stands
+// still, so no lease can end, and the worker keeps its claim although another worker is waiting for it.
+// The node that it asks may not even know the claim yet.
 func TestADiskThatHangsEndsNoLease(t *testing.T) {
 	t.Parallel()
 	t.Run("the node knows the claim", func(t *testing.T) { t.Parallel(); renewWhileDisksHang(t, false) })
@@ -171,7 +179,7 @@ func renewWhileDisksHang(t *testing.T, before bool) {
 	asked := others[0]
 	_, err := leader.PublishBatch(t.Context(), keyed(0, 10))
 	require.NoError(t, err)
-	_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: 4 * time.Second})
+	_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: oncelog.MaxLease})
 	require.NoError(t, err)
 	awaitSameState(t, nodes)
 	if before {
@@ -187,7 +195,7 @@ func renewWhileDisksHang(t *testing.T, before bool) {
 	}
 	second := make(chan oncelog.Claimed, 1)
 	go func() {
-		got, _ := others[1].consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "b", Wait: 30 * time.Second})
+		got, _ := others[1].consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "b", Wait: oncelog.MaxClaimWait})
 		second <- got
 	}()
 	for name, d := range disks {
@@ -203,40 +211,66 @@ func renewWhileDisksHang(t *testing.T, before bool) {
 		}
 		renewed <- err
 	}()
-	time.Sleep(6 * time.Second) // the disks hang during this time
+	const shortestLease = time.Second
+	stoodStill := assert.Eventually(t, func() bool {
+		tick := leader.group.Tick()
+		time.Sleep(shortestLease)
+		return leader.group.Tick() == tick
+	}, time.Minute, time.Millisecond)
 	for _, d := range disks {
 		d.held.Unlock()
 	}
+	require.True(t, stoodStill)
 	require.NoError(t, <-renewed)
-	got := <-second // the first worker never reports back
+	require.Empty(t, second)
+
+	// The first worker renews once more, and never reports back. Only this lease is short, because a busy
+	// machine could have let the earlier ones expire.
+	_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: shortestLease})
+	require.NoError(t, err)
+	_, err = leader.consumers.Ack(t.Context(), "c", oncelog.Ack{Claim: first.Claim})
+	if !errors.Is(err, oncelog.ErrClaimLost) { // A slow node renews on its own, and that lease may be over already.
+		require.NoError(t, err)
+	}
+	got := <-second
 	require.Len(t, got.Events, 1, "what was in the hands of a dead member is alone")
 	require.Equal(t, uint64(6), got.Events[0].ID)
 	_, err = leader.consumers.Ack(t.Context(), "c", oncelog.Ack{Claim: first.Claim, Through: 10})
 	require.ErrorIs(t, err, oncelog.ErrClaimLost)
 }
 
-// While one node's disk hangs, the log continues. A worker that uses this node keeps its claim for
-// longer than its lease.
+// While one node's disk hangs, the log continues. That node keeps renewing the claim of a worker that
+// waits for it. TestAnAckThatWaitsLosesNoLease, in package consume, lets leases pass on a virtual clock.
 func TestANodeWhoseDiskHangsKeepsAClaim(t *testing.T) {
 	t.Parallel()
 	nodes, disks := heldCluster(t)
 	leader, others := leaderOf(t, nodes)
 	_, err := leader.PublishBatch(t.Context(), keyed(0, 10))
 	require.NoError(t, err)
-	// A busy machine can delay a renewal by seconds. But after raftlog.StallLimit, the node would stop.
-	const lease, hang = 6 * time.Second, 7500 * time.Millisecond
-	_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: lease})
+	_, _, err = leader.consumers.PutConsumer(t.Context(), "c", oncelog.ConsumerSettings{Lanes: 1, Lease: oncelog.MaxLease})
 	require.NoError(t, err)
 	awaitSameState(t, nodes)
 	hangs := disks[others[0].c.Name]
 	hangs.held.Lock()
-	time.AfterFunc(hang, hangs.held.Unlock)
+	release := sync.OnceFunc(hangs.held.Unlock)
+	defer release()
 	first, err := leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "a"})
 	require.NoError(t, err)
 	go func() {
-		_, _ = leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "b", Wait: 30 * time.Second})
+		_, _ = leader.consumers.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "b", Wait: oncelog.MaxClaimWait})
 	}()
-	done, err := others[0].consumers.Ack(t.Context(), "c", oncelog.Ack{Claim: first.Claim, Through: 5})
+	var done oncelog.Acked
+	var acking sync.WaitGroup
+	acking.Go(func() {
+		done, err = others[0].consumers.Ack(t.Context(), "c", oncelog.Ack{Claim: first.Claim, Through: 5})
+	})
+	leaseEnd := func() uint64 { return leader.group.FSM.Consumers().Find("c").Claim(first.Claim).Until }
+	for range 3 {
+		before := leaseEnd()
+		testenv.Eventually(t, func() bool { return leaseEnd() > before }, time.Minute, time.Millisecond, "a renewal")
+	}
+	release()
+	acking.Wait()
 	require.NoError(t, err)
 	require.Equal(t, 5, done.Left)
 }

@@ -229,11 +229,13 @@ func tryToLead(t *testing.T, n *Node) {
 // recovers waits until a damaged node has everything and votes again, or returns why it stopped.
 func (c *crashed) recovers(t *testing.T, n *Node) (stopped error) {
 	t.Helper()
+	begun := time.Now()
 	require.Eventually(t, func() bool {
 		if stopped = n.failed(); stopped != nil {
 			return true
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		// A short timeout notices sooner that the node has stopped. It grows, so that a slow check can finish.
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second+time.Since(begun)/2)
 		defer cancel()
 		return n.Ready(ctx) == nil && n.dir.Identity().Regression == nil && c.check(ctx, n) == nil
 	}, time.Minute, 20*time.Millisecond, "the damaged node recovers or stops")

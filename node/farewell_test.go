@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // breakDown stops a node with an error.
@@ -21,7 +23,7 @@ func breakDown(t *testing.T, n *restartable) {
 // awaitAdvice waits until a node's advice contains a text.
 func awaitAdvice(t *testing.T, n *Node, text string) {
 	t.Helper()
-	require.Eventually(t, func() bool {
+	testenv.Eventually(t, func() bool {
 		c, err := n.Cluster(t.Context())
 		require.NoError(t, err)
 		return strings.Contains(c.Health.Advice, text)
@@ -74,7 +76,7 @@ func TestAFarewellIsForgottenWhenTheNodeIsBack(t *testing.T) {
 	awaitReleased(t, broken.c.DataDir)
 	broken.restart()
 	awaitLevel := func(level bool) (problem string) {
-		require.Eventually(t, func() bool {
+		testenv.Eventually(t, func() bool {
 			c, err := nodes[0].Cluster(t.Context())
 			require.NoError(t, err)
 			problem = c.Nodes[2].Problem

@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/raftlog"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // copyOf returns the configuration of a node with other ports and a copy of a stopped node's
@@ -159,7 +160,7 @@ func TestTheFirstNodeDoesNotFoundASecondCluster(t *testing.T) {
 	require.NoError(t, first.Close())
 	require.NoError(t, os.RemoveAll(first.c.DataDir))
 	first.restart()
-	require.Eventually(t, func() bool {
+	testenv.Eventually(t, func() bool {
 		r, err := first.Publish(t.Context(), someEvent("a"))
 		require.False(t, err == nil && r.Status == oncelog.Stored, "it is stored already")
 		return err == nil
@@ -214,7 +215,7 @@ func TestARestoredNodeThatKnowsNobodyTakesNoEvents(t *testing.T) {
 	n, err := newAgain(t, c)
 	require.NoError(t, err)
 	run(t, n)
-	require.Eventually(t, func() bool {
+	testenv.Eventually(t, func() bool {
 		_, err := n.Publish(t.Context(), someEvent("a"))
 		require.Error(t, err, "it takes an event beside its cluster")
 		return strings.Contains(err.Error(), "to replace a lost node")

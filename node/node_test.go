@@ -359,7 +359,7 @@ func TestANewNodeJoinsAClusterAndGetsAVote(t *testing.T) {
 	require.NoError(t, err)
 	second := start(t, testNode(t, "n2", first.GossipAddr()))
 	awaitReady(t, second)
-	require.Eventually(t, func() bool {
+	testenv.Eventually(t, func() bool {
 		c, err := second.Cluster(t.Context())
 		require.NoError(t, err)
 		return len(c.Nodes) == 2 && c.Nodes[1].Role == oncelog.Follower

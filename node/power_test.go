@@ -20,6 +20,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/raftlog"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -319,7 +320,7 @@ func (p *powered) restart() error {
 // is missing its data, stopped returns true.
 func (p *powered) stopped() (stopped bool) {
 	p.t.Helper()
-	require.Eventually(p.t, func() bool {
+	testenv.Eventually(p.t, func() bool {
 		ready := 0
 		for _, n := range p.nodes {
 			if err := n.Node.failed(); err != nil {

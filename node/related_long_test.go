@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // Someone has restored two backups in separate networks, and both logs have accepted events. When
@@ -31,7 +32,7 @@ func TestTwoLogsThatHaveAcceptedEventsReportEachOther(t *testing.T) {
 	}
 	logs[0].gossip.Introduce(logs[1].GossipAddr())
 	for _, n := range logs {
-		require.Eventually(t, func() bool {
+		testenv.Eventually(t, func() bool {
 			c, err := n.Cluster(t.Context())
 			require.NoError(t, err)
 			return strings.Contains(c.SecondLog, "--after 1 --output json") && c.Health.Tone == oncelog.Bad
@@ -44,7 +45,7 @@ func TestTwoLogsThatHaveAcceptedEventsReportEachOther(t *testing.T) {
 	c.ClusterName = "apart from the old one"
 	awaitReady(t, start(t, c))
 	require.NoError(t, logs[1].Close())
-	require.Eventually(t, func() bool {
+	testenv.Eventually(t, func() bool {
 		c, err := logs[0].Cluster(t.Context())
 		require.NoError(t, err)
 		return c.SecondLog == ""

@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node/backup"
 	"github.com/oncelog/oncelog/node/membership"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // backUp returns a backup of a node's log.
@@ -37,7 +38,7 @@ func backUp(t *testing.T, n *Node) *backup.File {
 func awaitRefused(t *testing.T, n *Node) (reason string) {
 	t.Helper()
 	e := someEvent("in the wrong log")
-	require.Eventually(t, func() bool {
+	testenv.Eventually(t, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second) // the first attempt may begin before the node knows
 		defer cancel()
 		_, err := n.Publish(ctx, e)

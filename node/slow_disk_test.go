@@ -30,7 +30,7 @@ func (d slowDisk) StoreLogs(logs []*raft.Log) error {
 }
 
 // slowCluster starts nodes with a slowDisk each. The map contains the disks by node name.
-func slowCluster(t *testing.T, change func(*Config)) ([]*restartable, map[string]slowDisk) {
+func slowCluster(t *testing.T) ([]*restartable, map[string]slowDisk) {
 	t.Helper()
 	disks := map[string]slowDisk{}
 	nodes := startCluster(t, func(c *Config) {
@@ -40,7 +40,7 @@ func slowCluster(t *testing.T, change func(*Config)) ([]*restartable, map[string
 			d.Store = s
 			return d
 		}
-		change(c)
+		c.Timing = patientTiming
 	})
 	return nodes, disks
 }
@@ -53,7 +53,7 @@ func TestASlowDiskIsOnlySlow(t *testing.T) {
 	for _, who := range []string{"leader", "follower"} {
 		t.Run(who, func(t *testing.T) {
 			t.Parallel()
-			nodes, disks := slowCluster(t, func(c *Config) { c.Timing = patientTiming })
+			nodes, disks := slowCluster(t)
 			leader, others := leaderOf(t, nodes)
 			slow := leader
 			if who == "follower" {
@@ -87,27 +87,33 @@ func TestASlowDiskIsOnlySlow(t *testing.T) {
 // stores exactly the events that it has accepted.
 func TestASlowDiskFillsNoMemory(t *testing.T) {
 	t.Parallel()
-	nodes, disks := slowCluster(t, func(c *Config) {
+	disks := map[string]heldDisk{}
+	nodes := startCluster(t, func(c *Config) {
 		c.Timing, c.QueueBytes, c.RequestTimeout = patientTiming, minQueueBytes, 10*time.Minute
+		disks[c.Name] = newHeldDisk()
+		c.disk = disks[c.Name].over
 	})
 	leader, _ := leaderOf(t, nodes)
+	payload := fmt.Appendf(nil, `{"text":"%s"}`, bytesOf('x', oncelog.MaxPayloadBytes-100))
+	// The disk waits for the first rejection. With a fixed delay, it could keep up with slow publishers.
 	disk := disks[leader.c.Name]
-	disk.each.Store(int64(100 * time.Millisecond))
+	disk.held.Lock()
+	release := sync.OnceFunc(disk.held.Unlock)
 	const requests, size = 14, 3 << 20
 	errs := make([]error, requests)
 	var publishing sync.WaitGroup
 	for i := range requests {
 		publishing.Go(func() {
 			e := someEvent(fmt.Sprintf("great-%d", i))
-			e.Payload = []byte(fmt.Sprintf(`{"text":"%s"}`, bytesOf('x', oncelog.MaxPayloadBytes-100)))
+			e.Payload = payload
 			es := []oncelog.Event{e, e, e}
 			es[1].EventID += "-b"
 			es[2].EventID += "-c"
 			_, errs[i] = leader.publish(t.Context(), es)
+			release()
 		})
 	}
 	publishing.Wait()
-	disk.each.Store(0)
 	stored := uint64(0)
 	for _, err := range errs {
 		if err == nil {

@@ -50,14 +50,14 @@ func TestAStoreThatHangsStopsItsNode(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- nodes[0].Run(context.Background()) }()
 	load := startLoad(t, nodes[1].Node, "through a follower-")
+	defer load.end()
+	defer close(disk.hold)
 	disk.stuck.Store(true)
 	err := <-ended // the disk still hangs at this point
 	nodes[0].failed = true
 	require.ErrorContains(t, err, "the disk hangs")
 	require.ErrorContains(t, err, nodes[0].group.StorePath)
 	load.await(t, 50)
-	close(disk.hold)
-	load.end()
 }
 
 // The store waits for its disk for a while. The node still reports its status and reaches the other
@@ -66,8 +66,13 @@ func TestAStoreThatWaitsHoldsUpNoStatus(t *testing.T) {
 	t.Parallel()
 	disk := &stuckTables{hold: make(chan struct{})}
 	c := testNode(t, "alone")
-	c.MemTableBytes, c.RequestTimeout = 1<<20, time.Minute
-	c.store = func(o *store.Options) { o.FS = errorfs.Wrap(vfs.Default, disk) }
+	c.MemTableBytes, c.RequestTimeout = 1<<20, 10*time.Minute // so that a slow node accepts all events, too
+	var stalled atomic.Bool
+	c.store = func(o *store.Options) {
+		o.FS = errorfs.Wrap(vfs.Default, disk)
+		report := o.OnStall
+		o.OnStall = func(waiting bool) { report(waiting); stalled.Store(waiting) }
+	}
 	n := start(t, c)
 	awaitReady(t, n)
 	disk.stuck.Store(true)
@@ -77,12 +82,8 @@ func TestAStoreThatWaitsHoldsUpNoStatus(t *testing.T) {
 		require.NoError(t, n.enqueue(largeEvents(fmt.Sprint(i), 1000)))
 	}
 	applied := func() uint64 { return n.group.Store.Applied().Index }
-	require.Eventually(t, func() bool {
-		before := applied()
-		time.Sleep(100 * time.Millisecond)
-		return before == applied() && before < n.group.CommitIndex()
-	}, time.Minute, time.Millisecond, "the store waits")
-	asked := make(chan string)
+	require.Eventually(t, stalled.Load, time.Minute, time.Millisecond, "the store waits")
+	asked := make(chan string, 4)
 	for what, ask := range map[string]func(){
 		"status":     func() { n.status() },
 		"statistics": func() { _, _ = n.Stats(t.Context(), oncelog.Stale) },
@@ -100,7 +101,7 @@ func TestAStoreThatWaitsHoldsUpNoStatus(t *testing.T) {
 		select {
 		case what := <-asked:
 			answered = append(answered, what)
-		case <-time.After(4 * time.Second):
+		case <-time.After(time.Minute):
 			release()
 			require.Len(t, answered, 4, "the others wait for the disk")
 		}

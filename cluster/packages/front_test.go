@@ -149,7 +149,7 @@ func delay(d time.Duration) fault {
 	}
 }
 
-// noRowsAfter responds to a request for totals by itself, so a slow node can't add to the delay.
+// noRowsAfter responds to a request for totals on its own, so a slow node can't add to the delay.
 func noRowsAfter(d time.Duration) fault {
 	noRows := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, `{"rows":[],"warnings":[]}`)

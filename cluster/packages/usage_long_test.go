@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
@@ -24,6 +23,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 const (
@@ -99,9 +99,9 @@ type question struct {
 func (q *question) eventID() string { return q.customer + "/" + q.key }
 
 // ask sends the question until it has a final response.
-func (q *question) ask(t *testing.T, services []*service) {
+func (q *question) ask(t *testing.T, random testenv.Rand, services []*service) {
 	for begun, lost := time.Now(), q.lost; assert.Less(t, time.Since(begun), patience, q.key); {
-		final, err := q.attempt(t, services[rand.N(len(services))].url)
+		final, err := q.attempt(t, services[random.IntN(len(services))].url)
 		switch {
 		case err != nil:
 		case !final:
@@ -147,13 +147,14 @@ func TestTheExampleBillsCorrectly(t *testing.T) {
 	for _, s := range services { // The second service's grants are duplicates.
 		s.sell(t, customers)
 	}
+	random := testenv.NewRand(t)
 	questions := make([]question, requests)
 	for i := range questions {
 		// All customers use the same keys, and several threads work for one customer at a time.
 		customer := text("c%d", i/4%customers)
 		questions[i] = question{customer: customer, key: text("r%d", i/(4*customers)*4+i%4), word: "word"}
-		questions[i].words = 1 + rand.N(maxTokens)
-		questions[i].lost, questions[i].hangsUp = rand.N(10) == 0, rand.N(10) == 0
+		questions[i].words = 1 + random.IntN(maxTokens)
+		questions[i].lost, questions[i].hangsUp = random.IntN(10) == 0, random.IntN(10) == 0
 	}
 
 	var next atomic.Int64
@@ -173,7 +174,7 @@ func TestTheExampleBillsCorrectly(t *testing.T) {
 						t.Error("the process has survived")
 					}
 				}
-				questions[i].ask(t, services)
+				questions[i].ask(t, random, services)
 			}
 		})
 	}
@@ -263,7 +264,7 @@ func awaitNothingHeld(t *testing.T, s *service) map[string]int {
 			var usage struct{ Used, Held, Balance json.Number }
 			require.NoError(c, json.NewDecoder(response.Body).Decode(&usage))
 			require.EqualValues(c, "0", usage.Held)
-			used[customer] = decode[int](t, []byte(usage.Used))
+			used[customer] = decode[int](c, []byte(usage.Used))
 			require.EqualValues(c, text("%d", allowance+topUp-used[customer]), usage.Balance)
 		}, patience, 100*time.Millisecond)
 	}

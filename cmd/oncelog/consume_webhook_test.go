@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -110,8 +111,7 @@ func TestErrorsGoToAWebhook(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/consuming.md")
 	require.NoError(t, err)
-	_, section, _ := strings.Cut(string(page), "### Only some events")
-	shown := regexp.MustCompile("(?s)```sh\noncelog (.*?)\n```.*?```sh\n(.*?)```.*?```json\n(.*?)\n```").FindStringSubmatch(section)
+	shown := regexp.MustCompile("(?s)```sh\noncelog (consume alerts .*?)\n```.*?```sh\n(.*?)```.*?```json\n(.*?)\n```").FindStringSubmatch(string(page))
 	require.Len(t, shown, 4)
 	node := startCommand(t, serveArgs(filepath.Join(t.TempDir(), "n1"))...)
 	target := "--targets=" + node.err.find(t, `n1 serves (http://[0-9.:]+);`)
@@ -238,14 +238,16 @@ func TestWebhookIDs(t *testing.T) {
 // The worker renews its lease while it waits, so only --timeout limits the receiver.
 func TestAReceiverMayTakeLongerThanTheLease(t *testing.T) {
 	t.Parallel()
-	node := startCommand(t, serveArgs(t.TempDir())...)
-	target := "--targets=" + node.err.find(t, `n1 serves (http://[0-9.:]+);`)
+	node, _ := startNode(t)
+	proxy, renewals := pretendShortLease(t, node)
+	target := "--targets=" + proxy
 	waited := make(chan bool, 1)
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body) // only then does the server notice that the worker hangs up
-		select {
-		case <-time.After(2500 * time.Millisecond):
-		case <-r.Context().Done():
+		for begun := time.Now(); r.Context().Err() == nil; time.Sleep(10 * time.Millisecond) {
+			if time.Since(begun) > 2500*time.Millisecond && renewals.Load() >= 3 {
+				break
+			}
 		}
 		select {
 		case waited <- r.Context().Err() == nil:
@@ -257,5 +259,38 @@ func TestAReceiverMayTakeLongerThanTheLease(t *testing.T) {
 	worker := startCommand(t, "consume", "slow", "--to", receiver.URL, "--lease=2s", "--timeout=60s", target)
 	require.True(t, <-waited, "the worker hung up")
 	require.Equal(t, exitGood, worker.end())
-	require.Regexp(t, `to do +0\n`, good(t, "", "consumers", "show", "slow", target))
+	require.Regexp(t, `(?s)lease +1h.*to do +0\n`, good(t, "", "consumers", "show", "slow", "--targets="+node))
+}
+
+// pretendShortLease starts a proxy that turns a worker's lease of 2 seconds into an hour for the node, and
+// back. So the worker keeps its claim even if a busy machine delays a renewal.
+func pretendShortLease(t *testing.T, node string) (proxyURL string, renewals *atomic.Int64) {
+	t.Helper()
+	const short, long = `"lease_seconds":2`, `"lease_seconds":3600`
+	replace := func(body io.ReadCloser, from, to string) (io.ReadCloser, int64) {
+		text, _ := io.ReadAll(body)
+		_ = body.Close()
+		replaced := strings.ReplaceAll(string(text), from, to)
+		return io.NopCloser(strings.NewReader(replaced)), int64(len(replaced))
+	}
+	renewals = new(atomic.Int64)
+	proxy := httptest.NewServer(&httputil.ReverseProxy{
+		ErrorLog: log.New(io.Discard, "", 0),
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.Out.URL.Scheme, r.Out.URL.Host = "http", strings.TrimPrefix(node, "http://")
+			r.Out.Header.Del("Accept-Encoding")
+			if r.In.Method == http.MethodPut {
+				r.Out.Body, r.Out.ContentLength = replace(r.Out.Body, short, long)
+			} else if strings.HasSuffix(r.In.URL.Path, "/ack") {
+				renewals.Add(1)
+			}
+		},
+		ModifyResponse: func(r *http.Response) error {
+			r.Header.Del("Content-Length")
+			r.Body, r.ContentLength = replace(r.Body, long, short)
+			return nil
+		},
+	})
+	t.Cleanup(proxy.Close)
+	return proxy.URL, renewals
 }

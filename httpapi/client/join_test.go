@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // gate holds requests back until it is opened, or until they are canceled.
@@ -381,10 +381,11 @@ func TestASilentNodeDelaysTheNextCallersForASecond(t *testing.T) {
 func TestCallersGetTheirOwnReceipts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
+		random := testenv.NewRand(t)
 		fail := func(errs ...error) func(*http.Request, []oncelog.Event) error {
 			return func(*http.Request, []oncelog.Event) error {
-				time.Sleep(rand.N(5 * time.Millisecond))
-				if n := rand.IntN(10); n < len(errs) {
+				time.Sleep(random.Duration(5 * time.Millisecond))
+				if n := random.IntN(10); n < len(errs) {
 					return errs[n]
 				}
 				return nil
@@ -403,7 +404,7 @@ func TestCallersGetTheirOwnReceipts(t *testing.T) {
 				for i := range each {
 					ctx, cancel := t.Context(), context.CancelFunc(func() {})
 					if i%5 == 0 {
-						ctx, cancel = context.WithTimeout(ctx, rand.N(20*time.Millisecond))
+						ctx, cancel = context.WithTimeout(ctx, random.Duration(20*time.Millisecond))
 					}
 					e := event(fmt.Sprintf("%d/%d", worker, i))
 					receipt, err := c.Publish(ctx, e)

@@ -1,7 +1,6 @@
 package consensus
 
 import (
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -17,7 +16,7 @@ func TestAFollowerCatchesUpQuicklyAfterALongAbsence(t *testing.T) {
 		for range 3 {
 			follower.kill()
 			w.write(leader)
-			time.Sleep(30*time.Second + rand.N(10*time.Second)) // dials fail immediately here, so this is long
+			time.Sleep(30*time.Second + w.random.Duration(10*time.Second)) // dials fail immediately here, so this is long
 			follower.start()
 			begin := time.Now()
 			w.await(func() bool { return follower.group.LastIndex() == leader.group.LastIndex() })

@@ -21,7 +21,7 @@ func proposeBusily(n *simNode) (stop func() []error) {
 	failed := make([][]error, 4)
 	for i := range failed {
 		clients.Go(func() {
-			repeat(ctx, func() {
+			n.world.repeat(ctx, func() {
 				if _, err := n.group.Propose(raftfsm.EncodeOpen(n.world.cluster)); err != nil {
 					failed[i] = append(failed[i], err)
 				}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"syscall"
@@ -49,7 +48,7 @@ func (n *simNode) dial(ctx context.Context, id uuid.UUID, kind transport.Kind) (
 // deliver returns when a message between two nodes has arrived. If one of them is silent, deliver
 // waits until the node's messages are released, or returns an error when ctx ends.
 func deliver(ctx context.Context, ends ...*simNode) error {
-	sleepAbout(time.Duration(ends[0].world.latency.Load()))
+	ends[0].world.sleepAbout(time.Duration(ends[0].world.latency.Load()))
 	return awaitVoice(ctx, ends...)
 }
 
@@ -152,7 +151,7 @@ func (c *simConn) Write(b []byte) (int, error) {
 	}
 	latency := time.Duration(c.ends[0].world.latency.Load())
 	select {
-	case c.sent <- simData{slices.Clone(b), time.Now().Add(latency + rand.N(latency))}:
+	case c.sent <- simData{slices.Clone(b), time.Now().Add(latency + c.ends[0].world.random.Duration(latency))}:
 		return len(b), nil
 	case <-c.open.Done():
 		return 0, net.ErrClosed

@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
@@ -98,7 +97,11 @@ func simulateFaultsAtOnce(t *testing.T, timing Timing, latency time.Duration) {
 	w := newSimWorld(t, timing, latency)
 	defer w.close()
 	stop := w.startClients()
-	faults := append(slices.Collect(maps.Values(simFaults())),
+	var faults []simFault
+	for _, name := range slices.Sorted(maps.Keys(simFaults())) { // A map's order would defeat the seed.
+		faults = append(faults, simFaults()[name])
+	}
+	faults = append(faults,
 		simFault{begin: func(n *simNode) { n.cutStreams(true) }, end: func(n *simNode) { n.cutStreams(false) }},
 		simFault{begin: (*simNode).startElection, end: func(*simNode) {}},
 		simFault{begin: (*simNode).handOver, end: func(*simNode) {}},
@@ -106,12 +109,12 @@ func simulateFaultsAtOnce(t *testing.T, timing Timing, latency time.Duration) {
 	w.settle()
 	for range 3 * simElections {
 		endFirst := w.beginFault(faults)
-		time.Sleep(rand.N(timing.Heartbeat))
+		time.Sleep(w.random.Duration(timing.Heartbeat))
 		endSecond := w.beginFault(faults)
-		time.Sleep(rand.N(4 * timing.Heartbeat))
+		time.Sleep(w.random.Duration(4 * timing.Heartbeat))
 		endFirst()
 		endSecond()
-		time.Sleep(rand.N(100 * latency)) // Raft uses a pipeline only if it has worked well for a while
+		time.Sleep(w.random.Duration(100 * latency)) // Raft uses a pipeline only if it has worked well for a while
 	}
 	w.settle()
 	stop()
@@ -275,7 +278,7 @@ func TestAReadOnAFollowerDoesNotWaitForAnIdleLeader(t *testing.T) {
 	t.Parallel()
 	withLeader(t, simLatency, func(t *testing.T, w *simWorld, leader *simNode, others []*simNode) {
 		for range 100 {
-			time.Sleep(rand.N(4 * quietTime))
+			time.Sleep(w.random.Duration(4 * quietTime))
 			w.write(leader)
 			begin := time.Now()
 			w.read(others[0])
@@ -290,7 +293,7 @@ func TestFollowersOfAnIdleLeaderApplyItsLastEntry(t *testing.T) {
 	t.Parallel()
 	withLeader(t, simLatency, func(t *testing.T, w *simWorld, leader *simNode, others []*simNode) {
 		for range 100 {
-			time.Sleep(rand.N(4 * quietTime))
+			time.Sleep(w.random.Duration(4 * quietTime))
 			w.write(leader)
 			begin, last := time.Now(), leader.group.LastIndex()
 			w.await(func() bool {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,6 +21,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/rpc"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/node/transport"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -35,6 +35,9 @@ type simWorld struct {
 	timing  Timing
 	cluster uuid.UUID
 	nodes   []*simNode
+	// random decides the faults and the delays. Raft draws its own timeouts, and Go schedules the
+	// goroutines, so a seed may need several runs to repeat a failure.
+	random testenv.Rand
 	// latency is the minimum time.Duration that a message takes. The maximum is twice as long.
 	latency atomic.Int64
 
@@ -87,6 +90,7 @@ const simSync = 2 * time.Millisecond
 func newSimWorld(t *testing.T, timing Timing, latency time.Duration) *simWorld {
 	t.Helper()
 	w := &simWorld{t: t, timing: timing, cluster: uuid.New(), leaders: make(map[uint64]uuid.UUID)}
+	w.random = testenv.NewRand(t)
 	w.latency.Store(int64(latency))
 	var c raft.Configuration
 	for range 3 {
@@ -111,7 +115,7 @@ func (w *simWorld) newNode() *simNode {
 	require.NoError(w.t, err)
 	n.fsm, err = raftfsm.New(n.store, fail)
 	require.NoError(w.t, err)
-	n.disk = &simLog{InmemStore: raft.NewInmemStore(), fail: fail}
+	n.disk = &simLog{InmemStore: raft.NewInmemStore(), world: w, fail: fail}
 	n.log = raftlog.New(n.disk, "in memory", raftlog.Options{Fail: fail, Applied: n.store.Applied})
 	return n
 }
@@ -119,7 +123,8 @@ func (w *simWorld) newNode() *simNode {
 // simLog is a log in memory that is as slow as a disk.
 type simLog struct {
 	*raft.InmemStore
-	fail func(error)
+	world *simWorld
+	fail  func(error)
 	// beforeTerm, if set, is called when a write of Raft's current term begins.
 	beforeTerm atomic.Pointer[func()]
 }
@@ -127,12 +132,12 @@ type simLog struct {
 func (*simLog) Close() error { return nil }
 
 func (l *simLog) StoreLogs(logs []*raft.Log) error {
-	sleepAbout(simSync)
+	l.world.sleepAbout(simSync)
 	return l.InmemStore.StoreLogs(logs)
 }
 
 func (l *simLog) Set(key, value []byte) error {
-	sleepAbout(simSync)
+	l.world.sleepAbout(simSync)
 	return l.InmemStore.Set(key, value)
 }
 
@@ -140,7 +145,7 @@ func (l *simLog) SetUint64(key []byte, value uint64) error {
 	if before := l.beforeTerm.Load(); before != nil && bytes.Equal(key, raftlog.TermKey) {
 		(*before)()
 	}
-	sleepAbout(simSync)
+	l.world.sleepAbout(simSync)
 	if stored, _ := l.GetUint64(key); value < stored {
 		l.fail(fmt.Errorf("%s goes back from %d to %d", key, stored, value))
 	}
@@ -156,7 +161,7 @@ func (l *simLog) Get(key []byte) ([]byte, error) {
 }
 
 // sleepAbout sleeps for a random time, between the given minimum and twice that.
-func sleepAbout(least time.Duration) { time.Sleep(least + rand.N(least)) }
+func (w *simWorld) sleepAbout(least time.Duration) { time.Sleep(least + w.random.Duration(least)) }
 
 func (n *simNode) address() raft.ServerAddress {
 	return transport.ServerAddress(n.id.String(), "sim:1", "")
@@ -218,7 +223,7 @@ func (n *simNode) startElection() {
 // handOver transfers leadership to another node, if this node leads.
 func (n *simNode) handOver() {
 	others := slices.DeleteFunc(slices.Clone(n.world.nodes), func(other *simNode) bool { return other == n })
-	_ = n.current().group.HandOver(context.Background(), others[rand.N(len(others))].server())
+	_ = n.current().group.HandOver(context.Background(), others[n.world.random.IntN(len(others))].server())
 }
 
 func (n *simNode) server() raft.Server {
@@ -353,8 +358,8 @@ func (w *simWorld) startClients() (stop func()) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var clients sync.WaitGroup
 	for _, n := range w.nodes {
-		clients.Go(func() { repeat(ctx, func() { w.write(n) }) })
-		clients.Go(func() { repeat(ctx, func() { w.read(n) }) })
+		clients.Go(func() { w.repeat(ctx, func() { w.write(n) }) })
+		clients.Go(func() { w.repeat(ctx, func() { w.read(n) }) })
 	}
 	return func() {
 		cancel()
@@ -363,17 +368,17 @@ func (w *simWorld) startClients() (stop func()) {
 }
 
 // repeat calls do until ctx ends.
-func repeat(ctx context.Context, do func()) {
+func (w *simWorld) repeat(ctx context.Context, do func()) {
 	for ctx.Err() == nil {
 		do()
-		sleepAbout(time.Millisecond)
+		w.sleepAbout(time.Millisecond)
 	}
 }
 
 // beginFault starts a random fault on a random node, unless that node is already away. The returned
 // function ends the fault.
 func (w *simWorld) beginFault(faults []simFault) (end func()) {
-	n, fault := w.nodes[rand.N(len(w.nodes))], faults[rand.N(len(faults))]
+	n, fault := w.nodes[w.random.IntN(len(w.nodes))], faults[w.random.IntN(len(faults))]
 	if n.isAway() {
 		return func() {}
 	}

@@ -1,11 +1,15 @@
 package consume
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm"
 )
 
 // A worker doesn't start the events after a failed event. They are redelivered, even if the
@@ -68,4 +72,33 @@ func TestAFailedEventIsNotSkippedSilently(t *testing.T) {
 	require.NoError(t, err)
 	_, err = k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "m"})
 	require.ErrorIs(t, err, oncelog.ErrTrimmed)
+}
+
+// A node whose disk hangs can't catch up, and so can't record an ack. The worker keeps its claim for
+// many leases, although another worker keeps asking for the events.
+func TestAnAckThatWaitsLosesNoLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const lease = time.Second
+		k, begun := newKeeper(t), time.Now()
+		k.fake.ProposeFunc = func(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
+			k.applying.Lock()
+			k.clock = 1 + uint64(time.Since(begun).Milliseconds())
+			k.applying.Unlock()
+			return k.operate(ctx, operations...)
+		}
+		k.publish("a", "a")
+		k.put(oncelog.ConsumerSettings{Lanes: 1, Lease: lease})
+		number, _ := k.claim(oncelog.ClaimRequest{})
+		k.fake.CatchUpFunc = func(context.Context) error {
+			k.fake.CatchUpFunc = func(context.Context) error { return nil }
+			got, err := k.Claim(t.Context(), "c", oncelog.ClaimRequest{Member: "other", Wait: 10 * lease})
+			require.Empty(t, got.Events)
+			return err
+		}
+		// An ack with a failure makes the node catch up first.
+		_, err := k.Ack(t.Context(), "c", oncelog.Ack{Claim: number, Failed: []oncelog.Failure{{ID: 1}}})
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, time.Since(begun), 10*lease)
+	})
 }

@@ -33,7 +33,7 @@ func TestBlocksAreWrittenOnce(t *testing.T) {
 		}
 		_, err := s.Flush()
 		require.NoError(t, err)
-		require.Eventually(t, func() bool { return len(tablesOfBlocks(t, s, 0)) == 0 }, time.Minute, time.Millisecond)
+		testenv.Eventually(t, func() bool { return len(tablesOfBlocks(t, s, 0)) == 0 }, time.Minute, time.Millisecond)
 		for table := range tablesOfBlocks(t, s, -1) {
 			written[table] = true
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // TestReadersAreOvertaken removes events while readers are reading them. Each reader must get
@@ -289,11 +290,11 @@ func TestAStopWhileBlocksAreShrunk(t *testing.T) {
 	})
 	require.NoError(t, err)
 	apply(t, s, s.Applied().Index+1, entry{trims: trims})
-	require.Eventually(t, func() bool { return shrunkBlocks(t, s) > 0 }, time.Minute, time.Microsecond)
+	testenv.Eventually(t, func() bool { return shrunkBlocks(t, s) > 0 }, time.Minute, time.Microsecond)
 	s.stopBackground() // before Close flushes the store
 	require.NoError(t, s.Close())
 	s = openStore(t, fs)
-	require.Eventually(t, func() bool { return diskBytes(t, fs, testDir) < before*7/10 }, time.Minute, 10*time.Millisecond)
+	testenv.Eventually(t, func() bool { return diskBytes(t, fs, testDir) < before*7/10 }, time.Minute, 10*time.Millisecond)
 }
 
 // While PlanTrims is processing other topics, a busy topic receives more events than its limit.

@@ -111,7 +111,7 @@ func TestBalances(t *testing.T) {
 		require.NoError(t, hangs.Process.Signal(syscall.SIGCONT))
 		require.NoError(t, leader.Start())
 	}
-	require.Eventually(t, func() bool {
+	testenv.Eventually(t, func() bool {
 		c, err := log.ConsumerState(ctx, "balances")
 		require.NoError(t, err)
 		return c.Lag == 0

@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"fmt"
 	"syscall"
 	"testing"
 	"time"
@@ -40,7 +41,7 @@ func TestPythonWorkersOutliveAWorkerAndTheLeader(t *testing.T) {
 				}
 			}
 			return len(times) >= most
-		}, time.Minute, 20*time.Millisecond, "%d of %d", len(times), most)
+		}, time.Minute, 20*time.Millisecond, fmt.Sprintf("%d of %d", len(times), most))
 	}
 
 	awaitDone(events / 5)

@@ -48,7 +48,8 @@ func TestMembersShareTheEventsOfAConsumer(t *testing.T) {
 			r := oncelog.ClaimRequest{Member: fmt.Sprint("m", i), Limit: 50, Wait: time.Second}
 			for {
 				got, err := n.consumers.Claim(t.Context(), "mailer", r)
-				if !assert.NoError(t, err) {
+				if err != nil {
+					t.Error(err)
 					return
 				}
 				mu.Lock()

@@ -20,7 +20,7 @@ func awaitIndexed(t *testing.T, n *Node, through uint64) {
 // indexEntries counts the entries in all files of a node's index, from their sizes.
 func indexEntries(t *testing.T, c Config) (entries int64) {
 	t.Helper()
-	const emptyFile, entry = 8288, 4
+	const emptyFile, entry = 8288, 6
 	paths, err := filepath.Glob(filepath.Join(c.DataDir, "store", "index", "*"))
 	require.NoError(t, err)
 	for _, path := range paths {

@@ -94,6 +94,7 @@ type indexBuilder struct {
 	indexHeader
 	table    indexTable
 	hashesOf func(*query.Event) []uint64
+	worker   *ScanWorker
 	// cleanings is the index's count from before the builder has read anything.
 	cleanings uint64
 }
@@ -102,7 +103,7 @@ type indexBuilder struct {
 func (b *indexBuilder) Add(e *query.Event) {
 	b.addTime(instantOfNanos(e.Timestamp))
 	for _, hash := range b.hashesOf(e) {
-		b.table.add(hash, e.ID-b.First)
+		b.table.add(hash, e.ID-b.First, e.ID-b.worker.blockFirst)
 	}
 }
 
@@ -167,12 +168,12 @@ func (b *indexBuilder) scan(ctx context.Context, s *Store, pace Pace, after uint
 	if scan.tables, err = s.blockTables(after+1, b.Last); err != nil {
 		return err
 	}
-	worker := scan.NewWorker(b)
-	defer worker.Close()
-	worker.onErased = b.addTime
+	b.worker = scan.NewWorker(b)
+	defer b.worker.Close()
+	b.worker.onErased = b.addTime
 	for more := true; more && err == nil; {
 		err = pace(ctx, func() (err error) {
-			more, err = worker.Step()
+			more, err = b.worker.Step()
 			return err
 		})
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -15,7 +14,7 @@ import (
 //	the indexHeader, and its CRC-32C
 //	for each bucket: where its entries start u32, their CRC-32C u32
 //	where the last bucket ends u32
-//	the entries, u32 each: 14 bits of a value's hash, and the event's offset from First in 18 bits
+//	the entries: 14 bits of a value's hash, the event's offset from First in 18 bits, its place in its block u16
 //
 // The bucket's number has 10 more bits of the hash. So a lookup takes two small reads, and finds about one
 // wrong event per 16 million entries.
@@ -27,7 +26,7 @@ const (
 	indexFileIDs = 1 << offsetBits
 	indexBuckets = 1 << 10
 
-	indexEntryLen = 4
+	indexEntryLen = 4 + 2
 	indexSlotLen  = 4 + 4
 )
 
@@ -99,9 +98,10 @@ func bucketChecksum(header []byte, bucket int, entries []byte) uint32 {
 // indexTable has the encoded entries of each bucket, while a file is being built.
 type indexTable [indexBuckets][]byte
 
-func (t *indexTable) add(hash, offset uint64) {
+func (t *indexTable) add(hash, offset, inBlock uint64) {
 	bucket, tag := splitHash(hash)
 	t[bucket] = binary.BigEndian.AppendUint32(t[bucket], tag|uint32(offset))
+	t[bucket] = binary.BigEndian.AppendUint16(t[bucket], uint16(inBlock))
 }
 
 // encode completes the header, and returns the content of the file.
@@ -157,9 +157,8 @@ func (r indexReader) bucket(bucket int) ([]byte, error) {
 	return entries, nil
 }
 
-// find returns the sorted ids of the events with one of the hashes. ok is false if there are more than
-// limit.
-func (r indexReader) find(hashes []uint64, limit int) (ids []uint64, ok bool, err error) {
+// find returns the events with one of the hashes. ok is false if there are more than limit.
+func (r indexReader) find(hashes []uint64, limit int) (found candidates, ok bool, err error) {
 	for _, hash := range hashes {
 		bucket, tag := splitHash(hash)
 		entries, err := r.bucket(bucket)
@@ -167,14 +166,17 @@ func (r indexReader) find(hashes []uint64, limit int) (ids []uint64, ok bool, er
 			return nil, false, err
 		}
 		for ; len(entries) >= indexEntryLen; entries = entries[indexEntryLen:] {
-			// With the same tag, only the offset is left.
-			if offset := binary.BigEndian.Uint32(entries) ^ tag; offset < indexFileIDs {
-				if ids = append(ids, r.header.First+uint64(offset)); len(ids) > limit {
-					return nil, false, nil
-				}
+			offset := binary.BigEndian.Uint32(entries) ^ tag
+			if offset >= indexFileIDs { // the tags differ
+				continue
 			}
+			if len(found) == limit {
+				return nil, false, nil
+			}
+			id := r.header.First + uint64(offset)
+			found = append(found, candidate{id: id, block: id - uint64(binary.BigEndian.Uint16(entries[4:]))})
 		}
 	}
-	slices.Sort(ids)
-	return ids, true, nil
+	found.sort()
+	return found, true, nil
 }

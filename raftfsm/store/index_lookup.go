@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -19,12 +20,44 @@ const (
 	stepLookups = 128
 )
 
+// candidate is an event that may match a query.
+type candidate struct {
+	id uint64
+	// block is the first id of the event's block, or 0 if that is unknown. Without this key, Pebble must seek
+	// backward, and usually decompresses the following block too.
+	block uint64
+}
+
+// candidates is sorted by id.
+type candidates []candidate
+
+func (c candidates) sort() {
+	slices.SortFunc(c, func(a, b candidate) int { return cmp.Compare(a.id, b.id) })
+}
+
+func (c candidates) search(id uint64) (i int, found bool) {
+	return slices.BinarySearchFunc(c, id, func(a candidate, id uint64) int { return cmp.Compare(a.id, id) })
+}
+
+func (c candidates) lacks(other candidate) bool {
+	_, found := c.search(other.id)
+	return !found
+}
+
+// blockOf returns [candidate.block] for any event.
+func (c candidates) blockOf(id uint64) uint64 {
+	if i, found := c.search(id); found {
+		return c[i].block
+	}
+	return 0
+}
+
 // stretch is a range of ids, with what the field index knows about a query's events in it.
 type stretch struct {
 	first, last uint64
-	// If isIndexed is set, only the candidates can match, which are sorted. Otherwise any event can.
+	// If isIndexed is set, only the candidates can match. Otherwise any event can.
 	isIndexed  bool
-	candidates []uint64
+	candidates candidates
 	// times encloses the timestamps in an indexed stretch.
 	times span
 }
@@ -44,15 +77,15 @@ func (s *stretch) seek(id uint64, descending bool) uint64 {
 	if !s.isIndexed || !s.has(id) {
 		return id
 	}
-	switch i, found := slices.BinarySearch(s.candidates, id); {
+	switch i, found := s.candidates.search(id); {
 	case found:
 		return id
 	case descending && i > 0:
-		return s.candidates[i-1]
+		return s.candidates[i-1].id
 	case descending:
 		return s.first - 1
 	case i < len(s.candidates):
-		return s.candidates[i]
+		return s.candidates[i].id
 	}
 	return s.last + 1
 }
@@ -123,7 +156,7 @@ func (c *indexCursor) lookUp(id uint64) stretch {
 
 // candidatesIn returns the events of a file that may match. ok is false if the file can't be read, or if all
 // required values are too frequent.
-func (c *indexCursor) candidatesIn(x *fieldIndex, f *indexFile) (candidates []uint64, ok bool) {
+func (c *indexCursor) candidatesIn(x *fieldIndex, f *indexFile) (common candidates, ok bool) {
 	limit := c.limit
 	if !c.times.encloses(f.times()) {
 		limit = min(limit, manyCandidatesInTime)
@@ -131,26 +164,18 @@ func (c *indexCursor) candidatesIn(x *fieldIndex, f *indexFile) (candidates []ui
 	isIntact := x.read(f, func(file vfs.File) error {
 		r := newIndexReader(file, &f.indexHeader)
 		for _, hashes := range c.required {
-			switch ids, areFew, err := r.find(hashes, limit); {
+			switch found, areFew, err := r.find(hashes, limit); {
 			case err != nil:
 				return err
 			case areFew && ok:
-				candidates = intersect(candidates, ids)
+				common = slices.DeleteFunc(common, found.lacks)
 			case areFew:
-				candidates, ok = ids, true
+				common, ok = found, true
 			}
 		}
 		return nil
 	})
-	return candidates, ok && isIntact
-}
-
-// intersect returns the elements of a that are also in the sorted b. It overwrites a.
-func intersect(a, b []uint64) []uint64 {
-	return slices.DeleteFunc(a, func(id uint64) bool {
-		_, found := slices.BinarySearch(b, id)
-		return !found
-	})
+	return common, ok && isIntact
 }
 
 // skip moves from an id past the events that can't match, until it's outside of lo to hi. It stops early after

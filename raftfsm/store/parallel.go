@@ -155,7 +155,19 @@ func (w *plan) countRemoved() (n uint64, ok bool) {
 }
 
 // Parts returns the number of parts, which is the most workers that are of use.
-func (c *ParallelScan) Parts() uint64 { return (c.plan.hi + partEvents - c.plan.lo) / partEvents }
+func (c *ParallelScan) Parts() uint64 {
+	return (c.plan.hi + c.partLength() - c.plan.lo) / c.partLength()
+}
+
+// partLength returns how many ids a part has. With the field index, a worker reads only a few blocks of each
+// table, so it matters that the workers don't all open the same tables.
+func (c *ParallelScan) partLength() uint64 {
+	const enoughParts = 32
+	if !c.values.isUsed() || c.wanted != nil {
+		return partEvents
+	}
+	return max(partEvents, (c.plan.hi+1-c.plan.lo)/enoughParts)
+}
 
 // ScanWorker reads parts of a [ParallelScan] until none is left. Each goroutine needs its own.
 type ScanWorker struct {
@@ -170,6 +182,8 @@ type ScanWorker struct {
 	// already counted its erased events.
 	stretch         stretch
 	isErasedCounted bool
+	// blockFirst is the first id of the block whose events the fold is getting.
+	blockFirst uint64
 	// cost is the work of the current step, in the unit of stepBytes.
 	cost   int
 	tables tableReader
@@ -216,15 +230,26 @@ func (k *ScanWorker) next(r *reader) (b block, err error) {
 			return block{}, nil
 		}
 	}
-	b, found := k.tables.block(k.at)
-	if !found {
-		b, err = r.iterated(k.at)
-	}
+	b, err = k.readBlock(r)
 	// Events that are only trimmed are still in their blocks, so most trims do no harm.
 	if err == nil && b.written != nil && k.scan.plan.isOvertaken(b) {
 		err = errRemoved
 	}
 	return b, err
+}
+
+// readBlock returns the block with the worker's next event, from a table if possible.
+func (k *ScanWorker) readBlock(r *reader) (block, error) {
+	if first := k.stretch.candidates.blockOf(k.at); first != 0 {
+		if b, found := k.tables.blockAt(first); found {
+			return b, nil
+		}
+		return r.blockAt(first)
+	}
+	if b, found := k.tables.block(k.at); found {
+		return b, nil
+	}
+	return r.iterated(k.at)
 }
 
 // skip returns the first event from this one on that the worker has to read, or an id after the stretch.
@@ -246,8 +271,8 @@ func (k *ScanWorker) nextStretch() bool {
 		if part >= k.scan.Parts() {
 			return false
 		}
-		k.at = k.scan.plan.lo + part*partEvents
-		k.end = min(k.at+partEvents-1, k.scan.plan.hi)
+		k.at = k.scan.plan.lo + part*k.scan.partLength()
+		k.end = min(k.at+k.scan.partLength()-1, k.scan.plan.hi)
 	}
 	lookups := k.values.lookups
 	k.stretch = *k.values.at(k.at)
@@ -269,10 +294,10 @@ func (k *ScanWorker) includeErased() {
 	}
 	// Only the blocks have the timestamps, but they don't matter if the query selects them all.
 	k.isErasedCounted = w.times.encloses(s.times)
-	var selected []uint64
+	var selected candidates
 	for _, e := range erased {
 		if w.hasTopic(e.Topic) && e.ID > w.horizon.of(e.Topic) {
-			selected = append(selected, e.ID)
+			selected = append(selected, candidate{id: e.ID})
 		}
 	}
 	if k.isErasedCounted {
@@ -280,7 +305,7 @@ func (k *ScanWorker) includeErased() {
 		return
 	}
 	s.candidates = append(selected, s.candidates...)
-	slices.Sort(s.candidates)
+	s.candidates.sort()
 }
 
 // visit adds the worker's events in a block to the fold. If the block reaches into another stretch, it's read
@@ -289,6 +314,7 @@ func (k *ScanWorker) visit(b block) (enough bool) {
 	w, e := &k.scan.plan, &k.event
 	anyTopic := w.hasAllTopics()
 	erased := ErasedSet{events: w.horizon.erased.within(b.first, b.last())}
+	k.blockFirst = b.first
 	last := min(b.last(), k.stretch.last)
 	for id := k.at; id <= last; id = k.stretch.next(id + 1) {
 		r := b.record(int(id - b.first))

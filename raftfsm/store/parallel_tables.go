@@ -69,7 +69,12 @@ type tableReader struct {
 
 // block returns the block that contains an event, if it finds it. The block is valid until the next
 // call.
-func (r *tableReader) block(id uint64) (b block, found bool) {
+func (r *tableReader) block(id uint64) (b block, found bool) { return r.find(id, false) }
+
+// blockAt is block for the first event of a block, which is cheaper to find.
+func (r *tableReader) blockAt(first uint64) (b block, found bool) { return r.find(first, true) }
+
+func (r *tableReader) find(id uint64, isFirst bool) (b block, found bool) {
 	if len(r.tables) > 0 && r.tables[0].first <= id {
 		next := sort.Search(len(r.tables), func(i int) bool { return r.tables[i].first > id })
 		r.closeTable()
@@ -78,7 +83,7 @@ func (r *tableReader) block(id uint64) (b block, found bool) {
 	}
 	for r.it != nil {
 		previous := r.last
-		if b, found = r.advance(id); found && b.has(id) {
+		if b, found = r.advance(id, isFirst); found && b.has(id) {
 			return b, true
 		}
 		if !found || b.first > id || r.last == previous {
@@ -90,10 +95,14 @@ func (r *tableReader) block(id uint64) (b block, found bool) {
 }
 
 // advance moves the iterator toward the block with an event, and returns the block that it's at then.
-func (r *tableReader) advance(id uint64) (b block, ok bool) {
+func (r *tableReader) advance(id uint64, isFirst bool) (b block, ok bool) {
 	var key, value []byte // they stay empty at the end of the table, or after an error
 	if r.last != 0 && id > r.last && id-r.last <= nearIDs {
 		if kv := r.it.Next(); kv != nil {
+			key, value = kv.K.UserKey, kv.InPlaceValue()
+		}
+	} else if isFirst {
+		if kv := r.it.SeekGE(blockKey(id), 0); kv != nil {
 			key, value = kv.K.UserKey, kv.InPlaceValue()
 		}
 	} else if kv := r.it.SeekLT(blockKey(id+1), 0); kv != nil {

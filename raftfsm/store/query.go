@@ -401,22 +401,14 @@ func (c *chunk) visit(b block) (enough bool) {
 // matches returns the indexes of the block's selected records in the query's order.
 func (w *plan) matches(b block) iter.Seq[int] {
 	return func(yield func(int) bool) {
-		from, to := 0, b.len()
-		if b.first < w.lo {
-			from = int(w.lo - b.first)
+		first, last := max(b.first, w.lo), min(b.last(), w.hi)
+		descending, known := w.Order == oncelog.ByIDDescending, &w.scan.values.current
+		id, step := first, uint64(1)
+		if descending {
+			id, step = last, -step
 		}
-		if b.last() > w.hi {
-			to = int(w.hi - b.first + 1)
-		}
-		for n := range to - from {
-			i := from + n
-			if w.Order == oncelog.ByIDDescending {
-				i = to - 1 - n
-			}
-			id := b.first + uint64(i)
-			if w.scan.values.current.next(id) != id {
-				continue
-			}
+		for id = known.seek(id, descending); first <= id && id <= last; id = known.seek(id+step, descending) {
+			i := int(id - b.first)
 			if r := b.record(i); len(r) > 0 && w.match(id, r) && !yield(i) {
 				return
 			}
@@ -654,8 +646,11 @@ func (c *blockScan) readOnly(ids []uint64) {
 
 func (c *blockScan) next(r *reader) (b block, err error) {
 	from := c.at
-	switch c.at = c.values.skip(c.at, c.lo, c.hi, c.descending); {
+	c.at = c.values.skip(c.at, c.lo, c.hi, c.descending)
+	switch first := c.values.current.candidates.blockOf(c.at); {
 	case c.at < c.lo || c.at > c.hi:
+	case first != 0:
+		b, err = r.blockAt(first)
 	case c.at != from || c.values.current.isIndexed:
 		// A skip can end in the middle of a block, which index would miss. So that block is read even
 		// where the field index ends.

@@ -11,6 +11,7 @@ import (
 func (s *Store) Await(ctx context.Context, topics []string, after uint64) (last uint64, found bool) {
 	woken := make(chan struct{}, 1)
 	keys := sleeperKeys(topics)
+	// Register before the first check, or a commit between the check and the wait would wake nobody.
 	s.sleepers.add(keys, woken)
 	defer s.sleepers.remove(keys, woken)
 	for {

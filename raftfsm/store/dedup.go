@@ -133,6 +133,7 @@ func (t *txn) recall(events []stagedEvent, batchLimits meter.Limits, first Range
 			return nil, fmt.Errorf("%w: event %d of a batch applied before is not stored", oncelog.ErrCorrupt, i)
 		}
 		outcomes[i] = t.repeat(v.stored, e.record, t.nextLimits(&batchLimits))
+		// If the batch has a key twice, only the first event was stored, and the second stays a duplicate.
 		if first.contains(v.id) && v.recall != t.recalls {
 			outcomes[i].Duplicate, outcomes[i].Conflict = false, false
 		}
@@ -220,6 +221,7 @@ type dedupTables struct {
 func (d *dedupTables) find(k dedupKey) (stored, error) {
 	if d.it == nil {
 		onDisk := keysOf(kindDedup)
+		// By default, Pebble skips the last level's filters, and would read a table block for an absent key.
 		onDisk.OnlyReadGuaranteedDurable, onDisk.UseL6Filters = true, true
 		var err error
 		if d.it, err = d.gen.db.NewIter(onDisk); err != nil {
@@ -332,6 +334,7 @@ func (r *localityCache) add(b block, topicIDs map[string]uint32) {
 		r.young = make(map[dedupKey]stored)
 	}
 	for i, e := range b.events() {
+		// A purge has overwritten the event_id, so only the tables still know the key.
 		if e.isBlank() {
 			continue
 		}

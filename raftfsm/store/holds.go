@@ -71,7 +71,7 @@ func (t *txn) decideHolds(events []stagedEvent, step *Step) []Outcome {
 		switch holder, ttl := step.Holds.At(i); {
 		case v.id != 0: // a key that has an outcome can't have a hold
 			outcomes[i] = t.repeat(v.stored, e.record, limits)
-		case ttl == 0:
+		case ttl == 0: // that is how a batch encodes a release
 			t.meters.holds.Release(t.holdKey(e), holder)
 		default:
 			outcomes[i] = t.place(e, limits, holder, step.Tick, uint64(ttl))
@@ -88,6 +88,7 @@ func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, no
 	for _, limit := range limits {
 		m := t.meters.find(limit.Meter)
 		// The node that received the hold has checked this, but the meter may be gone since.
+		// A negative hold would make room for other events, although it may never be settled.
 		if !m.measures() || (query.Amount{}).Exceeds(m.reading.Amount) {
 			return Outcome{Refusal: Refusal{meter.NotHoldable, limit.Meter}}
 		}

@@ -40,8 +40,8 @@ type fieldIndex struct {
 // indexFile is a file of the index.
 type indexFile struct {
 	indexHeader
-	// missing is [horizon.missing] at a time when the file was complete. A query with an earlier horizon
-	// needs events that the file may lack.
+	// missing is [horizon.missing] at a time when the file was complete. That count only grows, so a query
+	// with a lower one has an earlier horizon, and needs events that the file may lack.
 	missing uint64
 	// verified is set once the header's Chain is known to be the store's.
 	verified atomic.Bool

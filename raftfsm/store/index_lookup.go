@@ -106,19 +106,19 @@ type indexCursor struct {
 }
 
 // newIndexCursor returns a cursor for a plan with these conditions.
-func newIndexCursor(w *plan, where []string) indexCursor {
-	s := w.store
-	if s.indexed == nil || w.byKey || len(where) == 0 && w.Source == "" {
+func newIndexCursor(p *plan, where []string) indexCursor {
+	s := p.store
+	if s.indexed == nil || p.byKey || len(where) == 0 && p.Source == "" {
 		return indexCursor{}
 	}
 	c := indexCursor{
-		store: s, required: s.indexed.Required(where, w.Source),
-		times: w.times, horizon: w.horizon, limit: manyCandidates,
+		store: s, required: s.indexed.Required(where, p.Source),
+		times: p.times, horizon: p.horizon, limit: manyCandidates,
 	}
-	if !w.open {
+	if !p.open {
 		// If the topics are rarer than the value, the topic index finds fewer blocks.
-		files := (s.LastID()-w.horizon.first)/s.opts.indexFileIDs + 1
-		c.limit = int(min(s.countEvents(w.topics)/files, manyCandidates))
+		files := (s.LastID()-p.horizon.first)/s.opts.indexFileIDs + 1
+		c.limit = int(min(s.countEvents(p.topics)/files, manyCandidates))
 	}
 	return c
 }
@@ -193,14 +193,17 @@ func (c *indexCursor) skip(id, lo, hi uint64, descending bool) uint64 {
 // coversNearlyAll reports whether the cursor knows the candidates from lo to hi, except among so few events
 // that a scan reads them in a few milliseconds.
 func (c *indexCursor) coversNearlyAll(ctx context.Context, pace Pace, lo, hi uint64) (covers bool, err error) {
-	unknown := uint64(0)
-	for covers = c.isUsed(); covers && lo <= hi && err == nil; {
+	if !c.isUsed() {
+		return false, nil
+	}
+	unknown, few := uint64(0), c.store.opts.indexFileIDs/8
+	for covers = true; covers && lo <= hi && err == nil; {
 		err = pace(ctx, func() error {
 			for end := c.lookups + stepLookups; covers && lo <= hi && c.lookups < end; lo = c.current.last + 1 {
 				if s := c.at(lo); !s.isIndexed {
 					unknown += min(s.last, hi) - lo + 1
 				}
-				covers = unknown <= c.store.opts.indexFileIDs/8
+				covers = unknown <= few
 			}
 			return nil
 		})

@@ -56,7 +56,7 @@ func commitLedger(l *meter.Ledger, batch *pebble.Batch) (added uint64, err error
 		switch {
 		case !c.Removed:
 			added, err = added+hashEntry(key, value), batch.Set(key, value, nil)
-		case i+1 < len(changes) && changes[i+1].Replaces(&c):
+		case i+1 < len(changes) && changes[i+1].Replaces(&c): // the next Set overwrites the key
 			added -= hashEntry(key, value)
 		default:
 			added, err = added-hashEntry(key, value), batch.Delete(key, nil)

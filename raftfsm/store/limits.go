@@ -74,9 +74,10 @@ func (t *txn) admit(id uint64, r rawRecord, limits []meter.Limit, processedAt in
 		}
 	}
 	for _, m := range t.meters.all {
-		switch t.count(m, id); {
+		t.count(m, id)
+		switch {
 		case !m.IsBalance():
-		case m.row != nil:
+		case m.row != nil: // the meter has counted the event, so it's usage
 			t.pay(m, time.Unix(0, processedAt))
 		case m.Grants == string(t.meters.event.Topic):
 			t.grant(m, id, time.Unix(0, processedAt))

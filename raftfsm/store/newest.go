@@ -93,16 +93,16 @@ func (r *reader) newest(id uint64) (block, error) {
 
 // addNewest adds the next blocks to a scan if they are among the newest, and reports whether it has
 // done so.
-func (r *reader) addNewest(c *blockScan) bool {
-	blocks := r.gen.newest.from(c.at, fewNewest+1)
-	if c.descending && !c.begun { // this block usually has the newest event of the topics
+func (r *reader) addNewest(sc *blockScan) bool {
+	blocks := r.gen.newest.from(sc.at, fewNewest+1)
+	if sc.descending && !sc.begun { // this block usually has the newest event of the topics
 		blocks = blocks[:min(len(blocks), 1)]
 	}
-	if len(blocks) == 0 || len(blocks) > fewNewest || c.descending && c.begun {
+	if len(blocks) == 0 || len(blocks) > fewNewest || sc.descending && sc.begun {
 		return false
 	}
 	for _, b := range blocks {
-		c.add(b.first)
+		sc.add(b.first)
 	}
 	return true
 }

@@ -120,38 +120,38 @@ func (c *ParallelScan) beginWithIndex(ctx context.Context, s *Store, q oncelog.Q
 
 // begin fixes the state that the scan sees. It returns the index that is worth reading, or nil.
 func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *indexWalk, err error) {
-	w, where := &c.plan, q.Where
+	p, where := &c.plan, q.Where
 	q.Where, q.Search, q.Order = nil, nil, oncelog.ByID
 	rewrites := s.rewrites.Load() // before anything is read
 	for counted := false; !counted; {
-		if *w, err = s.planQuery(q, nil); err != nil {
+		if *p, err = s.planQuery(q, nil); err != nil {
 			return nil, err
 		}
-		c.Removed, counted = w.countRemoved()
+		c.Removed, counted = p.countRemoved()
 	}
 	// Erased events count whatever their event_id was, so the scan has to find all of them.
-	w.byKey = w.byKey && len(w.horizon.erased.within(w.lo, w.hi)) == 0
+	p.byKey = p.byKey && len(p.horizon.erased.within(p.lo, p.hi)) == 0
 	switch {
-	case w.scan == nil || w.byKey && len(w.scan.ahead) == 0:
-		w.lo, w.hi = 1, 0
-	case w.byKey:
-		w.lo, w.hi = w.scan.ahead[0], w.scan.ahead[len(w.scan.ahead)-1]
+	case p.scan == nil || p.byKey && len(p.scan.ahead) == 0:
+		p.lo, p.hi = 1, 0
+	case p.byKey:
+		p.lo, p.hi = p.scan.ahead[0], p.scan.ahead[len(p.scan.ahead)-1]
 	}
-	c.values = newIndexCursor(w, where)
-	return newIndexWalk(w, rewrites), nil
+	c.values = newIndexCursor(p, where)
+	return newIndexWalk(p, rewrites), nil
 }
 
 // countRemoved returns [ParallelScan.Removed]. ok is false if the plan's horizon is out of date.
-func (w *plan) countRemoved() (n uint64, ok bool) {
-	s := w.store
+func (p *plan) countRemoved() (n uint64, ok bool) {
+	s := p.store
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
-	for topic := range w.trimmable(s.horizon) {
-		if removed := s.topics[topic].removed; removed.Last > w.After {
+	for topic := range p.trimmable(s.horizon) {
+		if removed := s.topics[topic].removed; removed.Last > p.After {
 			n += removed.Events
 		}
 	}
-	return n, s.horizon == w.horizon
+	return n, s.horizon == p.horizon
 }
 
 // Parts returns the number of parts, which is the most workers that are of use.
@@ -286,17 +286,17 @@ func (k *ScanWorker) nextStretch() bool {
 // includeErased makes sure that the stretch's erased events are counted, although the index has no entries
 // for them.
 func (k *ScanWorker) includeErased() {
-	w, s := &k.scan.plan, &k.stretch
+	p, s := &k.scan.plan, &k.stretch
 	k.isErasedCounted = false
-	erased := w.horizon.erased.within(s.first, s.last)
-	if !s.isIndexed || len(erased) == 0 || !w.times.overlaps(s.times) {
+	erased := p.horizon.erased.within(s.first, s.last)
+	if !s.isIndexed || len(erased) == 0 || !p.times.overlaps(s.times) {
 		return
 	}
 	// Only the blocks have the timestamps, but they don't matter if the query selects them all.
-	k.isErasedCounted = w.times.encloses(s.times)
+	k.isErasedCounted = p.times.encloses(s.times)
 	var selected candidates
 	for _, e := range erased {
-		if w.hasTopic(e.Topic) && e.ID > w.horizon.of(e.Topic) {
+		if p.hasTopic(e.Topic) && e.ID > p.horizon.of(e.Topic) {
 			selected = append(selected, candidate{id: e.ID})
 		}
 	}
@@ -311,22 +311,22 @@ func (k *ScanWorker) includeErased() {
 // visit adds the worker's events in a block to the fold. If the block reaches into another stretch, it's read
 // again there.
 func (k *ScanWorker) visit(b block) (enough bool) {
-	w, e := &k.scan.plan, &k.event
-	anyTopic := w.hasAllTopics()
-	erased := ErasedSet{events: w.horizon.erased.within(b.first, b.last())}
+	p, e := &k.scan.plan, &k.event
+	anyTopic := p.hasAllTopics()
+	erased := ErasedSet{events: p.horizon.erased.within(b.first, b.last())}
 	k.blockFirst = b.first
 	last := min(b.last(), k.stretch.last)
 	for id := k.at; id <= last; id = k.stretch.next(id + 1) {
 		r := b.record(int(id - b.first))
-		if len(r) == 0 || !w.times.has(r.instant()) {
+		if len(r) == 0 || !p.times.has(r.instant()) {
 			continue
 		}
 		r.view(id, e)
 		switch {
-		case (!anyTopic || id <= w.horizon.last) && id <= k.lastSkipped(r):
+		case (!anyTopic || id <= p.horizon.last) && id <= k.lastSkipped(r):
 		case erased.Has(id):
 			k.countErased(r)
-		case w.matchNames(r):
+		case p.matchNames(r):
 			k.fold.Add(e)
 		}
 	}
@@ -368,19 +368,19 @@ func (k *ScanWorker) lastSkipped(r rawRecord) uint64 {
 
 // isOvertaken reports whether a selected event of a block may have been removed or erased since the
 // plan was made.
-func (w *plan) isOvertaken(b block) bool {
-	now := w.store.currentHorizon()
-	if now == w.horizon {
+func (p *plan) isOvertaken(b block) bool {
+	now := p.store.currentHorizon()
+	if now == p.horizon {
 		return false
 	}
-	for _, e := range now.erased.within(max(b.first, w.lo), min(b.last(), w.hi)) {
-		if r := b.record(int(e.ID - b.first)); len(r) > 0 && r.isBlank() && !w.horizon.erased.Has(e.ID) &&
-			w.matchTopic(r) {
+	for _, e := range now.erased.within(max(b.first, p.lo), min(b.last(), p.hi)) {
+		if r := b.record(int(e.ID - b.first)); len(r) > 0 && r.isBlank() && !p.horizon.erased.Has(e.ID) &&
+			p.matchTopic(r) {
 			return true
 		}
 	}
-	for topic := range w.trimmable(now) {
-		if max(w.horizon.of(topic)+1, b.first, w.lo) <= min(now.of(topic), b.last(), w.hi) {
+	for topic := range p.trimmable(now) {
+		if max(p.horizon.of(topic)+1, b.first, p.lo) <= min(now.of(topic), b.last(), p.hi) {
 			return true
 		}
 	}
@@ -388,9 +388,9 @@ func (w *plan) isOvertaken(b block) bool {
 }
 
 // trimmable yields the query's topics that may have removed events at a horizon.
-func (w *plan) trimmable(h *horizon) iter.Seq[uint32] {
-	if !w.hasAllTopics() {
-		return slices.Values(w.topics)
+func (p *plan) trimmable(h *horizon) iter.Seq[uint32] {
+	if !p.hasAllTopics() {
+		return slices.Values(p.topics)
 	}
 	return func(yield func(uint32) bool) {
 		for topic := 0; topic < len(h.removed) && yield(uint32(topic)); topic++ {

@@ -35,24 +35,24 @@ type indexWalk struct {
 }
 
 // newIndexWalk returns nil if no index would save much work.
-func newIndexWalk(w *plan, rewrites uint64) *indexWalk {
-	if w.hi < w.lo+fewIDs {
+func newIndexWalk(p *plan, rewrites uint64) *indexWalk {
+	if p.hi < p.lo+fewIDs {
 		return nil
 	}
-	x := &indexWalk{plan: w, rewrites: rewrites}
+	x := &indexWalk{plan: p, rewrites: rewrites}
 	switch {
 	// Topics with more events are in nearly all blocks, unless the blocks are tiny. And tiny blocks
 	// are about as quick to read as their entries.
-	case !w.open && w.store.countEvents(w.topics) < w.store.Progress().Retained/4:
+	case !p.open && p.store.countEvents(p.topics) < p.store.Progress().Retained/4:
 		x.kind = kindTopic
-		for _, topic := range w.topics {
-			x.left = append(x.left, pebble.KeyRange{Start: topicKey(topic, w.lo), End: topicKey(topic, w.hi+1)})
+		for _, topic := range p.topics {
+			x.left = append(x.left, pebble.KeyRange{Start: topicKey(topic, p.lo), End: topicKey(topic, p.hi+1)})
 		}
-	case w.times != always:
+	case p.times != always:
 		x.kind = kindTime
 		for class := range uint8(maxClass + 1) {
 			x.left = append(x.left, pebble.KeyRange{
-				Start: openAt(class, w.times.least), End: timeKey(class, w.times.greatest, math.MaxUint64),
+				Start: openAt(class, p.times.least), End: timeKey(class, p.times.greatest, math.MaxUint64),
 			})
 		}
 	default:
@@ -64,11 +64,11 @@ func newIndexWalk(w *plan, rewrites uint64) *indexWalk {
 // findAll returns the blocks that may contain selected events, or nil for all blocks. The caller
 // must have a turn in [Store.searches].
 func (x *indexWalk) findAll(ctx context.Context, pace Pace) (*blockSet, error) {
-	w := x.plan
-	x.found = newBlockSet(w.lo, w.hi)
-	x.found.add(w.lo) // its block may begin earlier
+	p := x.plan
+	x.found = newBlockSet(p.lo, p.hi)
+	x.found.add(p.lo) // its block may begin earlier
 	for len(x.left) > 0 {
-		if x.entries > (w.hi-w.lo)/2 {
+		if x.entries > (p.hi-p.lo)/2 {
 			return nil, nil // the index costs more than it saves
 		}
 		if err := pace(ctx, x.step); err != nil {

@@ -288,11 +288,11 @@ func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err 
 // blank overwrites the erased and the removed events of the block at the iterator's position. The
 // commit that erased or removed them came earlier, so it reaches the disk no later than the block.
 func (p *purge) blank(old block, it *pebble.Iterator) error {
-	w := plan{store: p.store, horizon: p.horizon}
+	view := plan{store: p.store, horizon: p.horizon}
 	records, changed := make([]rawRecord, old.len()), false
 	for i, r := range old.events() {
 		id := old.first + uint64(i)
-		if records[i] = r; !r.isBlank() && (p.horizon.erased.Has(id) || w.isRemoved(id, r)) {
+		if records[i] = r; !r.isBlank() && (p.horizon.erased.Has(id) || view.isRemoved(id, r)) {
 			records[i], changed = r.blank(), true
 		}
 	}

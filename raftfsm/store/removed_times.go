@@ -129,8 +129,8 @@ func (t *txn) noteRemovedTimes(cut *Trim, before *topic) (err error) {
 // MayLackRemoved reports whether one of the events that [ParallelScan.Removed] counts may have had a
 // timestamp that the query selects.
 func (c *ParallelScan) MayLackRemoved() (bool, error) {
-	w, s := &c.plan, c.plan.store
-	if c.Removed == 0 || w.times == always {
+	p, s := &c.plan, c.plan.store
+	if c.Removed == 0 || p.times == always {
 		return c.Removed > 0, nil
 	}
 	gen, err := s.borrow()
@@ -138,9 +138,9 @@ func (c *ParallelScan) MayLackRemoved() (bool, error) {
 		return false, err
 	}
 	defer s.genMu.RUnlock()
-	for id := range w.trimmable(w.horizon) {
-		if t, ok := s.topicAt(id); ok && w.horizon.of(id) > w.After {
-			if times, err := gen.timesRemovedFrom(id, &t); err != nil || times.overlaps(w.times) {
+	for id := range p.trimmable(p.horizon) {
+		if t, ok := s.topicAt(id); ok && p.horizon.of(id) > p.After {
+			if times, err := gen.timesRemovedFrom(id, &t); err != nil || times.overlaps(p.times) {
 				return err == nil, err
 			}
 		}

@@ -180,9 +180,9 @@ func (t *txn) trim(cut Trim) error {
 		return nil
 	}
 	v := t.topics.touch(cut.Topic)
-	none := cut.First == 0 && cut.Last == v.last && cut.Events == v.count && cut.Bytes == v.bytes
-	some := cut.First > cut.Last && cut.First <= v.last && cut.Events < v.count && cut.Bytes < v.bytes
-	if cut.Last <= v.removed.Last || !none && !some {
+	keepsNone := cut.First == 0 && cut.Last == v.last && cut.Events == v.count && cut.Bytes == v.bytes
+	keepsSome := cut.First > cut.Last && cut.First <= v.last && cut.Events < v.count && cut.Bytes < v.bytes
+	if cut.Last <= v.removed.Last || !keepsNone && !keepsSome {
 		return nil
 	}
 	if err := t.noteRemovedTimes(&cut, &v.topic); err != nil {
@@ -262,34 +262,34 @@ func (s *Store) currentHorizon() *horizon {
 func (s *Store) RemovedEvents() uint64 { return s.currentHorizon().events }
 
 // isRemoved reports whether a record was removed, according to the query's horizon.
-func (w *plan) isRemoved(id uint64, r rawRecord) bool {
-	if id > w.horizon.last {
+func (p *plan) isRemoved(id uint64, r rawRecord) bool {
+	if id > p.horizon.last {
 		return false
 	}
-	return id <= w.horizon.of(w.store.topicID(r))
+	return id <= p.horizon.of(p.store.topicID(r))
 }
 
 // checkGap returns an [*oncelog.TrimmedError] if retention removed an event that matches the
-// query's topics and must not be missing. That concerns events at w.Whole or later. If a part of
+// query's topics and must not be missing. That concerns events at p.Whole or later. If a part of
 // the events was already read with the horizon accepted, it also concerns events removed since
 // then.
-func (s *Store) checkGap(w *plan, accepted *horizon) error {
+func (s *Store) checkGap(p *plan, accepted *horizon) error {
 	last, missing := uint64(0), false
 	check := func(topic uint32) {
-		removed := w.horizon.of(topic)
+		removed := p.horizon.of(topic)
 		last = max(last, removed)
 		// A reader that could only have got erased events has missed nothing.
 		missing = missing ||
-			w.misses(removed, topic, accepted) && w.horizon.erased.Count(w.After+1, removed) < removed-w.After
+			p.misses(removed, topic, accepted) && p.horizon.erased.Count(p.After+1, removed) < removed-p.After
 	}
 	switch {
-	case w.horizon.last <= w.After:
-	case w.hasAllTopics():
-		for topic := range w.horizon.removed {
+	case p.horizon.last <= p.After:
+	case p.hasAllTopics():
+		for topic := range p.horizon.removed {
 			check(uint32(topic))
 		}
 	default:
-		for _, topic := range w.topics {
+		for _, topic := range p.topics {
 			check(topic)
 		}
 	}
@@ -297,26 +297,26 @@ func (s *Store) checkGap(w *plan, accepted *horizon) error {
 		return nil
 	}
 	first := last + 1
-	if len(w.topics) == 1 {
-		first = max(first, s.topics[w.topics[0]].first)
+	if len(p.topics) == 1 {
+		first = max(first, s.topics[p.topics[0]].first)
 	}
-	return &oncelog.TrimmedError{From: max(w.After+1, w.Whole), First: first}
+	return &oncelog.TrimmedError{From: max(p.After+1, p.Whole), First: first}
 }
 
 // misses reports whether the removed event id of a topic is missing for the query's reader.
-func (w *plan) misses(id uint64, topic uint32, accepted *horizon) bool {
-	return id > w.After && (w.Whole > 0 && id >= w.Whole || accepted != nil && id > accepted.of(topic))
+func (p *plan) misses(id uint64, topic uint32, accepted *horizon) bool {
+	return id > p.After && (p.Whole > 0 && id >= p.Whole || accepted != nil && id > accepted.of(topic))
 }
 
 // confirmGap returns gap only if an event with the query's event_id is among the removed events.
 // The dedup keys still contain the ids of removed events.
-func (s *Store) confirmGap(w *plan, accepted *horizon, gap error) error {
-	for _, topic := range w.topics {
-		ids, err := s.findIDs([]uint32{topic}, w.EventID)
+func (s *Store) confirmGap(p *plan, accepted *horizon, gap error) error {
+	for _, topic := range p.topics {
+		ids, err := s.findIDs([]uint32{topic}, p.EventID)
 		if err != nil {
 			return err
 		}
-		if len(ids) > 0 && ids[0] <= w.horizon.of(topic) && w.misses(ids[0], topic, accepted) {
+		if len(ids) > 0 && ids[0] <= p.horizon.of(topic) && p.misses(ids[0], topic, accepted) {
 			return gap
 		}
 	}
@@ -325,17 +325,18 @@ func (s *Store) confirmGap(w *plan, accepted *horizon, gap error) error {
 
 // rest returns the arguments of planQuery for the remaining part of a query after the horizon has
 // changed.
-func (w *plan) rest() (q oncelog.Query, accepted *horizon) {
-	q = w.Query
-	if w.reached == 0 {
+func (p *plan) rest() (q oncelog.Query, accepted *horizon) {
+	q = p.Query
+	if p.reached == 0 {
 		return q, nil
 	}
 	if q.Order == oncelog.ByIDDescending {
-		q.Before = w.reached
+		q.Before = p.reached
 		return q, nil // the removed events would have come last
 	}
-	q.After, q.Before = max(q.After, w.reached), w.hi+1
-	return q, w.horizon
+	// Before keeps out the events that were stored after the query had started.
+	q.After, q.Before = max(q.After, p.reached), p.hi+1
+	return q, p.horizon
 }
 
 // errRemoved means that a block or a record was deleted after the read had started.
@@ -567,7 +568,7 @@ func (s *Store) shrinkSome(
 	if err := b.Set(shrunkKey(), binary.BigEndian.AppendUint64(blockKey(from)[1:], end), nil); err != nil {
 		return end, err
 	}
-	w := plan{store: s, horizon: h}
+	p := plan{store: s, horizon: h}
 	blocks := &pebble.IterOptions{LowerBound: blockKey(from), UpperBound: blockKey(end)}
 	return iterate(gen.db, blocks, func(it *pebble.Iterator) (uint64, error) {
 		read := 0
@@ -582,7 +583,7 @@ func (s *Store) shrinkSome(
 			if read += old.size(); read > shrinkBytes && old.first > from {
 				return old.first, gen.db.Apply(b, pebble.NoSync)
 			}
-			if err := w.shrink(b, old, it); err != nil {
+			if err := p.shrink(b, old, it); err != nil {
 				return end, err
 			}
 			if b.Len() > shrinkBatch {
@@ -618,12 +619,12 @@ func (g *generation) mergeShrunk(ctx context.Context) error {
 
 // shrink writes a block without its removed events, and updates its index entries. It does nothing
 // if none of the block's events were removed.
-func (w *plan) shrink(batch *pebble.Batch, old block, it *pebble.Iterator) error {
+func (p *plan) shrink(batch *pebble.Batch, old block, it *pebble.Iterator) error {
 	gone := make(map[uint32]bool)
 	kept := make([]rawRecord, old.len())
 	for i, r := range old.events() {
-		if w.isRemoved(old.first+uint64(i), r) {
-			gone[w.store.topicID(r)] = true
+		if p.isRemoved(old.first+uint64(i), r) {
+			gone[p.store.topicID(r)] = true
 		} else {
 			kept[i] = r
 		}
@@ -670,6 +671,7 @@ func replaceTimes(batch *pebble.Batch, old, next block) error {
 
 // shrinkValue returns the value of a block with only the kept records, each at its old index.
 func shrinkValue(value []byte, old block, kept []rawRecord) []byte {
+	// The digest chain was built from the original value, so its hash must survive every rewrite.
 	written := old.written
 	if written == nil {
 		sum := sha256.Sum256(value)

@@ -245,6 +245,7 @@ func (t *txn) writeRows() error {
 		if err := t.loadRow(row.openRow); err != nil {
 			return err
 		}
+		// The filter must learn of a new row, or readRow would skip it once it has left the cache.
 		if row.hash == 0 {
 			s.filter.add(row.id.inFilter())
 		}
@@ -293,6 +294,7 @@ func (t *txn) uncache(keys pebble.KeyRange) (hashes uint64, err error) {
 			if err != nil {
 				return 0, err
 			}
+			// The database still shows what this transaction has deleted, whose hashes are already subtracted.
 			if !t.meters.rows.isDeleted(it.Key()) {
 				sum += hashEntry(it.Key(), value)
 				t.store.rowCache.drop(idOfRow(it.Key()))

@@ -71,6 +71,7 @@ type State struct {
 func (s *Store) State() State {
 	s.stateMu.RLock()
 	sum := s.summary
+	// Commits change the topics in place, and the digest is computed without the lock.
 	sum.topics = slices.Clone(sum.topics)
 	s.stateMu.RUnlock()
 	return sum.state()

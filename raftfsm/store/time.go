@@ -142,6 +142,7 @@ func (s *Store) readRecords(of []sortKey) ([]foundRecord, error) {
 			}
 		}
 		records[i] = b.at(int(of[i].id - b.first))
+		// The event may have been removed or erased since the search found its key.
 		if len(records[i].raw) == 0 || records[i].raw.isBlank() || s.Erased().Has(of[i].id) {
 			err = errRemoved
 			break
@@ -214,20 +215,20 @@ func (s *timeSearch) pause(timeIsUp bool) bool {
 // beginSearch starts or restarts a search.
 func (s *Store) beginSearch(search *timeSearch, q oncelog.Query, most int) error {
 	rewrites := s.rewrites.Load() // before anything is read
-	w, err := s.planQuery(q, nil)
+	p, err := s.planQuery(q, nil)
 	if err != nil {
 		return err
 	}
-	*search = timeSearch{plan: w, most: most, within: always, rewrites: rewrites}
+	*search = timeSearch{plan: p, most: most, within: always, rewrites: rewrites}
 	if !q.From.Timestamp.IsZero() {
 		search.after = sortKey{at: directed(q.Order, instantOf(q.From.Timestamp)), id: q.From.ID}
 	}
 	switch {
-	case w.scan == nil: // nothing can match
-	case q.EventID == "" && (w.open || s.countEvents(w.topics) > fewEvents):
+	case p.scan == nil: // nothing can match
+	case q.EventID == "" && (p.open || s.countEvents(p.topics) > fewEvents):
 		search.blocks = &timeScan{search: search}
 	default:
-		search.blocks = w.scan
+		search.blocks = p.scan
 	}
 	return nil
 }
@@ -382,28 +383,28 @@ type timeClass struct {
 	ahead []timeEntry
 }
 
-func (c *timeScan) next(r *reader) (block, error) {
-	if c.classes == nil {
-		err := r.gen.visitBlock(c.search.plan.lo, func(b block) { c.from = b.first })
+func (sc *timeScan) next(r *reader) (block, error) {
+	if sc.classes == nil {
+		err := r.gen.visitBlock(sc.search.plan.lo, func(b block) { sc.from = b.first })
 		if err == nil {
-			err = c.open(r)
+			err = sc.open(r)
 		}
 		if err != nil {
 			return block{}, err
 		}
 	}
 	for {
-		class, err := c.nearest(r)
+		class, err := sc.nearest(r)
 		if err != nil || class == nil {
 			return block{}, err
 		}
-		if c.search.plan.filter != nil {
-			c.search.examined = c.examined()
+		if sc.search.plan.filter != nil {
+			sc.search.examined = sc.examined()
 		}
 		e := class.ahead[0]
 		class.ahead = class.ahead[1:]
-		c.search.within = class.directed(e.span)
-		if wanted, err := c.wants(r, e.first); err != nil {
+		sc.search.within = class.directed(e.span)
+		if wanted, err := sc.wants(r, e.first); err != nil {
 			return block{}, err
 		} else if wanted {
 			return r.blockAt(e.first)
@@ -413,9 +414,9 @@ func (c *timeScan) next(r *reader) (block, error) {
 
 // examined returns a key up to which no entry that is still to be read has an event. Its id is at
 // most the query's last id, so a client can send it back as a cursor. Call it after nearest.
-func (c *timeScan) examined() sortKey {
+func (sc *timeScan) examined() sortKey {
 	next := sortKey{at: math.MaxUint64, id: math.MaxUint64}
-	for _, class := range c.classes {
+	for _, class := range sc.classes {
 		if len(class.ahead) == 0 {
 			continue
 		}
@@ -427,7 +428,7 @@ func (c *timeScan) examined() sortKey {
 			next = m
 		}
 	}
-	switch hi := c.search.plan.hi; {
+	switch hi := sc.search.plan.hi; {
 	case next.id > 1:
 		return sortKey{at: next.at, id: min(next.id-1, hi)}
 	case next.at > 0:
@@ -438,15 +439,15 @@ func (c *timeScan) examined() sortKey {
 
 // wants reports whether the block that begins with first can contain wanted events in the span
 // search.within.
-func (c *timeScan) wants(r *reader, first uint64) (bool, error) {
-	s := c.search
-	if first < c.from || first > s.plan.hi || !s.within.overlaps(s.wanted()) {
+func (sc *timeScan) wants(r *reader, first uint64) (bool, error) {
+	s := sc.search
+	if first < sc.from || first > s.plan.hi || !s.within.overlaps(s.wanted()) {
 		return false, nil
 	}
 	if s.within.greatest == s.after.at && first < s.after.id {
 		// The block can only contain wanted events with the same timestamp as the last one, and
 		// they must come after it.
-		if err := c.findLastBlock(r); err != nil || first < c.resume {
+		if err := sc.findResumeBlock(r); err != nil || first < sc.resume {
 			return false, err
 		}
 	}
@@ -454,46 +455,46 @@ func (c *timeScan) wants(r *reader, first uint64) (bool, error) {
 	return last == nil || s.within.least < last.at || first < last.id, nil
 }
 
-// findLastBlock sets resume.
-func (c *timeScan) findLastBlock(r *reader) error {
-	id := c.search.after.id
-	if c.resume != 0 {
+// findResumeBlock sets resume.
+func (sc *timeScan) findResumeBlock(r *reader) error {
+	id := sc.search.after.id
+	if sc.resume != 0 {
 		return nil
 	}
-	if id > c.search.plan.hi {
-		c.resume = id
+	if id > sc.search.plan.hi {
+		sc.resume = id
 		return nil
 	}
 	// This needs another reader, because r must stay at the index: retention may replace entries
 	// there.
-	return r.gen.visitBlock(id, func(b block) { c.resume = b.first })
+	return r.gen.visitBlock(id, func(b block) { sc.resume = b.first })
 }
 
 // open finds the first entry of each class that may be wanted.
-func (c *timeScan) open(r *reader) error {
+func (sc *timeScan) open(r *reader) error {
 	it, err := r.over(kindTime)
 	if err != nil {
 		return err
 	}
-	c.classes = []*timeClass{} // not nil, even if there are none
-	at, descending := c.search.wanted().least, c.search.plan.Order == oncelog.ByTimeDescending
+	sc.classes = []*timeClass{} // not nil, even if there are none
+	at, descending := sc.search.wanted().least, sc.search.plan.Order == oncelog.ByTimeDescending
 	return timeClasses(it, func(class uint8) error {
 		key := timeKey(class, ^at, math.MaxUint64)
 		if !descending {
 			key = openAt(class, at)
 		}
-		c.classes = append(c.classes, &timeClass{class: class, descending: descending, key: key})
+		sc.classes = append(sc.classes, &timeClass{class: class, descending: descending, key: key})
 		return nil
 	})
 }
 
 // nearest returns the class whose next entry has the first key. It returns nil if no entry can
 // contain a wanted key.
-func (c *timeScan) nearest(r *reader) (*timeClass, error) {
+func (sc *timeScan) nearest(r *reader) (*timeClass, error) {
 	var best *timeClass
 	var least instant
-	end := c.search.wanted().greatest
-	for _, class := range c.classes {
+	end := sc.search.wanted().greatest
+	for _, class := range sc.classes {
 		if err := class.fill(r); err != nil {
 			return nil, err
 		}
@@ -550,6 +551,7 @@ func (c *timeClass) reach() instant {
 	if !c.descending {
 		return least
 	}
+	// min keeps the sum from wrapping around.
 	return ^(least + min(^least, classWidth(c.class)))
 }
 
@@ -639,6 +641,7 @@ func appendSpans(dst []span, times []instant) []span {
 		}
 	}
 	if most := 1 + len(times)/eventsPerHole; len(holes) > most {
+		// Keep the widest gaps. Ties go to the earlier one, because all nodes must write the same entries.
 		slices.SortFunc(holes, func(i, j int) int {
 			return cmp.Or(cmp.Compare(times[j]-times[j-1], times[i]-times[i-1]), cmp.Compare(i, j))
 		})
@@ -719,11 +722,11 @@ func openAt(class uint8, at instant) []byte {
 // findBlocks is the index of a scan for the blocks with events in the span. It has to read all
 // entries of the span each time, because they aren't sorted by id. So the first blocks are read
 // without the index: most pages don't need more.
-func (s span) findBlocks(r *reader, c *blockScan) error {
-	if c.most < manyBlocks {
-		return everyBlock(r, c)
+func (s span) findBlocks(r *reader, sc *blockScan) error {
+	if sc.maxAhead < manyBlocks {
+		return everyBlock(r, sc)
 	}
-	c.firsts = true
+	sc.firsts = true
 	it, err := r.over(kindTime)
 	if err != nil {
 		return err
@@ -734,12 +737,12 @@ func (s span) findBlocks(r *reader, c *blockScan) error {
 			if err != nil || e.least > s.greatest {
 				return err
 			}
-			isAhead := c.at <= e.first && e.first <= c.hi
-			if c.descending {
-				isAhead = e.first <= c.at
+			isAhead := sc.at <= e.first && e.first <= sc.hi
+			if sc.descending {
+				isAhead = e.first <= sc.at
 			}
 			if isAhead && e.first >= r.gen.floor.Load() && s.overlaps(e.span) {
-				c.add(e.first)
+				sc.add(e.first)
 			}
 		}
 		return it.Error()

@@ -126,6 +126,7 @@ func (a *audit) begin() (err error) {
 		return nil
 	}
 	a.last, a.sound = first-1, first-1
+	// The first block's real number is unknown, so give it the lowest one that has an anchor.
 	a.blocks = anchorInterval - 1
 	a.chain, err = readAnchor(a.db, first)
 	return err
@@ -142,6 +143,7 @@ func (a *audit) add(key, value []byte) error {
 			a.meters.entries += hashEntry(key, value)
 			return nil
 		}
+		// Blocks sort before dedup keys, so last is already the newest event.
 		if _, keyErr := parseDedupKey(key); err == nil && (keyErr != nil || v.id > a.last) {
 			err = fmt.Errorf("%w: dedup entry %x of event %d", oncelog.ErrCorrupt, key, v.id)
 		}

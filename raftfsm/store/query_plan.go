@@ -1,0 +1,301 @@
+package store
+
+import (
+	"errors"
+	"iter"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// plan is a query together with the scan that finds its blocks.
+type plan struct {
+	oncelog.Query
+	// lo and hi are the first and the last id that may match.
+	lo, hi uint64
+	// times is the span of the timestamps that may match.
+	times span
+	// topics contains the ids of the topics that may match. open means that there are too many
+	// topics to look them up one by one.
+	topics []uint32
+	open   bool
+	// scan is nil if nothing can match. byKey means that the dedup index has found all of its events.
+	scan  *blockScan
+	byKey bool
+	// filter is nil unless the query has conditions or searches. event is its buffer.
+	filter *query.Filter
+	event  *query.Event
+	// store and horizon determine which events are removed or erased.
+	store   *Store
+	horizon *horizon
+	// reached is the last event that was examined, in the direction of the query, or 0.
+	reached uint64
+}
+
+// planQuery fixes the last id that the query may return, and chooses the index that has to read the
+// least. It returns an [*oncelog.TrimmedError] if events that the query selects are missing, but
+// were still there at the horizon accepted; see checkGap.
+func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (p plan, err error) {
+	p = plan{Query: q, times: timesOf(&q), store: s}
+	if q.IsFiltered() {
+		if p.filter, err = query.NewFilter(q.Where, q.Search); err != nil {
+			return p, err
+		}
+		p.event = new(query.Event)
+	}
+	s.stateMu.RLock()
+	p.lo, p.hi, p.horizon = s.horizon.first, s.applied.Unique, s.horizon
+	// This uses the same lock as hi, so that events of a new topic aren't missed.
+	p.topics = s.selectTopics(q)
+	p.open = len(q.Topics) == 0 && (q.Allowed == nil || len(p.topics) > manyTopics)
+	if q.Whole > 0 || accepted != nil {
+		err = s.checkGap(&p, accepted)
+	}
+	if !p.open {
+		p.lo, p.hi = s.keptOf(p.topics)
+	}
+	s.stateMu.RUnlock()
+	// The removed events may all have other event_ids. Checking that reads the disk.
+	if err != nil && q.EventID != "" {
+		err = s.confirmGap(&p, accepted, err)
+	}
+	if err != nil {
+		return p, err
+	}
+	if q.Before > 0 {
+		p.hi = min(p.hi, q.Before-1)
+	}
+	p.lo = max(p.lo, q.After+1)
+	if p.selectsNothing() {
+		return p, nil
+	}
+	p.scan = newBlockScan(p.lo, p.hi, q.Order == oncelog.ByIDDescending)
+	p.scan.long = p.isSearch()
+	switch {
+	case q.EventID != "" && uint64(len(p.topics)) <= p.hi-p.lo+1: // otherwise it's less work to read the events
+		ids, err := s.findIDs(p.topics, q.EventID)
+		if err != nil {
+			return p, err
+		}
+		p.scan.restrictTo(ids)
+		p.byKey = true
+	case !p.open:
+		p.scan.index = topicIndex{p.topics, p.times}.find
+	case p.times != always:
+		p.scan.index = p.times.findBlocks
+	}
+	p.scan.values = newIndexCursor(&p, q.Where)
+	return p, nil
+}
+
+// selectsNothing reports whether the plan's bounds rule out every event.
+func (p *plan) selectsNothing() bool {
+	// lo alone isn't enough, because After+1 wraps around if After is the highest possible id.
+	noIDs := p.After >= p.hi || p.lo > p.hi
+	noTopics := !p.open && len(p.topics) == 0
+	noTimes := p.times.least > p.times.greatest
+	return noIDs || noTopics || noTimes
+}
+
+// isSearch reports whether the query selects by content, and so may read many events for each match.
+func (p *plan) isSearch() bool { return p.filter != nil || p.Source != "" }
+
+// timesOf returns the span of time that a query selects. If the span ends before it begins, no
+// event matches.
+func timesOf(q *oncelog.Query) span {
+	times := always
+	if !q.Since.IsZero() {
+		times.least = instantOf(q.Since)
+	}
+	if !q.Until.IsZero() {
+		end := instantOf(q.Until)
+		if end == 0 {
+			return span{1, 0}
+		}
+		times.greatest = end - 1
+	}
+	if !q.From.Timestamp.IsZero() {
+		switch from := instantOf(q.From.Timestamp); q.Order {
+		case oncelog.ByTime:
+			times.least = max(times.least, from)
+		case oncelog.ByTimeDescending:
+			times.greatest = min(times.greatest, from)
+		case oncelog.ByID, oncelog.ByIDDescending:
+		}
+	}
+	return times
+}
+
+// selectTopics returns the ids of the topics in q that exist and are allowed, without duplicates.
+// For an event_id without a topic, it returns all allowed topics.
+func (s *Store) selectTopics(q oncelog.Query) []uint32 {
+	var ids []uint32
+	switch {
+	case len(q.Topics) > 0:
+		for _, name := range q.Topics {
+			if id, ok := s.topicIDs[name]; ok && (q.Allowed == nil || q.Allowed.Match(name)) {
+				ids = append(ids, id)
+			}
+		}
+		slices.Sort(ids)
+		ids = slices.Compact(ids)
+	case q.Allowed != nil:
+		ids = s.allowed.find(q.Allowed, s.topics)
+	case q.EventID != "":
+		for id := range s.topics {
+			ids = append(ids, uint32(id))
+		}
+	}
+	return ids
+}
+
+// keptOf returns the ids of the first and the last event of the topics. last is 0 if they have no
+// events.
+func (s *Store) keptOf(topics []uint32) (first, last uint64) {
+	first = math.MaxUint64
+	for _, id := range topics {
+		if t := &s.topics[id]; t.first != 0 {
+			first, last = min(first, t.first), max(last, t.last)
+		}
+	}
+	return first, last
+}
+
+// match reports whether the query selects an event.
+func (p *plan) match(id uint64, r rawRecord) bool {
+	if !p.matchNames(r) || !p.matchTopic(r) || !p.times.has(r.instant()) || p.isRemoved(id, r) {
+		return false
+	}
+	if p.horizon.erased.Has(id) || r.isBlank() { // it can be blank if the horizon is out of date
+		return false
+	}
+	if p.filter == nil {
+		return true
+	}
+	r.view(id, p.event)
+	return p.filter.Match(p.event)
+}
+
+// matchNames reports whether the query selects a record's event_id and source.
+func (p *plan) matchNames(r rawRecord) bool {
+	return (p.EventID == "" || string(r.eventID()) == p.EventID) && (p.Source == "" || string(r.source()) == p.Source)
+}
+
+func (p *plan) hasAllTopics() bool { return len(p.Topics) == 0 && p.Allowed == nil }
+
+// hasTopic reports whether the query selects the topic with this id.
+func (p *plan) hasTopic(id uint32) bool {
+	_, found := slices.BinarySearch(p.topics, id)
+	return found || p.hasAllTopics()
+}
+
+// matchTopic reports whether the query selects a record's topic.
+func (p *plan) matchTopic(r rawRecord) bool {
+	if len(p.Topics) > 0 && !slices.ContainsFunc(p.Topics, func(t string) bool { return string(r.topic()) == t }) {
+		return false
+	}
+	return p.Allowed == nil || p.Allowed.Match(string(r.topic()))
+}
+
+// matches returns the indexes of the block's selected records in the query's order.
+func (p *plan) matches(b block) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		first, last := max(b.first, p.lo), min(b.last(), p.hi)
+		descending, known := p.Order == oncelog.ByIDDescending, &p.scan.values.current
+		id, step := first, uint64(1)
+		if descending {
+			id, step = last, -step
+		}
+		for id = known.seek(id, descending); first <= id && id <= last; id = known.seek(id+step, descending) {
+			i := int(id - b.first)
+			if r := b.record(i); len(r) > 0 && p.match(id, r) && !yield(i) {
+				return
+			}
+		}
+	}
+}
+
+// findIDs looks up an event_id in the dedup index for each of the topics. The result may include
+// another event whose event_id has the same hash.
+func (s *Store) findIDs(topics []uint32, eventID string) ([]uint64, error) {
+	gen, err := s.borrow()
+	if err != nil {
+		return nil, err
+	}
+	defer s.genMu.RUnlock()
+	var ids []uint64
+	key := make([]byte, dedupKeyLen)
+	for _, topic := range topics {
+		newDedupKey(topic, []byte(eventID)).put(key)
+		value, closer, err := gen.db.Get(key)
+		if errors.Is(err, pebble.ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return nil, readError(err)
+		}
+		v, err := parseStored(value)
+		if err = errors.Join(err, closer.Close()); err != nil {
+			return nil, err
+		}
+		if !v.isRefused() {
+			ids = append(ids, v.id)
+		}
+	}
+	return ids, nil
+}
+
+const (
+	// manyTopics is the maximum number of topics, selected by patterns, for which a query uses the
+	// topic index. With more topics, it's faster to read all events and skip the others.
+	manyTopics = 1000
+	// keptPatterns is how many different lists of patterns are remembered, and keptTopics how many
+	// topics for all of them, which takes 16 MiB.
+	keptPatterns = 1000
+	keptTopics   = 4 << 20
+)
+
+// allowedTopics remembers which topics match a reader's patterns. So each topic is compared with
+// the patterns once, and not in each query.
+type allowedTopics struct {
+	// mu guards the other fields. byPatterns maps a query's joined patterns to their topics. kept
+	// is the number of topics in it.
+	mu         sync.Mutex
+	byPatterns map[string]*patternTopics
+	kept       int
+}
+
+type patternTopics struct {
+	// seen is how many topics have been compared. Topics are never removed.
+	seen int
+	ids  []uint32
+}
+
+// find returns the ids of the topics that the patterns select, in ascending order.
+func (a *allowedTopics) find(patterns oncelog.TopicPatterns, topics []topic) []uint32 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	key := strings.Join(patterns, "\x00")
+	known := a.byPatterns[key]
+	if known == nil {
+		if a.byPatterns == nil || len(a.byPatterns) >= keptPatterns || a.kept >= keptTopics {
+			a.byPatterns, a.kept = make(map[string]*patternTopics), 0
+		}
+		known = new(patternTopics)
+		a.byPatterns[key] = known
+	}
+	before := len(known.ids)
+	for ; known.seen < len(topics); known.seen++ {
+		if patterns.Match(topics[known.seen].name) {
+			known.ids = append(known.ids, uint32(known.seen))
+		}
+	}
+	a.kept += len(known.ids) - before
+	return known.ids[:len(known.ids):len(known.ids)]
+}

@@ -1,0 +1,245 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/oncelog/oncelog"
+)
+
+// LastID returns the id of the newest event that readers can see.
+func (s *Store) LastID() uint64 {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	return s.applied.Unique
+}
+
+// Events returns the stored events that q selects, in q's order. It doesn't return events that are
+// stored after the iteration has started. It holds only a few blocks in memory, regardless of the
+// number of events. The caller may keep the records. An iteration can continue across a
+// [Store.Swap].
+//
+// If the iteration fails, the last element is a zero Record with the error. The error may be an
+// [oncelog.ErrCorrupt], [oncelog.ErrClosed] or the reason why ctx ended.
+//
+// A query with conditions or searches can read for a long time without a match. If the deadline of
+// ctx passes, its error is an [*oncelog.UnfinishedError] that tells where to continue. That place is
+// always beyond the query's start, even if reaching it takes until after the deadline. If a
+// condition can't be parsed, the error is an [oncelog.ErrInvalidQuery].
+//
+// Erased events are left out, and never count as missing.
+//
+// Events that retention has removed are left out. But if an event is missing at q.Whole or later,
+// or is removed before the iteration reaches it, the error is an [*oncelog.TrimmedError]. Only q's
+// topics and event_id determine whether an event is missing.
+//
+// Sorting by time takes long if the timestamps aren't sorted at all. Only two such queries run at
+// the same time, and others wait. They also wait while retention rewrites blocks.
+func (s *Store) Events(ctx context.Context, q oncelog.Query) iter.Seq2[oncelog.Record, error] {
+	return s.PacedEvents(ctx, q, unpaced)
+}
+
+// PacedEvents is like [Store.Events], but a query that reads far more than it returns does that in steps
+// that pace allows. Any other query is limited by how fast its caller takes the events.
+func (s *Store) PacedEvents(ctx context.Context, q oncelog.Query, pace Pace) iter.Seq2[oncelog.Record, error] {
+	return func(yield func(oncelog.Record, error) bool) {
+		visit := func(r oncelog.Record) bool { return yield(r, nil) }
+		var err error
+		if q.Order.IsByTime() {
+			err = s.eventsByTime(ctx, q, pace, visit)
+		} else {
+			_, err = s.read(ctx, q, pace, func() bool { return false }, visit)
+		}
+		if err != nil {
+			yield(oncelog.Record{}, err)
+		}
+	}
+}
+
+// Read calls visit with the events that [Store.Events] would return, until visit returns false or
+// isOver returns true. It returns the position that it has reached: a query that continues after it
+// misses nothing. Every call makes progress, whatever isOver returns. q must not sort by time, and
+// the position is only valid for ascending ids.
+func (s *Store) Read(
+	ctx context.Context, q oncelog.Query, isOver func() bool, visit func(oncelog.Record) (more bool),
+) (reached uint64, err error) {
+	return s.read(ctx, q, unpaced, isOver, visit)
+}
+
+func (s *Store) read(
+	ctx context.Context, q oncelog.Query, pace Pace, isOver func() bool, visit func(oncelog.Record) (more bool),
+) (reached uint64, err error) {
+	end := max(q.After, min(s.LastID(), q.Before-1)) // if Before is 0, Before-1 is the highest id
+	reached = q.After
+	p, err := s.planQuery(q, nil)
+	left := cmp.Or(q.Limit, math.MaxInt)
+	var examined oncelog.Moment // in either direction
+	c := new(chunk)
+	for left > 0 && err == nil && p.scan != nil {
+		if err := interruption(ctx, &q, examined); err != nil {
+			return reached, err
+		}
+		if p.horizon != s.currentHorizon() {
+			p, err = s.planQuery(p.rest())
+			continue
+		}
+		// The first chunk doesn't wait, so a reader that is up to date never queues behind scans.
+		readErr := pace.stepIf(ctx, c.isSparse, func() (err error) {
+			c = &chunk{plan: &p, limit: left, lookups: p.scan.values.lookups}
+			return s.readChunk(c)
+		})
+		if errors.Is(readErr, errRemoved) || p.horizon != s.currentHorizon() {
+			// Some blocks may already have lost their events. Or a descending scan continued below
+			// lo, and reached a block that was deleted after the scan had found it in an index.
+			p, err = s.planQuery(p.rest())
+			continue
+		}
+		if readErr != nil {
+			return reached, readErr
+		}
+		if c.seenBytes == 0 {
+			break
+		}
+		// readChunk has unlocked genMu, so a slow caller delays neither Swap nor Close.
+		for i := range c.found {
+			r := c.found[i].event()
+			if left--; !visit(r) || left == 0 {
+				return r.ID, nil
+			}
+		}
+		if p.reached = c.reached; p.reached > q.After {
+			examined.ID = min(p.reached, p.hi)
+		}
+		if last := min(c.reached, p.hi); last > reached { // else the block ends before the query begins
+			reached = last
+			if isOver() {
+				return reached, nil
+			}
+		}
+	}
+	if err != nil {
+		return reached, err
+	}
+	return max(end, reached), nil // events may have been stored since end was set
+}
+
+// interruption returns the error with which a query ends because of ctx, or nil if it continues.
+// examined is the last event that it has examined, or zero.
+func interruption(ctx context.Context, q *oncelog.Query, examined oncelog.Moment) error {
+	cause := context.Cause(ctx)
+	switch {
+	case cause == nil || !q.IsFiltered() || !errors.Is(cause, context.DeadlineExceeded):
+		return cause
+	case examined.ID == 0:
+		return nil // otherwise the caller would repeat the same query forever
+	}
+	return &oncelog.UnfinishedError{Reached: examined, Cause: cause}
+}
+
+const (
+	// chunkBytes is how many bytes of records a query reads before it unlocks genMu. It may exceed
+	// this limit by one block.
+	chunkBytes = 64 << 10
+	// sparseBytes is how much a search reads for a chunk, unless it finds chunkBytes earlier. Each chunk
+	// needs a new iterator, and may have to wait for its turn.
+	sparseBytes = 1 << 20
+)
+
+// chunk is the part of a query's result that is read while genMu is locked once.
+type chunk struct {
+	plan *plan
+	// limit is the maximum number of events in found.
+	limit int
+	found []foundRecord
+	// seenBytes is the size of the blocks that were read. It's 0 at the end of the query.
+	// keptBytes is the size of the records that were copied.
+	seenBytes, keptBytes int
+	// lookups is the count of the plan's [indexCursor] before the chunk.
+	lookups int
+	// isSparse means that a search has read sparseBytes, and found little.
+	isSparse bool
+	// reached is the last event that was examined.
+	reached uint64
+}
+
+// readChunk fills an empty chunk with the next events of its query.
+func (s *Store) readChunk(c *chunk) error {
+	gen, err := s.borrow()
+	if err != nil {
+		return err
+	}
+	defer s.genMu.RUnlock()
+	return (&reader{gen: gen}).read(c.plan.scan, c.visit)
+}
+
+// visit copies the selected records of a block. If most records are selected, it copies all of the
+// block's records together.
+func (c *chunk) visit(b block) (enough bool) {
+	c.seenBytes += b.size()
+	c.reached = b.last()
+	if c.plan.Order == oncelog.ByIDDescending {
+		c.reached = b.first
+	}
+	var places []int
+	for i := range c.plan.matches(b) {
+		if places = append(places, i); len(c.found)+len(places) == c.limit {
+			break
+		}
+	}
+	// The block's memory is only valid during this call, but the caller may keep the events.
+	copyAll := 2*len(places) > b.len()
+	if copyAll {
+		b.records = slices.Clone(b.records)
+	}
+	c.found = slices.Grow(c.found, len(places))
+	for _, i := range places {
+		f := b.at(i)
+		if !copyAll {
+			f.raw = slices.Clone(f.raw)
+		}
+		c.found, c.keptBytes = append(c.found, f), c.keptBytes+len(f.raw)
+	}
+	switch {
+	case len(c.found) == c.limit:
+		return true
+	case !c.plan.isSearch():
+		return c.seenBytes >= chunkBytes
+	}
+	c.isSparse = c.seenBytes >= sparseBytes || c.plan.scan.values.lookups-c.lookups >= stepLookups
+	return c.isSparse || c.keptBytes >= chunkBytes
+}
+
+// foundRecord is a record with its id and processed_at, which its block stores.
+type foundRecord struct {
+	raw         rawRecord
+	id          uint64
+	processedAt int64
+}
+
+// at returns the i-th record. It shares memory with the block.
+func (b *block) at(i int) foundRecord {
+	return foundRecord{raw: b.record(i), id: b.first + uint64(i), processedAt: b.processedAt}
+}
+
+// event decodes the record. The payload shares memory with the record. The names are copied as one
+// string.
+func (f *foundRecord) event() oncelog.Record {
+	topic, eventID, source := f.raw.ends()
+	names := string(f.raw[:source])
+	return oncelog.Record{
+		ID: f.id,
+		Event: oncelog.Event{
+			Topic:     names[recordHeader:topic],
+			EventID:   names[topic:eventID],
+			Source:    names[eventID:source],
+			Timestamp: time.Unix(0, f.raw.timestamp()).UTC(),
+			Payload:   []byte(f.raw[source:]),
+		},
+		ProcessedAt: time.Unix(0, f.processedAt).UTC(),
+	}
+}

@@ -1,0 +1,344 @@
+package store
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog"
+)
+
+// scan finds the blocks that a query needs, in the query's order.
+type scan interface {
+	// next returns the next block, or a block without events at the end.
+	next(r *reader) (block, error)
+}
+
+const (
+	// fewBlocks is how many blocks a scan first gets from its index. Most queries need only one.
+	fewBlocks = 4
+	// manyBlocks is the maximum number of blocks that a scan gets from its index at a time.
+	manyBlocks = 1 << 11
+)
+
+// blockScan reads the blocks that an index has found, sorted by id. It gets a few blocks from the
+// index first, and then twice as many each time.
+type blockScan struct {
+	// at is the event from which the scan continues, up to hi, or down to lo if it's descending.
+	at, lo, hi uint64
+	descending bool
+	// long means that the scan may read many blocks for each match, so an iterator pays off.
+	long bool
+	// begun is set after the first block. In an ascending scan, no block that begins before at is
+	// needed after that.
+	begun bool
+	// values takes the place of index wherever the field index knows the candidates.
+	values indexCursor
+	// index calls add for the next blocks.
+	index func(r *reader, sc *blockScan) error
+	// ahead contains an event of each of the next blocks, in the scan's order. maxAhead limits its
+	// length. If firsts is set, they are the first events of their blocks.
+	ahead    []uint64
+	maxAhead int
+	firsts   bool
+}
+
+func newBlockScan(lo, hi uint64, descending bool) *blockScan {
+	sc := &blockScan{at: lo, lo: lo, hi: hi, descending: descending, index: everyBlock, maxAhead: fewBlocks}
+	if descending {
+		sc.at = hi
+	}
+	return sc
+}
+
+// restrictTo limits the scan to the blocks that contain the given events.
+func (sc *blockScan) restrictTo(ids []uint64) {
+	sc.maxAhead = len(ids)
+	for _, id := range ids {
+		if sc.lo <= id && id <= sc.hi {
+			sc.add(id)
+		}
+	}
+	sc.index = func(*reader, *blockScan) error { return nil }
+}
+
+func (sc *blockScan) next(r *reader) (b block, err error) {
+	from := sc.at
+	sc.at = sc.values.skip(sc.at, sc.lo, sc.hi, sc.descending)
+	switch first := sc.values.current.candidates.blockOf(sc.at); {
+	case sc.at < sc.lo || sc.at > sc.hi:
+	case first != 0:
+		b, err = r.blockAt(first)
+	case sc.at != from || sc.values.current.isIndexed:
+		// A skip can end in the middle of a block, which index would miss. So that block is read even
+		// where the field index ends.
+		b, err = r.block(sc.at)
+	default:
+		b, err = sc.nextOfIndex(r)
+	}
+	if err != nil || b.len() == 0 {
+		sc.at = 0 // the end
+		return block{}, err
+	}
+	sc.begun = true
+	if sc.descending {
+		sc.at = b.first - 1
+	} else {
+		sc.at = max(sc.at, b.last()+1) // the first block may end before at
+	}
+	for len(sc.ahead) > 0 && sc.compare(sc.ahead[0], sc.at) < 0 {
+		sc.ahead = sc.ahead[1:]
+	}
+	return b, nil
+}
+
+// nextOfIndex returns the first block of ahead, which it refills if necessary.
+func (sc *blockScan) nextOfIndex(r *reader) (block, error) {
+	if len(sc.ahead) == 0 {
+		if sc.begun {
+			sc.maxAhead = min(2*sc.maxAhead, manyBlocks)
+		}
+		if err := sc.index(r, sc); err != nil || len(sc.ahead) == 0 {
+			return block{}, err
+		}
+	}
+	if distance := max(sc.at, sc.ahead[0]) - min(sc.at, sc.ahead[0]); sc.firsts && (!sc.long || distance >= nearIDs) {
+		return r.blockAt(sc.ahead[0])
+	}
+	return r.block(sc.ahead[0])
+}
+
+// compare sorts ids in the scan's order.
+func (sc *blockScan) compare(a, b uint64) int {
+	if sc.descending {
+		return cmp.Compare(b, a)
+	}
+	return cmp.Compare(a, b)
+}
+
+// add adds the block with an event to the next blocks. It returns false if there are enough blocks
+// before this one.
+func (sc *blockScan) add(id uint64) (more bool) {
+	i, found := slices.BinarySearchFunc(sc.ahead, id, sc.compare)
+	if found || i == sc.maxAhead {
+		return found
+	}
+	sc.ahead = slices.Insert(sc.ahead[:min(len(sc.ahead), sc.maxAhead-1)], i, id)
+	return true
+}
+
+// everyBlock is the index of a scan that reads all blocks. The ids of consecutive blocks have no
+// gaps: a gap means that data is corrupted.
+func everyBlock(_ *reader, sc *blockScan) error {
+	sc.firsts = sc.begun && !sc.descending
+	sc.add(sc.at)
+	return nil
+}
+
+// topicIndex finds the blocks in which the topics have events of a span of time.
+type topicIndex struct {
+	topics []uint32
+	times  span
+}
+
+// find is the index of a scan.
+func (x topicIndex) find(r *reader, sc *blockScan) error {
+	sc.firsts = true
+	if x.times == always && r.addNewest(sc) {
+		return nil
+	}
+	if !sc.begun && !sc.descending {
+		// The scan may begin in the middle of a block. Only the last block up to there can contain
+		// that event, and most queries need no other block.
+		start := blockScan{at: sc.at, lo: sc.at, hi: sc.hi, descending: true, maxAhead: 1}
+		if err := x.find(r, &start); err != nil || len(start.ahead) > 0 {
+			sc.ahead = start.ahead
+			return err
+		}
+	}
+	it, err := r.over(kindTopic)
+	for i := 0; i < len(x.topics) && err == nil; i++ {
+		err = x.findOne(it, x.topics[i], r.gen.floor.Load(), sc)
+	}
+	return err
+}
+
+// findOne finds the blocks of one topic. Blocks below floor were deleted, but may still have
+// entries.
+func (x topicIndex) findOne(it *pebble.Iterator, topic uint32, floor uint64, sc *blockScan) error {
+	ok, step := false, it.Next
+	if sc.descending {
+		ok, step = it.SeekLT(topicKey(topic, sc.at+1)), it.Prev
+	} else {
+		ok = it.SeekGE(topicKey(topic, sc.at))
+	}
+	for ; ok; ok = step() {
+		found, first, err := parseTopicKey(it.Key())
+		if err != nil || found != topic || first > sc.hi {
+			return err
+		}
+		wanted := first >= floor
+		if wanted && x.times != always {
+			e, err := currentTopicEntry(it)
+			if err != nil {
+				return err
+			}
+			wanted = e.overlaps(x.times)
+		}
+		// A block that begins below lo can still contain lo, so a descending scan adds it before it stops.
+		if wanted && !sc.add(first) || sc.descending && first <= sc.lo {
+			return nil
+		}
+	}
+	return it.Error()
+}
+
+// reader reads blocks and indexes of one generation.
+type reader struct {
+	gen *generation
+	// it reads the keys of kind. It's nil until it's needed.
+	it   *pebble.Iterator
+	kind byte
+	// first and last are the ids of the events in the iterator's current block, or 0.
+	first, last uint64
+	// value holds the memory of the last block that blockAt has read from Pebble.
+	value io.Closer
+}
+
+// read calls visit with the next blocks of a scan until visit returns true. The next call continues
+// after that block. A block is valid until visit returns.
+func (r *reader) read(blocks scan, visit func(block) (enough bool)) (err error) {
+	defer func() { err = r.close(err) }()
+	for {
+		b, err := blocks.next(r)
+		if err != nil || b.len() == 0 || visit(b) {
+			return err
+		}
+	}
+}
+
+// close frees the reader's resources. It returns err, or its own error if err is nil.
+func (r *reader) close(err error) error {
+	err = cmp.Or(err, r.free())
+	if r.it != nil {
+		err = cmp.Or(err, r.it.Close())
+		r.it = nil
+	}
+	return readError(err)
+}
+
+// free releases the block that blockAt has returned last.
+func (r *reader) free() (err error) {
+	if r.value != nil {
+		err, r.value = r.value.Close(), nil
+	}
+	return err
+}
+
+// over returns an iterator over the keys of a kind. The iterator shows the keys as they were at the
+// first call, and is valid until a call with another kind.
+func (r *reader) over(kind byte) (it *pebble.Iterator, err error) {
+	if r.kind == kind {
+		return r.it, nil
+	}
+	if err := r.close(nil); err != nil {
+		return nil, err
+	}
+	r.kind, r.first, r.last = kind, 0, 0
+	r.it, err = r.gen.db.NewIter(keysOf(kind))
+	return r.it, err
+}
+
+// block returns the block that contains the event. It's valid until the reader is used again.
+func (r *reader) block(id uint64) (b block, err error) {
+	if b, err := r.newest(id); err != nil || b.len() > 0 {
+		return b, err
+	}
+	return r.iterated(id)
+}
+
+// nearIDs is the distance up to which stepping from block to block is cheaper than a seek or a Get.
+// That matters for events that were published one at a time, because each has its own block.
+const nearIDs = 16
+
+// iterated is block without a look at the newest blocks in memory.
+func (r *reader) iterated(id uint64) (b block, err error) {
+	it, err := r.over(kindBlock)
+	if err != nil {
+		return block{}, err
+	}
+	for {
+		var ok, sought bool
+		switch {
+		case r.last != 0 && id > r.last && id-r.last <= nearIDs:
+			ok = it.Next()
+		case id < r.first && r.first-id <= nearIDs:
+			ok = it.Prev()
+		default:
+			ok, sought = it.SeekLT(blockKey(id+1)), true
+		}
+		if !ok {
+			r.first, r.last = 0, 0
+			return block{}, cmp.Or(it.Error(), r.gen.missing(id))
+		}
+		if b, err = currentBlock(it); err != nil {
+			return block{}, err
+		}
+		wasBeyond, isBeyond := r.first > id, b.first > id
+		if r.first, r.last = b.first, b.last(); b.has(id) {
+			return b, nil
+		}
+		// A seek finds the only block that can have the event. And if a step has crossed the event, the
+		// next one would lead back, forever.
+		if sought || wasBeyond != isBeyond {
+			return block{}, r.gen.missing(id)
+		}
+	}
+}
+
+// blockAt returns the block that begins with the event first. It's cheaper than block, because
+// Pebble doesn't read any other keys.
+func (r *reader) blockAt(first uint64) (b block, err error) {
+	if err := r.free(); err != nil {
+		return b, err
+	}
+	if b, err := r.newest(first); err != nil || b.len() > 0 {
+		return b, err
+	}
+	value, closer, err := r.gen.db.Get(blockKey(first))
+	if errors.Is(err, pebble.ErrNotFound) {
+		err = r.gen.missing(first)
+	}
+	if err == nil {
+		r.value = closer
+		b, err = decodeBlock(first, value)
+	}
+	return b, err
+}
+
+// visitBlock calls visit with the block that contains the event.
+func (g *generation) visitBlock(id uint64, visit func(block)) error {
+	r := reader{gen: g}
+	b, err := r.block(id)
+	if err == nil {
+		visit(b)
+	}
+	return r.close(err)
+}
+
+// missing returns the error for an event that isn't in any block. If the event's block was deleted,
+// that's errRemoved.
+func (g *generation) missing(id uint64) error {
+	if id < g.floor.Load() {
+		return errRemoved
+	}
+	return missing(id)
+}
+
+func missing(id uint64) error {
+	return fmt.Errorf("%w: event %d is in no block", oncelog.ErrCorrupt, id)
+}

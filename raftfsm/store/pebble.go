@@ -258,9 +258,13 @@ type generation struct {
 	trimmed chan struct{}
 	// damage is the first corruption that was found in a checkpoint of the database, or nil.
 	damage atomic.Pointer[error]
-	// refs counts the store itself, its background tasks, and the calls into db that await has
+	// refs counts the store itself, its background tasks, long reads, and the calls into db that await has
 	// started, including calls that it no longer waits for.
 	refs atomic.Int64
+	// replacedBy is the directory in which the snapshot arrived that has replaced this generation, or "". Its
+	// entry in [copies] keeps erasures pending until this generation is removed. Swap sets it before it drops
+	// the store's reference.
+	replacedBy string
 }
 
 func (s *Store) generationDir(number uint64) string {
@@ -325,10 +329,14 @@ func (s *Store) borrow() (*generation, error) {
 	return s.gen, nil
 }
 
-// unref drops a reference to gen. When the last reference is dropped, it closes the database and
-// frees the store's resources.
+// unref drops a reference to gen. When the last reference is dropped, it closes the database. If that
+// was the live one, the store has been closed, so unref also frees the store's resources.
 func (s *Store) unref(gen *generation) error {
 	if gen.refs.Add(-1) > 0 {
+		return nil
+	}
+	if gen.replacedBy != "" {
+		s.removeGeneration(gen)
 		return nil
 	}
 	return s.finish(func() error { return errors.Join(readError(gen.db.Close()), s.release()) })

@@ -595,9 +595,8 @@ func (s *Store) Swap(i *Incoming) error {
 	s.sleepers.wakeAll()
 	s.startBackground()
 	s.durable = p.durable
-	if s.removeGeneration(old) {
-		s.copies.forget(i.dir) // until now, it stood for the old generation
-	}
+	old.replacedBy = i.dir
+	s.drop(old)
 	return nil
 }
 
@@ -636,21 +635,18 @@ func (s *Store) replace(next *generation, sum summary) {
 	s.rewrites.Add(1)
 }
 
-// removeGeneration closes and removes the old generation, and reports whether it is gone. It only
-// logs errors, because the new generation is already live and the next Open removes the files.
-func (s *Store) removeGeneration(old *generation) bool {
-	if old.refs.Load() > 1 {
-		// The store has failed, and a task or a call into Pebble still uses the database.
-		return false
-	}
+// removeGeneration closes and removes a generation that a snapshot has replaced. It only logs errors,
+// because the new generation is already live and the next Open removes the files.
+func (s *Store) removeGeneration(old *generation) {
 	err := s.closeDB(old.db)
 	if err == nil {
 		err = s.fs.RemoveAll(old.dir)
 	}
 	if err != nil {
 		s.log.Warn("the generation before a snapshot was not removed", "dir", old.dir, "error", err)
+		return
 	}
-	return err == nil
+	s.copies.forget(old.replacedBy)
 }
 
 // current is the content of the file CURRENT, which names the live generation. The file looks like

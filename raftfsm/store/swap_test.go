@@ -356,3 +356,22 @@ func TestASnapshotLeavesTheReserve(t *testing.T) {
 		require.Equal(t, []string{"a"}, names)
 	}
 }
+
+// A long read of a meter doesn't hold up a snapshot, so it can outlast its generation.
+func TestTheLastReaderRemovesAReplacedGeneration(t *testing.T) {
+	t.Parallel()
+	_, stream := sender(t)
+	s := openStore(t, vfs.NewMem())
+	old, err := s.retain()
+	require.NoError(t, err)
+	incoming, err := s.Receive(bytes.NewReader(stream))
+	require.NoError(t, err)
+	require.NoError(t, s.Swap(incoming))
+	require.Zero(t, s.AllPurged(), "the old generation may have erased events")
+	_, err = loadSummary(old.db)
+	require.NoError(t, err)
+
+	s.drop(old)
+	onlyLive(t, s)
+	require.Equal(t, s.Purged(), s.AllPurged())
+}

@@ -193,7 +193,7 @@ func adviceForNew(f *Frame) string {
 // that was just restored from a backup, or recovered after the other nodes were lost.
 func adviceForFew(f *Frame) string {
 	if f.Stats.Unique == 0 {
-		return `Good for trying things out. "oncelog cluster" starts three.`
+		return `To keep a copy in a bucket, run "oncelog backup continuous".`
 	}
 	join := "HOST:7946"
 	for _, m := range f.Cluster.Nodes {

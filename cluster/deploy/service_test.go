@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -27,8 +28,10 @@ func TestServiceIsLockedDown(t *testing.T) {
 	}
 	node, backup, timer := install("oncelog.service"), install("oncelog-backup.service"), install("oncelog-backup.timer")
 	export, hourly := install("oncelog-export.service"), install("oncelog-export.timer")
+	continuous := install("oncelog-continuous.service")
 	for _, args := range [][]string{
-		{"verify", node, backup, timer, export, hourly},
+		{"verify", node, backup, timer, export, hourly, continuous},
+		{"security", "--offline=true", "--threshold=15", continuous},
 		{"security", "--offline=true", "--threshold=15", node},
 		{"security", "--offline=true", "--threshold=15", backup},
 		{"security", "--offline=true", "--threshold=15", export},
@@ -37,6 +40,49 @@ func TestServiceIsLockedDown(t *testing.T) {
 		require.NoError(t, err, "%s", out)
 		require.NotContains(t, string(out), "ignoring", "a setting that systemd does not know")
 	}
+}
+
+// rclone saves a renewed OAuth token by renaming a new file over its settings, so it needs the whole directory.
+func TestServicesLetRcloneSaveItsTokens(t *testing.T) {
+	t.Parallel()
+	settings := fromManual(t, "backup.md", `RCLONE_CONFIG=([\w/.]+)`)
+	for _, name := range []string{"backup", "export", "continuous"} {
+		unit, err := os.ReadFile("oncelog-" + name + ".service")
+		require.NoError(t, err)
+		require.Contains(t, string(unit), "\nReadWritePaths=-"+filepath.Dir(settings)+"\n")
+	}
+}
+
+// The manual's commands end as soon as the Job does, and only start the nodes if it has succeeded.
+func TestWaitingForTheRestoreJob(t *testing.T) {
+	t.Parallel()
+	const kubectl = `sleep() { conditions=$OUTCOME; }
+kubectl() {
+	case $1 in
+	get) echo "$conditions" ;;
+	wait) echo "waits for an hour"; false ;;
+	*) echo "$*" ;;
+	esac
+}
+`
+	commands := fromManual(t, "containers.md", "(kubectl apply -f kubernetes-restore.yaml[^`]*)")
+	for outcome, starts := range map[string]bool{"SuccessCriteriaMet Complete": true, "FailureTarget Failed": false} {
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", kubectl+commands)
+		cmd.Env = append(os.Environ(), "OUTCOME="+outcome)
+		said, _ := cmd.CombinedOutput()
+		require.NotContains(t, string(said), "waits for an hour")
+		require.Equal(t, starts, strings.Contains(string(said), "apply -f kubernetes.yaml"), "%s", said)
+	}
+}
+
+// fromManual returns the group of a pattern in a page of the manual.
+func fromManual(t *testing.T, page, pattern string) string {
+	t.Helper()
+	text, err := os.ReadFile("../../docs/" + page)
+	require.NoError(t, err)
+	found := regexp.MustCompile(pattern).FindSubmatch(text)
+	require.NotNil(t, found, pattern)
+	return string(found[1])
 }
 
 // Docker must restart the nodes when the machine restarts. Since Docker stopped them cleanly,

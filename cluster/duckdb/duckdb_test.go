@@ -70,6 +70,14 @@ func TestTheViewAgreesWithAggregate(t *testing.T) {
 		t.Errorf("the view has %q instead of %q", stored, want)
 	}
 
+	// oncelog adds these amounts, but they don't fit the view's type. The view must show that it leaves them out.
+	publish("huge", []string{`3.4028235e38`, `-1e20`, `"n/a"`, `1`})
+	huge := query(t, strings.ReplaceAll(view, "lake/usage", "lake/huge"),
+		"SELECT 'all', count(*) FILTER (too_large), sum(amount) FROM usage")
+	if want := fmt.Sprintf("all %d %d", eventsPerTopic/2, eventsPerTopic/4); huge[0] != want {
+		t.Errorf("the view has %q instead of %q", huge, want)
+	}
+
 	publish("costs", []string{`1.4999999999999999e-06`, `0.00012345678901234567`, `3.0000000000000004e-09`, `12`})
 	compare(regexp.MustCompile(`DECIMAL\(.*?\)`).ReplaceAllString(view, tinyType), "costs", "2026-01-01", "2027-01-01")
 }

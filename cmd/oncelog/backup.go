@@ -26,9 +26,11 @@ input, and need room for a temporary copy in $TMPDIR.`,
 		Example: `  oncelog backup save events.backup
   oncelog backup save - | gzip >events.backup.gz
   oncelog backup nightly --dir backups
+  oncelog backup continuous --dir backups --to s3:bucket/oncelog
   oncelog backup inspect events.backup
   oncelog backup restore events.backup --data-dir /var/lib/oncelog`,
-	}, newBackupSave(c), newBackupNightly(c), newBackupInspect(c), newBackupRestore(c))
+	}, newBackupSave(c), newBackupNightly(c), newBackupContinuous(c), newBackupInspect(c),
+		newBackupRestore(c), newBackupReplay(c))
 }
 
 // backupFile returns the file in the arguments.

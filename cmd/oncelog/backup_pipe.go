@@ -80,8 +80,12 @@ func openBackup(ctx context.Context, c *console.Console, path string) (f *backup
 // backupsIn returns the end of an error message that lists a directory's last backups, or "". In a
 // container without a shell, there is no other way to see them.
 func backupsIn(dir string) string {
-	const most = 10
 	names, _ := fs.Glob(os.DirFS(dir), "*.backup") // the pattern is valid
+	return listBackups(dir, names)
+}
+
+func listBackups(dir string, names []string) string {
+	const most = 10
 	if len(names) == 0 {
 		return ""
 	}
@@ -92,11 +96,16 @@ func backupsIn(dir string) string {
 // because its verification jumps back and forth. The file has all events in plain text, so it's removed as
 // soon as use returns. If use has opened it, it stays readable until it's closed.
 func withTemporaryFile(use func(path string) error) error {
+	return withTemporaryDir(func(dir string) error { return use(filepath.Join(dir, "piped.backup")) })
+}
+
+// withTemporaryDir does the same with an empty directory.
+func withTemporaryDir(use func(dir string) error) error {
 	dir, err := os.MkdirTemp("", "oncelog-")
 	if err != nil {
 		return fmt.Errorf("%w; name a directory with room for the backup in TMPDIR", err)
 	}
-	return errors.Join(use(filepath.Join(dir, "piped.backup")), os.RemoveAll(dir))
+	return errors.Join(use(dir), os.RemoveAll(dir))
 }
 
 // copyUntil is [io.Copy], but returns when ctx ends, even if the other end of a pipe is stuck.

@@ -3,18 +3,23 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/shellwords"
 )
 
 func newBackupRestore(c *console.Console) *cobra.Command {
-	var dir, name string
+	var dir, name, from string
 	cmd := &cobra.Command{
-		Use:   "restore FILE",
+		Use:   "restore [FILE]",
 		Short: "Create the first node of a new cluster from a backup",
 		Long: `Create the first node of a new cluster from a backup. Use it when all nodes are
 lost, or to set up a second cluster.
@@ -29,13 +34,17 @@ old cluster can't join.
 Tokens that were revoked after the backup are valid again. Retention rules
 are paused until you confirm them with "oncelog retention confirm".
 
+With --from, the backup comes from the place of "oncelog backup continuous". It
+is the newest one there, unless you give its name, and needs room in $TMPDIR.
+Afterwards, "oncelog backup replay" brings back the events since that backup.
+
 Start the new node first. Then add other nodes with empty directories.`,
 		Example: `  oncelog backup restore events.backup --data-dir /var/lib/oncelog &&
     oncelog serve --data-dir /var/lib/oncelog`,
 		Args: maxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path, err := backupFile(args)
-			if err != nil {
+			if err != nil && from == "" {
 				return err
 			}
 			if dir == "" {
@@ -44,12 +53,54 @@ Start the new node first. Then add other nodes with empty directories.`,
 			if err := node.CheckName(name); err != nil {
 				return usage("--%w", err)
 			}
+			if from != "" {
+				return restoreFrom(cmd.Context(), c, rclone.Remote(from), path, dir, name)
+			}
 			return restoreBackup(cmd.Context(), c, path, dir, name)
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data-dir", "", "directory for the new node's data, which must be empty or not exist")
 	cmd.Flags().StringVar(&name, "name", "n1", "name of the new node")
+	cmd.Flags().StringVar(&from, "from", "", "download the backup from this `place`, such as s3:bucket/oncelog")
 	return cmd
+}
+
+// restoreFrom restores a backup that "oncelog backup continuous" has copied: file, or the newest if that is "".
+func restoreFrom(ctx context.Context, c *console.Console, from rclone.Remote, file, dir, name string) error {
+	place := from.Join(backupsFolder)
+	files, err := place.Names(ctx)
+	if err != nil {
+		return err
+	}
+	// These names sort by time. Another name, such as old.backup, would pass for the newest.
+	dated := slices.DeleteFunc(slices.Clone(files), func(file string) bool {
+		matches, _ := filepath.Match("????-??-??T*.backup", file) // the pattern is valid
+		return !matches
+	})
+	if file == "" && len(dated) == 0 {
+		return fmt.Errorf(`%s has no backups; --from must be the --to of "oncelog backup continuous"`, place)
+	}
+	if file == "" {
+		file = dated[len(dated)-1]
+	}
+	if !slices.Contains(files, file) {
+		return fmt.Errorf("%s has no backup %s%s", place, file, listBackups(string(place), dated))
+	}
+	c.Say("downloading %s", place.Join(file))
+	err = withTemporaryDir(func(downloads string) error {
+		if err := place.Download(ctx, downloads, file); err != nil {
+			return err
+		}
+		return restoreBackup(ctx, c, filepath.Join(downloads, file), dir, name)
+	})
+	if errors.Is(err, oncelog.ErrCorrupt) {
+		return fmt.Errorf("%w; add the name of an older backup to the command%s", err, listBackups(string(place), dated))
+	}
+	if err == nil {
+		c.Print("Before any publisher starts, bring back the events since the backup:\n  oncelog backup replay --from %s",
+			shellwords.Quote(string(from)))
+	}
+	return err
 }
 
 func restoreBackup(ctx context.Context, c *console.Console, path, dir, name string) error {

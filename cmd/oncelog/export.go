@@ -23,6 +23,8 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
+const defaultFileSize = 128 << 20
+
 // exportOptions are the flags of export.
 type exportOptions struct {
 	clientOptions
@@ -32,10 +34,11 @@ type exportOptions struct {
 	reportAs          string
 	moveTo            string
 	resume, acceptGap bool
+	replayed          bool
 }
 
 func newExport(c *console.Console) *cobra.Command {
-	o := exportOptions{fileSize: 128 << 20}
+	o := exportOptions{fileSize: defaultFileSize}
 	cmd := &cobra.Command{
 		Use:   "export --dir DIR",
 		Short: "Write new events to files, for DuckDB and other engines",
@@ -78,6 +81,7 @@ runs leave out events with an older timestamp, even if they arrive late.`,
 	flags.Var(&o.fileSize, "file-size", "maximum size of a file before compression")
 	flags.StringVar(&o.moveTo, "move-to", "", "move finished files to this `place` with rclone, such as s3:bucket/usage")
 	flags.BoolVar(&o.resume, "resume", false, "if the export's state is lost, continue after the newest exported file")
+	flags.BoolVar(&o.replayed, "replayed", false, `like --resume, for a log that "oncelog backup replay" has completed`)
 	flags.BoolVar(&o.acceptGap, "accept-gap", false, "continue even if retention removed events that weren't exported")
 	flags.StringVar(&o.reportAs, "report", "", "report the outcome to the nodes under this `name`, for alerts")
 	flags.Lookup("file-size").DefValue = "128MiB"
@@ -150,7 +154,7 @@ func exportEvents(
 	report := exportReport{Files: []export.File{}}
 	options := export.Options{
 		Dir: o.dir, Selection: s, Log: o.query.Log, Whole: o.query.Whole, FileSize: uint64(o.fileSize),
-		Resume: o.resume, AcceptGap: o.acceptGap,
+		Resume: o.resume || o.replayed, Replayed: o.replayed, AcceptGap: o.acceptGap,
 		OnGap: func(gap *oncelog.TrimmedError) {
 			shown.progress.Clear()
 			c.Say("warning: the export lacks the events that retention has removed between positions %d and %d",
@@ -170,6 +174,9 @@ func exportEvents(
 		},
 	}
 	if o.moveTo != "" {
+		if err := rclone.Remote(o.moveTo).Check(ctx, o.dir); err != nil {
+			return fmt.Errorf("--move-to %s: %w", o.moveTo, err)
+		}
 		options.Bucket, options.Place = rclone.Remote(o.moveTo), strings.TrimRight(o.moveTo, "/")
 	}
 	var err error

@@ -39,6 +39,10 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv(programVariable, "1"); err != nil {
 		panic(err)
 	}
+	// With this variable, Debian's rclone can't use S3 at all, not even the tests' server, which has no TLS.
+	if err := os.Unsetenv("AWS_CA_BUNDLE"); err != nil {
+		panic(err)
+	}
 	testenv.SetParallel(8)
 	// memberlist's last exchange may run for one timeout after Shutdown. bolt leaves a goroutine
 	// behind when it panics on a damaged file.
@@ -68,7 +72,7 @@ func (s *outputBuffer) String() string {
 }
 
 // find waits for a match and returns its first group.
-func (s *outputBuffer) find(t *testing.T, pattern string) string {
+func (s *outputBuffer) find(t testing.TB, pattern string) string {
 	t.Helper()
 	re := regexp.MustCompile(pattern)
 	require.Eventually(t, func() bool { return re.MatchString(s.String()) }, time.Minute, 10*time.Millisecond, "%s", pattern)

@@ -127,7 +127,7 @@ groups:
       # These metrics come from "oncelog export --report NAME", and work like those of backups.
       - alert: OncelogExportFailed
         expr: >
-          max by (job, export) (last_over_time(oncelog_export_last_failure_timestamp_seconds[7d]))
+          max by (job, export) (last_over_time(oncelog_export_last_failure_timestamp_seconds{export!="continuous"}[7d]))
           unless max by (job, export) (last_over_time(oncelog_export_last_success_timestamp_seconds[7d]))
           > max by (job, export) (last_over_time(oncelog_export_last_failure_timestamp_seconds[7d]))
         for: 15m
@@ -138,12 +138,24 @@ groups:
           runbook: export.md#when-an-export-stops
       # Three hours suit an hourly export.
       - alert: OncelogExportMissing
-        expr: abs(time() - max by (job, export) (last_over_time(oncelog_export_last_success_timestamp_seconds[7d]))) > 3 * 3600
+        expr: abs(time() - max by (job, export) (last_over_time(oncelog_export_last_success_timestamp_seconds{export!="continuous"}[7d]))) > 3 * 3600
         labels: { severity: ticket }
         annotations:
           summary: "The export {{ $labels.export }} hasn't succeeded for {{ $value | humanizeDuration }}"
           do: Check that its machine and its timer are running, and that its token is valid.
           runbook: export.md#hourly-exports
+      # "oncelog backup continuous" reports each minute. If it has never succeeded, its failures count.
+      - alert: OncelogContinuousBackupBehind
+        expr: >
+          abs(time() - (
+            max by (job) (last_over_time(oncelog_export_last_success_timestamp_seconds{export="continuous"}[7d]))
+            or min by (job) (min_over_time(oncelog_export_last_failure_timestamp_seconds{export="continuous"}[7d]))
+          )) > 5 * 60
+        labels: { severity: page }
+        annotations:
+          summary: "No events were copied to the bucket for {{ $value | humanizeDuration }}"
+          do: '"journalctl -u oncelog-continuous" shows why. Until it works again, only the nodes have the new events.'
+          runbook: one-machine.md#keep-it-working
       # Only you know which exports should exist. For each of them, add a rule like this one:
       # - { record: "oncelog:export_expected", expr: vector(1), labels: { job: orders, export: hourly } }
       - alert: OncelogExportNeverReported

@@ -191,3 +191,20 @@ tests:
       - { eval_time: 21m, alertname: OncelogConsumerFailing, exp_alerts: *failing }
       - { eval_time: 30m, alertname: OncelogConsumerFailing, exp_alerts: *failing }
       - { eval_time: 41m, alertname: OncelogConsumerFailing, exp_alerts: [{ exp_labels: { severity: ticket, job: o, consumer: hooks }, exp_annotations: { summary: Events of the consumer hooks keep failing, do: '"oncelog consumers show hooks" lists the events with their reasons. Fix the cause: the consumer keeps retrying them.', runbook: troubleshooting.md#events-keep-failing } }] }
+  - name: the continuous backup of o stops after two minutes, and the one of p never succeeds
+    interval: 1m
+    input_series:
+      - { series: 'oncelog_export_last_success_timestamp_seconds{job="o",instance="n1",export="continuous"}', values: '0 60 120x6 540' }
+      - { series: 'oncelog_export_last_failure_timestamp_seconds{job="p",instance="n1",export="continuous"}', values: '_ _ 120+60x7' }
+      - { series: 'oncelog_export_last_success_timestamp_seconds{job="q",instance="n1",export="hourly"}', values: '0x9' }
+    alert_rule_test:
+      - { eval_time: 7m, alertname: OncelogContinuousBackupBehind }
+      - eval_time: 8m
+        alertname: OncelogContinuousBackupBehind
+        exp_alerts:
+          - exp_labels: { severity: page, job: o }
+            exp_annotations: &uncopied
+              summary: No events were copied to the bucket for 6m 0s
+              do: '"journalctl -u oncelog-continuous" shows why. Until it works again, only the nodes have the new events.'
+              runbook: one-machine.md#keep-it-working
+          - { exp_labels: { severity: page, job: p }, exp_annotations: *uncopied }

@@ -99,7 +99,7 @@ var (
 	metricName = regexp.MustCompile(`\boncelog_\w+`)
 	timeRange  = regexp.MustCompile(`\[(\d\w+)\]`)
 	partName   = regexp.MustCompile(`_(bucket|sum|count)$`)
-	runbook    = regexp.MustCompile(`(?m)^ +runbook: (\w+\.md)#(\S+)$`)
+	runbook    = regexp.MustCompile(`(?m)^ +runbook: ([\w-]+\.md)#(\S+)$`)
 	alertName  = regexp.MustCompile(`(?m)^ +- alert: \w+$`)
 	heading    = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	notInLinks = regexp.MustCompile(`[^a-z0-9 -]`)

@@ -8,7 +8,8 @@ import (
 
 // Bucket is the place that finished files are moved to.
 type Bucket interface {
-	Names(context.Context) ([]string, error)
+	// Names returns the names of all files or, faster, those of the given names that exist.
+	Names(ctx context.Context, only ...string) ([]string, error)
 	ReadFile(ctx context.Context, name string) ([]byte, error)
 	// Move moves a file out of the directory dir. It fails if the name belongs to a file with other content.
 	Move(ctx context.Context, dir, name string) error
@@ -20,9 +21,52 @@ func (e *exporter) listBucket(ctx context.Context) error {
 	if e.Bucket == nil {
 		return nil
 	}
+	if isCurrent, err := e.isBucketCurrent(ctx); isCurrent || err != nil {
+		e.inBucket = []uint64{e.state.File.First}
+		return err
+	}
 	names, err := e.Bucket.Names(ctx)
 	e.inBucket = finishedFiles(names)
 	return err
+}
+
+// isBucketCurrent reports whether two names show that the bucket ends with the state's file. That saves
+// listing it, which takes long with a file for each minute.
+func (e *exporter) isBucketCurrent(ctx context.Context) (bool, error) {
+	names, err := e.dir.Names()
+	if err != nil || len(finishedFiles(names)) > 0 ||
+		!e.state.Selection.isAll() || e.state.File == (File{}) || e.Resume || e.Place != e.state.Place {
+		return false, err
+	}
+	names, err = e.Bucket.Names(ctx, e.state.File.Name, fileName(e.state.nextFile()))
+	return slices.Equal(names, []string{e.state.File.Name}), err
+}
+
+// checkOverlap returns an error if the bucket's newest file has events of the directory's later files. That
+// happens if another machine has resumed the export while this one still had a file to move.
+func (e *exporter) checkOverlap(ctx context.Context) error {
+	names, err := e.dir.Names()
+	own, newest := append(finishedFiles(names), e.state.File.First), newestOf(e.inBucket)
+	i := slices.IndexFunc(own, func(first uint64) bool { return first >= newest })
+	if err != nil || newest == 0 || i < 0 || own[i] == newest { // Move compares files with the same name
+		return err
+	}
+	compressed, err := e.Bucket.ReadFile(ctx, fileName(newest))
+	if err != nil {
+		return err
+	}
+	f, _, err := contents{newest, compressed}.describe()
+	if err != nil {
+		return fmt.Errorf("the bucket's %w; replace it with an intact copy, or move it elsewhere", err)
+	}
+	if f.LastEvent >= own[i] {
+		return &StuckError{
+			fmt.Sprintf("the bucket's %s already has events of %s", f.Name, fileName(own[i])),
+			"if another machine has taken over, stop one of the two exports. " +
+				"To continue here, empty the directory and run once with --resume",
+		}
+	}
+	return nil
 }
 
 // moveFiles moves the directory's finished files to the bucket. It moves the oldest first, and stops at
@@ -38,9 +82,10 @@ func (e *exporter) moveFiles(ctx context.Context) error {
 	for _, first := range finishedFiles(names) {
 		// An export that started over elsewhere cuts the same events into files with other names.
 		if first < newestOf(e.inBucket) && !slices.Contains(e.inBucket, first) {
-			return fmt.Errorf("the bucket has newer files than %s, and may already have its events; "+
+			return &StuckError{
+				fmt.Sprintf("the bucket has newer files than %s, and may already have its events", fileName(first)),
 				"if it has, empty the directory and run once with --resume, or else move the file yourself",
-				fileName(first))
+			}
 		}
 		if err := e.Bucket.Move(ctx, e.Dir, fileName(first)); err != nil {
 			return err

@@ -64,6 +64,16 @@ type state struct {
 	Place string `json:"place,omitempty"`
 }
 
+// nextFile returns the first position of the next file.
+func (s *state) nextFile() uint64 {
+	// In an export of all events, each name follows from the previous file, even if the events in between were
+	// erased. So it's the same on any machine, and a missing file has a known name.
+	if s.Selection.isAll() {
+		return s.File.LastEvent + 1
+	}
+	return s.ID + 1
+}
+
 // directory has the steps that change an export's directory. Each is on disk when it returns.
 type directory struct{ fileSystem }
 

@@ -22,4 +22,6 @@
 // If the state is lost, the newest finished file can replace it, because the export has every selected
 // event up to that file's last one. A run only notices the loss if it sees such a file, in the directory
 // or in its [Bucket].
+//
+// A [Replay] goes the other way: it publishes the files of an export of all events to a restored log.
 package export

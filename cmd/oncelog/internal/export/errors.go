@@ -22,7 +22,8 @@ const (
 	howToResume = "run once with --resume to continue after the last exported event. " +
 		"That needs the newest exported file, either in the directory or in the place that --move-to names"
 	keepApart = "and keep its files apart from the old ones. " +
-		"If lost events are published again, both exports will have them"
+		"If lost events are published again, both exports will have them. " +
+		`But if "oncelog backup replay" has brought them back, run once with --replayed instead`
 )
 
 // behindError returns the error for a finished file that the state doesn't know. A run would export its
@@ -39,9 +40,17 @@ func behindError(first uint64, inBucket bool) error {
 
 // otherPlaceError returns the error for a run that would scatter the export's files over two places.
 func otherPlaceError(recorded, given string) error {
-	return fmt.Errorf("this export moves its files to %s, not %s; correct --move-to, "+
-		"or move the earlier files there and run once with --resume", recorded, given)
+	return &StuckError{
+		fmt.Sprintf("this export moves its files to %s, not %s", recorded, given),
+		"correct --move-to, or move the earlier files there and run once with --resume",
+	}
 }
+
+// StuckError means that the directory, the bucket and the log don't fit together. Its Advice names the flags
+// of "oncelog export", so other commands replace it.
+type StuckError struct{ Problem, Advice string }
+
+func (e *StuckError) Error() string { return e.Problem + "; " + e.Advice }
 
 // SelectionError means that the directory belongs to an export of other events.
 type SelectionError struct {

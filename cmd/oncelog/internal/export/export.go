@@ -38,6 +38,9 @@ type Options struct {
 	// Resume lets the run continue after the newest finished file, if the state is lost, is older than that
 	// file, or belongs to a log that the cluster doesn't know. It also accepts a new Place.
 	Resume bool
+	// Replayed means that a restored log gets its events back from a [Replay]. The run then continues after the
+	// newest finished file, even without Resume, if the log has that file's events at their positions.
+	Replayed bool
 	// Bucket is nil if the files stay in the directory. OnMove is called after a file was moved there.
 	Bucket Bucket
 	OnMove func(name string)
@@ -89,7 +92,8 @@ type exporter struct {
 	state state
 	// isNew is set until the directory has a state.
 	isNew bool
-	// inBucket has the first positions of the files that were in the bucket when the run started.
+	// inBucket has the first positions of the files that were in the bucket when the run started. It may
+	// lack all but the newest.
 	inBucket []uint64
 	// draft is nil between two files.
 	draft *draft
@@ -105,14 +109,17 @@ func run(ctx context.Context, log Log, files fileSystem, o Options) (Position, e
 }
 
 // loadState sets the state, and reports whether a finished file is newer than it knows.
-func (e *exporter) loadState() (isBehind bool, err error) {
+func (e *exporter) loadState(ctx context.Context) (isBehind bool, err error) {
 	recorded, err := e.dir.load()
-	if err != nil && (!e.Resume || !errors.Is(err, errCorrupted)) {
+	if err != nil && (!e.Resume && !e.Replayed || !errors.Is(err, errCorrupted)) {
 		return false, err
 	}
 	e.state = state{Format: format, Selection: e.Selection, Position: Position{e.Log, e.Selection.After}}
 	if e.isNew = recorded == nil; !e.isNew {
 		e.state = *recorded
+	}
+	if err := e.listBucket(ctx); err != nil {
+		return false, err
 	}
 	hasMoved := e.Place != "" && e.state.Place != "" && e.Place != e.state.Place
 	first, inBucket, err := e.newestFile()
@@ -120,7 +127,7 @@ func (e *exporter) loadState() (isBehind bool, err error) {
 	switch {
 	case err != nil:
 		return false, err
-	case isBehind && !e.Resume:
+	case isBehind && !e.Resume && !e.Replayed:
 		return false, behindError(first, inBucket)
 	case !slices.Equal(e.state.Selection.Flags(), e.Selection.Flags()):
 		return false, &SelectionError{Recorded: e.state.Selection, Given: e.Selection, Empty: e.state.File == File{}}
@@ -136,10 +143,7 @@ func (e *exporter) loadState() (isBehind bool, err error) {
 
 // prepare loads the state, and completes what earlier runs have left undone.
 func (e *exporter) prepare(ctx context.Context) error {
-	if err := e.listBucket(ctx); err != nil {
-		return err
-	}
-	isBehind, err := e.loadState()
+	isBehind, err := e.loadState(ctx)
 	if err != nil {
 		return err
 	}
@@ -151,6 +155,9 @@ func (e *exporter) prepare(ctx context.Context) error {
 	}
 	if renamed {
 		e.OnFile(e.state.File)
+	}
+	if err := e.checkOverlap(ctx); err != nil {
+		return err
 	}
 	// Files without a state may be another export's, so they stay until resume has checked them.
 	mustResume := isBehind || e.isNew && e.Resume
@@ -188,13 +195,13 @@ func (e *exporter) start(ctx context.Context) (end uint64, err error) {
 	return end, nil
 }
 
-// newest returns the position of the log's newest event. If the log has lost anything up to the position
+// endOf returns the position of the log's newest event. If the log has lost anything up to the position
 // from, the error is an [*oncelog.CursorAheadError].
-func (e *exporter) newest(ctx context.Context, from Position) (Position, error) {
+func endOf(ctx context.Context, log Log, from Position) (Position, error) {
 	// Totals of no topic read no event, but name the log and its end. Unlike the log's statistics, they
 	// are open to a token that is limited to topics.
 	nothing := oncelog.Query{Allowed: oncelog.TopicPatterns{}, Log: from.Log, After: from.ID}
-	totals, err := e.log.Aggregate(ctx, oncelog.Aggregation{Query: nothing}, oncelog.Linearizable)
+	totals, err := log.Aggregate(ctx, oncelog.Aggregation{Query: nothing}, oncelog.Linearizable)
 	return Position{totals.Log, totals.Through}, err
 }
 
@@ -280,7 +287,7 @@ func (e *exporter) add(ctx context.Context, id uint64, line []byte) (err error) 
 		}
 	}
 	if e.draft == nil {
-		if e.draft, err = newDraft(e.dir, e.state.ID+1); err != nil {
+		if e.draft, err = newDraft(e.dir, e.state.nextFile()); err != nil {
 			return err
 		}
 	}
@@ -299,7 +306,7 @@ func (e *exporter) finishFile(ctx context.Context) error {
 func (e *exporter) commit(ctx context.Context, last uint64) error {
 	// If the log is restored during a read, the client continues in the new log, provided that it has the
 	// events read so far. The position would then be recorded with the wrong log.
-	now, err := e.newest(ctx, Position{e.state.Log, last})
+	now, err := endOf(ctx, e.log, Position{e.state.Log, last})
 	if errors.Is(err, oncelog.ErrCursorAhead) || err == nil && now.Log != e.state.Log {
 		return errLogChanged
 	}

@@ -43,7 +43,7 @@ func newLog(topics string) *fakeLog {
 // publish adds an event for each letter. Up to position 9, their lines have the same length.
 func (l *fakeLog) publish(topics string) {
 	for _, topic := range topics {
-		id, at := uint64(len(l.records)+1), time.Unix(1e9, 0)
+		id, at := uint64(len(l.records)+1), time.Unix(1e9, 0).UTC()
 		l.records = append(l.records, oncelog.Record{ID: id, ProcessedAt: at.Add(time.Duration(l.restores) * time.Second), Event: oncelog.Event{
 			Topic: string(topic), EventID: fmt.Sprint(id), Source: l.lineage.Own(), Timestamp: at,
 			Payload: []byte(`{"n":0.10000000000000000001}`),
@@ -244,8 +244,10 @@ type fakeBucket struct {
 	failing string
 }
 
-func (b *fakeBucket) Names(context.Context) ([]string, error) {
-	return slices.Collect(maps.Keys(b.bucket)), nil
+func (b *fakeBucket) Names(_ context.Context, only ...string) ([]string, error) {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(b.bucket)), func(name string) bool {
+		return len(only) > 0 && !slices.Contains(only, name)
+	}), nil
 }
 
 func (b *fakeBucket) ReadFile(_ context.Context, name string) ([]byte, error) {

@@ -10,12 +10,12 @@ import (
 // followLog moves the state to the cluster's current log, and returns the position of its newest event.
 // It fails if a restore has lost an event that was exported.
 func (e *exporter) followLog(ctx context.Context) (Position, error) {
-	newest, err := e.newest(ctx, e.state.Position)
+	newest, err := endOf(ctx, e.log, e.state.Position)
 	if ahead, ok := errors.AsType[*oncelog.CursorAheadError](err); ok && !e.isNew {
 		if err := e.stepBack(ctx, ahead); err != nil {
 			return Position{}, err
 		}
-		return e.newest(ctx, e.state.Position)
+		return endOf(ctx, e.log, e.state.Position)
 	}
 	if err == nil && e.state.Log != "" && e.state.Log != newest.Log {
 		// The logs may share more than the export has read so far.
@@ -43,6 +43,8 @@ func (e *exporter) stepBack(ctx context.Context, ahead *oncelog.CursorAheadError
 		// The restore has only lost events that the export passed over. Others have their positions now.
 		e.state.Position, e.state.Earlier = Position{ahead.Log, min(last, e.state.ID)}, earlier
 		return nil
+	case e.Replayed:
+		return e.resume(ctx)
 	case ahead.Last > 0:
 		return lostError(Position{e.state.Log, ahead.Last})
 	case e.Resume:
@@ -56,7 +58,7 @@ func (e *exporter) stepBack(ctx context.Context, ahead *oncelog.CursorAheadError
 // unrelated logs.
 func (e *exporter) shared(ctx context.Context, positions []Position) (kept []Position, _ error) {
 	for _, p := range positions {
-		_, err := e.newest(ctx, p)
+		_, err := endOf(ctx, e.log, p)
 		if ahead, ok := errors.AsType[*oncelog.CursorAheadError](err); ok {
 			p.ID = ahead.Last
 		} else if err != nil {

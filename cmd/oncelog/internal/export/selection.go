@@ -52,6 +52,8 @@ func (s *Selection) Flags() (words []string) {
 	return words
 }
 
+func (s *Selection) isAll() bool { return len(s.Flags()) == 0 }
+
 // topics returns the selected topics in order. It omits a topic that a prefix already selects. There is
 // always at least one.
 func (s *Selection) topics() (needed oncelog.TopicPatterns) {

@@ -1,91 +1,139 @@
-// Package rclone puts files into a bucket, or any other place that the program rclone can reach. It
-// never replaces or deletes a file there. rclone takes its settings from its own file and variables.
+// Package rclone puts files into a bucket, or any other place that the program rclone can reach, and gets
+// them back. A file appears there complete or not at all, and is never replaced or deleted. rclone takes its
+// settings from its own file and variables.
 package rclone
 
 import (
-	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
-	"syscall"
 	"time"
 )
 
 // Remote is a directory as rclone names it, such as s3:bucket/usage or /mnt/archive.
 type Remote string
 
-// Names returns the names of the directory's files. A directory that doesn't exist yet has none.
-func (r Remote) Names(ctx context.Context) ([]string, error) {
-	const directoryNotFound = 3
-	out, err := run(ctx, "lsf", "--files-only", "--", string(r))
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == directoryNotFound {
-		return nil, nil
+// Join returns the place of a name in the directory.
+func (r Remote) Join(name string) Remote {
+	if strings.HasSuffix(string(r), ":") { // with a slash, an SFTP path would no longer start at home
+		return r + Remote(name)
 	}
+	return Remote(strings.TrimRight(string(r), "/") + "/" + name)
+}
+
+var errSameDirectory = errors.New("it's the same directory as --dir; name a place on another disk or machine")
+
+// Check returns an error if the place is a local path that can't be meant for the files of the directory dir.
+func (r Remote) Check(ctx context.Context, dir string) error {
+	first, rest, _ := strings.Cut(string(r), "/")
+	if strings.Contains(first, ":") {
+		return nil
+	}
+	here, errHere := filepath.Abs(dir)
+	there, errThere := filepath.Abs(string(r))
+	if here == there && errHere == nil && errThere == nil {
+		return errSameDirectory
+	}
+	if first == "" {
+		return nil
+	}
+	// An existing directory may only be the result of the same mistake.
+	remotes, err := call{}.output(ctx, "listremotes")
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stat(first); err != nil || slices.Contains(strings.Fields(string(remotes)), first+":") {
+		return fmt.Errorf("without a colon, that is a directory on this machine; "+
+			"write %s:%s for a remote, or ./%s for the directory", first, rest, r)
+	}
+	return nil
+}
+
+// entry describes a file in the directory.
+type entry struct {
+	Name    string
+	Size    int64
+	ModTime string
+}
+
+// hasTime reports whether the file was modified at a time. Some places only keep whole seconds.
+func (e entry) hasTime(t time.Time) bool {
+	modified, err := time.Parse(time.RFC3339, e.ModTime)
+	return err == nil && modified.Sub(t).Abs() < time.Second
+}
+
+// list describes the directory's files, or only those with the given names.
+func (r Remote) list(ctx context.Context, only ...string) (map[string]entry, error) {
+	const directoryNotFound = 3
+	// On S3, a file's type and time take one more request.
+	out, err := call{only: only}.output(ctx, "lsjson", "--files-only", "--no-mimetype",
+		fmt.Sprint("--no-modtime=", len(only) == 0), "--", string(r))
+	files := make(map[string]entry)
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == directoryNotFound {
+		return files, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	var entries []entry
+	if err := decode(out, &entries); err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		files[e.Name] = e
+	}
+	return files, nil
+}
+
+func decode(output []byte, v any) error {
+	if err := json.Unmarshal(output, v); err != nil {
+		return fmt.Errorf("rclone's output isn't the expected JSON (%w); check the variables RCLONE_*", err)
+	}
+	return nil
+}
+
+// Names returns the sorted names of the directory's files. A directory that doesn't exist yet has none. Given
+// any names, it only looks for those, which takes the same time however many files there are.
+func (r Remote) Names(ctx context.Context, only ...string) ([]string, error) {
+	files, err := r.list(ctx, only...)
 	if err != nil {
 		return nil, fmt.Errorf("list %s: %w", r, err)
 	}
-	return strings.FieldsFunc(string(out), func(c rune) bool { return c == '\n' }), nil
+	return slices.Sorted(maps.Keys(files)), nil
 }
 
 // ReadFile returns the content of a file in the directory.
 func (r Remote) ReadFile(ctx context.Context, name string) ([]byte, error) {
-	out, err := run(ctx, "cat", "--include", "/"+name, "--", string(r))
+	files, err := r.list(ctx, name)
+	var out []byte
+	if err == nil {
+		out, err = call{only: []string{name}}.output(ctx, "cat", "--", string(r))
+	}
+	// The caller would blame the file, and someone might delete it.
+	if size := files[name].Size; err == nil && size >= 0 && size != int64(len(out)) {
+		err = fmt.Errorf("rclone has printed %d bytes for a file of %d; check the variables RCLONE_*", len(out), size)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s in %s: %w", name, r, err)
 	}
 	return out, nil
 }
 
-// Move moves a file of the local directory dir. If the name is taken, the contents must be equal.
-func (r Remote) Move(ctx context.Context, dir, name string) error {
-	// "rclone moveto" ignores --immutable. Without --checksum, equal files with different times conflict.
-	if err := r.transfer(ctx, dir, name, "move", "--checksum", "--no-traverse"); err != nil {
-		return fmt.Errorf("move %s to %s: %w", name, r, err)
-	}
-	return nil
-}
-
-// Copy copies the files of the local directory dir that match a pattern, unless they are already there.
-func (r Remote) Copy(ctx context.Context, dir, pattern string) error {
-	if err := r.transfer(ctx, dir, pattern, "copy"); err != nil {
-		return fmt.Errorf("copy to %s: %w", r, err)
-	}
-	return nil
-}
-
-func (r Remote) transfer(ctx context.Context, dir, pattern string, command ...string) error {
+// Download copies one or more files into the local directory dir. It leaves out those that don't exist.
+func (r Remote) Download(ctx context.Context, dir string, names ...string) error {
 	dir, err := filepath.Abs(dir) // rclone takes a relative path with a colon for a remote
+	if err == nil {
+		err = call{only: names}.run(ctx, "copy", "--", string(r), dir)
+	}
 	if err != nil {
-		return err
+		return fmt.Errorf("download from %s: %w", r, err)
 	}
-	_, err = run(ctx, append(command, "--immutable", "--include", "/"+pattern, "--", dir, string(r))...)
-	if err != nil && strings.Contains(err.Error(), "immutable") {
-		return fmt.Errorf("%w; a different file there has the same name. If something else writes there, use "+
-			"another place. Only delete that file if it's cut off", err)
-	}
-	return err
-}
-
-// run runs rclone, and returns its output. The error ends with rclone's last message.
-func run(ctx context.Context, args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, "rclone", args...)
-	// After SIGTERM, rclone can still clean up an incomplete upload.
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = 10 * time.Second
-	out, err := cmd.Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		said := bytes.TrimSpace(exit.Stderr)
-		err = fmt.Errorf("rclone: %w: %s", err, said[bytes.LastIndexByte(said, '\n')+1:])
-		if bytes.Contains(said, []byte("section in config file")) {
-			err = fmt.Errorf(`%w; check the remote's name with "rclone listremotes", as this user`, err)
-		}
-		return nil, err
-	}
-	if errors.Is(err, exec.ErrNotFound) {
-		return nil, errors.New("rclone isn't in $PATH; install it from your distribution or from https://rclone.org")
-	}
-	return out, err
+	return nil
 }

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
+)
+
+// replayOptions has the flags of "oncelog backup replay".
+type replayOptions struct {
+	clientOptions
+	from      string
+	acceptGap bool
+	skip      []uint
+}
+
+func newBackupReplay(c *console.Console) *cobra.Command {
+	var o replayOptions
+	cmd := &cobra.Command{
+		Use:   "replay --from PLACE",
+		Short: "After a restore, bring back the events since the backup",
+		Long: `Publish the events that "oncelog backup continuous" has exported since the
+restored backup. Each event gets its original position.
+
+First create the meters that are newer than the backup. Keep all publishers
+stopped until the command has succeeded. If it's interrupted, run it again.
+
+The command downloads the files to $TMPDIR, and verifies them before it
+publishes anything. It stops at a missing or corrupted file, and at an event
+that is rejected. If you give up an event, a placeholder in the topic
+` + export.GapTopic + ` takes its position.`,
+		Example: `  oncelog backup replay --from s3:bucket/oncelog`,
+		Args:    maxArgs(0),
+		PreRunE: rejectEmpty,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), c) },
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&o.from, "from", "", "the continuous backup's `place`, such as s3:bucket/oncelog (required)")
+	flags.BoolVar(&o.acceptGap, "accept-gap", false, "continue without the events that no file has")
+	flags.UintSliceVar(&o.skip, "skip", nil, "give up the events at these `positions`")
+	flags.Lookup("skip").DefValue = ""
+	o.declare(flags)
+	return cmd
+}
+
+func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
+	if o.from == "" {
+		return usage(`--from is required: the --to of "oncelog backup continuous", such as s3:bucket/oncelog`)
+	}
+	log, err := o.open() // this client waits for a node that is still starting
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	place, told := rclone.Remote(o.from).Join(eventsFolder), time.Now()
+	replay := export.Replay{
+		Log: log, From: place, AcceptGap: o.acceptGap,
+		OnWarning: func(text string) { c.Say("warning: %s", text) },
+		OnProgress: func(step string, done, all int) {
+			if done == all || time.Since(told) >= progressInterval {
+				told = time.Now()
+				c.Say("%s %s of %s", step, console.Number(done), console.Count(all, "file"))
+			}
+		},
+	}
+	for _, id := range o.skip {
+		replay.Skip = append(replay.Skip, uint64(id))
+	}
+	var result export.Replayed
+	err = withTemporaryDir(func(dir string) (err error) {
+		replay.Dir = dir
+		result, err = replay.Run(ctx)
+		return err
+	})
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return errors.New("interrupted; keep the publishers stopped, and run the command again to continue")
+	case err != nil:
+		return fmt.Errorf("replay %s: %w", place, err)
+	case o.output == outputJSON:
+		return console.WriteJSON(c.Out, result)
+	}
+	c.Print("Published %s after position %d. The log ends at position %d.",
+		console.Count(result.Events, "event"), result.After, result.Position)
+	if result.Placeholders > 0 {
+		c.Print("Totals and balances lack %s; see the topic %s.", console.Count(result.Placeholders, "event"), export.GapTopic)
+	}
+	c.Print("The newest exported event was stored at %s.", result.LastExported.UTC().Format(time.RFC3339))
+	return nil
+}

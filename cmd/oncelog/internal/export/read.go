@@ -1,0 +1,101 @@
+package export
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+
+	"github.com/klauspost/compress/gzip"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+// contents is a finished file that is read back.
+type contents struct {
+	first      uint64
+	compressed []byte
+}
+
+// records yields the file's events. Only its end shows that they are intact, because the checksum is there.
+func (c contents) records() iter.Seq2[oncelog.Record, error] {
+	return func(yield func(oncelog.Record, error) bool) {
+		if err := c.read(func(r oncelog.Record) bool { return yield(r, nil) }); err != nil {
+			yield(oncelog.Record{}, fmt.Errorf("%s is cut off or corrupted (%w)", fileName(c.first), err))
+		}
+	}
+}
+
+func (c contents) read(yield func(oncelog.Record) bool) error {
+	text, err := gzip.NewReader(bytes.NewReader(c.compressed))
+	if err != nil {
+		return err
+	}
+	var decoder wire.Decoder
+	for lines, next := bufio.NewReader(text), c.first; ; {
+		line, err := lines.ReadBytes('\n')
+		if errors.Is(err, io.EOF) && len(line) == 0 && next > c.first {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		r, err := decoder.Record(line)
+		switch {
+		case err != nil:
+			return err
+		case r.ID < next:
+			return errors.New("its events don't fit its name, or are out of order")
+		case !yield(r):
+			return nil
+		}
+		next = r.ID + 1
+	}
+}
+
+// describe verifies the file, and returns its description and its last event.
+func (c contents) describe() (f File, last oncelog.Record, _ error) {
+	f = File{Name: fileName(c.first), First: c.first}
+	for r, err := range c.records() {
+		if err != nil {
+			return f, last, err
+		}
+		f.Events, f.Last, f.LastEvent, last = f.Events+1, r.ID, r.ID, r
+	}
+	return f, last, nil
+}
+
+// errDiffers means that the log has another event than a file at some position.
+var errDiffers = errors.New("the log has another event")
+
+// compare compares the file's events through a position with the log's, and returns how many are equal. It
+// ignores processed_at, which a replay changes, and the events that the log has erased or removed.
+func (c contents) compare(ctx context.Context, log Log, through uint64) (equal int, _ error) {
+	q := oncelog.Query{After: c.first - 1, Before: through + 1, Whole: through + 1}
+	next, stop := iter.Pull2(c.records())
+	defer stop()
+	var exported oncelog.Record
+	for stored, err := range log.Events(ctx, q, oncelog.Linearizable) {
+		for more := true; err == nil && exported.ID < stored.ID; {
+			if exported, err, more = next(); !more {
+				return equal, nil
+			}
+		}
+		switch {
+		case err != nil:
+			return 0, err
+		case exported.ID > stored.ID:
+		case stored.Key() == placeholder(stored.ID).Key(),
+			stored.Key() == exported.Key() && stored.Timestamp.Equal(exported.Timestamp) &&
+				stored.Source == exported.Source && bytes.Equal(stored.Payload, exported.Payload):
+			equal++
+		default:
+			return 0, fmt.Errorf("%w at position %d than %s", errDiffers, stored.ID, fileName(c.first))
+		}
+	}
+	return equal, nil
+}

@@ -92,6 +92,7 @@ func (t *txn) decide(events []stagedEvent, batchLimits meter.Limits, processedAt
 	var seen Counters
 	for i, e := range events {
 		v, o, limits := &t.slots[e.slot], &outcomes[i], t.nextLimits(&batchLimits)
+		// A refusal's mark isn't 0 either, so a refused event stays refused even if it would fit now.
 		if v.id != 0 {
 			*o = t.repeat(v.stored, e.record, limits)
 			seen.addRepeated(o)
@@ -102,10 +103,12 @@ func (t *txn) decide(events []stagedEvent, batchLimits meter.Limits, processedAt
 			t.meters.holds.Settle(t.holdKey(e))
 		}
 		id := given.First + seen.Unique
+		// A limit needs a decision even if the last meter is gone, or its event would be stored unchecked.
 		if len(t.meters.all) > 0 || len(limits) > 0 {
 			o.Refusal = t.admit(id, e.record, limits, processedAt)
 			o.Totals = t.encodeFigures(limits)
 		}
+		// The key is written for a refusal too, so that each retry gets the same answer.
 		if v.fresh = true; o.IsRefused() {
 			v.stored = o.Refusal.mark()
 			continue
@@ -115,6 +118,8 @@ func (t *txn) decide(events []stagedEvent, batchLimits meter.Limits, processedAt
 		seen.Unique++
 		t.addToBlock(id, e, processedAt)
 	}
+	// A block ends with its batch. Nodes divide the log into transactions differently, but must all write the
+	// same blocks.
 	t.closeBlock(processedAt)
 	t.applied.add(seen)
 	given.Count = seen.Unique
@@ -201,6 +206,7 @@ func (s *Store) find(k dedupKey, tables *dedupTables) (stored, error) {
 		return v, nil
 	}
 	v, err := tables.find(k)
+	// This is an old duplicate, and its neighbors may be repeated next. A refused event has no block.
 	if err == nil && v.id != 0 && !v.isRefused() && s.locality.shouldRead(v.id) {
 		err = tables.gen.visitBlock(v.id, func(b block) { s.locality.add(b, s.topicIDs) })
 		if errors.Is(err, errRemoved) {
@@ -311,6 +317,7 @@ func (r *localityCache) find(k dedupKey) (stored, bool) {
 // shouldRead records that a lookup in the tables found id. It reports whether enough lookups led to
 // nearby ids to make it worth reading the block.
 func (r *localityCache) shouldRead(id uint64) bool {
+	// The numbers start at 1, because 0 stands for an unused mark.
 	n := id/localitySpan + 1
 	mark := &r.marks[n%localityMarks]
 	if mark.neighbourhood != n {
@@ -341,5 +348,6 @@ func (r *localityCache) add(b block, topicIDs map[string]uint32) {
 		k := newDedupKey(topicIDs[string(e.topic())], e.eventID())
 		r.young[k] = stored{id: b.first + uint64(i), payload: e.payloadHash()}
 	}
+	// Without credit, find wouldn't even look at the new entries.
 	r.credit = min(r.credit+b.len(), localityKeys)
 }

@@ -62,6 +62,7 @@ func hashOfKey(k dedupKey) uint64 {
 // probe returns the slot that has a key, with its entry. If there is none, it returns the unused slot
 // where the key belongs, and nil. There always is an unused slot.
 func (g *keySegment) probe(k dedupKey, hash uint64) (slot, entry []byte) {
+	// The product's high half maps the hash to a slot without a division.
 	first, _ := bits.Mul64(hash, uint64(2*g.most))
 	for i := int(first); ; i++ {
 		if i == 2*g.most {
@@ -71,6 +72,7 @@ func (g *keySegment) probe(k dedupKey, hash uint64) (slot, entry []byte) {
 		switch content := binary.LittleEndian.Uint32(slot); {
 		case content == 0:
 			return slot, nil
+		// These bits rule out nearly all other keys without fetching their entries from memory.
 		case uint16(content>>16) == uint16(hash|1):
 			entry = g.entry(int(uint16(content)))
 			if binary.LittleEndian.Uint64(entry) == k.lo && binary.LittleEndian.Uint64(entry[8:]) == k.hi &&
@@ -106,6 +108,7 @@ func (r *recentKeys) reserve(keys, most int) (err error) {
 	for ; keys > 0; keys -= most {
 		g := keySegment{memory: r.spare, most: most}
 		if r.spare = nil; g.memory != nil {
+			// The old entries can stay, because only the index leads to them.
 			clear(g.memory[:g.indexBytes()])
 		} else if g.memory, err = newOffHeap(g.indexBytes() + most*entryBytes); err != nil {
 			return err
@@ -118,11 +121,14 @@ func (r *recentKeys) reserve(keys, most int) (err error) {
 // add adds a new key of the commit at index to the first segment that has room.
 func (r *recentKeys) add(k dedupKey, v stored, index uint64) {
 	i := len(r.segments) - 1
+	// reserve may have added several segments. They must fill up in order, because dropDurable drops them in
+	// order.
 	for i > 0 && !r.segments[i-1].isFull() {
 		i--
 	}
 	g, hash := &r.segments[i], hashOfKey(k)
 	slot, _ := g.probe(k, hash)
+	// One bit of the hash is always set, or the slot of entry 0 could look unused.
 	binary.LittleEndian.PutUint32(slot, uint32(hash|1)<<16|uint32(g.len))
 	entry := g.entry(g.len)
 	binary.LittleEndian.PutUint64(entry, k.lo)
@@ -138,6 +144,8 @@ func (g *keySegment) isFull() bool { return g.len == g.most }
 // dropDurable drops the segments up to the log index durable, except the newest segments.
 func (r *recentKeys) dropDurable(durable uint64) {
 	n := 0
+	// The last segment is still filling up, so it doesn't count toward keptSegments. One that isn't durable
+	// must stay: lookups skip the memtables, and would take its keys for new ones.
 	for ; n < len(r.segments)-1-keptSegments && r.segments[n].last <= durable; n++ {
 		r.spare.free()
 		r.spare = r.segments[n].memory

@@ -123,6 +123,8 @@ func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *indexWalk, err e
 	p, where := &c.plan, q.Where
 	q.Where, q.Search, q.Order = nil, nil, oncelog.ByID
 	rewrites := s.rewrites.Load() // before anything is read
+	// If a trim comes between the plan and the count, its events would be both scanned and reported as
+	// removed. So try again until both have seen the same horizon.
 	for counted := false; !counted; {
 		if *p, err = s.planQuery(q, nil); err != nil {
 			return nil, err
@@ -133,6 +135,7 @@ func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *indexWalk, err e
 	p.byKey = p.byKey && len(p.horizon.erased.within(p.lo, p.hi)) == 0
 	switch {
 	case p.scan == nil || p.byKey && len(p.scan.ahead) == 0:
+		// This empty range has no parts, so the workers end without touching a block.
 		p.lo, p.hi = 1, 0
 	case p.byKey:
 		p.lo, p.hi = p.scan.ahead[0], p.scan.ahead[len(p.scan.ahead)-1]
@@ -197,6 +200,7 @@ type ScanWorker struct {
 
 // NewWorker returns a worker that adds its events to fold. The caller must close it.
 func (c *ParallelScan) NewWorker(fold Fold) *ScanWorker {
+	// at starts beyond end, so that the first step takes a part.
 	return &ScanWorker{
 		scan: c, fold: fold, at: 1, tables: tableReader{store: c.plan.store, tables: c.tables},
 		values: c.values, skipThrough: make(map[string]uint64),
@@ -226,6 +230,8 @@ func (k *ScanWorker) Step() (more bool, err error) {
 // next returns the block with the worker's next event, or no block at the end of the step.
 func (k *ScanWorker) next(r *reader) (b block, err error) {
 	for k.at = k.skip(k.at); k.at > k.stretch.last; {
+		// Stretches without candidates never reach visit, so the cost is checked here too. Otherwise, their
+		// lookups could keep genMu locked for the whole scan.
 		if k.at = k.stretch.last + 1; k.cost >= stepBytes || !k.nextStretch() {
 			return block{}, nil
 		}
@@ -277,6 +283,7 @@ func (k *ScanWorker) nextStretch() bool {
 	lookups := k.values.lookups
 	k.stretch = *k.values.at(k.at)
 	k.stretch.first, k.stretch.last = k.at, min(k.stretch.last, k.end)
+	// The lookups are converted to bytes, so that stepLookups of them use up a step.
 	k.cost += (k.values.lookups - lookups) * stepBytes / stepLookups
 	k.includeErased()
 	k.at = k.skip(k.at)
@@ -289,6 +296,7 @@ func (k *ScanWorker) includeErased() {
 	p, s := &k.scan.plan, &k.stretch
 	k.isErasedCounted = false
 	erased := p.horizon.erased.within(s.first, s.last)
+	// Without the field index, visit comes across the erased events anyway.
 	if !s.isIndexed || len(erased) == 0 || !p.times.overlaps(s.times) {
 		return
 	}
@@ -296,6 +304,7 @@ func (k *ScanWorker) includeErased() {
 	k.isErasedCounted = p.times.encloses(s.times)
 	var selected candidates
 	for _, e := range erased {
+		// An erased event that retention has removed since is already part of Removed.
 		if p.hasTopic(e.Topic) && e.ID > p.horizon.of(e.Topic) {
 			selected = append(selected, candidate{id: e.ID})
 		}
@@ -323,7 +332,11 @@ func (k *ScanWorker) visit(b block) (enough bool) {
 		}
 		r.view(id, e)
 		switch {
+		// The event is removed, or has another topic. If the query has all topics, neither can be true beyond
+		// the last removed event, which saves the lookup.
 		case (!anyTopic || id <= p.horizon.last) && id <= k.lastSkipped(r):
+		// This comes before the names, because a purge overwrites them. The count must not depend on whether
+		// this node has purged the event yet.
 		case erased.Has(id):
 			k.countErased(r)
 		case p.matchNames(r):
@@ -373,6 +386,7 @@ func (p *plan) isOvertaken(b block) bool {
 	if now == p.horizon {
 		return false
 	}
+	// A new erasure only does harm once the purge has overwritten the record.
 	for _, e := range now.erased.within(max(b.first, p.lo), min(b.last(), p.hi)) {
 		if r := b.record(int(e.ID - b.first)); len(r) > 0 && r.isBlank() && !p.horizon.erased.Has(e.ID) &&
 			p.matchTopic(r) {
@@ -380,6 +394,8 @@ func (p *plan) isOvertaken(b block) bool {
 		}
 	}
 	for topic := range p.trimmable(now) {
+		// A record that was dropped no longer shows its topic. So any overlap of the newly removed ids with
+		// the block and the query has to count.
 		if max(p.horizon.of(topic)+1, b.first, p.lo) <= min(now.of(topic), b.last(), p.hi) {
 			return true
 		}

@@ -50,6 +50,8 @@ func newIndexWalk(p *plan, rewrites uint64) *indexWalk {
 		}
 	case p.times != always:
 		x.kind = kindTime
+		// An entry that begins before the query's span can reach into it, so each range starts earlier by the
+		// width of its class.
 		for class := range uint8(maxClass + 1) {
 			x.left = append(x.left, pebble.KeyRange{
 				Start: openAt(class, p.times.least), End: timeKey(class, p.times.greatest, math.MaxUint64),
@@ -101,6 +103,7 @@ func (x *indexWalk) read(it *pebble.Iterator) error {
 		keys := &x.left[0]
 		for ok := it.SeekGE(keys.Start); ok && bytes.Compare(it.Key(), keys.End) < 0; ok = it.Next() {
 			if cost++; cost > stepEntries {
+				// The next step has a new iterator, and this one's key doesn't outlive it.
 				keys.Start = slices.Clone(it.Key())
 				return nil
 			}
@@ -108,6 +111,7 @@ func (x *indexWalk) read(it *pebble.Iterator) error {
 			if err != nil {
 				return err
 			}
+			// The time index isn't sorted by id, so it also yields blocks for which the set has no bits.
 			if x.entries++; x.plan.lo <= e.first && e.first <= x.plan.hi && e.overlaps(x.plan.times) {
 				x.found.add(e.first)
 			}
@@ -161,6 +165,7 @@ func (s *blockSet) next(from, end uint64) uint64 {
 	for s != nil && from <= end {
 		bit := (from - s.lo) >> s.shift
 		if word := s.words[bit/64] >> (bit % 64); word != 0 {
+			// A bit can stand for several ids, and the first of them may be below from.
 			return max(from, s.lo+(bit+uint64(bits.TrailingZeros64(word)))<<s.shift)
 		}
 		from = s.lo + (bit/64+1)*64<<s.shift
@@ -171,5 +176,6 @@ func (s *blockSet) next(from, end uint64) uint64 {
 // mayContinueAt reports whether one of the set's blocks may contain an event.
 func (s *blockSet) mayContinueAt(id uint64) bool {
 	const blockEvents = maxBlockBytes / recordHeader // no block has more
+	// The set only knows where blocks begin, so look back as far as a block can reach.
 	return s == nil || s.next(id-min(id-s.lo, blockEvents), id) <= id
 }

@@ -42,6 +42,7 @@ func (s *Store) blockTables(lo, hi uint64) (tables []blockTable, err error) {
 	levels, err := gen.db.SSTables(pebble.WithKeyRangeFilter(blockKey(lo), blockKey(hi+1)))
 	for _, level := range levels {
 		for _, t := range level {
+			// A table that retention has cut is virtual: it has no file of its own, only a backing one.
 			if first, err := parseBlockKey(t.Smallest.UserKey); err == nil {
 				tables = append(tables, blockTable{first, s.fs.PathJoin(gen.dir, t.BackingSSTNum.String()+".sst")})
 			}
@@ -76,6 +77,7 @@ func (r *tableReader) blockAt(first uint64) (b block, found bool) { return r.fin
 
 func (r *tableReader) find(id uint64, isFirst bool) (b block, found bool) {
 	if len(r.tables) > 0 && r.tables[0].first <= id {
+		// The worker may have jumped over whole tables, which needn't be opened.
 		next := sort.Search(len(r.tables), func(i int) bool { return r.tables[i].first > id })
 		r.closeTable()
 		r.open(r.tables[next-1].path)
@@ -86,6 +88,8 @@ func (r *tableReader) find(id uint64, isFirst bool) (b block, found bool) {
 		if b, found = r.advance(id, isFirst); found && b.has(id) {
 			return b, true
 		}
+		// The table lacks the block. If the iterator hasn't advanced, another round could repeat the same
+		// seek forever.
 		if !found || b.first > id || r.last == previous {
 			break
 		}
@@ -97,6 +101,8 @@ func (r *tableReader) find(id uint64, isFirst bool) (b block, found bool) {
 // advance moves the iterator toward the block with an event, and returns the block that it's at then.
 func (r *tableReader) advance(id uint64, isFirst bool) (b block, ok bool) {
 	var key, value []byte // they stay empty at the end of the table, or after an error
+	// Stepping to a nearby block is cheaper than a seek. Keys are first ids, so a seek for any other event
+	// has to look backward.
 	if r.last != 0 && id > r.last && id-r.last <= nearIDs {
 		if kv := r.it.Next(); kv != nil {
 			key, value = kv.K.UserKey, kv.InPlaceValue()
@@ -179,6 +185,7 @@ func (f *bufferedFile) ReadAt(p []byte, at int64) (int, error) {
 	consecutive, end := at == f.next, at+int64(len(p))
 	f.next = end
 	isBuffered := func() bool { return f.start <= at && end <= f.start+int64(len(f.buffer)) }
+	// Reading ahead is wasted on a scan that jumps, and saves few calls if the reads are large.
 	if consecutive && len(p) < bufferBytes/8 && !isBuffered() {
 		f.buffer = slices.Grow(f.buffer[:0], bufferBytes)[:bufferBytes]
 		n, _ := f.File.ReadAt(f.buffer, at) // if an error concerns p, the read below returns it

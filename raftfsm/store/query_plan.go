@@ -54,6 +54,7 @@ func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (p plan, err error
 	// This uses the same lock as hi, so that events of a new topic aren't missed.
 	p.topics = s.selectTopics(q)
 	p.open = len(q.Topics) == 0 && (q.Allowed == nil || len(p.topics) > manyTopics)
+	// Any other reader starts with whatever retention has kept, so it can't miss anything.
 	if q.Whole > 0 || accepted != nil {
 		err = s.checkGap(&p, accepted)
 	}
@@ -115,11 +116,13 @@ func timesOf(q *oncelog.Query) span {
 	}
 	if !q.Until.IsZero() {
 		end := instantOf(q.Until)
+		// Until is exclusive, and end-1 would wrap around and select all times.
 		if end == 0 {
 			return span{1, 0}
 		}
 		times.greatest = end - 1
 	}
+	// The cursor's own instant stays in the span, because events with higher ids may share it.
 	if !q.From.Timestamp.IsZero() {
 		switch from := instantOf(q.From.Timestamp); q.Order {
 		case oncelog.ByTime:
@@ -147,6 +150,7 @@ func (s *Store) selectTopics(q oncelog.Query) []uint32 {
 		ids = slices.Compact(ids)
 	case q.Allowed != nil:
 		ids = s.allowed.find(q.Allowed, s.topics)
+	// A dedup key begins with the topic, so the event_id has to be looked up in each of them.
 	case q.EventID != "":
 		for id := range s.topics {
 			ids = append(ids, uint32(id))
@@ -210,10 +214,12 @@ func (p *plan) matches(b block) iter.Seq[int] {
 		descending, known := p.Order == oncelog.ByIDDescending, &p.scan.values.current
 		id, step := first, uint64(1)
 		if descending {
+			// step is unsigned, so adding its negative wraps around to the previous id.
 			id, step = last, -step
 		}
 		for id = known.seek(id, descending); first <= id && id <= last; id = known.seek(id+step, descending) {
 			i := int(id - b.first)
+			// A block that was shrunk has empty records in place of its removed events.
 			if r := b.record(i); len(r) > 0 && p.match(id, r) && !yield(i) {
 				return
 			}
@@ -244,6 +250,7 @@ func (s *Store) findIDs(topics []uint32, eventID string) ([]uint64, error) {
 		if err = errors.Join(err, closer.Close()); err != nil {
 			return nil, err
 		}
+		// The key of a refused event has a mark in place of an id, and no block to read.
 		if !v.isRefused() {
 			ids = append(ids, v.id)
 		}
@@ -297,5 +304,6 @@ func (a *allowedTopics) find(patterns oncelog.TopicPatterns, topics []topic) []u
 		}
 	}
 	a.kept += len(known.ids) - before
+	// Queries share this array, so a caller's append must not be able to write into it.
 	return known.ids[:len(known.ids):len(known.ids)]
 }

@@ -84,6 +84,8 @@ func (s *Store) read(
 		if err := interruption(ctx, &q, examined); err != nil {
 			return reached, err
 		}
+		// Events were removed or erased since the plan was made. The old plan could still return them, and
+		// wouldn't tell the reader about a gap.
 		if p.horizon != s.currentHorizon() {
 			p, err = s.planQuery(p.rest())
 			continue
@@ -102,6 +104,7 @@ func (s *Store) read(
 		if readErr != nil {
 			return reached, readErr
 		}
+		// A chunk without matches doesn't end the query. Only one without blocks does.
 		if c.seenBytes == 0 {
 			break
 		}
@@ -109,9 +112,13 @@ func (s *Store) read(
 		for i := range c.found {
 			r := c.found[i].event()
 			if left--; !visit(r) || left == 0 {
+				// The chunk may have read further, but continuing from there would skip events that visit
+				// never got.
 				return r.ID, nil
 			}
 		}
+		// The first block may end before the query begins, which is no progress. The last one may reach
+		// beyond hi, where no event was examined.
 		if p.reached = c.reached; p.reached > q.After {
 			examined.ID = min(p.reached, p.hi)
 		}
@@ -133,6 +140,8 @@ func (s *Store) read(
 func interruption(ctx context.Context, q *oncelog.Query, examined oncelog.Moment) error {
 	cause := context.Cause(ctx)
 	switch {
+	// Only a filter that runs out of time gets a place to continue from, because it may have read far without
+	// returning an event that could serve as one.
 	case cause == nil || !q.IsFiltered() || !errors.Is(cause, context.DeadlineExceeded):
 		return cause
 	case examined.ID == 0:
@@ -210,6 +219,7 @@ func (c *chunk) visit(b block) (enough bool) {
 	case !c.plan.isSearch():
 		return c.seenBytes >= chunkBytes
 	}
+	// Lookups in the field index count too, because they take time even if they lead to few blocks.
 	c.isSparse = c.seenBytes >= sparseBytes || c.plan.scan.values.lookups-c.lookups >= stepLookups
 	return c.isSparse || c.keptBytes >= chunkBytes
 }

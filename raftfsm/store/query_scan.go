@@ -69,6 +69,7 @@ func (sc *blockScan) restrictTo(ids []uint64) {
 func (sc *blockScan) next(r *reader) (b block, err error) {
 	from := sc.at
 	sc.at = sc.values.skip(sc.at, sc.lo, sc.hi, sc.descending)
+	// If the field index knows where the candidate's block begins, a Get saves the seek.
 	switch first := sc.values.current.candidates.blockOf(sc.at); {
 	case sc.at < sc.lo || sc.at > sc.hi:
 	case first != 0:
@@ -90,6 +91,8 @@ func (sc *blockScan) next(r *reader) (b block, err error) {
 	} else {
 		sc.at = max(sc.at, b.last()+1) // the first block may end before at
 	}
+	// More than one element can be behind the scan now: a block may have several of restrictTo's events, and
+	// the field index may have skipped blocks.
 	for len(sc.ahead) > 0 && sc.compare(sc.ahead[0], sc.at) < 0 {
 		sc.ahead = sc.ahead[1:]
 	}
@@ -106,6 +109,8 @@ func (sc *blockScan) nextOfIndex(r *reader) (block, error) {
 			return block{}, err
 		}
 	}
+	// A Get needs the block's first id. It's cheaper than a seek, but a long scan reaches a nearby block
+	// faster still by stepping its iterator.
 	if distance := max(sc.at, sc.ahead[0]) - min(sc.at, sc.ahead[0]); sc.firsts && (!sc.long || distance >= nearIDs) {
 		return r.blockAt(sc.ahead[0])
 	}
@@ -124,9 +129,11 @@ func (sc *blockScan) compare(a, b uint64) int {
 // before this one.
 func (sc *blockScan) add(id uint64) (more bool) {
 	i, found := slices.BinarySearchFunc(sc.ahead, id, sc.compare)
+	// Several topics or spans can name the same block, so a repeat must not stop the caller.
 	if found || i == sc.maxAhead {
 		return found
 	}
+	// Blocks arrive in any order. If this one displaces the farthest, the next refill finds that one again.
 	sc.ahead = slices.Insert(sc.ahead[:min(len(sc.ahead), sc.maxAhead-1)], i, id)
 	return true
 }
@@ -134,6 +141,7 @@ func (sc *blockScan) add(id uint64) (more bool) {
 // everyBlock is the index of a scan that reads all blocks. The ids of consecutive blocks have no
 // gaps: a gap means that data is corrupted.
 func everyBlock(_ *reader, sc *blockScan) error {
+	// A scan may start in the middle of a block, and a descending one enters each block at its end.
 	sc.firsts = sc.begun && !sc.descending
 	sc.add(sc.at)
 	return nil
@@ -148,6 +156,8 @@ type topicIndex struct {
 // find is the index of a scan.
 func (x topicIndex) find(r *reader, sc *blockScan) error {
 	sc.firsts = true
+	// A reader that is nearly up to date has only a few blocks left. Looking through them in memory is faster
+	// than opening the index.
 	if x.times == always && r.addNewest(sc) {
 		return nil
 	}
@@ -279,6 +289,7 @@ func (r *reader) iterated(id uint64) (b block, err error) {
 		case id < r.first && r.first-id <= nearIDs:
 			ok = it.Prev()
 		default:
+			// A block's key is its first id, so the event is in the last block that begins at or before it.
 			ok, sought = it.SeekLT(blockKey(id+1)), true
 		}
 		if !ok {

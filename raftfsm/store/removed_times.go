@@ -55,6 +55,7 @@ func (g *generation) timesRemovedFrom(id uint32, t *topic) (span, error) {
 		return never, nil
 	}
 	value, closer, err := g.db.Get(removedTimesKey(id))
+	// An earlier version has removed the events without recording their times.
 	if errors.Is(err, pebble.ErrNotFound) {
 		return g.timesBefore(t.first), nil
 	}
@@ -84,6 +85,7 @@ func (g *generation) timesBefore(id uint64) span {
 
 // noteRemovedTimes records the timestamps of the events that a trim is about to remove from a topic.
 func (t *txn) noteRemovedTimes(cut *Trim, before *topic) (err error) {
+	// The database doesn't show an earlier trim of the same transaction yet.
 	times, known := t.removedTimes[cut.Topic]
 	if !known {
 		if times, err = t.gen.timesRemovedFrom(cut.Topic, before); err != nil {
@@ -106,6 +108,7 @@ func (t *txn) noteRemovedTimes(cut *Trim, before *topic) (err error) {
 			return !ok, err
 		})
 	committed := t.store.applied.Unique
+	// An estimate stands in for the unread entries. It needs a block that is already in the database.
 	if !complete {
 		times = times.union(t.gen.timesBefore(min(cut.Last, committed)))
 	}
@@ -130,6 +133,7 @@ func (t *txn) noteRemovedTimes(cut *Trim, before *topic) (err error) {
 // timestamp that the query selects.
 func (c *ParallelScan) MayLackRemoved() (bool, error) {
 	p, s := &c.plan, c.plan.store
+	// A query for all times lacks every removed event, so there is no need to read their spans.
 	if c.Removed == 0 || p.times == always {
 		return c.Removed > 0, nil
 	}
@@ -139,6 +143,7 @@ func (c *ParallelScan) MayLackRemoved() (bool, error) {
 	}
 	defer s.genMu.RUnlock()
 	for id := range p.trimmable(p.horizon) {
+		// Like countRemoved, this ignores a topic whose removed events all come before the query's start.
 		if t, ok := s.topicAt(id); ok && p.horizon.of(id) > p.After {
 			if times, err := gen.timesRemovedFrom(id, &t); err != nil || times.overlaps(p.times) {
 				return err == nil, err

@@ -86,8 +86,10 @@ func (g *generation) planTrim(id uint32, t *topic, keep Keep) (cut Trim, err err
 	// The index is read after the topic's counters, so it contains all blocks that they count.
 	ofTopic := &pebble.IterOptions{LowerBound: topicKey(id, 0), UpperBound: topicKey(id+1, 0)}
 	_, err = iterate(g.db, ofTopic, func(it *pebble.Iterator) (none struct{}, err error) {
+		// The topic's first event may be in the middle of a block, whose entry then has a lower id.
 		for ok := it.SeekLT(topicKey(id, t.first+1)); ok; ok = it.Next() {
 			_, first, err := parseTopicKey(it.Key())
+			// The counters in t don't include newer blocks, so subtracting those could wrap around.
 			if err != nil || first > t.last {
 				return none, err
 			}
@@ -110,6 +112,7 @@ func (g *generation) planTrim(id uint32, t *topic, keep Keep) (cut Trim, err err
 	if err != nil || last == 0 {
 		return cut, err
 	}
+	// A trim names exact events, but the index only knows their blocks.
 	if _, cut.Last, err = g.eventsOf(t.name, last); err == nil && next != 0 {
 		cut.First, _, err = g.eventsOf(t.name, next)
 	}
@@ -176,6 +179,7 @@ type Trim struct {
 // since [Store.PlanTrims] returned it: another trim has removed as much, or a new event was stored
 // although none was to be kept.
 func (t *txn) trim(cut Trim) error {
+	// All nodes apply the same trim, so a panic over an unknown topic would stop them all.
 	if int(cut.Topic) >= len(t.topics.known)+len(t.topics.fresh) {
 		return nil
 	}
@@ -185,6 +189,7 @@ func (t *txn) trim(cut Trim) error {
 	if cut.Last <= v.removed.Last || !keepsNone && !keepsSome {
 		return nil
 	}
+	// This comes before the update, because it needs to know where the previous trim ended.
 	if err := t.noteRemovedTimes(&cut, &v.topic); err != nil {
 		return err
 	}
@@ -225,6 +230,7 @@ func newHorizon(topics []topic, unique uint64, erased ErasedSet) *horizon {
 			h.first = min(h.first, t.first)
 		}
 		if t.removed.Last != 0 {
+			// The slice is indexed by topic id, so the untrimmed topics in between need zeros.
 			h.removed = append(h.removed, make([]uint64, i-len(h.removed))...)
 			h.removed = append(h.removed, t.removed.Last)
 			h.last = max(h.last, t.removed.Last)
@@ -235,6 +241,7 @@ func newHorizon(topics []topic, unique uint64, erased ErasedSet) *horizon {
 	}
 	h.removed, h.missing = slices.Clip(h.removed), h.events
 	for _, e := range erased.within(h.first, unique) {
+		// An event that is both erased and removed must only count once.
 		if e.ID > h.of(e.Topic) {
 			h.holes[e.Topic]++
 			h.missing++
@@ -263,6 +270,7 @@ func (s *Store) RemovedEvents() uint64 { return s.currentHorizon().events }
 
 // isRemoved reports whether a record was removed, according to the query's horizon.
 func (p *plan) isRemoved(id uint64, r rawRecord) bool {
+	// This saves looking up the topic, which takes a lock.
 	if id > p.horizon.last {
 		return false
 	}
@@ -296,6 +304,8 @@ func (s *Store) checkGap(p *plan, accepted *horizon) error {
 	if !missing {
 		return nil
 	}
+	// The topics are only all complete after the latest of their trims. With a single topic, the reader can
+	// be sent straight to its first event.
 	first := last + 1
 	if len(p.topics) == 1 {
 		first = max(first, s.topics[p.topics[0]].first)
@@ -327,6 +337,7 @@ func (s *Store) confirmGap(p *plan, accepted *horizon, gap error) error {
 // changed.
 func (p *plan) rest() (q oncelog.Query, accepted *horizon) {
 	q = p.Query
+	// The reader hasn't seen anything yet, so starting over leaves no gap in its result.
 	if p.reached == 0 {
 		return q, nil
 	}
@@ -362,6 +373,7 @@ func (g *generation) prune() {
 // deleteRemoved deletes from the disk what is removed or erased, now and after each trim and
 // erasure. Each node does that at its own pace, because readers only depend on the horizon.
 func (s *Store) deleteRemoved(ctx context.Context, gen *generation) {
+	// The node may have stopped after it shrank blocks, but before it freed their old versions.
 	cleaned, err := uint64(0), gen.mergeShrunk(ctx)
 	for {
 		h := s.currentHorizon()
@@ -371,12 +383,14 @@ func (s *Store) deleteRemoved(ctx context.Context, gen *generation) {
 		if err == nil {
 			err = s.purge(ctx, gen)
 		}
+		// Cleaning reads the whole indexes, so it waits until there is enough to gain: see cleanShare.
 		if since := h.removedBytes - cleaned; err == nil && since > 0 && since*cleanShare >= h.keptBytes {
 			cleaned = h.removedBytes
 			if err = cmp.Or(s.index.Load().clean(), cleanIndexes(ctx, gen, gen.floor.Load())); err == nil {
 				err = s.shrinkBlocks(ctx, gen, h)
 			}
 		}
+		// Close and Swap interrupt this work, which must not fail the store.
 		if err != nil && ctx.Err() == nil {
 			s.fail(fmt.Errorf("delete what retention has removed or what was erased: %w", readError(err)))
 			return
@@ -475,6 +489,7 @@ func (s *Store) shrinkBlocks(ctx context.Context, gen *generation, h *horizon) e
 	maps.DeleteFunc(shares, func(_ uint64, of share) bool { return of.removed < of.kept || of.removed == 0 })
 	last := uint64(0)
 	for _, n := range slices.Sorted(maps.Keys(shares)) {
+		// This range was already rewritten together with the ones before it.
 		if n < last {
 			continue
 		}
@@ -516,11 +531,13 @@ func sharesOf(ctx context.Context, gen *generation, h *horizon) (map[uint64]shar
 				return nil, err
 			}
 			of := shares[first/shrinkSpan]
+			// A trim takes all of a topic's events in a block or none, so the block's first id decides.
 			if first <= h.of(topic) {
 				of.removed += uint64(e.bytes)
 			} else {
 				of.kept += uint64(e.bytes)
 			}
+			// Deleted blocks may still have entries, but there is nothing left of them to rewrite.
 			if first >= floor {
 				shares[first/shrinkSpan] = of
 			}
@@ -580,6 +597,7 @@ func (s *Store) shrinkSome(
 			if err != nil {
 				return end, err
 			}
+			// Stopping at from itself would make the caller repeat this call forever.
 			if read += old.size(); read > shrinkBytes && old.first > from {
 				return old.first, gen.db.Apply(b, pebble.NoSync)
 			}
@@ -654,6 +672,7 @@ func (p *plan) shrink(batch *pebble.Batch, old block, it *pebble.Iterator) error
 
 // replaceTimes replaces the block's entries in the time index.
 func replaceTimes(batch *pebble.Batch, old, next block) error {
+	// The deletions come first, because a new entry may have the same key as an old one.
 	for _, s := range appendSpans(nil, old.appendTimes(nil)) {
 		if err := batch.Delete(timeKey(s.class(), s.least, old.first), nil); err != nil {
 			return err

@@ -97,6 +97,8 @@ func (o *openRows) reset() {
 
 // open returns the row for a reading of a meter.
 func (o *openRows) open(m *meter.Meter, r *query.Reading) *openRow {
+	// The key is built in a spare row, which only joins the list if the key is new. That saves an allocation
+	// for each event.
 	row := nextUnused(&o.all)
 	row.key = meter.AppendKey(append(row.key[:0], kindRow), m.Number, r.Group, r.Window)
 	id := idOfRow(row.key)
@@ -179,11 +181,14 @@ func (t *txn) loadRowsOf(events []stagedEvent) error {
 func (t *txn) loadRow(row *openRow) error {
 	rows := &t.meters.rows
 	wasLoaded := row.isLoaded
+	// The database still shows a row that this transaction has deleted. Loading it would bring its total
+	// back.
 	if row.isLoaded = true; wasLoaded || rows.isDeleted(row.key) {
 		return nil
 	}
 	value, found := t.store.rowCache.appendRow(rows.value[:0], row)
 	if found {
+		// The cache leaves out the texts, but the hash must cover the value as the database has it.
 		value = append(value, row.group...)
 		rows.value = value
 	} else {
@@ -239,6 +244,7 @@ func (t *txn) writeRows() error {
 	rows, s := &t.meters.rows, t.store
 	var m *liveMeter
 	for _, row := range rows.sorted(0) {
+		// Duplicates, refused events and holds open rows too, but must not create them.
 		if !row.changed {
 			continue
 		}
@@ -249,6 +255,8 @@ func (t *txn) writeRows() error {
 		if row.hash == 0 {
 			s.filter.add(row.id.inFilter())
 		}
+		// A meter's rows are adjacent, so one search serves them all. The meter exists, because removing it
+		// resets its rows.
 		if number := meter.Prefix(row.key[1:]).Meter(); m == nil || m.Number != number {
 			m = t.meters.find(number)
 		}
@@ -313,6 +321,8 @@ func (t *txn) deleteRows(prefix meter.Prefix) error {
 	rows := &t.meters.rows
 	for _, row := range rows.all {
 		if bytes.HasPrefix(row.key[1:], prefix) {
+			// Otherwise, writeRows would write the earlier events of this transaction back after the
+			// deletion.
 			row.reset()
 		}
 	}

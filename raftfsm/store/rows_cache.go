@@ -52,13 +52,16 @@ func (s *rowSlot) is(id rowID) bool {
 // set stores a row's value. If the value is nil or doesn't fit, set only removes the old one.
 func (s *rowSlot) set(id rowID, value []byte) {
 	*s = rowSlot{}
+	// The id stays even without a value, because an unused slot would end the search for the rows behind it.
 	binary.LittleEndian.PutUint64(s[:], id.hi)
 	binary.LittleEndian.PutUint32(s[8:], uint32(id.lo))
 	if value == nil || binary.BigEndian.Uint64(value) > math.MaxUint32 || value[totalAt-1] > slotDigits {
 		return
 	}
+	// The count is big endian, and fits into its last four bytes.
 	copy(s[12:16], value[4:8])
 	for i, char := range value[totalAt:][:value[totalAt-1]] {
+		// The difference is from 1 to 13, so it fits into four bits and leaves 0 to mark the end.
 		s[16+i/2] |= (char - beforeDigits) << (i % 2 * 4)
 	}
 }
@@ -141,6 +144,7 @@ func (c *rowCache) putRow(row *openRow, value []byte) error {
 
 // appendValue is appendRow for a plain meter.
 func (c *rowCache) appendValue(dst []byte, id rowID) (_ []byte, ok bool) {
+	// find returns this row's slot or an unused one, which has no value. So the id needs no second check.
 	if slot := c.shardOf(id).find(id); slot != nil {
 		return slot.appendValue(dst)
 	}
@@ -170,6 +174,7 @@ func (c *rowCache) claim(id rowID) (*rowSlot, error) {
 
 // drop removes a row's value.
 func (c *rowCache) drop(id rowID) {
+	// find may return an unused slot, which a row that isn't cached must not use up.
 	if slot := c.shardOf(id).find(id); slot != nil && slot.is(id) {
 		slot.set(id, nil)
 	}
@@ -196,6 +201,7 @@ func (h *rowShard) slot(i int) *rowSlot {
 }
 
 func (h *rowShard) home(id rowID) int {
+	// The product's high half maps the hash to any number of slots without a division.
 	at, _ := bits.Mul64(id.hi, uint64(h.slots()))
 	return int(at)
 }
@@ -233,6 +239,7 @@ func (h *rowShard) resize(slots int) error {
 	*h = rowShard{memory: memory}
 	for i := range old.slots() {
 		if slot := old.slot(i); slot.hi() != 0 {
+			// The slot lacks the upper half of lo, but that only selects the shard.
 			*h.claim(rowID{slot.hi(), uint64(binary.LittleEndian.Uint32(slot[8:]))}) = *slot
 		}
 	}

@@ -73,11 +73,14 @@ func (s *Store) eventsByTime(
 		if err != nil {
 			return err
 		}
+		// A search that has paused also finds too few events, but that doesn't mean that there are no more.
 		end = len(found) < most && reached.ID == 0
 		for len(found) > 0 {
 			part := firstPart(found)
 			records, err := s.readRecords(part)
 			if errors.Is(err, errRemoved) {
+				// Search again after the last event that was delivered. Continuing at reached would skip the
+				// rest of found.
 				end, reached = false, oncelog.Moment{}
 				break
 			}
@@ -94,6 +97,7 @@ func (s *Store) eventsByTime(
 			}
 			found, left = found[len(part):], left-len(part)
 		}
+		// The search has looked beyond its last match, and the next one needn't repeat that work.
 		if reached.ID != 0 {
 			q.From, examined = reached, reached
 		}
@@ -188,6 +192,7 @@ func (s *Store) searchTimes(
 	if err := s.runSearch(ctx, search, pace); err != nil || !search.paused {
 		return search.found, reached, err
 	}
+	// Matches beyond examined must wait, because an unread block may have an event that comes before them.
 	found = slices.DeleteFunc(search.found, func(m sortKey) bool { return m.compare(search.examined) > 0 })
 	if len(found) == most {
 		return found, reached, nil // more events may match before examined
@@ -225,6 +230,8 @@ func (s *Store) beginSearch(search *timeSearch, q oncelog.Query, most int) error
 	}
 	switch {
 	case p.scan == nil: // nothing can match
+	// The plan's own scan goes by id, so it must read all of its blocks to know the earliest event. That is
+	// only cheap for an event_id, or for small topics.
 	case q.EventID == "" && (p.open || s.countEvents(p.topics) > fewEvents):
 		search.blocks = &timeScan{search: search}
 	default:
@@ -325,9 +332,11 @@ func (s *timeSearch) visit(b block) {
 		m := sortKey{
 			at: directed(s.plan.Order, r.instant()), id: b.first + uint64(i), block: b.first, size: uint32(len(r)),
 		}
+		// Without the check of within, a block with several spans would add its events once for each of them.
 		if !s.within.has(m.at) || m.compare(s.after) <= 0 || m.id < s.plan.lo || m.id > s.plan.hi {
 			continue
 		}
+		// The cheap comparison comes first, because match may have to parse the payload.
 		if last := s.last(); last != nil && m.compare(*last) > 0 || !s.plan.match(m.id, r) {
 			continue
 		}
@@ -385,6 +394,8 @@ type timeClass struct {
 
 func (sc *timeScan) next(r *reader) (block, error) {
 	if sc.classes == nil {
+		// Entries name a block by its first id. Comparing that with lo would skip a block that has lo in its
+		// middle.
 		err := r.gen.visitBlock(sc.search.plan.lo, func(b block) { sc.from = b.first })
 		if err == nil {
 			err = sc.open(r)
@@ -398,6 +409,7 @@ func (sc *timeScan) next(r *reader) (block, error) {
 		if err != nil || class == nil {
 			return block{}, err
 		}
+		// This must happen while the entry is still in ahead, because its block hasn't been examined yet.
 		if sc.search.plan.filter != nil {
 			sc.search.examined = sc.examined()
 		}
@@ -428,6 +440,8 @@ func (sc *timeScan) examined() sortKey {
 			next = m
 		}
 	}
+	// next itself may be an unread event, so step back by one key. Ids start at 1, so the key before id 1 is
+	// the last id of the previous instant.
 	switch hi := sc.search.plan.hi; {
 	case next.id > 1:
 		return sortKey{at: next.at, id: min(next.id-1, hi)}
@@ -452,6 +466,8 @@ func (sc *timeScan) wants(r *reader, first uint64) (bool, error) {
 		}
 	}
 	last := s.last()
+	// Ties are sorted by id, so a span that begins at the last key's instant only helps if it has lower ids.
+	// Otherwise, each page would read all the blocks that share one timestamp.
 	return last == nil || s.within.least < last.at || first < last.id, nil
 }
 
@@ -461,6 +477,7 @@ func (sc *timeScan) findResumeBlock(r *reader) error {
 	if sc.resume != 0 {
 		return nil
 	}
+	// The id comes from the client's cursor. If no block has it, looking it up would report corruption.
 	if id > sc.search.plan.hi {
 		sc.resume = id
 		return nil
@@ -479,6 +496,8 @@ func (sc *timeScan) open(r *reader) error {
 	sc.classes = []*timeClass{} // not nil, even if there are none
 	at, descending := sc.search.wanted().least, sc.search.plan.Order == oncelog.ByTimeDescending
 	return timeClasses(it, func(class uint8) error {
+		// In a descending query, ^at is the latest wanted instant. Entries that begin after it can't match,
+		// however wide they are.
 		key := timeKey(class, ^at, math.MaxUint64)
 		if !descending {
 			key = openAt(class, at)
@@ -498,6 +517,7 @@ func (sc *timeScan) nearest(r *reader) (*timeClass, error) {
 		if err := class.fill(r); err != nil {
 			return nil, err
 		}
+		// The next entry's own span can't rule out a class: in a descending query, a wider one may follow it.
 		if len(class.ahead) == 0 || class.reach() > end {
 			continue
 		}
@@ -705,6 +725,7 @@ func currentTimeEntry(it *pebble.Iterator) (timeEntry, error) {
 // timeClasses calls yield for each class that has entries, until yield returns an error.
 func timeClasses(it *pebble.Iterator, yield func(class uint8) error) error {
 	for class := 0; class <= maxClass && it.SeekGE([]byte{kindTime, byte(class)}); class++ {
+		// The seek has jumped over any empty classes, which saves a seek for each of them.
 		class = int(it.Key()[1])
 		if err := yield(uint8(class)); err != nil {
 			return err
@@ -739,8 +760,10 @@ func (s span) findBlocks(r *reader, sc *blockScan) error {
 			}
 			isAhead := sc.at <= e.first && e.first <= sc.hi
 			if sc.descending {
+				// lo is no bound here, because a block that begins below it can still contain it.
 				isAhead = e.first <= sc.at
 			}
+			// The entries of deleted blocks stay in the index until cleanIndexes gets to them.
 			if isAhead && e.first >= r.gen.floor.Load() && s.overlaps(e.span) {
 				sc.add(e.first)
 			}

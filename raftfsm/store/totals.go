@@ -57,10 +57,13 @@ func (s *Store) ReadRowsAndHolds(
 		state, last = meter.State{Meter: m, Counts: counts}, applied.Unique
 		if err == nil && visitHeld != nil && applied.holds.Open() > 0 {
 			held := heldReader{meter: m.Number, selection: selection, visit: visitHeld}
+			// A new iterator could see a later commit. An event that settled its hold in between would then
+			// be in neither the total nor the held sum.
 			if held.it, err = it.Clone(pebble.CloneOptions{IterOptions: keysOf(kindHeld)}); err != nil {
 				return none, err
 			}
 			defer func() { err = cmp.Or(err, held.it.Close()) }()
+			// A group can have holds before its first event, and then no row leads to it.
 			if group, ok := selection.Named(); ok {
 				err = held.read(group)
 			}
@@ -128,6 +131,8 @@ func (s *Store) ReadHeldKeys(ctx context.Context, number uint32, visit func(row 
 func selectedRanges(number uint32, s *query.Selection) (ranges []pebble.KeyRange) {
 	fields, combinations := 0, 1
 	for _, texts := range s.Texts {
+		// A field without texts selects any text. A prefix can't skip it, so the later fields are left to the
+		// pattern.
 		if combinations *= len(texts); combinations == 0 || combinations > maxRowRanges {
 			break
 		}
@@ -136,6 +141,7 @@ func selectedRanges(number uint32, s *query.Selection) (ranges []pebble.KeyRange
 	for _, prefix := range meter.Prefixes(number, s.Texts[:fields]) {
 		keys := rowRange(prefix)
 		if fields == len(s.Texts) { // the window comes next in the key
+			// Without a last window, Last+1 would overflow, and the end of the prefix is already right.
 			if s.Last < math.MaxInt64 {
 				keys.End = meter.AppendWindow(rowRange(prefix).Start, s.Last+1)
 			}
@@ -217,6 +223,7 @@ func (r *heldReader) read(group query.Group) error {
 		return nil
 	}
 	r.first = first
+	// The upper bound is exclusive, so it needs the extra zero byte to include the last window.
 	r.it.SetBounds(first, append(meter.AppendKey([]byte{kindHeld}, r.meter, group, r.selection.Last), 0))
 	for ok := r.it.First(); ok; ok = r.it.NextPrefix() {
 		_, window, err := meter.ParseKey(r.it.Key()[1:])

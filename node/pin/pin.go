@@ -1,5 +1,8 @@
 // Package pin keeps the names of package httpapi/pin working at their earlier path.
 //
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+//
 // Deprecated: Use package httpapi/pin.
 package pin
 

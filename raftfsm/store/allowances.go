@@ -61,9 +61,11 @@ func (r *allowanceReader) close() {
 
 // fetchValid adds the archived allowances that are valid at a time to the balance of a row.
 func (r *allowanceReader) fetchValid(b *openBalance, row []byte, at time.Time) error {
+	// All archived allowances have expired by Horizon, so only late usage has to read any.
 	if !at.Before(b.Horizon) {
 		return nil
 	}
+	// The keys are sorted by expiry, so this skips the allowances that expired earlier.
 	return r.fetch(b, row, meter.Period{Expires: at}, oncelog.MaxAllowances, func(p meter.Period) bool {
 		return p.Contains(at)
 	})
@@ -74,9 +76,11 @@ func (r *allowanceReader) fetchForGrant(b *openBalance, row []byte, g *meter.Gra
 	if g.IsCredit() {
 		return nil
 	}
+	// A grant adds to the allowance with the same period. Without fetching it, Grant would create it anew.
 	if b.IsArchived(g.Period) {
 		err = r.fetch(b, row, g.Period, 1, func(p meter.Period) bool { return p.Compare(g.Period) == 0 })
 	}
+	// A full group makes room by dropping the allowance that expires first, which may be archived.
 	if err == nil && b.Kept == oncelog.MaxAllowances {
 		err = r.fetch(b, row, meter.Period{}, 1, anyPeriod)
 	}
@@ -93,7 +97,8 @@ func anyPeriod(meter.Period) bool { return true }
 func (r *allowanceReader) fetch(
 	b *openBalance, row []byte, from meter.Period, count int, isWanted func(meter.Period) bool,
 ) (err error) {
-	// This also protects a group that the transaction has forgotten, whose old keys the database still shows.
+	// If all allowances are in memory, there is nothing to read. That includes a group that the transaction
+	// has forgotten, which must not get back the old keys that the database still shows.
 	if len(b.Allowances) == b.Kept {
 		return nil
 	}
@@ -113,6 +118,8 @@ func (r *allowanceReader) fetch(
 			return err
 		}
 		i, isFetched := slices.BinarySearchFunc(b.fetched, a.Period, fetchedAllowance.Compare)
+		// The transaction may have changed or dropped this allowance, so the database's version is out of
+		// date.
 		if isFetched {
 			continue
 		}
@@ -128,6 +135,8 @@ func (r *allowanceReader) fetch(
 // that adds to the hash of the meter's rows.
 func (b *openBalance) writeArchived(batch *pebble.Batch, row []byte) (added uint64, err error) {
 	archived, _ := b.Split()
+	// Any fetched allowance may have changed, so its old hash goes, and the next loop adds the new one. One
+	// that is missing from memory was dropped to make room for a grant.
 	for _, f := range b.fetched {
 		added -= f.hash
 		if _, isKept := slices.BinarySearchFunc(archived, f.Period, meter.Allowance.Compare); !isKept {

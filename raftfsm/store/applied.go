@@ -62,6 +62,7 @@ type appliedState struct {
 
 // appendMeters appends what version 5 adds to the applied state and to its hashes.
 func (a *appliedState) appendMeters(dst []byte) []byte {
+	// A store that never used meters must keep the bytes and the digest that earlier versions have.
 	if a.lastMeter == 0 && a.meters == 0 {
 		return dst
 	}
@@ -70,6 +71,8 @@ func (a *appliedState) appendMeters(dst []byte) []byte {
 
 func (a *appliedState) encode() []byte {
 	b := make([]byte, 0, meteredStateLen)
+	// The version only rises as far as the features in use require, so that a node can be downgraded until
+	// then. Each check below overrides the ones before it.
 	b = append(b, appliedStateVersion)
 	if a.extended {
 		b[0] = extendedVersion
@@ -85,6 +88,8 @@ func (a *appliedState) encode() []byte {
 		b[0] = filteredVersion
 	}
 	if a.holds.used {
+		// The holds have a fixed offset. Without meters, the slice's spare capacity supplies zeros in their
+		// place.
 		b = a.holds.appendTo(b[:meteredStateLen])
 		b[0] = holdsVersion
 	}
@@ -108,6 +113,7 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 			ErrFormat, value[0], appliedStateVersion, balancesVersion)
 	}
 	a.balances = value[0] >= balancesVersion
+	// Each version only appends to the one before, so the newest part is decoded and cut off first.
 	if a.holds.used = value[0] >= holdsVersion; a.holds.used {
 		if len(value) != meteredStateLen+holdsStateLen {
 			return a, fmt.Errorf("%w: applied state of %d bytes", oncelog.ErrCorrupt, len(value))
@@ -128,6 +134,7 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 		*n, value = binary.BigEndian.Uint64(value), value[8:]
 	}
 	copy(a.chain[:], value)
+	// Each received event is either new or a duplicate, and only a duplicate can conflict.
 	if a.Received != a.Unique+a.Duplicates || a.Conflicts > a.Duplicates {
 		return a, fmt.Errorf("%w: counters do not add up: %+v", oncelog.ErrCorrupt, a.Counters)
 	}
@@ -153,6 +160,8 @@ func readAppliedState(it *pebble.Iterator) (appliedState, error) {
 	if err := it.Error(); err != nil {
 		return appliedState{}, err
 	}
+	// Every commit writes the applied state, so only an empty database may lack it. Taking any other for a
+	// new one would hand out its ids again.
 	if it.First() {
 		return appliedState{}, fmt.Errorf("%w: the applied state is missing", oncelog.ErrCorrupt)
 	}

@@ -99,6 +99,7 @@ func (t *txn) wakeReaders(before uint64) {
 		return
 	}
 	for _, id := range t.topics.touched {
+		// A topic may only have been trimmed. Waking its readers does no harm, because Await checks again.
 		s.wake(t.store.topics[id].name)
 	}
 	s.wake(anyTopic)
@@ -114,6 +115,7 @@ func (s *sleepers) wakeAll() {
 }
 
 func (s *sleepers) wake(key string) {
+	// A commit must not wait for a reader. If the channel is full, its reader will look again anyway.
 	for woken := range s.byTopic[key] {
 		select {
 		case woken <- struct{}{}:

@@ -21,6 +21,7 @@ func (s *Store) PlanBackfill(m *meter.State, bytes int) (Backfill, error) {
 		return Backfill{}, err
 	}
 	defer s.genMu.RUnlock()
+	// If retention has deleted all remaining blocks, none is visited, and this step completes the backfill.
 	step := Backfill{Meter: m.Number, After: m.Cursor, Through: m.Earlier}
 	err = gen.visitBlocks(m.Cursor+1, m.Earlier, func(b block) (enough bool) {
 		step.Through = min(b.last(), m.Earlier)
@@ -52,13 +53,16 @@ func (g *generation) visitBlocks(first, last uint64, visit func(block) (enough b
 // step that two leaders have proposed counts once.
 func (t *txn) backfill(step Backfill) error {
 	m := t.meters.find(step.Meter)
-	// The events before a new meter may not be in the database yet.
+	// The meter may have been removed since the step was planned. The events before a new meter may not be in
+	// the database yet; all nodes agree on isNew, because the entry that creates a meter ends its
+	// transaction. And a cursor that moved back, or beyond Earlier, would count events twice.
 	if m == nil || m.isNew || step.After != m.Cursor || step.Through <= m.Cursor || step.Through > m.Earlier {
 		return nil
 	}
 	m.Cursor = step.Through
 	return t.gen.visitBlocks(step.After+1, step.Through, func(b block) (enough bool) {
 		for i, r := range b.events() {
+			// The blocks at both ends may reach outside the range, into events that are counted elsewhere.
 			if id := b.first + uint64(i); id > step.After && id <= step.Through {
 				t.countEarlier(m, id, r)
 			}

@@ -28,6 +28,7 @@ func (t *txn) pay(m *liveMeter, processedAt time.Time) {
 func (t *txn) grant(m *liveMeter, id uint64, processedAt time.Time) {
 	g, fault := m.ReadGrant(m.grantGauge, &t.meters.event, &m.reading)
 	if fault == nil {
+		// measure only opens rows for usage. A grant's group isn't known until ReadGrant has read it.
 		row := t.meters.rows.open(m.Meter, &m.reading)
 		if err := cmp.Or(t.loadRow(row), t.meters.allowances.fetchForGrant(row.balance, row.key, &g)); err != nil {
 			t.err = err

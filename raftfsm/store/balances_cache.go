@@ -25,6 +25,7 @@ const spareBytes = 12
 // space returns the memory that a slot refers to, or nil if there is none or it has been overwritten.
 func (r *valueRing) space(s *rowSlot) []byte {
 	position, space := binary.LittleEndian.Uint64(s[16:]), binary.LittleEndian.Uint32(s[24:])
+	// Slots aren't told when their value is overwritten. It's gone once the head is more than a lap ahead.
 	if space == 0 || r.head-position > r.size {
 		return nil
 	}
@@ -66,6 +67,8 @@ func (c *rowCache) putBalance(id rowID, value []byte) error {
 	if slot == nil {
 		return err
 	}
+	// claim may return another row's slot, whose bytes needn't be a position at all. Clearing the slot first
+	// also keeps the old value from being served if the new one gets no space.
 	if !slot.is(id) || len(c.balances.space(slot)) < len(value) {
 		slot.set(id, nil)
 		err = c.balances.reserve(slot, uint64(len(value)+spareBytes))

@@ -74,6 +74,8 @@ func (t *grantTrial) readNew(events []oncelog.Event) (byRow map[string][]triedGr
 	var reading query.Reading
 	for i := range events {
 		e := &events[i]
+		// A duplicate never reaches the balance. Trying it again could reject the retry of a grant that
+		// succeeded.
 		if e.Topic != t.meter.Grants || seen[e.EventID] || t.isStored(e) {
 			continue
 		}
@@ -83,6 +85,8 @@ func (t *grantTrial) readNew(events []oncelog.Event) (byRow map[string][]triedGr
 			t.reject(i, fault)
 			continue
 		}
+		// A malformed grant isn't stored, so only a readable one makes later events with its event_id
+		// duplicates.
 		if seen[e.EventID] = true; !g.IsCredit() {
 			row := string(meter.AppendKey([]byte{kindRow}, t.meter.Number, reading.Group, 0))
 			byRow[row] = append(byRow[row], triedGrant{g, i})
@@ -94,6 +98,7 @@ func (t *grantTrial) readNew(events []oncelog.Event) (byRow map[string][]triedGr
 func (t *grantTrial) isStored(e *oncelog.Event) bool {
 	var key [dedupKeyLen]byte
 	newDedupKey(t.topic, []byte(e.EventID)).put(key[:])
+	// Without hasTopic, the id is 0, and the key would belong to another topic.
 	return t.hasTopic && t.get(key[:]) != nil
 }
 

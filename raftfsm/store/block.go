@@ -73,6 +73,8 @@ func decodeBlock(first uint64, value []byte) (block, error) {
 	n := uint64(binary.BigEndian.Uint32(value[8:]))
 	shrunk := n&shrunkBit != 0
 	n &^= shrunkBit
+	// Ids start at 1, and no block is written empty. A corrupted n must neither reach beyond the value nor
+	// make the ids wrap around.
 	if first == 0 || n == 0 || n > uint64(len(value)-blockHeader)/4 || first+n < first {
 		return block{}, fmt.Errorf("block %d: %w: %d events in %d bytes", first, oncelog.ErrCorrupt, n, len(value))
 	}
@@ -96,6 +98,7 @@ func decodeBlock(first uint64, value []byte) (block, error) {
 func (b *block) check() error {
 	at := 0
 	for i := range b.len() {
+		// Shrinking leaves an empty record for each removed event, so that the others keep their ids.
 		if b.written != nil && b.end(i) == at {
 			continue
 		}
@@ -116,7 +119,8 @@ func (b *block) check() error {
 	return nil
 }
 
-// has reports whether the block contains the event with this id.
+// has reports whether the block contains the event with this id. For an id below first, the difference
+// wraps around, so one comparison checks both ends.
 func (b *block) has(id uint64) bool { return id-b.first < uint64(b.len()) }
 
 func (b *block) len() int      { return len(b.ends) / 4 }
@@ -141,6 +145,8 @@ func (b *block) record(i int) rawRecord {
 	if i > 0 {
 		start = b.end(i - 1)
 	}
+	// Callers get the payload as a part of this slice, and appending to it must not overwrite the next
+	// record.
 	return b.records[start:end:end]
 }
 
@@ -195,6 +201,7 @@ func (t *txn) closeBlock(processedAt int64) {
 	if len(b.records) == 0 {
 		return
 	}
+	// An anchor has the chain before its block, so it's written before the chain is extended.
 	t.addAnchor(b.first)
 	op := t.batch.SetDeferred(blockKeyLen, blockLen(b.records))
 	copy(op.Key, blockKey(b.first))
@@ -216,6 +223,7 @@ func (t *txn) closeBlock(processedAt int64) {
 		timeEntry{s, b.first}.put(op.Key, op.Value)
 		t.finish(op)
 	}
+	// The records point into log entries, which the reused buffer would keep in memory.
 	clear(b.records)
 	b.records, b.times, b.bytes = b.records[:0], b.times[:0], 0
 }
@@ -528,6 +536,7 @@ func parseStored(value []byte) (stored, error) {
 		return stored{}, fmt.Errorf("%w: dedup entry of %d bytes", oncelog.ErrCorrupt, len(value))
 	}
 	v := stored{id: binary.BigEndian.Uint64(value), payload: binary.BigEndian.Uint64(value[8:])}
+	// Callers take id 0 for an unknown key, and would store the event a second time.
 	if v.id == 0 {
 		return stored{}, fmt.Errorf("%w: dedup entry without an id", oncelog.ErrCorrupt)
 	}

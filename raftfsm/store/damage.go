@@ -29,9 +29,11 @@ func (c *Checkpoint) Verify() {
 // noteDamage records an error if it shows that the files of the checkpoint are corrupted. They are the
 // store's own files under other names.
 func (c *Checkpoint) noteDamage(err error) {
+	// An archive has no origin, so its damage says nothing about a live store.
 	if c.origin == nil || !errors.Is(err, oncelog.ErrCorrupt) {
 		return
 	}
+	// The checkpoint's directory is about to be removed, so the operator needs the path of the live files.
 	err = relocate(err, c.dir, c.origin.dir)
 	if c.origin.damage.CompareAndSwap(nil, &err) {
 		c.log.Error("the store is corrupted, so this node can't copy it; when the other nodes are up to date, "+
@@ -41,6 +43,7 @@ func (c *Checkpoint) noteDamage(err error) {
 
 // relocate returns an [oncelog.ErrCorrupt] like err that names another directory.
 func relocate(err error, from, to string) error {
+	// Wrapping adds these words again.
 	detail := strings.Replace(err.Error(), oncelog.ErrCorrupt.Error()+": ", "", 1)
 	return fmt.Errorf("%w: %s", oncelog.ErrCorrupt, strings.ReplaceAll(detail, from, to))
 }

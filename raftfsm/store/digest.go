@@ -20,9 +20,11 @@ func digest(a *appliedState, topics []topic, erased ErasedSet) [sha256.Size]byte
 	}
 	h.Write(b)
 	for i := range topics {
+		// The length marks where the name ends, so different lists of topics can't have the same bytes.
 		b = append(b[:0], byte(len(topics[i].name)))
 		h.Write(append(b, topics[i].encode()...))
 	}
+	// Features that aren't in use add nothing, so the digest matches that of versions without them.
 	if erased.Len() > 0 {
 		h.Write(binary.BigEndian.AppendUint64(b[:0], erased.hash))
 	}
@@ -68,6 +70,7 @@ func (s *Store) chainAfter(id uint64) (c chain, err error) {
 	}
 	defer s.genMu.RUnlock()
 	from, err := lastAnchor(gen.db, id)
+	// The first blocks have no anchor, and their chain starts at zero.
 	if err == nil && from > 0 {
 		_, err = getKey(gen.db, anchorKey(from), func(value []byte) (int, error) { return copy(c[:], value), nil })
 	}

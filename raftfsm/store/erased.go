@@ -85,6 +85,8 @@ type PurgeRequest struct {
 func (s ErasedSet) Erase(events []ErasedEvent) PurgeRequest {
 	e := PurgeRequest{After: s, IDs: make([]uint64, 0, len(events)), added: make([]ErasedEvent, 0, len(events))}
 	for _, event := range events {
+		// An event that is removed or already erased doesn't join the set, but its record may still be in the
+		// files.
 		e.IDs = append(e.IDs, event.ID)
 		if event.Topic != RemovedTopic && !s.Has(event.ID) {
 			e.added = append(e.added, event)
@@ -93,6 +95,7 @@ func (s ErasedSet) Erase(events []ErasedEvent) PurgeRequest {
 	if len(e.added) == 0 {
 		return e
 	}
+	// Readers use the old set without a lock, so it can't be changed in place.
 	merged, from := make([]ErasedEvent, 0, len(s.events)+len(e.added)), uint64(0)
 	for _, event := range e.added {
 		merged = append(append(merged, s.within(from, event.ID)...), event)
@@ -148,6 +151,7 @@ func (t *txn) noteRetry(step *Step) {
 	if t.erased.Len() == 0 {
 		return
 	}
+	// In the outcome of a refused hold, ID may be a number of milliseconds.
 	isErased := func(o Outcome) bool { return !o.IsRefused() && t.erased.Has(o.ID) }
 	if step.Refused || step.Outcomes != nil && slices.ContainsFunc(*step.Outcomes, isErased) {
 		t.retried = step.Index
@@ -244,6 +248,8 @@ func (s *Store) planBlock(ids []uint64) (events []ErasedEvent, err error) {
 	err = gen.visitBlock(ids[0], func(b block) {
 		for i := 0; i < len(ids) && b.has(ids[i]); i++ {
 			e := ErasedEvent{ID: ids[i], Topic: RemovedTopic}
+			// A removed event keeps its record until this node shrinks the block, so the horizon has to be
+			// asked too.
 			if r := b.record(int(e.ID - b.first)); len(r) > 0 && e.ID > h.of(s.topicID(r)) {
 				e.Topic = s.topicID(r)
 			}

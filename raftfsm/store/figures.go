@@ -33,6 +33,7 @@ func (t *txn) encodeFigures(limits []meter.Limit) string {
 			text = append(text, ',')
 		}
 		m := t.meters.find(limit.Meter)
+		// The comma stays, because the parts are matched with the limits by their position.
 		if m == nil || m.row == nil {
 			continue
 		}
@@ -63,6 +64,7 @@ func (o *Outcome) Figures(limits []meter.Limit) iter.Seq2[meter.Limit, Figures] 
 
 func decodeFigures(part string, limit meter.Limit) Figures {
 	total, rest, hasMore := strings.Cut(part, " ")
+	// What a balance has left depends on its allowances, so it can't be derived from the total as below.
 	if limit.OnBalance {
 		left, balance, _ := strings.Cut(rest, " ")
 		return Figures{Total: total, Left: left, Balance: balance}

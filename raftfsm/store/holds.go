@@ -131,6 +131,7 @@ func (t *txn) holdKey(e stagedEvent) (key meter.HoldKey) {
 	topic, cached := t.meters.topicHashes[e.topic]
 	if !cached {
 		hash := sha256.Sum256(e.record.topic())
+		// All topics that don't exist yet share noTopic, so caching one's hash would give it to the others.
 		if topic = [8]byte(hash[:]); e.topic != noTopic {
 			t.meters.topicHashes[e.topic] = topic
 		}

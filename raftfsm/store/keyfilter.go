@@ -28,6 +28,7 @@ func (f *keyFilter) place(k dedupKey) (word *atomic.Uint64, mask uint64) {
 	// The same event_id may occur in many topics. Multiplying the topic by an odd constant selects
 	// a different word for each of them.
 	at, _ := bits.Mul64(k.hi+uint64(k.topic)*0x9e3779b97f4a7c15, uint64(len(f.words)))
+	// The key is already a hash, so four slices of lo serve as the filter's four hash functions.
 	mask = 1<<(k.lo&63) | 1<<(k.lo>>6&63) | 1<<(k.lo>>12&63) | 1<<(k.lo>>18&63)
 	return &f.words[at], mask
 }
@@ -66,6 +67,7 @@ func (f *keyFilter) fill(ctx context.Context, db *pebble.DB) error {
 // addAll adds the keys of one kind.
 func (f *keyFilter) addAll(ctx context.Context, db *pebble.DB, kind byte, parse func([]byte) (dedupKey, error)) error {
 	onDisk := keysOf(kind)
+	// The memtables only have the keys of commits since the database was opened, which add their own.
 	onDisk.OnlyReadGuaranteedDurable = true
 	_, err := iterate(db, onDisk, func(it *pebble.Iterator) (struct{}, error) {
 		n := 0

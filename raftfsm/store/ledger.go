@@ -66,6 +66,8 @@ func commitLedger(l *meter.Ledger, batch *pebble.Batch) (added uint64, err error
 		}
 	}
 	for c := range l.ChangedRows() { // each row has its own key, so the order doesn't matter
+		// A sum of zero has no key and no hash. So a hold that begins and ends in one transaction leaves the
+		// same state as on a node that applied it in two.
 		key = append(append(key[:0], kindHeld), c.Row...)
 		if c.Before.Exceeds(query.Amount{}) {
 			value = c.Before.AppendTo(value[:0])
@@ -119,6 +121,8 @@ func readLedger(db pebble.Reader, state *holdsState) (meter.Ledger, error) {
 		return l, err
 	}
 	sums, err := loadKeys(db, kindHeld, l.LoadHeld)
+	// Decisions only consult the ledger from now on, so a lost hold would let this node admit events that the
+	// others refuse.
 	if err == nil && holds+sums != state.hash {
 		err = errHolds
 	}

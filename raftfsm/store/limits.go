@@ -61,6 +61,7 @@ func (t *txn) read(m *liveMeter, e *query.Event) {
 // this id. Otherwise, admit returns the refusal, and no row changes.
 func (t *txn) admit(id uint64, r rawRecord, limits []meter.Limit, processedAt int64) Refusal {
 	t.measure(r)
+	// All limits are checked before any meter counts, so a refusal has nothing to undo.
 	for _, limit := range limits {
 		m := t.meters.find(limit.Meter)
 		// The node that received the event has checked this, but the meter may be gone since. Storing
@@ -107,6 +108,7 @@ func (t *txn) held(row *openRow) query.Amount { return t.meters.holds.Held(row.k
 func (t *txn) count(m *liveMeter, id uint64) {
 	switch {
 	case !m.takes:
+	// An event with an overlong text has no row, but the meter still has to record that it was left out.
 	case m.row == nil:
 		m.Count(id, &m.reading, nil)
 	default:

@@ -79,6 +79,7 @@ const (
 // metaKey returns the key of an entry of the state machine's metadata.
 func metaKey(name string) []byte {
 	switch {
+	// Skipped begins with Hidden, so it has to be tested first.
 	case strings.HasPrefix(name, Skipped):
 		return append([]byte{kindMeta, metaSkipped}, name...)
 	case strings.HasPrefix(name, Hidden):

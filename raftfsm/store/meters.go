@@ -160,6 +160,7 @@ func (t *txn) removeMeter(number uint32) error {
 
 // writtenHash returns what the meter's counts have added to the hash of all meters.
 func (m *liveMeter) writtenHash() uint64 {
+	// No counts were written yet, and the hash of empty counts isn't 0.
 	if m.isNew {
 		return 0
 	}
@@ -168,10 +169,13 @@ func (m *liveMeter) writtenHash() uint64 {
 
 // writeMeters adds the rows and the counts that have changed to the Pebble batch.
 func (t *txn) writeMeters() error {
+	// The rows come first, because writing them changes RowsHash, which is a part of the counts.
 	if err := t.writeRows(); err != nil {
 		return err
 	}
 	for _, m := range t.meters.all {
+		// A new meter needs its counts even if they are all zero, because readMeters takes their absence for
+		// corruption.
 		if m.Counts == m.written && !m.isNew {
 			continue
 		}
@@ -216,6 +220,7 @@ func readMeters(it *pebble.Iterator) (all []meter.State, err error) {
 		}
 		all = append(all, meter.State{Meter: m})
 	}
+	// The counts are read in a second pass, because seeking them would lose the place among the definitions.
 	err = it.Error()
 	for i := 0; i < len(all) && err == nil; i++ {
 		var found bool

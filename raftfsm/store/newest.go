@@ -50,6 +50,7 @@ func (n *newestBlocks) add(blocks []*newestBlock) {
 	for ; n.size > newestBytes; old++ {
 		n.size -= n.blocks[old].size + blockOverhead
 	}
+	// The array outlives the reslicing, and would keep the dropped blocks in memory.
 	clear(n.blocks[:old])
 	n.blocks = n.blocks[old:]
 }
@@ -63,6 +64,7 @@ func (n *newestBlocks) from(id uint64, most int) []*newestBlock {
 		return nil
 	}
 	i := sort.Search(len(n.blocks), func(i int) bool { return n.blocks[i].last >= id })
+	// The caller uses the result without the lock, while add may clear these elements.
 	return slices.Clone(n.blocks[i:min(len(n.blocks), i+most)])
 }
 
@@ -70,6 +72,7 @@ func (n *newestBlocks) from(id uint64, most int) []*newestBlock {
 // events.
 func (r *reader) newest(id uint64) (block, error) {
 	blocks := r.gen.newest.from(id, 1)
+	// Retention doesn't update this list, so it may still have a block that was deleted.
 	if len(blocks) == 0 || id < r.gen.floor.Load() {
 		return block{}, nil
 	}
@@ -84,6 +87,7 @@ func (r *reader) newest(id uint64) (block, error) {
 	if err != nil {
 		return block{}, err
 	}
+	// Pebble's memory is only valid until Close, but the block stays for later readers.
 	b, err := decodeBlock(n.first, slices.Clone(value))
 	if err = errors.Join(err, closer.Close()); err == nil {
 		n.content.Store(&b)
@@ -94,10 +98,12 @@ func (r *reader) newest(id uint64) (block, error) {
 // addNewest adds the next blocks to a scan if they are among the newest, and reports whether it has
 // done so.
 func (r *reader) addNewest(sc *blockScan) bool {
+	// The extra block shows whether the scan is more than fewNewest blocks behind.
 	blocks := r.gen.newest.from(sc.at, fewNewest+1)
 	if sc.descending && !sc.begun { // this block usually has the newest event of the topics
 		blocks = blocks[:min(len(blocks), 1)]
 	}
+	// from only looks forward, so it's of no use to a descending scan after its first block.
 	if len(blocks) == 0 || len(blocks) > fewNewest || sc.descending && sc.begun {
 		return false
 	}

@@ -122,6 +122,7 @@ func spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err error) 
 		var id [8]byte
 		copy(id[:], start[1:])
 		end = after(kindBlock)
+		// next wraps around to 0 in the last span.
 		if next := (binary.BigEndian.Uint64(id[:])/tableIDs + 1) * tableIDs; next > 0 {
 			end = blockKey(next)
 		}
@@ -161,6 +162,8 @@ func (s *Store) openPebble(dir string, o *pebble.Options) (*pebble.DB, error) {
 	var path *fs.PathError
 	var errno syscall.Errno
 	system := errors.As(err, &path) || errors.As(err, &errno)
+	// A missing file is corruption too, although the system reports it. If the store has failed, err may be
+	// that failure, which says nothing about these files.
 	if s.checkFailed() != nil || system && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
@@ -280,6 +283,7 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 	if err != nil {
 		return nil, summary{}, err
 	}
+	// The Raft log may be truncated up to durable, so it couldn't replay what is missing.
 	if sum.applied.position.Index < durable.Index {
 		return nil, summary{}, fmt.Errorf("%s: %w: holds the log up to index %d; it has held index %d",
 			dir, oncelog.ErrCorrupt, sum.applied.position.Index, durable.Index)
@@ -481,6 +485,7 @@ func (s *Store) moveFlushedBlocks(ctx context.Context, gen *generation) {
 		case <-ctx.Done():
 			return
 		case t := <-gen.flushedBlocks:
+			// Compact rejects an end that equals the start, as it would for a table with a single block.
 			end := append(append([]byte(nil), t.Largest.UserKey...), 0)
 			if err := gen.compact(ctx, t.Smallest.UserKey, end); err != nil {
 				s.log.Warn("a table of blocks was not moved", "table", t.FileNum, "error", err)

@@ -51,6 +51,7 @@ func purgeKey(index, id uint64) []byte {
 }
 
 func parsePurgeKey(key []byte) (index, id uint64, err error) {
+	// Only an entry for rows has anything after the id: their prefix.
 	if len(key) < purgeKeyLen || len(key) > purgeKeyLen && binary.BigEndian.Uint64(key[9:]) != purgeRows {
 		return 0, 0, fmt.Errorf("%w: key %x of a purge", oncelog.ErrCorrupt, key)
 	}
@@ -81,6 +82,8 @@ func (q purgeQueue) isEmpty() bool { return q.done >= q.last }
 
 // add adds a request. No other request has come since the log index before.
 func (q *purgeQueue) add(index, before uint64) {
+	// done stands still while the queue is empty. Without catching up, Purged would fall back to the last
+	// purge.
 	if q.isEmpty() {
 		q.done = before
 	}
@@ -111,6 +114,7 @@ func (s *Store) Purged() uint64 {
 func (c *Checkpoint) Purged() uint64 { return c.purged() }
 
 func (s *summary) purged() uint64 {
+	// With nothing left to purge, every applied entry counts, and not just those up to the last erasure.
 	if s.queue.isEmpty() {
 		return s.applied.position.Index
 	}
@@ -210,6 +214,7 @@ func (p *purge) readQueue(last, newest uint64) error {
 		for ok := it.First(); ok; ok = it.Next() {
 			index, id, err := parsePurgeKey(it.Key())
 			switch {
+			// A purge may only stop between two requests, because dequeue deletes each of them as a whole.
 			case err != nil || id == purgeRequest && len(p.ids) >= purgeIDs:
 				return none, err
 			case id == purgeRequest:
@@ -224,6 +229,7 @@ func (p *purge) readQueue(last, newest uint64) error {
 		}
 		return none, nil
 	})
+	// The keys are only sorted by id within each request, but next searches all of them.
 	slices.Sort(p.ids)
 	return err
 }
@@ -338,6 +344,8 @@ func (p *purge) mergeMetadata(ctx context.Context) error {
 // merge compacts ranges of keys until the live tables have no version of a key that was replaced or
 // deleted before the call.
 func (p *purge) merge(ctx context.Context, ranges ...pebble.KeyRange) error {
+	// isMerged only sees tables. With the new version in a memtable, the old one would look like the only
+	// one.
 	if err := p.store.flushAll(p.gen); err != nil {
 		return err
 	}
@@ -396,6 +404,7 @@ func isMerged(levels [][]pebble.SSTableInfo, keys pebble.KeyRange, through pebbl
 // in the background, once no iterator uses them.
 func (p *purge) awaitOldFiles(ctx context.Context) error {
 	fs := p.store.fs
+	// Only the files that exist now are awaited, or steady compactions could keep the purge from ending.
 	old, err := fs.List(p.gen.dir)
 	if err != nil {
 		return err
@@ -418,6 +427,7 @@ func (p *purge) awaitOldFiles(ctx context.Context) error {
 		}
 		// A table that is still being written also looks unused, until it becomes live.
 		if old = slices.DeleteFunc(old, func(name string) bool { return !unused[name] }); len(old) == 0 {
+			// Until the directory is synced, a power loss can bring the deleted files back.
 			return syncDir(fs, p.gen.dir)
 		}
 		select {

@@ -91,6 +91,7 @@ func (s *scopes) addGauges() error {
 // addScope records the scope of the purge at a log index.
 func (t *txn) addScope(index uint64, scope Scope) error {
 	s := &t.meters.scopes
+	// Even a scope that covers nothing is recorded, or noteRefusals would assume that it covered everything.
 	s.Seen = index
 	list := slices.IndexFunc(s.FieldLists, func(fields []string) bool { return slices.Equal(fields, scope.Fields) })
 	if list < 0 && scope.Fields != nil && len(s.FieldLists) < maxFieldLists {
@@ -102,6 +103,7 @@ func (t *txn) addScope(index uint64, scope Scope) error {
 		if err := errors.Join(s.addGauges(), t.setIndex(groupKey(list, scope.Hashes), index)); err != nil {
 			return err
 		}
+	// Fields that found no room in FieldLists cover everything. That can cost extra purges, but misses none.
 	case scope.All || scope.Fields != nil:
 		s.Last, s.All = index, index
 	}
@@ -121,12 +123,14 @@ func (t *txn) noteRefusals(step *Step, events []stagedEvent) (err error) {
 		if !v.isRefused() {
 			continue
 		}
+		// fresh stays set for the whole transaction, which can have both the refusal and its retries.
 		isFirst := v.fresh && !v.noted
 		v.noted = true
 		switch {
 		case s.Last == 0: // any scope will come after this refusal, so there is no need for its index
 		case isFirst:
 			err = t.setIndex(refusalKey(v.key), step.Index)
+		// One covered retry marks the whole log entry, so its other events need no lookup.
 		case t.retried < step.Index:
 			var isCovered bool
 			if isCovered, err = t.isCovered(v.key, events[i].record); isCovered {
@@ -145,6 +149,7 @@ func (t *txn) isCovered(key dedupKey, r rawRecord) (bool, error) {
 	var reading query.Reading
 	for list, gauge := range s.gauges {
 		gauge.Read(&t.meters.event, &reading)
+		// Only the hashes of the texts are used, so any meter's number will do.
 		group := meter.PrefixOf(0)
 		for _, text := range reading.Group.Texts() {
 			group = group.With(string(text))
@@ -159,6 +164,7 @@ func (t *txn) isCovered(key dedupKey, r rawRecord) (bool, error) {
 		return false, nil
 	}
 	refused, err := t.getIndex(refusalKey(key))
+	// A refusal from before the first scope has no index, and reads as 0, which every erasure comes after.
 	return refused <= covered, err
 }
 
@@ -195,5 +201,6 @@ func getIfAny(db pebble.Reader, key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, readError(err)
 	}
+	// The copy of an empty value must not be nil, which means that the key doesn't exist.
 	return append([]byte{}, value...), closer.Close()
 }

@@ -321,8 +321,7 @@ func (t *txn) deleteRows(prefix meter.Prefix) error {
 	rows := &t.meters.rows
 	for _, row := range rows.all {
 		if bytes.HasPrefix(row.key[1:], prefix) {
-			// Otherwise, writeRows would write the earlier events of this transaction back after the
-			// deletion.
+			// Without this, writeRows would bring the row back with the transaction's earlier events.
 			row.reset()
 		}
 	}

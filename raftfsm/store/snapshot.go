@@ -373,6 +373,7 @@ func readFiles(r io.Reader, files uint32, left int64, take func(f streamedFile, 
 	if left != 0 {
 		return fmt.Errorf("%w: the snapshot is %d bytes longer than its files", oncelog.ErrCorrupt, left)
 	}
+	// No checksum covers what follows the last file, so only another read can show that the stream ends here.
 	if n, err := io.ReadFull(r, make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) {
 		return fmt.Errorf("after the snapshot's last file, %q: %w: more bytes than announced (%w)",
 			last, oncelog.ErrCorrupt, err)
@@ -439,6 +440,7 @@ func readFileHead(r io.Reader, left int64, last string) (streamedFile, error) {
 	if !plainName(f.name) || f.name <= last {
 		return f, fmt.Errorf("%w: not a name that may come after %q", oncelog.ErrCorrupt, last)
 	}
+	// The disk space was only checked for the length in the header.
 	if size > uint64(left) {
 		return f, fmt.Errorf("%w: %d bytes where %d are left", oncelog.ErrCorrupt, size, left)
 	}
@@ -453,6 +455,7 @@ func plainName(name string) bool {
 		return false
 	}
 	for _, c := range []byte(name) {
+		// Setting this bit turns an uppercase ASCII letter into lowercase.
 		letter := c|0x20 >= 'a' && c|0x20 <= 'z'
 		if !letter && (c < '0' || c > '9') && c != '.' && c != '-' && c != '_' {
 			return false
@@ -595,6 +598,8 @@ func (s *Store) Swap(i *Incoming) error {
 	s.sleepers.wakeAll()
 	s.startBackground()
 	s.durable = p.durable
+	// A long read may keep the old files, with erased events in them. The snapshot's entry in copies keeps
+	// erasures pending until they are gone.
 	old.replacedBy = i.dir
 	s.drop(old)
 	return nil
@@ -632,6 +637,7 @@ func (s *Store) replace(next *generation, sum summary) {
 	// These caches describe the old database. They would lead to wrong decisions about the new one.
 	s.recent.clear()
 	s.locality, s.metering = localityCache{}, metering{}
+	// The sender may have shrunk other blocks, so searches can't continue in its time index.
 	s.rewrites.Add(1)
 }
 

@@ -106,6 +106,7 @@ func (s *Store) Size() (uint64, error) {
 		return 0, err
 	}
 	defer s.genMu.RUnlock()
+	// Metrics needs Pebble's locks, which a failed store may never release: see [pebbleLogger.Fatalf].
 	return awaitIn(s, gen, func() (uint64, error) { return gen.db.Metrics().DiskSpaceUsage(), nil })
 }
 
@@ -124,6 +125,7 @@ func (s *Store) Progress() Progress {
 	s.stateMu.RLock()
 	applied, hashes, last, removed := s.applied, slices.Clone(s.hashes), s.stateHash(), s.horizon.missing
 	s.stateMu.RUnlock()
+	// If the last commit is at a multiple of hashInterval, its hash is already in the list.
 	if len(hashes) == 0 || hashes[len(hashes)-1] != last {
 		hashes = append(hashes, last)
 	}

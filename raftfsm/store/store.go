@@ -117,6 +117,7 @@ func (s *Store) open() error {
 	if err := s.fs.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}
+	// A power loss can drop a new directory with all that was synced in it, unless its parent is synced too.
 	if err := syncDir(s.fs, s.fs.PathDir(s.dir)); err != nil {
 		return err
 	}
@@ -136,6 +137,7 @@ func (s *Store) open() error {
 	if err != nil {
 		return err
 	}
+	// This waits until the live generation has opened, so that a corrupted store is left as it is.
 	if err := s.removeLeftovers(generationName(p.generation)); err != nil {
 		return errors.Join(err, s.closeDB(gen.db))
 	}
@@ -183,6 +185,7 @@ func (s *Store) createFirstGeneration() (current, error) {
 	if err := s.closeDB(db); err != nil {
 		return current{}, err
 	}
+	// CURRENT comes last, so that it never names a database that a crash has left unfinished.
 	return p, writeCurrent(s.fs, s.dir, p)
 }
 
@@ -217,6 +220,7 @@ func (s *Store) Close() error {
 	s.adminMu.Lock()
 	defer s.adminMu.Unlock()
 	_, err := s.flush()
+	// After any other error, the store still has to release its memory and its lock.
 	if errors.Is(err, oncelog.ErrClosed) {
 		return err
 	}
@@ -326,6 +330,7 @@ func (s *Store) startBackground() {
 	ctx, stop := context.WithCancel(context.Background())
 	var tasks sync.WaitGroup
 	tasks.Go(func() {
+		// An incomplete filter excludes nothing, so lookups are slower, but still right.
 		if err := f.fill(ctx, gen.db); err != nil && ctx.Err() == nil {
 			s.log.Warn("the filter of keys stays incomplete", "error", err)
 		}
@@ -333,6 +338,7 @@ func (s *Store) startBackground() {
 	tasks.Go(func() { s.moveFlushedBlocks(ctx, gen) })
 	tasks.Go(func() { s.deleteRemoved(ctx, gen) })
 	gen.refs.Add(1)
+	// If Swap fails after it has stopped the tasks, Close calls this again, and must not drop gen twice.
 	s.stopBackground = sync.OnceFunc(func() {
 		stop()
 		_ = s.finish(func() error {

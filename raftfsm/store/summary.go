@@ -66,6 +66,7 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 		if err != nil {
 			return summary{}, err
 		}
+		// A topic's id is its index, so a gap would give the later topics the dedup keys of others.
 		if next := uint32(len(sum.topics)); id != next {
 			return summary{}, fmt.Errorf("%w: topic %d is missing", oncelog.ErrCorrupt, next)
 		}
@@ -97,6 +98,7 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 		return summary{}, err
 	}
 	sum.horizon = newHorizon(sum.topics, applied.Unique, erased)
+	// The map is shorter than the list if two topics have the same name.
 	if events != applied.Unique || len(sum.topicIDs) != len(sum.topics) {
 		return summary{}, fmt.Errorf("%w: %d events in %d topics, but %d in the applied state",
 			oncelog.ErrCorrupt, events, len(sum.topicIDs), applied.Unique)
@@ -105,6 +107,8 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 	if err != nil {
 		return sum, err
 	}
+	// This holds even if retention has removed every event, because deleteBlocks keeps the blocks from the
+	// last anchor on.
 	if last != applied.Unique {
 		return sum, fmt.Errorf("%w: the last block ends at event %d, the applied state at %d",
 			oncelog.ErrCorrupt, last, applied.Unique)
@@ -112,6 +116,7 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 	if it.SeekGE([]byte{kindBlock}) && it.Key()[0] == kindBlock {
 		sum.floor, err = parseBlockKey(it.Key())
 	}
+	// A trim is on disk before its blocks are deleted, so not even a crash can explain this.
 	if sum.floor > sum.horizon.first {
 		err = fmt.Errorf("%w: the first block begins at event %d, but event %d is kept",
 			oncelog.ErrCorrupt, sum.floor, sum.horizon.first)

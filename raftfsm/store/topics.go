@@ -30,6 +30,7 @@ func (s *Store) HasTopic(name string) bool {
 // HasTopicAfter returns what HasTopic will return once these steps are written.
 func (s *Store) HasTopicAfter(steps []Step, name string) bool {
 	for i := range steps {
+		// A hold creates no topic, see stage.
 		for rest := steps[i].Records; len(rest) > 0 && steps[i].Holds == nil; {
 			r, err := firstRecord(rest)
 			if err != nil || string(r.topic()) == name { // Write reports the error
@@ -61,10 +62,12 @@ func (s *Store) LargestTopics(n int) (largest []oncelog.TopicStats, all int) {
 	defer s.stateMu.RUnlock()
 	for i := range s.topics {
 		t := &s.topics[i]
+		// A topic whose events were all refused has an id, but isn't listed.
 		if t.count == 0 || len(largest) == n && t.count <= largest[n-1].Count {
 			continue
 		}
 		at, _ := slices.BinarySearchFunc(largest, t.count, func(l oncelog.TopicStats, count uint64) int {
+			// Never reporting a match puts a topic after its equals, so the older one wins a tie.
 			if l.Count >= count {
 				return -1
 			}
@@ -129,6 +132,7 @@ func decodeTopic(value []byte) (topic, error) {
 	}
 	t.name = string(value[topicHeader:])
 	removedTooMuch := t.removed.Events > t.count || t.removed.Bytes > t.bytes || t.removed.Last > t.last
+	// A topic lacks a first event exactly if it keeps none.
 	if removedTooMuch || (t.first == 0) != (t.removed.Events == t.count) {
 		return topic{}, fmt.Errorf("%w: the numbers of topic %q do not agree", oncelog.ErrCorrupt, t.name)
 	}
@@ -140,6 +144,7 @@ func (t *topic) hashRemoved() uint64 {
 	if t.removed.Last == 0 {
 		return 0
 	}
+	// The numbers before removedAt change with new events, but only a trim updates this hash.
 	return xxhash.Sum64(t.encode()[removedAt:])
 }
 
@@ -167,6 +172,7 @@ type topicEntry struct {
 func (e *topicEntry) add(r rawRecord) {
 	at := r.instant()
 	if e.events == 0 {
+		// Starting from the zero span, least would stay 0 whatever the timestamps are.
 		e.span = span{at, at}
 	}
 	e.events++

@@ -151,6 +151,7 @@ func (s *Store) Write(pos RaftPosition, steps []Step, metadata func() map[string
 	if err := t.run(steps); err != nil {
 		return err
 	}
+	// This comes after the steps, because their results and their Before functions can change the metadata.
 	t.meta = metadata()
 	return t.commit(pos)
 }
@@ -185,6 +186,7 @@ func (t *txn) reset() {
 	old.topics.reset()
 	clear(old.written)
 	*t = txn{hash: old.hash, topics: old.topics, block: old.block.empty(), written: old.written[:0]}
+	// One huge transaction must not tie up its memory for good.
 	if cap(old.events) <= keptEvents {
 		clear(old.events) // their records would keep the log's entries in memory
 		t.events, t.keys, t.slots = old.events[:0], old.keys[:0], old.slots[:0]
@@ -259,6 +261,7 @@ func (t *txn) apply(step *Step, events []stagedEvent) (err error) {
 	default:
 		*step.IDs, *step.Outcomes = t.decide(events, step.Limits, step.ProcessedAt)
 	}
+	// This needs the outcomes, and comes before the step's erasures, whose own purge covers this log entry.
 	t.noteRetry(step)
 	err = cmp.Or(err, t.noteRefusals(step, events))
 	// An error ends the transaction without a commit, so it does no harm to run the other changes.
@@ -371,6 +374,8 @@ func (t *txn) makeVisible() {
 	t.gen.newest.add(t.written)
 	for i := range t.slots {
 		if v := &t.slots[i]; v.fresh {
+			// Lookups skip the memtables and trust the filter. If either lacked the key, a retry would be
+			// stored again.
 			s.recent.add(v.key, v.stored, t.applied.position.Index)
 			s.filter.add(v.key)
 		}

@@ -57,6 +57,7 @@ func (s *Store) verifyOffline() (meta map[string][]byte, err error) {
 	if err = errors.Join(err, db.Close()); err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
+	// With a corrupted manifest, Pebble opens an older state, which passes all the checks above.
 	if s.applied.position.Index < p.durable.Index {
 		return nil, fmt.Errorf("%s: %w: holds the log up to index %d; it has held index %d",
 			dir, oncelog.ErrCorrupt, s.applied.position.Index, p.durable.Index)
@@ -139,6 +140,8 @@ func (a *audit) add(key, value []byte) error {
 		return a.addBlock(key, value)
 	case kindDedup:
 		v, err := parseStored(value)
+		// A refused event has no id and isn't counted in Unique, so only the hash of the meters covers its
+		// key.
 		if v.isRefused() {
 			a.meters.entries += hashEntry(key, value)
 			return nil
@@ -211,6 +214,7 @@ func (a *audit) addBlock(key, value []byte) error {
 		if !ok {
 			return fmt.Errorf("%w: event %d is of no known topic", oncelog.ErrCorrupt, id)
 		}
+		// A removed event may still have its record, but no longer counts among the kept ones.
 		if id > a.sum.horizon.of(topic) {
 			a.kept[topic].add(id, r)
 		}
@@ -218,6 +222,7 @@ func (a *audit) addBlock(key, value []byte) error {
 			return err
 		}
 	}
+	// An anchor has the chain before its block, so it's checked before the chain is extended.
 	if err := a.checkAnchor(first); err != nil {
 		return err
 	}
@@ -236,8 +241,11 @@ func (a *audit) addBlock(key, value []byte) error {
 // blank once the purges are complete.
 func (a *audit) checkErased(id uint64, topic uint32, r rawRecord) error {
 	switch erased := a.sum.horizon.erased.Has(id); {
+	// A purge also overwrites the removed events in the blocks that it rewrites.
 	case r.isBlank() && !erased && id > a.sum.horizon.of(topic):
 		return fmt.Errorf("%w: event %d is overwritten, but wasn't erased", oncelog.ErrCorrupt, id)
+	// isBlank only looks at one byte, and the digest doesn't cover a rewritten block's content. An erased
+	// event may stay readable while its purge is in the queue.
 	case r.isBlank() && !slices.Equal(r, r.blank()), !r.isBlank() && erased && a.sum.queue.isEmpty():
 		return fmt.Errorf("%w: event %d was purged, but isn't overwritten", oncelog.ErrCorrupt, id)
 	}
@@ -288,6 +296,8 @@ func (b *block) appendTimes(dst []instant) []instant {
 // compare returns an error if the totals differ from the applied state and the topics.
 func (a *audit) compare() error {
 	applied := &a.sum.applied
+	// Dedup keys outlive their events, so there is one for each id. Entries of the topic index go with the
+	// records.
 	if a.last != applied.Unique || a.keys != applied.Unique || a.indexed != a.present {
 		return fmt.Errorf("%w: events up to %d and %d dedup entries, with %d records and %d in the topic index; the applied state has %d",
 			oncelog.ErrCorrupt, a.last, a.keys, a.present, a.indexed, applied.Unique)
@@ -303,6 +313,7 @@ func (a *audit) compare() error {
 	for id, t := range a.sum.topics {
 		kept := &a.kept[id]
 		sameSize := kept.count == t.count-t.removed.Events && kept.bytes == t.bytes-t.removed.Bytes
+		// A topic remembers its last id even after retention has removed all of its events.
 		sameRange := kept.first == t.first && (kept.last == t.last || kept.last == 0)
 		if !sameSize || !sameRange {
 			return fmt.Errorf("%w: topic %q has %d events from %d to %d; it must have %d from %d to %d",
@@ -335,6 +346,7 @@ func (a *audit) checkIndexes(b block) error {
 		e := topics[topic]
 		e.add(r)
 		topics[topic] = e
+		// The event_id and the payload are gone, so neither the key nor the hash can be computed again.
 		if r.isBlank() {
 			continue
 		}

@@ -20,6 +20,7 @@ type meterAudit struct {
 // addRow adds a row, or an archived allowance.
 func (a *meterAudit) addRow(key, value []byte) error {
 	row := key[1:]
+	// An allowance's key is its row's key plus a period. If it's too short for that, ParseKey reports it.
 	if key[0] == kindAllowance {
 		row = row[:max(0, len(row)-meter.PeriodBytes)]
 	}

@@ -21,6 +21,7 @@ func (s *Store) WatchDisk(limit time.Duration, hangs func()) (stop func()) {
 	w := &watchdog{calls: s.diskCalls, interval: limit / watchTicks, hangs: hangs}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	// The lock keeps the first tick from using timer before it's set.
 	w.timer = time.AfterFunc(w.interval, w.tick)
 	return w.stop
 }
@@ -42,6 +43,7 @@ func (w *watchdog) tick() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
+	// Stopping the timer doesn't cancel a tick that is already waiting for the lock.
 	case w.stopped:
 		return
 	case w.calls.isStuck():
@@ -83,6 +85,7 @@ func (c diskCall) end() { c.running.Add(-1) }
 
 // isStuck reports whether a call has been in progress ever since isStuck last returned false.
 func (d *diskCalls) isStuck() bool {
+	// Only the previous round counts. A busy but healthy disk may always have calls in the current one.
 	if d.running[(d.round.Load()-1)%2].Load() > 0 {
 		return true
 	}

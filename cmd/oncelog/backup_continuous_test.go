@@ -270,6 +270,26 @@ func TestABackupThatIsNewerThanTheLastExport(t *testing.T) {
 	require.Equal(t, m.events(), withoutProcessedAt(exportedText(t, m.bucket+"/events")))
 }
 
+func TestANewBackupCoversWhatRetentionRemovedTooEarly(t *testing.T) {
+	t.Parallel()
+	m := newGuideMachine(t, "disk")
+	m.publish(1)
+	m.export()
+	m.backUp()
+	m.publish(2, 3)
+	m.run("retention set usage --max-events 1")
+	await(t, exitFailed, "retention", m.args("get 2")...)
+	continuous := m.startContinuous()
+	continuous.err.find(t, "warning: retention has removed events")
+	continuous.out.find(t, "saved ")
+	continuous.end()
+
+	m.restore()
+	require.Contains(t, m.run(m.guide("replay")), "The log ends at position 3.")
+	m.restore(filepath.Base(m.files("backups/*.backup")[0]))
+	require.Contains(t, m.fail(m.guide("replay")), "position 2: not in")
+}
+
 func TestOtherExportsContinueAfterAReplay(t *testing.T) {
 	t.Parallel()
 	m, lake := newGuideMachine(t, "disk"), t.TempDir()

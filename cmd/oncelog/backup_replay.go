@@ -34,7 +34,7 @@ stopped until the command has succeeded. If it's interrupted, run it again.
 
 The command downloads the files to $TMPDIR, and verifies them before it
 publishes anything. It stops at a missing or corrupted file, and at an event
-that is rejected. If you give up an event, a placeholder in the topic
+that is rejected. If you leave out an event, a placeholder in the topic
 ` + export.GapTopic + ` takes its position.`,
 		Example: `  oncelog backup replay --from s3:bucket/oncelog`,
 		Args:    maxArgs(0),
@@ -44,7 +44,7 @@ that is rejected. If you give up an event, a placeholder in the topic
 	flags := cmd.Flags()
 	flags.StringVar(&o.from, "from", "", "the continuous backup's `place`, such as s3:bucket/oncelog (required)")
 	flags.BoolVar(&o.acceptGap, "accept-gap", false, "continue without the events that no file has")
-	flags.UintSliceVar(&o.skip, "skip", nil, "give up the events at these `positions`")
+	flags.UintSliceVar(&o.skip, "skip", nil, "leave out the events at these `positions`")
 	flags.Lookup("skip").DefValue = ""
 	o.declare(flags)
 	return cmd

@@ -27,15 +27,19 @@ func BenchmarkExportAfterAMonth(b *testing.B) {
 		require.Zero(b, run(b.Context(), append(args, target), strings.NewReader(stdin), io.Discard, &said), "%s", &said)
 		return time.Since(begin)
 	}
-	timed(b, strings.Repeat("{}\n", month), "publish", "--topic", "usage")
+	var events strings.Builder
+	for id := range month {
+		fmt.Fprintf(&events, `{"topic":"usage","event_id":"%d","timestamp":"2026-01-01T00:00:00Z","source":"test","payload":{}}`+"\n", id)
+	}
+	timed(b, events.String(), "publish")
 
 	for kind, serve := range remotes {
 		b.Run(kind, func(b *testing.B) {
 			bucket := b.TempDir()
-			full := []string{"export", "--dir", b.TempDir(), "--move-to", serve(b, bucket)}
+			full := []string{"export", "--dir", b.TempDir(), "--move-to", bucket}
 			empty := []string{"export", "--dir", b.TempDir(), "--move-to", serve(b, b.TempDir())}
 			turn := func() (withFiles, without time.Duration) {
-				timed(b, "{}", "publish", "--topic", "usage")
+				timed(b, "", "publish", "--topic", "usage", "{}")
 				return timed(b, "", full...), timed(b, "", empty...)
 			}
 			turn()
@@ -43,6 +47,8 @@ func BenchmarkExportAfterAMonth(b *testing.B) {
 				require.NoError(b, os.WriteFile(filepath.Join(bucket, fmt.Sprintf("%020d.jsonl.gz", id)), nil, 0o600))
 			}
 			turn()
+			full = append(full, "--move-to", serve(b, bucket))
+			timed(b, "", append(full, "--resume")...)
 			var withFiles, without time.Duration
 			for b.Loop() {
 				x, y := turn()

@@ -92,9 +92,15 @@ func (s *s3Server) list(w io.Writer, prefix string) {
 // serveSFTP serves a directory as a server without a shell does, so rclone gets no checksums.
 func serveSFTP(t testing.TB, dir string) string {
 	require.NoError(t, os.MkdirAll(dir, 0o700))
+	// Tests change the files behind the server's back. But without its cache, this server reads the whole
+	// directory to find one file, and a benchmark would measure that.
+	cache := "0"
+	if _, ok := t.(*testing.B); ok {
+		cache = "1h"
+	}
 	var said outputBuffer
 	server := exec.CommandContext(t.Context(), "rclone", "serve", "sftp", dir, "--addr", "127.0.0.1:0",
-		"--user", "u", "--pass", "p", "--authorized-keys", "", "--dir-cache-time", "0", "--cache-dir", t.TempDir())
+		"--user", "u", "--pass", "p", "--authorized-keys", "", "--dir-cache-time", cache, "--cache-dir", t.TempDir())
 	server.Stderr = &said
 	require.NoError(t, server.Start())
 	t.Cleanup(func() { _ = server.Wait() }) // the test's context has killed it

@@ -80,7 +80,8 @@ func (c contents) compare(ctx context.Context, log Log, through uint64) (equal i
 	defer stop()
 	var exported oncelog.Record
 	for stored, err := range log.Events(ctx, q, oncelog.Linearizable) {
-		for more := true; err == nil && exported.ID < stored.ID; {
+		for err == nil && exported.ID < stored.ID {
+			var more bool
 			if exported, err, more = next(); !more {
 				return equal, nil
 			}

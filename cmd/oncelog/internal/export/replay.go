@@ -19,7 +19,7 @@ import (
 // GapTopic is the topic of the placeholders for events that a replay can't bring back.
 const GapTopic = "oncelog.gap"
 
-// placeholder returns the event that takes a lost event's position, so that all later events keep theirs.
+// placeholder returns the event that takes a lost event's position, so that no later event moves.
 func placeholder(id uint64) *oncelog.Event {
 	return &oncelog.Event{
 		Topic: GapTopic, EventID: strconv.FormatUint(id, 10), Timestamp: time.Now().UTC(),
@@ -99,7 +99,7 @@ func (r *Replay) download(ctx context.Context) ([]uint64, error) {
 	}
 	files := finishedFiles(names)
 	if len(files) == 0 {
-		return nil, errors.New("there are no exported files; check --from")
+		return nil, errors.New("there are no exported files; check --from, unless no event is newer than the backup")
 	}
 	after, _ := slices.BinarySearch(files, r.result.After+1)
 	files = files[max(after-1, 0):]
@@ -127,7 +127,7 @@ func (r *Replay) each(first uint64, use func(*oncelog.Record) error) error {
 	}
 	for record, err := range c.records() {
 		if err != nil {
-			return fmt.Errorf("%w; replace it with an intact copy, or move it elsewhere to give up its events", err)
+			return fmt.Errorf("%w; replace it with an intact copy, or move it elsewhere to continue without it", err)
 		}
 		if err := use(&record); err != nil {
 			return err
@@ -280,7 +280,7 @@ func (r *Replay) explainRejection(err error) error {
 	id := r.result.Position + uint64(i) + 1
 	advice := "If a schema rejects it, remove that schema until the replay is complete"
 	if r.batch[i].Topic != GapTopic {
-		advice += fmt.Sprintf(". To give up this event, add --skip %d", id)
+		advice += fmt.Sprintf(". To leave out this event, add --skip %d", id)
 	}
 	return fmt.Errorf("%s was rejected: %w\n%s",
 		eventName(id, r.batch[i].Key()), &oncelog.ValidationError{Fields: faults[i]}, advice)

@@ -126,7 +126,7 @@ func (r Remote) ReadFile(ctx context.Context, name string) ([]byte, error) {
 	return out, nil
 }
 
-// Download copies one or more files into the local directory dir. It leaves out those that don't exist.
+// Download copies one or more files into the local directory dir. It leaves out missing files.
 func (r Remote) Download(ctx context.Context, dir string, names ...string) error {
 	dir, err := filepath.Abs(dir) // rclone takes a relative path with a colon for a remote
 	if err == nil {

@@ -97,7 +97,7 @@ func (r Remote) put(ctx context.Context, dir, name string, there map[string]entr
 		if err := r.compare(ctx, path); err != nil || !isDisk {
 			return err
 		}
-		// The run that made the copy may have been killed before it synced it.
+		// The run that wrote the copy may have been killed before it synced it.
 		return errors.Join(syncPath(filepath.Join(backend.Root, name)), syncPath(backend.Root))
 	case isDisk:
 		return copyToDisk(ctx, path, backend.Root)

@@ -550,7 +550,7 @@ func sharesOf(ctx context.Context, gen *generation, h *horizon) (map[uint64]shar
 // is called.
 func (s *Store) pauseSearches(ctx context.Context) (resume func(), err error) {
 	taken := 0
-	resume = func() {
+	release := func() {
 		for range taken {
 			<-s.searches
 		}
@@ -560,11 +560,17 @@ func (s *Store) pauseSearches(ctx context.Context) (resume func(), err error) {
 		case s.searches <- struct{}{}:
 			taken++
 		case <-ctx.Done():
-			resume()
+			release()
 			return nil, context.Cause(ctx)
 		}
 	}
-	return resume, nil
+	// Short searches run without a turn, so they must notice the rewrite themselves.
+	s.rewriting.Store(true)
+	return func() {
+		s.rewrites.Add(1) // first, so that a search sees at least one of the two
+		s.rewriting.Store(false)
+		release()
+	}, nil
 }
 
 // shrinkSome rewrites the blocks that begin at from or later and below end, up to shrinkBytes of
@@ -577,7 +583,6 @@ func (s *Store) shrinkSome(
 		return end, err
 	}
 	defer resume()
-	defer s.rewrites.Add(1) // before any search gets its turn again
 	b := gen.db.NewBatch()
 	defer func() { _ = b.Close() }()
 	// The first rewritten block reaches the disk together with the range in which old blocks must

@@ -76,6 +76,8 @@ type Store struct {
 	// rewrites counts how often entries in the time index were replaced. That happens when blocks
 	// are rewritten, and in Swap, because each node rewrites its blocks at its own pace.
 	rewrites atomic.Uint64
+	// rewriting is set while retention replaces such entries.
+	rewriting atomic.Bool
 	// serial numbers the temporary directories.
 	serial atomic.Uint64
 	copies copies

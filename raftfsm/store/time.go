@@ -254,36 +254,41 @@ func (s *Store) countEvents(topics []uint32) (n uint64) {
 // for its turn, so that only a few of them run at the same time and no blocks are rewritten during
 // the search. If blocks were rewritten before that, the search restarts and keeps its turn.
 func (s *Store) runSearch(ctx context.Context, search *timeSearch, pace Pace) error {
-	for waited := false; search.blocks != nil; {
+	for hasTurn := false; search.blocks != nil; {
 		if err := interruption(ctx, &search.plan.Query, oncelog.Moment{}); err != nil {
 			return err
 		}
 		more, err := s.searchSome(ctx, search, pace)
-		if errors.Is(err, errRewritten) {
+		mustRestart := errors.Is(err, errRewritten)
+		if !mustRestart && (err != nil || !more || search.pause(ctx.Err() != nil)) {
+			return err
+		}
+		// A restart needs the turn too, or it would fail again until the rewrite is complete.
+		if !hasTurn {
+			if err := s.awaitTurn(ctx, &search.plan.Query); err != nil {
+				return err
+			}
+			defer func() { <-s.searches }()
+			hasTurn = true
+		}
+		if mustRestart {
 			if err := s.beginSearch(search, search.plan.Query, search.most); err != nil {
 				return err
 			}
-			continue
 		}
-		if err != nil {
+	}
+	return nil
+}
+
+// awaitTurn takes a slot in searches for a query.
+func (s *Store) awaitTurn(ctx context.Context, q *oncelog.Query) error {
+	select {
+	case s.searches <- struct{}{}:
+	case <-ctx.Done():
+		if err := interruption(ctx, q, oncelog.Moment{}); err != nil {
 			return err
 		}
-		if !more || search.pause(ctx.Err() != nil) {
-			return nil
-		}
-		if waited {
-			continue
-		}
-		select {
-		case s.searches <- struct{}{}:
-		case <-ctx.Done():
-			if err := interruption(ctx, &search.plan.Query, oncelog.Moment{}); err != nil {
-				return err
-			}
-			s.searches <- struct{}{} // the search is late, but must still make progress
-		}
-		defer func() { <-s.searches }()
-		waited = true
+		s.searches <- struct{}{} // the search is late, but must still make progress
 	}
 	return nil
 }
@@ -323,6 +328,10 @@ func (s *Store) searchStep(search *timeSearch, left *int) (more bool, err error)
 		more = *left == 0 || cost >= stepBytes
 		return more
 	})
+	// A rewrite has several commits, and may have begun during the step.
+	if s.rewriting.Load() || search.rewrites != s.rewrites.Load() {
+		return false, errRewritten
+	}
 	return more, err
 }
 

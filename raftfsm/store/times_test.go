@@ -278,6 +278,22 @@ func TestRewritesWaitForLongSearches(t *testing.T) {
 	require.Len(t, s.searches, 1, "it has given the other place back")
 }
 
+// A search that ends in the middle of a rewrite may have seen both old and new entries of the time index.
+func TestAShortSearchRestartsAfterARewrite(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	publish(t, s, event("a", "1", `{}`), event("a", "2", `{}`))
+	resume, err := s.pauseSearches(t.Context())
+	require.NoError(t, err)
+	search := new(timeSearch)
+	require.NoError(t, s.beginSearch(search, oncelog.Query{Order: oncelog.ByTime}, searchEvents))
+	_, err = s.searchSome(t.Context(), search, unpaced)
+	require.ErrorIs(t, err, errRewritten)
+	go resume()
+	require.NoError(t, s.runSearch(t.Context(), search, unpaced))
+	require.Len(t, search.found, 2)
+}
+
 func TestSpans(t *testing.T) {
 	t.Parallel()
 	const s = instant(time.Second)

@@ -137,7 +137,7 @@ type Vitals struct {
 	Index *IndexStatus `json:"index,omitempty"`
 }
 
-// IndexStatus says how far a node's index has come.
+// IndexStatus reports how far a node's index has come.
 type IndexStatus struct {
 	// Fields is the node's setting.
 	Fields []string `json:"fields"`

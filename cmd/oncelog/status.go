@@ -199,7 +199,7 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 	return nil
 }
 
-// indexProgress says how much of the log a node's index covers.
+// indexProgress returns how much of the log a node's index covers.
 func indexProgress(x *oncelog.IndexStatus) string {
 	switch {
 	case x == nil:

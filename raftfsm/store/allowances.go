@@ -76,7 +76,7 @@ func (r *allowanceReader) fetchForGrant(b *openBalance, row []byte, g *meter.Gra
 	if g.IsCredit() {
 		return nil
 	}
-	// A grant adds to the allowance with the same period. Without fetching it, Grant would create it anew.
+	// A grant adds to the allowance with the same period. Without fetching it, Grant would create it again.
 	if b.IsArchived(g.Period) {
 		err = r.fetch(b, row, g.Period, 1, func(p meter.Period) bool { return p.Compare(g.Period) == 0 })
 	}

@@ -37,7 +37,7 @@ var (
 	errIndexFile = errors.New("the file is corrupted, or of another version")
 )
 
-// indexHeader says what a file of the index was built from.
+// indexHeader records what a file of the index was built from.
 type indexHeader struct {
 	// Size is the length of the file.
 	Version, Size uint32

@@ -64,7 +64,7 @@ type stretch struct {
 
 func (s *stretch) has(id uint64) bool { return s.first <= id && id <= s.last }
 
-// next returns the first id from this one on that the stretch doesn't rule out. It may be outside of the stretch.
+// next returns the first id at or after id that the stretch doesn't rule out. It may be outside of the stretch.
 func (s *stretch) next(id uint64) uint64 {
 	if !s.isIndexed { // the usual case, which this check lets the compiler inline
 		return id

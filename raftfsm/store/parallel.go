@@ -258,7 +258,7 @@ func (k *ScanWorker) readBlock(r *reader) (block, error) {
 	return r.iterated(k.at)
 }
 
-// skip returns the first event from this one on that the worker has to read, or an id after the stretch.
+// skip returns the first event at or after id that the worker has to read, or an id after the stretch.
 func (k *ScanWorker) skip(id uint64) uint64 {
 	if k.stretch.isIndexed {
 		return k.stretch.next(id)

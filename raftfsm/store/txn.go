@@ -186,7 +186,7 @@ func (t *txn) reset() {
 	old.topics.reset()
 	clear(old.written)
 	*t = txn{hash: old.hash, topics: old.topics, block: old.block.empty(), written: old.written[:0]}
-	// One huge transaction must not tie up its memory for good.
+	// One huge transaction must not tie up its memory permanently.
 	if cap(old.events) <= keptEvents {
 		clear(old.events) // their records would keep the log's entries in memory
 		t.events, t.keys, t.slots = old.events[:0], old.keys[:0], old.slots[:0]

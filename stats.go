@@ -141,6 +141,8 @@ type Vitals struct {
 type IndexStatus struct {
 	// Fields is the node's setting.
 	Fields []string `json:"fields"`
+	// From is the first position that retention has kept.
+	From uint64 `json:"from"`
 	// Through is the position up to which all events are indexed. Behind is how many events follow it.
 	Through uint64 `json:"through"`
 	Behind  uint64 `json:"behind"`

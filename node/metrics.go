@@ -44,7 +44,7 @@ func (n *Node) scrapeNode(s metrics.Scrape) {
 	s.Gauge("oncelog_store_retained_events", "Events that are neither removed by retention nor erased.",
 		float64(progress.Retained))
 	s.Gauge("oncelog_store_size_bytes", "Size of the store on disk.", metrics.OrNaN(store.Size()))
-	indexed, _ := store.Indexed()
+	_, indexed, _ := store.Indexed()
 	s.Gauge("oncelog_store_indexed_events",
 		"The position up to which this node's index covers all events; 0 without an index.", float64(indexed))
 	s.Truth("oncelog_erasure_pending", "1 while this node's files may still contain erased events, else 0.",

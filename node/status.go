@@ -107,12 +107,12 @@ func (n *Node) status() membership.Status {
 
 // indexStatus returns nil if the node indexes no field.
 func (n *Node) indexStatus() *oncelog.IndexStatus {
-	through, ok := n.group.Store.Indexed()
+	from, through, ok := n.group.Store.Indexed()
 	if !ok {
 		return nil
 	}
 	return &oncelog.IndexStatus{
-		Fields: slices.Clone(n.config.Index), Through: through, Behind: n.group.Store.LastID() - through,
+		Fields: slices.Clone(n.config.Index), From: from, Through: through, Behind: n.group.Store.LastID() - through,
 	}
 }
 

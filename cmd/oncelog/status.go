@@ -207,7 +207,8 @@ func indexProgress(x *oncelog.IndexStatus) string {
 	case x.Behind == 0:
 		return "100%"
 	}
-	return fmt.Sprintf("%.0f%%", 100*float64(x.Through)/float64(x.Through+x.Behind))
+	indexed := x.Through + 1 - x.From
+	return fmt.Sprintf("%.0f%%", 100*float64(indexed)/float64(indexed+x.Behind))
 }
 
 // stateOf describes the state of a node. all has the nodes from the same response.

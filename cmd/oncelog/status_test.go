@@ -56,7 +56,7 @@ n4    nonvoter  catching up  127.0.0.1:8083       7
 func TestStatusShowsHowFarTheIndexIs(t *testing.T) {
 	t.Parallel()
 	view := wounded()
-	view.Nodes[0].Index = &oncelog.IndexStatus{Fields: []string{"customer"}, Through: 420, Behind: 580}
+	view.Nodes[0].Index = &oncelog.IndexStatus{Fields: []string{"customer"}, From: 9001, Through: 9420, Behind: 580}
 	view.Nodes[2].Index = &oncelog.IndexStatus{Fields: []string{"customer"}}
 	require.Contains(t, do(t, "", "status", "--targets", fakeNode(t, view)).out, `
 node  role      state        API              entry  index

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -29,7 +30,7 @@ type fieldIndex struct {
 	// dirMu guards changes to the directory, and closed. Lock it before the store's stateMu.
 	dirMu  sync.Mutex
 	closed bool
-	// cleanings counts the calls of clean.
+	// cleanings counts the calls of clean that have ended.
 	cleanings atomic.Uint64
 
 	// mu guards files, whose keys are their first ids. Nobody waits for the disk while holding mu.
@@ -69,7 +70,7 @@ func (s *Store) openIndex(sum *summary) (*fieldIndex, error) {
 			x.files[h.First] = &indexFile{indexHeader: h, missing: sum.horizon.missing}
 		}
 	}
-	return x, x.keepOnly(sum.liveEvents())
+	return x, x.keepOnly(sum.horizon)
 }
 
 // close leaves the directory to the index of the next generation, or of the next process.
@@ -118,9 +119,12 @@ func (x *fieldIndex) drop(f *indexFile) bool {
 	return true
 }
 
-// read calls use with the open file. If either fails, it drops the file and returns false.
+// read calls use with the open file. If that fails, it returns false, and usually drops the file.
 func (x *fieldIndex) read(f *indexFile, use func(vfs.File) error) (ok bool) {
 	file, err := x.store.fs.Open(x.path(f))
+	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+		return false // too many files are open, which says nothing about this one
+	}
 	if err == nil {
 		err = cmp.Or(use(file), file.Close())
 	}
@@ -142,14 +146,15 @@ func (x *fieldIndex) clean() error {
 	}
 	x.dirMu.Lock()
 	defer x.dirMu.Unlock()
-	x.cleanings.Add(1)
-	return x.keepOnly(x.store.currentLiveEvents())
+	// The count rises last. A build that has seen the new count must not find an outdated file to extend.
+	defer x.cleanings.Add(1)
+	return x.keepOnly(x.store.currentHorizon())
 }
 
-// keepOnly durably deletes the files that weren't built from exactly these events.
-func (x *fieldIndex) keepOnly(live liveEvents) error {
+// keepOnly durably deletes the files that weren't built from exactly the live events of a horizon.
+func (x *fieldIndex) keepOnly(h *horizon) error {
 	for _, f := range x.all() {
-		if !live.matches(&f.indexHeader) {
+		if !f.isBuiltFrom(h) {
 			x.drop(f)
 		}
 	}
@@ -187,63 +192,45 @@ func (x *fieldIndex) list() ([]string, error) {
 	return names, err
 }
 
-// Indexed returns the id up to which the index covers all events. ok is false if no field is indexed.
-func (s *Store) Indexed() (through uint64, ok bool) {
+// Indexed returns the first id that retention has kept, and the id up to which the index covers all events.
+// ok is false if no field is indexed.
+func (s *Store) Indexed() (from, through uint64, ok bool) {
 	x := s.index.Load()
 	if x == nil {
-		return 0, false
+		return 0, 0, false
 	}
-	for through = s.currentHorizon().first - 1; ; {
+	from = s.currentHorizon().first
+	for through = from - 1; ; {
 		first, _ := x.rangeOf(through + 1)
 		f := x.file(first)
 		if f == nil || !f.verified.Load() || f.Last <= through {
-			return through, true
+			return from, through, true
 		}
 		through = f.Last
 	}
-}
-
-// liveEvents describes which events are neither removed nor erased, as of one commit.
-type liveEvents struct {
-	// firsts has each topic's first event that retention has kept, or 0.
-	firsts  []uint64
-	horizon *horizon
-}
-
-func (s *summary) liveEvents() liveEvents {
-	live := liveEvents{firsts: make([]uint64, len(s.topics)), horizon: s.horizon}
-	for id := range s.topics {
-		live.firsts[id] = s.topics[id].first
-	}
-	return live
-}
-
-func (s *Store) currentLiveEvents() liveEvents {
-	s.stateMu.RLock()
-	defer s.stateMu.RUnlock()
-	return s.liveEvents()
 }
 
 // unknownLive is the [indexHeader.Live] of a file whose parts were built from different states. It matches
 // no state.
 const unknownLive = 0
 
-// hash changes when one of the events from first to last is removed or erased. It stays the same when events
-// are added, and while retention is still working on earlier ones.
-func (l liveEvents) hash(first, last uint64) uint64 {
+// liveHash changes when one of the events from first to last is removed or erased. It stays the same when
+// events are added, and while retention only removes earlier ones. It also changes, needlessly, when
+// retention first passes the range in a topic that has no events there.
+func (h *horizon) liveHash(first, last uint64) uint64 {
 	sum := uint64(unknownLive + 1)
 	var b [8 + 8]byte
-	for topic, kept := range l.firsts {
-		if kept != 0 && kept <= last {
+	for topic, removed := range h.removed {
+		if removed >= first {
 			binary.BigEndian.PutUint64(b[:], uint64(topic))
-			binary.BigEndian.PutUint64(b[8:], max(kept, first))
+			binary.BigEndian.PutUint64(b[8:], min(removed, last))
 			sum += xxhash.Sum64(b[:])
 		}
 	}
-	for _, e := range l.horizon.erased.within(first, last) {
+	for _, e := range h.erased.within(first, last) {
 		sum += e.hash()
 	}
 	return sum
 }
 
-func (l liveEvents) matches(h *indexHeader) bool { return h.Live == l.hash(h.First, h.Last) }
+func (h *indexHeader) isBuiltFrom(at *horizon) bool { return h.Live == at.liveHash(h.First, h.Last) }

@@ -122,13 +122,13 @@ func (x *fieldIndex) build(ctx context.Context, pace Pace, first, last uint64) e
 		return errIndexSpace
 	}
 	b := &indexBuilder{hashesOf: s.indexed.Hasher(), cleanings: x.cleanings.Load()}
-	live := s.currentLiveEvents()
+	h := s.currentHorizon()
 	b.indexHeader = indexHeader{
-		Fields: s.indexed.ID(), First: first, Last: last, Live: live.hash(first, last), Least: always.greatest,
+		Fields: s.indexed.ID(), First: first, Last: last, Live: h.liveHash(first, last), Least: always.greatest,
 	}
 	covered := first - 1
 	if old := x.file(first); old != nil && x.read(old, func(file vfs.File) error { return b.load(file, old) }) {
-		if covered = old.Last; !live.matches(&old.indexHeader) {
+		if covered = old.Last; !old.isBuiltFrom(h) {
 			b.Live = unknownLive
 		}
 	}
@@ -188,15 +188,15 @@ func (x *fieldIndex) save(b *indexBuilder) error {
 	if x.closed {
 		return oncelog.ErrClosed
 	}
-	live := x.store.currentLiveEvents()
-	if !live.matches(&b.indexHeader) {
+	h := x.store.currentHorizon()
+	if !b.isBuiltFrom(h) {
 		// The file may have entries of erased events. That's fine as long as their purge is still to come.
 		if b.cleanings != x.cleanings.Load() {
 			return errOvertaken
 		}
 		b.Live = unknownLive
 	}
-	f := &indexFile{indexHeader: b.indexHeader, missing: live.horizon.missing}
+	f := &indexFile{indexHeader: b.indexHeader, missing: h.missing}
 	f.verified.Store(true)
 	err := x.write(x.path(f), b.table.encode(&f.indexHeader))
 	if err == nil {

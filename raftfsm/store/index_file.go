@@ -20,7 +20,7 @@ import (
 // wrong event per 16 million entries.
 const (
 	// indexVersion is the version of this layout. Files of other versions are rebuilt.
-	indexVersion = 1
+	indexVersion = 2
 	offsetBits   = 18
 	// indexFileIDs is how many ids a complete file covers.
 	indexFileIDs = 1 << offsetBits
@@ -47,7 +47,7 @@ type indexHeader struct {
 	First, Last uint64
 	// Chain is the digest chain after the block with Last. It identifies all events up to there.
 	Chain chain
-	// Live identifies those of the events that were neither removed nor erased: see [liveEvents.hash].
+	// Live identifies those of the events that were neither removed nor erased: see [horizon.liveHash].
 	Live uint64
 	// Least and Greatest enclose the timestamps of the live and the erased events.
 	Least, Greatest instant

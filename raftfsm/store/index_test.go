@@ -7,10 +7,15 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -34,7 +39,7 @@ func updateIndex(t anyT, s *Store) { require.NoError(t, s.index.Load().update(t.
 
 func requireIndexed(t *testing.T, s *Store, want uint64) {
 	t.Helper()
-	through, ok := s.Indexed()
+	_, through, ok := s.Indexed()
 	require.True(t, ok)
 	require.Equal(t, want, through)
 }
@@ -337,4 +342,54 @@ func TestTheIndexLeavesTheDiskReserve(t *testing.T) {
 	require.ErrorIs(t, s.index.Load().update(t.Context(), unpaced), errIndexSpace)
 	require.Equal(t, []uint64{7}, ids(collect(t, s, customer7)))
 	require.NoError(t, s.Close())
+}
+
+func TestAQuietTopicThatExpiresCostsOneFile(t *testing.T) {
+	t.Parallel()
+	s := openIndexed(t, vfs.NewMem(), 256, "customer")
+	publish(t, s, event("quiet", "1", `{}`))
+	publishCalls(t, s, 999, 0)
+	updateIndex(t, s)
+	trim(t, s, "quiet", Keep{From: 2})
+	awaitPurged(t, s, erase(t, s, true))
+	require.Len(t, indexPaths(s), 3)
+}
+
+// withFaults returns a file system that passes each operation to the function in hook, unless that is nil.
+func withFaults(hook *atomic.Pointer[func(errorfs.Op) error]) vfs.FS {
+	return errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if f := hook.Load(); f != nil && strings.HasPrefix(op.Path, "store/index") {
+			return (*f)(op)
+		}
+		return nil
+	}))
+}
+
+func TestTheIndexOutlastsAShortageOfFiles(t *testing.T) {
+	t.Parallel()
+	var hook atomic.Pointer[func(errorfs.Op) error]
+	s := indexedCalls(t, withFaults(&hook))
+	hook.Store(new(func(errorfs.Op) error { return syscall.EMFILE }))
+	require.Len(t, collect(t, s, customer7), 10)
+	requireIndexed(t, s, 1000)
+}
+
+// Such a build may have loaded a file just before the purge dropped it.
+func TestABuildThatBeginsDuringAPurgeIsDiscarded(t *testing.T) {
+	t.Parallel()
+	var hook atomic.Pointer[func(errorfs.Op) error]
+	s := indexedCalls(t, withFaults(&hook))
+	x := s.index.Load()
+	b := &indexBuilder{indexHeader: x.file(769).indexHeader}
+	hook.Store(new(func(errorfs.Op) error { b.cleanings = x.cleanings.Load(); return nil }))
+	awaitPurged(t, s, erase(t, s, false, 907))
+	hook.Store(nil)
+	require.ErrorIs(t, x.save(b), errOvertaken)
+}
+
+func TestANewLayoutOfTheIndexNeedsANewVersion(t *testing.T) {
+	t.Parallel()
+	s := indexedCalls(t, vfs.NewMem())
+	content := contentOf(s.fs, indexPaths(s)[1])
+	require.Equal(t, "2 e0128791877c8a40", fmt.Sprintf("%d %x", indexVersion, xxhash.Sum64(content)))
 }

@@ -270,7 +270,8 @@ type Options struct {
 	// OpenTables is how many tables can be open at the same time. The default is 1,000 and the
 	// minimum 64.
 	OpenTables int
-	// DiskReserve is how many bytes must stay free on the disk while a snapshot is received.
+	// DiskReserve is how many bytes must stay free on the disk while a snapshot is received, or the
+	// index is built.
 	DiskReserve uint64
 	// Index lists the fields by whose values queries find events without a scan, once [Store.RunIndex] has
 	// covered them. Open removes the index of any other fields.

@@ -45,7 +45,8 @@ func (c *logClock) begin(term uint64, known time.Duration) (end func()) {
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		// Count while the entry is still listed. Afterward, the whole time that it hung would count.
+		// Count while the entry is still listed. Afterward, the time since the last count would be
+		// added, although the entry hung.
 		c.count(time.Now())
 		if i := slices.Index(c.inFlight, now); i >= 0 {
 			c.inFlight = slices.Delete(c.inFlight, i, i+1)

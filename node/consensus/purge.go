@@ -2,8 +2,10 @@ package consensus
 
 import "context"
 
-// PurgeLog is [raftlog.Log.PurgeKeeping] for the log that Raft is using.
+// PurgeLog is [raftlog.Log.PurgeKeeping] for the log that Raft is using. The log then counts as purged up
+// to index, but only loses the entries up to cut, because the later ones contain nothing that is erased.
 func (g *Group) PurgeLog(ctx context.Context, index, cut uint64) error {
+	// PurgeKeeping truncates too, but neither flushes the store nor clears Raft's cache.
 	if err := g.truncate(cut); err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func EncodeReply(outcomes []store.Outcome, err error) ([]byte, error) {
 	}
 	reply := make([]byte, 1, 1+8*len(outcomes))
 	// The code stays replyApplied whenever that is enough, because versions without meters know no
-	// other.
+	// other code for success.
 	if slices.ContainsFunc(outcomes, isMetered) {
 		reply[0] = replyMetered
 	}

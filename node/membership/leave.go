@@ -23,7 +23,7 @@ const leaveTimeout = 4 * time.Second
 type LeaveRequest struct {
 	// Node is a name or an id.
 	Node string `json:"node"`
-	// Force also removes a node that doesn't respond.
+	// Force also removes a node that doesn't respond, or that can't store the events it has accepted.
 	Force bool `json:"force"`
 }
 
@@ -54,6 +54,8 @@ func (c *Cluster) ServeLeave(ctx context.Context, r LeaveRequest) (LeaveReply, e
 	if _, err := c.Group.Leads(); err != nil {
 		return LeaveReply{}, err
 	}
+	// at is the configuration's index. Raft rejects the removal if the members have changed since then,
+	// because the checks below would be out of date.
 	servers, at := c.Configuration()
 	target, err := c.findServer(servers, r.Node)
 	hasLeft := errors.Is(err, errHasLeft)
@@ -78,7 +80,8 @@ func (c *Cluster) ServeLeave(ctx context.Context, r LeaveRequest) (LeaveReply, e
 	if leads {
 		return LeaveReply{Leads: true}, nil
 	}
-	// Once removed, the node can't store the events that it has accepted with a 202.
+	// Once removed, the node can't store the events that it has accepted with a 202. If it stays a
+	// member after all, it ends the pause by itself.
 	if err := c.pause(ctx, target); err != nil && !r.Force {
 		rejection := fmt.Sprintf("%s may have accepted events that are not stored yet; try again: %v",
 			transport.NameIn(target.Address), err)

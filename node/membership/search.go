@@ -18,9 +18,12 @@ import (
 	"github.com/oncelog/oncelog/node/rpc"
 )
 
+// Two logs are related if a restore or a recovery has made one from the other, or both from a third. A log is
+// open once it accepts events, and fenced if it has yielded to a related log. Package lineage has the rules.
+
 const (
-	// lookInterval is how often a node searches for related logs. It is half of the delay of a log
-	// that starts, so that such a log is called in time.
+	// lookInterval is how often a node searches for related logs. A log that starts waits for
+	// [lineage.OpenDelay] before it opens, and must get this node's call during that time.
 	lookInterval = lineage.OpenDelay / 2
 	// meetTimeout limits a call to another log. A node that starts waits until this long after its
 	// start for nodes that are too busy to respond.
@@ -45,6 +48,7 @@ func (g *Guard) Run(ctx context.Context) {
 		}
 		pause := time.Until(nextLook)
 		// Clients wait until the log is open, and the regular round of Cluster.Ask comes only once a second.
+		// There is no hurry if Err reports that a related log keeps this one from opening.
 		isOpening := hasLeader && own.Open == 0 && g.Err(oncelog.ErrUnavailable) == nil
 		if isOpening {
 			pause = min(pause, openingInterval)
@@ -114,6 +118,7 @@ func (g *Guard) look(ctx context.Context, own lineage.Report) {
 	}
 	asking.Wait()
 	g.update(func(time.Time) {
+		// A starting log may only open after it has looked. One complete round is enough for that.
 		g.looked = g.looked || !busy.Load()
 		// No call would ever replace the report from an address that is no longer searched.
 		maps.DeleteFunc(g.strays, func(addr string, _ lineage.Report) bool { return !slices.Contains(addrs, addr) })

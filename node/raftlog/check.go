@@ -78,7 +78,7 @@ func (l *Log) SkipHeld(r *raft.AppendEntriesRequest) {
 		first = applied.Index + 1 // Raft would compare the request with a dropped entry
 	}
 	if err != nil || r.PrevLogEntry >= first {
-		return // the entry wasn't truncated, or the error is already stopping the node
+		return // the log has the entry or is empty, or the error is already stopping the node
 	}
 	r.PrevLogEntry, r.PrevLogTerm = 0, 0 // every later leader's log contains the applied entries
 	r.Entries = slices.DeleteFunc(r.Entries, func(e *raft.Log) bool { return e.Index < first })

@@ -32,7 +32,8 @@ const (
 )
 
 // The largest entry that a node creates contains one event with the largest payload. This line
-// doesn't compile if such an entry could exceed maxEntryBytes.
+// doesn't compile if such an entry could exceed maxEntryBytes. The factor leaves room for the event's
+// other fields.
 const _ = uint(maxEntryBytes - 2*oncelog.MaxPayloadBytes)
 
 // mmapBytes is the initial size of the file's memory mapping. bbolt blocks all writers while it
@@ -62,8 +63,9 @@ var _ Store = (*chunks)(nil)
 
 // writable are the options for a node's log.
 var writable = bbolt.Options{
-	Timeout:         time.Second, // for the file's lock; bbolt would otherwise wait forever
-	NoFreelistSync:  true,        // the list of free pages would grow with the log
+	Timeout:        time.Second, // for the file's lock; bbolt would otherwise wait forever
+	NoFreelistSync: true,        // the list of free pages would grow with the log
+	// With the default, an array, each allocation would search all free pages.
 	FreelistType:    bbolt.FreelistMapType,
 	InitialMmapSize: mmapBytes,
 }
@@ -222,7 +224,8 @@ func (c *chunks) GetLog(index uint64, log *raft.Log) error {
 		key++
 		var next raft.Log
 		err := c.getChunk(key, &next)
-		// ErrLogNotFound would pass for a truncated entry, and the node would keep running.
+		// ErrLogNotFound would pass for an entry that was dropped from the log's start, and
+		// the node would keep running.
 		if errors.Is(err, raft.ErrLogNotFound) {
 			return fmt.Errorf("%w: entry %d has lost its chunk %d", oncelog.ErrCorrupt, index, key&chunkMask)
 		}

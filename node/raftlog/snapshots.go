@@ -194,7 +194,7 @@ func (r *Truncation) requestSnapshot() {
 }
 
 // begin records that a snapshot begins. last is the index of the log's last entry. begin returns
-// how many entries before last to keep in the log, at most limit.
+// how many entries before last to keep in the log: at most limit, unless a hold needs more.
 func (r *Truncation) begin(last, limit uint64) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()

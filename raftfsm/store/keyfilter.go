@@ -23,10 +23,12 @@ func newKeyFilter(bytes int64) *keyFilter {
 	return &keyFilter{words: make([]atomic.Uint64, bytes/8)}
 }
 
-// place returns the word and the bits of a key. Sorted keys of one topic have sorted words.
+// place returns the word and the bits of a key. Sorted keys of one topic have sorted words, except for one
+// wraparound, so a sorted pass moves through memory in one direction.
 func (f *keyFilter) place(k dedupKey) (word *atomic.Uint64, mask uint64) {
 	// The same event_id may occur in many topics. Multiplying the topic by an odd constant selects
-	// a different word for each of them.
+	// a different word for each of them. The high half of Mul64 scales the sum to the number of
+	// words, and unlike a remainder, it keeps the order.
 	at, _ := bits.Mul64(k.hi+uint64(k.topic)*0x9e3779b97f4a7c15, uint64(len(f.words)))
 	// The key is already a hash, so four slices of lo serve as the filter's four hash functions.
 	mask = 1<<(k.lo&63) | 1<<(k.lo>>6&63) | 1<<(k.lo>>12&63) | 1<<(k.lo>>18&63)
@@ -56,7 +58,7 @@ const fillPause = 1 << 12
 func (f *keyFilter) fill(ctx context.Context, db *pebble.DB) error {
 	err := f.addAll(ctx, db, kindDedup, parseDedupKey)
 	if err == nil {
-		err = f.addAll(ctx, db, kindRow, func(key []byte) (dedupKey, error) { return idOfRow(key).inFilter(), nil })
+		err = f.addAll(ctx, db, kindRow, func(key []byte) (dedupKey, error) { return idOfRow(key).filterKey(), nil })
 	}
 	if err == nil {
 		f.complete.Store(true)

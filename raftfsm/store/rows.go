@@ -220,7 +220,7 @@ func parseRow(value []byte, balance *openBalance) (row meter.Row, group query.Gr
 
 // readRow returns a row's value in the database, or nil. It's fastest if rows are read in order.
 func (t *txn) readRow(row *openRow) (value []byte, err error) {
-	if t.store.filter.excludes(row.id.inFilter()) {
+	if t.store.filter.excludes(row.id.filterKey()) {
 		return nil, nil
 	}
 	// Unlike a Get for each row, one iterator keeps the tables open. It skips the filters of the last level,
@@ -253,7 +253,7 @@ func (t *txn) writeRows() error {
 		}
 		// The filter must learn of a new row, or readRow would skip it once it has left the cache.
 		if row.hash == 0 {
-			s.filter.add(row.id.inFilter())
+			s.filter.add(row.id.filterKey())
 		}
 		// A meter's rows are adjacent, so one search serves them all. The meter exists, because removing it
 		// resets its rows.

@@ -19,8 +19,8 @@ func idOfRow(key []byte) rowID {
 	return rowID{maphash.Bytes(rowSeeds[0], key) | 1, maphash.Bytes(rowSeeds[1], key)}
 }
 
-// inFilter returns the id in the form that a [keyFilter] takes.
-func (id rowID) inFilter() dedupKey { return dedupKey{hi: id.hi, lo: id.lo} }
+// filterKey returns the id in the form that a [keyFilter] takes.
+func (id rowID) filterKey() dedupKey { return dedupKey{hi: id.hi, lo: id.lo} }
 
 // rowSlot is a row in the cache. It has no texts, because the event that needs a row has them too.
 //

@@ -135,6 +135,8 @@ type Member struct {
 type Vitals struct {
 	// Index is nil if the node indexes no field.
 	Index *IndexStatus `json:"index,omitempty"`
+	// Restored is set if the node's log comes from a backup or a recovery.
+	Restored bool `json:"restored,omitempty"`
 }
 
 // IndexStatus reports how far a node's index has come.

@@ -71,6 +71,7 @@ func (n *Node) status() membership.Status {
 	for _, a := range n.group.FSM.Ancestors() {
 		s.Ancestors = append(s.Ancestors, a.Cluster)
 	}
+	s.Restored = len(s.Ancestors) > 0
 	if term, err := n.group.Leads(); err == nil && term == s.Voting {
 		s.Tick = n.group.Tick()
 	}

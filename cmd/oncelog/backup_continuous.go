@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"time"
 
@@ -30,6 +31,8 @@ type continuousBackup struct {
 	clientOptions
 	dir, to string
 	every   time.Duration
+	// isPlaceChecked is set once checkPlace has succeeded.
+	isPlaceChecked bool
 }
 
 func newBackupContinuous(c *console.Console) *cobra.Command {
@@ -94,7 +97,7 @@ func (b *continuousBackup) run(ctx context.Context, c *console.Console) error {
 // history has what a replay of the exported files can't reproduce, so any change calls for a backup.
 type history struct {
 	log string
-	// gaps counts how often retention has removed events before they were exported.
+	// gaps counts how often events were removed or erased before they were exported.
 	gaps int
 	// definitions has the meters and schemas.
 	definitions string
@@ -154,10 +157,47 @@ func (b *continuousBackup) export(ctx context.Context, c *console.Console, h *hi
 		return err
 	}
 	defer log.Close()
+	if !b.isPlaceChecked {
+		err = b.checkPlace(ctx, log)
+	}
+	if b.isPlaceChecked = err == nil; err == nil {
+		err = b.exportFrom(ctx, c, log, h)
+	}
+	if ctx.Err() == nil && !errors.Is(err, export.ErrBusy) {
+		reportExport(ctx, c, log, continuousExport, err == nil)
+	}
+	return err
+}
+
+// checkPlace keeps a node that has started on an empty disk from supplying the newest backup. The export usually
+// notices such a node, but not if the bucket's files have all expired.
+func (b *continuousBackup) checkPlace(ctx context.Context, log *client.Client) error {
+	if backupsIn(filepath.Join(b.dir, backupsFolder)) != "" { // the machine wasn't lost
+		return nil
+	}
+	if files, err := rclone.Remote(b.to).Join(eventsFolder).Names(ctx); err != nil || len(files) > 0 {
+		return err
+	}
+	backups, err := rclone.Remote(b.to).Join(backupsFolder).Names(ctx)
+	if err != nil || len(backups) == 0 {
+		return err
+	}
+	if err = checkRestored(ctx, log, b.to); errors.Is(err, errNotRestored) {
+		return fmt.Errorf("%w. To start over, name a new place with --to", err)
+	}
+	return err
+}
+
+func (b *continuousBackup) exportFrom(ctx context.Context, c *console.Console, log *client.Client, h *history) error {
 	place := rclone.Remote(b.to).Join(eventsFolder)
 	at, err := export.Run(ctx, log, export.Options{
 		Dir: filepath.Join(b.dir, eventsFolder), Bucket: place, Place: string(place), FileSize: defaultFileSize,
-		Replayed: true, OnFile: func(export.File) {}, OnMove: func(string) {},
+		Replayed: true, OnMove: func(string) {},
+		OnFile: func(f export.File) {
+			if f.Events < f.LastEvent-f.First+1 {
+				h.gaps++
+			}
+		},
 		// Stopping wouldn't bring the removed events back, and would leave all later ones without a copy.
 		AcceptGap: true,
 		OnGap: func(gap *oncelog.TrimmedError) {
@@ -169,9 +209,6 @@ func (b *continuousBackup) export(ctx context.Context, c *console.Console, h *hi
 	if err == nil {
 		h.log = at.Log
 		h.readDefinitions(ctx, log)
-	}
-	if ctx.Err() == nil && !errors.Is(err, export.ErrBusy) {
-		reportExport(ctx, c, log, continuousExport, err == nil)
 	}
 	return err
 }

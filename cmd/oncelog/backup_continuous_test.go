@@ -243,6 +243,45 @@ func TestAReplayPassesOverNothing(t *testing.T) {
 	m.restore()
 	m.publish(99)
 	require.Contains(t, m.fail(replay+" --accept-gap"), "the log has another event at position 2")
+	early := filepath.Join(t.TempDir(), "early.jsonl")
+	require.NoError(t, os.WriteFile(early, []byte(m.run("events --output json")), 0o600))
+	m.restore()
+	m.run(replay + " --accept-gap")
+	m.run("publish " + early)
+	require.Contains(t, m.run("events --after 7"), "e99")
+}
+
+// Either no event was ever exported, or the bucket has expired all files.
+func TestAPlaceWithBackupsButNoFiles(t *testing.T) {
+	t.Parallel()
+	m := newGuideMachine(t, "disk")
+	m.publish(1)
+	m.backUp()
+	m.lose()
+	m.start() // without a restore, by mistake
+	require.Contains(t, m.fail(m.guide("replay")), errNotRestored.Error())
+	continuous := m.startContinuous()
+	continuous.err.find(t, `(?s)(doesn't come from a backup.*){2}`)
+	continuous.end()
+	require.Len(t, m.files("backups/*"), 1)
+
+	m.restore()
+	require.Contains(t, m.fail(m.guide("replay")+"/typo"), "check --from")
+	require.Equal(t, "Published 0 events after position 1. The log ends at position 1.\n", m.run(m.guide("replay")))
+	m.startContinuous().out.find(t, "saved ")
+}
+
+func TestAnEventThatIsErasedBeforeItsExportCallsForABackup(t *testing.T) {
+	t.Parallel()
+	m := newGuideMachine(t, "disk")
+	b, h := continuousBackup{dir: t.TempDir(), to: m.place}, new(history)
+	m.publish(1)
+	require.NoError(t, b.exportFrom(t.Context(), nil, m.log, h))
+	require.Zero(t, h.gaps)
+	m.publish(2, 3)
+	m.run("erase 2 --yes")
+	require.NoError(t, b.exportFrom(t.Context(), nil, m.log, h))
+	require.Equal(t, 1, h.gaps)
 }
 
 func TestABackupThatIsNewerThanTheLastExport(t *testing.T) {

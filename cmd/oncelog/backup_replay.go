@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
+	"github.com/oncelog/oncelog/httpapi/client"
 )
 
 // replayOptions has the flags of "oncelog backup replay".
@@ -59,9 +62,17 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 		return err
 	}
 	defer log.Close()
+	backups, err := rclone.Remote(o.from).Join(backupsFolder).Names(ctx)
+	if err == nil && len(backups) > 0 {
+		// The events alone would give a log without its meters, and no balance can be created after its grants.
+		err = checkRestored(ctx, log, o.from)
+	}
+	if err != nil {
+		return err
+	}
 	place, told := rclone.Remote(o.from).Join(eventsFolder), time.Now()
 	replay := export.Replay{
-		Log: log, From: place, AcceptGap: o.acceptGap,
+		Log: log, From: place, AcceptGap: o.acceptGap, HasBackups: len(backups) > 0,
 		OnWarning: func(text string) { c.Say("warning: %s", text) },
 		OnProgress: func(step string, done, all int) {
 			if done == all || time.Since(told) >= progressInterval {
@@ -92,6 +103,25 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 	if result.Placeholders > 0 {
 		c.Print("Totals and balances lack %s; see the topic %s.", console.Count(result.Placeholders, "event"), export.GapTopic)
 	}
+	if result.LastExported.IsZero() {
+		return nil
+	}
 	c.Print("The newest exported event was stored at %s.", result.LastExported.UTC().Format(time.RFC3339))
 	return nil
+}
+
+var errNotRestored = errors.New("the node's log doesn't come from a backup")
+
+// checkRestored returns an errNotRestored if the log was started on an empty disk. The place has backups.
+func checkRestored(ctx context.Context, log *client.Client, place string) error {
+	// This read waits for a node that is still starting.
+	if _, err := log.Stats(ctx, oncelog.Linearizable); err != nil {
+		return fmt.Errorf("the node must be running: %w", err)
+	}
+	view, err := log.Cluster(ctx)
+	if err != nil || slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return m.Restored }) {
+		return err
+	}
+	return fmt.Errorf(`%w, although %s has backups; check --targets, or stop the node, move its data directory away, `+
+		`and run "oncelog backup restore --from %[2]s"`, errNotRestored, place)
 }

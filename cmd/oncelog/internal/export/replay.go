@@ -41,6 +41,8 @@ type Replay struct {
 	}
 	// Dir is an empty directory for the downloaded files.
 	Dir string
+	// HasBackups means that the files have backups next to them, and that the log was restored.
+	HasBackups bool
 	// AcceptGap allows placeholders at the positions that no file has. The events at the positions in Skip
 	// are replaced by placeholders too.
 	AcceptGap bool
@@ -66,7 +68,9 @@ type Replayed struct {
 	LastExported time.Time `json:"last_exported,omitzero"`
 }
 
-const startOver = "stop all publishers, restore the backup into an empty directory, and replay again"
+// The cluster has confirmed the other events, so their publishers will never retry them.
+const startOver = `stop all publishers, and save their new events with "oncelog events --output json". ` +
+	"Then restore the backup into an empty directory, replay again, and publish the saved events"
 
 // Run verifies all files that it needs, and only then publishes their events. After an error, a new Replay
 // continues where this one has stopped.
@@ -77,10 +81,16 @@ func (r *Replay) Run(ctx context.Context) (Replayed, error) {
 	}
 	r.result = Replayed{After: end.ID, Position: end.ID}
 	files, err := r.download(ctx)
-	if err == nil {
-		err = r.verify(ctx, files)
+	switch {
+	case err != nil:
+		return r.result, err
+	case len(files) == 0 && !r.HasBackups:
+		return r.result, errors.New("there are no exported files and no backups; check --from")
+	case len(files) == 0:
+		r.OnWarning("there are no exported files, so the log only has the backup's events")
+		return r.result, nil
 	}
-	if err == nil {
+	if err = r.verify(ctx, files); err == nil {
 		err = r.checkLog(ctx, files[0])
 	}
 	for i := 0; err == nil && i < len(files); i++ {
@@ -98,9 +108,6 @@ func (r *Replay) download(ctx context.Context) ([]uint64, error) {
 		return nil, err
 	}
 	files := finishedFiles(names)
-	if len(files) == 0 {
-		return nil, errors.New("there are no exported files; check --from, unless no event is newer than the backup")
-	}
 	after, _ := slices.BinarySearch(files, r.result.After+1)
 	files = files[max(after-1, 0):]
 	const filesPerDownload = 100
@@ -163,7 +170,7 @@ func (r *Replay) verify(ctx context.Context, files []uint64) error {
 		last = first - 1
 		err := r.each(first, func(record *oncelog.Record) error {
 			if from := max(last, r.result.After) + 1; from < record.ID {
-				gaps = append(gaps, fmt.Sprintf("%s: not in %s (erased, removed by retention, or not selected)",
+				gaps = append(gaps, fmt.Sprintf("%s: not in %s (probably erased, or removed by retention)",
 					positions(from, record.ID-1), fileName(first)))
 			}
 			last, r.result.LastExported = record.ID, record.ProcessedAt
@@ -195,7 +202,9 @@ func positions(first, last uint64) string {
 // checkLog compares the end of the log with the first of the files.
 func (r *Replay) checkLog(ctx context.Context, first uint64) error {
 	if r.result.After == 0 {
-		r.OnWarning("the log is empty; unless it comes from a backup, it lacks your meters, schemas and tokens")
+		if !r.HasBackups {
+			r.OnWarning("the log is empty; unless it comes from a backup, it lacks your meters, schemas and tokens")
+		}
 		return nil
 	}
 	c, err := r.open(first)

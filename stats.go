@@ -134,9 +134,9 @@ type Member struct {
 // Older fields, such as [Member.DiskFree], can't move here: programs name them in struct literals.
 type Vitals struct {
 	// Index is nil if the node indexes no field.
-	Index *IndexStatus `json:"index,omitempty"`
+	Index *IndexStatus `json:"index,omitzero"`
 	// Restored is set if the node's log comes from a backup or a recovery.
-	Restored bool `json:"restored,omitempty"`
+	Restored bool `json:"restored,omitzero"`
 }
 
 // IndexStatus reports how far a node's index has come.

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -150,6 +151,39 @@ func crashAtEachStep(t *testing.T, log []Step, refused uint64, wantRows ...strin
 		require.NoError(t, s.Close())
 	}
 	require.Len(t, seen, len(log)+1, "there was a power loss after each entry")
+}
+
+// A purge compacts until the tables look merged, so it must agree with Pebble on which tables overlap
+// a range. Meters with consecutive numbers are the hard case, because their ranges touch.
+func TestPurgesOfRowsEnd(t *testing.T) {
+	testenv.SkipShort(t)
+	t.Parallel()
+	for seed := range uint64(40) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			random, s := rand.New(rand.NewPCG(seed, 1)), openStore(t, vfs.NewMem())
+			number := uint32(1)
+			play(t, s, changing(MeterChange{Create: newMeter(t, number)}))
+			for i := range 10 {
+				switch random.IntN(6) {
+				case 0:
+					play(t, s, spending("usage", fmt.Sprint(i), 0, "a", "b"))
+				case 1, 2:
+					number++
+					play(t, s, changing(MeterChange{Create: newMeter(t, number)}))
+					play(t, s, changing(MeterChange{Remove: number}))
+				case 3:
+					play(t, s, changing(MeterChange{Forget: meter.PrefixOf(1).With("a")}))
+				case 4:
+					awaitPurged(t, s, s.Applied().Index)
+				case 5:
+					_, err := s.Flush()
+					require.NoError(t, err)
+				}
+			}
+			awaitPurged(t, s, s.Applied().Index)
+			requireVerified(t, s)
+		})
+	}
 }
 
 // The only traces of the customer are rows: the old versions of one meter's, and another meter's.

@@ -386,10 +386,8 @@ func isMerged(levels [][]pebble.SSTableInfo, keys pebble.KeyRange, through pebbl
 	places := 0
 	for level, tables := range levels {
 		for _, t := range tables {
-			isOutside := bytes.Compare(t.Largest.UserKey, keys.Start) < 0 ||
-				bytes.Compare(t.Smallest.UserKey, keys.End) >= 0
 			// Tables with only later writes don't count, or steady writes could keep a purge busy.
-			if isOutside || t.SmallestSeqNum > through {
+			if !overlaps(&t.TableInfo, keys) || t.SmallestSeqNum > through {
 				continue
 			}
 			if places++; level > 0 {
@@ -398,6 +396,15 @@ func isMerged(levels [][]pebble.SSTableInfo, keys pebble.KeyRange, through pebbl
 		}
 	}
 	return places <= 1
+}
+
+// overlaps reports whether a table may have keys of a range. It must not count a table that a compaction
+// of the range leaves alone, or merge would never end.
+func overlaps(t *pebble.TableInfo, keys pebble.KeyRange) bool {
+	order := bytes.Compare(t.Largest.UserKey, keys.Start)
+	// If a table ends with a range deletion, Largest is the first key after the table.
+	endsBefore := order < 0 || order == 0 && t.Largest.IsExclusiveSentinel()
+	return !endsBefore && bytes.Compare(t.Smallest.UserKey, keys.End) < 0
 }
 
 // awaitOldFiles waits until the tables that compactions have replaced are deleted. Pebble does that

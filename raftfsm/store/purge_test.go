@@ -374,3 +374,24 @@ func TestErasedEventsThatRetentionRemovesLeaveNoGap(t *testing.T) {
 	_, err := s.Read(t.Context(), oncelog.Query{After: 7, Whole: 8}, nil, nil)
 	require.ErrorIs(t, err, oncelog.ErrTrimmed)
 }
+
+// No compaction of a range takes a table that only touches it, so a purge must not wait for that.
+func TestATableThatEndsWhereARangeStartsNeedsNoMerge(t *testing.T) {
+	t.Parallel()
+	db, err := pebble.Open("", &pebble.Options{FS: vfs.NewMem(), DisableAutomaticCompactions: true})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, db.Close()) }()
+	keys := pebble.KeyRange{Start: []byte("b"), End: []byte("c")}
+	isMergedAfterFlush := func() bool {
+		require.NoError(t, db.Flush())
+		levels, err := db.SSTables()
+		require.NoError(t, err)
+		return isMerged(levels, keys, lastSeqNum(levels))
+	}
+	require.NoError(t, db.Set(keys.Start, []byte("old"), nil))
+	require.True(t, isMergedAfterFlush())
+	require.NoError(t, db.DeleteRange([]byte("a"), keys.Start, nil))
+	require.True(t, isMergedAfterFlush(), "the deletion's table ends before the key")
+	require.NoError(t, db.Set(keys.Start, []byte("new"), nil))
+	require.False(t, isMergedAfterFlush(), "two tables end with the key")
+}

@@ -173,3 +173,26 @@ func (f *flow) end(t *testing.T) {
 	f.clients.Wait()
 	require.NoError(t, errors.Join(f.errs...), "clients of the nodes that stay see no error")
 }
+
+// The leader waits for the hanging node's status, while it commits further entries. That must not make
+// the healthy follower seem behind.
+func TestAHangingNodeCanBeRemovedUnderLoad(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	c, err := StartProcesses(ctx, nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir()})
+	require.NoError(t, err)
+	closeLater(t, c)
+	stay, hanging := c.nodes[:2], c.nodes[2]
+	c.handOver(t, stay[0], stay[0])
+	require.NoError(t, hanging.Pause())
+	load := startFlow(t, stay)
+	load.goesOn(t, c)
+
+	// On a busy machine, the follower may really be behind for a moment.
+	require.NoError(t, c.Await(ctx, "the hanging node to be removed", func(ctx context.Context) error {
+		_, err := stay[0].Client().Leave(ctx, hanging.Name(), true)
+		return err
+	}))
+	load.end(t)
+	require.NoError(t, hanging.Kill())
+}

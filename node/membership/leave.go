@@ -62,11 +62,14 @@ func (c *Cluster) ServeLeave(ctx context.Context, r LeaveRequest) (LeaveReply, e
 	if err != nil && !hasLeft {
 		return LeaveReply{Unknown: err.Error()}, nil
 	}
+	// While a hanging node delays the statuses, the commit index keeps growing. Compared with that later
+	// index, the healthy nodes would seem behind.
+	commit := c.Group.CommitIndex()
 	answers := statuses(ctx, c.Client, c.others(), leaveTimeout)
 	// Being alive isn't enough here: writes would stall until a voter that is far behind has caught up.
 	remaining := countQuorum(servers, target.ID, func(s raft.Server) bool {
 		status, answered := answers[serverID(s)]
-		return serverID(s) == c.Group.Self || answered && status.caughtUp(c.Group.CommitIndex())
+		return serverID(s) == c.Group.Self || answered && status.caughtUp(commit)
 	})
 	// Repeating a removal succeeds, so a caller can retry after an unknown outcome.
 	if hasLeft {
@@ -81,7 +84,7 @@ func (c *Cluster) ServeLeave(ctx context.Context, r LeaveRequest) (LeaveReply, e
 		return LeaveReply{Leads: true}, nil
 	}
 	// Once removed, the node can't store the events that it has accepted with a 202. If it stays a
-	// member after all, it ends the pause by itself.
+	// member after all, it ends the pause on its own.
 	if err := c.pause(ctx, target); err != nil && !r.Force {
 		rejection := fmt.Sprintf("%s may have accepted events that are not stored yet; try again: %v",
 			transport.NameIn(target.Address), err)

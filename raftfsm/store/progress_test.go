@@ -31,6 +31,9 @@ func TestLargestTopics(t *testing.T) {
 	require.Equal(t, 5, all)
 	largest, _ = s.LargestTopics(9)
 	require.Len(t, largest, 5)
+	largest, all = s.LargestTopics(0)
+	require.Empty(t, largest)
+	require.Equal(t, 5, all)
 }
 
 // The hash doesn't depend on entries that aren't compared, even after a restart.

@@ -74,6 +74,10 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 		sum.others += t.hashRemoved()
 		events += t.count
 	}
+	// The next seek would clear the error.
+	if err := it.Error(); err != nil {
+		return summary{}, err
+	}
 	for valid := it.SeekGE(namedKey("")); valid && bytes.HasPrefix(it.Key(), namedKey("")); valid = it.Next() {
 		value, err := it.ValueAndErr()
 		if err != nil {

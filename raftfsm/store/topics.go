@@ -60,6 +60,9 @@ func (s *Store) TopicNames(patterns oncelog.TopicPatterns, most int) (names []st
 func (s *Store) LargestTopics(n int) (largest []oncelog.TopicStats, all int) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
+	if n <= 0 {
+		return nil, len(s.topics)
+	}
 	for i := range s.topics {
 		t := &s.topics[i]
 		// A topic whose events were all refused has an id, but isn't listed.

@@ -44,9 +44,10 @@ func newBackupContinuous(c *console.Console) *cobra.Command {
 runs until you stop it, and needs rclone. Run it on one machine only.
 
 It exports all events to PLACE/events, as "oncelog export" does. It saves a
-backup to PLACE/backups when it starts, at 04:00, and after a change to meters
-or schemas. It retries what fails, and reports each outcome to the nodes, for
-alerts. It never deletes anything in the bucket, so let old files expire there.
+backup to PLACE/backups when it starts, at 04:00, after a change to meters or
+schemas, and if events were removed before it could export them. It retries
+what fails, and reports each outcome to the nodes, for alerts. It never deletes
+anything in the bucket, so let old files expire there.
 
 If all nodes are lost, run "oncelog backup restore --from PLACE", start the
 node, and run "oncelog backup replay --from PLACE". This command then continues

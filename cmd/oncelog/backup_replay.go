@@ -30,7 +30,8 @@ func newBackupReplay(c *console.Console) *cobra.Command {
 		Use:   "replay --from PLACE",
 		Short: "After a restore, bring back the events since the backup",
 		Long: `Publish the events that "oncelog backup continuous" has exported since the
-restored backup. Each event gets its original position.
+restored backup. Each event gets its original position. The command rejects a
+cluster that wasn't restored from a backup.
 
 First create the meters that are newer than the backup. Keep all publishers
 stopped until the command has succeeded. If it's interrupted, run it again.

@@ -96,7 +96,7 @@ func (o *serveOptions) declare(flags *pflag.FlagSet) {
 	o.security.declare(flags)
 	o.memory.declare(flags)
 	flagtype.ListVar(flags, &o.node.Index, "index",
-		"up to 4 fields, such as customer, by which this node finds events without reading all others")
+		"up to 4 fields to index, such as customer, so that queries for one value need no scan")
 	flags.IntVar(&o.node.MaxTopics, "max-topics", 100_000,
 		"maximum number of topics; each topic permanently uses memory on every node")
 	flagtype.ChoiceVar(flags, (*string)(&o.node.RaftProfile), "raft-profile",

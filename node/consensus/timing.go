@@ -24,7 +24,7 @@ const (
 type Timing struct {
 	// Heartbeat, at least 50 ms, is how long the leader can be silent before its followers ask each
 	// other whether it is lost. The leader sends at least three heartbeats in that time. If the
-	// followers don't agree, Raft's own timeout applies, which is random and 1.5 to 3 times as
+	// followers don't agree, Raft's own timeout applies, which is random and 1.5 to 4.5 times as
 	// long.
 	Heartbeat time.Duration
 	// Election is the minimum time that a candidate waits for votes before it tries again, or 1.5
@@ -72,9 +72,13 @@ func (t Timing) Check() error {
 			t.Election, t.Heartbeat)
 	case t.Election > maxElection:
 		return fmt.Errorf("election time-out of %s: must be at most %s", t.Election, maxElection)
+	// Raft waits up to a fifth of its own timeout between heartbeats, which is 0.3 times Heartbeat. The lease
+	// must cover that and the round trip.
 	case t.Lease < t.Heartbeat/2:
 		return fmt.Errorf("leader lease of %s: must be at least half of the heartbeat time-out, %s: "+
 			"the leader would step down between two heartbeats", t.Lease, t.Heartbeat)
+	// After Heartbeat, the followers may elect another leader. Reads would still be correct, because they ask
+	// the voters instead of relying on the lease.
 	case t.Lease > t.Heartbeat:
 		return fmt.Errorf("leader lease of %s: must be at most the heartbeat time-out, %s: "+
 			"there would be two leaders for a while", t.Lease, t.Heartbeat)

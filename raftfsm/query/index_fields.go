@@ -53,6 +53,9 @@ func (x *IndexFields) ID() (id uint64) {
 	return id
 }
 
+// hash returns the hash of a field's value.
+func (x *IndexFields) hash(slot int, text []byte) uint64 { return x.seeds[slot] ^ xxhash.Sum64(text) }
+
 // Hasher returns a function that returns the hashes of an event's fields, except the missing ones. They
 // are valid until its next call. Each goroutine needs its own function.
 func (x *IndexFields) Hasher() func(*Event) []uint64 {
@@ -63,7 +66,7 @@ func (x *IndexFields) Hasher() func(*Event) []uint64 {
 		hashes = hashes[:0]
 		for slot := range l.values {
 			if v := &l.values[slot]; !v.missing() {
-				hashes = append(hashes, x.seeds[slot]^xxhash.Sum64(l.text(v)))
+				hashes = append(hashes, x.hash(slot, l.text(v)))
 			}
 		}
 		return hashes
@@ -79,7 +82,7 @@ func (x *IndexFields) Required(where []string, source string) (required [][]uint
 		return nil
 	}
 	if slot := slices.Index(x.fields.list, field{origin: inSource}); slot >= 0 && source != "" {
-		required = append(required, []uint64{x.seeds[slot] ^ xxhash.Sum64String(source)})
+		required = append(required, []uint64{x.hash(slot, []byte(source))})
 	}
 	for _, t := range f.tests {
 		slot := slices.Index(x.fields.list, f.fields.list[t.slot])
@@ -89,7 +92,7 @@ func (x *IndexFields) Required(where []string, source string) (required [][]uint
 		var hashes []uint64
 		// As in [Filter.passes], customer=1042.0 matches both the text "1042.0" and the number 1042.
 		for _, text := range slices.Concat(t.texts, t.numbers) {
-			hashes = append(hashes, x.seeds[slot]^xxhash.Sum64String(text))
+			hashes = append(hashes, x.hash(slot, []byte(text)))
 		}
 		slices.Sort(hashes)
 		required = append(required, slices.Compact(hashes))

@@ -8,6 +8,8 @@ import (
 // Await waits until an event with an id above after is stored in one of the topics, or in any topic
 // if none is given, or until ctx ends. It returns the id of the newest event at that time, and
 // whether there is such an event. Events can return all events up to that id.
+//
+// A store that closes or fails wakes nobody, so the caller must limit the wait with ctx.
 func (s *Store) Await(ctx context.Context, topics []string, after uint64) (last uint64, found bool) {
 	woken := make(chan struct{}, 1)
 	keys := sleeperKeys(topics)
@@ -90,7 +92,8 @@ func (s *sleepers) remove(keys []string, woken chan<- struct{}) {
 }
 
 // wakeReaders wakes the readers that wait for the transaction's new events, whose ids are above
-// before. It never waits for a reader.
+// before. It never waits for a reader. It reads the topics without stateMu, because it runs on the only
+// goroutine that changes them.
 func (t *txn) wakeReaders(before uint64) {
 	s := &t.store.sleepers
 	s.mu.Lock()

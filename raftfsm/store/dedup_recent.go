@@ -144,8 +144,8 @@ func (g *keySegment) isFull() bool { return g.len == g.most }
 // dropDurable drops the segments up to the log index durable, except the newest segments.
 func (r *recentKeys) dropDurable(durable uint64) {
 	n := 0
-	// The last segment is still filling up, so it doesn't count toward keptSegments. One that isn't durable
-	// must stay: lookups skip the memtables, and would take its keys for new ones.
+	// The last segment is still filling up, so it doesn't count toward keptSegments. A segment that isn't
+	// durable must stay: lookups skip the memtables, and would take its keys for new ones.
 	for ; n < len(r.segments)-1-keptSegments && r.segments[n].last <= durable; n++ {
 		r.spare.free()
 		r.spare = r.segments[n].memory

@@ -11,10 +11,14 @@ import (
 // This file encodes and decodes [Outcome.Totals]. The leader sends that text to other nodes, so it's a format.
 // It has a part for each of the event's limits, with commas between the parts:
 //
-//	(empty)              the meter is gone
+//	(empty)              the meter is gone, or doesn't count the event
 //	TOTAL                a plain meter
-//	TOTAL HELD           a plain meter whose row has open holds, which nodes without holds never see
+//	TOTAL HELD           a plain meter whose row has open holds
 //	TOTAL LEFT BALANCE   a balance
+//
+// Earlier versions never get a form that they can't read, because the cluster accepts holds and balances only
+// once all nodes support them. The encoder and the decoder agree on whether a part is a balance's, because a
+// limit names its meter by a number that is never used again.
 
 // Figures describes the row of one limit after an event or a hold. The numbers are exact decimals.
 type Figures struct {
@@ -33,7 +37,8 @@ func (t *txn) encodeFigures(limits []meter.Limit) string {
 			text = append(text, ',')
 		}
 		m := t.meters.find(limit.Meter)
-		// The comma stays, because the parts are matched with the limits by their position.
+		// A meter has no row for an event that it doesn't count. The comma stays, because the parts are
+		// matched with the limits by their position.
 		if m == nil || m.row == nil {
 			continue
 		}
@@ -49,7 +54,7 @@ func (t *txn) encodeFigures(limits []meter.Limit) string {
 	return string(text)
 }
 
-// Figures yields each of the event's limits with its figures, unless its meter is gone.
+// Figures yields the event's limits with their figures. It skips limits that have none.
 func (o *Outcome) Figures(limits []meter.Limit) iter.Seq2[meter.Limit, Figures] {
 	return func(yield func(meter.Limit, Figures) bool) {
 		rest := o.Totals

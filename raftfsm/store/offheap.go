@@ -7,8 +7,8 @@ import (
 )
 
 // offHeap is memory outside of Go's heap, for the large tables of the state machine. In the heap, the
-// garbage collector would set aside three quarters as much again. A page only counts once it's written.
-// Its owner must call free.
+// garbage collector would add GOGC percent of their size as room for garbage. A page only counts once
+// it's written. Its owner must call free.
 type offHeap []byte
 
 func newOffHeap(bytes int) (offHeap, error) {

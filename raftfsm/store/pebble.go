@@ -264,7 +264,7 @@ type generation struct {
 	// refs counts the store itself, its background tasks, long reads, and the calls into db that await has
 	// started, including calls that it no longer waits for.
 	refs atomic.Int64
-	// replacedBy is the directory in which the snapshot arrived that has replaced this generation, or "". Its
+	// replacedBy is the temporary directory of the snapshot that has replaced this generation, or "". Its
 	// entry in [copies] keeps erasures pending until this generation is removed. Swap sets it before it drops
 	// the store's reference.
 	replacedBy string

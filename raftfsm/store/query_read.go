@@ -117,7 +117,7 @@ func (s *Store) read(
 				return r.ID, nil
 			}
 		}
-		// The first block may end before the query begins, which is no progress. The last one may reach
+		// The first block may end before the query begins, which isn't progress. The last one may reach
 		// beyond hi, where no event was examined.
 		if p.reached = c.reached; p.reached > q.After {
 			examined.ID = min(p.reached, p.hi)
@@ -135,7 +135,7 @@ func (s *Store) read(
 	return max(end, reached), nil // events may have been stored since end was set
 }
 
-// interruption returns the error with which a query ends because of ctx, or nil if it continues.
+// interruption returns an error if ctx ends a query, or nil if the query continues.
 // examined is the last event that it has examined, or zero.
 func interruption(ctx context.Context, q *oncelog.Query, examined oncelog.Moment) error {
 	cause := context.Cause(ctx)

@@ -28,7 +28,7 @@ const (
 // blockScan reads the blocks that an index has found, sorted by id. It gets a few blocks from the
 // index first, and then twice as many each time.
 type blockScan struct {
-	// at is the event from which the scan continues, up to hi, or down to lo if it's descending.
+	// at is the next event of the scan, which continues up to hi, or down to lo if it's descending.
 	at, lo, hi uint64
 	descending bool
 	// long means that the scan may read many blocks for each match, so an iterator pays off.
@@ -147,7 +147,7 @@ func everyBlock(_ *reader, sc *blockScan) error {
 	return nil
 }
 
-// topicIndex finds the blocks in which the topics have events of a span of time.
+// topicIndex finds the blocks that contain the topics' events of a time span.
 type topicIndex struct {
 	topics []uint32
 	times  span

@@ -769,7 +769,7 @@ func (s span) findBlocks(r *reader, sc *blockScan) error {
 			}
 			isAhead := sc.at <= e.first && e.first <= sc.hi
 			if sc.descending {
-				// lo is no bound here, because a block that begins below it can still contain it.
+				// lo isn't a bound here, because a block that begins below it can still contain it.
 				isAhead = e.first <= sc.at
 			}
 			// The entries of deleted blocks stay in the index until cleanIndexes gets to them.

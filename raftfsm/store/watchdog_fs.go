@@ -8,6 +8,9 @@ import (
 
 // watchedFS counts its calls for [Store.WatchDisk]. Pebble's own health checks won't do, because they leave
 // out reads, and take a pause of the process for a slow disk.
+//
+// ReuseForWrite, OpenReadWrite and WriteAt aren't counted: Pebble only uses them for its write-ahead log and
+// its shared cache, and the store has neither. Lock isn't counted either, and only runs when a database opens.
 type watchedFS struct {
 	vfs.FS
 	calls *diskCalls

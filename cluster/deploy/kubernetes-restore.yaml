@@ -36,7 +36,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: restore
-          image: registry.example/oncelog:0.4.0 # the same as the nodes'
+          image: registry.example/oncelog:0.5.0 # the same as the nodes'
           # Name your backup here, or write "-" to send one with "kubectl attach".
           args: [backup, restore, /backups/NAME.backup, --name, oncelog-0, --data-dir, /data]
           stdin: true

@@ -71,7 +71,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: oncelog}
       containers:
         - name: oncelog
-          image: registry.example/oncelog:0.4.0 # yours
+          image: registry.example/oncelog:0.5.0 # yours
           args: [serve]
           env:
             - name: ONCELOG_NAME

@@ -1,1 +1,1 @@
-export const version = "0.4.0";
+export const version = "0.5.0";

@@ -39,7 +39,12 @@ func (d *delegate) MergeRemoteState([]byte, bool) {}
 
 // NotifyAlive implements [memberlist.AliveDelegate]. It rejects single nodes of other clusters.
 func (d *delegate) NotifyAlive(peer *memberlist.Node) error {
-	_, err := d.checkPeer(peer)
+	m, err := d.checkPeer(peer)
+	// The news that a node is gone can overtake its announcement that it leaves. memberlist then drops the
+	// announcement as outdated, and only this callback sees it.
+	if err == nil && m.Status == oncelog.Left && d.dir.markLeft(m.ID) {
+		notify(d.changed)
+	}
 	return err
 }
 

@@ -178,6 +178,19 @@ func (d *directory) markGone(id string) {
 	}
 }
 
+// markLeft records that a member which seemed to have failed has left. It reports whether that's a change.
+func (d *directory) markLeft(id string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	m, ok := d.find(id)
+	if !ok || m.Status != oncelog.Failed {
+		return false
+	}
+	m.Status = oncelog.Left
+	d.set(m)
+	return true
+}
+
 func (d *directory) lookup(id string) (Member, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

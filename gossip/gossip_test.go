@@ -239,7 +239,9 @@ func TestLeaveIsNotAFailure(t *testing.T) {
 	a := startNode(t, trusting("a"))
 	b := startNode(t, trusting("b", a.Addr()))
 	c := startNode(t, trusting("c", a.Addr()))
-	awaitStatuses(t, b, "a=alive b=alive c=alive")
+	for _, g := range []*Gossip{a, b, c} {
+		awaitStatuses(t, g, "a=alive b=alive c=alive")
+	}
 	require.NoError(t, b.Leave(t.Context()))
 	require.ErrorIs(t, b.Leave(t.Context()), ErrClosed)
 	require.ErrorIs(t, b.SetCluster("x"), ErrClosed)

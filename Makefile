@@ -66,7 +66,7 @@ test-short: ## the quick tests: those that start no nodes and compute little
 # Tests of nodes mostly wait, so more packages run at once than there are cores, the slowest first.
 .PHONY: test
 test: ## the quick and the slow tests
-	$(GO_TEST) -count=1 -p 4 -timeout 20m ./cluster ./node ./cmd/oncelog ./cluster/packages ./...
+	$(GO_TEST) -count=1 -p 4 -timeout 20m ./cluster ./node ./cmd/oncelog ./cluster/packages ./raftfsm/... ./...
 	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
 
 # The tag adds the long tests to the others, so -run names the tests of the files that need it.

@@ -18,6 +18,9 @@ import (
 // leaveTimeout limits how long Leave takes.
 const leaveTimeout = 5 * time.Second
 
+// maxAnnouncements limits the attempts at one update, so that a flood of suspicions can't block the caller.
+const maxAnnouncements = 1000
+
 // ErrClosed is returned after Leave or Close.
 var ErrClosed = errors.New("gossip: closed")
 
@@ -172,11 +175,22 @@ func (g *Gossip) SetMeta(update func(*Meta)) error {
 		return err
 	}
 	g.dir.setLocal(self)
-	// The only possible error is a timeout. By then the update is queued, and each full exchange
-	// includes it anyway.
-	_ = g.list.UpdateNode(time.Nanosecond)
+	g.announce(func(own Member) bool { return own.Meta == self })
 	notify(g.changed)
 	return nil
+}
+
+// announce gives memberlist this node's new metadata, until the node's own entry is current. memberlist
+// silently drops an update if it refutes a suspicion at the same time, and keeps spreading the old metadata.
+func (g *Gossip) announce(isCurrent func(own Member) bool) {
+	for range maxAnnouncements {
+		// The only possible error is a timeout. By then the update is queued, and each full exchange
+		// includes it anyway.
+		_ = g.list.UpdateNode(time.Nanosecond)
+		if own, _ := g.dir.lookup(g.dir.local().ID); isCurrent(own) {
+			return
+		}
+	}
 }
 
 // Leave announces that this node leaves on purpose. It waits until the message is sent, but no
@@ -198,6 +212,8 @@ func (g *Gossip) Leave(ctx context.Context) error {
 	g.stop()
 	// memberlist reports a leave like a failure, so announce it in the metadata first.
 	g.dir.setLeaving()
+	g.announce(func(own Member) bool { return own.Status == oncelog.Left })
+	// Unlike announce, this update waits until it was sent.
 	err := errors.Join(g.list.UpdateNode(timeout/2), g.list.Leave(timeout/2))
 	if err != nil {
 		return fmt.Errorf("gossip: leave: %w", err)

@@ -3,6 +3,7 @@ package gossip
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"log/slog"
 	"net"
@@ -267,6 +268,24 @@ func TestSetClusterSpreads(t *testing.T) {
 	require.ErrorIs(t, b.SetCluster(strings.Repeat("x", 600)), ErrMeta)
 	m, _ := b.Lookup("b")
 	require.Equal(t, "cluster-1", m.ClusterID)
+}
+
+// On a busy machine, other nodes often suspect a healthy one. Its refutations race with its updates.
+func TestASuspectedNodeLosesNoUpdate(t *testing.T) {
+	t.Parallel()
+	a := startNode(t, testConfig("a"))
+	peer, err := new(net.Dialer).DialContext(t.Context(), "udp", a.Addr())
+	require.NoError(t, err)
+	defer func() { require.NoError(t, peer.Close()) }()
+	// This is memberlist's message that b suspects a, in MessagePack, up to the value of its incarnation.
+	const suspicion = "\x03\x83\xa4Node\xa1a\xa4From\xa1b\xabIncarnation\xce"
+	for i := range uint32(10_000) {
+		_, err := peer.Write(binary.BigEndian.AppendUint32([]byte(suspicion), i*100_000))
+		require.NoError(t, err)
+		require.NoError(t, a.SetCluster(fmt.Sprint(i)))
+		own, _ := a.Lookup("a")
+		require.Equal(t, fmt.Sprint(i), own.ClusterID)
+	}
 }
 
 func TestNameTaken(t *testing.T) {

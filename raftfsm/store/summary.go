@@ -78,16 +78,11 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 	if err := it.Error(); err != nil {
 		return summary{}, err
 	}
-	for valid := it.SeekGE(namedKey("")); valid && bytes.HasPrefix(it.Key(), namedKey("")); valid = it.Next() {
-		value, err := it.ValueAndErr()
-		if err != nil {
-			return summary{}, err
-		}
-		sum.others += hashMeta(string(it.Key()[2:]), value)
-	}
-	if err := it.Error(); err != nil {
+	named, err := hashNamedMeta(it)
+	if err != nil {
 		return summary{}, err
 	}
+	sum.others += named
 	erased, err := readErased(it)
 	if err == nil {
 		sum.queue, err = readPurgeQueue(it)
@@ -138,4 +133,16 @@ func lastBlockEnd(it *pebble.Iterator) (uint64, error) {
 		return 0, err
 	}
 	return b.last(), nil
+}
+
+// hashNamedMeta returns the sum of the hashes of the state machine's metadata.
+func hashNamedMeta(it *pebble.Iterator) (sum uint64, err error) {
+	for valid := it.SeekGE(namedKey("")); valid && bytes.HasPrefix(it.Key(), namedKey("")); valid = it.Next() {
+		value, err := it.ValueAndErr()
+		if err != nil {
+			return 0, err
+		}
+		sum += hashMeta(string(it.Key()[2:]), value)
+	}
+	return sum, it.Error()
 }

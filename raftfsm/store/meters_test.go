@@ -153,8 +153,8 @@ func crashAtEachStep(t *testing.T, log []Step, refused uint64, wantRows ...strin
 	require.Len(t, seen, len(log)+1, "there was a power loss after each entry")
 }
 
-// A purge compacts until the tables look merged, so it must agree with Pebble on which tables overlap
-// a range. Meters with consecutive numbers are the hard case, because their ranges touch.
+// A purge compacts until the tables look merged, so it must find the same tables in a range as Pebble
+// does. Meters with consecutive numbers are the hard case, because their ranges touch.
 func TestPurgesOfRowsEnd(t *testing.T) {
 	testenv.SkipShort(t)
 	t.Parallel()

@@ -38,7 +38,8 @@ func TestRollingUpgrade(t *testing.T) {
 	this := nodetest.Program(t)
 	for name, earlier := range map[string]release{
 		"the first release": firstRelease, "the version before fences": beforeFences,
-		"the version before meters": beforeMeters, "the version before holds": beforeHolds, "the last release": beforeBalances,
+		"the version before meters": beforeMeters, "the version before holds": beforeHolds,
+		"the version before balances": beforeBalances, "the last release": lastRelease,
 	} {
 		t.Run("from "+name, func(t *testing.T) {
 			released := earlier.build(t)

@@ -60,8 +60,8 @@ func (c *Client) Dismiss(ctx context.Context, ids []string) ([]oncelog.LostChang
 	return ask(ctx, c, r, wire.DecodeDismissed)
 }
 
-// Ready returns nil if at least one node is ready to serve requests. It asks each node at most
-// once.
+// Ready returns nil if at least one node is ready to serve requests. It doesn't wait for a node to
+// get ready.
 func (c *Client) Ready(ctx context.Context) error {
 	ctx, cancel := c.limit(ctx, request{}, time.Now())
 	defer cancel()
@@ -133,7 +133,10 @@ func (c *Client) Backup(
 ) (backup io.ReadCloser, size int64, err error) {
 	// If a node stops sending, another node can't continue its backup. So the client waits for the
 	// node with its full patience, and not only for half of the remaining time.
-	r := request{method: http.MethodGet, path: "/backup?consistency=" + consistency.String(), silence: c.patience}
+	r := request{
+		method: http.MethodGet, path: "/backup?consistency=" + consistency.String(),
+		silence: c.patience, staysWithNode: true,
+	}
 	err = c.persist(ctx, r, func(b *backoff) error {
 		r.waitsSince = b.since
 		res, err := c.send(ctx, r) //nolint:bodyclose // the caller closes it

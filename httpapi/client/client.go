@@ -125,6 +125,8 @@ func WithLogger(l *slog.Logger) Option { return func(s *settings) { s.logger = l
 // WithPatience sets how long a node may be silent, neither receiving nor sending data, before the
 // client tries the next node. The default is 12 s, or half of the time that the call has left if
 // that is shorter. So you rarely need it: to limit a call, use [WithTimeout] or a context.
+//
+// The client leaves a silent node sooner if that node isn't ready and another one is.
 func WithPatience(d time.Duration) Option { return func(s *settings) { s.patience = d } }
 
 // WithToken makes the client send a token with each request, but only over HTTPS or to this
@@ -301,7 +303,10 @@ func environmentProxy(base *url.URL, transport *http.Transport) string {
 }
 
 // Close closes the idle connections. Calls in progress continue.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+func (c *Client) Close() {
+	c.cancelChecks()
+	c.http.CloseIdleConnections()
+}
 
 // Resent returns how many retries there were so far.
 func (c *Client) Resent() int64 { return c.resent.Load() }

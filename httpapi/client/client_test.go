@@ -620,11 +620,15 @@ func TestEventsEndInAnError(t *testing.T) {
 func TestReady(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		behind, ready := newNode(t, fails(oncelog.ErrUnavailable)), newNode(t, says("{}"))
-		require.NoError(t, newClient(t, []string{behind.URL, ready.URL}).Ready(t.Context()))
-		c := newClient(t, []string{behind.URL, nowhere()})
+		requests := 0
+		behind := serve(t, func(w http.ResponseWriter, r *http.Request) {
+			requests++
+			fails(oncelog.ErrUnavailable)(w, r)
+		})
+		require.NoError(t, newClient(t, []string{behind, serve(t, says("{}"))}).Ready(t.Context()))
+		c := newClient(t, []string{behind, nowhere()})
 		require.ErrorIs(t, c.Ready(t.Context()), oncelog.ErrUnavailable)
-		require.Equal(t, int64(2), behind.requests.Load())
+		require.Equal(t, 2, requests)
 		require.Zero(t, c.Resent())
 	})
 }

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// maxClaimWait is the longest that a node waits for an event. It is short, because the client
-	// only notices afterwards if the node hangs.
+	// maxClaimWait is the longest that a node waits for an event. It is short, because a client
+	// with one target only notices afterwards if the node hangs.
 	maxClaimWait = 10 * time.Second
 	// claimPause is how long a worker pauses after it gave events back, and the least time between
 	// its requests while there are no events.

@@ -34,6 +34,10 @@
 // These limits are for getting a response. A stream, such as that of Follow, lasts as long as its
 // context, and so does a node's scan for a filter or an aggregation.
 //
+// A node that is frozen or cut off from the others delays the calls in progress by about 2 s. While a
+// node is silent, the client checks it with GET /readyz. If only other nodes are ready, the calls move
+// there, and the node gets no more calls until it's ready again.
+//
 // Retries never store an event twice. If only the response was lost, the receipt of the retried
 // event reports a duplicate. A call that isn't safe to repeat, such as [Client.SeekConsumer], is
 // only retried if the first attempt had no effect. [WithLogger] logs the retries, and

@@ -39,7 +39,7 @@ func TestRetryable(t *testing.T) {
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
-		lost := newClient(t, []string{newNode(t, drops).URL}, client.WithoutRetries())
+		lost := newClient(t, []string{serve(t, drops)}, client.WithoutRetries())
 		_, err := lost.Publish(t.Context(), event("a"))
 		require.True(t, client.Retryable(err), "%v", err)
 		_, err = lost.SeekConsumer(t.Context(), "x", 1)

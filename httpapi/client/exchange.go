@@ -64,6 +64,9 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	if ctx.Err() != nil {
 		return nil, &transportError{cause: ended(ctx)}
 	}
+	for _, t := range c.rotation.stalled() {
+		c.checkOf(ctx, t, checkAfter) // in the background, so that no call waits for the node again
+	}
 	t, trial := c.choose(r)
 	waiting, cancel := ctx, func() {}
 	if !r.waitsSince.IsZero() {
@@ -75,11 +78,22 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 			return nil, c.failure(t, r, err, false)
 		}
 	}
+	// With a limit on connections, a check could wait behind the request that it's for.
+	mayMove := c.hasOthers() && !c.awaitsConnections
+	// Leaving a request that can't be repeated would make its outcome unknown, so the check comes first.
+	checksFirst := r.node == nil && !r.repeatable()
+	if mayMove && checksFirst && c.isStalledNow(waiting, t) {
+		return nil, c.failure(t, r, errStalled, false)
+	}
 	connect := time.Duration(0)
-	if r.node == nil && c.hasOthers() && !c.awaitsConnections {
+	if mayMove && r.node == nil {
 		connect = c.trialPatience(waiting, t)
 	}
-	x := newExchange(ctx, c.patienceOf(waiting)+r.wait, connect)
+	begun, patience := time.Now(), c.patienceOf(waiting)
+	x := newExchange(ctx, patience+r.wait, connect)
+	if mayMove && !checksFirst {
+		x.watchdog = &watchdog{client: c, node: t, exchange: x}
+	}
 	res, err := x.do(c.http, t, r)
 	if r.events > 0 {
 		decided := err == nil && slices.Contains(outcomeStatuses, res.StatusCode)
@@ -90,6 +104,10 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 		return nil, c.failure(t, r, err, x.sent())
 	}
 	c.recordAnswer(ctx, t)
+	// A node that is cut off fails when the request's time is up, which may be before any check.
+	if res.StatusCode >= http.StatusInternalServerError && time.Since(begun) >= min(patience/3, checkAfter) {
+		c.rotation.stall(t, time.Now())
+	}
 	if res.StatusCode >= http.StatusMultipleChoices {
 		defer func() { _ = res.Body.Close() }()
 		return nil, asOutdated(t, r, t.rejection(problemOf(res, t.proxy)))
@@ -149,6 +167,9 @@ func (c *Client) failure(t *target, r request, err error, sent bool) error {
 // recordFailure makes the rotation skip a node that was silent, or that the client couldn't connect
 // to. A request that its caller canceled says nothing about the node.
 func (c *Client) recordFailure(ctx context.Context, t *target, err error, sent bool) {
+	if errors.Is(err, errSilent) {
+		c.rotation.stall(t, time.Now())
+	}
 	untrusted := isUntrusted(err)
 	if !untrusted && (ctx.Err() != nil || sent && !isDial(err) && !errors.Is(err, errSilent)) {
 		c.rotation.unclear(t)
@@ -238,6 +259,8 @@ type exchange struct {
 	// silent.
 	connect time.Duration
 	timer   *time.Timer
+	// watchdog is nil if the exchange stays with a node that is stalled.
+	watchdog *watchdog
 	// connecting is true while the HTTP client has no connection for the request yet. It stays
 	// false with HTTP clients that do not support httptrace.
 	connecting atomic.Bool
@@ -291,7 +314,9 @@ func (x *exchange) do(h *http.Client, t *target, r request) (*http.Response, err
 	if r.probe != nil {
 		stopProbing = r.probe.run(x, h, t)
 	}
+	x.watchdog.start()
 	res, err := h.Do(req)
+	x.watchdog.stop()
 	stopProbing()
 	if err != nil {
 		err = x.explain(err)
@@ -302,6 +327,9 @@ func (x *exchange) do(h *http.Client, t *target, r request) (*http.Response, err
 	if r.silence > 0 {
 		x.allow(r.silence)
 		x.timer.Stop()
+	}
+	if r.staysWithNode {
+		x.watchdog = nil
 	}
 	res.Body = &answerBody{exchange: x, body: res.Body}
 	return res, nil
@@ -388,7 +416,9 @@ type answerBody struct {
 
 func (b *answerBody) Read(p []byte) (int, error) {
 	b.exchange.timer.Reset(b.exchange.silence)
+	b.exchange.watchdog.start()
 	n, err := b.body.Read(p)
+	b.exchange.watchdog.stop()
 	b.exchange.timer.Stop()
 	if err != nil && !errors.Is(err, io.EOF) {
 		err = b.exchange.explain(err)

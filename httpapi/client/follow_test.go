@@ -36,6 +36,9 @@ type liveNodes struct {
 }
 
 func (n *liveNodes) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Path == "/readyz" { // a check isn't part of the scripts
+		return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	i := len(n.requests)

@@ -79,7 +79,8 @@ func newServer(t *testing.T, answer step) (server *httptest.Server, host string)
 	return server, host
 }
 
-// node is a scripted node. Each request gets the next response, and the last one is repeated.
+// node is a scripted node. Each request gets the next response, and the last one is repeated. The
+// client's checks pass, and aren't part of the script.
 type node struct {
 	*httptest.Server
 	requests atomic.Int64
@@ -91,6 +92,9 @@ func newNode(t *testing.T, steps ...step) *node {
 	t.Helper()
 	n := new(node)
 	server, host := newServer(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/readyz" {
+			return
+		}
 		i := min(int(n.requests.Add(1)), len(steps)) - 1
 		steps[i](w, r)
 	})

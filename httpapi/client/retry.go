@@ -35,6 +35,8 @@ type request struct {
 	// searches is set for a filtered read. The node sends a page or a sign of life when the request
 	// times out, so that must happen well before the client's patience ends.
 	searches bool
+	// staysWithNode is set if no other node can continue the response once it has begun.
+	staysWithNode bool
 	// reviewed is set if the response's header may have warnings, see [OnWarning].
 	reviewed bool
 	// events is the number of events that the request publishes, or of holds that it places.

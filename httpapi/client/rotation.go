@@ -34,6 +34,11 @@ type target struct {
 	trial bool
 	// untrusted reports whether the last connection failed because of the node's certificate.
 	untrusted bool
+	// stalled is set from when the node has kept a request waiting without success, until it passes a check.
+	stalled   bool
+	stalledAt time.Time
+	// check is the node's latest check, or nil.
+	check *check
 }
 
 // rotation selects the node for each attempt, in turn, and remembers the leader for publications. It
@@ -61,7 +66,7 @@ const leaderTime = 250 * time.Millisecond
 func (r *rotation) preferred(now time.Time) *target {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !now.Before(r.leadsUntil) || r.leader == nil || !r.leader.skipUntil.IsZero() {
+	if !now.Before(r.leadsUntil) || r.leader == nil || r.leader.stalled || !r.leader.skipUntil.IsZero() {
 		return nil
 	}
 	return r.leader
@@ -92,6 +97,7 @@ func (r *rotation) next(now time.Time) (t *target, trial bool) {
 	for range r.nodes {
 		t := r.step()
 		switch {
+		case t.stalled: // a trial would keep its caller waiting
 		case t.skipUntil.IsZero():
 			return t, false
 		case !t.trial && !now.Before(t.skipUntil):
@@ -99,16 +105,55 @@ func (r *rotation) next(now time.Time) (t *target, trial bool) {
 			return t, true
 		}
 	}
-	return r.step(), true
+	t = r.step()
+	return t, !t.skipUntil.IsZero()
 }
 
-// all returns all nodes, starting with the next in turn.
+// stalled returns the nodes that must pass a check.
+func (r *rotation) stalled() (nodes []*target) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, t := range r.nodes {
+		if t.stalled {
+			nodes = append(nodes, t)
+		}
+	}
+	return nodes
+}
+
+// stall records that a node has kept a request waiting without success.
+func (r *rotation) stall(t *target, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	t.stalled = len(r.nodes) > 1 // the only node gets all requests anyway
+	t.stalledAt = now
+}
+
+// readmit records that a node has passed a check, and reports whether it gets requests.
+func (r *rotation) readmit(t *target, now time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	// A node can be ready and still fail a request, whose retry must reach another node.
+	if now.Sub(t.stalledAt) >= skipTime {
+		t.stalled = false
+	}
+	return !t.stalled
+}
+
+// all returns all nodes, starting with the next in turn. Stalled nodes come last.
 func (r *rotation) all() []*target {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	nodes := slices.Concat(r.nodes[r.turn:], r.nodes[:r.turn])
+	var first, last []*target
+	for range r.nodes {
+		if t := r.step(); t.stalled {
+			last = append(last, t)
+		} else {
+			first = append(first, t)
+		}
+	}
 	r.step()
-	return nodes
+	return append(first, last...)
 }
 
 // step returns the next node in turn. The caller must hold mu.

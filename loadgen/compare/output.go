@@ -99,8 +99,10 @@ func median(rounds []round, measure func(round) float64) float64 {
 
 // String returns the round as one line of text.
 func (r round) String() string {
-	s := fmt.Sprintf("%s %.0f events/s, p50 %.1f ms, p99 %.1f ms",
-		r.Log, r.EventsPerSecond, r.Latency.P50, r.Latency.P99)
+	s := fmt.Sprintf("%s %.0f events/s", r.Log, r.EventsPerSecond)
+	if r.Latency.P99 > 0 { // consuming has no latency
+		s += fmt.Sprintf(", p50 %.1f ms, p99 %.1f ms", r.Latency.P50, r.Latency.P99)
+	}
 	if r.CPUSeconds > 0 {
 		s += fmt.Sprintf(", %.1f s of CPU time", r.CPUSeconds)
 	}
@@ -144,17 +146,25 @@ func (m workloadResult) String() string {
 		}
 		counts.AppendRow(table.Row{r.Round, r.Log, r.Sent, r.Stored, r.Duplicates, r.ResentEvents, verdict})
 		speed.AppendRow(table.Row{
-			r.Round, r.Log, whole(r.EventsPerSecond), tenths(r.Latency.P50), tenths(r.Latency.P99), cpu,
+			r.Round, r.Log, whole(r.EventsPerSecond), m.latency(r.Latency.P50), m.latency(r.Latency.P99), cpu,
 		})
 	}
 	speed.AppendSeparator()
 	for _, log := range []string{nameOncelog, nameJetStream} {
 		if rs := validRounds(m.Rounds, log); len(rs) > 0 {
 			rate := whole(median(rs, eventsPerSecond))
-			speed.AppendRow(table.Row{"median", log, rate, tenths(median(rs, p50)), tenths(median(rs, p99))})
+			speed.AppendRow(table.Row{"median", log, rate, m.latency(median(rs, p50)), m.latency(median(rs, p99))})
 		}
 	}
 	return strings.Join([]string{m.title(), counts.Render(), speed.Render(), m.Ratios.String(), faults.String()}, "\n")
+}
+
+// latency returns the cell for a latency. Consuming has none, and a table leaves out its empty columns.
+func (m workloadResult) latency(ms float64) string {
+	if m.Workload == workloadConsume {
+		return ""
+	}
+	return tenths(ms)
 }
 
 // newTable returns a table with columns for the round and the log, and then the given ones.

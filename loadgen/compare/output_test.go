@@ -88,3 +88,10 @@ round 2 of jetstream: it died
 	m.Events, m.Rounds[0].Sent, m.Rounds[0].Stored, m.Rounds[0].CPUSeconds = 50_000_000, 50_000_000, 35_000_000, 1000
 	require.NotRegexp(t, `.{81}`, m.String(), "a long run fits into 80 columns too")
 }
+
+func TestConsumingShowsNoLatency(t *testing.T) {
+	t.Parallel()
+	m := workloadResult{Workload: workloadConsume, Rounds: []round{played(nameOncelog, 1, 300, 0, 0)}}
+	require.Equal(t, "oncelog 300 events/s", m.Rounds[0].String())
+	require.NotRegexp(t, `p50|p99|0\.0`, m.String())
+}

@@ -153,3 +153,19 @@ func TestNoCommandPrintsAPassword(t *testing.T) {
 	require.Contains(t, requireHidden("publish", "--targets", secured, "--topic", "a", "--event-id", "1", `{"n":2}`), "user:xxxxx@", "the advice after a conflict")
 	requireHidden("verify", "--checks", "--targets", strings.TrimPrefix(secured, "http://"))
 }
+
+func TestNoFlagShowsTheErrorOfAGoFunction(t *testing.T) {
+	t.Parallel()
+	var check func(*cobra.Command)
+	check = func(cmd *cobra.Command) {
+		for _, name := range flagNames(cmd.Flags()) {
+			if err := cmd.Flags().Set(name, "6-8"); err != nil {
+				require.NotRegexp(t, `strconv|time: `, flagError(cmd, err).Error(), cmd.CommandPath())
+			}
+		}
+		for _, child := range cmd.Commands() {
+			check(child)
+		}
+	}
+	check(newRoot(console.New(strings.NewReader(""), io.Discard, io.Discard)))
+}

@@ -83,6 +83,8 @@ func expectedValue(f *pflag.Flag, cause error) string {
 		return "a whole number"
 	case "uint", "uint64":
 		return "a whole number of 0 or more"
+	case "uintSlice":
+		return "a list of whole numbers, such as 6,7,8"
 	case "float64":
 		return "a number"
 	case "bool":

@@ -296,6 +296,7 @@ func TestWrongUse(t *testing.T) {
 		"empty table":  {[]string{"--table", ""}, `--table "": must be`},
 		"database":     {[]string{"--from", "mysql://db"}, "--from: "},
 		"targets":      {[]string{"--targets", "ftp://n1"}, `--targets: `},
+		"after":        {[]string{"--after", "6-8"}, "must be a whole number"},
 		"unknown flag": {[]string{"--to", "x"}, "-to"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -100,7 +100,10 @@ func parse(args []string, errOut io.Writer) (options, error) {
 	const afterHelp = "begin behind the row with this id, where an earlier run has ended"
 	flags.Func("after", afterHelp, func(s string) (err error) {
 		o.after, err = strconv.ParseInt(s, 10, 64)
-		return err
+		if err != nil {
+			return errors.New("must be a whole number")
+		}
+		return nil
 	})
 	flags.BoolVar(&o.strict, "strict", false, "stop at the first row that is not an event, instead of leaving it out")
 	if err := flags.Parse(args); err != nil {

@@ -22,6 +22,9 @@ func isTemporary(flags *pflag.FlagSet) bool {
 	return temporary
 }
 
+var errInputClosed = errors.New("the temporary node stops, because its standard input is closed; " +
+	"start it from a terminal, or with a pipe that stays open")
+
 // serveTemporary runs a node in a new directory until ctx ends or the standard input closes.
 func serveTemporary(ctx context.Context, c *console.Console, o *serveOptions, flags *pflag.FlagSet) (err error) {
 	for _, name := range []string{
@@ -52,11 +55,11 @@ func serveTemporary(ctx context.Context, c *console.Console, o *serveOptions, fl
 		return err
 	}
 
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 	go func() { // A read can't be interrupted, so this may only end with the process.
 		_, _ = io.Copy(io.Discard, c.In)
-		stop()
+		stop(errInputClosed)
 	}()
 	return serve(ctx, c, *o)
 }
@@ -73,6 +76,10 @@ func runTemporary(ctx context.Context, c *console.Console, n *node.Node, url str
 				c.Print(`{"url":%q}`, url)
 				return
 			}
+		}
+		// After the URL, closing the input is the usual way to stop the node, and needs no message.
+		if errors.Is(context.Cause(ctx), errInputClosed) {
+			c.Say("%v", errInputClosed)
 		}
 	})
 	return n.Run(ctx)

@@ -31,7 +31,10 @@ func TestATemporaryNodeEndsWithItsInputAndOnlyRemovesItsOwnDirectory(t *testing.
 
 	require.NoError(t, input.Close())
 	require.Zero(t, <-status, messages.String())
-	require.Zero(t, do(t, "", "serve", "--temporary").status, "the input ends before the node is ready")
+	require.NotContains(t, messages.String(), "standard input")
+	early := do(t, "", "serve", "--temporary")
+	require.Zero(t, early.status, "the input ends before the node is ready")
+	require.Regexp(t, `standard input is closed|"url"`, early.err+early.out)
 	for _, flag := range []string{"--config", "--data-dir", "--join", "--raft-addr"} {
 		r := do(t, "", "serve", "--temporary", flag, kept)
 		require.Equal(t, exitUsage, r.status)

@@ -35,6 +35,7 @@ type publishOptions struct {
 	// eventIDFrom and timestampFrom name fields of the payloads in an input.
 	eventIDFrom   []string
 	timestampFrom string
+	dateOrder     string
 	// numbers and booleans name columns of a table, and decimal is the mark of these numbers.
 	numbers, booleans []string
 	decimal           string
@@ -128,7 +129,7 @@ func (o *publishOptions) checkArgs(cmd *cobra.Command, args []string) error {
 			words = append(words, "--"+f.Name, flagtype.Join(o.targets.shown()...))
 		case "limit":
 			words = append(words, "--limit", flagtype.Join(o.limits...))
-		case "event-id-from", "timestamp-from", "keep-going", "lines", "numbers", "booleans", "decimal":
+		case "event-id-from", "timestamp-from", "keep-going", "lines", "numbers", "booleans", "decimal", "date-order":
 			// A single event has no use for them.
 		default:
 			words = append(words, "--"+f.Name, f.Value.String())
@@ -159,6 +160,9 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 	flagtype.ChoiceVar(flags, &o.decimal, "decimal", "decimal mark of the --numbers", "point", "comma")
 	// Without the flag, no mark is assumed where that would be a guess.
 	o.decimal, flags.Lookup("decimal").DefValue = "", ""
+	flagtype.ChoiceVar(flags, &o.dateOrder, "date-order",
+		"order of day, month and year in timestamps such as 01/02/2026, if the file doesn't show it", "dmy", "mdy")
+	o.dateOrder, flags.Lookup("date-order").DefValue = "", ""
 }
 
 // parseLimits sets the limits of the events from --limit.

@@ -27,7 +27,7 @@ func publishInput(
 	}
 	p := &publication{Console: c, publishOptions: o, rows: newReceiptRows(c, o.output)}
 	p.progress = console.NewProgressLine(c, o.output == outputJSON)
-	how := eventfile.Options{Payloads: payloads, KeepGoing: o.keepGoing}
+	how := eventfile.Options{Payloads: payloads, KeepGoing: o.keepGoing, DateOrder: eventfile.DateOrder(o.dateOrder)}
 	if len(args) == 1 && args[0] != "-" {
 		f, err := os.Open(args[0])
 		if err != nil && strings.HasPrefix(args[0], "{") {
@@ -42,12 +42,12 @@ func publishInput(
 			return err
 		}
 		defer func() { _ = f.Close() }()
-		if err := checkLogFile(f, payloads); err != nil {
+		if err := checkLogFile(f, how); err != nil {
 			return err
 		}
 		return p.run(ctx, ctx, eventfile.NewBatches(f, how))
 	}
-	if err := checkLogFile(c.In, payloads); err != nil {
+	if err := checkLogFile(c.In, how); err != nil {
 		return err
 	}
 	keys, ok := c.Keyboard(ctx)

@@ -25,6 +25,8 @@ func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, 
 		return usage("--event-id is for a single event: leave it out, or leave out %s", flag)
 	case o.timestamp != "" && o.timestampFrom != "":
 		return usage("give --timestamp or --timestamp-from, not both")
+	case o.dateOrder != "" && o.timestampFrom == "":
+		return usage("--date-order needs --timestamp-from, which names the field that it applies to")
 	}
 	event, err := o.common()
 	if err != nil {
@@ -82,7 +84,8 @@ func parseFields(flag string, names ...string) (fields []eventfile.Field, err er
 
 // checkLogFile returns an error if --event-id-from or --timestamp-from has no effect on a log file. Its
 // lines would keep the wrong id or time permanently. A pipe can't be read twice, so it only gets warnings.
-func checkLogFile(input io.Reader, p *eventfile.Payloads) error {
+func checkLogFile(input io.Reader, how eventfile.Options) error {
+	p := how.Payloads
 	f, ok := input.(*os.File)
 	if !ok || p == nil || !p.Lines || len(p.IDs) == 0 && p.Time == nil {
 		return nil
@@ -95,5 +98,5 @@ func checkLogFile(input io.Reader, p *eventfile.Payloads) error {
 	if err != nil {
 		return err
 	}
-	return p.CheckFields(io.NewSectionReader(f, start, info.Size()-start))
+	return p.CheckFields(io.NewSectionReader(f, start, info.Size()-start), how.DateOrder)
 }

@@ -41,3 +41,21 @@ func TestPublishAFileOfPayloads(t *testing.T) {
 		require.Contains(t, f.err, says)
 	}
 }
+
+func TestPublishDatesAsSpreadsheetsSaveThem(t *testing.T) {
+	t.Parallel()
+	address, _ := startNode(t)
+	file := filepath.Join(t.TempDir(), "orders.csv")
+	publish := func(rows string, flags ...string) result {
+		require.NoError(t, os.WriteFile(file, []byte("id;at\n"+rows), 0o600))
+		return do(t, "", append([]string{
+			"publish", file, "--targets", address, "-t", "order", "--event-id-from", "id", "--timestamp-from", "at",
+		}, flags...)...)
+	}
+	f := publish("1;02.11.2026\n2;14.11.2026")
+	require.Equal(t, exitGood, f.status, f.err)
+	require.Contains(t, f.err, "with the day first")
+	require.Contains(t, publish("3;03/04/2026").err, "--date-order")
+	require.Equal(t, exitGood, publish("3;03/04/2026", "--date-order", "mdy").status)
+	require.Regexp(t, `(?s)2026-11-02T.*2026-11-14T.*2026-03-04T`, good(t, "", "events", "--targets", address, "--json"))
+}

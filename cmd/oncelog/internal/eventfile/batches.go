@@ -50,6 +50,8 @@ func (b *Batch) takeFirst() Batch {
 type Options struct {
 	// Payloads is set if the text contains only payloads.
 	Payloads *Payloads
+	// DateOrder applies to tables, and to [Payloads.Time].
+	DateOrder DateOrder
 	// KeepGoing skips invalid lines where possible, instead of ending at the first one.
 	KeepGoing bool
 	// Unbatched returns each event immediately, for a person who types them.
@@ -150,12 +152,17 @@ func (b *Batches) Next(ctx context.Context) (singles Batch, err error) {
 // value reads one event, an array of events, or a line to skip.
 func (b *Batches) value() (v Batch, err error) {
 	if b.input == nil {
-		if b.input, err = open(b.source, b.options, &b.warnings); err != nil {
+		dates := newDates(b.source, b.options, &b.warnings)
+		if b.input, err = open(b.source, b.options, &b.warnings, dates.parse); err != nil {
 			return Batch{}, err
 		}
 	}
 	v, err = b.input.read()
-	if invalid, ok := errors.AsType[*LineError](err); ok && invalid.Skippable && b.options.KeepGoing {
+	invalid, ok := errors.AsType[*LineError](err)
+	if ok && errors.As(err, new(orderError)) {
+		invalid.Skippable = false
+	}
+	if ok && invalid.Skippable && b.options.KeepGoing {
 		v, err = Batch{Skipped: []*LineError{invalid}}, nil
 	}
 	v.Warnings = b.warnings.take()

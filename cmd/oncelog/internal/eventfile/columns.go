@@ -60,14 +60,14 @@ var (
 )
 
 // eventSchema describes a table that has a column for each field of an event.
-func eventSchema() *schema {
+func eventSchema(parseTime timeParser) *schema {
 	return &schema{
 		required: eventColumns,
 		name: func(heading string) string {
 			return strings.ReplaceAll(strings.ToLower(strings.TrimSpace(heading)), " ", "_")
 		},
 		check: checkEventColumns,
-		event: eventInRow,
+		event: func(r row) (oncelog.Event, error) { return eventInRow(r, parseTime) },
 		// The quotes in a payload may not be escaped. If that causes a mix-up, the row has too few
 		// fields, or the payload isn't JSON.
 		lazyQuotes: true,
@@ -99,7 +99,7 @@ var (
 )
 
 // eventInRow returns the event in a row that has all its fields.
-func eventInRow(r row) (e oncelog.Event, err error) {
+func eventInRow(r row, parseTime timeParser) (e oncelog.Event, err error) {
 	for i, field := range r.fields {
 		switch r.columns[i] {
 		case "topic":
@@ -109,7 +109,7 @@ func eventInRow(r row) (e oncelog.Event, err error) {
 		case "source":
 			e.Source, err = nameInField(field)
 		case "timestamp":
-			e.Timestamp, err = oncelog.ParseTimestamp(field)
+			e.Timestamp, err = parseTime(field)
 		case "payload":
 			if !utf8.ValidString(field) {
 				err = errNotUTF8

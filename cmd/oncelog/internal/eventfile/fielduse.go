@@ -50,12 +50,13 @@ func (u *fieldUse) warnIfUnused(w *warnings) {
 
 // CheckFields returns an error if a log file has JSON lines, but none with a usable value in the fields
 // that IDs or Time name. It only reads until it has found these values, which is usually one line.
-func (p *Payloads) CheckFields(source io.Reader) error {
+func (p *Payloads) CheckFields(source io.Reader, order DateOrder) error {
+	dates := newDates(source, Options{Payloads: p, DateOrder: order}, new(warnings))
 	t, err := decode(source)
 	if err != nil {
 		return err
 	}
-	r := newLineReader(t, p, new(warnings))
+	r := newLineReader(t, p.with(dates.parse), new(warnings))
 	for r.ids.used == 0 || r.times.used == 0 {
 		_, err := r.read()
 		if errors.Is(err, io.EOF) {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
@@ -18,11 +19,17 @@ type eventReader interface {
 	read() (Batch, error)
 }
 
+// timeParser parses the timestamp in a table's cell or a payload's field.
+type timeParser func(string) (time.Time, error)
+
 // open detects whether a source contains JSON or a table, and returns its reader.
-func open(source io.Reader, o Options, w *warnings) (eventReader, error) {
+func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (eventReader, error) {
 	t, err := decode(source)
 	if err != nil {
 		return nil, err
+	}
+	if o.Payloads != nil {
+		o.Payloads = o.Payloads.with(parseTime)
 	}
 	if o.Payloads != nil && o.Payloads.Lines {
 		return newLineReader(t, o.Payloads, w), nil
@@ -31,7 +38,7 @@ func open(source io.Reader, o Options, w *warnings) (eventReader, error) {
 		t.drop(len(byteOrderMark))
 	}
 	// Events that were read from one log can be published to another.
-	event, schema := (&wire.Decoder{Stored: true}).Event, eventSchema()
+	event, schema := (&wire.Decoder{Stored: true}).Event, eventSchema(parseTime)
 	if o.Payloads != nil {
 		event, schema = o.Payloads.event, newTable(o.Payloads, w).schema()
 	}

@@ -29,6 +29,15 @@ type Payloads struct {
 	// Decimal is the decimal mark of the Numbers. If it's zero, the mark is a point, and a number that
 	// could also be read with a comma is invalid.
 	Decimal DecimalMark
+
+	parseTime timeParser
+}
+
+// with returns a copy for one pass over an input.
+func (p *Payloads) with(parseTime timeParser) *Payloads {
+	copied := *p
+	copied.parseTime = parseTime
+	return &copied
 }
 
 func (p *Payloads) hasTypes() bool { return len(p.Numbers)+len(p.Booleans) > 0 }
@@ -56,7 +65,7 @@ func (p *Payloads) timeOf(payload []byte) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	at, err := oncelog.ParseTimestamp(value)
+	at, err := p.parseTime(value)
 	if err != nil {
 		return at, fmt.Errorf("%s %.40q %w", p.Time, value, err)
 	}

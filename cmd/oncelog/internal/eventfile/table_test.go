@@ -194,10 +194,10 @@ func TestFlagsWithoutEffect(t *testing.T) {
 		assert.Contains(t, said, c.warning, c.text)
 		assert.Equal(t, c.warning == "", said == "", said)
 		assert.NotContains(t, said, "\n", "one warning is enough")
-		assert.Equal(t, c.refused, p.CheckFields(strings.NewReader(c.text)) != nil, c.text)
+		assert.Equal(t, c.refused, p.CheckFields(strings.NewReader(c.text), "") != nil, c.text)
 	}
 	p.Time, p.IDs = nil, fieldsOf("request.id")
-	require.ErrorContains(t, p.CheckFields(strings.NewReader(`{"request":{"id":7}}`)),
+	require.ErrorContains(t, p.CheckFields(strings.NewReader(`{"request":{"id":7}}`), ""),
 		"--event-id-from has no effect on any line, so nothing was published; correct the flag, or leave it out: "+
 			"line 1: request.id is missing; did you mean /request/id?")
 }

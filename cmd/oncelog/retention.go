@@ -102,10 +102,15 @@ func showRetention(c *console.Console, output string, rules []oncelog.RetentionR
 func newRetentionSet(c *console.Console) *cobra.Command {
 	var q clientOptions
 	var rule oncelog.RetentionRule
-	var dryRun bool
+	var dryRun, yes bool
 	cmd := q.command(&cobra.Command{
 		Use:   "set [TOPIC]",
 		Short: "Set the rule of a topic or a prefix, or the default rule",
+		Long: `Set the rule of a topic or a prefix, or the default rule.
+
+The command reports how many events the rule would remove now. If there are any,
+or if --max-age is less than a day, it asks first, but only on a terminal.
+In --max-age, m means minutes: for a month, write 30d.`,
 		Example: `  oncelog retention set --max-age 30d
   oncelog retention set 'usage.*' --max-age 1y
   oncelog retention set sensor --max-events 1000000 --max-bytes 10GiB
@@ -131,6 +136,9 @@ func newRetentionSet(c *console.Console) *cobra.Command {
 		if dryRun {
 			return previewRetention(ctx, c, q.output, log, rule)
 		}
+		if err := confirmRule(ctx, c, log, "The rule", rule, yes); err != nil {
+			return err
+		}
 		if err := log.SetRetention(ctx, rule); err != nil {
 			return err
 		}
@@ -144,30 +152,38 @@ func newRetentionSet(c *console.Console) *cobra.Command {
 		"remove the oldest events when a topic is larger than this, such as 500MB or 10GiB")
 	cmd.Flags().BoolVar(&rule.Forever, "forever", false, "keep all events, whatever a more general rule says")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show how many events the rule would remove now")
+	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask for confirmation")
 	return cmd
 }
 
 func newRetentionRemove(c *console.Console) *cobra.Command {
 	var q clientOptions
-	return q.command(&cobra.Command{
+	var yes bool
+	cmd := q.command(&cobra.Command{
 		Use:   "remove [TOPIC]",
 		Short: "Remove the rule of a topic or a prefix, or the default rule",
 		Long: `Remove the rule of a topic or a prefix, or the default rule.
 
-Its topics then follow the next more general rule, which may remove their events.`,
+Its topics then follow the next more general rule, which may remove their events.
+On a terminal, the command asks before that happens.`,
 		Args:              maxArgs(1),
 		ValidArgsFunction: completion(&q.targets, topicNames),
 	}, func(ctx context.Context, log *client.Client, args []string) error {
 		topic, err := topicOf(args)
-		if err == nil {
-			err = log.RemoveRetention(ctx, topic)
-		}
 		if err != nil {
+			return err
+		}
+		if err := confirmRemoval(ctx, c, log, topic, yes); err != nil {
+			return err
+		}
+		if err := log.RemoveRetention(ctx, topic); err != nil {
 			return err
 		}
 		showRemoved(c, q.output, map[string]any{"topic": topic}, "the rule of %s is removed", cmp.Or(topic, allTopics))
 		return nil
 	})
+	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask for confirmation")
+	return cmd
 }
 
 func newRetentionConfirm(c *console.Console) *cobra.Command {

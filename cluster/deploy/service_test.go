@@ -93,3 +93,11 @@ func TestContainersComeBackWithTheMachine(t *testing.T) {
 	require.NoError(t, err)
 	require.Regexp(t, `(?s)x-node: &node\n.*\n  restart: unless-stopped\n.*\nservices:`, string(text))
 }
+
+// The base image's health check asks a node, and a container for backups has none.
+func TestTheImageWithRcloneHasNoHealthCheck(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("Dockerfile.rclone")
+	require.NoError(t, err)
+	require.Contains(t, string(text), "\nHEALTHCHECK NONE\n")
+}

@@ -172,3 +172,28 @@ func TestAnExportOfAllEventsListsTheBucketOnlyOnce(t *testing.T) {
 	require.EqualValues(t, 1, s3.listings.Load())
 	e.requireEachEventOnce(0, 0)
 }
+
+func TestAPlaceCanBeANewDirectory(t *testing.T) {
+	t.Parallel()
+	e := newBucketExport(t)
+	e.publish(1)
+	said, _ := e.process("archive", "RCLONE_CONFIG_ARCHIVE_TYPE=memory").CombinedOutput()
+	require.Contains(t, string(said), "write archive: for a remote")
+	cmd := e.process("archive")
+	said, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", said)
+	require.NotEmpty(t, exportedText(t, filepath.Join(cmd.Dir, "archive")))
+}
+
+func TestABucketWithKMSEncryption(t *testing.T) {
+	t.Parallel()
+	e := newBucketExport(t)
+	e.publish(1)
+	s3 := serveS3(t, e.bucket)
+	s3.hasKMS.Store(true)
+	require.Contains(t, e.run("--move-to", s3.place).err, "server_side_encryption = aws:kms")
+	e.publish(1)
+	said, err := e.process(s3.place, "RCLONE_S3_SERVER_SIDE_ENCRYPTION=aws:kms").CombinedOutput()
+	require.NoError(t, err, "%s", said)
+	e.requireEachEventOnce(0, 0)
+}

@@ -33,6 +33,8 @@ type s3Server struct {
 	// The key may only create the bucket while isMissing is set.
 	isMissing, isReadOnly atomic.Bool
 	listings              atomic.Int64
+	// With KMS encryption, an ETag looks like an MD5 sum, but isn't one.
+	hasKMS atomic.Bool
 }
 
 func serveS3(t testing.TB, dir string) *s3Server {
@@ -62,18 +64,26 @@ func (s *s3Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			os.WriteFile(path+".new", content, 0o600) != nil || os.Rename(path+".new", path) != nil {
 			fail(http.StatusBadRequest, "IncompleteBody")
 		}
-		w.Header().Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(content)))
+		w.Header().Set("ETag", s.etag(content))
 	case key != "" && (r.Method == http.MethodGet || r.Method == http.MethodHead):
 		content, err := os.ReadFile(path)
 		if err != nil {
 			fail(http.StatusNotFound, "NoSuchKey")
 			return
 		}
-		w.Header().Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(content)))
+		w.Header().Set("ETag", s.etag(content))
 		http.ServeFile(w, r, path)
 	default:
 		fail(http.StatusForbidden, "AccessDenied")
 	}
+}
+
+func (s *s3Server) etag(content []byte) string {
+	sum := md5.Sum(content)
+	if s.hasKMS.Load() {
+		sum[0]++
+	}
+	return fmt.Sprintf(`"%x"`, sum)
 }
 
 func (s *s3Server) list(w io.Writer, prefix string) {

@@ -2,12 +2,14 @@ package rclone
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -29,6 +31,10 @@ type call struct {
 	// only, unless it's empty, limits rclone to these files. It then doesn't list their directory.
 	only   []string
 	stdout io.Writer
+	// isListing is set if rclone reads a whole directory. It reports no progress while it does that.
+	isListing bool
+	// patience replaces defaultPatience, unless it's 0.
+	patience time.Duration
 }
 
 func (c call) output(ctx context.Context, args ...string) ([]byte, error) {
@@ -38,36 +44,71 @@ func (c call) output(ctx context.Context, args ...string) ([]byte, error) {
 	return out.Bytes(), err
 }
 
+var errStalled = errors.New("rclone has made no progress for too long, and was stopped; " +
+	"check the network and the server, or allow more time with RCLONE_TIMEOUT=10m")
+
 func (c call) run(ctx context.Context, args ...string) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	patience := cmp.Or(c.patience, defaultPatience())
+	said := &watcher{patience: patience, timer: time.AfterFunc(patience, func() { cancel(errStalled) })}
+	defer said.timer.Stop()
+
+	flags := slices.Clone(reportFlags)
 	if len(c.only) > 0 {
-		args = slices.Concat(args[:1], []string{"--no-traverse", "--files-from-raw=-"}, args[1:])
+		flags = append(flags, "--no-traverse", "--files-from-raw=-")
 	}
-	var said strings.Builder
-	cmd := exec.CommandContext(ctx, "rclone", args...)
+	if c.isListing {
+		// A large directory takes minutes, so rclone itself must notice a request without a response.
+		flags = append(flags, fmt.Sprint("--timeout=", patience))
+		said.patience *= 10
+	}
+	if settings := copySettings(); settings != "" {
+		defer func() { _ = os.RemoveAll(filepath.Dir(settings)) }()
+		flags = append(flags, "--config="+settings)
+	}
+	cmd := exec.CommandContext(ctx, "rclone", slices.Concat(args[:1], flags, args[1:])...)
 	cmd.Env = slices.DeleteFunc(os.Environ(), interfering.MatchString)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(strings.Join(c.only, "\n")), c.stdout, &said
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(strings.Join(c.only, "\n")), c.stdout, said
 	// After SIGTERM, rclone can still clean up an incomplete upload.
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second
-	err := cmd.Run()
-	if err == nil {
+	switch err := cmd.Run(); {
+	case err == nil:
 		return nil
-	}
-	if errors.Is(err, exec.ErrNotFound) {
+	case errors.Is(err, exec.ErrNotFound):
 		return errors.New("rclone isn't in $PATH; install it from your distribution or from https://rclone.org")
+	case errors.Is(context.Cause(ctx), errStalled):
+		return fmt.Errorf("%w (its last message: %s)", errStalled, cmp.Or(said.lastMessage(), "none"))
+	default:
+		return withAdvice(fmt.Errorf("rclone: %w: %s", err, said.lastMessage()))
 	}
-	err = fmt.Errorf("rclone: %w: %s", err, lastMessage(said.String()))
-	if strings.Contains(said.String(), "section in config file") {
-		err = fmt.Errorf(`%w; check the remote's name with "rclone listremotes", as this user`, err)
-	}
-	return err
 }
 
-// messageStart matches the time that begins a message, or the priority that replaces it under systemd.
-var messageStart = regexp.MustCompile(`(?m)^(\d{4}/\d\d/\d\d \d\d:\d\d:\d\d |<\d>)`)
+// advice has the likely causes that rclone's messages don't name.
+var advice = []struct {
+	message *regexp.Regexp
+	text    string
+}{
+	{
+		regexp.MustCompile(`section in config file`),
+		`check the remote's name with "rclone listremotes", as this user`,
+	},
+	{
+		regexp.MustCompile(`immutable file modified|corrupted on transfer`),
+		`if this is an S3 bucket with KMS encryption, add "server_side_encryption = aws:kms" to the remote's settings`,
+	},
+	{
+		regexp.MustCompile(`couldn't connect SSH.*(refused|reset|EOF|timeout|broken pipe)`),
+		"each file takes several SSH logins, so if the server limits them, exempt this machine",
+	},
+}
 
-// lastMessage returns rclone's last message in one line. The errors of S3 have several.
-func lastMessage(said string) string {
-	messages := messageStart.Split(said, -1)
-	return strings.Join(strings.Fields(messages[len(messages)-1]), " ")
+func withAdvice(err error) error {
+	for _, a := range advice {
+		if a.message.MatchString(err.Error()) {
+			return fmt.Errorf("%w; %s", err, a.text)
+		}
+	}
+	return err
 }

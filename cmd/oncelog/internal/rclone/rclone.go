@@ -44,16 +44,29 @@ func (r Remote) Check(ctx context.Context, dir string) error {
 	if first == "" {
 		return nil
 	}
-	// An existing directory may only be the result of the same mistake.
-	remotes, err := call{}.output(ctx, "listremotes")
-	if err != nil {
+	isMistake, err := lacksColon(ctx, first)
+	if err != nil || !isMistake {
 		return err
 	}
-	if _, err := os.Stat(first); err != nil || slices.Contains(strings.Fields(string(remotes)), first+":") {
-		return fmt.Errorf("without a colon, that is a directory on this machine; "+
-			"write %s:%s for a remote, or ./%s for the directory", first, rest, r)
+	return fmt.Errorf("without a colon, that is a directory on this machine; "+
+		"write %s:%s for a remote, or ./%s for the directory", first, rest, r)
+}
+
+// lacksColon reports whether the first part of a relative path is the name of a remote or a back end.
+func lacksColon(ctx context.Context, name string) (bool, error) {
+	remotes, err := call{}.output(ctx, "listremotes")
+	if err != nil {
+		return false, err
 	}
-	return nil
+	if slices.Contains(strings.Fields(string(remotes)), name+":") {
+		return true, nil // an existing directory may only be the result of the same mistake
+	}
+	// These back ends aren't services, and their names are common for directories.
+	if _, err := os.Stat(name); err == nil || slices.Contains([]string{"archive", "cache", "local"}, name) {
+		return false, nil
+	}
+	backends, err := call{}.output(ctx, "help", "backends")
+	return strings.Contains(string(backends), "\n  "+name+" "), err
 }
 
 // entry describes a file in the directory.
@@ -73,7 +86,7 @@ func (e entry) hasTime(t time.Time) bool {
 func (r Remote) list(ctx context.Context, only ...string) (map[string]entry, error) {
 	const directoryNotFound = 3
 	// On S3, a file's type and time take one more request.
-	out, err := call{only: only}.output(ctx, "lsjson", "--files-only", "--no-mimetype",
+	out, err := call{only: only, isListing: len(only) == 0}.output(ctx, "lsjson", "--files-only", "--no-mimetype",
 		fmt.Sprint("--no-modtime=", len(only) == 0), "--", string(r))
 	files := make(map[string]entry)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == directoryNotFound {

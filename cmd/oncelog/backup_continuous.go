@@ -24,6 +24,8 @@ const (
 	eventsFolder  = "events"
 	// continuousExport is the export's name in the metrics. The alert OncelogContinuousBackupBehind selects it.
 	continuousExport = "continuous"
+	// maxLastExport limits the export after a signal. systemd kills a service after 90 seconds.
+	maxLastExport = time.Minute
 )
 
 // continuousBackup has the flags of "oncelog backup continuous".
@@ -41,13 +43,17 @@ func newBackupContinuous(c *console.Console) *cobra.Command {
 		Use:   "continuous --dir DIR --to PLACE",
 		Short: "Copy new events to a bucket each minute, and a backup each night",
 		Long: `Copy new events to a bucket each minute, and a backup each night. The command
-runs until you stop it, and needs rclone. Run it on one machine only.
+needs rclone. It runs until you stop it, and then copies the last events.
 
 It exports all events to PLACE/events, as "oncelog export" does. It saves a
-backup to PLACE/backups when it starts, at 04:00, after a change to meters or
-schemas, and if events were removed before it could export them. It retries
-what fails, and reports each outcome to the nodes, for alerts. It never deletes
-anything in the bucket, so let old files expire there.
+backup to PLACE/backups when it starts, at 04:00, after an erasure or a change
+to meters, schemas or tokens, and if PLACE has lost its newest files. If events
+were removed before it could export them, it saves one within an hour. It
+retries what fails, and reports each outcome to the nodes, for alerts. It never
+deletes anything in the bucket, so let old files expire there.
+
+Only one process may write to PLACE. A second process, or one that runs for
+a staging copy of the cluster, can leave files that spoil a restore.
 
 If all nodes are lost, run "oncelog backup restore --from PLACE", start the
 node, and run "oncelog backup replay --from PLACE". This command then continues
@@ -84,15 +90,21 @@ func (b *continuousBackup) run(ctx context.Context, c *console.Console) error {
 	log.Close()
 
 	// Backups have their own goroutine, so that a long one delays no export. It ends when exports is closed.
-	exports, ended := make(chan history), make(chan struct{})
-	go func() {
-		defer close(ended)
-		b.saveBackups(ctx, c, exports)
-	}()
-	b.exportUntilStopped(ctx, c, exports)
+	exports, saved := make(chan history), make(chan history)
+	go func() { saved <- b.saveBackups(ctx, c, exports) }()
+	h := b.exportUntilStopped(ctx, c, exports)
 	close(exports)
-	<-ended
-	return nil
+
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), maxLastExport)
+	defer cancel()
+	err = b.export(last, c, &h, client.WithoutAwaitingNodes())
+	if h != <-saved {
+		c.Say("warning: a backup is still due; start this command again to save it")
+	}
+	if err != nil {
+		c.Say("warning: the last events may have no copy in %s", b.to)
+	}
+	return err
 }
 
 // history has what a replay of the exported files can't reproduce, so any change calls for a backup.
@@ -100,12 +112,14 @@ type history struct {
 	log string
 	// gaps counts how often events were removed or erased before they were exported.
 	gaps int
-	// definitions has the meters and schemas.
-	definitions string
+	// lostFile is the last exported file that has disappeared from the place.
+	lostFile string
+	// definitions has the meters and schemas. erasures includes forgotten rows.
+	definitions, erasures, tokens string
 }
 
-// readDefinitions updates h.definitions. After an error, they stay as they are until the next call.
-func (h *history) readDefinitions(ctx context.Context, log *client.Client) {
+// read updates what h knows about the cluster. After an error, that part stays as it is until the next call.
+func (h *history) read(ctx context.Context, log *client.Client, hasToken bool) {
 	meters, errMeters := log.Meters(ctx, oncelog.Linearizable)
 	schemas, errSchemas := log.Schemas(ctx)
 	all := []any{schemas}
@@ -115,10 +129,19 @@ func (h *history) readDefinitions(ctx context.Context, log *client.Client) {
 	if text, err := json.Marshal(all); errors.Join(errMeters, errSchemas, err) == nil {
 		h.definitions = string(text)
 	}
+	if erasures, err := log.Erasures(ctx); err == nil {
+		h.erasures = fmt.Sprint(erasures.Recent)
+	}
+	if !hasToken {
+		return // a node would reject the request, and log a warning in each round
+	}
+	if tokens, err := log.Tokens(ctx); err == nil {
+		h.tokens = fmt.Sprint(tokens)
+	}
 }
 
 // exportUntilStopped runs the exports, and offers each success to saveBackups.
-func (b *continuousBackup) exportUntilStopped(ctx context.Context, c *console.Console, exports chan<- history) {
+func (b *continuousBackup) exportUntilStopped(ctx context.Context, c *console.Console, exports chan<- history) history {
 	ticker := time.NewTicker(b.every)
 	defer ticker.Stop()
 	var h history
@@ -130,7 +153,7 @@ func (b *continuousBackup) exportUntilStopped(ctx context.Context, c *console.Co
 		}
 		switch {
 		case ctx.Err() != nil:
-			return
+			return h
 		case err != nil:
 			c.Say("warning: new events aren't being copied: %v", err)
 		default:
@@ -146,14 +169,14 @@ func (b *continuousBackup) exportUntilStopped(ctx context.Context, c *console.Co
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
-			return
+			return h
 		}
 	}
 }
 
 // export runs one export, and updates h.
-func (b *continuousBackup) export(ctx context.Context, c *console.Console, h *history) error {
-	log, err := b.open() // each time, to pick up a renewed token or secret
+func (b *continuousBackup) export(ctx context.Context, c *console.Console, h *history, options ...client.Option) error {
+	log, err := b.open(options...) // each time, to pick up a renewed token or secret
 	if err != nil {
 		return err
 	}
@@ -161,7 +184,8 @@ func (b *continuousBackup) export(ctx context.Context, c *console.Console, h *hi
 	if !b.isPlaceChecked {
 		err = b.checkPlace(ctx, log)
 	}
-	if b.isPlaceChecked = err == nil; err == nil {
+	if err == nil {
+		b.isPlaceChecked = true
 		err = b.exportFrom(ctx, c, log, h)
 	}
 	if ctx.Err() == nil && !errors.Is(err, export.ErrBusy) {
@@ -199,52 +223,71 @@ func (b *continuousBackup) exportFrom(ctx context.Context, c *console.Console, l
 				h.gaps++
 			}
 		},
+		OnMissing: func(name string) {
+			if name != h.lostFile {
+				warnOfLoss(c, place, name)
+			}
+			h.lostFile = name
+		},
 		// Stopping wouldn't bring the removed events back, and would leave all later ones without a copy.
 		AcceptGap: true,
 		OnGap: func(gap *oncelog.TrimmedError) {
 			h.gaps++
 			c.Say("warning: retention has removed events between positions %d and %d before they were copied, "+
-				"so a new backup follows", gap.From, gap.First-1)
+				"so a new backup follows within an hour", gap.From, gap.First-1)
 		},
 	})
 	if err == nil {
 		h.log = at.Log
-		h.readDefinitions(ctx, log)
+		h.read(ctx, log, b.targets.hasToken())
 	}
 	return err
 }
 
 // saveBackups saves a backup when one is due, but only right after a successful export. That shows that the log
 // has the bucket's events. Otherwise, a node that has started on an empty disk would supply the newest backup.
-func (b *continuousBackup) saveBackups(ctx context.Context, c *console.Console, exports <-chan history) {
+// It returns the history that the last saved backup covers.
+func (b *continuousBackup) saveBackups(ctx context.Context, c *console.Console, exports <-chan history) (saved history) {
 	nightly := nightlyBackup{
 		clientOptions: b.clientOptions, keep: 1,
 		dir: filepath.Join(b.dir, backupsFolder), copyTo: string(rclone.Remote(b.to).Join(backupsFolder)),
 	}
 	var (
-		last history
-		due  time.Time
+		schedule backupSchedule
+		hasCopy  bool
 	)
 	for h := range exports {
-		if h == last && time.Now().Before(due) {
+		isLost := hasCopy && isBackupLost(ctx, c, &nightly)
+		if !isLost && !schedule.admits(h, time.Now()) {
 			continue
 		}
 		err := nightly.run(ctx, c)
-		if last, due = h, nextBackup(time.Now(), err == nil); err != nil && ctx.Err() == nil {
-			c.Say("warning: the backup has failed, and is retried at %s: %v", due.Format("15:04"), err)
+		hasCopy = err == nil
+		schedule.last, schedule.due = h, nextBackup(time.Now(), hasCopy)
+		if hasCopy {
+			saved = h
+		} else if ctx.Err() == nil {
+			c.Say("warning: the backup has failed, and is retried at %s: %v", schedule.due.Format("15:04"), err)
 		}
 	}
+	return saved
 }
 
-// nextBackup returns when a backup is due, if the last one has ended now.
-func nextBackup(now time.Time, succeeded bool) time.Time {
-	if !succeeded {
-		return now.Add(15 * time.Minute)
+// isBackupLost reports whether the copy of the newest backup has disappeared, and warns if it has.
+func isBackupLost(ctx context.Context, c *console.Console, n *nightlyBackup) bool {
+	place := rclone.Remote(n.copyTo)
+	found, err := place.Names(ctx, n.copied)
+	if err != nil && ctx.Err() == nil {
+		c.Say("warning: can't check the newest backup: %v", err)
 	}
-	const hour = 4 // where clocks change for daylight saving time, they skip an earlier hour
-	year, month, day := now.Date()
-	if now.Hour() >= hour {
-		day++
+	if err != nil || len(found) > 0 {
+		return false
 	}
-	return time.Date(year, month, day, hour, 0, 0, 0, now.Location())
+	warnOfLoss(c, place, n.copied)
+	return true
+}
+
+func warnOfLoss(c *console.Console, place rclone.Remote, name string) {
+	c.Say("warning: %s has lost %s, so a new backup follows; unless the file has expired, "+
+		"check that the place is mounted, and that nothing deletes its files", place, name)
 }

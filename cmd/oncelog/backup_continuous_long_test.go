@@ -349,3 +349,106 @@ func TestOtherExportsContinueAfterAReplay(t *testing.T) {
 	m.run(hourly)
 	require.Equal(t, m.events(), withoutProcessedAt(exportedText(t, lake)))
 }
+
+func TestAContinuousBackupCopiesTheLastEventsWhenItStops(t *testing.T) {
+	t.Parallel()
+	m := newGuideMachine(t, "disk")
+	hourly := m.args("backup continuous --every 1h --dir " + m.disk + "/continuous --to " + m.place)
+	m.publish(1)
+	continuous := startCommand(t, hourly...)
+	continuous.out.find(t, "saved ")
+	m.publish(2)
+	events := m.events()
+	m.run("erase 1 --yes")
+	require.Equal(t, exitGood, continuous.end())
+	require.Equal(t, events, withoutProcessedAt(exportedText(t, m.bucket+"/events")))
+	require.Contains(t, continuous.err.String(), "a backup is still due")
+	require.NotContains(t, m.nodes[0].err.String(), "code=forbidden")
+
+	continuous = startCommand(t, hourly...)
+	continuous.out.find(t, "saved ")
+	m.nodes[0].end()
+	require.Equal(t, exitFailed, continuous.end())
+	require.Contains(t, continuous.err.String(), "the last events may have no copy")
+}
+
+func TestAPlaceThatLosesFilesGetsANewBackup(t *testing.T) {
+	t.Parallel()
+	m := newGuideMachine(t, "disk")
+	m.publish(1)
+	continuous := m.startContinuous()
+	continuous.out.find(t, "saved ")
+	for i, folder := range []string{"/events", "/backups"} {
+		require.NoError(t, os.Rename(m.bucket+folder, t.TempDir()+folder))
+		continuous.err.find(t, `warning: \S+`+folder+` has lost`)
+		continuous.out.find(t, fmt.Sprintf(`(?s)(saved .*){%d}`, i+2))
+	}
+	m.publish(2)
+	require.Equal(t, exitGood, continuous.end())
+	require.Equal(t, 2, strings.Count(continuous.err.String(), "has lost"))
+	events := m.events()
+	m.restore()
+	m.run(m.guide("replay"))
+	require.Equal(t, events, m.events())
+}
+
+func TestWhatAReplayWouldUndoStartsABackup(t *testing.T) {
+	t.Parallel()
+	requireRclone(t)
+	dir := t.TempDir()
+	save := func(name string, args ...string) string {
+		require.NoError(t, os.WriteFile(dir+name, []byte(good(t, "", args...)), 0o600))
+		return dir + name
+	}
+	secret := dir + "/secret"
+	good(t, "", "secret", "new", secret)
+	node := startCommand(t, append(serveArgs(dir+"/n1"), "--cluster-secret-file", secret)...)
+	flags := []string{
+		"--targets", node.err.find(t, `serves (https://[0-9.:]+);`), "--timeout", "1m",
+		"--ca-file", save("/ca", "secret", "ca", secret), "--token-file", save("/token", "secret", "token", secret),
+	}
+	args := func(line string) []string { return append(strings.Fields(line), flags...) }
+	good(t, "", args("meter create calls --topic usage --by customer")...)
+	good(t, "", args(`publish --topic usage {"customer":"acme"}`)...)
+	var token struct{ ID string }
+	require.NoError(t, json.Unmarshal([]byte(good(t, "", args("token create shop --can publish --json")...)), &token))
+
+	continuous := startCommand(t, args("backup continuous --every 300ms --dir "+dir+"/continuous --to "+t.TempDir())...)
+	continuous.out.find(t, "saved ")
+	for i, change := range []string{"erase 1 --yes", "meter forget calls --where customer=acme --yes", "token revoke " + token.ID} {
+		good(t, "", args(change)...)
+		continuous.out.find(t, fmt.Sprintf(`(?s)(saved .*){%d}`, i+2))
+	}
+	require.Equal(t, exitGood, continuous.end())
+}
+
+func TestAReplayNoticesAnEarlyEventThatWasErased(t *testing.T) {
+	t.Parallel()
+	m := newGuideMachine(t, "disk")
+	m.publish(1)
+	m.backUp()
+	m.publish(2, 3)
+	m.export()
+	m.restore()
+	m.publish(99)
+	m.run("erase 1 2 --yes") // position 1 comes from the backup, so it's beyond doubt
+	require.Regexp(t, `position 2 .*erased.*--skip 2`, m.fail(m.guide("replay")))
+	require.Contains(t, m.run(m.guide("replay")+" --skip 2"), "Published 1 event after position 2.")
+}
+
+func TestAReplaySaysWhereReadersContinue(t *testing.T) {
+	t.Parallel()
+	m := newGuideMachine(t, "disk")
+	m.publish(1)
+	m.backUp()
+	m.publish(2)
+	m.export()
+	m.restore()
+	for range 2 { // the second run must not send readers past a new event
+		said := do(t, "", m.args(m.guide("replay"))...).err
+		found := regexp.MustCompile(`after=2&log=(\S+)`).FindStringSubmatch(said)
+		require.NotNil(t, found, said)
+		m.publish(99)
+		require.Contains(t, m.run("events --after 2 --log "+found[1]), "e99")
+	}
+}

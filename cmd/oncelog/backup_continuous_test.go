@@ -14,3 +14,30 @@ func TestTheNextBackupIsAtNightOrSoonAfterAFailure(t *testing.T) {
 	require.Equal(t, night.AddDate(0, 0, 1), nextBackup(night, true))
 	require.Equal(t, night.Add(15*time.Minute), nextBackup(night, false))
 }
+
+func TestTheHelpNamesTheLimitsOfAContinuousBackup(t *testing.T) {
+	t.Parallel()
+	require.Regexp(t, `(?s)second process.*staging copy`, good(t, "", "backup", "continuous", "--help"))
+	require.Regexp(t, `(?s)publishers.*rclone\.conf`, good(t, "", "backup", "replay", "--help"))
+}
+
+func TestAChangeInEachRoundStartsOneBackupPerHour(t *testing.T) {
+	t.Parallel()
+	for want, change := range map[int]func(*history){
+		24: func(h *history) { h.gaps++ },
+		33: func(h *history) { h.erasures += "x" }, // the first ten don't wait
+	} {
+		now := time.Date(2026, 12, 31, 4, 0, 0, 0, time.UTC)
+		s, h, backups := backupSchedule{due: nextBackup(now, true)}, history{}, 0
+		for ; now.Before(s.due); now = now.Add(time.Minute) {
+			change(&h)
+			if s.admits(h, now) {
+				s.last = h
+				backups++
+			}
+		}
+		require.Equal(t, want, backups)
+		h.definitions = "a new meter"
+		require.True(t, s.admits(h, now.Add(-time.Second)))
+	}
+}

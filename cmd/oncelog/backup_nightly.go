@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,6 +23,8 @@ type nightlyBackup struct {
 	dir    string
 	keep   int
 	copyTo string
+	// copied is the name of the last backup that was copied.
+	copied string
 }
 
 func newBackupNightly(c *console.Console) *cobra.Command {
@@ -118,6 +121,7 @@ func (n *nightlyBackup) copy(ctx context.Context, c *console.Console, saved stri
 	if err := rclone.Remote(n.copyTo).Copy(ctx, n.dir, "*.backup"); err != nil {
 		return fmt.Errorf("saved %s, but can't %w", saved, err)
 	}
+	n.copied = filepath.Base(saved)
 	return nil
 }
 

@@ -34,7 +34,9 @@ restored backup. Each event gets its original position. The command rejects a
 cluster that wasn't restored from a backup.
 
 First create the meters that are newer than the backup. Keep all publishers
-stopped until the command has succeeded. If it's interrupted, run it again.
+stopped until the command has succeeded, including senders of webhooks: after
+one early event, you must restore again. If it's interrupted, run it again.
+Run it as the user who owns rclone.conf, because rclone may replace that file.
 
 The command downloads the files to $TMPDIR, and verifies them before it
 publishes anything. It stops at a missing or corrupted file, and at an event
@@ -96,7 +98,11 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 		return errors.New("interrupted; keep the publishers stopped, and run the command again to continue")
 	case err != nil:
 		return fmt.Errorf("replay %s: %w", place, err)
-	case o.output == outputJSON:
+	}
+	// A node only knows where the backup ends, so its 409 would make readers repeat the replayed events.
+	c.Say("readers: give each one the log's new id, and ignore the position in a 409. Up to position %d, a reader "+
+		"keeps its position; beyond that, it continues with after=%[1]d&log=%s", result.Shared, result.Log)
+	if o.output == outputJSON {
 		return console.WriteJSON(c.Out, result)
 	}
 	c.Print("Published %s after position %d. The log ends at position %d.",

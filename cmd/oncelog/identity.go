@@ -43,6 +43,12 @@ func (i *identity) hasAuthority() bool {
 	return cmp.Or(i.caFile, os.Getenv(caFileVariable), secret) != ""
 }
 
+// hasToken reports whether the command sends a token.
+func (i *identity) hasToken() bool {
+	secret := cmp.Or(i.secretFile, os.Getenv(secretFileVariable), os.Getenv(secretVariable))
+	return cmp.Or(i.tokenFile, os.Getenv(tokenFileVariable), os.Getenv(tokenVariable), secret) != ""
+}
+
 // options returns the options for a client.
 func (i *identity) options() (options []client.Option, err error) {
 	secrets, err := i.secrets()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"os"
 	"path/filepath"
@@ -52,6 +53,8 @@ type Replay struct {
 	OnWarning  func(text string)
 
 	result Replayed
+	// restored is the last position that comes from the backup.
+	restored uint64
 	// batch has the events after result.Position that aren't published yet.
 	batch      []oncelog.Event
 	batchBytes int
@@ -66,6 +69,9 @@ type Replayed struct {
 	Placeholders uint64 `json:"placeholders"`
 	// LastExported is the processed_at of the newest event in the files.
 	LastExported time.Time `json:"last_exported,omitzero"`
+	// Log is the id of the restored log. Through the position Shared, it has the events of the lost log.
+	Log    string `json:"log"`
+	Shared uint64 `json:"shared"`
 }
 
 // The cluster has confirmed the other events, so their publishers will never retry them.
@@ -79,7 +85,10 @@ func (r *Replay) Run(ctx context.Context) (Replayed, error) {
 	if err != nil {
 		return Replayed{}, err
 	}
-	r.result = Replayed{After: end.ID, Position: end.ID}
+	if r.restored, err = restoredThrough(ctx, r.Log); err != nil {
+		return Replayed{}, err
+	}
+	r.result = Replayed{After: end.ID, Position: end.ID, Log: end.Log, Shared: r.restored}
 	files, err := r.download(ctx)
 	switch {
 	case err != nil:
@@ -99,6 +108,16 @@ func (r *Replay) Run(ctx context.Context) (Replayed, error) {
 		}
 	}
 	return r.result, err
+}
+
+// restoredThrough returns the last position of the backup that a log comes from, or the end of a log that
+// wasn't restored. A node sends a reader back there if it's beyond the end.
+func restoredThrough(ctx context.Context, log Log) (uint64, error) {
+	_, err := endOf(ctx, log, Position{ID: 1 << 53})
+	if ahead, ok := errors.AsType[*oncelog.CursorAheadError](err); ok {
+		return ahead.Last, nil
+	}
+	return 0, err
 }
 
 // download gets the files after the log's end, and the one before them, which shows whether both belong together.
@@ -181,6 +200,7 @@ func (r *Replay) verify(ctx context.Context, files []uint64) error {
 		}
 		r.OnProgress("verified", i+1, len(files))
 	}
+	r.result.Shared = max(r.restored, last)
 	if len(gaps) > 0 && !r.AcceptGap {
 		return fmt.Errorf("the files lack events, so nothing was published:\n  %s\n"+
 			"Put back what is missing, or restore a newer backup. To continue without these events, add --accept-gap",
@@ -215,10 +235,47 @@ func (r *Replay) checkLog(ctx context.Context, first uint64) error {
 	if errors.Is(err, errDiffers) {
 		return fmt.Errorf("%w; check --targets and --from. If both are right, %s", err, startOver)
 	}
-	if err == nil && equal == 0 {
+	if err != nil {
+		return err
+	}
+	if equal == 0 {
 		r.OnWarning("the log and the files have no event in common, so nothing shows that they belong together")
 	}
-	return err
+	return r.checkUnreadable(ctx, first)
+}
+
+// checkUnreadable returns an error if the log has stored an event since the restore, at a position of a file,
+// and has then lost what would show that it was the file's event.
+func (r *Replay) checkUnreadable(ctx context.Context, first uint64) error {
+	after, through := max(r.restored, first-1), r.result.After
+	if after >= through {
+		return nil
+	}
+	q := oncelog.Query{After: after, Before: through + 1, Whole: through + 1}
+	next, stop := iter.Pull2(r.Log.Events(ctx, q, oncelog.Linearizable))
+	defer stop()
+	var stored oncelog.Record
+	return r.each(first, func(exported *oncelog.Record) (err error) {
+		if exported.ID <= after || exported.ID > through || slices.Contains(r.Skip, exported.ID) {
+			return nil
+		}
+		for more := true; more && err == nil && stored.ID < exported.ID; {
+			stored, err, more = next()
+		}
+		if err != nil || stored.ID == exported.ID {
+			return err
+		}
+		_, err = r.Log.EventByKey(ctx, exported.Key())
+		if errors.Is(err, oncelog.ErrTrimmed) { // retention leaves the key, so the log has had this event
+			return nil
+		}
+		if err != nil && !errors.Is(err, oncelog.ErrNotFound) {
+			return err
+		}
+		return fmt.Errorf("%s may be missing, because what the log has stored there since the restore was erased or "+
+			"removed. If an earlier replay had stored it, add --skip %d. Otherwise, %s",
+			eventName(exported.ID, exported.Key()), exported.ID, startOver)
+	})
 }
 
 // publishFile publishes what the log lacks of a file. No batch has events of two files, so after an

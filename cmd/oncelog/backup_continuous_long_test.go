@@ -270,7 +270,9 @@ func TestAPlaceWithBackupsButNoFiles(t *testing.T) {
 	m.restore()
 	require.Contains(t, m.fail(m.guide("replay")+"/typo"), "check --from")
 	require.Equal(t, "Published 0 events after position 1. The log ends at position 1.\n", m.run(m.guide("replay")))
-	m.startContinuous().out.find(t, "saved ")
+	continuous = m.startContinuous()
+	continuous.out.find(t, "saved ")
+	require.Equal(t, exitGood, continuous.end())
 }
 
 func TestAnEventThatIsErasedBeforeItsExportCallsForABackup(t *testing.T) {
@@ -307,7 +309,9 @@ func TestABackupThatIsNewerThanTheLastExport(t *testing.T) {
 	require.Regexp(t, `(?s)2999-01-01T040000Z.backup: .*the name of an older backup`, do(t, "", strings.Fields(m.guide("restore"))...).err)
 	m.restore(filepath.Base(backups[0]))
 	require.Contains(t, m.run(m.guide("replay")), "Published 0 events after position 2.")
-	requireJSON(t, m.startContinuous("--output", "json").out.find(t, `(?s).*}\n`), "backup continuous")
+	continuous = m.startContinuous("--output", "json")
+	requireJSON(t, continuous.out.find(t, `(?s).*}\n`), "backup continuous")
+	require.Equal(t, exitGood, continuous.end())
 	require.Equal(t, m.events(), withoutProcessedAt(exportedText(t, m.bucket+"/events")))
 }
 

@@ -84,7 +84,7 @@ func TestTheLastOfThreeRecoversAlone(t *testing.T) {
 }
 
 // Two nodes survive, and one of them is behind. Both get the same file. Events that only the other
-// node has are kept.
+// node has are kept, even after attempts with other lists.
 func TestTwoSurvivorsRecoverTogether(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, func(*Config) {})
@@ -100,6 +100,11 @@ func TestTwoSurvivorsRecoverTogether(t *testing.T) {
 	require.NoError(t, os.RemoveAll(gone.c.DataDir))
 
 	both := []*restartable{behind, leader}
+	for _, list := range [][]*restartable{both, nodes} {
+		writePeers(t, behind.c.DataDir, peersFile(list...))
+		behind.restart()
+		require.NoError(t, behind.Close())
+	}
 	for _, n := range both {
 		writePeers(t, n.c.DataDir, peersFile(both...))
 		n.restart()

@@ -241,7 +241,10 @@ func (d *Dir) Recover(next uuid.UUID, former []string) error {
 		return nil
 	}
 	return d.Update(func(s *Identity) {
-		s.Recovered, s.ClusterID = append(slices.Clone(s.Recovered), s.ClusterID), next
+		// An earlier attempt with the same members had the same id, and a cluster can't descend from itself.
+		earlier := slices.DeleteFunc(slices.Clone(s.Recovered), func(id uuid.UUID) bool { return id == next })
+		s.Recovered = append(earlier, s.ClusterID)
+		s.ClusterID = next
 		s.remember(former)
 	})
 }

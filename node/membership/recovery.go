@@ -27,6 +27,8 @@ const (
 	recoveryFile = "peers.json"
 	// recoveredFile is the file's name after it was applied.
 	recoveredFile = "peers.info"
+	// recoveryLeap is the least that a recovery adds to the term.
+	recoveryLeap = 1 << 32
 )
 
 // Recover applies the recovery file, if there is one. It appends the configuration in the file to
@@ -42,33 +44,39 @@ func Recover(g *consensus.Group, dir string, identity *datadir.Dir) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	next, former := uuid.Nil, []string(nil)
 	if err == nil {
-		next, former, err = rewriteMembers(g, c, identity.Identity())
-	}
-	if err == nil {
-		err = awaitSurvivors(identity, c)
-	}
-	if err == nil {
-		err = g.Log.AcceptLoss()
-	}
-	if err == nil {
-		err = identity.Recover(next, former)
-	}
-	// The file goes last, because it's what makes the next start repeat an interrupted recovery.
-	if err == nil {
-		err = os.Rename(path, filepath.Join(dir, recoveredFile))
-	}
-	if err == nil {
-		err = datadir.SyncDir(dir)
+		err = applyPeers(g, dir, identity, c)
 	}
 	if err != nil {
 		return fmt.Errorf("%w by %s: %w", ErrRecovery, path, err)
 	}
 	g.Logger.Warn("RECOVERED by "+recoveryFile+": "+
 		"this node's log is the truth from now on, whatever other nodes have acknowledged",
-		"file", path, "now", recoveredFile, "cluster", next.String(), "servers", fmt.Sprintf("%+v", c.Servers))
+		"file", path, "now", recoveredFile, "cluster", identity.Identity().ClusterID.String(),
+		"servers", fmt.Sprintf("%+v", c.Servers))
 	return nil
+}
+
+// applyPeers takes the steps of a recovery. Each of them can be repeated, even with another configuration.
+func applyPeers(g *consensus.Group, dir string, identity *datadir.Dir, c raft.Configuration) error {
+	next, former, err := rewriteMembers(g, c, identity.Identity())
+	if err != nil {
+		return err
+	}
+	if err := awaitSurvivors(identity, c); err != nil {
+		return err
+	}
+	if err := g.Log.AcceptLoss(); err != nil {
+		return err
+	}
+	if err := identity.Recover(next, former); err != nil {
+		return err
+	}
+	// The file goes last, because it's what makes the next start repeat an interrupted recovery.
+	if err := os.Rename(filepath.Join(dir, recoveryFile), filepath.Join(dir, recoveredFile)); err != nil {
+		return err
+	}
+	return datadir.SyncDir(dir)
 }
 
 // awaitSurvivors keeps this node from voting until it knows where the other survivors' logs end (see
@@ -86,7 +94,7 @@ func awaitSurvivors(identity *datadir.Dir, c raft.Configuration) error {
 	})
 }
 
-// rewriteMembers appends a configuration to the log, unless it is already there because of a crash.
+// rewriteMembers appends a configuration to the log, in place of those from unfinished attempts.
 // It returns the id of the recovered cluster, and the addresses of the members that the
 // configuration excludes.
 func rewriteMembers(
@@ -113,15 +121,21 @@ func rewriteMembers(
 		Index: end.last.Index + 1, Term: recoveryTerm(end.last.Term, c),
 		Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c),
 	}
-	// A second entry would raise the term again, and this log would outrank survivors that have more.
-	alreadyAppended := end.last.Type == entry.Type && string(end.last.Data) == string(entry.Data)
-	if alreadyAppended {
-		return next, former, nil
+	// Store the term first, because no entry may have a later term than Raft's current one.
+	term := entry.Term
+	if r := own.Regression; r != nil {
+		// An earlier attempt may have had higher terms, and the node can't stand for election in those.
+		term = max(term, r.Voted)
 	}
-	// Store the term first, because no entry may have a later term than Raft's current one. A
-	// recovery with another file may have stored an even later term before it crashed.
-	if err := g.Log.RaiseTerm(entry.Term); err != nil {
+	if err := g.Log.RaiseTerm(term); err != nil {
 		return next, nil, err
+	}
+	// On top of an earlier attempt, the entry's term would rise twice, and this log would outrank survivors
+	// that have more. The removed entries contain no events, and the store hasn't applied them.
+	if end.attempts > 0 {
+		if err := g.Log.DeleteRange(entry.Index, end.last.Index+end.attempts); err != nil {
+			return next, nil, err
+		}
 	}
 	return next, former, g.Log.StoreLogs([]*raft.Log{entry})
 }
@@ -134,14 +148,17 @@ func rewriteMembers(
 // most up to date still is. With different files, they add different numbers. Otherwise, Raft would
 // mistake their entries for the same one, because it only compares index and term.
 func recoveryTerm(last uint64, c raft.Configuration) uint64 {
-	return last + 1<<32 + uint64(store.Checksum(raft.EncodeConfiguration(c)))
+	return last + recoveryLeap + uint64(store.Checksum(raft.EncodeConfiguration(c)))
 }
 
 // logEnd is what a recovery must know about the end of this node's log, including entries that
 // aren't applied yet.
 type logEnd struct {
-	// last is the last entry. If only the store has it, only its index and term are known.
-	last raft.Log
+	// last is the last entry that must stay.
+	last store.RaftPosition
+	// attempts counts the entries after last. They are from recoveries that no leader has continued here.
+	// There can be several, because versions up to 0.5.0 didn't remove them.
+	attempts uint64
 	// known contains the servers of the applied configuration and of all later ones.
 	known []raft.Server
 	// cluster is the id of the log's cluster, as written by the last leader when it opened its
@@ -151,24 +168,26 @@ type logEnd struct {
 
 func endOfLog(g *consensus.Group) (end logEnd, err error) {
 	applied := g.Store.Applied()
-	end = logEnd{
-		last:  raft.Log{Index: applied.Index, Term: applied.Term},
-		known: g.FSM.Configuration().Servers, cluster: g.FSM.Cluster(),
-	}
+	end = logEnd{last: applied, known: g.FSM.Configuration().Servers, cluster: g.FSM.Cluster()}
 	last, err := g.Log.LastIndex()
 	if err != nil {
 		return end, err
 	}
-	// Begin with the applied entry itself: if it's the last one, rewriteMembers needs its contents.
-	for index := applied.Index; index <= last; index++ {
+	term := applied.Term
+	for index := applied.Index + 1; index <= last; index++ {
 		var entry raft.Log
-		switch err := g.Log.GetLog(index, &entry); {
-		case errors.Is(err, raft.ErrLogNotFound) && index == applied.Index:
-			continue // the log was truncated up to the applied index
-		case err != nil:
+		if err := g.Log.GetLog(index, &entry); err != nil {
 			return end, err
 		}
-		end.last = entry
+		// A leader's configuration has the term of the entry before it, because each term begins with a no-op.
+		isAttempt := entry.Type == raft.LogConfiguration && entry.Term >= term+recoveryLeap
+		term = entry.Term
+		if isAttempt {
+			end.attempts++
+		} else {
+			end.last = store.RaftPosition{Index: entry.Index, Term: entry.Term}
+			end.attempts = 0
+		}
 		if entry.Type == raft.LogConfiguration {
 			end.known = slices.Concat(end.known, raft.DecodeConfiguration(entry.Data).Servers)
 		}

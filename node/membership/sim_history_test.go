@@ -34,12 +34,16 @@ func (h *simHistory) last() store.RaftPosition {
 	return store.RaftPosition{Term: e.Term, Index: e.Index}
 }
 
-// found makes the first node the leader of term 2.
-func (w *simWorld) found() {
-	var c raft.Configuration
-	for _, n := range w.nodes {
+func configurationOf(voters []*simNode) (c raft.Configuration) {
+	for _, n := range voters {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(n.id.String()), Address: n.address()})
 	}
+	return c
+}
+
+// found makes the first node the leader of term 2.
+func (w *simWorld) found() {
+	c := configurationOf(w.nodes)
 	for _, n := range w.nodes {
 		n.enter(1)
 		n.store(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)})

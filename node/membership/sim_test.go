@@ -18,10 +18,11 @@ import (
 
 // The power fails at a random point of a cluster's history. Some logs are damaged, and some nodes stay
 // down. The others elect a leader exactly if they can know that it has everything, and otherwise after
-// a recovery with peers.json. No node stops, and they lose no committed entry that one of them has.
+// a recovery with peers.json, which may take several attempts with different lists. No node stops, and
+// they lose no committed entry that one of them has.
 //
 // ONCELOG_SEED is the first seed, and ONCELOG_SEEDS is their number. A seed decides what is on the
-// disks, but not Raft's timeouts.
+// disks, but not Raft's timeouts or the nodes' ids.
 func TestSimulatedElectionsAfterDamage(t *testing.T) {
 	testenv.SkipShort(t)
 	t.Parallel()
@@ -70,6 +71,12 @@ func simulate(t *testing.T, random *rand.Rand) {
 		time.Sleep(10 * time.Second)
 		w.stop()
 		require.Empty(t, w.elected, "nobody can know that this leader has everything")
+	}
+	for range random.IntN(4) {
+		w.abandonRecovery(random, up)
+	}
+	if random.IntN(3) == 0 {
+		w.interruptRecovery(random, up)
 	}
 	w.writePeers(up...)
 	for _, i := range random.Perm(len(up)) {

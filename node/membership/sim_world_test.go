@@ -55,6 +55,7 @@ type simNode struct {
 	world      *simWorld
 	id         uuid.UUID
 	name, path string
+	disk       *simDisk
 	// streams is nil unless Raft runs. cancel ends the goroutines in background.
 	streams    atomic.Pointer[transport.Streams]
 	cancel     context.CancelFunc
@@ -148,6 +149,10 @@ func (n *simNode) open() {
 	g.Log, err = raftlog.Open(n.path, raftlog.Options{
 		Fail: n.fail, Applied: g.Store.Applied,
 		Lost: func(committed store.RaftPosition, _ error) error { return NoteLoss(dir, committed) },
+		Disk: func(file raftlog.Store) raftlog.Store {
+			n.disk = &simDisk{Store: file}
+			return n.disk
+		},
 	})
 	require.NoError(n.t, err)
 }

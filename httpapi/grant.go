@@ -43,17 +43,17 @@ func endWithGrant(r *http.Request) (stop func()) {
 type grantedLog struct{ Log }
 
 // Publish implements [Publisher].
-func (l grantedLog) Publish(ctx context.Context, events []oncelog.Event) (receipts []oncelog.Receipt, err error) {
-	err = admitted(ctx, events, func() error {
-		receipts, err = l.Log.Publish(ctx, events)
-		return err
-	})
-	return receipts, err
+func (l grantedLog) Publish(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
+	return l.publishWithinRate(ctx, events, l.Log.Publish)
 }
 
 // Enqueue implements [Publisher].
 func (l grantedLog) Enqueue(ctx context.Context, events []oncelog.Event) error {
-	return admitted(ctx, events, func() error { return l.Log.Enqueue(ctx, events) })
+	enqueue := func(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
+		return nil, l.Log.Enqueue(ctx, events)
+	}
+	_, err := l.publishWithinRate(ctx, events, enqueue)
+	return err
 }
 
 // Events implements [Reader].
@@ -85,7 +85,16 @@ func (l grantedLog) Stats(ctx context.Context, c oncelog.Consistency) (oncelog.S
 	return stats, err
 }
 
-type laterPartKey struct{}
+type (
+	firstPartKey struct{}
+	laterPartKey struct{}
+)
+
+// asFirstPart returns the context for events whose admission also admits the rest of their request. They
+// wait for the token's rate even if they look like settlements.
+func asFirstPart(ctx context.Context) context.Context {
+	return context.WithValue(ctx, firstPartKey{}, true)
+}
 
 // asLaterPart returns the context for more events of a request that was already admitted. They count
 // toward the token's rate, but only the sender's next request has to wait for that.
@@ -109,9 +118,7 @@ func admitted(ctx context.Context, events []oncelog.Event, publish func() error)
 	if ctx.Value(laterPartKey{}) != nil {
 		g.Charge(count)
 	} else if wait := g.Take(count); wait > 0 {
-		e := notNow(http.StatusTooManyRequests, wire.CodeRateLimited,
-			"the token %q is limited to %d events/s on each node", g.Name, g.Rate)
-		return errors.Join(e, &oncelog.QueueFullError{RetryAfter: wait})
+		return newRateError(g, wait)
 	}
 	err := publish()
 	if errors.Is(err, oncelog.ErrQueueFull) || errors.Is(err, oncelog.ErrInvalid) {

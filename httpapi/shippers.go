@@ -182,7 +182,7 @@ func (s *Server) partPublisher(timeout time.Duration) shipment.Publisher {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		if first {
-			receipts, err := s.publishEvents(ctx, events)
+			receipts, err := s.publishEvents(asFirstPart(ctx), events)
 			first = err != nil
 			return receipts, err
 		}

@@ -78,6 +78,41 @@ func (n *Node) placeHolds(ctx context.Context, holds []oncelog.Hold) (results []
 	return results, nil
 }
 
+// FindSettlements tells the API which events a token's rate must not reject. See httpapi/rate.go.
+func (s service) FindSettlements(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
+	// Another node may have granted the hold a moment ago.
+	if err := s.asCluster().CatchUp(ctx); err != nil {
+		return nil, err
+	}
+	if s.group.Store.Holds().Granted == 0 {
+		return nil, nil
+	}
+	// The holds come first: if one is settled in the meantime, the lookup below finds its event.
+	settles, err := s.group.Store.Settles(events)
+	if err != nil {
+		return nil, err
+	}
+	receipts := ingest.NewReceipts(events)
+	for i := range events {
+		if settles[i] {
+			receipts[i].Status = oncelog.Stored
+			continue
+		}
+		if len(events[i].Limits) > 0 {
+			continue // its receipt needs totals, which only publishing returns
+		}
+		// The store doesn't record whether an event has ended a hold, so any duplicate may be such a retry.
+		outcome, found, err := s.group.Store.Lookup(&events[i])
+		if err != nil {
+			return nil, err
+		}
+		if found && !outcome.IsRefused() {
+			ingest.SetOutcome(&receipts[i], outcome)
+		}
+	}
+	return receipts, nil
+}
+
 // Release ends a hold without storing anything. It succeeds even if the holder has no hold with this key,
 // so retrying is always safe.
 func (n *Node) Release(ctx context.Context, key oncelog.Key, holder string) error {

@@ -3,7 +3,9 @@ package store
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"slices"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -60,6 +62,32 @@ func (s *Store) Holds() Holds {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	return Holds{HoldCounts: s.applied.holds.HoldCounts, Used: s.applied.holds.used, NextDeadline: s.nextDeadline}
+}
+
+// Settles reports for each event whether publishing it would end an open hold. If events have the same
+// key, only the first one would.
+func (s *Store) Settles(events []oncelog.Event) ([]bool, error) {
+	// Hash first, because the lock below delays the state machine.
+	first := make(map[meter.HoldKey]int, len(events))
+	for i, e := range slices.Backward(events) {
+		topic := sha256.Sum256([]byte(e.Topic))
+		first[newHoldKey([8]byte(topic[:]), newDedupKey(noTopic, []byte(e.EventID)))] = i
+	}
+	gen, err := s.borrow()
+	if err != nil {
+		return nil, err
+	}
+	defer s.genMu.RUnlock()
+	s.meteringMu.Lock()
+	defer s.meteringMu.Unlock()
+	if err := s.loadMetering(gen); err != nil {
+		return nil, err
+	}
+	settles := make([]bool, len(events))
+	for key, i := range first {
+		settles[i] = s.metering.holds.Deadline(key) != 0
+	}
+	return settles, nil
 }
 
 // decideHolds places or releases the hold of each record of a batch, in order.
@@ -127,7 +155,7 @@ func (s *Store) countRefusedHold(number uint32) {
 
 // holdKey returns the key of an event's hold. Every new event needs it while a hold is open, so it reuses
 // the hash in the dedup key, and caches those of the topics.
-func (t *txn) holdKey(e stagedEvent) (key meter.HoldKey) {
+func (t *txn) holdKey(e stagedEvent) meter.HoldKey {
 	topic, cached := t.meters.topicHashes[e.topic]
 	if !cached {
 		hash := sha256.Sum256(e.record.topic())
@@ -136,8 +164,13 @@ func (t *txn) holdKey(e stagedEvent) (key meter.HoldKey) {
 			t.meters.topicHashes[e.topic] = topic
 		}
 	}
+	return newHoldKey(topic, t.slots[e.slot].key)
+}
+
+// newHoldKey joins the hashes of a topic and an event_id.
+func newHoldKey(topic [8]byte, event dedupKey) (key meter.HoldKey) {
 	copy(key[:], topic[:])
-	binary.BigEndian.PutUint64(key[8:], t.slots[e.slot].key.hi)
-	binary.BigEndian.PutUint64(key[16:], t.slots[e.slot].key.lo)
+	binary.BigEndian.PutUint64(key[8:], event.hi)
+	binary.BigEndian.PutUint64(key[16:], event.lo)
 	return key
 }

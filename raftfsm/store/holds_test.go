@@ -140,3 +140,26 @@ func TestVerifyAddsUpTheHolds(t *testing.T) {
 	_, err := verifyDatabase(s.gen.db, true)
 	require.ErrorIs(t, err, errHolds)
 }
+
+func TestOnlyTheFirstEventOfAnOpenHoldSettlesIt(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	for _, step := range lifeOfHolds(t) {
+		play(t, s, step)
+	}
+	events := []oncelog.Event{
+		{Topic: "usage", EventID: "d0"},
+		{Topic: "only-held", EventID: "b0"},
+		{Topic: "usage", EventID: "d0"},
+		{Topic: "other", EventID: "d0"},
+		{Topic: "usage", EventID: "a0"}, // settled
+		{Topic: "usage", EventID: "a4"}, // expired
+		{Topic: "usage", EventID: "c0"}, // released
+	}
+	for range 2 {
+		settles, err := s.Settles(events)
+		require.NoError(t, err)
+		require.Equal(t, []bool{true, true, false, false, false, false, false}, settles)
+		s.metering = metering{} // as after a start
+	}
+}

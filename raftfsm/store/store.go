@@ -59,13 +59,17 @@ type Store struct {
 	// refusedHolds has [Store.RefusedHolds] by the number of the meter.
 	refusedHolds map[uint32]uint64
 
+	// meteringMu guards metering and rowCache among the holders of genMu's read lock. Write holds it
+	// throughout, and locks it before stateMu.
+	meteringMu sync.Mutex
+	metering   metering
+	rowCache   rowCache
+
 	// Only the goroutine of the state machine uses these fields, without a lock.
 	txn      txn
 	recent   recentKeys
 	locality localityCache
 	filter   *keyFilter
-	metering metering
-	rowCache rowCache
 	// stopBackground ends the tasks that startBackground has started.
 	stopBackground func()
 	// flushed is set after each flush, because recent may then contain keys that it can drop.

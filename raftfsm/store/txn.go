@@ -143,6 +143,8 @@ func (s *Store) Write(pos RaftPosition, steps []Step, metadata func() map[string
 	if last := s.applied.position.Index; pos.Index <= last {
 		return fmt.Errorf("%w: log index %d after %d", errOrder, pos.Index, last)
 	}
+	s.meteringMu.Lock()
+	defer s.meteringMu.Unlock()
 	t := &s.txn
 	defer t.reset()
 	if err := t.begin(s, gen); err != nil {
@@ -161,18 +163,28 @@ func (t *txn) begin(s *Store, gen *generation) error {
 	t.batch = gen.db.NewBatch(pebble.WithMaxRetainedSizeBytes(4 << 20))
 	t.applied, t.others, t.erased, t.retried = s.applied, s.others, s.horizon.erased, s.retried
 	t.topics.known, t.topics.ids = s.topics, s.topicIDs
-	// The meters, rows and holds in memory are changed in place. After a start, a snapshot or a failed
-	// transaction, only the database is right.
-	if t.meters = &s.metering; !t.meters.isLoaded {
-		s.rowCache.clear()
-		if err := t.meters.load(gen.db, &s.summary); err != nil {
-			return err
-		}
+	t.meters = &s.metering
+	if err := s.loadMetering(gen); err != nil {
+		return err
 	}
 	t.meters.isLoaded = false // if the transaction fails, its changes must not be kept
 	if t.hash == nil {
 		t.hash = sha256.New()
 	}
+	return nil
+}
+
+// loadMetering loads the meters, rows and holds in memory if necessary. They are changed in place, so after
+// a start, a snapshot or a failed transaction, only the database is right. The caller must hold meteringMu.
+func (s *Store) loadMetering(gen *generation) error {
+	if s.metering.isLoaded {
+		return nil
+	}
+	s.rowCache.clear()
+	if err := s.metering.load(gen.db, &s.summary); err != nil {
+		return err
+	}
+	s.metering.isLoaded = true
 	return nil
 }
 

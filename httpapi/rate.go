@@ -1,0 +1,147 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+// A token's rate never rejects a settlement, because its work is already done. That isn't a way around the
+// rate: a hold lets one event pass, which still counts, and a retry of that event writes nothing.
+
+// settlementFinder is a [Log] that has holds.
+type settlementFinder interface {
+	// FindSettlements returns a receipt for each event, without publishing any. Its status is
+	// [oncelog.Stored] if the event would end an open hold, [oncelog.Duplicate] if it may be the retry of such
+	// an event, and otherwise zero. If the log has never granted a hold, there are no receipts.
+	FindSettlements(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error)
+}
+
+// rateError means that a token has to wait.
+type rateError struct {
+	problem *wire.Problem
+	wait    time.Duration
+}
+
+func newRateError(g *access.Grant, wait time.Duration) *rateError {
+	return &rateError{wait: wait, problem: notNow(http.StatusTooManyRequests, wire.CodeRateLimited,
+		"the token %q is limited to %d events/s on each node", g.Name, g.Rate)}
+}
+
+func (e *rateError) Error() string { return e.problem.Error() }
+
+func (e *rateError) Unwrap() []error {
+	return []error{e.problem, &oncelog.QueueFullError{RetryAfter: e.wait}}
+}
+
+// blame names the events that have to wait. Clients that join calls then retry those separately, so that
+// they delay no settlement.
+func (e *rateError) blame(found []oncelog.Receipt) {
+	p := e.problem
+	if !slices.ContainsFunc(found, isSettlement) {
+		// This blames the whole request. In the client, settlements may be queued behind it.
+		p.Errors = []oncelog.FieldError{{Detail: p.Detail}}
+		return
+	}
+	for i, r := range found {
+		if !isSettlement(r) && len(p.Errors) < wire.MaxFaults {
+			p.Errors = append(p.Errors, oncelog.FieldError{Pointer: fmt.Sprintf("/%d", i), Detail: p.Detail})
+		}
+	}
+	// With any other code, released Go clients would fail the named events instead of retrying them.
+	p.Code = wire.CodeNotReady
+	p.Detail += "; settlements don't have to wait if you send them without other events"
+}
+
+func isSettlement(r oncelog.Receipt) bool {
+	return r.Status == oncelog.Stored || r.Status == oncelog.Duplicate
+}
+
+// publishWithinRate calls publish if the sender may publish the events now, or if all of them are settlements.
+func (l grantedLog) publishWithinRate(
+	ctx context.Context, events []oncelog.Event, publish publishFunc,
+) ([]oncelog.Receipt, error) {
+	receipts, err := publishAdmitted(ctx, events, publish)
+	limited, isLimited := errors.AsType[*rateError](err)
+	if !isLimited {
+		return receipts, err
+	}
+	finder, hasHolds := l.Log.(settlementFinder)
+	if !hasHolds || ctx.Value(firstPartKey{}) != nil {
+		return nil, limited
+	}
+	found, err := finder.FindSettlements(ctx, events)
+	if err != nil {
+		return nil, asUnavailable(err)
+	}
+	if len(found) == 0 {
+		return nil, limited
+	}
+	if slices.ContainsFunc(found, func(r oncelog.Receipt) bool { return !isSettlement(r) }) {
+		limited.blame(found)
+		return nil, limited
+	}
+	return publishSettlements(ctx, events, found, publish)
+}
+
+// publishSettlements publishes the settlements that aren't stored yet, and completes their receipts in found.
+func publishSettlements(
+	ctx context.Context, events []oncelog.Event, found []oncelog.Receipt, publish publishFunc,
+) ([]oncelog.Receipt, error) {
+	var open []oncelog.Event
+	var places []int
+	for i := range found {
+		if found[i].Status == oncelog.Stored {
+			open = append(open, events[i])
+			places = append(places, i)
+		}
+	}
+	if len(open) == 0 {
+		return found, nil
+	}
+	receipts, err := publishAdmitted(asLaterPart(ctx), open, publish)
+	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
+		invalid.Fields = renumbered(invalid.Fields, places)
+	}
+	if early, ok := errors.AsType[*oncelog.MeterNotReadyError](err); ok {
+		early.Fields = renumbered(early.Fields, places)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for i, r := range receipts {
+		found[places[i]] = r
+	}
+	return found, nil
+}
+
+// renumbered turns pointers into a part of a request into pointers into the whole request. places has the
+// index in the request for each event of the part.
+func renumbered(faults []oncelog.FieldError, places []int) (moved []oncelog.FieldError) {
+	byEvent := wire.ErrorsByEvent(faults)
+	for i, place := range places {
+		for _, f := range byEvent[i] {
+			f.Pointer = fmt.Sprintf("/%d%s", place, f.Pointer)
+			moved = append(moved, f)
+		}
+	}
+	return moved
+}
+
+// publishAdmitted is [admitted] for a function with receipts.
+func publishAdmitted(
+	ctx context.Context, events []oncelog.Event, publish publishFunc,
+) (receipts []oncelog.Receipt, err error) {
+	err = admitted(ctx, events, func() error {
+		receipts, err = publish(ctx, events)
+		return err
+	})
+	return receipts, err
+}

@@ -60,6 +60,15 @@ var (
 	errStalled  = newProblem(http.StatusRequestTimeout, codeStalled, "the body did not arrive in time")
 )
 
+// methodError returns the error for a request whose path doesn't support its method.
+func methodError(r *http.Request) error {
+	if r.URL.Path == "/events" && (r.Method == http.MethodPost || r.Method == http.MethodPut) {
+		return newProblem(http.StatusMethodNotAllowed, codeMethod,
+			"/events only lists events; send one event to POST /publish, or several to POST /publish/batch")
+	}
+	return errMethod
+}
+
 // fail sends an error as a problem document. The caller must not have sent anything before.
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	p := s.report(r, err)

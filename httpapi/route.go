@@ -181,7 +181,7 @@ func (s *Server) dispatch(w http.ResponseWriter, r *http.Request, rt *route) err
 	if h == nil {
 		w.Header()["Allow"] = []string{rt.allow()}
 		if r.Method != http.MethodOptions {
-			return errMethod
+			return methodError(r)
 		}
 		w.WriteHeader(http.StatusNoContent)
 		return nil

@@ -107,6 +107,7 @@ func TestAnswers(t *testing.T) {
 		{"last event there could be", "GET", "/events/18446744073709551615", "", nil, 404, `"code":"not_found"`},
 		{"event without a number", "GET", "/events/x1", "", nil, 400, `"code":"bad_request"`},
 		{"method", "GET", "/publish", "", nil, 405, `"code":"method_not_allowed"`},
+		{"publishing to the list", "POST", "/events", good, nil, 405, `POST /publish`},
 		{"method on a read", "DELETE", "/events", "", nil, 405, `"code":"method_not_allowed"`},
 		{"accept", "GET", "/stats", "", []string{"Accept: text/html"}, 406, `"code":"not_acceptable"`},
 		{"accept not", "GET", "/stats", "", []string{"Accept: application/json;q=0, text/*"}, 406, `"code":"not_acceptable"`},

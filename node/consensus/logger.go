@@ -7,8 +7,10 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"strings"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // raftLogger returns the hclog.Logger that Raft requires. It writes to a slog.Logger.
@@ -30,8 +32,7 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 		if f, ok := a.(hclog.Format); ok && len(f) > 0 {
 			args[i] = fmt.Sprintf(f[0].(string), f[1:]...)
 		}
-		// A stopping node closes its Raft port before Raft.
-		if err, ok := a.(error); ok && msg == "failed to accept connection" && errors.Is(err, net.ErrClosed) {
+		if err, ok := a.(error); ok && isOwnClose(err) {
 			level = hclog.Debug
 		}
 	}
@@ -41,4 +42,11 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 	// Both packages order their levels as debug, info, warn, error. slog uses steps of 4.
 	to := slog.LevelInfo + 4*slog.Level(level-hclog.Info)
 	s.logger.Log(context.Background(), to, msg, args...) //nolint:sloglint // The message is Raft's.
+}
+
+// isOwnClose reports whether err only means that this node has closed a port or a connection, as it does
+// when it stops.
+func isOwnClose(err error) bool {
+	// Raft's codec keeps only the text of an error.
+	return errors.Is(err, raft.ErrTransportShutdown) || strings.Contains(err.Error(), net.ErrClosed.Error())
 }

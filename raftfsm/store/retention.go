@@ -630,10 +630,14 @@ func (g *generation) mergeShrunk(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	from, end := binary.BigEndian.Uint64(value), binary.BigEndian.Uint64(value[8:])
+	value = slices.Clone(value)
 	if err := closer.Close(); err != nil {
 		return err
 	}
+	if len(value) != 8+8 {
+		return fmt.Errorf("%w: range %x of shrunk blocks", oncelog.ErrCorrupt, value)
+	}
+	from, end := binary.BigEndian.Uint64(value), binary.BigEndian.Uint64(value[8:])
 	if err := g.compact(ctx, blockKey(from), blockKey(end)); err != nil {
 		return err
 	}

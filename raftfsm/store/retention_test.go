@@ -416,3 +416,12 @@ func TestPlanEndsWithItsContext(t *testing.T) {
 	_, err := s.PlanTrims(ctx, 1, func(string) Keep { return Keep{Events: 1} })
 	require.ErrorIs(t, err, context.Canceled)
 }
+
+func TestAShortRangeOfShrunkBlocksIsCorruption(t *testing.T) {
+	t.Parallel()
+	db, err := pebble.Open("db", &pebble.Options{FS: vfs.NewMem()})
+	require.NoError(t, err)
+	require.NoError(t, db.Set(shrunkKey(), make([]byte, 15), pebble.NoSync))
+	require.ErrorIs(t, (&generation{db: db}).mergeShrunk(t.Context()), oncelog.ErrCorrupt)
+	require.NoError(t, db.Close())
+}

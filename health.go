@@ -115,12 +115,12 @@ func healthOfDisks(f *Frame) Health {
 		// running.
 		h.Tone = Care
 		advice := fmt.Sprintf("The disk of %s is nearly full. Free some space there: if it fills up, writes stop.",
-			names(full, " and "))
+			names(full))
 		h.Advice = sentences(h.Advice, advice)
 	default:
 		h.Tone = Care
 		h.Advice = fmt.Sprintf("No events are accepted by %s: the disk is nearly full. Free some space there. %s",
-			names(full, " and "), h.Advice)
+			names(full), h.Advice)
 	}
 	return h
 }
@@ -141,6 +141,9 @@ func healthOfVoters(f *Frame, takers int) Health {
 	switch {
 	case c.Voters == 0:
 		return Health{Bad, "This node is not in a cluster yet.", adviceForNew(f)}
+	case c.Leader == "" && 2*len(silent) >= c.Voters:
+		// This node can't tell whether the others are down, or only out of its reach.
+		return Health{Bad, nodes + ", no leader in reach, this node can't store events.", adviceWithoutLeader(f, silent)}
 	case c.Leader == "":
 		return Health{Bad, nodes + ", no leader, nothing can be stored.", adviceWithoutLeader(f, silent)}
 	case f.Differ:
@@ -160,7 +163,7 @@ func healthOfVoters(f *Frame, takers int) Health {
 	case len(behind) > 0:
 		tone, _ := survival(tolerance, "failure")
 		return Health{
-			tone, nodes + names(behind, " and ") + plural(behind, " is", " are") + " catching up.",
+			tone, nodes + names(behind) + plural(behind, " is", " are") + " catching up.",
 			lagOf(behind) + " to go.",
 		}
 	}
@@ -186,7 +189,7 @@ func adviceForNew(f *Frame) string {
 		return "It waits for the other nodes. Its output lists them."
 	}
 	return fmt.Sprintf("It waits for the cluster of %s. To see what that cluster needs: oncelog status --targets %s",
-		names(founded, " and "), founded[0].HTTPAddr)
+		names(founded), founded[0].HTTPAddr)
 }
 
 // adviceForFew explains how to add nodes to a cluster of one or two. That's the size of a cluster
@@ -223,10 +226,25 @@ func adviceWithoutLeader(f *Frame, silent []Member) string {
 	case missing > len(others):
 		return fmt.Sprintf("What is stored is safe. %s %s started with an empty directory: "+
 			"start %s again with the old one. If that is lost, follow docs/recovery.md, \"A lost majority\".",
-			names(replaced, " and "), plural(replaced, "was", "were"), plural(replaced, "it", "them"))
+			names(replaced), plural(replaced, "was", "were"), plural(replaced, "it", "them"))
 	}
-	return fmt.Sprintf("What is stored is safe. Start %s: %s will do.",
-		names(others, " or "), count(missing, "more node"))
+	advice := fmt.Sprintf("What is stored is safe. %s %s respond. %s: %s will do. %s",
+		names(others), plural(others, "doesn't", "don't"),
+		ifStopped(others), count(missing, "more node"), ifRunning(others))
+	if len(others) > voters/2 {
+		return advice + ": they may be storing events without this node."
+	}
+	return advice + "."
+}
+
+// ifStopped and ifRunning return the advice for both causes of silence. A node that is frozen or cut off
+// looks like a stopped node.
+func ifStopped(silent []Member) string {
+	return plural(silent, "If it has stopped, start it", "If they have stopped, start them")
+}
+
+func ifRunning(silent []Member) string {
+	return "Otherwise, check " + plural(silent, "its machine", "their machines") + " and the network"
 }
 
 // adviceForSilent explains why nodes are silent or since when, and what to do about it. It leaves
@@ -241,12 +259,12 @@ func adviceForSilent(f *Frame, silent []Member) string {
 		if last.IsZero() {
 			said = "hasn't responded yet"
 		}
-		advice = append(advice, fmt.Sprintf("%s %s. Start %s again with the same directory.",
-			names(silent, " and "), said, plural(silent, "it", "them")))
+		advice = append(advice, fmt.Sprintf("%s %s. %s again with the same directory. %s.",
+			names(silent), said, ifStopped(silent), ifRunning(silent)))
 	}
 	if len(replaced) > 0 {
 		const format = "%s %s started with an empty directory, and gets the vote back with a whole copy."
-		advice = append(advice, fmt.Sprintf(format, names(replaced, " and "), plural(replaced, "was", "were")))
+		advice = append(advice, fmt.Sprintf(format, names(replaced), plural(replaced, "was", "were")))
 	}
 	return strings.Join(advice, " ")
 }
@@ -289,7 +307,7 @@ func adviceForSecrets(f *Frame) string {
 		return ""
 	}
 	return fmt.Sprintf("The secrets of %s differ from those of %s: copy the newest secret file to every node.",
-		names(differ, " and "), f.Node)
+		names(differ), f.Node)
 }
 
 // clockTolerance is how much clocks may differ. It allows for busy nodes, whose times arrive late.
@@ -320,7 +338,7 @@ func adviceForClocks(f *Frame) string {
 	case 1:
 		return fmt.Sprintf("The clock of %s is wrong by %s: run NTP on it.", wrong[0].Name, by)
 	}
-	return fmt.Sprintf("The clocks of %s differ by %s: run NTP on them.", names(wrong, " and "), by)
+	return fmt.Sprintf("The clocks of %s differ by %s: run NTP on them.", names(wrong), by)
 }
 
 // endsSoon is how long before it expires a token or a certificate is mentioned.
@@ -338,7 +356,7 @@ func endings(f *Frame) (text string) {
 		byExpiry := func(a, b Member) int { return a.CertificateExpires.Compare(b.CertificateExpires) }
 		first := slices.MinFunc(ending, byExpiry).CertificateExpires
 		text += fmt.Sprintf(" The API's certificate of %s expires on %s: replace the file.",
-			names(ending, " and "), first.Format(time.DateOnly))
+			names(ending), first.Format(time.DateOnly))
 	}
 	return text
 }
@@ -363,12 +381,12 @@ func lagOf(members []Member) string {
 	return thousands(most) + " log entries"
 }
 
-func names(members []Member, between string) string {
+func names(members []Member) string {
 	all := make([]string, len(members))
 	for i, m := range members {
 		all[i] = m.Name
 	}
-	return strings.Join(all, between)
+	return strings.Join(all, " and ")
 }
 
 // partition returns the members for which is returns true, and the others.

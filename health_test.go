@@ -57,7 +57,7 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			[]oncelog.Member{level("n1"), silent("n2"), level("n3")},
 			nil,
 			oncelog.Care, "2 of 3 nodes, n3 leads, one more failure stops writes.",
-			"n2 last responded at 14:32:06. Start it again with the same directory.",
+			"n2 last responded at 14:32:06. If it has stopped, start it again with the same directory. Otherwise, check its machine and the network.",
 		},
 		{
 			"returning", "n3", 0,
@@ -69,7 +69,9 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			"no majority", "", 0,
 			[]oncelog.Member{level("n1"), silent("n2"), silent("n3")},
 			nil,
-			oncelog.Bad, "1 of 3 nodes, no leader, nothing can be stored.", "What is stored is safe. Start n2 or n3: 1 more node will do.",
+			oncelog.Bad, "1 of 3 nodes, no leader in reach, this node can't store events.",
+			"What is stored is safe. n2 and n3 don't respond. If they have stopped, start them: 1 more node will do. " +
+				"Otherwise, check their machines and the network: they may be storing events without this node.",
 		},
 		{
 			"an election that takes long", "", 1,
@@ -143,7 +145,7 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			"two were set up anew at once", "", 0,
 			[]oncelog.Member{level("n1"), silent("n2"), anew("n2"), silent("n3"), anew("n3")},
 			nil,
-			oncelog.Bad, "1 of 3 nodes, no leader, nothing can be stored.",
+			oncelog.Bad, "1 of 3 nodes, no leader in reach, this node can't store events.",
 			"What is stored is safe. n2 and n3 were started with an empty directory: start them again with the old one. " +
 				`If that is lost, follow docs/recovery.md, "A lost majority".`,
 		},
@@ -172,7 +174,7 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			"this one missed the last two steps", "", 0,
 			[]oncelog.Member{accepts(level("n1"), "old", "new"), accepts(silent("n2"), "new"), accepts(silent("n3"), "new")},
 			nil,
-			oncelog.Bad, "1 of 3 nodes, no leader, nothing can be stored.",
+			oncelog.Bad, "1 of 3 nodes, no leader in reach, this node can't store events.",
 			"The secrets of n2 and n3 differ from those of n1: copy the newest secret file to every node. What is stored is safe.",
 		},
 		{
@@ -181,7 +183,7 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			nil,
 			oncelog.Care, "2 of 3 nodes, n1 leads, one more failure stops writes.",
 			"The secrets of n3 differ from those of n1: copy the newest secret file to every node. " +
-				"n3 last responded at 14:32:06. Start it again with the same directory.",
+				"n3 last responded at 14:32:06. If it has stopped, start it again with the same directory. Otherwise, check its machine and the network.",
 		},
 		{
 			"one clock is wrong", "n1", 1,
@@ -195,14 +197,14 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			[]oncelog.Member{at("n1", now), at("n2", now.Add(time.Minute)), silent("n3")},
 			nil,
 			oncelog.Care, "2 of 3 nodes, n1 leads, one more failure stops writes.",
-			"The clocks of n1 and n2 differ by 1m0s: run NTP on them. n3 last responded at 14:32:06. Start it again with the same directory.",
+			"The clocks of n1 and n2 differ by 1m0s: run NTP on them. n3 last responded at 14:32:06. If it has stopped, start it again with the same directory. Otherwise, check its machine and the network.",
 		},
 		{
 			"one away, another disk nearly full", "n1", 0,
 			[]oncelog.Member{level("n1"), silent("n2"), full("n3")},
 			nil,
 			oncelog.Care, "2 of 3 nodes, n1 leads, one more failure stops writes.",
-			"n2 last responded at 14:32:06. Start it again with the same directory. " +
+			"n2 last responded at 14:32:06. If it has stopped, start it again with the same directory. Otherwise, check its machine and the network. " +
 				"The disk of n3 is nearly full. Free some space there: if it fills up, writes stop.",
 		},
 		{
@@ -211,14 +213,15 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			nil,
 			oncelog.Bad, "2 of 3 nodes, n1 leads, the disks are nearly full, nothing can be stored.",
 			`What is stored is safe and can be read. Make room: "oncelog retention" removes old events. ` +
-				"n2 last responded at 14:32:06. Start it again with the same directory.",
+				"n2 last responded at 14:32:06. If it has stopped, start it again with the same directory. Otherwise, check its machine and the network.",
 		},
 		{
 			"one away, another has stopped", "", 0,
 			[]oncelog.Member{level("n1"), silent("n2"), stopped("n3", "no space left on device")},
 			nil,
-			oncelog.Bad, "1 of 3 nodes, no leader, nothing can be stored.",
-			"n3: no space left on device. What is stored is safe. Start n2: 1 more node will do.",
+			oncelog.Bad, "1 of 3 nodes, no leader in reach, this node can't store events.",
+			"n3: no space left on device. What is stored is safe. n2 doesn't respond. " +
+				"If it has stopped, start it: 1 more node will do. Otherwise, check its machine and the network.",
 		},
 		{
 			"one has stopped", "n1", 0,
@@ -239,7 +242,7 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			[]oncelog.Member{level("n1"), silent("n2"), level("n3"), level("n4"), level("n5")},
 			nil,
 			oncelog.Good, "4 of 5 nodes, n3 leads, the cluster survives 1 more failure.",
-			"n2 last responded at 14:32:06. Start it again with the same directory.",
+			"n2 last responded at 14:32:06. If it has stopped, start it again with the same directory. Otherwise, check its machine and the network.",
 		},
 		{
 			"a silent node without a vote", "n1", 1,

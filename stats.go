@@ -148,6 +148,8 @@ type IndexStatus struct {
 	// Through is the position up to which all events are indexed. Behind is how many events follow it.
 	Through uint64 `json:"through"`
 	Behind  uint64 `json:"behind"`
+	// Absent lists the Fields that no event has, which may be misspelled.
+	Absent []string `json:"absent,omitempty"`
 }
 
 // Unfenced describes a log after the request to let it continue instead of a related log.
@@ -242,8 +244,8 @@ type Change struct {
 	// Gap is how long publishers had to wait without any acknowledgment, or 0 if none had to.
 	Gap time.Duration
 
-	// Name is set for [NodeBack] and [NodeLevel]: it's the node's name. Behind is how many log
-	// entries the node had to catch up on.
+	// Name is set for [NodeAway], [NodeBack] and [NodeLevel]: it's the node's name. Behind is how
+	// many log entries the node had to catch up on.
 	Name   string
 	Behind uint64
 }
@@ -255,6 +257,8 @@ type ChangeKind string
 const (
 	// LeaderChanged: another node became the leader, or the same node did in a later term.
 	LeaderChanged ChangeKind = "leads"
+	// NodeAway: a node no longer responds. It may have stopped, or be cut off from the reporting node.
+	NodeAway ChangeKind = "away"
 	// NodeBack: a node responds again.
 	NodeBack ChangeKind = "back"
 	// NodeLevel: a node that came back is up to date.

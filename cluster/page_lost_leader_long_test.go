@@ -60,6 +60,7 @@ func TestPageShowsALostLeader(t *testing.T) {
 	page.Await(lane+`.querySelector('rect:last-of-type').getAttribute('class')`, "lacks")
 	page.Await(changes, `(?s).*`+old.Name()+` stopped( responding)?, n\d leads [\d,]+ ms.*`)
 	picture(page, "failover")
+	page.Await(changes, `(?s).*No response from `+old.Name()+`.*`)
 
 	require.NoError(t, old.Start())
 	page.Await(lanes, "up to date,up to date,up to date")

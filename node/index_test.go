@@ -1,9 +1,11 @@
 package node
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -59,4 +61,24 @@ func TestAnErasureReachesTheIndexOfANodeThatWasDown(t *testing.T) {
 		awaitIndexed(t, n.Node, id+5)
 		require.Zero(t, indexEntries(t, n.c), "the new file has no entry either")
 	}
+}
+
+func TestTheStatusNamesAnIndexedFieldThatNoEventHas(t *testing.T) {
+	t.Parallel()
+	c := testNode(t, "alone")
+	c.Index = []string{"passcode", "password"}
+	n := start(t, c)
+	awaitReady(t, n)
+	awaitAbsent := func(want string) {
+		t.Helper()
+		require.Eventually(t, func() bool {
+			status, _ := json.Marshal(n.status().Index)
+			return strings.Contains(string(status), `"absent":`+want)
+		}, time.Minute, 50*time.Millisecond)
+	}
+	_, err := n.Publish(t.Context(), someEvent("first"))
+	require.NoError(t, err)
+	awaitAbsent(`["passcode","password"]`)
+	publishPassword(t, n)
+	awaitAbsent(`["passcode"]`)
 }

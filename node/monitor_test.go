@@ -95,14 +95,19 @@ func TestTheDeathOfALeaderIsShownOnEveryNode(t *testing.T) {
 	require.NoError(t, leader.peerListener.Close())
 	for _, n := range others {
 		watchCluster(t, n.Node, func(f *frame) bool {
+			told := false
 			for _, c := range f.Changes {
+				if c.What == "away" {
+					continue // on a slow machine, the old leader's silence is reported first
+				}
+				told = true
 				require.Equal(t, "leads", c.What)
 				require.Equal(t, leader.c.Name, c.From)
 				require.Contains(t, []string{others[0].c.Name, others[1].c.Name}, c.To)
 				require.Equal(t, "ended", c.Why)
 				require.Positive(t, c.Gap)
 			}
-			return len(f.Changes) > 0
+			return told
 		})
 	}
 	stop()

@@ -114,6 +114,7 @@ func (n *Node) indexStatus() *oncelog.IndexStatus {
 	}
 	return &oncelog.IndexStatus{
 		Fields: slices.Clone(n.config.Index), From: from, Through: through, Behind: n.group.Store.LastID() - through,
+		Absent: n.group.Store.AbsentFields(),
 	}
 }
 

@@ -279,7 +279,8 @@ func checkGossip(ctx context.Context, secrets security.Secrets, addr string) fin
 		return found(findingFailure, "gossip", "%s: %v: check the name", addr, errors.Unwrap(tcp))
 	case tcp == nil:
 		return found(findingFailure, "gossip",
-			"%s responds over TCP, but not over UDP: open UDP, and check that both nodes have the same secret", addr)
+			"%s responds over TCP, but not over UDP: open UDP, and check that both nodes have the same secret, "+
+				"and that the node isn't frozen", addr) // its kernel would still accept connections
 	case udp == nil:
 		return found(findingFailure, "gossip", "%s responds over UDP, but not over TCP: open TCP", addr)
 	}

@@ -40,7 +40,7 @@ func TestDoctor(t *testing.T) {
 	require.Contains(t, await(t, exitGood, healthy, doctor...), "ok    gossip          "+n1.Gossip+", TCP and UDP")
 
 	// The Raft port only responds over TCP.
-	await(t, exitFailed, "FAIL  gossip          "+n1.Raft+" responds over TCP, but not over UDP: open UDP, and check that both nodes have the same secret\noncelog: a check failed\n$", append(doctor, "--join", n1.Raft)...)
+	await(t, exitFailed, "FAIL  gossip          "+n1.Raft+" responds over TCP, but not over UDP: open UDP, and check that both nodes have the same secret, and that the node isn't frozen\noncelog: a check failed\n$", append(doctor, "--join", n1.Raft)...)
 
 	// Another program uses the port that the node will need at its next start.
 	other := listenSomewhere(t)

@@ -18,7 +18,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-var errNoLeader = errors.New("the cluster has no leader")
+var errNoLeader = errors.New("the node that responded knows no leader")
 
 // statusOptions are the flags of status.
 type statusOptions struct {
@@ -178,7 +178,7 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 		if m.Role == oncelog.Leader {
 			name = c.Paint(console.Blue, m.Name)
 		}
-		row := []any{name, m.Role, stateOf(&m, view.Nodes), m.HTTPAddr, console.Number(m.AppliedIndex)}
+		row := []any{name, m.Role, stateOf(&m, view), m.HTTPAddr, console.Number(m.AppliedIndex)}
 		if indexing {
 			row = append(row, indexProgress(m.Index))
 		}
@@ -192,6 +192,7 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 		t.AppendRow(row)
 	}
 	t.Render()
+	showAbsentFields(c, view.Nodes)
 	if len(view.LostChanges) > 0 {
 		c.Print("")
 		showLostChanges(c, view.LostChanges)
@@ -204,6 +205,8 @@ func indexProgress(x *oncelog.IndexStatus) string {
 	switch {
 	case x == nil:
 		return ""
+	case len(x.Absent) > 0 && len(x.Absent) == len(x.Fields):
+		return "empty"
 	case x.Behind == 0:
 		return "100%"
 	}
@@ -211,15 +214,31 @@ func indexProgress(x *oncelog.IndexStatus) string {
 	return fmt.Sprintf("%.0f%%", 100*float64(indexed)/float64(indexed+x.Behind))
 }
 
-// stateOf describes the state of a node. all has the nodes from the same response.
-func stateOf(m *oncelog.Member, all []oncelog.Member) string {
+// showAbsentFields names the indexed fields that no event has.
+func showAbsentFields(c *console.Console, nodes []oncelog.Member) {
+	var absent []string
+	for _, m := range nodes {
+		if m.Index != nil {
+			absent = append(absent, m.Index.Absent...)
+		}
+	}
+	slices.Sort(absent)
+	for _, field := range slices.Compact(absent) {
+		c.Print("\n%s", c.Wrap(fmt.Sprintf(`No event has the indexed field %q yet. Check the setting "index".`, field)))
+	}
+}
+
+// stateOf describes the state of one of a cluster's nodes.
+func stateOf(m *oncelog.Member, view *oncelog.Cluster) string {
 	switch {
 	case m.Status == oncelog.Left:
 		return "has left"
-	case !answers(m, all):
+	case !answers(m, view.Nodes):
 		return "no response"
 	case m.DiskLow:
 		return "disk full"
+	case view.Leader == "": // nodes that are out of reach may be far ahead
+		return "no leader"
 	case !m.Level:
 		return "catching up"
 	}

@@ -34,7 +34,8 @@ func TestStatusSaysHowTheClusterIs(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, showCluster(&console.Console{Out: &out, Width: 80}, statusOptions{}, wounded()))
 	require.Equal(t, `2 of 3 nodes, n3 leads, one more failure stops writes.
-n2 last responded at 14:32:06. Start it again with the same directory.
+n2 last responded at 14:32:06. If it has stopped, start it again with the same
+directory. Otherwise, check its machine and the network.
 
 node  role      state        API              entry
 n1    follower  up to date   127.0.0.1:8080  53,926
@@ -53,6 +54,16 @@ n4    nonvoter  catching up  127.0.0.1:8083       7
 	require.Regexp(t, `(?m)^node .* behind  raft  gossip  disk free  version  id$`, out.String(), "not cut")
 }
 
+// The others may be storing events without this node.
+func TestStatusCallsNoNodeUpToDateWithoutALeader(t *testing.T) {
+	t.Parallel()
+	view := wounded()
+	view.Leader = ""
+	var out strings.Builder
+	require.NoError(t, showCluster(&console.Console{Out: &out, Width: 80}, statusOptions{}, view))
+	require.Contains(t, out.String(), "n1    follower  no leader")
+}
+
 func TestStatusShowsHowFarTheIndexIs(t *testing.T) {
 	t.Parallel()
 	view := wounded()
@@ -64,6 +75,11 @@ n1    follower  up to date   127.0.0.1:8080  53,926  42%
 n2    follower  no response  127.0.0.1:8081  53,412
 n3    leader    up to date   127.0.0.1:8082  53,926  100%
 `)
+
+	view.Nodes[2].Index.Absent = []string{"customer"}
+	out := do(t, "", "status", "--targets", fakeNode(t, view)).out
+	require.Contains(t, out, "53,926  empty\n")
+	require.Contains(t, out, `No event has the indexed field "customer" yet.`)
 }
 
 // Programs must get the same state as people.

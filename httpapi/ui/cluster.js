@@ -57,9 +57,15 @@ function drawNode(node, { at, cluster }) {
   const lane = figure.lanes.get(node.name);
   const responds = node.seen_at >= at;
   put(lane.role, !responds ? 'offline' : node.role === 'nonvoter' ? 'no vote yet' : node.role);
-  put(lane.state, !responds ? 'no response' : node.disk_low ? 'disk full' : node.level ? 'up to date' : `${whole(node.lag)} behind`);
+  put(lane.state, responds ? stateOf(node, cluster) : 'no response');
   put(lane.place, !responds ? `since ${clock(node.seen_at)}` : `entry ${whole(node.applied_index)}`);
   set(lane.row, 'data-state', !responds ? 'away' : !node.level ? 'behind' : node.name === cluster.leader ? 'leads' : 'level');
+}
+
+function stateOf(node, cluster) {
+  if (node.disk_low) return 'disk full';
+  if (!cluster.leader) return 'no leader'; // nodes that are out of reach may be far ahead
+  return node.level ? 'up to date' : `${whole(node.lag)} behind`;
 }
 
 // inspect shows the details of a node next to its name.
@@ -93,6 +99,7 @@ const reasons = {
 function changeText(c) {
   switch (c.what) {
     case 'leads': return c.from === c.to ? `${c.to} was elected again` : reasons[c.why](c);
+    case 'away': return `No response from ${c.name}`;
     case 'back': return `${c.name} is back${c.behind ? `, ${whole(c.behind)} ${c.behind === 1 ? 'entry' : 'entries'} behind` : ''}`;
     case 'level': return `${c.name} is up to date again`;
   }

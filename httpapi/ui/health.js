@@ -28,7 +28,7 @@ export function showLost() {
 }
 
 function adviceAbout(others) {
-  if (!others.length) return 'Start it again with the same data directory. This page then continues.';
+  if (!others.length) return 'If it has stopped, start it again with the same data directory. Otherwise, check its machine and the network. This page then continues.';
   const links = others.flatMap((n, i) => [i > 0 && ' or ', h('a', { href: pageOf(n) }, n.name)]);
   return ['The other nodes may still be running. Open the page of ', ...links, '.'];
 }

@@ -20,7 +20,7 @@ const (
 	// interval is the time between two frames. It drops to hurry while a change is in progress.
 	interval = time.Second
 	hurry    = 250 * time.Millisecond
-	// awayTime is how long a node must have been silent for its return to be reported.
+	// awayTime is how long a node must have been silent for that, and its return, to be reported.
 	awayTime = 900 * time.Millisecond
 )
 
@@ -60,9 +60,9 @@ type Monitor struct {
 	leader    leaderWatch
 	agreement agreement
 	sampler   sampler
-	// away maps the nodes that don't respond to the time since when. returning contains the nodes
+	// away maps the nodes that don't respond to their silence. returning contains the nodes
 	// that were away and still have to catch up.
-	away      map[uuid.UUID]time.Time
+	away      map[uuid.UUID]silence
 	returning map[uuid.UUID]bool
 
 	// asked makes Run contact the nodes immediately.
@@ -84,7 +84,7 @@ type Monitor struct {
 func New(c Config) *Monitor {
 	return &Monitor{
 		Config: c, sampler: sampler{before: make(map[uuid.UUID]membership.Answer)},
-		away: make(map[uuid.UUID]time.Time), returning: make(map[uuid.UUID]bool),
+		away: make(map[uuid.UUID]silence), returning: make(map[uuid.UUID]bool),
 		asked: make(chan struct{}, 1), made: make(chan struct{}),
 	}
 }
@@ -157,27 +157,35 @@ func (m *Monitor) forget(nodes []oncelog.Member, answers map[uuid.UUID]membershi
 	}
 	maps.DeleteFunc(answers, func(id uuid.UUID, _ membership.Answer) bool { return !there[id.String()] })
 	maps.DeleteFunc(m.sampler.before, func(id uuid.UUID, _ membership.Answer) bool { return !there[id.String()] })
-	maps.DeleteFunc(m.away, func(id uuid.UUID, _ time.Time) bool { return !there[id.String()] })
+	maps.DeleteFunc(m.away, func(id uuid.UUID, _ silence) bool { return !there[id.String()] })
 	maps.DeleteFunc(m.returning, func(id uuid.UUID, _ bool) bool { return !there[id.String()] })
 }
 
-// returns detects nodes that respond again, and returning nodes that have caught up.
+// silence describes a node that doesn't respond.
+type silence struct {
+	since    time.Time
+	reported bool
+}
+
+// returns detects nodes that fall silent or respond again, and returning nodes that have caught up.
 func (m *Monitor) returns(at time.Time, nodes []oncelog.Member) (changes []oncelog.Change) {
 	for _, n := range nodes {
 		id, _ := uuid.Parse(n.ID)
-		since, wasAway := m.away[id]
+		away, wasAway := m.away[id]
 		switch {
 		case !n.SeenAt.Equal(at):
 			if !wasAway && !n.SeenAt.IsZero() {
-				m.away[id] = at
+				m.away[id] = silence{since: at}
 			}
-			if wasAway && at.Sub(since) >= awayTime {
+			if wasAway && !away.reported && at.Sub(away.since) >= awayTime {
+				changes = append(changes, oncelog.Change{At: at, What: oncelog.NodeAway, Name: n.Name})
+				m.away[id] = silence{since: away.since, reported: true}
 				delete(m.returning, id)
 			}
 			continue
 		case wasAway:
 			delete(m.away, id)
-			if at.Sub(since) >= awayTime {
+			if at.Sub(away.since) >= awayTime {
 				changes = append(changes, oncelog.Change{At: at, What: oncelog.NodeBack, Name: n.Name, Behind: n.Lag})
 				m.returning[id] = !n.Level
 			}

@@ -188,7 +188,8 @@ func TestALeaderThatEndsIsToldOnceWithReasonAndGap(t *testing.T) {
 		})
 		pass(5 * time.Second)
 		changes := historyOf(t, m).Changes
-		require.Len(t, changes, 1)
+		require.Len(t, changes, 2)
+		require.Equal(t, oncelog.Change{At: changes[1].At, What: oncelog.NodeAway, Name: "n2"}, changes[1])
 		require.False(t, changes[0].At.IsZero())
 		changes[0].At = time.Time{}
 		require.Equal(t, oncelog.Change{
@@ -221,6 +222,20 @@ func TestNoLeaderIsSaidAfterAWhile(t *testing.T) {
 	})
 }
 
+func TestTheLossOfAMajorityIsAChange(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, m := watchWorld(t)
+		w.change(func() { w.leader, w.silent["n2"], w.silent["n3"] = "", true, true })
+		pass(time.Minute)
+		changes := historyOf(t, m).Changes
+		require.Len(t, changes, 2)
+		for i, name := range []string{"n2", "n3"} {
+			require.Equal(t, oncelog.Change{At: changes[i].At, What: oncelog.NodeAway, Name: name}, changes[i])
+		}
+	})
+}
+
 func TestANodeThatReturns(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -240,7 +255,9 @@ func TestANodeThatReturns(t *testing.T) {
 		f := frameOf(t, m)
 		require.Equal(t, uint64(100), f.Cluster.Nodes[2].AppliedIndex, "the last that is known")
 		require.InDelta(t, 10, f.At.Sub(f.Cluster.Nodes[2].SeenAt).Seconds(), 0.01)
-		require.Empty(t, historyOf(t, m).Changes)
+		away := historyOf(t, m).Changes
+		require.Len(t, away, 1)
+		require.Equal(t, oncelog.Change{At: away[0].At, What: oncelog.NodeAway, Name: "n3"}, away[0])
 
 		w.change(func() { w.silent["n3"] = false })
 		pass(time.Second)
@@ -250,7 +267,7 @@ func TestANodeThatReturns(t *testing.T) {
 		require.Equal(t, asked+4, w.asked.Load(), "more often while it catches up")
 		w.change(func() { w.setStatus("n3", func(s *membership.Status) { s.Applied = 600 }) })
 		pass(3 * time.Second)
-		changes := historyOf(t, m).Changes
+		changes := historyOf(t, m).Changes[1:]
 		require.Len(t, changes, 2)
 		require.Equal(t, oncelog.Change{At: changes[0].At, What: oncelog.NodeBack, Name: "n3", Behind: 500}, changes[0])
 		require.Equal(t, oncelog.Change{At: changes[1].At, What: oncelog.NodeLevel, Name: "n3"}, changes[1])

@@ -29,12 +29,18 @@ var errIndexSpace = errors.New("the disk is nearly full")
 // RunIndex builds the index of [Options.Index], and keeps it up to date until ctx ends. It must return before
 // the store is closed.
 func (s *Store) RunIndex(ctx context.Context, pace Pace) {
+	search := newFieldSearch(s.opts.Index)
 	for s.indexed != nil && ctx.Err() == nil {
 		wait := indexInterval
 		if err := s.index.Load().update(ctx, pace); err != nil && ctx.Err() == nil {
 			s.log.Warn("the index is falling behind, so queries read more events", "error", err)
 			wait = indexRetry
 		}
+		// The search only gives a hint, and the next round repeats it.
+		if err := search.update(ctx, s, pace); err != nil {
+			s.log.Debug("the search for the indexed fields was interrupted", "error", err)
+		}
+		s.absentFields.Store(new(search.names()))
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():

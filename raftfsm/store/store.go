@@ -90,6 +90,8 @@ type Store struct {
 	// field is indexed.
 	indexed *query.IndexFields
 	index   atomic.Pointer[fieldIndex]
+	// absentFields is the last result of the [fieldSearch].
+	absentFields atomic.Pointer[[]string]
 }
 
 // Open opens the store in dir, and creates it if dir doesn't contain one. Errors include the path.

@@ -1,0 +1,86 @@
+package store
+
+import (
+	"context"
+	"slices"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// fieldSearch is the [Fold] that looks for one event with each indexed field, to reveal a misspelled field.
+// The index's files can't show that, because they mix the hashes of all fields. The search usually ends in
+// the first block.
+type fieldSearch struct {
+	// absent has the fields that no event up to the id through has.
+	absent  []soughtField
+	through uint64
+}
+
+type soughtField struct {
+	name     string
+	hashesOf func(*query.Event) []uint64
+}
+
+func newFieldSearch(names []string) *fieldSearch {
+	f := new(fieldSearch)
+	for _, name := range names {
+		field, _ := query.NewIndexFields([]string{name}) // Open has checked the names
+		f.absent = append(f.absent, soughtField{name, field.Hasher()})
+	}
+	return f
+}
+
+// Add implements [Fold].
+func (f *fieldSearch) Add(e *query.Event) {
+	f.absent = slices.DeleteFunc(f.absent, func(field soughtField) bool { return len(field.hashesOf(e)) > 0 })
+}
+
+// Full implements [Fold].
+func (*fieldSearch) Full() bool { return false }
+
+// update searches the events that are new since its last call.
+func (f *fieldSearch) update(ctx context.Context, s *Store, pace Pace) error {
+	last := s.LastID()
+	if len(f.absent) == 0 || last == f.through {
+		return nil
+	}
+	after := max(f.through, s.currentHorizon().first-1)
+	scan, err := s.NewParallelScan(ctx, oncelog.Query{After: after, Before: last + 1}, pace)
+	if err != nil {
+		return err
+	}
+	worker := scan.NewWorker(f)
+	defer worker.Close()
+	for more := true; more && len(f.absent) > 0; {
+		err := pace(ctx, func() (err error) {
+			more, err = worker.Step()
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	f.through = last
+	return nil
+}
+
+// names returns the absent fields. An empty log says nothing about their spelling, so it has none.
+func (f *fieldSearch) names() (names []string) {
+	if f.through == 0 {
+		return nil
+	}
+	for _, field := range f.absent {
+		names = append(names, field.name)
+	}
+	return names
+}
+
+// AbsentFields returns the fields of [Options.Index] that [Store.RunIndex] has found in no event.
+func (s *Store) AbsentFields() []string {
+	names := s.absentFields.Load()
+	if names == nil {
+		return nil
+	}
+	return slices.Clone(*names)
+}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 )
@@ -28,9 +29,8 @@ var ErrPortInUse = errors.New("the port is in use")
 const (
 	firstFreePort = 12_000
 	lastFreePort  = 32_000
-	// portsOfAProcess is how many of these ports a process owns. That's more than it uses in a few
-	// minutes. After the last port, it starts again with the first, and a node that was down may
-	// then find another node on its port.
+	// portsOfAProcess is how many of these ports a process owns. After the last port, it starts
+	// again with the first.
 	portsOfAProcess = 800
 )
 
@@ -43,6 +43,9 @@ type freePorts struct {
 	first net.Listener
 	// from is the number of the first port, and used is how many ports were assigned.
 	from, used int
+	// reserved has the addresses of the clusters that aren't closed. Nothing listens on the ports of a
+	// node that is down, but the node needs them when it restarts.
+	reserved map[*Cluster][]string
 }
 
 // free assigns this process's ports.
@@ -59,6 +62,33 @@ func (f *freePorts) next() (int, error) {
 	}
 	f.used++
 	return f.from + 1 + (f.used-1)%(portsOfAProcess-1), nil
+}
+
+// reserve keeps other clusters from getting addrs, until c releases them.
+func (f *freePorts) reserve(c *Cluster, addrs []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.reserved == nil {
+		f.reserved = make(map[*Cluster][]string)
+	}
+	f.reserved[c] = append(f.reserved[c], addrs...)
+}
+
+func (f *freePorts) release(c *Cluster) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.reserved, c)
+}
+
+func (f *freePorts) isReserved(port int) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, addrs := range f.reserved {
+		if slices.Contains(addrs, local(port)) {
+			return true
+		}
+	}
+	return false
 }
 
 // own finds a range that no other process owns.
@@ -145,6 +175,11 @@ func (l *listeners) takeFree(what string) (number int, err error) {
 	for range portsOfAProcess {
 		if number, err = free.next(); err != nil {
 			return 0, err
+		}
+		if free.isReserved(number) {
+			err = fmt.Errorf("%s: %w: other clusters of this process have taken its %d ports; close some of them",
+				what, ErrPortInUse, portsOfAProcess)
+			continue
 		}
 		if err = l.take(what, number); err == nil {
 			return number, nil

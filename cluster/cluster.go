@@ -35,6 +35,7 @@ func newCluster(o Options, binary string, launch func(spec) (*nodeRun, error)) (
 	}
 	c := &Cluster{timeout: o.withDefaults().Timeout}
 	for _, s := range specs {
+		free.reserve(c, s.listenAddrs())
 		n := &Node{spec: s, launch: launch, report: o.OnFailure}
 		if err := n.connect(); err != nil {
 			return nil, errors.Join(err, c.Close())
@@ -125,6 +126,7 @@ func (c *Cluster) Close() (err error) {
 		err = errors.Join(err, p.Close())
 	}
 	c.proxies = nil
+	free.release(c)
 	return err
 }
 

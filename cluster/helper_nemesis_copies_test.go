@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -71,7 +70,7 @@ func (n *Node) twin() (*Node, error) {
 	}
 	s := n.spec
 	// There is no proxy in front of it.
-	s.AdvertiseHost = ""
+	s.RaftAdvertise = ""
 	s.DataDir += ".copy"
 	s.logPath = s.DataDir + ".log"
 	twin := &Node{spec: s, launch: n.launch}
@@ -374,12 +373,7 @@ func writePeers(survivors ...*Node) error {
 		if err != nil {
 			return err
 		}
-		addr := n.spec.RaftAddr
-		if n.spec.AdvertiseHost != "" {
-			_, port, _ := net.SplitHostPort(addr)
-			addr = net.JoinHostPort(n.spec.AdvertiseHost, port)
-		}
-		peers = append(peers, map[string]string{"id": id, "address": addr})
+		peers = append(peers, map[string]string{"id": id, "address": n.Addresses().Raft})
 	}
 	text, err := json.Marshal(peers)
 	for _, n := range survivors {

@@ -61,7 +61,7 @@ func (m *nemesis) comeBackRemoved(ctx context.Context, random *rand.Rand, n, old
 	defer m.linkFaults.Unlock()
 	if random.IntN(2) == 0 {
 		old.listenAt(n.Addresses())
-		old.spec.AdvertiseHost = n.spec.AdvertiseHost
+		old.spec.RaftAddr, old.spec.RaftAdvertise = n.spec.RaftAddr, n.spec.RaftAdvertise
 		if n.running() {
 			if err := n.Kill(); err != nil {
 				return err

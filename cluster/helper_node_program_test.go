@@ -50,7 +50,7 @@ func beNode(args []string) int {
 	flags.StringVar(&c.HTTPAddr, "http-addr", "", "")
 	flags.StringVar(&c.RaftAddr, "raft-addr", "", "")
 	flags.StringVar(&c.GossipAddr, "gossip-addr", "", "")
-	flags.StringVar(&c.AdvertiseHost, "advertise-host", "", "")
+	flags.StringVar(&c.RaftAdvertise, "raft-advertise", "", "")
 	flags.IntVar(&c.BootstrapExpect, "bootstrap-expect", 0, "")
 	flags.StringVar((*string)(&c.RaftProfile), "raft-profile", "", "")
 	flags.Func("join", "", func(s string) error {

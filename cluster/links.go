@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 
 	"github.com/google/uuid"
@@ -13,21 +12,10 @@ import (
 	"github.com/oncelog/oncelog/cluster/faultnet"
 )
 
-// linkHost is the host that the nodes advertise, and where the proxies listen. If a node's Raft
-// port is 127.0.0.1:12001, its proxy listens on 127.0.0.2:12001. On Linux, all addresses in
-// 127.0.0.0/8 exist.
-const linkHost = "127.0.0.2"
-
-// onLinkHost returns addr with linkHost as its host.
-func onLinkHost(addr string) string {
-	_, port, _ := net.SplitHostPort(addr)
-	return net.JoinHostPort(linkHost, port)
-}
-
 // openLinks puts a proxy in front of each node.
 func (c *Cluster) openLinks() error {
 	for _, n := range c.nodes {
-		p, err := faultnet.Listen(onLinkHost(n.spec.RaftAddr), n.spec.RaftAddr)
+		p, err := faultnet.Listen(n.spec.RaftAdvertise, n.spec.RaftAddr)
 		if err != nil {
 			return fmt.Errorf("link to %s: %w: %w", n.Name(), ErrPortInUse, err)
 		}

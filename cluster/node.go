@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,9 +78,10 @@ func (l *nodeRun) running() bool {
 // Name returns the node's name, such as "n1".
 func (n *Node) Name() string { return n.spec.Name }
 
-// Addresses returns the node's listen addresses.
+// Addresses returns the node's listen addresses. With [Options.Links], Raft is its proxy's address.
 func (n *Node) Addresses() Addresses {
-	return Addresses{HTTP: n.spec.HTTPAddr, Raft: n.spec.RaftAddr, Gossip: n.spec.GossipAddr, Pprof: n.spec.pprof}
+	raft := cmp.Or(n.spec.RaftAdvertise, n.spec.RaftAddr)
+	return Addresses{HTTP: n.spec.HTTPAddr, Raft: raft, Gossip: n.spec.GossipAddr, Pprof: n.spec.pprof}
 }
 
 // Dir returns the node's data directory.

@@ -32,7 +32,7 @@ type Options struct {
 	RaftPort   int
 	GossipPort int
 	// Links puts a proxy in front of each node's Raft port, so that [Cluster.Links] can break the
-	// connections between the nodes. The machine must have the address 127.0.0.2.
+	// connections between the nodes.
 	Links bool
 	// SecretFile is the file with the cluster's secret, as for "oncelog serve". It can't be
 	// combined with Links, whose proxies must read what the nodes send.
@@ -143,6 +143,26 @@ type spec struct {
 	pprof string
 }
 
+// moveBehindProxy leaves the node's Raft port to a proxy, and gives the node a free port instead. Raft
+// remembers the members' addresses, so a proxy on a new port would be bypassed in a directory that was
+// first used without links.
+func (s *spec) moveBehindProxy() error {
+	var held listeners
+	defer held.close()
+	port, err := held.takeFree("port behind the proxy of " + s.Name)
+	if err != nil {
+		return err
+	}
+	s.RaftAdvertise = s.RaftAddr
+	s.RaftAddr = local(port)
+	return nil
+}
+
+// listenAddrs returns all addresses that the node and its proxy listen on. Unused ones are "".
+func (s spec) listenAddrs() []string {
+	return []string{s.HTTPAddr, s.RaftAddr, s.RaftAdvertise, s.GossipAddr, s.pprof}
+}
+
 // clientOptions returns the options that a client needs to use the cluster's secret.
 func (s spec) clientOptions() ([]client.Option, error) {
 	if s.Security.SecretFile == "" {
@@ -176,22 +196,19 @@ func (o Options) specs(binary string) ([]spec, error) {
 	if err := createDir(dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	advertise := ""
-	if o.Links {
-		advertise = linkHost
-		for i := range addrs {
-			// A node advertises one host for all its ports, so gossip must listen there too.
-			addrs[i].Gossip = onLinkHost(addrs[i].Gossip)
-		}
-	}
 	specs := make([]spec, o.all())
 	for i, a := range addrs {
 		s := spec{binary: binary, file: o.Config, pprof: a.Pprof, Config: node.Config{
-			Name: nodeName(i), HTTPAddr: a.HTTP, RaftAddr: a.Raft, GossipAddr: a.Gossip, AdvertiseHost: advertise,
+			Name: nodeName(i), HTTPAddr: a.HTTP, RaftAddr: a.Raft, GossipAddr: a.Gossip,
 			RaftProfile: o.RaftProfile, Security: security.Config{SecretFile: o.SecretFile, PlainAPI: o.PlainAPI},
 		}}
 		s.DataDir = filepath.Join(dir, s.Name)
 		s.logPath = s.DataDir + ".log"
+		if o.Links {
+			if err := s.moveBehindProxy(); err != nil {
+				return nil, err
+			}
+		}
 		if i < o.Nodes {
 			s.BootstrapExpect = o.Nodes
 		}

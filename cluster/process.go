@@ -37,7 +37,7 @@ func serveArgs(s spec) []string {
 		args = append(args, "--bootstrap-expect", strconv.Itoa(s.BootstrapExpect))
 	}
 	add("--join", strings.Join(s.Join, ","))
-	add("--advertise-host", s.AdvertiseHost)
+	add("--raft-advertise", s.RaftAdvertise)
 	add("--raft-profile", string(s.RaftProfile))
 	add("--index", strings.Join(s.Index, ","))
 	add("--cluster-secret-file", s.Security.SecretFile)

@@ -138,6 +138,25 @@ func TestFreePortsOfTwoProcesses(t *testing.T) {
 	}
 }
 
+// This test goes through all free ports, so it can't run next to tests that take some.
+func TestANodeThatIsDownKeepsItsPorts(t *testing.T) {
+	down, err := NewInProcess(Options{Nodes: 1, Dir: t.TempDir()})
+	require.NoError(t, err)
+	allPorts := func() (addrs []string) {
+		for range portsOfAProcess {
+			var held listeners
+			port, err := held.takeFree("port")
+			require.NoError(t, err)
+			held.close()
+			addrs = append(addrs, local(port))
+		}
+		return addrs
+	}
+	require.NotContains(t, allPorts(), down.nodes[0].Addresses().Raft)
+	require.NoError(t, down.Close())
+	require.Contains(t, allPorts(), down.nodes[0].Addresses().Raft)
+}
+
 func TestLogTail(t *testing.T) {
 	t.Parallel()
 	n := &Node{spec: spec{logPath: filepath.Join(t.TempDir(), "n1.log")}}

@@ -1,6 +1,7 @@
 package faultnet
 
 import (
+	"bytes"
 	"net"
 	"sync"
 	"time"
@@ -68,6 +69,7 @@ func (s *stream) forward(to Direction, first []byte) {
 
 // read reads what one node sends, until the connection ends.
 func (s *stream) read(to Direction, first []byte, chunks chan<- chunk) {
+	buffer := make([]byte, chunkBytes)
 	for {
 		if len(first) > 0 {
 			select {
@@ -76,9 +78,8 @@ func (s *stream) read(to Direction, first []byte, chunks chan<- chunk) {
 				return
 			}
 		}
-		buffer := make([]byte, chunkBytes)
 		n, err := s.sockets[to].Read(buffer)
-		first = buffer[:n]
+		first = bytes.Clone(buffer[:n])
 		if err != nil {
 			return
 		}

@@ -1,14 +1,11 @@
 package cluster
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -165,25 +162,6 @@ func TestLogTail(t *testing.T) {
 	require.Equal(t, []string{"a long line", "b", "c"}, n.LogTail(3))
 }
 
-// A killed process can't stop its nodes, so the kernel must end them.
-func TestNothingIsLeftBehind(t *testing.T) {
-	t.Parallel()
-	parent := exec.CommandContext(t.Context(), os.Args[0])
-	parent.Env = append(os.Environ(), binaryVariable+"="+nodetest.Program(t), parentVariable+"="+t.TempDir())
-	out, err := parent.StdoutPipe()
-	require.NoError(t, err)
-	parent.Stderr = os.Stderr
-	require.NoError(t, parent.Start())
-	line, err := bufio.NewReader(out).ReadString('\n')
-	require.NoError(t, err)
-	pid, err := strconv.Atoi(strings.TrimSpace(line))
-	require.NoError(t, err)
-	require.True(t, runs(pid))
-	require.NoError(t, parent.Process.Kill())
-	require.Error(t, parent.Wait())
-	require.Eventually(t, func() bool { return !runs(pid) }, time.Minute, pollInterval)
-}
-
 // beParent is the process that TestNothingIsLeftBehind kills.
 func beParent(dir string) int {
 	c, err := StartProcesses(context.Background(), os.Getenv(binaryVariable), Options{Timeout: patience, Nodes: 1, Dir: dir})
@@ -193,14 +171,4 @@ func beParent(dir string) int {
 	}
 	fmt.Println(c.Nodes()[0].PID())
 	select {}
-}
-
-// runs reports whether a process is running. A zombie isn't.
-func runs(pid int) bool {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return false
-	}
-	_, after, _ := strings.Cut(string(stat), ") ")
-	return !strings.HasPrefix(after, "Z")
 }

@@ -94,7 +94,7 @@ func TestAPeerThatHasMovedIsDialledWhereItIs(t *testing.T) {
 		}
 		dialled <- err
 	}()
-	away.c.RaftAddr = "127.0.0.2:0"
+	away.c.RaftAddr = testenv.OwnAddr()
 	away.restart()
 	require.NoError(t, <-dialled)
 }

@@ -53,10 +53,14 @@ func TestANodeNeedsNobodyWhoReadsItsLog(t *testing.T) {
 	for name, spoil := range map[string]func(t *testing.T, read, write *os.File){
 		"ended": func(t *testing.T, read, _ *os.File) { require.NoError(t, read.Close()) },
 		"hangs": func(t *testing.T, _, write *os.File) {
-			size, err := unix.FcntlInt(write.Fd(), unix.F_GETPIPE_SZ, 0)
-			require.NoError(t, err)
-			_, err = write.Write(make([]byte, size))
-			require.NoError(t, err)
+			fd := int(write.Fd())
+			require.NoError(t, unix.SetNonblock(fd, true))
+			var err error
+			for err == nil {
+				_, err = unix.Write(fd, []byte{0})
+			}
+			require.ErrorIs(t, err, unix.EAGAIN, "the pipe is full")
+			require.NoError(t, unix.SetNonblock(fd, false))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -10,11 +10,11 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
@@ -54,12 +54,12 @@ func newGenerator() *generator {
 func (g *generator) batch(number func(i int) uint64) []byte {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	start := cpuTime(syscall.RUSAGE_THREAD)
+	start := cpuTime(unix.CLOCK_THREAD_CPUTIME_ID)
 	g.records = g.records[:0]
 	for i := range benchBatch {
 		g.records = g.append(g.records, number(i))
 	}
-	g.spent += cpuTime(syscall.RUSAGE_THREAD) - start
+	g.spent += cpuTime(unix.CLOCK_THREAD_CPUTIME_ID) - start
 	return g.records
 }
 
@@ -89,12 +89,12 @@ func (g *generator) append(dst []byte, k uint64) []byte {
 
 // cpuTime returns the user and system time of this process or thread. Other programs on the machine
 // affect it less than the elapsed time.
-func cpuTime(who int) time.Duration {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(who, &u); err != nil {
+func cpuTime(clock int32) time.Duration {
+	var used unix.Timespec
+	if err := unix.ClockGettime(clock, &used); err != nil {
 		panic(err)
 	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+	return time.Duration(used.Nano())
 }
 
 // stopwatch measures the store including its work in the background, which is the whole process except
@@ -108,12 +108,12 @@ type stopwatch struct {
 }
 
 func (g *generator) stopwatch() *stopwatch {
-	return &stopwatch{generator: g, start: time.Now(), cpu: cpuTime(syscall.RUSAGE_SELF), made: g.spent}
+	return &stopwatch{generator: g, start: time.Now(), cpu: cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID), made: g.spent}
 }
 
 func (m *stopwatch) report(b *testing.B) {
 	made := m.generator.spent - m.made
-	cpu := cpuTime(syscall.RUSAGE_SELF) - m.cpu - made
+	cpu := cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID) - m.cpu - made
 	wall := time.Since(m.start) - made
 	b.ReportMetric(float64(m.events)/wall.Seconds(), "events/s")
 	b.ReportMetric(float64(cpu.Nanoseconds())/float64(m.events), "cpu-ns/event")
@@ -346,7 +346,7 @@ func BenchmarkPage(b *testing.B) {
 	} {
 		b.Run(bench.name, func(b *testing.B) {
 			b.ReportAllocs()
-			start, n := cpuTime(syscall.RUSAGE_SELF), 0
+			start, n := cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID), 0
 			for b.Loop() {
 				for _, err := range s.Events(b.Context(), bench.next()) {
 					if err != nil {
@@ -355,7 +355,7 @@ func BenchmarkPage(b *testing.B) {
 					n++
 				}
 			}
-			b.ReportMetric(float64((cpuTime(syscall.RUSAGE_SELF)-start).Nanoseconds())/float64(b.N), "cpu-ns/op")
+			b.ReportMetric(float64((cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID)-start).Nanoseconds())/float64(b.N), "cpu-ns/op")
 			b.ReportMetric(float64(n)/float64(b.N), "events/op")
 		})
 	}

@@ -5,11 +5,11 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/oncelog/oncelog"
 )
@@ -31,9 +31,9 @@ func BenchmarkByTime(b *testing.B) {
 				b.Run(order.String(), func(b *testing.B) {
 					runtime.LockOSThread()
 					defer runtime.UnlockOSThread()
-					start := cpuTime(syscall.RUSAGE_THREAD)
+					start := cpuTime(unix.CLOCK_THREAD_CPUTIME_ID)
 					defer func() {
-						b.ReportMetric(float64((cpuTime(syscall.RUSAGE_THREAD)-start).Microseconds())/float64(b.N), "cpu-µs/op")
+						b.ReportMetric(float64((cpuTime(unix.CLOCK_THREAD_CPUTIME_ID)-start).Microseconds())/float64(b.N), "cpu-µs/op")
 					}()
 					for b.Loop() {
 						id := random.Uint64N(stored - 1000)

@@ -93,8 +93,11 @@ linters:
           files: ["${config-path}/node/*.go", "!$test"]
           deny:
             - {pkg: github.com/oncelog/oncelog/cluster, desc: "clusters are made of nodes"}
-            - {pkg: github.com/oncelog/oncelog/httpapi/client, desc: "a node calls its parts, not an API"}
             - {pkg: github.com/oncelog/oncelog/loadgen, desc: "clusters and their load are above the node"}
+        node-without-client:
+          files: ["${config-path}/node/*.go", "!${config-path}/node/embedded.go", "!$test"]
+          deny:
+            - {pkg: github.com/oncelog/oncelog/httpapi/client, desc: "a node calls its parts, not an API"}
         clients:
           list-mode: lax
           files:

@@ -82,7 +82,7 @@ func (s *Server) authorize(r *http.Request, rt *route) (*http.Request, error) {
 	var g *access.Grant
 	var err error
 	switch {
-	case a.TLS != nil && !isEncrypted(r):
+	case a.TLS != nil && !isEncrypted(r) && !isLocal(r):
 		err = errTLSNeeded
 	case a.IsRoot == nil || needed.right == "":
 	case tokenOf(r) != "":
@@ -90,7 +90,7 @@ func (s *Server) authorize(r *http.Request, rt *route) (*http.Request, error) {
 			g, err = a.tokenError(tokenOf(r))
 		}
 	default:
-		if g = a.session(r); g == nil {
+		if g = a.withoutToken(r); g == nil {
 			err = errNoToken
 		}
 	}
@@ -117,6 +117,14 @@ func (a *Access) grant(token string) *access.Grant {
 		return access.NewRootToken(accepted, func() bool { return a.IsRoot(token) })
 	}
 	return a.Tokens.Grant(token)
+}
+
+// withoutToken returns the grant of a request that carries no token, or nil.
+func (a *Access) withoutToken(r *http.Request) *access.Grant {
+	if isLocal(r) { // this process has the secret anyway
+		return access.NewRoot(context.Background())
+	}
+	return a.session(r)
 }
 
 // tokenError returns the error for an invalid token. If the token has expired, it also returns its
@@ -184,5 +192,6 @@ func tokenOf(r *http.Request) string {
 
 // maySeeReasons reports whether GET /readyz may show the sender why the node isn't ready.
 func (s *Server) maySeeReasons(r *http.Request) bool {
-	return !s.cfg.Access.needsToken() || s.cfg.Access.grant(tokenOf(r)) != nil || s.cfg.Access.session(r) != nil
+	a := &s.cfg.Access
+	return !a.needsToken() || a.grant(tokenOf(r)) != nil || a.withoutToken(r) != nil
 }

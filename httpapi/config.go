@@ -57,6 +57,8 @@ type Config struct {
 	OnExportReport func(name string, saved bool) error
 	// Inboxes receive webhooks at POST /inbox/{name}.
 	Inboxes []Inbox
+	// Middleware wraps the handler of all requests, before any check. It may be nil.
+	Middleware func(http.Handler) http.Handler
 	// Logger receives internal errors. Required.
 	Logger *slog.Logger
 	// Audit receives who has changed the cluster and its tokens, and who was rejected. The default
@@ -94,6 +96,9 @@ func (c Config) withDefaults() Config {
 	c.Audit = cmp.Or(c.Audit, c.Logger)
 	if c.OnInvalid == nil {
 		c.OnInvalid = func() {}
+	}
+	if c.Middleware == nil {
+		c.Middleware = func(h http.Handler) http.Handler { return h }
 	}
 	if c.Serving == nil {
 		c.Serving = context.Background

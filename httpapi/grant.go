@@ -28,16 +28,6 @@ func grantOf(ctx context.Context) *access.Grant {
 	return g
 }
 
-// endWithGrant closes the connection of a read when the sender's token is revoked or expires, even
-// in the middle of a long response. The caller must call stop when the request has ended.
-func endWithGrant(r *http.Request) (stop func()) {
-	g, p := grantOf(r.Context()), peerOf(r)
-	if g == nil || p == nil {
-		return func() {}
-	}
-	return g.AfterEnd(func() { _ = p.conn.Close() })
-}
-
 // grantedLog is a [Log] that only shows and accepts what the grant in the context allows. All
 // handlers use it, so none can forget to check.
 type grantedLog struct{ Log }

@@ -192,7 +192,7 @@ func (s *Server) dispatch(w http.ResponseWriter, r *http.Request, rt *route) err
 		}
 	}
 	if isRead {
-		defer endWithGrant(r)()
+		return readWhileGranted(w, r, h)
 	}
 	return h(w, r)
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/internal/pipes"
 	"github.com/oncelog/oncelog/httpapi/loglimit"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
@@ -38,6 +39,9 @@ type Server struct {
 	webhooks *semaphore.Weighted
 	conns    *connections
 	requests *prometheus.CounterVec
+	// local has the connections of DialLocal, whose first call starts to serve them.
+	local      *pipes.Listener
+	serveLocal sync.Once
 	// rejections limits the lines that recordRejected logs. droppedRequests has a *loglimit.Limiter
 	// for each status that warnOfDrop logs.
 	rejections      loglimit.Limiter
@@ -83,7 +87,7 @@ func New(cfg Config) (*Server, error) {
 		memory: semaphore.NewWeighted(cfg.MaxBufferedBytes), windows: semaphore.NewWeighted(cfg.MaxBufferedBytes / 2),
 		webhooks: semaphore.NewWeighted(cfg.MaxBufferedBytes / 4),
 		pages:    semaphore.NewWeighted(cfg.MaxBufferedBytes / 4), inboxes: make(map[string]*Inbox),
-		conns: newConnections(cfg.MaxConnections), requests: newRequestCounter(),
+		conns: newConnections(cfg.MaxConnections), requests: newRequestCounter(), local: pipes.Listen(),
 		backups: make(room, 1), watchers: make(room, maxWatchers),
 		waitingReaders: make(room, max(cfg.MaxConnections/2, 1)),
 	}
@@ -110,7 +114,7 @@ func New(cfg Config) (*Server, error) {
 	// ReadTimeout and WriteTimeout are not set, because they would end long streams. Instead, each
 	// body and each response extends its own deadline while it makes progress.
 	s.http = &http.Server{
-		Handler:           http.HandlerFunc(s.serveHTTP),
+		Handler:           cfg.Middleware(http.HandlerFunc(s.serveHTTP)),
 		ReadHeaderTimeout: cfg.StallTimeout,
 		IdleTimeout:       cfg.IdleTimeout,
 		MaxHeaderBytes:    cfg.MaxHeaderBytes,
@@ -144,6 +148,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.stop()
 	s.conns.close()
 	err := s.http.Shutdown(ctx)
+	_ = s.local.Close() // in case Serve never got this listener
 	if err != nil {
 		s.conns.cancelAll()
 		err = errors.Join(err, s.http.Close())

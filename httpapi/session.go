@@ -46,7 +46,7 @@ func (a *Access) permissionsOf(r *http.Request) permissions {
 	case tokenOf(r) != "":
 		g = a.grant(tokenOf(r))
 	default:
-		g = a.session(r)
+		g = a.withoutToken(r)
 	}
 	switch {
 	case g != nil:

@@ -22,6 +22,9 @@ import (
 // Cluster returns the members of the cluster as this node knows them, and the progress that each
 // member last reported. This node asks all members once a second. Cluster needs no quorum.
 func (n *Node) Cluster(ctx context.Context) (oncelog.Cluster, error) {
+	if err := n.checkOpen(oncelog.ErrUnavailable); err != nil {
+		return oncelog.Cluster{}, err
+	}
 	return n.monitor.View(ctx)
 }
 
@@ -49,7 +52,7 @@ func (n *Node) Watch(ctx context.Context) (oncelog.History, iter.Seq[oncelog.Fra
 // Ready returns nil if the node can serve requests: its log accepts events, it has caught up with
 // the leader, and its disk has enough space. Otherwise, the error names the problem.
 func (n *Node) Ready(ctx context.Context) error {
-	if err := cmp.Or(n.guard.Err(oncelog.ErrUnavailable), n.disk.Err()); err != nil {
+	if err := cmp.Or(n.checkServing(oncelog.ErrUnavailable), n.disk.Err()); err != nil {
 		return err
 	}
 	if n.dir.Identity().ClusterID == uuid.Nil {
@@ -63,6 +66,9 @@ func (n *Node) Ready(ctx context.Context) error {
 // TransferLeadership hands leadership to the node named to, or to any other node if to is "". It
 // returns the new leader's name.
 func (n *Node) TransferLeadership(ctx context.Context, to string) (string, error) {
+	if err := n.checkOpen(oncelog.ErrUnavailable); err != nil {
+		return "", err
+	}
 	target := uuid.Nil
 	if to != "" {
 		var err error
@@ -102,6 +108,9 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) (string, error
 // no majority, or an [oncelog.ErrUnavailable] if no leader was found in time. If an ErrUnavailable
 // is also an [oncelog.ErrOutcomeUnknown], the node may have left or may still be removed.
 func (n *Node) Leave(ctx context.Context, node string, force bool) (oncelog.Departure, error) {
+	if err := n.checkOpen(oncelog.ErrUnavailable); err != nil {
+		return oncelog.Departure{}, err
+	}
 	ctx, cancel := n.withTimeout(ctx)
 	defer cancel()
 	var unanswered error // from an attempt that may have removed the node, even if a later attempt fails differently

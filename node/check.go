@@ -71,11 +71,11 @@ func (c Config) checkFree() error {
 	if _, _, err := Identify(c.DataDir); errors.Is(err, ErrDirectoryInUse) {
 		return err
 	}
-	return errors.Join(
-		transport.CheckFree("HTTP", c.HTTPAddr, false),
-		transport.CheckFree("Raft", c.RaftAddr, false),
-		transport.CheckFree("gossip", c.GossipAddr, true),
-	)
+	var errs []error
+	for _, a := range c.listenAddrs() {
+		errs = append(errs, transport.CheckFree(a.what, a.addr, a.alsoUDP))
+	}
+	return errors.Join(errs...)
 }
 
 // Verified describes a data directory in which [Verify] found no damage.

@@ -20,7 +20,7 @@ func (n *Node) asCluster() part.AwaitingCluster { return delegate{n} }
 type delegate struct{ n *Node }
 
 func (d delegate) Propose(ctx context.Context, operations ...raftfsm.Operation) (uint64, error) {
-	if err := d.n.guard.Err(oncelog.ErrNotApplied); err != nil {
+	if err := d.n.checkServing(oncelog.ErrNotApplied); err != nil {
 		return 0, err // another log has replaced this one, and the operations would have no effect there
 	}
 	ctx, cancel := d.n.withTimeout(ctx)
@@ -31,6 +31,9 @@ func (d delegate) Propose(ctx context.Context, operations ...raftfsm.Operation) 
 func (d delegate) CatchUp(ctx context.Context) error { return d.n.prepare(ctx, oncelog.Linearizable) }
 
 func (d delegate) Knows(ctx context.Context, kind raftfsm.Kind) error {
+	if err := d.n.checkOpen(oncelog.ErrNotApplied); err != nil {
+		return err
+	}
 	return d.n.gate.Check(ctx, kind)
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"os"
 	"strings"
 	"syscall"
@@ -47,6 +48,12 @@ type Config struct {
 	HTTPAddr   string
 	RaftAddr   string
 	GossipAddr string
+	// DisableHTTP turns off the node's own HTTP listener, and makes it ignore HTTPAddr. [Node.Client] and
+	// [Node.Handler] still work.
+	DisableHTTP bool
+	// Middleware, if set, wraps the handler of the HTTP API, for example to trace requests. It runs before
+	// the API's checks. If it wraps the http.ResponseWriter, that wrapper needs an Unwrap method.
+	Middleware func(http.Handler) http.Handler
 	// AdvertiseHost is the host that other nodes use to reach this node. By default, they use the
 	// host of each address above, which then can't be a wildcard such as 0.0.0.0.
 	AdvertiseHost string
@@ -70,8 +77,9 @@ type Config struct {
 	// Join lists gossip addresses of other nodes.
 	Join []string
 	// Temporary is for a test's node, whose data is thrown away. It starts without the second in which
-	// a related log could call it. So it needs an empty DataDir, no Join, and port 0 in RaftAddr and
-	// GossipAddr: it then has neither the data nor the address of any log's member.
+	// a related log could call it, so it must have neither the data nor the address of any log's member.
+	// DataDir must be empty. The node must also be alone, with port 0 in RaftAddr and GossipAddr, unless
+	// its ClusterName begins with "temporary-".
 	Temporary bool
 	// ClusterName keeps clusters apart: new nodes only form or join a cluster with the same name. A
 	// data directory keeps its cluster name. By default, there is no name.
@@ -186,8 +194,7 @@ func (c Config) check() error {
 			"without a port", c.AdvertiseHost)
 	}
 	used := make(map[string]string)
-	addresses := []struct{ what, addr string }{{"HTTP", c.HTTPAddr}, {"Raft", c.RaftAddr}, {"gossip", c.GossipAddr}}
-	for _, a := range addresses {
+	for _, a := range c.listenAddrs() {
 		if other := used[a.addr]; other != "" && !strings.HasSuffix(a.addr, ":0") {
 			return fmt.Errorf("%s address %q: is the %s address too; choose another port", a.what, a.addr, other)
 		}
@@ -247,10 +254,31 @@ func (c Config) check() error {
 	return nil
 }
 
+// listenAddr is an address that a node listens on.
+type listenAddr struct {
+	what, addr string
+	alsoUDP    bool
+}
+
+func (c Config) listenAddrs() []listenAddr {
+	forNodes := []listenAddr{{"Raft", c.RaftAddr, false}, {"gossip", c.GossipAddr, true}}
+	if c.DisableHTTP {
+		return forNodes
+	}
+	return append([]listenAddr{{"HTTP", c.HTTPAddr, false}}, forNodes...)
+}
+
 // isUnrelated reports whether the node can't be meant as a part of an existing log.
 func (c Config) isUnrelated() bool {
 	files, err := os.ReadDir(c.DataDir)
-	return err == nil && len(files) == 0 && c.BootstrapExpect == 1 && c.RaftAdvertise == "" &&
+	if err != nil || len(files) > 0 {
+		return false
+	}
+	// Logs with different names are never related.
+	if strings.HasPrefix(c.ClusterName, "temporary-") {
+		return true
+	}
+	return c.BootstrapExpect == 1 && c.RaftAdvertise == "" &&
 		strings.HasSuffix(c.RaftAddr, ":0") && strings.HasSuffix(c.GossipAddr, ":0")
 }
 

@@ -4,6 +4,10 @@
 // [New] opens the data directory and starts to take part in the cluster. [Node.Run] runs the node
 // until its context ends, or until a failure forces it to stop.
 //
+// To embed a node in your program, wait for it with [Node.WaitReady], and use it through [Node.Client].
+// [Node.Handler] and [Node.Collector] add it to your own HTTP server and metrics. The guide docs/go.md
+// has a whole example.
+//
 // Guarantees:
 //   - When [Node.Publish] returns no error, a quorum has the events on disk.
 //   - An event is stored once, no matter how often it is published or which nodes receive it.

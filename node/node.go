@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -68,14 +69,18 @@ type Node struct {
 	aggregations *aggregate.Runner
 
 	// httpListener and raftListener are bound before Raft and gossip start. peerListener accepts
-	// the connections of raftListener.
+	// the connections of raftListener. With DisableHTTP, httpListener is nil.
 	httpListener, raftListener net.Listener
 	peerListener               *transport.Listener
 
 	// failure receives the first error that forces the node to stop.
 	failure chan error
-	// removed is closed when the node has left the cluster and must stop.
-	removed chan struct{}
+	// running ends when the node must stop, because it was closed, has failed or has left its cluster.
+	// Its cause is the reason.
+	running     context.Context
+	stopRunning context.CancelCauseFunc
+	// closed is set once the node has finished its last requests.
+	closed atomic.Bool
 	// background waits for the goroutines that start launched. stopBackground ends them.
 	background     sync.WaitGroup
 	stopBackground context.CancelFunc
@@ -93,8 +98,9 @@ type Node struct {
 func New(config Config) (*Node, error) {
 	n := &Node{
 		config: config.withDefaults(), started: time.Now(), metrics: metrics.New(),
-		failure: make(chan error, 1), removed: make(chan struct{}),
+		failure: make(chan error, 1),
 	}
+	n.running, n.stopRunning = context.WithCancelCause(context.Background())
 	if err := n.config.validate(); err != nil {
 		return nil, err
 	}
@@ -132,20 +138,30 @@ func (n *Node) unwind() (err error) {
 
 // fail stops the node with err. Only the first error counts. fail never blocks.
 func (n *Node) fail(err error) {
+	err = withAdvice(err)
 	select {
-	case n.failure <- withAdvice(err):
+	case n.failure <- err:
 	default:
 	}
+	n.stopRunning(err)
 }
 
 // ID returns the node's UUID.
 func (n *Node) ID() string { return n.dir.Identity().NodeID.String() }
 
-// Addr returns the host:port of the HTTP API.
-func (n *Node) Addr() string { return n.config.advertised(n.config.HTTPAddr, n.httpListener.Addr()) }
+// Addr returns the host:port of the HTTP API, or "" with [Config.DisableHTTP].
+func (n *Node) Addr() string {
+	if n.config.DisableHTTP {
+		return ""
+	}
+	return n.config.advertised(n.config.HTTPAddr, n.httpListener.Addr())
+}
 
-// url returns the URL of the HTTP API.
+// url returns the URL of the HTTP API, for the commands that messages suggest.
 func (n *Node) url() string {
+	if n.config.DisableHTTP { // only the program knows where it serves the handler
+		return "URL_OF_" + n.config.Name
+	}
 	if n.credentials.APITLS(nil) != nil {
 		return "https://" + n.Addr()
 	}

@@ -39,8 +39,12 @@ func (n *Node) open() (err error) {
 	if err := n.dir.NameCluster(n.config.ClusterName); err != nil {
 		return err
 	}
-	if n.httpListener, err = n.bind("HTTP", n.config.HTTPAddr); err != nil {
-		return err
+	httpAddr := ""
+	if !n.config.DisableHTTP {
+		if n.httpListener, err = n.bind("HTTP", n.config.HTTPAddr); err != nil {
+			return err
+		}
+		httpAddr = n.httpListener.Addr().String()
 	}
 	if n.raftListener, err = n.bind("Raft", n.config.RaftAddr); err != nil {
 		return err
@@ -51,7 +55,7 @@ func (n *Node) open() (err error) {
 	if err := n.startGossip(); err != nil {
 		return err
 	}
-	n.dir.Announce(n.httpListener.Addr().String(), n.raftListener.Addr().String(), n.gossip.Addr())
+	n.dir.Announce(httpAddr, n.raftListener.Addr().String(), n.gossip.Addr())
 	n.connectPeers()
 	n.eraser = n.newEraser()
 	if err := n.checkIdentity(); err != nil {
@@ -65,7 +69,7 @@ func (n *Node) open() (err error) {
 	}
 	n.metrics.OnScrape(n.scrapeNode)
 	n.metrics.OnScrape(n.scrapeCluster)
-	n.metrics.MustRegister(n.api.Collectors()...)
+	n.metrics.Add(n.api.Collectors()...)
 	return nil
 }
 

@@ -55,6 +55,9 @@ func (n *Node) PublishBatch(ctx context.Context, events []oncelog.Event) ([]once
 
 // publish is PublishBatch for events whose fields are valid.
 func (n *Node) publish(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
+	if err := n.checkOpen(oncelog.ErrNotApplied); err != nil {
+		return nil, err
+	}
 	ctx, cancel := n.withTimeout(ctx) // one timeout covers both steps
 	defer cancel()
 	if err := n.checkPayloads(ctx, events); err != nil {
@@ -137,7 +140,7 @@ func (n *Node) enqueue(events []oncelog.Event) error {
 
 // takesEvents returns nil if this node accepts events, or the reason why it doesn't.
 func (n *Node) takesEvents() error {
-	if err := n.guard.Err(oncelog.ErrNotApplied); err != nil {
+	if err := n.checkServing(oncelog.ErrNotApplied); err != nil {
 		return err
 	}
 	return n.disk.Err()

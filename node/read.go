@@ -119,7 +119,7 @@ func (n *Node) prepare(ctx context.Context, c oncelog.Consistency) error {
 	if c == oncelog.Stale {
 		return nil
 	}
-	if err := n.guard.Err(oncelog.ErrUnavailable); err != nil {
+	if err := n.checkServing(oncelog.ErrUnavailable); err != nil {
 		return err // the events since the backup are in the other cluster
 	}
 	ctx, cancel := n.withTimeout(ctx)

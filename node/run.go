@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/raftlog"
 )
@@ -41,7 +42,9 @@ func (n *Node) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.stopBackground = cancel
 	n.background.Go(func() { n.failIfServing(n.calls.Serve(n.peerListener.Calls)) })
-	n.background.Go(func() { n.failIfServing(n.api.Serve(n.httpListener)) })
+	if !n.config.DisableHTTP {
+		n.background.Go(func() { n.failIfServing(n.api.Serve(n.httpListener)) })
+	}
 	n.background.Go(func() { n.group.Run(ctx) })
 	n.background.Go(func() { n.disk.Run(ctx) })
 	n.background.Go(func() { n.guard.Run(ctx) })
@@ -75,28 +78,26 @@ func (n *Node) joinCluster(ctx context.Context) {
 	_ = n.gossip.SetCluster(n.dir.Identity().Cluster())
 }
 
-// Run waits until ctx ends or the node has left its cluster, shuts the node down cleanly and
-// returns nil. If a failure forces the node to stop, Run returns that error.
+// Run waits until ctx ends, the node is closed, or it has left its cluster. It returns nil once the
+// node has shut down cleanly. If a failure forces the node to stop, Run returns that error.
 func (n *Node) Run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
-		return n.Close()
-	case <-n.removed:
-		return n.Close()
-	case reason := <-n.failure:
-		n.config.Logger.Error("the node must stop", "reason", reason)
-		n.stop.Do(func() { n.err = n.abandon(reason) })
-		return n.err
+	case <-n.running.Done():
 	}
+	return n.Close()
 }
 
 // Close shuts the node down cleanly. The node remains a member of its cluster and can be started
-// again. Close returns an error if the node has failed. It can be called more than once.
+// again. Close returns an error if the node has failed. It can be called more than once. Afterward,
+// calls that need the cluster fail immediately with an [oncelog.ErrClosed].
 //
 // After a failure, Close waits only a few seconds, because the disk, for example, may hang. Some of
 // the node's goroutines may then still be running.
 func (n *Node) Close() error {
 	n.stop.Do(func() {
+		n.stopRunning(closedError{oncelog.ErrUnavailable})
+		defer n.closed.Store(true) // even if the shutdown hangs
 		if reason := n.failed(); reason != nil {
 			n.err = n.abandon(reason)
 			return
@@ -105,7 +106,9 @@ func (n *Node) Close() error {
 		go func() {
 			ctx, cancel := context.WithTimeout(context.Background(), requestsTimeout)
 			defer cancel()
-			if n.mayServe() && !n.config.Temporary { // whose clients have no other node to move to
+			// The clients of a test's only node have no other node to move to.
+			isOnlyTestNode := n.config.Temporary && n.config.BootstrapExpect == 1
+			if n.mayServe() && !isOnlyTestNode {
 				moving, cancel := context.WithTimeout(ctx, movingTimeout)
 				n.api.Drain(moving)
 				cancel()
@@ -134,13 +137,14 @@ func (n *Node) mayServe() bool {
 // error, because the node can't store them anymore.
 func (n *Node) stopRemoved() {
 	n.proposer.Abort()
-	close(n.removed)
+	n.stopRunning(ErrLeft)
 }
 
 // abandon stops a node that has failed. It closes the Raft port first, because a leader's
 // heartbeats would keep the other nodes from electing a new one. Then it tells them why it is
 // stopping. For half of failTimeout, the new leader can still store this node's events in progress.
 func (n *Node) abandon(reason error) error {
+	n.config.Logger.Error("the node must stop", "reason", reason)
 	time.AfterFunc(failTimeout/2, n.proposer.Abort)
 	closed := make(chan error, 1)
 	go func() {
@@ -181,6 +185,7 @@ func (n *Node) shutdown(ctx context.Context) error {
 	if err := n.api.Shutdown(ctx); err != nil {
 		n.config.Logger.Warn("requests were cut off", "error", err)
 	}
+	n.closed.Store(true)
 	if lost := n.proposer.Drain(drainPatience); lost > 0 {
 		n.config.Logger.Error("events that were answered with 202 may be lost: "+
 			"no majority has confirmed them before the stop", "events", lost)
@@ -190,6 +195,12 @@ func (n *Node) shutdown(ctx context.Context) error {
 	if terr != nil && !errors.Is(terr, consensus.ErrNotLeader) {
 		n.config.Logger.Info("stopping as leader", "reason", terr)
 	}
+	return n.stopParts(ctx)
+}
+
+// stopParts ends the background work, and closes everything that New opened.
+func (n *Node) stopParts(ctx context.Context) error {
+	n.metrics.Clear()
 	watch := raftlog.StartWatchdog(closeTimeout, func() {
 		n.fail(fmt.Errorf("the disk hangs: the attempt to close the files in %s took more than %s",
 			n.config.DataDir, closeTimeout))

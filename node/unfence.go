@@ -20,6 +20,9 @@ const openingTimeout = 5 * time.Second
 // The error is an [oncelog.ErrRefused] if the other log is accepting events. With force, both logs
 // then accept events, and report that.
 func (n *Node) Unfence(ctx context.Context, force bool) (oncelog.Unfenced, error) {
+	if err := n.checkOpen(oncelog.ErrNotApplied); err != nil {
+		return oncelog.Unfenced{}, err
+	}
 	other, err := n.guard.Lift(force)
 	if err != nil {
 		return oncelog.Unfenced{}, err
@@ -39,6 +42,9 @@ func (n *Node) Unfence(ctx context.Context, force bool) (oncelog.Unfenced, error
 // and returns the changes that remain. The confirmation is on this node's disk when Dismiss returns,
 // and the other nodes copy it.
 func (n *Node) Dismiss(_ context.Context, ids []string) ([]oncelog.LostChange, error) {
+	if err := n.checkOpen(oncelog.ErrNotApplied); err != nil {
+		return nil, err
+	}
 	n.guard.Dismiss(ids)
 	return n.guard.Lost(), nil
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
@@ -49,6 +50,7 @@ type Option func(*settings)
 type settings struct {
 	http  *http.Client
 	adapt func(*http.Transport) http.RoundTripper
+	dial  func(ctx context.Context, network, addr string) (net.Conn, error)
 	retry bool
 	// awaits is false with WithoutAwaitingNodes.
 	awaits        bool
@@ -160,10 +162,17 @@ func New(targets []string, options ...Option) (*Client, error) {
 	if s.hasTimeout && s.timeout <= 0 {
 		return nil, fmt.Errorf("client: a timeout of %s; it must be more than 0", s.timeout)
 	}
+	if s.dial != nil && s.http != nil {
+		return nil, errDialerUnused
+	}
 	scheme := "http"
 	var transport *http.Transport
 	if s.http == nil {
 		transport = newTransport(s.concurrency)
+		if s.dial != nil {
+			transport.DialContext = s.dial
+			transport.Proxy = nil
+		}
 		if s.authority != nil {
 			config, err := trust(s.authority)
 			if err != nil {

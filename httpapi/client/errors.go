@@ -32,7 +32,7 @@ func Retryable(err error) bool {
 	if unknown, ok := errors.AsType[*unknownError](err); ok && unknown.operation != nil {
 		return !unknown.unsafe && Retryable(unknown.operation)
 	}
-	if errors.Is(err, context.Canceled) || isHopeless(err) {
+	if errors.Is(err, context.Canceled) || isHopeless(err) || isDialerClosed(err) {
 		return false
 	}
 	return retryable(err) || slices.ContainsFunc(temporary, func(kind error) bool { return errors.Is(err, kind) })

@@ -155,7 +155,7 @@ func (c *Client) awaitRetry(ctx context.Context, events int, b *backoff, last er
 	if errors.Is(last, oncelog.ErrQueueFull) {
 		c.refused.Add(1)
 	}
-	if !c.retry || !again {
+	if !c.retry || !again || isDialerClosed(last) {
 		return last
 	}
 	if b.allRefuse(last) && (!c.awaits || isHopeless(last)) {

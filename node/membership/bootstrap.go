@@ -22,6 +22,8 @@ import (
 const (
 	// bootstrapInterval is how often a new node attempts the next step.
 	bootstrapInterval = 250 * time.Millisecond
+	// temporaryInterval replaces the intervals of a start while a test is waiting for the node.
+	temporaryInterval = 5 * time.Millisecond
 	// aloneDelay is how long a node waits before it founds a cluster alone. If a cluster knows the
 	// node's address, it calls the node within that time.
 	aloneDelay = time.Second
@@ -51,6 +53,10 @@ var errNotNew = fmt.Errorf("%w: the node belongs to a cluster", oncelog.ErrNotAp
 func (c *Cluster) Enter(ctx context.Context) error {
 	c.entering = time.Now()
 	report := c.entering.Add(firstReport)
+	interval := bootstrapInterval
+	if c.Temporary {
+		interval = temporaryInterval
+	}
 	for {
 		belongs, waiting, err := c.tryToEnter(ctx)
 		if err != nil || belongs || ctx.Err() != nil {
@@ -61,7 +67,7 @@ func (c *Cluster) Enter(ctx context.Context) error {
 			report = now.Add(reportInterval)
 		}
 		select {
-		case <-time.After(bootstrapInterval):
+		case <-time.After(interval):
 		case <-ctx.Done():
 			return nil
 		}
@@ -104,9 +110,6 @@ func (c *Cluster) tryToEnter(ctx context.Context) (belongs bool, waiting string,
 	err = c.Dir.Join(cluster, nodes...)
 	if errors.Is(err, datadir.ErrForeign) {
 		return true, "", nil // this node has just promised to belong to another founder's cluster
-	}
-	if err == nil && c.Temporary {
-		return c.tryToEnter(ctx) // there are no promises to wait for
 	}
 	return false, "the promises of the other nodes", err
 }

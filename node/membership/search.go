@@ -52,8 +52,8 @@ func (g *Guard) Run(ctx context.Context) {
 		isOpening := hasLeader && own.Open == 0 && g.Err(oncelog.ErrUnavailable) == nil
 		if isOpening {
 			pause = min(pause, openingInterval)
-			if g.Temporary { // A test is waiting, and there are no peers to ask.
-				pause = min(pause, openingInterval/20)
+			if g.Temporary {
+				pause = min(pause, temporaryInterval)
 			}
 			for _, id := range g.peers() {
 				calls.Go(func() { g.ask(ctx, id) })

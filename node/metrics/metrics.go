@@ -25,6 +25,10 @@ type Metrics struct {
 
 	logWrites, writeGaps prometheus.Histogram
 	leaderChanges        prometheus.Counter
+
+	// mu guards own, which has the metrics of oncelog itself.
+	mu  sync.RWMutex
+	own []prometheus.Collector
 }
 
 // New returns the metrics that a node records itself, and those of Go and the process. Use OnScrape
@@ -48,15 +52,43 @@ func New() *Metrics {
 			Help: "Changes of leader that this node has seen.",
 		}),
 	}
-	m.MustRegister(
+	m.Add(
 		m.Publish.events, m.Publish.duration, m.logWrites, m.writeGaps, m.leaderChanges,
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "oncelog_store_write_stall_seconds_total",
 			Help: "Time that writes spent waiting for the store's disk.",
 		}, func() float64 { return m.Stalls.Total().Seconds() }),
-		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+	)
+	m.MustRegister(
+		m.Collector(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
 	return m
+}
+
+// Add adds metrics of oncelog itself.
+func (m *Metrics) Add(own ...prometheus.Collector) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.own = append(m.own, own...)
+}
+
+// Collector returns the metrics of oncelog itself, without those of Go and the process.
+func (m *Metrics) Collector() prometheus.Collector {
+	return scraped(func(to Scrape) {
+		m.mu.RLock()
+		own := m.own
+		m.mu.RUnlock()
+		for _, c := range own {
+			c.Collect(to)
+		}
+	})
+}
+
+// Clear removes the metrics of oncelog itself, because their node is closed.
+func (m *Metrics) Clear() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.own = nil
 }
 
 // LogWritten records the duration of a write to the Raft log.
@@ -181,7 +213,7 @@ func (s *Stalls) Total() time.Duration {
 type Scrape chan<- prometheus.Metric
 
 // OnScrape registers a function that sends metrics during each scrape.
-func (m *Metrics) OnScrape(read func(Scrape)) { m.MustRegister(scraped(read)) }
+func (m *Metrics) OnScrape(read func(Scrape)) { m.Add(scraped(read)) }
 
 // Gauge sends a gauge. labels alternates between label names and values.
 func (s Scrape) Gauge(name, help string, value float64, labels ...string) {

@@ -92,6 +92,8 @@ type Store struct {
 	index   atomic.Pointer[fieldIndex]
 	// absentFields is the last result of the [fieldSearch].
 	absentFields atomic.Pointer[[]string]
+
+	skipsFinalFlush atomic.Bool
 }
 
 // Open opens the store in dir, and creates it if dir doesn't contain one. Errors include the path.
@@ -227,7 +229,7 @@ func (s *Store) removeLeftovers(live string) error {
 func (s *Store) Close() error {
 	s.adminMu.Lock()
 	defer s.adminMu.Unlock()
-	_, err := s.flush()
+	err := s.finalFlush()
 	// After any other error, the store still has to release its memory and its lock.
 	if errors.Is(err, oncelog.ErrClosed) {
 		return err
@@ -243,6 +245,22 @@ func (s *Store) Close() error {
 	if err = cmp.Or(err, s.unref(gen)); err != nil {
 		return fmt.Errorf("close the store in %s: %w", s.dir, err)
 	}
+	return nil
+}
+
+// SkipFinalFlush makes Close drop what is only in memory, as a crash would.
+func (s *Store) SkipFinalFlush() { s.skipsFinalFlush.Store(true) }
+
+// finalFlush returns an oncelog.ErrClosed if the store is already closed, even if it skips the flush.
+func (s *Store) finalFlush() error {
+	if !s.skipsFinalFlush.Load() {
+		_, err := s.flush()
+		return err
+	}
+	if _, err := s.borrow(); err != nil {
+		return err
+	}
+	s.genMu.RUnlock()
 	return nil
 }
 

@@ -1,6 +1,5 @@
-// Package pipes connects HTTP clients and servers within one process, for tests in a synctest
-// bubble. Time stands still there while any goroutine works, so a busy machine causes no timeouts,
-// and long waits cost nothing.
+// Package pipes connects HTTP clients and servers within one process: an embedded node and its client,
+// or the two sides of a test in a synctest bubble.
 package pipes
 
 import (
@@ -26,9 +25,15 @@ func (l *Listener) Dial() (net.Conn, error) {
 	near, far := net.Pipe()
 	select {
 	case l.made <- far:
-		return near, nil
 	case <-l.closed:
+	}
+	select {
+	case <-l.closed:
+		// The connection may have entered the queue after Close had emptied it.
+		_ = near.Close()
 		return nil, net.ErrClosed
+	default:
+		return near, nil
 	}
 }
 
@@ -42,10 +47,17 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements [net.Listener].
+// Close implements [net.Listener]. It also closes the connections that weren't accepted yet.
 func (l *Listener) Close() error {
 	l.once.Do(func() { close(l.closed) })
-	return nil
+	for {
+		select {
+		case conn := <-l.made:
+			_ = conn.Close()
+		default:
+			return nil
+		}
+	}
 }
 
 // Addr implements [net.Listener].

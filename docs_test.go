@@ -132,7 +132,7 @@ func TestCommandsHaveNoComments(t *testing.T) {
 func TestTheImplementationPointsToTheAPI(t *testing.T) {
 	t.Parallel()
 	forPrograms := []string{
-		".", "node", "cluster", "cluster/faultnet", "loadgen",
+		".", "node", "cluster", "cluster/clustertest", "cluster/faultnet", "loadgen",
 		"httpapi", "httpapi/access", "httpapi/client", "httpapi/inbox", "httpapi/query",
 	}
 	require.NoError(t, filepath.WalkDir(".", func(dir string, d fs.DirEntry, err error) error {

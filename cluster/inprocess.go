@@ -10,23 +10,29 @@ import (
 	"github.com/oncelog/oncelog/node"
 )
 
+// crashSignal crashes a node in this process. It isn't SIGKILL, because Kill promises to reject such a node.
+const crashSignal = syscall.SIGABRT
+
 // NewInProcess prepares a cluster whose nodes run in this process. It doesn't start them. You can
-// stop these nodes, but neither kill nor pause them. NewInProcess returns an [os.PathError] if it
+// stop and crash these nodes, but neither kill nor pause them. It returns an [os.PathError] if it
 // can't use the directory, and an [ErrPortInUse] if it can't use a port.
 func NewInProcess(o Options) (*Cluster, error) {
 	if o.Pprof || o.Config != "" {
 		return nil, fmt.Errorf("%w: only processes serve profiles and read a configuration file, "+
 			"and these nodes are none", ErrOptions)
 	}
-	return newCluster(o, "", startInProcess)
+	return newCluster(o, "", o.startInProcess)
 }
 
-func startInProcess(s spec) (*nodeRun, error) {
+func (o Options) startInProcess(s spec) (*nodeRun, error) {
 	log, err := openLog(s)
 	if err != nil {
 		return nil, err
 	}
 	s.Logger = slog.New(slog.NewTextHandler(log, nil))
+	if o.Configure != nil {
+		o.Configure(&s.Config)
+	}
 	n, err := node.New(s.Config)
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
@@ -34,10 +40,14 @@ func startInProcess(s spec) (*nodeRun, error) {
 	ctx, stop := context.WithCancel(context.Background())
 	run := newNodeRun()
 	run.signal = func(s syscall.Signal) error {
-		if s != syscall.SIGTERM {
+		switch s {
+		case syscall.SIGTERM:
+			stop()
+		case crashSignal:
+			_ = n.Crash() // Run returns the same error
+		default:
 			return fmt.Errorf("a node in this process: %w", errors.ErrUnsupported)
 		}
-		stop()
 		return nil
 	}
 	go func() { run.end(errors.Join(n.Run(ctx), log.Close())) }()

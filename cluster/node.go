@@ -236,7 +236,7 @@ func endedBy(err error, s syscall.Signal) bool {
 }
 
 // Kill kills the node's process, as a crash would, and waits until it has ended. For a node in this
-// process, it returns an errors.ErrUnsupported.
+// process, it returns an errors.ErrUnsupported; use [Node.Crash] there.
 func (n *Node) Kill() error {
 	l, err := n.end(syscall.SIGKILL)
 	if l == nil || err != nil {
@@ -244,6 +244,20 @@ func (n *Node) Kill() error {
 	}
 	<-l.reported
 	return nil
+}
+
+// Crash is like Kill, but also works for a node in this process. That node breaks its connections, and
+// neither hands over leadership nor flushes its store.
+func (n *Node) Crash() error {
+	if n.spec.binary != "" {
+		return n.Kill()
+	}
+	l, err := n.end(crashSignal)
+	if l == nil || err != nil {
+		return err
+	}
+	<-l.reported
+	return l.err
 }
 
 // end sends a signal that ends the node. It returns nil if the node isn't running.

@@ -46,6 +46,9 @@ type Options struct {
 	// Config is a configuration file that each process reads, as with "serve --config". The other
 	// options take precedence.
 	Config string
+	// Configure, if set, can change the settings of a node in this process before each of its starts. It
+	// must keep the name, the directory, the addresses and the secret.
+	Configure func(*node.Config)
 	// Timeout limits each wait, in addition to its context. The default is 30 s.
 	Timeout time.Duration
 	// OnFailure, if set, is called when a node ends unexpectedly. It must not start or stop a node.

@@ -18,6 +18,9 @@ import (
 // [node.ErrDirectoryInUse] if nodes are running in it, and an [ErrPortInUse] if it can't use a
 // port.
 func NewProcesses(binary string, o Options) (*Cluster, error) {
+	if o.Configure != nil {
+		return nil, fmt.Errorf("%w: Configure only works for nodes in this process; use a Config file", ErrOptions)
+	}
 	return newCluster(o, binary, startProcess)
 }
 

@@ -1,0 +1,166 @@
+package clustertest
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/httpapi/client"
+)
+
+const (
+	// timeout limits each wait. It's long, so that a busy machine fails no test.
+	timeout = time.Minute
+	// outputLines is how much of each node's output a failed test prints.
+	outputLines = 30
+)
+
+// Node is one of a cluster's nodes. It has a name, a URL, and a client that only calls this node.
+type Node = cluster.Node
+
+// Cluster is a running cluster that belongs to a test.
+type Cluster struct {
+	t testing.TB
+	// ctx outlasts the test's own context, which has ended when the cleanup runs.
+	ctx      context.Context
+	settings settings
+	nodes    *cluster.Cluster
+	links    *cluster.Links
+	front    front
+	isolated map[*Node]bool
+}
+
+// Start starts a cluster in this process, and returns when all nodes are ready.
+func Start(t testing.TB, options ...Option) *Cluster {
+	t.Helper()
+	c := &Cluster{
+		t: t, ctx: context.WithoutCancel(t.Context()),
+		settings: newSettings(options), isolated: make(map[*Node]bool),
+	}
+	if c.settings.nodes < 1 || c.settings.nodes > cluster.MaxNodes {
+		t.Fatalf("clustertest: WithNodes(%d): must be 1 to %d", c.settings.nodes, cluster.MaxNodes)
+	}
+	var err error
+	c.nodes, err = cluster.NewInProcess(cluster.Options{
+		Nodes: c.settings.nodes, Dir: t.TempDir(), Links: true, Timeout: timeout, Configure: c.configure,
+		OnFailure: func(f cluster.Failure) { t.Errorf("clustertest: %s has ended: %v", f.Node, f.Err) },
+	})
+	c.must(err)
+	t.Cleanup(c.close)
+	c.must(c.nodes.Start(c.ctx))
+	c.links, err = c.nodes.Links(c.ctx)
+	c.must(err)
+	t.Cleanup(c.checkAtEnd)
+	return c
+}
+
+// Client returns a new client for all nodes. It's closed when the test ends.
+func (c *Cluster) Client(options ...client.Option) *client.Client {
+	c.t.Helper()
+	all, err := c.nodes.Client(options...)
+	c.must(err)
+	c.t.Cleanup(all.Close)
+	return all
+}
+
+// URLs returns the base URL of each node's API, for a service that creates its own client.
+func (c *Cluster) URLs() []string { return c.nodes.Targets() }
+
+// Nodes returns all nodes, in the order of their names: n1, n2 and so on.
+func (c *Cluster) Nodes() []*Node { return slices.Clone(c.nodes.Nodes()) }
+
+// Leader waits until the majority has a leader, and returns it. That is never an isolated node, even if
+// that node still considers itself the leader.
+func (c *Cluster) Leader() *Node {
+	c.t.Helper()
+	if !c.hasMajority() {
+		c.t.Fatalf("clustertest: there is no leader with %d of %d nodes running and connected; call Restart or Heal first",
+			len(c.connected()), c.settings.nodes)
+	}
+	leader, err := c.nodes.LeaderAmong(c.ctx, c.connected()...)
+	c.must(err)
+	return leader
+}
+
+// Follower returns a node that follows [Cluster.Leader].
+func (c *Cluster) Follower() *Node {
+	c.t.Helper()
+	leader := c.Leader()
+	for _, n := range c.connected() {
+		if n != leader {
+			return n
+		}
+	}
+	c.t.Fatal("clustertest: a cluster of one node has no follower")
+	return nil
+}
+
+// Events returns the stored events of some topics, or of all topics, in the order of the log.
+func (c *Cluster) Events(topics ...string) []oncelog.Record {
+	c.t.Helper()
+	leader, err := client.New([]string{c.Leader().URL()})
+	c.must(err)
+	defer leader.Close()
+	var records []oncelog.Record
+	for record, err := range leader.Events(c.ctx, oncelog.Query{Topics: topics}, oncelog.Linearizable) {
+		c.must(err)
+		records = append(records, record)
+	}
+	return records
+}
+
+// connected returns the nodes that are running, and aren't isolated.
+func (c *Cluster) connected() []*Node {
+	return slices.DeleteFunc(c.nodes.Alive(), func(n *Node) bool { return c.isolated[n] })
+}
+
+func (c *Cluster) hasMajority() bool { return len(c.connected()) > c.settings.nodes/2 }
+
+// checkAtEnd brings all nodes back, and compares their copies.
+func (c *Cluster) checkAtEnd() {
+	c.t.Helper()
+	if c.t.Failed() || c.t.Skipped() {
+		return
+	}
+	if c.front.losesReply() {
+		c.t.Fatal("clustertest: LoseNextReply had no effect, because nothing was published after it")
+	}
+	// The service under test may still be running, and the check needs a log that stands still.
+	c.front.readOnly.Store(true)
+	c.Heal()
+	// A request in progress or an expiring hold can still spoil one attempt. A real difference stays.
+	const attempts = 3
+	for range attempts - 1 {
+		if err := c.nodes.Check(c.ctx); err == nil {
+			return
+		}
+	}
+	c.must(c.nodes.Check(c.ctx))
+}
+
+func (c *Cluster) close() {
+	c.t.Helper()
+	for _, n := range c.nodes.Nodes() {
+		if c.t.Failed() {
+			c.t.Logf("the output of %s ends with:\n%s", n, strings.Join(n.LogTail(outputLines), "\n"))
+		}
+	}
+	// The data is thrown away, so a clean stop would only cost time.
+	for _, n := range c.nodes.Nodes() {
+		if err := n.Crash(); err != nil {
+			c.t.Errorf("clustertest: %s: %v", n, err)
+		}
+	}
+	c.must(c.nodes.Close())
+}
+
+func (c *Cluster) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatalf("clustertest: %v", err)
+	}
+}

@@ -1,0 +1,21 @@
+// Package clustertest runs a real oncelog cluster inside a Go test, and breaks it on demand. It is to
+// package cluster what httptest is to net/http, and needs no binary or container:
+//
+//	c := clustertest.Start(t)
+//	service := billing.New(c.Client())
+//	leader := c.Leader()
+//	c.Crash(leader)
+//	c.Restart(leader)
+//	c.Isolate(c.Leader())
+//	c.Heal()
+//	c.LoseNextReply()
+//
+// Each cluster has its own directory and loopback ports, so tests can use t.Parallel. One test binary can
+// run about 60 clusters of three nodes at the same time.
+//
+// Methods fail the test instead of returning errors. As with t.Fatal, call them only from the goroutine
+// of the test that started the cluster. The clients that they return are safe for concurrent use.
+//
+// When the test ends, the cluster brings all nodes back, checks that their copies agree, and stops. It
+// prints the nodes' output only if the test has failed.
+package clustertest

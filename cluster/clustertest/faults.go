@@ -1,0 +1,54 @@
+package clustertest
+
+import "context"
+
+// Crash stops a node as kill -9 would: its connections break, and it neither hands over leadership nor
+// flushes its store. Crash doesn't wait for a new leader.
+func (c *Cluster) Crash(n *Node) {
+	c.t.Helper()
+	c.must(n.Crash())
+}
+
+// Stop stops a node cleanly. A leader first hands over its leadership.
+func (c *Cluster) Stop(n *Node) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(c.ctx, timeout)
+	defer cancel()
+	c.must(n.Stop(ctx))
+}
+
+// Restart starts a node again, with its data and its addresses. If the node is running, Restart stops it
+// cleanly first. It waits until the node is up to date, unless the node can't reach a majority.
+func (c *Cluster) Restart(n *Node) {
+	c.t.Helper()
+	c.Stop(n)
+	c.must(n.Start())
+	if c.hasMajority() && !c.isolated[n] {
+		c.must(c.nodes.Await(c.ctx, n.Name()+" to be ready", n.Client().Ready))
+	}
+}
+
+// Isolate cuts a node off from the other nodes until [Cluster.Heal]. Clients still reach it.
+func (c *Cluster) Isolate(n *Node) {
+	c.t.Helper()
+	if c.settings.nodes == 1 {
+		c.t.Fatal("clustertest: a cluster of one node has no links to cut; use Crash, or more nodes")
+	}
+	c.links.Isolate(n)
+	c.isolated[n] = true
+}
+
+// Heal reconnects all nodes, starts those that are down, and waits until all are up to date.
+func (c *Cluster) Heal() {
+	c.t.Helper()
+	c.links.Heal()
+	clear(c.isolated)
+	c.must(c.nodes.Start(c.ctx))
+}
+
+// LoseNextReply lets the next request that publishes events succeed, but its client never hears of that.
+// Each call loses one more reply. The test fails if no such request follows.
+//
+// The Go client's call fails with an oncelog.ErrOutcomeUnknown, as if all its retries had been lost too.
+// So it's your service that has to retry, with the same event_id. Other clients see their connection break.
+func (c *Cluster) LoseNextReply() { c.front.loseReply() }

@@ -1,0 +1,61 @@
+package clustertest
+
+import (
+	"crypto/rand"
+	"net/http"
+	"os"
+
+	"github.com/oncelog/oncelog/node"
+)
+
+// Option changes the cluster that [Start] starts.
+type Option func(*settings)
+
+type settings struct {
+	nodes       int
+	clusterName string
+	changes     []func(*node.Config)
+}
+
+// WithNodes sets the number of nodes, 1 to 7. The default is 3.
+func WithNodes(n int) Option { return func(s *settings) { s.nodes = n } }
+
+// WithConfig calls change with a node's settings before each of its starts, for example to set Index or
+// Clock. It must keep the names, the directory and the addresses. It can't add a secret, because the links
+// that [Cluster.Isolate] cuts must be able to read what the nodes send.
+func WithConfig(change func(*node.Config)) Option {
+	return func(s *settings) { s.changes = append(s.changes, change) }
+}
+
+func newSettings(options []Option) settings {
+	s := settings{nodes: 3, clusterName: "temporary-" + rand.Text()}
+	for _, option := range options {
+		option(&s)
+	}
+	return s
+}
+
+// configure completes a node's settings before each of its starts.
+func (c *Cluster) configure(config *node.Config) {
+	c.t.Helper()
+	config.ClusterName = c.settings.clusterName
+	// Only a node with a new directory may take the shortcut of a temporary one.
+	err := os.Mkdir(config.DataDir, 0o700)
+	config.Temporary = err == nil
+	// Many clusters may run at the same time, and most store little.
+	config.CacheBytes = 1 << 20
+	config.FilterBytes = 1 << 20
+	for _, change := range c.settings.changes {
+		change(config)
+	}
+	if config.Security.HasSecret() || config.DisableHTTP {
+		c.t.Fatal("clustertest: WithConfig can't set a secret or DisableHTTP; use package cluster or node for that")
+	}
+	own := config.Middleware
+	config.Middleware = func(api http.Handler) http.Handler {
+		if own != nil {
+			api = own(api)
+		}
+		return c.front.wrap(api)
+	}
+}

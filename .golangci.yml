@@ -104,6 +104,7 @@ linters:
             - "${config-path}/cmd/oncelog/import/*.go"
             - "${config-path}/cmd/oncelog/internal/**.go"
             - "${config-path}/docs/examples/**.go"
+            - "!${config-path}/docs/examples/embedded/*.go"
             - "${config-path}/loadgen/*.go"
             - "!$test"
           allow:

@@ -43,7 +43,8 @@ func TestDocumentsNameWhatExists(t *testing.T) {
 		text, err := os.ReadFile(document)
 		require.NoError(t, err)
 		for _, name := range testName.FindAllString(string(text), -1) {
-			if !slices.Contains(tests, name) {
+			isExample := strings.Contains(string(text), "func "+name+"(")
+			if !isExample && !slices.Contains(tests, name) {
 				t.Errorf("%s names %s: there is no such test", document, name)
 			}
 		}

@@ -18,16 +18,16 @@ func sourceOf(t *testing.T, file string) string {
 	return string(source)
 }
 
-// Each row of the tables in doc.go ends with a file, and a function or method in that file.
-func TestThePackageCommentNamesWhatExists(t *testing.T) {
+// Each row of the tables in README.md ends with a file, and a function or method in that file.
+func TestTheReadmeNamesWhatExists(t *testing.T) {
 	t.Parallel()
-	comment := sourceOf(t, "doc.go")
-	for _, file := range regexp.MustCompile(`\s([a-z]\w*\.go)`).FindAllStringSubmatch(comment, -1) {
+	readme := strings.ReplaceAll(sourceOf(t, "README.md"), "`", "")
+	for _, file := range regexp.MustCompile(`\s([a-z]\w*\.go)`).FindAllStringSubmatch(readme, -1) {
 		assert.FileExists(t, file[1])
 	}
-	rows := regexp.MustCompile(`(?m)^//\t.* (\S+\.go) +(?:(\w+)\.)?(\w+)$`).FindAllStringSubmatch(comment, -1)
+	rows := regexp.MustCompile(`(?m)^\| .*\((\S+\.go)\) \| (?:(\w+)\.)?(\w+) \|$`).FindAllStringSubmatch(readme, -1)
 	require.NotEmpty(t, rows)
-	require.Len(t, rows, strings.Count(comment, "//\t"), "a row lacks its file or its function")
+	require.Len(t, rows, strings.Count(readme, "\n| ")-strings.Count(readme, "\n|-"), "a row lacks its file or its function")
 	for _, row := range rows {
 		file, receiver, name := row[1], row[2], row[3]
 		declaration := "\nfunc " + name + "("
@@ -35,7 +35,7 @@ func TestThePackageCommentNamesWhatExists(t *testing.T) {
 			declaration = receiver + ") " + name + "("
 		}
 		if !strings.Contains(sourceOf(t, file), declaration) {
-			t.Errorf("doc.go says that %s has %s, but it doesn't", file, name)
+			t.Errorf("README.md says that %s has %s, but it doesn't", file, name)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func TestReadmeWorksWhenPasted(t *testing.T) {
 				}
 			}
 			if i == 0 {
-				r.requireDemo(t, s, readDocument(t, "README.md"))
+				r.requireDemo(t, s, readDocument(t, "docs/getting-started.md"))
 			}
 		})
 	}
@@ -93,7 +93,7 @@ func portForMakeCluster(t *testing.T) int {
 	return 0
 }
 
-// requireDemo runs "make demo" and requires that it prints the lines that the README shows below
+// requireDemo runs "make demo" and requires that it prints the lines that a document shows below
 // it, with other numbers.
 func (r *readme) requireDemo(t *testing.T, s shell, text string) {
 	t.Helper()

@@ -17,6 +17,7 @@ import (
 
 func newCluster(c *console.Console) *cobra.Command {
 	o := cluster.Options{}
+	var interactive bool
 	cmd := &cobra.Command{
 		Use:   "cluster",
 		Short: "Run a cluster on this machine",
@@ -24,11 +25,20 @@ func newCluster(c *console.Console) *cobra.Command {
 
 Node n1 uses the given ports, n2 the next ones, and so on. Each node writes its
 output to a file in the data directory, such as n1.log. If the directory already
-has data, the nodes continue with it.`,
+has data, the nodes continue with it.
+
+In the foreground of a terminal, or with --interactive, it reads commands:
+
+` + clusterCommands,
 		Example: `  oncelog cluster
   oncelog cluster --nodes 5 --data-dir five --http-port 9080 --raft-port 9180 --gossip-port 9280`,
 		Args: maxArgs(0),
-		RunE: func(cmd *cobra.Command, _ []string) error { return runCluster(cmd.Context(), c, o) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !cmd.Flags().Changed("interactive") {
+				interactive = c.IsForeground()
+			}
+			return runCluster(cmd.Context(), c, o, interactive)
+		},
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&o.Nodes, "nodes", 3, "number of nodes, 1 to 7")
@@ -37,11 +47,13 @@ has data, the nodes continue with it.`,
 	flags.IntVar(&o.RaftPort, "raft-port", 7000, "Raft port of n1; 0 selects free ports")
 	flags.IntVar(&o.GossipPort, "gossip-port", 7946, "gossip port of n1, TCP and UDP; 0 selects free ports")
 	flags.StringVar(&o.Config, configFlag, "", "TOML configuration file for all nodes, as for \"oncelog serve\"")
+	flags.BoolVar(&interactive, "interactive", false,
+		"read commands from standard input, and stop at its end (default true in a terminal's foreground)")
 	return cmd
 }
 
 // runCluster starts the nodes, and stops them when ctx ends.
-func runCluster(ctx context.Context, c *console.Console, o cluster.Options) (err error) {
+func runCluster(ctx context.Context, c *console.Console, o cluster.Options, interactive bool) (err error) {
 	c.SurviveReaders() // otherwise the nodes would end with the program
 	if o.Nodes < 1 || o.Nodes > maxNodes {
 		return usage("--nodes %d: must be 1 to %d", o.Nodes, maxNodes)
@@ -49,6 +61,8 @@ func runCluster(ctx context.Context, c *console.Console, o cluster.Options) (err
 	if o.SecretFile, o.PlainAPI, err = checkConfig(o.Config); err != nil {
 		return err
 	}
+	// Proxies cost speed, and can't read the traffic of nodes with a secret.
+	o.Links = interactive && o.SecretFile == ""
 	binary, err := os.Executable()
 	if err != nil {
 		return err
@@ -68,6 +82,9 @@ func runCluster(ctx context.Context, c *console.Console, o cluster.Options) (err
 		return err
 	}
 	printNodes(c, nodes, o.SecretFile != "")
+	if interactive {
+		return runSession(ctx, c, nodes, o.Links, failures)
+	}
 	return watchNodes(ctx, c, nodes, failures)
 }
 
@@ -121,17 +138,21 @@ func watchNodes(
 	for range nodes.Nodes() {
 		select {
 		case f := <-failures:
-			const lines = 5
-			c.Say("%s (pid %d) has ended: %v; its last lines:", f.Node.Name(), f.PID, f.Err)
-			for _, line := range f.Node.LogTail(lines) {
-				c.Say("  %s", line)
-			}
+			printFailure(c, f)
 			c.Say("start it again with:\n  %s", f.Node.CommandLine())
 		case <-ctx.Done():
 			return nil
 		}
 	}
 	return errors.New("all nodes have ended")
+}
+
+func printFailure(c *console.Console, f cluster.Failure) {
+	const lines = 5
+	c.Say("%s (pid %d) has ended: %v; its last lines:", f.Node.Name(), f.PID, f.Err)
+	for _, line := range f.Node.LogTail(lines) {
+		c.Say("  %s", line)
+	}
 }
 
 // closeCluster stops the nodes one after the other.

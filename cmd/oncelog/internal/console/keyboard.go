@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -21,6 +22,25 @@ func (c *Console) Keyboard(ctx context.Context) (io.Reader, bool) {
 	}
 	out, ok := c.Err.(*os.File)
 	return &keys{in, ctx}, ok && IsTerminal(out)
+}
+
+// IsForeground reports whether the program runs in the foreground of a terminal, with its messages there.
+func (c *Console) IsForeground() bool {
+	_, ok := c.Keyboard(context.Background())
+	return ok && !isBackground(c.In.(*os.File))
+}
+
+// isBackground reports whether a terminal belongs to another job now. Reading it would suspend this program.
+func isBackground(tty *os.File) (background bool) {
+	raw, err := tty.SyscallConn()
+	if err != nil {
+		return false
+	}
+	_ = raw.Control(func(fd uintptr) {
+		foreground, err := unix.IoctlGetInt(int(fd), unix.TIOCGPGRP)
+		background = err == nil && foreground != unix.Getpgrp()
+	})
+	return background
 }
 
 // Confirm asks a question, and returns an error unless the user enters one of the answers. If
@@ -38,6 +58,9 @@ func (c *Console) Confirm(ctx context.Context, question string, answers ...strin
 	return nil
 }
 
+// keyInterval is how often a reader of keys checks whether its context has ended.
+const keyInterval = 50 * time.Millisecond
+
 // keys reads from a terminal until a context ends.
 type keys struct {
 	tty *os.File
@@ -54,6 +77,8 @@ func (k *keys) Read(p []byte) (int, error) {
 			return 0, context.Cause(k.ctx)
 		case err != nil && !errors.Is(err, unix.EINTR):
 			return 0, err
+		case ready > 0 && isBackground(k.tty): // after Ctrl-Z and "bg", the keys are for the shell
+			time.Sleep(keyInterval)
 		case ready > 0:
 			return k.tty.Read(p)
 		}
@@ -62,13 +87,12 @@ func (k *keys) Read(p []byte) (int, error) {
 
 // poll waits a moment for a key. The terminal may be closed while it waits.
 func (k *keys) poll() (ready int, err error) {
-	const interval = 50 // milliseconds
 	raw, err := k.tty.SyscallConn()
 	if err != nil {
 		return 0, err
 	}
 	closed := raw.Control(func(fd uintptr) {
-		ready, err = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, interval)
+		ready, err = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(keyInterval.Milliseconds()))
 	})
 	return ready, errors.Join(closed, err)
 }

@@ -94,10 +94,11 @@ func (r *rotation) published(t *target, now time.Time, asLeader bool) {
 func (r *rotation) next(now time.Time) (t *target, trial bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	anyWorks := slices.ContainsFunc(r.nodes, func(t *target) bool { return !t.stalled && t.skipUntil.IsZero() })
 	for range r.nodes {
 		t := r.step()
 		switch {
-		case t.stalled: // a trial would keep its caller waiting
+		case t.stalled && anyWorks: // a trial would keep its caller waiting
 		case t.skipUntil.IsZero():
 			return t, false
 		case !t.trial && !now.Before(t.skipUntil):
@@ -105,8 +106,7 @@ func (r *rotation) next(now time.Time) (t *target, trial bool) {
 			return t, true
 		}
 	}
-	t = r.step()
-	return t, !t.skipUntil.IsZero()
+	return r.step(), true
 }
 
 // stalled returns the nodes that must pass a check.

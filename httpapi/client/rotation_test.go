@@ -72,6 +72,17 @@ func TestRotationAlwaysHasANode(t *testing.T) {
 	require.Len(t, rotationOf("a", "b", "c").all(), 3)
 }
 
+// Without a majority, the last node is stalled. It still serves stale reads, and its errors say the most.
+func TestRotationPrefersAStalledNodeToThoseThatAreDown(t *testing.T) {
+	t.Parallel()
+	r, now := rotationOf("a", "b", "c"), time.Unix(100, 0)
+	r.stall(r.nodes[0], now)
+	require.Equal(t, "bcbc", r.draw(now, 4))
+	r.silent(r.nodes[1], now, false)
+	r.silent(r.nodes[2], now, false)
+	require.Equal(t, "aaa", r.draw(now, 3))
+}
+
 func TestPatienceOfAnAttempt(t *testing.T) {
 	t.Parallel()
 	const never = 0

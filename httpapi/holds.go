@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/oncelog/oncelog"
@@ -48,7 +49,8 @@ func (s *Server) hold(w http.ResponseWriter, r *http.Request) error {
 	case results[0].Err != nil:
 		return results[0].Err
 	}
-	s.write(w, http.StatusOK, jsonType, wire.AppendGrant(make([]byte, 0, 256), &results[0].Grant))
+	g := &results[0].Grant
+	s.write(w, http.StatusOK, jsonType, wire.AppendGrantWithFields(make([]byte, 0, 256), g, s.neededFields()(g)))
 	return nil
 }
 
@@ -58,8 +60,29 @@ func (s *Server) holdBatch(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	s.write(w, http.StatusOK, jsonType, wire.AppendHoldResults(make([]byte, 0, 256*len(results)), results))
+	body := wire.AppendHoldResultsWithFields(make([]byte, 0, 256*len(results)), results, s.neededFields())
+	s.write(w, http.StatusOK, jsonType, body)
 	return nil
+}
+
+// neededFields returns a function that lists the fields that a grant's meters need, so that a client can
+// check its settlement without the right to read meters. The function looks up each meter once.
+func (s *Server) neededFields() func(*oncelog.Grant) []string {
+	meters, ok := s.cfg.Holds.(interface{ NeededFields(meter string) []string })
+	if !ok {
+		return func(*oncelog.Grant) []string { return nil }
+	}
+	known := make(map[string][]string)
+	return func(g *oncelog.Grant) (fields []string) {
+		for meter := range g.Left.All() {
+			if _, ok := known[meter]; !ok {
+				known[meter] = meters.NeededFields(meter)
+			}
+			fields = append(fields, known[meter]...)
+		}
+		slices.Sort(fields)
+		return slices.Compact(fields)
+	}
 }
 
 // placeHolds reads the holds of a request, and has them decided. It ignores Prefer: respond-async, because

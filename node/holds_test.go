@@ -60,7 +60,7 @@ func TestHoldsThroughTheAPI(t *testing.T) {
 }
 
 func (c caller) holdAndSettle() {
-	require.JSONEq(c.t, `{"status":"held","topic":"usage","event_id":"r1","totals":{"tokens":"0"},"left":{"tokens":"40"}}`,
+	require.JSONEq(c.t, `{"status":"held","topic":"usage","event_id":"r1","totals":{"tokens":"0"},"left":{"tokens":"40"},"fields":["customer","tokens"]}`,
 		c.want("POST /holds", holdJSON("r1", 60, "a"), 200))
 	c.want("GET /topics", "", 200, "[]")
 	c.want("POST /holds", holdJSON("r1", 50, "a"), 200, `"left":{"tokens":"40"}`)
@@ -82,7 +82,8 @@ func (c caller) holdAndSettle() {
 	c.want("POST /publish", usageJSON("r1", `{"customer":"acme","tokens":10}`, ""), 200, `"id":1}`)
 	c.want("POST /holds", holdJSON("r1", 500, "b"), 409, `"code":"stored"`, `"id":1}`)
 	c.want("POST /holds/batch", "["+holdJSON("r2", 30, "a")+","+holdJSON("r3", 60, "a")+","+holdJSON("r4", 1, "a")+"]", 200,
-		`"event_id":"r2","totals":{"tokens":"10"},"left":{"tokens":"60"}},`, `"left":{"tokens":"0"}},{"status":402,`)
+		`"event_id":"r2","totals":{"tokens":"10"},"left":{"tokens":"60"},"fields":["customer","tokens"]},`,
+		`"left":{"tokens":"0"},"fields":["customer","tokens"]},{"status":402,`)
 	c.want("POST /holds", holdJSON("zero", 0, "a"), 200)
 
 	c.want("DELETE /holds?topic=usage&event_id=r3&holder=b", "", 204)

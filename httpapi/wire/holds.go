@@ -133,6 +133,19 @@ func AppendGrant(dst []byte, g *oncelog.Grant) []byte {
 	return append(appendTotalsAndLeft(dst, g.Totals, g.Left), '}')
 }
 
+// AppendGrantWithFields is AppendGrant with the fields of the payload that the hold's meters need.
+func AppendGrantWithFields(dst []byte, g *oncelog.Grant, fields []string) []byte {
+	dst = AppendGrant(dst, g)
+	if len(fields) == 0 {
+		return dst
+	}
+	dst = append(dst[:len(dst)-1], `,"fields":[`...)
+	for _, field := range fields {
+		dst = append(appendString(dst, field), ',')
+	}
+	return append(dst[:len(dst)-1], "]}"...)
+}
+
 // AppendGrantOf is AppendGrant with the hold's holder and timestamp, for a caller who didn't choose them.
 func AppendGrantOf(dst []byte, g *oncelog.Grant, h *oncelog.Hold) []byte {
 	dst = AppendGrant(dst, g)
@@ -143,13 +156,18 @@ func AppendGrantOf(dst []byte, g *oncelog.Grant, h *oncelog.Hold) []byte {
 // AppendHoldResults appends the response to a batch of holds. Each result is the response that its hold
 // would have gotten alone: a grant, or a problem document.
 func AppendHoldResults(dst []byte, results []HoldResult) []byte {
+	return AppendHoldResultsWithFields(dst, results, func(*oncelog.Grant) []string { return nil })
+}
+
+// AppendHoldResultsWithFields is AppendHoldResults with the grants of [AppendGrantWithFields].
+func AppendHoldResultsWithFields(dst []byte, results []HoldResult, fieldsOf func(*oncelog.Grant) []string) []byte {
 	dst = append(dst, `{"results":[`...)
 	for i := range results {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
 		if r := &results[i]; r.Err == nil {
-			dst = AppendGrant(dst, &r.Grant)
+			dst = AppendGrantWithFields(dst, &r.Grant, fieldsOf(&r.Grant))
 		} else {
 			dst = AppendProblem(dst, new(ProblemOf(r.Err)))
 		}

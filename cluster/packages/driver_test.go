@@ -98,7 +98,7 @@ func (d *driver) start(program string) error {
 
 // object is something in a driver that has methods.
 type object struct {
-	t      *testing.T
+	t      testing.TB
 	driver *driver
 	id     int
 }
@@ -232,12 +232,18 @@ type scene struct {
 
 var scenes atomic.Int64
 
-func newScene(t *testing.T, d *driver, n nodes) *scene {
+// root starts the driver unless it's running, and returns the object that creates clients.
+func (d *driver) root(t testing.TB) object {
 	t.Helper()
 	path := program(t, d.language)
 	d.once.Do(func() { d.err = d.start(path) })
 	require.NoError(t, d.err)
-	return &scene{T: t, driver: object{t: t, driver: d}, nodes: n, name: text("s%d", scenes.Add(1))}
+	return object{t: t, driver: d}
+}
+
+func newScene(t *testing.T, d *driver, n nodes) *scene {
+	t.Helper()
+	return &scene{T: t, driver: d.root(t), nodes: n, name: text("s%d", scenes.Add(1))}
 }
 
 // each runs a scenario with each client, on the shared cluster.

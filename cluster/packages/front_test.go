@@ -37,8 +37,8 @@ type front struct {
 // attempt is a request as a proxy saw it.
 type attempt struct {
 	// line is the method and the path.
-	line, proxy, body string
-	at                time.Time
+	line, query, proxy, body string
+	at                       time.Time
 }
 
 // fault handles a request in a node's place. It may pass it on to the node.
@@ -83,7 +83,7 @@ func (f *front) handler(node http.Handler) http.HandlerFunc {
 		body, _ := io.ReadAll(r.Body)
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		f.mu.Lock()
-		f.seen = append(f.seen, attempt{r.Method + " " + r.URL.Path, r.Host, string(body), time.Now()})
+		f.seen = append(f.seen, attempt{r.Method + " " + r.URL.Path, r.URL.RawQuery, r.Host, string(body), time.Now()})
 		fault := f.fault
 		f.mu.Unlock()
 		fault(w, r, inOrder)

@@ -81,7 +81,7 @@ func TestRenewAndRelease(t *testing.T) {
 func TestASettlementCannotMakeTheWorkFree(t *testing.T) {
 	each(t, func(s *scene) {
 		estimate := obj{"customer": s.name, "tokens": 10, "price": "0.10", "cost": obj{"parts": []any{obj{"cents": 1}}}, "note": "x"}
-		estimate["user"], estimate["model"] = obj{"team": "red"}, "4"
+		estimate["model"] = "4"
 		hold := s.log.call("hold", "usage", estimate, s.upTo(5000, "r1")).object()
 		for _, c := range []struct {
 			changes any
@@ -95,7 +95,6 @@ func TestASettlementCannotMakeTheWorkFree(t *testing.T) {
 			{obj{"price": "NaN"}, "/payload/price"},
 			{obj{"price": "undefined"}, "/payload/price"},
 			{obj{"price": "0,12"}, "/payload/price"},
-			{obj{"user": obj{}}, "/payload/user/team"},
 			{obj{"cost": nil}, "/payload/cost/parts/0/cents"},
 			{obj{"cost": obj{"parts": []any{}}}, "/payload/cost/parts/0/cents"},
 			{obj{"cost": obj{"parts": []any{obj{"euros": 1}}}}, "/payload/cost/parts/0/cents"},
@@ -114,7 +113,37 @@ func TestASettlementCannotMakeTheWorkFree(t *testing.T) {
 	})
 }
 
-// A client can't tell a wrong name from an added field, and doesn't know which fields a meter groups by.
+func TestASettlementOnlyNeedsTheFieldsOfItsMeters(t *testing.T) {
+	each(t, func(s *scene) {
+		s.log.call("create_meter", s.name, with{
+			"topics": s.name, "sum": "usage.total", "by": []string{"payload.user.team", "/payload/zones/0/a~1b", "source"},
+			"where": []string{"plan.kind=paid", "plan.test!=true", "job.tags[]=billed"},
+		}).ok()
+		estimate := obj{
+			"usage": obj{"total": 9, "guess": true}, "user": obj{"team": "red", "name": "Ann"}, "zones": []obj{{"a/b": "eu"}},
+			"plan": obj{"kind": "paid", "test": false}, "job": obj{"tags": []string{"billed"}},
+		}
+		var calls []func() outcome
+		for range 5 { // so that some are granted in a batch
+			calls = append(calls, s.log.begin("hold", s.name, estimate, with{"limits": obj{s.name: 100}}))
+		}
+		for _, granted := range calls {
+			hold := granted().object()
+			for field, missing := range map[string]string{"user": "team", "zones": "0/a/b", "plan": "kind", "job": "tags"} {
+				hold.call("settle", obj{field: obj{}}).fails("Invalid", "/payload/"+field+"/"+missing)
+				hold.call("renew", obj{field: nil}).fails("Invalid", "/payload/"+field+"/"+missing)
+			}
+			hold.call("settle", obj{"usage": obj{"total": 3}, "user": obj{"team": "red"}, "plan": obj{"kind": "paid"}}).stores()
+		}
+		s.log.call("meter_totals", s.name).returns(`{"rows":[{"count":5,"sum":{"usage.total":"15"}}]}`)
+
+		// Nodes up to 0.5.0 don't name the fields.
+		s.front.set(first(1, respond(200, `{"status":"held"}`)))
+		s.log.call("hold", s.name, estimate, with{"limits": obj{s.name: 100}}).object().call("settle", obj{"usage": obj{"total": 3}}).stores()
+	})
+}
+
+// A client can't tell a wrong name from an added field.
 func TestASchemaCatchesAWrongNameInASettlement(t *testing.T) {
 	_, schema, _ := strings.Cut(document(t, "docs/meters.md"), "```json\n")
 	schema, _, _ = strings.Cut(strings.ReplaceAll(schema, "tokens", "usd"), "```")

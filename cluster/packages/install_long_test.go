@@ -121,8 +121,8 @@ func TestTheTypeScriptPackageInstallsAndRunsItsReadme(t *testing.T) {
 	require.Contains(t, run(t, dir, append(env, binary(t)), node, "--test", "test.mjs"), "pass 1")
 
 	// Every Node.js that the manifest allows can require the package, and errors survive a minifier.
-	require.Contains(t, document(t, "httpapi/typescript/package.json"), `"node": "^20.19 || >=22.12"`)
-	run(t, dir, env, node, "--eval", `if (process.features.require_module) require("oncelog"), require("oncelog/testing")`)
+	require.Contains(t, document(t, "httpapi/typescript/package.json"), `"node": ">=20"`)
+	run(t, dir, env, node, root+"/cluster/packages/testdata/commonjs.cjs")
 	_, err = exec.LookPath("esbuild")
 	skipUnless(t, err)
 	require.NoError(t, os.WriteFile(dir+"/errors.mjs", []byte(`import { Client, Invalid } from "oncelog";
@@ -143,8 +143,10 @@ await log.publish("order", {}, { eventId: undefined, signal: new AbortController
 export const describe = (error: Conflict | Invalid) => (error instanceof Conflict ? "" : error.message);
 `
 	require.NoError(t, os.WriteFile(dir+"/readme.mts", []byte(code+mistake), 0o600))
+	require.NoError(t, os.WriteFile(dir+"/required.cts", []byte(`export { Client } from "oncelog";
+export { startNode } from "oncelog/testing";`), 0o600))
 	run(t, dir, env, "tsc", "--strict", "--noEmit", "--module", "node16", "--target", "es2022", "--skipDefaultLibCheck",
-		"--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess", "--noPropertyAccessFromIndexSignature", "--isolatedModules", "readme.mts")
+		"--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess", "--noPropertyAccessFromIndexSignature", "--isolatedModules", "readme.mts", "required.cts")
 }
 
 // requireOutput allows for a busy machine, where the client retries and gets a duplicate.

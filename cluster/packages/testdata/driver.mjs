@@ -32,6 +32,14 @@ const root = {
     }
   },
 
+  clientInOrder(targets) {
+    const { random } = Math;
+    Math.random = () => 0;
+    const client = root.client({}, { targets });
+    Math.random = random;
+    return client;
+  },
+
   setHedging(targets, on) {
     for (const target of targets) hedging[target] = on;
   },

@@ -38,6 +38,10 @@ class Root:
         with mock.patch.dict(os.environ, env):
             return getattr(oncelog, sys.argv[1])(**options)
 
+    async def client_in_order(self, targets):
+        with mock.patch("random.sample", lambda urls, _: urls):
+            return await self.client({}, targets=targets)
+
     async def set_hedging(self, targets, on):
         hedging.update(dict.fromkeys(targets, on))
 

@@ -1,11 +1,13 @@
 """What only the Python package has. The cluster in ONCELOG_TARGETS has the meter "tokens"."""
 import asyncio
 import enum
+import itertools
 import os
 import pickle
 import socket
 import subprocess
 import sys
+import threading
 import time
 import unittest
 import uuid
@@ -141,6 +143,42 @@ class Blocking(Customer, unittest.TestCase):
             with silent.accept()[0]:
                 client.close()
                 self.assertIsInstance(call.exception(), oncelog.Unavailable)
+
+    def test_an_exception_from_a_signal_handler_blocks_no_later_call(self):
+        client = oncelog.Client(timeout=60)
+
+        def is_interrupted(step):
+            steps = itertools.count()
+
+            # Python runs signal handlers when a function begins, and after it has called C.
+            def interrupt(frame, event, _):
+                in_queue = frame.f_globals["__name__"] == "oncelog._queue"
+                if event in ("call", "c_return") and in_queue and next(steps) == step:
+                    raise KeyboardInterrupt
+
+            sys.setprofile(interrupt)
+            try:
+                client.publish(self.name, {})
+            except KeyboardInterrupt:
+                return True
+            finally:
+                sys.setprofile(None)
+            return False
+
+        # Each step is interrupted twice, because two batches can be in progress.
+        last = next(n for n in itertools.count() if not is_interrupted(n // 2))
+        self.assertGreater(last, 20)
+
+    def test_the_timeout_ignores_a_frozen_clock(self):
+        def publish():
+            self.assertRaises(oncelog.Unavailable, client.publish, self.name, {})
+            ended.set()
+
+        ended = threading.Event()
+        with socket.create_server(("127.0.0.1", 0)) as silent, mock.patch("time.monotonic", lambda: 1e9):
+            client = oncelog.Client("%s:%d" % silent.getsockname(), timeout=0.1)
+            threading.Thread(target=publish, daemon=True).start()
+            self.assertTrue(ended.wait(60))
 
     def test_new_errors_are_caught_like_the_old_ones(self):
         self.assertTrue(issubclass(oncelog.Trimmed, oncelog.Invalid))

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import re
 import uuid
-from collections.abc import Coroutine, Generator, Mapping
+from collections.abc import Coroutine, Generator, Iterator, Mapping
 from contextlib import suppress
 from decimal import Decimal
 from typing import Any
@@ -32,6 +32,7 @@ class AsyncHold:
         self._terms: dict[str, Any] = {"limits": limits, "holder": uuid.uuid4().hex}
         if ttl is not None:
             self._terms["ttl"] = ttl
+        self._needed: list[str] = []  # the fields that its meters need. Nodes up to 0.5.0 name none.
         self._settlements = 0  # that were sent, and not rejected
         self._released = False
 
@@ -95,6 +96,7 @@ class AsyncHold:
 
     def _read_grant(self, grant: dict[str, Any]) -> None:
         self.totals, self.left = decimals(grant.get("totals")), decimals(grant.get("left"))
+        self._needed = grant.get("fields", self._needed)
 
     async def _settle(self, event: dict[str, Any], body: bytes) -> Receipt:
         try:
@@ -113,7 +115,7 @@ class AsyncHold:
         estimate = self._event["payload"]
         payload = {**estimate, **copy(changes or {})}
         _require_numbers(estimate, payload, "/payload")
-        _require_fields(estimate, payload, "/payload")
+        _require_fields(estimate, payload, self._needed)
         return {**self._event, "payload": payload}
 
 
@@ -156,13 +158,23 @@ def _require_numbers(estimate: Any, actual: Any, pointer: str) -> None:
         raise Invalid(f"{pointer} is a number in the estimate, so it can't be {actual!r}: use 0 for no charge")
 
 
-def _require_fields(estimate: dict[str, Any], actual: Any, pointer: str) -> None:
-    """Without a field that a meter groups by, the work would be billed to nobody."""
-    for name, value in estimate.items():
-        if not isinstance(actual, dict) or name not in actual:
-            raise Invalid(f"{pointer}/{name} is in the estimate, so it can't be removed")
-        if isinstance(value, dict):
-            _require_fields(value, actual[name], f"{pointer}/{name}")
+def _require_fields(estimate: Payload, actual: Payload, needed: list[str]) -> None:
+    """Without a field that a meter groups or selects by, the work would be billed to nobody."""
+    missing = set(needed) - {".".join(path) for path in _paths(actual)}
+    for path in _paths(estimate):
+        if ".".join(path) in missing:
+            raise Invalid(f"/payload/{'/'.join(path)} is in the estimate, and a meter needs it, so it can't be removed")
+
+
+def _paths(value: object, parent: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
+    """Yield the names and indexes that lead to each value within a value."""
+    if isinstance(value, list):
+        value = dict(enumerate(value))
+    if isinstance(value, dict):
+        for name, item in value.items():
+            path = (*parent, str(name))
+            yield path
+            yield from _paths(item, path)
 
 
 def _is_renamed(estimate: object, actual: object) -> bool:

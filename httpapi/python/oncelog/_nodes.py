@@ -3,8 +3,8 @@ from __future__ import annotations
 
 import math
 import random
+import re
 import ssl
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import lru_cache
@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 
 import httpx
 
+from ._clock import monotonic
 from ._errors import Error, Invalid, Unauthorized, Unavailable, error_of
 from ._json import loads
 from ._runtime import Future, Outcome, Runtime
@@ -24,6 +25,7 @@ HEDGING_DELAY = 0.8  # seconds until a silent node's request also goes to the ne
 _AVOID_SILENT = 60
 _MOST_ATTEMPTS = 3  # at the same time, unless there are more nodes
 _LINES = "application/x-ndjson"
+_SCAN = re.compile(r"/aggregate|/events.*[?&](where|search)=")
 
 _url = lru_cache(maxsize=64)(httpx.URL)  # Parsing a URL is a good part of a request's cost.
 
@@ -49,7 +51,7 @@ class Nodes:
         self.runtime = runtime
 
     def in_order(self) -> list[Node]:
-        now = time.monotonic()
+        now = monotonic()
         return sorted(self.all, key=lambda node: (node.avoid_until > now, node is not self.preferred))
 
     def hedging_delay(self, body_size: int) -> float:
@@ -69,7 +71,8 @@ class Request:
     """One request, with all its attempts.
 
     A slow node looks like a frozen one. So an attempt that takes long continues, next to a new
-    attempt at another node, and the first response counts.
+    attempt at another node, and the first response counts. A scan is too costly for that, so it stays with
+    a node that keeps reporting that it's ready.
 
     `wait` is how long a node may wait for events before it responds. With `exclusive`, a new attempt
     undoes the earlier ones, so only its own response counts. A `shared` request keeps other calls waiting,
@@ -83,6 +86,8 @@ class Request:
         self._nodes, self._method, self._path, self._body = nodes, method, path, body
         self._type = _LINES if lines else "application/json"
         self._wait, self._exclusive, self._shared = wait, exclusive, shared
+        # Behind a single URL may be a load balancer, where another node would report that it's ready.
+        self._checks = len(nodes.all) > 1 and _SCAN.match(path) is not None
         self._untried: list[Node] = []
         self._pause = 0.05
         self._retry_after = 0
@@ -94,15 +99,17 @@ class Request:
     ) -> T:
         """Return what `read` makes of the first response. If it can't make sense of one, try another node."""
         nodes = self._nodes
-        now = next_attempt = time.monotonic()
+        now = next_attempt = monotonic()
         deadline = deadline or now + self._wait + nodes.timeout
         hedging_delay = nodes.hedging_delay(len(self._body))
+        check: Future | None = None
         while now < deadline and wanted():
             if now >= next_attempt:
                 self._attempt(deadline - now, hedging_delay)
-                next_attempt = now + self._wait + hedging_delay
+                next_attempt = now + self._wait + (hedging_delay / 2 if self._checks else hedging_delay)
+                check = None
             await nodes.runtime.wait(self.running, min(next_attempt, deadline) - now)
-            now = time.monotonic()
+            now = monotonic()
             done = [attempt for attempt in self.running if attempt.done()]
             for attempt in done:
                 node = self.running.pop(attempt)
@@ -111,10 +118,21 @@ class Request:
                 except _Retry as retry:
                     node.failure = str(retry)
                     next_attempt = now + self._backoff(retry.after)
-            if self.running and not done and now >= next_attempt:
+            if not self.running or done or now < next_attempt:
+                continue
+            if self._checks and (check is None or _has_passed(check)):
+                check = self._check(hedging_delay)
+                next_attempt = now + hedging_delay
+            else:
                 self._avoid_silent_nodes(now)
                 hedging_delay *= 2
         raise nodes.unavailable()
+
+    def _check(self, seconds: float) -> Future:
+        """Ask the node of the latest attempt whether it's ready."""
+        node = list(self.running.values())[-1]
+        extensions = {"timeout": httpx.Timeout(seconds).as_dict()}
+        return self._nodes.runtime.send(httpx.Request("GET", _url(node.base + "/readyz"), extensions=extensions))
 
     def _attempt(self, seconds: float, hedging_delay: float) -> None:
         if len(self.running) >= max(_MOST_ATTEMPTS, len(self._nodes.all)):
@@ -187,6 +205,10 @@ class _Retry(Exception):
     def __init__(self, reason: str, after: int = 0) -> None:
         super().__init__(reason)
         self.after = after
+
+
+def _has_passed(check: Future) -> bool:
+    return check.done() and isinstance(check.result(), httpx.Response) and check.result().status_code == 200
 
 
 def _certificate_error(error: BaseException | None) -> ssl.SSLCertVerificationError | None:

@@ -77,6 +77,10 @@ class Pages:
         events = events[:int(min(self._left, len(events)))]
         self._left -= len(events)
         self.more = self._left > 0 and (relation == "next" or self._follow and relation == "monitor")
+        if self._follow and self.more and not events and "consistency=stale" not in self._query:
+            # A node that is cut off also ends a wait without events. A read of nothing shows that sooner
+            # than the next wait, and makes the client prefer another node.
+            await Request(self._nodes, "GET", "/events?before=1").run(lambda _: None)
         # The first request doesn't wait, so that after="last" becomes a position immediately.
         if self._follow and "&wait=" not in self._query:
             self._query += f"&wait={_WAIT}"

@@ -5,16 +5,19 @@ There is no timer: a call only waits while its queue has all the requests that i
 from __future__ import annotations
 
 import threading
-import time
 from collections import deque
 from collections.abc import Callable
+from concurrent.futures import InvalidStateError
+from contextlib import suppress
 from typing import Any, TypeVar, cast
 
 import httpx
 
+from ._clock import monotonic
 from ._errors import Error, Unavailable, error_of
 from ._json import loads
 from ._nodes import Nodes, Postponed, Request
+from ._runtime import Future
 
 T = TypeVar("T")
 
@@ -30,7 +33,7 @@ class Call:
 
     def __init__(self, nodes: Nodes, method: str, path: str, body: bytes = b"", *, lines: bool = False) -> None:
         self._nodes, self.method, self.path, self.body, self.lines = nodes, method, path, body, lines
-        self.deadline = time.monotonic() + nodes.timeout
+        self.deadline = monotonic() + nodes.timeout
         self.wanted = self.queued = False
         self.requests: list[Request] = []  # that have carried it
 
@@ -62,7 +65,7 @@ class Call:
         try:
             queue.add(self)
             while not self.outcome.done():
-                if (left := queue.deadline(self) - time.monotonic()) <= 0:
+                if (left := queue.deadline(self) - monotonic()) <= 0:
                     raise self._nodes.unavailable()
                 await runtime.wait([self.outcome], left)
             return self.outcome.result()
@@ -70,53 +73,77 @@ class Call:
             self.wanted = False
 
 
+class _Batch:
+    """The calls that share a slot of their queue."""
+
+    def __init__(self) -> None:
+        self.calls: dict[Call, Future] = {}  # A call that is sent again waits for another future.
+        self.outcomes: dict[Call, object] = {}
+
+
 class _Queue:
     def __init__(self, nodes: Nodes, joins: bool) -> None:
         self._nodes, self._joins = nodes, joins
         self._responded = 0.0
-        self._lock = threading.RLock()  # guards the next two. Invariant: while calls wait, nothing is free.
+        self._slots = _MOST_BATCHES if joins else _MOST_REQUESTS
+        self._lock = threading.RLock()  # guards the next two. Invariant: while calls wait, no slot is free.
         self._waiting: deque[Call] = deque()
-        self._free = _MOST_BATCHES if joins else _MOST_REQUESTS
+        self._running: set[_Batch] = set()
 
     def deadline(self, call: Call) -> float:
         # While the calls ahead get responses, the wait is this client's own delay, and not an outage.
         return max(call.deadline, self._responded + self._nodes.timeout) if call.queued else call.deadline
 
     def add(self, call: Call) -> None:
-        with self._lock:
-            if not self._free:
-                call.queued = True
-                self._waiting.append(call)
-                return
-            self._free -= 1
-        self._start([call], here=True)
+        self._start(new=call)
 
-    def _next(self) -> None:
-        calls: list[Call] = []
+    def _start(self, new: Call | None = None, ended: _Batch | None = None) -> None:
+        """If a slot is free, start a batch: for a new call, or for the waiting calls after a batch has ended."""
+        batch = _Batch()
+        try:
+            with self._lock:
+                if new:
+                    self._admit(new, batch)
+                if ended:
+                    self._running.discard(ended)
+                    self._fill(batch)
+                if batch.calls:
+                    self._running.add(batch)
+            if batch.calls:
+                work = self._deliver(list(batch.calls), batch.outcomes)
+                self._nodes.runtime.start(work, lambda: self._finish(batch), here=new is not None)
+        except BaseException:
+            # A signal handler can raise an exception between any two steps, even those of _finish.
+            self._finish(batch)
+            raise
+
+    def _admit(self, call: Call, batch: _Batch) -> None:
+        if len(self._running) < self._slots:
+            batch.calls[call] = call.outcome
+            return
+        call.queued = True
+        self._waiting.append(call)
+
+    def _fill(self, batch: _Batch) -> None:
+        if len(self._running) >= self._slots:
+            return
         most, size = BATCH_EVENTS if self._joins else 1, len("[")
-        with self._lock:
-            while self._waiting and len(calls) < most:
-                size += len(self._waiting[0].body) + len(",")
-                if calls and size > BATCH_BYTES:
-                    break
-                call = self._waiting.popleft()
-                call.deadline, call.queued = self.deadline(call), False
-                if call.wanted:
-                    calls.append(call)
-            if not calls:
-                self._free += 1
-                return
-        self._start(calls, here=False)
+        while self._waiting and len(batch.calls) < most:
+            size += len(self._waiting[0].body) + len(",")
+            if batch.calls and size > BATCH_BYTES:
+                break
+            call = self._waiting.popleft()
+            call.deadline, call.queued = self.deadline(call), False
+            if call.wanted:
+                batch.calls[call] = call.outcome
 
-    def _start(self, calls: list[Call], here: bool) -> None:
-        outcomes: dict[Call, object] = {}
-
-        def finish() -> None:
-            for call in calls:
-                call.outcome.set_result(outcomes.get(call, _ALONE))
-            self._next()
-
-        self._nodes.runtime.start(self._deliver(calls, outcomes), finish, here)
+    def _finish(self, batch: _Batch) -> None:
+        """Hand out the outcomes, and pass the slot on. Repeating this is safe."""
+        for call, future in batch.calls.items():
+            if not future.done():
+                with suppress(InvalidStateError):  # Another thread is finishing the batch too.
+                    future.set_result(batch.outcomes.get(call, _ALONE))
+        self._start(ended=batch)
 
     async def _deliver(self, calls: list[Call], outcomes: dict[Call, object]) -> None:
         """Fill in the outcomes. A call that a batch was rejected for is sent alone, to get exactly its own error."""
@@ -131,7 +158,7 @@ class _Queue:
                     outcomes[calls[0]] = error
                 else:
                     outcomes.update(dict.fromkeys(_blamed(calls, error), _ALONE))
-            self._responded = time.monotonic()
+            self._responded = monotonic()
 
     async def _send(self, calls: list[Call]) -> list[object]:
         first = calls[0]

@@ -4,7 +4,6 @@ from __future__ import annotations
 import inspect
 import os
 import socket
-import time
 import uuid
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -13,6 +12,7 @@ from urllib.parse import quote
 
 import httpx
 
+from ._clock import monotonic
 from ._errors import Error, Invalid, Unavailable
 from ._events import Event, encode
 from ._json import loads
@@ -46,6 +46,7 @@ class Worker:
         self._member = f"{socket.gethostname()}.{os.getpid()}.{uuid.uuid4().hex[:12]}"
         self._claim: _Claim | None = None
         self._lease = 30
+        self._wait = _WAIT
         self._ended = False
 
     async def run(self, settings: dict[str, Any]) -> None:
@@ -56,11 +57,11 @@ class Worker:
             limit = 1
             while not self._stopping():
                 events = await self._next_claim(limit)
-                begin = time.monotonic()
+                begin = monotonic()
                 if self._claim:
                     await self._process(self._claim, events)
                 # About a second of work, so that other workers get their share.
-                limit = min(max(int(len(events) / max(time.monotonic() - begin, 0.01)), 1), 100)
+                limit = min(max(int(len(events) / max(monotonic() - begin, 0.01)), 1), 100)
         finally:
             self._ended = True
             if self._claim:
@@ -71,12 +72,14 @@ class Worker:
         return self._stop is not None and self._stop.is_set()
 
     async def _next_claim(self, limit: int) -> list[Event]:
-        request: dict[str, Any] = {"member": self._member, "limit": limit, "wait": _WAIT}
+        request: dict[str, Any] = {"member": self._member, "limit": limit, "wait": self._wait}
         if self._claim:
             request["ack"] = self._claim.ack()
-        call = Request(self._nodes, "POST", self._path + "/claim", encode(request), wait=_WAIT, exclusive=True)
+        call = Request(self._nodes, "POST", self._path + "/claim", encode(request), wait=self._wait, exclusive=True)
         try:
             self._claim, events = await call.run(self._read_claim)
+            # A node that is cut off also ends a wait without events. A request that doesn't wait shows that sooner.
+            self._wait = 0 if self._wait and not events else _WAIT
             return events
         except Unavailable as error:
             logger.warning("%s: still trying: %s", self._name, error)

@@ -4,6 +4,7 @@ import { LINES } from "./node.js";
 const HEDGING_DELAY = 800; // until a silent node's request also goes to the next node
 const AVOID_SILENT = 60000;
 const MOST_ATTEMPTS = 3; // at the same time, unless there are more nodes
+const SCAN = /^\/aggregate|^\/events.*[?&](where|search)=/;
 /** @internal What all calls of a client share. */
 export class Cluster {
     nodes;
@@ -42,7 +43,8 @@ export class Postponed extends OncelogError {
  * @internal One request, with all its attempts.
  *
  * A slow node looks like a frozen one. So an attempt that takes long continues, next to a new attempt at
- * another node, and the first response counts.
+ * another node, and the first response counts. A scan is too costly for that, so it stays with a node that
+ * keeps reporting that it's ready.
  */
 export class Exchange {
     cluster;
@@ -50,6 +52,7 @@ export class Exchange {
     attempts = 0;
     #running = [];
     #untried = [];
+    #check;
     #pause = 50;
     #retryAfter = 0;
     #wake = () => { };
@@ -65,11 +68,14 @@ export class Exchange {
         deadline ??= now + wait + timeout;
         let hedgingDelay = this.cluster.hedgingDelay(this.request.body?.length ?? 0);
         let nextAttempt = now;
+        // Behind a single URL may be a load balancer, where another node would report that it's ready.
+        const checks = this.cluster.nodes.length > 1 && SCAN.test(this.request.path);
         try {
             while (now < deadline && wanted()) {
                 if (now >= nextAttempt) {
+                    this.#endCheck();
                     this.#attempt();
-                    nextAttempt = now + wait + hedgingDelay;
+                    nextAttempt = now + wait + (checks ? hedgingDelay / 2 : hedgingDelay);
                 }
                 await this.#sleep(Math.min(nextAttempt, deadline) - now);
                 now = performance.now();
@@ -86,7 +92,13 @@ export class Exchange {
                         nextAttempt = now + this.#backoff();
                     }
                 }
-                if (this.#running.length > 0 && done.length === 0 && now >= nextAttempt) {
+                if (this.#running.length === 0 || done.length > 0 || now < nextAttempt)
+                    continue;
+                if (checks && (!this.#check || this.#check.passed)) {
+                    this.#startCheck();
+                    nextAttempt = now + hedgingDelay;
+                }
+                else {
                     for (const { node } of this.#running)
                         node.avoidUntil = now + AVOID_SILENT;
                     if (this.request.exclusive)
@@ -96,6 +108,7 @@ export class Exchange {
             }
         }
         finally {
+            this.#endCheck();
             this.#abort();
         }
         throw this.cluster.unavailable();
@@ -119,6 +132,20 @@ export class Exchange {
         };
         this.#running.push(attempt);
         this.attempts++;
+    }
+    /** Asks the node of the latest attempt whether it's ready. */
+    #startCheck() {
+        const check = {
+            passed: false,
+            abort: this.#running.at(-1).node.send({ method: "GET", path: "/readyz" }, "", (outcome) => {
+                check.passed ||= "status" in outcome && outcome.status === 200;
+            }),
+        };
+        this.#check = check;
+    }
+    #endCheck() {
+        this.#check?.abort();
+        this.#check = undefined;
     }
     #abort() {
         for (const attempt of this.#running.splice(0))

@@ -13,6 +13,7 @@ export class Hold {
     #cluster;
     #terms;
     #event;
+    #needed = []; // the fields that its meters need. Nodes up to 0.5.0 name none.
     #settlements = 0; // that were sent, and not rejected
     constructor(cluster, estimate, ttl) {
         const { limits, ...event } = copy(estimate);
@@ -69,9 +70,10 @@ export class Hold {
         const body = stringify({ ...event, ...this.#terms });
         return new Call(this.#cluster, { method: "POST", path: "/holds", body }, signal);
     }
-    #readGrant({ totals = {}, left = {} }) {
+    #readGrant({ totals = {}, left = {}, fields = this.#needed }) {
         this.totals = totals;
         this.left = left;
+        this.#needed = fields;
     }
     #release({ background }) {
         const query = new URLSearchParams({ topic: this.#event.topic, event_id: this.eventId, holder: this.#terms.holder });
@@ -83,7 +85,7 @@ export class Hold {
         }
         const payload = copy({ ...this.#event.payload, ...changes });
         requireNumbers(this.#event.payload, payload, "/payload");
-        requireFields(this.#event.payload, payload, "/payload");
+        requireFields(this.#event.payload, payload, this.#needed);
         return { ...this.#event, payload };
     }
 }
@@ -99,14 +101,23 @@ function requireNumbers(estimate, actual, pointer) {
         throw new Invalid(`${pointer} is a number in the estimate, so it can't be ${found}: use 0 for no charge`);
     }
 }
-/** Without a field that a meter groups by, the work would be billed to nobody. */
-function requireFields(estimate, actual, pointer) {
-    if (actual === undefined)
-        throw new Invalid(`${pointer} is in the estimate, so it can't be removed`);
-    if (typeof estimate !== "object" || estimate === null || Array.isArray(estimate))
+/** Without a field that a meter groups or selects by, the work would be billed to nobody. */
+function requireFields(estimate, actual, needed) {
+    const missing = new Set(needed);
+    for (const path of pathsOf(actual))
+        missing.delete(path.join("."));
+    if (missing.size === 0)
         return;
-    for (const [name, value] of Object.entries(estimate))
-        requireFields(value, actual?.[name], `${pointer}/${name}`);
+    const removed = pathsOf(estimate).find((path) => missing.has(path.join(".")))?.join("/");
+    if (!removed)
+        return;
+    throw new Invalid(`/payload/${removed} is in the estimate, and a meter needs it, so it can't be removed`);
+}
+/** Returns the names and indexes that lead to each value within a value. */
+function pathsOf(value, parent = []) {
+    if (typeof value !== "object" || value === null)
+        return [];
+    return Object.entries(value).flatMap(([name, item]) => [[...parent, name], ...pathsOf(item, [...parent, name])]);
 }
 /** Digits in a string may be a name, which another name can replace. A failed calculation yields no name. */
 function isRenamed(estimate, actual) {

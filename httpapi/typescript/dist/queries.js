@@ -37,6 +37,11 @@ export async function* events(cluster, options) {
         }
         if (!page.next || (!follow && !page.more))
             return;
+        if (follow && page.events.length === 0 && query.get("consistency") !== "stale" && !signal?.aborted) {
+            // A node that is cut off also ends a wait without events. A read of nothing shows that sooner than the
+            // next wait, and makes the client prefer another node.
+            await new Exchange(cluster, { method: "GET", path: "/events?before=1" }).run(() => { });
+        }
         query = new URLSearchParams(page.next);
         // The first request doesn't wait, so that after: "last" becomes a position immediately.
         if (follow)

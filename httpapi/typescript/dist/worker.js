@@ -15,6 +15,7 @@ export class Worker {
     #member = `${hostname()}.${process.pid}.${randomUUID().slice(-12)}`;
     #claim;
     #lease = 30;
+    #wait = WAIT;
     #ended = false;
     constructor(cluster, name, handle, signal) {
         this.cluster = cluster;
@@ -43,12 +44,15 @@ export class Worker {
         }
     }
     async #nextClaim(limit) {
-        const request = { member: this.#member, limit, wait: WAIT, ack: this.#claim?.ack };
+        const wait = this.#wait;
+        const request = { member: this.#member, limit, wait, ack: this.#claim?.ack };
         try {
-            const response = await this.#send("POST", "/claim", request, { wait: WAIT, exclusive: true });
+            const response = await this.#send("POST", "/claim", request, { wait, exclusive: true });
             const { claim, lease_seconds = this.#lease, events = [] } = response;
             this.#lease = lease_seconds;
             this.#claim = events.length > 0 ? { ack: { claim, events: [], failed: [] }, lost: false } : undefined;
+            // A node that is cut off also ends a wait without events. A request that doesn't wait shows that sooner.
+            this.#wait = wait > 0 && events.length === 0 ? 0 : WAIT;
             return events;
         }
         catch (error) {

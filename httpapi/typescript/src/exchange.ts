@@ -6,6 +6,7 @@ import type { Queue } from "./queue.js";
 const HEDGING_DELAY = 800; // until a silent node's request also goes to the next node
 const AVOID_SILENT = 60_000;
 const MOST_ATTEMPTS = 3; // at the same time, unless there are more nodes
+const SCAN = /^\/aggregate|^\/events.*[?&](where|search)=/;
 
 /** @internal What all calls of a client share. */
 export class Cluster {
@@ -53,12 +54,14 @@ interface Attempt {
  * @internal One request, with all its attempts.
  *
  * A slow node looks like a frozen one. So an attempt that takes long continues, next to a new attempt at
- * another node, and the first response counts.
+ * another node, and the first response counts. A scan is too costly for that, so it stays with a node that
+ * keeps reporting that it's ready.
  */
 export class Exchange {
   attempts = 0;
   #running: Attempt[] = [];
   #untried: Node[] = [];
+  #check: { passed: boolean; abort: () => void } | undefined;
   #pause = 50;
   #retryAfter = 0;
   #wake = () => {};
@@ -73,11 +76,14 @@ export class Exchange {
     deadline ??= now + wait + timeout;
     let hedgingDelay = this.cluster.hedgingDelay(this.request.body?.length ?? 0);
     let nextAttempt = now;
+    // Behind a single URL may be a load balancer, where another node would report that it's ready.
+    const checks = this.cluster.nodes.length > 1 && SCAN.test(this.request.path);
     try {
       while (now < deadline && wanted()) {
         if (now >= nextAttempt) {
+          this.#endCheck();
           this.#attempt();
-          nextAttempt = now + wait + hedgingDelay;
+          nextAttempt = now + wait + (checks ? hedgingDelay / 2 : hedgingDelay);
         }
         await this.#sleep(Math.min(nextAttempt, deadline) - now);
         now = performance.now();
@@ -92,13 +98,18 @@ export class Exchange {
             nextAttempt = now + this.#backoff();
           }
         }
-        if (this.#running.length > 0 && done.length === 0 && now >= nextAttempt) {
+        if (this.#running.length === 0 || done.length > 0 || now < nextAttempt) continue;
+        if (checks && (!this.#check || this.#check.passed)) {
+          this.#startCheck();
+          nextAttempt = now + hedgingDelay;
+        } else {
           for (const { node } of this.#running) node.avoidUntil = now + AVOID_SILENT;
           if (this.request.exclusive) this.#abort();
           hedgingDelay *= 2;
         }
       }
     } finally {
+      this.#endCheck();
       this.#abort();
     }
     throw this.cluster.unavailable();
@@ -122,6 +133,22 @@ export class Exchange {
     };
     this.#running.push(attempt);
     this.attempts++;
+  }
+
+  /** Asks the node of the latest attempt whether it's ready. */
+  #startCheck(): void {
+    const check = {
+      passed: false,
+      abort: this.#running.at(-1)!.node.send({ method: "GET", path: "/readyz" }, "", (outcome) => {
+        check.passed ||= "status" in outcome && outcome.status === 200;
+      }),
+    };
+    this.#check = check;
+  }
+
+  #endCheck(): void {
+    this.#check?.abort();
+    this.#check = undefined;
   }
 
   #abort(): void {

@@ -16,6 +16,7 @@ export class Hold {
   readonly #cluster: Cluster;
   readonly #terms;
   #event: SentEvent;
+  #needed: string[] = []; // the fields that its meters need. Nodes up to 0.5.0 name none.
   #settlements = 0; // that were sent, and not rejected
 
   private constructor(cluster: Cluster, estimate: SentEvent, ttl: number | string | undefined) {
@@ -75,9 +76,10 @@ export class Hold {
     return new Call(this.#cluster, { method: "POST", path: "/holds", body }, signal);
   }
 
-  #readGrant({ totals = {}, left = {} }): void {
+  #readGrant({ totals = {}, left = {}, fields = this.#needed }): void {
     this.totals = totals;
     this.left = left;
+    this.#needed = fields;
   }
 
   #release({ background }: { background: boolean }): Promise<void> {
@@ -91,7 +93,7 @@ export class Hold {
     }
     const payload = copy({ ...this.#event.payload, ...changes });
     requireNumbers(this.#event.payload, payload, "/payload");
-    requireFields(this.#event.payload, payload, "/payload");
+    requireFields(this.#event.payload, payload, this.#needed);
     return { ...this.#event, payload };
   }
 }
@@ -108,11 +110,20 @@ function requireNumbers(estimate: unknown, actual: any, pointer: string): void {
   }
 }
 
-/** Without a field that a meter groups by, the work would be billed to nobody. */
-function requireFields(estimate: unknown, actual: any, pointer: string): void {
-  if (actual === undefined) throw new Invalid(`${pointer} is in the estimate, so it can't be removed`);
-  if (typeof estimate !== "object" || estimate === null || Array.isArray(estimate)) return;
-  for (const [name, value] of Object.entries(estimate)) requireFields(value, actual?.[name], `${pointer}/${name}`);
+/** Without a field that a meter groups or selects by, the work would be billed to nobody. */
+function requireFields(estimate: unknown, actual: unknown, needed: string[]): void {
+  const missing = new Set(needed);
+  for (const path of pathsOf(actual)) missing.delete(path.join("."));
+  if (missing.size === 0) return;
+  const removed = pathsOf(estimate).find((path) => missing.has(path.join(".")))?.join("/");
+  if (!removed) return;
+  throw new Invalid(`/payload/${removed} is in the estimate, and a meter needs it, so it can't be removed`);
+}
+
+/** Returns the names and indexes that lead to each value within a value. */
+function pathsOf(value: unknown, parent: string[] = []): string[][] {
+  if (typeof value !== "object" || value === null) return [];
+  return Object.entries(value).flatMap(([name, item]) => [[...parent, name], ...pathsOf(item, [...parent, name])]);
 }
 
 /** Digits in a string may be a name, which another name can replace. A failed calculation yields no name. */

@@ -19,6 +19,7 @@ export class Worker {
   readonly #member = `${hostname()}.${process.pid}.${randomUUID().slice(-12)}`;
   #claim: Claim | undefined;
   #lease = 30;
+  #wait = WAIT;
   #ended = false;
 
   constructor(
@@ -47,12 +48,15 @@ export class Worker {
   }
 
   async #nextClaim(limit: number): Promise<Delivery[]> {
-    const request = { member: this.#member, limit, wait: WAIT, ack: this.#claim?.ack };
+    const wait = this.#wait;
+    const request = { member: this.#member, limit, wait, ack: this.#claim?.ack };
     try {
-      const response = await this.#send("POST", "/claim", request, { wait: WAIT, exclusive: true });
+      const response = await this.#send("POST", "/claim", request, { wait, exclusive: true });
       const { claim, lease_seconds = this.#lease, events = [] } = response;
       this.#lease = lease_seconds;
       this.#claim = events.length > 0 ? { ack: { claim, events: [], failed: [] }, lost: false } : undefined;
+      // A node that is cut off also ends a wait without events. A request that doesn't wait shows that sooner.
+      this.#wait = wait > 0 && events.length === 0 ? 0 : WAIT;
       return events;
     } catch (error) {
       if (error instanceof Unavailable) {

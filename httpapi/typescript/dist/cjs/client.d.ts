@@ -1,0 +1,44 @@
+import { Hold } from "./hold.js";
+import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, HoldOptions, MeterDefinition, MeterQuery, NewEvent, Payload, PublishOptions, Receipt, StoredEvent, Totals } from "./types.js";
+/**
+ * A client for a cluster. Create one, and share it.
+ *
+ * Each call retries at other nodes for `timeout` seconds, and then throws Unavailable.
+ */
+export declare class Client {
+    #private;
+    constructor(options?: ClientOptions);
+    /** Stores an event once. Throws OverLimit if a limit refuses it, and Conflict if its key has another payload. */
+    publish(topic: string, payload: Payload, options?: PublishOptions): Promise<Receipt>;
+    /**
+     * Stores events, in order. Check the receipts: an invalid, refused or conflicting event throws nothing, and
+     * doesn't stop the others. The timeout applies to each part of up to 1,000 events.
+     */
+    publishBatch(events: Iterable<NewEvent>): Promise<Receipt[]>;
+    /**
+     * Reserves the estimate in `payload`. Only work if this succeeds, and then call `settle` or `release`.
+     *
+     * Throws OverLimit if it doesn't fit, and AlreadyStored or AlreadyHeld for a repeated request.
+     */
+    hold(topic: string, payload: Payload, options: HoldOptions): Promise<Hold>;
+    /**
+     * Creates a meter unless it exists, and waits until it has counted the stored events.
+     *
+     * Throws Invalid if the meter has another definition.
+     */
+    createMeter(name: string, definition: MeterDefinition): Promise<void>;
+    /** Reads a meter's rows. */
+    meterTotals(name: string, query?: MeterQuery): Promise<Totals>;
+    /** Scans events, and returns their totals. */
+    aggregate(query?: AggregateQuery): Promise<Totals>;
+    /** Yields the events that match. If a node fails, it continues at another without a gap or a repetition. */
+    events(options?: EventsOptions): AsyncGenerator<StoredEvent, void>;
+    /**
+     * Calls `handle` for one event of a consumer after the other, until `signal` is aborted.
+     *
+     * If `handle` throws, the event is retried later. Once it has started, a worker outlasts any outage.
+     */
+    consume(name: string, handle: (event: Delivery) => unknown, options?: ConsumeOptions): Promise<void>;
+    /** Waits for the settlements in progress, and closes the connections. Await it before process.exit(). */
+    close(): Promise<void>;
+}

@@ -1,0 +1,107 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.Client = void 0;
+const node_os_1 = require("node:os");
+const promises_1 = require("node:timers/promises");
+const exchange_js_1 = require("./exchange.js");
+const errors_js_1 = require("./errors.js");
+const hold_js_1 = require("./hold.js");
+const json_js_1 = require("./json.js");
+const node_js_1 = require("./node.js");
+const publish_js_1 = require("./publish.js");
+const queries_js_1 = require("./queries.js");
+const queue_js_1 = require("./queue.js");
+const settlements_js_1 = require("./settlements.js");
+const worker_js_1 = require("./worker.js");
+/**
+ * A client for a cluster. Create one, and share it.
+ *
+ * Each call retries at other nodes for `timeout` seconds, and then throws Unavailable.
+ */
+class Client {
+    #cluster;
+    #source;
+    constructor(options = {}) {
+        const { targets, token, caFile, source, timeout = 10, ...unknown } = options;
+        (0, errors_js_1.rejectUnknown)(unknown);
+        this.#cluster = new exchange_js_1.Cluster((0, node_js_1.nodesOf)({ targets, caFile }), new node_js_1.Token(token), timeout);
+        this.#source = source || (0, node_os_1.hostname)();
+    }
+    /** Stores an event once. Throws OverLimit if a limit refuses it, and Conflict if its key has another payload. */
+    async publish(topic, payload, options = {}) {
+        return (0, publish_js_1.publish)(this.#cluster, this.#event(topic, payload, options), options.signal);
+    }
+    /**
+     * Stores events, in order. Check the receipts: an invalid, refused or conflicting event throws nothing, and
+     * doesn't stop the others. The timeout applies to each part of up to 1,000 events.
+     */
+    async publishBatch(events) {
+        return (0, publish_js_1.publishBatch)(this.#cluster, [...events].map((event) => (0, publish_js_1.complete)(event, this.#source)));
+    }
+    /**
+     * Reserves the estimate in `payload`. Only work if this succeeds, and then call `settle` or `release`.
+     *
+     * Throws OverLimit if it doesn't fit, and AlreadyStored or AlreadyHeld for a repeated request.
+     */
+    async hold(topic, payload, options) {
+        const { ttl, ...others } = { ...options };
+        return hold_js_1.Hold.place(this.#cluster, this.#event(topic, payload, others), ttl, others.signal);
+    }
+    /**
+     * Creates a meter unless it exists, and waits until it has counted the stored events.
+     *
+     * Throws Invalid if the meter has another definition.
+     */
+    async createMeter(name, definition) {
+        const { topics, by, where, ...others } = { ...definition };
+        const body = (0, json_js_1.stringify)({ topics: (0, queries_js_1.names)(topics), by: (0, queries_js_1.names)(by), where: (0, queries_js_1.conditions)(where), ...others });
+        const request = { method: "PUT", path: `/meters/${encodeURIComponent(name)}`, body };
+        const isReady = () => new queue_js_1.Call(this.#cluster, request).run(({ text }) => JSON.parse(text).ready);
+        for (let pause = 10; (await isReady()) === false; pause = Math.min(2 * pause, 1000))
+            await (0, promises_1.setTimeout)(pause);
+    }
+    /** Reads a meter's rows. */
+    async meterTotals(name, query = {}) {
+        const path = `/meters/${encodeURIComponent(name)}/totals`;
+        return (0, queries_js_1.totals)(this.#cluster, path, { ...query, where: (0, queries_js_1.conditions)(query.where) });
+    }
+    /** Scans events, and returns their totals. */
+    async aggregate(query = {}) {
+        const { topics, where, ...others } = query;
+        return (0, queries_js_1.totals)(this.#cluster, "/aggregate", { ...(0, queries_js_1.select)(topics), where: (0, queries_js_1.conditions)(where), ...others });
+    }
+    /** Yields the events that match. If a node fails, it continues at another without a gap or a repetition. */
+    events(options = {}) {
+        return (0, queries_js_1.events)(this.#cluster, options);
+    }
+    /**
+     * Calls `handle` for one event of a consumer after the other, until `signal` is aborted.
+     *
+     * If `handle` throws, the event is retried later. Once it has started, a worker outlasts any outage.
+     */
+    async consume(name, handle, options = {}) {
+        const { signal, topics, where, leaseSeconds, maxAttempts, ...others } = options;
+        await new worker_js_1.Worker(this.#cluster, name, handle, signal).run({
+            topics: topics && (0, queries_js_1.names)(topics),
+            where: where && (0, queries_js_1.conditions)(where),
+            lease_seconds: leaseSeconds,
+            max_attempts: maxAttempts,
+            ...others,
+        });
+    }
+    /** Waits for the settlements in progress, and closes the connections. Await it before process.exit(). */
+    async close() {
+        for (let open; (open = (0, settlements_js_1.settlementsOf)(this.#cluster)).length > 0;) {
+            await Promise.allSettled(open);
+            await (0, promises_1.setTimeout)(0); // The callers get to handle their errors.
+        }
+        for (const node of this.#cluster.nodes)
+            node.close();
+    }
+    #event(topic, payload, options) {
+        const { eventId, timestamp, source, limits, signal, ...unknown } = options;
+        (0, errors_js_1.rejectUnknown)(unknown);
+        return (0, publish_js_1.complete)({ topic, payload, event_id: eventId, timestamp, source, limits }, this.#source);
+    }
+}
+exports.Client = Client;

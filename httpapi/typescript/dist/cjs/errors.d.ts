@@ -1,0 +1,61 @@
+import type { Amounts, SentEvent } from "./types.js";
+/** The base of all errors of this package. */
+export declare class OncelogError extends Error {
+    readonly problem: Record<string, any>;
+    name: string;
+    /** @param problem The node's error response, if there was one. */
+    constructor(message: string, problem?: Record<string, any>);
+}
+/** A limit has refused the event or the hold. */
+export declare class OverLimit extends OncelogError {
+    readonly name = "OverLimit";
+    readonly meter: string | undefined;
+    readonly totals: Amounts;
+    readonly left: Amounts;
+    /** Ignores holds, so it tells an empty balance from one that open holds have reserved. */
+    readonly balances: Amounts;
+    /** The end of the meter's window, if it has one. */
+    readonly resets: Date | undefined;
+}
+/** The request has been served and paid for. Don't do its work again. */
+export declare class AlreadyStored extends OncelogError {
+    readonly name = "AlreadyStored";
+    /** The position of the stored event. */
+    readonly id: number;
+}
+/** The same request is being served elsewhere. */
+export declare class AlreadyHeld extends OncelogError {
+    readonly name = "AlreadyHeld";
+    /** The seconds until the other hold expires, unless it's renewed. */
+    readonly expiresIn: number;
+}
+/** The key is stored with another payload. The first event stays. */
+export declare class Conflict extends OncelogError {
+    readonly name = "Conflict";
+}
+/** The call has a mistake, so repeating it won't help. */
+export declare class Invalid extends OncelogError {
+    readonly name: "Invalid" | "CursorAhead" | "Trimmed";
+}
+/** The log was restored, and lacks events that you have read. To continue, read after `lastId`. */
+export declare class CursorAhead extends Invalid {
+    readonly name = "CursorAhead";
+    readonly lastId: number;
+}
+/** Retention has removed events that you haven't read. To continue without them, pass `firstId` as `whole`. */
+export declare class Trimmed extends Invalid {
+    readonly name = "Trimmed";
+    readonly firstId: number;
+}
+/** The token doesn't allow the call, or a node has the wrong certificate. */
+export declare class Unauthorized extends OncelogError {
+    readonly name = "Unauthorized";
+}
+/** No node has responded in time, so the call may or may not have had its effect. */
+export declare class Unavailable extends OncelogError {
+    readonly name = "Unavailable";
+    /** What publish or settle has sent. A hold has none: its estimate is no bill. */
+    event?: SentEvent;
+    /** The same as a list, also for publishBatch. It's safe to send them again with publishBatch. */
+    events: SentEvent[];
+}

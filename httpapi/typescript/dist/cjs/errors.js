@@ -1,0 +1,92 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.rejectUnknown = exports.errorOf = exports.Unavailable = exports.Unauthorized = exports.Trimmed = exports.CursorAhead = exports.Invalid = exports.Conflict = exports.AlreadyHeld = exports.AlreadyStored = exports.OverLimit = exports.OncelogError = void 0;
+/** The base of all errors of this package. */
+class OncelogError extends Error {
+    problem;
+    // Each class spells out its name, because a minifier renames classes. It also tells their types apart.
+    name = "OncelogError";
+    /** @param problem The node's error response, if there was one. */
+    constructor(message, problem = {}) {
+        super(message);
+        this.problem = problem;
+    }
+}
+exports.OncelogError = OncelogError;
+/** A limit has refused the event or the hold. */
+class OverLimit extends OncelogError {
+    name = "OverLimit";
+    meter = this.problem.meter;
+    totals = this.problem.totals ?? {};
+    left = this.problem.left ?? {};
+    /** Ignores holds, so it tells an empty balance from one that open holds have reserved. */
+    balances = this.problem.balances ?? {};
+    /** The end of the meter's window, if it has one. */
+    resets = this.problem.resets && new Date(this.problem.resets);
+}
+exports.OverLimit = OverLimit;
+/** The request has been served and paid for. Don't do its work again. */
+class AlreadyStored extends OncelogError {
+    name = "AlreadyStored";
+    /** The position of the stored event. */
+    id = this.problem.id;
+}
+exports.AlreadyStored = AlreadyStored;
+/** The same request is being served elsewhere. */
+class AlreadyHeld extends OncelogError {
+    name = "AlreadyHeld";
+    /** The seconds until the other hold expires, unless it's renewed. */
+    expiresIn = this.problem.expires_in;
+}
+exports.AlreadyHeld = AlreadyHeld;
+/** The key is stored with another payload. The first event stays. */
+class Conflict extends OncelogError {
+    name = "Conflict";
+}
+exports.Conflict = Conflict;
+/** The call has a mistake, so repeating it won't help. */
+class Invalid extends OncelogError {
+    name = "Invalid";
+}
+exports.Invalid = Invalid;
+/** The log was restored, and lacks events that you have read. To continue, read after `lastId`. */
+class CursorAhead extends Invalid {
+    name = "CursorAhead";
+    lastId = this.problem.last_id ?? 0;
+}
+exports.CursorAhead = CursorAhead;
+/** Retention has removed events that you haven't read. To continue without them, pass `firstId` as `whole`. */
+class Trimmed extends Invalid {
+    name = "Trimmed";
+    firstId = this.problem.first_id;
+}
+exports.Trimmed = Trimmed;
+/** The token doesn't allow the call, or a node has the wrong certificate. */
+class Unauthorized extends OncelogError {
+    name = "Unauthorized";
+}
+exports.Unauthorized = Unauthorized;
+/** No node has responded in time, so the call may or may not have had its effect. */
+class Unavailable extends OncelogError {
+    name = "Unavailable";
+    /** What publish or settle has sent. A hold has none: its estimate is no bill. */
+    event;
+    /** The same as a list, also for publishBatch. It's safe to send them again with publishBatch. */
+    events = [];
+}
+exports.Unavailable = Unavailable;
+/** @internal */
+function errorOf(problem) {
+    const kind = {
+        over_limit: OverLimit, stored: AlreadyStored, held: AlreadyHeld, cursor_ahead: CursorAhead, trimmed: Trimmed,
+    }[problem.code ?? ""] ?? Invalid;
+    return new kind(problem.detail, problem);
+}
+exports.errorOf = errorOf;
+/** @internal Catches what types can't in JavaScript: with `event_id` for `eventId`, each retry would be billed. */
+function rejectUnknown(options) {
+    const [name] = Object.keys(options);
+    if (name !== undefined)
+        throw new Invalid(`there is no option ${name}`);
+}
+exports.rejectUnknown = rejectUnknown;

@@ -1,0 +1,45 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.copy = exports.parse = exports.stringify = void 0;
+// JSON that keeps every digit of a bigint. Node.js 20 has neither JSON.rawJSON nor access to a number's source.
+const node_crypto_1 = require("node:crypto");
+const errors_js_1 = require("./errors.js");
+// Inside JSON.stringify and JSON.parse, a bigint is a string with this prefix, which no payload can guess.
+const MARK = (0, node_crypto_1.randomUUID)();
+const MARKED = new RegExp(`"${MARK}(-?\\d+)"`, "g");
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+const isOpaque = (item) => item instanceof Map || item instanceof Set || item instanceof Promise;
+function stringify(value) {
+    let marked = false;
+    try {
+        const text = JSON.stringify(value, function (name, item) {
+            // JSON.stringify would send these as null and {}, and a meter would count nothing.
+            if ((typeof item === "number" && !Number.isFinite(item)) || isOpaque(item)) {
+                throw new TypeError(`${item} is not a JSON value`);
+            }
+            if (item === null && this[name] instanceof Date)
+                throw new TypeError(`${name} is an invalid Date`);
+            if (typeof item !== "bigint")
+                return item;
+            marked = true;
+            return MARK + item;
+        });
+        return marked ? text.replace(MARKED, "$1") : text;
+    }
+    catch (error) {
+        throw new errors_js_1.Invalid(`can't be sent as JSON: ${error.message}`);
+    }
+}
+exports.stringify = stringify;
+function parse(text) {
+    if (!/[:,[]-?\d{16}/.test(text))
+        return JSON.parse(text);
+    const isLarge = (token) => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
+    return JSON.parse(text.replace(STRING_OR_NUMBER, (token) => (isLarge(token) ? `"${MARK}${token}"` : token)), (_, item) => (typeof item === "string" && item.startsWith(MARK) ? BigInt(item.slice(MARK.length)) : item));
+}
+exports.parse = parse;
+/** Returns a value as a node would get it, so that the caller can keep changing the original. */
+function copy(value) {
+    return parse(stringify(value));
+}
+exports.copy = copy;

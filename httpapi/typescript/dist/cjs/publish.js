@@ -1,0 +1,93 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.publishBatch = exports.publish = exports.complete = void 0;
+// Events on their way to a node, and the receipts that come back.
+const node_crypto_1 = require("node:crypto");
+const errors_js_1 = require("./errors.js");
+const json_js_1 = require("./json.js");
+const queue_js_1 = require("./queue.js");
+/** @internal Returns a copy of an event with the fields that the caller has left out. */
+function complete(event, source) {
+    if (typeof event !== "object" || !event)
+        throw new errors_js_1.Invalid("an event must be an object with a topic and a payload");
+    const whole = {
+        ...event,
+        event_id: event.event_id ?? (0, node_crypto_1.randomUUID)(),
+        timestamp: event.timestamp ?? new Date().toISOString(),
+        source: event.source ?? source,
+    };
+    if (event.limits) {
+        // JSON leaves out a limit that is undefined, which would switch it off. A node rejects null.
+        whole.limits = Object.fromEntries(Object.entries(event.limits).map(([meter, limit]) => [meter, limit ?? null]));
+    }
+    return whole;
+}
+exports.complete = complete;
+/** @internal */
+async function publish(cluster, event, signal) {
+    let receipt;
+    try {
+        const call = new queue_js_1.Call(cluster, { method: "POST", path: "/publish", body: (0, json_js_1.stringify)(event) }, signal);
+        receipt = receiptOf(await call.join(), event);
+    }
+    catch (error) {
+        throw error instanceof errors_js_1.Unavailable ? Object.assign(error, { event, events: [event] }) : error;
+    }
+    if (receipt.conflict) {
+        throw new errors_js_1.Conflict(`"${event.event_id}" is already stored with another payload, at position ${receipt.id}`);
+    }
+    return receipt;
+}
+exports.publish = publish;
+/** @internal */
+async function publishBatch(cluster, events) {
+    const receipts = new Array(events.length);
+    const lines = [];
+    events.forEach((event, index) => {
+        try {
+            lines.push({ index, text: (0, json_js_1.stringify)(event) + "\n" });
+        }
+        catch (error) {
+            const errors = [{ pointer: "", detail: error.message }];
+            receipts[index] = receiptOf({ status: "invalid", errors }, event);
+        }
+    });
+    try {
+        for (const part of partsOf(lines)) {
+            const body = part.map((line) => line.text).join("");
+            await new queue_js_1.Call(cluster, { method: "POST", path: "/publish/batch", body, lines: true }).run(({ text }) => {
+                // Even a 200 lacks results if the node failed halfway.
+                const results = text.trimEnd().split("\n");
+                if (results.length !== part.length)
+                    throw new Error(`${results.length} results for ${part.length} events`);
+                part.forEach(({ index }, i) => (receipts[index] = receiptOf(JSON.parse(results[i]), events[index])));
+            });
+        }
+    }
+    catch (error) {
+        throw error instanceof errors_js_1.Unavailable ? Object.assign(error, { events }) : error;
+    }
+    return receipts;
+}
+exports.publishBatch = publishBatch;
+function* partsOf(lines) {
+    let part = [];
+    let length = 0;
+    for (const line of lines) {
+        const bytes = Buffer.byteLength(line.text);
+        if (part.length === queue_js_1.BATCH_EVENTS || (part.length > 0 && length + bytes > queue_js_1.BATCH_BYTES)) {
+            yield part;
+            [part, length] = [[], 0];
+        }
+        part.push(line);
+        length += bytes;
+    }
+    if (part.length > 0)
+        yield part;
+}
+function receiptOf(result, event) {
+    const { status, id, conflict = false, errors = [], totals = {}, left = {}, balances = {}, detail } = result;
+    if (!["stored", "duplicate", "refused", "invalid"].includes(status))
+        throw new Error(detail ?? "not a receipt");
+    return { status, eventId: event.event_id, id, conflict, errors, totals, left, balances };
+}

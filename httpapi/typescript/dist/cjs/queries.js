@@ -1,0 +1,102 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.conditions = exports.select = exports.names = exports.events = exports.totals = void 0;
+// Reads totals and events.
+const exchange_js_1 = require("./exchange.js");
+const errors_js_1 = require("./errors.js");
+const json_js_1 = require("./json.js");
+const queue_js_1 = require("./queue.js");
+const PAGE_EVENTS = 200;
+const WAIT = 1; // seconds. While a node waits for events, it looks like a frozen one.
+/** @internal */
+function totals(cluster, path, parameters) {
+    return new queue_js_1.Call(cluster, { method: "GET", path: `${path}?${queryOf(parameters)}` }).run(({ text }) => {
+        const result = JSON.parse(text);
+        if (!Array.isArray(result.rows))
+            throw new Error("the response has no rows");
+        return result;
+    });
+}
+exports.totals = totals;
+/** @internal Follows the links between pages. A link is valid at every node, and notices a restored log. */
+async function* events(cluster, options) {
+    const { topics, where, eventId, limit, follow, signal, ...others } = options;
+    if (follow && (others.order ?? "id") !== "id")
+        throw new errors_js_1.Invalid('follow needs the order "id"');
+    let left = limit ?? Infinity;
+    const selection = { ...select(topics), where: conditions(where), event_id: eventId };
+    let query = queryOf({ ...selection, ...others, limit: Math.min(left, PAGE_EVENTS) });
+    while (left !== 0 && !signal?.aborted) {
+        const request = { method: "GET", path: `/events?${query}` };
+        // While it waits for events, a request must not keep other calls waiting in a queue.
+        const page = await (follow
+            ? new exchange_js_1.Exchange(cluster, { ...request, wait: WAIT }).run(readPage)
+            : new queue_js_1.Call(cluster, request).run(readPage));
+        for (const event of page.events) {
+            if (signal?.aborted)
+                return;
+            yield event;
+            if (--left <= 0)
+                return;
+        }
+        if (!page.next || (!follow && !page.more))
+            return;
+        if (follow && page.events.length === 0 && query.get("consistency") !== "stale" && !signal?.aborted) {
+            // A node that is cut off also ends a wait without events. A read of nothing shows that sooner than the
+            // next wait, and makes the client prefer another node.
+            await new exchange_js_1.Exchange(cluster, { method: "GET", path: "/events?before=1" }).run(() => { });
+        }
+        query = new URLSearchParams(page.next);
+        // The first request doesn't wait, so that after: "last" becomes a position immediately.
+        if (follow)
+            query.set("wait", String(WAIT));
+    }
+}
+exports.events = events;
+function readPage({ headers, text }) {
+    const link = /\?([^>]*)>; rel="(\w+)"/.exec(String(headers.link));
+    // A node only leaves out the link if no event can follow.
+    if (!link && !headers["oncelog-log"])
+        throw new Error("the response has no Link");
+    return { events: (0, json_js_1.parse)(text), next: link?.[1], more: link?.[2] === "next" };
+}
+/** @internal */
+function names(given = []) {
+    return typeof given === "string" ? [given] : given;
+}
+exports.names = names;
+/** @internal Only "topics" takes prefixes, and only "topic" warns about a misspelled name. */
+function select(topics) {
+    const listed = names(topics);
+    return { [listed.some((name) => name.endsWith("*")) ? "topics" : "topic"]: listed };
+}
+exports.select = select;
+/** @internal Turns an object into conditions. Its values are quoted, so they can come from a customer. */
+function conditions(where = []) {
+    if (typeof where === "string" || Array.isArray(where))
+        return names(where);
+    return Object.entries(where).flatMap(([field, wanted]) => {
+        const values = [wanted].flat();
+        // Leaving the condition out would select everyone's events.
+        if (values.length === 0 || values.some((value) => value == null)) {
+            throw new errors_js_1.Invalid(`where has no value for "${field}"`);
+        }
+        const name = /[=!<>~" ]/.test(field) ? (0, json_js_1.stringify)(field) : field;
+        return values.map((value) => `${name}=${(0, json_js_1.stringify)(textOf(value))}`);
+    });
+}
+exports.conditions = conditions;
+function queryOf(parameters) {
+    const query = new URLSearchParams();
+    for (const [name, given] of Object.entries(parameters)) {
+        for (const value of [given].flat()) {
+            // "grouped" is the only switch that is on by default.
+            if (value != null && (value !== false || name === "grouped"))
+                query.append(name, textOf(value));
+        }
+    }
+    return query;
+}
+function textOf(value) {
+    return String(value instanceof Date ? value.toJSON() : value);
+}

@@ -1,0 +1,194 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.Queue = exports.Call = exports.BATCH_BYTES = exports.BATCH_EVENTS = void 0;
+// Bounds the requests in progress, and joins the events or holds that wait into batches. There is no timer: a call
+// only waits while its queue has all the requests that it may have.
+const errors_js_1 = require("./errors.js");
+const exchange_js_1 = require("./exchange.js");
+exports.BATCH_EVENTS = 1000;
+exports.BATCH_BYTES = 2 ** 20; // the default limit of nginx
+const MOST_REQUESTS = 16;
+const MOST_BATCHES = 2;
+const ALONE = Symbol(); // the outcome of a call that must be sent again, in a request of its own
+/** @internal What one caller waits for. */
+class Call {
+    cluster;
+    request;
+    signal;
+    bytes;
+    deadline;
+    wanted = false;
+    queued = false;
+    /** The requests that have carried it, and the end of the last one. */
+    exchanges = [];
+    delivered;
+    read;
+    finish;
+    constructor(cluster, request, signal) {
+        this.cluster = cluster;
+        this.request = request;
+        this.signal = signal;
+        this.bytes = Buffer.byteLength(request.body ?? "");
+        this.deadline = performance.now() + cluster.timeout;
+    }
+    /** Returns what `read` makes of the response. */
+    async run(read, joins = false) {
+        this.read = read;
+        const outcome = this.signal?.aborted ? this.signal : await this.#wait(joins);
+        if (outcome === ALONE)
+            return this.run(read);
+        if (this.signal && outcome === this.signal)
+            throw this.signal.reason;
+        if (outcome instanceof errors_js_1.Unavailable)
+            throw this.cluster.unavailable(); // Each caller adds its own event to it.
+        if (outcome instanceof errors_js_1.OncelogError)
+            throw outcome;
+        return outcome;
+    }
+    /** Returns the result of an event or a hold, which may travel with others. */
+    join() {
+        return this.run(({ text }) => this.check(JSON.parse(text)), this.bytes < exports.BATCH_BYTES / 16);
+    }
+    check(result) {
+        const expected = this.request.path === "/holds" ? ["held"] : ["stored", "duplicate"];
+        if (!expected.includes(result.status))
+            throw new Error(`unexpected status ${result.status}`);
+        return result;
+    }
+    #wait(joins) {
+        const { cluster, request, signal } = this;
+        const queue = (cluster.queues[joins ? request.path : request.method] ??= new Queue(cluster, joins));
+        return new Promise((resolve) => {
+            let timer;
+            const aborting = signal && callsOf(signal).add(this);
+            this.wanted = true;
+            this.finish = (outcome) => {
+                this.wanted = false;
+                clearTimeout(timer);
+                aborting?.delete(this);
+                resolve(outcome);
+            };
+            const watch = () => {
+                const left = queue.deadline(this) - performance.now();
+                if (left <= 0)
+                    return this.finish(cluster.unavailable());
+                timer = setTimeout(watch, Math.min(Math.ceil(left), 2 ** 31 - 1));
+                if (request.background)
+                    timer.unref();
+            };
+            queue.add(this);
+            watch();
+        });
+    }
+}
+exports.Call = Call;
+const bySignal = new WeakMap();
+/** Returns the calls that a signal ends. They share a listener, because Node.js warns about more than ten. */
+function callsOf(signal) {
+    if (!bySignal.has(signal)) {
+        bySignal.set(signal, new Set());
+        signal.addEventListener?.("abort", () => callsOf(signal).forEach((call) => call.finish(signal)));
+    }
+    return bySignal.get(signal);
+}
+/** @internal */
+class Queue {
+    cluster;
+    joins;
+    #waiting = new Set(); // in their order
+    #running = 0;
+    #responded = 0;
+    constructor(cluster, joins) {
+        this.cluster = cluster;
+        this.joins = joins;
+    }
+    deadline(call) {
+        // While the calls ahead get responses, the wait is this client's own delay, and not an outage.
+        return call.queued ? Math.max(call.deadline, this.#responded + this.cluster.timeout) : call.deadline;
+    }
+    add(call) {
+        call.queued = true;
+        this.#waiting.add(call);
+        if (this.#running < (this.joins ? MOST_BATCHES : MOST_REQUESTS))
+            void this.#serve();
+    }
+    async #serve() {
+        this.#running++;
+        await null; // The calls of a Promise.all join the first batch, and their time doesn't count as a node's silence.
+        while (this.#waiting.size > 0)
+            await this.#deliver(this.#take());
+        this.#running--;
+    }
+    #take() {
+        const calls = [];
+        let bytes = "[".length;
+        for (const call of this.#waiting) {
+            bytes += call.bytes + ",".length;
+            if (calls.length > 0 && (!this.joins || calls.length === exports.BATCH_EVENTS || bytes > exports.BATCH_BYTES))
+                break;
+            this.#waiting.delete(call);
+            call.deadline = this.deadline(call);
+            call.queued = false;
+            if (call.wanted)
+                calls.push(call);
+        }
+        return calls;
+    }
+    /** Finishes the calls. A call that a batch was rejected for is sent alone, to get exactly its own error. */
+    async #deliver(calls) {
+        for (; calls.length > 0; calls = calls.filter((call) => call.wanted)) {
+            try {
+                (await this.#send(calls)).forEach((outcome, index) => calls[index].finish(outcome));
+            }
+            catch (thrown) {
+                const error = thrown instanceof errors_js_1.OncelogError ? thrown : new errors_js_1.OncelogError(String(thrown));
+                if (error instanceof errors_js_1.Unavailable)
+                    return calls.forEach((call) => call.finish(error));
+                if (calls.length === 1 && !(error instanceof exchange_js_1.Postponed))
+                    calls[0].finish(error);
+                else
+                    for (const call of blamed(calls, error))
+                        call.finish(ALONE);
+            }
+            this.#responded = performance.now();
+        }
+    }
+    #send(calls) {
+        const request = { ...calls[0].request, shared: this.joins };
+        if (calls.length > 1) {
+            request.path += "/batch";
+            request.body = `[${calls.map((call) => call.request.body).join(",")}]`;
+        }
+        const read = (response) => {
+            if (calls.length === 1)
+                return [calls[0].read(response)];
+            const { results } = JSON.parse(response.text);
+            return calls.map((call, index) => outcomeOf(call, results[index]));
+        };
+        const exchange = new exchange_js_1.Exchange(this.cluster, request);
+        const deadline = Math.max(...calls.map((call) => call.deadline));
+        const delivered = exchange.run(read, deadline, () => calls.some((call) => call.wanted));
+        for (const call of calls) {
+            call.exchanges.push(exchange);
+            call.delivered = delivered;
+        }
+        return delivered;
+    }
+}
+exports.Queue = Queue;
+/** Returns the calls that a rejection names in pointers such as /3/payload, or else all. */
+function blamed(calls, { problem }) {
+    const indexes = new Set([problem.errors].flat().map((field) => String(field?.pointer).split("/")[1]));
+    const named = calls.filter((_, index) => indexes.has(String(index)));
+    return named.length > 0 ? named : calls;
+}
+/** Turns a result in a batch into what the call would have gotten alone. */
+function outcomeOf(call, result) {
+    if (result.status === "refused") {
+        const detail = `refused by the limit of ${result.meter ?? "a meter"}; to try again, use a new event_id`;
+        return (0, errors_js_1.errorOf)({ ...result, status: 402, code: "over_limit", detail });
+    }
+    if (typeof result.status === "number")
+        return [402, 409].includes(result.status) ? (0, errors_js_1.errorOf)(result) : ALONE;
+    return call.check(result);
+}

@@ -1,0 +1,230 @@
+/** A JSON object. A bigint is sent as a number, and a Date in RFC 3339. */
+export declare type Payload = Record<string, any>;
+/** The totals that meters must not exceed, by the meters' names. */
+export declare type Limits = Record<string, number | bigint | string>;
+/** Exact decimal numbers, by the names of meters or fields. */
+export declare type Amounts = Record<string, string>;
+/** A Date, a text such as "2026-03-01T10:15Z", or Unix time. */
+export declare type Time = Date | string | number;
+export declare type Names = string | readonly string[];
+/**
+ * Either `{ customer: "acme" }`, where a value is literal text and a list means "one of these", or
+ * conditions such as `["status<400"]`.
+ */
+export declare type Where = Record<string, Literal | readonly Literal[]> | Names;
+export declare type Literal = string | number | bigint | boolean;
+/** An AbortSignal. Under that name, it would need the types of Node.js or of a browser. */
+export interface Signal {
+    readonly aborted: boolean;
+    readonly reason?: unknown;
+    addEventListener?(type: "abort", listener: () => void): void;
+}
+export interface ClientOptions {
+    /** The nodes' URLs. The default is ONCELOG_TARGETS, or else http://127.0.0.1:8080. */
+    targets?: Names | undefined;
+    /** The default comes from ONCELOG_TOKEN_FILE or ONCELOG_TOKEN. */
+    token?: string | undefined;
+    /** The file with the cluster's certificate. The default is ONCELOG_CA_FILE. */
+    caFile?: string | undefined;
+    /** The source of events that have none. The default is this machine's name. */
+    source?: string | undefined;
+    /** How many seconds a call can take, with all its retries. The default is 10. */
+    timeout?: number | undefined;
+}
+export interface PublishOptions {
+    /** The key that makes a retry safe. It's random by default. */
+    eventId?: string | undefined;
+    /** The default is the current time. */
+    timestamp?: Time | undefined;
+    source?: string | undefined;
+    limits?: Limits | undefined;
+    /** Ends the call with the signal's reason. An event may still be stored, and a hold is released. */
+    signal?: Signal | undefined;
+}
+export interface HoldOptions extends PublishOptions {
+    limits: Limits;
+    /** How many seconds the hold lasts. The default is five minutes. */
+    ttl?: number | string | undefined;
+}
+/** A whole event, with the API's field names. */
+export interface NewEvent {
+    topic: string;
+    payload: Payload;
+    event_id?: string | undefined;
+    timestamp?: Time | undefined;
+    source?: string | undefined;
+    limits?: Limits | undefined;
+}
+export interface SentEvent extends NewEvent {
+    event_id: string;
+    timestamp: Time;
+    source: string;
+}
+export interface StoredEvent {
+    /** The position in the log. */
+    id: number;
+    topic: string;
+    event_id: string;
+    timestamp: string;
+    source: string;
+    /** Integers that are too large for a number are bigints. */
+    payload: Payload;
+    processed_at: string;
+}
+export interface Delivery extends StoredEvent {
+    lane: number;
+    attempt: number;
+}
+export interface Receipt {
+    /** Only a batch has "refused" and "invalid" receipts. */
+    status: "stored" | "duplicate" | "refused" | "invalid";
+    eventId: string;
+    /** The position of the stored event. */
+    id?: number;
+    /** Whether the key is stored with another payload. */
+    conflict: boolean;
+    errors: {
+        pointer: string;
+        detail: string;
+    }[];
+    totals: Amounts;
+    left: Amounts;
+    /** The balances of a refused event, without any holds. */
+    balances: Amounts;
+}
+/** The body of PUT /meters/{name}. */
+export interface MeterDefinition {
+    topics: Names;
+    where?: Where | undefined;
+    sum?: string | undefined;
+    by?: Names | undefined;
+    window?: string | undefined;
+    zone?: string | undefined;
+    /** The topic of grants. With it, the meter keeps a balance for each group. */
+    grants?: string | undefined;
+}
+export interface TotalsQuery {
+    where?: Where | undefined;
+    since?: Time | undefined;
+    until?: Time | undefined;
+    window?: string | undefined;
+    empty?: boolean | undefined;
+    top?: number | undefined;
+    consistency?: "linearizable" | "stale" | undefined;
+}
+/** The parameters of GET /meters/{name}/totals. */
+export interface MeterQuery extends TotalsQuery {
+    /** Selects the window that contains this time, which can be "now". */
+    at?: Time | undefined;
+    /** Adds `held` to each row. */
+    held?: boolean | undefined;
+    /** With false, the selected groups are added up. */
+    grouped?: boolean | undefined;
+}
+/** The parameters of GET /aggregate. */
+export interface AggregateQuery extends TotalsQuery {
+    topics?: Names | undefined;
+    source?: string | undefined;
+    search?: Names | undefined;
+    sum?: Names | undefined;
+    min?: Names | undefined;
+    max?: Names | undefined;
+    avg?: Names | undefined;
+    distinct?: Names | undefined;
+    last?: Names | undefined;
+    by?: Names | undefined;
+    zone?: string | undefined;
+    after?: number | undefined;
+    before?: number | undefined;
+    log?: string | undefined;
+    expect?: number | undefined;
+    whole?: number | undefined;
+}
+/** A row only has the fields that its query or its meter asks for. */
+export interface Row {
+    window?: string;
+    by?: Record<string, string | null>;
+    count: number;
+    sum?: Amounts;
+    held?: Amounts;
+    min?: Record<string, string | null>;
+    max?: Record<string, string | null>;
+    avg?: Record<string, string | null>;
+    distinct?: Record<string, number>;
+    last?: Record<string, string | null>;
+    balance?: string;
+    credit?: string;
+    /** Only if `where` names one group. */
+    allowances?: Allowance[];
+}
+/** A part of a balance that expires. */
+export interface Allowance {
+    starts?: string;
+    expires: string;
+    granted: string;
+    used: string;
+    left: string;
+    overage: string;
+    valid: boolean;
+}
+/** The response of a meter or an aggregation, with the API's field names. */
+export interface Totals {
+    rows: Row[];
+    /** Likely mistakes in the query, such as a misspelled topic. */
+    warnings: {
+        code: string;
+        parameter: string;
+        value: string;
+        detail: string;
+    }[];
+    log: string;
+    through: number;
+    count: number;
+    skipped: {
+        field: string;
+        count: number;
+        first_id: number;
+    }[];
+    other_groups: number;
+    removed: number;
+    erased: number;
+    permalink?: string;
+}
+/** The parameters of GET /events. */
+export interface EventsOptions {
+    topics?: Names | undefined;
+    eventId?: string | undefined;
+    source?: string | undefined;
+    where?: Where | undefined;
+    search?: Names | undefined;
+    lists?: boolean | undefined;
+    since?: Time | undefined;
+    until?: Time | undefined;
+    zone?: string | undefined;
+    order?: "id" | "-id" | "timestamp" | "-timestamp" | undefined;
+    /** The most events in all. */
+    limit?: number | undefined;
+    consistency?: "linearizable" | "stale" | undefined;
+    log?: string | undefined;
+    whole?: number | undefined;
+    before?: number | undefined;
+    /** A position, or "last" for only new events. */
+    after?: number | "last" | undefined;
+    /** Keeps waiting for new events. */
+    follow?: boolean | undefined;
+    /** Ends the iteration. */
+    signal?: Signal | undefined;
+}
+/** The settings of PUT /consumers/{name}. An existing consumer keeps those that you leave out. */
+export interface ConsumeOptions {
+    topics?: Names | undefined;
+    source?: string | undefined;
+    where?: Where | undefined;
+    key?: string | undefined;
+    lanes?: number | undefined;
+    after?: number | "last" | undefined;
+    leaseSeconds?: number | undefined;
+    maxAttempts?: number | undefined;
+    /** Makes the worker finish the event in progress, give back the others, and return. */
+    signal?: Signal | undefined;
+}

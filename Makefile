@@ -14,6 +14,7 @@ COUNT ?= 20
 MINUTES ?= 5
 KILLS ?= 30
 PAUSES ?= 5
+CUTS ?= 5
 ROLLS ?= 5
 PROFILE ?= default
 REPORT ?= bin/failover
@@ -119,9 +120,9 @@ faults: ## the tests of nodes and their parts, COUNT times each (20); some with 
 	$(GO_TEST) -tags long -count=$(COUNT) -timeout 0 -run '$(ONLY)' ./cluster ./gossip ./node/... ./raftfsm/...
 
 .PHONY: failover
-failover: ## what a lost leader costs: KILLS (30), PAUSES (5), ROLLS (5), PROFILE (default); tables, and JSON in REPORT (bin/failover)
-	ONCELOG_KILLS=$(KILLS) ONCELOG_PAUSES=$(PAUSES) ONCELOG_ROLLS=$(ROLLS) ONCELOG_RAFT_PROFILE=$(PROFILE) ONCELOG_REPORT=$(abspath $(REPORT)) \
-		go test -tags long ./cluster -run '^(TestLeaderKilledAgainAndAgain|TestLeaderPausedAgainAndAgain|TestRollingRestart)$$' -parallel 1 -count=1 -v -timeout 0
+failover: ## what a lost leader costs: KILLS (30), PAUSES (5), CUTS (5), ROLLS (5), PROFILE (default); tables, and JSON in REPORT (bin/failover)
+	ONCELOG_KILLS=$(KILLS) ONCELOG_PAUSES=$(PAUSES) ONCELOG_CUTS=$(CUTS) ONCELOG_ROLLS=$(ROLLS) ONCELOG_RAFT_PROFILE=$(PROFILE) ONCELOG_REPORT=$(abspath $(REPORT)) \
+		go test -tags long ./cluster -run '^(TestLeader(Killed|Paused|CutOff)AgainAndAgain|TestRollingRestart)$$' -parallel 1 -count=1 -v -timeout 0
 
 .PHONY: saturate
 saturate: ## no election in MINUTES (5) of more load than the machine can take, PROFILE (default)
@@ -134,6 +135,11 @@ lint: ## the linter, at its pinned version
 .PHONY: packages-lint
 packages-lint: ## flake8, mypy and tsc on the packages for Python and TypeScript
 	cluster/packages/lint
+
+.PHONY: packages-earlier
+packages-earlier: ## the scenarios and examples of 0.4.0 and 0.5.0 with today's packages; some with ONLY=Hold
+	cluster/packages/earlier 8f90b44c9c0f98a8cf722da03168a903aae95804 -run '$(ONLY)'
+	cluster/packages/earlier 8b6f36c32948ffd912056aaadfe8efbd70567cea -run '$(ONLY)'
 
 .PHONY: fuzz
 fuzz: ## every fuzz target in turn, FUZZTIME each (30s)

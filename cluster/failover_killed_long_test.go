@@ -24,7 +24,7 @@ import (
 // not see an error, and every event must be counted exactly once.
 func TestLeaderKilledAgainAndAgain(t *testing.T) {
 	t.Parallel()
-	loseLeaders(t, loss{"leader killed", (*Node).Kill, (*Node).Start}, numberFrom(t, killsVariable, 3))
+	loseLeaders(t, profiled(t), loss{"leader killed", (*Node).Kill, (*Node).Start}, numberFrom(t, killsVariable, 3))
 }
 
 // Kills all nodes three times while events are published. Every acknowledged event must still be

@@ -26,12 +26,11 @@ type loss struct {
 // Does the same with a leader that is paused until the others have a new one.
 func TestLeaderPausedAgainAndAgain(t *testing.T) {
 	t.Parallel()
-	loseLeaders(t, loss{"leader paused", (*Node).Pause, (*Node).Continue}, numberFrom(t, pausesVariable, 1))
+	loseLeaders(t, profiled(t), loss{"leader paused", (*Node).Pause, (*Node).Continue}, numberFrom(t, pausesVariable, 1))
 }
 
-func loseLeaders(t *testing.T, l loss, times int) {
+func loseLeaders(t *testing.T, c *Cluster, l loss, times int) {
 	t.Helper()
-	c := profiled(t)
 	report := newFailovers(l.what)
 	var sent, unique uint64
 	var rounds []*trial
@@ -92,7 +91,7 @@ func loseLeaderUnderLoad(t *testing.T, c *Cluster, l loss) (*trial, loadgen.Repo
 		require.NoError(t, tr.meter.WaitAcked(ctx, between))
 		lost, since := tr.meter.ResetGap(), time.Now()
 		require.NoError(t, l.bring(old))
-		next, err := c.Leader(ctx)
+		next, err := c.LeaderAmong(ctx, survivors...)
 		require.NoError(t, err)
 		require.NotEqual(t, old.Name(), next.Name())
 		require.NoError(t, tr.meter.WaitAcked(ctx, lost+between), "writes flow again")

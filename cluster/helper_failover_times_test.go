@@ -34,8 +34,14 @@ const (
 // profiled starts processes with the Raft profile and secret from the environment.
 func profiled(t *testing.T) *Cluster {
 	t.Helper()
-	profile := node.RaftProfile(os.Getenv(profileVariable))
-	c, err := StartProcesses(t.Context(), nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir(), RaftProfile: profile, SecretFile: os.Getenv(secretVariable)})
+	return profiledWith(t, Options{})
+}
+
+func profiledWith(t *testing.T, o Options) *Cluster {
+	t.Helper()
+	o.Timeout, o.Dir = patience, t.TempDir()
+	o.RaftProfile, o.SecretFile = node.RaftProfile(os.Getenv(profileVariable)), os.Getenv(secretVariable)
+	c, err := StartProcesses(t.Context(), nodetest.Program(t), o)
 	require.NoError(t, err)
 	closeLater(t, c)
 	return c

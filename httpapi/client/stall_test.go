@@ -60,7 +60,7 @@ func serve(t *testing.T, answer step) string {
 	return host
 }
 
-// eachStall runs a test with a node that is frozen, and with one that is cut off.
+// eachStall runs a test with a frozen node, and with a node that is cut off.
 func eachStall(t *testing.T, test func(t *testing.T, stalled step)) {
 	t.Helper()
 	t.Parallel()

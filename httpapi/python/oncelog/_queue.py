@@ -77,7 +77,7 @@ class _Batch:
     """The calls that share a slot of their queue."""
 
     def __init__(self) -> None:
-        self.calls: dict[Call, Future] = {}  # A call that is sent again waits for another future.
+        self.calls: dict[Call, Future] = {}  # A retried call waits for another future.
         self.outcomes: dict[Call, object] = {}
 
 

@@ -186,6 +186,23 @@ func BenchmarkScan(b *testing.B) {
 	}
 }
 
+// BenchmarkOneAtATime scans events that were published one at a time, in turns with the same events from batches.
+func BenchmarkOneAtATime(b *testing.B) {
+	n := *benchEvents / 5
+	singles, batches := NewRunner(usageStore(b, n, 1)), NewRunner(usageStore(b, n, 1000))
+	var singly, batched timings
+	for b.Loop() {
+		var got, want digest
+		singly.add(cpuTime, func() { got = mustDigest(b, singles, billing("status<400")) })
+		batched.add(cpuTime, func() { want = mustDigest(b, batches, billing("status<400")) })
+		require.Equal(b, want, got)
+	}
+	b.ReportMetric(float64(n)/1e6/median(singly.elapsed), "M/s-singles")
+	b.ReportMetric(float64(n)/1e6/median(batched.elapsed), "M/s-batches")
+	b.ReportMetric(median(batched.elapsed)/median(singly.elapsed), "singles/batches")
+	b.ReportMetric(median(batched.cpu)/median(singly.cpu), "singles/batches-by-CPU")
+}
+
 // BenchmarkTenTimesTheEvents compares two stores whose totals have the same 30,000 rows.
 func BenchmarkTenTimesTheEvents(b *testing.B) {
 	runners := []*Runner{NewRunner(usageStore(b, *benchEvents/10, 1000)), NewRunner(usageStore(b, *benchEvents, 1000))}

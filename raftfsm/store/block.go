@@ -66,9 +66,15 @@ type block struct {
 	written []byte
 }
 
-func decodeBlock(first uint64, value []byte) (block, error) {
+func decodeBlock(first uint64, value []byte) (b block, err error) {
+	err = b.decode(first, value)
+	return b, err
+}
+
+// decode is decodeBlock without a copy of the result. After an error, b must not be used.
+func (b *block) decode(first uint64, value []byte) error {
 	if len(value) < blockHeader {
-		return block{}, fmt.Errorf("block %d: %w: header cut off", first, oncelog.ErrCorrupt)
+		return fmt.Errorf("block %d: %w: header cut off", first, oncelog.ErrCorrupt)
 	}
 	n := uint64(binary.BigEndian.Uint32(value[8:]))
 	shrunk := n&shrunkBit != 0
@@ -76,22 +82,18 @@ func decodeBlock(first uint64, value []byte) (block, error) {
 	// Ids start at 1, and no block is written empty. A corrupted n must neither reach beyond the value nor
 	// make the ids wrap around.
 	if first == 0 || n == 0 || n > uint64(len(value)-blockHeader)/4 || first+n < first {
-		return block{}, fmt.Errorf("block %d: %w: %d events in %d bytes", first, oncelog.ErrCorrupt, n, len(value))
+		return fmt.Errorf("block %d: %w: %d events in %d bytes", first, oncelog.ErrCorrupt, n, len(value))
 	}
 	split := blockHeader + 4*int(n)
-	b := block{
-		first:       first,
-		processedAt: int64(binary.BigEndian.Uint64(value)),
-		ends:        value[blockHeader:split],
-		records:     value[split:],
-	}
+	b.first, b.processedAt = first, int64(binary.BigEndian.Uint64(value))
+	b.ends, b.records, b.written = value[blockHeader:split], value[split:], nil
 	if shrunk {
 		if len(b.records) < sha256.Size {
-			return block{}, fmt.Errorf("block %d: %w: hash cut off", first, oncelog.ErrCorrupt)
+			return fmt.Errorf("block %d: %w: hash cut off", first, oncelog.ErrCorrupt)
 		}
 		b.written, b.records = b.records[:sha256.Size], b.records[sha256.Size:]
 	}
-	return b, b.check()
+	return b.check()
 }
 
 // check returns an error if the invariant of ends and records doesn't hold.

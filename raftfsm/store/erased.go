@@ -55,6 +55,9 @@ func (s ErasedSet) First() uint64 { return s.events[0].ID }
 
 // within returns the events from lo to hi.
 func (s ErasedSet) within(lo, hi uint64) []ErasedEvent {
+	if len(s.events) == 0 { // the usual case, and a scan asks for each block
+		return nil
+	}
 	compare := func(e ErasedEvent, id uint64) int { return cmp.Compare(e.ID, id) }
 	from, _ := slices.BinarySearchFunc(s.events, lo, compare)
 	n, found := slices.BinarySearchFunc(s.events[from:], hi, compare)

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,8 @@ const (
 	// 3 ms. Finding a block costs as much as reading blockCost bytes.
 	stepBytes = 2 << 20
 	blockCost = 512
+	// askBytes is how much work a worker does before it asks again whether its fold is full.
+	askBytes = 8 << 10
 )
 
 // errOvertaken ends a parallel scan whose result would be incomplete.
@@ -53,7 +56,7 @@ func (p Pace) stepIf(ctx context.Context, isPaced bool, step func() error) error
 type Fold interface {
 	// Add must not keep the event's bytes, and must not call the store.
 	Add(e *query.Event)
-	// Full ends a step early, at the end of a block.
+	// Full ends a step early, at the end of a block. If blocks are small, it's only called after several.
 	Full() bool
 }
 
@@ -219,43 +222,66 @@ func (k *ScanWorker) Step() (more bool, err error) {
 	}
 	defer k.scan.plan.store.genMu.RUnlock()
 	r := reader{gen: gen}
-	k.cost = 0
-	err = r.read(k, k.visit)
+	err = r.close(k.readStep(&r))
 	if errors.Is(err, errRemoved) {
 		err = errOvertaken
 	}
 	return k.at <= k.end || k.scan.taken.Load() < k.scan.Parts(), err
 }
 
-// next returns the block with the worker's next event, or no block at the end of the step.
-func (k *ScanWorker) next(r *reader) (b block, err error) {
-	for k.at = k.skip(k.at); k.at > k.stretch.last; {
-		// Stretches without candidates never reach visit, so the cost is checked here too. Otherwise, their
-		// lookups could keep genMu locked for the whole scan.
-		if k.at = k.stretch.last + 1; k.cost >= stepBytes || !k.nextStretch() {
-			return block{}, nil
+// readStep reads the blocks of one step. Unlike [reader.read], it decodes them all in one place. If each has
+// only one event, passing them around would take a sixth of the scan's time.
+func (k *ScanWorker) readStep(r *reader) error {
+	var b block
+	k.cost = 0
+	for asked := 0; k.cost < stepBytes && k.advance(); {
+		if err := k.readBlock(r, &b); err != nil {
+			return err
 		}
+		// Events that are only trimmed are still in their blocks, so most trims do no harm.
+		if b.written != nil && k.scan.plan.isOvertaken(b) {
+			return errRemoved
+		}
+		k.visit(&b)
+		if k.cost-asked < askBytes {
+			continue
+		}
+		if k.fold.Full() {
+			break
+		}
+		asked = k.cost
 	}
-	b, err = k.readBlock(r)
-	// Events that are only trimmed are still in their blocks, so most trims do no harm.
-	if err == nil && b.written != nil && k.scan.plan.isOvertaken(b) {
-		err = errRemoved
-	}
-	return b, err
+	return nil
 }
 
-// readBlock returns the block with the worker's next event, from a table if possible.
-func (k *ScanWorker) readBlock(r *reader) (block, error) {
-	if first := k.stretch.candidates.blockOf(k.at); first != 0 {
-		if b, found := k.tables.blockAt(first); found {
-			return b, nil
+// advance moves to the worker's next event. It returns false at the end of the step.
+func (k *ScanWorker) advance() bool {
+	for k.at = k.skip(k.at); k.at > k.stretch.last; {
+		k.at = k.stretch.last + 1
+		// Stretches without candidates have no blocks, so the cost is checked here too. Otherwise, their
+		// lookups could keep genMu locked for the whole scan.
+		if k.cost >= stepBytes || !k.nextStretch() {
+			return false
 		}
-		return r.blockAt(first)
 	}
-	if b, found := k.tables.block(k.at); found {
-		return b, nil
+	return true
+}
+
+// readBlock sets b to the block with the worker's next event, from a table if possible.
+func (k *ScanWorker) readBlock(r *reader, b *block) (err error) {
+	var first uint64
+	if k.stretch.isIndexed {
+		first = k.stretch.candidates.blockOf(k.at)
 	}
-	return r.iterated(k.at)
+	if k.tables.find(b, cmp.Or(first, k.at), first != 0) {
+		return nil
+	}
+	if first != 0 {
+		*b, err = r.blockAt(first)
+	} else {
+		*b, err = r.iterated(k.at)
+	}
+	return err
 }
 
 // skip returns the first event at or after id that the worker has to read, or an id after the stretch.
@@ -319,7 +345,7 @@ func (k *ScanWorker) includeErased() {
 
 // visit adds the worker's events in a block to the fold. If the block reaches into another stretch, it's read
 // again there.
-func (k *ScanWorker) visit(b block) (enough bool) {
+func (k *ScanWorker) visit(b *block) {
 	p, e := &k.scan.plan, &k.event
 	anyTopic := p.hasAllTopics()
 	erased := ErasedSet{events: p.horizon.erased.within(b.first, b.last())}
@@ -345,7 +371,6 @@ func (k *ScanWorker) visit(b block) (enough bool) {
 	}
 	k.at = last + 1
 	k.cost += b.size() + blockCost
-	return k.cost >= stepBytes || k.fold.Full()
 }
 
 func (k *ScanWorker) countErased(r rawRecord) {

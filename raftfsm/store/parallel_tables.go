@@ -68,14 +68,9 @@ type tableReader struct {
 	last uint64
 }
 
-// block returns the block that contains an event, if it finds it. The block is valid until the next
-// call.
-func (r *tableReader) block(id uint64) (b block, found bool) { return r.find(id, false) }
-
-// blockAt is block for the first event of a block, which is cheaper to find.
-func (r *tableReader) blockAt(first uint64) (b block, found bool) { return r.find(first, true) }
-
-func (r *tableReader) find(id uint64, isFirst bool) (b block, found bool) {
+// find sets b to the block that contains an event, and reports whether it has found that block. b is valid
+// until the next call. isFirst means that the event begins its block, which is then cheaper to find.
+func (r *tableReader) find(b *block, id uint64, isFirst bool) bool {
 	if len(r.tables) > 0 && r.tables[0].first <= id {
 		// The worker may have jumped over whole tables, which needn't be opened.
 		next := sort.Search(len(r.tables), func(i int) bool { return r.tables[i].first > id })
@@ -85,8 +80,9 @@ func (r *tableReader) find(id uint64, isFirst bool) (b block, found bool) {
 	}
 	for r.it != nil {
 		previous := r.last
-		if b, found = r.advance(id, isFirst); found && b.has(id) {
-			return b, true
+		found := r.advance(b, id, isFirst)
+		if found && b.has(id) {
+			return true
 		}
 		// The table lacks the block. If the iterator hasn't advanced, another round could repeat the same
 		// seek forever.
@@ -95,11 +91,11 @@ func (r *tableReader) find(id uint64, isFirst bool) (b block, found bool) {
 		}
 	}
 	r.closeTable()
-	return block{}, false
+	return false
 }
 
-// advance moves the iterator toward the block with an event, and returns the block that it's at then.
-func (r *tableReader) advance(id uint64, isFirst bool) (b block, ok bool) {
+// advance moves the iterator toward the block with an event, and sets b to the block that it's at then.
+func (r *tableReader) advance(b *block, id uint64, isFirst bool) (ok bool) {
 	var key, value []byte // they stay empty at the end of the table, or after an error
 	// Stepping to a nearby block is cheaper than a seek. Keys are first ids, so a seek for any other event
 	// has to look backward.
@@ -115,11 +111,14 @@ func (r *tableReader) advance(id uint64, isFirst bool) (b block, ok bool) {
 		key, value = kv.K.UserKey, kv.InPlaceValue()
 	}
 	first, err := parseBlockKey(key)
-	if err == nil {
-		b, err = decodeBlock(first, value)
+	if err != nil {
+		return false
+	}
+	if err := b.decode(first, value); err != nil {
+		return false
 	}
 	r.last = b.last()
-	return b, err == nil
+	return true
 }
 
 func (r *tableReader) open(path string) {

@@ -196,7 +196,8 @@ func TestTableReader(t *testing.T) {
 
 	r := tableReader{store: s, tables: tables}
 	for id := uint64(1); id <= events; {
-		b, found := r.block(id)
+		var b block
+		found := r.find(&b, id, false)
 		require.True(t, found && b.has(id), "event %d", id)
 		id = b.last() + 1 + id%(2*nearIDs)
 	}

@@ -3,7 +3,6 @@ package store
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -43,8 +42,10 @@ func (r *openRow) reset() {
 // openRows contains the rows that a transaction uses. The next transaction reuses their memory.
 type openRows struct {
 	// all has unused rows beyond its length, or nil.
-	all  []*openRow
-	byID map[rowID]*openRow
+	all []*openRow
+	// byID is a hash table of all, with linear probing. Its length is a power of two, and it's at most a
+	// quarter full. A map would hash the ids again, and search twice for each new row.
+	byID []*openRow
 	// deleted has the prefixes of the keys that the transaction has deleted. The database and the cache
 	// may still show their rows.
 	deleted [][]byte
@@ -52,16 +53,9 @@ type openRows struct {
 	balances []*openBalance
 	// reader reads the rows as they were before the transaction. It's nil until it's needed.
 	reader *pebble.Iterator
-	// order and value are buffers.
-	order []sortedRow
-	value []byte
-}
-
-// sortedRow is a row with the start of its key, so that sorting needn't fetch keys from all over the
-// memory.
-type sortedRow struct {
-	lead uint64
-	*openRow
+	// order, spare and value are buffers.
+	order, spare []sortedRow
+	value        []byte
 }
 
 // keptRows is the maximum number of rows whose memory the next transaction reuses.
@@ -84,14 +78,7 @@ func (o *openRows) reset() {
 			*b = openBalance{}
 		}
 	}
-	// Clearing a map takes as long as when it was fullest, even after a transaction with one row.
-	if len(o.all) > cap(o.all)/16 {
-		clear(o.byID)
-	} else {
-		for _, row := range o.all {
-			delete(o.byID, row.id)
-		}
-	}
+	o.byID = o.byID[:0]
 	o.all, o.balances, o.deleted, o.reader = o.all[:0], o.balances[:0], nil, nil
 }
 
@@ -102,8 +89,12 @@ func (o *openRows) open(m *meter.Meter, r *query.Reading) *openRow {
 	row := nextUnused(&o.all)
 	row.key = meter.AppendKey(append(row.key[:0], kindRow), m.Number, r.Group, r.Window)
 	id := idOfRow(row.key)
-	if known := o.byID[id]; known != nil {
-		return known
+	if 4*len(o.all) >= len(o.byID) {
+		o.grow()
+	}
+	place := o.place(id)
+	if *place != nil {
+		return *place
 	}
 	*row = openRow{id: id, key: row.key, group: append(row.group[:0], r.Group...)}
 	if m.IsBalance() {
@@ -111,11 +102,29 @@ func (o *openRows) open(m *meter.Meter, r *query.Reading) *openRow {
 		row.balance.reset()
 		o.balances = append(o.balances, row.balance)
 	}
-	if o.byID == nil {
-		o.byID = make(map[rowID]*openRow)
-	}
-	o.all, o.byID[id] = append(o.all, row), row
+	*place = row
+	o.all = append(o.all, row)
 	return row
+}
+
+// place returns the element of byID that has a row, or else the unused one where it belongs.
+func (o *openRows) place(id rowID) **openRow {
+	for i := id.lo; ; i++ {
+		place := &o.byID[i&uint64(len(o.byID)-1)]
+		if *place == nil || (*place).id == id {
+			return place
+		}
+	}
+}
+
+// grow enlarges byID. Each transaction starts with a small table, so that one with few rows has little to clear.
+func (o *openRows) grow() {
+	size := max(64, 4*len(o.byID))
+	o.byID = slices.Grow(o.byID[:0], size)[:size]
+	clear(o.byID)
+	for _, row := range o.all {
+		*o.place(row.id) = row
+	}
 }
 
 // nextUnused returns the element right after the end of a list, and creates it if there is none to reuse.
@@ -127,22 +136,6 @@ func nextUnused[T any](list *[]*T) *T {
 		*unused = new(T)
 	}
 	return *unused
-}
-
-// sorted returns the rows from the first one on in the order of their keys. The result is valid until
-// the next call.
-func (o *openRows) sorted(first int) []sortedRow {
-	o.order = o.order[:0]
-	for _, row := range o.all[first:] {
-		o.order = append(o.order, sortedRow{binary.BigEndian.Uint64(row.key[1:]), row})
-	}
-	slices.SortFunc(o.order, func(a, b sortedRow) int {
-		if a.lead != b.lead {
-			return cmp.Compare(a.lead, b.lead)
-		}
-		return bytes.Compare(a.key, b.key)
-	})
-	return o.order
 }
 
 // isDeleted reports whether the transaction has deleted the key of a row or of an archived allowance.
@@ -169,8 +162,8 @@ func (t *txn) loadRowsOf(events []stagedEvent) error {
 	for _, e := range events {
 		t.measure(e.record)
 	}
-	for _, row := range rows.sorted(first) {
-		if err := t.loadRow(row.openRow); err != nil {
+	for row := range t.store.rowCache.prefetching(rows.sorted(first)) {
+		if err := t.loadRow(row); err != nil {
 			return err
 		}
 	}
@@ -243,12 +236,12 @@ func (t *txn) readRow(row *openRow) (value []byte, err error) {
 func (t *txn) writeRows() error {
 	rows, s := &t.meters.rows, t.store
 	var m *liveMeter
-	for _, row := range rows.sorted(0) {
+	for row := range s.rowCache.prefetching(rows.sorted(0)) {
 		// Duplicates, refused events and holds open rows too, but must not create them.
 		if !row.changed {
 			continue
 		}
-		if err := t.loadRow(row.openRow); err != nil {
+		if err := t.loadRow(row); err != nil {
 			return err
 		}
 		// The filter must learn of a new row, or readRow would skip it once it has left the cache.
@@ -270,7 +263,7 @@ func (t *txn) writeRows() error {
 		rows.value = row.AppendValue(rows.value, row.group)
 		m.RowsHash += hashEntry(row.key, rows.value) - row.hash
 		// If the commit fails, the cache is cleared before its next use.
-		if err := cmp.Or(t.batch.Set(row.key, rows.value, nil), s.rowCache.putRow(row.openRow, rows.value)); err != nil {
+		if err := cmp.Or(t.batch.Set(row.key, rows.value, nil), s.rowCache.putRow(row, rows.value)); err != nil {
 			return err
 		}
 	}

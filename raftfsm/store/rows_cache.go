@@ -3,9 +3,11 @@ package store
 import (
 	"encoding/binary"
 	"hash/maphash"
+	"iter"
 	"math"
 	"math/bits"
 	"math/rand/v2"
+	"slices"
 )
 
 // rowID is a hash of a row's key, which stands for the key in memory. Its seeds are secret, so nobody
@@ -111,6 +113,8 @@ type rowCache struct {
 	shardSlots int
 	shards     [rowShards]rowShard
 	balances   valueRing
+	// prefetched only keeps the compiler from dropping the reads of prefetch.
+	prefetched uint64
 }
 
 type rowShard struct {
@@ -125,6 +129,33 @@ func newRowCache(bytes int64) rowCache {
 }
 
 func (c *rowCache) shardOf(id rowID) *rowShard { return &c.shards[id.lo>>32%rowShards] }
+
+// prefetchedRows is how many rows are prefetched together.
+const prefetchedRows = 64
+
+// prefetching yields rows whose slots it has just brought into the CPU's cache.
+func (c *rowCache) prefetching(rows []sortedRow) iter.Seq[*openRow] {
+	return func(yield func(*openRow) bool) {
+		for some := range slices.Chunk(rows, prefetchedRows) {
+			c.prefetch(some)
+			for _, row := range some {
+				if !yield(row.openRow) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// prefetch reads the home slots of some rows. A lookup spends most of its time waiting for memory, and in
+// this short loop, the CPU waits for many slots at the same time.
+func (c *rowCache) prefetch(rows []sortedRow) {
+	for _, row := range rows {
+		if h := c.shardOf(row.id); h.slots() > 0 {
+			c.prefetched += h.slot(h.home(row.id)).hi()
+		}
+	}
+}
 
 // appendRow appends a row's value up to its group, if it's cached.
 func (c *rowCache) appendRow(dst []byte, row *openRow) (_ []byte, ok bool) {

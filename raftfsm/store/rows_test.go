@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -161,4 +162,30 @@ func TestNeitherNewNorCachedRowsAreReadFromTheTables(t *testing.T) {
 	require.Greater(t, blocksRead("c", "old"), int64(few), "the restart has emptied the cache")
 	require.Less(t, blocksRead("d", "old"), int64(few))
 	require.NoError(t, s.Close())
+}
+
+func TestEachRowIsOpenedOnceAndSorted(t *testing.T) {
+	t.Parallel()
+	// The last bytes of these numbers have another order than the numbers, and two are equal.
+	meters := []*meter.Meter{{Number: 255}, {Number: 256}, {Number: 512}}
+	var rows openRows
+	for _, n := range []int{3000, 1, presortedRows - 1, presortedRows} {
+		open := func(i int) *openRow {
+			// Six rows share a customer, so only their meters and windows tell them apart.
+			return rows.open(meters[i%3], &query.Reading{Group: fmt.Appendf(nil, "%d\xff", i/6), Window: int64(-i)})
+		}
+		var want, got []string
+		for i := range n {
+			want = append(want, string(open(i).key))
+		}
+		for i := range n {
+			require.Same(t, rows.all[i], open(i))
+		}
+		for row := range testRowCache(t, 1<<20).prefetching(rows.sorted(0)) {
+			got = append(got, string(row.key))
+		}
+		slices.Sort(want)
+		require.Equal(t, want, got)
+		rows.reset()
+	}
 }

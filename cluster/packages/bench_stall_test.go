@@ -65,12 +65,15 @@ func measureStall(b *testing.B, role, fault string) {
 	}
 	during, later := s.measure(3*time.Second), s.measure(5*time.Second)
 
-	fmt.Printf("\n%-20s %8s %14s %13s %14s\n", role+" "+fault+", ms", "longest", "median before", "median later", "longest later")
+	fmt.Printf("\n%-20s %8s %14s %13s %14s\n", role+" "+fault+", ms", "longest", "median before", "median later", "second longest")
 	longest := 0.0
 	for i, name := range s.names {
-		own := max(slices.Max(during[i]), slices.Max(later[i]))
-		longest = max(longest, own)
-		fmt.Printf("%-20s %8.0f %14.1f %13.1f %14.0f\n", name, own, median(before[i]), median(later[i]), slices.Max(later[i]))
+		// Go publishes to the leader, so it meets a stalled follower at any time, or never.
+		times := slices.Concat(during[i], later[i])
+		slices.Sort(times)
+		slices.Reverse(times)
+		longest = max(longest, times[0])
+		fmt.Printf("%-20s %8.0f %14.1f %13.1f %14.0f\n", name, times[0], median(before[i]), median(later[i]), times[1])
 	}
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(longest, "longest-ms")

@@ -68,6 +68,7 @@ var writable = bbolt.Options{
 	// With the default, an array, each allocation would search all free pages.
 	FreelistType:    bbolt.FreelistMapType,
 	InitialMmapSize: mmapBytes,
+	OpenFile:        openLogFile,
 }
 
 // openChunks opens the file. If it is writable, openChunks creates it if necessary, and calls

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package raftlog
+
+import "os"
+
+var openLogFile = os.OpenFile

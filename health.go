@@ -262,6 +262,14 @@ func adviceForSilent(f *Frame, silent []Member) string {
 		advice = append(advice, fmt.Sprintf("%s %s. %s again with the same directory. %s.",
 			names(silent), said, ifStopped(silent), ifRunning(silent)))
 	}
+	for _, m := range silent {
+		switch m.CatchUp {
+		case FromLog:
+			advice = append(advice, m.Name+" can still catch up from the log.")
+		case FromCopy:
+			advice = append(advice, m.Name+" will need a full copy of the data.")
+		}
+	}
 	if len(replaced) > 0 {
 		const format = "%s %s started with an empty directory, and gets the vote back with a whole copy."
 		advice = append(advice, fmt.Sprintf(format, names(replaced), plural(replaced, "was", "were")))

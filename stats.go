@@ -123,8 +123,22 @@ type Member struct {
 	// Problem explains why the node rejects events, can't vote or has stopped. It's "" if there's
 	// no problem.
 	Problem string
+	// CatchUp is how a node that doesn't respond would catch up if it returned now. It's "" for other nodes,
+	// and if that is unknown.
+	CatchUp CatchUp
 	Vitals
 }
+
+// CatchUp is how a node gets what it has missed.
+type CatchUp string
+
+// A node catches up in one of these ways.
+const (
+	// FromLog: the node gets only the entries of the Raft log that it has missed.
+	FromLog CatchUp = "log"
+	// FromCopy: the node gets a copy of the whole store.
+	FromCopy CatchUp = "copy"
+)
 
 // Vitals is what a node reports about itself, and what the cluster's status passes on unchanged. The
 // status that nodes exchange, [Member] and the API's document all embed it, so a new field is only

@@ -29,9 +29,10 @@ func (n *Node) Cluster(ctx context.Context) (oncelog.Cluster, error) {
 }
 
 // clusterNow returns the cluster with the replies of its nodes, as [membership.Cluster.View] does,
-// and adds when this node's next token expires.
+// and adds when this node's next token expires, and how absent members would catch up.
 func (n *Node) clusterNow(asked time.Time, answers map[uuid.UUID]membership.Answer) oncelog.Cluster {
 	c := n.cluster.View(asked, answers)
+	n.keeper.Describe(&c, answers)
 	c.TokenExpires = n.tokens.NextExpiry(asked)
 	return c
 }

@@ -109,6 +109,10 @@ type Config struct {
 	// and 48 MiB. The log is mapped into memory, so most of it counts toward the process's memory.
 	SnapshotBytes int64
 	TrailingBytes int64
+	// CatchUpBytes is the most disk space for the entries that an absent member still needs, so that it gets
+	// no full copy of the store when it returns. They never take more than a quarter of the free space. With
+	// a negative value, the log only keeps TrailingBytes. Default 1 GiB.
+	CatchUpBytes int64
 	// DiskReserve is a threshold for free disk space, in bytes. Below it, the node rejects events
 	// with an [oncelog.ErrDiskFull] and hands over leadership. [DiskRoom] returns the default.
 	DiskReserve int64
@@ -152,6 +156,7 @@ func (c Config) withDefaults() Config {
 	}
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 16<<20)
 	c.TrailingBytes = cmp.Or(c.TrailingBytes, 48<<20)
+	c.CatchUpBytes = cmp.Or(c.CatchUpBytes, 1<<30)
 	c.MaxTopics = cmp.Or(c.MaxTopics, 100_000)
 	c.purgePause, c.purgePatience = cmp.Or(c.purgePause, time.Minute), cmp.Or(c.purgePatience, time.Hour)
 	c.Version = cmp.Or(c.Version, "devel")

@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/node/consume"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/ingest"
+	"github.com/oncelog/oncelog/node/internal/catchup"
 	"github.com/oncelog/oncelog/node/internal/erase"
 	"github.com/oncelog/oncelog/node/internal/gate"
 	"github.com/oncelog/oncelog/node/internal/leaderclock"
@@ -63,6 +64,7 @@ type Node struct {
 	// clock provides the timestamps for events while this node leads.
 	clock     leaderclock.Clock
 	consumers *consume.Keeper
+	keeper    *catchup.Keeper
 	eraser    *erase.Eraser
 	meters    *metering.Service
 	// aggregations shares this node's memory and cores among the scans for totals.

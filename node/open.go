@@ -163,6 +163,8 @@ func (n *Node) startRaft() error {
 	if n.config.free != nil {
 		n.disk.Free = n.config.free
 	}
+	n.keeper = n.newKeeper()
+	n.eraser.HasGivenUp = n.keeper.HasGivenUp
 	n.topics = &ingest.TopicLimit{Max: n.config.MaxTopics, Store: n.group.Store, Logger: logger}
 	session := raftfsm.SessionID{Node: own.NodeID, Run: own.Session()}
 	n.proposer = ingest.NewProposer(session, n.submit, n.leaderMoved, n.config.QueueBytes)

@@ -38,6 +38,7 @@ const (
 func (n *Node) start() {
 	n.calls = n.newCallServer()
 	n.guard.Decide() // nobody may get a status or a response before the stored fence is in force
+	n.keeper.Start()
 
 	ctx, cancel := context.WithCancel(context.Background())
 	n.stopBackground = cancel
@@ -54,6 +55,7 @@ func (n *Node) start() {
 	n.background.Go(func() { n.monitor.Run(ctx) })
 	n.background.Go(func() { n.retention.Run(ctx) })
 	n.background.Go(func() { n.group.Truncation.Run(ctx, n.group.Raft, consensus.TrailingEntries, n.config.Logger) })
+	n.background.Go(func() { n.keeper.Run(ctx) })
 	n.background.Go(func() { n.eraser.Run(ctx) })
 	n.background.Go(func() { n.meters.Run(ctx) })
 	n.background.Go(func() { n.aggregations.RunIndex(ctx) })

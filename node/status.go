@@ -102,6 +102,7 @@ func (n *Node) status() membership.Status {
 	s.MatchIndexes = n.group.MatchIndexes.All(members)
 	// If reading the log fails, the log has already stopped the node.
 	s.Last, _ = n.group.Log.LastEntry()
+	s.First, _ = n.group.Log.FirstIndex()
 	s.Joined = own.MemberAt > 0 || slices.Contains(s.Members, own.NodeID)
 	return s
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/oncelog/oncelog/node"
 )
 
-// memoryOptions are the sizes of the store's memory, in MiB.
+// memoryOptions are the sizes of the store's memory, and of the Raft log that is mapped into memory, in MiB.
 type memoryOptions struct {
-	cache, filter, memTable, rowCache int64
+	cache, filter, memTable, rowCache, catchUp int64
 }
 
 func (o *memoryOptions) declare(flags *pflag.FlagSet) {
@@ -22,6 +22,8 @@ func (o *memoryOptions) declare(flags *pflag.FlagSet) {
 	flags.Int64Var(&o.memTable, "memtable-mib", 16, "size of a memtable in MiB, 1 to 1024; a node has up to three")
 	flags.Int64Var(&o.rowCache, "row-cache-mib", 128,
 		"most memory for the rows of meters in MiB, 1 to 65536; use 40 per million rows that are in use")
+	flags.Int64Var(&o.catchUp, "catch-up-mib", 1024,
+		"most disk space for the entries that an absent node still needs, in MiB, 1 to 65536; beyond it, that node gets a full copy")
 }
 
 // complete checks the flags, and sets the sizes for the node.
@@ -34,6 +36,7 @@ func (o *memoryOptions) complete(flags *pflag.FlagSet, c *node.Config) error {
 		{"filter-mib", o.filter, 1 << 16},
 		{"memtable-mib", o.memTable, 1 << 10},
 		{"row-cache-mib", o.rowCache, 1 << 16},
+		{"catch-up-mib", o.catchUp, 1 << 16},
 	} {
 		if size.mib < 1 || size.mib > size.limit {
 			return usage("%s %d: must be 1 to %d", placeOf(flags, size.flag), size.mib, size.limit)
@@ -41,6 +44,7 @@ func (o *memoryOptions) complete(flags *pflag.FlagSet, c *node.Config) error {
 	}
 	c.CacheBytes, c.FilterBytes, c.MemTableBytes = o.cache<<20, o.filter<<20, o.memTable<<20
 	c.RowCacheBytes = o.rowCache << 20
+	c.CatchUpBytes = o.catchUp << 20
 	return nil
 }
 

@@ -87,6 +87,7 @@ type memberDocument struct {
 	CertificateExpires time.Time        `json:"certificate_expires_at,omitzero"`
 	Secrets            []string         `json:"secrets,omitempty"`
 	Problem            string           `json:"problem,omitempty"`
+	CatchUp            oncelog.CatchUp  `json:"catch_up,omitempty"`
 	oncelog.Vitals
 }
 

@@ -182,6 +182,7 @@ func (g *Group) newRaft(c *raft.Config) (r *raft.Raft, err error) {
 	if g.recent, err = raft.NewLogCache(logCacheEntries, g.Writes); err != nil {
 		return nil, err
 	}
+	g.Truncation.Log = g.recent
 	fsm := watchedFSM{
 		FSM: g.FSM, store: g.Store, path: g.StorePath, fail: g.Fail,
 		advance: g.advance,
@@ -211,8 +212,8 @@ func raftConfig(self uuid.UUID, timing Timing, logger hclog.Logger) *raft.Config
 	r.CommitTimeout = commitTimeout
 	r.MaxAppendEntries = maxAppendEntries
 	r.SnapshotThreshold = math.MaxUint64 // raftlog.Truncation asks for snapshots
-	r.TrailingLogs = TrailingEntries
-	r.NoSnapshotRestoreOnStart = true // the store is its own snapshot
+	r.TrailingLogs = math.MaxUint64      // and truncates the log
+	r.NoSnapshotRestoreOnStart = true    // the store is its own snapshot
 	r.NoLegacyTelemetry = true
 	r.Logger = logger
 	return r

@@ -37,6 +37,8 @@ type Status struct {
 	// Last is the position of the last entry in the node's log. Voting is Raft's current term.
 	Last   store.RaftPosition `json:"last"`
 	Voting uint64             `json:"voting"`
+	// First is the index of the first entry in the node's log. Earlier versions omit this field.
+	First uint64 `json:"first,omitempty"`
 	// MatchIndexes contains the positions that the other members' logs had reached, as this node
 	// remembers them.
 	MatchIndexes map[uuid.UUID]store.RaftPosition `json:"witnessed,omitempty"`

@@ -79,6 +79,8 @@ type Log struct {
 	started atomic.Bool
 	// termMu makes checking and writing a term one step.
 	termMu sync.Mutex
+	// rewriteMu lets only one purge or Shrink run at a time.
+	rewriteMu sync.Mutex
 }
 
 var (

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -62,8 +63,7 @@ func (l *Log) readPurged() error {
 
 // Purge removes the entries up to an index from the log and from its file. The store must have them
 // on disk. Raft only waits while Purge copies the last few entries and renames the file. If Purge
-// fails, the log is intact, or it has told the node to stop. Only one Purge may run at a time, and
-// not during Close.
+// fails, the log is intact, or it has told the node to stop. Don't call it during Close.
 func (l *Log) Purge(ctx context.Context, through uint64) error {
 	return l.PurgeKeeping(ctx, through, through)
 }
@@ -71,6 +71,31 @@ func (l *Log) Purge(ctx context.Context, through uint64) error {
 // PurgeKeeping is like Purge, but keeps the entries after cut. The caller knows that those up to
 // index contain nothing that is erased.
 func (l *Log) PurgeKeeping(ctx context.Context, index, cut uint64) error {
+	l.rewriteMu.Lock()
+	defer l.rewriteMu.Unlock()
+	return l.rewrite(ctx, index, cut)
+}
+
+// Shrink returns the unused space of the log's file, which bbolt never does. It works like a purge that
+// removes no entry.
+func (l *Log) Shrink(ctx context.Context) error {
+	l.rewriteMu.Lock()
+	defer l.rewriteMu.Unlock()
+	return l.rewrite(ctx, l.Purged(), 0)
+}
+
+// FileSize returns the disk space that the log's file takes, or 0 if that is unknown.
+func (l *Log) FileSize() int64 {
+	// The file's length includes up to 16 MiB that bbolt hasn't written yet.
+	const blockSize = 512
+	var info syscall.Stat_t
+	if err := syscall.Stat(l.path, &info); err != nil {
+		return 0
+	}
+	return info.Blocks * blockSize
+}
+
+func (l *Log) rewrite(ctx context.Context, index, cut uint64) error {
 	p := &purge{log: l, index: index, through: cut, copied: cut, before: func(string) error { return nil }}
 	return p.run(ctx)
 }
@@ -103,6 +128,10 @@ func (p *purge) run(ctx context.Context) error {
 		for range copyRounds {
 			// Raft may still replace other entries, but applied entries are committed.
 			if err := p.copyEntries(ctx, l.file, l.Applied().Index); err != nil {
+				return err
+			}
+			// If the log has just dropped a long part, Raft shouldn't wait for the copy to do the same.
+			if err := p.truncateCopy(l.file); err != nil {
 				return err
 			}
 		}
@@ -231,17 +260,8 @@ func (p *purge) complete(ctx context.Context, old *chunks) error {
 	if err != nil {
 		return err
 	}
-	// Raft may have truncated the log, or dropped all of it, since the copy began.
-	truncated := first - 1
-	if last == 0 {
-		truncated = p.copied
-	}
-	if copyFirst, err := p.next.FirstIndex(); err != nil {
+	if err := p.truncateCopy(old); err != nil {
 		return err
-	} else if copyFirst != 0 && copyFirst <= truncated {
-		if err := p.do("truncate the copy", func() error { return p.next.DeleteRange(0, truncated) }); err != nil {
-			return err
-		}
 	}
 	// Raft is waiting, so it can't replace the entries that aren't applied yet. The term and the vote
 	// may have changed since create.
@@ -254,6 +274,29 @@ func (p *purge) complete(ctx context.Context, old *chunks) error {
 		err = fmt.Errorf("the copy has the entries %d to %d instead of %d to %d", copyFirst, copyLast, first, last)
 	}
 	return err
+}
+
+// truncateCopy removes the entries that the log has dropped since they were copied.
+func (p *purge) truncateCopy(log Store) error {
+	first, err := log.FirstIndex()
+	if err != nil {
+		return err
+	}
+	dropped := first - 1
+	if first == 0 { // the log is empty
+		dropped = p.copied
+	}
+	for {
+		copyFirst, err := p.next.FirstIndex()
+		if err != nil || copyFirst == 0 || copyFirst > dropped {
+			return err
+		}
+		// A transaction keeps all pages that it changes in memory.
+		through := min(dropped, copyFirst+snapshotEntries)
+		if err := p.do("truncate the copy", func() error { return p.next.DeleteRange(0, through) }); err != nil {
+			return err
+		}
+	}
 }
 
 // boundsOf returns the first and the last index of a log.

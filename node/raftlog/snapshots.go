@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -34,11 +35,15 @@ const (
 // the log's size in bytes. Raft would decide by the number of entries, but an entry's size ranges
 // from 100 bytes to a megabyte.
 type Truncation struct {
+	// Log is the log that Raft uses, which Run then truncates itself. If it's nil, Raft does that. Raft counts
+	// back from the log's end when the snapshot is complete, so under load, it drops entries that were to stay.
+	Log raft.LogStore
+
 	// After applying snapshotBytes, the node flushes the store and truncates the log. About
 	// trailingBytes of the log remain for followers that are slightly behind.
 	snapshotBytes, trailingBytes int64
-	// due contains a value when a snapshot is due.
-	due chan struct{}
+	// due contains a value when a snapshot is due, and released when entries can be dropped without one.
+	due, released chan struct{}
 
 	// mu guards the fields below.
 	mu sync.Mutex
@@ -59,20 +64,14 @@ type Truncation struct {
 	marks []mark
 	// moved is closed when covered grows, and replaced.
 	moved chan struct{}
+	// last is the index of the log's last entry. The log may drop the entries up to cut, unless they are kept,
+	// and has dropped those up to dropped.
+	last, cut, dropped uint64
+	// keepFrom is what Keep has set.
+	keepFrom uint64
 	// holds keep entries for followers that are receiving a copy of the store.
 	holds map[*hold]bool
 }
-
-// hold keeps the entries after index in the log while their size is at most bytes. total is the
-// log's total up to index.
-type hold struct {
-	index        uint64
-	total, bytes int64
-}
-
-// holdTime is the minimum time that a follower gets to fetch the entries after its copy of the
-// store.
-const holdTime = time.Minute
 
 // mark records the log's total size up to an entry. Marks convert between indexes and bytes, without a
 // record for each entry.
@@ -86,6 +85,7 @@ func NewTruncation(snapshotBytes, trailingBytes int64) *Truncation {
 	return &Truncation{
 		snapshotBytes: snapshotBytes, trailingBytes: trailingBytes,
 		due: make(chan struct{}, 1), moved: make(chan struct{}), holds: make(map[*hold]bool),
+		released: make(chan struct{}, 1), keepFrom: math.MaxUint64,
 	}
 }
 
@@ -95,6 +95,7 @@ func (r *Truncation) Append(index uint64, size int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.total += int64(size)
+	r.last = index
 	// An index repeats when a new leader replaces the end of the log. The marks must keep in order.
 	for n := len(r.marks); n > 0 && r.marks[n-1].index >= index; n-- {
 		r.marks = r.marks[:n-1]
@@ -182,6 +183,10 @@ func (r *Truncation) Seed(log raft.LogStore, applied uint64) error {
 	defer r.mu.Unlock()
 	// What the store has on disk isn't a backlog, and must not make the leader wait (see Full).
 	r.covered = r.applied
+	r.dropped = first - 1
+	if last-first >= snapshotEntries { // small entries that were kept for a member may no longer be needed
+		r.requestSnapshot()
+	}
 	return nil
 }
 
@@ -193,77 +198,50 @@ func (r *Truncation) requestSnapshot() {
 	}
 }
 
-// begin records that a snapshot begins. last is the index of the log's last entry. begin returns
-// how many entries before last to keep in the log: at most limit, unless a hold needs more.
-func (r *Truncation) begin(last, limit uint64) uint64 {
+// begin records that a snapshot begins. It returns the last entry that the snapshot makes unnecessary. That
+// leaves about trailingBytes in the log, but no more than limit entries.
+func (r *Truncation) begin(limit uint64) (cut uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.snapshot, r.begun = r.applied, r.index
-	// Cut at the newest mark that leaves at least trailingBytes.
-	keep, firstNeeded := limit, 0
-	for i, m := range r.marks {
-		if r.total-m.total < r.trailingBytes {
+	r.check()
+	cut = r.last - min(r.last, limit)
+	for _, m := range slices.Backward(r.marks) {
+		if r.total-m.total >= r.trailingBytes {
+			cut = max(cut, m.index)
 			break
 		}
-		keep = last - min(last, m.index)
-		// Advance and Full still look up entries that aren't applied, so their marks must stay.
-		if m.total <= r.applied {
-			firstNeeded = i
-		}
 	}
-	r.marks = r.marks[firstNeeded:]
-	r.check()
-	keep = min(limit, keep)
-	// A hold overrides the limit, but only within its size, so that a slow follower can't fill the
-	// disk.
-	for h := range r.holds {
-		if r.total-h.total <= h.bytes {
-			keep = max(keep, last-min(last, h.index))
-		}
-	}
-	return keep
+	// Only applied entries are in the snapshot. Raft continues a log from its last entry, so that one stays.
+	return min(cut, r.index, max(r.last, 1)-1)
 }
 
-// Hold keeps the entries after index in the log while a follower receives a copy of the store, as
-// long as their size is at most the given number of bytes. Without these entries, the follower
-// would need another copy afterwards, and then another one. After release, the follower has as much
-// time to fetch the entries as the copy took, but at least holdTime.
-func (r *Truncation) Hold(index uint64, bytes int64) (release func()) {
+// finish records that the snapshot is on disk.
+func (r *Truncation) finish(cut uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	h, begun := &hold{index: index, total: r.upTo(index), bytes: bytes}, time.Now()
-	r.holds[h] = true
-	return func() {
-		time.AfterFunc(max(holdTime, time.Since(begun)), func() {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			delete(r.holds, h)
-			r.requestSnapshot() // an idle node would otherwise keep the entries
-		})
-	}
-}
-
-// finish records that the snapshot is complete and the log truncated.
-func (r *Truncation) finish() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	r.cut = max(r.cut, cut)
 	r.covered = r.snapshot
 	close(r.moved)
 	r.moved = make(chan struct{})
 }
 
-// Run takes a snapshot whenever one is due, until ctx ends. It keeps at most trailing entries in
-// the log.
+// Run takes a snapshot whenever one is due, and truncates the log, until ctx ends. It leaves at most trailing
+// entries in the log, unless Keep or Hold needs more.
 func (r *Truncation) Run(ctx context.Context, group *raft.Raft, trailing uint64, logger *slog.Logger) {
 	for {
+		var err error
 		select {
 		case <-r.due:
+			err = r.take(group, trailing)
+		case <-r.released:
 		case <-ctx.Done():
 			return
 		}
-		err := r.take(group, trailing)
-		// A retry wouldn't change either of these errors.
-		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) || errors.Is(err, raft.ErrRaftShutdown) {
+		if r.Log != nil {
+			err = errors.Join(err, r.drop(ctx, r.Log))
+		}
+		if err == nil || errors.Is(err, raft.ErrRaftShutdown) {
 			continue
 		}
 		logger.Warn("the log could not be truncated; it will be tried again", "error", err)
@@ -277,17 +255,30 @@ func (r *Truncation) Run(ctx context.Context, group *raft.Raft, trailing uint64,
 	}
 }
 
-// take takes a snapshot. Raft then truncates the log. Raft has no parameter for the number of
-// entries to keep, so take changes Raft's configuration each time.
+// take takes a snapshot.
 func (r *Truncation) take(group *raft.Raft, trailing uint64) error {
-	c := group.ReloadableConfig()
-	c.TrailingLogs = r.begin(group.LastIndex(), trailing)
-	if err := group.ReloadConfig(c); err != nil {
+	cut := r.begin(trailing)
+	if r.Log == nil {
+		if err := r.leaveToRaft(group, cut); err != nil {
+			return err
+		}
+	}
+	// There is nothing new if no entry was applied since the start. The store is on disk then, too.
+	if err := group.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return err
 	}
-	if err := group.Snapshot().Error(); err != nil {
-		return err
-	}
-	r.finish()
+	r.finish(cut)
 	return nil
+}
+
+// leaveToRaft makes Raft truncate the log after its next snapshot.
+func (r *Truncation) leaveToRaft(group *raft.Raft, cut uint64) error {
+	r.mu.Lock()
+	r.cut = max(r.cut, cut)
+	through := r.droppable()
+	r.mu.Unlock()
+	r.noteDropped(through)
+	last, c := group.LastIndex(), group.ReloadableConfig()
+	c.TrailingLogs = last - min(last, through)
+	return group.ReloadConfig(c)
 }

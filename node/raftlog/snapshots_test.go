@@ -19,13 +19,13 @@ func TestTruncationKeepsBytesNotEntries(t *testing.T) {
 	require.Empty(t, r.due, "there is nothing yet that could go")
 	r.Advance(100)
 	require.Len(t, r.due, 1, "a snapshot is due")
-	stay := r.begin(100, 1<<16)
+	stay := 100 - r.begin(1<<16)
 	require.InDelta(t, 16, stay, 2, "4 MiB of entries of 256 KiB")
 	<-r.due
 	r.Append(101, 10)
 	r.Advance(101)
 	require.Empty(t, r.due)
-	require.Equal(t, uint64(5), r.begin(101, 5), "never more than the limit")
+	require.Equal(t, uint64(5), 101-r.begin(5), "never more than the limit")
 	r.Advance(100 + snapshotEntries)
 	require.Empty(t, r.due)
 	r.Advance(101 + snapshotEntries)
@@ -44,7 +44,10 @@ func TestTruncationKeepsWhatAFollowerNeedsNext(t *testing.T) {
 				r.Append(i, size)
 			}
 			r.Advance(to)
-			return to - r.begin(to, 1<<16)
+			r.finish(r.begin(1 << 16))
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			return r.droppable() + 1 // the first entry that stays
 		}
 		r.Append(1, size)
 		write(100)
@@ -78,9 +81,9 @@ func TestTruncationReportsAFullLog(t *testing.T) {
 	r.Advance(30)
 	require.Len(t, r.due, 1)
 	_, moved := r.Full(40)
-	r.begin(40, 1<<16)
+	cut := r.begin(1 << 16)
 	require.True(t, full(40), "the snapshot is under way")
-	r.finish()
+	r.finish(cut)
 	<-moved
 	require.False(t, full(40), "ten entries are left")
 }
@@ -94,8 +97,7 @@ func TestTruncationForgetsWhatWasReplaced(t *testing.T) {
 		r.Append(i, 1)
 	}
 	r.Advance(10)
-	r.begin(40, 1<<16)
-	r.finish()
+	r.finish(r.begin(1 << 16))
 	r.Append(11, 0)
 	full, _ := r.Full(11)
 	require.False(t, full)

@@ -38,7 +38,9 @@ type Eraser struct {
 	Pause time.Duration
 	// Patience is how long the Raft log keeps an erased event for a member that lacks its entry.
 	Patience time.Duration
-	Logger   *slog.Logger
+	// HasGivenUp reports whether the Raft log can't help an absent member anyway.
+	HasGivenUp func(member uuid.UUID) bool
+	Logger     *slog.Logger
 
 	// interrupted contains the events that the last call of lookUp has found, if it was interrupted.
 	interrupted atomic.Pointer[[]store.ErasedEvent]

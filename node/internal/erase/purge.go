@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -42,7 +43,7 @@ func (e *Eraser) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	running.Go(func() { e.purgeRetries(ctx) })
 	defer running.Wait()
-	for pause := idlePoll; sleep(ctx, pause); {
+	for pause := idlePoll; part.Sleep(ctx, pause); {
 		pause = idlePoll
 		index := e.started() // one purge covers all entries before it
 		if index <= e.Group.Log.Purged() {
@@ -126,12 +127,12 @@ func (e *Eraser) lastToDrop(ctx context.Context, index uint64) (uint64, error) {
 	return index, nil
 }
 
-// slowest returns the last entry that all other members have applied. It's 0 if one of them hasn't
-// responded since this node started.
+// slowest returns the last entry that all other members have applied, except those that need a full copy
+// anyway. It's 0 if one of them hasn't responded since this node started.
 func (e *Eraser) slowest() uint64 {
 	answers, applied := e.Cluster.Answers(), uint64(math.MaxUint64)
 	for id := range e.Cluster.Members() {
-		if id != e.Group.Self {
+		if id != e.Group.Self && !e.HasGivenUp(id) {
 			applied = min(applied, answers[id].Applied)
 		}
 	}
@@ -148,19 +149,9 @@ func awaitFor(ctx context.Context, limit time.Duration, isMet func() bool) bool 
 // await polls a condition until it's met. It returns false if ctx ends before that.
 func await(ctx context.Context, isMet func() bool) bool {
 	for !isMet() {
-		if !sleep(ctx, poll) {
+		if !part.Sleep(ctx, poll) {
 			return false
 		}
 	}
 	return true
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

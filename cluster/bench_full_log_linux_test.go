@@ -1,0 +1,119 @@
+//go:build long
+
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/hashicorp/raft"
+	"github.com/prometheus/procfs"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/raftlog"
+	"github.com/oncelog/oncelog/raftfsm"
+)
+
+// Two nodes keep nearly 1 GiB for a third. Next to two busy programs and a publisher, they restart and purge.
+// Then the third node returns, and they truncate and shrink their logs.
+func BenchmarkFullLog(b *testing.B) {
+	b.Run("large entries", func(b *testing.B) {
+		benchmarkFullLog(b, 1100, func(s *subject) { s.publishNoise(b, 950) })
+	})
+	b.Run("smallest entries", func(b *testing.B) {
+		benchmarkFullLog(b, 100, func(s *subject) { s.appendSmallest(b, 3_500_000) })
+	})
+}
+
+func benchmarkFullLog(b *testing.B, storeMiB int, fill func(*subject)) {
+	s, ctx := startSubject(b, nodetest.Program(b), 3), b.Context()
+	s.timeout = 10 * time.Minute
+	s.publishNoise(b, storeMiB) // or a copy of the store would be smaller
+	away := s.stopFollower(b)
+	fill(s)
+	present := s.Alive()
+	b.ReportMetric(logMiB(b, present[0]), "MiB-log")
+	startBusy(b)
+	startBusy(b)
+	step := func(name string, isDone func(context.Context) error) {
+		begin := time.Now()
+		require.NoError(b, s.Await(ctx, name, func(ctx context.Context) error {
+			s.load(b, 1, 1, 1)
+			return isDone(ctx)
+		}))
+		b.ReportMetric(time.Since(begin).Seconds(), "s-"+name)
+	}
+
+	// With two nodes, a restart interrupts the majority, so only later elections count.
+	follower := s.follower(b)
+	require.NoError(b, follower.Kill())
+	b.ReportMetric(s.timeStart(b, follower).Seconds(), "s-restart")
+	term := s.term(b)
+
+	_, err := s.log.Erase(ctx, oncelog.Erasure{IDs: []uint64{1}})
+	require.NoError(b, err)
+	step("purge", func(ctx context.Context) error {
+		erasures, err := s.log.Erasures(ctx)
+		if err != nil || len(erasures.Pending) == 1 {
+			return err
+		}
+		return fmt.Errorf("%v are pending", erasures.Pending)
+	})
+	require.NoError(b, away.Start())
+	step("return", away.ready)
+	require.False(b, gotACopy(b, away))
+	step("shrink", func(context.Context) error {
+		if size := max(logMiB(b, present[0]), logMiB(b, present[1])); size > 150 {
+			return fmt.Errorf("a log has %.0f MiB", size)
+		}
+		return nil
+	})
+
+	require.Len(b, s.Alive(), 3)
+	b.ReportMetric(float64(s.term(b)-term), "elections")
+	b.ReportMetric(s.peakMiB(b), "MiB-peak")
+	p, err := procfs.NewProc(follower.PID())
+	require.NoError(b, err)
+	status, err := p.NewStatus()
+	require.NoError(b, err)
+	b.ReportMetric(float64(status.RssAnon)/(1<<20), "MiB-unmapped")
+}
+
+// appendSmallest gives the running nodes entries that change nothing. It writes their files directly, because
+// committing millions of entries one at a time would take an hour.
+func (s *subject) appendSmallest(b *testing.B, entries int) {
+	ctx, present := b.Context(), s.Alive()
+	s.awaitCatchUpFromLog(b)
+	require.NoError(b, s.Kill())
+	for _, n := range present {
+		_, cluster, err := node.Identify(n.Dir())
+		require.NoError(b, err)
+		appendOpenings(b, n.Dir(), cluster, entries)
+	}
+	for _, n := range present {
+		require.NoError(b, n.Start())
+	}
+	require.NoError(b, s.WaitReady(ctx))
+}
+
+func appendOpenings(b *testing.B, dir string, cluster uuid.UUID, entries int) {
+	log, err := raftlog.Open(dir, raftlog.Options{Fail: func(err error) { b.Error(err) }})
+	require.NoError(b, err)
+	last, err := log.LastEntry()
+	require.NoError(b, err)
+	batch := make([]*raft.Log, 5000)
+	for range entries / len(batch) {
+		for i := range batch {
+			last.Index++
+			batch[i] = &raft.Log{Index: last.Index, Term: last.Term, Data: raftfsm.EncodeOpen(cluster), AppendedAt: time.Now()}
+		}
+		require.NoError(b, log.StoreLogs(batch))
+	}
+	require.NoError(b, log.Close())
+}

@@ -1,0 +1,170 @@
+package catchup
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/consensus"
+	"github.com/oncelog/oncelog/node/internal/part"
+	"github.com/oncelog/oncelog/node/membership"
+)
+
+const (
+	// interval is the time between two decisions.
+	interval = time.Second
+)
+
+// Keeper tells the truncation of the Raft log what the other members still need.
+type Keeper struct {
+	Group   *consensus.Group
+	Cluster part.Cluster
+	Disk    *membership.DiskGuard
+	// Dir is the node's data directory.
+	Dir string
+	// MaxBytes is the most disk space for the entries that a member needs.
+	MaxBytes int64
+	Logger   *slog.Logger
+
+	// atStart is the log's first entry when the node started.
+	atStart uint64
+	// saved is what the file of absent members contains.
+	saved map[uuid.UUID]progress
+
+	// mu guards members. The map is replaced, never modified.
+	mu      sync.Mutex
+	members map[uuid.UUID]member
+}
+
+// member is what a keeper knows about another member.
+type member struct {
+	progress
+	// isGuess is set if this node has no record of the member's progress.
+	isGuess  bool
+	isAbsent bool
+	// needsCopy is set once the log has dropped an entry that the member needs.
+	needsCopy bool
+	// objection is why the keeper stopped keeping the member's entries, or "".
+	objection string
+}
+
+// Start makes the first decision. Call it before the log is truncated.
+func (k *Keeper) Start() {
+	k.atStart, _ = k.Group.Log.FirstIndex() // after an error, the log has stopped the node
+	k.saved = loadAbsent(k.Dir)
+	k.decide()
+}
+
+// Run keeps deciding, and returns unused disk space, until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	var shrinking sync.WaitGroup
+	defer shrinking.Wait()
+	shrinking.Go(func() { k.shrink(ctx) })
+	for part.Sleep(ctx, membership.UntilNext(interval)) {
+		k.decide()
+		k.saveAbsent()
+	}
+}
+
+func (k *Keeper) decide() {
+	first, err := k.Group.Log.FirstIndex()
+	if err != nil {
+		return
+	}
+	answers, objection := k.Cluster.Answers(), k.objector()
+	members := make(map[uuid.UUID]member)
+	// Later entries stay until the next decision, because a member that is far behind now may need them by then.
+	keepFrom := k.Group.Store.Applied().Index
+	for id, name := range k.Cluster.Members() {
+		if id == k.Group.Self {
+			continue
+		}
+		m, before := k.observe(id, answers), k.member(id)
+		from, canHelp := m.needs(first)
+		m.needsCopy = !canHelp
+		if canHelp {
+			m.objection = objection(from)
+		}
+		if canHelp && m.objection == "" {
+			keepFrom = min(keepFrom, from)
+		}
+		if m.isAbsent && !m.isGuess && m.objection != "" && before.objection == "" {
+			k.Logger.Warn("the entries for an absent member are no longer kept, so it will get a full copy",
+				"node", name, "reason", m.objection)
+		}
+		members[id] = m
+	}
+	k.Group.Truncation.Keep(keepFrom)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.members = members
+}
+
+// observe returns a member's latest progress.
+func (k *Keeper) observe(id uuid.UUID, answers map[uuid.UUID]membership.Answer) member {
+	if a, ok := answers[id]; ok {
+		// This node's own answer is always from the latest round.
+		return member{progress: progress{a.Applied, a.Last.Index}, isAbsent: !a.At.Equal(answers[k.Group.Self].At)}
+	}
+	if saved, ok := k.saved[id]; ok {
+		return member{progress: saved, isAbsent: true}
+	}
+	// The member may need all that the log had at the start. If the guess followed the log's beginning, the
+	// log would fill up again and again.
+	return member{progress: progress{k.atStart, k.atStart}, isGuess: true, isAbsent: true}
+}
+
+// objector returns a function that says why the entries from an index onward aren't worth keeping, or "".
+func (k *Keeper) objector() func(from uint64) string {
+	current := sync.OnceValue(func() limits {
+		// After an error, a size is 0, and nothing is kept.
+		free, _ := k.Disk.Free()
+		store, _ := k.Group.Store.Size()
+		return limits{
+			setting: k.MaxBytes, free: int64(min(free, math.MaxInt64)), reserve: int64(k.Disk.Reserve), store: int64(store),
+		}
+	})
+	return func(from uint64) string {
+		if !k.Group.Truncation.WouldDrop(from) {
+			return "" // the log has them anyway
+		}
+		return current().objection(k.Group.Truncation.SizeFrom(from).AtMost(k.Group.Log.FileSize()))
+	}
+}
+
+func (k *Keeper) member(id uuid.UUID) member {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.members[id]
+}
+
+// HasGivenUp reports whether a member is absent, and the log has already dropped entries that it needs.
+func (k *Keeper) HasGivenUp(id uuid.UUID) bool {
+	m := k.member(id)
+	return m.isAbsent && m.needsCopy && !m.isGuess
+}
+
+// Describe sets how each absent member of a cluster would catch up. The leader's log decides that.
+func (k *Keeper) Describe(c *oncelog.Cluster, answers map[uuid.UUID]membership.Answer) {
+	leader, _, _ := k.Group.Leader()
+	first := answers[leader].First
+	if first == 0 { // there is no leader, or it runs an earlier version
+		return
+	}
+	for i, node := range c.Nodes {
+		id, _ := uuid.Parse(node.ID)
+		m := k.member(id)
+		if !m.isAbsent || m.isGuess || node.SeenAt.Equal(answers[k.Group.Self].At) {
+			continue
+		}
+		c.Nodes[i].CatchUp = oncelog.FromCopy
+		if _, canHelp := m.needs(first); canHelp {
+			c.Nodes[i].CatchUp = oncelog.FromLog
+		}
+	}
+}

@@ -1,0 +1,58 @@
+package catchup
+
+import (
+	"context"
+	"time"
+
+	"github.com/oncelog/oncelog/node/internal/part"
+	"github.com/oncelog/oncelog/node/membership"
+)
+
+const (
+	// wastefulChecks is how many checks in a row must find the file too large. Under load, the log's length
+	// swings, and each attempt copies the log.
+	wastefulChecks = 3
+	// shrinkRetry is the pause after a failure.
+	shrinkRetry = time.Minute
+)
+
+// shrink rewrites the log's file whenever most of it is unused, until ctx ends.
+func (k *Keeper) shrink(ctx context.Context) {
+	log := k.Group.Log
+	for k.awaitWaste(ctx) {
+		before := log.FileSize()
+		err := log.Shrink(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			k.Logger.Warn("the Raft log's file couldn't be shrunk; retrying", "error", err)
+			part.Sleep(ctx, shrinkRetry)
+			continue
+		}
+		after := log.FileSize()
+		k.Logger.Info("shrank the Raft log's file", "from", before, "to", after)
+		// If the log is larger than its estimate, another attempt only helps once the file has changed.
+		for log.FileSize() == after && k.Group.Truncation.IsWasteful(after) && ctx.Err() == nil {
+			part.Sleep(ctx, shrinkRetry)
+		}
+	}
+}
+
+// awaitWaste waits until the file is worth rewriting. It returns false if ctx ends first.
+func (k *Keeper) awaitWaste(ctx context.Context) bool {
+	truncation := k.Group.Truncation
+	for checks := 0; checks < wastefulChecks; {
+		if !part.Sleep(ctx, membership.UntilNext(interval)) {
+			return false
+		}
+		// A copy that fills the disk would stop the node.
+		hasRoom := k.Disk.Room() > 2*uint64(truncation.SizeFrom(0).Disk)
+		if hasRoom && truncation.IsWasteful(k.Group.Log.FileSize()) {
+			checks++
+		} else {
+			checks = 0
+		}
+	}
+	return true
+}

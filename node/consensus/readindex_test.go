@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
@@ -61,4 +62,16 @@ func TestAReadErrorKeepsOnlyTheTextOfItsCause(t *testing.T) {
 		require.ErrorIs(t, err, oncelog.ErrUnavailable)
 	}
 	require.NotErrorIs(t, readError(oncelog.ErrOutcomeUnknown), oncelog.ErrOutcomeUnknown)
+}
+
+func TestAReadLeavesASilentLeaderForItsSuccessor(t *testing.T) {
+	t.Parallel()
+	withLeader(t, simLatency, func(t *testing.T, w *simWorld, leader *simNode, others []*simNode) {
+		leader.silence(true)
+		defer leader.silence(false)
+		time.Sleep(w.timing.Heartbeat / 2)
+		begin := time.Now()
+		require.NoError(t, others[0].group.CatchUp(t.Context()))
+		require.Less(t, time.Since(begin), RoundTimeout)
+	})
 }

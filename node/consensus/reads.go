@@ -63,13 +63,21 @@ func (g *Group) askLeader() (uint64, error) {
 	// Many reads share this round, so none of their contexts may end it.
 	ctx, cancel := context.WithTimeout(context.Background(), RoundTimeout)
 	defer cancel()
-	leader, known, _ := g.Leader()
+	leader, known, changed := g.Leader()
 	switch {
 	case !known:
 		return 0, fmt.Errorf("%w: no leader is known", oncelog.ErrUnavailable)
 	case leader == g.Self:
 		return g.ownIndex.get(ctx)
 	}
+	// A leader that is frozen or cut off never responds, and its successor is elected before the timeout.
+	go func() {
+		select {
+		case <-changed:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
 	request := indexRequest{g.Self, g.CurrentTerm()}
 	reply, err := g.config.Client.Post(ctx, leader, rpc.MethodIndex, request.encode())
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"strconv"
 	"strings"
@@ -186,7 +187,8 @@ func (p *publication) publish(ctx context.Context, b eventfile.Batch) (err error
 // Only a node knows which topics the token allows, and whether there is room for another topic.
 func (p *publication) rejectedEvents(err error, b eventfile.Batch) map[int]*eventfile.LineError {
 	problem, ok := errors.AsType[*wire.Problem](err)
-	if !ok || errors.Is(err, oncelog.ErrOutcomeUnknown) {
+	// The events that a 429 names are valid, and only have to wait.
+	if !ok || errors.Is(err, oncelog.ErrOutcomeUnknown) || problem.Status == http.StatusTooManyRequests {
 		return nil
 	}
 	faults := make(map[int][]oncelog.FieldError)

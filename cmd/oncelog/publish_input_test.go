@@ -192,3 +192,10 @@ func TestPublishThroughAStrictProxy(t *testing.T) {
 	defer proxy.Close()
 	require.Contains(t, good(t, oneEvent, "publish", "--targets", proxy.URL), "stored")
 }
+
+// With --keep-going, the command would otherwise skip these events.
+func TestEventsThatMustWaitAreNotInvalid(t *testing.T) {
+	t.Parallel()
+	tooSoon := &wire.Problem{Status: http.StatusTooManyRequests, Errors: []oncelog.FieldError{{Pointer: "/0"}}}
+	require.Empty(t, new(publication).rejectedEvents(tooSoon, eventfile.Batch{Events: make([]oncelog.Event, 2)}))
+}

@@ -33,12 +33,12 @@ build: ## build bin/oncelog, static: without cgo it needs less memory
 	go build -trimpath -o $(BIN) ./cmd/oncelog
 
 .PHONY: cluster
-cluster: build ## three nodes on this machine, on PORT (8080) and the next two, with their data in DATA (data); Ctrl-C stops them
+cluster: build ## three nodes on this machine, on PORT (8080) and the next two, with their data in DATA (data); it takes commands such as "kill leader"
 	@exec $(BIN) cluster --data-dir $(DATA) --config cluster/deploy/local.toml \
 		--http-port $(PORT) --raft-port $$(($(PORT) - 1080)) --gossip-port $$(($(PORT) - 134))
 
 .PHONY: demo
-demo: build ## a cluster under load, its leader killed and brought back, and the verdict
+demo: build ## a cluster under load, its leader killed after 5 s and brought back, and the verdict
 	@exec $(BIN) demo
 
 .PHONY: image
@@ -80,7 +80,7 @@ test-long: ## the long tests
 
 # The nodes of package cluster are separate programs, which the detector doesn't see. The
 # detector needs cgo, with which Pebble would compile zstd from C, although the store never uses it.
-RACE = -race -tags long,pebblegozstd $$(go list ./... | grep -v /cluster)
+RACE = -race -tags long,pebblegozstd $$(go list ./... | grep -v /cluster) ./cluster/clustertest
 
 .PHONY: race
 race: ## the tests of what runs in one process, with the race detector; it needs a C compiler
@@ -131,6 +131,14 @@ saturate: ## no election in MINUTES (5) of more load than the machine can take, 
 .PHONY: lint
 lint: ## the linter, at its pinned version
 	$(GOLANGCI_LINT) run ./...
+
+# DuckDB's tests need cgo, and so a C compiler for macOS.
+.PHONY: other-systems
+other-systems: ## go vet for macOS on all code and tests, and the Go client built for Windows
+	@set -e; for file in $$(find . -name go.mod ! -path '*/duckdb/*'); do \
+		(cd $$(dirname $$file) && GOOS=darwin GOARCH=arm64 go vet -tags long ./...); \
+	done
+	GOOS=windows go build . ./httpapi/client
 
 .PHONY: packages-lint
 packages-lint: ## flake8, mypy and tsc on the packages for Python and TypeScript

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -60,7 +61,9 @@ func TestNodesShowTheListedMetrics(t *testing.T) {
 		families := parse(t, scraped)
 		require.Equal(t, want, shapes(families), "the metrics of %s and %s", n, listed)
 		require.Contains(t, families, "go_goroutines")
-		require.Contains(t, families, "process_resident_memory_bytes")
+		if runtime.GOOS == "linux" { // on macOS, this metric needs cgo
+			require.Contains(t, families, "process_resident_memory_bytes")
+		}
 		require.Equal(t, n.Name(), labels(families["oncelog_node_info"].GetMetric()[0])["name"])
 		require.Positive(t, families["oncelog_consumer_lag_events"].GetMetric()[0].GetGauge().GetValue())
 		for name := range families {

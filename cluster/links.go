@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -15,13 +17,24 @@ import (
 // openLinks puts a proxy in front of each node.
 func (c *Cluster) openLinks() error {
 	for _, n := range c.nodes {
-		p, err := faultnet.Listen(n.spec.RaftAdvertise, n.spec.RaftAddr)
+		p, err := listenAsProxy(n.spec)
 		if err != nil {
 			return fmt.Errorf("link to %s: %w: %w", n.Name(), ErrPortInUse, err)
 		}
 		c.proxies = append(c.proxies, p)
 	}
 	return nil
+}
+
+// listenAsProxy starts a node's proxy. Its port was just checked with a listener, and a child process that
+// began at that moment keeps a copy of that listener until its program runs.
+func listenAsProxy(s spec) (*faultnet.Proxy, error) {
+	for begin := time.Now(); ; time.Sleep(pollInterval) {
+		p, err := faultnet.Listen(s.RaftAdvertise, s.RaftAddr)
+		if !errors.Is(err, syscall.EADDRINUSE) || time.Since(begin) > askTimeout {
+			return p, err
+		}
+	}
 }
 
 // Links are the connections between the nodes' Raft ports. Gossip doesn't use them.

@@ -4,6 +4,7 @@ import (
 	_ "embed"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 
 	"github.com/oncelog/oncelog"
@@ -71,8 +72,22 @@ func (s *Server) home(w http.ResponseWriter, r *http.Request) error {
 		s.writeFile(w, r, ui.Open(ui.Index))
 		return nil
 	}
-	s.write(w, http.StatusOK, textType, fmt.Appendf(nil, homeText, s.cfg.Node, s.cfg.Access.curl(s.cfg.Addr)))
+	s.write(w, http.StatusOK, textType, fmt.Appendf(nil, homeText, s.cfg.Node, s.cfg.Access.curl(s.addrOf(r))))
 	return nil
+}
+
+// plainAddr matches a host and a path that are safe in a command that someone copies.
+var plainAddr = regexp.MustCompile(`^[\w.:/-]+$`)
+
+// addrOf returns the address of the API for the sender of a request to its home page.
+func (s *Server) addrOf(r *http.Request) string {
+	// Another server may run the handler at any address, and under a prefix.
+	_, hasServer := r.Context().Value(http.ServerContextKey).(*http.Server)
+	asked := r.Host + strings.TrimSuffix(r.RequestURI, "/")
+	if hasServer && peerOf(r) == nil && plainAddr.MatchString(asked) {
+		return asked
+	}
+	return s.cfg.Addr
 }
 
 // uiFile handles GET /ui/{file}. It returns a file that the web page loads.

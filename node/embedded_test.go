@@ -115,6 +115,11 @@ func TestTheHandlerChecksRequestsLikeTheListener(t *testing.T) {
 		t.Cleanup(func() { _ = res.Body.Close() })
 		return res
 	}
+	home, err := encrypted.Client().Get(encrypted.URL + "/log/")
+	require.NoError(t, err)
+	help, err := io.ReadAll(home.Body)
+	require.NoError(t, errors.Join(err, home.Body.Close()))
+	require.Contains(t, string(help), encrypted.URL+"/log/publish")
 	require.Equal(t, http.StatusBadRequest, get(plain, "/events", token.Text).StatusCode)
 	require.Equal(t, http.StatusUnauthorized, get(encrypted, "/events", "").StatusCode)
 	require.Equal(t, http.StatusForbidden, get(encrypted, "/backup", token.Text).StatusCode)

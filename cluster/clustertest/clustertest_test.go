@@ -165,7 +165,7 @@ func TestAServiceMayKeepPublishingThroughCrashesAndTheFinalCheck(t *testing.T) {
 	service.Go(func() {
 		for position := uint64(2); ; position++ {
 			receipt, err := log.Publish(ctx, order(fmt.Sprint(position)))
-			if ctx.Err() != nil || !assert.NoError(t, err) || !assert.Equal(t, position, receipt.ID) {
+			if ctx.Err() != nil || !assert.Equal(t, position, receipt.ID, "%v", err) {
 				return
 			}
 		}

@@ -25,7 +25,9 @@ func TestTheDocumentsInAnotherModule(t *testing.T) {
 		require.NoError(t, err)
 		return string(text)
 	}
-	write := func(name, text string) { require.NoError(t, os.WriteFile(filepath.Join(module, name), []byte(text), 0o600)) }
+	write := func(name, text string) {
+		require.NoError(t, os.WriteFile(filepath.Join(module, name), []byte(text), 0o600))
+	}
 	goTest := func() (string, error) {
 		cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-v")
 		cmd.Dir = module

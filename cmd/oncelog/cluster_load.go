@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -54,30 +56,45 @@ func (s *session) check(ctx context.Context) error {
 	if _, err := s.leader(ctx); err != nil {
 		return err
 	}
-	wasOn, readers := s.load.isOn(), s.readers()
+	if !s.load.isOn() {
+		return s.verify(ctx)
+	}
 	s.load.stop()
+	err := s.verify(ctx)
+	return errors.Join(err, s.startLoad(ctx))
+}
+
+func (s *session) verify(ctx context.Context) error {
+	readers := s.readers()
 	s.console.Say("reading all events back from %d of %s", len(readers), console.Count(len(s.nodes.Nodes()), "node"))
+	before, err := loadgen.Baseline(ctx, readers)
+	if err != nil {
+		return err
+	}
 	verdict, err := s.load.verify(ctx, readers)
 	if err != nil {
 		return err
 	}
 	if verdict.OK {
-		s.console.Print("GOOD: %s acknowledged, %d lost, %d stored twice; the copies are identical",
-			console.Number(s.load.meter.Acked()), verdict.Lost, verdict.StoredTwice)
-	} else {
-		showVerdict(s.console, &verdict, len(readers), false)
-		s.verdict = errVerification
-	}
-	if !wasOn {
+		s.console.Print("%s", s.load.receipts())
+		s.console.Print("GOOD: %d lost, %d stored twice, and the copies are identical", verdict.Lost, verdict.StoredTwice)
 		return nil
 	}
-	return s.startLoad(ctx)
+	after, err := loadgen.Baseline(ctx, readers)
+	hasMoved := err == nil && after.Received != before.Received
+	if hasMoved && verdict.Lost == 0 && verdict.StoredTwice == 0 {
+		return errors.New("other events arrived during the check; pause their publishers, and check again")
+	}
+	showVerdict(s.console, &verdict, len(readers), false)
+	s.verdict = errVerification
+	return nil
 }
 
 // steadyLoad publishes events while it's on, and keeps their receipts.
 type steadyLoad struct {
-	nodes *cluster.Cluster
-	meter loadgen.Meter
+	nodes      *cluster.Cluster
+	meter      loadgen.Meter
+	duplicates atomic.Int64
 	// running is nil while the load is off.
 	running  *loadRun
 	finished []*loadRun
@@ -100,7 +117,19 @@ func (l *steadyLoad) String() string {
 	if l.isOn() {
 		state = "on"
 	}
-	return fmt.Sprintf("the load is %s, with %s acknowledged", state, console.Count(l.meter.Acked(), "event"))
+	return fmt.Sprintf("the load is %s; %s", state, l.receipts())
+}
+
+func (l *steadyLoad) receipts() string {
+	return fmt.Sprintf("%s acknowledged, %s of them as duplicates",
+		console.Count(l.meter.Acked(), "event"), console.Number(l.duplicates.Load()))
+}
+
+func (l *steadyLoad) record(op loadgen.Operation) {
+	l.meter.Record(op)
+	if op.Outcome == loadgen.Duplicate {
+		l.duplicates.Add(1)
+	}
 }
 
 func (l *steadyLoad) config() loadgen.Config {
@@ -114,7 +143,7 @@ func (l *steadyLoad) config() loadgen.Config {
 	// The nodes may be down for as long as the audience has questions.
 	cfg.Duration, cfg.Patience = forever, forever
 	cfg.Verify = true
-	cfg.History = l.meter.Record
+	cfg.History = l.record
 	return cfg
 }
 

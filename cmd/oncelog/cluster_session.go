@@ -25,7 +25,7 @@ const clusterCommands = `  load         turn steady publishing with duplicates o
   help         list these commands
   quit         stop all nodes
 
-NODE is a name such as n1, or "leader".`
+NODE is a name such as n1, or "leader". "start leader" undoes "kill leader".`
 
 // session carries out the commands that someone types into "oncelog cluster". Only one goroutine uses it,
 // so its messages never interrupt each other.
@@ -39,7 +39,7 @@ type session struct {
 	lastLeader *cluster.Node
 	leaders    *leaderWatch
 	load       steadyLoad
-	// verdict is errVerification once a check has failed.
+	// verdict is the program's result. It's an error once a check, or a command of a script, has failed.
 	verdict error
 }
 
@@ -76,7 +76,7 @@ func (s *session) serve(ctx context.Context, failures <-chan cluster.Failure) {
 		input = s.console.In
 	}
 	onTerminal := func(text string) {
-		if isTerminal {
+		if s.console.IsForeground() {
 			_, _ = io.WriteString(s.console.Err, text)
 		}
 	}
@@ -85,10 +85,19 @@ func (s *session) serve(ctx context.Context, failures <-chan cluster.Failure) {
 		onTerminal("> ")
 		select {
 		case words, ok := <-lines:
-			if !ok || slices.Equal(words, []string{"quit"}) || slices.Equal(words, []string{"exit"}) {
+			if !ok {
+				onTerminal("\n")
 				return
 			}
-			s.report(ctx, s.execute(ctx, words))
+			if len(words) > 0 && (words[0] == "quit" || words[0] == "exit") {
+				return
+			}
+			err := s.execute(ctx, words)
+			s.report(ctx, err)
+			// A person sees the error, but a script would pass without having tested anything.
+			if err != nil && !isTerminal && s.verdict == nil {
+				s.verdict = fmt.Errorf("the command %q has failed", strings.Join(words, " "))
+			}
 		case <-s.leaders.changed:
 			onTerminal("\n")
 			s.printLeaderChanges()
@@ -203,6 +212,10 @@ func (s *session) leader(ctx context.Context) (*cluster.Node, error) {
 // the next prompt.
 func (s *session) announceLeader(ctx context.Context) error {
 	leader, err := s.leader(ctx)
+	if errors.Is(err, errNoMajority) { // the command may have been meant to cause that
+		s.console.Say("%v", err)
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -106,7 +106,7 @@ func TestASessionOutlivesMistakesAndAllNodes(t *testing.T) {
 	p.enter("load", "publishing")
 	good(t, someEvents, "publish", "--timeout=1m", targets) // duplicates that the load didn't send
 	p.enter("freeze leader", `is frozen\n(?s:.*)leads instead of`)
-	p.enter("check", `from 2 of 3 nodes\nGOOD`)
+	p.enter("check", `from 2 of 3 nodes\n.*\nGOOD`)
 	p.enter("start leader", "is running")
 	p.enter("cut n3", "n3 is cut off")
 	p.enter("stop n1", `n1 has stopped\nthere is no majority`)
@@ -116,8 +116,9 @@ func TestASessionOutlivesMistakesAndAllNodes(t *testing.T) {
 	p.enter("check", "there is no majority")
 	p.enter("heal", `up to date\n.*after a pause`)
 	p.enter("load", "the load is off")
-	p.enter("check", `from 3 of 3 nodes\nGOOD`)
-	require.Equal(t, exitGood, p.quit())
+	p.enter("check", `from 3 of 3 nodes\n.*\nGOOD`)
+	require.Equal(t, exitFailed, p.quit())
+	require.Contains(t, p.screen.String(), `the command "explode" has failed`)
 }
 
 func TestCheckNoticesLostEvents(t *testing.T) {

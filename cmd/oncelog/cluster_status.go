@@ -4,6 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/jedib0t/go-pretty/v6/text"
+
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
@@ -12,6 +15,9 @@ import (
 // status shows each node's own view, so that a node that is cut off visibly falls behind.
 func (s *session) status(ctx context.Context) error {
 	t := s.console.NewTable("node", "state", "events", "duplicates", "web page")
+	t.SetColumnConfigs([]table.ColumnConfig{
+		{Name: "events", Align: text.AlignRight}, {Name: "duplicates", Align: text.AlignRight},
+	})
 	for _, n := range s.nodes.Nodes() {
 		state, stats := s.stateOf(ctx, n)
 		var events, duplicates any = "", ""

@@ -92,7 +92,7 @@ func awaitEnter(ctx context.Context, c *console.Console) func(context.Context, s
 	return func(ctx context.Context, leader string) {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
-		c.Say("         press Enter to kill %s, or the demo kills it within 5 s …", leader)
+		c.Say("         press Enter to kill %s, or the demo kills it after 5 s …", leader)
 		keys, _ := c.Keyboard(ctx)
 		_, _ = bufio.NewReader(keys).ReadString('\n')
 	}

@@ -236,7 +236,8 @@ func baseURL(target, scheme string) (base *url.URL, user *url.Userinfo, err erro
 		return nil, nil, fmt.Errorf("client: the target %q: %w", target, errors.Unwrap(err))
 	}
 	if u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.Path != "" && !strings.HasSuffix(u.Path, "/") {
-		return nil, nil, fmt.Errorf("client: the target %q is not a base URL such as http://127.0.0.1:8080", target)
+		return nil, nil, fmt.Errorf("client: the target %q is not a base URL such as http://127.0.0.1:8080; "+
+			"if the nodes are served under a path, end it with a slash", target)
 	}
 	return &url.URL{Scheme: u.Scheme, Host: u.Host, Path: strings.TrimRight(u.Path, "/")}, u.User, nil
 }

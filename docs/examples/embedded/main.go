@@ -36,6 +36,9 @@ func main() {
 	}
 	go func() { _ = n.Run(context.Background()) }() // After a failure, Run closes the node, which ends the worker.
 	err = serve(n, *addr)
+	if errors.Is(err, context.Canceled) || errors.Is(err, http.ErrServerClosed) { // a signal
+		err = nil
+	}
 	if err := errors.Join(err, n.Close()); err != nil { // The node stops last, because the worker needs it.
 		log.Fatal(err)
 	}
@@ -44,6 +47,7 @@ func main() {
 func serve(n *node.Node, addr string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
+	log.Print("waiting for the other replicas")
 	if err := n.WaitReady(ctx); err != nil {
 		return err
 	}
@@ -69,8 +73,5 @@ func serve(n *node.Node, addr string) error {
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	group.Go(func() error { return orders.Run(ctx, writeInvoice) })
 	group.Go(server.ListenAndServe)
-	if err := group.Wait(); !errors.Is(err, http.ErrServerClosed) {
-		return err
-	}
-	return nil
+	return group.Wait()
 }

@@ -5,6 +5,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 // Two nodes keep nearly 1 GiB for a third. Next to two busy programs and a publisher, they restart and purge.
@@ -27,7 +29,7 @@ func BenchmarkFullLog(b *testing.B) {
 		benchmarkFullLog(b, 1100, func(s *subject) { s.publishNoise(b, 950) })
 	})
 	b.Run("smallest entries", func(b *testing.B) {
-		benchmarkFullLog(b, 100, func(s *subject) { s.appendSmallest(b, 3_500_000) })
+		benchmarkFullLog(b, 150, func(s *subject) { s.appendSmallest(b, 3_200_000) })
 	})
 }
 
@@ -107,6 +109,17 @@ func appendOpenings(b *testing.B, dir string, cluster uuid.UUID, entries int) {
 	require.NoError(b, err)
 	last, err := log.LastEntry()
 	require.NoError(b, err)
+	s, err := store.Open(filepath.Join(dir, "store"), store.Options{})
+	require.NoError(b, err)
+	fsm, err := raftfsm.New(s, func(err error) { b.Error(err) })
+	require.NoError(b, err)
+	for index := s.Applied().Index + 1; index <= last.Index; index++ {
+		entry := new(raft.Log)
+		require.NoError(b, log.GetLog(index, entry))
+		if entry.Type == raft.LogCommand {
+			fsm.Apply(entry)
+		}
+	}
 	batch := make([]*raft.Log, 5000)
 	for range entries / len(batch) {
 		for i := range batch {
@@ -115,5 +128,7 @@ func appendOpenings(b *testing.B, dir string, cluster uuid.UUID, entries int) {
 		}
 		require.NoError(b, log.StoreLogs(batch))
 	}
+	fsm.ApplyBatch(batch)
+	require.NoError(b, s.Close())
 	require.NoError(b, log.Close())
 }

@@ -59,9 +59,6 @@ func (r *Truncation) WouldDrop(index uint64) bool {
 // Size estimates the size of some entries in bytes: of their data, and in the log's file.
 type Size struct{ Data, Disk int64 }
 
-// AtMost corrects an estimate with the size of the whole file.
-func (s Size) AtMost(file int64) Size { return Size{min(s.Data, file), min(s.Disk, file)} }
-
 // SizeFrom returns the size of the entries from an index onward.
 func (r *Truncation) SizeFrom(index uint64) Size {
 	r.mu.Lock()
@@ -88,7 +85,7 @@ func (r *Truncation) IsWasteful(fileSize int64) bool {
 	// Under load, the log grows by its backlog between two cuts, and would soon take that space again.
 	const least = 1 << 20
 	slack := max(backlogSnapshots*r.snapshotBytes, least)
-	// Before the first cut, sizes are only Seed's estimate.
+	// A long log is about to be dropped or to grow, and copying it would be expensive.
 	isShort := r.cut > 0 && r.dropped >= r.cut
 	return isShort && fileSize > r.sizeFrom(0).Disk+slack
 }

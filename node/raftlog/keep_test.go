@@ -50,3 +50,24 @@ func TestKeptEntriesTakeTheirEstimatedSpaceAndReturnIt(t *testing.T) {
 		require.NoError(t, l.Close())
 	}
 }
+
+func TestSizesSurviveARestart(t *testing.T) {
+	t.Parallel()
+	dir, options := t.TempDir(), Options{Fail: func(err error) { t.Error(err) }}
+	l, err := Open(dir, options)
+	require.NoError(t, err)
+	all := []*raft.Log{{Index: 1, Term: 1, Data: make([]byte, 1_000_000)}}
+	for i := range uint64(2000) {
+		all = append(all, &raft.Log{Index: i + 2, Term: 1, Data: make([]byte, 200)})
+	}
+	require.NoError(t, l.StoreLogs(all))
+	require.NoError(t, l.Close())
+
+	l, err = Open(dir, options)
+	require.NoError(t, err)
+	r := NewTruncation(1<<20, 1)
+	require.NoError(t, r.Seed(l, 2001))
+	require.InEpsilon(t, 1_400_000, r.SizeFrom(0).Data, 0.1)
+	require.InEpsilon(t, 400_000, r.SizeFrom(2).Data, 0.1)
+	require.NoError(t, l.Close())
+}

@@ -193,7 +193,7 @@ func TestABranchPageWithoutChildrenIsNoticed(t *testing.T) {
 		}
 	}
 	v.write(t, damaged)
-	_, err := checkPages(filepath.Join(v.dir, File))
+	_, err := checkPages(filepath.Join(v.dir, File), new(spans))
 	require.ErrorIs(t, err, oncelog.ErrCorrupt)
 }
 

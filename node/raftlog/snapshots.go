@@ -27,8 +27,6 @@ const (
 	// snapshotEntries is how many entries can be applied before the store is flushed, however small
 	// they are.
 	snapshotEntries = 1 << 16
-	// sampledEntries bounds the entries that Seed reads.
-	sampledEntries = 64
 )
 
 // Truncation decides when to take a snapshot and how much of the log to keep afterwards, based on
@@ -157,7 +155,7 @@ func (r *Truncation) Full(committed uint64) (bool, <-chan struct{}) {
 }
 
 // Seed counts the entries that are in the log at the start. The store already has the entries up to
-// applied on disk. Seed reads a sample of the entries and estimates the size of the rest.
+// applied on disk.
 func (r *Truncation) Seed(log raft.LogStore, applied uint64) error {
 	first, err := log.FirstIndex()
 	if err != nil {
@@ -167,14 +165,12 @@ func (r *Truncation) Seed(log raft.LogStore, applied uint64) error {
 	if err != nil || last == 0 {
 		return err
 	}
-	step := (last-first)/sampledEntries + 1
-	for at := first; at <= last; at += step {
-		var entry raft.Log
-		if err := log.GetLog(at, &entry); err != nil && !errors.Is(err, raft.ErrLogNotFound) {
-			return err
-		}
-		to := min(at+step-1, last)
-		r.Append(to, len(entry.Data)*int(to-at+1)) // the sample stands for all entries up to the next one
+	sizes, err := spansOf(log, first, last)
+	if err != nil {
+		return err
+	}
+	for _, s := range sizes {
+		r.Append(s.through, s.bytes)
 	}
 	// Otherwise, all entries since the cluster's first one would count toward snapshotEntries.
 	r.begun = applied

@@ -29,6 +29,7 @@ type pages struct {
 	seen []bool // by id; a page with two parents could make check loop forever
 	// version counts the file's transactions. A new file has version 1.
 	version uint64
+	sizes   *spans
 }
 
 // A bbolt file uses the machine's byte order. A page begins with its id (u64), its kind and its
@@ -54,8 +55,9 @@ var order = binary.NativeEndian
 
 // checkPages returns an oncelog.ErrCorrupt if the pages of a file don't belong together. It reports
 // whether one of the two meta pages is damaged. A missing or empty file is new. checkPages panics if
-// an element points outside its page, so it must run within Log.protect.
-func checkPages(path string) (damagedMeta bool, err error) {
+// an element points outside its page, so it must run within Log.protect. On its way, it adds the
+// entries to sizes.
+func checkPages(path string, sizes *spans) (damagedMeta bool, err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -73,7 +75,7 @@ func checkPages(path string) (damagedMeta bool, err error) {
 		return false, err
 	}
 	defer func() { _ = unix.Munmap(data) }()
-	p := pages{data: data}
+	p := pages{data: data, sizes: sizes}
 	root, intact := p.readMeta()
 	if intact == 0 {
 		return false, fmt.Errorf("%w: the file has no intact meta page", oncelog.ErrCorrupt)
@@ -162,6 +164,9 @@ func (p *pages) check(id uint64, first, end []byte) (last []byte, err error) {
 	last = first
 	for i := range count {
 		key, value, child := p.element(page, kind, i)
+		if kind == leafPage {
+			p.sizes.addChunk(key, valueLength(page, i))
+		}
 		// Only a page's first key may equal the one before it, because the parent repeats that key.
 		tooLow := bytes.Compare(key, last) < 0 || i > 0 && bytes.Equal(key, last)
 		tooHigh := end != nil && bytes.Compare(key, end) >= 0
@@ -201,11 +206,16 @@ func (p *pages) element(page []byte, kind uint16, i int) (key, value []byte, chi
 		return element[keyAt:][:keyLength], nil, order.Uint64(element[8:])
 	}
 	flags, keyAt := order.Uint32(element), order.Uint32(element[4:])
-	keyLength, valueLength := order.Uint32(element[8:]), order.Uint32(element[12:])
+	keyLength := order.Uint32(element[8:])
 	// Even a value that isn't returned is sliced, because that panics if it reaches beyond its page.
-	key, value = element[keyAt:][:keyLength], element[keyAt+keyLength:][:valueLength]
+	key, value = element[keyAt:][:keyLength], element[keyAt+keyLength:][:valueLength(page, i)]
 	if flags&bucketFlag == 0 {
 		value = nil
 	}
 	return key, value, 0
+}
+
+// valueLength returns the length of the value of a leaf page's element.
+func valueLength(page []byte, i int) int {
+	return int(order.Uint32(page[pageHeader+i*elementSize+12:]))
 }

@@ -57,7 +57,7 @@ type member struct {
 func (k *Keeper) Start() {
 	k.atStart, _ = k.Group.Log.FirstIndex() // after an error, the log has stopped the node
 	k.saved = loadAbsent(k.Dir)
-	k.decide()
+	k.Group.Truncation.Keep(k.decide())
 }
 
 // Run keeps deciding, and returns unused disk space, until ctx ends.
@@ -66,15 +66,31 @@ func (k *Keeper) Run(ctx context.Context) {
 	defer shrinking.Wait()
 	shrinking.Go(func() { k.shrink(ctx) })
 	for part.Sleep(ctx, membership.UntilNext(interval)) {
-		k.decide()
+		keptBefore := k.keptFor()
+		keepFrom := k.decide()
+		if k.keptFor() < keptBefore { // a member's entries are now sent or dropped
+			k.Group.Log.ReadAhead(ctx)
+		}
+		k.Group.Truncation.Keep(keepFrom)
 		k.saveAbsent()
 	}
 }
 
-func (k *Keeper) decide() {
+// keptFor counts the absent members whose entries are kept. Only Run's goroutine may call it.
+func (k *Keeper) keptFor() (count int) {
+	for _, m := range k.members {
+		if m.isAbsent && !m.needsCopy && m.objection == "" {
+			count++
+		}
+	}
+	return count
+}
+
+// decide updates what the keeper knows about the members, and returns the first entry to keep.
+func (k *Keeper) decide() uint64 {
 	first, err := k.Group.Log.FirstIndex()
 	if err != nil {
-		return
+		return 0 // the log has stopped the node
 	}
 	answers, objection := k.Cluster.Answers(), k.objector()
 	members := make(map[uuid.UUID]member)
@@ -99,10 +115,10 @@ func (k *Keeper) decide() {
 		}
 		members[id] = m
 	}
-	k.Group.Truncation.Keep(keepFrom)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.members = members
+	return keepFrom
 }
 
 // observe returns a member's latest progress.
@@ -133,7 +149,7 @@ func (k *Keeper) objector() func(from uint64) string {
 		if !k.Group.Truncation.WouldDrop(from) {
 			return "" // the log has them anyway
 		}
-		return current().objection(k.Group.Truncation.SizeFrom(from).AtMost(k.Group.Log.FileSize()))
+		return current().objection(k.Group.Truncation.SizeFrom(from))
 	}
 }
 

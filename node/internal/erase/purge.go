@@ -70,6 +70,7 @@ func (e *Eraser) purgeLog(ctx context.Context, index uint64) error {
 	if !await(ctx, func() bool { return g.Store.AllPurged() >= index && e.hasPassed(index) }) {
 		return context.Cause(ctx)
 	}
+	g.Log.ReadAhead(ctx)
 	cut, err := e.lastToDrop(ctx, index)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -45,6 +46,9 @@ func startCluster(t *testing.T, change func(*Config)) []*restartable {
 		}
 		c := testNode(t, fmt.Sprintf("n%d", i+1), join...)
 		c.BootstrapExpect = 3
+		if strings.HasPrefix(c.RaftAddr, "127.0.0.1:") { // there is no other loopback address
+			c.HTTPAddr, c.RaftAddr, c.GossipAddr = fixedAddr(), fixedAddr(), fixedAddr()
+		}
 		change(&c)
 		n, err := New(c)
 		require.NoError(t, err)
@@ -71,6 +75,19 @@ func startCluster(t *testing.T, change func(*Config)) []*restartable {
 		require.Eventually(t, func() bool { return len(r.group.FSM.Kinds()) == len(nodes) }, time.Minute, time.Millisecond)
 	}
 	return nodes
+}
+
+var fixedPorts atomic.Int32
+
+// fixedAddr returns a free address whose port the kernel gives to no other socket while its node is down. The
+// ports are below those of package cluster.
+func fixedAddr() string {
+	for {
+		addr := fmt.Sprint("127.0.0.1:", 10_000+fixedPorts.Add(1)%2000)
+		if transport.CheckFree("test", addr, true) == nil {
+			return addr
+		}
+	}
 }
 
 // awaitRecorded waits until a node has recorded in node.json that it belongs to its cluster. Its

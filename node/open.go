@@ -164,7 +164,7 @@ func (n *Node) startRaft() error {
 		n.disk.Free = n.config.free
 	}
 	n.keeper = n.newKeeper()
-	n.eraser.HasGivenUp = n.keeper.HasGivenUp
+	n.eraser.Keeper = n.keeper
 	n.topics = &ingest.TopicLimit{Max: n.config.MaxTopics, Store: n.group.Store, Logger: logger}
 	session := raftfsm.SessionID{Node: own.NodeID, Run: own.Session()}
 	n.proposer = ingest.NewProposer(session, n.submit, n.leaderMoved, n.config.QueueBytes)

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/bits"
 	"os"
 	"path/filepath"
 	"sync"
@@ -37,8 +38,8 @@ const (
 const _ = uint(maxEntryBytes - 2*oncelog.MaxPayloadBytes)
 
 // mmapBytes is the initial size of the file's memory mapping. bbolt blocks all writers while it
-// enlarges the mapping.
-const mmapBytes = 1 << 30
+// enlarges the mapping. With 64 bits, there is room for the entries of an absent member.
+const mmapBytes = (bits.UintSize / 32) << 30
 
 // chunks keeps the Raft log in a raft-boltdb file, and splits large entries into chunks. A chunk's
 // key is a u64: the entry's index shifted left by chunkBits, plus the chunk's number, counted from

@@ -86,8 +86,9 @@ func (r *Truncation) IsWasteful(fileSize int64) bool {
 	const least = 1 << 20
 	slack := max(backlogSnapshots*r.snapshotBytes, least)
 	// A long log is about to be dropped or to grow, and copying it would be expensive.
-	isShort := r.cut > 0 && r.dropped >= r.cut
-	return isShort && fileSize > r.sizeFrom(0).Disk+slack
+	used := r.sizeFrom(0).Disk
+	isShort := r.dropped >= r.cut || used < fileSize/4
+	return isShort && fileSize > used+max(slack, used/2)
 }
 
 // droppable returns the last entry that the log may drop. The caller must hold mu.
@@ -113,9 +114,11 @@ func (r *Truncation) requestDrop() {
 	}
 }
 
-// dropStep bounds the entries that one call of drop removes, so that a long log delays no snapshot. It's
-// more than a snapshot adds.
-const dropStep = 2 * snapshotEntries
+// These bound what one call of drop removes, so that a long log delays neither a snapshot nor a write.
+const (
+	dropEntries = 2 * snapshotEntries
+	dropBytes   = 64 << 20
+)
 
 // drop removes entries that nothing needs from the start of the log.
 func (r *Truncation) drop(ctx context.Context, log raft.LogStore) error {
@@ -125,10 +128,14 @@ func (r *Truncation) drop(ctx context.Context, log raft.LogStore) error {
 	}
 	r.mu.Lock()
 	through := r.droppable()
+	limit := r.upTo(max(first, r.dropped)) + dropBytes
+	if i := slices.IndexFunc(r.marks, func(m mark) bool { return m.total > limit }); i >= 0 {
+		through = min(through, r.marks[i].index)
+	}
 	r.mu.Unlock()
 	// A purge or a snapshot from the leader may have removed them already.
 	if first != 0 && first <= through {
-		through = min(through, first+dropStep)
+		through = min(through, first+dropEntries)
 		if err := log.DeleteRange(first, through); err != nil {
 			return err
 		}

@@ -295,8 +295,8 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore. It removes entries from the start of the log in several
 // transactions: a crash between two of them leaves a valid, shorter log. It removes entries from
-// the end, or the whole log, in one transaction, because the rest could otherwise have a gap before
-// it.
+// the end, or all that the store doesn't have, in one transaction, because the rest could otherwise
+// have a gap before it.
 func (l *Log) DeleteRange(from, to uint64) error {
 	last, err := l.LastIndex()
 	if err != nil {
@@ -323,7 +323,8 @@ func (l *Log) DeleteRange(from, to uint64) error {
 			return nil
 		}
 		upTo := to
-		if onlyHead := from == first && to < last; onlyHead {
+		isBelowStore := from+truncationBatch < l.Applied().Index
+		if from == first && (to < last || isBelowStore) {
 			upTo = min(to, from+truncationBatch-1)
 		}
 		if err := l.do("truncate", func() error { return l.store.DeleteRange(from, upTo) }); err != nil || upTo == to {

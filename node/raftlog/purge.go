@@ -29,7 +29,7 @@ const (
 	copyBytes = 2 << 20
 	// copyRounds is how often a purge copies the entries that were applied in the meantime, before
 	// it makes Raft wait. Each round is shorter than the one before.
-	copyRounds = 4
+	copyRounds = 12
 )
 
 var (
@@ -73,7 +73,7 @@ func (l *Log) Purge(ctx context.Context, through uint64) error {
 func (l *Log) PurgeKeeping(ctx context.Context, index, cut uint64) error {
 	l.rewriteMu.Lock()
 	defer l.rewriteMu.Unlock()
-	return l.rewrite(ctx, index, cut)
+	return l.newPurge(index, cut).run(ctx)
 }
 
 // Shrink returns the unused space of the log's file, which bbolt never does. It works like a purge that
@@ -81,7 +81,9 @@ func (l *Log) PurgeKeeping(ctx context.Context, index, cut uint64) error {
 func (l *Log) Shrink(ctx context.Context) error {
 	l.rewriteMu.Lock()
 	defer l.rewriteMu.Unlock()
-	return l.rewrite(ctx, l.Purged(), 0)
+	p := l.newPurge(l.Purged(), 0)
+	p.onlyShrinks = true
+	return p.run(ctx)
 }
 
 // FileSize returns the disk space that the log's file takes, or 0 if that is unknown.
@@ -95,9 +97,8 @@ func (l *Log) FileSize() int64 {
 	return info.Blocks * blockSize
 }
 
-func (l *Log) rewrite(ctx context.Context, index, cut uint64) error {
-	p := &purge{log: l, index: index, through: cut, copied: cut, before: func(string) error { return nil }}
-	return p.run(ctx)
+func (l *Log) newPurge(index, cut uint64) *purge {
+	return &purge{log: l, index: index, through: cut, copied: cut, before: func(string) error { return nil }}
 }
 
 // purge is a call of [Log.Purge].
@@ -105,6 +106,8 @@ type purge struct {
 	log *Log
 	// index is what [Log.Purged] returns afterwards, and through is the last entry to remove.
 	index, through uint64
+	// onlyShrinks means that index is from an earlier purge.
+	onlyShrinks bool
 	// next is the new file. The entries up to copied are either in it or left out on purpose.
 	next   *chunks
 	copied uint64
@@ -235,6 +238,10 @@ func (p *purge) replace(ctx context.Context) error {
 	defer f.mu.Unlock()
 	if f.broken != nil {
 		return f.broken
+	}
+	// The copy may contain entries that the log has dropped from its end, so it must not count as purged.
+	if p.onlyShrinks && f.purged.Load() != p.index {
+		return errors.New("the log needs a purge first")
 	}
 	if err := p.complete(ctx, f.current); err != nil {
 		return err

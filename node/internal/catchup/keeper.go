@@ -62,16 +62,15 @@ func (k *Keeper) Start() {
 
 // Run keeps deciding, and returns unused disk space, until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
-	var shrinking sync.WaitGroup
-	defer shrinking.Wait()
-	shrinking.Go(func() { k.shrink(ctx) })
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { k.shrink(ctx) })
 	for part.Sleep(ctx, membership.UntilNext(interval)) {
 		keptBefore := k.keptFor()
-		keepFrom := k.decide()
+		k.Group.Truncation.Keep(k.decide())
 		if k.keptFor() < keptBefore { // a member's entries are now sent or dropped
-			k.Group.Log.ReadAhead(ctx)
+			background.Go(func() { k.Group.Log.ReadAhead(ctx) })
 		}
-		k.Group.Truncation.Keep(keepFrom)
 		k.saveAbsent()
 	}
 }
@@ -157,6 +156,16 @@ func (k *Keeper) member(id uuid.UUID) member {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.members[id]
+}
+
+// Applied returns an entry that a member has applied, even if it's been absent since before this node
+// started. It returns 0 if there is no record of that.
+func (k *Keeper) Applied(id uuid.UUID) uint64 {
+	m := k.member(id)
+	if m.isGuess {
+		return 0
+	}
+	return m.Applied
 }
 
 // HasGivenUp reports whether a member is absent, and the log has already dropped entries that it needs.

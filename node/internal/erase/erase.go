@@ -24,6 +24,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/consensus"
+	"github.com/oncelog/oncelog/node/internal/catchup"
 	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -38,9 +39,8 @@ type Eraser struct {
 	Pause time.Duration
 	// Patience is how long the Raft log keeps an erased event for a member that lacks its entry.
 	Patience time.Duration
-	// HasGivenUp reports whether the Raft log can't help an absent member anyway.
-	HasGivenUp func(member uuid.UUID) bool
-	Logger     *slog.Logger
+	Keeper   *catchup.Keeper
+	Logger   *slog.Logger
 
 	// interrupted contains the events that the last call of lookUp has found, if it was interrupted.
 	interrupted atomic.Pointer[[]store.ErasedEvent]

@@ -43,13 +43,17 @@ func (e *Eraser) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	running.Go(func() { e.purgeRetries(ctx) })
 	defer running.Wait()
+	looked := time.Now()
 	for pause := idlePoll; part.Sleep(ctx, pause); {
 		pause = idlePoll
+		// An erasure may have arrived right after the last look, and already waited for the previous purge.
+		deadline := looked.Add(e.Patience)
+		looked = time.Now()
 		index := e.started() // one purge covers all entries before it
 		if index <= e.Group.Log.Purged() {
 			continue
 		}
-		if err := e.purgeLog(ctx, index); err == nil {
+		if err := e.purgeLog(ctx, index, deadline); err == nil {
 			e.Logger.Info("purged the erased events from the Raft log", "index", index)
 		} else if ctx.Err() == nil {
 			e.Logger.Warn("the erased events could not be purged from the Raft log; retrying", "error", err)
@@ -62,8 +66,8 @@ func (e *Eraser) Run(ctx context.Context) {
 //
 // A member that lacks an entry that the log has dropped needs a copy of the whole store, and its disk
 // may have no room for one. So the log keeps what the slowest member needs. If that includes an
-// erased event, the purge waits for the member, which is pending anyway.
-func (e *Eraser) purgeLog(ctx context.Context, index uint64) error {
+// erased event, the purge waits until the deadline for the member, which is pending anyway.
+func (e *Eraser) purgeLog(ctx context.Context, index uint64, deadline time.Time) error {
 	g := e.Group
 	// The store comes first. A follower that is receiving an older copy of the store needs the entries
 	// after that copy, and a follower that needs a copy later should get a purged one.
@@ -79,7 +83,7 @@ func (e *Eraser) purgeLog(ctx context.Context, index uint64) error {
 		first, _ := g.Log.FirstIndex() // after an error, the log has stopped the node
 		return e.slowest() > cut || first > cut || first == 0
 	}
-	if !awaitFor(ctx, e.Patience, isUnneeded) && ctx.Err() == nil {
+	if !awaitFor(ctx, time.Until(deadline), isUnneeded) && ctx.Err() == nil {
 		e.Logger.Warn("a member has been away for too long, and will need a full copy", "waited", e.Patience.String())
 	}
 	if ctx.Err() != nil {
@@ -129,12 +133,12 @@ func (e *Eraser) lastToDrop(ctx context.Context, index uint64) (uint64, error) {
 }
 
 // slowest returns the last entry that all other members have applied, except those that need a full copy
-// anyway. It's 0 if one of them hasn't responded since this node started.
+// anyway. It's 0 if this node has no record of one of them.
 func (e *Eraser) slowest() uint64 {
 	answers, applied := e.Cluster.Answers(), uint64(math.MaxUint64)
 	for id := range e.Cluster.Members() {
-		if id != e.Group.Self && !e.HasGivenUp(id) {
-			applied = min(applied, answers[id].Applied)
+		if id != e.Group.Self && !e.Keeper.HasGivenUp(id) {
+			applied = min(applied, max(answers[id].Applied, e.Keeper.Applied(id)))
 		}
 	}
 	return applied

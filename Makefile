@@ -122,7 +122,7 @@ faults: ## the tests of nodes and their parts, COUNT times each (20); some with 
 .PHONY: failover
 failover: ## what a lost leader costs: KILLS (30), PAUSES (5), CUTS (5), ROLLS (5), PROFILE (default); tables, and JSON in REPORT (bin/failover)
 	ONCELOG_KILLS=$(KILLS) ONCELOG_PAUSES=$(PAUSES) ONCELOG_CUTS=$(CUTS) ONCELOG_ROLLS=$(ROLLS) ONCELOG_RAFT_PROFILE=$(PROFILE) ONCELOG_REPORT=$(abspath $(REPORT)) \
-		go test -tags long ./cluster -run '^(TestLeader(Killed|Paused|CutOff)AgainAndAgain|TestRollingRestart)$$' -parallel 1 -count=1 -v -timeout 0
+		go test -tags long ./cluster -run '^(TestLeaderKilledAgainAndAgain|TestLeaderPausedAgainAndAgain|TestLeaderCutOffAgainAndAgain|TestRollingRestart)$$' -parallel 1 -count=1 -v -timeout 0
 
 .PHONY: saturate
 saturate: ## no election in MINUTES (5) of more load than the machine can take, PROFILE (default)
@@ -186,6 +186,8 @@ modules-build modules-test modules-lint:
 .PHONY: pgo
 pgo: build ## a new profile for the compiler, from a run of the benchmark
 	rm -rf bin/profiles && $(BIN) bench --only single,batch,read-followers,stale-followers,scan-raw --rounds 1 --profile-dir bin/profiles
+	go test ./node/aggregate -run '^$$' -bench OneAtATime -benchtime 8x -o bin/profiles/totals.test -cpuprofile bin/profiles/totals.pprof
+	go test ./raftfsm/store -run '^$$' -bench 'Meter/meters=1/customers=10000$$' -benchtime 1000x -o bin/profiles/meter.test -cpuprofile bin/profiles/meter.pprof
 	go tool pprof -proto bin/profiles/*.pprof > cmd/oncelog/default.pgo
 
 # For builds with -pgo=off: compiles one small package with the profile, which shows that Go can read it.

@@ -5,6 +5,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -91,7 +92,12 @@ func benchmarkFullLog(b *testing.B, storeMiB int, fill func(*subject)) {
 // committing millions of entries one at a time would take an hour.
 func (s *subject) appendSmallest(b *testing.B, entries int) {
 	ctx, present := b.Context(), s.Alive()
-	s.awaitCatchUpFromLog(b)
+	require.NoError(b, s.Await(ctx, "the nodes to save the absence", func(context.Context) error {
+		return each(present, func(n *Node) error {
+			_, err := os.Stat(filepath.Join(n.Dir(), "absent.json"))
+			return err
+		})
+	}))
 	require.NoError(b, s.Kill())
 	for _, n := range present {
 		_, cluster, err := node.Identify(n.Dir())

@@ -224,7 +224,16 @@ func TestFailedMembersAreTriedAgain(t *testing.T) {
 	awaitStatuses(t, c, "a=failed b=failed c=alive")
 
 	again := startNode(t, cfg)
-	awaitStatuses(t, again, "a=alive c=alive")
+	// Whether the seed also lists b depends on the old messages that c still had to send.
+	await(t, again, "a and c as the only live members", func(members []Member) bool {
+		alive := ""
+		for _, m := range members {
+			if m.Status == oncelog.Alive {
+				alive += m.ID
+			}
+		}
+		return alive == "ac"
+	})
 	awaitStatuses(t, c, "a=alive b=failed c=alive")
 }
 

@@ -80,10 +80,10 @@ func startCluster(t *testing.T, change func(*Config)) []*restartable {
 var fixedPorts atomic.Int32
 
 // fixedAddr returns a free address whose port the kernel gives to no other socket while its node is down. The
-// ports are below those of package cluster.
+// ports are below the ranges of all other tests.
 func fixedAddr() string {
 	for {
-		addr := fmt.Sprint("127.0.0.1:", 10_000+fixedPorts.Add(1)%2000)
+		addr := fmt.Sprint("127.0.0.1:", 2000+fixedPorts.Add(1)%2000)
 		if transport.CheckFree("test", addr, true) == nil {
 			return addr
 		}

@@ -67,7 +67,26 @@ func HealthOf(f *Frame) Health {
 			count(f.Cluster.RestingRules, "retention rule"))
 	}
 	h.Advice += endings(f)
-	return h.withLostChanges(f.Cluster.LostChanges).withConsumers(f.Consumers)
+	return h.withBackup(f.Cluster.Backup).withLostChanges(f.Cluster.LostChanges).withConsumers(f.Consumers)
+}
+
+// withBackup adds what is wrong with the backups. A warning doesn't change the tone.
+func (h Health) withBackup(b *BackupStatus) Health {
+	if b == nil {
+		return h
+	}
+	if b.Warning != "" {
+		h.Advice = sentences(h.Advice, "Check the backups ("+b.Warning+").")
+	}
+	if b.Problem == "" {
+		return h
+	}
+	h.Text = sentences(h.Text, "The backup is failing.")
+	problem := fmt.Sprintf("Copying to %s doesn't work (%s).", b.Place, b.Problem)
+	if h.Tone == Bad {
+		return Health{Bad, h.Text, sentences(h.Advice, problem)}
+	}
+	return Health{Care, h.Text, sentences(problem, h.Advice)}
 }
 
 // withLostChanges adds that a person must repeat changes. Until then, an erased event may be readable
@@ -151,6 +170,8 @@ func healthOfVoters(f *Frame, takers int) Health {
 			Bad, fmt.Sprintf("%s, %s leads, the copies are not identical.", nodes, c.Leader),
 			`Run "oncelog verify", and stop the node that is alone with its digest.`,
 		}
+	case c.Voters == 1 && c.Backup != nil && c.Backup.CopiedEntry > 0:
+		return Health{Good, fmt.Sprintf("1 node, %s leads, the backup is the only copy.", c.Leader), adviceForFew(f)}
 	case c.Voters == 1:
 		return Health{Good, fmt.Sprintf("1 node, %s leads, there is no copy.", c.Leader), adviceForFew(f)}
 	}
@@ -195,8 +216,8 @@ func adviceForNew(f *Frame) string {
 // adviceForFew explains how to add nodes to a cluster of one or two. That's the size of a cluster
 // that was just restored from a backup, or recovered after the other nodes were lost.
 func adviceForFew(f *Frame) string {
-	if f.Stats.Unique == 0 {
-		return `To keep a copy in a bucket, run "oncelog backup continuous".`
+	if f.Stats.Unique == 0 && f.Cluster.Backup == nil {
+		return "To keep a copy in a bucket, set backup-to."
 	}
 	join := "HOST:7946"
 	for _, m := range f.Cluster.Nodes {

@@ -83,6 +83,8 @@ type Cluster struct {
 	SecondLog string
 	// LostChanges are the changes that a person must repeat in the log that continues, oldest first.
 	LostChanges []LostChange
+	// Backup is nil unless the nodes have the setting backup-to.
+	Backup *BackupStatus
 	// Health summarizes the other fields in words.
 	Health Health
 }
@@ -164,6 +166,23 @@ type IndexStatus struct {
 	Behind  uint64 `json:"behind"`
 	// Absent lists the Fields that no event has, which may be misspelled.
 	Absent []string `json:"absent,omitempty"`
+}
+
+// BackupStatus describes the backups that the nodes keep writing.
+type BackupStatus struct {
+	// Place is the setting backup-to, and Folder is the name of this log's folder there.
+	Place  string `json:"place"`
+	Folder string `json:"folder"`
+	// A restore would have the events up to the position CopiedThrough, and all other changes up to the entry
+	// CopiedEntry of the Raft log. CopiedEntry is 0 until the first full backup is stored.
+	CopiedThrough uint64 `json:"copied_through"`
+	CopiedEntry   uint64 `json:"copied_entry"`
+	// LagSeconds is the age of the oldest change that isn't copied, or 0 if there is none.
+	LagSeconds float64 `json:"lag_seconds"`
+	// Problem is why copying has been failing for a minute or for three rounds, whichever is longer.
+	Problem string `json:"problem,omitempty"`
+	// Warning describes a more recent failure, or anything else that needs attention.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Unfenced describes a log after the request to let it continue instead of a related log.

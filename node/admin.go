@@ -29,10 +29,11 @@ func (n *Node) Cluster(ctx context.Context) (oncelog.Cluster, error) {
 }
 
 // clusterNow returns the cluster with the replies of its nodes, as [membership.Cluster.View] does,
-// and adds when this node's next token expires, and how absent members would catch up.
+// and adds when this node's next token expires, how absent members would catch up, and the backups.
 func (n *Node) clusterNow(asked time.Time, answers map[uuid.UUID]membership.Answer) oncelog.Cluster {
 	c := n.cluster.View(asked, answers)
 	n.keeper.Describe(&c, answers)
+	c.Backup = n.backupStatus(&c, answers)
 	c.TokenExpires = n.tokens.NextExpiry(asked)
 	return c
 }
@@ -193,9 +194,7 @@ func (n *Node) Backup(ctx context.Context, c oncelog.Consistency) (io.ReadCloser
 	if err := n.eraser.AwaitStore(ctx, erasure); err != nil {
 		return nil, 0, err
 	}
-	b, err := backup.New(n.group.Store, backup.Info{
-		Node: n.config.Name, NodeID: n.dir.Identity().NodeID, Program: n.config.Version, MadeAt: n.config.Clock().UTC(),
-	})
+	b, err := n.newBackup()
 	if err != nil {
 		return nil, 0, err
 	}
@@ -203,4 +202,10 @@ func (n *Node) Backup(ctx context.Context, c oncelog.Consistency) (io.ReadCloser
 		return nil, 0, errors.Join(erase.ErrPurging, b.Close())
 	}
 	return b, b.Size, nil
+}
+
+func (n *Node) newBackup() (*backup.Backup, error) {
+	return backup.New(n.group.Store, backup.Info{
+		Node: n.config.Name, NodeID: n.dir.Identity().NodeID, Program: n.config.Version, MadeAt: n.config.Clock().UTC(),
+	})
 }

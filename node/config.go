@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/node/consensus"
+	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/security"
 	"github.com/oncelog/oncelog/node/transport"
@@ -113,6 +114,13 @@ type Config struct {
 	// no full copy of the store when it returns. They never take more than a quarter of the free space. With
 	// a negative value, the log only keeps TrailingBytes. Default 1 GiB.
 	CatchUpBytes int64
+	// BackupTo is where the leader keeps copying the log: a [place.Directory] or a bucket, the same on all
+	// nodes. [Restore] brings back any moment from there. By default, there are no such backups.
+	BackupTo place.Place
+	// BackupEvery is how often new changes are copied. Default 10 s.
+	BackupEvery time.Duration
+	// BackupKeep is how far back you can restore. With a negative value, nothing is deleted. Default 7 days.
+	BackupKeep time.Duration
 	// DiskReserve is a threshold for free disk space, in bytes. Below it, the node rejects events
 	// with an [oncelog.ErrDiskFull] and hands over leadership. [DiskRoom] returns the default.
 	DiskReserve int64
@@ -138,6 +146,8 @@ type Config struct {
 	store   func(*store.Options)
 	// purgePause and purgePatience are the eraser's Pause and Patience.
 	purgePause, purgePatience time.Duration
+	// lastCopyTimeout replaces the constant of that name.
+	lastCopyTimeout time.Duration
 }
 
 func (c Config) withDefaults() Config {
@@ -157,6 +167,9 @@ func (c Config) withDefaults() Config {
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 16<<20)
 	c.TrailingBytes = cmp.Or(c.TrailingBytes, 48<<20)
 	c.CatchUpBytes = cmp.Or(c.CatchUpBytes, 1<<30)
+	c.BackupEvery = cmp.Or(c.BackupEvery, 10*time.Second)
+	c.BackupKeep = cmp.Or(c.BackupKeep, 7*24*time.Hour)
+	c.lastCopyTimeout = cmp.Or(c.lastCopyTimeout, lastCopyTimeout)
 	c.MaxTopics = cmp.Or(c.MaxTopics, 100_000)
 	c.purgePause, c.purgePatience = cmp.Or(c.purgePause, time.Minute), cmp.Or(c.purgePatience, time.Hour)
 	c.Version = cmp.Or(c.Version, "devel")
@@ -180,6 +193,9 @@ var ErrConfig = errors.New("bad configuration")
 func (c Config) validate() error {
 	if err := c.check(); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	if c.BackupEvery < 0 {
+		return fmt.Errorf("%w: backup-every %s: must be positive", ErrConfig, c.BackupEvery)
 	}
 	if _, err := query.NewIndexFields(c.Index); err != nil {
 		return fmt.Errorf("%w: index: %w", ErrConfig, err)

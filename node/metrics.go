@@ -91,6 +91,7 @@ func (n *Node) scrapeCluster(s metrics.Scrape) {
 	s.Counter("oncelog_cluster_digest_mismatches_total",
 		"How often another node had a different digest at the same log entry. Anything except 0 is a defect.",
 		f.Differences)
+	scrapeBackupStatus(s, f.Cluster.Backup)
 	lag := make(map[string]uint64)
 	for _, m := range f.Cluster.Nodes {
 		lag[m.Name] = max(lag[m.Name], m.Lag) // a dead node and its successor have the same name

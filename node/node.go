@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/node/consume"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/ingest"
+	"github.com/oncelog/oncelog/node/internal/archive"
 	"github.com/oncelog/oncelog/node/internal/catchup"
 	"github.com/oncelog/oncelog/node/internal/erase"
 	"github.com/oncelog/oncelog/node/internal/gate"
@@ -67,6 +68,8 @@ type Node struct {
 	keeper    *catchup.Keeper
 	eraser    *erase.Eraser
 	meters    *metering.Service
+	// copier is nil without Config.BackupTo.
+	copier *archive.Copier
 	// aggregations shares this node's memory and cores among the scans for totals.
 	aggregations *aggregate.Runner
 

@@ -132,7 +132,7 @@ func (n *Node) connectPeers() {
 	}
 	n.cluster = &membership.Cluster{
 		Dir: n.dir, Group: n.group, Gossip: n.gossip, Client: n.client, Logger: n.config.Logger,
-		Expect: n.config.BootstrapExpect, Mistaken: n.peerListener.Mistaken, Guard: n.guard,
+		Expect: n.config.BootstrapExpect, Mistaken: n.peerListener.Mistaken, Guard: n.guard, MayFound: n.mayFound,
 		Status: n.status, OnRemoved: n.stopRemoved, Fail: n.fail, Temporary: n.config.Temporary,
 		Rounds: make(chan map[uuid.UUID]membership.Status),
 		Twin: &membership.Twin{
@@ -163,6 +163,7 @@ func (n *Node) startRaft() error {
 	if n.config.free != nil {
 		n.disk.Free = n.config.free
 	}
+	n.copier = n.newCopier()
 	n.keeper = n.newKeeper()
 	n.eraser.Keeper = n.keeper
 	n.topics = &ingest.TopicLimit{Max: n.config.MaxTopics, Store: n.group.Store, Logger: logger}

@@ -23,7 +23,7 @@ const (
 	movingTimeout = 5 * time.Second
 	// drainPatience is how long a stopping node waits for a leader and a majority, to store events
 	// that it has acknowledged with a 202. It keeps waiting as long as events are being stored.
-	// Together with requestsTimeout, it is shorter than the timeouts in cluster/deploy.
+	// Together with requestsTimeout and lastCopyTimeout, it is shorter than the timeouts in cluster/deploy.
 	drainPatience = 10 * time.Second
 	// callsTimeout bounds the wait for other nodes' calls in progress.
 	callsTimeout = time.Second
@@ -56,6 +56,9 @@ func (n *Node) start() {
 	n.background.Go(func() { n.retention.Run(ctx) })
 	n.background.Go(func() { n.group.Truncation.Run(ctx, n.group.Raft, consensus.TrailingEntries, n.config.Logger) })
 	n.background.Go(func() { n.keeper.Run(ctx) })
+	if n.copier != nil {
+		n.background.Go(func() { n.copier.Run(ctx) })
+	}
 	n.background.Go(func() { n.eraser.Run(ctx) })
 	n.background.Go(func() { n.meters.Run(ctx) })
 	n.background.Go(func() { n.aggregations.RunIndex(ctx) })
@@ -91,8 +94,9 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 // Close shuts the node down cleanly. The node remains a member of its cluster and can be started
-// again. Close returns an error if the node has failed. It can be called more than once. Afterward,
-// calls that need the cluster fail immediately with an [oncelog.ErrClosed].
+// again. Close returns an error if the node has failed, or if a single node couldn't copy its last
+// changes to [Config.BackupTo]. It can be called more than once. Afterward, calls that need the
+// cluster fail immediately with an [oncelog.ErrClosed].
 //
 // After a failure, Close waits only a few seconds, because the disk, for example, may hang. Some of
 // the node's goroutines may then still be running.
@@ -180,8 +184,8 @@ func (n *Node) failed() error {
 }
 
 // shutdown stops the parts in an order in which none loses what it depends on: first the API, then
-// requests in progress, leadership, the background work, and finally everything that New opened.
-// ctx bounds the wait for requests.
+// requests in progress, the backup, leadership, the background work, and finally everything that New
+// opened. ctx bounds the wait for requests.
 func (n *Node) shutdown(ctx context.Context) error {
 	n.consumers.Stop()
 	if err := n.api.Shutdown(ctx); err != nil {
@@ -192,12 +196,13 @@ func (n *Node) shutdown(ctx context.Context) error {
 		n.config.Logger.Error("events that were answered with 202 may be lost: "+
 			"no majority has confirmed them before the stop", "events", lost)
 	}
+	uncopied := n.copyTheRest()
 	// Don't use ctx here: the requests may have used up its time.
 	terr := n.cluster.TransferTo(context.Background(), uuid.Nil)
 	if terr != nil && !errors.Is(terr, consensus.ErrNotLeader) {
 		n.config.Logger.Info("stopping as leader", "reason", terr)
 	}
-	return n.stopParts(ctx)
+	return errors.Join(uncopied, n.stopParts(ctx))
 }
 
 // stopParts ends the background work, and closes everything that New opened.

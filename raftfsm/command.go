@@ -201,6 +201,14 @@ func Stamp(data []byte, processedAt int64) {
 	seal(data)
 }
 
+// StampOf returns the time that [Stamp] gave an entry, or 0 if the entry has none.
+func StampOf(entry *raft.Log) int64 {
+	if entry.Type != raft.LogCommand || len(entry.Data) < commandHeader || KindOf(entry.Data) == KindOpen {
+		return 0
+	}
+	return int64(binary.BigEndian.Uint64(entry.Data[8:]))
+}
+
 // StampTick sets the log's own time of an encoded command in place. Call it only if [HasTick]
 // returns true, and call Stamp afterwards.
 func StampTick(data []byte, tick uint64) { binary.BigEndian.PutUint64(data[commandHeader:], tick) }

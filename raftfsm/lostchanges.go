@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
@@ -84,7 +85,7 @@ func describeMeter(meters meter.Set, number uint32) string {
 	if m := meters.Numbered(number); m != nil {
 		return fmt.Sprintf("the meter %q", m.Name)
 	}
-	return "a meter" // the same batch has created it
+	return "a meter" // it was created after the state that is known here
 }
 
 func describeErasure(e ErasurePlan) (text string, position uint64) {
@@ -205,3 +206,22 @@ func decodeManualChanges(data []byte) (all manualChanges, err error) {
 // ManualChanges returns the last manual changes of this log and its ancestors, oldest first. The
 // caller must not modify them.
 func (f *FSM) ManualChanges() []ManualChange { return f.shown.Load().manual }
+
+// ManualChangesIn returns the texts of the manual changes that an entry asks for, without applying it.
+func (f *FSM) ManualChangesIn(entry *raft.Log) (texts []string) {
+	if entry.Type != raft.LogCommand {
+		return nil
+	}
+	c, err := Decode(entry.Data)
+	if err != nil {
+		return []string{"check your own records: this version can't read the entry"}
+	}
+	for _, b := range c.Batches {
+		for i := range b.Operations {
+			if text, _ := b.Operations[i].describe(f.shown.Load().meters); text != "" {
+				texts = append(texts, text)
+			}
+		}
+	}
+	return slices.Compact(texts)
+}

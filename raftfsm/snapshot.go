@@ -318,11 +318,13 @@ type Verified struct {
 	Tokens int
 	// Retention contains the retention rules sorted by topic.
 	Retention []oncelog.RetentionRule
+	// ProcessedAt is the latest time of all entries, in nanoseconds since 1970.
+	ProcessedAt int64
 }
 
 func describe(state store.State, m *machine) Verified {
 	return Verified{
-		State: state, Digest: digestOf(state, m.encode(), m), Cluster: m.cluster,
+		State: state, Digest: digestOf(state, m.encode(), m), Cluster: m.cluster, ProcessedAt: m.clock,
 		Servers: m.configuration.servers(), Tokens: len(m.tokens), Retention: m.rules.sorted(),
 	}
 }

@@ -20,14 +20,17 @@ func newBackup(c *console.Console) *cobra.Command {
 		Short: "Back up a cluster, or start a new one from a backup",
 		Long: `Back up a running cluster, or start a new cluster from a backup.
 
-A backup is a single file with the whole log as it was at one moment. All
+Nodes with the setting backup-to back themselves up, to a bucket or a directory.
+"inspect" shows what could be restored from there, and "restore" does it.
+
+You can also save a single file with the whole log as it was at one moment. All
 commands verify every event in it. With - as FILE, they use standard output or
 input, and need room for a temporary copy in $TMPDIR.`,
-		Example: `  oncelog backup save events.backup
+		Example: `  oncelog backup inspect s3://bucket/oncelog
+  oncelog backup restore --from s3://bucket/oncelog --data-dir /var/lib/oncelog
+  oncelog backup save events.backup
   oncelog backup save - | gzip >events.backup.gz
   oncelog backup nightly --dir backups
-  oncelog backup continuous --dir backups --to s3:bucket/oncelog
-  oncelog backup inspect events.backup
   oncelog backup restore events.backup --data-dir /var/lib/oncelog`,
 	}, newBackupSave(c), newBackupNightly(c), newBackupContinuous(c), newBackupInspect(c),
 		newBackupRestore(c), newBackupReplay(c))
@@ -78,31 +81,6 @@ Without a majority, --consistency stale saves the events of one node.`,
 		return showBackup(c, q.output, info, size)
 	})
 	consistencyVar(cmd.Flags(), &consistency)
-	return cmd
-}
-
-func newBackupInspect(c *console.Console) *cobra.Command {
-	var output string
-	cmd := &cobra.Command{
-		Use:   "inspect FILE",
-		Short: "Verify a backup and show a summary",
-		Args:  maxArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			path, err := backupFile(args)
-			if err != nil {
-				return err
-			}
-			f, err := openBackup(cmd.Context(), c, path)
-			if err != nil {
-				return err
-			}
-			if err := f.Close(); err != nil {
-				return err
-			}
-			return showBackup(c, output, f.Info, f.Size)
-		},
-	}
-	outputVar(cmd.Flags(), &output)
 	return cmd
 }
 

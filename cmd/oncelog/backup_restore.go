@@ -12,12 +12,11 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
-	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/shellwords"
 )
 
 func newBackupRestore(c *console.Console) *cobra.Command {
-	var dir, name, from string
+	var o restoreOptions
 	cmd := &cobra.Command{
 		Use:   "restore [FILE]",
 		Short: "Create the first node of a new cluster from a backup",
@@ -27,41 +26,51 @@ lost, or to set up a second cluster.
 Don't use it to replace a single node while others are running. Start a node
 with an empty directory instead: it copies all events from the others.
 
+With --from, the command restores exactly the last state that the nodes have
+copied to their backup-to, including tokens, erasures, balances and consumers.
+--until and --until-entry stop earlier, and list the manual changes that are
+left out. For a drill or a staging copy, give a new --cluster-name.
+
+With FILE, the state is that of the file, so tokens that were revoked later are
+valid again.
+
 The events keep their positions, and events that are published again are still
 recognized as duplicates. The cluster and the node get new ids, so nodes of the
-old cluster can't join.
+old cluster can't join. Retention rules are paused until you confirm them with
+"oncelog retention confirm". If a restore is interrupted, run it again.
 
-Tokens that were revoked after the backup are valid again. Retention rules
-are paused until you confirm them with "oncelog retention confirm".
-
-With --from, the backup comes from the place of "oncelog backup continuous". It
-is the newest one there, unless you give its name, and needs room in $TMPDIR.
-Afterwards, "oncelog backup replay" brings back the events since that backup.
+--from also takes the place of "oncelog backup continuous". The backup is the
+newest one there, unless you give its name, and needs room in $TMPDIR.
 
 Start the new node first. Then add other nodes with empty directories.`,
-		Example: `  oncelog backup restore events.backup --data-dir /var/lib/oncelog &&
+		Example: `  oncelog backup restore --from s3://bucket/oncelog --data-dir data
+  oncelog backup restore --from /mnt/backups/oncelog --data-dir data --until 15m
+  oncelog backup restore events.backup --data-dir /var/lib/oncelog &&
     oncelog serve --data-dir /var/lib/oncelog`,
 		Args: maxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path, err := backupFile(args)
-			if err != nil && from == "" {
+			if err != nil && o.from == "" {
 				return err
 			}
-			if dir == "" {
-				return usage("--data-dir is required: an empty directory for the new node")
+			if err := o.check(cmd.Flags()); err != nil {
+				return err
 			}
-			if err := node.CheckName(name); err != nil {
-				return usage("--%w", err)
+			if path == "" && o.namesBackupTo(cmd.Context()) {
+				return restorePlace(cmd.Context(), c, o)
 			}
-			if from != "" {
-				return restoreFrom(cmd.Context(), c, rclone.Remote(from), path, dir, name)
+			for _, name := range []string{"until", "until-entry", "log", "cluster-name", "output"} {
+				if cmd.Flags().Changed(name) {
+					return usage("--%s: needs --from with the nodes' backup-to, and no FILE", name)
+				}
 			}
-			return restoreBackup(cmd.Context(), c, path, dir, name)
+			if o.from != "" {
+				return restoreFrom(cmd.Context(), c, rclone.Remote(o.from), path, o.DataDir, o.Name)
+			}
+			return restoreBackup(cmd.Context(), c, path, o.DataDir, o.Name)
 		},
 	}
-	cmd.Flags().StringVar(&dir, "data-dir", "", "directory for the new node's data, which must be empty or not exist")
-	cmd.Flags().StringVar(&name, "name", "n1", "name of the new node")
-	cmd.Flags().StringVar(&from, "from", "", "download the backup from this `place`, such as s3:bucket/oncelog")
+	o.declare(cmd.Flags())
 	return cmd
 }
 
@@ -78,7 +87,8 @@ func restoreFrom(ctx context.Context, c *console.Console, from rclone.Remote, fi
 		return !matches
 	})
 	if file == "" && len(dated) == 0 {
-		return fmt.Errorf(`%s has no backups; --from must be the --to of "oncelog backup continuous"`, place)
+		return fmt.Errorf(`%s has no backups; --from must be the --to of "oncelog backup continuous", `+
+			"or the nodes' backup-to, such as s3://bucket/oncelog", place)
 	}
 	if file == "" {
 		file = dated[len(dated)-1]

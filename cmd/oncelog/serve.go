@@ -28,6 +28,7 @@ type serveOptions struct {
 	node      node.Config
 	memory    memoryOptions
 	security  securityOptions
+	backup    backupOptions
 	pprofAddr string
 	config    string
 	logLevel  string
@@ -95,6 +96,7 @@ func (o *serveOptions) declare(flags *pflag.FlagSet) {
 	flags.StringVar(&o.config, "config", "", "TOML configuration file")
 	o.security.declare(flags)
 	o.memory.declare(flags)
+	o.backup.declare(flags)
 	flagtype.ListVar(flags, &o.node.Index, "index",
 		"up to 4 fields to index, such as customer, so that queries for one value need no scan")
 	flags.IntVar(&o.node.MaxTopics, "max-topics", 100_000,
@@ -145,6 +147,9 @@ func (o *serveOptions) check(flags *pflag.FlagSet) error {
 		}
 	}
 	if err := o.memory.complete(flags, &o.node); err != nil {
+		return err
+	}
+	if err := o.backup.complete(flags, &o.node); err != nil {
 		return err
 	}
 	for _, addr := range o.node.Join {
@@ -204,7 +209,7 @@ func serve(ctx context.Context, c *console.Console, o serveOptions) error {
 	}
 	o.node.Version = version().Version
 	founds := foundsCluster(o.node) // before New locks the directory
-	n, err := node.New(o.node)
+	n, err := o.startNode(ctx)
 	if errors.Is(err, node.ErrConfig) {
 		return usageError{err}
 	}
@@ -221,6 +226,15 @@ func serve(ctx context.Context, c *console.Console, o serveOptions) error {
 		printWelcome(c, o, url, founds)
 	}
 	return n.Run(ctx)
+}
+
+func (o *serveOptions) startNode(ctx context.Context) (*node.Node, error) {
+	if o.backup.restoreIfEmpty {
+		if err := node.RestoreIfEmpty(ctx, o.node); err != nil {
+			return nil, err
+		}
+	}
+	return node.New(o.node)
 }
 
 // foundsCluster reports whether a node will wait for others to form a new cluster. The setting alone

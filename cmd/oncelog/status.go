@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -192,6 +193,7 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 		t.AppendRow(row)
 	}
 	t.Render()
+	showBackupStatus(c, view.Backup)
 	showAbsentFields(c, view.Nodes)
 	if len(view.LostChanges) > 0 {
 		c.Print("")
@@ -253,4 +255,19 @@ func answers(m *oncelog.Member, all []oncelog.Member) bool {
 // takesEvents reports whether clients can publish through a node while there is a leader.
 func takesEvents(m *oncelog.Member, all []oncelog.Member) bool {
 	return m.Status != oncelog.Left && answers(m, all) && !m.DiskLow && m.Problem == ""
+}
+
+// showBackupStatus leaves out problems, which are part of the cluster's health.
+func showBackupStatus(c *console.Console, b *oncelog.BackupStatus) {
+	if b == nil {
+		return
+	}
+	progress := fmt.Sprintf("copied through position %s", console.Number(b.CopiedThrough))
+	if b.CopiedEntry == 0 {
+		progress = "nothing is copied yet"
+	}
+	if b.LagSeconds > 0 {
+		progress += fmt.Sprintf(", %s behind", time.Duration(math.Ceil(b.LagSeconds))*time.Second)
+	}
+	c.Print("\n%s", c.Wrap(fmt.Sprintf("Backup to %s: %s.", b.Place, progress)))
 }

@@ -31,17 +31,18 @@ type topicDocument struct {
 }
 
 type clusterDocument struct {
-	ID               string               `json:"cluster_id"`
-	Leader           string               `json:"leader"`
-	Term             uint64               `json:"term"`
-	Voters           int                  `json:"voters"`
-	FailureTolerance int                  `json:"failure_tolerance"`
-	Nodes            []oncelog.Member     `json:"nodes"`
-	TokenExpires     time.Time            `json:"token_expires_at,omitzero"`
-	RestingRules     int                  `json:"resting_rules,omitzero"`
-	SecondLog        string               `json:"second_log,omitzero"`
-	LostChanges      []oncelog.LostChange `json:"lost_changes,omitempty"`
-	Health           oncelog.Health       `json:"health,omitzero"`
+	ID               string                `json:"cluster_id"`
+	Leader           string                `json:"leader"`
+	Term             uint64                `json:"term"`
+	Voters           int                   `json:"voters"`
+	FailureTolerance int                   `json:"failure_tolerance"`
+	Nodes            []oncelog.Member      `json:"nodes"`
+	TokenExpires     time.Time             `json:"token_expires_at,omitzero"`
+	RestingRules     int                   `json:"resting_rules,omitzero"`
+	SecondLog        string                `json:"second_log,omitzero"`
+	LostChanges      []oncelog.LostChange  `json:"lost_changes,omitempty"`
+	Backup           *oncelog.BackupStatus `json:"backup,omitzero"`
+	Health           oncelog.Health        `json:"health,omitzero"`
 }
 
 func (*clusterDocument) inMilliseconds() {}

@@ -7,16 +7,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"reflect"
 
 	"github.com/google/uuid"
-	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/datadir"
-	"github.com/oncelog/oncelog/node/raftlog"
-	"github.com/oncelog/oncelog/node/transport"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -32,8 +27,6 @@ type File struct {
 	content io.ReaderAt
 	// begin is the offset of the checkpoint's stream.
 	begin int64
-	// members contains the addresses of the cluster's members.
-	members []string
 }
 
 // Open opens a backup and verifies it: it reads the whole file, checks all checksums, events and
@@ -54,11 +47,6 @@ func Open(ctx context.Context, path string) (*File, error) {
 
 // Close closes the file.
 func (f *File) Close() error { return f.file.Close() }
-
-// stream returns the checkpoint's stream.
-func (f *File) stream() io.Reader {
-	return io.NewSectionReader(f.content, f.begin, f.Size-f.begin)
-}
 
 // readerUntil returns an error once ctx has ended, because reading a backup can take a long time.
 type readerUntil struct {
@@ -91,9 +79,6 @@ func (f *File) prove() error {
 	if err := errors.Join(err, checkpoint.Close()); err != nil {
 		return err
 	}
-	for _, s := range copied.Servers {
-		f.members = append(f.members, transport.HostPort(s.Address))
-	}
 	content := describe(&copied, f.Info)
 	f.Retention = content.Retention
 	if !reflect.DeepEqual(content, f.Info) {
@@ -105,50 +90,15 @@ func (f *File) prove() error {
 
 // Restore creates a new cluster from the backup and returns the cluster's id. The cluster's only
 // member is a node with the given name and the data directory dir. The directory must be empty or
-// not exist; otherwise the error is a [datadir.ErrNotEmpty]. After an error, Restore removes
+// not exist; otherwise the error is a datadir.ErrNotEmpty. After an error, Restore removes
 // everything it has written. After a crash, dir may contain incomplete data, but no node starts in
-// it.
+// it, and the restore can be repeated.
 //
 // The node and the cluster get new ids, so that no node of the old cluster can join the new one.
 // The new log continues after the backup's last entry.
 func (f *File) Restore(dir, name string) (cluster uuid.UUID, err error) {
-	draft, err := datadir.Create(dir)
-	if err != nil {
-		return uuid.Nil, err
-	}
-	node, cluster := uuid.New(), uuid.New()
-	at, err := f.restoreStore(filepath.Join(dir, "store"), node, cluster, name)
-	if err == nil {
-		err = raftlog.Begin(dir, node, at)
-	}
-	if err == nil {
-		err = draft.Finish(name, node, cluster, f.members)
-	}
-	if err != nil {
-		return uuid.Nil, errors.Join(fmt.Errorf("restore into %s: %w", dir, err), draft.Discard())
-	}
-	return cluster, nil
-}
-
-// restoreStore creates the new node's store and returns its position.
-func (f *File) restoreStore(dir string, node, cluster uuid.UUID, name string) (at store.RaftPosition, err error) {
-	s, err := store.Open(dir, store.Options{})
-	if err != nil {
-		return at, err
-	}
-	defer func() { err = errors.Join(err, s.Close()) }()
-	incoming, err := s.Receive(f.stream())
-	if err != nil {
-		return at, err
-	}
-	if err := s.Swap(incoming); err != nil {
-		return at, err
-	}
-	// The address isn't known until the node starts. Other nodes learn it through gossip.
-	first := raft.Server{ID: raft.ServerID(node.String()), Address: transport.ServerAddress(node.String(), "", name)}
-	if at, err = raftfsm.Refound(s, cluster, first); err != nil {
-		return at, err
-	}
-	_, err = s.Flush()
-	return at, err
+	return CreateNode(dir, name, "", func(s *store.Store) error {
+		_, err := Load(s, io.NewSectionReader(f.content, 0, f.Size))
+		return err
+	})
 }

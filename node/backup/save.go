@@ -149,6 +149,8 @@ type Backup struct {
 	Info Info
 	// Size is the exact size in bytes.
 	Size int64
+	// ProcessedAt is [raftfsm.Verified.ProcessedAt].
+	ProcessedAt int64
 
 	checkpoint *store.Checkpoint
 	stream     io.Closer
@@ -174,7 +176,7 @@ func New(s *store.Store, by Info) (_ *Backup, err error) {
 	if copied.Cluster == uuid.Nil {
 		return nil, fmt.Errorf("%w: the node is not in a cluster yet", oncelog.ErrUnavailable)
 	}
-	b := &Backup{checkpoint: checkpoint, Info: describe(&copied, by)}
+	b := &Backup{checkpoint: checkpoint, Info: describe(&copied, by), ProcessedAt: copied.ProcessedAt}
 	header, err := b.Info.encode()
 	if err != nil {
 		return nil, err
@@ -187,6 +189,9 @@ func New(s *store.Store, by Info) (_ *Backup, err error) {
 
 // Purged returns the log index up to which the backup contains nothing of erased events.
 func (b *Backup) Purged() uint64 { return b.checkpoint.Purged() }
+
+// VerifyChecksums is [store.Checkpoint.VerifyChecksums].
+func (b *Backup) VerifyChecksums(ctx context.Context) error { return b.checkpoint.VerifyChecksums(ctx) }
 
 // Close ends the backup and removes the checkpoint.
 func (b *Backup) Close() error { return errors.Join(b.stream.Close(), b.checkpoint.Close()) }

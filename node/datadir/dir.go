@@ -105,6 +105,9 @@ func checkContents(dir string) error {
 	if err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
+	if isAbsent(filepath.Join(dir, IdentityFile)) && slices.Contains(names, draftFile) {
+		return fmt.Errorf("%w: the restore into %s hasn't finished; wait for it, or run it again", ErrForeign, dir)
+	}
 	if isAbsent(filepath.Join(dir, IdentityFile)) && len(names) > 0 {
 		return fmt.Errorf("%w: %s is not empty and has no %s, but %s; choose an empty directory",
 			ErrForeign, dir, IdentityFile, listed(names))
@@ -173,6 +176,10 @@ func (d *Dir) load(name string) error {
 	dir := filepath.Dir(d.path)
 	if err := cmp.Or(own.checkName(dir, name), checkUsable(dir, own)); err != nil {
 		return err
+	}
+	// A crash at the very end of a restore leaves this file, which would permit deleting the data.
+	if err := os.RemoveAll(filepath.Join(dir, draftFile)); err != nil {
+		return fmt.Errorf("data directory: %w", err)
 	}
 	d.state = own
 	return d.Update(func(s *Identity) { s.Run++ })
@@ -463,82 +470,6 @@ func readIdentity(path string) (s Identity, err error) {
 		return s, fmt.Errorf("%w: %w: %s has no node id", ErrForeign, oncelog.ErrCorrupt, path)
 	}
 	return s, nil
-}
-
-// ErrNotEmpty means that a directory for a new node isn't empty.
-var ErrNotEmpty = errors.New("the data directory is not empty")
-
-// Draft is the directory of a new node whose data is still being written. No node can start in it
-// before Finish, even after a crash, because it has no identity.
-type Draft struct {
-	path string
-	lock *os.File
-	// made is true if Create created the directory.
-	made bool
-}
-
-// Create locks an empty directory for a new node, and creates it if necessary. If the directory
-// isn't empty, Create returns an [ErrNotEmpty] and changes nothing. The caller must end the draft
-// with Finish or Discard.
-func Create(dir string) (*Draft, error) {
-	made := isAbsent(dir)
-	if err := MakeDir(dir); err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
-	}
-	if err := checkOwner(dir); err != nil {
-		return nil, err
-	}
-	if err := checkEmpty(dir); err != nil {
-		return nil, err
-	}
-	lock, err := lockDir(dir)
-	if err != nil {
-		return nil, err
-	}
-	// Another process may have filled the directory before it was locked.
-	if err := checkEmpty(dir); err != nil {
-		return nil, errors.Join(err, Release(lock))
-	}
-	return &Draft{path: dir, lock: lock, made: made}, nil
-}
-
-func checkEmpty(dir string) error {
-	names, err := contents(dir)
-	if err != nil {
-		return fmt.Errorf("data directory: %w", err)
-	}
-	if len(names) > 0 {
-		return fmt.Errorf("%w: %s has %s; choose an empty directory, or one that does not exist",
-			ErrNotEmpty, dir, listed(names))
-	}
-	return nil
-}
-
-// Finish writes the identity of the node. former contains the addresses of the members that the
-// node was restored from. All other data must already be on disk. After Finish, the node can start.
-// If Finish fails, the caller must still call Discard.
-func (d *Draft) Finish(name string, node, cluster uuid.UUID, former []string) error {
-	identity := &Dir{path: filepath.Join(d.path, IdentityFile)}
-	err := identity.Update(func(s *Identity) {
-		*s = Identity{Version: identityVersion, NodeID: node, Name: name, ClusterID: cluster}
-		s.remember(former)
-	})
-	if err != nil {
-		return err
-	}
-	return Release(d.lock)
-}
-
-// Discard removes everything that was written, and the directory itself if Create created it.
-func (d *Draft) Discard() error {
-	names, err := contents(d.path)
-	for _, name := range append(names, lockFile, IdentityFile+newSuffix) {
-		err = errors.Join(err, os.RemoveAll(filepath.Join(d.path, name)))
-	}
-	if d.made {
-		err = errors.Join(err, os.Remove(d.path))
-	}
-	return errors.Join(err, Release(d.lock))
 }
 
 // newSuffix marks a file that will replace another one.

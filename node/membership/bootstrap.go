@@ -100,6 +100,11 @@ func (c *Cluster) tryToEnter(ctx context.Context) (belongs bool, waiting string,
 			return false, waiting, nil
 		}
 	}
+	if c.MayFound != nil {
+		if waiting, err := c.MayFound(ctx); waiting != "" || err != nil {
+			return false, waiting, err
+		}
+	}
 	for _, other := range nodes[1:] {
 		if err := c.askWhetherNew(ctx, other); err != nil {
 			return false, fmt.Sprintf("node %s: %v", other.Name, err), nil

@@ -38,6 +38,9 @@ type Cluster struct {
 	// Mistaken returns the last call that was meant for a member of another cluster. That cluster
 	// believes that its member has this node's address.
 	Mistaken func() transport.Mistaken
+	// MayFound, if set, is called before this node founds a cluster. It returns what the node must still wait
+	// for, or an error that stops the node.
+	MayFound func(context.Context) (waiting string, err error)
 	// Guard decides whether this node's log accepts events.
 	Guard *Guard
 	// Status returns this node's status.

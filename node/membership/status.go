@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/node/internal/archive"
 	"github.com/oncelog/oncelog/node/internal/lineage"
 	"github.com/oncelog/oncelog/node/rpc"
 	"github.com/oncelog/oncelog/node/transport"
@@ -106,6 +107,8 @@ type Status struct {
 	Asked map[string]int `json:"asked,omitempty"`
 	// Purged is the log index up to which none of the node's files contains an erased event.
 	Purged uint64 `json:"purged,omitempty"`
+	// Backup is nil if the node has no place for backups.
+	Backup *archive.Report `json:"backup,omitempty"`
 	// Lineage means that the node's API accepts a log's id in addition to a position.
 	Lineage bool `json:"lineage"`
 

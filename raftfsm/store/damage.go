@@ -1,9 +1,12 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"github.com/oncelog/oncelog"
 )
@@ -24,6 +27,43 @@ func (s *Store) Damage() error {
 func (c *Checkpoint) Verify() {
 	_, err := verifyDatabase(c.db, false)
 	c.noteDamage(err)
+}
+
+// VerifyChecksums finds the damage that a disk does to the checkpoint's tables, much faster than
+// [Checkpoint.Verify]. Damage is an [oncelog.ErrCorrupt], which [Store.Damage] then returns too.
+func (c *Checkpoint) VerifyChecksums(ctx context.Context) error {
+	for _, f := range c.files {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if !strings.HasSuffix(f.name, ".sst") {
+			continue // Pebble has read the other files to open the checkpoint
+		}
+		path := c.fs.PathJoin(c.dir, f.name)
+		if err := c.verifyTable(ctx, path); err != nil {
+			err = fmt.Errorf("%s: %w", path, readError(err))
+			c.noteDamage(err)
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Checkpoint) verifyTable(ctx context.Context, path string) error {
+	file, err := c.fs.Open(path)
+	if err != nil {
+		return err
+	}
+	readable, err := sstable.NewSimpleReadable(file)
+	if err != nil {
+		return errors.Join(err, file.Close())
+	}
+	table, err := sstable.NewReader(ctx, readable, tableOptions)
+	if err != nil {
+		return errors.Join(err, file.Close())
+	}
+	defer func() { _ = table.Close() }()
+	return table.ValidateBlockChecksums()
 }
 
 // noteDamage records an error if it shows that the files of the checkpoint are corrupted. They are the

@@ -20,7 +20,7 @@ const (
 	interval = time.Second
 )
 
-// Keeper tells the truncation of the Raft log what the other members still need.
+// Keeper tells the truncation of the Raft log what the other members and the backups still need.
 type Keeper struct {
 	Group   *consensus.Group
 	Cluster part.Cluster
@@ -29,7 +29,9 @@ type Keeper struct {
 	Dir string
 	// MaxBytes is the most disk space for the entries that a member needs.
 	MaxBytes int64
-	Logger   *slog.Logger
+	// Backup returns the entry after which the backups continue, or 0.
+	Backup func() uint64
+	Logger *slog.Logger
 
 	// atStart is the log's first entry when the node started.
 	atStart uint64
@@ -91,7 +93,7 @@ func (k *Keeper) decide() uint64 {
 	if err != nil {
 		return 0 // the log has stopped the node
 	}
-	answers, objection := k.Cluster.Answers(), k.objector()
+	answers, current := k.Cluster.Answers(), sync.OnceValue(k.currentLimits)
 	members := make(map[uuid.UUID]member)
 	// Later entries stay until the next decision, because a member that is far behind now may need them by then.
 	keepFrom := k.Group.Store.Applied().Index
@@ -103,7 +105,7 @@ func (k *Keeper) decide() uint64 {
 		from, canHelp := m.needs(first)
 		m.needsCopy = !canHelp
 		if canHelp {
-			m.objection = objection(from)
+			m.objection = k.objection(from, current)
 		}
 		if canHelp && m.objection == "" {
 			keepFrom = min(keepFrom, from)
@@ -113,6 +115,10 @@ func (k *Keeper) decide() uint64 {
 				"node", name, "reason", m.objection)
 		}
 		members[id] = m
+	}
+	forBackups := func() limits { return current().forBackups() }
+	if from := k.NeededForBackup(); from < keepFrom && k.objection(from, forBackups) == "" {
+		keepFrom = from
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -134,22 +140,33 @@ func (k *Keeper) observe(id uuid.UUID, answers map[uuid.UUID]membership.Answer) 
 	return member{progress: progress{k.atStart, k.atStart}, isGuess: true, isAbsent: true}
 }
 
-// objector returns a function that says why the entries from an index onward aren't worth keeping, or "".
-func (k *Keeper) objector() func(from uint64) string {
-	current := sync.OnceValue(func() limits {
-		// After an error, a size is 0, and nothing is kept.
-		free, _ := k.Disk.Free()
-		store, _ := k.Group.Store.Size()
-		return limits{
-			setting: k.MaxBytes, free: int64(min(free, math.MaxInt64)), reserve: int64(k.Disk.Reserve), store: int64(store),
-		}
-	})
-	return func(from uint64) string {
-		if !k.Group.Truncation.WouldDrop(from) {
-			return "" // the log has them anyway
-		}
-		return current().objection(k.Group.Truncation.SizeFrom(from))
+// NeededForBackup returns the first entry that the backups need. It's math.MaxUint64 if they need none, or if
+// the log has already dropped one of them.
+func (k *Keeper) NeededForBackup() uint64 {
+	after := k.Backup()
+	first, _ := k.Group.Log.FirstIndex() // after an error, the log has stopped the node
+	if after == 0 || after+1 < first {
+		return math.MaxUint64
 	}
+	return after
+}
+
+func (k *Keeper) currentLimits() limits {
+	// After an error, a size is 0, and nothing is kept.
+	free, _ := k.Disk.Free()
+	store, _ := k.Group.Store.Size()
+	return limits{
+		setting: k.MaxBytes, free: int64(min(free, math.MaxInt64)), reserve: int64(k.Disk.Reserve), store: int64(store),
+	}
+}
+
+// objection returns why the entries from an index onward aren't worth keeping, or "". It only calls current if
+// it must, because that reads the disk.
+func (k *Keeper) objection(from uint64, current func() limits) string {
+	if !k.Group.Truncation.WouldDrop(from) {
+		return "" // the log has them anyway
+	}
+	return current().objection(k.Group.Truncation.SizeFrom(from))
 }
 
 func (k *Keeper) member(id uuid.UUID) member {

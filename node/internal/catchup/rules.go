@@ -1,11 +1,15 @@
 // Package catchup decides which old entries a node keeps in its Raft log, so that a member that was away
-// gets only what it has missed, instead of a copy of the whole store.
+// gets only what it has missed, instead of a copy of the whole store. It does the same for the backups.
 //
 // Every node keeps them, because any node may lead when the member returns. Nothing here affects safety: a
 // wrong decision only costs disk space or a copy.
 package catchup
 
-import "github.com/oncelog/oncelog/node/raftlog"
+import (
+	"math"
+
+	"github.com/oncelog/oncelog/node/raftlog"
+)
 
 // progress is how far a reader of the Raft log has come.
 type progress struct {
@@ -32,6 +36,17 @@ type limits struct {
 	free, reserve int64
 	// store is the size of a copy of the store.
 	store int64
+}
+
+// backupBytes is the least that the backups may keep, even if the setting for members is lower.
+const backupBytes = 1 << 30
+
+// forBackups returns the limits for entries that aren't copied yet. The store's size doesn't count, because a
+// full backup can't restore the moments before it.
+func (l limits) forBackups() limits {
+	l.setting = max(l.setting, backupBytes)
+	l.store = math.MaxInt64
+	return l
 }
 
 // objection returns why entries of this size aren't worth keeping, or "" if they are.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"time"
 
@@ -66,7 +65,8 @@ func (e *Eraser) Run(ctx context.Context) {
 //
 // A member that lacks an entry that the log has dropped needs a copy of the whole store, and its disk
 // may have no room for one. So the log keeps what the slowest member needs. If that includes an
-// erased event, the purge waits until the deadline for the member, which is pending anyway.
+// erased event, the purge waits until the deadline for the member, which is pending anyway. It waits for
+// the backups in the same way.
 func (e *Eraser) purgeLog(ctx context.Context, index uint64, deadline time.Time) error {
 	g := e.Group
 	// The store comes first. A follower that is receiving an older copy of the store needs the entries
@@ -84,7 +84,8 @@ func (e *Eraser) purgeLog(ctx context.Context, index uint64, deadline time.Time)
 		return e.slowest() > cut || first > cut || first == 0
 	}
 	if !awaitFor(ctx, time.Until(deadline), isUnneeded) && ctx.Err() == nil {
-		e.Logger.Warn("a member has been away for too long, and will need a full copy", "waited", e.Patience.String())
+		e.Logger.Warn("a member or the backup has been behind for too long, and will need a full copy",
+			"waited", e.Patience.String())
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -132,10 +133,10 @@ func (e *Eraser) lastToDrop(ctx context.Context, index uint64) (uint64, error) {
 	return index, nil
 }
 
-// slowest returns the last entry that all other members have applied, except those that need a full copy
-// anyway. It's 0 if this node has no record of one of them.
+// slowest returns the last entry that the backups and all other members have. Those that need a full copy anyway
+// don't count. It's 0 if a member's progress is unknown.
 func (e *Eraser) slowest() uint64 {
-	answers, applied := e.Cluster.Answers(), uint64(math.MaxUint64)
+	answers, applied := e.Cluster.Answers(), e.Keeper.NeededForBackup()
 	for id := range e.Cluster.Members() {
 		if id != e.Group.Self && !e.Keeper.HasGivenUp(id) {
 			applied = min(applied, max(answers[id].Applied, e.Keeper.Applied(id)))

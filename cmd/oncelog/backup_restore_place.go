@@ -1,0 +1,166 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
+	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/place"
+	"github.com/oncelog/oncelog/node/place/s3"
+	"github.com/oncelog/oncelog/node/shellwords"
+)
+
+// restoreOptions are the flags of "backup restore".
+type restoreOptions struct {
+	node.RestoreConfig
+	from, until, output string
+	s3                  s3.Options
+}
+
+func (o *restoreOptions) declare(flags *pflag.FlagSet) {
+	flags.StringVar(&o.DataDir, "data-dir", "", "directory for the new node's data, which must be empty or not exist")
+	flags.StringVar(&o.Name, "name", "n1", "name of the new node")
+	flags.StringVar(&o.from, "from", "", "restore from this `place`: s3://BUCKET/PREFIX, or a directory")
+	flags.StringVar(&o.until, "until", "",
+		"leave out the changes after this `time`, such as 2026-12-17T14:02:00Z, or 15m for 15 minutes ago")
+	flags.Uint64Var(&o.UntilEntry, "until-entry", 0, "leave out the changes after this `entry` of the Raft log")
+	flags.StringVar(&o.Folder, "log", "", "restore this `folder`, if the place has several histories")
+	flags.StringVar(&o.ClusterName, "cluster-name", "",
+		"name of the new cluster, and of the old one if the place has several (default the old name)")
+	roleVar(flags, &o.s3)
+	outputVar(flags, &o.output)
+}
+
+func (o *restoreOptions) check(flags *pflag.FlagSet) (err error) {
+	if o.DataDir == "" {
+		return usage("--data-dir is required: an empty directory for the new node")
+	}
+	if err := node.CheckName(o.Name); err != nil {
+		return usage("--%w", err)
+	}
+	// An unset variable in a script must not restore everything, or turn a drill into the real thing.
+	for _, name := range []string{"until", "log", "cluster-name"} {
+		if f := flags.Lookup(name); f.Changed && f.Value.String() == "" {
+			return usage("--%s is empty; give it a value, or leave it out", name)
+		}
+	}
+	if flags.Changed("until-entry") && (o.UntilEntry == 0 || o.until != "") {
+		return usage("--until-entry: must be 1 or more, and can't be combined with --until")
+	}
+	o.Until, err = parseTimeIn("until", o.until, time.UTC)
+	if o.Until.After(time.Now()) {
+		return usage("--until %s: is in the future; if that's your local time, add its offset, such as +01:00", o.until)
+	}
+	return err
+}
+
+// namesBackupTo reports whether --from is meant as the nodes' backup-to, and not as the place of "backup
+// continuous". If a place has both kinds of backups, the nodes' own win.
+func (o *restoreOptions) namesBackupTo(ctx context.Context) bool {
+	isBucket := strings.HasPrefix(o.from, s3.Scheme)
+	if o.from == "" || isRemote(o.from) && !isBucket {
+		return false
+	}
+	if !hasContinuousBackups(ctx, o.from) {
+		return true
+	}
+	p, err := openPlace(o.from, o.s3)
+	if err != nil {
+		return false
+	}
+	_, err = node.InspectBackups(ctx, p)
+	// Only rclone may have the keys for a bucket. In a directory, an error must not lead to an older backup.
+	return err == nil || !isBucket && !errors.Is(err, node.ErrNoBackups)
+}
+
+func hasContinuousBackups(ctx context.Context, location string) bool {
+	if !isRemote(location) {
+		_, err := os.Stat(filepath.Join(location, backupsFolder))
+		return err == nil
+	}
+	// rclone reads s3://bucket as a path on its remote s3. Without such a remote, this fails immediately.
+	names, _ := rclone.Remote(location).Join(backupsFolder).Names(ctx)
+	return len(names) > 0
+}
+
+// restorePlace restores what the nodes have copied to their backup-to.
+func restorePlace(ctx context.Context, c *console.Console, o restoreOptions) (err error) {
+	if o.From, err = openPlace(o.from, o.s3); err != nil {
+		return usage("--from: %w", err)
+	}
+	o.Progress = reportSteps(c)
+	r, err := node.Restore(ctx, o.RestoreConfig)
+	if errors.Is(err, node.ErrConfig) {
+		return usageError{err}
+	}
+	if err != nil {
+		return explainNoBackups(ctx, o.From, err)
+	}
+	if o.output == outputJSON {
+		return console.WriteJSON(c.Out, r)
+	}
+	showRestored(c, o, r)
+	return nil
+}
+
+// explainNoBackups adds the remedy to a [node.ErrNoBackups], and returns other errors as they are.
+func explainNoBackups(ctx context.Context, p place.Place, err error) error {
+	if !errors.Is(err, node.ErrNoBackups) {
+		return err
+	}
+	isContinuous := false
+	_ = p.List(ctx, backupsFolder, func(place.File) { isContinuous = true }) // it's only for the hint
+	if isContinuous {
+		return fmt.Errorf(`%w; it's a place of "oncelog backup continuous", so restore it with that command's --to `+
+			"as --from, such as s3:bucket/oncelog", err)
+	}
+	return fmt.Errorf("%w; give exactly the place that is in the nodes' backup-to", err)
+}
+
+// reportSteps returns a function that prints each step when it begins, and its progress every two seconds.
+func reportSteps(c *console.Console) func(step string, done, total uint64) {
+	var current string
+	var reported time.Time
+	return func(step string, done, total uint64) {
+		switch {
+		case step != current:
+			c.Say("%s", step)
+		case time.Since(reported) >= 2*time.Second:
+			c.Say("%s: %d%%", step, 100*done/max(total, 1))
+		default:
+			return
+		}
+		current, reported = step, time.Now()
+	}
+}
+
+func showRestored(c *console.Console, o restoreOptions, r node.Restored) {
+	c.Print("Restored the log through position %s, as of %s.", console.Number(r.Position), r.At.Format(time.RFC3339))
+	c.Print("That is entry %d in the folder %s, with the digest\n%s", r.Entry, r.Folder, r.Digest)
+	for _, warning := range r.Warnings {
+		c.Print("\n%s", c.Wrap("Warning: "+warning+"."))
+	}
+	if len(r.LeftOut) > 0 {
+		c.Print("\nThese later changes are left out. Repeat those that you still want:")
+	}
+	for _, change := range r.LeftOut {
+		c.Print("  entry %d, %s: %s", change.Entry, change.At.Format(time.RFC3339), change.Text)
+	}
+	if r.RetentionRules > 0 {
+		c.Print("\nRetention is paused until you run \"oncelog retention confirm\".")
+	}
+	command := fmt.Sprintf("oncelog serve --name %s --data-dir %s", shellwords.Quote(o.Name), shellwords.Quote(o.DataDir))
+	if r.ClusterName != "" {
+		command += " --cluster-name " + shellwords.Quote(r.ClusterName)
+	}
+	c.Print("\nStart this node with its usual settings, and then any others with empty\ndirectories:\n  %s", command)
+}

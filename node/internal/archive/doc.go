@@ -1,0 +1,16 @@
+// Package archive copies a cluster's log to a place, and restores the state at any copied entry.
+//
+// The state machine is deterministic, so a full backup and the committed entries after it give the exact
+// state. The leader's [Copier] saves a full backup each day, and a segment with the new entries in each round.
+// An entry is copied once a stored full backup leads to it without a gap.
+//
+// What always holds:
+//   - Files never change, and their names say what they contain (names.go). So each decision is a pure
+//     function of a listing: what to copy (rules_copy.go), what to delete (rules_delete.go), and what to
+//     restore (rules_restore.go).
+//   - A folder contains one history. Segments of two leaders may overlap, so there is no lock.
+//   - [Restore] applies each entry once and in order, or fails.
+//   - Publishers never wait for the place.
+//
+// The package doesn't encrypt anything, and doesn't read stored files again except to restore them.
+package archive

@@ -1,0 +1,105 @@
+package archive
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	day = 24 * time.Hour
+	// freeFulls is how many full backups a day may have before they are limited to one per hour.
+	freeFulls = 5
+)
+
+// ownLog is what a leader knows about its history.
+type ownLog struct {
+	Lineage
+	// applied is at least the last entry that any leader of this history had copied at the listing.
+	applied uint64
+	// hashes has those of the folders' last entries that the Raft log still contains, by index.
+	hashes map[uint64]uint64
+	// known is what the members remember of earlier rounds.
+	known Progress
+}
+
+// toContinue returns the folder with a log's history, or nil if the log must begin a new one.
+func (c catalog) toContinue(own ownLog) (found *folder) {
+	for _, d := range c {
+		// If two leaders have each begun a folder, the one that got further wins.
+		if own.continues(d) && (found == nil || d.end().index >= found.end().index) {
+			found = d
+		}
+	}
+	return found
+}
+
+// continues reports whether all entries in a folder are the log's. The log's id isn't enough: after a disk
+// was rolled back, the log has the same id, and soon the same indexes and terms, but other entries.
+func (own ownLog) continues(d *folder) bool {
+	end := d.end()
+	if d.log != own.log() || end.index > own.applied {
+		return false
+	}
+	if hash, ok := own.hashes[end.index]; ok {
+		return hash == end.hash
+	}
+	// The entry was dropped during a long outage. A rolled-back disk would remember less than the folder has.
+	return d.name() == own.known.Folder && end.index <= own.known.Written
+}
+
+// hasLost reports whether the place lacks something that was reported as copied.
+func (c catalog) hasLost(own ownLog) bool {
+	hasAll := func(d *folder) bool {
+		last := d.lastCopied()
+		return d.name() == own.known.Folder && last != nil && last.end.index >= own.known.Copied
+	}
+	return own.known.Copied > 0 && !slices.ContainsFunc(c, hasAll)
+}
+
+// toReplace returns the folders for which a log must now record in its own folder that it replaces them.
+func (c catalog) toReplace(own ownLog, in *folder) catalog {
+	if len(in.fulls) == 0 {
+		return nil // a restore still needs the others
+	}
+	ours := c.where(func(d *folder) bool { return d.log == in.log })
+	return c.where(func(d *folder) bool {
+		switch {
+		// Recording a void replacement again would hide that two logs are in use.
+		case d == in || d.family != in.family || len(ours.replacementsOf(d)) > 0:
+			return false
+		// Before a rollback, this log may have acknowledged events that only d has. A person must decide.
+		case d.log == in.log:
+			return own.continues(d)
+		}
+		hasReplacedUs := slices.ContainsFunc(ours, func(o *folder) bool { return len(catalog{d}.replacementsOf(o)) > 0 })
+		return len(own.Lineage) > 1 && !hasReplacedUs
+	})
+}
+
+// fullTimes returns when the full backups were created.
+func (c catalog) fullTimes() (made []time.Time) {
+	for _, d := range c {
+		for _, f := range d.fulls {
+			made = append(made, f.made)
+		}
+	}
+	return made
+}
+
+// isFullDue reports whether a folder whose full backups were made at these times needs its daily one.
+func isFullDue(made []time.Time, now time.Time) bool { return countNear(made, now, day) == 0 }
+
+// isFullAllowed keeps a crash loop from running up a bill. made covers all folders of the cluster's name.
+func isFullAllowed(made []time.Time, now time.Time) bool {
+	return countNear(made, now, day) < freeFulls || countNear(made, now, time.Hour) == 0
+}
+
+// countNear looks in both directions, so that a time from a clock that was years ahead prevents no backup.
+func countNear(times []time.Time, now time.Time, distance time.Duration) (count int) {
+	for _, at := range times {
+		if now.Sub(at).Abs() < distance {
+			count++
+		}
+	}
+	return count
+}

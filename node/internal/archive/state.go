@@ -1,0 +1,292 @@
+package archive
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/oncelog/oncelog/node/datadir"
+)
+
+// Progress is how far the cluster has copied its log. Followers learn it from the leader.
+type Progress struct {
+	Place string `json:"place"`
+	// Folder is "" until the cluster has used the place.
+	Folder string `json:"folder,omitempty"`
+	// Written is the last entry that a leader has tried to write there.
+	Written uint64 `json:"written"`
+	// Needed is the entry after which the next segment begins, or 0. The Raft log should keep it, because
+	// the next leader compares it with the folder.
+	Needed uint64 `json:"needed"`
+	// Copied is the last copied entry, and Position the last event by then.
+	Copied   uint64 `json:"copied"`
+	Position uint64 `json:"position"`
+}
+
+// Report is what a node tells the others about backups.
+type Report struct {
+	Progress
+	// Writes is set by the node that writes to the place.
+	Writes bool `json:"writes,omitempty"`
+	// Lag is the age of the oldest entry that isn't copied.
+	Lag time.Duration `json:"lag"`
+	// Failure is why the node's last attempt failed, or "". IsLasting is set if that has gone on for too long.
+	Failure   string `json:"failure,omitempty"`
+	IsLasting bool   `json:"lasting,omitempty"`
+	// Warnings don't keep changes from being copied.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// progressFile keeps a node's [Progress] through a restart. It's ignored if it's unreadable.
+const progressFile = "backup.json"
+
+// activity is work that fails and recovers independently of other work.
+type activity int
+
+const (
+	rounds activity = iota
+	fulls
+	activities
+)
+
+// failure is a series of failed attempts, with the last error.
+type failure struct {
+	since time.Time
+	err   error
+}
+
+// arrival records when the node first saw that it had applied an entry.
+type arrival struct {
+	index uint64
+	at    time.Time
+}
+
+// maxArrivals bounds the memory during a long outage. Beyond it, the lag is overstated while it shrinks.
+const maxArrivals = 1024
+
+// state is what the goroutines of a copier share.
+type state struct {
+	Config
+	// saved is what progressFile contains. Only one goroutine at a time calls save.
+	saved Progress
+
+	// mu guards the fields below. It's never held during I/O.
+	mu                  sync.Mutex
+	known               Progress
+	writes, isUploading bool
+	// uncopied is sorted.
+	uncopied []arrival
+	failures [activities]failure
+	// These are warnings, or "". A loss is shown for a day after lostAt.
+	loss, rivals, undeleted string
+	lostAt                  time.Time
+}
+
+func loadState(c Config) *state {
+	s := &state{Config: c, known: Progress{Place: c.Place.String()}}
+	var saved Progress
+	text, _ := os.ReadFile(filepath.Join(c.Dir, progressFile))
+	if json.Unmarshal(text, &saved) == nil && saved.Place == s.known.Place {
+		s.known = saved
+	}
+	s.saved = s.known
+	return s
+}
+
+func (s *state) save() {
+	p := s.progress()
+	if p == s.saved {
+		return
+	}
+	s.saved = p
+	text, _ := json.Marshal(p) // it has only strings and numbers
+	if err := datadir.ReplaceFile(filepath.Join(s.Dir, progressFile), text); err != nil {
+		s.Logger.Warn("the progress of the backups couldn't be saved", "error", err)
+	}
+}
+
+func (s *state) progress() Progress {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.known
+}
+
+func (s *state) update(change func(*Progress)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change(&s.known)
+}
+
+// lead makes this node the source of the cluster's progress, until it resigns.
+func (s *state) lead(p Progress) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.known, s.writes = p, true
+}
+
+func (s *state) isWriting() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.writes
+}
+
+func (s *state) resign() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.writes = false
+	s.failures[fulls] = failure{}
+	s.rivals, s.undeleted = "", ""
+}
+
+// hear adopts the progress of the node that writes. Without one, it adopts the furthest progress.
+func (s *state) hear(peers []Report) {
+	lineage := s.Log.Lineage()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.writes || len(lineage) == 0 {
+		return
+	}
+	// After a recovery, the old log's indexes stand for other entries.
+	if slices.ContainsFunc(lineage[:len(lineage)-1], s.known.isOf) {
+		s.known = Progress{Place: s.known.Place, Folder: s.known.Folder}
+	}
+	for _, r := range peers {
+		if r.Place != s.known.Place || !r.isOf(lineage[len(lineage)-1]) {
+			continue
+		}
+		if r.Writes {
+			s.known = r.Progress
+			return
+		}
+		if r.Written > s.known.Written {
+			s.known = r.Progress
+		}
+	}
+}
+
+func (p Progress) isOf(log uuid.UUID) bool { return strings.HasSuffix(p.Folder, shortID(log)) }
+
+func (s *state) noteApplied(index uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch n := len(s.uncopied); {
+	case n == maxArrivals:
+		s.uncopied[n-1].index = index
+	case n == 0 || index > s.uncopied[n-1].index:
+		s.uncopied = append(s.uncopied, arrival{index, time.Now()})
+	}
+	s.dropCopied()
+}
+
+// dropCopied needs mu.
+func (s *state) dropCopied() {
+	s.uncopied = slices.DeleteFunc(s.uncopied, func(a arrival) bool { return a.index <= s.known.Copied })
+}
+
+func (s *state) setUploading(is bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.isUploading = is
+}
+
+// noteResult records the outcome of an attempt. It only logs the first failure of a series, and its end.
+func (s *state) noteResult(a activity, begun time.Time, err error) {
+	s.mu.Lock()
+	before := s.failures[a]
+	s.failures[a].err = err
+	if before.err == nil {
+		s.failures[a].since = begun
+	}
+	s.mu.Unlock()
+	switch {
+	case err != nil && before.err == nil:
+		s.Logger.Warn("the backup is failing; retrying", "place", s.Place.String(), "error", err)
+	case err == nil && before.err != nil:
+		s.Logger.Info("the backup works again", "place", s.Place.String())
+	}
+}
+
+func (s *state) noteLoss(what string) {
+	s.mu.Lock()
+	s.lostAt = time.Now()
+	s.mu.Unlock()
+	s.warn(&s.loss, fmt.Sprintf("the place has lost %s, so a new full backup was needed at %s; find out what removes "+
+		"files there", what, s.Clock().UTC().Format(time.RFC3339)))
+}
+
+func (s *state) noteRivals(rivals catalog) {
+	if len(rivals) == 0 {
+		s.warn(&s.rivals, "")
+		return
+	}
+	s.warn(&s.rivals, fmt.Sprintf("the folder %s has another history of this cluster, so a restore needs --log; "+
+		"save what you need from it, and delete it", rivals[0].name()))
+}
+
+func (s *state) noteDeletion(err error) {
+	if err == nil {
+		s.warn(&s.undeleted, "")
+		return
+	}
+	s.warn(&s.undeleted, err.Error())
+}
+
+// warn sets one of the warnings, and logs it if it's new.
+func (s *state) warn(warning *string, text string) {
+	s.mu.Lock()
+	isNew := text != "" && text != *warning
+	*warning = text
+	s.mu.Unlock()
+	if isNew {
+		s.Logger.Warn("the backups need attention", "place", s.Place.String(), "reason", text)
+	}
+}
+
+// reasonForLag explains why entries aren't copied.
+func (s *state) reasonForLag() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range s.failures {
+		if f.err != nil {
+			return f.err
+		}
+	}
+	if s.isUploading {
+		return errors.New("a full backup is still in progress")
+	}
+	return errors.New("the place is too slow, or doesn't respond")
+}
+
+func (s *state) report() Report {
+	reason, leads := s.reasonForLag(), s.Log.Leads() != 0
+	patience := max(time.Minute, 3*s.Every)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := Report{Progress: s.known, Writes: s.writes && leads}
+	s.dropCopied()
+	if len(s.uncopied) > 0 {
+		r.Lag = time.Since(s.uncopied[0].at)
+	}
+	if leads && r.Lag > patience {
+		r.Failure, r.IsLasting = reason.Error(), true
+	}
+	for _, f := range s.failures {
+		if f.err != nil {
+			r.Failure = reason.Error()
+			r.IsLasting = r.IsLasting || time.Since(f.since) > patience
+		}
+	}
+	if time.Since(s.lostAt) > day {
+		s.loss = ""
+	}
+	r.Warnings = slices.DeleteFunc([]string{s.loss, s.rivals, s.undeleted}, func(text string) bool { return text == "" })
+	return r
+}

@@ -1,0 +1,89 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+var errTooManyFulls = fmt.Errorf("a full backup is needed, but after %d in a day, there is only one per hour", freeFulls)
+
+// startFull starts to upload a full backup, if one is due. Rounds continue during the upload.
+func (w *writer) startFull(ctx context.Context) error {
+	now := w.Clock()
+	isDue := !w.isAnchored || w.hasLostFiles || isFullDue(w.ownFulls, now)
+	if !isDue {
+		w.state.noteResult(fulls, time.Now(), nil) // an upload that has failed may have arrived after all
+		return nil
+	}
+	if w.upload != nil || time.Now().Before(w.nextFull) {
+		return nil
+	}
+	if !isFullAllowed(w.allFulls, now) {
+		return errTooManyFulls
+	}
+	full, err := w.Log.Backup()
+	if err != nil {
+		return fmt.Errorf("create a full backup: %w", err)
+	}
+	end, err := w.connect(ctx, full)
+	if err != nil {
+		return errors.Join(err, full.Close())
+	}
+	path := w.folder.pathOf(&file{kind: kindFull, end: end, tick: w.Log.Tick(), made: now})
+	w.Logger.Info("saving a full backup", "file", path, "bytes", full.Size)
+	w.state.setUploading(true)
+	w.upload = startTask(ctx, func(ctx context.Context) error {
+		defer w.state.setUploading(false)
+		err := w.saveFull(ctx, path, full)
+		return errors.Join(err, full.Close())
+	})
+	return nil
+}
+
+// connect makes the segments reach a new full backup, or begin at it. It returns the backup's entry.
+func (w *writer) connect(ctx context.Context, full *Full) (point, error) {
+	entry, err := w.Log.Entry(full.Index)
+	if err != nil {
+		return point{}, fmt.Errorf("create a full backup: entry %d: %w", full.Index, err)
+	}
+	end := point{index: full.Index, hash: hashOf(entry), position: full.Position, time: full.Time}
+	// The next leader continues after the full backup, and would leave out the entries just before it.
+	if err := w.copyEntries(ctx); err != nil {
+		return point{}, err
+	}
+	if w.end == nil {
+		w.advance(end)
+	}
+	return end, nil
+}
+
+// saveFull runs in the upload's goroutine.
+func (w *writer) saveFull(ctx context.Context, path string, full *Full) error {
+	// Corrupted backups would displace the intact ones, day by day.
+	if err := full.Verify(ctx); err != nil {
+		return fmt.Errorf("verify a full backup: %w", err)
+	}
+	if err := w.place.Put(ctx, path, full, full.Size); err != nil {
+		return fmt.Errorf("write a full backup: %w", err)
+	}
+	return nil
+}
+
+// collectFull takes the result of an upload that has ended.
+func (w *writer) collectFull() {
+	upload := w.upload
+	if upload == nil || !upload.hasEnded() {
+		return
+	}
+	w.upload = nil
+	w.surveyed = time.Time{} // even after an error, the file may be there
+	w.state.noteResult(fulls, upload.begun, upload.err)
+	if upload.err == nil {
+		w.hasLostFiles = false
+		return
+	}
+	// An upload that fails near its end must not keep the disk and the network busy all day.
+	w.nextFull = time.Now().Add(min(w.Every, retryPause) + min(4*time.Since(upload.begun), time.Hour))
+}

@@ -63,6 +63,7 @@ func checkEmpty(dir string) error {
 	if err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
+	names = withoutDraftFile(names)
 	if len(names) > 0 {
 		return fmt.Errorf("%w: %s has %s; choose an empty directory, or one that does not exist",
 			ErrNotEmpty, dir, listed(names))
@@ -92,8 +93,7 @@ func (d *Draft) Finish(name string, node, cluster uuid.UUID, former []string) er
 func (d *Draft) Discard() error {
 	names, err := contents(d.path)
 	// draftFile goes after the data, so that the restore can be repeated if this is interrupted.
-	names = slices.DeleteFunc(names, func(name string) bool { return name == draftFile })
-	for _, name := range append(names, draftFile, lockFile, IdentityFile+newSuffix) {
+	for _, name := range append(withoutDraftFile(names), draftFile, lockFile, IdentityFile+newSuffix) {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(d.path, name)))
 	}
 	if d.made {
@@ -151,4 +151,8 @@ func markDraft(dir string) error {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	return errors.Join(f.Close(), SyncDir(dir))
+}
+
+func withoutDraftFile(names []string) []string {
+	return slices.DeleteFunc(names, func(name string) bool { return name == draftFile })
 }

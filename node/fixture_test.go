@@ -102,6 +102,12 @@ func checksumOf(t *testing.T, n *Node, order oncelog.Order) string {
 // fixture unpacks a data directory written by an earlier version.
 func fixture(t *testing.T, name string) (dir string, want findings) {
 	t.Helper()
+	dir = unpackFixture(t, name, &want)
+	return dir, want
+}
+
+func unpackFixture(t *testing.T, name string, want any) (dir string) {
+	t.Helper()
 	archive, err := zip.OpenReader(filepath.Join("testdata", name+".zip"))
 	require.NoError(t, err)
 	defer func() { require.NoError(t, archive.Close()) }()
@@ -109,8 +115,8 @@ func fixture(t *testing.T, name string) (dir string, want findings) {
 	require.NoError(t, os.CopyFS(dir, archive))
 	text, err := os.ReadFile(filepath.Join("testdata", name+".json"))
 	require.NoError(t, err)
-	require.NoError(t, json.Unmarshal(text, &want))
-	return dir, want
+	require.NoError(t, json.Unmarshal(text, want))
+	return dir
 }
 
 // fixtureKinds has the latest kind of command that each fixture uses, which tells the formats apart.
@@ -213,13 +219,19 @@ func TestWriteFixture(t *testing.T) {
 	left := filepath.Join(t.TempDir(), name)
 	require.NoError(t, os.CopyFS(left, os.DirFS(c.DataDir)))
 	require.NoError(t, os.Remove(filepath.Join(left, "lock")))
+	writeFixture(t, name, left, findingsOf(t, n))
+}
+
+// writeFixture saves a directory, and what later versions must find in it.
+func writeFixture(t *testing.T, name, dir string, want any) {
+	t.Helper()
 	archive, err := os.Create(filepath.Join("testdata", name+".zip"))
 	require.NoError(t, err)
 	w := zip.NewWriter(archive)
-	require.NoError(t, w.AddFS(os.DirFS(left)))
+	require.NoError(t, w.AddFS(os.DirFS(dir)))
 	require.NoError(t, w.Close())
 	require.NoError(t, archive.Close())
-	text, err := json.MarshalIndent(findingsOf(t, n), "", "  ")
+	text, err := json.MarshalIndent(want, "", "  ")
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join("testdata", name+".json"), append(text, '\n'), 0o600))
 }

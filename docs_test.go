@@ -94,7 +94,7 @@ func TestCommonQuestionsAreTwoClicksAway(t *testing.T) {
 		"bill a cost that is known later":  {"meters.md", "hold.settle("},
 		"sell a subscription with top-ups": {"balances.md", "--grants"},
 		"show a customer their calls":      {"getting-started.md", "where=customer="},
-		"run on one machine":               {"one-machine.md", "backup continuous"},
+		"run on one machine":               {"one-machine.md", "ONCELOG_BACKUP_TO"},
 		"test a service":                   {"configuration.md", "serve --temporary"},
 		"get events into a warehouse":      {"export.md", "oncelog export"},
 		"look up the flags of publish":     {"commands.md", "--event-id-from"},

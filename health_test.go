@@ -96,7 +96,7 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			"one node, nothing in it", "n1", 0,
 			[]oncelog.Member{level("n1")},
 			func(f *oncelog.Frame) { f.Stats.Unique = 0 },
-			oncelog.Good, "1 node, n1 leads, there is no copy.", `To keep a copy in a bucket, run "oncelog backup continuous".`,
+			oncelog.Good, "1 node, n1 leads, there is no copy.", "To keep a copy in a bucket, set backup-to.",
 		},
 		{
 			"two survivors of five, after a recovery", "n1", 0,

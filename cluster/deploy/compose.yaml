@@ -11,7 +11,7 @@ x-node: &node
   # A node ends well when the machine is shut down, and comes back with it. Stop the container of a node that has
   # left the cluster: it would be started in vain.
   restart: unless-stopped
-  stop_grace_period: 30s
+  stop_grace_period: 40s
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

@@ -18,7 +18,6 @@ metadata:
   name: oncelog-restore
   labels: {app.kubernetes.io/name: oncelog-restore}
 spec:
-  # A restore that was interrupted needs a new volume.
   backoffLimit: 0
   template:
     metadata:
@@ -37,10 +36,13 @@ spec:
       containers:
         - name: restore
           image: registry.example/oncelog:0.5.0 # the same as the nodes'
-          # Name your backup here, or write "-" to send one with "kubectl attach".
-          args: [backup, restore, /backups/NAME.backup, --name, oncelog-0, --data-dir, /data]
+          # For a backup file, replace the third argument with /backups/NAME.backup, or with "-" for "kubectl attach".
+          args: [backup, restore, "--from=$(ONCELOG_BACKUP_TO)", --name, oncelog-0, --data-dir, /data]
           stdin: true
           stdinOnce: true
+          # ONCELOG_BACKUP_TO and the bucket's keys: see docs/containers.md.
+          envFrom:
+            - secretRef: {name: oncelog-bucket, optional: true}
           env:
             # Nine tenths of the memory limit below.
             - {name: GOMEMLIMIT, value: 900MiB}
@@ -58,8 +60,9 @@ spec:
       volumes:
         - name: data
           persistentVolumeClaim: {claimName: data-oncelog-0}
+        # For a nightly backup, replace emptyDir with: persistentVolumeClaim: {claimName: oncelog-backups}
         - name: backups
-          persistentVolumeClaim: {claimName: oncelog-backups}
+          emptyDir: {}
         # A backup from standard input is verified here.
         - name: tmp
           emptyDir: {}

@@ -52,7 +52,7 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: oncelog}
     spec:
-      # A node hands over its leadership, and stores what it has answered with 202. That takes up to 20 s, after preStop.
+      # A node stores what it has answered with 202, backs it up, and hands over. That takes up to 30 s, after preStop.
       terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -73,6 +73,9 @@ spec:
         - name: oncelog
           image: registry.example/oncelog:0.5.0 # yours
           args: [serve]
+          # ONCELOG_BACKUP_TO and the bucket's keys: see docs/containers.md.
+          envFrom:
+            - secretRef: {name: oncelog-bucket, optional: true}
           env:
             - name: ONCELOG_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

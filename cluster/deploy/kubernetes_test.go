@@ -4,7 +4,6 @@ package deploy_test
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"regexp"
 	"slices"
@@ -92,12 +91,12 @@ func requireRestoreJobWorks(k *kubernetes) {
 
 	run := func(file string, input []byte) ([]byte, error) {
 		args := slices.Clone(restore.Containers[0].Args)
-		args[2] = cmp.Or(file, args[2])
+		args[2] = file
 		job := k.job(restore, args...)
 		job.Stdin = bytes.NewReader(input)
 		return job.CombinedOutput()
 	}
-	said, err = run("", nil)
+	said, err = run("/backups/NAME.backup", nil)
 	require.Error(t, err)
 	listed := regexp.MustCompile(`(?m)^  (\S+\.backup)$`).FindSubmatch(said)
 	require.NotNil(t, listed, "without the right name, the job lists the backups: %s", said)

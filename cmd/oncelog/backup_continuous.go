@@ -41,8 +41,11 @@ func newBackupContinuous(c *console.Console) *cobra.Command {
 	var b continuousBackup
 	cmd := &cobra.Command{
 		Use:   "continuous --dir DIR --to PLACE",
-		Short: "Copy new events to a bucket each minute, and a backup each night",
-		Long: `Copy new events to a bucket each minute, and a backup each night. The command
+		Short: "Deprecated: copy events to a bucket; set backup-to instead",
+		Long: `Deprecated: this command's restores aren't exact. Set backup-to on the nodes
+instead, and stop this command once "oncelog status" shows the new backup.
+
+Copy new events to a bucket each minute, and a backup each night. The command
 needs rclone. It runs until you stop it, and then copies the last events.
 
 It exports all events to PLACE/events, as "oncelog export" does. It saves a
@@ -52,12 +55,17 @@ were removed before it could export them, it saves one within an hour. It
 retries what fails, and reports each outcome to the nodes, for alerts. It never
 deletes anything in the bucket, so let old files expire there.
 
+DIR needs room for two backups. After ten erasures or changes to tokens in a
+row, the command saves only one backup per hour. After you create a balance,
+wait for a backup before its first grant. Stop the command before the node, and
+allow 90 seconds for that. "oncelog status" doesn't show whether it works. Its
+service in the Debian package reads /etc/default/oncelog-continuous.
+
 Only one process may write to PLACE. A second process, or one that runs for
 a staging copy of the cluster, can leave files that spoil a restore.
 
-If all nodes are lost, run "oncelog backup restore --from PLACE", start the
-node, and run "oncelog backup replay --from PLACE". This command then continues
-in the same place, even if DIR is lost too.`,
+If all nodes are lost, follow "oncelog backup replay --help". This command then
+continues in the same place, even if DIR is lost too.`,
 		Example: `  oncelog backup continuous --dir backups --to s3:bucket/oncelog`,
 		Args:    maxArgs(0),
 		PreRunE: rejectEmpty,

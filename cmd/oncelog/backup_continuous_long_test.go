@@ -21,7 +21,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
-// guideMachine is the machine of docs/one-machine.md. Only its bucket outlives it.
+// guideMachine follows the help of "backup replay". Only its bucket outlives it.
 type guideMachine struct {
 	t             *testing.T
 	bucket, place string
@@ -54,15 +54,12 @@ func (m *guideMachine) lose() {
 	require.NoError(m.t, os.RemoveAll(m.disk))
 }
 
-// guide returns the guide's command "oncelog backup NAME" for this machine. Containers must get the same one.
+// guide returns the help's command "oncelog backup NAME" for this machine.
 func (m *guideMachine) guide(name string) (command string) {
-	text, err := os.ReadFile("../../docs/one-machine.md")
-	require.NoError(m.t, err)
-	here := strings.NewReplacer("s3:bucket/oncelog", m.place, "/var/lib/oncelog", m.disk, "/data", m.disk+"/n1", " &&", "")
-	found := regexp.MustCompile(`backup `+name+` --from .*`).FindAllString(here.Replace(string(text)), -1)
-	require.Len(m.t, found, 2)
-	require.Equal(m.t, found[0], found[1])
-	return found[0]
+	here := strings.NewReplacer("s3:bucket/oncelog", m.place, "/var/lib/oncelog", m.disk)
+	found := regexp.MustCompile(`backup ` + name + ` --from s3:.*`).FindString(good(m.t, "", "backup", "replay", "--help"))
+	require.NotEmpty(m.t, found)
+	return here.Replace(found)
 }
 
 // restore loses the machine, and starts a new one from a backup.
@@ -147,7 +144,7 @@ func (m *guideMachine) growToThree() {
 	}, time.Minute, 100*time.Millisecond)
 }
 
-func TestTheGuideForOneMachineSurvivesTwoLosses(t *testing.T) {
+func TestAContinuousBackupSurvivesTwoLosses(t *testing.T) {
 	t.Parallel()
 	m := newGuideMachine(t, "s3")
 	var exported, totals string

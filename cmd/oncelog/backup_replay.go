@@ -28,21 +28,39 @@ func newBackupReplay(c *console.Console) *cobra.Command {
 	var o replayOptions
 	cmd := &cobra.Command{
 		Use:   "replay --from PLACE",
-		Short: "After a restore, bring back the events since the backup",
-		Long: `Publish the events that "oncelog backup continuous" has exported since the
+		Short: `Deprecated: complete a restore from "backup continuous"`,
+		Long: `Deprecated: nodes with backup-to are restored exactly, and need no replay.
+
+Publish the events that "oncelog backup continuous" has exported since the
 restored backup. Each event gets its original position. The command rejects a
 cluster that wasn't restored from a backup.
 
-First create the meters that are newer than the backup. Keep all publishers
-stopped until the command has succeeded, including senders of webhooks: after
-one early event, you must restore again. If it's interrupted, run it again.
-Run it as the user who owns rclone.conf, because rclone may replace that file.
+  1. Stop all publishers and workers, including senders of webhooks. If the
+     backup's DIR has survived, copy its events/*.jsonl.gz to PLACE/events.
+  2. Restore the newest backup, as in the example, and start the node.
+  3. Create the meters and schemas that are newer than the backup. A balance
+     that you create now counts all replayed usage.
+  4. Run this command, and check the time that it prints. Nothing else shows
+     whether the newest files are missing. If it's interrupted, run it again.
+  5. Give readers the log's id and the position that it prints, and not the
+     position in a 409 cursor_ahead.
+
+Only events come back, with a new processed_at. Repeat the erasures and the
+changes to tokens since the backup. Workers get the replayed events again, and a
+refused event can be stored if it's retried.
+
+If a publisher has started too early, save its events with "oncelog events
+--output json". Then restore and replay again, and publish the saved events.
+
+Run this as the user who owns rclone.conf, because rclone may replace that file.
 
 The command downloads the files to $TMPDIR, and verifies them before it
 publishes anything. It stops at a missing or corrupted file, and at an event
 that is rejected. If you leave out an event, a placeholder in the topic
-` + export.GapTopic + ` takes its position.`,
-		Example: `  oncelog backup replay --from s3:bucket/oncelog`,
+` + export.GapTopic + ` takes its position, and totals lack it. If a schema rejects an old
+event, remove the schema until the replay is done.`,
+		Example: `  oncelog backup restore --from s3:bucket/oncelog --data-dir /var/lib/oncelog/n1
+  oncelog backup replay --from s3:bucket/oncelog`,
 		Args:    maxArgs(0),
 		PreRunE: rejectEmpty,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), c) },

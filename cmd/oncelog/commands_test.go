@@ -60,7 +60,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 	require.NoError(t, os.WriteFile(anything, []byte("{}"), 0o600))
 
 	// These commands need several nodes, a secret or rclone, so their own tests decode their JSON.
-	checked := []string{"bench", "demo", "leave", "token create", "token list", "token revoke", "backup continuous", "backup replay"}
+	checked := []string{"bench", "demo", "leave", "token create", "token list", "token revoke", "backup continuous", "backup replay", "backup restore"}
 	for _, tc := range [][2]string{
 		{"version", ""},
 		{"doctor", "--data-dir " + filepath.Join(dir, "new") + " --http-addr 127.0.0.1:0 --raft-addr 127.0.0.1:0 --gossip-addr 127.0.0.1:0 " + target},

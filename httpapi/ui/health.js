@@ -2,6 +2,7 @@
 
 import { linkTo } from './address.js';
 import { $, h, put, s, set, update } from './dom.js';
+import { age, whole } from './format.js';
 import { may } from './session.js';
 
 let latest = null;
@@ -14,6 +15,15 @@ export function showFrame(frame) {
   const stuck = may('consume') && frame.consumers?.find((c) => c.stuck || c.blocked);
   const link = stuck && h('a', { href: linkTo({ view: 'consumers', name: stuck.name }) }, `Open ${stuck.name}`);
   show({ ...health, advice: [health.advice, link && ' ', link] });
+  put($('backup'), describeBackup(frame.cluster.backup));
+}
+
+// describeBackup leaves out problems, which are part of the advice.
+function describeBackup(backup) {
+  if (!backup) return '';
+  const progress = backup.copied_entry ? `copied through position ${whole(backup.copied_through)}` : 'nothing is copied yet';
+  const lag = backup.lag_seconds ? `, ${age(Math.ceil(backup.lag_seconds))} behind` : '';
+  return `Backup to ${backup.place}: ${progress}${lag}.`;
 }
 
 // showLost shows that the node of this page doesn't respond.

@@ -89,6 +89,23 @@ groups:
           summary: "The certificate of {{ $labels.instance }}'s API expires in {{ $value | humanizeDuration }}"
           do: Replace the files that --api-cert-file and --api-key-file name. The node reloads them on its own.
           runbook: operations.md#renew-a-token-or-a-certificate
+      # The nodes only report a problem after a minute of failures.
+      - alert: OncelogBackupBehind
+        expr: max by (job) (oncelog_backup_problem) == 1
+        for: 4m
+        labels: { severity: page }
+        annotations:
+          summary: The nodes can't copy their log to backup-to
+          do: '"oncelog status" shows why. Until it works again, only the nodes have the newest changes.'
+          runbook: backup.md#watch-the-backup
+      - alert: OncelogBackupWarning
+        expr: max by (job) (oncelog_backup_warning) == 1
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: The backups in backup-to need attention
+          do: '"oncelog status" shows what to do. A restore may need extra steps until then.'
+          runbook: backup.md#watch-the-backup
       # These two metrics exist only after "oncelog backup nightly" has run. Each node has only the reports that
       # reached it, so the latest of all nodes counts, including nodes that were lost in the last week.
       - alert: OncelogBackupFailed
@@ -103,9 +120,11 @@ groups:
           do: '"journalctl -u oncelog-backup" or the log of the Kubernetes job shows why. Fix the cause, and run the backup again.'
           runbook: backup.md#nightly-backups
       # 27 hours allow for a slow backup and for daylight saving time. Without abs, a clock that was far ahead
-      # would hide missing backups.
+      # would hide missing backups. Nodes remember the last report, so a switch to backup-to must end the alert.
       - alert: OncelogBackupMissing
-        expr: abs(time() - max by (job) (last_over_time(oncelog_backup_last_success_timestamp_seconds[7d]))) > 27 * 3600
+        expr: >
+          abs(time() - max by (job) (last_over_time(oncelog_backup_last_success_timestamp_seconds[7d]))) > 27 * 3600
+          unless on (job) oncelog_backup_copied_through
         labels: { severity: ticket }
         annotations:
           summary: "No nightly backup for {{ $value | humanizeDuration }}"
@@ -117,6 +136,7 @@ groups:
         expr: >
           group by (job) (present_over_time(oncelog_raft_has_leader[1d] offset 27h))
           and on (job) oncelog_raft_has_leader
+          unless on (job) oncelog_backup_copied_through
           unless on (job) present_over_time(oncelog_backup_last_success_timestamp_seconds[7d])
           unless on (job) present_over_time(oncelog_backup_last_failure_timestamp_seconds[7d])
         labels: { severity: ticket }
@@ -151,11 +171,12 @@ groups:
             max by (job) (last_over_time(oncelog_export_last_success_timestamp_seconds{export="continuous"}[7d]))
             or min by (job) (min_over_time(oncelog_export_last_failure_timestamp_seconds{export="continuous"}[7d]))
           )) > 5 * 60
+          unless on (job) oncelog_backup_copied_through
         labels: { severity: page }
         annotations:
           summary: "No events were copied to the bucket for {{ $value | humanizeDuration }}"
           do: '"journalctl -u oncelog-continuous" shows why. Until it works again, only the nodes have the new events.'
-          runbook: one-machine.md#keep-it-working
+          runbook: backup.md#if-a-copy-fails
       # Only you know which exports should exist. For each of them, add a rule like this one:
       # - { record: "oncelog:export_expected", expr: vector(1), labels: { job: orders, export: hourly } }
       - alert: OncelogExportNeverReported

@@ -191,6 +191,35 @@ tests:
       - { eval_time: 21m, alertname: OncelogConsumerFailing, exp_alerts: *failing }
       - { eval_time: 30m, alertname: OncelogConsumerFailing, exp_alerts: *failing }
       - { eval_time: 41m, alertname: OncelogConsumerFailing, exp_alerts: [{ exp_labels: { severity: ticket, job: o, consumer: hooks }, exp_annotations: { summary: Events of the consumer hooks keep failing, do: '"oncelog consumers show hooks" lists the events with their reasons. Fix the cause: the consumer keeps retrying them.', runbook: troubleshooting.md#events-keep-failing } }] }
+  - name: o has switched from the continuous backup to backup-to, which fails
+    interval: 1m
+    input_series:
+      - { series: 'oncelog_export_last_success_timestamp_seconds{job="o",instance="n1",export="continuous"}', values: '0x40' }
+      - { series: 'oncelog_backup_last_success_timestamp_seconds{job="o",instance="n1"}', values: '-200000x40' }
+      - { series: 'oncelog_backup_copied_through{job="o",instance="n1"}', values: '7x40' }
+      - { series: 'oncelog_backup_problem{job="o",instance="n1"}', values: '0 1x39' }
+      - { series: 'oncelog_backup_warning{job="o",instance="n1"}', values: '1x40' }
+    alert_rule_test:
+      - { eval_time: 20m, alertname: OncelogContinuousBackupBehind }
+      - { eval_time: 20m, alertname: OncelogBackupMissing }
+      - { eval_time: 4m, alertname: OncelogBackupBehind }
+      - eval_time: 6m
+        alertname: OncelogBackupBehind
+        exp_alerts:
+          - exp_labels: { severity: page, job: o }
+            exp_annotations:
+              summary: The nodes can't copy their log to backup-to
+              do: '"oncelog status" shows why. Until it works again, only the nodes have the newest changes.'
+              runbook: backup.md#watch-the-backup
+      - eval_time: 31m
+        alertname: OncelogBackupWarning
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: o }
+            exp_annotations:
+              summary: The backups in backup-to need attention
+              do: '"oncelog status" shows what to do. A restore may need extra steps until then.'
+              runbook: backup.md#watch-the-backup
+
   - name: the continuous backup of o stops after two minutes, and the one of p never succeeds
     interval: 1m
     input_series:
@@ -206,5 +235,5 @@ tests:
             exp_annotations: &uncopied
               summary: No events were copied to the bucket for 6m 0s
               do: '"journalctl -u oncelog-continuous" shows why. Until it works again, only the nodes have the new events.'
-              runbook: one-machine.md#keep-it-working
+              runbook: backup.md#if-a-copy-fails
           - { exp_labels: { severity: page, job: p }, exp_annotations: *uncopied }

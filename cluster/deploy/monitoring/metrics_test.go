@@ -25,6 +25,8 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/place"
 )
 
 // memberlist's goroutines can outlive a node by a few seconds.
@@ -52,7 +54,7 @@ func TestNodesShowTheListedMetrics(t *testing.T) {
 	for _, n := range c.Nodes() {
 		_, err := n.Client().ConsumerState(t.Context(), "mailer") // this makes the node know both
 		require.NoError(t, err)
-		require.NotContains(t, string(scrape(t, n)), "oncelog_backup_", "there was no nightly backup yet")
+		require.NotContains(t, string(scrape(t, n)), "oncelog_backup_last_", "there was no nightly backup yet")
 		require.NoError(t, n.Client().ReportBackup(t.Context(), true))
 		require.NoError(t, n.Client().ReportBackup(t.Context(), false))
 		require.NoError(t, n.Client().ReportExport(t.Context(), "hourly", true))
@@ -82,7 +84,10 @@ func TestNodesShowTheListedMetrics(t *testing.T) {
 func startUnderLoad(t *testing.T) *cluster.Cluster {
 	t.Helper()
 	nodetest.SkipShort(t)
-	c, err := cluster.StartInProcess(t.Context(), cluster.Options{Timeout: 2 * time.Minute, Dir: t.TempDir()})
+	backups := place.Directory(t.TempDir())
+	c, err := cluster.StartInProcess(t.Context(), cluster.Options{
+		Timeout: 2 * time.Minute, Dir: t.TempDir(), Configure: func(c *node.Config) { c.BackupTo = backups },
+	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close()) })
 	ctx, stop := context.WithCancel(t.Context())

@@ -13,6 +13,8 @@ import (
 
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/place"
+	"github.com/oncelog/oncelog/node/place/s3"
 )
 
 // With these limits, nodes take snapshots often, and then keep almost nothing of the Raft log.
@@ -60,6 +62,14 @@ func beNode(args []string) int {
 	flags.Func("index", "", func(s string) error {
 		c.Index = strings.Split(s, ",")
 		return nil
+	})
+	flags.DurationVar(&c.BackupEvery, "backup-every", 0, "")
+	flags.Func("backup-to", "", func(s string) (err error) {
+		c.BackupTo = place.Directory(s)
+		if strings.HasPrefix(s, s3.Scheme) {
+			c.BackupTo, err = s3.Open(s, s3.Options{})
+		}
+		return err
 	})
 	if err := flags.Parse(args); err != nil {
 		return 2

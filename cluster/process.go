@@ -43,6 +43,10 @@ func serveArgs(s spec) []string {
 	add("--raft-advertise", s.RaftAdvertise)
 	add("--raft-profile", string(s.RaftProfile))
 	add("--index", strings.Join(s.Index, ","))
+	if s.BackupTo != nil {
+		add("--backup-to", s.BackupTo.String())
+		add("--backup-every", s.BackupEvery.String())
+	}
 	add("--cluster-secret-file", s.Security.SecretFile)
 	if s.Security.PlainAPI {
 		args = append(args, "--api-tls", "off")

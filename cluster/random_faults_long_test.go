@@ -61,12 +61,13 @@ func chaosTime(t *testing.T) time.Duration {
 // All faults, in random order, on a cluster of processes under load, while events are erased. The
 // responses to all clients must be possible for a single log that stores each event once. At the
 // end, the nodes must have stored exactly that log. See secrets for what is checked about erasures,
-// allowances for meters and limits, jobs for holds, wallets for balances, and lookups for the index.
+// allowances for meters and limits, jobs for holds, wallets for balances, lookups for the index, and restores
+// for backups.
 func TestNemesis(t *testing.T) {
 	seed, length := chaosSeed(t), chaosTime(t)
 	t.Logf("repeat with: %s=%d %s=%.2g go test -tags long ./cluster -run '^TestNemesis$' -count=1 -v -timeout 0",
 		seedVariable, seed, minutesVariable, length.Minutes())
-	ch := newChaos(t, seed)
+	ch := newChaos(t, seed, (*chaos).backUp)
 	if only := os.Getenv(onlyVariable); only != "" {
 		var err error
 		ch.nemesis.only, err = regexp.Compile(only)
@@ -78,6 +79,7 @@ func TestNemesis(t *testing.T) {
 	ch.allowances.requireCounted(t, ch.cluster)
 	jobs{ch.traffic}.requireSettled(t, ch.cluster)
 	ch.wallets.requireBalanced(t, ch.cluster)
+	ch.restores.requireExact(t)
 	total, kinds := ch.nemesis.total()
 	require.Positive(t, total)
 	require.True(t, kinds > 1 || ch.nemesis.only != nil)
@@ -118,6 +120,8 @@ type chaos struct {
 	allowances *allowances
 	wallets    *wallets
 	lookups    *lookups
+	// restores is nil unless the nodes back themselves up.
+	restores *restores
 	// healed is how long it took after the last fault until all nodes were ready and had a vote.
 	healed time.Duration
 
@@ -126,8 +130,8 @@ type chaos struct {
 	failures []error
 }
 
-// newChaos starts the cluster.
-func newChaos(t *testing.T, seed uint64) *chaos {
+// newChaos starts the cluster, after it has called each of prepare.
+func newChaos(t *testing.T, seed uint64, prepare ...func(*chaos, *testing.T)) *chaos {
 	t.Helper()
 	name := fmt.Sprintf("oncelog-%s-seed-%d-pid-%d", t.Name(), seed, os.Getpid())
 	ch := &chaos{seed: seed, dir: filepath.Join(os.TempDir(), strings.ReplaceAll(name, "/", "-"))}
@@ -152,6 +156,9 @@ func newChaos(t *testing.T, seed uint64) *chaos {
 	indexEveryOtherNode(ch.cluster)
 	ch.nemesis = newNemesis(ch.cluster, func(line string) { t.Log(line) })
 	ch.nemesis.clocks, ch.nemesis.traffic = own, ch.traffic
+	for _, step := range prepare {
+		step(ch, t)
+	}
 	require.NoError(t, ch.cluster.Start(t.Context()))
 	ch.setRetention(t)
 	return ch
@@ -195,6 +202,9 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 		others.Go(func() { jobs{ch.traffic}.run(failing) })
 		others.Go(func() { ch.wallets.run(failing) })
 		others.Go(func() { ch.lookups.run(failing) })
+		if ch.restores != nil {
+			others.Go(func() { ch.restores.run(failing) })
+		}
 		defer others.Wait()
 		ch.nemesis.run(failing, ch.seed)
 		begin := time.Now()

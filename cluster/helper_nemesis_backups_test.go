@@ -1,0 +1,195 @@
+//go:build long
+
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/place"
+	"github.com/oncelog/oncelog/node/place/s3"
+	"github.com/oncelog/oncelog/node/place/s3/s3test"
+)
+
+// restores breaks the place of the backups, and restores from it, while the nemesis breaks the cluster. The
+// place must have all that was reported as copied, and a restore must give the digest that a node had at the
+// same entry.
+type restores struct {
+	*chaos
+	random *rand.Rand
+	place  place.Place
+	// breakPlace keeps the place broken until ctx ends.
+	breakPlace func(ctx context.Context) error
+
+	outages, compared, inGaps int
+	err                       error
+}
+
+// backUp gives the nodes a place, before they start. Half of the seeds use a bucket.
+func (ch *chaos) backUp(t *testing.T) {
+	r := &restores{chaos: ch, random: rand.New(rand.NewPCG(ch.seed, 3))}
+	if ch.seed/2%2 == 0 {
+		r.useBucket(t)
+	} else {
+		r.useDirectory(t)
+	}
+	for _, n := range ch.cluster.nodes {
+		n.spec.BackupTo, n.spec.BackupEvery = r.place, 500*time.Millisecond
+	}
+	ch.restores = r
+}
+
+func (r *restores) useBucket(t *testing.T) {
+	server := s3test.Start(t)
+	server.Setenv(t)
+	var err error
+	r.place, err = s3.Open(s3test.Location, s3.Options{})
+	require.NoError(t, err)
+	r.breakPlace = func(ctx context.Context) error {
+		faults := []http.HandlerFunc{
+			func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) },
+			func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInsufficientStorage) },
+			func(_ http.ResponseWriter, request *http.Request) {
+				_, _ = io.Copy(io.Discard, request.Body)
+				<-ctx.Done()
+				panic(http.ErrAbortHandler)
+			},
+		}
+		server.Break(faults[r.random.IntN(len(faults))])
+		<-ctx.Done()
+		server.Break(nil)
+		return nil
+	}
+}
+
+// useDirectory makes the place a link, which points to an empty directory while the mount is gone.
+func (r *restores) useDirectory(t *testing.T) {
+	link, mounted, unmounted := filepath.Join(r.dir, "place"), filepath.Join(r.dir, "mounted"), t.TempDir()
+	pointTo := func(dir string) error { return errors.Join(os.RemoveAll(link), os.Symlink(dir, link)) }
+	require.NoError(t, os.Mkdir(mounted, 0o700))
+	require.NoError(t, pointTo(mounted))
+	r.place = place.Directory(link)
+	r.breakPlace = func(ctx context.Context) error {
+		if err := pointTo(unmounted); err != nil {
+			return err
+		}
+		<-ctx.Done()
+		if files, _ := os.ReadDir(unmounted); len(files) > 0 {
+			return fmt.Errorf("a node has written %s while the place wasn't mounted", files[0].Name())
+		}
+		return pointTo(mounted)
+	}
+}
+
+func (r *restores) run(ctx context.Context) {
+	for r.err == nil && sleep(ctx, between(r.random, 0, time.Second)) {
+		begun := time.Now()
+		r.err = r.round(ctx)
+		sleep(ctx, time.Since(begun)/2) // restores take longer as the log grows
+	}
+}
+
+func (r *restores) round(ctx context.Context) error {
+	asking, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	moment, err := r.nemesis.any(r.random).Client().Stats(asking, oncelog.Stale)
+	if err != nil {
+		return nil // the node is down
+	}
+	if r.compared > 0 && r.random.IntN(2) == 0 {
+		length := between(r.random, 0, 4*time.Second)
+		r.nemesis.note("break the place of the backups for %s", length)
+		broken, mend := context.WithTimeout(ctx, length)
+		defer mend()
+		r.outages++
+		if err := r.breakPlace(broken); err != nil {
+			return err
+		}
+	}
+	for sleep(ctx, 100*time.Millisecond) {
+		if b := r.reported(ctx); b.CopiedEntry >= max(moment.AppliedIndex, 1) {
+			return r.compare(context.WithoutCancel(ctx), b, moment)
+		}
+	}
+	return nil
+}
+
+// reported returns what a random node says about the backups.
+func (r *restores) reported(ctx context.Context) oncelog.BackupStatus {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	view, err := r.nemesis.any(r.random).Client().Cluster(ctx)
+	if err != nil || view.Backup == nil {
+		return oncelog.BackupStatus{}
+	}
+	return *view.Backup
+}
+
+func (r *restores) compare(ctx context.Context, reported oncelog.BackupStatus, want oncelog.Stats) error {
+	folders, err := node.InspectBackups(ctx, r.place)
+	if err != nil {
+		return err
+	}
+	has := func(entry uint64) bool {
+		for _, d := range folders {
+			for _, span := range d.Ranges {
+				if d.Name == reported.Folder && span.From.Entry <= entry && entry <= span.Through.Entry {
+					return true
+				}
+			}
+		}
+		return false
+	}
+	if !has(reported.CopiedEntry) {
+		return fmt.Errorf("entry %d was reported as copied, but the place has %+v", reported.CopiedEntry, folders)
+	}
+	// A leader that has just received a snapshot lacks the entries before it, and saves a full backup instead.
+	if !has(want.AppliedIndex) {
+		r.inGaps++
+		return nil
+	}
+	dir := filepath.Join(r.dir, "restored")
+	got, err := node.Restore(ctx, node.RestoreConfig{From: r.place, DataDir: dir, UntilEntry: want.AppliedIndex})
+	if err != nil {
+		return err
+	}
+	if got.Digest != want.Digest || got.Position != want.Unique {
+		return fmt.Errorf("%s had %d events and the digest %s at entry %d, but the restore gave %+v",
+			want.Node, want.Unique, want.Digest, want.AppliedIndex, got)
+	}
+	r.compared++
+	return os.RemoveAll(dir)
+}
+
+// requireExact also restores the final state.
+func (r *restores) requireExact(t *testing.T) {
+	t.Helper()
+	require.NoError(t, r.err)
+	var final oncelog.Stats
+	var b oncelog.BackupStatus
+	require.NoError(t, r.cluster.Await(t.Context(), "the last entry to be copied", func(ctx context.Context) (err error) {
+		if final, err = r.cluster.Alive()[0].Client().Stats(ctx, oncelog.Linearizable); err != nil {
+			return err
+		}
+		if b = r.reported(ctx); b.CopiedEntry != final.AppliedIndex {
+			return fmt.Errorf("%+v", b)
+		}
+		return nil
+	}))
+	require.NoError(t, r.compare(t.Context(), b, final))
+	require.NotContains(t, b.Warning, "has lost")
+	t.Logf("backups to %s: %d outages, %d restores with the cluster's digest, %d moments in gaps",
+		r.place, r.outages, r.compared, r.inGaps)
+}

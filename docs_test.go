@@ -133,7 +133,7 @@ func TestCommandsHaveNoComments(t *testing.T) {
 func TestTheImplementationPointsToTheAPI(t *testing.T) {
 	t.Parallel()
 	forPrograms := []string{
-		".", "node", "cluster", "cluster/clustertest", "cluster/faultnet", "loadgen",
+		".", "node", "node/place", "node/place/s3", "cluster", "cluster/clustertest", "cluster/faultnet", "loadgen",
 		"httpapi", "httpapi/access", "httpapi/client", "httpapi/inbox", "httpapi/query",
 	}
 	require.NoError(t, filepath.WalkDir(".", func(dir string, d fs.DirEntry, err error) error {

@@ -40,7 +40,12 @@ func (n *Node) backupReport() *archive.Report {
 	if n.copier == nil {
 		return nil
 	}
-	return new(n.copier.Report())
+	r := n.copier.Report()
+	if name := n.dir.Identity().ClusterName; name != n.config.ClusterName {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("set cluster-name to %q, or a node that has lost its disk "+
+			"won't find these backups", name))
+	}
+	return &r
 }
 
 // neededForBackup returns the first entry that the next leader would need to continue the backups, or 0.

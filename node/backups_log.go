@@ -26,6 +26,13 @@ func (l copiedLog) Lineage() (ids archive.Lineage) {
 	return append(ids, fsm.Cluster())
 }
 
+func (l copiedLog) Parted() (positions []uint64) {
+	for _, a := range l.n.group.FSM.Ancestors() {
+		positions = append(positions, a.Events)
+	}
+	return positions
+}
+
 func (l copiedLog) Leads() uint64 {
 	term, err := l.n.group.Leads()
 	if err != nil || l.n.guard.MayAccept(oncelog.ErrUnavailable) != nil {

@@ -186,7 +186,7 @@ func TestTheLastLeaderCopiesTheRestWithoutAMajority(t *testing.T) {
 	require.EqualValues(t, 1, restoreLatest(t, to).Position)
 
 	err := RestoreIfEmpty(t.Context(), aloneWith(t, to))
-	require.ErrorContains(t, err, "those of 3 nodes")
+	require.ErrorContains(t, err, "cluster of 3 nodes")
 }
 
 func TestNothingIsWrittenToADirectoryWithoutItsMarker(t *testing.T) {

@@ -56,7 +56,7 @@ Start the new node first. Then add other nodes with empty directories.`,
 			if err := o.check(cmd.Flags()); err != nil {
 				return err
 			}
-			if path == "" && o.namesBackupTo(cmd.Context()) {
+			if path == "" && o.namesBackupTo(cmd.Context(), c) {
 				return restorePlace(cmd.Context(), c, o)
 			}
 			for _, name := range []string{"until", "until-entry", "log", "cluster-name", "output"} {

@@ -65,7 +65,7 @@ func (o *restoreOptions) check(flags *pflag.FlagSet) (err error) {
 
 // namesBackupTo reports whether --from is meant as the nodes' backup-to, and not as the place of "backup
 // continuous". If a place has both kinds of backups, the nodes' own win.
-func (o *restoreOptions) namesBackupTo(ctx context.Context) bool {
+func (o *restoreOptions) namesBackupTo(ctx context.Context, c *console.Console) bool {
 	isBucket := strings.HasPrefix(o.from, s3.Scheme)
 	if o.from == "" || isRemote(o.from) && !isBucket {
 		return false
@@ -73,13 +73,26 @@ func (o *restoreOptions) namesBackupTo(ctx context.Context) bool {
 	if !hasContinuousBackups(ctx, o.from) {
 		return true
 	}
-	p, err := openPlace(o.from, o.s3)
-	if err != nil {
+	err := o.findBackups(ctx)
+	if errors.Is(err, node.ErrNoBackups) {
 		return false
 	}
+	// Only rclone may have the keys, and earlier versions accepted this spelling.
+	if err != nil && isBucket {
+		c.Say("WARNING: this restores the files of \"backup continuous\". If the nodes have used backup-to since then, "+
+			"their backups are newer, but can't be read: %v", err)
+		return false
+	}
+	return true
+}
+
+func (o *restoreOptions) findBackups(ctx context.Context) error {
+	p, err := openPlace(o.from, o.s3)
+	if err != nil {
+		return err
+	}
 	_, err = node.InspectBackups(ctx, p)
-	// Only rclone may have the keys for a bucket. In a directory, an error must not lead to an older backup.
-	return err == nil || !isBucket && !errors.Is(err, node.ErrNoBackups)
+	return err
 }
 
 func hasContinuousBackups(ctx context.Context, location string) bool {

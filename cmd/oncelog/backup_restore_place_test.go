@@ -87,6 +87,7 @@ func TestADrillReplacesNothing(t *testing.T) {
 	staging := startBackedUp(t, dir, to) // even without --cluster-name
 	staging.run(`publish --topic test {}`)
 	staging.awaitCopied("2")
+	require.Regexp(t, `cluster-name\s+to\s+"drill"`, staging.run("status"))
 
 	var r node.Restored
 	restore := commandOf(t, "recovery.md", `backup restore --from`, "s3://bucket/oncelog", to, "/var/lib/oncelog/n1", t.TempDir())

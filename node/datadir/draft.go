@@ -104,7 +104,9 @@ func (d *Draft) Discard() error {
 
 // reclaimed lists what Reclaim removes. The identity goes first and draftFile last, so that a crash in between
 // leaves a draft.
-var reclaimed = []string{IdentityFile, "store", "raft.db", "raft.db.new", "committed", "committed.new", draftFile}
+var reclaimed = []string{
+	IdentityFile, "store", "raft.db", "raft.db.new", "committed", "committed.new", "backup.json", "backup.json.new", draftFile,
+}
 
 // Reclaim empties a directory that contains only an interrupted draft, or a node that was started but never
 // belonged to a cluster. For such a node, isUnused must confirm that it has no data. Any other directory stays

@@ -11,6 +11,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -20,6 +21,8 @@ type Directory string
 
 // uploadSuffix ends a file's name until the file is complete.
 const uploadSuffix = ".upload"
+
+func isUpload(name string) bool { return strings.HasSuffix(name, uploadSuffix) }
 
 func (d Directory) String() string { return filepath.Clean(string(d)) }
 
@@ -34,7 +37,11 @@ func (d Directory) within(use func(*os.Root) error) error {
 		return err
 	}
 	defer func() { _ = root.Close() }()
-	return use(root)
+	err = use(root)
+	if errors.Is(err, syscall.EROFS) {
+		return fmt.Errorf("%w; under systemd, add ReadWritePaths=%s to the service", err, d)
+	}
+	return err
 }
 
 // Put implements [Place].
@@ -117,10 +124,9 @@ func (d Directory) Stat(_ context.Context, name string) (f File, err error) {
 
 // List implements [Place].
 func (d Directory) List(ctx context.Context, folder string, visit func(File)) error {
-	return d.walk(ctx, folder, func(f File) error {
-		if !strings.HasSuffix(f.Name, uploadSuffix) {
-			visit(f)
-		}
+	isComplete := func(name string) bool { return !isUpload(name) }
+	return d.walk(ctx, folder, isComplete, func(f File) error {
+		visit(f)
 		return nil
 	})
 }
@@ -138,8 +144,8 @@ func (d Directory) Delete(_ context.Context, name string) error {
 
 // AbortUploads implements [Place].
 func (d Directory) AbortUploads(ctx context.Context, folder string, before time.Time) error {
-	return d.walk(ctx, folder, func(f File) error {
-		if strings.HasSuffix(f.Name, uploadSuffix) && f.Stored.Before(before) {
+	return d.walk(ctx, folder, isUpload, func(f File) error {
+		if f.Stored.Before(before) {
 			return d.Delete(ctx, f.Name)
 		}
 		return nil
@@ -147,7 +153,7 @@ func (d Directory) AbortUploads(ctx context.Context, folder string, before time.
 }
 
 // walk visits the files below a folder. Another node may be deleting some of them at the same time.
-func (d Directory) walk(ctx context.Context, folder string, visit func(File) error) error {
+func (d Directory) walk(ctx context.Context, folder string, wants func(name string) bool, visit func(File) error) error {
 	start := path.Clean(folder)
 	return d.within(func(root *os.Root) error {
 		return fs.WalkDir(root.FS(), start, func(name string, entry fs.DirEntry, err error) error {
@@ -159,7 +165,7 @@ func (d Directory) walk(ctx context.Context, folder string, visit func(File) err
 			if entry.IsDir() && isReserved && name != start {
 				return fs.SkipDir
 			}
-			if entry.IsDir() {
+			if entry.IsDir() || !wants(name) {
 				return context.Cause(ctx)
 			}
 			info, err := entry.Info()

@@ -24,7 +24,7 @@ type Place interface {
 	// Delete removes a file, if it exists.
 	Delete(ctx context.Context, name string) error
 	// AbortUploads removes what interrupted calls of Put have left below a folder, if it's from before a
-	// time on the place's clock.
+	// given time.
 	AbortUploads(ctx context.Context, folder string, before time.Time) error
 	// String identifies the place, in the same way on all nodes.
 	String() string

@@ -19,6 +19,8 @@ import (
 type Log interface {
 	// Lineage is empty until the node has applied a leader's first command.
 	Lineage() Lineage
+	// Parted returns, for each earlier log of the lineage, the last position that this log shares with it.
+	Parted() []uint64
 	// Leads returns the term if this node leads a log that accepts events, and otherwise 0.
 	Leads() uint64
 	// IsSuperseded reports whether another node leads, or another log has taken this one's place.
@@ -142,7 +144,9 @@ func (c *Copier) followLeadership() bool {
 	}
 	c.resign()
 	c.state.hear(c.config.Log.Peers())
-	c.writer = &writer{Config: c.config, place: c.place, state: c.state, term: term, lineage: c.config.Log.Lineage()}
+	c.writer = &writer{
+		Config: c.config, place: c.place, state: c.state, term: term, lineage: c.config.Log.Lineage(), begun: c.config.Clock(),
+	}
 	return true
 }
 
@@ -164,6 +168,7 @@ func (c *Copier) round(ctx context.Context) error {
 	// The cluster has lost its majority, perhaps because all nodes are stopping. What this node has applied
 	// is still committed, and nobody else would copy it.
 	case c.config.Log.Leads() != c.writer.term:
+		c.writer.collectFull()
 		return c.writer.copyEntries(ctx)
 	}
 	return c.writer.round(ctx)

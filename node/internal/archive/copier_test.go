@@ -13,7 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -173,7 +172,7 @@ func TestACrashLoopGetsOneFullBackupPerHour(t *testing.T) {
 			pass(4 * time.Minute)
 		}
 		require.Len(t, p.names(".backup"), freeFulls+1)
-		require.Contains(t, n.status().Problem, "one per hour")
+		require.Contains(t, n.status().Problem, "must wait")
 	})
 }
 
@@ -217,12 +216,82 @@ func TestWhatKeepsFilesFromBeingDeleted(t *testing.T) {
 	}
 }
 
-func restoredFrom(t *testing.T, old *fakeNode, entry int) *fakeNode {
+// copyOf returns a restored node that hasn't started yet.
+func copyOf(t *testing.T, old *fakeNode, entry int) *fakeNode {
 	n := newFakeNode(t, old.Place, round)
-	n.lineage, n.entries = append(slices.Clone(old.lineage), uuid.New()), slices.Clone(old.entries[:entry])
+	n.lineage, n.parted, n.entries = old.lineage, old.parted, slices.Clone(old.entries[:entry])
+	n.refound(t, old.Place.(*memoryPlace))
+	return n
+}
+
+func restoredFrom(t *testing.T, old *fakeNode, entry int) *fakeNode {
+	n := copyOf(t, old, entry)
 	n.start()
 	pass(round)
 	return n
+}
+
+func TestEventsThatARestoreHasNotSeenAreNeverReplaced(t *testing.T) {
+	for _, isRecovery := range []bool{false, true} {
+		t.Run(fmt.Sprint("recovery=", isRecovery), func(t *testing.T) {
+			withNode(t, func(t *testing.T, old *fakeNode, p *memoryPlace) {
+				n := copyOf(t, old, 1)
+				if isRecovery {
+					n.Dir = t.TempDir()
+				}
+				old.append(5)
+				pass(round)
+				old.stop()
+				n.start()
+				pass(round)
+				require.Empty(t, p.names(".replaces"))
+				require.Contains(t, n.status().Warning, "another history")
+			})
+		})
+	}
+}
+
+func TestAContainerWithoutAVolumeLosesNoEventToTheLimit(t *testing.T) {
+	withNode(t, func(t *testing.T, n *fakeNode, p *memoryPlace) {
+		for range 2 * freeFulls {
+			n.stop()
+			n = restoredFrom(t, n, len(n.entries))
+			n.append(1)
+			pass(2 * round)
+			requireCopied(t, n, p)
+		}
+		n.stop()
+		require.Contains(t, restoredFrom(t, n, len(n.entries)).status().Warning, "must wait", "without new events")
+	})
+}
+
+func TestAMomentBeforeALateFullBackupIsNotTakenFromTheOldLog(t *testing.T) {
+	withNode(t, func(t *testing.T, old *fakeNode, p *memoryPlace) {
+		old.stop()
+		p.setFault(failAt("put", fs.ErrPermission))
+		n := restoredFrom(t, old, 1)
+		m := Moment{Until: time.Now()}
+		pass(time.Minute)
+		n.append(1)
+		p.setFault(nil)
+		pass(time.Minute)
+		d, err := listed(t, p).toRestore(m)
+		require.NoError(t, err)
+		_, err = d.baseFor(m, d.end())
+		require.ErrorContains(t, err, "begins later")
+	})
+}
+
+func TestTheLossOfOlderMomentsIsNoticed(t *testing.T) {
+	withNode(t, func(t *testing.T, n *fakeNode, p *memoryPlace) {
+		n.append(1)
+		n.locked(func() { n.skew = day })
+		pass(2 * round)
+		require.Len(t, p.names(".backup"), 2)
+		require.NoError(t, p.Delete(t.Context(), p.names(".backup")[0]))
+		pass(surveyInterval)
+		require.Contains(t, n.status().Warning, "the place has lost")
+	})
 }
 
 func TestWhichFolderIsRestored(t *testing.T) {
@@ -263,6 +332,7 @@ func TestWhichFolderIsRestored(t *testing.T) {
 		n.ClusterName = "production"
 		n.start()
 		pass(round)
+		require.Empty(t, n.status().Warning)
 		require.Equal(t, n.status().Folder, folderOf(Moment{ClusterName: "production"}))
 		require.Contains(t, folderOf(Moment{}), "several cluster names")
 		require.Contains(t, folderOf(Moment{ClusterName: "drill"}), "several cluster names")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -136,6 +137,7 @@ type fakeNode struct {
 
 	mu      sync.Mutex
 	lineage Lineage
+	parted  []uint64
 	// entries begins at index 1. Those up to dropped are no longer in the Raft log.
 	entries []*raft.Log
 	dropped uint64
@@ -167,6 +169,15 @@ func (n *fakeNode) start() {
 		n.copier.Run(ctx)
 		return nil
 	}).stop
+}
+
+// refound does to a stopped node what a restore does.
+func (n *fakeNode) refound(t *testing.T, from *memoryPlace) {
+	n.lineage = append(slices.Clone(n.lineage), uuid.New())
+	// In these logs, each entry has a position, even the one that opens the new term.
+	n.parted = append(slices.Clone(n.parted), n.Applied()+1)
+	n.dropped = n.Applied()
+	require.NoError(t, Progress{Seen: listed(t, from).positions()}.saveIn(n.Dir))
 }
 
 // pass lets simulated time pass.
@@ -205,6 +216,7 @@ func (n *fakeNode) appendData(data []byte) {
 func (n *fakeNode) truncate() { n.locked(func() { n.dropped = uint64(len(n.entries) - 1) }) }
 
 func (n *fakeNode) Lineage() Lineage              { return n.lineage }
+func (n *fakeNode) Parted() []uint64              { return n.parted }
 func (n *fakeNode) Leads() uint64                 { return n.term }
 func (n *fakeNode) IsSuperseded() bool            { return false }
 func (n *fakeNode) CatchUp(context.Context) error { return nil }

@@ -126,9 +126,9 @@ func (d *folder) name() string {
 	return d.begun.UTC().Format(clockLayout) + "-" + d.family + "-" + d.log
 }
 
-func (d *folder) pathOf(f *file) string {
-	return escapeName(d.cluster) + "/" + d.name() + "/" + f.name()
-}
+func (d *folder) path() string { return escapeName(d.cluster) + "/" + d.name() }
+
+func (d *folder) pathOf(f *file) string { return d.path() + "/" + f.name() }
 
 // parseFolder is like parseFile, for the path of a folder.
 func parseFolder(path string) (*folder, bool) {

@@ -80,7 +80,10 @@ func Restore(ctx context.Context, request Request) (Restored, error) {
 	}
 	r.result = Restored{Folder: d.name(), ClusterName: cmp.Or(r.ClusterName, d.cluster)}
 	r.result.ClusterID, err = backup.CreateNode(r.DataDir, r.Name, r.result.ClusterName, func(s *store.Store) error {
-		return r.fill(ctx, s)
+		if err := r.fill(ctx, s); err != nil {
+			return err
+		}
+		return Progress{Seen: all.positions()}.saveIn(r.DataDir)
 	})
 	if err != nil {
 		return Restored{}, err
@@ -126,11 +129,11 @@ func (r *restore) fill(ctx context.Context, s *store.Store) error {
 		return err
 	}
 	if members := len(r.fsm.Configuration().Servers); r.SingleNode && members > 1 {
-		return fmt.Errorf("the backups are those of %d nodes, and some of them may still have newer data; "+
+		return fmt.Errorf("the backups come from a cluster of %d nodes, some of which may still have newer data; "+
 			`join them, or run "oncelog backup restore"`, members)
 	}
 	for _, damage := range r.source.damage {
-		r.warn("another file has made up for %v", damage)
+		r.warn("a damaged file wasn't needed: %v", damage)
 	}
 	r.listLeftOut(ctx, entries)
 	return r.awaitPurge(ctx, s)

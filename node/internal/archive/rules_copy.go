@@ -14,9 +14,11 @@ const (
 // ownLog is what a leader knows about its history.
 type ownLog struct {
 	Lineage
+	// parted is [Log.Parted].
+	parted []uint64
 	// applied is at least the last entry that any leader of this history had copied at the listing.
 	applied uint64
-	// hashes has those of the folders' last entries that the Raft log still contains, by index.
+	// hashes has the hash of each folder's last entry by its index, if the Raft log still contains that entry.
 	hashes map[uint64]uint64
 	// known is what the members remember of earlier rounds.
 	known Progress
@@ -47,13 +49,22 @@ func (own ownLog) continues(d *folder) bool {
 	return d.name() == own.known.Folder && end.index <= own.known.Written
 }
 
-// hasLost reports whether the place lacks something that was reported as copied.
-func (c catalog) hasLost(own ownLog) bool {
-	hasAll := func(d *folder) bool {
-		last := d.lastCopied()
-		return d.name() == own.known.Folder && last != nil && last.end.index >= own.known.Copied
+// unusedTime returns the first time from at onward after which no folder is named.
+func (c catalog) unusedTime(at time.Time) time.Time {
+	at = at.Truncate(time.Millisecond)
+	for slices.ContainsFunc(c, func(d *folder) bool { return d.begun.Equal(at) }) {
+		at = at.Add(time.Millisecond)
 	}
-	return own.known.Copied > 0 && !slices.ContainsFunc(c, hasAll)
+	return at
+}
+
+// hasLost reports whether the place lacks something that was reported as copied, and is still needed.
+func (c catalog) hasLost(known Progress) bool {
+	isWhole := func(r Range) bool {
+		return r.Through.Entry >= known.Copied && (known.KeptFrom == 0 || r.From.Entry <= known.KeptFrom)
+	}
+	hasAll := func(d *folder) bool { return d.name() == known.Folder && slices.ContainsFunc(d.ranges(), isWhole) }
+	return known.Copied > 0 && !slices.ContainsFunc(c, hasAll)
 }
 
 // toReplace returns the folders for which a log must now record in its own folder that it replaces them.
@@ -71,9 +82,37 @@ func (c catalog) toReplace(own ownLog, in *folder) catalog {
 		case d.log == in.log:
 			return own.continues(d)
 		}
-		hasReplacedUs := slices.ContainsFunc(ours, func(o *folder) bool { return len(catalog{d}.replacementsOf(o)) > 0 })
-		return len(own.Lineage) > 1 && !hasReplacedUs
+		// An earlier replacement is repeated, because it disappears with its folder.
+		return c.replaces(d) || c.isAccountedFor(d, own)
 	})
+}
+
+// isAccountedFor reports whether each event in another log's folder is either in this log, or was knowingly left
+// out by its restore. Otherwise, the old cluster has kept running during the restore, or a recovery has lost
+// events. The folder then has their only copy, and must not be replaced and deleted.
+func (c catalog) isAccountedFor(d *folder, own ownLog) bool {
+	if seen, ok := own.known.Seen[d.name()]; ok {
+		return d.end().position <= seen
+	}
+	// If a log has several histories, positions don't tell which of them this log continues.
+	if slices.ContainsFunc(c.current(), func(other *folder) bool { return other != d && other.log == d.log }) {
+		return false
+	}
+	for i, position := range own.parted {
+		if shortID(own.Lineage[i]) == d.log {
+			return d.end().position <= position
+		}
+	}
+	return false
+}
+
+// positions returns the last position of each folder, by its name.
+func (c catalog) positions() map[string]uint64 {
+	positions := make(map[string]uint64)
+	for _, d := range c {
+		positions[d.name()] = d.end().position
+	}
+	return positions
 }
 
 // fullTimes returns when the full backups were created.

@@ -53,12 +53,25 @@ func (c catalog) toDelete(l Lineage, own *folder, h horizon) (paths []string) {
 	return paths
 }
 
+// base returns the number of the oldest full backup that must stay, or -1 if none is old enough to tell.
+func (d *folder) base(h horizon) int {
+	for i := len(d.fulls) - keptFulls; i >= 0; i-- {
+		if h.hasPassed(d.fulls[i]) {
+			return i
+		}
+	}
+	return -1
+}
+
+// keptFrom returns where the folder's newest range begins after the deletions. The folder must have a range.
+func (d *folder) keptFrom(h horizon) uint64 {
+	ranges := d.ranges()
+	return max(ranges[len(ranges)-1].From.Entry, d.fulls[max(d.base(h), 0)].end.index)
+}
+
 // expired returns the files before the full backup from which a restore to the horizon would start.
 func (d *folder) expired(h horizon) []*file {
-	base := len(d.fulls) - keptFulls
-	for base >= 0 && !h.hasPassed(d.fulls[base]) {
-		base--
-	}
+	base := d.base(h)
 	if base < 0 {
 		return nil
 	}

@@ -87,8 +87,9 @@ func (c catalog) forName(cluster string) (catalog, error) {
 
 // hasBegunBy reports whether the folder's history was already in use at a moment.
 func (d *folder) hasBegunBy(m Moment) bool {
-	if !m.Until.IsZero() && m.Until.Before(d.begun) {
-		return false
+	// The first full backup doesn't decide this. If it came late, the log before this one is still the wrong one.
+	if !m.Until.IsZero() {
+		return !m.Until.Before(d.begun)
 	}
 	return len(d.fulls) == 0 || !m.excludes(d.fulls[0].end)
 }
@@ -110,7 +111,8 @@ func (c catalog) list() string {
 // including the files that turned out to be damaged.
 func (d *folder) baseFor(m Moment, last point) (*file, error) {
 	if len(d.fulls) == 0 {
-		return nil, fmt.Errorf("%w: the folder %s has no intact full backup", oncelog.ErrCorrupt, d.name())
+		return nil, fmt.Errorf("%w: the folder %s has no intact full backup; choose another one with --log, "+
+			"or delete the folder to start without it", oncelog.ErrCorrupt, d.name())
 	}
 	if m.UntilEntry > last.index {
 		return nil, fmt.Errorf("the folder %s ends at entry %d, before entry %d", d.name(), last.index, m.UntilEntry)

@@ -120,7 +120,7 @@ type segmentReader struct {
 func (r *segmentReader) open(data []byte) error {
 	end := len(data) - checksumBytes
 	if end < headerBytes || !bytes.HasPrefix(data, []byte(segmentMagic)) {
-		return fmt.Errorf("%w: it has no segment's header", oncelog.ErrCorrupt)
+		return fmt.Errorf("%w: it isn't a segment", oncelog.ErrCorrupt)
 	}
 	if store.Checksum(data[:end]) != binary.BigEndian.Uint32(data[end:]) {
 		return fmt.Errorf("%w: it's damaged or cut off", oncelog.ErrCorrupt)

@@ -13,7 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 )
@@ -48,6 +47,7 @@ type snapshot struct {
 	at       time.Time
 	folder   string
 	lineage  Lineage
+	parted   []uint64
 	entries  []*raft.Log
 	tick     time.Duration
 	progress []byte
@@ -87,7 +87,7 @@ func (w *world) work() {
 	require.Equal(w.t, n.Applied(), r.Copied, "%+v", r)
 	progress, err := os.ReadFile(filepath.Join(n.Dir, progressFile))
 	require.NoError(w.t, err)
-	w.copied = append(w.copied, snapshot{time.Now(), r.Folder, n.lineage, slices.Clone(n.entries), n.Tick(), progress})
+	w.copied = append(w.copied, snapshot{time.Now(), r.Folder, n.lineage, n.parted, slices.Clone(n.entries), n.Tick(), progress})
 	w.copied = slices.DeleteFunc(w.copied, func(s snapshot) bool { return time.Since(s.at) >= n.Keep })
 
 	all := w.catalog()
@@ -166,14 +166,13 @@ func failAt(failing string, err error) func(string, string) error {
 func (w *world) nodeFrom(s snapshot) *fakeNode {
 	n := newFakeNode(w.t, w.place, time.Hour)
 	n.lineage, n.entries, n.term = slices.Clone(s.lineage), slices.Clone(s.entries), s.entries[len(s.entries)-1].Term
-	n.zero, n.skew = time.Now().Add(-s.tick), w.node.skew
+	n.parted, n.zero, n.skew = s.parted, time.Now().Add(-s.tick), w.node.skew
 	return n
 }
 
 func (w *world) restored() *fakeNode {
 	n := w.nodeFrom(w.copied[w.random.IntN(len(w.copied))])
-	n.lineage = append(n.lineage, uuid.New())
-	n.dropped = n.Applied()
+	n.refound(w.t, w.place)
 	return n
 }
 

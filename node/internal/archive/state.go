@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -20,7 +21,8 @@ import (
 type Progress struct {
 	Place string `json:"place"`
 	// Folder is "" until the cluster has used the place.
-	Folder string `json:"folder,omitempty"`
+	Folder      string `json:"folder,omitempty"`
+	ClusterName string `json:"cluster_name,omitempty"`
 	// Written is the last entry that a leader has tried to write there.
 	Written uint64 `json:"written"`
 	// Needed is the entry after which the next segment begins, or 0. The Raft log should keep it, because
@@ -29,6 +31,11 @@ type Progress struct {
 	// Copied is the last copied entry, and Position the last event by then.
 	Copied   uint64 `json:"copied"`
 	Position uint64 `json:"position"`
+	// KeptFrom is the entry from which all copied ones should stay restorable. It's 0 if oncelog deletes nothing,
+	// because the place may then expire old files itself.
+	KeptFrom uint64 `json:"kept_from,omitempty"`
+	// Seen has the last position of each folder, as this log's restore saw them. It's never modified.
+	Seen map[string]uint64 `json:"seen,omitempty"`
 }
 
 // Report is what a node tells the others about backups.
@@ -47,6 +54,11 @@ type Report struct {
 
 // progressFile keeps a node's [Progress] through a restart. It's ignored if it's unreadable.
 const progressFile = "backup.json"
+
+func (p Progress) saveIn(dir string) error {
+	text, _ := json.Marshal(p) // it has only strings and numbers
+	return datadir.ReplaceFile(filepath.Join(dir, progressFile), text)
+}
 
 // activity is work that fails and recovers independently of other work.
 type activity int
@@ -79,13 +91,15 @@ type state struct {
 	saved Progress
 
 	// mu guards the fields below. It's never held during I/O.
-	mu                  sync.Mutex
-	known               Progress
-	writes, isUploading bool
+	mu     sync.Mutex
+	known  Progress
+	writes bool
+	// isUploading is set while nothing counts as copied until a full backup has arrived.
+	isUploading bool
 	// uncopied is sorted.
 	uncopied []arrival
 	failures [activities]failure
-	// These are warnings, or "". A loss is shown for a day after lostAt.
+	// Each of these is a warning, or empty. A loss is shown for a day after lostAt.
 	loss, rivals, undeleted string
 	lostAt                  time.Time
 }
@@ -97,18 +111,18 @@ func loadState(c Config) *state {
 	if json.Unmarshal(text, &saved) == nil && saved.Place == s.known.Place {
 		s.known = saved
 	}
+	s.known.Seen = saved.Seen // the restore may have reached the same place under another name
 	s.saved = s.known
 	return s
 }
 
 func (s *state) save() {
 	p := s.progress()
-	if p == s.saved {
+	if reflect.DeepEqual(p, s.saved) {
 		return
 	}
 	s.saved = p
-	text, _ := json.Marshal(p) // it has only strings and numbers
-	if err := datadir.ReplaceFile(filepath.Join(s.Dir, progressFile), text); err != nil {
+	if err := p.saveIn(s.Dir); err != nil {
 		s.Logger.Warn("the progress of the backups couldn't be saved", "error", err)
 	}
 }
@@ -228,7 +242,7 @@ func (s *state) noteRivals(rivals catalog) {
 		return
 	}
 	s.warn(&s.rivals, fmt.Sprintf("the folder %s has another history of this cluster, so a restore needs --log; "+
-		"save what you need from it, and delete it", rivals[0].name()))
+		"compare the histories, and delete the one that you don't need", rivals[0].name()))
 }
 
 func (s *state) noteDeletion(err error) {
@@ -275,7 +289,10 @@ func (s *state) report() Report {
 	if len(s.uncopied) > 0 {
 		r.Lag = time.Since(s.uncopied[0].at)
 	}
-	if leads && r.Lag > patience {
+	isLate := leads && r.Lag > patience
+	if isLate && s.isUploading { // a large store may take hours
+		r.Warnings = append(r.Warnings, "new changes only count as copied once the full backup has been uploaded")
+	} else if isLate {
 		r.Failure, r.IsLasting = reason.Error(), true
 	}
 	for _, f := range s.failures {
@@ -287,6 +304,10 @@ func (s *state) report() Report {
 	if time.Since(s.lostAt) > day {
 		s.loss = ""
 	}
-	r.Warnings = slices.DeleteFunc([]string{s.loss, s.rivals, s.undeleted}, func(text string) bool { return text == "" })
+	for _, warning := range []string{s.loss, s.rivals, s.undeleted} {
+		if warning != "" {
+			r.Warnings = append(r.Warnings, warning)
+		}
+	}
 	return r
 }

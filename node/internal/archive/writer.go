@@ -27,6 +27,8 @@ type writer struct {
 	state   *state
 	term    uint64
 	lineage Lineage
+	// begun is when the term began. A new folder is named after it, even if the place only works later.
+	begun time.Time
 
 	// surveyed is when the place was last listed. It's zero while the next round must do that.
 	surveyed time.Time
@@ -55,14 +57,17 @@ func (w *writer) round(ctx context.Context) error {
 	if err := w.checkLastFile(ctx); err != nil {
 		return err
 	}
+	// New entries come first, because a listing may take longer than a round.
+	failure := w.copyEntries(ctx)
 	// A listing doesn't show an upload in progress, so the segments after it would seem to follow a gap.
 	if w.upload == nil && time.Since(w.surveyed) >= surveyInterval {
-		if err := w.survey(ctx); err != nil {
+		if err := w.survey(ctx); err != nil { // even after a failure, since it makes room in a full place
 			return err
 		}
+		failure = w.copyEntries(ctx)
 	}
-	if err := w.copyEntries(ctx); err != nil {
-		return err
+	if failure != nil {
+		return failure
 	}
 	return w.startFull(ctx)
 }

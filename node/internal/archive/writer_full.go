@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-var errTooManyFulls = fmt.Errorf("a full backup is needed, but after %d in a day, there is only one per hour", freeFulls)
+var errTooManyFulls = fmt.Errorf("a full backup is needed, but %d were saved in the last day, "+
+	"so the next must wait for up to an hour", freeFulls)
 
 // startFull starts to upload a full backup, if one is due. Rounds continue during the upload.
 func (w *writer) startFull(ctx context.Context) error {
@@ -20,7 +21,7 @@ func (w *writer) startFull(ctx context.Context) error {
 	if w.upload != nil || time.Now().Before(w.nextFull) {
 		return nil
 	}
-	if !isFullAllowed(w.allFulls, now) {
+	if !isFullAllowed(w.allFulls, now) && !w.hasOnlyCopy() {
 		return errTooManyFulls
 	}
 	full, err := w.Log.Backup()
@@ -33,13 +34,21 @@ func (w *writer) startFull(ctx context.Context) error {
 	}
 	path := w.folder.pathOf(&file{kind: kindFull, end: end, tick: w.Log.Tick(), made: now})
 	w.Logger.Info("saving a full backup", "file", path, "bytes", full.Size)
-	w.state.setUploading(true)
+	w.state.setUploading(!w.isAnchored)
 	w.upload = startTask(ctx, func(ctx context.Context) error {
 		defer w.state.setUploading(false)
 		err := w.saveFull(ctx, path, full)
 		return errors.Join(err, full.Close())
 	})
 	return nil
+}
+
+// hasOnlyCopy reports whether a restored log has stored events, but has no backup yet. It can't wait for the
+// limit: a container without a volume restores at each start, and would lose these events at the next one.
+func (w *writer) hasOnlyCopy() bool {
+	parted := w.Log.Parted()
+	_, position, _ := w.Log.State()
+	return len(w.ownFulls) == 0 && len(parted) > 0 && position > parted[len(parted)-1]
 }
 
 // connect makes the segments reach a new full backup, or begin at it. It returns the backup's entry.

@@ -1,26 +1,24 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-const (
-	// surveyInterval is how often the leader lists the place. It also does that in a new term, and after
-	// each full backup.
-	surveyInterval = time.Hour
-	// abandonedAfter is the age from which an unfinished upload counts as abandoned.
-	abandonedAfter = time.Hour
-)
+// surveyInterval is how often the leader lists the place. It also does that in a new term, and after each full
+// backup.
+const surveyInterval = time.Hour
 
 // survey lists the place, and continues from what is really there.
 func (w *writer) survey(ctx context.Context) error {
+	w.deletion.stop()
+	before := w.state.progress() // the previous leader may still add a file during the listing
 	all, err := readCatalog(ctx, w.place, escapeName(w.ClusterName))
 	if err != nil {
 		return err
@@ -31,10 +29,10 @@ func (w *writer) survey(ctx context.Context) error {
 	}
 	d := all.toContinue(own)
 	if d == nil {
-		d = newFolder(w.ClusterName, w.lineage, w.Clock())
+		d = newFolder(w.ClusterName, w.lineage, all.unusedTime(w.begun))
 	}
-	if all.hasLost(own) {
-		w.noteLoss("files of the folder " + own.known.Folder)
+	if before.ClusterName == w.ClusterName && all.hasLost(before) {
+		w.noteLoss("files of the folder " + before.Folder)
 	}
 	w.enter(d, own.known)
 	w.allFulls = all.fullTimes()
@@ -47,9 +45,7 @@ func (w *writer) survey(ctx context.Context) error {
 	w.resume(d.lastCopied())
 	rivals := all.current().where(func(other *folder) bool { return other != d && len(d.fulls) > 0 })
 	w.state.noteRivals(rivals)
-	if w.last != nil {
-		w.startDeletion(ctx, all, d)
-	}
+	w.cleanUp(ctx, all, d)
 	w.surveyed = time.Now()
 	return nil
 }
@@ -59,7 +55,10 @@ func (w *writer) describeLog(ctx context.Context, all catalog) (ownLog, error) {
 	if err := w.Log.CatchUp(ctx); err != nil {
 		return ownLog{}, err
 	}
-	own := ownLog{Lineage: w.lineage, applied: w.Log.Applied(), hashes: make(map[uint64]uint64), known: w.state.progress()}
+	own := ownLog{
+		Lineage: w.lineage, parted: w.Log.Parted(), applied: w.Log.Applied(), hashes: make(map[uint64]uint64),
+		known: w.state.progress(),
+	}
 	for _, d := range all {
 		index := d.end().index
 		if index == 0 || index > own.applied {
@@ -83,9 +82,10 @@ func (w *writer) enter(d *folder, known Progress) {
 	w.ownFulls = catalog{d}.fullTimes()
 	w.last, w.end, w.isAnchored = nil, nil, false
 	if known.Folder != d.name() {
-		known = Progress{Place: known.Place, Folder: d.name()}
+		known = Progress{Place: known.Place, Folder: d.name(), ClusterName: w.ClusterName, Seen: known.Seen}
 	}
 	known.Written = max(known.Written, d.end().index)
+	known.KeptFrom = 0 // until cleanUp has decided
 	w.state.lead(known)
 }
 
@@ -110,36 +110,41 @@ func (w *writer) replace(ctx context.Context, old, d *folder) error {
 	return nil
 }
 
-// startDeletion deletes in the background, because a day has thousands of segments.
-func (w *writer) startDeletion(ctx context.Context, all catalog, d *folder) {
-	placeTime := w.last.stored
+// cleanUp deletes old files in the background, because a day has thousands of segments.
+func (w *writer) cleanUp(ctx context.Context, all catalog, d *folder) {
 	var paths []string
-	if w.Keep > 0 {
-		paths = all.toDelete(w.lineage, d, horizon{tick: w.Log.Tick() - w.Keep, stored: placeTime.Add(-w.Keep)})
+	if w.Keep > 0 && w.last != nil {
+		h := horizon{tick: w.Log.Tick() - w.Keep, stored: w.last.stored.Add(-w.Keep)}
+		paths = all.toDelete(w.lineage, d, h)
+		keptFrom := d.keptFrom(h)
+		w.state.update(func(p *Progress) { p.KeptFrom = keptFrom })
 	}
-	abandoned := placeTime.Add(-abandonedAfter)
-	if slices.ContainsFunc(all.current(), func(other *folder) bool { return other != d }) {
-		abandoned = placeTime.Add(-day) // another cluster may be in the middle of a long upload
-	}
-	w.deletion.stop()
+	unaborted := w.abortUploads(ctx) // not in the background, where it could hit this writer's next upload
 	w.deletion = startTask(ctx, func(ctx context.Context) error {
-		err := w.delete(ctx, paths, abandoned)
+		undeleted := w.delete(ctx, paths)
 		if ctx.Err() == nil {
-			w.state.noteDeletion(err)
+			w.state.noteDeletion(cmp.Or(undeleted, unaborted))
 		}
-		return err
+		return undeleted
 	})
 }
 
+// abortUploads removes what crashes have left. In other folders, another cluster may still be uploading.
+func (w *writer) abortUploads(ctx context.Context) error {
+	for folder, age := range map[string]time.Duration{w.folder.path(): 0, escapeName(w.ClusterName): day} {
+		if err := w.place.AbortUploads(ctx, folder, w.Clock().Add(-age)); err != nil {
+			return fmt.Errorf("abandoned uploads can't be removed: %w", err)
+		}
+	}
+	return nil
+}
+
 // delete runs in the deletion's goroutine.
-func (w *writer) delete(ctx context.Context, paths []string, abandoned time.Time) error {
+func (w *writer) delete(ctx context.Context, paths []string) error {
 	for _, path := range paths {
 		if err := w.place.Delete(ctx, path); err != nil {
 			return fmt.Errorf("old files can't be deleted: %w", err)
 		}
-	}
-	if err := w.place.AbortUploads(ctx, escapeName(w.ClusterName), abandoned); err != nil {
-		return fmt.Errorf("abandoned uploads can't be removed: %w", err)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ type limits struct {
 	store int64
 }
 
-// backupBytes is the least that the backups may keep, even if the setting for members is lower.
+// backupBytes is how much the log may keep for backups, even if the setting for members is lower.
 const backupBytes = 1 << 30
 
 // forBackups returns the limits for entries that aren't copied yet. The store's size doesn't count, because a

@@ -155,13 +155,15 @@ func (r *restores) compare(ctx context.Context, reported oncelog.BackupStatus, w
 	if !has(reported.CopiedEntry) {
 		return fmt.Errorf("entry %d was reported as copied, but the place has %+v", reported.CopiedEntry, folders)
 	}
-	// A leader that has just received a snapshot lacks the entries before it, and saves a full backup instead.
+	// A full backup takes the place of entries after a recovery, or if a new leader has only got a snapshot of them.
 	if !has(want.AppliedIndex) {
 		r.inGaps++
 		return nil
 	}
 	dir := filepath.Join(r.dir, "restored")
-	got, err := node.Restore(ctx, node.RestoreConfig{From: r.place, DataDir: dir, UntilEntry: want.AppliedIndex})
+	got, err := node.Restore(ctx, node.RestoreConfig{
+		From: r.place, DataDir: dir, Folder: reported.Folder, UntilEntry: want.AppliedIndex,
+	})
 	if err != nil {
 		return err
 	}
@@ -189,7 +191,7 @@ func (r *restores) requireExact(t *testing.T) {
 		return nil
 	}))
 	require.NoError(t, r.compare(t.Context(), b, final))
-	require.NotContains(t, b.Warning, "has lost")
+	require.NotRegexp(t, "has lost|another history", b.Warning)
 	t.Logf("backups to %s: %d outages, %d restores with the cluster's digest, %d moments in gaps",
 		r.place, r.outages, r.compared, r.inGaps)
 }

@@ -128,7 +128,7 @@ func (c catalog) fullTimes() (made []time.Time) {
 // isFullDue reports whether a folder whose full backups were made at these times needs its daily one.
 func isFullDue(made []time.Time, now time.Time) bool { return countNear(made, now, day) == 0 }
 
-// isFullAllowed keeps a crash loop from running up a bill. made covers all folders of the cluster's name.
+// isFullAllowed keeps a crash loop from running up a bill.
 func isFullAllowed(made []time.Time, now time.Time) bool {
 	return countNear(made, now, day) < freeFulls || countNear(made, now, time.Hour) == 0
 }

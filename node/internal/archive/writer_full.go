@@ -21,7 +21,7 @@ func (w *writer) startFull(ctx context.Context) error {
 	if w.upload != nil || time.Now().Before(w.nextFull) {
 		return nil
 	}
-	if !isFullAllowed(w.allFulls, now) && !w.hasOnlyCopy() {
+	if !isFullAllowed(w.countedFulls(), now) {
 		return errTooManyFulls
 	}
 	full, err := w.Log.Backup()
@@ -43,12 +43,15 @@ func (w *writer) startFull(ctx context.Context) error {
 	return nil
 }
 
-// hasOnlyCopy reports whether a restored log has stored events, but has no backup yet. It can't wait for the
-// limit: a container without a volume restores at each start, and would lose these events at the next one.
-func (w *writer) hasOnlyCopy() bool {
+// countedFulls returns the full backups that count toward the limit. Once a restored log has stored events, only
+// its own do. A container without a volume restores at each start, and would lose those events at the next one.
+func (w *writer) countedFulls() []time.Time {
 	parted := w.Log.Parted()
 	_, position, _ := w.Log.State()
-	return len(w.ownFulls) == 0 && len(parted) > 0 && position > parted[len(parted)-1]
+	if len(parted) > 0 && position > parted[len(parted)-1] {
+		return w.ownFulls
+	}
+	return w.allFulls
 }
 
 // connect makes the segments reach a new full backup, or begin at it. It returns the backup's entry.

@@ -27,6 +27,9 @@ const (
 	// copyBytes is about how much a purge copies in one transaction. Raft's writes share the disk
 	// with it.
 	copyBytes = 2 << 20
+	// copyOverhead is about how much memory an entry takes in that transaction, apart from its data. For the
+	// smallest entries, that is nearly all of it.
+	copyOverhead = 512
 	// copyRounds is how often a purge copies the entries that were applied in the meantime, before
 	// it makes Raft wait. Each round is shorter than the one before.
 	copyRounds = 12
@@ -122,6 +125,22 @@ func (p *purge) run(ctx context.Context) error {
 	if err := p.do("truncate", func() error { return l.DeleteRange(0, p.through) }); err != nil {
 		return err
 	}
+	// This keeps the old file's blocks allocated when bbolt closes it.
+	old, err := os.OpenFile(l.path, os.O_WRONLY, 0)
+	if err != nil {
+		return fmt.Errorf("purge the raft log: %w", err)
+	}
+	defer func() { _ = old.Close() }()
+	if err := p.rewrite(ctx); err != nil {
+		return err
+	}
+	p.release(ctx, old)
+	return nil
+}
+
+// rewrite replaces the log's file with a copy of its entries.
+func (p *purge) rewrite(ctx context.Context) error {
+	l := p.log
 	return l.protect("purge", func() (err error) {
 		// p.next is the file that isn't in use: the new one after a failure, and else the old one.
 		defer func() { err = errors.Join(err, p.discard()) }()
@@ -221,7 +240,8 @@ func (p *purge) copyEntries(ctx context.Context, from Store, end uint64) error {
 				}
 				return fmt.Errorf("entry %d: %s", index, err.Error()) // protect would hide an ErrLogNotFound
 			}
-			entries, size = append(entries, entry), size+len(entry.Data)
+			entries = append(entries, entry)
+			size += len(entry.Data) + copyOverhead
 			p.copied = index
 		}
 		if err := p.do("copy entries", func() error { return p.next.StoreLogs(entries) }); err != nil {

@@ -238,3 +238,25 @@ func TestDroppingTheLastEntriesRequiresAnotherPurge(t *testing.T) {
 	require.NoError(t, b.Purge(t.Context(), erasure))
 	require.False(t, hasSecret(t, b.dir))
 }
+
+func TestAPurgeCopiesSmallEntriesInSeveralTransactions(t *testing.T) {
+	t.Parallel()
+	b := newBusyLog(t)
+	small := make([]*raft.Log, 10_000)
+	last := b.entries[len(b.entries)-1].Index
+	for i := range small {
+		last++
+		small[i] = &raft.Log{Index: last, Term: b.term}
+	}
+	require.NoError(t, b.StoreLogs(small))
+	b.applied = last
+	p := b.newPurge(erasure, erasure)
+	copied := p.copied
+	p.before = func(string) error {
+		require.Less(t, p.copied-copied, uint64(5000))
+		copied = p.copied
+		return nil
+	}
+	require.NoError(t, p.run(t.Context()))
+	require.Equal(t, last, copied)
+}

@@ -142,7 +142,7 @@ func healthOfVoters(f *Frame, takers int) Health {
 	case c.Voters == 0:
 		return Health{Bad, "This node is not in a cluster yet.", adviceForNew(f)}
 	case c.Leader == "" && 2*len(silent) >= c.Voters:
-		// This node can't tell whether the others are down, or only out of its reach.
+		// This node can't tell whether the other nodes are down or just unreachable.
 		return Health{Bad, nodes + ", no leader in reach, this node can't store events.", adviceWithoutLeader(f, silent)}
 	case c.Leader == "":
 		return Health{Bad, nodes + ", no leader, nothing can be stored.", adviceWithoutLeader(f, silent)}

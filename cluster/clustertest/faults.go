@@ -38,7 +38,7 @@ func (c *Cluster) Isolate(n *Node) {
 	c.isolated[n] = true
 }
 
-// Heal reconnects all nodes, starts those that are down, and waits until all are up to date.
+// Heal restores the network, restarts any stopped nodes, and waits until every node is up to date.
 func (c *Cluster) Heal() {
 	c.t.Helper()
 	c.links.Heal()

@@ -100,7 +100,7 @@ type steadyLoad struct {
 	finished []*loadRun
 }
 
-// loadRun is one period in which the load was on.
+// loadRun is a single run of the load generator, from start to stop.
 type loadRun struct {
 	load     *loadgen.Load
 	baseline oncelog.Stats

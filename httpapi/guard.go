@@ -27,7 +27,7 @@ func (s *Server) guard(r *http.Request) error {
 		return errCrossOrigin
 	}
 	if !s.cfg.Access.needsToken() && !s.isOwnHost(r.Host) {
-		return misdirectedError(r.Host)
+		return misdirectedError(r)
 	}
 	return nil
 }
@@ -69,12 +69,16 @@ func hostOf(hostport string) string {
 	return strings.TrimSuffix(host, ".")
 }
 
-func misdirectedError(hostport string) error {
-	host := hostOf(hostport)
+func misdirectedError(r *http.Request) error {
+	host := hostOf(r.Host)
+	remedy := "start the node with --api-names " + host
+	if peerOf(r) == nil { // another server runs the handler, so the node is embedded and has no flags
+		remedy = "add " + host + " to APINames in the node's Config"
+	}
 	detail := fmt.Sprintf("%q is not a name of this node", host)
 	if CheckName(host) == nil {
 		// Other text could contain a shell command that someone might copy.
-		detail += "; if clients use this name, start the node with --api-names " + host
+		detail += "; if clients use this name, " + remedy
 	}
 	return newProblem(http.StatusMisdirectedRequest, codeMisdirected, "%s", detail)
 }

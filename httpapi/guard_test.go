@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -51,10 +52,19 @@ func TestNamesOfANode(t *testing.T) {
 			require.Equal(t, 421, w.Code, host)
 			require.Contains(t, w.Body.String(), `"code":"misdirected"`)
 			require.Empty(t, log.records)
-			hint := "; if clients use this name, start the node with --api-names " + names + `"`
+			hint := "; if clients use this name, add " + names + ` to APINames in the node's Config"`
 			require.Equal(t, names != "", strings.Contains(w.Body.String(), hint), w.Body.String())
 		}
 	}
+}
+
+func TestTheNodesOwnListenerNamesTheFlagForAnUnknownHost(t *testing.T) {
+	t.Parallel()
+	conn := dial(t, serve(t, new(fakeLog)))
+	send(t, conn, "GET /livez HTTP/1.0\r\nHost: other.example\r\n\r\n")
+	response, err := io.ReadAll(conn)
+	require.NoError(t, err)
+	require.Contains(t, string(response), "start the node with --api-names other.example")
 }
 
 // TestOtherOriginsCannotWrite sends the headers that browsers add for web pages.

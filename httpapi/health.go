@@ -11,6 +11,10 @@ var okAnswer = []byte(`{"status":"ok"}`)
 // livez handles GET /livez. It shows that the process responds, not that the log works. Health
 // checks only look at the status, so livez and readyz ignore the Accept header.
 func (s *Server) livez(w http.ResponseWriter, _ *http.Request) error {
+	// Another server can keep running the handler after the node has stopped.
+	if s.closed.Load() {
+		return notNow(http.StatusServiceUnavailable, wire.CodeNotReady, "the node is closed")
+	}
 	s.write(w, http.StatusOK, jsonType, okAnswer)
 	return nil
 }

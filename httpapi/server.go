@@ -66,6 +66,8 @@ type Server struct {
 	// respond to the lines that they have received, and end.
 	stopping context.Context
 	stop     context.CancelFunc
+	// closed is set when Shutdown returns.
+	closed atomic.Bool
 }
 
 // New returns a server. Call Serve to accept connections.
@@ -145,6 +147,7 @@ func (s *Server) Serve(l net.Listener) error {
 // for the other requests. If ctx ends first, it closes their connections and returns the context's
 // error.
 func (s *Server) Shutdown(ctx context.Context) error {
+	defer s.closed.Store(true)
 	s.stop()
 	s.conns.close()
 	err := s.http.Shutdown(ctx)

@@ -14,9 +14,9 @@ import (
 // readyInterval is the time between two checks of WaitReady.
 const readyInterval = 10 * time.Millisecond
 
-// WaitReady waits until [Node.Ready] returns nil. That needs a majority of the nodes, and all of them
-// if the cluster is new. If ctx ends first, the error also says why the node isn't ready. If the node
-// is closed or fails, WaitReady returns an [oncelog.ErrClosed] or that failure.
+// WaitReady waits until [Node.Ready] returns nil. A majority of the nodes must be running, or every
+// node if the cluster is new. If ctx ends first, the error explains why the node isn't ready. WaitReady
+// returns an [oncelog.ErrClosed] if the node is closed, and the node's error if it fails.
 func (n *Node) WaitReady(ctx context.Context) error {
 	for n.running.Err() == nil {
 		reason := n.Ready(ctx)
@@ -49,6 +49,8 @@ func (n *Node) Client(options ...client.Option) (*client.Client, error) {
 // The handler checks requests as the node's own listener does. With a secret, they need a token, and
 // HTTPS unless Security.PlainAPI is set. Without a secret, anyone who reaches your server has all
 // rights, and its host name must be in [Config.APINames]. Limiting connections is up to your server.
+//
+// Once the node is closed, /livez responds with 503.
 func (n *Node) Handler() http.Handler { return n.api.Handler() }
 
 // Collector returns the node's metrics, for your own registry. It leaves out the metrics of Go and of

@@ -223,7 +223,7 @@ func TestNothingWaitsForAClosedNode(t *testing.T) {
 		require.ErrorIs(t, err, oncelog.ErrClosed, call)
 	}
 	require.ErrorIs(t, errorOf(n.Publish(ctx, event)), oncelog.ErrNotApplied)
-	for _, path := range strings.Fields("/readyz /events /consumers /cluster") {
+	for _, path := range strings.Fields("/livez /healthz /readyz /events /consumers /cluster") {
 		res := httptest.NewRecorder()
 		n.Handler().ServeHTTP(res, httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil))
 		require.Equal(t, http.StatusServiceUnavailable, res.Code, path)

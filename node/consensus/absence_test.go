@@ -48,3 +48,21 @@ func TestASnapshotForAnAbsentFollowerFailsOnlyWhenItIsBack(t *testing.T) {
 		require.Less(t, send(), time.Second, "nobody waits for a follower that was removed")
 	})
 }
+
+// While a node is away, the leader depends on its only follower. On a busy machine, a garbage collection can
+// pause that follower for a third of a second, just when the next heartbeat is due.
+func TestALeaderOutlastsShortPausesOfItsOnlyFollower(t *testing.T) {
+	t.Parallel()
+	withLeader(t, simLatency, func(t *testing.T, w *simWorld, leader *simNode, others []*simNode) {
+		term := leader.group.CurrentTerm()
+		others[0].kill()
+		for range 100 {
+			w.sleepAbout(w.timing.Heartbeat)
+			others[1].silence(true)
+			time.Sleep(340 * time.Millisecond)
+			others[1].silence(false)
+		}
+		require.Equal(t, term, leader.group.CurrentTerm())
+		require.Equal(t, raft.Leader, leader.group.State())
+	})
+}

@@ -54,7 +54,8 @@ func (p RaftProfile) Timing() (Timing, error) {
 	case RaftFast:
 		return Timing{Heartbeat: 200 * ms, Election: 300 * ms, Lease: 150 * ms}, nil
 	case RaftDefault:
-		return Timing{Heartbeat: 500 * ms, Election: 750 * ms, Lease: 400 * ms}, nil
+		// The lease is as long as Check allows. While a node is away, one pause of a busy follower can use it up.
+		return Timing{Heartbeat: 500 * ms, Election: 750 * ms, Lease: 500 * ms}, nil
 	case RaftSlow:
 		return Timing{Heartbeat: 2000 * ms, Election: 3000 * ms, Lease: 1500 * ms}, nil
 	default:

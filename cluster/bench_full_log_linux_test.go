@@ -24,7 +24,7 @@ import (
 )
 
 // Two nodes keep nearly 1 GiB for a third. Next to two busy programs and a publisher, they restart and purge.
-// Then the third node returns, and they truncate and shrink their logs.
+// Then the third node returns, and they truncate and shrink their logs. With -artifacts, the nodes' output is kept.
 func BenchmarkFullLog(b *testing.B) {
 	b.Run("large entries", func(b *testing.B) {
 		benchmarkFullLog(b, 1100, func(s *subject) { s.publishNoise(b, 950) })
@@ -37,6 +37,7 @@ func BenchmarkFullLog(b *testing.B) {
 func benchmarkFullLog(b *testing.B, storeMiB int, fill func(*subject)) {
 	s, ctx := startSubject(b, nodetest.Program(b), 3), b.Context()
 	s.timeout = 10 * time.Minute
+	b.Cleanup(func() { s.saveOutput(b) })
 	s.publishNoise(b, storeMiB) // or a copy of the store would be smaller
 	away := s.stopFollower(b)
 	fill(s)
@@ -44,6 +45,13 @@ func benchmarkFullLog(b *testing.B, storeMiB int, fill func(*subject)) {
 	b.ReportMetric(logMiB(b, present[0]), "MiB-log")
 	startBusy(b)
 	startBusy(b)
+
+	// With two nodes, a restart interrupts the majority, so only later elections count.
+	follower := s.follower(b)
+	require.NoError(b, follower.Kill())
+	b.ReportMetric(s.timeStart(b, follower).Seconds(), "s-restart")
+	firstTerm := s.term(b)
+	term := firstTerm
 	step := func(name string, isDone func(context.Context) error) {
 		begin := time.Now()
 		require.NoError(b, s.Await(ctx, name, func(ctx context.Context) error {
@@ -51,13 +59,11 @@ func benchmarkFullLog(b *testing.B, storeMiB int, fill func(*subject)) {
 			return isDone(ctx)
 		}))
 		b.ReportMetric(time.Since(begin).Seconds(), "s-"+name)
+		before := term
+		term = s.term(b)
+		b.Logf("%s, from %s to %s: %d elections, load average %.1f",
+			name, begin.Format(time.TimeOnly), time.Now().Format(time.TimeOnly), term-before, loadAverage(b))
 	}
-
-	// With two nodes, a restart interrupts the majority, so only later elections count.
-	follower := s.follower(b)
-	require.NoError(b, follower.Kill())
-	b.ReportMetric(s.timeStart(b, follower).Seconds(), "s-restart")
-	term := s.term(b)
 
 	_, err := s.log.Erase(ctx, oncelog.Erasure{IDs: []uint64{1}})
 	require.NoError(b, err)
@@ -79,13 +85,31 @@ func benchmarkFullLog(b *testing.B, storeMiB int, fill func(*subject)) {
 	})
 
 	require.Len(b, s.Alive(), 3)
-	b.ReportMetric(float64(s.term(b)-term), "elections")
+	b.ReportMetric(float64(term-firstTerm), "elections")
 	b.ReportMetric(s.peakMiB(b), "MiB-peak")
 	p, err := procfs.NewProc(follower.PID())
 	require.NoError(b, err)
 	status, err := p.NewStatus()
 	require.NoError(b, err)
 	b.ReportMetric(float64(status.RssAnon)/(1<<20), "MiB-unmapped")
+}
+
+// saveOutput copies the nodes' output to the benchmark's artifacts.
+func (s *subject) saveOutput(b *testing.B) {
+	for _, n := range s.nodes {
+		output, err := os.ReadFile(n.LogPath())
+		require.NoError(b, err)
+		require.NoError(b, os.WriteFile(filepath.Join(b.ArtifactDir(), n.Name()+".log"), output, 0o600))
+	}
+}
+
+// loadAverage returns the machine's load in the last minute.
+func loadAverage(b *testing.B) float64 {
+	proc, err := procfs.NewDefaultFS()
+	require.NoError(b, err)
+	load, err := proc.LoadAvg()
+	require.NoError(b, err)
+	return load.Load1
 }
 
 // appendSmallest gives the running nodes entries that change nothing. It writes their files directly, because

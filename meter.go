@@ -43,15 +43,19 @@ type Meter struct {
 	// Window is "hour", "day", "week", "month" or "year". With "", each group has one total. A spelling
 	// such as "1d" is stored as its [WindowName].
 	Window string
-	// Zone is the IANA time zone whose clock the windows follow. "" means UTC.
+	// Zone is the IANA time zone whose clock the windows follow, or the months of a [Statement]. "" means UTC.
 	Zone string
 	// Grants is a topic whose events grant allowances and credit. With it, the meter keeps a [Balance] for
 	// each group, from which the events of Topics are paid, and a limit on the meter is an overdraft. Such a
-	// meter needs Sum, has no Window, and only counts the events after its creation.
+	// meter needs Sum, has no Window, and only counts the events after its creation, unless After is set.
 	//
 	// A grant's payload has the fields of Sum and By, and "expires": [Never] for credit, or a time in RFC 3339
 	// for an allowance, which may also have "starts".
 	Grants string
+	// After builds a balance from the stored events after this position, in log order. Its topic of grants may
+	// then have events, and may serve another balance. A definition without After matches an existing balance
+	// with any. In a [MeterStatus], After is nil: see [MeterStatus.CountsAfter].
+	After *uint64
 }
 
 // IsBalance reports whether the meter keeps a [Balance] for each group.
@@ -93,6 +97,7 @@ func (m *Meter) Validate() error {
 		f.check(!slices.Contains(m.By, "topic"), "/by",
 			"can't have topic with grants, because grants and usage would never be in the same group")
 	}
+	f.check(m.After == nil || m.IsBalance(), "/after", "needs grants; any other meter counts all stored events")
 	// The stored definition names the default zone, and must be valid too.
 	texts := strings.Join(slices.Concat(m.AllTopics(), m.Where, m.By, []string{m.Sum, cmp.Or(m.Zone, "UTC")}), " ")
 	f.check(len(texts) <= MaxMeterBytes, "", "has %d bytes of text; at most %d are allowed", len(texts), MaxMeterBytes)
@@ -121,7 +126,7 @@ type MeterStatus struct {
 	// then, reading it, forgetting its rows and using it for a limit fail with [ErrNotReady].
 	Ready bool
 	// Earlier is the number of events that were stored before the meter was created. It has examined
-	// Examined of them.
+	// Examined of them. While a balance is being built, Earlier grows with the log.
 	Earlier, Examined uint64
 	// Refused is the number of events that were refused because of a limit on this meter.
 	Refused uint64
@@ -138,6 +143,14 @@ type MeterStatus struct {
 	// RefusedHolds is the number of attempts at a hold that didn't fit under a limit on this meter. The log
 	// doesn't keep it: it covers the whole cluster, but only since the node that responds has started.
 	RefusedHolds uint64
+	// CountsAfter is the position after which a balance counts events. Use it as [Meter.After] to build the
+	// balance again.
+	CountsAfter uint64
+	// Statements means that a balance refunds to the sources that have paid, and has a [Statement] and a
+	// [BalanceHistory]. It's false if the balance was created while a node ran version 0.5.0 or earlier.
+	Statements bool
+	// Failure says why a balance couldn't be built, or is "". Such a balance never becomes ready.
+	Failure string
 }
 
 // MeterQuery selects rows of a meter. The zero MeterQuery selects all.

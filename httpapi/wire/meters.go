@@ -22,6 +22,7 @@ type definitionDocument struct {
 	Window string                `json:"window,omitempty"`
 	Zone   string                `json:"zone,omitempty"`
 	Grants string                `json:"grants,omitempty"`
+	After  *uint64               `json:"after,omitempty"`
 }
 
 type meterDocument struct {

@@ -1,0 +1,99 @@
+package oncelog
+
+import "time"
+
+// StatementQuery selects a month and groups of a balance. The zero StatementQuery selects all groups in the
+// current month.
+type StatementQuery struct {
+	// Month has the form "2026-12", and must have begun.
+	Month string
+	// Where is like [MeterQuery.Where].
+	Where []string
+}
+
+// Statement shows how a balance has changed in one month. An event belongs to the month of its
+// [Record.ProcessedAt], whatever its timestamp is. Retention and erasures don't change a statement.
+type Statement struct {
+	// Month has the form "2026-12". It follows the clock of Zone, which is the meter's.
+	Month, Zone string
+	// Closed means that the month has ended in the log. From then on, only a [Forgetting] changes its rows.
+	Closed bool
+	// After and Through are the last positions that the balance had counted when the month began and when it
+	// ended, or so far. They are equal if its topics and grants had no events in the month.
+	After, Through uint64
+	// Log is the id of the log that the positions refer to.
+	Log string
+	// Rows is sorted by group. A group has a row in the month of its first event, and in every later one.
+	Rows []StatementRow
+}
+
+// StatementRow has the figures of one group in one month. Each is in its shortest plain decimal form, and
+// they add up:
+//
+//	Used - Refunded = PaidByCredit + PaidByAllowances
+//	OpeningCredit + CreditGranted - PaidByCredit = ClosingCredit
+//	OpeningAllowances + AllowancesGranted - PaidByAllowances - Expired = ClosingAllowances
+type StatementRow struct {
+	// By is like [Row.By].
+	By []Value
+	// Used and Refunded are never negative. UnmatchedRefunds is the part of Refunded that found no usage, and
+	// went to the credit.
+	Used, Refunded, UnmatchedRefunds string
+	// Negative credit is a debt.
+	OpeningCredit, CreditGranted, PaidByCredit, ClosingCredit string
+	// ClosingAllowances is what is left of the allowances that expire after the month's end, or after now in
+	// the current month. AllowancesGranted is what grants have changed of [Allowance.Left], so canceling 20 with
+	// 15 used counts as -5. Late usage can make Expired negative.
+	OpeningAllowances, AllowancesGranted, PaidByAllowances, Expired, ClosingAllowances string
+}
+
+// HistoryQuery selects lines of the history of one group of a balance.
+type HistoryQuery struct {
+	// Where has one FIELD=VALUE for each field of [Meter.By].
+	Where []string
+	// After, Before and Limit are like those of a [Query].
+	After, Before uint64
+	Limit         int
+	// Order is [ByID] or [ByIDDescending].
+	Order Order
+}
+
+// BalanceHistory explains the balance of one group, event by event.
+type BalanceHistory struct {
+	Lines []HistoryLine
+	// More means that [HistoryQuery.Limit] has left out lines.
+	More bool
+	// Through is the log's last position when the history was read, and Log the log's id.
+	Through uint64
+	Log     string
+}
+
+// LineKind is what an event means for a balance.
+type LineKind string
+
+// These are the kinds of a [HistoryLine].
+const (
+	GrantLine  LineKind = "grant"
+	UsageLine  LineKind = "usage"
+	RefundLine LineKind = "refund"
+)
+
+// HistoryLine shows how one event has changed a balance. It has the JSON format of the API.
+type HistoryLine struct {
+	ID        uint64    `json:"id"`
+	Topic     string    `json:"topic"`
+	EventID   string    `json:"event_id"`
+	Timestamp time.Time `json:"timestamp"`
+	Kind      LineKind  `json:"kind"`
+	// Starts and Expires are only set in the grant of an allowance, as in an [Allowance].
+	Starts  time.Time `json:"starts,omitzero"`
+	Expires time.Time `json:"expires,omitzero"`
+	// Amount is the event's own. For usage, it's the sum of the next two fields. That also holds for a refund,
+	// where none of the three is positive. A grant pays nothing.
+	Amount           string `json:"amount"`
+	PaidByCredit     string `json:"paid_by_credit"`
+	PaidByAllowances string `json:"paid_by_allowances"`
+	// Credit and Balance are those right after the event. Balance is the [Balance.Amount] for its timestamp.
+	Credit  string `json:"credit"`
+	Balance string `json:"balance"`
+}

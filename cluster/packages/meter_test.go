@@ -37,6 +37,8 @@ func TestBalances(t *testing.T) {
 		hold.call("settle", obj{"tokens": "0.12"}).stores()
 		s.log.call("meter_totals", s.name, with{"where": obj{"customer": s.name}, "at": march}).
 			returns(`{"rows":[{"balance":"69.88","credit":"50","allowances":[{"starts":"2026-03-15T00:00:00Z",
-				"expires":"2026-04-15T00:00:00Z","granted":"20","used":"0.12","left":"19.88","overage":"0","valid":true}]}]}`)
+				"expires":"2026-04-15T00:00:00Z","granted":"20","used":"0.12","left":"19.88","overage":"0","valid":true}]}],
+				"warnings":[{"code":"doubtful","parameter":"at"}]}`)
+		s.log.call("meter_totals", s.name, with{"at": "now"}).returns(`{"warnings":[]}`)
 	})
 }

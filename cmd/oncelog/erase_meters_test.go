@@ -2,6 +2,9 @@ package main
 
 import (
 	"encoding/json"
+	"os"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -61,4 +64,22 @@ func TestEraseKeepsTheBillOfOtherTopics(t *testing.T) {
 	}
 	want("erase -t usage.chat --where customer=acme --dry-run", exitGood, "the meter bill keeps its totals")
 	want("erase -t usage* --where customer=acme --meters --yes", exitGood, "erased 2 events and 1 row in 1 meter")
+}
+
+func TestTheManualErasesACustomerEverywhere(t *testing.T) {
+	t.Parallel()
+	want := commandsAtNewNode(t)
+	want("meter create tokens -t usage --by customer", exitGood)
+	want(`publish -t usage {"customer":"acme"}`, exitGood)
+	want(`publish -t stripe.customer.created {"data":{"object":{"id":"cus_NffrFeUfNV2Hib"}}}`, exitGood)
+	want(`publish -t stripe.invoice.paid {"data":{"object":{"customer":"cus_NffrFeUfNV2Hib"}}}`, exitGood)
+	want(`publish -t stripe.invoice.paid {"data":{"object":{"customer":"cus_other"}}}`, exitGood)
+
+	page, err := os.ReadFile("../../docs/erasing.md")
+	require.NoError(t, err)
+	for _, step := range regexp.MustCompile(`(?m)^   bin/oncelog (erase .*) --reason`).FindAllStringSubmatch(string(page), -1) {
+		want(strings.ReplaceAll(step[1], "'", "")+" --yes", exitGood)
+	}
+	require.Equal(t, 1, strings.Count(want("events --json", exitGood, "cus_other"), "\n"))
+	want("meter show tokens", exitGood, "no such rows")
 }

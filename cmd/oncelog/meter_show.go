@@ -87,7 +87,9 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 	if err := printMeterTotals(c, o.output, &m.Meter, a, totals); err != nil {
 		return err
 	}
-	(&warner{console: c}).warn(totals.Warnings...)
+	// The note on --at below says the same, even for a future time, and with a node of an earlier version.
+	warnings := slices.DeleteFunc(totals.Warnings, func(w oncelog.Warning) bool { return w.Parameter == "at" })
+	(&warner{console: c}).warn(warnings...)
 	if len(totals.Rows) == 0 {
 		c.Say("the meter has no such rows")
 	}

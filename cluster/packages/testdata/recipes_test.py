@@ -8,7 +8,7 @@ import re
 import time
 import unittest
 import uuid
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
 from unittest import mock
@@ -146,6 +146,50 @@ class ABalance(Recipe):
                 self.call("grant_month", key, usd, subscribed, month)
         for self.now in (JANUARY, datetime(2026, 2, 28, 9, tzinfo=timezone.utc), JANUARY.replace(month=3, hour=8)):
             self.assertEqual(self.call("balance"), 16)
+
+    def test_a_new_cycle_can_start_on_the_day_of_a_canceled_one(self):
+        morning = datetime(2026, 1, 15, 9, tzinfo=timezone.utc)
+        self.call("grant_month", "sub", 20, morning)
+        self.call("grant_month", "cancel", -20, morning)
+        self.call("grant_month", "sub", 20, morning.replace(hour=15))
+        self.assertEqual(self.call("balance"), 21)
+
+    def test_the_same_instant_is_granted_once_in_any_zone(self):
+        subscribed = datetime(2025, 12, 1, 2, tzinfo=timezone.utc)
+        for zone in (timezone.utc, timezone(timedelta(hours=-5))):
+            self.call("grant_month", "sub", 20, subscribed.astimezone(zone), 1)
+        self.now = JANUARY.replace(day=15)
+        self.assertEqual(self.call("balance"), 21)
+
+    def warned_after(self):
+        self.call("warn_if_low")
+        warnings = self.log.events(topics=["warning"], where={"customer": self.customer})
+        return [warning["event_id"].rsplit("/", 1)[1] for warning in warnings]
+
+    def test_a_low_balance_warns_once_per_top_up(self):
+        self.assertEqual(self.warned_after(), [])
+        self.call("top_up", f"{self.customer}/p1", 1)
+        self.assertEqual(self.warned_after(), [])
+        for key in ("r1", "r2"):
+            self.call("answer", key, "hi")
+            self.assertEqual(self.warned_after(), ["p1"])
+        self.call("top_up", f"{self.customer}/chargeback", -1)
+        self.midnight()
+        self.assertEqual(self.warned_after(), ["p1"])
+        self.call("top_up", f"{self.customer}/p2", 1)
+        self.assertEqual(self.warned_after(), ["p1"])
+        self.call("answer", "r3", "hi")
+        self.assertEqual(self.warned_after(), ["p1", "p2"])
+
+    def test_a_top_up_during_the_check_keeps_its_warning(self):
+        events = self.log.events
+
+        def top_up_first(**query):
+            self.call("top_up", f"{self.customer}/p1", 5)
+            return events(**query)
+
+        self.log.events = top_up_first
+        self.assertEqual(self.warned_after(), [])
 
     def test_the_free_tier_is_granted_once_a_month_by_any_server(self):
         for key in ("r1", "r2"):

@@ -30,6 +30,8 @@ func (s *Service) ReadMeter(
 	if m.IsBalance() && q.At.IsZero() {
 		q.At = time.Now()
 	}
+	// Services send their own current time, which is slightly in the past when it arrives.
+	asksForThePast := time.Since(q.At) > time.Minute
 	selection, err := m.Plan.Select(&q)
 	if err != nil {
 		return err
@@ -40,8 +42,19 @@ func (s *Service) ReadMeter(
 	selection.FillUntil(time.Now())
 	return s.Runner.RunMeter(ctx, m.Meter, &selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 		t.Warnings = query.Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: q.Where}})
+		if m.IsBalance() && asksForThePast {
+			t.Warnings = append(t.Warnings, noHistoryWarning(q.At))
+		}
 		return use(t, rows)
 	})
+}
+
+func noHistoryWarning(at time.Time) oncelog.Warning {
+	return oncelog.Warning{
+		Code: oncelog.WarnDoubtful, Parameter: "at", Value: at.Format(time.RFC3339),
+		Detail: "only selects the valid allowances, and all amounts are the current ones; " +
+			"for earlier amounts, read the meter's statement or history",
+	}
 }
 
 func checkReady(m *meter.State) error {

@@ -1,6 +1,9 @@
 package oncelog
 
-import "time"
+import (
+	"iter"
+	"time"
+)
 
 // StatementQuery selects a month and groups of a balance. The zero StatementQuery selects all groups in the
 // current month.
@@ -9,6 +12,10 @@ type StatementQuery struct {
 	Month string
 	// Where is like [MeterQuery.Where].
 	Where []string
+	// Debtors leaves out the rows whose ClosingCredit isn't negative.
+	Debtors bool
+	// Top keeps only this many Debtors, at most 1,000, and sorts them with the largest debt first. 0 keeps all.
+	Top int
 }
 
 // Statement shows how a balance has changed in one month. An event belongs to the month of its
@@ -25,6 +32,18 @@ type Statement struct {
 	Log string
 	// Rows is sorted by group. A group has a row in the month of its first event, and in every later one.
 	Rows []StatementRow
+	// Totals covers all groups that [StatementQuery.Where] selects, even if only the debtors have rows.
+	Totals StatementTotals
+}
+
+// StatementTotals adds up the groups of a [Statement].
+type StatementTotals struct {
+	// StatementRow has the sum of each figure, and no By.
+	StatementRow
+	// Groups is the number of groups, of which Debtors have a negative ClosingCredit.
+	Groups, Debtors uint64
+	// OutstandingCredit and Debts are never negative. Their difference is ClosingCredit.
+	OutstandingCredit, Debts string
 }
 
 // StatementRow has the figures of one group in one month. Each is in its shortest plain decimal form, and
@@ -45,6 +64,27 @@ type StatementRow struct {
 	// the current month. AllowancesGranted is what grants have changed of [Allowance.Left], so canceling 20 with
 	// 15 used counts as -5. Late usage can make Expired negative.
 	OpeningAllowances, AllowancesGranted, PaidByAllowances, Expired, ClosingAllowances string
+}
+
+var figureNames = [...]string{
+	"used", "refunded", "unmatched_refunds",
+	"opening_credit", "credit_granted", "paid_by_credit", "closing_credit",
+	"opening_allowances", "allowances_granted", "paid_by_allowances", "expired", "closing_allowances",
+}
+
+// Figures yields each figure's name in the API and its field, in the order of the columns in CSV.
+func (r *StatementRow) Figures() iter.Seq2[string, *string] {
+	return func(yield func(string, *string) bool) {
+		for i, figure := range [len(figureNames)]*string{
+			&r.Used, &r.Refunded, &r.UnmatchedRefunds,
+			&r.OpeningCredit, &r.CreditGranted, &r.PaidByCredit, &r.ClosingCredit,
+			&r.OpeningAllowances, &r.AllowancesGranted, &r.PaidByAllowances, &r.Expired, &r.ClosingAllowances,
+		} {
+			if !yield(figureNames[i], figure) {
+				return
+			}
+		}
+	}
 }
 
 // HistoryQuery selects lines of the history of one group of a balance.

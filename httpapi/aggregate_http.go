@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"iter"
 	"mime"
 	"net/http"
@@ -39,6 +40,22 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	const late = "the totals weren't ready within the Request-Timeout of %v; " +
+		"allow more time, or select fewer events with topic, since or after"
+	return s.runScan(r, c, late, func(ctx context.Context, scanned func()) error {
+		return s.scan(ctx, a, c, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+			scanned()
+			s.writeTotals(w, r, format, &a, &t, rows)
+			return nil
+		})
+	})
+}
+
+// runScan runs a read that may take as long as its client waits. scan must call scanned before it writes to
+// the client. late is the message for an exceeded Request-Timeout, with a %v for its value.
+func (s *Server) runScan(
+	r *http.Request, c oncelog.Consistency, late string, scan func(ctx context.Context, scanned func()) error,
+) error {
 	timeout, err := requestedTimeout(r.Header)
 	if err != nil {
 		return err
@@ -50,15 +67,9 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 	defer s.afterFence(c, end)()
 	ctx, scanned := s.attendScan(ctx, r)
 	defer scanned()
-	err = s.scan(ctx, a, c, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
-		scanned()
-		s.writeTotals(w, r, format, &a, &t, rows)
-		return nil
-	})
+	err = scan(ctx, scanned)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return notNow(http.StatusServiceUnavailable, wire.CodeUnavailable,
-			"the totals weren't ready within the Request-Timeout of %v; "+
-				"allow more time, or select fewer events with topic, since or after", timeout)
+		return notNow(http.StatusServiceUnavailable, wire.CodeUnavailable, late, timeout)
 	}
 	return err
 }
@@ -174,10 +185,23 @@ func (s *Server) writeTotals(
 	w http.ResponseWriter, r *http.Request, format totalsFormat,
 	a *oncelog.Aggregation, t *oncelog.Totals, rows iter.Seq[oncelog.Row],
 ) {
+	s.writeReport(w, r, format, t.Log, func(out io.Writer) error {
+		if format.media == mediaCSV {
+			setTotalsHeaders(w.Header(), t)
+			return query.WriteCSV(out, a, rows)
+		}
+		return wire.WriteTotals(out, a, t, rows)
+	})
+}
+
+// writeReport streams what write produces from the log with this id. write may add headers before its first byte.
+func (s *Server) writeReport(
+	w http.ResponseWriter, r *http.Request, format totalsFormat, log string, write func(io.Writer) error,
+) {
 	h := w.Header()
 	h["Vary"] = varyAccept
-	if t.Log != "" {
-		h.Set(logHeader, t.Log)
+	if log != "" {
+		h.Set(logHeader, log)
 	}
 	if format.file != "" {
 		h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": format.file}))
@@ -185,15 +209,10 @@ func (s *Server) writeTotals(
 	out := s.newChunkWriter(w, r, jsonType, nil)
 	// The rows occupy memory that other aggregations may be waiting for.
 	out.patience = 3 * s.cfg.StallTimeout
-	var err error
 	if format.media == mediaCSV {
 		out.contentType = csvType
-		setTotalsHeaders(h, t)
-		err = query.WriteCSV(out, a, rows)
-	} else {
-		err = wire.WriteTotals(out, a, t, rows)
 	}
-	if err != nil {
+	if err := write(out); err != nil {
 		panic(http.ErrAbortHandler)
 	}
 	out.finish()

@@ -31,6 +31,8 @@ Meters, which keep totals ready and enforce an event's "limits"
   GET /meters                           list them
   GET, PUT, DELETE /meters/{name}       show, create and remove one
   GET, DELETE /meters/{name}/totals     read its rows, or forget some
+  GET /meters/{name}/statement          read a month of a balance
+  GET /meters/{name}/history            explain one customer's balance
   POST, DELETE /holds                   reserve an event's amount, or release it
   POST /holds/batch                     reserve for several events
 

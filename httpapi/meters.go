@@ -54,6 +54,8 @@ func (s *Server) meterRoutes() []route {
 			"GET": s.meter, "PUT": forAdmins(s.createMeter), "DELETE": forAdmins(s.removeMeter),
 		}},
 		{"/meters/{name}/totals", read, methods{"GET": s.meterTotals, "DELETE": forAdmins(s.forgetRows)}},
+		{"/meters/{name}/statement", read, methods{"GET": s.meterStatement}},
+		{"/meters/{name}/history", read, methods{"GET": s.meterHistory}},
 	}
 }
 
@@ -124,7 +126,7 @@ func (s *Server) createMeter(w http.ResponseWriter, r *http.Request) error {
 	}
 	// The conditions are left out, because they may name a customer who is forgotten later.
 	s.audit(r).Info("meter created", "meter", m.Name, "topics", m.Topics, "sum", m.Sum, "by_fields", m.By, "window",
-		m.Window, "grants", m.Grants)
+		m.Window, "grants", m.Grants, "after", status.CountsAfter)
 	return answer(s, w, http.StatusCreated, &status, wire.AppendMeterStatus)
 }
 

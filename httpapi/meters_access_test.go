@@ -38,6 +38,29 @@ func (f fixedMeters) ReadMeter(
 	return use(oncelog.Totals{}, slices.Values([]oncelog.Row{}))
 }
 
+func (f fixedMeters) ReadStatement(
+	ctx context.Context, name string, c oncelog.Consistency,
+	plan func(*oncelog.Meter, *time.Location) (oncelog.StatementQuery, error),
+	use func(oncelog.Statement, iter.Seq[oncelog.StatementRow]) error,
+) error {
+	m, _ := f.Meter(ctx, name, c)
+	if _, err := plan(&m.Meter, time.UTC); err != nil {
+		return err
+	}
+	return use(oncelog.Statement{}, slices.Values([]oncelog.StatementRow{}))
+}
+
+func (f fixedMeters) ReadHistory(
+	ctx context.Context, name string, c oncelog.Consistency,
+	plan func(*oncelog.Meter, *time.Location) (oncelog.HistoryQuery, error), use func(oncelog.BalanceHistory) error,
+) error {
+	m, _ := f.Meter(ctx, name, c)
+	if _, err := plan(&m.Meter, time.UTC); err != nil {
+		return err
+	}
+	return use(oncelog.BalanceHistory{})
+}
+
 func (fixedMeters) CreateMeter(_ context.Context, m oncelog.Meter) (oncelog.MeterStatus, bool, error) {
 	return oncelog.MeterStatus{Meter: m}, true, nil
 }
@@ -76,8 +99,9 @@ func TestWhoMayUseAMeter(t *testing.T) {
 		_, list := s.do(http.MethodGet, "/meters", token, "")
 		for _, m := range meters {
 			mayRead := slices.Contains(readable, m.Name)
-			check(mayRead, http.MethodGet, "/meters/"+m.Name, "")
-			check(mayRead, http.MethodGet, "/meters/"+m.Name+"/totals", "")
+			for _, below := range []string{"", "/totals", "/statement", "/history"} {
+				check(mayRead, http.MethodGet, "/meters/"+m.Name+below, "")
+			}
 			require.Equal(t, mayRead, strings.Contains(list, `"name":"`+m.Name+`"`), "%s: %s", settings, list)
 		}
 		isAdmin := strings.Contains(settings, "admin")

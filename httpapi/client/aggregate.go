@@ -24,41 +24,46 @@ func (c *Client) Aggregate(
 	if err := a.Validate(); err != nil {
 		return totals, err
 	}
-	r := request{
-		method: http.MethodGet,
-		path:   withParameters(aggregatePath, wire.AggregationParameters(&a, consistency)), silence: c.patience,
-	}
+	path := withParameters(aggregatePath, wire.AggregationParameters(&a, consistency))
+	return scan(ctx, c, path, consistency, func(body io.Reader) (oncelog.Totals, error) { return wire.ReadTotals(body, &a) })
+}
+
+const aggregatePath = "/aggregate"
+
+// scan gets a result for which a node may take any time, as long as it passes the probes.
+func scan[T any](
+	ctx context.Context, c *Client, path string, consistency oncelog.Consistency, decode func(io.Reader) (T, error),
+) (result T, err error) {
+	r := request{method: http.MethodGet, path: path, silence: c.patience}
 	err = c.persist(ctx, r, func(b *backoff) error {
 		r.waitsSince, r.probe = b.since, &probe{path: pathOf(&oncelog.Query{Before: 1}, consistency)}
 		var err error
-		totals, err = c.readTotals(ctx, r, &a)
+		result, err = scanAtOneNode(ctx, c, r, decode)
 		if errors.As(err, new(*transportError)) {
 			b.extend(r.probe.alive)
 		}
 		return err
 	})
-	return totals, err
+	return result, err
 }
 
-const aggregatePath = "/aggregate"
-
-// readTotals requests totals from one node. It decodes them as they arrive, because there can be a
-// million rows.
-func (c *Client) readTotals(ctx context.Context, r request, a *oncelog.Aggregation) (oncelog.Totals, error) {
+// scanAtOneNode decodes the response as it arrives, because it can have a million rows.
+func scanAtOneNode[T any](ctx context.Context, c *Client, r request, decode func(io.Reader) (T, error)) (T, error) {
+	var none T
 	res, err := c.send(ctx, r)
 	if err != nil {
-		return oncelog.Totals{}, err
+		return none, err
 	}
 	defer func() { _ = res.Body.Close() }()
 	body := &failingReader{Reader: res.Body}
-	totals, err := wire.ReadTotals(body, a)
+	result, err := decode(body)
 	switch {
 	case err == nil:
-		return totals, nil
+		return result, nil
 	case body.err != nil || errors.Is(err, io.ErrUnexpectedEOF):
-		return oncelog.Totals{}, incompleteAnswer(ctx, err)
+		return none, incompleteAnswer(ctx, err)
 	}
-	return oncelog.Totals{}, &transportError{cause: err, sent: true, complete: true}
+	return none, &transportError{cause: err, sent: true, complete: true}
 }
 
 // failingReader records why reading failed, to tell a broken connection from an invalid response.

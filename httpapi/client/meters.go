@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"time"
@@ -33,7 +34,8 @@ func consistencyOnly(c oncelog.Consistency) url.Values {
 //
 // The error is an [oncelog.ErrInvalid] if the definition is invalid or there are already
 // [oncelog.MaxMeters], and an [oncelog.ErrFixed] if the meter has another definition. It's an
-// [oncelog.ErrRefused] if the topic of grants has had events, or belongs to another meter. Like the other
+// [oncelog.ErrRefused] if the topic of grants has had events, or belongs to another meter, unless
+// [oncelog.Meter.After] is set, and if a balance can't be built. Like the other
 // methods for meters, it returns an [oncelog.ErrNotReady] while a node runs a version without them.
 func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.MeterStatus, error) {
 	if err := m.Validate(); err != nil {
@@ -54,7 +56,8 @@ func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.Mete
 const meterPoll = 100 * time.Millisecond
 
 // AwaitMeter waits until a meter has counted the events that were stored before it was created. While it
-// waits, it calls progress with the meter's status, unless progress is nil.
+// waits, it calls progress with the meter's status, unless progress is nil. If a balance can't be built, the
+// error is an [oncelog.ErrRefused] with the reason.
 func (c *Client) AwaitMeter(
 	ctx context.Context, name string, progress func(oncelog.MeterStatus),
 ) (oncelog.MeterStatus, error) {
@@ -62,6 +65,9 @@ func (c *Client) AwaitMeter(
 		m, err := c.Meter(ctx, name, oncelog.Linearizable)
 		if err != nil || m.Ready {
 			return m, err
+		}
+		if m.Failure != "" {
+			return m, fmt.Errorf("%w: %s", oncelog.ErrRefused, m.Failure)
 		}
 		if progress != nil {
 			progress(m)

@@ -32,6 +32,8 @@ func (e *outdatedError) Unwrap() []error { return []error{errors.ErrUnsupported,
 var unknownWindow = regexp.MustCompile(
 	`^window "\d+[hdwy]": .* such as 10s or 5m$|^window "\d+[dw]": .* such as 6h$|^unknown parameter "window"`)
 
+var statementPath = regexp.MustCompile(`^/meters/[^/]+/(statement|history)`)
+
 // asOutdated returns an [*outdatedError] if a node's response shows that it doesn't know the
 // request, and any other response unchanged.
 func asOutdated(t *target, r request, answer error) error {
@@ -62,11 +64,15 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "purge refused events", answer}
 	case hasFault(p, "/grants", unknownField):
 		return &outdatedError{t, "keep balances", answer}
+	case hasFault(p, "/after", unknownField):
+		return &outdatedError{t, "build a balance from stored events", answer}
 	case hasFault(p, "/where", unknownField):
 		return &outdatedError{t, "give a consumer conditions", answer}
 	case hasFault(p, "/forever", unknownField), hasFault(p, "/topic", "must be the whole name of one topic"):
 		return &outdatedError{t, "use retention rules that name a prefix or keep events forever", answer}
 	case p.Code != wire.CodeNotFound:
+	case statementPath.MatchString(r.path) && !strings.Contains(p.Detail, "meter "):
+		return &outdatedError{t, "show statements or histories", answer}
 	case strings.HasPrefix(r.path, metersPath) && !strings.Contains(p.Detail, "meter "):
 		return &outdatedError{t, "use meters", answer}
 	case strings.HasPrefix(r.path, holdsPath):

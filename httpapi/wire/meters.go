@@ -37,21 +37,34 @@ type meterDocument struct {
 	Skipped      []oncelog.Skipped `json:"skipped"`
 	Removed      uint64            `json:"removed"`
 	Erased       uint64            `json:"erased"`
+	Statements   *bool             `json:"statements,omitzero"`
+	Failure      string            `json:"failure,omitempty"`
 }
 
 func newMeterDocument(m *oncelog.MeterStatus) meterDocument {
-	return meterDocument{
+	doc := meterDocument{
 		m.Name, definitionDocument(m.Meter), m.Ready, m.Earlier, m.Examined, m.Rows, m.Refused, m.RefusedHolds,
-		m.Skipped, m.Removed, m.Erased,
+		m.Skipped, m.Removed, m.Erased, nil, m.Failure,
 	}
+	if m.IsBalance() {
+		doc.After, doc.Statements = &m.CountsAfter, &m.Statements
+	}
+	return doc
 }
 
 func (d *meterDocument) status() oncelog.MeterStatus {
 	m := oncelog.MeterStatus{
 		Meter: oncelog.Meter(d.definitionDocument), Ready: d.Ready, Earlier: d.Earlier, Examined: d.Examined,
 		Rows: d.Rows, Refused: d.Refused, RefusedHolds: d.RefusedHolds, Removed: d.Removed, Erased: d.Erased,
+		Statements: d.Statements != nil && *d.Statements, Failure: d.Failure,
 	}
 	m.Name, m.Skipped = d.Name, append(m.Skipped, d.Skipped...)
+	switch {
+	case d.After != nil:
+		m.CountsAfter, m.After = *d.After, nil
+	case m.IsBalance(): // from version 0.5.0, where each balance counts from its creation
+		m.CountsAfter = d.Earlier
+	}
 	return m
 }
 

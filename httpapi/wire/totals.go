@@ -260,7 +260,7 @@ func balanceOf(row *oncelog.Row) *oncelog.Balance {
 // readValues adds the values of an object to d.values.
 func (d *rowDecoder) readValues(in *jsontext.Decoder, object string) error {
 	return readObject(in, func(field string) error {
-		token, err := in.ReadToken()
+		value, err := readValue(in)
 		if err != nil {
 			return err
 		}
@@ -269,17 +269,24 @@ func (d *rowDecoder) readValues(in *jsontext.Decoder, object string) error {
 		} else if d.learns {
 			d.Functions = append(d.Functions, oncelog.FunctionKind(object).Of(field))
 		}
-		if token.Kind() == jsontext.KindNull {
-			d.values[rowKey{object, field}] = oncelog.Value{Null: true}
-		} else {
-			d.values[rowKey{object, field}] = oncelog.Value{Text: token.String()}
-		}
+		d.values[rowKey{object, field}] = value
 		return nil
 	})
 }
 
-// readObject reads an object, and calls readValue with the name of each member.
-func readObject(in *jsontext.Decoder, readValue func(name string) error) error {
+func readValue(in *jsontext.Decoder) (oncelog.Value, error) {
+	token, err := in.ReadToken()
+	if err != nil {
+		return oncelog.Value{}, err
+	}
+	if token.Kind() == jsontext.KindNull {
+		return oncelog.Value{Null: true}, nil
+	}
+	return oncelog.Value{Text: token.String()}, nil
+}
+
+// readObject reads an object, and calls readMember with the name of each member.
+func readObject(in *jsontext.Decoder, readMember func(name string) error) error {
 	token, err := in.ReadToken()
 	if err == nil && token.Kind() != jsontext.KindBeginObject {
 		return fmt.Errorf("%w: %v should be an object", ErrAnswer, token)
@@ -288,7 +295,7 @@ func readObject(in *jsontext.Decoder, readValue func(name string) error) error {
 		if token, err = in.ReadToken(); err != nil || token.Kind() == jsontext.KindEndObject {
 			break
 		}
-		err = readValue(token.String())
+		err = readMember(token.String())
 	}
 	return err
 }

@@ -1,0 +1,59 @@
+package client_test
+
+import (
+	"errors"
+	"net/http"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+func TestAStatementSkipsOldNodesAndCutResponses(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const start = `{"month":"2026-11","rows":[{"used":"5","later":{}}`
+		old := newNode(t, fails(oncelog.ErrNotFound)).URL
+		current := newNode(t, says(start), says(start+`],"totals":{"groups":1}}`)).URL
+		s, err := newClient(t, []string{old, current}).MeterStatement(t.Context(), "m", oncelog.StatementQuery{}, oncelog.Linearizable)
+		require.NoError(t, err)
+		require.Equal(t, []oncelog.StatementRow{{Used: "5"}}, s.Rows)
+		require.Equal(t, uint64(1), s.Totals.Groups)
+
+		_, err = newClient(t, []string{old}).MeterHistory(t.Context(), "m", oncelog.HistoryQuery{}, oncelog.Linearizable)
+		require.ErrorContains(t, err, "can't show statements or histories: upgrade it")
+	})
+}
+
+func TestBalancesAtANodeOfVersion050(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		old := newNode(t, says(`{"name":"m","topics":["u"],"sum":"n","grants":"g","ready":true,"earlier":7,"examined":7}`),
+			fails(&wire.Problem{
+				Status: http.StatusUnprocessableEntity, Code: "invalid",
+				Errors: []oncelog.FieldError{{Pointer: "/after", Detail: "is not a field of this request"}},
+			}))
+		c := newClient(t, []string{old.URL})
+		m, err := c.Meter(t.Context(), "m", oncelog.Linearizable)
+		require.NoError(t, err)
+		require.Equal(t, uint64(7), m.CountsAfter)
+		require.False(t, m.Statements)
+
+		m.After = &m.CountsAfter
+		_, err = c.CreateMeter(t.Context(), m.Meter)
+		require.ErrorIs(t, err, errors.ErrUnsupported)
+	})
+}
+
+func TestWaitingForABalanceEndsWithItsFailure(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, says(`{"ready":false}`), says(`{"ready":false,"failure":"events are missing"}`))
+		_, err := newClient(t, []string{n.URL}).AwaitMeter(t.Context(), "m", nil)
+		require.ErrorIs(t, err, oncelog.ErrRefused)
+		require.ErrorContains(t, err, "events are missing")
+	})
+}

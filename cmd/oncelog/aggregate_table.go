@@ -132,6 +132,14 @@ func (t *totalsTable) write(out *bufio.Writer, width int) {
 	}
 }
 
+// writeParagraph writes an empty line and the table, unless it has no rows.
+func (t *totalsTable) writeParagraph(out *bufio.Writer, width int) {
+	if len(t.rows) > 0 {
+		_ = out.WriteByte('\n')
+		t.write(out, width)
+	}
+}
+
 // shrinkTo narrows the widest columns of texts until the table fits, and reports whether it does.
 func (t *totalsTable) shrinkTo(width int) bool {
 	excess := -len(columnGap) - width

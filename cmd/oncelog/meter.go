@@ -3,7 +3,9 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -46,7 +48,8 @@ the start of the node that responds.`,
 		}
 		return showMeters(c, q.output, all)
 	})
-	cmd.AddCommand(newMeterCreate(c), newMeterShow(c), newMeterForget(c), newMeterRemove(c))
+	cmd.AddCommand(newMeterCreate(c), newMeterShow(c), newMeterStatement(c), newMeterHistory(c),
+		newMeterForget(c), newMeterRemove(c))
 	return cmd
 }
 
@@ -60,18 +63,63 @@ func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) er
 	}
 	t := c.NewTable("meter", "state", "rows", "refused", "counts")
 	for i := range all {
-		m, state := &all[i], "ready"
-		if !m.Ready {
-			state = fmt.Sprintf("counting, %d%%", percentExamined(m))
+		m := &all[i]
+		counts := definitionText(&m.Meter)
+		if m.IsBalance() {
+			counts += fmt.Sprintf(", after %d", m.CountsAfter)
 		}
 		var rows any = "?"
 		if m.Rows != nil {
 			rows = console.Number(*m.Rows)
 		}
-		t.AppendRow([]any{m.Name, state, rows, refusalsText(m), definitionText(&m.Meter)})
+		t.AppendRow([]any{m.Name, meterState(m), rows, refusalsText(m), counts})
 	}
 	t.Render()
+	for i := range all {
+		sayWhatABalanceLacks(c, &all[i])
+	}
 	return nil
+}
+
+func meterState(m *oncelog.MeterStatus) string {
+	switch {
+	case m.Ready:
+		return "ready"
+	case m.Failure != "":
+		return "failed"
+	}
+	return fmt.Sprintf("counting, %d%%", percentExamined(m))
+}
+
+func sayWhatABalanceLacks(c *console.Console, m *oncelog.MeterStatus) {
+	switch {
+	case m.Failure != "":
+		c.Say("%s", c.Wrap(whyNotReady(m).Error()))
+	case m.IsBalance() && !m.Statements:
+		c.Say("%s", c.Wrap(m.Name+" has the refund rule of version 0.5.0, and no statements. "+
+			"Once all nodes are upgraded, this builds a balance to replace it:"))
+		c.Say("  %s", rebuildCommand(m, m.Name+"2"))
+	}
+}
+
+// readyMeter returns a meter whose rows can be read. A read of any other would be retried until its timeout.
+func readyMeter(ctx context.Context, log *client.Client, name string, c oncelog.Consistency) (oncelog.MeterStatus, error) {
+	m, err := log.Meter(ctx, name, c)
+	if err != nil {
+		return m, err
+	}
+	if !m.Ready {
+		return m, whyNotReady(&m)
+	}
+	return m, nil
+}
+
+func whyNotReady(m *oncelog.MeterStatus) error {
+	if m.Failure != "" {
+		return errors.New(m.Failure)
+	}
+	return fmt.Errorf("the meter %s is still counting earlier events (%d%% done); try again later",
+		m.Name, percentExamined(m))
 }
 
 func refusalsText(m *oncelog.MeterStatus) any {
@@ -85,7 +133,9 @@ func refusalsText(m *oncelog.MeterStatus) any {
 	}
 }
 
-func percentExamined(m *oncelog.MeterStatus) uint64 { return 100 * m.Examined / max(m.Earlier, 1) }
+func percentExamined(m *oncelog.MeterStatus) uint64 {
+	return 100 * (m.Examined - m.CountsAfter) / max(m.Earlier-m.CountsAfter, 1)
+}
 
 // definitionText describes a meter, as in "tokens in usage by customer per month".
 func definitionText(m *oncelog.Meter) string {
@@ -135,6 +185,7 @@ func meterNames(ctx context.Context, log *client.Client) ([]string, error) {
 func newMeterCreate(c *console.Console) *cobra.Command {
 	var q clientOptions
 	var m oncelog.Meter
+	var after string
 	cmd := meterCommand(&q, &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create a meter, and wait until it has counted the stored events",
@@ -147,12 +198,25 @@ Try the definition with "oncelog aggregate" first: it takes the same flags.
 
 With --grants, the meter keeps balances, and only counts the events from now on.
 Create it before the first grant. A grant has the fields of --sum and --by, and
-"expires": a time for an allowance, or "never" for credit.`,
+"expires": a time for an allowance, or "never" for credit.
+
+With --after, a balance is built from the stored events instead. That brings a
+removed balance back, or replaces one without a pause. Use the position that
+"oncelog meter" shows for the old one, or earlier usage becomes a debt.`,
 		Example: `  oncelog meter create tokens -t usage --sum tokens --by customer --window month
   oncelog meter create errors -t 'http.*' --where 'status>=500' --window hour
-  oncelog meter create wallet -t usage --sum usd --by customer --grants grant`,
+  oncelog meter create wallet -t usage --sum usd --by customer --grants grant
+  oncelog meter create wallet2 -t usage --sum usd --by customer --grants grant \
+    --after 0`,
 	}, func(ctx context.Context, log *client.Client, name string) error {
 		m.Name = name
+		if after != "" {
+			position, err := strconv.ParseUint(after, 10, 64)
+			if err != nil {
+				return usage("--after %q: must be the id of an event, or 0", after)
+			}
+			m.After = &position
+		}
 		if err := checkDefinition(&m); err != nil {
 			return err
 		}
@@ -167,8 +231,9 @@ Create it before the first grant. A grant has the fields of --sum and --by, and
 	flagtype.ListVar(flags, &m.By, "by", "one total for each value of these `fields`")
 	flags.StringVar(&m.Window, "window", "",
 		"one total for each hour, day, week, month or year (default: one for all time)")
-	flags.StringVar(&m.Zone, "zone", "", "time zone for --window, such as Europe/Berlin (default UTC)")
+	flags.StringVar(&m.Zone, "zone", "", "time zone for --window or for statements, such as Europe/Berlin (default UTC)")
 	flags.StringVar(&m.Grants, "grants", "", "keep balances, whose allowances and credit come from this `topic`")
+	flags.StringVar(&after, "after", "", "with --grants: count the stored events after this `position`; 0 for all")
 	_ = cmd.RegisterFlagCompletionFunc("topic", completion(&q.targets, topicNames)) // the flag exists
 	return cmd
 }
@@ -199,6 +264,10 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 	if err != nil {
 		return err
 	}
+	if m.After != nil {
+		c.Say("%s", c.Wrap("warning: if this replaces a balance, forgotten groups whose events remain come back, "+
+			"and credit from wrong refunds of version 0.5.0 goes away"))
+	}
 	if !status.Ready {
 		told := time.Now()
 		status, err = log.AwaitMeter(ctx, m.Name, func(now oncelog.MeterStatus) {
@@ -208,6 +277,9 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 					console.Number(now.Examined), console.Count(now.Earlier, "event"), percentExamined(&now))
 			}
 		})
+	}
+	if status.Failure != "" {
+		return whyNotReady(&status)
 	}
 	if err != nil {
 		return fmt.Errorf(`the meter exists, and "oncelog meter" shows when it's ready: %w`, err)
@@ -219,6 +291,7 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 	sayMeterNotes(c, &status.Meter, &oncelog.Totals{
 		Skipped: status.Skipped, Removed: status.Removed, Erased: status.Erased,
 	})
+	sayWhatABalanceLacks(c, &status)
 	warnOfUnknownNames(ctx, c, log, &status)
 	return nil
 }

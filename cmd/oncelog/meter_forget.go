@@ -121,7 +121,7 @@ func showRowsToForget(
 	ctx context.Context, c *console.Console, log *client.Client, m *oncelog.MeterStatus, where []string, dryRun bool,
 ) (int, error) {
 	if !m.Ready {
-		return 0, stillCounting(m)
+		return 0, whyNotReady(m)
 	}
 	totals, err := log.MeterTotals(ctx, m.Name, oncelog.MeterQuery{Where: where}, oncelog.Linearizable)
 	if err != nil {
@@ -133,47 +133,4 @@ func showRowsToForget(
 		defer c.Say("and %s more; --dry-run shows all", console.Number(all-screenful))
 	}
 	return all, printMeterTotals(c, outputTable, &m.Meter, a, totals)
-}
-
-func stillCounting(m *oncelog.MeterStatus) error {
-	return fmt.Errorf("the meter %s is still counting earlier events (%d%% done); try again later",
-		m.Name, percentExamined(m))
-}
-
-func newMeterRemove(c *console.Console) *cobra.Command {
-	var q clientOptions
-	var asking confirmation
-	cmd := meterCommand(&q, &cobra.Command{
-		Use:   "remove NAME",
-		Short: "Remove a meter with all its totals",
-		Long: `Remove a meter with all its totals. Events with a limit on this meter are then
-rejected. On a terminal, the command asks first.
-
-A new meter can only count the events that are still stored. Removing a meter
-with grants loses all its balances, and no new meter can bring them back.`,
-	}, func(ctx context.Context, log *client.Client, name string) error {
-		m, err := log.Meter(ctx, name, oncelog.Linearizable)
-		if _, canAsk := c.Keyboard(ctx); err == nil && canAsk {
-			err = asking.confirm(ctx, c, removalWarning(&m.Meter))
-		}
-		if err == nil {
-			err = log.RemoveMeter(ctx, name)
-		}
-		if err == nil {
-			showRemoved(c, q.output, map[string]any{"name": name}, "the meter %s is removed", name)
-		}
-		if err == nil && m.IsBalance() {
-			c.Say("all its balances are gone; a new meter needs a new topic for its grants")
-		}
-		return err
-	})
-	cmd.Flags().BoolVar(&asking.yes, "yes", false, "don't ask for confirmation")
-	return cmd
-}
-
-func removalWarning(m *oncelog.Meter) string {
-	if m.IsBalance() {
-		return fmt.Sprintf("This permanently removes all balances of %s, including credit that was paid for.", m.Name)
-	}
-	return fmt.Sprintf("This permanently removes the totals of %s.", definitionText(m))
 }

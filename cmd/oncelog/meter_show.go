@@ -22,6 +22,8 @@ type meterShowOptions struct {
 	since, until, at, consistency string
 }
 
+const groupsHelp = "only the groups that meet a `condition` such as customer=acme; repeat it for more"
+
 func newMeterShow(c *console.Console) *cobra.Command {
 	var o meterShowOptions
 	cmd := meterCommand(&o.clientOptions, &cobra.Command{
@@ -34,7 +36,8 @@ one. Times without an offset are in the meter's zone. For any other question,
 use "oncelog aggregate".
 
 A meter with grants also shows each balance and credit. If --where names one
-group, its allowances follow, and --at selects which of them are valid.`,
+group, its allowances follow, and --at selects which of them are valid. For
+earlier amounts, use "oncelog meter statement" or "oncelog meter history".`,
 		Example: `  oncelog meter show tokens --where customer=acme --at now
   oncelog meter show tokens --since 2026-01-01 --until 2026-04-01 --output csv
   oncelog meter show tokens --at now --top 10 --held
@@ -42,8 +45,7 @@ group, its allowances follow, and --at selects which of them are valid.`,
   oncelog meter show wallet --where customer=acme --held`,
 	}, func(ctx context.Context, log *client.Client, name string) error { return o.show(ctx, c, log, name) }, outputCSV)
 	flags := cmd.Flags()
-	flags.StringArrayVar(&o.query.Where, "where", nil,
-		"only the groups that meet a `condition` such as customer=acme; repeat it for more")
+	flags.StringArrayVar(&o.query.Where, "where", nil, groupsHelp)
 	flags.StringVar(&o.since, "since", "", "only the windows that begin at this time or later, such as 2026-01-01")
 	flags.StringVar(&o.until, "until", "", "only the windows that begin before this time")
 	flags.StringVar(&o.at, "at", "", "only the window that contains this time, which can be now")
@@ -59,15 +61,12 @@ group, its allowances follow, and --at selects which of them are valid.`,
 
 func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *client.Client, name string) error {
 	consistency := consistencyOf(o.consistency)
-	m, err := log.Meter(ctx, name, consistency)
+	m, err := readyMeter(ctx, log, name, consistency)
 	if err != nil {
 		return err
 	}
 	if err := o.parseTimes(m.Zone); err != nil {
 		return err
-	}
-	if !m.Ready {
-		return stillCounting(&m)
 	}
 	totals, err := log.MeterTotals(ctx, name, o.query, consistency)
 	if err != nil {
@@ -105,14 +104,18 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 
 // flagsForEmptyRow returns the flags that show a row even if it has no events.
 func flagsForEmptyRow(m *oncelog.Meter) string {
-	flags := []string{"--empty"}
-	for _, field := range m.By {
-		flags = append(flags, "--where", field+"=VALUE")
-	}
+	flags := append([]string{"--empty"}, flagsForOneGroup(m)...)
 	if m.Window != "" {
 		flags = append(flags, "--at", "now")
 	}
 	return shellwords.Join(flags)
+}
+
+func flagsForOneGroup(m *oncelog.Meter) (flags []string) {
+	for _, field := range m.By {
+		flags = append(flags, "--where", field+"=VALUE")
+	}
+	return flags
 }
 
 func (o *meterShowOptions) parseTimes(zoneName string) error {

@@ -22,33 +22,50 @@ func printMeterTotals(c *console.Console, output string, m *oncelog.Meter, a onc
 	}
 	out := bufio.NewWriter(c.Out)
 	for _, row := range t.Rows {
-		if b := row.Balance; b != nil && len(b.Allowances) > 0 {
-			_ = out.WriteByte('\n') // Flush returns the error.
-			newAllowanceTable(b.Allowances).write(out, c.Width)
+		if b := row.Balance; b != nil {
+			newAllowanceTable(b.Allowances).writeParagraph(out, c.Width)
 		}
 	}
 	return out.Flush()
 }
 
 func newAllowanceTable(all []oncelog.Allowance) *totalsTable {
-	t := new(totalsTable)
+	var rows []oncelog.Row
 	for _, a := range all {
 		valid := "no"
 		if a.Valid {
 			valid = "yes"
 		}
-		t.rows = append(t.rows, oncelog.Row{
-			By:     []oncelog.Value{{Text: boundaryText(a.Starts)}, {Text: boundaryText(a.Expires)}, {Text: valid}},
-			Values: []oncelog.Value{{Text: a.Granted}, {Text: a.Used}, {Text: a.Left}, {Text: a.Overage}},
+		rows = append(rows, oncelog.Row{
+			By:     valuesOf(boundaryText(a.Starts), boundaryText(a.Expires), valid),
+			Values: valuesOf(a.Granted, a.Used, a.Left, a.Overage),
 		})
 	}
-	for i, name := range []string{"starts (UTC)", "expires", "valid"} {
-		t.add(totalsColumn{name: name, cell: func(r *oncelog.Row) string { return r.By[i].Text }})
+	t := newAmountTable([]string{"starts (UTC)", "expires", "valid"}, []string{"granted", "used", "left", "overage"}, rows)
+	for i := range t.columns {
+		t.columns[i].shortens = false // see boundaryText
 	}
-	for i, name := range []string{"granted", "used", "left", "overage"} {
+	return t
+}
+
+// newAmountTable returns a table with these names for the rows' By and Values.
+func newAmountTable(texts, amounts []string, rows []oncelog.Row) *totalsTable {
+	t := &totalsTable{rows: rows}
+	for i, name := range texts {
+		t.add(totalsColumn{name: name, shortens: true, cell: func(r *oncelog.Row) string { return valueText(r.By[i]) }})
+	}
+	for i, name := range amounts {
 		t.add(totalsColumn{name: name, numeric: true, cell: func(r *oncelog.Row) string { return decimalText(r.Values[i]) }})
 	}
 	return t
+}
+
+func valuesOf(texts ...string) []oncelog.Value {
+	values := make([]oncelog.Value, len(texts))
+	for i, text := range texts {
+		values[i].Text = text
+	}
+	return values
 }
 
 // boundaryText returns the start or the end of an allowance. It never rounds, because a grant that changes

@@ -7,22 +7,25 @@ import { whole } from './format.js';
 
 const isNegative = (amount) => amount.startsWith('-');
 
+export const amountCell = (amount) => h('td', {}, h('span', { class: isNegative(amount) && 'care' }, withCommas(amount)));
+
+export function groupCell(by, row, linkOf) {
+  const texts = by.map((field) => row.by[field]), href = linkOf(texts);
+  const label = texts.map((text) => text ?? 'null').join(', ');
+  return h('th', { scope: 'row' }, h('span', { title: label }, href ? h('a', { href }, label) : label));
+}
+
+export const tableParts = (head, lines) => [
+  h('thead', {}, h('tr', {}, head.map((name) => h('th', { scope: 'col' }, h('span', {}, name))))),
+  h('tbody', {}, lines),
+];
+
 // balanceTable returns the parts of a table. linkOf receives a group's texts, and returns where its name
 // leads, or false.
 export function balanceTable({ by = [], sum }, rows, linkOf) {
-  const head = [by.join(', '), 'Balance', 'Credit', 'Held', `sum(${sum})`];
-  const line = (row) => {
-    const texts = by.map((field) => row.by[field]), href = linkOf(texts);
-    const label = texts.map((text) => text ?? 'null').join(', ');
-    return h('tr', {},
-      h('th', { scope: 'row' }, h('span', { title: label }, href ? h('a', { href }, label) : label)),
-      [row.balance, row.credit, row.held[sum], row.sum[sum]].map((amount) =>
-        h('td', {}, h('span', { class: isNegative(amount) && 'care' }, withCommas(amount)))));
-  };
-  return [
-    h('thead', {}, h('tr', {}, head.map((name) => h('th', { scope: 'col' }, h('span', {}, name))))),
-    h('tbody', {}, rows.map(line)),
-  ];
+  const line = (row) => h('tr', {},
+    groupCell(by, row, linkOf), [row.balance, row.credit, row.held[sum], row.sum[sum]].map(amountCell));
+  return tableParts([by.join(', '), 'Balance', 'Credit', 'Held', `sum(${sum})`], rows.map(line));
 }
 
 // balanceOf describes the one group that the conditions in where select.
@@ -31,9 +34,9 @@ export function balanceOf(meter, { balance, credit, held, sum, count, allowances
   if (!count && !allowances.length && credit === '0' && held[meter.sum] === '0') {
     return h('p', { class: 'none' }, 'This group has no usage, no allowances and no credit.');
   }
-  const usage = (range) => meter.topics.map((topic) => h('a', {
+  const usage = (label, range) => meter.topics.map((topic) => h('a', {
     href: linkTo({ view: 'events', topic, where: [...where, ...meter.where ?? []], sum: meter.sum, ...range }),
-  }, meter.topics.length > 1 ? `Usage in ${topic}` : 'Show the usage'));
+  }, meter.topics.length > 1 ? `${label} (${topic})` : label));
   // Support mostly asks about today, and a customer can have years of allowances.
   const ordered = [...allowances.filter((a) => a.valid), ...allowances.filter((a) => !a.valid).toReversed()];
   return [
@@ -43,9 +46,10 @@ export function balanceOf(meter, { balance, credit, held, sum, count, allowances
       figure('Held', withCommas(held[meter.sum])),
       figure('Used in total', withCommas(sum[meter.sum])),
       figure('Events', whole(count))),
-    h('p', { class: 'links' }, usage(), h('a', { href: linkTo({ view: 'events', topic: meter.grants, where }) }, 'Show the grants')),
+    h('p', { class: 'links' }, usage('Show the usage'), h('a', { href: linkTo({ view: 'events', topic: meter.grants, where }) }, 'Show the grants')),
     h('h3', {}, ordered.length ? 'Allowances' : 'No allowances'),
-    h('ul', { class: 'allowances' }, ordered.map((a) => allowance(a, usage(rangeOf(a))))),
+    // Other allowances and the credit pay in the same period, so the link's total can exceed what this one has paid.
+    h('ul', { class: 'allowances' }, ordered.map((a) => allowance(a, usage('All usage in this period', rangeOf(a))))),
   ];
 }
 
@@ -55,7 +59,7 @@ function rangeOf({ starts, expires }) {
   return { since: ifPossible(starts), until: ifPossible(expires), zone: 'UTC' };
 }
 
-const timeText = (time) => time.replace('T00:00:00Z', '').replace('T', ' ').replace('Z', '');
+export const timeText = (time) => time.replace('T00:00:00Z', '').replace('T', ' ').replace('Z', '');
 
 function allowance({ starts, expires, granted, used, left, overage, valid }, links) {
   const period = `${starts ? `${timeText(starts)} to` : 'Until'} ${timeText(expires)} UTC`;

@@ -10,6 +10,7 @@ import { $, facts, figure, h, put, update, walkWithArrows } from './dom.js';
 import { conditions } from './fields.js';
 import { calendar, several, whole } from './format.js';
 import { measureOf } from './query.js';
+import { debtFigures, debtorTable, historyOf, monthsOf } from './statements.js';
 import { defaultTop, moreGroups, showTable } from './table.js';
 import { Totals } from './totals.js';
 import { lengths, maxBars, nameOf } from './windows.js';
@@ -28,6 +29,8 @@ let described = null;
 // drawn has the meter on the screen and the parameters that selected its rows. It's null until the
 // first response for the URL has arrived.
 let drawn = null;
+// explained describes the group whose months and history are on the screen, and the row that they led to.
+let explained = {};
 
 walkWithArrows($('meter-list'));
 
@@ -71,15 +74,55 @@ async function refresh(signal) {
   // If the state came from the controls, someone may already be typing again.
   if (described !== questionOf(state)) showControls(meter, state);
   const params = selectionOf(meter, state), top = Number(state.top ?? defaultTop);
+  if (state.debtors && params.where.length < meter.by?.length) return showDebtors(meter, params.where, state.debtors, top, signal);
   const totals = new Totals({ measure: measureOf(meter), by: meter.by, window: meter.window, top });
   const largest = await readTotals(meter, { ...params, top: meter.by && top, held: true }, signal);
   // A meter can't be pinned. What is stored between these two reads counts for the other groups.
   totals.fill(largest, largest.other_groups && await get(`meters/${meter.name}/totals`, { ...params, grouped: false }, signal));
+  reveal(meter, params);
+  if (meter.grants) drawBalances(meter, largest.rows, params.where, notesOn(meter, totals));
+  else drawTotals(meter, totals);
+  await showPast(meter, largest.rows[0], params.where, state, signal);
+}
+
+function reveal(meter, params) {
   drawn = { meter, params };
   update($('meter-overview'), overview(meter));
   $('meter-totals').hidden = false;
-  if (meter.grants) drawBalances(meter, largest.rows, params.where, notesOn(meter, totals));
-  else drawTotals(meter, totals);
+}
+
+function hidePast() {
+  explained = {};
+  update($('meter-past'));
+}
+
+// showPast adds the months and the history if the row is that of one selected group.
+async function showPast(meter, row, where, state, signal) {
+  if (!meter.statements || !row?.allowances) return hidePast();
+  const group = JSON.stringify([meter.name, where]);
+  if (group !== explained.group) hidePast();
+  // A history is a scan, so it's only read again after a change, or when a month may have ended.
+  const today = calendar(meter.zone ?? 'UTC')(Date.now()).slice(0, 10);
+  const version = JSON.stringify([questionOf(state), today, { ...row, held: null }]);
+  if (version === explained.version) return;
+  const parts = await Promise.all([monthsOf, historyOf].map((read) => read(meter, where, state, signal)));
+  update($('meter-past'), ...parts);
+  explained = { group, version };
+}
+
+async function showDebtors(meter, where, month, top, signal) {
+  const params = { where, month, debtors: true };
+  const statement = await get(`meters/${meter.name}/statement`, { ...params, top }, signal);
+  const unlisted = statement.totals.debtors - statement.rows.length;
+  reveal(meter, params);
+  hidePast();
+  update($('meter-balance'));
+  update($('meter-figures'), debtFigures(statement));
+  update($('meter-table'), debtorTable(meter, statement, linkToGroup(meter)));
+  update($('meter-notes'), unlisted > 0 && h('li', {}, `The table leaves out ${several(unlisted, 'smaller debt')}. `, moreGroups(top)));
+  $('meter-figures').hidden = false;
+  $('meter-chart').hidden = true;
+  $('meter-table').hidden = !statement.rows.length;
 }
 
 // readTotals also finds a row that has only holds, if one group is selected. Such a row counts as empty.
@@ -109,7 +152,7 @@ function selectionOf({ by = [], window, zone = 'UTC' }, state) {
   return { where, since: days && calendar(zone)(Date.now() - (days - 1) * lengths.day).slice(0, 10) };
 }
 
-const percent = ({ examined, earlier }) => `${Math.floor(100 * examined / Math.max(earlier, 1))}%`;
+const percent = ({ examined, earlier, after = 0 }) => `${Math.floor(100 * (examined - after) / Math.max(earlier - after, 1))}%`;
 
 const refusals = ({ refused, refused_holds: holds }) =>
   [refused && several(refused, 'event'), holds && several(holds, 'hold')].filter(Boolean).join(', ');
@@ -118,7 +161,7 @@ function listItem(meter, isChosen) {
   const href = linkTo({ view: 'meters', name: meter.name });
   return h('li', {}, h('a', { href, 'aria-current': isChosen && 'true' },
     h('b', {}, meter.name),
-    h('span', {}, meter.ready ? 'ready' : `counting, ${percent(meter)}`),
+    h('span', {}, meter.ready ? 'ready' : meter.failure ? 'failed' : `counting, ${percent(meter)}`),
     h('small', {}, `${refusals(meter) || 'none'} refused`)));
 }
 
@@ -129,24 +172,26 @@ const noMeters = () => h('div', { class: 'notice' },
 
 // overview has what holds for the whole meter, whichever rows are selected.
 function overview(meter) {
-  const { name, topics, grants, where, sum, by, window, zone, rows, ready } = meter;
+  const { name, topics, grants, where, sum, by, window, zone, rows, ready, after, failure } = meter;
   return [
     h('h2', {}, name),
     facts({
       Topics: topics.join(', '), Grants: grants, Conditions: where?.join(', '), Sum: sum, By: by?.join(', '),
+      'After position': grants && after !== undefined && whole(after),
       Window: window && `${window} in ${zone ?? 'UTC'}`, Rows: rows && whole(rows),
       Refused: refusals(meter) + (meter.refused_holds ? ' (holds count from this node\'s start)' : ''),
     }),
-    !ready && h('p', { class: 'none' }, `It's counting the events from before it existed: ${percent(meter)} so far.`),
+    !ready && h('p', { class: 'none' }, failure ?? `It's counting the events from before it existed: ${percent(meter)} so far.`),
   ];
 }
 
-function showControls({ by = [], window }, state) {
+function showControls({ by = [], window, statements }, state) {
   const search = (field) => h('label', {}, field, h('input', {
     name: keyOf(field), type: 'search', value: state[keyOf(field)], placeholder: 'Exact value',
     autocomplete: 'off', spellcheck: 'false', autocapitalize: 'off',
   }));
-  update($('meter-controls'), by.map(search), window && rangeMenu(window, state.range ?? ''));
+  update($('meter-controls'), by.map(search), window && rangeMenu(window, state.range ?? ''),
+    statements && by.length > 0 && debtorMenu(state.debtors ?? ''));
   form.reset(); // Otherwise, what someone has typed or chosen would win over the URL.
   form.hidden = false;
   described = questionOf(state);
@@ -157,9 +202,17 @@ function rangeMenu(window, chosen) {
   const ranges = new Map(days ? [['', `Last ${days} days`], ['all', 'All time']] : [['', 'All time']]);
   ranges.set('now', window === 'day' ? 'Today' : `This ${window}`);
   if (!ranges.has(chosen)) ranges.set(chosen, nameOf(chosen, window));
-  return h('label', {}, 'Time range', h('select', { name: 'range' },
-    [...ranges].map(([value, label]) => h('option', { value, selected: value === chosen }, label))));
+  return menu('Time range', 'range', ranges, chosen);
 }
+
+function debtorMenu(chosen) {
+  const months = new Map([['', 'All balances'], ['this-month', 'Debtors'], ['last-month', 'Last month\'s debtors']]);
+  if (!months.has(chosen)) months.set(chosen, `Debtors of ${chosen}`);
+  return menu('List', 'debtors', months, chosen);
+}
+
+const menu = (title, name, labels, chosen) => h('label', {}, title, h('select', { name },
+  [...labels].map(([value, label]) => h('option', { value, selected: value === chosen }, label))));
 
 function drawTotals(meter, totals) {
   const { starts, series } = totals;
@@ -175,7 +228,7 @@ function drawTotals(meter, totals) {
 
 // A meter can't select the events that lack a field, and the URL can't hold an empty text.
 const linkToGroup = ({ by }) => (texts) => texts.every(Boolean) &&
-  linkTo({ ...here(), event: '', ...Object.fromEntries(texts.map((text, i) => [keyOf(by[i]), text])) });
+  linkTo({ ...here(), event: '', debtors: '', ...Object.fromEntries(texts.map((text, i) => [keyOf(by[i]), text])) });
 
 function drawBalances(meter, rows, where, notes) {
   const isOne = Boolean(rows[0]?.allowances);
@@ -187,7 +240,7 @@ function drawBalances(meter, rows, where, notes) {
 }
 
 // notesOn explains what the totals leave out, so that none is silently incomplete.
-function notesOn({ by = [], grants }, { series, skipped, removed, erased, otherGroups, top, hasHolds }) {
+function notesOn({ name, by = [], grants, statements }, { series, skipped, removed, erased, otherGroups, top, hasHolds }) {
   const skip = ({ field, count, first_id: id }) => [
     grants && field === 'grants' ? `In the whole meter, ${several(count, 'stored grant')} couldn't be added to a balance, such as `
     : by.includes(field)
@@ -197,6 +250,8 @@ function notesOn({ by = [], grants }, { series, skipped, removed, erased, otherG
   ];
   return [
     !series.length && !grants && 'The meter has counted no such events.',
+    grants && !statements && ['This balance has the refund rule of version 0.5.0, and no months or history. ',
+      h('code', {}, `oncelog meter statement ${name}`), ' prints how to rebuild it.'],
     hasHolds && 'Held is reserved for work in progress. It counts against limits, but isn\'t part of the totals.',
     otherGroups > 0 && [`The table has no row of its own for ${several(otherGroups, 'smaller group')}. `, moreGroups(top)],
     ...skipped.map(skip),
@@ -207,7 +262,9 @@ function notesOn({ by = [], grants }, { series, skipped, removed, erased, otherG
 
 function submit(e) {
   e.preventDefault();
-  go(Object.fromEntries(new FormData(form)));
+  // A list of debtors would stay hidden behind the one group that is selected.
+  if (e.target.name === 'debtors') form.querySelectorAll('input').forEach((input) => { input.value = ''; });
+  go({ ...Object.fromEntries(new FormData(form)), before: '' });
   described = questionOf(here());
 }
 
@@ -215,12 +272,15 @@ form.addEventListener('submit', submit);
 form.addEventListener('change', submit);
 
 $('copy-meter').addEventListener('click', ({ target }) => {
-  if (drawn) copy(target, command(`meter show ${drawn.meter.name}`, drawn.params));
+  if (!drawn) return;
+  const { meter: { name }, params: { debtors, ...flags } } = drawn;
+  copy(target, command(debtors ? `meter statement ${name} --debtors` : `meter show ${name}`, flags));
 });
 
 $('download-meter').addEventListener('click', ({ target }) => {
   if (!drawn) return;
   const { meter: { name }, params } = drawn;
-  downloading.run((signal) => downloadCSV(target, `${name}.csv`, `meters/${name}/totals`, params, signal),
+  const path = `meters/${name}/${params.debtors ? 'statement' : 'totals'}`;
+  downloading.run((signal) => downloadCSV(target, `${name}.csv`, path, params, signal),
     (error) => showError(error.message));
 });

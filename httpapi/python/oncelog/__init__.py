@@ -17,6 +17,7 @@ from ._errors import (
 from ._events import Event, Receipt
 from ._hold import AsyncHold
 from ._queries import Totals
+from ._statements import History, HistoryLine, Statement, StatementRow, StatementTotals
 from ._types import Allowance, Row
 from ._version import __version__
 
@@ -31,11 +32,16 @@ __all__ = [
     "CursorAhead",
     "Error",
     "Event",
+    "History",
+    "HistoryLine",
     "Hold",
     "Invalid",
     "OverLimit",
     "Receipt",
     "Row",
+    "Statement",
+    "StatementRow",
+    "StatementTotals",
     "Totals",
     "Trimmed",
     "Unauthorized",

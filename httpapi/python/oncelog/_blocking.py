@@ -11,7 +11,11 @@ from ._events import Event, Receipt
 from ._hold import AsyncHold
 from ._queries import Pages, Totals
 from ._runtime import Threads, run
-from ._types import AggregateQuery, ConsumerSettings, EventsQuery, Limits, MeterQuery, Names, Payload, Time, Where
+from ._statements import History, Statement
+from ._types import (
+    AggregateQuery, ConsumerSettings, EventsQuery, HistoryQuery, Limits, MeterQuery, Names, Payload,
+    StatementQuery, Time, Where,
+)
 from ._worker import Stop
 
 if TYPE_CHECKING:
@@ -70,13 +74,15 @@ class Client:
     def create_meter(
         self, name: str, *, topics: Names, sum: str | None = None, by: Names | None = None,
         where: Where | None = None, window: str | None = None, zone: str | None = None, grants: str | None = None,
+        after: int | None = None,
     ) -> None:
         """Create a meter unless it exists, and wait until it has counted the stored events.
 
-        With the topic `grants`, it keeps balances. Raises Invalid if the meter has another definition.
+        With the topic `grants`, it keeps balances, which count the events after the position `after`, or else
+        from now on. Raises Invalid if the meter has another definition, or can't be built.
         """
         run(self._client.create_meter(
-            name, topics=topics, sum=sum, by=by, where=where, window=window, zone=zone, grants=grants))
+            name, topics=topics, sum=sum, by=by, where=where, window=window, zone=zone, grants=grants, after=after))
 
     def meter_totals(self, name: str, *, where: Where | None = None, **parameters: Unpack[MeterQuery]) -> Totals:
         """Read a meter's rows, with the parameters of GET /meters/{name}/totals, such as at="now" or held=True.
@@ -84,6 +90,21 @@ class Client:
         In where={"customer": "acme"}, a value is literal text, and a list means "one of these".
         """
         return run(self._client.meter_totals(name, where=where, **parameters))
+
+    def meter_statement(
+        self, name: str, *, where: Where | None = None, **parameters: Unpack[StatementQuery],
+    ) -> Statement:
+        """Read a month of a balance, such as month="2026-12". With debtors=True, only debtors get a row."""
+        return run(self._client.meter_statement(name, where=where, **parameters))
+
+    def meter_history(
+        self, name: str, *, where: Where | None = None, **parameters: Unpack[HistoryQuery],
+    ) -> History:
+        """Read how each event has changed the balance of the one group that `where` names.
+
+        order="-id" and limit=50 select the last 50 lines.
+        """
+        return run(self._client.meter_history(name, where=where, **parameters))
 
     def aggregate(
         self, *, topics: Names | None = None, where: Where | None = None, **parameters: Unpack[AggregateQuery],

@@ -15,7 +15,11 @@ from ._nodes import Nodes
 from ._queries import Pages, Totals, conditions, names, select
 from ._queue import Call
 from ._runtime import Runtime, Tasks
-from ._types import AggregateQuery, ConsumerSettings, EventsQuery, Limits, MeterQuery, Names, Payload, Time, Where
+from ._statements import History, Statement, read_history, read_statement
+from ._types import (
+    AggregateQuery, ConsumerSettings, EventsQuery, HistoryQuery, Limits, MeterQuery, Names, Payload,
+    StatementQuery, Time, Where,
+)
 from ._worker import Stop, Worker
 
 if TYPE_CHECKING:
@@ -57,10 +61,11 @@ class AsyncClient:
     async def create_meter(
         self, name: str, *, topics: Names, sum: str | None = None, by: Names | None = None,
         where: Where | None = None, window: str | None = None, zone: str | None = None, grants: str | None = None,
+        after: int | None = None,
     ) -> None:
         fields = dict(
             topics=names(topics), sum=sum, by=names(by), where=conditions(where), window=window, zone=zone,
-            grants=grants)
+            grants=grants, after=after)
         body = encode({field: value for field, value in fields.items() if value is not None})
         path, pause = f"/meters/{quote(name, safe='')}", 0.01
         while not await Call(self._nodes, "PUT", path, body).run(lambda meter: bool(loads(meter.content)["ready"])):
@@ -70,6 +75,18 @@ class AsyncClient:
     async def meter_totals(self, name: str, *, where: Where | None = None, **parameters: Unpack[MeterQuery]) -> Totals:
         path = f"/meters/{quote(name, safe='')}/totals"
         return await _queries.totals(self._nodes, path, {"where": conditions(where), **parameters})
+
+    async def meter_statement(
+        self, name: str, *, where: Where | None = None, **parameters: Unpack[StatementQuery],
+    ) -> Statement:
+        path = f"/meters/{quote(name, safe='')}/statement"
+        return await _queries.get(self._nodes, path, {"where": conditions(where), **parameters}).run(read_statement)
+
+    async def meter_history(
+        self, name: str, *, where: Where | None = None, **parameters: Unpack[HistoryQuery],
+    ) -> History:
+        path = f"/meters/{quote(name, safe='')}/history"
+        return await _queries.get(self._nodes, path, {"where": conditions(where), **parameters}).run(read_history)
 
     async def aggregate(
         self, *, topics: Names | None = None, where: Where | None = None, **parameters: Unpack[AggregateQuery],

@@ -25,7 +25,7 @@ HEDGING_DELAY = 0.8  # seconds until a silent node's request also goes to the ne
 _AVOID_SILENT = 60
 _MOST_ATTEMPTS = 3  # at the same time, unless there are more nodes
 _LINES = "application/x-ndjson"
-_SCAN = re.compile(r"/aggregate|/events.*[?&](where|search)=")
+_SCAN = re.compile(r"/aggregate|/meters/[^/]*/(history|statement)|/events.*[?&](where|search)=")
 
 _url = lru_cache(maxsize=64)(httpx.URL)  # Parsing a URL is a good part of a request's cost.
 

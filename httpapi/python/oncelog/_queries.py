@@ -37,8 +37,12 @@ class Totals(dict[str, Any]):
         return warnings
 
 
+def get(nodes: Nodes, path: str, parameters: Mapping[str, Any]) -> Call:
+    return Call(nodes, "GET", f"{path}?{_query(parameters)}")
+
+
 async def totals(nodes: Nodes, path: str, parameters: Mapping[str, Any]) -> Totals:
-    return await Call(nodes, "GET", f"{path}?{_query(parameters)}").run(_read_totals)
+    return await get(nodes, path, parameters).run(_read_totals)
 
 
 def _read_totals(response: httpx.Response) -> Totals:

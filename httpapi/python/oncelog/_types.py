@@ -46,6 +46,21 @@ class MeterQuery(_TotalsQuery, total=False):
     grouped: bool
 
 
+class StatementQuery(TypedDict, total=False):
+    month: str | None
+    debtors: bool
+    top: int | None
+    consistency: Literal["linearizable", "stale"] | None
+
+
+class HistoryQuery(TypedDict, total=False):
+    after: int | None
+    before: int | None
+    order: Literal["id", "-id"] | None
+    limit: int | None
+    consistency: Literal["linearizable", "stale"] | None
+
+
 class AggregateQuery(_ScanQuery, _TotalsQuery, total=False):
     sum: Names | None
     min: Names | None

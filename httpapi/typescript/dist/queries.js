@@ -5,12 +5,12 @@ import { parse, stringify } from "./json.js";
 import { Call } from "./queue.js";
 const PAGE_EVENTS = 200;
 const WAIT = 1; // seconds. While a node waits for events, it looks like a frozen one.
-/** @internal */
-export function totals(cluster, path, parameters) {
+/** @internal Reads a response that must have an array in the field `list`. */
+export function report(cluster, path, parameters, list = "rows") {
     return new Call(cluster, { method: "GET", path: `${path}?${queryOf(parameters)}` }).run(({ text }) => {
         const result = JSON.parse(text);
-        if (!Array.isArray(result.rows))
-            throw new Error("the response has no rows");
+        if (!Array.isArray(result[list]))
+            throw new Error(`the response has no ${list}`);
         return result;
     });
 }

@@ -102,6 +102,8 @@ export interface MeterDefinition {
     zone?: string | undefined;
     /** The topic of grants. With it, the meter keeps a balance for each group. */
     grants?: string | undefined;
+    /** A balance counts the events after this position. By default, it counts from its creation. */
+    after?: number | undefined;
 }
 export interface TotalsQuery {
     where?: Where | undefined;
@@ -189,6 +191,88 @@ export interface Totals {
     removed: number;
     erased: number;
     permalink?: string;
+}
+/** The parameters of GET /meters/{name}/statement. */
+export interface StatementQuery {
+    /** Such as "2026-12" or "last-month". The default is the current month. */
+    month?: string | undefined;
+    where?: Where | undefined;
+    /** Only groups with a debt get a row. The totals still cover all groups. */
+    debtors?: boolean | undefined;
+    /** With `debtors`, keeps only this many rows, starting with the largest debt. */
+    top?: number | undefined;
+    consistency?: "linearizable" | "stale" | undefined;
+}
+/** The amounts of a month. A negative credit is a debt. */
+export interface StatementFigures {
+    used: string;
+    refunded: string;
+    unmatched_refunds: string;
+    opening_credit: string;
+    credit_granted: string;
+    paid_by_credit: string;
+    closing_credit: string;
+    opening_allowances: string;
+    allowances_granted: string;
+    paid_by_allowances: string;
+    expired: string;
+    closing_allowances: string;
+}
+export interface StatementRow extends StatementFigures {
+    by?: Record<string, string | null>;
+}
+/** The sums of all groups that `where` selects. `closing_credit` is `outstanding_credit` minus `debts`. */
+export interface StatementTotals extends StatementFigures {
+    groups: number;
+    debtors: number;
+    outstanding_credit: string;
+    debts: string;
+}
+/** One month of a balance, with the API's field names. */
+export interface Statement {
+    log: string;
+    month: string;
+    zone: string;
+    /** Whether the month has ended, so that its figures are final. */
+    closed: boolean;
+    /** The month has the positions after `after`, up to and including `through`. */
+    after: number;
+    through: number;
+    rows: StatementRow[];
+    totals: StatementTotals;
+}
+/** The parameters of GET /meters/{name}/history. */
+export interface HistoryQuery {
+    where?: Where | undefined;
+    after?: number | undefined;
+    before?: number | undefined;
+    order?: "id" | "-id" | undefined;
+    limit?: number | undefined;
+    consistency?: "linearizable" | "stale" | undefined;
+}
+/** One event, with the credit and the balance right after it. */
+export interface HistoryLine {
+    id: number;
+    topic: string;
+    event_id: string;
+    timestamp: string;
+    kind: "grant" | "usage" | "refund";
+    /** Only the grant of an allowance has these two. */
+    starts?: string;
+    expires?: string;
+    amount: string;
+    paid_by_credit: string;
+    paid_by_allowances: string;
+    credit: string;
+    balance: string;
+}
+/** The events of one group of a balance. */
+export interface History {
+    log: string;
+    through: number;
+    /** Whether `limit` has left out lines. */
+    more: boolean;
+    lines: HistoryLine[];
 }
 /** The parameters of GET /events. */
 export interface EventsOptions {

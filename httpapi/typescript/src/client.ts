@@ -6,12 +6,13 @@ import { Hold } from "./hold.js";
 import { stringify } from "./json.js";
 import { nodesOf, Token } from "./node.js";
 import { complete, publish, publishBatch } from "./publish.js";
-import { conditions, events, names, select, totals } from "./queries.js";
+import { conditions, events, names, report, select } from "./queries.js";
 import { Call } from "./queue.js";
 import { settlementsOf } from "./settlements.js";
 import type {
-  AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, HoldOptions, MeterDefinition, MeterQuery,
-  NewEvent, Payload, PublishOptions, Receipt, SentEvent, StoredEvent, Totals,
+  AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions,
+  MeterDefinition, MeterQuery, NewEvent, Payload, PublishOptions, Receipt, SentEvent, Statement, StatementQuery,
+  StoredEvent, Totals,
 } from "./types.js";
 import { Worker } from "./worker.js";
 
@@ -57,7 +58,7 @@ export class Client {
   /**
    * Creates a meter unless it exists, and waits until it has counted the stored events.
    *
-   * Throws Invalid if the meter has another definition.
+   * Throws Invalid if the meter has another definition, or can't be built.
    */
   async createMeter(name: string, definition: MeterDefinition): Promise<void> {
     const { topics, by, where, ...others } = { ...definition };
@@ -70,13 +71,25 @@ export class Client {
   /** Reads a meter's rows. */
   async meterTotals(name: string, query: MeterQuery = {}): Promise<Totals> {
     const path = `/meters/${encodeURIComponent(name)}/totals`;
-    return totals(this.#cluster, path, { ...query, where: conditions(query.where) });
+    return report(this.#cluster, path, { ...query, where: conditions(query.where) });
+  }
+
+  /** Reads a month of a balance. */
+  async meterStatement(name: string, query: StatementQuery = {}): Promise<Statement> {
+    const path = `/meters/${encodeURIComponent(name)}/statement`;
+    return report(this.#cluster, path, { ...query, where: conditions(query.where) });
+  }
+
+  /** Reads how each event has changed the balance of the one group that `where` names. */
+  async meterHistory(name: string, query: HistoryQuery = {}): Promise<History> {
+    const path = `/meters/${encodeURIComponent(name)}/history`;
+    return report(this.#cluster, path, { ...query, where: conditions(query.where) }, "lines");
   }
 
   /** Scans events, and returns their totals. */
   async aggregate(query: AggregateQuery = {}): Promise<Totals> {
     const { topics, where, ...others } = query;
-    return totals(this.#cluster, "/aggregate", { ...select(topics), where: conditions(where), ...others });
+    return report(this.#cluster, "/aggregate", { ...select(topics), where: conditions(where), ...others });
   }
 
   /** Yields the events that match. If a node fails, it continues at another without a gap or a repetition. */

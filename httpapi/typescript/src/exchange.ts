@@ -6,7 +6,7 @@ import type { Queue } from "./queue.js";
 const HEDGING_DELAY = 800; // until a silent node's request also goes to the next node
 const AVOID_SILENT = 60_000;
 const MOST_ATTEMPTS = 3; // at the same time, unless there are more nodes
-const SCAN = /^\/aggregate|^\/events.*[?&](where|search)=/;
+const SCAN = /^\/aggregate|^\/meters\/[^/]*\/(history|statement)|^\/events.*[?&](where|search)=/;
 
 /** @internal What all calls of a client share. */
 export class Cluster {

@@ -4,16 +4,16 @@ import { Invalid } from "./errors.js";
 import { parse, stringify } from "./json.js";
 import type { Response } from "./node.js";
 import { Call } from "./queue.js";
-import type { EventsOptions, Names, StoredEvent, Totals, Where } from "./types.js";
+import type { EventsOptions, Names, StoredEvent, Where } from "./types.js";
 
 const PAGE_EVENTS = 200;
 const WAIT = 1; // seconds. While a node waits for events, it looks like a frozen one.
 
-/** @internal */
-export function totals(cluster: Cluster, path: string, parameters: object): Promise<Totals> {
+/** @internal Reads a response that must have an array in the field `list`. */
+export function report<T>(cluster: Cluster, path: string, parameters: object, list = "rows"): Promise<T> {
   return new Call(cluster, { method: "GET", path: `${path}?${queryOf(parameters)}` }).run(({ text }) => {
     const result = JSON.parse(text);
-    if (!Array.isArray(result.rows)) throw new Error("the response has no rows");
+    if (!Array.isArray(result[list])) throw new Error(`the response has no ${list}`);
     return result;
   });
 }

@@ -1,5 +1,5 @@
 import { Hold } from "./hold.js";
-import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, HoldOptions, MeterDefinition, MeterQuery, NewEvent, Payload, PublishOptions, Receipt, StoredEvent, Totals } from "./types.js";
+import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions, MeterDefinition, MeterQuery, NewEvent, Payload, PublishOptions, Receipt, Statement, StatementQuery, StoredEvent, Totals } from "./types.js";
 /**
  * A client for a cluster. Create one, and share it.
  *
@@ -24,11 +24,15 @@ export declare class Client {
     /**
      * Creates a meter unless it exists, and waits until it has counted the stored events.
      *
-     * Throws Invalid if the meter has another definition.
+     * Throws Invalid if the meter has another definition, or can't be built.
      */
     createMeter(name: string, definition: MeterDefinition): Promise<void>;
     /** Reads a meter's rows. */
     meterTotals(name: string, query?: MeterQuery): Promise<Totals>;
+    /** Reads a month of a balance. */
+    meterStatement(name: string, query?: StatementQuery): Promise<Statement>;
+    /** Reads how each event has changed the balance of the one group that `where` names. */
+    meterHistory(name: string, query?: HistoryQuery): Promise<History>;
     /** Scans events, and returns their totals. */
     aggregate(query?: AggregateQuery): Promise<Totals>;
     /** Yields the events that match. If a node fails, it continues at another without a gap or a repetition. */

@@ -50,7 +50,7 @@ class Client {
     /**
      * Creates a meter unless it exists, and waits until it has counted the stored events.
      *
-     * Throws Invalid if the meter has another definition.
+     * Throws Invalid if the meter has another definition, or can't be built.
      */
     async createMeter(name, definition) {
         const { topics, by, where, ...others } = { ...definition };
@@ -63,12 +63,22 @@ class Client {
     /** Reads a meter's rows. */
     async meterTotals(name, query = {}) {
         const path = `/meters/${encodeURIComponent(name)}/totals`;
-        return (0, queries_js_1.totals)(this.#cluster, path, { ...query, where: (0, queries_js_1.conditions)(query.where) });
+        return (0, queries_js_1.report)(this.#cluster, path, { ...query, where: (0, queries_js_1.conditions)(query.where) });
+    }
+    /** Reads a month of a balance. */
+    async meterStatement(name, query = {}) {
+        const path = `/meters/${encodeURIComponent(name)}/statement`;
+        return (0, queries_js_1.report)(this.#cluster, path, { ...query, where: (0, queries_js_1.conditions)(query.where) });
+    }
+    /** Reads how each event has changed the balance of the one group that `where` names. */
+    async meterHistory(name, query = {}) {
+        const path = `/meters/${encodeURIComponent(name)}/history`;
+        return (0, queries_js_1.report)(this.#cluster, path, { ...query, where: (0, queries_js_1.conditions)(query.where) }, "lines");
     }
     /** Scans events, and returns their totals. */
     async aggregate(query = {}) {
         const { topics, where, ...others } = query;
-        return (0, queries_js_1.totals)(this.#cluster, "/aggregate", { ...(0, queries_js_1.select)(topics), where: (0, queries_js_1.conditions)(where), ...others });
+        return (0, queries_js_1.report)(this.#cluster, "/aggregate", { ...(0, queries_js_1.select)(topics), where: (0, queries_js_1.conditions)(where), ...others });
     }
     /** Yields the events that match. If a node fails, it continues at another without a gap or a repetition. */
     events(options = {}) {

@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.conditions = exports.select = exports.names = exports.events = exports.totals = void 0;
+exports.conditions = exports.select = exports.names = exports.events = exports.report = void 0;
 // Reads totals and events.
 const exchange_js_1 = require("./exchange.js");
 const errors_js_1 = require("./errors.js");
@@ -8,16 +8,16 @@ const json_js_1 = require("./json.js");
 const queue_js_1 = require("./queue.js");
 const PAGE_EVENTS = 200;
 const WAIT = 1; // seconds. While a node waits for events, it looks like a frozen one.
-/** @internal */
-function totals(cluster, path, parameters) {
+/** @internal Reads a response that must have an array in the field `list`. */
+function report(cluster, path, parameters, list = "rows") {
     return new queue_js_1.Call(cluster, { method: "GET", path: `${path}?${queryOf(parameters)}` }).run(({ text }) => {
         const result = JSON.parse(text);
-        if (!Array.isArray(result.rows))
-            throw new Error("the response has no rows");
+        if (!Array.isArray(result[list]))
+            throw new Error(`the response has no ${list}`);
         return result;
     });
 }
-exports.totals = totals;
+exports.report = report;
 /** @internal Follows the links between pages. A link is valid at every node, and notices a restored log. */
 async function* events(cluster, options) {
     const { topics, where, eventId, limit, follow, signal, ...others } = options;

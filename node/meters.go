@@ -13,7 +13,7 @@ import (
 func (n *Node) newMetering() *metering.Service {
 	return &metering.Service{
 		Cluster: n.asCluster(), Node: delegate{n}, Store: n.group.Store, Runner: n.aggregations,
-		Logger: n.config.Logger.With("component", "meters"),
+		Logger: n.config.Logger.With("component", "meters"), Clock: n.config.Clock, LogTime: n.group.FSM.ProcessedAt,
 	}
 }
 
@@ -34,8 +34,9 @@ func (d delegate) Tick() (tick uint64, leads bool) {
 //
 // The error is an [oncelog.ErrInvalid] if the definition is invalid or there are already
 // [oncelog.MaxMeters], and an [oncelog.ErrFixed] if the meter has another definition. It's an
-// [oncelog.ErrRefused] if the topic of grants has had events, or belongs to another meter. Like the other
-// methods for meters, it returns an [oncelog.ErrNotReady] while a node runs a version without them.
+// [oncelog.ErrRefused] if a balance can't be built, or if it has no [oncelog.Meter.After] although its topic of
+// grants has had events or belongs to another meter. Like the other methods for meters, it
+// returns an [oncelog.ErrNotReady] while a node runs a version without them.
 func (n *Node) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.MeterStatus, created bool, err error) {
 	return n.meters.CreateMeter(ctx, m)
 }

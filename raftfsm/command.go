@@ -58,10 +58,13 @@ const (
 	KindHolds Kind = 10
 	// KindBalances is a KindHolds that may also create a meter with grants.
 	KindBalances Kind = 11
+	// KindStatements is a KindBalances that may also create a balance with statements, and build it from
+	// stored events.
+	KindStatements Kind = 12
 
 	// LatestKind is the latest kind that this program understands. Nodes exchange it, because a
 	// leader must not write a kind at which another node would stop.
-	LatestKind = KindBalances
+	LatestKind = KindStatements
 )
 
 // The layout of a command, in big endian:

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
@@ -261,6 +262,10 @@ func (f *FSM) State() (store.State, Digest) {
 // Cluster returns the id of the cluster that the log belongs to, or uuid.Nil if no leader's first
 // command has been applied yet.
 func (f *FSM) Cluster() uuid.UUID { return f.shown.Load().cluster }
+
+// ProcessedAt returns the latest time that a leader has stamped on an applied entry. The store has all events
+// with an earlier processed_at.
+func (f *FSM) ProcessedAt() time.Time { return time.Unix(0, f.shown.Load().clock) }
 
 // Configuration returns the Raft configuration at the applied index.
 func (f *FSM) Configuration() raft.Configuration {

@@ -102,6 +102,9 @@ var traces = map[Kind]func(*machine) bool{
 	},
 	KindHolds:    func(m *machine) bool { return m.usesHolds },
 	KindBalances: func(m *machine) bool { return slices.ContainsFunc(m.meters.All, (*meter.Meter).IsBalance) },
+	KindStatements: func(m *machine) bool {
+		return slices.ContainsFunc(m.meters.All, func(m *meter.Meter) bool { return m.Statements })
+	},
 }
 
 // Uses reports whether the state shows that a kind of command is in use. A node that doesn't know

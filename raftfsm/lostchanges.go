@@ -60,7 +60,7 @@ func (o *Operation) describe(meters meter.Set) (text string, position uint64) {
 		return describeRule(rule), 0
 	case CreateMeter:
 		m, _ := meter.Decode(0, o.Argument)
-		if m.IsBalance() {
+		if m.IsBalance() && m.After == nil {
 			return fmt.Sprintf("create the meter %q, before you copy any of its grants from %q", m.Name, m.Grants), 0
 		}
 		return fmt.Sprintf("create the meter %q", m.Name), 0

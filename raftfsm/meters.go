@@ -64,11 +64,16 @@ func checkMeter(o *Operation) error {
 	if m.IsBalance() { // earlier versions would take it for a plain meter
 		o.kind = KindBalances
 	}
+	if m.Statements { // earlier versions would apply their own rule for refunds
+		o.kind = KindStatements
+	}
 	return nil
 }
 
 func (d *draft) createMeter(o *Operation) {
 	m, _ := meter.Decode(d.meters.Last+1, o.Argument) // check has accepted it
+	// Whoever names a position knows that the topic of grants is in use.
+	needsNewTopic := m.IsBalance() && m.After == nil
 	switch existing := d.meters.Named(m.Name); {
 	case existing != nil && existing.CountsLike(m):
 		d.result = 0
@@ -76,9 +81,9 @@ func (d *draft) createMeter(o *Operation) {
 		d.reject(ErrMeterFixed)
 	case len(d.meters.All) >= maxMeters:
 		d.reject(ErrTooManyMeters)
-	case m.IsBalance() && slices.ContainsFunc(d.meters.All, func(other *meter.Meter) bool { return other.Grants == m.Grants }):
+	case needsNewTopic && slices.ContainsFunc(d.meters.All, func(other *meter.Meter) bool { return other.Grants == m.Grants }):
 		d.reject(ErrGrantsTaken)
-	case m.IsBalance() && d.hasTopic(m.Grants):
+	case needsNewTopic && d.hasTopic(m.Grants):
 		d.reject(ErrGrantsStored)
 	default:
 		d.usesHolds = d.usesHolds || m.IsBalance()

@@ -78,7 +78,7 @@ func (r *Runner) Run(
 	case lacks:
 		totals.Warnings = append(totals.Warnings, oncelog.RemovedWarning(totals.Removed))
 	}
-	return use(totals, r.memory.limitingGarbage(result.Rows()))
+	return use(totals, limitingGarbage(r.memory, result.Rows()))
 }
 
 // job is one aggregation in progress.

@@ -4,8 +4,6 @@ import (
 	"iter"
 	"runtime"
 	"runtime/metrics"
-
-	"github.com/oncelog/oncelog"
 )
 
 const (
@@ -36,8 +34,8 @@ func (m *memory) limitGarbage() {
 }
 
 // limitingGarbage yields the rows, whose texts become garbage, too.
-func (m *memory) limitingGarbage(rows iter.Seq[oncelog.Row]) iter.Seq[oncelog.Row] {
-	return func(yield func(oncelog.Row) bool) {
+func limitingGarbage[Row any](m *memory, rows iter.Seq[Row]) iter.Seq[Row] {
+	return func(yield func(Row) bool) {
 		n := 0
 		for row := range rows {
 			if n++; n%rowsPerCheck == 0 {

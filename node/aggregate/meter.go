@@ -68,7 +68,7 @@ func (r *Runner) RunMeter(
 		return err
 	}
 	totals.Through, totals.Skipped, totals.Removed, totals.Erased = last, status.Skipped, status.Removed, status.Erased
-	return use(totals, r.memory.limitingGarbage(result.Rows()))
+	return use(totals, limitingGarbage(r.memory, result.Rows()))
 }
 
 func describeAllowances(b *meter.Balance, at time.Time) (all []oncelog.Allowance) {

@@ -11,7 +11,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// This file has all rules of balances, in the order of docs/balances.md. Every node applies them to every
+// This file has the rules of balances, to which an [Account] adds its own. Every node applies them to every
 // event, so they are a format, and must never change.
 
 // Balance is what one group has been granted, and how its usage was paid.
@@ -117,6 +117,8 @@ func (b *Balance) Use(amount query.Amount, at time.Time) {
 
 // refund undoes Use, in reverse order. The credit comes first, but only gets what it has paid within the
 // valid periods. Otherwise, each refund would turn an allowance that expires into credit that doesn't.
+//
+// Where allowances overlap, that can still happen. So only balances without [Meter.Statements] use this rule.
 func (b *Balance) refund(amount query.Amount, at time.Time) {
 	var overage query.Amount
 	for i := range b.Allowances {

@@ -96,16 +96,25 @@ func (a *Allowance) AppendValue(dst []byte) []byte {
 	return appendAmount(appendAmount(appendAmount(dst, a.Granted), a.Used), a.Overage)
 }
 
-// ParseAllowance decodes an archived allowance from the period in its key, and its value.
-func ParseAllowance(period, value []byte) (Allowance, error) {
-	if len(period) != PeriodBytes {
-		return Allowance{}, errBalance
+// ParsePeriod decodes what [Period.AppendKey] appends.
+func ParsePeriod(key []byte) (Period, error) {
+	if len(key) != PeriodBytes {
+		return Period{}, errBalance
 	}
 	parse := func(b []byte) time.Time {
 		return timeOf(binary.BigEndian.Uint64(b), uint64(binary.BigEndian.Uint32(b[8:])))
 	}
+	return Period{parse(key[PeriodBytes/2:]), parse(key)}, nil
+}
+
+// ParseAllowance decodes an archived allowance from the period in its key, and its value.
+func ParseAllowance(period, value []byte) (Allowance, error) {
+	p, err := ParsePeriod(period)
+	if err != nil {
+		return Allowance{}, err
+	}
 	d := valueDecoder{rest: value}
-	a := Allowance{Period{parse(period[PeriodBytes/2:]), parse(period)}, d.amount(), d.amount(), d.amount()}
+	a := Allowance{p, d.amount(), d.amount(), d.amount()}
 	return a, d.err
 }
 

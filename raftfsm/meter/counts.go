@@ -10,11 +10,12 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// Counts is the state of a meter other than its rows. The store keeps its fields in this order, each as
+// Counts is the state of a meter other than its rows. The store keeps its numbers in this order, each as
 // a big endian u64.
 type Counts struct {
 	// Earlier is the last position before the meter was created. Later events are counted as they are
-	// stored. Those up to Earlier are counted in steps, and Cursor is the last one so far.
+	// stored. Those up to Earlier are counted in steps, and Cursor is the last one so far. While a
+	// balance is being built, each step moves Earlier to the end of the log.
 	//
 	// Invariant: Cursor is at most Earlier, so no event is counted in both ways.
 	Earlier, Cursor uint64
@@ -23,7 +24,7 @@ type Counts struct {
 	// step found erased.
 	Unseen, Erased uint64
 	Refused        uint64
-	// RowsHash is the sum of the hashes of the meter's rows, and of its archived allowances.
+	// RowsHash is the sum of the hashes of the meter's rows, and of their archived allowances, spans and months.
 	RowsHash uint64
 	// NoAmount counts the events without a number to add, and Overlong those that were left out because
 	// of each field to group by.
@@ -32,6 +33,8 @@ type Counts struct {
 	// SkippedGrants counts the grants that a balance couldn't count. The store leaves it out while it's zero,
 	// so the counts of a plain meter are those that earlier versions write.
 	SkippedGrants skipped
+	// Progress is left out too if it's zero. Otherwise, the store keeps both.
+	Progress Progress
 }
 
 type skipped struct{ Count, FirstID uint64 }
@@ -46,6 +49,9 @@ func (s *skipped) add(count, id uint64) {
 
 // IsReady reports whether the meter has counted all earlier events.
 func (c *Counts) IsReady() bool { return c.Cursor == c.Earlier }
+
+// IsCounting reports whether the meter isn't ready, but will be.
+func (c *Counts) IsCounting() bool { return !c.IsReady() && c.Progress.Phase != Failed }
 
 // Count adds the event at a position to its row, and notes what it lacks. If the event has an overlong
 // text, it has no row, and row is nil.
@@ -63,25 +69,45 @@ func (c *Counts) Count(id uint64, r *query.Reading, row *Row) {
 // SkipGrant notes that the grant at a position hasn't changed any balance.
 func (c *Counts) SkipGrant(id uint64) { c.SkippedGrants.add(1, id) }
 
+// numbers returns the fields before Progress, in the order of the encoding.
+func (c *Counts) numbers() []*uint64 {
+	numbers := []*uint64{
+		&c.Earlier, &c.Cursor, &c.Unseen, &c.Erased, &c.Refused, &c.RowsHash, &c.NoAmount.Count, &c.NoAmount.FirstID,
+	}
+	for i := range c.Overlong {
+		numbers = append(numbers, &c.Overlong[i].Count, &c.Overlong[i].FirstID)
+	}
+	return append(numbers, &c.SkippedGrants.Count, &c.SkippedGrants.FirstID)
+}
+
 // Encode returns the format of the store.
 func (c *Counts) Encode() []byte {
-	numbers := []uint64{
-		c.Earlier, c.Cursor, c.Unseen, c.Erased, c.Refused, c.RowsHash, c.NoAmount.Count, c.NoAmount.FirstID,
+	data := make([]byte, 0, 192+len(c.Progress.ends))
+	for _, n := range c.numbers() {
+		data = binary.BigEndian.AppendUint64(data, *n)
 	}
-	for _, s := range c.Overlong {
-		numbers = append(numbers, s.Count, s.FirstID)
+	switch {
+	case c.Progress.Phase != 0:
+		return c.Progress.appendTo(data)
+	case c.SkippedGrants.Count == 0:
+		return data[:len(data)-2*8]
 	}
-	if s := c.SkippedGrants; s.Count > 0 {
-		numbers = append(numbers, s.Count, s.FirstID)
-	}
-	data, _ := binary.Append(nil, binary.BigEndian, numbers) // it only fails for other types
 	return data
 }
 
 // DecodeCounts decodes what Encode returns.
 func DecodeCounts(data []byte) (c Counts, err error) {
-	padded := slices.Concat(data, make([]byte, binary.Size(c.SkippedGrants)))
-	if _, err := binary.Decode(padded, binary.BigEndian, &c); err != nil || len(c.Encode()) != len(data) || c.Cursor > c.Earlier {
+	rest := data
+	for _, n := range c.numbers() {
+		if len(rest) >= 8 {
+			*n = binary.BigEndian.Uint64(rest)
+			rest = rest[8:]
+		}
+	}
+	if len(rest) > 0 {
+		c.Progress, err = parseProgress(rest)
+	}
+	if err != nil || len(c.Encode()) != len(data) || c.Cursor > c.Earlier {
 		return c, fmt.Errorf("%w: the counts of a meter are %x", oncelog.ErrCorrupt, data)
 	}
 	return c, nil
@@ -93,12 +119,30 @@ type State struct {
 	Counts
 }
 
+// CountsAfter returns the position after which the meter counts events.
+func (s *State) CountsAfter() uint64 {
+	if s.IsBalance() && !s.Statements {
+		return s.Earlier
+	}
+	return s.Progress.Start
+}
+
+// Failure returns [oncelog.MeterStatus.Failure].
+func (s *State) Failure() string {
+	if s.Progress.Phase != Failed {
+		return ""
+	}
+	return fmt.Sprintf("the balance %s can't be built, because retention has removed events of its topics or grants "+
+		"after position %d; remove it, create it after a later position, and grant the opening amounts", s.Name, s.Cursor)
+}
+
 // Status returns the state as users see it.
 func (s *State) Status() oncelog.MeterStatus {
 	status := oncelog.MeterStatus{
 		Meter: s.Meter.Meter, Ready: s.IsReady(), Earlier: s.Earlier, Examined: s.Cursor, Refused: s.Refused,
-		Erased: s.Erased,
+		Erased: s.Erased, CountsAfter: s.CountsAfter(), Statements: s.Statements, Failure: s.Failure(),
 	}
+	status.After = nil // a position means nothing in another log, to which a program may copy the definition
 	status.Topics, status.Where, status.By = slices.Clone(s.Topics), slices.Clone(s.Where), slices.Clone(s.By)
 	if status.Ready {
 		status.Removed = s.Unseen

@@ -22,6 +22,8 @@ type Meter struct {
 	Plan     *query.MeterPlan
 	// GrantPlan reads the grants of a balance. It's nil for a plain meter.
 	GrantPlan *query.MeterPlan
+	// Statements means that each group of a balance has an [Account]. Otherwise, it only has a [Balance].
+	Statements bool
 	// Definition is the result of [Define].
 	Definition []byte
 }
@@ -37,11 +39,19 @@ type definition struct {
 	Zone    string         `json:"zone"`
 	Offsets []query.Offset `json:"offsets"`
 	Grants  string         `json:"grants,omitempty"`
+
+	Statements bool    `json:"statements,omitempty"`
+	After      *uint64 `json:"after,omitempty"`
 }
 
 // Define checks a meter, and encodes it with this machine's rules for its zone. The error is an
-// [*oncelog.ValidationError].
-func Define(m *oncelog.Meter) ([]byte, error) {
+// [*oncelog.ValidationError]. A balance only gets [Meter.Statements] if it has After, which requires them.
+func Define(m *oncelog.Meter) ([]byte, error) { return define(m, m.After != nil) }
+
+// DefineWithStatements is like [Define], but every balance gets [Meter.Statements].
+func DefineWithStatements(m *oncelog.Meter) ([]byte, error) { return define(m, m.IsBalance()) }
+
+func define(m *oncelog.Meter, statements bool) ([]byte, error) {
 	if err := m.Validate(); err != nil {
 		return nil, err
 	}
@@ -59,6 +69,7 @@ func Define(m *oncelog.Meter) ([]byte, error) {
 	return json.Marshal(definition{
 		Name: m.Name, Topics: m.Topics, Where: m.Where, Sum: m.Sum, By: m.By, Grants: m.Grants,
 		Window: oncelog.WindowName(m.Window), Zone: zone.String(), Offsets: query.OffsetsOf(zone),
+		Statements: statements, After: m.After,
 	})
 }
 
@@ -74,10 +85,13 @@ func Decode(number uint32, data []byte) (*Meter, error) {
 	if err := json.Unmarshal(data, &d); err != nil {
 		return nil, fmt.Errorf("the definition of a meter: %w", err)
 	}
-	m := &Meter{Number: number, Definition: slices.Clone(data), Meter: oncelog.Meter{
+	m := &Meter{Number: number, Statements: d.Statements, Definition: slices.Clone(data), Meter: oncelog.Meter{
 		Name: d.Name, Topics: d.Topics, Where: d.Where, Sum: d.Sum, By: d.By, Window: d.Window, Zone: d.Zone,
-		Grants: d.Grants,
+		Grants: d.Grants, After: d.After,
 	}}
+	if d.Statements && !m.IsBalance() || d.After != nil && !d.Statements {
+		return nil, fmt.Errorf("the meter %q: after needs statements, and statements need grants", d.Name)
+	}
 	err := m.Validate()
 	if err == nil && d.Window != oncelog.WindowName(d.Window) { // all versions must accept the same definitions
 		err = fmt.Errorf("the window %q isn't a name", d.Window)
@@ -98,8 +112,12 @@ func Decode(number uint32, data []byte) (*Meter, error) {
 }
 
 // CountsLike reports whether two meters have the same definition. The order of topics and conditions
-// doesn't matter, and neither does an update of the zone's rules.
+// doesn't matter, and neither does an update of the zone's rules. Services repeat their definition at each
+// start, so if other has no After, it matches a balance with any, with or without statements.
 func (m *Meter) CountsLike(other *Meter) bool {
+	if other.After != nil && (m.After == nil || *m.After != *other.After) {
+		return false
+	}
 	return haveSameTexts(m.Topics, other.Topics) && haveSameTexts(m.Where, other.Where) && m.Sum == other.Sum &&
 		slices.Equal(m.By, other.By) && m.Window == other.Window && m.Zone == other.Zone && m.Grants == other.Grants
 }

@@ -18,6 +18,8 @@ type Row struct {
 	Total query.Amount
 	// Balance is set when the row of a balance is read for a query. It's only valid as long as the row's group.
 	Balance *Balance
+	// Account is set with Balance if the meter has [Meter.Statements].
+	Account *Account
 }
 
 // Add adds an event to the row.

@@ -44,6 +44,14 @@ func (a Amount) Minus(b Amount) Amount { return Amount{a.d.plus(b.d.negated())} 
 // Exceeds reports whether a is greater than b.
 func (a Amount) Exceeds(b Amount) bool { return a.d.compare(b.d) > 0 }
 
+// IsZero reports whether a is 0.
+func (a Amount) IsZero() bool {
+	if a.d.wide == nil {
+		return a.d.narrow == int128{}
+	}
+	return a.d.scaled().Sign() == 0
+}
+
 // Min returns the smaller of a and b.
 func (a Amount) Min(b Amount) Amount {
 	if a.Exceeds(b) {

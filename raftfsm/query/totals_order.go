@@ -36,7 +36,7 @@ const (
 func (t *table) sorted() (rows []sortedRow, otherGroups uint64) {
 	rows = make([]sortedRow, t.rows.len)
 	for i := range rows {
-		rows[i] = sortedRow{window: t.windowOf(i), lead: leadOf(t.groupOf(i)), number: uint32(i)}
+		rows[i] = sortedRow{window: t.windowOf(i), lead: Group(t.groupOf(i)).Lead(), number: uint32(i)}
 	}
 	if p := t.plan; p.empty == nil && p.window.period != noWindow && slices.Contains(p.functions, held) {
 		// A window that has only holds is an empty one.
@@ -89,8 +89,9 @@ func (t *table) keepTop(rows []sortedRow) (kept []sortedRow, otherGroups uint64)
 // to 0, so a text comes before the texts that continue it. nullText becomes the greatest byte.
 func sortable(c byte) byte { return c + 1 }
 
-func leadOf(texts []byte) (lead uint64) {
-	for i, c := range texts[:min(len(texts), 8)] {
+// Lead returns the start of the texts as a number. Groups with different leads are sorted like these.
+func (g Group) Lead() (lead uint64) {
+	for i, c := range g[:min(len(g), 8)] {
 		lead |= uint64(sortable(c)) << (56 - 8*i)
 	}
 	return lead
@@ -100,10 +101,14 @@ func (t *table) compareGroups(a, b sortedRow) int {
 	if a.lead != b.lead {
 		return cmp.Compare(a.lead, b.lead)
 	}
-	x, y := t.groupOf(int(a.number)), t.groupOf(int(b.number))
-	for i := range min(len(x), len(y)) { // with the same number of texts, neither is a prefix of the other
-		if x[i] != y[i] {
-			return cmp.Compare(sortable(x[i]), sortable(y[i]))
+	return Group(t.groupOf(int(a.number))).Compare(t.groupOf(int(b.number)))
+}
+
+// Compare orders the groups of a result by their texts.
+func (g Group) Compare(other Group) int {
+	for i := range min(len(g), len(other)) { // with the same number of texts, neither is a prefix of the other
+		if g[i] != other[i] {
+			return cmp.Compare(sortable(g[i]), sortable(other[i]))
 		}
 	}
 	return 0

@@ -141,6 +141,9 @@ func (t *table) groupOf(row int) []byte {
 	return t.rows.key(row)[windowKeyLen:]
 }
 
+// AppendValues appends the texts in the form of [oncelog.Row.By].
+func (g Group) AppendValues(dst []oncelog.Value) []oncelog.Value { return appendTexts(dst, g) }
+
 func appendTexts(dst []oncelog.Value, group []byte) []oncelog.Value {
 	for len(group) > 0 {
 		end := bytes.IndexByte(group, endOfText)

@@ -16,9 +16,9 @@ var ErrFormat = errors.New("unknown format version")
 
 // appliedStateVersion is the version of the whole key space.
 // A store changes to extendedVersion with its first schema or erasure, to meteredVersion with its
-// first meter, to filteredVersion with [Step.Filters], to holdsVersion with [Step.Holds], and to
-// balancesVersion with its first balance. Earlier versions would ignore those, so they must not open the
-// store after that.
+// first meter, to filteredVersion with [Step.Filters], to holdsVersion with [Step.Holds], to
+// balancesVersion with its first balance, and to statementsVersion with the first one that has statements.
+// Earlier versions would ignore those, so they must not open the store after that.
 const (
 	appliedStateVersion = 3
 	extendedVersion     = 4
@@ -26,11 +26,12 @@ const (
 	filteredVersion     = 6
 	holdsVersion        = 7
 	balancesVersion     = 8
+	statementsVersion   = 9
 )
 
 // appliedStateLen is the length of an encoded appliedState:
 //
-//	 0  u8       version, 3 to 8
+//	 0  u8       version, 3 to 9
 //	 1  2 × u64  log index, term
 //	17  4 × u64  received, unique, duplicates, conflicts
 //	49  u64      blocks
@@ -56,8 +57,10 @@ type appliedState struct {
 	// hashes of all definitions, counts and keys of refused events. The counts include the rows' hashes.
 	lastMeter, meters uint64
 	holds             holdsState
-	// balances means that the version is balancesVersion. It requires holds.used.
+	// balances means that the version is at least balancesVersion. It requires holds.used.
 	balances bool
+	// statements means that the version is statementsVersion. It requires balances.
+	statements bool
 }
 
 // appendMeters appends what version 5 adds to the applied state and to its hashes.
@@ -96,6 +99,9 @@ func (a *appliedState) encode() []byte {
 	if a.balances {
 		b[0] = balancesVersion
 	}
+	if a.statements {
+		b[0] = statementsVersion
+	}
 	return b
 }
 
@@ -108,11 +114,12 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 		return a, fmt.Errorf("%w %d, from before the first release; this program knows %d and converts no older one",
 			ErrFormat, value[0], appliedStateVersion)
 	}
-	if value[0] > balancesVersion {
+	if value[0] > statementsVersion {
 		return a, fmt.Errorf("%w %d; this program knows %d to %d",
-			ErrFormat, value[0], appliedStateVersion, balancesVersion)
+			ErrFormat, value[0], appliedStateVersion, statementsVersion)
 	}
 	a.balances = value[0] >= balancesVersion
+	a.statements = value[0] >= statementsVersion
 	// Each version only appends to the one before, so the newest part is decoded and cut off first.
 	if a.holds.used = value[0] >= holdsVersion; a.holds.used {
 		if len(value) != meteredStateLen+holdsStateLen {

@@ -10,7 +10,8 @@ import (
 // only carries the range. Each node reads the events from its own blocks.
 type Backfill struct {
 	Meter uint32
-	// After and Through are the last position before the range, and the last one in it.
+	// After and Through are the last position before the range, and the last one in it. For a balance, Through
+	// may be beyond the end of the log, to include the events that arrive before the step is applied.
 	After, Through uint64
 }
 
@@ -56,7 +57,13 @@ func (t *txn) backfill(step Backfill) error {
 	// The meter may have been removed since the step was planned. The events before a new meter may not be in
 	// the database yet; all nodes agree on isNew, because the entry that creates a meter ends its
 	// transaction. And a cursor that moved back, or beyond Earlier, would count events twice.
-	if m == nil || m.isNew || step.After != m.Cursor || step.Through <= m.Cursor || step.Through > m.Earlier {
+	if m == nil || m.isNew || step.After != m.Cursor || step.Through <= m.Cursor || !m.IsCounting() {
+		return nil
+	}
+	if m.IsBalance() {
+		return t.build(m, step.Through)
+	}
+	if step.Through > m.Earlier {
 		return nil
 	}
 	m.Cursor = step.Through

@@ -27,8 +27,8 @@ func (s *Store) TryGrants(
 	// The keys and the balances must come from one commit. Otherwise, the retry of a grant that is just being
 	// stored would count twice, or not at all.
 	_, err = iterate(gen.db, &pebble.IterOptions{}, func(it *pebble.Iterator) (none struct{}, err error) {
-		t := grantTrial{meter: m, now: now, reject: reject, it: it, allowances: allowancesAt(it)}
-		defer t.allowances.close()
+		t := grantTrial{meter: m, now: now, reject: reject, it: it, archive: archiveAt(it)}
+		defer t.archive.close()
 		s.stateMu.RLock()
 		t.topic, t.hasTopic = s.topicIDs[m.Grants]
 		s.stateMu.RUnlock()
@@ -53,8 +53,8 @@ type grantTrial struct {
 	topic    uint32
 	hasTopic bool
 
-	it         *pebble.Iterator
-	allowances allowanceReader
+	it      *pebble.Iterator
+	archive archiveReader
 	// err is the first error of reading.
 	err error
 }
@@ -104,13 +104,13 @@ func (t *grantTrial) isStored(e *oncelog.Event) bool {
 
 // tryGroup adds grants to a copy of a row's balance, in order.
 func (t *grantTrial) tryGroup(row []byte, grants []triedGrant) {
-	var b openBalance
+	b := openBalance{isAccount: t.meter.Statements}
 	if value := t.get(row); value != nil {
 		_, t.err = b.parse(value)
 	}
 	for i := 0; i < len(grants) && t.err == nil; i++ {
 		g := &grants[i]
-		if t.err = t.allowances.fetchForGrant(&b, row, &g.Grant); t.err != nil {
+		if t.err = t.archive.fetchForGrant(&b, row, &g.Grant); t.err != nil {
 			return
 		}
 		if fault := b.Grant(g.Grant, t.now); fault != nil {

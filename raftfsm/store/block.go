@@ -379,7 +379,9 @@ const (
 	kindMeta      = 'm'
 	kindTime      = 'o'
 	kindPurge     = 'p'
+	kindSpan      = 'q'
 	kindRow       = 'r'
+	kindMonth     = 's'
 	kindTopic     = 't'
 )
 

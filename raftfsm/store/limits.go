@@ -46,6 +46,10 @@ func (t *txn) nextLimits(batch *meter.Limits) []meter.Limit {
 func (t *txn) measure(r rawRecord) {
 	r.view(0, &t.meters.event)
 	for _, m := range t.meters.all {
+		if m.ignoresNewEvents() {
+			m.takes, m.row = false, nil
+			continue
+		}
 		t.read(m, &t.meters.event)
 	}
 }
@@ -76,12 +80,8 @@ func (t *txn) admit(id uint64, r rawRecord, limits []meter.Limit, processedAt in
 	}
 	for _, m := range t.meters.all {
 		t.count(m, id)
-		switch {
-		case !m.IsBalance():
-		case m.row != nil: // the meter has counted the event, so it's usage
-			t.pay(m, time.Unix(0, processedAt))
-		case m.Grants == string(t.meters.event.Topic):
-			t.grant(m, id, time.Unix(0, processedAt))
+		if m.IsBalance() && !m.ignoresNewEvents() {
+			t.book(m, id, time.Unix(0, processedAt))
 		}
 	}
 	return Refusal{}

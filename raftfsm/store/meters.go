@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
@@ -39,8 +40,8 @@ type metering struct {
 	all   []*liveMeter
 	rows  openRows
 	holds meter.Ledger
-	// allowances reads the database as it was before the transaction.
-	allowances allowanceReader
+	// archive reads the database as it was before the transaction.
+	archive archiveReader
 	// topicHashes has the first part of a hold's key by the topic's id.
 	topicHashes map[uint32][8]byte
 	// scopes describes the refused events that erasures have covered.
@@ -63,6 +64,8 @@ type liveMeter struct {
 	takes   bool
 	reading query.Reading
 	row     *openRow
+	// monthEnd caches the end of Progress.Month, or is the zero time.
+	monthEnd time.Time
 }
 
 // newLiveMeter returns a meter that is ready for a transaction.
@@ -77,7 +80,7 @@ func newLiveMeter(s meter.State) *liveMeter {
 // load sets the meters and the holds after the store was opened or replaced.
 func (m *metering) load(db pebble.Reader, sum *summary) (err error) {
 	*m = metering{topicHashes: make(map[uint32][8]byte)}
-	m.allowances.open = func() (*pebble.Iterator, error) { return db.NewIter(nil) }
+	m.archive.open = func() (*pebble.Iterator, error) { return db.NewIter(nil) }
 	for _, s := range sum.meters {
 		m.all = append(m.all, newLiveMeter(s))
 	}
@@ -133,6 +136,10 @@ func (t *txn) createMeter(m *meter.Meter) error {
 	}
 	if live.Earlier = t.applied.Unique; live.Unseen == 0 {
 		live.Cursor = live.Earlier // there is nothing to count, so it's ready immediately
+	}
+	if m.Statements {
+		t.applied.statements = true
+		t.startBalance(live)
 	}
 	t.meters.all = append(t.meters.all, live)
 	t.applied.lastMeter = uint64(m.Number)

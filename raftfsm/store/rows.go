@@ -61,8 +61,8 @@ type openRows struct {
 // keptRows is the maximum number of rows whose memory the next transaction reuses.
 const keptRows = 1 << 15
 
-// keptAllowances is the most allowances that a reused balance has memory for.
-const keptAllowances = 8
+// keptAllowances is the most allowances, spans and months that a reused balance has memory for.
+const keptAllowances = 12
 
 // reset ends the transaction's use of all rows.
 func (o *openRows) reset() {
@@ -74,7 +74,7 @@ func (o *openRows) reset() {
 	}
 	for _, b := range o.balances {
 		// Otherwise, one customer with many allowances would inflate one reused balance after the other.
-		if cap(b.Allowances)+cap(b.fetched) > keptAllowances {
+		if cap(b.Allowances)+cap(b.fetched)+cap(b.Spans)+cap(b.fetchedSpans)+cap(b.closed) > keptAllowances {
 			*b = openBalance{}
 		}
 	}
@@ -100,6 +100,7 @@ func (o *openRows) open(m *meter.Meter, r *query.Reading) *openRow {
 	if m.IsBalance() {
 		row.balance = nextUnused(&o.balances)
 		row.balance.reset()
+		row.balance.isAccount = m.Statements
 		o.balances = append(o.balances, row.balance)
 	}
 	*place = row
@@ -138,7 +139,7 @@ func nextUnused[T any](list *[]*T) *T {
 	return *unused
 }
 
-// isDeleted reports whether the transaction has deleted the key of a row or of an archived allowance.
+// isDeleted reports whether the transaction has deleted the key of a row or of what a row has archived.
 func (o *openRows) isDeleted(key []byte) bool {
 	return slices.ContainsFunc(o.deleted, func(prefix []byte) bool { return bytes.HasPrefix(key[1:], prefix) })
 }
@@ -258,7 +259,7 @@ func (t *txn) writeRows() error {
 			if err != nil {
 				return err
 			}
-			m.RowsHash, rows.value = m.RowsHash+added, row.balance.AppendValue(rows.value)
+			m.RowsHash, rows.value = m.RowsHash+added, row.balance.appendValue(rows.value)
 		}
 		rows.value = row.AppendValue(rows.value, row.group)
 		m.RowsHash += hashEntry(row.key, rows.value) - row.hash
@@ -327,9 +328,11 @@ func (t *txn) deleteRows(prefix meter.Prefix) error {
 	return t.forgetHeld(prefix)
 }
 
-// groupRanges returns the ranges of the rows with a prefix, and of their archived allowances.
+// groupRanges returns the ranges of the rows with a prefix, and of their archived allowances, spans and months.
 func groupRanges(prefix []byte) []pebble.KeyRange {
-	return []pebble.KeyRange{rowRange(prefix), prefixRange(kindAllowance, prefix)}
+	return []pebble.KeyRange{
+		rowRange(prefix), prefixRange(kindAllowance, prefix), prefixRange(kindSpan, prefix), prefixRange(kindMonth, prefix),
+	}
 }
 
 // rowRange returns the range of the rows with a prefix.

@@ -159,10 +159,10 @@ func visitRows(
 ) error {
 	var balance *openBalance
 	if m.IsBalance() {
-		balance = new(openBalance)
+		balance = &openBalance{isAccount: m.Statements}
 	}
-	allowances := allowancesAt(it)
-	defer allowances.close()
+	archive := archiveAt(it)
+	defer archive.close()
 	// A busy row has a version for each recent commit. NextPrefix jumps over them, where Next would step.
 	for it.First(); skipToMatch(ctx, it, pattern); it.NextPrefix() {
 		value, err := it.ValueAndErr()
@@ -179,9 +179,12 @@ func visitRows(
 		case !selection.Has(window, group):
 			continue
 		case selection.ListsAllowances():
-			row.Balance, err = &balance.Balance, allowances.fetchAll(balance, it.Key())
+			row.Balance, err = &balance.Balance, archive.fetchAll(balance, it.Key())
 		case m.IsBalance():
-			row.Balance, err = &balance.Balance, allowances.fetchValid(balance, it.Key(), selection.At)
+			row.Balance, err = &balance.Balance, archive.fetchValid(balance, it.Key(), selection.At)
+		}
+		if m.Statements {
+			row.Account = &balance.Account
 		}
 		if err == nil {
 			err = visit(window, group, row)

@@ -193,7 +193,7 @@ func (t *txn) reset() {
 	old := *t
 	if old.meters != nil {
 		old.meters.rows.reset()
-		old.meters.allowances.close()
+		old.meters.archive.close()
 	}
 	old.topics.reset()
 	clear(old.written)

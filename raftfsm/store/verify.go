@@ -173,7 +173,7 @@ func (a *audit) add(key, value []byte) error {
 	case kindPurge:
 		_, _, err := parsePurgeKey(key)
 		return err
-	case kindRow, kindAllowance:
+	case kindRow, kindAllowance, kindSpan, kindMonth:
 		return a.meters.addRow(key, value)
 	case kindHold, kindHeld:
 		a.meters.holds += hashEntry(key, value)

@@ -17,12 +17,15 @@ type meterAudit struct {
 	holds uint64
 }
 
-// addRow adds a row, or an archived allowance.
+// addRow adds a row, or one of its archived allowances, spans or months.
 func (a *meterAudit) addRow(key, value []byte) error {
 	row := key[1:]
-	// An allowance's key is its row's key plus a period. If it's too short for that, ParseKey reports it.
-	if key[0] == kindAllowance {
+	// The others' keys are the row's key plus a period or a month. If one is too short, ParseKey reports it.
+	switch key[0] {
+	case kindAllowance, kindSpan:
 		row = row[:max(0, len(row)-meter.PeriodBytes)]
+	case kindMonth:
+		row = row[:max(0, len(row)-monthBytes)]
 	}
 	number, _, err := meter.ParseKey(row)
 	if err != nil {

@@ -18,6 +18,11 @@ const (
 	restFactor = 4
 	// maxRest limits the rest after a step that has waited for something else, such as an election.
 	maxRest = time.Second
+	// maxBuildRest is maxRest while a balance is being built. Its next step also counts what arrives during the
+	// rest, so long rests and long steps would feed each other.
+	maxBuildRest = 20 * time.Millisecond
+	// tailEvents is how many more events than expected the last step of a balance may count.
+	tailEvents = 4096
 	// idlePause is how often a node looks for a meter that isn't ready, or a hold that is due.
 	idlePause = 200 * time.Millisecond
 	// patience is how long retention waits for a meter whose steps keep failing.
@@ -43,13 +48,20 @@ func (s *Service) backfillMeters(ctx context.Context) {
 		}
 		switch last := s.Store.LastID(); {
 		case !worked || err != nil:
-			pause = idlePause
+			pause, s.planned = idlePause, 0
 		case last == published:
 			pause = 0
 		default:
-			pause, published = min(restFactor*time.Since(begin), maxRest), last
+			pause, published = min(restFactor*time.Since(begin), s.longestRest()), last
 		}
 	}
+}
+
+func (s *Service) longestRest() time.Duration {
+	if s.planned > 0 {
+		return maxBuildRest
+	}
+	return maxRest
 }
 
 // Uncounted returns the topics that have events which a meter has yet to count, so that retention can keep
@@ -59,8 +71,8 @@ func (s *Service) Uncounted() (topics oncelog.TopicPatterns) {
 		return nil
 	}
 	for _, m := range s.Store.Meters() {
-		if !m.IsReady() {
-			topics = append(topics, m.Topics...)
+		if m.IsCounting() {
+			topics = append(topics, m.AllTopics()...)
 		}
 	}
 	return topics
@@ -69,7 +81,7 @@ func (s *Service) Uncounted() (topics oncelog.TopicPatterns) {
 // backfill applies one step for the oldest meter that isn't ready. It reports whether there was one.
 func (s *Service) backfill(ctx context.Context) (worked bool, err error) {
 	for _, m := range s.Store.Meters() {
-		if !m.IsReady() {
+		if m.IsCounting() {
 			return s.step(ctx, &m)
 		}
 	}
@@ -81,11 +93,38 @@ func (s *Service) step(ctx context.Context, m *meter.State) (worked bool, err er
 		return false, nil
 	}
 	step, err := s.Store.PlanBackfill(m, backfillBytes)
-	if err == nil {
-		_, err = s.Cluster.Propose(ctx, raftfsm.NewBackfillMeter(step))
+	if err != nil {
+		return true, err
 	}
-	if err == nil && step.Through == m.Earlier {
-		s.Logger.Info("a meter has counted the earlier events", "meter", m.Name, "events", m.Earlier)
+	if m.IsBalance() {
+		last := s.Store.LastID()
+		step.Through = withArrivals(step.Through, s.planned, last)
+		s.planned = last
+	} else {
+		s.planned = 0
 	}
-	return true, err
+	if _, err := s.Cluster.Propose(ctx, raftfsm.NewBackfillMeter(step)); err != nil {
+		return true, err
+	}
+	switch now := find(s.Store.Meters(), m.Name); {
+	case now == nil:
+	case now.IsReady():
+		s.Logger.Info("a meter has counted the earlier events", "meter", m.Name, "events", now.Earlier)
+	case now.Failure() != "":
+		s.Logger.Warn("a balance could not be built", "meter", m.Name, "reason", now.Failure())
+	}
+	return true, nil
+}
+
+// withArrivals extends a balance's step by the events that have arrived since the previous one was planned, so that
+// it gains on the log under any load. If it reaches the last event, it also covers those that will probably overtake it.
+func withArrivals(through, planned, last uint64) uint64 {
+	var arrivals uint64
+	if planned > 0 {
+		arrivals = last - planned
+	}
+	if through+arrivals < last {
+		return through + arrivals
+	}
+	return last + 2*arrivals + tailEvents
 }

@@ -30,8 +30,9 @@ func (s *Service) Forget(ctx context.Context, f oncelog.Forgetting, by string) (
 	if err != nil {
 		return done, err
 	}
-	if err := checkReady(m); err != nil {
-		return done, err
+	// A later step would bring the rows back. A balance that has failed takes no more steps, but may have rows.
+	if m.IsCounting() {
+		return done, checkReady(m)
 	}
 	prefixes, rows, err := s.findRows(ctx, m, &selection)
 	if err != nil {

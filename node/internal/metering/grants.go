@@ -40,12 +40,14 @@ func (s *Service) CheckGrants(ctx context.Context, events []oncelog.Event, now t
 	return s.errorFor(events, faults)
 }
 
-// grantedBy returns the meters for which some of the events are grants.
+// grantedBy returns the meters for which some of the events are grants. A balance that is being built
+// doesn't know the latest allowances yet, so it can't judge a grant.
 func (s *Service) grantedBy(events []oncelog.Event) (granted []*meter.Meter) {
 	all := s.Store.Meters()
 	for i := range all {
 		m := all[i].Meter
-		if m.IsBalance() && slices.ContainsFunc(events, func(e oncelog.Event) bool { return e.Topic == m.Grants }) {
+		isGrant := func(e oncelog.Event) bool { return e.Topic == m.Grants }
+		if m.IsBalance() && all[i].IsReady() && slices.ContainsFunc(events, isGrant) {
 			granted = append(granted, m)
 		}
 	}

@@ -155,6 +155,8 @@ func (c *checking) addEvent(i int, e *oncelog.Event) {
 			c.reject(i, name, mistake, false)
 		case !isNumber:
 			c.reject(i, name, `must be a number, such as 1000000 or "12.50"`, false)
+		case m.Failure() != "":
+			c.reject(i, name, "can't be checked: "+m.Failure(), false)
 		case !m.IsReady():
 			c.reject(i, name, stillCounting(m), true)
 		default:

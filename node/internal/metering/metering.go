@@ -22,7 +22,6 @@ import (
 	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -33,12 +32,17 @@ type Service struct {
 	Store   *store.Store
 	Runner  *aggregate.Runner
 	Logger  *slog.Logger
+	// Clock is this node's clock, and LogTime is [raftfsm.FSM.ProcessedAt].
+	Clock, LogTime func() time.Time
 
 	// current is a time at which this node knew all meters, or nil.
 	current atomic.Pointer[time.Time]
 	// stuck is since when all steps of counting earlier events have failed, or nil.
 	stuck atomic.Pointer[time.Time]
 	rows  rowCounts
+	// planned is the log's last position when the previous step was planned, if that was a balance's and succeeded.
+	// Otherwise, it's 0. Only backfillMeters uses it.
+	planned uint64
 }
 
 // Node is what a Service needs to know about its own node.
@@ -98,7 +102,7 @@ func notFound(name string) error {
 // stillCounting describes a meter that isn't ready.
 func stillCounting(m *meter.State) string {
 	return fmt.Sprintf("the meter %s is still counting earlier events (%d%% done); try again later",
-		m.Name, 100*m.Cursor/m.Earlier)
+		m.Name, 100*(m.Cursor-m.CountsAfter())/(m.Earlier-m.CountsAfter()))
 }
 
 // Meters returns all meters, sorted by name.
@@ -118,51 +122,6 @@ func (s *Service) Meter(ctx context.Context, name string, c oncelog.Consistency)
 		return oncelog.MeterStatus{}, err
 	}
 	return s.status(ctx, m), nil
-}
-
-// CreateMeter creates a meter, unless the same one exists. It doesn't wait until the meter is ready.
-func (s *Service) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.MeterStatus, created bool, err error) {
-	definition, err := meter.Define(&m)
-	if err != nil {
-		return oncelog.MeterStatus{}, false, err
-	}
-	// A query with a doubtful condition only gets a warning. A meter would be wrong for its whole life.
-	if doubts := query.Doubts(m.Aggregation()); len(doubts) > 0 {
-		return oncelog.MeterStatus{}, false, meter.Invalid(doubts[0].Parameter, doubts[0].Value, doubts[0].Detail)
-	}
-	operation := raftfsm.NewCreateMeter(definition)
-	if err := s.Cluster.Knows(ctx, operation.Kind()); err != nil {
-		return oncelog.MeterStatus{}, false, err
-	}
-	result, err := s.Cluster.Propose(ctx, operation)
-	switch {
-	case errors.Is(err, raftfsm.ErrMeterFixed):
-		err = fmt.Errorf("%w: the meter %s has another definition; choose a new name, or remove the meter first",
-			oncelog.ErrFixed, m.Name)
-	case errors.Is(err, raftfsm.ErrGrantsTaken):
-		err = fmt.Errorf("%w: another meter gets its grants from the topic %q; choose a new topic",
-			oncelog.ErrRefused, m.Grants)
-	case errors.Is(err, raftfsm.ErrGrantsStored):
-		err = fmt.Errorf("%w: the topic %q has already had events, which a new balance wouldn't count; "+
-			"choose a new topic for its grants", oncelog.ErrRefused, m.Grants)
-	case errors.Is(err, raftfsm.ErrTooManyMeters):
-		fault := oncelog.FieldError{Detail: err.Error() + "; remove one first"}
-		err = &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "meter"}
-	}
-	if err != nil {
-		return oncelog.MeterStatus{}, false, err
-	}
-	status, err := s.Meter(ctx, m.Name, oncelog.Linearizable)
-	if err != nil && !errors.Is(err, oncelog.ErrNotFound) {
-		// The error of the read would claim that nothing has changed.
-		err = fmt.Errorf("%w: the meter exists, but it can't be read: %s", oncelog.ErrOutcomeUnknown, err.Error())
-	}
-	// The meter may replace one whose removal hasn't returned, or never will. See maxStaleness. And a node
-	// only checks grants once it knows their meter.
-	if set := s.Store.MeterSet(); err == nil && (int(set.Last) > len(set.All) || m.IsBalance() && result == 1) {
-		s.Cluster.AwaitMembers(ctx)
-	}
-	return status, result == 1, err
 }
 
 // RemoveMeter removes a meter, and has all nodes purge its rows.

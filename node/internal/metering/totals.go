@@ -48,5 +48,8 @@ func checkReady(m *meter.State) error {
 	if m.IsReady() {
 		return nil
 	}
+	if failure := m.Failure(); failure != "" {
+		return fmt.Errorf("%w: %s", oncelog.ErrRefused, failure)
+	}
 	return fmt.Errorf("%w: %s", oncelog.ErrNotReady, stillCounting(m))
 }

@@ -1,0 +1,153 @@
+package metering
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// ReadStatement is like [Service.ReadMeter] for a month of a balance.
+func (s *Service) ReadStatement(
+	ctx context.Context, name string, c oncelog.Consistency,
+	plan func(*oncelog.Meter, *time.Location) (oncelog.StatementQuery, error),
+	use func(oncelog.Statement, iter.Seq[oncelog.StatementRow]) error,
+) error {
+	m, err := s.meter(ctx, name, c)
+	if err != nil {
+		return err
+	}
+	q, err := plan(&m.Meter.Meter, m.Location)
+	if err != nil {
+		return err
+	}
+	selection, err := selectAccounts(m, q.Where)
+	if err != nil {
+		return err
+	}
+	month, err := chooseMonth(q.Month, meter.MonthOf(s.now(), m.Location))
+	if err != nil {
+		return err
+	}
+	end := month.End(m.Location)
+	if c != oncelog.Stale && s.LogTime().Before(end) && !s.now().Before(end) {
+		if err := s.advanceLogTime(ctx); err != nil {
+			return err
+		}
+	}
+	// This comes before the rows are read, so that they include every event of a closed month.
+	isClosed := !s.LogTime().Before(end)
+	finish := func(p meter.Progress, rows iter.Seq[oncelog.StatementRow]) error {
+		return use(oncelog.Statement{
+			Month: month.String(), Zone: m.Zone, Closed: isClosed || p.Month > month,
+			After: p.LastBefore(month), Through: p.LastBefore(month + 1),
+		}, rows)
+	}
+	return s.Runner.RunStatement(ctx, m.Meter, &selection, month, s.now(), finish)
+}
+
+// now returns about the processed_at that a new event would get.
+func (s *Service) now() time.Time {
+	own, logged := s.Clock(), s.LogTime()
+	if own.Before(logged) {
+		return logged
+	}
+	return own
+}
+
+// advanceLogTime adds an entry with the leader's time. This node's clock alone can't close a month, because a
+// leader whose clock is behind could still store events in it.
+func (s *Service) advanceLogTime(ctx context.Context) error {
+	if _, err := s.Cluster.Propose(ctx, raftfsm.NewExpireHolds()); err != nil {
+		return fmt.Errorf("%w: the month has ended, but it couldn't be closed: %s", oncelog.ErrUnavailable, err.Error())
+	}
+	return s.Cluster.CatchUp(ctx)
+}
+
+func chooseMonth(text string, current meter.Month) (meter.Month, error) {
+	if text == "" {
+		return current, nil
+	}
+	month, ok := meter.ParseMonth(text)
+	if !ok {
+		return 0, &query.Error{Parameter: "month", Value: text, Detail: "use a year and a month, such as " + current.String()}
+	}
+	if month > current {
+		return 0, &query.Error{Parameter: "month", Value: text, Detail: "it hasn't begun; the current month is " + current.String()}
+	}
+	return month, nil
+}
+
+// ReadHistory is like [Service.ReadMeter] for the history of one group of a balance.
+func (s *Service) ReadHistory(
+	ctx context.Context, name string, c oncelog.Consistency,
+	plan func(*oncelog.Meter, *time.Location) (oncelog.HistoryQuery, error),
+	use func(oncelog.BalanceHistory) error,
+) error {
+	m, err := s.meter(ctx, name, c)
+	if err != nil {
+		return err
+	}
+	q, err := plan(&m.Meter.Meter, m.Location)
+	if err != nil {
+		return err
+	}
+	selection, err := selectAccounts(m, q.Where)
+	switch {
+	case err != nil:
+		return err
+	case !selection.ListsAllowances():
+		detail := "a history is for one group, so give one FIELD=VALUE for " + strings.Join(m.By, " and one for ")
+		return &query.Error{Parameter: "where", Detail: detail}
+	case q.Order.IsByTime():
+		return &query.Error{Parameter: "order", Value: q.Order.String(), Detail: "a balance follows the log's order; use id or -id"}
+	case q.Limit < 0:
+		return &query.Error{Parameter: "limit", Value: strconv.Itoa(q.Limit), Detail: "it can't be negative"}
+	}
+	return s.Runner.RunHistory(ctx, m.Meter, &selection, q, use)
+}
+
+// selectAccounts parses the conditions of a statement or a history, if the meter can provide these.
+func selectAccounts(m *meter.State, where []string) (query.Selection, error) {
+	if !m.IsBalance() {
+		return query.Selection{}, fmt.Errorf("%w: the meter %s has no grants, and only a balance has statements "+
+			"and histories; read its totals instead", oncelog.ErrInvalidQuery, m.Name)
+	}
+	if !m.Statements {
+		return query.Selection{}, fmt.Errorf("%w: the balance %s follows the rules of version 0.5.0, so it has no "+
+			"statements or histories; once all nodes are upgraded, build a new one from its events: %s",
+			oncelog.ErrRefused, m.Name, rebuildCommand(m))
+	}
+	if err := checkReady(m); err != nil {
+		return query.Selection{}, err
+	}
+	return m.Plan.Select(&oncelog.MeterQuery{Where: where})
+}
+
+// rebuildCommand returns the command that builds a second balance from the same events.
+func rebuildCommand(m *meter.State) string {
+	words := []string{"oncelog", "meter", "create", m.Name + "2"}
+	add := func(flag string, values ...string) {
+		for _, value := range values {
+			words = append(words, flag, value)
+		}
+	}
+	add("--topic", m.Topics...)
+	add("--where", m.Where...)
+	add("--sum", m.Sum)
+	add("--by", m.By...)
+	if m.Zone != "UTC" {
+		add("--zone", m.Zone)
+	}
+	add("--grants", m.Grants)
+	add("--after", strconv.FormatUint(m.CountsAfter(), 10))
+	return shellwords.Join(words)
+}

@@ -1,0 +1,88 @@
+package meter
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// Replay runs the events of one group through the rules again, to explain its balance.
+type Replay struct {
+	// Account has all its allowances and spans, but no months.
+	Account Account
+
+	meter             *Meter
+	group             query.Group
+	gauge, grantGauge *query.Gauge
+	reading           query.Reading
+	// line is the last event's line without its amounts, and creditBefore the credit before that event.
+	line         oncelog.HistoryLine
+	creditBefore query.Amount
+}
+
+// NewReplay returns a replay for a group of a meter with Statements.
+func (m *Meter) NewReplay(group query.Group) *Replay {
+	return &Replay{meter: m, group: group, gauge: m.Plan.NewGauge(), grantGauge: m.GrantPlan.NewGauge()}
+}
+
+// Add applies the next event of the meter's topics or grants, and reports whether the group's account counts it.
+func (r *Replay) Add(record *oncelog.Record) bool {
+	e := query.Event{
+		ID: record.ID, Timestamp: record.Timestamp.UnixNano(), Payload: record.Payload,
+		Topic: []byte(record.Topic), EventID: []byte(record.EventID), Source: []byte(record.Source),
+	}
+	r.line = oncelog.HistoryLine{ID: record.ID, Topic: record.Topic, EventID: record.EventID, Timestamp: record.Timestamp}
+	r.creditBefore = r.Account.Credit
+	var isCounted bool
+	if record.Topic == r.meter.Grants {
+		isCounted = r.addGrant(&e, record.ProcessedAt)
+	} else {
+		isCounted = r.addUsage(&e)
+	}
+	if isCounted {
+		r.Account.Archive(record.Timestamp, record.ProcessedAt)
+	}
+	return isCounted
+}
+
+func (r *Replay) addGrant(e *query.Event, processedAt time.Time) bool {
+	g, err := r.meter.ReadGrant(r.grantGauge, e, &r.reading)
+	if err != nil || !bytes.Equal(r.reading.Group, r.group) {
+		return false
+	}
+	r.line.Kind, r.line.Starts, r.line.Expires = oncelog.GrantLine, g.Starts, g.Expires
+	err = r.Account.AddGrant(e.ID, g, processedAt)
+	return err == nil
+}
+
+func (r *Replay) addUsage(e *query.Event) bool {
+	matches := r.gauge.Read(e, &r.reading)
+	if !matches || !bytes.Equal(r.reading.Group, r.group) {
+		return false
+	}
+	r.line.Kind = oncelog.UsageLine
+	if zero.Exceeds(r.reading.Amount) {
+		r.line.Kind = oncelog.RefundLine
+	}
+	r.Account.Charge(e.ID, r.reading.Amount, r.line.Timestamp)
+	for r.Account.Payments > MaxPayments {
+		r.Account.DropOldestSpan()
+	}
+	return true
+}
+
+// Line describes the event that Add has just counted.
+func (r *Replay) Line() oncelog.HistoryLine {
+	var paid Sources
+	if r.line.Kind != oncelog.GrantLine {
+		paid.Credit = r.creditBefore.Minus(r.Account.Credit)
+		paid.Allowances = r.reading.Amount.Minus(paid.Credit)
+	}
+	line := r.line
+	line.Amount = r.reading.Amount.String()
+	line.PaidByCredit, line.PaidByAllowances = paid.Credit.String(), paid.Allowances.String()
+	line.Credit, line.Balance = r.Account.Credit.String(), r.Account.Room(zero, line.Timestamp).String()
+	return line
+}

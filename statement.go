@@ -8,7 +8,7 @@ import (
 // StatementQuery selects a month and groups of a balance. The zero StatementQuery selects all groups in the
 // current month.
 type StatementQuery struct {
-	// Month has the form "2026-12", and must have begun.
+	// Month has the form "2026-12", and must have begun. It can also be "this-month" or "last-month".
 	Month string
 	// Where is like [MeterQuery.Where].
 	Where []string

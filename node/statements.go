@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // MeterStatement returns the figures of a balance for one month. If the month has ended while the cluster was
@@ -15,10 +16,13 @@ import (
 func (n *Node) MeterStatement(
 	ctx context.Context, name string, q oncelog.StatementQuery, c oncelog.Consistency,
 ) (statement oncelog.Statement, err error) {
+	if err := query.CheckDebtors(&q); err != nil {
+		return statement, err
+	}
 	plan := func(*oncelog.Meter, *time.Location) (oncelog.StatementQuery, error) { return q, nil }
 	err = n.ReadStatement(ctx, name, c, plan, func(s oncelog.Statement, rows iter.Seq[oncelog.StatementRow]) error {
 		statement = s
-		for row := range rows {
+		for row := range query.SelectDebtors(&q, query.SumStatement(rows, &statement.Totals)) {
 			row.By = slices.Clone(row.By)
 			statement.Rows = append(statement.Rows, row)
 		}
@@ -27,7 +31,8 @@ func (n *Node) MeterStatement(
 	return statement, err
 }
 
-// ReadStatement is to [Node.MeterStatement] what [Node.ReadMeter] is to [Node.MeterTotals].
+// ReadStatement is to [Node.MeterStatement] what [Node.ReadMeter] is to [Node.MeterTotals]. It yields the
+// rows of all groups that Where selects, and leaves Debtors, Top and Totals to the caller.
 func (n *Node) ReadStatement(
 	ctx context.Context, name string, c oncelog.Consistency,
 	plan func(*oncelog.Meter, *time.Location) (oncelog.StatementQuery, error),

@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/node/shellwords"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -98,7 +99,7 @@ func sayWhatABalanceLacks(c *console.Console, m *oncelog.MeterStatus) {
 	case m.IsBalance() && !m.Statements:
 		c.Say("%s", c.Wrap(m.Name+" has the refund rule of version 0.5.0, and no statements. "+
 			"Once all nodes are upgraded, this builds a balance to replace it:"))
-		c.Say("  %s", rebuildCommand(m, m.Name+"2"))
+		c.Say("  %s", shellwords.RebuildBalance(m, m.Name+"2"))
 	}
 }
 

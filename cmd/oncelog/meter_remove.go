@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -42,7 +40,7 @@ of its usage or grants.`,
 		showRemoved(c, q.output, map[string]any{"name": name}, "the meter %s is removed", name)
 		if m.IsBalance() && m.Failure == "" {
 			c.Say("all its balances are gone; while its events are stored, this builds them again:")
-			c.Say("  %s", rebuildCommand(&m, name))
+			c.Say("  %s", shellwords.RebuildBalance(&m, name))
 		}
 		return nil
 	})
@@ -56,31 +54,4 @@ func removalWarning(m *oncelog.Meter) string {
 			"If retention has removed any of their events, you can't build them again.", m.Name)
 	}
 	return fmt.Sprintf("This permanently removes the totals of %s.", definitionText(m))
-}
-
-// rebuildCommand returns the command that builds a balance with this name from the events that m counts.
-func rebuildCommand(m *oncelog.MeterStatus, name string) string {
-	words := []string{"oncelog", "meter", "create", name}
-	for _, topic := range m.Topics {
-		words = append(words, "--topic", listItem(topic))
-	}
-	for _, condition := range m.Where {
-		words = append(words, "--where", condition)
-	}
-	words = append(words, "--sum", m.Sum)
-	for _, field := range m.By {
-		words = append(words, "--by", listItem(field))
-	}
-	if m.Zone != "" && m.Zone != "UTC" {
-		words = append(words, "--zone", m.Zone)
-	}
-	return shellwords.Join(append(words, "--grants", m.Grants, "--after", strconv.FormatUint(m.CountsAfter, 10)))
-}
-
-// listItem quotes a text that a flag for a list would split or trim.
-func listItem(text string) string {
-	if !strings.ContainsAny(text, `," `) {
-		return text
-	}
-	return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
 }

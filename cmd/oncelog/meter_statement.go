@@ -91,7 +91,7 @@ func printStatement(c *console.Console, output string, by []string, s *oncelog.S
 }
 
 func statementTitle(s *oncelog.Statement) string {
-	state := "still open"
+	state := "open"
 	if s.Closed {
 		state = "closed"
 	}

@@ -73,12 +73,15 @@ func (s *Service) advanceLogTime(ctx context.Context) error {
 }
 
 func chooseMonth(text string, current meter.Month) (meter.Month, error) {
-	if text == "" {
+	switch text {
+	case "", "this-month":
 		return current, nil
+	case "last-month":
+		return current - 1, nil
 	}
 	month, ok := meter.ParseMonth(text)
 	if !ok {
-		return 0, &query.Error{Parameter: "month", Value: text, Detail: "use a year and a month, such as " + current.String()}
+		return 0, &query.Error{Parameter: "month", Value: text, Detail: "use last-month, or a month such as " + current.String()}
 	}
 	if month > current {
 		return 0, &query.Error{Parameter: "month", Value: text, Detail: "it hasn't begun; the current month is " + current.String()}
@@ -124,30 +127,10 @@ func selectAccounts(m *meter.State, where []string) (query.Selection, error) {
 	if !m.Statements {
 		return query.Selection{}, fmt.Errorf("%w: the balance %s follows the rules of version 0.5.0, so it has no "+
 			"statements or histories; once all nodes are upgraded, build a new one from its events: %s",
-			oncelog.ErrRefused, m.Name, rebuildCommand(m))
+			oncelog.ErrRefused, m.Name, shellwords.RebuildBalance(new(m.Status()), m.Name+"2"))
 	}
 	if err := checkReady(m); err != nil {
 		return query.Selection{}, err
 	}
 	return m.Plan.Select(&oncelog.MeterQuery{Where: where})
-}
-
-// rebuildCommand returns the command that builds a second balance from the same events.
-func rebuildCommand(m *meter.State) string {
-	words := []string{"oncelog", "meter", "create", m.Name + "2"}
-	add := func(flag string, values ...string) {
-		for _, value := range values {
-			words = append(words, flag, value)
-		}
-	}
-	add("--topic", m.Topics...)
-	add("--where", m.Where...)
-	add("--sum", m.Sum)
-	add("--by", m.By...)
-	if m.Zone != "UTC" {
-		add("--zone", m.Zone)
-	}
-	add("--grants", m.Grants)
-	add("--after", strconv.FormatUint(m.CountsAfter(), 10))
-	return shellwords.Join(words)
 }

@@ -33,6 +33,7 @@ func showBalances(t *testing.T, page *browsertest.Page, n *Node) {
 	page.Await(figures, "(?s)"+regexp.QuoteMeta(fmt.Sprintf("Balance|%s\nCredit|%s\nHeld|0.5\n", acme.Amount, acme.Credit))+".*")
 	require.Equal(t, fmt.Sprint(len(acme.Allowances)), page.Value(`document.querySelectorAll('.usage-bar').length`))
 	picture(page, "balance")
+	require.Equal(t, "All usage in this period", page.Value(`document.querySelector('.allowances a').textContent`))
 	page.ClickOn(".allowances li:nth-child(2) a") // the year 9999
 	awaitAnswer(page, "sum=cost")
 	page.Await(listedEvents, "50")

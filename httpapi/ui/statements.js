@@ -65,8 +65,10 @@ export async function historyOf({ name }, where, { before }, signal) {
   try {
     history = await get(`meters/${name}/history`, { where, before, order: '-id', limit: linesPerPage }, signal);
   } catch (error) {
-    // If events were removed or erased, asking again won't help, and the months are still right.
-    if (error instanceof Problem && error.status === 409) return [heading, note(error.message)];
+    // If events were removed or erased, asking again won't help.
+    if (error instanceof Problem && error.status === 409) {
+      return [heading, note('Some of these events were removed or erased, so there is no history. The months are complete.')];
+    }
     throw error;
   }
   const shown = history.lines;
@@ -84,7 +86,7 @@ export async function historyOf({ name }, where, { before }, signal) {
 function historyLine(line) {
   const granted = line.expires ? `allowance until ${line.expires.slice(0, 10)}` : 'credit';
   return h('tr', {},
-    h('th', { scope: 'row' }, h('a', { href: linkToEvent(line.id), title: line.event_id }, `${line.kind} ${whole(line.id)}`)),
+    h('th', { scope: 'row' }, h('a', { href: linkToEvent(line.id), title: line.event_id }, `${line.kind} #${whole(line.id)}`)),
     [line.amount, line.balance, line.credit].map(amountCell),
     line.kind === 'grant' ? h('td', { colspan: 2 }, granted) : [line.paid_by_allowances, line.paid_by_credit].map(amountCell),
     h('td', {}, timeText(line.timestamp.replace(/\.\d+/, ''))));

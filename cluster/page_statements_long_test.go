@@ -1,0 +1,75 @@
+//go:build long
+
+package cluster
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
+	"github.com/oncelog/oncelog/node"
+)
+
+func TestPageShowsMonthsHistoriesAndDebtors(t *testing.T) {
+	var month atomic.Int32 // of 2025
+	begin := time.Now()
+	clock := func() time.Time {
+		return time.Date(2025, time.Month(month.Load()), 10, 0, 0, 0, 0, time.UTC).Add(time.Since(begin))
+	}
+	c, err := StartInProcess(t.Context(), Options{
+		Nodes: 1, Dir: t.TempDir(), Timeout: patience, Configure: func(c *node.Config) { c.Clock = clock },
+	})
+	require.NoError(t, err)
+	closeLater(t, c)
+	n, events := c.nodes[0], 0
+	publish := func(topic, payload string) {
+		events++
+		e := anEvent(topic, fmt.Sprint("e", events))
+		e.Timestamp, e.Payload = clock(), []byte(payload)
+		_, err := n.Client().Publish(t.Context(), e)
+		require.NoError(t, err)
+	}
+	shellOutput(t, n, "oncelog meter create wallet -t usage --sum usd --by customer --grants grant")
+	publish("grant", `{"customer":"acme","usd":1500,"expires":"never"}`)
+	publish("usage", `{"customer":"bolt","usd":7}`)
+	month.Store(5)
+	publish("grant", `{"customer":"acme","usd":100,"starts":"2025-05-01T00:00:00Z","expires":"2025-06-01T00:00:00Z"}`)
+	for range 17 {
+		publish("usage", `{"customer":"acme","usd":2.5}`)
+	}
+	month.Store(6)
+	publish("usage", `{"customer":"acme","usd":30}`)
+	publish("usage", `{"customer":"acme","usd":-4.25}`)
+	publish("usage", `{"customer":"core<b>","usd":12}`)
+
+	page := browsertest.Open(t, n.URL()+"/#meters")
+	months, history := browsertest.Rows("#meter-months tr"), browsertest.Rows("#meter-history tbody tr")
+	page.Click("acme")
+	page.Await(months, `(?s)UTC\|2025-06 so far\|2025-05\|.*2025-01\n.*Closing credit\|1,474.25\|1,500\|.*expired\|0\|57.5\|0.*`)
+	page.Await(history, `(?s)refund #22\|-4.25\|1,474.25\|1,474.25\|0\|-4.25\|.*grant #3\|100\|1,600\|1,500\|allowance until 2025-06-01.*`)
+	picture(page, "months")
+	page.Click("Show earlier months")
+	page.Await(months, `(?s).*2025-01\|2024-12\n.*`)
+	page.Click("Show older events")
+	page.Await(history, `grant #1\|1,500\|1,500\|1,500\|credit\|.*`)
+
+	page.Choose("List", "Debtors")
+	page.Await(meterRows, `core<b>\|12\|12\nbolt\|7\|0`)
+	page.Await(browsertest.Rows("#meter-figures li"), `Debtors\|2 of 3\nDebts\|19\nOutstanding credit\|1,474.25`)
+	picture(page, "debtors")
+	require.Contains(t, shellOutput(t, n, page.Copy("#copy-meter")), "19, owed by 2 of 3 groups")
+	require.Contains(t, page.Download("Download CSV", "wallet.csv"), "2025-06,bolt,")
+	page.Choose("List", "Last")
+	page.Await(meterRows, `bolt\|7\|0`)
+	page.Click("bolt")
+	page.Await(history, `usage #2\|7\|0\|-7\|.*`)
+	require.Empty(t, page.Messages())
+
+	shellOutput(t, n, "oncelog erase 2 --yes")
+	page = page.NewTab(t, n.URL()+"/#meters?name=wallet&by.customer=bolt")
+	page.Await(browsertest.Text("#meter-past"), `(?s)Months.*-7.*History.*erased.*`)
+}

@@ -93,6 +93,7 @@ func TestCommonQuestionsAreTwoClicksAway(t *testing.T) {
 		"enforce a limit":                  {"meters.md", "--limit tokens="},
 		"bill a cost that is known later":  {"meters.md", "hold.settle("},
 		"sell a subscription with top-ups": {"balances.md", "--grants"},
+		"close a month":                    {"balances.md", "meter statement"},
 		"show a customer their calls":      {"getting-started.md", "where=customer="},
 		"run on one machine":               {"one-machine.md", "backup continuous"},
 		"test a service":                   {"configuration.md", "serve --temporary"},

@@ -42,3 +42,27 @@ func TestBalances(t *testing.T) {
 		s.log.call("meter_totals", s.name, with{"at": "now"}).returns(`{"warnings":[]}`)
 	})
 }
+
+func TestARebuiltBalanceHasAStatementAndAHistory(t *testing.T) {
+	each(t, func(s *scene) {
+		grants, where := s.name+".grant", obj{"customer": s.name}
+		s.log.call("publish", grants, obj{"customer": s.name, "tokens": 20, "expires": "9999-01-01T00:00:00Z"}).stores()
+		s.log.call("publish", s.name, s.usage(25)).stores()
+		s.log.call("publish", s.name, obj{"customer": s.name, "tokens": "-0.1"}).stores()
+		s.log.call("publish", grants, obj{"customer": "other", "tokens": 50, "expires": "never"}).stores()
+		definition := with{"topics": s.name, "sum": "tokens", "by": "customer", "grants": grants}
+		s.log.call("create_meter", s.name, definition).fails("Invalid", "after")
+		definition["after"] = 0
+		s.log.call("create_meter", s.name, definition).ok()
+
+		s.log.call("meter_statement", s.name, with{"debtors": true}).returns(text(`{"closed":false,
+			"rows":[{"by":{"customer":%q},"closing_credit":"-4.9"}],
+			"totals":{"groups":2,"debtors":1,"outstanding_credit":"50","debts":"4.9"}}`, s.name))
+		s.log.call("meter_statement", s.name, with{"where": where}).returns(`{"totals":{"groups":1}}`)
+		s.log.call("meter_statement", s.name, with{"month": "2020-01"}).returns(`{"closed":true,"rows":[]}`)
+		s.log.call("meter_history", s.name, with{"where": where, "order": "-id", "limit": 2}).returns(`{"more":true,"lines":[
+			{"kind":"refund","amount":"-0.1","paid_by_credit":"-0.1","credit":"-4.9"},
+			{"kind":"usage","paid_by_credit":"5","paid_by_allowances":"20","balance":"0"}]}`)
+		s.log.call("meter_history", s.name).fails("Invalid", "one group")
+	})
+}

@@ -25,7 +25,8 @@ func createMeters(t *testing.T, n nodes, page string) {
 	commands := regexp.MustCompile("bin/oncelog (meter create [^`\n]*)").FindAllStringSubmatch(page, -1)
 	require.NotEmpty(t, commands)
 	for _, command := range commands {
-		run(t, "", environment(n.targets()), append([]string{nodetest.Program(t)}, strings.Fields(command[1])...)...)
+		line := strings.TrimSuffix(command[1], " 2>/dev/null")
+		run(t, "", environment(n.targets()), append([]string{nodetest.Program(t)}, strings.Fields(line)...)...)
 	}
 }
 

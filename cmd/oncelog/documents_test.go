@@ -22,12 +22,15 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/cluster/clustertest"
+	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
@@ -38,14 +41,34 @@ var example = regexp.MustCompile("(?s)```sh\n([^`]*)```\n```text\n([^`]*)```")
 func TestCommandsOfTheDocuments(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for _, name := range []string{"theory.md", "meters.md", "balances.md", "retention.md"} {
-		t.Run(name, func(t *testing.T) { requireCommandsWork(t, name) })
+	for _, name := range []string{"theory.md", "meters.md", "retention.md"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			skipShort(t)
+			requireCommandsWork(t, name, portsOfNewCluster(t), func(string) {})
+		})
 	}
 }
 
-func requireCommandsWork(t *testing.T, document string) {
+// The guide's events are stored in December 2026, and its statement is read in January.
+func TestCommandsOfTheGuideToBalances(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
+	var months atomic.Int32
+	begin := time.Now()
+	clock := func() time.Time {
+		return time.Date(2026, time.December+time.Month(months.Load()), 21, 0, 0, 0, 0, time.UTC).Add(time.Since(begin))
+	}
+	c := clustertest.Start(t, clustertest.WithNodes(1), clustertest.WithConfig(func(c *node.Config) { c.Clock = clock }))
+	requireCommandsWork(t, "balances.md", strings.NewReplacer("http://127.0.0.1:8080", c.URLs()[0]), func(commands string) {
+		if strings.Contains(commands, "last-month") {
+			months.Store(1)
+		}
+	})
+}
+
+// requireCommandsWork calls prepare before each block of commands.
+func requireCommandsWork(t *testing.T, document string, ports *strings.Replacer, prepare func(commands string)) {
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("no curl here, which the document uses")
 	}
@@ -60,9 +83,9 @@ func requireCommandsWork(t *testing.T, document string) {
 	require.NoError(t, err)
 	require.NoError(t, os.Mkdir(filepath.Join(here, "bin"), 0o700))
 	require.NoError(t, os.Symlink(program, filepath.Join(here, "bin", "oncelog")))
-	ports := portsOfNewCluster(t)
 	environment := append(os.Environ(), ports.Replace("ONCELOG_TARGETS=http://127.0.0.1:8080"))
 	for _, e := range examples {
+		prepare(e[1])
 		requirePrinted(t, here, environment, ports.Replace(e[1]), e[2])
 	}
 }

@@ -161,6 +161,20 @@ class ABalance(Recipe):
         self.now = JANUARY.replace(day=15)
         self.assertEqual(self.call("balance"), 21)
 
+    def test_refunds_create_no_credit_where_the_free_tier_overlaps_a_subscription(self):
+        for month in (0, 1):
+            self.call("grant_month", "sub", 20, datetime(2025, 12, 15, tzinfo=timezone.utc), month)
+        for key, day, self.spent in (("r1", 10, 31), ("r2", 20, 10)):
+            self.now = JANUARY.replace(day=day)
+            self.call("answer", key, "hi")
+        for key in ("r2", "r1"):
+            self.call("refund", key)
+        where = {"customer": self.customer}
+        statement = self.log.meter_statement("wallet", where=where)
+        self.assertEqual((statement.rows[0]["closing_credit"], statement.totals["debts"]), (0, 0))
+        lines = self.log.meter_history("wallet", where=where).lines
+        self.assertEqual([line["paid_by_credit"] for line in lines if not line["expires"]], [10, 0, 0, -10])
+
     def warned_after(self):
         self.call("warn_if_low")
         warnings = self.log.events(topics=["warning"], where={"customer": self.customer})

@@ -47,6 +47,8 @@ type findings struct {
 	Held  []string
 	// Balances has one customer of each meter with grants.
 	Balances []oncelog.Balance
+	// Months has March 2026 of each balance with statements.
+	Months []oncelog.Statement
 }
 
 func findingsOf(t *testing.T, n *Node) (f findings) {
@@ -74,6 +76,12 @@ func findingsOf(t *testing.T, n *Node) (f findings) {
 			acme, err := n.MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{Where: []string{"customer=acme"}}, oncelog.Linearizable)
 			require.NoError(t, err)
 			f.Balances = append(f.Balances, *acme.Rows[0].Balance)
+		}
+		if m.Statements {
+			f.Months = append(f.Months, bookkeeper{t, n}.statement(m.Name, "2026-03"))
+		} else if m.IsBalance() { // the version that wrote it had no such field
+			require.Equal(t, m.Earlier, m.CountsAfter)
+			f.Meters[i].CountsAfter = 0
 		}
 		for _, row := range totals.Rows {
 			name, last := fmt.Sprint(m.Name, " ", row.WindowText(), " ", row.By), len(row.Values)-1
@@ -121,6 +129,7 @@ var fixtureKinds = map[string]raftfsm.Kind{
 	"format-4": raftfsm.KindFilters,
 	"format-5": raftfsm.KindHolds,
 	"format-6": raftfsm.KindBalances,
+	"format-7": raftfsm.KindStatements,
 }
 
 // latestKindOf returns the latest kind of command that a node's state shows to be in use.
@@ -168,6 +177,8 @@ func TestWriteFixture(t *testing.T) {
 	}
 	require.NoError(t, checkNewFixture(name))
 	c := testNode(t, name)
+	clock := clockAt(endOfMarch)
+	c.Clock = clock.now
 	c.SnapshotBytes, c.TrailingBytes = 64<<10, 1
 	n, err := New(c)
 	require.NoError(t, err)
@@ -202,10 +213,12 @@ func TestWriteFixture(t *testing.T) {
 	_, _, err = n.consumers.PutConsumer(t.Context(), "late", oncelog.ConsumerSettings{Where: []string{"batch>30"}})
 	require.NoError(t, err)
 	useMeters(t, n)
+	useMonths(t, n, clock)
 	useHolds(t, n, "only in the log")
 	useBalance(t, n, "only in the log")
+	bookkeeper{t, n}.create("rebuilt", new(uint64(0)))
 	_, err = n.PublishBatch(t.Context(), []oncelog.Event{
-		someEvent("only in the log"), usageEvent("fits", "acme", 40, "100"), usageEvent("too much", "acme", 1, "100"),
+		someEvent("only in the log"), usageEvent("fits", "acme", 22, "100"), usageEvent("too much", "acme", 1, "100"),
 	})
 	require.NoError(t, err)
 
@@ -266,6 +279,17 @@ func useMeters(t *testing.T, n *Node) {
 	useBalance(t, n, "in the store")
 	require.NoError(t, n.RemoveMeter(t.Context(), "removed"))
 	awaitPending(t, n)
+}
+
+// useMonths leaves a closed month and an archived span in the store.
+func useMonths(t *testing.T, n *Node, clock *setClock) {
+	t.Helper()
+	b := bookkeeper{t, n}
+	b.book(usageEvent("used", "acme", 20, ""), usageEvent("refunded", "acme", -2, ""))
+	clock.set(time.Now())
+	b.book(grantEvent("months later", 5, forever))
+	_, err := n.group.Store.Flush()
+	require.NoError(t, err)
 }
 
 // useHolds settles a hold, releases one, and leaves one open.

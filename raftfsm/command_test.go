@@ -175,7 +175,8 @@ func FuzzDecode(f *testing.F) {
 				return // published encodes one batch
 			}
 			again = published(c.Batches[0], c.ProcessedAt)
-		case KindMixed, KindConsumers, KindRetries, KindSchemas, KindErasures, KindMeters, KindFilters, KindHolds, KindBalances:
+		case KindMixed, KindConsumers, KindRetries, KindSchemas, KindErasures, KindMeters, KindFilters, KindHolds, KindBalances,
+			KindStatements:
 			if len(c.Batches) > 1 || c.Kind != KindOf(command(c.Batches[0], 0)) {
 				return // command encodes one batch
 			}

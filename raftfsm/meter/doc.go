@@ -12,6 +12,8 @@
 //   - An event that a meter can't measure never passes a limit on that meter.
 //   - A key has at most one hold, which never changes a row. A row's held sum is the sum of the open
 //     holds' shares in it.
+//   - In an [Account], a matched refund gives no source more than it has paid, and each month opens where the
+//     last one closed.
 //
 // Every node evaluates fields, conditions and numbers, so their meaning is a format: a change would
 // make the nodes' rows differ. The golden files here and in package query pin it.

@@ -42,8 +42,10 @@
 //	   first id of a block u64                  which the block has events
 //	p  log index u64, id u64                    nothing: an event that is still to be purged, or
 //	                                            with a prefix after the id, rows of a meter
+//	q  as in r, expires, starts                 an archived span of a balance, see package meter
 //	r  meter u32, 16 bytes per text of the      a meter's row: its balance if it has one, count, total
 //	   group, window u64                        and texts, see package meter
+//	s  as in r, inverted month u32              a closed month of a balance, see package meter
 //	t  topic id u32, first id of a block u64    the topic's part of the block: events u32, bytes u32,
 //	                                            least and greatest timestamp u64
 //	ma first id of a block u64                  anchor: the digest chain before the block

@@ -20,18 +20,31 @@ import (
 // startWithBalances starts a cluster in which each customer has an allowance that pays for all its usage,
 // and some daily ones that have expired. The meter has the name of the plain one, so both take the same load.
 func startWithBalances(b *testing.B, customers, expired int) *subject {
-	s, m := startSubject(b, nodetest.Program(b), 3), tokensMeter
+	return startSubject(b, nodetest.Program(b), 3).withBalances(b, customers, expired)
+}
+
+func tokensBalance() oncelog.Meter {
+	m := tokensMeter
 	m.Window, m.Grants = "", "grant"
-	s.create(b, m)
+	return m
+}
+
+func grantOfPlenty(id string, customer int, starts, expires time.Time) oncelog.Event {
+	e := anEvent(tokensBalance().Grants, id)
+	e.Timestamp = starts
+	e.Payload = fmt.Appendf(nil, `{"customer":"c%d","tokens":%s,"starts":%q,"expires":%q}`,
+		customer, plenty, starts.Format(time.RFC3339), expires.Format(time.RFC3339))
+	return e
+}
+
+func (s *subject) withBalances(b *testing.B, customers, expired int) *subject {
+	s.create(b, tokensBalance())
 	today, _ := time.Parse(time.RFC3339, usageTime)
 	var grants []oncelog.Event
 	for customer := range customers {
 		for day := -expired; day <= 0; day++ {
-			e := anEvent(m.Grants, fmt.Sprint(customer, "/", day))
-			e.Timestamp = today.AddDate(0, 0, day)
-			e.Payload = fmt.Appendf(nil, `{"customer":"c%d","tokens":%s,"starts":%q,"expires":%q}`,
-				customer, plenty, e.Timestamp.Format(time.RFC3339), e.Timestamp.AddDate(0, 0, 1).Format(time.RFC3339))
-			grants = append(grants, e)
+			starts := today.AddDate(0, 0, day)
+			grants = append(grants, grantOfPlenty(fmt.Sprint(customer, "/", day), customer, starts, starts.AddDate(0, 0, 1)))
 		}
 		if len(grants) >= batchers*batchEvents || customer == customers-1 {
 			_, err := s.log.PublishBatch(b.Context(), grants)

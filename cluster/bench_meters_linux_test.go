@@ -250,8 +250,10 @@ type subject struct {
 // startSubject starts a cluster. settings are lines of its configuration file.
 func startSubject(b *testing.B, program string, nodes int, settings ...string) *subject {
 	options := Options{Nodes: benchSize(b, nodesVariable, nodes), Timeout: patience, Dir: b.TempDir()}
-	options.Config = filepath.Join(options.Dir, "oncelog.toml")
-	require.NoError(b, os.WriteFile(options.Config, []byte(strings.Join(settings, "\n")), 0o600))
+	if len(settings) > 0 { // ownProgram takes no file
+		options.Config = filepath.Join(options.Dir, "oncelog.toml")
+		require.NoError(b, os.WriteFile(options.Config, []byte(strings.Join(settings, "\n")), 0o600))
+	}
 	c, err := StartProcesses(b.Context(), program, options)
 	require.NoError(b, err)
 	b.Cleanup(func() { require.NoError(b, c.Close()) })

@@ -22,7 +22,7 @@ const (
 )
 
 // ownProgram returns the path of this program, which can run a node with [beNode].
-func ownProgram(t *testing.T) string {
+func ownProgram(t testing.TB) string {
 	t.Helper()
 	nodetest.SkipShort(t)
 	return os.Args[0]

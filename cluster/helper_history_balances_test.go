@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,7 +28,18 @@ type account struct {
 	sent     time.Duration
 	credit   int
 	periods  []period
+	coins    []coin
 }
+
+// coin is one unit of usage that hasn't been refunded.
+type coin struct {
+	// from and to are the ends of its span, and latest is the span's last usage.
+	from, to, latest string
+	// source is the expiry and the start of the period that has paid, or "never" for the credit.
+	source string
+}
+
+func (c *coin) covers(at string) bool { return c.from <= at && at < c.to }
 
 type period struct {
 	starts, expires        string
@@ -44,6 +56,7 @@ func checkBalances(log []oncelog.Record, sightings []sighting) error {
 			a = story[len(story)-1]
 		}
 		a.position, a.sent, a.periods = r.ID, b.Sent, slices.Clone(a.periods)
+		a.coins = slices.Clone(a.coins)
 		switch room := a.room(b.Day, b.Limit); {
 		case b.Expires != "":
 			a.grant(b)
@@ -119,29 +132,95 @@ func (a *account) grant(b booking) {
 		a.periods[i].granted += b.Amount
 	case b.Amount >= 0:
 		a.periods = slices.Insert(a.periods, i, period{starts: b.Starts, expires: b.Expires, granted: b.Amount})
+		a.cut(b.Starts)
+		a.cut(b.Expires)
+	}
+}
+
+// cut ends the spans at a new edge that follows all their usage.
+func (a *account) cut(edge string) {
+	for i, c := range a.coins {
+		if c.covers(edge) && c.latest < edge {
+			a.coins[i].to = edge
+		}
+	}
+	a.shareLatest()
+}
+
+// shareLatest gives all coins of a span the same last usage.
+func (a *account) shareLatest() {
+	latest := make(map[string]string)
+	for _, c := range a.coins {
+		latest[c.from+c.to] = max(latest[c.from+c.to], c.latest)
+	}
+	for i, c := range a.coins {
+		a.coins[i].latest = latest[c.from+c.to]
 	}
 }
 
 func (a *account) use(day, amount int) {
+	if amount == 0 {
+		return
+	}
+	at, span := walletDay(day).Format(time.RFC3339), coin{to: oncelog.Never}
+	for _, p := range a.periods {
+		for _, edge := range []string{p.starts, p.expires} {
+			if edge <= at {
+				span.from = max(span.from, edge)
+			} else {
+				span.to = min(span.to, edge)
+			}
+		}
+	}
+	for range amount {
+		span.source = a.payOne(day)
+		a.coins = append(a.coins, span)
+	}
+	for i, c := range a.coins {
+		if c.covers(at) {
+			a.coins[i].latest = max(c.latest, at)
+		}
+	}
+	a.shareLatest()
+}
+
+func (a *account) payOne(day int) (source string) {
 	for _, p := range a.valid(day) {
-		paid := min(amount, max(0, p.granted-p.used))
-		p.used, amount = p.used+paid, amount-paid
+		if p.used < p.granted {
+			p.used++
+			return p.expires + p.starts
+		}
 	}
 	for _, p := range a.valid(day) {
-		p.overage += amount
+		p.overage++
 	}
-	a.credit -= amount
+	a.credit--
+	return oncelog.Never
 }
 
 func (a *account) refund(day, amount int) {
-	toCredit := 0
-	for _, p := range a.valid(day) {
-		toCredit = max(toCredit, min(amount, p.overage))
+	at := walletDay(day).Format(time.RFC3339)
+	slices.SortFunc(a.coins, func(x, y coin) int {
+		return cmp.Or(strings.Compare(x.to, y.to), strings.Compare(y.from, x.from), strings.Compare(y.source, x.source))
+	})
+	for range amount {
+		i := slices.IndexFunc(a.coins, func(c coin) bool { return c.covers(at) })
+		if i < 0 {
+			a.credit++
+			continue
+		}
+		source := a.coins[i].source
+		a.coins = slices.Delete(a.coins, i, i+1)
+		if source == oncelog.Never {
+			a.credit++
+		}
+		for _, p := range a.valid(day) {
+			switch source {
+			case oncelog.Never:
+				p.overage = max(0, p.overage-1)
+			case p.expires + p.starts:
+				p.used--
+			}
+		}
 	}
-	amount -= toCredit
-	for _, p := range slices.Backward(a.valid(day)) {
-		returned := min(amount, p.used)
-		p.used, p.overage, amount = p.used-returned, max(0, p.overage-toCredit), amount-returned
-	}
-	a.credit += toCredit + amount
 }

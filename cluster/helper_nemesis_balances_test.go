@@ -32,6 +32,8 @@ type wallets struct {
 	*traffic
 	// acknowledged is the position of a recently acknowledged event.
 	acknowledged atomic.Uint64
+	// rebuiltReads counts the reads of balances that were built during the faults.
+	rebuiltReads int
 
 	// guard guards the fields below.
 	guard     sync.Mutex
@@ -52,6 +54,7 @@ func (w *wallets) start(t *testing.T, c *Cluster) {
 func (w *wallets) run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
+	running.Go(func() { w.rebuild(ctx) })
 	for i := range payers {
 		running.Go(func() {
 			for p := w.payer(i); sleep(ctx, spendingRound-w.now()%spendingRound); {
@@ -80,7 +83,7 @@ func (p *payer) act(ctx context.Context) {
 	holds := p.random.IntN(3) == 0
 	if holds {
 		b.Customer, b.Day = fmt.Sprint("h", generation), 1
-	} else if b.Limit = 5 * p.random.IntN(2); p.random.IntN(6) == 0 {
+	} else if b.Limit = 5 * p.random.IntN(2); p.random.IntN(4) == 0 {
 		b.Amount = -b.Amount
 	}
 	switch choice := p.random.IntN(10); {
@@ -105,7 +108,7 @@ func (p *payer) act(ctx context.Context) {
 	if !isKnown {
 		p.wallets.note(func() { p.wallets.unfinished = append(p.wallets.unfinished, e) })
 	} else if p.random.IntN(3) == 0 {
-		_ = p.wallets.look(ctx, p.node(), b) // other clients check the errors of reads
+		_ = p.wallets.look(ctx, p.node(), walletMeter.Name, b) // other clients check the errors of reads
 	}
 }
 
@@ -151,11 +154,11 @@ func (p *payer) book(ctx context.Context, e oncelog.Event, after uint64) bool {
 }
 
 // look reads the balance of a booking's customer on its day.
-func (w *wallets) look(ctx context.Context, n *Node, b booking) error {
+func (w *wallets) look(ctx context.Context, n *Node, name string, b booking) error {
 	ctx, cancel := context.WithTimeout(ctx, meterTimeout)
 	defer cancel()
 	q := oncelog.MeterQuery{Where: []string{"customer=" + b.Customer}, At: walletDay(b.Day), Empty: true}
-	totals, err := n.Client().MeterTotals(ctx, walletMeter.Name, q, oncelog.Linearizable)
+	totals, err := n.Client().MeterTotals(ctx, name, q, oncelog.Linearizable)
 	if err == nil {
 		w.note(func() {
 			w.sightings = append(w.sightings, sighting{booking: b, after: totals.Through, read: totals.Rows[0].Balance})
@@ -191,11 +194,13 @@ func (w *wallets) requireBalanced(t *testing.T, c *Cluster) {
 	require.NotEmpty(t, log)
 	for _, b := range customers {
 		require.NoError(t, c.Await(t.Context(), "the balance of "+b.Customer, func(ctx context.Context) error {
-			return c.eachAlive(func(n *Node) error { return w.look(ctx, n, b) })
+			return c.eachAlive(func(n *Node) error { return w.look(ctx, n, walletMeter.Name, b) })
 		}))
 	}
 	require.NoError(t, checkBalances(log, w.sightings))
-	t.Logf("balances: %d customers with %d events; %d reads and refusals were checked", len(customers), len(log), len(w.sightings))
+	w.requireSameMonths(t, c, log)
+	t.Logf("balances: %d customers with %d events; %d reads and refusals were checked, %d of them on rebuilt balances",
+		len(customers), len(log), len(w.sightings), w.rebuiltReads)
 }
 
 // booking is the payload of a grant or of usage. It has all that the check needs to know about the request.

@@ -131,3 +131,40 @@ func TestRetentionOnlyWaitsForAMeterThatCanFinish(t *testing.T) {
 	n.stuck.Store(new(time.Now().Add(-patience - time.Second)))
 	require.Empty(t, n.Uncounted(), "every step fails")
 }
+
+func TestABalanceThatIsBeingBuiltJudgesNoEvent(t *testing.T) {
+	t.Parallel()
+	n := newLagging(t)
+	wallet := oncelog.Meter{Name: "wallet", Topics: []string{"usage"}, Sum: "n", Grants: "grant", After: new(uint64(0))}
+	definition, err := meter.Define(&wallet)
+	require.NoError(t, err)
+	m, err := meter.Decode(1, definition)
+	require.NoError(t, err)
+	grant := oncelog.Event{Topic: "grant", EventID: "1", Source: "s", Payload: []byte(`{"n":5,"expires":"2030-01-01T00:00:00Z"}`)}
+	steps := []store.Step{{
+		Records: store.AppendRecord(nil, &grant), IDs: new(store.Range), Outcomes: new([]store.Outcome),
+		Meters: []store.MeterChange{{Create: m}},
+	}}
+	require.NoError(t, n.Store.Write(store.RaftPosition{Index: 1, Term: 1}, steps, func() map[string][]byte { return nil }))
+
+	grant.EventID, grant.Payload = "canceled", []byte(`{"n":-5,"expires":"2030-01-01T00:00:00Z"}`)
+	require.NoError(t, n.CheckGrants(t.Context(), []oncelog.Event{grant}, time.Now()))
+	usage := oncelog.Event{Topic: "usage", EventID: "1", Payload: []byte(`{"n":1}`), Limits: oncelog.Limits{"wallet": "0"}}
+	_, err = n.Check(t.Context(), []oncelog.Event{usage}, true)
+	require.ErrorIs(t, err, oncelog.ErrNotReady)
+	n.mayBackfill = true
+	require.Equal(t, wallet.AllTopics(), n.Uncounted(), "retention keeps its grants too")
+}
+
+func TestBuildingEndsUnderAnyLoad(t *testing.T) {
+	t.Parallel()
+	const stored, perStep = 100_000, 1000
+	for _, arrivals := range []uint64{0, perStep, 100 * perStep} {
+		var cursor, planned, steps uint64
+		for last := uint64(stored); cursor < last; last += arrivals {
+			cursor, planned = withArrivals(min(cursor+perStep, last), planned, last), last
+			steps++
+			require.LessOrEqual(t, steps, uint64(stored/perStep))
+		}
+	}
+}

@@ -31,7 +31,7 @@ func newMeterStatement(c *console.Console) *cobra.Command {
 		Long: `Print a month of a balance: what each customer used, what expired, and the
 allowances, credit and debt at the month's end. The totals follow.
 
-An event counts in the month in which it was stored, whatever its timestamp is.
+An event counts in the month when it was stored, whatever its timestamp is.
 So a month that has ended never changes, and the next one opens where it closed.
 CSV and JSON have all figures for each customer.`,
 		Example: `  oncelog meter statement wallet --month last-month
@@ -65,7 +65,7 @@ func (o *statementOptions) show(ctx context.Context, c *console.Console, log *cl
 		return err
 	}
 	if s.Totals.Groups == 0 {
-		c.Say("no such rows in %s; an event counts in the month in which it was stored", s.Month)
+		c.Say("no such rows in %s; an event counts in the month when it was stored", s.Month)
 	}
 	if o.output == outputCSV && !s.Closed {
 		c.Say("%s is still open, so these figures can change", s.Month)

@@ -53,7 +53,7 @@ export async function monthsOf(meter, where, state, signal) {
   return [
     h('h3', {}, 'Months'),
     table('meter-months', 'Months', tableParts(head, blocks.flatMap(Object.entries).map(line))),
-    note('An event counts in the month in which it was stored. ',
+    note('An event counts in the month when it was stored. ',
       found.length > most && linkWith({ months: most + 12 }, 'Show earlier months')),
   ];
 }

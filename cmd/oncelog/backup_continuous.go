@@ -56,8 +56,7 @@ retries what fails, and reports each outcome to the nodes, for alerts. It never
 deletes anything in the bucket, so let old files expire there.
 
 DIR needs room for two backups. After ten erasures or changes to tokens in a
-row, the command saves only one backup per hour. After you create a balance,
-wait for a backup before its first grant. Stop the command before the node, and
+row, the command saves only one backup per hour. Stop it before the node, and
 allow 90 seconds for that. "oncelog status" doesn't show whether it works. Its
 service in the Debian package reads /etc/default/oncelog-continuous.
 

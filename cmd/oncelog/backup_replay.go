@@ -38,8 +38,8 @@ cluster that wasn't restored from a backup.
   1. Stop all publishers and workers, including senders of webhooks. If the
      backup's DIR has survived, copy its events/*.jsonl.gz to PLACE/events.
   2. Restore the newest backup, as in the example, and start the node.
-  3. Create the meters and schemas that are newer than the backup. A balance
-     that you create now counts all replayed usage.
+  3. Create the meters and schemas that are newer than the backup. Build a
+     missing balance after the replay, with "oncelog meter create --after".
   4. Run this command, and check the time that it prints. Nothing else shows
      whether the newest files are missing. If it's interrupted, run it again.
   5. Give readers the log's id and the position that it prints, and not the

@@ -163,6 +163,10 @@ func (c Config) withDefaults() Config {
 	c.RaftProfile = cmp.Or(c.RaftProfile, RaftDefault)
 	if timing, err := c.RaftProfile.Timing(); err == nil {
 		c.Timing = cmp.Or(c.Timing, timing)
+		// A program may take a profile's timeouts, and only shorten the heartbeat.
+		if c.Timing.Lease == timing.Lease {
+			c.Timing.Lease = min(timing.Lease, c.Timing.Heartbeat)
+		}
 	}
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 16<<20)
 	c.TrailingBytes = cmp.Or(c.TrailingBytes, 48<<20)

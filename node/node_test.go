@@ -452,3 +452,11 @@ func TestPublishRefusesWhatIsNoEvent(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, stats.Received, "nothing was stored, nothing was counted")
 }
+
+func TestAShorterHeartbeatShortensTheProfilesLease(t *testing.T) {
+	t.Parallel()
+	timing, err := RaftDefault.Timing()
+	require.NoError(t, err)
+	timing.Heartbeat = 400 * time.Millisecond
+	require.NoError(t, CheckConfig(Config{DataDir: t.TempDir(), Timing: timing}))
+}

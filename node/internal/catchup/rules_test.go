@@ -41,3 +41,9 @@ func TestLimits(t *testing.T) {
 		require.Regexp(t, objection, l.objection(raftlog.Size{Data: 80, Disk: 100}))
 	}
 }
+
+func TestAFileIsShrunkAgainOnceItsEntriesAreDropped(t *testing.T) {
+	attempt := sizes{file: 180 << 20, entries: 170 << 20}
+	require.False(t, attempt.haveChangedSince(attempt))
+	require.True(t, sizes{file: attempt.file, entries: 20 << 20}.haveChangedSince(attempt))
+}

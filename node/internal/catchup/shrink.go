@@ -20,7 +20,7 @@ const (
 func (k *Keeper) shrink(ctx context.Context) {
 	log := k.Group.Log
 	for k.awaitWaste(ctx) {
-		before := log.FileSize()
+		before := k.sizes()
 		err := log.Shrink(ctx)
 		if ctx.Err() != nil {
 			return
@@ -30,13 +30,25 @@ func (k *Keeper) shrink(ctx context.Context) {
 			part.Sleep(ctx, shrinkRetry)
 			continue
 		}
-		after := log.FileSize()
-		k.Logger.Info("shrank the Raft log's file", "from", before, "to", after)
-		// If the log is larger than its estimate, another attempt only helps once the file has changed.
-		for log.FileSize() == after && k.Group.Truncation.IsWasteful(after) && ctx.Err() == nil {
-			part.Sleep(ctx, shrinkRetry)
+		after := sizes{file: log.FileSize(), entries: before.entries}
+		k.Logger.Info("shrank the Raft log's file", "from", before.file, "to", after.file)
+		for !k.sizes().haveChangedSince(after) && k.Group.Truncation.IsWasteful(after.file) && ctx.Err() == nil {
+			part.Sleep(ctx, interval)
 		}
 	}
+}
+
+// sizes has the size of the log's file, and the estimate for its entries, in bytes.
+type sizes struct{ file, entries int64 }
+
+func (k *Keeper) sizes() sizes {
+	return sizes{file: k.Group.Log.FileSize(), entries: k.Group.Truncation.SizeFrom(0).Disk}
+}
+
+// haveChangedSince reports whether another attempt could help. It doesn't if the entries are simply larger than
+// their estimate. It does if the last attempt copied entries that were about to be dropped.
+func (s sizes) haveChangedSince(attempt sizes) bool {
+	return s.file != attempt.file || s.entries < attempt.entries*3/4
 }
 
 // awaitWaste waits until the file is worth rewriting. It returns false if ctx ends first.

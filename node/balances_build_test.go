@@ -44,6 +44,17 @@ func TestWhichDefinitionsMatchABalance(t *testing.T) {
 	}
 }
 
+func TestASecondBalanceDoesNotBlockTheFirstOnesGrants(t *testing.T) {
+	t.Parallel()
+	b, _ := startBooks(t)
+	b.book(grantEvent("march", 20, march))
+	b.create("a-successor", new(uint64(1)))
+	b.book(grantEvent("only the first balance has this allowance", -20, march))
+	status, err := b.Meter(t.Context(), "a-successor", oncelog.Linearizable)
+	require.NoError(t, err)
+	require.Len(t, status.Skipped, 1)
+}
+
 func TestABalanceIsNotBuiltFromAPartOfItsEvents(t *testing.T) {
 	t.Parallel()
 	b, _ := startBooks(t)

@@ -267,7 +267,8 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 	}
 	if m.After != nil {
 		c.Say("%s", c.Wrap("warning: if this replaces a balance, forgotten groups whose events remain come back, "+
-			"and credit from wrong refunds of version 0.5.0 goes away"))
+			"erased events don't count, and credit from wrong refunds of version 0.5.0 goes away; "+
+			"compare both balances before you switch"))
 	}
 	if !status.Ready {
 		told := time.Now()

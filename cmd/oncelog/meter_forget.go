@@ -120,6 +120,10 @@ func (o *forgetOptions) preview(ctx context.Context, c *console.Console, log *cl
 func showRowsToForget(
 	ctx context.Context, c *console.Console, log *client.Client, m *oncelog.MeterStatus, where []string, dryRun bool,
 ) (int, error) {
+	if m.Failure != "" {
+		c.Say("the balance %s couldn't be built, so any rows to forget can't be shown", m.Name)
+		return 0, nil
+	}
 	if !m.Ready {
 		return 0, whyNotReady(m)
 	}

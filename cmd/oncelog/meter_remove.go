@@ -51,7 +51,7 @@ of its usage or grants.`,
 func removalWarning(m *oncelog.Meter) string {
 	if m.IsBalance() {
 		return fmt.Sprintf("This removes all balances of %s, including credit that was paid for. "+
-			"If retention has removed any of their events, you can't build them again.", m.Name)
+			"If any of their events were removed or erased, you can't get the same balances back.", m.Name)
 	}
 	return fmt.Sprintf("This permanently removes the totals of %s.", definitionText(m))
 }

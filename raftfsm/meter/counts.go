@@ -133,7 +133,8 @@ func (s *State) Failure() string {
 		return ""
 	}
 	return fmt.Sprintf("the balance %s can't be built, because retention has removed events of its topics or grants "+
-		"after position %d; remove it, create it after a later position, and grant the opening amounts", s.Name, s.Cursor)
+		"after position %d; remove it, create it with a new topic of grants instead, and grant the opening amounts there",
+		s.Name, s.Cursor)
 }
 
 // Status returns the state as users see it.

@@ -41,13 +41,15 @@ func (s *Service) CheckGrants(ctx context.Context, events []oncelog.Event, now t
 }
 
 // grantedBy returns the meters for which some of the events are grants. A balance that is being built
-// doesn't know the latest allowances yet, so it can't judge a grant.
+// doesn't know the latest allowances yet, so it can't judge a grant. If balances share a topic, only the oldest
+// one judges, so that a mistake in its successor's definition doesn't block all payments.
 func (s *Service) grantedBy(events []oncelog.Event) (granted []*meter.Meter) {
 	all := s.Store.Meters()
 	for i := range all {
 		m := all[i].Meter
 		isGrant := func(e oncelog.Event) bool { return e.Topic == m.Grants }
-		if m.IsBalance() && all[i].IsReady() && slices.ContainsFunc(events, isGrant) {
+		hasJudge := slices.ContainsFunc(granted, func(older *meter.Meter) bool { return older.Grants == m.Grants })
+		if m.IsBalance() && all[i].IsReady() && !hasJudge && slices.ContainsFunc(events, isGrant) {
 			granted = append(granted, m)
 		}
 	}

@@ -44,25 +44,29 @@ var allTime = Period{Expires: time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)}
 // SpanAt returns the period between the two edges around a timestamp.
 func (a *Account) SpanAt(at time.Time) Period {
 	// Horizon is the last edge of the archived allowances, so today's usage needs none of them.
-	span := allTime.Narrowed(Period{Expires: a.Horizon}, at)
+	span := allTime
+	span.cut(a.Horizon, at)
 	for i := range a.Allowances {
-		span = span.Narrowed(a.Allowances[i].Period, at)
+		span.cut(a.Allowances[i].Starts, at)
+		span.cut(a.Allowances[i].Expires, at)
 	}
 	return span
 }
 
 // Narrowed cuts p at both edges of an allowance, and returns the part with a timestamp that p contains.
 func (p Period) Narrowed(allowance Period, at time.Time) Period {
-	for _, edge := range [...]time.Time{allowance.Starts, allowance.Expires} {
-		switch {
-		case !p.Contains(edge):
-		case edge.After(at):
-			p.Expires = edge
-		default:
-			p.Starts = edge
-		}
-	}
+	p.cut(allowance.Starts, at)
+	p.cut(allowance.Expires, at)
 	return p
+}
+
+func (p *Period) cut(edge, at time.Time) {
+	switch isLater := edge.After(at); {
+	case isLater && edge.Before(p.Expires):
+		p.Expires = edge
+	case !isLater && edge.After(p.Starts):
+		p.Starts = edge
+	}
 }
 
 // pay is [Balance.Use] for a positive amount, and records the payments.
@@ -76,8 +80,10 @@ func (a *Account) pay(amount query.Amount, at time.Time) {
 			amount = amount.Minus(paid)
 		}
 	}
-	a.chargeCredit(amount, at)
-	a.record(span, payment{allTime, amount})
+	if !amount.IsZero() {
+		a.chargeCredit(amount, at)
+		a.record(span, payment{allTime, amount})
+	}
 	for i := range a.Spans {
 		if s := &a.Spans[i]; s.Contains(at) && at.After(s.Latest) {
 			s.Latest = at

@@ -75,7 +75,7 @@ func (c caller) defineBalance() {
 	} {
 		c.want("PUT /meters/wallet", "{"+definition+"}", 422, `"pointer":"`+pointer+`"`)
 	}
-	c.want("PUT /meters/wallet", walletJSON, 201, `"grants":"grant","ready":true`, `"rows":0`, `"removed":0`)
+	c.want("PUT /meters/wallet", walletJSON, 201, `"grants":"grant","after":1,"ready":true`, `"rows":0`, `"removed":0`)
 	c.want("PUT /meters/second", walletJSON, 409, "another meter gets its grants")
 	c.want("POST /publish/batch", batchJSON(grantJSON("march", 20, march), grantJSON("top-up", 13, `"starts":"",`+forever)), 200)
 	c.want("PUT /meters/wallet", walletJSON, 200)

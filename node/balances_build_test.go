@@ -104,11 +104,11 @@ func TestABalanceIsRebuiltUnderLoadWhileItsLeaderIsKilled(t *testing.T) {
 		all := leader.group.Store.Meters()
 		return len(all) == 2 && all[1].Cursor > 0
 	}))
-	require.NoError(t, leader.Crash())
-	_, err := b.MeterStatement(t.Context(), "rebuilt", oncelog.StatementQuery{}, oncelog.Stale)
-	require.Error(t, err, "the leader was killed before the balance was ready")
-	killedAt := b.group.Store.LastID()
 	clock.set(clock.now().AddDate(0, 1, 0))
+	require.NoError(t, leader.Crash())
+	// Crash takes a while to return, so only the dead leader still shows the moment of the kill.
+	atKill := leader.group.Store.Meters()[1]
+	require.False(t, atKill.IsReady(), "the leader was killed in the middle of the building")
 	testenv.Eventually(t, func() bool {
 		status, err := b.Meter(t.Context(), "rebuilt", oncelog.Stale)
 		return err == nil && status.Ready && b.group.Store.LastID() > status.Earlier
@@ -116,7 +116,7 @@ func TestABalanceIsRebuiltUnderLoadWhileItsLeaderIsKilled(t *testing.T) {
 	stop()
 	running.Wait()
 
-	require.Greater(t, b.group.Store.Meters()[1].Earlier, killedAt, "events arrived during the building")
+	require.Greater(t, b.group.Store.Meters()[1].Earlier, atKill.Earlier, "events arrived during the building")
 	for _, month := range []string{"2026-03", "2026-04", "2026-05", "2026-06", "2026-07"} {
 		live := b.statement("wallet", month)
 		require.Greater(t, live.Through, live.After)

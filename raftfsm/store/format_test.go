@@ -195,8 +195,8 @@ func TestAppliedStateOfAnotherVersion(t *testing.T) {
 	require.Equal(t, a, got)
 
 	for version, want := range map[byte]string{
-		2: "unknown format version 2, from before the first release; this program knows 3 and converts no older one",
-		9: "unknown format version 9; this program knows 3 to 8",
+		2:  "unknown format version 2, from before the first release; this program knows 3 and converts no older one",
+		10: "unknown format version 10; this program knows 3 to 9",
 	} {
 		b[0] = version
 		_, err = decodeAppliedState(b)

@@ -76,7 +76,7 @@ linters:
             - {pkg: github.com/oncelog/oncelog/httpapi, desc: "only the node itself has an API"}
             - {pkg: github.com/oncelog/oncelog/loadgen, desc: "the parts are below the node"}
         parts-without-http:
-          files: ["${config-path}/node/*/**.go", "!${config-path}/node/metrics/*.go", "!${config-path}/node/place/s3/*.go", "!$test"]
+          files: ["${config-path}/node/*/**.go", "!${config-path}/node/metrics/*.go", "!${config-path}/node/place/s3/**.go", "!$test"]
           deny:
             - {pkg: net/http, desc: "only the node itself has an API"}
         api:

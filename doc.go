@@ -5,7 +5,7 @@
 // and packages raftfsm and raftfsm/store store the events.
 //
 // Every event that passes [Event.Validate] has these properties:
-//   - Its [Key] is compared byte for byte, without any normalization.
+//   - Its [Key] is case-sensitive, and isn't normalized.
 //   - Its timestamp fits into 64-bit nanoseconds since 1970, so it's stored exactly.
 //
 // The log also stores each payload as one JSON object without white space between its tokens.

@@ -49,7 +49,7 @@ func awaitBackup(t *testing.T, n *Node, holds func(*oncelog.BackupStatus) bool) 
 		}
 		b = *view.Backup
 		return holds(&b)
-	}, time.Minute, 10*time.Millisecond, "the backup's status is %+v", &b)
+	}, time.Minute, 10*time.Millisecond, "the backup's status is ", &b)
 	return b
 }
 

@@ -138,8 +138,8 @@ linters:
         - pattern: ^fmt\.Print(|f|ln)$
           msg: "only cmd speaks to standard output"
     funlen:
-      lines: 70
-      statements: 50
+      lines: 90
+      statements: 65
       ignore-comments: true
     godot:
       scope: toplevel

@@ -57,7 +57,8 @@ func HealthOf(f *Frame) Health {
 	}
 	h.Advice = sentences(problems, h.Advice)
 	if f.Cluster.SecondLog != "" {
-		h.Tone, h.Text = Bad, "Two logs accept events that should be in one. "+h.Text
+		h.Tone = Bad
+		h.Text = "Two logs accept events that should be in one. " + h.Text
 		h.Advice = sentences("Another log: "+f.Cluster.SecondLog+".", h.Advice)
 	}
 	if f.Cluster.RestingRules > 0 && h.Tone != Bad {
@@ -462,7 +463,8 @@ func (h Health) withConsumers(consumers []Consumer) Health {
 	stuck := 0
 	for i, c := range consumers {
 		if c.Stuck != 0 || c.Blocked != "" {
-			if stuck++; stuck == 1 {
+			stuck++
+			if stuck == 1 {
 				first = &consumers[i]
 			}
 		}

@@ -74,7 +74,8 @@ func parseCivil(s string) (t time.Time, hasOffset bool, err error) {
 	clock, offset := "00:00:00", time.Duration(0)
 	if rest := s[len("2006-01-02"):]; rest != "" {
 		zone := strings.TrimLeft(rest[1:], "0123456789:.,")
-		if clock = rest[1 : len(rest)-len(zone)]; len(clock) == len("15:04") {
+		clock = rest[1 : len(rest)-len(zone)]
+		if len(clock) == len("15:04") {
 			clock += ":00"
 		}
 		hasOffset = zone != ""

@@ -30,7 +30,8 @@ func RemovedWarning(count uint64) Warning {
 	for i := len(events) - 3; i > 0; i -= 3 {
 		events = events[:i] + "," + events[i:]
 	}
-	if events += " event"; count != 1 {
+	events += " event"
+	if count != 1 {
 		events += "s"
 	}
 	detail := "retention has removed " + events + " of these topics; totals may lack them"

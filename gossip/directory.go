@@ -149,7 +149,8 @@ func (d *directory) set(m Member) {
 		if m.Status == oncelog.Alive || m.ID == d.self.ID {
 			continue
 		}
-		if inactive++; inactive > maxInactive {
+		inactive++
+		if inactive > maxInactive {
 			d.members = slices.Delete(d.members, i, i+1)
 		}
 	}

@@ -69,7 +69,8 @@ func listen(addr string, logger *log.Logger) (*transport, error) {
 // taken for UDP.
 func bindTransport(conf *memberlist.NetTransportConfig) (nt *memberlist.NetTransport, err error) {
 	for range 10 {
-		if nt, err = memberlist.NewNetTransport(conf); err == nil || conf.BindPort != 0 {
+		nt, err = memberlist.NewNetTransport(conf)
+		if err == nil || conf.BindPort != 0 {
 			break
 		}
 	}

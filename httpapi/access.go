@@ -86,11 +86,13 @@ func (s *Server) authorize(r *http.Request, rt *route) (*http.Request, error) {
 		err = errTLSNeeded
 	case a.IsRoot == nil || needed.right == "":
 	case tokenOf(r) != "":
-		if g = a.grant(tokenOf(r)); g == nil {
+		g = a.grant(tokenOf(r))
+		if g == nil {
 			g, err = a.tokenError(tokenOf(r))
 		}
 	default:
-		if g = a.withoutToken(r); g == nil {
+		g = a.withoutToken(r)
+		if g == nil {
 			err = errNoToken
 		}
 	}

@@ -97,9 +97,16 @@ func (p params) aggregation(h http.Header) (a oncelog.Aggregation, c oncelog.Con
 	if a.Zone != "" {
 		a.Zone = zone.String() // for the permalink, since nodes of earlier versions don't know "utc"
 	}
-	err = cmp.Or(p.window(&a.Window), p.flag("empty", &a.Empty),
-		p.time("empty_until", zone, time.Now(), &a.EmptyUntil), p.top(&a.Top))
-	if err != nil {
+	if err := p.window(&a.Window); err != nil {
+		return a, c, err
+	}
+	if err := p.flag("empty", &a.Empty); err != nil {
+		return a, c, err
+	}
+	if err := p.time("empty_until", zone, time.Now(), &a.EmptyUntil); err != nil {
+		return a, c, err
+	}
+	if err := p.top(&a.Top); err != nil {
 		return a, c, err
 	}
 	if value, given := p.value("expect"); given {
@@ -114,7 +121,8 @@ func (p params) aggregation(h http.Header) (a oncelog.Aggregation, c oncelog.Con
 
 func (p params) window(dst *string) error {
 	value, given := p.value("window")
-	if *dst = value; given && value == "" {
+	*dst = value
+	if given && value == "" {
 		return badRequest("window must not be empty; write hour, day, week, month, year, or a duration such as 5m")
 	}
 	return nil
@@ -122,7 +130,8 @@ func (p params) window(dst *string) error {
 
 func (p params) flag(name string, dst *bool) error {
 	value, given := p.value(name)
-	if *dst = value == "true"; given && !*dst && value != "false" {
+	*dst = value == "true"
+	if given && !*dst && value != "false" {
 		return badRequest("%s must be true or false, not %q", name, value)
 	}
 	return nil

@@ -33,7 +33,8 @@ func isBinaryCloudEvent(h http.Header) bool {
 // publishCloudEvent handles POST /publish with a CloudEvent. The response has no body: some brokers
 // interpret a body as another event, and then redeliver the CloudEvent again and again.
 func (s *Server) publishCloudEvent(w http.ResponseWriter, r *http.Request) error {
-	sc, memory := s.getScratch(), reservation{budget: s.memory}
+	sc := s.getScratch()
+	memory := reservation{budget: s.memory}
 	defer s.putScratch(sc)
 	defer memory.release()
 	timeout, err := s.receive(w, r, &memory, func(in *requestBuffer) error {
@@ -99,7 +100,8 @@ var payloadSeed = maphash.MakeSeed()
 // given hash. It returns false if retention has removed the event.
 func (s *Server) hasCloudEvent(ctx context.Context, id, hash uint64, c oncelog.Consistency) (bool, error) {
 	for record, err := range s.cfg.Log.Events(ctx, oncelog.Query{After: id - 1, Before: id + 1, Limit: 1}, c) {
-		if err = asUnavailable(err); errors.Is(err, oncelog.ErrUnavailable) {
+		err = asUnavailable(err)
+		if errors.Is(err, oncelog.ErrUnavailable) {
 			// On its own, ErrUnavailable would tell the sender that no event of the request is
 			// stored.
 			return false, fmt.Errorf("%w: %w", oncelog.ErrOutcomeUnknown, err)

@@ -32,10 +32,13 @@ func (s *Server) checkConsumer(r *http.Request) error {
 	}
 	return s.withTimeout(r, func(ctx context.Context) error {
 		settings, err := s.cfg.Consumers.ConsumerSettings(ctx, r.PathValue("name"))
-		if err == nil && !g.MayUseAll(settings.Topics) {
-			err = forbiddenConsumer(r, g)
+		if err != nil {
+			return err
 		}
-		return err
+		if !g.MayUseAll(settings.Topics) {
+			return forbiddenConsumer(r, g)
+		}
+		return nil
 	})
 }
 
@@ -269,7 +272,8 @@ func (s *Server) deadLetters(w http.ResponseWriter, r *http.Request) error {
 	}
 	sc := s.getScratch()
 	defer s.putScratch(sc)
-	text, more := append(sc.out[:0], '['), false
+	text := append(sc.out[:0], '[')
+	more := false
 	err = s.withTimeout(r, func(ctx context.Context) (err error) {
 		text, more, err = s.appendDeadLetters(ctx, text, r.PathValue("name"), &q)
 		return err

@@ -35,7 +35,8 @@ func probeWhenClosed(request context.Context, probe func() (isOver bool)) (stop 
 		}
 	})
 	return sync.OnceFunc(func() {
-		if close(stopped); !prevent() {
+		close(stopped)
+		if !prevent() {
 			<-ended
 		}
 	})

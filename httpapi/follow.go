@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -133,7 +132,10 @@ func (l *liveStream) run(ctx context.Context, headOnly bool) error {
 	switch {
 	case errors.Is(err, oncelog.ErrUnavailable):
 		// A client of another log should hear that, because reconnecting won't help it.
-		return cmp.Or(l.check(0, oncelog.Stale), err)
+		if placeErr := l.check(0, oncelog.Stale); placeErr != nil {
+			return placeErr
+		}
+		return err
 	case err != nil:
 		return err
 	}
@@ -253,8 +255,8 @@ func (l *liveStream) complete() bool {
 }
 
 // sendEvents sends the events up to the id last, and moves the position there. A filtered stream may
-// get less far, so that rare matches and heartbeats aren't held back by a long search. So may the
-// stream of a slow client, which has to confirm again.
+// stop earlier, so that a long search doesn't delay rare matches and heartbeats. A slow client's stream
+// may also stop earlier, because it has to confirm again.
 func (l *liveStream) sendEvents(ctx context.Context, last uint64) {
 	sc := l.server.getScratch()
 	defer l.server.putScratch(sc)
@@ -282,7 +284,8 @@ func (l *liveStream) sendEvents(ctx context.Context, last uint64) {
 			l.abort(ctx, err)
 		}
 		l.append(&record)
-		if l.out.sendIfFull(); len(l.out.buf) == 0 && time.Since(l.confirmed) >= confirmedFor {
+		l.out.sendIfFull()
+		if len(l.out.buf) == 0 && time.Since(l.confirmed) >= confirmedFor {
 			last = record.ID
 			break
 		}

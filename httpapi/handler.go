@@ -28,7 +28,8 @@ func readJSON[T any](
 	if _, err := accept(r.Header, mediaJSON); err != nil {
 		return doc, err
 	}
-	in, memory := s.getRequestBuffer(), reservation{budget: s.memory}
+	in := s.getRequestBuffer()
+	memory := reservation{budget: s.memory}
 	defer s.putRequestBuffer(in)
 	defer memory.release()
 	if err := s.readBody(w, r, in, &memory, maxSettingsBytes); err != nil {

@@ -126,7 +126,8 @@ func (s *Server) release(w http.ResponseWriter, r *http.Request) error {
 	if n := len(p.values["topic"]); n > 1 {
 		return badRequest("the parameter topic is given %d times", n)
 	}
-	key, holder := oncelog.Key{Topic: p.values.Get("topic"), EventID: p.values.Get("event_id")}, p.values.Get("holder")
+	key := oncelog.Key{Topic: p.values.Get("topic"), EventID: p.values.Get("event_id")}
+	holder := p.values.Get("holder")
 	if invalid, ok := errors.AsType[*oncelog.ValidationError](oncelog.CheckRelease(key, holder)); ok {
 		fault := invalid.Fields[0]
 		return badRequest("the parameter %s %s; a release needs the topic, event_id and holder of its hold",

@@ -78,7 +78,8 @@ func parseMedia(value string) (media string, params map[string]string) {
 	if family != "application" && family != "text" || strings.HasPrefix(media, anyCloudEvent) {
 		return media, params
 	}
-	switch name = strings.TrimPrefix(name, "x-"); {
+	name = strings.TrimPrefix(name, "x-")
+	switch {
 	case slices.Contains([]string{"ndjson", "jsonl", "jsonlines", "json-lines", "ldjson"}, name):
 		return mediaLines, params
 	case name == "json" || strings.HasSuffix(name, "+json"):

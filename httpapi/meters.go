@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -98,7 +97,10 @@ func (s *Server) meter(w http.ResponseWriter, r *http.Request) error {
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
 		m, err := s.cfg.Meters.Meter(ctx, r.PathValue("name"), c)
-		return &m, cmp.Or(err, mayRead(r, &m.Meter))
+		if err != nil {
+			return &m, err
+		}
+		return &m, mayRead(r, &m.Meter)
 	}, wire.AppendMeterStatus)
 }
 
@@ -192,15 +194,21 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 	var a oncelog.Aggregation
 	var isBalance bool
 	plan := func(m *oncelog.Meter, zone *time.Location) (oncelog.MeterQuery, error) {
+		if err := mayRead(r, m); err != nil {
+			return oncelog.MeterQuery{}, err
+		}
 		a, isBalance = m.Aggregation(), m.IsBalance()
 		q, err := p.meterQuery(zone)
+		if err != nil {
+			return q, err
+		}
 		if q.Held {
 			a.Functions = append(a.Functions, m.HeldFunction())
 		}
 		if q.Ungrouped {
 			a.By = nil
 		}
-		return q, cmp.Or(mayRead(r, m), err)
+		return q, nil
 	}
 	return s.withTimeout(r, func(ctx context.Context) error {
 		ctx, read := untilClientLeaves(ctx, r)
@@ -220,10 +228,29 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 func (p params) meterQuery(zone *time.Location) (q oncelog.MeterQuery, err error) {
 	now := time.Now()
 	q.Where = p.values["where"]
+	if err := p.time("since", zone, now, &q.Since); err != nil {
+		return q, err
+	}
+	if err := p.time("until", zone, now, &q.Until); err != nil {
+		return q, err
+	}
+	if err := p.time("at", zone, now, &q.At); err != nil {
+		return q, err
+	}
+	if err := p.window(&q.Window); err != nil {
+		return q, err
+	}
+	if err := p.flag("empty", &q.Empty); err != nil {
+		return q, err
+	}
+	if err := p.flag("held", &q.Held); err != nil {
+		return q, err
+	}
 	var grouped bool
-	err = cmp.Or(p.time("since", zone, now, &q.Since), p.time("until", zone, now, &q.Until),
-		p.time("at", zone, now, &q.At), p.window(&q.Window), p.flag("empty", &q.Empty),
-		p.flag("held", &q.Held), p.flag("grouped", &grouped), p.top(&q.Top))
+	if err := p.flag("grouped", &grouped); err != nil {
+		return q, err
+	}
 	q.Ungrouped = p.values.Has("grouped") && !grouped
+	err = p.top(&q.Top)
 	return q, err
 }

@@ -46,7 +46,8 @@ func (a *eventsAnswer) writePage(ctx context.Context, p params, q oncelog.Query)
 		}
 		count++
 		last = oncelog.Moment{Timestamp: record.Timestamp, ID: record.ID}
-		if holding = holding && len(a.out.buf) < pageBytes && room.grow(len(a.out.buf)) == nil; holding {
+		holding = holding && len(a.out.buf) < pageBytes && room.grow(len(a.out.buf)) == nil
+		if holding {
 			a.append(&record)
 			held++
 		}

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"math"
 	"net/http"
 	"net/url"
@@ -51,9 +50,31 @@ func (p params) query() (q oncelog.Query, c oncelog.Consistency, err error) {
 	if err := p.lists(&q); err != nil {
 		return q, c, err
 	}
+	if err := p.patterns(&q); err != nil {
+		return q, c, err
+	}
+	if err := p.name("event_id", &q.EventID); err != nil {
+		return q, c, err
+	}
+	if err := p.name("source", &q.Source); err != nil {
+		return q, c, err
+	}
+	if err := p.ids(&q); err != nil {
+		return q, c, err
+	}
+	if err := p.times(&q); err != nil {
+		return q, c, err
+	}
+	if err := p.order(&q); err != nil {
+		return q, c, err
+	}
+	if err := p.cursor(&q); err != nil {
+		return q, c, err
+	}
+	if err := p.limit(&q); err != nil {
+		return q, c, err
+	}
 	c, err = p.consistency()
-	err = cmp.Or(p.patterns(&q), p.name("event_id", &q.EventID), p.name("source", &q.Source), p.ids(&q), p.times(&q),
-		p.order(&q), p.cursor(&q), p.limit(&q), err)
 	return q, c, err
 }
 
@@ -144,7 +165,10 @@ func (p params) times(q *oncelog.Query) error {
 	}
 	p.values.Del("zone")
 	now := time.Now()
-	return cmp.Or(p.time("since", zone, now, &q.Since), p.time("until", zone, now, &q.Until))
+	if err := p.time("since", zone, now, &q.Since); err != nil {
+		return err
+	}
+	return p.time("until", zone, now, &q.Until)
 }
 
 // time reads a parameter with a time, and replaces it with the absolute time.

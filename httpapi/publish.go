@@ -21,13 +21,14 @@ func (s *Server) publish(w http.ResponseWriter, r *http.Request) error {
 	if media == mediaCloudEvent || isBinaryCloudEvent(r.Header) {
 		return s.publishCloudEvent(w, r)
 	}
-	if err == nil {
-		_, err = accept(r.Header, mediaJSON)
-	}
 	if err != nil {
 		return err
 	}
-	sc, memory := s.getScratch(), reservation{budget: s.memory}
+	if _, err := accept(r.Header, mediaJSON); err != nil {
+		return err
+	}
+	sc := s.getScratch()
+	memory := reservation{budget: s.memory}
 	defer s.putScratch(sc)
 	defer memory.release()
 	timeout, err := s.receive(w, r, &memory, func(in *requestBuffer) error {
@@ -98,7 +99,8 @@ func (s *Server) publishBatch(w http.ResponseWriter, r *http.Request) error {
 	if _, err := accept(r.Header, mediaJSON); err != nil {
 		return err
 	}
-	sc, memory := s.getScratch(), reservation{budget: s.memory}
+	sc := s.getScratch()
+	memory := reservation{budget: s.memory}
 	defer s.putScratch(sc)
 	defer memory.release()
 	timeout, err := s.receive(w, r, &memory, func(in *requestBuffer) (err error) {
@@ -309,7 +311,8 @@ func (s *Server) storeWebhook(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxWebhookBytes)
-	sc, memory := s.getScratch(), reservation{budget: s.webhooks}
+	sc := s.getScratch()
+	memory := reservation{budget: s.webhooks}
 	defer s.putScratch(sc)
 	defer memory.release()
 	timeout, err := s.receive(w, r, &memory, func(in *requestBuffer) error {

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,7 +125,9 @@ func (st *lineStream) receive() (b block, ok bool) {
 			return b, ok
 		case <-time.After(time.Until(st.heldUntil)):
 		}
-		st.out.status, st.out.buf, st.held = http.StatusOK, st.held, nil
+		st.out.status = http.StatusOK
+		st.out.buf = st.held
+		st.held = nil
 		st.out.flush()
 	}
 	b, ok = <-st.lines.blocks
@@ -136,11 +137,17 @@ func (st *lineStream) receive() (b block, ok bool) {
 // answerBlock sends the results for the lines of a block. It then returns its buffers to the
 // server, because the stream may be idle for a long time.
 func (st *lineStream) answerBlock(ctx context.Context, b *block) error {
-	in, sc := st.server.getRequestBuffer(), st.server.getScratch()
-	st.text, st.decoder, st.sc, st.out.buf = b.text, &in.decoder, sc, append(sc.out[:0], st.held...)
+	in := st.server.getRequestBuffer()
+	sc := st.server.getScratch()
+	st.text = b.text
+	st.decoder = &in.decoder
+	st.sc = sc
+	st.out.buf = append(sc.out[:0], st.held...)
 	defer func() {
 		st.held = append([]byte(nil), st.out.buf...)
-		sc.out, st.out.buf, st.text = st.out.buf, nil, nil
+		sc.out = st.out.buf
+		st.out.buf = nil
+		st.text = nil
 		st.server.putScratch(sc)
 		st.server.putRequestBuffer(in)
 		b.memory.release()
@@ -160,7 +167,8 @@ func (st *lineStream) decode() bool {
 	st.sc.results, st.sc.events = st.sc.results[:0], st.sc.events[:0]
 	for len(st.sc.results) < st.most && len(st.text) > 0 {
 		line, rest, _ := bytes.Cut(st.text[0], lineFeed)
-		if st.text[0] = rest; len(rest) == 0 {
+		st.text[0] = rest
+		if len(rest) == 0 {
 			st.text = st.text[1:]
 		}
 		st.read++
@@ -215,7 +223,8 @@ func (st *lineStream) answerBatch(ctx context.Context) error {
 	case len(receipts) > 0:
 		st.out.status = http.StatusOK
 	case st.out.status == 0:
-		st.out.status, st.heldUntil = http.StatusUnprocessableEntity, time.Now().Add(holdTime)
+		st.out.status = http.StatusUnprocessableEntity
+		st.heldUntil = time.Now().Add(holdTime)
 	}
 	for _, result := range st.sc.results {
 		if result.errors != nil {
@@ -264,7 +273,8 @@ func (st *lineStream) removeInvalid(faults map[int][]oncelog.FieldError) bool {
 		if result.errors != nil {
 			continue
 		}
-		if result.errors = faults[index]; result.errors == nil {
+		result.errors = faults[index]
+		if result.errors == nil {
 			kept = append(kept, events[index])
 		}
 		index++
@@ -404,17 +414,23 @@ func (l *lineReader) run() {
 			text = nil // the line is rejected, so its rest isn't kept
 		}
 		if size := 2 * (len(begun) + len(text)); memory.grow(size) != nil {
-			if l.err = l.awaitMemory(&memory, size); l.err != nil {
+			l.err = l.awaitMemory(&memory, size)
+			if l.err != nil {
 				return
 			}
 			credit = 0 // the client lost that time because of others
 		}
 		if end > 0 {
 			l.send(append(begun, text[:end]...), &memory)
-			begun, text, credit = nil, text[end:], 0
+			begun = nil
+			text = text[end:]
+			credit = 0
 		}
 		begun = append(begun, text...)
-		l.err = cmp.Or(err, l.reading.Err())
+		l.err = err
+		if l.err == nil {
+			l.err = l.reading.Err()
+		}
 	}
 	if errors.Is(l.err, io.EOF) {
 		l.setDeadline(time.Time{}, true) // the connection can be used for the next request

@@ -155,9 +155,10 @@ func (s *Server) locate(
 	ctx context.Context, h http.Header, r *http.Request, p params, q *oncelog.Query, c oncelog.Consistency,
 ) (uint64, error) {
 	newest, err := s.position(ctx, c)
-	if err == nil {
-		err = s.checkPlace(h, p, placeOf(r, p, q), newest, c)
+	if err != nil {
+		return 0, err
 	}
+	err = s.checkPlace(h, p, placeOf(r, p, q), newest, c)
 	return max(newest, q.After), err
 }
 
@@ -390,7 +391,8 @@ func (s *Server) awaitEvents(
 		}
 		q.After = end
 		if first > 0 {
-			q.After, end = first-1, min(newest, before-1)
+			q.After = first - 1
+			end = min(newest, before-1)
 		}
 		if first > 0 || end == before-1 || late || patience.Err() != nil {
 			q.Before = end + 1
@@ -401,13 +403,15 @@ func (s *Server) awaitEvents(
 		}
 		if end == newest {
 			last, err := s.cfg.Log.Await(patience, q, newest)
-			// After waiting, the first check no longer counts. The node may have fallen behind, and
-			// lack the erasure of an event that it has just applied. Or its log may reject reads.
-			if err == nil && (last > newest || s.cfg.Serving().Err() != nil) {
-				_, err = s.position(ctx, c)
-			}
 			if err != nil {
 				return q, err
+			}
+			// After waiting, the first check no longer counts. The node may have fallen behind, and
+			// lack the erasure of an event that it has just applied. Or its log may reject reads.
+			if last > newest || s.cfg.Serving().Err() != nil {
+				if _, err := s.position(ctx, c); err != nil {
+					return q, err
+				}
 			}
 			newest = max(newest, last)
 		}

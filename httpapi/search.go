@@ -27,7 +27,9 @@ func (a *eventsAnswer) records(request context.Context, q oncelog.Query, early b
 		// turn has an element while yield, attend or a probe runs. It guards a and the variables below.
 		turn := make(chan struct{}, 1)
 		take, pass := func() { turn <- struct{}{} }, func() { <-turn }
-		found, ended, deadline := false, false, time.Now().Add(a.timeout)
+		found := false
+		ended := false
+		deadline := time.Now().Add(a.timeout)
 		take()
 		var next *time.Timer
 		next = time.AfterFunc(min(attendInterval, a.timeout), func() {
@@ -60,7 +62,8 @@ func (a *eventsAnswer) records(request context.Context, q oncelog.Query, early b
 		defer probeWhenClosed(request, func() (gone bool) {
 			take()
 			defer pass()
-			if gone = a.isGone(); gone {
+			gone = a.isGone()
+			if gone {
 				cancel(nil)
 			}
 			return gone

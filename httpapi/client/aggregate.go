@@ -36,7 +36,8 @@ func scan[T any](
 ) (result T, err error) {
 	r := request{method: http.MethodGet, path: path, silence: c.patience}
 	err = c.persist(ctx, r, func(b *backoff) error {
-		r.waitsSince, r.probe = b.since, &probe{path: pathOf(&oncelog.Query{Before: 1}, consistency)}
+		r.waitsSince = b.since
+		r.probe = &probe{path: pathOf(&oncelog.Query{Before: 1}, consistency)}
 		var err error
 		result, err = scanAtOneNode(ctx, c, r, decode)
 		if errors.As(err, new(*transportError)) {

@@ -232,7 +232,8 @@ func (c *Client) patienceOf(ctx context.Context) time.Duration {
 func (c *Client) trialPatience(ctx context.Context, t *target) time.Duration {
 	patience, most := firstTrial, c.patienceOf(ctx)
 	for range c.rotation.misses(t) {
-		if patience *= 2; patience >= most {
+		patience *= 2
+		if patience >= most {
 			break
 		}
 	}

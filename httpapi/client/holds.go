@@ -61,10 +61,14 @@ func (c *Client) holdOne(ctx context.Context, exchange exchangeFunc, text []byte
 		return r.err != nil
 	}
 	err = exchange(ctx, req, func(answer []byte) (err error) {
-		if r.grant, err = withDecoder(c, (*wire.Decoder).Grant)(answer); err == nil && r.grant.Key != key {
-			err = fmt.Errorf("%w: the grant is for another hold", wire.ErrAnswer)
+		r.grant, err = withDecoder(c, (*wire.Decoder).Grant)(answer)
+		if err != nil {
+			return err
 		}
-		return err
+		if r.grant.Key != key {
+			return fmt.Errorf("%w: the grant is for another hold", wire.ErrAnswer)
+		}
+		return nil
 	})
 	return r, err
 }
@@ -78,16 +82,19 @@ func (c *Client) sendHolds(ctx context.Context, calls []*call) (results []result
 	req := request{method: http.MethodPost, path: holdsPath + "/batch", body: arrayOf(calls), events: len(calls)}
 	err = c.attempt(ctx, req, func(answer []byte) error {
 		all, err := withDecoder(c, (*wire.Decoder).HoldResults)(answer)
-		if err == nil && len(all) != len(calls) {
-			err = fmt.Errorf("%w: it has %d results for %d holds", wire.ErrAnswer, len(all), len(calls))
+		if err != nil {
+			return err
 		}
-		for i := 0; i < len(all) && err == nil; i++ {
+		if len(all) != len(calls) {
+			return fmt.Errorf("%w: it has %d results for %d holds", wire.ErrAnswer, len(all), len(calls))
+		}
+		for i := range all {
 			if all[i].Err == nil && all[i].Grant.Key != calls[i].key {
-				err = fmt.Errorf("%w: grant %d is for another hold", wire.ErrAnswer, i)
+				return fmt.Errorf("%w: grant %d is for another hold", wire.ErrAnswer, i)
 			}
 			results = append(results, result{grant: all[i].Grant, err: all[i].Err})
 		}
-		return err
+		return nil
 	})
 	return results, err
 }

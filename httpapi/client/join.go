@@ -203,7 +203,8 @@ func (j *joiner) deliver(b *batch) {
 	retries := j.client.newBackoff()
 	for calls := j.take(b); len(calls) > 0; calls = j.take(b) {
 		results, err := j.send(ctx, calls)
-		if err = j.settle(b, calls, results, err); err == nil {
+		err = j.settle(b, calls, results, err)
+		if err == nil {
 			continue
 		}
 		j.pass(b)
@@ -354,7 +355,8 @@ func rejections(err error, n int) map[int]error {
 		if all, ok := errors.AsType[*oncelog.ValidationError](p); ok {
 			invalid.What = all.What
 		}
-		own.Errors, own.Detail = fields, invalid.Error()
+		own.Errors = fields
+		own.Detail = invalid.Error()
 		if p.Code != wire.CodeInvalidEvent {
 			own.Detail = strings.TrimPrefix(own.Detail, oncelog.ErrInvalid.Error()+": ")
 		}

@@ -2,7 +2,6 @@ package client
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,9 +42,10 @@ func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.Mete
 	}
 	m.Window = oncelog.WindowName(m.Window) // for a node of an earlier version
 	r, err := meterRequest(http.MethodPut, m.Name, "", nil)
-	if err == nil {
-		r.body, err = wire.AppendMeter(nil, m)
+	if err != nil {
+		return oncelog.MeterStatus{}, err
 	}
+	r.body, err = wire.AppendMeter(nil, m)
 	if err != nil {
 		return oncelog.MeterStatus{}, err
 	}
@@ -114,7 +114,10 @@ func (c *Client) Forget(ctx context.Context, f oncelog.Forgetting) (oncelog.Forg
 		parameters.Set("reason", f.Reason)
 	}
 	r, err := meterRequest(http.MethodDelete, f.Meter, "/totals", parameters)
-	if err = cmp.Or(err, f.Validate()); err != nil {
+	if err != nil {
+		return oncelog.Forgotten{}, err
+	}
+	if err := f.Validate(); err != nil {
 		return oncelog.Forgotten{}, err
 	}
 	return ask(ctx, c, r, wire.DecodeForgotten)

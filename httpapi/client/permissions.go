@@ -26,9 +26,12 @@ func (c *Client) AllowedTopics(ctx context.Context) (oncelog.TopicPatterns, erro
 		}
 		return nil
 	})
-	// The node responds to an unknown token with no rights and no topics, which must not pass for "no limit".
-	if err == nil && len(session.Can) == 0 {
-		err = fmt.Errorf("%w: the node doesn't know the token", oncelog.ErrUnauthorized)
+	if err != nil {
+		return session.Topics, err
 	}
-	return session.Topics, err
+	// The node responds to an unknown token with no rights and no topics, which must not pass for "no limit".
+	if len(session.Can) == 0 {
+		return session.Topics, fmt.Errorf("%w: the node doesn't know the token", oncelog.ErrUnauthorized)
+	}
+	return session.Topics, nil
 }

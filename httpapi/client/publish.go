@@ -30,10 +30,13 @@ func (c *Client) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt,
 		return oncelog.Receipt{}, err
 	}
 	receipt, err := c.publish(ctx, &e)
-	if err == nil && (c.conflicts || receipt.Status == oncelog.Refused) {
-		err = receipt.Err()
+	if err != nil {
+		return receipt, err
 	}
-	return receipt, err
+	if c.conflicts || receipt.Status == oncelog.Refused {
+		return receipt, receipt.Err()
+	}
+	return receipt, nil
 }
 
 // publish publishes a valid event, together with others if the client joins them.
@@ -109,10 +112,14 @@ func (c *Client) publishOne(
 		return p.OverLimit != nil
 	}
 	err = exchange(ctx, r, func(answer []byte) (err error) {
-		if receipt, err = withDecoder(c, (*wire.Decoder).Receipt)(answer); err == nil && receipt.Key != key {
-			err = fmt.Errorf("%w: the receipt is for another event", wire.ErrAnswer)
+		receipt, err = withDecoder(c, (*wire.Decoder).Receipt)(answer)
+		if err != nil {
+			return err
 		}
-		return err
+		if receipt.Key != key {
+			return fmt.Errorf("%w: the receipt is for another event", wire.ErrAnswer)
+		}
+		return nil
 	})
 	return receipt, err
 }
@@ -163,9 +170,10 @@ func encodeBatch(events []oncelog.Event) ([]byte, error) {
 			dst = append(dst, ',')
 		}
 		err := events[i].Validate()
-		if err == nil {
-			dst, err = wire.AppendEvent(dst, &events[i])
+		if err != nil {
+			return nil, fmt.Errorf("event %d: %w", i, err)
 		}
+		dst, err = wire.AppendEvent(dst, &events[i])
 		if err != nil {
 			return nil, fmt.Errorf("event %d: %w", i, err)
 		}

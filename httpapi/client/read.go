@@ -122,7 +122,9 @@ func (r *eventReader) read(
 		if r.complete() {
 			return nil
 		}
-		call.method, call.path, call.log = http.MethodGet, pathOf(&r.query, r.consistency), r.query.Log
+		call.method = http.MethodGet
+		call.path = pathOf(&r.query, r.consistency)
+		call.log = r.query.Log
 		call.waitsSince = b.since
 		res, err := c.send(ctx, call)
 		if err != nil {
@@ -368,7 +370,8 @@ type lines struct {
 
 // reset makes l read src.
 func (l *lines) reset(src io.Reader) {
-	l.src, l.scanner = src, bufio.NewScanner(l)
+	l.src = src
+	l.scanner = bufio.NewScanner(l)
 	l.scanner.Buffer(l.buf[:], maxLineBytes)
 	l.scanner.Split(wholeLine)
 }

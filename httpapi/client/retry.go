@@ -161,7 +161,8 @@ func (c *Client) awaitRetry(ctx context.Context, events int, b *backoff, last er
 	if b.allRefuse(last) && (!c.awaits || isHopeless(last)) {
 		return c.notListening(last)
 	}
-	if pause(ctx, b.next(last)); ctx.Err() != nil {
+	pause(ctx, b.next(last))
+	if ctx.Err() != nil {
 		if events == 0 && b.reason != nil {
 			last = b.reason // more useful than that the last attempt was cut off
 		}

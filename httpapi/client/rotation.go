@@ -84,7 +84,8 @@ func (r *rotation) published(t *target, now time.Time, asLeader bool) {
 	case asLeader && !now.Before(t.ordinaryUntil):
 		r.leader, r.leadsUntil = t, now.Add(leaderTime)
 	case !asLeader && r.leader == t:
-		r.leader, r.turn = nil, (slices.Index(r.nodes, t)+1)%len(r.nodes)
+		r.leader = nil
+		r.turn = (slices.Index(r.nodes, t) + 1) % len(r.nodes)
 		t.ordinaryUntil = now.Add(skipTime)
 	}
 }
@@ -189,9 +190,13 @@ func (r *rotation) setSkip(t *target, until time.Time, untrusted bool) (isNew bo
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	isNew = t.skipUntil.IsZero() != until.IsZero()
-	t.skipUntil, t.trial, t.untrusted = until, false, untrusted
-	if t.misses++; until.IsZero() {
+	t.skipUntil = until
+	t.trial = false
+	t.untrusted = untrusted
+	if until.IsZero() {
 		t.misses = 0
+	} else {
+		t.misses++
 	}
 	return isNew
 }

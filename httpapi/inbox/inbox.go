@@ -133,16 +133,20 @@ func (s *scheme) identify(h http.Header, body []byte) (id, kind string, err erro
 	// Even a body that can't be a payload can have an id and a type.
 	_ = json.Unmarshal(body, &members, jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true))
 	var missing []oncelog.FieldError
-	if id = text(members.ID); s.idHeader != "" {
-		if id = h.Get(s.idHeader); id == "" {
+	id = text(members.ID)
+	if s.idHeader != "" {
+		id = h.Get(s.idHeader)
+		if id == "" {
 			detail := "needs the header " + s.idHeader
 			missing = append(missing, oncelog.FieldError{Pointer: "/event_id", Detail: detail})
 		}
 	} else if id == "" {
 		id = fmt.Sprintf("sha256:%x", sha256.Sum256(body))
 	}
-	if kind = text(members.Type); s.typeHeader != "" {
-		if kind = h.Get(s.typeHeader); kind == "" {
+	kind = text(members.Type)
+	if s.typeHeader != "" {
+		kind = h.Get(s.typeHeader)
+		if kind == "" {
 			missing = append(missing, oncelog.FieldError{Pointer: "/topic", Detail: "needs the header " + s.typeHeader})
 		}
 	}

@@ -27,6 +27,8 @@ func (l *Limiter) Allow(interval time.Duration) (skipped int, ok bool) {
 		l.skipped++
 		return 0, false
 	}
-	skipped, l.last, l.skipped = l.skipped, time.Now(), 0
+	skipped = l.skipped
+	l.last = time.Now()
+	l.skipped = 0
 	return skipped, true
 }

@@ -59,7 +59,8 @@ func (l Lineage) shared(at Place, c oncelog.Consistency) (uint64, error) {
 	}
 	// Each restore on the way back to the client's log may have cut off more.
 	for _, a := range slices.Backward(l) {
-		if shared = min(shared, a.Last); a.Log == at.Log {
+		shared = min(shared, a.Last)
+		if a.Log == at.Log {
 			return shared, nil
 		}
 	}

@@ -71,7 +71,9 @@ func Scan(ctx context.Context, l Log, a oncelog.Aggregation, c oncelog.Consisten
 		if a.Expect != nil && *a.Expect != t.Count {
 			return unexpectedCount(*a.Expect, &t)
 		}
-		t.Log, t.Through, t.Permalink = a.Log, a.Before-1, permalink(a, t.Count)
+		t.Log = a.Log
+		t.Through = a.Before - 1
+		t.Permalink = permalink(a, t.Count)
 		// The order of the functions depends on how a request was written.
 		slices.SortFunc(t.Skipped, func(x, y oncelog.Skipped) int { return strings.Compare(x.Field, y.Field) })
 		if t.Count > 0 {
@@ -95,7 +97,9 @@ func pinQuery(ctx context.Context, l Log, q *oncelog.Query, c oncelog.Consistenc
 	}
 	at := Place{Log: q.Log, Read: q.After, Seen: q.After}
 	if q.After == oncelog.Newest {
-		q.After, at.Read, at.Seen = newest, 0, 0
+		q.After = newest
+		at.Read = 0
+		at.Seen = 0
 	}
 	// Unlike a reader, who has only seen the events up to its position, a total depends on all events
 	// of its range.

@@ -111,7 +111,8 @@ func (g *gzipMembers) Read(p []byte) (int, error) {
 			g.plain.Multistream(false)
 		}
 		n, err := g.plain.Read(p)
-		if g.ended = errors.Is(err, io.EOF); !g.ended {
+		g.ended = errors.Is(err, io.EOF)
+		if !g.ended {
 			return n, err
 		}
 		if n > 0 {
@@ -176,11 +177,13 @@ func (u fromUTF16) first(src []byte) (r rune, size int) {
 	if len(src) < 2 {
 		return -1, 1
 	}
-	if r = rune(u.order.Uint16(src)); !utf16.IsSurrogate(r) {
+	r = rune(u.order.Uint16(src))
+	if !utf16.IsSurrogate(r) {
 		return r, 2
 	}
 	if len(src) >= 4 {
-		if r = utf16.DecodeRune(r, rune(u.order.Uint16(src[2:]))); r != utf8.RuneError {
+		r = utf16.DecodeRune(r, rune(u.order.Uint16(src[2:])))
+		if r != utf8.RuneError {
 			return r, 4
 		}
 	}

@@ -80,7 +80,8 @@ func ReadToken(file string) (token string, err error) {
 	number := 0
 	for line := range strings.Lines(string(text)) {
 		number++
-		switch line = strings.TrimSpace(line); {
+		line = strings.TrimSpace(line)
+		switch {
 		case line == "" || line[0] == '#':
 		case token != "":
 			return "", fmt.Errorf("%s:%d: the file must contain only one token, but has a second line", file, number)

@@ -40,10 +40,13 @@ func (d *Decoder) BatchAnswer(text []byte) ([]oncelog.Receipt, error) {
 			return s.skip()
 		})
 	})
-	if err == nil && received != uint64(len(receipts)) {
-		err = fmt.Errorf("%w: %d events received and %d receipts", ErrAnswer, received, len(receipts))
+	if err != nil {
+		return receipts, err
 	}
-	return receipts, err
+	if received != uint64(len(receipts)) {
+		return receipts, fmt.Errorf("%w: %d events received and %d receipts", ErrAnswer, received, len(receipts))
+	}
+	return receipts, nil
 }
 
 // Record decodes a stored event.
@@ -52,10 +55,13 @@ func (d *Decoder) Record(text []byte) (oncelog.Record, error) {
 	err := d.read(text, func() error {
 		return d.object(func(name []byte) error { return d.recordMember(&r, name) })
 	})
-	if err == nil && (r.ID == 0 || r.Validate() != nil) {
-		err = fmt.Errorf("%w: an event without all its fields", ErrAnswer)
+	if err != nil {
+		return r, err
 	}
-	return r, err
+	if r.ID == 0 || r.Validate() != nil {
+		return r, fmt.Errorf("%w: an event without all its fields", ErrAnswer)
+	}
+	return r, nil
 }
 
 func (d *Decoder) recordMember(r *oncelog.Record, name []byte) (err error) {
@@ -114,10 +120,13 @@ func (d *Decoder) receipt(r *oncelog.Receipt) error {
 		}
 		return err
 	})
-	if err == nil && (r.Status == 0 || r.ID == 0 && r.Status != oncelog.Refused) {
-		err = fmt.Errorf("%w: a receipt without a status or an id", ErrAnswer)
+	if err != nil {
+		return err
 	}
-	return err
+	if r.Status == 0 || r.ID == 0 && r.Status != oncelog.Refused {
+		return fmt.Errorf("%w: a receipt without a status or an id", ErrAnswer)
+	}
+	return nil
 }
 
 func (d *Decoder) status() (oncelog.Status, error) {

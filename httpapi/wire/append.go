@@ -94,7 +94,8 @@ func AppendReceipt(dst []byte, r *oncelog.Receipt) []byte {
 	if r.MeterRemoved {
 		dst = append(dst, `,"meter_removed":true`...)
 	}
-	if dst = appendTotalsAndLeft(dst, r.Totals, r.Left); !r.Resets.IsZero() {
+	dst = appendTotalsAndLeft(dst, r.Totals, r.Left)
+	if !r.Resets.IsZero() {
 		dst = appendTime(append(dst, `,"resets":`...), r.Resets)
 	}
 	if !r.Balances.IsZero() {

@@ -125,7 +125,8 @@ func (c *cleaner) members() error {
 			return err
 		}
 		c.out = append(c.out, ',')
-		all, last[string(name)] = append(all, member{string(name), start, len(c.out)}), len(all)
+		last[string(name)] = len(all)
+		all = append(all, member{string(name), start, len(c.out)})
 	}
 	kept := c.out[:first]
 	for i, m := range all {

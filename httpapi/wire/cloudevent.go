@@ -163,7 +163,8 @@ func (d *Decoder) cloudEvent(e *oncelog.Event, now time.Time) error {
 	s.depth--
 	d.member = ""
 	c.normalize()
-	e.Payload, e.Timestamp = c.text(), now
+	e.Payload = c.text()
+	e.Timestamp = now
 	s.out = s.out[:before] // the payload contains everything
 	return d.identify(e, &c)
 }
@@ -172,7 +173,8 @@ func (d *Decoder) cloudEvent(e *oncelog.Event, now time.Time) error {
 func (d *Decoder) cloudMember(c *cloudEvent, name []byte) error {
 	s := &d.scan
 	d.member = ""
-	if c.count++; c.count > maxMembers {
+	c.count++
+	if c.count > maxMembers {
 		d.addError("", fmt.Sprintf("has more than %d attributes", maxMembers))
 		return errStop
 	}

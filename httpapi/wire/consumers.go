@@ -360,10 +360,13 @@ func (d *Decoder) Claimed(text []byte) (c oncelog.Claimed, err error) {
 	for i := range c.Events {
 		c.Events[i].Claim, c.Events[i].Log, c.Events[i].Last = c.Claim, c.Log, c.Last
 	}
-	if err == nil && (c.Claim == 0) != (len(c.Events) == 0) {
-		err = fmt.Errorf("%w: the claim %d with %d events", ErrAnswer, c.Claim, len(c.Events))
+	if err != nil {
+		return c, err
 	}
-	return c, err
+	if (c.Claim == 0) != (len(c.Events) == 0) {
+		return c, fmt.Errorf("%w: the claim %d with %d events", ErrAnswer, c.Claim, len(c.Events))
+	}
+	return c, nil
 }
 
 func (d *Decoder) delivery(e *oncelog.Delivery) error {
@@ -381,19 +384,25 @@ func (d *Decoder) delivery(e *oncelog.Delivery) error {
 		}
 		return err
 	})
-	if err == nil && (e.ID == 0 || e.Validate() != nil) {
-		err = fmt.Errorf("%w: an event without all its fields", ErrAnswer)
+	if err != nil {
+		return err
 	}
-	return err
+	if e.ID == 0 || e.Validate() != nil {
+		return fmt.Errorf("%w: an event without all its fields", ErrAnswer)
+	}
+	return nil
 }
 
 // DeadLetters decodes an array of texts written by AppendDeadLetter.
 func (*Decoder) DeadLetters(text []byte) ([]oncelog.DeadLetter, error) {
 	letters, err := decode[[]oncelog.DeadLetter](text)
-	if err == nil && slices.ContainsFunc(letters, func(l oncelog.DeadLetter) bool { return l.ID == 0 }) {
-		err = fmt.Errorf("%w: a dead letter without an id", ErrAnswer)
+	if err != nil {
+		return letters, err
 	}
-	return letters, err
+	if slices.ContainsFunc(letters, func(l oncelog.DeadLetter) bool { return l.ID == 0 }) {
+		return letters, fmt.Errorf("%w: a dead letter without an id", ErrAnswer)
+	}
+	return letters, nil
 }
 
 // ConsumerSettings decodes the body of the request to create or change a consumer, as strictly as

@@ -51,11 +51,14 @@ func (d *Decoder) Event(text []byte) (oncelog.Event, error) {
 func (d *Decoder) Batch(dst []oncelog.Event, text []byte) ([]oncelog.Event, error) {
 	events, err := d.readBatch(dst, text,
 		"must be an array of events; one event per line needs Content-Type: application/x-ndjson", d.event)
-	if err == nil && len(events) == len(dst) {
-		empty := []oncelog.FieldError{{Detail: "must have at least one event"}}
-		err = &oncelog.ValidationError{Fields: empty, What: "batch"}
+	if err != nil {
+		return events, err
 	}
-	return events, err
+	if len(events) == len(dst) {
+		empty := []oncelog.FieldError{{Detail: "must have at least one event"}}
+		return events, &oncelog.ValidationError{Fields: empty, What: "batch"}
+	}
+	return events, nil
 }
 
 // readBatch decodes an array, and calls event to decode each element. rule is the error for a text
@@ -93,7 +96,9 @@ func (d *Decoder) readBatch(
 
 // read decodes the whole text with one call of value, and returns the errors that it finds.
 func (d *Decoder) read(text []byte, value func() error) error {
-	d.errors, d.element, d.member = errorList{}, noElement, ""
+	d.errors = errorList{}
+	d.element = noElement
+	d.member = ""
 	s := &d.scan
 	s.reset(text)
 	defer s.release()

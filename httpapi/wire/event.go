@@ -63,7 +63,8 @@ func (d *Decoder) eventWith(e *oncelog.Event, more func(name []byte) (known bool
 
 // field decodes one member of an event.
 func (d *Decoder) field(e *oncelog.Event, f *fieldSet, name []byte) error {
-	if f.count++; f.count > maxMembers {
+	f.count++
+	if f.count > maxMembers {
 		d.member = ""
 		d.addError("", fmt.Sprintf("has more than %d fields", maxMembers))
 		return errStop

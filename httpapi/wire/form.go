@@ -95,7 +95,8 @@ func newForms(all ...form) json.Options {
 	var marshal []*json.Marshalers
 	var unmarshal []*json.Unmarshalers
 	for _, f := range all {
-		marshal, unmarshal = append(marshal, f.marshal), append(unmarshal, f.unmarshal)
+		marshal = append(marshal, f.marshal)
+		unmarshal = append(unmarshal, f.unmarshal)
 	}
 	return json.JoinOptions(
 		json.WithMarshalers(json.JoinMarshalers(marshal...)),

@@ -20,11 +20,11 @@ func AppendGap(dst []byte, e *oncelog.TrimmedError) []byte {
 // DecodeGap decodes the text written by AppendGap.
 func DecodeGap(text []byte) (*oncelog.TrimmedError, error) {
 	doc, err := decode[gapDocument](text)
-	if err == nil && doc.First == 0 {
-		err = fmt.Errorf("%w: a gap without its end", ErrAnswer)
-	}
 	if err != nil {
 		return nil, err
+	}
+	if doc.First == 0 {
+		return nil, fmt.Errorf("%w: a gap without its end", ErrAnswer)
 	}
 	return &oncelog.TrimmedError{From: doc.From, First: doc.First}, nil
 }

@@ -57,11 +57,14 @@ func (d *Decoder) Holds(text []byte) (holds []oncelog.Hold, err error) {
 		holds = append(holds, oncelog.Hold{})
 		return d.hold(&holds[len(holds)-1])
 	})
-	if err == nil && len(holds) == 0 {
-		empty := []oncelog.FieldError{{Detail: "must have at least one hold"}}
-		err = &oncelog.ValidationError{Fields: empty, What: "batch"}
+	if err != nil {
+		return holds, err
 	}
-	return holds, err
+	if len(holds) == 0 {
+		empty := []oncelog.FieldError{{Detail: "must have at least one hold"}}
+		return holds, &oncelog.ValidationError{Fields: empty, What: "batch"}
+	}
+	return holds, nil
 }
 
 func (d *Decoder) hold(h *oncelog.Hold) error {
@@ -85,7 +88,8 @@ func (d *Decoder) hold(h *oncelog.Hold) error {
 }
 
 func (d *Decoder) holder(h *oncelog.Hold) (err error) {
-	if d.member = "holder"; d.scan.peek() != '"' {
+	d.member = "holder"
+	if d.scan.peek() != '"' {
 		d.addError(d.member, "must be a string")
 		return d.scan.skip()
 	}
@@ -100,7 +104,8 @@ func (d *Decoder) holder(h *oncelog.Hold) (err error) {
 
 func (d *Decoder) ttl(h *oncelog.Hold) (err error) {
 	s, text, at := &d.scan, "", d.scan.pos
-	if d.member = "ttl"; s.peek() == '"' {
+	d.member = "ttl"
+	if s.peek() == '"' {
 		text, err = s.string()
 	} else if err = s.skip(); err == nil {
 		text = string(s.text[at:s.pos])
@@ -178,10 +183,13 @@ func AppendHoldResultsWithFields(dst []byte, results []HoldResult, fieldsOf func
 // Grant decodes the text written by AppendGrant.
 func (d *Decoder) Grant(text []byte) (g oncelog.Grant, err error) {
 	var r HoldResult
-	if err = d.read(text, func() error { return d.holdResult(&r) }); err == nil && r.Err != nil {
-		err = fmt.Errorf("%w: a problem in place of a grant", ErrAnswer)
+	if err := d.read(text, func() error { return d.holdResult(&r) }); err != nil {
+		return r.Grant, err
 	}
-	return r.Grant, err
+	if r.Err != nil {
+		return r.Grant, fmt.Errorf("%w: a problem in place of a grant", ErrAnswer)
+	}
+	return r.Grant, nil
 }
 
 // HoldResults decodes the text written by AppendHoldResults. The error of each result is a [*Problem].

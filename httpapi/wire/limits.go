@@ -10,7 +10,8 @@ import (
 // knows whether that matters: a retry of a stored event is a duplicate, whatever its limits are.
 func (d *Decoder) limits(e *oncelog.Event) error {
 	s := &d.scan
-	if d.member = "limits"; s.peek() != '{' {
+	d.member = "limits"
+	if s.peek() != '{' {
 		// Even null is an error. It usually comes from a failed lookup, which must not switch a limit off.
 		d.addError(d.member, `must be a JSON object, such as {"tokens": 1000000}`)
 		return s.skip()

@@ -58,7 +58,8 @@ func (d *meterDocument) status() oncelog.MeterStatus {
 		Rows: d.Rows, Refused: d.Refused, RefusedHolds: d.RefusedHolds, Removed: d.Removed, Erased: d.Erased,
 		Statements: d.Statements != nil && *d.Statements, Failure: d.Failure,
 	}
-	m.Name, m.Skipped = d.Name, append(m.Skipped, d.Skipped...)
+	m.Name = d.Name
+	m.Skipped = append(m.Skipped, d.Skipped...)
 	switch {
 	case d.After != nil:
 		m.CountsAfter, m.After = *d.After, nil

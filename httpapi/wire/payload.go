@@ -29,14 +29,13 @@ func appendPayload(dst, text []byte) ([]byte, error) {
 	s := scanner{text: text, out: dst, names: names[:0]}
 	s.skipSpace()
 	isObject := s.peek() == '{'
-	_, err := s.compact()
-	if err == nil {
-		err = s.end()
-	}
-	switch {
-	case err != nil:
+	if _, err := s.compact(); err != nil {
 		return dst, payloadError(err)
-	case !isObject:
+	}
+	if err := s.end(); err != nil {
+		return dst, payloadError(err)
+	}
+	if !isObject {
 		return dst, payloadInvalid("must be a JSON object")
 	}
 	return s.out, nil

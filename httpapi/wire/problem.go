@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"cmp"
 	"errors"
 	"net/http"
 	"strconv"
@@ -356,15 +355,22 @@ func DecodeProblem(text []byte) (*Problem, error) {
 		p.OverLimit = &oncelog.OverLimitError{
 			Key: key, Meter: doc.Meter, Resets: doc.Resets, Hold: doc.Hold, MeterRemoved: doc.Removed,
 		}
-		err = cmp.Or(decodeMeterTotals(doc.Totals, &p.OverLimit.Totals), decodeMeterTotals(doc.Left, &p.OverLimit.Left),
-			decodeMeterTotals(doc.Balances, &p.OverLimit.Balances))
+		if err := decodeMeterTotals(doc.Totals, &p.OverLimit.Totals); err != nil {
+			return p, err
+		}
+		if err := decodeMeterTotals(doc.Left, &p.OverLimit.Left); err != nil {
+			return p, err
+		}
+		if err := decodeMeterTotals(doc.Balances, &p.OverLimit.Balances); err != nil {
+			return p, err
+		}
 	case CodeStored:
 		p.Stored = &oncelog.AlreadyStoredError{Key: key, ID: doc.ID}
 	case CodeHeld:
 		p.Held = &oncelog.AlreadyHeldError{Key: key, ExpiresIn: doc.ExpiresIn}
 	default:
 	}
-	return p, err
+	return p, nil
 }
 
 // decodeMeterTotals decodes the value of a member, which is nil if the member is missing.

@@ -79,10 +79,11 @@ func (d *Decoder) request(what string, text []byte, doc any, check func() error)
 	err := json.Unmarshal(text, doc, d.requests)
 	if err != nil && !errors.Is(err, errStop) {
 		// The scanner explains what isn't I-JSON in the same way as for events.
-		return cmp.Or(d.read(text, func() error {
+		explained := d.read(text, func() error {
 			d.errors.what = what
 			return d.scan.value()
-		}), err)
+		})
+		return cmp.Or(explained, err)
 	}
 	if invalid := (*oncelog.ValidationError)(nil); len(d.errors.fields) == 0 && errors.As(check(), &invalid) {
 		for _, f := range invalid.Fields {
@@ -118,18 +119,16 @@ func (d *Decoder) requestValue(dec *jsontext.Decoder, v any) error {
 	if !inArray {
 		name = dec.StackPointer().LastToken()
 	}
-	id, isID := v.(*uint64)
 	if isOwn {
 		err = own.UnmarshalJSON(value)
-	} else if err = checkValue(name, value, t); err == nil && isID {
-		*id, err = strconv.ParseUint(string(value), 10, 64) // faster, because an ack can have 1,000 ids
-	} else if err == nil {
-		err = json.Unmarshal(value, v, forms)
+	} else {
+		err = decodeField(name, value, t, v)
 	}
 	if err != nil {
 		at := dec.StackPointer()
 		if inArray && t.Kind() == reflect.String {
-			at, err = at.Parent(), errors.New("must have strings only")
+			at = at.Parent()
+			err = errors.New("must have strings only")
 		}
 		d.errors.addAt(clip([]byte(at)), err.Error()) // the name of an unknown field can have any length
 	}
@@ -137,6 +136,18 @@ func (d *Decoder) requestValue(dec *jsontext.Decoder, v any) error {
 		return errStop
 	}
 	return nil
+}
+
+// decodeField checks a field's value, and decodes it into v, which points to a value of type t.
+func decodeField(name string, value jsontext.Value, t reflect.Type, v any) (err error) {
+	if err := checkValue(name, value, t); err != nil {
+		return err
+	}
+	if id, isID := v.(*uint64); isID {
+		*id, err = strconv.ParseUint(string(value), 10, 64) // faster, because an ack can have 1,000 ids
+		return err
+	}
+	return json.Unmarshal(value, v, forms)
 }
 
 // checkValue returns an error if a field can't have a value. name is "" for an element of an array.

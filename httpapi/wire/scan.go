@@ -110,7 +110,9 @@ func (s *scanner) end() error {
 // compact reads a value and returns a copy without white space between tokens. If the copy exceeds
 // [oncelog.MaxPayloadBytes], it returns errTooLong.
 func (s *scanner) compact() ([]byte, error) {
-	s.start, s.mark, s.copying = len(s.out), s.pos, true
+	s.start = len(s.out)
+	s.mark = s.pos
+	s.copying = true
 	err := s.value()
 	s.copyPending()
 	if err == nil {

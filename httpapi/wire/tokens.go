@@ -46,7 +46,8 @@ func (d *Decoder) TokenSettings(text []byte, now time.Time) (access.Settings, er
 		Expires expiry `json:"expires"`
 		strict
 	}
-	doc.Topics, doc.Expires.Time = oncelog.TopicPatterns{"*"}, now.Add(access.Lifetime).UTC().Truncate(time.Second)
+	doc.Topics = oncelog.TopicPatterns{"*"}
+	doc.Expires.Time = now.Add(access.Lifetime).UTC().Truncate(time.Second)
 	err := d.request("token", text, &doc, func() error {
 		doc.Settings.Expires = doc.Expires.Time
 		return doc.Check(now)

@@ -113,7 +113,8 @@ func newRowForm(a *oncelog.Aggregation) rowForm {
 // add adds a field, unless the request has repeated it. An object can't have a key twice.
 func (o *rowObject) add(field string, index int) {
 	if !slices.Contains(o.fields, field) {
-		o.fields, o.indexes = append(o.fields, field), append(o.indexes, index)
+		o.fields = append(o.fields, field)
+		o.indexes = append(o.indexes, index)
 	}
 }
 
@@ -129,7 +130,8 @@ func (f *rowForm) append(dst []byte, row *oncelog.Row) []byte {
 	}
 	if b := row.Balance; b != nil {
 		dst = appendString(append(dst, `"balance":`...), b.Amount)
-		if dst = appendString(append(dst, `,"credit":`...), b.Credit); b.Allowances != nil {
+		dst = appendString(append(dst, `,"credit":`...), b.Credit)
+		if b.Allowances != nil {
 			dst = appendText(append(dst, `,"allowances":`...), b.Allowances)
 		}
 		return append(dst, '}')
@@ -240,7 +242,8 @@ func (d *rowDecoder) decode(in *jsontext.Decoder, row *oncelog.Row) error {
 		}
 		return v
 	}
-	row.By, row.Values = slices.Grow(row.By, len(d.By)), slices.Grow(row.Values, len(d.Functions))
+	row.By = slices.Grow(row.By, len(d.By))
+	row.Values = slices.Grow(row.Values, len(d.Functions))
 	for _, field := range d.By {
 		row.By = append(row.By, valueOf("by", field))
 	}

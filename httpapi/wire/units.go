@@ -49,7 +49,8 @@ func unmarshalTime(d *jsontext.Decoder, t *time.Time) error {
 	}
 	var ms int64
 	err := json.UnmarshalDecode(d, &ms)
-	if *t = time.UnixMilli(ms).UTC(); ms == 0 {
+	*t = time.UnixMilli(ms).UTC()
+	if ms == 0 {
 		*t = time.Time{}
 	}
 	return err

@@ -29,7 +29,8 @@ func SetWarnings(h http.Header, warnings []oncelog.Warning) {
 	var fitting []oncelog.Warning
 	for _, w := range warnings {
 		if len(asciiJSON(w)) > warningsHeaderBytes/2 {
-			w.Value, w.Detail = shorten(w.Value, shortenedRunes/2), shorten(w.Detail, shortenedRunes)
+			w.Value = shorten(w.Value, shortenedRunes/2)
+			w.Detail = shorten(w.Detail, shortenedRunes)
 		}
 		fitting = append(fitting, w)
 		text := asciiJSON(fitting)

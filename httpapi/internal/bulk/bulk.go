@@ -61,8 +61,10 @@ func Decode(s *shipment.Shipment, body []byte, index string) ([]Action, error) {
 		if action == actionUnknown && continues(line, fault) {
 			continue
 		}
-		all, anyAction = append(all, action), anyAction || action != actionUnknown
-		if fault = err; fault != nil {
+		all = append(all, action)
+		anyAction = anyAction || action != actionUnknown
+		fault = err
+		if fault != nil {
 			err = s.Reject(e.Key(), fault)
 		} else {
 			err = s.Add(e)
@@ -119,7 +121,8 @@ func (d *decoder) record(line []byte) (action Action, e oncelog.Event, err error
 	case len(document) == 0:
 		return action, e, errNoDocument
 	}
-	if e.Payload, err = d.shipment.Payload(document); err == nil {
+	e.Payload, err = d.shipment.Payload(document)
+	if err == nil {
 		e.Timestamp, e.Source = d.describe(e.Payload)
 		d.shipment.Observe(e.Timestamp)
 	}
@@ -136,7 +139,9 @@ func (d *decoder) action(line []byte) (action Action, e oncelog.Event, err error
 		if !first {
 			return errAction
 		}
-		if action, first = actions[string(name)], false; action == actionUnknown || in.PeekKind() != '{' {
+		action = actions[string(name)]
+		first = false
+		if action == actionUnknown || in.PeekKind() != '{' {
 			action = actionUnknown
 			return errNoAction
 		}

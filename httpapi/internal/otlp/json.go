@@ -79,7 +79,8 @@ func (g *jsonGroup) read(t *translator) error {
 		case string(name) == g.header:
 			fault, err := t.translate(g.headerField)
 			g.setHeader(t.out)
-			hasHeader, *g.headerFault = true, cmp.Or(fault, *g.headerFault)
+			hasHeader = true
+			*g.headerFault = cmp.Or(fault, *g.headerFault)
 			return err
 		case string(name) != g.items && string(name) != g.itemsAlias:
 			return in.SkipValue()

@@ -46,7 +46,8 @@ func (e Encoding) Response(results []shipment.Result) []byte {
 	rejected, message := 0, ""
 	for i := range results {
 		if reason := results[i].Rejection(); reason != "" {
-			if rejected++; rejected == 1 {
+			rejected++
+			if rejected == 1 {
 				message = fmt.Sprintf("record %d: %s", i+1, reason)
 			}
 		}

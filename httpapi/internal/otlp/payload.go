@@ -139,7 +139,8 @@ func (p *payload) object(message []byte, tag uint64, wanted string) (found field
 
 // list writes an object or an array, and calls item for each field that has the tag in a message.
 func (p *payload) list(open, end string, message []byte, tag uint64, item func([]byte)) {
-	if p.depth++; p.depth > oncelog.MaxPayloadDepth {
+	p.depth++
+	if p.depth > oncelog.MaxPayloadDepth {
 		p.fail(errTooDeep)
 	}
 	p.raw(open)

@@ -77,7 +77,8 @@ func (f *fields) next() bool {
 	}
 	number, kind, n := protowire.ConsumeTag(f.rest)
 	if n >= 0 {
-		f.tag, f.rest = protowire.EncodeTag(number, kind), f.rest[n:]
+		f.tag = protowire.EncodeTag(number, kind)
+		f.rest = f.rest[n:]
 		switch kind {
 		case varint:
 			f.number, n = protowire.ConsumeVarint(f.rest)

@@ -35,7 +35,9 @@ func (d *decoder) setResource(message []byte) {
 	p := &d.payload
 	p.reset()
 	service := p.object(message, resourceAttributes, "service.name")
-	d.resource, d.source, d.resourceFault = d.resource[:0], "", p.err
+	d.resource = d.resource[:0]
+	d.source = ""
+	d.resourceFault = p.err
 	if p.err == nil && len(p.text) > len("{}") {
 		// Cleaning is slow, so the resource isn't left to be cleaned in each record.
 		d.resource, d.resourceFault = wire.AppendCleanPayload(d.resource, p.text)
@@ -53,7 +55,8 @@ func (d *decoder) setScope(message []byte) {
 	if len(name) > 0 {
 		p.string(name)
 	}
-	d.scope, d.scopeFault = append(d.scope[:0], p.text...), cmp.Or(err, p.err)
+	d.scope = append(d.scope[:0], p.text...)
+	d.scopeFault = cmp.Or(err, p.err)
 }
 
 // record has the fields of a LogRecord, except its attributes.
@@ -116,7 +119,8 @@ func (d *decoder) event(message []byte) (e oncelog.Event, err error) {
 	}
 	d.shipment.Observe(r.time)
 	d.shipment.Observe(r.observed)
-	e.Timestamp, e.Source = cmp.Or(r.time, r.observed), d.source
+	e.Timestamp = cmp.Or(r.time, r.observed)
+	e.Source = d.source
 	// Rust's tracing names an event like "event src/main.rs:12", which would be a topic per line.
 	if bytes.IndexByte(r.eventName, ' ') < 0 {
 		e.Topic = string(r.eventName)

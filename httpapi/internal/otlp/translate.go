@@ -35,7 +35,8 @@ const maxMessageBytes = 4 * oncelog.MaxPayloadBytes
 func (t *translator) translate(field fieldFunc) (fault, err error) {
 	t.out = t.out[:0]
 	depth := t.in.StackDepth()
-	if fault = t.fields(field); fault == nil || isSyntaxError(fault) {
+	fault = t.fields(field)
+	if fault == nil || isSyntaxError(fault) {
 		return nil, fault
 	}
 	for err == nil && t.in.StackDepth() > depth {
@@ -181,7 +182,8 @@ func (t *translator) number(tag byte, parse func([]byte) (uint64, error)) error 
 		text = shipment.Unquote(text)
 	}
 	n, err := parse(text)
-	if t.out = append(t.out, tag); tag&7 == fixed64 {
+	t.out = append(t.out, tag)
+	if tag&7 == fixed64 {
 		t.out = protowire.AppendFixed64(t.out, n)
 	} else {
 		t.out = protowire.AppendVarint(t.out, n)

@@ -1,7 +1,6 @@
 package shipment
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,7 +33,10 @@ func (s *Shipment) Publish(ctx context.Context, publish Publisher) error {
 		err = w.flush()
 	}
 	// The decoder may have taken the log's error for its own, such as an io.EOF.
-	if err = cmp.Or(w.err, err); err != nil && w.done > 0 {
+	if w.err != nil {
+		err = w.err
+	}
+	if err != nil && w.done > 0 {
 		return fmt.Errorf("after the first %d of %d records were handled: %w", w.done, len(s.Results), err)
 	}
 	return err
@@ -63,7 +65,8 @@ type partWriter struct {
 // add adds the event of the next record, and publishes the part if it is full.
 func (w *partWriter) add(e oncelog.Event) error {
 	e.Topic, e.EventID = w.results[w.next].Topic, w.results[w.next].EventID
-	w.events, w.size = append(w.events, e), w.size+cap(e.Payload)+len(e.Source)
+	w.events = append(w.events, e)
+	w.size += cap(e.Payload) + len(e.Source)
 	w.next++
 	if len(w.events) < partEvents && w.size < partBytes {
 		return nil
@@ -75,10 +78,13 @@ func (w *partWriter) add(e oncelog.Event) error {
 func (w *partWriter) skip() { w.next++ }
 
 func (w *partWriter) flush() error {
-	if w.err = w.publish(w.results[w.done:w.next], w.events); w.err != nil {
+	w.err = w.publish(w.results[w.done:w.next], w.events)
+	if w.err != nil {
 		return w.err
 	}
-	w.done, w.events, w.size = w.next, w.events[:0], 0
+	w.done = w.next
+	w.events = w.events[:0]
+	w.size = 0
 	return nil
 }
 
@@ -126,7 +132,8 @@ func smallBatch(events []oncelog.Event) []oncelog.Event {
 	const mostEvents, mostBytes = 1000, 2_000_000
 	size := 0
 	for i := range events {
-		if size += len(events[i].Payload); i == mostEvents || size > mostBytes {
+		size += len(events[i].Payload)
+		if i == mostEvents || size > mostBytes {
 			return events[:i]
 		}
 	}
@@ -147,8 +154,11 @@ func reject(open []Result, events []oncelog.Event, faults map[int][]oncelog.Fiel
 		}
 		if own := faults[index]; own == nil {
 			r.Fault = forbidden[r.Topic]
-		} else if r.Fault = describe(own[0]); own[0].Pointer == "/topic" {
-			forbidden[r.Topic] = r.Fault
+		} else {
+			r.Fault = describe(own[0])
+			if own[0].Pointer == "/topic" {
+				forbidden[r.Topic] = r.Fault
+			}
 		}
 		if r.Fault == "" {
 			kept = append(kept, events[index])

@@ -143,7 +143,8 @@ func (s *Shipment) Payload(text []byte) (payload []byte, err error) {
 // the record is invalid, Add rejects it. An error means that the whole request must fail.
 func (s *Shipment) Add(e oncelog.Event) error {
 	key := oncelog.Key{Topic: s.topicOf(e.Topic), EventID: e.EventID}
-	e.Topic, e.EventID = key.Topic, cmp.Or(key.EventID, pendingID)
+	e.Topic = key.Topic
+	e.EventID = cmp.Or(key.EventID, pendingID)
 	e.Source = cmp.Or(e.Source, s.options.Source)
 	if e.Timestamp.IsZero() {
 		e.Timestamp = s.options.Now
@@ -174,7 +175,8 @@ func (s *Shipment) Reject(key oncelog.Key, reason error) error {
 		s.parts.skip()
 		return nil
 	}
-	key.Topic, key.EventID = shortened(s.topicOf(key.Topic)), shortened(key.EventID)
+	key.Topic = shortened(s.topicOf(key.Topic))
+	key.EventID = shortened(key.EventID)
 	s.resultSize += len(key.EventID)
 	return s.add(Result{Key: key, Fault: describe(wire.FieldErrors(reason)[0])})
 }
@@ -205,7 +207,8 @@ func (s *Shipment) add(r Result) error {
 	if len(s.Results) > 0 {
 		previous = s.Results[len(s.Results)-1]
 	}
-	r.Topic, r.Fault = s.keep(r.Topic, previous.Topic), s.keep(r.Fault, previous.Fault)
+	r.Topic = s.keep(r.Topic, previous.Topic)
+	r.Fault = s.keep(r.Fault, previous.Fault)
 	s.Results = append(withRoom(s.Results, MaxRecords), r)
 	return s.options.Reserve(s.Bytes())
 }

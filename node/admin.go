@@ -44,7 +44,8 @@ func (n *Node) Watch(ctx context.Context) (oncelog.History, iter.Seq[oncelog.Fra
 	past, frames := n.monitor.Watch(ctx)
 	return past, func(yield func(oncelog.Frame) bool) {
 		for f := range frames {
-			if f.Consumers, f.ConsumerCount = n.consumers.FurthestBehind(ctx, shownConsumers); !yield(f) {
+			f.Consumers, f.ConsumerCount = n.consumers.FurthestBehind(ctx, shownConsumers)
+			if !yield(f) {
 				return
 			}
 		}
@@ -54,7 +55,10 @@ func (n *Node) Watch(ctx context.Context) (oncelog.History, iter.Seq[oncelog.Fra
 // Ready returns nil if the node can serve requests: its log accepts events, it has caught up with
 // the leader, and its disk has enough space. Otherwise, the error names the problem.
 func (n *Node) Ready(ctx context.Context) error {
-	if err := cmp.Or(n.checkServing(oncelog.ErrUnavailable), n.disk.Err()); err != nil {
+	if err := n.checkServing(oncelog.ErrUnavailable); err != nil {
+		return err
+	}
+	if err := n.disk.Err(); err != nil {
 		return err
 	}
 	if n.dir.Identity().ClusterID == uuid.Nil {
@@ -62,7 +66,10 @@ func (n *Node) Ready(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, consensus.RoundTimeout)
 	defer cancel()
-	return cmp.Or(n.group.CatchUp(ctx), n.guard.MayAccept(oncelog.ErrUnavailable))
+	if err := n.group.CatchUp(ctx); err != nil {
+		return err
+	}
+	return n.guard.MayAccept(oncelog.ErrUnavailable)
 }
 
 // TransferLeadership hands leadership to the node named to, or to any other node if to is "". It
@@ -118,17 +125,19 @@ func (n *Node) Leave(ctx context.Context, node string, force bool) (oncelog.Depa
 	var unanswered error // from an attempt that may have removed the node, even if a later attempt fails differently
 	for {
 		leader, known, moved := n.group.Leader()
-		reply, err := membership.LeaveReply{}, fmt.Errorf("%w: no leader is known", oncelog.ErrNotApplied)
+		var reply membership.LeaveReply
+		err := fmt.Errorf("%w: no leader is known", oncelog.ErrNotApplied)
 		if known {
 			reply, err = n.askToLeave(ctx, leader, membership.LeaveRequest{Node: node, Force: force})
 		}
 		if errors.Is(err, oncelog.ErrOutcomeUnknown) {
 			unanswered = err
 		}
-		if err == nil && reply.Leads {
+		if err == nil {
+			if !reply.Leads {
+				return reply.Departed, reply.Err()
+			}
 			err = n.cluster.TransferFrom(ctx, leader, uuid.Nil)
-		} else if err == nil {
-			return reply.Departed, reply.Err()
 		}
 		select {
 		case <-moved:

@@ -53,7 +53,9 @@ func (n *Node) apiAccess() httpapi.Access {
 	hosts := append([]string{n.Addr(), n.config.HTTPAddr}, n.apiNames()...)
 	access := httpapi.Access{TLS: n.credentials.APITLS(hosts)}
 	if n.credentials != nil {
-		access.IsRoot, access.Tokens, access.Insecure = n.credentials.IsRoot, n.tokens, n.credentials.Insecure()
+		access.IsRoot = n.credentials.IsRoot
+		access.Tokens = n.tokens
+		access.Insecure = n.credentials.Insecure()
 		access.SessionKeys, access.Accepted = n.credentials.SessionKeys, n.credentials.Accepted
 	}
 	return access

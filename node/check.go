@@ -109,10 +109,13 @@ func Verify(dir string) (v Verified, err error) {
 			oncelog.ErrCorrupt, c, filepath.Join(dir, datadir.IdentityFile), own.ClusterID)
 	}
 	v.FirstIndex, v.LastIndex, err = raftlog.Verify(dir, own.NodeID, own.ClusterID, v.Store.Applied)
+	if err != nil {
+		return v, err
+	}
 	end := max(v.LastIndex, v.Store.Applied.Index)
-	if r := own.Regression; err == nil && r != nil && !r.Intact && (r.Unbounded || end < r.Index) {
-		err = fmt.Errorf("%w: according to %s, %s has lost entries or a vote, and the node hasn't caught up yet",
+	if r := own.Regression; r != nil && !r.Intact && (r.Unbounded || end < r.Index) {
+		return v, fmt.Errorf("%w: according to %s, %s has lost entries or a vote, and the node hasn't caught up yet",
 			oncelog.ErrCorrupt, datadir.IdentityFile, filepath.Join(dir, raftlog.File))
 	}
-	return v, err
+	return v, nil
 }

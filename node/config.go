@@ -175,7 +175,8 @@ func (c Config) withDefaults() Config {
 	c.BackupKeep = cmp.Or(c.BackupKeep, 7*24*time.Hour)
 	c.lastCopyTimeout = cmp.Or(c.lastCopyTimeout, lastCopyTimeout)
 	c.MaxTopics = cmp.Or(c.MaxTopics, 100_000)
-	c.purgePause, c.purgePatience = cmp.Or(c.purgePause, time.Minute), cmp.Or(c.purgePatience, time.Hour)
+	c.purgePause = cmp.Or(c.purgePause, time.Minute)
+	c.purgePatience = cmp.Or(c.purgePatience, time.Hour)
 	c.Version = cmp.Or(c.Version, "devel")
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if c.Clock == nil {

@@ -20,9 +20,10 @@ import (
 // [Node.PublishBatch]. After an [oncelog.ErrOutcomeUnknown], repeat or release the hold.
 func (n *Node) Hold(ctx context.Context, h oncelog.Hold) (oncelog.Grant, error) {
 	err := h.Validate()
-	if err == nil {
-		h.Event, err = wire.Checked(h.Event)
+	if err != nil {
+		return oncelog.Grant{}, err
 	}
+	h.Event, err = wire.Checked(h.Event)
 	if err != nil {
 		return oncelog.Grant{}, err
 	}

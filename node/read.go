@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -124,7 +123,10 @@ func (n *Node) prepare(ctx context.Context, c oncelog.Consistency) error {
 	}
 	ctx, cancel := n.withTimeout(ctx)
 	defer cancel()
-	return cmp.Or(n.group.CatchUp(ctx), n.guard.Await(ctx))
+	if err := n.group.CatchUp(ctx); err != nil {
+		return err
+	}
+	return n.guard.Await(ctx)
 }
 
 // lineage returns the logs that this log continues, oldest first, followed by this log. linked

@@ -90,7 +90,8 @@ func (n *Node) status() membership.Status {
 		s.Damage = err.Error()
 	}
 	configuration := n.group.FSM.Configuration()
-	s.Members, s.Configured = membership.MemberIDs(configuration), membership.MemberIDs(n.group.Members())
+	s.Members = membership.MemberIDs(configuration)
+	s.Configured = membership.MemberIDs(n.group.Members())
 	for _, server := range configuration.Servers {
 		if m, ok := n.gossip.Lookup(string(server.ID)); !ok || m.Status != oncelog.Alive {
 			s.Missing = append(s.Missing, transport.NameIn(server.Address))

@@ -68,7 +68,8 @@ func OpenRotation(dir string) (*Rotation, error) {
 		return nil, fmt.Errorf("backup: %w", err)
 	}
 	r := &Rotation{dir: dir, lock: lock}
-	switch err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); {
+	err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	switch {
 	case errors.Is(err, syscall.EWOULDBLOCK):
 		err = fmt.Errorf("%w in %s; wait until it has ended", ErrBusy, dir)
 	case err != nil:

@@ -182,7 +182,8 @@ func New(s *store.Store, by Info) (_ *Backup, err error) {
 		return nil, err
 	}
 	stream := checkpoint.Reader()
-	b.Reader, b.stream = io.MultiReader(bytes.NewReader(header), stream), stream
+	b.Reader = io.MultiReader(bytes.NewReader(header), stream)
+	b.stream = stream
 	b.Size = int64(len(header)) + checkpoint.Size()
 	return b, nil
 }

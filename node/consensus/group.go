@@ -322,8 +322,10 @@ func (g *Group) LoadMembers() error {
 	// The search ends at the applied entries, because the state machine knows their last configuration.
 	for applied := g.Store.Applied().Index; err == nil && index > applied; index-- {
 		var entry raft.Log
-		if err = g.Log.GetLog(index, &entry); err == nil && entry.Type == raft.LogConfiguration {
-			g.logged, g.loggedAt = raft.DecodeConfiguration(entry.Data), index
+		err = g.Log.GetLog(index, &entry)
+		if err == nil && entry.Type == raft.LogConfiguration {
+			g.logged = raft.DecodeConfiguration(entry.Data)
+			g.loggedAt = index
 			return nil
 		}
 		if errors.Is(err, raft.ErrLogNotFound) {

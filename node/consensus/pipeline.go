@@ -163,7 +163,9 @@ func (g *Group) resend() {
 // longer leads in its term.
 func (g *Group) following(r raft.AppendEntriesRequest) (raft.AppendEntriesRequest, error) {
 	last := r.Entries[len(r.Entries)-1]
-	r.PrevLogEntry, r.PrevLogTerm, r.LeaderCommitIndex = last.Index, last.Term, g.CommitIndex()
+	r.PrevLogEntry = last.Index
+	r.PrevLogTerm = last.Term
+	r.LeaderCommitIndex = g.CommitIndex()
 	r.Entries = nil
 	for i := last.Index + 1; i <= min(last.Index+maxAppendEntries, g.LastIndex()); i++ {
 		entry := new(raft.Log)

@@ -160,7 +160,10 @@ func (g *Group) confirm(term uint64) error {
 	for range voters {
 		if err := <-answers; err != nil {
 			last = err
-		} else if confirmed++; confirmed > len(voters)/2 {
+			continue
+		}
+		confirmed++
+		if confirmed > len(voters)/2 {
 			return nil
 		}
 	}
@@ -178,10 +181,13 @@ func (g *Group) confirmWith(ctx context.Context, id uuid.UUID, term uint64) erro
 		return err
 	}
 	theirs, err := decodeUint64(reply)
-	if err == nil && theirs != term {
-		err = fmt.Errorf("%w: node %s is in term %d", ErrNotLeader, id, theirs)
+	if err != nil {
+		return err
 	}
-	return err
+	if theirs != term {
+		return fmt.Errorf("%w: node %s is in term %d", ErrNotLeader, id, theirs)
+	}
+	return nil
 }
 
 // ServeTerm serves MethodConfirm: it returns this node's term.

@@ -58,7 +58,9 @@ type slowLinkConn struct {
 
 // SetDeadline implements [net.Conn].
 func (c *slowLinkConn) SetDeadline(deadline time.Time) error {
-	c.began, c.deadline, c.written = time.Now(), deadline, 0
+	c.began = time.Now()
+	c.deadline = deadline
+	c.written = 0
 	return c.Conn.SetDeadline(deadline)
 }
 

@@ -262,7 +262,8 @@ const minDialFailure = 100 * time.Millisecond
 func (t *raftTransport) retry(request func() error) (err error) {
 	for range maxPool + 1 {
 		begin := time.Now()
-		if err = request(); err == nil || time.Since(begin) >= minDialFailure {
+		err = request()
+		if err == nil || time.Since(begin) >= minDialFailure {
 			return err
 		}
 	}

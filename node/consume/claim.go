@@ -85,7 +85,8 @@ func (k *Keeper) Claim(ctx context.Context, name string, r oncelog.ClaimRequest)
 		if advance {
 			advanceAt = time.Now().Add(advanceInterval)
 		}
-		if got, err = k.attempt(ctx, d, got.unsent, advance); err != nil || got.Claim > 0 {
+		got, err = k.attempt(ctx, d, got.unsent, advance)
+		if err != nil || got.Claim > 0 {
 			return got.Claimed, err
 		}
 		if more, err := k.wait(waiting, name, l, got.seen, advanceAt); !more {
@@ -141,7 +142,8 @@ func (k *Keeper) attempt(ctx context.Context, d demand, ack *oncelog.Ack, advanc
 			got.unsent = nil
 		}
 		before := o.seen.consumer
-		got.seen, got.Selection = o.seen, selectionText(&before.Settings)
+		got.seen = o.seen
+		got.Selection = selectionText(&before.Settings)
 		if o.blocked {
 			got.Blocked = blockedByDead
 		}
@@ -223,7 +225,8 @@ func (k *Keeper) offer(ctx context.Context, d demand, ack *oncelog.Ack) (offer, 
 		if _, err := change.Ack(&ending); err != nil {
 			return offer{}, err
 		}
-		operations, after = []raftfsm.Operation{raftfsm.NewAckClaim(ending)}, change.Find(d.name)
+		operations = []raftfsm.Operation{raftfsm.NewAckClaim(ending)}
+		after = change.Find(d.name)
 	}
 	o, err := k.choose(ctx, d, before, after, state.LastClaim%redeliverEvery == 0)
 	o.ack, o.seen.consumer = operations, before
@@ -239,7 +242,8 @@ func (k *Keeper) choose(
 	// Redeliveries come first in some claims, so that busy lanes can't starve them.
 	if d.dead || redeliverFirst {
 		var err error
-		if again, err = k.offerRedeliveries(ctx, after, d); err != nil || d.dead || len(again.events) > 0 {
+		again, err = k.offerRedeliveries(ctx, after, d)
+		if err != nil || d.dead || len(again.events) > 0 {
 			return again, err
 		}
 	}
@@ -338,7 +342,8 @@ func (k *Keeper) offerLanes(
 	reached, err := k.scan(ctx, c, o.removed, after, last, func(e *oncelog.Delivery) (more bool) {
 		own := sizeOf(&e.Record)
 		// The first event always fits, or a large event would block its lane forever.
-		if full = len(o.events) > 0 && size+own > maxClaimBytes; full {
+		full = len(o.events) > 0 && size+own > maxClaimBytes
+		if full {
 			return false
 		}
 		if o.Add(e.ID, e.Lane) {
@@ -377,7 +382,9 @@ func (k *Keeper) granted(ctx context.Context, name string, number uint64, o *off
 		}
 	}
 	claim := c.Claim(number)
-	got.Claim, got.Lease, got.Through = number, c.Settings.Lease, claim.Through
+	got.Claim = number
+	got.Lease = c.Settings.Lease
+	got.Through = claim.Through
 	got.Selection = selectionText(&c.Settings)
 	got.Log = k.FSM.Cluster().String()
 	if all := k.FSM.Ancestors(); len(all) > 0 {
@@ -393,7 +400,8 @@ func (k *Keeper) granted(ctx context.Context, name string, number uint64, o *off
 			continue // another worker was faster
 		} else if !begun[e.Lane] {
 			// A lane stops at a failure, so only its first event can have failed before.
-			begun[e.Lane], e.Attempt = true, int(lane.Fails)+1
+			begun[e.Lane] = true
+			e.Attempt = int(lane.Fails) + 1
 		}
 		e.Claim, e.Log, e.Last = number, got.Log, got.Last
 		got.Events = append(got.Events, e)
@@ -405,7 +413,8 @@ func (k *Keeper) granted(ctx context.Context, name string, number uint64, o *off
 // needs, at position first or later.
 func (k *Keeper) checkKept(ctx context.Context, c *consumer.Consumer, first uint64) error {
 	q := queryOf(&c.Settings, first-1)
-	q.Before, q.Whole = first+1, max(first, c.Whole)
+	q.Before = first + 1
+	q.Whole = max(first, c.Whole)
 	for _, err := range k.Store.Events(ctx, q) {
 		return err
 	}
@@ -422,7 +431,10 @@ func selectionText(s *oncelog.ConsumerSettings) string {
 // share the lanes that are free. For example, with 16 lanes and 12 workers, each worker has one or
 // two lanes, and none is idle.
 func (k *Keeper) share(c *consumer.Consumer, member string) (lanes, most int) {
-	waiting, claims, left, now := 1, 0, len(c.Lanes), k.now()
+	waiting := 1
+	claims := 0
+	left := len(c.Lanes)
+	now := k.now()
 	held := make(map[uint64]bool)
 	for _, claim := range c.Claims {
 		// A claim of dead letters has no lanes, and the lanes of an expired claim are free.

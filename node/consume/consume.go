@@ -10,7 +10,6 @@
 package consume
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,7 +78,9 @@ type Keeper struct {
 // Start prepares the keeper for use. All exported fields must be set, except deprecated ones.
 func (k *Keeper) Start() {
 	k.readTime = maxReadTime
-	k.lines, k.lags, k.asked = make(map[string]*line), make(map[string]*measured), make(map[string]time.Time)
+	k.lines = make(map[string]*line)
+	k.lags = make(map[string]*measured)
+	k.asked = make(map[string]time.Time)
 	k.windows = make(map[string]*window)
 	k.life, k.end = context.WithCancel(context.Background())
 	k.changed(nil)
@@ -202,7 +203,10 @@ func (k *Keeper) find(ctx context.Context, name string, current bool) (consumer.
 	state = k.FSM.Consumers()
 	c := state.Find(name)
 	if c == nil {
-		return state, nil, cmp.Or(k.ready(ctx), unknown(name))
+		if err := k.ready(ctx); err != nil {
+			return state, nil, err
+		}
+		return state, nil, unknown(name)
 	}
 	return state, c, nil
 }
@@ -242,7 +246,13 @@ func (k *Keeper) ConsumerSettings(ctx context.Context, name string) (s oncelog.C
 func (k *Keeper) PutConsumer(
 	ctx context.Context, name string, s oncelog.ConsumerSettings,
 ) (oncelog.Consumer, bool, error) {
-	if err := cmp.Or(oncelog.CheckConsumerName(name), s.Validate(), checkConditions(s.Where)); err != nil {
+	if err := oncelog.CheckConsumerName(name); err != nil {
+		return oncelog.Consumer{}, false, err
+	}
+	if err := s.Validate(); err != nil {
+		return oncelog.Consumer{}, false, err
+	}
+	if err := checkConditions(s.Where); err != nil {
 		return oncelog.Consumer{}, false, err
 	}
 	if err := k.cluster().CatchUp(ctx); err != nil {

@@ -200,7 +200,9 @@ func (k *Keeper) origin() string {
 // measurement. If the time until is reached first, measure returns what it has counted so far, and
 // the next call continues from there.
 func (k *Keeper) measure(ctx context.Context, c *consumer.Consumer, exact bool, until time.Time) (measured, error) {
-	last, erased, begin := k.Store.LastID(), k.Store.Erased().Len(), time.Now()
+	last := k.Store.LastID()
+	erased := k.Store.Erased().Len()
+	begin := time.Now()
 	k.mu.Lock()
 	known := k.lags[c.Name]
 	k.mu.Unlock()
@@ -262,7 +264,8 @@ func (k *Keeper) count(ctx context.Context, m measured, last uint64, until time.
 			}
 		}
 		if m.lag == 0 {
-			m.done, m.oldest = r.ID-1, r.ProcessedAt
+			m.done = r.ID - 1
+			m.oldest = r.ProcessedAt
 		}
 		m.lag++
 		return m.lag < oncelog.MaxLag

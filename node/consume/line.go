@@ -46,7 +46,8 @@ func (k *Keeper) join(name, member string) *line {
 func (k *Keeper) leave(name, member string, l *line) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if l.members[member]--; l.members[member] == 0 {
+	l.members[member]--
+	if l.members[member] == 0 {
 		delete(l.members, member)
 	}
 	if len(l.members) == 0 {

@@ -40,7 +40,8 @@ func (k *Keeper) offerRedeliveries(ctx context.Context, c *consumer.Consumer, d 
 	candidates, selected := k.due(c), &c.Settings
 	if d.dead {
 		// The consumer may have had other topics.
-		candidates, selected = k.deadAfter(c, d.after), new(oncelog.ConsumerSettings)
+		candidates = k.deadAfter(c, d.after)
+		selected = new(oncelog.ConsumerSettings)
 	}
 	size := 0
 	for _, next := range candidates {

@@ -54,7 +54,8 @@ func (k *Keeper) scan(
 	}
 	var enough <-chan time.Time
 	if next.to > 0 { // visit has already seen useful events
-		after, enough = next.to, time.After(k.readTime)
+		after = next.to
+		enough = time.After(k.readTime)
 	}
 	if after >= last {
 		return after, nil
@@ -143,7 +144,9 @@ func (k *Keeper) extend(w, next *window, c *consumer.Consumer) {
 	isSame := w.read == next.read
 	switch {
 	case isSame && w.to == next.from:
-		w.events, w.to, w.bytes = append(w.events, next.events...), next.to, w.bytes+next.bytes
+		w.events = append(w.events, next.events...)
+		w.to = next.to
+		w.bytes += next.bytes
 	case isSame && next.from < w.from && len(w.events) > 0:
 		return
 	default:

@@ -34,10 +34,13 @@ func decodeIdentity(data []byte) (Identity, error) {
 		return f.Identity, err
 	}
 	sum, err := checksumOf(data)
-	if err == nil && sum != f.Checksum {
-		err = fmt.Errorf("its checksum is %s instead of %.8s", sum, f.Checksum)
+	if err != nil {
+		return f.Identity, err
 	}
-	return f.Identity, err
+	if sum != f.Checksum {
+		return f.Identity, fmt.Errorf("its checksum is %s instead of %.8s", sum, f.Checksum)
+	}
+	return f.Identity, nil
 }
 
 // checksumOf returns the CRC-32C of an identity's fields, as compact JSON sorted by name. It includes

@@ -1,7 +1,6 @@
 package datadir
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -94,9 +93,14 @@ func Check(dir, name, clusterName string) error {
 		return err
 	}
 	if name != "" {
-		err = own.checkName(dir, name)
+		if err := own.checkName(dir, name); err != nil {
+			return err
+		}
 	}
-	return cmp.Or(err, own.checkClusterName(dir, clusterName), checkUsable(dir, own))
+	if err := own.checkClusterName(dir, clusterName); err != nil {
+		return err
+	}
+	return checkUsable(dir, own)
 }
 
 // checkContents returns an [ErrForeign] if a directory contains data but no identity.
@@ -174,7 +178,10 @@ func (d *Dir) load(name string) error {
 		return err
 	}
 	dir := filepath.Dir(d.path)
-	if err := cmp.Or(own.checkName(dir, name), checkUsable(dir, own)); err != nil {
+	if err := own.checkName(dir, name); err != nil {
+		return err
+	}
+	if err := checkUsable(dir, own); err != nil {
 		return err
 	}
 	// A crash at the very end of a restore leaves this file, which would permit deleting the data.
@@ -513,13 +520,15 @@ func MakeDir(dir string) error {
 	for at := dir; isAbsent(at); at = filepath.Dir(at) {
 		parents = append(parents, filepath.Dir(at))
 	}
-	err := os.MkdirAll(dir, 0o700)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
 	for _, parent := range parents {
-		if err == nil {
-			err = SyncDir(parent)
+		if err := SyncDir(parent); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 func isAbsent(path string) bool {

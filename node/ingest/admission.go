@@ -78,7 +78,8 @@ func (a *admission) answered(now time.Time, size, pending int64) {
 		a.bytes = a.bytes*keep + float64(size)
 		a.seconds = a.seconds*keep + took
 	}
-	a.answeredAt, a.busy = now, pending >= busyBytes
+	a.answeredAt = now
+	a.busy = pending >= busyBytes
 }
 
 // timeFor returns the estimated time to store size bytes.

@@ -79,9 +79,12 @@ func SplitLimited(events []oncelog.Event, limits [][]meter.Limit, deadline time.
 		recordBytes, limitCount := 0, 0
 		for i := from; i < len(events); i++ {
 			// This is what the piece would have with the event.
-			nextBytes, nextCount, nextLimits := recordBytes+recordSize(&events[i]), limitCount, piece.limits
+			nextBytes := recordBytes + recordSize(&events[i])
+			nextCount := limitCount
+			nextLimits := piece.limits
 			if limits != nil {
-				nextCount, nextLimits = limitCount+countLimits(limits[i]), piece.limits.Append(limits[i])
+				nextCount += countLimits(limits[i])
+				nextLimits = piece.limits.Append(limits[i])
 			}
 			// Limits count with their encoded size here. With bytesPerLimit, a request well below 2 MB
 			// could be split, and then be stored in part during a failover.
@@ -100,7 +103,8 @@ func SplitLimited(events []oncelog.Event, limits [][]meter.Limit, deadline time.
 		for i := from; i < from+piece.events; i++ {
 			piece.records = store.AppendRecord(piece.records, &events[i])
 		}
-		pieces, from = append(pieces, piece), from+piece.events
+		pieces = append(pieces, piece)
+		from += piece.events
 	}
 	return pieces
 }
@@ -163,7 +167,8 @@ func (b *batch) encode() []byte {
 	}
 	records := make([][]byte, len(b.pieces))
 	for i, piece := range b.pieces {
-		records[i], encoded.Holds = piece.records, append(encoded.Holds, piece.terms...)
+		records[i] = piece.records
+		encoded.Holds = append(encoded.Holds, piece.terms...)
 	}
 	encoded.Limits = b.limits()
 	return raftfsm.EncodePublish(encoded, records...)

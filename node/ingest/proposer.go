@@ -407,7 +407,8 @@ func (p *Proposer) Pause(ctx context.Context, length time.Duration) (pending int
 	ticker := time.NewTicker(drainInterval)
 	defer ticker.Stop()
 	for {
-		if pending = p.PendingBytes(); pending == 0 {
+		pending = p.PendingBytes()
+		if pending == 0 {
 			return 0
 		}
 		select {
@@ -517,9 +518,13 @@ func (q *queue) dequeue() []*Piece {
 	var passed []*Piece
 	n, size := 1, first.size()
 	for ; n < len(q.pieces); n++ {
-		if piece := q.pieces[n]; isOther(piece) {
+		piece := q.pieces[n]
+		if isOther(piece) {
 			passed = append(passed, piece)
-		} else if size += piece.size(); !first.joins(piece) || size > raftfsm.MaxCommandBytes {
+			continue
+		}
+		size += piece.size()
+		if !first.joins(piece) || size > raftfsm.MaxCommandBytes {
 			// Skipping this piece would let smaller ones overtake it. Promised pieces only join each other,
 			// because only they are retried after their deadline.
 			break

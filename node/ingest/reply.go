@@ -59,7 +59,8 @@ func EncodeReply(outcomes []store.Outcome, err error) ([]byte, error) {
 		if o.Conflict {
 			word |= conflictBit
 		}
-		if reply = binary.BigEndian.AppendUint64(reply, word); reply[0] == replyMetered {
+		reply = binary.BigEndian.AppendUint64(reply, word)
+		if reply[0] == replyMetered {
 			reply = appendMetered(reply, &o)
 		}
 	}
@@ -91,7 +92,8 @@ func DecodeReply(reply []byte) ([]store.Outcome, error) {
 		}
 		word := binary.BigEndian.Uint64(rest)
 		o := store.Outcome{ID: word >> flagBits, Duplicate: word&duplicateBit != 0, Conflict: word&conflictBit != 0}
-		if rest = rest[8:]; reply[0] == replyMetered {
+		rest = rest[8:]
+		if reply[0] == replyMetered {
 			var ok bool
 			if rest, ok = decodeMetered(rest, &o); !ok {
 				return nil, unreadable(reply)

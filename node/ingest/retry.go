@@ -61,7 +61,8 @@ func (p *Proposer) renew(b *batch) {
 	if p.session == b.session {
 		p.session = p.Renew()
 	}
-	b.session, b.oldestOpen = p.session, p.oldestInFlight()
+	b.session = p.session
+	b.oldestOpen = p.oldestInFlight()
 }
 
 // submit keeps trying to have a batch applied. That is safe because the state machine applies each
@@ -69,7 +70,8 @@ func (p *Proposer) renew(b *batch) {
 // knows what happened, so without its response the error is an [oncelog.ErrOutcomeUnknown]. If
 // submit returns a [raftfsm.ErrSessionExpired] or a [raftfsm.ErrBadCommand], nothing was applied.
 func (p *Proposer) submit(ctx context.Context, b *batch) ([]store.Outcome, error) {
-	maybeApplied, command := false, b.encode()
+	maybeApplied := false
+	command := b.encode()
 	// Nearly all commands succeed immediately, so a command is only checked after a failure.
 	check := sync.OnceValue(func() error { return checkCommand(command) })
 	for {

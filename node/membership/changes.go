@@ -35,13 +35,15 @@ func (c *Cluster) Run(ctx context.Context) {
 		select {
 		case answers := <-c.Rounds:
 			removed, err := c.checkRemoved(answers)
-			if !removed && err == nil {
-				err = c.Twin.look(ctx)
-			}
 			if err != nil {
 				c.Fail(err)
+				return
 			}
-			if removed || err != nil {
+			if removed {
+				return
+			}
+			if err := c.Twin.look(ctx); err != nil {
+				c.Fail(err)
 				return
 			}
 			c.stepDownIfDamaged(ctx)

@@ -147,7 +147,9 @@ func (c *Cluster) Ask(ctx context.Context) map[uuid.UUID]Status {
 			c.Group.HearTick(s.Voting, s.Tick)
 		}
 	}
-	if err := cmp.Or(c.watchLog(answers), c.Guard.Hear(begin, answers)); err != nil {
+	watchErr := c.watchLog(answers)
+	hearErr := c.Guard.Hear(begin, answers)
+	if err := cmp.Or(watchErr, hearErr); err != nil {
 		c.Fail(err)
 	}
 	answers[c.Group.Self] = c.Status()
@@ -234,7 +236,8 @@ func (c *Cluster) addProgress(members []oncelog.Member, asked time.Time, answers
 		}
 		// Only a response to the last round shows the node's current state.
 		if a.At.Equal(asked) {
-			m.Problem, m.Level = a.Problem, a.caughtUp(commit)
+			m.Problem = a.Problem
+			m.Level = a.caughtUp(commit)
 		}
 	}
 	c.farewells = farewells

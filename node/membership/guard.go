@@ -212,7 +212,9 @@ func (g *Guard) Tell(s *Status) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now, facts := time.Now(), g.state.Facts
-	s.Facts, s.OtherLogs, s.SecondLog = &facts, g.state.Related(now), g.state.Warning
+	s.Facts = &facts
+	s.OtherLogs = g.state.Related(now)
+	s.SecondLog = g.state.Warning
 	own := g.state.Report(now)
 	s.YieldsTo = own.YieldsTo
 	// A node that hears Open takes it as a sign of a leader. Nodes without a leader would otherwise keep
@@ -258,7 +260,8 @@ func (g *Guard) update(change func(now time.Time)) lineage.Report {
 
 // step decides, and stores new facts. The caller must hold mu.
 func (g *Guard) step() {
-	in, wasBlocked := g.gather(), g.state.Blocked != ""
+	in := g.gather()
+	wasBlocked := g.state.Blocked != ""
 	g.state.Step(time.Now(), in)
 	g.begun = g.begun || g.state.IsOpen()
 	// Steps are frequent, and each update syncs a file while writes wait for mu.
@@ -291,7 +294,9 @@ func (g *Guard) gather() lineage.Input {
 		Looked: g.looked || time.Since(g.Started) >= meetTimeout,
 	}
 	in.Self = g.stored(own)
-	in.Self.Led, in.Self.Current, in.Self.GossipAddr = hasLeader, notLeader == nil, g.Gossip.AdvertisedAddr()
+	in.Self.Led = hasLeader
+	in.Self.Current = notLeader == nil
+	in.Self.GossipAddr = g.Gossip.AdvertisedAddr()
 	// If another log expects its member here, this node may have lost its disk and founded a second
 	// log.
 	if call := g.Calls.Mistaken(); time.Since(call.At) < callTTL {

@@ -156,7 +156,8 @@ func (c *Cluster) findServer(servers []raft.Server, node string) (raft.Server, e
 	var ids []string
 	for _, s := range servers {
 		if matches(s) {
-			found, ids = s, append(ids, string(s.ID))
+			found = s
+			ids = append(ids, string(s.ID))
 		}
 	}
 	switch len(ids) {

@@ -101,7 +101,8 @@ func boundOf(
 		if !found || id == own.NodeID || s.Cluster != own.ClusterID {
 			continue
 		}
-		longest, term = later(longest, s.Last), max(term, s.Voting)
+		longest = later(longest, s.Last)
+		term = max(term, s.Voting)
 		responded++
 		if s.Problem == "" { // otherwise, it may have lost the same entries
 			intact++

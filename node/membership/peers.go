@@ -63,7 +63,9 @@ func checkPeers(servers []raft.Server) error {
 		case addresses[s.Address]:
 			return fmt.Errorf("duplicate address %s", s.Address)
 		}
-		ids[s.ID], addresses[s.Address], hasVoter = true, true, hasVoter || s.Suffrage == raft.Voter
+		ids[s.ID] = true
+		addresses[s.Address] = true
+		hasVoter = hasVoter || s.Suffrage == raft.Voter
 	}
 	if !hasVoter {
 		return errors.New("it must name at least one voter")

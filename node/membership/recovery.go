@@ -44,10 +44,10 @@ func Recover(g *consensus.Group, dir string, identity *datadir.Dir) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	if err == nil {
-		err = applyPeers(g, dir, identity, c)
-	}
 	if err != nil {
+		return fmt.Errorf("%w by %s: %w", ErrRecovery, path, err)
+	}
+	if err := applyPeers(g, dir, identity, c); err != nil {
 		return fmt.Errorf("%w by %s: %w", ErrRecovery, path, err)
 	}
 	g.Logger.Warn("RECOVERED by "+recoveryFile+": "+

@@ -80,12 +80,14 @@ func (c *Cluster) noteRegression(last store.RaftPosition, answers map[uuid.UUID]
 func regressionOf(own datadir.Identity, last store.RaftPosition, answers map[uuid.UUID]Status) *datadir.LogRegression {
 	known, voted := last, uint64(0)
 	if r := own.Regression; r != nil {
-		known, voted = later(last, store.RaftPosition{Term: r.Term, Index: r.Index}), r.Voted
+		known = later(last, store.RaftPosition{Term: r.Term, Index: r.Index})
+		voted = r.Voted
 	}
 	for _, s := range answers {
 		if s.Cluster == own.ClusterID {
 			// The lost votes are unknown, so assume one in each term that another node has reached.
-			known, voted = later(known, s.MatchIndexes[own.NodeID]), max(voted, s.Voting)
+			known = later(known, s.MatchIndexes[own.NodeID])
+			voted = max(voted, s.Voting)
 		}
 	}
 	if known == last {

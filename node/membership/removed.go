@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -32,7 +31,8 @@ func (c *Cluster) checkRemoved(answers map[uuid.UUID]Status) (removed bool, err 
 		at := c.Group.Store.Applied().Index
 		return false, c.Dir.Update(func(s *datadir.Identity) { s.MemberAt = at })
 	}
-	if removed, err = c.hasLeft(answers, c.Guard.strayMembers()); removed {
+	removed, err = c.hasLeft(answers, c.Guard.strayMembers())
+	if removed {
 		c.Logger.Warn("this node has left the cluster, and stops; " +
 			"it can join again only as a new node, with an empty data directory")
 		c.OnRemoved()
@@ -140,7 +140,10 @@ func (c *Cluster) CheckMember(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(c.noteRegression(last, answers), c.Guard.Hear(asked, answers)); err != nil {
+	if err := c.noteRegression(last, answers); err != nil {
+		return err
+	}
+	if err := c.Guard.Hear(asked, answers); err != nil {
 		return err
 	}
 	var members []lineage.Report

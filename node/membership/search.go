@@ -99,7 +99,8 @@ func (g *Guard) look(ctx context.Context, own lineage.Report) {
 				other = lineage.Report{}
 				// The dial times out before meetTimeout, even if a node is there and only too busy.
 				// If a starting log overlooked that node, both logs could accept events.
-				isStarting, failedSlowly := begin.Sub(g.Started) < meetTimeout, time.Since(begin) >= statusTimeout
+				isStarting := begin.Sub(g.Started) < meetTimeout
+				failedSlowly := time.Since(begin) >= statusTimeout
 				if isStarting && failedSlowly && listens(ctx, addr) {
 					busy.Store(true)
 				}
@@ -142,7 +143,8 @@ func (g *Guard) noteStray(addr string, r lineage.Report, isStray bool) {
 	if g.strays == nil {
 		g.strays = make(map[string]lineage.Report)
 	}
-	if delete(g.strays, addr); isStray {
+	delete(g.strays, addr)
+	if isStray {
 		g.strays[addr] = r
 	}
 }
@@ -194,7 +196,8 @@ func (g *Guard) joins(ctx context.Context, addr string) bool {
 		// --join may have a host name where the other node reports an IP address.
 		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 		ips, _ := net.DefaultResolver.LookupHost(ctx, joinHost)
-		if cancel(); slices.Contains(ips, host) {
+		cancel()
+		if slices.Contains(ips, host) {
 			return true
 		}
 	}

@@ -110,7 +110,8 @@ func (c *Cluster) stepDown(ctx context.Context, reason string, isUnfit func(Targ
 	}
 	targets, _ := c.targets(ctx, uuid.Nil) // after an error, there are none
 	// If all voters have the same problem, they would only pass leadership around.
-	if targets = slices.DeleteFunc(targets, isUnfit); len(targets) == 0 {
+	targets = slices.DeleteFunc(targets, isUnfit)
+	if len(targets) == 0 {
 		return
 	}
 	if err := c.handTo(ctx, targets); err != nil {

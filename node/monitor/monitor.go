@@ -133,7 +133,9 @@ func (m *Monitor) look(ctx context.Context) time.Duration {
 	m.compare(statuses, &f.Cluster)
 	f.Stats, f.TopicCount = m.Stats()
 	f.Sample = m.sampler.sample(at, &f.Cluster, statuses)
-	f.AgreedIndex, f.AgreedEvents, f.Differences = m.agreement.agreed, m.agreement.events, m.agreement.differences
+	f.AgreedIndex = m.agreement.agreed
+	f.AgreedEvents = m.agreement.events
+	f.Differences = m.agreement.differences
 	f.Differ = m.agreement.agreed < m.agreement.compared // the digests differed at the last comparison
 	if m.Stuck != nil {
 		f.Consumers = m.Stuck()
@@ -209,7 +211,8 @@ func (m *Monitor) compare(statuses map[uuid.UUID]membership.Status, cluster *onc
 	var events, others []any
 	for id, s := range statuses {
 		if d, ok := digestAt(s, m.agreement.compared); ok {
-			events, others = append(events, id.String(), d.Hash), append(others, id.String(), d.Others)
+			events = append(events, id.String(), d.Hash)
+			others = append(others, id.String(), d.Others)
 		}
 	}
 	m.Logger.Error("the copies are not identical: run oncelog verify, and stop the node that is alone with its digest",

@@ -64,7 +64,8 @@ func (p *Publications) End(begin time.Time, acknowledged bool) {
 	p.latencies[bucketOf(now.Sub(begin))]++
 	if term := p.Term(); term != 0 && term != p.term {
 		if p.term != 0 {
-			p.gapTerm, p.gap = term, now.Sub(p.since)
+			p.gapTerm = term
+			p.gap = now.Sub(p.since)
 		}
 		p.term = term
 	}
@@ -101,7 +102,8 @@ func quantile(counts []uint64, q float64) time.Duration {
 		all += n
 	}
 	for i, n := range counts {
-		if seen += n; n > 0 && float64(seen) >= q*float64(all) {
+		seen += n
+		if n > 0 && float64(seen) >= q*float64(all) {
 			return time.Duration(float64(shortestLatency) * math.Exp2((float64(i)-0.5)/bucketsPerOctave))
 		}
 	}

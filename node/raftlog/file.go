@@ -63,14 +63,19 @@ func (f *file) StoreLogs(logs []*raft.Log) error {
 func (f *file) DeleteRange(from, to uint64) error {
 	return f.use(func(c *chunks) error {
 		last, err := c.LastIndex()
+		if err != nil {
+			return err
+		}
 		// Entries at the end may never have been committed. No state machine has checked them for
 		// erased events then, and their bytes stay in the file. So it needs another purge. That is
 		// recorded first, or a crash in between would leave those bytes in a file that counts as purged.
-		if err == nil && to >= last && f.purged.Swap(0) > 0 {
-			err = c.SetUint64(purgedKey, 0)
-		}
-		if err != nil {
-			return err
+		if to >= last {
+			wasPurged := f.purged.Swap(0) > 0
+			if wasPurged {
+				if err := c.SetUint64(purgedKey, 0); err != nil {
+					return err
+				}
+			}
 		}
 		return c.DeleteRange(from, to)
 	})

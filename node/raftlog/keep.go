@@ -37,7 +37,8 @@ const holdTime = time.Minute
 func (r *Truncation) Hold(index uint64, bytes int64) (release func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	h, begun := &hold{index: index, total: r.upTo(index), bytes: bytes}, time.Now()
+	h := &hold{index: index, total: r.upTo(index), bytes: bytes}
+	begun := time.Now()
 	r.holds[h] = true
 	return func() {
 		time.AfterFunc(max(holdTime, time.Since(begun)), func() {

@@ -116,11 +116,13 @@ func open(dir string, o Options, mode bbolt.Options) (_ *Log, err error) {
 		l.store = l.file
 		return l.readPurged()
 	})
-	if err == nil && !mode.ReadOnly {
-		err = l.committed.open(dir, l.Fail)
-	}
 	if err != nil {
 		return nil, err
+	}
+	if !mode.ReadOnly {
+		if err := l.committed.open(dir, l.Fail); err != nil {
+			return nil, err
+		}
 	}
 	if o.Disk != nil {
 		l.store = o.Disk(l.store)
@@ -432,7 +434,8 @@ func (l *Log) LastEntry() (p store.RaftPosition, err error) {
 		if newest := l.newest.Load(); newest != nil && newest.Index == p.Index {
 			return *newest, nil
 		}
-		if p.Term, err = l.Term(p.Index); err == nil {
+		p.Term, err = l.Term(p.Index)
+		if err == nil {
 			return p, nil
 		}
 	}
@@ -496,9 +499,9 @@ func Begin(dir string, node uuid.UUID, at store.RaftPosition) error {
 	if err != nil {
 		return err
 	}
-	err = l.Claim(node, uuid.Nil)
-	if err == nil {
-		err = l.RaiseTerm(at.Term)
+	if err := l.Claim(node, uuid.Nil); err != nil {
+		return errors.Join(err, l.Close())
 	}
+	err = l.RaiseTerm(at.Term)
 	return errors.Join(err, l.Close())
 }

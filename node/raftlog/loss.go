@@ -69,15 +69,18 @@ func (l *Log) checkLoss() error {
 	default:
 		return nil
 	}
+	if err != nil {
+		return err
+	}
 	// The repairs destroy evidence, so they must wait until the loss is on record. Without them, the
 	// node could follow a deposed leader, or vote twice in a term.
-	if err == nil {
-		err = l.RaiseTerm(reached)
+	if err := l.RaiseTerm(reached); err != nil {
+		return err
 	}
-	if err == nil && voted < c.voted {
-		err = l.SetUint64(voteKey, c.voted)
+	if voted < c.voted {
+		return l.SetUint64(voteKey, c.voted)
 	}
-	return err
+	return nil
 }
 
 // AcceptLoss forgets the committed entries that the log has lost. A recovery calls it before Raft runs,

@@ -58,7 +58,8 @@ func (l *Log) Purged() uint64 {
 // readPurged sets what Purged returns.
 func (l *Log) readPurged() error {
 	index, err := l.file.GetUint64(purgedKey)
-	if l.file.purged.Store(index); isNotFound(err) {
+	l.file.purged.Store(index)
+	if isNotFound(err) {
 		return nil
 	}
 	return err
@@ -192,7 +193,8 @@ func (p *purge) create() error {
 // discard closes the file that isn't in use, and removes the new file unless it was renamed.
 func (p *purge) discard() (err error) {
 	if p.next != nil {
-		err, p.next = p.next.Close(), nil
+		err = p.next.Close()
+		p.next = nil
 	}
 	if removal := os.Remove(p.log.path + copySuffix); !errors.Is(removal, fs.ErrNotExist) {
 		err = errors.Join(err, removal)
@@ -297,10 +299,13 @@ func (p *purge) complete(ctx context.Context, old *chunks) error {
 	}
 	// This is the last safeguard against losing entries, whatever the cause.
 	copyFirst, copyLast, err := boundsOf(p.next)
-	if err == nil && (copyFirst != first || copyLast != last) {
-		err = fmt.Errorf("the copy has the entries %d to %d instead of %d to %d", copyFirst, copyLast, first, last)
+	if err != nil {
+		return err
 	}
-	return err
+	if copyFirst != first || copyLast != last {
+		return fmt.Errorf("the copy has the entries %d to %d instead of %d to %d", copyFirst, copyLast, first, last)
+	}
+	return nil
 }
 
 // truncateCopy removes the entries that the log has dropped since they were copied.
@@ -328,8 +333,10 @@ func (p *purge) truncateCopy(log Store) error {
 
 // boundsOf returns the first and the last index of a log.
 func boundsOf(s raft.LogStore) (first, last uint64, err error) {
-	if first, err = s.FirstIndex(); err == nil {
-		last, err = s.LastIndex()
+	first, err = s.FirstIndex()
+	if err != nil {
+		return first, 0, err
 	}
+	last, err = s.LastIndex()
 	return first, last, err
 }

@@ -105,7 +105,8 @@ func (p *pages) readMeta() (root uint64, intact int) {
 		intact++
 		if version := order.Uint64(meta[versionAt:]); version >= p.version {
 			p.version, p.size = version, size
-			root, p.end = order.Uint64(meta[rootAt:]), order.Uint64(meta[endAt:])
+			root = order.Uint64(meta[rootAt:])
+			p.end = order.Uint64(meta[endAt:])
 		}
 	}
 	return root, intact
@@ -208,7 +209,8 @@ func (p *pages) element(page []byte, kind uint16, i int) (key, value []byte, chi
 	flags, keyAt := order.Uint32(element), order.Uint32(element[4:])
 	keyLength := order.Uint32(element[8:])
 	// Even a value that isn't returned is sliced, because that panics if it reaches beyond its page.
-	key, value = element[keyAt:][:keyLength], element[keyAt+keyLength:][:valueLength(page, i)]
+	key = element[keyAt:][:keyLength]
+	value = element[keyAt+keyLength:][:valueLength(page, i)]
 	if flags&bucketFlag == 0 {
 		value = nil
 	}

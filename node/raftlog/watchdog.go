@@ -42,7 +42,8 @@ func (w *Watchdog) tick() {
 	if w.over {
 		return
 	}
-	if w.ticks++; w.ticks < watchdogTicks {
+	w.ticks++
+	if w.ticks < watchdogTicks {
 		w.timer.Reset(w.interval)
 		return
 	}

@@ -145,7 +145,8 @@ func (p *pool) connTo(to uuid.UUID) (*clientConn, error) {
 
 // run dials a node and passes its replies to the callers, until the connection ends.
 func (p *pool) run(to uuid.UUID, cc *clientConn) {
-	if cc.err = p.connect(to, cc); cc.err != nil {
+	cc.err = p.connect(to, cc)
+	if cc.err != nil {
 		p.drop(to)
 		close(cc.ready)
 		return

@@ -125,7 +125,8 @@ func (c *conn) write() {
 			c.end(errors.Join(last, err))
 			return
 		}
-		if written = frames; cap(written) > keptBytes {
+		written = frames
+		if cap(written) > keptBytes {
 			written = nil
 		}
 	}
@@ -292,11 +293,12 @@ func (c *clientConn) end(number uint64) chan<- Reply {
 func (c *clientConn) run() {
 	for {
 		f, err := c.conn.receive()
-		if err == nil && f.Kind != KindReply {
-			err = fmt.Errorf("%w: a call from the node that was dialled", errBadFrame)
-		}
 		if err != nil {
 			c.conn.end(err)
+			break
+		}
+		if f.Kind != KindReply {
+			c.conn.end(fmt.Errorf("%w: a call from the node that was dialled", errBadFrame))
 			break
 		}
 		if reply := c.end(f.Number); reply != nil {

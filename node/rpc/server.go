@@ -101,11 +101,12 @@ func (s *Server) serve(c *conn) {
 	places := make(chan struct{}, maxConcurrent)
 	for {
 		f, err := c.receive()
-		if err == nil && f.Kind != KindCall {
-			err = fmt.Errorf("%w: a reply from the node that dialled", errBadFrame)
-		}
 		if err != nil {
 			c.end(err)
+			return
+		}
+		if f.Kind != KindCall {
+			c.end(fmt.Errorf("%w: a reply from the node that dialled", errBadFrame))
 			return
 		}
 		select {

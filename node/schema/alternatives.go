@@ -114,7 +114,8 @@ func missingInAll(all []*alternative) []string {
 func either(details []string) string {
 	var distinct []string
 	for _, detail := range details {
-		if detail = strings.TrimPrefix(detail, "must be "); !slices.Contains(distinct, detail) {
+		detail = strings.TrimPrefix(detail, "must be ")
+		if !slices.Contains(distinct, detail) {
 			distinct = append(distinct, detail)
 		}
 		if len(distinct) > maxClip/len(" or ") {

@@ -42,7 +42,8 @@ type meter struct {
 type outOfSteps struct{}
 
 func (m *meter) spend(steps int) {
-	if m.left -= steps; m.left < 0 {
+	m.left -= steps
+	if m.left < 0 {
 		panic(outOfSteps{})
 	}
 }

@@ -76,9 +76,10 @@ func (c *checker) compile(document []byte) (doc any, all []*jsonschema.Schema, f
 	compiler.UseLoader(nil) // the default loader reads files
 	compiler.UseRegexpEngine(c.meter.patterns())
 	err := compiler.AddResource(location, doc)
-	if err == nil {
-		c.root, err = compiler.Compile(location)
+	if err != nil {
+		return nil, nil, compileFaults(doc, err)
 	}
+	c.root, err = compiler.Compile(location)
 	if err != nil {
 		return nil, nil, compileFaults(doc, err)
 	}
@@ -134,7 +135,8 @@ func (m *meter) patterns() jsonschema.RegexpEngine {
 		if p := compiled[text]; p != nil {
 			return p, nil
 		}
-		if size += parseCost(text); size > maxProgram {
+		size += parseCost(text)
+		if size > maxProgram {
 			return nil, errLargePatterns
 		}
 		re, err := syntax.Parse(text, syntax.Perl)
@@ -142,7 +144,8 @@ func (m *meter) patterns() jsonschema.RegexpEngine {
 			problem := strings.TrimPrefix(err.Error(), "error parsing regexp: ")
 			return nil, violation("must be a pattern in the syntax of RE2: " + clip(problem))
 		}
-		if size += programSize(re); size > maxProgram {
+		size += programSize(re)
+		if size > maxProgram {
 			return nil, errLargePatterns
 		}
 		program, err := syntax.Compile(re.Simplify())
@@ -216,7 +219,8 @@ func reachable(pending []*jsonschema.Schema) (all []*jsonschema.Schema) {
 	for ; len(pending) > 0; pending = pending[1:] {
 		if s := pending[0]; !seen[s] {
 			seen[s] = true
-			all, pending = append(all, s), append(append(pending, forSameValue(s)...), forParts(s)...)
+			all = append(all, s)
+			pending = append(append(pending, forSameValue(s)...), forParts(s)...)
 		}
 	}
 	return all

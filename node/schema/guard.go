@@ -112,7 +112,8 @@ func (g *guard) cost(v any) int {
 	case []any:
 		steps += g.perItem * len(v)
 	case string:
-		if steps += len(v) / 4; g.format != nil {
+		steps += len(v) / 4
+		if g.format != nil {
 			steps += 20 + 2*len(v)
 		}
 	case json.Number:

@@ -47,7 +47,8 @@ func (p *pattern) MatchString(s string) bool {
 		if c == endOfText || anchored && len(p.next) == 0 {
 			return false
 		}
-		before, s, p.pending, p.next = c, s[size:], p.next, p.pending
+		before, s = c, s[size:]
+		p.pending, p.next = p.next, p.pending
 	}
 }
 
@@ -62,7 +63,8 @@ func (p *pattern) advance(before, c rune) bool {
 		p.meter.spend(1)
 		last := len(p.pending) - 1
 		at := p.pending[last]
-		if p.pending = p.pending[:last]; p.reached[at] == p.round {
+		p.pending = p.pending[:last]
+		if p.reached[at] == p.round {
 			continue
 		}
 		p.reached[at] = p.round

@@ -18,7 +18,8 @@ func NewTable[T any](entries map[string]T) *Table[T] {
 	t := &Table[T]{exact: make(map[string]T), prefixed: make(map[string]T)}
 	for name, entry := range entries {
 		if prefix, ok := strings.CutSuffix(name, "*"); ok {
-			t.prefixed[prefix], t.lengths = entry, append(t.lengths, len(prefix))
+			t.prefixed[prefix] = entry
+			t.lengths = append(t.lengths, len(prefix))
 		} else {
 			t.exact[name] = entry
 		}

@@ -36,7 +36,8 @@ type decoder struct {
 
 // decode returns the value of a text, or what is wrong with it.
 func (d *decoder) decode(text []byte) (any, *oncelog.FieldError) {
-	d.text, d.depth = *bytes.NewBuffer(text), 0
+	d.text = *bytes.NewBuffer(text)
+	d.depth = 0
 	d.tokens.Reset(&d.text)
 	defer func() { // an idle decoder must not keep the text alive
 		d.text = bytes.Buffer{}
@@ -44,7 +45,8 @@ func (d *decoder) decode(text []byte) (any, *oncelog.FieldError) {
 	}()
 	v, err := d.value()
 	if err == nil {
-		if _, err = d.tokens.ReadToken(); errors.Is(err, io.EOF) {
+		_, err = d.tokens.ReadToken()
+		if errors.Is(err, io.EOF) {
 			return v, nil
 		}
 		if err == nil {
@@ -63,7 +65,8 @@ func (d *decoder) value() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.depth = max(d.depth, d.tokens.StackDepth()); d.depth > maxDepth {
+	d.depth = max(d.depth, d.tokens.StackDepth())
+	if d.depth > maxDepth {
 		return nil, violation(fmt.Sprintf("nests deeper than %d levels", maxDepth))
 	}
 	switch token.Kind() {

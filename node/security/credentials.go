@@ -228,7 +228,8 @@ func (a *apiCertificates) load(c Config) error {
 	certificate, err := textfile.Read(c.APICertFile)
 	key, keyErr := textfile.Read(c.APIKeyFile)
 	var given tls.Certificate
-	if err = errors.Join(err, keyErr); err == nil {
+	err = errors.Join(err, keyErr)
+	if err == nil {
 		given, err = tls.X509KeyPair(certificate, key)
 	}
 	if err != nil {
@@ -282,8 +283,10 @@ func (a *apiCertificates) choose(name string, k *keys, template x509.Certificate
 	// Someone may have set the clock back since the certificate was generated.
 	isCurrent := func(since time.Time) bool { return !now.Before(since) && !now.After(since.Add(2*certificateAge)) }
 	if a.made == nil || a.madeWith != k || !isCurrent(a.made.Leaf.NotBefore) {
-		template.NotBefore, template.NotAfter = now.Add(-certificateAge), now.Add(certificateLife-certificateAge)
-		a.made, a.madeWith = k.secrets[0].authority(apiAuthorityInfo).issue(&template), k
+		template.NotBefore = now.Add(-certificateAge)
+		template.NotAfter = now.Add(certificateLife - certificateAge)
+		a.made = k.secrets[0].authority(apiAuthorityInfo).issue(&template)
+		a.madeWith = k
 	}
 	return a.made
 }

@@ -99,7 +99,8 @@ func Parse(name, text string) (Secrets, error) {
 	for line := range strings.Lines(text) {
 		number++
 		line, _, _ = strings.Cut(line, "#")
-		if line = strings.TrimSpace(line); line == "" {
+		line = strings.TrimSpace(line)
+		if line == "" {
 			continue
 		}
 		s, err := parseSecret(line)
@@ -223,9 +224,11 @@ func Next(file string) (Secrets, error) {
 	mark := ""
 	switch {
 	case len(secrets) == 1:
-		secrets, mark = append(secrets, New()), nextMark
+		secrets = append(secrets, New())
+		mark = nextMark
 	case strings.Contains(text, nextMark):
-		secrets[0], secrets[1], mark = secrets[1], secrets[0], lastMark
+		secrets[0], secrets[1] = secrets[1], secrets[0]
+		mark = lastMark
 	case strings.Contains(text, lastMark):
 		secrets = secrets[:1]
 	default:
@@ -260,7 +263,8 @@ func rewriteSecretFile(file, text string) error {
 	if owner, ok := info.Sys().(*syscall.Stat_t); ok { // otherwise, root would take the file away from the node's user
 		err = errors.Join(err, f.Chown(int(owner.Uid), int(owner.Gid)))
 	}
-	if err = errors.Join(err, f.Chmod(info.Mode().Perm()), f.Sync(), f.Close()); err == nil {
+	err = errors.Join(err, f.Chmod(info.Mode().Perm()), f.Sync(), f.Close())
+	if err == nil {
 		err = os.Rename(f.Name(), file)
 	}
 	if err != nil {

@@ -43,7 +43,8 @@ func SetParallel(n int) {
 	if err := flag.Set("test.parallel", strconv.Itoa(max(n, cores))); err != nil {
 		panic(err)
 	}
-	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" { // benchmarks measure the default
+	flag.Parse()
+	if flag.Lookup("test.bench").Value.String() == "" { // benchmarks measure the default
 		runtime.GOMAXPROCS(max(n/2, cores))
 	}
 }

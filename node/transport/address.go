@@ -53,11 +53,14 @@ func CheckFree(what, addr string, udp bool) error {
 func TryListen(ctx context.Context, addr string, udp bool) error {
 	var lc net.ListenConfig
 	l, err := lc.Listen(ctx, "tcp", addr)
-	if err == nil {
-		err = l.Close()
-	}
-	if err != nil || !udp {
+	if err != nil {
 		return err
+	}
+	if err := l.Close(); err != nil {
+		return err
+	}
+	if !udp {
+		return nil
 	}
 	packets, err := lc.ListenPacket(ctx, "udp", addr)
 	if err != nil {

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -172,10 +171,10 @@ func (d *Dialer) dialAddr(
 		return nil, fmt.Errorf("node %s at %s gave no answer: %w", target, addr, explainTLS(err))
 	}
 	answer, err := decodeAnswer(reply)
-	if err == nil {
-		err = answer.err()
-	}
 	if err != nil {
+		return nil, fmt.Errorf("node %s at %s: %w", target, addr, err)
+	}
+	if err := answer.err(); err != nil {
 		return nil, fmt.Errorf("node %s at %s: %w", target, addr, err)
 	}
 	if !stop() { // ctx has just ended, so the socket is being closed
@@ -263,7 +262,10 @@ func (r RaftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.
 	conn, err := r.redial(ctx, target, HostPort(address))
 	if err != nil {
 		// If the node is stopping, report that instead of the dial that it has interrupted.
-		return nil, cmp.Or(context.Cause(r.open), err)
+		if cause := context.Cause(r.open); cause != nil {
+			return nil, cause
+		}
+		return nil, err
 	}
 	tracked, ok := r.Track(conn, uuid.Nil)
 	if !ok {

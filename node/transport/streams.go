@@ -95,7 +95,8 @@ func (s *Streams) limit(from uuid.UUID) {
 		if c.from != from {
 			continue
 		}
-		if count++; count > s.maxPerNode {
+		count++
+		if count > s.maxPerNode {
 			// Rejecting the newest instead would let silent connections lock the node out. This
 			// bypasses c.Close, which needs mu.
 			_ = c.Conn.Close()

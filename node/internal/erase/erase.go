@@ -83,7 +83,8 @@ func (e *Eraser) Erase(ctx context.Context, r oncelog.Erasure, by string) (done 
 		if err != nil {
 			return done, err
 		}
-		done.Count, events = done.Count+count, events[n:]
+		done.Count += count
+		events = events[n:]
 	}
 	// A purge takes longer than this response, so there's no need to ask anyone.
 	done.Pending = e.names(func(uuid.UUID) bool { return true })
@@ -147,7 +148,8 @@ func (e *Eraser) lookUp(ctx context.Context, ids []uint64) ([]store.ErasedEvent,
 		}
 	}
 	more, err := e.Group.Store.PlanErasure(ctx, ids[len(events):])
-	if events = append(events, more...); err != nil && ctx.Err() != nil {
+	events = append(events, more...)
+	if err != nil && ctx.Err() != nil {
 		e.interrupted.Store(&events)
 		return nil, fmt.Errorf("only %d of the %d events were found in time, and none was erased; "+
 			"a retry continues from there: %w", len(events), len(ids), oncelog.ErrUnavailable)

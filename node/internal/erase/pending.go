@@ -45,10 +45,14 @@ func (e *Eraser) latestAnswers(ctx context.Context) map[uuid.UUID]membership.Ans
 	defer e.mu.Unlock()
 	latest := make(map[uuid.UUID]membership.Answer)
 	for id := range e.Cluster.Members() {
-		if s, responds := now[id]; responds {
+		s, responds := now[id]
+		switch {
+		case responds:
 			latest[id] = membership.Answer{Status: s, At: at}
-		} else if latest[id] = e.heard[id]; supersedes(monitored[id], latest[id]) {
+		case supersedes(monitored[id], e.heard[id]):
 			latest[id] = monitored[id]
+		default:
+			latest[id] = e.heard[id]
 		}
 	}
 	e.heard = latest

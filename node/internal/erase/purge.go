@@ -1,7 +1,6 @@
 package erase
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -123,7 +122,10 @@ func (e *Eraser) lastToDrop(ctx context.Context, index uint64) (uint64, error) {
 		if errors.Is(err, raft.ErrLogNotFound) {
 			break // the log begins later
 		}
-		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+		if err != nil {
+			return 0, err
+		}
+		if err := context.Cause(ctx); err != nil {
 			return 0, err
 		}
 		if carries, err := e.Group.FSM.Carries(&entry); carries || err != nil {
@@ -136,7 +138,8 @@ func (e *Eraser) lastToDrop(ctx context.Context, index uint64) (uint64, error) {
 // slowest returns the last entry that the backups and all other members have. Those that need a full copy anyway
 // don't count. It's 0 if a member's progress is unknown.
 func (e *Eraser) slowest() uint64 {
-	answers, applied := e.Cluster.Answers(), e.Keeper.NeededForBackup()
+	answers := e.Cluster.Answers()
+	applied := e.Keeper.NeededForBackup()
 	for id := range e.Cluster.Members() {
 		if id != e.Group.Self && !e.Keeper.HasGivenUp(id) {
 			applied = min(applied, max(answers[id].Applied, e.Keeper.Applied(id)))

@@ -104,7 +104,8 @@ func (s *sighting) add(r Report, at time.Time, joins bool) {
 	if at.After(s.last) && (isInformed(r) || !isInformed(before) || at.Sub(s.last) > 2*OpenDelay) {
 		s.Report, s.last = r, at
 	}
-	s.Origins, s.Events = mergeOrigins(before.Origins, r.Origins), max(before.Events, r.Events)
+	s.Origins = mergeOrigins(before.Origins, r.Origins)
+	s.Events = max(before.Events, r.Events)
 	s.joins = s.joins || joins
 	if len(s.Members) == 0 {
 		s.Members = before.Members

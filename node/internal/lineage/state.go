@@ -111,7 +111,8 @@ func (s *State) fence() datadir.Fence {
 // Report returns what this node tells other logs.
 func (s *State) Report(now time.Time) Report {
 	r := s.in.Self
-	r.Origins, r.Events = slices.Clone(s.Facts.Origins), max(r.Events, s.events)
+	r.Origins = slices.Clone(s.Facts.Origins)
+	r.Events = max(r.Events, s.events)
 	// After a crash, the store may lack the log's own events. The log must not look unused then.
 	if r.Log != uuid.Nil && s.Facts.Diverged == r.Log {
 		r.Events = max(r.Events, r.base()+1)
@@ -124,7 +125,8 @@ func (s *State) Report(now time.Time) Report {
 	if s.IsOpen() {
 		r.Open = max(now.Sub(s.opened), 1) // 0 would mean that the log isn't open
 	}
-	r.YieldsTo, r.Fences = s.fence().YieldsTo, s.Facts.Fences
+	r.YieldsTo = s.fence().YieldsTo
+	r.Fences = s.Facts.Fences
 	return r
 }
 
@@ -133,7 +135,8 @@ func (s *State) Related(now time.Time) (logs []Report) {
 	for _, other := range s.others {
 		if v, _ := s.meeting(now, other).decide(); v != unrelated {
 			r := other.Report
-			r.Age, r.Changes = now.Sub(other.last), nil // the peers get the lost changes with the facts
+			r.Age = now.Sub(other.last)
+			r.Changes = nil // the peers get the lost changes with the facts
 			logs = append(logs, r)
 		}
 	}
@@ -206,7 +209,9 @@ func (s *State) Step(now time.Time, in Input) {
 	s.Blocked = ""
 	switch {
 	case s.IsFenced():
-		s.opened, s.Blocked, s.Warning = time.Time{}, advice(own, s.fence()), ""
+		s.opened = time.Time{}
+		s.Blocked = advice(own, s.fence())
+		s.Warning = ""
 	case s.IsOpen(): // only a fence or the loss of its leader closes a log
 	case s.isExpected(own):
 		// Wait in any case, but only complain once the caller has had time to send its report.
@@ -356,7 +361,8 @@ func fenceFor(own, other Report, rule int) datadir.Fence {
 // setFence replaces the fence of the log f.Log.
 func (s *State) setFence(now time.Time, f datadir.Fence) {
 	// The higher epoch lets this fence win against every copy of the old one.
-	f.Epoch, f.At = fenceOf(s.Facts.Fences, f.Log, "").Epoch+1, now.UTC().Truncate(time.Second)
+	f.Epoch = fenceOf(s.Facts.Fences, f.Log, "").Epoch + 1
+	f.At = now.UTC().Truncate(time.Second)
 	s.Facts.Fences = mergeFences(s.in.Self.Log, s.Facts.Fences, []datadir.Fence{f})
 }
 

@@ -50,7 +50,8 @@ func (r *Registry) check(ctx context.Context, events []oncelog.Event, caughtUp b
 				return fmt.Errorf("%w: an event doesn't match its schema, "+
 					"and only a majority knows whether it's a retry: %s", oncelog.ErrNotApplied, err.Error())
 			}
-			if caughtUp = true; r.current.Load() != s {
+			caughtUp = true
+			if r.current.Load() != s {
 				return r.check(ctx, events, true) // this node was behind, and the event may match the new schema
 			}
 		}
@@ -77,7 +78,8 @@ func (s *set) budget(events []oncelog.Event) schema.Budget {
 	payloads, bytes := 0, 0
 	for i := range events {
 		if s.table.Find(events[i].Topic) != nil {
-			payloads, bytes = payloads+1, bytes+len(events[i].Payload)
+			payloads++
+			bytes += len(events[i].Payload)
 		}
 	}
 	return schema.NewBudget(payloads, bytes)

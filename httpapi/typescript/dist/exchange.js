@@ -11,7 +11,6 @@ export class Cluster {
     token;
     preferred;
     timeout;
-    queues = {};
     constructor(nodes, token, seconds) {
         this.nodes = nodes;
         this.token = token;

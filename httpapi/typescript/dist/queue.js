@@ -54,7 +54,7 @@ export class Call {
     }
     #wait(joins) {
         const { cluster, request, signal } = this;
-        const queue = (cluster.queues[joins ? request.path : request.method] ??= new Queue(cluster, joins));
+        const queue = queueOf(cluster, request, joins);
         return new Promise((resolve) => {
             let timer;
             const aborting = signal && callsOf(signal).add(this);
@@ -87,8 +87,17 @@ function callsOf(signal) {
     }
     return bySignal.get(signal);
 }
-/** @internal */
-export class Queue {
+const byCluster = new WeakMap();
+/** Returns a client's queue for a request. Calls that join have a queue per path, and others have one per method. */
+function queueOf(cluster, request, joins) {
+    if (!byCluster.has(cluster))
+        byCluster.set(cluster, {});
+    const queues = byCluster.get(cluster);
+    const name = joins ? request.path : request.method;
+    queues[name] ??= new Queue(cluster, joins);
+    return queues[name];
+}
+class Queue {
     cluster;
     joins;
     #waiting = new Set(); // in their order

@@ -1,7 +1,6 @@
 // Gets a response from one of the nodes, whichever of them are dead, silent or slow. Times are in milliseconds.
 import { errorOf, Invalid, OncelogError, Unauthorized, Unavailable } from "./errors.js";
 import { LINES, type Node, type Request, type Response, type Token } from "./node.js";
-import type { Queue } from "./queue.js";
 
 const HEDGING_DELAY = 800; // until a silent node's request also goes to the next node
 const AVOID_SILENT = 60_000;
@@ -12,7 +11,6 @@ const SCAN = /^\/aggregate|^\/meters\/[^/]*\/(history|statement)|^\/events.*[?&]
 export class Cluster {
   preferred: Node;
   readonly timeout: number;
-  readonly queues: Record<string, Queue> = {};
 
   constructor(readonly nodes: Node[], readonly token: Token, seconds: number) {
     if (!(seconds > 0 && Number.isFinite(seconds))) {

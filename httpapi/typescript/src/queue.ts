@@ -52,7 +52,7 @@ export class Call {
 
   #wait(joins: boolean): Promise<unknown> {
     const { cluster, request, signal } = this;
-    const queue = (cluster.queues[joins ? request.path : request.method] ??= new Queue(cluster, joins));
+    const queue = queueOf(cluster, request, joins);
     return new Promise((resolve) => {
       let timer: NodeJS.Timeout;
       const aborting = signal && callsOf(signal).add(this);
@@ -86,8 +86,18 @@ function callsOf(signal: Signal): Set<Call> {
   return bySignal.get(signal)!;
 }
 
-/** @internal */
-export class Queue {
+const byCluster = new WeakMap<Cluster, Record<string, Queue>>();
+
+/** Returns a client's queue for a request. Calls that join have a queue per path, and others have one per method. */
+function queueOf(cluster: Cluster, request: Request, joins: boolean): Queue {
+  if (!byCluster.has(cluster)) byCluster.set(cluster, {});
+  const queues = byCluster.get(cluster)!;
+  const name = joins ? request.path : request.method;
+  queues[name] ??= new Queue(cluster, joins);
+  return queues[name];
+}
+
+class Queue {
   readonly #waiting = new Set<Call>(); // in their order
   #running = 0;
   #responded = 0;

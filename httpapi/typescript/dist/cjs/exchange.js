@@ -14,7 +14,6 @@ class Cluster {
     token;
     preferred;
     timeout;
-    queues = {};
     constructor(nodes, token, seconds) {
         this.nodes = nodes;
         this.token = token;

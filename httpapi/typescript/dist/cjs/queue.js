@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Queue = exports.Call = exports.BATCH_BYTES = exports.BATCH_EVENTS = void 0;
+exports.Call = exports.BATCH_BYTES = exports.BATCH_EVENTS = void 0;
 // Bounds the requests in progress, and joins the events or holds that wait into batches. There is no timer: a call
 // only waits while its queue has all the requests that it may have.
 const errors_js_1 = require("./errors.js");
@@ -57,7 +57,7 @@ class Call {
     }
     #wait(joins) {
         const { cluster, request, signal } = this;
-        const queue = (cluster.queues[joins ? request.path : request.method] ??= new Queue(cluster, joins));
+        const queue = queueOf(cluster, request, joins);
         return new Promise((resolve) => {
             let timer;
             const aborting = signal && callsOf(signal).add(this);
@@ -91,7 +91,16 @@ function callsOf(signal) {
     }
     return bySignal.get(signal);
 }
-/** @internal */
+const byCluster = new WeakMap();
+/** Returns a client's queue for a request. Calls that join have a queue per path, and others have one per method. */
+function queueOf(cluster, request, joins) {
+    if (!byCluster.has(cluster))
+        byCluster.set(cluster, {});
+    const queues = byCluster.get(cluster);
+    const name = joins ? request.path : request.method;
+    queues[name] ??= new Queue(cluster, joins);
+    return queues[name];
+}
 class Queue {
     cluster;
     joins;
@@ -175,7 +184,6 @@ class Queue {
         return delivered;
     }
 }
-exports.Queue = Queue;
 /** Returns the calls that a rejection names in pointers such as /3/payload, or else all. */
 function blamed(calls, { problem }) {
     const indexes = new Set([problem.errors].flat().map((field) => String(field?.pointer).split("/")[1]));

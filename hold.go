@@ -90,8 +90,8 @@ func holderFault(holder string) string {
 	return nameFault(holder)
 }
 
-// Grant acknowledges a hold. A majority of the nodes has the hold on disk, so its holder may do the work.
-type Grant struct {
+// HoldReceipt acknowledges a hold. A majority of the nodes has the hold on disk, so its holder may do the work.
+type HoldReceipt struct {
 	Key
 	// Totals has the total of the hold's row for each of its limits. It never includes holds.
 	Totals MeterTotals

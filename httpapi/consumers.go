@@ -217,7 +217,7 @@ func (s *Server) takeClaim(r *http.Request, request oncelog.ClaimRequest) (claim
 	wait := request.Wait
 	if wait > 0 {
 		if !s.waitingReaders.enter() {
-			return claimed, tooManyFollowers()
+			return claimed, tooManyReaders()
 		}
 		defer s.waitingReaders.leave()
 	}

@@ -54,7 +54,7 @@ func (s *Server) follow(
 	}
 	w.Header()["Vary"] = varyAccept
 	if !s.waitingReaders.enter() {
-		l.putOff(wire.ProblemOf(tooManyFollowers()), 5*time.Second)
+		l.putOff(wire.ProblemOf(tooManyReaders()), 5*time.Second)
 		return nil
 	}
 	defer s.waitingReaders.leave()

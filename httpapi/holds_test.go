@@ -18,7 +18,7 @@ func (l *fakeLog) PlaceHolds(_ context.Context, holds []oncelog.Hold) (results [
 	for _, h := range holds {
 		totals, left := oncelog.MeterTotals{}.With("tokens", "0"), oncelog.MeterTotals{}.With("tokens", fmt.Sprint(h.TTL.Seconds()))
 		results = append(results, wire.HoldResult{
-			Grant: oncelog.Grant{Key: h.Key(), Totals: totals, Left: left},
+			Grant: oncelog.HoldReceipt{Key: h.Key(), Totals: totals, Left: left},
 			Err: map[string]error{
 				"over":     &oncelog.OverLimitError{Key: h.Key(), Meter: "tokens", Totals: totals, Left: left, Resets: time.Now(), Hold: true},
 				"stored":   &oncelog.AlreadyStoredError{Key: h.Key(), ID: 1},

@@ -23,8 +23,8 @@ const (
 	codeMediaType  wire.Code = "unsupported_media_type"
 	codeEncoding   wire.Code = "unsupported_encoding"
 
-	codeTooManyStreams   wire.Code = "too_many_streams"
-	codeTooManyFollowers wire.Code = "too_many_followers"
+	codeTooManyStreams wire.Code = "too_many_streams"
+	codeTooManyReaders wire.Code = "too_many_followers"
 )
 
 // retryAfter returns the Retry-After header in whole seconds: the time that the log asks for, or

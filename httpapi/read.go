@@ -358,7 +358,7 @@ func (s *Server) awaitEvents(
 	timeout, wait time.Duration,
 ) (oncelog.Query, error) {
 	if !s.waitingReaders.enter() {
-		return q, tooManyFollowers()
+		return q, tooManyReaders()
 	}
 	defer s.waitingReaders.leave()
 	ctx, cancel := startWork(r, timeout+wait)
@@ -427,9 +427,9 @@ func (s *Server) firstMatch(ctx context.Context, q oncelog.Query) (uint64, error
 	return 0, nil
 }
 
-// tooManyFollowers returns the error for a request that can't wait.
-func tooManyFollowers() error {
-	e := notNow(http.StatusTooManyRequests, codeTooManyFollowers,
+// tooManyReaders returns the error for a request that can't wait.
+func tooManyReaders() error {
+	e := notNow(http.StatusTooManyRequests, codeTooManyReaders,
 		"too many clients wait for events at this node; ask another one, or read without wait")
 	return errors.Join(e, &oncelog.QueueFullError{RetryAfter: 5 * time.Second})
 }

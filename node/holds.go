@@ -18,21 +18,21 @@ import (
 // [oncelog.ErrAlreadyHeld], [oncelog.ErrOtherRows] or [oncelog.ErrTooManyHolds]. It's an
 // [oncelog.ErrNotReady] while a node runs a version without holds. The other errors are those of
 // [Node.PublishBatch]. After an [oncelog.ErrOutcomeUnknown], repeat or release the hold.
-func (n *Node) Hold(ctx context.Context, h oncelog.Hold) (oncelog.Grant, error) {
+func (n *Node) Hold(ctx context.Context, h oncelog.Hold) (oncelog.HoldReceipt, error) {
 	err := h.Validate()
 	if err != nil {
-		return oncelog.Grant{}, err
+		return oncelog.HoldReceipt{}, err
 	}
 	h.Event, err = wire.Checked(h.Event)
 	if err != nil {
-		return oncelog.Grant{}, err
+		return oncelog.HoldReceipt{}, err
 	}
 	results, err := n.placeHolds(ctx, []oncelog.Hold{h})
 	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
 		invalid.Fields = wire.ErrorsByEvent(invalid.Fields)[0]
 	}
 	if err != nil {
-		return oncelog.Grant{}, err
+		return oncelog.HoldReceipt{}, err
 	}
 	return results[0].Grant, results[0].Err
 }

@@ -136,7 +136,7 @@ func (c caller) readWhatIsHeld() {
 
 // holder is what the Go client and an embedded node have in common.
 type holder interface {
-	Hold(context.Context, oncelog.Hold) (oncelog.Grant, error)
+	Hold(context.Context, oncelog.Hold) (oncelog.HoldReceipt, error)
 	Release(context.Context, oncelog.Key, string) error
 	Publish(context.Context, oncelog.Event) (oncelog.Receipt, error)
 	MeterTotals(context.Context, string, oncelog.MeterQuery, oncelog.Consistency) (oncelog.Totals, error)

@@ -25,9 +25,9 @@ const holdsPath = "/holds"
 // or [oncelog.MaxHolds] are open, the client retries.
 //
 // Like [Client.Publish], Hold combines the calls of many goroutines into few requests.
-func (c *Client) Hold(ctx context.Context, h oncelog.Hold) (oncelog.Grant, error) {
+func (c *Client) Hold(ctx context.Context, h oncelog.Hold) (oncelog.HoldReceipt, error) {
 	if err := h.Validate(); err != nil {
-		return oncelog.Grant{}, err
+		return oncelog.HoldReceipt{}, err
 	}
 	ctx, cancel := c.limit(ctx, request{}, time.Now())
 	defer cancel()
@@ -42,11 +42,11 @@ func (c *Client) Hold(ctx context.Context, h oncelog.Hold) (oncelog.Grant, error
 	}
 	text, err := encode()
 	if err != nil {
-		return oncelog.Grant{}, err
+		return oncelog.HoldReceipt{}, err
 	}
 	r, err := c.holdOne(ctx, c.do, text, h.Key())
 	if err != nil {
-		return oncelog.Grant{}, err
+		return oncelog.HoldReceipt{}, err
 	}
 	return r.grant, r.err
 }

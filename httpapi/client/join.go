@@ -88,7 +88,7 @@ type call struct {
 // result has a receipt, a grant or an error.
 type result struct {
 	receipt oncelog.Receipt
-	grant   oncelog.Grant
+	grant   oncelog.HoldReceipt
 	err     error
 }
 

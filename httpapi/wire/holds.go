@@ -15,7 +15,7 @@ const whatHold = "hold"
 
 // HoldResult is the outcome of one hold of a batch: a grant, or the reason why there is none.
 type HoldResult struct {
-	Grant oncelog.Grant
+	Grant oncelog.HoldReceipt
 	Err   error
 }
 
@@ -132,14 +132,14 @@ func ParseTTL(text string) (time.Duration, error) {
 }
 
 // AppendGrant appends the response to a hold that was granted.
-func AppendGrant(dst []byte, g *oncelog.Grant) []byte {
+func AppendGrant(dst []byte, g *oncelog.HoldReceipt) []byte {
 	dst = appendString(append(dst, `{"status":"held","topic":`...), g.Topic)
 	dst = appendString(append(dst, `,"event_id":`...), g.EventID)
 	return append(appendTotalsAndLeft(dst, g.Totals, g.Left), '}')
 }
 
 // AppendGrantWithFields is AppendGrant with the fields of the payload that the hold's meters need.
-func AppendGrantWithFields(dst []byte, g *oncelog.Grant, fields []string) []byte {
+func AppendGrantWithFields(dst []byte, g *oncelog.HoldReceipt, fields []string) []byte {
 	dst = AppendGrant(dst, g)
 	if len(fields) == 0 {
 		return dst
@@ -152,7 +152,7 @@ func AppendGrantWithFields(dst []byte, g *oncelog.Grant, fields []string) []byte
 }
 
 // AppendGrantOf is AppendGrant with the hold's holder and timestamp, for a caller who didn't choose them.
-func AppendGrantOf(dst []byte, g *oncelog.Grant, h *oncelog.Hold) []byte {
+func AppendGrantOf(dst []byte, g *oncelog.HoldReceipt, h *oncelog.Hold) []byte {
 	dst = AppendGrant(dst, g)
 	dst = appendString(append(dst[:len(dst)-1], `,"holder":`...), h.Holder)
 	return append(appendTime(append(dst, `,"timestamp":`...), h.Timestamp), '}')
@@ -161,11 +161,13 @@ func AppendGrantOf(dst []byte, g *oncelog.Grant, h *oncelog.Hold) []byte {
 // AppendHoldResults appends the response to a batch of holds. Each result is the response that its hold
 // would have gotten alone: a grant, or a problem document.
 func AppendHoldResults(dst []byte, results []HoldResult) []byte {
-	return AppendHoldResultsWithFields(dst, results, func(*oncelog.Grant) []string { return nil })
+	return AppendHoldResultsWithFields(dst, results, func(*oncelog.HoldReceipt) []string { return nil })
 }
 
 // AppendHoldResultsWithFields is AppendHoldResults with the grants of [AppendGrantWithFields].
-func AppendHoldResultsWithFields(dst []byte, results []HoldResult, fieldsOf func(*oncelog.Grant) []string) []byte {
+func AppendHoldResultsWithFields(
+	dst []byte, results []HoldResult, fieldsOf func(*oncelog.HoldReceipt) []string,
+) []byte {
 	dst = append(dst, `{"results":[`...)
 	for i := range results {
 		if i > 0 {
@@ -181,7 +183,7 @@ func AppendHoldResultsWithFields(dst []byte, results []HoldResult, fieldsOf func
 }
 
 // Grant decodes the text written by AppendGrant.
-func (d *Decoder) Grant(text []byte) (g oncelog.Grant, err error) {
+func (d *Decoder) Grant(text []byte) (g oncelog.HoldReceipt, err error) {
 	var r HoldResult
 	if err := d.read(text, func() error { return d.holdResult(&r) }); err != nil {
 		return r.Grant, err

@@ -33,16 +33,16 @@ func TestRaftCommitsWithoutEntriesOnlyIfThePreviousEntryMatches(t *testing.T) {
 	})
 }
 
-// SkipHeld turns the first request into the second.
+// SkipTruncated turns the first request into the second.
 func TestRaftAcceptsEntriesWithoutAPreviousOneInATruncatedLog(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newBareFollower(t)
 		require.NoError(t, f.log.DeleteRange(1, 5))
 		sent := raft.AppendEntriesRequest{PrevLogEntry: 3, PrevLogTerm: 2, Entries: entries(4, 12)}
-		require.False(t, f.append(sent), "Raft now accepts this, so SkipHeld is no longer needed")
+		require.False(t, f.append(sent), "Raft now accepts this, so SkipTruncated is no longer needed")
 
-		require.True(t, f.append(raft.AppendEntriesRequest{}), "SkipHeld may leave no entries")
+		require.True(t, f.append(raft.AppendEntriesRequest{}), "SkipTruncated may leave no entries")
 		require.True(t, f.append(raft.AppendEntriesRequest{Entries: entries(6, 12)}))
 		require.EqualValues(t, 12, f.LastIndex())
 		first, err := f.log.FirstIndex()

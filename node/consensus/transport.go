@@ -174,9 +174,9 @@ func (t *raftTransport) handleEntries(
 	}
 	// Limit the commit index to the last entry of this request. After that, this node's log may
 	// differ from the leader's, and Raft would commit the wrong entries. This must come before
-	// SkipHeld, which can clear PrevLogEntry.
+	// SkipTruncated, which can clear PrevLogEntry.
 	request.LeaderCommitIndex = min(request.LeaderCommitIndex, request.PrevLogEntry+uint64(len(request.Entries)))
-	t.group.Log.SkipHeld(request)
+	t.group.Log.SkipTruncated(request)
 	// A request without entries never waits: its commit index may be what lets the store catch up.
 	if full, _ := t.logFull(); full && request.Term == term && len(request.Entries) > 0 {
 		// Wait in another goroutine, so that requests for votes still get through.

@@ -56,12 +56,12 @@ func CheckConfiguration(data []byte) (err error) {
 	return nil
 }
 
-// SkipHeld removes entries from a leader's request that this node has already truncated from its
+// SkipTruncated removes entries from a leader's request that this node has already truncated from its
 // log, because the store contains them. Raft compares the entry before the request's first one with
 // its own log, and rejects the request if that entry was truncated. The leader would then send a
 // snapshot, which doesn't help if the snapshot ends before this log begins. And while this follower
 // rejects everything, there may be no majority for a newer snapshot.
-func (l *Log) SkipHeld(r *raft.AppendEntriesRequest) {
+func (l *Log) SkipTruncated(r *raft.AppendEntriesRequest) {
 	applied := l.Applied()
 	switch {
 	case r.PrevLogEntry == 0:

@@ -84,7 +84,7 @@ func TestWhatTheStoreHoldsIsNotComparedAgain(t *testing.T) {
 		"of another log":            {10, 1, 10, 5},
 	} {
 		r := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: test.previous, PrevLogTerm: test.term, Entries: slices.Clone(all[test.previous:])}
-		l.SkipHeld(r)
+		l.SkipTruncated(r)
 		require.Equal(t, test.wantPrevious, r.PrevLogEntry, name)
 		require.Len(t, r.Entries, test.wantEntries, name)
 	}

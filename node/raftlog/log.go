@@ -470,7 +470,7 @@ func (l *Log) Contains(index, term uint64) (bool, error) {
 //
 // Raft keeps the index of the log's last entry in memory. If that index is at or after the
 // snapshot, Raft would reject all further entries from its leader, because it can't read the entries
-// to compare them with (hashicorp/raft#697). So until the log has entries again, SkipHeld spares Raft
+// to compare them with (hashicorp/raft#697). So until the log has entries again, SkipTruncated spares Raft
 // the comparison with the snapshot's last entry, and GetLog returns a placeholder for the next one.
 // The leader's entry differs from that, so Raft replaces it, and corrects its index.
 func (l *Log) IsMonotonic() bool {

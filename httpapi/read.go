@@ -155,9 +155,10 @@ func (s *Server) locate(
 	ctx context.Context, h http.Header, r *http.Request, p params, q *oncelog.Query, c oncelog.Consistency,
 ) (uint64, error) {
 	newest, err := s.position(ctx, c)
-	if err == nil {
-		err = s.checkPlace(h, p, placeOf(r, p, q), newest, c)
+	if err != nil {
+		return 0, err
 	}
+	err = s.checkPlace(h, p, placeOf(r, p, q), newest, c)
 	return max(newest, q.After), err
 }
 
@@ -357,7 +358,7 @@ func (s *Server) awaitEvents(
 	timeout, wait time.Duration,
 ) (oncelog.Query, error) {
 	if !s.waitingReaders.enter() {
-		return q, tooManyFollowers()
+		return q, tooManyReaders()
 	}
 	defer s.waitingReaders.leave()
 	ctx, cancel := startWork(r, timeout+wait)
@@ -390,7 +391,8 @@ func (s *Server) awaitEvents(
 		}
 		q.After = end
 		if first > 0 {
-			q.After, end = first-1, min(newest, before-1)
+			q.After = first - 1
+			end = min(newest, before-1)
 		}
 		if first > 0 || end == before-1 || late || patience.Err() != nil {
 			q.Before = end + 1
@@ -401,13 +403,15 @@ func (s *Server) awaitEvents(
 		}
 		if end == newest {
 			last, err := s.cfg.Log.Await(patience, q, newest)
-			// After waiting, the first check no longer counts. The node may have fallen behind, and
-			// lack the erasure of an event that it has just applied. Or its log may reject reads.
-			if err == nil && (last > newest || s.cfg.Serving().Err() != nil) {
-				_, err = s.position(ctx, c)
-			}
 			if err != nil {
 				return q, err
+			}
+			// After waiting, the first check no longer counts. The node may have fallen behind, and
+			// lack the erasure of an event that it has just applied. Or its log may reject reads.
+			if last > newest || s.cfg.Serving().Err() != nil {
+				if _, err := s.position(ctx, c); err != nil {
+					return q, err
+				}
 			}
 			newest = max(newest, last)
 		}
@@ -423,9 +427,9 @@ func (s *Server) firstMatch(ctx context.Context, q oncelog.Query) (uint64, error
 	return 0, nil
 }
 
-// tooManyFollowers returns the error for a request that can't wait.
-func tooManyFollowers() error {
-	e := notNow(http.StatusTooManyRequests, codeTooManyFollowers,
+// tooManyReaders returns the error for a request that can't wait.
+func tooManyReaders() error {
+	e := notNow(http.StatusTooManyRequests, codeTooManyReaders,
 		"too many clients wait for events at this node; ask another one, or read without wait")
 	return errors.Join(e, &oncelog.QueueFullError{RetryAfter: 5 * time.Second})
 }

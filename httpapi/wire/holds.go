@@ -15,7 +15,7 @@ const whatHold = "hold"
 
 // HoldResult is the outcome of one hold of a batch: a grant, or the reason why there is none.
 type HoldResult struct {
-	Grant oncelog.Grant
+	Grant oncelog.HoldReceipt
 	Err   error
 }
 
@@ -57,11 +57,14 @@ func (d *Decoder) Holds(text []byte) (holds []oncelog.Hold, err error) {
 		holds = append(holds, oncelog.Hold{})
 		return d.hold(&holds[len(holds)-1])
 	})
-	if err == nil && len(holds) == 0 {
-		empty := []oncelog.FieldError{{Detail: "must have at least one hold"}}
-		err = &oncelog.ValidationError{Fields: empty, What: "batch"}
+	if err != nil {
+		return holds, err
 	}
-	return holds, err
+	if len(holds) == 0 {
+		empty := []oncelog.FieldError{{Detail: "must have at least one hold"}}
+		return holds, &oncelog.ValidationError{Fields: empty, What: "batch"}
+	}
+	return holds, nil
 }
 
 func (d *Decoder) hold(h *oncelog.Hold) error {
@@ -85,7 +88,8 @@ func (d *Decoder) hold(h *oncelog.Hold) error {
 }
 
 func (d *Decoder) holder(h *oncelog.Hold) (err error) {
-	if d.member = "holder"; d.scan.peek() != '"' {
+	d.member = "holder"
+	if d.scan.peek() != '"' {
 		d.addError(d.member, "must be a string")
 		return d.scan.skip()
 	}
@@ -100,7 +104,8 @@ func (d *Decoder) holder(h *oncelog.Hold) (err error) {
 
 func (d *Decoder) ttl(h *oncelog.Hold) (err error) {
 	s, text, at := &d.scan, "", d.scan.pos
-	if d.member = "ttl"; s.peek() == '"' {
+	d.member = "ttl"
+	if s.peek() == '"' {
 		text, err = s.string()
 	} else if err = s.skip(); err == nil {
 		text = string(s.text[at:s.pos])
@@ -127,14 +132,14 @@ func ParseTTL(text string) (time.Duration, error) {
 }
 
 // AppendGrant appends the response to a hold that was granted.
-func AppendGrant(dst []byte, g *oncelog.Grant) []byte {
+func AppendGrant(dst []byte, g *oncelog.HoldReceipt) []byte {
 	dst = appendString(append(dst, `{"status":"held","topic":`...), g.Topic)
 	dst = appendString(append(dst, `,"event_id":`...), g.EventID)
 	return append(appendTotalsAndLeft(dst, g.Totals, g.Left), '}')
 }
 
 // AppendGrantWithFields is AppendGrant with the fields of the payload that the hold's meters need.
-func AppendGrantWithFields(dst []byte, g *oncelog.Grant, fields []string) []byte {
+func AppendGrantWithFields(dst []byte, g *oncelog.HoldReceipt, fields []string) []byte {
 	dst = AppendGrant(dst, g)
 	if len(fields) == 0 {
 		return dst
@@ -147,7 +152,7 @@ func AppendGrantWithFields(dst []byte, g *oncelog.Grant, fields []string) []byte
 }
 
 // AppendGrantOf is AppendGrant with the hold's holder and timestamp, for a caller who didn't choose them.
-func AppendGrantOf(dst []byte, g *oncelog.Grant, h *oncelog.Hold) []byte {
+func AppendGrantOf(dst []byte, g *oncelog.HoldReceipt, h *oncelog.Hold) []byte {
 	dst = AppendGrant(dst, g)
 	dst = appendString(append(dst[:len(dst)-1], `,"holder":`...), h.Holder)
 	return append(appendTime(append(dst, `,"timestamp":`...), h.Timestamp), '}')
@@ -156,11 +161,13 @@ func AppendGrantOf(dst []byte, g *oncelog.Grant, h *oncelog.Hold) []byte {
 // AppendHoldResults appends the response to a batch of holds. Each result is the response that its hold
 // would have gotten alone: a grant, or a problem document.
 func AppendHoldResults(dst []byte, results []HoldResult) []byte {
-	return AppendHoldResultsWithFields(dst, results, func(*oncelog.Grant) []string { return nil })
+	return AppendHoldResultsWithFields(dst, results, func(*oncelog.HoldReceipt) []string { return nil })
 }
 
 // AppendHoldResultsWithFields is AppendHoldResults with the grants of [AppendGrantWithFields].
-func AppendHoldResultsWithFields(dst []byte, results []HoldResult, fieldsOf func(*oncelog.Grant) []string) []byte {
+func AppendHoldResultsWithFields(
+	dst []byte, results []HoldResult, fieldsOf func(*oncelog.HoldReceipt) []string,
+) []byte {
 	dst = append(dst, `{"results":[`...)
 	for i := range results {
 		if i > 0 {
@@ -176,12 +183,15 @@ func AppendHoldResultsWithFields(dst []byte, results []HoldResult, fieldsOf func
 }
 
 // Grant decodes the text written by AppendGrant.
-func (d *Decoder) Grant(text []byte) (g oncelog.Grant, err error) {
+func (d *Decoder) Grant(text []byte) (g oncelog.HoldReceipt, err error) {
 	var r HoldResult
-	if err = d.read(text, func() error { return d.holdResult(&r) }); err == nil && r.Err != nil {
-		err = fmt.Errorf("%w: a problem in place of a grant", ErrAnswer)
+	if err := d.read(text, func() error { return d.holdResult(&r) }); err != nil {
+		return r.Grant, err
 	}
-	return r.Grant, err
+	if r.Err != nil {
+		return r.Grant, fmt.Errorf("%w: a problem in place of a grant", ErrAnswer)
+	}
+	return r.Grant, nil
 }
 
 // HoldResults decodes the text written by AppendHoldResults. The error of each result is a [*Problem].

@@ -174,9 +174,9 @@ func (t *raftTransport) handleEntries(
 	}
 	// Limit the commit index to the last entry of this request. After that, this node's log may
 	// differ from the leader's, and Raft would commit the wrong entries. This must come before
-	// SkipHeld, which can clear PrevLogEntry.
+	// SkipTruncated, which can clear PrevLogEntry.
 	request.LeaderCommitIndex = min(request.LeaderCommitIndex, request.PrevLogEntry+uint64(len(request.Entries)))
-	t.group.Log.SkipHeld(request)
+	t.group.Log.SkipTruncated(request)
 	// A request without entries never waits: its commit index may be what lets the store catch up.
 	if full, _ := t.logFull(); full && request.Term == term && len(request.Entries) > 0 {
 		// Wait in another goroutine, so that requests for votes still get through.
@@ -262,7 +262,8 @@ const minDialFailure = 100 * time.Millisecond
 func (t *raftTransport) retry(request func() error) (err error) {
 	for range maxPool + 1 {
 		begin := time.Now()
-		if err = request(); err == nil || time.Since(begin) >= minDialFailure {
+		err = request()
+		if err == nil || time.Since(begin) >= minDialFailure {
 			return err
 		}
 	}

@@ -53,7 +53,9 @@ func (m *machine) open(cluster uuid.UUID) (parent uuid.UUID, err error) {
 	if c, _ := m.configuration.decode(); cluster != Successor(m.cluster, c) {
 		return uuid.Nil, fmt.Errorf("%w: %s, not %s", ErrForeignLog, cluster, m.cluster)
 	}
-	parent, m.cluster, m.repeatsClaims = m.cluster, cluster, true
+	parent = m.cluster
+	m.cluster = cluster
+	m.repeatsClaims = true
 	return parent, nil
 }
 

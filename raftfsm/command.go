@@ -146,7 +146,9 @@ func EncodePublish(b Batch, parts ...[]byte) []byte {
 		limits = append(binary.BigEndian.AppendUint32(nil, uint32(len(b.Limits))), b.Limits...)
 	}
 	if len(b.Holds) > 0 {
-		kind, part, limits = KindHolds, partHolds, slices.Concat(b.Holds, limits)
+		kind = KindHolds
+		part = partHolds
+		limits = slices.Concat(b.Holds, limits)
 	}
 	size += len(limits)
 	data := newMixed(kind, partHeader+batchHeader+size)
@@ -410,7 +412,8 @@ func decodeMixed(c Command, body []byte) (Command, error) {
 	if len(body) <= mixedHeader {
 		return Command{}, fmt.Errorf("%w: %d bytes have no part", ErrBadCommand, len(body))
 	}
-	if c.Tick = binary.BigEndian.Uint64(body); c.Tick != 0 && c.Kind == KindMixed {
+	c.Tick = binary.BigEndian.Uint64(body)
+	if c.Tick != 0 && c.Kind == KindMixed {
 		return Command{}, fmt.Errorf("%w: %d in a reserved field", ErrBadCommand, c.Tick)
 	}
 	for body = body[mixedHeader:]; len(body) > 0; {
@@ -461,7 +464,8 @@ func decodeOperations(b *Batch, count uint32, content []byte) error {
 		if uint64(size) > uint64(len(content)) {
 			return fmt.Errorf("an argument of %d bytes where %d are left", size, len(content))
 		}
-		o.Argument, content = content[:size:size], content[size:]
+		o.Argument = content[:size:size]
+		content = content[size:]
 		if err := o.check(); err != nil {
 			return err
 		}

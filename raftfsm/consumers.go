@@ -108,7 +108,8 @@ func (d *draft) applyOnConsumers(o *Operation) {
 		apply, _ := o.decode() // check has accepted the operation
 		d.result, d.err = apply(change)
 	}
-	d.consumers, d.repeatsClaims = change.State, d.repeatsClaims && o.Code != SkipClaims
+	d.consumers = change.State
+	d.repeatsClaims = d.repeatsClaims && o.Code != SkipClaims
 }
 
 // changeConsumers returns the change that all operations of the batch share.
@@ -131,13 +132,15 @@ func (m *machine) saveConsumers() {
 	for _, c := range m.consumerChanges {
 		for _, l := range c.Letters {
 			name := eventName(metaDeadLetter, l.Consumer, l.ID)
-			if m.change(name, nil); !l.Removed {
+			m.change(name, nil)
+			if !l.Removed {
 				m.change(name, l.Encode())
 			}
 		}
 		for _, t := range c.Troubles {
 			name := eventName(metaFailing, t.Consumer, t.ID)
-			if m.change(name, nil); !t.Over {
+			m.change(name, nil)
+			if !t.Over {
 				m.change(name, t.Encode())
 			}
 		}
@@ -186,10 +189,13 @@ func eventName(kind, name string, id uint64) string {
 func parseEventName(kind, name string) (of string, id uint64, err error) {
 	of, digits, _ := strings.Cut(strings.TrimPrefix(name, kind), "/")
 	id, err = strconv.ParseUint(digits, 16, 64)
-	if err == nil && eventName(kind, of, id) != name {
-		err = errors.New("no name of a consumer's event")
+	if err != nil {
+		return of, id, err
 	}
-	return of, id, err
+	if eventName(kind, of, id) != name {
+		return of, id, errors.New("no name of a consumer's event")
+	}
+	return of, id, nil
 }
 
 // decodeFailing decodes the stored data of a failing event.

@@ -102,7 +102,8 @@ func decodeTexts(data []byte, texts ...*string) (rest []byte, err error) {
 			return nil, errors.New("a text is cut off")
 		}
 		end := 1 + int(data[0])
-		*text, data = string(data[1:end]), data[end:]
+		*text = string(data[1:end])
+		data = data[end:]
 	}
 	return data, nil
 }
@@ -161,14 +162,17 @@ func decodeErasures(data []byte) (e Erasures, err error) {
 func (m *machine) erase(argument []byte, change *consumer.Change, step *store.Step) (count uint64) {
 	e, _ := decodeErasure(argument) // check has accepted it
 	request := m.erased.Erase(e.Events)
-	request.Expired, request.Scope = e.Expired, e.scope(step.Erasures)
+	request.Expired = e.Expired
+	request.Scope = e.scope(step.Erasures)
 	count = request.After.Len() - m.erased.Len()
-	m.erased, change.IsErased = request.After, request.After.Has
+	m.erased = request.After
+	change.IsErased = request.After.Has
 	change.Erase(request.IDs)
 
 	record := oncelog.ErasureRecord{At: time.Unix(0, m.clock).UTC(), By: e.By, Reason: e.Reason, Count: count}
 	older := m.erasures.Recent[:min(len(m.erasures.Recent), recentErasures-1)]
-	m.erasures.Count, m.erasures.Recent = m.erased.Len(), slices.Concat([]oncelog.ErasureRecord{record}, older)
+	m.erasures.Count = m.erased.Len()
+	m.erasures.Recent = slices.Concat([]oncelog.ErasureRecord{record}, older)
 	m.requirePurge(request, step)
 	return count
 }

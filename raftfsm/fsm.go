@@ -103,13 +103,13 @@ func (f *FSM) apply(logs []*raft.Log, responses []any) error {
 	for len(logs) > 0 {
 		lastPurge := f.erasures.Index
 		steps, n, err := f.decodeTransaction(logs, responses)
+		if err != nil {
+			return err
+		}
 		if len(steps) > 0 {
 			steps[0].LastPurge = lastPurge
 		}
-		if err == nil {
-			err = f.commit(logs[n-1], steps)
-		}
-		if err != nil {
+		if err := f.commit(logs[n-1], steps); err != nil {
 			return err
 		}
 		logs, responses = logs[n:], responses[n:]
@@ -125,8 +125,9 @@ func (f *FSM) decodeTransaction(logs []*raft.Log, responses []any) (steps []stor
 		if steps, responses[i], err = f.decode(steps, log); err != nil {
 			return nil, 0, fmt.Errorf("log entry %d: %w", log.Index, err)
 		}
+		bytes += len(log.Data)
 		// A state hash describes the state at its entry, which the nodes compare.
-		if bytes += len(log.Data); store.HasStateHash(log.Index) || f.endsForMeters(steps[before:], bytes) {
+		if store.HasStateHash(log.Index) || f.endsForMeters(steps[before:], bytes) {
 			return steps, i + 1, nil
 		}
 	}
@@ -178,7 +179,8 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 		}
 		return steps, nil, err
 	}
-	f.index, f.clock = log.Index, max(f.clock, c.ProcessedAt)
+	f.index = log.Index
+	f.clock = max(f.clock, c.ProcessedAt)
 	if c.Tick > f.consumers.Tick {
 		f.consumers = f.consumers.Advance(c.Tick)
 		f.change(metaConsumerClock, f.consumers.EncodeClock())
@@ -205,7 +207,8 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 			earlier := steps
 			f.hasTopic = func(name string) bool { return f.store.HasTopicAfter(earlier, name) }
 			*result, step = f.operateOnce(b.Operations, status)
-			steps, f.hasTopic = append(steps, step), nil
+			steps = append(steps, step)
+			f.hasTopic = nil
 		case b.Holds != nil:
 			f.usesHolds = true
 			steps = append(steps, store.Step{
@@ -249,12 +252,14 @@ func (f *FSM) show() {
 // State returns the state of the store and the digest of the whole state, both at the same applied
 // index.
 func (f *FSM) State() (store.State, Digest) {
-	s, v := f.store.State(), f.shown.Load()
+	s := f.store.State()
+	v := f.shown.Load()
 	if s.Applied != v.applied {
 		// Entries were applied between the two reads. That can't happen while mu is held.
 		f.mu.RLock()
 		defer f.mu.RUnlock()
-		s, v = f.store.State(), f.shown.Load()
+		s = f.store.State()
+		v = f.shown.Load()
 	}
 	return s, digestOf(s, v.encoded, &v.machine)
 }

@@ -121,7 +121,8 @@ func rangesOf(events []store.ErasedEvent, most int) (ranges []string) {
 		if n > 1 {
 			text += fmt.Sprint("-", events[n-1].ID)
 		}
-		ranges, events = append(ranges, text), events[n:]
+		ranges = append(ranges, text)
+		events = events[n:]
 	}
 	return ranges
 }

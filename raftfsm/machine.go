@@ -106,7 +106,9 @@ func loadMachine(s metadata) (*machine, error) {
 
 // mirror sets the fields that the machine copies from the store.
 func (m *machine) mirror(s *store.Store) {
-	m.erased, m.meters, m.usesHolds = s.Erased(), s.MeterSet(), s.Holds().Used
+	m.erased = s.Erased()
+	m.meters = s.MeterSet()
+	m.usesHolds = s.Holds().Used
 }
 
 // decodeMetadata decodes the machine from its metadata. unknown contains the names of the entries

@@ -87,7 +87,8 @@ func (d *draft) createMeter(o *Operation) {
 		d.reject(ErrGrantsStored)
 	default:
 		d.usesHolds = d.usesHolds || m.IsBalance()
-		d.meters, d.result = d.meters.With(m), 1
+		d.meters = d.meters.With(m)
+		d.result = 1
 		d.step.Meters = append(d.step.Meters, store.MeterChange{Create: m})
 	}
 }
@@ -123,7 +124,8 @@ func (d *draft) deleteRows(rows meter.Prefix, change store.MeterChange) {
 	d.step.Meters = append(d.step.Meters, change)
 	// Even if there is no such row, the Raft log may have the texts, in an event that was refused.
 	purge := d.erased.Erase(nil)
-	purge.Rows, purge.Scope = rows, scopeOfRows(d.meters.Numbered(rows.Meter()), rows)
+	purge.Rows = rows
+	purge.Scope = scopeOfRows(d.meters.Numbered(rows.Meter()), rows)
 	d.requirePurge(purge, &d.step)
 }
 

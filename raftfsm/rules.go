@@ -130,7 +130,8 @@ func checkRule(o *Operation) error {
 func (d *draft) applyRule(o *Operation) {
 	rule, _, _ := decodeRule(o.Argument) // check has accepted it
 	d.rules = maps.Clone(d.rules)
-	if d.rules[rule.Topic] = rule; isRemoval(rule) {
+	d.rules[rule.Topic] = rule
+	if isRemoval(rule) {
 		delete(d.rules, rule.Topic)
 	}
 	d.change(metaRetention, d.rules.encode())
@@ -170,7 +171,8 @@ func decodeRules(data []byte) (rules, error) {
 		if err != nil {
 			return nil, err
 		}
-		r[rule.Topic], data = rule, rest
+		r[rule.Topic] = rule
+		data = rest
 	}
 	return r, nil
 }

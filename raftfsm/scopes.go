@@ -48,7 +48,8 @@ func scopeOfRows(m *meter.Meter, rows meter.Prefix) (s store.Scope) {
 	}
 	for i, field := range m.By {
 		if hash := [meter.HashBytes]byte(rows.Hashes()[i*meter.HashBytes:]); hash != anyText {
-			s.Fields, s.Hashes = append(s.Fields, field), append(s.Hashes, hash[:]...)
+			s.Fields = append(s.Fields, field)
+			s.Hashes = append(s.Hashes, hash[:]...)
 		}
 	}
 	return s

@@ -174,7 +174,8 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	}
 	meta := snapshotMeta(id, checkpoint.RaftPosition(), configuration)
 	meta.Size = checkpoint.Size()
-	content, release := checkpoint.Reader(), s.Hold(meta.Index)
+	content := checkpoint.Reader()
+	release := s.Hold(meta.Index)
 	return meta, &SentCopy{content: content, checkpoint: checkpoint, close: sync.OnceValue(func() error {
 		release()
 		return errors.Join(content.Close(), checkpoint.Close())
@@ -259,7 +260,8 @@ func (k *snapshotSink) ID() string { return k.meta.ID }
 func (k *snapshotSink) Write(p []byte) (int, error) {
 	if k.pipe == nil {
 		r, w := io.Pipe()
-		k.pipe, k.done = w, make(chan error, 1)
+		k.pipe = w
+		k.done = make(chan error, 1)
 		go func() {
 			var err error
 			k.incoming, err = k.snapshots.store.Receive(r)

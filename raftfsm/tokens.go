@@ -34,10 +34,13 @@ func tokenName(id uint32) string { return fmt.Sprintf("%s%08x", metaToken, id) }
 
 func parseTokenName(name string) (id uint32, err error) {
 	n, err := strconv.ParseUint(strings.TrimPrefix(name, metaToken), 16, 32)
-	if err == nil && tokenName(uint32(n)) != name {
-		err = errors.New("no name of a token")
+	if err != nil {
+		return uint32(n), err
 	}
-	return uint32(n), err
+	if tokenName(uint32(n)) != name {
+		return uint32(n), errors.New("no name of a token")
+	}
+	return uint32(n), nil
 }
 
 func (d *draft) putToken(o *Operation)    { d.setToken(o.Subject, slices.Clone(o.Argument)) }
@@ -46,7 +49,8 @@ func (d *draft) removeToken(o *Operation) { d.setToken(o.Subject, nil) }
 // setToken adds, replaces or, if data is nil, removes a token.
 func (m *machine) setToken(id uint32, data []byte) {
 	m.tokens = maps.Clone(m.tokens)
-	if m.tokens[id] = data; data == nil {
+	m.tokens[id] = data
+	if data == nil {
 		delete(m.tokens, id)
 	}
 	m.change(tokenName(id), data)

@@ -121,10 +121,13 @@ func (j *job) work(ctx context.Context, scan *store.ParallelScan) error {
 			more, err = worker.Step()
 			return err
 		})
-		if err == nil && (!more || fold.Full()) {
-			err = j.merge(ctx, fold)
-		}
 		if err != nil {
+			return err
+		}
+		if more && !fold.Full() {
+			continue
+		}
+		if err := j.merge(ctx, fold); err != nil {
 			return err
 		}
 	}

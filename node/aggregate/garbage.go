@@ -38,7 +38,8 @@ func limitingGarbage[Row any](m *memory, rows iter.Seq[Row]) iter.Seq[Row] {
 	return func(yield func(Row) bool) {
 		n := 0
 		for row := range rows {
-			if n++; n%rowsPerCheck == 0 {
+			n++
+			if n%rowsPerCheck == 0 {
 				m.limitGarbage()
 			}
 			if !yield(row) {

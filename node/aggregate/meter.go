@@ -27,7 +27,8 @@ func (r *Runner) RunMeter(
 	fold, rows := result.NewFold(), 0
 	working := time.Now()
 	added := func() (err error) {
-		switch rows++; {
+		rows++
+		switch {
 		case rows == freeRows || fold.Full():
 			err = j.merge(ctx, fold)
 		case rows%stepRows == 0:
@@ -56,11 +57,13 @@ func (r *Runner) RunMeter(
 		}
 	}
 	state, last, err := r.store.ReadRowsAndHolds(ctx, m, selection, addRow, addHeld)
-	if err == nil && rows >= freeRows {
-		err = j.merge(ctx, fold)
-	}
 	if err != nil {
 		return err
+	}
+	if rows >= freeRows {
+		if err := j.merge(ctx, fold); err != nil {
+			return err
+		}
 	}
 	result.Merge(fold)
 	totals, status := result.Finish(), state.Status()

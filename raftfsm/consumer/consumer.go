@@ -218,7 +218,9 @@ func (c *Change) edit(name string) *Consumer {
 	}
 	if !slices.Contains(c.Changed, name) {
 		own := *c.all[i]
-		own.Lanes, own.Claims, own.Ended = slices.Clone(own.Lanes), slices.Clone(own.Claims), slices.Clone(own.Ended)
+		own.Lanes = slices.Clone(own.Lanes)
+		own.Claims = slices.Clone(own.Claims)
+		own.Ended = slices.Clone(own.Ended)
 		own.Failing = slices.Clone(own.Failing)
 		c.all[i] = &own
 		c.Changed = append(c.Changed, name)
@@ -360,7 +362,8 @@ func (c *Change) Take(p *Take) (uint64, error) {
 		}
 		suspect := lane.Done < lane.Suspect
 		if lane.Done == l.Done && lane.Claim == 0 && c.Tick >= lane.Wait && (!suspect || p.Alone) {
-			lane.Claim, granted = number, true
+			lane.Claim = number
+			granted = true
 		}
 	}
 	for _, l := range p.Idle {

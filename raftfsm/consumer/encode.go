@@ -116,7 +116,9 @@ func (t *Take) IsNew() bool { return t.redelivers() }
 // DecodePut decodes a [Put].
 func DecodePut(data []byte) (p Put, err error) {
 	r := reader{data: data}
-	p.Name, p.Settings, p.Whole = r.name(), r.settings(), r.number()
+	p.Name = r.name()
+	p.Settings = r.settings()
+	p.Whole = r.number()
 	p.Tracks = r.more() && r.bool()
 	if p.Tracks && r.more() {
 		p.Settings.Where = append([]string{}, r.conditions()...) // an empty list removes the conditions
@@ -132,7 +134,8 @@ func (d *Delete) Encode() []byte {
 // DecodeDelete decodes a [Delete].
 func DecodeDelete(data []byte) (d Delete, err error) {
 	r := reader{data: data}
-	d.Name, d.Letter = r.name(), r.number()
+	d.Name = r.name()
+	d.Letter = r.number()
 	return d, r.end()
 }
 
@@ -144,7 +147,9 @@ func (s *Seek) Encode() []byte {
 // DecodeSeek decodes a [Seek].
 func DecodeSeek(data []byte) (s Seek, err error) {
 	r := reader{data: data}
-	s.Name, s.After, s.Whole = r.name(), r.number(), r.number()
+	s.Name = r.name()
+	s.After = r.number()
+	s.Whole = r.number()
 	return s, r.end()
 }
 
@@ -179,13 +184,18 @@ func appendRedeliveries(dst []byte, redeliveries []Redelivery) []byte {
 // DecodeTake decodes a [Take].
 func DecodeTake(data []byte) (t Take, err error) {
 	r := reader{data: data}
-	t.Name, t.Member, t.Selection = r.name(), r.text(maxMemberBytes), r.fixed()
-	t.Through, t.Alone = r.number(), r.bool()
+	t.Name = r.name()
+	t.Member = r.text(maxMemberBytes)
+	t.Selection = r.fixed()
+	t.Through = r.number()
+	t.Alone = r.bool()
 	seen := func() SeenLane { return SeenLane{r.byte(), r.number()} }
 	t.Lanes = list(&r, maxLanes, seen)
 	t.Idle = list(&r, maxLanes, seen)
 	if r.more() {
-		t.Redeliveries, t.Gone, t.Dead = r.redeliveries(), list(&r, MaxRedeliveries, r.number), r.bool()
+		t.Redeliveries = r.redeliveries()
+		t.Gone = list(&r, MaxRedeliveries, r.number)
+		t.Dead = r.bool()
 	}
 	return t, r.end()
 }
@@ -210,8 +220,11 @@ func (a *Ack) Encode() []byte {
 // DecodeAck decodes an [Ack].
 func DecodeAck(data []byte) (a Ack, err error) {
 	r := reader{data: data}
-	a.Name, a.Claim, a.Sum = r.name(), r.number(), r.fixed()
-	a.All, a.Release = r.bool(), r.bool()
+	a.Name = r.name()
+	a.Claim = r.number()
+	a.Sum = r.fixed()
+	a.All = r.bool()
+	a.Release = r.bool()
 	a.Steps = list(&r, maxLanes, func() Step {
 		return Step{
 			Lane: r.byte(), Seen: r.number(), Done: r.number(), Failed: r.number(), Reason: r.text(maxReasonBytes),
@@ -279,7 +292,8 @@ func decodeConsumer(data []byte) (*Consumer, error) {
 			Through: r.number(), Alone: r.bool(), Selection: r.fixed(),
 		}
 		if c.Tracks {
-			k.Redeliveries, k.Dead = r.redeliveries(), r.bool()
+			k.Redeliveries = r.redeliveries()
+			k.Dead = r.bool()
 		}
 		return k
 	})
@@ -338,7 +352,8 @@ type Stored struct {
 func Load(from *Stored) (s State, err error) {
 	if from.Clock != nil {
 		r := reader{data: from.Clock}
-		s.Tick, s.LastClaim = r.number(), r.number()
+		s.Tick = r.number()
+		s.LastClaim = r.number()
 		if err := r.end(); err != nil {
 			return s, err
 		}
@@ -432,7 +447,10 @@ type reader struct {
 }
 
 func (r *reader) fail(err error) {
-	r.err, r.data = cmp.Or(r.err, err), nil
+	if r.err == nil {
+		r.err = err
+	}
+	r.data = nil
 }
 
 var errShort = errors.New("it ends too early")

@@ -91,7 +91,9 @@ func (p *Plan) Add(id uint64, lane int) bool {
 			}
 			p.take.Lanes = append(p.take.Lanes, SeenLane{uint8(lane), l.Done})
 		}
-		p.take.Through, p.take.Alone, p.ended = id, l.suspect, l.suspect
+		p.take.Through = id
+		p.take.Alone = l.suspect
+		p.ended = l.suspect
 		return true
 	}
 	p.take.Through = id

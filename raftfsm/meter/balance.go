@@ -109,7 +109,8 @@ func (b *Balance) Use(amount query.Amount, at time.Time) {
 	for i := range b.Allowances {
 		if a := &b.Allowances[i]; a.Contains(at) {
 			paid := amount.Min(a.Left())
-			a.Used, amount = a.Used.Plus(paid), amount.Minus(paid)
+			a.Used = a.Used.Plus(paid)
+			amount = amount.Minus(paid)
 		}
 	}
 	b.chargeCredit(amount, at)
@@ -132,7 +133,8 @@ func (b *Balance) refund(amount query.Amount, at time.Time) {
 	for i := len(b.Allowances) - 1; i >= 0; i-- {
 		if a := &b.Allowances[i]; a.Contains(at) {
 			returned = amount.Min(a.Used)
-			a.Used, amount = a.Used.Minus(returned), amount.Minus(returned)
+			a.Used = a.Used.Minus(returned)
+			amount = amount.Minus(returned)
 		}
 	}
 	b.Credit = b.Credit.Plus(amount)

@@ -72,7 +72,10 @@ func (b *StoredBalance) AppendValue(dst []byte) []byte {
 // Allowances.
 func (b *StoredBalance) ParseValue(value []byte) (rest []byte, err error) {
 	d := valueDecoder{rest: value}
-	b.Credit, b.Horizon, b.Kept, b.Allowances = d.amount(), d.time(), int(d.uvarint()), b.Allowances[:0]
+	b.Credit = d.amount()
+	b.Horizon = d.time()
+	b.Kept = int(d.uvarint())
+	b.Allowances = b.Allowances[:0]
 	for n := d.uvarint(); n > 0 && d.err == nil; n-- {
 		b.Allowances = append(b.Allowances, Allowance{Period{d.time(), d.time()}, d.amount(), d.amount(), d.amount()})
 	}
@@ -159,7 +162,8 @@ func (d *valueDecoder) amount() query.Amount {
 	}
 	end := 1 + int(d.rest[0])
 	amount, ok := query.ParseSum(d.rest[1:end])
-	if d.rest = d.rest[end:]; !ok {
+	d.rest = d.rest[end:]
+	if !ok {
 		d.err = errBalance
 	}
 	return amount

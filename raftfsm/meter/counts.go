@@ -144,7 +144,9 @@ func (s *State) Status() oncelog.MeterStatus {
 		Erased: s.Erased, CountsAfter: s.CountsAfter(), Statements: s.Statements, Failure: s.Failure(),
 	}
 	status.After = nil // a position means nothing in another log, to which a program may copy the definition
-	status.Topics, status.Where, status.By = slices.Clone(s.Topics), slices.Clone(s.Where), slices.Clone(s.By)
+	status.Topics = slices.Clone(s.Topics)
+	status.Where = slices.Clone(s.Where)
+	status.By = slices.Clone(s.By)
 	if status.Ready {
 		status.Removed = s.Unseen
 	}

@@ -132,7 +132,8 @@ func encodedShares(value string) iter.Seq2[string, string] {
 		for rest := value[len(Holder{}):]; rest != ""; {
 			var row, amount string
 			row, rest, _ = cutCounted(rest)
-			if amount, rest, _ = cutCounted(rest); !yield(row, amount) {
+			amount, rest, _ = cutCounted(rest)
+			if !yield(row, amount) {
 				return
 			}
 		}

@@ -194,7 +194,8 @@ func (l *Ledger) find(key HoldKey) (h Hold, isOpen bool) {
 // insert adds a hold without its shares' sums, and notes no change.
 func (l *Ledger) insert(at expiry, value string) {
 	if l.open == nil {
-		l.open, l.byDeadline = make(map[HoldKey]openHold), btree.NewG(16, expiry.isBefore)
+		l.open = make(map[HoldKey]openHold)
+		l.byDeadline = btree.NewG(16, expiry.isBefore)
 	}
 	l.open[at.key] = openHold{at.deadline, value}
 	l.filter.add(&at.key)

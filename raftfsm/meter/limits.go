@@ -57,7 +57,8 @@ func (l Limits) Next(dst []Limit) (limits []Limit, rest Limits, err error) {
 		if !ok {
 			return nil, nil, errors.New("a limit that isn't a number")
 		}
-		dst, rest = append(dst, Limit{Meter: binary.BigEndian.Uint32(rest), Most: most}), rest[end:]
+		dst = append(dst, Limit{Meter: binary.BigEndian.Uint32(rest), Most: most})
+		rest = rest[end:]
 	}
 	return dst, rest, nil
 }

@@ -56,14 +56,11 @@ func define(m *oncelog.Meter, statements bool) ([]byte, error) {
 		return nil, err
 	}
 	zone, err := query.LoadZone(m.Zone)
-	if err == nil {
-		_, err = query.NewMeterPlan(m, zone)
-	}
-	if invalid, ok := errors.AsType[*query.Error](err); ok {
-		return nil, Invalid(invalid.Parameter, invalid.Value, invalid.Detail)
-	}
 	if err != nil {
-		return nil, err
+		return nil, asInvalid(err)
+	}
+	if _, err := query.NewMeterPlan(m, zone); err != nil {
+		return nil, asInvalid(err)
 	}
 	// Nodes of earlier versions read the definition too, and they only know windows and zones by their names.
 	return json.Marshal(definition{
@@ -71,6 +68,14 @@ func define(m *oncelog.Meter, statements bool) ([]byte, error) {
 		Window: oncelog.WindowName(m.Window), Zone: zone.String(), Offsets: query.OffsetsOf(zone),
 		Statements: statements, After: m.After,
 	})
+}
+
+// asInvalid turns an error in a query into an error in a meter's definition. Other errors stay as they are.
+func asInvalid(err error) error {
+	if invalid, ok := errors.AsType[*query.Error](err); ok {
+		return Invalid(invalid.Parameter, invalid.Value, invalid.Detail)
+	}
+	return err
 }
 
 // Invalid returns the error for a value in a field of a definition.
@@ -92,23 +97,32 @@ func Decode(number uint32, data []byte) (*Meter, error) {
 	if d.Statements && !m.IsBalance() || d.After != nil && !d.Statements {
 		return nil, fmt.Errorf("the meter %q: after needs statements, and statements need grants", d.Name)
 	}
-	err := m.Validate()
-	if err == nil && d.Window != oncelog.WindowName(d.Window) { // all versions must accept the same definitions
-		err = fmt.Errorf("the window %q isn't a name", d.Window)
-	}
-	if err == nil {
-		m.Location, err = query.ZoneOf(d.Zone, d.Offsets)
-	}
-	if err == nil {
-		m.Plan, err = query.NewMeterPlan(&m.Meter, m.Location)
-	}
-	if err == nil && m.IsBalance() {
-		m.GrantPlan, err = query.NewGrantPlan(&m.Meter)
-	}
-	if err != nil {
+	if err := m.prepare(&d); err != nil {
 		return nil, fmt.Errorf("the meter %q: %w", d.Name, err)
 	}
 	return m, nil
+}
+
+// prepare validates a decoded meter, and sets its location and its plans.
+func (m *Meter) prepare(d *definition) (err error) {
+	if err := m.Validate(); err != nil {
+		return err
+	}
+	if d.Window != oncelog.WindowName(d.Window) { // all versions must accept the same definitions
+		return fmt.Errorf("the window %q isn't a name", d.Window)
+	}
+	m.Location, err = query.ZoneOf(d.Zone, d.Offsets)
+	if err != nil {
+		return err
+	}
+	m.Plan, err = query.NewMeterPlan(&m.Meter, m.Location)
+	if err != nil {
+		return err
+	}
+	if m.IsBalance() {
+		m.GrantPlan, err = query.NewGrantPlan(&m.Meter)
+	}
+	return err
 }
 
 // CountsLike reports whether two meters have the same definition. The order of topics and conditions

@@ -83,6 +83,7 @@ func (r *Replay) Line() oncelog.HistoryLine {
 	line := r.line
 	line.Amount = r.reading.Amount.String()
 	line.PaidByCredit, line.PaidByAllowances = paid.Credit.String(), paid.Allowances.String()
-	line.Credit, line.Balance = r.Account.Credit.String(), r.Account.Room(zero, line.Timestamp).String()
+	line.Credit = r.Account.Credit.String()
+	line.Balance = r.Account.Room(zero, line.Timestamp).String()
 	return line
 }

@@ -76,7 +76,8 @@ func misfitOfShape(c *condition, values []value) string {
 	switch {
 	case !whole && c.field.origin != atPointer && slices.ContainsFunc(values, startsWith('[')):
 		inList := *c
-		if inList.name += "[]"; c.name[0] == '/' {
+		inList.name += "[]"
+		if c.name[0] == '/' {
 			inList.name = "payload." + c.field.path + "[]"
 		}
 		return fmt.Sprintf("%s is a list; to look at its elements, write %s", c.name, inList.String())

@@ -53,7 +53,8 @@ func Review(ctx context.Context, log Log, a oncelog.Aggregation, visible oncelog
 	if len(subjects) == 0 && a.Source == "" && !slices.ContainsFunc(a.Search, searchHabit.MatchString) {
 		return r.warnings
 	}
-	if r.takeSample(ctx, &a.Query, subjects); len(r.sample) == 0 {
+	r.takeSample(ctx, &a.Query, subjects)
+	if len(r.sample) == 0 {
 		return r.warnings
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchTime)
@@ -167,7 +168,8 @@ func (r *review) takeSample(ctx context.Context, q *oncelog.Query, subjects []su
 	r.around = oncelog.Query{Topics: q.Topics, Allowed: r.limited(q.Allowed), Order: oncelog.ByIDDescending}
 	selected := r.around
 	selected.Before, selected.Since, selected.Until = q.Before, q.Since, q.Until
-	if r.sample = readSample(ctx, r.log, selected, smallSample); len(r.sample) == 0 {
+	r.sample = readSample(ctx, r.log, selected, smallSample)
+	if len(r.sample) == 0 {
 		// Other events of the topics still show which fields there are.
 		selected = r.around
 		r.sample = readSample(ctx, r.log, selected, smallSample)

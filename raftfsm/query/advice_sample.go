@@ -24,7 +24,8 @@ func readSample(ctx context.Context, log Log, q oncelog.Query, most int) (s samp
 		s = append(s, Event{
 			ID: r.ID, Topic: []byte(r.Topic), EventID: []byte(r.EventID), Source: []byte(r.Source), Payload: r.Payload,
 		})
-		if size += len(r.Payload); size >= sampleBytes {
+		size += len(r.Payload)
+		if size >= sampleBytes {
 			break
 		}
 	}
@@ -41,7 +42,10 @@ func (s sample) size() (size int) {
 // matches reports whether an event meets a condition.
 func (s sample) matches(condition string) bool {
 	f, err := NewFilter([]string{condition}, nil)
-	for i := 0; err == nil && i < len(s); i++ {
+	if err != nil {
+		return false
+	}
+	for i := range s {
 		if f.Match(&s[i]) {
 			return true
 		}

@@ -82,7 +82,9 @@ func NewSheet(w io.Writer, fields []string) (*Sheet, error) {
 }
 
 func (s *Sheet) addColumn(name string) {
-	s.names, s.used, s.cells = append(s.names, name), append(s.used, false), append(s.cells, value{})
+	s.names = append(s.names, name)
+	s.used = append(s.used, false)
+	s.cells = append(s.cells, value{})
 }
 
 // Add adds a line for an event. It may keep the event's payload until Flush.
@@ -90,7 +92,8 @@ func (s *Sheet) Add(r *oncelog.Record) error {
 	if s.hasHeader {
 		return s.write(r)
 	}
-	s.waiting, s.waitingBytes = append(s.waiting, *r), s.waitingBytes+len(r.Payload)
+	s.waiting = append(s.waiting, *r)
+	s.waitingBytes += len(r.Payload)
 	if s.columns == nil || len(s.waiting) == sheetEvents || s.waitingBytes >= sheetBytes {
 		return s.Flush()
 	}
@@ -106,15 +109,20 @@ func (s *Sheet) Flush() error {
 		s.load(&s.waiting[i])
 	}
 	waiting := s.waiting
-	s.hasHeader, s.waiting = true, nil
+	s.hasHeader = true
+	s.waiting = nil
 	for _, name := range slices.Concat(ownColumns, s.names) {
 		s.addCell(name)
 	}
-	err := s.line.writeTo(s.w)
-	for i := 0; i < len(waiting) && err == nil; i++ {
-		err = s.write(&waiting[i])
+	if err := s.line.writeTo(s.w); err != nil {
+		return err
 	}
-	return err
+	for i := range waiting {
+		if err := s.write(&waiting[i]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Unused returns the chosen fields that no event had a value for.
@@ -149,7 +157,8 @@ func (s *Sheet) addCell(text string) { s.line.addText(oncelog.Value{Text: text})
 
 // load sets the cells to the values of an event. Until the header is written, it adds missing columns.
 func (s *Sheet) load(r *oncelog.Record) {
-	if s.lookup.load(&Event{Payload: r.Payload}); s.columns == nil {
+	s.lookup.load(&Event{Payload: r.Payload})
+	if s.columns == nil {
 		copy(s.cells, s.lookup.values)
 		return
 	}
@@ -177,7 +186,8 @@ func (l *LeftOut) add(id uint64, field string) {
 		l.FirstID = id
 	}
 	if l.LastID != id {
-		l.Events, l.LastID = l.Events+1, id
+		l.Events++
+		l.LastID = id
 	}
 	switch {
 	case slices.Contains(l.Fields, field):

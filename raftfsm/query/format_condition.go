@@ -165,7 +165,8 @@ func (p *conditionParser) operator() (s spelling, ok bool) {
 func (p *conditionParser) field(c *condition) (err error) {
 	p.skipSpaces()
 	start, isPointer := p.at, strings.HasPrefix(p.rest(), "/")
-	if c.quotedName = strings.HasPrefix(p.rest(), `"`); c.quotedName {
+	c.quotedName = strings.HasPrefix(p.rest(), `"`)
+	if c.quotedName {
 		if c.name, err = p.quoted(); err != nil {
 			return err
 		}
@@ -205,7 +206,8 @@ func (p *conditionParser) operand(s spelling) (text string, quoted bool, err err
 	if text, err = p.quoted(); err != nil {
 		return "", false, err
 	}
-	if p.skipSpaces(); p.rest() != "" {
+	p.skipSpaces()
+	if p.rest() != "" {
 		return "", false, p.errorAt(p.at,
 			`nothing can follow the quoted value; give each condition separately, as in level="error"`)
 	}

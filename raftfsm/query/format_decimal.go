@@ -76,7 +76,8 @@ func parseNarrow(text []byte) (n int128, ok bool) {
 		return int128{}, false
 	}
 	hi, lo := bits.Mul64(whole, narrowUnit)
-	if text = text[digits:]; len(text) > 0 {
+	text = text[digits:]
+	if len(text) > 0 {
 		fraction, places := leadingDigits(text[1:])
 		if text[0] != '.' || places == 0 || places > narrowPlaces || places != len(text)-1 {
 			return int128{}, false
@@ -85,7 +86,8 @@ func parseNarrow(text []byte) (n int128, ok bool) {
 		lo, carry = bits.Add64(lo, fraction*powersOfTen[narrowPlaces-places], 0)
 		hi += carry
 	}
-	if n = (int128{int64(hi), lo}); negative {
+	n = int128{int64(hi), lo}
+	if negative {
 		return n.negated(), true
 	}
 	return n, true

@@ -90,10 +90,12 @@ type fieldSet struct {
 
 // add adds a field unless the set has it, and returns its slot.
 func (s *fieldSet) add(f field) (slot int) {
-	if slot = slices.Index(s.list, f); slot >= 0 {
+	slot = slices.Index(s.list, f)
+	if slot >= 0 {
 		return slot
 	}
-	slot, s.list = len(s.list), append(s.list, f)
+	slot = len(s.list)
+	s.list = append(s.list, f)
 	switch f.origin {
 	case atDottedPath:
 		s.dotted = s.dotted.with(strings.Split(f.path, "."), slot)

@@ -95,7 +95,9 @@ func withTest(tests []test, parsed *condition, slot int, path string) []test {
 	if t.operator == contains {
 		t.operand = appendFolded(nil, t.operand)
 	} else if number, ok := parseDecimal([]byte(parsed.operand)); ok && !parsed.quoted {
-		t.number, t.numeric, t.numbers = number, true, append(t.numbers, number.String())
+		t.number = number
+		t.numeric = true
+		t.numbers = append(t.numbers, number.String())
 	}
 	return tests
 }

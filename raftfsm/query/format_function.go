@@ -87,7 +87,9 @@ func (l *latest) add(other latest) (grown int) {
 		return 0
 	}
 	before := cap(l.text)
-	l.id, l.timestamp, l.text = other.id, other.timestamp, append(l.text[:0], other.text...)
+	l.id = other.id
+	l.timestamp = other.timestamp
+	l.text = append(l.text[:0], other.text...)
 	return cap(l.text) - before
 }
 

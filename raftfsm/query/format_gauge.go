@@ -30,7 +30,8 @@ func NewMeterPlan(m *oncelog.Meter, zone *time.Location) (*MeterPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.window.zone, p.isBalance = zone, m.IsBalance()
+	p.window.zone = zone
+	p.isBalance = m.IsBalance()
 	for _, text := range m.Where {
 		// Ignoring case depends on Go's Unicode tables, which differ between versions of a node.
 		if c, _ := parseCondition(text); c.operator == contains {
@@ -48,11 +49,13 @@ func NewMeterPlan(m *oncelog.Meter, zone *time.Location) (*MeterPlan, error) {
 // NewGrantPlan is [NewMeterPlan] for the grants of a meter, to which its conditions don't apply.
 func NewGrantPlan(m *oncelog.Meter) (*MeterPlan, error) {
 	grants, err := NewMeterPlan(&oncelog.Meter{Sum: m.Sum, By: m.By}, time.UTC)
-	if err == nil {
-		p := grants.plan
-		p.starts, p.expires = p.fields.add(field{atDottedPath, "starts"}), p.fields.add(field{atDottedPath, "expires"})
+	if err != nil {
+		return nil, err
 	}
-	return grants, err
+	p := grants.plan
+	p.starts = p.fields.add(field{atDottedPath, "starts"})
+	p.expires = p.fields.add(field{atDottedPath, "expires"})
+	return grants, nil
 }
 
 // Group contains the texts of a row's fields, in the form of a table's keys.
@@ -63,7 +66,8 @@ func (g Group) Texts() iter.Seq2[int, []byte] {
 	return func(yield func(int, []byte) bool) {
 		for i, rest := 0, []byte(g); len(rest) > 0; i++ {
 			var text []byte
-			if text, rest, _ = bytes.Cut(rest, []byte{endOfText}); !yield(i, text) {
+			text, rest, _ = bytes.Cut(rest, []byte{endOfText})
+			if !yield(i, text) {
 				return
 			}
 		}
@@ -185,7 +189,8 @@ func (m *MeterPlan) NewResult(top int) (*Result, error) {
 		return nil, err
 	}
 	p := *m.plan
-	if p.top = top; p.isBalance {
+	p.top = top
+	if p.isBalance {
 		p.functions = []function{sum, balanceFunction: sum, creditFunction: sum}
 	}
 	return newResult(&p), nil

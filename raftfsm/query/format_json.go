@@ -34,14 +34,17 @@ func stringEnd(p []byte, i int) (end int, escaped bool) {
 			i += 8
 			continue
 		}
-		if i += found; p[i] == '"' {
+		i += found
+		if p[i] == '"' {
 			return i, escaped
 		}
-		i, escaped = i+2, true
+		i += 2
+		escaped = true
 	}
 	for ; i < len(p) && p[i] != '"'; i++ {
 		if p[i] == '\\' {
-			i, escaped = i+1, true
+			i++
+			escaped = true
 		}
 	}
 	return min(i, len(p)), escaped
@@ -71,7 +74,8 @@ func containerEnd(p []byte, i int) int {
 		case '{', '[':
 			depth++
 		case '}', ']':
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return i + 1
 			}
 		}
@@ -106,15 +110,19 @@ func appendUnescaped(dst, s []byte) []byte {
 		if i < 0 || i == len(s)-1 {
 			return append(dst, s...)
 		}
-		dst, s = append(dst, s[:i]...), s[i:]
+		dst = append(dst, s[:i]...)
+		s = s[i:]
 		const long = len(`\u0000`)
 		if s[1] != 'u' || len(s) < long {
-			dst, s = append(dst, shortEscapes[s[1]]), s[2:]
+			dst = append(dst, shortEscapes[s[1]])
+			s = s[2:]
 			continue
 		}
 		r := hexRune(s[2:long])
-		if s = s[long:]; utf16.IsSurrogate(r) && len(s) >= long {
-			r, s = utf16.DecodeRune(r, hexRune(s[2:long])), s[long:]
+		s = s[long:]
+		if utf16.IsSurrogate(r) && len(s) >= long {
+			r = utf16.DecodeRune(r, hexRune(s[2:long]))
+			s = s[long:]
 		}
 		dst = utf8.AppendRune(dst, r)
 	}

@@ -23,7 +23,8 @@ const everyElement = -1
 // start with a [listStep].
 func cutIndex(path string) (index int, rest string, ok bool) {
 	digits, rest, closed := strings.Cut(path, "]")
-	if digits, ok = strings.CutPrefix(digits, "["); !ok || !closed {
+	digits, ok = strings.CutPrefix(digits, "[")
+	if !ok || !closed {
 		return 0, "", false
 	}
 	if digits == "" {
@@ -88,7 +89,8 @@ func (l *lookup) anyValue(p []byte, path string, is func(value) bool) (found boo
 			break
 		}
 		for i, element := range elementsOf(p) {
-			if found = (index == everyElement || index == i) && l.anyValue(element, rest, is); found || index == i {
+			found = (index == everyElement || index == i) && l.anyValue(element, rest, is)
+			if found || index == i {
 				break
 			}
 		}
@@ -126,7 +128,8 @@ func (l *lookup) membersOf(p []byte) iter.Seq2[[]byte, []byte] {
 			if escaped {
 				name = l.unescape(name)
 			}
-			if i = valueEnd(p, start); !yield(name, p[start:i]) || i == len(p) || p[i] != ',' {
+			i = valueEnd(p, start)
+			if !yield(name, p[start:i]) || i == len(p) || p[i] != ',' {
 				return
 			}
 		}
@@ -138,7 +141,8 @@ func elementsOf(p []byte) iter.Seq2[int, []byte] {
 	return func(yield func(index int, element []byte) bool) {
 		for n, i := 0, 1; i < len(p) && p[i] != ']'; n, i = n+1, i+1 {
 			start := i
-			if i = valueEnd(p, start); !yield(n, p[start:i]) || i == len(p) || p[i] != ',' {
+			i = valueEnd(p, start)
+			if !yield(n, p[start:i]) || i == len(p) || p[i] != ',' {
 				return
 			}
 		}

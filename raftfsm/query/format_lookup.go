@@ -109,7 +109,8 @@ func (l *lookup) text(v *value) []byte {
 func (l *lookup) plain(number []byte) []byte {
 	start := len(l.scratch)
 	var numeric bool
-	if l.scratch, numeric = appendPlain(l.scratch, number); !numeric {
+	l.scratch, numeric = appendPlain(l.scratch, number)
+	if !numeric {
 		return number
 	}
 	return l.scratch[start:]
@@ -127,10 +128,12 @@ func (l *lookup) unescape(s []byte) []byte {
 func (l *lookup) object(p []byte, i int, at steps) int {
 	for i++; i < len(p) && p[i] == '"'; i++ {
 		m, name := &l.members[l.met%uint(len(l.members))], p[i+1:]
-		if l.met++; m.from != at || !m.starts(name) {
+		l.met++
+		if m.from != at || !m.starts(name) {
 			l.meet(m, name, at)
 		}
-		if i += m.size + len(`":`); i >= len(p) {
+		i += m.size + len(`":`)
+		if i >= len(p) {
 			break
 		}
 		if m.to == (steps{}) {
@@ -200,7 +203,8 @@ func (l *lookup) visit(p []byte, i int, at steps) (end int) {
 	kind, escaped := aLiteral, false
 	switch c := p[i]; {
 	case c == '"':
-		kind, i = aString, i+1
+		kind = aString
+		i++
 		end, escaped = stringEnd(p, i)
 	case startsNumber(c):
 		kind, end = aNumber, literalEnd(p, i)

@@ -42,7 +42,8 @@ func appendPlain(dst, text []byte) (_ []byte, numeric bool) {
 		trimmed := bytes.TrimLeft(fraction, "0")
 		whole, fraction, point = nil, trimmed, exponent-(len(fraction)-len(trimmed))
 	}
-	if fraction = bytes.TrimRight(fraction, "0"); len(fraction) == 0 {
+	fraction = bytes.TrimRight(fraction, "0")
+	if len(fraction) == 0 {
 		whole = bytes.TrimRight(whole, "0")
 	}
 	digits := len(whole) + len(fraction)
@@ -77,7 +78,8 @@ func splitNumber(text []byte) (whole, fraction []byte, exponent int, ok bool) {
 		return nil, nil, 0, false
 	}
 	if len(text) > 0 && text[0] == '.' {
-		if fraction, text = cutDigits(text[1:]); len(fraction) == 0 {
+		fraction, text = cutDigits(text[1:])
+		if len(fraction) == 0 {
 			return nil, nil, 0, false
 		}
 	}
@@ -85,7 +87,8 @@ func splitNumber(text []byte) (whole, fraction []byte, exponent int, ok bool) {
 		return whole, fraction, 0, len(text) == 0
 	}
 	sign := text[1]
-	if text = text[1:]; sign == '+' || sign == '-' {
+	text = text[1:]
+	if sign == '+' || sign == '-' {
 		text = text[1:]
 	}
 	digits, text := cutDigits(text)

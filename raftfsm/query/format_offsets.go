@@ -45,9 +45,11 @@ func ZoneOf(name string, offsets []Offset) (*time.Location, error) {
 	for _, o := range offsets {
 		i := slices.Index(types, o.Seconds)
 		if i < 0 {
-			i, types = len(types), append(types, o.Seconds)
+			i = len(types)
+			types = append(types, o.Seconds)
 		}
-		times, indexes = binary.BigEndian.AppendUint64(times, uint64(o.From)), append(indexes, byte(i))
+		times = binary.BigEndian.AppendUint64(times, uint64(o.From))
+		indexes = append(indexes, byte(i))
 	}
 	if len(types) > math.MaxUint8 {
 		return nil, errors.New("a zone with too many different offsets")

@@ -121,7 +121,8 @@ func (p *plan) addFunction(f oncelog.Function) error {
 	}
 	i := slices.IndexFunc(p.inputs, func(in input) bool { return in.name == f.Field })
 	if i < 0 {
-		i, p.inputs = len(p.inputs), append(p.inputs, input{name: f.Field, slot: p.fields.add(parsed)})
+		i = len(p.inputs)
+		p.inputs = append(p.inputs, input{name: f.Field, slot: p.fields.add(parsed)})
 	}
 	in := &p.inputs[i]
 	in.numeric = in.numeric || kind.isNumeric()

@@ -41,10 +41,12 @@ func (f *Filter) finds(p, folded []byte) bool {
 		switch start := i; {
 		case p[i] == '"':
 			var escaped bool
-			if i, escaped = stringEnd(p, i+1); i+1 < len(p) && p[i+1] == ':' {
+			i, escaped = stringEnd(p, i+1)
+			if i+1 < len(p) && p[i+1] == ':' {
 				continue // a member's name
 			}
-			if text = p[start+1 : i]; escaped {
+			text = p[start+1 : i]
+			if escaped {
 				text = f.unescape(text)
 			}
 		case startsNumber(p[i]):
@@ -54,7 +56,8 @@ func (f *Filter) finds(p, folded []byte) bool {
 			continue
 		}
 		found := f.containsFolded(text, folded)
-		if f.scratch = f.scratch[:kept]; found {
+		f.scratch = f.scratch[:kept]
+		if found {
 			return true
 		}
 	}
@@ -73,9 +76,12 @@ func appendFolded(dst, text []byte) []byte {
 	for len(text) > 0 {
 		dst = slices.Grow(dst, len(text))
 		n := foldASCII(dst[len(dst):cap(dst)], text)
-		if dst, text = dst[:len(dst)+n], text[n:]; len(text) > 0 {
+		dst = dst[:len(dst)+n]
+		text = text[n:]
+		if len(text) > 0 {
 			r, size := utf8.DecodeRune(text)
-			dst, text = utf8.AppendRune(dst, foldRune(r)), text[size:]
+			dst = utf8.AppendRune(dst, foldRune(r))
+			text = text[size:]
 		}
 	}
 	return dst
@@ -96,7 +102,8 @@ func foldASCII(dst, text []byte) (n int) {
 		binary.LittleEndian.PutUint64(dst[n:], word^small>>2)
 	}
 	for ; n < len(text) && text[n] < utf8.RuneSelf; n++ {
-		if dst[n] = text[n]; 'a' <= text[n] && text[n] <= 'z' {
+		dst[n] = text[n]
+		if 'a' <= text[n] && text[n] <= 'z' {
 			dst[n] -= 'a' - 'A'
 		}
 	}

@@ -79,7 +79,8 @@ func (s *Selection) NewResult(top int) (*Result, error) {
 		return nil, err
 	}
 	p := r.table.plan // the result has its own copy
-	if p.empty = s.empty; s.longer != nil {
+	p.empty = s.empty
+	if s.longer != nil {
 		p.window, p.stored = s.longer.window, &s.meter.plan.window
 	}
 	if s.Held {
@@ -109,7 +110,11 @@ func (m *MeterPlan) Select(q *oncelog.MeterQuery) (s Selection, err error) {
 	case q.Ungrouped && q.Held:
 		return s, &Error{"held", "", "an ungrouped read would miss the groups that have only holds; read the groups instead"}
 	}
-	s.meter, s.Held, s.At, s.showsEmpty, s.ungrouped = m, q.Held, q.At, q.Empty, q.Ungrouped
+	s.meter = m
+	s.Held = q.Held
+	s.At = q.At
+	s.showsEmpty = q.Empty
+	s.ungrouped = q.Ungrouped
 	if s.First, s.Last, err = m.windows(q); err != nil {
 		return s, err
 	}
@@ -228,13 +233,15 @@ func (m *MeterPlan) windows(q *oncelog.MeterQuery) (first, last int64, err error
 		}
 	}
 	if !q.Until.IsZero() {
-		last, err = m.windowFrom("until", q.Until)
+		if last, err = m.windowFrom("until", q.Until); err != nil {
+			return 0, 0, err
+		}
 		last--
 	}
-	if err == nil && first > last {
-		err = &Error{"until", "", "it must be later than since, or no window is selected"}
+	if first > last {
+		return 0, 0, &Error{"until", "", "it must be later than since, or no window is selected"}
 	}
-	return first, last, err
+	return first, last, nil
 }
 
 // windowAt returns the window that contains a time.

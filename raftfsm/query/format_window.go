@@ -162,7 +162,8 @@ func (c *clock) keys(since, until int64) iter.Seq[int64] {
 		step, last := int64(min(c.length, fullDay)), int64(math.MinInt64)
 		for t := since; t < until; {
 			if key := c.key(t); key > last { // a clock that is set back can return to an earlier window
-				if last = key; !yield(key) {
+				last = key
+				if !yield(key) {
 					return
 				}
 			}
@@ -218,7 +219,8 @@ func floorDiv(a, b int64) int64 {
 }
 
 func modulo(a, b int64) int64 {
-	if a %= b; a < 0 {
+	a %= b
+	if a < 0 {
 		return a + b
 	}
 	return a

@@ -46,7 +46,8 @@ func WithBalanceColumns(a oncelog.Aggregation, rows iter.Seq[oncelog.Row]) (once
 			if b := row.Balance; b != nil { // a plain meter may have taken the name since the caller looked
 				balance, credit = oncelog.Value{Text: b.Amount}, oncelog.Value{Text: b.Credit}
 			}
-			if row.Values = append(slices.Clip(row.Values), balance, credit); !yield(row) {
+			row.Values = append(slices.Clip(row.Values), balance, credit)
+			if !yield(row) {
 				return
 			}
 		}

@@ -88,7 +88,8 @@ func (r *Result) CheckRows() error {
 	}
 	rows := 0
 	for range r.windows() {
-		if rows += max(1, len(r.groups)); rows > oncelog.MaxRowsWithEmpty {
+		rows += max(1, len(r.groups))
+		if rows > oncelog.MaxRowsWithEmpty {
 			return fmt.Errorf("%w: with the empty windows, there are more than %d rows; "+
 				"use a longer window or a shorter time range, or keep fewer groups with top",
 				oncelog.ErrTooManyGroups, oncelog.MaxRowsWithEmpty)
@@ -115,7 +116,8 @@ func (r *Result) allRows() iter.Seq2[sortedRow, bool] {
 		for window := range r.windows() {
 			for _, row := range groups {
 				hasEvents := len(rest) > 0 && rest[0].window == window && t.compareGroups(rest[0], row) == 0
-				if row.window = window; hasEvents {
+				row.window = window
+				if hasEvents {
 					row, rest = rest[0], rest[1:]
 				}
 				if !yield(row, hasEvents) {

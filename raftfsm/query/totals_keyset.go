@@ -114,7 +114,8 @@ func (s *keySet) store(key []byte) place {
 			page, s.spare = s.spare[n-1], s.spare[:n-1]
 		}
 		page = slices.Grow(page, max(keyPage, len(key)))
-		s.pages, s.pageBytes = append(s.pages, page), s.pageBytes+cap(page)
+		s.pages = append(s.pages, page)
+		s.pageBytes += cap(page)
 	}
 	n := len(s.pages) - 1
 	p := place{page: uint16(n), offset: uint16(len(s.pages[n])), len: uint32(len(key))}

@@ -70,7 +70,8 @@ func (t *table) keepTop(rows []sortedRow) (kept []sortedRow, otherGroups uint64)
 			score = t.tallies[firstSum].at(number).total
 		}
 		g := &groups[len(groups)-1]
-		g.score, g.to = g.score.plus(score), uint32(i+1)
+		g.score = g.score.plus(score)
+		g.to = uint32(i + 1)
 	}
 	// The rows are sorted by their texts, so from breaks a tie by text.
 	slices.SortFunc(groups, func(a, b group) int {

@@ -69,7 +69,8 @@ func (r *Result) Finish() (totals oncelog.Totals) {
 		totals.Count += *t.counts.at(row)
 	}
 	for i, s := range t.skipped {
-		if s.Field = t.plan.inputs[i].name; s.Count > 0 {
+		s.Field = t.plan.inputs[i].name
+		if s.Count > 0 {
 			totals.Skipped = append(totals.Skipped, s)
 		}
 	}
@@ -90,15 +91,18 @@ func (r *Result) Rows() iter.Seq[oncelog.Row] {
 		isFirst := true
 		for sorted, hasEvents := range r.allRows() {
 			if p.window.period != noWindow && (isFirst || sorted.window != window) {
-				window, isFirst = sorted.window, false
+				window = sorted.window
+				isFirst = false
 				row.Window = p.window.start(sorted.windowKey())
 			}
 			number := int(sorted.number)
 			row.By = appendTexts(row.By[:0], t.groupOf(number))
 			if hasEvents {
-				row.Count, row.Values = *t.counts.at(number), t.appendValues(row.Values[:0], number)
+				row.Count = *t.counts.at(number)
+				row.Values = t.appendValues(row.Values[:0], number)
 			} else {
-				row.Count, row.Values = 0, p.appendEmptyValues(row.Values[:0])
+				row.Count = 0
+				row.Values = p.appendEmptyValues(row.Values[:0])
 			}
 			if p.isBalance {
 				r.moveBalance(&row, t.groupOf(number))

@@ -28,7 +28,7 @@ func (r *archiveReader) fetchValid(b *openBalance, row []byte, at time.Time) err
 }
 
 // fetchForGrant adds what [meter.Balance.Grant] and [meter.Account.AddGrant] need.
-func (r *archiveReader) fetchForGrant(b *openBalance, row []byte, g *meter.Grant) (err error) {
+func (r *archiveReader) fetchForGrant(b *openBalance, row []byte, g *meter.Grant) error {
 	if g.IsCredit() {
 		return nil
 	}
@@ -39,13 +39,16 @@ func (r *archiveReader) fetchForGrant(b *openBalance, row []byte, g *meter.Grant
 	}
 	// A grant adds to the allowance with the same period. Without fetching it, Grant would create it again.
 	if b.IsArchived(g.Period) {
-		err = r.fetch(b, row, g.Period, 1, func(p meter.Period) bool { return p.Compare(g.Period) == 0 })
+		err := r.fetch(b, row, g.Period, 1, func(p meter.Period) bool { return p.Compare(g.Period) == 0 })
+		if err != nil {
+			return err
+		}
 	}
 	// A full group makes room by dropping the allowance that expires first, which may be archived.
-	if err == nil && b.Kept == oncelog.MaxAllowances {
-		err = r.fetch(b, row, meter.Period{}, 1, anyPeriod)
+	if b.Kept == oncelog.MaxAllowances {
+		return r.fetch(b, row, meter.Period{}, 1, anyPeriod)
 	}
-	return err
+	return nil
 }
 
 func (r *archiveReader) fetchAll(b *openBalance, row []byte) error {

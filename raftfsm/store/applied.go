@@ -83,7 +83,8 @@ func (a *appliedState) encode() []byte {
 	for _, n := range a.numbers() {
 		b = binary.BigEndian.AppendUint64(b, *n)
 	}
-	if b = a.appendMeters(append(b, a.chain[:]...)); len(b) == meteredStateLen {
+	b = a.appendMeters(append(b, a.chain[:]...))
+	if len(b) == meteredStateLen {
 		b[0] = meteredVersion
 	}
 	if a.filtered {
@@ -121,7 +122,8 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 	a.balances = value[0] >= balancesVersion
 	a.statements = value[0] >= statementsVersion
 	// Each version only appends to the one before, so the newest part is decoded and cut off first.
-	if a.holds.used = value[0] >= holdsVersion; a.holds.used {
+	a.holds.used = value[0] >= holdsVersion
+	if a.holds.used {
 		if len(value) != meteredStateLen+holdsStateLen {
 			return a, fmt.Errorf("%w: applied state of %d bytes", oncelog.ErrCorrupt, len(value))
 		}
@@ -136,9 +138,12 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 	} else if value[0] >= meteredVersion || len(value) != appliedStateLen {
 		return a, fmt.Errorf("%w: applied state of %d bytes", oncelog.ErrCorrupt, len(value))
 	}
-	a.extended, a.filtered, value = value[0] >= extendedVersion, value[0] >= filteredVersion, value[1:]
+	a.extended = value[0] >= extendedVersion
+	a.filtered = value[0] >= filteredVersion
+	value = value[1:]
 	for _, n := range a.numbers() {
-		*n, value = binary.BigEndian.Uint64(value), value[8:]
+		*n = binary.BigEndian.Uint64(value)
+		value = value[8:]
 	}
 	copy(a.chain[:], value)
 	// Each received event is either new or a duplicate, and only a duplicate can conflict.

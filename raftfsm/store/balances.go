@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/oncelog/oncelog/raftfsm/meter"
@@ -13,7 +12,11 @@ import (
 // balance returns the balance of the current event's row, with the allowances that are valid for the event.
 func (t *txn) balance(row *openRow) (_ *openBalance, timestamp time.Time) {
 	timestamp = time.Unix(0, t.meters.event.Timestamp)
-	if err := cmp.Or(t.loadRow(row), t.meters.archive.fetchValid(row.balance, row.key, timestamp)); err != nil {
+	if err := t.loadRow(row); err != nil {
+		t.err = err
+		return row.balance, timestamp
+	}
+	if err := t.meters.archive.fetchValid(row.balance, row.key, timestamp); err != nil {
 		t.err = err
 	}
 	return row.balance, timestamp

@@ -35,7 +35,8 @@ func (s *Store) TryGrants(
 		// One group at a time, because all balances of a large request could take gigabytes.
 		byRow := t.readNew(events)
 		for _, row := range slices.Sorted(maps.Keys(byRow)) {
-			if t.tryGroup([]byte(row), byRow[row]); ctx.Err() != nil {
+			t.tryGroup([]byte(row), byRow[row])
+			if ctx.Err() != nil {
 				return none, context.Cause(ctx)
 			}
 		}
@@ -87,7 +88,8 @@ func (t *grantTrial) readNew(events []oncelog.Event) (byRow map[string][]triedGr
 		}
 		// A malformed grant isn't stored, so only a readable one makes later events with its event_id
 		// duplicates.
-		if seen[e.EventID] = true; !g.IsCredit() {
+		seen[e.EventID] = true
+		if !g.IsCredit() {
 			row := string(meter.AppendKey([]byte{kindRow}, t.meter.Number, reading.Group, 0))
 			byRow[row] = append(byRow[row], triedGrant{g, i})
 		}
@@ -110,7 +112,8 @@ func (t *grantTrial) tryGroup(row []byte, grants []triedGrant) {
 	}
 	for i := 0; i < len(grants) && t.err == nil; i++ {
 		g := &grants[i]
-		if t.err = t.archive.fetchForGrant(&b, row, &g.Grant); t.err != nil {
+		t.err = t.archive.fetchForGrant(&b, row, &g.Grant)
+		if t.err != nil {
 			return
 		}
 		if fault := b.Grant(g.Grant, t.now); fault != nil {

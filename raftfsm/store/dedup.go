@@ -91,7 +91,8 @@ func (t *txn) decide(events []stagedEvent, batchLimits meter.Limits, processedAt
 	outcomes := make([]Outcome, len(events))
 	var seen Counters
 	for i, e := range events {
-		v, o, limits := &t.slots[e.slot], &outcomes[i], t.nextLimits(&batchLimits)
+		v, o := &t.slots[e.slot], &outcomes[i]
+		limits := t.nextLimits(&batchLimits)
 		// A refusal's mark isn't 0 either, so a refused event stays refused even if it would fit now.
 		if v.id != 0 {
 			*o = t.repeat(v.stored, e.record, limits)
@@ -109,11 +110,13 @@ func (t *txn) decide(events []stagedEvent, batchLimits meter.Limits, processedAt
 			o.Totals = t.encodeFigures(limits)
 		}
 		// The key is written for a refusal too, so that each retry gets the same answer.
-		if v.fresh = true; o.IsRefused() {
+		v.fresh = true
+		if o.IsRefused() {
 			v.stored = o.Refusal.mark()
 			continue
 		}
-		v.stored, o.ID = stored{id: id, payload: e.record.payloadHash()}, id
+		v.stored = stored{id: id, payload: e.record.payloadHash()}
+		o.ID = id
 		seen.Received++
 		seen.Unique++
 		t.addToBlock(id, e, processedAt)
@@ -206,8 +209,11 @@ func (s *Store) find(k dedupKey, tables *dedupTables) (stored, error) {
 		return v, nil
 	}
 	v, err := tables.find(k)
+	if err != nil {
+		return v, err
+	}
 	// This is an old duplicate, and its neighbors may be repeated next. A refused event has no block.
-	if err == nil && v.id != 0 && !v.isRefused() && s.locality.shouldRead(v.id) {
+	if v.id != 0 && !v.isRefused() && s.locality.shouldRead(v.id) {
 		err = tables.gen.visitBlock(v.id, func(b block) { s.locality.add(b, s.topicIDs) })
 		if errors.Is(err, errRemoved) {
 			err = nil // the event was removed, but its dedup key is kept
@@ -308,10 +314,13 @@ func (r *localityCache) find(k dedupKey) (stored, bool) {
 	}
 	if ok {
 		r.credit = min(r.credit+localityCredit, localityKeys)
-	} else if r.credit--; r.credit == 0 {
+		return v, true
+	}
+	r.credit--
+	if r.credit == 0 {
 		r.young, r.old = nil, nil
 	}
-	return v, ok
+	return v, false
 }
 
 // shouldRead records that a lookup in the tables found id. It reports whether enough lookups led to

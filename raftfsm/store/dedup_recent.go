@@ -107,7 +107,8 @@ func (r *recentKeys) reserve(keys, most int) (err error) {
 	}
 	for ; keys > 0; keys -= most {
 		g := keySegment{memory: r.spare, most: most}
-		if r.spare = nil; g.memory != nil {
+		r.spare = nil
+		if g.memory != nil {
 			// The old entries can stay, because only the index leads to them.
 			clear(g.memory[:g.indexBytes()])
 		} else if g.memory, err = newOffHeap(g.indexBytes() + most*entryBytes); err != nil {
@@ -136,7 +137,8 @@ func (r *recentKeys) add(k dedupKey, v stored, index uint64) {
 	binary.LittleEndian.PutUint32(entry[16:], k.topic)
 	binary.LittleEndian.PutUint64(entry[20:], v.id)
 	binary.LittleEndian.PutUint64(entry[28:], v.payload)
-	g.len, g.last = g.len+1, index
+	g.len++
+	g.last = index
 }
 
 func (g *keySegment) isFull() bool { return g.len == g.most }

@@ -69,20 +69,29 @@ func (s *Store) chainAfter(id uint64) (c chain, err error) {
 		return c, err
 	}
 	defer s.genMu.RUnlock()
-	from, err := lastAnchor(gen.db, id)
-	// The first blocks have no anchor, and their chain starts at zero.
-	if err == nil && from > 0 {
-		_, err = getKey(gen.db, anchorKey(from), func(value []byte) (int, error) { return copy(c[:], value), nil })
-	}
-	if err == nil {
-		blocks := &pebble.IterOptions{LowerBound: blockKey(from), UpperBound: blockKey(id + 1)}
-		c, err = iterate(gen.db, blocks, c.with)
-	}
+	c, err = gen.readChain(id)
 	// Retention may have deleted the anchor or the blocks during these reads. It sets floor before that.
 	if id < gen.floor.Load() {
 		return c, errRemoved
 	}
 	return c, readError(err)
+}
+
+// readChain computes the chain after an event from the last anchor and the blocks that follow it.
+func (g *generation) readChain(id uint64) (c chain, err error) {
+	from, err := lastAnchor(g.db, id)
+	if err != nil {
+		return c, err
+	}
+	// The first blocks have no anchor, and their chain starts at zero.
+	if from > 0 {
+		_, err := getKey(g.db, anchorKey(from), func(value []byte) (int, error) { return copy(c[:], value), nil })
+		if err != nil {
+			return c, err
+		}
+	}
+	blocks := &pebble.IterOptions{LowerBound: blockKey(from), UpperBound: blockKey(id + 1)}
+	return iterate(g.db, blocks, c.with)
 }
 
 // with returns the chain after all blocks of an iterator.

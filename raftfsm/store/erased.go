@@ -131,20 +131,26 @@ func readErased(it *pebble.Iterator) (s ErasedSet, err error) {
 			return s, fmt.Errorf("%w: entry %x of an erased event", oncelog.ErrCorrupt, it.Key())
 		}
 		e := ErasedEvent{ID: binary.BigEndian.Uint64(it.Key()[1:]), Topic: binary.BigEndian.Uint32(value)}
-		s.events, s.hash = append(s.events, e), s.hash+e.hash()
+		s.events = append(s.events, e)
+		s.hash += e.hash()
 	}
 	return s, it.Error()
 }
 
 // erase records an erasure, and queues its purge.
 func (t *txn) erase(e *PurgeRequest) error {
-	t.erased, t.purge, t.applied.extended = e.After, e.Index, true
+	t.erased = e.After
+	t.purge = e.Index
+	t.applied.extended = true
 	for _, event := range e.added {
 		if err := t.batch.Set(event.key(), event.value(), nil); err != nil {
 			return err
 		}
 	}
-	return cmp.Or(t.addScope(e.Index, e.Scope), queuePurge(t.batch, e))
+	if err := t.addScope(e.Index, e.Scope); err != nil {
+		return err
+	}
+	return queuePurge(t.batch, e)
 }
 
 // noteRetry notices a batch that repeats an erased event, or has a hold with its key. The store keeps

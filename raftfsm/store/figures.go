@@ -60,7 +60,8 @@ func (o *Outcome) Figures(limits []meter.Limit) iter.Seq2[meter.Limit, Figures] 
 		rest := o.Totals
 		for _, limit := range limits {
 			var part string
-			if part, rest, _ = strings.Cut(rest, ","); part != "" && !yield(limit, decodeFigures(part, limit)) {
+			part, rest, _ = strings.Cut(rest, ",")
+			if part != "" && !yield(limit, decodeFigures(part, limit)) {
 				return
 			}
 		}

@@ -95,7 +95,8 @@ func (t *txn) decideHolds(events []stagedEvent, step *Step) []Outcome {
 	t.applied.holds.used = true
 	outcomes, batchLimits := make([]Outcome, len(events)), step.Limits
 	for i, e := range events {
-		v, limits := &t.slots[e.slot], t.nextLimits(&batchLimits)
+		v := &t.slots[e.slot]
+		limits := t.nextLimits(&batchLimits)
 		switch holder, ttl := step.Holds.At(i); {
 		case v.id != 0: // a key that has an outcome can't have a hold
 			outcomes[i] = t.repeat(v.stored, e.record, limits)
@@ -125,7 +126,8 @@ func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, no
 	}
 	ledger, key := &t.meters.holds, t.holdKey(e)
 	exists := func(number uint32) bool { return t.meters.find(number) != nil }
-	if o.Refusal.Reason, o.Refusal.Meter = ledger.Place(key, &request, exists); o.Refusal.Reason == meter.OtherHolder {
+	o.Refusal.Reason, o.Refusal.Meter = ledger.Place(key, &request, exists)
+	if o.Refusal.Reason == meter.OtherHolder {
 		// The hold may be due, but still wait for its turn to expire. Like its TTL, the rest fits 32 bits.
 		o.HeldMillis = uint32(max(ledger.Deadline(key), now) - now)
 		o.ID = uint64(o.HeldMillis)
@@ -159,8 +161,9 @@ func (t *txn) holdKey(e stagedEvent) meter.HoldKey {
 	topic, cached := t.meters.topicHashes[e.topic]
 	if !cached {
 		hash := sha256.Sum256(e.record.topic())
+		topic = [8]byte(hash[:])
 		// All topics that don't exist yet share noTopic, so caching one's hash would give it to the others.
-		if topic = [8]byte(hash[:]); e.topic != noTopic {
+		if e.topic != noTopic {
 			t.meters.topicHashes[e.topic] = topic
 		}
 	}

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // holding returns a step in which each customer holds 4 of 12 at a time. A ttl of 0 releases the holds.
@@ -162,4 +164,26 @@ func TestOnlyTheFirstEventOfAnOpenHoldSettlesIt(t *testing.T) {
 		require.Equal(t, []bool{true, true, false, false, false, false, false}, settles)
 		s.metering = metering{} // as after a start
 	}
+}
+
+func TestAVisitorsErrorEndsTheReadOfHolds(t *testing.T) {
+	t.Parallel()
+	s, m := openStore(t, vfs.NewMem()), newMeter(t, 1)
+	play(t, s, changing(MeterChange{Create: m}))
+	play(t, s, spending("usage", "a", 0, "acme"))
+	play(t, s, holding("usage", "b", 0, 100, "acme"))
+	all, err := m.Plan.Select(&oncelog.MeterQuery{})
+	require.NoError(t, err)
+	heldSums := func(rowErr error) (visited int) {
+		_, _, err := s.ReadRowsAndHolds(t.Context(), m, &all,
+			func(int64, query.Group, meter.Row) error { return rowErr },
+			func(int64, query.Group, query.Amount) error {
+				visited++
+				return nil
+			})
+		require.ErrorIs(t, err, rowErr)
+		return visited
+	}
+	require.Equal(t, 1, heldSums(nil))
+	require.Zero(t, heldSums(errors.New("no memory is left")))
 }

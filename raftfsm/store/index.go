@@ -126,7 +126,9 @@ func (x *fieldIndex) read(f *indexFile, use func(vfs.File) error) (ok bool) {
 		return false // too many files are open, which says nothing about this one
 	}
 	if err == nil {
-		err = cmp.Or(use(file), file.Close())
+		useErr := use(file)
+		closeErr := file.Close()
+		err = cmp.Or(useErr, closeErr)
 	}
 	// A file that is no longer in use was deleted on purpose.
 	if err != nil && x.drop(f) {
@@ -177,7 +179,9 @@ func (x *fieldIndex) sweep() error {
 	names, err := x.list()
 	for _, name := range names {
 		if !used[name] {
-			err = cmp.Or(err, x.store.fs.RemoveAll(x.store.fs.PathJoin(x.dir, name)))
+			// A file that can't be deleted must not keep the others on disk.
+			removeErr := x.store.fs.RemoveAll(x.store.fs.PathJoin(x.dir, name))
+			err = cmp.Or(err, removeErr)
 		}
 	}
 	return err

@@ -134,7 +134,8 @@ func (x *fieldIndex) build(ctx context.Context, pace Pace, first, last uint64) e
 	}
 	covered := first - 1
 	if old := x.file(first); old != nil && x.read(old, func(file vfs.File) error { return b.load(file, old) }) {
-		if covered = old.Last; !old.isBuiltFrom(h) {
+		covered = old.Last
+		if !old.isBuiltFrom(h) {
 			b.Live = unknownLive
 		}
 	}
@@ -153,15 +154,19 @@ func (x *fieldIndex) build(ctx context.Context, pace Pace, first, last uint64) e
 func (b *indexBuilder) load(file io.Reader, old *indexFile) error {
 	content := make([]byte, old.Size)
 	_, err := io.ReadFull(file, content)
+	if err != nil {
+		return err
+	}
 	r := newIndexReader(bytes.NewReader(content), &old.indexHeader)
 	var table indexTable
-	for bucket := 0; bucket < indexBuckets && err == nil; bucket++ {
+	for bucket := range indexBuckets {
 		table[bucket], err = r.bucket(bucket)
+		if err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		b.table, b.Least, b.Greatest = table, old.Least, old.Greatest
-	}
-	return err
+	b.table, b.Least, b.Greatest = table, old.Least, old.Greatest
+	return nil
 }
 
 // scan adds the events after an id.
@@ -177,13 +182,16 @@ func (b *indexBuilder) scan(ctx context.Context, s *Store, pace Pace, after uint
 	b.worker = scan.NewWorker(b)
 	defer b.worker.Close()
 	b.worker.onErased = b.addTime
-	for more := true; more && err == nil; {
+	for more := true; more; {
 		err = pace(ctx, func() (err error) {
 			more, err = b.worker.Step()
 			return err
 		})
+		if err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // save writes a file, and starts to use it. It doesn't sync the file: the checksums reveal what a power loss
@@ -210,7 +218,8 @@ func (x *fieldIndex) save(b *indexBuilder) error {
 		x.files[f.First] = f
 		x.mu.Unlock()
 	}
-	return cmp.Or(err, x.sweep())
+	sweepErr := x.sweep() // this also deletes what a failed write has left
+	return cmp.Or(err, sweepErr)
 }
 
 func (x *fieldIndex) write(path string, content []byte) error {
@@ -222,5 +231,6 @@ func (x *fieldIndex) write(path string, content []byte) error {
 		return err
 	}
 	_, err = file.Write(content)
-	return cmp.Or(err, file.Close())
+	closeErr := file.Close()
+	return cmp.Or(err, closeErr)
 }

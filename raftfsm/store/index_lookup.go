@@ -183,7 +183,8 @@ func (c *indexCursor) candidatesIn(x *fieldIndex, f *indexFile) (common candidat
 func (c *indexCursor) skip(id, lo, hi uint64, descending bool) uint64 {
 	for end := c.lookups + stepLookups; lo <= id && id <= hi && c.lookups < end; {
 		s := c.at(id)
-		if id = s.seek(id, descending); s.has(id) {
+		id = s.seek(id, descending)
+		if s.has(id) {
 			break
 		}
 	}
@@ -197,7 +198,7 @@ func (c *indexCursor) coversNearlyAll(ctx context.Context, pace Pace, lo, hi uin
 		return false, nil
 	}
 	unknown, few := uint64(0), c.store.opts.indexFileIDs/8
-	for covers = true; covers && lo <= hi && err == nil; {
+	for covers = true; covers && lo <= hi; {
 		err = pace(ctx, func() error {
 			for end := c.lookups + stepLookups; covers && lo <= hi && c.lookups < end; lo = c.current.last + 1 {
 				if s := c.at(lo); !s.isIndexed {
@@ -207,6 +208,9 @@ func (c *indexCursor) coversNearlyAll(ctx context.Context, pace Pace, lo, hi uin
 			}
 			return nil
 		})
+		if err != nil {
+			return false, err
+		}
 	}
-	return covers, err
+	return covers, nil
 }

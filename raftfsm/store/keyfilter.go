@@ -56,14 +56,15 @@ const fillPause = 1 << 12
 // fill adds the dedup keys and the rows of all tables. Commits add whatever is stored in the meantime
 // and afterwards.
 func (f *keyFilter) fill(ctx context.Context, db *pebble.DB) error {
-	err := f.addAll(ctx, db, kindDedup, parseDedupKey)
-	if err == nil {
-		err = f.addAll(ctx, db, kindRow, func(key []byte) (dedupKey, error) { return idOfRow(key).filterKey(), nil })
+	if err := f.addAll(ctx, db, kindDedup, parseDedupKey); err != nil {
+		return err
 	}
-	if err == nil {
-		f.complete.Store(true)
+	keyOfRow := func(key []byte) (dedupKey, error) { return idOfRow(key).filterKey(), nil }
+	if err := f.addAll(ctx, db, kindRow, keyOfRow); err != nil {
+		return err
 	}
-	return err
+	f.complete.Store(true)
+	return nil
 }
 
 // addAll adds the keys of one kind.
@@ -79,7 +80,8 @@ func (f *keyFilter) addAll(ctx context.Context, db *pebble.DB, kind byte, parse 
 				return struct{}{}, err
 			}
 			f.add(k)
-			if n++; n%fillPause == 0 && ctx.Err() != nil {
+			n++
+			if n%fillPause == 0 && ctx.Err() != nil {
 				return struct{}{}, context.Cause(ctx)
 			}
 		}

@@ -52,14 +52,17 @@ func commitLedger(l *meter.Ledger, batch *pebble.Batch) (added uint64, err error
 	var key, value []byte
 	changes := l.ChangedHolds()
 	for i, c := range changes {
-		key, value = c.AppendKey(append(key[:0], kindHold)), append(value[:0], c.Value...)
+		key = c.AppendKey(append(key[:0], kindHold))
+		value = append(value[:0], c.Value...)
 		switch {
 		case !c.Removed:
-			added, err = added+hashEntry(key, value), batch.Set(key, value, nil)
+			added += hashEntry(key, value)
+			err = batch.Set(key, value, nil)
 		case i+1 < len(changes) && changes[i+1].Replaces(&c): // the next Set overwrites the key
 			added -= hashEntry(key, value)
 		default:
-			added, err = added-hashEntry(key, value), batch.Delete(key, nil)
+			added -= hashEntry(key, value)
+			err = batch.Delete(key, nil)
 		}
 		if err != nil {
 			return 0, err
@@ -75,7 +78,8 @@ func commitLedger(l *meter.Ledger, batch *pebble.Batch) (added uint64, err error
 		}
 		if c.After.Exceeds(query.Amount{}) {
 			value = c.After.AppendTo(value[:0])
-			added, err = added+hashEntry(key, value), batch.Set(key, value, nil)
+			added += hashEntry(key, value)
+			err = batch.Set(key, value, nil)
 		} else if c.Before.Exceeds(query.Amount{}) {
 			err = batch.Delete(key, nil)
 		}
@@ -98,7 +102,8 @@ func (t *txn) forgetHeld(rows meter.Prefix) error {
 	isHeld, err := iterate(t.gen.db, bounds, func(it *pebble.Iterator) (bool, error) { return it.First(), nil })
 	prefix := string(rows)
 	for c := range ledger.ChangedRows() { // the database lacks this transaction's holds
-		if isHeld = isHeld || strings.HasPrefix(c.Row, prefix); isHeld {
+		if isHeld || strings.HasPrefix(c.Row, prefix) {
+			isHeld = true
 			break
 		}
 	}
@@ -121,12 +126,15 @@ func readLedger(db pebble.Reader, state *holdsState) (meter.Ledger, error) {
 		return l, err
 	}
 	sums, err := loadKeys(db, kindHeld, l.LoadHeld)
+	if err != nil {
+		return l, err
+	}
 	// Decisions only consult the ledger from now on, so a lost hold would let this node admit events that the
 	// others refuse.
-	if err == nil && holds+sums != state.hash {
-		err = errHolds
+	if holds+sums != state.hash {
+		return l, errHolds
 	}
-	return l, err
+	return l, nil
 }
 
 // loadKeys calls load for each key of a kind, without its first byte. It returns the sum of their hashes.
@@ -134,10 +142,10 @@ func loadKeys(db pebble.Reader, kind byte, load func(key, value []byte) error) (
 	return iterate(db, keysOf(kind), func(it *pebble.Iterator) (hash uint64, err error) {
 		for ok := it.First(); ok; ok = it.Next() {
 			value, err := it.ValueAndErr()
-			if err == nil {
-				err = load(it.Key()[1:], value)
-			}
 			if err != nil {
+				return 0, err
+			}
+			if err := load(it.Key()[1:], value); err != nil {
 				return 0, err
 			}
 			hash += hashEntry(it.Key(), value)

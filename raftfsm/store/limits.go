@@ -38,7 +38,8 @@ func (t *txn) nextLimits(batch *meter.Limits) []meter.Limit {
 	if err != nil {
 		t.err = err
 	}
-	t.meters.limits, *batch = limits, rest
+	t.meters.limits = limits
+	*batch = rest
 	return limits
 }
 
@@ -55,7 +56,8 @@ func (t *txn) measure(r rawRecord) {
 }
 
 func (t *txn) read(m *liveMeter, e *query.Event) {
-	m.takes, m.row = m.Topics.Match(string(e.Topic)) && m.gauge.Read(e, &m.reading), nil
+	m.takes = m.Topics.Match(string(e.Topic)) && m.gauge.Read(e, &m.reading)
+	m.row = nil
 	if m.takes && m.reading.Overlong == query.NoField {
 		m.row = t.meters.rows.open(m.Meter, &m.reading)
 	}

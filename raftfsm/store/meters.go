@@ -134,7 +134,8 @@ func (t *txn) createMeter(m *meter.Meter) error {
 			live.Unseen += topic.count
 		}
 	}
-	if live.Earlier = t.applied.Unique; live.Unseen == 0 {
+	live.Earlier = t.applied.Unique
+	if live.Unseen == 0 {
 		live.Cursor = live.Earlier // there is nothing to count, so it's ready immediately
 	}
 	if m.Statements {
@@ -188,7 +189,8 @@ func (t *txn) writeMeters() error {
 		}
 		key, value := meterKey(metaCounts, m.Number), m.Counts.Encode()
 		t.applied.meters += hashEntry(key, value) - m.writtenHash()
-		m.written, m.isNew = m.Counts, false
+		m.written = m.Counts
+		m.isNew = false
 		if err := t.batch.Set(key, value, nil); err != nil {
 			return err
 		}
@@ -227,15 +229,21 @@ func readMeters(it *pebble.Iterator) (all []meter.State, err error) {
 		}
 		all = append(all, meter.State{Meter: m})
 	}
-	// The counts are read in a second pass, because seeking them would lose the place among the definitions.
-	err = it.Error()
-	for i := 0; i < len(all) && err == nil; i++ {
-		var found bool
-		if all[i].Counts, found, err = readCounts(it, all[i].Number); err == nil && !found {
-			err = fmt.Errorf("%w: the counts of the meter %s are missing", oncelog.ErrCorrupt, all[i].Name)
-		}
+	if err := it.Error(); err != nil {
+		return nil, err
 	}
-	return all, err
+	// The counts are read in a second pass, because seeking them would lose the place among the definitions.
+	for i := range all {
+		counts, found, err := readCounts(it, all[i].Number)
+		if err != nil {
+			return nil, err
+		}
+		if !found {
+			return nil, fmt.Errorf("%w: the counts of the meter %s are missing", oncelog.ErrCorrupt, all[i].Name)
+		}
+		all[i].Counts = counts
+	}
+	return all, nil
 }
 
 func readCounts(it *pebble.Iterator, number uint32) (c meter.Counts, found bool, err error) {

@@ -89,10 +89,11 @@ func (r *reader) newest(id uint64) (block, error) {
 	}
 	// Pebble's memory is only valid until Close, but the block stays for later readers.
 	b, err := decodeBlock(n.first, slices.Clone(value))
-	if err = errors.Join(err, closer.Close()); err == nil {
-		n.content.Store(&b)
+	if err := errors.Join(err, closer.Close()); err != nil {
+		return b, err
 	}
-	return b, err
+	n.content.Store(&b)
+	return b, nil
 }
 
 // addNewest adds the next blocks to a scan if they are among the newest, and reports whether it has

@@ -91,14 +91,22 @@ func (c *ParallelScan) Erased() uint64 { return c.erased.Load() }
 func (s *Store) NewParallelScan(ctx context.Context, q oncelog.Query, pace Pace) (*ParallelScan, error) {
 	c := new(ParallelScan)
 	index, err := c.begin(s, q)
-	if err == nil && index != nil {
+	if err != nil {
+		return c, err
+	}
+	if index != nil {
 		// Reading the topic or time index takes longer with every event of other customers.
-		var isEnough bool
-		if isEnough, err = c.values.coversNearlyAll(ctx, pace, c.plan.lo, c.plan.hi); err == nil && !isEnough {
-			err = c.beginWithIndex(ctx, s, q, pace)
+		isEnough, err := c.values.coversNearlyAll(ctx, pace, c.plan.lo, c.plan.hi)
+		if err != nil {
+			return c, err
+		}
+		if !isEnough {
+			if err := c.beginWithIndex(ctx, s, q, pace); err != nil {
+				return c, err
+			}
 		}
 	}
-	if err == nil && c.plan.hi >= c.plan.lo+cachedIDs {
+	if c.plan.hi >= c.plan.lo+cachedIDs {
 		c.tables, err = s.blockTables(c.plan.lo, c.plan.hi)
 	}
 	return c, err
@@ -115,9 +123,10 @@ func (c *ParallelScan) beginWithIndex(ctx context.Context, s *Store, q oncelog.Q
 		return context.Cause(ctx)
 	}
 	index, err := c.begin(s, q)
-	if err == nil && index != nil {
-		c.wanted, err = index.findAll(ctx, pace)
+	if err != nil || index == nil {
+		return err
 	}
+	c.wanted, err = index.findAll(ctx, pace)
 	return err
 }
 
@@ -391,10 +400,12 @@ func (k *ScanWorker) lastSkipped(r rawRecord) uint64 {
 	}
 	k.topic = append(k.topic[:0], r.topic()...)
 	var known bool
-	if k.through, known = k.skipThrough[string(k.topic)]; known {
+	k.through, known = k.skipThrough[string(k.topic)]
+	if known {
 		return k.through
 	}
-	if k.through = math.MaxUint64; k.scan.plan.matchTopic(r) {
+	k.through = math.MaxUint64
+	if k.scan.plan.matchTopic(r) {
 		k.through = k.scan.plan.horizon.of(k.scan.plan.store.topicID(r))
 	}
 	if len(k.skipThrough) == manyTopics {

@@ -90,11 +90,14 @@ func (x *indexWalk) step() error {
 	_, err = iterate(gen.db, keysOf(x.kind), func(it *pebble.Iterator) (none struct{}, err error) {
 		return none, x.read(it)
 	})
+	if err != nil {
+		return err
+	}
 	// Entries may be missing if their blocks were deleted, or if a snapshot has replaced the index.
-	if err == nil && (gen.floor.Load() > x.plan.lo || s.rewrites.Load() != x.rewrites) {
+	if gen.floor.Load() > x.plan.lo || s.rewrites.Load() != x.rewrites {
 		return errOvertaken
 	}
-	return err
+	return nil
 }
 
 // read reads the entries of one step.
@@ -102,7 +105,8 @@ func (x *indexWalk) read(it *pebble.Iterator) error {
 	for cost := 0; len(x.left) > 0 && cost < stepEntries; cost += seekCost {
 		keys := &x.left[0]
 		for ok := it.SeekGE(keys.Start); ok && bytes.Compare(it.Key(), keys.End) < 0; ok = it.Next() {
-			if cost++; cost > stepEntries {
+			cost++
+			if cost > stepEntries {
 				// The next step has a new iterator, and this one's key doesn't outlive it.
 				keys.Start = slices.Clone(it.Key())
 				return nil
@@ -111,8 +115,9 @@ func (x *indexWalk) read(it *pebble.Iterator) error {
 			if err != nil {
 				return err
 			}
+			x.entries++
 			// The time index isn't sorted by id, so it also yields blocks for which the set has no bits.
-			if x.entries++; x.plan.lo <= e.first && e.first <= x.plan.hi && e.overlaps(x.plan.times) {
+			if x.plan.lo <= e.first && e.first <= x.plan.hi && e.overlaps(x.plan.times) {
 				x.found.add(e.first)
 			}
 		}

@@ -128,9 +128,11 @@ func (r *tableReader) open(path string) {
 	}
 	r.file = bufferedFile{File: file, buffer: r.file.buffer[:0]}
 	readable, err := sstable.NewSimpleReadable(&r.file)
-	if err == nil {
-		r.reader, err = sstable.NewReader(context.Background(), readable, tableOptions)
+	if err != nil {
+		_ = file.Close()
+		return
 	}
+	r.reader, err = sstable.NewReader(context.Background(), readable, tableOptions)
 	if err != nil {
 		_ = file.Close()
 		return
@@ -144,9 +146,10 @@ func (r *tableReader) open(path string) {
 		Env:                  sstable.ReadEnv{Block: sstblock.ReadEnv{BufferPool: &r.buffers}},
 		ReaderProvider:       sstable.MakeTrivialReaderProvider(r.reader),
 	})
-	if err == nil {
-		r.it = it
+	if err != nil {
+		return
 	}
+	r.it = it
 }
 
 // tableOptions are enough to read a table without its filter.

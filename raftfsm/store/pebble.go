@@ -316,11 +316,12 @@ func (s *Store) inspect(dir string) (summary, error) {
 // generation.
 func (s *Store) retain() (*generation, error) {
 	gen, err := s.borrow()
-	if err == nil {
-		gen.refs.Add(1)
-		s.genMu.RUnlock()
+	if err != nil {
+		return nil, err
 	}
-	return gen, err
+	gen.refs.Add(1)
+	s.genMu.RUnlock()
+	return gen, nil
 }
 
 // borrow returns the live generation with genMu locked for reading. The caller must unlock genMu.

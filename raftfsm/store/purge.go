@@ -151,11 +151,11 @@ func (c *copies) add(dir string, purged uint64) {
 
 // remove removes a directory.
 func (c *copies) remove(fs vfs.FS, dir string) error {
-	err := fs.RemoveAll(dir)
-	if err == nil {
-		c.forget(dir)
+	if err := fs.RemoveAll(dir); err != nil {
+		return err
 	}
-	return err
+	c.forget(dir)
+	return nil
 }
 
 // forget records that a directory is gone.
@@ -251,14 +251,14 @@ func (p *purge) next(from uint64) uint64 {
 func (p *purge) blankBlocks(ctx context.Context) error {
 	for id := p.next(1); id != 0; id = p.next(id) {
 		ranges, end, err := p.blankSome(id)
-		if err == nil {
-			err = p.merge(ctx, ranges...)
-		}
-		if err == nil {
-			// A large purge takes long, and the disk must not fill up in the meantime.
-			err = p.store.deleteBlocks(ctx, p.gen, p.store.currentHorizon())
-		}
 		if err != nil {
+			return err
+		}
+		if err := p.merge(ctx, ranges...); err != nil {
+			return err
+		}
+		// A large purge takes long, and the disk must not fill up in the meantime.
+		if err := p.store.deleteBlocks(ctx, p.gen, p.store.currentHorizon()); err != nil {
 			return err
 		}
 		id = end
@@ -283,10 +283,12 @@ func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err 
 		// A block that is already blank is merged too, because a crash may have come in between. No
 		// table has blocks of two spans, so a range per span leaves the tables between them alone.
 		if len(ranges) == 0 || b.first/tableIDs != span {
-			ranges, span = append(ranges, pebble.KeyRange{Start: blockKey(b.first)}), b.first/tableIDs
+			ranges = append(ranges, pebble.KeyRange{Start: blockKey(b.first)})
+			span = b.first / tableIDs
 		}
 		ranges[len(ranges)-1].End = append(blockKey(b.first), 0)
-		size, end = size+b.size(), b.last()+1
+		size += b.size()
+		end = b.last() + 1
 	}
 	return ranges, end, nil
 }
@@ -298,8 +300,10 @@ func (p *purge) blank(old block, it *pebble.Iterator) error {
 	records, changed := make([]rawRecord, old.len()), false
 	for i, r := range old.events() {
 		id := old.first + uint64(i)
-		if records[i] = r; !r.isBlank() && (p.horizon.erased.Has(id) || view.isRemoved(id, r)) {
-			records[i], changed = r.blank(), true
+		records[i] = r
+		if !r.isBlank() && (p.horizon.erased.Has(id) || view.isRemoved(id, r)) {
+			records[i] = r.blank()
+			changed = true
 		}
 	}
 	value, err := it.ValueAndErr()
@@ -324,17 +328,22 @@ func (p *purge) rewriteVirtualTables(ctx context.Context) error {
 			return nil
 		}
 		key := slices.Clone(tables[i].Smallest.UserKey) // Excise leaves tight bounds, so this key exists
-		value, err := getKey(p.gen.db, key, func(value []byte) ([]byte, error) { return slices.Clone(value), nil })
-		if err == nil {
-			err = p.gen.db.Set(key, value, pebble.NoSync)
-		}
-		if err == nil {
-			err = p.merge(ctx, pebble.KeyRange{Start: key, End: slices.Concat(key, []byte{0})})
-		}
-		if err != nil {
+		if err := p.rewriteKey(ctx, key); err != nil {
 			return fmt.Errorf("table %s: %w", tables[i].FileNum, err)
 		}
 	}
+}
+
+// rewriteKey writes a key's value again, and merges the tables that contain the key.
+func (p *purge) rewriteKey(ctx context.Context, key []byte) error {
+	value, err := getKey(p.gen.db, key, func(value []byte) ([]byte, error) { return slices.Clone(value), nil })
+	if err != nil {
+		return err
+	}
+	if err := p.gen.db.Set(key, value, pebble.NoSync); err != nil {
+		return err
+	}
+	return p.merge(ctx, pebble.KeyRange{Start: key, End: slices.Concat(key, []byte{0})})
 }
 
 func (p *purge) mergeMetadata(ctx context.Context) error {
@@ -390,7 +399,8 @@ func isMerged(levels [][]pebble.SSTableInfo, keys pebble.KeyRange, through pebbl
 			if !overlaps(&t.TableInfo, keys) || t.SmallestSeqNum > through {
 				continue
 			}
-			if places++; level > 0 {
+			places++
+			if level > 0 {
 				break // below L0, the tables of a level don't overlap
 			}
 		}
@@ -433,7 +443,8 @@ func (p *purge) awaitOldFiles(ctx context.Context) error {
 			delete(unused, t.BackingSSTNum.String()+".sst")
 		}
 		// A table that is still being written also looks unused, until it becomes live.
-		if old = slices.DeleteFunc(old, func(name string) bool { return !unused[name] }); len(old) == 0 {
+		old = slices.DeleteFunc(old, func(name string) bool { return !unused[name] })
+		if len(old) == 0 {
 			// Until the directory is synced, a power loss can bring the deleted files back.
 			return syncDir(fs, p.gen.dir)
 		}

@@ -111,15 +111,17 @@ func (s *Store) read(
 		// readChunk has unlocked genMu, so a slow caller delays neither Swap nor Close.
 		for i := range c.found {
 			r := c.found[i].event()
-			if left--; !visit(r) || left == 0 {
+			left--
+			if !visit(r) || left == 0 {
 				// The chunk may have read further, but continuing from there would skip events that visit
 				// never got.
 				return r.ID, nil
 			}
 		}
+		p.reached = c.reached
 		// The first block may end before the query begins, which isn't progress. The last one may reach
 		// beyond hi, where no event was examined.
-		if p.reached = c.reached; p.reached > q.After {
+		if p.reached > q.After {
 			examined.ID = min(p.reached, p.hi)
 		}
 		if last := min(c.reached, p.hi); last > reached { // else the block ends before the query begins
@@ -196,7 +198,8 @@ func (c *chunk) visit(b block) (enough bool) {
 	}
 	var places []int
 	for i := range c.plan.matches(b) {
-		if places = append(places, i); len(c.found)+len(places) == c.limit {
+		places = append(places, i)
+		if len(c.found)+len(places) == c.limit {
 			break
 		}
 	}
@@ -211,7 +214,8 @@ func (c *chunk) visit(b block) (enough bool) {
 		if !copyAll {
 			f.raw = slices.Clone(f.raw)
 		}
-		c.found, c.keptBytes = append(c.found, f), c.keptBytes+len(f.raw)
+		c.found = append(c.found, f)
+		c.keptBytes += len(f.raw)
 	}
 	switch {
 	case len(c.found) == c.limit:

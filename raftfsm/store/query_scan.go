@@ -171,10 +171,15 @@ func (x topicIndex) find(r *reader, sc *blockScan) error {
 		}
 	}
 	it, err := r.over(kindTopic)
-	for i := 0; i < len(x.topics) && err == nil; i++ {
-		err = x.findOne(it, x.topics[i], r.gen.floor.Load(), sc)
+	if err != nil {
+		return err
 	}
-	return err
+	for _, topic := range x.topics {
+		if err := x.findOne(it, topic, r.gen.floor.Load(), sc); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // findOne finds the blocks of one topic. Blocks below floor were deleted, but may still have
@@ -182,7 +187,8 @@ func (x topicIndex) find(r *reader, sc *blockScan) error {
 func (x topicIndex) findOne(it *pebble.Iterator, topic uint32, floor uint64, sc *blockScan) error {
 	ok, step := false, it.Next
 	if sc.descending {
-		ok, step = it.SeekLT(topicKey(topic, sc.at+1)), it.Prev
+		ok = it.SeekLT(topicKey(topic, sc.at+1))
+		step = it.Prev
 	} else {
 		ok = it.SeekGE(topicKey(topic, sc.at))
 	}
@@ -233,9 +239,11 @@ func (r *reader) read(blocks scan, visit func(block) (enough bool)) (err error) 
 
 // close frees the reader's resources. It returns err, or its own error if err is nil.
 func (r *reader) close(err error) error {
-	err = cmp.Or(err, r.free())
+	freeErr := r.free()
+	err = cmp.Or(err, freeErr)
 	if r.it != nil {
-		err = cmp.Or(err, r.it.Close())
+		closeErr := r.it.Close()
+		err = cmp.Or(err, closeErr)
 		r.it = nil
 	}
 	return readError(err)
@@ -244,7 +252,8 @@ func (r *reader) close(err error) error {
 // free releases the block that blockAt has returned last.
 func (r *reader) free() (err error) {
 	if r.value != nil {
-		err, r.value = r.value.Close(), nil
+		err = r.value.Close()
+		r.value = nil
 	}
 	return err
 }
@@ -290,17 +299,22 @@ func (r *reader) iterated(id uint64) (b block, err error) {
 			ok = it.Prev()
 		default:
 			// A block's key is its first id, so the event is in the last block that begins at or before it.
-			ok, sought = it.SeekLT(blockKey(id+1)), true
+			ok = it.SeekLT(blockKey(id + 1))
+			sought = true
 		}
 		if !ok {
 			r.first, r.last = 0, 0
-			return block{}, cmp.Or(it.Error(), r.gen.missing(id))
+			if err := it.Error(); err != nil {
+				return block{}, err
+			}
+			return block{}, r.gen.missing(id)
 		}
 		if b, err = currentBlock(it); err != nil {
 			return block{}, err
 		}
 		wasBeyond, isBeyond := r.first > id, b.first > id
-		if r.first, r.last = b.first, b.last(); b.has(id) {
+		r.first, r.last = b.first, b.last()
+		if b.has(id) {
 			return b, nil
 		}
 		// A seek finds the only block that can have the event. And if a step has crossed the event, the
@@ -322,13 +336,13 @@ func (r *reader) blockAt(first uint64) (b block, err error) {
 	}
 	value, closer, err := r.gen.db.Get(blockKey(first))
 	if errors.Is(err, pebble.ErrNotFound) {
-		err = r.gen.missing(first)
+		return block{}, r.gen.missing(first)
 	}
-	if err == nil {
-		r.value = closer
-		b, err = decodeBlock(first, value)
+	if err != nil {
+		return block{}, err
 	}
-	return b, err
+	r.value = closer
+	return decodeBlock(first, value)
 }
 
 // visitBlock calls visit with the block that contains the event.

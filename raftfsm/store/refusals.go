@@ -95,7 +95,8 @@ func (t *txn) addScope(index uint64, scope Scope) error {
 	s.Seen = index
 	list := slices.IndexFunc(s.FieldLists, func(fields []string) bool { return slices.Equal(fields, scope.Fields) })
 	if list < 0 && scope.Fields != nil && len(s.FieldLists) < maxFieldLists {
-		list, s.FieldLists = len(s.FieldLists), append(s.FieldLists, scope.Fields)
+		list = len(s.FieldLists)
+		s.FieldLists = append(s.FieldLists, scope.Fields)
 	}
 	switch {
 	case list >= 0:
@@ -112,13 +113,15 @@ func (t *txn) addScope(index uint64, scope Scope) error {
 }
 
 // noteRefusals records a step's new refusals, and notices a retry that requires a purge.
-func (t *txn) noteRefusals(step *Step, events []stagedEvent) (err error) {
+func (t *txn) noteRefusals(step *Step, events []stagedEvent) error {
 	s := &t.meters.scopes
 	// An earlier version has applied that purge without recording its scope, so assume the widest one.
 	if step.LastPurge > s.Seen {
-		err = t.addScope(step.LastPurge, Scope{All: true})
+		if err := t.addScope(step.LastPurge, Scope{All: true}); err != nil {
+			return err
+		}
 	}
-	for i := 0; i < len(events) && err == nil; i++ {
+	for i := range events {
 		v := &t.slots[events[i].slot]
 		if !v.isRefused() {
 			continue
@@ -129,16 +132,21 @@ func (t *txn) noteRefusals(step *Step, events []stagedEvent) (err error) {
 		switch {
 		case s.Last == 0: // any scope will come after this refusal, so there is no need for its index
 		case isFirst:
-			err = t.setIndex(refusalKey(v.key), step.Index)
+			if err := t.setIndex(refusalKey(v.key), step.Index); err != nil {
+				return err
+			}
 		// One covered retry marks the whole log entry, so its other events need no lookup.
 		case t.retried < step.Index:
-			var isCovered bool
-			if isCovered, err = t.isCovered(v.key, events[i].record); isCovered {
+			isCovered, err := t.isCovered(v.key, events[i].record)
+			if err != nil {
+				return err
+			}
+			if isCovered {
 				t.retried = step.Index
 			}
 		}
 	}
-	return err
+	return nil
 }
 
 // isCovered reports whether an erasure has covered an event since it was refused.

@@ -102,25 +102,34 @@ func (t *txn) noteRemovedTimes(cut *Trim, before *topic) (err error) {
 	complete, err := iterate(t.gen.db, &pebble.IterOptions{LowerBound: from, UpperBound: to},
 		func(it *pebble.Iterator) (complete bool, err error) {
 			ok := it.First()
-			for n := 0; ok && err == nil && n < trimEntries; ok, n = it.Next(), n+1 {
-				err = add(it.Value())
+			for n := 0; ok && n < trimEntries; n++ {
+				if err := add(it.Value()); err != nil {
+					return false, err
+				}
+				ok = it.Next()
 			}
-			return !ok, err
+			return !ok, nil
 		})
+	if err != nil {
+		return err
+	}
 	committed := t.store.applied.Unique
 	// An estimate stands in for the unread entries. It needs a block that is already in the database.
 	if !complete {
 		times = times.union(t.gen.timesBefore(min(cut.Last, committed)))
 	}
 	// A node that catches up can store and remove an event in the same transaction.
-	for r, more := t.batch.Reader(), cut.Last > committed; more && err == nil; {
+	for r, more := t.batch.Reader(), cut.Last > committed; more; {
 		var key, value []byte
-		if _, key, value, more, err = r.Next(); more && string(from) <= string(key) && string(key) < string(to) {
-			err = add(value)
+		_, key, value, more, err = r.Next()
+		if err != nil {
+			return err
 		}
-	}
-	if err != nil {
-		return err
+		if more && string(from) <= string(key) && string(key) < string(to) {
+			if err := add(value); err != nil {
+				return err
+			}
+		}
 	}
 	if t.removedTimes == nil {
 		t.removedTimes = make(map[uint32]span)

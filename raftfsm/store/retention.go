@@ -105,7 +105,9 @@ func (g *generation) planTrim(id uint32, t *topic, keep Keep) (cut Trim, err err
 				next = first
 				return none, nil
 			}
-			cut.Events, cut.Bytes, last = events, bytes, first
+			cut.Events = events
+			cut.Bytes = bytes
+			last = first
 		}
 		return none, nil
 	})
@@ -113,9 +115,11 @@ func (g *generation) planTrim(id uint32, t *topic, keep Keep) (cut Trim, err err
 		return cut, err
 	}
 	// A trim names exact events, but the index only knows their blocks.
-	if _, cut.Last, err = g.eventsOf(t.name, last); err == nil && next != 0 {
-		cut.First, _, err = g.eventsOf(t.name, next)
+	_, cut.Last, err = g.eventsOf(t.name, last)
+	if err != nil || next == 0 {
+		return cut, err
 	}
+	cut.First, _, err = g.eventsOf(t.name, next)
 	return cut, err
 }
 
@@ -143,16 +147,22 @@ func (s *Store) FirstSince(processedAt int64) (uint64, error) {
 	defer s.genMu.RUnlock()
 	r, hi := reader{gen: gen}, s.LastID()+1
 	_, err = r.over(kindBlock) // from here on, r sees all events below hi, whatever is deleted
+	if err != nil {
+		return 0, r.close(err)
+	}
 	lo := max(1, gen.floor.Load())
-	for lo < hi && err == nil {
-		var b block
-		if b, err = r.block(lo + (hi-lo)/2); b.processedAt >= processedAt {
+	for lo < hi {
+		b, err := r.block(lo + (hi-lo)/2)
+		if err != nil {
+			return 0, r.close(err)
+		}
+		if b.processedAt >= processedAt {
 			hi = b.first
 		} else {
 			lo = b.last() + 1
 		}
 	}
-	return lo, r.close(err)
+	return lo, r.close(nil)
 }
 
 // Removed describes the events that retention has removed from a topic. They are the topic's oldest
@@ -239,7 +249,8 @@ func newHorizon(topics []topic, unique uint64, erased ErasedSet) *horizon {
 		}
 		h.keptBytes += t.bytes - t.removed.Bytes
 	}
-	h.removed, h.missing = slices.Clip(h.removed), h.events
+	h.removed = slices.Clip(h.removed)
+	h.missing = h.events
 	for _, e := range erased.within(h.first, unique) {
 		// An event that is both erased and removed must only count once.
 		if e.ID > h.of(e.Topic) {
@@ -373,31 +384,44 @@ func (g *generation) prune() {
 // deleteRemoved deletes from the disk what is removed or erased, now and after each trim and
 // erasure. Each node does that at its own pace, because readers only depend on the horizon.
 func (s *Store) deleteRemoved(ctx context.Context, gen *generation) {
+	err := s.keepDeleting(ctx, gen)
+	// Close and Swap interrupt this work, which must not fail the store.
+	if err != nil && ctx.Err() == nil {
+		s.fail(fmt.Errorf("delete what retention has removed or what was erased: %w", readError(err)))
+	}
+}
+
+// keepDeleting does the work of deleteRemoved, until ctx ends or a step fails.
+func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
 	// The node may have stopped after it shrank blocks, but before it freed their old versions.
-	cleaned, err := uint64(0), gen.mergeShrunk(ctx)
+	if err := gen.mergeShrunk(ctx); err != nil {
+		return err
+	}
+	var cleaned uint64
 	for {
 		h := s.currentHorizon()
-		if err == nil {
-			err = s.deleteBlocks(ctx, gen, h)
+		if err := s.deleteBlocks(ctx, gen, h); err != nil {
+			return err
 		}
-		if err == nil {
-			err = s.purge(ctx, gen)
+		if err := s.purge(ctx, gen); err != nil {
+			return err
 		}
 		// Cleaning reads the whole indexes, so it waits until there is enough to gain: see cleanShare.
-		if since := h.removedBytes - cleaned; err == nil && since > 0 && since*cleanShare >= h.keptBytes {
+		if since := h.removedBytes - cleaned; since > 0 && since*cleanShare >= h.keptBytes {
 			cleaned = h.removedBytes
-			if err = cmp.Or(s.index.Load().clean(), cleanIndexes(ctx, gen, gen.floor.Load())); err == nil {
-				err = s.shrinkBlocks(ctx, gen, h)
+			if err := s.index.Load().clean(); err != nil {
+				return err
 			}
-		}
-		// Close and Swap interrupt this work, which must not fail the store.
-		if err != nil && ctx.Err() == nil {
-			s.fail(fmt.Errorf("delete what retention has removed or what was erased: %w", readError(err)))
-			return
+			if err := cleanIndexes(ctx, gen, gen.floor.Load()); err != nil {
+				return err
+			}
+			if err := s.shrinkBlocks(ctx, gen, h); err != nil {
+				return err
+			}
 		}
 		select {
 		case <-ctx.Done():
-			return
+			return nil
 		case <-gen.trimmed:
 		}
 	}
@@ -442,20 +466,24 @@ func cleanIndexes(ctx context.Context, gen *generation, first uint64) error {
 	defer func() { _ = b.Close() }()
 	for _, kind := range []byte{kindTopic, kindTime} {
 		_, err := iterate(gen.db, keysOf(kind), func(it *pebble.Iterator) (none struct{}, err error) {
-			for ok := it.First(); ok && err == nil && ctx.Err() == nil; ok = it.Next() {
+			for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
 				key := it.Key()
 				if len(key) < 8 {
 					return none, fmt.Errorf("%w: key %x of an index", oncelog.ErrCorrupt, key)
 				}
 				if binary.BigEndian.Uint64(key[len(key)-8:]) < first { // both kinds of keys end with the block
-					err = b.Delete(key, nil)
+					if err := b.Delete(key, nil); err != nil {
+						return none, err
+					}
 				}
-				if err == nil && b.Count() == pruneBatch {
-					err = gen.db.Apply(b, pebble.NoSync)
+				if b.Count() == pruneBatch {
+					if err := gen.db.Apply(b, pebble.NoSync); err != nil {
+						return none, err
+					}
 					b.Reset()
 				}
 			}
-			return none, err
+			return none, nil
 		})
 		if err != nil {
 			return err
@@ -497,17 +525,18 @@ func (s *Store) shrinkBlocks(ctx context.Context, gen *generation, h *horizon) e
 		}
 		for from, end := n*shrinkSpan, last*shrinkSpan; from < end; {
 			next, err := s.shrinkSome(ctx, gen, h, from, end)
-			if err == nil {
-				err = gen.mergeShrunk(ctx)
-			}
-			if err == nil {
-				// Long searches may delay this loop, and the disk must not fill up in the meantime.
-				err = s.deleteBlocks(ctx, gen, s.currentHorizon())
-			}
-			if err == nil {
-				err = s.purge(ctx, gen) // someone may be waiting for it
-			}
 			if err != nil {
+				return err
+			}
+			if err := gen.mergeShrunk(ctx); err != nil {
+				return err
+			}
+			// Long searches may delay this loop, and the disk must not fill up in the meantime.
+			if err := s.deleteBlocks(ctx, gen, s.currentHorizon()); err != nil {
+				return err
+			}
+			// Someone may be waiting for a purge.
+			if err := s.purge(ctx, gen); err != nil {
 				return err
 			}
 			from = next
@@ -602,8 +631,9 @@ func (s *Store) shrinkSome(
 			if err != nil {
 				return end, err
 			}
+			read += old.size()
 			// Stopping at from itself would make the caller repeat this call forever.
-			if read += old.size(); read > shrinkBytes && old.first > from {
+			if read > shrinkBytes && old.first > from {
 				return old.first, gen.db.Apply(b, pebble.NoSync)
 			}
 			if err := p.shrink(b, old, it); err != nil {

@@ -2,7 +2,6 @@ package store
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -174,10 +173,13 @@ func (t *txn) loadRowsOf(events []stagedEvent) error {
 // loadRow adds the database's value to a row, unless that is done.
 func (t *txn) loadRow(row *openRow) error {
 	rows := &t.meters.rows
-	wasLoaded := row.isLoaded
+	if row.isLoaded {
+		return nil
+	}
+	row.isLoaded = true
 	// The database still shows a row that this transaction has deleted. Loading it would bring its total
 	// back.
-	if row.isLoaded = true; wasLoaded || rows.isDeleted(row.key) {
+	if rows.isDeleted(row.key) {
 		return nil
 	}
 	value, found := t.store.rowCache.appendRow(rows.value[:0], row)
@@ -187,7 +189,8 @@ func (t *txn) loadRow(row *openRow) error {
 		rows.value = value
 	} else {
 		var err error
-		if value, err = t.readRow(row); value == nil {
+		value, err = t.readRow(row)
+		if value == nil {
 			return err
 		}
 	}
@@ -195,7 +198,9 @@ func (t *txn) loadRow(row *openRow) error {
 	if err != nil {
 		return err
 	}
-	row.Count, row.Total, row.hash = row.Count+before.Count, row.Total.Plus(before.Total), hashEntry(row.key, value)
+	row.Count += before.Count
+	row.Total = row.Total.Plus(before.Total)
+	row.hash = hashEntry(row.key, value)
 	if found || row.changed { // it's cached already, or writeRows caches its new value
 		return nil
 	}
@@ -254,17 +259,22 @@ func (t *txn) writeRows() error {
 		if number := meter.Prefix(row.key[1:]).Meter(); m == nil || m.Number != number {
 			m = t.meters.find(number)
 		}
-		if rows.value = rows.value[:0]; row.balance != nil {
+		rows.value = rows.value[:0]
+		if row.balance != nil {
 			added, err := row.balance.writeArchived(t.batch, row.key)
 			if err != nil {
 				return err
 			}
-			m.RowsHash, rows.value = m.RowsHash+added, row.balance.appendValue(rows.value)
+			m.RowsHash += added
+			rows.value = row.balance.appendValue(rows.value)
 		}
 		rows.value = row.AppendValue(rows.value, row.group)
 		m.RowsHash += hashEntry(row.key, rows.value) - row.hash
+		if err := t.batch.Set(row.key, rows.value, nil); err != nil {
+			return err
+		}
 		// If the commit fails, the cache is cleared before its next use.
-		if err := cmp.Or(t.batch.Set(row.key, rows.value, nil), s.rowCache.putRow(row, rows.value)); err != nil {
+		if err := s.rowCache.putRow(row, rows.value); err != nil {
 			return err
 		}
 	}

@@ -616,12 +616,13 @@ func (s *Store) openReceived(i *Incoming, number uint64) (*generation, summary, 
 		return nil, summary{}, err
 	}
 	gen, sum, err := s.openGeneration(number, i.position)
+	if err != nil {
+		return nil, summary{}, errors.Join(err, s.fs.RemoveAll(dir))
+	}
 	// openGeneration only rejects an earlier position, but Raft continues from exactly this one.
-	if err == nil && sum.applied.position != i.position {
+	if sum.applied.position != i.position {
 		err = fmt.Errorf("%w: %s has changed since it was received", oncelog.ErrCorrupt, dir)
 		err = errors.Join(err, s.closeDB(gen.db))
-	}
-	if err != nil {
 		return nil, summary{}, errors.Join(err, s.fs.RemoveAll(dir))
 	}
 	return gen, sum, nil
@@ -737,13 +738,13 @@ func OpenArchive(r io.ReaderAt, from, to int64, o Options) (_ *Checkpoint, err e
 	}
 	o.FS = fs
 	c := &Checkpoint{fs: fs, dir: archiveDir, copies: new(copies)}
-	if err = c.listFiles(); err == nil {
-		err = c.open(newStore(archiveDir, o))
+	if err := c.listFiles(); err != nil {
+		return nil, errors.Join(err, c.Close())
 	}
-	if err == nil {
-		_, err = verifyDatabase(c.db, false)
+	if err := c.open(newStore(archiveDir, o)); err != nil {
+		return nil, errors.Join(err, c.Close())
 	}
-	if err != nil {
+	if _, err := verifyDatabase(c.db, false); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil

@@ -109,7 +109,8 @@ func Open(dir string, o Options) (*Store, error) {
 			return nil, fmt.Errorf("%w: index: %w", errOption, err)
 		}
 	}
-	s.cache, s.searches = newCache(o), make(chan struct{}, searchTurns)
+	s.cache = newCache(o)
+	s.searches = make(chan struct{}, searchTurns)
 	s.rowCache = newRowCache(o.RowCacheBytes)
 	if err := s.open(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open the store in %s: %w", dir, err), s.release())
@@ -137,11 +138,14 @@ func (s *Store) open() error {
 	}
 	s.lock = lock
 	p, found, err := readCurrent(s.fs, s.dir)
-	if err == nil && !found {
-		p, err = s.createFirstGeneration()
-	}
 	if err != nil {
 		return err
+	}
+	if !found {
+		p, err = s.createFirstGeneration()
+		if err != nil {
+			return err
+		}
 	}
 	gen, sum, err := s.openGeneration(p.generation, p.durable)
 	if err != nil {
@@ -242,7 +246,8 @@ func (s *Store) Close() error {
 	s.recent.clear()
 	s.rowCache.clear()
 	s.genMu.Unlock()
-	if err = cmp.Or(err, s.unref(gen)); err != nil {
+	unrefErr := s.unref(gen)
+	if err := cmp.Or(err, unrefErr); err != nil {
 		return fmt.Errorf("close the store in %s: %w", s.dir, err)
 	}
 	return nil

@@ -46,13 +46,8 @@ func loadSummary(db pebble.Reader) (summary, error) {
 	return iterate(db, &pebble.IterOptions{}, readSummary)
 }
 
-func readSummary(it *pebble.Iterator) (summary, error) {
-	applied, err := readAppliedState(it)
-	if err != nil {
-		return summary{}, err
-	}
-	sum := summary{applied: applied, topicIDs: make(map[string]uint32), allowed: new(allowedTopics)}
-	var events uint64
+// readTopics adds the stored topics to the summary, and returns the number of their events.
+func (s *summary) readTopics(it *pebble.Iterator) (events uint64, err error) {
 	for valid := it.SeekGE(topicMetaKey(0)); valid; valid = it.Next() {
 		id, ok := parseTopicMetaKey(it.Key())
 		if !ok {
@@ -60,22 +55,32 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 		}
 		value, err := it.ValueAndErr()
 		if err != nil {
-			return summary{}, err
+			return 0, err
 		}
 		t, err := decodeTopic(value)
 		if err != nil {
-			return summary{}, err
+			return 0, err
 		}
 		// A topic's id is its index, so a gap would give the later topics the dedup keys of others.
-		if next := uint32(len(sum.topics)); id != next {
-			return summary{}, fmt.Errorf("%w: topic %d is missing", oncelog.ErrCorrupt, next)
+		if next := uint32(len(s.topics)); id != next {
+			return 0, fmt.Errorf("%w: topic %d is missing", oncelog.ErrCorrupt, next)
 		}
-		sum.topics, sum.topicIDs[t.name] = append(sum.topics, t), id
-		sum.others += t.hashRemoved()
+		s.topics = append(s.topics, t)
+		s.topicIDs[t.name] = id
+		s.others += t.hashRemoved()
 		events += t.count
 	}
-	// The next seek would clear the error.
-	if err := it.Error(); err != nil {
+	return events, it.Error()
+}
+
+func readSummary(it *pebble.Iterator) (summary, error) {
+	applied, err := readAppliedState(it)
+	if err != nil {
+		return summary{}, err
+	}
+	sum := summary{applied: applied, topicIDs: make(map[string]uint32), allowed: new(allowedTopics)}
+	events, err := sum.readTopics(it)
+	if err != nil {
 		return summary{}, err
 	}
 	named, err := hashNamedMeta(it)
@@ -84,15 +89,18 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 	}
 	sum.others += named
 	erased, err := readErased(it)
-	if err == nil {
-		sum.queue, err = readPurgeQueue(it)
+	if err != nil {
+		return summary{}, err
 	}
-	if err == nil {
-		sum.meters, err = readMeters(it)
+	sum.queue, err = readPurgeQueue(it)
+	if err != nil {
+		return summary{}, err
 	}
-	if err == nil {
-		sum.retried, err = readRetried(it, applied.position, erased)
+	sum.meters, err = readMeters(it)
+	if err != nil {
+		return summary{}, err
 	}
+	sum.retried, err = readRetried(it, applied.position, erased)
 	if err != nil {
 		return summary{}, err
 	}

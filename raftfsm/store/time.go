@@ -95,7 +95,8 @@ func (s *Store) eventsByTime(
 				q.From = oncelog.Moment{Timestamp: r.Timestamp, ID: r.ID}
 				examined = q.From
 			}
-			found, left = found[len(part):], left-len(part)
+			found = found[len(part):]
+			left -= len(part)
 		}
 		// The search has looked beyond its last match, and the next one needn't repeat that work.
 		if reached.ID != 0 {
@@ -117,7 +118,8 @@ func directed(order oncelog.Order, at instant) instant {
 func firstPart(found []sortKey) []sortKey {
 	size := 0
 	for i, m := range found {
-		if size += int(m.size); size > chunkBytes && i > 0 {
+		size += int(m.size)
+		if size > chunkBytes && i > 0 {
 			return found[:i]
 		}
 	}
@@ -300,14 +302,17 @@ var errRewritten = errors.New("the index of time has changed")
 // searchSome reads up to searchBlocks blocks, in short steps. It reports whether there may be more.
 func (s *Store) searchSome(ctx context.Context, search *timeSearch, pace Pace) (more bool, err error) {
 	left := searchBlocks
-	for more = true; more && left > 0 && err == nil; {
+	for more = true; more && left > 0; {
 		// If the timestamps are sorted, even a full result takes only the first step.
 		err = pace.stepIf(ctx, left < searchBlocks, func() (err error) {
 			more, err = s.searchStep(search, &left)
 			return err
 		})
+		if err != nil {
+			return more, err
+		}
 	}
-	return more, err
+	return more, nil
 }
 
 // searchStep reads about stepBytes, and at most the blocks that are left. It reports whether there may
@@ -324,7 +329,8 @@ func (s *Store) searchStep(search *timeSearch, left *int) (more bool, err error)
 	cost := 0
 	err = (&reader{gen: gen}).read(search.blocks, func(b block) bool {
 		search.visit(b)
-		*left, cost = *left-1, cost+b.size()+blockCost
+		*left--
+		cost += b.size() + blockCost
 		more = *left == 0 || cost >= stepBytes
 		return more
 	})
@@ -406,10 +412,10 @@ func (sc *timeScan) next(r *reader) (block, error) {
 		// Entries name a block by its first id. Comparing that with lo would skip a block that has lo in its
 		// middle.
 		err := r.gen.visitBlock(sc.search.plan.lo, func(b block) { sc.from = b.first })
-		if err == nil {
-			err = sc.open(r)
-		}
 		if err != nil {
+			return block{}, err
+		}
+		if err := sc.open(r); err != nil {
 			return block{}, err
 		}
 	}

@@ -51,35 +51,46 @@ func (s *Store) ReadRowsAndHolds(
 			return none, err
 		}
 		counts, found, err := readCounts(it, m.Number)
-		if err == nil && !found {
-			err = fmt.Errorf("the meter %s: %w", m.Name, oncelog.ErrNotFound)
-		}
 		state, last = meter.State{Meter: m, Counts: counts}, applied.Unique
-		if err == nil && visitHeld != nil && applied.holds.Open() > 0 {
+		if err != nil {
+			return none, err
+		}
+		if !found {
+			return none, fmt.Errorf("the meter %s: %w", m.Name, oncelog.ErrNotFound)
+		}
+		if visitHeld != nil && applied.holds.Open() > 0 {
 			held := heldReader{meter: m.Number, selection: selection, visit: visitHeld}
 			// A new iterator could see a later commit. An event that settled its hold in between would then
 			// be in neither the total nor the held sum.
 			if held.it, err = it.Clone(pebble.CloneOptions{IterOptions: keysOf(kindHeld)}); err != nil {
 				return none, err
 			}
-			defer func() { err = cmp.Or(err, held.it.Close()) }()
+			defer func() {
+				closeErr := held.it.Close()
+				err = cmp.Or(err, closeErr)
+			}()
 			// A group can have holds before its first event, and then no row leads to it.
 			if group, ok := selection.Named(); ok {
-				err = held.read(group)
+				if err := held.read(group); err != nil {
+					return none, err
+				}
 			}
 			visitRow := visit
 			visit = func(window int64, group query.Group, row meter.Row) error {
-				return cmp.Or(visitRow(window, group, row), held.read(group))
+				if err := visitRow(window, group, row); err != nil {
+					return err
+				}
+				return held.read(group)
 			}
 		}
 		pattern := meter.PatternOf(selection.Texts)
 		for _, keys := range selectedRanges(m.Number, selection) {
-			if err == nil {
-				it.SetBounds(keys.Start, keys.End)
-				err = visitRows(ctx, it, m, selection, pattern, visit)
+			it.SetBounds(keys.Start, keys.End)
+			if err := visitRows(ctx, it, m, selection, pattern, visit); err != nil {
+				return none, err
 			}
 		}
-		return none, err
+		return none, nil
 	})
 	return state, last, err
 }
@@ -95,13 +106,18 @@ func (s *Store) CountRows(ctx context.Context, number uint32, most uint64) (rows
 
 	hash, err = iterate(gen.db, keysOf(kindMeta), func(it *pebble.Iterator) (uint64, error) {
 		counts, _, err := readCounts(it, number)
+		if err != nil {
+			return 0, err
+		}
 		keys := rowRange(meter.PrefixOf(number))
 		it.SetBounds(keys.Start, keys.End)
-		for ok := it.First(); ok && rows < most && err == nil; ok = it.NextPrefix() {
+		for ok := it.First(); ok && rows < most; ok = it.NextPrefix() {
 			rows++
-			err = ctx.Err()
+			if err := ctx.Err(); err != nil {
+				return 0, err
+			}
 		}
-		return counts.RowsHash, err
+		return counts.RowsHash, nil
 	})
 	return rows, hash, err
 }
@@ -131,9 +147,10 @@ func (s *Store) ReadHeldKeys(ctx context.Context, number uint32, visit func(row 
 func selectedRanges(number uint32, s *query.Selection) (ranges []pebble.KeyRange) {
 	fields, combinations := 0, 1
 	for _, texts := range s.Texts {
+		combinations *= len(texts)
 		// A field without texts selects any text. A prefix can't skip it, so the later fields are left to the
 		// pattern.
-		if combinations *= len(texts); combinations == 0 || combinations > maxRowRanges {
+		if combinations == 0 || combinations > maxRowRanges {
 			break
 		}
 		fields++
@@ -174,26 +191,33 @@ func visitRows(
 			return err
 		}
 		row, group, err := parseRow(value, balance)
+		if err != nil {
+			return err
+		}
 		switch {
-		case err != nil:
 		case !selection.Has(window, group):
 			continue
 		case selection.ListsAllowances():
-			row.Balance, err = &balance.Balance, archive.fetchAll(balance, it.Key())
+			row.Balance = &balance.Balance
+			err = archive.fetchAll(balance, it.Key())
 		case m.IsBalance():
-			row.Balance, err = &balance.Balance, archive.fetchValid(balance, it.Key(), selection.At)
-		}
-		if m.Statements {
-			row.Account = &balance.Account
-		}
-		if err == nil {
-			err = visit(window, group, row)
+			row.Balance = &balance.Balance
+			err = archive.fetchValid(balance, it.Key(), selection.At)
 		}
 		if err != nil {
 			return err
 		}
+		if m.Statements {
+			row.Account = &balance.Account
+		}
+		if err := visit(window, group, row); err != nil {
+			return err
+		}
 	}
-	return cmp.Or(context.Cause(ctx), it.Error())
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	return it.Error()
 }
 
 // skipToMatch moves an iterator past the rows that don't match. It returns false at the end, or if ctx ends.

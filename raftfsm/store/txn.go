@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -270,25 +269,35 @@ func (t *txn) apply(step *Step, events []stagedEvent) (err error) {
 	case step.IDs == nil: // the step has no batch
 	case step.Repeated: // a node has resent the batch, so its events must not be counted as duplicates
 		*step.Outcomes, err = t.recall(events, step.Limits, *step.IDs)
+		if err != nil {
+			return err
+		}
 	default:
 		*step.IDs, *step.Outcomes = t.decide(events, step.Limits, step.ProcessedAt)
 	}
 	// This needs the outcomes, and comes before the step's erasures, whose own purge covers this log entry.
 	t.noteRetry(step)
-	err = cmp.Or(err, t.noteRefusals(step, events))
-	// An error ends the transaction without a commit, so it does no harm to run the other changes.
+	if err := t.noteRefusals(step, events); err != nil {
+		return err
+	}
 	for _, cut := range step.Trims {
-		err = cmp.Or(err, t.trim(cut))
+		if err := t.trim(cut); err != nil {
+			return err
+		}
 	}
 	for i := range step.Erasures {
-		err = cmp.Or(err, t.erase(&step.Erasures[i]))
+		if err := t.erase(&step.Erasures[i]); err != nil {
+			return err
+		}
 	}
 	for i := range step.Meters {
-		err = cmp.Or(err, t.changeMeter(&step.Meters[i]))
+		if err := t.changeMeter(&step.Meters[i]); err != nil {
+			return err
+		}
 	}
 	t.applied.extended = t.applied.extended || step.Extend
 	t.applied.filtered = t.applied.filtered || step.Filters
-	return err
+	return nil
 }
 
 // writeMeta adds the metadata to the Pebble batch, and to the hash of everything except the events.
@@ -400,7 +409,8 @@ func (t *txn) makeVisible() {
 		s.queue.add(t.purge, s.applied.position.Index)
 	}
 	s.applied, s.others, s.lastMeta, s.retried = t.applied, t.others, t.meta, t.retried
-	s.meters, t.meters.isLoaded = t.meters.states(), true
+	s.meters = t.meters.states()
+	t.meters.isLoaded = true
 	s.nextDeadline = t.meters.holds.NextDeadline()
 	s.keepStateHash()
 	for _, name := range t.topics.fresh {

@@ -40,11 +40,11 @@ func (s *Store) verifyOffline() (meta map[string][]byte, err error) {
 	}
 	s.lock = lock
 	p, found, err := readCurrent(s.fs, s.dir)
-	if err == nil && !found {
-		err = fmt.Errorf("%w: %s is missing", oncelog.ErrCorrupt, currentName)
-	}
 	if err != nil {
 		return nil, err
+	}
+	if !found {
+		return nil, fmt.Errorf("%w: %s is missing", oncelog.ErrCorrupt, currentName)
 	}
 	dir := s.generationDir(p.generation)
 	db, err := s.openPebble(dir, s.readOnlyOptions())
@@ -329,10 +329,13 @@ func (a *audit) compare() error {
 	}
 	// The hash only shows that the sums are as they were written. A start trusts that, to be quick.
 	ledger, err := readLedger(a.db, &applied.holds)
-	if err == nil && !ledger.HasRightSums() {
+	if err != nil {
+		return err
+	}
+	if !ledger.HasRightSums() {
 		return errHolds
 	}
-	return err
+	return nil
 }
 
 // checkIndexes checks that the dedup index contains each record of a block with its id and payload,

@@ -48,11 +48,13 @@ func (s *Service) backfillMeters(ctx context.Context) {
 		}
 		switch last := s.Store.LastID(); {
 		case !worked || err != nil:
-			pause, s.planned = idlePause, 0
+			pause = idlePause
+			s.planned = 0
 		case last == published:
 			pause = 0
 		default:
-			pause, published = min(restFactor*time.Since(begin), s.longestRest()), last
+			pause = min(restFactor*time.Since(begin), s.longestRest())
+			published = last
 		}
 	}
 }

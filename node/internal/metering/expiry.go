@@ -45,7 +45,8 @@ func (s *Service) expireHolds(ctx context.Context) {
 		case last == published: // the entry was full, so more may be due
 			pause = 0
 		default:
-			pause, published = min(expiryRest*time.Since(begin), maxRest), last
+			pause = min(expiryRest*time.Since(begin), maxRest)
+			published = last
 		}
 	}
 }

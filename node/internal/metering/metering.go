@@ -127,13 +127,14 @@ func (s *Service) Meter(ctx context.Context, name string, c oncelog.Consistency)
 // RemoveMeter removes a meter, and has all nodes purge its rows.
 func (s *Service) RemoveMeter(ctx context.Context, name string) error {
 	m, err := s.meter(ctx, name, oncelog.Linearizable)
-	if err == nil {
-		err = s.propose(ctx, name, raftfsm.NewRemoveMeter(m.Number))
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		s.Cluster.AwaitMembers(ctx) // see maxStaleness
+	if err := s.propose(ctx, name, raftfsm.NewRemoveMeter(m.Number)); err != nil {
+		return err
 	}
-	return err
+	s.Cluster.AwaitMembers(ctx) // see maxStaleness
+	return nil
 }
 
 // propose applies operations on a meter that someone else may have removed in the meantime.

@@ -15,13 +15,15 @@ func (c *Checked) Complete(r *oncelog.Receipt, event int, o *store.Outcome) {
 		return
 	}
 	if m := c.numbered(o.Refusal.Meter); m != nil {
-		if r.Meter = m.Name; !r.MeterRemoved {
+		r.Meter = m.Name
+		if !r.MeterRemoved {
 			r.Resets = m.Plan.WindowEnd(c.timestamps[event])
 		}
 	}
 	for limit, figures := range o.Figures(c.Limits[event]) {
 		name := c.numbered(limit.Meter).Name
-		r.Totals, r.Left = r.Totals.With(name, figures.Total), r.Left.With(name, figures.Left)
+		r.Totals = r.Totals.With(name, figures.Total)
+		r.Left = r.Left.With(name, figures.Left)
 		if limit.OnBalance && o.IsRefused() {
 			r.Balances = r.Balances.With(name, figures.Balance)
 		}

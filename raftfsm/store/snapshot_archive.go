@@ -1,0 +1,130 @@
+package store
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// OpenArchive opens a checkpoint whose stream was saved in a file. The stream is in r, between the
+// offsets from and to. OpenArchive reads the complete stream and then the whole database, and
+// verifies everything that [Store.Receive] verifies. It writes nothing to disk. If the archive is
+// corrupted or incomplete, it returns an [oncelog.ErrCorrupt] that names the place. If a newer
+// version wrote the archive, it returns an [ErrFormat]. Close r after the checkpoint.
+func OpenArchive(r io.ReaderAt, from, to int64, o Options) (_ *Checkpoint, err error) {
+	if o, err = o.withDefaults(); err != nil {
+		return nil, err
+	}
+	fs := &archiveFS{FS: vfs.NewMem(), archive: r, files: make(map[string]archivedFile)}
+	if err := fs.index(from, to); err != nil {
+		return nil, err
+	}
+	o.FS = fs
+	c := &Checkpoint{fs: fs, dir: archiveDir, copies: new(copies)}
+	if err := c.listFiles(); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	if err := c.open(newStore(archiveDir, o)); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	if _, err := verifyDatabase(c.db, false); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+// archiveDir is the directory that contains the files of an archiveFS.
+const archiveDir = "/archive"
+
+// archiveFS is a file system with the files of a stream. Pebble reads their content directly from the
+// archive, so verifying a backup doesn't need room for a second copy. The in-memory file system has
+// an empty file for each of them, and the files that Pebble creates, such as its lock.
+type archiveFS struct {
+	vfs.FS
+	archive io.ReaderAt
+	// files contains the files by path.
+	files map[string]archivedFile
+}
+
+// archivedFile is a file in an archive. Its content begins at the offset at.
+type archivedFile struct{ at, size int64 }
+
+// index reads the whole stream, verifies its checksums, and records where the files are.
+func (a *archiveFS) index(from, to int64) error {
+	if err := a.MkdirAll(archiveDir, 0o700); err != nil {
+		return err
+	}
+	r := &offsetReader{r: bufio.NewReaderSize(io.NewSectionReader(a.archive, from, to-from), 1<<20), at: from}
+	files, left, err := readHeader(r)
+	if err != nil {
+		return fmt.Errorf("before byte %d: header of the snapshot: %w", r.at, err)
+	}
+	err = readFiles(r, files, left, func(f streamedFile, body io.Reader) error {
+		path := a.PathJoin(archiveDir, f.name)
+		a.files[path] = archivedFile{r.at, f.size}
+		_, err := io.Copy(io.Discard, body)
+		return errors.Join(err, writeFile(a.FS, path, strings.NewReader("")))
+	})
+	if err != nil {
+		return fmt.Errorf("before byte %d: %w", r.at, err)
+	}
+	return nil
+}
+
+// offsetReader keeps track of the offset of the next byte.
+type offsetReader struct {
+	r  io.Reader
+	at int64
+}
+
+func (o *offsetReader) Read(p []byte) (int, error) {
+	n, err := o.r.Read(p)
+	o.at += int64(n)
+	return n, err
+}
+
+// Open implements [vfs.FS].
+func (a *archiveFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	file, err := a.FS.Open(name, options...)
+	if f, ok := a.files[name]; ok && err == nil {
+		return openArchived{file, io.NewSectionReader(a.archive, f.at, f.size)}, nil
+	}
+	return file, err
+}
+
+// Stat implements [vfs.FS].
+func (a *archiveFS) Stat(name string) (vfs.FileInfo, error) {
+	info, err := a.FS.Stat(name)
+	if f, ok := a.files[name]; ok && err == nil {
+		return archivedInfo{info, f.size}, nil
+	}
+	return info, err
+}
+
+// Unwrap implements [vfs.FS].
+func (a *archiveFS) Unwrap() vfs.FS { return a.FS }
+
+// openArchived is an open file of an archive: an empty file with other content.
+type openArchived struct {
+	vfs.File
+	content *io.SectionReader
+}
+
+func (f openArchived) Read(p []byte) (int, error)             { return f.content.Read(p) }
+func (f openArchived) ReadAt(p []byte, at int64) (int, error) { return f.content.ReadAt(p, at) }
+func (f openArchived) Stat() (vfs.FileInfo, error) {
+	info, err := f.File.Stat()
+	return archivedInfo{info, f.content.Size()}, err
+}
+
+// archivedInfo describes a file of an archive.
+type archivedInfo struct {
+	vfs.FileInfo
+	size int64
+}
+
+func (i archivedInfo) Size() int64 { return i.size }

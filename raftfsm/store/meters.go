@@ -17,7 +17,7 @@ import (
 
 // This file keeps the meters themselves. limits.go counts and refuses events, rows.go loads and writes
 // the rows, backfill.go counts earlier events, holds.go keeps the holds, balances.go the balances, and
-// totals.go reads rows.
+// rows_read.go reads rows for queries.
 
 // MeterChange is the part of a [Step] that changes a meter. One of its fields is set.
 type MeterChange struct {

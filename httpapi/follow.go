@@ -253,8 +253,8 @@ func (l *liveStream) complete() bool {
 }
 
 // sendEvents sends the events up to the id last, and moves the position there. A filtered stream may
-// get less far, so that rare matches and heartbeats aren't held back by a long search. So may the
-// stream of a slow client, which has to confirm again.
+// stop before last, so that a long search doesn't delay rare matches and heartbeats. The stream of a
+// slow client may also stop early, because it has to confirm again.
 func (l *liveStream) sendEvents(ctx context.Context, last uint64) {
 	sc := l.server.getScratch()
 	defer l.server.putScratch(sc)

@@ -27,7 +27,7 @@ func TestACopyHasTheDigestOfItsLogPosition(t *testing.T) {
 	copied, err := ReadCopy(checkpoint)
 	require.NoError(t, err)
 	require.Len(t, copied.Servers, 1)
-	require.Equal(t, Verified{State: state, Digest: digest, Cluster: r.fsm.Cluster(), Servers: copied.Servers, Tokens: 1, Retention: []oncelog.RetentionRule{}}, copied)
+	require.Equal(t, Verified{State: state, Digest: digest, ProcessedAt: 1000, Cluster: r.fsm.Cluster(), Servers: copied.Servers, Tokens: 1, Retention: []oncelog.RetentionRule{}}, copied)
 }
 
 func TestRefoundKeepsTheEventsAndEndsTheSessions(t *testing.T) {

@@ -110,6 +110,7 @@ func restorePlace(ctx context.Context, c *console.Console, o restoreOptions) (er
 	if o.From, err = openPlace(o.from, o.s3); err != nil {
 		return usage("--from: %w", err)
 	}
+	setGCPercent(nodeGCPercent) // a restore does a node's work, and should fit into the same memory
 	o.Progress = reportSteps(c)
 	r, err := node.Restore(ctx, o.RestoreConfig)
 	if errors.Is(err, node.ErrConfig) {

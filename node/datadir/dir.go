@@ -110,7 +110,8 @@ func checkContents(dir string) error {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	if isAbsent(filepath.Join(dir, IdentityFile)) && slices.Contains(names, draftFile) {
-		return fmt.Errorf("%w: the restore into %s hasn't finished; wait for it, or run it again", ErrForeign, dir)
+		return fmt.Errorf("%w: %s is not empty and has no %s, because a restore hasn't finished; "+
+			"wait for it, or run it again", ErrForeign, dir, IdentityFile)
 	}
 	if isAbsent(filepath.Join(dir, IdentityFile)) && len(names) > 0 {
 		return fmt.Errorf("%w: %s is not empty and has no %s, but %s; choose an empty directory",

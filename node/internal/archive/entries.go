@@ -19,7 +19,7 @@ import (
 const (
 	// A day has thousands of small segments, so several are downloaded at the same time.
 	aheadFiles = 16
-	aheadBytes = 16 << 20
+	aheadBytes = 8 << 20
 	// downloadAttempts is how often a restore tries to get a file.
 	downloadAttempts = 3
 )

@@ -31,7 +31,7 @@ func (c *Checked) Complete(r *oncelog.Receipt, event int, o *store.Outcome) {
 }
 
 // Verdict turns the outcome of the hold with an index into a grant, or the reason why there is none.
-func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.Grant, error) {
+func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.HoldReceipt, error) {
 	r := oncelog.Receipt{Key: key}
 	c.Complete(&r, hold, o)
 	var err error
@@ -39,7 +39,7 @@ func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.
 	case o.Duplicate:
 		err = &oncelog.AlreadyStoredError{Key: key, ID: o.ID}
 	case !o.IsRefused():
-		return oncelog.Grant{Key: key, Totals: r.Totals, Left: r.Left}, nil
+		return oncelog.HoldReceipt{Key: key, Totals: r.Totals, Left: r.Left}, nil
 	case reason == meter.NotHoldable:
 		err = &oncelog.ValidationError{What: "hold", Fields: []oncelog.FieldError{{
 			Pointer: "/limits/" + r.Meter, Detail: "names a meter that has just been removed",
@@ -57,7 +57,7 @@ func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.
 			MeterRemoved: r.MeterRemoved, Balances: r.Balances,
 		}
 	}
-	return oncelog.Grant{}, err
+	return oncelog.HoldReceipt{}, err
 }
 
 // numbered returns the meter with a number, or nil.

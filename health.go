@@ -172,7 +172,7 @@ func healthOfVoters(f *Frame, takers int) Health {
 			`Run "oncelog verify", and stop the node that is alone with its digest.`,
 		}
 	case c.Voters == 1 && c.Backup != nil && c.Backup.CopiedEntry > 0:
-		return Health{Good, fmt.Sprintf("1 node, %s leads, the backup is the only copy.", c.Leader), adviceForFew(f)}
+		return Health{Good, fmt.Sprintf("1 node, %s leads, the only other copy is the backup.", c.Leader), adviceForFew(f)}
 	case c.Voters == 1:
 		return Health{Good, fmt.Sprintf("1 node, %s leads, there is no copy.", c.Leader), adviceForFew(f)}
 	}

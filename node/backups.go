@@ -72,6 +72,10 @@ func (n *Node) mayFound(ctx context.Context) (waiting string, err error) {
 		return "", fmt.Errorf("%w, so this node doesn't start an empty one; for a new log, choose another backup-to or "+
 			"cluster-name; to restore the old log, run: %s", err, command)
 	}
+	if errors.Is(err, archive.ErrContinuous) {
+		return "", fmt.Errorf(`%w, and an empty log would hide them; restore them with "oncelog backup restore --from", `+
+			"or choose another backup-to", err)
+	}
 	if err != nil {
 		return fmt.Sprintf("access to the backups, which may have a log to restore: %v", err), nil
 	}

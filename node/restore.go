@@ -106,12 +106,18 @@ func RestoreIfEmpty(ctx context.Context, c Config) error {
 
 // awaitPlace waits until the place can be read, and reports whether it has a log with the cluster's name.
 func awaitPlace(ctx context.Context, c Config) (bool, error) {
+	c.Logger.Info("the data directory is empty; looking for a log to restore", "from", c.BackupTo.String())
 	for {
 		err := archive.CheckUnused(ctx, c.BackupTo, c.ClusterName)
 		if errors.Is(err, archive.ErrOccupied) {
 			return true, nil
 		}
+		if errors.Is(err, archive.ErrContinuous) {
+			return false, nil // the node refuses to start, and explains why
+		}
 		if err == nil {
+			c.Logger.Warn("there is nothing to restore, so a NEW LOG begins; if you expected backups, check these settings",
+				"backup-to", c.BackupTo.String(), "cluster-name", c.ClusterName)
 			return false, nil
 		}
 		c.Logger.Warn("waiting for access to the backups, which may have a log to restore", "error", err)

@@ -145,6 +145,18 @@ func TestALostDiskStartsNoEmptyLog(t *testing.T) {
 	require.EqualValues(t, 1, awaitCopied(t, startAlone(t, c)).Position)
 }
 
+func TestAnEmptyLogDoesNotHideContinuousBackups(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "backups"), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "backups", "2026-12-17T040000Z.backup"), nil, 0o600))
+	c := aloneWith(t, place.Directory(dir))
+	require.NoError(t, RestoreIfEmpty(t.Context(), c))
+	n, err := New(c)
+	require.NoError(t, err)
+	require.ErrorContains(t, n.Run(t.Context()), "an empty log would hide them")
+}
+
 func TestANewNodeWaitsForItsPlace(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "unmounted")

@@ -47,6 +47,9 @@ func openBackup(ctx context.Context, c *console.Console, path string) (f *backup
 	source := c.In
 	if path != "-" {
 		switch info, err := os.Stat(path); {
+		case errors.Is(err, fs.ErrNotExist) && strings.HasPrefix(strings.ToLower(path), "s3:"):
+			return nil, errors.New(`backup: there is no such file; write a bucket as s3://BUCKET/PREFIX, ` +
+				`and give it to "oncelog backup restore" with --from`)
 		case errors.Is(err, fs.ErrNotExist):
 			return nil, fmt.Errorf("backup: %w%s", err, backupsIn(filepath.Dir(path)))
 		case err == nil && info.IsDir():

@@ -39,7 +39,7 @@ recognized as duplicates. The cluster and the node get new ids, so nodes of the
 old cluster can't join. Retention rules are paused until you confirm them with
 "oncelog retention confirm". If a restore is interrupted, run it again.
 
---from also takes the place of "oncelog backup continuous". The backup is the
+--from also accepts the --to of "oncelog backup continuous". The backup is the
 newest one there, unless you give its name, and needs room in $TMPDIR.
 
 Start the new node first. Then add other nodes with empty directories.`,
@@ -61,7 +61,8 @@ Start the new node first. Then add other nodes with empty directories.`,
 			}
 			for _, name := range []string{"until", "until-entry", "log", "cluster-name", "output"} {
 				if cmd.Flags().Changed(name) {
-					return usage("--%s: needs --from with the nodes' backup-to, and no FILE", name)
+					return usage(`--%s: needs --from with the nodes' backup-to; it doesn't work with a FILE, `+
+						`or with the files of "backup continuous"`, name)
 				}
 			}
 			if o.from != "" {

@@ -35,7 +35,7 @@ func (o *restoreOptions) declare(flags *pflag.FlagSet) {
 	flags.Uint64Var(&o.UntilEntry, "until-entry", 0, "leave out the changes after this `entry` of the Raft log")
 	flags.StringVar(&o.Folder, "log", "", "restore this `folder`, if the place has several histories")
 	flags.StringVar(&o.ClusterName, "cluster-name", "",
-		"name of the new cluster, and of the old one if the place has several (default the old name)")
+		"name of the new cluster; if the place has backups with this name, those are restored (default the old name)")
 	roleVar(flags, &o.s3)
 	outputVar(flags, &o.output)
 }
@@ -160,11 +160,16 @@ func reportSteps(c *console.Console) func(step string, done, total uint64) {
 func showRestored(c *console.Console, o restoreOptions, r node.Restored) {
 	c.Print("Restored the log through position %s, as of %s.", console.Number(r.Position), r.At.Format(time.RFC3339))
 	c.Print("That is entry %d in the folder %s, with the digest\n%s", r.Entry, r.Folder, r.Digest)
+	if r.OldClusterName != "" {
+		c.Print("These are the backups of the cluster %q.", r.OldClusterName)
+	}
 	for _, warning := range r.Warnings {
 		c.Print("\n%s", c.Wrap("Warning: "+warning+"."))
 	}
 	if len(r.LeftOut) > 0 {
 		c.Print("\nThese later changes are left out. Repeat those that you still want:")
+	} else if o.stopsEarly() && len(r.Warnings) == 0 {
+		c.Print("\nThe backups have no later manual change, such as an erasure.")
 	}
 	for _, change := range r.LeftOut {
 		c.Print("  entry %d, %s: %s", change.Entry, change.At.Format(time.RFC3339), change.Text)
@@ -172,9 +177,24 @@ func showRestored(c *console.Console, o restoreOptions, r node.Restored) {
 	if r.RetentionRules > 0 {
 		c.Print("\nRetention is paused until you run \"oncelog retention confirm\".")
 	}
+	showNextStep(c, o, r)
+}
+
+func (o *restoreOptions) stopsEarly() bool { return o.until != "" || o.UntilEntry != 0 }
+
+func showNextStep(c *console.Console, o restoreOptions, r node.Restored) {
 	command := fmt.Sprintf("oncelog serve --name %s --data-dir %s", shellwords.Quote(o.Name), shellwords.Quote(o.DataDir))
 	if r.ClusterName != "" {
 		command += " --cluster-name " + shellwords.Quote(r.ClusterName)
+	}
+	if r.ClusterName != r.OldClusterName {
+		c.Print("\nThis copy can run next to the old cluster. Start it with its own addresses,\n"+
+			"and without the old cluster's backup-to:\n  %s", command)
+		return
+	}
+	if o.stopsEarly() {
+		c.Print("\nIf the old cluster is running, save its later events, and then stop it:\n"+
+			"  oncelog events --after %d --output json >later.jsonl", r.Position)
 	}
 	c.Print("\nStart this node with its usual settings, and then any others with empty\ndirectories:\n  %s", command)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/place"
 )
 
 // backedUp is a single node with backup-to.
@@ -62,7 +63,7 @@ func TestTheManualUndoesAMistake(t *testing.T) {
 		return commandOf(t, "recovery.md", pattern, "s3://bucket/oncelog", to, "/var/lib/oncelog/undone", dir,
 			"2026-12-17T14:02:00Z", before, "52000", "1", "later.jsonl", later)
 	}
-	require.Regexp(t, `(?s)through position 1,.*entry \d+, \S+: erase the event at position 1`,
+	require.Regexp(t, `(?s)through position 1,.*entry \d+, \S+: erase the event at position 1.*events --after 1 `,
 		good(t, "", strings.Fields(step(`backup restore .*--until `))...))
 	require.NoError(t, os.WriteFile(later, []byte(old.run(step("events --after"))), 0o600))
 	require.Equal(t, exitGood, old.end())
@@ -74,6 +75,10 @@ func TestTheManualUndoesAMistake(t *testing.T) {
 	require.Regexp(t, `(?s)\(replaced\).*\(current\)`, good(t, "", "backup", "inspect", to))
 	again := startBackedUp(t, t.TempDir(), to, "--restore-if-empty")
 	require.Regexp(t, `"precious".*\n.*"afterwards"`, again.run("events --output json"))
+
+	// The later folders may have revoked a token, so a restore from the first one must mention them.
+	require.Regexp(t, `a\s+later\s+folder`,
+		good(t, "", "backup", "restore", "--from", to, "--data-dir", t.TempDir(), "--until", before))
 }
 
 func TestADrillReplacesNothing(t *testing.T) {
@@ -83,7 +88,7 @@ func TestADrillReplacesNothing(t *testing.T) {
 	production.run(`publish --topic order {}`)
 	production.awaitCopied("1")
 	drill := commandOf(t, "backup.md", `backup restore .*--cluster-name`, "s3://bucket/oncelog", to, "drill-data", dir)
-	good(t, "", strings.Fields(drill)...)
+	require.Contains(t, good(t, "", strings.Fields(drill)...), "without the old cluster's backup-to")
 	staging := startBackedUp(t, dir, to) // even without --cluster-name
 	staging.run(`publish --topic test {}`)
 	staging.awaitCopied("2")
@@ -93,6 +98,18 @@ func TestADrillReplacesNothing(t *testing.T) {
 	restore := commandOf(t, "recovery.md", `backup restore --from`, "s3://bucket/oncelog", to, "/var/lib/oncelog/n1", t.TempDir())
 	require.NoError(t, json.Unmarshal([]byte(good(t, "", strings.Fields(restore+" --output json")...)), &r))
 	require.EqualValues(t, 1, r.Position)
+}
+
+func TestDoctorReadsThePlace(t *testing.T) {
+	t.Parallel()
+	to := filepath.Join(t.TempDir(), "unmounted")
+	var d doctor
+	d.node.BackupTo = place.Directory(to)
+	require.Equal(t, findingFailure, d.checkBackups(t.Context()).Result)
+	require.NoError(t, os.Mkdir(to, 0o700))
+	require.Equal(t, findingWarning, d.checkBackups(t.Context()).Result)
+	startBackedUp(t, t.TempDir(), to)
+	require.Equal(t, findingOK, d.checkBackups(t.Context()).Result)
 }
 
 func TestMistakesWithAPlace(t *testing.T) {
@@ -107,14 +124,15 @@ func TestMistakesWithAPlace(t *testing.T) {
 		serve + " --backup-every 0s":                                   "must be at least",
 		serve + " --restore-if-empty":                                  "needs backup-to",
 		serve + " --restore-if-empty --backup-to b --join 127.0.0.1:1": "a single node",
-		restore:                                 "no node has copied its log there",
-		restore + "/missing":                    "doesn't exist",
-		restore + " --until soon":               "--until",
-		restore + " --until=":                   "is empty",
-		restore + " --until 2999-01-01":         "in the future",
-		restore + " --until 5m --until-entry 7": "can't be combined",
-		restore + " a.backup --until 5m":        "no FILE",
-		"backup inspect " + empty:               "no node has copied its log there",
+		restore:                                        "no node has copied its log there",
+		restore + "/missing":                           "doesn't exist",
+		restore + " --until soon":                      "--until",
+		restore + " --until=":                          "is empty",
+		restore + " --until 2999-01-01":                "in the future",
+		restore + " --until 5m --until-entry 7":        "can't be combined",
+		restore + " a.backup --until 5m":               "doesn't work with a FILE",
+		"backup restore s3://bucket --data-dir " + dir: "with --from",
+		"backup inspect " + empty:                      "no node has copied its log there",
 	} {
 		f := do(t, "", strings.Fields(line)...)
 		require.NotEqual(t, exitGood, f.status, line)

@@ -82,6 +82,9 @@ func (d *doctor) examine(ctx context.Context) []finding {
 	for i := range d.node.Inboxes {
 		findings = append(findings, d.checkInbox(&d.node.Inboxes[i]))
 	}
+	if d.node.BackupTo != nil {
+		findings = append(findings, d.checkBackups(ctx))
+	}
 	findings = append(findings, d.checkPorts(ctx, running)...)
 	secrets, err := d.targets.secrets()
 	if err != nil {
@@ -95,6 +98,23 @@ func (d *doctor) examine(ctx context.Context) []finding {
 		findings = append(findings, checkGossip(ctx, secrets, addr))
 	}
 	return findings
+}
+
+// checkBackups writes nothing to the place. Whether copying works is in the status of a running node.
+func (d *doctor) checkBackups(ctx context.Context) finding {
+	const check = "backups"
+	to := d.node.BackupTo
+	folders, err := node.InspectBackups(ctx, to)
+	if errors.Is(err, node.ErrNoBackups) {
+		return found(findingWarning, check, "%s can be read, but has no backups yet", to)
+	}
+	if err != nil {
+		return found(findingFailure, check, "%v", err)
+	}
+	if err := checkFolders(folders); err != nil {
+		return found(findingWarning, check, "%v", err)
+	}
+	return found(findingOK, check, `%s has backups; "oncelog status" shows their age`, to)
 }
 
 func (d *doctor) report(c *console.Console, findings []finding) error {

@@ -193,7 +193,7 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 		t.AppendRow(row)
 	}
 	t.Render()
-	showBackupStatus(c, view.Backup)
+	showBackupStatus(c, view)
 	showAbsentFields(c, view.Nodes)
 	if len(view.LostChanges) > 0 {
 		c.Print("")
@@ -258,13 +258,19 @@ func takesEvents(m *oncelog.Member, all []oncelog.Member) bool {
 }
 
 // showBackupStatus leaves out problems, which are part of the cluster's health.
-func showBackupStatus(c *console.Console, b *oncelog.BackupStatus) {
+func showBackupStatus(c *console.Console, view *oncelog.Cluster) {
+	b := view.Backup
 	if b == nil {
+		return
+	}
+	if view.ID == "" {
+		c.Print("\n%s", c.Wrap(fmt.Sprintf("Backup to %s: starts when there is a cluster. If all nodes have lost their data, "+
+			`run "oncelog backup restore" for the first one.`, b.Place)))
 		return
 	}
 	progress := fmt.Sprintf("copied through position %s", console.Number(b.CopiedThrough))
 	if b.CopiedEntry == 0 {
-		progress = "nothing is copied yet"
+		progress = "this log is not copied yet"
 	}
 	if b.LagSeconds > 0 {
 		progress += fmt.Sprintf(", %s behind", time.Duration(math.Ceil(b.LagSeconds))*time.Second)

@@ -21,7 +21,7 @@ export function showFrame(frame) {
 // describeBackup leaves out problems, which are part of the advice.
 function describeBackup(backup) {
   if (!backup) return '';
-  const progress = backup.copied_entry ? `copied through position ${whole(backup.copied_through)}` : 'nothing is copied yet';
+  const progress = backup.copied_entry ? `copied through position ${whole(backup.copied_through)}` : 'this log is not copied yet';
   const lag = backup.lag_seconds ? `, ${age(Math.ceil(backup.lag_seconds))} behind` : '';
   return `Backup to ${backup.place}: ${progress}${lag}.`;
 }

@@ -82,8 +82,7 @@ func (c *Cluster) targets(ctx context.Context, to uuid.UUID) (all []Target, err 
 	}
 	answers := statuses(ctx, c.Client, MemberIDs(raft.Configuration{Servers: asked}), consensus.RoundTimeout)
 	if len(answers) == 0 {
-		return nil, fmt.Errorf("%w: leadership was not handed over: of %d voters none answers",
-			oncelog.ErrUnavailable, len(asked))
+		return nil, fmt.Errorf("%w: leadership was not handed over: no suitable voter responds", oncelog.ErrUnavailable)
 	}
 	for _, s := range asked {
 		if status, answered := answers[serverID(s)]; answered {

@@ -31,7 +31,7 @@ func (d Directory) within(use func(*os.Root) error) error {
 	root, err := os.OpenRoot(string(d))
 	if errors.Is(err, fs.ErrNotExist) {
 		// Callers would take an fs.ErrNotExist for a missing file in a place that works.
-		return fmt.Errorf("the directory %s doesn't exist; mount its file system, or create it", d)
+		return fmt.Errorf("the directory %s doesn't exist; check the path and mount its file system, or create it for a new place", d)
 	}
 	if err != nil {
 		return err

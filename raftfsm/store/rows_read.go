@@ -95,7 +95,7 @@ func (s *Store) ReadRowsAndHolds(
 	return state, last, err
 }
 
-// CountRows counts the rows of the meter with a number, and stops at most. It also returns the
+// CountRows counts the rows of the meter with a number, up to a limit. It also returns the
 // [meter.Counts.RowsHash] of the same commit. A meter that has been removed has no rows.
 func (s *Store) CountRows(ctx context.Context, number uint32, most uint64) (rows, hash uint64, err error) {
 	gen, err := s.retain()

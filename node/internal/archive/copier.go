@@ -2,7 +2,6 @@ package archive
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -199,18 +198,6 @@ func (c *Copier) Finish(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// ErrOccupied means that a place has a log with the cluster's name.
-var ErrOccupied = errors.New("the backups already contain a log of this cluster")
-
-// CheckUnused returns an [ErrOccupied] if a new cluster would start in place of one that should be restored.
-func CheckUnused(ctx context.Context, p place.Place, clusterName string) error {
-	found, err := readCatalog(ctx, watch(p), escapeName(clusterName))
-	if err != nil || len(found) == 0 {
-		return err
-	}
-	return ErrOccupied
 }
 
 // sleep returns false if ctx ends first.

@@ -366,7 +366,7 @@ func TestFinishCopiesTheRestOrSaysWhatIsLeft(t *testing.T) {
 		require.NoError(t, finish(nil))
 		requireCopied(t, n, p)
 		require.EqualError(t, finish(errors.New("denied")),
-			"the changes after position 5 (entries 6 to 7) aren't copied to memory: write a segment: denied")
+			"the changes after position 5 (entries 6 to 7) aren't copied to memory: new changes can't be written: denied")
 	})
 }
 

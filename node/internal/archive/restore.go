@@ -37,6 +37,8 @@ type Restored struct {
 	Point
 	Digest string `json:"digest"`
 	Folder string `json:"folder"`
+	// OldClusterName is the name of the cluster that has written the folder.
+	OldClusterName string `json:"old_cluster_name"`
 	// ClusterID and ClusterName are the new cluster's.
 	ClusterID   uuid.UUID `json:"cluster_id"`
 	ClusterName string    `json:"cluster_name"`
@@ -78,7 +80,7 @@ func Restore(ctx context.Context, request Request) (Restored, error) {
 	if r.Progress == nil {
 		r.Progress = func(string, uint64, uint64) {}
 	}
-	r.result = Restored{Folder: d.name(), ClusterName: cmp.Or(r.ClusterName, d.cluster)}
+	r.result = Restored{Folder: d.name(), OldClusterName: d.cluster, ClusterName: cmp.Or(r.ClusterName, d.cluster)}
 	r.result.ClusterID, err = backup.CreateNode(r.DataDir, r.Name, r.result.ClusterName, func(s *store.Store) error {
 		if err := r.fill(ctx, s); err != nil {
 			return err
@@ -88,11 +90,7 @@ func Restore(ctx context.Context, request Request) (Restored, error) {
 	if err != nil {
 		return Restored{}, err
 	}
-	for _, other := range all.named(d.cluster) {
-		if len(other.fulls) == 0 && other.begun.After(d.begun) {
-			r.warn("the later folder %s has no full backup, so its changes can't be restored", other.name())
-		}
-	}
+	r.warnOfLater(all.named(d.cluster).where(func(other *folder) bool { return other.begun.After(d.begun) }))
 	return r.result, nil
 }
 
@@ -112,6 +110,19 @@ type restore struct {
 
 func (r *restore) warn(format string, args ...any) {
 	r.result.Warnings = append(r.result.Warnings, fmt.Sprintf(format, args...))
+}
+
+// warnOfLater names the later folders. Their changes aren't listed, because they belong to another history, in
+// which a position may have another event.
+func (r *restore) warnOfLater(later catalog) {
+	for _, d := range later {
+		if len(d.fulls) == 0 {
+			r.warn("the later folder %s has no full backup, so its changes can't be restored", d.name())
+			continue
+		}
+		r.warn("a later folder may have more erasures and revoked tokens; to list those that it still has, restore into "+
+			"another directory with --log %s --until-entry %d", d.name(), d.fulls[0].end.index)
+	}
 }
 
 // fill brings an empty store to the state of the requested moment.

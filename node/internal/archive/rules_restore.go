@@ -60,12 +60,17 @@ func (c catalog) toRestore(m Moment) (*folder, error) {
 	if newest.hasBegunBy(m) {
 		return newest, nil
 	}
+	oldest := newest
 	for _, d := range slices.Backward(named) {
-		if d.family == newest.family && len(d.fulls) > 0 && d.hasBegunBy(m) && m.UntilEntry <= d.end().index {
+		if d.family != newest.family || len(d.fulls) == 0 || m.UntilEntry > d.end().index {
+			continue
+		}
+		if d.hasBegunBy(m) {
 			return d, nil
 		}
+		oldest = d
 	}
-	return newest, nil
+	return oldest, nil
 }
 
 // forName returns the folders that [Moment.ClusterName] selects.

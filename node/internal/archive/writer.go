@@ -97,7 +97,7 @@ func (w *writer) checkLastFile(ctx context.Context) error {
 	path := w.folder.pathOf(w.last)
 	found, err := w.place.Stat(ctx, path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("look for the last file: %w", err)
+		return fmt.Errorf("the last file can't be checked: %w", err)
 	}
 	if err == nil && found.Size == w.last.size {
 		return nil
@@ -142,7 +142,7 @@ func (w *writer) copyEntries(ctx context.Context) error {
 		// The place may store the file and still report a failure. The folder must count as ours then, too.
 		w.state.update(func(p *Progress) { p.Written = max(p.Written, end.index) })
 		if err := w.place.Put(ctx, w.folder.pathOf(f), bytes.NewReader(data), f.size); err != nil {
-			return fmt.Errorf("write a segment: %w", err)
+			return fmt.Errorf("new changes can't be written: %w", err)
 		}
 		w.last = f
 		w.advance(end)

@@ -26,7 +26,7 @@ func (w *writer) startFull(ctx context.Context) error {
 	}
 	full, err := w.Log.Backup()
 	if err != nil {
-		return fmt.Errorf("create a full backup: %w", err)
+		return fmt.Errorf("a full backup can't be created: %w", err)
 	}
 	end, err := w.connect(ctx, full)
 	if err != nil {
@@ -58,7 +58,7 @@ func (w *writer) countedFulls() []time.Time {
 func (w *writer) connect(ctx context.Context, full *Full) (point, error) {
 	entry, err := w.Log.Entry(full.Index)
 	if err != nil {
-		return point{}, fmt.Errorf("create a full backup: entry %d: %w", full.Index, err)
+		return point{}, fmt.Errorf("a full backup can't be created: entry %d: %w", full.Index, err)
 	}
 	end := point{index: full.Index, hash: hashOf(entry), position: full.Position, time: full.Time}
 	// The next leader continues after the full backup, and would leave out the entries just before it.
@@ -75,10 +75,10 @@ func (w *writer) connect(ctx context.Context, full *Full) (point, error) {
 func (w *writer) saveFull(ctx context.Context, path string, full *Full) error {
 	// Corrupted backups would displace the intact ones, day by day.
 	if err := full.Verify(ctx); err != nil {
-		return fmt.Errorf("verify a full backup: %w", err)
+		return fmt.Errorf("a full backup can't be verified: %w", err)
 	}
 	if err := w.place.Put(ctx, path, full, full.Size); err != nil {
-		return fmt.Errorf("write a full backup: %w", err)
+		return fmt.Errorf("a full backup can't be written: %w", err)
 	}
 	return nil
 }

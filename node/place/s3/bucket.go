@@ -124,5 +124,7 @@ func explain(err error) error {
 	case response.StatusCode == http.StatusForbidden, response.StatusCode == http.StatusUnauthorized:
 		remedy = "; check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and their permissions"
 	}
-	return fmt.Errorf("S3 responds with %d (%s)%s", response.StatusCode, response.Code, remedy)
+	// Without a code from the server, the library uses the whole status line.
+	code := strings.TrimPrefix(response.Code, fmt.Sprint(response.StatusCode, " "))
+	return fmt.Errorf("S3 responds with %d (%s)%s", response.StatusCode, code, remedy)
 }

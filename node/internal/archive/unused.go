@@ -1,0 +1,47 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+
+	"github.com/oncelog/oncelog/node/place"
+)
+
+var (
+	// ErrOccupied means that a place has a log with the cluster's name.
+	ErrOccupied = errors.New("the backups already contain a log of this cluster")
+	// ErrContinuous means that a place has no such log, but the backups of an older command.
+	ErrContinuous = errors.New(`the place has the files of "oncelog backup continuous"`)
+)
+
+// continuousFolder has the backup files of "oncelog backup continuous".
+const continuousFolder = "backups"
+
+// CheckUnused returns an [ErrOccupied] or an [ErrContinuous] if a new cluster would start in place of one that
+// should be restored.
+func CheckUnused(ctx context.Context, p place.Place, clusterName string) error {
+	p = watch(p)
+	found, err := readCatalog(ctx, p, escapeName(clusterName))
+	if err != nil {
+		return err
+	}
+	if len(found) > 0 {
+		return ErrOccupied
+	}
+	isContinuous := false
+	err = p.List(ctx, continuousFolder, func(f place.File) {
+		// The files of a cluster with the folder's name are one level deeper.
+		if path.Dir(f.Name) == continuousFolder && path.Ext(f.Name) == string(kindFull) {
+			isContinuous = true
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("list %s: %w", p, err)
+	}
+	if isContinuous {
+		return ErrContinuous
+	}
+	return nil
+}

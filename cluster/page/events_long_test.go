@@ -1,6 +1,6 @@
 //go:build long
 
-package cluster
+package page
 
 import (
 	"encoding/json"
@@ -18,13 +18,14 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
 )
 
 // TestPageShowsEvents starts with an empty log, fills it as the page suggests, and asks it questions.
 func TestPageShowsEvents(t *testing.T) {
-	c := startForPage(t, Options{Nodes: 2})
-	first, second := c.nodes[0], c.nodes[1]
+	c := startForPage(t, cluster.Options{Nodes: 2})
+	first, second := c.Nodes()[0], c.Nodes()[1]
 	home := browsertest.Open(t, first.URL())
 	home.Click("Events")
 	home.Await(notice, "(?s)No events yet.*")
@@ -56,7 +57,7 @@ func TestPageShowsEvents(t *testing.T) {
 	t.Run("slow question", func(t *testing.T) { askSlowly(t, home, first) })
 }
 
-func askForTokens(t *testing.T, page *browsertest.Page, n *Node) {
+func askForTokens(t *testing.T, page *browsertest.Page, n *cluster.Node) {
 	page.Await(verdict, "2 of 2 nodes.*")
 	picture(page, "cluster")
 	page.Click("usage")
@@ -113,7 +114,7 @@ func askForHours(t *testing.T, page *browsertest.Page) {
 	require.Empty(t, page.Messages())
 }
 
-func askForErrors(t *testing.T, page *browsertest.Page, other *Node) {
+func askForErrors(t *testing.T, page *browsertest.Page, other *cluster.Node) {
 	// This error stays within the last hour for the whole test.
 	publishPayloads(t, other, "logs", `{"service":"billing","level":"error","message":"card declined","customer":"acme","status":402,"ms":12}`)
 	page.Click("Events")
@@ -236,7 +237,7 @@ func useOnlyTheKeyboard(t *testing.T, page *browsertest.Page) {
 }
 
 // watchLive uses numbers that a float would round.
-func watchLive(t *testing.T, home *browsertest.Page, n *Node) {
+func watchLive(t *testing.T, home *browsertest.Page, n *cluster.Node) {
 	const totals = `[...totals.tBodies[0].rows].map((row) => row.cells[0].textContent + ' ' + row.cells[1].textContent).join('; ')`
 	publishPayloads(t, n, "ledger", `{"account":"a","amount":9007199254740993}`, `{"account":"b","amount":0.1}`, `{"account":"b","amount":"n/a"}`)
 	page := home.NewTab(t, n.URL()+"/#events?topic=ledger&sum=amount&by=account")
@@ -264,7 +265,7 @@ func watchLive(t *testing.T, home *browsertest.Page, n *Node) {
 }
 
 // askSlowly opens the page under a prefix, through a proxy that never answers one of the questions.
-func askSlowly(t *testing.T, home *browsertest.Page, n *Node) {
+func askSlowly(t *testing.T, home *browsertest.Page, n *cluster.Node) {
 	target, err := url.Parse(n.URL())
 	require.NoError(t, err)
 	forward := httputil.NewSingleHostReverseProxy(target)

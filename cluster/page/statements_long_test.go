@@ -1,6 +1,6 @@
 //go:build long
 
-package cluster
+package page
 
 import (
 	"fmt"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
 	"github.com/oncelog/oncelog/node"
 )
@@ -20,16 +22,15 @@ func TestPageShowsMonthsHistoriesAndDebtors(t *testing.T) {
 	clock := func() time.Time {
 		return time.Date(2025, time.Month(month.Load()), 10, 0, 0, 0, 0, time.UTC).Add(time.Since(begin))
 	}
-	c, err := StartInProcess(t.Context(), Options{
+	c, err := cluster.StartInProcess(t.Context(), cluster.Options{
 		Nodes: 1, Dir: t.TempDir(), Timeout: patience, Configure: func(c *node.Config) { c.Clock = clock },
 	})
 	require.NoError(t, err)
 	closeLater(t, c)
-	n, events := c.nodes[0], 0
+	n, events := c.Nodes()[0], 0
 	publish := func(topic, payload string) {
 		events++
-		e := anEvent(topic, fmt.Sprint("e", events))
-		e.Timestamp, e.Payload = clock(), []byte(payload)
+		e := oncelog.Event{Topic: topic, EventID: fmt.Sprint("e", events), Source: "test", Timestamp: clock(), Payload: []byte(payload)}
 		_, err := n.Client().Publish(t.Context(), e)
 		require.NoError(t, err)
 	}

@@ -1,6 +1,6 @@
 //go:build long
 
-package cluster
+package page
 
 import (
 	"errors"
@@ -12,13 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
 )
 
 // failEvents creates a consumer of a topic with one lane. Its first event becomes a dead letter, and
 // its second one waits for another attempt.
-func failEvents(t *testing.T, n *Node, name, topic, reason string) *client.Consumer {
+func failEvents(t *testing.T, n *cluster.Node, name, topic, reason string) *client.Consumer {
 	t.Helper()
 	consumer, err := n.Client().Consumer(t.Context(), name, oncelog.ConsumerSettings{Topics: oncelog.TopicPatterns{topic}, Lanes: 1})
 	require.NoError(t, err)
@@ -36,7 +37,7 @@ func failEvents(t *testing.T, n *Node, name, topic, reason string) *client.Consu
 // TestPageShowsWhyAConsumerIsStuck goes from the first page to the event that holds up a consumer, and
 // skips it. Then it removes a dead letter with the keyboard.
 func TestPageShowsWhyAConsumerIsStuck(t *testing.T) {
-	n := startForPage(t, Options{Nodes: 1}).nodes[0]
+	n := startForPage(t, cluster.Options{Nodes: 1}).Nodes()[0]
 	page := browsertest.Open(t, n.URL()+"/#consumers")
 	page.Await(browsertest.Text("#consumer h3"), "No consumers yet")
 	page.Click("Cluster")

@@ -1,11 +1,12 @@
 //go:build long
 
-package cluster
+package page
 
 import (
 	"encoding/json"
 	"fmt"
 	"net/url"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,13 +17,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
+	"github.com/oncelog/oncelog/node/security"
 )
 
 // TestPageShowsTextAsText puts markup and very long words into names, values and reasons.
 func TestPageShowsTextAsText(t *testing.T) {
-	n := startForPage(t, Options{Nodes: 1}).nodes[0]
+	n := startForPage(t, cluster.Options{Nodes: 1}).Nodes()[0]
 	const markup = `<img src=x onerror=alert(1)><blink>"'&amp;`
 	name, consumer := markup+strings.Repeat("W", 200), strings.Repeat("W", 64)
 	payload, err := json.Marshal(map[string]any{name: name, "n": json.Number(strings.Repeat("9", 40)), "z": markup + strings.Repeat("W", 100_000)})
@@ -74,7 +77,7 @@ func TestPageShowsTextAsText(t *testing.T) {
 
 // TestPageShowsAllTopics checks the topics in the view Cluster while it stays open.
 func TestPageShowsAllTopics(t *testing.T) {
-	n := startForPage(t, Options{Nodes: 1}).nodes[0]
+	n := startForPage(t, cluster.Options{Nodes: 1}).Nodes()[0]
 	page := browsertest.Open(t, n.URL())
 	publishPayloads(t, n, "brief", `{}`, `{}`, `{}`)
 	publishPayloads(t, n, "brief", `{}`)
@@ -101,7 +104,10 @@ func TestPageShowsAllTopics(t *testing.T) {
 
 // TestPageShowsWhatATokenMayUse logs in with one token after the other.
 func TestPageShowsWhatATokenMayUse(t *testing.T) {
-	n := startForPage(t, Options{Nodes: 1, SecretFile: newSecretFile(t)}).nodes[0]
+	secret := filepath.Join(t.TempDir(), "cluster.secret")
+	_, err := security.Create(secret)
+	require.NoError(t, err)
+	n := startForPage(t, cluster.Options{Nodes: 1, SecretFile: secret}).Nodes()[0]
 	for _, topic := range []string{"usage", "salaries"} {
 		publishPayloads(t, n, topic, slices.Repeat([]string{`{"about":"` + topic + `"}`}, 3)...)
 		failEvents(t, n, "of-"+topic, topic, "timeout")
@@ -152,7 +158,7 @@ func TestPageShowsWhatATokenMayUse(t *testing.T) {
 		require.NotContains(t, controls(), name)
 	}
 	require.Empty(t, page.Messages())
-	_, err := n.Client().RevokeToken(t.Context(), id)
+	_, err = n.Client().RevokeToken(t.Context(), id)
 	require.NoError(t, err)
 
 	// The page notices that its token is gone, and asks for another one.

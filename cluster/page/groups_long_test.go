@@ -1,6 +1,6 @@
 //go:build long
 
-package cluster
+package page
 
 import (
 	"encoding/csv"
@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
 )
 
@@ -29,7 +30,7 @@ const barHeights = `((chart) => {
 
 // However many groups there are, each bar and the headline show the total of all of them.
 func TestPageChartsAllGroups(t *testing.T) {
-	n := startForPage(t, Options{Nodes: 1}).nodes[0]
+	n := startForPage(t, cluster.Options{Nodes: 1}).Nodes()[0]
 	page := browsertest.Open(t, n.URL())
 	for _, groups := range []int{50, 5000} {
 		topic := fmt.Sprint("usage-", groups)
@@ -61,7 +62,7 @@ func TestPageChartsAllGroups(t *testing.T) {
 }
 
 // publishGroups publishes a week of usage. On its first day, only the smallest customer has any.
-func publishGroups(t *testing.T, n *Node, topic string, groups int) {
+func publishGroups(t *testing.T, n *cluster.Node, topic string, groups int) {
 	t.Helper()
 	for day := range 7 {
 		var events []oncelog.Event

@@ -1,6 +1,6 @@
 //go:build long
 
-package cluster
+package page
 
 import (
 	"encoding/csv"
@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
 )
 
@@ -24,7 +25,7 @@ var (
 
 // makeMeters turns a question about the sample events into a meter, as the page suggests, and compares
 // the view Meters with the command line.
-func makeMeters(t *testing.T, page *browsertest.Page, n *Node) {
+func makeMeters(t *testing.T, page *browsertest.Page, n *cluster.Node) {
 	const markup = "<img src=x>"
 	page.Await(browsertest.Text("#meter"), "(?s)No meters yet.*")
 	shellOutput(t, n, page.Value(browsertest.Text("#meter pre")))
@@ -85,7 +86,7 @@ func makeMeters(t *testing.T, page *browsertest.Page, n *Node) {
 }
 
 // showHolds continues with the monthly meter. Its table has a column for holds only while there are any.
-func showHolds(t *testing.T, page *browsertest.Page, n *Node) {
+func showHolds(t *testing.T, page *browsertest.Page, n *cluster.Node) {
 	head := browsertest.Rows("#meter-table thead tr")
 	require.NotContains(t, page.Value(head), "Held")
 	var holds []oncelog.Hold
@@ -120,7 +121,7 @@ func showHolds(t *testing.T, page *browsertest.Page, n *Node) {
 }
 
 // createPageMeter creates a meter, and waits until it's ready.
-func createPageMeter(t *testing.T, n *Node, m oncelog.Meter) {
+func createPageMeter(t *testing.T, n *cluster.Node, m oncelog.Meter) {
 	t.Helper()
 	_, err := n.Client().CreateMeter(t.Context(), m)
 	require.NoError(t, err)

@@ -1,6 +1,6 @@
 //go:build long
 
-package cluster
+package page
 
 import (
 	"fmt"
@@ -11,11 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
 )
 
 // showBalances compares the view of the sample's balances with the API, and then removes that meter.
-func showBalances(t *testing.T, page *browsertest.Page, n *Node) {
+func showBalances(t *testing.T, page *browsertest.Page, n *cluster.Node) {
 	const name = "sample-wallet"
 	defer func() { require.NoError(t, n.Client().RemoveMeter(t.Context(), name)) }()
 	read := func(customer string) *oncelog.Balance {

@@ -1,6 +1,6 @@
 //go:build long
 
-package cluster
+package page
 
 import (
 	"fmt"
@@ -10,13 +10,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
 )
 
 func TestPageShowsTheBackup(t *testing.T) {
 	dir, config := t.TempDir(), filepath.Join(t.TempDir(), "oncelog.toml")
 	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, "backup-to = %q\nbackup-every = '100ms'", dir), 0o600))
-	n := startForPage(t, Options{Nodes: 1, Config: config}).nodes[0]
+	n := startForPage(t, cluster.Options{Nodes: 1, Config: config}).Nodes()[0]
 	page := browsertest.Open(t, n.URL())
 	publishPayloads(t, n, "order", `{}`, `{}`)
 	page.Await(browsertest.Text("#backup"), `Backup to .*: copied through position 2\.`)

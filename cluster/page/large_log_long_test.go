@@ -1,6 +1,6 @@
 //go:build long
 
-package cluster
+package page
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
 )
 
@@ -31,7 +32,7 @@ func TestPageShowsALargeLog(t *testing.T) {
 	require.NoError(t, err)
 	open, err := time.ParseDuration(cmp.Or(os.Getenv(pageOpenVariable), "3s"))
 	require.NoError(t, err)
-	n := startForPage(t, Options{Nodes: 1}).nodes[0]
+	n := startForPage(t, cluster.Options{Nodes: 1}).Nodes()[0]
 	t.Log(shellOutput(t, n, fmt.Sprint("oncelog sample --timeout 2m --days ", events/sampleEventsPerDay+1)))
 	failEvents(t, n, "invoicing", "usage", "timeout")
 
@@ -79,7 +80,7 @@ func TestPageShowsALargeLog(t *testing.T) {
 }
 
 // cpuTime returns the CPU time that a node's process has used. It's 0 on systems without /proc.
-func cpuTime(t *testing.T, n *Node) (used time.Duration) {
+func cpuTime(t *testing.T, n *cluster.Node) (used time.Duration) {
 	t.Helper()
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.PID()))
 	if err != nil {

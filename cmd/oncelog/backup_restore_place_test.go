@@ -128,7 +128,7 @@ func TestMistakesWithAPlace(t *testing.T) {
 		restore + "/missing":                           "doesn't exist",
 		restore + " --until soon":                      "--until",
 		restore + " --until=":                          "is empty",
-		restore + " --until 2999-01-01":                "in the future",
+		restore + " --until 2199-01-01":                "in the future",
 		restore + " --until 5m --until-entry 7":        "can't be combined",
 		restore + " a.backup --until 5m":               "doesn't work with a FILE",
 		"backup restore s3://bucket --data-dir " + dir: "with --from",

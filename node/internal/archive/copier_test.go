@@ -182,7 +182,7 @@ func TestACorruptedStoreIsNotCopied(t *testing.T) {
 		n.append(1)
 		pass(2 * time.Minute)
 		require.Len(t, p.names(".backup"), 1)
-		require.Contains(t, n.status().Problem, "verify a full backup")
+		require.Contains(t, n.status().Problem, "a full backup can't be verified")
 		requireCopied(t, n, p)
 	})
 }

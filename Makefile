@@ -49,6 +49,10 @@ image: ## the container image oncelog, from scratch; another name with ONCELOG_I
 release: ## static programs, packages for Debian, Python and TypeScript, lists of modules and checksums in bin/release
 	@cluster/deploy/release
 
+.PHONY: deb
+deb: ## only the Debian package and its program, for this machine's processor, in bin/release
+	@LANGUAGES= TARGETS=linux/$$(go env GOARCH) cluster/deploy/release
+
 .PHONY: compose
 compose: build ## three nodes in containers, on ports 8080 to 8082, and a publisher that proves what they store
 	@cluster/deploy/containers up

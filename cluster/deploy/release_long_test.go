@@ -31,7 +31,9 @@ func TestRelease(t *testing.T) {
 	require.Regexp(t, `^oncelog +`+quote(version)+"\n"+`revision +`+commit+" of 2027-01-02T03:04:05Z\n", said)
 
 	second.write("cmd/oncelog/new.txt", "")
-	require.NotEqual(t, sums, second.release())
+	second.breakPrograms("npm", "node", "python3")
+	second.run("make", "deb", "GOARCH=amd64")
+	require.NotContains(t, sums, strings.Fields(second.run("sha256sum", second.built("*.deb")))[0])
 	said = second.run(second.built("oncelog-*-amd64"), "version")
 	require.Regexp(t, `^oncelog +\S+[+.]dirty\n`+`revision +`+commit+" of .*, modified\n", said)
 
@@ -60,6 +62,16 @@ func testDebianPackage(t *testing.T, older, newer string) {
 func goFlags(more string) string { return "GOFLAGS=" + os.Getenv("GOFLAGS") + " " + more }
 
 func quote(s string) string { return strings.NewReplacer(".", `\.`, "+", `\+`).Replace(s) }
+
+// breakPrograms makes programs fail in the checkout's later commands.
+func (c *checkout) breakPrograms(names ...string) {
+	c.t.Helper()
+	dir := c.t.TempDir()
+	for _, name := range names {
+		require.NoError(c.t, os.Symlink("/usr/bin/false", filepath.Join(dir, name)))
+	}
+	c.env = append(c.env, "PATH="+dir+":"+os.Getenv("PATH"))
+}
 
 // release builds a release and returns its checksums.
 func (c *checkout) release() string {

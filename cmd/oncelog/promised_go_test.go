@@ -31,6 +31,8 @@ func (n goName) String() string { return path.Base(n.pkg) + "." + n.name }
 type module struct {
 	// public has the lines of the packages that other programs can import, and internal the others.
 	public, internal []string
+	// implementation has the public lines of the packages that aren't meant for other programs.
+	implementation []string
 	// aliases has the target of each type or constant that only stands for another. qualified finds
 	// these aliases by [goName.String], and those in literals.
 	aliases   map[goName]goName
@@ -77,7 +79,7 @@ func (m *module) readPackage(t *testing.T, root fs.FS, dir string) {
 		}
 		text, err := fs.ReadFile(root, name)
 		require.NoError(t, err)
-		file, err := parser.ParseFile(set, name, text, parser.SkipObjectResolution)
+		file, err := parser.ParseFile(set, name, text, parser.SkipObjectResolution|parser.ParseComments)
 		require.NoError(t, err)
 		if file.Name.Name == "main" {
 			return
@@ -87,10 +89,14 @@ func (m *module) readPackage(t *testing.T, root fs.FS, dir string) {
 	}
 	described, err := doc.NewFromFiles(set, files, pkg)
 	require.NoError(t, err)
-	if lines := packageLines("go "+pkg+" ", described); slices.Contains(strings.Split(dir, "/"), "internal") {
+	lines := packageLines("go "+pkg+" ", described)
+	if slices.Contains(strings.Split(dir, "/"), "internal") {
 		m.internal = append(m.internal, lines...)
-	} else {
-		m.public = append(m.public, lines...)
+		return
+	}
+	m.public = append(m.public, lines...)
+	if strings.Contains(described.Doc, "This package is part of the implementation.") {
+		m.implementation = append(m.implementation, lines...)
 	}
 }
 

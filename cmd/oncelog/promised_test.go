@@ -29,7 +29,7 @@ var corrected = map[string]string{
 }
 
 // Nothing that users rely on is removed or changed. New things don't have to be in the list until
-// they are released. UPDATE_GOLDEN=1 adds them, and never removes a line.
+// they are released, except exports of the implementation. UPDATE_GOLDEN=1 adds them, and never removes a line.
 func TestNothingPromisedIsTakenAway(t *testing.T) {
 	t.Parallel()
 	code := readModule(t, os.DirFS("../.."))
@@ -47,6 +47,11 @@ func TestNothingPromisedIsTakenAway(t *testing.T) {
 	gone := slices.DeleteFunc(code.missing(list, there), func(line string) bool { return corrected[line] != "" })
 	require.Empty(t, gone, "Users rely on these, and they are gone or changed. Keep each as it was, or leave an alias "+
 		"if it has moved. %s only grows: do not remove its lines.", promised)
+
+	require.NotEmpty(t, code.implementation)
+	unlisted := slices.DeleteFunc(code.implementation, func(line string) bool { return slices.Contains(list, line) })
+	require.Empty(t, unlisted, "These exports would have to stay forever. Move them to an internal package, "+
+		"or add them to %s on purpose.", promised)
 }
 
 // commandLines returns the commands below cmd, their flags, and the words that a flag accepts.

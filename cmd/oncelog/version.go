@@ -39,26 +39,32 @@ func version() buildVersion {
 	return versionOf(info)
 }
 
-// devel is the version of a program if Go doesn't know the version of its source files.
-const devel = "(devel)"
+const (
+	// lastRelease is the newest version in CHANGELOG.md. Go only knows it if the repository has its tag.
+	lastRelease = "0.6.0"
+	// devel is the version of a program if Go doesn't know the commit of its source files.
+	devel = lastRelease + "+devel"
+)
 
 // modulePath is the module of this program. "go tool oncelog" builds it as a dependency of another
 // module.
 const modulePath = "github.com/oncelog/oncelog"
 
 // pseudoVersion matches the time and the start of the hash of a commit without a tag.
-var pseudoVersion = regexp.MustCompile(`[-.]([0-9]{14})-([0-9a-f]{12})(\+|$)`)
+var pseudoVersion = regexp.MustCompile(`[-.]([0-9]{14})-([0-9a-f]{12})(\+dirty)?$`)
 
 // versionOf returns the build information from Go: the version of the program's module, and the
 // commit if Go knows it. For a downloaded module, only a pseudo-version contains the commit.
 func versionOf(info *debug.BuildInfo) buildVersion {
 	v := buildVersion{Version: devel, Go: info.GoVersion}
 	for _, m := range append(info.Deps, &info.Main) {
-		if m.Path == modulePath && m.Version != "" {
+		if m.Path == modulePath && m.Version != "" && m.Version != "(devel)" {
 			v.Version = strings.TrimPrefix(m.Version, "v")
 		}
 	}
 	if m := pseudoVersion.FindStringSubmatch(v.Version); m != nil {
+		// cluster/deploy/release uses the same form between two releases.
+		v.Version = lastRelease + "+" + m[1] + "." + m[2] + strings.Replace(m[3], "+", ".", 1)
 		v.Revision = m[2]
 		if at, err := time.Parse("20060102150405", m[1]); err == nil {
 			v.Time = at.Format(time.RFC3339)

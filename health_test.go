@@ -292,6 +292,15 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			oncelog.Bad, "3 of 3 nodes, n2 leads, the copies are not identical.", `Run "oncelog verify", and stop the node that is alone with its digest.`,
 		},
 		{
+			"the backup fails", "n2", 1,
+			[]oncelog.Member{level("n1"), level("n2"), level("n3")},
+			func(f *oncelog.Frame) {
+				f.Cluster.Backup = &oncelog.BackupStatus{Place: "s3://b", Problem: "n2: denied"}
+			},
+			oncelog.Care, "3 of 3 nodes, n2 leads, the cluster survives 1 failure. The backup is failing.",
+			"Copying to s3://b doesn't work (n2: denied). All copies are identical up to event 56,149.",
+		},
+		{
 			"no cluster", "", 0, nil, nil,
 			oncelog.Bad, "This node is not in a cluster yet.", "It waits for the other nodes. Its output lists them.",
 		},

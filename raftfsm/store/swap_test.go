@@ -301,9 +301,11 @@ func TestDamageIsNotPassedOn(t *testing.T) {
 	err = receive()
 	require.ErrorIs(t, err, oncelog.ErrCorrupt)
 	require.ErrorContains(t, err, c.files[at].name)
+	require.ErrorIs(t, c.VerifyChecksums(t.Context()), oncelog.ErrCorrupt, "a backup has no receiver that would notice")
 	flip(t, fs, path, 100)
 	err = receive()
 	require.NoError(t, err)
+	require.NoError(t, c.VerifyChecksums(t.Context()))
 }
 
 // flip changes one bit of a file in place.

@@ -97,7 +97,8 @@ func (f *freePorts) own() (err error) {
 	var lc net.ListenConfig
 	for _, i := range rand.Perm(ranges) {
 		f.from = firstFreePort + i*portsOfAProcess
-		if f.first, err = lc.Listen(context.Background(), "tcp", local(f.from)); err == nil {
+		f.first, err = lc.Listen(context.Background(), "tcp", local(f.from))
+		if err == nil {
 			return nil
 		}
 	}
@@ -181,7 +182,8 @@ func (l *listeners) takeFree(what string) (number int, err error) {
 				what, ErrPortInUse, portsOfAProcess)
 			continue
 		}
-		if err = l.take(what, number); err == nil {
+		err = l.take(what, number)
+		if err == nil {
 			return number, nil
 		}
 	}

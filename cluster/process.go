@@ -76,7 +76,8 @@ func startProcess(s spec) (*nodeRun, error) {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
-		if started <- err; err == nil {
+		started <- err
+		if err == nil {
 			run.end(cmd.Wait())
 		}
 	}()

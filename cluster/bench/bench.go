@@ -254,7 +254,8 @@ func sizeOf(dir string) (bytes int64, err error) {
 	err = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
 		if err == nil && !e.IsDir() {
 			var info fs.FileInfo
-			if info, err = e.Info(); err == nil {
+			info, err = e.Info()
+			if err == nil {
 				bytes += info.Size()
 			}
 		}

@@ -55,7 +55,8 @@ func (t *trial) follower() *cluster.Node {
 func (b *benchmark) measure(ctx context.Context, c Case) (r Round, err error) {
 	const attempts = 5
 	for range attempts {
-		if r, err = b.attempt(ctx, c); !errors.Is(err, errElection) {
+		r, err = b.attempt(ctx, c)
+		if !errors.Is(err, errElection) {
 			return r, err
 		}
 		b.report.Elections++

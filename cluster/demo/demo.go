@@ -170,7 +170,8 @@ func (d *demonstration) publish(ctx context.Context, leader *cluster.Node) error
 	})
 	publishers.Go(func() {
 		var fault error
-		if d.report.Race, fault = d.race(ctx, during.Done()); fault != nil {
+		d.report.Race, fault = d.race(ctx, during.Done())
+		if fault != nil {
 			fail(fault)
 		}
 	})

@@ -79,7 +79,8 @@ func (d *demonstration) checkSums(ctx context.Context, v *loadgen.Verdict) {
 			check.OK = ok && sum.Cmp(&d.books.sum) == 0
 			check.Detail = fmt.Sprintf("%s in %d events; the publisher counted %s", text, totals.Count, d.report.Sum)
 		}
-		if v.Checks = append(v.Checks, check); !check.OK {
+		v.Checks = append(v.Checks, check)
+		if !check.OK {
 			v.OK = false
 			d.report.WrongSums++
 		}

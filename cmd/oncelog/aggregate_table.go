@@ -70,7 +70,8 @@ func (t *totalsTable) add(c totalsColumn) {
 
 // windowForm returns the name of the column of windows, and the shortest layout that tells them apart.
 func windowForm(a *oncelog.Aggregation, rows []oncelog.Row) (name, layout string) {
-	switch name = oncelog.WindowName(a.Window); name {
+	name = oncelog.WindowName(a.Window)
+	switch name {
 	case "year":
 		return name, "2006"
 	case "month":
@@ -173,7 +174,8 @@ func (t *totalsTable) writeLine(out *bufio.Writer, cellOf func(*totalsColumn) st
 			cell = shortenTo(cell, c.width)
 		}
 		padding := strings.Repeat(" ", c.width-text.StringWidth(cell))
-		if cells[i] = cell + padding; c.numeric {
+		cells[i] = cell + padding
+		if c.numeric {
 			cells[i] = padding + cell
 		}
 	}
@@ -184,7 +186,8 @@ func (t *totalsTable) writeLine(out *bufio.Writer, cellOf func(*totalsColumn) st
 // take two columns.
 func shortenTo(cell string, width int) string {
 	for i, r := range cell {
-		if width -= text.RuneWidth(r); width < 1 {
+		width -= text.RuneWidth(r)
+		if width < 1 {
 			return cell[:i] + "…"
 		}
 	}

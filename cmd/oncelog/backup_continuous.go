@@ -214,7 +214,8 @@ func (b *continuousBackup) checkPlace(ctx context.Context, log *client.Client) e
 	if err != nil || len(backups) == 0 {
 		return err
 	}
-	if err = checkRestored(ctx, log, b.to); errors.Is(err, errNotRestored) {
+	err = checkRestored(ctx, log, b.to)
+	if errors.Is(err, errNotRestored) {
 		return fmt.Errorf("%w. To start over, name a new place with --to", err)
 	}
 	return err

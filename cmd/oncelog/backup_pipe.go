@@ -27,7 +27,8 @@ func pipeBackup(ctx context.Context, c *console.Console, output string, log *cli
 		f    *os.File
 	)
 	err := withTemporaryFile(func(path string) (err error) {
-		if info, size, err = saveBackup(ctx, c, log, consistency, path); err == nil {
+		info, size, err = saveBackup(ctx, c, log, consistency, path)
+		if err == nil {
 			f, err = os.Open(path)
 		}
 		return err

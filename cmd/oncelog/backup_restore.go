@@ -126,7 +126,8 @@ func restoreBackup(ctx context.Context, c *console.Console, path, dir, name stri
 	}
 	c.Say("%s is good; restoring %s into %s", source, console.Count(f.Events, "event"), dir)
 	cluster, err := f.Restore(dir, name)
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return err
 	}
 	c.Print("%s contains the %s up to entry %s of the Raft log, with the digest\n%s",

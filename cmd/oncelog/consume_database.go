@@ -75,7 +75,8 @@ func newDatabase(c *console.Console, o *consumeOptions, flags *pflag.FlagSet, co
 		if err != nil {
 			return nil, usage("--sql: %w", err)
 		}
-		if o.sql = strings.TrimSpace(string(text)); o.sql == "" {
+		o.sql = strings.TrimSpace(string(text))
+		if o.sql == "" {
 			return nil, usage("--sql: the file %s is empty", file)
 		}
 	}
@@ -103,7 +104,8 @@ func (d *database) open(ctx context.Context) error {
 		case err != nil && !postgres.MayPass(err):
 			return err
 		}
-		if d.report(err); err == nil {
+		d.report(err)
+		if err == nil {
 			return nil
 		}
 		select {

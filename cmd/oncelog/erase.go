@@ -146,12 +146,14 @@ func (o *eraseOptions) complete(args []string, changed func(string) bool) error 
 func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *client.Client) error {
 	// Get the log's id before the positions. If the log is restored in between, the nodes then don't
 	// erase the other events that have these positions now.
-	if o.erasure.Log = o.query.Log; o.erasure.Log == "" {
+	o.erasure.Log = o.query.Log
+	if o.erasure.Log == "" {
 		cluster, err := log.Cluster(ctx)
 		if err != nil {
 			return err
 		}
-		if o.erasure.Log = cluster.ID; cluster.ID == "" {
+		o.erasure.Log = cluster.ID
+		if cluster.ID == "" {
 			return errors.New("the node isn't in a cluster yet")
 		}
 	}
@@ -263,7 +265,8 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 	}
 	topics := make(map[string]bool)
 	note := func(r *oncelog.Record) {
-		if topics[r.Topic] = true; o.dryRun {
+		topics[r.Topic] = true
+		if o.dryRun {
 			o.keys = append(o.keys, erasedKey{r.ID, r.Topic, r.EventID})
 		}
 	}
@@ -273,7 +276,8 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 				return err
 			}
 			note(r)
-			if o.erasure.IDs = append(o.erasure.IDs, r.ID); len(o.erasure.IDs) > shown {
+			o.erasure.IDs = append(o.erasure.IDs, r.ID)
+			if len(o.erasure.IDs) > shown {
 				return nil
 			}
 			return out.record(r)
@@ -349,7 +353,8 @@ func eraseAll(
 			return total, err
 		}
 		total = oncelog.Erased{Count: total.Count + erased.Count, Pending: erased.Pending}
-		if done += len(e.IDs); done == len(all) {
+		done += len(e.IDs)
+		if done == len(all) {
 			return total, nil
 		}
 		if time.Since(told) >= progressInterval {

@@ -152,7 +152,8 @@ func showEvents(ctx context.Context, c *console.Console, log *client.Client, o e
 	if newest {
 		events = newestEvents(ctx, log, o.query, consistency, o.newest)
 	}
-	if events = o.whileSearching(c, events); o.output == outputCSV {
+	events = o.whileSearching(c, events)
+	if o.output == outputCSV {
 		shown, err = printCSV(c, events, o.fields)
 	} else {
 		shown, err = o.printRows(c, events)
@@ -228,7 +229,8 @@ func (s *selection) whileSearching(
 		}()
 		busy.Show()
 		for r, err := range events {
-			if busy.Hide(); !yield(r, err) {
+			busy.Hide()
+			if !yield(r, err) {
 				return
 			}
 			busy.Show()

@@ -107,7 +107,8 @@ func (o *exportOptions) complete() (export.Selection, error) {
 		After: q.After, Before: q.Before, Since: q.Since, Until: q.Until, SinceAge: ageOf(o.since),
 	}
 	if q.Allowed != nil {
-		if s.Topics = q.Allowed; q.Topics != nil {
+		s.Topics = q.Allowed
+		if q.Topics != nil {
 			s.Topics = q.Allowed.And(q.Topics)
 		}
 		if len(s.Topics) == 0 {
@@ -251,7 +252,8 @@ func (s *shownExport) Events(
 		var read console.Number
 		for r, err := range s.selection.whileSearching(s.console, s.Client.Events(ctx, q, consistency)) {
 			read++
-			if s.progress.Show(read); !yield(r, err) {
+			s.progress.Show(read)
+			if !yield(r, err) {
 				return
 			}
 		}

@@ -68,7 +68,8 @@ func newWanted(args []string) (w wanted, err error) {
 		if strings.Contains(args[0], "/") {
 			return wanted{path: args[0]}, nil
 		}
-		if w.id, err = strconv.ParseUint(args[0], 10, 64); err != nil || w.id == 0 {
+		w.id, err = strconv.ParseUint(args[0], 10, 64)
+		if err != nil || w.id == 0 {
 			return w, usage("%q is not the id of an event; to name an event by its topic, add its event_id", args[0])
 		}
 		return w, nil
@@ -124,7 +125,8 @@ func findPath(ctx context.Context, log *client.Client, path string) (r oncelog.R
 			continue
 		}
 		key = oncelog.Key{Topic: topic.Topic, EventID: id}
-		if r, err = findKey(ctx, log, key); !errors.Is(err, oncelog.ErrNotFound) {
+		r, err = findKey(ctx, log, key)
+		if !errors.Is(err, oncelog.ErrNotFound) {
 			return r, key, err
 		}
 	}
@@ -132,7 +134,8 @@ func findPath(ctx context.Context, log *client.Client, path string) (r oncelog.R
 		return r, key, err
 	}
 	// A topic isn't listed if all its events were refused.
-	if key.Topic, key.EventID, _ = strings.Cut(path, "/"); key.Topic == "" {
+	key.Topic, key.EventID, _ = strings.Cut(path, "/")
+	if key.Topic == "" {
 		return r, key, oncelog.ErrNotFound
 	}
 	r, err = findKey(ctx, log, key)

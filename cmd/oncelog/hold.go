@@ -85,7 +85,8 @@ func (o *holdOptions) hold(ctx context.Context, c *console.Console, args []strin
 		return h, err
 	}
 	h = oncelog.NewHold(event, event.Limits)
-	if h.TTL = ttl; o.holder != "" {
+	h.TTL = ttl
+	if o.holder != "" {
 		h.Holder = o.holder
 	}
 	return h, h.Validate()

@@ -45,7 +45,8 @@ func writeManual(dir, version, timestamp string) error {
 		return err
 	}
 	_, err = io.WriteString(compressor, manpage.Render(root, version, date))
-	if err = errors.Join(err, compressor.Close(), os.MkdirAll(dir, 0o755)); err != nil {
+	err = errors.Join(err, compressor.Close(), os.MkdirAll(dir, 0o755))
+	if err != nil {
 		return err
 	}
 	return errors.Join(

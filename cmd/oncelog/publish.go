@@ -278,7 +278,8 @@ func (o *publishOptions) complete(payload string) (event oncelog.Event, err erro
 	}
 	event.Timestamp = cmp.Or(event.Timestamp, time.Now())
 	event.EventID = cmp.Or(event.EventID, uuid.NewString())
-	if event.Payload, err = wire.CompactPayload([]byte(payload)); err == nil {
+	event.Payload, err = wire.CompactPayload([]byte(payload))
+	if err == nil {
 		return event, event.Validate()
 	}
 	if _, missing := os.Stat(payload); missing == nil {

@@ -30,11 +30,13 @@ type tally struct {
 func (t *tally) add(r *oncelog.Receipt, line int) {
 	switch {
 	case r.Conflict:
-		if t.conflicts++; t.conflicts == 1 {
+		t.conflicts++
+		if t.conflicts == 1 {
 			t.conflict, t.line = *r, line
 		}
 	case r.Status == oncelog.Refused:
-		if t.refused++; t.refused == 1 {
+		t.refused++
+		if t.refused == 1 {
 			t.refusal, t.refusalLine = *r, line
 		}
 	case r.Status == oncelog.Duplicate:

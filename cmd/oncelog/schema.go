@@ -244,11 +244,13 @@ func trySchema(
 			return 0, 0, err
 		}
 		if len(faults) > 0 {
-			if mismatches++; mismatches <= screenful {
+			mismatches++
+			if mismatches <= screenful {
 				out.addRow(r.ID, r.Topic, faults[0].Pointer+" "+faults[0].Detail)
 			}
 		}
-		if checked++; checked == triedEvents {
+		checked++
+		if checked == triedEvents {
 			break
 		}
 	}

@@ -91,7 +91,8 @@ func saveToken(path string, token func() (string, error)) error {
 	if err == nil {
 		_, err = f.WriteString(text + "\n")
 	}
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
 	return nil

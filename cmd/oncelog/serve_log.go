@@ -81,7 +81,8 @@ func (l *logWriter) run() {
 			written, _ := l.to.Write(backlog)
 			backlog = backlog[written:]
 		}
-		if missing += countLines(backlog) + dropped; missing > 0 && l.report(missing) == nil {
+		missing += countLines(backlog) + dropped
+		if missing > 0 && l.report(missing) == nil {
 			missing = 0
 		}
 	}

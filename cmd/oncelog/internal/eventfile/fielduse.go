@@ -27,7 +27,8 @@ func (u *fieldUse) note(w *warnings, line int, isJSON bool, err error) {
 		u.used++
 		return
 	}
-	if u.unused++; u.unused == plainLines {
+	u.unused++
+	if u.unused == plainLines {
 		u.warnIfUnused(w)
 	}
 	if !isJSON {

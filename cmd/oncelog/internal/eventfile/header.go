@@ -95,7 +95,8 @@ func width(fields []string) int {
 func (c *csvReader) useHeader(h *header, w *warnings) error {
 	t := c.rows.text
 	t.drop(h.at)
-	if c.hasTitle = h.at > 0; c.hasTitle {
+	c.hasTitle = h.at > 0
+	if c.hasTitle {
 		w.say("line %d is the header, so the lines above it are ignored", t.line)
 	}
 	c.schema, c.columns = c.schema.spelledAs(h.columns, w), nil

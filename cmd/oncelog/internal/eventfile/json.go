@@ -83,7 +83,8 @@ func (j *jsonReader) read() (Batch, error) {
 			if _, err := j.values.ReadToken(); err != nil {
 				return Batch{}, j.syntaxError(err)
 			}
-			if j.array = nil; a == nil {
+			j.array = nil
+			if a == nil {
 				j.array = &jsonArray{
 					line: j.text.lineAt(j.index(j.values.InputOffset())), held: Batch{whole: true}, size: len("[]"),
 				}

@@ -88,7 +88,8 @@ func (r *lineReader) event(line []byte) (e oncelog.Event, err error) {
 		e.Timestamp = cmp.Or(r.Timestamp, time.Now())
 	}
 	r.times.note(r.warnings, r.text.line, isJSON, err)
-	if e.EventID, err = r.ownID(e); err != nil || len(r.IDs) == 0 {
+	e.EventID, err = r.ownID(e)
+	if err != nil || len(r.IDs) == 0 {
 		e.EventID = hex.EncodeToString(r.hash[:16])
 	}
 	r.ids.note(r.warnings, r.text.line, isJSON, err)
@@ -97,7 +98,8 @@ func (r *lineReader) event(line []byte) (e oncelog.Event, err error) {
 
 // ownID returns the event_id in the payload of an event, or "" if no flag names one.
 func (r *lineReader) ownID(e oncelog.Event) (_ string, err error) {
-	if e.EventID, err = r.id(e.Payload); err != nil || len(r.IDs) == 0 {
+	e.EventID, err = r.id(e.Payload)
+	if err != nil || len(r.IDs) == 0 {
 		return "", err
 	}
 	// Cleaning replaces invalid bytes with U+FFFD, which could make two ids equal.
@@ -115,7 +117,8 @@ func payloadOfLine(line []byte) (payload []byte, isJSON bool, err error) {
 		}
 	}
 	payload, _ = jsontext.AppendQuote([]byte(`{"message":`), line) // It replaces invalid UTF-8.
-	if payload = append(payload, '}'); len(payload) > oncelog.MaxPayloadBytes {
+	payload = append(payload, '}')
+	if len(payload) > oncelog.MaxPayloadBytes {
 		return nil, false, errLongLine
 	}
 	return payload, false, nil

@@ -84,7 +84,8 @@ func (p *Payloads) id(payload []byte) (string, error) {
 		if isNumber && strings.ContainsAny(value, "eE") {
 			return "", fmt.Errorf("%s is %s, which lacks digits of the number; write all of them", &p.IDs[i], value)
 		}
-		if parts[i] = value; len(p.IDs) > 1 {
+		parts[i] = value
+		if len(p.IDs) > 1 {
 			parts[i] = strings.NewReplacer("~", "~0", "/", "~1").Replace(value)
 		}
 	}

@@ -46,13 +46,15 @@ func (r *rowReader) read() ([]string, error) {
 	for more := true; more; {
 		var quoted, plain string
 		var isQuoted bool
-		if r.rest, isQuoted = strings.CutPrefix(r.rest, `"`); isQuoted {
+		r.rest, isQuoted = strings.CutPrefix(r.rest, `"`)
+		if isQuoted {
 			var err error
 			if quoted, err = r.quoted(); err != nil {
 				return append(r.fields, ""), err
 			}
 		}
-		if plain, r.rest, more = strings.Cut(r.rest, r.separator); !more {
+		plain, r.rest, more = strings.Cut(r.rest, r.separator)
+		if !more {
 			plain = strings.TrimRight(plain, "\r\n")
 		}
 		r.hasLoneCR = r.hasLoneCR || strings.Contains(plain, "\r")

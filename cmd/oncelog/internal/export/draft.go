@@ -46,7 +46,8 @@ func newDraft(dir directory, first uint64) (*draft, error) {
 // add appends the line of the event at a position.
 func (d *draft) add(id uint64, line []byte) error {
 	d.LastEvent, d.Events, d.size = id, d.Events+1, d.size+uint64(len(line))
-	if d.filling = append(d.filling, line...); len(d.filling) < chunkBytes {
+	d.filling = append(d.filling, line...)
+	if len(d.filling) < chunkBytes {
 		return nil
 	}
 	return d.compress()
@@ -84,7 +85,8 @@ func (d *draft) finish() error {
 
 func (d *draft) close() error {
 	out := d.out
-	if d.out = nil; out == nil {
+	d.out = nil
+	if out == nil {
 		return nil
 	}
 	return out.Close()

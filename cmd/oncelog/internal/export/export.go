@@ -117,7 +117,8 @@ func (e *exporter) loadState(ctx context.Context) (isBehind bool, err error) {
 		return false, err
 	}
 	e.state = state{Format: format, Selection: e.Selection, Position: Position{e.Log, e.Selection.After}}
-	if e.isNew = recorded == nil; !e.isNew {
+	e.isNew = recorded == nil
+	if !e.isNew {
 		e.state = *recorded
 	}
 	if err := e.listBucket(ctx); err != nil {

@@ -82,7 +82,8 @@ func (c contents) compare(ctx context.Context, log Log, through uint64) (equal i
 	for stored, err := range log.Events(ctx, q, oncelog.Linearizable) {
 		for err == nil && exported.ID < stored.ID {
 			var more bool
-			if exported, err, more = next(); !more {
+			exported, err, more = next()
+			if !more {
 				return equal, nil
 			}
 		}

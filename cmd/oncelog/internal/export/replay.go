@@ -99,11 +99,13 @@ func (r *Replay) Run(ctx context.Context) (Replayed, error) {
 		r.OnWarning("there are no exported files, so the log only has the backup's events")
 		return r.result, nil
 	}
-	if err = r.verify(ctx, files); err == nil {
+	err = r.verify(ctx, files)
+	if err == nil {
 		err = r.checkLog(ctx, files[0])
 	}
 	for i := 0; err == nil && i < len(files); i++ {
-		if err = r.publishFile(ctx, files[i]); err == nil {
+		err = r.publishFile(ctx, files[i])
+		if err == nil {
 			r.OnProgress("published", i+1, len(files))
 		}
 	}
@@ -321,7 +323,8 @@ func (r *Replay) flush(ctx context.Context) error {
 			return fmt.Errorf("%s wasn't stored there, because something else has published to the log; %s",
 				eventName(id, receipt.Key), startOver)
 		}
-		if r.result.Position++; receipt.Topic == GapTopic {
+		r.result.Position++
+		if receipt.Topic == GapTopic {
 			r.result.Placeholders++
 		} else {
 			r.result.Events++

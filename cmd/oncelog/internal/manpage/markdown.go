@@ -79,7 +79,8 @@ func (r *reference) count(commands []*cobra.Command) (common []flagHelp) {
 	for _, cmd := range commands {
 		for _, f := range flagsOf(cmd) {
 			help := helpOf(f)
-			if r.uses[help]++; r.uses[help] == commonFrom {
+			r.uses[help]++
+			if r.uses[help] == commonFrom {
 				common = append(common, help)
 			}
 		}

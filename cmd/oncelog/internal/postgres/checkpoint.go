@@ -105,7 +105,8 @@ func (s *Sink) prepareCheckpoints(ctx context.Context) error {
 	table := pgx.Identifier{s.table[0], checkpointsTable}
 	exists := false
 	err := s.transact(ctx, readCommitted, func() (err error) {
-		if _, exists, err = s.findOrLock(ctx, Table{[]pgx.Identifier{table}}); err == nil && !exists {
+		_, exists, err = s.findOrLock(ctx, Table{[]pgx.Identifier{table}})
+		if err == nil && !exists {
 			_, err = s.create(ctx, table, createCheckpoints)
 		}
 		if err == nil {
@@ -123,7 +124,8 @@ func (s *Sink) prepareCheckpoints(ctx context.Context) error {
 		s.stored = nil
 		return s.warnOfNoCheckpoints(ctx, table, err)
 	}
-	if s.stored = table; !exists {
+	s.stored = table
+	if !exists {
 		s.Say("created the table %s", tableText(table))
 	}
 	return nil
@@ -228,7 +230,8 @@ func (s *Sink) rewind(ctx context.Context, c checkpoint, position uint64) (uint6
 
 func (s *Sink) readCheckpoint(ctx context.Context) (c checkpoint, err error) {
 	err = s.transact(ctx, readCommitted, func() (err error) {
-		if c.lacksWitness, err = s.lacksWitness(ctx); err != nil || s.stored == nil {
+		c.lacksWitness, err = s.lacksWitness(ctx)
+		if err != nil || s.stored == nil {
 			return err
 		}
 		sql := forTable(readCheckpoint, s.stored)

@@ -96,7 +96,8 @@ func (s *Sink) prepareEvents(ctx context.Context) (created bool, err error) {
 func (s *Sink) prepareEffects(ctx context.Context) (created bool, err error) {
 	table, exists, err := s.findOrLock(ctx, Table{[]pgx.Identifier{{effectsTable}}})
 	if err == nil && !exists {
-		if err = s.checkNoOtherEffects(ctx); err == nil {
+		err = s.checkNoOtherEffects(ctx)
+		if err == nil {
 			table, err = s.create(ctx, table, createEffects)
 		}
 	}
@@ -127,7 +128,8 @@ func (s *Sink) checkNoOtherEffects(ctx context.Context) error {
 // findOrLock is [Table.Find]. If the table doesn't exist, no other worker creates a table until the
 // transaction ends. Otherwise, workers that start at the same time would fail.
 func (s *Sink) findOrLock(ctx context.Context, t Table) (table pgx.Identifier, exists bool, err error) {
-	if table, exists, err = t.Find(ctx, s.conn); exists || err != nil {
+	table, exists, err = t.Find(ctx, s.conn)
+	if exists || err != nil {
 		return table, exists, err
 	}
 	const lock = 0x6f6e63656c6f67 // "oncelog"

@@ -92,7 +92,8 @@ func (w *writing) blame(ctx context.Context, e oncelog.Delivery, c cause, err er
 			return err
 		}
 		// The event must also fail afterwards. Otherwise, the database may just have recovered.
-		if c, err = w.try(ctx, []oncelog.Delivery{e}); err == nil {
+		c, err = w.try(ctx, []oncelog.Delivery{e})
+		if err == nil {
 			return nil
 		}
 	}

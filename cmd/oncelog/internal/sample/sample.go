@@ -34,7 +34,8 @@ func Batches(since, until time.Time, size int) iter.Seq[[]oncelog.Event] {
 	return func(yield func([]oncelog.Event) bool) {
 		var batch []oncelog.Event
 		for start := since.UTC().Truncate(time.Hour); start.Before(until); start = start.Add(time.Hour) {
-			if batch = append(batch, slices.DeleteFunc(eventsOf(start), outside)...); len(batch) < size {
+			batch = append(batch, slices.DeleteFunc(eventsOf(start), outside)...)
+			if len(batch) < size {
 				continue
 			}
 			if !yield(batch) {

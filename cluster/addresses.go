@@ -128,7 +128,8 @@ func (o Options) addresses() ([]Addresses, error) {
 			case other != "":
 				err = fmt.Errorf("%w: %s: %d is the %s too", ErrOptions, what, port, other)
 			default:
-				planned[port], err = what, held.take(what, port)
+				planned[port] = what
+				err = held.take(what, port)
 			}
 			errs = append(errs, err)
 			*addr = local(port)

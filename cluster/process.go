@@ -69,7 +69,8 @@ func startProcess(s spec) (*nodeRun, error) {
 		Path: s.binary, Args: append([]string{s.binary}, serveArgs(s)...), Env: environment(),
 		Stdout: log, Stderr: log, SysProcAttr: processAttributes(),
 	}
-	run, started := newNodeRun(), make(chan error, 1)
+	run := newNodeRun()
+	started := make(chan error, 1)
 	go func() {
 		// The kernel signals the process (see processAttributes) when the thread that started it
 		// ends.
@@ -84,7 +85,8 @@ func startProcess(s spec) (*nodeRun, error) {
 	if err := <-started; err != nil {
 		return nil, err
 	}
-	run.pid, run.signal = cmd.Process.Pid, func(s syscall.Signal) error { return cmd.Process.Signal(s) }
+	run.pid = cmd.Process.Pid
+	run.signal = func(s syscall.Signal) error { return cmd.Process.Signal(s) }
 	return run, nil
 }
 

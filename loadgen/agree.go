@@ -39,7 +39,8 @@ func Agree(ctx context.Context, nodes []Node, patience time.Duration) Verdict {
 func compareEvents(ctx context.Context, v *Verdict, nodes []nodeState) {
 	common, kept := nodes[0].stats.Unique, nodes[0].stats.Retained
 	for _, s := range nodes {
-		common, kept = min(common, s.stats.Unique), min(kept, s.stats.Retained)
+		common = min(common, s.stats.Unique)
+		kept = min(kept, s.stats.Retained)
 	}
 	streams := make([]func() (oncelog.Record, error, bool), len(nodes))
 	for i, s := range nodes {

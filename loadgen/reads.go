@@ -71,7 +71,8 @@ func Read(ctx context.Context, cfg ReadConfig, ask Question) (ReadReport, error)
 		return ReadReport{}, fmt.Errorf("concurrency %d: must be 1 to %d", cfg.Concurrency, maxConcurrency)
 	}
 	var started atomic.Int64
-	latency, start := newLatencies(), time.Now()
+	latency := newLatencies()
+	start := time.Now()
 	workers, ctx := errgroup.WithContext(ctx)
 	for range cfg.Concurrency {
 		workers.Go(func() error {

@@ -47,7 +47,9 @@ func (t *tally) report(elapsed time.Duration) Report {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.counts
-	r.Errors, r.Latency, r.ElapsedSeconds = maps.Clone(r.Errors), t.latency.summary(), elapsed.Seconds()
+	r.Errors = maps.Clone(r.Errors)
+	r.Latency = t.latency.summary()
+	r.ElapsedSeconds = elapsed.Seconds()
 	if elapsed > 0 {
 		r.EventsPerSecond = float64(r.Stored+r.Duplicates) / elapsed.Seconds()
 	}

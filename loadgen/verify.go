@@ -205,7 +205,8 @@ func (l *Load) checkNode(ctx context.Context, v *Verdict, s nodeState, baseline 
 		return
 	}
 	a.finish()
-	v.Lost, v.StoredTwice = max(v.Lost, a.lost), max(v.StoredTwice, a.twice)
+	v.Lost = max(v.Lost, a.lost)
+	v.StoredTwice = max(v.StoredTwice, a.twice)
 	removed := ""
 	if a.removed > 0 {
 		removed = fmt.Sprintf(", %d removed by retention", a.removed)

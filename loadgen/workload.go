@@ -216,7 +216,8 @@ func appendWords(b []byte, end int, chance *rand.PCG) []byte {
 	var drawn uint64
 	for left := 0; len(b) < end; left-- {
 		if left == 0 {
-			drawn, left = chance.Uint64(), 64/wordBits
+			drawn = chance.Uint64()
+			left = 64 / wordBits
 		}
 		word := words[drawn%(1<<wordBits)]
 		drawn >>= wordBits

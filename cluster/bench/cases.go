@@ -179,7 +179,9 @@ var errIncomplete = errors.New("the case is incomplete")
 func publishing(concurrency, batch int, share int64) func(context.Context, *trial) (measured, error) {
 	return func(ctx context.Context, t *trial) (measured, error) {
 		cfg := loadgen.DefaultConfig()
-		cfg.Concurrency, cfg.Batch, cfg.Workload = concurrency, batch, t.workload(share)
+		cfg.Concurrency = concurrency
+		cfg.Batch = batch
+		cfg.Workload = t.workload(share)
 		return publish(ctx, cfg, t.client)
 	}
 }
@@ -194,7 +196,9 @@ func calling(options ...client.Option) func(context.Context, *trial) (measured, 
 		}
 		defer c.Close()
 		cfg := loadgen.DefaultConfig()
-		cfg.Concurrency, cfg.Batch, cfg.Workload = callers, 1, t.workload(singleShare)
+		cfg.Concurrency = callers
+		cfg.Batch = 1
+		cfg.Workload = t.workload(singleShare)
 		return publish(ctx, cfg, c)
 	}
 }

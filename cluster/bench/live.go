@@ -29,7 +29,9 @@ const (
 // and how much more memory the node uses with readers.
 func live(ctx context.Context, t *trial) (measured, error) {
 	cfg := loadgen.DefaultConfig()
-	cfg.Rate, cfg.Batch, cfg.Workload = liveRate, 10, t.workload(1)
+	cfg.Rate = liveRate
+	cfg.Batch = 10
+	cfg.Workload = t.workload(1)
 	cfg.Workload.Events, cfg.Workload.Duplicates = t.events/2, 0
 	cfg.Workload.Topics = nil
 	for i := range liveTopics {
@@ -61,9 +63,11 @@ func live(ctx context.Context, t *trial) (measured, error) {
 	if err != nil {
 		return m, err
 	}
-	m.Count, m.Latency = int64(len(a.arrivals)), a.latency()
+	m.Count = int64(len(a.arrivals))
+	m.Latency = a.latency()
 	m.published.Events += alone.published.Events
-	m.Resent, m.resentEvents = m.Resent+alone.Resent, m.resentEvents+alone.resentEvents
+	m.Resent += alone.Resent
+	m.resentEvents += alone.resentEvents
 	m.ReadersBytes = int64(with) - int64(without)
 	return m, nil
 }

@@ -157,7 +157,8 @@ func (r *Result) summarize() {
 	}
 	for _, round := range r.Rounds {
 		for _, n := range round.Nodes {
-			r.MostRSS, r.MostAnon = max(r.MostRSS, n.RSSBytes), max(r.MostAnon, n.AnonBytes)
+			r.MostRSS = max(r.MostRSS, n.RSSBytes)
+			r.MostAnon = max(r.MostAnon, n.AnonBytes)
 		}
 	}
 }

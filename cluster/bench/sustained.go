@@ -47,7 +47,10 @@ func sustaining(concurrency int) func(context.Context, *trial) (measured, error)
 	return func(ctx context.Context, t *trial) (measured, error) {
 		acks := new(loadgen.Meter)
 		cfg := loadgen.DefaultConfig()
-		cfg.Concurrency, cfg.Batch, cfg.Workload, cfg.History = concurrency, batchSize, t.workload(1), acks.Record
+		cfg.Concurrency = concurrency
+		cfg.Batch = batchSize
+		cfg.Workload = t.workload(1)
+		cfg.History = acks.Record
 		cfg.Workload.Events *= sustainedTimes
 
 		var perSecond float64

@@ -96,7 +96,8 @@ func (b *benchmark) attempt(ctx context.Context, c Case) (Round, error) {
 		return Round{}, err
 	}
 	r := m.Round
-	r.LogEvents, r.PerSecond = t.before.Unique, cmp.Or(r.PerSecond, float64(r.Count)/r.Seconds)
+	r.LogEvents = t.before.Unique
+	r.PerSecond = cmp.Or(r.PerSecond, float64(r.Count)/r.Seconds)
 	r.addUse(t.leader.Name(), before, after)
 	return r, nil
 }
@@ -110,7 +111,8 @@ func (b *benchmark) prepare(ctx context.Context, whom audience) (*trial, error) 
 	t := &trial{events: b.options.Events, seed: b.options.Seed, leader: lead}
 	for _, n := range b.Nodes() {
 		if whom == askAll || (whom == askLeader) == (n == lead) {
-			t.nodes, t.targets = append(t.nodes, n), append(t.targets, n.URL())
+			t.nodes = append(t.nodes, n)
+			t.targets = append(t.targets, n.URL())
 		}
 	}
 	if t.client, err = b.clientOf(t.targets); err != nil {

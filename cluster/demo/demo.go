@@ -195,7 +195,8 @@ func (d *demonstration) failover(ctx, during context.Context, leader *cluster.No
 	if err := d.awaitKill(during, leader.Name()); err != nil {
 		return err
 	}
-	d.report.Killed, d.report.AckedBefore = leader.Name(), d.meter.ResetGap()
+	d.report.Killed = leader.Name()
+	d.report.AckedBefore = d.meter.ResetGap()
 	killed := time.Now()
 	if err := leader.Kill(); err != nil {
 		return err
@@ -204,7 +205,8 @@ func (d *demonstration) failover(ctx, during context.Context, leader *cluster.No
 	if err != nil {
 		return err
 	}
-	d.report.Successor, d.report.ElectionSeconds = next.Name(), time.Since(killed).Seconds()
+	d.report.Successor = next.Name()
+	d.report.ElectionSeconds = time.Since(killed).Seconds()
 	// The gap ends when events are acknowledged again.
 	if err := d.meter.WaitAcked(during, d.report.AckedBefore+d.Workload.Events/10); err != nil {
 		return err

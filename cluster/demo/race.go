@@ -113,7 +113,8 @@ func spend(ctx context.Context, log *client.Client, customer string, racer int) 
 // checkRace adds checks to the verdict: the publishers got exactly what fits, and each node agrees.
 func (d *demonstration) checkRace(ctx context.Context, v *loadgen.Verdict) {
 	add := func(name string, ok bool, detail string) {
-		v.Checks, v.OK = append(v.Checks, loadgen.Check{Name: name, OK: ok, Detail: detail}), v.OK && ok
+		v.Checks = append(v.Checks, loadgen.Check{Name: name, OK: ok, Detail: detail})
+		v.OK = v.OK && ok
 	}
 	r := d.report.Race
 	add("allowances", r.Overspent == 0 && r.WrongRefusals == 0,

@@ -271,7 +271,8 @@ func (b *continuousBackup) saveBackups(ctx context.Context, c *console.Console, 
 		}
 		err := nightly.run(ctx, c)
 		hasCopy = err == nil
-		schedule.last, schedule.due = h, nextBackup(time.Now(), hasCopy)
+		schedule.last = h
+		schedule.due = nextBackup(time.Now(), hasCopy)
 		if hasCopy {
 			saved = h
 		} else if ctx.Err() == nil {

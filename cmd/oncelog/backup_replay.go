@@ -91,7 +91,8 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 	if err != nil {
 		return err
 	}
-	place, told := rclone.Remote(o.from).Join(eventsFolder), time.Now()
+	place := rclone.Remote(o.from).Join(eventsFolder)
+	told := time.Now()
 	replay := export.Replay{
 		Log: log, From: place, AcceptGap: o.acceptGap, HasBackups: len(backups) > 0,
 		OnWarning: func(text string) { c.Say("warning: %s", text) },

@@ -91,7 +91,8 @@ func runCluster(ctx context.Context, c *console.Console, o cluster.Options, inte
 // checkConfig returns an error if the nodes would reject a configuration file. Otherwise it returns
 // the file with the cluster's secret, if there is one, and whether the API uses plain HTTP anyway.
 func checkConfig(path string) (secretFile string, plain bool, err error) {
-	flags, o := pflag.NewFlagSet("", pflag.ContinueOnError), new(serveOptions)
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	o := new(serveOptions)
 	o.declare(flags)
 	_, err = applyFile(flags, path)
 	return o.security.SecretFile, o.security.apiTLS == "off", err

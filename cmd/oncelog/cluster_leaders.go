@@ -69,7 +69,9 @@ func (w *leaderWatch) ask(ctx context.Context, n *cluster.Node) {
 		default:
 		}
 	}
-	w.leader, w.term, w.worked = stats.Leader, stats.Term, time.Now()
+	w.leader = stats.Leader
+	w.term = stats.Term
+	w.worked = time.Now()
 }
 
 // take returns a sentence for each change since the last call.

@@ -196,7 +196,8 @@ func (s *claimSize) adjust(events int, took time.Duration) {
 // claims stay smaller for ten times the time that was lost. They keep a few events, because the sink
 // compares events to find a bad one.
 func (s *claimSize) shrink(events int, took time.Duration) {
-	s.events, s.growAfter = max(events/sizeFactor, firstClaim), time.Now().Add(min(10*took, time.Minute))
+	s.events = max(events/sizeFactor, firstClaim)
+	s.growAfter = time.Now().Add(min(10*took, time.Minute))
 }
 
 // nextSize returns how many events to claim after a transaction. Large transactions are fast, but

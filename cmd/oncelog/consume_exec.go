@@ -41,7 +41,8 @@ func (w *worker) execute(ctx context.Context, e client.Delivery) error {
 		err = start(cmd, append(appendFormat(nil, &e.Record, w.format), '\n'), stdout.in, stderr.in)
 	}
 	// The command has files of its own now.
-	_, _ = stdout.in.Close(), stderr.in.Close()
+	_ = stdout.in.Close()
+	_ = stderr.in.Close()
 	if err != nil && ctx.Err() == nil {
 		return oncelog.NotTried(fmt.Errorf("the command can't start: %w", err), startPause)
 	}
@@ -84,7 +85,8 @@ func (r *relay) open(to io.Writer) (err error) {
 	if r.out, r.in, err = os.Pipe(); err != nil {
 		return err
 	}
-	r.to, r.copied = to, make(chan error, 1)
+	r.to = to
+	r.copied = make(chan error, 1)
 	go func() { r.copied <- r.copy(to) }()
 	return nil
 }

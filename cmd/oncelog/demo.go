@@ -58,7 +58,8 @@ If a check fails, the exit status is 1.`,
 }
 
 func runDemo(ctx context.Context, c *console.Console, o demo.Options, output string, checks bool) (err error) {
-	o.Narration, o.BeforeKill = c.Err, awaitEnter(ctx, c)
+	o.Narration = c.Err
+	o.BeforeKill = awaitEnter(ctx, c)
 	if o.Binary, err = os.Executable(); err != nil {
 		return err
 	}

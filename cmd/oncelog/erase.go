@@ -259,7 +259,8 @@ func (o *eraseOptions) showDryRun(c *console.Console) error {
 // preview shows the events, and finds their positions if there are selectors. Only a dry run shows
 // more than a screenful.
 func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *client.Client) (err error) {
-	out, shown := newRecordRows(forPreview(c, o.output), outputTable), screenful
+	out := newRecordRows(forPreview(c, o.output), outputTable)
+	shown := screenful
 	if o.dryRun && (o.output != outputJSON || !o.selects) { // JSON needs the key of each position
 		shown = oncelog.MaxErased
 	}
@@ -341,7 +342,8 @@ func previewPositions(
 func eraseAll(
 	ctx context.Context, c *console.Console, log *client.Client, e oncelog.Erasure,
 ) (total oncelog.Erased, err error) {
-	all, told := e.IDs, time.Now()
+	all := e.IDs
+	told := time.Now()
 	for done := 0; ; e.Expired, e.Refused = false, false {
 		e.IDs = all[done:min(done+oncelog.MaxErasureIDs, len(all))]
 		erased, err := log.Erase(ctx, e)

@@ -147,7 +147,8 @@ func (o *eventsOptions) complete(changed func(string) bool) error {
 // showEvents shows all events that match, or only the newest.
 func showEvents(ctx context.Context, c *console.Console, log *client.Client, o eventsOptions, newest bool) (err error) {
 	ctx = o.startWarning(ctx, c)
-	shown, consistency := 0, consistencyOf(o.consistency)
+	shown := 0
+	consistency := consistencyOf(o.consistency)
 	events := log.Events(ctx, o.query, consistency)
 	if newest {
 		events = newestEvents(ctx, log, o.query, consistency, o.newest)

@@ -167,7 +167,8 @@ func exportEvents(
 		},
 		OnMove: func(name string) { report.Moved = append(report.Moved, name) },
 		OnFile: func(f export.File) {
-			report.Events, report.Files = report.Events+f.Events, append(report.Files, f)
+			report.Events += f.Events
+			report.Files = append(report.Files, f)
 			if o.output != outputJSON {
 				shown.progress.Clear()
 				c.Print("%s  %s", filepath.Join(o.dir, f.Name), console.Count(f.Events, "event"))
@@ -178,7 +179,8 @@ func exportEvents(
 		if err := rclone.Remote(o.moveTo).Check(ctx, o.dir); err != nil {
 			return fmt.Errorf("--move-to %s: %w", o.moveTo, err)
 		}
-		options.Bucket, options.Place = rclone.Remote(o.moveTo), strings.TrimRight(o.moveTo, "/")
+		options.Bucket = rclone.Remote(o.moveTo)
+		options.Place = strings.TrimRight(o.moveTo, "/")
 	}
 	var err error
 	report.Position, err = export.Run(ctx, shown, options)

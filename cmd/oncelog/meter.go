@@ -164,7 +164,8 @@ func meterCommand(
 	q *clientOptions, cmd *cobra.Command, run func(ctx context.Context, log *client.Client, name string) error,
 	moreFormats ...string,
 ) *cobra.Command {
-	cmd.Args, cmd.PreRunE = maxArgs(1), rejectEmpty
+	cmd.Args = maxArgs(1)
+	cmd.PreRunE = rejectEmpty
 	cmd.ValidArgsFunction = onlyFirst(completion(&q.targets, meterNames), cobra.ShellCompDirectiveNoFileComp)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 || args[0] == "" {
@@ -303,7 +304,8 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 func warnOfUnknownNames(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.MeterStatus) {
 	const sample = 10_000
 	a := m.Aggregation()
-	a.Allowed, a.After = m.Topics, max(m.Earlier, sample)-sample
+	a.Allowed = m.Topics
+	a.After = max(m.Earlier, sample) - sample
 	totals, err := log.Aggregate(ctx, a, oncelog.Stale)
 	if err != nil || totals.Count == 0 {
 		return // without events, every name is unknown

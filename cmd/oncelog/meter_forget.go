@@ -131,7 +131,8 @@ func showRowsToForget(
 	if err != nil {
 		return 0, err
 	}
-	a, all := m.Aggregation(), len(totals.Rows)
+	a := m.Aggregation()
+	all := len(totals.Rows)
 	if all > screenful && !dryRun {
 		totals.Rows = totals.Rows[:screenful]
 		defer c.Say("and %s more; --dry-run shows all", console.Number(all-screenful))

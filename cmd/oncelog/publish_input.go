@@ -171,7 +171,8 @@ func (p *publication) publish(ctx context.Context, b eventfile.Batch) (err error
 		for i := range b.Events {
 			switch {
 			case rejected[i] == nil:
-				rest.Events, rest.Lines = append(rest.Events, b.Events[i]), append(rest.Lines, b.Lines[i])
+				rest.Events = append(rest.Events, b.Events[i])
+				rest.Lines = append(rest.Lines, b.Lines[i])
 			case p.keepGoing:
 				p.skip(rejected[i])
 			default:

@@ -34,7 +34,9 @@ func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, 
 	}
 	// If the flags are invalid, say so once instead of for each line.
 	sample := event
-	sample.EventID, sample.Timestamp, sample.Payload = "1", time.Now(), []byte("{}")
+	sample.EventID = "1"
+	sample.Timestamp = time.Now()
+	sample.Payload = []byte("{}")
 	if err := sample.Validate(); err != nil {
 		return usage("%w", err)
 	}

@@ -58,7 +58,8 @@ func excessOf(ctx context.Context, log *client.Client, rule oncelog.RetentionRul
 		return nil, err
 	}
 	others := slices.DeleteFunc(rules, func(r oncelog.RetentionRule) bool { return r.Topic == rule.Topic })
-	all, ruleOf := []excess{}, retention.Finder(append(others, rule))
+	all := []excess{}
+	ruleOf := retention.Finder(append(others, rule))
 	for _, t := range stats.Topics {
 		if ruleOf(t.Topic) != rule {
 			continue

@@ -229,7 +229,8 @@ func trySchema(
 	for _, other := range append(others, s) {
 		isNew[other.Topic] = other.Topic == s.Topic
 	}
-	applies, out := validator.NewTable(isNew), newRows(c, outputTable, "id", "topic", "problem")
+	applies := validator.NewTable(isNew)
+	out := newRows(c, outputTable, "id", "topic", "problem")
 	defer out.flush()
 	q := oncelog.Query{Allowed: oncelog.TopicPatterns{s.Topic}, Order: oncelog.ByIDDescending, Limit: searchedEvents}
 	for r, err := range log.Events(ctx, q, oncelog.Linearizable) {

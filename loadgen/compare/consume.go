@@ -41,10 +41,13 @@ func (g runner) consume(ctx context.Context) (workloadResult, error) {
 // events.
 func (r *round) consume(ctx context.Context, log eventLog, events int64) error {
 	var seen atomic.Int64
-	begin, before := time.Now(), cpuSeconds(log.PIDs())
+	begin := time.Now()
+	before := cpuSeconds(log.PIDs())
 	err := log.Consume(ctx, func(more int) bool { return seen.Add(int64(more)) < events })
-	r.ElapsedSeconds, r.CPUSeconds = time.Since(begin).Seconds(), cpuSeconds(log.PIDs())-before
-	r.EventsPerSecond, r.Latency = float64(seen.Load())/r.ElapsedSeconds, loadgen.Latency{}
+	r.ElapsedSeconds = time.Since(begin).Seconds()
+	r.CPUSeconds = cpuSeconds(log.PIDs()) - before
+	r.EventsPerSecond = float64(seen.Load()) / r.ElapsedSeconds
+	r.Latency = loadgen.Latency{}
 	if got := seen.Load(); err == nil && got != events {
 		return fmt.Errorf("%d events consumed of %d", got, events)
 	}

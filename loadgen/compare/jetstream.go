@@ -146,7 +146,8 @@ func (j *jetStream) Stats(ctx context.Context, _ oncelog.Consistency) (s oncelog
 	if err := j.checkReplicas(ctx); err != nil {
 		return s, err
 	}
-	s.Unique, s.Duplicates = j.stream.CachedInfo().State.Msgs, j.duplicates.Load()
+	s.Unique = j.stream.CachedInfo().State.Msgs
+	s.Duplicates = j.duplicates.Load()
 	s.Received, s.Retained = s.Unique+s.Duplicates, s.Unique
 	return s, nil
 }

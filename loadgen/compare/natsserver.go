@@ -80,7 +80,8 @@ func startNATS(dir string, n int, sync string) (servers []*natsServer, err error
 	}
 	var clients, routes []string
 	for _, node := range free.Nodes() {
-		clients, routes = append(clients, node.Addresses().HTTP), append(routes, node.Addresses().Raft)
+		clients = append(clients, node.Addresses().HTTP)
+		routes = append(routes, node.Addresses().Raft)
 	}
 	if err := free.Close(); err != nil {
 		return nil, err

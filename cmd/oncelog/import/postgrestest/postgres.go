@@ -96,7 +96,8 @@ func (s *Server) runWith(input []byte, program string, args ...string) []byte {
 	var said strings.Builder
 	cmd := exec.CommandContext(s.t.Context(), program, args...)
 	cmd.Dir, cmd.SysProcAttr = s.dir, s.attributes
-	cmd.Stdin, cmd.Stderr = bytes.NewReader(input), &said
+	cmd.Stdin = bytes.NewReader(input)
+	cmd.Stderr = &said
 	output, err := cmd.Output()
 	require.NoError(s.t, err, "%s", &said)
 	return output

@@ -54,7 +54,8 @@ func (c *Console) useTerminal(stdout io.Writer) {
 	}
 	if size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ); err == nil {
 		const usual = 80 // columns, if the terminal doesn't know
-		c.Screen, c.Width = f, cmp.Or(int(size.Col), usual)
+		c.Screen = f
+		c.Width = cmp.Or(int(size.Col), usual)
 		c.Color = os.Getenv("NO_COLOR") == ""
 	} else if info, err := f.Stat(); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
 		c.pipe = f
@@ -119,7 +120,8 @@ func visible(text []byte) []byte {
 	shown := make([]byte, 0, len(text))
 	for len(text) > 0 {
 		if n := colorLength(text); n > 0 {
-			shown, text = append(shown, text[:n]...), text[n:]
+			shown = append(shown, text[:n]...)
+			text = text[n:]
 			continue
 		}
 		r, size := utf8.DecodeRune(text)

@@ -191,7 +191,8 @@ func (w *warnings) add(subject, format string, args ...any) {
 	if w.subjects == nil {
 		w.subjects = make(map[string]bool)
 	}
-	w.subjects[subject], w.pending = true, append(w.pending, fmt.Sprintf(format, args...))
+	w.subjects[subject] = true
+	w.pending = append(w.pending, fmt.Sprintf(format, args...))
 }
 
 // say adds a warning that is its own subject.

@@ -40,7 +40,8 @@ func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (event
 	// Events that were read from one log can be published to another.
 	event, schema := (&wire.Decoder{Stored: true}).Event, eventSchema(parseTime)
 	if o.Payloads != nil {
-		event, schema = o.Payloads.event, newTable(o.Payloads, w).schema()
+		event = o.Payloads.event
+		schema = newTable(o.Payloads, w).schema()
 	}
 	asJSON := func() (eventReader, error) {
 		if isBlank := len(bytes.Trim(t.held, whiteSpace)) == 0; o.Payloads != nil && o.Payloads.hasTypes() && !isBlank {

@@ -99,7 +99,8 @@ func (c *csvReader) useHeader(h *header, w *warnings) error {
 	if c.hasTitle {
 		w.say("line %d is the header, so the lines above it are ignored", t.line)
 	}
-	c.schema, c.columns = c.schema.spelledAs(h.columns, w), nil
+	c.schema = c.schema.spelledAs(h.columns, w)
+	c.columns = nil
 	return c.readHeader([]string{h.separator})
 }
 

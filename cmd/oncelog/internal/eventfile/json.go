@@ -184,7 +184,8 @@ func (j *jsonReader) syntaxError(err error) error {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		err = errors.New("the input ends within an event")
 	default:
-		at, err = j.index(syntax.ByteOffset), fmt.Errorf("not JSON: %w", syntax.Err)
+		at = j.index(syntax.ByteOffset)
+		err = fmt.Errorf("not JSON: %w", syntax.Err)
 		if t.hasAt(at, "\n") || t.hasAt(at, "\r") {
 			err = errCutShort
 		} else if t.wasUTF16 && t.hasAt(at, "\xff") {

@@ -59,7 +59,9 @@ func (t *table) respell(columns []string, w *warnings) *schema {
 		return spelled
 	}
 	p := *t.Payloads
-	p.IDs, p.Numbers, p.Booleans = respell(p.IDs...), respell(p.Numbers...), respell(p.Booleans...)
+	p.IDs = respell(p.IDs...)
+	p.Numbers = respell(p.Numbers...)
+	p.Booleans = respell(p.Booleans...)
 	if p.Time != nil {
 		p.Time = &respell(*p.Time)[0]
 	}

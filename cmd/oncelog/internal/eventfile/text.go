@@ -73,7 +73,8 @@ func (t *text) fill() error {
 		t.held = slices.Grow(t.held, 64<<10)
 	}
 	n, err := t.source.Read(t.held[len(t.held):cap(t.held)])
-	t.held, t.err = t.held[:len(t.held)+n], err
+	t.held = t.held[:len(t.held)+n]
+	t.err = err
 	return nil
 }
 
@@ -158,7 +159,9 @@ func (t *text) dropLine() error {
 // drop forgets the first n bytes. It must not split a line ending.
 func (t *text) drop(n int) {
 	t.line = t.lineAt(n)
-	t.held, t.next, t.offset = t.held[n:], max(0, t.next-n), t.offset+int64(n)
+	t.held = t.held[n:]
+	t.next = max(0, t.next-n)
+	t.offset += int64(n)
 }
 
 // lineAt returns the line that contains an index.

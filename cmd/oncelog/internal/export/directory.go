@@ -110,7 +110,8 @@ func (d directory) recover(committed File) (renamed bool, err error) {
 		switch {
 		case err != nil:
 		case name == draftName(committed.First):
-			renamed, err = true, d.reveal(committed)
+			renamed = true
+			err = d.reveal(committed)
 		case draftPattern.MatchString(name), name == newStateName:
 			err = d.Remove(name)
 		}

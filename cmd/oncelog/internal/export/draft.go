@@ -45,7 +45,9 @@ func newDraft(dir directory, first uint64) (*draft, error) {
 
 // add appends the line of the event at a position.
 func (d *draft) add(id uint64, line []byte) error {
-	d.LastEvent, d.Events, d.size = id, d.Events+1, d.size+uint64(len(line))
+	d.LastEvent = id
+	d.Events++
+	d.size += uint64(len(line))
 	d.filling = append(d.filling, line...)
 	if len(d.filling) < chunkBytes {
 		return nil

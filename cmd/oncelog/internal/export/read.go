@@ -64,7 +64,10 @@ func (c contents) describe() (f File, last oncelog.Record, _ error) {
 		if err != nil {
 			return f, last, err
 		}
-		f.Events, f.Last, f.LastEvent, last = f.Events+1, r.ID, r.ID, r
+		f.Events++
+		f.Last = r.ID
+		f.LastEvent = r.ID
+		last = r
 	}
 	return f, last, nil
 }

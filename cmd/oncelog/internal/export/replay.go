@@ -290,7 +290,8 @@ func (r *Replay) publishFile(ctx context.Context, first uint64) error {
 			if id < record.ID || slices.Contains(r.Skip, id) {
 				e = placeholder(id)
 			}
-			r.batch, r.batchBytes = append(r.batch, *e), r.batchBytes+len(e.Payload)
+			r.batch = append(r.batch, *e)
+			r.batchBytes += len(e.Payload)
 			if len(r.batch) == batchEvents || r.batchBytes >= batchBytes {
 				if err := r.flush(ctx); err != nil {
 					return err

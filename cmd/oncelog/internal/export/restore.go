@@ -41,7 +41,8 @@ func (e *exporter) stepBack(ctx context.Context, ahead *oncelog.CursorAheadError
 	switch {
 	case last > 0 && last >= e.state.File.LastEvent:
 		// The restore has only lost events that the export passed over. Others have their positions now.
-		e.state.Position, e.state.Earlier = Position{ahead.Log, min(last, e.state.ID)}, earlier
+		e.state.Position = Position{ahead.Log, min(last, e.state.ID)}
+		e.state.Earlier = earlier
 		return nil
 	case e.Replayed:
 		return e.resume(ctx)

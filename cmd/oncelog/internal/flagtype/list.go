@@ -47,7 +47,8 @@ func Split(text string) (items []string) {
 	for text != "" {
 		var item string
 		if quoted := quotedItem.FindStringSubmatch(text); quoted != nil {
-			item, text = strings.ReplaceAll(quoted[1], `""`, `"`), text[len(quoted[0]):]
+			item = strings.ReplaceAll(quoted[1], `""`, `"`)
+			text = text[len(quoted[0]):]
 		} else {
 			item, text, _ = strings.Cut(text, ",")
 			item = strings.TrimSpace(item)

@@ -80,7 +80,9 @@ func findParameters(sql string) (found [][]int) {
 	numbered, names, copied := "", pgx.NamedArgs{}, 0
 	for i, m := range all {
 		name := "p" + strconv.Itoa(i)
-		numbered, names[name], copied = numbered+sql[copied:m[4]]+name, m, m[5]
+		numbered += sql[copied:m[4]] + name
+		names[name] = m
+		copied = m[5]
 	}
 	// Only StrictNamedArgs can fail.
 	_, seen, _ := names.RewriteQuery(context.Background(), nil, numbered+sql[copied:], nil)
@@ -129,9 +131,11 @@ func skipComments(sql string) string {
 	for depth := 0; sql != ""; { // Comments with /* can be nested.
 		switch {
 		case strings.HasPrefix(sql, "/*"):
-			depth, sql = depth+1, sql[2:]
+			depth++
+			sql = sql[2:]
 		case depth > 0 && strings.HasPrefix(sql, "*/"):
-			depth, sql = depth-1, sql[2:]
+			depth--
+			sql = sql[2:]
 		case depth == 0 && strings.HasPrefix(sql, "--"):
 			sql = strings.TrimLeftFunc(sql, func(r rune) bool { return r != '\n' && r != '\r' })
 		case depth > 0 || strings.ContainsRune("; \t\n\r\f\v", rune(sql[0])):

@@ -100,7 +100,8 @@ func (w *writing) blame(ctx context.Context, e oncelog.Delivery, c cause, err er
 	if c == theSetup || c == theServer {
 		return err
 	}
-	w.Refused[e.ID], w.lanes[e.Lane] = explain("", err), true
+	w.Refused[e.ID] = explain("", err)
+	w.lanes[e.Lane] = true
 	return nil
 }
 

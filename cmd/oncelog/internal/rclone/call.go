@@ -69,7 +69,9 @@ func (c call) run(ctx context.Context, args ...string) error {
 	}
 	cmd := exec.CommandContext(ctx, "rclone", slices.Concat(args[:1], flags, args[1:])...)
 	cmd.Env = slices.DeleteFunc(os.Environ(), interfering.MatchString)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(strings.Join(c.only, "\n")), c.stdout, said
+	cmd.Stdin = strings.NewReader(strings.Join(c.only, "\n"))
+	cmd.Stdout = c.stdout
+	cmd.Stderr = said
 	// After SIGTERM, rclone can still clean up an incomplete upload.
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 10 * time.Second

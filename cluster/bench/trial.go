@@ -122,8 +122,12 @@ func (b *benchmark) prepare(ctx context.Context, whom audience) (*trial, error) 
 	if t.before, err = t.client.Stats(ctx, oncelog.Linearizable); err != nil {
 		return nil, err
 	}
-	if now, err := b.Leader(ctx); err != nil || now != lead {
-		return nil, cmp.Or(err, errElection)
+	now, err := b.Leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if now != lead {
+		return nil, errElection
 	}
 	return t, nil
 }

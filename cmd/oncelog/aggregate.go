@@ -218,7 +218,8 @@ func printTotals(c *console.Console, output string, a *oncelog.Aggregation, tota
 	default:
 		newTotalsTable(a, totals.Rows).write(out, c.Width)
 	}
-	return cmp.Or(err, out.Flush())
+	flushErr := out.Flush() // What was written before an error is printed too.
+	return cmp.Or(err, flushErr)
 }
 
 // notesOn returns a sentence for everything that totals leave out, and that no warning mentions.

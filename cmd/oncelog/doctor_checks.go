@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -127,13 +126,20 @@ func (d *doctor) checkSecurity() finding {
 		return found(findingFailure, "secret", "%v", err)
 	}
 	credentials, err := security.Open(config, slog.New(slog.DiscardHandler))
-	err = cmp.Or(err, d.checkReadable(config.APICertFile), d.checkReadable(config.APIKeyFile))
-	expires, warning := credentials.CertificateExpires(), security.CheckMode(config.SecretFile)
-	switch {
-	case errors.Is(err, security.ErrSecret):
+	if errors.Is(err, security.ErrSecret) {
 		return found(findingFailure, "secret", "%v", err)
-	case err != nil:
+	}
+	if err != nil {
 		return found(findingFailure, "certificate", "%v", err)
+	}
+	for _, file := range []string{config.APICertFile, config.APIKeyFile} {
+		if err := d.checkReadable(file); err != nil {
+			return found(findingFailure, "certificate", "%v", err)
+		}
+	}
+	expires := credentials.CertificateExpires()
+	warning := security.CheckMode(config.SecretFile)
+	switch {
 	case !expires.IsZero() && expires.Before(time.Now()):
 		return found(findingWarning, "certificate", "%s expired on %s: clients reject the node",
 			config.APICertFile, expires.Format(time.DateOnly))

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -283,7 +282,9 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 			}
 			return out.record(r)
 		})
-		err = cmp.Or(err, o.checkWarnings())
+		if err == nil {
+			err = o.checkWarnings()
+		}
 		// Whoever erases a refused event by its key wants its payload gone.
 		isRefusal := func(w oncelog.Warning) bool { return w.Code == oncelog.WarnRefused }
 		o.erasure.Refused = o.erasure.Refused || slices.ContainsFunc(o.warner.printed, isRefusal)

@@ -41,7 +41,10 @@ func printCSV(c *console.Console, events iter.Seq2[oncelog.Record, error], field
 	if err != nil && n == 0 {
 		return 0, err // a header alone would look like a result
 	}
-	err = cmp.Or(err, sheet.Flush(), out.Flush())
+	// The events that were read before an error are printed too.
+	sheetErr := sheet.Flush()
+	outErr := out.Flush()
+	err = cmp.Or(err, sheetErr, outErr)
 	if left := &sheet.LeftOut; left.Events > 0 {
 		c.Say(`warning: the CSV has no column for %s in %s; see "oncelog get %d", and choose the columns with --field`,
 			fieldsText(left), console.Count(left.Events, "event"), left.FirstID)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"maps"
 	"os"
 	"slices"
@@ -74,11 +73,14 @@ func readInbox(file *settingsFile, name string, table any) (inbox.Inbox, error) 
 func (d *doctor) checkInbox(box *inbox.Inbox) finding {
 	check := "inbox " + box.Name
 	info, err := os.Stat(box.SecretFile)
-	warning := box.Warning()
-	err = cmp.Or(err, d.checkReadable(box.SecretFile))
-	switch {
-	case err != nil:
+	if err != nil {
 		return found(findingFailure, check, "%v", err)
+	}
+	if err := d.checkReadable(box.SecretFile); err != nil {
+		return found(findingFailure, check, "%v", err)
+	}
+	warning := box.Warning()
+	switch {
 	case info.Mode()&0o007 != 0:
 		return found(findingWarning, check, "every user of this machine can read %s: chmod o= removes that",
 			box.SecretFile)

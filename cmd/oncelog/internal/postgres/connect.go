@@ -157,7 +157,8 @@ type clientSettings struct {
 }
 
 func (c *clientSettings) apply() {
-	name := cmp.Or(c.config.RuntimeParams["application_name"], c.take("fallback_application_name"), "oncelog")
+	fallback := c.take("fallback_application_name") // The server must not get it, even if it isn't needed.
+	name := cmp.Or(c.config.RuntimeParams["application_name"], fallback, "oncelog")
 	c.config.RuntimeParams["application_name"] = name
 	c.applyTCP()
 	c.applyAddresses()

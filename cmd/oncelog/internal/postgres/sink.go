@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,8 +71,11 @@ func New(o Options) (s *Sink, err error) {
 	if o.SQL == "" {
 		return s, nil
 	}
+	if err := checkHasEffect(o.SQL); err != nil {
+		return nil, fmt.Errorf("the statement: %w", err)
+	}
 	s.effect, err = newStatement(o.SQL, columns)
-	if err := cmp.Or(checkHasEffect(o.SQL), err); err != nil {
+	if err != nil {
 		return nil, fmt.Errorf("the statement: %w", err)
 	}
 	return s, nil

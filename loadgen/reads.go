@@ -47,10 +47,13 @@ func TopicQuestion(r Reader, topics []string, c oncelog.Consistency) Question {
 func StatsQuestion(r Reader, unique uint64, c oncelog.Consistency) Question {
 	return func(ctx context.Context, _ int64) error {
 		stats, err := r.Stats(ctx, c)
-		if err == nil && stats.Unique != unique {
-			err = fmt.Errorf("%w: %d unique events, not %d", errAnswer, stats.Unique, unique)
+		if err != nil {
+			return err
 		}
-		return err
+		if stats.Unique != unique {
+			return fmt.Errorf("%w: %d unique events, not %d", errAnswer, stats.Unique, unique)
+		}
+		return nil
 	}
 }
 

@@ -252,17 +252,22 @@ func (b *benchmark) conclude(ctx context.Context, before oncelog.Stats) error {
 // removes while sizeOf runs.
 func sizeOf(dir string) (bytes int64, err error) {
 	err = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
-		if err == nil && !e.IsDir() {
-			var info fs.FileInfo
-			info, err = e.Info()
-			if err == nil {
-				bytes += info.Size()
-			}
+		if err != nil || e.IsDir() {
+			return ignoreMissing(err)
 		}
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
+		info, err := e.Info()
+		if err != nil {
+			return ignoreMissing(err)
 		}
-		return err
+		bytes += info.Size()
+		return nil
 	})
 	return bytes, err
+}
+
+func ignoreMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }

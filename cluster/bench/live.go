@@ -57,10 +57,10 @@ func live(ctx context.Context, t *trial) (measured, error) {
 	memory = watchMemory(n.PID())
 	m, err := publish(ctx, cfg, t.client)
 	with := memory()
-	if err == nil {
-		err = a.wait(ctx, int(m.Count)*liveReaders/liveTopics)
-	}
 	if err != nil {
+		return m, err
+	}
+	if err := a.wait(ctx, int(m.Count)*liveReaders/liveTopics); err != nil {
 		return m, err
 	}
 	m.Count = int64(len(a.arrivals))

@@ -21,10 +21,13 @@ const (
 
 func overloading(ctx context.Context, t *trial) (measured, error) {
 	m, err := sustaining(crowd)(ctx, t)
-	if err == nil && m.Refused == 0 {
-		err = fmt.Errorf("%w: %d concurrent requests caused no overload; raise --events", errIncomplete, crowd)
+	if err != nil {
+		return m, err
 	}
-	return m, err
+	if m.Refused == 0 {
+		return m, fmt.Errorf("%w: %d concurrent requests caused no overload; raise --events", errIncomplete, crowd)
+	}
+	return m, nil
 }
 
 // pace returns the rate of acknowledgments per second while their number grows from one value to

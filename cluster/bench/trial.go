@@ -140,10 +140,11 @@ func (b *benchmark) clientOf(targets []string) (*client.Client, error) {
 		return c, nil
 	}
 	c, err := client.New(targets, client.WithConcurrency(crowd), client.WithoutJoining())
-	if err == nil {
-		b.clients[key] = c
+	if err != nil {
+		return nil, err
 	}
-	return c, err
+	b.clients[key] = c
+	return c, nil
 }
 
 // check returns an error if the log didn't receive exactly what was published.

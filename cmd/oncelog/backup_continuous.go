@@ -188,17 +188,22 @@ func (b *continuousBackup) export(ctx context.Context, c *console.Console, h *hi
 		return err
 	}
 	defer log.Close()
-	if !b.isPlaceChecked {
-		err = b.checkPlace(ctx, log)
-	}
-	if err == nil {
-		b.isPlaceChecked = true
-		err = b.exportFrom(ctx, c, log, h)
-	}
+	err = b.checkAndExport(ctx, c, log, h)
 	if ctx.Err() == nil && !errors.Is(err, export.ErrBusy) {
 		reportExport(ctx, c, log, continuousExport, err == nil)
 	}
 	return err
+}
+
+// checkAndExport checks the place, unless that has succeeded before, and then exports to it.
+func (b *continuousBackup) checkAndExport(ctx context.Context, c *console.Console, log *client.Client, h *history) error {
+	if !b.isPlaceChecked {
+		if err := b.checkPlace(ctx, log); err != nil {
+			return err
+		}
+		b.isPlaceChecked = true
+	}
+	return b.exportFrom(ctx, c, log, h)
 }
 
 // checkPlace keeps a node that has started on an empty disk from supplying the newest backup. The export usually
@@ -245,11 +250,12 @@ func (b *continuousBackup) exportFrom(ctx context.Context, c *console.Console, l
 				"so a new backup follows within an hour", gap.From, gap.First-1)
 		},
 	})
-	if err == nil {
-		h.log = at.Log
-		h.read(ctx, log, b.targets.hasToken())
+	if err != nil {
+		return err
 	}
-	return err
+	h.log = at.Log
+	h.read(ctx, log, b.targets.hasToken())
+	return nil
 }
 
 // saveBackups saves a backup when one is due, but only right after a successful export. That shows that the log

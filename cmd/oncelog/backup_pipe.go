@@ -28,9 +28,10 @@ func pipeBackup(ctx context.Context, c *console.Console, output string, log *cli
 	)
 	err := withTemporaryFile(func(path string) (err error) {
 		info, size, err = saveBackup(ctx, c, log, consistency, path)
-		if err == nil {
-			f, err = os.Open(path)
+		if err != nil {
+			return err
 		}
+		f, err = os.Open(path)
 		return err
 	})
 	if err != nil {

@@ -84,12 +84,14 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 	}
 	defer log.Close()
 	backups, err := rclone.Remote(o.from).Join(backupsFolder).Names(ctx)
-	if err == nil && len(backups) > 0 {
-		// The events alone would give a log without its meters, and no balance can be created after its grants.
-		err = checkRestored(ctx, log, o.from)
-	}
 	if err != nil {
 		return err
+	}
+	if len(backups) > 0 {
+		// The events alone would give a log without its meters, and no balance can be created after its grants.
+		if err := checkRestored(ctx, log, o.from); err != nil {
+			return err
+		}
 	}
 	place := rclone.Remote(o.from).Join(eventsFolder)
 	told := time.Now()

@@ -107,11 +107,12 @@ func restoreFrom(ctx context.Context, c *console.Console, from rclone.Remote, fi
 	if errors.Is(err, oncelog.ErrCorrupt) {
 		return fmt.Errorf("%w; add the name of an older backup to the command%s", err, listBackups(string(place), dated))
 	}
-	if err == nil {
-		c.Print("Before any publisher starts, bring back the events since the backup:\n  oncelog backup replay --from %s",
-			shellwords.Quote(string(from)))
+	if err != nil {
+		return err
 	}
-	return err
+	c.Print("Before any publisher starts, bring back the events since the backup:\n  oncelog backup replay --from %s",
+		shellwords.Quote(string(from)))
+	return nil
 }
 
 func restoreBackup(ctx context.Context, c *console.Console, path, dir, name string) error {

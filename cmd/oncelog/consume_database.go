@@ -158,7 +158,8 @@ func (w *worker) writeClaims(ctx context.Context, log *client.Client, consumer *
 				return err
 			}
 			begun := time.Now()
-			if result, err := w.writeClaim(ctx, claim); result.Strained {
+			result, err := w.writeClaim(ctx, claim)
+			if result.Strained {
 				size.shrink(len(claim.Events), time.Since(begun))
 			} else if err == nil {
 				size.adjust(len(claim.Events), time.Since(begun))

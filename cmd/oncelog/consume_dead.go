@@ -52,11 +52,11 @@ func (w *worker) runDead(
 	}
 	var done atomic.Int64
 	count := func(ctx context.Context, e client.Delivery) error {
-		err := work(ctx, e)
-		if err == nil {
-			done.Add(1)
+		if err := work(ctx, e); err != nil {
+			return err
 		}
-		return err
+		done.Add(1)
+		return nil
 	}
 	concurrency, onFailure := client.Concurrency(w.concurrency), client.OnFailure(w.sayFailed)
 	if err := consumer.RunDead(ctx, count, concurrency, onFailure); err != nil {

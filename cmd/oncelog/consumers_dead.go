@@ -50,14 +50,15 @@ func showDead(ctx context.Context, c *console.Console, output string, log *clien
 	out := newRows(c, output, "id", "topic", "attempts", "since", "reason")
 	defer out.flush()
 	for l, err := range log.DeadLetters(ctx, name) {
-		if err == nil && out.json {
-			err = out.addJSON(func(dst []byte) []byte { return wire.AppendDeadLetter(dst, &l) })
-		}
 		if err != nil {
 			return err
 		}
 		if !out.json {
 			out.addRow(l.ID, l.Topic, l.Attempts, l.GivenUpAt.UTC().Format(time.RFC3339), shorten([]byte(l.Reason)))
+			continue
+		}
+		if err := out.addJSON(func(dst []byte) []byte { return wire.AppendDeadLetter(dst, &l) }); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -74,14 +74,16 @@ func runDemo(ctx context.Context, c *console.Console, o demo.Options, output str
 		return err
 	}
 	if output == outputJSON {
-		err = console.WriteJSON(c.Out, report)
+		if err := console.WriteJSON(c.Out, report); err != nil {
+			return err
+		}
 	} else {
 		showDemo(c, &report, checks)
 	}
-	if err == nil && !report.OK() {
-		err = errVerification
+	if !report.OK() {
+		return errVerification
 	}
-	return err
+	return nil
 }
 
 // awaitEnter returns a function that waits a short time for Enter, or nil without a terminal.

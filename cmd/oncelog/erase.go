@@ -201,10 +201,16 @@ func (o *eraseOptions) confirmAndErase(
 		return oncelog.Erased{Pending: all.Pending}, err
 	}
 	err = o.confirm(ctx, c, "This permanently erases "+o.subject(uint64(len(o.erasure.IDs)))+".")
-	if err == nil && hasEvents {
-		erased, err = eraseAll(ctx, c, log, o.erasure)
+	if err != nil {
+		return erased, err
 	}
-	if err == nil && len(o.rows) > 0 {
+	if hasEvents {
+		erased, err = eraseAll(ctx, c, log, o.erasure)
+		if err != nil {
+			return erased, err
+		}
+	}
+	if len(o.rows) > 0 {
 		erased.Pending, err = o.forgetRows(ctx, log)
 	}
 	return erased, err

@@ -56,10 +56,13 @@ func (o *eraseOptions) selectsAllTopicsOf(m *oncelog.Meter) bool {
 // topics, and each condition is FIELD=VALUE for one of its fields.
 func (o *eraseOptions) selectsRowsOf(m *oncelog.Meter) bool {
 	plan, err := query.NewMeterPlan(m, nil)
-	if err == nil {
-		_, err = plan.SelectToForget(o.query.Where)
+	if err != nil {
+		return false
 	}
-	return err == nil && len(o.selectedOf(m)) > 0
+	if _, err := plan.SelectToForget(o.query.Where); err != nil {
+		return false
+	}
+	return len(o.selectedOf(m)) > 0
 }
 
 // previewMeters finds the rows to forget if there is --meters. It also names the meters that will keep

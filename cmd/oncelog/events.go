@@ -159,11 +159,14 @@ func showEvents(ctx context.Context, c *console.Console, log *client.Client, o e
 	} else {
 		shown, err = o.printRows(c, events)
 	}
-	if err == nil && shown == 0 {
+	if err != nil {
+		return err
+	}
+	if shown == 0 {
 		o.explainNothing(ctx, c, log)
 	}
-	if err != nil || !o.abridged || shown < o.newest {
-		return err
+	if !o.abridged || shown < o.newest {
+		return nil
 	}
 	if o.query.IsFiltered() {
 		c.Say("the newest %d matches; --limit 0 shows all", shown)
@@ -242,10 +245,10 @@ func (s *selection) whileSearching(
 // each calls take for each event, until there is an error.
 func each(events iter.Seq2[oncelog.Record, error], take func(*oncelog.Record) error) error {
 	for r, err := range events {
-		if err == nil {
-			err = take(&r)
-		}
 		if err != nil {
+			return err
+		}
+		if err := take(&r); err != nil {
 			return err
 		}
 	}

@@ -35,13 +35,16 @@ On a terminal, you must enter the node's name to confirm.`,
 				return usage("--targets has %d nodes: give the name or id of the node to remove", n)
 			}
 			node, err := nodeToLeave(cmd.Context(), q, args)
-			if err == nil && !yes {
+			if err != nil {
+				return err
+			}
+			if !yes {
 				err = c.Confirm(cmd.Context(), fmt.Sprintf("This permanently removes %s. "+
 					"Its data directory can't be used again.\n"+
 					"To confirm, enter %s:", node, node), node)
-			}
-			if err != nil {
-				return err
+				if err != nil {
+					return err
+				}
 			}
 			return q.run(cmd.Context(), func(ctx context.Context, log *client.Client) error {
 				departed, err := log.Leave(ctx, node, force)

@@ -82,17 +82,19 @@ func runLoad(ctx context.Context, c *console.Console, o loadOptions) error {
 		return err
 	}
 	if o.output == outputJSON {
-		err = console.WriteJSON(c.Out, report)
+		if err := console.WriteJSON(c.Out, report); err != nil {
+			return err
+		}
 	} else {
 		showLoad(c, &report)
 		if report.Verdict != nil {
 			showVerdict(c, report.Verdict, len(log.Nodes), o.checks)
 		}
 	}
-	if err == nil && !report.OK() {
-		err = errLoad(report)
+	if !report.OK() {
+		return errLoad(report)
 	}
-	return err
+	return nil
 }
 
 // publishLoad runs the load and verifies it if requested.

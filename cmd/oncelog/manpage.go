@@ -45,8 +45,10 @@ func writeManual(dir, version, timestamp string) error {
 		return err
 	}
 	_, err = io.WriteString(compressor, manpage.Render(root, version, date))
-	err = errors.Join(err, compressor.Close(), os.MkdirAll(dir, 0o755))
-	if err != nil {
+	if err := errors.Join(err, compressor.Close()); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	return errors.Join(

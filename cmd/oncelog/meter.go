@@ -249,10 +249,10 @@ func checkDefinition(m *oncelog.Meter) error {
 		return usage("%w", err)
 	}
 	zone, err := query.LoadZone(m.Zone)
-	if err == nil {
-		_, err = query.NewMeterPlan(m, zone)
-	}
 	if err != nil {
+		return flagFault(err)
+	}
+	if _, err := query.NewMeterPlan(m, zone); err != nil {
 		return flagFault(err)
 	}
 	if doubts := query.Doubts(m.Aggregation()); len(doubts) > 0 {

@@ -106,10 +106,10 @@ func (o *forgetOptions) preview(ctx context.Context, c *console.Console, log *cl
 		return 0, err
 	}
 	plan, err := query.NewMeterPlan(&m.Meter, nil)
-	if err == nil {
-		_, err = plan.SelectToForget(o.where)
-	}
 	if err != nil {
+		return 0, flagFault(err)
+	}
+	if _, err := plan.SelectToForget(o.where); err != nil {
 		return 0, flagFault(err)
 	}
 	return showRowsToForget(ctx, c, log, &m, o.where, o.dryRun)

@@ -120,15 +120,19 @@ func flagsForOneGroup(m *oncelog.Meter) (flags []string) {
 
 func (o *meterShowOptions) parseTimes(zoneName string) error {
 	zone, err := query.LoadZone(zoneName)
+	if err != nil {
+		return err
+	}
 	for _, flag := range []struct {
 		name, text string
 		time       *time.Time
 	}{{"since", o.since, &o.query.Since}, {"until", o.until, &o.query.Until}, {"at", o.at, &o.query.At}} {
-		if err == nil {
-			*flag.time, err = parseTimeIn(flag.name, flag.text, zone)
+		*flag.time, err = parseTimeIn(flag.name, flag.text, zone)
+		if err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // sayMeterNotes prints a sentence for everything that a meter's totals leave out. The meter doesn't know

@@ -82,25 +82,32 @@ func follow(ctx context.Context, c *console.Console, o readOptions, newest bool)
 	ctx, stop := c.WhileRead(ctx)
 	defer stop()
 	ctx = f.startWarning(ctx, c)
-	if newest && o.newest == 0 {
-		f.query.After = oncelog.Newest
-	}
-	if newest && o.newest > 0 {
-		err = each(f.whileSearching(c, newestEvents(ctx, f.log, f.query, oncelog.Linearizable, f.newest)), f.show)
-		if err == nil && f.query.After == o.query.After {
-			f.explainNothing(ctx, c, f.log)
-		}
-	} else {
-		err = f.checkAnswer(ctx)
-	}
-	if err == nil {
-		// Unlike the requests above, this one waits for nodes that are down.
-		err = each(f.log.Follow(ctx, f.query), f.show)
-	}
+	err = f.showAll(ctx, newest)
 	if ctx.Err() != nil {
 		return nil
 	}
 	return err
+}
+
+// showAll shows the events that the output begins with, and then each new one.
+func (f *follower) showAll(ctx context.Context, newest bool) error {
+	if newest && f.newest == 0 {
+		f.query.After = oncelog.Newest
+	}
+	if newest && f.newest > 0 {
+		after := f.query.After // show advances it
+		events := newestEvents(ctx, f.log, f.query, oncelog.Linearizable, f.newest)
+		if err := each(f.whileSearching(f.console, events), f.show); err != nil {
+			return err
+		}
+		if f.query.After == after {
+			f.explainNothing(ctx, f.console, f.log)
+		}
+	} else if err := f.checkAnswer(ctx); err != nil {
+		return err
+	}
+	// Unlike the requests above, this one waits for nodes that are down.
+	return each(f.log.Follow(ctx, f.query), f.show)
 }
 
 // checkAnswer returns an error if no node responds in time. Without it, follow would wait forever

@@ -123,12 +123,14 @@ func verifyTargets(ctx context.Context, c *console.Console, o verifyOptions) err
 	}
 	v := loadgen.Agree(ctx, log.Nodes, o.settle)
 	if o.output == outputJSON {
-		err = console.WriteJSON(c.Out, v)
+		if err := console.WriteJSON(c.Out, v); err != nil {
+			return err
+		}
 	} else {
 		showVerdict(c, &v, len(log.Nodes), o.checks)
 	}
-	if err == nil && !v.OK {
-		err = errVerification
+	if !v.OK {
+		return errVerification
 	}
-	return err
+	return nil
 }

@@ -48,10 +48,13 @@ func (r *round) consume(ctx context.Context, log eventLog, events int64) error {
 	r.CPUSeconds = cpuSeconds(log.PIDs()) - before
 	r.EventsPerSecond = float64(seen.Load()) / r.ElapsedSeconds
 	r.Latency = loadgen.Latency{}
-	if got := seen.Load(); err == nil && got != events {
+	if err != nil {
+		return err
+	}
+	if got := seen.Load(); got != events {
 		return fmt.Errorf("%d events consumed of %d", got, events)
 	}
-	return err
+	return nil
 }
 
 // cpuSeconds returns the CPU time of the given processes, or 0 on systems without a proc file system.

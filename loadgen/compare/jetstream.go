@@ -73,10 +73,11 @@ func startJetStream(ctx context.Context, dir string, concurrency int, o jetStrea
 func (j *jetStream) connect(ctx context.Context, s *natsServer) error {
 	return poll(ctx, func(context.Context) error {
 		c, err := nats.Connect(s.url, nats.IgnoreDiscoveredServers())
-		if err == nil {
-			j.conns = append(j.conns, c)
+		if err != nil {
+			return err
 		}
-		return err
+		j.conns = append(j.conns, c)
+		return nil
 	})
 }
 

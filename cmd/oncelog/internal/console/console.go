@@ -84,9 +84,10 @@ func (o *output) Write(p []byte) (int, error) {
 // PrintJSON writes a JSON document to standard output. It takes what the functions of package wire
 // return.
 func (c *Console) PrintJSON(text []byte, err error) error {
-	if err == nil {
-		_, err = c.Out.Write(append(text, '\n'))
+	if err != nil {
+		return err
 	}
+	_, err = c.Out.Write(append(text, '\n'))
 	return err
 }
 

@@ -72,11 +72,12 @@ func (r *rowReader) read() ([]string, error) {
 
 func (r *rowReader) nextLine() error {
 	line, err := r.text.readLine()
-	if err == nil {
-		r.rest = string(line)
-		r.lines++
+	if err != nil {
+		return err
 	}
-	return err
+	r.rest = string(line)
+	r.lines++
+	return nil
 }
 
 // quoted reads a field from after its opening quote to after its closing quote.

@@ -48,10 +48,13 @@ func (e *exporter) noticeMissing() error {
 		return nil
 	}
 	newest, _, err := e.newestFile()
-	if err == nil && newest < e.state.File.First {
+	if err != nil {
+		return err
+	}
+	if newest < e.state.File.First {
 		e.OnMissing(e.state.File.Name)
 	}
-	return err
+	return nil
 }
 
 // checkOverlap returns an error if the bucket's newest file has events of the directory's later files. That

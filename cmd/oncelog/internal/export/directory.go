@@ -106,17 +106,22 @@ func (d directory) recover(committed File) (renamed bool, err error) {
 		return false, err
 	}
 	names, err := d.Names()
+	if err != nil {
+		return false, err
+	}
 	for _, name := range names {
 		switch {
-		case err != nil:
 		case name == draftName(committed.First):
 			renamed = true
 			err = d.reveal(committed)
 		case draftPattern.MatchString(name), name == newStateName:
 			err = d.Remove(name)
 		}
+		if err != nil {
+			return renamed, err
+		}
 	}
-	return renamed, err
+	return renamed, nil
 }
 
 // save replaces the state file. After a crash or an error, it has either the old or the new state.

@@ -104,9 +104,10 @@ type exporter struct {
 func run(ctx context.Context, log Log, files fileSystem, o Options) (Position, error) {
 	e := &exporter{Options: o, log: log, dir: directory{files}}
 	end, err := e.start(ctx)
-	if err == nil {
-		err = e.exportThrough(ctx, end)
+	if err != nil {
+		return e.state.Position, err
 	}
+	err = e.exportThrough(ctx, end)
 	return e.state.Position, err
 }
 
@@ -236,13 +237,13 @@ func (e *exporter) exportThrough(ctx context.Context, end uint64) error {
 	}()
 	for {
 		err := e.addEvents(ctx, end)
-		gap, ok := errors.AsType[*oncelog.TrimmedError](err)
-		if !ok {
+		if err == nil {
 			// Even without a file, the position moves. Otherwise each run would search the same events again,
 			// and stop once retention removes them.
-			if err == nil {
-				err = e.commit(ctx, end)
-			}
+			return e.commit(ctx, end)
+		}
+		gap, ok := errors.AsType[*oncelog.TrimmedError](err)
+		if !ok {
 			return err
 		}
 		// If retention has overtaken this run, the draft may have the last copy of its events.
@@ -313,11 +314,14 @@ func (e *exporter) commit(ctx context.Context, last uint64) error {
 	// If the log is restored during a read, the client continues in the new log, provided that it has the
 	// events read so far. The position would then be recorded with the wrong log.
 	now, err := endOf(ctx, e.log, Position{e.state.Log, last})
-	if errors.Is(err, oncelog.ErrCursorAhead) || err == nil && now.Log != e.state.Log {
+	if errors.Is(err, oncelog.ErrCursorAhead) {
 		return errLogChanged
 	}
 	if err != nil {
 		return err
+	}
+	if now.Log != e.state.Log {
+		return errLogChanged
 	}
 	next, d := e.state, e.draft
 	next.ID = last

@@ -83,16 +83,20 @@ func (c contents) compare(ctx context.Context, log Log, through uint64) (equal i
 	defer stop()
 	var exported oncelog.Record
 	for stored, err := range log.Events(ctx, q, oncelog.Linearizable) {
-		for err == nil && exported.ID < stored.ID {
+		if err != nil {
+			return 0, err
+		}
+		for exported.ID < stored.ID {
 			var more bool
 			exported, err, more = next()
 			if !more {
 				return equal, nil
 			}
+			if err != nil {
+				return 0, err
+			}
 		}
 		switch {
-		case err != nil:
-			return 0, err
 		case exported.ID > stored.ID:
 		case stored.Key() == placeholder(stored.ID).Key(),
 			stored.Key() == exported.Key() && stored.Timestamp.Equal(exported.Timestamp) &&

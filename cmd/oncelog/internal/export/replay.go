@@ -99,17 +99,19 @@ func (r *Replay) Run(ctx context.Context) (Replayed, error) {
 		r.OnWarning("there are no exported files, so the log only has the backup's events")
 		return r.result, nil
 	}
-	err = r.verify(ctx, files)
-	if err == nil {
-		err = r.checkLog(ctx, files[0])
+	if err := r.verify(ctx, files); err != nil {
+		return r.result, err
 	}
-	for i := 0; err == nil && i < len(files); i++ {
-		err = r.publishFile(ctx, files[i])
-		if err == nil {
-			r.OnProgress("published", i+1, len(files))
+	if err := r.checkLog(ctx, files[0]); err != nil {
+		return r.result, err
+	}
+	for i, file := range files {
+		if err := r.publishFile(ctx, file); err != nil {
+			return r.result, err
 		}
+		r.OnProgress("published", i+1, len(files))
 	}
-	return r.result, err
+	return r.result, nil
 }
 
 // restoredThrough returns the last position of the backup that a log comes from, or the end of a log that
@@ -230,8 +232,11 @@ func (r *Replay) checkLog(ctx context.Context, first uint64) error {
 		return nil
 	}
 	c, err := r.open(first)
+	if err != nil {
+		return err
+	}
 	equal := 0
-	if err == nil && first <= r.result.After {
+	if first <= r.result.After {
 		equal, err = c.compare(ctx, r.Log, r.result.After)
 	}
 	if errors.Is(err, errDiffers) {
@@ -261,11 +266,14 @@ func (r *Replay) checkUnreadable(ctx context.Context, first uint64) error {
 		if exported.ID <= after || exported.ID > through || slices.Contains(r.Skip, exported.ID) {
 			return nil
 		}
-		for more := true; more && err == nil && stored.ID < exported.ID; {
+		for more := true; more && stored.ID < exported.ID; {
 			stored, err, more = next()
+			if err != nil {
+				return err
+			}
 		}
-		if err != nil || stored.ID == exported.ID {
-			return err
+		if stored.ID == exported.ID {
+			return nil
 		}
 		_, err = r.Log.EventByKey(ctx, exported.Key())
 		if errors.Is(err, oncelog.ErrTrimmed) { // retention leaves the key, so the log has had this event
@@ -300,10 +308,10 @@ func (r *Replay) publishFile(ctx context.Context, first uint64) error {
 		}
 		return nil
 	})
-	if err == nil {
-		err = r.flush(ctx)
-	}
 	if err != nil {
+		return fmt.Errorf("%s: %w", fileName(first), err)
+	}
+	if err := r.flush(ctx); err != nil {
 		return fmt.Errorf("%s: %w", fileName(first), err)
 	}
 	return nil

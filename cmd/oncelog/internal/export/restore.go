@@ -17,7 +17,10 @@ func (e *exporter) followLog(ctx context.Context) (Position, error) {
 		}
 		return endOf(ctx, e.log, e.state.Position)
 	}
-	if err == nil && e.state.Log != "" && e.state.Log != newest.Log {
+	if err != nil {
+		return newest, err
+	}
+	if e.state.Log != "" && e.state.Log != newest.Log {
 		// The logs may share more than the export has read so far.
 		e.state.Earlier, err = e.shared(ctx, append(e.state.Earlier, Position{e.state.Log, newest.ID + 1}))
 	}

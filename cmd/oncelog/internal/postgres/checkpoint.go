@@ -106,15 +106,19 @@ func (s *Sink) prepareCheckpoints(ctx context.Context) error {
 	exists := false
 	err := s.transact(ctx, readCommitted, func() (err error) {
 		_, exists, err = s.findOrLock(ctx, Table{[]pgx.Identifier{table}})
-		if err == nil && !exists {
-			_, err = s.create(ctx, table, createCheckpoints)
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			_, err = firstRow(ctx, s.conn, forTable(readCheckpoint, table), "", "", table.Sanitize())
+		if !exists {
+			if _, err := s.create(ctx, table, createCheckpoints); err != nil {
+				return err
+			}
 		}
-		if err == nil {
-			_, err = firstRow(ctx, s.conn, "EXPLAIN "+forTable(writeCheckpoint, table), "", "", "0", "")
+		_, err = firstRow(ctx, s.conn, forTable(readCheckpoint, table), "", "", table.Sanitize())
+		if err != nil {
+			return err
 		}
+		_, err = firstRow(ctx, s.conn, "EXPLAIN "+forTable(writeCheckpoint, table), "", "", "0", "")
 		return err
 	})
 	if _, isOutage := errors.AsType[outage](err); isOutage || err != nil && MayPass(err) {
@@ -257,7 +261,10 @@ func (s *Sink) lacksWitness(ctx context.Context) (bool, error) {
 		return true, err
 	}
 	tags, err := s.run(ctx, s.find, *s.witness)
-	return err == nil && tags[0].RowsAffected() == 0, err
+	if err != nil {
+		return false, err
+	}
+	return tags[0].RowsAffected() == 0, nil
 }
 
 func (s *Sink) writeCheckpoint(ctx context.Context, position uint64, timeline string) error {

@@ -66,19 +66,31 @@ func (a Address) with(setting, value string) Address {
 	return Address(strings.TrimSuffix(text, separator) + separator + setting + "=" + escaped)
 }
 
+// parse returns the settings as pgx reads them. Its errors may contain the password.
+func (a Address) parse() (*pgconn.Config, error) {
+	config, err := pgconn.ParseConfig(string(a))
+	if err != nil {
+		return nil, err
+	}
+	if config.Database == "" {
+		// The default database has the user's name. pgx only finds it in the password file if it's given.
+		config, err = pgconn.ParseConfig(string(a.with("dbname", config.User)))
+		if err != nil {
+			return nil, err
+		}
+	}
+	if strings.HasPrefix(config.Host, "/") && config.RuntimeParams["hostaddr"] != "" {
+		// An IP address replaces the socket, which is the default host.
+		direct := a.with("dbname", config.Database).with("host", config.RuntimeParams["hostaddr"])
+		return pgconn.ParseConfig(string(direct))
+	}
+	return config, nil
+}
+
 // Config returns the settings for one connection. It reads the password file, the service file and
 // the certificates each time, because they may have been rotated.
 func (a Address) Config() (*pgconn.Config, error) {
-	config, err := pgconn.ParseConfig(string(a))
-	if err == nil && config.Database == "" {
-		// The default database has the user's name. pgx only finds it in the password file if it's given.
-		config, err = pgconn.ParseConfig(string(a.with("dbname", config.User)))
-	}
-	if err == nil && strings.HasPrefix(config.Host, "/") && config.RuntimeParams["hostaddr"] != "" {
-		// An IP address replaces the socket, which is the default host.
-		direct := a.with("dbname", config.Database).with("host", config.RuntimeParams["hostaddr"])
-		config, err = pgconn.ParseConfig(string(direct))
-	}
+	config, err := a.parse()
 	if invalid, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
 		// The error quotes the address, and pgx can't always find the password in an invalid one.
 		invalid.ConnString = ""

@@ -54,6 +54,12 @@ const readCommitted = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;"
 // Prepare connects, creates the tables that the sink needs, and checks the statement. The other
 // methods call it when necessary.
 func (s *Sink) Prepare(ctx context.Context) error {
+	err := s.prepare(ctx)
+	s.prepared = err == nil
+	return explain("", err)
+}
+
+func (s *Sink) prepare(ctx context.Context) error {
 	prepareTable := s.prepareEvents
 	if s.effect != nil {
 		prepareTable = s.prepareEffects
@@ -63,29 +69,37 @@ func (s *Sink) Prepare(ctx context.Context) error {
 		created, err = prepareTable(ctx)
 		return err
 	})
-	if err == nil && created {
+	if err != nil {
+		return err
+	}
+	if created {
 		s.Say("created the table %s", tableText(s.table))
 	}
-	if err == nil && s.effect != nil {
+	if s.effect != nil {
 		err = s.check(ctx, s.effect, func(err error) error { return explain("the statement", err) })
+		if err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		err = s.checkRecord(ctx)
+	if err := s.checkRecord(ctx); err != nil {
+		return err
 	}
-	if err == nil && s.consumer != nil {
-		err = s.prepareCheckpoints(ctx)
+	if s.consumer == nil {
+		return nil
 	}
-	s.prepared = err == nil
-	return explain("", err)
+	return s.prepareCheckpoints(ctx)
 }
 
 func (s *Sink) prepareEvents(ctx context.Context) (created bool, err error) {
 	table, exists, err := s.findOrLock(ctx, s.Table)
-	if err == nil && !exists {
-		table, err = s.create(ctx, table, createEvents)
-	}
 	if err != nil {
 		return false, err
+	}
+	if !exists {
+		table, err = s.create(ctx, table, createEvents)
+		if err != nil {
+			return false, err
+		}
 	}
 	if err := s.use(table, upsertEvent, findEvent); err != nil {
 		return false, err
@@ -95,14 +109,17 @@ func (s *Sink) prepareEvents(ctx context.Context) (created bool, err error) {
 
 func (s *Sink) prepareEffects(ctx context.Context) (created bool, err error) {
 	table, exists, err := s.findOrLock(ctx, Table{[]pgx.Identifier{{effectsTable}}})
-	if err == nil && !exists {
-		err = s.checkNoOtherEffects(ctx)
-		if err == nil {
-			table, err = s.create(ctx, table, createEffects)
-		}
-	}
 	if err != nil {
 		return false, err
+	}
+	if !exists {
+		if err := s.checkNoOtherEffects(ctx); err != nil {
+			return false, err
+		}
+		table, err = s.create(ctx, table, createEffects)
+		if err != nil {
+			return false, err
+		}
 	}
 	return !exists, s.use(table, recordEffect, findEffect)
 }

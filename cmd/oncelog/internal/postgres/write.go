@@ -120,12 +120,13 @@ func (w *writing) anotherSucceeds(ctx context.Context, e oncelog.Delivery) bool 
 			other = placeholder(other)
 		}
 		err := w.transact(ctx, w.settings(), func() error {
-			_, err := w.run(ctx, w.record, other)
-			if err == nil && w.effect != nil {
-				_, err = w.run(ctx, w.effect, w.all[i])
-			}
-			if err != nil {
+			if _, err := w.run(ctx, w.record, other); err != nil {
 				return err
+			}
+			if w.effect != nil {
+				if _, err := w.run(ctx, w.effect, w.all[i]); err != nil {
+					return err
+				}
 			}
 			return errRollBack
 		})

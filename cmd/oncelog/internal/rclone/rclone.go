@@ -124,17 +124,25 @@ func (r Remote) Names(ctx context.Context, only ...string) ([]string, error) {
 
 // ReadFile returns the content of a file in the directory.
 func (r Remote) ReadFile(ctx context.Context, name string) ([]byte, error) {
-	files, err := r.list(ctx, name)
-	var out []byte
-	if err == nil {
-		out, err = call{only: []string{name}}.output(ctx, "cat", "--", string(r))
-	}
-	// The caller would blame the file, and someone might delete it.
-	if size := files[name].Size; err == nil && size >= 0 && size != int64(len(out)) {
-		err = fmt.Errorf("rclone has printed %d bytes for a file of %d; check the variables RCLONE_*", len(out), size)
-	}
+	out, err := r.readFile(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("read %s in %s: %w", name, r, err)
+	}
+	return out, nil
+}
+
+func (r Remote) readFile(ctx context.Context, name string) ([]byte, error) {
+	files, err := r.list(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	out, err := call{only: []string{name}}.output(ctx, "cat", "--", string(r))
+	if err != nil {
+		return nil, err
+	}
+	// The caller would blame the file, and someone might delete it.
+	if size := files[name].Size; size >= 0 && size != int64(len(out)) {
+		return nil, fmt.Errorf("rclone has printed %d bytes for a file of %d; check the variables RCLONE_*", len(out), size)
 	}
 	return out, nil
 }
@@ -142,9 +150,10 @@ func (r Remote) ReadFile(ctx context.Context, name string) ([]byte, error) {
 // Download copies one or more files into the local directory dir. It leaves out missing files.
 func (r Remote) Download(ctx context.Context, dir string, names ...string) error {
 	dir, err := filepath.Abs(dir) // rclone takes a relative path with a colon for a remote
-	if err == nil {
-		err = call{only: names}.run(ctx, "copy", "--", string(r), dir)
+	if err != nil {
+		return fmt.Errorf("download from %s: %w", r, err)
 	}
+	err = call{only: names}.run(ctx, "copy", "--", string(r), dir)
 	if err != nil {
 		return fmt.Errorf("download from %s: %w", r, err)
 	}

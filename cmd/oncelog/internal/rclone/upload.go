@@ -15,27 +15,31 @@ import (
 
 // Move moves a file of the local directory dir. If the name is taken, the contents must be equal.
 func (r Remote) Move(ctx context.Context, dir, name string) error {
-	there, err := r.lookUp(ctx, dir, name)
-	if err == nil {
-		err = r.put(ctx, dir, name, there)
-	}
-	if err == nil {
-		err = os.Remove(filepath.Join(dir, name))
-	}
-	if err != nil {
+	if err := r.move(ctx, dir, name); err != nil {
 		return fmt.Errorf("move %s to %s: %w", name, r, err)
 	}
 	return nil
+}
+
+func (r Remote) move(ctx context.Context, dir, name string) error {
+	there, err := r.lookUp(ctx, dir, name)
+	if err != nil {
+		return err
+	}
+	if err := r.put(ctx, dir, name, there); err != nil {
+		return err
+	}
+	return os.Remove(filepath.Join(dir, name))
 }
 
 // Copy copies the files of the local directory dir that match a pattern, unless they are already there. If
 // one of them fails, it still tries the others.
 func (r Remote) Copy(ctx context.Context, dir, pattern string) error {
 	names, err := fs.Glob(os.DirFS(dir), pattern)
-	var there map[string]entry
-	if err == nil {
-		there, err = r.lookUp(ctx, dir, names...)
+	if err != nil {
+		return fmt.Errorf("copy to %s: %w", r, err)
 	}
+	there, err := r.lookUp(ctx, dir, names...)
 	if err != nil {
 		return fmt.Errorf("copy to %s: %w", r, err)
 	}

@@ -97,7 +97,8 @@ func (f *freePorts) own() (err error) {
 	var lc net.ListenConfig
 	for _, i := range rand.Perm(ranges) {
 		f.from = firstFreePort + i*portsOfAProcess
-		if f.first, err = lc.Listen(context.Background(), "tcp", local(f.from)); err == nil {
+		f.first, err = lc.Listen(context.Background(), "tcp", local(f.from))
+		if err == nil {
 			return nil
 		}
 	}
@@ -127,7 +128,8 @@ func (o Options) addresses() ([]Addresses, error) {
 			case other != "":
 				err = fmt.Errorf("%w: %s: %d is the %s too", ErrOptions, what, port, other)
 			default:
-				planned[port], err = what, held.take(what, port)
+				planned[port] = what
+				err = held.take(what, port)
 			}
 			errs = append(errs, err)
 			*addr = local(port)
@@ -181,7 +183,8 @@ func (l *listeners) takeFree(what string) (number int, err error) {
 				what, ErrPortInUse, portsOfAProcess)
 			continue
 		}
-		if err = l.take(what, number); err == nil {
+		err = l.take(what, number)
+		if err == nil {
 			return number, nil
 		}
 	}

@@ -47,10 +47,13 @@ func TopicQuestion(r Reader, topics []string, c oncelog.Consistency) Question {
 func StatsQuestion(r Reader, unique uint64, c oncelog.Consistency) Question {
 	return func(ctx context.Context, _ int64) error {
 		stats, err := r.Stats(ctx, c)
-		if err == nil && stats.Unique != unique {
-			err = fmt.Errorf("%w: %d unique events, not %d", errAnswer, stats.Unique, unique)
+		if err != nil {
+			return err
 		}
-		return err
+		if stats.Unique != unique {
+			return fmt.Errorf("%w: %d unique events, not %d", errAnswer, stats.Unique, unique)
+		}
+		return nil
 	}
 }
 
@@ -71,7 +74,8 @@ func Read(ctx context.Context, cfg ReadConfig, ask Question) (ReadReport, error)
 		return ReadReport{}, fmt.Errorf("concurrency %d: must be 1 to %d", cfg.Concurrency, maxConcurrency)
 	}
 	var started atomic.Int64
-	latency, start := newLatencies(), time.Now()
+	latency := newLatencies()
+	start := time.Now()
 	workers, ctx := errgroup.WithContext(ctx)
 	for range cfg.Concurrency {
 		workers.Go(func() error {

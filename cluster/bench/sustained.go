@@ -21,10 +21,13 @@ const (
 
 func overloading(ctx context.Context, t *trial) (measured, error) {
 	m, err := sustaining(crowd)(ctx, t)
-	if err == nil && m.Refused == 0 {
-		err = fmt.Errorf("%w: %d concurrent requests caused no overload; raise --events", errIncomplete, crowd)
+	if err != nil {
+		return m, err
 	}
-	return m, err
+	if m.Refused == 0 {
+		return m, fmt.Errorf("%w: %d concurrent requests caused no overload; raise --events", errIncomplete, crowd)
+	}
+	return m, nil
 }
 
 // pace returns the rate of acknowledgments per second while their number grows from one value to
@@ -47,7 +50,10 @@ func sustaining(concurrency int) func(context.Context, *trial) (measured, error)
 	return func(ctx context.Context, t *trial) (measured, error) {
 		acks := new(loadgen.Meter)
 		cfg := loadgen.DefaultConfig()
-		cfg.Concurrency, cfg.Batch, cfg.Workload, cfg.History = concurrency, batchSize, t.workload(1), acks.Record
+		cfg.Concurrency = concurrency
+		cfg.Batch = batchSize
+		cfg.Workload = t.workload(1)
+		cfg.History = acks.Record
 		cfg.Workload.Events *= sustainedTimes
 
 		var perSecond float64

@@ -55,7 +55,8 @@ func (t *trial) follower() *cluster.Node {
 func (b *benchmark) measure(ctx context.Context, c Case) (r Round, err error) {
 	const attempts = 5
 	for range attempts {
-		if r, err = b.attempt(ctx, c); !errors.Is(err, errElection) {
+		r, err = b.attempt(ctx, c)
+		if !errors.Is(err, errElection) {
 			return r, err
 		}
 		b.report.Elections++
@@ -95,7 +96,8 @@ func (b *benchmark) attempt(ctx context.Context, c Case) (Round, error) {
 		return Round{}, err
 	}
 	r := m.Round
-	r.LogEvents, r.PerSecond = t.before.Unique, cmp.Or(r.PerSecond, float64(r.Count)/r.Seconds)
+	r.LogEvents = t.before.Unique
+	r.PerSecond = cmp.Or(r.PerSecond, float64(r.Count)/r.Seconds)
 	r.addUse(t.leader.Name(), before, after)
 	return r, nil
 }
@@ -109,7 +111,8 @@ func (b *benchmark) prepare(ctx context.Context, whom audience) (*trial, error) 
 	t := &trial{events: b.options.Events, seed: b.options.Seed, leader: lead}
 	for _, n := range b.Nodes() {
 		if whom == askAll || (whom == askLeader) == (n == lead) {
-			t.nodes, t.targets = append(t.nodes, n), append(t.targets, n.URL())
+			t.nodes = append(t.nodes, n)
+			t.targets = append(t.targets, n.URL())
 		}
 	}
 	if t.client, err = b.clientOf(t.targets); err != nil {
@@ -119,8 +122,12 @@ func (b *benchmark) prepare(ctx context.Context, whom audience) (*trial, error) 
 	if t.before, err = t.client.Stats(ctx, oncelog.Linearizable); err != nil {
 		return nil, err
 	}
-	if now, err := b.Leader(ctx); err != nil || now != lead {
-		return nil, cmp.Or(err, errElection)
+	now, err := b.Leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if now != lead {
+		return nil, errElection
 	}
 	return t, nil
 }
@@ -133,10 +140,11 @@ func (b *benchmark) clientOf(targets []string) (*client.Client, error) {
 		return c, nil
 	}
 	c, err := client.New(targets, client.WithConcurrency(crowd), client.WithoutJoining())
-	if err == nil {
-		b.clients[key] = c
+	if err != nil {
+		return nil, err
 	}
-	return c, err
+	b.clients[key] = c
+	return c, nil
 }
 
 // check returns an error if the log didn't receive exactly what was published.

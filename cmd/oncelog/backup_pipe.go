@@ -27,9 +27,11 @@ func pipeBackup(ctx context.Context, c *console.Console, output string, log *cli
 		f    *os.File
 	)
 	err := withTemporaryFile(func(path string) (err error) {
-		if info, size, err = saveBackup(ctx, c, log, consistency, path); err == nil {
-			f, err = os.Open(path)
+		info, size, err = saveBackup(ctx, c, log, consistency, path)
+		if err != nil {
+			return err
 		}
+		f, err = os.Open(path)
 		return err
 	})
 	if err != nil {

@@ -84,14 +84,17 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 	}
 	defer log.Close()
 	backups, err := rclone.Remote(o.from).Join(backupsFolder).Names(ctx)
-	if err == nil && len(backups) > 0 {
-		// The events alone would give a log without its meters, and no balance can be created after its grants.
-		err = checkRestored(ctx, log, o.from)
-	}
 	if err != nil {
 		return err
 	}
-	place, told := rclone.Remote(o.from).Join(eventsFolder), time.Now()
+	if len(backups) > 0 {
+		// The events alone would give a log without its meters, and no balance can be created after its grants.
+		if err := checkRestored(ctx, log, o.from); err != nil {
+			return err
+		}
+	}
+	place := rclone.Remote(o.from).Join(eventsFolder)
+	told := time.Now()
 	replay := export.Replay{
 		Log: log, From: place, AcceptGap: o.acceptGap, HasBackups: len(backups) > 0,
 		OnWarning: func(text string) { c.Say("warning: %s", text) },

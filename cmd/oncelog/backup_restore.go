@@ -107,11 +107,12 @@ func restoreFrom(ctx context.Context, c *console.Console, from rclone.Remote, fi
 	if errors.Is(err, oncelog.ErrCorrupt) {
 		return fmt.Errorf("%w; add the name of an older backup to the command%s", err, listBackups(string(place), dated))
 	}
-	if err == nil {
-		c.Print("Before any publisher starts, bring back the events since the backup:\n  oncelog backup replay --from %s",
-			shellwords.Quote(string(from)))
+	if err != nil {
+		return err
 	}
-	return err
+	c.Print("Before any publisher starts, bring back the events since the backup:\n  oncelog backup replay --from %s",
+		shellwords.Quote(string(from)))
+	return nil
 }
 
 func restoreBackup(ctx context.Context, c *console.Console, path, dir, name string) error {
@@ -126,7 +127,8 @@ func restoreBackup(ctx context.Context, c *console.Console, path, dir, name stri
 	}
 	c.Say("%s is good; restoring %s into %s", source, console.Count(f.Events, "event"), dir)
 	cluster, err := f.Restore(dir, name)
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return err
 	}
 	c.Print("%s contains the %s up to entry %s of the Raft log, with the digest\n%s",

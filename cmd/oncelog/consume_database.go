@@ -75,7 +75,8 @@ func newDatabase(c *console.Console, o *consumeOptions, flags *pflag.FlagSet, co
 		if err != nil {
 			return nil, usage("--sql: %w", err)
 		}
-		if o.sql = strings.TrimSpace(string(text)); o.sql == "" {
+		o.sql = strings.TrimSpace(string(text))
+		if o.sql == "" {
 			return nil, usage("--sql: the file %s is empty", file)
 		}
 	}
@@ -103,7 +104,8 @@ func (d *database) open(ctx context.Context) error {
 		case err != nil && !postgres.MayPass(err):
 			return err
 		}
-		if d.report(err); err == nil {
+		d.report(err)
+		if err == nil {
 			return nil
 		}
 		select {
@@ -156,7 +158,8 @@ func (w *worker) writeClaims(ctx context.Context, log *client.Client, consumer *
 				return err
 			}
 			begun := time.Now()
-			if result, err := w.writeClaim(ctx, claim); result.Strained {
+			result, err := w.writeClaim(ctx, claim)
+			if result.Strained {
 				size.shrink(len(claim.Events), time.Since(begun))
 			} else if err == nil {
 				size.adjust(len(claim.Events), time.Since(begun))
@@ -194,7 +197,8 @@ func (s *claimSize) adjust(events int, took time.Duration) {
 // claims stay smaller for ten times the time that was lost. They keep a few events, because the sink
 // compares events to find a bad one.
 func (s *claimSize) shrink(events int, took time.Duration) {
-	s.events, s.growAfter = max(events/sizeFactor, firstClaim), time.Now().Add(min(10*took, time.Minute))
+	s.events = max(events/sizeFactor, firstClaim)
+	s.growAfter = time.Now().Add(min(10*took, time.Minute))
 }
 
 // nextSize returns how many events to claim after a transaction. Large transactions are fast, but

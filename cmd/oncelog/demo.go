@@ -58,7 +58,8 @@ If a check fails, the exit status is 1.`,
 }
 
 func runDemo(ctx context.Context, c *console.Console, o demo.Options, output string, checks bool) (err error) {
-	o.Narration, o.BeforeKill = c.Err, awaitEnter(ctx, c)
+	o.Narration = c.Err
+	o.BeforeKill = awaitEnter(ctx, c)
 	if o.Binary, err = os.Executable(); err != nil {
 		return err
 	}
@@ -73,14 +74,16 @@ func runDemo(ctx context.Context, c *console.Console, o demo.Options, output str
 		return err
 	}
 	if output == outputJSON {
-		err = console.WriteJSON(c.Out, report)
+		if err := console.WriteJSON(c.Out, report); err != nil {
+			return err
+		}
 	} else {
 		showDemo(c, &report, checks)
 	}
-	if err == nil && !report.OK() {
-		err = errVerification
+	if !report.OK() {
+		return errVerification
 	}
-	return err
+	return nil
 }
 
 // awaitEnter returns a function that waits a short time for Enter, or nil without a terminal.

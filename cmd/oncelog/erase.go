@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -146,12 +145,14 @@ func (o *eraseOptions) complete(args []string, changed func(string) bool) error 
 func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *client.Client) error {
 	// Get the log's id before the positions. If the log is restored in between, the nodes then don't
 	// erase the other events that have these positions now.
-	if o.erasure.Log = o.query.Log; o.erasure.Log == "" {
+	o.erasure.Log = o.query.Log
+	if o.erasure.Log == "" {
 		cluster, err := log.Cluster(ctx)
 		if err != nil {
 			return err
 		}
-		if o.erasure.Log = cluster.ID; cluster.ID == "" {
+		o.erasure.Log = cluster.ID
+		if cluster.ID == "" {
 			return errors.New("the node isn't in a cluster yet")
 		}
 	}
@@ -200,10 +201,16 @@ func (o *eraseOptions) confirmAndErase(
 		return oncelog.Erased{Pending: all.Pending}, err
 	}
 	err = o.confirm(ctx, c, "This permanently erases "+o.subject(uint64(len(o.erasure.IDs)))+".")
-	if err == nil && hasEvents {
-		erased, err = eraseAll(ctx, c, log, o.erasure)
+	if err != nil {
+		return erased, err
 	}
-	if err == nil && len(o.rows) > 0 {
+	if hasEvents {
+		erased, err = eraseAll(ctx, c, log, o.erasure)
+		if err != nil {
+			return erased, err
+		}
+	}
+	if len(o.rows) > 0 {
 		erased.Pending, err = o.forgetRows(ctx, log)
 	}
 	return erased, err
@@ -257,13 +264,15 @@ func (o *eraseOptions) showDryRun(c *console.Console) error {
 // preview shows the events, and finds their positions if there are selectors. Only a dry run shows
 // more than a screenful.
 func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *client.Client) (err error) {
-	out, shown := newRecordRows(forPreview(c, o.output), outputTable), screenful
+	out := newRecordRows(forPreview(c, o.output), outputTable)
+	shown := screenful
 	if o.dryRun && (o.output != outputJSON || !o.selects) { // JSON needs the key of each position
 		shown = oncelog.MaxErased
 	}
 	topics := make(map[string]bool)
 	note := func(r *oncelog.Record) {
-		if topics[r.Topic] = true; o.dryRun {
+		topics[r.Topic] = true
+		if o.dryRun {
 			o.keys = append(o.keys, erasedKey{r.ID, r.Topic, r.EventID})
 		}
 	}
@@ -273,12 +282,15 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 				return err
 			}
 			note(r)
-			if o.erasure.IDs = append(o.erasure.IDs, r.ID); len(o.erasure.IDs) > shown {
+			o.erasure.IDs = append(o.erasure.IDs, r.ID)
+			if len(o.erasure.IDs) > shown {
 				return nil
 			}
 			return out.record(r)
 		})
-		err = cmp.Or(err, o.checkWarnings())
+		if err == nil {
+			err = o.checkWarnings()
+		}
 		// Whoever erases a refused event by its key wants its payload gone.
 		isRefusal := func(w oncelog.Warning) bool { return w.Code == oncelog.WarnRefused }
 		o.erasure.Refused = o.erasure.Refused || slices.ContainsFunc(o.warner.printed, isRefusal)
@@ -337,7 +349,8 @@ func previewPositions(
 func eraseAll(
 	ctx context.Context, c *console.Console, log *client.Client, e oncelog.Erasure,
 ) (total oncelog.Erased, err error) {
-	all, told := e.IDs, time.Now()
+	all := e.IDs
+	told := time.Now()
 	for done := 0; ; e.Expired, e.Refused = false, false {
 		e.IDs = all[done:min(done+oncelog.MaxErasureIDs, len(all))]
 		erased, err := log.Erase(ctx, e)
@@ -349,7 +362,8 @@ func eraseAll(
 			return total, err
 		}
 		total = oncelog.Erased{Count: total.Count + erased.Count, Pending: erased.Pending}
-		if done += len(e.IDs); done == len(all) {
+		done += len(e.IDs)
+		if done == len(all) {
 			return total, nil
 		}
 		if time.Since(told) >= progressInterval {

@@ -147,21 +147,26 @@ func (o *eventsOptions) complete(changed func(string) bool) error {
 // showEvents shows all events that match, or only the newest.
 func showEvents(ctx context.Context, c *console.Console, log *client.Client, o eventsOptions, newest bool) (err error) {
 	ctx = o.startWarning(ctx, c)
-	shown, consistency := 0, consistencyOf(o.consistency)
+	shown := 0
+	consistency := consistencyOf(o.consistency)
 	events := log.Events(ctx, o.query, consistency)
 	if newest {
 		events = newestEvents(ctx, log, o.query, consistency, o.newest)
 	}
-	if events = o.whileSearching(c, events); o.output == outputCSV {
+	events = o.whileSearching(c, events)
+	if o.output == outputCSV {
 		shown, err = printCSV(c, events, o.fields)
 	} else {
 		shown, err = o.printRows(c, events)
 	}
-	if err == nil && shown == 0 {
+	if err != nil {
+		return err
+	}
+	if shown == 0 {
 		o.explainNothing(ctx, c, log)
 	}
-	if err != nil || !o.abridged || shown < o.newest {
-		return err
+	if !o.abridged || shown < o.newest {
+		return nil
 	}
 	if o.query.IsFiltered() {
 		c.Say("the newest %d matches; --limit 0 shows all", shown)
@@ -228,7 +233,8 @@ func (s *selection) whileSearching(
 		}()
 		busy.Show()
 		for r, err := range events {
-			if busy.Hide(); !yield(r, err) {
+			busy.Hide()
+			if !yield(r, err) {
 				return
 			}
 			busy.Show()
@@ -239,10 +245,10 @@ func (s *selection) whileSearching(
 // each calls take for each event, until there is an error.
 func each(events iter.Seq2[oncelog.Record, error], take func(*oncelog.Record) error) error {
 	for r, err := range events {
-		if err == nil {
-			err = take(&r)
-		}
 		if err != nil {
+			return err
+		}
+		if err := take(&r); err != nil {
 			return err
 		}
 	}

@@ -106,10 +106,10 @@ func (o *forgetOptions) preview(ctx context.Context, c *console.Console, log *cl
 		return 0, err
 	}
 	plan, err := query.NewMeterPlan(&m.Meter, nil)
-	if err == nil {
-		_, err = plan.SelectToForget(o.where)
-	}
 	if err != nil {
+		return 0, flagFault(err)
+	}
+	if _, err := plan.SelectToForget(o.where); err != nil {
 		return 0, flagFault(err)
 	}
 	return showRowsToForget(ctx, c, log, &m, o.where, o.dryRun)
@@ -131,7 +131,8 @@ func showRowsToForget(
 	if err != nil {
 		return 0, err
 	}
-	a, all := m.Aggregation(), len(totals.Rows)
+	a := m.Aggregation()
+	all := len(totals.Rows)
 	if all > screenful && !dryRun {
 		totals.Rows = totals.Rows[:screenful]
 		defer c.Say("and %s more; --dry-run shows all", console.Number(all-screenful))

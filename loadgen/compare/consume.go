@@ -41,14 +41,20 @@ func (g runner) consume(ctx context.Context) (workloadResult, error) {
 // events.
 func (r *round) consume(ctx context.Context, log eventLog, events int64) error {
 	var seen atomic.Int64
-	begin, before := time.Now(), cpuSeconds(log.PIDs())
+	begin := time.Now()
+	before := cpuSeconds(log.PIDs())
 	err := log.Consume(ctx, func(more int) bool { return seen.Add(int64(more)) < events })
-	r.ElapsedSeconds, r.CPUSeconds = time.Since(begin).Seconds(), cpuSeconds(log.PIDs())-before
-	r.EventsPerSecond, r.Latency = float64(seen.Load())/r.ElapsedSeconds, loadgen.Latency{}
-	if got := seen.Load(); err == nil && got != events {
+	r.ElapsedSeconds = time.Since(begin).Seconds()
+	r.CPUSeconds = cpuSeconds(log.PIDs()) - before
+	r.EventsPerSecond = float64(seen.Load()) / r.ElapsedSeconds
+	r.Latency = loadgen.Latency{}
+	if err != nil {
+		return err
+	}
+	if got := seen.Load(); got != events {
 		return fmt.Errorf("%d events consumed of %d", got, events)
 	}
-	return err
+	return nil
 }
 
 // cpuSeconds returns the CPU time of the given processes, or 0 on systems without a proc file system.

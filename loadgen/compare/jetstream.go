@@ -73,10 +73,11 @@ func startJetStream(ctx context.Context, dir string, concurrency int, o jetStrea
 func (j *jetStream) connect(ctx context.Context, s *natsServer) error {
 	return poll(ctx, func(context.Context) error {
 		c, err := nats.Connect(s.url, nats.IgnoreDiscoveredServers())
-		if err == nil {
-			j.conns = append(j.conns, c)
+		if err != nil {
+			return err
 		}
-		return err
+		j.conns = append(j.conns, c)
+		return nil
 	})
 }
 
@@ -146,7 +147,8 @@ func (j *jetStream) Stats(ctx context.Context, _ oncelog.Consistency) (s oncelog
 	if err := j.checkReplicas(ctx); err != nil {
 		return s, err
 	}
-	s.Unique, s.Duplicates = j.stream.CachedInfo().State.Msgs, j.duplicates.Load()
+	s.Unique = j.stream.CachedInfo().State.Msgs
+	s.Duplicates = j.duplicates.Load()
 	s.Received, s.Retained = s.Unique+s.Duplicates, s.Unique
 	return s, nil
 }

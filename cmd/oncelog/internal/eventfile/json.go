@@ -83,7 +83,8 @@ func (j *jsonReader) read() (Batch, error) {
 			if _, err := j.values.ReadToken(); err != nil {
 				return Batch{}, j.syntaxError(err)
 			}
-			if j.array = nil; a == nil {
+			j.array = nil
+			if a == nil {
 				j.array = &jsonArray{
 					line: j.text.lineAt(j.index(j.values.InputOffset())), held: Batch{whole: true}, size: len("[]"),
 				}
@@ -183,7 +184,8 @@ func (j *jsonReader) syntaxError(err error) error {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		err = errors.New("the input ends within an event")
 	default:
-		at, err = j.index(syntax.ByteOffset), fmt.Errorf("not JSON: %w", syntax.Err)
+		at = j.index(syntax.ByteOffset)
+		err = fmt.Errorf("not JSON: %w", syntax.Err)
 		if t.hasAt(at, "\n") || t.hasAt(at, "\r") {
 			err = errCutShort
 		} else if t.wasUTF16 && t.hasAt(at, "\xff") {

@@ -17,7 +17,10 @@ func (e *exporter) followLog(ctx context.Context) (Position, error) {
 		}
 		return endOf(ctx, e.log, e.state.Position)
 	}
-	if err == nil && e.state.Log != "" && e.state.Log != newest.Log {
+	if err != nil {
+		return newest, err
+	}
+	if e.state.Log != "" && e.state.Log != newest.Log {
 		// The logs may share more than the export has read so far.
 		e.state.Earlier, err = e.shared(ctx, append(e.state.Earlier, Position{e.state.Log, newest.ID + 1}))
 	}
@@ -41,7 +44,8 @@ func (e *exporter) stepBack(ctx context.Context, ahead *oncelog.CursorAheadError
 	switch {
 	case last > 0 && last >= e.state.File.LastEvent:
 		// The restore has only lost events that the export passed over. Others have their positions now.
-		e.state.Position, e.state.Earlier = Position{ahead.Log, min(last, e.state.ID)}, earlier
+		e.state.Position = Position{ahead.Log, min(last, e.state.ID)}
+		e.state.Earlier = earlier
 		return nil
 	case e.Replayed:
 		return e.resume(ctx)

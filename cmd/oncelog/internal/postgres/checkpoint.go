@@ -105,15 +105,20 @@ func (s *Sink) prepareCheckpoints(ctx context.Context) error {
 	table := pgx.Identifier{s.table[0], checkpointsTable}
 	exists := false
 	err := s.transact(ctx, readCommitted, func() (err error) {
-		if _, exists, err = s.findOrLock(ctx, Table{[]pgx.Identifier{table}}); err == nil && !exists {
-			_, err = s.create(ctx, table, createCheckpoints)
+		_, exists, err = s.findOrLock(ctx, Table{[]pgx.Identifier{table}})
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			_, err = firstRow(ctx, s.conn, forTable(readCheckpoint, table), "", "", table.Sanitize())
+		if !exists {
+			if _, err := s.create(ctx, table, createCheckpoints); err != nil {
+				return err
+			}
 		}
-		if err == nil {
-			_, err = firstRow(ctx, s.conn, "EXPLAIN "+forTable(writeCheckpoint, table), "", "", "0", "")
+		_, err = firstRow(ctx, s.conn, forTable(readCheckpoint, table), "", "", table.Sanitize())
+		if err != nil {
+			return err
 		}
+		_, err = firstRow(ctx, s.conn, "EXPLAIN "+forTable(writeCheckpoint, table), "", "", "0", "")
 		return err
 	})
 	if _, isOutage := errors.AsType[outage](err); isOutage || err != nil && MayPass(err) {
@@ -123,7 +128,8 @@ func (s *Sink) prepareCheckpoints(ctx context.Context) error {
 		s.stored = nil
 		return s.warnOfNoCheckpoints(ctx, table, err)
 	}
-	if s.stored = table; !exists {
+	s.stored = table
+	if !exists {
 		s.Say("created the table %s", tableText(table))
 	}
 	return nil
@@ -228,7 +234,8 @@ func (s *Sink) rewind(ctx context.Context, c checkpoint, position uint64) (uint6
 
 func (s *Sink) readCheckpoint(ctx context.Context) (c checkpoint, err error) {
 	err = s.transact(ctx, readCommitted, func() (err error) {
-		if c.lacksWitness, err = s.lacksWitness(ctx); err != nil || s.stored == nil {
+		c.lacksWitness, err = s.lacksWitness(ctx)
+		if err != nil || s.stored == nil {
 			return err
 		}
 		sql := forTable(readCheckpoint, s.stored)
@@ -254,7 +261,10 @@ func (s *Sink) lacksWitness(ctx context.Context) (bool, error) {
 		return true, err
 	}
 	tags, err := s.run(ctx, s.find, *s.witness)
-	return err == nil && tags[0].RowsAffected() == 0, err
+	if err != nil {
+		return false, err
+	}
+	return tags[0].RowsAffected() == 0, nil
 }
 
 func (s *Sink) writeCheckpoint(ctx context.Context, position uint64, timeline string) error {

@@ -92,14 +92,16 @@ func (w *writing) blame(ctx context.Context, e oncelog.Delivery, c cause, err er
 			return err
 		}
 		// The event must also fail afterwards. Otherwise, the database may just have recovered.
-		if c, err = w.try(ctx, []oncelog.Delivery{e}); err == nil {
+		c, err = w.try(ctx, []oncelog.Delivery{e})
+		if err == nil {
 			return nil
 		}
 	}
 	if c == theSetup || c == theServer {
 		return err
 	}
-	w.Refused[e.ID], w.lanes[e.Lane] = explain("", err), true
+	w.Refused[e.ID] = explain("", err)
+	w.lanes[e.Lane] = true
 	return nil
 }
 
@@ -118,12 +120,13 @@ func (w *writing) anotherSucceeds(ctx context.Context, e oncelog.Delivery) bool 
 			other = placeholder(other)
 		}
 		err := w.transact(ctx, w.settings(), func() error {
-			_, err := w.run(ctx, w.record, other)
-			if err == nil && w.effect != nil {
-				_, err = w.run(ctx, w.effect, w.all[i])
-			}
-			if err != nil {
+			if _, err := w.run(ctx, w.record, other); err != nil {
 				return err
+			}
+			if w.effect != nil {
+				if _, err := w.run(ctx, w.effect, w.all[i]); err != nil {
+					return err
+				}
 			}
 			return errRollBack
 		})

@@ -114,11 +114,11 @@ func (o *serveOptions) complete(flags *pflag.FlagSet) (err error) {
 	if o.node.Inboxes, err = applySettings(flags); err != nil {
 		return err
 	}
-	return o.check(flags)
+	return o.resolve(flags)
 }
 
-// check validates the settings, and fills in those that follow from others.
-func (o *serveOptions) check(flags *pflag.FlagSet) error {
+// resolve validates the settings, and fills in those that follow from others.
+func (o *serveOptions) resolve(flags *pflag.FlagSet) error {
 	place := func(name string) string { return placeOf(flags, name) }
 	if o.node.DataDir == "" {
 		if filepath.Base(o.node.Name) != o.node.Name || !filepath.IsLocal(o.node.Name) {

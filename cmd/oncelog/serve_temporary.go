@@ -51,7 +51,7 @@ func serveTemporary(ctx context.Context, c *console.Console, o *serveOptions, fl
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	o.node.DataDir = dir
-	if err := o.check(flags); err != nil {
+	if err := o.resolve(flags); err != nil {
 		return err
 	}
 
@@ -71,11 +71,12 @@ func runTemporary(ctx context.Context, c *console.Console, n *node.Node, url str
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	announcing.Go(func() {
-		for ; ctx.Err() == nil; time.Sleep(2 * time.Millisecond) {
+		for ctx.Err() == nil {
 			if n.Ready(ctx) == nil {
 				c.Print(`{"url":%q}`, url)
 				return
 			}
+			time.Sleep(2 * time.Millisecond)
 		}
 		// After the URL, closing the input is the usual way to stop the node, and needs no message.
 		if errors.Is(context.Cause(ctx), errInputClosed) {

@@ -63,7 +63,7 @@ func applyPeers(g *consensus.Group, dir string, identity *datadir.Dir, c raft.Co
 	if err != nil {
 		return err
 	}
-	if err := awaitSurvivors(identity, c); err != nil {
+	if err := withholdVotes(identity, c); err != nil {
 		return err
 	}
 	if err := g.Log.AcceptLoss(); err != nil {
@@ -79,10 +79,10 @@ func applyPeers(g *consensus.Group, dir string, identity *datadir.Dir, c raft.Co
 	return datadir.SyncDir(dir)
 }
 
-// awaitSurvivors keeps this node from voting until it knows where the other survivors' logs end (see
+// withholdVotes keeps this node from voting until it knows where the other survivors' logs end (see
 // loss.go). A majority of them could otherwise elect a leader without the only survivor that has an
 // acknowledged entry.
-func awaitSurvivors(identity *datadir.Dir, c raft.Configuration) error {
+func withholdVotes(identity *datadir.Dir, c raft.Configuration) error {
 	return identity.Update(func(s *datadir.Identity) {
 		switch r := s.Regression; {
 		case r != nil:
@@ -137,7 +137,8 @@ func rewriteMembers(
 			return next, nil, err
 		}
 	}
-	return next, former, g.Log.StoreLogs([]*raft.Log{entry})
+	err = g.Log.StoreLogs([]*raft.Log{entry})
+	return next, former, err
 }
 
 // recoveryTerm returns the term of the configuration entry that a recovery appends to a log. last

@@ -132,7 +132,7 @@ func (n *simNode) recoverLike050() {
 		Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c),
 	}
 	require.NoError(n.t, errors.Join(
-		log.RaiseTerm(entry.Term), log.StoreLog(entry), awaitSurvivors(n.Dir, c), log.AcceptLoss(),
+		log.RaiseTerm(entry.Term), log.StoreLog(entry), withholdVotes(n.Dir, c), log.AcceptLoss(),
 		n.Dir.Recover(raftfsm.Successor(n.world.cluster, c), nil), os.Remove(path),
 	))
 }

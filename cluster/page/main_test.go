@@ -1,6 +1,5 @@
 //go:build long
 
-// Package page tests the web page in Chromium, with real nodes.
 package page
 
 import (

@@ -32,6 +32,22 @@ func awaitSnapshots(ctx context.Context, t *testing.T, c *Cluster, n *Node, more
 	}))
 }
 
+// awaitNeedOfCopy waits until the running nodes no longer have the entries for an absent one.
+func awaitNeedOfCopy(ctx context.Context, t *testing.T, c *Cluster) {
+	t.Helper()
+	needsCopy := func(m oncelog.Member) bool { return m.CatchUp == oncelog.FromCopy }
+	for _, n := range c.Alive() {
+		require.NoError(t, c.Await(ctx, n.Name()+" to drop an absent node's entries", func(ctx context.Context) error {
+			view, err := n.Client().Cluster(ctx)
+			if err != nil || slices.ContainsFunc(view.Nodes, needsCopy) {
+				return err
+			}
+			return fmt.Errorf("the advice is %q", view.Health.Advice)
+		}))
+		awaitSnapshots(ctx, t, c, n, 2)
+	}
+}
+
 // Kills nodes right after a snapshot, when their Raft logs are almost empty. Some nodes restart
 // only when they are so far behind that they need another node's snapshot. Then the test publishes
 // all events again.
@@ -44,7 +60,7 @@ func TestKilledRightAfterSnapshots(t *testing.T) {
 	var rounds []*trial
 	var sent, resent uint64
 	for i := range kills {
-		tr, report := killAfterSnapshot(t, c, c.Nodes()[i%3], c.Nodes()[(i+1)%3], i%2 == 1)
+		tr, report := killAfterSnapshot(t, c, c.Nodes()[i%3], i%2 == 1)
 		rounds = append(rounds, tr)
 		sent += uint64(report.Sent)
 		resent += uint64(report.ResentEvents)
@@ -71,8 +87,8 @@ func TestKilledRightAfterSnapshots(t *testing.T) {
 }
 
 // killAfterSnapshot publishes to all nodes and kills one of them right after a snapshot. The node
-// restarts immediately, or after another node has taken two snapshots.
-func killAfterSnapshot(t *testing.T, c *Cluster, n, other *Node, behind bool) (*trial, loadgen.Report) {
+// restarts immediately, or once the others have dropped the entries that it needs.
+func killAfterSnapshot(t *testing.T, c *Cluster, n *Node, behind bool) (*trial, loadgen.Report) {
 	t.Helper()
 	tr := newTrial(t, c, func(cfg *loadgen.Config) {
 		steady(cfg)
@@ -82,7 +98,7 @@ func killAfterSnapshot(t *testing.T, c *Cluster, n, other *Node, behind bool) (*
 		awaitSnapshots(ctx, t, c, n, 1)
 		require.NoError(t, n.Kill())
 		if behind {
-			awaitSnapshots(ctx, t, c, other, 2)
+			awaitNeedOfCopy(ctx, t, c)
 		}
 		require.NoError(t, n.Start())
 	})

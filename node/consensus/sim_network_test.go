@@ -39,7 +39,9 @@ func (n *simNode) dial(ctx context.Context, id uuid.UUID, kind transport.Kind) (
 	if kind != transport.KindRaft {
 		return near, far.Close()
 	}
-	if !run.streams.Hand(ctx, newSimConn(far, to, n), n.id) {
+	accepted := newSimConn(far, to, n)
+	if !run.streams.Hand(ctx, accepted, n.id) {
+		_ = accepted.Close()
 		return nil, io.EOF
 	}
 	return newSimConn(near, n, to), nil

@@ -41,5 +41,5 @@ func TestGoInstall(t *testing.T) {
 		"GOSUMDB=off", "CGO_ENABLED=0", "GOPROXY=file://"+proxy+",file://"+downloaded)
 	c.dir = programs
 	c.run("go", "install", module+"/cmd/oncelog@"+version)
-	require.Regexp(t, `^oncelog +`+quote(version[1:])+"\nrevision +"+commit+" of 2027-01-02T03:04:05Z\n", c.run("./oncelog", "version"))
+	require.Regexp(t, `^oncelog +[\d.]+\+20270102030405\.`+commit+"\nrevision +"+commit+" of 2027-01-02T03:04:05Z\n", c.run("./oncelog", "version"))
 }

@@ -58,6 +58,8 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 	failing.end()
 	anything := filepath.Join(dir, "schema.json")
 	require.NoError(t, os.WriteFile(anything, []byte("{}"), 0o600))
+	good(t, "", strings.Fields("meter create funds --topic spent --sum usd --by customer --grants bought "+target)...)
+	good(t, "", "publish", "--topic", "spent", `{"customer":"acme","usd":1}`, target)
 
 	// These commands need several nodes, a secret or rclone, so their own tests decode their JSON.
 	checked := []string{"bench", "demo", "leave", "token create", "token list", "token revoke", "backup continuous", "backup replay", "backup restore"}
@@ -103,6 +105,8 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		{"verify", target},
 		{"load", "--events 10 " + target},
 		{"sample", "--days 1 " + target},
+		{"meter history", "funds --where customer=acme " + target},
+		{"meter statement", "funds " + target},
 	} {
 		requireJSON(t, good(t, "", strings.Fields(tc[0]+" --output json "+tc[1])...), tc[0])
 		checked = append(checked, tc[0])

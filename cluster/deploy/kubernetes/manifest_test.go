@@ -149,7 +149,10 @@ func TestTheRestoreFitsTheNodes(t *testing.T) {
 	require.Contains(t, strings.Join(job.Args, " "), "--name "+first+" ")
 	require.Equal(t, node.VolumeMounts[0], job.VolumeMounts[0])
 	require.Equal(t, m.restored.Name, pod.Spec.Volumes[0].PersistentVolumeClaim.ClaimName)
-	require.Equal(t, m.backups.Name, pod.Spec.Volumes[1].PersistentVolumeClaim.ClaimName)
+	require.NotNil(t, pod.Spec.Volumes[1].EmptyDir, "a cluster with backup-to has no claim for nightly backups")
+	text, err := os.ReadFile("../kubernetes-restore.yaml")
+	require.NoError(t, err)
+	require.Contains(t, string(text), "replace emptyDir with: persistentVolumeClaim: {claimName: "+m.backups.Name+"}")
 	for i, mount := range job.VolumeMounts {
 		require.Equal(t, pod.Spec.Volumes[i].Name, mount.Name)
 	}

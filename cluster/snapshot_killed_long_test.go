@@ -56,18 +56,20 @@ func TestKilledRightAfterSnapshots(t *testing.T) {
 	c, err := StartProcesses(t.Context(), ownProgram(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
 	closeLater(t, c)
-	const kills = 4
+	const kills, mostKills = 4, 16
 	var rounds []*trial
 	var sent, resent uint64
-	for i := range kills {
+	installed := 0
+	// A member's known progress is up to a second old, so the log may still suffice for it after all.
+	for i := 0; i < kills || installed == 0 && i < mostKills; i++ {
 		tr, report := killAfterSnapshot(t, c, c.Nodes()[i%3], i%2 == 1)
 		rounds = append(rounds, tr)
 		sent += uint64(report.Sent)
 		resent += uint64(report.ResentEvents)
-	}
-	installed := 0
-	for _, n := range c.Nodes() {
-		installed += logged(t, n, snapshotInstalled)
+		installed = 0
+		for _, n := range c.Nodes() {
+			installed += logged(t, n, snapshotInstalled)
+		}
 	}
 	require.Positive(t, installed, "a node was so far behind that it needed a snapshot")
 	before, err := c.Contents(t.Context())
@@ -82,7 +84,7 @@ func TestKilledRightAfterSnapshots(t *testing.T) {
 		tr.ledger.requireHeld(t, after)
 	}
 	require.Equal(t, before[0].Stats.Unique, after[0].Stats.Unique)
-	t.Logf("%d kills, %d snapshots installed; %d ids, received %d, then %d", kills, installed,
+	t.Logf("%d kills, %d snapshots installed; %d ids, received %d, then %d", len(rounds), installed,
 		after[0].Stats.Unique, before[0].Stats.Received, after[0].Stats.Received)
 }
 

@@ -149,7 +149,7 @@ type MeterStatus struct {
 	// Statements means that a balance refunds to the sources that have paid, and has a [Statement] and a
 	// [BalanceHistory]. It's false if the balance was created while a node ran version 0.5.0 or earlier.
 	Statements bool
-	// Failure says why a balance couldn't be built, or is "". Such a balance never becomes ready.
+	// Failure explains why a balance couldn't be built, or is "". Such a balance never becomes ready.
 	Failure string
 }
 

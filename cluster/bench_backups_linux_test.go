@@ -18,10 +18,7 @@ import (
 // Two clusters get the same load in turns. One copies its log to a directory, so often that it does that work
 // during its own turns.
 func BenchmarkBackupTo(b *testing.B) {
-	for name, load := range map[string]func(*subject) *workload{
-		"batches": func(s *subject) *workload { return s.batches(10_000) },
-		"singles": func(s *subject) *workload { return s.singles(10_000, "") },
-	} {
+	for name, load := range publishingLoads {
 		b.Run(name, func(b *testing.B) {
 			program := nodetest.Program(b)
 			with := startSubject(b, program, 3, fmt.Sprintf("backup-to = %q", b.TempDir()), `backup-every = "250ms"`)

@@ -18,12 +18,15 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 )
 
+// publishingLoads measure what a feature costs publishers.
+var publishingLoads = map[string]func(*subject) *workload{
+	"batches": func(s *subject) *workload { return s.batches(manyCustomers) },
+	"singles": func(s *subject) *workload { return s.singles(manyCustomers, "") },
+}
+
 // Publishing on three nodes with the index, next to three without.
 func BenchmarkIndexPublishing(b *testing.B) {
-	for name, newWorkload := range map[string]func(*subject) *workload{
-		"batches": func(s *subject) *workload { return s.batches(manyCustomers) },
-		"singles": func(s *subject) *workload { return s.singles(manyCustomers, "") },
-	} {
+	for name, newWorkload := range publishingLoads {
 		b.Run(name, func(b *testing.B) {
 			indexed := newWorkload(startSubject(b, nodetest.Program(b), 3, `index = ["customer"]`))
 			plain := newWorkload(startSubject(b, nodetest.Program(b), 3))

@@ -117,7 +117,7 @@ func (o *serveOptions) complete(flags *pflag.FlagSet) (err error) {
 	return o.resolve(flags)
 }
 
-// resolve validates the settings, and fills in those that follow from others.
+// resolve validates the settings, and fills in the derived ones.
 func (o *serveOptions) resolve(flags *pflag.FlagSet) error {
 	place := func(name string) string { return placeOf(flags, name) }
 	if o.node.DataDir == "" {

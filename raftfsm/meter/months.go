@@ -68,7 +68,7 @@ func (f *Figures) CarriedTo(month Month) Figures {
 }
 
 // Enter closes the months before the one in which an event is stored, and appends their figures to closed. It
-// leaves out those in which nothing has changed: see [Figures.CarriedTo].
+// leaves out months without a change: see [Figures.CarriedTo].
 func (a *Account) Enter(month Month, zone *time.Location, closed []Figures) []Figures {
 	if a.Events == 0 {
 		a.Current.Month = month

@@ -48,7 +48,7 @@ func (r *archiveReader) lastExpired(row []byte, at time.Time) (meter.Period, err
 	return meter.ParsePeriod(r.it.Key()[len(row):])
 }
 
-// fetchSpansAt adds the archived spans that contain a time, or end at it. The zero time is no edge, and needs none.
+// fetchSpansAt adds the archived spans that contain a time, or end at it. The zero time isn't an edge, and needs none.
 func (r *archiveReader) fetchSpansAt(b *openBalance, row []byte, at time.Time) error {
 	if at.IsZero() || at.After(b.Horizon) {
 		return nil

@@ -18,7 +18,7 @@ import (
 const monthBytes = 4
 
 // monthKey returns the key of a closed month, given the key of its group's row. The month's bits are inverted, so
-// that seeking it finds the last one up to then in which something has changed.
+// that seeking it finds the last month with a change up to then.
 func monthKey(row []byte, month meter.Month) []byte {
 	return binary.BigEndian.AppendUint32(keyNextTo(row, kindMonth), ^uint32(month))
 }

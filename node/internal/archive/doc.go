@@ -5,7 +5,7 @@
 // An entry is copied once a stored full backup leads to it without a gap.
 //
 // What always holds:
-//   - Files never change, and their names say what they contain (names.go). So each decision is a pure
+//   - Files never change, and their names describe their contents (names.go). So each decision is a pure
 //     function of a listing: what to copy (rules_copy.go), what to delete (rules_delete.go), and what to
 //     restore (rules_restore.go).
 //   - A folder contains one history. Segments of two leaders may overlap, so there is no lock.

@@ -50,7 +50,7 @@ type Restored struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// Change is a manual change. Its Text says how to repeat it.
+// Change is a manual change. Its Text explains how to repeat it.
 type Change struct {
 	Entry uint64    `json:"entry"`
 	At    time.Time `json:"at"`

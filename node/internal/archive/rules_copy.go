@@ -27,7 +27,7 @@ type ownLog struct {
 // toContinue returns the folder with a log's history, or nil if the log must begin a new one.
 func (c catalog) toContinue(own ownLog) (found *folder) {
 	for _, d := range c {
-		// If two leaders have each begun a folder, the one that got further wins.
+		// If two leaders have each begun a folder, the folder that got further wins.
 		if own.continues(d) && (found == nil || d.end().index >= found.end().index) {
 			found = d
 		}

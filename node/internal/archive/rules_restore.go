@@ -112,7 +112,7 @@ func (c catalog) list() string {
 	return lines.String()
 }
 
-// baseFor returns the full backup from which the restore of a moment starts. last is the folder's last entry,
+// baseFor returns the full backup that the restore of a moment starts from. last is the folder's last entry,
 // including the files that turned out to be damaged.
 func (d *folder) baseFor(m Moment, last point) (*file, error) {
 	if len(d.fulls) == 0 {
@@ -138,7 +138,7 @@ func (d *folder) baseFor(m Moment, last point) (*file, error) {
 		`"oncelog backup inspect" shows what can be restored`, d.name(), first.Entry, first.At.Format(time.RFC3339Nano))
 }
 
-// gapAfter returns the error for a folder in which no intact file continues after an entry.
+// gapAfter returns the error for a folder where no intact file continues after an entry.
 func (d *folder) gapAfter(index uint64) error {
 	return fmt.Errorf("%w: the folder %s has no intact segment with entry %d (*-%[3]d%s); "+
 		"to restore the state before it, add --log %[2]s --until-entry %[5]d",

@@ -46,7 +46,7 @@ func Summarize(members []Member) *oncelog.BackupStatus {
 	}
 }
 
-// bestInformed returns the leader's report, or else the one that has come furthest, or nil.
+// bestInformed returns the leader's report, or else the report with the most progress, or nil.
 func bestInformed(members []Member) (best *Report) {
 	for _, m := range members {
 		switch {

@@ -19,7 +19,7 @@ var (
 // continuousFolder has the backup files of "oncelog backup continuous".
 const continuousFolder = "backups"
 
-// CheckUnused returns an [ErrOccupied] or an [ErrContinuous] if a new cluster would start in place of one that
+// CheckUnused returns an [ErrOccupied] or an [ErrContinuous] if a new cluster would start in place of a log that
 // should be restored.
 func CheckUnused(ctx context.Context, p place.Place, clusterName string) error {
 	p = watch(p)

@@ -69,7 +69,8 @@ func parseLocation(location string) (bucket, prefix string, err error) {
 	if s3utils.CheckValidBucketName(bucket) != nil || strings.Contains(bucket, ":") {
 		return "", "", errors.New("s3:// must be followed by a bucket's name; a host belongs in AWS_ENDPOINT_URL")
 	}
-	if path = strings.Trim(path, "/"); path == "" {
+	path = strings.Trim(path, "/")
+	if path == "" {
 		return bucket, "", nil
 	}
 	return bucket, path + "/", nil

@@ -61,6 +61,7 @@ func TestABalanceIsNotBuiltFromAPartOfItsEvents(t *testing.T) {
 	b.book(grantEvent("removed", 20, march))
 	b.book(grantEvent("top-up", 50, forever))
 	removeEvents(t, b.Node, oncelog.RetentionRule{Topic: "grant", MaxEvents: 1})
+	require.NoError(t, b.RemoveRetention(t.Context(), "grant")) // or the next grant could displace the top-up
 	_, _, creating := b.CreateMeter(t.Context(), berlinWallet("second", new(uint64(0))))
 	_, reading := b.MeterTotals(t.Context(), "second", oncelog.MeterQuery{}, oncelog.Linearizable)
 	limited := usageEvent("1", "acme", 1, "")

@@ -71,7 +71,7 @@ func inspectFile(ctx context.Context, c *console.Console, output, path string) e
 func inspectPlace(ctx context.Context, c *console.Console, output string, p place.Place) error {
 	folders, err := node.InspectBackups(ctx, p)
 	if err != nil {
-		return explainNoBackups(ctx, p, err)
+		return err
 	}
 	if output == outputJSON {
 		if err := console.WriteJSON(c.Out, map[string]any{"folders": folders}); err != nil {

@@ -14,7 +14,6 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/node"
-	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/node/place/s3"
 	"github.com/oncelog/oncelog/node/shellwords"
 )
@@ -117,27 +116,13 @@ func restorePlace(ctx context.Context, c *console.Console, o restoreOptions) (er
 		return usageError{err}
 	}
 	if err != nil {
-		return explainNoBackups(ctx, o.From, err)
+		return err
 	}
 	if o.output == outputJSON {
 		return console.WriteJSON(c.Out, r)
 	}
 	showRestored(c, o, r)
 	return nil
-}
-
-// explainNoBackups adds the remedy to a [node.ErrNoBackups], and returns other errors as they are.
-func explainNoBackups(ctx context.Context, p place.Place, err error) error {
-	if !errors.Is(err, node.ErrNoBackups) {
-		return err
-	}
-	isContinuous := false
-	_ = p.List(ctx, backupsFolder, func(place.File) { isContinuous = true }) // it's only for the hint
-	if isContinuous {
-		return fmt.Errorf(`%w; it's a place of "oncelog backup continuous", so restore it with that command's --to `+
-			"as --from, such as s3:bucket/oncelog", err)
-	}
-	return fmt.Errorf("%w; give exactly the place that is in the nodes' backup-to", err)
 }
 
 // reportSteps returns a function that prints each step when it begins, and its progress every two seconds.

@@ -2,7 +2,6 @@ package archive
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -44,7 +43,7 @@ func Inspect(ctx context.Context, p place.Place) ([]Folder, error) {
 		return nil, err
 	}
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%s: %w", p, ErrNoBackups)
+		return nil, explainEmpty(ctx, watch(p))
 	}
 	folders := make([]Folder, len(all))
 	for i, d := range all {

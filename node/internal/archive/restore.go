@@ -73,6 +73,9 @@ func Restore(ctx context.Context, request Request) (Restored, error) {
 		return Restored{}, err
 	}
 	d, err := all.toRestore(request.Moment)
+	if errors.Is(err, ErrNoBackups) {
+		return Restored{}, explainEmpty(ctx, from)
+	}
 	if err != nil {
 		return Restored{}, fmt.Errorf("%s: %w", from, err)
 	}

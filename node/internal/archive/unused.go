@@ -30,8 +30,21 @@ func CheckUnused(ctx context.Context, p place.Place, clusterName string) error {
 	if len(found) > 0 {
 		return ErrOccupied
 	}
+	return checkNotContinuous(ctx, p)
+}
+
+// explainEmpty returns an [ErrNoBackups] with its remedy.
+func explainEmpty(ctx context.Context, p place.Place) error {
+	if err := checkNotContinuous(ctx, p); errors.Is(err, ErrContinuous) {
+		return fmt.Errorf("%s: %w; %w, so restore it with that command's --to as --from, such as s3:bucket/oncelog",
+			p, ErrNoBackups, err)
+	}
+	return fmt.Errorf("%s: %w; give exactly the place that is in the nodes' backup-to", p, ErrNoBackups)
+}
+
+func checkNotContinuous(ctx context.Context, p place.Place) error {
 	isContinuous := false
-	err = p.List(ctx, continuousFolder, func(f place.File) {
+	err := p.List(ctx, continuousFolder, func(f place.File) {
 		// The files of a cluster with the folder's name are one level deeper.
 		if path.Dir(f.Name) == continuousFolder && path.Ext(f.Name) == string(kindFull) {
 			isContinuous = true

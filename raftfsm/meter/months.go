@@ -67,7 +67,7 @@ func (f *Figures) CarriedTo(month Month) Figures {
 	return Figures{Month: month, Opening: f.Closing, Closing: f.Closing}
 }
 
-// Enter closes the months before the one in which an event is stored, and appends their figures to closed. It
+// Enter closes the months that ended before an event was stored, and appends their figures to closed. It
 // leaves out months without a change: see [Figures.CarriedTo].
 func (a *Account) Enter(month Month, zone *time.Location, closed []Figures) []Figures {
 	if a.Events == 0 {

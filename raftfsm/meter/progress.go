@@ -19,7 +19,7 @@ const (
 	Failed
 )
 
-// Progress is the part of the [Counts] that says which events a balance with statements has counted in which month.
+// Progress is the part of the [Counts] that records the events that a balance with statements counted in each month.
 // It's zero for any other meter. It only depends on the events of the balance's own topics and grants, because
 // those of other topics may be gone when the balance is built again.
 type Progress struct {

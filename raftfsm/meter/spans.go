@@ -141,7 +141,7 @@ func (a *Account) narrowestSpan(at time.Time) int {
 	return found
 }
 
-// endSpansAt shortens the spans that contain an edge, but no usage from there on. Without this, each late grant
+// endSpansAt shortens the spans that contain an edge, but no usage at or after it. Without this, each late grant
 // would leave a span open forever.
 func (a *Account) endSpansAt(edge time.Time) {
 	for {

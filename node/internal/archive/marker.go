@@ -12,7 +12,7 @@ import (
 	"github.com/oncelog/oncelog/node/shellwords"
 )
 
-// marker is an empty file that shows that a directory is the one that the cluster has used before.
+// marker is an empty file that identifies the directory that the cluster has used before.
 const marker = "oncelog-backups"
 
 // checkMarker keeps a node from writing to its own disk because a mount is gone or isn't shared. The leader

@@ -49,7 +49,7 @@ func (own ownLog) continues(d *folder) bool {
 	return d.name() == own.known.Folder && end.index <= own.known.Written
 }
 
-// unusedTime returns the first time from at onward after which no folder is named.
+// unusedTime returns the first time, starting with at, that isn't in a folder's name.
 func (c catalog) unusedTime(at time.Time) time.Time {
 	at = at.Truncate(time.Millisecond)
 	for slices.ContainsFunc(c, func(d *folder) bool { return d.begun.Equal(at) }) {
@@ -94,7 +94,7 @@ func (c catalog) isAccountedFor(d *folder, own ownLog) bool {
 	if seen, ok := own.known.Seen[d.name()]; ok {
 		return d.end().position <= seen
 	}
-	// If a log has several histories, positions don't tell which of them this log continues.
+	// If a log has several histories, positions don't show which of them this log continues.
 	if slices.ContainsFunc(c.current(), func(other *folder) bool { return other != d && other.log == d.log }) {
 		return false
 	}

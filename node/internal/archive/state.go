@@ -25,13 +25,13 @@ type Progress struct {
 	ClusterName string `json:"cluster_name,omitempty"`
 	// Written is the last entry that a leader has tried to write there.
 	Written uint64 `json:"written"`
-	// Needed is the entry after which the next segment begins, or 0. The Raft log should keep it, because
+	// Needed is the last entry before the next segment, or 0. The Raft log should keep it, because
 	// the next leader compares it with the folder.
 	Needed uint64 `json:"needed"`
 	// Copied is the last copied entry, and Position the last event by then.
 	Copied   uint64 `json:"copied"`
 	Position uint64 `json:"position"`
-	// KeptFrom is the entry from which all copied ones should stay restorable. It's 0 if oncelog deletes nothing,
+	// KeptFrom is the oldest copied entry that should stay restorable. It's 0 if oncelog deletes nothing,
 	// because the place may then expire old files itself.
 	KeptFrom uint64 `json:"kept_from,omitempty"`
 	// Seen has the last position of each folder, as this log's restore saw them. It's never modified.

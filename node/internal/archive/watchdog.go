@@ -41,7 +41,7 @@ type call struct {
 	timer    *time.Timer
 }
 
-// step runs code that uses the caller's memory, unless the caller has given up. do returns how many bytes the
+// step runs code that uses the caller's memory, unless the caller has timed out. do returns how many bytes the
 // place must now send. A step counts as progress.
 func (c *call) step(do func() int) error {
 	c.mu.Lock()

@@ -36,7 +36,7 @@ type writer struct {
 	folder *folder
 	// ownFulls and allFulls are when the full backups were made: the folder's, and all of the cluster's name.
 	ownFulls, allFulls []time.Time
-	// end is the entry after which the next segment begins. It's nil after a gap, until a full backup starts.
+	// end is the last entry before the next segment. It's nil after a gap, until a full backup starts.
 	end *point
 	// isAnchored is set if a stored full backup leads to end.
 	isAnchored bool

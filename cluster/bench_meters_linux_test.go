@@ -97,7 +97,7 @@ func BenchmarkMeterUnused(b *testing.B) {
 	} {
 		b.Run(name, func(b *testing.B) {
 			now := newWorkload(b, startSubject(b, nodetest.Program(b), 3))
-			earlier := newWorkload(b, startSubject(b, beforeBalances.build(b), 3))
+			earlier := newWorkload(b, startSubject(b, lastRelease.build(b), 3))
 			inTurns(b, now, earlier)
 			reportRatio(b, "now", now, "earlier", earlier)
 		})

@@ -15,15 +15,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/clustertest"
 )
 
 // Sends events with the SDK in each mode, to one node after another. The SDK must read the same
 // events from every node.
 func TestEventsComeBackAsTheyWentIn(t *testing.T) {
 	t.Parallel()
-	c := start(t)
-	targets := c.Targets()
+	c := clustertest.Start(t)
+	targets := c.URLs()
 	var sent []sdk.Event
 	for i, mode := range []func(context.Context) context.Context{binding.WithForceStructured, binding.WithForceBinary} {
 		for j, e := range examples(t) {
@@ -58,12 +58,12 @@ func TestEventsComeBackAsTheyWentIn(t *testing.T) {
 // and booleans into strings.
 func TestModesDoNotMatter(t *testing.T) {
 	t.Parallel()
-	c := start(t)
+	c := clustertest.Start(t)
 	for _, e := range examples(t) {
 		e.SetExtension("count", nil)
 		e.SetExtension("urgent", nil)
-		require.Equal(t, "stored", send(t, c.Targets()[0], binding.WithForceStructured, e))
-		require.Equal(t, "duplicate", send(t, c.Targets()[1], binding.WithForceBinary, e), e.ID())
+		require.Equal(t, "stored", send(t, c.URLs()[0], binding.WithForceStructured, e))
+		require.Equal(t, "duplicate", send(t, c.URLs()[1], binding.WithForceBinary, e), e.ID())
 	}
 }
 
@@ -118,10 +118,8 @@ func requireEqual(t *testing.T, want, got sdk.Event) {
 // The SDK must be able to read all events, including those that weren't published as CloudEvents.
 func TestOtherEventsAreCloudEventsToo(t *testing.T) {
 	t.Parallel()
-	c := start(t)
-	all, err := c.Client()
-	require.NoError(t, err)
-	defer all.Close()
+	c := clustertest.Start(t)
+	all := c.Client()
 	now := time.Now().UTC()
 	sources := []string{"shop", "my shop", "10.0.0.1:8080", "größe", "50%", "[x]", "//a:b"}
 	for _, source := range sources {
@@ -130,7 +128,7 @@ func TestOtherEventsAreCloudEventsToo(t *testing.T) {
 		})
 		require.NoError(t, err)
 	}
-	received := read(t, c.Targets()[0])
+	received := read(t, c.URLs()[0])
 	require.Len(t, received, len(sources))
 	for i, e := range received {
 		require.NoError(t, e.Validate())
@@ -139,17 +137,6 @@ func TestOtherEventsAreCloudEventsToo(t *testing.T) {
 		require.Equal(t, now, e.Time())
 		require.JSONEq(t, `{"specversion":"1.0","total":5}`, string(e.Data()))
 	}
-}
-
-func start(t *testing.T) *cluster.Cluster {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("starts whole nodes, which -short leaves out")
-	}
-	c, err := cluster.StartInProcess(t.Context(), cluster.Options{Timeout: 2 * time.Minute, Dir: t.TempDir()})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, c.Close()) })
-	return c
 }
 
 // send sends an event to a node, and returns its status, such as "stored".

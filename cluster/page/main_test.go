@@ -35,7 +35,12 @@ func startForPage(t *testing.T, o cluster.Options) *cluster.Cluster {
 	}
 	c, err := cluster.StartProcesses(t.Context(), nodetest.Program(t), o)
 	require.NoError(t, err)
-	closeLater(t, c)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(c.Diagnose(context.WithoutCancel(t.Context())))
+		}
+		require.NoError(t, c.Close())
+	})
 	return c
 }
 
@@ -61,14 +66,4 @@ func publishPayloads(t *testing.T, n *cluster.Node, topic string, payloads ...st
 	}
 	_, err := n.Client().PublishBatch(t.Context(), events)
 	require.NoError(t, err)
-}
-
-func closeLater(t *testing.T, c *cluster.Cluster) {
-	t.Helper()
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Log(c.Diagnose(context.WithoutCancel(t.Context())))
-		}
-		require.NoError(t, c.Close())
-	})
 }

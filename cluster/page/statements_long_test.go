@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/clustertest"
 	"github.com/oncelog/oncelog/httpapi/ui/browsertest"
 	"github.com/oncelog/oncelog/node"
 )
@@ -22,11 +22,7 @@ func TestPageShowsMonthsHistoriesAndDebtors(t *testing.T) {
 	clock := func() time.Time {
 		return time.Date(2025, time.Month(month.Load()), 10, 0, 0, 0, 0, time.UTC).Add(time.Since(begin))
 	}
-	c, err := cluster.StartInProcess(t.Context(), cluster.Options{
-		Nodes: 1, Dir: t.TempDir(), Timeout: patience, Configure: func(c *node.Config) { c.Clock = clock },
-	})
-	require.NoError(t, err)
-	closeLater(t, c)
+	c := clustertest.Start(t, clustertest.WithNodes(1), clustertest.WithConfig(func(c *node.Config) { c.Clock = clock }))
 	n, events := c.Nodes()[0], 0
 	publish := func(topic, payload string) {
 		events++

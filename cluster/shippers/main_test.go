@@ -20,6 +20,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/clustertest"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 )
 
@@ -29,10 +30,7 @@ const patience = 2 * time.Minute
 func startNode(t *testing.T) *cluster.Node {
 	t.Helper()
 	nodetest.SkipShort(t)
-	c, err := cluster.StartInProcess(t.Context(), cluster.Options{Nodes: 1, Timeout: patience, Dir: t.TempDir()})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, c.Close()) })
-	return c.Nodes()[0]
+	return clustertest.Start(t, clustertest.WithNodes(1)).Leader()
 }
 
 // startProcesses starts a cluster of three processes.

@@ -24,6 +24,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/clustertest"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/place"
@@ -81,15 +82,11 @@ func TestNodesShowTheListedMetrics(t *testing.T) {
 }
 
 // startUnderLoad starts three nodes, and publishes events through each until the test ends.
-func startUnderLoad(t *testing.T) *cluster.Cluster {
+func startUnderLoad(t *testing.T) *clustertest.Cluster {
 	t.Helper()
 	nodetest.SkipShort(t)
 	backups := place.Directory(t.TempDir())
-	c, err := cluster.StartInProcess(t.Context(), cluster.Options{
-		Timeout: 2 * time.Minute, Dir: t.TempDir(), Configure: func(c *node.Config) { c.BackupTo = backups },
-	})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, c.Close()) })
+	c := clustertest.Start(t, clustertest.WithConfig(func(c *node.Config) { c.BackupTo = backups }))
 	ctx, stop := context.WithCancel(t.Context())
 	var publishing, begun sync.WaitGroup
 	t.Cleanup(func() { stop(); publishing.Wait() })

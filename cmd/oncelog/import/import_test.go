@@ -16,7 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/clustertest"
 	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
 	"github.com/oncelog/oncelog/httpapi/client"
 )
@@ -52,13 +52,8 @@ func newOld(t *testing.T, from, table string, rows int) *old {
 	t.Cleanup(func() { require.NoError(t, conn.Close(context.Background())) })
 	_, err = conn.Exec(t.Context(), fmt.Sprintf(oldTable, table, rows))
 	require.NoError(t, err)
-	nodes, err := cluster.StartInProcess(t.Context(), cluster.Options{Nodes: 1, Dir: t.TempDir()})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, nodes.Close()) })
-	return &old{
-		T: t, conn: conn, nodes: nodes.Nodes()[0].Client(),
-		args: []string{"--from", from, "--table", table, "--targets", nodes.Nodes()[0].URL()},
-	}
+	n := clustertest.Start(t, clustertest.WithNodes(1)).Leader()
+	return &old{T: t, conn: conn, nodes: n.Client(), args: []string{"--from", from, "--table", table, "--targets", n.URL()}}
 }
 
 // run runs the program and returns its exit status and its output.

@@ -9,6 +9,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"testing"
@@ -61,13 +62,26 @@ func (r *restores) useBucket(t *testing.T) {
 		faults := []http.HandlerFunc{
 			func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) },
 			func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInsufficientStorage) },
+			func(w http.ResponseWriter, request *http.Request) { // the request takes effect, but seems to fail
+				server.Working.ServeHTTP(httptest.NewRecorder(), request)
+				w.WriteHeader(http.StatusBadRequest)
+			},
 			func(_ http.ResponseWriter, request *http.Request) {
 				_, _ = io.Copy(io.Discard, request.Body)
 				<-ctx.Done()
 				panic(http.ErrAbortHandler)
 			},
 		}
-		server.Break(faults[r.random.IntN(len(faults))])
+		fault := faults[r.random.IntN(len(faults))]
+		// A node checks its last file before it writes. So if reads fail too, it hardly ever attempts a write.
+		onlyWrites := r.random.IntN(4) > 0
+		server.Break(func(w http.ResponseWriter, request *http.Request) {
+			if onlyWrites && request.Method != http.MethodPut {
+				server.Working.ServeHTTP(w, request)
+				return
+			}
+			fault(w, request)
+		})
 		<-ctx.Done()
 		server.Break(nil)
 		return nil

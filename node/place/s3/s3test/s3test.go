@@ -29,8 +29,10 @@ const (
 // Server keeps its files in memory. It doesn't verify signatures.
 type Server struct {
 	// Env has the variables that lead a client to this server, and hide the user's own settings.
-	Env   []string
-	fault atomic.Pointer[http.HandlerFunc]
+	Env []string
+	// Working is the handler of an intact server. A fault can pass requests to it.
+	Working http.Handler
+	fault   atomic.Pointer[http.HandlerFunc]
 }
 
 // Start runs a server with TLS until the test ends.
@@ -38,14 +40,14 @@ func Start(t testing.TB) *Server {
 	t.Helper()
 	backend := s3mem.New()
 	require.NoError(t, backend.CreateBucket("bucket"))
-	s, working := &Server{}, gofakes3.New(backend).Server()
+	s := &Server{Working: gofakes3.New(backend).Server()}
 	s.Break(nil)
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if fault := *s.fault.Load(); fault != nil {
 			fault(w, r)
 			return
 		}
-		working.ServeHTTP(w, r)
+		s.Working.ServeHTTP(w, r)
 	}))
 	t.Cleanup(server.Close)
 	certificate := filepath.Join(t.TempDir(), "s3.pem")

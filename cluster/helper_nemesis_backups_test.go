@@ -116,11 +116,9 @@ func (r *restores) run(ctx context.Context) {
 }
 
 func (r *restores) round(ctx context.Context) error {
-	asking, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	moment, err := r.nemesis.any(r.random).Client().Stats(asking, oncelog.Stale)
-	if err != nil {
-		return nil // the node is down
+	moment, log, ok := momentOf(ctx, r.nemesis.any(r.random))
+	if !ok {
+		return nil
 	}
 	if r.compared > 0 && r.random.IntN(2) == 0 {
 		length := between(r.random, 0, 4*time.Second)
@@ -133,22 +131,40 @@ func (r *restores) round(ctx context.Context) error {
 		}
 	}
 	for sleep(ctx, 100*time.Millisecond) {
-		if b := r.reported(ctx); b.CopiedEntry >= max(moment.AppliedIndex, 1) {
+		b, reportedLog := r.reported(ctx)
+		// The nemesis also restores and recovers nodes. Their new log has other entries with the same indexes.
+		if reportedLog != "" && reportedLog != log {
+			return nil
+		}
+		if b.CopiedEntry >= max(moment.AppliedIndex, 1) {
 			return r.compare(context.WithoutCancel(ctx), b, moment)
 		}
 	}
 	return nil
 }
 
-// reported returns what a random node says about the backups.
-func (r *restores) reported(ctx context.Context) oncelog.BackupStatus {
+// momentOf returns a node's state and the id of its log. ok is false if the node is down, or is being replaced.
+func momentOf(ctx context.Context, n *Node) (moment oncelog.Stats, log string, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	pid := n.PID()
+	view, err := n.Client().Cluster(ctx)
+	if err != nil {
+		return moment, "", false
+	}
+	moment, err = n.Client().Stats(ctx, oncelog.Stale)
+	return moment, view.ID, err == nil && n.PID() == pid
+}
+
+// reported returns what a random node says about the backups, and the id of its log.
+func (r *restores) reported(ctx context.Context) (_ oncelog.BackupStatus, log string) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	view, err := r.nemesis.any(r.random).Client().Cluster(ctx)
 	if err != nil || view.Backup == nil {
-		return oncelog.BackupStatus{}
+		return oncelog.BackupStatus{}, ""
 	}
-	return *view.Backup
+	return *view.Backup, view.ID
 }
 
 func (r *restores) compare(ctx context.Context, reported oncelog.BackupStatus, want oncelog.Stats) error {
@@ -199,7 +215,8 @@ func (r *restores) requireExact(t *testing.T) {
 		if final, err = r.cluster.Alive()[0].Client().Stats(ctx, oncelog.Linearizable); err != nil {
 			return err
 		}
-		if b = r.reported(ctx); b.CopiedEntry != final.AppliedIndex {
+		b, _ = r.reported(ctx)
+		if b.CopiedEntry != final.AppliedIndex {
 			return fmt.Errorf("%+v", b)
 		}
 		return nil

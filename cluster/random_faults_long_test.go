@@ -203,7 +203,10 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 		others.Go(func() { ch.wallets.run(failing) })
 		others.Go(func() { ch.lookups.run(failing) })
 		if ch.restores != nil {
-			others.Go(func() { ch.restores.run(failing) })
+			others.Go(func() {
+				ch.restores.run(failing)
+				stop() // after a wrong restore, more faults would only delay the report
+			})
 		}
 		defer others.Wait()
 		ch.nemesis.run(failing, ch.seed)

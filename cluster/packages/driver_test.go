@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"sync"
@@ -12,6 +13,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
 )
 
 // driver is a process that makes calls with one of the clients. It reads a request per line, works
@@ -255,12 +258,21 @@ func each(t *testing.T, scenario func(*scene)) {
 			t.Parallel()
 			program(t, d.language)
 			s := newScene(t, d, sharedNodes(t))
+			defer s.removeMeter()
 			s.front = newFront(t, s.nodes.Targets())
 			s.setHedging(false)
 			defer s.setHedging(true) // Another test's server may get a proxy's port.
 			s.log = s.client(patience / 2)
 			scenario(s)
 		})
+	}
+}
+
+// removeMeter removes the meter with the scene's name, if there is one. All scenes together create more meters than
+// the shared cluster has room for.
+func (s *scene) removeMeter() {
+	if err := s.nodes.log.RemoveMeter(s.Context(), s.name); !errors.Is(err, oncelog.ErrNotFound) {
+		require.NoError(s, err)
 	}
 }
 

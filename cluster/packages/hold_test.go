@@ -119,7 +119,6 @@ func TestASettlementOnlyNeedsTheFieldsOfItsMeters(t *testing.T) {
 			"topics": s.name, "sum": "usage.total", "by": []string{"payload.user.team", "/payload/zones/0/a~1b", "source"},
 			"where": []string{"plan.kind=paid", "plan.test!=true", "job.tags[]=billed"},
 		}).ok()
-		defer func() { require.NoError(s, s.nodes.log.RemoveMeter(s.Context(), s.name)) }() // a cluster has room for only 16
 		estimate := obj{
 			"usage": obj{"total": 9, "guess": true}, "user": obj{"team": "red", "name": "Ann"}, "zones": []obj{{"a/b": "eu"}},
 			"plan": obj{"kind": "paid", "test": false}, "job": obj{"tags": []string{"billed"}},

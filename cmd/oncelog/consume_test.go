@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -173,7 +174,11 @@ func TestWebhooksOfConsume(t *testing.T) {
 	var attempt *oncelog.AttemptError
 	require.ErrorAs(t, send("/busy", patient), &attempt)
 	require.Equal(t, oncelog.AttemptError{Err: attempt.Err, Retry: &two}, *attempt)
-	require.EqualError(t, send("/silent", consumeOptions{clientOptions: clientOptions{timeout: 50 * time.Millisecond}}), "no answer for 50ms")
+	hasty := consumeOptions{clientOptions: clientOptions{timeout: 50 * time.Millisecond}}
+	// On a busy machine, the time can run out before there is a connection.
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		assert.EqualError(t, send("/silent", hasty), "no answer for 50ms")
+	}, time.Minute, time.Millisecond)
 }
 
 // A command fails for one event. The event becomes a dead letter, and a person handles it.

@@ -153,6 +153,7 @@ func momentOf(ctx context.Context, n *Node) (moment oncelog.Stats, log string, o
 		return moment, "", false
 	}
 	moment, err = n.Client().Stats(ctx, oncelog.Stale)
+	// Another process may have another log, so both answers must come from the same one.
 	return moment, view.ID, err == nil && n.PID() == pid
 }
 

@@ -19,7 +19,7 @@ const (
 	Failed
 )
 
-// Progress is the part of the [Counts] that records the events that a balance with statements counted in each month.
+// Progress is part of the [Counts]. For a balance with statements, it records the events counted in each month.
 // It's zero for any other meter. It only depends on the events of the balance's own topics and grants, because
 // those of other topics may be gone when the balance is built again.
 type Progress struct {

@@ -35,6 +35,7 @@ func CheckUnused(ctx context.Context, p place.Place, clusterName string) error {
 
 // explainEmpty returns an [ErrNoBackups] with its remedy.
 func explainEmpty(ctx context.Context, p place.Place) error {
+	// The listing only chooses the remedy, so its failure doesn't matter.
 	if err := checkNotContinuous(ctx, p); errors.Is(err, ErrContinuous) {
 		return fmt.Errorf("%s: %w; %w, so restore it with that command's --to as --from, such as s3:bucket/oncelog",
 			p, ErrNoBackups, err)

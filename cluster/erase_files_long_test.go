@@ -153,7 +153,7 @@ func TestErasuresAndSchemasWaitForTheLastUpgrade(t *testing.T) {
 	earlier, this, ctx := beforeFences.build(t), nodetest.Program(t), t.Context()
 	c, err := StartProcesses(ctx, earlier, Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	first := c.nodes[0].Client()
 	_, err = first.Publish(ctx, anEvent("signup", "1"))
 	require.NoError(t, err)

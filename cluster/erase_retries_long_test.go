@@ -33,7 +33,7 @@ func TestRetriesArePurgedNextToAnEarlierVersion(t *testing.T) {
 	earlier, ctx := beforeMeters.build(t), t.Context()
 	c, err := StartProcesses(ctx, earlier, Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	upgraded := c.nodes[0] // the node that awaitPurged asks
 	require.NoError(t, upgraded.Stop(ctx))
 	upgraded.spec.binary = nodetest.Program(t)

@@ -36,7 +36,7 @@ func TestClientsOutliveTheirLeaders(t *testing.T) {
 	options := Options{Timeout: patience, Dir: t.TempDir(), Config: inboxes(t)}
 	c, err := StartProcesses(t.Context(), nodetest.Program(t), options)
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	callers := newTrial(t, c, func(cfg *loadgen.Config) {
 		steady(cfg)
 		cfg.Batch, cfg.Concurrency, cfg.Rate = 1, 256, 2000

@@ -23,7 +23,7 @@ func TestAShipmentInPartsIsStoredOnceThroughALeadersDeath(t *testing.T) {
 	ctx := t.Context()
 	c, err := StartProcesses(ctx, nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	body := `{"resourceLogs":[{"resource":{"attributes":[{"key":"` + strings.Repeat("x", 4200) + `"}]},` +
 		`"scopeLogs":[{"logRecords":[` +
 		strings.Repeat(`{"timeUnixNano":"1766126176000000001"},`, records-1) + `{}]}]}]}`

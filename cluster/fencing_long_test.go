@@ -38,7 +38,7 @@ func (l *writtenLog) restoreInto(t *testing.T, o Options) *writtenLog {
 	o.Timeout, o.Dir = patience, t.TempDir()
 	c, err := NewProcesses(nodetest.Program(t), o)
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	_, err = saved.Restore(c.nodes[0].Dir(), c.nodes[0].Name())
 	require.NoError(t, errors.Join(err, saved.Close()))
 	return &writtenLog{Cluster: c}

@@ -58,7 +58,7 @@ func testOldMachines(t *testing.T, random *rand.Rand, moved, together bool) {
 
 	restored.Cluster, err = NewProcesses(nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, restored.Cluster)
+	nodetest.CloseLater(t, restored.Cluster)
 	if moved {
 		for i, n := range old.nodes {
 			require.NoError(t, os.Rename(n.Dir(), restored.nodes[i].Dir()))

@@ -135,7 +135,7 @@ func restore(t *testing.T, path string, info backup.Info) *Cluster {
 	require.NoError(t, f.Close())
 	c, err := StartProcesses(t.Context(), nodetest.Program(t), Options{Timeout: patience, Dir: dir})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	stats, err := c.WaitCaughtUp(t.Context())
 	require.NoError(t, err)
 	for _, s := range stats {

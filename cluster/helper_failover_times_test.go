@@ -43,7 +43,7 @@ func profiledWith(t *testing.T, o Options) *Cluster {
 	o.RaftProfile, o.SecretFile = node.RaftProfile(os.Getenv(profileVariable)), os.Getenv(secretVariable)
 	c, err := StartProcesses(t.Context(), nodetest.Program(t), o)
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	return c
 }
 

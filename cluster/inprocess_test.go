@@ -19,7 +19,7 @@ func inside(t *testing.T, nodes int) *Cluster {
 	nodetest.SkipShort(t)
 	c, err := StartInProcess(t.Context(), Options{Timeout: patience, Nodes: nodes, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	return c
 }
 
@@ -34,7 +34,7 @@ func TestAnyStartOrderFoundsOneCluster(t *testing.T) {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			c, err := NewInProcess(Options{Timeout: patience, Dir: t.TempDir()})
 			require.NoError(t, err)
-			closeLater(t, c)
+			nodetest.CloseLater(t, c)
 			for i, which := range order {
 				n := c.Nodes()[which]
 				require.NoError(t, n.Start())

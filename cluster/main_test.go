@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"os"
 	"testing"
 	"time"
@@ -47,20 +46,8 @@ func processes(t *testing.T) *Cluster {
 	t.Helper()
 	c, err := StartProcesses(t.Context(), nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	return c
-}
-
-// closeLater closes a cluster at the end of the test. If the test failed, it logs the cluster's
-// state.
-func closeLater(t *testing.T, c *Cluster) {
-	t.Helper()
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Log(c.Diagnose(context.WithoutCancel(t.Context())))
-		}
-		require.NoError(t, c.Close())
-	})
 }
 
 // beBusy uses CPU time until the process is killed.

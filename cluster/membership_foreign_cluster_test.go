@@ -21,7 +21,7 @@ func TestAForeignClusterChangesNothing(t *testing.T) {
 	ours := processes(t)
 	theirs, err := NewProcesses(nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, theirs)
+	nodetest.CloseLater(t, theirs)
 	ourMembers := membersOf(t, ours)
 	for i, n := range theirs.nodes {
 		// They must found their own cluster first. Otherwise they would join ours.

@@ -25,7 +25,7 @@ func TestThreeNodesBecomeFiveAndThreeAgain(t *testing.T) {
 	ctx := t.Context()
 	c, err := StartProcesses(ctx, nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir(), Joiners: 2})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	stay, come := c.nodes[:3], c.nodes[3:]
 	load := startFlow(t, stay)
 	for i, n := range come {
@@ -181,7 +181,7 @@ func TestAHangingNodeCanBeRemovedUnderLoad(t *testing.T) {
 	ctx := t.Context()
 	c, err := StartProcesses(ctx, nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	stay, hanging := c.nodes[:2], c.nodes[2]
 	c.handOver(t, stay[0], stay[0])
 	require.NoError(t, hanging.Pause())

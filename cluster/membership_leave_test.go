@@ -21,7 +21,7 @@ func TestANodeLeavesWithoutLosingAcceptedEvents(t *testing.T) {
 	ctx := t.Context()
 	c, err := StartInProcess(ctx, Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	leaving, stays := c.nodes[2], c.nodes[0]
 
 	accepted := make([]int, 8)

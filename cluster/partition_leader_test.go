@@ -23,7 +23,7 @@ func linked(t *testing.T) (*Cluster, *Links) {
 	t.Helper()
 	c, err := StartProcesses(t.Context(), nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir(), Links: true})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	links, err := c.Links(t.Context())
 	require.NoError(t, err)
 	return c, links

@@ -22,7 +22,7 @@ func TestEndOfANodeIsTold(t *testing.T) {
 		Timeout: patience, Nodes: 1, Dir: t.TempDir(), OnFailure: func(f Failure) { failures <- f },
 	})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	n := c.Nodes()[0]
 	p, err := os.FindProcess(n.PID())
 	require.NoError(t, err)
@@ -44,7 +44,7 @@ func TestWaitInVainExplains(t *testing.T) {
 	t.Parallel()
 	c, err := NewProcesses("/bin/false", Options{Nodes: 2, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	require.NoError(t, os.WriteFile(c.Nodes()[1].LogPath(), []byte("one\ntwo\nits last words\n"), 0o600))
 	err = c.Start(t.Context())
 	require.ErrorIs(t, err, ErrGaveUp)

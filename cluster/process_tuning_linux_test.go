@@ -28,7 +28,7 @@ func TestOnlyServeTunesItsProcess(t *testing.T) {
 	program := nodetest.Program(t)
 	served, err := StartProcesses(t.Context(), program, Options{Nodes: 1, Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, served)
+	nodetest.CloseLater(t, served)
 	pid := served.Nodes()[0].PID()
 	if _, err := os.Stat("/sys/kernel/mm/transparent_hugepage"); err == nil {
 		require.Regexp(t, `VmFlags:.* hg\b`, read(pid, "smaps"))
@@ -45,6 +45,6 @@ func TestOnlyServeTunesItsProcess(t *testing.T) {
 
 	embedded, err := StartInProcess(t.Context(), Options{Nodes: 1, Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, embedded)
+	nodetest.CloseLater(t, embedded)
 	require.NotRegexp(t, `VmFlags:.* hg\b`, read(os.Getpid(), "smaps"))
 }

@@ -147,7 +147,7 @@ func newChaos(t *testing.T, seed uint64, prepare ...func(*chaos, *testing.T)) *c
 	var err error
 	ch.cluster, err = NewProcesses(program, options)
 	require.NoError(t, err)
-	closeLater(t, ch.cluster)
+	nodetest.CloseLater(t, ch.cluster)
 	ch.traffic = newTraffic(ch.cluster.nodes, seed)
 	ch.secrets = &secrets{asker: ch.traffic.asker(testsOwn + 1)}
 	ch.allowances = &allowances{traffic: ch.traffic}

@@ -20,7 +20,7 @@ func TestADiskIsResetWhileItsPartnerRestarts(t *testing.T) {
 	ctx := t.Context()
 	c, err := StartProcesses(ctx, nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	keeper, reset, behind := c.nodes[0], c.nodes[1], c.nodes[2]
 
 	earlier := t.TempDir()

@@ -35,7 +35,7 @@ func TestLostNodesThatComeBackAfterARecovery(t *testing.T) {
 			ctx := t.Context()
 			c, err := StartProcesses(ctx, nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir(), Joiners: 2})
 			require.NoError(t, err)
-			closeLater(t, c)
+			nodetest.CloseLater(t, c)
 			survivor, lost, joiners := c.nodes[0], c.nodes[1:3], c.nodes[3:]
 			require.NoError(t, c.Stop(ctx))
 			id, err := identityOf(survivor)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/loadgen"
 	"github.com/oncelog/oncelog/node"
@@ -61,7 +62,7 @@ func (c *Cluster) awaitStores(t *testing.T, most int64) {
 func TestRetentionUnderLoad(t *testing.T) {
 	c, err := StartProcesses(t.Context(), ownProgram(t), Options{Dir: t.TempDir(), Timeout: time.Minute})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	log, err := c.Client()
 	require.NoError(t, err)
 	defer log.Close()

@@ -56,7 +56,7 @@ func TestASchemaGuardsEveryWayIn(t *testing.T) {
 	t.Parallel()
 	c, err := StartProcesses(t.Context(), nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir(), Config: inboxes(t)})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	const lots, detail = `"lots"`, `","detail":"must be an integer"}]`
 	cloudEvent := func(id string) string {
 		return `{"specversion":"1.0","type":"usage","source":"s","id":"` + id + `","data":{"tokens":"lots"}}`

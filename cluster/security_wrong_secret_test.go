@@ -25,7 +25,7 @@ func securedProcesses(t *testing.T) *Cluster {
 	t.Helper()
 	c, err := StartProcesses(t.Context(), nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir(), SecretFile: newSecretFile(t)})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	return c
 }
 
@@ -39,7 +39,7 @@ func TestANodeWithAnotherSecretSaysSo(t *testing.T) {
 	} {
 		stranger, err := NewProcesses(nodetest.Program(t), Options{Timeout: patience, Nodes: 1, Dir: t.TempDir()})
 		require.NoError(t, err)
-		closeLater(t, stranger)
+		nodetest.CloseLater(t, stranger)
 		n := stranger.nodes[0]
 		n.spec.Security, n.spec.BootstrapExpect, n.spec.Name = config, 0, "n4"
 		for _, other := range c.nodes {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/loadgen"
 )
 
@@ -55,7 +56,7 @@ func TestKilledRightAfterSnapshots(t *testing.T) {
 	t.Parallel()
 	c, err := StartProcesses(t.Context(), ownProgram(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	const kills, mostKills = 4, 16
 	var rounds []*trial
 	var sent, resent uint64

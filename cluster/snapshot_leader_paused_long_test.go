@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster/faultnet"
+	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/loadgen"
 )
 
@@ -38,7 +39,7 @@ func (n *Node) receives(context.Context) error {
 func TestALeaderPausedWhileItSendsASnapshot(t *testing.T) {
 	c, err := StartProcesses(t.Context(), ownProgram(t), Options{Timeout: patience, Dir: t.TempDir(), Links: true})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	links, err := c.Links(t.Context())
 	require.NoError(t, err)
 	behind := c.others(c.mustLead(t))[0]

@@ -37,7 +37,7 @@ func testFounding(t *testing.T, random *rand.Rand) {
 	ctx := t.Context()
 	c, err := NewProcesses(nodetest.Program(t), Options{Timeout: patience, Dir: t.TempDir(), Links: true})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	order := random.Perm(len(c.nodes))
 	first, wiped, last := c.nodes[order[0]], c.nodes[order[1]], c.nodes[order[2]]
 

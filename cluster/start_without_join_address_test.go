@@ -19,7 +19,7 @@ func TestNodesFindEachOtherWithoutTheNodeThatIntroducedThem(t *testing.T) {
 	ctx := t.Context()
 	c, err := StartInProcess(ctx, Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	require.NoError(t, c.Stop(ctx))
 	a, b := c.nodes[1], c.nodes[2]
 	for _, n := range []*Node{a, b} {

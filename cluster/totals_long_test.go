@@ -138,7 +138,7 @@ func TestFiltersAndTotalsNextToAnEarlierVersion(t *testing.T) {
 	t.Parallel()
 	c, err := NewProcesses(beforeFences.build(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	c.Node("n3").spec.binary = nodetest.Program(t)
 	require.NoError(t, c.Start(t.Context()))
 	all, err := c.Client()

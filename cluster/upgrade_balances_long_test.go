@@ -22,7 +22,7 @@ func TestRollingUpgradeWithABalance(t *testing.T) {
 	ctx := t.Context()
 	c, err := StartProcesses(ctx, lastRelease.build(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	log, err := c.Client()
 	require.NoError(t, err)
 	defer log.Close()

@@ -24,7 +24,7 @@ func TestTheLastReleaseCatchesUpFromTheLog(t *testing.T) {
 	// Another leader would send a copy, so a busy machine must not cause an election.
 	c, err := NewProcesses(earlier, Options{Timeout: patience, Dir: t.TempDir(), RaftProfile: "slow"})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	leader, away := c.nodes[0], c.nodes[2]
 	leader.spec.binary = nodetest.Program(t)
 	require.NoError(t, c.Start(ctx))

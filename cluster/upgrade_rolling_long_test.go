@@ -45,7 +45,7 @@ func TestRollingUpgrade(t *testing.T) {
 			released := earlier.build(t)
 			c, err := StartProcesses(t.Context(), released, Options{Timeout: patience, Dir: t.TempDir(), SecretFile: newSecretFile(t)})
 			require.NoError(t, err)
-			closeLater(t, c)
+			nodetest.CloseLater(t, c)
 			t.Logf("from %s, commit %s, to %s", earlier.version, earlier.commit, versionOf(t, this))
 			if earlier == beforeMeters {
 				t.Run("meters wait for all nodes", func(t *testing.T) { requireNoMeters(t, c, this) })
@@ -139,7 +139,7 @@ func TestRollingUpgradeWithConsumers(t *testing.T) {
 	earlier, this := beforeRetries.build(t), nodetest.Program(t)
 	c, err := StartProcesses(t.Context(), earlier, Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	log, err := c.Client()
 	require.NoError(t, err)
 	defer log.Close()

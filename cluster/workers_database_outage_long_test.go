@@ -62,7 +62,7 @@ func TestWorkersOutliveAnOutage(t *testing.T) {
 	require.NoError(t, err)
 	c, err := StartProcesses(ctx, program, Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
-	closeLater(t, c)
+	nodetest.CloseLater(t, c)
 	log, err := c.Client()
 	require.NoError(t, err)
 	defer log.Close()

@@ -3,7 +3,6 @@
 package page
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -35,12 +34,7 @@ func startForPage(t *testing.T, o cluster.Options) *cluster.Cluster {
 	}
 	c, err := cluster.StartProcesses(t.Context(), nodetest.Program(t), o)
 	require.NoError(t, err)
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Log(c.Diagnose(context.WithoutCancel(t.Context())))
-		}
-		require.NoError(t, c.Close())
-	})
+	nodetest.CloseLater(t, c)
 	return c
 }
 

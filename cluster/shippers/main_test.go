@@ -4,7 +4,6 @@ package shippers
 
 import (
 	"bytes"
-	"context"
 	"io"
 	"net/http"
 	"os"
@@ -43,12 +42,7 @@ func startProcesses(tb testing.TB) *cluster.Cluster {
 	require.NoError(tb, err, "%s", out)
 	c, err := cluster.StartProcesses(tb.Context(), program, cluster.Options{Timeout: patience, Dir: tb.TempDir()})
 	require.NoError(tb, err)
-	tb.Cleanup(func() {
-		if tb.Failed() {
-			tb.Log(c.Diagnose(context.WithoutCancel(tb.Context())))
-		}
-		require.NoError(tb, c.Close())
-	})
+	nodetest.CloseLater(tb, c)
 	return c
 }
 

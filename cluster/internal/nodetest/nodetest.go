@@ -39,6 +39,27 @@ func Program(tb testing.TB) string {
 	return path
 }
 
+// Cluster is the part of cluster.Cluster that [CloseLater] needs. This package can't import cluster,
+// because that package's own tests import this one.
+type Cluster interface {
+	Diagnose(ctx context.Context) string
+	Close() error
+}
+
+// CloseLater closes a cluster at the end of the test. If the test has failed, it first logs the
+// cluster's state.
+func CloseLater(tb testing.TB, c Cluster) {
+	tb.Helper()
+	tb.Cleanup(func() {
+		if tb.Failed() {
+			tb.Log(c.Diagnose(context.WithoutCancel(tb.Context())))
+		}
+		if err := c.Close(); err != nil {
+			tb.Errorf("close the cluster: %v", err)
+		}
+	})
+}
+
 // WriteScript writes a shell script that can be run.
 func WriteScript(tb testing.TB, path, text string) {
 	tb.Helper()

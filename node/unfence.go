@@ -27,6 +27,9 @@ func (n *Node) Unfence(ctx context.Context, force bool) (oncelog.Unfenced, error
 	if err != nil {
 		return oncelog.Unfenced{}, err
 	}
+	if err := n.guard.CheckSaved(); err != nil {
+		return oncelog.Unfenced{}, err
+	}
 	u := oncelog.Unfenced{Cluster: n.dir.Identity().Cluster()}
 	if other != uuid.Nil {
 		u.InsteadOf = other.String()
@@ -46,5 +49,8 @@ func (n *Node) Dismiss(_ context.Context, ids []string) ([]oncelog.LostChange, e
 		return nil, err
 	}
 	n.guard.Dismiss(ids)
+	if err := n.guard.CheckSaved(); err != nil {
+		return nil, err
+	}
 	return n.guard.Lost(), nil
 }

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -46,6 +47,8 @@ type Guard struct {
 	// a fact that a crash would undo.
 	mu    sync.Mutex
 	state lineage.State
+	// saveErr is set if facts couldn't be written to disk, and stays set.
+	saveErr error
 	// begun is set when the log first accepts events, and stays set.
 	begun bool
 	// looked is set when a round of calls has ended, and no node was too busy to respond.
@@ -267,6 +270,7 @@ func (g *Guard) step() {
 	// Steps are frequent, and each update syncs a file while writes wait for mu.
 	if facts := g.state.Facts; !facts.Equal(in.Stored) {
 		if err := g.Dir.Update(func(s *datadir.Identity) { s.Lineage = facts }); err != nil {
+			g.saveErr = err
 			// If the node kept running, it would report a fence that a restart forgets.
 			g.Fail(err)
 		}
@@ -278,6 +282,16 @@ func (g *Guard) step() {
 	case wasBlocked && !isBlocked:
 		g.Logger.Warn("no other log continues instead of this one anymore")
 	}
+}
+
+// CheckSaved returns an error if a change, such as that of Lift or Dismiss, may be missing on disk.
+func (g *Guard) CheckSaved() error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.saveErr != nil {
+		return fmt.Errorf("the node couldn't save the change, and is stopping; repair its disk and try again: %w", g.saveErr)
+	}
+	return nil
 }
 
 // gather collects the input for a step. The caller must hold mu.

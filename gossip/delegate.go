@@ -42,8 +42,11 @@ func (d *delegate) NotifyAlive(peer *memberlist.Node) error {
 	m, err := d.checkPeer(peer)
 	// The news that a node is gone can overtake its announcement that it leaves. memberlist then drops the
 	// announcement as outdated, and only this callback sees it.
-	if err == nil && m.Status == oncelog.Left && d.dir.markLeft(m.ID) {
-		notify(d.changed)
+	if err == nil && m.Status == oncelog.Left {
+		hasChanged := d.dir.markLeft(m.ID)
+		if hasChanged {
+			notify(d.changed)
+		}
 	}
 	return err
 }
@@ -86,7 +89,11 @@ func (d *delegate) NotifyLeave(n *memberlist.Node) {
 // this node's own id.
 func (d *delegate) NotifyConflict(_, other *memberlist.Node) {
 	m, err := d.checkPeer(other)
-	if err == nil && d.dir.setTwin(m) {
+	if err != nil {
+		return
+	}
+	hasChanged := d.dir.setTwin(m)
+	if hasChanged {
 		notify(d.changed)
 	}
 }

@@ -256,14 +256,21 @@ func (p *peer) resetIfCut(on bool) {
 	if on {
 		seconds = 0
 	}
-	if conn, ok := p.conn.(interface{ SetLinger(seconds int) error }); ok && conn.SetLinger(seconds) == nil {
+	conn, ok := p.conn.(interface{ SetLinger(seconds int) error })
+	if !ok {
+		return
+	}
+	if err := conn.SetLinger(seconds); err == nil {
 		p.resets = on
 	}
 }
 
 // endAnswer is called when a response is complete.
 func (p *peer) endAnswer(w http.ResponseWriter) {
-	if p != nil && p.resets && http.NewResponseController(w).Flush() == nil {
+	if p == nil || !p.resets {
+		return
+	}
+	if err := http.NewResponseController(w).Flush(); err == nil {
 		p.resetIfCut(false)
 	}
 }

@@ -296,7 +296,8 @@ func (l *liveStream) sendEvents(ctx context.Context, last uint64) {
 	if l.told > q.After || len(l.out.buf) > 0 {
 		l.out.flush() // even if the buffer is empty, because net/http has one, too
 	}
-	sc.out, l.out.buf = l.out.buf, nil
+	sc.out = l.out.buf
+	l.out.buf = nil
 }
 
 // appendGap tells the client that retention has removed events that it hasn't read.

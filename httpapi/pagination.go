@@ -46,11 +46,16 @@ func (a *eventsAnswer) writePage(ctx context.Context, p params, q oncelog.Query)
 		}
 		count++
 		last = oncelog.Moment{Timestamp: record.Timestamp, ID: record.ID}
-		holding = holding && len(a.out.buf) < pageBytes && room.grow(len(a.out.buf)) == nil
-		if holding {
-			a.append(&record)
-			held++
+		holding = holding && len(a.out.buf) < pageBytes
+		if !holding {
+			continue
 		}
+		if err := room.grow(len(a.out.buf)); err != nil {
+			holding = false
+			continue
+		}
+		a.append(&record)
+		held++
 	}
 	if next != nil {
 		a.out.w.Header()["Link"] = []string{a.server.link(p, &q, *next, "next")}

@@ -253,8 +253,11 @@ func (st *lineStream) publish(ctx context.Context) ([]oncelog.Receipt, error) {
 	for len(st.sc.events) > 0 {
 		receipts, err := st.server.publishEvents(ctx, st.sc.events)
 		invalid, ok := errors.AsType[*oncelog.ValidationError](err)
-		if ok && st.removeInvalid(wire.ErrorsByEvent(invalid.Fields)) {
-			continue
+		if ok {
+			removed := st.removeInvalid(wire.ErrorsByEvent(invalid.Fields))
+			if removed {
+				continue
+			}
 		}
 		if !errors.Is(err, oncelog.ErrQueueFull) || !sleep(ctx, queueFullDelay) {
 			return receipts, err
@@ -463,15 +466,29 @@ func (l *lineReader) send(text []byte, memory *reservation) {
 	memory.bytes = 0
 	select {
 	case before := <-l.blocks:
-		if size := before.size + b.size; size <= blockBytes && before.memory.grow(2*size) == nil {
-			b.memory.release()
-			b = block{append(before.text, text), size, before.memory}
+		joined, ok := joinBlocks(before, b)
+		if ok {
+			b = joined
 		} else {
 			l.blocks <- before // there is room, since nobody else sends
 		}
 	default:
 	}
 	l.blocks <- b
+}
+
+// joinBlocks returns one block that replaces both, and takes over their memory. It changes nothing and
+// returns false if that block would be too large, or there isn't enough memory.
+func joinBlocks(first, second block) (block, bool) {
+	size := first.size + second.size
+	if size > blockBytes {
+		return block{}, false
+	}
+	if err := first.memory.grow(2 * size); err != nil {
+		return block{}, false
+	}
+	second.memory.release()
+	return block{append(first.text, second.text...), size, first.memory}, true
 }
 
 // setDeadline gives the client until t to send more. After a call with last, it does nothing.

@@ -283,7 +283,8 @@ func (s *Server) event(w http.ResponseWriter, r *http.Request) error {
 			return fmt.Errorf("event %d was %w", id, oncelog.ErrErased)
 		}
 		// If the event existed, the same query now reports that retention has removed it.
-		q.Whole, c = id, oncelog.Stale
+		q.Whole = id
+		c = oncelog.Stale
 	}
 	return oncelog.ErrNotFound
 }

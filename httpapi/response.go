@@ -81,8 +81,11 @@ func (o *chunkWriter) sendIfFull() {
 // Write implements [io.Writer]. It fails if the client has disconnected or stalled.
 func (o *chunkWriter) Write(p []byte) (int, error) {
 	o.buf = append(o.buf, p...)
-	if len(o.buf) >= chunkBytes && !o.trySend() {
-		return 0, http.ErrAbortHandler
+	if len(o.buf) >= chunkBytes {
+		sent := o.trySend()
+		if !sent {
+			return 0, http.ErrAbortHandler
+		}
 	}
 	return len(p), nil
 }

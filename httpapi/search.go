@@ -111,10 +111,17 @@ func (a *eventsAnswer) explain(ctx context.Context, err error) error {
 // attend handles a search that takes long: it starts the response if possible, and gives a sign of life.
 // It returns an error if the search must end.
 func (a *eventsAnswer) attend(early, found bool) error {
-	switch {
-	case a.partial && !early && found:
+	if a.partial && !early && found {
 		return errPartial
-	case a.out.started && a.spaces && !a.trySpace(), !a.out.started && early && !a.out.tryFlush():
+	}
+	isConnected := true
+	switch {
+	case a.out.started && a.spaces:
+		isConnected = a.trySpace()
+	case !a.out.started && early:
+		isConnected = a.out.tryFlush()
+	}
+	if !isConnected {
 		return context.Canceled
 	}
 	return nil

@@ -149,7 +149,10 @@ func (l *Load) retry(ctx context.Context, events []oncelog.Event) ([]oncelog.Rec
 		if !kind.notApplied {
 			outcome = Unknown
 		}
-		if kind.final || pause(ctx, wait) != nil {
+		if kind.final {
+			return nil, outcome
+		}
+		if err := pause(ctx, wait); err != nil {
 			return nil, outcome
 		}
 		l.tally.count(func(r *Report) {

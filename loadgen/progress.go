@@ -46,7 +46,10 @@ func (l *Load) reportProgress() (stop func()) {
 			l.cfg.Progress(last)
 		}
 	}()
-	return func() { close(quit); <-done }
+	return func() {
+		close(quit)
+		<-done
+	}
 }
 
 // progress returns the current state of the run, with the rate since last.

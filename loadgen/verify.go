@@ -156,7 +156,10 @@ func waitForNodes(ctx context.Context, nodes []Node, patience time.Duration) []n
 				settled[i].err = err
 			}
 		}
-		if sameIndex(settled) || pause(ctx, interval) != nil {
+		if sameIndex(settled) {
+			return settled
+		}
+		if err := pause(ctx, interval); err != nil {
 			return settled
 		}
 	}

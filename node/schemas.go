@@ -22,16 +22,26 @@ func (n *Node) watchSchemas() {
 	n.schemas.Incomplete.Store(true)
 	ctx, cancel := context.WithCancel(context.Background())
 	var learning sync.WaitGroup
-	learning.Go(func() {
-		for ctx.Err() == nil && n.group.CatchUp(ctx) != nil {
-			select {
-			case <-time.After(rpc.RetryPause):
-			case <-ctx.Done():
-			}
-		}
-		n.schemas.Incomplete.Store(ctx.Err() != nil)
+	learning.Go(func() { n.learnSchemas(ctx) })
+	n.undo = append(n.undo, func() error {
+		cancel()
+		learning.Wait()
+		return nil
 	})
-	n.undo = append(n.undo, func() error { cancel(); learning.Wait(); return nil })
+}
+
+// learnSchemas tries to catch up with the leader until that succeeds or ctx ends.
+func (n *Node) learnSchemas(ctx context.Context) {
+	for ctx.Err() == nil {
+		if err := n.group.CatchUp(ctx); err == nil {
+			break
+		}
+		select {
+		case <-time.After(rpc.RetryPause):
+		case <-ctx.Done():
+		}
+	}
+	n.schemas.Incomplete.Store(ctx.Err() != nil)
 }
 
 // checkSchemas returns an error if new events don't match their schemas.

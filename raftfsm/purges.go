@@ -23,7 +23,8 @@ import (
 // applied. If the entry erases no events, request is m.erased.Erase(nil). For an operation that
 // calls requirePurge, mayCarry must return true unless it can find all that the operation erases.
 func (m *machine) requirePurge(request store.PurgeRequest, step *store.Step) {
-	request.Index, m.erasures.Index = m.index, m.index
+	request.Index = m.index
+	m.erasures.Index = m.index
 	m.change(metaErasures, m.erasures.encode())
 	step.Erasures = append(step.Erasures, request)
 }

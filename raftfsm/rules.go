@@ -107,7 +107,9 @@ func decodeRule(data []byte) (r oncelog.RetentionRule, rest []byte, err error) {
 		MaxBytes: binary.BigEndian.Uint64(numbers[16:]), Forever: flags&foreverFlag != 0,
 	}
 	if seconds >= restingSeconds && r.MaxEvents >= restingLimit && r.MaxBytes >= restingLimit {
-		seconds, r.MaxEvents, r.MaxBytes = seconds-restingSeconds, r.MaxEvents-restingLimit, r.MaxBytes-restingLimit
+		seconds -= restingSeconds
+		r.MaxEvents -= restingLimit
+		r.MaxBytes -= restingLimit
 		r.Resting = true
 	}
 	r.MaxAge = time.Duration(seconds) * time.Second

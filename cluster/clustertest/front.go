@@ -46,7 +46,11 @@ func (f *front) serveWithoutReply(api http.Handler, w http.ResponseWriter, r *ht
 	reply := httptest.NewRecorder()
 	api.ServeHTTP(reply, r)
 	// A request that failed doesn't count. And while this one ran, another may have lost its reply.
-	if reply.Code >= http.StatusMultipleChoices || !f.takeLoss() {
+	isLost := false
+	if reply.Code < http.StatusMultipleChoices {
+		isLost = f.takeLoss()
+	}
+	if !isLost {
 		maps.Copy(w.Header(), reply.Header())
 		w.WriteHeader(reply.Code)
 		_, _ = reply.Body.WriteTo(w)

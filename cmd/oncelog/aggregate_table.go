@@ -121,15 +121,19 @@ func decimalText(v oncelog.Value) string {
 // write writes the table in lines of up to width characters, or of any length with 0. If shortening
 // the texts isn't enough, each value gets a line of its own. The caller checks out for errors.
 func (t *totalsTable) write(out *bufio.Writer, width int) {
-	switch {
-	case len(t.rows) == 0:
-	case width == 0 || t.shrinkTo(width):
-		t.writeLine(out, func(c *totalsColumn) string { return c.name })
-		for i := range t.rows {
-			t.writeLine(out, func(c *totalsColumn) string { return c.cell(&t.rows[i]) })
+	if len(t.rows) == 0 {
+		return
+	}
+	if width != 0 {
+		fits := t.shrinkTo(width)
+		if !fits {
+			t.writeRecords(out)
+			return
 		}
-	default:
-		t.writeRecords(out)
+	}
+	t.writeLine(out, func(c *totalsColumn) string { return c.name })
+	for i := range t.rows {
+		t.writeLine(out, func(c *totalsColumn) string { return c.cell(&t.rows[i]) })
 	}
 }
 

@@ -18,10 +18,16 @@ func (s *backupSchedule) admits(h history, now time.Time) bool {
 		return true
 	}
 	hasChanged := h.erasures != s.last.erasures || h.tokens != s.last.tokens
-	if hasChanged && s.changes.take(now, 10) {
-		return true
+	if hasChanged {
+		isAllowed := s.changes.take(now, 10)
+		if isAllowed {
+			return true
+		}
 	}
-	return h.gaps != s.last.gaps && s.gaps.take(now, 1)
+	if h.gaps == s.last.gaps {
+		return false
+	}
+	return s.gaps.take(now, 1)
 }
 
 // hourlyLimit is a token bucket that gains one token per hour.

@@ -77,11 +77,17 @@ func positionBefore(ctx context.Context, log *client.Client, name string, since 
 	// Without such an event, the consumer continues after the newest one. Read that first, so that
 	// an event that arrives between the two reads isn't skipped.
 	q := oncelog.Query{Allowed: patternsOf(&s), Source: s.Source, Order: oncelog.ByIDDescending, Limit: 1}
-	note := func(r *oncelog.Record) error { after = r.ID; return nil }
+	note := func(r *oncelog.Record) error {
+		after = r.ID
+		return nil
+	}
 	if err := each(log.Events(ctx, q, oncelog.Linearizable), note); err != nil {
 		return 0, err
 	}
 	q.Order, q.Since = oncelog.ByID, since
-	err = each(log.Events(ctx, q, oncelog.Linearizable), func(r *oncelog.Record) error { after = r.ID - 1; return nil })
+	err = each(log.Events(ctx, q, oncelog.Linearizable), func(r *oncelog.Record) error {
+		after = r.ID - 1
+		return nil
+	})
 	return after, err
 }

@@ -131,7 +131,8 @@ func (o *eraseOptions) forgetRows(ctx context.Context, log *client.Client) (pend
 			return nil, fmt.Errorf("the events are erased, but the meter %s may still have its rows; repeat the command: %w",
 				m.Meter, err)
 		}
-		o.rows[i].Rows, pending = done.Rows, done.Pending
+		o.rows[i].Rows = done.Rows
+		pending = done.Pending
 	}
 	return pending, nil
 }

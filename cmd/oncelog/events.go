@@ -78,7 +78,9 @@ run as a formula, and of digits that it would change, such as 007.`,
 			}
 			newest := changed("newest")
 			if c.Width > 0 && !newest && !changed("limit") && !changed("after") && !changed("order") {
-				newest, o.newest, o.abridged = true, screenful, true
+				newest = true
+				o.newest = screenful
+				o.abridged = true
 			}
 			if o.follow {
 				return follow(cmd.Context(), c, o.readOptions, newest)

@@ -66,7 +66,8 @@ func (o *historyOptions) show(ctx context.Context, c *console.Console, log *clie
 	}
 	nextPage := "--after"
 	if o.order == "-id" {
-		o.query.Order, nextPage = oncelog.ByIDDescending, "--before"
+		o.query.Order = oncelog.ByIDDescending
+		nextPage = "--before"
 	}
 	h, err := log.MeterHistory(ctx, name, o.query, consistency)
 	if err != nil {

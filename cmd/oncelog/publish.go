@@ -159,10 +159,12 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 	flagtype.ListVar(flags, &o.booleans, "booleans", "`columns` of a table whose cells become true or false")
 	flagtype.ChoiceVar(flags, &o.decimal, "decimal", "decimal mark of the --numbers", "point", "comma")
 	// Without the flag, no mark is assumed where that would be a guess.
-	o.decimal, flags.Lookup("decimal").DefValue = "", ""
+	o.decimal = ""
+	flags.Lookup("decimal").DefValue = ""
 	flagtype.ChoiceVar(flags, &o.dateOrder, "date-order",
 		"order of day, month and year in timestamps such as 01/02/2026, if the file doesn't show it", "dmy", "mdy")
-	o.dateOrder, flags.Lookup("date-order").DefValue = "", ""
+	o.dateOrder = ""
+	flags.Lookup("date-order").DefValue = ""
 }
 
 // parseLimits sets the limits of the events from --limit.

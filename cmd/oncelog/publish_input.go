@@ -58,7 +58,8 @@ func publishInput(
 		return p.run(ctx, reading, eventfile.NewBatches(c.In, how))
 	}
 	c.Say("reading events, end with Ctrl-D")
-	how.Unbatched, p.typed = true, true
+	how.Unbatched = true
+	p.typed = true
 	return p.run(ctx, ctx, eventfile.NewBatches(keys, how))
 }
 
@@ -67,7 +68,10 @@ func publishInput(
 func outlast(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(d, cancel) })
-	return later, func() { stop(); cancel() }
+	return later, func() {
+		stop()
+		cancel()
+	}
 }
 
 // publication publishes the events of an input.
@@ -273,8 +277,11 @@ func (p *publication) send(ctx context.Context, events []oncelog.Event) ([]oncel
 		receipts, err := p.log.PublishBatch(attempt, events)
 		expired := attempt.Err() != nil
 		end()
-		if err == nil && !notice.Stop() {
-			p.say("the nodes respond again")
+		if err == nil {
+			wasPending := notice.Stop()
+			if !wasPending {
+				p.say("the nodes respond again")
+			}
 		}
 		if errors.Is(err, oncelog.ErrOutcomeUnknown) {
 			unknown = err

@@ -16,7 +16,8 @@ func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, 
 	flag := "--event-id-from"
 	if o.lines {
 		// Nobody can correct a log, so no line may stop the ones after it.
-		flag, o.keepGoing = "--lines", true
+		flag = "--lines"
+		o.keepGoing = true
 	}
 	switch {
 	case o.event.Topic == "":

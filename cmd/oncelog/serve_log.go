@@ -82,7 +82,10 @@ func (l *logWriter) run() {
 			backlog = backlog[written:]
 		}
 		missing += countLines(backlog) + dropped
-		if missing > 0 && l.report(missing) == nil {
+		if missing == 0 {
+			continue
+		}
+		if err := l.report(missing); err == nil {
 			missing = 0
 		}
 	}

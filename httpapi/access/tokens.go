@@ -36,7 +36,8 @@ func (t *Tokens) Replace(values map[uint32][]byte) {
 				continue
 			}
 		}
-		known[id], byHash[k.hash] = k, k.grant
+		known[id] = k
+		byHash[k.hash] = k.grant
 	}
 	before := t.known
 	t.known = known

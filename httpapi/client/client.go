@@ -178,7 +178,8 @@ func New(targets []string, options ...Option) (*Client, error) {
 			if err != nil {
 				return nil, err
 			}
-			transport.TLSClientConfig, scheme = config, "https"
+			transport.TLSClientConfig = config
+			scheme = "https"
 		}
 		s.http = &http.Client{Transport: s.adapt(transport), CheckRedirect: rejectRedirects}
 	} else {

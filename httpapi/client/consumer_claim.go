@@ -158,7 +158,8 @@ func (c *Claim) result() (a *oncelog.Ack, pause time.Duration) {
 		}
 		stopped[e.Lane] = true
 		if attempt, ok := errors.AsType[*oncelog.AttemptError](err); ok && attempt.Pause > 0 {
-			a.Release, pause = true, max(pause, attempt.Pause, claimPause)
+			a.Release = true
+			pause = max(pause, attempt.Pause, claimPause)
 		} else if err != nil {
 			a.Failed = append(a.Failed, failureOf(e.ID, err))
 		}

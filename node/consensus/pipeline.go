@@ -116,8 +116,12 @@ func (p *pipeline) receive() {
 		case f := <-p.AppendPipeline.Consumer():
 			p.room.Release(size(f.Request()))
 			response := f.Response()
+			err := f.Error()
+			if err == nil {
+				err = p.transport.acknowledged(p.follower, f.Request(), response)
+			}
 			// Raft only looks at the response, not at the future's error.
-			if f.Error() != nil || p.transport.acknowledged(p.follower, f.Request(), response) != nil {
+			if err != nil {
 				response.Success = false
 			}
 			// Raft ends the pipeline after a response without success. That's why a follower

@@ -146,8 +146,11 @@ func (t *raftTransport) handleSnapshot(
 		return // a write has failed, so the node is stopping
 	}
 	// A response that Raft never sees must not acknowledge a leader that Raft doesn't follow.
-	if request.Term == term && t.skipSnapshot(rpc, request) {
-		return
+	if request.Term == term {
+		skipped := t.skipSnapshot(rpc, request)
+		if skipped {
+			return
+		}
 	}
 	reading, end := context.WithCancel(ctx)
 	reader := &snapshotReader{source: rpc.Reader, end: end}
@@ -303,8 +306,11 @@ func (t *raftTransport) AppendEntries(
 	isHeartbeat := request.PrevLogEntry == 0 && len(request.Entries) == 0
 	err := t.retry(send)
 	// Heartbeats must not wait here, because they are what finds out that the follower is back.
-	if err != nil && !isHeartbeat && t.awaitReturn(id, request.Term) {
-		err = t.retry(send) // an idle leader wouldn't try again before commitTimeout
+	if err != nil && !isHeartbeat {
+		isBack := t.awaitReturn(id, request.Term)
+		if isBack {
+			err = t.retry(send) // an idle leader wouldn't try again before commitTimeout
+		}
 	}
 	if err != nil {
 		return err

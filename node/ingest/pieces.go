@@ -92,7 +92,9 @@ func SplitLimited(events []oncelog.Event, limits [][]meter.Limit, deadline time.
 			if !fits && i > from {
 				break
 			}
-			recordBytes, limitCount, piece.limits = nextBytes, nextCount, nextLimits
+			recordBytes = nextBytes
+			limitCount = nextCount
+			piece.limits = nextLimits
 			piece.events++
 		}
 		piece.limitBytes = limitCount * bytesPerLimit

@@ -115,8 +115,11 @@ func (p *Proposer) submit(ctx context.Context, b *batch) ([]store.Outcome, error
 		// Under a new number, a batch that was already applied would report its own events as duplicates.
 		// That is only acceptable for promised events, whose receipts nobody reads.
 		mayRenumber := !maybeApplied || b.pieces[0].promised
-		if errors.Is(err, oncelog.ErrDiskFull) && mayRenumber && p.renumber(b) {
-			command = b.encode()
+		if errors.Is(err, oncelog.ErrDiskFull) && mayRenumber {
+			renumbered := p.renumber(b)
+			if renumbered {
+				command = b.encode()
+			}
 		}
 	}
 }

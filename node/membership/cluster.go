@@ -232,7 +232,8 @@ func (c *Cluster) addProgress(members []oncelog.Member, asked time.Time, answers
 		m.Clock, m.CertificateExpires, m.Secrets = a.Clock, a.CertificateExpires, a.Secrets
 		m.Lag = commit - min(commit, a.Applied)
 		if f, ok := c.farewells[id]; ok {
-			farewells[id], m.Problem = f, f.Reason
+			farewells[id] = f
+			m.Problem = f.Reason
 		}
 		// Only a response to the last round shows the node's current state.
 		if a.At.Equal(asked) {

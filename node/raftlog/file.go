@@ -36,13 +36,19 @@ func (f *file) use(operation func(*chunks) error) error {
 
 // FirstIndex implements raft.LogStore.
 func (f *file) FirstIndex() (index uint64, err error) {
-	err = f.use(func(c *chunks) error { index, err = c.FirstIndex(); return err })
+	err = f.use(func(c *chunks) error {
+		index, err = c.FirstIndex()
+		return err
+	})
 	return index, err
 }
 
 // LastIndex implements raft.LogStore.
 func (f *file) LastIndex() (index uint64, err error) {
-	err = f.use(func(c *chunks) error { index, err = c.LastIndex(); return err })
+	err = f.use(func(c *chunks) error {
+		index, err = c.LastIndex()
+		return err
+	})
 	return index, err
 }
 
@@ -88,7 +94,10 @@ func (f *file) Set(key, value []byte) error {
 
 // Get implements raft.StableStore.
 func (f *file) Get(key []byte) (value []byte, err error) {
-	err = f.use(func(c *chunks) error { value, err = c.Get(key); return err })
+	err = f.use(func(c *chunks) error {
+		value, err = c.Get(key)
+		return err
+	})
 	return value, err
 }
 
@@ -99,7 +108,10 @@ func (f *file) SetUint64(key []byte, value uint64) error {
 
 // GetUint64 implements raft.StableStore.
 func (f *file) GetUint64(key []byte) (value uint64, err error) {
-	err = f.use(func(c *chunks) error { value, err = c.GetUint64(key); return err })
+	err = f.use(func(c *chunks) error {
+		value, err = c.GetUint64(key)
+		return err
+	})
 	return value, err
 }
 

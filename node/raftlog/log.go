@@ -240,13 +240,19 @@ func (l *Log) protect(what string, operation func() error) (err error) {
 
 // FirstIndex implements raft.LogStore.
 func (l *Log) FirstIndex() (index uint64, err error) {
-	err = l.do("read", func() error { index, err = l.store.FirstIndex(); return err })
+	err = l.do("read", func() error {
+		index, err = l.store.FirstIndex()
+		return err
+	})
 	return index, err
 }
 
 // LastIndex implements raft.LogStore.
 func (l *Log) LastIndex() (index uint64, err error) {
-	err = l.do("read", func() error { index, err = l.store.LastIndex(); return err })
+	err = l.do("read", func() error {
+		index, err = l.store.LastIndex()
+		return err
+	})
 	return index, err
 }
 

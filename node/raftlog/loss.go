@@ -26,7 +26,10 @@ func (l *Log) reportLoss(format string, args ...any) error {
 // meta page, so the loss must be on record by then.
 func (l *Log) checkFile() error {
 	var damagedMeta bool
-	err := l.protect("open", func() (err error) { damagedMeta, err = checkPages(l.path, &l.atOpen); return err })
+	err := l.protect("open", func() (err error) {
+		damagedMeta, err = checkPages(l.path, &l.atOpen)
+		return err
+	})
 	if err != nil || !damagedMeta {
 		return err
 	}

@@ -20,7 +20,10 @@ func (l *Log) Set(key, value []byte) error {
 
 // Get implements raft.StableStore.
 func (l *Log) Get(key []byte) (value []byte, err error) {
-	err = l.doOrBlock("read the vote", func() error { value, err = l.store.Get(key); return err })
+	err = l.doOrBlock("read the vote", func() error {
+		value, err = l.store.Get(key)
+		return err
+	})
 	return value, err
 }
 
@@ -51,7 +54,10 @@ func (l *Log) SetUint64(key []byte, term uint64) error {
 
 // GetUint64 implements raft.StableStore.
 func (l *Log) GetUint64(key []byte) (value uint64, err error) {
-	err = l.doOrBlock("read the term", func() error { value, err = l.store.GetUint64(key); return err })
+	err = l.doOrBlock("read the term", func() error {
+		value, err = l.store.GetUint64(key)
+		return err
+	})
 	return value, err
 }
 

@@ -74,8 +74,11 @@ type Store interface {
 func NewTrimmer(g *consensus.Group, cluster part.Cluster, c *leaderclock.Clock, logger *slog.Logger) *Trimmer {
 	return &Trimmer{
 		Cluster: cluster, Rules: g.FSM.Retention, Tick: g.Tick, TimeCheckpoints: g.FSM.TimeCheckpoints,
-		Leads: func() error { _, err := g.Leads(); return err },
-		Now:   c.Quorum, Store: g.Store, Logger: logger,
+		Leads: func() error {
+			_, err := g.Leads()
+			return err
+		},
+		Now: c.Quorum, Store: g.Store, Logger: logger,
 	}
 }
 

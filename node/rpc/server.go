@@ -126,7 +126,11 @@ func (s *Server) serve(c *conn) {
 func (s *Server) answer(ctx context.Context, c *conn, f frame) {
 	defer s.memory.Release(int64(cap(f.body)))
 	reply := unavailable
-	if handler, ok := s.handlers[Method(f.Code)]; ok && s.begin() {
+	handler, ok := s.handlers[Method(f.Code)]
+	if ok {
+		ok = s.begin()
+	}
+	if ok {
 		defer s.calls.Done()
 		if f.Millis > 0 {
 			var cancel context.CancelFunc

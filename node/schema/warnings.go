@@ -56,8 +56,11 @@ func (r *reviewer) warn(path []string, detail string) {
 
 func (r *reviewer) review(s *jsonschema.Schema) {
 	path, written := slices.Clip(pathOf(s)), keywordsOf(s, r.doc)
-	if len(path) == 0 && !r.reviewRoot(s, written) {
-		return // Warnings about its single keywords would only distract.
+	if len(path) == 0 {
+		isSchema := r.reviewRoot(s, written)
+		if !isSchema {
+			return // Warnings about its single keywords would only distract.
+		}
 	}
 	for name, value := range written {
 		k, known := keywords[name]

@@ -207,7 +207,13 @@ func (l *lookup) leavesOf(payload []byte) iter.Seq2[[]string, value] {
 			for name, member := range l.membersOf(object) {
 				path := append(path, string(name))
 				isObject := len(member) > len("{}") && member[0] == '{'
-				if isObject && !walk(path, member) || !isObject && len(member) > 0 && !yield(path, l.valueAt(member)) {
+				more := true
+				if isObject {
+					more = walk(path, member)
+				} else if len(member) > 0 {
+					more = yield(path, l.valueAt(member))
+				}
+				if !more {
 					return false
 				}
 			}

@@ -122,8 +122,11 @@ func parseCondition(text string) (c condition, err error) {
 		c.operator = absent
 		p.at++
 	}
-	if err = p.field(&c); err != nil || p.rest() == "" {
+	if err = p.field(&c); err != nil {
 		return c, err
+	}
+	if p.rest() == "" {
+		return c, nil
 	}
 	s, ok := p.operator()
 	switch {
@@ -220,7 +223,7 @@ func (p *conditionParser) quoted() (text string, err error) {
 	if end == len(p.text) {
 		return "", p.errorAt(p.at, `the quote is never closed; close it, as in message="timed out"`)
 	}
-	if json.Unmarshal([]byte(p.text[p.at:end+1]), &text) != nil {
+	if err := json.Unmarshal([]byte(p.text[p.at:end+1]), &text); err != nil {
 		return "", p.errorAt(p.at,
 			`the quoted text isn't a JSON string; escape backslashes and control characters, as in path="C:\\temp"`)
 	}

@@ -131,8 +131,11 @@ func (x *fieldIndex) read(f *indexFile, use func(vfs.File) error) (ok bool) {
 		err = cmp.Or(useErr, closeErr)
 	}
 	// A file that is no longer in use was deleted on purpose.
-	if err != nil && x.drop(f) {
-		x.warnOfDamage(f.name(), err)
+	if err != nil {
+		wasInUse := x.drop(f)
+		if wasInUse {
+			x.warnOfDamage(f.name(), err)
+		}
 	}
 	return err == nil
 }

@@ -133,10 +133,13 @@ func (x *fieldIndex) build(ctx context.Context, pace Pace, first, last uint64) e
 		Fields: s.indexed.ID(), First: first, Last: last, Live: h.liveHash(first, last), Least: always.greatest,
 	}
 	covered := first - 1
-	if old := x.file(first); old != nil && x.read(old, func(file vfs.File) error { return b.load(file, old) }) {
-		covered = old.Last
-		if !old.isBuiltFrom(h) {
-			b.Live = unknownLive
+	if old := x.file(first); old != nil {
+		loaded := x.read(old, func(file vfs.File) error { return b.load(file, old) })
+		if loaded {
+			covered = old.Last
+			if !old.isBuiltFrom(h) {
+				b.Live = unknownLive
+			}
 		}
 	}
 	if err := b.scan(ctx, s, pace, covered); err != nil {

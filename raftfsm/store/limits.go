@@ -56,7 +56,10 @@ func (t *txn) measure(r rawRecord) {
 }
 
 func (t *txn) read(m *liveMeter, e *query.Event) {
-	m.takes = m.Topics.Match(string(e.Topic)) && m.gauge.Read(e, &m.reading)
+	m.takes = m.Topics.Match(string(e.Topic))
+	if m.takes {
+		m.takes = m.gauge.Read(e, &m.reading)
+	}
 	m.row = nil
 	if m.takes && m.reading.Overlong == query.NoField {
 		m.row = t.meters.rows.open(m.Meter, &m.reading)

@@ -158,8 +158,11 @@ func (x topicIndex) find(r *reader, sc *blockScan) error {
 	sc.firsts = true
 	// A reader that is nearly up to date has only a few blocks left. Looking through them in memory is faster
 	// than opening the index.
-	if x.times == always && r.addNewest(sc) {
-		return nil
+	if x.times == always {
+		added := r.addNewest(sc)
+		if added {
+			return nil
+		}
 	}
 	if !sc.begun && !sc.descending {
 		// The scan may begin in the middle of a block. Only the last block up to there can contain
@@ -205,8 +208,14 @@ func (x topicIndex) findOne(it *pebble.Iterator, topic uint32, floor uint64, sc 
 			}
 			wanted = e.overlaps(x.times)
 		}
+		if wanted {
+			more := sc.add(first)
+			if !more {
+				return nil
+			}
+		}
 		// A block that begins below lo can still contain lo, so a descending scan adds it before it stops.
-		if wanted && !sc.add(first) || sc.descending && first <= sc.lo {
+		if sc.descending && first <= sc.lo {
 			return nil
 		}
 	}

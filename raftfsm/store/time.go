@@ -94,7 +94,8 @@ func (s *Store) eventsByTime(
 		}
 		// The search has looked beyond its last match, and the next one needn't repeat that work.
 		if reached.ID != 0 {
-			q.From, examined = reached, reached
+			q.From = reached
+			examined = reached
 		}
 	}
 	return nil
@@ -256,8 +257,14 @@ func (s *Store) runSearch(ctx context.Context, search *timeSearch, pace Pace) er
 		}
 		more, err := s.searchSome(ctx, search, pace)
 		mustRestart := errors.Is(err, errRewritten)
-		if !mustRestart && (err != nil || !more || search.pause(ctx.Err() != nil)) {
-			return err
+		if !mustRestart {
+			if err != nil || !more {
+				return err
+			}
+			paused := search.pause(ctx.Err() != nil)
+			if paused {
+				return nil
+			}
 		}
 		// A restart needs the turn too, or it would fail again until the rewrite is complete.
 		if !hasTurn {

@@ -37,7 +37,8 @@ func (s *Shipment) assignIDs(body []byte) {
 			r.EventID = string(strconv.AppendInt(prefix, int64(i), 10))
 		}
 		if !s.inParts {
-			events[0].EventID, events = r.EventID, events[1:]
+			events[0].EventID = r.EventID
+			events = events[1:]
 		}
 	}
 }

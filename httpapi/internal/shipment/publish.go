@@ -117,7 +117,8 @@ func (publish Publisher) batch(ctx context.Context, open []Result, events []once
 		}
 		for ; len(receipts) > 0; open = open[1:] {
 			if r := &receipts[0]; open[0].Fault == "" {
-				open[0], receipts = Result{Key: r.Key, ID: r.ID, Status: r.Status, Conflict: r.Conflict}, receipts[1:]
+				open[0] = Result{Key: r.Key, ID: r.ID, Status: r.Status, Conflict: r.Conflict}
+				receipts = receipts[1:]
 			}
 		}
 		events = events[len(next):]

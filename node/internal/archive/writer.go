@@ -135,7 +135,8 @@ func (w *writer) copyEntries(ctx context.Context) error {
 		}
 		h := header{First: w.end.index + 1, Last: end.index, HashBefore: w.end.hash, LastHash: end.hash}
 		if end.index == through {
-			end.position, h.Digest = position, digest
+			end.position = position
+			h.Digest = digest
 		}
 		data := w.segments.finish(h)
 		f := &file{kind: kindSegment, first: h.First, end: end, size: int64(len(data))}

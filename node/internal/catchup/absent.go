@@ -15,7 +15,10 @@ const absentFile = "absent.json"
 
 func loadAbsent(dir string) (absent map[uuid.UUID]progress) {
 	text, err := os.ReadFile(filepath.Join(dir, absentFile))
-	if err != nil || json.Unmarshal(text, &absent) != nil {
+	if err != nil {
+		return nil
+	}
+	if err := json.Unmarshal(text, &absent); err != nil {
 		return nil
 	}
 	return absent

@@ -90,7 +90,8 @@ func (g *Gate) known(members map[uuid.UUID]string, answers map[uuid.UUID]members
 	known, heard := make(raftfsm.Kinds), make(raftfsm.Kinds)
 	for id := range members {
 		if s, running := answers[id]; running {
-			known[id], heard[id] = raftfsm.Kind(s.Commands), raftfsm.Kind(s.Commands)
+			known[id] = raftfsm.Kind(s.Commands)
+			heard[id] = raftfsm.Kind(s.Commands)
 			continue
 		}
 		if kind, ok := recorded[id]; ok {

@@ -96,7 +96,9 @@ func (c *csvReader) readHeader(separators []string) error {
 		}
 		names := c.names(fields)
 		if cmp.Or(c.schema.found(names)-c.schema.found(c.columns), len(names)-len(c.columns)) > 0 {
-			c.rows.separator, c.columns, end = separator, names, t.next
+			c.rows.separator = separator
+			c.columns = names
+			end = t.next
 		}
 	}
 	t.next = end

@@ -109,13 +109,16 @@ func (f *Field) of(payload jsontext.Value) (text string, isNumber bool, err erro
 // memberOf returns a member of an object or an element of an array, or nil if there is none.
 func memberOf(value jsontext.Value, name string) jsontext.Value {
 	var members map[string]jsontext.Value
-	if json.Unmarshal(value, &members) == nil {
+	if err := json.Unmarshal(value, &members); err == nil {
 		return members[name]
 	}
 	var elements []jsontext.Value
-	i, err := strconv.Atoi(name)
-	if err == nil && json.Unmarshal(value, &elements) == nil && i >= 0 && i < len(elements) {
-		return elements[i]
+	if err := json.Unmarshal(value, &elements); err != nil {
+		return nil
 	}
-	return nil
+	i, err := strconv.Atoi(name)
+	if err != nil || i < 0 || i >= len(elements) {
+		return nil
+	}
+	return elements[i]
 }

@@ -78,7 +78,15 @@ func (j *jsonReader) read() (Batch, error) {
 			return a.held.takeFirst(), nil
 		}
 		j.text.drop(j.index(j.values.InputOffset()))
-		switch kind := j.values.PeekKind(); {
+		kind := j.values.PeekKind()
+		if a == nil && kind == jsontext.KindInvalid {
+			dropped := j.dropByteOrderMark()
+			if dropped {
+				j.restart()
+				continue
+			}
+		}
+		switch {
 		case a == nil && kind == '[', a != nil && kind == ']':
 			if _, err := j.values.ReadToken(); err != nil {
 				return Batch{}, j.syntaxError(err)
@@ -91,8 +99,6 @@ func (j *jsonReader) read() (Batch, error) {
 			} else if len(a.held.Events) > 0 {
 				return a.held, nil
 			}
-		case a == nil && kind == jsontext.KindInvalid && j.dropByteOrderMark():
-			j.restart()
 		default:
 			one, err := j.readEvent()
 			if err != nil || a == nil || a.split {

@@ -196,7 +196,8 @@ func (r *Replay) verify(ctx context.Context, files []uint64) error {
 				gaps = append(gaps, fmt.Sprintf("%s: not in %s (probably erased, or removed by retention)",
 					positions(from, record.ID-1), fileName(first)))
 			}
-			last, r.result.LastExported = record.ID, record.ProcessedAt
+			last = record.ID
+			r.result.LastExported = record.ProcessedAt
 			return ctx.Err()
 		})
 		if err != nil {

@@ -119,8 +119,10 @@ func (s *Sink) transact(ctx context.Context, settings string, body func() error)
 		err = s.commit(ctx)
 	}
 	const idle = 'I' // after a COMMIT, even if PostgreSQL rejected it
-	if s.isConnected() && s.conn.TxStatus() != idle && s.exec(ctx, "ROLLBACK") != nil {
-		s.Close()
+	if s.isConnected() && s.conn.TxStatus() != idle {
+		if err := s.exec(ctx, "ROLLBACK"); err != nil {
+			s.Close()
+		}
 	}
 	if errors.Is(err, errRollBack) {
 		return nil

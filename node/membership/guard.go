@@ -284,7 +284,7 @@ func (g *Guard) step() {
 	}
 }
 
-// CheckSaved returns an error if a change, such as that of Lift or Dismiss, may be missing on disk.
+// CheckSaved returns an error if a change, such as that of Lift, Dismiss or EndWrite, may be missing on disk.
 func (g *Guard) CheckSaved() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

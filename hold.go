@@ -49,7 +49,8 @@ func NewHold(estimate Event, limits Limits) Hold {
 func (h *Hold) Settlement(payload any) (Event, error) {
 	e := h.Event
 	text, err := encodePayload(payload)
-	e.Payload, e.Limits = text, nil
+	e.Payload = text
+	e.Limits = nil
 	return e, err
 }
 

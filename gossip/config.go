@@ -70,14 +70,16 @@ func (c Config) memberlist(t *transport) (*memberlist.Config, error) {
 	m := memberlist.DefaultLANConfig()
 	m.Name = c.Meta.ID
 	m.Transport = t
-	m.BindAddr, m.BindPort = t.bound.IP.String(), t.bound.Port
+	m.BindAddr = t.bound.IP.String()
+	m.BindPort = t.bound.Port
 	m.AdvertisePort = t.bound.Port
 	if c.AdvertiseAddr != "" {
 		a, err := resolve(c.AdvertiseAddr)
 		if err != nil {
 			return nil, err
 		}
-		m.AdvertiseAddr, m.AdvertisePort = a.IP.String(), cmp.Or(a.Port, t.bound.Port)
+		m.AdvertiseAddr = a.IP.String()
+		m.AdvertisePort = cmp.Or(a.Port, t.bound.Port)
 	}
 	if len(c.Keys) > 0 {
 		ring, err := memberlist.NewKeyring(c.Keys, c.Keys[0])

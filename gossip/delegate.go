@@ -92,8 +92,8 @@ func (d *delegate) NotifyConflict(_, other *memberlist.Node) {
 	if err != nil {
 		return
 	}
-	hasChanged := d.dir.setTwin(m)
-	if hasChanged {
+	isTwin := d.dir.setTwin(m)
+	if isTwin {
 		notify(d.changed)
 	}
 }

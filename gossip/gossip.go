@@ -74,7 +74,11 @@ func create(cfg Config, t *transport, limit *logLimit) (*Gossip, error) {
 	dir := &directory{self: cfg.Meta}
 	d := &delegate{dir: dir, limit: limit, changed: make(chan struct{}, 1)}
 	conf.Logger = log.New(limit, "", 0)
-	conf.Delegate, conf.Events, conf.Alive, conf.Merge, conf.Conflict = d, d, d, d, d
+	conf.Delegate = d
+	conf.Events = d
+	conf.Alive = d
+	conf.Merge = d
+	conf.Conflict = d
 	list, err := memberlist.Create(conf)
 	if err != nil {
 		return nil, fmt.Errorf("gossip: %w", err)

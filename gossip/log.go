@@ -48,7 +48,8 @@ func (l *logLimit) allow(line string) bool {
 func (l *logLimit) endMinute() {
 	l.mu.Lock()
 	more := l.skipped
-	l.logged, l.skipped = nil, 0
+	l.logged = nil
+	l.skipped = 0
 	l.mu.Unlock()
 	if more > 0 {
 		l.log.Warn(fmt.Sprintf("… and %d more", more)) //nolint:sloglint // It continues the lines before.

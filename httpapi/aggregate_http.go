@@ -153,7 +153,8 @@ func (p params) totalsFormat(h http.Header, name string) (f totalsFormat, err er
 	case value == "json":
 		f.media = mediaJSON
 	case value == "csv":
-		f.media, f.file = mediaCSV, name+".csv"
+		f.media = mediaCSV
+		f.file = name + ".csv"
 	default:
 		err = badRequest("format must be json or csv, not %q", value)
 	}

@@ -228,7 +228,8 @@ func (s *Server) takeClaim(r *http.Request, request oncelog.ClaimRequest) (claim
 	if err != nil || claimed.Claim > 0 || wait == 0 {
 		return claimed, asUnknown(err)
 	}
-	request.Wait, request.Ack = wait, nil
+	request.Wait = wait
+	request.Ack = nil
 	return s.awaitClaim(r, request, timeout)
 }
 

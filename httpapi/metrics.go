@@ -96,7 +96,8 @@ type statusWriter struct {
 
 // WriteHeader implements [http.ResponseWriter].
 func (w *statusWriter) WriteHeader(status int) {
-	w.status, w.begun = status, true
+	w.status = status
+	w.begun = true
 	if w.draining.Load() {
 		w.Header()["Connection"] = []string{"close"}
 	}

@@ -41,7 +41,9 @@ func newParams(r *http.Request, known ...string) (params, error) {
 
 // query parses the parameters of GET /events, most of which GET /aggregate has too.
 func (p params) query() (q oncelog.Query, c oncelog.Consistency, err error) {
-	q.Topics, q.Where, q.Search = p.values["topic"], p.values["where"], p.values["search"]
+	q.Topics = p.values["topic"]
+	q.Where = p.values["where"]
+	q.Search = p.values["search"]
 	for _, topic := range q.Topics {
 		if err := checkName("topic", topic); err != nil {
 			return q, c, err

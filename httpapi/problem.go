@@ -45,7 +45,8 @@ func newProblem(status int, code wire.Code, format string, args ...any) *wire.Pr
 // notNow is newProblem for a request that may succeed later.
 func notNow(status int, code wire.Code, format string, args ...any) *wire.Problem {
 	p := newProblem(status, code, format, args...)
-	p.Outcome, p.Retryable = wire.OutcomeNotApplied, true
+	p.Outcome = wire.OutcomeNotApplied
+	p.Retryable = true
 	return p
 }
 

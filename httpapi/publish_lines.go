@@ -164,7 +164,8 @@ func (st *lineStream) answerBlock(ctx context.Context, b *block) error {
 func (st *lineStream) decode() bool {
 	clear(st.sc.events)
 	clear(st.sc.results)
-	st.sc.results, st.sc.events = st.sc.results[:0], st.sc.events[:0]
+	st.sc.results = st.sc.results[:0]
+	st.sc.events = st.sc.events[:0]
 	for len(st.sc.results) < st.most && len(st.text) > 0 {
 		line, rest, _ := bytes.Cut(st.text[0], lineFeed)
 		st.text[0] = rest
@@ -259,7 +260,10 @@ func (st *lineStream) publish(ctx context.Context) ([]oncelog.Receipt, error) {
 				continue
 			}
 		}
-		if !errors.Is(err, oncelog.ErrQueueFull) || !sleep(ctx, queueFullDelay) {
+		if !errors.Is(err, oncelog.ErrQueueFull) {
+			return receipts, err
+		}
+		if !sleep(ctx, queueFullDelay) {
 			return receipts, err
 		}
 	}

@@ -133,7 +133,8 @@ func (rt *route) allow() string {
 // serveHTTP finds the route for a request.
 func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	// Without RawPath, an escaped slash separates segments like any other.
-	r.URL.Path, r.URL.RawPath = pathOf(r.URL), ""
+	r.URL.Path = pathOf(r.URL)
+	r.URL.RawPath = ""
 	if r.URL.Path == "*" || path.Clean(r.URL.Path) != r.URL.Path {
 		s.serveRoute(w, r, nil) // a ServeMux would redirect the client, or answer without a reason
 		return

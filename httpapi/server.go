@@ -210,6 +210,7 @@ func (s *Server) putScratch(sc *scratch) {
 	}
 	clear(sc.events)
 	clear(sc.results)
-	sc.events, sc.results = sc.events[:0], sc.results[:0]
+	sc.events = sc.events[:0]
+	sc.results = sc.results[:0]
 	s.scratch.Put(sc)
 }

@@ -188,7 +188,10 @@ func (s *Server) partPublisher(timeout time.Duration) shipment.Publisher {
 		}
 		for {
 			receipts, err := s.publishEvents(asLaterPart(ctx), events)
-			if !errors.Is(err, oncelog.ErrQueueFull) || !sleep(ctx, queueFullDelay) {
+			if !errors.Is(err, oncelog.ErrQueueFull) {
+				return receipts, err
+			}
+			if !sleep(ctx, queueFullDelay) {
 				return receipts, err
 			}
 		}

@@ -196,7 +196,8 @@ func (l *Load) recordHistory(op Operation, events []oncelog.Event, receipts []on
 	for i := range events {
 		op.Key = events[i].Key()
 		if receipts != nil {
-			op.Outcome, op.ID = Duplicate, receipts[i].ID
+			op.Outcome = Duplicate
+			op.ID = receipts[i].ID
 			if receipts[i].Status == oncelog.Stored {
 				op.Outcome = Stored
 			}

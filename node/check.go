@@ -100,7 +100,9 @@ func Verify(dir string) (v Verified, err error) {
 		return v, err
 	}
 	defer func() { err = errors.Join(err, datadir.Release(lock)) }()
-	v.NodeID, v.Name, v.Cluster = own.NodeID, own.Name, own.ClusterID
+	v.NodeID = own.NodeID
+	v.Name = own.Name
+	v.Cluster = own.ClusterID
 	if v.Store, err = raftfsm.Verify(filepath.Join(dir, "store"), store.Options{}); err != nil {
 		return v, err
 	}

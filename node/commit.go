@@ -19,7 +19,7 @@ func (n *Node) commit(command []byte) (any, error) {
 	result, err := n.group.Propose(command)
 	n.guard.EndWrite()
 	if err != nil {
-		return result, err
+		return nil, err
 	}
 	// A restored log that couldn't record its first event may yield after a restart, and lose the event.
 	if err := n.guard.CheckSaved(); err != nil {

@@ -61,7 +61,8 @@ func (n *Node) MeterTotals(
 	err = n.ReadMeter(ctx, name, c, plan, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 		totals = t
 		for row := range rows {
-			row.By, row.Values = slices.Clone(row.By), slices.Clone(row.Values)
+			row.By = slices.Clone(row.By)
+			row.Values = slices.Clone(row.Values)
 			totals.Rows = append(totals.Rows, row)
 		}
 		return nil

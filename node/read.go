@@ -75,7 +75,8 @@ func (n *Node) Stats(ctx context.Context, c oncelog.Consistency) (oncelog.Stats,
 	}
 	s, digest := n.group.FSM.State()
 	stats := n.newStats(s.Applied, s.Counters, s.Retained)
-	stats.Topics, stats.Digest = s.Topics, digest.String()
+	stats.Topics = s.Topics
+	stats.Digest = digest.String()
 	return stats, nil
 }
 

@@ -142,7 +142,8 @@ func decodeErasures(data []byte) (e Erasures, err error) {
 	if len(data) < twoNumbers {
 		return e, fmt.Errorf("%d bytes aren't a header", len(data))
 	}
-	e.Index, e.Count = binary.BigEndian.Uint64(data), binary.BigEndian.Uint64(data[8:])
+	e.Index = binary.BigEndian.Uint64(data)
+	e.Count = binary.BigEndian.Uint64(data[8:])
 	for data = data[twoNumbers:]; len(data) > 0; {
 		if len(data) < twoNumbers {
 			return e, fmt.Errorf("%d bytes aren't a request", len(data))

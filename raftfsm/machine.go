@@ -117,7 +117,9 @@ func decodeMetadata(entries map[string][]byte) (m *machine, unknown []string, er
 	if m, err = decodeMachine(entries[metaMachine]); err != nil {
 		return nil, nil, corruptMeta(metaMachine, err)
 	}
-	m.tokens, m.rules, m.schemas = make(Tokens), make(rules), make(schemas)
+	m.tokens = make(Tokens)
+	m.rules = make(rules)
+	m.schemas = make(schemas)
 	consumers := consumer.Stored{
 		Clock: entries[metaConsumerClock], Dead: make(map[string][]uint64),
 		Failing: make(map[string][]consumer.Failing),

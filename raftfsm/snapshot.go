@@ -295,7 +295,7 @@ func (k *snapshotSink) Cancel() error {
 	if k.pipe == nil {
 		return nil
 	}
-	if k.finish(context.Canceled) != nil {
+	if err := k.finish(context.Canceled); err != nil {
 		return nil
 	}
 	return k.incoming.Discard()

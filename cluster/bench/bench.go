@@ -236,7 +236,9 @@ func (b *benchmark) conclude(ctx context.Context, before oncelog.Stats) error {
 		Cores: runtime.NumCPU(), OS: runtime.GOOS, Arch: runtime.GOARCH,
 		Go: runtime.Version(), Oncelog: b.options.Version,
 	}
-	r.Rounds, r.Seed, r.Events = b.options.Rounds, b.options.Seed, b.options.Events
+	r.Rounds = b.options.Rounds
+	r.Seed = b.options.Seed
+	r.Events = b.options.Events
 	r.Log = LogSize{EventsBefore: before.Unique, EventsAfter: stats[0].Unique}
 	for _, n := range b.Nodes() {
 		size, err := sizeOf(n.Dir())

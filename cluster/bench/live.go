@@ -32,7 +32,8 @@ func live(ctx context.Context, t *trial) (measured, error) {
 	cfg.Rate = liveRate
 	cfg.Batch = 10
 	cfg.Workload = t.workload(1)
-	cfg.Workload.Events, cfg.Workload.Duplicates = t.events/2, 0
+	cfg.Workload.Events = t.events / 2
+	cfg.Workload.Duplicates = 0
 	cfg.Workload.Topics = nil
 	for i := range liveTopics {
 		cfg.Workload.Topics = append(cfg.Workload.Topics, fmt.Sprint("live", i))

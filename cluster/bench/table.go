@@ -24,7 +24,8 @@ func (r Report) WriteTable(w io.Writer) {
 func (r Report) writeCases(w io.Writer, row func(Result) table.Row, columns ...any) {
 	style := table.StyleDefault
 	style.Options = table.OptionsNoBordersAndSeparators
-	style.Box.PaddingLeft, style.Box.PaddingRight = "", "  "
+	style.Box.PaddingLeft = ""
+	style.Box.PaddingRight = "  "
 	style.Format.Header = text.FormatDefault
 	var numbers []table.ColumnConfig
 	for i := range columns {

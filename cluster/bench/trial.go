@@ -37,7 +37,8 @@ type trial struct {
 // end, so all of them are new.
 func (t *trial) workload(share int64) loadgen.Workload {
 	w := loadgen.DefaultWorkload()
-	w.Events, w.Seed = t.events/share, t.seed
+	w.Events = t.events / share
+	w.Seed = t.seed
 	w.Start = w.Start.Add(time.Duration(t.before.Received) * time.Millisecond)
 	return w
 }

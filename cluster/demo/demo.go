@@ -153,8 +153,12 @@ func (d *demonstration) publish(ctx context.Context, leader *cluster.Node) error
 	defer all.Close()
 	cfg := loadgen.DefaultConfig()
 	// With large batches, the gap between acknowledgments would look longer than it is.
-	cfg.Concurrency, cfg.Batch, cfg.Rate = 32, 20, d.Rate
-	cfg.Workload, cfg.Verify, cfg.History = d.Workload, true, d.meter.Record
+	cfg.Concurrency = 32
+	cfg.Batch = 20
+	cfg.Rate = d.Rate
+	cfg.Workload = d.Workload
+	cfg.Verify = true
+	cfg.History = d.meter.Record
 	d.books = &bookkeeper{Client: all, seen: make(map[oncelog.Key]bool)}
 	if d.load, err = loadgen.New(cfg, d.books); err != nil {
 		return err

@@ -100,7 +100,8 @@ func (f *frames) next(data []byte) (heads []rpc.Head) {
 			break
 		}
 		heads = append(heads, head)
-		f.body, f.head = head.BodySize, f.head[:0]
+		f.body = head.BodySize
+		f.head = f.head[:0]
 	}
 	return heads
 }

@@ -34,7 +34,8 @@ func addAliases(cmd *cobra.Command) {
 	cmd.Aliases = append(cmd.Aliases, aliases[cmd.CommandPath()]...)
 	if output := cmd.Flags().Lookup("output"); output != nil {
 		json := cmd.Flags().VarPF(jsonSwitch{output.Value}, "json", "", "the same as --output json")
-		json.NoOptDefVal, json.Hidden = "true", true
+		json.NoOptDefVal = "true"
+		json.Hidden = true
 	}
 	if slices.Contains(listing, cmd.CommandPath()) {
 		list := &cobra.Command{

@@ -139,7 +139,9 @@ func (l *steadyLoad) config() loadgen.Config {
 	cfg.Workload.Topics = []string{steadyTopic}
 	cfg.Workload.Seed = rand.Uint64()
 	cfg.Workload.Start = time.Now().UTC().Truncate(time.Millisecond)
-	cfg.Rate, cfg.Batch, cfg.Concurrency = steadyRate, 10, 8
+	cfg.Rate = steadyRate
+	cfg.Batch = 10
+	cfg.Concurrency = 8
 	// The nodes may be down for as long as the audience has questions.
 	cfg.Duration, cfg.Patience = forever, forever
 	cfg.Verify = true

@@ -69,7 +69,9 @@ func start(cmd *exec.Cmd, input []byte, stdout, stderr *os.File) error {
 		_ = feed.Close()
 	}()
 	defer func() { _ = stdin.Close() }()
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, stderr
+	cmd.Stdin = stdin
+	cmd.Stdout = stdout
+	cmd.Stderr = stderr
 	return cmd.Start()
 }
 

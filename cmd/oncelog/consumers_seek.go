@@ -52,7 +52,7 @@ first event with that timestamp or a later one. A number is always a position.`,
 // seekPosition returns the position that an argument of seek stands for.
 func seekPosition(ctx context.Context, log *client.Client, name, text string) (uint64, error) {
 	var after flagtype.Position
-	if after.Set(text) == nil {
+	if err := after.Set(text); err == nil {
 		return uint64(after), nil
 	}
 	// A mistyped position such as -5 or 40.000 must not pass for a Unix time.

@@ -300,7 +300,9 @@ func reachUDP(secrets security.Secrets, addr string) error {
 		return err
 	}
 	config := memberlist.DefaultLANConfig()
-	config.LogOutput, config.ProbeInterval, config.ProbeTimeout = io.Discard, doctorTimeout, doctorTimeout
+	config.LogOutput = io.Discard
+	config.ProbeInterval = doctorTimeout
+	config.ProbeTimeout = doctorTimeout
 	config.GossipVerifyIncoming = false // While a cluster gets its first secret, its nodes send plain text.
 	if keys := secrets.GossipKeys(); len(keys) > 0 {
 		if config.Keyring, err = memberlist.NewKeyring(keys, keys[0]); err != nil {
@@ -309,7 +311,8 @@ func reachUDP(secrets security.Secrets, addr string) error {
 	}
 	// Without an address in the ping, the node responds to where the ping came from. This machine
 	// may be behind NAT.
-	config.AdvertiseAddr, config.AdvertisePort = "0.0.0.0", 0
+	config.AdvertiseAddr = "0.0.0.0"
+	config.AdvertisePort = 0
 	// This sends nothing, but finds out which of this machine's addresses to use.
 	route, err := net.DialUDP("udp", nil, to)
 	if err != nil {

@@ -266,7 +266,8 @@ func (p *publication) send(ctx context.Context, events []oncelog.Event) ([]oncel
 	begun := time.Now()
 	sending, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(maxFinish-time.Since(begun), cancel) })()
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(maxFinish-time.Since(begun), cancel) })
+	defer stop()
 	notice := time.AfterFunc(quiet, func() {
 		p.say("waiting for a response from %s; to stop, press Ctrl-C", strings.Join(p.targets.shown(), ", "))
 	})
@@ -305,6 +306,10 @@ func (p *publication) record(b eventfile.Batch, receipts []oncelog.Receipt) erro
 		p.last = b.Lines[i]
 		p.add(&receipts[i], p.last)
 		if p.isLong() {
+			if p.total() == maxShown+1 {
+				p.rows.flush()
+				p.say("the first %d events; --output json shows all", maxShown)
+			}
 			continue
 		}
 		if err := p.rows.receipt(&receipts[i]); err != nil {
@@ -316,14 +321,7 @@ func (p *publication) record(b eventfile.Batch, receipts []oncelog.Receipt) erro
 
 // isLong reports whether the terminal stops showing receipts, because nobody could read that many.
 func (p *publication) isLong() bool {
-	if p.Width == 0 || p.typed || p.output == outputJSON || p.total() <= maxShown {
-		return false
-	}
-	if p.total() == maxShown+1 {
-		p.rows.flush()
-		p.say("the first %d events; --output json shows all", maxShown)
-	}
-	return true
+	return p.Width != 0 && !p.typed && p.output != outputJSON && p.total() > maxShown
 }
 
 // stopped returns the error for an interrupt before the end of the input.

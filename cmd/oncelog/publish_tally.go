@@ -32,12 +32,14 @@ func (t *tally) add(r *oncelog.Receipt, line int) {
 	case r.Conflict:
 		t.conflicts++
 		if t.conflicts == 1 {
-			t.conflict, t.line = *r, line
+			t.conflict = *r
+			t.line = line
 		}
 	case r.Status == oncelog.Refused:
 		t.refused++
 		if t.refused == 1 {
-			t.refusal, t.refusalLine = *r, line
+			t.refusal = *r
+			t.refusalLine = line
 		}
 	case r.Status == oncelog.Duplicate:
 		t.duplicates++

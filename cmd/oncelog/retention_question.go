@@ -66,7 +66,8 @@ func confirmRemoval(ctx context.Context, c *console.Console, log *client.Client,
 		return nil // the removal reports that
 	}
 	removed := rules[i]
-	next := retention.Finder(slices.Delete(rules, i, i+1))(topic)
+	rules = slices.Delete(rules, i, i+1)
+	next := retention.Finder(rules)(topic)
 	if next == (oncelog.RetentionRule{}) || next.Resting {
 		return nil
 	}

@@ -75,7 +75,8 @@ func (l *logWriter) run() {
 	for range l.changed {
 		l.mu.Lock()
 		backlog, dropped := l.backlog, l.dropped
-		l.backlog, l.dropped = nil, 0
+		l.backlog = nil
+		l.dropped = 0
 		l.mu.Unlock()
 		if missing == 0 {
 			written, _ := l.to.Write(backlog)

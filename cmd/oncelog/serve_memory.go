@@ -42,7 +42,9 @@ func (o *memoryOptions) complete(flags *pflag.FlagSet, c *node.Config) error {
 			return usage("%s %d: must be 1 to %d", placeOf(flags, size.flag), size.mib, size.limit)
 		}
 	}
-	c.CacheBytes, c.FilterBytes, c.MemTableBytes = o.cache<<20, o.filter<<20, o.memTable<<20
+	c.CacheBytes = o.cache << 20
+	c.FilterBytes = o.filter << 20
+	c.MemTableBytes = o.memTable << 20
 	c.RowCacheBytes = o.rowCache << 20
 	c.CatchUpBytes = o.catchUp << 20
 	return nil

@@ -58,7 +58,8 @@ and prefixes such as 'order*'.`,
 			if s.Expires, err = parseTime("expires", expires, true); err != nil {
 				return err
 			}
-			s.Name, s.Topics = args[0], topics
+			s.Name = args[0]
+			s.Topics = topics
 			for _, right := range can {
 				s.Can = append(s.Can, access.Right(right))
 			}

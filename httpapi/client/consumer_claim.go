@@ -165,7 +165,8 @@ func (c *Claim) result() (a *oncelog.Ack, pause time.Duration) {
 		}
 	}
 	if len(stopped) == 0 && c.othersDone && !c.hasMore {
-		a.Events, a.Through = nil, c.through
+		a.Events = nil
+		a.Through = c.through
 	}
 	return a, pause
 }
@@ -216,7 +217,9 @@ func (c *Claim) renew() {
 // renewals for a reason that stays. It makes isHeld check again.
 func (c *Claim) hold(at time.Time, lease time.Duration, rejected bool) {
 	c.mu.Lock()
-	c.held, c.lease, c.rejected = at, lease, rejected
+	c.held = at
+	c.lease = lease
+	c.rejected = rejected
 	c.mu.Unlock()
 	select {
 	case c.renewed <- struct{}{}:

@@ -166,7 +166,8 @@ func (w *worker) ask(ctx context.Context, wait time.Duration) (oncelog.Claimed, 
 	w.sent = time.Now()
 	r := oncelog.ClaimRequest{Member: w.name, Limit: w.limit, Wait: wait, Ack: w.ack}
 	if w.letters != nil {
-		r.Dead, r.After = true, w.letters.after
+		r.Dead = true
+		r.After = w.letters.after
 	}
 	body, err := wire.AppendClaimRequest(nil, &r)
 	if err != nil {

@@ -95,7 +95,7 @@ type result struct {
 // call sends a valid event or hold, whose JSON has about size bytes. It only calls encode once there is
 // room for that. ctx must have a deadline.
 func (j *joiner) call(ctx context.Context, key oncelog.Key, size int, encode func() ([]byte, error)) result {
-	if j.room.Acquire(ctx, int64(size)) != nil {
+	if err := j.room.Acquire(ctx, int64(size)); err != nil {
 		return result{err: &noAnswerError{ended(ctx), oncelog.ErrNotApplied}}
 	}
 	defer j.room.Release(int64(size))

@@ -136,7 +136,8 @@ func (r *eventReader) read(
 		stream := c.lines.Get().(*lines)
 		defer c.lines.Put(stream)
 		stream.reset(res.Body)
-		r.progress, r.retryAfter = false, 0
+		r.progress = false
+		r.retryAfter = 0
 		begun := time.Now()
 		err = take(ctx, res, stream)
 		if r.progress {
@@ -272,7 +273,8 @@ func (r *eventReader) takeMessages(ctx context.Context, res *http.Response, stre
 			}
 		case m.id > 0 || m.event == "live": // an empty log is live at 0
 			// The node has sent all matching events up to this id.
-			r.query.After, r.progress = m.id, true
+			r.query.After = m.id
+			r.progress = true
 		}
 	}
 	return nil

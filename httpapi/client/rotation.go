@@ -82,7 +82,8 @@ func (r *rotation) published(t *target, now time.Time, asLeader bool) {
 	defer r.mu.Unlock()
 	switch {
 	case asLeader && !now.Before(t.ordinaryUntil):
-		r.leader, r.leadsUntil = t, now.Add(leaderTime)
+		r.leader = t
+		r.leadsUntil = now.Add(leaderTime)
 	case !asLeader && r.leader == t:
 		r.leader = nil
 		r.turn = (slices.Index(r.nodes, t) + 1) % len(r.nodes)

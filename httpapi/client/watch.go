@@ -66,7 +66,8 @@ func (w *watcher) open(ctx context.Context, waitsSince time.Time) (past oncelog.
 	if err != nil {
 		return past, err
 	}
-	w.body, w.lines = res.Body, new(lines)
+	w.body = res.Body
+	w.lines = new(lines)
 	w.lines.reset(res.Body)
 	if past, err = readState(ctx, w.lines, "history", wire.DecodeHistory); err != nil {
 		w.close()
@@ -90,7 +91,8 @@ func (w *watcher) next(ctx context.Context) (f oncelog.Frame, err error) {
 			return err
 		}
 		f.Changes = append(w.missed, f.Changes...)
-		w.last, w.missed = f, nil
+		w.last = f
+		w.missed = nil
 		return nil
 	})
 	return f, err

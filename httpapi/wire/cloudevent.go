@@ -230,7 +230,8 @@ func (c *cloudEvent) normalize() {
 		*kind = []byte(`"application/json"`)
 	case c.data == nil && isString(c.base64) && isString(*kind):
 		if data := plainData(unquoted(c.base64), unquoted(*kind)); data != nil {
-			c.data, c.base64 = data, nil
+			c.data = data
+			c.base64 = nil
 		}
 	}
 }
@@ -347,7 +348,8 @@ func (d *Decoder) identify(e *oncelog.Event, c *cloudEvent) error {
 	if texts[cloudTime] != "" {
 		_ = e.Timestamp.UnmarshalText([]byte(texts[cloudTime])) // attributeFault has checked it
 	}
-	e.Topic, e.Source = texts[cloudType], texts[cloudSource]
+	e.Topic = texts[cloudType]
+	e.Source = texts[cloudSource]
 	e.EventID = cloudEventID(texts[cloudSource], texts[cloudID])
 	err := e.Validate()
 	var invalid *oncelog.ValidationError

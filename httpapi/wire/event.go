@@ -96,7 +96,8 @@ func (d *Decoder) field(e *oncelog.Event, f *fieldSet, name []byte) error {
 
 // rejectCloudEvent ends decoding with the single error that helps a publisher of CloudEvents.
 func (d *Decoder) rejectCloudEvent() error {
-	d.errors, d.member = errorList{}, "specversion"
+	d.errors = errorList{}
+	d.member = "specversion"
 	if d.element == noElement {
 		d.addError(d.member, "is of a CloudEvent, which POST /publish takes as application/cloudevents+json")
 	} else {

@@ -47,7 +47,8 @@ func newMeterDocument(m *oncelog.MeterStatus) meterDocument {
 		m.Skipped, m.Removed, m.Erased, nil, m.Failure,
 	}
 	if m.IsBalance() {
-		doc.After, doc.Statements = &m.CountsAfter, &m.Statements
+		doc.After = &m.CountsAfter
+		doc.Statements = &m.Statements
 	}
 	return doc
 }
@@ -62,7 +63,8 @@ func (d *meterDocument) status() oncelog.MeterStatus {
 	m.Skipped = append(m.Skipped, d.Skipped...)
 	switch {
 	case d.After != nil:
-		m.CountsAfter, m.After = *d.After, nil
+		m.CountsAfter = *d.After
+		m.After = nil
 	case m.IsBalance(): // from version 0.5.0, where each balance counts from its creation
 		m.CountsAfter = d.Earlier
 	}

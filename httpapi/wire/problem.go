@@ -279,13 +279,18 @@ func (p *Problem) members() problemMembers {
 		m.Retryable = &p.Retryable
 	}
 	if p.Code == CodeCursorAhead {
-		m.LastID, m.Log = &p.LastID, p.Log
+		m.LastID = &p.LastID
+		m.Log = p.Log
 	}
 	if p.Trimmed != nil {
 		m.From, m.First = p.Trimmed.From, p.Trimmed.First
 	}
 	if over := p.OverLimit; over != nil {
-		m.Topic, m.EventID, m.Meter, m.Resets, m.Hold = over.Topic, over.EventID, over.Meter, over.Resets, over.Hold
+		m.Topic = over.Topic
+		m.EventID = over.EventID
+		m.Meter = over.Meter
+		m.Resets = over.Resets
+		m.Hold = over.Hold
 		m.Removed = over.MeterRemoved
 		if !over.Totals.IsZero() {
 			m.Totals = appendMeterTotals(nil, over.Totals)
@@ -298,10 +303,14 @@ func (p *Problem) members() problemMembers {
 		}
 	}
 	if p.Stored != nil {
-		m.Topic, m.EventID, m.ID = p.Stored.Topic, p.Stored.EventID, p.Stored.ID
+		m.Topic = p.Stored.Topic
+		m.EventID = p.Stored.EventID
+		m.ID = p.Stored.ID
 	}
 	if p.Held != nil {
-		m.Topic, m.EventID, m.ExpiresIn = p.Held.Topic, p.Held.EventID, p.Held.ExpiresIn
+		m.Topic = p.Held.Topic
+		m.EventID = p.Held.EventID
+		m.ExpiresIn = p.Held.ExpiresIn
 	}
 	return m
 }

@@ -53,7 +53,10 @@ type scanner struct {
 // reset makes the scanner read text. Decoded strings and values are never longer than the text, so
 // out does not grow while reading it.
 func (s *scanner) reset(text []byte) {
-	s.text, s.pos, s.depth, s.copying = text, 0, 0, false
+	s.text = text
+	s.pos = 0
+	s.depth = 0
+	s.copying = false
 	s.names = s.names[:0]
 	if cap(s.out)-len(s.out) < len(text) {
 		s.out = make([]byte, 0, max(len(text), arenaBytes))

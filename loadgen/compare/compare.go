@@ -146,8 +146,12 @@ func (g runner) many(ctx context.Context) (workloadResult, error) {
 
 func (g runner) config(events int64, concurrency, batch int) loadgen.Config {
 	cfg := loadgen.DefaultConfig()
-	cfg.Workload.Events, cfg.Workload.Duplicates, cfg.Workload.Seed = events, g.duplicates, g.seed
-	cfg.Concurrency, cfg.Batch, cfg.Verify = concurrency, batch, true
+	cfg.Workload.Events = events
+	cfg.Workload.Duplicates = g.duplicates
+	cfg.Workload.Seed = g.seed
+	cfg.Concurrency = concurrency
+	cfg.Batch = batch
+	cfg.Verify = true
 	return cfg
 }
 

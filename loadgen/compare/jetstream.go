@@ -149,7 +149,8 @@ func (j *jetStream) Stats(ctx context.Context, _ oncelog.Consistency) (s oncelog
 	}
 	s.Unique = j.stream.CachedInfo().State.Msgs
 	s.Duplicates = j.duplicates.Load()
-	s.Received, s.Retained = s.Unique+s.Duplicates, s.Unique
+	s.Received = s.Unique + s.Duplicates
+	s.Retained = s.Unique
 	return s, nil
 }
 

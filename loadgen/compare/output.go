@@ -82,7 +82,8 @@ func ratioOf(ours, theirs []round, measure func(round) float64) ratio {
 			if q.High == 0 {
 				q.Low = one
 			}
-			q.Low, q.High = min(q.Low, one), max(q.High, one)
+			q.Low = min(q.Low, one)
+			q.High = max(q.High, one)
 		}
 	}
 	return q

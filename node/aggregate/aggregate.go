@@ -71,7 +71,8 @@ func (r *Runner) Run(
 	if err != nil {
 		return err
 	}
-	totals.Removed, totals.Erased = scan.Removed, scan.Erased()
+	totals.Removed = scan.Removed
+	totals.Erased = scan.Erased()
 	switch lacks, err := scan.MayLackRemoved(); {
 	case err != nil:
 		return err

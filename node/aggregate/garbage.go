@@ -21,7 +21,10 @@ const (
 // the results. That's cheap, because they contain few pointers.
 func (m *memory) limitGarbage() {
 	held := m.held.Load()
-	if held < largeBytes || !m.collecting.TryLock() {
+	if held < largeBytes {
+		return
+	}
+	if !m.collecting.TryLock() {
 		return
 	}
 	defer m.collecting.Unlock()

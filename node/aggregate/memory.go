@@ -74,7 +74,7 @@ func (s *share) grow(ctx context.Context, bytes int) error {
 		}
 		ctx, cancel := context.WithTimeoutCause(ctx, m.patience, errNoMemory)
 		defer cancel()
-		if m.free.Acquire(ctx, more) != nil {
+		if err := m.free.Acquire(ctx, more); err != nil {
 			return context.Cause(ctx)
 		}
 	}

@@ -70,7 +70,10 @@ func (r *Runner) RunMeter(
 	if err := result.CheckRows(); err != nil {
 		return err
 	}
-	totals.Through, totals.Skipped, totals.Removed, totals.Erased = last, status.Skipped, status.Removed, status.Erased
+	totals.Through = last
+	totals.Skipped = status.Skipped
+	totals.Removed = status.Removed
+	totals.Erased = status.Erased
 	return use(totals, limitingGarbage(r.memory, result.Rows()))
 }
 

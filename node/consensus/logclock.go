@@ -59,7 +59,9 @@ func (c *logClock) begin(term uint64, known time.Duration) (end func()) {
 func (c *logClock) enter(term uint64, known time.Duration, now time.Time) {
 	// The time since this node last led must not count. Other leaders have counted their part of it.
 	if term != c.term {
-		c.term, c.counted, c.at = term, known, now
+		c.term = term
+		c.counted = known
+		c.at = now
 	}
 	c.count(now)
 }

@@ -136,7 +136,7 @@ func (g *Group) isBestCandidate(ctx context.Context, lost lostLeader) bool {
 		}
 		asking.Go(func() {
 			var r lossReport
-			if g.config.Client.PostJSON(ctx, id, rpc.MethodLostLeader, lost, &r) == nil {
+			if err := g.config.Client.PostJSON(ctx, id, rpc.MethodLostLeader, lost, &r); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				reports[id] = r

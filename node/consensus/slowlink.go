@@ -72,7 +72,8 @@ func (c *slowLinkConn) SetReadDeadline(deadline time.Time) error {
 // SetWriteDeadline implements [net.Conn]. Raft calls it for the requests of a pipeline.
 func (c *slowLinkConn) SetWriteDeadline(deadline time.Time) error {
 	if !c.deadline.IsZero() { // the first call, which comes before any response
-		c.deadline, c.written = time.Time{}, 0
+		c.deadline = time.Time{}
+		c.written = 0
 	}
 	return c.Conn.SetWriteDeadline(c.extend(deadline))
 }

@@ -142,7 +142,7 @@ func (t *raftTransport) handleSnapshot(
 		t.reject(rpc, &raft.InstallSnapshotResponse{Term: term}, err)
 		return
 	}
-	if t.group.Writes.Wait() != nil {
+	if err := t.group.Writes.Wait(); err != nil {
 		return // a write has failed, so the node is stopping
 	}
 	// A response that Raft never sees must not acknowledge a leader that Raft doesn't follow.
@@ -167,7 +167,7 @@ func (t *raftTransport) handleEntries(
 		t.reject(rpc, &raft.AppendEntriesResponse{Term: term}, err)
 		return
 	}
-	if t.group.Writes.Wait() != nil {
+	if err := t.group.Writes.Wait(); err != nil {
 		return // a write has failed, so the node is stopping
 	}
 	// A deposed leader's entries may differ from committed ones, and Raft rejects them. Any other

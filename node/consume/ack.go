@@ -134,7 +134,8 @@ func (k *Keeper) progressOfLanes(
 			p.ack.Release = true // the consumer now selects other events than the worker received
 		}
 		// Seen lets the state machine reject the step if the lane has moved in the meantime.
-		step.Lane, step.Seen = uint8(lane), c.Lanes[lane].Done
+		step.Lane = uint8(lane)
+		step.Seen = c.Lanes[lane].Done
 		if step.Done > step.Seen || step.Failed > 0 {
 			p.ack.Steps = append(p.ack.Steps, step)
 		}
@@ -246,7 +247,8 @@ func stepOf(a *oncelog.Ack, ids []uint64, sure uint64) (s consumer.Step, open, f
 func failedStep(f *oncelog.Failure) consumer.Step {
 	s := consumer.Step{Failed: f.ID, Reason: f.Reason, GiveUp: f.GiveUp}
 	if f.Retry != nil {
-		s.HasPause, s.Pause = true, uint64(*f.Retry/time.Millisecond)
+		s.HasPause = true
+		s.Pause = uint64(*f.Retry / time.Millisecond)
 	}
 	return s
 }

@@ -403,7 +403,9 @@ func (k *Keeper) granted(ctx context.Context, name string, number uint64, o *off
 			begun[e.Lane] = true
 			e.Attempt = int(lane.Fails) + 1
 		}
-		e.Claim, e.Log, e.Last = number, got.Log, got.Last
+		e.Claim = number
+		e.Log = got.Log
+		e.Last = got.Last
 		got.Events = append(got.Events, e)
 	}
 	return got, nil

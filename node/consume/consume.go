@@ -107,7 +107,8 @@ func (k *Keeper) changed(names []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	state := k.FSM.Consumers()
-	k.tick, k.seen = state.Tick, time.Now()
+	k.tick = state.Tick
+	k.seen = time.Now()
 	if names == nil {
 		names = slices.Collect(maps.Keys(k.lines))
 	}

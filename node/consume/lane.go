@@ -92,7 +92,7 @@ func enter(d *jsontext.Decoder, part string) bool {
 		if name == part {
 			return true
 		}
-		if d.SkipValue() != nil {
+		if err := d.SkipValue(); err != nil {
 			return false
 		}
 	}

@@ -150,7 +150,11 @@ func (k *Keeper) extend(w, next *window, c *consumer.Consumer) {
 	case isSame && next.from < w.from && len(w.events) > 0:
 		return
 	default:
-		w.read, w.events, w.from, w.to, w.bytes = next.read, next.events, next.from, next.to, next.bytes
+		w.read = next.read
+		w.events = next.events
+		w.from = next.from
+		w.to = next.to
+		w.bytes = next.bytes
 	}
 	w.shrink(done)
 }

@@ -157,7 +157,7 @@ func Release(lock *os.File) error {
 // Announce records the addresses that this node listens on, for [Announced].
 func (d *Dir) Announce(addrs ...string) {
 	// Only the doctor command reads them, so the node keeps running if the disk is full.
-	if d.lock.Truncate(0) == nil {
+	if err := d.lock.Truncate(0); err == nil {
 		_, _ = d.lock.WriteAt([]byte(strings.Join(addrs, "\n")), 0)
 	}
 }

@@ -196,7 +196,8 @@ func (c *Cluster) View(asked time.Time, answers map[uuid.UUID]Answer) oncelog.Cl
 	q := countQuorum(servers, "", func(s raft.Server) bool {
 		return slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return m.ID == string(s.ID) && m.Level })
 	})
-	view.Voters, view.FailureTolerance = q.voters, q.tolerance()
+	view.Voters = q.voters
+	view.FailureTolerance = q.tolerance()
 	for _, a := range answers {
 		// The last response of a node that is down would keep its warning alive.
 		if a.At.Equal(asked) {
@@ -228,8 +229,13 @@ func (c *Cluster) addProgress(members []oncelog.Member, asked time.Time, answers
 		a := answers[id]
 		// A node that is down keeps its last figures, and SeenAt shows their age.
 		m.Vitals = a.Vitals
-		m.SeenAt, m.AppliedIndex, m.DiskFree, m.DiskLow = a.At, a.Applied, a.DiskFree, a.DiskLow
-		m.Clock, m.CertificateExpires, m.Secrets = a.Clock, a.CertificateExpires, a.Secrets
+		m.SeenAt = a.At
+		m.AppliedIndex = a.Applied
+		m.DiskFree = a.DiskFree
+		m.DiskLow = a.DiskLow
+		m.Clock = a.Clock
+		m.CertificateExpires = a.CertificateExpires
+		m.Secrets = a.Secrets
 		m.Lag = commit - min(commit, a.Applied)
 		if f, ok := c.farewells[id]; ok {
 			farewells[id] = f
@@ -296,7 +302,9 @@ func (c *Cluster) viewMembers(servers []raft.Server, leader uuid.UUID) []oncelog
 			byID[g.ID] = m
 		}
 		m.Name, m.Version = g.Name, g.Version
-		m.HTTPAddr, m.RaftAddr, m.GossipAddr = g.HTTPAddr, g.RaftAddr, g.GossipAddr
+		m.HTTPAddr = g.HTTPAddr
+		m.RaftAddr = g.RaftAddr
+		m.GossipAddr = g.GossipAddr
 		m.Status = g.Status
 	}
 	members := make([]oncelog.Member, 0, len(byID))

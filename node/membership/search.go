@@ -95,7 +95,7 @@ func (g *Guard) look(ctx context.Context, own lineage.Report) {
 	for _, addr := range addrs {
 		asking.Go(func() {
 			var other lineage.Report
-			if callAt(ctx, g.Dialer, addr, uuid.Nil, rpc.MethodMeet, own, &other) != nil {
+			if err := callAt(ctx, g.Dialer, addr, uuid.Nil, rpc.MethodMeet, own, &other); err != nil {
 				other = lineage.Report{}
 				// The dial times out before meetTimeout, even if a node is there and only too busy.
 				// If a starting log overlooked that node, both logs could accept events.

@@ -240,7 +240,9 @@ func (m *Monitor) publish(
 ) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.frame, m.began, m.answers = f, began, answers
+	m.frame = f
+	m.began = began
+	m.answers = answers
 	m.history.add(f.Sample, changes)
 	close(m.made)
 	m.made = make(chan struct{})
@@ -451,7 +453,8 @@ func (a *agreement) compare(answers []membership.Status) (differ bool) {
 			return true
 		}
 	}
-	a.agreed, a.events = index, 0
+	a.agreed = index
+	a.events = 0
 	for _, s := range answers {
 		d, _ := digestAt(s, index)
 		a.events = max(a.events, d.Events)
@@ -571,7 +574,8 @@ func (s *sampler) sample(
 			addNew(counts, before.Publishing.Latencies, a.Publishing.Latencies)
 		}
 	}
-	next.P50, next.P99 = quantile(counts, 0.5), quantile(counts, 0.99)
+	next.P50 = quantile(counts, 0.5)
+	next.P99 = quantile(counts, 0.99)
 	// All nodes count the same events. The leader's numbers are the most recent.
 	leader := leaderID(cluster)
 	if before, ok := s.before[leader]; ok && before.At.Unix() < at.Unix() {

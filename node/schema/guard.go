@@ -81,7 +81,11 @@ func (m *meter) install(s *jsonschema.Schema, tracks bool) {
 	if s.Format != nil && s.Format.Name == "regex" {
 		g.format = &jsonschema.Format{Name: s.Format.Name, Validate: m.checkRegex}
 	}
-	s.Bool, s.Types, s.Const, s.Enum, s.UniqueItems = nil, nil, nil, nil, false
+	s.Bool = nil
+	s.Types = nil
+	s.Const = nil
+	s.Enum = nil
+	s.UniqueItems = false
 	s.Format = &jsonschema.Format{Name: "guard", Validate: g.check}
 }
 

@@ -32,7 +32,8 @@ func (p *pattern) String() string { return p.text }
 // MatchString implements [jsonschema.Regexp].
 func (p *pattern) MatchString(s string) bool {
 	anchored := p.program.StartCond()&syntax.EmptyBeginText != 0
-	p.pending, p.next = p.pending[:0], p.next[:0]
+	p.pending = p.pending[:0]
+	p.next = p.next[:0]
 	for before := endOfText; ; {
 		c, size := utf8.DecodeRuneInString(s)
 		if size == 0 {

@@ -49,7 +49,8 @@ type reviewer struct {
 func (r *reviewer) warn(path []string, detail string) {
 	w := oncelog.Warning{Code: oncelog.WarnDoubtful, Detail: detail}
 	if len(path) > 0 {
-		w.Parameter, w.Value = "schema", pointer(path)
+		w.Parameter = "schema"
+		w.Value = pointer(path)
 	}
 	r.found = append(r.found, w)
 }

@@ -330,7 +330,8 @@ func (c *Change) Seek(s *Seek) (uint64, error) {
 	for i := range own.Lanes {
 		own.Lanes[i] = Lane{Done: s.After}
 	}
-	own.Claims, own.Whole = nil, s.Whole
+	own.Claims = nil
+	own.Whole = s.Whole
 	c.forget(own, func(*Failing) bool { return true })
 	return 0, nil
 }
@@ -453,7 +454,8 @@ func (c *Change) Ack(a *Ack) (uint64, error) {
 	for _, s := range a.Steps {
 		lane := &own.Lanes[s.Lane]
 		if s.Done > lane.Done {
-			lane.Done, lane.Fails = s.Done, 0
+			lane.Done = s.Done
+			lane.Fails = 0
 		}
 		if s.Failed > 0 {
 			lane.Claim = 0
@@ -467,7 +469,8 @@ func (c *Change) Ack(a *Ack) (uint64, error) {
 			continue
 		}
 		if a.All && lane.Done < claim.Through {
-			lane.Done, lane.Fails = claim.Through, 0
+			lane.Done = claim.Through
+			lane.Fails = 0
 		}
 		if lane.Done >= claim.Through {
 			lane.Claim = 0

@@ -192,7 +192,8 @@ func (c *Change) failLane(own *Consumer, number int, s Step) {
 	case !own.IsBlocked() && (s.GiveUp || lane.Fails >= uint64(own.Settings.MaxAttempts)):
 		c.bury(own, s.Failed, lane.Fails, s.Reason)
 	case own.setsAside() && lane.Fails >= asideAfter && own.Aside() < MaxAside:
-		f.Aside, f.Wait = true, c.Tick+pause
+		f.Aside = true
+		f.Wait = c.Tick + pause
 		c.track(own, f, s.Reason)
 	default: // includes events that should become dead letters while there's no room for more
 		lane.Wait = c.Tick + pause

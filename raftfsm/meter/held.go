@@ -44,7 +44,8 @@ func (h *heldSums) get(row []byte) query.Amount {
 
 func (h *heldSums) set(row []byte, sum query.Amount) {
 	if h.short == nil {
-		h.short, h.long = make(map[rowID]shortSum), make(map[rowID]query.Amount)
+		h.short = make(map[rowID]shortSum)
+		h.long = make(map[rowID]query.Amount)
 	}
 	var buffer [48]byte
 	var short shortSum

@@ -38,7 +38,8 @@ func (p *Progress) Advance(id uint64, month Month) {
 	if month > p.Month && p.Month != 0 {
 		p.ends += string(binary.AppendUvarint(binary.AppendUvarint(nil, uint64(p.Month)), p.Last))
 	}
-	p.Last, p.Month = id, max(p.Month, month)
+	p.Last = id
+	p.Month = max(p.Month, month)
 }
 
 // LastBefore returns what Last was when a month began.

@@ -52,7 +52,9 @@ func (r *Replay) addGrant(e *query.Event, processedAt time.Time) bool {
 	if err != nil || !bytes.Equal(r.reading.Group, r.group) {
 		return false
 	}
-	r.line.Kind, r.line.Starts, r.line.Expires = oncelog.GrantLine, g.Starts, g.Expires
+	r.line.Kind = oncelog.GrantLine
+	r.line.Starts = g.Starts
+	r.line.Expires = g.Expires
 	err = r.Account.AddGrant(e.ID, g, processedAt)
 	return err == nil
 }
@@ -82,7 +84,8 @@ func (r *Replay) Line() oncelog.HistoryLine {
 	}
 	line := r.line
 	line.Amount = r.reading.Amount.String()
-	line.PaidByCredit, line.PaidByAllowances = paid.Credit.String(), paid.Allowances.String()
+	line.PaidByCredit = paid.Credit.String()
+	line.PaidByAllowances = paid.Allowances.String()
 	line.Credit = r.Account.Credit.String()
 	line.Balance = r.Account.Room(zero, line.Timestamp).String()
 	return line

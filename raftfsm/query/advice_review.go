@@ -167,7 +167,9 @@ func (r *review) checkTopic(parameter, value, name string, isPattern bool) {
 func (r *review) takeSample(ctx context.Context, q *oncelog.Query, subjects []subject) {
 	r.around = oncelog.Query{Topics: q.Topics, Allowed: r.limited(q.Allowed), Order: oncelog.ByIDDescending}
 	selected := r.around
-	selected.Before, selected.Since, selected.Until = q.Before, q.Since, q.Until
+	selected.Before = q.Before
+	selected.Since = q.Since
+	selected.Until = q.Until
 	r.sample = readSample(ctx, r.log, selected, smallSample)
 	if len(r.sample) == 0 {
 		// Other events of the topics still show which fields there are.
@@ -179,7 +181,8 @@ func (r *review) takeSample(ctx context.Context, q *oncelog.Query, subjects []su
 		r.sample = readSample(ctx, r.log, selected, largeSample)
 	}
 	if n := len(r.sample); n > 0 {
-		r.around.After, r.around.Before = max(r.sample[n-1].ID, searchReach)-searchReach, r.sample[0].ID+searchReach
+		r.around.After = max(r.sample[n-1].ID, searchReach) - searchReach
+		r.around.Before = r.sample[0].ID + searchReach
 	}
 }
 
@@ -187,7 +190,9 @@ func (r *review) takeSample(ctx context.Context, q *oncelog.Query, subjects []su
 // adds that event to the sample. A search that runs out of time proves nothing, so it counts as a find.
 func (r *review) finds(ctx context.Context, q oncelog.Query) bool {
 	search := r.around
-	search.Where, search.Search, search.Source = q.Where, q.Search, q.Source
+	search.Where = q.Where
+	search.Search = q.Search
+	search.Source = q.Source
 	found := readSample(ctx, r.log, search, 1)
 	if r.sample.size() < 2*sampleBytes {
 		r.sample = append(r.sample, found...)

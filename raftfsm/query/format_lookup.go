@@ -78,7 +78,9 @@ func newLookup(fields *fieldSet) lookup {
 
 // load finds the values of an event. They are valid until the next call.
 func (l *lookup) load(e *Event) {
-	l.left, l.met, l.scratch = 0, 0, l.scratch[:0]
+	l.left = 0
+	l.met = 0
+	l.scratch = l.scratch[:0]
 	for slot := range l.values {
 		switch l.fields.list[slot].origin {
 		case inTopic:
@@ -164,7 +166,9 @@ func (l *lookup) meet(m *member, p []byte, from steps) {
 	if escaped {
 		name = l.unescape(name)
 	}
-	m.from, m.to, m.size = from, steps{}, end+1
+	m.from = from
+	m.to = steps{}
+	m.size = end + 1
 	if from.dotted.mayHave(name) {
 		m.to.dotted = from.dotted.across(name)
 	}

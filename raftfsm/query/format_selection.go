@@ -188,7 +188,8 @@ func (s *Selection) join(text string, at time.Time) error {
 	if !at.IsZero() {
 		s.only = new(s.longer.key(at.UnixNano()))
 		c, reach := clock{window: *stored}, w.length+fullDay // a clock is never set back by more than a day
-		s.First, s.Last = c.key(nanosOf(at.Add(-reach))), c.key(nanosOf(at.Add(reach)))
+		s.First = c.key(nanosOf(at.Add(-reach)))
+		s.Last = c.key(nanosOf(at.Add(reach)))
 	}
 	return nil
 }

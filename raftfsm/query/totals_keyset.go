@@ -132,5 +132,7 @@ func (s *keySet) reset() {
 	}
 	clear(s.pages)
 	clear(s.slots)
-	s.len, s.pages, s.pageBytes = 0, s.pages[:0], 0
+	s.len = 0
+	s.pages = s.pages[:0]
+	s.pageBytes = 0
 }

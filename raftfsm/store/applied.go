@@ -134,7 +134,8 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 	}
 	if value[0] >= meteredVersion && len(value) == meteredStateLen {
 		meters := value[appliedStateLen:]
-		a.lastMeter, a.meters = binary.BigEndian.Uint64(meters), binary.BigEndian.Uint64(meters[8:])
+		a.lastMeter = binary.BigEndian.Uint64(meters)
+		a.meters = binary.BigEndian.Uint64(meters[8:])
 	} else if value[0] >= meteredVersion || len(value) != appliedStateLen {
 		return a, fmt.Errorf("%w: applied state of %d bytes", oncelog.ErrCorrupt, len(value))
 	}

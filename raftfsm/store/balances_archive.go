@@ -32,12 +32,15 @@ func (b *openBalance) reset() {
 	allowances, spans := b.Allowances[:0], b.Spans[:0]
 	b.Account = meter.Account{}
 	b.Allowances, b.Spans = allowances, spans
-	b.fetched, b.fetchedSpans, b.closed = b.fetched[:0], b.fetchedSpans[:0], b.closed[:0]
+	b.fetched = b.fetched[:0]
+	b.fetchedSpans = b.fetchedSpans[:0]
+	b.closed = b.closed[:0]
 }
 
 // parse sets the balance from a row's value, and returns the part that every meter's rows have.
 func (b *openBalance) parse(value []byte) (rest []byte, err error) {
-	b.fetched, b.fetchedSpans = b.fetched[:0], b.fetchedSpans[:0]
+	b.fetched = b.fetched[:0]
+	b.fetchedSpans = b.fetchedSpans[:0]
 	if b.isAccount {
 		return b.ParseValue(value)
 	}

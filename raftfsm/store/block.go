@@ -84,13 +84,17 @@ func (b *block) decode(first uint64, value []byte) error {
 		return fmt.Errorf("block %d: %w: %d events in %d bytes", first, oncelog.ErrCorrupt, n, len(value))
 	}
 	split := blockHeader + 4*int(n)
-	b.first, b.processedAt = first, int64(binary.BigEndian.Uint64(value))
-	b.ends, b.records, b.written = value[blockHeader:split], value[split:], nil
+	b.first = first
+	b.processedAt = int64(binary.BigEndian.Uint64(value))
+	b.ends = value[blockHeader:split]
+	b.records = value[split:]
+	b.written = nil
 	if shrunk {
 		if len(b.records) < sha256.Size {
 			return fmt.Errorf("block %d: %w: hash cut off", first, oncelog.ErrCorrupt)
 		}
-		b.written, b.records = b.records[:sha256.Size], b.records[sha256.Size:]
+		b.written = b.records[:sha256.Size]
+		b.records = b.records[sha256.Size:]
 	}
 	return b.check()
 }
@@ -226,7 +230,9 @@ func (t *txn) closeBlock(processedAt int64) {
 	}
 	// The records point into log entries, which the reused buffer would keep in memory.
 	clear(b.records)
-	b.records, b.times, b.bytes = b.records[:0], b.times[:0], 0
+	b.records = b.records[:0]
+	b.times = b.times[:0]
+	b.bytes = 0
 }
 
 // recordHeader is the length of a record's fixed part. A record is one encoded event. The node that
@@ -363,6 +369,10 @@ func (r rawRecord) payload() []byte {
 // view sets e to the event in r, which has this id. It shares memory with the record.
 func (r rawRecord) view(id uint64, e *query.Event) {
 	topic, eventID, source := r.ends()
-	e.ID, e.Timestamp = id, r.timestamp()
-	e.Topic, e.EventID, e.Source, e.Payload = r[recordHeader:topic], r[topic:eventID], r[eventID:source], r[source:]
+	e.ID = id
+	e.Timestamp = r.timestamp()
+	e.Topic = r[recordHeader:topic]
+	e.EventID = r[topic:eventID]
+	e.Source = r[eventID:source]
+	e.Payload = r[source:]
 }

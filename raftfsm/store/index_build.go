@@ -117,7 +117,8 @@ func (b *indexBuilder) Add(e *query.Event) {
 func (*indexBuilder) Full() bool { return false }
 
 func (b *indexBuilder) addTime(at instant) {
-	b.Least, b.Greatest = min(b.Least, at), max(b.Greatest, at)
+	b.Least = min(b.Least, at)
+	b.Greatest = max(b.Greatest, at)
 }
 
 // build writes the file for the ids from first to last. It only reads the events that the range's previous
@@ -168,7 +169,9 @@ func (b *indexBuilder) load(file io.Reader, old *indexFile) error {
 			return err
 		}
 	}
-	b.table, b.Least, b.Greatest = table, old.Least, old.Greatest
+	b.table = table
+	b.Least = old.Least
+	b.Greatest = old.Greatest
 	return nil
 }
 

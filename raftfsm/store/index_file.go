@@ -106,7 +106,8 @@ func (t *indexTable) add(hash, offset, inBlock uint64) {
 
 // encode completes the header, and returns the content of the file.
 func (t *indexTable) encode(h *indexHeader) []byte {
-	h.Version, h.Size = indexVersion, uint32(indexEntriesAt)
+	h.Version = indexVersion
+	h.Size = uint32(indexEntriesAt)
 	for _, entries := range t {
 		h.Size += uint32(len(entries))
 	}

@@ -48,7 +48,8 @@ func (t *txn) measure(r rawRecord) {
 	r.view(0, &t.meters.event)
 	for _, m := range t.meters.all {
 		if m.ignoresNewEvents() {
-			m.takes, m.row = false, nil
+			m.takes = false
+			m.row = nil
 			continue
 		}
 		t.read(m, &t.meters.event)

@@ -133,7 +133,9 @@ func (c *ParallelScan) beginWithIndex(ctx context.Context, s *Store, q oncelog.Q
 // begin fixes the state that the scan sees. It returns the index that is worth reading, or nil.
 func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *indexWalk, err error) {
 	p, where := &c.plan, q.Where
-	q.Where, q.Search, q.Order = nil, nil, oncelog.ByID
+	q.Where = nil
+	q.Search = nil
+	q.Order = oncelog.ByID
 	rewrites := s.rewrites.Load() // before anything is read
 	// If a trim comes between the plan and the count, its events would be both scanned and reported as
 	// removed. So try again until both have seen the same horizon.
@@ -148,9 +150,11 @@ func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *indexWalk, err e
 	switch {
 	case p.scan == nil || p.byKey && len(p.scan.ahead) == 0:
 		// This empty range has no parts, so the workers end without touching a block.
-		p.lo, p.hi = 1, 0
+		p.lo = 1
+		p.hi = 0
 	case p.byKey:
-		p.lo, p.hi = p.scan.ahead[0], p.scan.ahead[len(p.scan.ahead)-1]
+		p.lo = p.scan.ahead[0]
+		p.hi = p.scan.ahead[len(p.scan.ahead)-1]
 	}
 	c.values = newIndexCursor(p, where)
 	return newIndexWalk(p, rewrites), nil
@@ -317,7 +321,8 @@ func (k *ScanWorker) nextStretch() bool {
 	}
 	lookups := k.values.lookups
 	k.stretch = *k.values.at(k.at)
-	k.stretch.first, k.stretch.last = k.at, min(k.stretch.last, k.end)
+	k.stretch.first = k.at
+	k.stretch.last = min(k.stretch.last, k.end)
 	// The lookups are converted to bytes, so that stepLookups of them use up a step.
 	k.cost += (k.values.lookups - lookups) * stepBytes / stepLookups
 	k.includeErased()

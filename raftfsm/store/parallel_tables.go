@@ -168,7 +168,9 @@ func (r *tableReader) closeTable() {
 	if r.reader != nil {
 		_ = r.reader.Close()
 	}
-	r.reader, r.it, r.last = nil, nil, 0
+	r.reader = nil
+	r.it = nil
+	r.last = 0
 }
 
 // bufferBytes is how much of a table is read with one system call.
@@ -191,7 +193,8 @@ func (f *bufferedFile) ReadAt(p []byte, at int64) (int, error) {
 	if consecutive && len(p) < bufferBytes/8 && !isBuffered() {
 		f.buffer = slices.Grow(f.buffer[:0], bufferBytes)[:bufferBytes]
 		n, _ := f.File.ReadAt(f.buffer, at) // if an error concerns p, the read below returns it
-		f.buffer, f.start = f.buffer[:n], at
+		f.buffer = f.buffer[:n]
+		f.start = at
 	}
 	if isBuffered() {
 		return copy(p, f.buffer[at-f.start:]), nil

@@ -50,7 +50,9 @@ func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (p plan, err error
 		p.event = new(query.Event)
 	}
 	s.stateMu.RLock()
-	p.lo, p.hi, p.horizon = s.horizon.first, s.applied.Unique, s.horizon
+	p.lo = s.horizon.first
+	p.hi = s.applied.Unique
+	p.horizon = s.horizon
 	// This uses the same lock as hi, so that events of a new topic aren't missed.
 	p.topics = s.selectTopics(q)
 	p.open = len(q.Topics) == 0 && (q.Allowed == nil || len(p.topics) > manyTopics)
@@ -292,7 +294,8 @@ func (a *allowedTopics) find(patterns oncelog.TopicPatterns, topics []topic) []u
 	known := a.byPatterns[key]
 	if known == nil {
 		if a.byPatterns == nil || len(a.byPatterns) >= keptPatterns || a.kept >= keptTopics {
-			a.byPatterns, a.kept = make(map[string]*patternTopics), 0
+			a.byPatterns = make(map[string]*patternTopics)
+			a.kept = 0
 		}
 		known = new(patternTopics)
 		a.byPatterns[key] = known

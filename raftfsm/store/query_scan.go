@@ -276,7 +276,9 @@ func (r *reader) over(kind byte) (it *pebble.Iterator, err error) {
 	if err := r.close(nil); err != nil {
 		return nil, err
 	}
-	r.kind, r.first, r.last = kind, 0, 0
+	r.kind = kind
+	r.first = 0
+	r.last = 0
 	r.it, err = r.gen.db.NewIter(keysOf(kind))
 	return r.it, err
 }
@@ -322,7 +324,8 @@ func (r *reader) iterated(id uint64) (b block, err error) {
 			return block{}, err
 		}
 		wasBeyond, isBeyond := r.first > id, b.first > id
-		r.first, r.last = b.first, b.last()
+		r.first = b.first
+		r.last = b.last()
 		if b.has(id) {
 			return b, nil
 		}

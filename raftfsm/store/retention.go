@@ -357,7 +357,8 @@ func (p *plan) rest() (q oncelog.Query, accepted *horizon) {
 		return q, nil // the removed events would have come last
 	}
 	// Before keeps out the events that were stored after the query had started.
-	q.After, q.Before = max(q.After, p.reached), p.hi+1
+	q.After = max(q.After, p.reached)
+	q.Before = p.hi + 1
 	return q, p.horizon
 }
 

@@ -78,7 +78,10 @@ func (o *openRows) reset() {
 		}
 	}
 	o.byID = o.byID[:0]
-	o.all, o.balances, o.deleted, o.reader = o.all[:0], o.balances[:0], nil, nil
+	o.all = o.all[:0]
+	o.balances = o.balances[:0]
+	o.deleted = nil
+	o.reader = nil
 }
 
 // open returns the row for a reading of a meter.

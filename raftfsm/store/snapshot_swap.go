@@ -150,7 +150,8 @@ func (s *Store) replace(next *generation, sum summary) {
 	s.gen, s.summary = next, sum
 	// These caches describe the old database. They would lead to wrong decisions about the new one.
 	s.recent.clear()
-	s.locality, s.metering = localityCache{}, metering{}
+	s.locality = localityCache{}
+	s.metering = metering{}
 	// The sender may have shrunk other blocks, so searches can't continue in its time index.
 	s.rewrites.Add(1)
 }

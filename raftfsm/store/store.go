@@ -160,7 +160,9 @@ func (s *Store) open() error {
 		return errors.Join(err, s.closeDB(gen.db))
 	}
 	s.index.Store(index)
-	s.gen, s.summary, s.durable = gen, sum, p.durable
+	s.gen = gen
+	s.summary = sum
+	s.durable = p.durable
 	s.startBackground()
 	return nil
 }

@@ -180,7 +180,8 @@ func (e *topicEntry) add(r rawRecord) {
 	}
 	e.events++
 	e.bytes += uint32(len(r))
-	e.least, e.greatest = min(e.least, at), max(e.greatest, at)
+	e.least = min(e.least, at)
+	e.greatest = max(e.greatest, at)
 }
 
 func (e *topicEntry) put(dst []byte) {
@@ -242,7 +243,9 @@ func (y *topicTally) reset() {
 	clear(y.freshIDs)
 	clear(y.fresh)
 	y.known, y.ids = nil, nil
-	y.fresh, y.touched, y.inBlock = y.fresh[:0], y.touched[:0], y.inBlock[:0]
+	y.fresh = y.fresh[:0]
+	y.touched = y.touched[:0]
+	y.inBlock = y.inBlock[:0]
 }
 
 // noTopic is not the id of any topic, so no dedup key with it is stored.

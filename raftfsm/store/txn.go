@@ -160,7 +160,10 @@ func (s *Store) Write(pos RaftPosition, steps []Step, metadata func() map[string
 func (t *txn) begin(s *Store, gen *generation) error {
 	t.store, t.gen = s, gen
 	t.batch = gen.db.NewBatch(pebble.WithMaxRetainedSizeBytes(4 << 20))
-	t.applied, t.others, t.erased, t.retried = s.applied, s.others, s.horizon.erased, s.retried
+	t.applied = s.applied
+	t.others = s.others
+	t.erased = s.horizon.erased
+	t.retried = s.retried
 	t.topics.known, t.topics.ids = s.topics, s.topicIDs
 	t.meters = &s.metering
 	if err := s.loadMetering(gen); err != nil {
@@ -200,7 +203,9 @@ func (t *txn) reset() {
 	// One huge transaction must not tie up its memory permanently.
 	if cap(old.events) <= keptEvents {
 		clear(old.events) // their records would keep the log's entries in memory
-		t.events, t.keys, t.slots = old.events[:0], old.keys[:0], old.slots[:0]
+		t.events = old.events[:0]
+		t.keys = old.keys[:0]
+		t.slots = old.slots[:0]
 	}
 }
 
@@ -408,7 +413,10 @@ func (t *txn) makeVisible() {
 	if t.purge > 0 {
 		s.queue.add(t.purge, s.applied.position.Index)
 	}
-	s.applied, s.others, s.lastMeta, s.retried = t.applied, t.others, t.meta, t.retried
+	s.applied = t.applied
+	s.others = t.others
+	s.lastMeta = t.meta
+	s.retried = t.retried
 	s.meters = t.meters.states()
 	t.meters.isLoaded = true
 	s.nextDeadline = t.meters.holds.NextDeadline()

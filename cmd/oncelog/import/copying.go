@@ -145,7 +145,9 @@ func (c *copying) flush(ctx context.Context) error {
 			c.count(&receipts[i])
 		}
 	}
-	c.batch, c.size, c.through = c.batch[:0], 0, c.last
+	c.batch = c.batch[:0]
+	c.size = 0
+	c.through = c.last
 	if time.Since(c.told) >= progressInterval {
 		c.told = time.Now()
 		_, _ = fmt.Fprintf(c.messages, "%d of %d rows, up to id %d\n", c.done(), c.rows, c.through)

@@ -64,7 +64,8 @@ type partWriter struct {
 
 // add adds the event of the next record, and publishes the part if it is full.
 func (w *partWriter) add(e oncelog.Event) error {
-	e.Topic, e.EventID = w.results[w.next].Topic, w.results[w.next].EventID
+	e.Topic = w.results[w.next].Topic
+	e.EventID = w.results[w.next].EventID
 	w.events = append(w.events, e)
 	w.size += cap(e.Payload) + len(e.Source)
 	w.next++

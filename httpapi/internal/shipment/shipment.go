@@ -201,7 +201,8 @@ func (s *Shipment) add(r Result) error {
 		return fmt.Errorf("records whose events have more than %d bytes: %w; send smaller batches",
 			MaxEventBytes, oncelog.ErrTooLarge)
 	case len(s.Results) == oncelog.MaxBatchEvents, s.size > oncelog.MaxBodyBytes:
-		s.inParts, s.events = true, nil
+		s.inParts = true
+		s.events = nil
 	}
 	var previous Result
 	if len(s.Results) > 0 {

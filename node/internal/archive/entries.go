@@ -168,7 +168,10 @@ func (d *download) fetch(ctx context.Context, from *watched, path string) error 
 	for attempt := 1; ; attempt++ {
 		d.data.Reset()
 		err := from.download(ctx, path, &d.data)
-		if err == nil || isDamage(err) || attempt == downloadAttempts || !sleep(ctx, time.Second) {
+		if err == nil || isDamage(err) || attempt == downloadAttempts {
+			return err
+		}
+		if !sleep(ctx, time.Second) {
 			return err
 		}
 	}

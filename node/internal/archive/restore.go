@@ -252,7 +252,8 @@ func (r *restore) apply(entry *raft.Log, want raftfsm.Digest) error {
 
 func (r *restore) flush() error {
 	responses := r.fsm.ApplyBatch(r.batch)
-	r.batch, r.batchSize = nil, 0
+	r.batch = nil
+	r.batchSize = 0
 	for _, response := range responses {
 		if err, ok := response.(error); ok {
 			return err

@@ -108,7 +108,7 @@ func loadState(c Config) *state {
 	s := &state{Config: c, known: Progress{Place: c.Place.String()}}
 	var saved Progress
 	text, _ := os.ReadFile(filepath.Join(c.Dir, progressFile))
-	if json.Unmarshal(text, &saved) == nil && saved.Place == s.known.Place {
+	if err := json.Unmarshal(text, &saved); err == nil && saved.Place == s.known.Place {
 		s.known = saved
 	}
 	s.known.Seen = saved.Seen // the restore may have reached the same place under another name
@@ -143,7 +143,8 @@ func (s *state) update(change func(*Progress)) {
 func (s *state) lead(p Progress) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.known, s.writes = p, true
+	s.known = p
+	s.writes = true
 }
 
 func (s *state) isWriting() bool {
@@ -293,7 +294,8 @@ func (s *state) report() Report {
 	if isLate && s.isUploading { // a large store may take hours
 		r.Warnings = append(r.Warnings, "new changes only count as copied once the full backup has been uploaded")
 	} else if isLate {
-		r.Failure, r.IsLasting = reason.Error(), true
+		r.Failure = reason.Error()
+		r.IsLasting = true
 	}
 	for _, f := range s.failures {
 		if f.err != nil {

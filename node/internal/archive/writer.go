@@ -104,7 +104,9 @@ func (w *writer) checkLastFile(ctx context.Context) error {
 	}
 	w.noteLoss("the file " + path)
 	w.upload.stop()
-	w.upload, w.last, w.end = nil, nil, nil
+	w.upload = nil
+	w.last = nil
+	w.end = nil
 	w.surveyed = time.Time{}
 	return nil
 }
@@ -127,7 +129,8 @@ func (w *writer) copyEntries(ctx context.Context) error {
 		if errors.Is(err, raft.ErrLogNotFound) {
 			w.Logger.Warn("the Raft log has dropped entries that weren't copied, so a full backup follows",
 				"after", w.end.index)
-			w.end, w.isAnchored = nil, false
+			w.end = nil
+			w.isAnchored = false
 			return nil
 		}
 		if err != nil {

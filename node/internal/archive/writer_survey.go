@@ -80,7 +80,9 @@ func (w *writer) describeLog(ctx context.Context, all catalog) (ownLog, error) {
 func (w *writer) enter(d *folder, known Progress) {
 	w.folder = newFolder(w.ClusterName, w.lineage, d.begun)
 	w.ownFulls = catalog{d}.fullTimes()
-	w.last, w.end, w.isAnchored = nil, nil, false
+	w.last = nil
+	w.end = nil
+	w.isAnchored = false
 	if known.Folder != d.name() {
 		known = Progress{Place: known.Place, Folder: d.name(), ClusterName: w.ClusterName, Seen: known.Seen}
 	}
@@ -95,7 +97,8 @@ func (w *writer) resume(last *file) {
 		w.state.update(func(p *Progress) { p.Needed, p.Copied, p.Position = 0, 0, 0 })
 		return
 	}
-	w.last, w.isAnchored = last, true
+	w.last = last
+	w.isAnchored = true
 	w.advance(last.end)
 }
 

@@ -12,7 +12,10 @@ func (c *Console) NewTable(header ...any) table.Writer {
 	style := table.StyleDefault
 	style.Options = table.OptionsNoBordersAndSeparators
 	style.Options.SeparateColumns = true
-	style.Box.PaddingLeft, style.Box.MiddleVertical, style.Box.PaddingRight, style.Box.UnfinishedRow = "", "  ", "", "…"
+	style.Box.PaddingLeft = ""
+	style.Box.MiddleVertical = "  "
+	style.Box.PaddingRight = ""
+	style.Box.UnfinishedRow = "…"
 	style.Format.Header = text.FormatDefault
 	t.SetStyle(style)
 	t.SetAllowedRowLength(c.Width)

@@ -42,7 +42,8 @@ func (b *Batch) add(other Batch) {
 func (b *Batch) takeFirst() Batch {
 	first := single(b.Events[0], b.Lines[0])
 	b.Events[0] = oncelog.Event{} // so that its memory can be freed
-	b.Events, b.Lines = b.Events[1:], b.Lines[1:]
+	b.Events = b.Events[1:]
+	b.Lines = b.Lines[1:]
 	return first
 }
 

@@ -74,7 +74,7 @@ func (e missingError) Error() string {
 		return fmt.Sprintf("%s is missing; did you mean /%s?", e.field, strings.Join(nested.path, "/"))
 	}
 	var members map[string]jsontext.Value
-	if json.Unmarshal(e.payload, &members) != nil || len(members) == 0 || len(e.field.path) > 1 {
+	if err := json.Unmarshal(e.payload, &members); err != nil || len(members) == 0 || len(e.field.path) > 1 {
 		return fmt.Sprintf("%s is missing", e.field)
 	}
 	return fmt.Sprintf("%s is missing; %s", e.field, e.field.suggest("field", slices.Sorted(maps.Keys(members))))

@@ -58,7 +58,10 @@ func newJSONReader(t *text, event func([]byte) (oncelog.Event, error)) *jsonRead
 
 // restart expects a new value at the beginning of the text.
 func (j *jsonReader) restart() {
-	j.text.next, j.base, j.array, j.broken = 0, j.text.offset, nil, nil
+	j.text.next = 0
+	j.base = j.text.offset
+	j.array = nil
+	j.broken = nil
 	j.values.Reset(j.text, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 }
 

@@ -38,7 +38,10 @@ func (e *quoteError) Error() string {
 // read returns the fields of the next row. They are valid until the next call. If a quoted field
 // has no end, read returns the fields up to that one with the error.
 func (r *rowReader) read() ([]string, error) {
-	r.fields, r.lines, r.hasLoneCR, r.hasBareQuote = r.fields[:0], 0, false, false
+	r.fields = r.fields[:0]
+	r.lines = 0
+	r.hasLoneCR = false
+	r.hasBareQuote = false
 	if err := r.nextLine(); err != nil {
 		return nil, err
 	}

@@ -281,7 +281,9 @@ func (e *exporter) events(ctx context.Context, end uint64) iter.Seq2[oncelog.Rec
 		return func(func(oncelog.Record, error) bool) {}
 	}
 	q := e.state.Selection.query()
-	q.Log, q.After, q.Before = e.state.Log, e.state.ID, end+1
+	q.Log = e.state.Log
+	q.After = e.state.ID
+	q.Before = end + 1
 	q.Whole = max(q.After+1, e.Whole) // with 0, a first run would start after a gap without an error
 	return e.log.Events(ctx, q, oncelog.Linearizable)
 }
@@ -336,7 +338,8 @@ func (e *exporter) commit(ctx context.Context, last uint64) error {
 	if err := e.dir.save(&next); err != nil {
 		return err
 	}
-	e.state, e.isNew = next, false
+	e.state = next
+	e.isNew = false
 	if d == nil {
 		return nil
 	}

@@ -340,7 +340,8 @@ func (r *Replay) flush(ctx context.Context) error {
 			r.result.Events++
 		}
 	}
-	r.batch, r.batchBytes = r.batch[:0], 0
+	r.batch = r.batch[:0]
+	r.batchBytes = 0
 	return nil
 }
 

@@ -54,7 +54,9 @@ func (e *exporter) resume(ctx context.Context) error {
 				"the number of events in the backup, " + keepApart,
 		}
 	}
-	e.state.Position, e.state.File, e.state.Earlier = Position{now.Log, last.ID}, newest, nil
+	e.state.Position = Position{now.Log, last.ID}
+	e.state.File = newest
+	e.state.Earlier = nil
 	return e.commit(ctx, last.ID)
 }
 

@@ -88,9 +88,13 @@ type checkpoints struct {
 
 // Follow makes the sink keep checkpoints for a consumer. Call [Sink.Checkpoint] before the first
 // claim, and then about once a second.
-func (s *Sink) Follow(c Consumer) { s.consumer, s.prepared = c, false }
+func (s *Sink) Follow(c Consumer) {
+	s.consumer = c
+	s.prepared = false
+}
 
-// checkNotMoved returns [ErrMoved] if the current transaction must not write events.
+// checkNotMoved returns [ErrMoved] if the current transaction must not write events. It clears
+// moved, so that each move is reported once.
 func (s *Sink) checkNotMoved() error {
 	if s.consumer == nil || s.server == s.checked && !s.moved {
 		return nil
@@ -228,7 +232,9 @@ func (s *Sink) rewind(ctx context.Context, c checkpoint, position uint64) (uint6
 	if c.lacksWitness {
 		s.witness = nil
 	}
-	s.checked, s.createdAt, s.moved = s.server, c.createdAt, s.moved || restarted
+	s.checked = s.server
+	s.createdAt = c.createdAt
+	s.moved = s.moved || restarted
 	return position, nil
 }
 
@@ -243,7 +249,10 @@ func (s *Sink) readCheckpoint(ctx context.Context) (c checkpoint, err error) {
 		if err != nil {
 			return err
 		}
-		c.current, c.timeline, c.createdAt, c.exists = row[0], row[1], row[3], row[2] != ""
+		c.current = row[0]
+		c.timeline = row[1]
+		c.createdAt = row[3]
+		c.exists = row[2] != ""
 		if c.exists {
 			c.position, err = strconv.ParseUint(row[2], 10, 64)
 		}

@@ -22,6 +22,7 @@ const maxSilence = 2 * time.Second
 // checkRemoved finds out whether the cluster continues without this node. Raft may never tell it,
 // because the leader sends nothing to a removed node, so the node relies on what the others report.
 // checkRemoved returns true if this node was removed. In that case, it has told the node to stop.
+// It also records on disk when the node first became a member.
 func (c *Cluster) checkRemoved(answers map[uuid.UUID]Status) (removed bool, err error) {
 	own, status := c.Dir.Identity(), answers[c.Group.Self]
 	// Until a node has been a member, its absence from a configuration only means that it's still new.
@@ -31,7 +32,7 @@ func (c *Cluster) checkRemoved(answers map[uuid.UUID]Status) (removed bool, err 
 		at := c.Group.Store.Applied().Index
 		return false, c.Dir.Update(func(s *datadir.Identity) { s.MemberAt = at })
 	}
-	removed, err = c.hasLeft(answers, c.Guard.strayMembers())
+	removed, err = c.leaveIfRemoved(answers, c.Guard.strayMembers())
 	if removed {
 		c.Logger.Warn("this node has left the cluster, and stops; " +
 			"it can join again only as a new node, with an empty data directory")
@@ -40,10 +41,10 @@ func (c *Cluster) checkRemoved(answers map[uuid.UUID]Status) (removed bool, err 
 	return removed, err
 }
 
-// hasLeft reports whether this node was removed, or whether the cluster was recovered without it,
-// and writes that to disk. strays contains what the members report that may belong to another log
-// now.
-func (c *Cluster) hasLeft(answers map[uuid.UUID]Status, strays []lineage.Report) (bool, error) {
+// leaveIfRemoved retires the data directory if this node was removed, or if the cluster was recovered
+// without it. It reports whether that is the case. strays contains the reports of members that may belong
+// to another log now.
+func (c *Cluster) leaveIfRemoved(answers map[uuid.UUID]Status, strays []lineage.Report) (bool, error) {
 	own := c.Dir.Identity()
 	if wasRemoved(own, c.Group.Store.Applied().Term, answers) {
 		return true, c.Dir.Leave(uuid.Nil)
@@ -150,7 +151,8 @@ func (c *Cluster) CheckMember(ctx context.Context, dir string) error {
 	for _, id := range c.others() {
 		members = append(members, answers[id].report())
 	}
-	if gone, err := c.hasLeft(answers, members); err != nil || !gone {
+	gone, err := c.leaveIfRemoved(answers, members)
+	if err != nil || !gone {
 		return err
 	}
 	c.tellSurvivors(ctx, strangers, answers)

@@ -160,6 +160,14 @@ func TestARetryWaitsForTheReplica(t *testing.T) {
 	require.Empty(t, server.Query(`TABLE balance`))
 }
 
+func TestAnIncompletePaymentIsRejected(t *testing.T) {
+	for _, payload := range []string{`{"amount":5}`, `{"account":"ada"}`, `{"account":"ada","amount":null}`} {
+		var payment client.Delivery
+		payment.Payload = []byte(payload)
+		require.ErrorContains(t, add(t.Context(), nil, payment), "needs an account and an amount", payload)
+	}
+}
+
 // work is what the copies have to do.
 type work struct {
 	t        *testing.T

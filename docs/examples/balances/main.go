@@ -16,6 +16,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -77,11 +78,14 @@ func run(ctx context.Context, database string, nodes []string) error {
 // add adds a payment to its account and records that it did, both or neither.
 func add(ctx context.Context, db *pgxpool.Pool, payment client.Delivery) error {
 	var p struct {
-		Account string
-		Amount  int64
+		Account *string
+		Amount  *int64
 	}
 	if err := json.Unmarshal(payment.Payload, &p); err != nil {
 		return oncelog.GiveUp(err)
+	}
+	if p.Account == nil || p.Amount == nil {
+		return oncelog.GiveUp(errors.New("a payment needs an account and an amount"))
 	}
 	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
 		// A copy that hangs in a transaction doesn't block the others for longer.

@@ -109,6 +109,14 @@ func size(request *raft.AppendEntriesRequest) (n int64) {
 // Consumer implements raft.AppendPipeline.
 func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
+// acknowledge passes a response to the transport, unless its request has failed.
+func (p *pipeline) acknowledge(f raft.AppendFuture) error {
+	if err := f.Error(); err != nil {
+		return err
+	}
+	return p.transport.acknowledged(p.follower, f.Request(), f.Response())
+}
+
 // receive passes on the responses, until the follower rejects a request or comes nearer.
 func (p *pipeline) receive() {
 	for {
@@ -116,12 +124,8 @@ func (p *pipeline) receive() {
 		case f := <-p.AppendPipeline.Consumer():
 			p.room.Release(size(f.Request()))
 			response := f.Response()
-			err := f.Error()
-			if err == nil {
-				err = p.transport.acknowledged(p.follower, f.Request(), response)
-			}
 			// Raft only looks at the response, not at the future's error.
-			if err != nil {
+			if err := p.acknowledge(f); err != nil {
 				response.Success = false
 			}
 			// Raft ends the pipeline after a response without success. That's why a follower

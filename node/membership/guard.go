@@ -47,7 +47,8 @@ type Guard struct {
 	// a fact that a crash would undo.
 	mu    sync.Mutex
 	state lineage.State
-	// saveErr is set if facts couldn't be written to disk, and stays set.
+	// saveErr is set if facts couldn't be written to disk. It stays set, so that a retry isn't
+	// confirmed either while the node stops.
 	saveErr error
 	// begun is set when the log first accepts events, and stays set.
 	begun bool

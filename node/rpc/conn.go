@@ -241,10 +241,11 @@ type clientConn struct {
 func (c *clientConn) call(ctx context.Context, m Method, body []byte) (Reply, error) {
 	reply := make(chan Reply, 1)
 	number, ok := c.begin(reply)
-	if ok {
-		ok = c.conn.send(frame{Head{Kind: KindCall, Number: number, Code: uint8(m), Millis: millis(ctx)}, body})
-	}
 	if !ok {
+		return Reply{}, fmt.Errorf("%w: %w", ErrNotSent, c.conn.reason())
+	}
+	sent := c.conn.send(frame{Head{Kind: KindCall, Number: number, Code: uint8(m), Millis: millis(ctx)}, body})
+	if !sent {
 		return Reply{}, fmt.Errorf("%w: %w", ErrNotSent, c.conn.reason())
 	}
 	select {

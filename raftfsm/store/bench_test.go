@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
@@ -10,9 +11,12 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
@@ -249,20 +253,42 @@ func BenchmarkMixed(b *testing.B) {
 	m.report(b)
 }
 
-// BenchmarkFilter reads the keys of a million events into the filter, like each Open does in the
-// background.
-func BenchmarkFilter(b *testing.B) {
-	const stored = 1_000_000
-	s := benchStore(b)
-	newGenerator().fill(b, s, 0, stored)
-	_, err := s.Flush()
-	require.NoError(b, err)
-	for b.Loop() {
-		if err := newKeyFilter(s.opts.FilterBytes).fill(b.Context(), s.gen.db); err != nil {
-			b.Fatal(err)
+// BenchmarkSlowReads measures new events with and without 1 ms added to each read of a table, including the
+// reads of compactions. Use -benchtime 3000x. ONCELOG_STORE can name the directory "store" of a large log.
+// It must be a copy, because no node can use it afterwards.
+func BenchmarkSlowReads(b *testing.B) {
+	var delay atomic.Int64
+	slow := errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileReadAt {
+			time.Sleep(time.Duration(delay.Load()))
 		}
+		return nil
+	})
+	s, err := Open(cmp.Or(os.Getenv("ONCELOG_STORE"), b.TempDir()), Options{FS: errorfs.Wrap(vfs.Default, slow)})
+	require.NoError(b, err)
+	defer func() { require.NoError(b, s.Close()) }()
+	// Keys are sorted by topic, so the keys of a new topic would need no reads.
+	topic := "usage"
+	if len(s.topics) > 0 {
+		topic = s.topics[0].name
 	}
-	b.ReportMetric(stored*float64(b.N)/b.Elapsed().Seconds(), "keys/s")
+	var records []byte
+	publishBatch := func() {
+		records = records[:0]
+		for i := range uint64(benchBatch) {
+			records = AppendRecord(records, event(topic, fmt.Sprint("slow", s.applied.Unique+i), `{"tokens":1}`))
+		}
+		benchApply(b, s, records)
+	}
+	for _, added := range []time.Duration{time.Millisecond, 0} {
+		delay.Store(int64(added))
+		b.Run(fmt.Sprint("added=", added), func(b *testing.B) {
+			for b.Loop() {
+				publishBatch()
+			}
+			b.ReportMetric(benchBatch*float64(b.N)/b.Elapsed().Seconds(), "events/s")
+		})
+	}
 }
 
 // residentBytes returns the process's resident memory, according to Linux.

@@ -44,6 +44,20 @@ func TestBlocksAreWrittenOnce(t *testing.T) {
 	require.Len(t, written, sublevels)
 }
 
+func TestSmallTablesOfBlocksAreNotStrandedInL0(t *testing.T) {
+	t.Parallel()
+	sizes := defaultKeySizes(64 << 10)
+	sizes.sublevels = stopSublevels // no compaction helps, as in a large store
+	s, err := Open(testDir, Options{FS: vfs.NewMem(), MemTableBytes: 1 << 20, sizes: sizes})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, s.Close()) }()
+	for i := range strandedTables + 1 {
+		publish(t, s, event("a", fmt.Sprint(i), `{}`))
+		require.NoError(t, s.gen.db.Flush())
+	}
+	testenv.Eventually(t, func() bool { return len(tablesOfBlocks(t, s, 0)) == 0 }, time.Minute, time.Millisecond)
+}
+
 // tablesOfBlocks returns the tables that contain blocks in one level, or in all levels if the level
 // is -1.
 func tablesOfBlocks(t *testing.T, s *Store, level int) map[uint64]bool {

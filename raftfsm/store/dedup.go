@@ -1,11 +1,8 @@
 package store
 
 import (
-	"errors"
 	"fmt"
 	"slices"
-
-	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
@@ -37,6 +34,8 @@ func (o *Outcome) IsRefused() bool { return o.Refusal.Reason != 0 }
 type slot struct {
 	key dedupKey
 	stored
+	// isDecided means that the lookup needn't search any more tables.
+	isDecided bool
 	// fresh means that this transaction stores or refuses the event.
 	fresh bool
 	// noted means that noteRefusals has seen the refusal in this transaction.
@@ -56,31 +55,6 @@ func (t *txn) assignSlots() {
 		}
 		t.events[k.event].slot = uint32(n - 1)
 	}
-}
-
-// lookUpSlots fills in the slots whose keys are stored. It must read the durable position before it
-// reads the tables: recent drops the keys up to that position, and the tables contain all of them.
-func (t *txn) lookUpSlots() error {
-	s := t.store
-	if s.flushed.Swap(false) {
-		p, _, err := s.durableMeta(t.gen, "")
-		if err != nil {
-			return err
-		}
-		s.recent.dropDurable(p.Index)
-	}
-	tables := dedupTables{gen: t.gen}
-	var err error
-	for i := range t.slots {
-		v := &t.slots[i]
-		if s.filter.excludes(v.key) {
-			continue
-		}
-		if v.stored, err = s.find(v.key, &tables); err != nil {
-			break
-		}
-	}
-	return tables.close(err)
 }
 
 // decide determines the outcome of each event of a batch, in order. The first event with a key is
@@ -184,179 +158,9 @@ func (s *Store) Lookup(e *oncelog.Event) (o Outcome, found bool, err error) {
 	if !exists {
 		return o, false, nil
 	}
-	var key [dedupKeyLen]byte
-	newDedupKey(topic, r.eventID()).put(key[:])
-	value, closer, err := gen.db.Get(key[:])
-	if errors.Is(err, pebble.ErrNotFound) {
-		return o, false, nil
-	}
-	if err != nil {
-		return o, false, readError(err)
-	}
-	v, err := parseStored(value)
-	if err = errors.Join(err, closer.Close()); err != nil {
+	v, err := getStored(gen.db, newDedupKey(topic, r.eventID()))
+	if err != nil || v.id == 0 {
 		return o, false, err
 	}
 	return known(v, r, s.Erased()), true, nil
-}
-
-// find returns what is stored under a key that the filter doesn't exclude.
-func (s *Store) find(k dedupKey, tables *dedupTables) (stored, error) {
-	if v, ok := s.locality.find(k); ok {
-		return v, nil
-	}
-	if v, ok := s.recent.find(k); ok {
-		return v, nil
-	}
-	v, err := tables.find(k)
-	if err != nil {
-		return v, err
-	}
-	// This is an old duplicate, and its neighbors may be repeated next. A refused event has no block.
-	if v.id != 0 && !v.isRefused() && s.locality.shouldRead(v.id) {
-		err = tables.gen.visitBlock(v.id, func(b block) { s.locality.add(b, s.topicIDs) })
-		if errors.Is(err, errRemoved) {
-			err = nil // the event was removed, but its dedup key is kept
-		}
-	}
-	return v, err
-}
-
-// dedupTables looks up keys in the dedup index on disk, as it was at the first lookup. It skips the
-// memtables, because recentKeys contains their keys.
-type dedupTables struct {
-	gen *generation
-	it  *pebble.Iterator
-}
-
-// find returns what is stored under k. It's fastest if keys are looked up in order.
-func (d *dedupTables) find(k dedupKey) (stored, error) {
-	if d.it == nil {
-		onDisk := keysOf(kindDedup)
-		// By default, Pebble skips the last level's filters, and would read a table block for an absent key.
-		onDisk.OnlyReadGuaranteedDurable, onDisk.UseL6Filters = true, true
-		var err error
-		if d.it, err = d.gen.db.NewIter(onDisk); err != nil {
-			return stored{}, err
-		}
-	}
-	var key [dedupKeyLen]byte
-	k.put(key[:])
-	if !d.it.SeekPrefixGE(key[:]) {
-		return stored{}, d.it.Error()
-	}
-	value, err := d.it.ValueAndErr()
-	if err != nil {
-		return stored{}, err
-	}
-	return parseStored(value)
-}
-
-// close closes the iterator. It joins err, the error of the last lookup, with the iterator's own
-// error.
-func (d *dedupTables) close(err error) error {
-	if d.it != nil {
-		err = errors.Join(err, d.it.Close())
-	}
-	return readError(err)
-}
-
-const (
-	// localityKeys is the maximum number of cached events, at about 80 bytes each.
-	localityKeys = 1 << 15
-	// localityMarks is how many neighborhoods are counted at the same time. A neighborhood is a
-	// range of localitySpan ids.
-	localityMarks = 1 << 6
-	localitySpan  = 1 << 6
-	// localityLookUps is how many lookups must lead to a neighborhood before its block is read.
-	// With two, random lookups would read too many blocks while the store is small.
-	localityLookUps = 3
-	// localityCredit is how many misses one hit makes up for.
-	localityCredit = 1 << 4
-)
-
-// localityCache speeds up the duplicate check when old events are published again. A publisher
-// usually repeats old events in the order in which they were stored. So after a few lookups have
-// led to ids close together, the cache reads the block with these ids. That answers the next
-// hundreds of lookups, each of which would otherwise read a block of a table.
-//
-// Zhu, Li and Patterson, "Avoiding the Disk Bottleneck in the Data Domain Deduplication File
-// System" (FAST 2008), call this locality preserved caching.
-//
-// Stored events never change, so an entry stays valid as long as the database exists, and may be
-// dropped at any time.
-type localityCache struct {
-	// young receives the events that are read. When it's full, old is dropped and young becomes
-	// old.
-	young, old map[dedupKey]stored
-	// marks counts the lookups in the tables by neighborhood. A neighborhood's index is its number
-	// modulo localityMarks.
-	marks [localityMarks]localityMark
-	// credit is how many more misses are allowed. When it reaches zero, the cache is emptied, so
-	// that it doesn't slow down events in random order.
-	credit int
-}
-
-type localityMark struct {
-	// neighbourhood is the neighborhood's number. The first one is 1.
-	neighbourhood uint64
-	// lookUps is how many lookups led to this neighborhood.
-	lookUps int
-}
-
-func (r *localityCache) find(k dedupKey) (stored, bool) {
-	if r.credit == 0 {
-		return stored{}, false
-	}
-	v, ok := r.young[k]
-	if !ok {
-		v, ok = r.old[k]
-	}
-	if ok {
-		r.credit = min(r.credit+localityCredit, localityKeys)
-		return v, true
-	}
-	r.credit--
-	if r.credit == 0 {
-		r.young, r.old = nil, nil
-	}
-	return v, false
-}
-
-// shouldRead records that a lookup in the tables found id. It reports whether enough lookups led to
-// nearby ids to make it worth reading the block.
-func (r *localityCache) shouldRead(id uint64) bool {
-	// The numbers start at 1, because 0 stands for an unused mark.
-	n := id/localitySpan + 1
-	mark := &r.marks[n%localityMarks]
-	if mark.neighbourhood != n {
-		*mark = localityMark{neighbourhood: n}
-	}
-	mark.lookUps++
-	if mark.lookUps < localityLookUps {
-		return false
-	}
-	*mark = localityMark{}
-	return true
-}
-
-// add caches the events of a block.
-func (r *localityCache) add(b block, topicIDs map[string]uint32) {
-	if len(r.young)+b.len() > localityKeys/2 {
-		r.young, r.old = r.old, r.young
-		clear(r.young)
-	}
-	if r.young == nil {
-		r.young = make(map[dedupKey]stored)
-	}
-	for i, e := range b.events() {
-		// A purge has overwritten the event_id, so only the tables still know the key.
-		if e.isBlank() {
-			continue
-		}
-		k := newDedupKey(topicIDs[string(e.topic())], e.eventID())
-		r.young[k] = stored{id: b.first + uint64(i), payload: e.payloadHash()}
-	}
-	// Without credit, find wouldn't even look at the new entries.
-	r.credit = min(r.credit+b.len(), localityKeys)
 }

@@ -13,16 +13,21 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
-
-	"github.com/oncelog/oncelog"
 )
 
 func filterKey(i int) dedupKey { return newDedupKey(uint32(i%3), fmt.Append(nil, i)) }
 
+func newRowFilter(t *testing.T, bytes int64) *rowFilter {
+	f, err := newKeyFilter(bytes)
+	require.NoError(t, err)
+	t.Cleanup(f.free)
+	return &rowFilter{keyFilter: f}
+}
+
 func TestFilterKnowsWhatItHas(t *testing.T) {
 	t.Parallel()
-	const keys = 20_000 // 26 bits per key, like five million events in the default filter
-	f := newKeyFilter(64 << 10)
+	const keys = 20_000 // 26 bits per key, like five million rows in the default filter
+	f := newRowFilter(t, 64<<10)
 	for i := range keys {
 		f.add(filterKey(i))
 	}
@@ -44,9 +49,9 @@ func TestFilterKnowsWhatItHas(t *testing.T) {
 // TestFilterIsAskedWhileItIsFilled checks that the last key to be added is never excluded.
 func TestFilterIsAskedWhileItIsFilled(t *testing.T) {
 	t.Parallel()
-	filters := make([]*keyFilter, 20_000)
+	filters := make([]*rowFilter, 20_000)
 	for i := range filters {
-		filters[i] = newKeyFilter(64)
+		filters[i] = &rowFilter{keyFilter: keyFilter{words: make([]atomic.Uint64, 8)}}
 	}
 	var asked atomic.Int64
 	done := make(chan struct{})
@@ -72,8 +77,7 @@ func TestFilterIsAskedWhileItIsFilled(t *testing.T) {
 	<-done
 }
 
-// TestFilterIsFilledFromTheTables checks the filter after a restart and after a snapshot.
-func TestFilterIsFilledFromTheTables(t *testing.T) {
+func TestKeysAreFoundAfterARestartAndASnapshot(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewMem()
 	s := openStore(t, fs)
@@ -97,29 +101,9 @@ func TestFilterIsFilledFromTheTables(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, received.Swap(incoming))
 	for _, s := range []*Store{reopened, received} {
-		require.Eventually(t, s.filter.complete.Load, time.Minute, time.Millisecond)
-		require.False(t, s.filter.excludes(newDedupKey(0, []byte("1"))))
-		require.False(t, s.filter.excludes(newDedupKey(1, []byte("2"))))
-		require.True(t, s.filter.excludes(newDedupKey(0, []byte("0"))))
 		require.True(t, publish(t, s, event("a", "1", `{}`)).Outcomes[0].Duplicate)
 		require.Equal(t, Outcome{ID: 3}, publish(t, s, event("a", "0", `{}`)).Outcomes[0])
-		require.False(t, s.filter.excludes(newDedupKey(0, []byte("0"))))
 	}
-}
-
-// TestKeysAreFoundWithoutAFilter checks lookups while the filter is incomplete.
-func TestKeysAreFoundWithoutAFilter(t *testing.T) {
-	t.Parallel()
-	fs := vfs.NewMem()
-	s := openStore(t, fs)
-	publish(t, s, event("a", "1", `{}`))
-	require.NoError(t, s.Close())
-	s = openStore(t, fs)
-	s.stopBackground()
-	s.filter = newKeyFilter(64 << 10)
-	require.Equal(t, Outcome{ID: 1, Duplicate: true}, publish(t, s, event("a", "1", `{}`)).Outcomes[0])
-	require.Equal(t, Outcome{ID: 2}, publish(t, s, event("a", "2", `{}`)).Outcomes[0])
-	require.Equal(t, Outcome{ID: 2, Duplicate: true}, publish(t, s, event("a", "2", `{}`)).Outcomes[0])
 }
 
 func TestFilterThatIsNotFilledStaysIncomplete(t *testing.T) {
@@ -127,24 +111,19 @@ func TestFilterThatIsNotFilledStaysIncomplete(t *testing.T) {
 	s := openStore(t, vfs.NewMem())
 	batch := s.gen.db.NewBatch()
 	for i := range 2 * fillPause {
-		require.NoError(t, batch.Set(dedupBytes(filterKey(i)), nil, nil))
+		require.NoError(t, batch.Set(fmt.Append([]byte{kindRow}, i), nil, nil))
 	}
 	require.NoError(t, batch.Commit(pebble.NoSync))
 	require.NoError(t, s.gen.db.Flush())
 
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
-	f := newKeyFilter(64 << 10)
+	f := newRowFilter(t, 64<<10)
 	require.ErrorIs(t, f.fill(stopped, s.gen.db), context.Canceled)
 	require.False(t, f.complete.Load())
 	require.NoError(t, f.fill(t.Context(), s.gen.db))
 	require.True(t, f.complete.Load())
-
-	require.NoError(t, s.gen.db.Set([]byte("damaged"), nil, pebble.NoSync))
-	require.NoError(t, s.gen.db.Flush())
-	f = newKeyFilter(64 << 10)
-	require.ErrorIs(t, f.fill(t.Context(), s.gen.db), oncelog.ErrCorrupt)
-	require.False(t, f.complete.Load())
+	require.False(t, f.excludes(idOfRow([]byte("r7")).filterKey()))
 }
 
 // TestAFailedStoreWaitsForItsWorkToEnd checks that Close waits for the tasks of a failed store, so

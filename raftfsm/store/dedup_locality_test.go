@@ -54,7 +54,7 @@ func TestOldEventsInOrder(t *testing.T) {
 	}
 	known := 0
 	for i, e := range oldEvents(0, old) {
-		v, ok := s.locality.find(newDedupKey(s.topicIDs[e.Topic], []byte(e.EventID)))
+		v, ok := s.keys.locality.find(newDedupKey(s.topicIDs[e.Topic], []byte(e.EventID)))
 		if ok {
 			require.Equal(t, uint64(i+1), v.id)
 			known++
@@ -72,7 +72,7 @@ func TestOldEventsInNoOrder(t *testing.T) {
 		at := i * 17 * localitySpan % old
 		require.Equal(t, Outcome{ID: uint64(at + 1), Duplicate: true}, publish(t, s, oldEvents(at, at+1)...).Outcomes[0])
 	}
-	require.Empty(t, s.locality.young)
+	require.Empty(t, s.keys.locality.young)
 }
 
 // TestRandomLookUpsReadNoBlocks checks that random lookups rarely read blocks, even though a store
@@ -133,18 +133,16 @@ func TestLocalityCacheIsBounded(t *testing.T) {
 	}
 }
 
-// TestSwapForgetsTheLocalityCache swaps in a state without the cached events. The filter must stay
-// empty, because it would exclude them.
+// TestSwapForgetsTheLocalityCache swaps in a state without the cached events.
 func TestSwapForgetsTheLocalityCache(t *testing.T) {
 	t.Parallel()
 	s := oldStore(t, 200)
 	publish(t, s, oldEvents(0, 200)...)
-	require.NotEmpty(t, s.locality.young)
+	require.NotEmpty(t, s.keys.locality.young)
 	_, stream := sender(t)
 	incoming, err := s.Receive(bytes.NewReader(stream))
 	require.NoError(t, err)
 	require.NoError(t, s.Swap(incoming))
-	s.stopBackground()
-	s.filter = newKeyFilter(64 << 10)
+	require.Empty(t, s.keys.locality.young)
 	require.Equal(t, uint64(200), publish(t, s, oldEvents(0, 200)...).Count)
 }

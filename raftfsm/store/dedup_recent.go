@@ -2,6 +2,7 @@ package store
 
 import (
 	"encoding/binary"
+	"iter"
 	"math/bits"
 	"math/rand/v2"
 	"slices"
@@ -16,7 +17,7 @@ import (
 // memtables limits how many keys aren't flushed yet. The owner must call clear in the end.
 //
 // Invariant: a key is dropped only if the durable position includes its commit, and that position
-// was read before the tables are searched.
+// was read before the tables were listed.
 type recentKeys struct {
 	segments []keySegment
 	// spare is the memory of a dropped segment, for the next one.
@@ -75,8 +76,7 @@ func (g *keySegment) probe(k dedupKey, hash uint64) (slot, entry []byte) {
 		// These bits rule out nearly all other keys without fetching their entries from memory.
 		case uint16(content>>16) == uint16(hash|1):
 			entry = g.entry(int(uint16(content)))
-			if binary.LittleEndian.Uint64(entry) == k.lo && binary.LittleEndian.Uint64(entry[8:]) == k.hi &&
-				binary.LittleEndian.Uint32(entry[16:]) == k.topic {
+			if keyOfEntry(entry) == k {
 				return slot, entry
 			}
 		}
@@ -87,6 +87,27 @@ func (g *keySegment) indexBytes() int { return 2 * g.most * slotBytes }
 
 func (g *keySegment) entry(number int) []byte {
 	return g.memory[g.indexBytes()+number*entryBytes:][:entryBytes]
+}
+
+func keyOfEntry(entry []byte) dedupKey {
+	return dedupKey{
+		lo:    binary.LittleEndian.Uint64(entry),
+		hi:    binary.LittleEndian.Uint64(entry[8:]),
+		topic: binary.LittleEndian.Uint32(entry[16:]),
+	}
+}
+
+// all yields the keys.
+func (r *recentKeys) all() iter.Seq[dedupKey] {
+	return func(yield func(dedupKey) bool) {
+		for _, g := range r.segments {
+			for i := range g.len {
+				if !yield(keyOfEntry(g.entry(i))) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // find searches the newest segment first.

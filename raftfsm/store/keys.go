@@ -151,6 +151,11 @@ func (k dedupKey) put(dst []byte) {
 	binary.BigEndian.PutUint64(dst[13:], k.lo)
 }
 
+func (k dedupKey) encode() (key [dedupKeyLen]byte) {
+	k.put(key[:])
+	return key
+}
+
 // parseDedupKey decodes what put encodes.
 func parseDedupKey(key []byte) (dedupKey, error) {
 	if len(key) != dedupKeyLen || key[0] != kindDedup {

@@ -167,7 +167,9 @@ func TestModel(t *testing.T) {
 // memtables are filled, flushed and compacted. At the end, it repeats all batches.
 func TestUnflushedKeysAreFoundThroughFlushes(t *testing.T) {
 	t.Parallel()
-	s, err := Open(testDir, Options{FS: vfs.NewMem(), CacheBytes: 1 << 20, MemTableBytes: 1 << 20, FilterBytes: 64 << 10, segment: 256})
+	sizes := defaultKeySizes(64 << 10)
+	sizes.segment = 256
+	s, err := Open(testDir, Options{FS: vfs.NewMem(), CacheBytes: 1 << 20, MemTableBytes: 1 << 20, FilterBytes: 64 << 10, sizes: sizes})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, s.Close()) }()
 	const batches, size = 400, 100
@@ -191,7 +193,7 @@ func TestUnflushedKeysAreFoundThroughFlushes(t *testing.T) {
 	}
 	require.Positive(t, s.gen.db.Metrics().Flush.Count, "the memtables were flushed meanwhile")
 	// At most 1 MiB per memtable, at least 300 bytes per event, and 256 keys per segment.
-	require.LessOrEqual(t, len(s.recent.segments), keptSegments+1+memTables<<20/300/256+1)
+	require.LessOrEqual(t, len(s.keys.recent.segments), keptSegments+1+memTables<<20/300/256+1)
 	for b := range batches {
 		again(b)
 	}
@@ -199,7 +201,7 @@ func TestUnflushedKeysAreFoundThroughFlushes(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, s.Applied(), p)
 	again(0)
-	require.Len(t, s.recent.segments, keptSegments+1, "the other flushed keys were dropped")
+	require.Len(t, s.keys.recent.segments, keptSegments+1, "the other flushed keys were dropped")
 }
 
 func TestReadsAgainstTheModel(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
@@ -62,12 +63,12 @@ func newCache(o Options) *pebble.Cache {
 // readOnlyCache is the cache size of a database that is opened to read it once.
 const readOnlyCache = 4 << 20
 
-// writableOptions returns the options of a live generation. Its flushes add their tables to blocks.
-func (s *Store) writableOptions(blocks flushedTables) *pebble.Options {
+// writableOptions returns the options of a live generation.
+func (s *Store) writableOptions(gen *generation) *pebble.Options {
 	o := s.readOnlyOptions()
 	o.ReadOnly = false
 	o.Cache = s.cache
-	o.MaxOpenFiles = s.opts.OpenTables
+	o.MaxOpenFiles = max(s.opts.OpenTables-overlappingReads, 1) // lookups of dedup keys open their own
 	o.MemTableSize = uint64(s.opts.MemTableBytes)
 	o.MemTableStopWritesThreshold = memTables
 	o.FormatMajorVersion = formatVersion
@@ -75,10 +76,9 @@ func (s *Store) writableOptions(blocks flushedTables) *pebble.Options {
 	o.EventListener = &pebble.EventListener{
 		BackgroundError: func(err error) { s.fail(readError(err)) },
 		DataCorruption:  func(i pebble.DataCorruptionInfo) { s.fail(corruption(i)) },
-		FlushEnd: func(i pebble.FlushInfo) {
-			s.flushed.Store(true)
-			blocks.add(i)
-		},
+		FlushEnd:        func(pebble.FlushInfo) { gen.noteFlush() },
+		// CompactionEnd would be too early: Pebble calls it before it shows the new tables.
+		TableDeleted: func(pebble.TableDeleteInfo) { gen.isListed.Store(false) },
 		WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
 			s.opts.OnStall(true)
 			s.log.Warn("writes wait for the disk", "reason", i.Reason)
@@ -88,22 +88,24 @@ func (s *Store) writableOptions(blocks flushedTables) *pebble.Options {
 			s.log.Info("writes continue")
 		},
 	}
-	o.L0CompactionThreshold = sublevels
+	o.L0CompactionThreshold = s.opts.sizes.sublevels
 	o.L0StopWritesThreshold = stopSublevels
-	o.LBaseMaxBytes = baseBytes
+	o.LBaseMaxBytes = s.opts.sizes.baseBytes
 	o.Experimental.SpanPolicyFunc = spanPolicy
 	// Otherwise, a range deletion could leave its values in the file of a virtual table, at any time
 	// after a purge has looked for such tables.
 	o.Experimental.EnableDeleteOnlyCompactionExcises = func() bool { return false }
+	// spanPolicy turns compression on. Pebble would ignore that if this were its own profile instead of a copy.
+	uncompressed := *sstable.NoCompression
 	for i := range o.Levels {
 		o.Levels[i] = pebble.LevelOptions{
 			BlockSize:      tableBlockBytes,
 			IndexBlockSize: indexBlockBytes,
-			FilterPolicy:   bloomFilter(),
+			Compression:    func() *sstable.CompressionProfile { return &uncompressed },
+			FilterPolicy:   bloom.FilterPolicy(filterBits(i)),
 		}
-		o.TargetFileSizes[i] = tableBytes
+		o.TargetFileSizes[i] = s.opts.sizes.tableBytes
 	}
-	o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	return o
 }
 
@@ -114,7 +116,11 @@ func (s *Store) writableOptions(blocks flushedTables) *pebble.Options {
 //
 // spanPolicy also divides the event blocks by their ids. Otherwise, blocks that were shrunk would
 // share a table with the newest blocks, and moving that table would rewrite all blocks in between.
+//
+// The dedup keys get their own tables too, without compression: they are mostly hashes. Reading or purging other
+// keys then never involves their large filters and indexes.
 func spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err error) {
+	policy.PreferFastCompression = true
 	switch {
 	case start[0] < kindBlock:
 		end = []byte{kindBlock}
@@ -126,6 +132,9 @@ func spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err error) 
 		if next := (binary.BigEndian.Uint64(id[:])/tableIDs + 1) * tableIDs; next > 0 {
 			end = blockKey(next)
 		}
+	case start[0] <= kindDedup:
+		policy.PreferFastCompression = false
+		end = after(kindDedup)
 	}
 	return policy, end, nil
 }
@@ -134,7 +143,7 @@ func spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err error) 
 // the caller that reads it, and don't fail the store.
 func (s *Store) readOnlyOptions() *pebble.Options {
 	return &pebble.Options{
-		FS:               markerFS{s.fs},
+		FS:               markerFS{bufferedFS{s.fs}},
 		ReadOnly:         true,
 		ErrorIfNotExists: true,
 		DisableWAL:       true,
@@ -148,9 +157,20 @@ func (s *Store) readOnlyOptions() *pebble.Options {
 	}
 }
 
-// bloomFilter is the filter of every level. With 10 bits per key, it lets one in a hundred absent
-// keys pass.
-func bloomFilter() pebble.FilterPolicy { return bloom.FilterPolicy(10) }
+// bloomFilter reads the filter of any level.
+func bloomFilter() pebble.FilterPolicy { return bloom.FilterPolicy(filterBits(lastLevel)) }
+
+// lastLevel is Pebble's largest level.
+const lastLevel = 6
+
+// filterBits returns the bits per key in a level's filters. 10 bits let one in a hundred absent keys pass. A
+// lookup asks several tables above the last level, and they have few of the keys, so more bits are cheap there.
+func filterBits(level int) int {
+	if level == lastLevel {
+		return 10
+	}
+	return 14
+}
 
 // openPebble opens a database. An error that doesn't come from the operating system means that the
 // files are corrupted.
@@ -252,8 +272,11 @@ type generation struct {
 	dir    string
 	db     *pebble.DB
 	newest newestBlocks
-	// flushedBlocks contains the tables that moveFlushedBlocks still has to move.
-	flushedBlocks flushedTables
+	rows   rowFilter
+	// isListed means that no table was flushed or deleted since [keyFinder] last listed them.
+	isListed atomic.Bool
+	// flushed receives a signal after each flush.
+	flushed chan struct{}
 	// floor is the id of the first event that the database still has in a block. All earlier blocks
 	// were deleted, or are being deleted.
 	floor atomic.Uint64
@@ -288,15 +311,25 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 		return nil, summary{}, fmt.Errorf("%s: %w: holds the log up to index %d; it has held index %d",
 			dir, oncelog.ErrCorrupt, sum.applied.position.Index, durable.Index)
 	}
-	gen := &generation{
-		number: number, dir: dir, flushedBlocks: make(flushedTables, moveQueue), trimmed: make(chan struct{}, 1),
+	gen := &generation{number: number, dir: dir, flushed: make(chan struct{}, 1), trimmed: make(chan struct{}, 1)}
+	if gen.rows.keyFilter, err = newKeyFilter(s.opts.FilterBytes); err != nil {
+		return nil, summary{}, err
 	}
-	if gen.db, err = s.openPebble(dir, s.writableOptions(gen.flushedBlocks)); err != nil {
+	if gen.db, err = s.openPebble(dir, s.writableOptions(gen)); err != nil {
+		gen.rows.free()
 		return nil, summary{}, err
 	}
 	gen.refs.Store(1)
 	gen.floor.Store(sum.floor)
 	return gen, sum, nil
+}
+
+// closeGeneration closes a generation that nothing uses any more.
+func (s *Store) closeGeneration(gen *generation) error { return s.finish(gen.close) }
+
+func (g *generation) close() error {
+	g.rows.free()
+	return readError(g.db.Close())
 }
 
 // inspect reads the summary of a database without changing it.
@@ -344,7 +377,7 @@ func (s *Store) unref(gen *generation) error {
 		s.removeGeneration(gen)
 		return nil
 	}
-	return s.finish(func() error { return errors.Join(readError(gen.db.Close()), s.release()) })
+	return s.finish(func() error { return errors.Join(gen.close(), s.release()) })
 }
 
 // drop is unref for code whose caller may no longer wait for it.
@@ -451,49 +484,6 @@ func (m markerFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File,
 
 // Unwrap implements [vfs.FS].
 func (m markerFS) Unwrap() vfs.FS { return m.FS }
-
-const (
-	// moveBytes is the minimum size of a table that is moved. Compactions merge smaller tables.
-	moveBytes = 1 << 20
-	// moveQueue is how many tables may wait to be moved. Compactions take care of the rest.
-	moveQueue = 64
-)
-
-// flushedTables contains the flushed tables of blocks that haven't been moved yet.
-type flushedTables chan pebble.TableInfo
-
-// add queues the tables of a flush. Pebble holds its mutex while it calls add, so add must not
-// block.
-func (q flushedTables) add(i pebble.FlushInfo) {
-	for _, t := range i.Output {
-		if t.Smallest.UserKey[0] != kindBlock || t.Size < moveBytes {
-			continue
-		}
-		select {
-		case q <- t:
-		default:
-		}
-	}
-}
-
-// moveFlushedBlocks moves each flushed table of blocks from L0 to a lower level. No other table has
-// blocks in its key range, so Pebble moves the file without rewriting it. If the table stayed in
-// L0, Pebble would rewrite it once together with the dedup keys, because it adds a table to a
-// compaction if that doesn't require another table of the level below.
-func (s *Store) moveFlushedBlocks(ctx context.Context, gen *generation) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case t := <-gen.flushedBlocks:
-			// Compact rejects an end that equals the start, as it would for a table with a single block.
-			end := append(append([]byte(nil), t.Largest.UserKey...), 0)
-			if err := gen.compact(ctx, t.Smallest.UserKey, end); err != nil {
-				s.log.Warn("a table of blocks was not moved", "table", t.FileNum, "error", err)
-			}
-		}
-	}
-}
 
 // compact merges the tables that have keys from start to end. It can't be canceled: Pebble panics
 // if a manual compaction is canceled after it was chosen but before it starts.

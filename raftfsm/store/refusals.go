@@ -59,8 +59,7 @@ func groupKey(list int, hashes []byte) []byte {
 }
 
 func refusalKey(k dedupKey) []byte {
-	var key [dedupKeyLen]byte
-	k.put(key[:])
+	key := k.encode()
 	return append(scopesKey('r'), key[:]...)
 }
 

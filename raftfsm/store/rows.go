@@ -185,6 +185,8 @@ func (t *txn) loadRow(row *openRow) error {
 	if rows.isDeleted(row.key) {
 		return nil
 	}
+	t.store.memory.rowCache.count(1, 0)
+	t.store.memory.rowFilter.count(1, 0)
 	value, found := t.store.rowCache.appendRow(rows.value[:0], row)
 	if found {
 		// The cache leaves out the texts, but the hash must cover the value as the database has it.
@@ -222,7 +224,7 @@ func parseRow(value []byte, balance *openBalance) (row meter.Row, group query.Gr
 
 // readRow returns a row's value in the database, or nil. It's fastest if rows are read in order.
 func (t *txn) readRow(row *openRow) (value []byte, err error) {
-	if t.store.filter.excludes(row.id.filterKey()) {
+	if t.gen.rows.excludes(row.id.filterKey()) {
 		return nil, nil
 	}
 	// Unlike a Get for each row, one iterator keeps the tables open. It skips the filters of the last level,
@@ -233,11 +235,24 @@ func (t *txn) readRow(row *openRow) (value []byte, err error) {
 			return nil, err
 		}
 	}
-	if !rows.reader.SeekPrefixGE(row.key) {
+	found := rows.reader.SeekPrefixGE(row.key)
+	t.countRowRead(row, found)
+	if !found {
 		return nil, readError(rows.reader.Error())
 	}
 	value, err = rows.reader.ValueAndErr()
 	return value, readError(err)
+}
+
+// countRowRead records a read that more memory would have saved. Right after a start, rows are read with any
+// amount of memory.
+func (t *txn) countRowRead(row *openRow, found bool) {
+	switch {
+	case found && t.store.rowCache.isFull(row):
+		t.store.memory.rowCache.count(0, 1)
+	case !found && t.gen.rows.complete.Load():
+		t.store.memory.rowFilter.count(0, 1)
+	}
 }
 
 // writeRows adds the changed rows to the Pebble batch, to their meters' hashes, and to the cache. Sorted
@@ -255,7 +270,7 @@ func (t *txn) writeRows() error {
 		}
 		// The filter must learn of a new row, or readRow would skip it once it has left the cache.
 		if row.hash == 0 {
-			s.filter.add(row.id.filterKey())
+			t.gen.rows.add(row.id.filterKey())
 		}
 		// A meter's rows are adjacent, so one search serves them all. The meter exists, because removing it
 		// resets its rows.

@@ -203,6 +203,14 @@ func (c *rowCache) claim(id rowID) (*rowSlot, error) {
 	return h.claim(id), nil
 }
 
+// isFull reports whether a row may have had to make room for others.
+func (c *rowCache) isFull(row *openRow) bool {
+	if row.balance != nil && c.balances.head > c.balances.size {
+		return true
+	}
+	return c.shardOf(row.id).used >= c.shardSlots/8*7
+}
+
 // drop removes a row's value.
 func (c *rowCache) drop(id rowID) {
 	// find may return an unused slot, which a row that isn't cached must not use up.

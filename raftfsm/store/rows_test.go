@@ -118,7 +118,7 @@ func TestNoResultDependsOnTheRowCache(t *testing.T) {
 			if size == 0 && i%20 == 10 {
 				require.NoError(t, s.Close())
 				s = openWithRowCache(t, fs, size)
-				require.Eventually(t, s.filter.complete.Load, time.Minute, time.Millisecond)
+				require.Eventually(t, s.gen.rows.complete.Load, time.Minute, time.Millisecond)
 			}
 		}
 		requireVerified(t, s)
@@ -135,14 +135,14 @@ func TestNeitherNewNorCachedRowsAreReadFromTheTables(t *testing.T) {
 	const customers = 2000
 	// Each process hashes rows with its own seed, which decides how many new keys the filter lets
 	// through. A filter of this size lets hardly any through, whatever the seed.
-	options := Options{FS: vfs.NewMem(), CacheBytes: 1 << 20, MemTableBytes: 1 << 20, FilterBytes: 16 << 20}
+	options := Options{FS: vfs.NewMem(), CacheBytes: 1 << 20, MemTableBytes: 1 << 20, FilterBytes: 16 << 20, trustsKeys: true}
 	s, err := Open(testDir, options)
 	require.NoError(t, err)
 	play(t, s, changing(MeterChange{Create: newMeter(t, 1)}))
 	blocksRead := func(id, customer string) int64 {
 		_, err := s.Flush()
 		require.NoError(t, err)
-		require.Eventually(t, s.filter.complete.Load, time.Minute, time.Millisecond)
+		require.Eventually(t, s.gen.rows.complete.Load, time.Minute, time.Millisecond)
 		names := make([]string, customers)
 		for i := range names {
 			names[i] = fmt.Sprint(customer, i)

@@ -95,7 +95,7 @@ func (s *Store) Swap(i *Incoming) error {
 	if err := writeCurrent(s.fs, s.dir, p); err != nil {
 		// CURRENT may name either generation now, so a restart could lose further commits to either one.
 		s.fail(fmt.Errorf("swap in a snapshot: %w", err))
-		return errors.Join(s.failure, s.closeDB(next.db))
+		return errors.Join(s.failure, s.closeGeneration(next))
 	}
 	// The background tasks work on the old generation, which is about to be closed.
 	s.stopBackground()
@@ -103,7 +103,7 @@ func (s *Store) Swap(i *Incoming) error {
 	if err != nil {
 		// The files may have entries of events that the snapshot has purged.
 		s.fail(fmt.Errorf("swap in a snapshot: %w", err))
-		return errors.Join(s.failure, s.closeDB(next.db))
+		return errors.Join(s.failure, s.closeGeneration(next))
 	}
 	s.replace(next, sum)
 	s.index.Store(index) // not earlier, or its files would be verified against the old generation
@@ -135,7 +135,7 @@ func (s *Store) openReceived(i *Incoming, number uint64) (*generation, summary, 
 	// openGeneration only rejects an earlier position, but Raft continues from exactly this one.
 	if sum.applied.position != i.position {
 		err = fmt.Errorf("%w: %s has changed since it was received", oncelog.ErrCorrupt, dir)
-		err = errors.Join(err, s.closeDB(gen.db))
+		err = errors.Join(err, s.closeGeneration(gen))
 		return nil, summary{}, errors.Join(err, s.fs.RemoveAll(dir))
 	}
 	return gen, sum, nil
@@ -149,8 +149,7 @@ func (s *Store) replace(next *generation, sum summary) {
 	defer s.stateMu.Unlock()
 	s.gen, s.summary = next, sum
 	// These caches describe the old database. They would lead to wrong decisions about the new one.
-	s.recent.clear()
-	s.locality = localityCache{}
+	s.keys.clear()
 	s.metering = metering{}
 	// The sender may have shrunk other blocks, so searches can't continue in its time index.
 	s.rewrites.Add(1)
@@ -159,7 +158,7 @@ func (s *Store) replace(next *generation, sum summary) {
 // removeGeneration closes and removes a generation that a snapshot has replaced. It only logs errors,
 // because the new generation is already live and the next Open removes the files.
 func (s *Store) removeGeneration(old *generation) {
-	err := s.closeDB(old.db)
+	err := s.closeGeneration(old)
 	if err == nil {
 		err = s.fs.RemoveAll(old.dir)
 	}

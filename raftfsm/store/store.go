@@ -66,14 +66,12 @@ type Store struct {
 	rowCache   rowCache
 
 	// Only the goroutine of the state machine uses these fields, without a lock.
-	txn      txn
-	recent   recentKeys
-	locality localityCache
-	filter   *keyFilter
+	txn  txn
+	keys keyFinder
 	// stopBackground ends the tasks that startBackground has started.
 	stopBackground func()
-	// flushed is set after each flush, because recent may then contain keys that it can drop.
-	flushed atomic.Bool
+
+	memory memoryGauges
 	// searches has a slot for each search by time that may read many blocks concurrently. Retention
 	// takes all slots while it rewrites blocks.
 	searches chan struct{}
@@ -110,6 +108,7 @@ func Open(dir string, o Options) (*Store, error) {
 		}
 	}
 	s.cache = newCache(o)
+	s.keys.store = s
 	s.searches = make(chan struct{}, searchTurns)
 	s.rowCache = newRowCache(o.RowCacheBytes)
 	if err := s.open(); err != nil {
@@ -153,11 +152,11 @@ func (s *Store) open() error {
 	}
 	// This waits until the live generation has opened, so that a corrupted store is left as it is.
 	if err := s.removeLeftovers(generationName(p.generation)); err != nil {
-		return errors.Join(err, s.closeDB(gen.db))
+		return errors.Join(err, s.closeGeneration(gen))
 	}
 	index, err := s.openIndex(&sum)
 	if err != nil {
-		return errors.Join(err, s.closeDB(gen.db))
+		return errors.Join(err, s.closeGeneration(gen))
 	}
 	s.index.Store(index)
 	s.gen = gen
@@ -191,7 +190,7 @@ func (s *Store) createFirstGeneration() (current, error) {
 			return current{}, err
 		}
 	}
-	o := s.writableOptions(nil)
+	o := s.writableOptions(new(generation))
 	o.ErrorIfNotExists = false
 	p := current{generation: 1}
 	db, err := s.openPebble(s.generationDir(p.generation), o)
@@ -245,7 +244,7 @@ func (s *Store) Close() error {
 	gen := s.gen
 	s.gen = nil
 	// With genMu, no Write is using this memory.
-	s.recent.clear()
+	s.keys.clear()
 	s.rowCache.clear()
 	s.genMu.Unlock()
 	unrefErr := s.unref(gen)
@@ -280,93 +279,16 @@ func (s *Store) release() error {
 	return s.lock.Close()
 }
 
-// Options configures a store. The zero value is a store on disk with the default settings.
-type Options struct {
-	// FS is the file system. Nil means the disk.
-	FS vfs.FS
-	// CacheBytes is the memory for table blocks that were read. The default is 16 MiB and the
-	// minimum 1 MiB. The cache also holds the tables' filters, which need 1.25 MB per million
-	// events, and the part of the dedup index that is in use.
-	CacheBytes int64
-	// MemTableBytes is the size of one memtable, from 1 MiB to 1 GiB. The default is 16 MiB. Up to
-	// three memtables exist at the same time. The cache uses the memory that they leave free.
-	MemTableBytes int64
-	// FilterBytes is the memory of the filter that recognizes new events and rows. The default is 16 MiB
-	// and the minimum 64 KiB. The filter works well for up to a million of them per MiB, and less well
-	// beyond that. After each Open, it's filled from the tables in the background.
-	FilterBytes int64
-	// RowCacheBytes is the most memory for the rows of meters that are in use. The default is 128 MiB.
-	// A MiB has room for 25,000 rows, and the cache only takes what its rows need.
-	RowCacheBytes int64
-	// OpenTables is how many tables can be open at the same time. The default is 1,000 and the
-	// minimum 64.
-	OpenTables int
-	// DiskReserve is how many bytes must stay free on the disk while a snapshot is received, or the
-	// index is built.
-	DiskReserve uint64
-	// Index lists the fields by whose values queries find events without a scan, once [Store.RunIndex] has
-	// covered them. Open removes the index of any other fields.
-	Index []string
-	// indexFileIDs is how many ids a file of the index covers. 0 means the constant of that name.
-	indexFileIDs uint64
-	// OnStall is called with true when writes start to wait for the disk, and with false when they
-	// continue. It must not block.
-	OnStall func(waiting bool)
-	// segment is how many keys fill a segment of recentKeys. 0 means segmentKeys.
-	segment int
-	// Logger receives the messages of the store and of Pebble. Nil discards them.
-	Logger *slog.Logger
-	// OnError is called with the first failure in the background: a failed flush or compaction, or
-	// corrupted data. The node must then stop. OnError is called at most once, from any goroutine,
-	// and must not block.
-	OnError func(error)
-}
-
-// withDefaults returns o with the defaults filled in, or an error if a value is out of range.
-func (o Options) withDefaults() (Options, error) {
-	o.FS = cmp.Or(o.FS, vfs.Default)
-	o.CacheBytes = cmp.Or(o.CacheBytes, 16<<20)
-	o.MemTableBytes = cmp.Or(o.MemTableBytes, 16<<20)
-	o.FilterBytes = cmp.Or(o.FilterBytes, 16<<20)
-	o.segment = cmp.Or(o.segment, segmentKeys)
-	o.indexFileIDs = cmp.Or(o.indexFileIDs, indexFileIDs)
-	o.RowCacheBytes = cmp.Or(o.RowCacheBytes, 128<<20)
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	if o.OnStall == nil {
-		o.OnStall = func(bool) {}
-	}
-	if o.OnError == nil {
-		o.OnError = func(error) {}
-	}
-	if o.CacheBytes < 1<<20 {
-		return o, fmt.Errorf("%w: cache of %d bytes; at least 1 MiB is needed", errOption, o.CacheBytes)
-	}
-	if o.MemTableBytes < 1<<20 || o.MemTableBytes > 1<<30 {
-		return o, fmt.Errorf("%w: memtable of %d bytes; 1 MiB to 1 GiB is allowed", errOption, o.MemTableBytes)
-	}
-	if o.FilterBytes < 64<<10 {
-		return o, fmt.Errorf("%w: filter of %d bytes; at least 64 KiB is needed", errOption, o.FilterBytes)
-	}
-	if o.RowCacheBytes < 0 {
-		return o, fmt.Errorf("%w: row cache of %d bytes; it can't be negative", errOption, o.RowCacheBytes)
-	}
-	return o, nil
-}
-
-var errOption = errors.New("bad option")
-
 // startBackground starts the tasks for the live generation, and keeps a reference to it until they
-// have ended. Call it before the first commit to the generation, because commits add their keys to
-// the new filter.
+// have ended.
 func (s *Store) startBackground() {
-	gen, index, f := s.gen, s.index.Load(), newKeyFilter(s.opts.FilterBytes)
-	s.filter = f
+	gen, index := s.gen, s.index.Load()
 	ctx, stop := context.WithCancel(context.Background())
 	var tasks sync.WaitGroup
 	tasks.Go(func() {
 		// An incomplete filter excludes nothing, so lookups are slower, but still right.
-		if err := f.fill(ctx, gen.db); err != nil && ctx.Err() == nil {
-			s.log.Warn("the filter of keys stays incomplete", "error", err)
+		if err := gen.rows.fill(ctx, gen.db); err != nil && ctx.Err() == nil {
+			s.log.Warn("the filter of rows stays incomplete", "error", err)
 		}
 	})
 	tasks.Go(func() { s.moveFlushedBlocks(ctx, gen) })

@@ -209,9 +209,8 @@ func (t *txn) reset() {
 	}
 }
 
-// run applies the steps. It first looks up the keys of all events. Because the keys are sorted, a
-// single iterator can pass through the tables in order, which is cheaper than a separate search for
-// each event.
+// run applies the steps. It first looks up the keys of all events together, so that their waits for memory
+// and for the disk overlap.
 func (t *txn) run(steps []Step) error {
 	ends := make([]int, len(steps))
 	for i := range steps {
@@ -221,7 +220,7 @@ func (t *txn) run(steps []Step) error {
 		ends[i] = len(t.events)
 	}
 	t.assignSlots()
-	if err := t.lookUpSlots(); err != nil {
+	if err := t.store.keys.lookUp(t.gen, t.slots); err != nil {
 		return err
 	}
 	from := 0
@@ -367,7 +366,7 @@ func (t *txn) writeIndexes() error {
 			fresh++
 		}
 	}
-	if err := t.store.recent.reserve(fresh, t.store.opts.segment); err != nil {
+	if err := t.store.keys.recent.reserve(fresh, t.store.opts.sizes.segment); err != nil {
 		return err
 	}
 	for _, id := range t.topics.touched {
@@ -400,10 +399,7 @@ func (t *txn) makeVisible() {
 	t.gen.newest.add(t.written)
 	for i := range t.slots {
 		if v := &t.slots[i]; v.fresh {
-			// Lookups skip the memtables and trust the filter. If either lacked the key, a retry would be
-			// stored again.
-			s.recent.add(v.key, v.stored, t.applied.position.Index)
-			s.filter.add(v.key)
+			s.keys.add(v.key, v.stored, t.applied.position.Index)
 		}
 	}
 	// The rest changes under one lock, so a reader never sees the counters of one commit with the topics

@@ -1,0 +1,62 @@
+package store
+
+import (
+	"context"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+const (
+	// moveBytes is the size from which a table is moved immediately. Compactions may merge smaller tables.
+	moveBytes = 1 << 20
+	// strandedTables is how many smaller tables may stay in L0. In a large store, no compaction picks them up,
+	// and with about 500 files in L0, Pebble would merge each flush of dedup keys on its own.
+	strandedTables = 32
+)
+
+// noteFlush announces the tables of a flush. Pebble holds its mutex during the call, so it must not block.
+func (g *generation) noteFlush() {
+	g.isListed.Store(false)
+	select {
+	case g.flushed <- struct{}{}:
+	default:
+	}
+}
+
+// moveFlushedBlocks moves the tables of blocks from L0 to a lower level, at the start and after each flush. No
+// other table has blocks in such a table's key range, so Pebble moves the file without rewriting it. If the
+// table stayed in L0, Pebble could rewrite it once together with the dedup keys, because it adds a table to a
+// compaction if that doesn't require another table of the level below.
+func (s *Store) moveFlushedBlocks(ctx context.Context, gen *generation) {
+	for {
+		if err := gen.moveBlocks(ctx); err != nil {
+			s.log.Warn("a table of blocks was not moved", "error", err)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-gen.flushed:
+		}
+	}
+}
+
+func (g *generation) moveBlocks(ctx context.Context) error {
+	levels, err := g.db.SSTables(pebble.WithKeyRangeFilter([]byte{kindBlock}, after(kindBlock)))
+	if err != nil {
+		return err
+	}
+	for _, t := range levels[0] {
+		if ctx.Err() != nil {
+			break
+		}
+		if t.Size < moveBytes && len(levels[0]) <= strandedTables {
+			continue
+		}
+		// Compact rejects an end that equals the start, as it would for a table with a single block.
+		if err := g.compact(ctx, t.Smallest.UserKey, slices.Concat(t.Largest.UserKey, []byte{0})); err != nil {
+			return err
+		}
+	}
+	return nil
+}

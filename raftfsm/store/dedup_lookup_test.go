@@ -1,0 +1,223 @@
+package store
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
+)
+
+func TestATablesFilterIsReadAsPebbleReadsIt(t *testing.T) {
+	t.Parallel()
+	for _, keys := range []int{1, 60, 5000} {
+		for _, level := range []int{0, lastLevel} {
+			policy := bloom.FilterPolicy(filterBits(level))
+			require.Equal(t, filterName, "fullfilter."+policy.Name())
+			w := policy.NewWriter(pebble.TableFilter)
+			for i := range keys {
+				w.AddKey(dedupBytes(filterKey(i)))
+			}
+			data := w.Finish(nil)
+			filter, ok := parseTableFilter(data)
+			require.True(t, ok)
+			for i := range 10_000 {
+				k := filterKey(i)
+				require.Equal(t, policy.MayContain(pebble.TableFilter, data, dedupBytes(k)), filter.mayHave(tableHash(k)))
+			}
+			_, ok = parseTableFilter(data[1:])
+			require.False(t, ok)
+		}
+	}
+}
+
+// readCounter counts the bytes that are read from tables, and the tables that are open.
+type readCounter struct {
+	vfs.FS
+	bytes, open atomic.Int64
+}
+
+type countedTable struct {
+	vfs.File
+	counter *readCounter
+}
+
+func (c *readCounter) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	f, err := c.FS.Open(name, options...)
+	if err != nil || !strings.HasSuffix(name, ".sst") {
+		return f, err
+	}
+	c.open.Add(1)
+	return countedTable{f, c}, nil
+}
+
+func (f countedTable) ReadAt(p []byte, at int64) (int, error) {
+	f.counter.bytes.Add(int64(len(p)))
+	return f.File.ReadAt(p, at)
+}
+
+func (f countedTable) Close() error {
+	f.counter.open.Add(-1)
+	return f.File.Close()
+}
+
+// numberedEvents returns count events, whose numbers are step apart.
+func numberedEvents(first, count, step int) (events []*oncelog.Event) {
+	for i := range count {
+		events = append(events, event("a", fmt.Sprint(first+i*step), `{}`))
+	}
+	return events
+}
+
+// openUncompared opens a store with small tables, which only reads what it would read outside of tests.
+func openUncompared(t *testing.T, fs vfs.FS, budget int64) (*Store, error) {
+	sizes := defaultKeySizes(64 << 10)
+	sizes.tableBytes = 128 << 10
+	s, err := Open(testDir, Options{FS: fs, CacheBytes: 1 << 20, KeyCacheBytes: budget, sizes: sizes, trustsKeys: true})
+	if err == nil {
+		t.Cleanup(func() { _ = s.Close() })
+	}
+	return s, err
+}
+
+// diskWithKeys returns a disk whose store has the events from number 0 on, all in the last level.
+func diskWithKeys(t *testing.T, keys int) *vfs.MemFS {
+	disk := vfs.NewCrashableMem()
+	s, err := openUncompared(t, disk, 0)
+	require.NoError(t, err)
+	for half := range 2 {
+		publish(t, s, numberedEvents(half*keys/2, keys/2, 1)...)
+		require.NoError(t, s.gen.compact(t.Context(), []byte{0}, []byte{0xff}))
+	}
+	require.NoError(t, s.Close())
+	return disk
+}
+
+func TestLookupsReadLittleRightAfterAStart(t *testing.T) {
+	t.Parallel()
+	const stored, batch = 40_000, 2 * shortageWindow
+	disk := &readCounter{FS: diskWithKeys(t, stored)}
+	s, err := openUncompared(t, disk, 0)
+	require.NoError(t, err)
+	require.EqualValues(t, 200, publish(t, s, numberedEvents(-200, 200, 1)...).Count)
+	require.Less(t, disk.bytes.Swap(0)/stored, int64(10), "the start has read the keys themselves")
+
+	require.EqualValues(t, batch, publish(t, s, numberedEvents(stored, batch, 1)...).Count)
+	require.Less(t, disk.bytes.Swap(0)/batch, int64(tableBlockBytes/30), "bytes per new event")
+	require.Zero(t, publish(t, s, numberedEvents(0, 400, stored/400)...).Count)
+	require.Less(t, disk.bytes.Swap(0)/400, int64(tableBlockBytes*5/4), "bytes per old duplicate")
+
+	memory := s.Memory()
+	require.False(t, memory.KeyCacheIsShort)
+	require.InDelta(t, 1.5, float64(memory.KeysUsed)/stored, 0.2, "bytes per key")
+	require.NoError(t, s.Close())
+	require.Zero(t, s.Memory().KeysUsed)
+	require.Zero(t, disk.open.Load())
+}
+
+func TestTooLittleMemoryForKeysCostsOneBlockAndIsReported(t *testing.T) {
+	t.Parallel()
+	const stored, batch, half = 40_000, shortageWindow, 30_000
+	disk := &readCounter{FS: diskWithKeys(t, stored)}
+	s, err := openUncompared(t, disk, half)
+	require.NoError(t, err)
+	require.EqualValues(t, batch, publish(t, s, numberedEvents(stored, batch, 1)...).Count)
+	require.Less(t, disk.bytes.Load()/batch, int64(tableBlockBytes*3/4))
+	memory := s.Memory()
+	require.True(t, memory.KeyCacheIsShort)
+	require.LessOrEqual(t, memory.KeysUsed, int64(half))
+	require.InEpsilon(t, 2*half, memory.KeysWanted, 0.15)
+}
+
+func TestTooLittleMemoryForRowsIsReported(t *testing.T) {
+	t.Parallel()
+	customers := make([]string, 2*shortageWindow)
+	for i := range customers {
+		customers[i] = fmt.Sprint("c", i)
+	}
+	for size, isShort := range map[int64]bool{0: false, 64 << 10: true} {
+		disk := vfs.NewMem()
+		s := openWithRowCache(t, disk, size)
+		play(t, s, changing(MeterChange{Create: newMeter(t, 1)}))
+		play(t, s, spending("usage", "a", 0, customers...))
+		require.NoError(t, s.Close())
+		s = openWithRowCache(t, disk, size) // a cache that is only cold isn't short
+		play(t, s, spending("usage", "b", 0, customers...))
+		require.Equal(t, isShort, s.Memory().RowCacheIsShort)
+		require.False(t, s.Memory().FilterIsShort)
+
+		require.Eventually(t, s.gen.rows.complete.Load, time.Minute, time.Millisecond)
+		for i := range 4 * len(s.gen.rows.memory) {
+			s.gen.rows.add(filterKey(i))
+		}
+		play(t, s, changing(MeterChange{Create: newMeter(t, 2)}))
+		play(t, s, spending("usage", "c", 0, customers...))
+		require.True(t, s.Memory().FilterIsShort)
+		require.NoError(t, s.Close())
+	}
+}
+
+// A bit flips in a table's blocks, filter, index or footer.
+func TestADamagedTableNeverMakesAKeyLookNew(t *testing.T) {
+	testenv.SkipShort(t)
+	t.Parallel()
+	const stored = 300
+	intact, retries := diskWithKeys(t, stored), records(numberedEvents(0, stored, 1)...)
+	s, err := openUncompared(t, intact.CrashClone(vfs.CrashCloneCfg{}), 0)
+	require.NoError(t, err)
+	publish(t, s, numberedEvents(0, 1, 1)...)
+	path := s.keys.tables.all[0].path
+	file, err := intact.Stat(path)
+	require.NoError(t, err)
+	noticed := 0
+	// The steps are small near the end, where the small parts are.
+	for back := int64(1); back <= file.Size(); back += 10 + back/10 {
+		disk := intact.CrashClone(vfs.CrashCloneCfg{})
+		s, err := openUncompared(t, disk, 0)
+		require.NoError(t, err)
+		flip(t, disk, path, file.Size()-back)
+		step := Step{Records: retries, IDs: new(Range), Outcomes: new([]Outcome)}
+		if err := s.Write(RaftPosition{Index: 3, Term: 1}, []Step{step}, noMeta); err != nil {
+			require.ErrorIs(t, err, oncelog.ErrCorrupt)
+			noticed++
+		}
+		require.EqualValues(t, stored, s.LastID(), "%d bytes before the end", back)
+		_ = s.Close()
+	}
+	require.Positive(t, noticed)
+}
+
+func TestAKeyIsFoundIfItsListedTableIsGone(t *testing.T) {
+	t.Parallel()
+	s, err := openUncompared(t, diskWithKeys(t, 10_000), 0)
+	require.NoError(t, err)
+	publish(t, s, numberedEvents(0, 1, 1)...) // one table is loaded, and the others aren't
+	for _, table := range s.keys.tables.all {
+		table.path += ".deleted"
+	}
+	require.EqualValues(t, 50, publish(t, s, numberedEvents(0, 150, 100)...).Count)
+}
+
+func TestReadsOverlapOnASlowDisk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		calls, began := make([]int, 2+2*overlappingReads), time.Now()
+		overlap(len(calls), slowRead, func(i int) {
+			time.Sleep(time.Millisecond)
+			calls[i]++
+		})
+		require.Equal(t, 4*time.Millisecond, time.Since(began))
+		for _, n := range calls {
+			require.Equal(t, 1, n)
+		}
+	})
+}

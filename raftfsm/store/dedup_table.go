@@ -1,0 +1,227 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2/sstable"
+	sstblock "github.com/cockroachdb/pebble/v2/sstable/block"
+	"github.com/cockroachdb/pebble/v2/sstable/colblk"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// keyTable is one of Pebble's tables that may have dedup keys. With its filter in memory, it rules out most
+// keys without a read. With its index in memory, it finds any key by reading one block.
+//
+// The file is only open during a read. That costs a few microseconds, but a store can have more tables than
+// open files, and nothing keeps a table on the disk after a purge has replaced it.
+type keyTable struct {
+	// filter is empty unless it's loaded.
+	filter tableFilter
+	// memory has the filter, followed by the index. It's nil unless the table is loaded.
+	memory offHeap
+	// allowed is what the table may load. err is why that has failed since the tables were last listed.
+	allowed tableParts
+	err     error
+	// The sizes are estimates until the table is first loaded.
+	filterBytes, indexBytes int64
+
+	path     string
+	index    colblk.IndexBlockDecoder
+	checksum sstblock.ChecksumType
+}
+
+// tableParts is what a table keeps in memory.
+type tableParts uint8
+
+const (
+	noParts tableParts = iota
+	onlyIndex
+	indexAndFilter
+)
+
+var (
+	errTableLayout = errors.New("only Pebble can read a table with this layout")
+	errNotLoaded   = errors.New("the table's index isn't in memory")
+)
+
+// keySchema describes the columns of a table's blocks. It's Pebble's default.
+var keySchema = colblk.DefaultKeySchema(tableOptions.Comparer, 16)
+
+// allow sets what the table may keep in memory. The next lookup that needs the table loads it.
+func (t *keyTable) allow(parts tableParts) {
+	if parts != t.allowed {
+		t.unload()
+		t.allowed = parts
+	}
+}
+
+func (t *keyTable) needsLoading() bool {
+	return t.memory == nil && t.allowed != noParts && t.err == nil
+}
+
+func (t *keyTable) hasFilter() bool { return t.filter.lines != nil }
+
+// load reads the allowed parts into memory.
+func (t *keyTable) load(fs vfs.FS) error {
+	file, err := fs.Open(t.path)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = file.Close() }() // it was only read
+	filterAt, indexAt, err := t.readLayout(file)
+	if err != nil {
+		return err
+	}
+	r := blockReaders.Get().(*blockReader)
+	defer blockReaders.Put(r)
+	index, err := r.read(file, indexAt, t.checksum)
+	if err != nil {
+		return err
+	}
+	// Pebble never compresses a filter. The index follows it in memory, and must be aligned.
+	t.filterBytes = int64(filterAt.Length+sstblock.TrailerLen+7) &^ 7
+	t.indexBytes = int64(len(index))
+	var start int64
+	if t.allowed == indexAndFilter {
+		start = t.filterBytes
+	}
+	if t.memory, err = newOffHeap(int(start + t.indexBytes)); err != nil {
+		return err
+	}
+	copy(t.memory[start:], index)
+	t.index.Init(t.memory[start:])
+	if t.allowed == onlyIndex {
+		return nil
+	}
+	if err := t.loadFilter(file, filterAt); err != nil {
+		t.unload()
+		return err
+	}
+	return nil
+}
+
+// readLayout returns where the filter and the index are, and sets the kind of checksum.
+func (t *keyTable) readLayout(file vfs.File) (filter, index sstblock.Handle, err error) {
+	readable, err := sstable.NewSimpleReadable(file)
+	if err != nil {
+		return filter, index, err
+	}
+	// The reader owns nothing but the file, which the caller closes.
+	reader, err := sstable.NewReader(context.Background(), readable, tableOptions)
+	if err != nil {
+		return filter, index, err
+	}
+	layout, err := reader.Layout()
+	if err != nil {
+		return filter, index, err
+	}
+	filter, hasFilter := layout.FilterByName(filterName)
+	if !hasFilter || len(layout.Index) != 1 || len(layout.ValueBlock) > 0 || !layout.Format.BlockColumnar() {
+		return filter, index, errTableLayout
+	}
+	t.checksum = reader.BlockReader().ChecksumType()
+	return filter, layout.Index[0], nil
+}
+
+func (t *keyTable) loadFilter(file vfs.File, at sstblock.Handle) error {
+	compression, err := readTableBlock(t.memory, file, at, t.checksum)
+	if err != nil {
+		return err
+	}
+	filter, ok := parseTableFilter(t.memory[:at.Length])
+	if !ok || compression != sstblock.NoCompressionIndicator {
+		return errTableLayout
+	}
+	t.filter = filter
+	return nil
+}
+
+func (t *keyTable) unload() {
+	memory := t.memory
+	t.memory = nil
+	t.filter = tableFilter{}
+	t.index = colblk.IndexBlockDecoder{}
+	memory.free()
+}
+
+// find returns what the table has under a key. Several goroutines may call it at the same time.
+func (t *keyTable) find(fs vfs.FS, k dedupKey) (stored, error) {
+	if t.memory == nil {
+		return stored{}, errNotLoaded
+	}
+	key := k.encode()
+	var index colblk.IndexIter
+	index.InitWithDecoder(tableOptions.Comparer, &t.index, sstblock.NoTransforms)
+	if !index.SeekGE(key[:]) {
+		return stored{}, nil
+	}
+	at, err := index.BlockHandleWithProperties()
+	if err != nil {
+		return stored{}, err
+	}
+	file, err := fs.Open(t.path)
+	if err != nil {
+		return stored{}, err
+	}
+	defer func() { _ = file.Close() }() // it was only read
+	r := blockReaders.Get().(*blockReader)
+	defer blockReaders.Put(r)
+	data, err := r.read(file, at.Handle, t.checksum)
+	if err != nil {
+		return stored{}, err
+	}
+	return r.search(data, key[:])
+}
+
+// blockReader has the memory for reading and searching one block of a table.
+type blockReader struct {
+	raw, plain []byte
+	decoder    colblk.DataBlockDecoder
+	it         colblk.DataBlockIter
+}
+
+var blockReaders = sync.Pool{New: func() any { return new(blockReader) }}
+
+// read returns a block's content, which is valid until the next call.
+func (r *blockReader) read(file vfs.File, at sstblock.Handle, checksum sstblock.ChecksumType) ([]byte, error) {
+	r.raw = slices.Grow(r.raw[:0], int(at.Length+sstblock.TrailerLen))[:at.Length]
+	compression, err := readTableBlock(r.raw, file, at, checksum)
+	if err != nil || compression == sstblock.NoCompressionIndicator {
+		return r.raw, err
+	}
+	size, err := sstblock.DecompressedLen(compression, r.raw)
+	if err != nil {
+		return nil, err
+	}
+	r.plain = slices.Grow(r.plain[:0], size)[:size]
+	return r.plain, sstblock.DecompressInto(compression, r.raw, r.plain)
+}
+
+// search returns what a block has under a key.
+func (r *blockReader) search(data, key []byte) (stored, error) {
+	r.decoder.Init(&keySchema, data)
+	r.it.InitOnce(&keySchema, tableOptions.Comparer, nil)
+	if err := r.it.Init(&r.decoder, sstblock.NoTransforms); err != nil {
+		return stored{}, err
+	}
+	entry := r.it.SeekGE(key, 0)
+	if entry == nil || !bytes.Equal(entry.K.UserKey, key) {
+		return stored{}, nil
+	}
+	return parseStored(entry.InPlaceValue())
+}
+
+// readTableBlock reads a block and its trailer into dst, which must have the capacity, and verifies them.
+func readTableBlock(
+	dst []byte, file vfs.File, at sstblock.Handle, checksum sstblock.ChecksumType,
+) (sstblock.CompressionIndicator, error) {
+	dst = dst[:at.Length+sstblock.TrailerLen]
+	if _, err := file.ReadAt(dst, int64(at.Offset)); err != nil {
+		return 0, err
+	}
+	return sstblock.CompressionIndicator(dst[at.Length]), sstblock.ValidateChecksum(checksum, dst, at)
+}

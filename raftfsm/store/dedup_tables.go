@@ -1,0 +1,145 @@
+package store
+
+import (
+	"math"
+	"slices"
+	"sort"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// keyTables lists the tables with dedup keys, and divides the memory among them. The list may be out of date:
+// a key is never changed or deleted, so a table that a compaction has replaced still gives right answers for
+// as long as it can be read.
+type keyTables struct {
+	// all is sorted from the first level to the last.
+	all      []*keyTable
+	byNumber map[pebble.TableNum]*keyTable
+	// young has the tables that [youngKeys] covers, and old the others.
+	young, old []tableRun
+}
+
+// tableRun is a sorted list of tables that don't overlap, so only one of them can have a key.
+type tableRun []boundedTable
+
+type boundedTable struct {
+	first, last dedupKey
+	table       *keyTable
+}
+
+// update replaces the list with Pebble's. Tables that are in both keep what they have loaded.
+func (l *keyTables) update(fs vfs.FS, dir string, levels [][]pebble.SSTableInfo, young *youngKeys) {
+	gone := l.byNumber
+	*l = keyTables{byNumber: make(map[pebble.TableNum]*keyTable, len(gone))}
+	for level, tables := range levels {
+		var youngRuns, oldRuns []tableRun
+		for i := range tables {
+			info := &tables[i]
+			t := gone[info.FileNum]
+			delete(gone, info.FileNum)
+			if t == nil {
+				t = newKeyTable(fs.PathJoin(dir, info.BackingSSTNum.String()+".sst"), level, info.Size)
+			}
+			t.err = nil // the cause may have passed
+			l.all = append(l.all, t)
+			l.byNumber[info.FileNum] = t
+			bounded := boundedTable{boundOf(info.Smallest.UserKey), boundOf(info.Largest.UserKey), t}
+			if young.covers(&info.TableInfo) {
+				youngRuns = addToRuns(youngRuns, bounded)
+			} else {
+				oldRuns = addToRuns(oldRuns, bounded)
+			}
+		}
+		l.young = append(l.young, youngRuns...)
+		l.old = append(l.old, oldRuns...)
+	}
+	for _, t := range gone {
+		t.unload()
+	}
+}
+
+// newKeyTable estimates a table's memory from the size of its file.
+func newKeyTable(path string, level int, size uint64) *keyTable {
+	const bytesPerKey, bytesPerIndexEntry = 36, 20
+	return &keyTable{
+		path:        path,
+		filterBytes: int64(size) / bytesPerKey * int64(filterBits(level)) / 8,
+		indexBytes:  (int64(size)/tableBlockBytes + 1) * bytesPerIndexEntry,
+	}
+}
+
+// boundOf rounds a table's bound, which can be any key, to a dedup key. No dedup key of the table is outside
+// of the rounded bounds.
+func boundOf(key []byte) dedupKey {
+	if key[0] < kindDedup {
+		return dedupKey{}
+	}
+	if key[0] > kindDedup {
+		return dedupKey{math.MaxUint32, math.MaxUint64, math.MaxUint64}
+	}
+	var padded [dedupKeyLen]byte
+	copy(padded[:], key)
+	k, _ := parseDedupKey(padded[:]) // its kind and its length are right
+	return k
+}
+
+// addToRuns puts a table into the first run that it doesn't overlap.
+func addToRuns(runs []tableRun, t boundedTable) []tableRun {
+	for i, run := range runs {
+		if at := run.search(t.first); at == len(run) || t.last.compare(run[at].first) < 0 {
+			runs[i] = slices.Insert(run, at, t)
+			return runs
+		}
+	}
+	return append(runs, tableRun{t})
+}
+
+// search returns the index of the first table that doesn't end before a key.
+func (r tableRun) search(k dedupKey) int {
+	return sort.Search(len(r), func(i int) bool { return r[i].last.compare(k) >= 0 })
+}
+
+// appendProbes appends a probe for each of some sorted keys that is within the bounds of a table.
+func (r tableRun) appendProbes(probes []probe, keys []soughtKey) []probe {
+	for _, k := range keys {
+		key := k.slot.key
+		if r[0].last.compare(key) < 0 {
+			r = r[r.search(key):]
+		}
+		if len(r) == 0 {
+			break
+		}
+		if r[0].first.compare(key) <= 0 {
+			probes = append(probes, probe{k, r[0].table})
+		}
+	}
+	return probes
+}
+
+// fit divides some memory among the tables. It returns how much they use now, and how much they would need to
+// load everything.
+//
+// Indexes come first, because they are small, and limit a lookup to one block per table. The filters of the
+// last level come last: they take the most memory, and like those of any other level, they save one read.
+func (l *keyTables) fit(limit int64) (used, wanted int64) {
+	var allIndexes int64
+	for _, t := range l.all {
+		allIndexes += t.indexBytes
+	}
+	var indexes, filters int64
+	for _, t := range l.all {
+		indexes += t.indexBytes
+		filters += t.filterBytes
+		switch {
+		case allIndexes+filters <= limit:
+			t.allow(indexAndFilter)
+		case indexes <= limit:
+			t.allow(onlyIndex)
+		default:
+			t.allow(noParts)
+		}
+		used += int64(len(t.memory))
+	}
+	return used, indexes + filters
+}

@@ -1,0 +1,44 @@
+package store
+
+import "github.com/cockroachdb/pebble/v2"
+
+// youngKeys is a filter of the keys that were stored last. Each flush leaves a table that spans all keys, and
+// there can be dozens of those. One miss in this filter rules out all of them, and [recentKeys] too. A miss
+// says nothing about older tables. When the filter is full, it starts again.
+//
+// Invariant: the filter has each key of recentKeys, and each key whose sequence number in Pebble is at least
+// from. So nothing may write a dedup key a second time, because that would raise its number.
+type youngKeys struct {
+	filter keyFilter
+	from   pebble.SeqNum
+	// room is how many more keys the filter can take. It's 0 before the first restart.
+	room int64
+}
+
+func (y *youngKeys) add(k dedupKey) {
+	y.filter.add(k)
+	y.room--
+}
+
+// covers reports whether the filter has all keys of a table.
+func (y *youngKeys) covers(t *pebble.TableInfo) bool { return t.SmallestSeqNum >= y.from }
+
+// restart forgets the keys of the tables. Each stored key must be in one of them, or in recent.
+func (y *youngKeys) restart(levels [][]pebble.SSTableInfo, recent *recentKeys, o *Options) error {
+	filter, err := newKeyFilter(o.FilterBytes)
+	if err != nil {
+		return err
+	}
+	y.filter.free()
+	// In a new store, from stays 0, and so even covers the last level, where Pebble sets all numbers to 0.
+	*y = youngKeys{filter: filter, room: o.sizes.youngKeys}
+	for _, level := range levels {
+		for i := range level {
+			y.from = max(y.from, level[i].LargestSeqNum+1)
+		}
+	}
+	for k := range recent.all() {
+		y.add(k)
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package store
+
+import "sync/atomic"
+
+// Memory describes whether the store has enough memory for its keys and rows.
+type Memory struct {
+	// KeysUsed is how many bytes of [Options.KeyCacheBytes] are in use. KeysWanted is how many it would take
+	// for all keys. Both are 0 until the first Write.
+	KeysUsed, KeysWanted int64
+	// Each of these is set if the option of that name is so small that recent writes were slower.
+	KeyCacheIsShort, RowCacheIsShort, FilterIsShort bool
+}
+
+// Memory returns the state of the store's memory. It's cheap.
+func (s *Store) Memory() Memory {
+	m := &s.memory
+	return Memory{
+		KeysUsed:        m.keysUsed.Load(),
+		KeysWanted:      m.keysWanted.Load(),
+		KeyCacheIsShort: m.keys.isShort.Load(),
+		RowCacheIsShort: m.rowCache.isShort.Load(),
+		FilterIsShort:   m.rowFilter.isShort.Load(),
+	}
+}
+
+// memoryGauges is what writes record for [Store.Memory].
+type memoryGauges struct {
+	keysUsed, keysWanted      atomic.Int64
+	keys, rowCache, rowFilter shortage
+}
+
+// shortage notices if many lookups read a table only because some memory is full. Store.meteringMu guards the
+// counters.
+type shortage struct {
+	lookups, reads int
+	isShort        atomic.Bool
+}
+
+// shortageWindow is the number of lookups that are judged together.
+const shortageWindow = 4096
+
+// count adds some lookups, and their reads that more memory would have saved.
+func (s *shortage) count(lookups, reads int) {
+	s.lookups += lookups
+	s.reads += reads
+	if s.lookups < shortageWindow {
+		return
+	}
+	// A read costs at least twice as much as an event, so one in ten is noticeable. The gap between the two
+	// thresholds keeps a warning from flickering.
+	switch {
+	case s.reads >= s.lookups/10:
+		s.isShort.Store(true)
+	case s.reads < s.lookups/20:
+		s.isShort.Store(false)
+	}
+	s.lookups, s.reads = 0, 0
+}

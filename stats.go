@@ -153,6 +153,8 @@ type Vitals struct {
 	Index *IndexStatus `json:"index,omitzero"`
 	// Restored is set if the node's log comes from a backup or a recovery.
 	Restored bool `json:"restored,omitzero"`
+	// MemoryWarning names the settings to raise if a lack of memory slows the node down. Its wording can change.
+	MemoryWarning string `json:"memory_warning,omitzero"`
 }
 
 // IndexStatus reports how far a node's index has come.

@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/node/consensus"
+	"github.com/oncelog/oncelog/node/internal/memory"
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/security"
@@ -92,12 +93,16 @@ type Config struct {
 	// need. Default 64 MiB.
 	QueueBytes int64
 	// CacheBytes is the size of the store's block cache, at least 1 MiB. FilterBytes is the size of
-	// the filter that recognizes new events and rows, at least 64 KiB; allow 1 MiB per million.
+	// the filters of recent events and of rows of meters, at least 64 KiB; allow 1 MiB per million rows.
 	// MemTableBytes is the size of one memtable, 1 MiB to 1 GiB; there can be three at a time. Each
 	// defaults to 16 MiB.
 	CacheBytes    int64
 	FilterBytes   int64
 	MemTableBytes int64
+	// KeyCacheBytes is the most memory for recognizing duplicates, which takes about 1.5 bytes for each event
+	// that was ever stored. The default is a quarter of the machine's or container's memory, or less if
+	// GOMEMLIMIT leaves less.
+	KeyCacheBytes int64
 	// RowCacheBytes is the most memory for the rows of meters that are in use; allow 40 MiB per million
 	// rows. Default 128 MiB.
 	RowCacheBytes int64
@@ -168,6 +173,7 @@ func (c Config) withDefaults() Config {
 			c.Timing.Lease = min(timing.Lease, c.Timing.Heartbeat)
 		}
 	}
+	c.KeyCacheBytes = cmp.Or(c.KeyCacheBytes, memory.ForKeys())
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 16<<20)
 	c.TrailingBytes = cmp.Or(c.TrailingBytes, 48<<20)
 	c.CatchUpBytes = cmp.Or(c.CatchUpBytes, 1<<30)

@@ -66,6 +66,7 @@ func (n *Node) status() membership.Status {
 		Clock:              n.config.Clock(),
 	}
 	s.Index = n.indexStatus()
+	s.MemoryWarning = n.memoryWarning()
 	s.Backup = n.backupReport()
 	n.guard.Tell(&s)
 	s.Ancestors = append(s.Ancestors, own.Recovered...)

@@ -89,6 +89,7 @@ func openStores(
 	options := store.Options{
 		OpenTables:    tables,
 		CacheBytes:    c.CacheBytes,
+		KeyCacheBytes: c.KeyCacheBytes,
 		RowCacheBytes: c.RowCacheBytes,
 		FilterBytes:   c.FilterBytes,
 		MemTableBytes: c.MemTableBytes,

@@ -11,14 +11,16 @@ import (
 
 // memoryOptions are the sizes of the store's memory, and of the Raft log that is mapped into memory, in MiB.
 type memoryOptions struct {
-	cache, filter, memTable, rowCache, catchUp int64
+	cache, filter, keyCache, memTable, rowCache, catchUp int64
 }
 
 func (o *memoryOptions) declare(flags *pflag.FlagSet) {
 	flags.Int64Var(&o.cache, "cache-mib", 16,
-		"memory for cached data in MiB, 1 to 65536; more speeds up reads and the detection of old duplicates")
+		"memory for cached data in MiB, 1 to 65536; more speeds up reads")
 	flags.Int64Var(&o.filter, "filter-mib", 16,
-		"memory for the filter of known events in MiB, 1 to 65536; use 1 per million events and rows of meters")
+		"memory for each of the filters of recent events and of meters' rows in MiB, 1 to 65536; use 1 per million rows")
+	flags.Int64Var(&o.keyCache, "key-cache-mib", 0,
+		"most memory for recognizing duplicates in MiB, up to 65536; a million events take 1.5; 0 means a quarter of all memory")
 	flags.Int64Var(&o.memTable, "memtable-mib", 16, "size of a memtable in MiB, 1 to 1024; a node has up to three")
 	flags.Int64Var(&o.rowCache, "row-cache-mib", 128,
 		"most memory for the rows of meters in MiB, 1 to 65536; use 40 per million rows that are in use")
@@ -29,21 +31,23 @@ func (o *memoryOptions) declare(flags *pflag.FlagSet) {
 // complete checks the flags, and sets the sizes for the node.
 func (o *memoryOptions) complete(flags *pflag.FlagSet, c *node.Config) error {
 	for _, size := range []struct {
-		flag       string
-		mib, limit int64
+		flag             string
+		mib, least, most int64
 	}{
-		{"cache-mib", o.cache, 1 << 16},
-		{"filter-mib", o.filter, 1 << 16},
-		{"memtable-mib", o.memTable, 1 << 10},
-		{"row-cache-mib", o.rowCache, 1 << 16},
-		{"catch-up-mib", o.catchUp, 1 << 16},
+		{"cache-mib", o.cache, 1, 1 << 16},
+		{"filter-mib", o.filter, 1, 1 << 16},
+		{"key-cache-mib", o.keyCache, 0, 1 << 16},
+		{"memtable-mib", o.memTable, 1, 1 << 10},
+		{"row-cache-mib", o.rowCache, 1, 1 << 16},
+		{"catch-up-mib", o.catchUp, 1, 1 << 16},
 	} {
-		if size.mib < 1 || size.mib > size.limit {
-			return usage("%s %d: must be 1 to %d", placeOf(flags, size.flag), size.mib, size.limit)
+		if size.mib < size.least || size.mib > size.most {
+			return usage("%s %d: must be %d to %d", placeOf(flags, size.flag), size.mib, size.least, size.most)
 		}
 	}
 	c.CacheBytes = o.cache << 20
 	c.FilterBytes = o.filter << 20
+	c.KeyCacheBytes = o.keyCache << 20
 	c.MemTableBytes = o.memTable << 20
 	c.RowCacheBytes = o.rowCache << 20
 	c.CatchUpBytes = o.catchUp << 20

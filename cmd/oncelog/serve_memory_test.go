@@ -8,9 +8,10 @@ import (
 )
 
 func TestMemoryFlags(t *testing.T) {
-	o, err := settings(t, "cache-mib = 512\nrow-cache-mib = 400\n", "--filter-mib", "64", "--memtable-mib", "32")
+	o, err := settings(t, "cache-mib = 512\nrow-cache-mib = 400\nkey-cache-mib = 900\n", "--filter-mib", "64", "--memtable-mib", "32")
 	require.NoError(t, err)
 	require.EqualValues(t, 512<<20, o.node.CacheBytes)
+	require.EqualValues(t, 900<<20, o.node.KeyCacheBytes)
 	require.EqualValues(t, 64<<20, o.node.FilterBytes)
 	require.EqualValues(t, 32<<20, o.node.MemTableBytes)
 	require.EqualValues(t, 400<<20, o.node.RowCacheBytes)

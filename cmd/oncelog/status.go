@@ -195,6 +195,7 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 	t.Render()
 	showBackupStatus(c, view)
 	showAbsentFields(c, view.Nodes)
+	showMemoryWarnings(c, view.Nodes)
 	if len(view.LostChanges) > 0 {
 		c.Print("")
 		showLostChanges(c, view.LostChanges)
@@ -227,6 +228,15 @@ func showAbsentFields(c *console.Console, nodes []oncelog.Member) {
 	slices.Sort(absent)
 	for _, field := range slices.Compact(absent) {
 		c.Print("\n%s", c.Wrap(fmt.Sprintf(`No event has the indexed field %q yet. Check the setting "index".`, field)))
+	}
+}
+
+// showMemoryWarnings names the nodes that a lack of memory slows down.
+func showMemoryWarnings(c *console.Console, nodes []oncelog.Member) {
+	for _, m := range nodes {
+		if m.MemoryWarning != "" {
+			c.Print("\n%s", c.Wrap(fmt.Sprintf("%s is short of memory: %s.", m.Name, m.MemoryWarning)))
+		}
 	}
 }
 

@@ -82,6 +82,15 @@ n3    leader    up to date   127.0.0.1:8082  53,926  100%
 	require.Contains(t, out, `No event has the indexed field "customer" yet.`)
 }
 
+func TestStatusNamesANodeThatIsShortOfMemory(t *testing.T) {
+	t.Parallel()
+	view := wounded()
+	view.Nodes[2].MemoryWarning = "raise key-cache-mib"
+	out := do(t, "", "status", "--targets", fakeNode(t, view)).out
+	require.Contains(t, out, "\nn3 is short of memory: raise key-cache-mib.\n")
+	require.Equal(t, 1, strings.Count(out, "short of memory"))
+}
+
 // Programs must get the same state as people.
 func TestStatusAsJSON(t *testing.T) {
 	t.Parallel()

@@ -44,6 +44,7 @@ export function showLost() {
 function draw(frame) {
   figure.show(samples, frame.cluster.nodes, changes.filter((c) => c.what === 'leads'));
   frame.cluster.nodes.forEach((node) => drawNode(node, frame));
+  drawWarnings(frame.cluster.nodes);
   drawTotals(frame.stats);
   drawChanges();
   drawTopics(frame.stats.topics_count, frame.topics);
@@ -66,6 +67,11 @@ function stateOf(node, cluster) {
   if (node.disk_low) return 'disk full';
   if (!cluster.leader) return 'no leader'; // nodes that are out of reach may be far ahead
   return node.level ? 'up to date' : `${whole(node.lag)} behind`;
+}
+
+function drawWarnings(nodes) {
+  const row = (node) => h('li', {}, h('b', {}, `${node.name} is short of memory`), `: ${node.memory_warning}.`);
+  update($('node-warnings'), nodes.filter((node) => node.memory_warning).map(row));
 }
 
 // inspect shows the details of a node next to its name.

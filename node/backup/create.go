@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/node/internal/memory"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/transport"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -37,7 +38,7 @@ func CreateNode(dir, name, clusterName string, fill func(*store.Store) error) (c
 
 // hasNoEntries reports whether a node's store and Raft log are intact and empty.
 func hasNoEntries(dir string, own datadir.Identity) bool {
-	state, err := raftfsm.Verify(filepath.Join(dir, "store"), store.Options{})
+	state, err := raftfsm.Verify(filepath.Join(dir, "store"), store.Options{KeyCacheBytes: memory.ForKeys()})
 	if err != nil || state.Applied.Index > 0 {
 		return false
 	}

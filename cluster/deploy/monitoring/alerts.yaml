@@ -264,6 +264,14 @@ groups:
           summary: "One disk write in 100 takes {{ $value | humanizeDuration }} or longer on {{ $labels.instance }}"
           do: Run "iostat -x 1" there. Either another program uses the disk, or the disk is too slow.
           runbook: troubleshooting.md#the-cluster-is-slow
+      - alert: OncelogMemoryShort
+        expr: oncelog_store_memory_short == 1
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} is slower because {{ $labels.setting }} is too small"
+          do: Run "oncelog status", raise the setting, and restart the nodes one at a time.
+          runbook: large-logs.md#if-memory-is-short
       - alert: OncelogLeaderUnsteady
         expr: max by (job) (increase(oncelog_raft_leader_changes_total[15m])) > 3
         for: 1m

@@ -19,6 +19,15 @@ tests:
       - eval_time: 1h
         alertname: OncelogSlowDisk
         exp_alerts: [{ exp_labels: { severity: ticket, job: o, instance: n2 }, exp_annotations: { summary: 'One disk write in 100 takes 910ms or longer on n2', do: 'Run "iostat -x 1" there. Either another program uses the disk, or the disk is too slow.', runbook: troubleshooting.md#the-cluster-is-slow } }]
+  # One node stays short of memory, and another only for half an hour.
+  - interval: 1m
+    input_series:
+      - { series: 'oncelog_store_memory_short{job="o",instance="n1",setting="key-cache-mib"}', values: '1x120' }
+      - { series: 'oncelog_store_memory_short{job="o",instance="n2",setting="row-cache-mib"}', values: '0x90 1x30' }
+    alert_rule_test:
+      - eval_time: 2h
+        alertname: OncelogMemoryShort
+        exp_alerts: [{ exp_labels: { severity: ticket, job: o, instance: n1, setting: key-cache-mib }, exp_annotations: { summary: 'n1 is slower because key-cache-mib is too small', do: 'Run "oncelog status", raise the setting, and restart the nodes one at a time.', runbook: large-logs.md#if-memory-is-short } }]
   # A token and a certificate end 15 days after 1970 began; a node without either says +Inf.
   - interval: 1m
     input_series:

@@ -1,0 +1,55 @@
+package node
+
+import (
+	"fmt"
+
+	"github.com/oncelog/oncelog/node/metrics"
+)
+
+// memorySetting is a setting that slows a node down if it's too small.
+type memorySetting struct {
+	name    string
+	isShort bool
+	// effect is what happens then, and remedy what the setting should be.
+	effect, remedy string
+}
+
+func (n *Node) memorySettings() []memorySetting {
+	m := n.group.Store.Memory()
+	return []memorySetting{
+		{
+			"key-cache-mib", m.KeyCacheIsShort, "new events read the disk to rule out duplicates",
+			fmt.Sprintf("from %d to more than %d", n.config.KeyCacheBytes>>20, m.KeysWanted>>20+1),
+		},
+		{"row-cache-mib", m.RowCacheIsShort, "the rows of meters don't fit into memory", "until they fit"},
+		{"filter-mib", m.FilterIsShort, "new rows of meters read the disk", "to at least 1 per million rows"},
+	}
+}
+
+// memoryWarning returns "" unless a lack of memory slows this node down.
+func (n *Node) memoryWarning() (warning string) {
+	for _, s := range n.memorySettings() {
+		if !s.isShort {
+			continue
+		}
+		if warning != "" {
+			warning += "; "
+		}
+		warning += fmt.Sprintf("%s, so raise %s %s", s.effect, s.name, s.remedy)
+	}
+	return warning
+}
+
+// scrapeMemory reports the store's memory to Prometheus.
+func (n *Node) scrapeMemory(s metrics.Scrape) {
+	m := n.group.Store.Memory()
+	s.Gauge("oncelog_store_key_cache_bytes", "Memory in use for recognizing duplicates.", float64(m.KeysUsed))
+	s.Gauge("oncelog_store_key_cache_wanted_bytes", "Memory that recognizing duplicates needs at full speed.",
+		float64(m.KeysWanted))
+	s.Gauge("oncelog_store_key_cache_limit_bytes", "The most memory for recognizing duplicates: key-cache-mib.",
+		float64(n.config.KeyCacheBytes))
+	for _, setting := range n.memorySettings() {
+		s.Truth("oncelog_store_memory_short", "1 while a setting is so small that it slows this node down, else 0.",
+			setting.isShort, "setting", setting.name)
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/node/place/s3"
+	"github.com/oncelog/oncelog/raftfsm/invariant"
 )
 
 // With these limits, nodes take snapshots often, and then keep almost nothing of the Raft log.
@@ -22,6 +23,10 @@ const (
 	tinyLog      = 128 << 10
 	tinyTrailing = 1
 )
+
+// tinyKeysVariable makes the nodes of [ownProgram] act as if their logs were large, and panic at a wrong verdict
+// on a key.
+const tinyKeysVariable = "CLUSTER_TEST_TINY_KEYS"
 
 // ownProgram returns the path of this program, which can run a node with [beNode].
 func ownProgram(t testing.TB) string {
@@ -73,6 +78,12 @@ func beNode(args []string) int {
 	})
 	if err := flags.Parse(args); err != nil {
 		return 2
+	}
+	if os.Getenv(tinyKeysVariable) != "" {
+		invariant.CompareKeys = true
+		invariant.TinyKeys = true
+		// One node has enough memory, one lacks filters, and one soon lacks indexes too.
+		c.KeyCacheBytes = map[string]int64{"n2": 8 << 10, "n3": 1 << 10}[c.Name]
 	}
 	c.Clock = movedClock(clockFile(c.DataDir))
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)

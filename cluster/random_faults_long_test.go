@@ -67,6 +67,7 @@ func TestNemesis(t *testing.T) {
 	seed, length := chaosSeed(t), chaosTime(t)
 	t.Logf("repeat with: %s=%d %s=%.2g go test -tags long ./cluster -run '^TestNemesis$' -count=1 -v -timeout 0",
 		seedVariable, seed, minutesVariable, length.Minutes())
+	t.Setenv(tinyKeysVariable, "1")
 	ch := newChaos(t, seed, (*chaos).backUp)
 	if only := os.Getenv(onlyVariable); only != "" {
 		var err error

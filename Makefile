@@ -170,6 +170,11 @@ bench: build ## a whole cluster measured, about two minutes; BENCH="--rounds 5" 
 bench-go: ## the Go benchmarks of every package, BENCHTIME each (1s)
 	go test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) ./...
 
+.PHONY: large
+large: ## fill one node with EVENTS (20 million), and compare it with a young log; KEEP=directory continues a log, RETAIN=2GB removes old events
+	ONCELOG_EVENTS=$(EVENTS) ONCELOG_LARGE_DIR=$(abspath $(KEEP)) ONCELOG_RETAIN=$(RETAIN) \
+		go test -tags long ./cluster -run '^$$' -bench '^BenchmarkLargeLog$$' -benchtime 1x -v -timeout 0
+
 .PHONY: compare
 compare: ## the same load through oncelog and NATS JetStream, in turns; COMPARE="--workload single"
 	cd loadgen/compare && go run . $(COMPARE)

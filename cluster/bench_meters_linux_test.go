@@ -254,6 +254,10 @@ func startSubject(b *testing.B, program string, nodes int, settings ...string) *
 		options.Config = filepath.Join(options.Dir, "oncelog.toml")
 		require.NoError(b, os.WriteFile(options.Config, []byte(strings.Join(settings, "\n")), 0o600))
 	}
+	return startSubjectWith(b, program, options)
+}
+
+func startSubjectWith(b *testing.B, program string, options Options) *subject {
 	c, err := StartProcesses(b.Context(), program, options)
 	require.NoError(b, err)
 	b.Cleanup(func() { require.NoError(b, c.Close()) })

@@ -7,8 +7,6 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"fmt"
-	"io"
-	"net/http"
 	"strings"
 	"testing"
 
@@ -73,10 +71,5 @@ func (c *Cluster) awaitCatchUpFromLog(t testing.TB) {
 
 // gotACopy reports whether a node has received a copy of the store since its start.
 func gotACopy(t testing.TB, n *Node) bool {
-	res, err := http.Get(n.URL() + "/metrics")
-	require.NoError(t, err)
-	defer func() { _ = res.Body.Close() }()
-	text, err := io.ReadAll(res.Body)
-	require.NoError(t, err)
-	return !strings.Contains(string(text), "\noncelog_store_snapshots_received_total 0\n")
+	return metricOf(t, n, "oncelog_store_snapshots_received_total") > 0
 }

@@ -1,0 +1,395 @@
+package store
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog"
+)
+
+// A trim only hides events. This file frees their disk space, which each node does at its own pace.
+
+const (
+	// pruneBatch is how many index entries are deleted in one commit.
+	pruneBatch = 1 << 12
+	// cleanShare limits how often indexes and blocks are cleaned, which requires a pass over the
+	// indexes. That happens when at least one byte was removed since the last time for every
+	// cleanShare bytes that are kept.
+	cleanShare = 8
+)
+
+// prune makes deleteRemoved look for blocks to delete or purge. It never blocks.
+func (g *generation) prune() {
+	select {
+	case g.trimmed <- struct{}{}:
+	default:
+	}
+}
+
+// deleteRemoved deletes from the disk what is removed or erased, now and after each trim and
+// erasure. Each node does that at its own pace, because readers only depend on the horizon.
+func (s *Store) deleteRemoved(ctx context.Context, gen *generation) {
+	err := s.keepDeleting(ctx, gen)
+	// Close and Swap interrupt this work, which must not fail the store.
+	if err != nil && ctx.Err() == nil {
+		s.fail(fmt.Errorf("delete what retention has removed or what was erased: %w", readError(err)))
+	}
+}
+
+// keepDeleting does the work of deleteRemoved, until ctx ends or a step fails.
+func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
+	// The node may have stopped after it shrank blocks, but before it freed their old versions.
+	if err := gen.mergeShrunk(ctx); err != nil {
+		return err
+	}
+	var cleaned uint64
+	for {
+		h := s.currentHorizon()
+		if err := s.deleteBlocks(ctx, gen, h); err != nil {
+			return err
+		}
+		if err := s.purge(ctx, gen); err != nil {
+			return err
+		}
+		// Cleaning reads the whole indexes, so it waits until there is enough to gain: see cleanShare.
+		if since := h.removedBytes - cleaned; since > 0 && since*cleanShare >= h.keptBytes {
+			cleaned = h.removedBytes
+			if err := s.index.Load().clean(); err != nil {
+				return err
+			}
+			if err := cleanIndexes(ctx, gen, gen.floor.Load()); err != nil {
+				return err
+			}
+			if err := s.shrinkBlocks(ctx, gen, h); err != nil {
+				return err
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-gen.trimmed:
+		}
+	}
+}
+
+// deleteBlocks deletes the blocks before the last anchor at or below the horizon. The block with
+// the anchor stays, so that the remaining blocks can still be verified.
+func (s *Store) deleteBlocks(ctx context.Context, gen *generation, h *horizon) error {
+	first, err := lastAnchor(gen.db, h.first)
+	if err != nil || first <= gen.floor.Load() {
+		return err
+	}
+	// Excise drops whole tables, immediately and durably. So the trim must be on disk first.
+	// Otherwise, a crash would leave a store that lacks events.
+	if err := s.flushMemTables(gen); err != nil {
+		return err
+	}
+	// A reader that can't find a block checks floor, so floor must be set first.
+	gen.floor.Store(first)
+	return gen.db.Excise(context.WithoutCancel(ctx), pebble.KeyRange{Start: blockKey(0), End: blockKey(first)})
+}
+
+// lastAnchor returns the first id of the last block that has an anchor and begins at id or below.
+// It returns 0 if there's no such block.
+func lastAnchor(db pebble.Reader, id uint64) (uint64, error) {
+	anchors := &pebble.IterOptions{LowerBound: anchorKey(0), UpperBound: anchorKey(id + 1)}
+	return iterate(db, anchors, func(it *pebble.Iterator) (uint64, error) {
+		if !it.Last() {
+			return 0, it.Error()
+		}
+		return parseAnchorKey(it.Key())
+	})
+}
+
+// cleanIndexes deletes the anchors of the blocks that begin below first, and their entries in the
+// topic index and the time index.
+func cleanIndexes(ctx context.Context, gen *generation, first uint64) error {
+	if err := gen.db.DeleteRange(anchorKey(0), anchorKey(first), pebble.NoSync); err != nil {
+		return err
+	}
+	b := gen.db.NewBatch()
+	defer func() { _ = b.Close() }()
+	for _, kind := range []byte{kindTopic, kindTime} {
+		_, err := iterate(gen.db, keysOf(kind), func(it *pebble.Iterator) (none struct{}, err error) {
+			for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
+				key := it.Key()
+				if len(key) < 8 {
+					return none, fmt.Errorf("%w: key %x of an index", oncelog.ErrCorrupt, key)
+				}
+				if binary.BigEndian.Uint64(key[len(key)-8:]) < first { // both kinds of keys end with the block
+					if err := b.Delete(key, nil); err != nil {
+						return none, err
+					}
+				}
+				if b.Count() == pruneBatch {
+					if err := gen.db.Apply(b, pebble.NoSync); err != nil {
+						return none, err
+					}
+					b.Reset()
+				}
+			}
+			return none, nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return gen.db.Apply(b, pebble.NoSync)
+}
+
+const (
+	// shrinkSpan is how many ids are examined together. Their blocks are rewritten if retention has
+	// removed at least half of their data. So less data is written than was removed.
+	shrinkSpan = 1 << 14
+	// shrinkBatch is how many bytes are rewritten in one commit.
+	shrinkBatch = 1 << 20
+	// shrinkBytes is how many bytes of blocks are rewritten before the old blocks are freed. The
+	// limit keeps the extra disk space small, and lets the node stop quickly.
+	shrinkBytes = 64 << 20
+)
+
+// share is how much of a range of events retention has kept and removed, in bytes of records.
+type share struct{ kept, removed uint64 }
+
+// shrinkBlocks rewrites blocks without the events that retention has removed, if that saves at
+// least half of their data. That helps if some topics are kept much longer than others: blocks with
+// events of both can't be deleted.
+func (s *Store) shrinkBlocks(ctx context.Context, gen *generation, h *horizon) error {
+	shares, err := sharesOf(ctx, gen, h)
+	if err != nil {
+		return err
+	}
+	maps.DeleteFunc(shares, func(_ uint64, of share) bool { return of.removed < of.kept || of.removed == 0 })
+	last := uint64(0)
+	for _, n := range slices.Sorted(maps.Keys(shares)) {
+		// This range was already rewritten together with the ones before it.
+		if n < last {
+			continue
+		}
+		for last = n + 1; shares[last].removed > 0; last++ { // treat consecutive ranges as one
+		}
+		for from, end := n*shrinkSpan, last*shrinkSpan; from < end; {
+			next, err := s.shrinkSome(ctx, gen, h, from, end)
+			if err != nil {
+				return err
+			}
+			if err := gen.mergeShrunk(ctx); err != nil {
+				return err
+			}
+			// Long searches may delay this loop, and the disk must not fill up in the meantime.
+			if err := s.deleteBlocks(ctx, gen, s.currentHorizon()); err != nil {
+				return err
+			}
+			// Someone may be waiting for a purge.
+			if err := s.purge(ctx, gen); err != nil {
+				return err
+			}
+			from = next
+		}
+	}
+	return nil
+}
+
+// sharesOf adds up the entries of the topic index. The index has an entry for each topic in each
+// block, until the block is rewritten without the topic.
+func sharesOf(ctx context.Context, gen *generation, h *horizon) (map[uint64]share, error) {
+	shares, floor := make(map[uint64]share), gen.floor.Load()
+	return iterate(gen.db, keysOf(kindTopic), func(it *pebble.Iterator) (map[uint64]share, error) {
+		for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
+			topic, first, err := parseTopicKey(it.Key())
+			if err != nil {
+				return nil, err
+			}
+			e, err := currentTopicEntry(it)
+			if err != nil {
+				return nil, err
+			}
+			of := shares[first/shrinkSpan]
+			// A trim takes all of a topic's events in a block or none, so the block's first id decides.
+			if first <= h.of(topic) {
+				of.removed += uint64(e.bytes)
+			} else {
+				of.kept += uint64(e.bytes)
+			}
+			// Deleted blocks may still have entries, but there is nothing left of them to rewrite.
+			if first >= floor {
+				shares[first/shrinkSpan] = of
+			}
+		}
+		return shares, context.Cause(ctx)
+	})
+}
+
+// pauseSearches waits until no search has a turn, and keeps searches from getting one until resume
+// is called.
+func (s *Store) pauseSearches(ctx context.Context) (resume func(), err error) {
+	taken := 0
+	release := func() {
+		for range taken {
+			<-s.searches
+		}
+	}
+	for taken < searchTurns {
+		select {
+		case s.searches <- struct{}{}:
+			taken++
+		case <-ctx.Done():
+			release()
+			return nil, context.Cause(ctx)
+		}
+	}
+	// Short searches run without a turn, so they must notice the rewrite themselves.
+	s.rewriting.Store(true)
+	return func() {
+		s.rewrites.Add(1) // first, so that a search sees at least one of the two
+		s.rewriting.Store(false)
+		release()
+	}, nil
+}
+
+// shrinkSome rewrites the blocks that begin at from or later and below end, up to shrinkBytes of
+// them. It returns where to continue.
+func (s *Store) shrinkSome(
+	ctx context.Context, gen *generation, h *horizon, from, end uint64,
+) (next uint64, err error) {
+	resume, err := s.pauseSearches(ctx)
+	if err != nil {
+		return end, err
+	}
+	defer resume()
+	b := gen.db.NewBatch()
+	defer func() { _ = b.Close() }()
+	// The first rewritten block reaches the disk together with the range in which old blocks must
+	// be freed.
+	if err := b.Set(shrunkKey(), binary.BigEndian.AppendUint64(blockKey(from)[1:], end), nil); err != nil {
+		return end, err
+	}
+	p := plan{store: s, horizon: h}
+	blocks := &pebble.IterOptions{LowerBound: blockKey(from), UpperBound: blockKey(end)}
+	return iterate(gen.db, blocks, func(it *pebble.Iterator) (uint64, error) {
+		read := 0
+		for ok := it.First(); ok; ok = it.Next() {
+			if err := context.Cause(ctx); err != nil {
+				return end, err
+			}
+			old, err := currentBlock(it)
+			if err != nil {
+				return end, err
+			}
+			read += old.size()
+			// Stopping at from itself would make the caller repeat this call forever.
+			if read > shrinkBytes && old.first > from {
+				return old.first, gen.db.Apply(b, pebble.NoSync)
+			}
+			if err := p.shrink(b, old, it); err != nil {
+				return end, err
+			}
+			if b.Len() > shrinkBatch {
+				if err := gen.db.Apply(b, pebble.NoSync); err != nil {
+					return end, err
+				}
+				b.Reset()
+			}
+		}
+		return end, gen.db.Apply(b, pebble.NoSync)
+	})
+}
+
+// mergeShrunk merges the blocks that were last shrunk with their old versions on disk, which frees
+// the old versions. If the node was stopped in between, that happens after its next start.
+func (g *generation) mergeShrunk(ctx context.Context) error {
+	value, closer, err := g.db.Get(shrunkKey())
+	if errors.Is(err, pebble.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	value = slices.Clone(value)
+	if err := closer.Close(); err != nil {
+		return err
+	}
+	if len(value) != 8+8 {
+		return fmt.Errorf("%w: range %x of shrunk blocks", oncelog.ErrCorrupt, value)
+	}
+	from, end := binary.BigEndian.Uint64(value), binary.BigEndian.Uint64(value[8:])
+	if err := g.compact(ctx, blockKey(from), blockKey(end)); err != nil {
+		return err
+	}
+	return g.db.Delete(shrunkKey(), pebble.NoSync)
+}
+
+// shrink writes a block without its removed events, and updates its index entries. It does nothing
+// if none of the block's events were removed.
+func (p *plan) shrink(batch *pebble.Batch, old block, it *pebble.Iterator) error {
+	gone := make(map[uint32]bool)
+	kept := make([]rawRecord, old.len())
+	for i, r := range old.events() {
+		if p.isRemoved(old.first+uint64(i), r) {
+			gone[p.store.topicID(r)] = true
+		} else {
+			kept[i] = r
+		}
+	}
+	if len(gone) == 0 {
+		return nil
+	}
+	value, err := it.ValueAndErr()
+	if err != nil {
+		return err
+	}
+	shrunk := shrinkValue(value, old, kept)
+	if err := batch.Set(blockKey(old.first), shrunk, nil); err != nil {
+		return err
+	}
+	for topic := range gone {
+		if err := batch.Delete(topicKey(topic, old.first), nil); err != nil {
+			return err
+		}
+	}
+	next, err := decodeBlock(old.first, shrunk)
+	if err != nil {
+		return err
+	}
+	return replaceTimes(batch, old, next)
+}
+
+// replaceTimes replaces the block's entries in the time index.
+func replaceTimes(batch *pebble.Batch, old, next block) error {
+	// The deletions come first, because a new entry may have the same key as an old one.
+	for _, s := range appendSpans(nil, old.appendTimes(nil)) {
+		if err := batch.Delete(timeKey(s.class(), s.least, old.first), nil); err != nil {
+			return err
+		}
+	}
+	for _, s := range appendSpans(nil, next.appendTimes(nil)) {
+		key, value := make([]byte, timeKeyLen), make([]byte, timeValueLen)
+		timeEntry{s, next.first}.put(key, value)
+		if err := batch.Set(key, value, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// shrinkValue returns the value of a block with only the kept records, each at its old index.
+func shrinkValue(value []byte, old block, kept []rawRecord) []byte {
+	// The digest chain was built from the original value, so its hash must survive every rewrite.
+	written := old.written
+	if written == nil {
+		sum := sha256.Sum256(value)
+		written = sum[:]
+	}
+	header := blockHeader + 4*len(kept)
+	shrunk := make([]byte, blockLen(kept))
+	putBlock(shrunk, old.processedAt, kept)
+	binary.BigEndian.PutUint32(shrunk[8:], uint32(len(kept))|shrunkBit)
+	return slices.Concat(shrunk[:header], written, shrunk[header:])
+}

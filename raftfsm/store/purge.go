@@ -174,7 +174,7 @@ func (s *Store) purge(ctx context.Context, gen *generation) error {
 	if queue.isEmpty() {
 		return nil
 	}
-	p := &purge{store: s, gen: gen, horizon: h}
+	p := s.newPurge(gen, h)
 	if err := p.readQueue(queue.last, newest); err != nil {
 		return err
 	}
@@ -204,6 +204,10 @@ type purge struct {
 	expired uint64
 	// rows contains the ranges of the deleted rows of meters.
 	rows []pebble.KeyRange
+}
+
+func (s *Store) newPurge(gen *generation, h *horizon) *purge {
+	return &purge{store: s, gen: gen, horizon: h}
 }
 
 // readQueue reads the requests up to the log index last, or fewer if they have many ids. It ignores
@@ -328,14 +332,19 @@ func (p *purge) rewriteVirtualTables(ctx context.Context) error {
 			return nil
 		}
 		key := slices.Clone(tables[i].Smallest.UserKey) // Excise leaves tight bounds, so this key exists
-		if err := p.rewriteKey(ctx, key); err != nil {
+		if err := p.rewriteBlock(ctx, key); err != nil {
 			return fmt.Errorf("table %s: %w", tables[i].FileNum, err)
 		}
 	}
 }
 
-// rewriteKey writes a key's value again, and merges the tables that contain the key.
-func (p *purge) rewriteKey(ctx context.Context, key []byte) error {
+// rewriteBlock writes a block again, and merges the tables that contain its key.
+func (p *purge) rewriteBlock(ctx context.Context, key []byte) error {
+	// Only blocks are excised, and spanPolicy gives them their own tables, so this never fails. Looking up
+	// duplicates relies on each dedup key being written only once, and writing another key could undo a commit.
+	if _, err := parseBlockKey(key); err != nil {
+		return err
+	}
 	value, err := getKey(p.gen.db, key, func(value []byte) ([]byte, error) { return slices.Clone(value), nil })
 	if err != nil {
 		return err

@@ -395,3 +395,15 @@ func TestATableThatEndsWhereARangeStartsNeedsNoMerge(t *testing.T) {
 	require.NoError(t, db.Set(keys.Start, []byte("new"), nil))
 	require.False(t, isMergedAfterFlush(), "two tables end with the key")
 }
+
+// Looking up duplicates relies on each dedup key being written only once.
+func TestAPurgeNeverRewritesADedupKey(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	fillRandom(t, s, 5, "a", "b")
+	ofFirstTopic := pebble.KeyRange{Start: []byte{kindDedup}, End: []byte{kindDedup, 0, 0, 0, 1}}
+	require.NoError(t, s.gen.db.Excise(t.Context(), ofFirstTopic))
+	p := s.newPurge(s.gen, s.currentHorizon())
+	require.ErrorIs(t, p.rewriteVirtualTables(t.Context()), oncelog.ErrCorrupt)
+}

@@ -40,8 +40,10 @@ const (
 	// purgeIDs limits a purge: once it has this many ids, it leaves further requests to the next
 	// one.
 	purgeIDs = 1 << 20
-	// purgePoll is how often a purge checks whether the old files are gone.
-	purgePoll = 20 * time.Millisecond
+	// A purge that waits for Pebble checks again after purgePoll. The pause then grows to maxPurgePoll,
+	// because a check is expensive in a large store.
+	purgePoll    = 20 * time.Millisecond
+	maxPurgePoll = 500 * time.Millisecond
 )
 
 const purgeKeyLen = 1 + 8 + 8
@@ -196,6 +198,8 @@ func (s *Store) purge(ctx context.Context, gen *generation) error {
 type purge struct {
 	store *Store
 	gen   *generation
+	// listTables takes time for each table of the store, even with a range of keys. Tests count its calls.
+	listTables func(...pebble.SSTablesOption) ([][]pebble.SSTableInfo, error)
 	// horizon includes the purge's requests, which are those up to the log index through.
 	horizon *horizon
 	through uint64
@@ -207,7 +211,7 @@ type purge struct {
 }
 
 func (s *Store) newPurge(gen *generation, h *horizon) *purge {
-	return &purge{store: s, gen: gen, horizon: h}
+	return &purge{store: s, gen: gen, listTables: gen.db.SSTables, horizon: h}
 }
 
 // readQueue reads the requests up to the log index last, or fewer if they have many ids. It ignores
@@ -322,7 +326,7 @@ func (p *purge) blank(old block, it *pebble.Iterator) error {
 // it has something to merge. So one key of each virtual table is written again.
 func (p *purge) rewriteVirtualTables(ctx context.Context) error {
 	for {
-		levels, err := p.gen.db.SSTables()
+		levels, err := p.listTables()
 		if err != nil {
 			return err
 		}
@@ -367,27 +371,31 @@ func (p *purge) merge(ctx context.Context, ranges ...pebble.KeyRange) error {
 	if err := p.store.flushAll(p.gen); err != nil {
 		return err
 	}
-	levels, err := p.gen.db.SSTables()
+	levels, err := p.listTables()
 	if err != nil {
 		return err
 	}
 	flushed := lastSeqNum(levels)
-	for _, keys := range ranges {
-		// One compaction nearly always does it. But Pebble chooses the lowest level first, and
-		// another compaction may then move the old version below that.
-		for !isMerged(levels, keys, flushed) {
+	left := slices.Clone(ranges)
+	// One round nearly always does it. But Pebble chooses the lowest level first, and another
+	// compaction may then move the old version below that.
+	for {
+		left = slices.DeleteFunc(left, func(keys pebble.KeyRange) bool { return isMerged(levels, keys, flushed) })
+		if len(left) == 0 {
+			return context.Cause(ctx)
+		}
+		for _, keys := range left {
 			if err := context.Cause(ctx); err != nil {
 				return err
 			}
 			if err := p.gen.compact(ctx, keys.Start, keys.End); err != nil {
 				return err
 			}
-			if levels, err = p.gen.db.SSTables(); err != nil {
-				return err
-			}
+		}
+		if levels, err = p.listTables(); err != nil {
+			return err
 		}
 	}
-	return context.Cause(ctx)
 }
 
 // lastSeqNum returns the sequence number of the newest write in the tables.
@@ -435,8 +443,8 @@ func (p *purge) awaitOldFiles(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for {
-		levels, err := p.gen.db.SSTables()
+	for pause := purgePoll; ; pause = min(2*pause, maxPurgePoll) {
+		levels, err := p.listTables()
 		if err != nil {
 			return err
 		}
@@ -458,7 +466,7 @@ func (p *purge) awaitOldFiles(ctx context.Context) error {
 			return syncDir(fs, p.gen.dir)
 		}
 		select {
-		case <-time.After(purgePoll):
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

@@ -2,12 +2,14 @@ package store
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -406,4 +408,52 @@ func TestAPurgeNeverRewritesADedupKey(t *testing.T) {
 	require.NoError(t, s.gen.db.Excise(t.Context(), ofFirstTopic))
 	p := s.newPurge(s.gen, s.currentHorizon())
 	require.ErrorIs(t, p.rewriteVirtualTables(t.Context()), oncelog.ErrCorrupt)
+}
+
+// countListings returns a purge, and how often it has listed the tables.
+func countListings(s *Store) (*purge, *int) {
+	p, listings := s.newPurge(s.gen, s.currentHorizon()), 0
+	p.listTables = func(o ...pebble.SSTablesOption) ([][]pebble.SSTableInfo, error) {
+		listings++
+		return s.gen.db.SSTables(o...)
+	}
+	return p, &listings
+}
+
+// writeSpans writes a block at the start of each of the first spans, and returns their ranges.
+func writeSpans(t *testing.T, s *Store, spans uint64) (ranges []pebble.KeyRange) {
+	t.Helper()
+	for span := range spans {
+		keys := pebble.KeyRange{Start: blockKey(span*tableIDs + 1), End: blockKey(span*tableIDs + 2)}
+		require.NoError(t, s.gen.db.Set(keys.Start, []byte("events"), pebble.NoSync))
+		ranges = append(ranges, keys)
+	}
+	require.NoError(t, s.gen.db.Flush())
+	return ranges
+}
+
+func TestAPurgeDoesNotListTheTablesForEachRange(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	writeSpans(t, s, 20)
+	ranges := writeSpans(t, s, 20)
+	p, listings := countListings(s)
+	require.NoError(t, p.merge(t.Context(), ranges...))
+	require.Len(t, tablesOfBlocks(t, s, -1), 20)
+	require.Less(t, *listings, 5)
+}
+
+func TestALongWaitForOldFilesRarelyListsTheTables(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	require.NoError(t, writeFile(s.fs, s.fs.PathJoin(s.gen.dir, "999999.sst"), strings.NewReader("old")))
+	p, listings := countListings(s)
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.ErrorIs(t, p.awaitOldFiles(ctx), context.DeadlineExceeded)
+	})
+	require.Less(t, *listings, 200)
 }

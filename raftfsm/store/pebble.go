@@ -126,6 +126,9 @@ func spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err error) 
 		if next := (binary.BigEndian.Uint64(id[:])/tableIDs + 1) * tableIDs; next > 0 {
 			end = blockKey(next)
 		}
+	case start[0] <= kindDedup:
+		// Each purge compacts the metadata. In a shared table, that would pull in the dedup keys of whole levels.
+		end = after(kindDedup)
 	}
 	return policy, end, nil
 }

@@ -457,3 +457,23 @@ func TestALongWaitForOldFilesRarelyListsTheTables(t *testing.T) {
 	})
 	require.Less(t, *listings, 200)
 }
+
+func TestAPurgeLeavesTheTablesOfDedupKeysAlone(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	for range 3 {
+		fillRandom(t, s, 2, "a")
+	}
+	dedupTables := func() (numbers []uint64) {
+		levels, err := s.gen.db.SSTables(pebble.WithKeyRangeFilter([]byte{kindDedup}, after(kindDedup)))
+		require.NoError(t, err)
+		for _, table := range slices.Concat(levels...) {
+			numbers = append(numbers, uint64(table.FileNum))
+		}
+		return numbers
+	}
+	before := dedupTables()
+	require.NotEmpty(t, before)
+	awaitPurged(t, s, erase(t, s, false, 1, 60))
+	require.ElementsMatch(t, before, dedupTables())
+}

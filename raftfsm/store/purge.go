@@ -366,6 +366,9 @@ func (p *purge) mergeMetadata(ctx context.Context) error {
 // merge compacts ranges of keys until the live tables have no version of a key that was replaced or
 // deleted before the call.
 func (p *purge) merge(ctx context.Context, ranges ...pebble.KeyRange) error {
+	if err := p.awaitCompactions(ctx); err != nil {
+		return err
+	}
 	// isMerged only sees tables. With the new version in a memtable, the old one would look like the only
 	// one.
 	if err := p.store.flushAll(p.gen); err != nil {
@@ -394,6 +397,23 @@ func (p *purge) merge(ctx context.Context, ranges ...pebble.KeyRange) error {
 		}
 		if levels, err = p.listTables(); err != nil {
 			return err
+		}
+	}
+}
+
+// awaitCompactions waits while compactions are behind. A large purge flushes many times per second, and with
+// publishers, each flush adds a sublevel to L0. At stopSublevels, the publishers would have to wait.
+func (p *purge) awaitCompactions(ctx context.Context) error {
+	for pause := purgePoll; ; pause = min(2*pause, maxPurgePoll) {
+		m := p.gen.db.Metrics()
+		// If Pebble sees no reason to compact, the wait would never end.
+		if m.Levels[0].Sublevels < sublevels || m.Compact.NumInProgress == 0 {
+			return nil
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return context.Cause(ctx)
 		}
 	}
 }

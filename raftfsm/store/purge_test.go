@@ -477,3 +477,32 @@ func TestAPurgeLeavesTheTablesOfDedupKeysAlone(t *testing.T) {
 	awaitPurged(t, s, erase(t, s, false, 1, 60))
 	require.ElementsMatch(t, before, dedupTables())
 }
+
+// stuckCompactions is a disk on which compactions wait until resume is closed.
+type stuckCompactions struct {
+	vfs.FS
+	resume chan struct{}
+}
+
+func (d stuckCompactions) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if category == "pebble-compaction" {
+		<-d.resume
+	}
+	return d.FS.Create(name, category)
+}
+
+func TestAPurgeStopsFlushingBeforePublishersMustWait(t *testing.T) {
+	t.Parallel()
+	disk := stuckCompactions{vfs.NewMem(), make(chan struct{})}
+	defer close(disk.resume)
+	s := openStore(t, disk)
+	s.stopBackground()
+	p := s.newPurge(s.gen, s.currentHorizon())
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // so that merge returns instead of waiting
+	for i := range sublevels + 10 {
+		publish(t, s, event("a", fmt.Sprint(i), `{}`))
+		require.ErrorIs(t, p.merge(ctx), context.Canceled)
+	}
+	require.EqualValues(t, sublevels, s.gen.db.Metrics().Levels[0].Sublevels)
+}

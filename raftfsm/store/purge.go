@@ -280,17 +280,23 @@ func (p *purge) blankBlocks(ctx context.Context) error {
 func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err error) {
 	r := reader{gen: p.gen}
 	defer func() { err = r.close(err) }()
-	for size, span := 0, uint64(0); id != 0 && int64(size) < p.store.opts.MemTableBytes/2; id = p.next(end) {
+	limit := int(p.store.opts.MemTableBytes / 2)
+	for size, span := 0, uint64(0); id != 0 && size < limit; id = p.next(end) {
 		b, err := r.iterated(id)
 		if err != nil {
 			return nil, 0, err
+		}
+		isNextSpan := len(ranges) > 0 && b.first/tableIDs != span
+		// Stopping within a span would rewrite its table twice, so a span only begins if an average one fits.
+		if isNextSpan && size+size/len(ranges) > limit {
+			break
 		}
 		if err := p.blank(b, r.it); err != nil {
 			return nil, 0, err
 		}
 		// A block that is already blank is merged too, because a crash may have come in between. No
 		// table has blocks of two spans, so a range per span leaves the tables between them alone.
-		if len(ranges) == 0 || b.first/tableIDs != span {
+		if len(ranges) == 0 || isNextSpan {
 			ranges = append(ranges, pebble.KeyRange{Start: blockKey(b.first)})
 			span = b.first / tableIDs
 		}

@@ -506,3 +506,24 @@ func TestAPurgeStopsFlushingBeforePublishersMustWait(t *testing.T) {
 	}
 	require.EqualValues(t, sublevels, s.gen.db.Metrics().Levels[0].Sublevels)
 }
+
+// A step that ends within a span makes the next step rewrite the same table.
+func TestAStepOfAPurgeEndsBetweenTwoSpans(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	p := s.newPurge(s.gen, s.currentHorizon())
+	const blocksPerSpan = 4 // and ten of them fill a step
+	payload := fmt.Sprintf(`"%0*d"`, int(s.opts.MemTableBytes/20), 0)
+	records := []rawRecord{AppendRecord(nil, event("a", "1", payload))}
+	value := make([]byte, blockLen(records))
+	putBlock(value, 0, records)
+	for i := range uint64(4 * blocksPerSpan) {
+		id := 1 + i*tableIDs/blocksPerSpan
+		require.NoError(t, s.gen.db.Set(blockKey(id), value, pebble.NoSync))
+		p.ids = append(p.ids, id)
+	}
+	_, end, err := p.blankSome(1)
+	require.NoError(t, err)
+	require.EqualValues(t, 2*tableIDs+1, p.next(end))
+}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
@@ -44,7 +45,14 @@ func (s ErasedSet) Has(id uint64) bool {
 	if len(s.events) == 0 { // the usual case, which this check lets the compiler inline
 		return false
 	}
-	return len(s.within(id, id)) > 0
+	return s.search(id)
+}
+
+// search does the work of Has, which runs for each event of a scan. The compiler inlines the comparison
+// with sort.Search, but not with slices.BinarySearchFunc.
+func (s ErasedSet) search(id uint64) bool {
+	i := sort.Search(len(s.events), func(i int) bool { return s.events[i].ID >= id })
+	return i < len(s.events) && s.events[i].ID == id
 }
 
 // Count returns how many of the events from lo to hi are erased.

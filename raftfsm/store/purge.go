@@ -311,11 +311,12 @@ func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err 
 // commit that erased or removed them came earlier, so it reaches the disk no later than the block.
 func (p *purge) blank(old block, it *pebble.Iterator) error {
 	view := plan{store: p.store, horizon: p.horizon}
+	erased := ErasedSet{events: p.horizon.erased.within(old.first, old.last())}
 	records, changed := make([]rawRecord, old.len()), false
 	for i, r := range old.events() {
 		id := old.first + uint64(i)
 		records[i] = r
-		if !r.isBlank() && (p.horizon.erased.Has(id) || view.isRemoved(id, r)) {
+		if !r.isBlank() && (erased.Has(id) || view.isRemoved(id, r)) {
 			records[i] = r.blank()
 			changed = true
 		}

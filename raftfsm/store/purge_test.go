@@ -527,3 +527,14 @@ func TestAStepOfAPurgeEndsBetweenTwoSpans(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 2*tableIDs+1, p.next(end))
 }
+
+// A search asks for each event of the log whether it's erased.
+func BenchmarkErasedSetHas(b *testing.B) {
+	var set ErasedSet
+	for i := range uint64(200_000) {
+		set.events = append(set.events, ErasedEvent{ID: 1000 * i})
+	}
+	for id := uint64(0); b.Loop(); id++ {
+		set.Has(id % 200_000_000)
+	}
+}

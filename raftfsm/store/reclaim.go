@@ -266,10 +266,13 @@ func (s *Store) shrinkSome(
 	defer resume()
 	b := gen.db.NewBatch()
 	defer func() { _ = b.Close() }()
-	// The first rewritten block reaches the disk together with the range in which old blocks must
-	// be freed.
-	if err := b.Set(shrunkKey(), binary.BigEndian.AppendUint64(blockKey(from)[1:], end), nil); err != nil {
-		return end, err
+	reached := from
+	commit := func() error {
+		// Rewritten blocks reach the disk together with the range in which old blocks must be freed.
+		if err := b.Set(shrunkKey(), binary.BigEndian.AppendUint64(blockKey(from)[1:], reached), nil); err != nil {
+			return err
+		}
+		return gen.db.Apply(b, pebble.NoSync)
 	}
 	p := plan{store: s, horizon: h}
 	blocks := &pebble.IterOptions{LowerBound: blockKey(from), UpperBound: blockKey(end)}
@@ -286,19 +289,20 @@ func (s *Store) shrinkSome(
 			read += old.size()
 			// Stopping at from itself would make the caller repeat this call forever.
 			if read > shrinkBytes && old.first > from {
-				return old.first, gen.db.Apply(b, pebble.NoSync)
+				return old.first, commit()
 			}
 			if err := p.shrink(b, old, it); err != nil {
 				return end, err
 			}
+			reached = old.last() + 1
 			if b.Len() > shrinkBatch {
-				if err := gen.db.Apply(b, pebble.NoSync); err != nil {
+				if err := commit(); err != nil {
 					return end, err
 				}
 				b.Reset()
 			}
 		}
-		return end, gen.db.Apply(b, pebble.NoSync)
+		return end, commit()
 	})
 }
 
@@ -320,8 +324,18 @@ func (g *generation) mergeShrunk(ctx context.Context) error {
 		return fmt.Errorf("%w: range %x of shrunk blocks", oncelog.ErrCorrupt, value)
 	}
 	from, end := binary.BigEndian.Uint64(value), binary.BigEndian.Uint64(value[8:])
-	if err := g.compact(ctx, blockKey(from), blockKey(end)); err != nil {
-		return err
+	// A compaction can't be canceled, so each takes only one span. An earlier version may have left a range
+	// that covers the whole log.
+	for from < end {
+		if err := context.Cause(ctx); err != nil {
+			return err
+		}
+		next := min(end, (from/tableIDs+1)*tableIDs)
+		// A compaction includes its end, so blockKey(next) could add a table of the next span.
+		if err := g.compact(ctx, blockKey(from), append(blockKey(next-1), 0)); err != nil {
+			return err
+		}
+		from = next
 	}
 	return g.db.Delete(shrunkKey(), pebble.NoSync)
 }

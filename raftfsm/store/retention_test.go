@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -424,4 +425,50 @@ func TestAShortRangeOfShrunkBlocksIsCorruption(t *testing.T) {
 	require.NoError(t, db.Set(shrunkKey(), make([]byte, 15), pebble.NoSync))
 	require.ErrorIs(t, (&generation{db: db}).mergeShrunk(t.Context()), oncelog.ErrCorrupt)
 	require.NoError(t, db.Close())
+}
+
+// checkedContext is a context that ends after it was checked a number of times.
+type checkedContext struct {
+	context.Context
+	checks int
+}
+
+func endAfterChecks(t *testing.T, checks int) *checkedContext {
+	return &checkedContext{context.WithoutCancel(t.Context()), checks}
+}
+
+func (c *checkedContext) Err() error {
+	c.checks--
+	if c.checks < 0 {
+		return context.Canceled
+	}
+	return nil
+}
+
+func TestMergingShrunkBlocksCanBeStopped(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	const spans = 5
+	writeSpans(t, s, spans)
+	writeSpans(t, s, spans)
+	all := binary.BigEndian.AppendUint64(make([]byte, 8), spans*tableIDs)
+	require.NoError(t, s.gen.db.Set(shrunkKey(), all, pebble.NoSync))
+	require.ErrorIs(t, s.gen.mergeShrunk(endAfterChecks(t, 2)), context.Canceled)
+	require.Len(t, tablesOfBlocks(t, s, -1), 2*spans-2)
+	require.NoError(t, s.gen.mergeShrunk(t.Context()))
+	require.Len(t, tablesOfBlocks(t, s, -1), spans, "the next start merges the rest")
+}
+
+func TestOnlyTheBlocksThatWereShrunkAreMerged(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	fillRandom(t, s, 3, "a", "b")
+	trim(t, s, "a", Keep{From: 31})
+	_, err := s.shrinkSome(t.Context(), s.gen, s.currentHorizon(), 0, 1000*tableIDs)
+	require.NoError(t, err)
+	end, err := getKey(s.gen.db, shrunkKey(), func(v []byte) (uint64, error) { return binary.BigEndian.Uint64(v[8:]), nil })
+	require.NoError(t, err)
+	require.EqualValues(t, 31, end)
 }

@@ -45,7 +45,7 @@ func (s *Store) PlanTrims(ctx context.Context, most int, keep func(topic string)
 		if err := context.Cause(ctx); err != nil {
 			return nil, err
 		}
-		cut, err := gen.planTrim(id, &t, keep(t.name))
+		cut, err := gen.planTrim(ctx, id, &t, keep(t.name))
 		if errors.Is(err, errRemoved) {
 			break // another leader's trim was applied first
 		}
@@ -71,7 +71,7 @@ func (s *Store) topicAt(id uint32) (topic, bool) {
 
 // planTrim returns the trim for a topic. If there's nothing to remove, its Last is the topic's last
 // removed event.
-func (g *generation) planTrim(id uint32, t *topic, keep Keep) (cut Trim, err error) {
+func (g *generation) planTrim(ctx context.Context, id uint32, t *topic, keep Keep) (cut Trim, err error) {
 	cut = Trim{Topic: id, Removed: t.removed}
 	// Removing a block removes at least one event. If that alone is too much, there's nothing to
 	// do.
@@ -84,6 +84,9 @@ func (g *generation) planTrim(id uint32, t *topic, keep Keep) (cut Trim, err err
 	_, err = iterate(g.db, ofTopic, func(it *pebble.Iterator) (none struct{}, err error) {
 		// The topic's first event may be in the middle of a block, whose entry then has a lower id.
 		for ok := it.SeekLT(topicKey(id, t.first+1)); ok; ok = it.Next() {
+			if err := context.Cause(ctx); err != nil {
+				return none, err
+			}
 			_, first, err := parseTopicKey(it.Key())
 			// The counters in t don't include newer blocks, so subtracting those could wrap around.
 			if err != nil || first > t.last {

@@ -472,3 +472,12 @@ func TestOnlyTheBlocksThatWereShrunkAreMerged(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 31, end)
 }
+
+// The first trim of a large topic reads millions of index entries.
+func TestPlanEndsWithinATopic(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	fillRandom(t, s, 10, "a")
+	_, err := s.PlanTrims(endAfterChecks(t, 3), 1, func(string) Keep { return Keep{Events: 1} })
+	require.ErrorIs(t, err, context.Canceled)
+}

@@ -49,7 +49,10 @@ func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
 	if err := gen.mergeShrunk(ctx); err != nil {
 		return err
 	}
-	var cleaned uint64
+	cleaned, err := cleanedBytes(ctx, gen, s.currentHorizon())
+	if err != nil {
+		return err
+	}
 	for {
 		h := s.currentHorizon()
 		if err := s.deleteBlocks(ctx, gen, h); err != nil {
@@ -77,6 +80,29 @@ func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
 		case <-gen.trimmed:
 		}
 	}
+}
+
+// cleanedBytes returns the size of the removed records that the topic index no longer lists. With that, a
+// start knows whether cleaning is due, without reading the entries of the events that are kept.
+func cleanedBytes(ctx context.Context, gen *generation, h *horizon) (uint64, error) {
+	return iterate(gen.db, keysOf(kindTopic), func(it *pebble.Iterator) (uint64, error) {
+		cleaned := h.removedBytes
+		for topic, last := range h.removed {
+			it.SetBounds(topicKey(uint32(topic), 0), topicKey(uint32(topic), last+1))
+			for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
+				e, err := currentTopicEntry(it)
+				if err != nil {
+					return 0, err
+				}
+				cleaned -= min(cleaned, uint64(e.bytes))
+			}
+			// The next topic's First would clear the error.
+			if err := it.Error(); err != nil {
+				return 0, err
+			}
+		}
+		return cleaned, context.Cause(ctx)
+	})
 }
 
 // deleteBlocks deletes the blocks before the last anchor at or below the horizon. The block with
@@ -116,7 +142,8 @@ func cleanIndexes(ctx context.Context, gen *generation, first uint64) error {
 	}
 	b := gen.db.NewBatch()
 	defer func() { _ = b.Close() }()
-	for _, kind := range []byte{kindTopic, kindTime} {
+	// The topic index comes last, because after a stop, it tells cleanedBytes what is left to do.
+	for _, kind := range []byte{kindTime, kindTopic} {
 		_, err := iterate(gen.db, keysOf(kind), func(it *pebble.Iterator) (none struct{}, err error) {
 			for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
 				key := it.Key()

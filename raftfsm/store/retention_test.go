@@ -481,3 +481,38 @@ func TestPlanEndsWithinATopic(t *testing.T) {
 	_, err := s.PlanTrims(endAfterChecks(t, 3), 1, func(string) Keep { return Keep{Events: 1} })
 	require.ErrorIs(t, err, context.Canceled)
 }
+
+// stopsWhenIdle is a context that ends as soon as someone waits for it, and counts the checks until then.
+type stopsWhenIdle struct {
+	context.Context
+	checks int
+}
+
+func (c *stopsWhenIdle) Err() error {
+	c.checks++
+	return nil
+}
+
+func (*stopsWhenIdle) Done() <-chan struct{} {
+	done := make(chan struct{})
+	close(done)
+	return done
+}
+
+func TestAStartOnlyCleansTheIndexesIfThatIsDue(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	const blocks = 4 * anchorInterval
+	fillRandom(t, s, blocks, "a")
+	trim(t, s, "a", Keep{Events: 10 * blocks / 2})
+	// Each index entry that is read costs one check of the context.
+	entriesReadAtStart := func() int {
+		ctx := &stopsWhenIdle{Context: context.WithoutCancel(t.Context())}
+		require.NoError(t, s.keepDeleting(ctx, s.gen))
+		return ctx.checks
+	}
+	require.Greater(t, entriesReadAtStart(), 2*blocks)
+	require.Less(t, entriesReadAtStart(), 10)
+	requireVerified(t, s)
+}

@@ -140,6 +140,8 @@ func (e *Eraser) plan(ctx context.Context, r *oncelog.Erasure) ([]store.ErasedEv
 // lookUp is [store.Store.PlanErasure]. On a slow or busy machine, thousands of scattered events can
 // take longer than a request may. So the next call continues where an interrupted one has stopped.
 func (e *Eraser) lookUp(ctx context.Context, ids []uint64) ([]store.ErasedEvent, error) {
+	ctx, cancel := leaveTimeToCommit(ctx)
+	defer cancel()
 	ids = slices.Compact(slices.Sorted(slices.Values(ids)))
 	var events []store.ErasedEvent
 	if before := e.interrupted.Swap(nil); before != nil {
@@ -151,11 +153,28 @@ func (e *Eraser) lookUp(ctx context.Context, ids []uint64) ([]store.ErasedEvent,
 	events = append(events, more...)
 	if err != nil && ctx.Err() != nil {
 		e.interrupted.Store(&events)
-		return nil, fmt.Errorf("only %d of the %d events were found in time, and none was erased; "+
-			"a retry continues from there: %w", len(events), len(ids), oncelog.ErrUnavailable)
+		return nil, busyError(fmt.Sprintf("only %d of the %d events were found in time, and none was erased; "+
+			"a retry at this node continues from there", len(events), len(ids)))
 	}
 	return events, err
 }
+
+// leaveTimeToCommit returns a context that ends after three quarters of the time that ctx has left. If a
+// lookup ended just before the deadline, the commit would fail as if the majority were missing.
+func leaveTimeToCommit(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, time.Until(deadline)/4*3)
+}
+
+// busyError means that this node needs more time. It matches [oncelog.ErrUnavailable], so clients retry,
+// but doesn't have its text, which claims that there is no quorum.
+type busyError string
+
+func (e busyError) Error() string { return string(e) }
+func (busyError) Unwrap() error   { return oncelog.ErrUnavailable }
 
 // sharedWith returns the last event that this log has in common with another one, or 0.
 func (e *Eraser) sharedWith(log string) uint64 {

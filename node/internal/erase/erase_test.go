@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -47,6 +49,7 @@ func TestARetryContinuesAnInterruptedLookup(t *testing.T) {
 		_, err := lookUpTwo(ids)
 		require.ErrorIs(t, err, oncelog.ErrUnavailable)
 		require.ErrorContains(t, err, found)
+		require.NotContains(t, err.Error(), "quorum")
 	}
 	got, err := lookUpTwo(ids)
 	require.NoError(t, err)
@@ -57,4 +60,23 @@ func TestARetryContinuesAnInterruptedLookup(t *testing.T) {
 	got, err = lookUpTwo([]uint64{1, 4})
 	require.NoError(t, err)
 	require.Equal(t, []store.ErasedEvent{want[0], want[3]}, got, "another request gets only its own events")
+}
+
+func TestAPurgeDoesNotBlameTheMajority(t *testing.T) {
+	t.Parallel()
+	require.ErrorIs(t, ErrPurging, oncelog.ErrUnavailable)
+	require.NotContains(t, ErrPurging.Error(), "quorum")
+}
+
+func TestALookupLeavesTimeToCommit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		request, cancel := context.WithTimeout(t.Context(), 8*time.Second)
+		defer cancel()
+		lookup, stop := leaveTimeToCommit(request)
+		defer stop()
+		<-lookup.Done()
+		deadline, _ := request.Deadline()
+		require.Equal(t, 2*time.Second, time.Until(deadline))
+	})
 }

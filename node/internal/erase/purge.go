@@ -3,13 +3,11 @@ package erase
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/raftfsm"
 )
@@ -24,8 +22,7 @@ const (
 )
 
 // ErrPurging means that the store still contains erased events.
-var ErrPurging = fmt.Errorf("this node is still purging erased events from its files; try again: %w",
-	oncelog.ErrUnavailable)
+var ErrPurging error = busyError("this node is still purging erased events from its files; try again")
 
 // AwaitStore waits until a new checkpoint of the store is purged up to a log index. If ctx ends
 // before that, it returns an [ErrPurging].

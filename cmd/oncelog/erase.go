@@ -205,7 +205,7 @@ func (o *eraseOptions) confirmAndErase(
 		return erased, err
 	}
 	if hasEvents {
-		erased, err = eraseAll(ctx, c, log, o.erasure)
+		erased, err = eraseAll(ctx, c, log, o.erasure, o.timeout)
 		if err != nil {
 			return erased, err
 		}
@@ -345,15 +345,25 @@ func previewPositions(
 	return nil
 }
 
-// eraseAll sends an erasure with any number of positions, in several requests if necessary.
+// eraseAll sends an erasure with any number of positions, in several requests if necessary. A node may
+// have to read a block for each position, so the requests shrink until they fit into the timeout.
 func eraseAll(
-	ctx context.Context, c *console.Console, log *client.Client, e oncelog.Erasure,
+	ctx context.Context, c *console.Console, log *client.Client, e oncelog.Erasure, timeout time.Duration,
 ) (total oncelog.Erased, err error) {
 	all := e.IDs
 	told := time.Now()
-	for done := 0; ; e.Expired, e.Refused = false, false {
-		e.IDs = all[done:min(done+oncelog.MaxErasureIDs, len(all))]
+	advanced := time.Now()
+	for done, size := 0, oncelog.MaxErasureIDs; ; {
+		e.IDs = all[done:min(done+size, len(all))]
 		erased, err := log.Erase(ctx, e)
+		if len(e.IDs) > 1 && isOnlySlow(ctx, log, err) {
+			size = len(e.IDs) / 2
+			c.Say("a request took too long; continuing with %s at a time", console.Count(size, "event"))
+			if errors.Is(err, oncelog.ErrOutcomeUnknown) {
+				c.Say("if that request erased its events after all, the final count leaves them out")
+			}
+			continue
+		}
 		if err != nil && done > 0 {
 			err = fmt.Errorf("the first %s are erased; repeat the command for the rest: %w",
 				console.Count(done, "event"), err)
@@ -366,11 +376,28 @@ func eraseAll(
 		if done == len(all) {
 			return total, nil
 		}
+		e.Expired = false
+		e.Refused = false
+		// Each request takes a place in the list of erasures, so they only stay small while they must. The time
+		// includes failed requests, because the node has reused their work.
+		if time.Since(advanced) < timeout/8 {
+			size = min(2*size, oncelog.MaxErasureIDs)
+		}
+		advanced = time.Now()
 		if time.Since(told) >= progressInterval {
 			told = time.Now()
 			c.Say("erased %s of %s", console.Number(done), console.Count(len(all), "event"))
 		}
 	}
+}
+
+// isOnlySlow reports whether err means that a request ran out of time, although the cluster works.
+func isOnlySlow(ctx context.Context, log *client.Client, err error) bool {
+	if !errors.Is(err, oncelog.ErrUnavailable) && !errors.Is(err, context.DeadlineExceeded) {
+		return false
+	}
+	_, err = log.Erasures(ctx) // needs a majority too
+	return err == nil
 }
 
 // awaitPurge waits until no node is pending. It outlasts restarts and elections.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -173,4 +174,54 @@ func TestRetentionDryRun(t *testing.T) {
 	young, err := firstStoredSince(t.Context(), log, between, 15)
 	require.NoError(t, err)
 	require.EqualValues(t, 11, young)
+}
+
+// clientOfHandler returns a client with a timeout of 10 s for a node that works in virtual time.
+func clientOfHandler(t *testing.T, node inMemory) *client.Client {
+	t.Helper()
+	log, err := client.New([]string{"http://n1.test"},
+		client.WithHTTPClient(&http.Client{Transport: node}), client.WithTimeout(10*time.Second))
+	require.NoError(t, err)
+	t.Cleanup(func() { log.Close() })
+	return log
+}
+
+func TestEraseContinuesWithSmallerRequests(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var got []uint64
+		hasQuorum, largest := true, 0
+		log := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
+			var e struct{ IDs []uint64 }
+			if r.Method == http.MethodPost {
+				_ = json.NewDecoder(r.Body).Decode(&e) // a failure shows in got
+			}
+			isBusy := len(got) < 5000
+			if !hasQuorum || isBusy && len(e.IDs) > 3000 {
+				w.Header().Set("Content-Type", "application/problem+json")
+				w.WriteHeader(http.StatusServiceUnavailable)
+				_, _ = fmt.Fprint(w, `{"status":503,"code":"unavailable"}`)
+				return
+			}
+			got = append(got, e.IDs...)
+			largest = max(largest, len(e.IDs))
+			_, _ = fmt.Fprintf(w, `{"erased":%d}`, len(e.IDs))
+		})
+		var e oncelog.Erasure
+		for i := range uint64(40_001) {
+			e.IDs = append(e.IDs, i+1)
+		}
+		c := &console.Console{Err: io.Discard}
+		erased, err := eraseAll(t.Context(), c, log, e, 10*time.Second)
+		require.NoError(t, err)
+		require.Equal(t, e.IDs, got)
+		require.EqualValues(t, 40_001, erased.Count)
+		require.Equal(t, oncelog.MaxErasureIDs, largest, "the requests grow again")
+
+		hasQuorum = false
+		begun := time.Now()
+		_, err = eraseAll(t.Context(), c, log, e, 10*time.Second)
+		require.ErrorIs(t, err, oncelog.ErrUnavailable)
+		require.LessOrEqual(t, time.Since(begun), 20*time.Second)
+	})
 }

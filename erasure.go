@@ -74,6 +74,9 @@ type Erasures struct {
 	Pending []string
 	// Recent has the last requests, the newest first.
 	Recent []ErasureRecord
+	// Purging has the position that each node's running purge has reached, by the node's name. It only shows
+	// progress: a node that isn't listed may still be pending.
+	Purging map[string]uint64
 }
 
 // ErasureRecord is what the log remembers about an [Erasure] or a [Forgetting]. If the request removed

@@ -52,6 +52,7 @@ func (n *Node) status() membership.Status {
 		Secrets:            n.credentials.IDs(),
 		CertificateExpires: n.credentials.CertificateExpires(),
 		Purged:             n.eraser.Purged(),
+		Purging:            n.group.Store.Purging(),
 		Stored:             progress.Unique,
 		Duplicates:         progress.Duplicates,
 		Digests:            progress.StateHashes,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -277,12 +278,17 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 		}
 	}
 	if o.selects {
+		told := time.Now()
 		err = each(o.whileSearching(c, log.Events(ctx, o.query, oncelog.Linearizable)), func(r *oncelog.Record) error {
 			if err := o.checkWarnings(); err != nil {
 				return err
 			}
 			note(r)
 			o.erasure.IDs = append(o.erasure.IDs, r.ID)
+			if time.Since(told) >= progressInterval {
+				told = time.Now()
+				c.Say("found %s up to position %s", console.Count(len(o.erasure.IDs), "event"), console.Number(r.ID))
+			}
 			if len(o.erasure.IDs) > shown {
 				return nil
 			}
@@ -402,16 +408,23 @@ func isOnlySlow(ctx context.Context, log *client.Client, err error) bool {
 
 // awaitPurge waits until no node is pending. It outlasts restarts and elections.
 func awaitPurge(ctx context.Context, c *console.Console, log *client.Client, pending []string) error {
-	const pause = 250 * time.Millisecond
-	unusual := time.After(30 * time.Second)
-	for told := ""; len(pending) > 0; {
-		if names := strings.Join(pending, ", "); names != told {
-			told = names
-			c.Say("waiting for these nodes to purge their files: %s", names)
+	const pause, patience = 250 * time.Millisecond, 30 * time.Second
+	unusual := time.NewTimer(patience)
+	defer unusual.Stop()
+	latest := oncelog.Erasures{Pending: pending}
+	var told oncelog.Erasures
+	var toldAt time.Time
+	for len(latest.Pending) > 0 {
+		hasAdvanced := !maps.Equal(latest.Purging, told.Purging)
+		if !slices.Equal(latest.Pending, told.Pending) || hasAdvanced && time.Since(toldAt) >= progressInterval {
+			c.Say("waiting for these nodes to purge their files: %s", pendingText(latest))
+			told = latest
+			toldAt = time.Now()
+			unusual.Reset(patience)
 		}
 		select {
 		case <-time.After(pause):
-		case <-unusual:
+		case <-unusual.C:
 			c.Say("still waiting; check for a node that is down, a running backup, " +
 				"or a publisher that keeps retrying erased events")
 		case <-ctx.Done():
@@ -422,7 +435,7 @@ func awaitPurge(ctx context.Context, c *console.Console, log *client.Client, pen
 			return err
 		}
 		if err == nil {
-			pending = all.Pending
+			latest = all
 		}
 	}
 	return nil

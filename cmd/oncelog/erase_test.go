@@ -225,3 +225,41 @@ func TestEraseContinuesWithSmallerRequests(t *testing.T) {
 		require.LessOrEqual(t, time.Since(begun), 20*time.Second)
 	})
 }
+
+func TestEraseShowsTheProgressOfItsSearch(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		log := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/events" || r.URL.Query().Has("after") {
+				return
+			}
+			time.Sleep(progressInterval)
+			_, _ = fmt.Fprintln(w, `{"id":7000,"topic":"a","event_id":"1","source":"test","payload":{},`+
+				`"timestamp":"2026-01-01T00:00:00Z","processed_at":"2026-01-01T00:00:00Z"}`)
+		})
+		var said strings.Builder
+		c := &console.Console{Out: io.Discard, Err: &said}
+		o := eraseOptions{selects: true}
+		require.NoError(t, o.preview(o.startWarning(t.Context(), c), c, log))
+		require.Contains(t, said.String(), "found 1 event up to position 7,000")
+	})
+}
+
+func TestEraseShowsTheProgressOfThePurge(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		begun := time.Now()
+		log := clientOfHandler(t, func(w http.ResponseWriter, _ *http.Request) {
+			seconds := int(time.Since(begun).Seconds())
+			if seconds > 100 {
+				_, _ = fmt.Fprint(w, `{"pending":[]}`)
+				return
+			}
+			_, _ = fmt.Fprintf(w, `{"pending":["n1","n2"],"purging":{"n1":%d}}`, 1000*min(seconds, 60))
+		})
+		var said strings.Builder
+		require.NoError(t, awaitPurge(t.Context(), &console.Console{Err: &said}, log, []string{"n1", "n2"}))
+		require.Regexp(t, `(?s)n1 at position 5,000, n2\n.*n1 at position 60,000, n2\nstill waiting`, said.String())
+		require.Equal(t, 1, strings.Count(said.String(), "still waiting"))
+	})
+}

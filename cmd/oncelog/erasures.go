@@ -55,7 +55,19 @@ func showErasures(c *console.Console, all oncelog.Erasures) {
 	}
 	state := "No node's files contain erased events."
 	if len(all.Pending) > 0 {
-		state = "These nodes' files may still contain erased events: " + strings.Join(all.Pending, ", ")
+		state = "These nodes' files may still contain erased events: " + pendingText(all)
 	}
 	c.Print("%s", c.Wrap("Erased in total: "+console.Count(all.Count, "event")+". "+state))
+}
+
+// pendingText names the pending nodes, with the positions that their purges have reached.
+func pendingText(all oncelog.Erasures) string {
+	var nodes []string
+	for _, node := range all.Pending {
+		if position := all.Purging[node]; position > 0 {
+			node += " at position " + console.Number(position).String()
+		}
+		nodes = append(nodes, node)
+	}
+	return strings.Join(nodes, ", ")
 }

@@ -26,6 +26,7 @@ type erasuresDocument struct {
 	Count   uint64                  `json:"erased"`
 	Pending []string                `json:"pending"`
 	Recent  []oncelog.ErasureRecord `json:"recent"`
+	Purging map[string]uint64       `json:"purging,omitempty"`
 }
 
 type erasureRecordDocument struct {

@@ -107,6 +107,8 @@ type Status struct {
 	Asked map[string]int `json:"asked,omitempty"`
 	// Purged is the log index up to which none of the node's files contains an erased event.
 	Purged uint64 `json:"purged,omitempty"`
+	// Purging is [store.Store.Purging]. Earlier versions omit this field.
+	Purging uint64 `json:"purging,omitempty"`
 	// Backup is nil if the node has no place for backups.
 	Backup *archive.Report `json:"backup,omitempty"`
 	// Lineage means that the node's API accepts a log's id in addition to a position.

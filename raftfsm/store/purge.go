@@ -78,7 +78,11 @@ func queuePurge(batch *pebble.Batch, e *PurgeRequest) error {
 }
 
 // purgeQueue describes the queue: it has the requests after the log index done, up to last.
-type purgeQueue struct{ done, last uint64 }
+type purgeQueue struct {
+	done, last uint64
+	// reached is what [Store.Purging] returns.
+	reached uint64
+}
 
 func (q purgeQueue) isEmpty() bool { return q.done >= q.last }
 
@@ -121,6 +125,14 @@ func (s *summary) purged() uint64 {
 		return s.applied.position.Index
 	}
 	return s.queue.done
+}
+
+// Purging returns the id up to which the running purge has overwritten its events, or 0. It only shows
+// progress: old files may still contain these events, and the next purge starts at its own first event.
+func (s *Store) Purging() uint64 {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	return s.queue.reached
 }
 
 // AllPurged is like [Store.Purged] for all of the store's files, including checkpoints and
@@ -190,6 +202,7 @@ func (s *Store) purge(ctx context.Context, gen *generation) error {
 	s.stateMu.Lock()
 	defer s.stateMu.Unlock()
 	s.queue.done = p.through
+	s.queue.reached = 0
 	gen.prune() // there may be more requests
 	return nil
 }
@@ -265,6 +278,9 @@ func (p *purge) blankBlocks(ctx context.Context) error {
 		if err := p.merge(ctx, ranges...); err != nil {
 			return err
 		}
+		p.store.stateMu.Lock()
+		p.store.queue.reached = end - 1
+		p.store.stateMu.Unlock()
 		// A large purge takes long, and the disk must not fill up in the meantime.
 		if err := p.store.deleteBlocks(ctx, p.gen, p.store.currentHorizon()); err != nil {
 			return err

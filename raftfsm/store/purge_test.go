@@ -538,3 +538,16 @@ func BenchmarkErasedSetHas(b *testing.B) {
 		set.Has(id % 200_000_000)
 	}
 }
+
+func TestAPurgeReportsHowFarItHasCome(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	fillRandom(t, s, 5, "a")
+	reading, err := s.gen.db.NewIter(nil) // keeps the purge from ending
+	require.NoError(t, err)
+	index := erase(t, s, false, 3, 25)
+	require.Eventually(t, func() bool { return s.Purging() == 30 }, time.Minute, time.Millisecond)
+	require.NoError(t, reading.Close())
+	awaitPurged(t, s, index)
+	require.Zero(t, s.Purging())
+}

@@ -33,7 +33,22 @@ func (e *Eraser) Erasures(ctx context.Context) (oncelog.Erasures, error) {
 	latest := e.latestAnswers(ctx)
 	due := e.Group.FSM.PurgeDue() // after asking, which can take long enough for a retry to arrive
 	shown.Pending = e.names(func(id uuid.UUID) bool { return latest[id].Purged < due })
+	shown.Purging = e.progress(latest)
 	return shown, nil
+}
+
+// progress returns [oncelog.Erasures.Purging] for the members' answers.
+func (e *Eraser) progress(answers map[uuid.UUID]membership.Answer) map[string]uint64 {
+	positions := make(map[string]uint64)
+	for id, name := range e.Cluster.Members() {
+		if position := answers[id].Purging; position > 0 {
+			positions[name] = position
+		}
+	}
+	if len(positions) == 0 {
+		return nil
+	}
+	return positions
 }
 
 // latestAnswers asks the members, and returns the latest status that each of them has reported. It

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -205,7 +206,7 @@ func (o *eraseOptions) confirmAndErase(
 		return erased, err
 	}
 	if hasEvents {
-		erased, err = eraseAll(ctx, c, log, o.erasure)
+		erased, err = eraseAll(ctx, c, log, o.erasure, o.timeout)
 		if err != nil {
 			return erased, err
 		}
@@ -277,12 +278,17 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 		}
 	}
 	if o.selects {
+		told := time.Now()
 		err = each(o.whileSearching(c, log.Events(ctx, o.query, oncelog.Linearizable)), func(r *oncelog.Record) error {
 			if err := o.checkWarnings(); err != nil {
 				return err
 			}
 			note(r)
 			o.erasure.IDs = append(o.erasure.IDs, r.ID)
+			if time.Since(told) >= progressInterval {
+				told = time.Now()
+				c.Say("found %s up to position %s", console.Count(len(o.erasure.IDs), "event"), console.Number(r.ID))
+			}
 			if len(o.erasure.IDs) > shown {
 				return nil
 			}
@@ -345,15 +351,25 @@ func previewPositions(
 	return nil
 }
 
-// eraseAll sends an erasure with any number of positions, in several requests if necessary.
+// eraseAll sends an erasure with any number of positions, in several requests if necessary. A node may
+// have to read a block for each position, so the requests shrink until they fit into the timeout.
 func eraseAll(
-	ctx context.Context, c *console.Console, log *client.Client, e oncelog.Erasure,
+	ctx context.Context, c *console.Console, log *client.Client, e oncelog.Erasure, timeout time.Duration,
 ) (total oncelog.Erased, err error) {
 	all := e.IDs
 	told := time.Now()
-	for done := 0; ; e.Expired, e.Refused = false, false {
-		e.IDs = all[done:min(done+oncelog.MaxErasureIDs, len(all))]
+	advanced := time.Now()
+	for done, size := 0, oncelog.MaxErasureIDs; ; {
+		e.IDs = all[done:min(done+size, len(all))]
 		erased, err := log.Erase(ctx, e)
+		if len(e.IDs) > 1 && isOnlySlow(ctx, log, err) {
+			size = len(e.IDs) / 2
+			c.Say("a request took too long; continuing with %s at a time", console.Count(size, "event"))
+			if errors.Is(err, oncelog.ErrOutcomeUnknown) {
+				c.Say("if that request erased its events after all, the final count leaves them out")
+			}
+			continue
+		}
 		if err != nil && done > 0 {
 			err = fmt.Errorf("the first %s are erased; repeat the command for the rest: %w",
 				console.Count(done, "event"), err)
@@ -366,6 +382,14 @@ func eraseAll(
 		if done == len(all) {
 			return total, nil
 		}
+		e.Expired = false
+		e.Refused = false
+		// Each request takes a place in the list of erasures, so they only stay small while they must. The time
+		// includes failed requests, because the node has reused their work.
+		if time.Since(advanced) < timeout/8 {
+			size = min(2*size, oncelog.MaxErasureIDs)
+		}
+		advanced = time.Now()
 		if time.Since(told) >= progressInterval {
 			told = time.Now()
 			c.Say("erased %s of %s", console.Number(done), console.Count(len(all), "event"))
@@ -373,18 +397,34 @@ func eraseAll(
 	}
 }
 
+// isOnlySlow reports whether err means that a request ran out of time, although the cluster works.
+func isOnlySlow(ctx context.Context, log *client.Client, err error) bool {
+	if !errors.Is(err, oncelog.ErrUnavailable) && !errors.Is(err, context.DeadlineExceeded) {
+		return false
+	}
+	_, err = log.Erasures(ctx) // needs a majority too
+	return err == nil
+}
+
 // awaitPurge waits until no node is pending. It outlasts restarts and elections.
 func awaitPurge(ctx context.Context, c *console.Console, log *client.Client, pending []string) error {
-	const pause = 250 * time.Millisecond
-	unusual := time.After(30 * time.Second)
-	for told := ""; len(pending) > 0; {
-		if names := strings.Join(pending, ", "); names != told {
-			told = names
-			c.Say("waiting for these nodes to purge their files: %s", names)
+	const pause, patience = 250 * time.Millisecond, 30 * time.Second
+	unusual := time.NewTimer(patience)
+	defer unusual.Stop()
+	latest := oncelog.Erasures{Pending: pending}
+	var told oncelog.Erasures
+	var toldAt time.Time
+	for len(latest.Pending) > 0 {
+		hasAdvanced := !maps.Equal(latest.Purging, told.Purging)
+		if !slices.Equal(latest.Pending, told.Pending) || hasAdvanced && time.Since(toldAt) >= progressInterval {
+			c.Say("waiting for these nodes to purge their files: %s", pendingText(latest))
+			told = latest
+			toldAt = time.Now()
+			unusual.Reset(patience)
 		}
 		select {
 		case <-time.After(pause):
-		case <-unusual:
+		case <-unusual.C:
 			c.Say("still waiting; check for a node that is down, a running backup, " +
 				"or a publisher that keeps retrying erased events")
 		case <-ctx.Done():
@@ -395,7 +435,7 @@ func awaitPurge(ctx context.Context, c *console.Console, log *client.Client, pen
 			return err
 		}
 		if err == nil {
-			pending = all.Pending
+			latest = all
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -173,4 +174,92 @@ func TestRetentionDryRun(t *testing.T) {
 	young, err := firstStoredSince(t.Context(), log, between, 15)
 	require.NoError(t, err)
 	require.EqualValues(t, 11, young)
+}
+
+// clientOfHandler returns a client with a timeout of 10 s for a node that works in virtual time.
+func clientOfHandler(t *testing.T, node inMemory) *client.Client {
+	t.Helper()
+	log, err := client.New([]string{"http://n1.test"},
+		client.WithHTTPClient(&http.Client{Transport: node}), client.WithTimeout(10*time.Second))
+	require.NoError(t, err)
+	t.Cleanup(func() { log.Close() })
+	return log
+}
+
+func TestEraseContinuesWithSmallerRequests(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var got []uint64
+		hasQuorum, largest := true, 0
+		log := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
+			var e struct{ IDs []uint64 }
+			if r.Method == http.MethodPost {
+				_ = json.NewDecoder(r.Body).Decode(&e) // a failure shows in got
+			}
+			isBusy := len(got) < 5000
+			if !hasQuorum || isBusy && len(e.IDs) > 3000 {
+				w.Header().Set("Content-Type", "application/problem+json")
+				w.WriteHeader(http.StatusServiceUnavailable)
+				_, _ = fmt.Fprint(w, `{"status":503,"code":"unavailable"}`)
+				return
+			}
+			got = append(got, e.IDs...)
+			largest = max(largest, len(e.IDs))
+			_, _ = fmt.Fprintf(w, `{"erased":%d}`, len(e.IDs))
+		})
+		var e oncelog.Erasure
+		for i := range uint64(40_001) {
+			e.IDs = append(e.IDs, i+1)
+		}
+		c := &console.Console{Err: io.Discard}
+		erased, err := eraseAll(t.Context(), c, log, e, 10*time.Second)
+		require.NoError(t, err)
+		require.Equal(t, e.IDs, got)
+		require.EqualValues(t, 40_001, erased.Count)
+		require.Equal(t, oncelog.MaxErasureIDs, largest, "the requests grow again")
+
+		hasQuorum = false
+		begun := time.Now()
+		_, err = eraseAll(t.Context(), c, log, e, 10*time.Second)
+		require.ErrorIs(t, err, oncelog.ErrUnavailable)
+		require.LessOrEqual(t, time.Since(begun), 20*time.Second)
+	})
+}
+
+func TestEraseShowsTheProgressOfItsSearch(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		log := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/events" || r.URL.Query().Has("after") {
+				return
+			}
+			time.Sleep(progressInterval)
+			_, _ = fmt.Fprintln(w, `{"id":7000,"topic":"a","event_id":"1","source":"test","payload":{},`+
+				`"timestamp":"2026-01-01T00:00:00Z","processed_at":"2026-01-01T00:00:00Z"}`)
+		})
+		var said strings.Builder
+		c := &console.Console{Out: io.Discard, Err: &said}
+		o := eraseOptions{selects: true}
+		require.NoError(t, o.preview(o.startWarning(t.Context(), c), c, log))
+		require.Contains(t, said.String(), "found 1 event up to position 7,000")
+	})
+}
+
+func TestEraseShowsTheProgressOfThePurge(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		begun := time.Now()
+		log := clientOfHandler(t, func(w http.ResponseWriter, _ *http.Request) {
+			seconds := int(time.Since(begun).Seconds())
+			if seconds > 100 {
+				_, _ = fmt.Fprint(w, `{"pending":[]}`)
+				return
+			}
+			_, _ = fmt.Fprintf(w, `{"pending":["n1","n2"],"purging":{"n1":%d}}`, 1000*min(seconds, 60))
+		})
+		var said strings.Builder
+		require.NoError(t, awaitPurge(t.Context(), &console.Console{Err: &said}, log, []string{"n1", "n2"}))
+		require.Regexp(t, `(?s)n1 at position 5,000, n2\n.*n1 at position 60,000, n2\nstill waiting`, said.String())
+		require.Equal(t, 1, strings.Count(said.String(), "still waiting"))
+	})
 }

@@ -134,6 +134,7 @@ func spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err error) 
 		}
 	case start[0] <= kindDedup:
 		policy.PreferFastCompression = false
+		// Each purge compacts the metadata. In a shared table, that would pull in the dedup keys of whole levels.
 		end = after(kindDedup)
 	}
 	return policy, end, nil

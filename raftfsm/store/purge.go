@@ -40,8 +40,10 @@ const (
 	// purgeIDs limits a purge: once it has this many ids, it leaves further requests to the next
 	// one.
 	purgeIDs = 1 << 20
-	// purgePoll is how often a purge checks whether the old files are gone.
-	purgePoll = 20 * time.Millisecond
+	// A purge that waits for Pebble checks again after purgePoll. The pause then grows to maxPurgePoll,
+	// because a check is expensive in a large store.
+	purgePoll    = 20 * time.Millisecond
+	maxPurgePoll = 500 * time.Millisecond
 )
 
 const purgeKeyLen = 1 + 8 + 8
@@ -76,7 +78,11 @@ func queuePurge(batch *pebble.Batch, e *PurgeRequest) error {
 }
 
 // purgeQueue describes the queue: it has the requests after the log index done, up to last.
-type purgeQueue struct{ done, last uint64 }
+type purgeQueue struct {
+	done, last uint64
+	// reached is what [Store.Purging] returns.
+	reached uint64
+}
 
 func (q purgeQueue) isEmpty() bool { return q.done >= q.last }
 
@@ -119,6 +125,14 @@ func (s *summary) purged() uint64 {
 		return s.applied.position.Index
 	}
 	return s.queue.done
+}
+
+// Purging returns the id up to which the running purge has overwritten its events, or 0. It only shows
+// progress: old files may still contain these events, and the next purge starts at its own first event.
+func (s *Store) Purging() uint64 {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	return s.queue.reached
 }
 
 // AllPurged is like [Store.Purged] for all of the store's files, including checkpoints and
@@ -174,7 +188,7 @@ func (s *Store) purge(ctx context.Context, gen *generation) error {
 	if queue.isEmpty() {
 		return nil
 	}
-	p := &purge{store: s, gen: gen, horizon: h}
+	p := s.newPurge(gen, h)
 	if err := p.readQueue(queue.last, newest); err != nil {
 		return err
 	}
@@ -188,6 +202,7 @@ func (s *Store) purge(ctx context.Context, gen *generation) error {
 	s.stateMu.Lock()
 	defer s.stateMu.Unlock()
 	s.queue.done = p.through
+	s.queue.reached = 0
 	gen.prune() // there may be more requests
 	return nil
 }
@@ -196,6 +211,8 @@ func (s *Store) purge(ctx context.Context, gen *generation) error {
 type purge struct {
 	store *Store
 	gen   *generation
+	// listTables takes time for each table of the store, even with a range of keys. Tests count its calls.
+	listTables func(...pebble.SSTablesOption) ([][]pebble.SSTableInfo, error)
 	// horizon includes the purge's requests, which are those up to the log index through.
 	horizon *horizon
 	through uint64
@@ -204,6 +221,10 @@ type purge struct {
 	expired uint64
 	// rows contains the ranges of the deleted rows of meters.
 	rows []pebble.KeyRange
+}
+
+func (s *Store) newPurge(gen *generation, h *horizon) *purge {
+	return &purge{store: s, gen: gen, listTables: gen.db.SSTables, horizon: h}
 }
 
 // readQueue reads the requests up to the log index last, or fewer if they have many ids. It ignores
@@ -257,6 +278,9 @@ func (p *purge) blankBlocks(ctx context.Context) error {
 		if err := p.merge(ctx, ranges...); err != nil {
 			return err
 		}
+		p.store.stateMu.Lock()
+		p.store.queue.reached = end - 1
+		p.store.stateMu.Unlock()
 		// A large purge takes long, and the disk must not fill up in the meantime.
 		if err := p.store.deleteBlocks(ctx, p.gen, p.store.currentHorizon()); err != nil {
 			return err
@@ -272,17 +296,23 @@ func (p *purge) blankBlocks(ctx context.Context) error {
 func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err error) {
 	r := reader{gen: p.gen}
 	defer func() { err = r.close(err) }()
-	for size, span := 0, uint64(0); id != 0 && int64(size) < p.store.opts.MemTableBytes/2; id = p.next(end) {
+	limit := int(p.store.opts.MemTableBytes / 2)
+	for size, span := 0, uint64(0); id != 0 && size < limit; id = p.next(end) {
 		b, err := r.iterated(id)
 		if err != nil {
 			return nil, 0, err
+		}
+		isNextSpan := len(ranges) > 0 && b.first/tableIDs != span
+		// Stopping within a span would rewrite its table twice, so a span only begins if an average one fits.
+		if isNextSpan && size+size/len(ranges) > limit {
+			break
 		}
 		if err := p.blank(b, r.it); err != nil {
 			return nil, 0, err
 		}
 		// A block that is already blank is merged too, because a crash may have come in between. No
 		// table has blocks of two spans, so a range per span leaves the tables between them alone.
-		if len(ranges) == 0 || b.first/tableIDs != span {
+		if len(ranges) == 0 || isNextSpan {
 			ranges = append(ranges, pebble.KeyRange{Start: blockKey(b.first)})
 			span = b.first / tableIDs
 		}
@@ -297,11 +327,12 @@ func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err 
 // commit that erased or removed them came earlier, so it reaches the disk no later than the block.
 func (p *purge) blank(old block, it *pebble.Iterator) error {
 	view := plan{store: p.store, horizon: p.horizon}
+	erased := ErasedSet{events: p.horizon.erased.within(old.first, old.last())}
 	records, changed := make([]rawRecord, old.len()), false
 	for i, r := range old.events() {
 		id := old.first + uint64(i)
 		records[i] = r
-		if !r.isBlank() && (p.horizon.erased.Has(id) || view.isRemoved(id, r)) {
+		if !r.isBlank() && (erased.Has(id) || view.isRemoved(id, r)) {
 			records[i] = r.blank()
 			changed = true
 		}
@@ -318,7 +349,7 @@ func (p *purge) blank(old block, it *pebble.Iterator) error {
 // it has something to merge. So one key of each virtual table is written again.
 func (p *purge) rewriteVirtualTables(ctx context.Context) error {
 	for {
-		levels, err := p.gen.db.SSTables()
+		levels, err := p.listTables()
 		if err != nil {
 			return err
 		}
@@ -328,14 +359,19 @@ func (p *purge) rewriteVirtualTables(ctx context.Context) error {
 			return nil
 		}
 		key := slices.Clone(tables[i].Smallest.UserKey) // Excise leaves tight bounds, so this key exists
-		if err := p.rewriteKey(ctx, key); err != nil {
+		if err := p.rewriteBlock(ctx, key); err != nil {
 			return fmt.Errorf("table %s: %w", tables[i].FileNum, err)
 		}
 	}
 }
 
-// rewriteKey writes a key's value again, and merges the tables that contain the key.
-func (p *purge) rewriteKey(ctx context.Context, key []byte) error {
+// rewriteBlock writes a block again, and merges the tables that contain its key.
+func (p *purge) rewriteBlock(ctx context.Context, key []byte) error {
+	// Only blocks are excised, and spanPolicy gives them their own tables, so this never fails. Looking up
+	// duplicates relies on each dedup key being written only once, and writing another key could undo a commit.
+	if _, err := parseBlockKey(key); err != nil {
+		return err
+	}
 	value, err := getKey(p.gen.db, key, func(value []byte) ([]byte, error) { return slices.Clone(value), nil })
 	if err != nil {
 		return err
@@ -353,32 +389,56 @@ func (p *purge) mergeMetadata(ctx context.Context) error {
 // merge compacts ranges of keys until the live tables have no version of a key that was replaced or
 // deleted before the call.
 func (p *purge) merge(ctx context.Context, ranges ...pebble.KeyRange) error {
+	if err := p.awaitCompactions(ctx); err != nil {
+		return err
+	}
 	// isMerged only sees tables. With the new version in a memtable, the old one would look like the only
 	// one.
 	if err := p.store.flushAll(p.gen); err != nil {
 		return err
 	}
-	levels, err := p.gen.db.SSTables()
+	levels, err := p.listTables()
 	if err != nil {
 		return err
 	}
 	flushed := lastSeqNum(levels)
-	for _, keys := range ranges {
-		// One compaction nearly always does it. But Pebble chooses the lowest level first, and
-		// another compaction may then move the old version below that.
-		for !isMerged(levels, keys, flushed) {
+	left := slices.Clone(ranges)
+	// One round nearly always does it. But Pebble chooses the lowest level first, and another
+	// compaction may then move the old version below that.
+	for {
+		left = slices.DeleteFunc(left, func(keys pebble.KeyRange) bool { return isMerged(levels, keys, flushed) })
+		if len(left) == 0 {
+			return context.Cause(ctx)
+		}
+		for _, keys := range left {
 			if err := context.Cause(ctx); err != nil {
 				return err
 			}
 			if err := p.gen.compact(ctx, keys.Start, keys.End); err != nil {
 				return err
 			}
-			if levels, err = p.gen.db.SSTables(); err != nil {
-				return err
-			}
+		}
+		if levels, err = p.listTables(); err != nil {
+			return err
 		}
 	}
-	return context.Cause(ctx)
+}
+
+// awaitCompactions waits while compactions are behind. A large purge flushes many times per second, and with
+// publishers, each flush adds a sublevel to L0. At stopSublevels, the publishers would have to wait.
+func (p *purge) awaitCompactions(ctx context.Context) error {
+	for pause := purgePoll; ; pause = min(2*pause, maxPurgePoll) {
+		m := p.gen.db.Metrics()
+		// If Pebble sees no reason to compact, the wait would never end.
+		if m.Levels[0].Sublevels < sublevels || m.Compact.NumInProgress == 0 {
+			return nil
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
 }
 
 // lastSeqNum returns the sequence number of the newest write in the tables.
@@ -426,8 +486,8 @@ func (p *purge) awaitOldFiles(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for {
-		levels, err := p.gen.db.SSTables()
+	for pause := purgePoll; ; pause = min(2*pause, maxPurgePoll) {
+		levels, err := p.listTables()
 		if err != nil {
 			return err
 		}
@@ -449,7 +509,7 @@ func (p *purge) awaitOldFiles(ctx context.Context) error {
 			return syncDir(fs, p.gen.dir)
 		}
 		select {
-		case <-time.After(purgePoll):
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

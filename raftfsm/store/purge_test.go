@@ -2,12 +2,14 @@ package store
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -394,4 +396,158 @@ func TestATableThatEndsWhereARangeStartsNeedsNoMerge(t *testing.T) {
 	require.True(t, isMergedAfterFlush(), "the deletion's table ends before the key")
 	require.NoError(t, db.Set(keys.Start, []byte("new"), nil))
 	require.False(t, isMergedAfterFlush(), "two tables end with the key")
+}
+
+// Looking up duplicates relies on each dedup key being written only once.
+func TestAPurgeNeverRewritesADedupKey(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	fillRandom(t, s, 5, "a", "b")
+	ofFirstTopic := pebble.KeyRange{Start: []byte{kindDedup}, End: []byte{kindDedup, 0, 0, 0, 1}}
+	require.NoError(t, s.gen.db.Excise(t.Context(), ofFirstTopic))
+	p := s.newPurge(s.gen, s.currentHorizon())
+	require.ErrorIs(t, p.rewriteVirtualTables(t.Context()), oncelog.ErrCorrupt)
+}
+
+// countListings returns a purge, and how often it has listed the tables.
+func countListings(s *Store) (*purge, *int) {
+	p, listings := s.newPurge(s.gen, s.currentHorizon()), 0
+	p.listTables = func(o ...pebble.SSTablesOption) ([][]pebble.SSTableInfo, error) {
+		listings++
+		return s.gen.db.SSTables(o...)
+	}
+	return p, &listings
+}
+
+// writeSpans writes a block at the start of each of the first spans, and returns their ranges.
+func writeSpans(t *testing.T, s *Store, spans uint64) (ranges []pebble.KeyRange) {
+	t.Helper()
+	for span := range spans {
+		keys := pebble.KeyRange{Start: blockKey(span*tableIDs + 1), End: blockKey(span*tableIDs + 2)}
+		require.NoError(t, s.gen.db.Set(keys.Start, []byte("events"), pebble.NoSync))
+		ranges = append(ranges, keys)
+	}
+	require.NoError(t, s.gen.db.Flush())
+	return ranges
+}
+
+func TestAPurgeDoesNotListTheTablesForEachRange(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	writeSpans(t, s, 20)
+	ranges := writeSpans(t, s, 20)
+	p, listings := countListings(s)
+	require.NoError(t, p.merge(t.Context(), ranges...))
+	require.Len(t, tablesOfBlocks(t, s, -1), 20)
+	require.Less(t, *listings, 5)
+}
+
+func TestALongWaitForOldFilesRarelyListsTheTables(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	require.NoError(t, writeFile(s.fs, s.fs.PathJoin(s.gen.dir, "999999.sst"), strings.NewReader("old")))
+	p, listings := countListings(s)
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.ErrorIs(t, p.awaitOldFiles(ctx), context.DeadlineExceeded)
+	})
+	require.Less(t, *listings, 200)
+}
+
+func TestAPurgeLeavesTheTablesOfDedupKeysAlone(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	for range 3 {
+		fillRandom(t, s, 2, "a")
+	}
+	dedupTables := func() (numbers []uint64) {
+		levels, err := s.gen.db.SSTables(pebble.WithKeyRangeFilter([]byte{kindDedup}, after(kindDedup)))
+		require.NoError(t, err)
+		for _, table := range slices.Concat(levels...) {
+			numbers = append(numbers, uint64(table.FileNum))
+		}
+		return numbers
+	}
+	before := dedupTables()
+	require.NotEmpty(t, before)
+	awaitPurged(t, s, erase(t, s, false, 1, 60))
+	require.ElementsMatch(t, before, dedupTables())
+}
+
+// stuckCompactions is a disk on which compactions wait until resume is closed.
+type stuckCompactions struct {
+	vfs.FS
+	resume chan struct{}
+}
+
+func (d stuckCompactions) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if category == "pebble-compaction" {
+		<-d.resume
+	}
+	return d.FS.Create(name, category)
+}
+
+func TestAPurgeStopsFlushingBeforePublishersMustWait(t *testing.T) {
+	t.Parallel()
+	disk := stuckCompactions{vfs.NewMem(), make(chan struct{})}
+	defer close(disk.resume)
+	s := openStore(t, disk)
+	s.stopBackground()
+	p := s.newPurge(s.gen, s.currentHorizon())
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // so that merge returns instead of waiting
+	for i := range sublevels + 10 {
+		publish(t, s, event("a", fmt.Sprint(i), `{}`))
+		require.ErrorIs(t, p.merge(ctx), context.Canceled)
+	}
+	require.EqualValues(t, sublevels, s.gen.db.Metrics().Levels[0].Sublevels)
+}
+
+// A step that ends within a span makes the next step rewrite the same table.
+func TestAStepOfAPurgeEndsBetweenTwoSpans(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	p := s.newPurge(s.gen, s.currentHorizon())
+	const blocksPerSpan = 4 // and ten of them fill a step
+	payload := fmt.Sprintf(`"%0*d"`, int(s.opts.MemTableBytes/20), 0)
+	records := []rawRecord{AppendRecord(nil, event("a", "1", payload))}
+	value := make([]byte, blockLen(records))
+	putBlock(value, 0, records)
+	for i := range uint64(4 * blocksPerSpan) {
+		id := 1 + i*tableIDs/blocksPerSpan
+		require.NoError(t, s.gen.db.Set(blockKey(id), value, pebble.NoSync))
+		p.ids = append(p.ids, id)
+	}
+	_, end, err := p.blankSome(1)
+	require.NoError(t, err)
+	require.EqualValues(t, 2*tableIDs+1, p.next(end))
+}
+
+// A search asks for each event of the log whether it's erased.
+func BenchmarkErasedSetHas(b *testing.B) {
+	var set ErasedSet
+	for i := range uint64(200_000) {
+		set.events = append(set.events, ErasedEvent{ID: 1000 * i})
+	}
+	for id := uint64(0); b.Loop(); id++ {
+		set.Has(id % 200_000_000)
+	}
+}
+
+func TestAPurgeReportsHowFarItHasCome(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	fillRandom(t, s, 5, "a")
+	reading, err := s.gen.db.NewIter(nil) // keeps the purge from ending
+	require.NoError(t, err)
+	index := erase(t, s, false, 3, 25)
+	require.Eventually(t, func() bool { return s.Purging() == 30 }, time.Minute, time.Millisecond)
+	require.NoError(t, reading.Close())
+	awaitPurged(t, s, index)
+	require.Zero(t, s.Purging())
 }

@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -424,4 +425,94 @@ func TestAShortRangeOfShrunkBlocksIsCorruption(t *testing.T) {
 	require.NoError(t, db.Set(shrunkKey(), make([]byte, 15), pebble.NoSync))
 	require.ErrorIs(t, (&generation{db: db}).mergeShrunk(t.Context()), oncelog.ErrCorrupt)
 	require.NoError(t, db.Close())
+}
+
+// checkedContext is a context that ends after it was checked a number of times.
+type checkedContext struct {
+	context.Context
+	checks int
+}
+
+func endAfterChecks(t *testing.T, checks int) *checkedContext {
+	return &checkedContext{context.WithoutCancel(t.Context()), checks}
+}
+
+func (c *checkedContext) Err() error {
+	c.checks--
+	if c.checks < 0 {
+		return context.Canceled
+	}
+	return nil
+}
+
+func TestMergingShrunkBlocksCanBeStopped(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	const spans = 5
+	writeSpans(t, s, spans)
+	writeSpans(t, s, spans)
+	all := binary.BigEndian.AppendUint64(make([]byte, 8), spans*tableIDs)
+	require.NoError(t, s.gen.db.Set(shrunkKey(), all, pebble.NoSync))
+	require.ErrorIs(t, s.gen.mergeShrunk(endAfterChecks(t, 2)), context.Canceled)
+	require.Len(t, tablesOfBlocks(t, s, -1), 2*spans-2)
+	require.NoError(t, s.gen.mergeShrunk(t.Context()))
+	require.Len(t, tablesOfBlocks(t, s, -1), spans, "the next start merges the rest")
+}
+
+func TestOnlyTheBlocksThatWereShrunkAreMerged(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	fillRandom(t, s, 3, "a", "b")
+	trim(t, s, "a", Keep{From: 31})
+	_, err := s.shrinkSome(t.Context(), s.gen, s.currentHorizon(), 0, 1000*tableIDs)
+	require.NoError(t, err)
+	end, err := getKey(s.gen.db, shrunkKey(), func(v []byte) (uint64, error) { return binary.BigEndian.Uint64(v[8:]), nil })
+	require.NoError(t, err)
+	require.EqualValues(t, 31, end)
+}
+
+// The first trim of a large topic reads millions of index entries.
+func TestPlanEndsWithinATopic(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	fillRandom(t, s, 10, "a")
+	_, err := s.PlanTrims(endAfterChecks(t, 3), 1, func(string) Keep { return Keep{Events: 1} })
+	require.ErrorIs(t, err, context.Canceled)
+}
+
+// stopsWhenIdle is a context that ends as soon as someone waits for it, and counts the checks until then.
+type stopsWhenIdle struct {
+	context.Context
+	checks int
+}
+
+func (c *stopsWhenIdle) Err() error {
+	c.checks++
+	return nil
+}
+
+func (*stopsWhenIdle) Done() <-chan struct{} {
+	done := make(chan struct{})
+	close(done)
+	return done
+}
+
+func TestAStartOnlyCleansTheIndexesIfThatIsDue(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	const blocks = 4 * anchorInterval
+	fillRandom(t, s, blocks, "a")
+	trim(t, s, "a", Keep{Events: 10 * blocks / 2})
+	// Each index entry that is read costs one check of the context.
+	entriesReadAtStart := func() int {
+		ctx := &stopsWhenIdle{Context: context.WithoutCancel(t.Context())}
+		require.NoError(t, s.keepDeleting(ctx, s.gen))
+		return ctx.checks
+	}
+	require.Greater(t, entriesReadAtStart(), 2*blocks)
+	require.Less(t, entriesReadAtStart(), 10)
+	requireVerified(t, s)
 }

@@ -256,6 +256,7 @@ func (k *ScanWorker) readStep(r *reader) error {
 			return errRemoved
 		}
 		k.visit(&b)
+		r.visits++
 		if k.cost-asked < askBytes {
 			continue
 		}

@@ -87,9 +87,11 @@ func (x *indexWalk) step() error {
 		return err
 	}
 	defer s.genMu.RUnlock()
+	before := x.entries
 	_, err = iterate(gen.db, keysOf(x.kind), func(it *pebble.Iterator) (none struct{}, err error) {
 		return none, x.read(it)
 	})
+	gen.visits.Add(int64(x.entries - before))
 	if err != nil {
 		return err
 	}

@@ -257,6 +257,8 @@ type generation struct {
 	// floor is the id of the first event that the database still has in a block. All earlier blocks
 	// were deleted, or are being deleted.
 	floor atomic.Uint64
+	// visits is the sum of [reader.visits]. It lets tests check the cost of a read without a clock.
+	visits atomic.Int64
 	// trimmed receives a signal when events were removed or erased.
 	trimmed chan struct{}
 	// damage is the first corruption that was found in a checkpoint of the database, or nil.

@@ -178,16 +178,16 @@ func (x topicIndex) find(r *reader, sc *blockScan) error {
 		return err
 	}
 	for _, topic := range x.topics {
-		if err := x.findOne(it, topic, r.gen.floor.Load(), sc); err != nil {
+		if err := x.findOne(r, it, topic, sc); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// findOne finds the blocks of one topic. Blocks below floor were deleted, but may still have
-// entries.
-func (x topicIndex) findOne(it *pebble.Iterator, topic uint32, floor uint64, sc *blockScan) error {
+// findOne finds the blocks of one topic.
+func (x topicIndex) findOne(r *reader, it *pebble.Iterator, topic uint32, sc *blockScan) error {
+	floor := r.gen.floor.Load() // the blocks below it were deleted, but may still have entries
 	ok, step := false, it.Next
 	if sc.descending {
 		ok = it.SeekLT(topicKey(topic, sc.at+1))
@@ -196,6 +196,7 @@ func (x topicIndex) findOne(it *pebble.Iterator, topic uint32, floor uint64, sc 
 		ok = it.SeekGE(topicKey(topic, sc.at))
 	}
 	for ; ok; ok = step() {
+		r.visits++
 		found, first, err := parseTopicKey(it.Key())
 		if err != nil || found != topic || first > sc.hi {
 			return err
@@ -232,6 +233,8 @@ type reader struct {
 	first, last uint64
 	// value holds the memory of the last block that blockAt has read from Pebble.
 	value io.Closer
+	// visits counts the index entries and the blocks that a scan has visited with this reader.
+	visits int
 }
 
 // read calls visit with the next blocks of a scan until visit returns true. The next call continues
@@ -240,6 +243,7 @@ func (r *reader) read(blocks scan, visit func(block) (enough bool)) (err error) 
 	defer func() { err = r.close(err) }()
 	for {
 		b, err := blocks.next(r)
+		r.visits++
 		if err != nil || b.len() == 0 || visit(b) {
 			return err
 		}
@@ -248,14 +252,20 @@ func (r *reader) read(blocks scan, visit func(block) (enough bool)) (err error) 
 
 // close frees the reader's resources. It returns err, or its own error if err is nil.
 func (r *reader) close(err error) error {
-	freeErr := r.free()
-	err = cmp.Or(err, freeErr)
-	if r.it != nil {
-		closeErr := r.it.Close()
-		err = cmp.Or(err, closeErr)
-		r.it = nil
+	r.gen.visits.Add(int64(r.visits))
+	releaseErr := r.release()
+	return readError(cmp.Or(err, releaseErr))
+}
+
+// release frees the reader's block and its iterator.
+func (r *reader) release() error {
+	err := r.free()
+	if r.it == nil {
+		return err
 	}
-	return readError(err)
+	closeErr := r.it.Close()
+	r.it = nil
+	return cmp.Or(err, closeErr)
 }
 
 // free releases the block that blockAt has returned last.
@@ -273,7 +283,7 @@ func (r *reader) over(kind byte) (it *pebble.Iterator, err error) {
 	if r.kind == kind {
 		return r.it, nil
 	}
-	if err := r.close(nil); err != nil {
+	if err := r.release(); err != nil {
 		return nil, err
 	}
 	r.kind = kind

@@ -563,6 +563,7 @@ func (c *timeClass) fill(r *reader) error {
 	}
 	c.key = nil
 	for ; ok && it.Key()[1] == c.class; ok = step() {
+		r.visits++
 		if len(c.ahead) == entriesAhead {
 			c.key = slices.Clone(it.Key())
 			if c.descending {

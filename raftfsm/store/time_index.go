@@ -185,6 +185,7 @@ func (s span) findBlocks(r *reader, sc *blockScan) error {
 	}
 	return timeClasses(it, func(class uint8) error {
 		for ok := it.SeekGE(openAt(class, s.least)); ok && it.Key()[1] == class; ok = it.Next() {
+			r.visits++
 			e, err := currentTimeEntry(it)
 			if err != nil || e.least > s.greatest {
 				return err

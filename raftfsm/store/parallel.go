@@ -106,10 +106,22 @@ func (s *Store) NewParallelScan(ctx context.Context, q oncelog.Query, pace Pace)
 			}
 		}
 	}
+	c.narrow()
 	if c.plan.hi >= c.plan.lo+cachedIDs {
 		c.tables, err = s.blockTables(c.plan.lo, c.plan.hi)
 	}
 	return c, err
+}
+
+// narrow limits the scan's ids to the wanted blocks, so that its parts and tables don't grow with the log.
+func (c *ParallelScan) narrow() {
+	if c.wanted == nil {
+		return
+	}
+	p := &c.plan
+	p.hi = min(p.hi, c.wanted.greatest+blockEvents)
+	// If nothing is wanted, lo ends up just beyond hi, and such a range has no parts.
+	p.lo = min(max(p.lo, c.wanted.least), p.hi+1)
 }
 
 // beginWithIndex repeats begin, and then reads the index.
@@ -131,7 +143,7 @@ func (c *ParallelScan) beginWithIndex(ctx context.Context, s *Store, q oncelog.Q
 }
 
 // begin fixes the state that the scan sees. It returns the index that is worth reading, or nil.
-func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *indexWalk, err error) {
+func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *blockSearch, err error) {
 	p, where := &c.plan, q.Where
 	q.Where = nil
 	q.Search = nil
@@ -157,7 +169,7 @@ func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *indexWalk, err e
 		p.hi = p.scan.ahead[len(p.scan.ahead)-1]
 	}
 	c.values = newIndexCursor(p, where)
-	return newIndexWalk(p, rewrites), nil
+	return newBlockSearch(p, rewrites), nil
 }
 
 // countRemoved returns [ParallelScan.Removed]. ok is false if the plan's horizon is out of date.

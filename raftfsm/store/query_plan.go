@@ -88,10 +88,15 @@ func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (p plan, err error
 		}
 		p.scan.restrictTo(ids)
 		p.byKey = true
-	case !p.open:
-		p.scan.index = topicIndex{p.topics, p.times}.find
 	case p.times != always:
-		p.scan.index = p.times.findBlocks
+		index := &spanIndex{store: s}
+		if !p.open {
+			index.topics = p.topics
+		}
+		p.scan.times = p.times
+		p.scan.index = index.find
+	case !p.open:
+		p.scan.index = topicIndex{p.topics, always}.find
 	}
 	p.scan.values = newIndexCursor(&p, q.Where)
 	return p, nil

@@ -172,7 +172,7 @@ type chunk struct {
 	seenBytes, keptBytes int
 	// lookups is the count of the plan's [indexCursor] before the chunk.
 	lookups int
-	// isSparse means that a search has read sparseBytes, and found little.
+	// isSparse means that the query has read sparseBytes or many entries of an index, and found little.
 	isSparse bool
 	// reached is the last event that was examined.
 	reached uint64
@@ -185,7 +185,10 @@ func (s *Store) readChunk(c *chunk) error {
 		return err
 	}
 	defer s.genMu.RUnlock()
-	return (&reader{gen: gen}).read(c.plan.scan, c.visit)
+	r := reader{gen: gen}
+	err = r.read(c.plan.scan, c.visit)
+	c.isSparse = c.isSparse || r.isSpent()
+	return err
 }
 
 // visit copies the selected records of a block. If most records are selected, it copies all of the

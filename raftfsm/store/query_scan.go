@@ -14,7 +14,8 @@ import (
 
 // scan finds the blocks that a query needs, in the query's order.
 type scan interface {
-	// next returns the next block, or a block without events at the end.
+	// next returns the next block, or a block without events at the end. If the reader is spent, such a
+	// block may only mean the end of the step.
 	next(r *reader) (block, error)
 }
 
@@ -45,10 +46,17 @@ type blockScan struct {
 	ahead    []uint64
 	maxAhead int
 	firsts   bool
+	// fence is the first id of the block at which the topic index has stopped looking for the next blocks, or 0.
+	fence uint64
+	// wasted is the work that the scan has spent outside of times, in entries of an index: see [spanIndex].
+	times  span
+	wasted int
 }
 
 func newBlockScan(lo, hi uint64, descending bool) *blockScan {
-	sc := &blockScan{at: lo, lo: lo, hi: hi, descending: descending, index: everyBlock, maxAhead: fewBlocks}
+	sc := &blockScan{
+		at: lo, lo: lo, hi: hi, descending: descending, index: everyBlock, maxAhead: fewBlocks, times: always,
+	}
 	if descending {
 		sc.at = hi
 	}
@@ -84,6 +92,9 @@ func (sc *blockScan) next(r *reader) (b block, err error) {
 	if err != nil || b.len() == 0 {
 		sc.at = 0 // the end
 		return block{}, err
+	}
+	if sc.times != always {
+		sc.wasted += sc.times.wasteOf(&b)
 	}
 	sc.begun = true
 	if sc.descending {
@@ -138,6 +149,19 @@ func (sc *blockScan) add(id uint64) (more bool) {
 	return true
 }
 
+// stopAt moves the fence to a nearer block. It drops the next blocks from there on, because others may be
+// missing between them.
+func (sc *blockScan) stopAt(first uint64) {
+	sc.fence = first
+	before, _ := slices.BinarySearchFunc(sc.ahead, first, sc.compare)
+	sc.ahead = sc.ahead[:before]
+}
+
+// isFencedOff reports whether a block is at the fence, or beyond it.
+func (sc *blockScan) isFencedOff(first uint64) bool {
+	return sc.fence != 0 && sc.compare(first, sc.fence) >= 0
+}
+
 // everyBlock is the index of a scan that reads all blocks. The ids of consecutive blocks have no
 // gaps: a gap means that data is corrupted.
 func everyBlock(_ *reader, sc *blockScan) error {
@@ -153,9 +177,10 @@ type topicIndex struct {
 	times  span
 }
 
-// find is the index of a scan.
+// find is the index of a scan. If it sets the scan's fence, finding no block doesn't mean that there is none.
 func (x topicIndex) find(r *reader, sc *blockScan) error {
 	sc.firsts = true
+	sc.fence = 0
 	// A reader that is nearly up to date has only a few blocks left. Looking through them in memory is faster
 	// than opening the index.
 	if x.times == always {
@@ -195,10 +220,10 @@ func (x topicIndex) findOne(r *reader, it *pebble.Iterator, topic uint32, sc *bl
 	} else {
 		ok = it.SeekGE(topicKey(topic, sc.at))
 	}
-	for ; ok; ok = step() {
+	for misses := 0; ok; ok = step() {
 		r.visits++
 		found, first, err := parseTopicKey(it.Key())
-		if err != nil || found != topic || first > sc.hi {
+		if err != nil || found != topic || first > sc.hi || sc.isFencedOff(first) {
 			return err
 		}
 		wanted := first >= floor
@@ -219,6 +244,16 @@ func (x topicIndex) findOne(r *reader, it *pebble.Iterator, topic uint32, sc *bl
 		if sc.descending && first <= sc.lo {
 			return nil
 		}
+		if wanted || first < floor {
+			continue
+		}
+		sc.wasted++
+		misses++
+		// The topic's whole history may be outside of the span, so the time index must get its turn.
+		if misses > sc.maxAhead {
+			sc.stopAt(first)
+			return nil
+		}
 	}
 	return it.Error()
 }
@@ -237,14 +272,17 @@ type reader struct {
 	visits int
 }
 
-// read calls visit with the next blocks of a scan until visit returns true. The next call continues
-// after that block. A block is valid until visit returns.
+// isSpent reports whether the reader has done the work of one step, after which its query can be paced or canceled.
+func (r *reader) isSpent() bool { return r.visits >= stepEntries }
+
+// read calls visit with the next blocks of a scan until visit returns true or the reader is spent. The next
+// reader continues after that block. A block is valid until visit returns.
 func (r *reader) read(blocks scan, visit func(block) (enough bool)) (err error) {
 	defer func() { err = r.close(err) }()
 	for {
 		b, err := blocks.next(r)
 		r.visits++
-		if err != nil || b.len() == 0 || visit(b) {
+		if err != nil || b.len() == 0 || visit(b) || r.isSpent() {
 			return err
 		}
 	}
@@ -265,6 +303,7 @@ func (r *reader) release() error {
 	}
 	closeErr := r.it.Close()
 	r.it = nil
+	r.kind = 0
 	return cmp.Or(err, closeErr)
 }
 

@@ -300,6 +300,12 @@ func (s *Store) awaitTurn(ctx context.Context, q *oncelog.Query) error {
 // started. The search could miss an event, or find it twice.
 var errRewritten = errors.New("the index of time has changed")
 
+// isRewrittenSince reports whether entries in the time index may have been replaced since [Store.rewrites] had
+// this value.
+func (s *Store) isRewrittenSince(rewrites uint64) bool {
+	return s.rewriting.Load() || rewrites != s.rewrites.Load()
+}
+
 // searchSome reads up to searchBlocks blocks, in short steps. It reports whether there may be more.
 func (s *Store) searchSome(ctx context.Context, search *timeSearch, pace Pace) (more bool, err error) {
 	left := searchBlocks
@@ -328,7 +334,8 @@ func (s *Store) searchStep(search *timeSearch, left *int) (more bool, err error)
 		return false, errRewritten
 	}
 	cost := 0
-	err = (&reader{gen: gen}).read(search.blocks, func(b block) bool {
+	r := reader{gen: gen}
+	err = r.read(search.blocks, func(b block) bool {
 		search.visit(b)
 		*left--
 		cost += b.size() + blockCost
@@ -336,8 +343,13 @@ func (s *Store) searchStep(search *timeSearch, left *int) (more bool, err error)
 		return more
 	})
 	// A rewrite has several commits, and may have begun during the step.
-	if s.rewriting.Load() || search.rewrites != s.rewrites.Load() {
+	if s.isRewrittenSince(search.rewrites) {
 		return false, errRewritten
+	}
+	// That many entries take about as long as searchBlocks blocks.
+	if r.isSpent() {
+		*left = 0
+		return true, err
 	}
 	return more, err
 }

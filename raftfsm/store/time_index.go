@@ -170,36 +170,3 @@ func timeClasses(it *pebble.Iterator, yield func(class uint8) error) error {
 func openAt(class uint8, at instant) []byte {
 	return timeKey(class, at-min(at, classWidth(class)), 0)
 }
-
-// findBlocks is the index of a scan for the blocks with events in the span. It has to read all
-// entries of the span each time, because they aren't sorted by id. So the first blocks are read
-// without the index: most pages don't need more.
-func (s span) findBlocks(r *reader, sc *blockScan) error {
-	if sc.maxAhead < manyBlocks {
-		return everyBlock(r, sc)
-	}
-	sc.firsts = true
-	it, err := r.over(kindTime)
-	if err != nil {
-		return err
-	}
-	return timeClasses(it, func(class uint8) error {
-		for ok := it.SeekGE(openAt(class, s.least)); ok && it.Key()[1] == class; ok = it.Next() {
-			r.visits++
-			e, err := currentTimeEntry(it)
-			if err != nil || e.least > s.greatest {
-				return err
-			}
-			isAhead := sc.at <= e.first && e.first <= sc.hi
-			if sc.descending {
-				// lo isn't a bound here, because a block that begins below it can still contain it.
-				isAhead = e.first <= sc.at
-			}
-			// The entries of deleted blocks stay in the index until cleanIndexes gets to them.
-			if isAhead && e.first >= r.gen.floor.Load() && s.overlaps(e.span) {
-				sc.add(e.first)
-			}
-		}
-		return it.Error()
-	})
-}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"math/bits"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -116,7 +115,7 @@ func TestTimeFilterSkipsBlocks(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	const blocks = 300
-	plain := bits.Len(manyBlocks/fewBlocks - 1) // how many blocks are read without the index
+	const plain = firstStride / blockEntries // how many blocks are read without the index
 	at := func(i int) time.Time { return time.Unix(int64(i), 0) }
 	for i := range blocks {
 		one, two, late := event("a", fmt.Sprint(i), `{}`), event("a", fmt.Sprint(i, "b"), `{}`), event("b", fmt.Sprint(i), `{}`)

@@ -167,6 +167,11 @@ func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *blockSearch, err
 	case p.byKey:
 		p.lo = p.scan.ahead[0]
 		p.hi = p.scan.ahead[len(p.scan.ahead)-1]
+		// If several topics have the event_id, most of the log may lie between their events.
+		c.wanted = newBlockSet(p.lo, p.hi)
+		for _, id := range p.scan.ahead {
+			c.wanted.add(id)
+		}
 	}
 	c.values = newIndexCursor(p, where)
 	return newBlockSearch(p, rewrites), nil

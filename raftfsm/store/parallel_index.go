@@ -30,7 +30,7 @@ type blockSearch struct {
 
 // newBlockSearch returns nil if no index would save much work.
 func newBlockSearch(p *plan, rewrites uint64) *blockSearch {
-	if p.hi < p.lo+fewIDs {
+	if p.byKey || p.hi < p.lo+fewIDs {
 		return nil
 	}
 	x := &blockSearch{plan: p, rewrites: rewrites}

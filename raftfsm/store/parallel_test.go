@@ -85,7 +85,7 @@ func TestParallelScanSeesWhatEventsReturns(t *testing.T) {
 				{q: oncelog.Query{Allowed: oncelog.TopicPatterns{"o*", "rare"}}},
 				{q: oncelog.Query{Allowed: oncelog.TopicPatterns{}}},
 				{q: oncelog.Query{After: partEvents + 9000}},
-				{q: oncelog.Query{EventID: "4001"}},
+				{q: oncelog.Query{EventID: "4001"}, indexed: true},
 				{q: oncelog.Query{EventID: "absent"}},
 				{q: oncelog.Query{Topics: []string{"rare"}, After: 777}, indexed: true},
 				{q: oncelog.Query{Topics: []string{"rare"}, Since: time.Unix(2000, 0)}, indexed: true},

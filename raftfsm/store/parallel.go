@@ -139,6 +139,13 @@ func (c *ParallelScan) beginWithIndex(ctx context.Context, s *Store, q oncelog.Q
 		return err
 	}
 	c.wanted, err = index.findAll(ctx, pace)
+	if err != nil || c.plan.horizon == s.currentHorizon() {
+		return err
+	}
+	// Retention may have deleted entries before the search reached them. But the search has found all blocks
+	// that are still kept, so the scan can adopt the new horizon. Only newer events must stay out.
+	q.Before = c.plan.hi + 1
+	_, err = c.begin(s, q)
 	return err
 }
 

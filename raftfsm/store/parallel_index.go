@@ -81,8 +81,8 @@ func (x *blockSearch) step() error {
 	if err := r.close(err); err != nil {
 		return err
 	}
-	// Entries may be missing if their blocks were deleted, or if a snapshot has replaced the index.
-	if gen.floor.Load() > x.plan.lo || s.rewrites.Load() != x.rewrites {
+	// Entries may be missing if a snapshot has replaced the index.
+	if s.rewrites.Load() != x.rewrites {
 		return errOvertaken
 	}
 	return nil

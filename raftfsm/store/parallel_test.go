@@ -170,11 +170,14 @@ func TestParallelScanSeesOneState(t *testing.T) {
 	t.Run("blocks are deleted while an index is read", func(t *testing.T) {
 		t.Parallel()
 		s := fill(t)
-		_, err := s.NewParallelScan(t.Context(), oncelog.Query{Since: time.Unix(1, 0)}, func(_ context.Context, step func() error) error {
+		scan, err := s.NewParallelScan(t.Context(), oncelog.Query{Since: time.Unix(1, 0)}, func(_ context.Context, step func() error) error {
 			removeAll(t, s, 2)
+			publish(t, s, event("small", "late", `{}`))
 			return step()
 		})
-		require.ErrorIs(t, err, oncelog.ErrUnavailable)
+		require.NoError(t, err)
+		require.Equal(t, s.RemovedEvents(), scan.Removed)
+		require.Equal(t, events-int(scan.Removed), count(t, scan))
 	})
 }
 

@@ -168,6 +168,9 @@ type timeSearch struct {
 	found []sortKey
 	// rewrites is the store's value when the search started.
 	rewrites uint64
+	// patience is how many more rounds of searchBlocks the search spends on the time index before the plan's
+	// own scan takes over. If it's 0, the search keeps its scan.
+	patience uint64
 	// These fields are only used with a filter. The search has examined all events up to the key
 	// examined. credit is how many more steps it has made since that key passed after than
 	// before. paused means that the search has ended at examined.
@@ -231,10 +234,38 @@ func (s *Store) beginSearch(search *timeSearch, q oncelog.Query, most int) error
 	// only cheap for an event_id, or for small topics.
 	case q.EventID == "" && (p.open || s.countEvents(p.topics) > fewEvents):
 		search.blocks = &timeScan{search: search}
+		// A search with a filter must be able to pause, and only the time index tells where to continue.
+		if p.filter == nil {
+			search.patience = p.mostEvents()/searchBlocks + 1
+		}
 	default:
 		search.blocks = p.scan
 	}
 	return nil
+}
+
+// mostEvents returns how many events the plan's ids and topics select at most.
+func (p *plan) mostEvents() uint64 {
+	ids := p.hi - p.lo + 1
+	if p.open {
+		return ids
+	}
+	return min(ids, p.store.countEvents(p.topics))
+}
+
+// endRound starts over with the plan's own scan once the time index has cost as much as that scan can. The time
+// index knows neither topics nor ranges of ids, so it would lead a search for a rare topic through the whole log.
+func (s *timeSearch) endRound() {
+	if s.patience == 0 {
+		return
+	}
+	s.patience--
+	if s.patience > 0 {
+		return
+	}
+	s.blocks = s.plan.scan
+	s.within = always
+	s.found = nil
 }
 
 // countEvents returns how many events the topics have.
@@ -265,6 +296,7 @@ func (s *Store) runSearch(ctx context.Context, search *timeSearch, pace Pace) er
 			if paused {
 				return nil
 			}
+			search.endRound()
 		}
 		// A restart needs the turn too, or it would fail again until the rewrite is complete.
 		if !hasTurn {
@@ -432,7 +464,7 @@ func (sc *timeScan) next(r *reader) (block, error) {
 			return block{}, err
 		}
 	}
-	for {
+	for !r.isSpent() {
 		class, err := sc.nearest(r)
 		if err != nil || class == nil {
 			return block{}, err
@@ -450,6 +482,7 @@ func (sc *timeScan) next(r *reader) (block, error) {
 			return r.blockAt(e.first)
 		}
 	}
+	return block{}, nil
 }
 
 // examined returns a key up to which no entry that is still to be read has an event. Its id is at

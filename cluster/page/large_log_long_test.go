@@ -52,7 +52,7 @@ func TestPageShowsALargeLog(t *testing.T) {
 		page.Await(verdict, "1 node.*")
 		page.Value(`(window.longest = 0, new PerformanceObserver((tasks) => longest = Math.max(longest, ...tasks.getEntries().map((task) => task.duration)))
 			.observe({ type: 'longtask' }))`)
-		for _, question := range []string{"zone=UTC", "topic=usage&sum=tokens&by=customer&live=on"} {
+		for _, question := range []string{"range=all&zone=UTC", "topic=usage&sum=tokens&by=customer&live=on"} {
 			begin, used := time.Now(), cpuTime(t, n)
 			page.Value(`(longest = 0, location.hash = '#events?` + question + `', await new Promise((resolve) => addEventListener('hashchange', resolve)))`)
 			page.Await(`document.getElementById('list-part').ariaBusy`, "false")

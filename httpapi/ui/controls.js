@@ -5,6 +5,7 @@ import { go, here, linkTo } from './address.js';
 import { activeTopics, Latest } from './api.js';
 import { $, h, options, put, set, update } from './dom.js';
 import { ownFields } from './fields.js';
+import { allTime } from './opening.js';
 import { functions, measureOf, pin, toMeasure } from './query.js';
 import { windowName } from './windows.js';
 
@@ -61,8 +62,11 @@ function chooseFunction() {
 function typed(withCondition) {
   const value = (name) => input[name].value.trim();
   const state = here(), by = value('by');
+  // The URL records that someone has chosen all time, or a reload of a large log would narrow it again.
+  const isAllTimeChosen = !value('since') && !value('until') && (state.since || state.until || state.range);
   return {
     ...state, topic: value('topic'), since: value('since'), until: value('until'), search: value('search'),
+    range: isAllTimeChosen ? allTime.range : '',
     where: [...new Set([...state.where, withCondition && value('where')])].filter(Boolean),
     ...toMeasure(value('function'), value('field')), by, top: by === state.by ? state.top : '', window: value('window'), zone: value('zone'),
   };

@@ -12,6 +12,7 @@ import { conditions } from './fields.js';
 import { calendar, several, whole } from './format.js';
 import { EventList } from './list.js';
 import { offerMeter } from './offer.js';
+import { allTime, openingSince } from './opening.js';
 import { measureOf, pin, selectionOf } from './query.js';
 import { may } from './session.js';
 import { defaultTop, moreGroups, showTable } from './table.js';
@@ -36,12 +37,18 @@ let answer = null;
 let drawn = null;
 // listed is the selection of the list when it started, which may be before the chart is there.
 let listed = null;
+// chosenSince is the time range that the view has chosen for a large log, or ''.
+let chosenSince = '';
+
+const questionOf = (state) => linkTo({ ...state, event: '', live: '' });
+const linkToAllTime = (state) => linkTo({ ...state, ...allTime, event: '', window: '' });
 
 export function show(state) {
   // The zone is always in the URL, so that a colleague elsewhere sees the same days.
   if (!state.zone) state = complete({ zone: Intl.DateTimeFormat().resolvedOptions().timeZone });
   $('live').checked = Boolean(state.live);
-  if (question !== linkTo({ ...state, event: '', live: '' })) ask();
+  if (question === null) open(state);
+  else if (question !== questionOf(state)) ask();
   else follow();
 }
 
@@ -50,11 +57,39 @@ export function hide() {
   question = answer = null;
 }
 
+// open asks the first question of a visit, for which a large log gets a time range.
+function open(state) {
+  prepare(state);
+  asking.run(async (signal) => {
+    const since = await openingSince(state, signal);
+    if (since) {
+      chosenSince = since;
+      state = complete({ since });
+      showQuestion(state);
+    }
+    await load(state, signal);
+  }, fail);
+}
+
 function ask() {
   const state = here();
-  hide();
-  question = linkTo({ ...state, event: '', live: '' });
+  prepare(state);
+  asking.run((signal) => load(state, signal), fail);
+}
+
+function showQuestion(state) {
+  question = questionOf(state);
   showControls(state);
+  update($('opening'), state.since === chosenSince && !state.until && [
+    'This log is large, so the page starts with its most recent events. ',
+    h('a', { href: linkToAllTime(state) }, 'Show all time'), ', which takes longer.',
+  ]);
+}
+
+// prepare ends the previous question, and shows that the view is waiting for the node.
+function prepare(state) {
+  hide();
+  showQuestion(state);
   setBusy('totals-part', true);
   setBusy('list-part', true);
   put($('summary'), 'Counting …');
@@ -63,13 +98,14 @@ function ask() {
   update($('trouble'));
   showWarnings([]);
   $('totals-part').hidden = false;
-  asking.run(async (signal) => {
-    const selection = listed = await pin(state, signal);
-    const list = new EventList(selection, signal);
-    const [, charted] = await Promise.all([loadList(list), loadTotals(state, selection, signal)]);
-    answer = { ...charted, list, selection, uncharted: 0, isEmptyLog: !charted.totals.count && await explainNothing(state, signal) };
-    follow();
-  }, fail);
+}
+
+async function load(state, signal) {
+  const selection = listed = await pin(state, signal);
+  const list = new EventList(selection, signal);
+  const [, charted] = await Promise.all([loadList(list), loadTotals(state, selection, signal)]);
+  answer = { ...charted, list, selection, uncharted: 0, isEmptyLog: !charted.totals.count && await explainNothing(state, signal) };
+  follow();
 }
 
 async function loadList(list) {
@@ -162,7 +198,7 @@ async function explainNothing(state, signal) {
     return true;
   }
   update($('trouble'), h('h3', {}, 'No events match'),
-    (state.since || state.until) && h('p', {}, h('a', { href: linkTo({ ...state, since: '', until: '', window: '' }) }, 'Search all time')));
+    (state.since || state.until) && h('p', {}, h('a', { href: linkToAllTime(state) }, 'Search all time')));
   return false;
 }
 

@@ -89,3 +89,50 @@ func benchSmall(b *testing.B, s *Store, records []byte) (stored int) {
 	require.NoError(b, s.Write(RaftPosition{Index: s.Applied().Index + 1, Term: 1}, steps, noMeta))
 	return stored
 }
+
+// BenchmarkTenTimesTheLog compares the CPU time for each event that a read returns from 500,000 lone events with
+// that from 50,000. The two stores take turns, so a busy machine slows both alike.
+func BenchmarkTenTimesTheLog(b *testing.B) {
+	sizes := [2]int{50_000, 500_000}
+	var stores [2]*Store
+	for i, events := range sizes {
+		stores[i] = benchStore(b)
+		fillLone(b, stores[i], events)
+		_, err := stores[i].Flush()
+		require.NoError(b, err)
+	}
+	compare := func(name string, read func(s *Store, events int) []uint64) {
+		b.Run(name, func(b *testing.B) {
+			runtime.LockOSThread()
+			defer runtime.UnlockOSThread()
+			var micros [2]float64
+			for b.Loop() {
+				for i, s := range stores {
+					start := cpuTime(unix.CLOCK_THREAD_CPUTIME_ID)
+					found := read(s, sizes[i])
+					micros[i] += 1e6 * (cpuTime(unix.CLOCK_THREAD_CPUTIME_ID) - start).Seconds() / float64(len(found))
+				}
+			}
+			b.ReportMetric(micros[0]/float64(b.N), "small-µs/event")
+			b.ReportMetric(micros[1]/float64(b.N), "large-µs/event")
+			b.ReportMetric(micros[1]/micros[0], "ratio")
+		})
+	}
+	lastMinute := func(events int) oncelog.Query {
+		return oncelog.Query{Topics: []string{"some"}, Since: loneTime(events).Add(-time.Minute)}
+	}
+	compare("a topic's last minute", func(s *Store, events int) []uint64 { return pagedIDs(b, s, lastMinute(events)) })
+	compare("its total", func(s *Store, events int) []uint64 { return totalIDs(b, s, lastMinute(events)) })
+	compare("a long range", func(s *Store, events int) (found []uint64) {
+		for r, err := range s.Events(b.Context(), oncelog.Query{Since: loneTime(events / 2)}) {
+			require.NoError(b, err)
+			found = append(found, r.ID)
+		}
+		return found
+	})
+	for _, order := range allOrders {
+		compare("its pages by "+order.String(), func(s *Store, events int) []uint64 {
+			return pagedIDs(b, s, oncelog.Query{Since: loneTime(events / 2), Order: order, Limit: 1000})
+		})
+	}
+}

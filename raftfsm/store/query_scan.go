@@ -123,7 +123,7 @@ func (sc *blockScan) nextOfIndex(r *reader) (block, error) {
 	// A Get needs the block's first id. It's cheaper than a seek, but a long scan reaches a nearby block
 	// faster still by stepping its iterator.
 	if distance := max(sc.at, sc.ahead[0]) - min(sc.at, sc.ahead[0]); sc.firsts && (!sc.long || distance >= nearIDs) {
-		return r.blockAt(sc.ahead[0])
+		return r.nextBlock(sc.ahead[0])
 	}
 	return r.block(sc.ahead[0])
 }
@@ -261,11 +261,15 @@ func (x topicIndex) findOne(r *reader, it *pebble.Iterator, topic uint32, sc *bl
 // reader reads blocks and indexes of one generation.
 type reader struct {
 	gen *generation
-	// it reads the keys of kind. It's nil until it's needed.
-	it   *pebble.Iterator
-	kind byte
-	// first and last are the ids of the events in the iterator's current block, or 0.
+	// it reads blocks, and index reads the keys of kind. Each is nil until it's needed.
+	it, index *pebble.Iterator
+	kind      byte
+	// first and last are the ids of the events in the block iterator's current block, or 0.
 	first, last uint64
+	// previous is the argument of the last call of nextBlock. streak is how many calls in a row were for a
+	// block near the previous one.
+	previous uint64
+	streak   int
 	// value holds the memory of the last block that blockAt has read from Pebble.
 	value io.Closer
 	// visits counts the index entries and the blocks that a scan has visited with this reader.
@@ -291,20 +295,26 @@ func (r *reader) read(blocks scan, visit func(block) (enough bool)) (err error) 
 // close frees the reader's resources. It returns err, or its own error if err is nil.
 func (r *reader) close(err error) error {
 	r.gen.visits.Add(int64(r.visits))
-	releaseErr := r.release()
-	return readError(cmp.Or(err, releaseErr))
+	freeErr := r.free()
+	indexErr := r.closeIndex()
+	err = cmp.Or(err, freeErr, indexErr)
+	if r.it != nil {
+		closeErr := r.it.Close()
+		err = cmp.Or(err, closeErr)
+		r.it = nil
+	}
+	return readError(err)
 }
 
-// release frees the reader's block and its iterator.
-func (r *reader) release() error {
-	err := r.free()
-	if r.it == nil {
-		return err
+// closeIndex closes the iterator over an index, if there is one.
+func (r *reader) closeIndex() error {
+	if r.index == nil {
+		return nil
 	}
-	closeErr := r.it.Close()
-	r.it = nil
+	err := r.index.Close()
+	r.index = nil
 	r.kind = 0
-	return cmp.Or(err, closeErr)
+	return err
 }
 
 // free releases the block that blockAt has returned last.
@@ -317,19 +327,23 @@ func (r *reader) free() (err error) {
 }
 
 // over returns an iterator over the keys of a kind. The iterator shows the keys as they were at the
-// first call, and is valid until a call with another kind.
+// first call. An iterator over an index is valid until a call for another index.
 func (r *reader) over(kind byte) (it *pebble.Iterator, err error) {
-	if r.kind == kind {
-		return r.it, nil
+	if kind == kindBlock {
+		if r.it == nil {
+			r.it, err = r.gen.db.NewIter(keysOf(kind))
+		}
+		return r.it, err
 	}
-	if err := r.release(); err != nil {
+	if r.kind == kind {
+		return r.index, nil
+	}
+	if err := r.closeIndex(); err != nil {
 		return nil, err
 	}
 	r.kind = kind
-	r.first = 0
-	r.last = 0
-	r.it, err = r.gen.db.NewIter(keysOf(kind))
-	return r.it, err
+	r.index, err = r.gen.db.NewIter(keysOf(kind))
+	return r.index, err
 }
 
 // block returns the block that contains the event. It's valid until the reader is used again.
@@ -384,6 +398,23 @@ func (r *reader) iterated(id uint64) (b block, err error) {
 			return block{}, r.gen.missing(id)
 		}
 	}
+}
+
+// longStreak is how many nearby blocks a reader must need before an iterator pays off.
+const longStreak = 8
+
+// nextBlock is blockAt for a caller that may need many tiny blocks in a row. It then steps from one to the next,
+// because each Get searches the levels again, and a larger log has more of them.
+func (r *reader) nextBlock(first uint64) (block, error) {
+	r.streak++
+	if max(first, r.previous)-min(first, r.previous) > nearIDs {
+		r.streak = 0
+	}
+	r.previous = first
+	if r.streak < longStreak {
+		return r.blockAt(first)
+	}
+	return r.block(first)
 }
 
 // blockAt returns the block that begins with the event first. It's cheaper than block, because

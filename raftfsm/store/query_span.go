@@ -116,7 +116,7 @@ func (x *spanIndex) advance(r *reader, sc *blockScan) error {
 	if isFirst {
 		x.rewrites = x.store.rewrites.Load()
 		// An open iterator could show the index as it was before a rewrite that has just been counted.
-		if err := r.release(); err != nil {
+		if err := r.closeIndex(); err != nil {
 			return err
 		}
 	}

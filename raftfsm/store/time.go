@@ -138,7 +138,7 @@ func (s *Store) readRecords(of []sortKey) ([]foundRecord, error) {
 	var b block
 	for _, i := range byID {
 		if b.first != of[i].block {
-			if b, err = r.blockAt(of[i].block); err != nil {
+			if b, err = r.nextBlock(of[i].block); err != nil {
 				break
 			}
 		}
@@ -479,7 +479,7 @@ func (sc *timeScan) next(r *reader) (block, error) {
 		if wanted, err := sc.wants(r, e.first); err != nil {
 			return block{}, err
 		} else if wanted {
-			return r.blockAt(e.first)
+			return r.nextBlock(e.first)
 		}
 	}
 	return block{}, nil
@@ -543,8 +543,6 @@ func (sc *timeScan) findResumeBlock(r *reader) error {
 		sc.resume = id
 		return nil
 	}
-	// This needs another reader, because r must stay at the index: retention may replace entries
-	// there.
 	return r.gen.visitBlock(id, func(b block) { sc.resume = b.first })
 }
 

@@ -181,7 +181,7 @@ func visitRows(
 	archive := archiveAt(it)
 	defer archive.close()
 	// A busy row has a version for each recent commit. NextPrefix jumps over them, where Next would step.
-	for it.First(); skipToMatch(ctx, it, pattern); it.NextPrefix() {
+	for it.First(); skipToSelected(ctx, it, pattern, selection); it.NextPrefix() {
 		value, err := it.ValueAndErr()
 		if err != nil {
 			return err
@@ -218,6 +218,32 @@ func visitRows(
 		return err
 	}
 	return it.Error()
+}
+
+// nearRows is how many rows of other windows a read steps over before it seeks, which costs more than a step.
+const nearRows = 8
+
+// skipToSelected is like skipToMatch, but also skips the windows that aren't selected. Otherwise, reading today's
+// rows of all groups would take longer with each day of the meter's history.
+func skipToSelected(ctx context.Context, it *pebble.Iterator, pattern meter.Pattern, s *query.Selection) bool {
+	for skipped := 1; skipToMatch(ctx, it, pattern); skipped++ {
+		key := it.Key()
+		_, window, err := meter.ParseKey(key[1:])
+		if err != nil || s.First <= window && window <= s.Last { // the caller reports a corrupted key
+			return true
+		}
+		if skipped%nearRows != 0 {
+			it.NextPrefix()
+			continue
+		}
+		group := bytes.Clone(key[:len(key)-8]) // a key ends with its window
+		if window < s.First {
+			it.SeekGE(meter.AppendWindow(group, s.First))
+			continue
+		}
+		it.SeekGE(append(meter.AppendWindow(group, math.MaxInt64), 0)) // the next group
+	}
+	return false
 }
 
 // skipToMatch moves an iterator past the rows that don't match. It returns false at the end, or if ctx ends.

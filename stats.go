@@ -164,7 +164,7 @@ type IndexStatus struct {
 	// Through is the position up to which all events are indexed. Behind is how many events follow it.
 	Through uint64 `json:"through"`
 	Behind  uint64 `json:"behind"`
-	// Absent lists the Fields that no event has, which may be misspelled.
+	// Absent lists the Fields that no recent event has, which may be misspelled.
 	Absent []string `json:"absent,omitempty"`
 }
 

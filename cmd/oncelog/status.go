@@ -216,7 +216,7 @@ func indexProgress(x *oncelog.IndexStatus) string {
 	return fmt.Sprintf("%.0f%%", 100*float64(indexed)/float64(indexed+x.Behind))
 }
 
-// showAbsentFields names the indexed fields that no event has.
+// showAbsentFields names the indexed fields that no recent event has.
 func showAbsentFields(c *console.Console, nodes []oncelog.Member) {
 	var absent []string
 	for _, m := range nodes {
@@ -226,7 +226,7 @@ func showAbsentFields(c *console.Console, nodes []oncelog.Member) {
 	}
 	slices.Sort(absent)
 	for _, field := range slices.Compact(absent) {
-		c.Print("\n%s", c.Wrap(fmt.Sprintf(`No event has the indexed field %q yet. Check the setting "index".`, field)))
+		c.Print("\n%s", c.Wrap(fmt.Sprintf(`No recent event has the indexed field %q. Check the setting "index".`, field)))
 	}
 }
 

@@ -79,7 +79,7 @@ n3    leader    up to date   127.0.0.1:8082  53,926  100%
 	view.Nodes[2].Index.Absent = []string{"customer"}
 	out := do(t, "", "status", "--targets", fakeNode(t, view)).out
 	require.Contains(t, out, "53,926  empty\n")
-	require.Contains(t, out, `No event has the indexed field "customer" yet.`)
+	require.Contains(t, out, `No recent event has the indexed field "customer".`)
 }
 
 // Programs must get the same state as people.

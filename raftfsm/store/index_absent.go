@@ -8,11 +8,15 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
+// searchedFiles limits a [fieldSearch] to the events of the index's newest files, about 4 million. Otherwise, a
+// field that is misspelled, or that only newer events have, would make each start read the whole log.
+const searchedFiles = 16
+
 // fieldSearch is the [Fold] that looks for one event with each indexed field, to reveal a misspelled field.
 // The index's files can't show that, because they mix the hashes of all fields. The search usually ends in
 // the first block.
 type fieldSearch struct {
-	// absent has the fields that no event up to the id through has.
+	// absent has the fields that no searched event up to the id through has.
 	absent  []soughtField
 	through uint64
 }
@@ -45,7 +49,8 @@ func (f *fieldSearch) update(ctx context.Context, s *Store, pace Pace) error {
 	if len(f.absent) == 0 || last == f.through {
 		return nil
 	}
-	after := max(f.through, s.currentHorizon().first-1)
+	recent := min(last, searchedFiles*s.opts.indexFileIDs)
+	after := max(f.through, s.currentHorizon().first-1, last-recent)
 	scan, err := s.NewParallelScan(ctx, oncelog.Query{After: after, Before: last + 1}, pace)
 	if err != nil {
 		return err
@@ -76,7 +81,7 @@ func (f *fieldSearch) names() (names []string) {
 	return names
 }
 
-// AbsentFields returns the fields of [Options.Index] that [Store.RunIndex] has found in no event.
+// AbsentFields returns the fields of [Options.Index] that [Store.RunIndex] has found in no recent event.
 func (s *Store) AbsentFields() []string {
 	names := s.absentFields.Load()
 	if names == nil {

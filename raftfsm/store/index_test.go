@@ -393,3 +393,14 @@ func TestANewLayoutOfTheIndexNeedsANewVersion(t *testing.T) {
 	content := contentOf(s.fs, indexPaths(s)[1])
 	require.Equal(t, "2 e0128791877c8a40", fmt.Sprintf("%d %x", indexVersion, xxhash.Sum64(content)))
 }
+
+// Each start repeats the search, and the index isn't updated until it ends.
+func TestTheSearchForAbsentFieldsOnlyReadsRecentEvents(t *testing.T) {
+	t.Parallel()
+	s := openIndexed(t, vfs.NewMem(), 16, "new", "misspelled")
+	fillLone(t, s, 2000)
+	publish(t, s, event("a", "1", `{"new":1}`))
+	search := newFieldSearch(s.opts.Index)
+	require.Less(t, visitsOf(s, func() { require.NoError(t, search.update(t.Context(), s, unpaced)) }), 500)
+	require.Equal(t, []string{"misspelled"}, search.names())
+}

@@ -106,10 +106,22 @@ func (s *Store) NewParallelScan(ctx context.Context, q oncelog.Query, pace Pace)
 			}
 		}
 	}
+	c.narrow()
 	if c.plan.hi >= c.plan.lo+cachedIDs {
 		c.tables, err = s.blockTables(c.plan.lo, c.plan.hi)
 	}
 	return c, err
+}
+
+// narrow limits the scan's ids to the wanted blocks, so that its parts and tables don't grow with the log.
+func (c *ParallelScan) narrow() {
+	if c.wanted == nil {
+		return
+	}
+	p := &c.plan
+	p.hi = min(p.hi, c.wanted.greatest+blockEvents)
+	// If nothing is wanted, lo ends up just beyond hi, and such a range has no parts.
+	p.lo = min(max(p.lo, c.wanted.least), p.hi+1)
 }
 
 // beginWithIndex repeats begin, and then reads the index.
@@ -127,11 +139,18 @@ func (c *ParallelScan) beginWithIndex(ctx context.Context, s *Store, q oncelog.Q
 		return err
 	}
 	c.wanted, err = index.findAll(ctx, pace)
+	if err != nil || c.plan.horizon == s.currentHorizon() {
+		return err
+	}
+	// Retention may have deleted entries before the search reached them. But the search has found all blocks
+	// that are still kept, so the scan can adopt the new horizon. Only newer events must stay out.
+	q.Before = c.plan.hi + 1
+	_, err = c.begin(s, q)
 	return err
 }
 
 // begin fixes the state that the scan sees. It returns the index that is worth reading, or nil.
-func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *indexWalk, err error) {
+func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *blockSearch, err error) {
 	p, where := &c.plan, q.Where
 	q.Where = nil
 	q.Search = nil
@@ -155,9 +174,14 @@ func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *indexWalk, err e
 	case p.byKey:
 		p.lo = p.scan.ahead[0]
 		p.hi = p.scan.ahead[len(p.scan.ahead)-1]
+		// If several topics have the event_id, most of the log may lie between their events.
+		c.wanted = newBlockSet(p.lo, p.hi)
+		for _, id := range p.scan.ahead {
+			c.wanted.add(id)
+		}
 	}
 	c.values = newIndexCursor(p, where)
-	return newIndexWalk(p, rewrites), nil
+	return newBlockSearch(p, rewrites), nil
 }
 
 // countRemoved returns [ParallelScan.Removed]. ok is false if the plan's horizon is out of date.
@@ -256,6 +280,7 @@ func (k *ScanWorker) readStep(r *reader) error {
 			return errRemoved
 		}
 		k.visit(&b)
+		r.visits++
 		if k.cost-asked < askBytes {
 			continue
 		}

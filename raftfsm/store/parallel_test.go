@@ -85,7 +85,7 @@ func TestParallelScanSeesWhatEventsReturns(t *testing.T) {
 				{q: oncelog.Query{Allowed: oncelog.TopicPatterns{"o*", "rare"}}},
 				{q: oncelog.Query{Allowed: oncelog.TopicPatterns{}}},
 				{q: oncelog.Query{After: partEvents + 9000}},
-				{q: oncelog.Query{EventID: "4001"}},
+				{q: oncelog.Query{EventID: "4001"}, indexed: true},
 				{q: oncelog.Query{EventID: "absent"}},
 				{q: oncelog.Query{Topics: []string{"rare"}, After: 777}, indexed: true},
 				{q: oncelog.Query{Topics: []string{"rare"}, Since: time.Unix(2000, 0)}, indexed: true},
@@ -170,11 +170,14 @@ func TestParallelScanSeesOneState(t *testing.T) {
 	t.Run("blocks are deleted while an index is read", func(t *testing.T) {
 		t.Parallel()
 		s := fill(t)
-		_, err := s.NewParallelScan(t.Context(), oncelog.Query{Since: time.Unix(1, 0)}, func(_ context.Context, step func() error) error {
+		scan, err := s.NewParallelScan(t.Context(), oncelog.Query{Since: time.Unix(1, 0)}, func(_ context.Context, step func() error) error {
 			removeAll(t, s, 2)
+			publish(t, s, event("small", "late", `{}`))
 			return step()
 		})
-		require.ErrorIs(t, err, oncelog.ErrUnavailable)
+		require.NoError(t, err)
+		require.Equal(t, s.RemovedEvents(), scan.Removed)
+		require.Equal(t, events-int(scan.Removed), count(t, scan))
 	})
 }
 

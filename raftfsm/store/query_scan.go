@@ -14,7 +14,8 @@ import (
 
 // scan finds the blocks that a query needs, in the query's order.
 type scan interface {
-	// next returns the next block, or a block without events at the end.
+	// next returns the next block, or a block without events at the end. If the reader is spent, such a
+	// block may only mean the end of the step.
 	next(r *reader) (block, error)
 }
 
@@ -45,10 +46,17 @@ type blockScan struct {
 	ahead    []uint64
 	maxAhead int
 	firsts   bool
+	// fence is the first id of the block at which the topic index has stopped looking for the next blocks, or 0.
+	fence uint64
+	// wasted is the work that the scan has spent outside of times, in entries of an index: see [spanIndex].
+	times  span
+	wasted int
 }
 
 func newBlockScan(lo, hi uint64, descending bool) *blockScan {
-	sc := &blockScan{at: lo, lo: lo, hi: hi, descending: descending, index: everyBlock, maxAhead: fewBlocks}
+	sc := &blockScan{
+		at: lo, lo: lo, hi: hi, descending: descending, index: everyBlock, maxAhead: fewBlocks, times: always,
+	}
 	if descending {
 		sc.at = hi
 	}
@@ -85,6 +93,9 @@ func (sc *blockScan) next(r *reader) (b block, err error) {
 		sc.at = 0 // the end
 		return block{}, err
 	}
+	if sc.times != always {
+		sc.wasted += sc.times.wasteOf(&b)
+	}
 	sc.begun = true
 	if sc.descending {
 		sc.at = b.first - 1
@@ -112,7 +123,7 @@ func (sc *blockScan) nextOfIndex(r *reader) (block, error) {
 	// A Get needs the block's first id. It's cheaper than a seek, but a long scan reaches a nearby block
 	// faster still by stepping its iterator.
 	if distance := max(sc.at, sc.ahead[0]) - min(sc.at, sc.ahead[0]); sc.firsts && (!sc.long || distance >= nearIDs) {
-		return r.blockAt(sc.ahead[0])
+		return r.nextBlock(sc.ahead[0])
 	}
 	return r.block(sc.ahead[0])
 }
@@ -138,6 +149,19 @@ func (sc *blockScan) add(id uint64) (more bool) {
 	return true
 }
 
+// stopAt moves the fence to a nearer block. It drops the next blocks from there on, because others may be
+// missing between them.
+func (sc *blockScan) stopAt(first uint64) {
+	sc.fence = first
+	before, _ := slices.BinarySearchFunc(sc.ahead, first, sc.compare)
+	sc.ahead = sc.ahead[:before]
+}
+
+// isFencedOff reports whether a block is at the fence, or beyond it.
+func (sc *blockScan) isFencedOff(first uint64) bool {
+	return sc.fence != 0 && sc.compare(first, sc.fence) >= 0
+}
+
 // everyBlock is the index of a scan that reads all blocks. The ids of consecutive blocks have no
 // gaps: a gap means that data is corrupted.
 func everyBlock(_ *reader, sc *blockScan) error {
@@ -153,9 +177,10 @@ type topicIndex struct {
 	times  span
 }
 
-// find is the index of a scan.
+// find is the index of a scan. If it sets the scan's fence, finding no block doesn't mean that there is none.
 func (x topicIndex) find(r *reader, sc *blockScan) error {
 	sc.firsts = true
+	sc.fence = 0
 	// A reader that is nearly up to date has only a few blocks left. Looking through them in memory is faster
 	// than opening the index.
 	if x.times == always {
@@ -178,16 +203,16 @@ func (x topicIndex) find(r *reader, sc *blockScan) error {
 		return err
 	}
 	for _, topic := range x.topics {
-		if err := x.findOne(it, topic, r.gen.floor.Load(), sc); err != nil {
+		if err := x.findOne(r, it, topic, sc); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// findOne finds the blocks of one topic. Blocks below floor were deleted, but may still have
-// entries.
-func (x topicIndex) findOne(it *pebble.Iterator, topic uint32, floor uint64, sc *blockScan) error {
+// findOne finds the blocks of one topic.
+func (x topicIndex) findOne(r *reader, it *pebble.Iterator, topic uint32, sc *blockScan) error {
+	floor := r.gen.floor.Load() // the blocks below it were deleted, but may still have entries
 	ok, step := false, it.Next
 	if sc.descending {
 		ok = it.SeekLT(topicKey(topic, sc.at+1))
@@ -195,9 +220,10 @@ func (x topicIndex) findOne(it *pebble.Iterator, topic uint32, floor uint64, sc 
 	} else {
 		ok = it.SeekGE(topicKey(topic, sc.at))
 	}
-	for ; ok; ok = step() {
+	for misses := 0; ok; ok = step() {
+		r.visits++
 		found, first, err := parseTopicKey(it.Key())
-		if err != nil || found != topic || first > sc.hi {
+		if err != nil || found != topic || first > sc.hi || sc.isFencedOff(first) {
 			return err
 		}
 		wanted := first >= floor
@@ -218,6 +244,16 @@ func (x topicIndex) findOne(it *pebble.Iterator, topic uint32, floor uint64, sc 
 		if sc.descending && first <= sc.lo {
 			return nil
 		}
+		if wanted || first < floor {
+			continue
+		}
+		sc.wasted++
+		misses++
+		// The topic's whole history may be outside of the span, so the time index must get its turn.
+		if misses > sc.maxAhead {
+			sc.stopAt(first)
+			return nil
+		}
 	}
 	return it.Error()
 }
@@ -225,22 +261,32 @@ func (x topicIndex) findOne(it *pebble.Iterator, topic uint32, floor uint64, sc 
 // reader reads blocks and indexes of one generation.
 type reader struct {
 	gen *generation
-	// it reads the keys of kind. It's nil until it's needed.
-	it   *pebble.Iterator
-	kind byte
-	// first and last are the ids of the events in the iterator's current block, or 0.
+	// it reads blocks, and index reads the keys of kind. Each is nil until it's needed.
+	it, index *pebble.Iterator
+	kind      byte
+	// first and last are the ids of the events in the block iterator's current block, or 0.
 	first, last uint64
+	// previous is the argument of the last call of nextBlock. streak is how many calls in a row were for a
+	// block near the previous one.
+	previous uint64
+	streak   int
 	// value holds the memory of the last block that blockAt has read from Pebble.
 	value io.Closer
+	// visits counts the index entries and the blocks that a scan has visited with this reader.
+	visits int
 }
 
-// read calls visit with the next blocks of a scan until visit returns true. The next call continues
-// after that block. A block is valid until visit returns.
+// isSpent reports whether the reader has done the work of one step, after which its query can be paced or canceled.
+func (r *reader) isSpent() bool { return r.visits >= stepEntries }
+
+// read calls visit with the next blocks of a scan until visit returns true or the reader is spent. The next
+// reader continues after that block. A block is valid until visit returns.
 func (r *reader) read(blocks scan, visit func(block) (enough bool)) (err error) {
 	defer func() { err = r.close(err) }()
 	for {
 		b, err := blocks.next(r)
-		if err != nil || b.len() == 0 || visit(b) {
+		r.visits++
+		if err != nil || b.len() == 0 || visit(b) || r.isSpent() {
 			return err
 		}
 	}
@@ -248,14 +294,27 @@ func (r *reader) read(blocks scan, visit func(block) (enough bool)) (err error) 
 
 // close frees the reader's resources. It returns err, or its own error if err is nil.
 func (r *reader) close(err error) error {
+	r.gen.visits.Add(int64(r.visits))
 	freeErr := r.free()
-	err = cmp.Or(err, freeErr)
+	indexErr := r.closeIndex()
+	err = cmp.Or(err, freeErr, indexErr)
 	if r.it != nil {
 		closeErr := r.it.Close()
 		err = cmp.Or(err, closeErr)
 		r.it = nil
 	}
 	return readError(err)
+}
+
+// closeIndex closes the iterator over an index, if there is one.
+func (r *reader) closeIndex() error {
+	if r.index == nil {
+		return nil
+	}
+	err := r.index.Close()
+	r.index = nil
+	r.kind = 0
+	return err
 }
 
 // free releases the block that blockAt has returned last.
@@ -268,19 +327,23 @@ func (r *reader) free() (err error) {
 }
 
 // over returns an iterator over the keys of a kind. The iterator shows the keys as they were at the
-// first call, and is valid until a call with another kind.
+// first call. An iterator over an index is valid until a call for another index.
 func (r *reader) over(kind byte) (it *pebble.Iterator, err error) {
-	if r.kind == kind {
-		return r.it, nil
+	if kind == kindBlock {
+		if r.it == nil {
+			r.it, err = r.gen.db.NewIter(keysOf(kind))
+		}
+		return r.it, err
 	}
-	if err := r.close(nil); err != nil {
+	if r.kind == kind {
+		return r.index, nil
+	}
+	if err := r.closeIndex(); err != nil {
 		return nil, err
 	}
 	r.kind = kind
-	r.first = 0
-	r.last = 0
-	r.it, err = r.gen.db.NewIter(keysOf(kind))
-	return r.it, err
+	r.index, err = r.gen.db.NewIter(keysOf(kind))
+	return r.index, err
 }
 
 // block returns the block that contains the event. It's valid until the reader is used again.
@@ -335,6 +398,23 @@ func (r *reader) iterated(id uint64) (b block, err error) {
 			return block{}, r.gen.missing(id)
 		}
 	}
+}
+
+// longStreak is how many nearby blocks a reader must need before an iterator pays off.
+const longStreak = 8
+
+// nextBlock is blockAt for a caller that may need many tiny blocks in a row. It then steps from one to the next,
+// because each Get searches the levels again, and a larger log has more of them.
+func (r *reader) nextBlock(first uint64) (block, error) {
+	r.streak++
+	if max(first, r.previous)-min(first, r.previous) > nearIDs {
+		r.streak = 0
+	}
+	r.previous = first
+	if r.streak < longStreak {
+		return r.blockAt(first)
+	}
+	return r.block(first)
 }
 
 // blockAt returns the block that begins with the event first. It's cheaper than block, because

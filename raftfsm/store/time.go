@@ -138,7 +138,7 @@ func (s *Store) readRecords(of []sortKey) ([]foundRecord, error) {
 	var b block
 	for _, i := range byID {
 		if b.first != of[i].block {
-			if b, err = r.blockAt(of[i].block); err != nil {
+			if b, err = r.nextBlock(of[i].block); err != nil {
 				break
 			}
 		}
@@ -168,6 +168,9 @@ type timeSearch struct {
 	found []sortKey
 	// rewrites is the store's value when the search started.
 	rewrites uint64
+	// patience is how many more rounds of searchBlocks the search spends on the time index before the plan's
+	// own scan takes over. If it's 0, the search keeps its scan.
+	patience uint64
 	// These fields are only used with a filter. The search has examined all events up to the key
 	// examined. credit is how many more steps it has made since that key passed after than
 	// before. paused means that the search has ended at examined.
@@ -231,10 +234,38 @@ func (s *Store) beginSearch(search *timeSearch, q oncelog.Query, most int) error
 	// only cheap for an event_id, or for small topics.
 	case q.EventID == "" && (p.open || s.countEvents(p.topics) > fewEvents):
 		search.blocks = &timeScan{search: search}
+		// A search with a filter must be able to pause, and only the time index tells where to continue.
+		if p.filter == nil {
+			search.patience = p.mostEvents()/searchBlocks + 1
+		}
 	default:
 		search.blocks = p.scan
 	}
 	return nil
+}
+
+// mostEvents returns how many events the plan's ids and topics select at most.
+func (p *plan) mostEvents() uint64 {
+	ids := p.hi - p.lo + 1
+	if p.open {
+		return ids
+	}
+	return min(ids, p.store.countEvents(p.topics))
+}
+
+// endRound starts over with the plan's own scan once the time index has cost as much as that scan can. The time
+// index knows neither topics nor ranges of ids, so it would lead a search for a rare topic through the whole log.
+func (s *timeSearch) endRound() {
+	if s.patience == 0 {
+		return
+	}
+	s.patience--
+	if s.patience > 0 {
+		return
+	}
+	s.blocks = s.plan.scan
+	s.within = always
+	s.found = nil
 }
 
 // countEvents returns how many events the topics have.
@@ -265,6 +296,7 @@ func (s *Store) runSearch(ctx context.Context, search *timeSearch, pace Pace) er
 			if paused {
 				return nil
 			}
+			search.endRound()
 		}
 		// A restart needs the turn too, or it would fail again until the rewrite is complete.
 		if !hasTurn {
@@ -300,6 +332,12 @@ func (s *Store) awaitTurn(ctx context.Context, q *oncelog.Query) error {
 // started. The search could miss an event, or find it twice.
 var errRewritten = errors.New("the index of time has changed")
 
+// isRewrittenSince reports whether entries in the time index may have been replaced since [Store.rewrites] had
+// this value.
+func (s *Store) isRewrittenSince(rewrites uint64) bool {
+	return s.rewriting.Load() || rewrites != s.rewrites.Load()
+}
+
 // searchSome reads up to searchBlocks blocks, in short steps. It reports whether there may be more.
 func (s *Store) searchSome(ctx context.Context, search *timeSearch, pace Pace) (more bool, err error) {
 	left := searchBlocks
@@ -328,7 +366,8 @@ func (s *Store) searchStep(search *timeSearch, left *int) (more bool, err error)
 		return false, errRewritten
 	}
 	cost := 0
-	err = (&reader{gen: gen}).read(search.blocks, func(b block) bool {
+	r := reader{gen: gen}
+	err = r.read(search.blocks, func(b block) bool {
 		search.visit(b)
 		*left--
 		cost += b.size() + blockCost
@@ -336,8 +375,13 @@ func (s *Store) searchStep(search *timeSearch, left *int) (more bool, err error)
 		return more
 	})
 	// A rewrite has several commits, and may have begun during the step.
-	if s.rewriting.Load() || search.rewrites != s.rewrites.Load() {
+	if s.isRewrittenSince(search.rewrites) {
 		return false, errRewritten
+	}
+	// That many entries take about as long as searchBlocks blocks.
+	if r.isSpent() {
+		*left = 0
+		return true, err
 	}
 	return more, err
 }
@@ -420,7 +464,7 @@ func (sc *timeScan) next(r *reader) (block, error) {
 			return block{}, err
 		}
 	}
-	for {
+	for !r.isSpent() {
 		class, err := sc.nearest(r)
 		if err != nil || class == nil {
 			return block{}, err
@@ -435,9 +479,10 @@ func (sc *timeScan) next(r *reader) (block, error) {
 		if wanted, err := sc.wants(r, e.first); err != nil {
 			return block{}, err
 		} else if wanted {
-			return r.blockAt(e.first)
+			return r.nextBlock(e.first)
 		}
 	}
+	return block{}, nil
 }
 
 // examined returns a key up to which no entry that is still to be read has an event. Its id is at
@@ -498,8 +543,6 @@ func (sc *timeScan) findResumeBlock(r *reader) error {
 		sc.resume = id
 		return nil
 	}
-	// This needs another reader, because r must stay at the index: retention may replace entries
-	// there.
 	return r.gen.visitBlock(id, func(b block) { sc.resume = b.first })
 }
 
@@ -563,6 +606,7 @@ func (c *timeClass) fill(r *reader) error {
 	}
 	c.key = nil
 	for ; ok && it.Key()[1] == c.class; ok = step() {
+		r.visits++
 		if len(c.ahead) == entriesAhead {
 			c.key = slices.Clone(it.Key())
 			if c.descending {

@@ -44,9 +44,9 @@ func BenchmarkReturn(b *testing.B) {
 	b.ReportMetric(written[1]/written[0], "bytes-ratio")
 }
 
-// Batches while a node is away, next to the last release, which keeps no entries for it.
+// Batches while a node is away, next to 0.5.0, which keeps no entries for it.
 func BenchmarkPublishingWhileAway(b *testing.B) {
-	now, earlier := startSubject(b, nodetest.Program(b), 3), startSubject(b, lastRelease.build(b), 3)
+	now, earlier := startSubject(b, nodetest.Program(b), 3), startSubject(b, beforeStatements.build(b), 3)
 	for _, s := range []*subject{now, earlier} {
 		s.load(b, 4_000_000, batchEvents, batchers) // or a copy of the store would soon be smaller
 		s.stopFollower(b)
@@ -61,7 +61,7 @@ func BenchmarkPublishingWhileAway(b *testing.B) {
 // length. PostgreSQL inserts as many bytes of JSON with a unique key. Its figure includes a checkpoint.
 func BenchmarkLoneEvent(b *testing.B) {
 	const events = 5000
-	for name, program := range map[string]string{"now": nodetest.Program(b), "earlier": lastRelease.build(b)} {
+	for name, program := range map[string]string{"now": nodetest.Program(b), "earlier": beforeStatements.build(b)} {
 		s := startSubject(b, program, 1)
 		perEvent := func(events int) float64 {
 			before := writtenBy(b, s.nodes[0].PID())

@@ -22,12 +22,12 @@ import (
 //
 //	go test -tags long ./cluster -run '^$' -bench Statements -benchtime 5x -timeout 0
 
-// Holds and batches with a balance, next to one of the last release, which has neither spans nor months.
+// Holds and batches with a balance, next to one of 0.5.0, which has neither spans nor months.
 func BenchmarkStatementsNextToTheLastRelease(b *testing.B) {
 	for _, customers := range []int{1, manyCustomers, million} {
 		b.Run(fmt.Sprint("customers=", customers), func(b *testing.B) {
 			s := startSubject(b, nodetest.Program(b), 3).withBalances(b, customers, 0)
-			old := startSubject(b, lastRelease.build(b), 3).withBalances(b, customers, 0)
+			old := startSubject(b, beforeStatements.build(b), 3).withBalances(b, customers, 0)
 			now, earlier := s.batches(customers), old.batches(customers)
 			if customers == 1 {
 				now, earlier = s.pairs(callers, new(latencies)), old.pairs(callers, new(latencies))

@@ -36,8 +36,10 @@ var (
 	beforeHolds = release{"0.3.0", "877e52610ade9752a674b7d97db6a75fd16a4616"}
 	// beforeBalances has holds, but no balances.
 	beforeBalances = release{"0.4.0", "8f90b44c9c0f98a8cf722da03168a903aae95804"}
-	// lastRelease has balances.
-	lastRelease = release{"0.5.0", "8b6f36c32948ffd912056aaadfe8efbd70567cea"}
+	// beforeStatements has balances, but no statements, and keeps no entries for a node that is away.
+	beforeStatements = release{"0.5.0", "8b6f36c32948ffd912056aaadfe8efbd70567cea"}
+	// lastRelease has statements.
+	lastRelease = release{"0.6.0", "938aa68f58a6aafbfabd4e09c10b7a84a56ea58e"}
 )
 
 // building makes a test wait for a build that another test has started, instead of repeating it.

@@ -15,12 +15,12 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
-// A balance of the last release keeps its rule through a rolling upgrade, and its service keeps starting. Then the
+// A balance of 0.5.0 keeps its rule through a rolling upgrade, and its service keeps starting. Then the
 // service moves to a rebuilt balance, and every event on the way has a limit.
 func TestRollingUpgradeWithABalance(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	c, err := StartProcesses(ctx, lastRelease.build(t), Options{Timeout: patience, Dir: t.TempDir()})
+	c, err := StartProcesses(ctx, beforeStatements.build(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
 	nodetest.CloseLater(t, c)
 	log, err := c.Client()
@@ -49,7 +49,7 @@ func TestRollingUpgradeWithABalance(t *testing.T) {
 			require.Contains(t, problem.Detail, "an earlier version")
 		}
 	}
-	requireSameVerdict(t, c, nodetest.Program(t), lastRelease.build(t))
+	requireSameVerdict(t, c, nodetest.Program(t), beforeStatements.build(t))
 	_, err = log.MeterStatement(ctx, "wallet", oncelog.StatementQuery{}, oncelog.Linearizable)
 	require.ErrorContains(t, err, "oncelog meter create wallet2 --topic paid --sum amount --by customer --grants granted --after 1")
 

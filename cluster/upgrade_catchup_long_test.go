@@ -17,10 +17,10 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 )
 
-// Only the leader runs this version. A node of the last release gets more from its log than that release
-// would have kept. The last release can then open the leader's directory.
-func TestTheLastReleaseCatchesUpFromTheLog(t *testing.T) {
-	earlier, ctx := lastRelease.build(t), t.Context()
+// Only the leader runs this version. A node of 0.5.0 gets more from its log than that release
+// would have kept. That release can then open the leader's directory.
+func TestAnEarlierReleaseCatchesUpFromTheLog(t *testing.T) {
+	earlier, ctx := beforeStatements.build(t), t.Context()
 	// Another leader would send a copy, so a busy machine must not cause an election.
 	c, err := NewProcesses(earlier, Options{Timeout: patience, Dir: t.TempDir(), RaftProfile: "slow"})
 	require.NoError(t, err)

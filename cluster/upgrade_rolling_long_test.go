@@ -39,7 +39,8 @@ func TestRollingUpgrade(t *testing.T) {
 	for name, earlier := range map[string]release{
 		"the first release": firstRelease, "the version before fences": beforeFences,
 		"the version before meters": beforeMeters, "the version before holds": beforeHolds,
-		"the version before balances": beforeBalances, "the last release": lastRelease,
+		"the version before balances": beforeBalances, "the version before statements": beforeStatements,
+		"the last release": lastRelease,
 	} {
 		t.Run("from "+name, func(t *testing.T) {
 			released := earlier.build(t)

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2/sstable"
-
 	"github.com/oncelog/oncelog"
 )
 
@@ -25,7 +23,7 @@ func (s *Store) Damage() error {
 
 // Verify reads the whole checkpoint, and checks it like [Store.Receive]. [Store.Damage] has the result.
 func (c *Checkpoint) Verify() {
-	_, err := verifyDatabase(c.db, false)
+	_, err := verifyFiles(context.Background(), c.fs, c.dir, c.db, false)
 	c.noteDamage(err)
 }
 
@@ -50,17 +48,9 @@ func (c *Checkpoint) VerifyChecksums(ctx context.Context) error {
 }
 
 func (c *Checkpoint) verifyTable(ctx context.Context, path string) error {
-	file, err := c.fs.Open(path)
+	table, err := openTableToVerify(ctx, c.fs, path)
 	if err != nil {
 		return err
-	}
-	readable, err := sstable.NewSimpleReadable(file)
-	if err != nil {
-		return errors.Join(err, file.Close())
-	}
-	table, err := sstable.NewReader(ctx, readable, tableOptions)
-	if err != nil {
-		return errors.Join(err, file.Close())
 	}
 	defer func() { _ = table.Close() }()
 	return table.ValidateBlockChecksums()

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,12 +16,17 @@ import (
 // verifies everything that [Store.Receive] verifies. It writes nothing to disk. If the archive is
 // corrupted or incomplete, it returns an [oncelog.ErrCorrupt] that names the place. If a newer
 // version wrote the archive, it returns an [ErrFormat]. Close r after the checkpoint.
-func OpenArchive(r io.ReaderAt, from, to int64, o Options) (_ *Checkpoint, err error) {
+func OpenArchive(r io.ReaderAt, from, to int64, o Options) (*Checkpoint, error) {
+	return OpenArchiveContext(context.Background(), r, from, to, o)
+}
+
+// OpenArchiveContext is like [OpenArchive], but ends with ctx, and reports its progress (see [OnProgress]).
+func OpenArchiveContext(ctx context.Context, r io.ReaderAt, from, to int64, o Options) (_ *Checkpoint, err error) {
 	if o, err = o.withDefaults(); err != nil {
 		return nil, err
 	}
 	fs := &archiveFS{FS: vfs.NewMem(), archive: r, files: make(map[string]archivedFile)}
-	if err := fs.index(from, to); err != nil {
+	if err := fs.index(ctx, from, to); err != nil {
 		return nil, err
 	}
 	o.FS = fs
@@ -31,7 +37,7 @@ func OpenArchive(r io.ReaderAt, from, to int64, o Options) (_ *Checkpoint, err e
 	if err := c.open(newStore(archiveDir, o)); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	if _, err := verifyDatabase(c.db, false); err != nil {
+	if _, err := verifyFiles(ctx, fs, c.dir, c.db, false); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
@@ -54,7 +60,7 @@ type archiveFS struct {
 type archivedFile struct{ at, size int64 }
 
 // index reads the whole stream, verifies its checksums, and records where the files are.
-func (a *archiveFS) index(from, to int64) error {
+func (a *archiveFS) index(ctx context.Context, from, to int64) error {
 	if err := a.MkdirAll(archiveDir, 0o700); err != nil {
 		return err
 	}
@@ -64,6 +70,9 @@ func (a *archiveFS) index(from, to int64) error {
 		return fmt.Errorf("before byte %d: header of the snapshot: %w", r.at, err)
 	}
 	err = readFiles(r, files, left, func(f streamedFile, body io.Reader) error {
+		if err := ReportProgress(ctx, "verifying the checksums", uint64(r.at-from), uint64(to-from)); err != nil {
+			return err
+		}
 		path := a.PathJoin(archiveDir, f.name)
 		a.files[path] = archivedFile{r.at, f.size}
 		_, err := io.Copy(io.Discard, body)

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -21,14 +22,20 @@ type Incoming struct {
 // verifies its digest. If the snapshot is corrupted or incomplete, Receive returns an
 // [oncelog.ErrCorrupt] that names the file, and removes what it wrote.
 func (s *Store) Receive(r io.Reader) (*Incoming, error) {
+	return s.ReceiveContext(context.Background(), r)
+}
+
+// ReceiveContext is like [Store.Receive], but its verification ends with ctx, and reports its progress (see
+// [OnProgress]). ctx doesn't interrupt r.
+func (s *Store) ReceiveContext(ctx context.Context, r io.Reader) (*Incoming, error) {
 	i := &Incoming{store: s, dir: s.transientDir(incomingPrefix, 0)} // the sender may not have purged anything
-	if err := i.receive(r); err != nil {
+	if err := i.receive(ctx, r); err != nil {
 		return nil, errors.Join(fmt.Errorf("receive a snapshot: %w", err), i.Discard())
 	}
 	return i, nil
 }
 
-func (i *Incoming) receive(r io.Reader) error {
+func (i *Incoming) receive(ctx context.Context, r io.Reader) error {
 	s := i.store
 	if err := s.checkFailed(); err != nil {
 		return err
@@ -48,7 +55,7 @@ func (i *Incoming) receive(r io.Reader) error {
 	}
 	// The sender computes the stream's checksums from what it reads, so they match even if its files are
 	// corrupted. Without this check, the damage would spread to this node.
-	sum, err := verifyDatabase(db, false)
+	sum, err := verifyFiles(ctx, s.fs, i.dir, db, false)
 	i.position = sum.applied.position
 	if err = errors.Join(err, db.Close()); err != nil {
 		return i.blameSender(err)

@@ -1,6 +1,8 @@
 package store
 
 import (
+	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -9,31 +11,52 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
 )
 
 // Verify checks the store in dir without changing it. It also works on a disk that is mounted
 // read-only. No process may have the store open. Verify checks everything that [Store.Receive]
-// checks, and looks up every record in every index, which takes several lookups per event. It
-// returns the state of the store, and the state machine's metadata by name, which the caller can
-// check.
+// checks, and also the hash of each payload and the sums of the holds. It returns the state of the
+// store, and the state machine's metadata by name, which the caller can check.
 func Verify(dir string, o Options) (State, map[string][]byte, error) {
+	return VerifyContext(context.Background(), dir, o)
+}
+
+// VerifyContext is like [Verify], but ends with ctx, and reports its progress (see [OnProgress]).
+func VerifyContext(ctx context.Context, dir string, o Options) (State, map[string][]byte, error) {
 	o, err := o.withDefaults()
 	if err != nil {
 		return State{}, nil, err
 	}
-	o.FS = unwritableFS{o.FS}
+	o.FS = unwritableFS{readAheadFS{o.FS}}
 	s := newStore(dir, o)
 	s.cache = newCache(o)
-	meta, err := s.verifyOffline()
+	meta, err := s.verifyOffline(ctx)
 	if err = errors.Join(err, s.release()); err != nil {
 		return State{}, nil, fmt.Errorf("verify the store in %s: %w", dir, err)
 	}
 	return s.State(), meta, nil
 }
 
-func (s *Store) verifyOffline() (meta map[string][]byte, err error) {
+// readAheadFS saves most of a scan's system calls.
+type readAheadFS struct{ vfs.FS }
+
+// Open implements [vfs.FS].
+func (r readAheadFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	file, err := r.FS.Open(name, options...)
+	// Pebble opens a table with this option for a single iterator. Other files are shared, and stay open.
+	if err != nil || !slices.Contains(options, vfs.SequentialReadsOption) {
+		return file, err
+	}
+	return &bufferedFile{File: file}, nil
+}
+
+// Unwrap implements [vfs.FS].
+func (r readAheadFS) Unwrap() vfs.FS { return r.FS }
+
+func (s *Store) verifyOffline(ctx context.Context) (meta map[string][]byte, err error) {
 	lock, err := s.fs.Lock(s.fs.PathJoin(s.dir, lockName))
 	if err != nil {
 		return nil, fmt.Errorf("lock: %w", err)
@@ -51,7 +74,7 @@ func (s *Store) verifyOffline() (meta map[string][]byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.summary, err = verifyDatabase(db, true); err == nil {
+	if s.summary, err = verifyFiles(ctx, s.fs, dir, db, true); err == nil {
 		meta, err = readMetadata(db)
 	}
 	if err = errors.Join(err, db.Close()); err != nil {
@@ -65,46 +88,45 @@ func (s *Store) verifyOffline() (meta map[string][]byte, err error) {
 	return meta, nil
 }
 
-// verifyDatabase reads a whole database. It checks that there are no gaps between the blocks, that
-// the blocks match the digest of the applied state, and that the indexes have as many entries as
-// there are events. If retention has deleted blocks, it starts with the anchor of the first
-// remaining block. Pebble verifies its own checksums while it reads, so this also finds tables that
-// were corrupted on the sender's disk.
+// verifyFiles checks the content and the tables of db, whose files are in dir and don't change. It reads
+// them sequentially. all is that of verifyContent.
+func verifyFiles(ctx context.Context, fs vfs.FS, dir string, db *pebble.DB, all bool) (summary, error) {
+	sum, err := verifyContent(ctx, db, all)
+	if err != nil {
+		return summary{}, err
+	}
+	return sum, verifyTables(ctx, fs, dir, db)
+}
+
+// verifyContent reads a whole database. It checks that there are no gaps between the blocks, that
+// the blocks match the digest of the applied state, and that the indexes match the blocks. If
+// retention has deleted blocks, it starts with the anchor of the first remaining block. Pebble
+// verifies its own checksums while it reads, so this also finds tables that were corrupted on the
+// sender's disk.
 //
-// If all is set, verifyDatabase also looks up every record in every index.
-func verifyDatabase(db pebble.Reader, all bool) (summary, error) {
+// If all is set, verifyContent also computes the hashes of the payloads and the sums of the holds again.
+// All nodes would share an error in these, so it must not make every snapshot and backup unusable.
+func verifyContent(ctx context.Context, db pebble.Reader, all bool) (summary, error) {
 	sum, err := loadSummary(db)
 	if err != nil {
 		return summary{}, err
 	}
-	return iterate(db, &pebble.IterOptions{}, func(it *pebble.Iterator) (summary, error) {
-		a := audit{db: db, all: all, hash: sha256.New(), kept: make([]topic, len(sum.topics)), sum: &sum}
-		if err := a.begin(); err != nil {
-			return summary{}, err
-		}
-		for ok := it.First(); ok; ok = it.Next() {
-			value, err := it.ValueAndErr()
-			if err != nil {
-				return summary{}, err
-			}
-			if err := a.add(it.Key(), value); err != nil {
-				return summary{}, err
-			}
-		}
-		return sum, a.compare()
-	})
+	return sum, newAudit(db, &sum, all).run(ctx)
 }
 
-// audit adds up what verifyDatabase reads.
+// audit adds up what verifyContent reads.
 type audit struct {
-	db     pebble.Reader
-	all    bool
-	sum    *summary
-	hash   hash.Hash
-	chain  chain
-	times  []instant
-	spans  []span
-	meters meterAudit
+	db      pebble.Reader
+	all     bool
+	sum     *summary
+	hash    hash.Hash
+	chain   chain
+	times   []instant
+	spans   []span
+	meters  meterAudit
+	indexes *indexAudit
+	// anchorIter moves through the anchors while the audit reads the blocks.
+	anchorIter *pebble.Iterator
 
 	last uint64
 	// kept contains the events of each topic that retention hasn't removed.
@@ -119,6 +141,41 @@ type audit struct {
 	entries, timed, keys, indexed, anchors uint64
 }
 
+func newAudit(db pebble.Reader, sum *summary, all bool) *audit {
+	return &audit{
+		db: db, all: all, sum: sum, hash: sha256.New(),
+		kept: make([]topic, len(sum.topics)), indexes: newIndexAudit(db, sum),
+	}
+}
+
+func (a *audit) run(ctx context.Context) error {
+	_, err := iterate(a.db, keysOf(kindMeta), func(anchors *pebble.Iterator) (none struct{}, err error) {
+		a.anchorIter = anchors
+		if err := a.begin(); err != nil {
+			return none, err
+		}
+		add := func(key, value []byte) error { return a.add(ctx, key, value) }
+		return none, visitEntries(ctx, a.db, &pebble.IterOptions{}, a.progress, add)
+	})
+	if err != nil {
+		return err
+	}
+	if err := a.compare(); err != nil {
+		return err
+	}
+	return a.indexes.compare(ctx)
+}
+
+// progress returns what the audit is reading, and how far it has come.
+func (a *audit) progress() (step string, done, total uint64) {
+	events := a.sum.applied.Unique
+	if a.last < events {
+		deleted := max(a.sum.floor, 1) - 1
+		return "verifying the events", a.last - deleted, events - deleted
+	}
+	return "verifying the indexes", a.keys + a.timed, events + a.entries
+}
+
 // begin starts the audit at the first block. If earlier blocks were deleted, the first block must
 // have an anchor, which contains the chain before it.
 func (a *audit) begin() (err error) {
@@ -129,33 +186,22 @@ func (a *audit) begin() (err error) {
 	a.last, a.sound = first-1, first-1
 	// The first block's real number is unknown, so give it the lowest one that has an anchor.
 	a.blocks = anchorInterval - 1
-	a.chain, err = readAnchor(a.db, first)
+	a.chain, err = a.readAnchor(first)
 	return err
 }
 
 // add checks the next key and its value, and counts them.
-func (a *audit) add(key, value []byte) error {
+func (a *audit) add(ctx context.Context, key, value []byte) error {
 	switch key[0] {
 	case kindBlock:
-		return a.addBlock(key, value)
+		return a.addBlock(ctx, key, value)
 	case kindDedup:
-		v, err := parseStored(value)
-		// A refused event has no id and isn't counted in Unique, so only the hash of the meters covers its
-		// key.
-		if v.isRefused() {
-			a.meters.entries += hashEntry(key, value)
-			return nil
-		}
-		// Blocks sort before dedup keys, so last is already the newest event.
-		if _, keyErr := parseDedupKey(key); err == nil && (keyErr != nil || v.id > a.last) {
-			err = fmt.Errorf("%w: dedup entry %x of event %d", oncelog.ErrCorrupt, key, v.id)
-		}
-		a.keys++
-		return err
+		return a.addKey(key, value)
 	case kindTime:
 		e, err := parseTimeEntry(key, value)
 		if e.first >= a.sum.floor { // otherwise cleanIndexes still has to delete it
 			a.timed++
+			a.indexes.found(e.first, key, value)
 		}
 		return err
 	case kindTopic:
@@ -166,6 +212,7 @@ func (a *audit) add(key, value []byte) error {
 		}
 		if first >= a.sum.floor {
 			a.indexed += uint64(e.events)
+			a.indexes.found(first, key, value)
 		}
 		return err
 	case kindErased: // loadSummary has read it
@@ -195,7 +242,30 @@ func (a *audit) add(key, value []byte) error {
 	}
 }
 
-func (a *audit) addBlock(key, value []byte) error {
+// addKey adds an entry of the dedup index.
+func (a *audit) addKey(key, value []byte) error {
+	v, err := parseStored(value)
+	if err != nil {
+		return err
+	}
+	// A refused event has no id and isn't counted in Unique, so only the hash of the meters covers its key.
+	if v.isRefused() {
+		a.meters.entries += hashEntry(key, value)
+		return nil
+	}
+	k, err := parseDedupKey(key)
+	// Blocks sort before dedup keys, so last is already the newest event.
+	if err != nil || v.id > a.last {
+		return fmt.Errorf("%w: dedup entry %x of event %d", oncelog.ErrCorrupt, key, v.id)
+	}
+	a.keys++
+	if a.indexes.isKept(k.topic, v.id) || a.indexes.lingering.has(v.id) {
+		a.indexes.found(v.id, key, value)
+	}
+	return nil
+}
+
+func (a *audit) addBlock(ctx context.Context, key, value []byte) error {
 	first, err := parseBlockKey(key)
 	if err != nil {
 		return err
@@ -221,6 +291,13 @@ func (a *audit) addBlock(key, value []byte) error {
 		if err := a.checkErased(id, topic, r); err != nil {
 			return err
 		}
+		if a.all && !r.isBlank() && !r.matchesPayloadHash() {
+			return fmt.Errorf("%w: event %d: the payload has another hash than when it was stored",
+				oncelog.ErrCorrupt, id)
+		}
+		if err := a.indexes.expectRecord(ctx, id, topic, r); err != nil {
+			return err
+		}
 	}
 	// An anchor has the chain before its block, so it's checked before the chain is extended.
 	if err := a.checkAnchor(first); err != nil {
@@ -231,10 +308,13 @@ func (a *audit) addBlock(key, value []byte) error {
 	a.entries += uint64(len(a.spans))
 	a.chain.extend(a.hash, key, b.writtenHash(a.hash, value))
 	a.last = b.last()
-	if a.all {
-		return a.checkIndexes(b)
-	}
+	a.indexes.expectBlock(first, a.spans)
 	return nil
+}
+
+func (r rawRecord) matchesPayloadHash() bool {
+	sum := sha256.Sum256(r.payload())
+	return binary.BigEndian.Uint64(sum[:]) == r.payloadHash()
 }
 
 // checkErased checks that a record is blank only if its event is gone, and that an erased event is
@@ -259,7 +339,7 @@ func (a *audit) checkAnchor(first uint64) error {
 	if !hasAnchor(a.blocks) {
 		return nil
 	}
-	anchor, err := readAnchor(a.db, first)
+	anchor, err := a.readAnchor(first)
 	if err != nil {
 		return err
 	}
@@ -272,17 +352,19 @@ func (a *audit) checkAnchor(first uint64) error {
 }
 
 // readAnchor returns the anchor of the block that begins with first.
-func readAnchor(db pebble.Reader, first uint64) (chain, error) {
-	anchor, err := getKey(db, anchorKey(first), func(value []byte) (chain, error) {
-		if len(value) != len(chain{}) {
-			return chain{}, fmt.Errorf("%w: it has %d bytes", oncelog.ErrCorrupt, len(value))
-		}
-		return chain(value), nil
-	})
-	if err != nil {
-		return chain{}, fmt.Errorf("anchor before event %d: %w", first, err)
+func (a *audit) readAnchor(first uint64) (chain, error) {
+	key := anchorKey(first)
+	if !a.anchorIter.SeekGE(key) || !bytes.Equal(a.anchorIter.Key(), key) {
+		return chain{}, fmt.Errorf("anchor before event %d: %w: it is missing", first, oncelog.ErrCorrupt)
 	}
-	return anchor, nil
+	value, err := a.anchorIter.ValueAndErr()
+	if err != nil {
+		return chain{}, err
+	}
+	if len(value) != len(chain{}) {
+		return chain{}, fmt.Errorf("anchor before event %d: %w: it has %d bytes", first, oncelog.ErrCorrupt, len(value))
+	}
+	return chain(value), nil
 }
 
 // appendTimes appends the timestamps of the block's events.
@@ -334,60 +416,6 @@ func (a *audit) compare() error {
 	}
 	if !ledger.HasRightSums() {
 		return errHolds
-	}
-	return nil
-}
-
-// checkIndexes checks that the dedup index contains each record of a block with its id and payload,
-// and that the topic index and the time index contain the block with the right values. compare
-// checks the number of entries, so there can't be any others.
-func (a *audit) checkIndexes(b block) error {
-	topics := make(map[uint32]topicEntry)
-	for i, r := range b.events() {
-		id := b.first + uint64(i)
-		topic := a.sum.topicIDs[string(r.topic())]
-		e := topics[topic]
-		e.add(r)
-		topics[topic] = e
-		// The event_id and the payload are gone, so neither the key nor the hash can be computed again.
-		if r.isBlank() {
-			continue
-		}
-		payload := sha256.Sum256(r.payload())
-		if binary.BigEndian.Uint64(payload[:]) != r.payloadHash() {
-			return fmt.Errorf("%w: event %d: the payload has another hash than when it was stored",
-				oncelog.ErrCorrupt, id)
-		}
-		var k [dedupKeyLen]byte
-		newDedupKey(topic, r.eventID()).put(k[:])
-		v, err := getKey(a.db, k[:], parseStored)
-		if err != nil {
-			return fmt.Errorf("event %d: dedup index: %w", id, err)
-		}
-		if v.id != id || v.payload != r.payloadHash() {
-			return fmt.Errorf("%w: event %d: the dedup index says event %d", oncelog.ErrCorrupt, id, v.id)
-		}
-	}
-	for topic, want := range topics {
-		got, err := getKey(a.db, topicKey(topic, b.first), parseTopicEntry)
-		if err != nil {
-			return fmt.Errorf("block %d: topic index: %w", b.first, err)
-		}
-		if got != want {
-			return fmt.Errorf("%w: block %d has of topic %q %+v; the topic index says %+v",
-				oncelog.ErrCorrupt, b.first, a.sum.topics[topic].name, want, got)
-		}
-	}
-	for _, s := range a.spans {
-		key := timeKey(s.class(), s.least, b.first)
-		got, err := getKey(a.db, key, func(value []byte) (timeEntry, error) { return parseTimeEntry(key, value) })
-		if err != nil {
-			return fmt.Errorf("block %d: index of time: %w", b.first, err)
-		}
-		if got.span != s {
-			return fmt.Errorf("%w: block %d has events from %v to %v; the index of time says to %v",
-				oncelog.ErrCorrupt, b.first, s.least, s.greatest, got.greatest)
-		}
 	}
 	return nil
 }

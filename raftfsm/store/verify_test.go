@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -14,6 +15,11 @@ import (
 
 	"github.com/oncelog/oncelog"
 )
+
+// verifyDatabase checks the content of a database, which may be live.
+func verifyDatabase(db pebble.Reader, all bool) (summary, error) {
+	return verifyContent(context.Background(), db, all)
+}
 
 // TestVerifyFindsWhatChecksumsDoNot changes a database through Pebble, so all checksums are right
 // but the content is wrong.
@@ -112,9 +118,8 @@ func TestVerifyAReadOnlyDisk(t *testing.T) {
 	require.Equal(t, want, got)
 }
 
-// TestVerifyOfflineHoldsEveryIndexAgainstEveryRecord covers errors that can only be found by
-// looking up every record: all index entries exist and are well formed, but some have the wrong
-// value.
+// TestVerifyOfflineHoldsEveryIndexAgainstEveryRecord covers errors that counting can't find: all
+// index entries exist and are well formed, but some have the wrong value.
 func TestVerifyOfflineHoldsEveryIndexAgainstEveryRecord(t *testing.T) {
 	t.Parallel()
 	key := func(topic uint32, id string) []byte {

@@ -1,0 +1,241 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"math/bits"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog"
+)
+
+const (
+	// auditRanges is the number of an indexAudit's sums. With more, it takes fewer lookups to name a difference.
+	auditRanges = 1 << 14
+	// lingeringIDs is the width of an indexAudit's window, which then takes up to 32 MiB.
+	lingeringIDs = 1 << 28
+)
+
+// indexAudit compares the dedup index, the topic index and the time index with the blocks. They are sorted
+// differently, but a sum doesn't depend on the order. So it adds the hash of each entry that a block requires, and
+// subtracts the hash of each entry that exists. Each range of ids has its own sum, which must end at zero. If
+// one doesn't, lookups in that range name the event.
+//
+// A dedup key outlives its record, and only counts in the sums while the record is readable.
+type indexAudit struct {
+	db  pebble.Reader
+	sum *summary
+	// An id belongs to sums[id>>shift].
+	sums  [auditRanges]uint64
+	shift int
+	// lingering has the events that are removed or erased, but whose records are still readable. Only the blocks
+	// show which ones these are.
+	lingering idWindow
+	// topics has the current block's entries by topic, and inBlock lists the topics that have one.
+	topics  []topicEntry
+	inBlock []uint32
+}
+
+func newIndexAudit(db pebble.Reader, sum *summary) *indexAudit {
+	return &indexAudit{
+		db: db, sum: sum, shift: bits.Len64(sum.applied.Unique / auditRanges),
+		lingering: idWindow{width: lingeringIDs}, topics: make([]topicEntry, len(sum.topics)),
+	}
+}
+
+// rangeOf returns the index of an id's sum. A corrupted entry can have any id.
+func (x *indexAudit) rangeOf(id uint64) uint64 { return min(id>>x.shift, auditRanges-1) }
+
+// expect adds an entry that the event or the block with this id requires.
+func (x *indexAudit) expect(id uint64, key, value []byte) {
+	x.sums[x.rangeOf(id)] += hashEntry(key, value)
+}
+
+// found subtracts an entry that refers to the event or the block with this id.
+func (x *indexAudit) found(id uint64, key, value []byte) {
+	x.sums[x.rangeOf(id)] -= hashEntry(key, value)
+}
+
+// isKept reports whether an event is neither removed nor erased.
+func (x *indexAudit) isKept(topic uint32, id uint64) bool {
+	return id > x.sum.horizon.of(topic) && !x.sum.horizon.erased.Has(id)
+}
+
+// expectRecord adds the next record of the current block.
+func (x *indexAudit) expectRecord(ctx context.Context, id uint64, topic uint32, r rawRecord) error {
+	if x.topics[topic].events == 0 {
+		x.inBlock = append(x.inBlock, topic)
+	}
+	x.topics[topic].add(r)
+	// The event_id is gone, so the key can't be computed again.
+	if r.isBlank() {
+		return nil
+	}
+	var key [dedupKeyLen]byte
+	var value [dedupValueLen]byte
+	newDedupKey(topic, r.eventID()).put(key[:])
+	stored{id: id, payload: r.payloadHash()}.put(value[:])
+	x.expect(id, key[:], value[:])
+	if x.isKept(topic, id) {
+		return nil
+	}
+	if !x.lingering.fits(id) {
+		if err := x.findLingering(ctx); err != nil {
+			return err
+		}
+	}
+	x.lingering.add(id)
+	return nil
+}
+
+// findLingering makes room in the window, at the cost of an extra pass over the dedup index.
+func (x *indexAudit) findLingering(ctx context.Context) error {
+	defer x.lingering.clear()
+	var keys uint64
+	progress := func() (string, uint64, uint64) {
+		return "verifying the keys of removed events", keys, x.sum.applied.Unique
+	}
+	return visitEntries(ctx, x.db, keysOf(kindDedup), progress, func(key, value []byte) error {
+		v, err := parseStored(value)
+		if err != nil || v.isRefused() {
+			return err
+		}
+		keys++
+		if x.lingering.has(v.id) {
+			x.found(v.id, key, value)
+		}
+		return nil
+	})
+}
+
+// expectBlock ends the current block, which begins with first.
+func (x *indexAudit) expectBlock(first uint64, spans []span) {
+	for _, topic := range x.inBlock {
+		var key [topicKeyLen]byte
+		var value [topicValueLen]byte
+		putTopicKey(key[:], topic, first)
+		x.topics[topic].put(value[:])
+		x.expect(first, key[:], value[:])
+		x.topics[topic] = topicEntry{}
+	}
+	x.inBlock = x.inBlock[:0]
+	for _, s := range spans {
+		var key [timeKeyLen]byte
+		var value [timeValueLen]byte
+		timeEntry{s, first}.put(key[:], value[:])
+		x.expect(first, key[:], value[:])
+	}
+}
+
+// compare returns an error unless the indexes had exactly the expected entries.
+func (x *indexAudit) compare(ctx context.Context) error {
+	var surplus error
+	for i, sum := range &x.sums {
+		if sum == 0 {
+			continue
+		}
+		from, end := uint64(i)<<x.shift, uint64(i+1)<<x.shift
+		if err := x.lookUpRange(ctx, from, end); err != nil {
+			return err
+		}
+		// Nothing is missing here. But if an entry has a wrong id, a later range lacks it, and can name its event.
+		surplus = fmt.Errorf("%w: an index has a surplus entry for the events %d to %d", oncelog.ErrCorrupt, from, end-1)
+	}
+	return surplus
+}
+
+// lookUpRange calls lookUpBlock for the blocks with the ids from from up to end.
+func (x *indexAudit) lookUpRange(ctx context.Context, from, end uint64) error {
+	blocks := &pebble.IterOptions{LowerBound: blockKey(0), UpperBound: blockKey(end)}
+	_, err := iterate(x.db, blocks, func(it *pebble.Iterator) (none struct{}, err error) {
+		// The range may begin within a block, or before the first one.
+		for ok := it.SeekLT(blockKey(from+1)) || it.Error() == nil && it.First(); ok; ok = it.Next() {
+			b, err := currentBlock(it)
+			if err != nil {
+				return none, err
+			}
+			if err := ReportProgress(ctx, "locating a difference", max(b.first, from)-from, end-from); err != nil {
+				return none, err
+			}
+			if err := x.lookUpBlock(b); err != nil {
+				return none, err
+			}
+		}
+		return none, nil
+	})
+	return err
+}
+
+// lookUpBlock checks that the dedup index contains each record of a block with its id and payload,
+// and that the topic index and the time index contain the block with the right values.
+func (x *indexAudit) lookUpBlock(b block) error {
+	topics := make(map[uint32]topicEntry)
+	for i, r := range b.events() {
+		id := b.first + uint64(i)
+		topic := x.sum.topicIDs[string(r.topic())]
+		e := topics[topic]
+		e.add(r)
+		topics[topic] = e
+		if r.isBlank() {
+			continue
+		}
+		var k [dedupKeyLen]byte
+		newDedupKey(topic, r.eventID()).put(k[:])
+		v, err := getKey(x.db, k[:], parseStored)
+		if err != nil {
+			return fmt.Errorf("event %d: dedup index: %w", id, err)
+		}
+		if v.id != id || v.payload != r.payloadHash() {
+			return fmt.Errorf("%w: event %d: the dedup index says event %d", oncelog.ErrCorrupt, id, v.id)
+		}
+	}
+	for topic, want := range topics {
+		got, err := getKey(x.db, topicKey(topic, b.first), parseTopicEntry)
+		if err != nil {
+			return fmt.Errorf("block %d: topic index: %w", b.first, err)
+		}
+		if got != want {
+			return fmt.Errorf("%w: block %d has of topic %q %+v; the topic index says %+v",
+				oncelog.ErrCorrupt, b.first, x.sum.topics[topic].name, want, got)
+		}
+	}
+	for _, s := range appendSpans(nil, b.appendTimes(nil)) {
+		key := timeKey(s.class(), s.least, b.first)
+		got, err := getKey(x.db, key, func(value []byte) (timeEntry, error) { return parseTimeEntry(key, value) })
+		if err != nil {
+			return fmt.Errorf("block %d: index of time: %w", b.first, err)
+		}
+		if got.span != s {
+			return fmt.Errorf("%w: block %d has events from %v to %v; the index of time says to %v",
+				oncelog.ErrCorrupt, b.first, s.least, s.greatest, got.greatest)
+		}
+	}
+	return nil
+}
+
+// idWindow is a set of ids that are less than width apart. It has a bit for each id from first on.
+type idWindow struct {
+	first, width uint64
+	words        []uint64
+}
+
+func (w *idWindow) fits(id uint64) bool { return len(w.words) == 0 || id-w.first < w.width }
+func (w *idWindow) clear()              { w.words = w.words[:0] }
+
+// add adds an id, which must fit, and be higher than all others.
+func (w *idWindow) add(id uint64) {
+	if len(w.words) == 0 {
+		w.first = id
+	}
+	bit := id - w.first
+	for uint64(len(w.words)) <= bit/64 {
+		w.words = append(w.words, 0)
+	}
+	w.words[bit/64] |= 1 << (bit % 64)
+}
+
+func (w *idWindow) has(id uint64) bool {
+	bit := id - w.first // wraps around for a lower id
+	return bit/64 < uint64(len(w.words)) && w.words[bit/64]&(1<<(bit%64)) != 0
+}

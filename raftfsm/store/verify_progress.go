@@ -1,0 +1,55 @@
+package store
+
+import (
+	"context"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+type progressKey struct{}
+
+// OnProgress returns a context with which a verification calls report often, in the caller's goroutine. report
+// gets what the verification is doing, and how much of that is done.
+func OnProgress(ctx context.Context, report func(step string, done, total uint64)) context.Context {
+	return context.WithValue(ctx, progressKey{}, report)
+}
+
+// ReportProgress calls the function of [OnProgress], if there is one. It returns an error if ctx has ended.
+func ReportProgress(ctx context.Context, step string, done, total uint64) error {
+	if report, _ := ctx.Value(progressKey{}).(func(string, uint64, uint64)); report != nil {
+		report(step, min(done, total), total) // a corrupted store may have too many entries
+	}
+	return context.Cause(ctx)
+}
+
+// progressBytes is how much visitEntries reads between two reports.
+const progressBytes = 64 << 10
+
+// visitEntries calls visit with each entry in a range, until ctx ends. It reports what progress returns.
+func visitEntries(
+	ctx context.Context, db pebble.Reader, o *pebble.IterOptions,
+	progress func() (step string, done, total uint64), visit func(key, value []byte) error,
+) error {
+	_, err := iterate(db, o, func(it *pebble.Iterator) (none struct{}, err error) {
+		unreported := progressBytes
+		for ok := it.First(); ok; ok = it.Next() {
+			if unreported >= progressBytes {
+				unreported = 0
+				step, done, total := progress()
+				if err := ReportProgress(ctx, step, done, total); err != nil {
+					return none, err
+				}
+			}
+			value, err := it.ValueAndErr()
+			if err != nil {
+				return none, err
+			}
+			if err := visit(it.Key(), value); err != nil {
+				return none, err
+			}
+			unreported += len(it.Key()) + len(value)
+		}
+		return none, nil
+	})
+	return err
+}

@@ -128,6 +128,9 @@ func (c *Client) RemoveRetention(ctx context.Context, topic string) error {
 
 // Backup returns a backup of the whole log, and its size in bytes. Read it before ctx ends, and
 // close it. A backup that is shorter than its size is incomplete.
+//
+// A node may take any time to prepare the backup of a large log, as long as it stays responsive. Use the
+// deadline of ctx to limit that.
 func (c *Client) Backup(
 	ctx context.Context, consistency oncelog.Consistency,
 ) (backup io.ReadCloser, size int64, err error) {
@@ -139,7 +142,11 @@ func (c *Client) Backup(
 	}
 	err = c.persist(ctx, r, func(b *backoff) error {
 		r.waitsSince = b.since
+		r.probe = newProbe(consistency)
 		res, err := c.send(ctx, r) //nolint:bodyclose // the caller closes it
+		if errors.As(err, new(*transportError)) {
+			b.extend(r.probe.alive)
+		}
 		if err == nil {
 			backup, size = res.Body, res.ContentLength
 		}

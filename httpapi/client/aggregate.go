@@ -34,10 +34,10 @@ const aggregatePath = "/aggregate"
 func scan[T any](
 	ctx context.Context, c *Client, path string, consistency oncelog.Consistency, decode func(io.Reader) (T, error),
 ) (result T, err error) {
-	r := request{method: http.MethodGet, path: path, silence: c.patience}
+	r := request{method: http.MethodGet, path: path, silence: c.patience, scans: true}
 	err = c.persist(ctx, r, func(b *backoff) error {
 		r.waitsSince = b.since
-		r.probe = &probe{path: pathOf(&oncelog.Query{Before: 1}, consistency)}
+		r.probe = newProbe(consistency)
 		var err error
 		result, err = scanAtOneNode(ctx, c, r, decode)
 		if errors.As(err, new(*transportError)) {
@@ -89,6 +89,10 @@ type probe struct {
 	path string
 	// alive is for how long the node has passed the probes.
 	alive time.Duration
+}
+
+func newProbe(consistency oncelog.Consistency) *probe {
+	return &probe{path: pathOf(&oncelog.Query{Before: 1}, consistency)}
 }
 
 // run restarts the timer of x each time the node passes a probe. The caller must call stop when the

@@ -32,7 +32,7 @@
 //     default suits almost every program.
 //
 // These limits are for getting a response. A stream, such as that of Follow, lasts as long as its
-// context, and so does a node's scan for a filter or an aggregation.
+// context, and so do a backup and a node's scan for a filter or an aggregation.
 //
 // A node that is frozen or cut off from the others delays the calls in progress by about 2 s. While a
 // node is silent, the client checks it with GET /readyz. If only other nodes are ready, the calls move

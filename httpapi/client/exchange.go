@@ -355,7 +355,7 @@ func (x *exchange) request(t *target, r request) (*http.Request, error) {
 	if r.searches {
 		share = 0.5
 	}
-	if r.probe == nil {
+	if !r.scans {
 		req.Header["Request-Timeout"] = []string{strconv.FormatFloat(max(share*x.silence.Seconds(), 0.001), 'f', 3, 64)}
 	}
 	if t.authorization != nil {

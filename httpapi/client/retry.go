@@ -30,8 +30,10 @@ type request struct {
 	// waitsSince is when the wait for a response began. It is set for streams and backups: only the
 	// wait for their response has a time limit, because reading it may take any time.
 	waitsSince time.Time
-	// probe is set for a scan, whose node may be silent for as long as it passes the probe.
+	// probe is set for a scan or a backup, whose node may be silent for as long as it passes the probe.
 	probe *probe
+	// scans is set if the request has no Request-Timeout, at which the node would end its scan.
+	scans bool
 	// searches is set for a filtered read. The node sends a page or a sign of life when the request
 	// times out, so that must happen well before the client's patience ends.
 	searches bool

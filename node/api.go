@@ -33,7 +33,7 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 		Serving:        n.guard.Serving,
 		Node:           n.config.Name,
 		Addr:           n.Addr(),
-		Names:          n.apiNames(),
+		Names:          n.config.apiNames(),
 		Access:         n.apiAccess(),
 		Metrics:        n.metrics.Handler(),
 		OnInvalid:      n.metrics.Publish.Invalid,
@@ -50,7 +50,7 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 
 // apiAccess returns who may use the API. Without a secret, that is everyone.
 func (n *Node) apiAccess() httpapi.Access {
-	hosts := append([]string{n.Addr(), n.config.HTTPAddr}, n.apiNames()...)
+	hosts := append([]string{n.Addr(), n.config.HTTPAddr}, n.config.apiNames()...)
 	access := httpapi.Access{TLS: n.credentials.APITLS(hosts)}
 	if n.credentials != nil {
 		access.IsRoot = n.credentials.IsRoot
@@ -62,12 +62,12 @@ func (n *Node) apiAccess() httpapi.Access {
 }
 
 // apiNames returns the configured names, plus the machine's name if it is a valid host name.
-func (n *Node) apiNames() []string {
+func (c Config) apiNames() []string {
 	machine, err := os.Hostname()
 	if err != nil || httpapi.CheckName(machine) != nil {
-		return n.config.APINames
+		return c.APINames
 	}
-	return append([]string{machine}, n.config.APINames...)
+	return append([]string{machine}, c.APINames...)
 }
 
 // service implements [httpapi.Log] with a node. The API has already validated the events it passes

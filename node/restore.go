@@ -5,13 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"net"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/node/internal/archive"
 	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/node/place"
+	"github.com/oncelog/oncelog/node/security"
 )
 
 // ErrNoBackups means that no node has copied its log to a place.
@@ -68,6 +72,7 @@ const restoreReports = 5 * time.Second
 
 // RestoreIfEmpty restores a single node from c.BackupTo, if its directory has no log and the place has one with
 // the cluster's name. Call it before [New]. While the place can't be read, it waits until ctx ends.
+// During the restore, c.HTTPAddr responds to /livez with 200, and to other requests with 503.
 func RestoreIfEmpty(ctx context.Context, c Config) error {
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
@@ -81,6 +86,11 @@ func RestoreIfEmpty(ctx context.Context, c Config) error {
 	}
 	if hasLog, err := awaitPlace(ctx, c); err != nil || !hasLog {
 		return err
+	}
+	if stop, err := serveWhileRestoring(ctx, c); err != nil {
+		c.Logger.Warn("health checks get no response during the restore", "error", err)
+	} else {
+		defer stop()
 	}
 	var reported time.Time
 	r, err := archive.Restore(ctx, archive.Request{
@@ -102,6 +112,25 @@ func RestoreIfEmpty(ctx context.Context, c Config) error {
 	c.Logger.Warn("RESTORED from the backups, because the data directory was empty",
 		"folder", r.Folder, "position", r.Position, "at", r.At)
 	return nil
+}
+
+// serveWhileRestoring keeps a startup probe from killing a long restore. A restore whose place has stalled
+// fails by itself.
+func serveWhileRestoring(ctx context.Context, c Config) (stop func(), err error) {
+	if c.DisableHTTP {
+		return func() {}, nil
+	}
+	credentials, err := security.Open(c.Security, slog.New(slog.DiscardHandler)) // New logs the warnings
+	if err != nil {
+		return nil, err
+	}
+	var lc net.ListenConfig
+	l, err := lc.Listen(ctx, "tcp", c.HTTPAddr)
+	if err != nil {
+		return nil, err
+	}
+	hosts := append([]string{c.advertised(c.HTTPAddr, l.Addr()), c.HTTPAddr}, c.apiNames()...)
+	return httpapi.ServeStarting(l, credentials.APITLS(hosts)), nil
 }
 
 // awaitPlace waits until the place can be read, and reports whether it has a log with the cluster's name.

@@ -74,8 +74,11 @@ func requireSameVerdict(t *testing.T, c *Cluster, this, earlier string) {
 	n := c.nodes[0]
 	require.NoError(t, n.Stop(t.Context()))
 	verify := func(program string) (found struct{ Digest string }) {
-		out, err := exec.CommandContext(t.Context(), program, "verify", "--data-dir", n.Dir(), "--output", "json").CombinedOutput()
-		require.NoError(t, err, "%s", out)
+		var said strings.Builder
+		cmd := exec.CommandContext(t.Context(), program, "verify", "--data-dir", n.Dir(), "--output", "json")
+		cmd.Stderr = &said
+		out, err := cmd.Output()
+		require.NoError(t, err, said.String())
 		require.NoError(t, json.Unmarshal(out, &found))
 		require.NotEmpty(t, found.Digest)
 		return found

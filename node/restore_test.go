@@ -173,6 +173,23 @@ func TestANewNodeWaitsForItsPlace(t *testing.T) {
 	awaitReady(t, n)
 }
 
+func TestARestoreCanBeCanceledWhileItVerifies(t *testing.T) {
+	t.Parallel()
+	to := place.Directory(t.TempDir())
+	n := startAlone(t, aloneWith(t, to))
+	publishNew(t, n, "a")
+	awaitCopied(t, n)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	_, err := Restore(ctx, RestoreConfig{From: to, DataDir: t.TempDir(), Progress: func(step string, _, _ uint64) {
+		require.NoError(t, ctx.Err(), "it has continued with %s", step)
+		if strings.HasPrefix(step, "verifying") {
+			cancel()
+		}
+	}})
+	require.ErrorIs(t, err, context.Canceled)
+}
+
 // placeFixture is a place with segments of version 1, and the states that its cluster has reported.
 const placeFixture = "place-1"
 

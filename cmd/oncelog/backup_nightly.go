@@ -101,7 +101,7 @@ func (n *nightlyBackup) save(ctx context.Context, c *console.Console, log *clien
 	if err := checkRoomForBackup(n.dir, size); err != nil {
 		return backup.Rotated{}, err
 	}
-	rotated, err := rotation.Add(ctx, withProgress(c, content, size), time.Now())
+	rotated, err := rotation.Add(showVerifying(ctx, c), withProgress(c, content, size), time.Now())
 	if err != nil {
 		return rotated, err
 	}

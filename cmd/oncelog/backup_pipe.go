@@ -46,6 +46,7 @@ func pipeBackup(ctx context.Context, c *console.Console, output string, log *cli
 
 // openBackup opens and verifies the backup in a file, in a pipe, or on standard input for "-".
 func openBackup(ctx context.Context, c *console.Console, path string) (f *backup.File, err error) {
+	ctx = showVerifying(ctx, c)
 	source := c.In
 	if path != "-" {
 		switch info, err := os.Stat(path); {

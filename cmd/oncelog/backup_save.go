@@ -12,8 +12,8 @@ import (
 	"github.com/oncelog/oncelog/node/backup"
 )
 
-// saveBackup writes a backup to a new file. The timeout only applies to the start: the
-// backup may take any time, as long as the node sends data.
+// saveBackup writes a backup to a new file. The timeout only limits the node's silence: the
+// backup may take any time, as long as the node prepares it or sends data.
 func saveBackup(
 	ctx context.Context, c *console.Console, log *client.Client, consistency, path string,
 ) (backup.Info, int64, error) {
@@ -22,7 +22,7 @@ func saveBackup(
 		return backup.Info{}, 0, err
 	}
 	defer func() { _ = content.Close() }()
-	return backup.Save(ctx, path, withProgress(c, content, size))
+	return backup.Save(showVerifying(ctx, c), path, withProgress(c, content, size))
 }
 
 // beginBackup requests a backup. After an erasure, nodes send none until they have purged their

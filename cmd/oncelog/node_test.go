@@ -339,6 +339,12 @@ func TestVerify(t *testing.T) {
 	require.True(t, sound.OK)
 	require.EqualValues(t, 4, sound.Received)
 
+	interrupted, cancel := context.WithCancel(t.Context())
+	cancel()
+	var said outputBuffer
+	require.NotEqual(t, exitGood, run(interrupted, []string{"verify", "--data-dir", dir}, strings.NewReader(""), &said, &said))
+	require.NotContains(t, said.String(), "GOOD")
+
 	require.NoError(t, os.Truncate(filepath.Join(dir, "raft.db"), 5000))
 	f = do(t, "", "verify", "--data-dir", dir)
 	require.Equal(t, exitFailed, f.status)

@@ -48,7 +48,7 @@ nodes. Don't publish events while it runs.`,
 			case o.settle <= 0:
 				return usage("--settle %s: must be more than 0", o.settle)
 			case o.dataDir != "":
-				return verifyDirectory(c, o)
+				return verifyDirectory(cmd.Context(), c, o)
 			}
 			return verifyTargets(cmd.Context(), c, o)
 		},
@@ -81,8 +81,8 @@ type directoryReport struct {
 	OK           bool   `json:"ok"`
 }
 
-func verifyDirectory(c *console.Console, o verifyOptions) error {
-	v, err := node.Verify(o.dataDir)
+func verifyDirectory(ctx context.Context, c *console.Console, o verifyOptions) error {
+	v, err := node.VerifyContext(ctx, o.dataDir, reportLongSteps(c))
 	if err != nil {
 		return err
 	}
@@ -121,6 +121,8 @@ func verifyTargets(ctx context.Context, c *console.Console, o verifyOptions) err
 	if err := o.targets.checkRunning(ctx); err != nil {
 		return err
 	}
+	// The nodes are read side by side, so the first one shows the progress of all.
+	log.Nodes[0].Reader = reportingReader{log.Nodes[0].Reader, reportLongSteps(c)}
 	v := loadgen.Agree(ctx, log.Nodes, o.settle)
 	if o.output == outputJSON {
 		if err := console.WriteJSON(c.Out, v); err != nil {

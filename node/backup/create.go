@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -90,11 +91,16 @@ func (n newNode) writeStore(fill func(*store.Store) error) (at store.RaftPositio
 
 // Load replaces a store's state with the backup that r returns, and verifies it. Its errors are those of [Open].
 func Load(s *store.Store, r io.Reader) (Info, error) {
+	return LoadContext(context.Background(), s, r)
+}
+
+// LoadContext is like [Load], and uses ctx like [store.Store.ReceiveContext].
+func LoadContext(ctx context.Context, s *store.Store, r io.Reader) (Info, error) {
 	info, _, err := readHeader(r)
 	if err != nil {
 		return Info{}, fmt.Errorf("header: %w", err)
 	}
-	incoming, err := s.Receive(r)
+	incoming, err := s.ReceiveContext(ctx, r)
 	if err != nil {
 		return Info{}, err
 	}

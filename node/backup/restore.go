@@ -24,7 +24,7 @@ type File struct {
 
 	file *os.File
 	// content reads the file, until the context passed to Open ends.
-	content io.ReaderAt
+	content readerUntil
 	// begin is the offset of the checkpoint's stream.
 	begin int64
 }
@@ -33,13 +33,14 @@ type File struct {
 // indexes, and recomputes the digest. Errors name the file and the problem. The error is an
 // [oncelog.ErrCorrupt] if the file is corrupted, truncated or not a backup, and an [ErrVersion] if
 // a later version of the program created it. After ctx has ended, the backup can't be read anymore.
+// Open and [File.Restore] report the progress of verifying through ctx (see [store.OnProgress]).
 func Open(ctx context.Context, path string) (*File, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("backup: %w", err)
 	}
 	f := &File{file: file, content: readerUntil{file, ctx}}
-	if err := f.prove(); err != nil {
+	if err := f.prove(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("backup %s: %w", path, err), file.Close())
 	}
 	return f, nil
@@ -62,7 +63,7 @@ func (r readerUntil) ReadAt(p []byte, offset int64) (int, error) {
 	return r.ReaderAt.ReadAt(p, offset)
 }
 
-func (f *File) prove() error {
+func (f *File) prove(ctx context.Context) error {
 	info, err := f.file.Stat()
 	if err != nil {
 		return err
@@ -71,7 +72,7 @@ func (f *File) prove() error {
 	if f.Info, f.begin, err = readHeader(bufio.NewReader(f.file)); err != nil {
 		return fmt.Errorf("header: %w", err)
 	}
-	checkpoint, err := store.OpenArchive(f.content, f.begin, f.Size, store.Options{})
+	checkpoint, err := store.OpenArchiveContext(ctx, f.content, f.begin, f.Size, store.Options{})
 	if err != nil {
 		return err
 	}
@@ -98,7 +99,7 @@ func (f *File) prove() error {
 // The new log continues after the backup's last entry.
 func (f *File) Restore(dir, name string) (cluster uuid.UUID, err error) {
 	return CreateNode(dir, name, "", func(s *store.Store) error {
-		_, err := Load(s, io.NewSectionReader(f.content, 0, f.Size))
+		_, err := LoadContext(f.content.ctx, s, io.NewSectionReader(f.content, 0, f.Size))
 		return err
 	})
 }

@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -19,6 +20,13 @@ import (
 // belongs to the node, continues where its store ends, and shows no sign of a loss. It returns the
 // log's first and last index.
 func Verify(dir string, node, cluster uuid.UUID, applied store.RaftPosition) (first, last uint64, err error) {
+	return VerifyContext(context.Background(), dir, node, cluster, applied)
+}
+
+// VerifyContext is like [Verify], but ends with ctx, and reports its progress (see [store.OnProgress]).
+func VerifyContext(
+	ctx context.Context, dir string, node, cluster uuid.UUID, applied store.RaftPosition,
+) (first, last uint64, err error) {
 	path := filepath.Join(dir, File)
 	// open would take a missing or empty file for a new log.
 	switch info, err := os.Stat(path); {
@@ -48,11 +56,14 @@ func Verify(dir string, node, cluster uuid.UUID, applied store.RaftPosition) (fi
 	if overtaken, err := l.overtaken(applied); err != nil || overtaken {
 		return first, last, err // the next start drops it
 	}
-	return first, last, l.verifyEntries(first, last)
+	return first, last, l.verifyEntries(ctx, first, last)
 }
 
-func (l *Log) verifyEntries(first, last uint64) error {
+func (l *Log) verifyEntries(ctx context.Context, first, last uint64) error {
 	for index := max(first, 1); index <= last; index++ { // an empty log has the bounds 0 and 0
+		if err := store.ReportProgress(ctx, "verifying the Raft log", index-first, last-first+1); err != nil {
+			return err
+		}
 		var entry raft.Log
 		err := l.GetLog(index, &entry)
 		if errors.Is(err, raft.ErrLogNotFound) {

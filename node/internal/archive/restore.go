@@ -179,11 +179,12 @@ func (r *restore) load(ctx context.Context, full *file, s *store.Store) error {
 		return r.source.place.download(ctx, path, to)
 	})
 	done, hasEnded := uint64(0), false
-	info, err := backup.Load(s, bufio.NewReaderSize(readerFunc(func(p []byte) (int, error) {
+	verifying := store.OnProgress(ctx, r.Progress)
+	info, err := backup.LoadContext(verifying, s, bufio.NewReaderSize(readerFunc(func(p []byte) (int, error) {
 		n, err := content.Read(p)
 		hasEnded = err != nil
 		done += uint64(n)
-		r.Progress("loading and verifying the full backup", done, uint64(full.size))
+		r.Progress("loading the full backup", done, uint64(full.size))
 		return n, err
 	}), 64<<10))
 	_ = content.Close() // ends a write that nobody would read

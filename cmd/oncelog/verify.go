@@ -82,6 +82,7 @@ type directoryReport struct {
 }
 
 func verifyDirectory(ctx context.Context, c *console.Console, o verifyOptions) error {
+	setGCPercent(loadGCPercent) // the heap is a few MiB, and each table block becomes garbage
 	v, err := node.VerifyContext(ctx, o.dataDir, reportLongSteps(c))
 	if err != nil {
 		return err

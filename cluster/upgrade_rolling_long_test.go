@@ -39,7 +39,8 @@ func TestRollingUpgrade(t *testing.T) {
 	for name, earlier := range map[string]release{
 		"the first release": firstRelease, "the version before fences": beforeFences,
 		"the version before meters": beforeMeters, "the version before holds": beforeHolds,
-		"the version before balances": beforeBalances, "the last release": lastRelease,
+		"the version before balances": beforeBalances, "the version before statements": beforeStatements,
+		"the last release": lastRelease,
 	} {
 		t.Run("from "+name, func(t *testing.T) {
 			released := earlier.build(t)
@@ -73,8 +74,11 @@ func requireSameVerdict(t *testing.T, c *Cluster, this, earlier string) {
 	n := c.nodes[0]
 	require.NoError(t, n.Stop(t.Context()))
 	verify := func(program string) (found struct{ Digest string }) {
-		out, err := exec.CommandContext(t.Context(), program, "verify", "--data-dir", n.Dir(), "--output", "json").CombinedOutput()
-		require.NoError(t, err, "%s", out)
+		var said strings.Builder
+		cmd := exec.CommandContext(t.Context(), program, "verify", "--data-dir", n.Dir(), "--output", "json")
+		cmd.Stderr = &said
+		out, err := cmd.Output()
+		require.NoError(t, err, said.String())
 		require.NoError(t, json.Unmarshal(out, &found))
 		require.NotEmpty(t, found.Digest)
 		return found

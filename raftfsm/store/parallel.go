@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"math"
 	"slices"
@@ -27,7 +26,17 @@ const (
 )
 
 // errOvertaken ends a parallel scan whose result would be incomplete.
-var errOvertaken = fmt.Errorf("retention removed events, or someone erased them, before the scan reached them; try again: %w", oncelog.ErrUnavailable)
+var errOvertaken error = overtakenError{}
+
+// overtakenError matches [oncelog.ErrUnavailable], so clients retry. It doesn't have that error's text, which
+// claims that there is no quorum.
+type overtakenError struct{}
+
+func (overtakenError) Error() string {
+	return "retention removed events, or someone erased them, before the scan reached them; try again"
+}
+
+func (overtakenError) Unwrap() error { return oncelog.ErrUnavailable }
 
 // Pace calls step when a scan may use a core, and returns its error. If ctx ends before that, it
 // returns the cause.

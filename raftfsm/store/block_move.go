@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"slices"
 
@@ -46,17 +47,48 @@ func (g *generation) moveBlocks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, t := range levels[0] {
+	for _, keys := range rangesToMove(levels) {
 		if ctx.Err() != nil {
 			break
 		}
-		if t.Size < moveBytes && len(levels[0]) <= strandedTables {
-			continue
-		}
-		// Compact rejects an end that equals the start, as it would for a table with a single block.
-		if err := g.compact(ctx, t.Smallest.UserKey, slices.Concat(t.Largest.UserKey, []byte{0})); err != nil {
+		if err := g.compact(ctx, keys.Start, keys.End); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// rangesToMove returns the keys of the tables that should leave L0. Adjacent small tables share a range, so they
+// are merged on the way. Otherwise, frequent flushes would leave thousands of tiny files.
+func rangesToMove(levels [][]pebble.SSTableInfo) (ranges []pebble.KeyRange) {
+	var small []pebble.KeyRange
+	for _, t := range levels[0] {
+		// Compact rejects an end that equals the start, as it would for a table with a single block.
+		keys := pebble.KeyRange{Start: t.Smallest.UserKey, End: slices.Concat(t.Largest.UserKey, []byte{0})}
+		if t.Size >= moveBytes {
+			ranges = append(ranges, keys)
+		} else {
+			small = append(small, keys)
+		}
+	}
+	if len(small) <= strandedTables {
+		return ranges
+	}
+	slices.SortFunc(small, func(a, b pebble.KeyRange) int { return bytes.Compare(a.Start, b.Start) })
+	all := slices.Concat(levels...)
+	for i, keys := range small {
+		if i > 0 && areAdjacent(small[i-1], keys, all) {
+			ranges[len(ranges)-1].End = keys.End
+		} else {
+			ranges = append(ranges, keys)
+		}
+	}
+	return ranges
+}
+
+// areAdjacent reports whether b follows a, with none of the tables in between.
+func areAdjacent(a, b pebble.KeyRange, tables []pebble.SSTableInfo) bool {
+	gap := pebble.KeyRange{Start: a.End, End: b.Start}
+	isInGap := func(t pebble.SSTableInfo) bool { return overlaps(&t.TableInfo, gap) }
+	return bytes.Compare(gap.Start, gap.End) < 0 && !slices.ContainsFunc(tables, isInGap)
 }

@@ -56,6 +56,7 @@ func TestSmallTablesOfBlocksAreNotStrandedInL0(t *testing.T) {
 		require.NoError(t, s.gen.db.Flush())
 	}
 	testenv.Eventually(t, func() bool { return len(tablesOfBlocks(t, s, 0)) == 0 }, time.Minute, time.Millisecond)
+	require.Len(t, tablesOfBlocks(t, s, -1), 1, "they are merged on the way")
 }
 
 // tablesOfBlocks returns the tables that contain blocks in one level, or in all levels if the level

@@ -93,7 +93,7 @@ type Config struct {
 	// need. Default 64 MiB.
 	QueueBytes int64
 	// CacheBytes is the size of the store's block cache, at least 1 MiB. FilterBytes is the size of
-	// the filters of recent events and of rows of meters, at least 64 KiB; allow 1 MiB per million rows.
+	// the filter that recognizes new rows of meters, at least 64 KiB; allow 1 MiB per million rows.
 	// MemTableBytes is the size of one memtable, 1 MiB to 1 GiB; there can be three at a time. Each
 	// defaults to 16 MiB.
 	CacheBytes    int64

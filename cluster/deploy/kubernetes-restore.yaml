@@ -44,8 +44,8 @@ spec:
           envFrom:
             - secretRef: {name: oncelog-bucket, optional: true}
           env:
-            # 70% of the memory limit below. The key cache takes up to another quarter, for 150 million events.
-            - {name: GOMEMLIMIT, value: 700MiB}
+            # 60% of the memory limit below. The key cache takes up to another quarter, for 150 million events.
+            - {name: GOMEMLIMIT, value: 600MiB}
           resources:
             requests: {cpu: 500m, memory: 512Mi}
             limits: {memory: 1000Mi}

@@ -90,8 +90,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: ONCELOG_API_NAMES
               value: "oncelog,oncelog.$(NAMESPACE),oncelog.$(NAMESPACE).svc,oncelog.$(NAMESPACE).svc.cluster.local,$(ONCELOG_NAME).oncelog-nodes,$(ONCELOG_NAME).oncelog-nodes.$(NAMESPACE).svc"
-            # 70% of the memory limit below. The key cache takes up to another quarter, for 150 million events.
-            - {name: GOMEMLIMIT, value: 700MiB}
+            # 60% of the memory limit below. The key cache takes up to another quarter, for 150 million events.
+            - {name: GOMEMLIMIT, value: 600MiB}
           ports:
             - {name: https, containerPort: 8080}
           resources:

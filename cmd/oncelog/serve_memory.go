@@ -18,7 +18,7 @@ func (o *memoryOptions) declare(flags *pflag.FlagSet) {
 	flags.Int64Var(&o.cache, "cache-mib", 16,
 		"memory for cached data in MiB, 1 to 65536; more speeds up reads")
 	flags.Int64Var(&o.filter, "filter-mib", 16,
-		"memory for each of the filters of recent events and of meters' rows in MiB, 1 to 65536; use 1 per million rows")
+		"memory for the filter that recognizes new rows of meters in MiB, 1 to 65536; use 1 per million rows")
 	flags.Int64Var(&o.keyCache, "key-cache-mib", 0,
 		"most memory for recognizing duplicates in MiB, up to 65536; a million events take 1.5; 0 means a quarter of all memory")
 	flags.Int64Var(&o.memTable, "memtable-mib", 16, "size of a memtable in MiB, 1 to 1024; a node has up to three")

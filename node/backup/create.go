@@ -39,7 +39,7 @@ func CreateNode(dir, name, clusterName string, fill func(*store.Store) error) (c
 
 // hasNoEntries reports whether a node's store and Raft log are intact and empty.
 func hasNoEntries(dir string, own datadir.Identity) bool {
-	state, err := raftfsm.Verify(filepath.Join(dir, "store"), store.Options{KeyCacheBytes: memory.ForKeys()})
+	state, err := raftfsm.Verify(filepath.Join(dir, "store"), store.Options{})
 	if err != nil || state.Applied.Index > 0 {
 		return false
 	}
@@ -66,7 +66,7 @@ func (n newNode) write(draft *datadir.Draft, fill func(*store.Store) error) erro
 
 // writeStore returns the store's position, and the addresses of the old cluster's members.
 func (n newNode) writeStore(fill func(*store.Store) error) (at store.RaftPosition, former []string, err error) {
-	s, err := store.Open(filepath.Join(n.dir, "store"), store.Options{})
+	s, err := store.Open(filepath.Join(n.dir, "store"), store.Options{KeyCacheBytes: memory.ForKeys()})
 	if err != nil {
 		return at, nil, err
 	}

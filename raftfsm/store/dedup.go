@@ -34,8 +34,8 @@ func (o *Outcome) IsRefused() bool { return o.Refusal.Reason != 0 }
 type slot struct {
 	key dedupKey
 	stored
-	// isDecided means that the lookup needn't search any more tables.
-	isDecided bool
+	// askedPebble means that Pebble has searched all tables for the key.
+	askedPebble bool
 	// fresh means that this transaction stores or refuses the event.
 	fresh bool
 	// noted means that noteRefusals has seen the refusal in this transaction.
@@ -43,6 +43,9 @@ type slot struct {
 	// recall is the number of the last recall that found the key.
 	recall uint32
 }
+
+// isDecided reports whether a lookup can skip the remaining tables.
+func (v *slot) isDecided() bool { return v.id != 0 || v.askedPebble }
 
 // assignSlots sorts the keys and assigns equal keys to the same slot.
 func (t *txn) assignSlots() {

@@ -62,10 +62,11 @@ func (f *keyFinder) lookUp(gen *generation, slots []slot) error {
 		f.reads = f.reads[:0]
 		f.searchFilters(f.tables.young, f.soughtYoung)
 		f.searchFilters(f.tables.old, f.sought)
-		f.store.memory.keys.count(len(some), f.unfilteredReads())
 		if err := f.searchTables(gen); err != nil {
 			return err
 		}
+		f.tables.lookups += int64(len(some))
+		f.store.memory.keys.addLookups(len(some))
 	}
 	if f.store.opts.comparesKeys() {
 		return compareWithPebble(gen.db, slots)
@@ -157,8 +158,12 @@ func (f *keyFinder) searchFilters(runs []tableRun, keys []soughtKey) {
 	}
 }
 
-// loadTables loads the tables of the probes. So a start only waits for the tables that its first events need.
+// loadTables loads the tables of the probes. After a start, the first few thousand events of a topic load nearly
+// all of its tables.
 func (f *keyFinder) loadTables() {
+	if anyWasIdle := f.tables.use(f.probes); anyWasIdle {
+		f.fitTables()
+	}
 	var tables []*keyTable
 	for i, p := range f.probes {
 		// The probes are sorted, so those of one table are adjacent.
@@ -169,18 +174,9 @@ func (f *keyFinder) loadTables() {
 	if len(tables) == 0 {
 		return
 	}
-	overlap(len(tables), slowLoad, func(i int) { tables[i].err = tables[i].load(f.store.fs) })
+	loads := overlapper{slow: slowLoad}
+	loads.run(len(tables), func(i int) { tables[i].err = tables[i].load(f.store.fs) })
 	f.fitTables() // their sizes were only estimates
-}
-
-// unfilteredReads counts the reads of tables whose filters don't fit into memory.
-func (f *keyFinder) unfilteredReads() (n int) {
-	for i := range f.reads {
-		if f.reads[i].table.allowed != indexAndFilter {
-			n++
-		}
-	}
-	return n
 }
 
 // searchTables does the reads, and fills in the slots of the keys that they find. It works in rounds, because
@@ -188,28 +184,40 @@ func (f *keyFinder) unfilteredReads() (n int) {
 func (f *keyFinder) searchTables(gen *generation) (err error) {
 	fallback := durableKeys{gen: gen}
 	defer func() { err = fallback.close(err) }()
+	reads := overlapper{slow: slowRead}
 	for round := range slices.Chunk(f.reads, overlappingReads) {
 		round = f.searchLocality(round)
-		overlap(len(round), slowRead, func(i int) {
+		reads.run(len(round), func(i int) {
 			r := &round[i]
 			r.found, r.err = r.table.find(f.store.fs, r.slot.key)
 		})
 		for _, r := range round {
-			if r.err != nil {
-				r.found, r.err = fallback.find(r.slot.key)
-				r.slot.isDecided = true // Pebble has searched all tables
-			}
-			if r.err != nil {
-				return r.err
-			}
-			if r.found.id == 0 {
-				continue
-			}
-			r.slot.stored = r.found
-			if err := f.readNeighbors(gen, r.slot); err != nil {
+			if err := f.useResult(r, &fallback); err != nil {
 				return err
 			}
 		}
+	}
+	return nil
+}
+
+// useResult fills in the slot of a read. If the read has failed, it asks Pebble.
+func (f *keyFinder) useResult(r tableRead, fallback *durableKeys) error {
+	if r.slot.isDecided() {
+		return nil
+	}
+	if r.err != nil {
+		r.found, r.err = fallback.find(r.slot.key)
+		r.slot.askedPebble = true
+	}
+	if r.err != nil {
+		return r.err
+	}
+	if r.found.id != 0 {
+		r.slot.stored = r.found
+		return f.readNeighbors(fallback.gen, r.slot)
+	}
+	if r.table.allowed != indexAndFilter {
+		f.store.memory.keys.addRead()
 	}
 	return nil
 }
@@ -218,10 +226,10 @@ func (f *keyFinder) searchTables(gen *generation) (err error) {
 func (f *keyFinder) searchLocality(reads []tableRead) []tableRead {
 	needed := reads[:0]
 	for _, r := range reads {
-		if r.slot.id == 0 {
+		if !r.slot.isDecided() {
 			r.slot.stored, _ = f.locality.find(r.slot.key)
 		}
-		if r.slot.id == 0 && !r.slot.isDecided {
+		if !r.slot.isDecided() {
 			needed = append(needed, r)
 		}
 	}

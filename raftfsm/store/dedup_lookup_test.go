@@ -138,6 +138,43 @@ func TestTooLittleMemoryForKeysCostsOneBlockAndIsReported(t *testing.T) {
 	require.InEpsilon(t, 2*half, memory.KeysWanted, 0.15)
 }
 
+func TestAnIdleTopicLeavesItsMemoryToTheOthers(t *testing.T) {
+	t.Parallel()
+	const stored, budget = 20_000, 20_000
+	s, err := openUncompared(t, diskWithKeys(t, stored), budget)
+	require.NoError(t, err)
+	publishToAnother := func(first int) {
+		events := numberedEvents(first, shortageWindow, 1)
+		for _, e := range events {
+			e.Topic = "b"
+		}
+		publish(t, s, events...)
+	}
+	publish(t, s, numberedEvents(stored, shortageWindow, 1)...)
+	require.True(t, s.Memory().KeyCacheIsShort)
+	publishToAnother(0)
+	require.NoError(t, s.gen.compact(t.Context(), []byte{0}, []byte{0xff}))
+	publish(t, s, numberedEvents(0, 200, 1)...)
+	s.keys.tables.lookups += idleLookups
+	publishToAnother(shortageWindow)
+	require.False(t, s.Memory().KeyCacheIsShort)
+	require.Greater(t, s.Memory().KeysWanted, int64(budget))
+}
+
+func TestAShortageEndsWithItsLookups(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var s shortage
+		for range shortageWindow {
+			s.addRead()
+			s.addLookups(1)
+		}
+		require.True(t, s.isCurrent())
+		time.Sleep(shortageSeconds * time.Second)
+		require.False(t, s.isCurrent())
+	})
+}
+
 func TestTooLittleMemoryForRowsIsReported(t *testing.T) {
 	t.Parallel()
 	customers := make([]string, 2*shortageWindow)
@@ -211,7 +248,8 @@ func TestReadsOverlapOnASlowDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		calls, began := make([]int, 2+2*overlappingReads), time.Now()
-		overlap(len(calls), slowRead, func(i int) {
+		reads := overlapper{slow: slowRead}
+		reads.run(len(calls), func(i int) {
 			time.Sleep(time.Millisecond)
 			calls[i]++
 		})

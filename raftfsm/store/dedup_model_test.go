@@ -48,7 +48,9 @@ func TestEachVerdictOnAKeyIsRight(t *testing.T) {
 				w.maybeFlush()
 				restarts[w.store.keys.young.from] = true
 				for _, table := range w.store.keys.tables.all {
-					parts[table.allowed] = true
+					if !w.store.keys.tables.isIdle(table) {
+						parts[table.allowed] = true
+					}
 				}
 				require.LessOrEqual(t, w.store.Memory().KeysUsed, w.store.opts.KeyCacheBytes)
 			}

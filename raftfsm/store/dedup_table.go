@@ -23,6 +23,8 @@ type keyTable struct {
 	filter tableFilter
 	// memory has the filter, followed by the index. It's nil unless the table is loaded.
 	memory offHeap
+	// idleAt is the value of [keyTables.lookups] from which the table is idle, and gets no memory.
+	idleAt int64
 	// allowed is what the table may load. err is why that has failed since the tables were last listed.
 	allowed tableParts
 	err     error
@@ -153,16 +155,6 @@ func (t *keyTable) find(fs vfs.FS, k dedupKey) (stored, error) {
 	if t.memory == nil {
 		return stored{}, errNotLoaded
 	}
-	key := k.encode()
-	var index colblk.IndexIter
-	index.InitWithDecoder(tableOptions.Comparer, &t.index, sstblock.NoTransforms)
-	if !index.SeekGE(key[:]) {
-		return stored{}, nil
-	}
-	at, err := index.BlockHandleWithProperties()
-	if err != nil {
-		return stored{}, err
-	}
 	file, err := fs.Open(t.path)
 	if err != nil {
 		return stored{}, err
@@ -170,11 +162,29 @@ func (t *keyTable) find(fs vfs.FS, k dedupKey) (stored, error) {
 	defer func() { _ = file.Close() }() // it was only read
 	r := blockReaders.Get().(*blockReader)
 	defer blockReaders.Put(r)
-	data, err := r.read(file, at.Handle, t.checksum)
-	if err != nil {
-		return stored{}, err
+	key := k.encode()
+	var index colblk.IndexIter
+	index.InitWithDecoder(tableOptions.Comparer, &t.index, sstblock.NoTransforms)
+	// A key beyond the end of its block is rare. Like Pebble, this then tries the next block, so it finds every
+	// key that verifyTables finds.
+	for ok := index.SeekGE(key[:]); ok; ok = index.Next() {
+		at, err := index.BlockHandleWithProperties()
+		if err != nil {
+			return stored{}, err
+		}
+		if err := r.open(file, at.Handle, t.checksum); err != nil {
+			return stored{}, err
+		}
+		entry := r.it.SeekGE(key[:], 0)
+		if entry == nil {
+			continue
+		}
+		if bytes.Equal(entry.K.UserKey, key[:]) {
+			return parseStored(entry.InPlaceValue())
+		}
+		break
 	}
-	return r.search(data, key[:])
+	return stored{}, nil
 }
 
 // blockReader has the memory for reading and searching one block of a table.
@@ -201,18 +211,15 @@ func (r *blockReader) read(file vfs.File, at sstblock.Handle, checksum sstblock.
 	return r.plain, sstblock.DecompressInto(compression, r.raw, r.plain)
 }
 
-// search returns what a block has under a key.
-func (r *blockReader) search(data, key []byte) (stored, error) {
+// open reads a block of keys, and points the iterator at it.
+func (r *blockReader) open(file vfs.File, at sstblock.Handle, checksum sstblock.ChecksumType) error {
+	data, err := r.read(file, at, checksum)
+	if err != nil {
+		return err
+	}
 	r.decoder.Init(&keySchema, data)
 	r.it.InitOnce(&keySchema, tableOptions.Comparer, nil)
-	if err := r.it.Init(&r.decoder, sstblock.NoTransforms); err != nil {
-		return stored{}, err
-	}
-	entry := r.it.SeekGE(key, 0)
-	if entry == nil || !bytes.Equal(entry.K.UserKey, key) {
-		return stored{}, nil
-	}
-	return parseStored(entry.InPlaceValue())
+	return r.it.Init(&r.decoder, sstblock.NoTransforms)
 }
 
 // readTableBlock reads a block and its trailer into dst, which must have the capacity, and verifies them.

@@ -18,6 +18,23 @@ type keyTables struct {
 	byNumber map[pebble.TableNum]*keyTable
 	// young has the tables that [youngKeys] covers, and old the others.
 	young, old []tableRun
+	// lookups counts the keys that were looked up.
+	lookups int64
+}
+
+// idleLookups is how long a table keeps its memory without being needed. Keys are sorted by topic, so a topic
+// that gets no more events leaves its memory to the others.
+const idleLookups = 1 << 24
+
+func (l *keyTables) isIdle(t *keyTable) bool { return l.lookups >= t.idleAt }
+
+// use marks the tables of some probes as needed, and reports whether any of them was idle.
+func (l *keyTables) use(probes []probe) (anyWasIdle bool) {
+	for _, p := range probes {
+		anyWasIdle = anyWasIdle || l.isIdle(p.table)
+		p.table.idleAt = l.lookups + idleLookups
+	}
+	return anyWasIdle
 }
 
 // tableRun is a sorted list of tables that don't overlap, so only one of them can have a key.
@@ -31,7 +48,7 @@ type boundedTable struct {
 // update replaces the list with Pebble's. Tables that are in both keep what they have loaded.
 func (l *keyTables) update(fs vfs.FS, dir string, levels [][]pebble.SSTableInfo, young *youngKeys) {
 	gone := l.byNumber
-	*l = keyTables{byNumber: make(map[pebble.TableNum]*keyTable, len(gone))}
+	*l = keyTables{byNumber: make(map[pebble.TableNum]*keyTable, len(gone)), lookups: l.lookups}
 	for level, tables := range levels {
 		var youngRuns, oldRuns []tableRun
 		for i := range tables {
@@ -125,10 +142,17 @@ func (r tableRun) appendProbes(probes []probe, keys []soughtKey) []probe {
 func (l *keyTables) fit(limit int64) (used, wanted int64) {
 	var allIndexes int64
 	for _, t := range l.all {
-		allIndexes += t.indexBytes
+		wanted += t.indexBytes + t.filterBytes
+		if !l.isIdle(t) {
+			allIndexes += t.indexBytes
+		}
 	}
 	var indexes, filters int64
 	for _, t := range l.all {
+		if l.isIdle(t) {
+			t.allow(noParts)
+			continue
+		}
 		indexes += t.indexBytes
 		filters += t.filterBytes
 		switch {
@@ -141,5 +165,5 @@ func (l *keyTables) fit(limit int64) (used, wanted int64) {
 		}
 		used += int64(len(t.memory))
 	}
-	return used, indexes + filters
+	return used, wanted
 }

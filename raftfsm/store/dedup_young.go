@@ -15,6 +15,9 @@ type youngKeys struct {
 	room int64
 }
 
+// youngBytes is the largest useful size of the filter. It covers all tables of L0 several times over.
+const youngBytes = 16 << 20
+
 func (y *youngKeys) add(k dedupKey) {
 	y.filter.add(k)
 	y.room--
@@ -25,7 +28,7 @@ func (y *youngKeys) covers(t *pebble.TableInfo) bool { return t.SmallestSeqNum >
 
 // restart forgets the keys of the tables. Each stored key must be in one of them, or in recent.
 func (y *youngKeys) restart(levels [][]pebble.SSTableInfo, recent *recentKeys, o *Options) error {
-	filter, err := newKeyFilter(o.FilterBytes)
+	filter, err := newKeyFilter(min(o.FilterBytes, youngBytes))
 	if err != nil {
 		return err
 	}
@@ -37,8 +40,9 @@ func (y *youngKeys) restart(levels [][]pebble.SSTableInfo, recent *recentKeys, o
 			y.from = max(y.from, level[i].LargestSeqNum+1)
 		}
 	}
+	// These keys use no room, or a small filter would be full from the start, and restart after each flush.
 	for k := range recent.all() {
-		y.add(k)
+		y.filter.add(k)
 	}
 	return nil
 }

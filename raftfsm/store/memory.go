@@ -1,6 +1,9 @@
 package store
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+	"time"
+)
 
 // Memory describes whether the store has enough memory for its keys and rows.
 type Memory struct {
@@ -17,9 +20,9 @@ func (s *Store) Memory() Memory {
 	return Memory{
 		KeysUsed:        m.keysUsed.Load(),
 		KeysWanted:      m.keysWanted.Load(),
-		KeyCacheIsShort: m.keys.isShort.Load(),
-		RowCacheIsShort: m.rowCache.isShort.Load(),
-		FilterIsShort:   m.rowFilter.isShort.Load(),
+		KeyCacheIsShort: m.keys.isCurrent(),
+		RowCacheIsShort: m.rowCache.isCurrent(),
+		FilterIsShort:   m.rowFilter.isCurrent(),
 	}
 }
 
@@ -34,15 +37,31 @@ type memoryGauges struct {
 type shortage struct {
 	lookups, reads int
 	isShort        atomic.Bool
+	// lastRead is in seconds since 1970.
+	lastRead atomic.Int64
 }
 
-// shortageWindow is the number of lookups that are judged together.
-const shortageWindow = 4096
+const (
+	// shortageWindow is the number of lookups that are judged together.
+	shortageWindow = 4096
+	// shortageSeconds ends a shortage whose lookups have stopped, for example because their meter was removed.
+	shortageSeconds = 600
+)
 
-// count adds some lookups, and their reads that more memory would have saved.
-func (s *shortage) count(lookups, reads int) {
-	s.lookups += lookups
-	s.reads += reads
+func (s *shortage) isCurrent() bool {
+	return s.isShort.Load() && unixTime()-s.lastRead.Load() < shortageSeconds
+}
+
+func unixTime() int64 { return time.Now().Unix() } //nolint:forbidigo // only a warning depends on it
+
+// addRead counts a read that more memory would have saved.
+func (s *shortage) addRead() {
+	s.reads++
+	s.lastRead.Store(unixTime())
+}
+
+func (s *shortage) addLookups(n int) {
+	s.lookups += n
 	if s.lookups < shortageWindow {
 		return
 	}

@@ -22,9 +22,9 @@ type Options struct {
 	// MemTableBytes is the size of one memtable, from 1 MiB to 1 GiB. The default is 16 MiB. Up to
 	// three memtables exist at the same time. The cache uses the memory that they leave free.
 	MemTableBytes int64
-	// FilterBytes is the size of two filters: one of the newest dedup keys, and one of all rows of meters.
-	// The default is 16 MiB and the minimum 64 KiB. The second filter works well for up to a million rows
-	// per MiB. After each Open, it's filled from the tables in the background.
+	// FilterBytes is the size of the filter that recognizes new rows of meters, which works well for up to a
+	// million rows per MiB. After each Open, it's filled from the tables in the background. The default is
+	// 16 MiB and the minimum 64 KiB. A value below the default also shrinks the filter of the newest dedup keys.
 	FilterBytes int64
 	// KeyCacheBytes is the most memory for the filters and indexes of the tables with dedup keys, which need
 	// about 1.5 bytes per key. With less, new events read more from the disk. By default, there is no limit.
@@ -116,6 +116,7 @@ func defaultKeySizes(filterBytes int64) keySizes {
 		return tinyKeySizes
 	}
 	return keySizes{
-		segment: segmentKeys, youngKeys: filterBytes, sublevels: sublevels, tableBytes: tableBytes, baseBytes: baseBytes,
+		segment: segmentKeys, youngKeys: min(filterBytes, youngBytes),
+		sublevels: sublevels, tableBytes: tableBytes, baseBytes: baseBytes,
 	}
 }

@@ -14,19 +14,24 @@ const (
 	slowLoad = time.Millisecond
 )
 
-// overlap calls read with 0 to n-1, and waits for the calls. It makes them one after the other, which is
-// cheapest while the operating system has the data in memory. After two slow calls, it makes the others
-// concurrently.
+// overlapper makes reads one after the other, which is cheapest while the operating system has the data in
+// memory. Once the disk has proved slow, it makes them concurrently.
+type overlapper struct {
+	slow      time.Duration
+	slowReads int
+}
+
+// run calls read with 0 to n-1, and waits for the calls.
 //
 //nolint:forbidigo // the clock only decides which goroutine reads
-func overlap(n int, slow time.Duration, read func(i int)) {
+func (o *overlapper) run(n int, read func(i int)) {
 	done := 0
-	// One slow call may only mean that another thread had the CPU.
-	for slowCalls := 0; done < n && slowCalls < 2; done++ {
+	// One slow read may only mean that another thread had the CPU.
+	for ; done < n && o.slowReads < 2; done++ {
 		began := time.Now()
 		read(done)
-		if time.Since(began) >= slow {
-			slowCalls++
+		if time.Since(began) >= o.slow {
+			o.slowReads++
 		}
 	}
 	if done == n {

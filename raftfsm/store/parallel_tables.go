@@ -14,7 +14,7 @@ import (
 
 // A long scan reads Pebble's table files itself, into one buffer, as a compaction does. Through the
 // database, each table block would be allocated and put into the cache. That takes a large part of
-// the scan's time, and evicts the filters that publishing needs.
+// the scan's time, and evicts the blocks that publishing needs.
 //
 // This needs no consistent view of the files, because a block never changes, except that it may lose
 // removed and erased events, which the scan skips anyway. So any copy in any file will do. It's

@@ -37,13 +37,12 @@ const (
 	indexBlockBytes = 256 << 10
 	// sublevels is Pebble's threshold for compacting L0, which starts at half as many sublevels.
 	// With a higher threshold, a dedup key is rewritten less often, but looking up an old duplicate
-	// checks more filters. It doesn't affect looking up a new event.
+	// checks more filters. So does looking up a new event, until [youngKeys] covers L0.
 	sublevels = 48
 	// stopSublevels is the number of sublevels at which writes wait for compactions.
 	stopSublevels = 96
 	// tableBytes is the size of a table. With larger tables, each compaction rewrites more dedup
-	// keys that could have stayed where they are. It also reads larger filters, which the cache can
-	// only hold or drop as a whole.
+	// keys that could have stayed where they are.
 	tableBytes = 4 << 20
 	// tableIDs is the maximum range of event ids in one table of blocks.
 	tableIDs = 1 << 16
@@ -54,7 +53,7 @@ const (
 )
 
 // newCache returns the cache for table blocks. Pebble takes the memory of the memtables from the
-// cache, so their size is added. Otherwise a small cache couldn't hold anything, and each lookup
+// cache, so their size is added. Otherwise a small cache couldn't hold anything, and each Get
 // would read a whole filter from disk.
 func newCache(o Options) *pebble.Cache {
 	return pebble.NewCache(o.CacheBytes + memTables*o.MemTableBytes)

@@ -430,7 +430,7 @@ func (p *purge) awaitCompactions(ctx context.Context) error {
 	for pause := purgePoll; ; pause = min(2*pause, maxPurgePoll) {
 		m := p.gen.db.Metrics()
 		// If Pebble sees no reason to compact, the wait would never end.
-		if m.Levels[0].Sublevels < sublevels || m.Compact.NumInProgress == 0 {
+		if int(m.Levels[0].Sublevels) < p.store.opts.sizes.sublevels || m.Compact.NumInProgress == 0 {
 			return nil
 		}
 		select {

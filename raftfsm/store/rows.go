@@ -185,8 +185,8 @@ func (t *txn) loadRow(row *openRow) error {
 	if rows.isDeleted(row.key) {
 		return nil
 	}
-	t.store.memory.rowCache.count(1, 0)
-	t.store.memory.rowFilter.count(1, 0)
+	t.store.memory.rowCache.addLookups(1)
+	t.store.memory.rowFilter.addLookups(1)
 	value, found := t.store.rowCache.appendRow(rows.value[:0], row)
 	if found {
 		// The cache leaves out the texts, but the hash must cover the value as the database has it.
@@ -249,9 +249,9 @@ func (t *txn) readRow(row *openRow) (value []byte, err error) {
 func (t *txn) countRowRead(row *openRow, found bool) {
 	switch {
 	case found && t.store.rowCache.isFull(row):
-		t.store.memory.rowCache.count(0, 1)
+		t.store.memory.rowCache.addRead()
 	case !found && t.gen.rows.complete.Load():
-		t.store.memory.rowFilter.count(0, 1)
+		t.store.memory.rowFilter.addRead()
 	}
 }
 

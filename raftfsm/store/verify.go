@@ -30,7 +30,7 @@ func VerifyContext(ctx context.Context, dir string, o Options) (State, map[strin
 	if err != nil {
 		return State{}, nil, err
 	}
-	o.FS = unwritableFS{readAheadFS{o.FS}}
+	o.FS = unwritableFS{o.FS}
 	s := newStore(dir, o)
 	s.cache = newCache(o)
 	meta, err := s.verifyOffline(ctx)
@@ -39,22 +39,6 @@ func VerifyContext(ctx context.Context, dir string, o Options) (State, map[strin
 	}
 	return s.State(), meta, nil
 }
-
-// readAheadFS saves most of a scan's system calls.
-type readAheadFS struct{ vfs.FS }
-
-// Open implements [vfs.FS].
-func (r readAheadFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
-	file, err := r.FS.Open(name, options...)
-	// Pebble opens a table with this option for a single iterator. Other files are shared, and stay open.
-	if err != nil || !slices.Contains(options, vfs.SequentialReadsOption) {
-		return file, err
-	}
-	return &bufferedFile{File: file}, nil
-}
-
-// Unwrap implements [vfs.FS].
-func (r readAheadFS) Unwrap() vfs.FS { return r.FS }
 
 func (s *Store) verifyOffline(ctx context.Context) (meta map[string][]byte, err error) {
 	lock, err := s.fs.Lock(s.fs.PathJoin(s.dir, lockName))

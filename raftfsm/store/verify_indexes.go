@@ -150,7 +150,11 @@ func (x *indexAudit) lookUpRange(ctx context.Context, from, end uint64) error {
 	blocks := &pebble.IterOptions{LowerBound: blockKey(0), UpperBound: blockKey(end)}
 	_, err := iterate(x.db, blocks, func(it *pebble.Iterator) (none struct{}, err error) {
 		// The range may begin within a block, or before the first one.
-		for ok := it.SeekLT(blockKey(from+1)) || it.Error() == nil && it.First(); ok; ok = it.Next() {
+		ok := it.SeekLT(blockKey(from + 1))
+		if !ok && it.Error() == nil {
+			ok = it.First()
+		}
+		for ; ok; ok = it.Next() {
 			b, err := currentBlock(it)
 			if err != nil {
 				return none, err

@@ -83,7 +83,7 @@ func (a *tableAudit) run(ctx context.Context, fs vfs.FS, path string) (err error
 	if err != nil {
 		return err
 	}
-	if at, ok := layout.FilterByName("fullfilter." + bloomFilter().Name()); ok {
+	if at, ok := layout.FilterByName(filterName); ok {
 		filter, err := a.table.BlockReader().Read(ctx, sstblock.ReadEnv{BufferPool: a.buffers}, nil, at, blockkind.Filter,
 			func(*sstblock.Metadata, []byte) error { return nil })
 		if err != nil {

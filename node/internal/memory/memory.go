@@ -20,7 +20,7 @@ func ForKeys() int64 {
 	return shareForKeys(int64(machine), int64(container), heapLimit)
 }
 
-// shareForKeys returns a quarter of the memory, or what the heap's limit leaves if that is less. GOMEMLIMIT
+// shareForKeys returns a quarter of the memory, or less if the heap's limit leaves little. GOMEMLIMIT
 // doesn't count the key cache, so both must fit together.
 func shareForKeys(machine, container, heapLimit int64) int64 {
 	all := cmp.Or(machine, container, assumedBytes)
@@ -31,6 +31,8 @@ func shareForKeys(machine, container, heapLimit int64) int64 {
 	if heapLimit > all {
 		return all / 4
 	}
+	// The recent keys and the rows of meters are outside of the heap too.
+	share := (all - heapLimit) * 2 / 3
 	// People often give the heap all of a container's memory, but a node needs at least the indexes.
-	return min(max(all-heapLimit, all/16), all/4)
+	return min(max(share, all/16), all/4)
 }

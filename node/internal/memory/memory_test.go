@@ -14,7 +14,7 @@ func TestTheKeysFitNextToTheHeap(t *testing.T) {
 		"a container":                 {8000, 1600, unset, 400},
 		"a limit above the machine's": {8000, 9000, unset, 2000},
 		"a small heap":                {8000, 1600, 800, 400},
-		"a heap of 90%":               {8000, 1600, 1440, 160},
+		"a heap of 90%":               {8000, 1600, 1440, 106},
 		"a heap of 100%":              {8000, 1600, 1600, 100},
 		"an unknown machine":          {0, 0, unset, assumedBytes / 4},
 	} {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -184,6 +185,50 @@ func TestATrimOfOldBlocksLeavesATotalOfRecentOnesAlone(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	}
+}
+
+// listWhile returns the ids in a list. It calls change before each step but the first.
+func listWhile(t *testing.T, s *Store, q oncelog.Query, change func()) (found []uint64) {
+	t.Helper()
+	pace := func(_ context.Context, step func() error) error {
+		change()
+		return step()
+	}
+	for r, err := range s.PacedEvents(t.Context(), q, pace) {
+		require.NoError(t, err)
+		found = append(found, r.ID)
+	}
+	return found
+}
+
+func TestATrimBeforeAListReachesItsSpanIsNoGap(t *testing.T) {
+	t.Parallel()
+	const from = 2 * stepEntries
+	for _, topics := range [][]string{nil, {"most"}} {
+		s := openStore(t, vfs.NewMem())
+		s.stopBackground()
+		fillLone(t, s, 2*from)
+		q := oncelog.Query{Topics: topics, Since: loneTime(from + 1), Limit: 1}
+		found := listWhile(t, s, q, sync.OnceFunc(func() { trim(t, s, "most", Keep{From: from}) }))
+		require.Equal(t, []uint64{from + 1}, found)
+		require.Positive(t, s.RemovedEvents())
+	}
+}
+
+func TestAListKeepsItsWalkAcrossErasures(t *testing.T) {
+	t.Parallel()
+	const from = 3 * stepEntries
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	fillLone(t, s, 2*from)
+	q := oncelog.Query{Since: loneTime(from), Limit: 1}
+	undisturbed := visitsOf(s, func() { collect(t, s, q) })
+	var found []uint64
+	visits := visitsOf(s, func() {
+		found = listWhile(t, s, q, sync.OnceFunc(func() { erase(t, s, false, from) }))
+	})
+	require.Equal(t, []uint64{from + 1}, found)
+	require.Less(t, visits, undisturbed+firstStride)
 }
 
 // A rewrite moves a block's entry to a part of the time index that the list has already read.

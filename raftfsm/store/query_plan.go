@@ -36,6 +36,8 @@ type plan struct {
 	horizon *horizon
 	// reached is the last event that was examined, in the direction of the query, or 0.
 	reached uint64
+	// hasEntered means that the query has examined a block with a timestamp in times.
+	hasEntered bool
 }
 
 // planQuery fixes the last id that the query may return, and chooses the index that has to read the

@@ -36,7 +36,8 @@ func (s *Store) LastID() uint64 {
 //
 // Events that retention has removed are left out. But if an event is missing at q.Whole or later,
 // or is removed before the iteration reaches it, the error is an [*oncelog.TrimmedError]. Only q's
-// topics and event_id determine whether an event is missing.
+// topics and event_id determine whether an event is missing. Without q.Whole, an iteration misses nothing
+// while it's still looking for its span of time.
 //
 // Sorting by time takes long if the timestamps aren't sorted at all. Only two such queries run at
 // the same time, and others wait. They also wait while retention rewrites blocks.
@@ -87,7 +88,7 @@ func (s *Store) read(
 		// Events were removed or erased since the plan was made. The old plan could still return them, and
 		// wouldn't tell the reader about a gap.
 		if p.horizon != s.currentHorizon() {
-			p, err = s.planQuery(p.rest())
+			p, err = p.renew(true)
 			continue
 		}
 		// The first chunk doesn't wait, so a reader that is up to date never queues behind scans.
@@ -98,7 +99,7 @@ func (s *Store) read(
 		if errors.Is(readErr, errRemoved) || p.horizon != s.currentHorizon() {
 			// Some blocks may already have lost their events. Or a descending scan continued below
 			// lo, and reached a block that was deleted after the scan had found it in an index.
-			p, err = s.planQuery(p.rest())
+			p, err = p.renew(readErr == nil && len(c.found) == 0)
 			continue
 		}
 		if readErr != nil {
@@ -119,6 +120,7 @@ func (s *Store) read(
 			}
 		}
 		p.reached = c.reached
+		p.hasEntered = p.hasEntered || c.hasEntered
 		// The first block may end before the query begins, which isn't progress. The last one may reach
 		// beyond hi, where no event was examined.
 		if p.reached > q.After {
@@ -176,6 +178,8 @@ type chunk struct {
 	isSparse bool
 	// reached is the last event that was examined.
 	reached uint64
+	// hasEntered is like [plan.hasEntered], for the blocks of this chunk.
+	hasEntered bool
 }
 
 // readChunk fills an empty chunk with the next events of its query.
@@ -199,6 +203,7 @@ func (c *chunk) visit(b block) (enough bool) {
 	if c.plan.Order == oncelog.ByIDDescending {
 		c.reached = b.first
 	}
+	c.hasEntered = c.hasEntered || c.plan.times == always || c.plan.times.wasteOf(&b) == 0
 	var places []int
 	for i := range c.plan.matches(b) {
 		places = append(places, i)

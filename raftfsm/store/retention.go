@@ -358,7 +358,32 @@ func (p *plan) rest() (q oncelog.Query, accepted *horizon) {
 	// Before keeps out the events that were stored after the query had started.
 	q.After = max(q.After, p.reached)
 	q.Before = p.hi + 1
+	// The query is still looking for its span of time, so the reader hasn't seen anything either.
+	if !p.hasEntered {
+		return q, nil
+	}
 	return q, p.horizon
+}
+
+// renew returns the plan for the remaining part of a query after the horizon has changed. isScanIntact means
+// that the reader has received everything that the old scan has found.
+func (p *plan) renew(isScanIntact bool) (plan, error) {
+	next, err := p.store.planQuery(p.rest())
+	// The horizon may change again before the next chunk.
+	next.reached = p.reached
+	next.hasEntered = p.hasEntered
+	// Only a scan for a span of time has work that is worth keeping: its walk of the time index.
+	if err != nil || next.scan == nil || !isScanIntact || p.scan.times == always {
+		return next, err
+	}
+	// The old scan could lead to deleted blocks if retention has overtaken it, and it knows no newer events.
+	if p.scan.at < next.lo || p.hi < next.hi {
+		return next, nil
+	}
+	p.scan.lo = next.lo
+	p.scan.values = next.scan.values
+	next.scan = p.scan
+	return next, nil
 }
 
 // errRemoved means that a block or a record was deleted after the read had started.

@@ -44,6 +44,8 @@ const (
 	// because a check is expensive in a large store.
 	purgePoll    = 20 * time.Millisecond
 	maxPurgePoll = 500 * time.Millisecond
+	// compactionPatience is how long a purge waits for compactions before each flush.
+	compactionPatience = 3 * time.Second
 )
 
 const purgeKeyLen = 1 + 8 + 8
@@ -427,6 +429,8 @@ func (p *purge) merge(ctx context.Context, ranges ...pebble.KeyRange) error {
 // awaitCompactions waits while compactions are behind. A large purge flushes many times per second, and with
 // publishers, each flush adds a sublevel to L0. At stopSublevels, the publishers would have to wait.
 func (p *purge) awaitCompactions(ctx context.Context) error {
+	// A sustained import can keep compactions behind forever, and retention waits for this goroutine too.
+	timeout := time.After(compactionPatience)
 	for pause := purgePoll; ; pause = min(2*pause, maxPurgePoll) {
 		m := p.gen.db.Metrics()
 		// If Pebble sees no reason to compact, the wait would never end.
@@ -435,6 +439,8 @@ func (p *purge) awaitCompactions(ctx context.Context) error {
 		}
 		select {
 		case <-time.After(pause):
+		case <-timeout:
+			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

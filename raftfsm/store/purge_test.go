@@ -505,6 +505,12 @@ func TestAPurgeStopsFlushingBeforePublishersMustWait(t *testing.T) {
 		require.ErrorIs(t, p.merge(ctx), context.Canceled)
 	}
 	require.EqualValues(t, sublevels, s.gen.db.Metrics().Levels[0].Sublevels)
+
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.NoError(t, p.awaitCompactions(ctx), "the wait ends even if compactions never catch up")
+	})
 }
 
 // A step that ends within a span makes the next step rewrite the same table.

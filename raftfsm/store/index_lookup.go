@@ -192,25 +192,32 @@ func (c *indexCursor) skip(id, lo, hi uint64, descending bool) uint64 {
 }
 
 // coversNearlyAll reports whether the cursor knows the candidates from lo to hi, except among so few events
-// that a scan reads them in a few milliseconds.
-func (c *indexCursor) coversNearlyAll(ctx context.Context, pace Pace, lo, hi uint64) (covers bool, err error) {
+// that a scan reads them in a few milliseconds. The events from lo to just before first are outside of the
+// query's span of time.
+func (c *indexCursor) coversNearlyAll(
+	ctx context.Context, pace Pace, lo, hi uint64,
+) (first uint64, covers bool, err error) {
+	first = lo
 	if !c.isUsed() {
-		return false, nil
+		return first, false, nil
 	}
 	unknown, few := uint64(0), c.store.opts.indexFileIDs/8
 	for covers = true; covers && lo <= hi; {
 		err = pace(ctx, func() error {
 			for end := c.lookups + stepLookups; covers && lo <= hi && c.lookups < end; lo = c.current.last + 1 {
-				if s := c.at(lo); !s.isIndexed {
+				switch s := c.at(lo); {
+				case !s.isIndexed:
 					unknown += min(s.last, hi) - lo + 1
+				case lo == first && !c.times.overlaps(s.times):
+					first = min(s.last, hi) + 1
 				}
 				covers = unknown <= few
 			}
 			return nil
 		})
 		if err != nil {
-			return false, err
+			return first, false, err
 		}
 	}
-	return covers, nil
+	return first, covers, nil
 }

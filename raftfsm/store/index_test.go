@@ -145,6 +145,25 @@ func indexedCalls(t *testing.T, fs vfs.FS) *Store {
 	return s
 }
 
+func TestATrimOfOldBlocksLeavesAnIndexedTotalAlone(t *testing.T) {
+	t.Parallel()
+	s := openIndexed(t, vfs.NewMem(), 1024, "customer")
+	fillLone(t, s, 8000)
+	recent := event("call", "recent", `{"customer":7}`)
+	recent.Timestamp = loneTime(8001)
+	publish(t, s, recent)
+	updateIndex(t, s)
+	q := oncelog.Query{Where: customer7.Where, Since: recent.Timestamp}
+	scan := newScan(t, s, q)
+	for _, topic := range []string{"most", "some", "rare"} {
+		trim(t, s, topic, Keep{From: 6000})
+	}
+	isDeleted := func() bool { return s.gen.visitBlock(1, func(block) {}) != nil }
+	require.Eventually(t, isDeleted, time.Minute, time.Millisecond)
+	require.NoError(t, s.index.Load().clean())
+	require.Equal(t, []uint64{8001}, finishTotal(t, scan, q).answer.ids)
+}
+
 // blocksRead returns how many blocks a query by position reads.
 func blocksRead(t *testing.T, s *Store, q oncelog.Query) (n int) {
 	w, err := s.planQuery(q, nil)

@@ -105,10 +105,12 @@ func (s *Store) NewParallelScan(ctx context.Context, q oncelog.Query, pace Pace)
 	}
 	if index != nil {
 		// Reading the topic or time index takes longer with every event of other customers.
-		isEnough, err := c.values.coversNearlyAll(ctx, pace, c.plan.lo, c.plan.hi)
+		first, isEnough, err := c.values.coversNearlyAll(ctx, pace, c.plan.lo, c.plan.hi)
 		if err != nil {
 			return c, err
 		}
+		// Retention deletes the index's files together with the old blocks, which the workers would then miss.
+		c.plan.lo = first
 		if !isEnough {
 			if err := c.beginWithIndex(ctx, s, q, pace); err != nil {
 				return c, err
@@ -143,6 +145,7 @@ func (c *ParallelScan) beginWithIndex(ctx context.Context, s *Store, q oncelog.Q
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	newest := s.LastID() // before the plan, so that the search covers at least these events
 	index, err := c.begin(s, q)
 	if err != nil || index == nil {
 		return err
@@ -152,10 +155,13 @@ func (c *ParallelScan) beginWithIndex(ctx context.Context, s *Store, q oncelog.Q
 		return err
 	}
 	// Retention may have deleted entries before the search reached them. But the search has found all blocks
-	// that are still kept, so the scan can adopt the new horizon. Only newer events must stay out.
-	q.Before = c.plan.hi + 1
-	_, err = c.begin(s, q)
-	return err
+	// that are still kept, so the scan can adopt the new horizon. It must then include the newer events too,
+	// or it could see an erasure without an event that was stored before it.
+	if _, err := c.begin(s, q); err != nil {
+		return err
+	}
+	c.wanted = c.wanted.extended(newest+1, c.plan.hi)
+	return nil
 }
 
 // begin fixes the state that the scan sees. It returns the index that is worth reading, or nil.

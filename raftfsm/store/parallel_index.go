@@ -135,6 +135,22 @@ func (s *blockSet) add(first uint64) {
 	s.words[bit/64] |= 1 << (bit % 64)
 }
 
+// extended returns a set that reaches up to hi. Beyond the old range, it contains all ids that are at least from.
+func (s *blockSet) extended(from, hi uint64) *blockSet {
+	if s == nil || hi <= s.hi {
+		return s
+	}
+	wider := newBlockSet(s.lo, hi)
+	// Both sets begin at lo, so each old bit lies within one new bit.
+	for id := s.next(s.lo, s.hi); id <= s.hi; id = s.next(id+1<<s.shift, s.hi) {
+		wider.add(id)
+	}
+	for id := max(from, s.hi+1); id <= hi; id++ {
+		wider.add(id)
+	}
+	return wider
+}
+
 // next returns the set's first id that is at least from. If there is none up to end, it returns an
 // id above end.
 func (s *blockSet) next(from, end uint64) uint64 {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -177,8 +178,27 @@ func TestParallelScanSeesOneState(t *testing.T) {
 		})
 		require.NoError(t, err)
 		require.Equal(t, s.RemovedEvents(), scan.Removed)
-		require.Equal(t, events-int(scan.Removed), count(t, scan))
+		require.Equal(t, events+1-int(scan.Removed), count(t, scan), "the new state includes the late event")
 	})
+}
+
+func TestATotalThatSeesAnErasureSeesEarlierEvents(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	fillLone(t, s, 5500)
+	change := sync.OnceFunc(func() {
+		publish(t, s, event("most", "late", `{}`), event("rare", "late", `{}`))
+		erase(t, s, false, 1001)
+	})
+	q := oncelog.Query{Topics: []string{"rare"}}
+	scan, err := s.NewParallelScan(t.Context(), q, func(_ context.Context, step func() error) error {
+		change()
+		return step()
+	})
+	require.NoError(t, err)
+	got, err := scanIDs(scan)
+	require.NoError(t, err)
+	require.Equal(t, []uint64{1, 2001, 3001, 4001, 5001, 5502}, got)
 }
 
 // A scan is correct even if it finds no block in the tables. So this test has to notice if a new

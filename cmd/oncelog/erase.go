@@ -399,11 +399,21 @@ func eraseAll(
 
 // isOnlySlow reports whether err means that a request ran out of time, although the cluster works.
 func isOnlySlow(ctx context.Context, log *client.Client, err error) bool {
-	if !errors.Is(err, oncelog.ErrUnavailable) && !errors.Is(err, context.DeadlineExceeded) {
+	if !mayBeTimeout(err) {
 		return false
 	}
 	_, err = log.Erasures(ctx) // needs a majority too
 	return err == nil
+}
+
+// mayBeTimeout reports whether a request may have failed because it took too long.
+func mayBeTimeout(err error) bool {
+	// The client retries many errors until its deadline, so only the response tells what went wrong.
+	if problem, ok := errors.AsType[*wire.Problem](err); ok {
+		return problem.Code == wire.CodeUnavailable || problem.Code == wire.CodeOutcomeUnknown ||
+			problem.Status == http.StatusGatewayTimeout
+	}
+	return errors.Is(err, oncelog.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // awaitPurge waits until no node is pending. It outlasts restarts and elections.

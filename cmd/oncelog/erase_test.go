@@ -226,6 +226,27 @@ func TestEraseContinuesWithSmallerRequests(t *testing.T) {
 	})
 }
 
+func TestEraseDoesNotTakeOtherErrorsForSlowness(t *testing.T) {
+	t.Parallel()
+	for status, code := range map[int]string{429: "rate_limited", 500: "internal", 503: "not_ready", 507: "disk_full"} {
+		synctest.Test(t, func(t *testing.T) {
+			log := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
+				if r.Method != http.MethodPost {
+					_, _ = fmt.Fprint(w, `{}`)
+					return
+				}
+				w.WriteHeader(status)
+				_, _ = fmt.Fprintf(w, `{"status":%d,"code":%q,"detail":"the real reason"}`, status, code)
+			})
+			var said strings.Builder
+			e := oncelog.Erasure{IDs: []uint64{1, 2}}
+			_, err := eraseAll(t.Context(), &console.Console{Err: &said}, log, e, 10*time.Second)
+			require.ErrorContains(t, err, "the real reason")
+			require.Empty(t, said.String(), code)
+		})
+	}
+}
+
 func TestEraseShowsTheProgressOfItsSearch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -97,6 +97,7 @@ func TestPageShowsAllTopics(t *testing.T) {
 	publishPayloads(t, n, "small", `{}`)
 	page.Await(`[...document.getElementById('tail-topic').options].some((option) => option.value === 'small')`, "true")
 	page.Click("and 104 more")
+	page.Await(`location.hash.includes('range=all')`, "true")
 	page.Await(totalRows, `(?s)(topic\d+\|2\|[^\n]*\n){110}brief\|1\|.*\nsmall\|1\|.*`)
 	page.Await(browsertest.Text("#totals-notes"), "Retention has removed 3 events from these topics. They might have matched.")
 	require.Empty(t, page.Messages())

@@ -128,7 +128,7 @@ function drawTopics(topics, count) {
     h('a', { class: 'share', href: linkTo({ view: 'events', topic: t.topic }), style: `--share: ${t.retained / (shown[0].retained || 1)};` },
       h('span', {}, t.topic),
       h('b', {}, whole(t.retained), t.retained < t.count && h('small', {}, ` kept of ${whole(t.count)}`))));
-  const all = linkTo({ view: 'events', by: 'topic', top: Math.min(count, 1000) });
+  const all = linkTo({ view: 'events', range: 'all', by: 'topic', top: Math.min(count, 1000) });
   update($('topics'), shown.map(row),
     count > shown.length && h('li', { class: 'none' }, h('a', { href: all }, `and ${whole(count - shown.length)} more`)),
     !count && h('li', { class: 'none' }, 'No topics yet. The first event of a topic creates it.'));

@@ -241,7 +241,8 @@ func (a *eventsAnswer) finish() {
 // missing quorum, but the error has the same code, for clients that don't know any other.
 func tooLongSearch(timeout time.Duration) error {
 	return notNow(http.StatusServiceUnavailable, wire.CodeUnavailable,
-		"no event that matches was found within %v, and there are more to look at: search a part of them at a time, with after and before, "+
+		"no event that matches was found within %v, and there are more to look at: leave out limit, "+
+			"or search a part of them at a time, with after and before, "+
 			"or in the order of their ids with wait=1 and the links of the answers", timeout)
 }
 

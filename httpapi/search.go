@@ -91,6 +91,11 @@ func (a *eventsAnswer) isOutOfTime(q *oncelog.Query, early, found bool) bool {
 	if q.IsFiltered() {
 		return !early
 	}
+	// The first event of a time range may be far away too. But such a page can't end early, because clients
+	// take a short page without a filter for the last one.
+	if hasRange := !q.Since.IsZero() || !q.Until.IsZero(); hasRange && early {
+		return false
+	}
 	return !a.out.started && !found
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"iter"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -15,6 +16,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/testenv"
 )
@@ -113,6 +117,40 @@ func TestLongSearchesBeginTheirResponse(t *testing.T) {
 		require.NoError(t, err)
 		require.Regexp(t, want, string(text))
 		require.Equal(t, 3, strings.Count(string(text), `"id":`))
+	}
+}
+
+// slowRanges is a log that takes an hour to find the first event of a time range.
+type slowRanges struct{ *fakeLog }
+
+func (l slowRanges) Events(ctx context.Context, q oncelog.Query, c oncelog.Consistency) iter.Seq2[oncelog.Record, error] {
+	if q.Since.IsZero() {
+		return l.fakeLog.Events(ctx, q, c)
+	}
+	select {
+	case <-time.After(time.Hour):
+		return l.fakeLog.Events(ctx, q, c)
+	case <-ctx.Done():
+		return func(yield func(oncelog.Record, error) bool) { yield(oncelog.Record{}, context.Cause(ctx)) }
+	}
+}
+
+func TestAListWaitsForTheFirstEventOfATimeRange(t *testing.T) {
+	t.Parallel()
+	for _, timeout := range []time.Duration{time.Second, 10 * time.Second} {
+		for limit, want := range map[int]int{0: 3, 2: 2} {
+			synctest.Test(t, func(t *testing.T) {
+				log := new(fakeLog).fill(3, `{}`)
+				server := servePipes(t, log, func(c *httpapi.Config) { c.Log = slowRanges{log} })
+				c := server.goClient(client.WithTimeout(timeout))
+				found := 0
+				for _, err := range c.Events(t.Context(), oncelog.Query{Since: time.Unix(1, 0), Limit: limit}, oncelog.Stale) {
+					require.NoError(t, err)
+					found++
+				}
+				require.Equal(t, want, found)
+			})
+		}
 	}
 }
 

@@ -24,8 +24,8 @@ import (
 // After an [*oncelog.TrimmedError], query its Rest to get the remaining events.
 //
 // A query with Where or Search may take any time to find its next event, as long as the node stays
-// responsive: use the deadline of ctx to limit that. To learn about likely mistakes in a query, use
-// [OnWarning].
+// responsive: use the deadline of ctx to limit that. So may a query with Since or Until that sorts by
+// id. To learn about likely mistakes in a query, use [OnWarning].
 func (c *Client) Events(
 	ctx context.Context, q oncelog.Query, consistency oncelog.Consistency,
 ) iter.Seq2[oncelog.Record, error] {
@@ -33,13 +33,20 @@ func (c *Client) Events(
 		r := &eventReader{client: c, query: q, consistency: consistency, yield: yield}
 		for more := true; more; more = r.continues {
 			r.continues = false
-			get := request{accept: wire.SpacedLines, searches: q.IsFiltered()}
+			get := request{accept: wire.SpacedLines, searches: q.IsFiltered() || isRangeByID(&q)}
 			if err := r.read(ctx, get, r.takeLines); err != nil {
 				yield(oncelog.Record{}, err)
 				return
 			}
 		}
 	}
+}
+
+// isRangeByID reports whether q lists a time range by id, without a filter. In a large log, a node may have to
+// search for long before it knows the first event.
+func isRangeByID(q *oncelog.Query) bool {
+	hasRange := !q.Since.IsZero() || !q.Until.IsZero()
+	return hasRange && !q.Order.IsByTime() && !q.IsFiltered()
 }
 
 // Event returns the event at a position. The error is an [oncelog.ErrNotFound] if the log has no
@@ -102,7 +109,9 @@ type eventReader struct {
 	progress bool
 	// limitReached is set once the query's limit is reached.
 	limitReached bool
-	// continues is set if a page has ended early, and the query was moved to the next page.
+	// omitsLimit is set if the client applies the limit itself, instead of sending it to the node.
+	omitsLimit bool
+	// continues is set if a page has ended early or timed out, and the query needs another request.
 	continues bool
 	// responded is set once a node has accepted the query.
 	responded bool
@@ -123,10 +132,16 @@ func (r *eventReader) read(
 			return nil
 		}
 		call.method = http.MethodGet
-		call.path = pathOf(&r.query, r.consistency)
+		call.path = r.path()
 		call.log = r.query.Log
 		call.waitsSince = b.since
 		res, err := c.send(ctx, call)
+		// The same request would time out again. Without a limit, the node sends signs of life while it searches.
+		if c.retry && r.mayBeLatePage(err) {
+			r.omitsLimit = true
+			r.continues = true
+			return nil
+		}
 		if err != nil {
 			return err
 		}
@@ -157,9 +172,25 @@ func (r *eventReader) read(
 	return err
 }
 
+// path returns the path and the parameters of the next request.
+func (r *eventReader) path() string {
+	q := r.query
+	if r.omitsLimit {
+		q.Limit = 0
+	}
+	return pathOf(&q, r.consistency)
+}
+
+// mayBeLatePage reports whether err may mean that a page timed out before the node had found its time range.
+func (r *eventReader) mayBeLatePage(err error) bool {
+	isPage := r.query.Limit > 0 && !r.omitsLimit && !r.follows
+	problem, ok := errors.AsType[*wire.Problem](err)
+	return ok && problem.Code == wire.CodeUnavailable && isPage && isRangeByID(&r.query)
+}
+
 // limitSearch returns a context that ends after [WithTimeout] without an event. A node that
 // searches for long shows that it's working, so nothing else would end its response. A filter
-// is expected to take long, so it has no such limit.
+// or a time range is expected to take long, so it has no such limit.
 func (r *eventReader) limitSearch(ctx context.Context, call request) (context.Context, context.CancelFunc) {
 	if call.endless || call.searches || !r.client.hasTimeout {
 		return ctx, func() {}
@@ -287,7 +318,11 @@ func (r *eventReader) take(text []byte, d *wire.Decoder) (more bool, err error) 
 		return false, fmt.Errorf("client: %w", err)
 	}
 	r.advance(&record)
-	return r.yield(record, nil), nil
+	more = r.yield(record, nil)
+	if r.omitsLimit && r.limitReached {
+		return false, nil // the node would keep sending
+	}
+	return more, nil
 }
 
 // advance makes the query continue after an event.

@@ -34,8 +34,8 @@ type request struct {
 	probe *probe
 	// scans is set if the request has no Request-Timeout, at which the node would end its scan.
 	scans bool
-	// searches is set for a filtered read. The node sends a page or a sign of life when the request
-	// times out, so that must happen well before the client's patience ends.
+	// searches is set for a read with a filter or a time range. The node responds or sends a sign of life when
+	// the request times out, so that must happen well before the client's patience ends.
 	searches bool
 	// staysWithNode is set if no other node can continue the response once it has begun.
 	staysWithNode bool

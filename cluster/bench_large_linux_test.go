@@ -197,11 +197,11 @@ func (l *largeLog) verify(b *testing.B) {
 	fmt.Printf("verify --data-dir: %.2f µs per event, %d MiB\n", 1e6*cpu.Seconds()/float64(l.sent.Load()), peakKiB>>10)
 }
 
-// command runs the program for this node, and shows its output.
+// command runs the program for this node, and shows its progress.
 func (l *largeLog) command(b *testing.B, args ...string) *os.ProcessState {
 	cmd := exec.CommandContext(b.Context(), nodetest.Program(b), args...)
 	cmd.Env = append(environment(), "ONCELOG_TARGETS="+l.node.URL())
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stderr = os.Stderr
 	require.NoError(b, cmd.Run())
 	return cmd.ProcessState
 }

@@ -74,7 +74,7 @@ func TestASmallDiskHasASmallReserve(t *testing.T) {
 
 func TestConnectionsLeaveFilesForTheNode(t *testing.T) {
 	t.Parallel()
-	for all, want := range map[int][2]int{64: {20, 20}, 1024: {320, 320}, 4096: {2048, 1664}, 65536: {2048, 4000}, math.MaxInt32: {2048, 4000}} {
+	for all, want := range map[int][2]int{64: {20, 20}, 1024: {320, 320}, 4096: {2048, 1664}, 65536: {2048, 24_000}, math.MaxInt32: {2048, 24_000}} {
 		connections, tables := shareOfFiles(all)
 		require.Equal(t, want, [2]int{connections, tables}, all)
 	}

@@ -6,10 +6,11 @@ import (
 )
 
 // maxConnections bounds the API's connections, and maxTables the tables that the store keeps open:
-// 16 GiB of them. If few files are allowed, enoughTables is the most that the connections leave.
+// enough for the keys of a billion events. If few files are allowed,
+// enoughTables is the most that the connections leave.
 const (
 	maxConnections = 2048
-	maxTables      = 4000
+	maxTables      = 24_000
 	enoughTables   = 1000
 )
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // keyFinder looks up dedup keys. It reads Pebble's tables itself: Pebble would load their filters through its
@@ -45,6 +46,7 @@ type probe struct {
 // tableRead is a probe with its result.
 type tableRead struct {
 	probe
+	file  vfs.File
 	found stored
 	err   error
 }
@@ -174,7 +176,7 @@ func (f *keyFinder) loadTables() {
 	if len(tables) == 0 {
 		return
 	}
-	loads := overlapper{slow: slowLoad}
+	var loads overlapper
 	loads.run(len(tables), func(i int) { tables[i].err = tables[i].load(f.store.fs) })
 	f.fitTables() // their sizes were only estimates
 }
@@ -184,13 +186,10 @@ func (f *keyFinder) loadTables() {
 func (f *keyFinder) searchTables(gen *generation) (err error) {
 	fallback := durableKeys{gen: gen}
 	defer func() { err = fallback.close(err) }()
-	reads := overlapper{slow: slowRead}
+	var reads overlapper
 	for round := range slices.Chunk(f.reads, overlappingReads) {
 		round = f.searchLocality(round)
-		reads.run(len(round), func(i int) {
-			r := &round[i]
-			r.found, r.err = r.table.find(f.store.fs, r.slot.key)
-		})
+		gen.files.use(func() { readTogether(round, gen.files, &reads) })
 		for _, r := range round {
 			if err := f.useResult(r, &fallback); err != nil {
 				return err
@@ -198,6 +197,28 @@ func (f *keyFinder) searchTables(gen *generation) (err error) {
 		}
 	}
 	return nil
+}
+
+// readTogether sets the results of some reads. It first announces all of them, so the disk works on them at the same
+// time. That takes a fraction of the CPU time of a thread for each.
+func readTogether(reads []tableRead, files *keyFiles, o *overlapper) {
+	for i := range reads {
+		r := &reads[i]
+		if r.table.memory == nil {
+			r.err = errNotLoaded
+			continue
+		}
+		r.file, r.err = files.get(r.table.path)
+		if r.err == nil && len(reads) > 1 {
+			r.table.prefetch(r.file, r.slot.key)
+		}
+	}
+	// Not every system or file system acts on the announcement.
+	o.run(len(reads), func(i int) {
+		if r := &reads[i]; r.err == nil {
+			r.found, r.err = r.table.find(r.file, r.slot.key)
+		}
+	})
 }
 
 // useResult fills in the slot of a read. If the read has failed, it asks Pebble.

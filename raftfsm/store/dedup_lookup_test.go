@@ -244,11 +244,30 @@ func TestAKeyIsFoundIfItsListedTableIsGone(t *testing.T) {
 	require.EqualValues(t, 50, publish(t, s, numberedEvents(0, 150, 100)...).Count)
 }
 
+func TestLookupsKeepNeitherTooManyNorDeletedTablesOpen(t *testing.T) {
+	t.Parallel()
+	s, err := openUncompared(t, diskWithKeys(t, 10_000), 0)
+	require.NoError(t, err)
+	files := s.gen.files
+	files.limit = 2
+	open := func() (n int) {
+		files.use(func() { n = len(files.open) })
+		return n
+	}
+	require.EqualValues(t, 50, publish(t, s, numberedEvents(0, 150, 100)...).Count)
+	require.Greater(t, len(s.keys.tables.all), 2)
+	require.Equal(t, 2, open())
+	// No lookup follows, as after a purge on an idle node.
+	require.NoError(t, s.gen.compact(t.Context(), []byte{0}, []byte{0xff}))
+	require.NoError(t, s.newPurge(s.gen, s.currentHorizon()).awaitOldFiles(t.Context()))
+	require.Zero(t, open())
+}
+
 func TestReadsOverlapOnASlowDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		calls, began := make([]int, 2+2*overlappingReads), time.Now()
-		reads := overlapper{slow: slowRead}
+		var reads overlapper
 		reads.run(len(calls), func(i int) {
 			time.Sleep(time.Millisecond)
 			calls[i]++

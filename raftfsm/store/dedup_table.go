@@ -15,9 +15,6 @@ import (
 
 // keyTable is one of Pebble's tables that may have dedup keys. With its filter in memory, it rules out most
 // keys without a read. With its index in memory, it finds any key by reading one block.
-//
-// The file is only open during a read. That costs a few microseconds, but a store can have more tables than
-// open files, and nothing keeps a table on the disk after a purge has replaced it.
 type keyTable struct {
 	// filter is empty unless it's loaded.
 	filter tableFilter
@@ -150,16 +147,22 @@ func (t *keyTable) unload() {
 	memory.free()
 }
 
-// find returns what the table has under a key. Several goroutines may call it at the same time.
-func (t *keyTable) find(fs vfs.FS, k dedupKey) (stored, error) {
-	if t.memory == nil {
-		return stored{}, errNotLoaded
+// prefetch asks the operating system to start reading the block of a key. The table must be loaded.
+func (t *keyTable) prefetch(file vfs.File, k dedupKey) {
+	key := k.encode()
+	var index colblk.IndexIter
+	index.InitWithDecoder(tableOptions.Comparer, &t.index, sstblock.NoTransforms)
+	if !index.SeekGE(key[:]) {
+		return
 	}
-	file, err := fs.Open(t.path)
-	if err != nil {
-		return stored{}, err
-	}
-	defer func() { _ = file.Close() }() // it was only read
+	// This is only a hint, so errors are left to find.
+	at, _ := index.BlockHandleWithProperties()
+	_ = file.Prefetch(int64(at.Offset), int64(at.Length+sstblock.TrailerLen))
+}
+
+// find returns what the table has under a key. The table must be loaded. Several goroutines may call find at the
+// same time.
+func (t *keyTable) find(file vfs.File, k dedupKey) (stored, error) {
 	r := blockReaders.Get().(*blockReader)
 	defer blockReaders.Put(r)
 	key := k.encode()

@@ -33,7 +33,7 @@ type Options struct {
 	// A MiB has room for 25,000 rows, and the cache only takes what its rows need.
 	RowCacheBytes int64
 	// OpenTables is how many tables can be open at the same time. The default is 1,000 and the
-	// minimum 96.
+	// minimum 128.
 	OpenTables int
 	// DiskReserve is how many bytes must stay free on the disk while a snapshot is received, or the
 	// index is built.
@@ -94,6 +94,12 @@ func (o Options) withDefaults() (Options, error) {
 }
 
 var errOption = errors.New("bad option")
+
+// pebbleFiles returns Pebble's share of the open tables. Each of them takes memory, so it has an upper limit.
+func (o *Options) pebbleFiles() int { return min(max(o.OpenTables/2, 1), 4000) }
+
+// keyFiles returns how many tables lookups of dedup keys may keep open. They open some more while they read.
+func (o *Options) keyFiles() int { return max(o.OpenTables-o.pebbleFiles()-overlappingReads, 0) }
 
 // comparesKeys reports whether each lookup of a dedup key is repeated in Pebble.
 func (o *Options) comparesKeys() bool { return invariant.CompareKeys && !o.trustsKeys }

@@ -8,16 +8,14 @@ import (
 
 const (
 	// overlappingReads is how many reads of one lookup may wait for the disk at the same time.
-	overlappingReads = 32
+	overlappingReads = 64
 	// Reading a block, or loading a table, only takes this long if it waits for the disk.
-	slowRead = 80 * time.Microsecond
-	slowLoad = time.Millisecond
+	slowRead = 500 * time.Microsecond
 )
 
 // overlapper makes reads one after the other, which is cheapest while the operating system has the data in
 // memory. Once the disk has proved slow, it makes them concurrently.
 type overlapper struct {
-	slow      time.Duration
 	slowReads int
 }
 
@@ -30,7 +28,7 @@ func (o *overlapper) run(n int, read func(i int)) {
 	for ; done < n && o.slowReads < 2; done++ {
 		began := time.Now()
 		read(done)
-		if time.Since(began) >= o.slow {
+		if time.Since(began) >= slowRead {
 			o.slowReads++
 		}
 	}

@@ -67,7 +67,7 @@ func (s *Store) writableOptions(gen *generation) *pebble.Options {
 	o := s.readOnlyOptions()
 	o.ReadOnly = false
 	o.Cache = s.cache
-	o.MaxOpenFiles = max(s.opts.OpenTables-overlappingReads, 1) // lookups of dedup keys open their own
+	o.MaxOpenFiles = s.opts.pebbleFiles()
 	o.MemTableSize = uint64(s.opts.MemTableBytes)
 	o.MemTableStopWritesThreshold = memTables
 	o.FormatMajorVersion = formatVersion
@@ -273,6 +273,7 @@ type generation struct {
 	db     *pebble.DB
 	newest newestBlocks
 	rows   rowFilter
+	files  *keyFiles
 	// isListed means that no table was flushed or deleted since [keyFinder] last listed them.
 	isListed atomic.Bool
 	// flushed receives a signal after each flush.
@@ -317,7 +318,10 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 	if gen.rows.keyFilter, err = newKeyFilter(s.opts.FilterBytes); err != nil {
 		return nil, summary{}, err
 	}
-	if gen.db, err = s.openPebble(dir, s.writableOptions(gen)); err != nil {
+	o := s.writableOptions(gen)
+	gen.files = newKeyFiles(o.FS, s.opts.keyFiles())
+	o.FS = gen.files
+	if gen.db, err = s.openPebble(dir, o); err != nil {
 		gen.rows.free()
 		return nil, summary{}, err
 	}
@@ -331,6 +335,7 @@ func (s *Store) closeGeneration(gen *generation) error { return s.finish(gen.clo
 
 func (g *generation) close() error {
 	g.rows.free()
+	g.files.closeAll()
 	return readError(g.db.Close())
 }
 

@@ -121,6 +121,7 @@ func (s *Store) Swap(i *Incoming) error {
 	// A long read may keep the old files, with erased events in them. The snapshot's entry in copies keeps
 	// erasures pending until they are gone.
 	old.replacedBy = i.dir
+	old.files.closeAll() // the new generation needs their share of the open files
 	s.drop(old)
 	return nil
 }

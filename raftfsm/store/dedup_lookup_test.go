@@ -1,7 +1,9 @@
 package store
 
 import (
+	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
@@ -102,14 +105,43 @@ func diskWithKeys(t *testing.T, keys int) *vfs.MemFS {
 	return disk
 }
 
+// rewriteAsEarlierRelease gives a store the tables of 0.6.0, whose dedup keys were compressed, and shared a table
+// with the keys after them.
+func rewriteAsEarlierRelease(t *testing.T, disk vfs.FS) {
+	o := &pebble.Options{FS: disk, DisableWAL: true, Logger: pebbleLogger{newStore("", Options{Logger: slog.New(slog.DiscardHandler)})}}
+	always := *sstable.FastestCompression
+	always.MinReductionPercent = 0
+	for i := range o.Levels {
+		o.Levels[i] = pebble.LevelOptions{
+			IndexBlockSize: indexBlockBytes, FilterPolicy: bloomFilter(),
+			Compression: func() *sstable.CompressionProfile { return &always },
+		}
+	}
+	db, err := pebble.Open(disk.PathJoin(testDir, generationName(1)), o)
+	require.NoError(t, err)
+	// Deleting two keys that don't exist makes the compaction rewrite all tables between them.
+	first, last := []byte{kindDedup}, []byte{0xff}
+	require.NoError(t, errors.Join(db.Delete(first, pebble.NoSync), db.Delete(last, pebble.NoSync)))
+	require.NoError(t, db.Compact(t.Context(), first, last, false))
+	require.NoError(t, db.Close())
+}
+
 func TestLookupsReadLittleRightAfterAStart(t *testing.T) {
 	t.Parallel()
-	const stored, batch = 40_000, 2 * shortageWindow
-	disk := &readCounter{FS: diskWithKeys(t, stored)}
+	const stored = 40_000
+	today := diskWithKeys(t, stored)
+	earlier := today.CrashClone(vfs.CrashCloneCfg{})
+	rewriteAsEarlierRelease(t, earlier)
+	requireFewReads(t, &readCounter{FS: today}, stored)
+	requireFewReads(t, &readCounter{FS: earlier}, stored)
+}
+
+func requireFewReads(t *testing.T, disk *readCounter, stored int) {
+	const batch = 2 * shortageWindow
 	s, err := openUncompared(t, disk, 0)
 	require.NoError(t, err)
 	require.EqualValues(t, 200, publish(t, s, numberedEvents(-200, 200, 1)...).Count)
-	require.Less(t, disk.bytes.Swap(0)/stored, int64(10), "the start has read the keys themselves")
+	require.Less(t, disk.bytes.Swap(0)/int64(stored), int64(10), "the start has read the keys themselves")
 
 	require.EqualValues(t, batch, publish(t, s, numberedEvents(stored, batch, 1)...).Count)
 	require.Less(t, disk.bytes.Swap(0)/batch, int64(tableBlockBytes/30), "bytes per new event")
@@ -118,7 +150,7 @@ func TestLookupsReadLittleRightAfterAStart(t *testing.T) {
 
 	memory := s.Memory()
 	require.False(t, memory.KeyCacheIsShort)
-	require.InDelta(t, 1.5, float64(memory.KeysUsed)/stored, 0.2, "bytes per key")
+	require.InDelta(t, 1.5, float64(memory.KeysUsed)/float64(stored), 0.2, "bytes per key")
 	require.NoError(t, s.Close())
 	require.Zero(t, s.Memory().KeysUsed)
 	require.Zero(t, disk.open.Load())

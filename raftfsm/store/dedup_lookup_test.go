@@ -188,12 +188,13 @@ func TestAnIdleTopicLeavesItsMemoryToTheOthers(t *testing.T) {
 	require.NoError(t, s.gen.compact(t.Context(), []byte{0}, []byte{0xff}))
 	publish(t, s, numberedEvents(0, 200, 1)...)
 	s.keys.tables.lookups += idleLookups
+	s.memory.keys = shortage{}
 	publishToAnother(shortageWindow)
 	require.False(t, s.Memory().KeyCacheIsShort)
 	require.Greater(t, s.Memory().KeysWanted, int64(budget))
 }
 
-func TestAShortageEndsWithItsLookups(t *testing.T) {
+func TestAShortageIsReportedForAWhile(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var s shortage
@@ -201,6 +202,7 @@ func TestAShortageEndsWithItsLookups(t *testing.T) {
 			s.addRead()
 			s.addLookups(1)
 		}
+		s.addLookups(shortageWindow) // such as a batch of retries
 		require.True(t, s.isCurrent())
 		time.Sleep(shortageSeconds * time.Second)
 		require.False(t, s.isCurrent())

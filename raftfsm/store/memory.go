@@ -36,42 +36,33 @@ type memoryGauges struct {
 // counters.
 type shortage struct {
 	lookups, reads int
-	isShort        atomic.Bool
-	// lastRead is in seconds since 1970.
-	lastRead atomic.Int64
+	// until is when the last shortage stops being reported, in seconds since 1970.
+	until atomic.Int64
 }
 
 const (
 	// shortageWindow is the number of lookups that are judged together.
 	shortageWindow = 4096
-	// shortageSeconds ends a shortage whose lookups have stopped, for example because their meter was removed.
+	// shortageSeconds is how long a shortage is reported. One batch can fill a window, so without this, a warning
+	// would come and go with the kind of traffic.
 	shortageSeconds = 600
 )
 
-func (s *shortage) isCurrent() bool {
-	return s.isShort.Load() && unixTime()-s.lastRead.Load() < shortageSeconds
-}
+func (s *shortage) isCurrent() bool { return unixTime() < s.until.Load() }
 
 func unixTime() int64 { return time.Now().Unix() } //nolint:forbidigo // only a warning depends on it
 
 // addRead counts a read that more memory would have saved.
-func (s *shortage) addRead() {
-	s.reads++
-	s.lastRead.Store(unixTime())
-}
+func (s *shortage) addRead() { s.reads++ }
 
 func (s *shortage) addLookups(n int) {
 	s.lookups += n
 	if s.lookups < shortageWindow {
 		return
 	}
-	// A read costs at least twice as much as an event, so one in ten is noticeable. The gap between the two
-	// thresholds keeps a warning from flickering.
-	switch {
-	case s.reads >= s.lookups/10:
-		s.isShort.Store(true)
-	case s.reads < s.lookups/20:
-		s.isShort.Store(false)
+	// A read costs at least twice as much as an event, so one in ten is noticeable.
+	if s.reads >= s.lookups/10 {
+		s.until.Store(unixTime() + shortageSeconds)
 	}
 	s.lookups, s.reads = 0, 0
 }

@@ -269,10 +269,10 @@ func TestRetryAfterATime(t *testing.T) {
 func TestACallWithoutADeadlineEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		answers := 0
+		var answers atomic.Int64 // a backup probes its node while it waits
 		h := &http.Client{Transport: roundTripper(func(r *http.Request) (*http.Response, error) {
 			time.Sleep(time.Second)
-			if answers++; answers != 30 {
+			if answers.Add(1) != 30 {
 				return nil, syscall.ECONNREFUSED
 			}
 			body := io.MultiReader(strings.NewReader(lines(7)), iotest.ErrReader(io.ErrUnexpectedEOF))

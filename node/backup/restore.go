@@ -103,3 +103,11 @@ func (f *File) Restore(dir, name string) (cluster uuid.UUID, err error) {
 		return err
 	})
 }
+
+// VerifyStream only verifies the checksums of the backup that r returns. Its errors are those of [Open].
+func VerifyStream(r io.Reader) error {
+	if _, _, err := readHeader(r); err != nil {
+		return fmt.Errorf("header: %w", err)
+	}
+	return store.VerifyStream(r)
+}

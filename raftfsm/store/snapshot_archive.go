@@ -43,6 +43,19 @@ func OpenArchiveContext(ctx context.Context, r io.ReaderAt, from, to int64, o Op
 	return c, nil
 }
 
+// VerifyStream only verifies the checksums of a checkpoint's stream, in one pass and without a disk. Its errors are
+// those of [OpenArchive].
+func VerifyStream(r io.Reader) error {
+	files, left, err := readHeader(r)
+	if err != nil {
+		return fmt.Errorf("header of the snapshot: %w", err)
+	}
+	return readFiles(r, files, left, func(_ streamedFile, body io.Reader) error {
+		_, err := io.Copy(io.Discard, body)
+		return err
+	})
+}
+
 // archiveDir is the directory that contains the files of an archiveFS.
 const archiveDir = "/archive"
 

@@ -39,6 +39,8 @@ type Guard struct {
 	Started time.Time
 	// Temporary is passed on in [lineage.Input].
 	Temporary bool
+	// FindSuccessor, if set, asks the backups for a log that continues instead of this one. It may return nil.
+	FindSuccessor func(context.Context) *lineage.Successor
 	// Fail stops the node with an error.
 	Fail   func(error)
 	Logger *slog.Logger
@@ -54,6 +56,8 @@ type Guard struct {
 	begun bool
 	// looked is set when a round of calls has ended, and no node was too busy to respond.
 	looked bool
+	// askedBackups is set when FindSuccessor has returned.
+	askedBackups bool
 	// writing counts the commands that are on their way into the log.
 	writing int
 	// strays maps the addresses of members that now belong to another log to their last reports.
@@ -142,6 +146,28 @@ func (g *Guard) IsFenced() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.state.IsFenced()
+}
+
+// WasUnfenced reports whether a person has let the log continue instead of another one.
+func (g *Guard) WasUnfenced() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.state.WasUnfenced()
+}
+
+// askBackups is only for the leader of a log that isn't open. An earlier response could be days old by the time that
+// the log has a majority.
+func (g *Guard) askBackups(ctx context.Context) {
+	successor := g.FindSuccessor(ctx)
+	if ctx.Err() != nil {
+		return
+	}
+	g.update(func(time.Time) {
+		g.askedBackups = true
+		if successor != nil {
+			g.state.Supersede(*successor)
+		}
+	})
 }
 
 // Await waits while the log starts. It returns an oncelog.ErrUnavailable if another log continues
@@ -307,6 +333,9 @@ func (g *Guard) gather() lineage.Input {
 		Leader: leader, Voters: g.Group.Voters(), Writing: g.writing > 0, Temporary: g.Temporary,
 		// The timeout keeps a node that never responds from blocking the start forever.
 		Looked: g.looked || time.Since(g.Started) >= meetTimeout,
+	}
+	if g.FindSuccessor != nil && notLeader == nil && !g.askedBackups && !g.begun {
+		in.Looked = false
 	}
 	in.Self = g.stored(own)
 	in.Self.Led = hasLeader

@@ -39,12 +39,16 @@ func (g *Guard) Run(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	var nextLook time.Time
+	var asking sync.Once
 	for {
 		_, hasLeader, leaderChanged := g.Group.Leader()
 		own := g.Decide()
 		if !time.Now().Before(nextLook) {
 			nextLook = time.Now().Add(UntilNext(lookInterval))
 			calls.Go(func() { g.look(ctx, own) })
+		}
+		if own.Current && g.FindSuccessor != nil && g.MayPromise(oncelog.ErrUnavailable) != nil {
+			asking.Do(func() { calls.Go(func() { g.askBackups(ctx) }) })
 		}
 		pause := time.Until(nextLook)
 		// Clients wait until the log is open, and the regular round of Cluster.Ask comes only once a second.

@@ -25,11 +25,18 @@ func advice(own Report, f datadir.Fence) string {
 	text := fmt.Sprintf("this log is fenced: "+
 		"cluster %s, with node %s at %s, continues instead of this one, %s, because %s; ",
 		f.YieldsTo, f.Node.Name, f.Node.Addr, own.Log, reasons[f.Rule])
+	remedy := replaceAdvice
+	if f.Rule == ruleBackups {
+		text = fmt.Sprintf("this log is fenced: the backups show that cluster %s has taken the place of this one, %s, "+
+			"and has stored events since; ", f.YieldsTo, own.Log)
+		f.URL = "NEWER_CLUSTER"
+		remedy = "to get the newer log on this machine, restore it into an empty data directory"
+	}
 	if own.Events > 0 {
 		command := copyCommand(own.URL+" --consistency stale", f.Shared, f.URL)
 		text += "first copy what only this one may have: " + command + "; "
 	}
-	return text + replaceAdvice + "; to let this log continue after all, run: oncelog unfence --targets " + own.URL
+	return text + remedy + "; to let this log continue after all, run: oncelog unfence --targets " + own.URL
 }
 
 // warning explains that both logs accept events, and what to do.

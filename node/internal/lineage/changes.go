@@ -39,7 +39,7 @@ func (s *State) compareChanges(own, other Report) {
 	if s.in.Partial {
 		return // the store may not have the inherited changes yet
 	}
-	found := datadir.Lineage{Settled: make(map[uuid.UUID]uint64)}
+	var found datadir.Lineage
 	known := lastIndexes(own.Changes, s.Facts.Lost)
 	for _, c := range other.Changes {
 		if c.Log != own.Log && c.Index > known[c.Log] {
@@ -48,12 +48,18 @@ func (s *State) compareChanges(own, other Report) {
 		}
 	}
 	if own.YieldsTo == other.Log { // nobody has to repeat what the other log has, too
-		theirs := lastIndexes(other.Changes)
-		for log, index := range lastIndexes(own.Changes) {
-			found.Settled[log] = min(index, theirs[log])
-		}
+		found.Settled = sharedChanges(own, lastIndexes(other.Changes))
 	}
 	s.Facts.Lost, s.Facts.Settled = mergeChanges(s.Facts, found)
+}
+
+// sharedChanges returns the index of each log's last change that both this log and another have.
+func sharedChanges(own Report, theirs map[uuid.UUID]uint64) map[uuid.UUID]uint64 {
+	shared := lastIndexes(own.Changes)
+	for log, index := range shared {
+		shared[log] = min(index, theirs[log])
+	}
+	return shared
 }
 
 // mergeChanges returns the lost changes of a and b that neither has settled, oldest first.

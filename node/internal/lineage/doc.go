@@ -18,5 +18,5 @@
 //     or a single node in the place of another log's member.
 //   - No other log can keep a log waiting for longer than [Patience] without fencing it.
 //
-// Logs that can't reach each other don't notice each other, and both accept events.
+// Logs that can't reach each other both accept events, unless one finds the other in the backups when it starts.
 package lineage

@@ -73,6 +73,8 @@ const (
 	ruleTogether
 	// If both were accepting events before they met, both continue and report it.
 	ruleRivals
+	// This is ruleTogether for a log that is only known from the backups, see [State.Supersede].
+	ruleBackups
 )
 
 // meeting is the complete input for decide.

@@ -46,7 +46,8 @@ type Input struct {
 	// Leader is uuid.Nil if no leader is known.
 	Leader uuid.UUID
 	Voters []uuid.UUID
-	// Looked means that the node has called every address where a related log could be.
+	// Looked means that the node has called every address where a related log could be, and that a leader has
+	// looked at the backups.
 	Looked bool
 	// Temporary means that the node has a new directory and a new address, so no log has a reason to call it.
 	Temporary bool
@@ -79,9 +80,10 @@ type State struct {
 
 	in Input
 	// events is the highest position that a node of this log has reported.
-	events uint64
-	peers  map[uuid.UUID]heardPeer
-	others map[uuid.UUID]*sighting
+	events    uint64
+	peers     map[uuid.UUID]heardPeer
+	others    map[uuid.UUID]*sighting
+	successor Successor
 	// started is when the node began to listen for other logs, and stepped is the last Step.
 	started, stepped time.Time
 	// led is when the log last had a leader. elected is when this node learned of its current one.
@@ -220,7 +222,10 @@ func (s *State) Step(now time.Time, in Input) {
 				"and another cluster calls a member at this address: %s", own.Node.Name, own.Log, replaceAdvice)
 		}
 	case !waiting && in.Looked && (now.Sub(s.started) >= OpenDelay || in.Temporary) && s.speaksForLog():
-		s.opened = now
+		s.open(now, own)
+	}
+	if s.IsOpen() || s.IsFenced() {
+		s.successor = Successor{} // it only decides a start, and neither a later election nor a person's Lift
 	}
 }
 

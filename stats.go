@@ -181,7 +181,10 @@ type BackupStatus struct {
 	CopiedEntry   uint64 `json:"copied_entry"`
 	// LagSeconds is the age of the oldest change that isn't copied, or 0 if there is none.
 	LagSeconds float64 `json:"lag_seconds"`
-	// Problem is why copying has been failing for a minute or for three rounds, whichever is longer.
+	// VerifiedAt is when the leader last read the recent segments back and found them intact, or zero.
+	VerifiedAt time.Time `json:"verified_at,omitzero"`
+	// Problem is why copying has been failing for a minute or for three rounds, whichever is longer. It also
+	// reports a restored copy of this log that stores events too.
 	Problem string `json:"problem,omitempty"`
 	// Warning describes a more recent failure, or anything else that needs attention.
 	Warning string `json:"warning,omitempty"`

@@ -9,10 +9,13 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/backup"
 	"github.com/oncelog/oncelog/node/internal/archive"
+	"github.com/oncelog/oncelog/node/internal/lineage"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/node/metrics"
 	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/raftfsm"
 )
 
 const (
@@ -20,6 +23,8 @@ const (
 	copierPoll = 100 * time.Millisecond
 	// lastCopyTimeout bounds how long a stopping node copies its last entries.
 	lastCopyTimeout = 8 * time.Second
+	// recordTimeout bounds the wait for a stopping node's last checkpoint of time.
+	recordTimeout = time.Second
 )
 
 // newCopier returns the part that copies the log to [Config.BackupTo], or nil without that setting.
@@ -28,12 +33,42 @@ func (n *Node) newCopier() *archive.Copier {
 	if c.BackupTo == nil {
 		return nil
 	}
-	return archive.NewCopier(archive.Config{
+	config := archive.Config{
 		Log: copiedLog{n}, Place: c.BackupTo, ClusterName: n.dir.Identity().ClusterName, Dir: c.DataDir,
-		Every: c.BackupEvery, Keep: c.BackupKeep, Poll: min(c.BackupEvery, copierPoll),
+		Every: c.BackupEvery, FullEvery: c.BackupFullEvery, Keep: c.BackupKeep, Poll: min(c.BackupEvery, copierPoll),
 		Clock: c.Clock, Logger: c.Logger.With("component", "backup"),
-	})
+	}
+	if !c.DisableBackupVerify {
+		config.VerifyFull = backup.VerifyStream
+	}
+	return archive.NewCopier(config)
 }
+
+// findSuccessor returns nil if the place can't be read, because its outage must not keep a cluster from starting.
+func (n *Node) findSuccessor(ctx context.Context) *lineage.Successor {
+	s, err := n.copier.FindSuccessor(ctx)
+	if err != nil && ctx.Err() == nil {
+		n.config.Logger.Warn("starting without knowing whether a restored log has taken this one's place, "+
+			"because the backups can't be read", "error", err)
+	}
+	return (*lineage.Successor)(s)
+}
+
+// recordTime saves the log's own time before a single node stops. Otherwise, that time would stand still for a node
+// that only runs briefly, and its old backups would never expire. In a cluster, the next leader has heard the time.
+func (n *Node) recordTime() {
+	if n.copier == nil || !n.stopsNormally() || len(n.group.Members().Servers) > 1 || (copiedLog{n}).Leads() == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), recordTimeout)
+	defer cancel()
+	last := n.group.Store.LastID() // before the time, so that no event seems older than it is
+	if _, err := n.asCluster().Propose(ctx, raftfsm.NewTimeCheckpoint(n.group.Tick(), last)); err != nil {
+		n.config.Logger.Info("the log's time couldn't be recorded", "error", err)
+	}
+}
+
+func (n *Node) stopsNormally() bool { return errors.Is(context.Cause(n.running), oncelog.ErrClosed) }
 
 // backupReport returns nil if the node has no place.
 func (n *Node) backupReport() *archive.Report {
@@ -85,7 +120,7 @@ func (n *Node) mayFound(ctx context.Context) (waiting string, err error) {
 // copyTheRest copies the last entries of a node that stops normally. It returns an error if entries are left
 // that no other member could copy.
 func (n *Node) copyTheRest() error {
-	if n.copier == nil || !errors.Is(context.Cause(n.running), oncelog.ErrClosed) {
+	if n.copier == nil || !n.stopsNormally() {
 		return nil
 	}
 	isAlone := len(n.group.Members().Servers) == 1

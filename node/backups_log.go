@@ -70,6 +70,22 @@ func (l copiedLog) Backlog(after uint64) (bytes int64, holdsUpPurge bool) {
 	return l.n.group.Truncation.SizeFrom(after).Data, l.n.group.FSM.Erasures().Index >= after
 }
 
+func (l copiedLog) PurgeDue() uint64 { return l.n.group.FSM.PurgeDue() }
+
+func (l copiedLog) ManualChangesIn(entry *raft.Log) []string {
+	return l.n.group.FSM.ManualChangesIn(entry)
+}
+
+func (l copiedLog) LastManualChanges() map[uuid.UUID]uint64 {
+	last := make(map[uuid.UUID]uint64)
+	for _, c := range l.n.group.FSM.ManualChanges() {
+		last[c.Log] = c.Index
+	}
+	return last
+}
+
+func (l copiedLog) WasUnfenced() bool { return l.n.guard.WasUnfenced() }
+
 func (l copiedLog) Tick() time.Duration { return time.Duration(l.n.group.Tick()) * time.Millisecond }
 
 func (l copiedLog) Backup() (*archive.Full, error) {

@@ -126,6 +126,10 @@ type Config struct {
 	BackupEvery time.Duration
 	// BackupKeep is how far back you can restore. With a negative value, nothing is deleted. Default 7 days.
 	BackupKeep time.Duration
+	// BackupFullEvery is the longest time between two full backups. Default and minimum: a day.
+	BackupFullEvery time.Duration
+	// DisableBackupVerify keeps the leader from reading the segments back daily, and a full backup weekly.
+	DisableBackupVerify bool
 	// DiskReserve is a threshold for free disk space, in bytes. Below it, the node rejects events
 	// with an [oncelog.ErrDiskFull] and hands over leadership. [DiskRoom] returns the default.
 	DiskReserve int64
@@ -178,6 +182,7 @@ func (c Config) withDefaults() Config {
 	c.TrailingBytes = cmp.Or(c.TrailingBytes, 48<<20)
 	c.CatchUpBytes = cmp.Or(c.CatchUpBytes, 1<<30)
 	c.BackupEvery = cmp.Or(c.BackupEvery, 10*time.Second)
+	c.BackupFullEvery = cmp.Or(c.BackupFullEvery, 24*time.Hour)
 	c.BackupKeep = cmp.Or(c.BackupKeep, 7*24*time.Hour)
 	c.lastCopyTimeout = cmp.Or(c.lastCopyTimeout, lastCopyTimeout)
 	c.MaxTopics = cmp.Or(c.MaxTopics, 100_000)
@@ -207,6 +212,9 @@ func (c Config) validate() error {
 	}
 	if c.BackupEvery < 0 {
 		return fmt.Errorf("%w: backup-every %s: must be positive", ErrConfig, c.BackupEvery)
+	}
+	if c.BackupFullEvery < 24*time.Hour {
+		return fmt.Errorf("%w: backup-full-every %s: must be at least a day", ErrConfig, c.BackupFullEvery)
 	}
 	if _, err := query.NewIndexFields(c.Index); err != nil {
 		return fmt.Errorf("%w: index: %w", ErrConfig, err)

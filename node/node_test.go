@@ -48,7 +48,7 @@ var aloneTiming = Timing{Heartbeat: 250 * time.Millisecond, Election: 375 * time
 
 // testNode returns the configuration of a node on free ports. Every test that starts nodes calls it
 // first, so it skips these tests under go test -short.
-func testNode(t *testing.T, name string, join ...string) Config {
+func testNode(t testing.TB, name string, join ...string) Config {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("starts whole nodes, which -short leaves out")

@@ -130,6 +130,9 @@ func (n *Node) connectPeers() {
 		Addr: n.raftAddr(), URL: n.url(), Join: n.config.Join, Temporary: n.config.Temporary,
 		Client: n.client, Calls: n.peerListener, Started: time.Now(), Fail: n.fail, Logger: n.config.Logger,
 	}
+	if n.config.BackupTo != nil {
+		n.guard.FindSuccessor = n.findSuccessor
+	}
 	n.cluster = &membership.Cluster{
 		Dir: n.dir, Group: n.group, Gossip: n.gossip, Client: n.client, Logger: n.config.Logger,
 		Expect: n.config.BootstrapExpect, Mistaken: n.peerListener.Mistaken, Guard: n.guard, MayFound: n.mayFound,

@@ -62,7 +62,7 @@ func Restore(ctx context.Context, c RestoreConfig) (Restored, error) {
 // BackupFolder describes the backups of one history of a log.
 type BackupFolder = archive.Folder
 
-// InspectBackups returns what could be restored from a place, oldest first. It doesn't read the files' contents.
+// InspectBackups returns what could be restored from a place, oldest first. It doesn't verify the files.
 func InspectBackups(ctx context.Context, p place.Place) ([]BackupFolder, error) {
 	return archive.Inspect(ctx, p)
 }

@@ -191,6 +191,7 @@ func (n *Node) shutdown(ctx context.Context) error {
 	if err := n.api.Shutdown(ctx); err != nil {
 		n.config.Logger.Warn("requests were cut off", "error", err)
 	}
+	n.recordTime()
 	n.closed.Store(true)
 	if lost := n.proposer.Drain(drainPatience); lost > 0 {
 		n.config.Logger.Error("events that were answered with 202 may be lost: "+

@@ -285,5 +285,12 @@ func showBackupStatus(c *console.Console, view *oncelog.Cluster) {
 	if b.LagSeconds > 0 {
 		progress += fmt.Sprintf(", %s behind", time.Duration(math.Ceil(b.LagSeconds))*time.Second)
 	}
-	c.Print("\n%s", c.Wrap(fmt.Sprintf("Backup to %s: %s.", b.Place, progress)))
+	text := fmt.Sprintf("Backup to %s: %s.", b.Place, progress)
+	if b.CopiedEntry == 0 {
+		text += " New changes are only safe once its first full backup is complete."
+	}
+	if !b.VerifiedAt.IsZero() {
+		text += fmt.Sprintf(" Last verified at %s.", b.VerifiedAt.UTC().Format(time.RFC3339))
+	}
+	c.Print("\n%s", c.Wrap(text))
 }

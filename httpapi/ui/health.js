@@ -23,7 +23,9 @@ function describeBackup(backup) {
   if (!backup) return '';
   const progress = backup.copied_entry ? `copied through position ${whole(backup.copied_through)}` : 'this log is not copied yet';
   const lag = backup.lag_seconds ? `, ${age(Math.ceil(backup.lag_seconds))} behind` : '';
-  return `Backup to ${backup.place}: ${progress}${lag}.`;
+  const unsafe = backup.copied_entry ? '' : ' New changes are only safe once its first full backup is complete.';
+  const verified = backup.verified_at ? ` Last verified at ${backup.verified_at}.` : '';
+  return `Backup to ${backup.place}: ${progress}${lag}.${unsafe}${verified}`;
 }
 
 // showLost shows that the node of this page doesn't respond.

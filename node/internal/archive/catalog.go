@@ -23,14 +23,38 @@ type folder struct {
 	begun time.Time
 	// family and log are those of the log's [Lineage].
 	family, log string
-	// The files are sorted by their last entries.
-	fulls, segments, replacements []*file
+	// The full backups and the segments are sorted by their last entries.
+	fulls, segments, notes []*file
+	// mentions are the other folders' notes about this one, including those that are void.
+	mentions []*file
+
+	// branches has a folder for each history if there are several, and branch tells those apart.
+	branches catalog
+	branch   string
+	// unexamined is why a segment couldn't be examined, or nil.
+	unexamined error
+}
+
+// listing is all that a listing shows.
+type listing struct {
+	folders catalog
+	// successors has the time at which each file of a [Successor] was stored, by its path.
+	successors map[string]time.Time
 }
 
 // readCatalog lists the folders below a path.
 func readCatalog(ctx context.Context, p place.Place, below string) (catalog, error) {
+	l, err := list(ctx, p, below)
+	return l.folders, err
+}
+
+func list(ctx context.Context, p place.Place, below string) (listing, error) {
+	l := listing{successors: make(map[string]time.Time)}
 	folders := make(map[string]*folder)
 	err := p.List(ctx, below, func(stored place.File) {
+		if path.Ext(stored.Name) == string(kindSuccessor) {
+			l.successors[stored.Name] = stored.Stored
+		}
 		f, ok := parseFile(path.Base(stored.Name))
 		if !ok {
 			return
@@ -47,28 +71,43 @@ func readCatalog(ctx context.Context, p place.Place, below string) (catalog, err
 		folders[dir].add(f)
 	})
 	if err != nil {
-		return nil, fmt.Errorf("list %s: %w", p, err)
+		return listing{}, fmt.Errorf("list %s: %w", p, err)
 	}
-	for _, d := range folders {
+	for dir, d := range folders {
 		slices.SortFunc(d.fulls, byEnd)
 		slices.SortFunc(d.segments, byEnd)
+		for _, note := range d.notes {
+			if old := folders[path.Dir(dir)+"/"+note.replaced]; old != nil {
+				old.mentions = append(old.mentions, note)
+			}
+		}
 	}
-	return slices.SortedFunc(maps.Values(folders), func(a, b *folder) int { return cmp.Compare(a.name(), b.name()) }), nil
+	l.folders = slices.SortedFunc(maps.Values(folders), func(a, b *folder) int { return cmp.Compare(a.name(), b.name()) })
+	return l, nil
 }
 
 func byEnd(a, b *file) int {
-	return cmp.Or(cmp.Compare(a.end.index, b.end.index), a.made.Compare(b.made), cmp.Compare(a.first, b.first))
+	return cmp.Or(
+		cmp.Compare(a.end.index, b.end.index), a.made.Compare(b.made), cmp.Compare(a.first, b.first),
+		cmp.Compare(a.end.hash, b.end.hash),
+	)
 }
 
 func (d *folder) add(f *file) {
+	f.in = d
 	switch f.kind {
 	case kindFull:
 		d.fulls = append(d.fulls, f)
 	case kindSegment:
 		d.segments = append(d.segments, f)
-	case kindReplacement:
-		d.replacements = append(d.replacements, f)
+	default:
+		d.notes = append(d.notes, f)
 	}
+}
+
+// files returns the full backups and the segments, sorted by their last entries.
+func (d *folder) files() []*file {
+	return slices.SortedFunc(slices.Values(slices.Concat(d.fulls, d.segments)), byEnd)
 }
 
 // where returns the folders for which keep returns true.
@@ -82,37 +121,25 @@ func (c catalog) named(cluster string) catalog {
 
 // current returns the folders that a restore would have to choose from. Usually, there is one.
 func (c catalog) current() catalog {
-	// A folder whose first full backup never arrived has nothing that was reported as copied. But a
-	// replacement proves that there was one, and its loss must not be passed over.
-	begun := c.where(func(d *folder) bool { return len(d.fulls) > 0 || len(d.replacements) > 0 })
+	begun := c.where((*folder).hasBegun)
 	if len(begun) == 0 {
 		return c
 	}
-	current := begun.where(func(d *folder) bool { return !c.replaces(d) })
+	current := begun.where(func(d *folder) bool { return !d.isReplaced() })
 	if len(current) == 0 { // two logs have replaced each other
 		return begun
 	}
 	return current
 }
 
-// replaces reports whether one of the folders has replaced d.
-func (c catalog) replaces(d *folder) bool { return slices.ContainsFunc(c.replacementsOf(d), d.endsBy) }
-
-// replacementsOf includes the replacements that are void.
-func (c catalog) replacementsOf(d *folder) (found []*file) {
-	name := d.name()
-	for _, other := range c {
-		for _, f := range other.replacements {
-			if f.replaced == name {
-				found = append(found, f)
-			}
-		}
-	}
-	return found
+// hasBegun reports whether the folder's first full backup has arrived. Before that, nothing is reported as copied.
+// A replacement proves that there was a full backup, and its loss must not be passed over.
+func (d *folder) hasBegun() bool {
+	return len(d.fulls) > 0 || slices.ContainsFunc(d.notes, func(f *file) bool { return f.kind == kindReplacement })
 }
 
-// endsBy reports whether a replacement still holds. Later entries void it, because the old log is then in use.
-func (d *folder) endsBy(replacement *file) bool { return d.end().index <= replacement.end.index }
+// isUsed is false for a folder with nothing but notes that don't count.
+func (d *folder) isUsed() bool { return d.hasBegun() || len(d.segments) > 0 }
 
 // end returns the folder's last entry, even if that's after a gap.
 func (d *folder) end() (end point) {
@@ -155,9 +182,17 @@ func (d *folder) lastCopied() *file {
 
 // without returns a copy of the folder that lacks a file.
 func (d *folder) without(f *file) *folder {
-	is := func(other *file) bool { return other == f }
+	return d.except(func(other *file) bool { return other == f })
+}
+
+// intact returns a copy of the folder without the files that are empty, or known to be damaged.
+func (d *folder) intact(damaged []string) *folder {
+	return d.except(func(f *file) bool { return f.size == 0 || len(damaged) > 0 && slices.Contains(damaged, f.name()) })
+}
+
+func (d *folder) except(isLeftOut func(*file) bool) *folder {
 	rest := *d
-	rest.fulls = slices.DeleteFunc(slices.Clone(d.fulls), is)
-	rest.segments = slices.DeleteFunc(slices.Clone(d.segments), is)
+	rest.fulls = slices.DeleteFunc(slices.Clone(d.fulls), isLeftOut)
+	rest.segments = slices.DeleteFunc(slices.Clone(d.segments), isLeftOut)
 	return &rest
 }

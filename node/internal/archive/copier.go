@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog/node/place"
@@ -33,6 +34,14 @@ type Log interface {
 	Entry(index uint64) (*raft.Log, error)
 	// Backlog returns the size of the entries after an index, and whether a purge is waiting for them.
 	Backlog(after uint64) (bytes int64, holdsUpPurge bool)
+	// PurgeDue returns the last entry that erases something or contains something erased, or 0.
+	PurgeDue() uint64
+	// ManualChangesIn describes the manual changes in another log's entry, for the status.
+	ManualChangesIn(entry *raft.Log) []string
+	// LastManualChanges returns the entry of the last manual change that this log has from each log.
+	LastManualChanges() map[uuid.UUID]uint64
+	// WasUnfenced reports whether a person has let this log continue instead of another.
+	WasUnfenced() bool
 	// Tick returns the log's own time, while this node leads.
 	Tick() time.Duration
 	// Backup returns a full backup at an applied entry.
@@ -62,8 +71,12 @@ type Config struct {
 	// Every is the time between two rounds. Keep is how far back a restore must work; if it isn't positive,
 	// nothing is deleted. Poll is how often the copier looks for work.
 	Every, Keep, Poll time.Duration
-	Clock             func() time.Time
-	Logger            *slog.Logger
+	// FullEvery is the longest time between two full backups.
+	FullEvery time.Duration
+	// VerifyFull verifies a full backup that is read back. If it's nil, only a new term's last segments are read back.
+	VerifyFull func(io.Reader) error
+	Clock      func() time.Time
+	Logger     *slog.Logger
 }
 
 // retryPause is the longest pause after a failed round.
@@ -78,11 +91,17 @@ type Copier struct {
 	finishing chan struct{}
 	// writer is nil unless this node leads, or was the last to lead. Only Run's goroutine uses it.
 	writer *writer
+	// examiner outlives the writers, so that an election needs few downloads.
+	examiner *examiner
 }
 
 // NewCopier doesn't touch the place, so that a node starts whether the place works or not.
 func NewCopier(c Config) *Copier {
-	return &Copier{config: c, place: watch(c.Place), state: loadState(c), finishing: make(chan struct{})}
+	p := watch(c.Place)
+	return &Copier{
+		config: c, place: p, state: loadState(c), finishing: make(chan struct{}),
+		examiner: &examiner{place: p, describe: c.Log.ManualChangesIn},
+	}
 }
 
 // Report returns what this node tells the others. It never waits for the place.
@@ -145,6 +164,7 @@ func (c *Copier) followLeadership() bool {
 	c.state.hear(c.config.Log.Peers())
 	c.writer = &writer{
 		Config: c.config, place: c.place, state: c.state, term: term, lineage: c.config.Log.Lineage(), begun: c.config.Clock(),
+		examiner: c.examiner, isFinishing: c.isFinishing,
 	}
 	return true
 }
@@ -192,12 +212,27 @@ func (c *Copier) Finish(ctx context.Context) error {
 		if r.Copied >= applied {
 			return nil
 		}
-		if !sleep(ctx, c.config.Poll/10) {
+		isOver := !sleep(ctx, c.config.Poll/10)
+		if (isOver || r.Failure != "") && r.Copied > 0 && isRoutine(c.config.Log, r.Copied, applied) {
+			return nil // nobody would miss the rest
+		}
+		if isOver {
 			return fmt.Errorf("the changes after position %d (entries %d to %d) aren't copied to %s: %w",
 				r.Position, r.Copied+1, applied, c.place, c.state.reasonForLag())
 		}
 	}
 	return nil
+}
+
+// isRoutine reports whether a log has no change after one entry and through another. An entry that it has dropped
+// counts as a change.
+func isRoutine(log Log, after, through uint64) bool {
+	for index := through; index > after; index-- {
+		if entry, err := log.Entry(index); err != nil || !raftfsm.IsRoutine(entry) {
+			return false
+		}
+	}
+	return true
 }
 
 // sleep returns false if ctx ends first.

@@ -22,12 +22,17 @@ const round = 10 * time.Second
 
 // withNode runs a test in simulated time, with a node that has saved its first full backup.
 func withNode(t *testing.T, test func(*testing.T, *fakeNode, *memoryPlace)) {
+	withRoundsOf(t, round, test)
+}
+
+// withRoundsOf is like withNode. With long rounds, weeks pass quickly.
+func withRoundsOf(t *testing.T, every time.Duration, test func(*testing.T, *fakeNode, *memoryPlace)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		p := newMemoryPlace()
-		n := newFakeNode(t, p, round)
+		n := newFakeNode(t, p, every)
 		n.start()
-		pass(round)
+		pass(every)
 		requireCopied(t, n, p)
 		test(t, n, p)
 	})
@@ -218,16 +223,16 @@ func TestWhatKeepsFilesFromBeingDeleted(t *testing.T) {
 
 // copyOf returns a restored node that hasn't started yet.
 func copyOf(t *testing.T, old *fakeNode, entry int) *fakeNode {
-	n := newFakeNode(t, old.Place, round)
+	n := newFakeNode(t, old.Place, old.Every)
 	n.lineage, n.parted, n.entries = old.lineage, old.parted, slices.Clone(old.entries[:entry])
-	n.refound(t, old.Place.(*memoryPlace))
+	n.refound(t, old.Place.(*memoryPlace), old.status().Folder)
 	return n
 }
 
 func restoredFrom(t *testing.T, old *fakeNode, entry int) *fakeNode {
 	n := copyOf(t, old, entry)
 	n.start()
-	pass(round)
+	pass(n.Every)
 	return n
 }
 
@@ -314,8 +319,9 @@ func TestWhichFolderIsRestored(t *testing.T) {
 		require.Equal(t, old.status().Folder, folderOf(Moment{UntilEntry: 2}))
 		require.Contains(t, folderOf(Moment{Folder: "other"}), "there is no folder")
 
-		// The old machine returns, which voids the replacement. Nothing of it is deleted.
+		// The old machine returns and stores an event, which voids the replacement. Nothing of it is deleted.
 		old.start()
+		old.append(1)
 		pass(round)
 		old.stop()
 		files := p.names(old.status().Folder + "/")

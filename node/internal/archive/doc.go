@@ -1,16 +1,17 @@
 // Package archive copies a cluster's log to a place, and restores the state at any copied entry.
 //
 // The state machine is deterministic, so a full backup and the committed entries after it give the exact
-// state. The leader's [Copier] saves a full backup each day, and a segment with the new entries in each round.
+// state. The leader's [Copier] saves a full backup each day or less often, and a segment with the new entries in each round.
 // An entry is copied once a stored full backup leads to it without a gap.
 //
 // What always holds:
-//   - Files never change, and their names describe their contents (names.go). So each decision is a pure
-//     function of a listing: what to copy (rules_copy.go), what to delete (rules_delete.go), and what to
-//     restore (rules_restore.go).
-//   - A folder contains one history. Segments of two leaders may overlap, so there is no lock.
+//   - Backups and segments never change, and their names describe their contents (names.go). So each decision is a
+//     pure function of a listing, and of the few segments that examine.go reads: what to copy (rules_copy.go), what
+//     to replace (rules_replace.go), what to delete (rules_delete.go), and what to restore (rules_restore.go).
+//   - Segments of two leaders may overlap, so there is no lock. If a clone has written a second history into a
+//     folder, nobody continues, replaces or deletes that folder (rules_fork.go).
 //   - [Restore] applies each entry once and in order, or fails.
 //   - Publishers never wait for the place.
 //
-// The package doesn't encrypt anything, and doesn't read stored files again except to restore them.
+// The package doesn't encrypt anything.
 package archive

@@ -3,10 +3,13 @@ package archive
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
+	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +21,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/raftfsm"
 )
@@ -29,7 +33,9 @@ type memoryPlace struct {
 	contents map[string][]byte
 	calls    map[string]int
 	skew     time.Duration
-	// fault is called before each operation, and with "stored" after a Put.
+	// suffix tells a copy from its original.
+	suffix string
+	// fault is called before each operation, with "stored" after a Put, and with "listed" after a List.
 	fault func(operation, name string) error
 }
 
@@ -58,7 +64,30 @@ func (p *memoryPlace) enter(operation, name string) error {
 	return fault(operation, name)
 }
 
-func (p *memoryPlace) String() string { return "memory" }
+func (p *memoryPlace) String() string { return "memory" + p.suffix }
+
+func (p *memoryPlace) copy() *memoryPlace {
+	c := newMemoryPlace()
+	p.locked(func() {
+		c.files, c.contents, c.skew, c.suffix = maps.Clone(p.files), maps.Clone(p.contents), p.skew, p.suffix+"+"
+	})
+	return c
+}
+
+// corrupt changes a byte of a file.
+func (p *memoryPlace) corrupt(name string) {
+	p.locked(func() {
+		data := slices.Clone(p.contents[name])
+		data[len(data)/2]++
+		p.contents[name] = data
+	})
+}
+
+func (p *memoryPlace) deleteFolder(folder string) {
+	p.locked(func() {
+		maps.DeleteFunc(p.files, func(name string, _ place.File) bool { return strings.Contains(name, "/"+folder+"/") })
+	})
+}
 
 func (p *memoryPlace) Put(_ context.Context, name string, content io.Reader, size int64) error {
 	if err := p.enter("put", name); err != nil {
@@ -80,6 +109,9 @@ func (p *memoryPlace) Get(_ context.Context, name string) (io.ReadCloser, error)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if _, ok := p.files[name]; !ok {
+		return nil, fs.ErrNotExist
+	}
 	return io.NopCloser(bytes.NewReader(p.contents[name])), nil
 }
 
@@ -98,14 +130,14 @@ func (p *memoryPlace) List(_ context.Context, folder string, visit func(place.Fi
 	if err := p.enter("list", folder); err != nil {
 		return err
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for name, f := range p.files {
-		if folder == "" || strings.HasPrefix(name, folder+"/") {
-			visit(f)
+	p.locked(func() {
+		for name, f := range p.files {
+			if folder == "" || strings.HasPrefix(name, folder+"/") {
+				visit(f)
+			}
 		}
-	}
-	return nil
+	})
+	return p.enter("listed", folder)
 }
 
 func (p *memoryPlace) Delete(_ context.Context, name string) error {
@@ -143,17 +175,19 @@ type fakeNode struct {
 	dropped uint64
 	term    uint64
 	// The log's own time is the time since zero.
-	zero    time.Time
-	skew    time.Duration
-	erasure uint64
-	damage  error
+	zero       time.Time
+	skew       time.Duration
+	erasure    uint64
+	damage     error
+	isUnfenced bool
 }
 
 func newFakeNode(t testing.TB, p place.Place, every time.Duration) *fakeNode {
 	n := &fakeNode{lineage: Lineage{uuid.New()}, zero: time.Now(), stop: func() {}}
 	n.Config = Config{
 		Log: n, Place: p, Dir: t.TempDir(), Every: every, Poll: every / 4, Keep: 3 * day, Clock: n.now,
-		Logger: slog.New(slog.DiscardHandler),
+		Logger:    slog.New(slog.DiscardHandler),
+		FullEvery: day, VerifyFull: verifyFakeState,
 	}
 	t.Cleanup(func() { n.stop() })
 	return n
@@ -162,8 +196,7 @@ func newFakeNode(t testing.TB, p place.Place, every time.Duration) *fakeNode {
 // start starts or restarts the node, in a new term.
 func (n *fakeNode) start() {
 	n.stop()
-	n.term++
-	n.append(1)
+	n.elect()
 	n.copier = NewCopier(n.Config)
 	n.stop = startTask(context.Background(), func(ctx context.Context) error {
 		n.copier.Run(ctx)
@@ -171,13 +204,37 @@ func (n *fakeNode) start() {
 	}).stop
 }
 
-// refound does to a stopped node what a restore does.
-func (n *fakeNode) refound(t *testing.T, from *memoryPlace) {
+func (n *fakeNode) elect() {
+	n.term++
+	n.appendStamped(raftfsm.EncodeOpen(uuid.New())) // differs from a clone's entry in the same nanosecond
+}
+
+// refound does to a stopped node what a restore from a folder does.
+func (n *fakeNode) refound(t *testing.T, from *memoryPlace, folder string) {
 	n.lineage = append(slices.Clone(n.lineage), uuid.New())
-	// In these logs, each entry has a position, even the one that opens the new term.
-	n.parted = append(slices.Clone(n.parted), n.Applied()+1)
+	// In these logs, each entry but an operation has a position, even the one that opens the new term.
+	_, position, _ := n.State()
+	n.parted = append(slices.Clone(n.parted), position+1)
 	n.dropped = n.Applied()
-	require.NoError(t, Progress{Seen: listed(t, from).positions()}.saveIn(n.Dir))
+	all := listed(t, from).named("")
+	d, _ := parseFolder(unnamed + "/" + folder)
+	require.NoError(t, Progress{Origin: all.seenBy(d, n.Applied())}.saveIn(n.Dir))
+}
+
+// clone returns a stopped node with a copy of the disk.
+func (n *fakeNode) clone(t *testing.T) *fakeNode {
+	c := newFakeNode(t, n.Place, n.Every)
+	c.lineage, c.parted, c.entries, c.dropped = n.lineage, n.parted, slices.Clone(n.entries), n.dropped
+	c.term, c.zero, c.skew = n.term, n.zero, n.skew
+	require.NoError(t, os.CopyFS(c.Dir, os.DirFS(n.Dir)))
+	return c
+}
+
+// successor returns what the node would find if it started now.
+func (n *fakeNode) successor(t *testing.T) *Successor {
+	s, err := NewCopier(n.Config).FindSuccessor(t.Context())
+	require.NoError(t, err)
+	return s
 }
 
 // pass lets simulated time pass.
@@ -199,17 +256,47 @@ func (n *fakeNode) now() (now time.Time) {
 
 func (n *fakeNode) append(count int) {
 	for range count {
-		data := raftfsm.EncodePublish(raftfsm.Batch{})
-		raftfsm.Stamp(data, time.Now().UnixNano())
-		n.appendData(data)
+		n.appendStamped(raftfsm.EncodePublish(raftfsm.Batch{Session: raftfsm.SessionID{Node: uuid.New()}}))
 	}
 }
 
+func (n *fakeNode) operate(o raftfsm.Operation) {
+	n.appendStamped(raftfsm.EncodeOperations(raftfsm.Batch{Number: 1, OldestOpen: 1, Operations: []raftfsm.Operation{o}}))
+}
+
+func (n *fakeNode) erase() {
+	n.operate(raftfsm.NewErasureNote("an erasure", "", ""))
+	n.locked(func() { n.erasure = uint64(len(n.entries)) })
+}
+
+func (n *fakeNode) appendStamped(data []byte) {
+	raftfsm.Stamp(data, time.Now().UnixNano())
+	n.appendData(data)
+}
+
+func isOperation(entry *raft.Log) bool {
+	c, _ := raftfsm.Decode(entry.Data)
+	return len(c.Batches) > 0 && len(c.Batches[0].Operations) > 0
+}
+
 func (n *fakeNode) appendData(data []byte) {
-	n.locked(func() {
-		index := uint64(len(n.entries) + 1)
-		n.entries = append(n.entries, &raft.Log{Index: index, Term: n.term, Data: data, AppendedAt: time.Now()})
-	})
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	e := &raft.Log{Index: uint64(len(n.entries) + 1), Term: n.term, Data: data, AppendedAt: time.Now()}
+	position := n.position()
+	if !isOperation(e) {
+		position++
+	}
+	e.Extensions = binary.BigEndian.AppendUint64(nil, position)
+	n.entries = append(n.entries, e)
+}
+
+// position needs mu. Each entry carries its position, so that a test can cut a log anywhere.
+func (n *fakeNode) position() uint64 {
+	if len(n.entries) == 0 {
+		return 0
+	}
+	return binary.BigEndian.Uint64(n.entries[len(n.entries)-1].Extensions)
 }
 
 // truncate drops all entries but the last.
@@ -229,9 +316,24 @@ func (n *fakeNode) Applied() (index uint64) {
 }
 
 func (n *fakeNode) State() (index, position uint64, digest raftfsm.Digest) {
-	index = n.Applied()
-	return index, index, digest
+	n.locked(func() { index, position = uint64(len(n.entries)), n.position() })
+	return index, position, digest
 }
+
+func (n *fakeNode) PurgeDue() (index uint64) {
+	n.locked(func() { index = n.erasure })
+	return index
+}
+
+func (n *fakeNode) ManualChangesIn(entry *raft.Log) []string {
+	if !bytes.Contains(entry.Data, []byte("an erasure")) {
+		return nil
+	}
+	return []string{fmt.Sprint("the erasure at entry ", entry.Index)}
+}
+
+func (n *fakeNode) LastManualChanges() map[uuid.UUID]uint64 { return nil }
+func (n *fakeNode) WasUnfenced() bool                       { return n.isUnfenced }
 
 func (n *fakeNode) Entry(index uint64) (*raft.Log, error) {
 	n.mu.Lock()
@@ -256,7 +358,17 @@ func (n *fakeNode) Backup() (*Full, error) {
 	defer n.mu.Unlock()
 	last, damage := n.entries[len(n.entries)-1], n.damage
 	return &Full{
-		ReadCloser: io.NopCloser(strings.NewReader("state")), Size: 5, Index: last.Index, Position: last.Index,
+		ReadCloser: io.NopCloser(bytes.NewReader(fakeState)), Size: int64(len(fakeState)), Index: last.Index, Position: n.position(),
 		Time: raftfsm.StampOf(last), Verify: func(context.Context) error { return damage },
 	}, nil
+}
+
+// fakeState is the content of each full backup.
+var fakeState = make([]byte, 16<<10)
+
+func verifyFakeState(r io.Reader) error {
+	if state, _ := io.ReadAll(r); !bytes.Equal(state, fakeState) {
+		return oncelog.ErrCorrupt
+	}
+	return nil
 }

@@ -36,20 +36,30 @@ type Point struct {
 	At       time.Time `json:"at"`
 }
 
-// Inspect describes a place's folders, oldest first. It only reads the files' names.
+// Inspect describes a place's folders, oldest first. A forked folder appears once for each branch.
 func Inspect(ctx context.Context, p place.Place) ([]Folder, error) {
 	all, err := readCatalog(ctx, watch(p), "")
 	if err != nil {
 		return nil, err
 	}
+	all = all.where((*folder).isUsed)
 	if len(all) == 0 {
 		return nil, explainEmpty(ctx, watch(p))
 	}
-	folders := make([]Folder, len(all))
-	for i, d := range all {
+	e := examiner{place: watch(p)}
+	if err := e.examine(ctx, all); err != nil {
+		return nil, err
+	}
+	current := make(map[string]catalog)
+	histories := all.histories()
+	folders := make([]Folder, len(histories))
+	for i, d := range histories {
+		if current[d.cluster] == nil {
+			current[d.cluster] = all.named(d.cluster).current().histories()
+		}
 		folders[i] = Folder{
-			Name: d.name(), ClusterName: d.cluster, Current: slices.Contains(all.named(d.cluster).current(), d),
-			FullBackups: len(d.fulls), Segments: len(d.segments), Ranges: d.ranges(), LastEntry: d.end().index,
+			Name: d.label(), ClusterName: d.cluster, Current: slices.Contains(current[d.cluster], d),
+			FullBackups: len(d.fulls), Segments: len(d.segments), Ranges: d.intact(nil).ranges(), LastEntry: d.end().index,
 		}
 		for _, f := range slices.Concat(d.fulls, d.segments) {
 			folders[i].Bytes += f.size

@@ -13,13 +13,17 @@ import (
 //
 //	CLUSTER/BEGUN-FAMILY-LOG/POINT-TICK-MADE.backup      a full backup
 //	CLUSTER/BEGUN-FAMILY-LOG/POINT-FIRST.segment         the entries from FIRST through POINT
-//	CLUSTER/BEGUN-FAMILY-LOG/INDEX-TICK-FOLDER.replaces  an empty file: FOLDER is replaced, if it ends at INDEX
+//	CLUSTER/BEGUN-FAMILY-LOG/INDEX-TICK-FOLDER.replaces  an empty file: FOLDER is replaced through INDEX
+//	CLUSTER/BEGUN-FAMILY-LOG/INDEX-TICK-FOLDER.follows   the same, once there is a full backup next to it
+//	CLUSTER/FAMILY-LOG.successor                         the [Successor] of LOG, in JSON
 //
-// POINT is INDEX-HASH-POSITION-TIME.
+// POINT is INDEX-HASH-POSITION-TIME. Version 0.6.0 ignores the last two kinds, so they must not contain events.
 const (
 	kindFull        kind = ".backup"
 	kindSegment     kind = ".segment"
 	kindReplacement kind = ".replaces"
+	kindFollows     kind = ".follows"
+	kindSuccessor   kind = ".successor"
 
 	entryTimeLayout = "20060102T150405.000000000Z"
 	clockLayout     = "20060102T150405.000Z"
@@ -28,6 +32,9 @@ const (
 )
 
 type kind string
+
+// isNote reports whether files of this kind say that their folder replaces another.
+func (k kind) isNote() bool { return k == kindReplacement || k == kindFollows }
 
 // point is an entry of one history.
 type point struct {
@@ -43,23 +50,27 @@ type point struct {
 // file is what a listing says about a file.
 type file struct {
 	kind kind
-	// end is the last entry. In a replacement, it only has the index of the replaced folder's last entry.
+	// end is the last entry. In a note, it only has the index of the replaced folder's last entry.
 	end point
 	// first is a segment's first entry.
 	first uint64
-	// tick is the log's own time when a full backup or a replacement was written.
+	// tick is the log's own time when a full backup or a note was written.
 	tick time.Duration
 	// made is when a full backup was created, by its leader's clock.
 	made time.Time
-	// replaced is the name of the folder that a replacement is for.
+	// replaced is the name of the folder that a note is for.
 	replaced string
 
 	size   int64
 	stored time.Time
+	// in is the folder that contains the file.
+	in *folder
+	// content is nil unless the segment was examined.
+	content *content
 }
 
 func (f *file) name() string {
-	if f.kind == kindReplacement {
+	if f.kind.isNote() {
 		return fmt.Sprintf("%012d-%d-%s%s", f.end.index, f.tick.Milliseconds(), f.replaced, f.kind)
 	}
 	at := time.Unix(0, f.end.time).UTC().Format(entryTimeLayout)
@@ -73,7 +84,7 @@ func (f *file) name() string {
 // parseFile returns false for any name that [file.name] doesn't return. Such files are left alone.
 func parseFile(name string) (*file, bool) {
 	f := &file{}
-	for _, k := range []kind{kindFull, kindSegment, kindReplacement} {
+	for _, k := range []kind{kindFull, kindSegment, kindReplacement, kindFollows} {
 		if strings.HasSuffix(name, string(k)) {
 			f.kind = k
 		}
@@ -87,7 +98,7 @@ func parseFile(name string) (*file, bool) {
 	case f.kind == kindSegment && len(fields) == 5:
 		f.end = parsePoint(fields)
 		f.first = number(fields[4])
-	case f.kind == kindReplacement && len(fields) == 5:
+	case f.kind.isNote() && len(fields) == 5:
 		f.end.index = number(fields[0])
 		f.tick = time.Duration(number(fields[1])) * time.Millisecond
 		f.replaced = strings.Join(fields[2:], "-")
@@ -116,6 +127,19 @@ func (l Lineage) family() string { return shortID(l[0]) }
 
 func (l Lineage) log() string { return shortID(l[len(l)-1]) }
 
+// logs returns the set of all its short ids.
+func (l Lineage) logs() map[string]bool {
+	logs := make(map[string]bool)
+	for _, id := range l {
+		logs[shortID(id)] = true
+	}
+	return logs
+}
+
+func successorPath(cluster, family, log string) string {
+	return escapeName(cluster) + "/" + family + "-" + log + string(kindSuccessor)
+}
+
 func shortID(id uuid.UUID) string { return id.String()[:8] }
 
 func newFolder(cluster string, l Lineage, now time.Time) *folder {
@@ -124,6 +148,14 @@ func newFolder(cluster string, l Lineage, now time.Time) *folder {
 
 func (d *folder) name() string {
 	return d.begun.UTC().Format(clockLayout) + "-" + d.family + "-" + d.log
+}
+
+// label is what --log selects a folder or a branch by.
+func (d *folder) label() string {
+	if d.branch == "" {
+		return d.name()
+	}
+	return d.name() + "@" + d.branch
 }
 
 func (d *folder) path() string { return escapeName(d.cluster) + "/" + d.name() }

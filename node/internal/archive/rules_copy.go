@@ -16,6 +16,8 @@ type ownLog struct {
 	Lineage
 	// parted is [Log.Parted].
 	parted []uint64
+	// tick is [Log.Tick].
+	tick time.Duration
 	// applied is at least the last entry that any leader of this history had copied at the listing.
 	applied uint64
 	// hashes has the hash of each folder's last entry by its index, if the Raft log still contains that entry.
@@ -39,14 +41,18 @@ func (c catalog) toContinue(own ownLog) (found *folder) {
 // was rolled back, the log has the same id, and soon the same indexes and terms, but other entries.
 func (own ownLog) continues(d *folder) bool {
 	end := d.end()
-	if d.log != own.log() || end.index > own.applied {
+	if d.log != own.log() || d.isForked() || end.index > own.applied {
 		return false
 	}
 	if hash, ok := own.hashes[end.index]; ok {
 		return hash == end.hash
 	}
 	// The entry was dropped during a long outage. A rolled-back disk would remember less than the folder has.
-	return d.name() == own.known.Folder && end.index <= own.known.Written
+	if d.name() == own.known.Folder {
+		return end.index <= own.known.Written
+	}
+	written, wasUsed := own.known.Elsewhere[d.name()]
+	return wasUsed && end.index <= written
 }
 
 // unusedTime returns the first time, starting with at, that isn't in a folder's name.
@@ -63,56 +69,10 @@ func (c catalog) hasLost(known Progress) bool {
 	isWhole := func(r Range) bool {
 		return r.Through.Entry >= known.Copied && (known.KeptFrom == 0 || r.From.Entry <= known.KeptFrom)
 	}
-	hasAll := func(d *folder) bool { return d.name() == known.Folder && slices.ContainsFunc(d.ranges(), isWhole) }
-	return known.Copied > 0 && !slices.ContainsFunc(c, hasAll)
-}
-
-// toReplace returns the folders for which a log must now record in its own folder that it replaces them.
-func (c catalog) toReplace(own ownLog, in *folder) catalog {
-	if len(in.fulls) == 0 {
-		return nil // a restore still needs the others
+	hasAll := func(d *folder) bool {
+		return d.name() == known.Folder && slices.ContainsFunc(d.intact(known.Damaged).ranges(), isWhole)
 	}
-	ours := c.where(func(d *folder) bool { return d.log == in.log })
-	return c.where(func(d *folder) bool {
-		switch {
-		// Recording a void replacement again would hide that two logs are in use.
-		case d == in || d.family != in.family || len(ours.replacementsOf(d)) > 0:
-			return false
-		// Before a rollback, this log may have acknowledged events that only d has. A person must decide.
-		case d.log == in.log:
-			return own.continues(d)
-		}
-		// An earlier replacement is repeated, because it disappears with its folder.
-		return c.replaces(d) || c.isAccountedFor(d, own)
-	})
-}
-
-// isAccountedFor reports whether each event in another log's folder is either in this log, or was knowingly left
-// out by its restore. Otherwise, the old cluster has kept running during the restore, or a recovery has lost
-// events. The folder then has their only copy, and must not be replaced and deleted.
-func (c catalog) isAccountedFor(d *folder, own ownLog) bool {
-	if seen, ok := own.known.Seen[d.name()]; ok {
-		return d.end().position <= seen
-	}
-	// If a log has several histories, positions don't show which of them this log continues.
-	if slices.ContainsFunc(c.current(), func(other *folder) bool { return other != d && other.log == d.log }) {
-		return false
-	}
-	for i, position := range own.parted {
-		if shortID(own.Lineage[i]) == d.log {
-			return d.end().position <= position
-		}
-	}
-	return false
-}
-
-// positions returns the last position of each folder, by its name.
-func (c catalog) positions() map[string]uint64 {
-	positions := make(map[string]uint64)
-	for _, d := range c {
-		positions[d.name()] = d.end().position
-	}
-	return positions
+	return known.Copied > 0 && !slices.ContainsFunc(c.histories(), hasAll)
 }
 
 // fullTimes returns when the full backups were created.
@@ -125,8 +85,41 @@ func (c catalog) fullTimes() (made []time.Time) {
 	return made
 }
 
-// isFullDue reports whether a folder whose full backups were made at these times needs its daily one.
-func isFullDue(made []time.Time, now time.Time) bool { return countNear(made, now, day) == 0 }
+// fullHistory is what decides when a folder needs its next full backup.
+type fullHistory struct {
+	made []time.Time
+	// index and size are those of the newest full backup, and laterBytes is the size of the segments after it.
+	index            uint64
+	size, laterBytes int64
+}
+
+func (d *folder) fullHistory() fullHistory {
+	if len(d.fulls) == 0 {
+		return fullHistory{}
+	}
+	newest := d.fulls[len(d.fulls)-1]
+	h := fullHistory{made: catalog{d}.fullTimes(), index: newest.end.index, size: newest.size}
+	for _, f := range d.chain(h.index) {
+		h.laterBytes += f.size
+	}
+	return h
+}
+
+// isDue reports whether the folder needs its regular full backup. purgeDue is [Log.PurgeDue].
+func (h fullHistory) isDue(now time.Time, every, keep time.Duration, purgeDue uint64) bool {
+	isOlderThan := func(age time.Duration) bool { return countNear(h.made, now, age) == 0 }
+	switch {
+	case !isOlderThan(day):
+		return false
+	// Erased events only leave the place once there are two later full backups.
+	case purgeDue > h.index, keep > 0 && isOlderThan(keep):
+		return true
+	// Applying segments takes much longer than loading a full backup.
+	case h.laterBytes >= h.size/2:
+		return true
+	}
+	return isOlderThan(every)
+}
 
 // isFullAllowed keeps a crash loop from running up a bill.
 func isFullAllowed(made []time.Time, now time.Time) bool {

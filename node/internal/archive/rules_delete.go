@@ -3,8 +3,6 @@ package archive
 import (
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
 )
 
 // keptFulls is how many full backups always stay, in case one of them is damaged.
@@ -20,37 +18,71 @@ type horizon struct {
 // hasPassed requires both clocks to agree, so that a wrong one deletes nothing.
 func (h horizon) hasPassed(f *file) bool { return f.tick <= h.tick && !f.stored.After(h.stored) }
 
-// toDelete returns the paths of the files that no restore after the horizon needs. own is the folder that the
-// log writes to. The folders of other logs stay, unless this log or an ancestor has replaced them.
-func (c catalog) toDelete(l Lineage, own *folder, h horizon) (paths []string) {
-	if len(own.fulls) == 0 {
+// deletion is a file that no restore needs anymore.
+type deletion struct {
+	*file
+	// after is nil, or a folder that must be gone first, because it would be current again without this note.
+	after *folder
+}
+
+// toDelete returns the files that no restore after the horizon needs. own is the folder that the log writes to, and
+// intact is that folder without its damaged files. Other folders stay, unless this log or an ancestor has replaced them.
+func (c catalog) toDelete(l Lineage, own, intact *folder, h horizon) (due []deletion) {
+	if len(intact.fulls) == 0 {
 		return nil
 	}
-	for _, f := range own.expired(h) {
-		paths = append(paths, own.pathOf(f))
-	}
-	for _, f := range own.replacements {
-		if !slices.ContainsFunc(c, func(d *folder) bool { return d.name() == f.replaced }) {
-			paths = append(paths, own.pathOf(f))
+	if base := intact.base(h); base >= 0 {
+		for _, f := range own.before(intact.fulls[base]) {
+			due = append(due, deletion{file: f})
 		}
 	}
-	// A restored log continues the time of its ancestors, but not that of other relatives.
-	ancestors := c.where(func(d *folder) bool {
-		return slices.ContainsFunc(l, func(id uuid.UUID) bool { return shortID(id) == d.log })
-	})
+	subjects := make(map[*file]*folder)
+	for _, d := range c {
+		for _, note := range d.mentions {
+			subjects[note] = d
+		}
+	}
+	for _, d := range c.expired(l, own, len(own.fulls)-len(intact.fulls), h) {
+		for _, f := range slices.Concat(d.fulls, d.segments, d.notes) {
+			next := deletion{file: f}
+			if old := subjects[f]; old != nil && old.isReplaced() && !own.covers(old) {
+				next.after = old
+			}
+			due = append(due, next)
+		}
+	}
+	for _, note := range own.notes {
+		if old := subjects[note]; old == nil || own.covers(old) && !old.isCoveredBy(note) {
+			due = append(due, deletion{file: note})
+		}
+	}
+	return due
+}
+
+// covers reports whether one of the folder's notes replaces all of another folder.
+func (d *folder) covers(old *folder) bool {
+	return slices.ContainsFunc(old.mentions, func(note *file) bool { return note.in == d && old.isCoveredBy(note) })
+}
+
+// expired returns the other folders that can be deleted as a whole.
+func (c catalog) expired(l Lineage, own *folder, damagedFulls int, h horizon) (expired catalog) {
+	ancestors := l.logs()
 	family := c.where(func(d *folder) bool { return d.family == own.family })
-	fulls := len(family.fullTimes())
+	fulls := len(family.fullTimes()) - damagedFulls
 	for _, d := range family {
-		isLongAgo := func(f *file) bool { return d.endsBy(f) && h.hasPassed(f) }
-		if d == own || fulls-len(d.fulls) < keptFulls || !slices.ContainsFunc(ancestors.replacementsOf(d), isLongAgo) {
+		if d == own || d.isForked() || d.unexamined != nil || fulls-len(d.fulls) < keptFulls {
 			continue
 		}
-		fulls -= len(d.fulls)
-		for _, f := range slices.Concat(d.fulls, d.segments, d.replacements) {
-			paths = append(paths, d.pathOf(f))
+		// A restored log continues the time of its ancestors, but not that of other relatives.
+		isLongAgo := func(note *file) bool { return ancestors[note.in.log] && d.isCoveredBy(note) && h.hasPassed(note) }
+		// Such notes are left by a kill before the first full backup, or by the deletions of version 0.6.0.
+		isAbandoned := !d.isUsed() && slices.ContainsFunc(d.notes, h.hasPassed)
+		if isAbandoned || slices.ContainsFunc(d.mentions, isLongAgo) {
+			fulls -= len(d.fulls)
+			expired = append(expired, d)
 		}
 	}
-	return paths
+	return expired
 }
 
 // base returns the number of the oldest full backup that must stay, or -1 if none is old enough to tell.
@@ -69,17 +101,13 @@ func (d *folder) keptFrom(h horizon) uint64 {
 	return max(ranges[len(ranges)-1].From.Entry, d.fulls[max(d.base(h), 0)].end.index)
 }
 
-// expired returns the files before the full backup from which a restore to the horizon would start.
-func (d *folder) expired(h horizon) []*file {
-	base := d.base(h)
-	if base < 0 {
-		return nil
-	}
-	expired := slices.Clone(d.fulls[:base])
+// before returns the files that a restore from a full backup doesn't need.
+func (d *folder) before(full *file) []*file {
+	files := slices.Clone(d.fulls[:slices.Index(d.fulls, full)])
 	for _, f := range d.segments {
-		if f.end.index <= d.fulls[base].end.index {
-			expired = append(expired, f)
+		if f.end.index <= full.end.index {
+			files = append(files, f)
 		}
 	}
-	return expired
+	return files
 }

@@ -18,7 +18,7 @@ type Moment struct {
 	// ClusterName selects the folders with that name or, if there are none, those of the place's only name.
 	// It also becomes the name of the restored cluster.
 	ClusterName string
-	// Folder selects one folder by its name.
+	// Folder selects one folder, or one branch of a forked folder, by its name.
 	Folder string
 	// Until leaves out the entries after a time, and UntilEntry those after an index of the Raft log.
 	Until      time.Time
@@ -36,25 +36,40 @@ func (m Moment) isReachedBy(p, last point) bool {
 	return m.excludes(p) || p.index == m.UntilEntry || p.index == last.index
 }
 
-// toRestore returns the folder that has a moment.
-func (c catalog) toRestore(m Moment) (*folder, error) {
+// toExamine returns the folders of the cluster that a moment is from.
+func (c catalog) toExamine(m Moment) (catalog, error) {
+	c = c.where((*folder).isUsed)
 	if len(c) == 0 {
 		return nil, ErrNoBackups
 	}
-	if m.Folder != "" {
-		chosen := c.where(func(d *folder) bool { return d.name() == m.Folder })
-		if len(chosen) != 1 {
-			return nil, fmt.Errorf("there is no folder %q; choose one with --log:%s", m.Folder, c.list())
-		}
-		return chosen[0], nil
+	if m.Folder == "" {
+		return c.forName(m.ClusterName)
 	}
-	named, err := c.forName(m.ClusterName)
+	name, _, _ := strings.Cut(m.Folder, "@")
+	chosen := c.where(func(d *folder) bool { return d.name() == name })
+	if len(chosen) != 1 {
+		return nil, fmt.Errorf("there is no folder %q; choose one with --log:%s", m.Folder, c.list())
+	}
+	return c.named(chosen[0].cluster), nil
+}
+
+// toRestore returns the folder that has a moment.
+func (c catalog) toRestore(m Moment) (*folder, error) {
+	named, err := c.toExamine(m)
 	if err != nil {
 		return nil, err
 	}
-	current := named.current()
-	if len(current) > 1 {
+	current := named.current().histories()
+	if m.Folder != "" {
+		current = named.histories().where(func(d *folder) bool { return d.name() == m.Folder || d.label() == m.Folder })
+	}
+	switch {
+	case len(current) == 0:
+		return nil, fmt.Errorf("there is no branch %q; choose one with --log:%s", m.Folder, named.histories().list())
+	case len(current) > 1:
 		return nil, fmt.Errorf("there are several histories; restore one of them with --log:%s", current.list())
+	case m.Folder != "":
+		return current[0], nil
 	}
 	newest := current[0]
 	if newest.hasBegunBy(m) {
@@ -94,7 +109,9 @@ func (c catalog) forName(cluster string) (catalog, error) {
 func (d *folder) hasBegunBy(m Moment) bool {
 	// The first full backup doesn't decide this. If it came late, the log before this one is still the wrong one.
 	if !m.Until.IsZero() {
-		return !m.Until.Before(d.begun)
+		// The first entries are a little older than their folder, and [Inspect] shows their times.
+		isShown := func(r Range) bool { return r.From.At.Equal(m.Until) || r.Through.At.Equal(m.Until) }
+		return !m.Until.Before(d.begun) || slices.ContainsFunc(d.ranges(), isShown)
 	}
 	return len(d.fulls) == 0 || !m.excludes(d.fulls[0].end)
 }
@@ -104,9 +121,12 @@ func (c catalog) list() string {
 	var lines strings.Builder
 	for _, d := range c {
 		end := d.moment(d.end())
-		fmt.Fprintf(&lines, "\n  %s  position %d, %s", d.name(), end.Position, end.At.Format(time.RFC3339))
+		fmt.Fprintf(&lines, "\n  %s\n    position %d, %s", d.label(), end.Position, end.At.Format(time.RFC3339Nano))
 		if d.cluster != "" {
 			fmt.Fprintf(&lines, "\n    of the cluster %q", d.cluster)
+		}
+		if d.unexamined != nil {
+			fmt.Fprintf(&lines, "\n    not fully read: %v", d.unexamined)
 		}
 	}
 	return lines.String()
@@ -142,5 +162,28 @@ func (d *folder) baseFor(m Moment, last point) (*file, error) {
 func (d *folder) gapAfter(index uint64) error {
 	return fmt.Errorf("%w: the folder %s has no intact segment with entry %d (*-%[3]d%s); "+
 		"to restore the state before it, add --log %[2]s --until-entry %[5]d",
-		oncelog.ErrCorrupt, d.name(), index+1, kindSegment, index)
+		oncelog.ErrCorrupt, d.label(), index+1, kindSegment, index)
+}
+
+// clockTolerance is how far the clocks of a cluster and its place may differ without a warning.
+const clockTolerance = time.Minute
+
+// whyClockMisleads explains why a time leaves out entries that had been copied by then, or returns "". An entry's time
+// never goes backwards, so a clock that was once ahead affects all later entries.
+func (c catalog) whyClockMisleads(m Moment) string {
+	if m.Until.IsZero() {
+		return ""
+	}
+	for _, d := range slices.Backward(c) {
+		for _, f := range slices.Backward(d.files()) {
+			at := d.moment(f.end).At
+			if f.stored.After(m.Until) || !at.After(m.Until) || at.Sub(f.stored) < clockTolerance {
+				continue
+			}
+			return fmt.Sprintf("a node's clock seems to have been ahead: entry %d was copied at %s, but has the time %s; "+
+				"to include it, use --log %s --until-entry %[1]d instead of --until",
+				f.end.index, f.stored.UTC().Format(time.RFC3339), at.Format(time.RFC3339), d.label())
+		}
+	}
+	return ""
 }

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,10 +20,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSimulatedWeeks runs real copiers for five weeks of simulated time. ONCELOG_SEEDS sets the number of runs.
+// TestSimulatedWeeks runs real copiers for six weeks of simulated time. ONCELOG_SEEDS sets the number of runs.
 func TestSimulatedWeeks(t *testing.T) {
 	seeds, _ := strconv.Atoi(os.Getenv("ONCELOG_SEEDS"))
-	for seed := range cmp.Or(seeds, 4) {
+	for seed := range cmp.Or(seeds, 6) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
@@ -38,8 +41,15 @@ type world struct {
 	node   *fakeNode
 	// copied has the states that were reported as copied within the time to keep.
 	copied []snapshot
-	// isForked is set if the disk was rolled back since the last restore.
-	isForked bool
+	// rivals has the last states of the other histories. They must stay restorable until a person deletes them.
+	rivals []snapshot
+	// retired has the machines whose log a later one has replaced.
+	retired []*fakeNode
+	// damaged has the paths of the corrupted files.
+	damaged []string
+	// erased has the files that existed at each erasure.
+	erased    map[time.Time][]string
+	fullEvery time.Duration
 }
 
 // snapshot is a node's disk at one moment.
@@ -54,28 +64,66 @@ type snapshot struct {
 }
 
 func (w *world) run() {
+	w.fullEvery = []time.Duration{day, 7 * day}[w.random.IntN(2)]
+	w.erased = make(map[time.Time][]string)
 	w.node = newFakeNode(w.t, w.place, time.Hour)
+	w.node.FullEvery = w.fullEvery
 	w.node.start()
-	steps := []func(){w.restart, w.outage, w.outage, w.restoreAny, w.drill, w.rollBack, w.changeClocks}
+	steps := map[string]func(){
+		"restart": w.restart, "outage": w.outage, "restore": w.restoreAny, "drill": w.drill, "rollback": w.rollBack,
+		"clocks": w.changeClocks, "clone": w.bootClone, "return": w.bootRetired, "kill": w.kill, "short lives": w.liveBriefly,
+		"move": w.movePlace, "locks": w.lockFiles, "damage": w.damage, "0.6.0": w.leadEarlier, "tidy": w.deleteRivals,
+	}
+	names := slices.Sorted(maps.Keys(steps))
 	for begun := time.Now(); time.Since(begun) < 28*day; {
 		w.work()
-		if step := w.random.IntN(3 * len(steps)); step < len(steps) {
-			steps[step]()
+		if step := w.random.IntN(2 * len(names)); step < len(names) {
+			w.t.Log(time.Now().UTC().Format(clockLayout), names[step])
+			steps[names[step]]()
 		}
 	}
-	// After a calm week, only the last days are left.
+	// In calm times, erased events leave on time, whatever has happened before.
 	w.setClocks(0, 0)
 	w.work()
+	w.deleteRivals()
+	w.work()
 	w.restoreAny()
-	for begun := time.Now(); time.Since(begun) < 7*day; {
+	for begun := time.Now(); time.Since(begun) < 9*day; {
 		w.work()
+		w.eraseOnTime()
 	}
 	left := w.catalog().named("")
-	require.Len(w.t, left, 1)
-	require.Empty(w.t, left[0].replacements)
-	for _, f := range slices.Concat(left[0].fulls, left[0].segments) {
-		require.Less(w.t, time.Since(f.stored), w.node.Keep+2*day, f.name())
+	require.Len(w.t, left, 1, w.place.names(unnamed))
+	require.Empty(w.t, left[0].notes)
+	for _, f := range left[0].files() {
+		require.Less(w.t, time.Since(f.stored), w.node.Keep+min(w.fullEvery, w.node.Keep)+day, f.name())
 	}
+}
+
+func (w *world) eraseOnTime() {
+	for at, names := range w.erased {
+		if time.Since(at) > w.node.Keep+2*day {
+			for _, name := range names {
+				require.Empty(w.t, w.place.names(name), "erased at %s", at)
+			}
+		}
+	}
+	if len(w.erased) > 0 && w.random.IntN(6) > 0 {
+		return
+	}
+	w.node.erase()
+	for _, d := range w.catalog().named("") {
+		for _, f := range d.files() {
+			w.erased[time.Now()] = append(w.erased[time.Now()], d.pathOf(f))
+		}
+	}
+}
+
+func (w *world) snapshotOf(n *fakeNode) snapshot {
+	progress, err := os.ReadFile(filepath.Join(n.Dir, progressFile))
+	require.NoError(w.t, err)
+	r := n.copier.Report()
+	return snapshot{time.Now(), r.Folder, n.lineage, n.parted, slices.Clone(n.entries[:r.Copied]), n.Tick(), progress}
 }
 
 // work appends entries, lets some hours pass, and checks all promises.
@@ -85,23 +133,29 @@ func (w *world) work() {
 	pass(time.Duration(4+w.random.IntN(8)) * time.Hour)
 	r := n.copier.Report()
 	require.Equal(w.t, n.Applied(), r.Copied, "%+v", r)
-	progress, err := os.ReadFile(filepath.Join(n.Dir, progressFile))
-	require.NoError(w.t, err)
-	w.copied = append(w.copied, snapshot{time.Now(), r.Folder, n.lineage, n.parted, slices.Clone(n.entries), n.Tick(), progress})
+	w.copied = append(w.copied, w.snapshotOf(n))
 	w.copied = slices.DeleteFunc(w.copied, func(s snapshot) bool { return time.Since(s.at) >= n.Keep })
 
 	all := w.catalog()
-	for _, s := range w.copied {
-		requireRestorable(w.t, w.place, all, Moment{Folder: s.folder, UntilEntry: uint64(len(s.entries))}, s.entries)
+	for _, s := range slices.Concat(w.copied, w.rivals) {
+		requireInFolder(w.t, w.place, all, s.folder, s.entries)
 	}
-	if !w.isForked {
-		requireRestorable(w.t, w.place, all, Moment{}, n.entries)
-		require.Empty(w.t, r.Warnings)
+	require.Nil(w.t, n.successor(w.t), "the log in use is never fenced")
+	if len(w.rivals) > 0 {
+		requireSeveral(w.t, w.place, Moment{})
+		require.Contains(w.t, fmt.Sprint(r.Warnings), "another history")
 		return
 	}
-	_, err = all.toRestore(Moment{})
-	require.ErrorContains(w.t, err, "several histories")
-	require.Contains(w.t, fmt.Sprint(r.Warnings), "another history")
+	requireRestorable(w.t, w.place, all, Moment{}, n.entries)
+	require.Len(w.t, currentForEarlier(all.named("")), 1)
+	require.Empty(w.t, r.Failure)
+	if slices.Contains(w.damaged, strings.TrimPrefix(r.Loss.What, "the content of ")) {
+		r.Warnings = slices.DeleteFunc(r.Warnings, func(text string) bool { return text == r.Loss.warning() })
+	}
+	require.Empty(w.t, r.Warnings)
+	if len(w.retired) > 0 {
+		require.NotNil(w.t, w.anyRetired().successor(w.t), "a machine that returns is fenced")
+	}
 }
 
 func (w *world) catalog() catalog { return listed(w.t, w.place) }
@@ -110,7 +164,21 @@ func listed(t testing.TB, p *memoryPlace) catalog {
 	t.Helper()
 	all, err := readCatalog(t.Context(), p, "")
 	require.NoError(t, err)
+	require.NoError(t, (&examiner{place: watch(p)}).examine(t.Context(), all))
 	return all
+}
+
+// requireInFolder restores a history from a folder, or from the right one of its branches.
+func requireInFolder(t *testing.T, p *memoryPlace, all catalog, name string, want []*raft.Log) {
+	t.Helper()
+	m := Moment{Folder: name, UntilEntry: uint64(len(want))}
+	isLast := func(f *file) bool { return f.end.hash == hashOf(want[len(want)-1]) }
+	for _, d := range all.histories() {
+		if d.name() == name && slices.ContainsFunc(d.files(), isLast) {
+			m.Folder = d.label()
+		}
+	}
+	requireRestorable(t, p, all, m, want)
 }
 
 // requireRestorable reads what a restore would read, and compares it with a history.
@@ -167,25 +235,160 @@ func (w *world) nodeFrom(s snapshot) *fakeNode {
 	n := newFakeNode(w.t, w.place, time.Hour)
 	n.lineage, n.entries, n.term = slices.Clone(s.lineage), slices.Clone(s.entries), s.entries[len(s.entries)-1].Term
 	n.parted, n.zero, n.skew = s.parted, time.Now().Add(-s.tick), w.node.skew
+	n.FullEvery = w.fullEvery
 	return n
 }
 
-func (w *world) restored() *fakeNode {
-	n := w.nodeFrom(w.copied[w.random.IntN(len(w.copied))])
-	n.refound(w.t, w.place)
+func (w *world) restored(s snapshot) *fakeNode {
+	n := w.nodeFrom(s)
+	n.refound(w.t, w.place, s.folder)
 	return n
 }
 
+func (w *world) anyCopied() snapshot { return w.copied[w.random.IntN(len(w.copied))] }
+
+func (w *world) anyRetired() *fakeNode {
+	n := w.retired[w.random.IntN(len(w.retired))]
+	n.Place = w.place
+	return n
+}
+
+// restoreAny goes back to any moment. Among several histories, it chooses the one in use.
 func (w *world) restoreAny() {
+	s := w.anyCopied()
+	if len(w.rivals) > 0 {
+		s = w.copied[len(w.copied)-1]
+	}
 	w.node.stop()
-	w.node, w.isForked = w.restored(), false
+	w.retired = append(w.retired, w.node)
+	w.node = w.restored(s)
 	w.node.start()
+}
+
+// liveBriefly runs a container without a volume, which may be killed after any write.
+func (w *world) liveBriefly() {
+	w.deleteRivals()
+	w.node.stop()
+	w.retired = append(w.retired, w.node)
+	latest := w.snapshotOf(w.node)
+	for range 6 {
+		n := w.restored(latest)
+		n.append(1)
+		killAfter(w.place, w.random.IntN(8))
+		n.start()
+		pass(time.Hour)
+		n.stop()
+		w.place.setFault(nil)
+		d, err := w.catalog().toRestore(Moment{})
+		require.NoError(w.t, err)
+		if d.log == n.lineage.log() {
+			latest = w.snapshotOf(n)
+			latest.entries = n.entries
+		} else {
+			require.Zero(w.t, n.copier.Report().Copied)
+		}
+		requireRestorable(w.t, w.place, w.catalog(), Moment{}, latest.entries)
+	}
+	w.node = w.restored(latest)
+	w.node.start()
+}
+
+func (w *world) kill() {
+	killAfter(w.place, w.random.IntN(8))
+	w.node.live(12 * time.Hour)
+	w.node.stop()
+	w.place.setFault(nil)
+	w.node.start()
+}
+
+// bootClone lets a copy of the disk continue the folder, with or without events, between two of the node's surveys.
+func (w *world) bootClone() {
+	c := w.node.clone(w.t)
+	c.Every, c.Poll, c.FullEvery = round, round/4, w.fullEvery
+	c.start()
+	c.writeSegments(w.random.IntN(3), w.random.IntN(3), w.random.IntN(3))
+	c.stop()
+	w.rivals = append(w.rivals, w.snapshotOf(c))
+	if w.random.IntN(2) == 0 {
+		pass(2 * time.Hour) // the node notices that before it writes
+	}
+}
+
+// bootRetired lets an old machine open, as if it couldn't read the place at its start.
+func (w *world) bootRetired() {
+	if len(w.retired) == 0 {
+		return
+	}
+	n := w.anyRetired()
+	folder := n.copier.Report().Folder
+	isWhole := func(s snapshot) bool { return s.folder == folder && time.Since(s.at) < n.Keep-day }
+	if !slices.ContainsFunc(w.copied, isWhole) {
+		return
+	}
+	events := w.random.IntN(2)
+	n.Keep = -1 // its time has stood still, unlike that of this model
+	n.start()
+	n.append(events)
+	pass(time.Hour)
+	require.Contains(w.t, n.status().Problem, "a restored copy")
+	n.stop()
+	n.Keep = w.node.Keep
+	if events > 0 {
+		w.rivals = append(w.rivals, w.snapshotOf(n))
+	}
+}
+
+// deleteRivals does what the warning asks for.
+func (w *world) deleteRivals() {
+	for _, rival := range w.rivals {
+		w.place.deleteFolder(rival.folder)
+		w.copied = slices.DeleteFunc(w.copied, func(s snapshot) bool { return s.folder == rival.folder })
+	}
+	w.rivals = nil
+}
+
+func (w *world) movePlace() {
+	moved := w.place.copy()
+	w.node.writeSegments(w.random.IntN(3))
+	w.node.stop()
+	w.node.truncate()
+	w.place, w.node.Place = moved, moved
+	w.node.start()
+}
+
+func (w *world) lockFiles() {
+	names := w.place.names(unnamed)
+	locked := slices.DeleteFunc(names, func(string) bool { return w.random.IntN(4) > 0 })
+	w.place.setFault(func(operation, name string) error {
+		if operation == "delete" && slices.Contains(locked, name) {
+			return fs.ErrPermission
+		}
+		return nil
+	})
+	w.node.live(day)
+	if len(w.rivals) == 0 {
+		requireRestorable(w.t, w.place, w.catalog(), Moment{}, w.node.entries)
+	}
+	w.place.setFault(nil)
+}
+
+// damage is a power cut that hits the last segment.
+func (w *world) damage() {
+	n := w.node
+	n.writeSegments(2)
+	n.stop()
+	last := slices.Max(w.place.names(n.copier.Report().Folder + "/"))
+	if filepath.Ext(last) == string(kindSegment) {
+		w.place.corrupt(last)
+		w.damaged = append(w.damaged, last)
+	}
+	n.start()
 }
 
 func (w *world) drill() {
 	w.node.stop()
 	before := w.place.names(unnamed)
-	n := w.restored()
+	n := w.restored(w.anyCopied())
 	n.ClusterName, n.Keep = "drill", time.Minute
 	n.start()
 	pass(5 * time.Hour)
@@ -202,7 +405,8 @@ func (w *world) rollBack() {
 		return
 	}
 	w.node.stop()
-	w.node, w.isForked = w.nodeFrom(s), true
+	w.rivals = append(w.rivals, w.snapshotOf(w.node))
+	w.node = w.nodeFrom(s)
 	require.NoError(w.t, os.WriteFile(filepath.Join(w.node.Dir, progressFile), s.progress, 0o600))
 	w.node.append(w.random.IntN(20))
 	if w.random.IntN(2) == 0 {

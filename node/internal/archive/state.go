@@ -1,42 +1,12 @@
 package archive
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
-
-	"github.com/oncelog/oncelog/node/datadir"
 )
-
-// Progress is how far the cluster has copied its log. Followers learn it from the leader.
-type Progress struct {
-	Place string `json:"place"`
-	// Folder is "" until the cluster has used the place.
-	Folder      string `json:"folder,omitempty"`
-	ClusterName string `json:"cluster_name,omitempty"`
-	// Written is the last entry that a leader has tried to write there.
-	Written uint64 `json:"written"`
-	// Needed is the last entry before the next segment, or 0. The Raft log should keep it, because
-	// the next leader compares it with the folder.
-	Needed uint64 `json:"needed"`
-	// Copied is the last copied entry, and Position the last event by then.
-	Copied   uint64 `json:"copied"`
-	Position uint64 `json:"position"`
-	// KeptFrom is the oldest copied entry that should stay restorable. It's 0 if oncelog deletes nothing,
-	// because the place may then expire old files itself.
-	KeptFrom uint64 `json:"kept_from,omitempty"`
-	// Seen has the last position of each folder, as this log's restore saw them. It's never modified.
-	Seen map[string]uint64 `json:"seen,omitempty"`
-}
 
 // Report is what a node tells the others about backups.
 type Report struct {
@@ -50,14 +20,6 @@ type Report struct {
 	IsLasting bool   `json:"lasting,omitempty"`
 	// Warnings don't keep changes from being copied.
 	Warnings []string `json:"warnings,omitempty"`
-}
-
-// progressFile keeps a node's [Progress] through a restart. It's ignored if it's unreadable.
-const progressFile = "backup.json"
-
-func (p Progress) saveIn(dir string) error {
-	text, _ := json.Marshal(p) // it has only strings and numbers
-	return datadir.ReplaceFile(filepath.Join(dir, progressFile), text)
 }
 
 // activity is work that fails and recovers independently of other work.
@@ -99,21 +61,15 @@ type state struct {
 	// uncopied is sorted.
 	uncopied []arrival
 	failures [activities]failure
-	// Each of these is a warning, or empty. A loss is shown for a day after lostAt.
-	loss, rivals, undeleted string
-	lostAt                  time.Time
+	// Each of these is a warning, or empty.
+	rivals, undeleted, unverified string
+	// succeeded is a problem, or empty.
+	succeeded string
 }
 
 func loadState(c Config) *state {
-	s := &state{Config: c, known: Progress{Place: c.Place.String()}}
-	var saved Progress
-	text, _ := os.ReadFile(filepath.Join(c.Dir, progressFile))
-	if err := json.Unmarshal(text, &saved); err == nil && saved.Place == s.known.Place {
-		s.known = saved
-	}
-	s.known.Seen = saved.Seen // the restore may have reached the same place under another name
-	s.saved = s.known
-	return s
+	known := loadProgress(c.Dir, c.Place.String())
+	return &state{Config: c, known: known, saved: known}
 }
 
 func (s *state) save() {
@@ -158,7 +114,7 @@ func (s *state) resign() {
 	defer s.mu.Unlock()
 	s.writes = false
 	s.failures[fulls] = failure{}
-	s.rivals, s.undeleted = "", ""
+	s.rivals, s.undeleted, s.unverified, s.succeeded = "", "", "", ""
 }
 
 // hear adopts the progress of the node that writes. Without one, it adopts the furthest progress.
@@ -174,7 +130,11 @@ func (s *state) hear(peers []Report) {
 		s.known = Progress{Place: s.known.Place, Folder: s.known.Folder}
 	}
 	for _, r := range peers {
-		if r.Place != s.known.Place || !r.isOf(lineage[len(lineage)-1]) {
+		if !r.isOf(lineage[len(lineage)-1]) {
+			continue
+		}
+		if r.Place != s.known.Place { // the nodes are getting a new backup-to, one after the other
+			s.known = s.known.remembering(r.Progress)
 			continue
 		}
 		if r.Writes {
@@ -186,8 +146,6 @@ func (s *state) hear(peers []Report) {
 		}
 	}
 }
-
-func (p Progress) isOf(log uuid.UUID) bool { return strings.HasSuffix(p.Folder, shortID(log)) }
 
 func (s *state) noteApplied(index uint64) {
 	s.mu.Lock()
@@ -229,29 +187,23 @@ func (s *state) noteResult(a activity, begun time.Time, err error) {
 	}
 }
 
+// noteLoss asks for a full backup, from this leader or the next.
 func (s *state) noteLoss(what string) {
-	s.mu.Lock()
-	s.lostAt = time.Now()
-	s.mu.Unlock()
-	s.warn(&s.loss, fmt.Sprintf("the place has lost %s, so a new full backup was needed at %s; find out what removes "+
-		"files there", what, s.Clock().UTC().Format(time.RFC3339)))
-}
-
-func (s *state) noteRivals(rivals catalog) {
-	if len(rivals) == 0 {
-		s.warn(&s.rivals, "")
+	if s.progress().Loss.NeedsFull {
 		return
 	}
-	s.warn(&s.rivals, fmt.Sprintf("the folder %s has another history of this cluster, so a restore needs --log; "+
-		"compare the histories, and delete the one that you don't need", rivals[0].name()))
+	loss := Loss{What: what, At: s.Clock().UTC(), NeedsFull: true}
+	s.update(func(p *Progress) { p.Loss = loss })
+	s.Logger.Warn("the backups need attention", "place", s.Place.String(), "reason", loss.warning())
 }
 
-func (s *state) noteDeletion(err error) {
+// warnOf sets one of the warnings to an error, or clears it.
+func (s *state) warnOf(warning *string, err error) {
 	if err == nil {
-		s.warn(&s.undeleted, "")
+		s.warn(warning, "")
 		return
 	}
-	s.warn(&s.undeleted, err.Error())
+	s.warn(warning, err.Error())
 }
 
 // warn sets one of the warnings, and logs it if it's new.
@@ -282,6 +234,7 @@ func (s *state) reasonForLag() error {
 
 func (s *state) report() Report {
 	reason, leads := s.reasonForLag(), s.Log.Leads() != 0
+	now := s.Clock()
 	patience := max(time.Minute, 3*s.Every)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -303,10 +256,14 @@ func (s *state) report() Report {
 			r.IsLasting = r.IsLasting || time.Since(f.since) > patience
 		}
 	}
-	if time.Since(s.lostAt) > day {
-		s.loss = ""
+	if r.Failure == "" && s.succeeded != "" {
+		r.Failure = s.succeeded
+		r.IsLasting = true
 	}
-	for _, warning := range []string{s.loss, s.rivals, s.undeleted} {
+	if leads && now.Sub(r.Loss.At).Abs() < day {
+		r.Warnings = append(r.Warnings, r.Loss.warning())
+	}
+	for _, warning := range []string{s.rivals, s.undeleted, s.unverified} {
 		if warning != "" {
 			r.Warnings = append(r.Warnings, warning)
 		}

@@ -41,8 +41,8 @@ func Summarize(members []Member) *oncelog.BackupStatus {
 	}
 	return &oncelog.BackupStatus{
 		Place: source.Place, Folder: source.Folder, CopiedThrough: source.Position, CopiedEntry: source.Copied,
-		LagSeconds: source.Lag.Round(time.Millisecond).Seconds(),
-		Problem:    strings.Join(problems, "; "), Warning: strings.Join(slices.Compact(warnings), "; "),
+		LagSeconds: source.Lag.Round(time.Millisecond).Seconds(), VerifiedAt: source.Verified.Segments,
+		Problem: strings.Join(problems, "; "), Warning: strings.Join(slices.Compact(warnings), "; "),
 	}
 }
 

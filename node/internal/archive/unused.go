@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 
 	"github.com/oncelog/oncelog/node/place"
 )
@@ -27,7 +28,7 @@ func CheckUnused(ctx context.Context, p place.Place, clusterName string) error {
 	if err != nil {
 		return err
 	}
-	if len(found) > 0 {
+	if slices.ContainsFunc(found, (*folder).isUsed) {
 		return ErrOccupied
 	}
 	return checkNotContinuous(ctx, p)

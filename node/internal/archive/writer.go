@@ -23,10 +23,12 @@ const (
 // writer writes to the place during one term. Only [Copier.Run]'s goroutine calls its methods.
 type writer struct {
 	Config
-	place   *watched
-	state   *state
-	term    uint64
-	lineage Lineage
+	place       *watched
+	state       *state
+	examiner    *examiner
+	isFinishing func() bool
+	term        uint64
+	lineage     Lineage
 	// begun is when the term began. A new folder is named after it, even if the place only works later.
 	begun time.Time
 
@@ -34,30 +36,39 @@ type writer struct {
 	surveyed time.Time
 	// folder lists no files, so that a week of segments takes no memory between two surveys.
 	folder *folder
-	// ownFulls and allFulls are when the full backups were made: the folder's, and all of the cluster's name.
-	ownFulls, allFulls []time.Time
+	// ownFulls describes the folder's full backups. allFulls is when those of the cluster's name were made.
+	ownFulls fullHistory
+	allFulls []time.Time
+	// unlisted has the segments that were written since the last listing began, until the survey has taken them.
+	unlisted  []*file
+	isListing bool
+	// predecessors don't know yet that this log is their successor.
+	predecessors []predecessor
+	placeClock   placeClock
 	// end is the last entry before the next segment. It's nil after a gap, until a full backup starts.
 	end *point
 	// isAnchored is set if a stored full backup leads to end.
 	isAnchored bool
 	// last is the newest file that a restore needs, or nil.
 	last *file
-	// hasLostFiles asks for a full backup.
-	hasLostFiles bool
 	// nextFull is the earliest time for another attempt at a full backup.
 	nextFull time.Time
 
+	// hasVerified is set once this term has read its last segments back.
+	hasVerified bool
+
 	upload, deletion *task
+	readBack         *readBack
 	segments         segmentWriter
 }
 
 // round copies all entries that are applied, and does whatever else is due.
 func (w *writer) round(ctx context.Context) error {
 	w.collectFull()
+	w.collectReadBack()
 	if err := w.checkLastFile(ctx); err != nil {
 		return err
 	}
-	// New entries come first, because a listing may take longer than a round.
 	failure := w.copyEntries(ctx)
 	// A listing doesn't show an upload in progress, so the segments after it would seem to follow a gap.
 	if w.upload == nil && time.Since(w.surveyed) >= surveyInterval {
@@ -87,6 +98,7 @@ func (w *writer) isUrgent() bool {
 func (w *writer) stop() {
 	w.upload.stop()
 	w.deletion.stop()
+	w.stopReadBack()
 }
 
 // checkLastFile notices an emptied place without a listing, whose cost would grow with the number of files.
@@ -102,20 +114,21 @@ func (w *writer) checkLastFile(ctx context.Context) error {
 	if err == nil && found.Size == w.last.size {
 		return nil
 	}
+	if err == nil {
+		w.noteDamage(w.last.name())
+	}
 	w.noteLoss("the file " + path)
+	return nil
+}
+
+// noteLoss makes the next survey find out what is left.
+func (w *writer) noteLoss(what string) {
+	w.state.noteLoss(what)
 	w.upload.stop()
 	w.upload = nil
 	w.last = nil
 	w.end = nil
 	w.surveyed = time.Time{}
-	return nil
-}
-
-func (w *writer) noteLoss(what string) {
-	if !w.hasLostFiles {
-		w.hasLostFiles = true
-		w.state.noteLoss(what)
-	}
 }
 
 // copyEntries writes segments through the last entry that is applied now.
@@ -124,6 +137,9 @@ func (w *writer) copyEntries(ctx context.Context) error {
 		return nil
 	}
 	through, position, digest := w.Log.State()
+	if err := w.succeed(ctx, position); err != nil {
+		return err
+	}
 	for w.end.index < through {
 		end, err := w.pack(through)
 		if errors.Is(err, raft.ErrLogNotFound) {
@@ -148,10 +164,37 @@ func (w *writer) copyEntries(ctx context.Context) error {
 		if err := w.place.Put(ctx, w.folder.pathOf(f), bytes.NewReader(data), f.size); err != nil {
 			return fmt.Errorf("new changes can't be written: %w", err)
 		}
-		w.last = f
-		w.advance(end)
+		w.noteSegment(f)
 	}
 	return nil
+}
+
+// noteSegment continues after a segment that was just stored.
+func (w *writer) noteSegment(f *file) {
+	w.last = f
+	w.ownFulls.laterBytes += f.size
+	if w.isListing {
+		w.unlisted = append(w.unlisted, f)
+	}
+	w.forgetDamage(func(name string) bool { return name == f.name() }) // it may have replaced a damaged file
+	w.advance(f.end)
+}
+
+// copyDuring keeps copying new entries while it waits for slow work, which must not change the writer.
+func (w *writer) copyDuring(ctx context.Context, work func(context.Context) error) error {
+	t := startTask(ctx, work)
+	due, hasFailed := time.Now().Add(w.Every), false
+	for {
+		select {
+		case <-t.ended:
+			return t.err
+		case <-time.After(w.Poll):
+		}
+		if !time.Now().Before(due) || !hasFailed && (w.isUrgent() || w.isFinishing()) {
+			due = time.Now().Add(w.Every)
+			hasFailed = w.copyEntries(ctx) != nil // the round tries again, and reports the error
+		}
+	}
 }
 
 // pack adds the next entries to a new segment, and returns the last of them.

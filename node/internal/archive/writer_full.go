@@ -13,7 +13,7 @@ var errTooManyFulls = fmt.Errorf("a full backup is needed, but %d were saved in 
 // startFull starts to upload a full backup, if one is due. Rounds continue during the upload.
 func (w *writer) startFull(ctx context.Context) error {
 	now := w.Clock()
-	isDue := !w.isAnchored || w.hasLostFiles || isFullDue(w.ownFulls, now)
+	isDue := !w.isAnchored || w.state.progress().Loss.NeedsFull || w.ownFulls.isDue(now, w.FullEvery, w.Keep, w.Log.PurgeDue())
 	if !isDue {
 		w.state.noteResult(fulls, time.Now(), nil) // an upload that has failed may have arrived after all
 		return nil
@@ -43,15 +43,14 @@ func (w *writer) startFull(ctx context.Context) error {
 	return nil
 }
 
-// countedFulls returns the full backups that count toward the limit. Once a restored log has stored events, only
-// its own do. A container without a volume restores at each start, and would lose those events at the next one.
+// countedFulls returns the full backups that count toward the limit. Once a log has a change of its own, only its
+// folder's do. A container without a volume restores at each start, and would lose that change at the next one.
 func (w *writer) countedFulls() []time.Time {
-	parted := w.Log.Parted()
-	_, position, _ := w.Log.State()
-	if len(parted) > 0 && position > parted[len(parted)-1] {
-		return w.ownFulls
+	founded := w.state.progress().Restored + 1 // a restore adds the new cluster's configuration
+	if isRoutine(w.Log, founded, w.Log.Applied()) {
+		return w.allFulls
 	}
-	return w.allFulls
+	return w.ownFulls.made
 }
 
 // connect makes the segments reach a new full backup, or begin at it. It returns the backup's entry.
@@ -93,7 +92,7 @@ func (w *writer) collectFull() {
 	w.surveyed = time.Time{} // even after an error, the file may be there
 	w.state.noteResult(fulls, upload.begun, upload.err)
 	if upload.err == nil {
-		w.hasLostFiles = false
+		w.state.update(func(p *Progress) { p.Loss.NeedsFull = false })
 		return
 	}
 	// An upload that fails near its end must not keep the disk and the network busy all day.

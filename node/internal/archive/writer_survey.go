@@ -1,10 +1,10 @@
 package archive
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,10 +19,11 @@ const surveyInterval = time.Hour
 func (w *writer) survey(ctx context.Context) error {
 	w.deletion.stop()
 	before := w.state.progress() // the previous leader may still add a file during the listing
-	all, err := readCatalog(ctx, w.place, escapeName(w.ClusterName))
+	found, err := w.list(ctx)
 	if err != nil {
 		return err
 	}
+	all := found.folders
 	own, err := w.describeLog(ctx, all)
 	if err != nil {
 		return err
@@ -31,23 +32,60 @@ func (w *writer) survey(ctx context.Context) error {
 	if d == nil {
 		d = newFolder(w.ClusterName, w.lineage, all.unusedTime(w.begun))
 	}
-	if before.ClusterName == w.ClusterName && all.hasLost(before) {
-		w.noteLoss("files of the folder " + before.Folder)
-	}
 	w.enter(d, own.known)
-	w.allFulls = all.fullTimes()
-	// This comes before anything is reported as copied, because a restore couldn't choose a folder without it.
-	for _, old := range all.toReplace(own, d) {
-		if err := w.replace(ctx, old, d); err != nil {
-			return err
-		}
+	if before.Folder != d.name() {
+		before.KeptFrom = 0 // the folder's other history may have let more files expire
 	}
-	w.resume(d.lastCopied())
-	rivals := all.current().where(func(other *folder) bool { return other != d && len(d.fulls) > 0 })
-	w.state.noteRivals(rivals)
-	w.cleanUp(ctx, all, d)
+	if before.ClusterName == w.ClusterName && all.hasLost(before) {
+		w.state.noteLoss("files of the folder " + before.Folder)
+	}
+	intact := d.intact(w.state.progress().Damaged)
+	w.ownFulls = intact.fullHistory()
+	w.allFulls = all.fullTimes()
+	defer w.cleanUp(ctx, all, d, intact) // even after a failure, since it makes room in a full place
+
+	// This comes before anything is reported as copied, because a restore couldn't choose a folder without it.
+	if err := w.takeOver(ctx, found, own, d); err != nil {
+		return err
+	}
+	w.warnOfOthers(found, d)
+	w.resume(intact.lastCopied())
+	w.startReadBack(ctx, intact)
 	w.surveyed = time.Now()
 	return nil
+}
+
+// list returns the examined folders of the cluster, including the segments that it writes in the meantime.
+func (w *writer) list(ctx context.Context) (found listing, err error) {
+	w.isListing = true
+	err = w.copyDuring(ctx, func(ctx context.Context) (err error) {
+		if found, err = list(ctx, w.place, escapeName(w.ClusterName)); err != nil {
+			return err
+		}
+		return w.examiner.examine(ctx, found.folders)
+	})
+	for _, d := range found.folders {
+		if len(w.unlisted) > 0 && d.name() == w.folder.name() {
+			d.include(w.unlisted)
+		}
+	}
+	w.isListing = false
+	w.unlisted = nil
+	return found, err
+}
+
+// include adds the new segments that a listing has missed.
+func (d *folder) include(segments []*file) {
+	last := d.lastCopied()
+	for _, f := range segments {
+		if last != nil {
+			f.stored = last.stored // too early, which deletes less
+		}
+		if at, isListed := slices.BinarySearchFunc(d.segments, f, byEnd); !isListed {
+			f.in = d
+			d.segments = slices.Insert(d.segments, at, f)
+		}
+	}
 }
 
 func (w *writer) describeLog(ctx context.Context, all catalog) (ownLog, error) {
@@ -57,7 +95,7 @@ func (w *writer) describeLog(ctx context.Context, all catalog) (ownLog, error) {
 	}
 	own := ownLog{
 		Lineage: w.lineage, parted: w.Log.Parted(), applied: w.Log.Applied(), hashes: make(map[uint64]uint64),
-		known: w.state.progress(),
+		tick: w.Log.Tick(), known: w.state.progress(),
 	}
 	for _, d := range all {
 		index := d.end().index
@@ -79,16 +117,21 @@ func (w *writer) describeLog(ctx context.Context, all catalog) (ownLog, error) {
 // enter makes d the folder that the writer uses.
 func (w *writer) enter(d *folder, known Progress) {
 	w.folder = newFolder(w.ClusterName, w.lineage, d.begun)
-	w.ownFulls = catalog{d}.fullTimes()
 	w.last = nil
 	w.end = nil
 	w.isAnchored = false
+	w.predecessors = nil
+	w.surveyed = time.Time{}
 	if known.Folder != d.name() {
-		known = Progress{Place: known.Place, Folder: d.name(), ClusterName: w.ClusterName, Seen: known.Seen}
+		w.stopReadBack()
 	}
+	known = known.in(d)
 	known.Written = max(known.Written, d.end().index)
 	known.KeptFrom = 0 // until cleanUp has decided
 	w.state.lead(known)
+	w.forgetDamage(func(name string) bool {
+		return !slices.ContainsFunc(slices.Concat(d.fulls, d.segments), func(f *file) bool { return f.name() == name })
+	})
 }
 
 // resume continues after the last copied file, which is nil without a full backup.
@@ -102,52 +145,37 @@ func (w *writer) resume(last *file) {
 	w.advance(last.end)
 }
 
-// replace records in the folder d that it replaces the folder old.
-func (w *writer) replace(ctx context.Context, old, d *folder) error {
-	f := &file{kind: kindReplacement, replaced: old.name(), end: point{index: old.end().index}, tick: w.Log.Tick()}
-	if err := w.place.Put(ctx, d.pathOf(f), strings.NewReader(""), 0); err != nil {
+// takeOver records which folders and logs the folder d replaces. See rules_replace.go.
+func (w *writer) takeOver(ctx context.Context, found listing, own ownLog, d *folder) error {
+	for old, through := range found.folders.toFollow(own, d) {
+		if err := w.writeNote(ctx, d, kindFollows, old, through); err != nil {
+			return err
+		}
+	}
+	for _, old := range found.folders.toReplace(own, d) {
+		if err := w.writeNote(ctx, d, kindReplacement, old, old.end().index); err != nil {
+			return err
+		}
+		w.Logger.Info("this log's backups replace those of an earlier log", "folder", d.name(), "replaced", old.name())
+	}
+	w.predecessors = found.toSucceed(own, d)
+	_, position, _ := w.Log.State()
+	return w.succeed(ctx, position)
+}
+
+func (w *writer) writeNote(ctx context.Context, in *folder, k kind, old *folder, through uint64) error {
+	note := &file{kind: k, replaced: old.name(), end: point{index: through}, tick: w.Log.Tick()}
+	if err := w.place.Put(ctx, in.pathOf(note), strings.NewReader(""), 0); err != nil {
 		return fmt.Errorf("record that the folder %s is replaced: %w", old.name(), err)
 	}
-	d.add(f)
-	w.Logger.Info("this log's backups replace those of an earlier log", "folder", d.name(), "replaced", old.name())
+	in.add(note)
+	old.mentions = append(old.mentions, note)
 	return nil
 }
 
-// cleanUp deletes old files in the background, because a day has thousands of segments.
-func (w *writer) cleanUp(ctx context.Context, all catalog, d *folder) {
-	var paths []string
-	if w.Keep > 0 && w.last != nil {
-		h := horizon{tick: w.Log.Tick() - w.Keep, stored: w.last.stored.Add(-w.Keep)}
-		paths = all.toDelete(w.lineage, d, h)
-		keptFrom := d.keptFrom(h)
-		w.state.update(func(p *Progress) { p.KeptFrom = keptFrom })
+func (w *writer) warnOfOthers(found listing, own *folder) {
+	w.state.warn(&w.state.rivals, found.folders.rivalsWarning(own))
+	if !w.Log.WasUnfenced() {
+		w.state.warn(&w.state.succeeded, found.successorProblem(w.ClusterName, w.lineage))
 	}
-	unaborted := w.abortUploads(ctx) // not in the background, where it could hit this writer's next upload
-	w.deletion = startTask(ctx, func(ctx context.Context) error {
-		undeleted := w.delete(ctx, paths)
-		if ctx.Err() == nil {
-			w.state.noteDeletion(cmp.Or(undeleted, unaborted))
-		}
-		return undeleted
-	})
-}
-
-// abortUploads removes what crashes have left. In other folders, another cluster may still be uploading.
-func (w *writer) abortUploads(ctx context.Context) error {
-	for folder, age := range map[string]time.Duration{w.folder.path(): 0, escapeName(w.ClusterName): day} {
-		if err := w.place.AbortUploads(ctx, folder, w.Clock().Add(-age)); err != nil {
-			return fmt.Errorf("abandoned uploads can't be removed: %w", err)
-		}
-	}
-	return nil
-}
-
-// delete runs in the deletion's goroutine.
-func (w *writer) delete(ctx context.Context, paths []string) error {
-	for _, path := range paths {
-		if err := w.place.Delete(ctx, path); err != nil {
-			return fmt.Errorf("old files can't be deleted: %w", err)
-		}
-	}
-	return nil
 }

@@ -1,0 +1,98 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+)
+
+// A log waits for these times before it starts: for the file of its successor, and for a listing if there is one.
+const (
+	successorTimeout = 5 * time.Second
+	listingTimeout   = time.Minute
+)
+
+// Successor is a log that has taken another log's place, and has stored events since. Its file is never deleted,
+// because the other log's disk can return at any time.
+type Successor struct {
+	Log uuid.UUID `json:"log"`
+	// Shared is the last position that both logs have in common, or 0 if that's unknown.
+	Shared uint64 `json:"shared"`
+	// Changes is [Log.LastManualChanges].
+	Changes map[uuid.UUID]uint64 `json:"changes,omitempty"`
+}
+
+// FindSuccessor returns the log that continues instead of this one, or nil. Call it on the leader of a log that
+// doesn't accept events yet.
+func (c *Copier) FindSuccessor(ctx context.Context) (*Successor, error) {
+	own := c.config.Log.Lineage()
+	s, err := c.readSuccessor(ctx, own)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if slices.Contains(own, s.Log) {
+		return nil, nil // the file is for an ancestor with the same short id
+	}
+	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
+	defer cancel()
+	all, err := readCatalog(ctx, c.place, escapeName(c.config.ClusterName))
+	if err != nil {
+		return nil, err
+	}
+	e := examiner{place: c.place}
+	if err := e.examine(ctx, all); err != nil || !all.supersedes(own) {
+		return nil, err
+	}
+	return &s, nil
+}
+
+func (c *Copier) readSuccessor(ctx context.Context, of Lineage) (s Successor, err error) {
+	ctx, cancel := context.WithTimeout(ctx, successorTimeout)
+	defer cancel()
+	path := successorPath(c.config.ClusterName, of.family(), of.log())
+	if _, err := c.place.Stat(ctx, path); err != nil { // a download would keep retrying
+		return s, err
+	}
+	var text bytes.Buffer
+	if err := c.place.download(ctx, path, &text); err != nil {
+		return s, err
+	}
+	if err := json.Unmarshal(text.Bytes(), &s); err != nil || s.Log == uuid.Nil {
+		return s, fmt.Errorf("the file %s is corrupted", path)
+	}
+	return s, nil
+}
+
+// succeed must be called before the events up to a position count as copied.
+func (w *writer) succeed(ctx context.Context, position uint64) error {
+	if len(w.predecessors) == 0 || !w.hasOwnEvents(position) {
+		return nil
+	}
+	for len(w.predecessors) > 0 {
+		p := w.predecessors[0]
+		s := Successor{Log: w.lineage[len(w.lineage)-1], Shared: p.shared, Changes: w.Log.LastManualChanges()}
+		text, _ := json.Marshal(s) // it has only ids and numbers
+		err := w.place.Put(ctx, p.path, bytes.NewReader(text), int64(len(text)))
+		if err != nil && !p.hasOther { // some buckets allow no overwriting
+			return fmt.Errorf("record that this log continues instead of an earlier one: %w", err)
+		}
+		w.predecessors = w.predecessors[1:]
+	}
+	return nil
+}
+
+// hasOwnEvents reports whether a restored or recovered log has stored an event by a position.
+func (w *writer) hasOwnEvents(position uint64) bool {
+	parted := w.Log.Parted()
+	return len(parted) > 0 && position > parted[len(parted)-1]
+}

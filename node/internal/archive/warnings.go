@@ -1,0 +1,63 @@
+package archive
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// listedChanges bounds the manual changes in a warning.
+const listedChanges = 10
+
+func (l Loss) warning() string {
+	return fmt.Sprintf("the place has lost %s, so a new full backup was needed at %s; find out what removes or changes "+
+		"files there", l.What, l.At.Format(time.RFC3339))
+}
+
+// rivalsWarning describes the first folder that a restore could choose instead of the log's own, or returns "".
+func (c catalog) rivalsWarning(own *folder) string {
+	// Until its first full backup, a restored log hasn't replaced its parent.
+	rivals := c.current().where(func(d *folder) bool { return d != own && (len(own.fulls) > 0 || d.isForked()) })
+	if len(rivals) == 0 {
+		return ""
+	}
+	d := rivals[0]
+	text := fmt.Sprintf("the folder %s has another history of this cluster, so a restore needs --log; ", d.name())
+	if d.isForked() {
+		text += "two machines have written to it, so stop any clone of a node; "
+	} else if through, ok := d.replacedThrough(); ok {
+		text += fmt.Sprintf("this log lacks its changes after entry %d%s; a drill with --log %s --until-entry %[1]d "+
+			"lists the manual ones; ", through, d.describeChangesAfter(through), d.name())
+	}
+	return text + "compare the histories, and delete the one that you don't need"
+}
+
+func (d *folder) describeChangesAfter(index uint64) string {
+	var texts []string
+	for _, f := range d.chain(index) {
+		if f.content == nil {
+			continue
+		}
+		for _, c := range f.content.manual {
+			if c.Entry > index && len(texts) < listedChanges && !slices.Contains(texts, c.Text) {
+				texts = append(texts, c.Text)
+			}
+		}
+	}
+	if len(texts) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(texts, "; ") + ")"
+}
+
+// successorProblem describes a log that accepts events next to its [Successor], or returns "".
+func (l listing) successorProblem(cluster string, own Lineage) string {
+	_, hasSuccessor := l.successors[successorPath(cluster, own.family(), own.log())]
+	_, others := l.folders.relatives(own)
+	if !hasSuccessor || len(others) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("a restored copy of this log has stored events in the folder %s, so a retry could be stored in both "+
+		"logs; stop one of them, copy its new events to the other, and delete its folder", others[len(others)-1].name())
+}

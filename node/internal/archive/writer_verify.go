@@ -1,0 +1,166 @@
+package archive
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/backup"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+const (
+	week = 7 * day
+	// lastSegments are read back in each term, because a power cut may have hit the place too.
+	lastSegments = 8
+	// readBackRate, in bytes per second, leaves the CPU and the network to publishers.
+	readBackRate = 16 << 20
+	// maxDamaged bounds [Progress.Damaged].
+	maxDamaged = 32
+)
+
+// toVerify returns the files that are due to be read back, and what is verified afterwards.
+func (d *folder) toVerify(last Verified, now time.Time) (files []*file, next Verified) {
+	isDue := func(since time.Time, interval time.Duration) bool {
+		return now.Sub(cmp.Or(since, d.begun)).Abs() >= interval
+	}
+	newest := d.fulls[len(d.fulls)-1]
+	next = last
+	if isDue(last.Full, week) {
+		files = append(files, newest)
+		next.Full = now
+	}
+	if isDue(last.Segments, day) {
+		// Just after the daily full backup, there would never be a segment to read. So those before it are read once.
+		previous := d.fulls[max(len(d.fulls)-2, 0)]
+		after := min(newest.end.index, max(last.Through, previous.end.index))
+		files = append(files, d.except(func(f *file) bool { return f.end.index <= after }).segments...)
+		next.Segments = now
+		next.Through = d.end().index
+	}
+	return files, next
+}
+
+// readBack is a verification of stored files.
+type readBack struct {
+	*task
+	// verified is the progress after its success.
+	verified Verified
+	// damaged is the name of a file, or "". It belongs to the task until that has ended.
+	damaged string
+}
+
+// startReadBack starts to verify the files that are due.
+func (w *writer) startReadBack(ctx context.Context, d *folder) {
+	if w.readBack != nil || len(d.fulls) == 0 || w.state.progress().Loss.NeedsFull {
+		return
+	}
+	r := &readBack{verified: w.state.progress().Verified}
+	var files []*file
+	if w.VerifyFull != nil {
+		files, r.verified = d.toVerify(r.verified, w.Clock().UTC().Truncate(time.Second))
+	}
+	if !w.hasVerified {
+		recent := d.chain(d.fulls[len(d.fulls)-1].end.index)
+		files = slices.Concat(recent[max(len(recent)-lastSegments, 0):], files)
+	}
+	r.task = startTask(ctx, func(ctx context.Context) (err error) {
+		r.damaged, err = w.findDamaged(ctx, files)
+		return err
+	})
+	w.readBack = r
+}
+
+// findDamaged runs in the verification's goroutine. It stops at the first damaged file, because the full backup that
+// follows makes up for all of them.
+func (w *writer) findDamaged(ctx context.Context, files []*file) (name string, err error) {
+	for _, f := range files {
+		switch err := w.verify(ctx, f); {
+		// The file may have expired since the listing. If not, the next listing notices the loss.
+		case err == nil, errors.Is(err, fs.ErrNotExist):
+		// A later version's file is of no use to this version either, and its version's number may be what is damaged.
+		case errors.Is(err, oncelog.ErrCorrupt), errors.Is(err, backup.ErrVersion), errors.Is(err, store.ErrFormat):
+			w.Logger.Warn("a file of the backups is corrupted", "file", f.in.pathOf(f), "error", err)
+			return f.name(), nil
+		default:
+			return "", fmt.Errorf("the backups can't be verified: %s: %w", f.in.pathOf(f), err)
+		}
+	}
+	return "", nil
+}
+
+func (w *writer) verify(ctx context.Context, f *file) error {
+	if f.kind == kindSegment {
+		_, err := openSegment(ctx, w.place, f)
+		sleep(ctx, time.Duration(f.size)*time.Second/readBackRate)
+		return err
+	}
+	content, to := io.Pipe()
+	fetch := startTask(ctx, func(ctx context.Context) error {
+		defer func() { _ = to.Close() }()
+		return w.place.download(ctx, f.in.pathOf(f), to)
+	})
+	hasEnded := false
+	err := w.VerifyFull(bufio.NewReaderSize(readerFunc(func(p []byte) (int, error) {
+		n, err := io.ReadFull(content, p)
+		sleep(ctx, time.Duration(n)*time.Second/readBackRate)
+		if hasEnded = err != nil; hasEnded {
+			return n, io.EOF
+		}
+		return n, nil
+	}), 1<<20))
+	_ = content.Close() // ends a write that nobody would read
+	fetch.stop()
+	if hasEnded && fetch.err != nil { // a broken connection must not pass for a file that is cut off
+		return fetch.err
+	}
+	return err
+}
+
+// collectReadBack takes the result of a verification that has ended. After a failure, the next survey repeats it.
+func (w *writer) collectReadBack() {
+	r := w.readBack
+	if r == nil || !r.hasEnded() {
+		return
+	}
+	w.readBack = nil
+	w.state.warnOf(&w.state.unverified, r.err)
+	if r.damaged != "" {
+		w.noteDamage(r.damaged)
+		w.noteLoss("the content of " + w.folder.path() + "/" + r.damaged)
+		// Finding each of the other files would only cost more full backups.
+		w.state.update(func(p *Progress) { p.Verified.Through = p.Written })
+		return
+	}
+	if r.err == nil {
+		w.hasVerified = true
+		w.state.update(func(p *Progress) { p.Verified = r.verified })
+	}
+}
+
+func (w *writer) stopReadBack() {
+	if w.readBack != nil {
+		w.readBack.stop()
+		w.readBack = nil
+	}
+}
+
+// noteDamage keeps a file from counting as copied. It isn't deleted early, since a person may want to repair it.
+func (w *writer) noteDamage(name string) {
+	w.state.update(func(p *Progress) {
+		all := append(slices.Clone(p.Damaged), name)
+		p.Damaged = all[max(len(all)-maxDamaged, 0):]
+	})
+}
+
+func (w *writer) forgetDamage(isGone func(name string) bool) {
+	left := slices.DeleteFunc(slices.Clone(w.state.progress().Damaged), isGone)
+	w.state.update(func(p *Progress) { p.Damaged = left })
+}

@@ -202,6 +202,7 @@ func listWhile(t *testing.T, s *Store, q oncelog.Query, change func()) (found []
 }
 
 func TestATrimBeforeAListReachesItsSpanIsNoGap(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const from = 2 * stepEntries
 	for _, topics := range [][]string{nil, {"most"}} {
@@ -216,6 +217,7 @@ func TestATrimBeforeAListReachesItsSpanIsNoGap(t *testing.T) {
 }
 
 func TestAListKeepsItsWalkAcrossErasures(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const from = 3 * stepEntries
 	s := openStore(t, vfs.NewMem())

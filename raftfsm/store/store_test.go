@@ -18,7 +18,8 @@ import (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	invariant.CompareKeys = flag.Lookup("test.bench").Value.String() == ""
+	// With the race detector, each of Pebble's lookups takes milliseconds.
+	invariant.CompareKeys = flag.Lookup("test.bench").Value.String() == "" && !invariant.Enabled
 	goleak.VerifyTestMain(m)
 }
 

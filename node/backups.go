@@ -44,14 +44,17 @@ func (n *Node) newCopier() *archive.Copier {
 	return archive.NewCopier(config)
 }
 
-// findSuccessor returns nil if the place can't be read, because its outage must not keep a cluster from starting.
-func (n *Node) findSuccessor(ctx context.Context) *lineage.Successor {
+// findSuccessor finds none if the place can't be read, because its outage must not keep a cluster from starting.
+func (n *Node) findSuccessor(ctx context.Context) lineage.Successor {
 	s, err := n.copier.FindSuccessor(ctx)
 	if err != nil && ctx.Err() == nil {
 		n.config.Logger.Warn("starting without knowing whether a restored log has taken this one's place, "+
 			"because the backups can't be read", "error", err)
 	}
-	return (*lineage.Successor)(s)
+	if s == nil {
+		return lineage.Successor{}
+	}
+	return lineage.Successor(*s)
 }
 
 // recordTime saves the log's own time before a single node stops. Otherwise, that time would stand still for a node

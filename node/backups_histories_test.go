@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/place"
 )
 
@@ -86,6 +87,31 @@ func TestANodeThatReturnsToItsOldDiskIsFenced(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, n.Crash())
 	publishNew(t, startAlone(t, c), "a person has decided")
+}
+
+func TestASurvivorIsFencedWhenItsMajorityReturnsAfterARestore(t *testing.T) {
+	t.Parallel()
+	to := place.Directory(t.TempDir())
+	survivor, others := leaderOf(t, startCluster(t, backingUp(to)))
+	require.NoError(t, others[0].Crash())
+	publishNew(t, survivor.Node, "so the first node can't win an election")
+	awaitCopied(t, survivor.Node)
+	require.NoError(t, others[1].Crash())
+	require.Eventually(t, func() bool { return survivor.guard.MayAccept(oncelog.ErrUnavailable) != nil }, time.Minute, 50*time.Millisecond)
+
+	c := aloneWith(t, to)
+	_, err := Restore(t.Context(), RestoreConfig{From: to, DataDir: c.DataDir, Name: c.Name})
+	require.NoError(t, err)
+	dir, err := datadir.Open(c.DataDir, c.Name)
+	require.NoError(t, err)
+	require.NoError(t, dir.Update(func(own *datadir.Identity) { own.Former = nil })) // it can't reach the survivor
+	require.NoError(t, dir.Close())
+	restored := startAlone(t, c)
+	publishNew(t, restored, "payment")
+	awaitCopied(t, restored)
+
+	others[0].restart()
+	require.ErrorContains(t, survivor.guard.Await(t.Context()), "the backups show")
 }
 
 func TestANodeStartsWhileItsPlaceIsGone(t *testing.T) {

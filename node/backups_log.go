@@ -84,7 +84,7 @@ func (l copiedLog) LastManualChanges() map[uuid.UUID]uint64 {
 	return last
 }
 
-func (l copiedLog) WasUnfenced() bool { return l.n.guard.WasUnfenced() }
+func (l copiedLog) Overruled() uuid.UUID { return l.n.guard.Overruled() }
 
 func (l copiedLog) Tick() time.Duration { return time.Duration(l.n.group.Tick()) * time.Millisecond }
 

@@ -39,8 +39,8 @@ type Guard struct {
 	Started time.Time
 	// Temporary is passed on in [lineage.Input].
 	Temporary bool
-	// FindSuccessor, if set, asks the backups for a log that continues instead of this one. It may return nil.
-	FindSuccessor func(context.Context) *lineage.Successor
+	// FindSuccessor, if set, asks the backups for a log that continues instead of this one. The result may be zero.
+	FindSuccessor func(context.Context) lineage.Successor
 	// Fail stops the node with an error.
 	Fail   func(error)
 	Logger *slog.Logger
@@ -56,8 +56,8 @@ type Guard struct {
 	begun bool
 	// looked is set when a round of calls has ended, and no node was too busy to respond.
 	looked bool
-	// askedBackups is set when FindSuccessor has returned.
-	askedBackups bool
+	// askedIn and answeredIn are the terms of the last call of FindSuccessor and of its result, or 0 once the log is open.
+	askedIn, answeredIn uint64
 	// writing counts the commands that are on their way into the log.
 	writing int
 	// strays maps the addresses of members that now belong to another log to their last reports.
@@ -148,25 +148,31 @@ func (g *Guard) IsFenced() bool {
 	return g.state.IsFenced()
 }
 
-// WasUnfenced reports whether a person has let the log continue instead of another one.
-func (g *Guard) WasUnfenced() bool {
+// Overruled returns the log instead of which a person has let this one continue, or uuid.Nil.
+func (g *Guard) Overruled() uuid.UUID {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.state.WasUnfenced()
+	return g.state.Overruled()
 }
 
-// askBackups is only for the leader of a log that isn't open. An earlier response could be days old by the time that
-// the log has a majority.
-func (g *Guard) askBackups(ctx context.Context) {
-	successor := g.FindSuccessor(ctx)
-	if ctx.Err() != nil {
+// askBackups calls FindSuccessor in the background, once for each leader of a log that isn't open. An earlier result
+// could be days old by the time that the log has a majority.
+func (g *Guard) askBackups(ctx context.Context, calls *sync.WaitGroup) {
+	term, notLeader := g.Group.Leads()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.FindSuccessor == nil || notLeader != nil || g.state.IsOpen() || g.askedIn == term {
 		return
 	}
-	g.update(func(time.Time) {
-		g.askedBackups = true
-		if successor != nil {
-			g.state.Supersede(*successor)
-		}
+	g.askedIn = term
+	calls.Go(func() {
+		successor := g.FindSuccessor(ctx)
+		g.update(func(time.Time) {
+			if ctx.Err() == nil && g.askedIn == term {
+				g.answeredIn = term
+				g.state.Supersede(successor)
+			}
+		})
 	})
 }
 
@@ -293,7 +299,10 @@ func (g *Guard) step() {
 	in := g.gather()
 	wasBlocked := g.state.Blocked != ""
 	g.state.Step(time.Now(), in)
-	g.begun = g.begun || g.state.IsOpen()
+	if g.state.IsOpen() {
+		g.begun = true
+		g.askedIn, g.answeredIn = 0, 0 // after a pause, the log starts again in the same term
+	}
 	// Steps are frequent, and each update syncs a file while writes wait for mu.
 	if facts := g.state.Facts; !facts.Equal(in.Stored) {
 		if err := g.Dir.Update(func(s *datadir.Identity) { s.Lineage = facts }); err != nil {
@@ -327,14 +336,14 @@ func (g *Guard) gather() lineage.Input {
 	leader, hasLeader, _ := g.Group.Leader()
 	// Read the events after the leadership, and the origins after the cluster. Otherwise, events or
 	// origins from just before a change could count as complete.
-	_, notLeader := g.Group.Leads()
+	term, notLeader := g.Group.Leads()
 	in := lineage.Input{
 		Stored: own.Lineage, Recovered: own.Recovered, Partial: g.Group.FSM.Cluster() != own.ClusterID,
 		Leader: leader, Voters: g.Group.Voters(), Writing: g.writing > 0, Temporary: g.Temporary,
 		// The timeout keeps a node that never responds from blocking the start forever.
 		Looked: g.looked || time.Since(g.Started) >= meetTimeout,
 	}
-	if g.FindSuccessor != nil && notLeader == nil && !g.askedBackups && !g.begun {
+	if g.FindSuccessor != nil && notLeader == nil && g.answeredIn != term {
 		in.Looked = false
 	}
 	in.Self = g.stored(own)

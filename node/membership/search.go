@@ -39,7 +39,6 @@ func (g *Guard) Run(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	var nextLook time.Time
-	var asking sync.Once
 	for {
 		_, hasLeader, leaderChanged := g.Group.Leader()
 		own := g.Decide()
@@ -47,9 +46,7 @@ func (g *Guard) Run(ctx context.Context) {
 			nextLook = time.Now().Add(UntilNext(lookInterval))
 			calls.Go(func() { g.look(ctx, own) })
 		}
-		if own.Current && g.FindSuccessor != nil && g.MayPromise(oncelog.ErrUnavailable) != nil {
-			asking.Do(func() { calls.Go(func() { g.askBackups(ctx) }) })
-		}
+		g.askBackups(ctx, &calls)
 		pause := time.Until(nextLook)
 		// Clients wait until the log is open, and the regular round of Cluster.Ask comes only once a second.
 		// There is no hurry if Err reports that a related log keeps this one from opening.

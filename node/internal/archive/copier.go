@@ -40,8 +40,8 @@ type Log interface {
 	ManualChangesIn(entry *raft.Log) []string
 	// LastManualChanges returns the entry of the last manual change that this log has from each log.
 	LastManualChanges() map[uuid.UUID]uint64
-	// WasUnfenced reports whether a person has let this log continue instead of another.
-	WasUnfenced() bool
+	// Overruled returns the log instead of which a person has let this one continue, or uuid.Nil.
+	Overruled() uuid.UUID
 	// Tick returns the log's own time, while this node leads.
 	Tick() time.Duration
 	// Backup returns a full backup at an applied entry.

@@ -175,11 +175,11 @@ type fakeNode struct {
 	dropped uint64
 	term    uint64
 	// The log's own time is the time since zero.
-	zero       time.Time
-	skew       time.Duration
-	erasure    uint64
-	damage     error
-	isUnfenced bool
+	zero      time.Time
+	skew      time.Duration
+	erasure   uint64
+	damage    error
+	overruled uuid.UUID
 }
 
 func newFakeNode(t testing.TB, p place.Place, every time.Duration) *fakeNode {
@@ -333,7 +333,7 @@ func (n *fakeNode) ManualChangesIn(entry *raft.Log) []string {
 }
 
 func (n *fakeNode) LastManualChanges() map[uuid.UUID]uint64 { return nil }
-func (n *fakeNode) WasUnfenced() bool                       { return n.isUnfenced }
+func (n *fakeNode) Overruled() uuid.UUID                    { return n.overruled }
 
 func (n *fakeNode) Entry(index uint64) (*raft.Log, error) {
 	n.mu.Lock()

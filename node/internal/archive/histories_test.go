@@ -59,6 +59,11 @@ func TestACloneForksTheFolder(t *testing.T) {
 					requireInFolder(t, p, listed(t, p), forked, want)
 				}
 
+				p.setFault(failAt("get", fs.ErrPermission))
+				_, err := listed(t, p).toRestore(Moment{})
+				require.ErrorContains(t, err, "--log", "even if the overlaps can't be read")
+				p.setFault(nil)
+
 				files := p.names(forked + "/")
 				pass(surveyInterval)
 				require.Contains(t, n.status().Warning, "stop any clone")
@@ -213,6 +218,24 @@ func TestTheRivalOfARestoredFolderIsKept(t *testing.T) {
 	})
 }
 
+func TestAFolderThatBeginsDuringARestoreIsARival(t *testing.T) {
+	withNode(t, func(t *testing.T, old *fakeNode, p *memoryPlace) {
+		old.stop()
+		p.setFault(failFor("put", ".backup", fs.ErrPermission))
+		slow := restoredFrom(t, old, 1)
+		d := listed(t, p)[1]
+		slow.append(2)
+		putSegment(t, p, d, slow.entries, 2) // as during a long upload
+		n := copyOf(t, old, 1)
+		p.setFault(nil)
+		pass(time.Minute)
+		require.Equal(t, slow.Applied(), slow.status().CopiedEntry)
+		n.start()
+		n.writeSegments(1, 1)
+		requireSeveral(t, p, Moment{})
+	})
+}
+
 func TestAnOldDiskFindsItsSuccessor(t *testing.T) {
 	withRoundsOf(t, time.Hour, func(t *testing.T, old *fakeNode, p *memoryPlace) {
 		old.stop()
@@ -245,13 +268,14 @@ func TestAnOldDiskFindsItsSuccessor(t *testing.T) {
 
 func TestAnOpenLogReportsItsSuccessor(t *testing.T) {
 	withRoundsOf(t, time.Hour, func(t *testing.T, old *fakeNode, p *memoryPlace) {
-		restoredFrom(t, old, 1).writeSegments(1)
+		n := restoredFrom(t, old, 1)
+		n.writeSegments(1)
 		old.writeSegments(1, 1)
 		require.Contains(t, old.status().Problem, "a restored copy of this log has stored events")
 		requireInFolder(t, p, listed(t, p), old.status().Folder, old.entries)
 		old.stop()
 		require.Nil(t, old.successor(t), "it has changes that the other log lacks")
-		old.isUnfenced = true
+		old.overruled = n.lineage[1]
 		old.start()
 		pass(time.Hour)
 		require.Empty(t, old.status().Problem)

@@ -74,7 +74,9 @@ func (c catalog) expired(l Lineage, own *folder, damagedFulls int, h horizon) (e
 			continue
 		}
 		// A restored log continues the time of its ancestors, but not that of other relatives.
-		isLongAgo := func(note *file) bool { return ancestors[note.in.log] && d.isCoveredBy(note) && h.hasPassed(note) }
+		isLongAgo := func(note *file) bool {
+			return ancestors[note.in.log] && h.hasPassed(note) && (d.isCoveredBy(note) || !d.hasBegun())
+		}
 		// Such notes are left by a kill before the first full backup, or by the deletions of version 0.6.0.
 		isAbandoned := !d.isUsed() && slices.ContainsFunc(d.notes, h.hasPassed)
 		if isAbandoned || slices.ContainsFunc(d.mentions, isLongAgo) {

@@ -80,6 +80,21 @@ func historyOfLast(files []*file) map[*file]bool {
 	return history
 }
 
+// mayHideFork reports whether a recent overlap couldn't be read. Older files may be in cold storage, which must not
+// prevent a restore.
+func (d *folder) mayHideFork() bool {
+	if d.unexamined == nil || len(d.fulls) == 0 {
+		return false
+	}
+	recent := d.fulls[max(len(d.fulls)-keptFulls, 0)].end.index
+	for f := range d.overlaps() {
+		if f.content == nil && f.first > recent {
+			return true
+		}
+	}
+	return false
+}
+
 func (d *folder) isForked() bool { return len(d.branches) > 0 }
 
 // histories returns the folders, with each forked one replaced by its branches.

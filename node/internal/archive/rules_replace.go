@@ -63,6 +63,10 @@ func (c catalog) seenBy(restored *folder, entry uint64) Origin {
 		if !isChosen && (d.isReplaced() || hasRivals && d.hasBegun()) {
 			continue
 		}
+		if !d.hasBegun() {
+			origin.SeenEntries[d.name()] = 0 // it becomes a rival if its first full backup still arrives
+			continue
+		}
 		origin.Seen[d.name()] = d.end().position
 		origin.SeenEntries[d.name()] = d.end().index
 	}
@@ -126,12 +130,12 @@ func (c catalog) toReplace(own ownLog, in *folder) catalog {
 			// Deleting needs a note from this log's own past. And a person may delete a rival with its notes.
 			return note.in == in || ancestors[note.in.log] && note.tick <= own.tick && note.in.isReplaced()
 		}
-		if d == in || d.family != in.family || slices.ContainsFunc(d.mentions, isEnough) {
+		if d == in || d.family != in.family || d.unexamined != nil || slices.ContainsFunc(d.mentions, isEnough) {
 			return false
 		}
 		// Before a rollback, this log may have acknowledged events that only d has.
 		if d.log == in.log {
-			return d.unexamined == nil && own.continues(d)
+			return own.continues(d)
 		}
 		return d.isReplaced()
 	})

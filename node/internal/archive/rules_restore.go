@@ -70,6 +70,9 @@ func (c catalog) toRestore(m Moment) (*folder, error) {
 		return nil, fmt.Errorf("there are several histories; restore one of them with --log:%s", current.list())
 	case m.Folder != "":
 		return current[0], nil
+	case current[0].mayHideFork():
+		return nil, fmt.Errorf("the backups can't be checked for a second history: %w; retry, or restore without "+
+			"that check by adding --log %s", current[0].unexamined, current[0].name())
 	}
 	newest := current[0]
 	if newest.hasBegunBy(m) {

@@ -40,8 +40,9 @@ func (c *Copier) FindSuccessor(ctx context.Context) (*Successor, error) {
 	if err != nil {
 		return nil, err
 	}
-	if slices.Contains(own, s.Log) {
-		return nil, nil // the file is for an ancestor with the same short id
+	// In the first case, the file is for an ancestor with the same short id.
+	if slices.Contains(own, s.Log) || s.Log == c.config.Log.Overruled() {
+		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
 	defer cancel()

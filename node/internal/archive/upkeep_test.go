@@ -121,6 +121,21 @@ func TestWhatTheLeaderReadsBack(t *testing.T) {
 	}
 }
 
+func TestAPlaceThatEmptiesEachFullBackupGetsOnePerHour(t *testing.T) {
+	withNode(t, func(t *testing.T, n *fakeNode, p *memoryPlace) {
+		n.writeSegments(1)
+		for range 3 * freeFulls {
+			n.stop()
+			for _, name := range p.names(".backup") {
+				require.NoError(t, p.Put(t.Context(), name, strings.NewReader(""), 0))
+			}
+			n.start()
+			pass(round)
+		}
+		require.Len(t, p.names(".backup"), freeFulls)
+	})
+}
+
 func TestALockedFileKeepsNoOther(t *testing.T) {
 	withRoundsOf(t, time.Hour, func(t *testing.T, n *fakeNode, p *memoryPlace) {
 		locked := p.names(".backup")[0]

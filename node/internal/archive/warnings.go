@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/google/uuid"
 )
 
 // listedChanges bounds the manual changes in a warning.
@@ -26,7 +28,7 @@ func (c catalog) rivalsWarning(own *folder) string {
 	text := fmt.Sprintf("the folder %s has another history of this cluster, so a restore needs --log; ", d.name())
 	if d.isForked() {
 		text += "two machines have written to it, so stop any clone of a node; "
-	} else if through, ok := d.replacedThrough(); ok {
+	} else if through, _ := d.replacedThrough(); through > 0 {
 		text += fmt.Sprintf("this log lacks its changes after entry %d%s; a drill with --log %s --until-entry %[1]d "+
 			"lists the manual ones; ", through, d.describeChangesAfter(through), d.name())
 	}
@@ -52,9 +54,10 @@ func (d *folder) describeChangesAfter(index uint64) string {
 }
 
 // successorProblem describes a log that accepts events next to its [Successor], or returns "".
-func (l listing) successorProblem(cluster string, own Lineage) string {
+func (l listing) successorProblem(cluster string, own Lineage, overruled uuid.UUID) string {
 	_, hasSuccessor := l.successors[successorPath(cluster, own.family(), own.log())]
 	_, others := l.folders.relatives(own)
+	others = others.where(func(d *folder) bool { return d.log != shortID(overruled) })
 	if !hasSuccessor || len(others) == 0 {
 		return ""
 	}

@@ -51,8 +51,8 @@ type writer struct {
 	isAnchored bool
 	// last is the newest file that a restore needs, or nil.
 	last *file
-	// nextFull is the earliest time for another attempt at a full backup.
-	nextFull time.Time
+	// These are the earliest times for another attempt.
+	nextFull, nextReadBack time.Time
 
 	// hasVerified is set once this term has read its last segments back.
 	hasVerified bool

@@ -40,7 +40,7 @@ func (w *writer) survey(ctx context.Context) error {
 		w.state.noteLoss("files of the folder " + before.Folder)
 	}
 	intact := d.intact(w.state.progress().Damaged)
-	w.ownFulls = intact.fullHistory()
+	w.ownFulls = d.fullHistory() // damaged ones count toward the limit, too
 	w.allFulls = all.fullTimes()
 	defer w.cleanUp(ctx, all, d, intact) // even after a failure, since it makes room in a full place
 
@@ -175,7 +175,5 @@ func (w *writer) writeNote(ctx context.Context, in *folder, k kind, old *folder,
 
 func (w *writer) warnOfOthers(found listing, own *folder) {
 	w.state.warn(&w.state.rivals, found.folders.rivalsWarning(own))
-	if !w.Log.WasUnfenced() {
-		w.state.warn(&w.state.succeeded, found.successorProblem(w.ClusterName, w.lineage))
-	}
+	w.state.warn(&w.state.succeeded, found.successorProblem(w.ClusterName, w.lineage, w.Log.Overruled()))
 }

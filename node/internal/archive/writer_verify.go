@@ -33,10 +33,6 @@ func (d *folder) toVerify(last Verified, now time.Time) (files []*file, next Ver
 	}
 	newest := d.fulls[len(d.fulls)-1]
 	next = last
-	if isDue(last.Full, week) {
-		files = append(files, newest)
-		next.Full = now
-	}
 	if isDue(last.Segments, day) {
 		// Just after the daily full backup, there would never be a segment to read. So those before it are read once.
 		previous := d.fulls[max(len(d.fulls)-2, 0)]
@@ -44,6 +40,10 @@ func (d *folder) toVerify(last Verified, now time.Time) (files []*file, next Ver
 		files = append(files, d.except(func(f *file) bool { return f.end.index <= after }).segments...)
 		next.Segments = now
 		next.Through = d.end().index
+	}
+	if isDue(last.Full, week) {
+		files = append(files, newest)
+		next.Full = now
 	}
 	return files, next
 }
@@ -55,11 +55,13 @@ type readBack struct {
 	verified Verified
 	// damaged is the name of a file, or "". It belongs to the task until that has ended.
 	damaged string
+	// took is how long the intact files took. It belongs to the task, too.
+	took time.Duration
 }
 
 // startReadBack starts to verify the files that are due.
 func (w *writer) startReadBack(ctx context.Context, d *folder) {
-	if w.readBack != nil || len(d.fulls) == 0 || w.state.progress().Loss.NeedsFull {
+	if w.readBack != nil || time.Now().Before(w.nextReadBack) || len(d.fulls) == 0 || w.state.progress().Loss.NeedsFull {
 		return
 	}
 	r := &readBack{verified: w.state.progress().Verified}
@@ -71,29 +73,29 @@ func (w *writer) startReadBack(ctx context.Context, d *folder) {
 		recent := d.chain(d.fulls[len(d.fulls)-1].end.index)
 		files = slices.Concat(recent[max(len(recent)-lastSegments, 0):], files)
 	}
-	r.task = startTask(ctx, func(ctx context.Context) (err error) {
-		r.damaged, err = w.findDamaged(ctx, files)
-		return err
-	})
+	r.task = startTask(ctx, func(ctx context.Context) error { return w.findDamaged(ctx, files, r) })
 	w.readBack = r
 }
 
 // findDamaged runs in the verification's goroutine. It stops at the first damaged file, because the full backup that
 // follows makes up for all of them.
-func (w *writer) findDamaged(ctx context.Context, files []*file) (name string, err error) {
+func (w *writer) findDamaged(ctx context.Context, files []*file, r *readBack) error {
+	begun := time.Now()
 	for _, f := range files {
 		switch err := w.verify(ctx, f); {
 		// The file may have expired since the listing. If not, the next listing notices the loss.
 		case err == nil, errors.Is(err, fs.ErrNotExist):
+			r.took = time.Since(begun)
 		// A later version's file is of no use to this version either, and its version's number may be what is damaged.
 		case errors.Is(err, oncelog.ErrCorrupt), errors.Is(err, backup.ErrVersion), errors.Is(err, store.ErrFormat):
 			w.Logger.Warn("a file of the backups is corrupted", "file", f.in.pathOf(f), "error", err)
-			return f.name(), nil
+			r.damaged = f.name()
+			return nil
 		default:
-			return "", fmt.Errorf("the backups can't be verified: %s: %w", f.in.pathOf(f), err)
+			return fmt.Errorf("the backups can't be verified: %s: %w", f.in.pathOf(f), err)
 		}
 	}
-	return "", nil
+	return nil
 }
 
 func (w *writer) verify(ctx context.Context, f *file) error {
@@ -124,7 +126,7 @@ func (w *writer) verify(ctx context.Context, f *file) error {
 	return err
 }
 
-// collectReadBack takes the result of a verification that has ended. After a failure, the next survey repeats it.
+// collectReadBack takes the result of a verification that has ended. After a failure, a later survey repeats it.
 func (w *writer) collectReadBack() {
 	r := w.readBack
 	if r == nil || !r.hasEnded() {
@@ -139,10 +141,13 @@ func (w *writer) collectReadBack() {
 		w.state.update(func(p *Progress) { p.Verified.Through = p.Written })
 		return
 	}
-	if r.err == nil {
-		w.hasVerified = true
-		w.state.update(func(p *Progress) { p.Verified = r.verified })
+	if r.err != nil {
+		// One unreadable file must not make the leader download all others every hour.
+		w.nextReadBack = time.Now().Add(min(100*r.took, day))
+		return
 	}
+	w.hasVerified = true
+	w.state.update(func(p *Progress) { p.Verified = r.verified })
 }
 
 func (w *writer) stopReadBack() {

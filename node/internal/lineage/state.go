@@ -225,7 +225,7 @@ func (s *State) Step(now time.Time, in Input) {
 		s.open(now, own)
 	}
 	if s.IsOpen() || s.IsFenced() {
-		s.successor = Successor{} // it only decides a start, and neither a later election nor a person's Lift
+		s.successor = Successor{} // it only decides one start
 	}
 }
 

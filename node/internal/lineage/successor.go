@@ -21,13 +21,13 @@ type Successor struct {
 // already, or if a person has let it continue instead of that successor.
 func (s *State) Supersede(by Successor) { s.successor = by }
 
-// WasUnfenced reports whether a person has let this log continue instead of another.
-func (s *State) WasUnfenced() bool { return s.fence().Despite != uuid.Nil }
+// Overruled returns the log instead of which a person has let this one continue, or uuid.Nil.
+func (s *State) Overruled() uuid.UUID { return s.fence().Despite }
 
 // open lets the log accept events, unless it has a successor.
 func (s *State) open(now time.Time, own Report) {
 	by := s.successor
-	isOverruled := s.fence().Despite == by.Log || fenceOf(s.Facts.Fences, by.Log, own.ClusterName).YieldsTo == own.Log
+	isOverruled := s.Overruled() == by.Log || fenceOf(s.Facts.Fences, by.Log, own.ClusterName).YieldsTo == own.Log
 	if by.Log == uuid.Nil || isOverruled {
 		s.opened = now
 		return

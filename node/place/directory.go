@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/oncelog/oncelog/node/internal/transfer"
 )
 
 // Directory is a [Place] in an existing directory that all nodes share. It's never created, because a missing
@@ -55,7 +57,11 @@ func (d Directory) Put(_ context.Context, name string, content io.Reader, size i
 		if err := writeFile(root, upload, content, size); err != nil {
 			return err
 		}
-		if err := root.Rename(upload, name); err != nil {
+		err := root.Rename(upload, name)
+		if errors.Is(err, errors.ErrUnsupported) {
+			return fmt.Errorf("%w; if this is a mounted bucket, use s3://BUCKET/PREFIX instead", err)
+		}
+		if err != nil {
 			return err
 		}
 		return syncParents(root, name)
@@ -89,11 +95,19 @@ func syncParents(root *os.Root, name string) error {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(folder.Sync(), folder.Close()); err != nil {
+		if err := errors.Join(unlessUnsupported(folder.Sync()), folder.Close()); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// unlessUnsupported ignores that a share can't sync a directory. Its server decides when a name is durable.
+func unlessUnsupported(err error) error {
+	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		return nil
+	}
+	return err
 }
 
 // Get implements [Place].
@@ -154,27 +168,58 @@ func (d Directory) AbortUploads(ctx context.Context, folder string, before time.
 
 // walk visits the files below a folder. Another node may be deleting some of them at the same time.
 func (d Directory) walk(ctx context.Context, folder string, wants func(name string) bool, visit func(File) error) error {
-	start := path.Clean(folder)
-	return d.within(func(root *os.Root) error {
-		return fs.WalkDir(root.FS(), start, func(name string, entry fs.DirEntry, err error) error {
-			if err != nil {
-				return unlessMissing(err)
+	// A Root would stat each file that it lists, which takes a round trip on a share.
+	w := walker{files: os.DirFS(string(d)), wants: wants, visit: visit}
+	return d.within(func(*os.Root) error { return unlessMissing(w.walk(ctx, path.Clean(folder))) })
+}
+
+// walker reads folders in small batches, because a slow share needs minutes for a week of segments, and must
+// show progress in the meantime.
+type walker struct {
+	files fs.FS
+	wants func(name string) bool
+	visit func(File) error
+}
+
+func (w walker) walk(ctx context.Context, folder string) error {
+	const batch = 100
+	f, err := w.files.Open(folder)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }()
+	for ctx.Err() == nil {
+		entries, err := f.(fs.ReadDirFile).ReadDir(batch)
+		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ENOTDIR) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		transfer.KeepAlive(ctx, 0)
+		for _, entry := range entries {
+			if err := w.enter(ctx, path.Join(folder, entry.Name()), entry); unlessMissing(err) != nil {
+				return err
 			}
-			// File systems keep such folders for themselves, and only root may read some of them.
-			isReserved := entry.Name() == "lost+found" || strings.HasPrefix(entry.Name(), ".")
-			if entry.IsDir() && isReserved && name != start {
-				return fs.SkipDir
-			}
-			if entry.IsDir() || !wants(name) {
-				return context.Cause(ctx)
-			}
-			info, err := entry.Info()
-			if err != nil {
-				return unlessMissing(err)
-			}
-			return visit(File{Name: name, Size: info.Size(), Stored: info.ModTime()})
-		})
-	})
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (w walker) enter(ctx context.Context, name string, entry fs.DirEntry) error {
+	// File systems keep such folders for themselves, and only root may read some of them.
+	isReserved := entry.Name() == "lost+found" || strings.HasPrefix(entry.Name(), ".")
+	if entry.IsDir() && !isReserved {
+		return w.walk(ctx, name)
+	}
+	if entry.IsDir() || !w.wants(name) {
+		return nil
+	}
+	info, err := entry.Info()
+	if err != nil {
+		return err
+	}
+	return w.visit(File{Name: name, Size: info.Size(), Stored: info.ModTime()})
 }
 
 func unlessMissing(err error) error {

@@ -15,7 +15,7 @@ type Place interface {
 	// Put returns. It may replace a file with the same name.
 	Put(ctx context.Context, name string, content io.Reader, size int64) error
 	// Get opens a file, and Stat describes it. If the place works but has no such file, the error is an
-	// fs.ErrNotExist.
+	// fs.ErrNotExist. If the reader is an io.Seeker, an interrupted download resumes where it stopped.
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
 	Stat(ctx context.Context, name string) (File, error)
 	// List calls visit for each file below a folder, at any depth and in any order. The folder "" is the

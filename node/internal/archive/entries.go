@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -20,8 +19,6 @@ const (
 	// A day has thousands of small segments, so several are downloaded at the same time.
 	aheadFiles = 16
 	aheadBytes = 8 << 20
-	// downloadAttempts is how often a restore tries to get a file.
-	downloadAttempts = 3
 )
 
 // source is a folder that is being restored.
@@ -165,16 +162,7 @@ func (d *download) fetch(ctx context.Context, from *watched, path string) error 
 		return fmt.Errorf("%w: it's too large for a segment", oncelog.ErrCorrupt)
 	}
 	d.data.Grow(int(d.file.size))
-	for attempt := 1; ; attempt++ {
-		d.data.Reset()
-		err := from.download(ctx, path, &d.data)
-		if err == nil || isDamage(err) || attempt == downloadAttempts {
-			return err
-		}
-		if !sleep(ctx, time.Second) {
-			return err
-		}
-	}
+	return from.download(ctx, path, &d.data)
 }
 
 // stop ends the downloads.

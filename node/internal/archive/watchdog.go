@@ -7,30 +7,63 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oncelog/oncelog/node/internal/transfer"
 	"github.com/oncelog/oncelog/node/place"
 )
 
 const (
 	// stallTimeout is how long a call may make no progress.
 	stallTimeout = 30 * time.Second
-	// A place reads ahead, and then needs time to send those bytes. It gets as much as a link of slowestRate
-	// bytes per second would take, up to maxStall.
-	slowestRate = 128 << 10
-	maxStall    = 5 * time.Minute
-	// maxCalls bounds the goroutines that a hanging mount can block.
-	maxCalls = 64
+	// A place reads ahead, and then needs time to send those bytes. It gets up to maxStall for that.
+	maxStall = 5 * time.Minute
+	// After maxCalls calls without any response, only one begins per probeInterval. The calls on a dead mount
+	// may never return, so only a new call can find out that the directory was mounted again.
+	maxCalls      = 64
+	probeInterval = 5 * time.Minute
+	// maxBlocked bounds the goroutines and threads that hanging mounts can block.
+	maxBlocked = 512
 )
 
-var errStalled = errors.New("the place doesn't respond")
+var (
+	errStalled = transfer.Outage(errors.New("the place doesn't respond"))
+	errBlocked = errors.New("too many calls of the place have never returned; fix its mount, and restart this node")
+)
 
 // watched is a place whose calls return once they stall or their context ends. The place's own calls may not,
 // because nothing interrupts a system call on a hanging network file system.
 type watched struct {
 	place.Place
-	calls chan struct{}
+	// mu guards the fields below.
+	mu sync.Mutex
+	// running counts the calls that haven't returned, and unanswered those that began after the last return.
+	running, unanswered int
+	lastBegun           time.Time
 }
 
-func watch(p place.Place) *watched { return &watched{Place: p, calls: make(chan struct{}, maxCalls)} }
+func watch(p place.Place) *watched { return &watched{Place: p} }
+
+// admit counts a new call, unless too many hang.
+func (w *watched) admit() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.running >= maxBlocked {
+		return errBlocked
+	}
+	if w.unanswered >= maxCalls && time.Since(w.lastBegun) < probeInterval {
+		return errStalled
+	}
+	w.running++
+	w.unanswered++
+	w.lastBegun = time.Now()
+	return nil
+}
+
+func (w *watched) noteReturn() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.running--
+	w.unanswered = 0
+}
 
 // call is one call of a place.
 type call struct {
@@ -50,22 +83,30 @@ func (c *call) step(do func() int) error {
 		return context.Cause(c.ctx)
 	}
 	c.timer.Stop() // a slow caller isn't the place's fault
-	sending := time.Duration(do()) * time.Second / slowestRate
+	sending := transfer.TimeToSend(do())
 	left := min(max(time.Until(c.deadline), stallTimeout)+sending, maxStall)
 	c.deadline = time.Now().Add(left)
 	c.timer.Reset(left)
 	return nil
 }
 
+// extend counts as progress, and gives the place extra time for its next step.
+func (c *call) extend(extra time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ctx.Err() == nil {
+		c.timer.Reset(stallTimeout + extra)
+	}
+}
+
 // run calls do in a goroutine, which it abandons if that stalls. No step runs after run has returned.
 func (w *watched) run(ctx context.Context, do func(*call) error) error {
-	select {
-	case w.calls <- struct{}{}:
-	default:
-		return errStalled
+	if err := w.admit(); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	c := &call{ctx: ctx, timer: time.AfterFunc(stallTimeout, func() { cancel(errStalled) })}
+	c := &call{timer: time.AfterFunc(stallTimeout, func() { cancel(errStalled) })}
+	c.ctx = transfer.WithWatchdog(ctx, c.extend)
 	defer func() {
 		cancel(nil)
 		c.mu.Lock() // waits for a step in progress
@@ -75,11 +116,14 @@ func (w *watched) run(ctx context.Context, do func(*call) error) error {
 	done := make(chan error, 1)
 	go func() {
 		err := do(c)
-		<-w.calls
+		w.noteReturn()
 		done <- err
 	}()
 	select {
 	case err := <-done:
+		if err != nil && ctx.Err() != nil {
+			return context.Cause(ctx) // the place only knows that it was canceled
+		}
 		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -106,28 +150,6 @@ func (w *watched) Put(ctx context.Context, name string, content io.Reader, size 
 			}
 			return n, err
 		}), size)
-	})
-}
-
-// download takes the place of Get, whose reader could hang.
-func (w *watched) download(ctx context.Context, name string, to io.Writer) error {
-	return w.run(ctx, func(c *call) error {
-		content, err := w.Place.Get(c.ctx, name)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = content.Close() }()
-		_, err = io.Copy(writerFunc(func(p []byte) (n int, err error) {
-			write := func() int {
-				n, err = to.Write(p)
-				return 0
-			}
-			if abandoned := c.step(write); abandoned != nil {
-				return 0, abandoned
-			}
-			return n, err
-		}), content)
-		return err
 	})
 }
 

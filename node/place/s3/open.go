@@ -31,31 +31,38 @@ type Options struct {
 //
 // The keys come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, or else from
 // AWS_PROFILE in ~/.aws/credentials or AWS_SHARED_CREDENTIALS_FILE. AWS_REGION sets the region, and
-// AWS_ENDPOINT_URL another service than Amazon's. SSL_CERT_FILE names a private certificate authority.
+// AWS_ENDPOINT_URL another service than Amazon's. AWS_CA_BUNDLE or SSL_CERT_FILE names a private certificate
+// authority. Without these variables, the profile's endpoint_url and ca_bundle apply.
 func Open(location string, o Options) (place.Place, error) {
 	name, prefix, err := parseLocation(location)
 	if err != nil {
 		return nil, err
 	}
-	endpoint, err := readEndpoint()
+	settings, _ := readProfile() // a broken profile is reported if the keys must come from it
+	endpoint, region, err := chooseEndpoint(settings)
 	if err != nil {
 		return nil, err
 	}
-	providers := []credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}}
-	if o.UseRole {
-		providers = append(providers, &credentials.IAM{})
+	transport, err := newTransport(cmp.Or(os.Getenv("AWS_CA_BUNDLE"), settings.caBundle))
+	if err != nil {
+		return nil, err
 	}
-	client, err := minio.NewCore(endpoint.Host, &minio.Options{
-		Creds:  credentials.NewChainCredentials(providers),
-		Secure: endpoint.Scheme == "https",
-		Region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+	b := &bucket{name: name, prefix: prefix}
+	if o.UseRole {
+		b.keys.role = &credentials.IAM{}
+	}
+	b.client, err = minio.NewCore(endpoint.Host, &minio.Options{
+		Creds: credentials.New(&b.keys), Secure: endpoint.Scheme == "https", Region: region, Transport: transport,
 		// More attempts would only delay the report of a failure. The next round tries again.
 		MaxRetries: 4,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("the S3 endpoint: %w", err)
 	}
-	return &bucket{client: client, name: name, prefix: prefix}, nil
+	// By default, the library uses Amazon's dual-stack hosts, which bypass VPC endpoints.
+	b.client.SetS3EnableDualstack(strings.Contains(endpoint.Host, ".dualstack.") ||
+		strings.EqualFold(os.Getenv("AWS_USE_DUALSTACK_ENDPOINT"), "true"))
+	return b, nil
 }
 
 // parseLocation returns a prefix that is "" or ends with a slash. Its errors don't quote the location, in
@@ -76,11 +83,19 @@ func parseLocation(location string) (bucket, prefix string, err error) {
 	return bucket, path + "/", nil
 }
 
-func readEndpoint() (*url.URL, error) {
-	text := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com")
-	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || strings.Trim(u.Path, "/") != "" {
-		return nil, errors.New("AWS_ENDPOINT_URL must be like https://HOST or http://HOST:PORT, without a path or a key")
+func chooseEndpoint(p profile) (u *url.URL, region string, err error) {
+	source := "AWS_ENDPOINT_URL"
+	text := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	region = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
+	if text == "" && p.endpoint != "" {
+		source = "the AWS profile's endpoint_url"
+		text = p.endpoint
+		// At Amazon, the library finds the bucket's region, which may differ from the profile's.
+		region = cmp.Or(region, p.region)
 	}
-	return u, nil
+	u, err = url.Parse(cmp.Or(text, "https://s3.amazonaws.com"))
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || strings.Trim(u.Path, "/") != "" {
+		return nil, "", fmt.Errorf("%s must be like https://HOST or http://HOST:PORT, without a path or a key", source)
+	}
+	return u, region, nil
 }

@@ -57,7 +57,7 @@ func Start(t testing.TB) *Server {
 		"AWS_ENDPOINT_URL=" + server.URL, "AWS_ENDPOINT_URL_S3=", "AWS_REGION=us-east-1",
 		"AWS_ACCESS_KEY_ID=" + KeyID, "AWS_SECRET_ACCESS_KEY=" + SecretKey, "AWS_SESSION_TOKEN=",
 		"AWS_SHARED_CREDENTIALS_FILE=" + os.DevNull, "AWS_CONFIG_FILE=" + os.DevNull, "RCLONE_CONFIG=" + os.DevNull,
-		"SSL_CERT_FILE=" + certificate,
+		"SSL_CERT_FILE=" + certificate, "AWS_CA_BUNDLE=", "AWS_PROFILE=",
 	}
 	return s
 }

@@ -36,7 +36,7 @@ func (n *Node) newCopier() *archive.Copier {
 	config := archive.Config{
 		Log: copiedLog{n}, Place: c.BackupTo, ClusterName: n.dir.Identity().ClusterName, Dir: c.DataDir,
 		Every: c.BackupEvery, FullEvery: c.BackupFullEvery, Keep: c.BackupKeep, Poll: min(c.BackupEvery, copierPoll),
-		Clock: c.Clock, Logger: c.Logger.With("component", "backup"),
+		DiskReserve: c.DiskReserve, Clock: c.Clock, Logger: c.Logger.With("component", "backup"),
 	}
 	if !c.DisableBackupVerify {
 		config.VerifyFull = backup.VerifyStream

@@ -68,6 +68,8 @@ type Config struct {
 	ClusterName string
 	// Dir is the node's data directory.
 	Dir string
+	// DiskReserve is how many bytes must stay free on the disk of Dir.
+	DiskReserve int64
 	// Every is the time between two rounds. Keep is how far back a restore must work; if it isn't positive,
 	// nothing is deleted. Poll is how often the copier looks for work.
 	Every, Keep, Poll time.Duration

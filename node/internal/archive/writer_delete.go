@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"time"
 )
 
@@ -49,7 +50,11 @@ func (w *writer) cleanUp(ctx context.Context, all catalog, d, intact *folder) {
 func (w *writer) abortUploads(ctx context.Context) error {
 	now := w.Clock()
 	for folder, age := range map[string]time.Duration{w.folder.path(): 0, escapeName(w.ClusterName): day} {
-		if err := w.place.AbortUploads(ctx, folder, now.Add(-age)); err != nil {
+		err := w.place.AbortUploads(ctx, folder, now.Add(-age))
+		if w.Keep <= 0 && errors.Is(err, fs.ErrPermission) {
+			return nil // cleaning up is left to the bucket's rules
+		}
+		if err != nil {
 			return fmt.Errorf("abandoned uploads can't be removed: %w", err)
 		}
 	}

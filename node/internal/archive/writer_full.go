@@ -72,6 +72,9 @@ func (w *writer) connect(ctx context.Context, full *Full) (point, error) {
 
 // saveFull runs in the upload's goroutine.
 func (w *writer) saveFull(ctx context.Context, path string, full *Full) error {
+	if err := w.place.keepRoom(ctx, full, w.Dir, w.DiskReserve); err != nil {
+		return err
+	}
 	// Corrupted backups would displace the intact ones, day by day.
 	if err := full.Verify(ctx); err != nil {
 		return fmt.Errorf("a full backup can't be verified: %w", err)

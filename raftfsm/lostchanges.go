@@ -33,7 +33,7 @@ type ManualChange struct {
 }
 
 // describe returns the Text and Position of the manual change that an operation makes. The text is
-// "" for operations that programs send on their own. A new operation only needs a case here.
+// "" for operations that programs send on their own. A new operation needs a case here, and in [LeftOut.repeat].
 //
 // Anyone who can read the cluster's status sees the text, and no purge removes it. So it must not
 // contain a secret, a value from an event, or the reason for an erasure.
@@ -208,7 +208,8 @@ func decodeManualChanges(data []byte) (all manualChanges, err error) {
 // caller must not modify them.
 func (f *FSM) ManualChanges() []ManualChange { return f.shown.Load().manual }
 
-// ManualChangesIn returns the texts of the manual changes that an entry asks for, without applying it.
+// ManualChangesIn returns the texts of the manual changes that an entry asks for, without applying it. For a run
+// of entries, [FSM.LeftOut] knows more.
 func (f *FSM) ManualChangesIn(entry *raft.Log) (texts []string) {
 	if entry.Type != raft.LogCommand {
 		return nil

@@ -26,7 +26,8 @@ func newBackupInspect(c *console.Console) *cobra.Command {
 nodes' backup-to.
 
 For a place, the command only reads the files' names, and fails if the newest
-state can't be restored. To verify the files' contents too, restore them.`,
+state can't be restored. To verify the files' contents too, restore them. The
+times are in UTC, and work as the --until of a restore.`,
 		Example: `  oncelog backup inspect s3://bucket/oncelog
   oncelog backup inspect events.backup`,
 		Args: maxArgs(1),
@@ -37,6 +38,9 @@ state can't be restored. To verify the files' contents too, restore them.`,
 				return err
 			}
 			if strings.HasPrefix(path, s3.Scheme) {
+				if err := takeNodeSettings(cmd.Flags(), map[string]string{"aws-role": "aws-role"}); err != nil {
+					return err
+				}
 				bucket, err := s3.Open(path, access)
 				if err != nil {
 					return usage("PLACE: %w", err)
@@ -54,6 +58,7 @@ state can't be restored. To verify the files' contents too, restore them.`,
 	}
 	outputVar(cmd.Flags(), &output)
 	roleVar(cmd.Flags(), &access)
+	nodeConfigVar(cmd.Flags())
 	return cmd
 }
 
@@ -106,9 +111,9 @@ func showFolder(c *console.Console, d node.BackupFolder) {
 	const point = "%s, position %s, entry %d"
 	for _, r := range d.Ranges {
 		from, through := r.From, r.Through
-		t.AppendRow([]any{"from", fmt.Sprintf(point, from.At.Format(time.RFC3339), console.Number(from.Position), from.Entry)})
+		t.AppendRow([]any{"from", fmt.Sprintf(point, from.At.Format(time.RFC3339Nano), console.Number(from.Position), from.Entry)})
 		t.AppendRow([]any{"through", fmt.Sprintf(point,
-			through.At.Format(time.RFC3339), console.Number(through.Position), through.Entry)})
+			through.At.Format(time.RFC3339Nano), console.Number(through.Position), through.Entry)})
 	}
 	t.Render()
 }

@@ -31,6 +31,9 @@ copied to their backup-to, including tokens, erasures, balances and consumers.
 --until and --until-entry stop earlier, and list the manual changes that are
 left out. For a drill or a staging copy, give a new --cluster-name.
 
+Without FILE, the command takes backup-to, cluster-name, aws-role, name and
+data-dir from the node's settings: its ONCELOG_ variables, and --config.
+
 With FILE, the state is that of the file, so tokens that were revoked later are
 valid again.
 
@@ -49,6 +52,9 @@ Start the new node first. Then add other nodes with empty directories.`,
     oncelog serve --data-dir /var/lib/oncelog`,
 		Args: maxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := o.takeSettings(cmd.Flags(), args); err != nil {
+				return err
+			}
 			path, err := backupFile(args)
 			if err != nil && o.from == "" {
 				return err
@@ -59,7 +65,7 @@ Start the new node first. Then add other nodes with empty directories.`,
 			if path == "" && o.namesBackupTo(cmd.Context(), c) {
 				return restorePlace(cmd.Context(), c, o)
 			}
-			for _, name := range []string{"until", "until-entry", "log", "cluster-name", "output"} {
+			for _, name := range []string{"until", "until-entry", "log", "cluster-name", "output", configFlag} {
 				if cmd.Flags().Changed(name) {
 					return usage(`--%s: needs --from with the nodes' backup-to; it doesn't work with a FILE, `+
 						`or with the files of "backup continuous"`, name)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/place/s3"
@@ -30,13 +31,24 @@ func (o *restoreOptions) declare(flags *pflag.FlagSet) {
 	flags.StringVar(&o.Name, "name", "n1", "name of the new node")
 	flags.StringVar(&o.from, "from", "", "restore from this `place`: s3://BUCKET/PREFIX, or a directory")
 	flags.StringVar(&o.until, "until", "",
-		"leave out the changes after this `time`, such as 2026-12-17T14:02:00Z, or 15m for 15 minutes ago")
+		"leave out the changes after this `time`, such as 2026-12-17T14:02:00Z, or 15m for 15 minutes ago; the default zone is UTC")
 	flags.Uint64Var(&o.UntilEntry, "until-entry", 0, "leave out the changes after this `entry` of the Raft log")
 	flags.StringVar(&o.Folder, "log", "", "restore this `folder`, if the place has several histories")
 	flags.StringVar(&o.ClusterName, "cluster-name", "",
 		"name of the new cluster; if the place has backups with this name, those are restored (default the old name)")
 	roleVar(flags, &o.s3)
+	nodeConfigVar(flags)
 	outputVar(flags, &o.output)
+}
+
+// takeSettings lets a restore from backup-to find the backups in the same way as the node.
+func (o *restoreOptions) takeSettings(flags *pflag.FlagSet, files []string) error {
+	if len(files) > 0 {
+		return nil
+	}
+	return takeNodeSettings(flags, map[string]string{
+		"backup-to": "from", "cluster-name": "cluster-name", "aws-role": "aws-role", "name": "name", "data-dir": "data-dir",
+	})
 }
 
 func (o *restoreOptions) check(flags *pflag.FlagSet) (err error) {
@@ -47,7 +59,7 @@ func (o *restoreOptions) check(flags *pflag.FlagSet) (err error) {
 		return usage("--%w", err)
 	}
 	// An unset variable in a script must not restore everything, or turn a drill into the real thing.
-	for _, name := range []string{"until", "log", "cluster-name"} {
+	for _, name := range []string{"until", "log", "cluster-name", configFlag} {
 		if f := flags.Lookup(name); f.Changed && f.Value.String() == "" {
 			return usage("--%s is empty; give it a value, or leave it out", name)
 		}
@@ -143,8 +155,9 @@ func reportSteps(c *console.Console) func(step string, done, total uint64) {
 }
 
 func showRestored(c *console.Console, o restoreOptions, r node.Restored) {
-	c.Print("Restored the log through position %s, as of %s.", console.Number(r.Position), r.At.Format(time.RFC3339))
+	c.Print("Restored the log through position %s, as of %s.", console.Number(r.Position), r.At.Format(time.RFC3339Nano))
 	c.Print("That is entry %d in the folder %s, with the digest\n%s", r.Entry, r.Folder, r.Digest)
+	showProof(c, r)
 	if r.OldClusterName != "" {
 		c.Print("These are the backups of the cluster %q.", r.OldClusterName)
 	}
@@ -157,12 +170,26 @@ func showRestored(c *console.Console, o restoreOptions, r node.Restored) {
 		c.Print("\nThe backups have no later manual change, such as an erasure.")
 	}
 	for _, change := range r.LeftOut {
-		c.Print("  entry %d, %s: %s", change.Entry, change.At.Format(time.RFC3339), change.Text)
+		c.Print("  entry %d, %s: %s", change.Entry, change.At.Format(time.RFC3339Nano), change.Text)
+		if change.Command != "" {
+			c.Print("    %s", change.Command)
+		}
 	}
 	if r.RetentionRules > 0 {
 		c.Print("\nRetention is paused until you run \"oncelog retention confirm\".")
 	}
 	showNextStep(c, o, r)
+}
+
+// showProof links the old cluster's state to the new directory, whose digest covers a new id.
+func showProof(c *console.Console, r node.Restored) {
+	if r.ComparedEntry == r.Entry {
+		c.Print("The original cluster recorded the same digest at that entry.")
+	} else {
+		c.Print("The original cluster last recorded its digest at entry %d, where both match.", r.ComparedEntry)
+	}
+	c.Print("The copy has a new cluster id, and so a new digest. Until it starts,\n"+
+		"\"oncelog verify --data-dir\" shows that it has the original's data digest:\n%s", digestText(r.DataDigest))
 }
 
 func (o *restoreOptions) stopsEarly() bool { return o.until != "" || o.UntilEntry != 0 }
@@ -180,6 +207,8 @@ func showNextStep(c *console.Console, o restoreOptions, r node.Restored) {
 	if o.stopsEarly() {
 		c.Print("\nIf the old cluster is running, save its later events, and then stop it:\n"+
 			"  oncelog events --after %d --output json >later.jsonl", r.Position)
+		c.Print("\n%s", c.Wrap("If an export has run since "+r.At.Format(time.RFC3339)+", it may lack events that are back now. "+
+			export.HowToRewind+"."))
 	}
 	c.Print("\nStart this node with its usual settings, and then any others with empty\ndirectories:\n  %s", command)
 }

@@ -49,7 +49,7 @@ func commandOf(t *testing.T, page, pattern string, replacements ...string) strin
 	return strings.NewReplacer(replacements...).Replace(string(found[1]))
 }
 
-func TestTheManualUndoesAMistake(t *testing.T) {
+func TestTheBackupsContinueAfterAnUndo(t *testing.T) {
 	t.Parallel()
 	to, dir, later := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "later.jsonl")
 	old := startBackedUp(t, t.TempDir(), to)
@@ -60,7 +60,7 @@ func TestTheManualUndoesAMistake(t *testing.T) {
 	old.awaitCopied("2")
 
 	step := func(pattern string) string {
-		return commandOf(t, "recovery.md", pattern, "s3://bucket/oncelog", to, "/var/lib/oncelog/undone", dir,
+		return commandOf(t, "recovery.md", pattern, "--config /etc/oncelog.toml", "--from "+to, "/var/lib/oncelog/scratch", dir,
 			"2026-12-17T14:02:00Z", before, "52000", "1", "later.jsonl", later)
 	}
 	require.Regexp(t, `(?s)through position 1,.*entry \d+, \S+: erase the event at position 1.*events --after 1 `,
@@ -95,7 +95,7 @@ func TestADrillReplacesNothing(t *testing.T) {
 	require.Regexp(t, `cluster-name\s+to\s+"drill"`, staging.run("status"))
 
 	var r node.Restored
-	restore := commandOf(t, "recovery.md", `backup restore --from`, "s3://bucket/oncelog", to, "/var/lib/oncelog/n1", t.TempDir())
+	restore := commandOf(t, "recovery.md", `backup restore --config`, "/etc/oncelog.toml", settingsFor(t, to))
 	require.NoError(t, json.Unmarshal([]byte(good(t, "", strings.Fields(restore+" --output json")...)), &r))
 	require.EqualValues(t, 1, r.Position)
 }

@@ -51,9 +51,10 @@ func newErase(c *console.Console) *cobra.Command {
 		Short: "Permanently erase events from the files of all nodes",
 		Long: `Permanently erase events from the files of all nodes.
 
-Give the positions of the events, or select them as in "oncelog events". The
-command shows what it would erase, and asks. Without a terminal, it needs --yes.
-Even with --yes, it rejects a selection that looks like a mistake.
+Give the positions of the events, such as 7 or 32-34, or select them as in
+"oncelog events". The command shows what it would erase, and asks. Without a
+terminal, it needs --yes. Even with --yes, it rejects a selection that looks
+like a mistake.
 
 An event's payload, event_id and source are erased. Its position stays, and a
 retry of the event is still a duplicate. Older backups and the copies that
@@ -98,12 +99,9 @@ and credit in these rows, and frees what open holds reserve there.`,
 // that isn't set, because the command would then erase other events than intended.
 func (o *eraseOptions) complete(args []string, changed func(string) bool) error {
 	for _, arg := range args {
-		id, err := strconv.ParseUint(arg, 10, 64)
-		if err != nil || id == 0 {
-			return usage("%q is not the position of an event; to name an event by its key, use --topic and --event-id",
-				arg)
+		if err := o.addPositions(arg); err != nil {
+			return err
 		}
-		o.erasure.IDs = append(o.erasure.IDs, id)
 	}
 	slices.Sort(o.erasure.IDs)
 	o.erasure.IDs = slices.Compact(o.erasure.IDs)
@@ -139,6 +137,27 @@ func (o *eraseOptions) complete(args []string, changed func(string) bool) error 
 	}
 	if o.meters {
 		return o.checkMeters(changed)
+	}
+	return nil
+}
+
+// addPositions adds a position such as 32, or a range such as 32-34.
+func (o *eraseOptions) addPositions(arg string) error {
+	from, through, isRange := strings.Cut(strings.TrimSuffix(arg, ","), "-") // status lists lost erasures with commas
+	if !isRange {
+		through = from
+	}
+	first, badFirst := strconv.ParseUint(from, 10, 64)
+	last, badLast := strconv.ParseUint(through, 10, 64)
+	if badFirst != nil || badLast != nil || first == 0 || last < first {
+		return usage("%q is not the position of an event; to name an event by its key, use --topic and --event-id", arg)
+	}
+	count := last - first + 1
+	if count > uint64(oncelog.MaxErased-len(o.erasure.IDs)) {
+		return usage("%q: a cluster can erase at most %s events", arg, console.Number(oncelog.MaxErased))
+	}
+	for i := range count {
+		o.erasure.IDs = append(o.erasure.IDs, first+i)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/loadgen"
 	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/raftfsm"
 )
 
 // verifyOptions are the flags of verify.
@@ -75,6 +76,7 @@ type directoryReport struct {
 	Duplicates   uint64 `json:"duplicates"`
 	Conflicts    uint64 `json:"conflicts"`
 	Digest       string `json:"digest"`
+	DataDigest   string `json:"data_digest"`
 	FirstEntry   uint64 `json:"first_log_entry"`
 	LastEntry    uint64 `json:"last_log_entry"`
 	Members      int    `json:"members"`
@@ -91,6 +93,7 @@ func verifyDirectory(ctx context.Context, c *console.Console, o verifyOptions) e
 		Node: v.Name, NodeID: v.NodeID.String(), ClusterID: v.Cluster.String(),
 		AppliedIndex: v.Store.Applied.Index, Received: v.Store.Received, Unique: v.Store.Unique,
 		Duplicates: v.Store.Duplicates, Conflicts: v.Store.Conflicts, Digest: v.Store.Digest.String(),
+		DataDigest: raftfsm.Digest(v.Store.State.Digest).String(),
 		FirstEntry: v.FirstIndex, LastEntry: v.LastIndex, Members: len(v.Store.Servers), OK: true,
 	}
 	if o.output == outputJSON {
@@ -106,6 +109,7 @@ func verifyDirectory(ctx context.Context, c *console.Console, o verifyOptions) e
 	t.AppendRow([]any{"conflicts", console.Number(found.Conflicts)})
 	t.AppendRow([]any{"applied index", console.Number(found.AppliedIndex)})
 	t.AppendRow([]any{"digest", digestText(found.Digest)})
+	t.AppendRow([]any{"data digest", digestText(found.DataDigest)})
 	entries := fmt.Sprintf("%s to %s", console.Number(found.FirstEntry), console.Number(found.LastEntry))
 	t.AppendRow([]any{"log entries", entries})
 	t.Render()

@@ -42,6 +42,20 @@ func (s *Store) HasTopicAfter(steps []Step, name string) bool {
 	return s.HasTopic(name)
 }
 
+// AddTopics adds the topics of encoded events to a set. It stops at a malformed record.
+func AddTopics(topics map[string]bool, records []byte) {
+	for len(records) > 0 {
+		r, err := firstRecord(records)
+		if err != nil {
+			return
+		}
+		if !topics[string(r.topic())] { // only an assignment allocates
+			topics[string(r.topic())] = true
+		}
+		records = records[len(r):]
+	}
+}
+
 // TopicNames returns up to most of the topics that the patterns select, the oldest first. Nil selects
 // all topics.
 func (s *Store) TopicNames(patterns oncelog.TopicPatterns, most int) (names []string) {

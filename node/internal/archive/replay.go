@@ -23,7 +23,13 @@ type Restored struct {
 	// Point and Digest describe the old cluster's state, which the new cluster starts with.
 	Point
 	Digest string `json:"digest"`
-	Folder string `json:"folder"`
+	// ComparedEntry is the last entry at which the backups have the old cluster's own digest. The restored state
+	// had the same digest there.
+	ComparedEntry uint64 `json:"compared_entry"`
+	// DataDigest covers the events, counters, meters and balances. Unlike Digest, it leaves out the cluster's id
+	// and members, so the new node has the same one.
+	DataDigest string `json:"data_digest"`
+	Folder     string `json:"folder"`
 	// OldClusterName is the name of the cluster that has written the folder.
 	OldClusterName string `json:"old_cluster_name"`
 	// ClusterID and ClusterName are the new cluster's.
@@ -42,6 +48,8 @@ type Change struct {
 	Entry uint64    `json:"entry"`
 	At    time.Time `json:"at"`
 	Text  string    `json:"text"`
+	// Command repeats the change in the restored cluster, if the log has the facts for that.
+	Command string `json:"command,omitempty"`
 }
 
 const (
@@ -63,6 +71,9 @@ type restore struct {
 	// batch has the entries that are read but not applied, and batchSize is the size of their data.
 	batch     []*raft.Log
 	batchSize int
+
+	// excluded is the entry after the moment, if replay had to read it.
+	excluded *raft.Log
 }
 
 func (r *restore) warn(format string, args ...any) {
@@ -145,13 +156,14 @@ func (r *restore) load(ctx context.Context, full *file, s *store.Store) error {
 func (r *restore) replay(ctx context.Context, entries *entryReader) error {
 	base := entries.at
 	reached := base
+	r.result.ComparedEntry = base.index
 	for !r.isReachedBy(reached, r.last) {
 		entry, digest, err := entries.read(ctx)
 		if err != nil {
 			return err
 		}
 		if r.excludes(entries.at) {
-			r.leaveOut(entry, entries.at)
+			r.excluded = entry
 			break
 		}
 		reached = entries.at
@@ -167,6 +179,7 @@ func (r *restore) replay(ctx context.Context, entries *entryReader) error {
 	reached.position = state.Unique
 	r.result.Point = r.source.folder.moment(reached)
 	r.result.Digest = digest.String()
+	r.result.DataDigest = raftfsm.Digest(state.Digest).String()
 	r.result.RetentionRules = len(r.fsm.Retention())
 	return nil
 }
@@ -189,6 +202,7 @@ func (r *restore) apply(entry *raft.Log, want raftfsm.Digest) error {
 		return fmt.Errorf("%w: at entry %d, the state has the digest %s, but the cluster had %s; "+
 			"restore with the version of oncelog that the cluster ran", oncelog.ErrCorrupt, entry.Index, got, want)
 	}
+	r.result.ComparedEntry = entry.Index
 	return nil
 }
 
@@ -206,26 +220,38 @@ func (r *restore) flush() error {
 
 // listLeftOut reads the entries after the moment. They aren't needed, so a problem with them is only a warning.
 func (r *restore) listLeftOut(ctx context.Context, entries *entryReader) {
+	later := r.fsm.LeftOut()
+	removed := removals{position: r.result.Position}
+	isComplete := r.readRest(ctx, entries, func(entry *raft.Log) {
+		e := later.Next(entry)
+		removed.add(entry.Index, e)
+		for _, c := range e.Changes {
+			at := r.source.folder.moment(entries.at).At
+			r.result.LeftOut = append(r.result.LeftOut, Change{Entry: entry.Index, At: at, Text: c.Text, Command: commandOf(c)})
+		}
+	})
+	r.result.Warnings = append(r.result.Warnings, removed.warnings()...)
+	if !isComplete {
+		r.warn("the manual changes after entry %d couldn't be listed; check your own records for erasures and revoked tokens",
+			entries.at.index)
+	}
+}
+
+// readRest visits the entries after the moment, and reports whether it has reached their end.
+func (r *restore) readRest(ctx context.Context, entries *entryReader, visit func(*raft.Log)) bool {
+	if r.excluded != nil {
+		visit(r.excluded)
+	}
 	first := entries.at.index
 	for len(r.result.LeftOut) < maxLeftOut {
 		entry, _, err := entries.read(ctx)
-		if errors.Is(err, io.EOF) {
-			return
-		}
 		if err != nil {
-			break
+			return errors.Is(err, io.EOF)
 		}
-		r.leaveOut(entry, entries.at)
+		visit(entry)
 		r.Progress("looking for changes that are left out", entry.Index-first, r.last.index-first)
 	}
-	r.warn("the manual changes after entry %d couldn't be listed; check your own records for erasures and revoked tokens",
-		entries.at.index)
-}
-
-func (r *restore) leaveOut(entry *raft.Log, at point) {
-	for _, text := range r.fsm.ManualChangesIn(entry) {
-		r.result.LeftOut = append(r.result.LeftOut, Change{Entry: at.index, At: r.source.folder.moment(at).At, Text: text})
-	}
+	return false
 }
 
 // awaitPurge waits until the store's files have nothing left of erased events.

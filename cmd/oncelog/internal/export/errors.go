@@ -17,13 +17,20 @@ var (
 	errCorrupted = errors.New(stateName + " is corrupted; " + howToResume)
 )
 
+// HowToRewind explains how an export continues after a restore to an earlier moment, which the sentence before it
+// must name. The export has passed over the events that were erased then, so it can't continue at the restored position.
+const HowToRewind = "Move away the files that the export has written since then, and its " + stateName + ". " +
+	"Then run it once with --resume, or without that flag if no file is left"
+
 // These are parts of messages.
 const (
 	howToResume = "run once with --resume to continue after the last exported event. " +
 		"That needs the newest exported file, either in the directory or in the place that --move-to names"
 	keepApart = "and keep its files apart from the old ones. " +
 		"If lost events are published again, both exports will have them. " +
-		`But if "oncelog backup replay" has brought them back, run once with --replayed instead`
+		`But if "oncelog backup replay" has brought them back, run once with --replayed instead. ` +
+		"If the restore has undone an erasure, export again from the time of that erasure instead, " +
+		"or its events stay missing. " + HowToRewind
 )
 
 // behindError returns the error for a finished file that the state doesn't know. A run would export its

@@ -123,6 +123,18 @@ chaos: ## the nemesis: faults by chance under load, MINUTES long (5), again with
 faults: ## the tests of nodes and their parts, COUNT times each (20); some with ONLY=Clock
 	$(GO_TEST) -tags long -count=$(COUNT) -timeout 0 -run '$(ONLY)' ./cluster ./gossip ./node/... ./raftfsm/...
 
+MINIO ?= bin/minio
+bin/minio:
+	GOBIN=$(CURDIR)/bin go install github.com/minio/minio@v0.0.0-20260212201848-7aac2a2c5b7c
+
+.PHONY: minio
+minio: $(MINIO) ## the bucket's tests against a real MinIO on loopback, with the manual's permissions; it builds MinIO unless you set MINIO=path
+	ONCELOG_MINIO=$(abspath $(MINIO)) $(GO_TEST) ./node/place/s3 -run MinIO -count=1 -v
+
+.PHONY: minio-large
+minio-large: $(MINIO) ## save and restore 5 GB in MinIO while requests fail, connections break and the bucket is down; on Linux
+	ONCELOG_MINIO=$(abspath $(MINIO)) $(GO_TEST) ./node/place/s3 -run '^$$' -bench LargeStore -benchtime 1x -v -timeout 0
+
 .PHONY: failover
 failover: ## what a lost leader costs: KILLS (30), PAUSES (5), CUTS (5), ROLLS (5), PROFILE (default); tables, and JSON in REPORT (bin/failover)
 	ONCELOG_KILLS=$(KILLS) ONCELOG_PAUSES=$(PAUSES) ONCELOG_CUTS=$(CUTS) ONCELOG_ROLLS=$(ROLLS) ONCELOG_RAFT_PROFILE=$(PROFILE) ONCELOG_REPORT=$(abspath $(REPORT)) \

@@ -22,46 +22,53 @@ import (
 func startBucket(t *testing.T) (*s3test.Server, *bucket) {
 	server := s3test.Start(t)
 	server.Setenv(t)
+	return server, openBucket(t)
+}
+
+func openBucket(t testing.TB) *bucket {
 	p, err := Open(s3test.Location+"/", Options{})
 	require.NoError(t, err)
 	require.Equal(t, s3test.Location, p.String())
-	return server, p.(*bucket)
+	return p.(*bucket)
 }
 
 func TestABucketAndADirectoryBehaveAlike(t *testing.T) {
 	_, b := startBucket(t)
-	for _, p := range []place.Place{b, place.Directory(t.TempDir())} {
-		ctx := t.Context()
-		list := func(folder string) (names []string) {
-			require.NoError(t, p.List(ctx, folder, func(f place.File) { names = append(names, f.Name) }))
-			return names
-		}
-		require.Empty(t, list("a"))
-		require.NoError(t, p.AbortUploads(ctx, "a", time.Now()))
-		for name, size := range map[string]int64{"a/b/empty": 0, "a/small": 5, "ab/parts": partBytes + 5} {
-			content := bytes.Repeat([]byte("abc"), int(size))[:size]
-			require.NoError(t, p.Put(ctx, name, bytes.NewBuffer(content), size))
-			require.Error(t, p.Put(ctx, name+"-cut-off", bytes.NewBuffer(content), size+1))
-			f, err := p.Stat(ctx, name)
-			require.NoError(t, err)
-			require.Equal(t, size, f.Size)
-			require.WithinDuration(t, time.Now(), f.Stored, time.Hour)
-			r, err := p.Get(ctx, name)
-			require.NoError(t, err)
-			got, err := io.ReadAll(r)
-			require.NoError(t, err)
-			require.NoError(t, r.Close())
-			require.True(t, bytes.Equal(content, got))
-		}
-		require.ElementsMatch(t, []string{"a/b/empty", "a/small"}, list("a"))
-		require.Len(t, list(""), 3)
-		require.NoError(t, p.Delete(ctx, "a/small"))
-		require.NoError(t, p.Delete(ctx, "a/small"))
-		_, err := p.Stat(ctx, "a/small")
-		require.ErrorIs(t, err, fs.ErrNotExist)
-		_, err = p.Get(ctx, "a/small")
-		require.ErrorIs(t, err, fs.ErrNotExist)
+	requirePlace(t, b)
+	requirePlace(t, place.Directory(t.TempDir()))
+}
+
+func requirePlace(t *testing.T, p place.Place) {
+	ctx := t.Context()
+	list := func(folder string) (names []string) {
+		require.NoError(t, p.List(ctx, folder, func(f place.File) { names = append(names, f.Name) }))
+		return names
 	}
+	require.Empty(t, list("a"))
+	require.NoError(t, p.AbortUploads(ctx, "a", time.Now()))
+	for name, size := range map[string]int64{"a/b/empty": 0, "a/small": 5, "ab/parts": partBytes + 5} {
+		content := bytes.Repeat([]byte("abc"), int(size))[:size]
+		require.NoError(t, p.Put(ctx, name, bytes.NewBuffer(content), size))
+		require.Error(t, p.Put(ctx, name+"-cut-off", bytes.NewBuffer(content), size+1))
+		f, err := p.Stat(ctx, name)
+		require.NoError(t, err)
+		require.Equal(t, size, f.Size)
+		require.WithinDuration(t, time.Now(), f.Stored, time.Hour)
+		r, err := p.Get(ctx, name)
+		require.NoError(t, err)
+		got, err := io.ReadAll(r)
+		require.NoError(t, err)
+		require.NoError(t, r.Close())
+		require.True(t, bytes.Equal(content, got))
+	}
+	require.ElementsMatch(t, []string{"a/b/empty", "a/small"}, list("a"))
+	require.Len(t, list(""), 3)
+	require.NoError(t, p.Delete(ctx, "a/small"))
+	require.NoError(t, p.Delete(ctx, "a/small"))
+	_, err := p.Stat(ctx, "a/small")
+	require.ErrorIs(t, err, fs.ErrNotExist)
+	_, err = p.Get(ctx, "a/small")
+	require.ErrorIs(t, err, fs.ErrNotExist)
 }
 
 func TestOnlyAbandonedUploadsInTheFolderAreAborted(t *testing.T) {

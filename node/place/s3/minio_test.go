@@ -97,6 +97,7 @@ func TestMinIOWithTheManualsPermissions(t *testing.T) {
 		require.Equal(t, keep > 0, b.AbortUploads(t.Context(), "", time.Now()) == nil, "the policy applies")
 		dir, events := fillStore(t, 2*partBytes)
 		n := startNode(t, node.Config{DataDir: dir, BackupTo: b, BackupKeep: keep})
+		t.Cleanup(func() { _ = n.Crash() })
 		require.Empty(t, awaitCopied(t, n, events, time.Minute).Warning)
 		require.NoError(t, n.Close())
 		requireRestore(t, b, events)
@@ -119,6 +120,7 @@ func growthDuring(t testing.TB, work func()) float64 {
 
 func BenchmarkLargeStoreOverABadNetwork(b *testing.B) {
 	direct := startMinIO(b, allPermissions)
+	defer debug.SetGCPercent(debug.SetGCPercent(75)) // as in "oncelog serve" and "oncelog backup restore"
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: direct.client.EndpointURL().Host})
 	proxy.ErrorLog = log.New(io.Discard, "", 0)
 	network := &badNetwork{server: proxy, breakBytes: 200e6, outageAt: 12, outage: time.Minute}

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -121,6 +122,7 @@ func (l link) count(n int, err error) (int, error) {
 	return n, net.ErrClosed
 }
 
+// startNode leaves stopping to its caller, because a cleanup would keep the stopped node in memory.
 func startNode(t testing.TB, c node.Config) *node.Node {
 	c.DisableHTTP = true
 	c.RaftAddr = testenv.OwnAddr()
@@ -130,7 +132,6 @@ func startNode(t testing.TB, c node.Config) *node.Node {
 	c.Logger = slog.New(slog.DiscardHandler)
 	n, err := node.New(c)
 	require.NoError(t, err)
-	t.Cleanup(func() { _ = n.Crash() })
 	return n
 }
 
@@ -138,6 +139,7 @@ func startNode(t testing.TB, c node.Config) *node.Node {
 func fillStore(t testing.TB, bytes int64) (dir string, events uint64) {
 	dir = t.TempDir()
 	n := startNode(t, node.Config{DataDir: dir})
+	defer func() { _ = n.Crash() }()
 	random := make([]byte, 384<<10)
 	for size := int64(0); size < bytes; events++ {
 		_, _ = rand.Read(random)
@@ -162,10 +164,12 @@ func awaitCopied(t testing.TB, n *node.Node, events uint64, timeout time.Duratio
 }
 
 func requireRestore(t testing.TB, from place.Place, events uint64) {
-	r, err := node.Restore(t.Context(), node.RestoreConfig{From: from, DataDir: t.TempDir()})
+	dir := t.TempDir()
+	r, err := node.Restore(t.Context(), node.RestoreConfig{From: from, DataDir: dir})
 	require.NoError(t, err)
 	require.Equal(t, events, r.Position)
 	require.Empty(t, r.Warnings)
+	require.NoError(t, os.RemoveAll(dir))
 }
 
 func sizeOfBackup(t testing.TB, p place.Place) (size int64) {
@@ -185,6 +189,7 @@ func TestAStoreIsSavedAndRestoredOverABadNetwork(t *testing.T) {
 	p := network.open(t)
 	dir, events := fillStore(t, 14<<20)
 	n := startNode(t, node.Config{DataDir: dir, BackupTo: p})
+	defer func() { _ = n.Crash() }()
 	awaitCopied(t, n, events, time.Minute)
 	require.NoError(t, n.Crash())
 	network.reset(t)

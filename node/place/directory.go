@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/oncelog/oncelog/node/internal/transfer"
+	"github.com/oncelog/oncelog/node/internal/resume"
 )
 
 // Directory is a [Place] in an existing directory that all nodes share. It's never created, because a missing
@@ -196,7 +196,7 @@ func (w walker) walk(ctx context.Context, folder string) error {
 		if err != nil {
 			return err
 		}
-		transfer.KeepAlive(ctx, 0)
+		resume.KeepAlive(ctx, 0)
 		for _, entry := range entries {
 			if err := w.enter(ctx, path.Join(folder, entry.Name()), entry); unlessMissing(err) != nil {
 				return err

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/node/internal/transfer"
+	"github.com/oncelog/oncelog/node/internal/resume"
 )
 
 func TestAListingShowsProgressFromTheStart(t *testing.T) {
@@ -32,7 +32,7 @@ func TestAListingShowsProgressFromTheStart(t *testing.T) {
 	require.Equal(t, map[int64]int{0: 1, 1: 249}, sizes, "the first visit must not wait for the other files")
 
 	signs := 0
-	ctx := transfer.WithWatchdog(t.Context(), func(time.Duration) { signs++ })
+	ctx := resume.WithWatchdog(t.Context(), func(time.Duration) { signs++ })
 	require.NoError(t, Directory(dir).AbortUploads(ctx, "", time.Now()))
 	require.Greater(t, signs, 1)
 }

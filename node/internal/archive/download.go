@@ -5,19 +5,19 @@ import (
 	"errors"
 	"io"
 
-	"github.com/oncelog/oncelog/node/internal/transfer"
+	"github.com/oncelog/oncelog/node/internal/resume"
 )
 
 // download takes the place of Get, whose reader could hang or break. It resumes after failures, and writes each
-// byte once. During an outage, it gives up after [transfer.Patience] without progress.
+// byte once. During an outage, it gives up after [resume.Patience] without progress.
 func (w *watched) download(ctx context.Context, name string, to io.Writer) error {
-	var backoff transfer.Backoff
+	var backoff resume.Backoff
 	var offset int64
 	var unwritten error
 	counted := writerFunc(func(p []byte) (n int, _ error) {
 		n, unwritten = to.Write(p)
 		offset += int64(n)
-		backoff = transfer.Backoff{}
+		backoff = resume.Backoff{}
 		return n, unwritten
 	})
 	for {
@@ -54,14 +54,14 @@ func (w *watched) downloadFrom(ctx context.Context, name string, offset int64, t
 }
 
 func (w *watched) openAt(ctx context.Context, name string, offset int64) (io.ReadCloser, error) {
-	if resumer, ok := w.Place.(transfer.Resumer); ok {
+	if resumer, ok := w.Place.(resume.Getter); ok {
 		return resumer.GetFrom(ctx, name, offset)
 	}
 	content, err := w.Place.Get(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	if err := transfer.Skip(ctx, content, offset); err != nil {
+	if err := resume.Skip(ctx, content, offset); err != nil {
 		return nil, errors.Join(err, content.Close())
 	}
 	return content, nil

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/node/internal/transfer"
+	"github.com/oncelog/oncelog/node/internal/resume"
 	"github.com/oncelog/oncelog/node/place"
 )
 
@@ -50,7 +50,7 @@ func TestADownloadResumesWhileItMakesProgress(t *testing.T) {
 				<-ctx.Done()
 				return nil, ctx.Err()
 			}
-			return io.MultiReader(strings.NewReader(content[:reached]), iotest.ErrReader(transfer.Outage(io.ErrUnexpectedEOF))), nil
+			return io.MultiReader(strings.NewReader(content[:reached]), iotest.ErrReader(resume.Outage(io.ErrUnexpectedEOF))), nil
 		})
 		var got bytes.Buffer
 		require.NoError(t, from.download(t.Context(), "a", &got))
@@ -74,7 +74,7 @@ func TestADownloadGivesUp(t *testing.T) {
 func TestTheWatchdogWaitsForAPlaceThatRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := scripted(func(ctx context.Context) (io.Reader, error) {
-			transfer.KeepAlive(ctx, time.Hour)
+			resume.KeepAlive(ctx, time.Hour)
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})

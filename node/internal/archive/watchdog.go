@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncelog/oncelog/node/internal/transfer"
+	"github.com/oncelog/oncelog/node/internal/resume"
 	"github.com/oncelog/oncelog/node/place"
 )
 
@@ -25,7 +25,7 @@ const (
 )
 
 var (
-	errStalled = transfer.Outage(errors.New("the place doesn't respond"))
+	errStalled = resume.Outage(errors.New("the place doesn't respond"))
 	errBlocked = errors.New("too many calls of the place have never returned; fix its mount, and restart this node")
 )
 
@@ -83,7 +83,7 @@ func (c *call) step(do func() int) error {
 		return context.Cause(c.ctx)
 	}
 	c.timer.Stop() // a slow caller isn't the place's fault
-	sending := transfer.TimeToSend(do())
+	sending := resume.TimeToSend(do())
 	left := min(max(time.Until(c.deadline), stallTimeout)+sending, maxStall)
 	c.deadline = time.Now().Add(left)
 	c.timer.Reset(left)
@@ -106,7 +106,7 @@ func (w *watched) run(ctx context.Context, do func(*call) error) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	c := &call{timer: time.AfterFunc(stallTimeout, func() { cancel(errStalled) })}
-	c.ctx = transfer.WithWatchdog(ctx, c.extend)
+	c.ctx = resume.WithWatchdog(ctx, c.extend)
 	defer func() {
 		cancel(nil)
 		c.mu.Lock() // waits for a step in progress

@@ -11,7 +11,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/oncelog/oncelog/node/internal/transfer"
+	"github.com/oncelog/oncelog/node/internal/resume"
 	"github.com/oncelog/oncelog/node/place"
 )
 
@@ -28,7 +28,7 @@ func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return b.GetFrom(ctx, name, 0)
 }
 
-// GetFrom implements [transfer.Resumer].
+// GetFrom implements [resume.Getter].
 func (b *bucket) GetFrom(ctx context.Context, name string, offset int64) (io.ReadCloser, error) {
 	var o minio.GetObjectOptions
 	if offset > 0 {
@@ -46,7 +46,7 @@ func (b *bucket) GetFrom(ctx context.Context, name string, offset int64) (io.Rea
 		return content, nil
 	}
 	// A proxy may ignore the range, and send the whole file.
-	if err := transfer.Skip(ctx, content, offset); err != nil {
+	if err := resume.Skip(ctx, content, offset); err != nil {
 		return nil, errors.Join(err, content.Close())
 	}
 	return content, nil
@@ -60,7 +60,7 @@ func (d download) Read(p []byte) (int, error) {
 	if err == nil || errors.Is(err, io.EOF) {
 		return n, err
 	}
-	return n, transfer.Outage(fmt.Errorf("the download was interrupted: %w", err))
+	return n, resume.Outage(fmt.Errorf("the download was interrupted: %w", err))
 }
 
 func (b *bucket) Stat(ctx context.Context, name string) (place.File, error) {

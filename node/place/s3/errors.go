@@ -16,7 +16,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/oncelog/oncelog/node/internal/transfer"
+	"github.com/oncelog/oncelog/node/internal/resume"
 )
 
 const (
@@ -56,7 +56,7 @@ func (b *bucket) explain(err error) error {
 	// Without a code from the server, the library uses the whole status line.
 	code := strings.TrimPrefix(response.Code, fmt.Sprint(response.StatusCode, " "))
 	if isOutage(response) {
-		return transfer.Outage(responseError{status: response.StatusCode, code: code})
+		return resume.Outage(responseError{status: response.StatusCode, code: code})
 	}
 	return responseError{status: response.StatusCode, code: code, remedy: b.remedyFor(response)}
 }
@@ -110,7 +110,7 @@ func explainConnection(err error, host string) error {
 	case errors.Is(err, context.Canceled):
 		return err
 	case isRequest, is[net.Error](err), errors.Is(err, io.ErrUnexpectedEOF):
-		return transfer.Outage(fmt.Errorf("%w; check the network and AWS_ENDPOINT_URL", err))
+		return resume.Outage(fmt.Errorf("%w; check the network and AWS_ENDPOINT_URL", err))
 	case is[*xml.SyntaxError](err), is[xml.UnmarshalError](err), errors.Is(err, io.EOF):
 		return fmt.Errorf("%s doesn't respond like S3; %s", host, checkEndpoint)
 	}

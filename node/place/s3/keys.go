@@ -9,7 +9,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/oncelog/oncelog/node/internal/transfer"
+	"github.com/oncelog/oncelog/node/internal/resume"
 )
 
 // keysError says why there are no keys. It wraps nothing, so that a missing file with keys can't pass for a
@@ -38,7 +38,7 @@ func (c *keyChain) RetrieveWithCredContext(cc *credentials.CredContext) (credent
 	keys, err := c.find(cc)
 	c.isAnonymous.Store(keys.AccessKeyID == "")
 	if err != nil && c.current != nil { // what has worked before may work again
-		return keys, transfer.Outage(err)
+		return keys, resume.Outage(err)
 	}
 	return keys, err
 }

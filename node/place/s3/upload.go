@@ -10,7 +10,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/oncelog/oncelog/node/internal/transfer"
+	"github.com/oncelog/oncelog/node/internal/resume"
 )
 
 const (
@@ -91,7 +91,7 @@ func (u *upload) send(ctx context.Context, content io.Reader) error {
 func (u *upload) addPart(ctx context.Context, data []byte) error {
 	number := len(u.parts) + 1
 	o := minio.PutObjectPartOptions{Md5Base64: checksum(data), DisableContentSha256: true}
-	return u.retry(ctx, partTimeout+transfer.TimeToSend(len(data)), func(ctx context.Context) error {
+	return u.retry(ctx, partTimeout+resume.TimeToSend(len(data)), func(ctx context.Context) error {
 		// A Buffer can't seek, so the library adds no attempts of its own, each of which would send the part.
 		part, err := u.client.PutObjectPart(ctx, u.name, u.key, u.id, number, bytes.NewBuffer(data), int64(len(data)), o)
 		if err != nil {
@@ -116,9 +116,9 @@ func (u *upload) complete(ctx context.Context) error {
 
 // retry gives each attempt its own timeout, so that one dead connection doesn't end the upload.
 func (u *upload) retry(ctx context.Context, timeout time.Duration, request func(context.Context) error) error {
-	var backoff transfer.Backoff
+	var backoff resume.Backoff
 	for {
-		transfer.KeepAlive(ctx, timeout)
+		resume.KeepAlive(ctx, timeout)
 		attempt, cancel := context.WithTimeout(ctx, timeout)
 		err := u.explain(request(attempt))
 		cancel()

@@ -1,6 +1,6 @@
-// Package transfer has what the places for backups share with their callers: which failures are worth waiting
+// Package resume has what the places for backups share with their callers: which failures are worth waiting
 // for, and how a slow call shows that it doesn't hang.
-package transfer
+package resume
 
 import (
 	"context"
@@ -25,8 +25,8 @@ const (
 // TimeToSend returns how long the slowest link needs for a number of bytes.
 func TimeToSend(bytes int) time.Duration { return time.Duration(bytes) * time.Second / slowestRate }
 
-// Resumer is a place that can open a file in the middle.
-type Resumer interface {
+// Getter is a place that can open a file in the middle.
+type Getter interface {
 	GetFrom(ctx context.Context, name string, offset int64) (io.ReadCloser, error)
 }
 

@@ -25,7 +25,7 @@ func newBackupInspect(c *console.Console) *cobra.Command {
 		Long: `Verify a backup file and show a summary, or show what could be restored from the
 nodes' backup-to.
 
-For a place, the command only reads the files' names, and fails if the newest
+For a place, the command judges by the files' names, and fails if the newest
 state can't be restored. To verify the files' contents too, restore them. The
 times are in UTC, and work as the --until of a restore.`,
 		Example: `  oncelog backup inspect s3://bucket/oncelog

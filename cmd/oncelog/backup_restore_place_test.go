@@ -122,6 +122,7 @@ func TestMistakesWithAPlace(t *testing.T) {
 		serve + " --backup-to s3://id:hidden@bucket":                   "belong in AWS_* variables",
 		serve + " --backup-to " + dir + "/backups":                     "inside the data directory",
 		serve + " --backup-every 0s":                                   "must be at least",
+		serve + " --backup-full-every 12h":                             "must be at least 1d",
 		serve + " --restore-if-empty":                                  "needs backup-to",
 		serve + " --restore-if-empty --backup-to b --join 127.0.0.1:1": "a single node",
 		restore:                                        "no node has copied its log there",

@@ -16,10 +16,10 @@ import (
 
 // backupOptions are the flags of serve for backups.
 type backupOptions struct {
-	to             string
-	s3             s3.Options
-	every, keep    time.Duration
-	restoreIfEmpty bool
+	to                     string
+	s3                     s3.Options
+	every, fullEvery, keep time.Duration
+	verify, restoreIfEmpty bool
 }
 
 func (o *backupOptions) declare(flags *pflag.FlagSet) {
@@ -27,6 +27,9 @@ func (o *backupOptions) declare(flags *pflag.FlagSet) {
 		"`place` for continuous backups: s3://BUCKET/PREFIX, or an existing directory that all nodes share")
 	flagtype.DurationVar(flags, &o.every, "backup-every", 10*time.Second, "how often new changes are copied there")
 	flagtype.DurationVar(flags, &o.keep, "backup-keep", 7*24*time.Hour, "how far back you can restore; 0 deletes nothing")
+	flagtype.DurationVar(flags, &o.fullEvery, "backup-full-every", 24*time.Hour,
+		"longest time between two full backups; at least 1d")
+	flags.BoolVar(&o.verify, "backup-verify", true, "read the new changes back daily, and a full backup weekly")
 	flags.BoolVar(&o.restoreIfEmpty, "restore-if-empty", false,
 		"restore a single node from --backup-to if its data directory is empty")
 	roleVar(flags, &o.s3)
@@ -42,6 +45,8 @@ func (o *backupOptions) complete(flags *pflag.FlagSet, c *node.Config) (err erro
 	switch {
 	case o.every < shortest:
 		return usage("%s %s: must be at least %s", placeOf(flags, "backup-every"), o.every, shortest)
+	case o.fullEvery < 24*time.Hour:
+		return usage("%s %s: must be at least 1d", placeOf(flags, "backup-full-every"), o.fullEvery)
 	case o.keep < 0:
 		return usage("%s %s: must be positive, or 0 to delete nothing", placeOf(flags, "backup-keep"), o.keep)
 	case o.restoreIfEmpty && (o.to == "" || len(c.Join) > 0 || c.BootstrapExpect > 1):
@@ -56,7 +61,8 @@ func (o *backupOptions) complete(flags *pflag.FlagSet, c *node.Config) (err erro
 		return usage("%s: is inside the data directory, and would be lost with it; choose another disk",
 			placeOf(flags, "backup-to"))
 	}
-	c.BackupEvery, c.BackupKeep = o.every, o.keep
+	c.BackupEvery, c.BackupFullEvery, c.BackupKeep = o.every, o.fullEvery, o.keep
+	c.DisableBackupVerify = !o.verify
 	if o.keep == 0 {
 		c.BackupKeep = -1 // there, 0 means the default
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
@@ -244,7 +245,8 @@ func TestAnOldDiskFindsItsSuccessor(t *testing.T) {
 		require.Nil(t, old.successor(t), "the restored log has stored nothing")
 		n := restoredFrom(t, idle, len(idle.entries))
 		n.writeSegments(1)
-		require.Equal(t, &Successor{Log: n.lineage[2], Shared: n.parted[0]}, old.successor(t))
+		seen := map[uuid.UUID]uint64{n.lineage[1]: idle.Applied()}
+		require.Equal(t, &Successor{Log: n.lineage[2], Shared: n.parted[0], Changes: seen}, old.successor(t))
 		require.NotNil(t, idle.successor(t))
 		require.Nil(t, n.successor(t))
 		n.live(2 * n.Keep)

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -25,7 +27,7 @@ type Successor struct {
 	Log uuid.UUID `json:"log"`
 	// Shared is the last position that both logs have in common, or 0 if that's unknown.
 	Shared uint64 `json:"shared"`
-	// Changes is [Log.LastManualChanges].
+	// Changes has, for each log, the entry up to which nobody needs to repeat its manual changes.
 	Changes map[uuid.UUID]uint64 `json:"changes,omitempty"`
 }
 
@@ -81,7 +83,7 @@ func (w *writer) succeed(ctx context.Context, position uint64) error {
 	}
 	for len(w.predecessors) > 0 {
 		p := w.predecessors[0]
-		s := Successor{Log: w.lineage[len(w.lineage)-1], Shared: p.shared, Changes: w.Log.LastManualChanges()}
+		s := Successor{Log: w.lineage[len(w.lineage)-1], Shared: p.shared, Changes: w.settledChanges()}
 		text, _ := json.Marshal(s) // it has only ids and numbers
 		err := w.place.Put(ctx, p.path, bytes.NewReader(text), int64(len(text)))
 		if err != nil && !p.hasOther { // some buckets allow no overwriting
@@ -90,6 +92,19 @@ func (w *writer) succeed(ctx context.Context, position uint64) error {
 		w.predecessors = w.predecessors[1:]
 	}
 	return nil
+}
+
+// settledChanges returns [Successor.Changes], which include a mistake that the restore has left out on purpose.
+func (w *writer) settledChanges() map[uuid.UUID]uint64 {
+	settled := make(map[uuid.UUID]uint64)
+	maps.Copy(settled, w.Log.LastManualChanges())
+	parent := w.lineage[len(w.lineage)-2]
+	for folder, entry := range w.state.progress().SeenEntries {
+		if strings.HasSuffix(folder, shortID(parent)) {
+			settled[parent] = max(settled[parent], entry)
+		}
+	}
+	return settled
 }
 
 // hasOwnEvents reports whether a restored or recovered log has stored an event by a position.

@@ -88,6 +88,9 @@ type Config struct {
 	// another quarter of this size, and so can pages that clients read slowly. The default is 128
 	// MiB.
 	MaxBufferedBytes int64
+	// TempDir is where the results of lines wait for their clients, in unnamed files of up to 1 GiB in total. The
+	// default is the system's directory for temporary files.
+	TempDir string
 }
 
 // withDefaults returns c with the default for each zero field.

@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"net"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -43,9 +45,13 @@ func TestIdleStreamsHoldLittleMemory(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			url := serve(t, new(fakeLog), func(c *httpapi.Config) { c.MaxBufferedBytes = room })
+			var conns []net.Conn
 			for range streams {
 				conn := dial(t, url)
 				send(t, conn, "POST /publish/batch HTTP/1.1\r\nHost: x\r\n"+asLines+"\r\n"+c.header+"Content-Length: 9000000\r\n\r\n"+c.text)
+				conns = append(conns, conn)
+			}
+			for _, conn := range conns {
 				awaitLines(t, conn, c.answers)
 			}
 			res := do(t, "POST", url+"/publish", withPayload(400_000))
@@ -57,7 +63,12 @@ func TestIdleStreamsHoldLittleMemory(t *testing.T) {
 // awaitLines reads n lines of receipts.
 func awaitLines(t *testing.T, r io.Reader, n int) {
 	t.Helper()
-	for answers := bufio.NewScanner(r); n > 0; {
+	if n == 0 {
+		return
+	}
+	res, err := http.ReadResponse(bufio.NewReader(r), nil)
+	require.NoError(t, err)
+	for answers := bufio.NewScanner(res.Body); n > 0; {
 		require.True(t, answers.Scan(), answers.Err())
 		if strings.Contains(answers.Text(), `"event_id"`) {
 			n--

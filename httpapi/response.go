@@ -47,6 +47,8 @@ type chunkWriter struct {
 	closes bool
 	// started is set once the status and the headers were sent.
 	started bool
+	// background is set if the handler keeps working during writes. Only the handler then knows who waits for whom.
+	background bool
 }
 
 // chunkBytes is the minimum size of a chunk that sendIfFull sends.
@@ -99,7 +101,11 @@ func (o *chunkWriter) send() {
 
 // trySend sends the buffer. It returns false if the client has disconnected or stalled.
 func (o *chunkWriter) trySend() bool {
-	defer o.peer.awaitLog()
+	waiting := o.peer
+	if o.background {
+		waiting = nil
+	}
+	defer waiting.awaitLog()
 	if !o.started {
 		o.started = true
 		o.w.Header()["Content-Type"] = o.contentType
@@ -112,7 +118,7 @@ func (o *chunkWriter) trySend() bool {
 	}
 	for chunk := range slices.Chunk(o.buf, progressBytes) {
 		extendWrite(o.rc, o.patience)
-		o.peer.awaitClient()
+		waiting.awaitClient()
 		if _, err := o.w.Write(chunk); err != nil {
 			return false
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/internal/pipes"
+	"github.com/oncelog/oncelog/httpapi/internal/spool"
 	"github.com/oncelog/oncelog/httpapi/loglimit"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
@@ -33,6 +34,8 @@ type Server struct {
 	memory, windows *semaphore.Weighted
 	// pages limits the memory for pages that wait for their clients to read them.
 	pages *semaphore.Weighted
+	// spool limits the files for the results of lines that wait for their clients.
+	spool *spool.Space
 	// inboxes has the inboxes for webhooks by name. webhooks limits the bodies of webhooks that
 	// wait for the Log. This budget is separate, because anyone can send requests to an inbox.
 	inboxes  map[string]*Inbox
@@ -90,6 +93,7 @@ func New(cfg Config) (*Server, error) {
 		webhooks: semaphore.NewWeighted(cfg.MaxBufferedBytes / 4),
 		pages:    semaphore.NewWeighted(cfg.MaxBufferedBytes / 4), inboxes: make(map[string]*Inbox),
 		conns: newConnections(cfg.MaxConnections), requests: newRequestCounter(), local: pipes.Listen(),
+		spool:   spool.NewSpace(cfg.TempDir, int64(max(cfg.MaxConnections/8, 1)), maxSpoolBytes),
 		backups: make(room, 1), watchers: make(room, maxWatchers),
 		waitingReaders: make(room, max(cfg.MaxConnections/2, 1)),
 	}

@@ -351,7 +351,7 @@ func TestTheStatusOfAStreamSaysWhetherEventsAreStored(t *testing.T) {
 		{"the same with spaces", event("a") + "  " + event("b") + "\n", 422, 1, 0, "--data-binary"},
 		{"each line is invalid", "{}\n7\n", 422, 2, 0, `"line":2`},
 		{"the last line is stored", "{}\n7\n" + event("a"), 200, 3, 1, `"line":2`},
-		{"the answer is sent before a line is stored", many + event("a"), 422, 1501, 1, `"line":1500`},
+		{"many invalid lines come first", many + event("a"), 200, 1501, 1, `"line":1500`},
 		{"a line is too long", strings.Repeat("x", oncelog.MaxBodyBytes+8<<10) + "\n" + event("a"), 200, 2, 1, "a line of more than"},
 		{"a duplicate", event("a") + "\n" + event("a"), 200, 2, 1, "duplicate"},
 		{"a byte order mark", "\ufeff" + event("a") + "\n" + event("b"), 200, 2, 2, ""},

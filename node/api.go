@@ -45,6 +45,7 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 		Audit:          n.config.Logger.With("component", "audit"),
 		RequestTimeout: n.config.RequestTimeout,
 		MaxConnections: most,
+		TempDir:        n.config.DataDir,
 	})
 }
 

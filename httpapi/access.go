@@ -24,6 +24,9 @@ type Access struct {
 	Accepted func() context.Context
 	// Tokens has the tokens with fewer rights. It is required if IsRoot is set.
 	Tokens Tokens
+	// CatchUp waits until Tokens knows every token that the cluster has created. The server calls it before it
+	// rejects a token as unknown. It is nil if Tokens is never behind.
+	CatchUp func(context.Context) error
 	// SessionKeys returns the keys that sign browser sessions, the current key first.
 	SessionKeys func() [][]byte
 	// Insecure also allows plain HTTP and requests without a token, and logs how many there are.
@@ -85,16 +88,8 @@ func (s *Server) authorize(r *http.Request, rt *route) (*http.Request, error) {
 	case a.TLS != nil && !isEncrypted(r) && !isLocal(r):
 		err = errTLSNeeded
 	case a.IsRoot == nil || needed.right == "":
-	case tokenOf(r) != "":
-		g = a.grant(tokenOf(r))
-		if g == nil {
-			g, err = a.tokenError(tokenOf(r))
-		}
 	default:
-		g = a.withoutToken(r)
-		if g == nil {
-			err = errNoToken
-		}
+		g, err = a.identify(r)
 	}
 	if err != nil && a.Insecure {
 		if more, ok := s.insecure.Allow(time.Minute); ok {
@@ -112,6 +107,36 @@ func (s *Server) authorize(r *http.Request, rt *route) (*http.Request, error) {
 	return r, err
 }
 
+// tokenPatience is how long a request with an unknown token waits for the node to catch up.
+const tokenPatience = time.Second
+
+// identify returns the grant of a request's sender, or why it has none. An expired token has both.
+func (a *Access) identify(r *http.Request) (*access.Grant, error) {
+	g, err := a.lookUp(r)
+	if !errors.Is(err, errUnknownToken) || a.CatchUp == nil || a.Insecure {
+		return g, err
+	}
+	// A node that is empty or behind may lack a valid token. After a 401, clients wouldn't try another node.
+	ctx, cancel := context.WithTimeout(r.Context(), tokenPatience)
+	defer cancel()
+	if err := a.CatchUp(ctx); err != nil {
+		return nil, errTokenUnchecked
+	}
+	return a.lookUp(r)
+}
+
+// lookUp is identify with the tokens that this node knows now.
+func (a *Access) lookUp(r *http.Request) (*access.Grant, error) {
+	token := tokenOf(r)
+	if token == "" {
+		return a.withoutToken(r)
+	}
+	if g := a.grant(token); g != nil {
+		return g, nil
+	}
+	return a.tokenError(token)
+}
+
 // grant returns the grant for a token, or nil if the token is not known. It calls Accepted before
 // it checks the token: if the cluster drops the secret in between, the grant has already ended.
 func (a *Access) grant(token string) *access.Grant {
@@ -121,10 +146,10 @@ func (a *Access) grant(token string) *access.Grant {
 	return a.Tokens.Grant(token)
 }
 
-// withoutToken returns the grant of a request that carries no token, or nil.
-func (a *Access) withoutToken(r *http.Request) *access.Grant {
+// withoutToken returns the grant of a request that carries no token.
+func (a *Access) withoutToken(r *http.Request) (*access.Grant, error) {
 	if isLocal(r) { // this process has the secret anyway
-		return access.NewRoot(context.Background())
+		return access.NewRoot(context.Background()), nil
 	}
 	return a.session(r)
 }
@@ -157,6 +182,9 @@ var (
 	errNoToken   = newProblem(http.StatusUnauthorized, codeUnauthenticated,
 		`a token is needed: Authorization: Bearer …; "oncelog token create" makes one`)
 	errUnknownToken = newProblem(http.StatusUnauthorized, codeUnauthenticated, "%v", access.ErrEnded)
+	// Anyone can get errTokenUnchecked, so it gives no details.
+	errTokenUnchecked = notNow(http.StatusServiceUnavailable, wire.CodeNotReady,
+		"this node doesn't know the token, but may be behind its cluster; retry, or use another node")
 	// errAdminNeeded is for senders without a token who want to change tokens. Otherwise, a
 	// stranger could create a token before the cluster requires any.
 	errAdminNeeded = newProblem(http.StatusForbidden, codeForbidden,
@@ -195,5 +223,9 @@ func tokenOf(r *http.Request) string {
 // maySeeReasons reports whether GET /readyz may show the sender why the node isn't ready.
 func (s *Server) maySeeReasons(r *http.Request) bool {
 	a := &s.cfg.Access
-	return !a.needsToken() || a.grant(tokenOf(r)) != nil || a.withoutToken(r) != nil
+	if !a.needsToken() || a.grant(tokenOf(r)) != nil {
+		return true
+	}
+	_, err := a.withoutToken(r)
+	return err == nil
 }

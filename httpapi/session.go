@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"errors"
 	"net/http"
 	"slices"
 	"strconv"
@@ -31,7 +32,11 @@ func (s *Server) showSession(w http.ResponseWriter, r *http.Request) error {
 	if _, err := accept(r.Header, mediaJSON); err != nil {
 		return err
 	}
-	body, err := json.Marshal(s.cfg.Access.permissionsOf(r))
+	may, err := s.cfg.Access.permissionsOf(r)
+	if err != nil {
+		return err
+	}
+	body, err := json.Marshal(may)
 	if err != nil {
 		return err
 	}
@@ -39,23 +44,21 @@ func (s *Server) showSession(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func (a *Access) permissionsOf(r *http.Request) permissions {
-	var g *access.Grant
-	switch {
-	case a.IsRoot == nil:
-	case tokenOf(r) != "":
-		g = a.grant(tokenOf(r))
-	default:
-		g = a.withoutToken(r)
+func (a *Access) permissionsOf(r *http.Request) (permissions, error) {
+	if a.IsRoot == nil {
+		return permissions{Can: access.Rights}, nil
 	}
+	g, err := a.identify(r)
 	switch {
-	case g != nil:
+	case err == nil:
 		can := slices.DeleteFunc(slices.Clone(access.Rights), func(right access.Right) bool { return !g.May(right) })
-		return permissions{Name: g.Name, Can: can, Topics: g.Allowed()}
+		return permissions{Name: g.Name, Can: can, Topics: g.Allowed()}, nil
+	case errors.Is(err, errTokenUnchecked):
+		return permissions{}, err
 	case a.needsToken():
-		return permissions{}
+		return permissions{}, nil
 	}
-	return permissions{Can: access.Rights}
+	return permissions{Can: access.Rights}, nil
 }
 
 const (
@@ -78,9 +81,8 @@ func (s *Server) createSession(w http.ResponseWriter, r *http.Request) error {
 	if tokenOf(r) == "" {
 		return errNoToken
 	}
-	g := a.grant(tokenOf(r))
-	if g == nil {
-		_, err := a.tokenError(tokenOf(r))
+	g, err := a.identify(r)
+	if err != nil {
 		return err
 	}
 	id := g.ID
@@ -113,16 +115,16 @@ func signature(key []byte, session string) string {
 	return base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// session returns the grant of the token that a browser used to start its session. It returns nil
+// session returns the grant of the token that a browser used to start its session. It fails
 // if there is no session, the session has ended, or the token is no longer valid.
-func (a *Access) session(r *http.Request) *access.Grant {
+func (a *Access) session(r *http.Request) (*access.Grant, error) {
 	cookie, err := r.Cookie(sessionCookie)
 	if err != nil || a.SessionKeys == nil {
-		return nil
+		return nil, errNoToken
 	}
 	end := strings.LastIndexByte(cookie.Value, '.')
 	if end < 0 {
-		return nil
+		return nil, errNoToken
 	}
 	session, given := cookie.Value[:end], cookie.Value[end+1:]
 	accepted := a.Accepted() // before the check, as in grant
@@ -133,9 +135,12 @@ func (a *Access) session(r *http.Request) *access.Grant {
 	second, err := strconv.ParseInt(expiry, 10, 64)
 	switch {
 	case !valid || err != nil || time.Now().Unix() >= second:
-		return nil
+		return nil, errNoToken
 	case id == rootSession:
-		return access.NewRoot(accepted)
+		return access.NewRoot(accepted), nil
 	}
-	return a.Tokens.GrantOf(id)
+	if g := a.Tokens.GrantOf(id); g != nil {
+		return g, nil
+	}
+	return nil, errUnknownToken
 }

@@ -452,3 +452,39 @@ func TestRevocationEndsStreams(t *testing.T) {
 	_, _ = io.ReadAll(liveLines)
 	require.NoError(t, ctx.Err(), "all of them end")
 }
+
+func TestANodeThatIsBehindRejectsNoToken(t *testing.T) {
+	t.Parallel()
+	id, value, token, err := access.New(access.Settings{Name: "shop", Can: []access.Right{access.Read}, Expires: time.Now().Add(time.Hour)}, time.Now())
+	require.NoError(t, err)
+	tokens, isCutOff := new(fakeTokens), false
+	s := newServer(t, new(fakeLog), func(c *httpapi.Config) {
+		c.Access.IsRoot = func(string) bool { return false }
+		c.Access.Tokens = tokens
+		c.Access.SessionKeys = func() [][]byte { return [][]byte{[]byte("key")} }
+		c.Access.CatchUp = func(context.Context) error {
+			if isCutOff {
+				return oncelog.ErrUnavailable
+			}
+			tokens.Replace(map[uint32][]byte{id: value})
+			return nil
+		}
+	})
+	send := func(method, path, header, text string) *httptest.ResponseRecorder {
+		tokens.Replace(nil)
+		r, w := httptest.NewRequestWithContext(t.Context(), method, path, nil), httptest.NewRecorder()
+		r.Header.Set(header, text)
+		s.Handler().ServeHTTP(w, r)
+		return w
+	}
+	cookie, _, _ := strings.Cut(send("POST", "/session", "Authorization", "Bearer "+token).Header().Get("Set-Cookie"), ";")
+	require.Equal(t, 401, send("GET", "/events", "Authorization", "Bearer other").Code)
+	for _, want := range []int{200, 503} {
+		for _, path := range []string{"/events", "/session"} {
+			require.Equal(t, want, send("GET", path, "Authorization", "Bearer "+token).Code)
+			require.Equal(t, want, send("GET", path, "Cookie", cookie).Code)
+		}
+		isCutOff = true
+	}
+	require.Equal(t, 401, send("GET", "/events", "Cookie", cookie+"x").Code)
+}

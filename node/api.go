@@ -56,6 +56,7 @@ func (n *Node) apiAccess() httpapi.Access {
 	if n.credentials != nil {
 		access.IsRoot = n.credentials.IsRoot
 		access.Tokens = n.tokens
+		access.CatchUp = n.asCluster().CatchUp
 		access.Insecure = n.credentials.Insecure()
 		access.SessionKeys, access.Accepted = n.credentials.SessionKeys, n.credentials.Accepted
 	}

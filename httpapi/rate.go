@@ -22,6 +22,8 @@ type settlementFinder interface {
 	// [oncelog.Stored] if the event would end an open hold, [oncelog.Duplicate] if it may be the retry of such
 	// an event, and otherwise zero. If the log has never granted a hold, there are no receipts.
 	FindSettlements(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error)
+	// HasOpenHolds reports whether any settlement is still to come.
+	HasOpenHolds() bool
 }
 
 // rateError means that a token has to wait.
@@ -60,6 +62,20 @@ func (e *rateError) blame(found []oncelog.Receipt) {
 	p.Detail += "; settlements don't have to wait if you send them without other events"
 }
 
+// singleOutRetries replaces blame while no hold is open. Splitting a batch has a price: it passes as a whole
+// once the rate allows it, but its events would each have to wait for their turn. So this only names the
+// duplicates, which may be retried settlements. Clients send those separately, and keep the rest together.
+func (e *rateError) singleOutRetries(found []oncelog.Receipt) {
+	const detail = "is already stored, and gets its receipt if you send it without new events"
+	p := e.problem
+	for i, r := range found {
+		if isSettlement(r) && len(p.Errors) < wire.MaxFaults {
+			p.Errors = append(p.Errors, oncelog.FieldError{Pointer: fmt.Sprintf("/%d", i), Detail: detail})
+			p.Code = wire.CodeNotReady // as in blame
+		}
+	}
+}
+
 func isSettlement(r oncelog.Receipt) bool {
 	return r.Status == oncelog.Stored || r.Status == oncelog.Duplicate
 }
@@ -85,7 +101,11 @@ func (l grantedLog) publishWithinRate(
 		return nil, limited
 	}
 	if slices.ContainsFunc(found, func(r oncelog.Receipt) bool { return !isSettlement(r) }) {
-		limited.blame(found)
+		if finder.HasOpenHolds() {
+			limited.blame(found)
+		} else {
+			limited.singleOutRetries(found)
+		}
 		return nil, limited
 	}
 	return publishSettlements(ctx, events, found, publish)

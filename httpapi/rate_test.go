@@ -19,6 +19,8 @@ func (*settledLog) FindSettlements(_ context.Context, events []oncelog.Event) ([
 	return slices.Repeat([]oncelog.Receipt{{Status: oncelog.Duplicate, ID: 1}}, len(events)), nil
 }
 
+func (*settledLog) HasOpenHolds() bool { return false }
+
 func TestRetriesAboveTheRateWriteNothing(t *testing.T) {
 	t.Parallel()
 	var writes atomic.Int64

@@ -114,6 +114,9 @@ func (s service) FindSettlements(ctx context.Context, events []oncelog.Event) ([
 	return receipts, nil
 }
 
+// HasOpenHolds tells the API whether a rate could delay a settlement. See httpapi/rate.go.
+func (s service) HasOpenHolds() bool { return s.group.Store.Holds().Open() > 0 }
+
 // Release ends a hold without storing anything. It succeeds even if the holder has no hold with this key,
 // so retrying is always safe.
 func (n *Node) Release(ctx context.Context, key oncelog.Key, holder string) error {

@@ -90,6 +90,7 @@ func TestTheRateLetsGrantedWorkBeBilled(t *testing.T) {
 		settling.Wait()
 		require.Empty(t, n.events(t, "go"))
 		requireNoWayAround(t, connect(token.Text, client.WithoutRetries()), settlements[0], holdElsewhere(t, n, holds))
+		requireBatchesStayTogether(t, connect(token.Text, client.WithoutRetries()), settlements[0])
 	})
 }
 
@@ -121,6 +122,23 @@ func requireNoWayAround(t *testing.T, log *client.Client, settled, held oncelog.
 	require.Equal(t, oncelog.Duplicate, receipts[0].Status)
 	require.Equal(t, held.Key(), receipts[1].Key)
 	require.Greater(t, receipts[1].ID, receipts[0].ID)
+}
+
+// requireBatchesStayTogether checks that clients only send retries separately once all holds have ended.
+func requireBatchesStayTogether(t *testing.T, log *client.Client, settled oncelog.Event) {
+	t.Helper()
+	events := []oncelog.Event{goEvent("go", 0), goEvent("go", 1), settled}
+	var p *wire.Problem
+	_, err := log.PublishBatch(t.Context(), events[:2])
+	require.ErrorAs(t, err, &p)
+	require.Empty(t, p.Errors)
+	_, err = log.PublishBatch(t.Context(), events)
+	require.ErrorAs(t, err, &p)
+	require.Equal(t, wire.CodeNotReady, p.Code)
+	require.Len(t, p.Errors, 1)
+	require.Equal(t, "/2", p.Errors[0].Pointer)
+	_, err = log.Publish(t.Context(), settled)
+	require.NoError(t, err)
 }
 
 // holdElsewhere places a hold through the second node, and returns its settlement.

@@ -70,6 +70,12 @@ func (d localDate) in(order DateOrder) (time.Time, error) {
 	return oncelog.ParseTimestamp(fmt.Sprintf("%s-%02d-%02d%s", d.year, month, day, d.clock))
 }
 
+func (d localDate) isPossible() bool {
+	_, errDay := d.in(DayFirst)
+	_, errMonth := d.in(MonthFirst)
+	return errDay == nil || errMonth == nil
+}
+
 // evidence has, for each order, the first date that is only valid in that order.
 type evidence map[DateOrder]string
 
@@ -120,6 +126,9 @@ func (d *dates) parse(text string) (time.Time, error) {
 	date, ok := parseLocalDate(text)
 	if !ok {
 		return at, err
+	}
+	if len(date.year) == 4 && !date.isPossible() { // --date-order wouldn't help
+		return at, errors.New("is not a valid date, whether it begins with the day or with the month")
 	}
 	if len(date.year) == 2 && d.options.DateOrder == "" {
 		return at, errors.New("could also begin with the year; if it ends with the year, add --date-order dmy or mdy")

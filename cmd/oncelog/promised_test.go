@@ -34,7 +34,7 @@ func TestNothingPromisedIsTakenAway(t *testing.T) {
 	t.Parallel()
 	code := readModule(t, os.DirFS("../.."))
 	there := slices.Concat(code.public, commandLines(newRoot(&console.Console{})), settingLines(), apiLines(t),
-		metricLines(t))
+		metricLines(t), comparableLines(t))
 	text, err := os.ReadFile(promised)
 	require.NoError(t, err)
 	list := strings.Split(strings.TrimSpace(string(text)), "\n")

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,9 +27,10 @@ type Metrics struct {
 	logWrites, writeGaps prometheus.Histogram
 	leaderChanges        prometheus.Counter
 
-	// mu guards own, which has the metrics of oncelog itself.
+	// mu guards own, which has the metrics of oncelog itself, or is nil. A plain slice would keep
+	// programs from comparing Metrics.
 	mu  sync.RWMutex
-	own []prometheus.Collector
+	own *[]prometheus.Collector
 }
 
 // New returns the metrics that a node records itself, and those of Go and the process. Use OnScrape
@@ -69,7 +71,10 @@ func New() *Metrics {
 func (m *Metrics) Add(own ...prometheus.Collector) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.own = append(m.own, own...)
+	if m.own != nil {
+		own = slices.Concat(*m.own, own)
+	}
+	m.own = new(slices.Clone(own))
 }
 
 // Collector returns the metrics of oncelog itself, without those of Go and the process.
@@ -78,7 +83,10 @@ func (m *Metrics) Collector() prometheus.Collector {
 		m.mu.RLock()
 		own := m.own
 		m.mu.RUnlock()
-		for _, c := range own {
+		if own == nil {
+			return
+		}
+		for _, c := range *own {
 			c.Collect(to)
 		}
 	})

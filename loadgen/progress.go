@@ -89,7 +89,7 @@ func (p Progress) String() string {
 // ProgressTo returns a Config.Progress that writes to f. On a terminal, it updates one line.
 // Otherwise, it writes a line every five seconds.
 func ProgressTo(f *os.File) func(Progress) {
-	if info, err := f.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
+	if info, err := f.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 && os.Getenv("TERM") != "dumb" {
 		return rewriteLine(f)
 	}
 	return writeLines(f, 5*time.Second)

@@ -39,6 +39,9 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv(programVariable, "1"); err != nil {
 		panic(err)
 	}
+	if err := os.Setenv("TERM", "xterm"); err != nil {
+		panic(err)
+	}
 	// With this variable, Debian's rclone can't use S3 at all, not even the tests' server, which has no TLS.
 	if err := os.Unsetenv("AWS_CA_BUNDLE"); err != nil {
 		panic(err)

@@ -146,6 +146,11 @@ func TestTablesFitTheTerminal(t *testing.T) {
 	}
 	require.Contains(t, onTerminal("leader", "status"), console.Blue+"n1"+console.Plain)
 	require.Equal(t, 2, strings.Count(onTerminal("\x1b[H\x1b[J", "status", "--watch")+onTerminal("leader", "status", "--watch"), "\x1b[H\x1b[J"))
+	for _, name := range []string{"dumb", "", "vt100", "xterm-mono"} {
+		t.Setenv("TERM", name)
+		require.NotContains(t, onTerminal("leader", "status"), "\x1b", name)
+	}
+	t.Setenv("TERM", "xterm")
 	t.Setenv("NO_COLOR", "1")
 	require.NotContains(t, onTerminal("leader", "status"), "\x1b")
 }

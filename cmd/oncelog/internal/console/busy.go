@@ -25,7 +25,7 @@ type BusyLine struct {
 // NewBusyLine returns a hidden line for an activity such as "searching", or nil if standard error
 // isn't a terminal.
 func NewBusyLine(c *Console, activity string) *BusyLine {
-	if f, ok := c.Err.(*os.File); !ok || !IsTerminal(f) {
+	if f, ok := c.Err.(*os.File); !ok || !IsTerminal(f) || isDumb() {
 		return nil
 	}
 	return &BusyLine{terminal: c.Err, activity: activity, begun: time.Now()}

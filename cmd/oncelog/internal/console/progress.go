@@ -18,7 +18,7 @@ type ProgressLine struct {
 // event, and these lines fill the terminal.
 func NewProgressLine(c *Console, printsEach bool) ProgressLine {
 	f, ok := c.Err.(*os.File)
-	if !ok || !IsTerminal(f) || c.Width > 0 && printsEach {
+	if !ok || !IsTerminal(f) || isDumb() || c.Width > 0 && printsEach {
 		return ProgressLine{}
 	}
 	now := time.Now()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -34,7 +35,7 @@ func (c *Console) Paint(color, text string) Painted {
 
 // Clear erases the terminal, if standard output is one.
 func (c *Console) Clear() {
-	if c.Screen != nil {
+	if c.Screen != nil && !isDumb() {
 		_, _ = io.WriteString(c.Screen, "\x1b[H\x1b[J")
 	}
 }
@@ -46,6 +47,12 @@ func (c *Console) Unlimited() *Console {
 	return &free
 }
 
+// monochrome matches the values of TERM for terminals without colors.
+var monochrome = regexp.MustCompile(`^(|dumb|unknown|vt\d+|.*-(m|mono))$`)
+
+// isDumb reports whether the terminal would print the codes that move its cursor.
+func isDumb() bool { return os.Getenv("TERM") == "dumb" }
+
 // useTerminal sets the fields that depend on standard output.
 func (c *Console) useTerminal(stdout io.Writer) {
 	f, ok := stdout.(*os.File)
@@ -56,7 +63,7 @@ func (c *Console) useTerminal(stdout io.Writer) {
 		const usual = 80 // columns, if the terminal doesn't know
 		c.Screen = f
 		c.Width = cmp.Or(int(size.Col), usual)
-		c.Color = os.Getenv("NO_COLOR") == ""
+		c.Color = os.Getenv("NO_COLOR") == "" && !monochrome.MatchString(os.Getenv("TERM"))
 	} else if info, err := f.Stat(); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
 		c.pipe = f
 	}

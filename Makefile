@@ -34,7 +34,7 @@ build: ## build bin/oncelog, static: without cgo it needs less memory
 
 .PHONY: cluster
 cluster: build ## three nodes on this machine, on PORT (8080) and the next two, with their data in DATA (data); it takes commands such as "kill leader"
-	@exec $(BIN) cluster --data-dir $(DATA) --config cluster/deploy/local.toml \
+	@exec $(BIN) cluster --typed --data-dir $(DATA) --config cluster/deploy/local.toml \
 		--http-port $(PORT) --raft-port $$(($(PORT) - 1080)) --gossip-port $$(($(PORT) - 134))
 
 .PHONY: demo

@@ -46,6 +46,7 @@ require (
 	github.com/edsrzf/mmap-go v1.2.0
 	github.com/johannesboyne/gofakes3 v1.2.0
 	github.com/minio/minio-go/v7 v7.4.1
+	golang.org/x/term v0.46.0
 )
 
 require (

@@ -17,7 +17,7 @@ import (
 
 func newCluster(c *console.Console) *cobra.Command {
 	o := cluster.Options{}
-	var interactive bool
+	var interactive, typed bool
 	cmd := &cobra.Command{
 		Use:   "cluster",
 		Short: "Run a cluster on this machine",
@@ -27,7 +27,7 @@ Node n1 uses the given ports, n2 the next ones, and so on. Each node writes its
 output to a file in the data directory, such as n1.log. If the directory already
 has data, the nodes continue with it.
 
-In the foreground of a terminal, or with --interactive, it reads commands:
+If you type it into a terminal, or add --interactive, it reads commands:
 
 ` + clusterCommands,
 		Example: `  oncelog cluster
@@ -35,7 +35,7 @@ In the foreground of a terminal, or with --interactive, it reads commands:
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("interactive") {
-				interactive = c.IsForeground()
+				interactive = c.WasTyped() || typed && c.OwnsKeyboard()
 			}
 			return runCluster(cmd.Context(), c, o, interactive)
 		},
@@ -48,7 +48,10 @@ In the foreground of a terminal, or with --interactive, it reads commands:
 	flags.IntVar(&o.GossipPort, "gossip-port", 7946, "gossip port of n1, TCP and UDP; 0 selects free ports")
 	flags.StringVar(&o.Config, configFlag, "", "TOML configuration file for all nodes, as for \"oncelog serve\"")
 	flags.BoolVar(&interactive, "interactive", false,
-		"read commands from standard input, and stop at its end (default true in a terminal's foreground)")
+		"read commands from standard input, and stop at its end (default true if typed into a terminal)")
+	// "make cluster" can't use --interactive, because "make cluster &" would stop at the end of its input.
+	flags.BoolVar(&typed, "typed", false, "read commands in a terminal's foreground, even if a script runs this")
+	flags.Lookup("typed").Hidden = true
 	return cmd
 }
 
@@ -85,6 +88,7 @@ func runCluster(ctx context.Context, c *console.Console, o cluster.Options, inte
 	if interactive {
 		return runSession(ctx, c, nodes, o.Links, failures)
 	}
+	c.Say(`to type commands such as "kill leader", run "oncelog cluster --interactive"`)
 	return watchNodes(ctx, c, nodes, failures)
 }
 

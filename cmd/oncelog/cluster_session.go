@@ -1,11 +1,9 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -71,64 +69,46 @@ func runSession(
 }
 
 func (s *session) serve(ctx context.Context, failures <-chan cluster.Failure) {
-	input, isTerminal := s.console.Keyboard(ctx)
-	if !isTerminal {
-		input = s.console.In
-	}
-	onTerminal := func(text string) {
-		if s.console.IsForeground() {
-			_, _ = io.WriteString(s.console.Err, text)
-		}
-	}
-	lines := readCommands(ctx, input)
+	prompt := s.console.NewPrompt(ctx)
+	defer prompt.Close()
 	for {
-		onTerminal("> ")
-		select {
-		case words, ok := <-lines:
-			if !ok {
-				onTerminal("\n")
-				return
-			}
-			if len(words) > 0 && (words[0] == "quit" || words[0] == "exit") {
-				return
-			}
-			err := s.execute(ctx, words)
-			s.report(ctx, err)
-			// A person sees the error, but a script would pass without having tested anything.
-			if err != nil && !isTerminal && s.verdict == nil {
-				s.verdict = fmt.Errorf("the command %q has failed", strings.Join(words, " "))
-			}
-		case <-s.leaders.changed:
-			onTerminal("\n")
-			s.printLeaderChanges()
-		case f := <-failures:
-			onTerminal("\n")
-			delete(s.frozen, f.Node)
-			printFailure(s.console, f)
-			s.console.Say(`type "start %s" to start it again`, f.Node.Name())
-		case <-ctx.Done():
-			onTerminal("\n")
+		line, ok := s.awaitLine(ctx, prompt, failures)
+		if !ok {
+			prompt.EndLine()
 			return
+		}
+		words := strings.Fields(strings.ToLower(strings.TrimPrefix(line, "\ufeff")))
+		if len(words) > 0 && (words[0] == "quit" || words[0] == "exit") {
+			return
+		}
+		err := s.execute(ctx, words)
+		s.report(ctx, err)
+		// A person sees the error, but a script would pass without having tested anything.
+		if err != nil && !prompt.IsTerminal() && s.verdict == nil {
+			s.verdict = fmt.Errorf("the command %q has failed", strings.Join(words, " "))
 		}
 	}
 }
 
-// readCommands sends the words of each line, and closes the channel at the end of the input. A read from a
-// pipe can't be interrupted, so its goroutine may outlast ctx.
-func readCommands(ctx context.Context, input io.Reader) <-chan []string {
-	commands := make(chan []string)
-	go func() {
-		defer close(commands)
-		for lines := bufio.NewScanner(input); lines.Scan(); {
-			line := strings.TrimPrefix(lines.Text(), "\ufeff")
-			select {
-			case commands <- strings.Fields(strings.ToLower(line)):
-			case <-ctx.Done():
-				return
-			}
+// awaitLine reports what happens to the nodes until a line arrives. It returns false if the input or ctx ends.
+func (s *session) awaitLine(ctx context.Context, prompt *console.Prompt, failures <-chan cluster.Failure) (string, bool) {
+	next := prompt.Next()
+	for {
+		select {
+		case line, ok := <-next:
+			return line, ok
+		case <-s.leaders.changed:
+			prompt.Interrupt(s.printLeaderChanges)
+		case f := <-failures:
+			delete(s.frozen, f.Node)
+			prompt.Interrupt(func() {
+				printFailure(s.console, f)
+				s.console.Say(`type "start %s" to start it again`, f.Node.Name())
+			})
+		case <-ctx.Done():
+			return "", false
 		}
-	}()
-	return commands
+	}
 }
 
 // report prints a command's error, unless Ctrl-C has interrupted the command.

@@ -109,7 +109,10 @@ func newRetentionSet(c *console.Console) *cobra.Command {
 		Long: `Set the rule of a topic or a prefix, or the default rule.
 
 The command reports how many events the rule would remove now. If there are any,
-or if --max-age is less than a day, it asks first, but only on a terminal.
+or if --max-age is less than a day, it asks first if you have typed it. A script
+in a terminal's foreground only asks if events would go, and continues after
+10 s without an answer.
+
 In --max-age, m means minutes: for a month, write 30d.`,
 		Example: `  oncelog retention set --max-age 30d
   oncelog retention set 'usage.*' --max-age 1y
@@ -136,7 +139,7 @@ In --max-age, m means minutes: for a month, write 30d.`,
 		if dryRun {
 			return previewRetention(ctx, c, q.output, log, rule)
 		}
-		if err := confirmRule(ctx, c, log, "The rule", rule, yes); err != nil {
+		if err := confirmRule(ctx, c, log, rule, yes); err != nil {
 			return err
 		}
 		if err := log.SetRetention(ctx, rule); err != nil {

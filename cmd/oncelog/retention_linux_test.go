@@ -25,7 +25,10 @@ func TestRetentionSaysWhatItRemovesAndAsksOnATerminal(t *testing.T) {
 		require.NoError(t, err)
 		return <-ended
 	}
-	require.Equal(t, exitFailed, answer("set --max-age 18m", "18 minutes", "\n"))
+	screen, wait := shellOnTerminal(t, `set -m; ! "$0" retention set --max-age 18m --targets "$1"`, address)
+	require.Contains(t, readUntil(t, screen, "[y/N]"), "18 minutes")
+	press(t, screen, "\n")
+	require.NoError(t, wait())
 	require.Equal(t, exitFailed, answer("set --max-events 1", "about 2 events", "\n"))
 	require.NotContains(t, good(t, "", args("")...), allTopics)
 	for _, unasked := range []string{"set signup --max-age 30d", "set --max-events 1", "set other --max-age 1m --yes"} {
@@ -33,4 +36,16 @@ func TestRetentionSaysWhatItRemovesAndAsksOnATerminal(t *testing.T) {
 	}
 	require.Equal(t, exitFailed, answer("remove signup", "about 2 events", "\n"))
 	require.Equal(t, exitGood, answer("remove signup", "about 2 events", "y\n"))
+}
+
+func TestRetentionNeverBlocksAScriptOnATerminal(t *testing.T) {
+	t.Parallel()
+	skipShort(t)
+	address, log := startNode(t)
+	publishSignups(t, log, 3)
+	screen, wait := shellOnTerminal(t, `set -e; export ONCELOG_TARGETS=$1
+		"$0" retention set other --max-age 12h; "$0" retention set signup --max-events 1; echo done`, address)
+	require.Contains(t, readUntil(t, screen, "[y/N]"), "about 2 events", "only the second rule is worth a question")
+	require.NoError(t, wait())
+	require.Contains(t, good(t, "", "retention", "--targets", address), "signup")
 }

@@ -16,19 +16,53 @@ import (
 // maxCounting is how long counting may delay a rule, which someone may need urgently for a full disk.
 const maxCounting = 10 * time.Second
 
-// confirmRule reports what a rule would do, in a sentence that begins with subject. If the rule could be a costly
-// mistake, it asks on a terminal. Scripts are never asked, and continue even if the events can't be counted.
-func confirmRule(
-	ctx context.Context, c *console.Console, log *client.Client, subject string, rule oncelog.RetentionRule, yes bool,
-) error {
-	if rule.Forever {
+// scriptPatience is how long a script on a terminal waits for an answer.
+const scriptPatience = 10 * time.Second
+
+// ruleRisk is what speaks against a rule.
+type ruleRisk int
+
+const (
+	harmlessRule ruleRisk = iota
+	// doubtfulRule means that the age is short, or that the events can't be counted.
+	doubtfulRule
+	removingRule
+)
+
+// confirmRule reports what a new rule would do, and asks if it could be a costly mistake. It never blocks a script.
+func confirmRule(ctx context.Context, c *console.Console, log *client.Client, rule oncelog.RetentionRule, yes bool) error {
+	risk, err := describeRule(ctx, c, log, "The rule", rule)
+	switch {
+	case err != nil || yes || risk == harmlessRule:
+		return err
+	case c.WasTyped():
+		return c.Confirm(ctx, "Continue? [y/N]", "y", "Y", "yes")
+	case risk != removingRule || !c.IsForeground():
 		return nil
+	}
+	// A person may be watching the script, or may have typed the command after a wrapper such as "go run".
+	asking, cancel := context.WithTimeout(ctx, scriptPatience)
+	defer cancel()
+	question := fmt.Sprintf("Without an answer, the rule is set in %.0f s. Continue? [y/N]", scriptPatience.Seconds())
+	err = c.Confirm(asking, question, "y", "Y", "yes")
+	if asking.Err() != nil && ctx.Err() == nil {
+		return nil
+	}
+	return err
+}
+
+// describeRule reports what a rule would do, in a sentence that begins with subject.
+func describeRule(
+	ctx context.Context, c *console.Console, log *client.Client, subject string, rule oncelog.RetentionRule,
+) (ruleRisk, error) {
+	if rule.Forever {
+		return harmlessRule, nil
 	}
 	counting, cancel := context.WithTimeout(ctx, maxCounting)
 	defer cancel()
 	topics, err := excessOf(counting, log, rule)
 	if _, isDown := errors.AsType[*client.NotListeningError](err); isDown {
-		return err
+		return doubtfulRule, err
 	}
 	var events uint64
 	for _, t := range topics {
@@ -48,14 +82,16 @@ func confirmRule(
 
 	// 18m may have been meant as months, even if no event is that old yet.
 	isShort := rule.MaxAge > 0 && rule.MaxAge < 24*time.Hour
-	isHarmless := err == nil && events == 0 && !isShort
-	if yes || isHarmless {
-		return nil
+	switch {
+	case events > 0:
+		return removingRule, nil
+	case err != nil || isShort:
+		return doubtfulRule, nil
 	}
-	return c.Confirm(ctx, "Continue? [y/N]", "y", "Y", "yes")
+	return harmlessRule, nil
 }
 
-// confirmRemoval is confirmRule for the rule that takes over when a topic's rule is removed.
+// confirmRemoval describes the rule that takes over when a topic's rule is removed, and asks on a terminal.
 func confirmRemoval(ctx context.Context, c *console.Console, log *client.Client, topic string, yes bool) error {
 	rules, err := log.Retention(ctx)
 	if err != nil {
@@ -72,7 +108,11 @@ func confirmRemoval(ctx context.Context, c *console.Console, log *client.Client,
 		return nil
 	}
 	next.Topic, next.Literal = removed.Topic, removed.Literal // so only the removed rule's topics count
-	return confirmRule(ctx, c, log, "The more general rule", next, yes)
+	risk, err := describeRule(ctx, c, log, "The more general rule", next)
+	if err != nil || yes || risk == harmlessRule {
+		return err
+	}
+	return c.Confirm(ctx, "Continue? [y/N]", "y", "Y", "yes")
 }
 
 // ageInWords returns an age in the largest unit that divides it, such as "90 minutes".

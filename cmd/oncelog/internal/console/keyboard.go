@@ -21,7 +21,7 @@ func (c *Console) Keyboard(ctx context.Context) (io.Reader, bool) {
 		return nil, false
 	}
 	out, ok := c.Err.(*os.File)
-	return &keys{in, ctx}, ok && IsTerminal(out)
+	return &keys{tty: in, ctx: ctx}, ok && IsTerminal(out)
 }
 
 // IsForeground reports whether the program runs in the foreground of a terminal, with its messages there.
@@ -30,17 +30,40 @@ func (c *Console) IsForeground() bool {
 	return ok && !isBackground(c.In.(*os.File))
 }
 
+// OwnsKeyboard reports whether standard input is a terminal, with this program's job in its foreground.
+func (c *Console) OwnsKeyboard() bool {
+	in, ok := c.In.(*os.File)
+	return ok && foregroundJob(in) == unix.Getpgrp()
+}
+
+// WasTyped reports whether a person has typed this command, and is waiting for it. An interactive shell makes each
+// command the leader of a process group, whereas the commands of a script stay in the script's group.
+func (c *Console) WasTyped() bool { return c.OwnsKeyboard() && unix.Getpgrp() == os.Getpid() }
+
 // isBackground reports whether a terminal belongs to another job now. Reading it would suspend this program.
-func isBackground(tty *os.File) (background bool) {
-	raw, err := tty.SyscallConn()
-	if err != nil {
-		return false
-	}
-	_ = raw.Control(func(fd uintptr) {
-		foreground, err := unix.IoctlGetInt(int(fd), unix.TIOCGPGRP)
-		background = err == nil && foreground != unix.Getpgrp()
+func isBackground(tty *os.File) bool {
+	job := foregroundJob(tty)
+	return job != noJob && job != unix.Getpgrp()
+}
+
+const noJob = -1
+
+// foregroundJob returns the process group in the foreground, or noJob unless tty is this program's own terminal.
+func foregroundJob(tty *os.File) int {
+	job := noJob
+	control(tty, func(fd int) {
+		if group, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP); err == nil {
+			job = group
+		}
 	})
-	return background
+	return job
+}
+
+// control calls use with the descriptor of f, unless f is closed.
+func control(f *os.File, use func(fd int)) {
+	if raw, err := f.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { use(int(fd)) })
+	}
 }
 
 // Confirm asks a question, and returns an error unless the user enters one of the answers. If
@@ -65,11 +88,16 @@ const keyInterval = 50 * time.Millisecond
 type keys struct {
 	tty *os.File
 	ctx context.Context
+	// prepare is called before each wait for a key. It may be nil.
+	prepare func()
 }
 
 // Read implements [io.Reader].
 func (k *keys) Read(p []byte) (int, error) {
 	for {
+		if k.prepare != nil {
+			k.prepare()
+		}
 		ready, err := k.poll()
 		// Keys that were pressed after the end of ctx are for the next reader.
 		switch {

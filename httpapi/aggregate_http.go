@@ -22,7 +22,7 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 	if err := s.guardScan(r); err != nil {
 		return err
 	}
-	p, err := newParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone",
+	p, err := s.timedParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone",
 		"where", wire.ListsParameter, "search", "whole", "log", "consistency",
 		"sum", "min", "max", "avg", "distinct", "last",
 		"by", "window", "empty", "empty_until", "top", "expect", "format")
@@ -103,7 +103,7 @@ func (p params) aggregation(h http.Header) (a oncelog.Aggregation, c oncelog.Con
 	if err := p.flag("empty", &a.Empty); err != nil {
 		return a, c, err
 	}
-	if err := p.time("empty_until", zone, time.Now(), &a.EmptyUntil); err != nil {
+	if err := p.time("empty_until", zone, p.now, &a.EmptyUntil); err != nil {
 		return a, c, err
 	}
 	if err := p.top(&a.Top); err != nil {

@@ -59,6 +59,8 @@ type Config struct {
 	Inboxes []Inbox
 	// Middleware wraps the handler of all requests, before any check. It may be nil.
 	Middleware func(http.Handler) http.Handler
+	// Clock returns the time that "now" and "today" mean in a query. The default is time.Now.
+	Clock func() time.Time
 	// Logger receives internal errors. Required.
 	Logger *slog.Logger
 	// Audit receives who has changed the cluster and its tokens, and who was rejected. The default
@@ -102,6 +104,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Middleware == nil {
 		c.Middleware = func(h http.Handler) http.Handler { return h }
+	}
+	if c.Clock == nil {
+		c.Clock = time.Now
 	}
 	if c.Serving == nil {
 		c.Serving = context.Background

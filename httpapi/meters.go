@@ -176,7 +176,7 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 	if err := s.guardScan(r); err != nil {
 		return err
 	}
-	p, err := newParams(r, "where", "since", "until", "at", "window", "empty", "held", "grouped", "top", "format",
+	p, err := s.timedParams(r, "where", "since", "until", "at", "window", "empty", "held", "grouped", "top", "format",
 		"consistency")
 	if err != nil {
 		return badRequest("%v; a meter takes where, since, until, at, window, empty, held, grouped, top, format and "+
@@ -226,15 +226,14 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 
 // meterQuery parses the parameters that select a meter's rows. Times without an offset are in the zone.
 func (p params) meterQuery(zone *time.Location) (q oncelog.MeterQuery, err error) {
-	now := time.Now()
 	q.Where = p.values["where"]
-	if err := p.time("since", zone, now, &q.Since); err != nil {
+	if err := p.time("since", zone, p.now, &q.Since); err != nil {
 		return q, err
 	}
-	if err := p.time("until", zone, now, &q.Until); err != nil {
+	if err := p.time("until", zone, p.now, &q.Until); err != nil {
 		return q, err
 	}
-	if err := p.time("at", zone, now, &q.At); err != nil {
+	if err := p.time("at", zone, p.now, &q.At); err != nil {
 		return q, err
 	}
 	if err := p.window(&q.Window); err != nil {

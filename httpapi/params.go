@@ -19,7 +19,11 @@ import (
 
 // params are the parameters of a URL. All of them are known, and only the repeatable ones can occur
 // more than once.
-type params struct{ values url.Values }
+type params struct {
+	values url.Values
+	// now is what times such as "today" refer to. Only [Server.timedParams] sets it.
+	now time.Time
+}
 
 var repeatable = []string{"topic", "topics", "where", "search", "sum", "min", "max", "avg", "distinct", "last", "by"}
 
@@ -36,7 +40,14 @@ func newParams(r *http.Request, known ...string) (params, error) {
 			return params{}, badRequest("the parameter %s is given %d times", name, len(all))
 		}
 	}
-	return params{values}, nil
+	return params{values: values}, nil
+}
+
+// timedParams is newParams for parameters that include times.
+func (s *Server) timedParams(r *http.Request, known ...string) (params, error) {
+	p, err := newParams(r, known...)
+	p.now = s.cfg.Clock()
+	return p, err
 }
 
 // query parses the parameters of GET /events, most of which GET /aggregate has too.
@@ -166,11 +177,10 @@ func (p params) times(q *oncelog.Query) error {
 		return err
 	}
 	p.values.Del("zone")
-	now := time.Now()
-	if err := p.time("since", zone, now, &q.Since); err != nil {
+	if err := p.time("since", zone, p.now, &q.Since); err != nil {
 		return err
 	}
-	return p.time("until", zone, now, &q.Until)
+	return p.time("until", zone, p.now, &q.Until)
 }
 
 // time reads a parameter with a time, and replaces it with the absolute time.

@@ -34,7 +34,7 @@ var layouts = map[string]layout{
 
 // events handles GET /events.
 func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
-	p, err := newParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone",
+	p, err := s.timedParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone",
 		"where", wire.ListsParameter, "search", "order", "cursor", "limit", "wait", "whole", "log", "consistency",
 		"preview")
 	if err != nil {

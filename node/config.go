@@ -144,7 +144,8 @@ type Config struct {
 	Version string
 	// Logger receives the node's output. By default, it is discarded.
 	Logger *slog.Logger
-	// Clock returns the time that a leader stamps on events. Default time.Now.
+	// Clock returns the time that a leader stamps on events, and the current time for balances and
+	// queries. Default time.Now.
 	Clock func() time.Time
 
 	// The remaining fields are for tests. free returns the free disk space, disk wraps the file of

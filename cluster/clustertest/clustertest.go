@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"context"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -34,9 +35,13 @@ type Cluster struct {
 	isolated map[*Node]bool
 }
 
-// Start starts a cluster in this process, and returns when all nodes are ready.
+// Start starts a cluster in this process, and returns when all nodes are ready. It fails inside synctest.Test.
 func Start(t testing.TB, options ...Option) *Cluster {
 	t.Helper()
+	if isInBubble() {
+		t.Fatal("clustertest: Start can't run inside synctest.Test, whose time stands still while nodes wait for " +
+			"the network; to control the time, set node.Config.Clock with WithConfig")
+	}
 	c := &Cluster{
 		t: t, ctx: context.WithoutCancel(t.Context()),
 		settings: newSettings(options), isolated: make(map[*Node]bool),
@@ -56,6 +61,12 @@ func Start(t testing.TB, options ...Option) *Cluster {
 	c.must(err)
 	t.Cleanup(c.checkAtEnd)
 	return c
+}
+
+// isInBubble reports whether the caller runs inside synctest.Test. Only the heading of its stack shows that.
+func isInBubble() bool {
+	heading, _, _ := strings.Cut(string(debug.Stack()), "\n")
+	return strings.Contains(heading, "synctest")
 }
 
 // Client returns a new client for all nodes. It's closed when the test ends.

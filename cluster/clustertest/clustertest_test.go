@@ -3,6 +3,7 @@ package clustertest_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -266,4 +268,43 @@ func BenchmarkStart(b *testing.B) {
 	slices.Sort(took)
 	b.ReportMetric(float64(took[len(took)/2].Milliseconds()), "median-ready-ms")
 	b.ReportMetric(float64(took[len(took)-1].Milliseconds()), "max-ready-ms")
+}
+
+func TestStartFailsInsideSynctest(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		require.Contains(t, outputOf(t, func(t testing.TB) { clustertest.Start(t) }), "Config.Clock")
+	})
+}
+
+func TestBalancesAndQueriesFollowTheClock(t *testing.T) {
+	t.Parallel()
+	now := time.Date(2020, 5, 10, 12, 0, 0, 0, time.UTC)
+	c := start(t, clustertest.WithNodes(1), clustertest.WithConfig(func(c *node.Config) {
+		c.Clock = func() time.Time { return now }
+	}))
+	log := c.Client()
+	_, err := log.CreateMeter(t.Context(), oncelog.Meter{Name: "wallet", Topics: oncelog.TopicPatterns{"usage"}, Sum: "usd", Grants: "order"})
+	require.NoError(t, err)
+	grant := order("1")
+	grant.Timestamp = now
+	grant.Payload = []byte(`{"usd":20,"expires":"2020-06-01T00:00:00Z"}`)
+	_, err = log.Publish(t.Context(), grant)
+	require.NoError(t, err)
+	for path, want := range map[string]string{
+		"/meters/wallet/totals":        `"balance":"20"`,
+		"/meters/wallet/totals?at=now": `"balance":"20"`,
+		"/events?since=today":          `"event_id":"1"`,
+		"/aggregate?since=today":       `"count":1`,
+	} {
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, c.URLs()[0]+path, nil)
+		require.NoError(t, err)
+		r.Close = true
+		res, err := http.DefaultClient.Do(r)
+		require.NoError(t, err)
+		text, err := io.ReadAll(res.Body)
+		require.NoError(t, err)
+		require.NoError(t, res.Body.Close())
+		assert.Contains(t, string(text), want, path)
+	}
 }

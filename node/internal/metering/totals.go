@@ -27,11 +27,12 @@ func (s *Service) ReadMeter(
 	if err != nil {
 		return err
 	}
+	now := s.Clock()
 	if m.IsBalance() && q.At.IsZero() {
-		q.At = time.Now()
+		q.At = now
 	}
 	// Services send their own current time, which is slightly in the past when it arrives.
-	asksForThePast := time.Since(q.At) > time.Minute
+	asksForThePast := now.Sub(q.At) > time.Minute
 	selection, err := m.Plan.Select(&q)
 	if err != nil {
 		return err
@@ -39,7 +40,7 @@ func (s *Service) ReadMeter(
 	if err := checkReady(m); err != nil {
 		return err
 	}
-	selection.FillUntil(time.Now())
+	selection.FillUntil(now)
 	return s.Runner.RunMeter(ctx, m.Meter, &selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 		t.Warnings = query.Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: q.Where}})
 		if m.IsBalance() && asksForThePast {

@@ -404,3 +404,17 @@ func TestLinesThatTheLogRefusesAreInvalid(t *testing.T) {
 	require.JSONEq(t, `{"status":"stored","topic":"order","event_id":"b","id":2}`, got[5])
 	require.Contains(t, do(t, "POST", url+"/publish", event("bad4")).text, `"errors":[{"pointer":"/topic","detail":"bad4"}]`)
 }
+
+func TestABodyInAnotherEncodingIsNamed(t *testing.T) {
+	t.Parallel()
+	widened := func(zeros string) string { return strings.Join(strings.Split(good, ""), zeros) + zeros }
+	zipped := compressed(t, "gzip", func(w io.Writer) { _, _ = io.WriteString(w, good) })
+	for body, want := range map[string]string{
+		"\xff\xfe" + widened("\x00"): "UTF-16", widened("\x00"): "UTF-16", "\x00" + widened("\x00"): "UTF-16",
+		widened("\x00\x00\x00"): "UTF-32", event("caf\xe9"): "Latin-1", zipped: "Content-Encoding: gzip",
+	} {
+		require.Contains(t, call(t, new(fakeLog), "POST", "/publish", body).Body.String(), want)
+		require.Contains(t, call(t, new(fakeLog), "POST", "/publish/batch", body, asLines).Body.String(), want)
+	}
+	require.Contains(t, call(t, new(fakeLog), "POST", "/publish/batch", "[\x00"+widened("\x00")).Body.String(), "UTF-16")
+}

@@ -107,6 +107,11 @@ func (d *Decoder) read(text []byte, value func() error) error {
 	if err == nil {
 		err = s.end()
 	}
+	if err != nil {
+		if encoding := otherEncoding(text); encoding != "" {
+			return &SyntaxError{0, encoding}
+		}
+	}
 	switch {
 	case errors.Is(err, errTooDeep):
 		d.errors.add(d.element, d.member, fmt.Sprintf("nests deeper than %d levels", oncelog.MaxPayloadDepth))

@@ -65,7 +65,7 @@ func (s *scanner) str() (raw []byte, escaped bool, err error) {
 		default:
 			r, size := utf8.DecodeRune(s.text[i:])
 			if r == utf8.RuneError && size == 1 {
-				return nil, false, &SyntaxError{i, "invalid UTF-8"}
+				return nil, false, &SyntaxError{i, "invalid UTF-8 (convert other encodings, such as Latin-1)"}
 			}
 			i += size
 		}

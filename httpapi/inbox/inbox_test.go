@@ -5,11 +5,14 @@ import (
 	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -297,4 +300,21 @@ func TestBadInboxes(t *testing.T) {
 		require.ErrorContains(t, err, says)
 		require.NotContains(t, err.Error(), "topsecret")
 	}
+}
+
+func TestTheManualsRemedyForASenderThatDoesNotDecodeItsSecret(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/webhooks.md")
+	require.NoError(t, err)
+	command := regexp.MustCompile("`(printf [^`]*base64[^`]*)`").FindSubmatch(page)
+	require.NotNil(t, command)
+	secret := "whsec_" + strings.Repeat("MfKQ", 16)
+	encoded, err := exec.CommandContext(t.Context(), "sh", "-c", "SECRET="+secret+"; "+string(command[1])).Output()
+	require.NoError(t, err)
+	mac := hmac.New(sha256.New, []byte(secret))
+	mac.Write([]byte("1.1614265330.{}"))
+	h := http.Header{"Webhook-Id": {"1"}, "Webhook-Timestamp": {"1614265330"}}
+	h.Set("Webhook-Signature", "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)))
+	_, err = samples[2].inbox(t, string(encoded)).Event(h, []byte("{}"), time.Unix(1614265330, 0))
+	require.NoError(t, err)
 }

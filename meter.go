@@ -151,6 +151,8 @@ type MeterStatus struct {
 	Statements bool
 	// Failure explains why a balance couldn't be built, or is "". Such a balance never becomes ready.
 	Failure string
+	// Warning explains how the meter's rules for its time zone differ from the responding node's, or is "".
+	Warning string
 }
 
 // MeterQuery selects rows of a meter. The zero MeterQuery selects all.

@@ -3,6 +3,8 @@
 FROM scratch
 COPY oncelog /
 COPY certs/ /etc/ssl/certs/
+# These rules for time zones are newer than the ones that Go builds into the program.
+ADD zoneinfo.tar.gz /usr/share/
 # A new volume gets its owner and mode from the directory where it is mounted first.
 COPY --chown=65532:65532 volume/ /
 USER 65532:65532

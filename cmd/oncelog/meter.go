@@ -78,6 +78,9 @@ func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) er
 	t.Render()
 	for i := range all {
 		sayWhatABalanceLacks(c, &all[i])
+		if warning := all[i].Warning; warning != "" {
+			c.Say("%s", c.Wrap("warning: "+warning))
+		}
 	}
 	return nil
 }

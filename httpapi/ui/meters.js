@@ -181,6 +181,7 @@ function overview(meter) {
       Window: window && `${window} in ${zone ?? 'UTC'}`, Rows: rows && whole(rows),
       Refused: refusals(meter) + (meter.refused_holds ? ' (holds count from this node\'s start)' : ''),
     }),
+    meter.warning && h('p', { class: 'care' }, `Warning: ${meter.warning}.`),
     !ready && h('p', { class: 'none' }, failure ?? `It's counting the events from before it existed: ${percent(meter)} so far.`),
   ];
 }

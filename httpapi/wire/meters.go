@@ -39,12 +39,13 @@ type meterDocument struct {
 	Erased       uint64            `json:"erased"`
 	Statements   *bool             `json:"statements,omitzero"`
 	Failure      string            `json:"failure,omitempty"`
+	Warning      string            `json:"warning,omitempty"`
 }
 
 func newMeterDocument(m *oncelog.MeterStatus) meterDocument {
 	doc := meterDocument{
 		m.Name, definitionDocument(m.Meter), m.Ready, m.Earlier, m.Examined, m.Rows, m.Refused, m.RefusedHolds,
-		m.Skipped, m.Removed, m.Erased, nil, m.Failure,
+		m.Skipped, m.Removed, m.Erased, nil, m.Failure, m.Warning,
 	}
 	if m.IsBalance() {
 		doc.After = &m.CountsAfter
@@ -57,7 +58,7 @@ func (d *meterDocument) status() oncelog.MeterStatus {
 	m := oncelog.MeterStatus{
 		Meter: oncelog.Meter(d.definitionDocument), Ready: d.Ready, Earlier: d.Earlier, Examined: d.Examined,
 		Rows: d.Rows, Refused: d.Refused, RefusedHolds: d.RefusedHolds, Removed: d.Removed, Erased: d.Erased,
-		Statements: d.Statements != nil && *d.Statements, Failure: d.Failure,
+		Statements: d.Statements != nil && *d.Statements, Failure: d.Failure, Warning: d.Warning,
 	}
 	m.Name = d.Name
 	m.Skipped = append(m.Skipped, d.Skipped...)

@@ -3,7 +3,7 @@ package query
 import (
 	"strings"
 	"time"
-	_ "time/tzdata" // The container image has no zone files.
+	_ "time/tzdata" // for machines without zone files
 )
 
 // LoadZone returns the IANA time zone with this name, or UTC for "" and for "utc", which Grafana sends.

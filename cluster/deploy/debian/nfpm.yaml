@@ -10,7 +10,7 @@ description: |
 homepage: https://github.com/oncelog/oncelog
 license: Apache-2.0
 section: database
-depends: [adduser]
+depends: [adduser, tzdata]
 recommends: [ca-certificates] # for "oncelog consume --to"
 suggests: [bash-completion, rclone]
 contents:

@@ -40,6 +40,7 @@ type Service struct {
 	// stuck is since when all steps of counting earlier events have failed, or nil.
 	stuck atomic.Pointer[time.Time]
 	rows  rowCounts
+	zones zoneWarnings
 	// planned is the log's last position when the previous step was planned, if that was a balance's and succeeded.
 	// Otherwise, it's 0. Only backfillMeters uses it.
 	planned uint64

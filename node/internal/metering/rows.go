@@ -53,6 +53,7 @@ func (c *rowCounts) set(number uint32, count rowCount, existing meter.Set) {
 // status returns a meter's status with the numbers that only this node keeps.
 func (s *Service) status(ctx context.Context, m *meter.State) oncelog.MeterStatus {
 	status := m.Status()
+	status.Warning = s.zones.of(m.Meter, s.Clock)
 	status.RefusedHolds = s.Store.RefusedHolds(m.Number)
 	if rows, known := s.Rows(ctx, m); known {
 		status.Rows = &rows

@@ -46,6 +46,9 @@ func (s *Service) ReadMeter(
 		if m.IsBalance() && asksForThePast {
 			t.Warnings = append(t.Warnings, noHistoryWarning(q.At))
 		}
+		if detail := s.zones.of(m.Meter, s.Clock); detail != "" {
+			t.Warnings = append(t.Warnings, oncelog.Warning{Code: oncelog.WarnDoubtful, Detail: detail})
+		}
 		return use(t, rows)
 	})
 }

@@ -1,0 +1,24 @@
+package deploy_test
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestTheImageAndThePackageHaveNewerZonesThanGo(t *testing.T) {
+	t.Parallel()
+	for file, want := range map[string]string{"Dockerfile": `ADD zoneinfo.tar.gz /usr/share/`, "debian/nfpm.yaml": `depends: .*tzdata`} {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		require.Regexp(t, want, string(text))
+	}
+	rules, err := exec.CommandContext(t.Context(), "tar", "-xzOf", "zoneinfo.tar.gz", "zoneinfo/America/Vancouver").Output()
+	require.NoError(t, err)
+	zone, err := time.LoadLocationFromTZData("America/Vancouver", rules)
+	require.NoError(t, err)
+	require.Equal(t, 7, time.Date(2026, 12, 1, 0, 0, 0, 0, zone).UTC().Hour(), "the clocks stopped changing in 2026")
+}

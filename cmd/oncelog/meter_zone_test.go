@@ -1,0 +1,39 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAMeterSaysWhenItsZoneHasChanged(t *testing.T) {
+	t.Parallel()
+	skipShort(t)
+	dir, zones := t.TempDir(), t.TempDir()
+	var target string
+	serveWithRulesOf := func(zone string) (stop func()) {
+		rules, err := exec.CommandContext(t.Context(), "tar", "-xzOf", "../../cluster/deploy/zoneinfo.tar.gz", "zoneinfo/"+zone).Output()
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(filepath.Join(zones, "Japan"), rules, 0o600))
+		var said outputBuffer
+		node := exec.CommandContext(t.Context(), os.Args[0], serveArgs(dir)...)
+		node.Env = append(os.Environ(), "ZONEINFO="+zones)
+		node.Stderr = &said
+		require.NoError(t, node.Start())
+		target = "--targets=" + said.find(t, `n1 serves (http://[0-9.:]+);`)
+		return func() {
+			require.NoError(t, node.Process.Signal(os.Interrupt))
+			require.NoError(t, node.Wait())
+		}
+	}
+	stop := serveWithRulesOf("Asia/Tokyo")
+	good(t, "", "meter", "create", "calls", "-t", "usage", "--window=month", "--zone=Japan", target)
+	require.Empty(t, do(t, "", "meter", target).err)
+	stop()
+	defer serveWithRulesOf("Asia/Taipei")()
+	require.Regexp(t, `\+09:00 for Japan.*\+08:00`, do(t, "", "meter", target).err)
+	require.Contains(t, do(t, "", "meter", "show", "calls", target).err, "replace the meter")
+}

@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -22,15 +24,16 @@ func newMeterRemove(c *console.Console) *cobra.Command {
 rejected. On a terminal, the command asks first.
 
 A new meter can only count the events that are still stored. For a balance, this
-prints the command that builds it again. That fails if retention has removed any
-of its usage or grants.`,
+prints the command that builds it again. If retention has removed any of its
+usage or grants, only a backup can bring it back.`,
 	}, func(ctx context.Context, log *client.Client, name string) error {
 		m, err := log.Meter(ctx, name, oncelog.Linearizable)
 		if err != nil {
 			return err
 		}
+		isLost := m.IsBalance() && m.Ready && lacksEvents(ctx, log, &m)
 		if _, canAsk := c.Keyboard(ctx); canAsk {
-			if err := asking.confirm(ctx, c, removalWarning(&m.Meter)); err != nil {
+			if err := asking.confirm(ctx, c, removalWarning(&m.Meter, isLost)); err != nil {
 				return err
 			}
 		}
@@ -38,7 +41,9 @@ of its usage or grants.`,
 			return err
 		}
 		showRemoved(c, q.output, map[string]any{"name": name}, "the meter %s is removed", name)
-		if m.IsBalance() && m.Failure == "" {
+		if isLost {
+			c.Say("%s", c.Wrap("all its balances and statements are gone. "+onlyInBackups))
+		} else if m.IsBalance() && m.Failure == "" {
 			c.Say("all its balances are gone; while its events are stored, this builds them again:")
 			c.Say("  %s", shellwords.RebuildBalance(&m, name))
 		}
@@ -48,7 +53,23 @@ of its usage or grants.`,
 	return cmd
 }
 
-func removalWarning(m *oncelog.Meter) string {
+const onlyInBackups = "They can't be rebuilt, because retention has removed some of their events. " +
+	"Only a backup can bring them back."
+
+// lacksEvents reports whether retention is known to have removed events that rebuilding a balance would need.
+func lacksEvents(ctx context.Context, log *client.Client, m *oncelog.MeterStatus) bool {
+	q := oncelog.Query{
+		Allowed: append(slices.Clone(m.Topics), m.Grants), After: m.CountsAfter, Whole: m.CountsAfter + 1, Limit: 1,
+	}
+	err := each(log.Events(ctx, q, oncelog.Linearizable), func(*oncelog.Record) error { return nil })
+	return errors.Is(err, oncelog.ErrTrimmed)
+}
+
+func removalWarning(m *oncelog.Meter, isLost bool) string {
+	if isLost {
+		return fmt.Sprintf("This removes all balances and statements of %s, including credit that was paid for. %s",
+			m.Name, onlyInBackups)
+	}
 	if m.IsBalance() {
 		return fmt.Sprintf("This removes all balances of %s, including credit that was paid for. "+
 			"If any of their events were removed or erased, you can't get the same balances back.", m.Name)

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
@@ -139,4 +140,25 @@ func TestTheManualsSchemaKeepsUsageFromCreatingCredit(t *testing.T) {
 	}
 	want(`publish -t refund {"customer":"acme","usd":-2}`, exitGood)
 	want("meter statement wallet", exitGood, "including 0.5 that matched no usage")
+}
+
+func TestCommandsSayWhatRetentionCostsABalance(t *testing.T) {
+	t.Parallel()
+	address, log := startNode(t)
+	said := func(line string) string { return do(t, "", append(strings.Fields(line), "--targets="+address)...).err }
+	said(createWallet)
+	said(`publish -t grant {"customer":"acme","usd":50,"expires":"never"}`)
+	said(`publish -t usage {"customer":"acme","usd":5}`)
+	require.NotContains(t, said("retention set other --max-age 1s --dry-run"), "history")
+	for _, rule := range []string{"--dry-run", "gr* --dry-run", "usage"} {
+		require.Regexp(t, "wallet.*no history", said("retention set --max-age 1s "+rule))
+	}
+	require.Eventually(t, func() bool {
+		stats, err := log.Stats(t.Context(), oncelog.Linearizable)
+		return err == nil && stats.Retained == 1
+	}, 2*time.Minute, 50*time.Millisecond)
+	removal := said("meter remove wallet")
+	require.Contains(t, removal, "backup")
+	require.NotContains(t, removal, "meter create")
+	require.Contains(t, said(createWallet+" --after 0"), "backup")
 }

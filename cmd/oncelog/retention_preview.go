@@ -27,6 +27,7 @@ func previewRetention(
 	if err != nil {
 		return err
 	}
+	defer warnOfEndingHistories(ctx, c, log, rule)
 	if output == outputJSON {
 		return c.PrintJSON(json.Marshal(map[string]any{"dry_run": true, "topics": all}))
 	}
@@ -43,6 +44,35 @@ func previewRetention(
 	return nil
 }
 
+// warnOfEndingHistories names the balances whose events a rule removes, now or later. If it can't tell, it says
+// nothing, because a rule may be urgent.
+func warnOfEndingHistories(ctx context.Context, c *console.Console, log *client.Client, rule oncelog.RetentionRule) {
+	meters, err := log.Meters(ctx, oncelog.Stale)
+	if err != nil || len(meters) == 0 || rule.Forever {
+		return
+	}
+	rules, err := log.Retention(ctx)
+	if err != nil {
+		return
+	}
+	ruleOf := finderWith(rules, rule)
+	isRuled := func(topic string) bool { return ruleOf(topic) == rule }
+	for _, m := range meters {
+		topics := append(slices.Clone(m.Topics), m.Grants)
+		// Either the rule covers one of the meter's topics or prefixes, or it lies within such a prefix.
+		if m.IsBalance() && (slices.ContainsFunc(topics, isRuled) || topics.Match(rule.Topic)) {
+			c.Say("%s", c.Wrap("warning: once the rule removes events of the balance "+m.Name+", their customers have no "+
+				"history, and the balance can't be rebuilt. Its amounts and statements remain."))
+		}
+	}
+}
+
+// finderWith returns what finds a topic's rule once a new rule is set. It changes rules.
+func finderWith(rules []oncelog.RetentionRule, rule oncelog.RetentionRule) func(string) oncelog.RetentionRule {
+	others := slices.DeleteFunc(rules, func(r oncelog.RetentionRule) bool { return r.Topic == rule.Topic })
+	return retention.Finder(append(others, rule))
+}
+
 // excessOf returns the topics that exceed a rule.
 func excessOf(ctx context.Context, log *client.Client, rule oncelog.RetentionRule) ([]excess, error) {
 	rules, err := log.Retention(ctx)
@@ -57,9 +87,8 @@ func excessOf(ctx context.Context, log *client.Client, rule oncelog.RetentionRul
 	if err != nil {
 		return nil, err
 	}
-	others := slices.DeleteFunc(rules, func(r oncelog.RetentionRule) bool { return r.Topic == rule.Topic })
 	all := []excess{}
-	ruleOf := retention.Finder(append(others, rule))
+	ruleOf := finderWith(rules, rule)
 	for _, t := range stats.Topics {
 		if ruleOf(t.Topic) != rule {
 			continue

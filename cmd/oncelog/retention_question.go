@@ -79,6 +79,7 @@ func describeRule(
 		effect = fmt.Sprintf("keeps events for %s, and %s", ageInWords(rule.MaxAge), effect)
 	}
 	c.Say("%s", c.Wrap(subject+" "+effect+"."))
+	warnOfEndingHistories(counting, c, log, rule)
 
 	// 18m may have been meant as months, even if no event is that old yet.
 	isShort := rule.MaxAge > 0 && rule.MaxAge < 24*time.Hour

@@ -133,7 +133,8 @@ func (s *State) Failure() string {
 		return ""
 	}
 	return fmt.Sprintf("the balance %s can't be built, because retention has removed events of its topics or grants "+
-		"after position %d; remove it, create it with a new topic of grants instead, and grant the opening amounts there",
+		"after position %d; remove it, create it with a new topic of grants instead, and grant the opening amounts there; "+
+		"a backup from before the old balance was removed has these amounts",
 		s.Name, s.Cursor)
 }
 

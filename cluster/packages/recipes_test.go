@@ -37,4 +37,5 @@ func TestRecipes(t *testing.T) {
 	n := ownNodes(t, cluster.Options{Nodes: 1})
 	createMeters(t, n, document(t, "docs/meters.md")+document(t, "docs/balances.md"))
 	t.Log(run(t, "", environment(n.targets()), python, "testdata/recipes_test.py"))
+	run(t, "", environment(n.targets()), program(t, "node"), "testdata/recipes_test.mjs")
 }

@@ -161,6 +161,13 @@ class ABalance(Recipe):
         self.now = JANUARY.replace(day=15)
         self.assertEqual(self.call("balance"), 21)
 
+    def test_a_refund_has_every_digit(self):
+        for digits in (28, 35):
+            self.spent = Decimal("0." + "3" * digits)
+            self.call("answer", f"r{digits}", "hi")
+            self.call("refund", f"r{digits}")
+            self.assertEqual(self.call("balance"), 1)
+
     def test_refunds_create_no_credit_where_the_free_tier_overlaps_a_subscription(self):
         for month in (0, 1):
             self.call("grant_month", "sub", 20, datetime(2025, 12, 15, tzinfo=timezone.utc), month)

@@ -188,11 +188,14 @@ func (o *eventsOptions) printRows(c *console.Console, events iter.Seq2[oncelog.R
 		c = c.Unlimited()
 	}
 	out := newRecordRows(c, o.output)
-	defer out.flush()
 	err = each(events, func(r *oncelog.Record) error {
 		n++
 		return out.record(r)
 	})
+	out.flush()
+	if n > 0 && !out.json && isNarrow(c) {
+		c.Say("--wide also shows timestamp and source")
+	}
 	return n, err
 }
 

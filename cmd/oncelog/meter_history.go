@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -101,13 +100,13 @@ func printHistory(c *console.Console, output string, h *oncelog.BalanceHistory) 
 	case outputCSV:
 		_ = query.WriteHistoryCSV(out, h.Lines)
 	default:
-		newHistoryTable(h.Lines, cmp.Or(c.Width, 80)).write(out, c.Width)
+		writeHistoryTable(out, h.Lines, c.Width)
 	}
 	return out.Flush()
 }
 
-// newHistoryTable leaves out the event_id unless the table fits the width with it.
-func newHistoryTable(lines []oncelog.HistoryLine, width int) *totalsTable {
+// writeHistoryTable leaves out the event_id if a terminal has no room for it, and says so.
+func writeHistoryTable(out *bufio.Writer, lines []oncelog.HistoryLine, width int) {
 	rows := make([]oncelog.Row, len(lines))
 	for i := range lines {
 		l := &lines[i]
@@ -117,10 +116,13 @@ func newHistoryTable(lines []oncelog.HistoryLine, width int) *totalsTable {
 		}
 	}
 	t := newAmountTable([]string{"id", "date (UTC)", "event_id", "kind"}, []string{"amount", "by credit", "credit", "balance"}, rows)
-	if !t.shrinkTo(width) {
-		t.columns = slices.DeleteFunc(t.columns, func(c totalsColumn) bool { return c.name == "event_id" })
+	if width == 0 || len(lines) == 0 || t.shrinkTo(width) {
+		t.write(out, width)
+		return
 	}
-	return t
+	t.columns = slices.DeleteFunc(t.columns, func(c totalsColumn) bool { return c.name == "event_id" })
+	t.write(out, width)
+	_, _ = out.WriteString("event_id doesn't fit; --output csv shows all columns\n")
 }
 
 // kindText tells the two kinds of grants apart.

@@ -162,3 +162,16 @@ func TestCommandsSayWhatRetentionCostsABalance(t *testing.T) {
 	require.NotContains(t, removal, "meter create")
 	require.Contains(t, said(createWallet+" --after 0"), "backup")
 }
+
+func TestAHistoryDropsNoColumnInSilence(t *testing.T) {
+	t.Parallel()
+	const amount = "1234.56"
+	long := strings.Repeat("x", 40)
+	for width, want := range map[int]string{0: long, 80: "event_id doesn't fit"} {
+		var out strings.Builder
+		require.NoError(t, printHistory(&console.Console{Out: &out, Width: width}, outputTable, &oncelog.BalanceHistory{Lines: []oncelog.HistoryLine{{
+			ID: 20_000_000, EventID: long, Kind: oncelog.UsageLine, Amount: amount, PaidByCredit: amount, Credit: amount, Balance: amount,
+		}}}))
+		require.Contains(t, out.String(), want)
+	}
+}

@@ -88,12 +88,16 @@ func (r *rows) record(record *oncelog.Record) error {
 
 // newRecordRows returns rows for events. On a narrow terminal, they have two columns less.
 func newRecordRows(c *console.Console, output string) *rows {
-	const wide = 120
 	header := []any{"id", "topic", "event_id", "payload"}
-	if c.Width == 0 || c.Width >= wide {
+	if !isNarrow(c) {
 		header = append(header, "timestamp", "source")
 	}
 	return newRows(c, output, header...)
+}
+
+func isNarrow(c *console.Console) bool {
+	const wide = 120
+	return c.Width > 0 && c.Width < wide
 }
 
 func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }

@@ -144,6 +144,7 @@ func TestTablesFitTheTerminal(t *testing.T) {
 			}
 		}
 	}
+	require.Contains(t, onTerminal("shows all", "events"), "--wide")
 	require.Contains(t, onTerminal("leader", "status"), console.Blue+"n1"+console.Plain)
 	require.Equal(t, 2, strings.Count(onTerminal("\x1b[H\x1b[J", "status", "--watch")+onTerminal("leader", "status", "--watch"), "\x1b[H\x1b[J"))
 	for _, name := range []string{"dumb", "", "vt100", "xterm-mono"} {

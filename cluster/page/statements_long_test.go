@@ -46,13 +46,14 @@ func TestPageShowsMonthsHistoriesAndDebtors(t *testing.T) {
 	page := browsertest.Open(t, n.URL()+"/#meters")
 	months, history := browsertest.Rows("#meter-months tr"), browsertest.Rows("#meter-history tbody tr")
 	page.Click("acme")
-	page.Await(months, `(?s)UTC\|2025-06 so far\|2025-05\|.*2025-01\n.*Closing credit\|1,474.25\|1,500\|.*expired\|0\|57.5\|0.*`)
-	page.Await(history, `(?s)refund #22\|-4.25\|1,474.25\|1,474.25\|0\|-4.25\|.*grant #3\|100\|1,600\|1,500\|allowance until 2025-06-01.*`)
+	page.Await(months, `(?s)UTC\|2025-06 so far\|2025-05\|.*2025-01\n.*Closing credit\|1,474.25\|1,500.00\|.*expired\|0.00\|57.50\|0.*`)
+	page.Await(history, `(?s)e22\srefund, 2025-06-10[ :\d]*\|\+4.25\|1,474.25\|1,474.25\|0.00\|-4.25.*\|-30.00\|.*e3\sgrant.*\|\+100.00\|1,600.00\|1,500.00\|allowance until 2025-06-01.*`)
+	page.Await(browsertest.Text(".holder"), "acme")
 	picture(page, "months")
 	page.Click("Show earlier months")
 	page.Await(months, `(?s).*2025-01\|2024-12\n.*`)
 	page.Click("Show older events")
-	page.Await(history, `grant #1\|1,500\|1,500\|1,500\|credit\|.*`)
+	page.Await(history, `e1\sgrant.*\|\+1,500\|1,500\|1,500\|credit`)
 
 	page.Choose("List", "Debtors")
 	page.Await(meterRows, `core<b>\|12\|12\nbolt\|7\|0`)
@@ -63,10 +64,14 @@ func TestPageShowsMonthsHistoriesAndDebtors(t *testing.T) {
 	page.Choose("List", "Last")
 	page.Await(meterRows, `bolt\|7\|0`)
 	page.Click("bolt")
-	page.Await(history, `usage #2\|7\|0\|-7\|.*`)
+	page.Await(history, `e2\susage.*\|-7\|0\|-7\|.*`)
 	require.Empty(t, page.Messages())
 
 	shellOutput(t, n, "oncelog erase 2 --yes")
 	page = page.NewTab(t, n.URL()+"/#meters?name=wallet&by.customer=bolt")
 	page.Await(browsertest.Text("#meter-past"), `(?s)Months.*-7.*History.*erased.*`)
+
+	page = page.NewTab(t, n.URL()+"/#cluster")
+	publish("other", "{}")
+	page.Await(`[...document.querySelectorAll(".curves .scale")].at(-1)?.textContent`, `[\d,]+ ms`)
 }

@@ -1,13 +1,25 @@
 // The rows of a meter with grants: a table of all groups, or one group's balance with its allowances.
 
 import { linkTo } from './address.js';
-import { withCommas } from './decimal.js';
+import { placesOf, withCommas } from './decimal.js';
 import { figure, h } from './dom.js';
 import { whole } from './format.js';
 
 const isNegative = (amount) => amount.startsWith('-');
 
 export const amountCell = (amount) => h('td', {}, h('span', { class: isNegative(amount) && 'care' }, withCommas(amount)));
+
+// alignedCells returns a replacement for amountCell that lines up the decimal points of some amounts. If any has
+// a fraction, all get two places, like money. Blank space makes up for further places.
+export function alignedCells(amounts) {
+  const most = Math.max(0, ...amounts.map(placesOf));
+  return (amount, kind = isNegative(amount) && 'care') => {
+    const [units, fraction = ''] = amount.split('.');
+    const text = most ? `${units}.${fraction.padEnd(2, '0')}` : units;
+    const style = `padding-right: ${Math.max(0, most - placesOf(text))}ch;`;
+    return h('td', {}, h('span', { class: kind, style }, withCommas(text)));
+  };
+}
 
 export function groupCell(by, row, linkOf) {
   const texts = by.map((field) => row.by[field]), href = linkOf(texts);
@@ -29,7 +41,7 @@ export function balanceTable({ by = [], sum }, rows, linkOf) {
 }
 
 // balanceOf describes the one group that the conditions in where select.
-export function balanceOf(meter, { balance, credit, held, sum, count, allowances }, where) {
+export function balanceOf(meter, { by, balance, credit, held, sum, count, allowances }, where) {
   // Zeros would hide that the name is misspelled.
   if (!count && !allowances.length && credit === '0' && held[meter.sum] === '0') {
     return h('p', { class: 'none' }, 'This group has no usage, no allowances and no credit.');
@@ -40,6 +52,7 @@ export function balanceOf(meter, { balance, credit, held, sum, count, allowances
   // Support mostly asks about today, and a customer can have years of allowances.
   const ordered = [...allowances.filter((a) => a.valid), ...allowances.filter((a) => !a.valid).toReversed()];
   return [
+    meter.by && h('h3', { class: 'holder' }, meter.by.map((field) => by[field] ?? 'null').join(', ')),
     h('ul', { class: 'figures' },
       figure('Balance', withCommas(balance)),
       isNegative(credit) ? figure('Debt', h('span', { class: 'care' }, withCommas(credit.slice(1)))) : figure('Credit', withCommas(credit)),

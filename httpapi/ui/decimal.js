@@ -17,5 +17,5 @@ export const subtract = (a, b) => add(a, b.startsWith('-') ? b.slice(1) : `-${b}
 // withCommas separates the thousands: "-1,234.5".
 export const withCommas = (text) => text.replace(/\d+/, (digits) => digits.replace(/\B(?=(\d{3})+$)/g, ','));
 
-const placesOf = (text) => text.split('.')[1]?.length ?? 0;
+export const placesOf = (text) => text.split('.')[1]?.length ?? 0;
 const scaled = (text, places) => BigInt(text.replace('.', '') + '0'.repeat(places - placesOf(text)));

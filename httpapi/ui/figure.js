@@ -12,7 +12,7 @@ const events = ['stored', 'duplicates'];
 const measures = [
   { name: 'Stored', lines: ['stored'], scale: events, value: (m) => whole(m.stored), unit: () => 'per second' },
   { name: 'Duplicates', lines: ['duplicates'], scale: events, value: (m) => whole(m.duplicates), unit: () => 'per second' },
-  { name: 'Latency', lines: ['p99', 'p50'], scale: ['p99'], value: (m) => m.p50 ? `${millis(m.p50)} ms` : '–', unit: (m) => m.p99 ? `p99 ${millis(m.p99)} ms` : 'no writes' },
+  { name: 'Latency', lines: ['p99', 'p50'], scale: ['p99'], scaleUnit: ' ms', value: (m) => m.p50 ? `${millis(m.p50)} ms` : '–', unit: (m) => m.p99 ? `p99 ${millis(m.p99)} ms` : 'no writes' },
 ];
 
 export class Figure {
@@ -174,7 +174,7 @@ export class Figure {
       const points = moments.map((m) => `${(this.x(m.key) + this.pitch / 2).toFixed(1)} ${(curveHeight - 1.5 - (curveHeight - 14) * m[keys[i]] / most).toFixed(1)}`);
       path.setAttribute('d', 'M' + points.join('L'));
     });
-    put(curve.top, highest ? whole(most) : '');
+    put(curve.top, highest ? whole(most) + (curve.measure.scaleUnit ?? '') : '');
     curve.row.classList.toggle('nothing', !highest);
   }
 

@@ -2,8 +2,8 @@
 
 import { here, linkTo, linkToEvent } from './address.js';
 import { get, Problem } from './api.js';
-import { amountCell, groupCell, tableParts, timeText } from './balances.js';
-import { withCommas } from './decimal.js';
+import { alignedCells, amountCell, groupCell, tableParts, timeText } from './balances.js';
+import { subtract, withCommas } from './decimal.js';
 import { figure, h } from './dom.js';
 import { whole } from './format.js';
 
@@ -47,8 +47,9 @@ export async function monthsOf(meter, where, state, signal) {
   const most = Number(state.months) || monthsAtFirst;
   const found = await readMonths(meter, where, most + 1, signal), shown = found.slice(0, most);
   if (!shown.length) return [];
+  const cell = alignedCells(shown.flatMap(({ rows }) => blocks.flatMap(Object.keys).map((field) => rows[0][field])));
   const line = ([field, label]) => h('tr', { class: field.startsWith('closing') && 'closing' },
-    h('th', { scope: 'row' }, label), shown.map(({ rows }) => amountCell(rows[0][field])));
+    h('th', { scope: 'row' }, label), shown.map(({ rows }) => cell(rows[0][field])));
   const head = [shown[0].zone, ...shown.map(({ month, closed }) => closed ? month : `${month} so far`)];
   return [
     h('h3', {}, 'Months'),
@@ -73,23 +74,35 @@ export async function historyOf({ name }, where, { before }, signal) {
   }
   const shown = history.lines;
   if (!shown.length && !before) return [];
-  const head = ['Event', 'Amount', 'Balance', 'Credit', 'From allowances', 'From credit', 'Timestamp (UTC)'];
+  const head = ['Event, time (UTC)', 'Amount', 'Balance', 'Credit', 'From allowances', 'From credit'];
   return [
     heading,
-    table('meter-history', 'History', tableParts(head, shown.map(historyLine))),
+    table('meter-history', 'History', tableParts(head, historyLines(shown))),
     h('p', { class: 'links' },
       Boolean(before) && linkWith({ before: '' }, 'Show the newest'),
       history.more && linkWith({ before: shown.at(-1).id }, 'Show older events')),
   ];
 }
 
-function historyLine(line) {
-  const granted = line.expires ? `allowance until ${line.expires.slice(0, 10)}` : 'credit';
-  return h('tr', {},
-    h('th', { scope: 'row' }, h('a', { href: linkToEvent(line.id), title: line.event_id }, `${line.kind} #${whole(line.id)}`)),
-    [line.amount, line.balance, line.credit].map(amountCell),
-    line.kind === 'grant' ? h('td', { colspan: 2 }, granted) : [line.paid_by_allowances, line.paid_by_credit].map(amountCell),
-    h('td', {}, timeText(line.timestamp.replace(/\.\d+/, ''))));
+// changeOf returns an amount as the customer sees it: usage subtracts, and grants and refunds add.
+function changeOf({ kind, amount }) {
+  const change = kind === 'grant' ? amount : subtract('0', amount);
+  return change === '0' || change.startsWith('-') ? change : `+${change}`;
+}
+
+function historyLines(lines) {
+  const amountsOf = (line) => [line.amount, line.balance, line.credit, line.paid_by_allowances, line.paid_by_credit];
+  const cell = alignedCells(lines.flatMap(amountsOf).filter(Boolean));
+  return lines.map((line) => {
+    const change = changeOf(line);
+    const granted = line.expires ? `allowance until ${line.expires.slice(0, 10)}` : 'credit';
+    return h('tr', {},
+      h('th', { scope: 'row' },
+        h('a', { href: linkToEvent(line.id), title: `Event ${whole(line.id)}` }, line.event_id),
+        h('small', { title: line.timestamp }, ` ${line.kind}, ${timeText(line.timestamp).slice(0, 16)}`)),
+      cell(change, change.startsWith('+') && 'added'), cell(line.balance), cell(line.credit),
+      line.kind === 'grant' ? h('td', { colspan: 2 }, granted) : [cell(line.paid_by_allowances, false), cell(line.paid_by_credit, false)]);
+  });
 }
 
 export const debtFigures = ({ totals }) => [

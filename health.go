@@ -395,7 +395,7 @@ func endings(f *Frame) (text string) {
 func proof(f *Frame) string {
 	switch {
 	case f.Stats.Unique == 0:
-		return "The log is empty. Publish its first event, or run: oncelog load"
+		return "The log is empty. To add events, see: oncelog publish --help"
 	case f.AgreedEvents == 0:
 		return "All nodes are up to date."
 	}

@@ -83,7 +83,7 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			"new", "n2", 1,
 			[]oncelog.Member{level("n1"), level("n2"), level("n3")},
 			func(f *oncelog.Frame) { f.Stats.Unique = 0 },
-			oncelog.Good, "3 of 3 nodes, n2 leads, the cluster survives 1 failure.", "The log is empty. Publish its first event, or run: oncelog load",
+			oncelog.Good, "3 of 3 nodes, n2 leads, the cluster survives 1 failure.", "The log is empty. To add events, see: oncelog publish --help",
 		},
 		{
 			"one node", "n1", 0,

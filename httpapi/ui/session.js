@@ -7,6 +7,8 @@ let session = { can: [] };
 
 export const may = (right) => session.can.includes(right);
 
+export const hasToken = () => Boolean(session.name);
+
 // allowedViews returns the views that the visitor may see. The page opens on the first one.
 export function allowedViews() {
   const allowed = {

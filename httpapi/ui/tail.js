@@ -5,6 +5,7 @@ import { here, linkToEvent } from './address.js';
 import { activeTopics, Latest, pause, previews } from './api.js';
 import { $, h, options, put, set, update, walkWithArrows } from './dom.js';
 import { clock, whole } from './format.js';
+import { hasToken } from './session.js';
 
 const rows = 10, previewBytes = 200;
 
@@ -85,5 +86,7 @@ const row = (event) => h('li', {}, h('a', { href: linkToEvent(event.id) },
 function whyEmpty({ topic, event_id: id }) {
   if (id) return `No stored event${topic && ` in ${topic}`} has the event_id “${id}”.`;
   if (topic) return `No stored events in ${topic}.`;
-  return log.newest ? 'Retention has removed all events.' : 'No events yet. Run "oncelog sample" for a month of examples.';
+  if (log.newest) return 'Retention has removed all events.';
+  // A cluster with tokens is probably meant for real events.
+  return hasToken() ? 'No events yet.' : 'No events yet. Run "oncelog sample" for a month of examples.';
 }

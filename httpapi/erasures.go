@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 
 	"github.com/oncelog/oncelog"
@@ -26,6 +27,31 @@ func (s *Server) erasures(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, s.cfg.Eraser.Erasures, wire.AppendErasures)
+}
+
+// erasureFinder is an [Eraser] that can look up keys.
+type erasureFinder interface {
+	// ErasedPosition returns the position of an erased event, or an [oncelog.ErrNotFound].
+	ErasedPosition(ctx context.Context, key oncelog.Key) (uint64, error)
+}
+
+// erasedPosition handles GET /erasures/position.
+func (s *Server) erasedPosition(w http.ResponseWriter, r *http.Request) error {
+	p, err := newParams(r, "topic", "event_id")
+	if err != nil {
+		return err
+	}
+	key := oncelog.Key{Topic: p.values.Get("topic"), EventID: p.values.Get("event_id")}
+	if key.Topic == "" || key.EventID == "" {
+		return badRequest("the parameters topic and event_id are required")
+	}
+	finder, ok := s.cfg.Eraser.(erasureFinder)
+	if !ok {
+		return oncelog.ErrNotFound
+	}
+	find := func(ctx context.Context) (uint64, error) { return finder.ErasedPosition(ctx, key) }
+	encode := func(dst []byte, id uint64) ([]byte, error) { return fmt.Appendf(dst, `{"id":%d}`, id), nil }
+	return answerWith(s, w, r, find, encode)
 }
 
 // erase handles POST /erasures.

@@ -70,3 +70,5 @@ func TestErasuresOverHTTP(t *testing.T) {
 	log.operateErr = &oncelog.CursorAheadError{Last: 3, Log: "b"}
 	require.Equal(t, 409, erase(`{"ids":[9]}`).Code)
 }
+
+func (*fakeLog) ErasedPosition(context.Context, oncelog.Key) (uint64, error) { return 7, nil }

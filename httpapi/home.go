@@ -58,6 +58,7 @@ Operations
   GET, PUT, DELETE /retention           rules that remove old events
   GET, PUT, DELETE /schemas             which payloads a topic accepts
   GET, POST /erasures                   erase events from the files of all nodes
+  GET  /erasures/position               the position of an erased event
   GET, POST /tokens; DELETE /tokens/{id}
 
 GET /openapi.json describes all of them in detail.

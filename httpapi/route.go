@@ -107,6 +107,7 @@ func (s *Server) newRoutes() []route {
 	}
 	if s.cfg.Eraser != nil {
 		routes = append(routes, route{"/erasures", admin, methods{"GET": s.erasures, "POST": s.erase}})
+		routes = append(routes, route{"/erasures/position", admin, methods{"GET": s.erasedPosition}})
 	}
 	if s.cfg.OnBackupReport != nil {
 		routes = append(routes, route{"/backup/reports", admin, methods{"POST": s.reportBackup}})

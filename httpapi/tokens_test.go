@@ -157,6 +157,7 @@ func TestPathsNeedARight(t *testing.T) {
 		"/cluster/transfer-leadership": "admin", "/cluster/leave": "admin", "/cluster/unfence": "admin", "/retention": "admin", "/tokens": "admin", "/tokens/{id}": "admin",
 		"/cluster/dismiss": "admin",
 		"/meters":          "read", "/meters/{name}": "read", "/meters/{name}/totals": "read", "/schemas": "admin", "/erasures": "admin",
+		"/erasures/position":       "admin",
 		"/meters/{name}/statement": "read", "/meters/{name}/history": "read",
 		"/consumers": "consume", "/consumers/{name}": "consume", "/consumers/{name}/claim": "consume", "/consumers/{name}/ack": "consume",
 		"/consumers/{name}/seek": "consume", "/consumers/{name}/dead": "consume", "/consumers/{name}/dead/{id}": "consume",

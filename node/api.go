@@ -28,7 +28,7 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 		Consumers:      n.consumers,
 		Schemas:        n,
 		Meters:         n,
-		Eraser:         n,
+		Eraser:         log,
 		Lineage:        n.lineage,
 		Serving:        n.guard.Serving,
 		Node:           n.config.Name,

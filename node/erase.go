@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/erase"
@@ -34,11 +35,28 @@ func (n *Node) Erasures(ctx context.Context) (oncelog.Erasures, error) { return 
 func (n *Node) IsErased(id uint64) bool { return n.group.Store.Erased().Has(id) }
 
 // isErasedKey is like [Node.IsErased], for the event with a topic and an event_id.
-func (n *Node) isErasedKey(key oncelog.Key) bool {
+func (n *Node) isErasedKey(key oncelog.Key) bool { return n.IsErased(n.positionOf(key)) }
+
+// ErasedPosition serves GET /erasures/position.
+func (s service) ErasedPosition(ctx context.Context, key oncelog.Key) (uint64, error) {
+	if err := s.prepare(ctx, oncelog.Linearizable); err != nil {
+		return 0, err
+	}
+	if id := s.positionOf(key); s.IsErased(id) {
+		return id, nil
+	}
+	return 0, fmt.Errorf("%w: no erased event has this topic and event_id", oncelog.ErrNotFound)
+}
+
+// positionOf returns the position at which an event was stored, or 0.
+func (n *Node) positionOf(key oncelog.Key) uint64 {
 	if key.Topic == "" || key.EventID == "" || max(len(key.Topic), len(key.EventID)) > oncelog.MaxNameBytes {
-		return false
+		return 0
 	}
 	// Reading only fails if the node is stopping.
 	o, found, _ := n.group.Store.Lookup(&oncelog.Event{Topic: key.Topic, EventID: key.EventID})
-	return found && n.IsErased(o.ID)
+	if !found || o.IsRefused() {
+		return 0
+	}
+	return o.ID
 }

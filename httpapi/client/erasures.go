@@ -2,7 +2,9 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
+	"net/url"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
@@ -31,4 +33,18 @@ func (c *Client) Erase(ctx context.Context, e oncelog.Erasure) (oncelog.Erased, 
 // last requests.
 func (c *Client) Erasures(ctx context.Context) (oncelog.Erasures, error) {
 	return ask(ctx, c, request{method: http.MethodGet, path: erasuresPath}, wire.DecodeErasures)
+}
+
+// ErasedPosition returns the position of the erased event with a key. The error is an [oncelog.ErrNotFound] if no
+// such event was erased, or if the node runs version 0.6.0 or earlier.
+func (c *Client) ErasedPosition(ctx context.Context, key oncelog.Key) (uint64, error) {
+	query := url.Values{"topic": {key.Topic}, "event_id": {key.EventID}}
+	r := request{method: http.MethodGet, path: erasuresPath + "/position?" + query.Encode()}
+	return ask(ctx, c, r, func(text []byte) (uint64, error) {
+		var position struct {
+			ID uint64 `json:"id"`
+		}
+		err := json.Unmarshal(text, &position)
+		return position.ID, err
+	})
 }

@@ -166,6 +166,10 @@ packages-earlier: ## the scenarios and examples of 0.4.0 to 0.6.0 with today's p
 	cluster/packages/earlier 8b6f36c32948ffd912056aaadfe8efbd70567cea -run '$(ONLY)'
 	cluster/packages/earlier 938aa68f58a6aafbfabd4e09c10b7a84a56ea58e -run '$(ONLY)'
 
+.PHONY: uploads
+uploads: ## five HTTP clients post up to a million lines, directly and through nginx, HAProxy and Caddy
+	ONCELOG_UPLOADS=all $(GO_TEST) -tags long ./cluster/packages -run '^TestOrdinaryClientsPostFiles$$' -count=1 -v -timeout 0
+
 .PHONY: fuzz
 fuzz: ## every fuzz target in turn, FUZZTIME each (30s)
 	@set -e; go list ./... | while read -r pkg; do \

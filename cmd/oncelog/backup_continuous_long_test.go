@@ -437,6 +437,24 @@ func TestAReplayNoticesAnEarlyEventThatWasErased(t *testing.T) {
 	require.Contains(t, m.run(m.guide("replay")+" --skip 2"), "Published 1 event after position 2.")
 }
 
+func TestAFinishedReplayCanBeRepeatedAfterAnErasure(t *testing.T) {
+	t.Parallel()
+	m := newGuideMachine(t, "disk")
+	m.publish(1)
+	m.backUp()
+	m.publish(2, 3)
+	m.export()
+	m.restore()
+	m.run(m.guide("replay"))
+	m.run("erase 2 --yes")
+	require.Contains(t, m.run(m.guide("replay")), "Published 0 events after position 3.")
+
+	m.restore()
+	m.publish(3, 2)
+	m.run("erase 2 3 --yes")
+	require.Contains(t, m.fail(m.guide("replay")), "--skip 2", "the keys have other positions")
+}
+
 func TestAReplaySaysWhereReadersContinue(t *testing.T) {
 	t.Parallel()
 	m := newGuideMachine(t, "disk")

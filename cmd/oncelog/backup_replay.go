@@ -96,7 +96,8 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 	place := rclone.Remote(o.from).Join(eventsFolder)
 	told := time.Now()
 	replay := export.Replay{
-		Log: log, From: place, AcceptGap: o.acceptGap, HasBackups: len(backups) > 0,
+		Log: log, ErasedPosition: log.ErasedPosition,
+		From: place, AcceptGap: o.acceptGap, HasBackups: len(backups) > 0,
 		OnWarning: func(text string) { c.Say("warning: %s", text) },
 		OnProgress: func(step string, done, all int) {
 			if done == all || time.Since(told) >= progressInterval {

@@ -36,7 +36,9 @@ type Replay struct {
 		Log
 		PublishBatch(context.Context, []oncelog.Event) ([]oncelog.Receipt, error)
 	}
-	From interface {
+	// ErasedPosition returns the position of the erased event with a key.
+	ErasedPosition func(context.Context, oncelog.Key) (uint64, error)
+	From           interface {
 		Names(ctx context.Context, only ...string) ([]string, error)
 		Download(ctx context.Context, dir string, names ...string) error
 	}
@@ -282,6 +284,10 @@ func (r *Replay) checkUnreadable(ctx context.Context, first uint64) error {
 		}
 		if err != nil && !errors.Is(err, oncelog.ErrNotFound) {
 			return err
+		}
+		// An older node, or a token without admin, can't tell. The advice below still applies then.
+		if id, err := r.ErasedPosition(ctx, exported.Key()); err == nil && id == exported.ID {
+			return nil
 		}
 		return fmt.Errorf("%s may be missing, because what the log has stored there since the restore was erased or "+
 			"removed. If an earlier replay had stored it, add --skip %d. Otherwise, %s",

@@ -37,7 +37,7 @@ const (
 // HealthOf returns the health of the cluster in a frame. A node counts as silent if it hasn't
 // responded since the previous frame.
 func HealthOf(f *Frame) Health {
-	h := healthOfDisks(f)
+	h := healthOfDisks(f).withCopies(f)
 	problems := ""
 	for _, m := range f.Cluster.Nodes {
 		if m.Problem == "" {
@@ -220,6 +220,13 @@ func adviceForFew(f *Frame) string {
 	if f.Stats.Unique == 0 && f.Cluster.Backup == nil {
 		return "To keep a copy in a bucket, set backup-to."
 	}
+	joining, _ := partition(f.Cluster.Nodes, func(m Member) bool {
+		return m.Role == Nonvoter && m.Status != Left && !m.SeenAt.Before(f.At)
+	})
+	missing := 3 - f.Cluster.Voters - len(joining)
+	if missing <= 0 {
+		return fmt.Sprintf("The cluster will survive a failure once %s can vote.", names(joining))
+	}
 	join := "HOST:7946"
 	for _, m := range f.Cluster.Nodes {
 		if m.Name == f.Cluster.Leader && m.GossipAddr != "" {
@@ -228,7 +235,7 @@ func adviceForFew(f *Frame) string {
 	}
 	return fmt.Sprintf("To survive a failure, the cluster needs three nodes. "+
 		"Start %s, each with its own name, an empty directory and --join %s.",
-		count(3-f.Cluster.Voters, "more node"), join)
+		count(missing, "more node"), join)
 }
 
 // adviceWithoutLeader names the silent voters that could restore the majority.

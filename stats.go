@@ -155,6 +155,13 @@ type Vitals struct {
 	Restored bool `json:"restored,omitzero"`
 	// MemoryWarning names the settings to raise if a lack of memory slows the node down. Its wording can change.
 	MemoryWarning string `json:"memory_warning,omitzero"`
+	// StoreBytes is the size of the node's store on disk.
+	StoreBytes uint64 `json:"store_bytes,omitzero"`
+	// CopyLacksBytes is how much more free disk space the node would need if it had to get a full copy of the
+	// store. It's 0 if a copy would fit, during a copy, and while the disk is nearly full.
+	CopyLacksBytes uint64 `json:"copy_lacks_bytes,omitzero"`
+	// Copy is nil unless the node is getting a full copy of the store.
+	Copy *CopyStatus `json:"copy,omitzero"`
 }
 
 // IndexStatus reports how far a node's index has come.

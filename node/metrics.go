@@ -51,6 +51,7 @@ func (n *Node) scrapeNode(s metrics.Scrape) {
 		n.eraser.IsPending())
 	s.Counter("oncelog_store_snapshots_received_total",
 		"Full copies of the store that this node has received from a leader.", n.group.FSM.Restored())
+	n.scrapeCopy(s)
 	n.scrapeMemory(s)
 	n.scrapeMeters(s)
 	scrapeBackups(s, own.Backups)

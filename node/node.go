@@ -72,6 +72,8 @@ type Node struct {
 	copier *archive.Copier
 	// aggregations shares this node's memory and cores among the scans for totals.
 	aggregations *aggregate.Runner
+	// storeBytes is the store's size, as measureStore last saw it.
+	storeBytes atomic.Uint64
 
 	// httpListener and raftListener are bound before Raft and gossip start. peerListener accepts
 	// the connections of raftListener. With DisableHTTP, httpListener is nil.

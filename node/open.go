@@ -152,6 +152,7 @@ func (n *Node) startRaft() error {
 		Timing:  n.config.Timing, Regression: own.Regression,
 		Layer: transport.RaftLayer{Streams: n.peerListener.Raft, Dialer: n.dialer}, Streams: n.peerListener.Raft,
 		Addresses: n.dialer, Client: n.client, Dial: n.dialer.Dial, WrapLog: n.config.appends,
+		Copies: n.peerListener.Copies,
 	})
 	if err != nil {
 		return err

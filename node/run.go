@@ -48,6 +48,7 @@ func (n *Node) start() {
 	}
 	n.background.Go(func() { n.group.Run(ctx) })
 	n.background.Go(func() { n.disk.Run(ctx) })
+	n.background.Go(func() { n.measureStore(ctx) })
 	n.background.Go(func() { n.guard.Run(ctx) })
 	n.background.Go(func() { n.credentials.Run(ctx, n.gossip.SetKeys) })
 	n.background.Go(func() { n.cluster.Run(ctx) })

@@ -66,6 +66,7 @@ func (n *Node) status() membership.Status {
 		GossipAddr:         n.gossip.AdvertisedAddr(),
 		Clock:              n.config.Clock(),
 	}
+	n.addRoom(&s)
 	s.Index = n.indexStatus()
 	s.MemoryWarning = n.memoryWarning()
 	s.Backup = n.backupReport()

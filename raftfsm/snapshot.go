@@ -66,10 +66,10 @@ func (f *FSM) Restore(source io.ReadCloser) error {
 	if f.err != nil {
 		return f.err
 	}
-	if received.incoming.RaftPosition().Index <= f.store.Applied().Index {
+	if received.meta.Index <= f.store.Applied().Index {
 		// The log has overtaken the snapshot. Raft will send the entries after the snapshot again,
 		// and ApplyBatch will skip them.
-		return received.incoming.Discard()
+		return received.discard()
 	}
 	if err := f.swap(received.incoming); err != nil {
 		f.err = fmt.Errorf("restore a snapshot: %w", err)
@@ -112,6 +112,10 @@ type Snapshots struct {
 	// Hold is called with the index of each copy of the store that is sent to a follower. The
 	// returned function is called when the copy is no longer needed.
 	Hold func(index uint64) (release func())
+	// Take returns the verified copy of a position that was sent ahead of Raft's snapshot, or nil.
+	Take func(store.RaftPosition) *store.Incoming
+	// Running ends when the node stops, which cancels verifications.
+	Running context.Context
 
 	// mu guards received.
 	mu sync.Mutex
@@ -123,8 +127,17 @@ var _ raft.SnapshotStore = (*Snapshots)(nil)
 
 // NewSnapshots returns the snapshots of a store.
 func NewSnapshots(s *store.Store) *Snapshots {
-	return &Snapshots{store: s, Hold: func(uint64) func() { return func() {} }}
+	return &Snapshots{
+		store:   s,
+		Hold:    func(uint64) func() { return func() {} },
+		Take:    func(store.RaftPosition) *store.Incoming { return nil },
+		Running: context.Background(),
+	}
 }
+
+// SentAhead is the whole body of a snapshot whose files the follower already has. It's a single byte, so it can't
+// arrive in pieces, and no snapshot stream begins with it.
+const SentAhead = "\x00"
 
 // List returns the durable position of the store as the only snapshot.
 func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
@@ -169,17 +182,18 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	}
 	configuration, err := checkpoint.Meta(metaConfiguration)
 	if err != nil {
-		checkpoint.Verify()
+		checkpoint.VerifyContext(s.Running)
 		return nil, nil, errors.Join(err, checkpoint.Close())
 	}
 	meta := snapshotMeta(id, checkpoint.RaftPosition(), configuration)
 	meta.Size = checkpoint.Size()
 	content := checkpoint.Reader()
 	release := s.Hold(meta.Index)
-	return meta, &SentCopy{content: content, checkpoint: checkpoint, close: sync.OnceValue(func() error {
+	remove := sync.OnceValue(func() error {
 		release()
 		return errors.Join(content.Close(), checkpoint.Close())
-	})}, nil
+	})
+	return meta, &SentCopy{running: s.Running, content: content, checkpoint: checkpoint, close: remove}, nil
 }
 
 // setReceived keeps a received snapshot for Restore. It discards any earlier one.
@@ -188,7 +202,7 @@ func (s *Snapshots) setReceived(r *receivedSnapshot) error {
 	defer s.mu.Unlock()
 	var err error
 	if s.received != nil {
-		err = s.received.incoming.Discard()
+		err = s.received.discard()
 	}
 	s.received = r
 	return err
@@ -206,11 +220,15 @@ func snapshotMeta(id string, p store.RaftPosition, configuration []byte) *raft.S
 
 // SentCopy streams a checkpoint to a follower. It isn't safe for concurrent use.
 type SentCopy struct {
+	running    context.Context
 	content    io.Reader
 	checkpoint *store.Checkpoint
 	close      func() error
 	unreadable bool
 }
+
+// Checkpoint returns the checkpoint, which is valid until Close.
+func (c *SentCopy) Checkpoint() *store.Checkpoint { return c.checkpoint }
 
 // Read implements [io.Reader].
 func (c *SentCopy) Read(p []byte) (int, error) {
@@ -224,7 +242,7 @@ func (c *SentCopy) Read(p []byte) (int, error) {
 func (c *SentCopy) Failed(reason error) {
 	// Only the text of the follower's error crosses the network.
 	if c.unreadable || strings.Contains(reason.Error(), oncelog.ErrCorrupt.Error()) {
-		c.checkpoint.Verify()
+		c.checkpoint.VerifyContext(c.running)
 	}
 }
 
@@ -234,8 +252,16 @@ func (c *SentCopy) Close() error { return c.close() }
 // receivedSnapshot passes a received snapshot through Raft to Restore. Reading from it returns
 // nothing, because Restore uses incoming.
 type receivedSnapshot struct {
-	meta     raft.SnapshotMeta
+	meta raft.SnapshotMeta
+	// incoming is nil if the store already had the snapshot's state.
 	incoming *store.Incoming
+}
+
+func (r *receivedSnapshot) discard() error {
+	if r.incoming == nil {
+		return nil
+	}
+	return r.incoming.Discard()
 }
 
 func (*receivedSnapshot) Read([]byte) (int, error) { return 0, io.EOF }
@@ -249,6 +275,8 @@ type snapshotSink struct {
 	// pipe and done are nil until the first Write. They stay nil for the node's own snapshot.
 	pipe *io.PipeWriter
 	done chan error
+	// isAhead is set if the body is [SentAhead].
+	isAhead bool
 	// incoming is set before done gets nil.
 	incoming *store.Incoming
 }
@@ -258,13 +286,17 @@ func (k *snapshotSink) ID() string { return k.meta.ID }
 
 // Write passes bytes of the leader's stream to the store.
 func (k *snapshotSink) Write(p []byte) (int, error) {
+	if k.pipe == nil && string(p) == SentAhead {
+		k.isAhead = true
+		return len(p), nil
+	}
 	if k.pipe == nil {
 		r, w := io.Pipe()
 		k.pipe = w
 		k.done = make(chan error, 1)
 		go func() {
 			var err error
-			k.incoming, err = k.snapshots.store.Receive(r)
+			k.incoming, err = k.snapshots.store.ReceiveContext(k.snapshots.Running, r)
 			r.CloseWithError(err)
 			k.done <- err
 		}()
@@ -275,6 +307,9 @@ func (k *snapshotSink) Write(p []byte) (int, error) {
 // Close completes a snapshot. When it returns, a received snapshot is on disk and verified, and
 // waits for Restore.
 func (k *snapshotSink) Close() error {
+	if k.pipe == nil && k.isAhead {
+		return k.takeCopy()
+	}
 	if k.pipe == nil {
 		return nil
 	}
@@ -288,6 +323,19 @@ func (k *snapshotSink) Close() error {
 			k.incoming.Discard())
 	}
 	return k.snapshots.setReceived(&receivedSnapshot{meta: k.meta, incoming: k.incoming})
+}
+
+// takeCopy completes a snapshot whose files were sent ahead.
+func (k *snapshotSink) takeCopy() error {
+	// A leader that has missed the response repeats its request. Restore then needs no files.
+	if k.meta.Index <= k.snapshots.store.Applied().Index {
+		return k.snapshots.setReceived(&receivedSnapshot{meta: k.meta})
+	}
+	incoming := k.snapshots.Take(store.RaftPosition{Index: k.meta.Index, Term: k.meta.Term})
+	if incoming == nil {
+		return fmt.Errorf("this node has no verified copy of log index %d", k.meta.Index)
+	}
+	return k.snapshots.setReceived(&receivedSnapshot{meta: k.meta, incoming: incoming})
 }
 
 // Cancel aborts an incomplete snapshot and removes its files.

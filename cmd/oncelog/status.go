@@ -193,6 +193,7 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 		t.AppendRow(row)
 	}
 	t.Render()
+	showDisks(c, view.Nodes)
 	showBackupStatus(c, view)
 	showAbsentFields(c, view.Nodes)
 	showMemoryWarnings(c, view.Nodes)
@@ -201,6 +202,45 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 		showLostChanges(c, view.LostChanges)
 	}
 	return nil
+}
+
+// showDisks prints a table of its own, because the first one has no room for more columns.
+func showDisks(c *console.Console, nodes []oncelog.Member) {
+	if !slices.ContainsFunc(nodes, func(m oncelog.Member) bool { return m.StoreBytes > 0 }) {
+		return // earlier versions don't report it
+	}
+	size := func(bytes uint64) string {
+		if bytes == 0 {
+			return "unknown"
+		}
+		return console.SizeText(bytes)
+	}
+	c.Print("")
+	t := c.NewTable("disk of", "store", "free")
+	for _, m := range nodes {
+		if m.Status != oncelog.Left && answers(&m, nodes) {
+			t.AppendRow([]any{m.Name, size(m.StoreBytes), size(m.DiskFree)})
+		}
+	}
+	t.Render()
+	for _, m := range nodes {
+		if m.CopyLacksBytes > 0 && answers(&m, nodes) {
+			c.Print("\n%s", c.Wrap(fmt.Sprintf("%s has no room for a full copy, which it needs if it falls far behind. "+
+				"Add at least %s to its disk.", m.Name, size(max(m.CopyLacksBytes, 1<<20)))))
+		}
+	}
+}
+
+// copyState is no longer than the other states.
+func copyState(s *oncelog.CopyStatus) string {
+	switch s.Stage {
+	case oncelog.CopyNoRoom:
+		return "needs room"
+	case oncelog.CopyVerifying:
+		return fmt.Sprintf("verify %d%%", int(100*s.Done))
+	default:
+		return fmt.Sprintf("copy %d%%", int(100*s.Done))
+	}
 }
 
 // indexProgress returns how much of the log a node's index covers.
@@ -251,6 +291,8 @@ func stateOf(m *oncelog.Member, view *oncelog.Cluster) string {
 		return "disk full"
 	case view.Leader == "": // nodes that are out of reach may be far ahead
 		return "no leader"
+	case m.Copy != nil:
+		return copyState(m.Copy)
 	case !m.Level:
 		return "catching up"
 	}

@@ -4,7 +4,7 @@ import { linkTo } from './address.js';
 import { post } from './api.js';
 import { $, facts, h, popOver, put, set, update } from './dom.js';
 import { Figure } from './figure.js';
-import { age, clock, lagText, whole } from './format.js';
+import { age, clock, lagText, sizeText, whole } from './format.js';
 import './publish.js';
 import { may } from './session.js';
 import * as tail from './tail.js';
@@ -44,7 +44,9 @@ export function showLost() {
 function draw(frame) {
   figure.show(samples, frame.cluster.nodes, changes.filter((c) => c.what === 'leads'));
   frame.cluster.nodes.forEach((node) => drawNode(node, frame));
-  drawWarnings(frame.cluster.nodes);
+  const responding = frame.cluster.nodes.filter((node) => node.seen_at >= frame.at);
+  drawWarnings(frame.cluster.nodes, responding);
+  drawDisks(responding);
   drawTotals(frame.stats);
   drawChanges();
   drawTopics(frame.stats.topics_count, frame.topics);
@@ -66,12 +68,26 @@ function drawNode(node, { at, cluster }) {
 function stateOf(node, cluster) {
   if (node.disk_low) return 'disk full';
   if (!cluster.leader) return 'no leader'; // nodes that are out of reach may be far ahead
+  if (node.copy?.stage === 'no_room') return 'needs room';
+  if (node.copy) return `${node.copy.stage === 'verifying' ? 'verify' : 'copy'} ${Math.floor(100 * node.copy.done)}%`;
   return node.level ? 'up to date' : `${whole(node.lag)} behind`;
 }
 
-function drawWarnings(nodes) {
-  const row = (node) => h('li', {}, h('b', {}, `${node.name} is short of memory`), `: ${node.memory_warning}.`);
-  update($('node-warnings'), nodes.filter((node) => node.memory_warning).map(row));
+function drawWarnings(nodes, responding) {
+  const memory = (node) => h('li', {}, h('b', {}, `${node.name} is short of memory`), `: ${node.memory_warning}.`);
+  const room = (node) => h('li', {}, h('b', {}, `${node.name} has no room for a full copy`),
+    `, which it needs if it falls far behind. Add at least ${sizeText(Math.max(node.copy_lacks_bytes, 2 ** 20))} to its disk.`);
+  update($('node-warnings'), nodes.filter((node) => node.memory_warning).map(memory),
+    responding.filter((node) => node.copy_lacks_bytes).map(room));
+}
+
+function drawDisks(nodes) {
+  const size = (bytes) => bytes ? sizeText(bytes) : 'unknown';
+  const isShort = (node) => node.disk_low || node.copy_lacks_bytes > 0 || node.copy?.stage === 'no_room';
+  update($('disks'), nodes.map((node) => h('tr', {},
+    h('th', { scope: 'row' }, node.name),
+    h('td', {}, size(node.store_bytes)),
+    h('td', { class: isShort(node) && 'care' }, size(node.disk_free_bytes)))));
 }
 
 // inspect shows the details of a node next to its name.
@@ -83,7 +99,7 @@ function inspect(name, button) {
   const lead = h('button', { type: 'button', click: transfer }, `Make ${name} the leader`);
   const sheet = popOver(button,
     h('h3', {}, name),
-    facts({ API: node.http_addr, Raft: node.raft_addr, Gossip: node.gossip_addr, Version: node.version, 'Free disk space': free && `${(free / 2 ** 30).toFixed(1)} GiB`, Id: node.id }),
+    facts({ API: node.http_addr, Raft: node.raft_addr, Gossip: node.gossip_addr, Version: node.version, 'Free disk space': free && sizeText(free), Id: node.id }),
     may('admin') && node.level && node.role === 'follower' && lead);
 }
 

@@ -4,6 +4,8 @@ export const whole = (n) => Math.round(n).toLocaleString('en');
 export const several = (n, noun) => `${whole(n)} ${noun}${n === 1 ? '' : 's'}`;
 export const millis = (n) => n < 10 ? n.toFixed(1) : whole(n);
 
+export const sizeText = (bytes) => bytes < 2 ** 30 ? `${whole(Math.floor(bytes / 2 ** 20))} MiB` : `${(bytes / 2 ** 30).toFixed(1)} GiB`;
+
 // A node stops counting a consumer's lag at a million.
 export const maxLag = 1e6;
 export const lagText = (lag) => whole(lag) + (lag < maxLag ? '' : '+');

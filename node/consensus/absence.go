@@ -29,12 +29,17 @@ func (t *raftTransport) awaitReturn(id raft.ServerID, term uint64) bool {
 	}
 	// Raft can't end this follower's replication while it waits here, so the loop checks for that
 	// itself.
-	isFollower := func(s raft.Server) bool { return s.ID == id }
-	for t.group.leadsIn(term) && slices.ContainsFunc(t.group.GetConfiguration().Configuration().Servers, isFollower) {
+	for t.group.replicatesTo(id, term) {
 		if t.responds(id) {
 			return true
 		}
 		time.Sleep(returnPoll)
 	}
 	return false
+}
+
+// replicatesTo reports whether this node still leads in a term, and the follower is still a member.
+func (g *Group) replicatesTo(id raft.ServerID, term uint64) bool {
+	isFollower := func(s raft.Server) bool { return s.ID == id }
+	return g.leadsIn(term) && slices.ContainsFunc(g.GetConfiguration().Configuration().Servers, isFollower)
 }

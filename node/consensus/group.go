@@ -9,6 +9,7 @@ import (
 	"math"
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/node/internal/transfer"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/rpc"
 	"github.com/oncelog/oncelog/node/transport"
@@ -89,6 +91,14 @@ type Group struct {
 	leadership leadership
 	proposals  proposals
 
+	receiver transfer.Receiver
+	// copied maps the id of a follower to what CopiedTo returns.
+	copied sync.Map
+	// lastCopy is what LastCopy returns, or nil.
+	lastCopy atomic.Pointer[time.Time]
+	// stopCopies cancels the verifications that Raft waits for.
+	stopCopies context.CancelFunc
+
 	// leaderIndex gets the read index for this node's reads from the leader. While this node is the
 	// leader, ownIndex determines the read index, for its own reads and for those of other nodes.
 	leaderIndex, ownIndex batcher
@@ -117,6 +127,9 @@ type Config struct {
 	Layer     raft.StreamLayer
 	Streams   *transport.Streams
 	Addresses raft.ServerAddressProvider
+	// Copies accepts the connections that bring copies of the store. If it's nil, the node sends and receives
+	// them inside Raft's snapshots, where they can't continue after an interruption.
+	Copies *transport.Streams
 	// Client calls other nodes. Dial only opens a connection to a node.
 	Client *rpc.Client
 	Dial   func(ctx context.Context, id uuid.UUID, kind transport.Kind) (net.Conn, error)
@@ -193,6 +206,8 @@ func (g *Group) newRaft(c *raft.Config) (r *raft.Raft, err error) {
 		free, _ := g.Store.Free()
 		return g.Truncation.Hold(index, int64(free/heldShare))
 	}
+	snapshots.Take = g.receiver.Take
+	snapshots.Running, g.stopCopies = context.WithCancel(context.Background())
 	return raft.NewRaft(c, fsm, g.recent, g.Transport.terms, copies{snapshots}, g.Transport)
 }
 
@@ -223,6 +238,7 @@ func raftConfig(self uuid.UUID, timing Timing, logger hclog.Logger) *raft.Config
 // closes the transport before it waits for Raft, whose goroutines may be dialing.
 func (g *Group) Stop() error {
 	stopped := g.Shutdown()
+	g.stopCopies()
 	return errors.Join(g.Transport.Close(), stopped.Error(), g.Writes.Wait())
 }
 

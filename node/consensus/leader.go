@@ -29,7 +29,7 @@ type leadership struct {
 }
 
 // Run does the work that Raft leaves to its users, until ctx ends: it tracks the leader, opens this
-// node's terms or ends them if that fails, stands for election when the leader is lost, and
+// node's terms or ends them if that fails, stands for election when the leader is lost, receives copies, and
 // tells followers what is committed. After Run has returned, reads fail.
 func (g *Group) Run(ctx context.Context) {
 	var running sync.WaitGroup
@@ -37,6 +37,7 @@ func (g *Group) Run(ctx context.Context) {
 	running.Go(func() { g.watchOpening(ctx) })
 	running.Go(func() { g.watchLeader(ctx) })
 	running.Go(func() { g.announceCommits(ctx) })
+	running.Go(func() { g.receiveCopies(ctx) })
 	running.Wait()
 	g.background.close()
 }

@@ -28,6 +28,7 @@ import (
 //   - It delays entries while the log is full (delay).
 //   - It acknowledges a snapshot that ends within the log without installing it (skipSnapshot). It
 //     aborts a snapshot whose leader falls silent (watchSnapshot).
+//   - It sends a snapshot's files ahead, outside of Raft (sendCopy).
 //   - It lets watchLeader start an election immediately (startElection).
 //   - It restricts the votes of a node that has lost entries it acknowledged (denyVote).
 type raftTransport struct {

@@ -107,7 +107,8 @@ func (d *Dialer) dialAny(ctx context.Context, target uuid.UUID, addrs []string, 
 		if err == nil {
 			return conn, nil
 		}
-		if first == nil {
+		// Only the node itself rejects a kind, so the errors of its other addresses say less.
+		if first == nil || errors.Is(err, ErrUnknownKind) {
 			first = err
 		}
 	}

@@ -32,8 +32,8 @@ const maxPending = 256
 // Listener accepts connections from other nodes. It responds to each handshake and passes the
 // connection to the Streams for its kind.
 type Listener struct {
-	// Raft and Calls accept the connections of the two kinds.
-	Raft, Calls *Streams
+	// Raft, Calls and Copies accept the connections of the three kinds.
+	Raft, Calls, Copies *Streams
 
 	listener    net.Listener
 	dir         *datadir.Dir
@@ -64,6 +64,7 @@ func Listen(
 	l := &Listener{
 		Raft:        NewStreams(string(ServerAddress(own.NodeID.String(), addr, own.Name))),
 		Calls:       NewStreams(addr),
+		Copies:      NewStreams(addr),
 		pending:     NewStreams(addr),
 		listener:    listener,
 		dir:         dir,
@@ -102,7 +103,7 @@ func (l *Listener) Close() error {
 	// Close these before waiting, or a silent connection would delay the stop by handshakeTimeout.
 	err = errors.Join(err, l.pending.Close())
 	l.done.Wait()
-	return errors.Join(err, l.Raft.Close(), l.Calls.Close())
+	return errors.Join(err, l.Raft.Close(), l.Calls.Close(), l.Copies.Close())
 }
 
 func (l *Listener) accept() {
@@ -216,6 +217,11 @@ func (l *Listener) check(h Handshake) (Answer, *Streams) {
 			return wrongCluster, nil
 		}
 		return Accepted, l.Calls
+	case h.Kind == KindCopy:
+		if h.Cluster == uuid.Nil || h.Cluster != own.ClusterID {
+			return wrongCluster, nil
+		}
+		return Accepted, l.Copies
 	case h.Kind != KindRaft:
 		return unknownKind, nil
 	case h.Cluster == uuid.Nil: // unlike calls, Raft's requests only come from nodes with a cluster

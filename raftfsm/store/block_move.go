@@ -31,7 +31,7 @@ func (g *generation) noteFlush() {
 // compaction if that doesn't require another table of the level below.
 func (s *Store) moveFlushedBlocks(ctx context.Context, gen *generation) {
 	for {
-		if err := gen.moveBlocks(ctx); err != nil {
+		if err := gen.moveBlocks(ctx); err != nil && ctx.Err() == nil {
 			s.log.Warn("a table of blocks was not moved", "error", err)
 		}
 		select {

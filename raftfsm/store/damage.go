@@ -22,8 +22,11 @@ func (s *Store) Damage() error {
 }
 
 // Verify reads the whole checkpoint, and checks it like [Store.Receive]. [Store.Damage] has the result.
-func (c *Checkpoint) Verify() {
-	_, err := verifyFiles(context.Background(), c.fs, c.dir, c.db, false)
+func (c *Checkpoint) Verify() { c.VerifyContext(context.Background()) }
+
+// VerifyContext is like [Checkpoint.Verify], but ends with ctx.
+func (c *Checkpoint) VerifyContext(ctx context.Context) {
+	_, err := verifyFiles(ctx, c.fs, c.dir, c.db, false)
 	c.noteDamage(err)
 }
 

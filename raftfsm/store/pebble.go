@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 
@@ -290,6 +291,8 @@ type generation struct {
 	// refs counts the store itself, its background tasks, long reads, and the calls into db that await has
 	// started, including calls that it no longer waits for.
 	refs atomic.Int64
+	// compactions tracks the calls that compact has started. db must stay open until they return.
+	compactions sync.WaitGroup
 	// replacedBy is the temporary directory of the snapshot that has replaced this generation, or "". Its
 	// entry in [copies] keeps erasures pending until this generation is removed. Swap sets it before it drops
 	// the store's reference.
@@ -334,6 +337,7 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 func (s *Store) closeGeneration(gen *generation) error { return s.finish(gen.close) }
 
 func (g *generation) close() error {
+	g.compactions.Wait()
 	g.rows.free()
 	g.files.closeAll()
 	return readError(g.db.Close())
@@ -403,6 +407,8 @@ const (
 	generationPrefix = "gen-"
 	checkpointPrefix = "checkpoint-"
 	incomingPrefix   = "incoming-"
+	// Earlier versions remove a [Partial], because its name begins like that of any incoming snapshot.
+	partialPrefix = incomingPrefix + "copy-"
 )
 
 func generationName(number uint64) string { return fmt.Sprintf("%s%06d", generationPrefix, number) }
@@ -492,8 +498,15 @@ func (m markerFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File,
 // Unwrap implements [vfs.FS].
 func (m markerFS) Unwrap() vfs.FS { return m.FS }
 
-// compact merges the tables that have keys from start to end. It can't be canceled: Pebble panics
+// compact merges the tables that have keys from start to end. If ctx ends, it only stops waiting: Pebble panics
 // if a manual compaction is canceled after it was chosen but before it starts.
 func (g *generation) compact(ctx context.Context, start, end []byte) error {
-	return g.db.Compact(context.WithoutCancel(ctx), start, end, false)
+	done := make(chan error, 1)
+	g.compactions.Go(func() { done <- g.db.Compact(context.WithoutCancel(ctx), start, end, false) })
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }

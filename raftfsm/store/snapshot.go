@@ -27,9 +27,8 @@ type Checkpoint struct {
 	origin *generation
 	log    *slog.Logger
 	summary
-	header []byte
-	files  []streamedFile
-	size   int64
+	files []streamedFile
+	size  int64
 }
 
 // Checkpoint flushes the store and creates a checkpoint of it. The cost doesn't depend on the
@@ -103,7 +102,7 @@ func (c *Checkpoint) listFiles() error {
 		}
 		c.files = append(c.files, streamedFile{name: name, size: info.Size()})
 	}
-	c.header, c.size = encodeHeader(c.files)
+	_, c.size = encodeHeader(c.files)
 	return nil
 }
 
@@ -128,21 +127,29 @@ func (c *Checkpoint) Size() int64 { return c.size }
 func (c *Checkpoint) Reader() io.ReadCloser {
 	r, w := io.Pipe()
 	// Closing r makes the next write fail, which ends this goroutine.
-	go func() { w.CloseWithError(c.write(w)) }()
+	go func() { w.CloseWithError(c.WriteWithout(w, nil)) }()
 	return r
 }
 
-func (c *Checkpoint) write(w io.Writer) error {
-	if _, err := w.Write(c.header); err != nil {
+// WriteWithout writes the checkpoint as a stream for [Partial.Receive], without the files that have arrived.
+func (c *Checkpoint) WriteWithout(w io.Writer, arrived []string) error {
+	arrived = slices.Sorted(slices.Values(arrived))
+	files := slices.DeleteFunc(slices.Clone(c.files), func(f streamedFile) bool {
+		_, found := slices.BinarySearch(arrived, f.name)
+		return found
+	})
+	header, _ := encodeHeader(files)
+	if _, err := w.Write(header); err != nil {
 		return err
 	}
-	for _, f := range c.files {
+	buffer := make([]byte, streamBuffer)
+	for _, f := range files {
 		path := c.fs.PathJoin(c.dir, f.name)
 		content, err := c.fs.Open(path)
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(f.write(w, content), content.Close()); err != nil {
+		if err := errors.Join(f.write(w, content, buffer), content.Close()); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}

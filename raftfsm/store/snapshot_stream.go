@@ -35,6 +35,14 @@ const (
 	streamFiles  = 1 << 20
 )
 
+// streamBuffer is how much of a file is read or written at a time.
+const streamBuffer = 256 << 10
+
+// copyThrough is [io.CopyBuffer], which would leave the work to a file's own method with a small buffer.
+func copyThrough(buffer []byte, w io.Writer, r io.Reader) (int64, error) {
+	return io.CopyBuffer(struct{ io.Writer }{w}, struct{ io.Reader }{r}, buffer)
+}
+
 // streamedFile is the name and the size of a file in a stream.
 type streamedFile struct {
 	name string
@@ -63,13 +71,13 @@ func encodeHeader(files []streamedFile) (header []byte, size int64) {
 }
 
 // write writes the file's entry in the stream.
-func (f streamedFile) write(w io.Writer, content io.Reader) error {
+func (f streamedFile) write(w io.Writer, content io.Reader, buffer []byte) error {
 	crc := crc32.New(castagnoli)
 	both := io.MultiWriter(w, crc)
 	if _, err := both.Write(f.head()); err != nil {
 		return err
 	}
-	n, err := io.Copy(both, content)
+	n, err := copyThrough(buffer, both, content)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 
 	"github.com/oncelog/oncelog"
 )
@@ -49,27 +50,36 @@ func (i *Incoming) receive(ctx context.Context, r io.Reader) error {
 	if err := syncDir(s.fs, s.dir); err != nil {
 		return err
 	}
+	if err := i.verify(ctx, nil); err != nil {
+		return i.blame(err, "the sender")
+	}
+	return nil
+}
+
+// verify reads the whole database, and sets the position. report is that of [Partial.Verify], or nil.
+func (i *Incoming) verify(ctx context.Context, report func(share float64)) error {
+	s := i.store
 	db, err := s.openPebble(i.dir, s.readOnlyOptions())
 	if err != nil {
-		return i.blameSender(err)
+		return err
+	}
+	if report != nil {
+		ctx = onShare(ctx, db, report)
 	}
 	// The sender computes the stream's checksums from what it reads, so they match even if its files are
 	// corrupted. Without this check, the damage would spread to this node.
 	sum, err := verifyFiles(ctx, s.fs, i.dir, db, false)
 	i.position = sum.applied.position
-	if err = errors.Join(err, db.Close()); err != nil {
-		return i.blameSender(err)
-	}
-	return nil
+	return errors.Join(err, db.Close())
 }
 
-// blameSender rewords an error about files that have arrived intact. Their temporary path would point to
+// blame rewords an error about files that have arrived intact. Their temporary path would point to
 // this node's disk.
-func (i *Incoming) blameSender(err error) error {
+func (i *Incoming) blame(err error, suspect string) error {
 	if !errors.Is(err, oncelog.ErrCorrupt) {
 		return fmt.Errorf("%s: %w", i.dir, err)
 	}
-	return fmt.Errorf("the files arrived intact, so check the sender: %w", relocate(err, i.dir, "store"))
+	return fmt.Errorf("the files arrived intact, so check %s: %w", suspect, relocate(err, i.dir, "store"))
 }
 
 // RaftPosition returns the position of the snapshot.
@@ -122,7 +132,8 @@ func (s *Store) Swap(i *Incoming) error {
 	// erasures pending until they are gone.
 	old.replacedBy = i.dir
 	old.files.closeAll() // the new generation needs their share of the open files
-	s.drop(old)
+	// Closing waits for compactions, and deleting takes long too. The node can't vote until Swap returns.
+	s.removals.Go(func() { s.drop(old) })
 	return nil
 }
 
@@ -168,11 +179,32 @@ func (s *Store) replace(next *generation, sum summary) {
 func (s *Store) removeGeneration(old *generation) {
 	err := s.closeGeneration(old)
 	if err == nil {
-		err = s.fs.RemoveAll(old.dir)
+		err = s.removeDatabase(s.untilClose, old.dir)
 	}
 	if err != nil {
 		s.log.Warn("the generation before a snapshot was not removed", "dir", old.dir, "error", err)
 		return
 	}
 	s.copies.forget(old.replacedBy)
+}
+
+// removeDatabase durably removes a directory that may have very many files, unless ctx ends first.
+func (s *Store) removeDatabase(ctx context.Context, dir string) error {
+	names, err := s.fs.List(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, name := range names {
+		if err := context.Cause(ctx); err != nil {
+			return err
+		}
+		if err := s.fs.RemoveAll(s.fs.PathJoin(dir, name)); err != nil {
+			return err
+		}
+	}
+	if err := s.fs.RemoveAll(dir); err != nil {
+		return err
+	}
+	// Otherwise, a power loss could bring erased events back.
+	return syncDir(s.fs, s.dir)
 }

@@ -83,6 +83,12 @@ type Store struct {
 	// serial numbers the temporary directories.
 	serial atomic.Uint64
 	copies copies
+	// leftPartial is what [Store.LeftPartial] returns.
+	leftPartial string
+	// removals tracks the deletion of replaced generations, which ends early with untilClose.
+	removals   sync.WaitGroup
+	untilClose context.Context
+	beginClose context.CancelFunc
 
 	// indexed has the fields of [Options.Index], and index belongs to the live generation. Both are nil if no
 	// field is indexed.
@@ -109,6 +115,7 @@ func Open(dir string, o Options) (*Store, error) {
 	}
 	s.cache = newCache(o)
 	s.keys.store = s
+	s.untilClose, s.beginClose = context.WithCancel(context.Background())
 	s.searches = make(chan struct{}, searchTurns)
 	s.rowCache = newRowCache(o.RowCacheBytes)
 	if err := s.open(); err != nil {
@@ -205,13 +212,18 @@ func (s *Store) createFirstGeneration() (current, error) {
 }
 
 // removeLeftovers removes what a crash left behind: temporary directories, and generations other
-// than the live one. It doesn't touch other files.
+// than the live one. It keeps one [Partial], and doesn't touch other files.
 func (s *Store) removeLeftovers(live string) error {
 	names, err := s.fs.List(s.dir)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
+		if id, ok := strings.CutPrefix(name, partialPrefix); ok && plainName(id) && s.leftPartial == "" {
+			s.leftPartial = id
+			s.copies.add(s.fs.PathJoin(s.dir, name), 0)
+			continue
+		}
 		leftover := name == currentTemp ||
 			strings.HasPrefix(name, checkpointPrefix) ||
 			strings.HasPrefix(name, incomingPrefix) ||
@@ -240,6 +252,11 @@ func (s *Store) Close() error {
 		return err
 	}
 	s.stopBackground()
+	s.beginClose()
+	_ = s.finish(func() error {
+		s.removals.Wait()
+		return nil
+	})
 	s.genMu.Lock()
 	gen := s.gen
 	s.gen = nil

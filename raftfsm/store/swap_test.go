@@ -44,6 +44,7 @@ func streamOf(t anyT, s *Store) []byte {
 // onlyLive checks that the directory contains nothing except the live generation.
 func onlyLive(t *testing.T, s *Store) {
 	t.Helper()
+	s.removals.Wait()
 	names, err := s.fs.List(s.dir)
 	require.NoError(t, err)
 	slices.Sort(names)
@@ -236,7 +237,7 @@ func stream(files ...[2]string) []byte {
 	header, _ := encodeHeader(listed)
 	b := bytes.NewBuffer(header)
 	for i, f := range files {
-		if err := listed[i].write(b, strings.NewReader(f[1])); err != nil {
+		if err := listed[i].write(b, strings.NewReader(f[1]), nil); err != nil {
 			panic(err)
 		}
 	}

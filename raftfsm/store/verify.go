@@ -155,9 +155,9 @@ func (a *audit) progress() (step string, done, total uint64) {
 	events := a.sum.applied.Unique
 	if a.last < events {
 		deleted := max(a.sum.floor, 1) - 1
-		return "verifying the events", a.last - deleted, events - deleted
+		return stepEvents, a.last - deleted, events - deleted
 	}
-	return "verifying the indexes", a.keys + a.timed, events + a.entries
+	return stepIndexes, a.keys + a.timed, events + a.entries
 }
 
 // begin starts the audit at the first block. If earlier blocks were deleted, the first block must

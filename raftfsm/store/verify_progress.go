@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -20,6 +21,39 @@ func ReportProgress(ctx context.Context, step string, done, total uint64) error 
 		report(step, min(done, total), total) // a corrupted store may have too many entries
 	}
 	return context.Cause(ctx)
+}
+
+// The steps of a verification, in their order.
+const (
+	stepEvents  = "verifying the events"
+	stepIndexes = "verifying the indexes"
+	stepTables  = "verifying the tables"
+)
+
+// onShare is like [OnProgress], but reports one share for the whole verification of db. Each step counts by the
+// bytes that it reads.
+func onShare(ctx context.Context, db *pebble.DB, report func(share float64)) context.Context {
+	levels, _ := db.SSTables() // the verification meets any error again
+	var blocks, others, read float64
+	for _, t := range slices.Concat(levels...) {
+		if hasOnlyBlocks(&t) {
+			blocks += float64(t.Size)
+		} else {
+			others += float64(t.Size)
+		}
+	}
+	return OnProgress(ctx, func(step string, done, total uint64) {
+		share := float64(done) / float64(max(total, 1))
+		switch step {
+		case stepEvents:
+			read = share * blocks
+		case stepIndexes:
+			read = blocks + share*others
+		case stepTables:
+			read = blocks + others + share*others
+		}
+		report(read / max(blocks+2*others, 1))
+	})
 }
 
 // progressBytes is how much visitEntries reads between two reports.

@@ -23,15 +23,12 @@ func verifyTables(ctx context.Context, fs vfs.FS, dir string, db *pebble.DB) err
 	if err != nil {
 		return readError(err)
 	}
-	// The tables of blocks are most of the store, and their readers notice a gap in the ids.
-	tables := slices.DeleteFunc(slices.Concat(levels...), func(t pebble.SSTableInfo) bool {
-		return t.Smallest.UserKey[0] == kindBlock && t.Largest.UserKey[0] == kindBlock
-	})
+	tables := slices.Concat(levels...)
 	var buffers sstblock.BufferPool
 	buffers.Init(8) // for the filter, an index and a block for each of two iterators, and compressed forms
 	defer buffers.Release()
 	for i, t := range tables {
-		if err := ReportProgress(ctx, "verifying the tables", uint64(i), uint64(len(tables))); err != nil {
+		if err := ReportProgress(ctx, stepTables, uint64(i), uint64(len(tables))); err != nil {
 			return err
 		}
 		path := fs.PathJoin(dir, t.BackingSSTNum.String()+".sst")
@@ -41,6 +38,10 @@ func verifyTables(ctx context.Context, fs vfs.FS, dir string, db *pebble.DB) err
 		}
 	}
 	return nil
+}
+
+func hasOnlyBlocks(t *pebble.SSTableInfo) bool {
+	return t.Smallest.UserKey[0] == kindBlock && t.Largest.UserKey[0] == kindBlock
 }
 
 // openTableToVerify opens a table that will be read from its start to its end.
@@ -79,6 +80,9 @@ func (a *tableAudit) run(ctx context.Context, fs vfs.FS, path string) (err error
 		return err
 	}
 	defer func() { _ = a.table.Close() }()
+	if _, err := a.table.ReadPropertiesBlock(ctx, a.buffers); err != nil {
+		return err
+	}
 	layout, err := a.table.Layout()
 	if err != nil {
 		return err
@@ -91,6 +95,11 @@ func (a *tableAudit) run(ctx context.Context, fs vfs.FS, path string) (err error
 		}
 		defer filter.Release()
 		a.filter = filter.BlockData()
+	}
+	// The tables of blocks are most of the store, and their readers notice a gap in the ids. For them, it's enough
+	// that the parts that no scan reads have matched their checksums.
+	if hasOnlyBlocks(&a.info) {
+		return nil
 	}
 	if a.scan, err = a.newIter(ctx, &a.scanned); err != nil {
 		return err

@@ -188,7 +188,10 @@ func (k *Keeper) Applied(id uuid.UUID) uint64 {
 // HasGivenUp reports whether a member is absent, and the log has already dropped entries that it needs.
 func (k *Keeper) HasGivenUp(id uuid.UUID) bool {
 	m := k.member(id)
-	return m.isAbsent && m.needsCopy && !m.isGuess
+	// The member may have installed a copy since its last status.
+	first, _ := k.Group.Log.FirstIndex() // after an error, the log has stopped the node
+	hasCopy := k.Group.CopiedTo(id) >= max(first, 1)
+	return m.isAbsent && m.needsCopy && !m.isGuess && !hasCopy
 }
 
 // Describe sets how each absent member of a cluster would catch up. The leader's log decides that.

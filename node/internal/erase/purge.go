@@ -70,6 +70,11 @@ func (e *Eraser) purgeLog(ctx context.Context, index uint64, deadline time.Time)
 	if !await(ctx, func() bool { return g.Store.AllPurged() >= index && e.hasPassed(index) }) {
 		return context.Cause(ctx)
 	}
+	// A follower can't take entries while it gets a copy, so its time only begins afterwards. Otherwise, a long
+	// copy would be followed by another one.
+	if afterCopy := g.LastCopy().Add(e.Patience); afterCopy.After(deadline) {
+		deadline = afterCopy
+	}
 	g.Log.ReadAhead(ctx)
 	cut, err := e.lastToDrop(ctx, index)
 	if err != nil {

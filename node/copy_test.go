@@ -1,0 +1,216 @@
+package node
+
+import (
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/raftlog"
+	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// copying is an absence whose node needs a full copy. The others have an event with the password.
+type copying struct {
+	*absence
+	password uint64
+	// free is the free space of the node's disk, and tables counts the tables that it has begun to receive.
+	free   atomic.Uint64
+	tables atomic.Int64
+}
+
+func needCopy(t *testing.T, purgePatience time.Duration) *copying {
+	t.Helper()
+	c := &copying{absence: startAbsence(t, func(c *Config) {
+		c.CatchUpBytes, c.DiskReserve, c.purgePatience = 1<<20, 1<<20, purgePatience
+	})}
+	c.free.Store(1 << 30)
+	_, c.password = publishPassword(t, c.present[0].Node)
+	c.publish(2)
+	c.awaitGivenUp()
+	return c
+}
+
+type measuredDisk struct {
+	vfs.FS
+	free *atomic.Uint64
+}
+
+func (d measuredDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: d.free.Load()}, nil
+}
+
+// begin starts the node. before is called before each operation on the files of a copy.
+func (c *copying) begin(before func(errorfs.Op) error) {
+	disk := errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if !strings.Contains(op.Path, "incoming-") {
+			return nil
+		}
+		if op.Kind == errorfs.OpCreate && isTable(op) {
+			c.tables.Add(1)
+		}
+		return before(op)
+	}))
+	c.away.c.store = func(o *store.Options) { o.FS = measuredDisk{disk, &c.free} }
+	c.away.restart()
+}
+
+func isTable(op errorfs.Op) bool { return strings.HasSuffix(op.Path, ".sst") }
+
+// interrupt starts the node, and makes each attempt fail after the tables until resume is called.
+func (c *copying) interrupt() (resume func()) {
+	var reached, resumed atomic.Bool
+	c.begin(func(op errorfs.Op) error {
+		if op.Kind != errorfs.OpCreate || !strings.Contains(op.Path, "MANIFEST") || resumed.Load() {
+			return nil
+		}
+		reached.Store(true)
+		return errorfs.ErrInjected
+	})
+	testenv.Eventually(c.t, reached.Load, time.Minute, time.Millisecond, "the tables arrive")
+	return func() { resumed.Store(true) }
+}
+
+func (c *copying) erase() {
+	_, err := c.present[0].Erase(c.t.Context(), oncelog.Erasure{IDs: []uint64{c.password}}, "")
+	require.NoError(c.t, err)
+}
+
+func (c *copying) awaitAdvice(text string) {
+	c.await("the advice has "+text, func(n *restartable) bool {
+		view, err := n.Cluster(c.t.Context())
+		return err == nil && strings.Contains(view.Health.Advice, text)
+	})
+}
+
+// requirePurged waits for the end of the copy and of the erasure.
+func (c *copying) requirePurged() {
+	awaitPending(c.t, c.present[0].Node)
+	awaitSameState(c.t, c.all)
+	for _, n := range c.all {
+		require.False(c.t, hasPassword(c.t, n.c.DataDir), n.c.Name)
+	}
+}
+
+// term lets a test allow for an election on a busy machine, after which a copy starts over.
+func (c *copying) term() uint64 { return c.present[0].group.CurrentTerm() }
+
+func TestACopyContinuesAfterARestartAndAnErasure(t *testing.T) {
+	t.Parallel()
+	c := needCopy(t, time.Hour)
+	term := c.term()
+	resume := c.interrupt()
+	tables := c.tables.Load()
+	c.erase()
+	require.NoError(t, c.away.Crash())
+	c.away.restart()
+	wasKept := c.away.group.Store.AllPurged() == 0 && hasPassword(t, c.away.c.DataDir)
+	require.True(t, wasKept || c.term() != term, "the partial copy is there, and keeps the erasure pending")
+	c.awaitAdvice("n3 is receiving a copy of the store: 9")
+	resume()
+	c.requirePurged()
+	if c.term() == term {
+		require.Equal(t, tables, c.tables.Load(), "no table was sent twice")
+	}
+}
+
+func TestANodeWithoutRoomIsSentNothing(t *testing.T) {
+	t.Parallel()
+	c := needCopy(t, time.Second)
+	c.free.Store(3 << 20)
+	c.begin(func(errorfs.Op) error { return nil })
+	c.awaitAdvice("of free disk space, and has 3 MiB")
+	c.erase()
+	awaitPending(t, c.present[0].Node, "n3") // so the leader keeps no checkpoint
+	require.Zero(t, c.tables.Load())
+	c.free.Store(1 << 30)
+	c.requirePurged()
+}
+
+func TestTheLeaderDiesAtEachStageOfACopy(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	for stage, isReached := range map[string]func(errorfs.Op) bool{
+		"offer":        func(errorfs.Op) bool { return true },
+		"files":        func(op errorfs.Op) bool { return op.Kind == errorfs.OpCreate && !isTable(op) },
+		"verification": func(op errorfs.Op) bool { return op.Kind == errorfs.OpOpen && isTable(op) },
+		"swap": func(op errorfs.Op) bool {
+			return op.Kind == errorfs.OpRename && strings.HasPrefix(filepath.Base(op.Path), "incoming-")
+		},
+	} {
+		t.Run(stage, func(t *testing.T) {
+			t.Parallel()
+			c := needCopy(t, time.Hour)
+			var reached atomic.Bool
+			released := make(chan struct{})
+			release := sync.OnceFunc(func() { close(released) })
+			defer release()
+			c.begin(func(op errorfs.Op) error {
+				if isReached(op) {
+					reached.Store(true)
+					<-released
+				}
+				return nil
+			})
+			testenv.Eventually(t, reached.Load, time.Minute, time.Millisecond, "the stage")
+			c.erase()
+			leader, others := leaderOf(t, c.present)
+			began := time.Now()
+			require.NoError(t, leader.Crash())
+			if stage == "swap" { // the only stage that Raft waits for
+				release()
+			}
+			leads := func() bool { return others[0].group.State() == raft.Leader }
+			testenv.Eventually(t, leads, time.Minute, time.Millisecond, "an election during the stage")
+			t.Logf("a new leader after %s", time.Since(began).Round(time.Millisecond))
+			release()
+			awaitReady(t, c.away.Node)
+			leader.restart()
+			c.requirePurged()
+		})
+	}
+}
+
+// lateLog calls wait before it stores entries.
+type lateLog struct {
+	*raftlog.Log
+	wait func()
+}
+
+func (l lateLog) StoreLogs(entries []*raft.Log) error {
+	l.wait()
+	return l.Log.StoreLogs(entries)
+}
+
+func TestAPurgeDuringALongCopyForcesNoOtherCopy(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	const patience = 8 * time.Second
+	c := needCopy(t, patience)
+	term := c.term()
+	var pause atomic.Int64
+	wait := func() { time.Sleep(time.Duration(pause.Swap(0))) }
+	c.away.c.appends = func(l *raftlog.Log) raft.LogStore { return lateLog{l, wait} }
+	resume := c.interrupt()
+	c.publish(4) // more than one request carries
+	publishPassword(t, c.present[0].Node)
+	c.erase()
+	time.Sleep(patience)
+	pause.Store(int64(time.Second)) // time for the purge to drop the entries
+	resumed := time.Now()
+	resume()
+	awaitSameState(t, c.all)
+	if c.term() == term && time.Since(resumed) < patience { // a busy machine can use up the new time, too
+		require.Equal(t, uint64(1), c.away.group.FSM.Restored())
+	}
+	c.requirePurged()
+}

@@ -1,0 +1,49 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/internal/part"
+	"github.com/oncelog/oncelog/node/membership"
+	"github.com/oncelog/oncelog/node/metrics"
+)
+
+// measureStore updates storeBytes until ctx ends. Measuring can wait for the disk, which a status must not do.
+func (n *Node) measureStore(ctx context.Context) {
+	for {
+		if size, err := n.group.Store.Size(); err == nil {
+			n.storeBytes.Store(size)
+		}
+		if !part.Sleep(ctx, membership.UntilNext(time.Second)) {
+			return
+		}
+	}
+}
+
+// addRoom adds the store's size to a status, and how the node stands with a full copy.
+func (n *Node) addRoom(s *membership.Status) {
+	s.StoreBytes = n.storeBytes.Load()
+	s.Copy = n.group.CopyStatus()
+	needed := s.StoreBytes + uint64(n.config.DiskReserve)
+	// A full disk and a copy in progress have their own advice. DiskFree is 0 until it's known.
+	if s.Copy == nil && !s.DiskLow && s.DiskFree > 0 && s.DiskFree < needed {
+		s.CopyLacksBytes = needed - s.DiskFree
+	}
+}
+
+// scrapeCopy reports the copy that this node is getting to Prometheus.
+func (n *Node) scrapeCopy(s metrics.Scrape) {
+	var c oncelog.CopyStatus
+	if current := n.group.CopyStatus(); current != nil {
+		c = *current
+	}
+	for _, stage := range []oncelog.CopyStage{oncelog.CopyNoRoom, oncelog.CopyReceiving, oncelog.CopyVerifying} {
+		s.Truth("oncelog_store_copy_stage", "1 while a full copy of the store to this node is in this stage, else 0.",
+			c.Stage == stage, "stage", string(stage))
+	}
+	s.Gauge("oncelog_store_copy_done_ratio", "The share of the copy's stage that is done; 0 without a copy.", c.Done)
+	s.Gauge("oncelog_store_copy_remaining_seconds", "The estimated rest of the copy's stage; 0 without an estimate.",
+		c.SecondsLeft)
+}

@@ -28,6 +28,7 @@ var processFaults = []fault{
 		return m.pause(ctx, random, m.follower(ctx, random))
 	}},
 	{"pause in snapshot", pauseInSnapshot},
+	{"interrupt copy", interruptCopy},
 	{"stutter", stutter},
 	{"slow disk", slowDisk},
 	{"failing disk", failingDisk},

@@ -22,7 +22,7 @@ import (
 var errNoSnapshot = errors.New("it receives no snapshot")
 
 // snapshotGivenUp is what a node logs when it stops waiting for the rest of a snapshot.
-const snapshotGivenUp = "the leader sends no more of its snapshot"
+const snapshotGivenUp = "dropping an unfinished copy of the store"
 
 // receives returns an error unless the node is receiving a snapshot.
 func (n *Node) receives(context.Context) error {
@@ -34,8 +34,7 @@ func (n *Node) receives(context.Context) error {
 }
 
 // A follower was down and is far behind. The leader is paused while it sends the follower a
-// snapshot. Raft receives snapshots on its main goroutine, so the follower can neither vote nor
-// accept entries until it stops waiting for the leader.
+// snapshot. The follower must vote, and take the next leader's snapshot instead.
 func TestALeaderPausedWhileItSendsASnapshot(t *testing.T) {
 	c, err := StartProcesses(t.Context(), ownProgram(t), Options{Timeout: patience, Dir: t.TempDir(), Links: true})
 	require.NoError(t, err)
@@ -75,8 +74,8 @@ func TestALeaderPausedWhileItSendsASnapshot(t *testing.T) {
 	tr.verify(t, report)
 }
 
-// pauseInSnapshot pauses the leader while it sends a snapshot to a follower.
-func pauseInSnapshot(ctx context.Context, m *nemesis, random *rand.Rand) error {
+// duringCopy calls fault while the leader slowly sends a snapshot to a follower.
+func (m *nemesis) duringCopy(ctx context.Context, random *rand.Rand, fault func(link *faultnet.Link, leader, behind *Node) error) error {
 	m.linkFaults.Lock()
 	defer m.linkFaults.Unlock()
 	waiting, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -106,15 +105,46 @@ func pauseInSnapshot(ctx context.Context, m *nemesis, random *rand.Rand) error {
 			return fmt.Errorf("%w: %s needed no snapshot", errNotNow, behind)
 		}
 	}
-	d := between(random, time.Second, 12*time.Second)
-	m.note("pause %s, which sends %s a snapshot, for %s", leader, behind, d.Round(time.Millisecond))
-	if err := leader.Pause(); err != nil {
-		return err
-	}
-	links.Between(leader, behind).Silence(faultnet.ToTarget)
-	sleep(ctx, d)
+	err = fault(links.Between(leader, behind), leader, behind)
 	links.Heal()
-	err = leader.Continue()
 	m.settle(ctx, random)
 	return err
+}
+
+// pauseInSnapshot pauses the leader while it sends a snapshot to a follower.
+func pauseInSnapshot(ctx context.Context, m *nemesis, random *rand.Rand) error {
+	return m.duringCopy(ctx, random, func(link *faultnet.Link, leader, behind *Node) error {
+		d := between(random, time.Second, 12*time.Second)
+		m.note("pause %s, which sends %s a snapshot, for %s", leader, behind, d.Round(time.Millisecond))
+		if err := leader.Pause(); err != nil {
+			return err
+		}
+		link.Silence(faultnet.ToTarget)
+		sleep(ctx, d)
+		link.Heal()
+		return leader.Continue()
+	})
+}
+
+// interruptCopy breaks the link of a copy, or kills one of its two nodes, several times.
+func interruptCopy(ctx context.Context, m *nemesis, random *rand.Rand) error {
+	return m.duringCopy(ctx, random, func(link *faultnet.Link, leader, behind *Node) (err error) {
+		for left := 5; left > 0 && err == nil && behind.receives(ctx) == nil; left-- {
+			switch random.IntN(6) {
+			case 0:
+				m.note("kill %s, which sends %s a copy", leader, behind)
+				return errors.Join(leader.Kill(), leader.Start())
+			case 1, 2:
+				m.note("kill %s, which receives a copy", behind)
+				err = errors.Join(behind.Kill(), behind.Start())
+			default:
+				m.note("break the link of the copy from %s to %s", leader, behind)
+				link.Cut()
+				link.Heal()
+			}
+			link.Throttle(1 << 20)
+			sleep(ctx, between(random, 100*time.Millisecond, time.Second))
+		}
+		return err
+	})
 }

@@ -149,3 +149,27 @@ func TestRestoreTakesReceivedSnapshotsOnly(t *testing.T) {
 	defer r.close()
 	require.ErrorIs(t, r.fsm.Restore(io.NopCloser(bytes.NewReader(nil))), errRestored)
 }
+
+// Without files, a snapshot may only succeed if the state has it already.
+func TestASnapshotWhoseFilesAreMissing(t *testing.T) {
+	t.Parallel()
+	follower, h := newReplica(t), &history{}
+	defer follower.close()
+	follower.apply(h.members(nodeA))
+	snapshots, at := NewSnapshots(follower.fsm.store), follower.fsm.store.Applied()
+	receive := func(index uint64) (id string, err error) {
+		sink, err := snapshots.Create(raft.SnapshotVersionMax, index, at.Term, raft.Configuration{}, 0, nil)
+		require.NoError(t, err)
+		_, err = sink.Write([]byte(SentAhead))
+		require.NoError(t, err)
+		return sink.ID(), sink.Close()
+	}
+	_, err := receive(at.Index + 1)
+	require.ErrorContains(t, err, "no verified copy")
+	id, err := receive(at.Index)
+	require.NoError(t, err)
+	_, content, err := snapshots.Open(id)
+	require.NoError(t, err)
+	require.NoError(t, follower.fsm.Restore(content))
+	require.Zero(t, follower.fsm.Restored())
+}

@@ -148,3 +148,29 @@ func TestTheStatisticsFitATerminal(t *testing.T) {
 	require.NoError(t, showStats(&console.Console{Out: &text, Width: 80}, outputTable, &oncelog.Stats{Digest: "sha256:" + digest}))
 	require.Contains(t, text.String(), "digest         "+digest+"\n")
 }
+
+func TestStatusShowsCopiesAndDisks(t *testing.T) {
+	t.Parallel()
+	view := wounded()
+	view.Voters, view.Nodes = 1, view.Nodes[2:]
+	leader, joiner := &view.Nodes[0], &view.Nodes[1]
+	leader.StoreBytes, leader.DiskFree, leader.CopyLacksBytes = 60<<30, 40<<30, 20<<30
+	joiner.StoreBytes, joiner.DiskFree = 1, 50<<30
+	show := func(c oncelog.CopyStatus) string {
+		joiner.Copy = &c
+		view.Health = oncelog.HealthOf(&oncelog.Frame{At: leader.SeenAt, Cluster: *view, Stats: oncelog.Stats{Unique: 1}})
+		var out strings.Builder
+		require.NoError(t, showCluster(&console.Console{Out: &out, Width: 80}, statusOptions{}, view))
+		return strings.Join(strings.Fields(out.String()), " ")
+	}
+	out := show(oncelog.CopyStatus{Stage: oncelog.CopyReceiving, Bytes: 60 << 30, Done: 0.31, SecondsLeft: 400})
+	require.Contains(t, out, "n4 is receiving a copy of the store: 31% of 60.0 GiB, about 7 minutes left")
+	require.Contains(t, out, "Start 1 more node")
+	require.Contains(t, out, "n4 nonvoter copy 31%")
+	require.Contains(t, out, "n3 60.0 GiB 40.0 GiB n4 0 MiB 50.0 GiB n3 has no room for a full copy")
+	require.Equal(t, oncelog.Good, view.Health.Tone)
+
+	out = show(oncelog.CopyStatus{Stage: oncelog.CopyNoRoom, NeededBytes: 61 << 30})
+	require.Contains(t, out, "it needs 61.0 GiB of free disk space, and has 50.0 GiB")
+	require.Equal(t, oncelog.Care, view.Health.Tone)
+}

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -35,18 +36,29 @@ const (
 func onShare(ctx context.Context, db *pebble.DB, report func(share float64)) context.Context {
 	levels, _ := db.SSTables() // the verification meets any error again
 	var blocks, others, read float64
+	var ofBlocks []pebble.SSTableInfo
 	for _, t := range slices.Concat(levels...) {
 		if hasOnlyBlocks(&t) {
 			blocks += float64(t.Size)
+			ofBlocks = append(ofBlocks, t)
 		} else {
 			others += float64(t.Size)
 		}
 	}
+	firstID := func(t pebble.SSTableInfo) uint64 {
+		id, _ := parseBlockKey(t.Smallest.UserKey)
+		return id
+	}
+	slices.SortFunc(ofBlocks, func(a, b pebble.SSTableInfo) int { return cmp.Compare(firstID(a), firstID(b)) })
+	next := 0
 	return OnProgress(ctx, func(step string, done, total uint64) {
 		share := float64(done) / float64(max(total, 1))
 		switch step {
 		case stepEvents:
-			read = share * blocks
+			// The share of the events would mislead if their size has changed over time.
+			for ; next < len(ofBlocks) && firstID(ofBlocks[next]) < firstID(ofBlocks[0])+done; next++ {
+				read += float64(ofBlocks[next].Size)
+			}
 		case stepIndexes:
 			read = blocks + share*others
 		case stepTables:

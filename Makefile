@@ -194,7 +194,7 @@ large: ## fill one node with EVENTS (20 million), and compare it with a young lo
 
 .PHONY: copy
 copy: ## copy a store of MIB (1000) to a new node: with faults, next to 0.6.0, and under load; some with ONLY=Faults
-	ONCELOG_STORE_MIB=$(MIB) go test -tags long ./cluster -run '^$$' -bench '^BenchmarkCopy.*$(ONLY)' -benchtime 1x -v -timeout 0
+	ONCELOG_STORE_MIB=$(MIB) go test -tags long ./cluster -run '^$$' -bench 'Copy.*$(ONLY)' -benchtime 1x -v -timeout 0
 
 .PHONY: compare
 compare: ## the same load through oncelog and NATS JetStream, in turns; COMPARE="--workload single"

@@ -28,6 +28,9 @@ const (
 // on a key.
 const tinyKeysVariable = "CLUSTER_TEST_TINY_KEYS"
 
+// With that variable, forgetfulNode keeps no entries for an absent member, so it sends copies when it leads.
+const forgetfulNode = "n1"
+
 // ownProgram returns the path of this program, which can run a node with [beNode].
 func ownProgram(t testing.TB) string {
 	t.Helper()
@@ -84,6 +87,9 @@ func beNode(args []string) int {
 		invariant.TinyKeys = true
 		// One node has enough memory, one lacks filters, and one soon lacks indexes too.
 		c.KeyCacheBytes = map[string]int64{"n2": 8 << 10, "n3": 1 << 10}[c.Name]
+		if c.Name == forgetfulNode {
+			c.CatchUpBytes = 1
+		}
 	}
 	c.Clock = movedClock(clockFile(c.DataDir))
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)

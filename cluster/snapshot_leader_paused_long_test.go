@@ -8,11 +8,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/faultnet"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/loadgen"
@@ -78,13 +80,14 @@ func TestALeaderPausedWhileItSendsASnapshot(t *testing.T) {
 func (m *nemesis) duringCopy(ctx context.Context, random *rand.Rand, fault func(link *faultnet.Link, leader, behind *Node) error) error {
 	m.linkFaults.Lock()
 	defer m.linkFaults.Unlock()
-	waiting, cancel := context.WithTimeout(ctx, 10*time.Second)
+	waiting, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
 	links, err := m.cluster.Links(waiting)
 	if err != nil {
 		return fmt.Errorf("%w: the nodes do not all know each other", errNotNow)
 	}
 	defer links.Heal()
+	m.askTransfer(ctx, m.leader(ctx, random), forgetfulNode)
 	leader, behind := m.leader(ctx, random), m.follower(ctx, random)
 	if leader == behind {
 		return fmt.Errorf("%w: the leader has changed", errNotNow)
@@ -92,12 +95,15 @@ func (m *nemesis) duringCopy(ctx context.Context, random *rand.Rand, fault func(
 	if err := behind.Kill(); err != nil {
 		return err
 	}
-	before, err := leader.said(snapshotTaken)
-	for now := before; err == nil && now < before+2 && sleep(waiting, pollInterval); {
-		now, err = leader.said(snapshotTaken)
+	needsCopy := func(m oncelog.Member) bool { return m.Name == behind.Name() && m.CatchUp == oncelog.FromCopy }
+	for sleep(waiting, pollInterval) {
+		if view, err := leader.client.Cluster(waiting); err == nil && slices.ContainsFunc(view.Nodes, needsCopy) {
+			break
+		}
 	}
-	links.Between(leader, behind).Throttle(16 << 10)
-	if err := errors.Join(err, behind.Start()); err != nil {
+	sleep(waiting, 2*time.Second) // the node may have more entries than it has reported
+	links.Between(leader, behind).Throttle(128 << 10)
+	if err := behind.Start(); err != nil {
 		return err
 	}
 	for behind.receives(ctx) != nil {

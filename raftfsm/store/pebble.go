@@ -293,10 +293,8 @@ type generation struct {
 	refs atomic.Int64
 	// compactions tracks the calls that compact has started. db must stay open until they return.
 	compactions sync.WaitGroup
-	// replacedBy is the temporary directory of the snapshot that has replaced this generation, or "". Its
-	// entry in [copies] keeps erasures pending until this generation is removed. Swap sets it before it drops
-	// the store's reference.
-	replacedBy string
+	// isReplaced means that a snapshot has replaced this generation. Swap sets it before it drops the store's reference.
+	isReplaced bool
 }
 
 func (s *Store) generationDir(number uint64) string {
@@ -384,7 +382,7 @@ func (s *Store) unref(gen *generation) error {
 	if gen.refs.Add(-1) > 0 {
 		return nil
 	}
-	if gen.replacedBy != "" {
+	if gen.isReplaced {
 		s.removeGeneration(gen)
 		return nil
 	}

@@ -128,9 +128,10 @@ func (s *Store) Swap(i *Incoming) error {
 	s.sleepers.wakeAll()
 	s.startBackground()
 	s.durable = p.durable
-	// A long read may keep the old files, with erased events in them. The snapshot's entry in copies keeps
-	// erasures pending until they are gone.
-	old.replacedBy = i.dir
+	// A long read may keep the old files, with erased events in them. Erasures stay pending until they are gone.
+	s.copies.add(old.dir, 0)
+	s.copies.forget(i.dir)
+	old.isReplaced = true
 	old.files.closeAll() // the new generation needs their share of the open files
 	// Closing waits for compactions, and deleting takes long too. The node can't vote until Swap returns.
 	s.removals.Go(func() { s.drop(old) })
@@ -185,7 +186,7 @@ func (s *Store) removeGeneration(old *generation) {
 		s.log.Warn("the generation before a snapshot was not removed", "dir", old.dir, "error", err)
 		return
 	}
-	s.copies.forget(old.replacedBy)
+	s.copies.forget(old.dir)
 }
 
 // removeDatabase durably removes a directory that may have very many files, unless ctx ends first.

@@ -88,7 +88,7 @@ type state string
 const (
 	stateSend    state = "send"
 	stateWorking state = "working"
-	// stateReady means that Raft can accept the snapshot without any more data.
+	// stateReady means that Raft can respond to the snapshot without any more data.
 	stateReady  state = "ready"
 	stateNoRoom state = "no room"
 	// After stateInterrupted, another attempt can continue. After stateRejected, this checkpoint is of no use.

@@ -88,13 +88,14 @@ func (r *Receiver) screen(ctx context.Context, l link, calls chan<- call) (passe
 	if err != nil {
 		return false
 	}
-	// A deposed leader must not displace its successor's copy. A new leader retries after its first heartbeat.
-	if term := r.Term(); o.ID.LeaderTerm != term {
+	term := r.Term()
+	if o.ID.LeaderTerm > term { // a new leader retries after its first heartbeat
 		_ = l.say(report{State: stateRejected, Error: fmt.Sprintf("it is in term %d", term)})
 		return false
 	}
-	// The leader may have missed the response after this very copy was installed.
-	if !r.Needs(o.ID.position()) {
+	// Raft must get the snapshot of a deposed leader, because only its response tells that leader the new term. And
+	// a leader may have missed the response after this very copy was installed.
+	if o.ID.LeaderTerm < term || !r.Needs(o.ID.position()) {
 		_ = l.say(report{State: stateReady})
 		return false
 	}

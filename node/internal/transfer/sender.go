@@ -25,6 +25,8 @@ const (
 	maxPause = 2 * time.Second
 	// roomPatience is how long a leader asks for the same amount of room. The store may have shrunk by then.
 	roomPatience = time.Minute
+	// maxRestarts keeps a receiver that crashes during each verification from holding up erasures forever.
+	maxRestarts = 10
 )
 
 var (
@@ -51,6 +53,8 @@ type Sender struct {
 	// moves is from the latest report. moved is when the copy last advanced, or zero until it has begun.
 	moves uint64
 	moved time.Time
+	// restarts counts how often the receiver has lost its count of moves.
+	restarts int
 }
 
 // Send returns nil once Install has succeeded. It keeps offering the same checkpoint, because compactions could
@@ -89,7 +93,7 @@ func (s *Sender) mayContinue(err error) bool {
 	if _, err := s.Store.CheckRoom(0); errors.Is(err, oncelog.ErrDiskFull) {
 		return false
 	}
-	return !s.moved.IsZero() && time.Since(s.moved) < patience
+	return !s.moved.IsZero() && time.Since(s.moved) < patience && s.restarts <= maxRestarts
 }
 
 // AwaitRoom waits, for a limited time, while the receiver has no room for what Send has offered. It doesn't need
@@ -160,6 +164,9 @@ func (s *Sender) converse(l link, startStream func(arrived []string)) error {
 }
 
 func (s *Sender) noteProgress(r report) {
+	if r.Moves < s.moves {
+		s.restarts++
+	}
 	begins := r.State == stateSend && s.moved.IsZero()
 	if begins || r.Moves != s.moves {
 		s.moves = r.Moves

@@ -168,12 +168,44 @@ func TestAPartialCopyIsRemovedOnceItCannotHelp(t *testing.T) {
 func TestASenderGivesUp(t *testing.T) {
 	t.Parallel()
 	withPair(t, func(t *testing.T, p *pair) {
-		p.term.Store(2)
-		require.ErrorIs(t, p.sender.Send(t.Context()), ErrRejected, "a deposed leader")
 		p.sender.Term = 2
+		require.ErrorIs(t, p.sender.Send(t.Context()), ErrRejected, "before its first heartbeat")
+		p.term.Store(2)
 		p.limit = p.sender.Checkpoint.Size() / 2
 		began := time.Now()
 		require.Error(t, p.sender.Send(t.Context()))
 		require.Equal(t, patience, time.Since(began).Round(time.Minute), "a copy that doesn't advance")
+	})
+}
+
+// Raft ignores the term in the response to a heartbeat, so nothing else would depose this leader.
+func TestADeposedLeaderReachesRaftWithoutSendingFiles(t *testing.T) {
+	t.Parallel()
+	withPair(t, func(t *testing.T, p *pair) {
+		p.term.Store(2)
+		p.sender.Install = func() error { return nil }
+		require.NoError(t, p.sender.Send(t.Context()))
+		require.False(t, p.hasFiles())
+	})
+}
+
+func TestASenderGivesUpOnAReceiverThatKeepsCrashing(t *testing.T) {
+	t.Parallel()
+	withPair(t, func(t *testing.T, p *pair) {
+		p.sender.Dial = func(context.Context) (net.Conn, error) {
+			near, far := net.Pipe()
+			go func() {
+				l := link{far}
+				_, _ = l.readOffer()
+				_ = l.say(report{State: stateWorking, Moves: 1})
+				_ = l.say(report{State: stateWorking, Moves: 2})
+				_ = l.Close()
+			}()
+			return near, nil
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.Error(t, p.sender.Send(ctx))
+		require.NoError(t, ctx.Err())
 	})
 }

@@ -44,6 +44,8 @@ type lineStream struct {
 	size int
 	// accepted is set once a line has a receipt.
 	accepted bool
+	// throttled is how long the stream has waited for its token's rate.
+	throttled time.Duration
 }
 
 // lineResponse is the response to a [lineStream].
@@ -255,6 +257,9 @@ func (st *lineStream) publish(ctx context.Context) ([]oncelog.Receipt, error) {
 		}
 		if !sleep(ctx, queueFullDelay) {
 			return receipts, err
+		}
+		if _, isRate := errors.AsType[*rateError](err); isRate {
+			st.throttled += queueFullDelay
 		}
 	}
 	return nil, nil

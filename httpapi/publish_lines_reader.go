@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,9 +21,7 @@ type lineReader struct {
 	src     io.Reader
 	rc      *http.ResponseController
 	timeout time.Duration
-	// ahead is the size limit of a block.
-	ahead  int
-	pauses *pauseWatch
+	pauses  *pauseWatch
 	// complete is set once the whole body has arrived.
 	complete atomic.Bool
 
@@ -53,9 +52,6 @@ const (
 	// blockBytes is how much is read ahead of a stream, and therefore the most that is joined in
 	// one batch.
 	blockBytes = 256 << 10
-	// slowBlockBytes replaces blockBytes for a short body whose token has a rate. Results wait for the body's
-	// end, and the client would time out before the rate lets the node get there.
-	slowBlockBytes = 2 << 20
 	// readBytes is the size of one read. An idle stream doesn't hold more memory, so there can be
 	// many of them.
 	readBytes = 4 << 10
@@ -64,11 +60,8 @@ const (
 // readLines returns a reader whose goroutine ends with the stream, or with close at the latest.
 func (s *Server) readLines(r *http.Request, src io.Reader, rc *http.ResponseController, timeout time.Duration) *lineReader {
 	l := &lineReader{
-		server: s, src: src, rc: rc, timeout: timeout, ahead: blockBytes, blocks: make(chan block, 1),
+		server: s, src: src, rc: rc, timeout: timeout, blocks: make(chan block, 1),
 		pauses: newPauseWatch(r.ContentLength >= 0, s.cfg.StallTimeout),
-	}
-	if g := grantOf(r.Context()); g != nil && g.Rate > 0 && r.ContentLength > 0 && r.ContentLength <= slowBlockBytes {
-		l.ahead = slowBlockBytes
 	}
 	l.reading, l.end = context.WithCancel(context.Background())
 	go l.run()
@@ -150,7 +143,7 @@ func (l *lineReader) send(text []byte, memory *reservation) {
 	memory.bytes = 0
 	select {
 	case before := <-l.blocks:
-		joined, ok := joinBlocks(before, b, l.ahead)
+		joined, ok := joinBlocks(before, b)
 		if ok {
 			b = joined
 		} else {
@@ -162,10 +155,10 @@ func (l *lineReader) send(text []byte, memory *reservation) {
 }
 
 // joinBlocks returns one block that replaces both, and takes over their memory. It changes nothing and
-// returns false if that block would exceed most, or there isn't enough memory.
-func joinBlocks(first, second block, most int) (block, bool) {
+// returns false if that block would be too large, or there isn't enough memory.
+func joinBlocks(first, second block) (block, bool) {
 	size := first.size + second.size
-	if size > most {
+	if size > blockBytes {
 		return block{}, false
 	}
 	if err := first.memory.grow(2 * size); err != nil {
@@ -207,5 +200,10 @@ const drainTimeout = time.Second
 // data, TCP would reset it, and the client might not get the error.
 func (l *lineReader) discard() {
 	l.close(drainTimeout)
-	_, _ = io.Copy(io.Discard, l.src)
+	if !l.pauses.sized || l.complete.Load() || errors.Is(l.err, os.ErrDeadlineExceeded) {
+		_, _ = io.Copy(io.Discard, l.src)
+		return
+	}
+	// The sender of a file may read nothing until it has sent the rest, which takes long on a slow network.
+	_, _ = io.CopyN(io.Discard, &progressReader{src: l.src, rc: l.rc, stall: drainTimeout}, 2*oncelog.MaxBodyBytes)
 }

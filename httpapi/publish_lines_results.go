@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/internal/spool"
@@ -15,6 +16,9 @@ const (
 	// maxFileResults limits the waiting results of one request, and maxSpoolBytes those of all requests.
 	maxFileResults = 64 << 20
 	maxSpoolBytes  = 1 << 30
+	// maxRateSilence is how long results may wait for the end of a body that a token's rate holds up. Its sender would
+	// time out long before that end.
+	maxRateSilence = 5 * time.Second
 )
 
 // lineResults is the [lineResponse] with a result for each line. It has to suit three kinds of senders:
@@ -64,7 +68,7 @@ func (r *lineResults) add(results []lineResult, receipts []oncelog.Receipt) erro
 
 	isFile := st.size <= oncelog.MaxBodyBytes && r.size <= maxFileResults
 	// Until a line has a receipt, the status may still become 422.
-	isDecided := st.accepted && (st.lines.complete.Load() || st.lines.pauses.isLive())
+	isDecided := st.accepted && (st.lines.complete.Load() || st.lines.pauses.isLive() || st.throttled >= maxRateSilence)
 	if !isFile || isDecided {
 		r.beginEarly()
 	}

@@ -154,3 +154,17 @@ func TestAFileFailsIfItsResultsHaveNoRoom(t *testing.T) {
 		require.Contains(t, res.text, "return=summary")
 	})
 }
+
+func TestASlowSenderLearnsWhyTheNodeHasStopped(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		log := &fakeLog{publishErr: func(context.Context, []oncelog.Event) error { return oncelog.ErrDiskFull }}
+		conn, file := servePipes(t, log).dial(), strings.Repeat(good+"\n", 50_000)
+		r := linesRequest(t, paced(file, len(file)/20, 500*time.Millisecond), len(file))
+		require.NoError(t, r.Write(conn))
+		res, err := http.ReadResponse(bufio.NewReader(conn), r)
+		require.NoError(t, err)
+		require.Equal(t, 507, res.StatusCode)
+		require.NoError(t, res.Body.Close())
+	})
+}

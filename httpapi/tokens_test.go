@@ -410,6 +410,19 @@ func TestStreamKeepsToTheRate(t *testing.T) {
 	require.Greater(t, time.Since(began), time.Second/2)
 }
 
+func TestAFileGetsResultsWhileItsRateHoldsItUp(t *testing.T) {
+	t.Parallel()
+	s := newTokenServer(t, new(fakeLog))
+	_, token := s.create(`{"name":"shop","can":["publish"],"rate":20}`)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, "POST", s.url+"/publish/batch", strings.NewReader(strings.Repeat(good+"\n", 50_000)))
+	require.NoError(t, err)
+	res := s.send(r, token)
+	require.Equal(t, 200, res.StatusCode)
+	require.NoError(t, res.Body.Close())
+}
+
 // A revoked token ends an upload, a download whose client reads nothing, and a live stream.
 func TestRevocationEndsStreams(t *testing.T) {
 	t.Parallel()

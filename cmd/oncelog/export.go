@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
@@ -35,6 +36,11 @@ type exportOptions struct {
 	moveTo            string
 	resume, acceptGap bool
 	replayed          bool
+	formatName        string
+	columnTexts       []string
+	// complete sets format and columns.
+	format  export.Format
+	columns []parquetfile.Column
 }
 
 func newExport(c *console.Console) *cobra.Command {
@@ -42,11 +48,16 @@ func newExport(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export --dir DIR",
 		Short: "Write new events to files, for DuckDB and other engines",
-		Long: `Write events to files of gzipped JSON lines, for DuckDB and other engines.
+		Long: `Write events to Parquet files or gzipped JSON lines, for other engines.
 
 Each run adds the events since the last run, so run it from a timer. Each event
-is in exactly one file, even after a crash. You can move finished files
-(*.jsonl.gz) away at any time, but leave the hidden files in the directory.
+is in exactly one file, even after a crash. You can move finished files away at
+any time, but leave the hidden files in the directory.
+
+Parquet files have a folder for each day. Each --column [NAME=]FIELD[:TYPE] adds
+a typed column: string (the default), integer, boolean, or decimal, which has 18
+places unless you give a number, as in decimal6. Later runs must repeat the
+columns, and may add more at the end.
 
 With --move-to, rclone moves each file to a bucket, and never replaces a file
 there. If the directory is lost, the export then notices that and stops. Run it
@@ -56,7 +67,8 @@ Each run must select the same events. To set where the first run starts, use
 --after. The first run also fixes the time of --since, even of --since 1h: later
 runs leave out events with an older timestamp, even if they arrive late.`,
 		Example: `  oncelog export --topic usage --dir lake/usage
-  oncelog export --topic usage --dir lake/usage --move-to s3:bucket/usage`,
+  oncelog export --topic usage --dir lake/usage --move-to s3:bucket/usage
+  oncelog export --dir lake/all --format parquet --column usd=cost.usd:decimal`,
 		Args:    maxArgs(0),
 		PreRunE: rejectEmpty,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -78,6 +90,8 @@ runs leave out events with an older timestamp, even if they arrive late.`,
 	o.selection.declare(flags)
 	o.declareStored(flags)
 	flags.StringVar(&o.dir, "dir", "", "`directory` for the files and the export's state")
+	flagtype.ChoiceVar(flags, &o.formatName, "format", "file format", export.JSONLines{}.String(), export.Parquet{}.String())
+	flags.StringArrayVar(&o.columnTexts, "column", nil, "add a Parquet column for this `field`, such as usd=cost.usd:decimal")
 	flags.Var(&o.fileSize, "file-size", "maximum size of a file before compression")
 	flags.StringVar(&o.moveTo, "move-to", "", "move finished files to this `place` with rclone, such as s3:bucket/usage")
 	flags.BoolVar(&o.resume, "resume", false, "if the export's state is lost, continue after the newest exported file")
@@ -97,6 +111,9 @@ func (o *exportOptions) complete() (export.Selection, error) {
 	}
 	if err := wire.CheckExportName(o.reportAs); err != nil && o.reportAs != "" {
 		return export.Selection{}, usage("--report %q: %w", o.reportAs, err)
+	}
+	if err := o.completeFormat(); err != nil {
+		return export.Selection{}, err
 	}
 	if err := o.selection.complete(); err != nil {
 		return export.Selection{}, err
@@ -120,6 +137,25 @@ func (o *exportOptions) complete() (export.Selection, error) {
 			"to events that it has passed over", o.until)
 	}
 	return s, nil
+}
+
+// completeFormat checks the flags that depend on the format.
+func (o *exportOptions) completeFormat() (err error) {
+	if o.formatName != (export.Parquet{}).String() {
+		if len(o.columnTexts) > 0 {
+			return usage("--column needs --format parquet, because JSON lines have no columns")
+		}
+		o.format = export.JSONLines{}
+		return nil
+	}
+	if o.replayed {
+		return usage("--replayed only works with JSON lines; to continue a Parquet export, use --resume")
+	}
+	if o.columns, err = parquetfile.ParseColumns(o.columnTexts...); err != nil {
+		return usage("--column %w", err)
+	}
+	o.format = export.Parquet{}
+	return nil
 }
 
 // ageOf returns how long before now a valid time such as 1h is, or "" if the time is fixed or empty. A
@@ -156,6 +192,12 @@ func exportEvents(
 	options := export.Options{
 		Dir: o.dir, Selection: s, Log: o.query.Log, Whole: o.query.Whole, FileSize: uint64(o.fileSize),
 		Resume: o.resume || o.replayed, Replayed: o.replayed, AcceptGap: o.acceptGap,
+		Format: o.format, Columns: o.columns,
+		OnNewColumn: func(name string) {
+			shown.progress.Clear()
+			c.Say("note: earlier files lack the column %s; read them with union_by_name in DuckDB or mergeSchema in Spark, "+
+				"and add the column to your tables", name)
+		},
 		OnGap: func(gap *oncelog.TrimmedError) {
 			shown.progress.Clear()
 			c.Say("warning: the export lacks the events that retention has removed between positions %d and %d",
@@ -171,7 +213,7 @@ func exportEvents(
 			report.Files = append(report.Files, f)
 			if o.output != outputJSON {
 				shown.progress.Clear()
-				c.Print("%s  %s", filepath.Join(o.dir, f.Name), console.Count(f.Events, "event"))
+				c.Print("%s  %s", filepath.Join(o.dir, f.Name), fileSummary(&f))
 			}
 		},
 	}
@@ -185,6 +227,7 @@ func exportEvents(
 	var err error
 	report.Position, err = export.Run(ctx, shown, options)
 	shown.progress.Clear()
+	warnAboutValues(c, report.Files)
 	switch {
 	case err != nil:
 		return fmt.Errorf("export to %s: %w", o.dir, explainExport(ctx, err))

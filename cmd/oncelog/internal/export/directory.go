@@ -5,53 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"regexp"
+	"path"
 	"slices"
-	"strconv"
+	"strings"
+	"syscall"
 )
 
-// Except for finished files, all names start with a dot and don't end in .jsonl.gz, so that programs
-// that move or read the finished files don't pick them up.
+// These are the versions of the state file. Parquet has its own, so that releases that only write JSON lines
+// refuse to continue such an export.
 const (
-	stateName    = ".oncelog-export.state"
-	newStateName = ".oncelog-export.state.new"
-	lockName     = ".oncelog-export.lock"
+	jsonLinesVersion = 1
+	parquetVersion   = 2
 )
-
-func fileName(first uint64) string  { return fmt.Sprintf("%020d.jsonl.gz", first) }
-func draftName(first uint64) string { return fmt.Sprintf(".%020d.draft", first) }
-
-var (
-	filePattern  = regexp.MustCompile(`^(\d{20})\.jsonl\.gz$`)
-	draftPattern = regexp.MustCompile(`^\.\d{20}\.draft$`)
-)
-
-// finishedFiles returns the first positions of the finished files among names, in order.
-func finishedFiles(names []string) (firsts []uint64) {
-	for _, name := range names {
-		if digits := filePattern.FindStringSubmatch(name); digits != nil {
-			first, _ := strconv.ParseUint(digits[1], 10, 64)
-			firsts = append(firsts, first)
-		}
-	}
-	slices.Sort(firsts)
-	return firsts
-}
-
-// newestOf returns the last result of finishedFiles, or 0.
-func newestOf(firsts []uint64) uint64 {
-	if len(firsts) == 0 {
-		return 0
-	}
-	return firsts[len(firsts)-1]
-}
-
-// format is the version of the state file's format.
-const format = 1
 
 // state is the content of the state file.
 type state struct {
-	Format    int       `json:"format"`
+	Version   int       `json:"format"`
 	Selection Selection `json:"selection"`
 	Position
 	// File is the newest committed file, or zero if there is none.
@@ -63,6 +32,15 @@ type state struct {
 	// Place is the last [Options.Place] that wasn't empty.
 	Place string `json:"place,omitempty"`
 }
+
+func (s *state) format() Format {
+	if s.Version == parquetVersion {
+		return Parquet{}
+	}
+	return JSONLines{}
+}
+
+func (s *state) hasFile() bool { return s.File.First > 0 }
 
 // nextFile returns the first position of the next file.
 func (s *state) nextFile() uint64 {
@@ -77,6 +55,29 @@ func (s *state) nextFile() uint64 {
 // directory has the steps that change an export's directory. Each is on disk when it returns.
 type directory struct{ fileSystem }
 
+// allNames returns the names at the top and in the folders of days.
+func (d directory) allNames() ([]string, error) {
+	atTop, err := d.Names(top)
+	if err != nil {
+		return nil, err
+	}
+	all := slices.Clone(atTop)
+	for _, folder := range atTop {
+		if !strings.HasPrefix(folder, folderPrefix) {
+			continue
+		}
+		// Another program may have just moved the folder away, or packed it into a file with a similar name.
+		names, err := d.Names(folder)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
+			return nil, err
+		}
+		for _, name := range names {
+			all = append(all, path.Join(folder, name))
+		}
+	}
+	return all, nil
+}
+
 // load returns the recorded state, or nil before the first run. It changes nothing.
 func (d directory) load() (*state, error) {
 	text, err := d.ReadFile(stateName)
@@ -89,9 +90,9 @@ func (d directory) load() (*state, error) {
 	var s state
 	err = json.Unmarshal(text, &s)
 	switch {
-	case s.Format > format:
-		return nil, fmt.Errorf("%s has format %d; use the version of oncelog that wrote it", stateName, s.Format)
-	case err != nil || s.Format != format || s.Log == "" || s.ID < s.File.LastEvent:
+	case s.Version > parquetVersion:
+		return nil, fmt.Errorf("%s has format %d; use the version of oncelog that wrote it", stateName, s.Version)
+	case err != nil || s.Version < jsonLinesVersion || s.Log == "" || s.ID < s.File.LastEvent:
 		return nil, errCorrupted
 	}
 	return &s, nil
@@ -102,10 +103,10 @@ func (d directory) load() (*state, error) {
 func (d directory) recover(committed File) (renamed bool, err error) {
 	// A run that was killed may have saved the state without syncing it. A power failure must not take the
 	// state back after its file has appeared.
-	if err := d.Sync(); err != nil {
+	if err := d.syncName(committed.Name); err != nil {
 		return false, err
 	}
-	names, err := d.Names()
+	names, err := d.Names(top)
 	if err != nil {
 		return false, err
 	}
@@ -142,11 +143,33 @@ func (d directory) save(s *state) error {
 }
 
 // reveal makes a committed file appear.
-func (d directory) reveal(f File) error { return d.rename(draftName(f.First), fileName(f.First)) }
+func (d directory) reveal(f File) error {
+	if folder := path.Dir(f.Name); folder != top {
+		if err := d.MkdirAll(folder, 0o777); err != nil {
+			return err
+		}
+		if err := d.Sync(top); err != nil {
+			return err
+		}
+	}
+	return d.rename(draftName(f.First), f.Name)
+}
 
 func (d directory) rename(from, to string) error {
 	if err := d.Rename(from, to); err != nil {
 		return err
 	}
-	return d.Sync()
+	return d.syncName(to)
+}
+
+// syncName writes a renamed file's name to disk. Its folder comes first, because a power failure would lose
+// the file if only the removal of its old name had reached the disk.
+func (d directory) syncName(name string) error {
+	if folder := path.Dir(name); folder != top {
+		// The folder may not exist yet, or may have been moved away.
+		if err := d.Sync(folder); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return d.Sync(top)
 }

@@ -1,4 +1,4 @@
-// Package export writes the events of a log into files of gzipped JSON lines, each event into exactly
+// Package export writes the events of a log into files of one [Format], each event into exactly
 // one file. Other programs may move finished files away at any time, so the package never concludes
 // anything from a finished file's absence.
 //
@@ -7,7 +7,7 @@
 //  1. Write the events to a draft: a hidden file that is named after the file's first position.
 //  2. Replace the state file. The new state names the file and its last position, which commits
 //     the file: its name and its events can't change any longer.
-//  3. Rename the draft, which makes the file appear.
+//  3. Rename the draft, into its folder if it has one, which makes the file appear.
 //
 // After a crash, the state and the drafts show what is left to do:
 //

@@ -4,51 +4,57 @@ import (
 	"bufio"
 	"errors"
 	"sync"
-
-	"github.com/klauspost/compress/gzip"
+	"time"
 )
 
 // chunkBytes is how much text is collected before it's compressed, and how much is written at a time.
 const chunkBytes = 256 << 10
 
-// draft is a file that is being written. It compresses one chunk of lines in the background while the
+// draft is a file that is being written. It compresses one chunk of events in the background while the
 // caller fills the next, so that reading and compressing use a core each.
 type draft struct {
 	File
 	// size is the number of bytes before compression.
 	size uint64
-	dir  directory
-	// filling collects the next lines.
+	// begun is when the first event was stored.
+	begun time.Time
+	dir   directory
+	// filling collects the next events.
 	filling []byte
 
 	// compressing runs at most one goroutine, which owns the fields below until it ends.
 	compressing sync.WaitGroup
 	full        []byte
-	gzip        *gzip.Writer
+	encoder     encoder
 	buffer      *bufio.Writer
 	out         file
 	err         error
 }
 
-// newDraft creates the draft of the file that begins at a position.
-func newDraft(dir directory, first uint64) (*draft, error) {
-	out, err := dir.Create(draftName(first))
+// newDraft creates the draft of the next file, whose first event was stored at a time.
+func (e *exporter) newDraft(begun time.Time) (*draft, error) {
+	first := e.state.nextFile()
+	out, err := e.dir.Create(draftName(first))
 	if err != nil {
 		return nil, err
 	}
-	buffer := bufio.NewWriterSize(out, chunkBytes)
-	return &draft{
-		File: File{Name: fileName(first), First: first},
-		dir:  dir, gzip: gzip.NewWriter(buffer), buffer: buffer, out: out,
-	}, nil
+	d := &draft{
+		File:  File{Name: e.Format.fileName(first, begun), First: first},
+		begun: begun, dir: e.dir, buffer: bufio.NewWriterSize(out, chunkBytes), out: out,
+	}
+	if d.encoder, err = e.Format.newEncoder(d.buffer, e.Columns); err != nil {
+		d.discard()
+		return nil, err
+	}
+	return d, nil
 }
 
-// add appends the line of the event at a position.
-func (d *draft) add(id uint64, line []byte) error {
+// add appends the event at a position, in the form that the encoder accepts.
+func (d *draft) add(id uint64, event []byte) error {
 	d.LastEvent = id
 	d.Events++
-	d.size += uint64(len(line))
-	d.filling = append(d.filling, line...)
+	d.size += uint64(len(event))
+	d.filling = append(d.filling, event...)
 	if len(d.filling) < chunkBytes {
 		return nil
 	}
@@ -61,7 +67,7 @@ func (d *draft) compress() error {
 		return err
 	}
 	d.full, d.filling = d.filling, d.full[:0]
-	d.compressing.Go(func() { _, d.err = d.gzip.Write(d.full) })
+	d.compressing.Go(func() { _, d.err = d.encoder.Write(d.full) })
 	return nil
 }
 
@@ -73,16 +79,17 @@ func (d *draft) wait() error {
 
 // finish completes the draft, and writes it to disk.
 func (d *draft) finish() error {
-	// The directory needs a sync too. If the state that commits the draft reached the disk before the
-	// draft's name, a power failure would make the file look as if it had been moved away.
 	for _, step := range []func() error{
-		d.compress, d.wait, d.gzip.Close, d.buffer.Flush, d.out.Sync, d.close, d.dir.Sync,
+		d.compress, d.wait, d.encoder.Close, d.buffer.Flush, d.out.Sync, d.close,
 	} {
 		if err := step(); err != nil {
 			return err
 		}
 	}
-	return nil
+	d.Columns = d.encoder.Tallies()
+	// The directory needs a sync too. If the state that commits the draft reached the disk before the
+	// draft's name, a power failure would make the file look as if it had been moved away.
+	return d.dir.Sync(top)
 }
 
 func (d *draft) close() error {

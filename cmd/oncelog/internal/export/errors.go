@@ -19,8 +19,9 @@ var (
 
 // HowToRewind explains how an export continues after a restore to an earlier moment, which the sentence before it
 // must name. The export has passed over the events that were erased then, so it can't continue at the restored position.
-const HowToRewind = "Move away the files that the export has written since then, and its " + stateName + ". " +
-	"Then run it once with --resume, or without that flag if no file is left"
+const HowToRewind = "Move the files that the export has written since then out of its directory, its bucket and " +
+	"their folders, and delete its " + stateName + ". " +
+	"Then run it once with its usual flags and --resume, or without --resume if no file is left"
 
 // These are parts of messages.
 const (
@@ -35,14 +36,22 @@ const (
 
 // behindError returns the error for a finished file that the state doesn't know. A run would export its
 // events again.
-func behindError(first uint64, inBucket bool) error {
+func behindError(name string, inBucket bool) error {
 	place := "directory"
 	if inBucket {
 		place = "bucket"
 	}
 	return fmt.Errorf("the %s has the file %s, but %s is missing or older than that file; "+
 		"if the file belongs to another export, give this one its own place. "+
-		"Otherwise, to continue after the file's last event, run once with --resume", place, fileName(first), stateName)
+		"Otherwise, to continue after the file's last event, run once with --resume", place, name, stateName)
+}
+
+// formatError returns the error for a run that would mix two formats. evidence begins its sentence.
+func formatError(evidence string, recorded Format) error {
+	return &StuckError{
+		fmt.Sprintf("%s an export in the format %s", evidence, recorded),
+		fmt.Sprintf("continue it with --format %s, or give this export its own directory, in the bucket too", recorded),
+	}
 }
 
 // otherPlaceError returns the error for a run that would scatter the export's files over two places.

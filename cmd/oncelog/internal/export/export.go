@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
 )
 
 // Log is the cluster that an export reads. The Go client implements it.
@@ -26,6 +26,12 @@ type Log interface {
 type Options struct {
 	// Dir is the directory for the files. It's created if it doesn't exist.
 	Dir string
+	// Format must be the same in each run. The default is [JSONLines].
+	Format Format
+	// Columns are only for [Parquet], and must start with those of the newest file. OnNewColumn is called
+	// for each of the others before it first appears.
+	Columns     []parquetfile.Column
+	OnNewColumn func(name string)
 	// Selection must be the same in each run.
 	Selection Selection
 	// Log is the id of the log that Selection.After refers to, or "". Only the first run uses it.
@@ -40,6 +46,7 @@ type Options struct {
 	Resume bool
 	// Replayed means that a restored log gets its events back from a [Replay]. The run then continues after the
 	// newest finished file, even without Resume, if the log has that file's events at their positions.
+	// It's only for [JSONLines].
 	Replayed bool
 	// Bucket is nil if the files stay in the directory. OnMove is called after a file was moved there.
 	Bucket Bucket
@@ -59,6 +66,7 @@ type Options struct {
 
 // File describes a finished file.
 type File struct {
+	// Name includes the folder, if the format has folders.
 	Name string `json:"name"`
 	// The file has all selected events from position First through Last. LastEvent is the position of
 	// the newest of them.
@@ -66,7 +74,11 @@ type File struct {
 	Last      uint64 `json:"last"`
 	LastEvent uint64 `json:"last_event"`
 	Events    uint64 `json:"events"`
+	// Columns are those that a Parquet file has after the fixed ones.
+	Columns []parquetfile.Tally `json:"columns,omitempty"`
 }
+
+func (f *File) finished() finished { return finished{f.First, f.Name} }
 
 // Position is how far an export has come: it has all selected events of the log through ID.
 type Position struct {
@@ -94,14 +106,17 @@ type exporter struct {
 	state state
 	// isNew is set until the directory has a state.
 	isNew bool
-	// inBucket has the first positions of the files that were in the bucket when the run started. It may
+	// inBucket has the files that were in the bucket when the run started. It may
 	// lack all but the newest.
-	inBucket []uint64
+	inBucket []finished
 	// draft is nil between two files.
 	draft *draft
 }
 
 func run(ctx context.Context, log Log, files fileSystem, o Options) (Position, error) {
+	if o.Format == nil {
+		o.Format = JSONLines{}
+	}
 	e := &exporter{Options: o, log: log, dir: directory{files}}
 	end, err := e.start(ctx)
 	if err != nil {
@@ -117,27 +132,33 @@ func (e *exporter) loadState(ctx context.Context) (isBehind bool, err error) {
 	if err != nil && (!e.Resume && !e.Replayed || !errors.Is(err, errCorrupted)) {
 		return false, err
 	}
-	e.state = state{Format: format, Selection: e.Selection, Position: Position{e.Log, e.Selection.After}}
+	e.state = state{Version: e.Format.stateVersion(), Selection: e.Selection, Position: Position{e.Log, e.Selection.After}}
 	e.isNew = recorded == nil
 	if !e.isNew {
 		e.state = *recorded
+	}
+	if e.state.format() != e.Format {
+		return false, formatError("the directory has", e.state.format())
+	}
+	if err := e.checkColumns(&e.state.File); err != nil {
+		return false, err
 	}
 	if err := e.listBucket(ctx); err != nil {
 		return false, err
 	}
 	hasMoved := e.Place != "" && e.state.Place != "" && e.Place != e.state.Place
-	first, inBucket, err := e.newestFile()
-	isBehind = first > e.state.File.First
+	newest, inBucket, err := e.newestFile()
+	isBehind = newest.first > e.state.File.First
 	switch {
 	case err != nil:
 		return false, err
 	case isBehind && !e.Resume && !e.Replayed:
-		return false, behindError(first, inBucket)
+		return false, behindError(newest.name, inBucket)
 	case !slices.Equal(e.state.Selection.Flags(), e.Selection.Flags()):
-		return false, &SelectionError{Recorded: e.state.Selection, Given: e.Selection, Empty: e.state.File == File{}}
+		return false, &SelectionError{Recorded: e.state.Selection, Given: e.Selection, Empty: !e.state.hasFile()}
 	case hasMoved && !e.Resume:
 		return false, otherPlaceError(e.state.Place, e.Place)
-	case hasMoved && len(e.inBucket) == 0 && e.state.File != File{}:
+	case hasMoved && len(e.inBucket) == 0 && e.state.hasFile():
 		// That's no error, because a loader may have taken the earlier files away.
 		e.OnSplit(e.state.Place)
 	}
@@ -260,13 +281,17 @@ func (e *exporter) exportThrough(ctx context.Context, end uint64) error {
 
 // addEvents adds the selected events from the export's position through end.
 func (e *exporter) addEvents(ctx context.Context, end uint64) error {
-	var line []byte
-	for record, err := range e.events(ctx, end) {
+	var (
+		record  oncelog.Record // inside the loop, it would be allocated for each event
+		encoded []byte
+		err     error
+	)
+	for record, err = range e.events(ctx, end) {
 		if err != nil {
 			return err
 		}
-		line = append(wire.AppendRecord(line[:0], &record), '\n')
-		if err := e.add(ctx, record.ID, line); err != nil {
+		encoded = e.Format.appendEvent(encoded[:0], &record)
+		if err := e.add(ctx, &record, encoded); err != nil {
 			return err
 		}
 	}
@@ -288,19 +313,19 @@ func (e *exporter) events(ctx context.Context, end uint64) iter.Seq2[oncelog.Rec
 	return e.log.Events(ctx, q, oncelog.Linearizable)
 }
 
-// add adds the line of an event to the draft, or to the next one if it doesn't fit.
-func (e *exporter) add(ctx context.Context, id uint64, line []byte) (err error) {
-	if e.draft != nil && e.draft.size+uint64(len(line)) > e.FileSize {
+// add adds an event to the draft, or to the next one if it doesn't fit.
+func (e *exporter) add(ctx context.Context, r *oncelog.Record, encoded []byte) (err error) {
+	if d := e.draft; d != nil && (d.size+uint64(len(encoded)) > e.FileSize || !e.Format.shareFile(d.begun, r.ProcessedAt)) {
 		if err := e.finishFile(ctx); err != nil {
 			return err
 		}
 	}
 	if e.draft == nil {
-		if e.draft, err = newDraft(e.dir, e.state.nextFile()); err != nil {
+		if e.draft, err = e.newDraft(r.ProcessedAt); err != nil {
 			return err
 		}
 	}
-	return e.draft.add(id, line)
+	return e.draft.add(r.ID, encoded)
 }
 
 // finishFile commits the draft, if there is one, as a file that ends with its last event.
@@ -331,6 +356,7 @@ func (e *exporter) commit(ctx context.Context, last uint64) error {
 		if err := d.finish(); err != nil {
 			return err
 		}
+		e.noticeNewColumns()
 		next.File, next.File.Last = d.File, last
 		// The draft must no longer be discarded: even a save that fails may have committed it.
 		e.draft = nil

@@ -2,15 +2,19 @@ package export
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"iter"
 	"maps"
 	"math"
+	"path"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
 	"github.com/oncelog/oncelog/httpapi/pin"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
@@ -27,6 +32,8 @@ type fakeLog struct {
 	records  []oncelog.Record
 	lineage  pin.Lineage
 	restores int
+	// days has how many days later the events at the first positions are stored.
+	days []int
 	// removed has the position of each topic's last event that retention has removed.
 	removed map[string]uint64
 	allowed oncelog.TopicPatterns
@@ -34,20 +41,26 @@ type fakeLog struct {
 	before func(id uint64)
 }
 
-func newLog(topics string) *fakeLog {
-	l := &fakeLog{lineage: pin.Lineage{{Log: "log-1", Last: math.MaxUint64}}, removed: map[string]uint64{}}
+func newLog(topics string, days ...int) *fakeLog {
+	l := &fakeLog{lineage: pin.Lineage{{Log: "log-1", Last: math.MaxUint64}}, removed: map[string]uint64{}, days: days}
 	l.publish(topics)
 	return l
 }
 
+// storedAt returns when an event is stored, unless a test moves it to another day. Parquet rounds that time.
+func storedAt(id uint64) time.Time { return time.Unix(1e9+int64(id), 999).UTC() }
+
 // publish adds an event for each letter. Up to position 9, their lines have the same length.
 func (l *fakeLog) publish(topics string) {
 	for _, topic := range topics {
-		id, at := uint64(len(l.records)+1), time.Unix(1e9, 0).UTC()
-		l.records = append(l.records, oncelog.Record{ID: id, ProcessedAt: at.Add(time.Duration(l.restores) * time.Second), Event: oncelog.Event{
+		id, at := uint64(len(l.records)+1), time.Unix(1e9, 1).UTC()
+		l.records = append(l.records, oncelog.Record{ID: id, ProcessedAt: storedAt(id).Add(time.Duration(l.restores) * time.Second), Event: oncelog.Event{
 			Topic: string(topic), EventID: fmt.Sprint(id), Source: l.lineage.Own(), Timestamp: at,
 			Payload: []byte(`{"n":0.10000000000000000001}`),
 		}})
+		if r := &l.records[id-1]; int(id) <= len(l.days) {
+			r.ProcessedAt = r.ProcessedAt.AddDate(0, 0, l.days[id-1])
+		}
 	}
 }
 
@@ -178,11 +191,15 @@ func (d *fakeDisk) Remove(name string) error {
 	return d.change(func() error { return d.mem.Remove(name) })
 }
 
-func (d *fakeDisk) Names() ([]string, error) { return d.mem.List("/") }
+func (d *fakeDisk) MkdirAll(folder string, mode fs.FileMode) error {
+	return d.change(func() error { return d.mem.MkdirAll(folder, mode) })
+}
 
-func (d *fakeDisk) Sync() error {
+func (d *fakeDisk) Names(folder string) ([]string, error) { return d.mem.List(path.Join("/", folder)) }
+
+func (d *fakeDisk) Sync(folder string) error {
 	return d.change(func() error {
-		dir, err := d.mem.OpenDir("/")
+		dir, err := d.mem.OpenDir(path.Join("/", folder))
 		if err != nil {
 			return err
 		}
@@ -193,10 +210,13 @@ func (d *fakeDisk) Sync() error {
 // contents returns the content of each file by its name.
 func (d *fakeDisk) contents(t *testing.T) map[string]string {
 	t.Helper()
-	names, err := d.Names()
+	names, err := directory{d}.allNames()
 	require.NoError(t, err)
 	files := make(map[string]string)
 	for _, name := range names {
+		if strings.HasPrefix(path.Base(name), folderPrefix) {
+			continue
+		}
 		text, err := d.ReadFile(name)
 		require.NoError(t, err)
 		files[name] = string(text)
@@ -250,6 +270,10 @@ func (b *fakeBucket) Names(_ context.Context, only ...string) ([]string, error) 
 	}), nil
 }
 
+func (b *fakeBucket) NamesWithFolders(ctx context.Context, _ string) ([]string, error) {
+	return b.Names(ctx)
+}
+
 func (b *fakeBucket) ReadFile(_ context.Context, name string) ([]byte, error) {
 	return []byte(b.bucket[name]), nil
 }
@@ -268,6 +292,15 @@ func (b bucket) positions(t *testing.T) map[string][]uint64 {
 	t.Helper()
 	positions := make(map[string][]uint64)
 	for name, content := range b {
+		if path.Ext(name) == ".parquet" {
+			_, err := parquetfile.Read([]byte(content), func(r oncelog.Record) {
+				require.Equal(t, "processed_date="+r.ProcessedAt.Format(time.DateOnly), path.Dir(name))
+				positions[name] = append(positions[name], r.ID)
+			})
+			require.NoError(t, err, name)
+			require.NotEmpty(t, positions[name], name)
+			continue
+		}
 		r, err := gzip.NewReader(bytes.NewReader([]byte(content)))
 		require.NoError(t, err, name)
 		text, err := io.ReadAll(r)
@@ -286,7 +319,8 @@ func (b bucket) positions(t *testing.T) map[string][]uint64 {
 func (b bucket) all(t *testing.T) (all []uint64) {
 	t.Helper()
 	positions := b.positions(t)
-	for _, name := range slices.Sorted(maps.Keys(positions)) {
+	byNumber := func(a, b string) int { return cmp.Compare(path.Base(a), path.Base(b)) }
+	for _, name := range slices.SortedFunc(maps.Keys(positions), byNumber) {
 		all = append(all, positions[name]...)
 	}
 	return all

@@ -9,16 +9,17 @@ import (
 	"syscall"
 )
 
-// fileSystem is one directory. In tests, it fills up and loses power.
+// fileSystem is one directory with its folders. In tests, it fills up and loses power.
 type fileSystem interface {
 	// Create creates a file that doesn't exist yet.
 	Create(name string) (file, error)
 	ReadFile(name string) ([]byte, error)
 	Rename(from, to string) error
 	Remove(name string) error
-	Names() ([]string, error)
-	// Sync writes the directory's names to disk.
-	Sync() error
+	MkdirAll(folder string, mode fs.FileMode) error
+	Names(folder string) ([]string, error)
+	// Sync writes a folder's names to disk.
+	Sync(folder string) error
 }
 
 type file interface {
@@ -84,8 +85,8 @@ func (d *lockedDirectory) Create(name string) (file, error) {
 	return d.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 }
 
-func (d *lockedDirectory) Names() ([]string, error) {
-	dir, err := d.Open(".")
+func (d *lockedDirectory) Names(folder string) ([]string, error) {
+	dir, err := d.Open(folder)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +94,7 @@ func (d *lockedDirectory) Names() ([]string, error) {
 	return names, errors.Join(err, dir.Close())
 }
 
-func (d *lockedDirectory) Sync() error { return syncAndClose(d.Open(".")) }
+func (d *lockedDirectory) Sync(folder string) error { return syncAndClose(d.Open(folder)) }
 
 func syncAndClose(dir *os.File, err error) error {
 	if err != nil {

@@ -12,25 +12,30 @@ import (
 	"github.com/klauspost/compress/gzip"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
 // contents is a finished file that is read back.
 type contents struct {
-	first      uint64
+	finished
 	compressed []byte
 }
 
-// records yields the file's events. Only its end shows that they are intact, because the checksum is there.
+func (c contents) corrupted(err error) error {
+	return fmt.Errorf("%s is cut off or corrupted (%w)", c.name, err)
+}
+
+// records yields the events of JSON lines. Only its end shows that they are intact, because the checksum is there.
 func (c contents) records() iter.Seq2[oncelog.Record, error] {
 	return func(yield func(oncelog.Record, error) bool) {
-		if err := c.read(func(r oncelog.Record) bool { return yield(r, nil) }); err != nil {
-			yield(oncelog.Record{}, fmt.Errorf("%s is cut off or corrupted (%w)", fileName(c.first), err))
+		if err := c.readLines(func(r oncelog.Record) bool { return yield(r, nil) }); err != nil {
+			yield(oncelog.Record{}, c.corrupted(err))
 		}
 	}
 }
 
-func (c contents) read(yield func(oncelog.Record) bool) error {
+func (c contents) readLines(yield func(oncelog.Record) bool) error {
 	text, err := gzip.NewReader(bytes.NewReader(c.compressed))
 	if err != nil {
 		return err
@@ -59,15 +64,25 @@ func (c contents) read(yield func(oncelog.Record) bool) error {
 
 // describe verifies the file, and returns its description and its last event.
 func (c contents) describe() (f File, last oncelog.Record, _ error) {
-	f = File{Name: fileName(c.first), First: c.first}
-	for r, err := range c.records() {
-		if err != nil {
-			return f, last, err
-		}
+	f = File{Name: c.name, First: c.first}
+	columns, err := c.format().read(c, func(r oncelog.Record) {
 		f.Events++
-		f.Last = r.ID
-		f.LastEvent = r.ID
-		last = r
+		if r.ID > last.ID { // an engine that rewrites a file may reorder its rows
+			last = r
+		}
+	})
+	switch {
+	case err != nil:
+		return f, last, c.corrupted(err)
+	case f.Events == 0:
+		return f, last, fmt.Errorf("%s has no events left", c.name)
+	case last.ID < c.first:
+		return f, last, c.corrupted(errors.New("its events don't fit its name"))
+	}
+	f.Last = last.ID
+	f.LastEvent = last.ID
+	for _, column := range columns {
+		f.Columns = append(f.Columns, parquetfile.Tally{Column: column})
 	}
 	return f, last, nil
 }
@@ -103,7 +118,7 @@ func (c contents) compare(ctx context.Context, log Log, through uint64) (equal i
 				stored.Source == exported.Source && bytes.Equal(stored.Payload, exported.Payload):
 			equal++
 		default:
-			return 0, fmt.Errorf("%w at position %d than %s", errDiffers, stored.ID, fileName(c.first))
+			return 0, fmt.Errorf("%w at position %d than %s", errDiffers, stored.ID, c.name)
 		}
 	}
 	return equal, nil

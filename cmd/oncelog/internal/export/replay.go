@@ -132,7 +132,10 @@ func (r *Replay) download(ctx context.Context) ([]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	files := finishedFiles(names)
+	var files []uint64
+	for _, f := range finishedFiles(names) {
+		files = append(files, f.first)
+	}
 	after, _ := slices.BinarySearch(files, r.result.After+1)
 	files = files[max(after-1, 0):]
 	const filesPerDownload = 100
@@ -140,7 +143,7 @@ func (r *Replay) download(ctx context.Context) ([]uint64, error) {
 	for some := range slices.Chunk(files, filesPerDownload) {
 		names = nil
 		for _, first := range some {
-			names = append(names, fileName(first))
+			names = append(names, jsonName(first))
 		}
 		if err := r.From.Download(ctx, r.Dir, names...); err != nil {
 			return nil, err
@@ -169,8 +172,8 @@ func (r *Replay) each(first uint64, use func(*oncelog.Record) error) error {
 }
 
 func (r *Replay) open(first uint64) (contents, error) {
-	compressed, err := os.ReadFile(filepath.Join(r.Dir, fileName(first)))
-	return contents{first, compressed}, err
+	compressed, err := os.ReadFile(filepath.Join(r.Dir, jsonName(first)))
+	return contents{finished{first, jsonName(first)}, compressed}, err
 }
 
 // verify checks that the files are intact, and have each position after the log's end once. It reports all
@@ -183,12 +186,12 @@ func (r *Replay) verify(ctx context.Context, files []uint64) error {
 	for i, first := range files {
 		if first <= last {
 			return fmt.Errorf("%s and %s both cover position %d, so two exports have used this place; "+
-				"move the files of one of them elsewhere", fileName(files[i-1]), fileName(first), first)
+				"move the files of one of them elsewhere", jsonName(files[i-1]), jsonName(first), first)
 		}
 		if from := max(last, r.result.After) + 1; from < first {
-			missing := fileName(last + 1)
+			missing := jsonName(last + 1)
 			if i == 0 && from > 1 {
-				missing = "the file before " + fileName(first)
+				missing = "the file before " + jsonName(first)
 			}
 			gaps = append(gaps, fmt.Sprintf("%s: %s is missing", positions(from, first-1), missing))
 		}
@@ -196,7 +199,7 @@ func (r *Replay) verify(ctx context.Context, files []uint64) error {
 		err := r.each(first, func(record *oncelog.Record) error {
 			if from := max(last, r.result.After) + 1; from < record.ID {
 				gaps = append(gaps, fmt.Sprintf("%s: not in %s (probably erased, or removed by retention)",
-					positions(from, record.ID-1), fileName(first)))
+					positions(from, record.ID-1), jsonName(first)))
 			}
 			last = record.ID
 			r.result.LastExported = record.ProcessedAt
@@ -316,10 +319,10 @@ func (r *Replay) publishFile(ctx context.Context, first uint64) error {
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("%s: %w", fileName(first), err)
+		return fmt.Errorf("%s: %w", jsonName(first), err)
 	}
 	if err := r.flush(ctx); err != nil {
-		return fmt.Errorf("%s: %w", fileName(first), err)
+		return fmt.Errorf("%s: %w", jsonName(first), err)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func (l publishedLog) PublishBatch(_ context.Context, events []oncelog.Event) (r
 // allExported returns a log whose events are all in a bucket, two in each file.
 func allExported(t *testing.T, topics string) (*fakeLog, Options, *fakeBucket) {
 	log := newLog(topics)
-	o, b := toBucket()
+	o, b := toBucket(JSONLines{})
 	o.Selection = Selection{}
 	exported(t, log, b.disk, o)
 	return log, o, b
@@ -85,7 +85,7 @@ func TestAReplayOfALargeFile(t *testing.T) {
 	o.FileSize = 1 << 20
 	exported(t, log, b.disk, o)
 	log.restore(2)
-	b.bucket[fileName(1)] = "the backup has this event, so its file isn't read"
+	b.bucket[jsonName(1)] = "the backup has this event, so its file isn't read"
 	require.NoError(t, replay(t, log, b, nil))
 	require.Len(t, log.records, 2501)
 	require.Equal(t, "2501", log.records[2500].EventID)
@@ -104,10 +104,10 @@ func TestAReplayNoticesAnotherPublisher(t *testing.T) {
 func TestAReplayRejectsFilesThatDontFit(t *testing.T) {
 	t.Parallel()
 	for message, spoil := range map[string]func(bucket){
-		"both cover position 4":       func(b bucket) { b[fileName(4)] = b[fileName(5)] },
-		"don't fit its name":          func(b bucket) { b[fileName(5)] = b[fileName(3)] },
-		"05.jsonl.gz is cut off":      func(b bucket) { b[fileName(5)] = "" },
-		"position 2: the file before": func(b bucket) { delete(b, fileName(1)) },
+		"both cover position 4":       func(b bucket) { b[jsonName(4)] = b[jsonName(5)] },
+		"don't fit its name":          func(b bucket) { b[jsonName(5)] = b[jsonName(3)] },
+		"05.jsonl.gz is cut off":      func(b bucket) { b[jsonName(5)] = "" },
+		"position 2: the file before": func(b bucket) { delete(b, jsonName(1)) },
 		"no exported files":           func(b bucket) { clear(b) },
 	} {
 		log, _, b := allExported(t, "aaaaaa")
@@ -126,7 +126,7 @@ func TestAnExportOfAllEventsNoticesAnOldState(t *testing.T) {
 	exported(t, log, b.disk, o)
 	b.disk = newDisk().write(t, older)
 	for _, expired := range []uint64{0, 1, 3} {
-		delete(b.bucket, fileName(expired))
+		delete(b.bucket, jsonName(expired))
 		require.ErrorContains(t, refused(t, log, b.disk, o), "run once with --resume")
 	}
 }

@@ -8,11 +8,14 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// newestFile returns the first position of the newest finished file, or 0, and whether it's in the bucket.
-func (e *exporter) newestFile() (first uint64, inBucket bool, err error) {
-	names, err := e.dir.Names()
-	here, there := newestOf(finishedFiles(names)), newestOf(e.inBucket)
-	return max(here, there), there >= here, err
+// newestFile returns the newest finished file, or zero, and whether it's in the bucket.
+func (e *exporter) newestFile() (_ finished, inBucket bool, _ error) {
+	local, err := e.localFiles()
+	here, there := newestOf(local), newestOf(e.inBucket)
+	if here.first > there.first {
+		return here, false, err
+	}
+	return there, true, err
 }
 
 // resume moves the export to the last event of the newest finished file.
@@ -27,11 +30,14 @@ func (e *exporter) resume(ctx context.Context) error {
 	}
 	newest, last, err := file.describe()
 	if err != nil {
-		return fmt.Errorf("%w; delete it to resume after the file before it", err)
+		return fmt.Errorf("%w; move it elsewhere to resume after the file before it", err)
 	}
 	if !e.Selection.topics().Match(last.Topic) {
 		return fmt.Errorf("%s has the topic %q, which this export doesn't select; "+
 			"give each export its own place", newest.Name, last.Topic)
+	}
+	if err := e.checkColumns(&newest); err != nil {
+		return err
 	}
 	// The log's id comes first, so that the commit notices a restore during the comparison.
 	now, err := endOf(ctx, e.log, Position{})
@@ -62,18 +68,19 @@ func (e *exporter) resume(ctx context.Context) error {
 
 // readNewestFile reads the newest finished file.
 func (e *exporter) readNewestFile(ctx context.Context) (contents, error) {
-	first, inBucket, err := e.newestFile()
-	c := contents{first: first}
+	newest, inBucket, err := e.newestFile()
+	c := contents{finished: newest}
 	switch {
 	case err != nil:
-	case first == 0 || first < e.state.File.First:
+	case c.first == 0 || c.first < e.state.File.First:
 		err = &StuckError{
-			"the export can't find the newest exported file", "name its place with --move-to, or copy it into the directory",
+			"the export can't find the newest exported file",
+			"name its place with --move-to, or copy it into the directory, with its folder if it has one",
 		}
 	case inBucket:
-		c.compressed, err = e.Bucket.ReadFile(ctx, fileName(first))
+		c.compressed, err = e.Bucket.ReadFile(ctx, c.name)
 	default:
-		c.compressed, err = e.dir.ReadFile(fileName(first))
+		c.compressed, err = e.dir.ReadFile(c.name)
 	}
 	return c, err
 }
@@ -93,5 +100,5 @@ func (e *exporter) logHas(ctx context.Context, exported *oncelog.Record) (bool, 
 		return false, nil
 	}
 	return stored.ID == exported.ID && stored.Key() == exported.Key() &&
-		stored.ProcessedAt.Equal(exported.ProcessedAt), err
+		stored.ProcessedAt.Truncate(e.Format.timeUnit()).Equal(exported.ProcessedAt), err
 }

@@ -25,6 +25,10 @@ func copyToDisk(ctx context.Context, path, dir string) error {
 	if err := makeDirectory(dir); err != nil {
 		return err
 	}
+	// A run that was killed may have created the directory without syncing its name.
+	if err := syncPath(filepath.Dir(dir)); err != nil && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.EROFS) {
+		return err
+	}
 	partial := filepath.Join(dir, partialName(info.Name()))
 	_ = os.Remove(partial) // if it stays, creating it fails
 	copied, err := os.OpenFile(partial, os.O_WRONLY|os.O_CREATE|os.O_EXCL, info.Mode().Perm())

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -26,6 +27,14 @@ func (r Remote) Join(name string) Remote {
 		return r + Remote(name)
 	}
 	return Remote(strings.TrimRight(string(r), "/") + "/" + name)
+}
+
+// folderOf returns the place of the folder that a name is in.
+func (r Remote) folderOf(name string) Remote {
+	if !strings.Contains(name, "/") {
+		return r
+	}
+	return r.Join(path.Dir(name))
 }
 
 var errSameDirectory = errors.New("it's the same directory as --dir; name a place on another disk or machine")
@@ -71,7 +80,8 @@ func lacksColon(ctx context.Context, name string) (bool, error) {
 
 // entry describes a file in the directory.
 type entry struct {
-	Name    string
+	Path    string
+	IsDir   bool
 	Size    int64
 	ModTime string
 }
@@ -84,10 +94,14 @@ func (e entry) hasTime(t time.Time) bool {
 
 // list describes the directory's files, or only those with the given names.
 func (r Remote) list(ctx context.Context, only ...string) (map[string]entry, error) {
+	return r.listWith(ctx, only, "--files-only")
+}
+
+func (r Remote) listWith(ctx context.Context, only []string, flags ...string) (map[string]entry, error) {
 	const directoryNotFound = 3
 	// On S3, a file's type and time take one more request.
-	out, err := call{only: only, isListing: len(only) == 0}.output(ctx, "lsjson", "--files-only", "--no-mimetype",
-		fmt.Sprint("--no-modtime=", len(only) == 0), "--", string(r))
+	args := append([]string{"lsjson", "--no-mimetype", fmt.Sprint("--no-modtime=", len(only) == 0)}, flags...)
+	out, err := call{only: only, isListing: len(only) == 0}.output(ctx, append(args, "--", string(r))...)
 	files := make(map[string]entry)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == directoryNotFound {
 		return files, nil
@@ -100,7 +114,7 @@ func (r Remote) list(ctx context.Context, only ...string) (map[string]entry, err
 		return nil, err
 	}
 	for _, e := range entries {
-		files[e.Name] = e
+		files[e.Path] = e
 	}
 	return files, nil
 }
@@ -122,9 +136,26 @@ func (r Remote) Names(ctx context.Context, only ...string) ([]string, error) {
 	return slices.Sorted(maps.Keys(files)), nil
 }
 
-// ReadFile returns the content of a file in the directory.
+// NamesWithFolders returns the sorted names of the files in the directory, and in its folders that start with
+// prefix. The prefix must not contain wildcards.
+func (r Remote) NamesWithFolders(ctx context.Context, prefix string) ([]string, error) {
+	// A recursive listing reads everything below a bucket's directory, so it's only worth it for such a folder.
+	entries, err := r.listWith(ctx, nil, "--files-only=false")
+	isWanted := func(e entry) bool { return e.IsDir && strings.HasPrefix(e.Path, prefix) }
+	if slices.ContainsFunc(slices.Collect(maps.Values(entries)), isWanted) {
+		// With --fast-list, a bucket takes one request for 1,000 files, instead of one for each folder.
+		entries, err = r.listWith(ctx, nil, "--recursive", "--fast-list", "--include=/*", "--include=/"+prefix+"*/*")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", r, err)
+	}
+	maps.DeleteFunc(entries, func(_ string, e entry) bool { return e.IsDir })
+	return slices.Sorted(maps.Keys(entries)), nil
+}
+
+// ReadFile returns the content of a file in the directory, or in one of its folders.
 func (r Remote) ReadFile(ctx context.Context, name string) ([]byte, error) {
-	out, err := r.readFile(ctx, name)
+	out, err := r.folderOf(name).readFile(ctx, path.Base(name))
 	if err != nil {
 		return nil, fmt.Errorf("read %s in %s: %w", name, r, err)
 	}

@@ -13,9 +13,10 @@ import (
 	"strings"
 )
 
-// Move moves a file of the local directory dir. If the name is taken, the contents must be equal.
+// Move moves a file of the local directory dir. If the name is taken, the contents must be equal. A file in
+// a folder goes to the folder with the same name.
 func (r Remote) Move(ctx context.Context, dir, name string) error {
-	if err := r.move(ctx, dir, name); err != nil {
+	if err := r.folderOf(name).move(ctx, filepath.Join(dir, filepath.Dir(name)), filepath.Base(name)); err != nil {
 		return fmt.Errorf("move %s to %s: %w", name, r, err)
 	}
 	return nil

@@ -2,9 +2,9 @@ package export
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
-	"github.com/oncelog/oncelog/node/shellwords"
 )
 
 // checkColumns returns an error unless the run's columns start with those of the newest file. Engines take
@@ -32,7 +32,7 @@ func columnFlags(columns []parquetfile.Column) string {
 	for _, c := range columns {
 		words = append(words, "--column", c.String())
 	}
-	return shellwords.Join(words)
+	return strings.Join(words, " ")
 }
 
 // noticeNewColumns calls OnNewColumn for each column that the next file adds.

@@ -5,35 +5,28 @@ import (
 	"github.com/parquet-go/parquet-go/encoding"
 )
 
-// A file's index has bounds for the values of each page, which engines use to skip pages. The library keeps
-// each page's least and greatest value in memory, at full length, until the file ends. For large values,
-// that is twice the file's text. So text columns replace these values before the library sees them.
+// bounds enclose all possible values of a text column.
+//
+// A file's index has bounds for each page, which engines use to skip pages. The library keeps each page's least
+// and greatest value in memory until the file ends, which for large values is twice the file's text.
+// [parquet.SkipPageBounds] prevents that, but the index then claims that all values are empty. So the types
+// below give the index fixed bounds that are true.
+type bounds struct{ lower, upper string }
 
-// boundBytes is the length that the library shortens a bound to when it writes the index.
-const boundBytes = 32
+var (
+	anyObject = bounds{"{", "|"}
+	anyText   = bounds{"", "\xff"} // UTF-8 never has this byte
+)
 
-type boundsFunc func(least, greatest []byte) (lower, upper []byte)
-
-// objectBounds returns bounds for any JSON object. With [parquet.SkipPageBounds] alone, the index would claim
-// that all values are empty.
-func objectBounds(_, _ []byte) (lower, upper []byte) { return []byte("{"), []byte("|") }
-
-// shortBounds keeps one byte too many, so that the library still rounds the upper bound up.
-func shortBounds(least, greatest []byte) (lower, upper []byte) {
-	return least[:min(len(least), boundBytes+1)], greatest[:min(len(greatest), boundBytes+1)]
-}
-
-func textWith(bounds boundsFunc) parquet.Node {
-	return parquet.Leaf(&boundedType{parquet.String().Type(), bounds})
-}
+func textWithin(b bounds) parquet.Node { return parquet.Leaf(&boundedType{parquet.String().Type(), b}) }
 
 type boundedType struct {
 	parquet.Type
-	bounds boundsFunc
+	bounds bounds
 }
 
-func (t *boundedType) NewColumnIndexer(int) parquet.ColumnIndexer {
-	return &boundedIndexer{t.Type.NewColumnIndexer(boundBytes), t.bounds}
+func (t *boundedType) NewColumnIndexer(sizeLimit int) parquet.ColumnIndexer {
+	return &boundedIndexer{t.Type.NewColumnIndexer(sizeLimit), t.bounds}
 }
 
 func (t *boundedType) NewDictionary(column, values int, data encoding.Values) parquet.Dictionary {
@@ -44,17 +37,20 @@ func (t *boundedType) NewDictionary(column, values int, data encoding.Values) pa
 // It doesn't work with [parquet.DictionaryMaxBytes], which needs the library's own type.
 type boundedDictionary struct {
 	parquet.Dictionary
-	bounds boundsFunc
+	bounds bounds
 }
 
 func (d *boundedDictionary) Type() parquet.Type { return &boundedType{d.Dictionary.Type(), d.bounds} }
 
 type boundedIndexer struct {
 	parquet.ColumnIndexer
-	bounds boundsFunc
+	bounds bounds
 }
 
-func (i *boundedIndexer) IndexPage(values, nulls int64, least, greatest parquet.Value) {
-	lower, upper := i.bounds(least.ByteArray(), greatest.ByteArray())
-	i.ColumnIndexer.IndexPage(values, nulls, parquet.ByteArrayValue(lower), parquet.ByteArrayValue(upper))
+func (i *boundedIndexer) IndexPage(values, nulls int64, _, _ parquet.Value) {
+	b := i.bounds
+	if nulls == values {
+		b = bounds{} // the format requires that for a page without values
+	}
+	i.ColumnIndexer.IndexPage(values, nulls, parquet.ValueOf(b.lower), parquet.ValueOf(b.upper))
 }

@@ -23,21 +23,21 @@ const (
 // nanoseconds. The payload is a string, because engines reparse the JSON type, which rounds its numbers.
 var fixedFields = []parquet.Field{
 	idColumn:          named("id", parquet.Int(64)),
-	topicColumn:       named("topic", repetitiveText()),
+	topicColumn:       named("topic", repetitive(parquet.String())),
 	eventIDColumn:     named("event_id", parquet.String()),
-	sourceColumn:      named("source", repetitiveText()),
+	sourceColumn:      named("source", repetitive(parquet.String())),
 	timestampColumn:   named("timestamp", parquet.Timestamp(parquet.Microsecond)),
 	processedAtColumn: named("processed_at", parquet.Timestamp(parquet.Microsecond)),
-	payloadColumn:     named("payload", textWith(objectBounds)),
-	skippedColumn:     named("skipped", parquet.Optional(repetitiveText())),
+	payloadColumn:     named("payload", textWithin(anyObject)),
+	skippedColumn:     named("skipped", parquet.Optional(repetitive(parquet.String()))),
 }
 
 func named(name string, node parquet.Node) parquet.Field {
 	return parquet.Group{name: node}.Fields()[0]
 }
 
-func repetitiveText() parquet.Node {
-	return parquet.Encoded(textWith(shortBounds), &parquet.RLEDictionary)
+func repetitive(node parquet.Node) parquet.Node {
+	return parquet.Encoded(node, &parquet.RLEDictionary)
 }
 
 // isReserved includes the folders' key, because DuckDB silently replaces such a column with the folder's value.
@@ -48,7 +48,7 @@ func isReserved(name string) bool {
 func (t Type) node() parquet.Node {
 	switch t {
 	case stringType:
-		return repetitiveText()
+		return repetitive(textWithin(anyText))
 	case integerType:
 		return parquet.Int(64)
 	case booleanType:

@@ -12,8 +12,14 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// rowGroupBytes is the size before compression at which a row group ends. A whole row group is in memory.
-const rowGroupBytes = 32 << 20
+const (
+	// rowGroupBytes is the size before compression at which a row group ends. A whole row group is in memory.
+	rowGroupBytes = 24 << 20
+	// A text of more than longText bytes counts dictionaryCopies times as much toward that size. It probably
+	// doesn't repeat, and the library needs several copies of a dictionary to build and write it.
+	longText         = 100
+	dictionaryCopies = 6
+)
 
 // codec is shared, because it reuses its compressors.
 var codec = &zstd.Codec{Level: zstd.SpeedFastest}
@@ -61,12 +67,24 @@ func NewWriter(out io.Writer, columns []Column) (*Writer, error) {
 	if w.fields, err = query.NewFields(names...); err != nil {
 		return nil, err
 	}
-	w.file = parquet.NewWriter(out, schemaWith(columns), parquet.Compression(codec), parquet.WriteBufferSize(0),
+	w.file = parquet.NewWriter(out, optionsFor(columns)...)
+	return w, nil
+}
+
+func optionsFor(columns []Column) []parquet.WriterOption {
+	options := []parquet.WriterOption{
+		schemaWith(columns), parquet.Compression(codec), parquet.WriteBufferSize(0),
 		// The library's defaults, version 2 and delta encoding, break Spark 3.2 and Iceberg's reader.
 		parquet.DataPageVersion(1), parquet.DefaultEncoding(&parquet.Plain),
-		// Otherwise, the header of each page and the footer would have copies of whole payloads.
-		parquet.DataPageStatistics(false), parquet.SkipPageBounds("payload"))
-	return w, nil
+		// Texts of any length get fixed [bounds] instead of statistics.
+		parquet.DataPageStatistics(false), parquet.SkipPageBounds("payload"),
+	}
+	for _, c := range columns {
+		if c.Type == stringType {
+			options = append(options, parquet.SkipPageBounds(c.Name))
+		}
+	}
+	return options
 }
 
 // Write adds whole events from [AppendEvent].
@@ -123,6 +141,9 @@ func (w *Writer) addFields(e *event) {
 		t := &w.tallies[i]
 		value, isRounded := w.convert(text, t.Type)
 		w.addNullable(fixedColumns+i, value)
+		if t.Type == stringType && len(text) > longText {
+			w.groupBytes += (dictionaryCopies - 1) * len(text)
+		}
 		t.Found++
 		if isRounded {
 			t.Rounded++

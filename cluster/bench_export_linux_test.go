@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"cmp"
+	"encoding/base64"
+	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/prometheus/procfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 )
 
@@ -46,9 +49,60 @@ func BenchmarkExport(b *testing.B) {
 	b.ReportMetric(float64(tenth.peakBytes)/(1<<20), "peak-of-tenth-MiB")
 }
 
+// The same events are exported as JSON lines and as Parquet with three columns, in turns. Then 300 random
+// payloads of 1 MB are exported as Parquet, once with a column that holds their whole text.
+func BenchmarkExportAsParquet(b *testing.B) {
+	events, err := strconv.Atoi(cmp.Or(os.Getenv("ONCELOG_EXPORT_EVENTS"), "1000000"))
+	require.NoError(b, err)
+	c, err := StartProcesses(b.Context(), nodetest.Program(b), Options{Nodes: 1, Timeout: patience, Dir: b.TempDir()})
+	require.NoError(b, err)
+	defer func() { require.NoError(b, c.Close()) }()
+	publishUsage(b, c, 0, events)
+	export := func(total *cost, flags ...string) {
+		dir := b.TempDir()
+		total.add(b, exportCommand(b, c.Targets(), dir, flags...), dir)
+	}
+	flags := []string{"--format=parquet", "--column=customer", "--column=tokens:integer", "--column=amount:decimal"}
+	var lines, parquet, large, largeColumn cost
+	for b.Loop() {
+		export(&lines)
+		export(&parquet, flags...)
+	}
+	publishNoise(b, c, 300)
+	export(&large, append(flags, "--topic=noise")...)
+	export(&largeColumn, append(flags, "--topic=noise", "--column=noise")...)
+
+	all := float64(events * b.N)
+	for name, total := range map[string]cost{"jsonl": lines, "parquet": parquet} {
+		b.ReportMetric(all/total.time.Seconds(), name+"-events/s")
+		b.ReportMetric(float64(total.cpu)/all, name+"-cpu-ns/event")
+		b.ReportMetric(float64(total.fileBytes)/all, name+"-B/event")
+		b.ReportMetric(float64(total.peakBytes)/(1<<20), name+"-MiB")
+	}
+	b.ReportMetric(float64(large.peakBytes)/(1<<20), "large-MiB")
+	b.ReportMetric(float64(largeColumn.peakBytes)/(1<<20), "large-column-MiB")
+}
+
+// publishNoise stores random payloads of 1 MB.
+func publishNoise(b *testing.B, c *Cluster, events int) {
+	b.Helper()
+	log, err := c.Client()
+	require.NoError(b, err)
+	defer log.Close()
+	random, noise := rand.NewChaCha8([32]byte{}), make([]byte, 750_000)
+	for i := range events {
+		_, _ = random.Read(noise)
+		_, err := log.PublishBatch(b.Context(), []oncelog.Event{{
+			Topic: "noise", EventID: strconv.Itoa(i), Source: "api", Timestamp: time.Now(),
+			Payload: fmt.Appendf(nil, `{"noise":"%s","customer":"a","tokens":1,"amount":1}`, base64.StdEncoding.EncodeToString(noise)),
+		}})
+		require.NoError(b, err)
+	}
+}
+
 // cost is what several runs of a command have needed.
 type cost struct {
-	time      time.Duration
+	time, cpu time.Duration
 	fileBytes int64
 	peakBytes uint64
 }
@@ -76,8 +130,8 @@ func (c *cost) add(b *testing.B, cmd *exec.Cmd, dir string) {
 		}
 	}
 	c.time += time.Since(begun)
-	paths, err := filepath.Glob(filepath.Join(dir, "*.jsonl.gz"))
-	require.NoError(b, err)
+	c.cpu += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	paths := exportedFiles(b, dir)
 	require.NotEmpty(b, paths)
 	for _, path := range paths {
 		info, err := os.Stat(path)

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/parquet-go/parquet-go"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -58,15 +59,24 @@ func exportCommand(tb testing.TB, targets []string, dir string, flags ...string)
 //	ONCELOG_EXPORT_EVENTS=1000000 ONCELOG_EXPORT_KILLS=50 go test ./cluster -run TestExportSurvivesKills -v
 func TestExportSurvivesKills(t *testing.T) {
 	t.Parallel()
+	for _, format := range []string{"jsonl", "parquet"} {
+		t.Run(format, func(t *testing.T) {
+			t.Parallel()
+			testExportSurvivesKills(t, format)
+		})
+	}
+}
+
+func testExportSurvivesKills(t *testing.T, format string) {
 	events, kills := numberFrom(t, "ONCELOG_EXPORT_EVENTS", 20_000), numberFrom(t, "ONCELOG_EXPORT_KILLS", 8)
 	seed := numberFrom(t, "ONCELOG_SEED", 1)
 	random := rand.New(rand.NewPCG(uint64(seed), 0))
 	c := processes(t)
 	publishUsage(t, c, 0, events)
 
-	// An event's line has about 230 bytes, so there are about 8 files for each kill. Until it's killed, a
-	// run finishes 2 on average.
-	fileSize := strconv.Itoa(events * 230 / (8 * kills))
+	// An event's line has about 230 bytes and its row 140, so there are about 8 files for each kill.
+	// Until it's killed, a run finishes 2 on average.
+	fileSize := strconv.Itoa(events * map[string]int{"jsonl": 230, "parquet": 140}[format] / (8 * kills))
 	l := &lake{dir: t.TempDir(), bucket: t.TempDir()}
 	var killed, leaders, drafts int
 	for killed < kills {
@@ -76,7 +86,7 @@ func TestExportSurvivesKills(t *testing.T) {
 		for _, n := range c.others(leader) {
 			targets = append(targets, n.URL())
 		}
-		run := exportCommand(t, targets, l.dir, "--file-size", fileSize)
+		run := exportCommand(t, targets, l.dir, "--format", format, "--file-size", fileSize)
 		ended := startWatched(t, run)
 		perFile := l.awaitFile(t, ended)
 		if killed%10 == 1 {
@@ -102,7 +112,7 @@ func TestExportSurvivesKills(t *testing.T) {
 		l.move(t)
 		require.NoError(t, c.Start(t.Context()))
 	}
-	said, err := exportCommand(t, c.Targets(), l.dir, "--file-size", fileSize).CombinedOutput()
+	said, err := exportCommand(t, c.Targets(), l.dir, "--format", format, "--file-size", fileSize).CombinedOutput()
 	require.NoError(t, err, "%s", said)
 	l.move(t)
 	files := l.requireEachEventOnce(t, events)
@@ -123,14 +133,24 @@ func startWatched(t *testing.T, cmd *exec.Cmd) <-chan struct{} {
 	return ended
 }
 
+// exportedFiles returns the paths of an export's finished files.
+func exportedFiles(tb testing.TB, dir string) (paths []string) {
+	tb.Helper()
+	for _, pattern := range []string{"*.jsonl.gz", "*/*.parquet"} {
+		found, err := filepath.Glob(filepath.Join(dir, pattern))
+		require.NoError(tb, err)
+		paths = append(paths, found...)
+	}
+	return paths
+}
+
 // lake is an export's directory, and the place where its finished files are moved to.
 type lake struct{ dir, bucket string }
 
 // move moves the finished files away, and returns their number. No name may appear twice.
 func (l *lake) move(t *testing.T) int {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join(l.dir, "*.jsonl.gz"))
-	require.NoError(t, err)
+	paths := exportedFiles(t, l.dir)
 	for _, path := range paths {
 		moved := filepath.Join(l.bucket, filepath.Base(path))
 		require.NoFileExists(t, moved)
@@ -166,6 +186,19 @@ func (l *lake) requireEachEventOnce(t *testing.T, last int) int {
 	next := 1
 	var decoder wire.Decoder
 	for _, file := range files {
+		if file.Name() == fmt.Sprintf("%020d.parquet", next) {
+			type row struct {
+				ID      int    `parquet:"id"`
+				EventID string `parquet:"event_id"`
+			}
+			rows, err := parquet.ReadFile[row](filepath.Join(l.bucket, file.Name()))
+			require.NoError(t, err)
+			for _, r := range rows {
+				require.Equal(t, row{next, strconv.Itoa(next)}, r, file.Name())
+				next++
+			}
+			continue
+		}
 		require.Equal(t, fmt.Sprintf("%020d.jsonl.gz", next), file.Name())
 		content, err := os.ReadFile(filepath.Join(l.bucket, file.Name()))
 		require.NoError(t, err)

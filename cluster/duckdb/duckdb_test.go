@@ -1,6 +1,6 @@
-// Package duckdb checks the view in docs/export.md with a real DuckDB. It's a separate module, so that
-// oncelog doesn't depend on DuckDB, which needs cgo. It calls DuckDB's C API, because the driver for
-// database/sql would also compile Apache Arrow.
+// Package duckdb checks exports and docs/export.md with a real DuckDB, and with Apache Arrow's reader of
+// Parquet. It's a separate module, so that oncelog depends on neither. DuckDB needs cgo. The tests call its
+// C API, because the driver for database/sql would compile much more of Arrow.
 package duckdb
 
 import (
@@ -8,6 +8,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/csv"
+	"errors"
 	"fmt"
 	"io"
 	"math/big"
@@ -102,30 +103,42 @@ func events(topic string, amounts []string) io.Reader {
 }
 
 // query runs statements in a new database, and then returns the table of a query.
-func query(t *testing.T, statements, query string) []string {
+func query(t testing.TB, statements, query string) []string {
 	t.Helper()
+	text, err := csvOf(statements, query)
+	check(t, err)
+	return table(t, text)
+}
+
+// csvOf is like query, but returns CSV with a header.
+func csvOf(statements, query string) ([]byte, error) {
+	if err := execute(statements + "COPY (" + query + ") TO 'result.csv'"); err != nil {
+		return nil, err
+	}
+	return os.ReadFile("result.csv")
+}
+
+// execute runs statements in a new database.
+func execute(statements string) error {
 	var (
 		db         duckdb.Database
 		connection duckdb.Connection
 		result     duckdb.Result
 	)
 	if duckdb.Open("", &db) != duckdb.StateSuccess || duckdb.Connect(db, &connection) != duckdb.StateSuccess {
-		t.Fatal("DuckDB doesn't start")
+		return errors.New("DuckDB doesn't start")
 	}
 	defer duckdb.Close(&db)
 	defer duckdb.Disconnect(&connection)
 	defer duckdb.DestroyResult(&result)
-	script := "SET autoinstall_known_extensions = false;" + statements + "COPY (" + query + ") TO 'result.csv'"
-	if duckdb.Query(connection, script, &result) != duckdb.StateSuccess {
-		t.Fatal(duckdb.ResultError(&result))
+	if duckdb.Query(connection, "SET autoinstall_known_extensions = false;"+statements, &result) != duckdb.StateSuccess {
+		return errors.New(duckdb.ResultError(&result))
 	}
-	text, err := os.ReadFile("result.csv")
-	check(t, err)
-	return table(t, text)
+	return nil
 }
 
 // table returns the sorted rows of a CSV file with a name, a count and a sum, which it writes as a fraction.
-func table(t *testing.T, text []byte) (rows []string) {
+func table(t testing.TB, text []byte) (rows []string) {
 	t.Helper()
 	records, err := csv.NewReader(bytes.NewReader(text)).ReadAll()
 	check(t, err)
@@ -141,7 +154,7 @@ func table(t *testing.T, text []byte) (rows []string) {
 }
 
 // build builds the program without cgo, as the other tests do, so that Go has already compiled it.
-func build(t *testing.T) string {
+func build(t testing.TB) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "oncelog")
 	cmd := exec.CommandContext(t.Context(), "go", "build", "-C", "../..", "-pgo=off", "-ldflags=-s -w", "-o", program, "./cmd/oncelog")
@@ -151,7 +164,13 @@ func build(t *testing.T) string {
 }
 
 // startNode starts a node, and returns a function that runs a command against it.
-func startNode(t *testing.T, program string) func(stdin io.Reader, args ...string) []byte {
+func startNode(t testing.TB, program string) func(stdin io.Reader, args ...string) []byte {
+	t.Helper()
+	return commandsAt(t, program, serve(t, program))
+}
+
+// serve starts a node, and returns its URL.
+func serve(t testing.TB, program string) string {
 	t.Helper()
 	node := exec.CommandContext(t.Context(), program, "serve", "--data-dir", t.TempDir(), "--log-level", "error",
 		"--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0", "--gossip-addr", "127.0.0.1:0")
@@ -166,6 +185,10 @@ func startNode(t *testing.T, program string) func(stdin io.Reader, args ...strin
 		}
 		url = regexp.MustCompile(`http://[0-9.:]+`).FindString(lines.Text())
 	}
+	return url
+}
+
+func commandsAt(t testing.TB, program, url string) func(stdin io.Reader, args ...string) []byte {
 	return func(stdin io.Reader, args ...string) []byte {
 		cmd := exec.CommandContext(t.Context(), program, append(args, "--targets", url, "--timeout", "1m")...)
 		cmd.Stdin, cmd.Stderr = stdin, t.Output()
@@ -175,7 +198,7 @@ func startNode(t *testing.T, program string) func(stdin io.Reader, args ...strin
 	}
 }
 
-func check(t *testing.T, err error) {
+func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

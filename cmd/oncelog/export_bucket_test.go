@@ -30,6 +30,7 @@ type bucketExport struct {
 	node                *backgroundCommand
 	target, dir, bucket string
 	published           int
+	isParquet           bool
 }
 
 func newBucketExport(t *testing.T) *bucketExport {
@@ -73,7 +74,11 @@ func (e *bucketExport) removeThrough(id int) {
 func (e *bucketExport) run(flags ...string) result {
 	manual, err := os.ReadFile("../../docs/export.md")
 	require.NoError(e.t, err)
-	command := regexp.MustCompile(`(?m)^oncelog (export .*--move-to.*)$`).FindStringSubmatch(string(manual))
+	pattern := `(?m)^oncelog (export .*--move-to \S+)$`
+	if e.isParquet {
+		pattern = `(?m)^oncelog (export .*--format parquet.*)$`
+	}
+	command := regexp.MustCompile(pattern).FindStringSubmatch(string(manual))
 	require.NotNil(e.t, command)
 	words := replaceWord(e.t, replaceWord(e.t, strings.Fields(command[1]), "lake/usage", e.dir), "s3:bucket/usage", e.bucket)
 	return do(e.t, "", append(append(words, e.target, "--timeout", "1m"), flags...)...)
@@ -112,7 +117,10 @@ func (e *bucketExport) requireEachEventOnce(first, last int) {
 
 func TestAnExportToABucketSurvivesItsDirectoryAndTwoRestores(t *testing.T) {
 	t.Parallel()
-	e := newBucketExport(t)
+	exportBothFormats(t, testAnExportToABucketSurvivesItsDirectoryAndTwoRestores)
+}
+
+func testAnExportToABucketSurvivesItsDirectoryAndTwoRestores(t *testing.T, e *bucketExport) {
 	e.publish(100)
 	require.Contains(t, e.succeed().out, "Moved 1 file to "+e.bucket)
 	good(t, "", "erase", "100", "--yes", e.target)
@@ -142,7 +150,10 @@ func TestAnExportToABucketSurvivesItsDirectoryAndTwoRestores(t *testing.T) {
 
 func TestAnExportsAdviceOutlastsRetention(t *testing.T) {
 	t.Parallel()
-	e := newBucketExport(t)
+	exportBothFormats(t, testAnExportsAdviceOutlastsRetention)
+}
+
+func testAnExportsAdviceOutlastsRetention(t *testing.T, e *bucketExport) {
 	e.publish(100)
 	e.succeed()
 	for _, events := range []int{10, 10, 80} { // retention removes whole batches

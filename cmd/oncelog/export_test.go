@@ -32,7 +32,7 @@ func exportedText(t *testing.T, dir string) string {
 		require.NoError(t, err)
 		require.NoError(t, f.Close())
 	}
-	return text.String()
+	return text.String() + parquetText(t, dir)
 }
 
 func TestExport(t *testing.T) {
@@ -113,8 +113,12 @@ func TestExportRejectsFlagsBeforeItCreatesAnything(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "lake")
 	for flags, says := range map[string]string{
-		"--topic a":                              "--dir is required",
-		"--dir " + dir + " --report a/b":         "1 to 64 letters",
+		"--topic a":                                           "--dir is required",
+		"--dir " + dir + " --report a/b":                      "1 to 64 letters",
+		"--dir " + dir + " --format csv":                      "parquet",
+		"--dir " + dir + " --column a":                        "needs --format parquet",
+		"--dir " + dir + " --format parquet --replayed":       "only works with JSON lines",
+		"--dir " + dir + " --format parquet --column a:float": `--column "a:float": there is no type`,
 		"--dir=":                                 "must not be empty",
 		"--dir " + dir + " --until 1h":           "must be a fixed time",
 		"--dir " + dir + " --until now":          "must be a fixed time",

@@ -57,7 +57,7 @@ func (s *s3Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case s.isMissing.Load():
 		fail(http.StatusNotFound, "NoSuchBucket")
 	case key == "" && r.Method == http.MethodGet:
-		s.list(w, r.FormValue("prefix"))
+		s.list(w, r.FormValue("prefix"), r.FormValue("delimiter") == "")
 	case key != "" && r.Method == http.MethodPut && !s.isReadOnly.Load():
 		content, err := io.ReadAll(r.Body)
 		if err != nil || os.MkdirAll(filepath.Dir(path), 0o700) != nil ||
@@ -86,17 +86,27 @@ func (s *s3Server) etag(content []byte) string {
 	return fmt.Sprintf(`"%x"`, sum)
 }
 
-func (s *s3Server) list(w io.Writer, prefix string) {
+func (s *s3Server) list(w io.Writer, prefix string, isRecursive bool) {
 	s.listings.Add(1)
-	entries, _ := os.ReadDir(filepath.Join(s.dir, prefix))
 	_, _ = io.WriteString(w, "<ListBucketResult>")
+	s.listFolder(w, prefix, isRecursive)
+	_, _ = io.WriteString(w, "</ListBucketResult>")
+}
+
+func (s *s3Server) listFolder(w io.Writer, prefix string, isRecursive bool) {
+	entries, _ := os.ReadDir(filepath.Join(s.dir, prefix))
 	for _, entry := range entries {
-		if info, err := entry.Info(); err == nil && !info.IsDir() {
+		switch info, err := entry.Info(); {
+		case err != nil:
+		case !info.IsDir():
 			_, _ = fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size><LastModified>%s</LastModified></Contents>",
 				prefix+info.Name(), info.Size(), info.ModTime().UTC().Format(time.RFC3339))
+		case isRecursive:
+			s.listFolder(w, prefix+info.Name()+"/", true)
+		default:
+			_, _ = fmt.Fprintf(w, "<CommonPrefixes><Prefix>%s/</Prefix></CommonPrefixes>", prefix+info.Name())
 		}
 	}
-	_, _ = io.WriteString(w, "</ListBucketResult>")
 }
 
 // serveSFTP serves a directory as a server without a shell does, so rclone gets no checksums.

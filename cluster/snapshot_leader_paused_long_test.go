@@ -78,15 +78,27 @@ func TestALeaderPausedWhileItSendsASnapshot(t *testing.T) {
 
 // duringCopy calls fault while the leader slowly sends a snapshot to a follower.
 func (m *nemesis) duringCopy(ctx context.Context, random *rand.Rand, fault func(link *faultnet.Link, leader, behind *Node) error) error {
+	if err := needsTime(ctx); err != nil {
+		return err
+	}
 	m.linkFaults.Lock()
 	defer m.linkFaults.Unlock()
-	waiting, cancel := context.WithTimeout(ctx, 15*time.Second)
+	waiting, cancel := context.WithTimeout(ctx, 25*time.Second)
 	defer cancel()
 	links, err := m.cluster.Links(waiting)
 	if err != nil {
 		return fmt.Errorf("%w: the nodes do not all know each other", errNotNow)
 	}
 	defer links.Heal()
+	// After each copy, its sender keeps all entries for a minute, unless it restarts.
+	if sender := m.cluster.Node(forgetfulNode); sender.Alive() {
+		if err := errors.Join(sender.Kill(), sender.Start()); err != nil {
+			return err
+		}
+		if err := m.cluster.WaitReady(waiting); err != nil {
+			return fmt.Errorf("%w: not all nodes are ready", errNotNow)
+		}
+	}
 	m.askTransfer(ctx, m.leader(ctx, random), forgetfulNode)
 	leader, behind := m.leader(ctx, random), m.follower(ctx, random)
 	if leader == behind {
@@ -95,14 +107,10 @@ func (m *nemesis) duringCopy(ctx context.Context, random *rand.Rand, fault func(
 	if err := behind.Kill(); err != nil {
 		return err
 	}
-	needsCopy := func(m oncelog.Member) bool { return m.Name == behind.Name() && m.CatchUp == oncelog.FromCopy }
-	for sleep(waiting, pollInterval) {
-		if view, err := leader.client.Cluster(waiting); err == nil && slices.ContainsFunc(view.Nodes, needsCopy) {
-			break
-		}
+	if err := m.outrun(waiting, leader, behind); err != nil {
+		return errors.Join(err, behind.Start())
 	}
-	sleep(waiting, 2*time.Second) // the node may have more entries than it has reported
-	links.Between(leader, behind).Throttle(128 << 10)
+	links.Between(leader, behind).Throttle(256 << 10)
 	if err := behind.Start(); err != nil {
 		return err
 	}
@@ -114,6 +122,25 @@ func (m *nemesis) duringCopy(ctx context.Context, random *rand.Rand, fault func(
 	err = fault(links.Between(leader, behind), leader, behind)
 	links.Heal()
 	m.settle(ctx, random)
+	return err
+}
+
+// outrun returns when the leader has dropped the entries that an absent node needs, or when ctx ends.
+func (m *nemesis) outrun(ctx context.Context, leader, behind *Node) error {
+	// The usual load takes too long to fill the leader's log.
+	asker := m.traffic.asker(testsOwn)
+	before, err := leader.said(snapshotTaken)
+	for now := before; err == nil && now < before+3 && sleep(ctx, time.Millisecond); {
+		asker.publishBulk(ctx, leader)
+		now, err = leader.said(snapshotTaken)
+	}
+	needsCopy := func(m oncelog.Member) bool { return m.Name == behind.Name() && m.CatchUp == oncelog.FromCopy }
+	for err == nil && sleep(ctx, pollInterval) {
+		if view, err := leader.client.Cluster(ctx); err == nil && slices.ContainsFunc(view.Nodes, needsCopy) {
+			break
+		}
+	}
+	sleep(ctx, time.Second) // the node may have more entries than it has reported
 	return err
 }
 
@@ -148,7 +175,7 @@ func interruptCopy(ctx context.Context, m *nemesis, random *rand.Rand) error {
 				link.Cut()
 				link.Heal()
 			}
-			link.Throttle(1 << 20)
+			link.Throttle(256 << 10)
 			sleep(ctx, between(random, 100*time.Millisecond, time.Second))
 		}
 		return err

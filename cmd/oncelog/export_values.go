@@ -36,7 +36,8 @@ func warnAboutValues(c *console.Console, files []export.File) {
 	}
 	for _, t := range totals {
 		if t.Found == 0 {
-			c.Say("warning: column %s: no event of this run has the field %s; check its spelling", t.Name, t.Field)
+			c.Say("warning: column %s: no event of this run has the field %s; "+
+				"if it's misspelled, add the right one under another name, or start a new export", t.Name, t.Field)
 		}
 		if t.Rounded > 0 {
 			c.Say("note: column %s: rounded %s to fit the type %s; the column payload has all places",

@@ -2,6 +2,7 @@ package export
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -77,7 +78,7 @@ func (e *exporter) checkOverlap(ctx context.Context) error {
 		return err
 	}
 	f, _, err := contents{newest, compressed}.describe()
-	if err != nil {
+	if err != nil && !errors.Is(err, errEmptied) {
 		return fmt.Errorf("the bucket's %w; replace it with an intact copy, or move it elsewhere", err)
 	}
 	if f.LastEvent >= own[i].first {

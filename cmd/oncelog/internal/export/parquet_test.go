@@ -2,6 +2,7 @@ package export
 
 import (
 	"math/rand/v2"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -119,6 +120,10 @@ func TestColumnsCanOnlyBeAppended(t *testing.T) {
 
 	lost := newDisk().write(t, d.contents(t))
 	require.NoError(t, lost.Remove(stateName))
+	resumed := newDisk().write(t, lost.contents(t))
+	kept(t, log, resumed, resuming(with("n:decimal", "a")))
+	require.ErrorContains(t, refused(t, log, resumed, with("n:decimal", "a=b")), "repeat them")
+
 	log.publish("aaa")
 	for _, d := range []*fakeDisk{d, lost} {
 		for _, wrong := range [][]string{{}, {"n:decimal"}, {"n:decimal6", "a"}, {"a", "n:decimal"}, {"n:decimal", "b", "a"}} {
@@ -128,4 +133,22 @@ func TestColumnsCanOnlyBeAppended(t *testing.T) {
 		require.ErrorContains(t, refused(t, log, d, with("n:decimal", "a")), "repeat them")
 	}
 	require.Equal(t, []string{"b", "b"}, added, "one note in each directory")
+}
+
+func TestAFileThatAnErasureHasEmptiedBlocksNoLaterMove(t *testing.T) {
+	t.Parallel()
+	log := newLog("a")
+	o, b := toBucket(Parquet{})
+	kept(t, log, b.disk, o)
+	var empty strings.Builder
+	w, err := parquetfile.NewWriter(&empty, o.Columns)
+	require.NoError(t, err)
+	require.NoError(t, w.Close())
+	for name := range b.bucket {
+		b.bucket[name] = empty.String()
+	}
+	log.publish("a")
+	kept(t, log, b.disk, topicA(Parquet{})) // like a run that is killed before its move
+	kept(t, log, b.disk, o)
+	require.Len(t, b.bucket, 2)
 }

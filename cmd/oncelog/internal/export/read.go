@@ -16,6 +16,9 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
+// errEmptied describes a file from which someone has erased all rows.
+var errEmptied = errors.New("has no events left")
+
 // contents is a finished file that is read back.
 type contents struct {
 	finished
@@ -75,7 +78,7 @@ func (c contents) describe() (f File, last oncelog.Record, _ error) {
 	case err != nil:
 		return f, last, c.corrupted(err)
 	case f.Events == 0:
-		return f, last, fmt.Errorf("%s has no events left", c.name)
+		return f, last, fmt.Errorf("%s %w", c.name, errEmptied)
 	case last.ID < c.first:
 		return f, last, c.corrupted(errors.New("its events don't fit its name"))
 	}

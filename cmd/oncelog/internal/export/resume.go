@@ -39,6 +39,9 @@ func (e *exporter) resume(ctx context.Context) error {
 	if err := e.checkColumns(&newest); err != nil {
 		return err
 	}
+	for i := range newest.Columns {
+		newest.Columns[i].Field = e.Columns[i].Field // the file doesn't have it, but later runs must not change it
+	}
 	// The log's id comes first, so that the commit notices a restore during the comparison.
 	now, err := endOf(ctx, e.log, Position{})
 	if err != nil {

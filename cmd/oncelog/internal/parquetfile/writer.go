@@ -45,7 +45,7 @@ func (t *Tally) Add(later Tally) {
 
 // Writer writes one file. No value makes it fail.
 type Writer struct {
-	file    *parquet.Writer
+	file    *parquet.GenericWriter[any]
 	fields  *query.Fields
 	tallies []Tally
 	// values has each column's values during a Write. converted holds the bytes that aren't in Write's argument.
@@ -67,7 +67,7 @@ func NewWriter(out io.Writer, columns []Column) (*Writer, error) {
 	if w.fields, err = query.NewFields(names...); err != nil {
 		return nil, err
 	}
-	w.file = parquet.NewWriter(out, optionsFor(columns)...)
+	w.file = parquet.NewGenericWriter[any](out, optionsFor(columns)...)
 	return w, nil
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 )
 
-// unpacked is where .ci/run unpacks Debian's packages of rsyslog and syslog-ng. They conflict with
+// unpacked is where .ci/install unpacks Debian's packages of rsyslog and syslog-ng. They conflict with
 // each other, so they can't both be installed.
 const unpacked = "/opt/oncelog-shippers"
 
@@ -42,7 +42,7 @@ func line(i int) string {
 func TestSyslogLinesAreStoredOnceWhateverFails(t *testing.T) {
 	t.Parallel()
 	if _, err := os.Stat(unpacked); err != nil && os.Getenv("CI") == "" {
-		t.Skip("needs rsyslog and syslog-ng, which .ci/run unpacks")
+		t.Skip("needs rsyslog and syslog-ng, which .ci/install unpacks")
 	}
 	c := startProcesses(t)
 	file, err := os.Create(filepath.Join(t.TempDir(), "app.log"))

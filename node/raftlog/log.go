@@ -79,6 +79,7 @@ type Log struct {
 	newest atomic.Pointer[store.RaftPosition]
 	// started is set once Raft runs; see doOrBlock.
 	started atomic.Bool
+	closed  atomic.Bool
 	// termMu makes checking and writing a term one step.
 	termMu sync.Mutex
 	// rewriteMu lets only one purge or Shrink run at a time.
@@ -148,7 +149,10 @@ func New(s Store, path string, o Options) *Log {
 }
 
 // Close closes the log.
-func (l *Log) Close() error { return errors.Join(l.committed.close(), l.store.Close()) }
+func (l *Log) Close() error {
+	l.closed.Store(true)
+	return errors.Join(l.committed.close(), l.store.Close())
+}
 
 // NoteCommitted remembers, even after a restart, that the entry at a position and all entries
 // before it are committed.
@@ -197,7 +201,8 @@ func (l *Log) do(what string, operation func() error) error {
 	})
 	defer watchdog.Stop()
 	err := l.protect(what, operation)
-	if err != nil && !isNotFound(err) {
+	// A stopping node doesn't wait for every request of other nodes. A late read says nothing about the disk.
+	if err != nil && !isNotFound(err) && !l.closed.Load() {
 		l.Fail(err)
 	}
 	return err

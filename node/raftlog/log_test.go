@@ -38,6 +38,15 @@ func entries(from, to uint64) (logs []*raft.Log) {
 	return logs
 }
 
+func TestAReadAfterCloseIsNoFailureOfTheDisk(t *testing.T) {
+	t.Parallel()
+	l, failed := openTestLog(t, t.TempDir())
+	require.NoError(t, l.Close())
+	_, err := l.LastIndex()
+	require.Error(t, err)
+	require.NoError(t, *failed)
+}
+
 func TestLogKeepsEntriesAsTheyWere(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -30,6 +30,7 @@ func TestTheRateLetsGrantedWorkBeBilled(t *testing.T) {
 	// Each node has its own count, so the limited clients only use the first one.
 	connect := func(token string, options ...client.Option) *client.Client {
 		log, err := client.New(n.Targets()[:1], append(options,
+			client.WithPatience(patience/2), // a retry of the batch in useUpRate would have to wait for minutes
 			client.WithAuthority(secrets.APIAuthorities()), client.WithToken(token), client.WithTimeout(patience/2))...)
 		require.NoError(t, err)
 		t.Cleanup(log.Close)

@@ -40,7 +40,7 @@ func (p *pausingPlace) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// One node gets batches, and reads a full backup back in every other turn. The backup lasts for -benchtime 150x.
+// One node gets batches, and reads a full backup back in every other turn. The backup lasts for -benchtime 120x.
 func BenchmarkReadBack(b *testing.B) {
 	c := testNode(b, "alone")
 	restart := func(before *Node) *Node {

@@ -31,6 +31,27 @@ func (w *watched) download(ctx context.Context, name string, to io.Writer) error
 	}
 }
 
+// stream lets use read a file while it's being downloaded.
+func (w *watched) stream(ctx context.Context, name string, use func(io.Reader) error) error {
+	content, to := io.Pipe()
+	fetch := startTask(ctx, func(ctx context.Context) error {
+		defer func() { _ = to.Close() }()
+		return w.download(ctx, name, to)
+	})
+	hasEnded := false
+	err := use(readerFunc(func(p []byte) (int, error) {
+		n, err := content.Read(p)
+		hasEnded = err != nil
+		return n, err
+	}))
+	_ = content.Close() // ends a write that nobody would read
+	fetch.stop()
+	if hasEnded && fetch.err != nil { // to the reader, a broken connection looks like a file that is cut off
+		return fetch.err
+	}
+	return err
+}
+
 // downloadFrom makes one attempt at the rest of a file.
 func (w *watched) downloadFrom(ctx context.Context, name string, offset int64, to io.Writer) error {
 	return w.run(ctx, func(c *call) error {

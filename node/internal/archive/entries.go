@@ -122,11 +122,8 @@ func (r *entryReader) open(d *download) error {
 		return d.err
 	}
 	s := &r.segment
-	if err := s.open(d.data.Bytes()); err != nil {
+	if err := d.openWith(s); err != nil {
 		return err
-	}
-	if s.First != d.file.first || s.Last != d.file.end.index || s.LastHash != d.file.end.hash {
-		return fmt.Errorf("%w: its content doesn't match its name", oncelog.ErrCorrupt)
 	}
 	hash := s.HashBefore
 	for s.next <= r.at.index {
@@ -163,6 +160,19 @@ func (d *download) fetch(ctx context.Context, from *watched, path string) error 
 	}
 	d.data.Grow(int(d.file.size))
 	return from.download(ctx, path, &d.data)
+}
+
+var errMisnamed = fmt.Errorf("%w: its content doesn't match its name", oncelog.ErrCorrupt)
+
+// openWith verifies the segment that was fetched.
+func (d *download) openWith(s *segmentReader) error {
+	if err := s.open(d.data.Bytes()); err != nil {
+		return err
+	}
+	if s.First != d.file.first || s.Last != d.file.end.index || s.LastHash != d.file.end.hash {
+		return errMisnamed
+	}
+	return nil
 }
 
 // stop ends the downloads.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -135,12 +134,6 @@ func openSegment(ctx context.Context, from *watched, f *file) (*segmentReader, e
 	if err := d.fetch(ctx, from, f.in.pathOf(f)); err != nil {
 		return nil, err
 	}
-	var s segmentReader
-	if err := s.open(d.data.Bytes()); err != nil {
-		return nil, err
-	}
-	if s.First != f.first || s.Last != f.end.index || s.LastHash != f.end.hash {
-		return nil, fmt.Errorf("%w: its content doesn't match its name", oncelog.ErrCorrupt)
-	}
-	return &s, nil
+	s := new(segmentReader)
+	return s, d.openWith(s)
 }

@@ -124,32 +124,23 @@ func (r *restore) loadBase(ctx context.Context, s *store.Store) (point, error) {
 
 // load streams a full backup into the store, so that it needs no temporary copy.
 func (r *restore) load(ctx context.Context, full *file, s *store.Store) error {
-	content, to := io.Pipe()
-	path := r.source.folder.pathOf(full)
-	fetch := startTask(ctx, func(ctx context.Context) error {
-		defer func() { _ = to.Close() }()
-		return r.source.place.download(ctx, path, to)
+	return r.source.place.stream(ctx, r.source.folder.pathOf(full), func(content io.Reader) error {
+		done := uint64(0)
+		counted := readerFunc(func(p []byte) (int, error) {
+			n, err := content.Read(p)
+			done += uint64(n)
+			r.Progress("loading the full backup", done, uint64(full.size))
+			return n, err
+		})
+		info, err := backup.LoadContext(store.OnProgress(ctx, r.Progress), s, bufio.NewReaderSize(counted, 64<<10))
+		if err != nil {
+			return err
+		}
+		if info.LogIndex != full.end.index || shortID(info.ClusterID) != r.source.folder.log {
+			return errMisnamed
+		}
+		return nil
 	})
-	done, hasEnded := uint64(0), false
-	verifying := store.OnProgress(ctx, r.Progress)
-	info, err := backup.LoadContext(verifying, s, bufio.NewReaderSize(readerFunc(func(p []byte) (int, error) {
-		n, err := content.Read(p)
-		hasEnded = err != nil
-		done += uint64(n)
-		r.Progress("loading the full backup", done, uint64(full.size))
-		return n, err
-	}), 64<<10))
-	_ = content.Close() // ends a write that nobody would read
-	fetch.stop()
-	switch {
-	case hasEnded && fetch.err != nil: // to the store, a broken connection looks like a file that is cut off
-		return fetch.err
-	case err != nil:
-		return err
-	case info.LogIndex != full.end.index || shortID(info.ClusterID) != r.source.folder.log:
-		return fmt.Errorf("%w: its content doesn't match its name", oncelog.ErrCorrupt)
-	}
-	return nil
 }
 
 // replay applies the entries up to the moment, and describes the state there.

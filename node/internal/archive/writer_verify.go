@@ -104,26 +104,17 @@ func (w *writer) verify(ctx context.Context, f *file) error {
 		sleep(ctx, time.Duration(f.size)*time.Second/readBackRate)
 		return err
 	}
-	content, to := io.Pipe()
-	fetch := startTask(ctx, func(ctx context.Context) error {
-		defer func() { _ = to.Close() }()
-		return w.place.download(ctx, f.in.pathOf(f), to)
+	return w.place.stream(ctx, f.in.pathOf(f), func(content io.Reader) error {
+		paced := readerFunc(func(p []byte) (int, error) {
+			n, err := io.ReadFull(content, p) // a few long pauses cost less than many short ones
+			sleep(ctx, time.Duration(n)*time.Second/readBackRate)
+			if err != nil {
+				return n, io.EOF // the pipe has no other errors
+			}
+			return n, nil
+		})
+		return w.VerifyFull(bufio.NewReaderSize(paced, 1<<20))
 	})
-	hasEnded := false
-	err := w.VerifyFull(bufio.NewReaderSize(readerFunc(func(p []byte) (int, error) {
-		n, err := io.ReadFull(content, p)
-		sleep(ctx, time.Duration(n)*time.Second/readBackRate)
-		if hasEnded = err != nil; hasEnded {
-			return n, io.EOF
-		}
-		return n, nil
-	}), 1<<20))
-	_ = content.Close() // ends a write that nobody would read
-	fetch.stop()
-	if hasEnded && fetch.err != nil { // a broken connection must not pass for a file that is cut off
-		return fetch.err
-	}
-	return err
 }
 
 // collectReadBack takes the result of a verification that has ended. After a failure, a later survey repeats it.

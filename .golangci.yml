@@ -52,8 +52,17 @@ linters:
           files: ["${config-path}/raftfsm/*/**.go", "!$test"]
           deny:
             - {pkg: github.com/hashicorp, desc: "only raftfsm itself knows Raft"}
+        replicas:
+          files:
+            - "${config-path}/raftfsm/**.go"
+            - "!${config-path}/raftfsm/query/*.go"
+            - "!${config-path}/raftfsm/internal/format/forget.go"
+            - "!$test"
+          deny:
+            - {pkg: github.com/oncelog/oncelog/raftfsm/query, desc: "it changes between versions; use internal/format"}
+            - {pkg: github.com/oncelog/oncelog/raftfsm/internal/habit, desc: "advice changes between versions"}
         query:
-          files: ["${config-path}/raftfsm/query/**.go", "!$test"]
+          files: ["${config-path}/raftfsm/query/**.go", "${config-path}/raftfsm/internal/**.go", "!$test"]
           deny:
             - {pkg: github.com/oncelog/oncelog/raftfsm/store, desc: "clients check queries, and know no store"}
             - {pkg: github.com/cockroachdb, desc: "clients check queries, and know no store"}
@@ -130,11 +139,8 @@ linters:
           msg: "chance rides in the log entry: replicas must not draw lots"
         - pattern: ^os\.(Getenv|LookupEnv|Environ)$
           msg: "replicas must not depend on their environment"
-        # These are the entry points of the advice_, csv_ and input_ files in raftfsm/query.
-        - pattern: ^query\.(Doubts|Review|ExplainsNoMatch|Closest|CheckStrictly|MeterPlan\.(SelectToForget|FirstTexts))$
+        - pattern: ^format\.(Doubt|MeterPlan\.(SelectToForget|FirstTexts))$
           msg: "advice changes between versions: replicas must not depend on it"
-        - pattern: ^query\.(WriteCSV|NewSheet|ParseTime|Canonical|HasEmptyValue)$
-          msg: "input and presentation change between versions: replicas must not depend on them"
         - pattern: ^fmt\.Print(|f|ln)$
           msg: "only cmd speaks to standard output"
     funlen:
@@ -181,7 +187,7 @@ linters:
         path-except: raftfsm/
       - linters: [forbidigo]
         text: "between versions"
-        path: raftfsm/query/(advice|csv|input)_
+        path: raftfsm/(query/|internal/format/forget)
       - linters: [forbidigo]
         path: _test\.go
       - linters: [forbidigo]

@@ -14,8 +14,8 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -183,7 +183,7 @@ func (m *modelMeter) requireBalances(t *rapid.T, s *store.Store, got *meter.Mete
 	read := func(q oncelog.MeterQuery, check func(modelKey, *meter.Balance)) {
 		selection, err := got.Plan.Select(&q)
 		require.NoError(t, err)
-		_, _, err = s.ReadRows(context.Background(), got, &selection, func(_ int64, group query.Group, row meter.Row) error {
+		_, _, err = s.ReadRows(context.Background(), got, &selection, func(_ int64, group format.Group, row meter.Row) error {
 			check(modelKey{customer: strings.ToValidUTF8(string(group), "")}, row.Balance)
 			return nil
 		})
@@ -191,7 +191,7 @@ func (m *modelMeter) requireBalances(t *rapid.T, s *store.Store, got *meter.Mete
 	}
 	at := genTime.Draw(t, "at")
 	read(oncelog.MeterQuery{At: at}, func(key modelKey, b *meter.Balance) {
-		require.Equal(t, plain(m.room(key, "0", at)), b.Room(query.Amount{}, at).String())
+		require.Equal(t, plain(m.room(key, "0", at)), b.Room(format.Amount{}, at).String())
 		require.Equal(t, plain(&m.rows[key].balance.credit), b.Credit.String())
 	})
 	for _, customer := range []string{"acme", "bolt"} {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 // The store divides an account like a [StoredBalance]. A span is archived once it ends at or before Horizon, and
@@ -67,8 +67,8 @@ func (a *Account) ParseValue(value []byte) (rest []byte, err error) {
 }
 
 // amounts returns the figures in the order of the encoding.
-func (f *Figures) amounts() [9]*query.Amount {
-	return [...]*query.Amount{
+func (f *Figures) amounts() [9]*format.Amount {
+	return [...]*format.Amount{
 		&f.Used, &f.Refunded, &f.Unmatched, &f.Opening.Credit, &f.Opening.Allowances,
 		&f.Granted.Credit, &f.Granted.Allowances, &f.Closing.Credit, &f.Closing.Allowances,
 	}

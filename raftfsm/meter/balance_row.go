@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 // StoredBalance is a balance as the store divides it. The current allowances are in the group's row, so
@@ -155,13 +155,13 @@ func (d *valueDecoder) uvarint() uint64 {
 
 func (d *valueDecoder) time() time.Time { return timeOf(d.uvarint(), d.uvarint()) }
 
-func (d *valueDecoder) amount() query.Amount {
+func (d *valueDecoder) amount() format.Amount {
 	if len(d.rest) == 0 || len(d.rest) <= int(d.rest[0]) {
 		d.err = errBalance
 		return zero
 	}
 	end := 1 + int(d.rest[0])
-	amount, ok := query.ParseSum(d.rest[1:end])
+	amount, ok := format.ParseSum(d.rest[1:end])
 	d.rest = d.rest[end:]
 	if !ok {
 		d.err = errBalance

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 // Counts is the state of a meter other than its rows. The store keeps its numbers in this order, each as
@@ -55,8 +55,8 @@ func (c *Counts) IsCounting() bool { return !c.IsReady() && c.Progress.Phase != 
 
 // Count adds the event at a position to its row, and notes what it lacks. If the event has an overlong
 // text, it has no row, and row is nil.
-func (c *Counts) Count(id uint64, r *query.Reading, row *Row) {
-	if r.Overlong != query.NoField {
+func (c *Counts) Count(id uint64, r *format.Reading, row *Row) {
+	if r.Overlong != format.NoField {
 		c.Overlong[r.Overlong].add(1, id)
 		return
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/google/btree"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 // These limits are part of the log's format.
@@ -43,7 +43,7 @@ type Ledger struct {
 	// changedHolds lists the changes of open in order. changedRows has the former sum of each row whose
 	// element in held has changed.
 	changedHolds []HoldChange
-	changedRows  map[string]query.Amount
+	changedRows  map[string]format.Amount
 }
 
 type openHold struct {
@@ -67,7 +67,7 @@ func (e expiry) compare(other expiry) int {
 func (e expiry) isBefore(other expiry) bool { return e.compare(other) < 0 }
 
 // Held returns the sum of what the open holds reserve in a row.
-func (l *Ledger) Held(row []byte) query.Amount { return l.held.get(row) }
+func (l *Ledger) Held(row []byte) format.Amount { return l.held.get(row) }
 
 // Deadline returns when a hold expires, or 0 if it isn't open.
 func (l *Ledger) Deadline(key HoldKey) uint64 { return l.open[key].deadline }
@@ -167,8 +167,8 @@ func (l *Ledger) Forget(rows Prefix) {
 		value = append(value[:0], old[:len(Holder{})]...)
 		for row, text := range encodedShares(old) {
 			if strings.HasPrefix(row, prefix) {
-				amount, _ := query.ParseSum([]byte(text))
-				l.addToRow(row, query.Amount{}.Minus(amount))
+				amount, _ := format.ParseSum([]byte(text))
+				l.addToRow(row, format.Amount{}.Minus(amount))
 				text = nothing
 			}
 			value = appendCounted(appendCounted(value, row), text)
@@ -217,14 +217,14 @@ func (l *Ledger) remove(key HoldKey, h *Hold) {
 	delete(l.open, key)
 	l.byDeadline.Delete(at)
 	for _, s := range h.Shares {
-		l.addToRow(s.Row, query.Amount{}.Minus(s.Amount))
+		l.addToRow(s.Row, format.Amount{}.Minus(s.Amount))
 	}
 }
 
-func (l *Ledger) addToRow(row string, amount query.Amount) {
+func (l *Ledger) addToRow(row string, amount format.Amount) {
 	before := l.Held([]byte(row))
 	if l.changedRows == nil {
-		l.changedRows = make(map[string]query.Amount)
+		l.changedRows = make(map[string]format.Amount)
 	}
 	if _, noted := l.changedRows[row]; !noted {
 		l.changedRows[row] = before
@@ -253,7 +253,7 @@ func (c *HoldChange) Replaces(previous *HoldChange) bool {
 // RowChange is a row whose held sum may have changed.
 type RowChange struct {
 	Row           string
-	Before, After query.Amount
+	Before, After format.Amount
 }
 
 // ChangedHolds returns the changes since [Ledger.Commit], in order.
@@ -291,7 +291,7 @@ func (l *Ledger) Load(key, value []byte) error {
 
 // LoadHeld sets what is held in a row from the text in the store.
 func (l *Ledger) LoadHeld(row, text []byte) error {
-	sum, ok := query.ParseSum(text)
+	sum, ok := format.ParseSum(text)
 	if !ok {
 		return corruptHold(row)
 	}
@@ -311,7 +311,7 @@ func (l *Ledger) HasRightSums() bool {
 			sums.set([]byte(s.Row), sums.get([]byte(s.Row)).Plus(s.Amount))
 		}
 	}
-	isSame := func(a, b query.Amount) bool { return !a.Exceeds(b) && !b.Exceeds(a) }
+	isSame := func(a, b format.Amount) bool { return !a.Exceeds(b) && !b.Exceeds(a) }
 	return maps.Equal(sums.short, l.held.short) && maps.EqualFunc(sums.long, l.held.long, isSame)
 }
 

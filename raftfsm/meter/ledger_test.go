@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // The state machine's model test covers the rules. This test covers the two limits, which it can't reach.
@@ -23,7 +23,7 @@ func TestTheLedgerIsBounded(t *testing.T) {
 		return key
 	}
 	place := func(n int, deadline uint64) meter.Reason {
-		want := meter.Want{Share: meter.Share{Row: string(row), Amount: query.AmountOf(1)}, Limit: query.AmountOf(1e9)}
+		want := meter.Want{Share: meter.Share{Row: string(row), Amount: format.AmountOf(1)}, Limit: format.AmountOf(1e9)}
 		reason, _ := l.Place(key(n), &meter.Request{Deadline: deadline, Wants: []meter.Want{want}}, func(uint32) bool { return true })
 		l.Commit()
 		return reason
@@ -71,10 +71,10 @@ func TestHeldSumsOfAnyLengthAreExact(t *testing.T) {
 	t.Parallel()
 	var l meter.Ledger
 	row := meter.AppendKey(nil, 1, nil, 0)
-	limit, _ := query.ParseAmount([]byte("1e30"))
+	limit, _ := format.ParseAmount([]byte("1e30"))
 	sums := []string{"0", "999999999990", "1000000000000", "1000000000000.00000000000000000001"}
 	for i, text := range []string{"999999999990", "10", "1e-20"} {
-		amount, _ := query.ParseAmount([]byte(text))
+		amount, _ := format.ParseAmount([]byte(text))
 		want := meter.Want{Share: meter.Share{Row: string(row), Amount: amount}, Limit: limit}
 		l.Place(meter.HoldKey{byte(i)}, &meter.Request{Wants: []meter.Want{want}}, nil)
 		require.Equal(t, sums[i+1], l.Held(row).String())

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 // Meter is a definition that is ready for use. It never changes.
@@ -19,9 +19,9 @@ type Meter struct {
 	Number uint32
 	// Location has the rules that the zone had when the meter was created.
 	Location *time.Location
-	Plan     *query.MeterPlan
+	Plan     *format.MeterPlan
 	// GrantPlan reads the grants of a balance. It's nil for a plain meter.
-	GrantPlan *query.MeterPlan
+	GrantPlan *format.MeterPlan
 	// Statements means that each group of a balance has an [Account]. Otherwise, it only has a [Balance].
 	Statements bool
 	// Definition is the result of [Define].
@@ -30,15 +30,15 @@ type Meter struct {
 
 // definition is a meter in commands and in the store, as JSON.
 type definition struct {
-	Name    string         `json:"name"`
-	Topics  []string       `json:"topics"`
-	Where   []string       `json:"where,omitempty"`
-	Sum     string         `json:"sum,omitempty"`
-	By      []string       `json:"by,omitempty"`
-	Window  string         `json:"window,omitempty"`
-	Zone    string         `json:"zone"`
-	Offsets []query.Offset `json:"offsets"`
-	Grants  string         `json:"grants,omitempty"`
+	Name    string          `json:"name"`
+	Topics  []string        `json:"topics"`
+	Where   []string        `json:"where,omitempty"`
+	Sum     string          `json:"sum,omitempty"`
+	By      []string        `json:"by,omitempty"`
+	Window  string          `json:"window,omitempty"`
+	Zone    string          `json:"zone"`
+	Offsets []format.Offset `json:"offsets"`
+	Grants  string          `json:"grants,omitempty"`
 
 	Statements bool    `json:"statements,omitempty"`
 	After      *uint64 `json:"after,omitempty"`
@@ -55,24 +55,24 @@ func define(m *oncelog.Meter, statements bool) ([]byte, error) {
 	if err := m.Validate(); err != nil {
 		return nil, err
 	}
-	zone, err := query.LoadZone(m.Zone)
+	zone, err := format.LoadZone(m.Zone)
 	if err != nil {
 		return nil, asInvalid(err)
 	}
-	if _, err := query.NewMeterPlan(m, zone); err != nil {
+	if _, err := format.NewMeterPlan(m, zone); err != nil {
 		return nil, asInvalid(err)
 	}
 	// Nodes of earlier versions read the definition too, and they only know windows and zones by their names.
 	return json.Marshal(definition{
 		Name: m.Name, Topics: m.Topics, Where: m.Where, Sum: m.Sum, By: m.By, Grants: m.Grants,
-		Window: oncelog.WindowName(m.Window), Zone: zone.String(), Offsets: query.OffsetsOf(zone),
+		Window: oncelog.WindowName(m.Window), Zone: zone.String(), Offsets: format.OffsetsOf(zone),
 		Statements: statements, After: m.After,
 	})
 }
 
 // asInvalid turns an error in a query into an error in a meter's definition. Other errors stay as they are.
 func asInvalid(err error) error {
-	if invalid, ok := errors.AsType[*query.Error](err); ok {
+	if invalid, ok := errors.AsType[*format.Error](err); ok {
 		return Invalid(invalid.Parameter, invalid.Value, invalid.Detail)
 	}
 	return err
@@ -111,16 +111,16 @@ func (m *Meter) prepare(d *definition) (err error) {
 	if d.Window != oncelog.WindowName(d.Window) { // all versions must accept the same definitions
 		return fmt.Errorf("the window %q isn't a name", d.Window)
 	}
-	m.Location, err = query.ZoneOf(d.Zone, d.Offsets)
+	m.Location, err = format.ZoneOf(d.Zone, d.Offsets)
 	if err != nil {
 		return err
 	}
-	m.Plan, err = query.NewMeterPlan(&m.Meter, m.Location)
+	m.Plan, err = format.NewMeterPlan(&m.Meter, m.Location)
 	if err != nil {
 		return err
 	}
 	if m.IsBalance() {
-		m.GrantPlan, err = query.NewGrantPlan(&m.Meter)
+		m.GrantPlan, err = format.NewGrantPlan(&m.Meter)
 	}
 	return err
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 // Replay runs the events of one group through the rules again, to explain its balance.
@@ -14,22 +14,22 @@ type Replay struct {
 	Account Account
 
 	meter             *Meter
-	group             query.Group
-	gauge, grantGauge *query.Gauge
-	reading           query.Reading
+	group             format.Group
+	gauge, grantGauge *format.Gauge
+	reading           format.Reading
 	// line is the last event's line without its amounts, and creditBefore the credit before that event.
 	line         oncelog.HistoryLine
-	creditBefore query.Amount
+	creditBefore format.Amount
 }
 
 // NewReplay returns a replay for a group of a meter with Statements.
-func (m *Meter) NewReplay(group query.Group) *Replay {
+func (m *Meter) NewReplay(group format.Group) *Replay {
 	return &Replay{meter: m, group: group, gauge: m.Plan.NewGauge(), grantGauge: m.GrantPlan.NewGauge()}
 }
 
 // Add applies the next event of the meter's topics or grants, and reports whether the group's account counts it.
 func (r *Replay) Add(record *oncelog.Record) bool {
-	e := query.Event{
+	e := format.Event{
 		ID: record.ID, Timestamp: record.Timestamp.UnixNano(), Payload: record.Payload,
 		Topic: []byte(record.Topic), EventID: []byte(record.EventID), Source: []byte(record.Source),
 	}
@@ -47,7 +47,7 @@ func (r *Replay) Add(record *oncelog.Record) bool {
 	return isCounted
 }
 
-func (r *Replay) addGrant(e *query.Event, processedAt time.Time) bool {
+func (r *Replay) addGrant(e *format.Event, processedAt time.Time) bool {
 	g, err := r.meter.ReadGrant(r.grantGauge, e, &r.reading)
 	if err != nil || !bytes.Equal(r.reading.Group, r.group) {
 		return false
@@ -59,7 +59,7 @@ func (r *Replay) addGrant(e *query.Event, processedAt time.Time) bool {
 	return err == nil
 }
 
-func (r *Replay) addUsage(e *query.Event) bool {
+func (r *Replay) addUsage(e *format.Event) bool {
 	matches := r.gauge.Read(e, &r.reading)
 	if !matches || !bytes.Equal(r.reading.Group, r.group) {
 		return false

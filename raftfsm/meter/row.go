@@ -8,14 +8,14 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 // Row has the totals of one group in one window.
 type Row struct {
 	Count uint64
 	// Total is the sum of the events' amounts. It equals Count if the meter only counts.
-	Total query.Amount
+	Total format.Amount
 	// Balance is set when the row of a balance is read for a query. It's only valid as long as the row's group.
 	Balance *Balance
 	// Account is set with Balance if the meter has [Meter.Statements].
@@ -23,7 +23,7 @@ type Row struct {
 }
 
 // Add adds an event to the row.
-func (r *Row) Add(e *query.Reading) {
+func (r *Row) Add(e *format.Reading) {
 	r.Count++
 	r.Total = r.Total.Plus(e.Amount)
 }
@@ -31,7 +31,7 @@ func (r *Row) Add(e *query.Reading) {
 // Admits reports whether an event may be added under a limit, if nothing is held in the row.
 //
 // Deprecated: Use [Fits].
-func (r *Row) Admits(e *query.Reading, limit query.Amount) bool {
+func (r *Row) Admits(e *format.Reading, limit format.Amount) bool {
 	return Fits(r.Total, e.Amount, limit)
 }
 
@@ -89,7 +89,7 @@ func appendHash(dst, text []byte) []byte {
 }
 
 // AppendKey appends the key of a row.
-func AppendKey(dst []byte, number uint32, group query.Group, window int64) []byte {
+func AppendKey(dst []byte, number uint32, group format.Group, window int64) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, number)
 	for _, text := range group.Texts() {
 		dst = appendHash(dst, text)
@@ -116,12 +116,12 @@ func ParseKey(key []byte) (number uint32, window int64, err error) {
 //	0  u64  count
 //	8  u8   length of the total, which has at most 60 digits before the point and 40 after it
 //	9       the total in its shortest plain form, followed by the group
-func (r *Row) AppendValue(dst []byte, group query.Group) []byte {
+func (r *Row) AppendValue(dst []byte, group format.Group) []byte {
 	return append(appendAmount(binary.BigEndian.AppendUint64(dst, r.Count), r.Total), group...)
 }
 
 // appendAmount appends an amount's shortest plain form, after its length as a u8.
-func appendAmount(dst []byte, a query.Amount) []byte {
+func appendAmount(dst []byte, a format.Amount) []byte {
 	start := len(dst) + 1
 	dst = a.AppendTo(append(dst, 0))
 	dst[start-1] = byte(len(dst) - start)
@@ -131,13 +131,13 @@ func appendAmount(dst []byte, a query.Amount) []byte {
 var errRow = errors.New("a meter's row can't be decoded")
 
 // ParseValue decodes what AppendValue appends. The group shares memory with the value.
-func ParseValue(value []byte) (r Row, group query.Group, err error) {
+func ParseValue(value []byte) (r Row, group format.Group, err error) {
 	const header = 8 + 1
 	if len(value) < header || len(value) < header+int(value[8]) {
 		return r, nil, fmt.Errorf("%w: %w", oncelog.ErrCorrupt, errRow)
 	}
 	end := header + int(value[8])
-	total, ok := query.ParseSum(value[header:end])
+	total, ok := format.ParseSum(value[header:end])
 	if !ok {
 		return r, nil, fmt.Errorf("%w: %w", oncelog.ErrCorrupt, errRow)
 	}

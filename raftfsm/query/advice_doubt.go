@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/habit"
 )
 
 // Doubts returns a warning for each part of a query that is valid, but probably doesn't mean what its
@@ -25,7 +27,7 @@ func Doubts(a oncelog.Aggregation) (warnings []oncelog.Warning) {
 		}
 	}
 	for _, text := range a.Where {
-		doubt("where", text, doubtAboutCondition(text))
+		doubt("where", text, format.Doubt(text))
 	}
 	for _, name := range a.By {
 		doubt("by", name, doubtAboutColumn(name))
@@ -39,36 +41,18 @@ func Doubts(a oncelog.Aggregation) (warnings []oncelog.Warning) {
 	return slices.Concat(warnings, emptyRanges(&a.Query), emptyIntervals(a.Where))
 }
 
-// doubtAboutCondition returns what is probably wrong with a condition, or "". What is in double
-// quotes is meant literally.
-func doubtAboutCondition(text string) string {
-	c, err := parseCondition(text)
-	if err != nil {
-		return ""
-	}
-	if advice := adviceOn(&c, c.name, nameHabits, fieldHabits); advice != "" && !c.quotedName {
-		c.quotedName = true
-		return advice + "; if the field has this name, write " + c.String()
-	}
-	if advice := adviceOn(&c, c.operand, valueHabits); advice != "" && c.operator > absent && !c.quoted {
-		c.quoted = true
-		return advice + "; if you mean this exact text, write " + c.String()
-	}
-	return ""
-}
-
 // doubtAboutColumn returns what is probably wrong with the field of a group or a function, or "".
 func doubtAboutColumn(name string) string {
-	f, err := parseField(name)
+	f, err := format.ParseField(name)
 	if err != nil || name[0] == '/' {
 		return ""
 	}
-	advice := adviceOn(&condition{name: name}, name, fieldHabits)
+	advice := habit.InField(name)
 	switch {
-	case strings.Contains(f.path, "[]"):
+	case strings.Contains(f.Path, "[]"):
 		advice = "only conditions can look at every element of a list"
-	case listStep.MatchString(f.path):
-		advice = "brackets work only in conditions; write " + pointerTo(f.path)
+	case f.HasBrackets():
+		advice = "brackets work only in conditions; write " + pointerTo(f.Path)
 	}
 	if advice == "" {
 		return ""
@@ -118,8 +102,8 @@ func doubtAboutZone(name string) string {
 	return ""
 }
 
-func emptyRange(parameter, value, format string, args ...any) oncelog.Warning {
-	detail := fmt.Sprintf(format, args...)
+func emptyRange(parameter, value, text string, args ...any) oncelog.Warning {
+	detail := fmt.Sprintf(text, args...)
 	return oncelog.Warning{Code: oncelog.WarnEmptyRange, Parameter: parameter, Value: value, Detail: detail}
 }
 
@@ -146,26 +130,28 @@ func emptyRanges(q *oncelog.Query) (warnings []oncelog.Warning) {
 // ms>500. Their author expects that one of them is enough.
 func emptyIntervals(where []string) (warnings []oncelog.Warning) {
 	type bound struct {
-		condition
+		format.Condition
 		text   string
-		number decimal
+		number Amount
 	}
 	var bounds []bound
 	for _, text := range where {
-		c, err := parseCondition(text)
+		c, err := format.ParseCondition(text)
 		// In a list, each of two conditions can hold for another element.
-		if number, ok := parseDecimal([]byte(c.operand)); err == nil && ok && !c.quoted && c.field.origin != inList {
+		if number, ok := ParseAmount([]byte(c.Operand)); err == nil && ok && !c.Quoted && c.Field.Origin != format.InList {
 			bounds = append(bounds, bound{c, text, number})
 		}
 	}
 	for _, upper := range bounds {
 		i := slices.IndexFunc(bounds, func(lower bound) bool {
-			if lower.field != upper.field || !isAmong(lower.operator, greater, greaterOrEqual) ||
-				!isAmong(upper.operator, less, lessOrEqual) {
+			if lower.Field != upper.Field || !isAmong(lower.Operator, format.Greater, format.GreaterOrEqual) ||
+				!isAmong(upper.Operator, format.Less, format.LessOrEqual) {
 				return false
 			}
-			order := lower.number.compare(upper.number)
-			return order > 0 || order == 0 && (lower.operator == greater || upper.operator == less)
+			if lower.Operator == format.Greater || upper.Operator == format.Less {
+				return !upper.number.Exceeds(lower.number)
+			}
+			return lower.number.Exceeds(upper.number)
 		})
 		if i >= 0 {
 			warnings = append(warnings, emptyRange("where", upper.text,
@@ -175,4 +161,16 @@ func emptyIntervals(where []string) (warnings []oncelog.Warning) {
 	return warnings
 }
 
-func isAmong(o operator, others ...operator) bool { return slices.Contains(others, o) }
+func isAmong(o format.Operator, others ...format.Operator) bool { return slices.Contains(others, o) }
+
+// CheckStrictly is like [Check], and also rejects conditions that [Doubts] would warn about. It's for
+// conditions that stay in force, where nobody would see a warning.
+func CheckStrictly(where []string) error {
+	if err := Check(where, nil); err != nil {
+		return err
+	}
+	if doubts := Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: where}}); len(doubts) > 0 {
+		return &Error{Parameter: doubts[0].Parameter, Value: doubts[0].Value, Detail: doubts[0].Detail}
+	}
+	return nil
+}

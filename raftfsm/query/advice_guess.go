@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 // The functions in this file guess what the author of a query meant, from what a sample contains.
@@ -18,20 +20,20 @@ var (
 )
 
 // generalPath returns a field as [sample.paths] would.
-func generalPath(f field) string {
-	switch f.origin {
-	case inList:
-		return bracketIndex.ReplaceAllString(f.path, "[]")
-	case atPointer:
-		return anIndex.ReplaceAllString(pointerEscapes.Replace(strings.ReplaceAll(f.path, "/", ".")), "[]")
+func generalPath(f format.Field) string {
+	switch f.Origin {
+	case format.InList:
+		return bracketIndex.ReplaceAllString(f.Path, "[]")
+	case format.AtPointer:
+		return anIndex.ReplaceAllString(f.Dotted(), "[]")
 	default:
-		return f.path
+		return f.Path
 	}
 }
 
 // guessField returns advice to add to a sentence about a field that isn't among the paths, or "".
 func guessField(s *subject, paths []string) string {
-	wanted := anIndex.ReplaceAllString(generalPath(s.field), "")
+	wanted := anIndex.ReplaceAllString(generalPath(s.Field), "")
 	var same, nested string
 	for _, path := range paths {
 		// Of tags and tags[], the later one is what a condition needs.
@@ -57,7 +59,7 @@ func guessField(s *subject, paths []string) string {
 	case nested != "":
 		guess = nested
 	default:
-		guess = Closest(generalPath(s.field), append(paths, "topic", "source", "event_id"))
+		guess = Closest(generalPath(s.Field), append(paths, "topic", "source", "event_id"))
 	}
 	if s.parameter != "where" && strings.Contains(guess, "[]") {
 		guess = pointerTo(strings.ReplaceAll(guess, "[]", "[0]"))
@@ -67,70 +69,70 @@ func guessField(s *subject, paths []string) string {
 
 // misfitOfShape returns advice if a condition compares a whole list or object, or numbers as texts.
 // Such a condition can match events, but not the ones that its author has in mind.
-func misfitOfShape(c *condition, values []value) string {
-	startsWith := func(bracket byte) func(value) bool {
-		return func(v value) bool { return v.kind == aLiteral && v.raw[0] == bracket }
+func misfitOfShape(c *format.Condition, values []format.Value) string {
+	startsWith := func(bracket byte) func(format.Value) bool {
+		return func(v format.Value) bool { return v.Kind == format.Literal && v.Raw[0] == bracket }
 	}
 	// An operand in JSON, and ~, look at the whole text on purpose.
-	whole := c.quotedName || c.operator == contains || strings.IndexAny(c.operand, "[{") == 0
+	whole := c.QuotedName || c.Operator == format.Contains || strings.IndexAny(c.Operand, "[{") == 0
 	switch {
-	case !whole && c.field.origin != atPointer && slices.ContainsFunc(values, startsWith('[')):
+	case !whole && c.Field.Origin != format.AtPointer && slices.ContainsFunc(values, startsWith('[')):
 		inList := *c
-		inList.name += "[]"
-		if c.name[0] == '/' {
-			inList.name = "payload." + c.field.path + "[]"
+		inList.Name += "[]"
+		if c.Name[0] == '/' {
+			inList.Name = "payload." + c.Field.Path + "[]"
 		}
-		return fmt.Sprintf("%s is a list; to look at its elements, write %s", c.name, inList.String())
+		return fmt.Sprintf("%s is a list; to look at its elements, write %s", c.Name, inList.String())
 	case !whole && all(values, startsWith('{')):
-		return fmt.Sprintf("%s is an object; name one of its fields, as in %[1]s.id", c.name)
-	case c.operator.isOrder() && !c.quoted && !IsNumeric(c.operand) && all(values, isNumeric):
+		return fmt.Sprintf("%s is an object; name one of its fields, as in %[1]s.id", c.Name)
+	case c.Operator.IsOrder() && !c.Quoted && !IsNumeric(c.Operand) && all(values, isNumeric):
 		return numbersAdvice(c)
 	}
 	return ""
 }
 
-func numbersAdvice(c *condition) string {
+func numbersAdvice(c *format.Condition) string {
 	return fmt.Sprintf("%s has numbers, but %q is a text; a value can't be a range, a pattern or another field",
-		c.name, c.operand)
+		c.Name, c.Operand)
 }
 
 // misfitOfValue returns advice if a condition that matches none of its field's values nearly matches one,
 // or has another type than all of them.
-func misfitOfValue(c *condition, values []value) string {
-	number, numeric := parseDecimal([]byte(c.operand))
-	isBoolean := func(v value) bool { return v.kind == aLiteral && (v.raw[0] == 't' || v.raw[0] == 'f') }
+func misfitOfValue(c *format.Condition, values []format.Value) string {
+	number, numeric := ParseAmount([]byte(c.Operand))
+	isBoolean := func(v format.Value) bool { return v.Kind == format.Literal && (v.Raw[0] == 't' || v.Raw[0] == 'f') }
 	switch {
-	case c.quoted || c.operator == contains:
+	case c.Quoted || c.Operator == format.Contains:
 		return ""
-	case all(values, isBoolean) && (c.operator.isOrder() || c.operand != "true" && c.operand != "false"):
-		return fmt.Sprintf("%s is true or false; write %[1]s=true or %[1]s=false", c.writtenName())
-	case !numeric && all(values, func(v value) bool { return v.kind == aNumber }):
+	case all(values, isBoolean) && (c.Operator.IsOrder() || c.Operand != "true" && c.Operand != "false"):
+		return fmt.Sprintf("%s is true or false; write %[1]s=true or %[1]s=false", c.WrittenName())
+	case !numeric && all(values, func(v format.Value) bool { return v.Kind == format.Number }):
 		return numbersAdvice(c)
-	case c.operator.isOrder() && numeric && len(values) > 0 && !slices.ContainsFunc(values, isNumeric):
+	case c.Operator.IsOrder() && numeric && len(values) > 0 && !slices.ContainsFunc(values, isNumeric):
 		return fmt.Sprintf("%s has texts such as %.40q, which a number never matches; to compare texts, "+
-			"put the value in double quotes", c.name, values[0].raw)
-	case c.operator.isOrder():
+			"put the value in double quotes", c.Name, values[0].Raw)
+	case c.Operator.IsOrder():
 		return ""
 	}
 	for _, v := range values {
-		other, isNumber := v.number()
-		if strings.EqualFold(strings.TrimSpace(string(v.raw)), c.operand) ||
-			numeric && isNumber && other.compare(number) == 0 {
+		other, isNumber := v.Amount()
+		if strings.EqualFold(strings.TrimSpace(string(v.Raw)), c.Operand) ||
+			numeric && isNumber && other.Minus(number).IsZero() {
 			return fmt.Sprintf("texts must match exactly, and events have %q; if you mean your text, "+
-				"put it in double quotes", v.raw)
+				"put it in double quotes", v.Raw)
 		}
 	}
 	return ""
 }
 
-func isNumeric(v value) bool {
-	_, ok := v.number()
+func isNumeric(v format.Value) bool {
+	_, ok := v.Amount()
 	return ok
 }
 
 // all reports whether there are values, and is returns true for each.
-func all(values []value, is func(value) bool) bool {
-	return len(values) > 0 && !slices.ContainsFunc(values, func(v value) bool { return !is(v) })
+func all(values []format.Value, is func(format.Value) bool) bool {
+	return len(values) > 0 && !slices.ContainsFunc(values, func(v format.Value) bool { return !is(v) })
 }
 
 // didYouMean returns a question to add to a sentence, or "" without a guess.

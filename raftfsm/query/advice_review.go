@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 // Log is what [Review] needs to know about the stored events.
@@ -60,7 +61,7 @@ func Review(ctx context.Context, log Log, a oncelog.Aggregation, visible oncelog
 	ctx, cancel := context.WithTimeout(ctx, searchTime)
 	defer cancel()
 	for i := range subjects {
-		if s := &subjects[i]; r.checkField(ctx, s) && s.operator > absent {
+		if s := &subjects[i]; r.checkField(ctx, s) && s.Operator > format.Absent {
 			r.checkValue(ctx, s)
 		}
 	}
@@ -75,9 +76,9 @@ func ExplainsNoMatch(w oncelog.Warning) bool {
 	if w.Code != oncelog.WarnNotFound {
 		return w.Code == oncelog.WarnRefused
 	}
-	c, err := parseCondition(w.Value)
+	c, err := format.ParseCondition(w.Value)
 	return w.Parameter == "source" || w.Parameter == "search" ||
-		w.Parameter == "where" && err == nil && !c.operator.isNegative()
+		w.Parameter == "where" && err == nil && !c.Operator.IsNegative()
 }
 
 // review is one call of [Review].
@@ -93,12 +94,12 @@ type review struct {
 // subject is a condition of the query. The field of a group or a function is the condition that this
 // field is present.
 type subject struct {
-	condition
+	format.Condition
 	parameter, text string
 }
 
-func (r *review) warn(code oncelog.WarningCode, parameter, value, format string, args ...any) {
-	w := oncelog.Warning{Code: code, Parameter: parameter, Value: value, Detail: fmt.Sprintf(format, args...)}
+func (r *review) warn(code oncelog.WarningCode, parameter, value, text string, args ...any) {
+	w := oncelog.Warning{Code: code, Parameter: parameter, Value: value, Detail: fmt.Sprintf(text, args...)}
 	if !slices.Contains(r.warnings, w) {
 		r.warnings = append(r.warnings, w)
 	}
@@ -107,13 +108,13 @@ func (r *review) warn(code oncelog.WarningCode, parameter, value, format string,
 // subjectsOf returns the parts of a query that name a field, unless they already have a warning.
 func (r *review) subjectsOf(a *oncelog.Aggregation) (subjects []subject) {
 	for _, text := range a.Where {
-		if c, err := parseCondition(text); err == nil {
+		if c, err := format.ParseCondition(text); err == nil {
 			subjects = append(subjects, subject{c, "where", text})
 		}
 	}
 	addColumn := func(parameter, name string) {
-		if f, err := parseField(name); err == nil && f.origin >= atDottedPath {
-			subjects = append(subjects, subject{condition{field: f, name: name, quotedName: true}, parameter, name})
+		if f, err := format.ParseField(name); err == nil && f.Origin >= format.AtDottedPath {
+			subjects = append(subjects, subject{format.Condition{Field: f, Name: name, QuotedName: true}, parameter, name})
 		}
 	}
 	for _, name := range a.By {
@@ -176,7 +177,7 @@ func (r *review) takeSample(ctx context.Context, q *oncelog.Query, subjects []su
 		selected = r.around
 		r.sample = readSample(ctx, r.log, selected, smallSample)
 	}
-	isMissing := func(s subject) bool { return len(r.sample.valuesOf(s.field)) == 0 }
+	isMissing := func(s subject) bool { return len(r.sample.valuesOf(s.Field)) == 0 }
 	if len(r.sample) == smallSample && slices.ContainsFunc(subjects, isMissing) {
 		r.sample = readSample(ctx, r.log, selected, largeSample)
 	}
@@ -210,44 +211,44 @@ func (r *review) noEvent() string {
 
 // checkField reports whether events have a subject's field, and warns if they don't even name it.
 func (r *review) checkField(ctx context.Context, s *subject) bool {
-	if len(r.sample.valuesOf(s.field)) > 0 || r.finds(ctx, oncelog.Query{Where: []string{s.writtenName()}}) {
+	if len(r.sample.valuesOf(s.Field)) > 0 || r.finds(ctx, oncelog.Query{Where: []string{s.WrittenName()}}) {
 		return true
 	}
 	paths := r.sample.paths()
-	if path := generalPath(s.field); slices.Contains(paths, path) {
+	if path := generalPath(s.Field); slices.Contains(paths, path) {
 		return false // its values are null, or its lists are short
 	}
 	code, advice := oncelog.WarnDoubtful, guessField(s, paths)
 	if advice == "" {
 		code = oncelog.WarnNotFound
 	}
-	r.warn(code, s.parameter, s.text, "%s has the field %q%s", r.noEvent(), s.name, advice)
+	r.warn(code, s.parameter, s.text, "%s has the field %q%s", r.noEvent(), s.Name, advice)
 	return false
 }
 
 // checkValue warns if a comparison doesn't fit the values that its field has.
 func (r *review) checkValue(ctx context.Context, s *subject) {
-	values := r.sample.valuesOf(s.field)
+	values := r.sample.valuesOf(s.Field)
 	if len(values) == 0 && ctx.Err() != nil { // the search for the field has run out of time
 		return
 	}
-	if advice := misfitOfShape(&s.condition, values); advice != "" {
+	if advice := misfitOfShape(&s.Condition, values); advice != "" {
 		r.warn(oncelog.WarnDoubtful, s.parameter, s.text, "%s", advice)
 		return
 	}
-	positive := s.condition
-	if positive.operator == unequal {
-		positive.operator = equal
+	positive := s.Condition
+	if positive.Operator == format.Unequal {
+		positive.Operator = format.Equal
 	}
 	if r.sample.matches(positive.String()) {
 		return
 	}
-	advice := misfitOfValue(&s.condition, values)
-	if shadowed := "payload." + s.name; s.field.origin < atDottedPath {
-		if r.sample.matches(shadowed + strings.TrimPrefix(positive.String(), s.writtenName())) {
-			advice = fmt.Sprintf("%s is the event's own field; for the payload's, write %s", s.name, shadowed)
-		} else if s.field.origin == inTopic && positive.operator == equal && !s.quoted {
-			r.checkTopic(s.parameter, s.text, s.operand, false)
+	advice := misfitOfValue(&s.Condition, values)
+	if shadowed := "payload." + s.Name; s.Field.Origin < format.AtDottedPath {
+		if r.sample.matches(shadowed + strings.TrimPrefix(positive.String(), s.WrittenName())) {
+			advice = fmt.Sprintf("%s is the event's own field; for the payload's, write %s", s.Name, shadowed)
+		} else if s.Field.Origin == format.InTopic && positive.Operator == format.Equal && !s.Quoted {
+			r.checkTopic(s.parameter, s.text, s.Operand, false)
 			return
 		}
 	}

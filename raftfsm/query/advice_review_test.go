@@ -31,6 +31,13 @@ func (l *memoryLog) add(topic, timestamp, payload string) {
 	}})
 }
 
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
 func selects(q *oncelog.Query, r *oncelog.Record) bool {
 	return (q.Topics == nil || slices.Contains(q.Topics, r.Topic)) && (q.Allowed == nil || q.Allowed.Match(r.Topic)) &&
 		r.ID > q.After && (q.Before == 0 || r.ID < q.Before) && (q.Source == "" || r.Source == q.Source) &&
@@ -41,7 +48,8 @@ func (l *memoryLog) Events(_ context.Context, q oncelog.Query) iter.Seq2[oncelog
 	return func(yield func(oncelog.Record, error) bool) {
 		filter, n := must(query.NewFilter(q.Where, q.Search)), 0
 		for _, r := range slices.Backward(l.records) {
-			if !selects(&q, &r) || !filter.Match(view(&r)) {
+			e := query.Event{Topic: []byte(r.Topic), EventID: []byte(r.EventID), Source: []byte(r.Source), Payload: slices.Clip(r.Payload)}
+			if !selects(&q, &r) || !filter.Match(&e) {
 				continue
 			}
 			if l.yielded, n = l.yielded+1, n+1; !yield(r, nil) || n == q.Limit {

@@ -1,12 +1,12 @@
 package query
 
 import (
-	"bytes"
 	"context"
 	"maps"
 	"slices"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 // sample has a few events, which show what the others probably look like.
@@ -54,25 +54,11 @@ func (s sample) matches(condition string) bool {
 }
 
 // valuesOf returns up to largeSample values of a field that aren't missing.
-func (s sample) valuesOf(f field) (values []value) {
-	var fields fieldSet
-	slot := fields.add(f)
-	l := newLookup(&fields)
-	keep := func(v value) (enough bool) {
-		if len(l.scratch) > 0 {
-			v.raw = bytes.Clone(v.raw) // the next value overwrites it
-		}
-		if !v.missing() {
-			values = append(values, v)
-		}
-		return len(values) >= largeSample
-	}
-	for i, enough := 0, false; i < len(s) && !enough; i++ {
-		if f.origin == inList {
-			enough = l.anyValue(s[i].Payload, "."+f.path, keep)
-		} else {
-			l.load(&s[i])
-			enough = keep(l.values[slot])
+func (s sample) valuesOf(f format.Field) (values []format.Value) {
+	for v := range f.Values(s) {
+		values = append(values, v)
+		if len(values) == largeSample {
+			break
 		}
 	}
 	return values
@@ -86,7 +72,7 @@ const (
 
 // paths returns the paths of the payloads' fields, such as user.id and items[].sku, sorted.
 func (s sample) paths() []string {
-	var l lookup
+	reader := format.NewReader()
 	paths := make(map[string]bool)
 	var visit func(p []byte, path string)
 	visit = func(p []byte, path string) {
@@ -98,13 +84,13 @@ func (s sample) paths() []string {
 		}
 		switch p[0] {
 		case '{':
-			for name, member := range l.membersOf(p) {
+			for name, member := range reader.Members(p) {
 				visit(member, path+"."+string(name))
 			}
 		case '[':
 			path += "[]"
 			paths[path[len("."):]] = true // even if the list is empty
-			for _, element := range elementsOf(p) {
+			for _, element := range format.Elements(p) {
 				visit(element, path)
 			}
 		}

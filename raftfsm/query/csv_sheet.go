@@ -2,13 +2,13 @@ package query
 
 import (
 	"io"
-	"iter"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 // ownColumns come before those of the payload.
@@ -35,11 +35,11 @@ type Sheet struct {
 	// names has the heading of each column of the payload, and used records whether it has had a value.
 	names []string
 	used  []bool
-	// columns has the index of each name. It's nil if the fields were chosen, and lookup finds them.
+	// columns has the index of each name. It's nil if the fields were chosen, and reader finds them.
 	columns map[string]int
-	lookup  lookup
+	reader  *format.Reader
 	// cells has the current event's value for each column.
-	cells []value
+	cells []format.Value
 	// Until the header is written, waiting has the events, whose payloads have waitingBytes.
 	hasHeader    bool
 	waiting      []oncelog.Record
@@ -58,10 +58,11 @@ type LeftOut struct {
 // NewSheet returns a sheet with a column for each field. Without fields, it takes those of the first
 // events. The error is an [*Error].
 func NewSheet(w io.Writer, fields []string) (*Sheet, error) {
-	s, set := &Sheet{w: w}, new(fieldSet)
+	s := &Sheet{w: w}
 	if len(fields) == 0 {
 		s.columns = make(map[string]int)
 	}
+	var chosen []format.Field
 	for _, name := range fields {
 		if name == "id" { // the column has the position, but in a query, this is a field of the payload
 			name = "payload.id"
@@ -69,22 +70,23 @@ func NewSheet(w io.Writer, fields []string) (*Sheet, error) {
 		if slices.Contains(ownColumns, name) {
 			continue
 		}
-		f, err := parseField(name)
+		f, err := format.ParseField(name)
 		if err != nil {
-			return nil, &Error{"field", name, err.Error()}
+			return nil, &Error{Parameter: "field", Value: name, Detail: err.Error()}
 		}
-		if set.add(f) == len(s.names) { // or else it's another spelling of an earlier field
+		if !slices.Contains(chosen, f) { // or else it's another spelling of an earlier field
+			chosen = append(chosen, f)
 			s.addColumn(name)
 		}
 	}
-	s.lookup = newLookup(set)
+	s.reader = format.NewReader(chosen...)
 	return s, nil
 }
 
 func (s *Sheet) addColumn(name string) {
 	s.names = append(s.names, name)
 	s.used = append(s.used, false)
-	s.cells = append(s.cells, value{})
+	s.cells = append(s.cells, format.Value{})
 }
 
 // Add adds a line for an event. It may keep the event's payload until Flush.
@@ -143,11 +145,11 @@ func (s *Sheet) write(r *oncelog.Record) error {
 	s.line.add(r.Timestamp.UTC().Format(time.RFC3339Nano))
 	s.addCell(r.Source)
 	for i := range s.cells {
-		if v := &s.cells[i]; v.missing() {
+		if v := &s.cells[i]; v.Missing() {
 			s.line.addText(oncelog.Value{Null: true})
 		} else {
 			s.used[i] = true
-			s.addCell(string(s.lookup.text(v)))
+			s.addCell(string(s.reader.Text(v)))
 		}
 	}
 	return s.line.writeTo(s.w)
@@ -157,22 +159,24 @@ func (s *Sheet) addCell(text string) { s.line.addText(oncelog.Value{Text: text})
 
 // load sets the cells to the values of an event. Until the header is written, it adds missing columns.
 func (s *Sheet) load(r *oncelog.Record) {
-	s.lookup.load(&Event{Payload: r.Payload})
+	s.reader.Load(&Event{Payload: r.Payload})
 	if s.columns == nil {
-		copy(s.cells, s.lookup.values)
+		for i := range s.cells {
+			s.cells[i] = *s.reader.Value(i)
+		}
 		return
 	}
 	clear(s.cells)
-	for path, v := range s.lookup.leavesOf(r.Payload) {
+	for path, v := range s.reader.Leaves(r.Payload) {
 		name := dottedName(path)
-		if i, ok := s.columns[name]; ok && s.cells[i].kind != unseen { // as in {"a.b":1,"a":{"b":2}}
+		if i, ok := s.columns[name]; ok && s.cells[i].Kind != format.Unseen { // as in {"a.b":1,"a":{"b":2}}
 			name = pointerName(path)
 		}
 		i, ok := s.columns[name]
 		switch {
 		case ok:
 			s.cells[i] = v
-		case s.hasHeader && !v.missing():
+		case s.hasHeader && !v.Missing():
 			s.LeftOut.add(r.ID, name)
 		case !s.hasHeader && len(s.names) < maxColumns:
 			s.addColumn(name)
@@ -198,39 +202,14 @@ func (l *LeftOut) add(id uint64, field string) {
 	}
 }
 
-// leavesOf yields each value in a payload with the names that lead to it. It looks into objects, but a list
-// is one value. The names are only valid until the next value.
-func (l *lookup) leavesOf(payload []byte) iter.Seq2[[]string, value] {
-	return func(yield func([]string, value) bool) {
-		var walk func(path []string, object []byte) bool
-		walk = func(path []string, object []byte) bool {
-			for name, member := range l.membersOf(object) {
-				path := append(path, string(name))
-				isObject := len(member) > len("{}") && member[0] == '{'
-				more := true
-				if isObject {
-					more = walk(path, member)
-				} else if len(member) > 0 {
-					more = yield(path, l.valueAt(member))
-				}
-				if !more {
-					return false
-				}
-			}
-			return true
-		}
-		walk(make([]string, 0, 4), payload)
-	}
-}
-
 // dottedName returns the usual way to write the field at a path into the payload. It's never the name of
 // one of the event's own columns.
 func dottedName(path []string) string {
 	name := strings.Join(path, ".")
-	switch f, _ := parseField(name); {
+	switch f, _ := format.ParseField(name); {
 	case name == "":
 		return pointerName(path)
-	case name == "id" || f != field{atDottedPath, name}:
+	case name == "id" || f != format.Field{Origin: format.AtDottedPath, Path: name}:
 		return "payload." + name
 	}
 	return name

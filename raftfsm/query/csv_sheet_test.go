@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -18,7 +19,8 @@ func sheetOf(t *testing.T, fields []string, payloads ...string) (string, *query.
 	sheet, err := query.NewSheet(&out, fields)
 	require.NoError(t, err)
 	for i, payload := range payloads {
-		require.NoError(t, sheet.Add(new(goldenRecord(i+1, payload))))
+		e := oncelog.Event{Topic: "usage", EventID: fmt.Sprint("r", i+1), Source: "api", Payload: []byte(payload)}
+		require.NoError(t, sheet.Add(&oncelog.Record{ID: uint64(i + 1), Event: e}))
 	}
 	require.NoError(t, sheet.Flush())
 	var text strings.Builder

@@ -73,13 +73,17 @@ func (l *csvLine) addText(v oncelog.Value) {
 // losesDigits reports whether a spreadsheet would take an id for a number, and change it: it drops the
 // zeros of 007, keeps only 15 digits, and reads 12e3 as 12000.
 func losesDigits(text string) bool {
-	const kept = 15
-	digits, rest := cutDigits([]byte(strings.TrimPrefix(text, "-")))
-	if len(digits) == 0 || len(rest) == 0 {
-		return len(digits) > kept || len(digits) > 1 && digits[0] == '0'
+	const kept, digits = 15, "0123456789"
+	text = strings.TrimPrefix(text, "-")
+	rest := strings.TrimLeft(text, digits)
+	if rest == text {
+		return false
 	}
-	exponent, tail := cutDigits(rest[1:])
-	return (rest[0] == 'e' || rest[0] == 'E') && len(exponent) > 0 && len(tail) == 0
+	if rest == "" {
+		return len(text) > kept || len(text) > 1 && text[0] == '0'
+	}
+	exponent := rest[1:]
+	return (rest[0] == 'e' || rest[0] == 'E') && exponent != "" && strings.TrimLeft(exponent, digits) == ""
 }
 
 // writeTo ends the line, writes it and empties it.

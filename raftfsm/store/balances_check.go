@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // TryGrants finds out what would happen to a meter's grants if these events were published now. It calls
@@ -71,8 +71,8 @@ type triedGrant struct {
 func (t *grantTrial) readNew(events []oncelog.Event) (byRow map[string][]triedGrant) {
 	byRow = make(map[string][]triedGrant)
 	gauge, seen := t.meter.GrantPlan.NewGauge(), make(map[string]bool)
-	var event query.Event
-	var reading query.Reading
+	var event format.Event
+	var reading format.Reading
 	for i := range events {
 		e := &events[i]
 		// A duplicate never reaches the balance. Trying it again could reject the retry of a grant that

@@ -4,8 +4,8 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // This file encodes and decodes [Outcome.Totals]. The leader sends that text to other nodes, so it's a format.
@@ -46,8 +46,8 @@ func (t *txn) encodeFigures(limits []meter.Limit) string {
 		if held := t.held(m.row); m.IsBalance() {
 			b, timestamp := t.balance(m.row)
 			text = b.Room(limit.Most, timestamp).Minus(held).AppendTo(append(text, ' '))
-			text = b.Room(query.Amount{}, timestamp).AppendTo(append(text, ' '))
-		} else if held.Exceeds(query.Amount{}) {
+			text = b.Room(format.Amount{}, timestamp).AppendTo(append(text, ' '))
+		} else if held.Exceeds(format.Amount{}) {
 			text = held.AppendTo(append(text, ' '))
 		}
 	}
@@ -82,7 +82,7 @@ func decodeFigures(part string, limit meter.Limit) Figures {
 	return Figures{Total: total, Left: left.String()}
 }
 
-func decodeFigure(text string) query.Amount {
-	amount, _ := query.ParseSum([]byte(text)) // encodeFigures has written it
+func decodeFigure(text string) format.Amount {
+	amount, _ := format.ParseSum([]byte(text)) // encodeFigures has written it
 	return amount
 }

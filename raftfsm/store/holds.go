@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // This file connects the ledger of package meter, which decides about holds, with the dedup keys and the
@@ -118,7 +118,7 @@ func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, no
 		m := t.meters.find(limit.Meter)
 		// The node that received the hold has checked this, but the meter may be gone since.
 		// A negative hold would make room for other events, although it may never be settled.
-		if !m.measures() || (query.Amount{}).Exceeds(m.reading.Amount) {
+		if !m.measures() || (format.Amount{}).Exceeds(m.reading.Amount) {
 			return Outcome{Refusal: Refusal{meter.NotHoldable, limit.Meter}}
 		}
 		share := meter.Share{Row: string(m.row.key[1:]), Amount: m.reading.Amount}

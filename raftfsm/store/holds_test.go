@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // holding returns a step in which each customer holds 4 of 12 at a time. A ttl of 0 releases the holds.
@@ -176,8 +176,8 @@ func TestAVisitorsErrorEndsTheReadOfHolds(t *testing.T) {
 	require.NoError(t, err)
 	heldSums := func(rowErr error) (visited int) {
 		_, _, err := s.ReadRowsAndHolds(t.Context(), m, &all,
-			func(int64, query.Group, meter.Row) error { return rowErr },
-			func(int64, query.Group, query.Amount) error {
+			func(int64, format.Group, meter.Row) error { return rowErr },
+			func(int64, format.Group, format.Amount) error {
 				visited++
 				return nil
 			})

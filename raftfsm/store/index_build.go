@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 const (
@@ -99,14 +99,14 @@ func (x *fieldIndex) verify(f *indexFile) error {
 type indexBuilder struct {
 	indexHeader
 	table    indexTable
-	hashesOf func(*query.Event) []uint64
+	hashesOf func(*format.Event) []uint64
 	worker   *ScanWorker
 	// cleanings is the index's count from before the builder has read anything.
 	cleanings uint64
 }
 
 // Add implements [Fold].
-func (b *indexBuilder) Add(e *query.Event) {
+func (b *indexBuilder) Add(e *format.Event) {
 	b.addTime(instantOfNanos(e.Timestamp))
 	for _, hash := range b.hashesOf(e) {
 		b.table.add(hash, e.ID-b.First, e.ID-b.worker.blockFirst)

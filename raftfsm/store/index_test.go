@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 func openIndexed(t anyT, fs vfs.FS, fileIDs uint64, fields ...string) *Store {
@@ -83,7 +83,7 @@ func requireOnlyLiveEntries(t anyT, s *Store) {
 
 // filterFold is a total: the events that meet the conditions, among those that a scan has read.
 type filterFold struct {
-	filter *query.Filter
+	filter *format.Filter
 	read   int
 	answer struct {
 		ids             []uint64
@@ -92,7 +92,7 @@ type filterFold struct {
 }
 
 func (f *filterFold) Full() bool { return false }
-func (f *filterFold) Add(e *query.Event) {
+func (f *filterFold) Add(e *format.Event) {
 	if f.read++; f.filter.Match(e) {
 		f.answer.ids = append(f.answer.ids, e.ID)
 	}
@@ -105,7 +105,7 @@ func total(t anyT, s *Store, q oncelog.Query) *filterFold {
 }
 
 func finishTotal(t anyT, scan *ParallelScan, q oncelog.Query) *filterFold {
-	filter, err := query.NewFilter(q.Where, nil)
+	filter, err := format.NewFilter(q.Where, nil)
 	require.NoError(t, err)
 	f := &filterFold{filter: filter}
 	worker := scan.NewWorker(f)

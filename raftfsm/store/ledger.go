@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // This file writes the ledger of package meter to the database, and loads it. The ledger is in memory, so
@@ -72,15 +72,15 @@ func commitLedger(l *meter.Ledger, batch *pebble.Batch) (added uint64, err error
 		// A sum of zero has no key and no hash. So a hold that begins and ends in one transaction leaves the
 		// same state as on a node that applied it in two.
 		key = append(append(key[:0], kindHeld), c.Row...)
-		if c.Before.Exceeds(query.Amount{}) {
+		if c.Before.Exceeds(format.Amount{}) {
 			value = c.Before.AppendTo(value[:0])
 			added -= hashEntry(key, value)
 		}
-		if c.After.Exceeds(query.Amount{}) {
+		if c.After.Exceeds(format.Amount{}) {
 			value = c.After.AppendTo(value[:0])
 			added += hashEntry(key, value)
 			err = batch.Set(key, value, nil)
-		} else if c.Before.Exceeds(query.Amount{}) {
+		} else if c.Before.Exceeds(format.Amount{}) {
 			err = batch.Delete(key, nil)
 		}
 		if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // The steps whose work grows with the ledger, with the most holds and limits, and a customer for each hold.
@@ -25,7 +25,7 @@ func BenchmarkFullLedger(b *testing.B) {
 		var limits []meter.Limit
 		for n := uint32(1); n <= oncelog.MaxLimits; n++ {
 			write(changing(MeterChange{Create: newMeter(b, n)}))
-			limits = append(limits, meter.Limit{Meter: n, Most: query.AmountOf(12)})
+			limits = append(limits, meter.Limit{Meter: n, Most: format.AmountOf(12)})
 		}
 		customers := make([]string, 1000)
 		for batch := range meter.MaxHolds / len(customers) {

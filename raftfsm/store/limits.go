@@ -3,8 +3,8 @@ package store
 import (
 	"time"
 
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // Refusal describes why an event was refused, or a hold wasn't granted. Otherwise, it's zero.
@@ -56,13 +56,13 @@ func (t *txn) measure(r rawRecord) {
 	}
 }
 
-func (t *txn) read(m *liveMeter, e *query.Event) {
+func (t *txn) read(m *liveMeter, e *format.Event) {
 	m.takes = m.Topics.Match(string(e.Topic))
 	if m.takes {
 		m.takes = m.gauge.Read(e, &m.reading)
 	}
 	m.row = nil
-	if m.takes && m.reading.Overlong == query.NoField {
+	if m.takes && m.reading.Overlong == format.NoField {
 		m.row = t.meters.rows.open(m.Meter, &m.reading)
 	}
 }
@@ -99,7 +99,7 @@ func (m *liveMeter) measures() bool {
 }
 
 // room returns how much a limit leaves in a row for the current event and all holds together.
-func (t *txn) room(row *openRow, limit query.Amount) query.Amount {
+func (t *txn) room(row *openRow, limit format.Amount) format.Amount {
 	if row.balance == nil {
 		return limit.Minus(t.total(row))
 	}
@@ -108,7 +108,7 @@ func (t *txn) room(row *openRow, limit query.Amount) query.Amount {
 }
 
 // held returns the sum of what the open holds reserve in a row.
-func (t *txn) held(row *openRow) query.Amount { return t.meters.holds.Held(row.key[1:]) }
+func (t *txn) held(row *openRow) format.Amount { return t.meters.holds.Held(row.key[1:]) }
 
 // count adds the current event to a meter, if the meter takes it.
 func (t *txn) count(m *liveMeter, id uint64) {

@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // This file keeps the meters themselves. limits.go counts and refuses events, rows.go loads and writes
@@ -47,7 +47,7 @@ type metering struct {
 	// scopes describes the refused events that erasures have covered.
 	scopes scopes
 	// event and limits are buffers for the current event.
-	event  query.Event
+	event  format.Event
 	limits []meter.Limit
 }
 
@@ -58,11 +58,11 @@ type liveMeter struct {
 	written meter.Counts
 	isNew   bool
 	// grantGauge is nil for a plain meter.
-	gauge, grantGauge *query.Gauge
+	gauge, grantGauge *format.Gauge
 	// takes means that the current event has one of the meter's topics, and meets its conditions. Only
 	// then are reading and row set. row is nil if the event has an overlong text.
 	takes   bool
-	reading query.Reading
+	reading format.Reading
 	row     *openRow
 	// monthEnd caches the end of Progress.Month, or is the zero time.
 	monthEnd time.Time

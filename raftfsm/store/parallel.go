@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 const (
@@ -64,7 +64,7 @@ func (p Pace) stepIf(ctx context.Context, isPaced bool, step func() error) error
 // Fold receives the events of a [ScanWorker].
 type Fold interface {
 	// Add must not keep the event's bytes, and must not call the store.
-	Add(e *query.Event)
+	Add(e *format.Event)
 	// Full ends a step early, at the end of a block. If blocks are small, it's only called after several.
 	Full() bool
 }
@@ -245,7 +245,7 @@ type ScanWorker struct {
 	// cost is the work of the current step, in the unit of stepBytes.
 	cost   int
 	tables tableReader
-	event  query.Event
+	event  format.Event
 	// skipThrough caches the result of [ScanWorker.lastSkipped] for each topic, and topic and
 	// through for the latest one.
 	skipThrough map[string]uint64

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 // plan is a query together with the scan that finds its blocks.
@@ -29,8 +29,8 @@ type plan struct {
 	scan  *blockScan
 	byKey bool
 	// filter is nil unless the query has conditions or searches. event is its buffer.
-	filter *query.Filter
-	event  *query.Event
+	filter *format.Filter
+	event  *format.Event
 	// store and horizon determine which events are removed or erased.
 	store   *Store
 	horizon *horizon
@@ -46,10 +46,10 @@ type plan struct {
 func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (p plan, err error) {
 	p = plan{Query: q, times: timesOf(&q), store: s}
 	if q.IsFiltered() {
-		if p.filter, err = query.NewFilter(q.Where, q.Search); err != nil {
+		if p.filter, err = format.NewFilter(q.Where, q.Search); err != nil {
 			return p, err
 		}
-		p.event = new(query.Event)
+		p.event = new(format.Event)
 	}
 	s.stateMu.RLock()
 	p.lo = s.horizon.first

@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // A refused event is only in the Raft log, and a retry puts it there again. That requires a purge if an
@@ -47,7 +47,7 @@ type scopes struct {
 	All  uint64 `json:"all"`
 	// FieldLists has the distinct fields of the scopes, and gauges reads each list.
 	FieldLists [][]string `json:"field_lists"`
-	gauges     []*query.Gauge
+	gauges     []*format.Gauge
 }
 
 func scopesKey(rest ...byte) []byte { return append([]byte{kindMeta, metaScopes}, rest...) }
@@ -78,7 +78,7 @@ func readScopes(db pebble.Reader) (s scopes, err error) {
 // addGauges creates the gauges that are missing.
 func (s *scopes) addGauges() error {
 	for _, fields := range s.FieldLists[len(s.gauges):] {
-		plan, err := query.NewMeterPlan(&oncelog.Meter{By: fields}, nil)
+		plan, err := format.NewMeterPlan(&oncelog.Meter{By: fields}, nil)
 		if err != nil {
 			return err
 		}
@@ -153,7 +153,7 @@ func (t *txn) isCovered(key dedupKey, r rawRecord) (bool, error) {
 	s := &t.meters.scopes
 	covered := s.All
 	r.view(0, &t.meters.event)
-	var reading query.Reading
+	var reading format.Reading
 	for list, gauge := range s.gauges {
 		gauge.Read(&t.meters.event, &reading)
 		// Only the hashes of the texts are used, so any meter's number will do.

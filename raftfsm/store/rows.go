@@ -6,8 +6,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // Unless an event has a limit, counting it doesn't need its row's total. So a transaction only collects
@@ -25,7 +25,7 @@ type openRow struct {
 	id   rowID
 	// key is the row's key in the database.
 	key   []byte
-	group query.Group
+	group format.Group
 	// balance is nil in a plain meter's row. It needs isLoaded.
 	balance *openBalance
 }
@@ -85,7 +85,7 @@ func (o *openRows) reset() {
 }
 
 // open returns the row for a reading of a meter.
-func (o *openRows) open(m *meter.Meter, r *query.Reading) *openRow {
+func (o *openRows) open(m *meter.Meter, r *format.Reading) *openRow {
 	// The key is built in a spare row, which only joins the list if the key is new. That saves an allocation
 	// for each event.
 	row := nextUnused(&o.all)
@@ -147,7 +147,7 @@ func (o *openRows) isDeleted(key []byte) bool {
 }
 
 // total returns the total of a row, including what the transaction has added.
-func (t *txn) total(row *openRow) query.Amount {
+func (t *txn) total(row *openRow) format.Amount {
 	if err := t.loadRow(row); err != nil {
 		t.err = err
 	}
@@ -213,7 +213,7 @@ func (t *txn) loadRow(row *openRow) error {
 }
 
 // parseRow decodes a row's value. balance must be nil exactly if the meter is a plain one.
-func parseRow(value []byte, balance *openBalance) (row meter.Row, group query.Group, err error) {
+func parseRow(value []byte, balance *openBalance) (row meter.Row, group format.Group, err error) {
 	if balance != nil {
 		if value, err = balance.parse(value); err != nil {
 			return row, nil, err

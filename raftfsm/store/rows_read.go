@@ -10,33 +10,33 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // maxRowRanges limits how many ranges of keys a read seeks. Beyond that, it reads fewer and larger ones.
 const maxRowRanges = 1000
 
 // RowVisitor receives a row of a meter. The group is only valid during the call.
-type RowVisitor func(window int64, group query.Group, row meter.Row) error
+type RowVisitor func(window int64, group format.Group, row meter.Row) error
 
 // HeldVisitor receives what is held in a row of a meter. The group is only valid during the call.
-type HeldVisitor func(window int64, group query.Group, held query.Amount) error
+type HeldVisitor func(window int64, group format.Group, held format.Amount) error
 
 // ReadRows calls visit with the selected rows of a meter, in no particular order. It returns the meter's
 // state and the id of the last event, from the same commit as the rows. If the meter has been removed,
 // the error is an [oncelog.ErrNotFound].
 func (s *Store) ReadRows(
-	ctx context.Context, m *meter.Meter, selection *query.Selection, visit RowVisitor,
+	ctx context.Context, m *meter.Meter, selection *format.Selection, visit RowVisitor,
 ) (state meter.State, last uint64, err error) {
 	return s.ReadRowsAndHolds(ctx, m, selection, visit, nil)
 }
 
 // ReadRowsAndHolds is like [Store.ReadRows]. Unless visitHeld is nil, it also receives the selected held
 // sums, from the same commit. Holds contain no texts, so these are only the sums of groups that have a
-// selected row, and of the selection's [query.Selection.Named] group.
+// selected row, and of the selection's [format.Selection.Named] group.
 func (s *Store) ReadRowsAndHolds(
-	ctx context.Context, m *meter.Meter, selection *query.Selection, visit RowVisitor, visitHeld HeldVisitor,
+	ctx context.Context, m *meter.Meter, selection *format.Selection, visit RowVisitor, visitHeld HeldVisitor,
 ) (state meter.State, last uint64, err error) {
 	gen, err := s.retain()
 	if err != nil {
@@ -76,7 +76,7 @@ func (s *Store) ReadRowsAndHolds(
 				}
 			}
 			visitRow := visit
-			visit = func(window int64, group query.Group, row meter.Row) error {
+			visit = func(window int64, group format.Group, row meter.Row) error {
 				if err := visitRow(window, group, row); err != nil {
 					return err
 				}
@@ -144,7 +144,7 @@ func (s *Store) ReadHeldKeys(ctx context.Context, number uint32, visit func(row 
 
 // selectedRanges returns ranges of keys that contain all selected rows. If the selection has texts for
 // the first fields, the ranges contain no rows of other groups.
-func selectedRanges(number uint32, s *query.Selection) (ranges []pebble.KeyRange) {
+func selectedRanges(number uint32, s *format.Selection) (ranges []pebble.KeyRange) {
 	fields, combinations := 0, 1
 	for _, texts := range s.Texts {
 		combinations *= len(texts)
@@ -171,7 +171,7 @@ func selectedRanges(number uint32, s *query.Selection) (ranges []pebble.KeyRange
 
 // visitRows visits the selected rows within the iterator's bounds.
 func visitRows(
-	ctx context.Context, it *pebble.Iterator, m *meter.Meter, selection *query.Selection, pattern meter.Pattern,
+	ctx context.Context, it *pebble.Iterator, m *meter.Meter, selection *format.Selection, pattern meter.Pattern,
 	visit RowVisitor,
 ) error {
 	var balance *openBalance
@@ -225,7 +225,7 @@ const nearRows = 8
 
 // skipToSelected is like skipToMatch, but also skips the windows that aren't selected. Otherwise, reading today's
 // rows of all groups would take longer with each day of the meter's history.
-func skipToSelected(ctx context.Context, it *pebble.Iterator, pattern meter.Pattern, s *query.Selection) bool {
+func skipToSelected(ctx context.Context, it *pebble.Iterator, pattern meter.Pattern, s *format.Selection) bool {
 	for skipped := 1; skipToMatch(ctx, it, pattern); skipped++ {
 		key := it.Key()
 		_, window, err := meter.ParseKey(key[1:])
@@ -262,7 +262,7 @@ func skipToMatch(ctx context.Context, it *pebble.Iterator, pattern meter.Pattern
 type heldReader struct {
 	it        *pebble.Iterator
 	meter     uint32
-	selection *query.Selection
+	selection *format.Selection
 	visit     HeldVisitor
 	// first is the key at which the last group begins. A group's rows are adjacent, so comparing with
 	// that key is enough to read each group once.
@@ -270,7 +270,7 @@ type heldReader struct {
 }
 
 // read visits the selected held sums of a group, unless it has just done that.
-func (r *heldReader) read(group query.Group) error {
+func (r *heldReader) read(group format.Group) error {
 	first := meter.AppendKey([]byte{kindHeld}, r.meter, group, r.selection.First)
 	if bytes.Equal(first, r.first) {
 		return nil
@@ -287,7 +287,7 @@ func (r *heldReader) read(group query.Group) error {
 		if err != nil {
 			return err
 		}
-		held, ok := query.ParseSum(value)
+		held, ok := format.ParseSum(value)
 		if !ok {
 			return errHolds
 		}

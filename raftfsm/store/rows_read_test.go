@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 func TestReadingAFewWindowsOfAllGroupsSkipsTheirHistory(t *testing.T) {
@@ -35,7 +35,7 @@ func TestReadingAFewWindowsOfAllGroupsSkipsTheirHistory(t *testing.T) {
 		require.NoError(t, err)
 		rows := 0
 		stats, err := iterate(s.gen.db, keysOf(kindRow), func(it *pebble.Iterator) (pebble.IteratorStats, error) {
-			err := visitRows(t.Context(), it, m, &selection, nil, func(int64, query.Group, meter.Row) error {
+			err := visitRows(t.Context(), it, m, &selection, nil, func(int64, format.Group, meter.Row) error {
 				rows++
 				return nil
 			})

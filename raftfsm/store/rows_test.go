@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 func testRowCache(t *testing.T, bytes int64) *rowCache {
@@ -27,7 +27,7 @@ func nthRow(n int) rowID { return idOfRow(fmt.Append(nil, n)) }
 
 func rowValue(t *testing.T, count uint64, total string) []byte {
 	t.Helper()
-	amount, ok := query.ParseSum([]byte(total))
+	amount, ok := format.ParseSum([]byte(total))
 	require.True(t, ok, total)
 	return (&meter.Row{Count: count, Total: amount}).AppendValue(nil, nil)
 }
@@ -89,7 +89,7 @@ func randomSpending(random *rand.Rand) (step Step) {
 		payload := fmt.Sprintf(`{"c":"c%d","n":%s}`, random.IntN(300), amounts[random.IntN(len(amounts))])
 		step.Records = AppendRecord(step.Records, event("usage", fmt.Sprint(random.IntN(20_000)), payload))
 		if limited {
-			step.Limits = step.Limits.Append([]meter.Limit{{Meter: 1, Most: query.AmountOf(2)}})
+			step.Limits = step.Limits.Append([]meter.Limit{{Meter: 1, Most: format.AmountOf(2)}})
 		}
 	}
 	step.IDs, step.Outcomes = new(Range), new([]Outcome)
@@ -172,7 +172,7 @@ func TestEachRowIsOpenedOnceAndSorted(t *testing.T) {
 	for _, n := range []int{3000, 1, presortedRows - 1, presortedRows} {
 		open := func(i int) *openRow {
 			// Six rows share a customer, so only their meters and windows tell them apart.
-			return rows.open(meters[i%3], &query.Reading{Group: fmt.Appendf(nil, "%d\xff", i/6), Window: int64(-i)})
+			return rows.open(meters[i%3], &format.Reading{Group: fmt.Appendf(nil, "%d\xff", i/6), Window: int64(-i)})
 		}
 		var want, got []string
 		for i := range n {

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // creatingAccounts returns a step that creates a balance with statements from all stored events.
@@ -199,7 +199,7 @@ func TestTheFormatOfAccountsNeverChanges(t *testing.T) {
 	m := s.Meters()[0]
 
 	// A history must follow the same rules, even where they drop allowances and spans.
-	replay := m.NewReplay(query.Group("acme\xff"))
+	replay := m.NewReplay(format.Group("acme\xff"))
 	for _, r := range collect(t, s, oncelog.Query{}) {
 		replay.Add(&r)
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
 // Store is the database of one node. Its methods are safe for concurrent use, except Write and
@@ -92,7 +92,7 @@ type Store struct {
 
 	// indexed has the fields of [Options.Index], and index belongs to the live generation. Both are nil if no
 	// field is indexed.
-	indexed *query.IndexFields
+	indexed *format.IndexFields
 	index   atomic.Pointer[fieldIndex]
 	// absentFields is the last result of the [fieldSearch].
 	absentFields atomic.Pointer[[]string]
@@ -109,7 +109,7 @@ func Open(dir string, o Options) (*Store, error) {
 	}
 	s := newStore(dir, o)
 	if len(o.Index) > 0 {
-		if s.indexed, err = query.NewIndexFields(o.Index); err != nil {
+		if s.indexed, err = format.NewIndexFields(o.Index); err != nil {
 			return nil, fmt.Errorf("%w: index: %w", errOption, err)
 		}
 	}

@@ -1,0 +1,138 @@
+package format
+
+import (
+	"bytes"
+	"hash/maphash"
+	"math/bits"
+	"slices"
+)
+
+// column is an array that grows by pages. A slice would be copied whenever it grows, and need more
+// than twice its memory until the old copies are collected.
+type column[T any] struct{ pages []*[columnPage]T }
+
+const columnPage = 512
+
+func (c *column[T]) at(i int) *T { return &c.pages[uint(i)/columnPage][uint(i)%columnPage] }
+
+// start sets the element i, which is at most one beyond the elements that were ever set.
+func (c *column[T]) start(i int, value T) {
+	if i == len(c.pages)*columnPage {
+		c.pages = append(c.pages, new([columnPage]T))
+	}
+	*c.at(i) = value
+}
+
+// keySet numbers distinct keys 0, 1, 2 and so on. Unlike a map, it knows its exact size, needs 13 to
+// 19 bytes per key in addition to the key itself, and has few pointers for the garbage collector.
+//
+// It can hold 2^24 - 1 keys. A [Result] runs out of memory before that.
+type keySet struct {
+	len int
+	// slots is a hash table with linear probing, whose length is a power of two. A used slot has 8
+	// bits of the key's hash, followed by 24 bits with the key's number plus 1.
+	slots []uint32
+	// places tells where each key is in pages. pageBytes is the capacity of all pages.
+	places    column[place]
+	pages     [][]byte
+	pageBytes int
+	// spare contains empty pages that reset has kept.
+	spare [][]byte
+}
+
+type place struct {
+	page, offset uint16
+	len          uint32
+}
+
+const (
+	placeBytes = 8
+	keyPage    = 32 << 10
+	numberBits = 24
+	numberMask = 1<<numberBits - 1
+)
+
+var keySeed = maphash.MakeSeed()
+
+// slotsFor returns the length of a hash table that n keys fill to at most three quarters.
+func slotsFor(n int) int { return max(64, 1<<bits.Len(uint(n+n/3))) }
+
+// sizeWith returns the most memory that s needs after the keys of other are added to it.
+func (s *keySet) sizeWith(other *keySet) int {
+	n := s.len + other.len
+	return 4*slotsFor(n) + n*placeBytes + s.pageBytes + other.pageBytes
+}
+
+// key returns the key with a number. The caller must not change it.
+func (s *keySet) key(number int) []byte {
+	p := s.places.at(number)
+	return s.pages[p.page][p.offset:][:p.len]
+}
+
+// add returns the number of a key, and copies the key if it's new.
+func (s *keySet) add(key []byte) (number int, isNew bool) {
+	if s.len >= len(s.slots)/4*3 {
+		s.grow()
+	}
+	i, tag := s.home(key)
+	for ; s.slots[i] != 0; i = (i + 1) & (len(s.slots) - 1) {
+		if slot := s.slots[i]; slot&^numberMask == tag {
+			if number := int(slot&numberMask) - 1; bytes.Equal(s.key(number), key) {
+				return number, false
+			}
+		}
+	}
+	s.places.start(s.len, s.store(key))
+	s.len++
+	s.slots[i] = tag | uint32(s.len)
+	return s.len - 1, true
+}
+
+// home returns the slot at which the search for a key starts, and the hash bits of its slot.
+func (s *keySet) home(key []byte) (i int, tag uint32) {
+	hash := maphash.Bytes(keySeed, key)
+	return int(hash & uint64(len(s.slots)-1)), uint32(hash>>32) &^ numberMask
+}
+
+func (s *keySet) grow() {
+	s.slots = make([]uint32, slotsFor(s.len+1))
+	for number := range s.len {
+		i, tag := s.home(s.key(number))
+		for s.slots[i] != 0 {
+			i = (i + 1) & (len(s.slots) - 1)
+		}
+		s.slots[i] = tag | uint32(number+1)
+	}
+}
+
+// store copies a key into the last page, or into a new one. A key that is larger than a page gets
+// its own.
+func (s *keySet) store(key []byte) place {
+	if n := len(s.pages); n == 0 || len(s.pages[n-1])+len(key) > keyPage {
+		var page []byte
+		if n := len(s.spare); n > 0 && len(key) <= keyPage {
+			page, s.spare = s.spare[n-1], s.spare[:n-1]
+		}
+		page = slices.Grow(page, max(keyPage, len(key)))
+		s.pages = append(s.pages, page)
+		s.pageBytes += cap(page)
+	}
+	n := len(s.pages) - 1
+	p := place{page: uint16(n), offset: uint16(len(s.pages[n])), len: uint32(len(key))}
+	s.pages[n] = append(s.pages[n], key...)
+	return p
+}
+
+// reset removes all keys, and keeps the memory for the next ones.
+func (s *keySet) reset() {
+	for _, page := range s.pages {
+		if cap(page) == keyPage {
+			s.spare = append(s.spare, page[:0])
+		}
+	}
+	clear(s.pages)
+	clear(s.slots)
+	s.len = 0
+	s.pages = s.pages[:0]
+	s.pageBytes = 0
+}

@@ -1,0 +1,23 @@
+package query
+
+import "github.com/oncelog/oncelog/raftfsm/internal/format"
+
+// Canonical returns each condition in its usual spelling, so that "status == 500" and "status=500" are
+// equal. It leaves an invalid condition as it is.
+func Canonical(where []string) []string {
+	usual := make([]string, len(where))
+	for i, text := range where {
+		usual[i] = text
+		if c, err := format.ParseCondition(text); err == nil {
+			usual[i] = c.String()
+		}
+	}
+	return usual
+}
+
+// HasEmptyValue reports whether a condition compares a field with the empty text, with or without
+// quotes. It returns false for an invalid condition, which [Check] rejects.
+func HasEmptyValue(text string) bool {
+	c, err := format.ParseCondition(text)
+	return err == nil && c.Operator > format.Absent && c.Operand == ""
+}

@@ -89,7 +89,7 @@ func (s *Server) authorize(r *http.Request, rt *route) (*http.Request, error) {
 		err = errTLSNeeded
 	case a.IsRoot == nil || needed.right == "":
 	default:
-		g, err = a.identify(r)
+		g, err = s.identify(r)
 	}
 	if err != nil && a.Insecure {
 		if more, ok := s.insecure.Allow(time.Minute); ok {
@@ -111,8 +111,9 @@ func (s *Server) authorize(r *http.Request, rt *route) (*http.Request, error) {
 const tokenPatience = time.Second
 
 // identify returns the grant of a request's sender, or why it has none. An expired token has both.
-func (a *Access) identify(r *http.Request) (*access.Grant, error) {
-	g, err := a.lookUp(r)
+func (s *Server) identify(r *http.Request) (*access.Grant, error) {
+	a := &s.cfg.Access
+	g, err := s.lookUp(r)
 	if !errors.Is(err, errUnknownToken) || a.CatchUp == nil || a.Insecure {
 		return g, err
 	}
@@ -122,11 +123,12 @@ func (a *Access) identify(r *http.Request) (*access.Grant, error) {
 	if err := a.CatchUp(ctx); err != nil {
 		return nil, errTokenUnchecked
 	}
-	return a.lookUp(r)
+	return s.lookUp(r)
 }
 
 // lookUp is identify with the tokens that this node knows now.
-func (a *Access) lookUp(r *http.Request) (*access.Grant, error) {
+func (s *Server) lookUp(r *http.Request) (*access.Grant, error) {
+	a := &s.cfg.Access
 	token := tokenOf(r)
 	if token == "" {
 		return a.withoutToken(r)
@@ -134,7 +136,10 @@ func (a *Access) lookUp(r *http.Request) (*access.Grant, error) {
 	if g := a.grant(token); g != nil {
 		return g, nil
 	}
-	return a.tokenError(token)
+	if g := s.backend.Expired(token); g != nil {
+		return g, endedError(g)
+	}
+	return nil, errUnknownToken
 }
 
 // grant returns the grant for a token, or nil if the token is not known. It calls Accepted before
@@ -152,18 +157,6 @@ func (a *Access) withoutToken(r *http.Request) (*access.Grant, error) {
 		return access.NewRoot(context.Background()), nil
 	}
 	return a.session(r)
-}
-
-// tokenError returns the error for an invalid token. If the token has expired, it also returns its
-// grant.
-func (a *Access) tokenError(token string) (*access.Grant, error) {
-	// Other implementations of Tokens may not have this method.
-	if tokens, ok := a.Tokens.(interface{ Expired(string) *access.Grant }); ok {
-		if g := tokens.Expired(token); g != nil {
-			return g, endedError(g)
-		}
-	}
-	return nil, errUnknownToken
 }
 
 // endedError returns the error for the sender of a request whose token is no longer valid.

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 
 	"github.com/oncelog/oncelog"
@@ -15,14 +14,6 @@ type Dismisser interface {
 	Dismiss(ctx context.Context, ids []string) ([]oncelog.LostChange, error)
 }
 
-// Dismiss implements [Dismisser].
-func (l grantedLog) Dismiss(ctx context.Context, ids []string) ([]oncelog.LostChange, error) {
-	if log, ok := l.Log.(Dismisser); ok {
-		return log.Dismiss(ctx, ids)
-	}
-	return nil, fmt.Errorf("%w: this log reports no lost changes", oncelog.ErrRefused)
-}
-
 // dismiss handles POST /cluster/dismiss. It requires the content type for the same reason as leave.
 func (s *Server) dismiss(w http.ResponseWriter, r *http.Request) error {
 	if isBlank(r.Header["Content-Type"]) {
@@ -33,7 +24,7 @@ func (s *Server) dismiss(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) ([]oncelog.LostChange, error) {
-		left, err := s.cfg.Log.(Dismisser).Dismiss(ctx, ids) // the server wraps every Log in a grantedLog
+		left, err := s.backend.Dismiss(ctx, ids)
 		if err == nil {
 			s.audit(r).Info("lost changes dismissed", "changes", ids)
 		}

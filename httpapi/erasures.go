@@ -45,11 +45,7 @@ func (s *Server) erasedPosition(w http.ResponseWriter, r *http.Request) error {
 	if key.Topic == "" || key.EventID == "" {
 		return badRequest("the parameters topic and event_id are required")
 	}
-	finder, ok := s.cfg.Eraser.(erasureFinder)
-	if !ok {
-		return oncelog.ErrNotFound
-	}
-	find := func(ctx context.Context) (uint64, error) { return finder.ErasedPosition(ctx, key) }
+	find := func(ctx context.Context) (uint64, error) { return s.backend.ErasedPosition(ctx, key) }
 	encode := func(dst []byte, id uint64) ([]byte, error) { return fmt.Appendf(dst, `{"id":%d}`, id), nil }
 	return answerWith(s, w, r, find, encode)
 }

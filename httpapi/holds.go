@@ -65,18 +65,20 @@ func (s *Server) holdBatch(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+// fieldFinder is [Holds] that knows the meters.
+type fieldFinder interface {
+	// NeededFields returns the fields of a payload that a meter needs.
+	NeededFields(meter string) []string
+}
+
 // neededFields returns a function that lists the fields that a grant's meters need, so that a client can
 // check its settlement without the right to read meters. The function looks up each meter once.
 func (s *Server) neededFields() func(*oncelog.HoldReceipt) []string {
-	meters, ok := s.cfg.Holds.(interface{ NeededFields(meter string) []string })
-	if !ok {
-		return func(*oncelog.HoldReceipt) []string { return nil }
-	}
 	known := make(map[string][]string)
 	return func(g *oncelog.HoldReceipt) (fields []string) {
 		for meter := range g.Left.All() {
 			if _, ok := known[meter]; !ok {
-				known[meter] = meters.NeededFields(meter)
+				known[meter] = s.backend.NeededFields(meter)
 			}
 			fields = append(fields, known[meter]...)
 		}

@@ -17,7 +17,7 @@ var headerTrue = []string{"true"}
 
 // markLeader sets leaderHeader if this node is the leader.
 func (s *Server) markLeader(w http.ResponseWriter) {
-	if s.leader != nil && s.leader.IsLeader() {
+	if s.backend.IsLeader() {
 		w.Header()[leaderHeader] = headerTrue
 	}
 }

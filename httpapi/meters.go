@@ -158,12 +158,8 @@ func (s *Server) forgetRows(w http.ResponseWriter, r *http.Request) error {
 	if invalid, ok := errors.AsType[*oncelog.ValidationError](f.Validate()); ok {
 		return badRequest("the parameter reason %s", invalid.Fields[0].Detail)
 	}
-	return answerWith(s, w, r, func(ctx context.Context) (forgotten oncelog.Forgotten, err error) {
-		if meters, ok := s.cfg.Meters.(forgetter); ok {
-			forgotten, err = meters.Forget(ctx, f, tokenName(r))
-		} else {
-			forgotten, err = s.cfg.Meters.ForgetRows(ctx, f.Meter, f.Where)
-		}
+	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Forgotten, error) {
+		forgotten, err := s.backend.Forget(ctx, f, tokenName(r))
 		if err == nil { // without the texts, which no journal may keep
 			s.audit(r).Info("rows of a meter forgotten", "meter", f.Meter, "rows", forgotten.Rows, "reason", f.Reason)
 		}

@@ -330,7 +330,8 @@ func (s *Server) storeWebhook(w http.ResponseWriter, r *http.Request) error {
 	store := func(events []oncelog.Event) ([]oncelog.Receipt, error) {
 		ctx, cancel := startWork(r, timeout)
 		defer cancel()
-		return publishWith(ctx, s.publishWebhook, events)
+		// An inbox checks a signature instead of a token, so there is no grant for grantedLog to check.
+		return publishWith(ctx, s.backend.PublishWebhook, events)
 	}
 	receipts, err := store(sc.events)
 	if err == nil && receipts[0].Conflict && box.Apart(r.Header, &event) {

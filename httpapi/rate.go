@@ -89,11 +89,10 @@ func (l grantedLog) publishWithinRate(
 	if !isLimited {
 		return receipts, err
 	}
-	finder, hasHolds := l.Log.(settlementFinder)
-	if !hasHolds || ctx.Value(firstPartKey{}) != nil {
+	if ctx.Value(firstPartKey{}) != nil {
 		return nil, limited
 	}
-	found, err := finder.FindSettlements(ctx, events)
+	found, err := l.settlements.FindSettlements(ctx, events)
 	if err != nil {
 		return nil, asUnavailable(err)
 	}
@@ -101,7 +100,7 @@ func (l grantedLog) publishWithinRate(
 		return nil, limited
 	}
 	if slices.ContainsFunc(found, func(r oncelog.Receipt) bool { return !isSettlement(r) }) {
-		if finder.HasOpenHolds() {
+		if l.settlements.HasOpenHolds() {
 			limited.blame(found)
 		} else {
 			limited.singleOutRetries(found)

@@ -73,11 +73,7 @@ func (s *Server) setSchema(w http.ResponseWriter, r *http.Request) error {
 			return nil, err
 		}
 		s.audit(r).Info("schema set", "topic", topic, "bytes", len(document), "pending", pending)
-		change := &wire.SchemaChange{Topic: topic, Pending: pending}
-		if reviewer, ok := s.cfg.Schemas.(SchemaReviewer); ok {
-			change.Warnings = reviewer.SchemaWarnings(document)
-		}
-		return change, nil
+		return &wire.SchemaChange{Topic: topic, Pending: pending, Warnings: s.backend.SchemaWarnings(document)}, nil
 	}, wire.AppendSchemaChange)
 }
 

@@ -24,12 +24,10 @@ type Server struct {
 	cfg  Config
 	http *http.Server
 	mux  http.ServeMux
+	// backend has the methods that the types of cfg lack.
+	backend abilities
 	// scanner is the Log if it is a Scanner, or nil. Unlike cfg.Log, it knows nothing of grants.
 	scanner Scanner
-	// leader is the Log if it is a Leader, or nil.
-	leader Leader
-	// publishWebhook stores the event of a webhook.
-	publishWebhook publishFunc
 	// memory limits all request bodies, and windows the part of it that zstd decoders use.
 	memory, windows *semaphore.Weighted
 	// pages limits the memory for pages that wait for their clients to read them.
@@ -75,20 +73,29 @@ type Server struct {
 
 // New returns a server. Call Serve to accept connections.
 func New(cfg Config) (*Server, error) {
+	scanner, _ := cfg.Log.(Scanner)
+	return newServer(cfg, adapt(cfg), scanner)
+}
+
+// NewForNode is like [New], with one backend in place of the Log, Schemas, Eraser, Meters and Holds of cfg.
+// Only package node may call it, because each version can require more methods.
+func NewForNode(b backend, cfg Config) (*Server, error) {
+	cfg.Log = b
+	cfg.Schemas = b
+	cfg.Eraser = b
+	cfg.Meters = b
+	cfg.Holds = b
+	return newServer(cfg, b, b)
+}
+
+func newServer(cfg Config, b abilities, scanner Scanner) (*Server, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	scanner, _ := cfg.Log.(Scanner)
-	leader, _ := cfg.Log.(Leader)
-	// An inbox checks a signature instead of a token, so webhooks have no grant for grantedLog to check.
-	publishWebhook := asWebhook(cfg.Log)
-	if log, ok := cfg.Log.(WebhookPublisher); ok {
-		publishWebhook = log.PublishWebhook
-	}
-	cfg.Log = grantedLog{cfg.Log}
+	cfg.Log = grantedLog{cfg.Log, b}
 	s := &Server{
-		cfg: cfg, scanner: scanner, leader: leader, publishWebhook: publishWebhook,
+		cfg: cfg, backend: b, scanner: scanner,
 		memory: semaphore.NewWeighted(cfg.MaxBufferedBytes), windows: semaphore.NewWeighted(cfg.MaxBufferedBytes / 2),
 		webhooks: semaphore.NewWeighted(cfg.MaxBufferedBytes / 4),
 		pages:    semaphore.NewWeighted(cfg.MaxBufferedBytes / 4), inboxes: make(map[string]*Inbox),

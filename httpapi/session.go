@@ -32,7 +32,7 @@ func (s *Server) showSession(w http.ResponseWriter, r *http.Request) error {
 	if _, err := accept(r.Header, mediaJSON); err != nil {
 		return err
 	}
-	may, err := s.cfg.Access.permissionsOf(r)
+	may, err := s.permissionsOf(r)
 	if err != nil {
 		return err
 	}
@@ -44,11 +44,12 @@ func (s *Server) showSession(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func (a *Access) permissionsOf(r *http.Request) (permissions, error) {
+func (s *Server) permissionsOf(r *http.Request) (permissions, error) {
+	a := &s.cfg.Access
 	if a.IsRoot == nil {
 		return permissions{Can: access.Rights}, nil
 	}
-	g, err := a.identify(r)
+	g, err := s.identify(r)
 	switch {
 	case err == nil:
 		can := slices.DeleteFunc(slices.Clone(access.Rights), func(right access.Right) bool { return !g.May(right) })
@@ -81,7 +82,7 @@ func (s *Server) createSession(w http.ResponseWriter, r *http.Request) error {
 	if tokenOf(r) == "" {
 		return errNoToken
 	}
-	g, err := a.identify(r)
+	g, err := s.identify(r)
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"iter"
 	"net/http"
@@ -31,7 +30,6 @@ type bookkeeper interface {
 
 // balanceRead has what the requests for a statement and for a history have in common.
 type balanceRead struct {
-	books       bookkeeper
 	meter       string
 	params      params
 	consistency oncelog.Consistency
@@ -40,10 +38,6 @@ type balanceRead struct {
 
 // newBalanceRead checks a request for the "statement" or the "history", which has its own parameters too.
 func (s *Server) newBalanceRead(r *http.Request, what string, own ...string) (*balanceRead, error) {
-	books, ok := s.cfg.Meters.(bookkeeper)
-	if !ok {
-		return nil, fmt.Errorf("%w: a meter of this server has no %s", oncelog.ErrNotFound, what)
-	}
 	if err := s.guardScan(r); err != nil {
 		return nil, err
 	}
@@ -69,7 +63,7 @@ func (s *Server) newBalanceRead(r *http.Request, what string, own ...string) (*b
 	if err != nil {
 		return nil, err
 	}
-	return &balanceRead{books: books, meter: name, params: p, consistency: c, format: format}, nil
+	return &balanceRead{meter: name, params: p, consistency: c, format: format}, nil
 }
 
 // meterStatement handles GET /meters/{name}/statement.
@@ -101,7 +95,7 @@ func (s *Server) meterStatement(w http.ResponseWriter, r *http.Request) error {
 			})
 			return nil
 		}
-		return read.books.ReadStatement(ctx, read.meter, read.consistency, plan, use)
+		return s.backend.ReadStatement(ctx, read.meter, read.consistency, plan, use)
 	})
 }
 
@@ -140,7 +134,7 @@ func (s *Server) meterHistory(w http.ResponseWriter, r *http.Request) error {
 	plan := func(m *oncelog.Meter, _ *time.Location) (oncelog.HistoryQuery, error) { return q, mayRead(r, m) }
 	const late = "the history wasn't ready within the Request-Timeout of %v; allow more time, or index the meter's field"
 	return s.runScan(r, read.consistency, late, func(ctx context.Context, scanned func()) error {
-		return read.books.ReadHistory(ctx, read.meter, read.consistency, plan, func(h oncelog.BalanceHistory) error {
+		return s.backend.ReadHistory(ctx, read.meter, read.consistency, plan, func(h oncelog.BalanceHistory) error {
 			scanned()
 			s.writeReport(w, r, read.format, h.Log, func(out io.Writer) error {
 				if read.format.media == mediaCSV {

@@ -27,6 +27,12 @@ type Tokens interface {
 	Remove(ctx context.Context, id uint32) (pending []string, err error)
 }
 
+// expiryFinder is [Tokens] that can tell an expired token from an unknown one.
+type expiryFinder interface {
+	// Expired returns the grant of a token that has expired, or nil.
+	Expired(token string) *access.Grant
+}
+
 // createToken handles POST /tokens.
 func (s *Server) createToken(w http.ResponseWriter, r *http.Request) error {
 	now := time.Now()

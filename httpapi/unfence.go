@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 
 	"github.com/oncelog/oncelog"
@@ -17,14 +16,6 @@ type Unfencer interface {
 	Unfence(ctx context.Context, force bool) (oncelog.Unfenced, error)
 }
 
-// Unfence implements [Unfencer].
-func (l grantedLog) Unfence(ctx context.Context, force bool) (oncelog.Unfenced, error) {
-	if log, ok := l.Log.(Unfencer); ok {
-		return log.Unfence(ctx, force)
-	}
-	return oncelog.Unfenced{}, fmt.Errorf("%w: this log can't be fenced", oncelog.ErrRefused)
-}
-
 // unfence handles POST /cluster/unfence. It requires the content type for the same reason as leave.
 func (s *Server) unfence(w http.ResponseWriter, r *http.Request) error {
 	if isBlank(r.Header["Content-Type"]) {
@@ -35,7 +26,7 @@ func (s *Server) unfence(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (oncelog.Unfenced, error) {
-		u, err := s.cfg.Log.(Unfencer).Unfence(ctx, force) // the server wraps every Log in a grantedLog
+		u, err := s.backend.Unfence(ctx, force)
 		if u.InsteadOf != "" {
 			s.audit(r).Info("fence lifted", "instead_of", u.InsteadOf, "force", force)
 		}

@@ -18,18 +18,19 @@ type Reviewer interface {
 	Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns) []oncelog.Warning
 }
 
+// queryReviewer is what a [Reviewer] adds to a [Scanner].
+type queryReviewer interface {
+	Review(ctx context.Context, a oncelog.Aggregation, visible oncelog.TopicPatterns) []oncelog.Warning
+}
+
 // review returns the warnings about a query as its sender wrote it. The node must have caught up, or
 // it could call a new topic unknown.
 func (s *Server) review(ctx context.Context, a oncelog.Aggregation) []oncelog.Warning {
-	reviewer, ok := s.scanner.(Reviewer)
-	if !ok {
-		return query.Doubts(a)
-	}
 	var granted oncelog.Query
 	limitToGrant(ctx, &granted)
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout)
 	defer cancel()
-	return reviewer.Review(ctx, a, granted.Allowed)
+	return s.backend.Review(ctx, a, granted.Allowed)
 }
 
 // warnerFor returns a function that adds the warnings about a request for events to its response. Only

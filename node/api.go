@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/pin"
 	"github.com/oncelog/oncelog/node/follow"
 )
@@ -22,13 +23,8 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 			"files", files, "connections", most)
 	}
 	log := service{n, &follow.Waiter{Store: n.group.Store, Raft: n.group.Raft}}
-	return httpapi.New(httpapi.Config{
-		Log:            log,
-		Holds:          log,
+	return httpapi.NewForNode(log, httpapi.Config{
 		Consumers:      n.consumers,
-		Schemas:        n,
-		Meters:         n,
-		Eraser:         log,
 		Lineage:        n.lineage,
 		Serving:        n.guard.Serving,
 		Node:           n.config.Name,
@@ -53,15 +49,15 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 // apiAccess returns who may use the API. Without a secret, that is everyone.
 func (n *Node) apiAccess() httpapi.Access {
 	hosts := append([]string{n.Addr(), n.config.HTTPAddr}, n.config.apiNames()...)
-	access := httpapi.Access{TLS: n.credentials.APITLS(hosts)}
+	a := httpapi.Access{TLS: n.credentials.APITLS(hosts)}
 	if n.credentials != nil {
-		access.IsRoot = n.credentials.IsRoot
-		access.Tokens = n.tokens
-		access.CatchUp = n.asCluster().CatchUp
-		access.Insecure = n.credentials.Insecure()
-		access.SessionKeys, access.Accepted = n.credentials.SessionKeys, n.credentials.Accepted
+		a.IsRoot = n.credentials.IsRoot
+		a.Tokens = n.tokens
+		a.CatchUp = n.asCluster().CatchUp
+		a.Insecure = n.credentials.Insecure()
+		a.SessionKeys, a.Accepted = n.credentials.SessionKeys, n.credentials.Accepted
 	}
-	return access
+	return a
 }
 
 // apiNames returns the configured names, plus the machine's name if it is a valid host name.
@@ -73,7 +69,7 @@ func (c Config) apiNames() []string {
 	return append([]string{machine}, c.APINames...)
 }
 
-// service implements [httpapi.Log] with a node. The API has already validated the events it passes
+// service is the node as the API's backend. The API has already validated the events it passes
 // on, so service doesn't validate them again.
 type service struct {
 	*Node
@@ -113,12 +109,8 @@ func (s service) Enqueue(ctx context.Context, events []oncelog.Event) error {
 	return s.enqueue(events)
 }
 
-// The API only checks these at run time. It would respond with 404 or with fewer warnings, and schemas
-// would apply to webhooks.
-var (
-	_ httpapi.Reviewer         = service{}
-	_ httpapi.WebhookPublisher = service{}
-)
+// Expired returns the grant of a token that has expired, or nil.
+func (s service) Expired(token string) *access.Grant { return s.tokens.Expired(token) }
 
 // Scan implements [httpapi.Scanner].
 func (s service) Scan(ctx context.Context, a oncelog.Aggregation, use pin.UseTotals) error {

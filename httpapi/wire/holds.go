@@ -158,13 +158,9 @@ func AppendGrantOf(dst []byte, g *oncelog.HoldReceipt, h *oncelog.Hold) []byte {
 	return append(appendTime(append(dst, `,"timestamp":`...), h.Timestamp), '}')
 }
 
-// AppendHoldResults appends the response to a batch of holds. Each result is the response that its hold
-// would have gotten alone: a grant, or a problem document.
-func AppendHoldResults(dst []byte, results []HoldResult) []byte {
-	return AppendHoldResultsWithFields(dst, results, func(*oncelog.HoldReceipt) []string { return nil })
-}
-
-// AppendHoldResultsWithFields is AppendHoldResults with the grants of [AppendGrantWithFields].
+// AppendHoldResultsWithFields appends the response to a batch of holds. Each result is the response that its
+// hold would have gotten alone: a grant, or a problem document. The grants are those of
+// [AppendGrantWithFields].
 func AppendHoldResultsWithFields(
 	dst []byte, results []HoldResult, fieldsOf func(*oncelog.HoldReceipt) []string,
 ) []byte {

@@ -90,12 +90,8 @@ func (n newNode) writeStore(fill func(*store.Store) error) (at store.RaftPositio
 	return at, former, err
 }
 
-// Load replaces a store's state with the backup that r returns, and verifies it. Its errors are those of [Open].
-func Load(s *store.Store, r io.Reader) (Info, error) {
-	return LoadContext(context.Background(), s, r)
-}
-
-// LoadContext is like [Load], and uses ctx like [store.Store.ReceiveContext].
+// LoadContext replaces a store's state with the backup that r returns, and verifies it. Its errors are those
+// of [Open]. It uses ctx like [store.Store.ReceiveContext].
 func LoadContext(ctx context.Context, s *store.Store, r io.Reader) (Info, error) {
 	info, _, err := readHeader(r)
 	if err != nil {

@@ -44,7 +44,7 @@ type Rotation struct {
 	names []string
 }
 
-// Rotated is the result of [Rotation.Save], or of [Rotation.Add] and [Rotation.Prune].
+// Rotated is the result of [Rotation.Add] and [Rotation.Prune].
 type Rotated struct {
 	Info
 	// Path and Size describe the new file.
@@ -88,15 +88,6 @@ func (r *Rotation) Close() error {
 	// Closing isn't enough while a child process that is just starting shares the open file.
 	_ = syscall.Flock(int(r.lock.Fd()), syscall.LOCK_UN)
 	return r.lock.Close()
-}
-
-// Save calls Add, and only if that succeeds, Prune.
-func (r *Rotation) Save(ctx context.Context, content io.Reader, now time.Time, keep int) (Rotated, error) {
-	added, err := r.Add(ctx, content, now)
-	if err != nil {
-		return added, err
-	}
-	return r.Prune(added, keep)
 }
 
 // Add saves the backup in content as [Save] does, and names it after now.

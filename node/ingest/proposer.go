@@ -221,13 +221,6 @@ func (p *Proposer) Promise(pieces []*Piece) error {
 	return nil
 }
 
-// Ask calls [Proposer.Propose].
-//
-// Deprecated: Use Propose.
-func (p *Proposer) Ask(ctx context.Context, operations ...raftfsm.Operation) (result uint64, err error) {
-	return p.Propose(ctx, operations...)
-}
-
 // Propose has the state machine apply operations, either all or none, and waits for that. The result
 // is 0 for operations that have none. The errors are the same as for events, or an error for which
 // [raftfsm.IsRejection] returns true.

@@ -7,7 +7,7 @@
 //     data is corrupted, and when the disk hangs.
 //   - [Async] sits between Raft and a Log. It lets a leader write entries to disk while it sends them.
 //   - [Truncation] decides by size when to truncate the log.
-//   - [Log.Purge] removes what is left of old entries from the file, after events were erased.
+//   - [Log.PurgeKeeping] removes what is left of old entries from the file, after events were erased.
 //
 // Guarantees:
 //

@@ -65,15 +65,10 @@ func (l *Log) readPurged() error {
 	return err
 }
 
-// Purge removes the entries up to an index from the log and from its file. The store must have them
-// on disk. Raft only waits while Purge copies the last few entries and renames the file. If Purge
-// fails, the log is intact, or it has told the node to stop. Don't call it during Close.
-func (l *Log) Purge(ctx context.Context, through uint64) error {
-	return l.PurgeKeeping(ctx, through, through)
-}
-
-// PurgeKeeping is like Purge, but keeps the entries after cut. The caller knows that those up to
-// index contain nothing that is erased.
+// PurgeKeeping removes the entries up to an index from the log and from its file. The store must have them on
+// disk. Raft only waits while PurgeKeeping copies the last few entries and renames the file. If PurgeKeeping
+// fails, the log is intact, or it has told the node to stop. Don't call it during Close. It keeps the entries
+// after cut, because the caller knows that those up to index contain nothing that is erased.
 func (l *Log) PurgeKeeping(ctx context.Context, index, cut uint64) error {
 	l.rewriteMu.Lock()
 	defer l.rewriteMu.Unlock()
@@ -105,7 +100,7 @@ func (l *Log) newPurge(index, cut uint64) *purge {
 	return &purge{log: l, index: index, through: cut, copied: cut, before: func(string) error { return nil }}
 }
 
-// purge is a call of [Log.Purge].
+// purge is a call of [Log.PurgeKeeping].
 type purge struct {
 	log *Log
 	// index is what [Log.Purged] returns afterwards, and through is the last entry to remove.

@@ -48,23 +48,3 @@ func SetParallel(n int) {
 		runtime.GOMAXPROCS(max(n/2, cores))
 	}
 }
-
-// Long skips a test unless the flag -run is set.
-//
-// Deprecated: Put the test in a file with the build tag "long".
-func Long(t *testing.T) {
-	t.Helper()
-	if flag.Lookup("test.run").Value.String() == "" {
-		t.Skipf("takes long: -run %s runs it", t.Name())
-	}
-}
-
-// NoRace skips a test in a build with the race detector.
-//
-// Deprecated: Use [Slow].
-func NoRace(t *testing.T) {
-	t.Helper()
-	if invariant.Enabled {
-		t.Skip("too slow with the race detector")
-	}
-}

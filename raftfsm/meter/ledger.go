@@ -314,18 +314,3 @@ func (l *Ledger) HasRightSums() bool {
 	isSame := func(a, b format.Amount) bool { return !a.Exceeds(b) && !b.Exceeds(a) }
 	return maps.Equal(sums.short, l.held.short) && maps.EqualFunc(sums.long, l.held.long, isSame)
 }
-
-// Restore adds a hold from its key and value in the store. It doesn't count the hold.
-//
-// Deprecated: Use [Ledger.Load] and [Ledger.LoadHeld], which are faster.
-func (l *Ledger) Restore(key, value []byte) error {
-	if len(key) != 8+len(HoldKey{}) {
-		return corruptHold(key)
-	}
-	h, ok := decodeHold(binary.BigEndian.Uint64(key), string(value))
-	if !ok {
-		return corruptHold(key)
-	}
-	l.add(HoldKey(key[8:]), &h)
-	return nil
-}

@@ -28,13 +28,6 @@ func (r *Row) Add(e *format.Reading) {
 	r.Total = r.Total.Plus(e.Amount)
 }
 
-// Admits reports whether an event may be added under a limit, if nothing is held in the row.
-//
-// Deprecated: Use [Fits].
-func (r *Row) Admits(e *format.Reading, limit format.Amount) bool {
-	return Fits(r.Total, e.Amount, limit)
-}
-
 // A row's key is:
 //
 //	u32     the meter's number

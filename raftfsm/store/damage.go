@@ -21,17 +21,15 @@ func (s *Store) Damage() error {
 	return *s.gen.damage.Load()
 }
 
-// Verify reads the whole checkpoint, and checks it like [Store.Receive]. [Store.Damage] has the result.
-func (c *Checkpoint) Verify() { c.VerifyContext(context.Background()) }
-
-// VerifyContext is like [Checkpoint.Verify], but ends with ctx.
+// VerifyContext reads the whole checkpoint, and checks it like [Store.ReceiveContext]. [Store.Damage] has the result.
+// It ends with ctx.
 func (c *Checkpoint) VerifyContext(ctx context.Context) {
 	_, err := verifyFiles(ctx, c.fs, c.dir, c.db, false)
 	c.noteDamage(err)
 }
 
 // VerifyChecksums finds the damage that a disk does to the checkpoint's tables, much faster than
-// [Checkpoint.Verify]. Damage is an [oncelog.ErrCorrupt], which [Store.Damage] then returns too.
+// [Checkpoint.VerifyContext]. Damage is an [oncelog.ErrCorrupt], which [Store.Damage] then returns too.
 func (c *Checkpoint) VerifyChecksums(ctx context.Context) error {
 	for _, f := range c.files {
 		if ctx.Err() != nil {

@@ -1,5 +1,10 @@
 package store
 
+import (
+	"context"
+	"io"
+)
+
 // This file keeps the former names of this package working.
 
 // Position is the former name of [RaftPosition].
@@ -31,3 +36,29 @@ func HasMark(index uint64) bool { return HasStateHash(index) }
 //
 // Deprecated: Use [PurgeRequest].
 type Erasure = PurgeRequest
+
+// Verify is [Checkpoint.VerifyContext] without a context.
+//
+// Deprecated: Use [Checkpoint.VerifyContext].
+func (c *Checkpoint) Verify() { c.VerifyContext(context.Background()) }
+
+// OpenArchive is [OpenArchiveContext] without a context.
+//
+// Deprecated: Use [OpenArchiveContext].
+func OpenArchive(r io.ReaderAt, from, to int64, o Options) (*Checkpoint, error) {
+	return OpenArchiveContext(context.Background(), r, from, to, o)
+}
+
+// Receive is [Store.ReceiveContext] without a context.
+//
+// Deprecated: Use [Store.ReceiveContext].
+func (s *Store) Receive(r io.Reader) (*Incoming, error) {
+	return s.ReceiveContext(context.Background(), r)
+}
+
+// Verify is [VerifyContext] without a context.
+//
+// Deprecated: Use [VerifyContext].
+func Verify(dir string, o Options) (State, map[string][]byte, error) {
+	return VerifyContext(context.Background(), dir, o)
+}

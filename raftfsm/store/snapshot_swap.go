@@ -18,15 +18,10 @@ type Incoming struct {
 	position RaftPosition
 }
 
-// Receive reads a complete stream from [Checkpoint.Reader] and writes it to disk next to the live
-// state. It verifies the size and the checksum of every file. Then it reads the whole database and
-// verifies its digest. If the snapshot is corrupted or incomplete, Receive returns an
-// [oncelog.ErrCorrupt] that names the file, and removes what it wrote.
-func (s *Store) Receive(r io.Reader) (*Incoming, error) {
-	return s.ReceiveContext(context.Background(), r)
-}
-
-// ReceiveContext is like [Store.Receive], but its verification ends with ctx, and reports its progress (see
+// ReceiveContext reads a complete stream from [Checkpoint.Reader] and writes it to disk next to the live
+// state. It verifies the size and the checksum of every file. Then it reads the whole database and verifies
+// its digest. If the snapshot is corrupted or incomplete, ReceiveContext returns an [oncelog.ErrCorrupt] that
+// names the file, and removes what it wrote. The verification ends with ctx, and reports its progress (see
 // [OnProgress]). ctx doesn't interrupt r.
 func (s *Store) ReceiveContext(ctx context.Context, r io.Reader) (*Incoming, error) {
 	i := &Incoming{store: s, dir: s.transientDir(incomingPrefix, 0)} // the sender may not have purged anything

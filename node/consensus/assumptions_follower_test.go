@@ -1,7 +1,10 @@
 package consensus
 
 import (
+	"errors"
+	"fmt"
 	"io"
+	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -83,6 +86,122 @@ func TestRaftWritesNoTermForAFollowersHeartbeatOfTheSameOrAnOlderTerm(t *testing
 	})
 }
 
+// retry sends a request again, so the first copy can arrive after later requests.
+func TestRaftKeepsLaterEntriesWhenARequestArrivesTwice(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newBareFollower(t)
+		require.True(t, f.append(raft.AppendEntriesRequest{PrevLogEntry: 3, PrevLogTerm: 2, Entries: entries(4, 6)}))
+		require.Empty(t, f.writes())
+		require.EqualValues(t, 10, f.LastIndex())
+	})
+}
+
+// raftlog.Log checks in DeleteRange that no committed entry is lost.
+func TestRaftDeletesEntriesBeforeItReplacesThem(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newBareFollower(t)
+		others := []*raft.Log{{Index: 7, Term: bareTerm}, {Index: 8, Term: bareTerm}}
+		require.True(t, f.append(raft.AppendEntriesRequest{PrevLogEntry: 6, PrevLogTerm: 2, Entries: others}))
+		require.Equal(t, []string{"delete 7 to 10", "store [7 8]"}, f.writes())
+	})
+}
+
+// A leader sends entries from the cache, so the cache must not have any that were replaced or purged.
+func TestRaftsCacheForgetsAllEntriesWhenSomeAreDeleted(t *testing.T) {
+	t.Parallel()
+	log := raft.NewInmemStore()
+	cache, err := raft.NewLogCache(10, log)
+	require.NoError(t, err)
+	require.NoError(t, cache.StoreLogs(entries(1, 10)))
+	require.NoError(t, log.DeleteRange(1, 10))
+	require.NoError(t, cache.GetLog(10, new(raft.Log)))
+	require.NoError(t, cache.DeleteRange(1, 5))
+	require.ErrorIs(t, cache.GetLog(10, new(raft.Log)), raft.ErrLogNotFound)
+}
+
+// raftlog.Log stops the node after an error, but Raft may respond before that.
+func TestRaftConfirmsNothingThatItCouldNotWrite(t *testing.T) {
+	t.Parallel()
+	replace := func(f *bareFollower) bool {
+		other := []*raft.Log{{Index: 10, Term: bareTerm}}
+		return f.append(raft.AppendEntriesRequest{PrevLogEntry: 9, PrevLogTerm: 2, Entries: other})
+	}
+	for write, isConfirmed := range map[string]func(*bareFollower) bool{
+		"delete 10 to 10":   replace,
+		"store [10]":        replace,
+		candidateKey + " a": func(f *bareFollower) bool { return f.grants("a", 10, 2) },
+		"store [13]": func(f *bareFollower) bool {
+			f.leadAlone()
+			return f.Apply(nil, 0).Error() == nil || f.CommitIndex() == 13
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newBareFollower(t)
+			f.log.failing = write
+			require.False(t, isConfirmed(f), write)
+			require.Contains(t, f.writes(), write)
+		})
+	}
+}
+
+// delay responds late. If the next response overtook that one, the leader would take it for the
+// confirmation of the delayed entries.
+func TestRaftHandlesTheRequestsOfAConnectionOneAtATime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+			Stream: make(loopLayer), MaxRPCsInFlight: pipelinedRequests, Logger: hclog.NewNullLogger(),
+		})
+		defer func() { require.NoError(t, network.Close()) }()
+		p, err := network.AppendEntriesPipeline("follower", "follower")
+		require.NoError(t, err)
+		defer func() { require.NoError(t, p.Close()) }()
+		go func() {
+			for i := range uint64(2) { // after an error, the test misses the request
+				_, _ = p.AppendEntries(&raft.AppendEntriesRequest{PrevLogEntry: i}, new(raft.AppendEntriesResponse))
+			}
+		}()
+		for i, success := range []bool{false, true} {
+			rpc := <-network.Consumer()
+			select {
+			case <-network.Consumer():
+				t.Fatal("the next request doesn't wait for the response")
+			case <-time.After(maxDelay):
+			}
+			rpc.Respond(&raft.AppendEntriesResponse{Success: success}, nil)
+			future := <-p.Consumer()
+			require.NoError(t, future.Error())
+			require.EqualValues(t, i, future.Request().PrevLogEntry)
+			require.Equal(t, success, future.Response().Success)
+		}
+	})
+}
+
+// loopLayer is a raft.StreamLayer that connects a transport to itself.
+type loopLayer chan net.Conn
+
+func (l loopLayer) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
+	near, far := net.Pipe()
+	l <- far
+	return near, nil
+}
+
+func (l loopLayer) Accept() (net.Conn, error) {
+	if conn, ok := <-l; ok {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (l loopLayer) Close() error {
+	close(l)
+	return nil
+}
+
+func (loopLayer) Addr() net.Addr { return new(net.TCPAddr) }
+
 const bareTerm = 3
 
 var bareLeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("leader"), Addr: []byte("leader")}
@@ -113,6 +232,7 @@ func newBareFollower(t *testing.T) *bareFollower {
 	require.True(t, f.append(raft.AppendEntriesRequest{Entries: entries(1, 10)}))
 	require.Equal(t, []string{"SetUint64", "SetUint64"}, f.calls(),
 		"Raft writes its term at the start, and enters bareTerm")
+	f.writes()
 	return f
 }
 
@@ -152,13 +272,35 @@ func (f *bareFollower) calls() (calls []string) {
 	return calls
 }
 
+// writes returns what Raft has tried to write or has applied since the last time.
+func (f *bareFollower) writes() (writes []string) {
+	f.log.mu.Lock()
+	defer f.log.mu.Unlock()
+	writes, f.log.writes = f.log.writes, nil
+	return writes
+}
+
 // followerLog is a log and a stable store that records some of Raft's calls.
 type followerLog struct {
 	*raft.InmemStore
 	monotonic bool
-	// mu guards calls.
-	mu    sync.Mutex
-	calls []string
+	// failing is the write that returns an error.
+	failing string
+	// mu guards calls and writes.
+	mu            sync.Mutex
+	calls, writes []string
+}
+
+// write records a write, and returns an error if it's the failing one.
+func (l *followerLog) write(format string, args ...any) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	write := fmt.Sprintf(format, args...)
+	l.writes = append(l.writes, write)
+	if write == l.failing {
+		return errors.New("the disk has failed")
+	}
+	return nil
 }
 
 func (l *followerLog) record(call string) {
@@ -174,16 +316,38 @@ func (l *followerLog) IsMonotonic() bool {
 
 func (l *followerLog) SetUint64(key []byte, value uint64) error {
 	l.record("SetUint64")
-	return l.InmemStore.SetUint64(key, value)
+	return errors.Join(l.write("%s %d", key, value), l.InmemStore.SetUint64(key, value))
 }
 
-// followerFSM ignores entries, and records each Restore. Raft takes no snapshot in these tests.
+func (l *followerLog) Set(key, value []byte) error {
+	return errors.Join(l.write("%s %s", key, value), l.InmemStore.Set(key, value))
+}
+
+func (l *followerLog) StoreLogs(logs []*raft.Log) error {
+	indexes := make([]uint64, len(logs))
+	for i, log := range logs {
+		indexes[i] = log.Index
+	}
+	return errors.Join(l.write("store %d", indexes), l.InmemStore.StoreLogs(logs))
+}
+
+func (l *followerLog) DeleteRange(first, last uint64) error {
+	return errors.Join(l.write("delete %d to %d", first, last), l.InmemStore.DeleteRange(first, last))
+}
+
+// followerFSM records each entry and each Restore. Raft takes no snapshot in these tests.
 type followerFSM struct {
 	raft.FSM
 	log *followerLog
 }
 
-func (followerFSM) Apply(*raft.Log) any { return nil }
+func (f followerFSM) ApplyBatch(logs []*raft.Log) (results []any) {
+	time.Sleep(time.Millisecond) // whatever doesn't wait for the state machine happens first
+	for _, log := range logs {
+		results = append(results, f.log.write("apply %d", log.Index))
+	}
+	return results
+}
 
 func (f followerFSM) Restore(io.ReadCloser) error {
 	f.log.record("Restore")

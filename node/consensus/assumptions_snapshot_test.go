@@ -65,3 +65,28 @@ func TestRaftLetsATransportReplaceTheBodyOfASnapshot(t *testing.T) {
 		require.Equal(t, leader.LastIndex(), follower.AppliedIndex())
 	})
 }
+
+// skipSnapshot only compares the snapshot's last entry with the log. The entries after it may differ
+// from the leader's.
+func TestRaftCountsAnAcknowledgedSnapshotOnlyUpToItsEnd(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newBareFollower(t)
+		f.install(10, true)
+		other := f.joinOther()
+		f.timeoutNow()
+		respond(<-other, &raft.RequestVoteResponse{Term: nextTerm, Granted: true}, nil)
+		rpc := <-other
+		for ; rpc.Reader == nil; rpc = <-other { // Raft goes back in its log until it needs the snapshot
+			rpc.Respond(&raft.AppendEntriesResponse{Term: nextTerm, NoRetryBackoff: true}, nil)
+		}
+		require.EqualValues(t, 10, rpc.Command.(*raft.InstallSnapshotRequest).LastLogIndex)
+		rpc.Respond(&raft.InstallSnapshotResponse{Term: nextTerm, Success: true}, nil)
+		synctest.Wait()
+		require.LessOrEqual(t, f.CommitIndex(), uint64(10))
+
+		next := (<-other).Command.(*raft.AppendEntriesRequest)
+		require.EqualValues(t, 10, next.PrevLogEntry)
+		require.Len(t, next.Entries, 2)
+	})
+}

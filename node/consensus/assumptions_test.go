@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"errors"
 	"os"
 	"regexp"
 	"sync/atomic"
@@ -14,7 +15,7 @@ import (
 )
 
 // These tests run hashicorp/raft without this package's transport. If one of them fails after an
-// upgrade, Raft has changed an internal that pipeline.go relies on.
+// upgrade, see the assumptions in README.md.
 
 func TestTheAssumptionsWereCheckedForThisVersionOfRaft(t *testing.T) {
 	t.Parallel()
@@ -107,6 +108,32 @@ func TestRaftEntersANewTermBeforeItReplacesEntries(t *testing.T) {
 		}}
 		synctest.Wait()
 		require.Equal(t, next, termAtDelete.Load())
+	})
+}
+
+// acknowledged holds back the response to entries, and adds an error if the leader's own write has
+// failed. It doesn't hold back heartbeats.
+func TestRaftCommitsOnlyAfterAResponseToTheEntriesWithoutAnError(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newBareRaft(t, false)
+		before := r.CommitIndex()
+		r.propose(1)
+		r.follower.lastLog.Store(before + 1)
+		time.Sleep(time.Minute)
+		require.Equal(t, before, r.CommitIndex(), "only the responses to heartbeats have mentioned the entry")
+
+		r.follower.failing.Store(true)
+		r.receive(nil)
+		require.Equal(t, before, r.CommitIndex(), "the response reports success, but came with an error")
+
+		r.follower.failing.Store(false)
+		r.propose(1)
+		time.Sleep(time.Minute) // Raft pauses after an error
+		r.propose(1)
+		r.follower.lastLog.Store(before + 3)
+		require.Len(t, r.receive(nil).Entries, 2)
+		require.Equal(t, before+2, r.CommitIndex(), "the third entry wasn't in the request")
 	})
 }
 
@@ -219,6 +246,9 @@ type playedFollower struct {
 	responses chan raft.AppendFuture
 	// opened and closed record what Raft has done with the pipeline.
 	opened, closed atomic.Bool
+	// lastLog is the end of the log that responses report. failing adds an error to those for entries.
+	lastLog atomic.Uint64
+	failing atomic.Bool
 }
 
 func (f *playedFollower) send(request *raft.AppendEntriesRequest) {
@@ -248,7 +278,10 @@ func (f *playedFollower) AppendEntries(
 	if isHeartbeat := request.PrevLogEntry == 0 && len(request.Entries) == 0; !isHeartbeat {
 		f.send(request)
 	}
-	response.Term, response.Success = request.Term, true
+	response.Term, response.Success, response.LastLog = request.Term, true, f.lastLog.Load()
+	if len(request.Entries) > 0 && f.failing.Load() {
+		return errors.New("the leader's disk has failed")
+	}
 	return nil
 }
 

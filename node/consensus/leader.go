@@ -130,6 +130,9 @@ func (g *Group) Leader() (id uuid.UUID, known bool, changed <-chan struct{}) {
 // Term returns the current term and its leader, or uuid.Nil if no leader is known. Raft forgets the
 // leader before it begins a new term. So if the leader is the same before and after reading the
 // term, it leads in that term.
+//
+// There is an exception: a candidate may still know the leader of an earlier term, until its election
+// ends. So use the result only for reports.
 func (g *Group) Term() (leader uuid.UUID, term uint64) {
 	before, _, _ := g.Leader()
 	term = g.CurrentTerm()

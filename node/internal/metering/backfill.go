@@ -7,6 +7,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 	tailEvents = 4096
 	// idlePause is how often a node looks for a meter that isn't ready, or a hold that is due.
 	idlePause = 200 * time.Millisecond
-	// patience is how long retention waits for a meter whose steps keep failing.
+	// patience is how long retention waits for a meter whose steps keep failing, and how long such a step grows.
 	patience = time.Minute
 )
 
@@ -47,9 +48,11 @@ func (s *Service) backfillMeters(ctx context.Context) {
 			s.Logger.Info("a meter's earlier events could not be counted; retrying", "error", err)
 		}
 		switch last := s.Store.LastID(); {
-		case !worked || err != nil:
+		case !worked:
 			pause = idlePause
-			s.planned = 0
+			s.build = build{}
+		case err != nil:
+			pause = idlePause
 		case last == published:
 			pause = 0
 		default:
@@ -60,7 +63,7 @@ func (s *Service) backfillMeters(ctx context.Context) {
 }
 
 func (s *Service) longestRest() time.Duration {
-	if s.planned > 0 {
+	if s.build.meter > 0 {
 		return maxBuildRest
 	}
 	return maxRest
@@ -96,14 +99,13 @@ func (s *Service) step(ctx context.Context, m *meter.State) (worked bool, err er
 	}
 	step, err := s.Store.PlanBackfill(m, backfillBytes)
 	if err != nil {
+		s.build = build{}
 		return true, err
 	}
 	if m.IsBalance() {
-		last := s.Store.LastID()
-		step.Through = withArrivals(step.Through, s.planned, last)
-		s.planned = last
+		step.Through = s.build.extend(step, s.Store.LastID(), time.Now())
 	} else {
-		s.planned = 0
+		s.build = build{}
 	}
 	if _, err := s.Cluster.Propose(ctx, raftfsm.NewBackfillMeter(step)); err != nil {
 		return true, err
@@ -118,8 +120,37 @@ func (s *Service) step(ctx context.Context, m *meter.State) (worked bool, err er
 	return true, nil
 }
 
+// build is what the leader remembers between the steps of a balance. It follows the balance's cursor and not
+// the results of proposals: under load, a step can time out and still be applied, and its retry then
+// succeeds without an effect.
+type build struct {
+	// meter is the balance's number, or 0 if none is being built.
+	meter uint32
+	// cursor is where the current step begins, and since is when it was first planned.
+	cursor uint64
+	since  time.Time
+	// planned is the log's last position at that time. previous is the same for the step before it, or 0.
+	planned, previous uint64
+}
+
+// extend returns where a balance's step should end. last is the log's last position.
+func (b *build) extend(step store.Backfill, last uint64, now time.Time) (through uint64) {
+	next := build{meter: step.Meter, cursor: step.After, since: now, planned: last}
+	switch {
+	case step.Meter != b.meter:
+		*b = next
+	case step.After != b.cursor:
+		next.previous = b.planned
+		*b = next
+	case now.Sub(b.since) > patience: // a step is one transaction, so it must not grow throughout an outage
+		*b = next
+	}
+	return withArrivals(step.Through, b.previous, last)
+}
+
 // withArrivals extends a balance's step by the events that have arrived since the previous one was planned, so that
 // it gains on the log under any load. If it reaches the last event, it also covers those that will probably overtake it.
+// If more do, the next step allows for twice as many. That ends, because the nodes limit what waits for the log.
 func withArrivals(through, planned, last uint64) uint64 {
 	var arrivals uint64
 	if planned > 0 {

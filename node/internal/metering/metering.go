@@ -41,9 +41,8 @@ type Service struct {
 	stuck atomic.Pointer[time.Time]
 	rows  rowCounts
 	zones zoneWarnings
-	// planned is the log's last position when the previous step was planned, if that was a balance's and succeeded.
-	// Otherwise, it's 0. Only backfillMeters uses it.
-	planned uint64
+	// Only backfillMeters uses build.
+	build build
 }
 
 // Node is what a Service needs to know about its own node.

@@ -2,9 +2,14 @@ package metering
 
 import (
 	"context"
+	"encoding/binary"
+	"errors"
 	"log/slog"
+	"strconv"
+	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -166,5 +171,89 @@ func TestBuildingEndsUnderAnyLoad(t *testing.T) {
 			steps++
 			require.LessOrEqual(t, steps, uint64(stored/perStep))
 		}
+	}
+}
+
+// On an overloaded leader, a step can be rejected, or time out and be applied later.
+func TestBuildingEndsAlthoughStepsFail(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		// errs are the results of the proposals, in turn. late is how many more are made before one is applied.
+		errs []error
+		late int
+	}{
+		"none fails":                   {errs: []error{nil}},
+		"every other one is rejected":  {errs: []error{nil, oncelog.ErrNotApplied}},
+		"each one times out":           {errs: []error{oncelog.ErrOutcomeUnknown}},
+		"each one is applied too late": {errs: []error{oncelog.ErrOutcomeUnknown}, late: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newBuilding(t)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				var proposals int
+				var queue []store.MeterChange
+				n.Cluster = &part.Funcs{ProposeFunc: func(_ context.Context, o ...raftfsm.Operation) (uint64, error) {
+					err := test.errs[proposals%len(test.errs)]
+					proposals++
+					require.LessOrEqual(t, proposals, 10, "publishers outrun the balance")
+					n.publishSteps(1)
+					if !errors.Is(err, oncelog.ErrNotApplied) {
+						after, through := binary.BigEndian.Uint64(o[0].Argument), binary.BigEndian.Uint64(o[0].Argument[8:])
+						step := store.Backfill{Meter: o[0].Subject, After: after, Through: through}
+						queue = append(queue, store.MeterChange{Backfill: step})
+					}
+					if len(queue) > test.late {
+						n.behind, queue = queue[:1], queue[1:]
+						require.NoError(t, n.catchUp(ctx))
+					}
+					return 0, err
+				}}
+				n.backfillMeters(ctx)
+				require.True(t, n.Store.Meters()[0].IsReady())
+			})
+		})
+	}
+}
+
+func TestAStepDoesNotGrowThroughoutAnOutage(t *testing.T) {
+	t.Parallel()
+	var b build
+	now := time.Now()
+	require.EqualValues(t, 10, b.extend(store.Backfill{Meter: 1, Through: 10}, 1000, now))
+	step := store.Backfill{Meter: 1, After: 10, Through: 20}
+	require.EqualValues(t, 120, b.extend(step, 1100, now))
+	require.EqualValues(t, 220, b.extend(step, 1200, now.Add(patience)))
+	require.EqualValues(t, 20, b.extend(step, 1300, now.Add(2*patience)))
+	step.Meter, step.After = 2, 0
+	require.EqualValues(t, 20, b.extend(step, 1400, now.Add(2*patience)), "another balance starts with a plain step")
+}
+
+// newBuilding returns a leader with a balance that is three steps behind the log.
+func newBuilding(t *testing.T) *lagging {
+	t.Helper()
+	n := newLagging(t)
+	n.mayBackfill, n.Logger = true, slog.New(slog.DiscardHandler)
+	n.publishSteps(3)
+	wallet := oncelog.Meter{Name: "wallet", Topics: []string{"usage"}, Sum: "n", Grants: "grant", After: new(uint64(0))}
+	definition, err := meter.DefineWithStatements(&wallet)
+	require.NoError(t, err)
+	m, err := meter.Decode(1, definition)
+	require.NoError(t, err)
+	n.behind = []store.MeterChange{{Create: m}}
+	require.NoError(t, n.catchUp(t.Context()))
+	return n
+}
+
+// publishSteps stores enough events to fill a number of steps.
+func (n *lagging) publishSteps(count int) {
+	const perStep = 16
+	e := oncelog.Event{Topic: "other", Source: "s", Payload: []byte(`{"a":"` + strings.Repeat("x", backfillBytes/perStep) + `"}`)}
+	for range count * perStep {
+		e.EventID = strconv.FormatUint(n.Store.LastID(), 10)
+		steps := []store.Step{{Records: store.AppendRecord(nil, &e), IDs: new(store.Range), Outcomes: new([]store.Outcome)}}
+		next := store.RaftPosition{Index: n.Store.Applied().Index + 1, Term: 1}
+		require.NoError(n.t, n.Store.Write(next, steps, func() map[string][]byte { return nil }))
 	}
 }

@@ -64,6 +64,10 @@ compose-down: ## stop the containers; their data stays for the next "make compos
 # The linter vets the code. With the profile in cmd/oncelog, Go would compile every package again.
 GO_TEST := go test -vet=off -pgo=off
 
+# Builds the program once, for all packages that start it. Its new path keeps their results out of Go's cache.
+WITH_PROGRAM = dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && export PROGRAM_UNDER_TEST="$$dir/oncelog" && \
+	go build -pgo=off -ldflags='-s -w' -o "$$PROGRAM_UNDER_TEST" ./cmd/oncelog &&
+
 .PHONY: test-short
 test-short: ## the quick tests: those that start no nodes and compute little
 	$(GO_TEST) -short -p 4 ./...
@@ -71,7 +75,7 @@ test-short: ## the quick tests: those that start no nodes and compute little
 # Tests of nodes mostly wait, so more packages run at once than there are cores, the slowest first.
 .PHONY: test
 test: ## the quick and the slow tests
-	$(GO_TEST) -count=1 -p 4 -timeout 20m ./cluster ./node ./cmd/oncelog ./cluster/packages ./raftfsm/... ./...
+	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster ./node ./cmd/oncelog ./cluster/packages ./raftfsm/... ./...
 	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
 
 # The tag adds the long tests to the others, so -run names the tests of the files that need it.
@@ -80,7 +84,7 @@ test-long: IGNORED = $(shell go list -f '{{range .IgnoredGoFiles}}{{$$.Dir}}/{{.
 test-long: FILES = $(shell grep -l '^//go:build long' $(IGNORED))
 test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6- | paste -sd'|' -)
 test-long: ## the long tests
-	@$(GO_TEST) -tags long -count=1 -parallel 4 -timeout 40m -run '^($(NAMES))$$' $(sort $(dir $(FILES)))
+	@$(WITH_PROGRAM) $(GO_TEST) -tags long -count=1 -parallel 4 -timeout 40m -run '^($(NAMES))$$' $(sort $(dir $(FILES)))
 
 # The nodes of package cluster are separate programs, which the detector doesn't see. The
 # detector needs cgo, with which Pebble would compile zstd from C, although the store never uses it.

@@ -23,6 +23,7 @@ func requireSays(t *testing.T, env []string, want string) {
 }
 
 func TestContainersWithoutDocker(t *testing.T) {
+	nodetest.SkipCache()
 	t.Parallel()
 	tools := t.TempDir()
 	for _, tool := range []string{"bash", "dirname"} {

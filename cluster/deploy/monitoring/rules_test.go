@@ -17,10 +17,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/node/testenv"
+
+	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 )
 
 // The alerts must fire when they should, and not earlier, as the files *_test.yaml define.
 func TestAlerts(t *testing.T) {
+	nodetest.SkipCache()
 	t.Parallel()
 	testenv.Slow(t)
 	requirePromtool(t)

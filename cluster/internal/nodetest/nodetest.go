@@ -19,6 +19,14 @@ import (
 // raceVariable makes build use the race detector.
 const raceVariable = "ONCELOG_RACE"
 
+// programVariable names the program that make has built for all packages. Its path differs in each run, and Go
+// only reuses a package's result if the variables that its tests have read are the same.
+const programVariable = "PROGRAM_UNDER_TEST"
+
+// SkipCache makes "make test" run this package's tests each time. Call it from a test that depends on files
+// which only another process reads, because Go doesn't notice their changes. [Program] has the same effect.
+func SkipCache() { _ = os.Getenv(programVariable) }
+
 // SkipShort skips the calling test under "go test -short".
 func SkipShort(tb testing.TB) {
 	tb.Helper()
@@ -27,11 +35,14 @@ func SkipShort(tb testing.TB) {
 	}
 }
 
-// Program returns the path of the oncelog program, for tests that start nodes as processes. The
-// first call builds it. Under "go test -short", Program skips the test.
+// Program returns the path of the oncelog program, for tests that start nodes as processes. Unless
+// make has built it, the first call does. Under "go test -short", Program skips the test.
 func Program(tb testing.TB) string {
 	tb.Helper()
 	SkipShort(tb)
+	if path := os.Getenv(programVariable); path != "" && os.Getenv(raceVariable) == "" {
+		return path
+	}
 	path, err := program()
 	if err != nil {
 		tb.Fatal(err)

@@ -111,8 +111,17 @@ func TestABalanceIsRebuiltUnderLoadWhileItsLeaderIsKilled(t *testing.T) {
 		})
 	}
 	// The call waits for all members, which can take longer than the building.
-	running.Go(func() { _, _, _ = b.CreateMeter(load, berlinWallet("rebuilt", new(uint64(0)))) })
-	require.NoError(t, leader.group.FSM.Wait(t.Context(), func() bool {
+	running.Go(func() {
+		for load.Err() == nil { // under this load, a call can time out
+			if _, _, err := b.CreateMeter(load, berlinWallet("rebuilt", new(uint64(0)))); err == nil {
+				return
+			}
+		}
+	})
+	const stepTimeout = 3 * time.Minute // enough to retry a request
+	firstStep, cancel := context.WithTimeout(t.Context(), stepTimeout)
+	defer cancel()
+	require.NoError(t, leader.group.FSM.Wait(firstStep, func() bool {
 		all := leader.group.Store.Meters()
 		return len(all) == 2 && all[1].Cursor > 0
 	}))
@@ -121,10 +130,19 @@ func TestABalanceIsRebuiltUnderLoadWhileItsLeaderIsKilled(t *testing.T) {
 	// Crash takes a while to return, so only the dead leader still shows the moment of the kill.
 	atKill := leader.group.Store.Meters()[1]
 	require.False(t, atKill.IsReady(), "the leader was killed in the middle of the building")
+	// A slow machine makes the steps longer, but must not make more of them.
+	for steps, seen := 0, atKill; !seen.IsReady(); steps++ {
+		require.Less(t, steps, 100, "the balance doesn't gain on the log")
+		testenv.Eventually(t, func() bool {
+			all := b.group.Store.Meters()
+			return len(all) == 2 && (all[1].Cursor > seen.Cursor || all[1].IsReady())
+		}, stepTimeout, 10*time.Millisecond, "the next step")
+		seen = b.group.Store.Meters()[1]
+	}
 	testenv.Eventually(t, func() bool {
 		status, err := b.Meter(t.Context(), "rebuilt", oncelog.Stale)
 		return err == nil && status.Ready && b.group.Store.LastID() > status.Earlier
-	}, time.Minute, 10*time.Millisecond, "the balance becomes live, and counts new events")
+	}, stepTimeout, 10*time.Millisecond, "the live balance counts new events")
 	stop()
 	running.Wait()
 

@@ -158,6 +158,9 @@ type Config struct {
 	purgePause, purgePatience time.Duration
 	// lastCopyTimeout replaces the constant of that name.
 	lastCopyTimeout time.Duration
+	// startsEarly skips the same second as Temporary, and stableTime is the cluster's StableTime.
+	startsEarly bool
+	stableTime  time.Duration
 }
 
 func (c Config) withDefaults() Config {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -63,13 +64,16 @@ func testNode(t testing.TB, name string, join ...string) Config {
 		HTTPAddr: addr, RaftAddr: addr, GossipAddr: addr,
 		Join: join, Timing: timing, RequestTimeout: time.Minute, // a busy machine may need more than the default
 		CacheBytes: 1 << 20, FilterBytes: 1 << 20, // many nodes run at the same time
-		Logger: testlog.New(t),
+		Logger: testlog.New(t), stableTime: time.Second,
 	}
 }
 
 // start runs a node until the test ends. The test fails if Run returns an error.
 func start(t *testing.T, c Config) *Node {
 	t.Helper()
+	// No log has a reason to call a lone node with a new directory and a new address.
+	_, missing := os.Stat(c.DataDir)
+	c.startsEarly = c.Name == "alone" && missing != nil && len(c.Join) == 0 && strings.HasSuffix(c.RaftAddr, ":0")
 	n, err := New(c)
 	require.NoError(t, err)
 	run(t, n)

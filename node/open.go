@@ -125,9 +125,10 @@ func (n *Node) connectPeers() {
 	n.undo = append(n.undo, n.client.Close)
 	stranger := *n.dialer
 	stranger.AsStranger = true
+	startsEarly := n.config.Temporary || n.config.startsEarly
 	n.guard = &membership.Guard{
 		Dir: n.dir, Group: n.group, Gossip: n.gossip, Dialer: &stranger,
-		Addr: n.raftAddr(), URL: n.url(), Join: n.config.Join, Temporary: n.config.Temporary,
+		Addr: n.raftAddr(), URL: n.url(), Join: n.config.Join, Temporary: startsEarly,
 		Client: n.client, Calls: n.peerListener, Started: time.Now(), Fail: n.fail, Logger: n.config.Logger,
 	}
 	if n.config.BackupTo != nil {
@@ -136,8 +137,8 @@ func (n *Node) connectPeers() {
 	n.cluster = &membership.Cluster{
 		Dir: n.dir, Group: n.group, Gossip: n.gossip, Client: n.client, Logger: n.config.Logger,
 		Expect: n.config.BootstrapExpect, Mistaken: n.peerListener.Mistaken, Guard: n.guard, MayFound: n.mayFound,
-		Status: n.status, OnRemoved: n.stopRemoved, Fail: n.fail, Temporary: n.config.Temporary,
-		Rounds: make(chan map[uuid.UUID]membership.Status),
+		Status: n.status, OnRemoved: n.stopRemoved, Fail: n.fail, Temporary: startsEarly,
+		Rounds: make(chan map[uuid.UUID]membership.Status), StableTime: n.config.stableTime,
 		Twin: &membership.Twin{
 			Group: n.group, Gossip: n.gossip, Dialer: n.dialer, Addr: n.raftAddr(), Process: uuid.New(), Fail: n.fail,
 		},

@@ -99,7 +99,7 @@ func (c *Cluster) gather(ctx context.Context, servers []raft.Server, answers map
 		return answered && status.caughtUp(commit)
 	})
 	for id, since := range c.caughtUp {
-		v.stable[id] = time.Since(since) >= stableTime
+		v.stable[id] = time.Since(since) >= cmp.Or(c.StableTime, stableTime)
 	}
 	own := c.Dir.Identity().ClusterID
 	for _, g := range v.nonMembers() {

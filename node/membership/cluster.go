@@ -35,6 +35,8 @@ type Cluster struct {
 	Expect int
 	// Temporary means that the node has a new address, so it doesn't wait for a cluster to call it.
 	Temporary bool
+	// StableTime lets a test shorten how long a node must have been caught up before it gets a vote.
+	StableTime time.Duration
 	// Mistaken returns the last call that was meant for a member of another cluster. That cluster
 	// believes that its member has this node's address.
 	Mistaken func() transport.Mistaken

@@ -69,7 +69,7 @@ func BenchmarkCopyUntilTheVote(b *testing.B) {
 	measure := func(name string, s *subject, program string) {
 		// A restart also resets the peak of the sender's memory.
 		require.NoError(b, s.nodes[0].Stop(b.Context()))
-		s.nodes[0].spec.binary, s.nodes[1].spec.binary = program, program
+		s.nodes[0].spec.Binary, s.nodes[1].spec.Binary = program, program
 		s.timeStart(b, s.nodes[0])
 		began := time.Now()
 		s.join(b)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -117,7 +118,7 @@ func loadAverage(b *testing.B) float64 {
 func (s *subject) appendSmallest(b *testing.B, entries int) {
 	ctx, present := b.Context(), s.Alive()
 	require.NoError(b, s.Await(ctx, "the nodes to save the absence", func(context.Context) error {
-		return each(present, func(n *Node) error {
+		return poll.Each(present, func(n *Node) error {
 			_, err := os.Stat(filepath.Join(n.Dir(), "absent.json"))
 			return err
 		})

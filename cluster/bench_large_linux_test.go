@@ -16,12 +16,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	pgx "github.com/jackc/pgx/v5"
 	"github.com/prometheus/procfs"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 )
 
@@ -200,7 +201,7 @@ func (l *largeLog) verify(b *testing.B) {
 // command runs the program for this node, and shows its progress.
 func (l *largeLog) command(b *testing.B, args ...string) *os.ProcessState {
 	cmd := exec.CommandContext(b.Context(), nodetest.Program(b), args...)
-	cmd.Env = append(environment(), "ONCELOG_TARGETS="+l.node.URL())
+	cmd.Env = append(launch.Environment(), "ONCELOG_TARGETS="+l.node.URL())
 	cmd.Stderr = os.Stderr
 	require.NoError(b, cmd.Run())
 	return cmd.ProcessState

@@ -87,7 +87,7 @@ func startWithMonths(b *testing.B, customers, apart int) *subject {
 func (s *subject) restartWith(b *testing.B, program string) {
 	for _, n := range s.nodes {
 		require.NoError(b, n.Stop(b.Context()))
-		n.spec.binary = program
+		n.spec.Binary = program
 	}
 	require.NoError(b, s.Start(b.Context()))
 	leader, err := s.Leader(b.Context())

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncelog/oncelog/cluster/faultnet"
+	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/loadgen"
 )
@@ -26,17 +27,17 @@ type Cluster struct {
 	proxies []*faultnet.Proxy
 }
 
-// newCluster prepares nodes without starting them. [Node.Start] calls launch. If the nodes are
+// newCluster prepares nodes without starting them. [Node.Start] calls start. If the nodes are
 // processes, binary is their program.
-func newCluster(o Options, binary string, launch func(spec) (*nodeRun, error)) (*Cluster, error) {
+func newCluster(o Options, binary string, start func(launch.Spec) (*nodeRun, error)) (*Cluster, error) {
 	specs, err := o.specs(binary)
 	if err != nil {
 		return nil, err
 	}
 	c := &Cluster{timeout: o.withDefaults().Timeout}
 	for _, s := range specs {
-		free.reserve(c, s.listenAddrs())
-		n := &Node{spec: s, launch: launch, report: o.OnFailure}
+		free.reserve(c, s.ListenAddrs())
+		n := &Node{spec: s, start: start, report: o.OnFailure}
 		if err := n.connect(); err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
@@ -159,7 +160,7 @@ func (c *Cluster) Targets() []string {
 
 // Client returns a client that uses all nodes. The caller must close it.
 func (c *Cluster) Client(opts ...client.Option) (*client.Client, error) {
-	identity, err := c.nodes[0].spec.clientOptions()
+	identity, err := c.nodes[0].spec.ClientOptions()
 	if err != nil {
 		return nil, err
 	}

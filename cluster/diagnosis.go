@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // diagnosisLines is how many lines of each node's output a diagnosis shows.
@@ -48,7 +50,7 @@ func (n *Node) condition() string {
 }
 
 func (n *Node) view(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	view, err := n.client.Cluster(ctx)
 	if err != nil {

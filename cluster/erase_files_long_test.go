@@ -169,7 +169,7 @@ func TestErasuresAndSchemasWaitForTheLastUpgrade(t *testing.T) {
 	}
 	for i, n := range c.nodes {
 		require.NoError(t, n.Stop(ctx))
-		n.spec.binary = this
+		n.spec.Binary = this
 		require.NoError(t, c.Start(ctx))
 		for name, use := range features {
 			if i == len(c.nodes)-1 {

@@ -36,7 +36,7 @@ func TestRetriesArePurgedNextToAnEarlierVersion(t *testing.T) {
 	nodetest.CloseLater(t, c)
 	upgraded := c.nodes[0] // the node that awaitPurged asks
 	require.NoError(t, upgraded.Stop(ctx))
-	upgraded.spec.binary = nodetest.Program(t)
+	upgraded.spec.Binary = nodetest.Program(t)
 	require.NoError(t, c.Start(ctx))
 	require.NotSame(t, upgraded, c.mustLead(t))
 	log, err := c.Client()

@@ -41,7 +41,7 @@ func newTrialOnce(t *testing.T, c *Cluster, to []*Node, change func(*loadgen.Con
 	for _, n := range to {
 		targets = append(targets, n.URL())
 	}
-	identity, err := to[0].spec.clientOptions()
+	identity, err := to[0].spec.ClientOptions()
 	require.NoError(t, err)
 	once, err := client.New(targets, append(identity, client.WithoutRetries(), client.WithoutPreferringLeader())...)
 	require.NoError(t, err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/loadgen"
 )
@@ -27,7 +28,7 @@ func startBusy(t testing.TB) {
 	t.Helper()
 	busy := exec.CommandContext(t.Context(), os.Args[0])
 	busy.Env = append(os.Environ(), busyVariable+"=1")
-	busy.SysProcAttr = processAttributes()
+	busy.SysProcAttr = launch.ProcessAttributes()
 	require.NoError(t, busy.Start())
 	t.Cleanup(func() {
 		_ = busy.Process.Kill()

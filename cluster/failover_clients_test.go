@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/loadgen"
 )
@@ -46,7 +47,7 @@ func TestClientsOutliveTheirLeaders(t *testing.T) {
 	defer log.Close()
 	readers := startReaders(t, c)
 	batches, hooks := &batchPublisher{log: log}, &webhookPublisher{nodes: c.nodes}
-	stopBatches, stopHooks := repeat(t, 200*time.Millisecond, batches.publish), repeat(t, pollInterval, hooks.deliver)
+	stopBatches, stopHooks := repeat(t, 200*time.Millisecond, batches.publish), repeat(t, poll.Interval, hooks.deliver)
 
 	report := callers.run(t, func(ctx context.Context) {
 		awaitProgress := func() {

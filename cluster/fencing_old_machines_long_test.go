@@ -18,6 +18,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // restoresVariable is how many times a backup is restored next to old machines.
@@ -158,7 +159,7 @@ func (l *writtenLog) publishTo(ctx context.Context, held *ledger) {
 
 // publish publishes an event to a node, and records the receipt.
 func (l *writtenLog) publish(ctx context.Context, n *Node, id string, held *ledger) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	r, err := n.Client().Publish(ctx, anEvent("since the restore", id))
 	if err == nil {

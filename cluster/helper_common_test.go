@@ -19,6 +19,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/node/backup"
 )
 
@@ -50,7 +51,7 @@ func walkFiles(dir string, visit func(path string, d fs.DirEntry) error) error {
 
 // pending returns the nodes that are pending, or an error.
 func (c *Cluster) pending(ctx context.Context) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	e, err := c.Alive()[0].Client().Erasures(ctx)
 	return e.Pending, err
@@ -58,7 +59,7 @@ func (c *Cluster) pending(ctx context.Context) ([]string, error) {
 
 // sees returns an error if this node's gossip reports another status than want for the other node.
 func (n *Node) sees(ctx context.Context, other *Node, want oncelog.Liveness) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	view, err := n.Client().Cluster(ctx)
 	if err != nil {

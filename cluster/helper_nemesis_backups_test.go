@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/node/place/s3"
@@ -145,7 +146,7 @@ func (r *restores) round(ctx context.Context) error {
 
 // momentOf returns a node's state and the id of its log. ok is false if the node is down, or is being replaced.
 func momentOf(ctx context.Context, n *Node) (moment oncelog.Stats, log string, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	pid := n.PID()
 	view, err := n.Client().Cluster(ctx)
@@ -159,7 +160,7 @@ func momentOf(ctx context.Context, n *Node) (moment oncelog.Stats, log string, o
 
 // reported returns what a random node says about the backups, and the id of its log.
 func (r *restores) reported(ctx context.Context) (_ oncelog.BackupStatus, log string) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	view, err := r.nemesis.any(r.random).Client().Cluster(ctx)
 	if err != nil || view.Backup == nil {

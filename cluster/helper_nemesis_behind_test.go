@@ -7,6 +7,8 @@ import (
 	"errors"
 	"math/rand/v2"
 	"time"
+
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // whileBehind calls during while one follower gets its entries so slowly that it falls behind, although it
@@ -30,7 +32,7 @@ func (m *nemesis) whileBehind(
 	for _, n := range healthy {
 		links.Between(n, behind).Throttle(32 << 10)
 	}
-	sending, cancel := context.WithTimeout(ctx, askTimeout)
+	sending, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	m.traffic.asker(testsOwn).publishBulk(sending, leader)
 	cancel()
 	return during(leader, behind, healthy)

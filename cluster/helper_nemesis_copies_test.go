@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/node/backup"
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/raftlog"
@@ -72,8 +73,8 @@ func (n *Node) twin() (*Node, error) {
 	// There is no proxy in front of it.
 	s.RaftAdvertise = ""
 	s.DataDir += ".copy"
-	s.logPath = s.DataDir + ".log"
-	twin := &Node{spec: s, launch: n.launch}
+	s.LogPath = s.DataDir + ".log"
+	twin := &Node{spec: s, start: n.start}
 	twin.listenAt(addrs[0])
 	return twin, nil
 }
@@ -115,7 +116,7 @@ func (m *nemesis) restore(ctx context.Context, random *rand.Rand, n *Node) error
 	until := time.Now().Add(between(random, 0, 3*time.Second))
 	err = m.cluster.Await(context.WithoutCancel(ctx), n.Name()+" to say that it takes no events", func(ctx context.Context) error {
 		if m.publish(ctx, n) {
-			return permanent{fmt.Errorf("%w: %s takes events beside its cluster", ErrBroken, n)}
+			return poll.Permanent(fmt.Errorf("%w: %s takes events beside its cluster", ErrBroken, n))
 		}
 		said, err := n.said(saysMisplaced)
 		if err == nil && (said == before || time.Now().Before(until) && ctx.Err() == nil) {
@@ -128,7 +129,7 @@ func (m *nemesis) restore(ctx context.Context, random *rand.Rand, n *Node) error
 
 // backUp makes one of the nodes other than n create a backup.
 func (m *nemesis) backUp(ctx context.Context, n *Node, path string) (f *backup.File, err error) {
-	err = errNoneAlive
+	err = poll.ErrNoneAlive
 	for _, by := range m.cluster.Alive() {
 		if by == n {
 			continue

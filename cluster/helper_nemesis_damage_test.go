@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/raftlog"
 )
@@ -176,7 +177,7 @@ func (m *nemesis) damage(ctx context.Context, random *rand.Rand, n *Node, hit ha
 	if err := m.requireWrites(ctx, resumeTime, m.cluster.Alive()); err != nil {
 		return false, err
 	}
-	if err := each(down, (*Node).Kill); err != nil {
+	if err := poll.Each(down, (*Node).Kill); err != nil {
 		return false, err
 	}
 	advised, err := n.said(saysDamaged)
@@ -185,12 +186,12 @@ func (m *nemesis) damage(ctx context.Context, random *rand.Rand, n *Node, hit ha
 	}
 	what, err := hit(random, n.Dir(), earlier)
 	m.note("damage %s: %s", n, what)
-	if err = errors.Join(err, each(first, (*Node).Start)); err != nil {
+	if err = errors.Join(err, poll.Each(first, (*Node).Start)); err != nil {
 		return false, err
 	}
 	if behind {
 		sleep(ctx, between(random, 3*time.Second, 5*time.Second)) // long enough for an election
-		if err := each(m.startedBut(first...), (*Node).Start); err != nil {
+		if err := poll.Each(m.startedBut(first...), (*Node).Start); err != nil {
 			return false, err
 		}
 	}
@@ -203,7 +204,7 @@ func (m *nemesis) awaitVerdict(ctx context.Context, n *Node, advised int) (intac
 	err = m.cluster.Await(ctx, n.Name()+" to catch up or to stop", func(ctx context.Context) error {
 		for _, other := range m.startedBut(n) {
 			if err := other.Err(); err != nil {
-				return permanent{fmt.Errorf("%w: the intact %s has ended: %w", ErrBroken, other, err)}
+				return poll.Permanent(fmt.Errorf("%w: the intact %s has ended: %w", ErrBroken, other, err))
 			}
 		}
 		if !n.running() {
@@ -259,22 +260,22 @@ func (m *nemesis) continueWithout(ctx context.Context, random *rand.Rand, lost, 
 		return err
 	}
 	// After a write without the lost node, an intact survivor has everything that was acknowledged.
-	if err := errors.Join(m.requireWrites(ctx, resumeTime, survivors), each(survivors, (*Node).Kill)); err != nil {
+	if err := errors.Join(m.requireWrites(ctx, resumeTime, survivors), poll.Each(survivors, (*Node).Kill)); err != nil {
 		return err
 	}
 	what, err := logHarms[random.IntN(len(logHarms))](random, damaged.Dir(), earlier)
 	m.note("lose %s, damage %s: %s", lost, damaged, what)
 	if err == nil && random.IntN(2) == 0 { // the operator first tries a restart
-		err = each(survivors, (*Node).Start)
+		err = poll.Each(survivors, (*Node).Start)
 		sleep(ctx, between(random, time.Second, 3*time.Second))
-		err = errors.Join(err, each(survivors, (*Node).Kill))
+		err = errors.Join(err, poll.Each(survivors, (*Node).Kill))
 	}
 	m.note("recover with %v", survivors)
-	if err = errors.Join(err, writePeers(survivors...), each(survivors, (*Node).Start)); err != nil {
+	if err = errors.Join(err, writePeers(survivors...), poll.Each(survivors, (*Node).Start)); err != nil {
 		return err
 	}
 	err = m.cluster.Await(ctx, "the survivors to continue", func(ctx context.Context) error {
-		return each(survivors, func(n *Node) error { return m.hasRecovered(ctx, n) })
+		return poll.Each(survivors, func(n *Node) error { return m.hasRecovered(ctx, n) })
 	})
 	if err != nil {
 		return err

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"syscall"
 	"time"
+
+	"github.com/oncelog/oncelog/cluster/internal/launch"
 )
 
 // strace injects disk faults into the system calls that make a node wait for its disk. If a machine
@@ -29,7 +31,7 @@ func tamper(ctx context.Context, n *Node, calls, how string) error {
 	}
 	tracer := exec.CommandContext(ctx, strace, "-f", "-qq", "-o", "/dev/null", "-p", strconv.Itoa(n.PID()),
 		"-e", "trace="+calls, "-e", "inject="+calls+":"+how)
-	tracer.SysProcAttr = processAttributes()
+	tracer.SysProcAttr = launch.ProcessAttributes()
 	// When strace gets a SIGTERM, it detaches from the node.
 	tracer.Cancel = func() error { return tracer.Process.Signal(syscall.SIGTERM) }
 	// While strace delays a call, it notices neither the end of the node nor a signal.

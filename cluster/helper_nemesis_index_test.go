@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // lookups is a client that asks all nodes for the events and totals of the wallets' customers. Every other
@@ -33,7 +34,7 @@ func (l *lookups) run(ctx context.Context) {
 }
 
 func (l *lookups) compare(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	generations := int(l.now()/spendingRound/walletRounds) + 1
 	q := oncelog.Query{

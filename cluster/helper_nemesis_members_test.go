@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // wipe removes a node's data. The node restarts as a new node with the same name.
@@ -204,7 +205,7 @@ func (m *nemesis) awaitVote(ctx context.Context, n *Node, old string) error {
 			m.note("%s votes after %s", n, time.Since(begin).Round(time.Millisecond))
 			return nil
 		}
-		sleep(ctx, pollInterval)
+		sleep(ctx, poll.Interval)
 	}
 	m.note("%s does not vote yet; no link fails until it does", n)
 	m.linkFaults.Lock()

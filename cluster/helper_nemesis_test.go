@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/node/datadir"
 )
 
@@ -132,7 +133,7 @@ func (m *nemesis) took(name string) {
 // publish sends an event to a node, records it in the history, and reports whether the node
 // accepted it.
 func (m *nemesis) publish(ctx context.Context, n *Node) bool {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	answer := m.traffic.asker(testsOwn).publish(ctx, n, 1)
 	return answer == outcomeStored || answer == outcomeDuplicate
@@ -228,7 +229,7 @@ func (m *nemesis) settle(ctx context.Context, random *rand.Rand) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	for _, n := range m.cluster.Alive() {
-		for n.ready(ctx) != nil && sleep(ctx, pollInterval) {
+		for n.ready(ctx) != nil && sleep(ctx, poll.Interval) {
 		}
 	}
 }
@@ -246,7 +247,7 @@ func (m *nemesis) heal(ctx context.Context) error {
 // haveVotes returns an error unless this node sees each of the wanted nodes as a member exactly
 // once, with a vote and under another id than old.
 func (n *Node) haveVotes(ctx context.Context, wanted []*Node, old string) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	view, err := n.Client().Cluster(ctx)
 	if err != nil {

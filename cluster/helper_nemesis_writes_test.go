@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 const (
@@ -45,7 +47,7 @@ func (m *nemesis) requireWrites(ctx context.Context, limit time.Duration, nodes 
 			return fmt.Errorf("%w: no event was accepted for %s\n%s",
 				ErrBroken, time.Since(begin).Round(time.Second), m.cluster.Diagnose(context.WithoutCancel(ctx)))
 		}
-		time.Sleep(pollInterval)
+		time.Sleep(poll.Interval)
 	}
 	return nil
 }

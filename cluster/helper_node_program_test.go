@@ -40,7 +40,7 @@ func ownProgram(t testing.TB) string {
 
 // listenAt changes a node's addresses before its next start.
 func (n *Node) listenAt(a Addresses) {
-	n.spec.HTTPAddr, n.spec.RaftAddr, n.spec.GossipAddr, n.spec.pprof = a.HTTP, a.Raft, a.Gossip, a.Pprof
+	n.spec.HTTPAddr, n.spec.RaftAddr, n.spec.GossipAddr, n.spec.Pprof = a.HTTP, a.Raft, a.Gossip, a.Pprof
 }
 
 // running reports whether the node is running, even if it's paused.

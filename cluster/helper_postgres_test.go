@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
 	"github.com/oncelog/oncelog/httpapi/client"
@@ -106,7 +107,7 @@ func (s *shop) start(i int) {
 		args = append(args, "--key", "/payload/account", "--sql", "@"+example+"balances.sql")
 	}
 	s.workers[i] = exec.CommandContext(s.Context(), s.program, args...)
-	s.workers[i].Env = append(environment(), "ONCELOG_TARGETS="+strings.Join(s.nodes.Targets(), ","))
+	s.workers[i].Env = append(launch.Environment(), "ONCELOG_TARGETS="+strings.Join(s.nodes.Targets(), ","))
 	s.workers[i].Stderr = &workerOutput{Writer: s.Output()}
 	require.NoError(s, s.workers[i].Start())
 }

@@ -18,7 +18,7 @@ func requireNoBalances(t *testing.T, c *Cluster, program string) {
 	t.Helper()
 	for _, n := range c.nodes[:2] {
 		require.NoError(t, n.Stop(t.Context()))
-		n.spec.binary = program
+		n.spec.Binary = program
 		require.NoError(t, c.Start(t.Context()))
 	}
 	upgraded := c.nodes[0].Client()

@@ -18,7 +18,7 @@ func requireNoHolds(t *testing.T, c *Cluster, program string) {
 	t.Helper()
 	upgraded := c.nodes[0]
 	require.NoError(t, upgraded.Stop(t.Context()))
-	upgraded.spec.binary = program
+	upgraded.spec.Binary = program
 	require.NoError(t, c.Start(t.Context()))
 	eventually := func(what string, request func(context.Context) error) {
 		require.NoError(t, c.Await(t.Context(), what, request))

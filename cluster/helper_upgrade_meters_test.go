@@ -17,7 +17,7 @@ func requireNoMeters(t *testing.T, c *Cluster, program string) {
 	t.Helper()
 	upgraded := c.nodes[0]
 	require.NoError(t, upgraded.Stop(t.Context()))
-	upgraded.spec.binary = program
+	upgraded.spec.Binary = program
 	require.NoError(t, c.Start(t.Context()))
 	problem := awaitNotReady(t, c, func(ctx context.Context) error {
 		_, err := upgraded.Client().CreateMeter(ctx, usageMeter)

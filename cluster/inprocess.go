@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"syscall"
 
+	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/node"
 )
 
@@ -24,7 +25,7 @@ func NewInProcess(o Options) (*Cluster, error) {
 	return newCluster(o, "", o.startInProcess)
 }
 
-func (o Options) startInProcess(s spec) (*nodeRun, error) {
+func (o Options) startInProcess(s launch.Spec) (*nodeRun, error) {
 	log, err := openLog(s)
 	if err != nil {
 		return nil, err

@@ -12,6 +12,8 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/faultnet"
+	"github.com/oncelog/oncelog/cluster/internal/launch"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // openLinks puts a proxy in front of each node.
@@ -28,10 +30,10 @@ func (c *Cluster) openLinks() error {
 
 // listenAsProxy starts a node's proxy. Its port was just checked with a listener, and a child process that
 // began at that moment keeps a copy of that listener until its program runs.
-func listenAsProxy(s spec) (*faultnet.Proxy, error) {
-	for begin := time.Now(); ; time.Sleep(pollInterval) {
+func listenAsProxy(s launch.Spec) (*faultnet.Proxy, error) {
+	for begin := time.Now(); ; time.Sleep(poll.Interval) {
 		p, err := faultnet.Listen(s.RaftAdvertise, s.RaftAddr)
-		if !errors.Is(err, syscall.EADDRINUSE) || time.Since(begin) > askTimeout {
+		if !errors.Is(err, syscall.EADDRINUSE) || time.Since(begin) > poll.AskTimeout {
 			return p, err
 		}
 	}
@@ -62,7 +64,7 @@ func (c *Cluster) Links(ctx context.Context) (*Links, error) {
 
 // identities returns the nodes' ids by name, as this node knows them.
 func (n *Node) identities(ctx context.Context, nodes []*Node) (map[string]uuid.UUID, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	view, err := n.client.Cluster(ctx)
 	if err != nil {

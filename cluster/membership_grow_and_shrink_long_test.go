@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
@@ -75,8 +76,8 @@ func TestThreeNodesBecomeFiveAndThreeAgain(t *testing.T) {
 func requireVoters(t *testing.T, c *Cluster, by []*Node, want int) {
 	t.Helper()
 	require.NoError(t, c.Await(t.Context(), fmt.Sprintf("%d voters", want), func(ctx context.Context) error {
-		return each(by, func(n *Node) error {
-			ctx, cancel := context.WithTimeout(ctx, askTimeout)
+		return poll.Each(by, func(n *Node) error {
+			ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 			defer cancel()
 			view, err := n.Client().Cluster(ctx)
 			if err == nil && (view.Voters != want || view.FailureTolerance != (want-1)/2) {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
@@ -23,8 +24,8 @@ var (
 // Node is a node of a [Cluster], whether it's running or not. Its methods are safe for concurrent
 // use.
 type Node struct {
-	spec   spec
-	launch func(spec) (*nodeRun, error)
+	spec   launch.Spec
+	start  func(launch.Spec) (*nodeRun, error)
 	client *client.Client
 	report func(Failure)
 
@@ -81,14 +82,14 @@ func (n *Node) Name() string { return n.spec.Name }
 // Addresses returns the node's listen addresses. With [Options.Links], Raft is its proxy's address.
 func (n *Node) Addresses() Addresses {
 	raft := cmp.Or(n.spec.RaftAdvertise, n.spec.RaftAddr)
-	return Addresses{HTTP: n.spec.HTTPAddr, Raft: raft, Gossip: n.spec.GossipAddr, Pprof: n.spec.pprof}
+	return Addresses{HTTP: n.spec.HTTPAddr, Raft: raft, Gossip: n.spec.GossipAddr, Pprof: n.spec.Pprof}
 }
 
 // Dir returns the node's data directory.
 func (n *Node) Dir() string { return n.spec.DataDir }
 
 // LogPath returns the path of the file with the node's output.
-func (n *Node) LogPath() string { return n.spec.logPath }
+func (n *Node) LogPath() string { return n.spec.LogPath }
 
 // URL returns the base URL of the node's API.
 func (n *Node) URL() string {
@@ -100,7 +101,7 @@ func (n *Node) URL() string {
 
 // connect creates the node's client.
 func (n *Node) connect() error {
-	options, err := n.spec.clientOptions()
+	options, err := n.spec.ClientOptions()
 	if err != nil {
 		return err
 	}
@@ -182,7 +183,7 @@ func (n *Node) Start() error {
 	if n.current.running() {
 		return fmt.Errorf("%s: %w", n.spec.Name, ErrRunning)
 	}
-	run, err := n.launch(n.spec)
+	run, err := n.start(n.spec)
 	if err != nil {
 		return fmt.Errorf("start %s: %w", n.spec.Name, err)
 	}
@@ -249,7 +250,7 @@ func (n *Node) Kill() error {
 // Crash is like Kill, but also works for a node in this process. That node breaks its connections, and
 // neither hands over leadership nor flushes its store.
 func (n *Node) Crash() error {
-	if n.spec.binary != "" {
+	if n.spec.Binary != "" {
 		return n.Kill()
 	}
 	l, err := n.end(crashSignal)
@@ -311,7 +312,7 @@ func (n *Node) send(s syscall.Signal) error {
 // LogTail returns the last lines of the node's output, at most the given number.
 func (n *Node) LogTail(lines int) []string {
 	const readBack = 64 << 10
-	f, err := os.Open(n.spec.logPath)
+	f, err := os.Open(n.spec.LogPath)
 	if err != nil {
 		return nil
 	}

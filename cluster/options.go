@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/security"
 )
@@ -134,22 +134,10 @@ func createDir(dir string) error {
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
-// spec configures one node. It stays the same when the node restarts.
-type spec struct {
-	node.Config
-	// binary is the program to run, or "" for a node in this process.
-	binary string
-	// file is a process's configuration file, or "".
-	file    string
-	logPath string
-	// pprof is where a process serves its profiles, or "".
-	pprof string
-}
-
 // moveBehindProxy leaves the node's Raft port to a proxy, and gives the node a free port instead. Raft
 // remembers the members' addresses, so a proxy on a new port would be bypassed in a directory that was
 // first used without links.
-func (s *spec) moveBehindProxy() error {
+func moveBehindProxy(s *launch.Spec) error {
 	var held listeners
 	defer held.close()
 	port, err := held.takeFree("port behind the proxy of " + s.Name)
@@ -161,26 +149,8 @@ func (s *spec) moveBehindProxy() error {
 	return nil
 }
 
-// listenAddrs returns all addresses that the node and its proxy listen on. Unused ones are "".
-func (s spec) listenAddrs() []string {
-	return []string{s.HTTPAddr, s.RaftAddr, s.RaftAdvertise, s.GossipAddr, s.pprof}
-}
-
-// clientOptions returns the options that a client needs to use the cluster's secret.
-func (s spec) clientOptions() ([]client.Option, error) {
-	if s.Security.SecretFile == "" {
-		return nil, nil
-	}
-	secrets, err := security.Read(s.Security.SecretFile)
-	if err != nil {
-		return nil, err
-	}
-	authority := client.WithAuthority(secrets.APIAuthorities())
-	return []client.Option{authority, client.WithToken(secrets[0].RootToken())}, nil
-}
-
 // specs validates the options and returns the configuration of each node.
-func (o Options) specs(binary string) ([]spec, error) {
+func (o Options) specs(binary string) ([]launch.Spec, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
 		return nil, err
@@ -199,16 +169,16 @@ func (o Options) specs(binary string) ([]spec, error) {
 	if err := createDir(dir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	specs := make([]spec, o.all())
+	specs := make([]launch.Spec, o.all())
 	for i, a := range addrs {
-		s := spec{binary: binary, file: o.Config, pprof: a.Pprof, Config: node.Config{
+		s := launch.Spec{Binary: binary, File: o.Config, Pprof: a.Pprof, Config: node.Config{
 			Name: nodeName(i), HTTPAddr: a.HTTP, RaftAddr: a.Raft, GossipAddr: a.Gossip,
 			RaftProfile: o.RaftProfile, Security: security.Config{SecretFile: o.SecretFile, PlainAPI: o.PlainAPI},
 		}}
 		s.DataDir = filepath.Join(dir, s.Name)
-		s.logPath = s.DataDir + ".log"
+		s.LogPath = s.DataDir + ".log"
 		if o.Links {
-			if err := s.moveBehindProxy(); err != nil {
+			if err := moveBehindProxy(&s); err != nil {
 				return nil, err
 			}
 		}

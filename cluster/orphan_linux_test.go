@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // A killed process can't stop its nodes, so the kernel must end them.
@@ -31,7 +32,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 	require.True(t, runs(pid))
 	require.NoError(t, parent.Process.Kill())
 	require.Error(t, parent.Wait())
-	require.Eventually(t, func() bool { return !runs(pid) }, time.Minute, pollInterval)
+	require.Eventually(t, func() bool { return !runs(pid) }, time.Minute, poll.Interval)
 }
 
 // runs reports whether a process is running. A zombie isn't.

@@ -5,11 +5,9 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 
+	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/node/shellwords"
 )
 
@@ -24,41 +22,7 @@ func NewProcesses(binary string, o Options) (*Cluster, error) {
 	return newCluster(o, binary, startProcess)
 }
 
-// serveArgs returns a node's command line, without the program.
-func serveArgs(s spec) []string {
-	args := []string{
-		"serve", "--name", s.Name, "--data-dir", s.DataDir,
-		"--http-addr", s.HTTPAddr, "--raft-addr", s.RaftAddr, "--gossip-addr", s.GossipAddr,
-	}
-	add := func(flag, value string) {
-		if value != "" {
-			args = append(args, flag, value)
-		}
-	}
-	add("--config", s.file)
-	if s.BootstrapExpect > 0 {
-		args = append(args, "--bootstrap-expect", strconv.Itoa(s.BootstrapExpect))
-	}
-	add("--join", strings.Join(s.Join, ","))
-	add("--raft-advertise", s.RaftAdvertise)
-	add("--raft-profile", string(s.RaftProfile))
-	add("--index", strings.Join(s.Index, ","))
-	if s.BackupTo != nil {
-		add("--backup-to", s.BackupTo.String())
-		add("--backup-every", s.BackupEvery.String())
-	}
-	add("--cluster-secret-file", s.Security.SecretFile)
-	if s.Security.PlainAPI {
-		args = append(args, "--api-tls", "off")
-	}
-	if s.Security.Insecure {
-		args = append(args, "--insecure")
-	}
-	add("--pprof-addr", s.pprof)
-	return args
-}
-
-func startProcess(s spec) (*nodeRun, error) {
+func startProcess(s launch.Spec) (*nodeRun, error) {
 	log, err := openLog(s)
 	if err != nil {
 		return nil, err
@@ -66,13 +30,13 @@ func startProcess(s spec) (*nodeRun, error) {
 	// The process has its own copy of the file.
 	defer func() { _ = log.Close() }()
 	cmd := &exec.Cmd{
-		Path: s.binary, Args: append([]string{s.binary}, serveArgs(s)...), Env: environment(),
-		Stdout: log, Stderr: log, SysProcAttr: processAttributes(),
+		Path: s.Binary, Args: append([]string{s.Binary}, s.ServeArgs()...), Env: launch.Environment(),
+		Stdout: log, Stderr: log, SysProcAttr: launch.ProcessAttributes(),
 	}
 	run := newNodeRun()
 	started := make(chan error, 1)
 	go func() {
-		// The kernel signals the process (see processAttributes) when the thread that started it
+		// The kernel signals the process (see launch.ProcessAttributes) when the thread that started it
 		// ends.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
@@ -91,22 +55,17 @@ func startProcess(s spec) (*nodeRun, error) {
 }
 
 // openLog opens the file for a node's output, for appending.
-func openLog(s spec) (*os.File, error) {
-	return os.OpenFile(s.logPath, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-}
-
-// environment returns this process's environment without the variables that configure nodes.
-func environment() []string {
-	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ONCELOG_") })
+func openLog(s launch.Spec) (*os.File, error) {
+	return os.OpenFile(s.LogPath, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 }
 
 // CommandLine returns a shell command that starts the node's process by hand, from any directory.
 // It returns "" for a node in this process.
 func (n *Node) CommandLine() string {
-	if n.spec.binary == "" {
+	if n.spec.Binary == "" {
 		return ""
 	}
-	command := shellwords.Join(append([]string{n.spec.binary}, serveArgs(n.spec)...))
+	command := shellwords.Join(append([]string{n.spec.Binary}, n.spec.ServeArgs()...))
 	if here, err := os.Getwd(); err == nil {
 		// The program, the configuration file and the files that it names may have paths relative
 		// to this directory.

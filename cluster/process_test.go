@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 )
 
@@ -156,7 +157,7 @@ func TestANodeThatIsDownKeepsItsPorts(t *testing.T) {
 
 func TestLogTail(t *testing.T) {
 	t.Parallel()
-	n := &Node{spec: spec{logPath: filepath.Join(t.TempDir(), "n1.log")}}
+	n := &Node{spec: launch.Spec{LogPath: filepath.Join(t.TempDir(), "n1.log")}}
 	require.Empty(t, n.LogTail(3), "there is no log yet")
 	require.NoError(t, os.WriteFile(n.LogPath(), []byte(strings.Repeat("a long line\n", 100_000)+"b\nc\n"), 0o600))
 	require.Equal(t, []string{"a long line", "b", "c"}, n.LogTail(3))

@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/node/rpc"
 	"github.com/oncelog/oncelog/node/security"
 	"github.com/oncelog/oncelog/node/transport"
@@ -231,7 +232,7 @@ var attacks = map[string]func(context.Context, *attacker, *Cluster) error{
 					return nil
 				}
 			}
-			time.Sleep(pollInterval)
+			time.Sleep(poll.Interval)
 		}
 		return fmt.Errorf("%w: %s has the true address of %s", errKeptOut, follower.Name, leader.Name)
 	},

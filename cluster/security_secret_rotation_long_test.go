@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node/security"
 )
@@ -97,7 +98,7 @@ func TestARunningClusterChangesItsSecret(t *testing.T) {
 // hasSecrets returns an error unless the node sees that all nodes have the secrets with the given
 // ids.
 func (n *Node) hasSecrets(ctx context.Context, c *Cluster, ids []string) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	// During the change, the node's certificate may belong to either secret.
 	if err := n.connect(); err != nil {

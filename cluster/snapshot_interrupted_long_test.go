@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/faultnet"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // startWithJoiner starts one node with a store of about that size. A single voter keeps its term on a busy machine.
@@ -104,8 +105,8 @@ func TestCopiesFromAndToTheLastRelease(t *testing.T) {
 		require.Eventually(t, func() bool {
 			e, err := leader.client.Erasures(t.Context())
 			return err == nil && len(e.Pending) == 0
-		}, patience, pollInterval)
-		joiner.spec.binary = to
+		}, patience, poll.Interval)
+		joiner.spec.Binary = to
 		require.NoError(t, joiner.Start())
 		require.NoError(t, c.Await(t.Context(), "a vote", func(ctx context.Context) error { return joiner.votes(ctx, leader) }))
 		requireCopied(t, c, joiner)

@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/faultnet"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/loadgen"
 )
 
@@ -135,7 +136,7 @@ func (m *nemesis) outrun(ctx context.Context, leader, behind *Node) error {
 		now, err = leader.said(snapshotTaken)
 	}
 	needsCopy := func(m oncelog.Member) bool { return m.Name == behind.Name() && m.CatchUp == oncelog.FromCopy }
-	for err == nil && sleep(ctx, pollInterval) {
+	for err == nil && sleep(ctx, poll.Interval) {
 		if view, err := leader.client.Cluster(ctx); err == nil && slices.ContainsFunc(view.Nodes, needsCopy) {
 			break
 		}

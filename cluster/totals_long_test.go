@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	pgx "github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
@@ -139,7 +139,7 @@ func TestFiltersAndTotalsNextToAnEarlierVersion(t *testing.T) {
 	c, err := NewProcesses(beforeFences.build(t), Options{Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
 	nodetest.CloseLater(t, c)
-	c.Node("n3").spec.binary = nodetest.Program(t)
+	c.Node("n3").spec.Binary = nodetest.Program(t)
 	require.NoError(t, c.Start(t.Context()))
 	all, err := c.Client()
 	require.NoError(t, err)

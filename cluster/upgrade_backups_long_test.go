@@ -61,7 +61,7 @@ func TestTwoVersionsShareAPlace(t *testing.T) {
 	requireBothRestore(c, "before the upgrade")
 	for _, n := range c.nodes {
 		require.NoError(t, n.Stop(t.Context()))
-		n.spec.binary = this
+		n.spec.Binary = this
 		require.NoError(t, n.Start())
 		require.NoError(t, c.WaitReady(t.Context()))
 		requireBothRestore(c, "after upgrading "+n.Name())

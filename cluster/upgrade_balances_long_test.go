@@ -36,7 +36,7 @@ func TestRollingUpgradeWithABalance(t *testing.T) {
 		s.useAndRefund(fmt.Sprint(i), "wallet")
 		require.NoError(t, c.Check(ctx), "both versions have the same state")
 		require.NoError(t, n.Stop(ctx))
-		n.spec.binary = nodetest.Program(t)
+		n.spec.Binary = nodetest.Program(t)
 		require.NoError(t, c.Start(ctx))
 		require.Equal(t, *next.After, s.start(walletMeter).CountsAfter)
 		if i == 0 {

@@ -24,7 +24,7 @@ func TestAnEarlierReleaseCatchesUpFromTheLog(t *testing.T) {
 	require.NoError(t, err)
 	nodetest.CloseLater(t, c)
 	leader, away := c.nodes[0], c.nodes[2]
-	leader.spec.binary = nodetest.Program(t)
+	leader.spec.Binary = nodetest.Program(t)
 	require.NoError(t, c.Start(ctx))
 	c.publishNoise(t, 40)
 	_, err = c.WaitCaughtUp(ctx)
@@ -38,7 +38,7 @@ func TestAnEarlierReleaseCatchesUpFromTheLog(t *testing.T) {
 	require.NoError(t, c.Start(ctx))
 	require.False(t, gotACopy(t, away))
 	require.NoError(t, leader.Stop(ctx))
-	leader.spec.binary = earlier
+	leader.spec.Binary = earlier
 	require.NoError(t, c.Start(ctx))
 	require.NoError(t, c.Check(ctx))
 }

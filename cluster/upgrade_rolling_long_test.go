@@ -98,7 +98,7 @@ func replaceUnderLoad(t *testing.T, c *Cluster, program string) {
 		require.NoError(t, tr.meter.WaitAcked(ctx, between))
 		for _, n := range c.nodes {
 			require.NoError(t, n.Stop(ctx))
-			n.spec.binary = program
+			n.spec.Binary = program
 			require.NoError(t, n.Start())
 			require.NoError(t, c.WaitReady(ctx))
 			require.NoError(t, tr.meter.WaitAcked(ctx, tr.meter.Acked()+between), "writes go on")
@@ -203,7 +203,7 @@ func TestRollingUpgradeWithConsumers(t *testing.T) {
 
 	for i, n := range c.nodes {
 		require.NoError(t, n.Stop(ctx))
-		n.spec.binary = this
+		n.spec.Binary = this
 		require.NoError(t, n.Start())
 		require.NoError(t, c.WaitReady(ctx))
 		publish("order", 40+10*i, 50+10*i)
@@ -272,7 +272,7 @@ func TestACommandThatAMemberDoesNotKnowIsRefused(t *testing.T) {
 	older, upgraded := c.nodes[2], c.nodes[:2]
 	replace := func(program string) {
 		require.NoError(t, older.Stop(ctx))
-		older.spec.binary = program
+		older.spec.Binary = program
 		require.NoError(t, c.Start(ctx))
 	}
 	// put returns the final response to a request for a consumer, from a node that knows the kind.

@@ -8,32 +8,18 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
-const (
-	// pollInterval is the time between two checks of a condition.
-	pollInterval = 20 * time.Millisecond
-	// askTimeout limits one request to a node. A node that isn't ready responds sooner.
-	askTimeout = 3 * time.Second
-)
-
-var (
-	// ErrGaveUp means that a wait's condition wasn't met in time.
-	ErrGaveUp    = errors.New("gave up waiting")
-	errNoneAlive = errors.New("no node is alive")
-)
-
-// permanent is a condition's error that ends the wait immediately.
-type permanent struct{ error }
-
-func (p permanent) Unwrap() error { return p.error }
+// ErrGaveUp means that a wait's condition wasn't met in time.
+var ErrGaveUp = errors.New("gave up waiting")
 
 // Await polls condition until it returns nil. If ctx or Options.Timeout ends first, Await returns
 // an [ErrGaveUp] with what it waited for, condition's last error, and the state of each node.
 func (c *Cluster) Await(ctx context.Context, what string, condition func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	ticker := time.NewTicker(pollInterval)
+	ticker := time.NewTicker(poll.Interval)
 	defer ticker.Stop()
 	var last error
 	for {
@@ -46,7 +32,7 @@ func (c *Cluster) Await(ctx context.Context, what string, condition func(context
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
-		if errors.As(err, new(permanent)) {
+		if poll.IsPermanent(err) {
 			return c.gaveUp(ctx, what, err)
 		}
 		select {
@@ -67,7 +53,7 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 	return c.Await(ctx, "all nodes to be ready", func(ctx context.Context) error {
 		for _, n := range c.nodes {
 			if err := n.Err(); err != nil {
-				return permanent{fmt.Errorf("%s has ended: %w", n, err)}
+				return poll.Permanent(fmt.Errorf("%s has ended: %w", n, err))
 			}
 		}
 		return c.eachAlive(func(n *Node) error { return n.ready(ctx) })
@@ -75,26 +61,13 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 }
 
 func (n *Node) ready(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	return n.client.Ready(ctx)
 }
 
 // eachAlive calls ask for each live node until the first error. It fails if no node is alive.
-func (c *Cluster) eachAlive(ask func(*Node) error) error { return each(c.Alive(), ask) }
-
-// each calls ask for each node until the first error. It fails if there are no nodes.
-func each(nodes []*Node, ask func(*Node) error) error {
-	if len(nodes) == 0 {
-		return errNoneAlive
-	}
-	for _, n := range nodes {
-		if err := ask(n); err != nil {
-			return fmt.Errorf("%s: %w", n, err)
-		}
-	}
-	return nil
-}
+func (c *Cluster) eachAlive(ask func(*Node) error) error { return poll.Each(c.Alive(), ask) }
 
 // Leader waits until all live nodes follow the same live leader, and returns it.
 func (c *Cluster) Leader(ctx context.Context) (*Node, error) {
@@ -111,7 +84,7 @@ func (c *Cluster) leader(ctx context.Context, what string, among func() []*Node)
 	err := c.Await(ctx, what, func(ctx context.Context) error {
 		leader = nil
 		side := among()
-		return each(side, func(n *Node) error {
+		return poll.Each(side, func(n *Node) error {
 			named, err := c.leaderBy(ctx, n)
 			switch {
 			case err != nil:
@@ -130,7 +103,7 @@ func (c *Cluster) leader(ctx context.Context, what string, among func() []*Node)
 
 // leaderBy returns the leader that a node follows.
 func (c *Cluster) leaderBy(ctx context.Context, n *Node) (*Node, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	view, err := n.client.Cluster(ctx)
 	if err != nil {
@@ -171,7 +144,7 @@ func (c *Cluster) WaitCaughtUp(ctx context.Context) (stats []oncelog.Stats, err 
 }
 
 func (n *Node) stats(ctx context.Context, consistency oncelog.Consistency) (oncelog.Stats, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	return n.client.Stats(ctx, consistency)
 }

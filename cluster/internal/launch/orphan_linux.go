@@ -1,9 +1,9 @@
-package cluster
+package launch
 
 import "syscall"
 
-// processAttributes puts a node into its own process group, so that Ctrl-C only reaches this
+// ProcessAttributes puts a node into its own process group, so that Ctrl-C only reaches this
 // process. When this process ends, the kernel sends the node a SIGTERM.
-func processAttributes() *syscall.SysProcAttr {
+func ProcessAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 }

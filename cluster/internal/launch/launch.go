@@ -1,0 +1,83 @@
+// Package launch describes how package cluster starts a node: its settings, its command line and its
+// process's environment. It starts nothing itself.
+package launch
+
+import (
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/security"
+)
+
+// Spec configures one node. It stays the same when the node restarts.
+type Spec struct {
+	node.Config
+	// Binary is the program to run, or "" for a node in this process.
+	Binary string
+	// File is a process's configuration file, or "".
+	File    string
+	LogPath string
+	// Pprof is where a process serves its profiles, or "".
+	Pprof string
+}
+
+// ListenAddrs returns all addresses that the node and its proxy listen on. Unused ones are "".
+func (s Spec) ListenAddrs() []string {
+	return []string{s.HTTPAddr, s.RaftAddr, s.RaftAdvertise, s.GossipAddr, s.Pprof}
+}
+
+// ClientOptions returns the options that a client needs to use the cluster's secret.
+func (s Spec) ClientOptions() ([]client.Option, error) {
+	if s.Security.SecretFile == "" {
+		return nil, nil
+	}
+	secrets, err := security.Read(s.Security.SecretFile)
+	if err != nil {
+		return nil, err
+	}
+	authority := client.WithAuthority(secrets.APIAuthorities())
+	return []client.Option{authority, client.WithToken(secrets[0].RootToken())}, nil
+}
+
+// ServeArgs returns a node's command line, without the program.
+func (s Spec) ServeArgs() []string {
+	args := []string{
+		"serve", "--name", s.Name, "--data-dir", s.DataDir,
+		"--http-addr", s.HTTPAddr, "--raft-addr", s.RaftAddr, "--gossip-addr", s.GossipAddr,
+	}
+	add := func(flag, value string) {
+		if value != "" {
+			args = append(args, flag, value)
+		}
+	}
+	add("--config", s.File)
+	if s.BootstrapExpect > 0 {
+		args = append(args, "--bootstrap-expect", strconv.Itoa(s.BootstrapExpect))
+	}
+	add("--join", strings.Join(s.Join, ","))
+	add("--raft-advertise", s.RaftAdvertise)
+	add("--raft-profile", string(s.RaftProfile))
+	add("--index", strings.Join(s.Index, ","))
+	if s.BackupTo != nil {
+		add("--backup-to", s.BackupTo.String())
+		add("--backup-every", s.BackupEvery.String())
+	}
+	add("--cluster-secret-file", s.Security.SecretFile)
+	if s.Security.PlainAPI {
+		args = append(args, "--api-tls", "off")
+	}
+	if s.Security.Insecure {
+		args = append(args, "--insecure")
+	}
+	add("--pprof-addr", s.Pprof)
+	return args
+}
+
+// Environment returns this process's environment without the variables that configure nodes.
+func Environment() []string {
+	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ONCELOG_") })
+}

@@ -58,7 +58,7 @@ func checkHealth(t *testing.T, o *outsider) {
 		require.NotEmpty(t, view.Leader)
 		require.Len(t, view.Nodes, 3)
 		for j, n := range view.Nodes {
-			require.Equal(t, nodeName(j), n.Name)
+			require.Equal(t, fmt.Sprint("n", j+1), n.Name)
 			require.Equal(t, "alive", n.Status)
 			require.Equal(t, n.Name == view.Leader, n.Role == "leader")
 		}
@@ -105,7 +105,7 @@ func checkStats(t *testing.T, o *outsider) {
 		require.Equal(t, before.Unique+5, s.Unique)
 		require.Equal(t, before.Duplicates+7, s.Duplicates)
 		require.Equal(t, s.Received, s.Unique+s.Duplicates)
-		require.Equal(t, nodeName(i), s.Node)
+		require.Equal(t, fmt.Sprint("n", i+1), s.Node)
 		require.NotEmpty(t, s.Leader)
 		require.Positive(t, s.Uptime)
 		require.Regexp(t, "^sha256:[0-9a-f]{64}$", s.Digest)

@@ -37,7 +37,7 @@ func BenchmarkFullLog(b *testing.B) {
 
 func benchmarkFullLog(b *testing.B, storeMiB int, fill func(*subject)) {
 	s, ctx := startSubject(b, nodetest.Program(b), 3), b.Context()
-	s.timeout = 10 * time.Minute
+	testsHooks.SetTimeout(s.Cluster, 10*time.Minute)
 	b.Cleanup(func() { s.saveOutput(b) })
 	s.publishNoise(b, storeMiB) // or a copy of the store would be smaller
 	away := s.stopFollower(b)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // The benchmarks of statements work like those of meters:
@@ -63,7 +64,7 @@ func startWithMonths(b *testing.B, customers, apart int) *subject {
 		}
 		require.NoError(b, s.Await(b.Context(), "the next month", func(ctx context.Context) error {
 			q := oncelog.StatementQuery{Month: time.Now().UTC().Add(ahead).Format("2006-01"), Where: []string{"customer=c0"}}
-			return s.eachAlive(func(n *Node) error {
+			return poll.Each(s.Alive(), func(n *Node) error {
 				_, err := n.Client().MeterStatement(ctx, m.Name, q, oncelog.Stale)
 				return err
 			})

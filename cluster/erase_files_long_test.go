@@ -45,6 +45,7 @@ func filesWith(tb testing.TB, dir, text string) []string {
 	return found
 }
 
+// awaitPurged waits until all nodes have purged the erased events.
 func (c *Cluster) awaitPurged(tb testing.TB) {
 	tb.Helper()
 	require.NoError(tb, c.Await(tb.Context(), "no node to be pending", func(ctx context.Context) error {

@@ -15,13 +15,12 @@ import (
 	"github.com/oncelog/oncelog/loadgen"
 )
 
-const (
-	// saturatedVariable is how long to saturate the machine, such as "10m". The test forbids
-	// elections only if this is set, because other programs on the machine can cause them.
-	saturatedVariable = "ONCELOG_SATURATED"
-	// busyProcesses is the number of such processes.
-	busyProcesses = 2
-)
+// saturatedVariable is how long to saturate the machine, such as "10m". The test forbids
+// elections only if this is set, because other programs on the machine can cause them.
+const saturatedVariable = "ONCELOG_SATURATED"
+
+// busyProcesses is how many processes of [startBusy] make the machine busy.
+const busyProcesses = 2
 
 // startBusy starts a process that uses all the CPU time it can get until the test ends.
 func startBusy(t testing.TB) {

@@ -22,6 +22,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // drillsVariable is how many times the power fails after a drill.
@@ -57,7 +58,7 @@ func (l *writtenLog) keepPublishing(t *testing.T) {
 func (l *writtenLog) awaitFenced(t *testing.T) {
 	t.Helper()
 	require.NoError(t, l.Await(t.Context(), "the log to be fenced", func(ctx context.Context) error {
-		return l.eachAlive(func(n *Node) error {
+		return poll.Each(l.Alive(), func(n *Node) error {
 			if err := n.ready(ctx); err == nil || !strings.Contains(err.Error(), saysFenced) {
 				return errors.Join(errors.New("it reports no fence"), err)
 			}
@@ -77,7 +78,7 @@ func (l *writtenLog) awaitLeader(t *testing.T) {
 func (l *writtenLog) awaitStored(t *testing.T, id string, held *ledger) {
 	t.Helper()
 	require.NoError(t, l.Await(t.Context(), "the log to accept events", func(ctx context.Context) error {
-		return l.eachAlive(func(n *Node) error { return l.publish(ctx, n, id, held) })
+		return poll.Each(l.Alive(), func(n *Node) error { return l.publish(ctx, n, id, held) })
 	}))
 }
 
@@ -144,7 +145,7 @@ func TestOldMachinesStayFencedWhileANodeCopies(t *testing.T) {
 
 	own, err := stateOf(first)
 	require.NoError(t, err)
-	link := restored.proxies[1].Link(own.NodeID)
+	link := testsHooks.Proxies(restored.Cluster)[1].Link(own.NodeID)
 	link.Throttle(8 << 10)
 	require.NoError(t, second.Start())
 	require.NoError(t, restored.Await(ctx, "the copying node to learn the old addresses", func(context.Context) error {

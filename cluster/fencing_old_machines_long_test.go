@@ -114,7 +114,7 @@ func testOldMachines(t *testing.T, random *rand.Rand, moved, together bool) {
 		accepts, held = old, append(held, after)
 	}
 	require.NoError(t, accepts.Await(ctx, "a log to accept events", func(ctx context.Context) error {
-		return accepts.eachAlive(func(n *Node) error { return accepts.publish(ctx, n, "at the end", &since) })
+		return poll.Each(accepts.Alive(), func(n *Node) error { return accepts.publish(ctx, n, "at the end", &since) })
 	}))
 	contents, err := accepts.Contents(ctx)
 	require.NoError(t, err)
@@ -173,7 +173,7 @@ func (l *writtenLog) publish(ctx context.Context, n *Node, id string, held *ledg
 func (l *writtenLog) awaitRunning(t *testing.T) {
 	t.Helper()
 	require.NoError(t, l.Await(t.Context(), "the nodes to respond", func(ctx context.Context) error {
-		return l.eachAlive(func(n *Node) error { _, err := n.stats(ctx, oncelog.Stale); return err })
+		return poll.Each(l.Alive(), func(n *Node) error { _, err := n.stats(ctx, oncelog.Stale); return err })
 	}))
 }
 

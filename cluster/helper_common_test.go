@@ -18,6 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/hooks"
+	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/node/backup"
@@ -49,7 +51,7 @@ func walkFiles(dir string, visit func(path string, d fs.DirEntry) error) error {
 	})
 }
 
-// pending returns the nodes that are pending, or an error.
+// pending returns the nodes that have yet to purge erased events.
 func (c *Cluster) pending(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
@@ -171,4 +173,30 @@ func positionsOf(events iter.Seq2[oncelog.Record, error]) (positions []uint64, _
 		positions = append(positions, r.ID)
 	}
 	return positions, nil
+}
+
+// testsHooks does what package cluster doesn't offer to its users.
+var testsHooks = hooks.Get[Cluster, Node, Links]()
+
+// specOf returns the settings for a node's next start, which the caller may change while the node is down.
+func specOf(n *Node) *launch.Spec { return testsHooks.Spec(n) }
+
+// running reports whether the node is running, even if it's paused.
+func (n *Node) running() bool { return testsHooks.LastRun(n).Running }
+
+// wasStarted reports whether the node was ever started.
+func (n *Node) wasStarted() bool { return testsHooks.LastRun(n).Started }
+
+// checkReady returns an error unless the node is ready.
+func (n *Node) checkReady(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
+	defer cancel()
+	return n.Client().Ready(ctx)
+}
+
+// askForStats returns a node's counters, or an error if it doesn't respond soon.
+func (n *Node) askForStats(ctx context.Context, consistency oncelog.Consistency) (oncelog.Stats, error) {
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
+	defer cancel()
+	return n.Client().Stats(ctx, consistency)
 }

@@ -89,6 +89,14 @@ func (v *violation) Error() string {
 	return text
 }
 
+// visualize writes a web page that shows the violation. It does nothing unless porcupine has found it.
+func (v *violation) visualize(path string) error {
+	if v.shown == nil {
+		return nil
+	}
+	return porcupine.VisualizePath(keyModel, *v.shown, path)
+}
+
 // searchTime limits the search for an order of one key's operations. It usually takes milliseconds.
 const searchTime = time.Minute
 

@@ -17,6 +17,7 @@ type history struct {
 	ops []operation
 }
 
+// newHistory starts an empty history.
 func newHistory() *history { return &history{begin: time.Now()} }
 
 // operation is a request and its response. A batch is recorded as one operation per event, all with
@@ -46,6 +47,7 @@ type operation struct {
 // request is the kind of a request.
 type request string
 
+// The kinds of requests.
 const (
 	askPublish request = "publish"
 	askRead    request = "read"
@@ -58,6 +60,7 @@ const (
 // outcome is the result of a request.
 type outcome string
 
+// The outcomes of requests.
 const (
 	outcomeStored    outcome = "stored"
 	outcomeDuplicate outcome = "duplicate"
@@ -102,6 +105,7 @@ func (o operation) String() string {
 // now returns the time since the start of the history.
 func (h *history) now() time.Duration { return time.Since(h.begin) }
 
+// add records operations.
 func (h *history) add(ops ...operation) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

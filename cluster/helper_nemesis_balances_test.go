@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 const (
@@ -24,6 +25,7 @@ const (
 	walletRounds = 12
 )
 
+// walletMeter is the balance that bookings change.
 var walletMeter = oncelog.Meter{Name: "wallet", Topics: []string{"paid"}, Sum: "amount", By: []string{"customer"}, Grants: "granted"}
 
 // wallets is a set of clients that race for a few balances with grants, usage, refunds and holds. The common
@@ -194,7 +196,7 @@ func (w *wallets) requireBalanced(t *testing.T, c *Cluster) {
 	require.NotEmpty(t, log)
 	for _, b := range customers {
 		require.NoError(t, c.Await(t.Context(), "the balance of "+b.Customer, func(ctx context.Context) error {
-			return c.eachAlive(func(n *Node) error { return w.look(ctx, n, walletMeter.Name, b) })
+			return poll.Each(c.Alive(), func(n *Node) error { return w.look(ctx, n, walletMeter.Name, b) })
 		}))
 	}
 	require.NoError(t, checkBalances(log, w.sightings))
@@ -219,10 +221,12 @@ type booking struct {
 // The days are in the past and come in random order, so much of the usage needs archived allowances.
 const walletDays = 4
 
+// walletDay returns the start of the day with a number.
 func walletDay(n int) time.Time { return time.Date(2026, 1, 1+n, 0, 0, 0, 0, time.UTC) }
 
+// event returns the booking as an event.
 func (b *booking) event(id string) oncelog.Event {
-	e := anEvent(walletMeter.Grants, id)
+	e := oncelog.Event{Topic: walletMeter.Grants, EventID: id, Source: "test"}
 	if b.Expires == "" {
 		e.Topic, e.Limits = walletMeter.Topics[0], oncelog.Limits{walletMeter.Name: json.Number(strconv.Itoa(b.Limit))}
 	}
@@ -231,6 +235,7 @@ func (b *booking) event(id string) oncelog.Event {
 	return e
 }
 
+// bookingOf returns the booking in an event.
 func bookingOf(e *oncelog.Event) (b booking) {
 	_ = json.Unmarshal(e.Payload, &b) // a damaged payload fails the check
 	return b

@@ -35,7 +35,7 @@ func (m *nemesis) clone(ctx context.Context, random *rand.Rand, n *Node) error {
 	m.linkFaults.Lock()
 	defer m.linkFaults.Unlock()
 	ctx = context.WithoutCancel(ctx)
-	twin, err := n.twin()
+	twin, err := testsHooks.Twin(n)
 	if err != nil {
 		return err
 	}
@@ -61,22 +61,6 @@ func (m *nemesis) clone(ctx context.Context, random *rand.Rand, n *Node) error {
 		return errors.Join(fmt.Errorf("%w: the copy of %s has stopped and did not say %q", ErrBroken, n, saysCloned), err)
 	}
 	return errors.Join(os.RemoveAll(twin.Dir()), os.Remove(twin.LogPath()))
-}
-
-// twin returns a node like this one, with another directory and other ports.
-func (n *Node) twin() (*Node, error) {
-	addrs, err := Options{Nodes: 1}.addresses()
-	if err != nil {
-		return nil, err
-	}
-	s := n.spec
-	// There is no proxy in front of it.
-	s.RaftAdvertise = ""
-	s.DataDir += ".copy"
-	s.LogPath = s.DataDir + ".log"
-	twin := &Node{spec: s, start: n.start}
-	twin.listenAt(addrs[0])
-	return twin, nil
 }
 
 // setAside copies a node's directory while the node is down.
@@ -141,6 +125,7 @@ func (m *nemesis) backUp(ctx context.Context, n *Node, path string) (f *backup.F
 	return f, err
 }
 
+// backUp saves a backup from a node to a file, and opens it.
 func (n *Node) backUp(ctx context.Context, path string) (*backup.File, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -227,7 +212,7 @@ func (m *nemesis) hasRecovered(ctx context.Context, n *Node) error {
 // rightly stops once the others continue without them.
 func (m *nemesis) spread(ctx context.Context) error {
 	return m.cluster.Await(context.WithoutCancel(ctx), "all to have what was acknowledged", func(ctx context.Context) error {
-		return m.cluster.eachAlive(func(n *Node) error {
+		return poll.Each(m.cluster.Alive(), func(n *Node) error {
 			_, err := n.stats(ctx, oncelog.Linearizable)
 			return err
 		})

@@ -104,13 +104,10 @@ func (m *nemesis) doom(ctx context.Context, random *rand.Rand, name, calls, how,
 // ended reports whether the node ends within 6 s and its end was reported. Strace no longer delays
 // it, and a node takes up to 4 s to stop.
 func (n *Node) ended(ctx context.Context) bool {
-	n.mu.Lock()
-	l := n.current
-	n.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 6*time.Second)
 	defer cancel()
 	select {
-	case <-l.reported:
+	case <-testsHooks.LastRun(n).Reported:
 		return true
 	case <-ctx.Done():
 		return false

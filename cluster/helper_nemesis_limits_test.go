@@ -25,19 +25,20 @@ const (
 	spendingRound = 500 * time.Millisecond
 	customers     = 3
 	allowance     = 120
-	usageTopic    = "usage"
 	// meterTimeout limits each request for a meter.
 	meterTimeout = 4 * time.Second
 )
 
-var (
-	// usageMeter has the rows that the spenders race for.
-	usageMeter = oncelog.Meter{Name: "usage", Topics: []string{usageTopic}, Sum: "amount", By: []string{"row"}}
-	// recountMeter is built again and again. It has the large events too, so that this takes several steps.
-	recountMeter = oncelog.Meter{
-		Name: "recount", Topics: []string{usageTopic, trafficTopic}, Sum: "amount", By: []string{"topic", "row"},
-	}
-)
+// usageTopic is the topic that [usageMeter] adds up.
+const usageTopic = "usage"
+
+// usageMeter has the rows that publishers with limits race for.
+var usageMeter = oncelog.Meter{Name: "usage", Topics: []string{usageTopic}, Sum: "amount", By: []string{"row"}}
+
+// recountMeter is built again and again. It has the large events too, so that this takes several steps.
+var recountMeter = oncelog.Meter{
+	Name: "recount", Topics: []string{usageTopic, trafficTopic}, Sum: "amount", By: []string{"topic", "row"},
+}
 
 // allowances is a set of publishers that race for a few allowances, and retry until they know the
 // outcome. The history has each attempt, for checkLimits. Meanwhile, another client keeps building a

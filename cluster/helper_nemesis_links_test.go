@@ -78,13 +78,13 @@ func onLinks(name string, fail func(context.Context, *nemesis, *Links, *rand.Ran
 		if err != nil {
 			return fmt.Errorf("%w: the nodes do not all know each other", errNotNow)
 		}
-		before := totalLost(links)
+		before := totalLost(m.cluster)
 		what := fail(ctx, m, links, random)
 		d := between(random, 500*time.Millisecond, 6*time.Second)
 		m.note("%s %s for %s", name, what, d.Round(time.Millisecond))
 		sleep(ctx, d)
 		links.Heal()
-		m.note("%s is over: %d", name, totalLost(links)-before)
+		m.note("%s is over: %d", name, totalLost(m.cluster)-before)
 		return nil
 	}}
 }
@@ -105,8 +105,8 @@ func (m *nemesis) eachLink(l *Links, do func(*faultnet.Link), of ...*Node) {
 }
 
 // totalLost returns how much all links together have lost.
-func totalLost(l *Links) (lost int64) {
-	for _, p := range l.proxies {
+func totalLost(c *Cluster) (lost int64) {
+	for _, p := range testsHooks.Proxies(c) {
 		for _, link := range p.Links() {
 			lost += link.Traffic().Lost()
 		}

@@ -44,7 +44,7 @@ func (m *nemesis) replaceAndReturn(ctx context.Context, random *rand.Rand, n *No
 	if err != nil {
 		return err
 	}
-	old, err := n.twin()
+	old, err := testsHooks.Twin(n)
 	if err = errors.Join(err, n.Kill()); err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (m *nemesis) finishLeave(ctx context.Context, random *rand.Rand, n *Node, f
 	if err != nil {
 		return err
 	}
-	old, err := n.twin()
+	old, err := testsHooks.Twin(n)
 	if err = errors.Join(err, m.bury(ctx, n, old.Dir())); err != nil {
 		return err
 	}
@@ -169,12 +169,8 @@ func (m *nemesis) bury(ctx context.Context, n *Node, dir string) error {
 	if err := m.awaitEnd(ctx, n); err != nil {
 		return err
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	err, killed := n.current.err, n.current.stopped
-	n.current = nil
-	if err != nil && !killed {
-		return fmt.Errorf("%s has left, and did not stop in order: %w", n.spec.Name, err)
+	if run := testsHooks.ForgetRun(n); run.Err != nil && !run.Stopped {
+		return fmt.Errorf("%s has left, and did not stop in order: %w", n.Name(), run.Err)
 	}
 	return os.Rename(n.Dir(), dir)
 }
@@ -197,7 +193,7 @@ func (m *nemesis) awaitEnd(ctx context.Context, n *Node) error {
 // take forever, so after 10 s it prevents further link faults.
 func (m *nemesis) awaitVote(ctx context.Context, n *Node, old string) error {
 	voted := func(ctx context.Context) error {
-		return m.cluster.eachAlive(func(by *Node) error { return by.haveVotes(ctx, []*Node{n}, old) })
+		return poll.Each(m.cluster.Alive(), func(by *Node) error { return by.haveVotes(ctx, []*Node{n}, old) })
 	}
 	begin := time.Now()
 	for time.Since(begin) < 10*time.Second {

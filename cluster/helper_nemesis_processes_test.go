@@ -190,7 +190,7 @@ func stutter(ctx context.Context, m *nemesis, random *rand.Rand) (err error) {
 // restart stops a node cleanly and starts it again.
 func (m *nemesis) restart(ctx context.Context, random *rand.Rand, n *Node) error {
 	m.note("restart %s", n)
-	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
+	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
 	defer cancel()
 	err := n.Stop(stopping)
 	sleep(ctx, between(random, 0, time.Second))

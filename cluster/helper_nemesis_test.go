@@ -240,7 +240,7 @@ func (m *nemesis) heal(ctx context.Context) error {
 		return err
 	}
 	return m.cluster.Await(ctx, "every node to be a member once, with a vote", func(ctx context.Context) error {
-		return m.cluster.eachAlive(func(n *Node) error { return n.haveVotes(ctx, m.started(), "") })
+		return poll.Each(m.cluster.Alive(), func(n *Node) error { return n.haveVotes(ctx, m.started(), "") })
 	})
 }
 

@@ -28,7 +28,8 @@ const (
 // on a key.
 const tinyKeysVariable = "CLUSTER_TEST_TINY_KEYS"
 
-// With that variable, forgetfulNode keeps no entries for an absent member, so it sends copies when it leads.
+// forgetfulNode keeps no entries for an absent member if [tinyKeysVariable] is set, so it sends copies when
+// it leads.
 const forgetfulNode = "n1"
 
 // ownProgram returns the path of this program, which can run a node with [beNode].
@@ -40,14 +41,8 @@ func ownProgram(t testing.TB) string {
 
 // listenAt changes a node's addresses before its next start.
 func (n *Node) listenAt(a Addresses) {
-	n.spec.HTTPAddr, n.spec.RaftAddr, n.spec.GossipAddr, n.spec.Pprof = a.HTTP, a.Raft, a.Gossip, a.Pprof
-}
-
-// running reports whether the node is running, even if it's paused.
-func (n *Node) running() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.current.running()
+	s := specOf(n)
+	s.HTTPAddr, s.RaftAddr, s.GossipAddr, s.Pprof = a.HTTP, a.Raft, a.Gossip, a.Pprof
 }
 
 // beNode runs a node like "oncelog serve", but with these limits and a clock that tests can set.

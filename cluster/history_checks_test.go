@@ -205,7 +205,8 @@ func simulate(random *rand.Rand) []operation {
 		moment := time.Duration(i) * time.Second
 		o := operation{
 			client: i, request: askPublish, payload: byte(random.IntN(2)), key: oncelog.Key{Topic: "t", EventID: fmt.Sprint(random.IntN(keys))},
-			call: moment - between(random, 0, overlap), back: moment + between(random, 1, overlap),
+			call: moment - time.Duration(random.Int64N(int64(overlap))),
+			back: moment + 1 + time.Duration(random.Int64N(int64(overlap-1))),
 		}
 		first, present := log[o.key.EventID]
 		lost, reads := random.IntN(5) == 0, random.IntN(2) == 0

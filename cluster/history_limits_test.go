@@ -28,6 +28,7 @@ type spending struct {
 	hasTotal bool
 }
 
+// noLimit is the limit of an attempt that has none.
 const noLimit = math.MaxInt
 
 // fits is the rule for limits.

@@ -23,6 +23,7 @@ func inside(t *testing.T, nodes int) *Cluster {
 	return c
 }
 
+// anEvent returns an event with an empty object as its payload.
 func anEvent(topic, id string) oncelog.Event {
 	return oncelog.Event{Topic: topic, EventID: id, Source: "test", Timestamp: time.Unix(0, 0), Payload: []byte(`{}`)}
 }

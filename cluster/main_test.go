@@ -16,8 +16,6 @@ import (
 const (
 	binaryVariable = "CLUSTER_TEST_BINARY"
 	parentVariable = "CLUSTER_TEST_PARENT_DIR"
-	// busyVariable makes this program do nothing but use CPU time.
-	busyVariable = "CLUSTER_TEST_BUSY"
 )
 
 // patience is the timeout of clusters in tests. A busy machine may need more than the default to
@@ -55,3 +53,6 @@ func beBusy() {
 	for n := uint64(1); n != 0; n++ {
 	}
 }
+
+// busyVariable makes this program do nothing but use CPU time.
+const busyVariable = "CLUSTER_TEST_BUSY"

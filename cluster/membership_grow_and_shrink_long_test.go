@@ -92,7 +92,7 @@ func requireVoters(t *testing.T, c *Cluster, by []*Node, want int) {
 func requireLeft(t *testing.T, c *Cluster, n *Node) {
 	t.Helper()
 	c.awaitStopped(t, n)
-	require.NoError(t, n.current.err, "exit status 0")
+	require.NoError(t, testsHooks.LastRun(n).Err, "exit status 0")
 	require.Positive(t, logged(t, n, "this node has left the cluster, and stops"))
 }
 

@@ -44,7 +44,7 @@ func TestLeaderCutOff(t *testing.T) {
 
 // silenceAll drops all bytes that a node sends, or all bytes that are sent to it.
 func (l *Links) silenceAll(n *Node, w faultnet.Direction) {
-	for _, other := range l.nodes {
+	for _, other := range testsHooks.LinkedNodes(l) {
 		switch {
 		case other == n:
 		case w == faultnet.ToTarget:
@@ -103,7 +103,7 @@ func testLeaderCutOff(t *testing.T, c *Cluster, links *Links, fault func(*Links,
 // lostOn returns how much the links between a node and each other node have lost.
 func lostOn(links *Links, n *Node) map[string]int64 {
 	lost := make(map[string]int64)
-	for _, other := range links.nodes {
+	for _, other := range testsHooks.LinkedNodes(links) {
 		if other != n {
 			lost[other.Name()] = links.Between(n, other).Traffic().Lost() + links.Between(other, n).Traffic().Lost()
 		}

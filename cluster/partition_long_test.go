@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // partitionVariable is how long the long partitions last, such as "70s".
@@ -82,7 +83,7 @@ func (ch *chaos) wholeAgain(t *testing.T, after string) {
 	require.NoError(t, ch.cluster.WaitReady(t.Context()))
 	ready := time.Since(healed)
 	require.NoError(t, ch.cluster.Await(t.Context(), "gossip to see all alive", func(ctx context.Context) error {
-		return ch.cluster.eachAlive(func(n *Node) error {
+		return poll.Each(ch.cluster.Alive(), func(n *Node) error {
 			for _, other := range ch.nemesis.started() {
 				if err := n.sees(ctx, other, oncelog.Alive); err != nil {
 					return err

@@ -5,11 +5,14 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // healTime limits how long the nodes may take to be ready after the links are healed.
@@ -40,11 +43,11 @@ func TestEachPairCutOff(t *testing.T) {
 // events, and requires that the cluster recovers.
 func (ch *chaos) cutPair(ctx context.Context, t *testing.T, links *Links, a, b *Node, name string, cut func()) {
 	t.Helper()
-	before := totalLost(links)
+	before := totalLost(ch.cluster)
 	cut()
 	// Each node sends a request to every other node once a second.
 	require.NoError(t, ch.cluster.Await(ctx, "the link to fail something", func(context.Context) error {
-		if totalLost(links) == before {
+		if totalLost(ch.cluster) == before {
 			return errors.New("nothing is lost")
 		}
 		return nil
@@ -78,9 +81,17 @@ func (ch *chaos) leaderBy(t *testing.T, a, b *Node) (leader *Node) {
 	t.Helper()
 	started := ch.nemesis.started()
 	third := started[slices.IndexFunc(started, func(n *Node) bool { return n != a && n != b })]
-	require.NoError(t, ch.cluster.Await(t.Context(), "a leader", func(ctx context.Context) (err error) {
-		leader, err = ch.cluster.leaderBy(ctx, third)
-		return err
+	require.NoError(t, ch.cluster.Await(t.Context(), "a leader", func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
+		defer cancel()
+		view, err := third.Client().Cluster(ctx)
+		if err != nil {
+			return err
+		}
+		if leader = ch.cluster.Node(view.Leader); leader == nil || !leader.Alive() {
+			return fmt.Errorf("%s follows %q, which is not alive", third, view.Leader)
+		}
+		return nil
 	}))
 	return leader
 }

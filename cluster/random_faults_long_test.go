@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/anishathalye/porcupine"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -24,14 +23,17 @@ import (
 	"github.com/oncelog/oncelog/loadgen"
 )
 
-// Variables that configure a run with random faults. Without them, the run is short and its seed is
-// random.
+// Variables that repeat a random run, and set a run's length.
 const (
 	seedVariable    = "ONCELOG_SEED"
 	minutesVariable = "ONCELOG_MINUTES"
+)
+
+const (
 	// onlyVariable selects faults by a regular expression, such as "disk|clock".
 	onlyVariable = "ONCELOG_ONLY"
-	shortRun     = 18 * time.Second
+	// shortRun is a run's length without minutesVariable.
+	shortRun = 18 * time.Second
 )
 
 // chaosSeed returns the seed from the environment, or a random seed.
@@ -271,7 +273,7 @@ func (ch *chaos) agree(ctx context.Context) loadgen.Verdict {
 	for _, n := range ch.cluster.Alive() {
 		readers = append(readers, loadgen.Node{Name: n.Name(), Reader: n.Client()})
 	}
-	return loadgen.Agree(ctx, readers, defaultTimeout)
+	return loadgen.Agree(ctx, readers, 30*time.Second)
 }
 
 // summary describes the run in numbers.
@@ -332,9 +334,7 @@ func (ch *chaos) keepHistory(t *testing.T, broken *violation) {
 	}
 	require.NoError(t, os.WriteFile(filepath.Join(ch.dir, "history.txt"), []byte(text.String()), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(ch.dir, "violation.txt"), []byte(broken.Error()), 0o600))
-	if broken.shown != nil {
-		require.NoError(t, porcupine.VisualizePath(keyModel, *broken.shown, filepath.Join(ch.dir, "violation.html")))
-	}
+	require.NoError(t, broken.visualize(filepath.Join(ch.dir, "violation.html")))
 }
 
 func (ch *chaos) keepOrRemove(t *testing.T) {

@@ -5,6 +5,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -79,13 +80,14 @@ func portForMakeCluster(t *testing.T) int {
 	t.Helper()
 	for port := 9300; port < 9400; port += 4 {
 		// The nodes only listen after the build. Until then, the port below keeps other runs of this test away.
-		var reserved listeners
-		err := reserved.take("reservation", port-1)
-		t.Cleanup(reserved.close)
-		if err == nil {
-			_, err = Options{Nodes: 3, HTTPPort: port, RaftPort: port - 1080, GossipPort: port - 134}.addresses()
+		reserved, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port-1))
+		if err != nil {
+			continue
 		}
+		t.Cleanup(func() { _ = reserved.Close() })
+		probe, err := NewInProcess(Options{Dir: t.TempDir(), HTTPPort: port, RaftPort: port - 1080, GossipPort: port - 134})
 		if err == nil {
+			require.NoError(t, probe.Close())
 			return port
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -161,15 +160,14 @@ func TestReadmeForRealWorksWhenPasted(t *testing.T) {
 	require.Len(t, commands, 2)
 
 	replaced := []string{"/var/lib/oncelog", r.dir + "/data", "/etc/oncelog/cluster.secret", r.dir + "/cluster.secret"}
-	var held listeners
-	for host := 1; host <= 3; host++ {
-		for _, port := range []string{"8080", "7000", "7946"} {
-			here, err := held.takeFree(port)
-			require.NoError(t, err)
-			replaced = append(replaced, fmt.Sprintf("10.0.0.%d:%s", host, port), "127.0.0.1:"+strconv.Itoa(here))
-		}
+	// This cluster never starts. It only reserves the ports.
+	ports, err := NewInProcess(Options{Dir: t.TempDir()})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, ports.Close()) })
+	for i, n := range ports.Nodes() {
+		host, here := fmt.Sprintf("10.0.0.%d", i+1), n.Addresses()
+		replaced = append(replaced, host+":8080", here.HTTP, host+":7000", here.Raft, host+":7946", here.Gossip)
 	}
-	held.close()
 	local := strings.NewReplacer(replaced...)
 	r.run(t, r.shells[0], commands["oncelog secret new"])
 	for i := range 3 {

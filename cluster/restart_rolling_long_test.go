@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // rollsVariable is how many times to restart all nodes.
@@ -72,7 +74,7 @@ func TestNodeGoneForGoodIsReplaced(t *testing.T) {
 		require.NoError(t, gone.Start())
 		replaced := time.Now()
 		require.NoError(t, c.Await(ctx, "the new node to vote in the old one's place", func(ctx context.Context) error {
-			return c.eachAlive(func(n *Node) error { return n.haveVotes(ctx, c.nodes, old) })
+			return poll.Each(c.Alive(), func(n *Node) error { return n.haveVotes(ctx, c.nodes, old) })
 		}))
 		t.Logf("replaced after %s", time.Since(replaced).Round(time.Millisecond))
 	})

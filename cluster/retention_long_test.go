@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/loadgen"
 	"github.com/oncelog/oncelog/node"
@@ -46,7 +47,7 @@ func (c *Cluster) awaitStores(t *testing.T, most int64) {
 	t.Helper()
 	began := time.Now()
 	require.NoError(t, c.Await(t.Context(), fmt.Sprintf("all stores to have less than %d bytes", most), func(context.Context) error {
-		return c.eachAlive(func(n *Node) error {
+		return poll.Each(c.Alive(), func(n *Node) error {
 			size, err := n.storeBytes()
 			if err == nil && size >= most {
 				err = fmt.Errorf("%s has %d", n, size)

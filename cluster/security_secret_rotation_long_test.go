@@ -27,7 +27,7 @@ func (tr *trial) restartAll(ctx context.Context, t *testing.T, config security.C
 		require.NoError(t, n.Stop(ctx))
 		n.spec.Security = config
 		n.client.Close()
-		require.NoError(t, n.connect())
+		require.NoError(t, testsHooks.Reconnect(n))
 		require.NoError(t, n.Start())
 		require.NoError(t, c.WaitReady(ctx))
 		require.NoError(t, tr.meter.WaitAcked(ctx, tr.meter.Acked()+500), "writes go on")
@@ -64,11 +64,11 @@ func TestARunningClusterChangesItsSecret(t *testing.T) {
 		secrets, err := security.Next(file)
 		require.NoError(t, err)
 		require.NoError(t, c.Await(ctx, "all nodes to have the secrets", func(ctx context.Context) error {
-			return c.eachAlive(func(n *Node) error { return n.hasSecrets(ctx, c, secrets.IDs()) })
+			return poll.Each(c.Alive(), func(n *Node) error { return n.hasSecrets(ctx, c, secrets.IDs()) })
 		}))
 		for _, n := range c.nodes {
 			n.client.Close()
-			require.NoError(t, n.connect())
+			require.NoError(t, testsHooks.Reconnect(n))
 		}
 	}
 	next(t.Context())
@@ -101,7 +101,7 @@ func (n *Node) hasSecrets(ctx context.Context, c *Cluster, ids []string) error {
 	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
 	defer cancel()
 	// During the change, the node's certificate may belong to either secret.
-	if err := n.connect(); err != nil {
+	if err := testsHooks.Reconnect(n); err != nil {
 		return err
 	}
 	defer n.client.Close()

@@ -52,7 +52,7 @@ func joinWithFaults(tb testing.TB, program string, mebibytes int, interval time.
 	c, leader, joiner := startWithJoiner(tb, program, mebibytes)
 	ctx, began := tb.Context(), time.Now()
 	size := float64(mebibytes << 20)
-	c.proxies[1].CutNew(true) // until the link is slow
+	testsHooks.Proxies(c)[1].CutNew(true) // until the link is slow
 	require.NoError(tb, joiner.Start())
 	links, err := c.Links(ctx)
 	require.NoError(tb, err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 )
 
 // foundingsVariable is the number of clusters to create.
@@ -49,13 +50,13 @@ func testFounding(t *testing.T, random *rand.Rand) {
 		sleep(ctx, between(random, 0, time.Second))
 		require.NoError(t, n.Start())
 	}
-	requireNoCluster(t, c, links)
+	requireNoCluster(t, c)
 
 	// Remove the data of one of the waiting nodes.
 	require.NoError(t, wiped.Kill())
 	require.NoError(t, os.RemoveAll(wiped.Dir()))
 	require.NoError(t, wiped.Start())
-	requireNoCluster(t, c, links)
+	requireNoCluster(t, c)
 
 	// Now they can found the cluster. Kill each of them at a random time.
 	links.Heal()
@@ -83,28 +84,28 @@ func testFounding(t *testing.T, random *rand.Rand) {
 // its directory.
 func linksOnDisk(ctx context.Context, t *testing.T, c *Cluster, n *Node) *Links {
 	t.Helper()
-	l := &Links{nodes: c.nodes, proxies: c.proxies, ids: make(map[string]uuid.UUID)}
+	ids := make(map[string]uuid.UUID)
 	require.NoError(t, c.Await(ctx, "the node's id", func(context.Context) error {
 		text, err := identityOf(n)
 		if err != nil {
 			return err
 		}
-		l.ids[n.Name()], err = uuid.Parse(text)
+		ids[n.Name()], err = uuid.Parse(text)
 		return err
 	}))
-	return l
+	return testsHooks.Links(c, ids)
 }
 
 // requireNoCluster waits until every node sees all others and a link has refused a connection. It
 // requires that no node belongs to a cluster yet.
-func requireNoCluster(t *testing.T, c *Cluster, links *Links) {
+func requireNoCluster(t *testing.T, c *Cluster) {
 	t.Helper()
-	lost := totalLost(links)
+	lost := totalLost(c)
 	require.NoError(t, c.Await(t.Context(), "all nodes to see each other", func(ctx context.Context) error {
-		if totalLost(links) == lost {
+		if totalLost(c) == lost {
 			return errors.New("no connection was refused")
 		}
-		return c.eachAlive(func(n *Node) error {
+		return poll.Each(c.Alive(), func(n *Node) error {
 			view, err := n.Client().Cluster(ctx)
 			if err != nil {
 				return err

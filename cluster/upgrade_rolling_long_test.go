@@ -21,6 +21,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -108,7 +109,7 @@ func replaceUnderLoad(t *testing.T, c *Cluster, program string) {
 	tr.verify(t, report)
 	version := versionOf(t, program)
 	require.NoError(t, c.Await(t.Context(), "all nodes to know that all have version "+version, func(ctx context.Context) error {
-		return c.eachAlive(func(n *Node) error { return n.haveVersion(ctx, version) })
+		return poll.Each(c.Alive(), func(n *Node) error { return n.haveVersion(ctx, version) })
 	}))
 }
 

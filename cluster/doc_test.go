@@ -22,7 +22,7 @@ func sourceOf(t *testing.T, file string) string {
 func TestTheReadmeNamesWhatExists(t *testing.T) {
 	t.Parallel()
 	readme := strings.ReplaceAll(sourceOf(t, "README.md"), "`", "")
-	for _, file := range regexp.MustCompile(`\s([a-z]\w*\.go)`).FindAllStringSubmatch(readme, -1) {
+	for _, file := range regexp.MustCompile(`\s([a-z][\w/]*\.go)`).FindAllStringSubmatch(readme, -1) {
 		assert.FileExists(t, file[1])
 	}
 	rows := regexp.MustCompile(`(?m)^\| .*\((\S+\.go)\) \| (?:(\w+)\.)?(\w+) \|$`).FindAllStringSubmatch(readme, -1)
@@ -44,13 +44,23 @@ func TestFileNamesTellHelpersBenchmarksAndLongTestsApart(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("*_test.go")
 	require.NoError(t, err)
+	for _, dir := range []string{"scenarios", "nemesis", "benchmarks"} {
+		more, err := filepath.Glob(dir + "/*_test.go")
+		require.NoError(t, err)
+		require.NotEmpty(t, more, dir)
+		files = append(files, more...)
+	}
+	helper := regexp.MustCompile(`^(scenarios/helper_|nemesis/(faults_|clients_|traffic_|nemesis_))`)
 	for _, file := range files {
 		source := sourceOf(t, file)
+		if strings.HasPrefix(source, "// Package ") {
+			continue
+		}
 		tests := strings.Contains(source, "\nfunc Test") || strings.Contains(source, "\nfunc Example")
 		benchmarks := strings.Contains(source, "\nfunc Benchmark")
-		long := tests && strings.HasPrefix(source, "//go:build long")
-		assert.Equal(t, benchmarks, strings.HasPrefix(file, "bench_"), "%s: bench_ marks the files with benchmarks", file)
-		assert.Equal(t, !tests && !benchmarks, strings.HasPrefix(file, "helper_"), "%s: helper_ marks the files without tests", file)
+		long := tests && !benchmarks && strings.HasPrefix(source, "//go:build long")
+		assert.Equal(t, benchmarks, filepath.Dir(file) == "benchmarks", "%s: benchmarks have their own folder", file)
+		assert.Equal(t, !tests && !benchmarks, helper.MatchString(file), "%s: %s marks the files without tests", file, helper)
 		assert.Equal(t, long, strings.Contains(file, "_long_"), "%s: _long marks the files with long tests", file)
 	}
 }

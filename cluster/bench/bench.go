@@ -2,6 +2,8 @@
 // events. [Cases] lists what it measures. After each case, it checks that the log contains exactly
 // what was published.
 //
+// This is the code of "oncelog bench". The Go benchmarks of single features are in package benchmarks.
+//
 // This package is part of the implementation. Programs should use package node, cluster or
 // httpapi/client instead.
 package bench

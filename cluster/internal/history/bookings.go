@@ -1,0 +1,45 @@
+package history
+
+import (
+	"encoding/json"
+	"strconv"
+	"time"
+
+	"github.com/oncelog/oncelog"
+)
+
+// WalletMeter is the balance that bookings change.
+var WalletMeter = oncelog.Meter{Name: "wallet", Topics: []string{"paid"}, Sum: "amount", By: []string{"customer"}, Grants: "granted"}
+
+// Booking is the payload of a grant or of usage. It has all that the check needs to know about the request.
+type Booking struct {
+	Customer string `json:"customer"`
+	Amount   int    `json:"amount"`
+	Starts   string `json:"starts,omitempty"`
+	// Expires is empty for usage.
+	Expires string `json:"expires,omitempty"`
+	Day     int    `json:"day"`
+	Limit   int    `json:"limit"`
+	// Sent is a time before the first attempt.
+	Sent time.Duration `json:"sent"`
+}
+
+// WalletDay returns the start of the day with a number.
+func WalletDay(n int) time.Time { return time.Date(2026, 1, 1+n, 0, 0, 0, 0, time.UTC) }
+
+// Event returns the booking as an event.
+func (b *Booking) Event(id string) oncelog.Event {
+	e := oncelog.Event{Topic: WalletMeter.Grants, EventID: id, Source: "test"}
+	if b.Expires == "" {
+		e.Topic, e.Limits = WalletMeter.Topics[0], oncelog.Limits{WalletMeter.Name: json.Number(strconv.Itoa(b.Limit))}
+	}
+	e.Timestamp = WalletDay(b.Day)
+	e.Payload, _ = json.Marshal(b)
+	return e
+}
+
+// BookingOf returns the booking in an event.
+func BookingOf(e *oncelog.Event) (b Booking) {
+	_ = json.Unmarshal(e.Payload, &b) // a damaged payload fails the check
+	return b
+}

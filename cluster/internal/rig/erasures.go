@@ -1,0 +1,94 @@
+package rig
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
+	"github.com/oncelog/oncelog/httpapi/client"
+)
+
+// SecretTopic is the topic of the events that are erased. Each payload contains SecretMark, which
+// has no repetitions for the store to compress.
+const (
+	SecretTopic = "secret"
+	SecretMark  = "Zq8#vK2!xW9$mR4"
+)
+
+// EraseASecret publishes an event with SecretMark, erases it, and waits for the purge.
+func EraseASecret(tb testing.TB, c *cluster.Cluster, log *client.Client) oncelog.Event {
+	tb.Helper()
+	secret := Event(SecretTopic, "1")
+	secret.Payload = fmt.Appendf(nil, `{"password":%q}`, SecretMark)
+	receipt, err := log.Publish(tb.Context(), secret)
+	require.NoError(tb, err)
+	_, err = log.Erase(tb.Context(), oncelog.Erasure{IDs: []uint64{receipt.ID}})
+	require.NoError(tb, err)
+	AwaitPurged(tb, c)
+	return secret
+}
+
+// AwaitPurged waits until all nodes have purged the erased events.
+func AwaitPurged(tb testing.TB, c *cluster.Cluster) {
+	tb.Helper()
+	require.NoError(tb, c.Await(tb.Context(), "no node to be pending", func(ctx context.Context) error {
+		pending, err := PendingPurges(ctx, c)
+		if len(pending) > 0 {
+			return fmt.Errorf("%v are pending", pending)
+		}
+		return err
+	}))
+}
+
+// PendingPurges returns the nodes that have yet to purge erased events.
+func PendingPurges(ctx context.Context, c *cluster.Cluster) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
+	defer cancel()
+	e, err := c.Alive()[0].Client().Erasures(ctx)
+	return e.Pending, err
+}
+
+// FilesWith is Grep for a test's own goroutine.
+func FilesWith(tb testing.TB, dir, text string) []string {
+	tb.Helper()
+	found, err := Grep(dir, text)
+	require.NoError(tb, err)
+	return found
+}
+
+// Grep returns the files below a directory that contain a text, like grep -rl.
+func Grep(dir, text string) (found []string, err error) {
+	err = WalkFiles(dir, func(path string, _ fs.DirEntry) error {
+		data, err := os.ReadFile(path)
+		if bytes.Contains(data, []byte(text)) {
+			found = append(found, strings.TrimPrefix(path, dir+"/"))
+		}
+		return err
+	})
+	return found, err
+}
+
+// WalkFiles calls visit with each file below a directory. It skips files that are deleted in the
+// meantime.
+func WalkFiles(dir string, visit func(path string, d fs.DirEntry) error) error {
+	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.Type().IsRegular() {
+			err = visit(path, d)
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
+}

@@ -1,0 +1,232 @@
+//go:build long
+
+package nemesis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/poll"
+	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/place"
+	"github.com/oncelog/oncelog/node/place/s3"
+	"github.com/oncelog/oncelog/node/place/s3/s3test"
+)
+
+// restores breaks the place of the backups, and restores from it, while the nemesis breaks the cluster. The
+// place must have all that was reported as copied, and a restore must give the digest that a node had at the
+// same entry.
+type restores struct {
+	*chaos
+	random *rand.Rand
+	place  place.Place
+	// breakPlace keeps the place broken until ctx ends.
+	breakPlace func(ctx context.Context) error
+
+	outages, compared, inGaps int
+	err                       error
+}
+
+// rig.BackUp gives the nodes a place, before they start. Half of the seeds use a bucket.
+func (ch *chaos) backUp(t *testing.T) {
+	r := &restores{chaos: ch, random: rand.New(rand.NewPCG(ch.seed, 3))}
+	if ch.seed/2%2 == 0 {
+		r.useBucket(t)
+	} else {
+		r.useDirectory(t)
+	}
+	for _, n := range ch.cluster.Nodes() {
+		rig.Spec(n).BackupTo, rig.Spec(n).BackupEvery = r.place, 500*time.Millisecond
+	}
+	ch.restores = r
+}
+
+func (r *restores) useBucket(t *testing.T) {
+	server := s3test.Start(t)
+	server.Setenv(t)
+	var err error
+	r.place, err = s3.Open(s3test.Location, s3.Options{})
+	require.NoError(t, err)
+	r.breakPlace = func(ctx context.Context) error {
+		faults := []http.HandlerFunc{
+			func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) },
+			func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInsufficientStorage) },
+			func(w http.ResponseWriter, request *http.Request) { // the request takes effect, but seems to fail
+				server.Working.ServeHTTP(httptest.NewRecorder(), request)
+				w.WriteHeader(http.StatusBadRequest)
+			},
+			func(_ http.ResponseWriter, request *http.Request) {
+				_, _ = io.Copy(io.Discard, request.Body)
+				<-ctx.Done()
+				panic(http.ErrAbortHandler)
+			},
+		}
+		fault := faults[r.random.IntN(len(faults))]
+		// A node checks its last file before it writes. So if reads fail too, it hardly ever attempts a write.
+		onlyWrites := r.random.IntN(4) > 0
+		server.Break(func(w http.ResponseWriter, request *http.Request) {
+			if onlyWrites && request.Method != http.MethodPut {
+				server.Working.ServeHTTP(w, request)
+				return
+			}
+			fault(w, request)
+		})
+		<-ctx.Done()
+		server.Break(nil)
+		return nil
+	}
+}
+
+// useDirectory makes the place a link, which points to an empty directory while the mount is gone.
+func (r *restores) useDirectory(t *testing.T) {
+	link, mounted, unmounted := filepath.Join(r.dir, "place"), filepath.Join(r.dir, "mounted"), t.TempDir()
+	pointTo := func(dir string) error { return errors.Join(os.RemoveAll(link), os.Symlink(dir, link)) }
+	require.NoError(t, os.Mkdir(mounted, 0o700))
+	require.NoError(t, pointTo(mounted))
+	r.place = place.Directory(link)
+	r.breakPlace = func(ctx context.Context) error {
+		if err := pointTo(unmounted); err != nil {
+			return err
+		}
+		<-ctx.Done()
+		if files, _ := os.ReadDir(unmounted); len(files) > 0 {
+			return fmt.Errorf("a node has written %s while the place wasn't mounted", files[0].Name())
+		}
+		return pointTo(mounted)
+	}
+}
+
+func (r *restores) run(ctx context.Context) {
+	for r.err == nil && rig.Sleep(ctx, rig.Between(r.random, 0, time.Second)) {
+		begun := time.Now()
+		r.err = r.round(ctx)
+		rig.Sleep(ctx, time.Since(begun)/2) // restores take longer as the log grows
+	}
+}
+
+func (r *restores) round(ctx context.Context) error {
+	moment, log, ok := momentOf(ctx, r.nemesis.any(r.random))
+	if !ok {
+		return nil
+	}
+	if r.compared > 0 && r.random.IntN(2) == 0 {
+		length := rig.Between(r.random, 0, 4*time.Second)
+		r.nemesis.note("break the place of the backups for %s", length)
+		broken, mend := context.WithTimeout(ctx, length)
+		defer mend()
+		r.outages++
+		if err := r.breakPlace(broken); err != nil {
+			return err
+		}
+	}
+	for rig.Sleep(ctx, 100*time.Millisecond) {
+		b, reportedLog := r.reported(ctx)
+		// The nemesis also restores and recovers nodes. Their new log has other entries with the same indexes.
+		if reportedLog != "" && reportedLog != log {
+			return nil
+		}
+		if b.CopiedEntry >= max(moment.AppliedIndex, 1) {
+			return r.compare(context.WithoutCancel(ctx), b, moment)
+		}
+	}
+	return nil
+}
+
+// momentOf returns a node's state and the id of its log. ok is false if the node is down, or is being replaced.
+func momentOf(ctx context.Context, n *cluster.Node) (moment oncelog.Stats, log string, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
+	defer cancel()
+	pid := n.PID()
+	view, err := n.Client().Cluster(ctx)
+	if err != nil {
+		return moment, "", false
+	}
+	moment, err = n.Client().Stats(ctx, oncelog.Stale)
+	// Another process may have another log, so both answers must come from the same one.
+	return moment, view.ID, err == nil && n.PID() == pid
+}
+
+// reported returns what a random node says about the backups, and the id of its log.
+func (r *restores) reported(ctx context.Context) (_ oncelog.BackupStatus, log string) {
+	ctx, cancel := context.WithTimeout(ctx, poll.AskTimeout)
+	defer cancel()
+	view, err := r.nemesis.any(r.random).Client().Cluster(ctx)
+	if err != nil || view.Backup == nil {
+		return oncelog.BackupStatus{}, ""
+	}
+	return *view.Backup, view.ID
+}
+
+func (r *restores) compare(ctx context.Context, reported oncelog.BackupStatus, want oncelog.Stats) error {
+	folders, err := node.InspectBackups(ctx, r.place)
+	if err != nil {
+		return err
+	}
+	has := func(entry uint64) bool {
+		for _, d := range folders {
+			for _, span := range d.Ranges {
+				if d.Name == reported.Folder && span.From.Entry <= entry && entry <= span.Through.Entry {
+					return true
+				}
+			}
+		}
+		return false
+	}
+	if !has(reported.CopiedEntry) {
+		return fmt.Errorf("entry %d was reported as copied, but the place has %+v", reported.CopiedEntry, folders)
+	}
+	// A full backup takes the place of entries after a recovery, or if a new leader has only got a snapshot of them.
+	if !has(want.AppliedIndex) {
+		r.inGaps++
+		return nil
+	}
+	dir := filepath.Join(r.dir, "restored")
+	got, err := node.Restore(ctx, node.RestoreConfig{
+		From: r.place, DataDir: dir, Folder: reported.Folder, UntilEntry: want.AppliedIndex,
+	})
+	if err != nil {
+		return err
+	}
+	if got.Digest != want.Digest || got.Position != want.Unique {
+		return fmt.Errorf("%s had %d events and the digest %s at entry %d, but the restore gave %+v",
+			want.Node, want.Unique, want.Digest, want.AppliedIndex, got)
+	}
+	r.compared++
+	return os.RemoveAll(dir)
+}
+
+// requireExact also restores the final state.
+func (r *restores) requireExact(t *testing.T) {
+	t.Helper()
+	require.NoError(t, r.err)
+	var final oncelog.Stats
+	var b oncelog.BackupStatus
+	require.NoError(t, r.cluster.Await(t.Context(), "the last entry to be copied", func(ctx context.Context) (err error) {
+		if final, err = r.cluster.Alive()[0].Client().Stats(ctx, oncelog.Linearizable); err != nil {
+			return err
+		}
+		b, _ = r.reported(ctx)
+		if b.CopiedEntry != final.AppliedIndex {
+			return fmt.Errorf("%+v", b)
+		}
+		return nil
+	}))
+	require.NoError(t, r.compare(t.Context(), b, final))
+	require.NotRegexp(t, "has lost|another history", b.Warning)
+	t.Logf("backups to %s: %d outages, %d restores with the cluster's digest, %d moments in gaps",
+		r.place, r.outages, r.compared, r.inGaps)
+}

@@ -1,0 +1,220 @@
+//go:build long
+
+package nemesis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/history"
+	"github.com/oncelog/oncelog/cluster/internal/rig"
+)
+
+// secretTimeout limits each request of the secrets.
+const secretTimeout = 4 * time.Second
+
+var allSecrets = oncelog.Query{Topics: []string{rig.SecretTopic}}
+
+// secrets is a client that publishes one event after another, retries it and erases it, despite
+// all faults. So the faults hit the nodes at all steps of their purges. It checks both
+// promises of an erasure as it goes: after the response, no read or stream returns the event, and
+// while no node is pending, no file contains it.
+type secrets struct {
+	*asker
+	// sent counts the events, erased those whose erasure was acknowledged, and searches how often the
+	// files were searched.
+	sent, erased, searches int
+	// gone is the position of the last erased event. All earlier ones of the topic are erased too.
+	gone atomic.Uint64
+	// streamed counts the events that the streams have delivered in time.
+	streamed atomic.Int64
+	// late has an unseen for each event that a node applied only after the response to its erasure.
+	late sync.Map
+}
+
+// unseen is an event that one run of a node must never send.
+type unseen struct {
+	node *cluster.Node
+	run  int
+	id   uint64
+}
+
+func (s *secrets) run(ctx context.Context) {
+	var following sync.WaitGroup
+	defer following.Wait()
+	for i, n := range s.nodes {
+		following.Go(func() { s.follow(ctx, n, rand.New(rand.NewPCG(s.seed, uint64(i)))) })
+	}
+	for rig.Sleep(ctx, rig.Between(s.random, 0, time.Second)) {
+		s.sent++
+		for !s.eraseNext(context.WithoutCancel(ctx), s.random.IntN(4) == 0) {
+			if !rig.Sleep(ctx, 200*time.Millisecond) {
+				return
+			}
+		}
+		for end := time.Now().Add(4 * time.Second); !s.checkFiles(ctx) && time.Now().Before(end); {
+			rig.Sleep(ctx, 100*time.Millisecond)
+		}
+		// The history counts both payloads as the same one, so its checks reject a conflict.
+		s.publishSecret(context.WithoutCancel(ctx), s.node(), 1+s.random.IntN(s.sent), "a guess: "+rig.SecretMark)
+		s.checkFiles(ctx)
+	}
+}
+
+// eraseNext publishes the last event and erases it, at random nodes. It reports whether that worked.
+// If racing is set, a publisher retries the event during the erasure.
+func (s *secrets) eraseNext(ctx context.Context, racing bool) bool {
+	first, ok := s.publishSecret(ctx, s.node(), s.sent, rig.SecretMark)
+	if !ok {
+		return false
+	}
+	var retrying sync.WaitGroup
+	defer retrying.Wait()
+	if n := s.node(); racing {
+		retrying.Go(func() { s.publishSecret(ctx, n, s.sent, rig.SecretMark) })
+	}
+	request, cancel := context.WithTimeout(ctx, secretTimeout)
+	defer cancel()
+	if _, err := s.node().Client().Erase(request, oncelog.Erasure{IDs: []uint64{first.ID}}); err != nil {
+		if errors.Is(err, oncelog.ErrCursorAhead) || errors.Is(err, oncelog.ErrInvalid) {
+			s.fault(fmt.Errorf("the erasure of event %d: %w", first.ID, err))
+		}
+		return false
+	}
+	s.erased++
+	s.gone.Store(first.ID)
+	s.checkReads(ctx, first.ID)
+	return true
+}
+
+// publishSecret publishes the event with a number, and records that in the history.
+func (s *secrets) publishSecret(ctx context.Context, n *cluster.Node, number int, password string) (oncelog.Receipt, bool) {
+	ctx, cancel := context.WithTimeout(ctx, secretTimeout)
+	defer cancel()
+	e, o := rig.Event(rig.SecretTopic, fmt.Sprint(number)), s.begin(n, history.AskPublish)
+	o.Key, e.Payload = e.Key(), fmt.Appendf(nil, `{"password":%q}`, password)
+	r, err := n.Client().Publish(ctx, e)
+	o.Back, o.Outcome = s.Now(), s.outcome(err)
+	if err == nil {
+		o.ID, o.Conflict, o.Outcome = r.ID, r.Conflict, outcomeOf[r.Status]
+	}
+	s.Add(o)
+	return r, err == nil
+}
+
+// checkReads reads at all nodes right after the erasure of an event. It also notes the nodes that
+// haven't even applied the event, for follow.
+func (s *secrets) checkReads(ctx context.Context, id uint64) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	for _, n := range s.nodes {
+		if !rig.Running(n) {
+			continue
+		}
+		reading.Go(func() {
+			run := n.Runs()
+			if stats, err := n.Client().Stats(ctx, oncelog.Stale); err == nil && stats.Unique < id && n.Runs() == run {
+				s.late.Store(unseen{n, run, id}, true)
+			}
+			for r, err := range n.Client().Events(ctx, allSecrets, oncelog.Linearizable) {
+				if err == nil {
+					s.fault(fmt.Errorf("%s returns the erased event %d", n, r.ID))
+				}
+			}
+		})
+	}
+}
+
+// follow keeps a live stream open at a node, and starts over now and then. An event that arrives after
+// the response to its erasure may have been on its way. So it's only a fault if the stream began
+// after that response, or if the node didn't have the event by then.
+func (s *secrets) follow(ctx context.Context, n *cluster.Node, random *rand.Rand) {
+	for rig.Sleep(ctx, 100*time.Millisecond) {
+		if !rig.Running(n) {
+			continue
+		}
+		gone, run := s.gone.Load(), n.Runs()
+		stream, cancel := context.WithTimeout(ctx, rig.Between(random, time.Second, 20*time.Second))
+		for r, err := range n.Client().Follow(stream, allSecrets) {
+			if err != nil {
+				break
+			}
+			if _, late := s.late.Load(unseen{n, run, r.ID}); late || r.ID <= gone {
+				s.fault(fmt.Errorf("a stream of %s sends the erased event %d; it began after the erasure of %d",
+					n, r.ID, gone))
+			}
+			s.streamed.Add(1)
+		}
+		cancel()
+	}
+}
+
+// checkFiles searches the files of the running nodes if no node is pending, and reports whether it
+// did. All events must be erased.
+func (s *secrets) checkFiles(ctx context.Context) bool {
+	if !isPurged(ctx, s.node()) {
+		return ctx.Err() != nil
+	}
+	s.searches++
+	for _, n := range s.nodes {
+		if !rig.Running(n) {
+			continue
+		}
+		// A retry without a response may just have reached the file, and the node only knows that once
+		// it has applied or dropped the entry. So a find must outlast two more linearizable reads there.
+		for round := 0; round == 0 || rig.Sleep(ctx, time.Second) && isPurged(ctx, n); round++ {
+			found, err := rig.Grep(n.Dir(), rig.SecretMark)
+			if err == nil && len(found) == 0 {
+				break
+			}
+			if round == 2 {
+				s.fault(errors.Join(err, fmt.Errorf("no node is pending, but %s has an erased event in %v", n, found)))
+				break
+			}
+		}
+	}
+	return true
+}
+
+// isPurged reports whether a node says that no node is pending.
+func isPurged(ctx context.Context, n *cluster.Node) bool {
+	ctx, cancel := context.WithTimeout(ctx, secretTimeout)
+	defer cancel()
+	e, err := n.Client().Erasures(ctx)
+	return err == nil && len(e.Pending) == 0
+}
+
+// requireGone completes the last erasure, which also starts the purge of the last retries without the
+// usual pause. Then no node's files may contain any of the events.
+func (s *secrets) requireGone(t *testing.T, c *cluster.Cluster) {
+	t.Helper()
+	require.NoError(t, c.Await(t.Context(), "the last erasure", func(ctx context.Context) error {
+		if !s.eraseNext(ctx, false) {
+			return errors.New("it has failed")
+		}
+		return nil
+	}))
+	require.NoError(t, s.err())
+	rig.AwaitPurged(t, c)
+	for _, n := range c.Alive() {
+		require.Empty(t, rig.FilesWith(t, n.Dir(), rig.SecretMark))
+	}
+}
+
+// String describes what was checked.
+func (s *secrets) String() string {
+	return fmt.Sprintf("erasures: %d; events that streams sent before their erasure: %d; searches of the files: %d",
+		s.erased, s.streamed.Load(), s.searches)
+}

@@ -1,0 +1,54 @@
+//go:build long
+
+package nemesis
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cluster/internal/history"
+	"github.com/oncelog/oncelog/cluster/internal/rig"
+)
+
+// Publishers race for allowances with limits, and workers with holds. Twice, the leader is killed right
+// after it has refused an event, while others are in progress. No limit may be exceeded, no event that fits
+// may be refused, no key may have two holders, and a hold that expires costs nothing. TestNemesis checks
+// the same, but some of its runs kill no leader.
+func TestLimitsAndHoldsOutliveTheirLeaders(t *testing.T) {
+	ch := newChaos(t, rig.Seed(t))
+	workers := jobs{ch.traffic}
+	ch.allowances.start(t, ch.cluster)
+	ch.wallets.start(t, ch.cluster)
+	ch.underLoad(t, func(ctx context.Context) {
+		racing, stop := context.WithCancel(ctx)
+		var clients sync.WaitGroup
+		defer clients.Wait()
+		defer stop()
+		clients.Go(func() { ch.allowances.run(racing) })
+		clients.Go(func() { workers.run(racing) })
+		clients.Go(func() { ch.wallets.run(racing) })
+		random := rand.New(rand.NewPCG(ch.seed, 0))
+		for range 2 {
+			leader := ch.nemesis.leader(ctx, random)
+			ch.await(t, "a refusal", 1, history.Refused)
+			require.NoError(t, leader.Kill())
+			ch.await(t, "refusals by the next leader", spenders, history.Refused)
+			require.NoError(t, leader.Start())
+			require.NoError(t, ch.cluster.WaitReady(ctx))
+		}
+		// The workers act at random, and this run is short.
+		require.NoError(t, ch.cluster.Await(ctx, "holds with every outcome", func(context.Context) error {
+			return workers.checkEveryOutcome(t, ch.cluster)
+		}))
+	})
+	ch.wallets.finish(t, ch.cluster)
+	t.Logf("%s=%d\n%s\n%s", rig.SeedVariable, ch.seed, ch.allowances, workers)
+	ch.requireWhole(t)
+	ch.allowances.requireCounted(t, ch.cluster)
+	workers.requireSettled(t, ch.cluster)
+	ch.wallets.requireBalanced(t, ch.cluster)
+}

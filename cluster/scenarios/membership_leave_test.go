@@ -1,0 +1,71 @@
+package scenarios
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/rig"
+)
+
+// Clients publish without waiting for receipts (202) while their node leaves the cluster.
+func TestANodeLeavesWithoutLosingAcceptedEvents(t *testing.T) {
+	nodetest.SkipShort(t)
+	t.Parallel()
+	ctx := t.Context()
+	c, err := cluster.StartInProcess(ctx, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
+	require.NoError(t, err)
+	nodetest.CloseLater(t, c)
+	leaving, stays := c.Nodes()[2], c.Nodes()[0]
+
+	accepted := make([]int, 8)
+	var clients sync.WaitGroup
+	begun := make(chan struct{}, len(accepted))
+	for i := range accepted {
+		clients.Go(func() {
+			for ; ; accepted[i]++ {
+				event := fmt.Sprintf(`{"topic":"t%d","event_id":"%d","timestamp":%q,"source":"test","payload":{}}`, i, accepted[i], time.Now().Format(time.RFC3339))
+				r, err := http.NewRequestWithContext(ctx, http.MethodPost, leaving.URL()+"/publish", strings.NewReader(event))
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				r.Header.Set("Content-Type", "application/json")
+				r.Header.Set("Prefer", "respond-async")
+				response, err := http.DefaultClient.Do(r)
+				if err != nil {
+					return
+				}
+				_ = response.Body.Close()
+				if response.StatusCode != http.StatusAccepted {
+					return
+				}
+				if accepted[i] == 100 {
+					begun <- struct{}{}
+				}
+			}
+		})
+	}
+	for range accepted {
+		<-begun
+	}
+	_, err = stays.Client().Leave(ctx, leaving.Name(), false)
+	require.NoError(t, err)
+	clients.Wait()
+
+	want := 0
+	for _, n := range accepted {
+		want += n
+	}
+	stats, err := stays.Client().Stats(ctx, oncelog.Linearizable)
+	require.NoError(t, err)
+	require.EqualValues(t, want, stats.Unique)
+}

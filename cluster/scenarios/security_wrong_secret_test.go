@@ -1,0 +1,57 @@
+package scenarios
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/node/security"
+)
+
+// newSecretFile creates a file with a new secret.
+func newSecretFile(t *testing.T) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "cluster.secret")
+	_, err := security.Create(file)
+	require.NoError(t, err)
+	return file
+}
+
+// securedProcesses is like rig.Processes, but the cluster has a secret.
+func securedProcesses(t *testing.T) *cluster.Cluster {
+	t.Helper()
+	c, err := cluster.StartProcesses(t.Context(), nodetest.Program(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir(), SecretFile: newSecretFile(t)})
+	require.NoError(t, err)
+	nodetest.CloseLater(t, c)
+	return c
+}
+
+// A node with another secret, or without one, can't join, and must log the reason within seconds.
+func TestANodeWithAnotherSecretSaysSo(t *testing.T) {
+	t.Parallel()
+	c := securedProcesses(t)
+	for says, config := range map[string]security.Config{
+		"the other node has another cluster secret":                  {SecretFile: newSecretFile(t)},
+		"the other node has a cluster secret, and this one has none": {},
+	} {
+		stranger, err := cluster.NewProcesses(nodetest.Program(t), cluster.Options{Timeout: rig.Patience, Nodes: 1, Dir: t.TempDir()})
+		require.NoError(t, err)
+		nodetest.CloseLater(t, stranger)
+		n := stranger.Nodes()[0]
+		rig.Spec(n).Security, rig.Spec(n).BootstrapExpect, rig.Spec(n).Name = config, 0, "n4"
+		for _, other := range c.Nodes() {
+			rig.Spec(n).Join = append(rig.Spec(n).Join, rig.Spec(other).GossipAddr)
+		}
+		began := time.Now()
+		require.NoError(t, n.Start())
+		awaitSaid(t, stranger, says, []*cluster.Node{n})
+		t.Logf("after %s", time.Since(began))
+	}
+	requireMembers(t, c, membersOf(t, c))
+	require.NoError(t, c.Check(t.Context()))
+}

@@ -27,13 +27,6 @@ import (
 func TestTwoVersionsShareAPlace(t *testing.T) {
 	t.Parallel()
 	this, released, dir := nodetest.Program(t), releases.Last.Build(t), t.TempDir()
-	restore := func(program, into string) (r node.Restored) {
-		out, err := exec.CommandContext(t.Context(), program,
-			"backup", "restore", "--from", dir, "--data-dir", into, "--name", "n1", "--output", "json").Output()
-		require.NoError(t, err)
-		require.NoError(t, json.Unmarshal(out, &r))
-		return r
-	}
 	config := filepath.Join(t.TempDir(), "oncelog.toml")
 	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, "backup-to = %q\nbackup-every = \"100ms\"", dir), 0o600))
 	start := func(program, in string, nodes int) *cluster.Cluster {
@@ -46,17 +39,11 @@ func TestTwoVersionsShareAPlace(t *testing.T) {
 		log := c.Nodes()[0].Client()
 		receipt, err := log.Publish(t.Context(), oncelog.Event{Topic: "t", EventID: id, Source: "test", Timestamp: time.Now(), Payload: []byte("{}")})
 		require.NoError(t, err)
-		require.NoError(t, c.Await(t.Context(), "the event to be copied", func(ctx context.Context) error {
-			view, err := log.Cluster(ctx)
-			if err == nil && (view.Backup == nil || view.Backup.CopiedThrough < receipt.ID || view.Backup.Warning != "") {
-				return fmt.Errorf("%+v", view.Backup)
-			}
-			return err
-		}))
+		awaitBackup(t, c, "the event to be copied", func(b *oncelog.BackupStatus) bool { return b.CopiedThrough >= receipt.ID })
 		want, err := log.Stats(t.Context(), oncelog.Linearizable)
 		require.NoError(t, err)
 		for _, program := range []string{this, released} {
-			require.Equal(t, want.Digest, restore(program, t.TempDir()).Digest, "%s, by %s", id, program)
+			require.Equal(t, want.Digest, restoreWith(t, program, dir, t.TempDir()).Digest, "%s, by %s", id, program)
 		}
 	}
 
@@ -71,6 +58,28 @@ func TestTwoVersionsShareAPlace(t *testing.T) {
 	}
 	require.NoError(t, c.Close())
 	moved := t.TempDir()
-	restore(this, filepath.Join(moved, "n1"))
+	restoreWith(t, this, dir, filepath.Join(moved, "n1"))
 	requireBothRestore(start(this, moved, 1), "after a restore")
+}
+
+// restoreWith has a program restore the backups in a place into a data directory.
+func restoreWith(t *testing.T, program, from, into string) (r node.Restored) {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), program,
+		"backup", "restore", "--from", from, "--data-dir", into, "--name", "n1", "--output", "json").Output()
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(out, &r))
+	return r
+}
+
+// awaitBackup waits until the first node reports backups that meet a condition, without a warning.
+func awaitBackup(t *testing.T, c *cluster.Cluster, what string, isMet func(*oncelog.BackupStatus) bool) {
+	t.Helper()
+	require.NoError(t, c.Await(t.Context(), what, func(ctx context.Context) error {
+		view, err := c.Nodes()[0].Client().Cluster(ctx)
+		if err == nil && (view.Backup == nil || !isMet(view.Backup) || view.Backup.Warning != "") {
+			return fmt.Errorf("%+v", view.Backup)
+		}
+		return err
+	}))
 }

@@ -75,7 +75,7 @@ test-short: ## the quick tests: those that start no nodes and compute little
 # Tests of nodes mostly wait, so more packages run at once than there are cores, the slowest first.
 .PHONY: test
 test: ## the quick and the slow tests
-	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster ./node ./cmd/oncelog ./cluster/packages ./raftfsm/... ./...
+	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/scenarios ./node ./cmd/oncelog ./cluster/packages ./raftfsm/... ./...
 	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
 
 # The tag adds the long tests to the others, so -run names the tests of the files that need it.
@@ -121,11 +121,11 @@ fixture: ## a data directory of the new format FORMAT for the tests of later ver
 
 .PHONY: chaos
 chaos: ## the nemesis: faults by chance under load, MINUTES long (5), again with SEED=, some with ONLY=disk
-	ONCELOG_SEED=$(SEED) ONCELOG_MINUTES=$(MINUTES) ONCELOG_ONLY='$(ONLY)' go test -tags long ./cluster -run '^TestNemesis$$' -count=1 -v -timeout 0
+	ONCELOG_SEED=$(SEED) ONCELOG_MINUTES=$(MINUTES) ONCELOG_ONLY='$(ONLY)' go test -tags long ./cluster/nemesis -run '^TestNemesis$$' -count=1 -v -timeout 0
 
 .PHONY: faults
 faults: ## the tests of nodes and their parts, COUNT times each (20); some with ONLY=Clock
-	$(GO_TEST) -tags long -count=$(COUNT) -timeout 0 -run '$(ONLY)' ./cluster ./gossip ./node/... ./raftfsm/...
+	$(GO_TEST) -tags long -count=$(COUNT) -timeout 0 -run '$(ONLY)' ./cluster ./cluster/scenarios ./cluster/nemesis ./cluster/internal/... ./gossip ./node/... ./raftfsm/...
 
 MINIO ?= bin/minio
 bin/minio:
@@ -142,11 +142,11 @@ minio-large: $(MINIO) ## save and restore 5 GB in MinIO while requests fail, con
 .PHONY: failover
 failover: ## what a lost leader costs: KILLS (30), PAUSES (5), CUTS (5), ROLLS (5), PROFILE (default); tables, and JSON in REPORT (bin/failover)
 	ONCELOG_KILLS=$(KILLS) ONCELOG_PAUSES=$(PAUSES) ONCELOG_CUTS=$(CUTS) ONCELOG_ROLLS=$(ROLLS) ONCELOG_RAFT_PROFILE=$(PROFILE) ONCELOG_REPORT=$(abspath $(REPORT)) \
-		go test -tags long ./cluster -run '^(TestLeaderKilledAgainAndAgain|TestLeaderPausedAgainAndAgain|TestLeaderCutOffAgainAndAgain|TestRollingRestart)$$' -parallel 1 -count=1 -v -timeout 0
+		go test -tags long ./cluster/scenarios -run '^(TestLeaderKilledAgainAndAgain|TestLeaderPausedAgainAndAgain|TestLeaderCutOffAgainAndAgain|TestRollingRestart)$$' -parallel 1 -count=1 -v -timeout 0
 
 .PHONY: saturate
 saturate: ## no election in MINUTES (5) of more load than the machine can take, PROFILE (default)
-	ONCELOG_SATURATED=$(MINUTES)m ONCELOG_RAFT_PROFILE=$(PROFILE) go test -tags long ./cluster -run '^TestSaturatedNodesKeepTheirLeader$$' -count=1 -v -timeout 0
+	ONCELOG_SATURATED=$(MINUTES)m ONCELOG_RAFT_PROFILE=$(PROFILE) go test -tags long ./cluster/scenarios -run '^TestSaturatedNodesKeepTheirLeader$$' -count=1 -v -timeout 0
 
 .PHONY: lint
 lint: ## the linter, at its pinned version
@@ -188,17 +188,17 @@ bench: build ## a whole cluster measured, about two minutes; BENCH="--rounds 5" 
 	@exec $(BIN) bench $(BENCH)
 
 .PHONY: bench-go
-bench-go: ## the Go benchmarks of every package, BENCHTIME each (1s)
+bench-go: ## the Go benchmarks outside of cluster/benchmarks, BENCHTIME each (1s)
 	go test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) ./...
 
 .PHONY: large
 large: ## fill one node with EVENTS (20 million), and compare it with a young log; KEEP=directory continues a log, RETAIN=2GB removes old events
 	ONCELOG_EVENTS=$(EVENTS) ONCELOG_LARGE_DIR=$(abspath $(KEEP)) ONCELOG_RETAIN=$(RETAIN) \
-		go test -tags long ./cluster -run '^$$' -bench '^BenchmarkLargeLog$$' -benchtime 1x -v -timeout 0
+		go test -tags long ./cluster/benchmarks -run '^$$' -bench '^BenchmarkLargeLog$$' -benchtime 1x -v -timeout 0
 
 .PHONY: copy
 copy: ## copy a store of MIB (1000) to a new node: with faults, next to 0.6.0, and under load; some with ONLY=Faults
-	ONCELOG_STORE_MIB=$(MIB) go test -tags long ./cluster -run '^$$' -bench 'Copy.*$(ONLY)' -benchtime 1x -v -timeout 0
+	ONCELOG_STORE_MIB=$(MIB) go test -tags long ./cluster/benchmarks -run '^$$' -bench 'Copy.*$(ONLY)' -benchtime 1x -v -timeout 0
 
 .PHONY: compare
 compare: ## the same load through oncelog and NATS JetStream, in turns; COMPARE="--workload single"

@@ -198,7 +198,7 @@ func (o *aggregateOptions) show(ctx context.Context, c *console.Console, log *cl
 	ctx = o.startWarning(ctx, c)
 	o.warner.warn(slices.Concat(query.Doubts(*a), totals.Warnings)...)
 	if totals.Count == 0 {
-		o.explainNothing(ctx, c, log)
+		explainNothing(ctx, c, log, &o.selection)
 	}
 	for _, note := range notesOn(a, &totals) {
 		c.Say("%s", note)

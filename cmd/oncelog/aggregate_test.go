@@ -20,7 +20,7 @@ import (
 func TestCommandsOfTotals(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	for _, program := range []string{"curl", "jq"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skipf("no %s here, which the document uses", program)

@@ -94,7 +94,7 @@ func TestSeekToATime(t *testing.T) {
 
 func TestEveryTopicCanBeTyped(t *testing.T) {
 	t.Parallel()
-	url, log := startNode(t)
+	url, _ := startNode(t)
 	target := "--targets=" + url
 	names := []string{"a,b", `say "hi"`, `"quoted"`, " padded ", "c", "d"}
 	for _, name := range names {
@@ -107,9 +107,7 @@ func TestEveryTopicCanBeTyped(t *testing.T) {
 	}
 	require.Regexp(t, `^{"id":2,.*\n$`, good(t, "", "events", target, "--json", "--topic", `say "hi"`))
 	require.Equal(t, 2, strings.Count(good(t, "", "events", target, "--json", "--topic", "c,d"), "\n"), "two topics")
-	topics, err := log.Topics(t.Context())
-	require.NoError(t, err)
-	require.Equal(t, `there is no topic "a"; for the topic "a,b", write --topic '"a,b"'`, missing(topics, "a"))
+	require.Equal(t, `oncelog: there is no topic "a"; for the topic "a,b", write --topic '"a,b"'`+"\n", do(t, "", "get", target, "a", "1").err)
 }
 
 func TestOneEventIsSingular(t *testing.T) {

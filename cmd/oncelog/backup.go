@@ -32,8 +32,7 @@ input, and need room for a temporary copy in $TMPDIR.`,
   oncelog backup save - | gzip >events.backup.gz
   oncelog backup nightly --dir backups
   oncelog backup restore events.backup --data-dir /var/lib/oncelog`,
-	}, newBackupSave(c), newBackupNightly(c), newBackupContinuous(c), newBackupInspect(c),
-		newBackupRestore(c), newBackupReplay(c))
+	}, newBackupSave(c), newBackupNightly(c), newBackupInspect(c), newBackupRestore(c))
 }
 
 // backupFile returns the file in the arguments.

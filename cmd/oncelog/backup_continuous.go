@@ -19,9 +19,8 @@ import (
 )
 
 const (
-	// A continuous backup has these two folders, both in its directory and in its bucket.
-	backupsFolder = "backups"
-	eventsFolder  = "events"
+	// eventsFolder is next to [backup.FullBackupsFolder], both in the directory and in the bucket.
+	eventsFolder = "events"
 	// continuousExport is the export's name in the metrics. The alert OncelogContinuousBackupBehind selects it.
 	continuousExport = "continuous"
 	// maxLastExport limits the export after a signal. systemd kills a service after 90 seconds.

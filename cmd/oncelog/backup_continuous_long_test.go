@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"github.com/oncelog/oncelog/node"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -258,7 +259,7 @@ func TestAPlaceWithBackupsButNoFiles(t *testing.T) {
 	m.backUp()
 	m.lose()
 	m.start() // without a restore, by mistake
-	require.Contains(t, m.fail(m.guide("replay")), errNotRestored.Error())
+	require.Contains(t, m.fail(m.guide("replay")), "the node's log doesn't come from a backup")
 	continuous := m.startContinuous()
 	continuous.err.find(t, `(?s)(doesn't come from a backup.*){2}`)
 	continuous.end()
@@ -274,14 +275,22 @@ func TestAPlaceWithBackupsButNoFiles(t *testing.T) {
 
 func TestAnEventThatIsErasedBeforeItsExportCallsForABackup(t *testing.T) {
 	t.Parallel()
-	m := newGuideMachine(t, "disk")
-	b, h := continuousBackup{dir: t.TempDir(), to: m.place}, new(history)
-	m.publish(1)
-	require.NoError(t, b.exportFrom(t.Context(), nil, m.log, h))
+	requireRclone(t)
+	log := startEmbeddedNode(t)
+	publish := func(ids ...string) {
+		for _, id := range ids {
+			_, err := log.Publish(t.Context(), oncelog.Event{Topic: "usage", EventID: id, Source: "test", Timestamp: time.Now(), Payload: []byte(`{}`)})
+			require.NoError(t, err)
+		}
+	}
+	b, h := continuousBackup{dir: t.TempDir(), to: t.TempDir()}, new(history)
+	publish("e1")
+	require.NoError(t, b.exportFrom(t.Context(), nil, log, h))
 	require.Zero(t, h.gaps)
-	m.publish(2, 3)
-	m.run("erase 2 --yes")
-	require.NoError(t, b.exportFrom(t.Context(), nil, m.log, h))
+	publish("e2", "e3")
+	_, err := log.Erase(t.Context(), oncelog.Erasure{IDs: []uint64{2}})
+	require.NoError(t, err)
+	require.NoError(t, b.exportFrom(t.Context(), nil, log, h))
 	require.Equal(t, 1, h.gaps)
 }
 
@@ -470,4 +479,20 @@ func TestAReplaySaysWhereReadersContinue(t *testing.T) {
 		m.publish(99)
 		require.Contains(t, m.run("events --after 2 --log "+found[1]), "e99")
 	}
+}
+
+// startEmbeddedNode starts a node in this process, and returns its client.
+func startEmbeddedNode(t *testing.T) *client.Client {
+	t.Helper()
+	const anyPort = "127.0.0.1:0"
+	n, err := node.New(node.Config{Name: "n1", DataDir: t.TempDir(), HTTPAddr: anyPort, RaftAddr: anyPort, GossipAddr: anyPort, BootstrapExpect: 1})
+	require.NoError(t, err)
+	ended := make(chan error, 1)
+	go func() { ended <- n.Run(t.Context()) }()
+	t.Cleanup(func() { require.NoError(t, <-ended) })
+	require.NoError(t, n.WaitReady(t.Context()))
+	log, err := n.Client()
+	require.NoError(t, err)
+	t.Cleanup(log.Close)
+	return log
 }

@@ -15,6 +15,9 @@ import (
 	"github.com/oncelog/oncelog/node/shellwords"
 )
 
+// backupsFolder is where "oncelog backup continuous" keeps its full backups.
+const backupsFolder = "backups"
+
 func newBackupRestore(c *console.Console) *cobra.Command {
 	var o restoreOptions
 	cmd := &cobra.Command{

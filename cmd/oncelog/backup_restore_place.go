@@ -125,7 +125,7 @@ func restorePlace(ctx context.Context, c *console.Console, o restoreOptions) (er
 	o.Progress = reportSteps(c)
 	r, err := node.Restore(ctx, o.RestoreConfig)
 	if errors.Is(err, node.ErrConfig) {
-		return usageError{err}
+		return usageError{Err: err}
 	}
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"github.com/oncelog/oncelog/node/testenv"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/node"
-	"github.com/oncelog/oncelog/node/place"
 )
 
 // backedUp is a single node with backup-to.
@@ -24,7 +24,7 @@ type backedUp struct {
 
 func startBackedUp(t *testing.T, dir, to string, flags ...string) *backedUp {
 	t.Helper()
-	skipShort(t)
+	testenv.SkipShort(t)
 	n := startCommand(t, append(append(serveArgs(dir), "--backup-to", to, "--backup-every", "50ms"), flags...)...)
 	b := &backedUp{backgroundCommand: n, t: t, url: n.err.find(t, `n1 serves (http://[0-9.:]+);`)}
 	b.awaitCopied(`\d+`)
@@ -103,13 +103,14 @@ func TestADrillReplacesNothing(t *testing.T) {
 func TestDoctorReadsThePlace(t *testing.T) {
 	t.Parallel()
 	to := filepath.Join(t.TempDir(), "unmounted")
-	var d doctor
-	d.node.BackupTo = place.Directory(to)
-	require.Equal(t, findingFailure, d.checkBackups(t.Context()).Result)
+	check := func() string {
+		return findingOf(t, "backups", "--backup-to", to, "--targets", "http://127.0.0.1:1").Result
+	}
+	require.Equal(t, findingFailure, check())
 	require.NoError(t, os.Mkdir(to, 0o700))
-	require.Equal(t, findingWarning, d.checkBackups(t.Context()).Result)
+	require.Equal(t, findingWarning, check())
 	startBackedUp(t, t.TempDir(), to)
-	require.Equal(t, findingOK, d.checkBackups(t.Context()).Result)
+	require.Equal(t, findingOK, check())
 }
 
 func TestMistakesWithAPlace(t *testing.T) {

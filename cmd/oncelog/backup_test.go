@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"github.com/oncelog/oncelog/node/testenv"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -113,7 +114,7 @@ a +any +1,000 +any
 // of a volume.
 func TestProofsOnAReadOnlyDisk(t *testing.T) {
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	const readOnly = `mount --bind "$1" "$1" && mount -o remount,bind,ro "$1" && shift && exec "$@"`
 	inside := func(dir string, args ...string) (string, error) {
 		args = append([]string{"-rm", "sh", "-c", readOnly, "sh", dir}, args...)

@@ -18,7 +18,7 @@ import (
 
 // TestBench runs every case once, with few events.
 func TestBench(t *testing.T) {
-	skipShort(t)
+	testenv.SkipShort(t)
 	t.Setenv("TMPDIR", t.TempDir())
 	f := do(t, "", "bench", "--events", "1000", "--rounds", "1", "--output", "json")
 	require.Zero(t, f.status, "%s\n%s", f.out, f.err)
@@ -54,7 +54,7 @@ func TestBench(t *testing.T) {
 func TestBenchUsesDataAgain(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	dir := t.TempDir()
 	args := []string{"bench", "--nodes", "1", "--events", "1000", "--rounds", "2", "--only", "batch", "--data-dir", dir}
 	require.Contains(t, good(t, "", args...), "The log grew from 0 to 2170 events")
@@ -65,7 +65,7 @@ func TestBenchUsesDataAgain(t *testing.T) {
 func TestBenchDelaysWhatNodesSend(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	out := good(t, "", "bench", "--events", "1000", "--rounds", "1", "--only", "alone-leader", "--delay", "20ms", "--output", "json")
 	var report bench.Report
 	require.NoError(t, json.Unmarshal([]byte(out), &report))
@@ -73,7 +73,7 @@ func TestBenchDelaysWhatNodesSend(t *testing.T) {
 }
 
 func TestBenchIsStopped(t *testing.T) {
-	skipShort(t)
+	testenv.SkipShort(t)
 	t.Setenv("TMPDIR", t.TempDir())
 	b := startCommand(t, "bench", "--events", "100000000", "--only", "single")
 	require.Eventually(t, func() bool {

@@ -106,7 +106,7 @@ func checkConfig(path string) (secretFile string, plain bool, err error) {
 func clusterError(dir string, err error) error {
 	switch {
 	case errors.Is(err, cluster.ErrOptions):
-		return usageError{err}
+		return usageError{Err: err}
 	case errors.Is(err, node.ErrDirectoryInUse):
 		return fmt.Errorf("%s is in use by another cluster; choose another with --data-dir", dir)
 	case errors.Is(err, cluster.ErrPortInUse):

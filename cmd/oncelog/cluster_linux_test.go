@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"github.com/oncelog/oncelog/node/testenv"
 	"os"
 	"os/exec"
 	"strings"
@@ -16,7 +17,7 @@ import (
 // A job in the background must leave the keys to its shell.
 func TestClusterOnlyReadsCommandsInTheForeground(t *testing.T) {
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	tty, screen := openTerminal(t)
 	cluster := `"$0" cluster --nodes=1 --data-dir "$1" ` + strings.Join(freePorts, " ")
 	shell := exec.CommandContext(t.Context(), "bash", "-mc", cluster+" & read; kill $!; wait; "+cluster, os.Args[0], t.TempDir())
@@ -63,7 +64,7 @@ var oneNodeCluster = `"$0" cluster --nodes=1 --data-dir "$1" ` + strings.Join(fr
 
 func TestClusterLeavesAScriptItsInput(t *testing.T) {
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	screen, wait := shellOnTerminal(t, oneNodeCluster+` <&0 & read line; kill $!; wait; [ "$line" = mine ]`, t.TempDir())
 	require.NotContains(t, readUntil(t, screen, `"kill leader"`), "type a command")
 	press(t, screen, "mine\n")
@@ -72,7 +73,7 @@ func TestClusterLeavesAScriptItsInput(t *testing.T) {
 
 func TestClusterObeysBehindTeeAndMake(t *testing.T) {
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	for _, script := range []string{"set -m; " + oneNodeCluster + " 2>&1 | tee", oneNodeCluster + " --typed; exit"} {
 		screen, wait := shellOnTerminal(t, script, t.TempDir())
 		readUntil(t, screen, "n1 leads")
@@ -83,7 +84,7 @@ func TestClusterObeysBehindTeeAndMake(t *testing.T) {
 
 func TestClustersPromptEditsLines(t *testing.T) {
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	screen, wait := shellOnTerminal(t, `set -m; modes=$(stty -g); `+oneNodeCluster+`; [ "$(stty -g)" = "$modes" ]`, t.TempDir())
 	readUntil(t, screen, "> ")
 	const left, up = "\x1b[D", "\x1b[A"

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"github.com/oncelog/oncelog/node/testenv"
 	"io"
 	"os"
 	"path/filepath"
@@ -28,7 +29,7 @@ type typist struct {
 
 func startSession(t *testing.T, args ...string) *typist {
 	t.Helper()
-	skipShort(t)
+	testenv.SkipShort(t)
 	in, keys := io.Pipe()
 	p := &typist{t: t, keys: keys, ended: make(chan struct{})}
 	args = append(append([]string{"cluster", "--interactive"}, freePorts...), args...)

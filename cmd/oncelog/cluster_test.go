@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"github.com/oncelog/oncelog/node/testenv"
 	"net"
 	"os"
 	"os/exec"
@@ -20,7 +21,7 @@ var freePorts = []string{"--http-port=0", "--raft-port=0", "--gossip-port=0"}
 
 func TestCluster(t *testing.T) {
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	dir := t.TempDir()
 	c := startCommand(t, append([]string{"cluster", "--data-dir", dir}, freePorts...)...)
 	c.err.find(t, "press Ctrl-C to stop all nodes")
@@ -59,7 +60,7 @@ func TestCluster(t *testing.T) {
 // The nodes have a secret and use plain HTTP, as behind a proxy. All names are relative to a
 // directory with a space in its name, and the printed command works in any other directory.
 func TestAClusterWithSettingsOfItsOwn(t *testing.T) {
-	skipShort(t)
+	testenv.SkipShort(t)
 	here := filepath.Join(t.TempDir(), "my cluster")
 	require.NoError(t, os.Mkdir(here, 0o700))
 	t.Chdir(here)
@@ -115,7 +116,7 @@ func TestMakeClusterHasOtherPorts(t *testing.T) {
 
 func TestClusterStopsWhileItStarts(t *testing.T) {
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	c := startCommand(t, append([]string{"cluster", "--data-dir", t.TempDir()}, freePorts...)...)
 	c.err.find(t, "starting 3 nodes")
 	require.Equal(t, exitGood, c.end())
@@ -123,7 +124,7 @@ func TestClusterStopsWhileItStarts(t *testing.T) {
 
 func TestDemo(t *testing.T) {
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	dir := t.TempDir()
 	f := do(t, "", "demo", "--events", "9000", "--rate", "3000", "--data-dir", dir, "--output", "json")
 	require.Zero(t, f.status, "%s\n%s", f.out, f.err)

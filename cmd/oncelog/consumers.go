@@ -129,7 +129,7 @@ func topicsText(topics oncelog.TopicPatterns) string {
 
 func newConsumersShow(c *console.Console) *cobra.Command {
 	var q clientOptions
-	return q.consumerCommand(&cobra.Command{
+	return consumerCommand(&q, &cobra.Command{
 		Use:   "show NAME",
 		Short: "Show a consumer, its workers, and the events that keep failing",
 		Args:  maxArgs(1),
@@ -227,7 +227,7 @@ func printFailures(c *console.Console, s *oncelog.Consumer) {
 
 func newConsumersRemove(c *console.Console) *cobra.Command {
 	var q clientOptions
-	return q.consumerCommand(&cobra.Command{
+	return consumerCommand(&q, &cobra.Command{
 		Use:   "remove NAME",
 		Short: "Remove a consumer with its position and dead letters",
 		Args:  maxArgs(1),
@@ -241,8 +241,8 @@ func newConsumersRemove(c *console.Console) *cobra.Command {
 }
 
 // consumerCommand is command for a consumer, whose name is the first argument. ask gets the others.
-func (q *clientOptions) consumerCommand(
-	cmd *cobra.Command, ask func(context.Context, *client.Client, string, []string) error,
+func consumerCommand(
+	q *clientOptions, cmd *cobra.Command, ask func(context.Context, *client.Client, string, []string) error,
 ) *cobra.Command {
 	cmd.ValidArgsFunction = completeConsumer(&q.targets)
 	return q.command(cmd, func(ctx context.Context, log *client.Client, args []string) error {

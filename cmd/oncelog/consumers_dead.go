@@ -16,7 +16,7 @@ import (
 
 func newConsumersDead(c *console.Console) *cobra.Command {
 	var q clientOptions
-	cmd := q.consumerCommand(&cobra.Command{
+	cmd := consumerCommand(&q, &cobra.Command{
 		Use:   "dead NAME",
 		Short: "Show and remove the dead letters of a consumer",
 		Long: `Show the dead letters of a consumer: events that it has stopped retrying.
@@ -66,7 +66,7 @@ func showDead(ctx context.Context, c *console.Console, output string, log *clien
 
 func newConsumersDeadRemove(c *console.Console) *cobra.Command {
 	var q clientOptions
-	return q.consumerCommand(&cobra.Command{
+	return consumerCommand(&q, &cobra.Command{
 		Use:   "remove NAME ID...",
 		Short: "Remove dead letters, or skip events that keep failing",
 		Long: `Remove dead letters, or skip events that keep failing.

@@ -15,7 +15,7 @@ import (
 
 func newConsumersSeek(c *console.Console) *cobra.Command {
 	var q clientOptions
-	return q.consumerCommand(&cobra.Command{
+	return consumerCommand(&q, &cobra.Command{
 		Use:   "seek NAME ID|last|TIME",
 		Short: "Move a consumer to another position, to repeat or skip events",
 		Long: `Move a consumer to another position, to repeat or skip events.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"github.com/oncelog/oncelog/node/testenv"
 	"log/slog"
 	"strings"
 	"testing"
@@ -20,7 +21,7 @@ import (
 // web page shows too, and both views of the consumer say so until someone skips the event.
 func TestAStuckConsumerIsNamedEverywhere(t *testing.T) {
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	n, err := node.New(node.Config{
 		Name: "n1", DataDir: t.TempDir(), HTTPAddr: "127.0.0.1:0", RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0",
 		Logger: slog.New(slog.DiscardHandler),

@@ -58,7 +58,7 @@ The exit status is 1 if a check fails. Warnings don't change it.`,
 				return err
 			}
 			if err := node.CheckConfig(d.node); err != nil {
-				return usageError{err}
+				return usageError{Err: err}
 			}
 			d.targets.secretFile = d.security.SecretFile
 			return d.report(c, d.examine(cmd.Context()))

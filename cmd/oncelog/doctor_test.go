@@ -2,11 +2,13 @@ package main
 
 import (
 	"encoding/json"
+	"github.com/oncelog/oncelog/node/security"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -138,7 +140,7 @@ func TestDoctorChecksFilesForTheNodesUser(t *testing.T) {
 	const user = 4711
 	var d doctor
 	d.node.DataDir, d.node.Security.SecretFile = t.TempDir(), filepath.Join(t.TempDir(), "cluster.secret")
-	good(t, "", "secret", "new", d.node.Security.SecretFile)
+	require.NoError(t, os.WriteFile(d.node.Security.SecretFile, []byte(security.New().Text()+"\n"), 0o600))
 	require.Equal(t, findingOK, d.checkSecurity().Result)
 	require.NoError(t, os.Chown(d.node.DataDir, user, user))
 	f := d.checkSecurity()
@@ -203,4 +205,15 @@ func TestCompletion(t *testing.T) {
 	await(t, exitGood, "n1\n:4\n", "__complete", "leave", target, "")
 	await(t, exitGood, "a\nb\n:4\n", "__complete", "get", target, "")
 	require.Contains(t, good(t, "", "__complete", "get", target, "a", ""), ":4\n")
+}
+
+// findingOf runs the doctor for a new node, and returns the finding of one check.
+func findingOf(t *testing.T, check string, flags ...string) finding {
+	t.Helper()
+	f := do(t, "", slices.Concat([]string{"doctor", "--json"}, serveArgs(t.TempDir())[1:], flags)...)
+	var findings []finding
+	require.NoError(t, json.Unmarshal([]byte(f.out), &findings), f.err)
+	at := slices.IndexFunc(findings, func(found finding) bool { return found.Check == check })
+	require.NotEqual(t, -1, at, f.out)
+	return findings[at]
 }

@@ -44,7 +44,7 @@ func TestCommandsOfTheDocuments(t *testing.T) {
 	for _, name := range []string{"theory.md", "meters.md", "retention.md"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			skipShort(t)
+			testenv.SkipShort(t)
 			requireCommandsWork(t, name, portsOfNewCluster(t), func(string) {})
 		})
 	}
@@ -53,7 +53,7 @@ func TestCommandsOfTheDocuments(t *testing.T) {
 // The guide's events are stored in December 2026, and its statement is read in January.
 func TestCommandsOfTheGuideToBalances(t *testing.T) {
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	var months atomic.Int32
 	begin := time.Now()
 	clock := func() time.Time {
@@ -113,7 +113,7 @@ func requirePrinted(t *testing.T, dir string, environment []string, commands, wa
 func TestReaderOfTheDocuments(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	text, err := os.ReadFile("../../docs/consuming.md")
 	require.NoError(t, err)
 	script := regexp.MustCompile("(?s)```sh\n(next=.*?)```").FindStringSubmatch(string(text))
@@ -148,7 +148,7 @@ func TestReaderOfTheDocuments(t *testing.T) {
 func TestWorkerOfTheDocuments(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	text, err := os.ReadFile("../../docs/consuming.md")
 	require.NoError(t, err)
 	requests := regexp.MustCompile("(?s)```sh\n(curl [^`]*/consumers/[^`]*)```\n\n```json\n([^`]*)```").FindAllStringSubmatch(string(text), -1)
@@ -181,7 +181,7 @@ func portsOfNewCluster(t *testing.T) *strings.Replacer {
 // GitHub, the sender waits for 10 s and never retries.
 func TestNginxOfTheDocuments(t *testing.T) {
 	testenv.Slow(t)
-	skipShort(t)
+	testenv.SkipShort(t)
 	program := nginxProgram(t)
 	dir := t.TempDir()
 	c := startCommand(t, append([]string{"cluster", "--data-dir", filepath.Join(dir, "data"), "--config", inboxConfig(t, dir)}, freePorts...)...)
@@ -260,7 +260,7 @@ func TestNginxServesTheAPI(t *testing.T) {
 // By default, nginx uses HTTP/1.0, where a response ends with the connection. Its client still
 // notices if a node is killed while it responds.
 func TestAKilledNodeBehindNginx(t *testing.T) {
-	skipShort(t)
+	testenv.SkipShort(t)
 	program := nginxProgram(t)
 	c := startCommand(t, append([]string{"cluster", "--nodes=1", "--data-dir", t.TempDir()}, freePorts...)...)
 	c.err.find(t, "press Ctrl-C to stop all nodes")
@@ -329,7 +329,7 @@ func sendWebhook(t *testing.T, hooks *http.Client, i int) (string, error) {
 // nginxProgram returns the path of nginx, or skips the test.
 func nginxProgram(t *testing.T) string {
 	t.Helper()
-	skipShort(t)
+	testenv.SkipShort(t)
 	for _, name := range []string{"nginx", "/usr/sbin/nginx"} {
 		if path, err := exec.LookPath(name); err == nil {
 			return path

@@ -26,6 +26,15 @@ func TestEraseNextToMeters(t *testing.T) {
 	want("erase --where customer~acme --meters --dry-run", exitGood, "no meter has rows", "2 events and 0 rows")
 	want("erase -t us* --where customer=acme --meters --dry-run", exitGood,
 		"would erase 1 event and 1 row in 1 meter", "the meter calls keeps its totals", "free what holds reserve")
+	type erasedKey struct {
+		ID      uint64
+		Topic   string
+		EventID string `json:"event_id"`
+	}
+	type meterRows struct {
+		Meter string
+		Rows  uint64
+	}
 	var plan struct {
 		Events []erasedKey
 		Meters []meterRows

@@ -165,7 +165,7 @@ func showEvents(ctx context.Context, c *console.Console, log *client.Client, o e
 		return err
 	}
 	if shown == 0 {
-		o.explainNothing(ctx, c, log)
+		explainNothing(ctx, c, log, &o.selection)
 	}
 	if !o.abridged || shown < o.newest {
 		return nil

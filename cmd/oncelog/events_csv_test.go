@@ -14,6 +14,7 @@ import (
 
 func TestCSVOfEventsSaysWhatItLacks(t *testing.T) {
 	t.Parallel()
+	type result struct{ out, err string }
 	csvOf := func(count uint64, failure error, fields ...string) (r result) {
 		events := func(yield func(oncelog.Record, error) bool) {
 			for id := uint64(1); id <= count; id++ {

@@ -15,7 +15,7 @@ import (
 
 // explainNothing explains on a terminal why no event is shown, unless a warning has done so. In a pipe,
 // it prints nothing.
-func (s *selection) explainNothing(ctx context.Context, c *console.Console, log *client.Client) {
+func explainNothing(ctx context.Context, c *console.Console, log *client.Client, s *selection) {
 	if c.Screen == nil || len(s.warner.printed) > 0 {
 		return
 	}

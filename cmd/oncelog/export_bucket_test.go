@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"github.com/oncelog/oncelog/node/testenv"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +17,7 @@ import (
 // requireRclone skips a test if rclone isn't installed. In CI, the test fails instead.
 func requireRclone(t *testing.T) {
 	t.Helper()
-	skipShort(t)
+	testenv.SkipShort(t)
 	if _, err := exec.LookPath("rclone"); err != nil {
 		const missing = "no rclone here, which this test needs: apt-get install rclone"
 		require.Empty(t, os.Getenv("CI"), missing)

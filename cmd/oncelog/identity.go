@@ -20,7 +20,12 @@ const (
 	caFileVariable     = envPrefix + "CA_FILE"
 	tokenFileVariable  = envPrefix + "TOKEN_FILE"
 	tokenVariable      = envPrefix + "TOKEN"
+	// secretVariable has the contents of the secret's file, for platforms that only support variables.
+	secretVariable = envPrefix + "CLUSTER_SECRET"
 )
+
+// secretFlag gives a node the file with the cluster's secret.
+const secretFlag = "cluster-secret-file"
 
 // identity has the credentials that a client command sends to the nodes, and the certificate that
 // it expects of them. Both can come from the cluster's secret.
@@ -111,7 +116,7 @@ func (i *identity) secrets() (security.Secrets, error) {
 }
 
 // connect returns clients for a load or a verification. The caller closes them.
-func (t targets) connect(concurrency int) (*loadgen.Targets, error) {
+func connect(t targets, concurrency int) (*loadgen.Targets, error) {
 	identity, err := t.options()
 	if err != nil {
 		return nil, err

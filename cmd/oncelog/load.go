@@ -62,7 +62,7 @@ func runLoad(ctx context.Context, c *console.Console, o loadOptions) error {
 		return usage("--%w", err)
 	}
 	setGCPercent(loadGCPercent)
-	log, err := o.targets.connect(o.Concurrency)
+	log, err := connect(o.targets, o.Concurrency)
 	if err != nil {
 		return err
 	}

@@ -21,24 +21,21 @@ import (
 // start, such as nodes.
 const programVariable = "RUN_AS_PROGRAM"
 
-// skipShort skips a test that starts whole nodes under go test -short.
-func skipShort(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("starts whole nodes, which -short leaves out")
-	}
-}
-
 func TestMain(m *testing.M) {
 	if os.Getenv(forgetfulVariable) != "" && len(os.Args) > 1 && os.Args[1] == "serve" {
 		runForgetful()
 	}
 	if os.Getenv(programVariable) != "" {
-		main()
+		os.Exit(runProcess())
 	}
 	if err := os.Setenv(programVariable, "1"); err != nil {
 		panic(err)
 	}
+	runTests(m)
+}
+
+// runTests runs the tests of a package in a known environment, and fails if they leave a goroutine behind.
+func runTests(m *testing.M) {
 	if err := os.Setenv("TERM", "xterm"); err != nil {
 		panic(err)
 	}
@@ -136,7 +133,7 @@ type backgroundCommand struct {
 // startCommand starts a command, which is stopped when the test ends.
 func startCommand(t *testing.T, args ...string) *backgroundCommand {
 	t.Helper()
-	skipShort(t)
+	testenv.SkipShort(t)
 	r := &backgroundCommand{status: make(chan int, 1)}
 	ctx, stop := context.WithCancel(t.Context())
 	r.stop = stop

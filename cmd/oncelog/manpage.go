@@ -17,9 +17,8 @@ import (
 )
 
 // With the build tag manpage, the program does nothing but write its manual page and its shell
-// completions to a directory. cluster/deploy/release runs it for the Debian package. The generator
-// must be in this package, because no other can import the commands. The tag keeps it out of the
-// released program.
+// completions to a directory. cluster/deploy/release runs it for the Debian package. The tag keeps
+// the generator out of the released program.
 func init() {
 	if len(os.Args) != 4 {
 		log.Fatal("usage: go run -tags manpage ./cmd/oncelog DIRECTORY VERSION 2027-01-02T03:04:05Z")

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"github.com/oncelog/oncelog/node/testenv"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,7 +12,7 @@ import (
 
 func TestAMeterSaysWhenItsZoneHasChanged(t *testing.T) {
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	dir, zones := t.TempDir(), t.TempDir()
 	var target string
 	serveWithRulesOf := func(zone string) (stop func()) {

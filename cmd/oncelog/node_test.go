@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"github.com/oncelog/oncelog/node/testenv"
 	"io"
 	"net"
 	"net/http"
@@ -248,7 +249,7 @@ func TestTargetsFromTheEnvironment(t *testing.T) {
 // If a command uses HTTPS for a node that uses HTTP, the error explains that.
 func TestWhoAnswersInPlaceOfANode(t *testing.T) {
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
 	defer proxy.Close()
 	const nobody = "http://127.0.0.1:1"
@@ -302,7 +303,7 @@ func TestAHangupThatIsIgnoredStaysSo(t *testing.T) {
 // the program prints outlived after the signal, it has survived and is killed.
 func runAndSignal(t *testing.T, sig syscall.Signal, outlived, name string, args ...string) error {
 	t.Helper()
-	skipShort(t)
+	testenv.SkipShort(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args...)
@@ -354,7 +355,7 @@ func TestVerify(t *testing.T) {
 // More clients than the process may have open files hold a stream open. The node rejects some of
 // them, and can still open the files of its store.
 func TestClientsLeaveANodeItsFiles(t *testing.T) {
-	skipShort(t)
+	testenv.SkipShort(t)
 	const files, clients = "256", 400
 	args := append([]string{"-c", "ulimit -n " + files + ` && exec "$0" "$@"`, os.Args[0]}, serveArgs(t.TempDir())...)
 	node := exec.CommandContext(t.Context(), "sh", append(args, "--memtable-mib", "1")...)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"github.com/oncelog/oncelog/node/testenv"
 	"strings"
 	"testing"
 
@@ -30,7 +31,7 @@ func TestRetentionSaysWhatItRemovesAndAsksOnATerminal(t *testing.T) {
 	press(t, screen, "\n")
 	require.NoError(t, wait())
 	require.Equal(t, exitFailed, answer("set --max-events 1", "about 2 events", "\n"))
-	require.NotContains(t, good(t, "", args("")...), allTopics)
+	require.NotContains(t, good(t, "", args("")...), "(all others)")
 	for _, unasked := range []string{"set signup --max-age 30d", "set --max-events 1", "set other --max-age 1m --yes"} {
 		require.Equal(t, exitGood, run(t.Context(), args(unasked), tty, tty, tty))
 	}
@@ -40,7 +41,7 @@ func TestRetentionSaysWhatItRemovesAndAsksOnATerminal(t *testing.T) {
 
 func TestRetentionNeverBlocksAScriptOnATerminal(t *testing.T) {
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	address, log := startNode(t)
 	publishSignups(t, log, 3)
 	screen, wait := shellOnTerminal(t, `set -e; export ONCELOG_TARGETS=$1

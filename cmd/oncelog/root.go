@@ -104,15 +104,19 @@ its settings are invalid.`,
 	root.SetOut(c.Out)
 	root.SetErr(c.Err)
 	root.SetFlagErrorFunc(flagError)
+	backups := newBackup(c)
+	backups.AddCommand(newBackupContinuous(c), newBackupReplay(c))
 	addGroup(root, "Run nodes:", newServe(c), newCluster(c))
 	addGroup(root, "Publish and read:",
-		newPublish(c), newEvents(c), newGet(c), newTail(c), newAggregate(c), newMeter(c),
-		newHold(c), newRelease(c), newConsume(c), newExport(c), newTopics(c), newStats(c))
+		newPublish(c), newHold(c), newRelease(c),
+		newEvents(c), newGet(c), newTail(c), newAggregate(c), newTopics(c), newStats(c),
+		newMeter(c), newConsume(c), newExport(c))
 	addGroup(root, "Operate a cluster:",
-		newStatus(c), newHealth(), newDoctor(c), newConfig(c), newLeave(c), newUnfence(c), newDismiss(c),
-		newConsumers(c), newSchema(c), newRetention(c), newErase(c), newErasures(c),
-		newSecret(c), newToken(c), newBackup(c))
-	addGroup(root, "Test and measure:", newDemo(c), newLoad(c), newSample(c), newVerify(c), newBench(c))
+		newStatus(c), newHealth(), newLeave(c), newUnfence(c), newDismiss(c),
+		newSchema(c), newRetention(c), newDoctor(c), newConfig(c), newConsumers(c),
+		newErase(c), newErasures(c), newSecret(c), newToken(c), backups)
+	addGroup(root, "Test and measure:",
+		newDemo(c), newLoad(c), newVerify(c), newBench(c), newSample(c))
 	root.AddCommand(newVersion(c))
 	addAliases(root)
 	return root

@@ -18,10 +18,7 @@ import (
 )
 
 const (
-	secretFlag = "cluster-secret-file"
-	// secretVariable has the contents of such a file, for platforms that only support variables.
-	secretVariable = envPrefix + "CLUSTER_SECRET"
-	secretFile     = "cluster.secret"
+	secretFile = "cluster.secret"
 	// maxSecretBytes leaves plenty of room for comments.
 	maxSecretBytes = 1 << 20
 )
@@ -241,7 +238,7 @@ func (o *securityOptions) complete(flags *pflag.FlagSet, addrs ...string) error 
 	if text := os.Getenv(secretVariable); text != "" && o.SecretFile == "" && !isTemporary(flags) {
 		var err error
 		if o.Secrets, err = security.Parse(secretVariable, text); err != nil {
-			return usageError{err}
+			return usageError{Err: err}
 		}
 	}
 	switch {
@@ -254,7 +251,7 @@ func (o *securityOptions) complete(flags *pflag.FlagSet, addrs ...string) error 
 	}
 	for _, name := range addrs {
 		if err := o.CheckAddr(placeOf(flags, name), flags.Lookup(name).Value.String()); err != nil {
-			return usageError{err}
+			return usageError{Err: err}
 		}
 	}
 	return nil

@@ -66,13 +66,13 @@ func TestSecretOfTheVariables(t *testing.T) {
 	file := filepath.Join(dir, "ours.secret")
 	t.Setenv(secretFileVariable, file)
 	good(t, "", "secret", "new")
-	good(t, "", "secret", "new", secretFile)
+	good(t, "", "secret", "new", "cluster.secret")
 	secrets, err := security.Read(file)
 	require.NoError(t, err)
 	token, ca := secrets[0].RootToken()+"\n", string(secrets.APIAuthorities())
 	require.Equal(t, token, good(t, "", "secret", "token"))
 	require.Equal(t, ca, good(t, "", "secret", "ca"))
-	require.NotEqual(t, token, good(t, "", "secret", "token", secretFile), "an argument counts more")
+	require.NotEqual(t, token, good(t, "", "secret", "token", "cluster.secret"), "an argument counts more")
 	require.Contains(t, do(t, "", "secret", "next").err, file+" uses ")
 
 	t.Setenv(secretFileVariable, "")
@@ -190,6 +190,6 @@ func TestAWrongClockIsNoWrongSecret(t *testing.T) {
 	f := do(t, "", "status", "--targets", node.URL, "--ca-file", ca)
 	require.Contains(t, f.err, "a clock is wrong: run NTP")
 	require.NotContains(t, f.err, "secret")
-	clock := checkClock(t.Context(), targets{identity: identity{caFile: ca}}, nil, node.URL)
+	clock := findingOf(t, "clock", "--targets", node.URL, "--ca-file", ca)
 	require.Contains(t, clock.Detail, "run NTP on both")
 }

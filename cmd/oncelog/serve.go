@@ -211,7 +211,7 @@ func serve(ctx context.Context, c *console.Console, o serveOptions) error {
 	founds := foundsCluster(o.node) // before New locks the directory
 	n, err := o.startNode(ctx)
 	if errors.Is(err, node.ErrConfig) {
-		return usageError{err}
+		return usageError{Err: err}
 	}
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/json"
 	"fmt"
+	"github.com/oncelog/oncelog/node/testenv"
 	"io"
 	"os"
 	"os/exec"
@@ -49,7 +50,7 @@ func TestWhatALogDropsIsCounted(t *testing.T) {
 
 // A node keeps running if the reader of its output has ended, as when "tee" is killed, or hangs.
 func TestANodeNeedsNobodyWhoReadsItsLog(t *testing.T) {
-	skipShort(t)
+	testenv.SkipShort(t)
 	for name, spoil := range map[string]func(t *testing.T, read, write *os.File){
 		"ended": func(t *testing.T, read, _ *os.File) { require.NoError(t, read.Close()) },
 		"hangs": func(t *testing.T, _, write *os.File) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"github.com/oncelog/oncelog/node/testenv"
 	"io"
 	"os"
 	"path/filepath"
@@ -10,7 +11,7 @@ import (
 )
 
 func TestATemporaryNodeEndsWithItsInputAndOnlyRemovesItsOwnDirectory(t *testing.T) {
-	skipShort(t)
+	testenv.SkipShort(t)
 	dir := t.TempDir()
 	kept := filepath.Join(dir, "kept")
 	require.NoError(t, os.Mkdir(kept, 0o700))

@@ -19,11 +19,8 @@ import (
 	"github.com/oncelog/oncelog/httpapi/textfile"
 )
 
-const (
-	// envPrefix is the prefix of environment variables: ONCELOG_DATA_DIR sets --data-dir.
-	envPrefix  = "ONCELOG_"
-	configFlag = "config"
-)
+// configFlag names the configuration file.
+const configFlag = "config"
 
 // applySettings sets the flags that are not on the command line, first from the environment, then
 // from the file in --config. It parses values in the same way as the command line. It returns the

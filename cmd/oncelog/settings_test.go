@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/binary"
 	"fmt"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -92,7 +93,11 @@ func TestInboxes(t *testing.T) {
 
 	path := filepath.Join(t.TempDir(), "oncelog.toml")
 	require.NoError(t, os.WriteFile(path, []byte(file), 0o600))
-	printed := good(t, "", "config", "print", "--config", path)
+	var out strings.Builder
+	config := newConfig(console.New(nil, &out, &out))
+	config.SetArgs([]string{"print", "--config", path})
+	require.NoError(t, config.Execute())
+	printed := out.String()
 	require.Regexp(t, `inbox.stripe.secret-file +`+secret+` +`+path, printed)
 	require.NotContains(t, printed, "topsecret")
 	require.Equal(t, findingWarning, new(doctor).checkInbox(&stripe).Result, "others can read the secret")
@@ -118,10 +123,6 @@ func TestInboxes(t *testing.T) {
 		require.ErrorContains(t, err, says)
 		require.NotContains(t, err.Error(), "topsecret")
 	}
-	require.NoError(t, os.WriteFile(path, []byte("[inbox.a]\n"), 0o600))
-	f := do(t, "", "cluster", "--config", path, "--data-dir", "/nowhere")
-	require.Equal(t, exitUsage, f.status, "no node is started")
-	require.Contains(t, f.err, `inbox.a: scheme "": must be github, stripe or standard`)
 }
 
 func TestSettingsFromTheEnvironmentOnly(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -136,7 +135,7 @@ func TestStatusIsThatOfTheNodeThatKnowsMost(t *testing.T) {
 	anew := fakeNode(t, &oncelog.Cluster{Health: oncelog.Health{Tone: oncelog.Bad, Text: "This node is not in a cluster yet."}})
 	left := wounded()
 	left.Leader, left.Health = "", oncelog.Health{Tone: oncelog.Bad, Text: "1 of 3 nodes, no leader."}
-	await(t, exitFailed, `(?s)1 of 3 nodes, no leader\.\n.*`+regexp.QuoteMeta(errNoLeader.Error()),
+	await(t, exitFailed, `(?s)1 of 3 nodes, no leader\.\n.*the node that responded knows no leader`,
 		"status", "--targets", strings.Join([]string{anew, silentNode(t), fakeNode(t, left), anew}, ","))
 }
 

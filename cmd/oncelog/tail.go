@@ -101,7 +101,7 @@ func (f *follower) showAll(ctx context.Context, newest bool) error {
 			return err
 		}
 		if f.query.After == after {
-			f.explainNothing(ctx, f.console, f.log)
+			explainNothing(ctx, f.console, f.log, &f.selection)
 		}
 	} else if err := f.checkAnswer(ctx); err != nil {
 		return err

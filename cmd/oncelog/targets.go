@@ -19,6 +19,10 @@ import (
 	"github.com/oncelog/oncelog/node/security"
 )
 
+// envPrefix is the prefix of environment variables: ONCELOG_DATA_DIR sets --data-dir.
+const envPrefix = "ONCELOG_"
+
+// How a command finds the nodes.
 const (
 	defaultTarget   = "http://127.0.0.1:8080"
 	targetsFlag     = "targets"

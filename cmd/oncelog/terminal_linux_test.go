@@ -160,7 +160,7 @@ func TestTablesFitTheTerminal(t *testing.T) {
 func TestDemoWaitsForEnter(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	skipShort(t)
+	testenv.SkipShort(t)
 	tty, shown := openTerminal(t)
 	ended := make(chan int, 1)
 	go func() {

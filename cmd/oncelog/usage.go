@@ -20,9 +20,11 @@ import (
 )
 
 // usageError means that the command line, the environment or the configuration file is invalid.
-type usageError struct{ error }
+type usageError struct{ Err error }
 
-func (e usageError) Unwrap() error { return e.error }
+func (e usageError) Error() string { return e.Err.Error() }
+
+func (e usageError) Unwrap() error { return e.Err }
 
 func usage(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
 
@@ -72,7 +74,7 @@ func flagError(cmd *cobra.Command, err error) error {
 		return usage("--%s: a value is required: %s",
 			missing.GetFlag().Name, expectedValue(missing.GetFlag(), errors.New("see the help")))
 	}
-	return usageError{err}
+	return usageError{Err: err}
 }
 
 // expectedValue describes the values that a flag accepts. For this program's own types, that is the

@@ -110,6 +110,12 @@ func TestWrongUse(t *testing.T) {
 			require.Empty(t, f.out)
 		})
 	}
+
+	path := filepath.Join(t.TempDir(), "oncelog.toml")
+	require.NoError(t, os.WriteFile(path, []byte("[inbox.a]\n"), 0o600))
+	f := do(t, "", "cluster", "--config", path, "--data-dir", "/nowhere")
+	require.Equal(t, exitUsage, f.status, "no node is started")
+	require.Contains(t, f.err, `inbox.a: scheme "": must be github, stripe or standard`)
 }
 
 // A shell variable that isn't set must not make a command read, publish or allow the wrong thing.
@@ -162,7 +168,9 @@ func TestHelp(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			text := good(t, "", args...)
+			var out, said strings.Builder
+			require.Zero(t, run(t.Context(), args, strings.NewReader(""), &out, &said), said.String())
+			text := out.String()
 			path := filepath.Join("testdata", name+".golden")
 			if os.Getenv(updateVariable) != "" {
 				require.NoError(t, os.WriteFile(path, []byte(text), 0o600))

@@ -118,7 +118,7 @@ func verifyDirectory(ctx context.Context, c *console.Console, o verifyOptions) e
 }
 
 func verifyTargets(ctx context.Context, c *console.Console, o verifyOptions) error {
-	log, err := o.targets.connect(1)
+	log, err := connect(o.targets, 1)
 	if err != nil {
 		return err
 	}

@@ -11,9 +11,16 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 )
 
-// These variables describe a program that cluster/deploy/release has built: its version, the
-// commit, and the commit's time. Other programs use the build information from Go.
-var release, revision, committed string
+// stamped is empty unless cluster/deploy/release has built the program.
+var stamped struct{ release, revision, committed string }
+
+// stamp sets the version, the commit and the commit's time. Call it before any command runs. If release is empty, the
+// build information from Go applies.
+func stamp(release, revision, committed string) {
+	stamped.release = release
+	stamped.revision = revision
+	stamped.committed = committed
+}
 
 // buildVersion describes the build of this program.
 type buildVersion struct {
@@ -30,10 +37,10 @@ func version() buildVersion {
 	if !ok {
 		info = new(debug.BuildInfo)
 	}
-	if release != "" {
+	if stamped.release != "" {
 		return buildVersion{
-			Version: release, Revision: revision, Time: committed,
-			Modified: strings.HasSuffix(release, "dirty"), Go: info.GoVersion,
+			Version: stamped.release, Revision: stamped.revision, Time: stamped.committed,
+			Modified: strings.HasSuffix(stamped.release, "dirty"), Go: info.GoVersion,
 		}
 	}
 	return versionOf(info)

@@ -8,10 +8,10 @@
 package main
 
 import (
-	"context"
 	"os"
-	"os/signal"
-	"syscall"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/command"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/version"
 )
 
 // These variables describe a program that cluster/deploy/release has built: its version, the
@@ -19,26 +19,6 @@ import (
 var release, revision, committed string
 
 func main() {
-	stamp(release, revision, committed)
-	os.Exit(runProcess())
-}
-
-// runProcess is [run] with the arguments, the standard streams and the signals of this process.
-func runProcess() int {
-	ctx, stop := signal.NotifyContext(context.Background(), stopSignals()...)
-	// The first signal stops the program in an orderly way. The second one is no longer caught, and
-	// ends it immediately.
-	context.AfterFunc(ctx, stop)
-	return run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
-}
-
-// stopSignals returns the signals that stop the program in an orderly way. A terminal that is
-// closed sends SIGHUP. If the program was started to ignore SIGHUP, as nohup does, it continues to
-// ignore it.
-func stopSignals() []os.Signal {
-	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) {
-		signals = append(signals, syscall.SIGHUP)
-	}
-	return signals
+	version.Stamp(release, revision, committed)
+	os.Exit(command.RunProcess())
 }

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/command"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/manpage"
 )
@@ -26,7 +28,7 @@ func init() {
 	if err := writeManual(os.Args[1], os.Args[2], os.Args[3]); err != nil {
 		log.Fatal(err)
 	}
-	os.Exit(exitGood)
+	os.Exit(cli.ExitGood)
 }
 
 func writeManual(dir, version, timestamp string) error {
@@ -34,7 +36,7 @@ func writeManual(dir, version, timestamp string) error {
 	if err != nil {
 		return err
 	}
-	root := newRoot(console.New(os.Stdin, os.Stdout, os.Stderr))
+	root := command.NewRoot(console.New(os.Stdin, os.Stdout, os.Stderr))
 	root.InitDefaultCompletionCmd() // Cobra adds this command only when it runs one.
 
 	// Debian wants the best compression. The header has no time, so the file is reproducible.

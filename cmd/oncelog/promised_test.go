@@ -15,7 +15,11 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/command"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/serve"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/settings"
 )
 
 // promised has one line for everything that programs and people outside this repository may rely
@@ -33,7 +37,7 @@ var corrected = map[string]string{
 func TestNothingPromisedIsTakenAway(t *testing.T) {
 	t.Parallel()
 	code := readModule(t, os.DirFS("../.."))
-	there := slices.Concat(code.public, commandLines(newRoot(&console.Console{})), settingLines(), apiLines(t),
+	there := slices.Concat(code.public, commandLines(command.NewRoot(&console.Console{})), settingLines(), apiLines(t),
 		metricLines(t), comparableLines(t))
 	text, err := os.ReadFile(promised)
 	require.NoError(t, err)
@@ -78,17 +82,17 @@ func commandLines(cmd *cobra.Command) (lines []string) {
 // settingLines returns the environment variables, and the names in the configuration file.
 func settingLines() (lines []string) {
 	for _, name := range []string{
-		targetsVariable, secretFileVariable, secretVariable, caFileVariable, tokenFileVariable, tokenVariable,
+		cli.TargetsVariable, cli.SecretFileVariable, cli.SecretVariable, cli.CAFileVariable, cli.TokenFileVariable, cli.TokenVariable,
 	} {
 		lines = append(lines, "variable "+name)
 	}
-	for _, name := range []string{inboxScheme, inboxSecretFile, inboxTopic} {
-		lines = append(lines, fmt.Sprintf("setting %s.NAME.%s", inboxTable, name))
+	for _, name := range []string{settings.InboxScheme, settings.InboxSecretFile, settings.InboxTopic} {
+		lines = append(lines, fmt.Sprintf("setting %s.NAME.%s", settings.InboxTable, name))
 	}
 	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
-	new(serveOptions).declare(flags)
+	new(serve.Options).Declare(flags)
 	flags.VisitAll(func(f *pflag.Flag) {
-		lines = append(lines, "variable "+variableOfFlag(f.Name), "setting "+f.Name)
+		lines = append(lines, "variable "+settings.VariableOfFlag(f.Name), "setting "+f.Name)
 	})
 	return lines
 }

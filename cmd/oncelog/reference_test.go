@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/command"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/manpage"
 )
@@ -17,7 +18,7 @@ func TestTheReferenceOfCommandsIsCurrent(t *testing.T) {
 	t.Parallel()
 	const path = "../../docs/commands.md"
 	regenerate := updateVariable + "=1 go test ./cmd/oncelog -run " + t.Name()
-	root := newRoot(console.New(strings.NewReader(""), io.Discard, io.Discard))
+	root := command.NewRoot(console.New(strings.NewReader(""), io.Discard, io.Discard))
 	root.InitDefaultCompletionCmd() // Cobra adds this command only when it runs one.
 	_, exitStatuses, _ := strings.Cut(root.Long, "\n\n")
 	want := strings.Join([]string{

@@ -1,0 +1,58 @@
+package acceptance
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+)
+
+func TestSchemaCommands(t *testing.T) {
+	t.Parallel()
+	url, _ := startNode(t)
+	target := "--targets=" + url
+	const document = "{\n  \"properties\": {\"tokens\": {\"type\": \"integer\"}}\n}\n"
+	good(t, "", "publish", "--topic=usage", "--event-id=1", `{"tokens":1}`, target)
+	good(t, "", "publish", "--topic=usage", "--event-id=2", `{"tokens":"lots"}`, target)
+	require.Contains(t, good(t, "", "schema", target), "There are no schemas")
+
+	r := do(t, document, "schema", "set", "usage", "-", target)
+	require.Equal(t, cli.ExitUsage, r.status)
+	require.Regexp(t, `2 +usage +/payload/tokens must be an integer`, r.out)
+	require.Contains(t, r.err, "Of the newest 2 events, 1 would be rejected. To confirm, add --yes")
+	require.JSONEq(t, `{"dry_run":true,"topic":"us*","checked":2,"mismatches":1}`, good(t, document, "schema", "set", "us*", "-", "--dry-run", "--json", target))
+	require.Contains(t, do(t, `{"type":"int"}`, "schema", "set", "usage", "-", target).err, "not a valid schema: /type must")
+	require.Equal(t, "[]\n", good(t, "", "schema", "--json", target))
+
+	good(t, document, "schema", "set", "usage", "-", "--yes", target)
+	good(t, "false", "schema", "set", "*", "-", target) // the events of usage have a schema of their own
+	require.Contains(t, good(t, "", "schema", "show", "usage", target), document, "with its white space")
+	require.Regexp(t, `\* +false\nusage +\{"properties"`, good(t, "", "schema", target))
+	r = do(t, "", "publish", "--topic=usage", "--event-id=3", `{"tokens":"lots"}`, target)
+	require.Equal(t, cli.ExitFailed, r.status)
+	require.Contains(t, r.err, "/payload/tokens must be an integer")
+	require.Contains(t, good(t, "", "publish", "--topic=usage", "--event-id=2", `{"tokens":"lots"}`, target), "duplicate")
+
+	const misspelled = `{"requried":["tokens"]}`
+	const warned = `{"topic":"b","pending":[],"warnings":[{"code":"doubtful","parameter":"schema","value":"/requried",
+		"detail":"isn't a keyword, so it checks nothing; did you mean \"required\"?"}]}`
+	r = do(t, misspelled, "schema", "set", "b", "-", "--json", target)
+	require.Contains(t, r.err, `warning: schema "/requried": isn't a keyword`)
+	require.JSONEq(t, warned, r.out)
+	put, err := http.NewRequestWithContext(t.Context(), "PUT", url+"/schemas?topic=b", strings.NewReader(misspelled))
+	require.NoError(t, err)
+	put.Header.Set("Content-Type", "application/json")
+	response, err := http.DefaultClient.Do(put)
+	require.NoError(t, err)
+	body, err := io.ReadAll(response.Body)
+	require.NoError(t, errors.Join(err, response.Body.Close()))
+	require.JSONEq(t, warned, string(body))
+
+	good(t, "", "schema", "remove", "usage", target)
+	require.Contains(t, do(t, "", "schema", "show", "usage", target).err, `there is no schema for "usage"`)
+}

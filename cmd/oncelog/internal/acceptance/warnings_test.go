@@ -1,0 +1,50 @@
+package acceptance
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+)
+
+func TestWarningsReachScriptsAndStopErasures(t *testing.T) {
+	t.Parallel()
+	address, _ := startNode(t)
+	typed := func(line string) result { return do(t, "", append(strings.Fields(line), "--targets="+address)...) }
+	good(t, "", "publish", "--targets="+address, "--topic=usage", `{"customer":"acme","tags":["eu","trial"]}`)
+	good(t, "", "publish", "--targets="+address, "--topic=usage", `{"customer":"globex","tags":["eu"],"secret":1}`)
+
+	for selection, want := range map[string]string{
+		"--where customer!='acme'":              `--where "customer!='acme'": the quotes are part of the value`,
+		"--where custmer!=acme":                 `no event has the field "custmer"; did you mean "customer"?`,
+		"--where client!=acme":                  `--where "client!=acme": no event has the field "client"`,
+		"--where tags!=trial":                   "write tags[]!=trial",
+		"--topic usgae":                         `topic "usgae": there is no such topic; did you mean "usage"?`,
+		"--since 2025-12-17 --until 2025-01-17": `--until "2025-01-17T00:00:00Z": it's earlier than since`,
+	} {
+		for _, command := range []string{"aggregate -o json ", "events -o json "} {
+			r := typed(command + selection)
+			require.Equal(t, cli.ExitGood, r.status, selection)
+			require.Contains(t, r.err, want, selection)
+			require.Regexp(t, `^warning: .*\n$`, r.err, selection)
+		}
+		r := typed("erase --yes " + selection)
+		require.Equal(t, cli.ExitUsage, r.status, selection)
+		require.Contains(t, r.err, want, selection)
+		require.Contains(t, r.err, "nothing was erased", selection)
+	}
+	require.Equal(t, result{out: "count\n2\n"}, typed("aggregate usage -o csv --where tags[]=eu"))
+	tail := startCommand(t, "tail", "--targets="+address, "--after=last", "--where=tags=trial")
+	tail.err.Find(t, `(tags is a list)`)
+
+	require.Equal(t, result{out: "count\n0\n"},
+		typed("aggregate -o csv --permalink ?before=3&expect=0&where=tags[]=eu"), "as version 0.2.0 meant it")
+	require.Equal(t, result{out: "count\n2\n"},
+		typed("aggregate -o csv --permalink ?before=3&expect=2&lists=true&where=tags[]=eu"))
+
+	// It's safe to repeat an erasure, even if no event has the field afterwards.
+	require.Contains(t, typed("erase --yes --where tags[]!=trial --where secret").out, "erased 1 event\n")
+	require.Equal(t, "erased 0 events\n", typed("erase --yes --where tags[]!=trial --where secret").out)
+}

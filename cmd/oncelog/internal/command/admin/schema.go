@@ -1,0 +1,261 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/textfile"
+	"github.com/oncelog/oncelog/httpapi/wire"
+	validator "github.com/oncelog/oncelog/node/schema"
+)
+
+// NewSchemaCommand returns the command "oncelog schema".
+func NewSchemaCommand(c *console.Console) *cobra.Command {
+	var q cli.ClientOptions
+	cmd := q.Command(&cobra.Command{
+		Use:   "schema",
+		Short: "Show and set which payloads a topic accepts",
+		Long: `Show and set which payloads a topic accepts. Without a schema, it accepts any.
+
+A JSON Schema applies to one topic, or to all topics with a prefix, such as
+'order.*'. An exact name wins, and then the longest prefix. Nodes reject new
+events that don't match. A retry of a stored event is still a duplicate.`,
+		Example: `  oncelog schema set usage usage.schema.json
+  oncelog schema show usage
+  oncelog schema remove usage`,
+		Args:                       cli.CheckCommand,
+		SuggestionsMinimumDistance: 2,
+	}, func(ctx context.Context, log *client.Client, _ []string) error {
+		all, err := log.Schemas(ctx)
+		if err != nil {
+			return err
+		}
+		return showSchemas(c, q.Output, all)
+	})
+	cmd.AddCommand(newSchemaSet(c), newSchemaShow(c), newSchemaRemove(c))
+	return cmd
+}
+
+func showSchemas(c *console.Console, output string, all []oncelog.Schema) error {
+	if output == cli.OutputJSON {
+		return c.PrintJSON(wire.AppendSchemas(nil, all))
+	}
+	if len(all) == 0 {
+		c.Print("There are no schemas: all payloads are accepted.")
+		return nil
+	}
+	t := c.NewTable("topic", "schema")
+	for _, s := range all {
+		t.AppendRow([]any{s.Topic, cli.Shorten(s.Document)})
+	}
+	t.Render()
+	return nil
+}
+
+func newSchemaShow(c *console.Console) *cobra.Command {
+	var q cli.ClientOptions
+	return q.Command(&cobra.Command{
+		Use:               "show TOPIC",
+		Short:             "Print a schema as it was set",
+		Args:              cli.MaxArgs(1),
+		ValidArgsFunction: cli.Completion(&q.Targets, cli.TopicNames),
+	}, func(ctx context.Context, log *client.Client, args []string) error {
+		if len(args) == 0 || args[0] == "" {
+			return errNoSchemaTopic
+		}
+		s, err := log.Schema(ctx, args[0])
+		return c.PrintJSON([]byte(strings.TrimSpace(string(s.Document))), err)
+	})
+}
+
+var errNoSchemaTopic = cli.Usagef(`give the topic of the schema: "oncelog schema" lists them`)
+
+// stillOldSchema completes the sentence of [cli.SayPending].
+const stillOldSchema = "haven't applied this change yet"
+
+func newSchemaRemove(c *console.Console) *cobra.Command {
+	var q cli.ClientOptions
+	return q.Command(&cobra.Command{
+		Use:               "remove TOPIC",
+		Short:             "Remove a schema",
+		Args:              cli.MaxArgs(1),
+		ValidArgsFunction: cli.Completion(&q.Targets, cli.TopicNames),
+	}, func(ctx context.Context, log *client.Client, args []string) error {
+		if len(args) == 0 || args[0] == "" {
+			return errNoSchemaTopic
+		}
+		pending, err := log.RemoveSchema(ctx, args[0])
+		if err != nil {
+			return err
+		}
+		removed := map[string]any{"topic": args[0], "pending": pending}
+		cli.ShowRemoved(c, q.Output, removed, "the schema of %s is removed", args[0])
+		cli.SayPending(c, pending, stillOldSchema)
+		return nil
+	})
+}
+
+// schemaSetOptions are the flags of schema set.
+type schemaSetOptions struct {
+	cli.ClientOptions
+	cli.Confirmation
+}
+
+func newSchemaSet(c *console.Console) *cobra.Command {
+	var o schemaSetOptions
+	cmd := o.Command(&cobra.Command{
+		Use:   "set TOPIC FILE",
+		Short: "Set the schema of a topic, or of all topics with a prefix",
+		Long: `Set the schema of a topic, or of all topics with a prefix, such as 'order.*'.
+FILE contains a JSON Schema. With -, the command reads standard input.
+
+The command first checks the newest 1,000 events. If some don't match, it shows
+them, and asks. Without a terminal, it then needs --yes. Stored events stay as
+they are. The command warns about parts of the schema that check nothing, such
+as a misspelled keyword.`,
+		Example: `  oncelog schema set usage usage.schema.json
+  oncelog schema set 'order.*' order.schema.json --dry-run
+  echo false | oncelog schema set '*' -      reject topics without a schema`,
+		Args: cli.MaxArgs(2),
+	}, func(ctx context.Context, log *client.Client, args []string) error {
+		if len(args) < 2 || args[0] == "" {
+			return cli.Usagef("give a topic, and the file with its schema")
+		}
+		document, err := readSchema(c, args[1])
+		if err != nil {
+			return err
+		}
+		return o.set(ctx, c, log, oncelog.Schema{Topic: args[0], Document: document})
+	})
+	o.Confirmation.Declare(cmd.Flags())
+	cmd.ValidArgsFunction = cli.OnlyFirst(cli.Completion(&o.Targets, cli.TopicNames), cobra.ShellCompDirectiveDefault)
+	return cmd
+}
+
+// readSchema returns the content of a file, or of standard input for "-".
+func readSchema(c *console.Console, path string) ([]byte, error) {
+	in := c.In
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil && strings.HasPrefix(path, "{") {
+			return nil, cli.Usagef("give the file with the schema, or pipe the schema into the command and write - instead")
+		}
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = f.Close() }()
+		in = f
+	}
+	document, err := textfile.ReadAll(in, oncelog.MaxSchemaBytes)
+	switch {
+	case errors.Is(err, textfile.ErrTooLarge):
+		return nil, fmt.Errorf("%s: a schema can have at most %d KiB", path, oncelog.MaxSchemaBytes>>10)
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return document, nil
+}
+
+func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *client.Client, s oncelog.Schema) error {
+	if err := s.Validate(); err != nil {
+		return err
+	}
+	// The node would warn too, but a person should see the warnings before the question, and in a dry run.
+	warnings := validator.Warnings(s.Document)
+	for _, w := range warnings {
+		c.Say("warning: %s", w)
+	}
+	checked, mismatches, err := trySchema(ctx, cli.ForPreview(c, o.Output), log, s)
+	if err != nil {
+		return err
+	}
+	result := fmt.Sprintf("Of the newest %s, %s would be rejected.",
+		console.Count(checked, "event"), console.Number(mismatches))
+	switch {
+	case o.DryRun && o.Output == cli.OutputJSON:
+		report := map[string]any{"dry_run": true, "topic": s.Topic, "checked": checked, "mismatches": mismatches}
+		return c.PrintJSON(json.Marshal(report))
+	case o.DryRun:
+		c.Print("%s", result)
+		return nil
+	case mismatches > 0:
+		if err := o.Confirm(ctx, c, result); err != nil {
+			return err
+		}
+	}
+	pending, err := log.SetSchema(ctx, s)
+	if err != nil {
+		return err
+	}
+	if o.Output == cli.OutputJSON {
+		change := &wire.SchemaChange{Topic: s.Topic, Pending: pending, Warnings: warnings}
+		return c.PrintJSON(wire.AppendSchemaChange(nil, change))
+	}
+	c.Print("the schema of %s is set", s.Topic)
+	cli.SayPending(c, pending, stillOldSchema)
+	return nil
+}
+
+const (
+	// triedEvents is how many of the newest events schema set checks.
+	triedEvents = 1000
+	// searchedEvents limits how many events it reads to find them. A prefix also selects topics that
+	// have a schema of their own.
+	searchedEvents = 100 * triedEvents
+)
+
+// trySchema checks the newest events that a schema would apply to, and shows the first that don't
+// match.
+func trySchema(
+	ctx context.Context, c *console.Console, log *client.Client, s oncelog.Schema,
+) (checked, mismatches int, err error) {
+	compiled, err := validator.Compile(s.Document)
+	if err != nil {
+		return 0, 0, err
+	}
+	others, err := log.Schemas(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
+	isNew := make(map[string]bool)
+	for _, other := range append(others, s) {
+		isNew[other.Topic] = other.Topic == s.Topic
+	}
+	applies := validator.NewTable(isNew)
+	out := cli.NewRows(c, cli.OutputTable, "id", "topic", "problem")
+	defer out.Flush()
+	q := oncelog.Query{Allowed: oncelog.TopicPatterns{s.Topic}, Order: oncelog.ByIDDescending, Limit: searchedEvents}
+	for r, err := range log.Events(ctx, q, oncelog.Linearizable) {
+		if err != nil {
+			return 0, 0, err
+		}
+		if !applies.Find(r.Topic) {
+			continue
+		}
+		faults, err := compiled.Check(ctx, r.Payload, validator.NewBudget(1, len(r.Payload)))
+		if err != nil {
+			return 0, 0, err
+		}
+		if len(faults) > 0 {
+			mismatches++
+			if mismatches <= cli.Screenful {
+				out.AddRow(r.ID, r.Topic, faults[0].Pointer+" "+faults[0].Detail)
+			}
+		}
+		checked++
+		if checked == triedEvents {
+			break
+		}
+	}
+	return checked, mismatches, nil
+}

@@ -1,0 +1,340 @@
+package admin
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+var errNoLeader = errors.New("the node that responded knows no leader")
+
+// statusOptions are the flags of status.
+type statusOptions struct {
+	cli.ClientOptions
+	wide, watch bool
+}
+
+// NewStatusCommand returns the command "oncelog status".
+func NewStatusCommand(c *console.Console) *cobra.Command {
+	var o statusOptions
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show the cluster's health and its nodes",
+		Long: `Show the cluster's health and its nodes.
+
+The exit status is 1 if the cluster can't store events: it has no leader, no
+node responds, or all disks are full.`,
+		Example: `  oncelog status
+  oncelog status --watch
+  oncelog status --output json | jq .failure_tolerance`,
+		Args: cli.MaxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if o.watch {
+				return watchStatus(cmd.Context(), c, o)
+			}
+			return showStatus(cmd.Context(), c, o)
+		},
+	}
+	o.Declare(cmd.Flags())
+	cmd.Flags().BoolVar(&o.wide, "wide", false, "show all columns")
+	cmd.Flags().BoolVar(&o.watch, "watch", false, "refresh every second")
+	return cmd
+}
+
+func showStatus(ctx context.Context, c *console.Console, o statusOptions) error {
+	return o.Run(ctx, func(ctx context.Context, log *client.Client) error {
+		view, err := log.Cluster(ctx)
+		if err != nil {
+			return err
+		}
+		if view.Leader == "" {
+			view = o.bestView(ctx, view)
+		}
+		if err := showCluster(c, o, &view); err != nil {
+			return err
+		}
+		switch {
+		case view.Leader == "":
+			return errNoLeader
+		case !slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return takesEvents(&m, view.Nodes) }):
+			return errors.New("no node accepts events")
+		}
+		return nil
+	})
+}
+
+// bestView asks each node, and returns the response that shows most of the cluster. If some nodes
+// were set up from scratch, only the remaining old nodes know what is missing.
+func (o *statusOptions) bestView(ctx context.Context, best oncelog.Cluster) oncelog.Cluster {
+	const patience = 2 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	views := make(chan oncelog.Cluster)
+	all := o.Targets.URLs()
+	for _, target := range all {
+		go func() {
+			one := o.Targets
+			one.List = []string{target}
+			var view oncelog.Cluster
+			if log, err := one.Open(client.WithoutRetries()); err == nil {
+				view, _ = log.Cluster(ctx) // a node that doesn't respond knows nothing
+				log.Close()
+			}
+			views <- view
+		}()
+	}
+	for range all {
+		if view := <-views; knowsMore(&view, &best) {
+			best = view
+		}
+	}
+	return best
+}
+
+// knowsMore reports whether a shows more of the cluster than b. It compares whether there is a
+// leader, then the number of voters, then the position in the Raft log.
+func knowsMore(a, b *oncelog.Cluster) bool {
+	end := func(c *oncelog.Cluster) (last uint64) {
+		for _, m := range c.Nodes {
+			last = max(last, m.AppliedIndex)
+		}
+		return last
+	}
+	return cmp.Or(
+		cmp.Compare(min(len(a.Leader), 1), min(len(b.Leader), 1)), // whether it knows a leader
+		cmp.Compare(a.Voters, b.Voters),
+		cmp.Compare(end(a), end(b)),
+	) > 0
+}
+
+// watchStatus shows the status every second until ctx ends. It continues if nodes don't respond,
+// because that is what an operator watches for.
+func watchStatus(ctx context.Context, c *console.Console, o statusOptions) error {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for {
+		// Complete the next picture before the last one is erased.
+		var picture bytes.Buffer
+		next := *c
+		next.Out = &picture
+		err := showStatus(ctx, &next, o)
+		if ctx.Err() != nil {
+			return nil
+		}
+		c.Clear()
+		if _, err := c.Out.Write(picture.Bytes()); err != nil {
+			return err
+		}
+		if errors.As(err, new(cli.UsageError)) {
+			return err
+		}
+		if err != nil {
+			c.Print("%v", err)
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) error {
+	if o.Output == cli.OutputJSON {
+		return c.PrintJSON(wire.AppendCluster(nil, view))
+	}
+	sentence, advice := c.Wrap(view.Health.Text), c.Wrap(view.Health.Advice)
+	if view.Health.Tone != oncelog.Good {
+		sentence = string(c.Paint(console.Orange, sentence))
+	}
+	c.Print("%s\n%s\n", sentence, advice)
+	header := []any{"node", "role", "state", "API", "entry"}
+	secured := slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return len(m.Secrets) > 0 })
+	indexing := slices.ContainsFunc(view.Nodes, func(m oncelog.Member) bool { return m.Index != nil })
+	if indexing {
+		header = append(header, "index")
+	}
+	if secured {
+		header = append(header, "secret")
+	}
+	if o.wide {
+		c = c.Unlimited()
+		header = append(header, "behind", "raft", "gossip", "disk free", "version", "id")
+	}
+	t := c.NewTable(header...)
+	for _, m := range view.Nodes {
+		name := any(m.Name)
+		if m.Role == oncelog.Leader {
+			name = c.Paint(console.Blue, m.Name)
+		}
+		row := []any{name, m.Role, stateOf(&m, view), m.HTTPAddr, console.Number(m.AppliedIndex)}
+		if indexing {
+			row = append(row, indexProgress(m.Index))
+		}
+		if secured {
+			row = append(row, strings.Join(m.Secrets, " "))
+		}
+		if o.wide {
+			free := console.SizeText(m.DiskFree)
+			row = append(row, console.Number(m.Lag), m.RaftAddr, m.GossipAddr, free, m.Version, m.ID)
+		}
+		t.AppendRow(row)
+	}
+	t.Render()
+	showDisks(c, view.Nodes)
+	showBackupStatus(c, view)
+	showAbsentFields(c, view.Nodes)
+	showMemoryWarnings(c, view.Nodes)
+	if len(view.LostChanges) > 0 {
+		c.Print("")
+		showLostChanges(c, view.LostChanges)
+	}
+	return nil
+}
+
+// showDisks prints a table of its own, because the first one has no room for more columns.
+func showDisks(c *console.Console, nodes []oncelog.Member) {
+	if !slices.ContainsFunc(nodes, func(m oncelog.Member) bool { return m.StoreBytes > 0 }) {
+		return // earlier versions don't report it
+	}
+	size := func(bytes uint64) string {
+		if bytes == 0 {
+			return "unknown"
+		}
+		return console.SizeText(bytes)
+	}
+	c.Print("")
+	t := c.NewTable("disk of", "store", "free")
+	for _, m := range nodes {
+		if m.Status != oncelog.Left && answers(&m, nodes) {
+			t.AppendRow([]any{m.Name, size(m.StoreBytes), size(m.DiskFree)})
+		}
+	}
+	t.Render()
+	for _, m := range nodes {
+		if m.CopyLacksBytes > 0 && answers(&m, nodes) {
+			c.Print("\n%s", c.Wrap(fmt.Sprintf("%s has no room for a full copy, which it needs if it falls far behind. "+
+				"Add at least %s to its disk.", m.Name, size(max(m.CopyLacksBytes, 1<<20)))))
+		}
+	}
+}
+
+// copyState is no longer than the other states.
+func copyState(s *oncelog.CopyStatus) string {
+	switch s.Stage {
+	case oncelog.CopyNoRoom:
+		return "needs room"
+	case oncelog.CopyVerifying:
+		return fmt.Sprintf("verify %d%%", int(100*s.Done))
+	default:
+		return fmt.Sprintf("copy %d%%", int(100*s.Done))
+	}
+}
+
+// indexProgress returns how much of the log a node's index covers.
+func indexProgress(x *oncelog.IndexStatus) string {
+	switch {
+	case x == nil:
+		return ""
+	case len(x.Absent) > 0 && len(x.Absent) == len(x.Fields):
+		return "empty"
+	case x.Behind == 0:
+		return "100%"
+	}
+	indexed := x.Through + 1 - x.From
+	return fmt.Sprintf("%.0f%%", 100*float64(indexed)/float64(indexed+x.Behind))
+}
+
+// showAbsentFields names the indexed fields that no recent event has.
+func showAbsentFields(c *console.Console, nodes []oncelog.Member) {
+	var absent []string
+	for _, m := range nodes {
+		if m.Index != nil {
+			absent = append(absent, m.Index.Absent...)
+		}
+	}
+	slices.Sort(absent)
+	for _, field := range slices.Compact(absent) {
+		c.Print("\n%s", c.Wrap(fmt.Sprintf(`No recent event has the indexed field %q. Check the setting "index".`, field)))
+	}
+}
+
+// showMemoryWarnings names the nodes that a lack of memory slows down.
+func showMemoryWarnings(c *console.Console, nodes []oncelog.Member) {
+	for _, m := range nodes {
+		if m.MemoryWarning != "" {
+			c.Print("\n%s", c.Wrap(fmt.Sprintf("%s is short of memory: %s.", m.Name, m.MemoryWarning)))
+		}
+	}
+}
+
+// stateOf describes the state of one of a cluster's nodes.
+func stateOf(m *oncelog.Member, view *oncelog.Cluster) string {
+	switch {
+	case m.Status == oncelog.Left:
+		return "has left"
+	case !answers(m, view.Nodes):
+		return "no response"
+	case m.DiskLow:
+		return "disk full"
+	case view.Leader == "": // nodes that are out of reach may be far ahead
+		return "no leader"
+	case m.Copy != nil:
+		return copyState(m.Copy)
+	case !m.Level:
+		return "catching up"
+	}
+	return "up to date"
+}
+
+// answers reports whether a node has responded as recently as any other.
+func answers(m *oncelog.Member, all []oncelog.Member) bool {
+	return !slices.ContainsFunc(all, func(other oncelog.Member) bool { return other.SeenAt.After(m.SeenAt) })
+}
+
+// takesEvents reports whether clients can publish through a node while there is a leader.
+func takesEvents(m *oncelog.Member, all []oncelog.Member) bool {
+	return m.Status != oncelog.Left && answers(m, all) && !m.DiskLow && m.Problem == ""
+}
+
+// showBackupStatus leaves out problems, which are part of the cluster's health.
+func showBackupStatus(c *console.Console, view *oncelog.Cluster) {
+	b := view.Backup
+	if b == nil {
+		return
+	}
+	if view.ID == "" {
+		c.Print("\n%s", c.Wrap(fmt.Sprintf("Backup to %s: starts when there is a cluster. If all nodes have lost their data, "+
+			`run "oncelog backup restore" for the first one.`, b.Place)))
+		return
+	}
+	progress := fmt.Sprintf("copied through position %s", console.Number(b.CopiedThrough))
+	if b.CopiedEntry == 0 {
+		progress = "this log is not copied yet"
+	}
+	if b.LagSeconds > 0 {
+		progress += fmt.Sprintf(", %s behind", time.Duration(math.Ceil(b.LagSeconds))*time.Second)
+	}
+	text := fmt.Sprintf("Backup to %s: %s.", b.Place, progress)
+	if b.CopiedEntry == 0 {
+		text += " New changes are only safe once its first full backup is complete."
+	}
+	if !b.VerifiedAt.IsZero() {
+		text += fmt.Sprintf(" Last verified at %s.", b.VerifiedAt.UTC().Format(time.RFC3339))
+	}
+	c.Print("\n%s", c.Wrap(text))
+}

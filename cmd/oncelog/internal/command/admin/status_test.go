@@ -1,0 +1,89 @@
+package admin
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+func TestMain(m *testing.M) { clitest.Main(m) }
+
+func TestStatusSaysHowTheClusterIs(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	require.NoError(t, showCluster(&console.Console{Out: &out, Width: 80}, statusOptions{}, clitest.WoundedCluster()))
+	require.Equal(t, `2 of 3 nodes, n3 leads, one more failure stops writes.
+n2 last responded at 14:32:06. If it has stopped, start it again with the same
+directory. Otherwise, check its machine and the network.
+
+node  role      state        API              entry
+n1    follower  up to date   127.0.0.1:8080  53,926
+n2    follower  no response  127.0.0.1:8081  53,412
+n3    leader    up to date   127.0.0.1:8082  53,926
+n4    nonvoter  catching up  127.0.0.1:8083       7
+`, out.String())
+
+	out.Reset()
+	require.NoError(t, showCluster(&console.Console{Out: &out, Width: 80, Color: true}, statusOptions{}, clitest.WoundedCluster()))
+	require.Contains(t, out.String(), console.Orange+"2 of 3 nodes")
+	require.Contains(t, out.String(), console.Blue+"n3"+console.Plain+"    leader ")
+
+	out.Reset()
+	require.NoError(t, showCluster(&console.Console{Out: &out, Width: 80}, statusOptions{wide: true}, clitest.WoundedCluster()))
+	require.Regexp(t, `(?m)^node .* behind  raft  gossip  disk free  version  id$`, out.String(), "not cut")
+}
+
+// The others may be storing events without this node.
+func TestStatusCallsNoNodeUpToDateWithoutALeader(t *testing.T) {
+	t.Parallel()
+	view := clitest.WoundedCluster()
+	view.Leader = ""
+	var out strings.Builder
+	require.NoError(t, showCluster(&console.Console{Out: &out, Width: 80}, statusOptions{}, view))
+	require.Contains(t, out.String(), "n1    follower  no leader")
+}
+
+// Programs must get the same state as people.
+func TestStatusAsJSON(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	require.NoError(t, showCluster(&console.Console{Out: &out}, statusOptions{ClientOptions: cli.ClientOptions{Output: cli.OutputJSON}}, clitest.WoundedCluster()))
+	require.True(t, json.Valid([]byte(out.String())))
+	view, err := wire.DecodeCluster([]byte(out.String()))
+	require.NoError(t, err)
+	require.Equal(t, clitest.WoundedCluster(), &view)
+}
+
+func TestStatusShowsCopiesAndDisks(t *testing.T) {
+	t.Parallel()
+	view := clitest.WoundedCluster()
+	view.Voters, view.Nodes = 1, view.Nodes[2:]
+	leader, joiner := &view.Nodes[0], &view.Nodes[1]
+	leader.StoreBytes, leader.DiskFree, leader.CopyLacksBytes = 60<<30, 40<<30, 20<<30
+	joiner.StoreBytes, joiner.DiskFree = 1, 50<<30
+	show := func(c oncelog.CopyStatus) string {
+		joiner.Copy = &c
+		view.Health = oncelog.HealthOf(&oncelog.Frame{At: leader.SeenAt, Cluster: *view, Stats: oncelog.Stats{Unique: 1}})
+		var out strings.Builder
+		require.NoError(t, showCluster(&console.Console{Out: &out, Width: 80}, statusOptions{}, view))
+		return strings.Join(strings.Fields(out.String()), " ")
+	}
+	out := show(oncelog.CopyStatus{Stage: oncelog.CopyReceiving, Bytes: 60 << 30, Done: 0.31, SecondsLeft: 400})
+	require.Contains(t, out, "n4 is receiving a copy of the store: 31% of 60.0 GiB, about 7 minutes left")
+	require.Contains(t, out, "Start 1 more node")
+	require.Contains(t, out, "n4 nonvoter copy 31%")
+	require.Contains(t, out, "n3 60.0 GiB 40.0 GiB n4 0 MiB 50.0 GiB n3 has no room for a full copy")
+	require.Equal(t, oncelog.Good, view.Health.Tone)
+
+	out = show(oncelog.CopyStatus{Stage: oncelog.CopyNoRoom, NeededBytes: 61 << 30})
+	require.Contains(t, out, "it needs 61.0 GiB of free disk space, and has 50.0 GiB")
+	require.Equal(t, oncelog.Care, view.Health.Tone)
+}

@@ -1,0 +1,109 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/oncelog/oncelog/cluster"
+)
+
+func (s *session) isDown(n *cluster.Node) bool { return !n.Alive() && !s.frozen[n] }
+
+func downError(n *cluster.Node) error {
+	return fmt.Errorf(`%s is down; type "start %[1]s" first`, n.Name())
+}
+
+func (s *session) kill(_ context.Context, n *cluster.Node) error {
+	if s.isDown(n) {
+		return downError(n)
+	}
+	if err := n.Kill(); err != nil {
+		return err
+	}
+	delete(s.frozen, n)
+	s.console.Print("%s was killed with kill -9", n.Name())
+	return nil
+}
+
+func (s *session) stop(ctx context.Context, n *cluster.Node) error {
+	if s.isDown(n) {
+		return downError(n)
+	}
+	delete(s.frozen, n) // Stop resumes the node first
+	if err := n.Stop(ctx); err != nil {
+		return err
+	}
+	s.console.Print("%s has stopped", n.Name())
+	return nil
+}
+
+func (s *session) freeze(_ context.Context, n *cluster.Node) error {
+	if s.isDown(n) {
+		return downError(n)
+	}
+	if err := n.Pause(); err != nil {
+		return err
+	}
+	s.frozen[n] = true
+	s.console.Print("%s is frozen", n.Name())
+	return nil
+}
+
+func (s *session) cutOff(_ context.Context, n *cluster.Node) error {
+	if s.links == nil {
+		return errors.New(`cut doesn't work in a cluster with a secret; "freeze" has a similar effect`)
+	}
+	if len(s.nodes.Nodes()) == 1 {
+		return errors.New("a cluster of one node has no links to cut")
+	}
+	// A broken network drops packets. If it reset connections, the others would report a dead process.
+	for _, other := range s.nodes.Nodes() {
+		if other != n {
+			s.links.Silence(n, other)
+			s.links.Silence(other, n)
+		}
+	}
+	s.cut[n] = true
+	s.console.Print("%s is cut off from the other nodes", n.Name())
+	return nil
+}
+
+func (s *session) start(_ context.Context, n *cluster.Node) error {
+	if s.frozen[n] {
+		s.resume(n)
+	}
+	if err := n.Start(); err != nil && !errors.Is(err, cluster.ErrRunning) {
+		return err
+	}
+	if s.cut[n] {
+		s.console.Print(`%s is running, but stays cut off until you type "heal"`, n.Name())
+		return nil
+	}
+	s.console.Print("%s is running", n.Name())
+	return nil
+}
+
+func (s *session) resume(n *cluster.Node) {
+	_ = n.Continue() // it only fails if someone has killed the process
+	delete(s.frozen, n)
+}
+
+func (s *session) resumeAll() {
+	for n := range s.frozen {
+		s.resume(n)
+	}
+}
+
+func (s *session) heal(ctx context.Context) error {
+	if s.links != nil {
+		s.links.Heal()
+	}
+	clear(s.cut)
+	s.resumeAll()
+	if err := s.nodes.Start(ctx); err != nil {
+		return err
+	}
+	s.console.Print("all nodes are running, connected and up to date")
+	return s.announceLeader(ctx)
+}

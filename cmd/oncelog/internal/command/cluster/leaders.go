@@ -1,0 +1,99 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+)
+
+// leaderInterval is the time between two reads of a leaderWatch, and so the precision of a pause.
+const leaderInterval = 20 * time.Millisecond
+
+// leaderWatch notices changes of leader, with linearizable reads. Like a write, such a read needs a leader
+// and a majority. So the time between two reads that succeed is the pause, even if nobody publishes.
+type leaderWatch struct {
+	// changed has a value while take would return something.
+	changed chan struct{}
+	asking  sync.WaitGroup
+
+	// mu guards the fields below. leader, term and worked describe the last read that succeeded.
+	mu      sync.Mutex
+	leader  string
+	term    uint64
+	worked  time.Time
+	changes []string
+}
+
+// watchLeaders watches nodes until ctx ends.
+func watchLeaders(ctx context.Context, nodes []*cluster.Node) *leaderWatch {
+	w := &leaderWatch{changed: make(chan struct{}, 1)}
+	// The nodes share the ticks, so a node that hangs leaves its turns to the others.
+	ticks := time.Tick(leaderInterval)
+	for _, n := range nodes {
+		w.asking.Go(func() {
+			for {
+				select {
+				case <-ticks:
+					w.ask(ctx, n)
+				case <-ctx.Done():
+					return
+				}
+			}
+		})
+	}
+	return w
+}
+
+// wait waits until the watch has ended with its context.
+func (w *leaderWatch) wait() { w.asking.Wait() }
+
+func (w *leaderWatch) ask(ctx context.Context, n *cluster.Node) {
+	stats, err := n.Client().Stats(ctx, oncelog.Linearizable)
+	if err != nil || stats.Leader == "" {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if stats.Term < w.term { // a late response, for example from a node that was frozen
+		return
+	}
+	if stats.Term > w.term || stats.Leader != w.leader {
+		w.changes = append(w.changes, leaderChange(w.leader, stats.Leader, time.Since(w.worked)))
+		select {
+		case w.changed <- struct{}{}:
+		default:
+		}
+	}
+	w.leader = stats.Leader
+	w.term = stats.Term
+	w.worked = time.Now()
+}
+
+// take returns a sentence for each change since the last call.
+func (w *leaderWatch) take() []string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	select {
+	case <-w.changed:
+	default:
+	}
+	changes := w.changes
+	w.changes = nil
+	return changes
+}
+
+func leaderChange(from, to string, pause time.Duration) string {
+	if from == "" {
+		return to + " leads"
+	}
+	milliseconds := console.Number(pause.Milliseconds())
+	if from == to {
+		return fmt.Sprintf("%s leads again, after a pause of %s ms", to, milliseconds)
+	}
+	return fmt.Sprintf("%s leads instead of %s, after a pause of %s ms", to, from, milliseconds)
+}

@@ -1,0 +1,276 @@
+package consume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+// NewConsumersCommand returns the command "oncelog consumers".
+func NewConsumersCommand(c *console.Console) *cobra.Command {
+	var q cli.ClientOptions
+	cmd := q.Command(&cobra.Command{
+		Use:   "consumers",
+		Short: "Show and manage consumers",
+		Long: `Show the consumers. The table shows how many events each consumer still has to
+process, how long the oldest of these events has waited, and how many events are
+dead letters or keep failing.
+
+To create a consumer, run "oncelog consume".`,
+		Example: `  oncelog consumers
+  oncelog consumers show mailer
+  oncelog consumers seek mailer 40000
+  oncelog consumers dead mailer`,
+		Args:                       cli.CheckCommand,
+		SuggestionsMinimumDistance: 2,
+	}, func(ctx context.Context, log *client.Client, _ []string) error {
+		consumers, err := log.Consumers(ctx)
+		if err != nil {
+			return err
+		}
+		return showConsumers(c, q.Output, consumers)
+	})
+	cmd.AddCommand(newConsumersShow(c), newConsumersSeek(c), newConsumersDead(c), newConsumersRemove(c))
+	return cmd
+}
+
+func showConsumers(c *console.Console, output string, consumers []oncelog.Consumer) error {
+	if output == cli.OutputJSON {
+		return c.PrintJSON(wire.AppendConsumers(nil, consumers))
+	}
+	if len(consumers) == 0 {
+		c.Print(`There are no consumers. "oncelog consume NAME" creates one.`)
+		return nil
+	}
+	t := c.NewTable("name", "to do", "oldest", "dead", "failing", "topics")
+	for i := range consumers {
+		s := &consumers[i]
+		t.AppendRow([]any{
+			s.Name, lagText(s.Lag), waitText(s.Oldest),
+			alarming(c, s.Dead), alarming(c, s.Failing), topicsText(s.Topics),
+		})
+	}
+	t.Render()
+	for i := range consumers {
+		printStuck(c, &consumers[i])
+	}
+	return nil
+}
+
+// alarming returns a number that should be 0.
+func alarming(c *console.Console, n int) console.Painted {
+	if n == 0 {
+		return "0"
+	}
+	return c.Paint(console.Orange, console.Number(n).String())
+}
+
+// printStuck prints why a consumer makes no progress.
+func printStuck(c *console.Console, s *oncelog.Consumer) {
+	var text string
+	switch {
+	case s.Blocked != "":
+		text = s.Name + " delivers no events: " + s.Blocked
+	case s.Stuck != 0:
+		text = fmt.Sprintf("%s is stuck: event %d has been failing for minutes, with %s held up",
+			s.Name, s.Stuck, console.Count(s.Waiting, "event"))
+	default:
+		return
+	}
+	c.Print("%s", c.Paint(console.Orange, c.Wrap(text)))
+}
+
+// lagText returns how many events a consumer still has to process. Nodes count up to
+// [oncelog.MaxLag].
+func lagText(lag uint64) string {
+	if lag >= oncelog.MaxLag {
+		return console.Number(oncelog.MaxLag).String() + "+"
+	}
+	return console.Number(lag).String()
+}
+
+// lagEvents is lagText with its noun.
+func lagEvents(lag uint64) string {
+	if lag == 1 {
+		return "1 event"
+	}
+	return lagText(lag) + " events"
+}
+
+// waitText returns how long an event has waited, or "-" if there is none.
+func waitText(since time.Time) string {
+	if since.IsZero() {
+		return "-"
+	}
+	waited := max(time.Since(since), time.Second)
+	if waited >= time.Hour {
+		return flagtype.DurationText(waited.Truncate(time.Minute))
+	}
+	return flagtype.DurationText(waited.Truncate(time.Second))
+}
+
+// isLimited reports whether events become dead letters after a number of attempts.
+func isLimited(attempts int) bool { return attempts > 0 && attempts <= oncelog.MaxAttempts }
+
+func topicsText(topics oncelog.TopicPatterns) string {
+	return cmp.Or(strings.Join(topics, " "), "*")
+}
+
+func newConsumersShow(c *console.Console) *cobra.Command {
+	var q cli.ClientOptions
+	return consumerCommand(&q, &cobra.Command{
+		Use:   "show NAME",
+		Short: "Show a consumer, its workers, and the events that keep failing",
+		Args:  cli.MaxArgs(1),
+	}, func(ctx context.Context, log *client.Client, name string, _ []string) error {
+		s, err := log.ConsumerState(ctx, name)
+		if err != nil {
+			return err
+		}
+		return showConsumer(c, q.Output, &s)
+	})
+}
+
+func showConsumer(c *console.Console, output string, s *oncelog.Consumer) error {
+	if output == cli.OutputJSON {
+		return c.PrintJSON(wire.AppendConsumer(nil, s))
+	}
+	attempts := "until the event is done"
+	if isLimited(s.MaxAttempts) {
+		attempts = strconv.Itoa(s.MaxAttempts)
+	}
+	t := c.NewTable()
+	t.AppendRow([]any{"name", s.Name})
+	t.AppendRow([]any{"topics", topicsText(s.Topics)})
+	if s.Source != "" {
+		t.AppendRow([]any{"source", s.Source})
+	}
+	for _, condition := range s.Where {
+		t.AppendRow([]any{"where", condition})
+	}
+	t.AppendRow([]any{"key", s.Key})
+	t.AppendRow([]any{"lanes", s.Lanes})
+	t.AppendRow([]any{"lease", flagtype.DurationText(s.Lease)})
+	t.AppendRow([]any{"attempts", attempts})
+	t.AppendRow([]any{"done up to", s.Done})
+	t.AppendRow([]any{"to do", lagText(s.Lag)})
+	t.AppendRow([]any{"oldest", waitText(s.Oldest)})
+	t.AppendRow([]any{"dead letters", console.Number(s.Dead)})
+	t.AppendRow([]any{"failing", console.Number(s.Failing)})
+	t.Render()
+	printStuck(c, s)
+	printClaims(c, s)
+	printFailures(c, s)
+	return nil
+}
+
+// printClaims shows which workers have events of a consumer.
+func printClaims(c *console.Console, s *oncelog.Consumer) {
+	switch {
+	case len(s.Claims) == 0 && s.Asked.IsZero():
+		c.Print("\nNo worker has asked for events in the last minute.")
+		return
+	case len(s.Claims) == 0: // The worker may be waiting for new events, or for the next attempt.
+		c.Print("\nNo worker is processing events. A worker last asked for events %s ago.", waitText(s.Asked))
+		return
+	}
+	c.Print("")
+	t := c.NewTable("claim", "lanes", "up to", "lease", "worker")
+	for _, claim := range s.Claims {
+		left := "expired"
+		if claim.Left > 0 {
+			left = flagtype.DurationText(claim.Left.Round(time.Second))
+		}
+		t.AppendRow([]any{claim.Claim, len(claim.Lanes), claim.Through, left, claim.Member})
+	}
+	t.Render()
+}
+
+// printFailures shows which events of a consumer keep failing, and why.
+func printFailures(c *console.Console, s *oncelog.Consumer) {
+	if len(s.Failures) == 0 {
+		return
+	}
+	which := "These events keep failing"
+	if s.Failing == 1 {
+		which = "This event keeps failing"
+	} else if s.Failing > len(s.Failures) {
+		which = fmt.Sprintf("%s events keep failing. These are the first %d",
+			console.Number(s.Failing), len(s.Failures))
+	}
+	c.Print("\n%s:\n", which)
+	t := c.NewTable("id", "attempts", "next attempt", "holds up", "reason")
+	for _, f := range s.Failures {
+		next := "now"
+		if f.Left > 0 {
+			next = "in " + flagtype.DurationText(max(f.Left.Round(time.Second), time.Second))
+		}
+		t.AppendRow([]any{f.ID, f.Attempts, next, console.Number(f.Waiting), cli.Shorten([]byte(f.Reason))})
+	}
+	t.Render()
+	if s.Waiting > 0 {
+		c.Print("\n%s", c.Wrap("An event holds up all later events in its lane, including those with other keys."))
+	}
+	c.Print("\nTo skip one, run \"oncelog consumers dead remove %s ID\".", s.Name)
+}
+
+func newConsumersRemove(c *console.Console) *cobra.Command {
+	var q cli.ClientOptions
+	return consumerCommand(&q, &cobra.Command{
+		Use:   "remove NAME",
+		Short: "Remove a consumer with its position and dead letters",
+		Args:  cli.MaxArgs(1),
+	}, func(ctx context.Context, log *client.Client, name string, _ []string) error {
+		if err := log.RemoveConsumer(ctx, name); err != nil {
+			return err
+		}
+		cli.ShowRemoved(c, q.Output, map[string]any{"name": name}, "%s is removed", name)
+		return nil
+	})
+}
+
+// consumerCommand is command for a consumer, whose name is the first argument. ask gets the others.
+func consumerCommand(
+	q *cli.ClientOptions, cmd *cobra.Command, ask func(context.Context, *client.Client, string, []string) error,
+) *cobra.Command {
+	cmd.ValidArgsFunction = completeConsumer(&q.Targets)
+	return q.Command(cmd, func(ctx context.Context, log *client.Client, args []string) error {
+		name, err := consumerName(args)
+		if err != nil {
+			return err
+		}
+		return ask(ctx, log, name, args[1:])
+	})
+}
+
+// consumerName returns the name of a consumer, which is the first argument.
+func consumerName(args []string) (string, error) {
+	if len(args) == 0 {
+		return "", cli.Usagef(`give the consumer's name: "oncelog consumers" shows it`)
+	}
+	if invalid, ok := errors.AsType[*oncelog.ValidationError](oncelog.CheckConsumerName(args[0])); ok {
+		return "", cli.Usagef("%s", invalid.Fields[0].Detail)
+	}
+	return args[0], nil
+}
+
+// completeConsumer completes the name of a consumer, which is the first argument.
+func completeConsumer(t *cli.Targets) cobra.CompletionFunc {
+	return cli.OnlyFirst(cli.Completion(t, func(ctx context.Context, log *client.Client) ([]string, error) {
+		consumers, err := log.Consumers(ctx)
+		return cli.NamesOf(consumers, func(s oncelog.Consumer) string { return s.Name }), err
+	}), cobra.ShellCompDirectiveDefault)
+}

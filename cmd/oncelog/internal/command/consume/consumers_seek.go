@@ -1,0 +1,94 @@
+package consume
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/httpapi/client"
+)
+
+func newConsumersSeek(c *console.Console) *cobra.Command {
+	var q cli.ClientOptions
+	return consumerCommand(&q, &cobra.Command{
+		Use:   "seek NAME ID|last|TIME",
+		Short: "Move a consumer to another position, to repeat or skip events",
+		Long: `Move a consumer to another position, to repeat or skip events.
+
+ID is a position: the consumer continues after this event. With 0, it starts at
+the oldest event that is left. With last, it skips all stored events.
+
+With a time, or a duration such as 2h for two hours ago, it continues at its
+first event with that timestamp or a later one. A number is always a position.`,
+		Example: `  oncelog consumers seek mailer 40000
+  oncelog consumers seek mailer last
+  oncelog consumers seek mailer 2026-12-01T09:00:00Z`,
+		Args: cli.MaxArgs(2),
+	}, func(ctx context.Context, log *client.Client, name string, args []string) error {
+		if len(args) == 0 || args[0] == "" {
+			return cli.Usagef("give the position to continue after: an id, last, or a time")
+		}
+		after, err := seekPosition(ctx, log, name, args[0])
+		if err != nil {
+			return err
+		}
+		s, err := log.SeekConsumer(ctx, name, after)
+		if err != nil {
+			return err
+		}
+		if q.Output == cli.OutputJSON {
+			return showConsumer(c, q.Output, &s)
+		}
+		c.Print("%s continues after event %d, and has %s to do", name, s.Done, lagText(s.Lag))
+		return nil
+	})
+}
+
+// seekPosition returns the position that an argument of seek stands for.
+func seekPosition(ctx context.Context, log *client.Client, name, text string) (uint64, error) {
+	var after flagtype.Position
+	if err := after.Set(text); err == nil {
+		return uint64(after), nil
+	}
+	// A mistyped position such as -5 or 40.000 must not pass for a Unix time.
+	if _, notNumber := strconv.ParseFloat(text, 64); notNumber == nil {
+		return 0, cli.Usagef("%q: must be the id of an event, 0 for the first one, last, or a time", text)
+	}
+	since, err := cli.ParseTime("", text, false)
+	if err != nil {
+		return 0, cli.Usagef("%q: must be the id of an event, 0 for the first one, last, "+
+			"or a time such as 2026-12-01T09:00:00Z or 2h", text)
+	}
+	return positionBefore(ctx, log, name, since)
+}
+
+// positionBefore returns the position before a consumer's first event that isn't older than since.
+// Timestamps may be out of order, so older events can follow, but no newer one is skipped.
+func positionBefore(ctx context.Context, log *client.Client, name string, since time.Time) (after uint64, err error) {
+	s, err := log.ConsumerState(ctx, name)
+	if err != nil {
+		return 0, err
+	}
+	// Without such an event, the consumer continues after the newest one. Read that first, so that
+	// an event that arrives between the two reads isn't skipped.
+	q := oncelog.Query{Allowed: patternsOf(&s), Source: s.Source, Order: oncelog.ByIDDescending, Limit: 1}
+	note := func(r *oncelog.Record) error {
+		after = r.ID
+		return nil
+	}
+	if err := cli.EachEvent(log.Events(ctx, q, oncelog.Linearizable), note); err != nil {
+		return 0, err
+	}
+	q.Order, q.Since = oncelog.ByID, since
+	err = cli.EachEvent(log.Events(ctx, q, oncelog.Linearizable), func(r *oncelog.Record) error {
+		after = r.ID - 1
+		return nil
+	})
+	return after, err
+}

@@ -1,0 +1,78 @@
+package consume
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+)
+
+// newConsole returns a console without a terminal, and its standard output.
+func newConsole() (*console.Console, *clitest.Buffer) {
+	out := new(clitest.Buffer)
+	return &console.Console{Out: out, Err: new(clitest.Buffer)}, out
+}
+
+// The list of consumers shows how many events keep failing, and the details of a consumer describe
+// them.
+func TestEventsThatKeepFailing(t *testing.T) {
+	t.Parallel()
+	mailer := oncelog.Consumer{
+		Name: "mailer", Lag: 1200, Dead: 3, Failing: 1100, ConsumerSettings: oncelog.ConsumerSettings{MaxAttempts: oncelog.NoLimit},
+		Failures: []oncelog.FailingEvent{
+			{ID: 54107, Attempts: 7, Reason: "no such\taddress\n1  9  now  \x1b[33mforged", Left: 31600 * time.Millisecond},
+			{ID: 54113, Attempts: 12, Reason: "timeout"},
+		},
+	}
+	c, out := newConsole()
+	require.NoError(t, showConsumers(c, cli.OutputTable, []oncelog.Consumer{mailer}))
+	require.Equal(t, "name    to do  oldest  dead  failing  topics\nmailer  1,200  -       3     1,100    *\n", out.String())
+
+	c, out = newConsole()
+	require.NoError(t, showConsumer(c, cli.OutputTable, &mailer))
+	text := out.String()
+	require.Regexp(t, `attempts +until the event is done\n`, text)
+	require.Regexp(t, `failing +1,100\n`, text)
+	_, failures, _ := strings.Cut(text, "No worker has asked for events in the last minute.\n")
+	require.Equal(t, `
+1,100 events keep failing. These are the first 2:
+
+   id  attempts  next attempt  holds up  reason
+54107         7  in 32s               0  no such address 1  9  now  \u001b[33mforged
+54113        12  now                  0  timeout
+
+To skip one, run "oncelog consumers dead remove mailer ID".
+`, failures)
+}
+
+// A worker that waits for new events, or for the next attempt, has no events, but it is running.
+func TestWaitingWorkersAreShown(t *testing.T) {
+	t.Parallel()
+	c, out := newConsole()
+	require.NoError(t, showConsumer(c, cli.OutputTable, &oncelog.Consumer{Name: "mailer", Asked: time.Now().Add(-3500 * time.Millisecond)}))
+	require.Contains(t, out.String(), "\nNo worker is processing events. A worker last asked for events 3s ago.\n")
+}
+
+// The tables of consumers and of failures fit a terminal of 80 columns.
+func TestConsumersFitTheTerminal(t *testing.T) {
+	t.Parallel()
+	long := oncelog.Consumer{
+		Name: strings.Repeat("n", 20), Lag: oncelog.MaxLag, Dead: oncelog.MaxDeadLetters, Failing: 10_000, Oldest: time.Now().Add(-99 * time.Hour),
+		ConsumerSettings: oncelog.ConsumerSettings{Topics: oncelog.TopicPatterns{strings.Repeat("t", 200)}},
+		Failures:         []oncelog.FailingEvent{{ID: 1e15, Attempts: 1000, Reason: strings.Repeat("r", 200), Left: time.Hour}},
+	}
+	c, out := newConsole()
+	c.Width = 80
+	require.NoError(t, showConsumers(c, cli.OutputTable, []oncelog.Consumer{long}))
+	require.NoError(t, showConsumer(c, cli.OutputTable, &long))
+	require.Contains(t, out.String(), "10,000  10,000   ttt")
+	for line := range strings.Lines(out.String()) {
+		require.LessOrEqual(t, len([]rune(strings.TrimSpace(line))), 80, line)
+	}
+}

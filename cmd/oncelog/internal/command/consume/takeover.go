@@ -1,0 +1,154 @@
+package consume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// join returns the consumer with the settings from the flags. Nobody should take events from other
+// workers by accident. So join first checks the existing consumer, and asks for confirmation if the
+// command would only show the events.
+func (o *consumeOptions) join(
+	ctx context.Context, c *console.Console, log *client.Client, name string, onlyShows bool,
+) (*client.Consumer, error) {
+	state, err := log.ConsumerState(ctx, name)
+	if errors.Is(err, oncelog.ErrNotFound) {
+		state = oncelog.Consumer{Name: name, Done: o.settings.After, ConsumerSettings: o.settings}
+	} else if err != nil {
+		return nil, err
+	}
+	if !o.changeTopics {
+		if err := checkTakeover(&state, &o.settings); err != nil {
+			return nil, err
+		}
+	}
+	if onlyShows && !o.yes {
+		if err := o.confirmTaking(ctx, c, &state); err != nil {
+			return nil, err
+		}
+	}
+	w := &cli.Warner{Console: c}
+	return log.Consumer(client.OnWarning(ctx, func(warning oncelog.Warning) { w.Warn(warning) }), name, o.settings)
+}
+
+// checkTakeover returns an error if the settings would take events from a running worker, or skip
+// events that stopped workers have left.
+func checkTakeover(c *oncelog.Consumer, s *oncelog.ConsumerSettings) error {
+	var lost []string
+	if s.Topics != nil {
+		gone := slices.DeleteFunc(patternsOf(c), func(p string) bool {
+			return slices.Contains(oncelog.TopicPatterns{p}.And(s.Topics), p)
+		})
+		switch {
+		case slices.Contains(gone, "*"):
+			lost = append(lost, "all topics")
+		case len(gone) == 1:
+			lost = append(lost, "the topic "+gone[0])
+		case len(gone) > 1:
+			lost = append(lost, "the topics "+strings.Join(gone, ", "))
+		}
+	}
+	if s.Source != "" && c.Source == "" {
+		lost = append(lost, "all sources")
+	} else if s.Source != "" && c.Source != s.Source {
+		lost = append(lost, "the source "+c.Source)
+	}
+	// Even one condition less can select fewer events, because several "=" for a field mean "one of these".
+	if len(s.Where) > 0 && !slices.Equal(inOrder(s.Where), inOrder(c.Where)) {
+		lost = append(lost, conditionsText(c.Where))
+	}
+	// A node counts the lag for only a second, so it may not reach the first event that meets the conditions.
+	isDone := c.Lag == 0 && len(c.Where) == 0
+	switch {
+	case len(lost) == 0 || c.Asked.IsZero() && isDone:
+		return nil
+	case c.Asked.IsZero():
+		left := "still has " + lagEvents(c.Lag)
+		if c.Lag == 0 {
+			left = "may still have events"
+		}
+		return fmt.Errorf("the consumer %s %s to do, and would skip those of %s. "+
+			"If it belongs to another service, choose another name for this consumer. "+
+			"To skip the events, add --change-topics",
+			c.Name, left, strings.Join(lost, " and "))
+	}
+	return fmt.Errorf("another worker uses the consumer %s: "+
+		"it asked for events %s ago, and would no longer get those of %s. "+
+		"If it belongs to another service, choose another name for this consumer. "+
+		"To change the events of all workers, add --change-topics",
+		c.Name, waitText(c.Asked), strings.Join(lost, " and "))
+}
+
+// inOrder returns conditions in their usual spelling, and sorted.
+func inOrder(where []string) []string { return slices.Sorted(slices.Values(query.Canonical(where))) }
+
+// conditionsText names the conditions of a consumer in the messages of checkTakeover.
+func conditionsText(where []string) string {
+	if len(where) == 0 {
+		return "its topics that don't meet the new conditions"
+	}
+	return "its current conditions (" + strings.Join(where, ", ") + ") that don't meet the new ones"
+}
+
+// patternsOf returns the topics of a consumer.
+func patternsOf(c *oncelog.Consumer) oncelog.TopicPatterns {
+	if len(c.Topics) == 0 {
+		return oncelog.TopicPatterns{"*"}
+	}
+	return slices.Clone(c.Topics)
+}
+
+// confirmTaking asks on a terminal whether events that are only shown may be marked as done.
+func (o *consumeOptions) confirmTaking(ctx context.Context, c *console.Console, state *oncelog.Consumer) error {
+	if c.Screen == nil {
+		return nil
+	}
+	question := fmt.Sprintf("This shows the events of the consumer %s and marks them as done, "+
+		"so its other workers won't get them.\n"+
+		"To look at events without changing anything, run:\n  %s\nMark them as done? [y/N]",
+		state.Name, o.lookCommand(state))
+	return c.Confirm(ctx, question, "y", "Y", "yes", "Yes", "YES")
+}
+
+// lookCommand returns the command that shows the next events of a consumer without changing
+// anything.
+func (o *consumeOptions) lookCommand(state *oncelog.Consumer) string {
+	words := []string{"oncelog", "events", "--limit", "20"}
+	if state.Done > 0 {
+		words = append(words, "--after", strconv.FormatUint(state.Done, 10))
+	}
+	if source := cmp.Or(o.settings.Source, state.Source); source != "" {
+		words = append(words, "--source", source)
+	}
+	if state.Done == oncelog.Newest {
+		words = []string{"oncelog", "tail"}
+	}
+	where := state.Where
+	if o.settings.Where != nil {
+		where = o.settings.Where
+	}
+	for _, condition := range where {
+		words = append(words, "--where", condition)
+	}
+	topics := state.Topics
+	if o.settings.Topics != nil {
+		topics = o.settings.Topics
+	}
+	if len(topics) > 0 && !slices.Contains(topics, "*") {
+		words = append(words, "--topic", flagtype.Join(topics...))
+	}
+	return shellwords.Join(append(words, o.Targets.Arguments()...))
+}

@@ -1,0 +1,435 @@
+package erase
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// eraseOptions are the flags and arguments of erase.
+type eraseOptions struct {
+	cli.ClientOptions
+	cli.Selection
+	cli.Confirmation
+	// erasure has the positions in the arguments, and later the positions that the selectors match.
+	erasure oncelog.Erasure
+	// selects is set if there is a selector.
+	selects      bool
+	wait, meters bool
+	// keys has the events for the JSON of a dry run, and rows has what --meters forgets.
+	keys []erasedKey
+	rows []meterRows
+}
+
+// erasedKey is what to keep of an event, to erase it again after a restore.
+type erasedKey struct {
+	ID      uint64 `json:"id"`
+	Topic   string `json:"topic"`
+	EventID string `json:"event_id"`
+}
+
+// NewCommand returns the command "oncelog erase".
+func NewCommand(c *console.Console) *cobra.Command {
+	var o eraseOptions
+	cmd := &cobra.Command{
+		Use:   "erase [ID...]",
+		Short: "Permanently erase events from the files of all nodes",
+		Long: `Permanently erase events from the files of all nodes.
+
+Give the positions of the events, such as 7 or 32-34, or select them as in
+"oncelog events". The command shows what it would erase, and asks. Without a
+terminal, it needs --yes. Even with --yes, it rejects a selection that looks
+like a mistake.
+
+An event's payload, event_id and source are erased. Its position stays, and a
+retry of the event is still a duplicate. Older backups and the copies that
+readers made still contain it, so change any password that was published.
+
+Meters keep their rows, unless you add --meters. That also resets the totals
+and credit in these rows, and frees what open holds reserve there.`,
+		Example: `  oncelog erase 40061 --wait
+  oncelog erase --topic signup --where user.id=8812 --dry-run
+  oncelog erase --topic signup --where user.id=8812 --reason 'ticket 4711'
+  oncelog erase --where customer=acme --meters --wait
+  oncelog erase --expired`,
+		Args:    cobra.ArbitraryArgs,
+		PreRunE: cli.RejectEmpty,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := o.complete(args, cmd.Flags().Changed); err != nil {
+				return err
+			}
+			return o.Run(cmd.Context(), func(ctx context.Context, log *client.Client) error {
+				return o.erase(ctx, c, log)
+			})
+		},
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	flags := cmd.Flags()
+	o.ClientOptions.Declare(flags)
+	o.Selection.Declare(flags)
+	o.DeclareStored(flags)
+	o.Confirmation.Declare(flags)
+	flags.BoolVar(&o.erasure.Expired, "expired", false,
+		"purge what the files still contain of events that retention has removed")
+	flags.BoolVar(&o.erasure.Refused, "refused", false, "purge the payloads of all holds and refused events, too")
+	flags.BoolVar(&o.meters, "meters", false,
+		"also forget the rows that --where selects, in every meter that groups by its fields; implies --refused")
+	flags.StringVar(&o.erasure.Reason, "reason", "", cli.ReasonHelp)
+	flags.BoolVar(&o.wait, "wait", false, "wait until no node's files contain the events")
+	cli.CompleteTopics(cmd, &o.Targets)
+	return cmd
+}
+
+// complete checks the arguments and flags. It rejects anything that may come from a shell variable
+// that isn't set, because the command would then erase other events than intended.
+func (o *eraseOptions) complete(args []string, changed func(string) bool) error {
+	for _, arg := range args {
+		if err := o.addPositions(arg); err != nil {
+			return err
+		}
+	}
+	slices.Sort(o.erasure.IDs)
+	o.erasure.IDs = slices.Compact(o.erasure.IDs)
+	q := &o.Query
+	if i := slices.IndexFunc(q.Where, query.HasEmptyValue); i >= 0 {
+		return cli.Usagef("--where %q: the value must not be empty", q.Where[i])
+	}
+	if slices.ContainsFunc(slices.Concat(q.Where, q.Search),
+		func(text string) bool { return strings.TrimSpace(text) == "" }) {
+		return cli.Usagef("--where and --search must not be empty")
+	}
+	if changed("before") && q.Before == 0 {
+		return cli.Usagef("--before 0: must be 1 or more")
+	}
+	if err := o.Selection.Complete(); err != nil {
+		return err
+	}
+	if doubts := o.Doubts(); len(doubts) > 0 {
+		return cli.Usagef("nothing was erased: %s", cli.WarningText(doubts[0]))
+	}
+	selectors := []string{"topic", "topics", "where", "search", "event-id", "source", "before", "since", "until"}
+	o.selects = q.After > 0 || slices.ContainsFunc(selectors, changed)
+	switch {
+	case o.selects && len(args) > 0:
+		return cli.Usagef("give either positions or selectors such as --topic, not both")
+	case o.selects && o.erasure.Expired:
+		return cli.Usagef("--expired applies to all topics, so it can't have selectors such as --topic")
+	case !o.selects && len(args) == 0 && !o.erasure.Expired && !o.erasure.Refused:
+		return cli.Usagef("give the positions of the events, or select them with flags such as --topic and --where")
+	}
+	if err := (&oncelog.Erasure{Expired: true, Reason: o.erasure.Reason}).Validate(); err != nil {
+		return cli.Usagef("--reason: %w", err)
+	}
+	if o.meters {
+		return o.checkMeters(changed)
+	}
+	return nil
+}
+
+// addPositions adds a position such as 32, or a range such as 32-34.
+func (o *eraseOptions) addPositions(arg string) error {
+	from, through, isRange := strings.Cut(strings.TrimSuffix(arg, ","), "-") // status lists lost erasures with commas
+	if !isRange {
+		through = from
+	}
+	first, badFirst := strconv.ParseUint(from, 10, 64)
+	last, badLast := strconv.ParseUint(through, 10, 64)
+	if badFirst != nil || badLast != nil || first == 0 || last < first {
+		return cli.Usagef("%q is not the position of an event; to name an event by its key, use --topic and --event-id", arg)
+	}
+	count := last - first + 1
+	if count > uint64(oncelog.MaxErased-len(o.erasure.IDs)) {
+		return cli.Usagef("%q: a cluster can erase at most %s events", arg, console.Number(oncelog.MaxErased))
+	}
+	for i := range count {
+		o.erasure.IDs = append(o.erasure.IDs, first+i)
+	}
+	return nil
+}
+
+func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *client.Client) error {
+	// Get the log's id before the positions. If the log is restored in between, the nodes then don't
+	// erase the other events that have these positions now.
+	o.erasure.Log = o.Query.Log
+	if o.erasure.Log == "" {
+		cluster, err := log.Cluster(ctx)
+		if err != nil {
+			return err
+		}
+		o.erasure.Log = cluster.ID
+		if cluster.ID == "" {
+			return errors.New("the node isn't in a cluster yet")
+		}
+	}
+	if err := o.preview(o.StartWarning(ctx, c), c, log); err != nil {
+		return err
+	}
+	if o.DryRun {
+		if o.isDoubtful() {
+			c.Say("without --dry-run, the command rejects a selection that gets such a warning")
+		}
+		return o.showDryRun(c)
+	}
+	erased, err := o.confirmAndErase(ctx, c, log)
+	if err != nil {
+		return err
+	}
+	if o.wait {
+		if err := cli.AwaitPurge(ctx, c, log, erased.Pending); err != nil {
+			return fmt.Errorf("erased %s, but files may still contain them: %w", o.subject(erased.Count), err)
+		}
+		erased.Pending = nil
+	}
+	switch {
+	case o.Output == cli.OutputJSON && o.meters:
+		return console.WriteJSON(c.Out, map[string]any{
+			"erased": erased.Count, "pending": append([]string{}, erased.Pending...), "meters": append([]meterRows{}, o.rows...),
+		})
+	case o.Output == cli.OutputJSON:
+		return c.PrintJSON(wire.AppendErased(nil, erased))
+	default:
+		c.Print("%s", c.Wrap("erased "+o.subject(erased.Count)))
+	}
+	cli.SayPending(c, erased.Pending, "are still purging their files")
+	return nil
+}
+
+func (o *eraseOptions) confirmAndErase(
+	ctx context.Context, c *console.Console, log *client.Client,
+) (erased oncelog.Erased, err error) {
+	// Forgetting rows purges the refused events, too.
+	o.erasure.Refused = o.erasure.Refused || o.meters && len(o.rows) == 0
+	hasEvents := len(o.erasure.IDs) > 0 || o.erasure.Expired || o.erasure.Refused
+	if !hasEvents && !o.meters {
+		// An earlier run may have erased the events, and still be pending.
+		all, err := log.Erasures(ctx)
+		return oncelog.Erased{Pending: all.Pending}, err
+	}
+	err = o.Confirm(ctx, c, "This permanently erases "+o.subject(uint64(len(o.erasure.IDs)))+".")
+	if err != nil {
+		return erased, err
+	}
+	if hasEvents {
+		erased, err = eraseAll(ctx, c, log, o.erasure, o.Timeout)
+		if err != nil {
+			return erased, err
+		}
+	}
+	if len(o.rows) > 0 {
+		erased.Pending, err = o.forgetRows(ctx, log)
+	}
+	return erased, err
+}
+
+// isDoubtful reports whether the node has warned that the selectors may match other events than
+// intended. A field that no event has is no reason to fail if it only makes nothing match: an earlier
+// run may have erased all events that had it.
+func (o *eraseOptions) isDoubtful() bool {
+	return slices.ContainsFunc(o.Warner.Printed, func(w oncelog.Warning) bool { return !query.ExplainsNoMatch(w) })
+}
+
+// checkWarnings returns an error if the events must not be erased because of a warning, even with --yes.
+func (o *eraseOptions) checkWarnings() error {
+	if o.isDoubtful() && !o.DryRun {
+		return cli.Usagef("nothing was erased, because the selection may not mean what you think; correct it, " +
+			"or give the positions of the events")
+	}
+	return nil
+}
+
+// subject describes what the erasure covers, with this number of events.
+func (o *eraseOptions) subject(events uint64) string {
+	var parts []string
+	if events > 0 || o.meters || !o.erasure.Expired && !o.erasure.Refused {
+		parts = append(parts, console.Count(events, "event"))
+	}
+	if o.erasure.Expired {
+		parts = append(parts, "the remains of all events that retention has removed")
+	}
+	if o.meters {
+		parts = append(parts, o.rowsText())
+	} else if o.erasure.Refused {
+		parts = append(parts, "the payloads of all holds and refused events")
+	}
+	return strings.Join(parts, " and ")
+}
+
+func (o *eraseOptions) showDryRun(c *console.Console) error {
+	if o.Output != cli.OutputJSON {
+		c.Print("would erase %s", o.subject(uint64(len(o.erasure.IDs))))
+		return nil
+	}
+	return console.WriteJSON(c.Out, map[string]any{
+		"dry_run": true, "ids": append([]uint64{}, o.erasure.IDs...), "events": append([]erasedKey{}, o.keys...),
+		"expired": o.erasure.Expired, "refused": o.erasure.Refused || o.meters, "log": o.erasure.Log,
+		"meters": append([]meterRows{}, o.rows...),
+	})
+}
+
+// preview shows the events, and finds their positions if there are selectors. Only a dry run shows
+// more than a screenful.
+func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *client.Client) (err error) {
+	out := cli.NewRecordRows(cli.ForPreview(c, o.Output), cli.OutputTable)
+	shown := cli.Screenful
+	if o.DryRun && (o.Output != cli.OutputJSON || !o.selects) { // JSON needs the key of each position
+		shown = oncelog.MaxErased
+	}
+	topics := make(map[string]bool)
+	note := func(r *oncelog.Record) {
+		topics[r.Topic] = true
+		if o.DryRun {
+			o.keys = append(o.keys, erasedKey{r.ID, r.Topic, r.EventID})
+		}
+	}
+	if o.selects {
+		told := time.Now()
+		err = cli.EachEvent(o.WhileSearching(c, log.Events(ctx, o.Query, oncelog.Linearizable)), func(r *oncelog.Record) error {
+			if err := o.checkWarnings(); err != nil {
+				return err
+			}
+			note(r)
+			o.erasure.IDs = append(o.erasure.IDs, r.ID)
+			if time.Since(told) >= cli.ProgressInterval {
+				told = time.Now()
+				c.Say("found %s up to position %s", console.Count(len(o.erasure.IDs), "event"), console.Number(r.ID))
+			}
+			if len(o.erasure.IDs) > shown {
+				return nil
+			}
+			return out.AddRecord(r)
+		})
+		if err == nil {
+			err = o.checkWarnings()
+		}
+		// Whoever erases a refused event by its key wants its payload gone.
+		isRefusal := func(w oncelog.Warning) bool { return w.Code == oncelog.WarnRefused }
+		o.erasure.Refused = o.erasure.Refused || slices.ContainsFunc(o.Warner.Printed, isRefusal)
+	} else {
+		err = previewPositions(ctx, log, out, o.erasure.IDs, shown, note)
+	}
+	out.Flush()
+	switch found := len(o.erasure.IDs); {
+	case err != nil:
+	case found > shown:
+		c.Say("and %s more; --dry-run shows all", console.Number(found-shown))
+	case found == 0 && o.Query.EventID != "" && !o.erasure.Refused:
+		c.Say("no event matches; for the payload of a hold, add --refused, " +
+			"and for the remains of events that retention has removed, use --expired")
+	case found == 0 && o.selects && !o.meters && !o.erasure.Refused:
+		c.Say("no event matches; to purge the remains of events that retention has removed, use --expired")
+	}
+	if err != nil {
+		return err
+	}
+	return o.previewMeters(ctx, c, log, topics)
+}
+
+// previewPositions shows the first events at sorted positions, and calls note with each.
+func previewPositions(
+	ctx context.Context, log *client.Client, out *cli.Rows, ids []uint64, shown int, note func(*oncelog.Record),
+) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	// A node would only reject the last of several requests.
+	stats, err := log.Stats(ctx, oncelog.Linearizable)
+	if err != nil {
+		return err
+	}
+	if last := slices.Max(ids); last > stats.Unique {
+		return fmt.Errorf("there is no event %d; the newest is event %d, and nothing was erased", last, stats.Unique)
+	}
+	for _, id := range ids[:min(len(ids), shown)] {
+		switch r, err := log.Event(ctx, id); {
+		case errors.Is(err, oncelog.ErrErased):
+			out.AddRow(id, "", "", "(already erased)")
+		case errors.Is(err, oncelog.ErrTrimmed):
+			out.AddRow(id, "", "", "(removed by retention)")
+		case err != nil:
+			return err
+		default:
+			note(&r)
+			_ = out.AddRecord(&r) // only JSON can fail
+		}
+	}
+	return nil
+}
+
+// eraseAll sends an erasure with any number of positions, in several requests if necessary. A node may
+// have to read a block for each position, so the requests shrink until they fit into the timeout.
+func eraseAll(
+	ctx context.Context, c *console.Console, log *client.Client, e oncelog.Erasure, timeout time.Duration,
+) (total oncelog.Erased, err error) {
+	all := e.IDs
+	told := time.Now()
+	advanced := time.Now()
+	for done, size := 0, oncelog.MaxErasureIDs; ; {
+		e.IDs = all[done:min(done+size, len(all))]
+		erased, err := log.Erase(ctx, e)
+		if len(e.IDs) > 1 && isOnlySlow(ctx, log, err) {
+			size = len(e.IDs) / 2
+			c.Say("a request took too long; continuing with %s at a time", console.Count(size, "event"))
+			if errors.Is(err, oncelog.ErrOutcomeUnknown) {
+				c.Say("if that request erased its events after all, the final count leaves them out")
+			}
+			continue
+		}
+		if err != nil && done > 0 {
+			err = fmt.Errorf("the first %s are erased; repeat the command for the rest: %w",
+				console.Count(done, "event"), err)
+		}
+		if err != nil {
+			return total, err
+		}
+		total = oncelog.Erased{Count: total.Count + erased.Count, Pending: erased.Pending}
+		done += len(e.IDs)
+		if done == len(all) {
+			return total, nil
+		}
+		e.Expired = false
+		e.Refused = false
+		// Each request takes a place in the list of erasures, so they only stay small while they must. The time
+		// includes failed requests, because the node has reused their work.
+		if time.Since(advanced) < timeout/8 {
+			size = min(2*size, oncelog.MaxErasureIDs)
+		}
+		advanced = time.Now()
+		if time.Since(told) >= cli.ProgressInterval {
+			told = time.Now()
+			c.Say("erased %s of %s", console.Number(done), console.Count(len(all), "event"))
+		}
+	}
+}
+
+// isOnlySlow reports whether err means that a request ran out of time, although the cluster works.
+func isOnlySlow(ctx context.Context, log *client.Client, err error) bool {
+	if !mayBeTimeout(err) {
+		return false
+	}
+	_, err = log.Erasures(ctx) // needs a majority too
+	return err == nil
+}
+
+// mayBeTimeout reports whether a request may have failed because it took too long.
+func mayBeTimeout(err error) bool {
+	// The client retries many errors until its deadline, so only the response tells what went wrong.
+	if problem, ok := errors.AsType[*wire.Problem](err); ok {
+		return problem.Code == wire.CodeUnavailable || problem.Code == wire.CodeOutcomeUnknown ||
+			problem.Status == http.StatusGatewayTimeout
+	}
+	return errors.Is(err, oncelog.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded)
+}

@@ -1,0 +1,149 @@
+package erase
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/meter"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// meterRows is the rows of one meter that "erase --meters" forgets.
+type meterRows struct {
+	Meter string `json:"meter"`
+	Rows  uint64 `json:"rows"`
+}
+
+// checkMeters returns an error if a selector means nothing for a meter's rows, because all rows of a
+// group would go although only some of its events do.
+func (o *eraseOptions) checkMeters(changed func(string) bool) error {
+	if len(o.Query.Where) == 0 {
+		return cli.Usagef("--meters needs --where, as in --where customer=acme")
+	}
+	for _, flag := range []string{"search", "event-id", "source", "after", "before", "since", "until"} {
+		if changed(flag) {
+			return cli.Usagef("--meters forgets whole groups, so it can't be combined with --%s", flag)
+		}
+	}
+	return nil
+}
+
+// selectedOf returns those of a meter's topics, or the parts of them, that the selectors include.
+func (o *eraseOptions) selectedOf(m *oncelog.Meter) oncelog.TopicPatterns {
+	topics := m.AllTopics()
+	for _, selected := range []oncelog.TopicPatterns{o.Query.Topics, o.Query.Allowed} {
+		if selected != nil {
+			topics = topics.And(selected)
+		}
+	}
+	return topics
+}
+
+// selectsAllTopicsOf reports whether a meter counts only selected topics. Otherwise, its rows also have
+// the bill for events that stay.
+func (o *eraseOptions) selectsAllTopicsOf(m *oncelog.Meter) bool {
+	selected := o.selectedOf(m)
+	return !slices.ContainsFunc(m.AllTopics(), func(topic string) bool { return !slices.Contains(selected, topic) })
+}
+
+// selectsRowsOf reports whether the selectors name groups of a meter: it counts one of the selected
+// topics, and each condition is FIELD=VALUE for one of its fields.
+func (o *eraseOptions) selectsRowsOf(m *oncelog.Meter) bool {
+	plan, err := query.NewMeterPlan(m, nil)
+	if err != nil {
+		return false
+	}
+	if _, err := plan.SelectToForget(o.Query.Where); err != nil {
+		return false
+	}
+	return len(o.selectedOf(m)) > 0
+}
+
+// previewMeters finds the rows to forget if there is --meters. It also names the meters that will keep
+// the totals of the events, which have these topics.
+func (o *eraseOptions) previewMeters(
+	ctx context.Context, c *console.Console, log *client.Client, topics map[string]bool,
+) error {
+	if !o.meters && len(topics) == 0 {
+		return nil
+	}
+	all, err := log.Meters(ctx, oncelog.Linearizable)
+	if err != nil && o.meters { // without --meters, an erasure doesn't depend on them
+		return err
+	}
+	var withRows []string
+	for _, m := range all {
+		switch selected := o.selectsRowsOf(&m.Meter); {
+		case selected && o.meters && !o.selectsAllTopicsOf(&m.Meter):
+			return cli.Usagef("nothing was erased: the meter %s counts %s, so --meters would also forget the totals of "+
+				"topics that you didn't select; select all its topics, or leave out --meters",
+				m.Name, strings.Join(m.AllTopics(), ", "))
+		case selected && o.meters:
+			if err := o.previewRows(ctx, cli.ForPreview(c, o.Output), log, &m); err != nil {
+				return fmt.Errorf("nothing was erased: %w", err)
+			}
+		case !slices.ContainsFunc(slices.Collect(maps.Keys(topics)), m.AllTopics().Match):
+		case selected && o.selectsAllTopicsOf(&m.Meter):
+			withRows = append(withRows, m.Name)
+		case len(m.By) == 0:
+			c.Say("the meter %s counts these events, and an erasure doesn't lower it", m.Name)
+		default:
+			forget := shellwords.Join([]string{"oncelog", "meter", "forget", m.Name, "--where", m.By[0] + "=VALUE"})
+			c.Say("the meter %s keeps its totals, with the texts of %s; to remove them, run:\n  %s",
+				m.Name, strings.Join(m.By, ", "), forget)
+		}
+	}
+	if len(o.rows) > 0 {
+		c.Say("--meters will %s", meter.WhatForgettingResets(o.Query.Where))
+	}
+	if where := strings.Join(o.Query.Where, " and "); len(withRows) > 0 {
+		c.Say("these meters keep their rows for %s, unless you add --meters: %s", where, strings.Join(withRows, ", "))
+	} else if o.meters && len(o.rows) == 0 {
+		c.Say("no meter has rows that %s selects; each condition must be FIELD=VALUE for a field of its --by", where)
+	}
+	return nil
+}
+
+func (o *eraseOptions) previewRows(
+	ctx context.Context, c *console.Console, log *client.Client, m *oncelog.MeterStatus,
+) error {
+	c.Print("\nthe meter %s:", m.Name)
+	rows, err := meter.ShowRowsToForget(ctx, c, log, m, o.Query.Where, o.DryRun)
+	if err == nil && rows == 0 {
+		c.Print("no rows")
+	}
+	o.rows = append(o.rows, meterRows{m.Name, uint64(rows)})
+	return err
+}
+
+// forgetRows forgets the rows that previewMeters has found, and returns the nodes that are pending. It must
+// follow the erasure of the events, or a meter that is created in between would count them.
+func (o *eraseOptions) forgetRows(ctx context.Context, log *client.Client) (pending []string, err error) {
+	for i, m := range o.rows {
+		done, err := log.Forget(ctx, oncelog.Forgetting{Meter: m.Meter, Where: o.Query.Where, Reason: o.erasure.Reason})
+		if err != nil {
+			return nil, fmt.Errorf("the events are erased, but the meter %s may still have its rows; repeat the command: %w",
+				m.Meter, err)
+		}
+		o.rows[i].Rows = done.Rows
+		pending = done.Pending
+	}
+	return pending, nil
+}
+
+// rowsText describes the rows to forget, as in "3 rows in 2 meters".
+func (o *eraseOptions) rowsText() string {
+	var rows uint64
+	for _, m := range o.rows {
+		rows += m.Rows
+	}
+	return console.Count(rows, "row") + " in " + console.Count(len(o.rows), "meter")
+}

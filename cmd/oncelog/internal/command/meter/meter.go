@@ -1,0 +1,324 @@
+package meter
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// NewCommand returns the command "oncelog meter".
+func NewCommand(c *console.Console) *cobra.Command {
+	var q cli.ClientOptions
+	cmd := q.Command(&cobra.Command{
+		Use:   "meter",
+		Short: "Keep totals and balances, and enforce limits",
+		Long: `Keep totals and balances that are always ready, and enforce limits.
+
+A meter is an aggregation that the cluster keeps up to date. Reading a
+customer's total takes the same time however many events there are, and neither
+retention nor an erasure lowers it. An event that is published with --limit is
+refused if it would take its total above that limit.
+
+A meter with --grants keeps a balance for each customer: allowances that expire,
+and credit that doesn't. A limit on it is the overdraft, so 0 means prepaid.
+
+Without a command, it lists the meters. Their refused holds are counted since
+the start of the node that responds.`,
+		Example: `  oncelog meter create tokens --topic usage --sum tokens --by customer
+  oncelog publish -t usage --limit tokens=5000 '{"customer":"acme","tokens":12}'
+  oncelog meter show tokens --where customer=acme`,
+		Args:                       cli.CheckCommand,
+		SuggestionsMinimumDistance: 2,
+	}, func(ctx context.Context, log *client.Client, _ []string) error {
+		all, err := log.Meters(ctx, oncelog.Linearizable)
+		if err != nil {
+			return err
+		}
+		return showMeters(c, q.Output, all)
+	})
+	cmd.AddCommand(newCreate(c), newShow(c), newStatement(c), newHistory(c),
+		newForget(c), newRemove(c))
+	return cmd
+}
+
+func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) error {
+	if output == cli.OutputJSON {
+		return c.PrintJSON(wire.AppendMeters(nil, all))
+	}
+	if len(all) == 0 {
+		c.Print(`There are no meters. "oncelog meter create" creates one.`)
+		return nil
+	}
+	t := c.NewTable("meter", "state", "rows", "refused", "counts")
+	for i := range all {
+		m := &all[i]
+		counts := definitionText(&m.Meter)
+		if m.IsBalance() {
+			counts += fmt.Sprintf(", after %d", m.CountsAfter)
+		}
+		var rows any = "?"
+		if m.Rows != nil {
+			rows = console.Number(*m.Rows)
+		}
+		t.AppendRow([]any{m.Name, meterState(m), rows, refusalsText(m), counts})
+	}
+	t.Render()
+	for i := range all {
+		sayWhatABalanceLacks(c, &all[i])
+		if warning := all[i].Warning; warning != "" {
+			c.Say("%s", c.Wrap("warning: "+warning))
+		}
+	}
+	return nil
+}
+
+func meterState(m *oncelog.MeterStatus) string {
+	switch {
+	case m.Ready:
+		return "ready"
+	case m.Failure != "":
+		return "failed"
+	}
+	return fmt.Sprintf("counting, %d%%", percentExamined(m))
+}
+
+func sayWhatABalanceLacks(c *console.Console, m *oncelog.MeterStatus) {
+	switch {
+	case m.Failure != "":
+		c.Say("%s", c.Wrap(whyNotReady(m).Error()))
+	case m.IsBalance() && !m.Statements:
+		c.Say("%s", c.Wrap(m.Name+" has the refund rule of version 0.5.0, and no statements. "+
+			"Once all nodes are upgraded, this builds a balance to replace it:"))
+		c.Say("  %s", shellwords.RebuildBalance(m, m.Name+"2"))
+	}
+}
+
+// readyMeter returns a meter whose rows can be read. A read of any other would be retried until its timeout.
+func readyMeter(ctx context.Context, log *client.Client, name string, c oncelog.Consistency) (oncelog.MeterStatus, error) {
+	m, err := log.Meter(ctx, name, c)
+	if err != nil {
+		return m, err
+	}
+	if !m.Ready {
+		return m, whyNotReady(&m)
+	}
+	return m, nil
+}
+
+func whyNotReady(m *oncelog.MeterStatus) error {
+	if m.Failure != "" {
+		return errors.New(m.Failure)
+	}
+	return fmt.Errorf("the meter %s is still counting earlier events (%d%% done); try again later",
+		m.Name, percentExamined(m))
+}
+
+func refusalsText(m *oncelog.MeterStatus) any {
+	switch events, holds := console.Count(m.Refused, "event"), console.Count(m.RefusedHolds, "hold"); {
+	case m.RefusedHolds == 0:
+		return console.Number(m.Refused)
+	case m.Refused == 0:
+		return holds
+	default:
+		return events + ", " + holds
+	}
+}
+
+func percentExamined(m *oncelog.MeterStatus) uint64 {
+	return 100 * (m.Examined - m.CountsAfter) / max(m.Earlier-m.CountsAfter, 1)
+}
+
+// definitionText describes a meter, as in "tokens in usage by customer per month".
+func definitionText(m *oncelog.Meter) string {
+	text := cmp.Or(m.Sum, "events") + " in " + strings.Join(m.Topics, ", ")
+	if len(m.By) > 0 {
+		text += " by " + strings.Join(m.By, ", ")
+	}
+	if m.Window != "" {
+		text += " per " + m.Window
+	}
+	if m.Window != "" && m.Zone != "UTC" {
+		text += " (" + m.Zone + ")"
+	}
+	if m.IsBalance() {
+		text += ", paid from " + m.Grants
+	}
+	if len(m.Where) > 0 {
+		text += " where " + strings.Join(m.Where, ", ")
+	}
+	return text
+}
+
+// meterCommand completes a command whose argument is the name of a meter.
+func meterCommand(
+	q *cli.ClientOptions, cmd *cobra.Command, run func(ctx context.Context, log *client.Client, name string) error,
+	moreFormats ...string,
+) *cobra.Command {
+	cmd.Args = cli.MaxArgs(1)
+	cmd.PreRunE = cli.RejectEmpty
+	cmd.ValidArgsFunction = cli.OnlyFirst(cli.Completion(&q.Targets, meterNames), cobra.ShellCompDirectiveNoFileComp)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 || args[0] == "" {
+			return cli.Usagef(`give the name of the meter; "oncelog meter" lists the meters`)
+		}
+		return q.Run(cmd.Context(), func(ctx context.Context, log *client.Client) error {
+			return run(ctx, log, args[0])
+		})
+	}
+	q.Declare(cmd.Flags(), moreFormats...)
+	return cmd
+}
+
+func meterNames(ctx context.Context, log *client.Client) ([]string, error) {
+	all, err := log.Meters(ctx, oncelog.Stale)
+	return cli.NamesOf(all, func(m oncelog.MeterStatus) string { return m.Name }), err
+}
+
+func newCreate(c *console.Console) *cobra.Command {
+	var q cli.ClientOptions
+	var m oncelog.Meter
+	var after string
+	cmd := meterCommand(&q, &cobra.Command{
+		Use:   "create NAME",
+		Short: "Create a meter, and wait until it has counted the stored events",
+		Long: `Create a meter, and wait until it has counted the events that are already stored.
+Publishing continues in the meantime. If you stop waiting, the cluster continues
+to count.
+
+A meter's definition never changes. Creating the same meter again does nothing.
+Try the definition with "oncelog aggregate" first: it takes the same flags.
+
+With --grants, the meter keeps balances, and only counts the events from now on.
+Create it before the first grant. A grant has the fields of --sum and --by, and
+"expires": a time for an allowance, or "never" for credit.
+
+With --after, a balance is built from the stored events instead. That brings a
+removed balance back, or replaces one without a pause. Use the position that
+"oncelog meter" shows for the old one, or earlier usage becomes a debt.`,
+		Example: `  oncelog meter create tokens -t usage --sum tokens --by customer --window month
+  oncelog meter create errors -t 'http.*' --where 'status>=500' --window hour
+  oncelog meter create wallet -t usage --sum usd --by customer --grants grant
+  oncelog meter create wallet2 -t usage --sum usd --by customer --grants grant \
+    --after 0`,
+	}, func(ctx context.Context, log *client.Client, name string) error {
+		m.Name = name
+		if after != "" {
+			position, err := strconv.ParseUint(after, 10, 64)
+			if err != nil {
+				return cli.Usagef("--after %q: must be the id of an event, or 0", after)
+			}
+			m.After = &position
+		}
+		if err := checkDefinition(&m); err != nil {
+			return err
+		}
+		return createMeter(ctx, c, log, &m, q.Output)
+	})
+	flags := cmd.Flags()
+	flagtype.ListVarP(flags, (*[]string)(&m.Topics), "topic", "t",
+		"count the events of these topics, or of topics with a prefix, such as 'usage.*'")
+	flags.StringArrayVar(&m.Where, "where", nil,
+		"only count events that meet a `condition`, such as 'status<400'; repeat it for more")
+	flags.StringVar(&m.Sum, "sum", "", "the `field` to add up (default: only count)")
+	flagtype.ListVar(flags, &m.By, "by", "one total for each value of these `fields`")
+	flags.StringVar(&m.Window, "window", "",
+		"one total for each hour, day, week, month or year (default: one for all time)")
+	flags.StringVar(&m.Zone, "zone", "", "time zone for --window or for statements, such as Europe/Berlin (default UTC)")
+	flags.StringVar(&m.Grants, "grants", "", "keep balances, whose allowances and credit come from this `topic`")
+	flags.StringVar(&after, "after", "", "with --grants: count the stored events after this `position`; 0 for all")
+	_ = cmd.RegisterFlagCompletionFunc("topic", cli.Completion(&q.Targets, cli.TopicNames)) // the flag exists
+	return cmd
+}
+
+// checkDefinition returns a usage error, with the name of a flag, for what a node would reject.
+func checkDefinition(m *oncelog.Meter) error {
+	if len(m.Topics) == 0 {
+		return cli.Usagef("give the topics to count with --topic, or --topic '*' for all")
+	}
+	if err := m.Validate(); err != nil {
+		return cli.Usagef("%w", err)
+	}
+	zone, err := query.LoadZone(m.Zone)
+	if err != nil {
+		return cli.FlagFault(err)
+	}
+	if _, err := query.NewMeterPlan(m, zone); err != nil {
+		return cli.FlagFault(err)
+	}
+	if doubts := query.Doubts(m.Aggregation()); len(doubts) > 0 {
+		return cli.Usagef("%s", cli.WarningText(doubts[0]))
+	}
+	return nil
+}
+
+func createMeter(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.Meter, output string) error {
+	status, err := log.CreateMeter(ctx, *m)
+	if err != nil {
+		return err
+	}
+	if m.After != nil {
+		c.Say("%s", c.Wrap("warning: if this replaces a balance, forgotten groups whose events remain come back, "+
+			"erased events don't count, and credit from wrong refunds of version 0.5.0 goes away; "+
+			"compare both balances before you switch"))
+	}
+	if !status.Ready {
+		told := time.Now()
+		status, err = log.AwaitMeter(ctx, m.Name, func(now oncelog.MeterStatus) {
+			if time.Since(told) >= cli.ProgressInterval {
+				told = time.Now()
+				c.Say("examined %s of %s (%d%%)",
+					console.Number(now.Examined), console.Count(now.Earlier, "event"), percentExamined(&now))
+			}
+		})
+	}
+	if status.Failure != "" {
+		return whyNotReady(&status)
+	}
+	if err != nil {
+		return fmt.Errorf(`the meter exists, and "oncelog meter" shows when it's ready: %w`, err)
+	}
+	if output == cli.OutputJSON {
+		return c.PrintJSON(wire.AppendMeterStatus(nil, &status))
+	}
+	c.Print("the meter %s is ready", m.Name)
+	sayMeterNotes(c, &status.Meter, &oncelog.Totals{
+		Skipped: status.Skipped, Removed: status.Removed, Erased: status.Erased,
+	})
+	sayWhatABalanceLacks(c, &status)
+	warnOfUnknownNames(ctx, c, log, &status)
+	return nil
+}
+
+// warnOfUnknownNames prints the warnings that a query for the meter's events would get, such as for a
+// misspelled field. They don't prevent a meter, because its events may not have arrived yet.
+func warnOfUnknownNames(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.MeterStatus) {
+	const sample = 10_000
+	a := m.Aggregation()
+	a.Allowed = m.Topics
+	a.After = max(m.Earlier, sample) - sample
+	totals, err := log.Aggregate(ctx, a, oncelog.Stale)
+	if err != nil || totals.Count == 0 {
+		return // without events, every name is unknown
+	}
+	w := cli.Warner{Console: c}
+	for _, warning := range totals.Warnings {
+		if warning.Code != oncelog.WarnRemoved {
+			w.Warn(warning)
+		}
+	}
+}

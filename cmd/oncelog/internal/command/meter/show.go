@@ -1,0 +1,163 @@
+package meter
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// meterShowOptions are the flags of meter show.
+type meterShowOptions struct {
+	cli.ClientOptions
+	query                         oncelog.MeterQuery
+	since, until, at, consistency string
+}
+
+const groupsHelp = "only the groups that meet a `condition` such as customer=acme; repeat it for more"
+
+func newShow(c *console.Console) *cobra.Command {
+	var o meterShowOptions
+	cmd := meterCommand(&o.ClientOptions, &cobra.Command{
+		Use:   "show NAME",
+		Short: "Print the totals of a meter",
+		Long: `Print the totals of a meter.
+
+A meter only has whole windows, so --since and --until must each be the start of
+one. Times without an offset are in the meter's zone. For any other question,
+use "oncelog aggregate".
+
+A meter with grants also shows each balance and credit. If --where names one
+group, its allowances follow, and --at selects which of them are valid. For
+earlier amounts, use "oncelog meter statement" or "oncelog meter history".`,
+		Example: `  oncelog meter show tokens --where customer=acme --at now
+  oncelog meter show tokens --since 2026-01-01 --until 2026-04-01 --output csv
+  oncelog meter show tokens --at now --top 10 --held
+  oncelog meter show tokens --since 2026-01-01 --window year --empty
+  oncelog meter show wallet --where customer=acme --held`,
+	}, func(ctx context.Context, log *client.Client, name string) error { return o.show(ctx, c, log, name) }, cli.OutputCSV)
+	flags := cmd.Flags()
+	flags.StringArrayVar(&o.query.Where, "where", nil, groupsHelp)
+	flags.StringVar(&o.since, "since", "", "only the windows that begin at this time or later, such as 2026-01-01")
+	flags.StringVar(&o.until, "until", "", "only the windows that begin before this time")
+	flags.StringVar(&o.at, "at", "", "only the window that contains this time, which can be now")
+	flags.StringVar(&o.query.Window, "window", "", "join the rows into longer windows, such as 6h, 1w or month")
+	flags.BoolVar(&o.query.Empty, "empty", false, cli.EmptyHelp)
+	flags.BoolVar(&o.query.Held, "held", false,
+		"add what open holds reserve; a group that has only holds needs --where and --empty")
+	flags.BoolVar(&o.query.Ungrouped, "ungrouped", false, "add up all selected groups, for one total per window")
+	flags.IntVar(&o.query.Top, "top", 0, "only this many groups, with the greatest totals")
+	cli.ConsistencyVar(flags, &o.consistency)
+	return cmd
+}
+
+func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *client.Client, name string) error {
+	consistency := cli.ConsistencyOf(o.consistency)
+	m, err := readyMeter(ctx, log, name, consistency)
+	if err != nil {
+		return err
+	}
+	if err := o.parseTimes(m.Zone); err != nil {
+		return err
+	}
+	totals, err := log.MeterTotals(ctx, name, o.query, consistency)
+	if err != nil {
+		return err
+	}
+	a := m.Aggregation()
+	a.Window = cmp.Or(o.query.Window, a.Window)
+	if o.query.Held {
+		a.Functions = append(a.Functions, m.HeldFunction())
+	}
+	if o.query.Ungrouped {
+		a.By = nil
+	}
+	if a.Zone == "UTC" {
+		a.Zone = "" // the table then leaves out the offsets
+	}
+	if err := printMeterTotals(c, o.Output, &m.Meter, a, totals); err != nil {
+		return err
+	}
+	// The note on --at below says the same, even for a future time, and with a node of an earlier version.
+	warnings := slices.DeleteFunc(totals.Warnings, func(w oncelog.Warning) bool { return w.Parameter == "at" })
+	(&cli.Warner{Console: c}).Warn(warnings...)
+	if len(totals.Rows) == 0 {
+		c.Say("the meter has no such rows")
+	}
+	if len(totals.Rows) == 0 && o.query.Held {
+		c.Say("to see what is held without a row, use %s", flagsForEmptyRow(&m.Meter))
+	}
+	if m.IsBalance() && o.at != "" && o.at != "now" {
+		c.Say("--at only selects the valid allowances; all amounts are the current ones")
+	}
+	sayMeterNotes(c, &m.Meter, &totals)
+	return nil
+}
+
+// flagsForEmptyRow returns the flags that show a row even if it has no events.
+func flagsForEmptyRow(m *oncelog.Meter) string {
+	flags := append([]string{"--empty"}, flagsForOneGroup(m)...)
+	if m.Window != "" {
+		flags = append(flags, "--at", "now")
+	}
+	return shellwords.Join(flags)
+}
+
+func flagsForOneGroup(m *oncelog.Meter) (flags []string) {
+	for _, field := range m.By {
+		flags = append(flags, "--where", field+"=VALUE")
+	}
+	return flags
+}
+
+func (o *meterShowOptions) parseTimes(zoneName string) error {
+	zone, err := query.LoadZone(zoneName)
+	if err != nil {
+		return err
+	}
+	for _, flag := range []struct {
+		name, text string
+		time       *time.Time
+	}{{"since", o.since, &o.query.Since}, {"until", o.until, &o.query.Until}, {"at", o.at, &o.query.At}} {
+		*flag.time, err = cli.ParseTimeIn(flag.name, flag.text, zone)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sayMeterNotes prints a sentence for everything that a meter's totals leave out. The meter doesn't know
+// which groups those events belong to, so no sentence may seem to be about the selected ones.
+func sayMeterNotes(c *console.Console, m *oncelog.Meter, t *oncelog.Totals) {
+	for _, s := range t.Skipped {
+		if m.IsBalance() && s.Field == oncelog.SkippedGrants {
+			c.Say(`in the whole meter, %s couldn't be added to a balance; see "oncelog get %d"`,
+				console.Count(s.Count, "stored grant"), s.FirstID)
+			continue
+		}
+		format := `in the whole meter, %s had no number in %q; see "oncelog get %d"`
+		if slices.Contains(m.By, s.Field) {
+			format = `in the whole meter, the totals leave out %s with more than 255 bytes in %q; see "oncelog get %d"`
+		}
+		c.Say(format, console.Count(s.Count, "event"), s.Field, s.FirstID)
+	}
+	if t.OtherGroups > 0 {
+		c.Say("--top left out %s", console.Count(t.OtherGroups, "group"))
+	}
+	if t.Removed > 0 {
+		c.Say("in the whole meter, retention had removed %s before the count", console.Count(t.Removed, "event"))
+	}
+	if t.Erased > 0 {
+		c.Say("in the whole meter, %s couldn't be counted", console.Count(t.Erased, "erased event"))
+	}
+}

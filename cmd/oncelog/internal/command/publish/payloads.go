@@ -1,0 +1,106 @@
+package publish
+
+import (
+	"context"
+	"io"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/eventfile"
+)
+
+// publishPayloads publishes each payload in the input as an event.
+func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, args []string) error {
+	flag := "--event-id-from"
+	if o.lines {
+		// Nobody can correct a log, so no line may stop the ones after it.
+		flag = "--lines"
+		o.keepGoing = true
+	}
+	switch {
+	case o.event.Topic == "":
+		return cli.Usagef("%s needs --topic, because the input contains only payloads", flag)
+	case o.event.EventID != "":
+		return cli.Usagef("--event-id is for a single event: leave it out, or leave out %s", flag)
+	case o.timestamp != "" && o.timestampFrom != "":
+		return cli.Usagef("give --timestamp or --timestamp-from, not both")
+	case o.dateOrder != "" && o.timestampFrom == "":
+		return cli.Usagef("--date-order needs --timestamp-from, which names the field that it applies to")
+	}
+	event, err := o.common()
+	if err != nil {
+		return err
+	}
+	// If the flags are invalid, say so once instead of for each line.
+	sample := event
+	sample.EventID = "1"
+	sample.Timestamp = time.Now()
+	sample.Payload = []byte("{}")
+	if err := sample.Validate(); err != nil {
+		return cli.Usagef("%w", err)
+	}
+	p := &eventfile.Payloads{Topic: event.Topic, Source: event.Source, Timestamp: event.Timestamp, Lines: o.lines}
+	p.Limits = event.Limits
+	if err := o.setFields(p); err != nil {
+		return err
+	}
+	return publishInput(ctx, c, o, p, args)
+}
+
+// setFields applies the flags that name fields of the payloads.
+func (o *publishOptions) setFields(p *eventfile.Payloads) (err error) {
+	if p.IDs, err = parseFields("event-id-from", o.eventIDFrom...); err != nil {
+		return err
+	}
+	if o.timestampFrom != "" {
+		fields, err := parseFields("timestamp-from", o.timestampFrom)
+		if err != nil {
+			return err
+		}
+		p.Time = &fields[0]
+	}
+	if i := slices.IndexFunc(o.numbers, func(name string) bool { return slices.Contains(o.booleans, name) }); i >= 0 {
+		return cli.Usagef("the column %s is in both --numbers and --booleans", o.numbers[i])
+	}
+	if p.Numbers, err = parseFields("numbers", o.numbers...); err != nil {
+		return err
+	}
+	marks := map[string]eventfile.DecimalMark{"point": eventfile.DecimalPoint, "comma": eventfile.DecimalComma}
+	p.Decimal = marks[o.decimal]
+	p.Booleans, err = parseFields("booleans", o.booleans...)
+	return err
+}
+
+// parseFields parses the values of a flag that names fields of the payloads.
+func parseFields(flag string, names ...string) (fields []eventfile.Field, err error) {
+	for _, name := range names {
+		field, err := eventfile.ParseField(name)
+		if err != nil {
+			return nil, cli.Usagef("--%s %q: %w", flag, name, err)
+		}
+		fields = append(fields, field)
+	}
+	return fields, nil
+}
+
+// checkLogFile returns an error if --event-id-from or --timestamp-from has no effect on a log file. Its
+// lines would keep the wrong id or time permanently. A pipe can't be read twice, so it only gets warnings.
+func checkLogFile(input io.Reader, how eventfile.Options) error {
+	p := how.Payloads
+	f, ok := input.(*os.File)
+	if !ok || p == nil || !p.Lines || len(p.IDs) == 0 && p.Time == nil {
+		return nil
+	}
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return err
+	}
+	start, err := f.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return err
+	}
+	return p.CheckFields(io.NewSectionReader(f, start, info.Size()-start), how.DateOrder)
+}

@@ -1,0 +1,314 @@
+package publish
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/textfile"
+	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// publishOptions are the flags of publish.
+type publishOptions struct {
+	cli.ClientOptions
+	// event has the fields of a single event, whose payload is an argument.
+	event     oncelog.Event
+	timestamp string
+	// limits has the values of --limit, each METER=NUMBER.
+	limits []string
+	// eventIDFrom and timestampFrom name fields of the payloads in an input.
+	eventIDFrom   []string
+	timestampFrom string
+	dateOrder     string
+	// numbers and booleans name columns of a table, and decimal is the mark of these numbers.
+	numbers, booleans []string
+	decimal           string
+	keepGoing         bool
+	lines             bool
+	// hasTimeout is set if --timeout is.
+	hasTimeout bool
+}
+
+// NewCommand returns the command "oncelog publish".
+func NewCommand(c *console.Console) *cobra.Command {
+	var o publishOptions
+	cmd := &cobra.Command{
+		Use:   "publish [FILE|-|PAYLOAD]",
+		Short: "Publish a single event, or events from a file",
+		Long: `Publish events from a file or standard input, or a single event with --topic.
+
+The input contains JSON objects, arrays of them, or CSV with the columns topic,
+event_id, timestamp, source and payload. It can be compressed with gzip or zstd.
+If any event of an array is invalid, none of them is published, unless the array
+is too large for one request (100,000 events or 32 MiB). You can also publish
+the output of "oncelog events --output json".
+
+The command stops at the first invalid line. With --keep-going, it reports such
+lines, publishes all valid events, even those of the same array, and exits with
+status 1.
+
+The exit status is 1 if a limit refused an event, or if there is a conflict: the
+log has another payload with the same event_id. While the command publishes a
+file or standard input, it waits for nodes that don't respond, unless you set
+--timeout. After Ctrl-C, it publishes what it has read.
+
+With --topic, the argument is the payload, or - to read it from standard input.
+Set --event-id to make it safe to run the command again: without it, each run
+publishes a new event.
+
+With --event-id-from, the input contains only payloads: JSON objects, or CSV
+whose columns become fields. The named field is the event_id, so it is safe to
+run the command again. Cells are strings, except in the columns that --numbers
+and --booleans name. For numbers such as 1.200,50, add --decimal comma.
+
+With --lines, the input is a log file. A line with a JSON object is a payload,
+and any other line becomes {"message": "..."}. A second run with the same
+--source stores only the lines that were added to the file.`,
+		Example: `  oncelog publish --topic order '{"total": 3}'
+  oncelog publish events.ndjson
+  oncelog publish --topic order orders.csv --event-id-from /order_id
+  tail -n +1 -F access.log | oncelog publish --topic nginx --lines -
+  oncelog events --output json | oncelog publish - --targets http://10.0.1.1:8080`,
+		Args:    o.checkArgs,
+		PreRunE: cli.RejectEmpty,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o.hasTimeout = cmd.Flags().Changed("timeout")
+			if err := o.parseLimits(); err != nil {
+				return err
+			}
+			switch {
+			case o.decimal != "" && len(o.numbers) == 0:
+				return cli.Usagef("--decimal needs --numbers, which names the columns that it applies to")
+			case len(o.numbers)+len(o.booleans) > 0 && (len(o.eventIDFrom) == 0 || o.lines):
+				return cli.Usagef("--numbers and --booleans are for a table: add --event-id-from, and leave out --lines")
+			case len(o.eventIDFrom) > 0 || o.lines:
+				return publishPayloads(cmd.Context(), c, o, args)
+			case o.timestampFrom != "":
+				return cli.Usagef("--timestamp-from needs --event-id-from or --lines: " +
+					"it names a field of the payloads in a file")
+			case o.event.Topic != "" && o.keepGoing:
+				return cli.Usagef("--keep-going is for several events; " +
+					"with --topic, name the field that identifies each, as in --event-id-from /order_id")
+			case o.event.Topic != "":
+				return publishOne(cmd.Context(), c, o, args)
+			case o.event.EventID != "" || o.event.Source != "" || o.timestamp != "":
+				return cli.Usagef("--event-id, --source and --timestamp need --topic: they describe a single event")
+			}
+			return publishInput(cmd.Context(), c, o, nil, args)
+		},
+	}
+	o.declare(cmd.Flags())
+	cli.CompleteTopics(cmd, &o.Targets)
+	return cmd
+}
+
+// checkArgs suggests the right command if the topic is an argument, as it is in other programs.
+func (o *publishOptions) checkArgs(cmd *cobra.Command, args []string) error {
+	if len(args) != 2 || cmd.Flags().Changed("topic") || !strings.HasPrefix(args[1], "{") {
+		return cli.MaxArgs(1)(cmd, args)
+	}
+	words := []string{"oncelog", "publish", "--topic", args[0]}
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		switch f.Name {
+		case cli.TargetsFlag:
+			words = append(words, "--"+f.Name, flagtype.Join(o.Targets.Shown()...))
+		case "limit":
+			words = append(words, "--limit", flagtype.Join(o.limits...))
+		case "event-id-from", "timestamp-from", "keep-going", "lines", "numbers", "booleans", "decimal", "date-order":
+			// A single event has no use for them.
+		default:
+			words = append(words, "--"+f.Name, f.Value.String())
+		}
+	})
+	return cli.Usagef("name the topic with a flag: %s", shellwords.Join(append(words, args[1])))
+}
+
+func (o *publishOptions) declare(flags *pflag.FlagSet) {
+	o.ClientOptions.Declare(flags)
+	flags.Lookup("timeout").Usage = "how long to wait for a response; " +
+		"without this flag, files and standard input have no limit"
+	flags.StringVarP(&o.event.Topic, "topic", "t", "", "topic of a single event, or of all payloads in a file")
+	flags.StringVar(&o.event.EventID, "event-id", "", "event_id of the single event (default a random one)")
+	flags.StringArrayVar(&o.eventIDFrom, "event-id-from", nil, "publish each line or row of a file as a payload, "+
+		"with the event_id in this `field`, such as /order_id; repeat it for an id of several parts")
+	flagtype.ListVar(flags, &o.limits, "limit",
+		"refuse an event that would take its total in a meter above a number; a `list` such as tokens=1000000")
+	flags.BoolVar(&o.lines, "lines", false, "publish each line of a log file as an event")
+	flags.BoolVar(&o.keepGoing, "keep-going", false,
+		"report invalid lines and continue, instead of stopping at the first one")
+	flags.StringVar(&o.event.Source, "source", "", "source of the events (default this machine's name)")
+	flags.StringVar(&o.timestamp, "timestamp", "", "timestamp of the events (default now)")
+	flags.StringVar(&o.timestampFrom, "timestamp-from", "",
+		"`field` of each payload with its timestamp, such as /created_at")
+	flagtype.ListVar(flags, &o.numbers, "numbers", "`columns` of a table whose cells become numbers instead of strings")
+	flagtype.ListVar(flags, &o.booleans, "booleans", "`columns` of a table whose cells become true or false")
+	flagtype.ChoiceVar(flags, &o.decimal, "decimal", "decimal mark of the --numbers", "point", "comma")
+	// Without the flag, no mark is assumed where that would be a guess.
+	o.decimal = ""
+	flags.Lookup("decimal").DefValue = ""
+	flagtype.ChoiceVar(flags, &o.dateOrder, "date-order",
+		"order of day, month and year in timestamps such as 01/02/2026, if the file doesn't show it", "dmy", "mdy")
+	o.dateOrder = ""
+	flags.Lookup("date-order").DefValue = ""
+}
+
+// parseLimits sets the limits of the events from --limit.
+func (o *publishOptions) parseLimits() error {
+	if len(o.limits) > 0 && o.event.Topic == "" {
+		return cli.Usagef(`--limit needs --topic; in a file of complete events, give each event its "limits"`)
+	}
+	for _, limit := range o.limits {
+		meter, most, _ := strings.Cut(limit, "=")
+		if !query.IsNumeric(most) {
+			return cli.Usagef("--limit %q: write the meter's name, = and a number without commas, as in tokens=1000000",
+				limit)
+		}
+		if _, repeated := o.event.Limits[meter]; repeated {
+			return cli.Usagef("--limit: the meter %s has two limits", meter)
+		}
+		if o.event.Limits == nil {
+			o.event.Limits = make(oncelog.Limits)
+		}
+		o.event.Limits[meter] = json.Number(most)
+	}
+	return nil
+}
+
+// publishOne publishes the event that the flags describe.
+func publishOne(ctx context.Context, c *console.Console, o publishOptions, args []string) error {
+	payload, err := o.payloadOf(ctx, c, args)
+	if err != nil {
+		return err
+	}
+	event, err := o.complete(payload)
+	if err != nil {
+		return err
+	}
+	return o.Run(ctx, func(ctx context.Context, log *client.Client) error {
+		receipt, err := log.Publish(ctx, event)
+		if errors.Is(err, oncelog.ErrOutcomeUnknown) {
+			return fmt.Errorf("%w; to publish this event safely again, run: %s", err, o.again(event, payload))
+		}
+		if err != nil && receipt.Status != oncelog.Refused {
+			return err
+		}
+		out := newReceiptRows(c, o.Output)
+		if err := out.AddReceipt(&receipt); err != nil {
+			return err
+		}
+		out.Flush()
+		var outcome tally
+		outcome.add(&receipt, 0)
+		return errors.Join(outcome.conflictError(o.Targets), outcome.refusalError())
+	})
+}
+
+// payloadOf returns the payload of a single event: the argument, or standard input.
+func (o *publishOptions) payloadOf(ctx context.Context, c *console.Console, args []string) (string, error) {
+	switch {
+	case len(args) == 0:
+		return "", cli.Usagef(`--topic %s needs a payload, such as '{"total": 3}', or - to read it from standard input`,
+			o.event.Topic)
+	case args[0] == "-":
+		return readPayload(ctx, c)
+	}
+	return args[0], nil
+}
+
+// readPayload reads a single payload from standard input, until ctx ends.
+func readPayload(ctx context.Context, c *console.Console) (string, error) {
+	if _, ok := c.Keyboard(ctx); ok {
+		c.Say("reading the payload, end with Ctrl-D")
+	}
+	var text []byte
+	read := make(chan error, 1)
+	go func() {
+		var err error
+		text, err = textfile.ReadAll(c.In, oncelog.MaxBodyBytes)
+		read <- err
+	}()
+	select {
+	case <-ctx.Done():
+		return "", errors.New("stopped: nothing was published")
+	case err := <-read:
+		if err != nil {
+			return "", err
+		}
+	}
+	payload, err := wire.CompactPayload(text)
+	if err != nil {
+		return "", cli.Usagef("standard input must contain one JSON object: %w; "+
+			"if it has several, name the field that identifies each, as in --event-id-from /order_id", err)
+	}
+	return string(payload), nil
+}
+
+// again returns the command that publishes the same event again.
+func (o *publishOptions) again(event oncelog.Event, payload string) string {
+	words := []string{
+		"oncelog", "publish", "--topic", event.Topic, "--event-id",
+		event.EventID, "--timestamp", cli.TimeText(event.Timestamp),
+	}
+	if o.event.Source != "" {
+		words = append(words, "--source", event.Source)
+	}
+	if len(o.limits) > 0 {
+		words = append(words, "--limit", flagtype.Join(o.limits...))
+	}
+	return shellwords.Join(append(append(words, o.Targets.Arguments()...), payload))
+}
+
+// complete returns the event with a payload, and fills in everything that the flags leave out.
+func (o *publishOptions) complete(payload string) (event oncelog.Event, err error) {
+	if event, err = o.common(); err != nil {
+		return event, err
+	}
+	event.Timestamp = cmp.Or(event.Timestamp, time.Now())
+	event.EventID = cmp.Or(event.EventID, uuid.NewString())
+	event.Payload, err = wire.CompactPayload([]byte(payload))
+	if err == nil {
+		return event, event.Validate()
+	}
+	if _, missing := os.Stat(payload); missing == nil {
+		return event, cli.Usagef("with --topic alone, the argument is a payload and not a file; " +
+			"if each line or row of the file is a payload, name the field that identifies it, " +
+			"as in --event-id-from /order_id")
+	}
+	return event, cli.Usagef("the payload %s: %w", payload, err)
+}
+
+// common returns the fields that the flags set for all events. The timestamp is zero if they set
+// none.
+func (o *publishOptions) common() (event oncelog.Event, err error) {
+	event = o.event
+	if event.Timestamp, err = cli.ParseTime("timestamp", o.timestamp, false); err != nil {
+		return event, err
+	}
+	if event.Source == "" {
+		if event.Source, err = os.Hostname(); err != nil {
+			return event, fmt.Errorf("the name of this machine: %w; set --source", err)
+		}
+	}
+	return event, nil
+}
+
+func newReceiptRows(c *console.Console, output string) *cli.Rows {
+	return cli.NewRows(c, output, "id", "status", "topic", "event_id")
+}

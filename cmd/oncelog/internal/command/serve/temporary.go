@@ -1,0 +1,81 @@
+package serve
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/settings"
+	"github.com/oncelog/oncelog/node"
+)
+
+var errInputClosed = errors.New("the temporary node stops, because its standard input is closed; " +
+	"start it from a terminal, or with a pipe that stays open")
+
+// serveTemporary runs a node in a new directory until ctx ends or the standard input closes.
+func serveTemporary(ctx context.Context, c *console.Console, o *Options, flags *pflag.FlagSet) (err error) {
+	for _, name := range []string{
+		settings.ConfigFlag, "data-dir", "join", "bootstrap-expect", "raft-addr", "gossip-addr", "raft-advertise",
+	} {
+		if flags.Changed(name) {
+			return cli.Usagef("--%s with --temporary: a temporary node runs alone, in a directory of its own", name)
+		}
+	}
+	if err := cli.CheckEmpty(flags); err != nil {
+		return err
+	}
+	const freePort = "127.0.0.1:0"
+	o.node.RaftAddr, o.node.GossipAddr = freePort, freePort
+	if !flags.Changed("http-addr") {
+		o.node.HTTPAddr = freePort
+	}
+	if !flags.Changed("log-level") {
+		o.logLevel = "warn"
+	}
+	dir, err := os.MkdirTemp("", "oncelog-temporary-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	o.node.DataDir = dir
+	if err := o.resolve(flags); err != nil {
+		return err
+	}
+
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	go func() { // A read can't be interrupted, so this may only end with the process.
+		_, _ = io.Copy(io.Discard, c.In)
+		stop(errInputClosed)
+	}()
+	return serve(ctx, c, *o)
+}
+
+// runTemporary runs a node, and prints its URL once it accepts events.
+func runTemporary(ctx context.Context, c *console.Console, n *node.Node, url string) error {
+	var announcing sync.WaitGroup
+	defer announcing.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	announcing.Go(func() {
+		for ctx.Err() == nil {
+			if n.Ready(ctx) == nil {
+				c.Print(`{"url":%q}`, url)
+				return
+			}
+			time.Sleep(2 * time.Millisecond)
+		}
+		// After the URL, closing the input is the usual way to stop the node, and needs no message.
+		if errors.Is(context.Cause(ctx), errInputClosed) {
+			c.Say("%v", errInputClosed)
+		}
+	})
+	return n.Run(ctx)
+}

@@ -112,6 +112,10 @@ linters:
           files:
             - "${config-path}/cmd/oncelog/import/*.go"
             - "${config-path}/cmd/oncelog/internal/**.go"
+            - "!${config-path}/cmd/oncelog/internal/cli/*.go"
+            - "!${config-path}/cmd/oncelog/internal/clitest/*.go"
+            - "!${config-path}/cmd/oncelog/internal/command/**.go"
+            - "!${config-path}/cmd/oncelog/internal/settings/*.go"
             - "${config-path}/docs/examples/**.go"
             - "!${config-path}/docs/examples/embedded/*.go"
             - "${config-path}/loadgen/*.go"
@@ -119,6 +123,29 @@ linters:
           allow:
             - github.com/oncelog/oncelog/cmd/oncelog/internal
             - github.com/oncelog/oncelog/httpapi
+            - github.com/oncelog/oncelog/raftfsm/query
+          deny:
+            - {pkg: github.com/oncelog/oncelog/, desc: "clients know only the API"}
+            - {pkg: github.com/cockroachdb, desc: "clients know no store"}
+            - {pkg: github.com/hashicorp, desc: "clients know neither Raft nor gossip"}
+        # Commands are clients too, unless they run nodes or read their files. They share a few helpers with the node.
+        client-commands:
+          list-mode: lax
+          files:
+            - "${config-path}/cmd/oncelog/internal/cli/*.go"
+            - "${config-path}/cmd/oncelog/internal/command/**.go"
+            - "!${config-path}/cmd/oncelog/internal/command/backup/*.go"
+            - "!${config-path}/cmd/oncelog/internal/command/cluster/*.go"
+            - "!${config-path}/cmd/oncelog/internal/command/measure/*.go"
+            - "!${config-path}/cmd/oncelog/internal/command/serve/*.go"
+            - "!$test"
+          allow:
+            - github.com/oncelog/oncelog/cmd/oncelog/internal
+            - github.com/oncelog/oncelog/httpapi
+            - github.com/oncelog/oncelog/node/retention
+            - github.com/oncelog/oncelog/node/schema
+            - github.com/oncelog/oncelog/node/security
+            - github.com/oncelog/oncelog/node/shellwords
             - github.com/oncelog/oncelog/raftfsm/query
           deny:
             - {pkg: github.com/oncelog/oncelog/, desc: "clients know only the API"}

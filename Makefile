@@ -75,7 +75,7 @@ test-short: ## the quick tests: those that start no nodes and compute little
 # Tests of nodes mostly wait, so more packages run at once than there are cores, the slowest first.
 .PHONY: test
 test: ## the quick and the slow tests
-	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/scenarios ./node ./cmd/oncelog ./cluster/packages ./raftfsm/... ./...
+	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/scenarios ./node ./cmd/oncelog/internal/acceptance ./cluster/packages ./raftfsm/... ./...
 	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
 
 # The tag adds the long tests to the others, so -run names the tests of the files that need it.

@@ -34,7 +34,8 @@ func TestSustainedLoadIsMeasured(t *testing.T) {
 	require.ErrorContains(t, err, "overload, round 1: the case is incomplete: 400 concurrent requests caused no overload")
 }
 
-// This test only runs one case. TestBench of cmd/oncelog runs all cases except the long ones.
+// This test only runs one case. TestBench of cmd/oncelog/internal/acceptance runs all cases
+// except the long ones.
 func TestProfilesAreTaken(t *testing.T) {
 	t.Parallel()
 	o := DefaultOptions()

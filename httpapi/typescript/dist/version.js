@@ -1,1 +1,1 @@
-export const version = "0.6.0";
+export const version = "0.7.0";

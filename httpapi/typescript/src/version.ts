@@ -1,1 +1,1 @@
-export const version: string = "0.6.0";
+export const version: string = "0.7.0";

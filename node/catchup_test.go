@@ -31,7 +31,11 @@ func startAbsence(t *testing.T, change func(*Config)) *absence {
 		change(c)
 	})
 	a := &absence{t: t, all: nodes, present: nodes[:2], away: nodes[2]}
-	a.publish(6)
+	// A node that fell behind now could get a copy, for which the leader would keep all entries for a minute.
+	for range 6 * eventsPerMiB {
+		a.publishOne()
+		awaitSameState(t, nodes)
+	}
 	applied := awaitSameState(t, nodes).Applied.Index
 	a.await("the others know how far it has come", func(n *restartable) bool {
 		return n.monitor.Answers()[a.away.group.Self].Applied >= applied
@@ -40,17 +44,24 @@ func startAbsence(t *testing.T, change func(*Config)) *absence {
 	return a
 }
 
+const eventsPerMiB = 4
+
 // publish publishes events that can't be compressed much.
 func (a *absence) publish(mebibytes int) {
 	a.t.Helper()
-	noise := make([]byte, 128<<10)
-	for range 4 * mebibytes {
-		_, _ = rand.Read(noise)
-		e := someEvent(rand.Text())
-		e.Payload = fmt.Appendf(nil, `{"noise":"%x"}`, noise)
-		_, err := a.present[0].Publish(a.t.Context(), e)
-		require.NoError(a.t, err)
+	for range mebibytes * eventsPerMiB {
+		a.publishOne()
 	}
+}
+
+func (a *absence) publishOne() {
+	a.t.Helper()
+	noise := make([]byte, 1<<20/eventsPerMiB/2) // each byte becomes two digits
+	_, _ = rand.Read(noise)
+	e := someEvent(rand.Text())
+	e.Payload = fmt.Appendf(nil, `{"noise":"%x"}`, noise)
+	_, err := a.present[0].Publish(a.t.Context(), e)
+	require.NoError(a.t, err)
 }
 
 // await waits for a condition on both nodes that are present.

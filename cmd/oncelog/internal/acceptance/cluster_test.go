@@ -98,6 +98,7 @@ func TestMakeClusterHasOtherPorts(t *testing.T) {
 	if _, err := exec.LookPath("make"); err != nil {
 		t.Skip("there is no make here")
 	}
+	require.FileExists(t, repository+"/Makefile") // so that Go's test cache notices a change
 	for port, want := range map[string]string{
 		"PORT=8080": "--http-port 8080 --raft-port 7000 --gossip-port 7946",
 		"PORT=9080": "--http-port 9080 --raft-port 8000 --gossip-port 8946",

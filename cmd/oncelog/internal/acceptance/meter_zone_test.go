@@ -16,9 +16,11 @@ func TestAMeterSaysWhenItsZoneHasChanged(t *testing.T) {
 	t.Parallel()
 	testenv.SkipShort(t)
 	dir, zones := t.TempDir(), t.TempDir()
+	const archive = repository + "/cluster/deploy/zoneinfo.tar.gz"
+	require.FileExists(t, archive) // so that Go's test cache notices a change
 	var target string
 	serveWithRulesOf := func(zone string) (stop func()) {
-		rules, err := exec.CommandContext(t.Context(), "tar", "-xzOf", repository+"/cluster/deploy/zoneinfo.tar.gz", "zoneinfo/"+zone).Output()
+		rules, err := exec.CommandContext(t.Context(), "tar", "-xzOf", archive, "zoneinfo/"+zone).Output()
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(filepath.Join(zones, "Japan"), rules, 0o600))
 		var said clitest.Buffer

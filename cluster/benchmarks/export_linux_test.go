@@ -87,7 +87,7 @@ func BenchmarkExportAsParquet(b *testing.B) {
 	b.ReportMetric(float64(largeColumn.peakBytes)/(1<<20), "large-column-MiB")
 }
 
-// rig.PublishNoise stores random payloads of 1 MB.
+// publishNoise stores random payloads of 1 MB.
 func publishNoise(b *testing.B, c *cluster.Cluster, events int) {
 	b.Helper()
 	log, err := c.Client()

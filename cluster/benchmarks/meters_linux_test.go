@@ -253,7 +253,7 @@ type subject struct {
 // startSubject starts a cluster. settings are lines of its configuration file.
 func startSubject(b *testing.B, program string, nodes int, settings ...string) *subject {
 	options := cluster.Options{Nodes: benchSize(b, nodesVariable, nodes), Timeout: rig.Patience, Dir: b.TempDir()}
-	if len(settings) > 0 { // ownProgram takes no file
+	if len(settings) > 0 { // rig.OwnProgram takes no file
 		options.Config = filepath.Join(options.Dir, "oncelog.toml")
 		require.NoError(b, os.WriteFile(options.Config, []byte(strings.Join(settings, "\n")), 0o600))
 	}

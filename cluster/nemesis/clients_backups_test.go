@@ -41,7 +41,7 @@ type restores struct {
 	err                       error
 }
 
-// rig.BackUp gives the nodes a place, before they start. Half of the seeds use a bucket.
+// backUp gives the nodes a place, before they start. Half of the seeds use a bucket.
 func (ch *chaos) backUp(t *testing.T) {
 	r := &restores{chaos: ch, random: rand.New(rand.NewPCG(ch.seed, 3))}
 	if ch.seed/2%2 == 0 {

@@ -115,7 +115,7 @@ func (m *nemesis) restore(ctx context.Context, random *rand.Rand, n *cluster.Nod
 	return errors.Join(err, m.replace(ctx, random, n, old))
 }
 
-// rig.BackUp makes one of the nodes other than n create a backup.
+// backUp makes one of the nodes other than n create a backup.
 func (m *nemesis) backUp(ctx context.Context, n *cluster.Node, path string) (f *backup.File, err error) {
 	err = poll.ErrNoneAlive
 	for _, by := range m.cluster.Alive() {

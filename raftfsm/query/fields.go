@@ -4,7 +4,7 @@ import "github.com/oncelog/oncelog/raftfsm/internal/format"
 
 // Fields finds the texts that totals would group an event by. It isn't safe for concurrent use.
 type Fields struct {
-	reader *format.Reader
+	reader format.Reader
 }
 
 // NewFields parses the names of fields.
@@ -17,7 +17,7 @@ func NewFields(names ...string) (*Fields, error) {
 		}
 		fields[i] = f
 	}
-	return &Fields{format.NewReader(fields...)}, nil
+	return &Fields{*format.NewReader(fields...)}, nil
 }
 
 // Load finds the fields in an event.

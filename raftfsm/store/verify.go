@@ -16,8 +16,8 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// VerifyContext checks the store in dir without changing it. It also works on a disk that is mounted read-
-// only. No process may have the store open. VerifyContext checks everything that [Store.ReceiveContext] checks, and
+// VerifyContext checks the store in dir without changing it. It also works on a disk that is mounted
+// read-only. No process may have the store open. VerifyContext checks everything that [Store.ReceiveContext] checks, and
 // also the hash of each payload and the sums of the holds. It returns the state of the store, and the state
 // machine's metadata by name, which the caller can check. It ends with ctx, and reports its progress (see
 // [OnProgress]).

@@ -8,7 +8,7 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// These checks look at the log as a whole, while those in helper_history_keys_test.go look at one key.
+// These checks look at the log as a whole, while those in keys.go look at one key.
 // They don't search for an order. Instead, they compare each response with the responses that came
 // before its request.
 

@@ -1,6 +1,7 @@
 // Package format defines what fields, conditions, numbers, windows and meters mean. It's a stored format:
 // the log contains definitions as text, and every replica of every version must evaluate them alike.
-// Permalinks rely on it too. Code outside of raftfsm uses it through package query.
+// Permalinks rely on it too. Code outside of raftfsm uses it through package query. docs/formats.md
+// lists the other formats, which define the bytes on disk.
 //
 // A [Filter] decides whether one event matches, and a [Gauge] reads what a meter counts in it. For totals,
 // each goroutine adds its share of the events to a [Fold], and merges that into the one [Result]. Totals and

@@ -1,0 +1,69 @@
+package oncelog_test
+
+import (
+	"go/build"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	goTestCommand = regexp.MustCompile("(?:go test|\\$\\(GO_TEST\\)) [^`\n]*")
+	testedFolder  = regexp.MustCompile(` (?:\./|-C )(\w[\w/]*\w)(?: |$)`)
+	// testPattern stops at a slash, where the pattern for subtests begins.
+	testPattern  = regexp.MustCompile(` -(run|bench) '?([^' /]+)`)
+	makeVariable = regexp.MustCompile(`\$\(\w+\)`)
+)
+
+// "go test" succeeds if its pattern matches nothing, so nobody would notice that a test has moved away.
+func TestEachCommandFindsItsTests(t *testing.T) {
+	t.Parallel()
+	checked := 0
+	for _, document := range append(allDocuments(t), "Makefile") {
+		for _, command := range goTestCommand.FindAllString(textOf(t, document), -1) {
+			folder := testedFolder.FindStringSubmatch(command)
+			if folder == nil {
+				continue
+			}
+			names := testsIn(t, folder[1], strings.Contains(command, "-tags long"))
+			for _, flag := range testPattern.FindAllStringSubmatch(command, -1) {
+				pattern := makeVariable.ReplaceAllString(strings.ReplaceAll(flag[2], "$$", "$"), "")
+				if pattern == "^$" {
+					continue
+				}
+				checked++
+				selects := func(name string) bool {
+					return strings.HasPrefix(name, "Benchmark") == (flag[1] == "bench") && regexp.MustCompile(pattern).MatchString(name)
+				}
+				if !slices.ContainsFunc(names, selects) {
+					t.Errorf("%s: %s: this matches nothing", document, command)
+				}
+			}
+		}
+	}
+	require.NotZero(t, checked)
+	t.Logf("%d patterns", checked)
+}
+
+// testsIn returns the tests, fuzz targets and benchmarks that a package has on Linux.
+func testsIn(t *testing.T, folder string, long bool) (names []string) {
+	t.Helper()
+	linux := build.Default
+	linux.GOOS = "linux"
+	linux.CgoEnabled = true
+	if long {
+		linux.BuildTags = []string{"long"}
+	}
+	pkg, err := linux.ImportDir(folder, 0)
+	require.NoError(t, err)
+	for _, file := range slices.Concat(pkg.TestGoFiles, pkg.XTestGoFiles) {
+		for _, declared := range testFunc.FindAllStringSubmatch(textOf(t, filepath.Join(folder, file)), -1) {
+			names = append(names, declared[1])
+		}
+	}
+	return names
+}

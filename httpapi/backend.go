@@ -43,6 +43,7 @@ type abilities interface {
 // adapt returns the abilities of another program's backend, with a fallback for each one that it lacks.
 func adapt(cfg Config) abilities {
 	f := fallback{log: cfg.Log, meters: cfg.Meters}
+	reviewer, _ := cfg.Log.(Reviewer) // Review only counts if the log can also scan
 	return struct {
 		Leader
 		WebhookPublisher
@@ -62,7 +63,7 @@ func adapt(cfg Config) abilities {
 		optionally[Unfencer](cfg.Log, f),
 		optionally[Dismisser](cfg.Log, f),
 		optionally[SchemaReviewer](cfg.Schemas, f),
-		optionally[queryReviewer](cfg.Log, f),
+		optionally[queryReviewer](reviewer, f),
 		optionally[settlementFinder](cfg.Log, f),
 		optionally[erasureFinder](cfg.Eraser, f),
 		optionally[fieldFinder](cfg.Holds, f),

@@ -158,7 +158,7 @@ type Config struct {
 	purgePause, purgePatience time.Duration
 	// lastCopyTimeout replaces the constant of that name.
 	lastCopyTimeout time.Duration
-	// startsEarly skips the same second as Temporary, and stableTime is the cluster's StableTime.
+	// startsEarly skips the wait for calls from related logs. stableTime sets membership.Cluster.StableTime.
 	startsEarly bool
 	stableTime  time.Duration
 }

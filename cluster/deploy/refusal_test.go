@@ -23,7 +23,7 @@ func requireSays(t *testing.T, env []string, want string) {
 }
 
 func TestContainersWithoutDocker(t *testing.T) {
-	nodetest.SkipCache()
+	nodetest.BypassCache()
 	t.Parallel()
 	tools := t.TempDir()
 	for _, tool := range []string{"bash", "dirname"} {

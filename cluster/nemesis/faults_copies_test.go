@@ -104,7 +104,7 @@ func (m *nemesis) restore(ctx context.Context, random *rand.Rand, n *cluster.Nod
 	until := time.Now().Add(rig.Between(random, 0, 3*time.Second))
 	err = m.cluster.Await(context.WithoutCancel(ctx), n.Name()+" to say that it takes no events", func(ctx context.Context) error {
 		if m.publish(ctx, n) {
-			return poll.Permanent(fmt.Errorf("%w: %s takes events beside its cluster", cluster.ErrBroken, n))
+			return poll.Permanent(fmt.Errorf("%w: %s accepts events outside of its cluster", cluster.ErrBroken, n))
 		}
 		said, err := rig.CountLogged(n, saysMisplaced)
 		if err == nil && (said == before || time.Now().Before(until) && ctx.Err() == nil) {
@@ -247,7 +247,7 @@ func (m *nemesis) goOnAlone(ctx context.Context, random *rand.Rand) (others []*c
 	if err := errors.Join(writePeers(last), last.Start()); err != nil {
 		return nil, err
 	}
-	if err := m.cluster.Await(context.WithoutCancel(ctx), last.Name()+" to go on alone", func(ctx context.Context) error {
+	if err := m.cluster.Await(context.WithoutCancel(ctx), last.Name()+" to continue alone", func(ctx context.Context) error {
 		return rig.CheckReady(ctx, last)
 	}); err != nil {
 		return nil, err

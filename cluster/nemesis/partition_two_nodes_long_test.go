@@ -67,7 +67,7 @@ func (ch *chaos) cutPair(ctx context.Context, t *testing.T, links *cluster.Links
 		}
 		for range 5 {
 			answer := probe.publish(ctx, n, 1)
-			require.Contains(t, []history.Outcome{history.Stored, history.Duplicate}, answer, "%s takes events while %s and %s are cut off from each other, %s", n, a, b, name)
+			require.Contains(t, []history.Outcome{history.Stored, history.Duplicate}, answer, "%s accepts events while %s and %s are cut off from each other, %s", n, a, b, name)
 		}
 	}
 	links.Heal()

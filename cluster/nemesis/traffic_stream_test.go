@@ -97,7 +97,7 @@ func (a *asker) hear(ctx context.Context, n *cluster.Node, body io.Reader, ops [
 		}
 		receipt, err := d.Receipt(text)
 		if err != nil || receipt.Key != ops[answered].Key {
-			a.fault(fmt.Errorf("an answer to line %d of a stream, %v: %q, %w", answered+1, ops[answered].Key, text, err))
+			a.fault(fmt.Errorf("the response to line %d of a stream, %v: %q, %w", answered+1, ops[answered].Key, text, err))
 			break
 		}
 		ops[answered].Back = a.Now()

@@ -124,7 +124,7 @@ func TestRaftAppliesEarlierTermsBeforeANewLeadersCommandReturns(t *testing.T) {
 	})
 }
 
-// This is the case in which Group.Term reports the leader of an earlier term.
+// In this case, Group.Term reports the leader of an earlier term.
 func TestRaftRemembersTheLeaderThatItLostToAfterATimeoutNow(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

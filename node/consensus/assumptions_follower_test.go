@@ -86,7 +86,7 @@ func TestRaftWritesNoTermForAFollowersHeartbeatOfTheSameOrAnOlderTerm(t *testing
 	})
 }
 
-// retry sends a request again, so the first copy can arrive after later requests.
+// retry resends a request, so the first copy can arrive after later requests.
 func TestRaftKeepsLaterEntriesWhenARequestArrivesTwice(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -65,10 +65,11 @@ func (l *Log) readPurged() error {
 	return err
 }
 
-// PurgeKeeping removes the entries up to an index from the log and from its file. The store must have them on
-// disk. Raft only waits while PurgeKeeping copies the last few entries and renames the file. If PurgeKeeping
-// fails, the log is intact, or it has told the node to stop. Don't call it during Close. It keeps the entries
-// after cut, because the caller knows that those up to index contain nothing that is erased.
+// PurgeKeeping removes the entries up to cut from the log and from its file. The store must have them on disk.
+// The log then counts as purged up to index, so the entries in between must contain nothing that is erased.
+//
+// Raft only waits while the last few entries are copied and the file is renamed. After an error, the log is
+// intact, or it has told the node to stop. Don't call PurgeKeeping during Close.
 func (l *Log) PurgeKeeping(ctx context.Context, index, cut uint64) error {
 	l.rewriteMu.Lock()
 	defer l.rewriteMu.Unlock()

@@ -22,7 +22,7 @@ import (
 
 // The alerts must fire when they should, and not earlier, as the files *_test.yaml define.
 func TestAlerts(t *testing.T) {
-	nodetest.SkipCache()
+	nodetest.BypassCache()
 	t.Parallel()
 	testenv.Slow(t)
 	requirePromtool(t)

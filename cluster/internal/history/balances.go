@@ -14,7 +14,7 @@ import (
 // Sighting is what a client has learned about a balance: a read, or the refusal of its booking.
 type Sighting struct {
 	Booking
-	// After is the position that a read covers, or one that was acknowledged before a refused event was sent.
+	// After is the position that a read covers, or a position that was acknowledged before a refused event was sent.
 	After uint64
 	Read  *oncelog.Balance
 	// Back is when the refusal arrived.

@@ -13,9 +13,9 @@ import (
 
 // These checks look at one row of a meter. Too many requests overlap there to search for an order, but
 // there is no need to: the ids give the order of the stored events, and so each total that the row has
-// ever had. The times of a request tell which of these totals it can have met.
+// ever had. The times of a request determine which of these totals it may have seen.
 
-// Spending is what an operation has to do with a meter's row. It's zero for all other operations.
+// Spending describes an operation on a meter's row. It's zero for all other operations.
 type Spending struct {
 	Row string
 	// Amount is the same in all attempts with one key. Limit is NoLimit if the attempt has none.

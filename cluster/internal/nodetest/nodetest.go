@@ -23,9 +23,9 @@ const raceVariable = "ONCELOG_RACE"
 // only reuses a package's result if the variables that its tests have read are the same.
 const programVariable = "PROGRAM_UNDER_TEST"
 
-// SkipCache makes "make test" run this package's tests each time. Call it from a test that depends on files
+// BypassCache makes "make test" run this package's tests each time. Call it from a test that depends on files
 // which only another process reads, because Go doesn't notice their changes. [Program] has the same effect.
-func SkipCache() { _ = os.Getenv(programVariable) }
+func BypassCache() { _ = os.Getenv(programVariable) }
 
 // SkipShort skips the calling test under "go test -short".
 func SkipShort(tb testing.TB) {

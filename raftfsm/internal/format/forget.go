@@ -48,6 +48,7 @@ func Doubt(text string) string {
 		c.QuotedName = true
 		return advice + "; if the field has this name, write " + c.String()
 	}
+	// There is nothing to doubt if the value is missing, is meant literally, or is a number in a comparison.
 	comparesNumbers := c.Operator.IsOrder() && IsNumeric(c.Operand)
 	if c.Operator <= Absent || c.Quoted || comparesNumbers {
 		return ""

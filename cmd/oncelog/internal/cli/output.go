@@ -26,7 +26,7 @@ func OutputVar(flags *pflag.FlagSet, value *string, more ...string) {
 // DigestText returns a digest without the name of its hash, so that its table fits into 80 columns.
 func DigestText(digest string) string { return strings.TrimPrefix(digest, "sha256:") }
 
-// ShowRemoved confirms a removal, in a sentence or as a line of JSON with the fields that say what
+// ShowRemoved confirms a removal, in a sentence or as a line of JSON with the fields that identify what
 // was removed.
 func ShowRemoved(c *console.Console, output string, fields map[string]any, format string, args ...any) {
 	if output != OutputJSON {

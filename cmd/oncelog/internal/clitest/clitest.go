@@ -1,11 +1,9 @@
 package clitest
 
 import (
-	"bytes"
 	"os"
 	"os/exec"
 	"regexp"
-	"sync"
 	"testing"
 	"time"
 
@@ -13,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/node/testlog"
 )
 
 // Main runs the tests of a package in a known environment, and fails if they leave a goroutine behind.
@@ -34,23 +33,7 @@ func Main(m *testing.M) {
 }
 
 // Buffer is an output that can be read while the command writes to it.
-type Buffer struct {
-	// mu guards text.
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (s *Buffer) Write(p []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.text.Write(p)
-}
-
-func (s *Buffer) String() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.text.String()
-}
+type Buffer struct{ testlog.Buffer }
 
 // Find waits for a match and returns its first group.
 func (s *Buffer) Find(t testing.TB, pattern string) string {

@@ -34,7 +34,7 @@ func ApplySubset(flags *pflag.FlagSet, flagsOf map[string]string) (err error) {
 		if f.Changed || text == "" {
 			continue
 		}
-		// The flag doesn't count as changed, so a setting that doesn't apply is no mistake.
+		// The flag doesn't count as changed, so a setting that doesn't apply causes no error.
 		if err := f.Value.Set(text); err != nil {
 			return cli.Usagef("%s: must be %s", source, cli.ExpectedValue(f, err))
 		}

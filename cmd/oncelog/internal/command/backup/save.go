@@ -74,7 +74,7 @@ func (p *progressReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// showVerifying returns a context with which the verification of a backup prints its progress.
+// showVerifying returns a context that makes a backup's verification print its progress.
 func showVerifying(ctx context.Context, c *console.Console) context.Context {
 	return store.OnProgress(ctx, cli.ReportLongSteps(c))
 }

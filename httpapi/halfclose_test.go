@@ -91,16 +91,24 @@ func TestClosedClientsMakeRoom(t *testing.T) {
 
 func TestShutdownCancelsSlowRequests(t *testing.T) {
 	t.Parallel()
-	log, came, ended := blockingLog()
-	s, l := listen(t, log, func(c *httpapi.Config) { c.RequestTimeout = time.Hour })
-	done := make(chan error)
-	go func() { done <- s.Serve(l) }()
-	conn := dial(t, "http://"+l.Addr().String())
-	send(t, conn, fmt.Sprintf("POST /publish HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(good), good))
-	<-came
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	require.ErrorIs(t, s.Shutdown(ctx), context.Canceled)
-	<-ended
-	require.NoError(t, <-done)
+	for name, head := range map[string]string{
+		"an event": "POST /publish HTTP/1.1",
+		"lines":    "POST /publish/batch HTTP/1.1\r\nContent-Type: application/x-ndjson",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			log, came, ended := blockingLog()
+			s, l := listen(t, log, func(c *httpapi.Config) { c.RequestTimeout = time.Hour })
+			done := make(chan error)
+			go func() { done <- s.Serve(l) }()
+			conn := dial(t, "http://"+l.Addr().String())
+			send(t, conn, fmt.Sprintf("%s\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", head, len(good), good))
+			<-came
+			ctx, cancel := context.WithCancel(t.Context())
+			cancel()
+			require.ErrorIs(t, s.Shutdown(ctx), context.Canceled)
+			<-ended
+			require.NoError(t, <-done)
+		})
+	}
 }

@@ -116,8 +116,11 @@ func (s *Server) publishLines(w http.ResponseWriter, r *http.Request) error {
 
 // run handles lines until the stream ends. It returns nil after the whole body.
 func (st *lineStream) run() error {
-	// A batch that is being published is completed even if the client has disconnected.
-	ctx := context.WithoutCancel(st.request.Context())
+	// A batch that is being published is completed even if the client has disconnected. Only a
+	// Shutdown that runs out of time cancels it.
+	ctx, cancel := context.WithCancel(context.WithoutCancel(st.request.Context()))
+	defer cancel()
+	st.peer.start(ctx, cancel)
 	for {
 		st.peer.awaitClient()
 		b, ok := st.receive()

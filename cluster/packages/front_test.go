@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // front has a proxy for each node. The proxies record the requests, and can break them.
@@ -54,7 +56,11 @@ func newFront(t *testing.T, targets []string) *front {
 		require.NoError(t, err)
 		node := httputil.NewSingleHostReverseProxy(address)
 		node.Transport, node.ErrorLog = transport, log.New(io.Discard, "", 0)
-		server := httptest.NewUnstartedServer(f.handler(node))
+		// The client of a scenario that has ended may still be retrying. It must not reach this proxy, where
+		// it would use up faults and add attempts.
+		listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", testenv.OwnAddr())
+		require.NoError(t, err)
+		server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: f.handler(node)}}
 		server.Config.BaseContext = func(net.Listener) context.Context { return t.Context() }
 		server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
 			if state == http.StateNew {

@@ -96,7 +96,7 @@ func requireCommandsWork(t *testing.T, document string, ports *strings.Replacer,
 // machine, a node may miss the responses of others, so commands that publish nothing are retried.
 func requirePrinted(t *testing.T, dir string, environment []string, commands, want string) {
 	t.Helper()
-	for begin := time.Now(); ; {
+	for begin := time.Now(); ; time.Sleep(pollInterval) {
 		cmd := exec.CommandContext(t.Context(), "bash", "-c", commands)
 		cmd.Dir, cmd.Env = dir, environment
 		printed, err := cmd.CombinedOutput()

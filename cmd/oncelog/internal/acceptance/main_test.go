@@ -67,12 +67,15 @@ func good(t *testing.T, stdin string, args ...string) string {
 	return f.out
 }
 
+// pollInterval is the pause before a command is repeated. Without it, a test that waits would use a whole core.
+const pollInterval = 50 * time.Millisecond
+
 // await runs a command until its exit status and its output match, and returns the output. On a
 // busy machine, a node may respond too late, and a cluster may have no leader.
 func await(t *testing.T, status int, pattern string, args ...string) string {
 	t.Helper()
 	says := regexp.MustCompile(pattern)
-	for begin := time.Now(); ; {
+	for begin := time.Now(); ; time.Sleep(pollInterval) {
 		f := do(t, "", args...)
 		if f.status == status && says.MatchString(f.out+f.err) {
 			return f.out

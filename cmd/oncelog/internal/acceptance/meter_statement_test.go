@@ -129,9 +129,12 @@ func TestCommandsSayWhatRetentionCostsABalance(t *testing.T) {
 	for _, rule := range []string{"--dry-run", "gr* --dry-run", "usage"} {
 		require.Regexp(t, "wallet.*no history", said("retention set --max-age 1s "+rule))
 	}
+	// The log records its own time once a minute, so a limit on the number takes effect sooner than one on the age.
+	said(`publish -t usage {"customer":"acme","usd":5}`)
+	said("retention set usage --max-events 1")
 	require.Eventually(t, func() bool {
 		stats, err := log.Stats(t.Context(), oncelog.Linearizable)
-		return err == nil && stats.Retained == 1
+		return err == nil && stats.Retained < stats.Unique
 	}, 2*time.Minute, 50*time.Millisecond)
 	removal := said("meter remove wallet")
 	require.Contains(t, removal, "backup")

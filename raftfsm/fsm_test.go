@@ -11,10 +11,14 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testenv.CollectLessOften()
+	goleak.VerifyTestMain(m)
+}
 
 // replica is a state machine on an in-memory file system.
 type replica struct {

@@ -8,6 +8,7 @@ package testenv
 import (
 	"flag"
 	"runtime"
+	"runtime/debug"
 	"strconv"
 	"testing"
 
@@ -43,8 +44,21 @@ func SetParallel(n int) {
 	if err := flag.Set("test.parallel", strconv.Itoa(max(n, cores))); err != nil {
 		panic(err)
 	}
-	flag.Parse()
-	if flag.Lookup("test.bench").Value.String() == "" { // benchmarks measure the default
+	if !runsBenchmarks() {
 		runtime.GOMAXPROCS(max(n/2, cores))
 	}
+}
+
+// CollectLessOften trades memory for time, for tests that make much garbage next to a small heap.
+// Call it from TestMain, unless the package's tests measure memory.
+func CollectLessOften() {
+	if !runsBenchmarks() {
+		debug.SetGCPercent(400)
+	}
+}
+
+// runsBenchmarks reports whether the flag -bench is set. Benchmarks must measure Go's default settings.
+func runsBenchmarks() bool {
+	flag.Parse()
+	return flag.Lookup("test.bench").Value.String() != ""
 }

@@ -18,7 +18,14 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/node/testenv"
 )
+
+func TestMain(m *testing.M) {
+	testenv.CollectLessOften()
+	m.Run()
+}
 
 // TestSimulatedWeeks runs real copiers for six weeks of simulated time. ONCELOG_SEEDS sets the number of runs.
 func TestSimulatedWeeks(t *testing.T) {

@@ -190,7 +190,8 @@ func (d *Decoder) Grant(text []byte) (g oncelog.HoldReceipt, err error) {
 	return r.Grant, nil
 }
 
-// HoldResults decodes the text written by AppendHoldResults. The error of each result is a [*Problem].
+// HoldResults decodes the text written by [AppendHoldResultsWithFields]. The error of each result is a
+// [*Problem].
 func (d *Decoder) HoldResults(text []byte) (results []HoldResult, err error) {
 	err = d.read(text, func() error {
 		return d.object(func(name []byte) error {

@@ -72,8 +72,14 @@ WITH_PROGRAM = dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && export PROGRAM_
 test-short: ## the quick tests: those that start no nodes and compute little
 	$(GO_TEST) -short -p 4 ./...
 
+# Linux's directory in memory, if it has 4 GB free and may hold programs, or else /tmp.
+FAST_TMPDIR = $(or $(shell findmnt -nbo AVAIL,OPTIONS /dev/shm 2>/dev/null | tail -1 | \
+	awk '$$1 > 4e9 && /rw/ && !/noexec/ {print "/dev/shm"}'),/tmp)
+
 # Tests of nodes mostly wait, so more packages run at once than there are cores, the slowest first.
+# Their syncs cost less in memory. "make race" and "make test-long" use the usual temporary directory.
 .PHONY: test
+test: export TMPDIR ?= $(FAST_TMPDIR)
 test: ## the quick and the slow tests
 	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/scenarios ./node ./cmd/oncelog/internal/acceptance ./cluster/packages ./raftfsm/... ./...
 	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done

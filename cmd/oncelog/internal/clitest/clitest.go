@@ -23,7 +23,7 @@ func Main(m *testing.M) {
 	if err := os.Unsetenv("AWS_CA_BUNDLE"); err != nil {
 		panic(err)
 	}
-	testenv.SetParallel(8)
+	testenv.SetParallel(12)
 	// memberlist's last exchange may run for one timeout after Shutdown. bolt leaves a goroutine
 	// behind when it panics on a damaged file.
 	goleak.VerifyTestMain(m,

@@ -120,7 +120,7 @@ func (st *lineStream) run() error {
 	// Shutdown that runs out of time cancels it.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(st.request.Context()))
 	defer cancel()
-	st.peer.start(ctx, cancel)
+	defer context.AfterFunc(st.server.aborted, cancel)()
 	for {
 		st.peer.awaitClient()
 		b, ok := st.receive()

@@ -67,6 +67,9 @@ type Server struct {
 	// respond to the lines that they have received, and end.
 	stopping context.Context
 	stop     context.CancelFunc
+	// aborted ends when Shutdown runs out of time.
+	aborted context.Context
+	abort   context.CancelFunc
 	// closed is set when Shutdown returns.
 	closed atomic.Bool
 }
@@ -108,6 +111,7 @@ func newServer(cfg Config, b abilities, scanner Scanner) (*Server, error) {
 		s.inboxes[cfg.Inboxes[i].Name] = &cfg.Inboxes[i]
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
+	s.aborted, s.abort = context.WithCancel(context.Background())
 	s.scratch.New = func() any { return new(scratch) }
 	s.requestBuffers.New = func() any { return new(requestBuffer) }
 	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { s.serveRoute(w, r, nil) })
@@ -164,6 +168,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	err := s.http.Shutdown(ctx)
 	_ = s.local.Close() // in case Serve never got this listener
 	if err != nil {
+		s.abort()
 		s.conns.cancelAll()
 		err = errors.Join(err, s.http.Close())
 	}

@@ -129,12 +129,12 @@ func TestCommandsSayWhatRetentionCostsABalance(t *testing.T) {
 	for _, rule := range []string{"--dry-run", "gr* --dry-run", "usage"} {
 		require.Regexp(t, "wallet.*no history", said("retention set --max-age 1s "+rule))
 	}
-	// The log records its own time once a minute, so a limit on the number takes effect sooner than one on the age.
-	said(`publish -t usage {"customer":"acme","usd":5}`)
-	said("retention set usage --max-events 1")
+	// The log records its own time once a minute, so --max-events takes effect sooner than --max-age.
+	good(t, "", "publish", "-t", "usage", `{"customer":"acme","usd":7}`, "--targets="+address)
+	good(t, "", "retention", "set", "usage", "--max-events", "1", "--targets="+address)
 	require.Eventually(t, func() bool {
 		stats, err := log.Stats(t.Context(), oncelog.Linearizable)
-		return err == nil && stats.Retained < stats.Unique
+		return err == nil && stats.Unique == 3 && stats.Retained == 2
 	}, 2*time.Minute, 50*time.Millisecond)
 	removal := said("meter remove wallet")
 	require.Contains(t, removal, "backup")

@@ -72,7 +72,7 @@ WITH_PROGRAM = dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && export PROGRAM_
 test-short: ## the quick tests: those that start no nodes and compute little
 	$(GO_TEST) -short -p 4 ./...
 
-# Linux's directory in memory, if it has 4 GB free and may hold programs, or else /tmp.
+# /dev/shm, if it has 4 GB free and allows executables; otherwise /tmp.
 FAST_TMPDIR = $(or $(shell findmnt -nbo AVAIL,OPTIONS /dev/shm 2>/dev/null | tail -1 | \
 	awk '$$1 > 4e9 && /rw/ && !/noexec/ {print "/dev/shm"}'),/tmp)
 

@@ -49,7 +49,7 @@ func SetParallel(n int) {
 	}
 }
 
-// CollectLessOften trades memory for time, for tests that make much garbage next to a small heap.
+// CollectLessOften trades memory for time, for tests that allocate a lot but keep a small heap.
 // Call it from TestMain, unless the package's tests measure memory.
 func CollectLessOften() {
 	if !runsBenchmarks() {

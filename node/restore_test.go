@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -20,6 +21,7 @@ import (
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/node/place/s3"
 	"github.com/oncelog/oncelog/node/place/s3/s3test"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -338,7 +340,7 @@ func TestAnInterruptedRestoreCanBeRepeated(t *testing.T) {
 	defer cancel()
 	c.Progress = func(string, uint64, uint64) {
 		if ctx.Err() == nil {
-			require.NoError(t, os.CopyFS(killed, os.DirFS(c.DataDir)))
+			copyWhileOpen(t, killed, c.DataDir)
 			cancel()
 		}
 	}
@@ -357,4 +359,17 @@ func TestAnInterruptedRestoreCanBeRepeated(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, states[len(states)-1], stateOf(r))
 	}
+}
+
+// copyWhileOpen copies a data directory whose store is open. Pebble deletes obsolete files in the
+// background, so the copy starts over if a file vanishes.
+func copyWhileOpen(t *testing.T, to, from string) {
+	t.Helper()
+	var err error
+	testenv.Eventually(t, func() bool {
+		require.NoError(t, os.RemoveAll(to))
+		err = os.CopyFS(to, os.DirFS(from))
+		return !errors.Is(err, os.ErrNotExist)
+	}, time.Minute, time.Millisecond, "a copy of ", from)
+	require.NoError(t, err)
 }

@@ -101,7 +101,7 @@ func crashCluster(t *testing.T, leads, behind bool) *crashed {
 	}
 	save := func(n *restartable, name string) {
 		awaitRecorded(t, n.Node)
-		require.NoError(t, os.CopyFS(filepath.Join(c.images, name), os.DirFS(n.c.DataDir)))
+		copyWhileOpen(t, filepath.Join(c.images, name), n.c.DataDir)
 	}
 	caller{t, leader.Node}.want("PUT /meters/tokens", `{"topics":["usage"],"sum":"tokens","by":["customer"]}`, 201)
 	awaitMeter(t, leader.Node, "tokens")
@@ -280,7 +280,7 @@ func TestASingleNodeDoesNotContinueWithoutItsEntries(t *testing.T) {
 		require.NoError(t, err)
 		awaitRecorded(t, n)
 		require.Eventually(t, func() bool { return len(n.group.FSM.Kinds()) == 1 }, time.Minute, time.Millisecond)
-		require.NoError(t, os.CopyFS(filepath.Join(images, name), os.DirFS(c.DataDir)))
+		copyWhileOpen(t, filepath.Join(images, name), c.DataDir)
 	}
 	peers := fmt.Sprintf(`[{"id":%q,"address":%q}]`, n.ID(), n.raftAddr())
 	require.NoError(t, n.Close())

@@ -230,7 +230,7 @@ func TestWriteFixture(t *testing.T) {
 
 	// The node is idle now, so the copy looks as if the process had been killed.
 	left := filepath.Join(t.TempDir(), name)
-	require.NoError(t, os.CopyFS(left, os.DirFS(c.DataDir)))
+	copyWhileOpen(t, left, c.DataDir)
 	require.NoError(t, os.Remove(filepath.Join(left, "lock")))
 	writeFixture(t, name, left, findingsOf(t, n))
 }

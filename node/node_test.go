@@ -288,7 +288,7 @@ func TestACloneOfARunningNodeIsRefused(t *testing.T) {
 	original := nodes[1]
 	awaitRecorded(t, original.Node)
 	clone := testNode(t, "n2", nodes[0].GossipAddr())
-	require.NoError(t, os.CopyFS(clone.DataDir, os.DirFS(original.c.DataDir)))
+	copyWhileOpen(t, clone.DataDir, original.c.DataDir)
 	clone.BootstrapExpect = 3
 	err := startError(t, clone)
 	require.ErrorIs(t, err, ErrCloned)

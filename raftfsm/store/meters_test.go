@@ -290,9 +290,7 @@ func TestVerifyFindsDamagedMeters(t *testing.T) {
 			} else {
 				require.NoError(t, s.gen.db.Set(c.key, c.value, pebble.NoSync))
 			}
-			snapshot := s.gen.db.NewSnapshot() // a purge may be running
-			defer func() { require.NoError(t, snapshot.Close()) }()
-			_, err := verifyDatabase(snapshot, false)
+			err := verifyCheckpoint(t, s, false) // a purge may be running
 			require.ErrorIs(t, err, oncelog.ErrCorrupt)
 			require.ErrorContains(t, err, c.says)
 		})

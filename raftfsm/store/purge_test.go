@@ -84,14 +84,6 @@ func tracesOf(t *testing.T, fs vfs.FS, e *oncelog.Event) (n int) {
 	return n
 }
 
-func requireVerified(t *testing.T, s *Store) {
-	t.Helper()
-	snapshot := s.gen.db.NewSnapshot()
-	defer func() { require.NoError(t, snapshot.Close()) }()
-	_, err := verifyDatabase(snapshot, true)
-	require.NoError(t, err)
-}
-
 func TestReadersSkipErasedEvents(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
@@ -330,8 +322,7 @@ func TestCrashAtEachStepOfAPurge(t *testing.T) {
 		for _, id := range gone {
 			require.Empty(t, filesWith(t, crash.disk, testDir, string(all[id-1].Payload[4:16])), "event %d, %s", id, crash.op)
 		}
-		_, err = verifyDatabase(s.gen.db, false)
-		require.NoError(t, err, crash.op)
+		require.NoError(t, verifyCheckpoint(t, s, false), crash.op)
 		require.NoError(t, s.Close())
 	}
 	require.Positive(t, replayed)

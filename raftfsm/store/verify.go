@@ -84,6 +84,9 @@ func verifyFiles(ctx context.Context, fs vfs.FS, dir string, db *pebble.DB, all 
 // verifies its own checksums while it reads, so this also finds tables that were corrupted on the
 // sender's disk.
 //
+// db must not change in the meantime, so a live store needs a checkpoint. A Pebble snapshot isn't enough,
+// because deleteBlocks uses Excise, which also removes keys from open snapshots.
+//
 // If all is set, verifyContent also computes the hashes of the payloads and the sums of the holds again.
 // All nodes would share an error in these, so it must not make every snapshot and backup unusable.
 func verifyContent(ctx context.Context, db pebble.Reader, all bool) (summary, error) {

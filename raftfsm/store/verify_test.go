@@ -8,6 +8,7 @@ import (
 	"os"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -16,9 +17,49 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// verifyDatabase checks the content of a database, which may be live.
+// verifyDatabase checks the content of a database that doesn't change in the meantime.
 func verifyDatabase(db pebble.Reader, all bool) (summary, error) {
 	return verifyContent(context.Background(), db, all)
+}
+
+// verifyCheckpoint checks the content of a store in which retention or a purge may be running.
+func verifyCheckpoint(t *testing.T, s *Store, all bool) error {
+	t.Helper()
+	// Checkpoint may skip its flush if no entry was applied, but some tests write directly to Pebble.
+	require.NoError(t, s.gen.db.Flush())
+	c, err := s.Checkpoint()
+	if err != nil {
+		return err
+	}
+	defer func() { require.NoError(t, c.Close()) }()
+	_, err = verifyDatabase(c.db, all)
+	return err
+}
+
+func requireVerified(t *testing.T, s *Store) {
+	t.Helper()
+	require.NoError(t, verifyCheckpoint(t, s, true))
+}
+
+func TestACheckpointIsCompleteWhileRetentionDeletesBlocks(t *testing.T) {
+	t.Parallel()
+	const rounds = 10
+	s := storeToVerify(t, vfs.NewMem(), (rounds+1)*anchorInterval)
+	for first := uint64(anchorInterval); first <= rounds*anchorInterval; first += anchorInterval {
+		before, err := s.Checkpoint()
+		require.NoError(t, err)
+		trim(t, s, "a", Keep{From: first})
+		requireVerified(t, s) // races with the deletion
+
+		require.Eventually(t, func() bool {
+			sum, err := loadSummary(s.gen.db)
+			return err == nil && sum.floor == first
+		}, time.Minute, time.Millisecond, "the blocks before event %d weren't deleted", first)
+		sum, err := verifyDatabase(before.db, true)
+		require.NoError(t, err)
+		require.Less(t, sum.floor, first)
+		require.NoError(t, before.Close())
+	}
 }
 
 // TestVerifyFindsWhatChecksumsDoNot changes a database through Pebble, so all checksums are right

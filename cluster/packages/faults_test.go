@@ -55,6 +55,31 @@ func TestRetryAfterIsRespected(t *testing.T) {
 	})
 }
 
+func TestALateFailureDoesNotShortenRetryAfter(t *testing.T) {
+	each(t, func(s *scene) {
+		s.setHedging(true)
+		// The first node fails shortly after the other two have asked for a pause.
+		paused := make(chan struct{})
+		failLate := func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+			select {
+			case <-paused:
+				time.Sleep(100 * time.Millisecond)
+				drop(w, r, node)
+			case <-r.Context().Done():
+			}
+		}
+		busy := respond(http.StatusTooManyRequests, `{"detail":"wait"}`)
+		lastBusy := func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+			busy(w, r, node)
+			close(paused)
+		}
+		s.front.set(first(3, inTurn(failLate, busy, lastBusy)))
+		s.log.call("publish", s.name, obj{}).stores()
+		attempts := s.front.attempts("POST")
+		require.GreaterOrEqual(s, attempts[3].at.Sub(attempts[1].at), time.Second)
+	})
+}
+
 func TestASilentNodeIsTriedLast(t *testing.T) {
 	each(t, func(s *scene) {
 		s.setHedging(true)

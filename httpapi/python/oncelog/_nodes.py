@@ -90,7 +90,7 @@ class Request:
         self._checks = len(nodes.all) > 1 and _SCAN.match(path) is not None
         self._untried: list[Node] = []
         self._pause = 0.05
-        self._retry_after = 0
+        self._retry_at = 0.0  # when the pauses that nodes have asked for are over
         self.running: dict[Future, Node] = {}
         self.attempts = 0
 
@@ -117,7 +117,8 @@ class Request:
                     return self._accept(node, attempt.result(), read)
                 except _Retry as retry:
                     node.failure = str(retry)
-                    next_attempt = now + self._backoff(retry.after)
+                    self._retry_at = max(self._retry_at, now + retry.after)
+                    next_attempt = self._next_attempt(now)
             if not self.running or done or now < next_attempt:
                 continue
             if self._checks and (check is None or _has_passed(check)):
@@ -162,14 +163,13 @@ class Request:
         if self._exclusive:
             self.running.clear()
 
-    def _backoff(self, retry_after: int) -> float:
-        """Return the pause after a failure. There is none until every node has had its turn."""
-        self._retry_after = max(self._retry_after, retry_after)
+    def _next_attempt(self, now: float) -> float:
+        """Return when to retry after a failure. There is no pause until every node has had its turn."""
         if self._untried:
-            return 0
-        pause = self._retry_after + random.uniform(self._pause / 2, self._pause)
-        self._pause, self._retry_after = min(2 * self._pause, 1), 0
-        return pause
+            return now
+        pause = random.uniform(self._pause / 2, self._pause)
+        self._pause = min(2 * self._pause, 1)
+        return max(now, self._retry_at) + pause
 
     def _accept(self, node: Node, outcome: Outcome, read: Callable[[httpx.Response], T]) -> T:
         if isinstance(outcome, Exception):

@@ -61,7 +61,7 @@ export class Exchange {
   #untried: Node[] = [];
   #check: { passed: boolean; abort: () => void } | undefined;
   #pause = 50;
-  #retryAfter = 0;
+  #retryAt = 0; // when the pauses that nodes have asked for are over
   #wake = () => {};
 
   constructor(readonly cluster: Cluster, readonly request: Request) {}
@@ -93,7 +93,7 @@ export class Exchange {
           } catch (error) {
             if (error instanceof OncelogError) throw error;
             node.failure = (error as Error).message || (error as NodeJS.ErrnoException).code;
-            nextAttempt = now + this.#backoff();
+            nextAttempt = this.#nextAttempt(now);
           }
         }
         if (this.#running.length === 0 || done.length > 0 || now < nextAttempt) continue;
@@ -165,13 +165,12 @@ export class Exchange {
     });
   }
 
-  /** Returns the pause after a failure. There is none until every node has had its turn. */
-  #backoff(): number {
-    if (this.#untried.length > 0) return 0;
-    const pause = this.#retryAfter + (this.#pause * (1 + Math.random())) / 2;
+  /** Returns when to retry after a failure. There is no pause until every node has had its turn. */
+  #nextAttempt(now: number): number {
+    if (this.#untried.length > 0) return now;
+    const pause = (this.#pause * (1 + Math.random())) / 2;
     this.#pause = Math.min(2 * this.#pause, 1000);
-    this.#retryAfter = 0;
-    return pause;
+    return Math.max(now, this.#retryAt) + pause;
   }
 
   /** Throws an OncelogError if the call has failed, and any other error if another attempt may succeed. */
@@ -179,7 +178,8 @@ export class Exchange {
     if (!("status" in outcome)) throw outcome;
     const { status, headers } = outcome;
     if (status >= 500 || [408, 425, 429].includes(status)) {
-      this.#retryAfter = Math.max(this.#retryAfter, 1000 * Number(headers["retry-after"]) || 0);
+      const seconds = Number(headers["retry-after"]) || 0;
+      this.#retryAt = Math.max(this.#retryAt, performance.now() + 1000 * seconds);
       const problem = problemOf(outcome);
       const postponed = this.request.shared && (problem.errors || problem.code === "too_many_holds");
       throw postponed ? new Postponed(problem.detail, problem) : new Error(problem.detail);

@@ -58,7 +58,7 @@ class Exchange {
     #untried = [];
     #check;
     #pause = 50;
-    #retryAfter = 0;
+    #retryAt = 0; // when the pauses that nodes have asked for are over
     #wake = () => { };
     constructor(cluster, request) {
         this.cluster = cluster;
@@ -93,7 +93,7 @@ class Exchange {
                         if (error instanceof errors_js_1.OncelogError)
                             throw error;
                         node.failure = error.message || error.code;
-                        nextAttempt = now + this.#backoff();
+                        nextAttempt = this.#nextAttempt(now);
                     }
                 }
                 if (this.#running.length === 0 || done.length > 0 || now < nextAttempt)
@@ -167,14 +167,13 @@ class Exchange {
             };
         });
     }
-    /** Returns the pause after a failure. There is none until every node has had its turn. */
-    #backoff() {
+    /** Returns when to retry after a failure. There is no pause until every node has had its turn. */
+    #nextAttempt(now) {
         if (this.#untried.length > 0)
-            return 0;
-        const pause = this.#retryAfter + (this.#pause * (1 + Math.random())) / 2;
+            return now;
+        const pause = (this.#pause * (1 + Math.random())) / 2;
         this.#pause = Math.min(2 * this.#pause, 1000);
-        this.#retryAfter = 0;
-        return pause;
+        return Math.max(now, this.#retryAt) + pause;
     }
     /** Throws an OncelogError if the call has failed, and any other error if another attempt may succeed. */
     #accept(node, token, outcome) {
@@ -182,7 +181,8 @@ class Exchange {
             throw outcome;
         const { status, headers } = outcome;
         if (status >= 500 || [408, 425, 429].includes(status)) {
-            this.#retryAfter = Math.max(this.#retryAfter, 1000 * Number(headers["retry-after"]) || 0);
+            const seconds = Number(headers["retry-after"]) || 0;
+            this.#retryAt = Math.max(this.#retryAt, performance.now() + 1000 * seconds);
             const problem = problemOf(outcome);
             const postponed = this.request.shared && (problem.errors || problem.code === "too_many_holds");
             throw postponed ? new Postponed(problem.detail, problem) : new Error(problem.detail);

@@ -22,7 +22,7 @@ func verifyDatabase(db pebble.Reader, all bool) (summary, error) {
 	return verifyContent(context.Background(), db, all)
 }
 
-// verifyCheckpoint checks the content of a store in which retention or a purge may be running.
+// verifyCheckpoint checks the content of a store, even while retention or a purge is running.
 func verifyCheckpoint(t *testing.T, s *Store, all bool) error {
 	t.Helper()
 	// Checkpoint may skip its flush if no entry was applied, but some tests write directly to Pebble.

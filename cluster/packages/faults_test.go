@@ -63,6 +63,7 @@ func TestALateFailureDoesNotShortenRetryAfter(t *testing.T) {
 		failLate := func(w http.ResponseWriter, r *http.Request, node http.Handler) {
 			select {
 			case <-paused:
+				// Nothing shows when the client has read the last 429. A slower client still passes.
 				time.Sleep(100 * time.Millisecond)
 				drop(w, r, node)
 			case <-r.Context().Done():

@@ -91,7 +91,7 @@ func BenchmarkCopyUntilTheVote(b *testing.B) {
 	}
 	for range copyRounds {
 		measure("now", large, now)
-		measure("earlier", large, releases.Last.Build(b))
+		measure("earlier", large, releases.BeforeParquet.Build(b))
 		measure("tenth", small, now)
 		to, began := filepath.Join(b.TempDir(), "copy"), time.Now()
 		script := `cp -r --reflink=never "$0/store" "$1" && sync -f "$1"`

@@ -24,7 +24,18 @@ func TestANodeJoinsAlthoughItsCopyIsInterrupted(t *testing.T) {
 
 func TestCopiesFromAndToTheLastRelease(t *testing.T) {
 	t.Parallel()
-	earlier, now := releases.Last.Build(t), nodetest.Program(t)
+	requireCopiesBothWays(t, releases.Last.Build(t), nodetest.Program(t))
+}
+
+// If one of the nodes runs 0.6.0, the leader sends the files inside a snapshot.
+func TestCopiesFromAndToTheReleaseBeforeParquet(t *testing.T) {
+	t.Parallel()
+	requireCopiesBothWays(t, releases.BeforeParquet.Build(t), nodetest.Program(t))
+}
+
+// requireCopiesBothWays lets a node of each program join a node of the other.
+func requireCopiesBothWays(t *testing.T, earlier, now string) {
+	t.Helper()
 	for from, to := range map[string]string{earlier: now, now: earlier} {
 		c, leader, joiner := rig.StartWithJoiner(t, from, 2)
 		// The purge drops the first entries of the Raft log.

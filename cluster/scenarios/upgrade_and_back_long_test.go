@@ -27,11 +27,11 @@ import (
 	"github.com/oncelog/oncelog/node/place"
 )
 
-// A cluster uses everything that is new since the last release, and then goes back to that release, one node at
+// A cluster uses everything that is new since 0.6.0, and then goes back to that release, one node at
 // a time and under load. It must keep every event and every key, and continue its backups.
 func TestGoingBackAfterUsingEverythingNew(t *testing.T) {
 	const uploaded = 5000
-	released, backups, ctx := releases.Last.Build(t), t.TempDir(), t.Context()
+	released, backups, ctx := releases.BeforeParquet.Build(t), t.TempDir(), t.Context()
 	t.Setenv(rig.TinyKeysVariable, "1") // the keys spread over tables and levels, as in a large log
 	c, err := cluster.NewProcesses(rig.OwnProgram(t), cluster.Options{
 		Nodes: 1, Joiners: 2, Links: true, Timeout: rig.Patience, Dir: t.TempDir(),

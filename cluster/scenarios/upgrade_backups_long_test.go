@@ -22,11 +22,19 @@ import (
 	"github.com/oncelog/oncelog/node"
 )
 
-// Both versions restore what the last release has written, what both have written during a rolling upgrade, and
-// what this version adds after a restore.
+// Version 0.6.0 is a case of its own, because it ignores some of the notes in a place.
 func TestTwoVersionsShareAPlace(t *testing.T) {
 	t.Parallel()
-	this, released, dir := nodetest.Program(t), releases.Last.Build(t), t.TempDir()
+	for _, earlier := range []releases.Release{releases.BeforeParquet, releases.Last} {
+		t.Run(earlier.Version, func(t *testing.T) { requireSharedPlace(t, earlier.Build(t)) })
+	}
+}
+
+// requireSharedPlace has both versions restore what the release has written, what both have written during a rolling
+// upgrade, and what this version adds after a restore.
+func requireSharedPlace(t *testing.T, released string) {
+	t.Helper()
+	this, dir := nodetest.Program(t), t.TempDir()
 	config := filepath.Join(t.TempDir(), "oncelog.toml")
 	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, "backup-to = %q\nbackup-every = \"100ms\"", dir), 0o600))
 	start := func(program, in string, nodes int) *cluster.Cluster {

@@ -15,7 +15,7 @@ import (
 
 func TestExportsNextToTheReleaseBeforeParquet(t *testing.T) {
 	t.Parallel()
-	old, c := releases.Last.Build(t), rig.Processes(t)
+	old, c := releases.BeforeParquet.Build(t), rig.Processes(t)
 	export := func(isOld bool, dir string, flags ...string) string {
 		cmd := rig.ExportCommand(t, c.Targets(), dir, flags...)
 		if isOld {

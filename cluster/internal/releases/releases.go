@@ -38,8 +38,10 @@ var (
 	BeforeBalances = Release{"0.4.0", "8f90b44c9c0f98a8cf722da03168a903aae95804"}
 	// BeforeStatements has balances, but no statements, and keeps no entries for a node that is away.
 	BeforeStatements = Release{"0.5.0", "8b6f36c32948ffd912056aaadfe8efbd70567cea"}
-	// Last has statements.
-	Last = Release{"0.6.0", "938aa68f58a6aafbfabd4e09c10b7a84a56ea58e"}
+	// BeforeParquet has statements, but can't export Parquet, and copies a store only inside a snapshot.
+	BeforeParquet = Release{"0.6.0", "938aa68f58a6aafbfabd4e09c10b7a84a56ea58e"}
+	// Last exports Parquet, and resumes an interrupted copy of a store.
+	Last = Release{"0.7.0", "c145eb6a29bf646a5098e3b37b01d3b0b89aa91e"}
 )
 
 // root is the repository's root, as seen by the tests of a package directly below cluster.

@@ -31,11 +31,17 @@ type workloadResult struct {
 	Concurrency int     `json:"concurrency"`
 	Batch       int     `json:"batch"`
 	Seed        uint64  `json:"seed"`
+	// Rate is the target in events per second, if the workload has one.
+	Rate float64 `json:"rate,omitempty"`
+	// Seconds is the length of a round, if the workload has no fixed number of events. Events is 0 in that case.
+	Seconds float64 `json:"seconds,omitempty"`
 	// Window is JetStream's window. Trials are the runs that selected it.
 	Window int     `json:"jetstream_window,omitempty"`
 	Trials []trial `json:"jetstream_trials,omitempty"`
 	Rounds []round `json:"rounds"`
-	Ratios *ratios `json:"ratios"`
+	// Ratios compares oncelog with JetStream, and EarlierRatios with the program of --earlier.
+	Ratios        *ratios `json:"ratios"`
+	EarlierRatios *ratios `json:"earlier_ratios,omitempty"`
 }
 
 // trial is a short run of JetStream with one window.
@@ -89,6 +95,8 @@ func compare(ctx context.Context, o options, progress io.Writer) (c comparison, 
 		{workloadSingle, g.single},
 		{workloadSpread, g.spread},
 		{workloadMany, g.many},
+		{workloadPaced, g.paced},
+		{workloadLone, g.lone},
 		{workloadConsume, g.consume},
 	} {
 		inAll := w.name != workloadConsume && w.name != workloadSpread
@@ -113,8 +121,8 @@ func (g runner) batch(ctx context.Context) (workloadResult, error) {
 	if err != nil {
 		return workloadResult{}, err
 	}
-	m, err := g.compareLogs(ctx, workloadBatch, cfg, oncelogOf(g.binary, client.WithoutJoining()),
-		jetStreamOf(jetStreamOptions{sync: g.sync, conns: replicas, window: window}))
+	logs := g.logs(jetStreamOptions{sync: g.sync, conns: replicas, window: window}, client.WithoutJoining())
+	m, err := g.compareLogs(ctx, workloadBatch, cfg, logs)
 	m.Window, m.Trials = window, trials
 	return m, err
 }
@@ -132,16 +140,25 @@ func (g runner) spread(ctx context.Context) (workloadResult, error) {
 
 func (g runner) eachOnItsOwn(ctx context.Context, name string, options ...client.Option) (workloadResult, error) {
 	const requests = 64
-	return g.compareLogs(ctx, name, g.config(g.singleEvents, requests, 1), oncelogOf(g.binary, options...),
-		jetStreamOf(jetStreamOptions{sync: g.sync, conns: requests, window: requests}))
+	logs := g.logs(jetStreamOptions{sync: g.sync, conns: requests, window: requests}, options...)
+	return g.compareLogs(ctx, name, g.config(g.singleEvents, requests, 1), logs)
 }
 
 // many publishes from 256 goroutines of one program. Each publishes one event at a time and waits
 // for the receipt. They share one oncelog client, and one connection to each JetStream server.
 func (g runner) many(ctx context.Context) (workloadResult, error) {
 	const publishers = 256
-	return g.compareLogs(ctx, workloadMany, g.config(g.singleEvents, publishers, 1), oncelogOf(g.binary),
-		jetStreamOf(jetStreamOptions{sync: g.sync, conns: replicas, window: publishers}))
+	logs := g.logs(jetStreamOptions{sync: g.sync, conns: replicas, window: publishers})
+	return g.compareLogs(ctx, workloadMany, g.config(g.singleEvents, publishers, 1), logs)
+}
+
+// logs returns the logs of a workload, in the order of their turns. The options are for oncelog's client.
+func (g runner) logs(o jetStreamOptions, options ...client.Option) []system {
+	logs := []system{oncelogOf(nameOncelog, g.binary, options...), jetStreamOf(o)}
+	if g.earlier == "" {
+		return logs
+	}
+	return append(logs, oncelogOf(nameEarlier, g.earlier, options...))
 }
 
 func (g runner) config(events int64, concurrency, batch int) loadgen.Config {
@@ -181,13 +198,11 @@ func (g runner) bestWindow(ctx context.Context, cfg loadgen.Config) (best int, t
 }
 
 // compareLogs alternates between the logs, and publishes the workload to one of them at a time.
-func (g runner) compareLogs(
-	ctx context.Context, name string, cfg loadgen.Config, logs ...system,
-) (workloadResult, error) {
+func (g runner) compareLogs(ctx context.Context, name string, cfg loadgen.Config, logs []system) (workloadResult, error) {
 	w := cfg.Workload
 	m := workloadResult{
 		Workload: name, Events: w.Events, Duplicates: w.Duplicates, Payload: w.PayloadBytes,
-		Concurrency: cfg.Concurrency, Batch: cfg.Batch, Seed: w.Seed,
+		Concurrency: cfg.Concurrency, Batch: cfg.Batch, Seed: w.Seed, Rate: cfg.Rate, Seconds: cfg.Duration.Seconds(),
 	}
 	for number := 1; number <= g.rounds; number++ {
 		for _, c := range logs {
@@ -198,7 +213,8 @@ func (g runner) compareLogs(
 			m.Rounds = append(m.Rounds, r)
 		}
 	}
-	m.Ratios = ratiosOf(m.Rounds)
+	m.Ratios = ratiosOf(m.Rounds, nameJetStream)
+	m.EarlierRatios = ratiosOf(m.Rounds, nameEarlier)
 	return m, nil
 }
 
@@ -213,10 +229,11 @@ func (g runner) runRound(ctx context.Context, what string, c system, number int,
 const (
 	nameOncelog   = "oncelog"
 	nameJetStream = "jetstream"
+	nameEarlier   = "earlier"
 )
 
-func oncelogOf(binary string, options ...client.Option) system {
-	return system{name: nameOncelog, start: func(ctx context.Context, dir string, concurrency int) (eventLog, error) {
+func oncelogOf(name, binary string, options ...client.Option) system {
+	return system{name: name, start: func(ctx context.Context, dir string, concurrency int) (eventLog, error) {
 		return startOncelog(ctx, binary, dir, append(options, client.WithConcurrency(concurrency)))
 	}}
 }

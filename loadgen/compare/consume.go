@@ -29,10 +29,11 @@ func (g runner) consume(ctx context.Context) (workloadResult, error) {
 	cfg := g.config(g.events, teamMembers, 1000)
 	cfg.Workload.Duplicates = 0
 	window := cmp.Or(g.window, 1024)
-	ours := oncelogOf(g.binary, client.WithoutJoining())
-	theirs := jetStreamOf(jetStreamOptions{sync: g.sync, conns: replicas, window: window})
-	ours.consumes, theirs.consumes = true, true
-	m, err := g.compareLogs(ctx, workloadConsume, cfg, ours, theirs)
+	logs := g.logs(jetStreamOptions{sync: g.sync, conns: replicas, window: window}, client.WithoutJoining())
+	for i := range logs {
+		logs[i].consumes = true
+	}
+	m, err := g.compareLogs(ctx, workloadConsume, cfg, logs)
 	m.Window = window
 	return m, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -41,6 +42,8 @@ type jetStreamOptions struct {
 	// conns is the number of connections, spread over the servers. window is the maximum number of
 	// unacknowledged messages on each connection.
 	conns, window int
+	// toLeader makes all publishers share one further connection, which goes to the stream's leader.
+	toLeader bool
 }
 
 func startJetStream(ctx context.Context, dir string, concurrency int, o jetStreamOptions) (_ eventLog, err error) {
@@ -63,7 +66,14 @@ func startJetStream(ctx context.Context, dir string, concurrency int, o jetStrea
 	if err = j.createStream(ctx); err != nil {
 		return nil, err
 	}
-	if j.publisher, err = newPublisher(j.conns, concurrency, o.window); err != nil {
+	publishing := j.conns
+	if o.toLeader {
+		if err = j.connectToLeader(ctx); err != nil {
+			return nil, err
+		}
+		publishing = j.conns[o.conns:]
+	}
+	if j.publisher, err = newPublisher(publishing, concurrency, o.window); err != nil {
 		return nil, err
 	}
 	return j, nil
@@ -79,6 +89,16 @@ func (j *jetStream) connect(ctx context.Context, s *natsServer) error {
 		j.conns = append(j.conns, c)
 		return nil
 	})
+}
+
+// connectToLeader adds a connection to the leader that createStream has waited for.
+func (j *jetStream) connectToLeader(ctx context.Context) error {
+	leader := j.stream.CachedInfo().Cluster.Leader
+	i := slices.IndexFunc(j.servers, func(s *natsServer) bool { return s.name == leader })
+	if i < 0 {
+		return fmt.Errorf("the stream's leader %q isn't one of the servers", leader)
+	}
+	return j.connect(ctx, j.servers[i])
 }
 
 // createStream creates the stream as soon as the servers have found each other. It waits until the

@@ -2,7 +2,7 @@
 // in turns, and prints the results.
 //
 // Invariants:
-//   - Both logs get the same events from the same load generator, which measures them in the
+//   - All logs get the same events from the same load generator, which measures them in the
 //     same way.
 //   - Only one cluster runs at a time, as three processes with a new directory.
 //   - A round is valid only if the log acknowledged every event and stored each different
@@ -22,6 +22,7 @@ import (
 	"os/signal"
 	"slices"
 	"syscall"
+	"time"
 )
 
 // The exit statuses.
@@ -71,12 +72,14 @@ type options struct {
 	workload     string
 	events       int64
 	singleEvents int64
+	duration     time.Duration
 	duplicates   float64
 	rounds       int
 	seed         uint64
 	sync         string
 	window       int
 	binary       string
+	earlier      string
 	dir          string
 	output       string
 }
@@ -86,6 +89,8 @@ const (
 	workloadBatch  = "batch"
 	workloadSingle = "single"
 	workloadMany   = "many"
+	workloadPaced  = "paced"
+	workloadLone   = "lone"
 	// workloadSpread isn't part of workloadAll, because it's a variant of workloadSingle.
 	workloadSpread = "spread"
 	// workloadConsume isn't part of workloadAll, because it measures reading.
@@ -102,15 +107,17 @@ func parse(args []string, errOut io.Writer) (options, error) {
 	var o options
 	flags := flag.NewFlagSet("compare", flag.ContinueOnError)
 	flags.SetOutput(errOut)
-	flags.StringVar(&o.workload, "workload", workloadAll, "batch, single, many, all of these, spread or consume")
+	flags.StringVar(&o.workload, "workload", workloadAll, "batch, single, many, paced, lone, all of these, spread or consume")
 	flags.Int64Var(&o.events, "events", 500_000, "events of the workloads batch and consume, repeats included")
 	flags.Int64Var(&o.singleEvents, "single-events", 50_000, "events of the workloads single, spread and many")
+	flags.DurationVar(&o.duration, "duration", 5*time.Second, "length of a round of the workloads paced and lone")
 	flags.Float64Var(&o.duplicates, "duplicates", 0.3, "share of events that repeat an earlier one")
-	flags.IntVar(&o.rounds, "rounds", 3, "rounds of each workload, each through both logs")
+	flags.IntVar(&o.rounds, "rounds", 3, "rounds of each workload, each through all logs")
 	flags.Uint64Var(&o.seed, "seed", 1, "seed of the random events")
 	flags.StringVar(&o.sync, "sync", syncAlways, "JetStream's sync_interval: always or default (2 minutes)")
 	flags.IntVar(&o.window, "window", 0, "JetStream's unacknowledged messages a connection; 0 tries 256 to 4096")
 	flags.StringVar(&o.binary, "binary", "", "oncelog's program (default built from the sources)")
+	flags.StringVar(&o.earlier, "earlier", "", "another oncelog program, which takes its turn in each round")
 	flags.StringVar(&o.dir, "dir", "",
 		"directory for the logs' data, on a disk (default the system's temporary directory)")
 	flags.StringVar(&o.output, "output", outputTable, "table or json")
@@ -130,7 +137,10 @@ func (o options) validate() error {
 	}{
 		{
 			"workload", o.workload,
-			[]string{workloadBatch, workloadSingle, workloadMany, workloadAll, workloadSpread, workloadConsume},
+			[]string{
+				workloadBatch, workloadSingle, workloadMany, workloadPaced, workloadLone,
+				workloadAll, workloadSpread, workloadConsume,
+			},
 		},
 		{"sync", o.sync, []string{syncAlways, syncDefault}},
 		{"output", o.output, []string{outputTable, outputJSON}},
@@ -142,6 +152,8 @@ func (o options) validate() error {
 	switch {
 	case o.events < 1 || o.singleEvents < 1:
 		return errors.New("--events and --single-events must be 1 or more")
+	case o.duration < time.Millisecond:
+		return fmt.Errorf("--duration %s: must be 1ms or more", o.duration)
 	case !(o.duplicates >= 0 && o.duplicates < 1):
 		return fmt.Errorf("--duplicates %v: must be 0 or more and less than 1", o.duplicates)
 	case o.rounds < 1:

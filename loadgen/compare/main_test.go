@@ -28,15 +28,17 @@ func TestBothLogsTakeTheWorkload(t *testing.T) {
 	var out, errOut bytes.Buffer
 	status := run(t.Context(), []string{
 		"--events", "500", "--single-events", "200", "--rounds", "1", "--window", "64", "--output", "json", "--dir", dir,
+		"--duration", "200ms",
 	}, &out, &errOut)
 	require.Equal(t, exitGood, status, errOut.String())
 	var c comparison
 	require.NoError(t, json.Unmarshal(out.Bytes(), &c))
-	require.Len(t, c.Workloads, 3)
-	for i, want := range []struct{ sent, stored int64 }{{500, 350}, {200, 140}, {200, 140}} {
+	require.Len(t, c.Workloads, 5)
+	for i, want := range []struct{ sent, stored int64 }{{500, 350}, {200, 140}, {200, 140}, {200, 140}} {
 		m := c.Workloads[i]
 		require.Len(t, m.Rounds, 2)
 		require.NotNil(t, m.Ratios)
+		require.Nil(t, m.EarlierRatios)
 		for j, log := range []string{nameOncelog, nameJetStream} {
 			r := m.Rounds[j]
 			require.Equal(t, log, r.Log)
@@ -47,6 +49,8 @@ func TestBothLogsTakeTheWorkload(t *testing.T) {
 			require.Positive(t, r.EventsPerSecond)
 		}
 	}
+	require.Equal(t, workloadLone, c.Workloads[4].Workload)
+	require.Positive(t, c.Workloads[4].Ratios.P50.OfMedians)
 
 	out.Reset()
 	args := []string{"--workload", "consume", "--events", "500", "--rounds", "1", "--window", "64", "--output", "json", "--dir", dir}
@@ -62,15 +66,26 @@ func TestBothLogsTakeTheWorkload(t *testing.T) {
 	require.Empty(t, left)
 }
 
+func TestAnEarlierProgramTakesItsTurn(t *testing.T) {
+	t.Parallel()
+	g := runner{binary: "/no/such/now", options: options{earlier: "/no/such/earlier"}}
+	logs := g.logs(jetStreamOptions{})
+	require.Len(t, logs, 3)
+	r := logs[2].run(t.Context(), t.TempDir(), 1, g.config(1, 1, 1))
+	require.Equal(t, nameEarlier, r.Log)
+	require.Contains(t, r.Faults[0], g.earlier)
+}
+
 func TestWrongUse(t *testing.T) {
 	t.Parallel()
 	for line, says := range map[string]string{
-		"--workload both":  `--workload "both": must be one of [batch single many all spread consume]`,
+		"--workload both":  `--workload "both": must be one of [batch single many paced lone all spread consume]`,
 		"--sync never":     `--sync "never": must be one of [always default]`,
 		"--output xml":     `--output "xml": must be one of [table json]`,
 		"--events 0":       "--events and --single-events must be 1 or more",
 		"--duplicates 1":   "--duplicates 1: must be 0 or more and less than 1",
 		"--duplicates NaN": "--duplicates NaN: must be",
+		"--duration 0":     "--duration 0s: must be 1ms or more",
 		"--rounds 0":       "--rounds 0: must be 1 or more",
 		"--window -1":      "--window -1: must be 0 or more",
 		"extra":            `unexpected argument "extra"`,

@@ -55,8 +55,9 @@ func newNATS(config string) (*server.Server, error) {
 
 // natsServer is the process of one server.
 type natsServer struct {
-	url string
-	cmd *exec.Cmd
+	name string
+	url  string
+	cmd  *exec.Cmd
 	// alive is the process's standard input. The process stops when it's closed.
 	alive io.Closer
 }
@@ -103,7 +104,7 @@ func startNATS(dir string, n int, sync string) (servers []*natsServer, err error
 		if err := cmd.Start(); err != nil {
 			return servers, fmt.Errorf("start %s: %w", name, errors.Join(err, alive.Close()))
 		}
-		servers = append(servers, &natsServer{url: "nats://" + clients[i], cmd: cmd, alive: alive})
+		servers = append(servers, &natsServer{name: name, url: "nats://" + clients[i], cmd: cmd, alive: alive})
 	}
 	return servers, nil
 }

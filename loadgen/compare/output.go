@@ -13,7 +13,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/bench"
 )
 
-// ratios are oncelog's numbers divided by JetStream's.
+// ratios are oncelog's numbers divided by those of another log.
 type ratios struct {
 	EventsPerSecond ratio `json:"events_per_second"`
 	P50             ratio `json:"p50"`
@@ -33,12 +33,12 @@ func (r ratio) String() string {
 	return fmt.Sprintf("%.2f (%.2f to %.2f)", r.OfMedians, r.Low, r.High)
 }
 
-// String returns the ratios, one per line.
-func (r *ratios) String() string {
+// describe returns the ratios to the other log, one per line.
+func (r *ratios) describe(other string) string {
 	if r == nil {
-		return "no ratio: one log has no valid round"
+		return fmt.Sprintf("no ratio: oncelog or %s has no valid round", other)
 	}
-	s := fmt.Sprintf("oncelog / jetstream:\n  events/s %s", r.EventsPerSecond)
+	s := fmt.Sprintf("oncelog / %s:\n  events/s %s", other, r.EventsPerSecond)
 	if r.P50.OfMedians > 0 { // consuming has no latency
 		s += fmt.Sprintf("\n  p50      %s\n  p99      %s", r.P50, r.P99)
 	}
@@ -50,9 +50,9 @@ func eventsPerSecond(r round) float64 { return r.EventsPerSecond }
 func p50(r round) float64             { return r.Latency.P50 }
 func p99(r round) float64             { return r.Latency.P99 }
 
-// ratiosOf returns the ratios over all rounds, or nil if one of the logs has no valid round.
-func ratiosOf(rounds []round) *ratios {
-	ours, theirs := validRounds(rounds, nameOncelog), validRounds(rounds, nameJetStream)
+// ratiosOf returns the ratios of oncelog to the other log, or nil if one of them has no valid round.
+func ratiosOf(rounds []round, other string) *ratios {
+	ours, theirs := validRounds(rounds, nameOncelog), validRounds(rounds, other)
 	if len(ours) == 0 || len(theirs) == 0 {
 		return nil
 	}
@@ -102,7 +102,7 @@ func median(rounds []round, measure func(round) float64) float64 {
 func (r round) String() string {
 	s := fmt.Sprintf("%s %.0f events/s", r.Log, r.EventsPerSecond)
 	if r.Latency.P99 > 0 { // consuming has no latency
-		s += fmt.Sprintf(", p50 %.1f ms, p99 %.1f ms", r.Latency.P50, r.Latency.P99)
+		s += fmt.Sprintf(", p50 %s ms, p99 %s ms", milliseconds(r.Latency.P50), milliseconds(r.Latency.P99))
 	}
 	if r.CPUSeconds > 0 {
 		s += fmt.Sprintf(", %.1f s of CPU time", r.CPUSeconds)
@@ -151,19 +151,36 @@ func (m workloadResult) String() string {
 		})
 	}
 	speed.AppendSeparator()
-	for _, log := range []string{nameOncelog, nameJetStream} {
+	for _, log := range []string{nameOncelog, nameJetStream, nameEarlier} {
 		if rs := validRounds(m.Rounds, log); len(rs) > 0 {
 			rate := whole(median(rs, eventsPerSecond))
 			speed.AppendRow(table.Row{"median", log, rate, m.latency(median(rs, p50)), m.latency(median(rs, p99))})
 		}
 	}
-	return strings.Join([]string{m.title(), counts.Render(), speed.Render(), m.Ratios.String(), faults.String()}, "\n")
+	return strings.Join([]string{m.title(), counts.Render(), speed.Render(), m.allRatios(), faults.String()}, "\n")
+}
+
+// allRatios returns the ratios to each log that took part.
+func (m workloadResult) allRatios() string {
+	s := m.Ratios.describe(nameJetStream)
+	if slices.ContainsFunc(m.Rounds, func(r round) bool { return r.Log == nameEarlier }) {
+		s += "\n" + m.EarlierRatios.describe(nameEarlier)
+	}
+	return s
 }
 
 // latency returns the cell for a latency. Consuming has none, and a table leaves out its empty columns.
 func (m workloadResult) latency(ms float64) string {
 	if m.Workload == workloadConsume {
 		return ""
+	}
+	return milliseconds(ms)
+}
+
+// milliseconds formats a latency, with a second decimal if it's below 10 ms.
+func milliseconds(ms float64) string {
+	if ms < 10 {
+		return fmt.Sprintf("%.2f", ms)
 	}
 	return tenths(ms)
 }
@@ -186,8 +203,12 @@ func newTable(columns ...string) table.Writer {
 }
 
 func (m workloadResult) title() string {
-	title := fmt.Sprintf("%s: %d events, %.0f%% of them repeats, payloads of %d bytes, seed %d\n%d publishers",
-		m.Workload, m.Events, 100*m.Duplicates, m.Payload, m.Seed, m.Concurrency)
+	events := fmt.Sprintf("%d events", m.Events)
+	if m.Seconds > 0 {
+		events = fmt.Sprintf("events for %g s", m.Seconds)
+	}
+	title := fmt.Sprintf("%s: %s, %.0f%% of them repeats, payloads of %d bytes, seed %d\n%s",
+		m.Workload, events, 100*m.Duplicates, m.Payload, m.Seed, m.publishers())
 	if m.Batch > 1 {
 		title += fmt.Sprintf(" with requests of %d events\nJetStream's window is %d on each of %d connections",
 			m.Batch, m.Window, replicas)
@@ -196,6 +217,18 @@ func (m workloadResult) title() string {
 		title += fmt.Sprintf("\nthen %d workers consume the events, in batches of up to %d", teamMembers, teamBatch)
 	}
 	return title
+}
+
+// publishers describes who sends the events.
+func (m workloadResult) publishers() string {
+	switch m.Workload {
+	case workloadPaced:
+		return fmt.Sprintf("%.0f events per second, sent to all nodes in turn", m.Rate)
+	case workloadLone:
+		return "one publisher, which sends to the leader"
+	default:
+		return fmt.Sprintf("%d publishers", m.Concurrency)
+	}
 }
 
 func whole(v float64) string  { return fmt.Sprintf("%.0f", v) }

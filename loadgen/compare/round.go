@@ -72,11 +72,18 @@ func (r *round) run(ctx context.Context, c system, dir string, cfg loadgen.Confi
 		return err
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
+	var watch stopwatch
+	if cfg.Rate > 0 {
+		cfg.History = watch.record
+	}
 	load, err := loadgen.New(cfg, log)
 	if err != nil {
 		return err
 	}
 	r.Report = load.Run(ctx)
+	if cfg.Rate > 0 {
+		r.Latency = watch.latency()
+	}
 	verdict, err := load.Verify(ctx, log.Readers(), oncelog.Stats{}, r.Report)
 	if err != nil {
 		return err

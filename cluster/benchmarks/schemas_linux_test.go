@@ -89,7 +89,7 @@ func (l *batchLoad) run(b *testing.B) {
 	require.NoError(b, err)
 	var publishers errgroup.Group
 	publishers.SetLimit(4)
-	begun, before := time.Now(), l.cpuSeconds(b)
+	begun, before := time.Now(), cpuSeconds(b, l.cluster)
 	for _, body := range bodies {
 		publishers.Go(func() error {
 			r, _ := http.NewRequestWithContext(b.Context(), http.MethodPost, leader.URL()+"/publish/batch", bytes.NewReader(body))
@@ -107,11 +107,12 @@ func (l *batchLoad) run(b *testing.B) {
 	require.NoError(b, publishers.Wait())
 	_, err = l.cluster.WaitCaughtUp(b.Context())
 	require.NoError(b, err)
-	l.took, l.cpu = l.took+time.Since(begun), l.cpu+l.cpuSeconds(b)-before
+	l.took, l.cpu = l.took+time.Since(begun), l.cpu+cpuSeconds(b, l.cluster)-before
 }
 
-func (l *batchLoad) cpuSeconds(b *testing.B) (sum float64) {
-	for _, n := range l.cluster.Nodes() {
+// cpuSeconds returns the CPU time that all nodes have used since their start.
+func cpuSeconds(b *testing.B, c *cluster.Cluster) (sum float64) {
+	for _, n := range c.Nodes() {
 		p, err := procfs.NewProc(n.PID())
 		require.NoError(b, err)
 		stat, err := p.Stat()

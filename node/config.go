@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
 	"github.com/oncelog/oncelog/node/consensus"
+	"github.com/oncelog/oncelog/node/internal/journal"
 	"github.com/oncelog/oncelog/node/internal/memory"
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/node/raftlog"
@@ -115,6 +116,9 @@ type Config struct {
 	// and 48 MiB. The log is mapped into memory, so most of it counts toward the process's memory.
 	SnapshotBytes int64
 	TrailingBytes int64
+	// DisableJournal makes each commit go straight to raft.db, with two syncs instead of one. Versions up to
+	// 0.7.0 can then open the directory even after a crash.
+	DisableJournal bool
 	// CatchUpBytes is the most disk space for the entries that an absent member still needs, so that it gets
 	// no full copy of the store when it returns. They never take more than a quarter of the free space. With
 	// a negative value, the log only keeps TrailingBytes. Default 1 GiB.
@@ -154,6 +158,9 @@ type Config struct {
 	disk    func(raftlog.Store) raftlog.Store
 	appends func(*raftlog.Log) raft.LogStore
 	store   func(*store.Options)
+	// journal changes the configuration of the Raft log's journal. probation replaces the constant of that name.
+	journal   func(*journal.Config)
+	probation time.Duration
 	// purgePause and purgePatience are the eraser's Pause and Patience.
 	purgePause, purgePatience time.Duration
 	// lastCopyTimeout replaces the constant of that name.
@@ -189,6 +196,7 @@ func (c Config) withDefaults() Config {
 	c.BackupFullEvery = cmp.Or(c.BackupFullEvery, 24*time.Hour)
 	c.BackupKeep = cmp.Or(c.BackupKeep, 7*24*time.Hour)
 	c.lastCopyTimeout = cmp.Or(c.lastCopyTimeout, lastCopyTimeout)
+	c.probation = cmp.Or(c.probation, probation)
 	c.MaxTopics = cmp.Or(c.MaxTopics, 100_000)
 	c.purgePause = cmp.Or(c.purgePause, time.Minute)
 	c.purgePatience = cmp.Or(c.purgePatience, time.Hour)

@@ -8,9 +8,9 @@ import (
 )
 
 // Crash stops the node as kill -9 would, for tests. It breaks all connections, finishes no request,
-// doesn't hand over leadership, and drops what the store hasn't flushed. It then frees the node's ports
-// and files, so that a new node can recover from the directory. Crash returns the same errors as
-// [Node.Close], and does nothing after it.
+// doesn't hand over leadership, leaves the journal behind, and drops what the store hasn't flushed. It then
+// frees the node's ports and files, so that a new node can recover from the directory. Crash returns the same
+// errors as [Node.Close], and does nothing after it.
 func (n *Node) Crash() error {
 	n.stop.Do(func() {
 		n.stopRunning(closedError{oncelog.ErrUnavailable})
@@ -33,5 +33,6 @@ func (n *Node) crash() error {
 	n.proposer.Abort()
 	n.proposer.Close()
 	n.group.Store.SkipFinalFlush()
+	n.group.Log.SkipFinalDrain()
 	return errors.Join(failure, n.stopParts(expired))
 }

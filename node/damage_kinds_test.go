@@ -37,7 +37,9 @@ func (d damage) apply(t *testing.T, dir, older string) {
 // allDamages returns the damages of every kind of file.
 func allDamages() (all []damage) {
 	const table, manifest, options = "store/gen-*/*.sst", "store/gen-*/MANIFEST-*", "store/gen-*/OPTIONS-*"
-	changing := []string{raftlog.File, committedFile, datadir.IdentityFile, "lock", "store/CURRENT", manifest}
+	changing := []string{
+		raftlog.File, raftlog.JournalFile, committedFile, datadir.IdentityFile, "lock", "store/CURRENT", manifest,
+	}
 	for _, file := range slices.Concat(changing, []string{table, options}) {
 		all = append(all,
 			damage{file, "emptied", edit(func([]byte) []byte { return nil })},
@@ -68,6 +70,7 @@ func allDamages() (all []damage) {
 		)
 	}
 	all = append(all,
+		damage{raftlog.JournalFile, "newest record", flip(func(b []byte) int { return find(b, overspent.EventID) })},
 		damage{table, "properties", flip(func(b []byte) int { return find(b, "rocksdb.") })},
 		damage{table, "footer", flip(func(b []byte) int { return len(b) - 50 })},
 	)

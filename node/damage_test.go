@@ -37,21 +37,23 @@ func TestOneDamagedFileLosesNothing(t *testing.T) {
 	for i, s := range []struct {
 		name          string
 		leads, behind bool
-		// always is the damage that every sample has.
-		always string
+		// always are the damages that every sample has.
+		always []string
 	}{
-		{"leader, third behind", true, true, "raft.db older"},
-		{"follower, third behind", false, true, "raft.db newest meta page"},
-		{"leader, third up to date", true, false, "raft.db format"},
-		{"follower, third up to date", false, false, "node.json value of cluster_id"},
+		{"leader, third behind", true, true, []string{"raft.db older", "raft.journal deleted"}},
+		{"follower, third behind", false, true, []string{"raft.db newest meta page", "raft.journal newest record"}},
+		{"leader, third up to date", true, false, []string{"raft.db format"}},
+		{"follower, third up to date", false, false, []string{"node.json value of cluster_id"}},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			damages := allDamages()
 			if chosen := os.Getenv(damageVariable); chosen != "all" {
 				seed, _ := strconv.ParseUint(chosen, 10, 64)
-				always := slices.IndexFunc(damages, func(d damage) bool { return d.String() == s.always })
-				damages = []damage{damages[always], damages[rand.New(rand.NewPCG(seed, uint64(i))).IntN(len(damages))]}
+				sampled := damages[rand.New(rand.NewPCG(seed, uint64(i))).IntN(len(damages))]
+				damages = slices.DeleteFunc(damages, func(d damage) bool { return !slices.Contains(s.always, d.String()) })
+				require.Len(t, damages, len(s.always))
+				damages = append(damages, sampled)
 			}
 			c := crashCluster(t, s.leads, s.behind)
 			for _, d := range damages {
@@ -86,6 +88,9 @@ func crashCluster(t *testing.T, leads, behind bool) *crashed {
 	nodes := startCluster(t, func(*Config) {})
 	for range 2 { // with these elections, every node has most likely voted
 		handOver(t, nodes[0].Node, "")
+	}
+	for _, n := range nodes {
+		awaitJournal(t, n.Node)
 	}
 	leader, others := leaderOf(t, nodes)
 	victim, intact, third := others[0], leader, others[1]
@@ -274,6 +279,7 @@ func TestASingleNodeDoesNotContinueWithoutItsEntries(t *testing.T) {
 	c := testNode(t, "alone")
 	n, err := New(c)
 	require.NoError(t, err)
+	awaitJournal(t, n)
 	images := t.TempDir()
 	for i, name := range []string{"older", "crashed"} {
 		_, err = n.publish(t.Context(), bulky(i, i+1))
@@ -286,7 +292,9 @@ func TestASingleNodeDoesNotContinueWithoutItsEntries(t *testing.T) {
 	require.NoError(t, n.Close())
 	c.DataDir = filepath.Join(images, "crashed")
 	path := filepath.Join(c.DataDir, raftlog.File)
-	putOlder(t, path, filepath.Join(images, "older", raftlog.File))
+	for _, file := range []string{raftlog.File, raftlog.JournalFile} {
+		putOlder(t, filepath.Join(c.DataDir, file), filepath.Join(images, "older", file))
+	}
 
 	for range 2 {
 		_, err = Verify(c.DataDir)

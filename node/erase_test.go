@@ -171,7 +171,7 @@ func TestAPurgeKeepsAllKeysOfTheRaftLog(t *testing.T) {
 	keysAfter := func(work func(*Node)) (keys []string) {
 		n, err := newAgain(t, c)
 		require.NoError(t, err)
-		awaitReady(t, n)
+		awaitJournal(t, n)
 		work(n)
 		require.NoError(t, n.Close())
 		db, err := bbolt.Open(filepath.Join(c.DataDir, raftlog.File), 0o600, &bbolt.Options{ReadOnly: true})

@@ -67,13 +67,13 @@ func TestALaterFormatIsRefusedByName(t *testing.T) {
 	require.NoError(t, err)
 	var own map[string]any
 	require.NoError(t, json.Unmarshal(data, &own))
-	own["version"] = 2
+	own["version"] = 3
 	data, err = json.Marshal(own)
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(path, data, 0o600))
 	_, err = New(c)
 	require.ErrorIs(t, err, ErrForeignDirectory)
-	require.ErrorContains(t, err, "has version 2; this program knows version 1")
+	require.ErrorContains(t, err, "has version 3; this program knows versions 1 and 2")
 }
 
 func TestADamagedEntryIsAnErrorOfTheStart(t *testing.T) {

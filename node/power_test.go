@@ -19,6 +19,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/internal/journal"
+	"github.com/oncelog/oncelog/node/internal/journal/journaltest"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -38,6 +40,8 @@ type mains struct {
 	// that.
 	cut   bool
 	acked []oncelog.Receipt
+	// stalled is locked to keep the journals' syncs from finishing.
+	stalled sync.RWMutex
 }
 
 // acknowledge records a client's receipts, unless the power has already failed.
@@ -70,8 +74,34 @@ func (m *mains) fail() {
 				change(&d.after)
 			}
 		}
+		d.journalAfter = d.journal.AfterPowerLoss(m.random)
 		d.tablesAfter = d.tables.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50 * m.random.IntN(3), RNG: m.random})
 	}
+}
+
+// unsynced returns how many journals are writing a record.
+func (m *mains) unsynced() (count int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, d := range m.disks {
+		if d.journal.Unsynced() {
+			count++
+		}
+	}
+	return count
+}
+
+// connect returns a journal's disk, after connecting it to the power supply.
+func (m *mains) connect(d *journaltest.Disk) *journaltest.Disk {
+	d.Mu = &m.mu
+	d.Before = func(step string) error {
+		if step == "sync" && d.Unsynced() { // only this goroutine changes the file
+			m.stalled.RLock()
+			defer m.stalled.RUnlock()
+		}
+		return nil
+	}
+	return d
 }
 
 // restore ends the power loss. The disks then contain what was recorded.
@@ -80,7 +110,10 @@ func (m *mains) restore() {
 	defer m.mu.Unlock()
 	m.cut = false
 	for i, d := range m.disks {
-		m.disks[i] = &powerDisk{mains: m, dir: d.dir, cached: d.after.clone(), durable: d.after, tables: d.tablesAfter}
+		m.disks[i] = &powerDisk{
+			mains: m, dir: d.dir, cached: d.after.clone(), durable: d.after, tables: d.tablesAfter,
+			journal: m.connect(d.journalAfter),
+		}
 		if err := os.WriteFile(filepath.Join(d.dir, committedFile), d.committed, 0o600); err != nil {
 			panic(err)
 		}
@@ -91,6 +124,7 @@ func (m *mains) restore() {
 func (m *mains) newDisk(t *testing.T, dir string) *powerDisk {
 	t.Helper()
 	d := &powerDisk{mains: m, dir: dir, cached: newLogImage(), durable: newLogImage(), tables: vfs.NewCrashableMem()}
+	d.journal = m.connect(journaltest.NewDisk())
 	require.NoError(t, d.tables.MkdirAll(dir, 0o750))
 	for dir != "/" {
 		dir = filepath.Dir(dir)
@@ -118,8 +152,8 @@ func (i logImage) clone() logImage {
 	return logImage{logs: maps.Clone(i.logs), stable: maps.Clone(i.stable)}
 }
 
-// powerDisk contains the store's tables and the Raft log of one node. Like in bbolt, each operation
-// on the log is atomic.
+// powerDisk contains the store's tables, the Raft log and its journal of one node. Like in bbolt, each
+// operation on the log is atomic.
 type powerDisk struct {
 	mains *mains
 	// dir is the node's real directory. It only contains the file with the node's committed
@@ -130,10 +164,12 @@ type powerDisk struct {
 	cached, durable logImage
 	pending         []func(*logImage)
 	tables          *vfs.MemFS
-	// after and tablesAfter are the disk's contents after the power loss.
-	after       logImage
-	tablesAfter *vfs.MemFS
-	committed   []byte
+	journal         *journaltest.Disk
+	// after and the fields below it are the disk's contents after the power loss.
+	after        logImage
+	journalAfter *journaltest.Disk
+	tablesAfter  *vfs.MemFS
+	committed    []byte
 }
 
 // committedFile is the file in which package raftlog stores the node's committed position.
@@ -262,7 +298,7 @@ func startPowered(t *testing.T, random *rand.Rand, lazy bool) *powered {
 // plug makes a node use the disk d.
 func plug(c *Config, d *powerDisk) {
 	c.store = func(o *store.Options) { o.FS = d.tables }
-	c.disk = func(unused raftlog.Store) raftlog.Store { return besides{d, unused} }
+	c.journal = func(o *journal.Config) { o.Store, o.Disk, o.Pages = besides{d, o.Store}, d.journal, 32 }
 }
 
 // besides replaces the log's file with a simulated disk. The file itself is only closed.
@@ -275,6 +311,20 @@ func (b besides) Close() error { return b.file.Close() }
 
 // work publishes through all nodes, and cuts the power after clients have got a number of receipts.
 func (p *powered) work(round, receipts int) {
+	p.t.Helper()
+	p.workUntil(round, receipts, p.mains.fail)
+}
+
+// failDuringRecords cuts the power while a majority of the nodes is writing a record to its journal.
+func (p *powered) failDuringRecords() {
+	p.mains.stalled.Lock()
+	defer p.mains.stalled.Unlock()
+	require.Eventually(p.t, func() bool { return p.mains.unsynced() >= 2 }, time.Minute, time.Millisecond)
+	p.mains.fail()
+}
+
+// workUntil is work with its own way to cut the power.
+func (p *powered) workUntil(round, receipts int, fail func()) {
 	p.t.Helper()
 	loading, stop := context.WithCancel(p.t.Context())
 	defer stop()
@@ -294,19 +344,24 @@ func (p *powered) work(round, receipts int) {
 	}
 	before := len(p.mains.acknowledged())
 	require.Eventually(p.t, func() bool { return len(p.mains.acknowledged()) >= before+receipts }, time.Minute, time.Millisecond, "load runs")
-	p.mains.fail()
+	fail()
 	stop()
 	loads.Wait()
 }
 
 // restart restarts all nodes with the contents of their disks.
-func (p *powered) restart() error {
+func (p *powered) restart() error { return p.restartFirst(len(p.nodes)) }
+
+// restartFirst is restart for some of the nodes. The others stay down.
+func (p *powered) restartFirst(count int) error {
 	for _, n := range p.nodes {
 		require.NoError(p.t, n.Close())
 	}
 	p.mains.restore()
 	for i, n := range p.nodes {
 		plug(&n.c, p.mains.disks[i])
+	}
+	for _, n := range p.nodes[:count] {
 		started, err := newAgain(p.t, n.c)
 		if err != nil {
 			return err
@@ -340,6 +395,12 @@ func (p *powered) stopped() (stopped bool) {
 func (p *powered) missing() (missing []oncelog.Receipt) {
 	p.t.Helper()
 	awaitReady(p.t, p.nodes[0].Node, p.nodes[1].Node, p.nodes[2].Node)
+	return p.missingOnFirst()
+}
+
+// missingOnFirst is missing for a cluster whose first node is ready.
+func (p *powered) missingOnFirst() (missing []oncelog.Receipt) {
+	p.t.Helper()
 	held := make(map[uint64]oncelog.Key)
 	for r, err := range p.nodes[0].Events(p.t.Context(), oncelog.Query{}, oncelog.Linearizable) {
 		require.NoError(p.t, err)
@@ -377,7 +438,28 @@ func TestPowerLossOfAllNodesLosesNothingAcknowledged(t *testing.T) {
 	}
 }
 
-// This verifies that the previous test would detect disks that acknowledge writes before syncing
+// A torn record is normal after a power loss. If the nodes took it for damage, two of them would wait for the
+// third.
+func TestTwoNodesElectALeaderAfterTornRecords(t *testing.T) {
+	t.Parallel()
+	p := startPowered(t, rand.New(rand.NewPCG(1, 4)), false)
+	for round := range 3 {
+		for _, d := range p.mains.disks {
+			testenv.Eventually(t, func() bool {
+				generation, _ := d.GetUint64(journal.GenerationKey)
+				return generation != 0
+			}, time.Minute, 10*time.Millisecond)
+		}
+		p.workUntil(round, 200, p.failDuringRecords)
+		require.NoError(t, p.restartFirst(2))
+		awaitReady(t, p.nodes[0].Node, p.nodes[1].Node)
+		require.Empty(t, p.missingOnFirst())
+		p.nodes[2].restart()
+		awaitSameState(t, p.nodes)
+	}
+}
+
+// This verifies that the first test would detect disks that acknowledge writes before syncing
 // them.
 func TestPowerLossTellsDisksThatAnswerTooEarly(t *testing.T) {
 	t.Parallel()

@@ -56,6 +56,9 @@ func (n *Node) start() {
 	n.background.Go(func() { n.monitor.Run(ctx) })
 	n.background.Go(func() { n.retention.Run(ctx) })
 	n.background.Go(func() { n.group.Truncation.Run(ctx, n.group.Raft, consensus.TrailingEntries, n.config.Logger) })
+	if !n.config.DisableJournal {
+		n.background.Go(func() { n.runJournal(ctx) })
+	}
 	n.background.Go(func() { n.keeper.Run(ctx) })
 	if n.copier != nil {
 		n.background.Go(func() { n.copier.Run(ctx) })

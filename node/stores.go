@@ -32,7 +32,8 @@ func (n *Node) openStores() (err error) {
 	if err := checkParts(n.config.DataDir, own.ClusterID); err != nil {
 		return err
 	}
-	if n.group, err = openStores(n.config, own, n.metrics, n.fail, n.noteLoss); err != nil {
+	callbacks := raftlog.Options{Fail: n.fail, Lost: n.noteLoss, AnnounceJournal: n.dir.AnnounceJournal}
+	if n.group, err = openStores(n.config, own, n.metrics, callbacks); err != nil {
 		return err
 	}
 	n.undo = append(n.undo, n.group.CloseStores)
@@ -74,11 +75,10 @@ func checkParts(dir string, cluster uuid.UUID) error {
 	return nil
 }
 
-// openStores opens the store with its state machine, and the Raft log. If one of them fails later,
-// it calls fail. lost is [raftlog.Options.Lost].
-func openStores(
-	c Config, own datadir.Identity, m *metrics.Metrics, fail func(error), lost func(store.RaftPosition, error) error,
-) (g *consensus.Group, err error) {
+// openStores opens the store with its state machine, and the Raft log. It completes the log's
+// options, whose Fail is also called if the store fails later.
+func openStores(c Config, own datadir.Identity, m *metrics.Metrics, log raftlog.Options) (g *consensus.Group, err error) {
+	fail := log.Fail
 	g = &consensus.Group{Self: own.NodeID, Logger: c.Logger, StorePath: filepath.Join(c.DataDir, "store"), Fail: fail}
 	defer func() {
 		if err != nil {
@@ -107,11 +107,9 @@ func openStores(
 		return g, err
 	}
 	g.Truncation = raftlog.NewTruncation(c.SnapshotBytes, c.TrailingBytes)
-	g.Log, err = raftlog.Open(c.DataDir, raftlog.Options{
-		Fail: fail, Written: g.Truncation.Append, Took: m.LogWritten, Applied: g.Store.Applied, Disk: c.disk,
-		Lost: lost,
-	})
-	if err != nil {
+	log.Written, log.Took, log.Applied = g.Truncation.Append, m.LogWritten, g.Store.Applied
+	log.Disk, log.Journal = c.disk, c.journal
+	if g.Log, err = raftlog.Open(c.DataDir, log); err != nil {
 		return g, err
 	}
 	if err := g.Log.Claim(own.NodeID, own.ClusterID); err != nil {

@@ -82,7 +82,7 @@ func TestAForwardedBatchOfALaterVersionIsNotTaken(t *testing.T) {
 func TestADirectoryOfALaterVersionIsRefused(t *testing.T) {
 	t.Parallel()
 	for part, spoil := range map[string]func(t *testing.T, path string){
-		"node.json": func(t *testing.T, path string) { rewrite(t, path, `"version": 1`, `"version": 2`) },
+		"node.json": func(t *testing.T, path string) { rewrite(t, path, `"version": 1`, `"version": 3`) },
 		"store/CURRENT": func(t *testing.T, path string) {
 			text := "format 2\ngen-000001\n"
 			require.NoError(t, os.WriteFile(path, []byte(text), 0o600))

@@ -3,6 +3,7 @@
 package nemesis
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -30,24 +31,62 @@ const saysDamaged = "empty directory"
 // earlier is a copy of it from a moment ago.
 type harm func(random *rand.Rand, dir, earlier string) (string, error)
 
-// onAnyFile returns a harm that replaces the content of a random file. If change returns nil, the file is
-// deleted.
-func onAnyFile(name string, change func(random *rand.Rand, content []byte) []byte) harm {
+// edit returns the new content of a file, or nil to delete the file.
+type edit func(random *rand.Rand, content []byte) []byte
+
+func truncate(random *rand.Rand, content []byte) []byte { return content[:random.IntN(len(content))] }
+func remove(*rand.Rand, []byte) []byte                  { return nil }
+
+func (change edit) apply(random *rand.Rand, path string) error {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	if content = change(random, content); content == nil {
+		return os.Remove(path)
+	}
+	return os.WriteFile(path, content, 0o600)
+}
+
+// onAnyFile returns a harm that edits a random file.
+func onAnyFile(name string, change edit) harm {
 	return func(random *rand.Rand, dir, _ string) (string, error) {
 		file, err := anyFile(random, dir)
 		if err != nil {
 			return "", err
 		}
-		path := filepath.Join(dir, file)
-		content, err := os.ReadFile(path)
-		if err != nil {
-			return "", err
-		}
-		if content = change(random, content); content == nil {
-			return name + " " + file, os.Remove(path)
-		}
-		return name + " " + file, os.WriteFile(path, content, 0o600)
+		return name + " " + file, change.apply(random, filepath.Join(dir, file))
 	}
+}
+
+// noJournal describes a harm that found no journal, as after a start or a purge.
+const noJournal = "nothing, because there is no journal"
+
+// The sizes in a journal.
+const sectorBytes, pageBytes, journalBytes = 512, 4096, 4 << 20
+
+func hasJournal(dir string) bool {
+	info, err := os.Stat(filepath.Join(dir, raftlog.JournalFile))
+	return err == nil && info.Size() == journalBytes
+}
+
+// onJournal returns a harm that edits the journal.
+func onJournal(name string, change edit) harm {
+	return func(random *rand.Rand, dir, _ string) (string, error) {
+		if !hasJournal(dir) {
+			return noJournal, nil
+		}
+		return name + " " + raftlog.JournalFile, change.apply(random, filepath.Join(dir, raftlog.JournalFile))
+	}
+}
+
+// newestPage returns the page of a journal that was written last, or one that is older by some pages.
+func newestPage(content []byte, older int) []byte {
+	const numberAt = 16
+	pages := slices.SortedFunc(slices.Chunk(content, pageBytes), func(a, b []byte) int {
+		return cmp.Compare(binary.BigEndian.Uint64(b[numberAt:]), binary.BigEndian.Uint64(a[numberAt:]))
+	})
+	return pages[older]
 }
 
 var (
@@ -55,13 +94,24 @@ var (
 		content[random.IntN(len(content))] ^= 1 << random.IntN(8)
 		return content
 	})
-	truncateAnyFile = onAnyFile("truncate", func(random *rand.Rand, content []byte) []byte {
-		return content[:random.IntN(len(content))]
-	})
-	deleteAnyFile = onAnyFile("delete", func(*rand.Rand, []byte) []byte { return nil })
+	truncateAnyFile = onAnyFile("truncate", truncate)
+	deleteAnyFile   = onAnyFile("delete", remove)
 
+	// journalHarms leave a journal that has lost entries, or can't prove that it hasn't.
+	journalHarms = []harm{
+		onJournal("flip a bit in a record of", func(random *rand.Rand, content []byte) []byte {
+			page := newestPage(content, random.IntN(20))
+			page[random.IntN(sectorBytes)] ^= 1 << random.IntN(8)
+			return content
+		}),
+		onJournal("lose a sector of a record of", func(random *rand.Rand, content []byte) []byte {
+			clear(newestPage(content, random.IntN(20))[:sectorBytes])
+			return content
+		}),
+		onJournal("truncate", truncate), onJournal("delete", remove), putBackJournal,
+	}
 	// logHarms leave a valid Raft log that lacks its newest entries.
-	logHarms = []harm{flipNewestMeta, putBackLog}
+	logHarms = []harm{flipNewestMeta, putBackLog, journalHarms[0]}
 	allHarms = append([]harm{flipAnyBit, flipAnyBit, truncateAnyFile, deleteAnyFile, putBackAnyFile}, logHarms...)
 )
 
@@ -109,8 +159,19 @@ func flipNewestMeta(random *rand.Rand, dir, _ string) (string, error) {
 	return "flip a bit in the newest meta page of " + raftlog.File, os.WriteFile(path, content, 0o600)
 }
 
-func putBackLog(_ *rand.Rand, dir, earlier string) (string, error) {
+// putBackLog includes the journal, so that the log has everything that it had then.
+func putBackLog(random *rand.Rand, dir, earlier string) (string, error) {
+	if _, err := putBackJournal(random, dir, earlier); err != nil {
+		return "", err
+	}
 	return putBack(raftlog.File, dir, earlier)
+}
+
+func putBackJournal(_ *rand.Rand, dir, earlier string) (string, error) {
+	if !hasJournal(earlier) {
+		return noJournal, nil
+	}
+	return putBack(raftlog.JournalFile, dir, earlier)
 }
 
 func putBackAnyFile(random *rand.Rand, dir, earlier string) (string, error) {

@@ -55,6 +55,8 @@ var processFaults = []fault{
 	damaging("damage", allHarms, false),
 	damaging("damage while a node is behind", allHarms, true),
 	damaging("damage the newest entries", logHarms, true),
+	damaging("damage the journal", journalHarms, false),
+	damaging("damage the journal while a node is behind", journalHarms, true),
 	{"recover", recoverAlone},
 	{"recover after damage", recoverAfterDamage},
 	{"two at a time", twoAtATime},

@@ -174,7 +174,7 @@ func (d *Dir) load(name string) error {
 	own, err := readIdentity(d.path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		own = Identity{Version: identityVersion, NodeID: uuid.New(), Name: name}
+		own = Identity{Version: identityVersion, NodeID: uuid.New(), Name: name, Settled: true}
 	case err != nil:
 		return err
 	}
@@ -216,6 +216,27 @@ func (d *Dir) Update(change func(*Identity)) error {
 	d.state = next
 	return nil
 }
+
+// AnnounceJournal records whether the Raft log may have a journal. While it may, earlier versions refuse the
+// directory.
+func (d *Dir) AnnounceJournal(mayExist bool) error {
+	if d.Identity().MayHaveJournal() == mayExist {
+		return nil
+	}
+	// A node whose disk was unmounted must not leave its identity in the empty mount point.
+	if err := d.CheckPresent(); err != nil {
+		return err
+	}
+	return d.Update(func(s *Identity) {
+		s.Version = identityVersion
+		if mayExist {
+			s.Version, s.Settled = journalVersion, true
+		}
+	})
+}
+
+// MayHaveJournal reports whether the Raft log may have a journal. In a stopped node, a crash has left it.
+func (s Identity) MayHaveJournal() bool { return s.Version == journalVersion }
 
 // Join assigns the node to a cluster. It returns an [ErrForeign] if the node belongs to another
 // cluster. founding contains the nodes of a new cluster, if this node bootstraps it.
@@ -307,7 +328,12 @@ func (d *Dir) Close() error { return Release(d.lock) }
 // IdentityFile is the name of the file that contains the node's identity.
 const IdentityFile = "node.json"
 
-const identityVersion = 1
+// The versions of a directory. Up to 0.7.0, programs refuse any but the first, and change nothing.
+const (
+	identityVersion = 1
+	// journalVersion means that the Raft log may have a journal.
+	journalVersion = 2
+)
 
 // Identity is the content of the identity file.
 type Identity struct {
@@ -330,6 +356,9 @@ type Identity struct {
 	Lineage Lineage `json:"lineage,omitzero"`
 	// Run counts the starts of the node.
 	Run uint64 `json:"run"`
+	// Settled means that the node isn't in the middle of an upgrade that someone may want to undo. Versions up
+	// to 0.7.0 drop it whenever they start.
+	Settled bool `json:"settled,omitempty"`
 	// Founding is only set on the node that bootstraps a cluster, from its decision until Raft's
 	// first configuration is on its disk. It contains all nodes of the new cluster.
 	Founding []Founder `json:"founding,omitempty"`
@@ -469,11 +498,11 @@ func readIdentity(path string) (s Identity, err error) {
 		return s, fmt.Errorf("%w: %s: %w: %w", ErrForeign, path, oncelog.ErrCorrupt, err)
 	}
 	switch {
-	case s.Version != identityVersion:
-		return s, fmt.Errorf("%w: %s has version %d; this program knows version %d; "+
+	case s.Version != identityVersion && s.Version != journalVersion:
+		return s, fmt.Errorf("%w: %s has version %d; this program knows versions %d and %d; "+
 			"if a later version has run here, start the program that wrote it; "+
 			"otherwise, the file is damaged: start the node with an empty directory",
-			ErrForeign, path, s.Version, identityVersion)
+			ErrForeign, path, s.Version, identityVersion, journalVersion)
 	case s.NodeID == uuid.Nil:
 		return s, fmt.Errorf("%w: %w: %s has no node id", ErrForeign, oncelog.ErrCorrupt, path)
 	}

@@ -77,7 +77,10 @@ func checkEmpty(dir string) error {
 func (d *Draft) Finish(name string, node, cluster uuid.UUID, former []string) error {
 	identity := &Dir{path: filepath.Join(d.path, IdentityFile)}
 	err := identity.Update(func(s *Identity) {
-		*s = Identity{Version: identityVersion, NodeID: node, Name: name, ClusterID: cluster, ClusterName: d.ClusterName}
+		*s = Identity{
+			Version: identityVersion, NodeID: node, Name: name, ClusterID: cluster, ClusterName: d.ClusterName,
+			Settled: true,
+		}
 		s.remember(former)
 	})
 	if err != nil {
@@ -105,7 +108,8 @@ func (d *Draft) Discard() error {
 // reclaimed lists what Reclaim removes. The identity goes first and draftFile last, so that a crash in between
 // leaves a draft.
 var reclaimed = []string{
-	IdentityFile, "store", "raft.db", "raft.db.new", "committed", "committed.new", "backup.json", "backup.json.new", draftFile,
+	IdentityFile, "store", "raft.db", "raft.db.new", "raft.journal", "committed", "committed.new",
+	"backup.json", "backup.json.new", draftFile,
 }
 
 // Reclaim empties a directory that contains only an interrupted draft, or a node that was started but never

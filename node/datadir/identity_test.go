@@ -47,7 +47,7 @@ func TestIdentityRefusesForeignDirectories(t *testing.T) {
 	}{
 		{"something else's", "holiday.jpg", "x", "is not empty and has no node.json"},
 		{"another node's", IdentityFile, `{"version":1,"node_id":"7b0b8e55-2c88-4f0d-9b39-3b6b0d9b1a11","name":"n2","run":3}`, `belongs to node "n2", not "n1"`},
-		{"of a later version", IdentityFile, `{"version":2,"node_id":"7b0b8e55-2c88-4f0d-9b39-3b6b0d9b1a11","name":"n1"}`, "has version 2"},
+		{"of a later version", IdentityFile, `{"version":3,"node_id":"7b0b8e55-2c88-4f0d-9b39-3b6b0d9b1a11","name":"n1"}`, "has version 3"},
 		{"without an id", IdentityFile, `{"version":1,"name":"n1"}`, "has no node id"},
 		{"damaged", IdentityFile, `{"version":1,`, "node.json"},
 	} {

@@ -1,4 +1,5 @@
-// Package raftlog keeps Raft's log, term and vote on disk, in one file of hashicorp/raft-boltdb.
+// Package raftlog keeps Raft's log, term and vote on disk, in a file of hashicorp/raft-boltdb, with a journal
+// in front of it.
 //
 // This package is part of the implementation. Programs should use package node, cluster or
 // httpapi/client instead.
@@ -6,8 +7,9 @@
 //   - [Log] is the log. It checks each entry that it reads. It stops the node after an error, if
 //     data is corrupted, and when the disk hangs.
 //   - [Async] sits between Raft and a Log. It lets a leader write entries to disk while it sends them.
+//   - [Log.RunJournal] lets small writes take one sync instead of two.
 //   - [Truncation] decides by size when to truncate the log.
-//   - [Log.PurgeKeeping] removes what is left of old entries from the file, after events were erased.
+//   - [Log.PurgeKeeping] removes what is left of old entries from the files, after events were erased.
 //
 // Guarantees:
 //

@@ -16,10 +16,15 @@ import (
 
 // reportLoss passes evidence of a loss to Options.Lost.
 func (l *Log) reportLoss(format string, args ...any) error {
+	return l.reportLossIn(l.path, fmt.Errorf(format, args...))
+}
+
+// reportLossIn is reportLoss for one of the log's files.
+func (l *Log) reportLossIn(path string, evidence error) error {
 	if l.Lost == nil {
 		return nil
 	}
-	return l.Lost(l.Committed(), fmt.Errorf("%w: raft log %s %s", oncelog.ErrCorrupt, l.path, fmt.Sprintf(format, args...)))
+	return l.Lost(l.Committed(), fmt.Errorf("%w: raft log %s %w", oncelog.ErrCorrupt, path, evidence))
 }
 
 // checkFile checks the file before bbolt opens it. bbolt's first transaction overwrites a damaged

@@ -14,6 +14,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/node/internal/journal"
 )
 
 // bbolt doesn't overwrite the pages of deleted entries, nor those of a transaction that a crash has
@@ -44,7 +45,7 @@ var (
 
 // copiedKeys are the keys that the new file gets from the old one. raft-boltdb can't list its keys,
 // so a test of package node checks that a node stores no others.
-var copiedKeys = [][]byte{TermKey, voteKey, candidateKey, ownerKey, formatKey}
+var copiedKeys = [][]byte{TermKey, voteKey, candidateKey, ownerKey, formatKey, journal.GenerationKey}
 
 // Purged returns the index of the last purge that has rewritten the log's file. It's 0 if there was
 // none, or if the log has dropped its last entries since then.
@@ -65,7 +66,7 @@ func (l *Log) readPurged() error {
 	return err
 }
 
-// PurgeKeeping removes the entries up to cut from the log and from its file. The store must have them on disk.
+// PurgeKeeping removes the entries up to cut from the log and from its files. The store must have them on disk.
 // The log then counts as purged up to index, so the entries in between must contain nothing that is erased.
 //
 // Raft only waits while the last few entries are copied and the file is renamed. After an error, the log is
@@ -121,6 +122,13 @@ func (p *purge) run(ctx context.Context) error {
 	// leaves.
 	if err := p.do("truncate", func() error { return l.DeleteRange(0, p.through) }); err != nil {
 		return err
+	}
+	// The journal has old entries too. It must be gone before the rename makes the log count as purged. The
+	// next journal only gets later entries, and is removed if the log drops any of them from its end.
+	if !p.onlyShrinks {
+		if err := p.do("drain the journal", l.drainJournal); err != nil {
+			return err
+		}
 	}
 	// This keeps the old file's blocks allocated when bbolt closes it.
 	old, err := os.OpenFile(l.path, os.O_WRONLY, 0)

@@ -33,13 +33,29 @@ type busyLog struct {
 	applied uint64
 }
 
+// openWithSmallJournal is openTestLog for a busyLog and its copies.
+func openWithSmallJournal(t *testing.T, dir string) (*Log, *error) {
+	t.Helper()
+	failed := new(error)
+	l, err := Open(dir, Options{
+		Fail: func(err error) { *failed = err }, Journal: smallJournal,
+		Lost: func(_ store.RaftPosition, evidence error) error { return evidence },
+	})
+	require.NoError(t, err)
+	return l, failed
+}
+
 // newBusyLog returns a log that has the secret in an entry, and in the free pages of a truncated
 // one.
 func newBusyLog(t *testing.T) *busyLog {
 	t.Helper()
 	b := &busyLog{t: t, dir: t.TempDir(), term: 1}
-	b.Log, b.failed = openTestLog(t, b.dir)
-	t.Cleanup(func() { require.NoError(t, b.Close()) })
+	b.Log, b.failed = openWithSmallJournal(t, b.dir)
+	t.Cleanup(func() {
+		if err := b.Close(); *b.failed == nil {
+			require.NoError(t, err)
+		}
+	})
 	b.Applied = func() store.RaftPosition { return store.RaftPosition{Index: b.applied} }
 	for i := range uint64(erasure) {
 		require.NoError(t, b.StoreLog(&raft.Log{Index: i + 1, Term: 1, Data: bytes.Repeat([]byte(secret), 1000)}))
@@ -52,15 +68,16 @@ func newBusyLog(t *testing.T) *busyLog {
 	return b
 }
 
-// work does what Raft does under a new leader: it votes, replaces the last entry, appends entries,
-// and sometimes truncates the head.
+// work does what Raft does under a new leader: it votes, replaces the last entry, appends entries to
+// a new journal, and sometimes truncates the head.
 func (b *busyLog) work() {
 	b.term++
 	require.NoError(b.t, errors.Join(b.SetUint64(TermKey, b.term), b.SetUint64(voteKey, b.term), b.Set(candidateKey, fmt.Append(nil, b.term))))
 	next := b.entries[len(b.entries)-1].Index
 	require.NoError(b.t, b.DeleteRange(next, next))
 	more := []*raft.Log{sized(next, b.term, 3*chunkBytes), sized(next+1, b.term, 100), sized(next+2, b.term, 0)}
-	require.NoError(b.t, b.StoreLogs(more))
+	startJournal(b.t, b.Log)
+	require.NoError(b.t, errors.Join(b.StoreLogs(more[:1]), b.StoreLogs(more[1:])))
 	b.entries, b.applied = append(b.entries[:len(b.entries)-1], more...), next+1
 	if b.term%4 == 0 {
 		require.NoError(b.t, b.DeleteRange(0, b.entries[0].Index))
@@ -108,14 +125,17 @@ func contentOf(t *testing.T, path string) []byte {
 	return data[:min(len(data), end+largestPage)]
 }
 
-// requireSurvives starts from a disk with the given files, which a power loss has left.
+// requireSurvives starts from a disk with the given files and b's journal, which a power loss has left.
 func (b *busyLog) requireSurvives(when string, log, leftover []byte) {
 	t, dir := b.t, b.t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, File), log, 0o600))
 	if leftover != nil {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, File+copySuffix), leftover, 0o600))
 	}
-	l, failed := openTestLog(t, dir)
+	if data, err := os.ReadFile(filepath.Join(b.dir, JournalFile)); err == nil {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, JournalFile), data, 0o600))
+	}
+	l, failed := openWithSmallJournal(t, dir)
 	b.requireWhole(l, when)
 	if l.Purged() < erasure {
 		require.NoError(t, l.Purge(t.Context(), erasure), when)
@@ -143,7 +163,7 @@ func TestPowerLossBeforeEachWriteOfAPurge(t *testing.T) {
 		if raftCanWrite := b.file.mu.TryRLock(); raftCanWrite {
 			b.file.mu.RUnlock()
 			require.NotContains(t, []string{"rename", "sync the directory"}, step)
-			if len(steps) < 14 { // else the purge would never catch up
+			if len(steps) < 18 { // else the purge would never catch up
 				b.work()
 			}
 		}
@@ -160,7 +180,9 @@ func TestPowerLossBeforeEachWriteOfAPurge(t *testing.T) {
 	}
 	require.NoError(t, p.run(t.Context()))
 	t.Log(steps)
-	require.Subset(t, steps, []string{"truncate", "create", "copy a key", "copy entries", "truncate the copy", "rename", "sync the directory"})
+	require.Subset(t, steps, []string{
+		"truncate", "drain the journal", "create", "copy a key", "copy entries", "truncate the copy", "rename", "sync the directory",
+	})
 	require.Equal(t, uint64(erasure), b.Purged())
 	require.False(t, hasSecret(t, b.dir))
 	b.work()
@@ -221,6 +243,20 @@ func TestAPurgeCanKeepEntriesBeforeItsIndex(t *testing.T) {
 	b.requireWhole(b.Log, "after the purge")
 }
 
+// The journal keeps its records long after their entries have moved.
+func TestAPurgeRemovesTheJournal(t *testing.T) {
+	t.Parallel()
+	b := newBusyLog(t)
+	last := b.entries[len(b.entries)-1].Index
+	require.NoError(t, b.StoreLog(&raft.Log{Index: last + 1, Term: b.term, Data: []byte(secret)}))
+	require.NoError(t, b.StoreLog(sized(last+2, b.term, 1)))
+	require.Contains(t, string(contentOf(t, filepath.Join(b.dir, JournalFile))), secret)
+	b.applied = last + 2
+	require.NoError(t, b.Purge(t.Context(), last+1))
+	require.False(t, hasSecret(t, b.dir))
+	requireBounds(t, b.Log, last+2, last+2)
+}
+
 // A deposed leader may have written a retry of an erased event that was never committed.
 func TestDroppingTheLastEntriesRequiresAnotherPurge(t *testing.T) {
 	t.Parallel()
@@ -228,6 +264,7 @@ func TestDroppingTheLastEntriesRequiresAnotherPurge(t *testing.T) {
 	require.NoError(t, b.Purge(t.Context(), erasure))
 	require.NoError(t, b.DeleteRange(0, erasure+1))
 	require.Equal(t, uint64(erasure), b.Purged(), "the first entries were committed")
+	startJournal(t, b.Log)
 	last := b.applied + 2
 	require.NoError(t, b.StoreLog(&raft.Log{Index: last, Term: b.term, Data: bytes.Repeat([]byte(secret), 1000)}))
 	require.NoError(t, b.DeleteRange(last, last))

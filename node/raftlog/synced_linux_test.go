@@ -46,6 +46,9 @@ func TestWhatTheLogHasTakenIsOnTheDisk(t *testing.T) {
 	l, failed := openTestLog(t, dir)
 	defer func() { require.NoError(t, l.Close()) }()
 	for i := range uint64(40) {
+		if i == 20 {
+			startJournal(t, l)
+		}
 		// Each write is checked on its own, because a sync also covers the writes before it.
 		if i%2 == 0 {
 			require.NoError(t, l.StoreLogs(entries(1+5*i, 10+5*i)))

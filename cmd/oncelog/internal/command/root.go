@@ -120,8 +120,9 @@ its settings are invalid.`,
 	addGroup(root, "Operate a cluster:",
 		admin.NewStatusCommand(c), admin.NewHealthCommand(), admin.NewLeaveCommand(c),
 		admin.NewUnfenceCommand(c), admin.NewDismissCommand(c), admin.NewSchemaCommand(c), admin.NewRetentionCommand(c),
-		serve.NewDoctorCommand(c), serve.NewConfigCommand(c), consume.NewConsumersCommand(c),
-		erase.NewCommand(c), erase.NewErasuresCommand(c), auth.NewSecretCommand(c), auth.NewTokenCommand(c), backups)
+		serve.NewDoctorCommand(c), serve.NewConfigCommand(c), serve.NewDrainJournalCommand(c),
+		consume.NewConsumersCommand(c), erase.NewCommand(c), erase.NewErasuresCommand(c),
+		auth.NewSecretCommand(c), auth.NewTokenCommand(c), backups)
 	addGroup(root, "Test and measure:",
 		measure.NewDemoCommand(c), measure.NewLoadCommand(c), measure.NewVerifyCommand(c), measure.NewBenchCommand(c),
 		publish.NewSampleCommand(c))

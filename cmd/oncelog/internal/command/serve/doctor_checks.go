@@ -50,6 +50,10 @@ func (d *doctor) checkDirectory() (f Finding, running bool) {
 	if name, _, _ := node.Identify(dir); name == "" {
 		return found(result, check, "%s, new, %s", dir, free), false
 	}
+	if has, _ := node.HasJournal(dir); has {
+		return found(result, check, "%s, data of %s with the journal of a crash, which the next start drains, %s",
+			dir, d.node.Name, free), false
+	}
 	return found(result, check, "%s, data of %s, %s", dir, d.node.Name, free), false
 }
 

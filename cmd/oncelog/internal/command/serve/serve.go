@@ -35,6 +35,7 @@ type Options struct {
 	memory    memoryOptions
 	security  securityOptions
 	backup    backupOptions
+	journal   bool
 	pprofAddr string
 	config    string
 	logLevel  string
@@ -113,6 +114,7 @@ func (o *Options) Declare(flags *pflag.FlagSet) {
 	flagtype.ChoiceVar(flags, (*string)(&o.node.RaftProfile), "raft-profile",
 		"Raft timeouts, which must be the same on all nodes",
 		string(node.RaftDefault), string(node.RaftFast), string(node.RaftSlow))
+	flags.BoolVar(&o.journal, "raft-journal", true, "commit small writes with one sync instead of two")
 	flagtype.ChoiceVar(flags, &o.logLevel, "log-level", "minimum level of the node's messages",
 		"info", "debug", "warn", "error")
 	flagtype.ChoiceVar(flags, &o.logFormat, "log-format", "format of the node's messages", logText, logJSON)
@@ -146,6 +148,7 @@ func (o *Options) resolve(flags *pflag.FlagSet) error {
 		return err
 	}
 	o.node.Security = o.security.Config
+	o.node.DisableJournal = !o.journal
 	if addr := o.pprofAddr; addr != "" {
 		if err := checkProfilesAddr(place("pprof-addr"), addr); err != nil {
 			return err

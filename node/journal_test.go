@@ -1,0 +1,220 @@
+package node
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node/datadir"
+	"github.com/oncelog/oncelog/node/internal/journal"
+	"github.com/oncelog/oncelog/node/raftlog"
+	"github.com/oncelog/oncelog/node/testenv"
+)
+
+func usesJournal(n *Node) bool {
+	generation, _ := n.group.Log.GetUint64(journal.GenerationKey)
+	return generation != 0
+}
+
+// awaitJournal waits until a node writes to a journal.
+func awaitJournal(t *testing.T, n *Node) {
+	t.Helper()
+	testenv.Eventually(t, func() bool { return usesJournal(n) }, time.Minute, 5*time.Millisecond, "the journal starts")
+}
+
+func journalOf(c Config) string { return filepath.Join(c.DataDir, raftlog.JournalFile) }
+
+// requireNoJournal checks that earlier versions can open the directory of a stopped node.
+func requireNoJournal(t *testing.T, c Config) {
+	t.Helper()
+	identity, err := os.ReadFile(filepath.Join(c.DataDir, datadir.IdentityFile))
+	require.NoError(t, err)
+	require.Contains(t, string(identity), `"version": 1,`)
+	require.NoFileExists(t, journalOf(c))
+}
+
+// crashWithJournal publishes an event on a new node, and crashes it. It returns where the Raft log ends.
+func crashWithJournal(t *testing.T, c Config) (last uint64) {
+	t.Helper()
+	n, err := New(c)
+	require.NoError(t, err)
+	awaitJournal(t, n)
+	_, err = n.Publish(t.Context(), someEvent("before the crash"))
+	require.NoError(t, err)
+	require.NoError(t, n.Crash())
+	has, err := HasJournal(c.DataDir)
+	require.NoError(t, err)
+	require.True(t, has)
+	require.FileExists(t, journalOf(c))
+	return n.group.LastIndex()
+}
+
+func requireEventSurvived(t *testing.T, n *Node) {
+	t.Helper()
+	awaitReady(t, n)
+	r, err := n.Publish(t.Context(), someEvent("before the crash"))
+	require.NoError(t, err)
+	require.Equal(t, oncelog.Duplicate, r.Status)
+}
+
+func TestAStopLeavesNoJournal(t *testing.T) {
+	t.Parallel()
+	c := testNode(t, "alone")
+	last := crashWithJournal(t, c)
+	v, err := Verify(c.DataDir)
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, v.LastIndex, last)
+
+	n := start(t, c)
+	requireEventSurvived(t, n)
+	awaitJournal(t, n)
+	require.NoError(t, n.Close())
+	requireNoJournal(t, c)
+}
+
+func TestAStopAfterAnErrorLeavesNoJournal(t *testing.T) {
+	t.Parallel()
+	c := testNode(t, "alone")
+	n, err := New(c)
+	require.NoError(t, err)
+	awaitJournal(t, n)
+	n.fail(oncelog.ErrCorrupt)
+	require.ErrorIs(t, n.Close(), oncelog.ErrCorrupt)
+	awaitReleased(t, c.DataDir)
+	requireNoJournal(t, c)
+}
+
+func TestDrainJournal(t *testing.T) {
+	t.Parallel()
+	c := testNode(t, "alone")
+	crashWithJournal(t, c)
+	for _, want := range []Drained{{HadJournal: true}, {}} {
+		drained, err := DrainJournal(c.DataDir)
+		require.NoError(t, err)
+		require.Equal(t, want, drained)
+		requireNoJournal(t, c)
+	}
+	requireEventSurvived(t, start(t, c))
+	_, err := DrainJournal(c.DataDir)
+	require.ErrorIs(t, err, ErrDirectoryInUse)
+}
+
+// An earlier version can't see the damage anymore, so it must find it on record.
+func TestDrainJournalRecordsALoss(t *testing.T) {
+	t.Parallel()
+	c := testNode(t, "alone")
+	crashWithJournal(t, c)
+	require.NoError(t, os.Remove(journalOf(c)))
+	drained, err := DrainJournal(c.DataDir)
+	require.NoError(t, err)
+	require.ErrorContains(t, drained.Damage, journalOf(c)+" is missing")
+	requireNoJournal(t, c)
+	own, lock, err := datadir.OpenStopped(c.DataDir)
+	require.NoError(t, err)
+	require.NoError(t, datadir.Release(lock))
+	require.True(t, own.Regression.Unbounded)
+}
+
+func TestDisableJournalStillReplaysOne(t *testing.T) {
+	t.Parallel()
+	c := testNode(t, "alone")
+	crashWithJournal(t, c)
+	c.DisableJournal = true
+	n := start(t, c)
+	requireEventSurvived(t, n)
+	require.Never(t, func() bool { return usesJournal(n) }, 5*readyPoll, 10*time.Millisecond)
+	require.NoError(t, n.Crash())
+	requireNoJournal(t, c)
+}
+
+func TestAfterAnUpgradeTheJournalWaitsForAHealthyNode(t *testing.T) {
+	t.Parallel()
+	c := testNode(t, "format-1")
+	c.DataDir, c.probation = firstFormat(t), time.Second
+	var free atomic.Uint64
+	c.free = func() (uint64, error) { return free.Load(), nil }
+	n := start(t, c)
+	require.Never(t, func() bool { return usesJournal(n) }, 2*c.probation, 10*time.Millisecond, "the disk is full")
+	require.NoError(t, n.Crash())
+	requireNoJournal(t, c)
+
+	free.Store(1 << 40)
+	begun := time.Now()
+	n = start(t, c)
+	awaitJournal(t, n)
+	require.Greater(t, time.Since(begun), c.probation)
+	require.NoError(t, n.Close())
+
+	c.probation = time.Hour // it's only for the first time
+	awaitJournal(t, start(t, c))
+}
+
+// Holds and refused events are only in the Raft log, and the journal keeps them long after they have moved on.
+func TestErasuresReachTheJournal(t *testing.T) {
+	t.Parallel()
+	nodes, ctx := startCluster(t, func(c *Config) { c.purgePause = time.Hour }), t.Context()
+	n := nodes[0].Node
+	awaitReady(t, n)
+	log, err := client.New([]string{"http://" + n.Addr()})
+	require.NoError(t, err)
+	defer log.Close()
+	_, err = log.CreateMeter(ctx, tokensMeter)
+	require.NoError(t, err)
+	forget := func() {
+		_, err := log.ForgetRows(ctx, "tokens", []string{"customer=" + password})
+		require.NoError(t, err)
+		awaitPending(t, n)
+	}
+	var id uint64
+	for _, s := range []struct {
+		what         string
+		write, erase func()
+	}{
+		{"an event", func() { _, id = publishPassword(t, n) }, func() { eraseAndPurge(t, n, oncelog.Erasure{IDs: []uint64{id}}) }},
+		{"a refused event", func() { pendingAfterRefusal(t, n, "refused", password) }, forget},
+		{"a hold", func() {
+			_, err := n.Hold(ctx, oncelog.Hold{Event: usageEvent("held", password, 1, "100"), Holder: "test"})
+			require.NoError(t, err)
+		}, forget},
+	} {
+		for _, member := range nodes {
+			awaitJournal(t, member.Node)
+		}
+		s.write()
+		awaitSameState(t, nodes)
+		for _, member := range nodes {
+			data, err := os.ReadFile(journalOf(member.c))
+			require.NoError(t, err)
+			require.Contains(t, string(data), password, "%s passes through the journal", s.what)
+		}
+		s.erase()
+		for _, member := range nodes {
+			require.False(t, hasPassword(t, member.c.DataDir), "%s is still on %s", s.what, member.c.Name)
+		}
+	}
+}
+
+// peers.json makes the survivor the only source of the log, so it needs everything in its journal.
+func TestARecoveryKeepsTheEntriesOfTheJournal(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, func(*Config) {})
+	survivor := nodes[0]
+	awaitJournal(t, survivor.Node)
+	_, err := survivor.Publish(t.Context(), someEvent("before the crash"))
+	require.NoError(t, err)
+	awaitSameState(t, nodes)
+	peers := fmt.Sprintf(`[{"id":%q,"address":%q}]`, survivor.ID(), survivor.raftAddr())
+	for _, n := range nodes {
+		require.NoError(t, n.Crash())
+	}
+	require.NoError(t, os.WriteFile(filepath.Join(survivor.c.DataDir, "peers.json"), []byte(peers), 0o600))
+	survivor.restart()
+	requireEventSurvived(t, survivor.Node)
+}

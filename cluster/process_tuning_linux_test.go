@@ -24,7 +24,7 @@ func TestOnlyServeTunesItsProcess(t *testing.T) {
 		require.NoError(t, err)
 		return string(text)
 	}
-	const relaxed = "1000000\n"
+	const relaxed = "2000000\n"
 	program := nodetest.Program(t)
 	served, err := StartProcesses(t.Context(), program, Options{Nodes: 1, Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)

@@ -7,8 +7,8 @@
 //
 // Events pass through two stages. On the node that received them, a [Proposer] combines the events
 // of all requests into batches, and resends each batch until the leader has responded. On the
-// leader, a [Sequencer] combines the batches of all nodes into entries. Neither uses a timer:
-// events that arrive while others are in flight go into the next batch or entry.
+// leader, a [Sequencer] combines the batches of all nodes into entries. Events that arrive while
+// others are in flight go into the next batch or entry. Only a crowded Sequencer also waits for more.
 //
 // Operations, which change tokens, retention and consumers, take the same path. In a Proposer, they
 // have their own queue and batches, so operations and events don't compete for space. Holds and

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
@@ -18,7 +19,9 @@ import (
 // number. If held is set, the results wait until it is closed.
 type scriptedLog struct {
 	held chan struct{}
-	err  error
+	// takes is how long each commit takes.
+	takes time.Duration
+	err   error
 
 	mu      sync.Mutex
 	entries []raftfsm.Command
@@ -36,6 +39,7 @@ func (l *scriptedLog) commit(entry []byte) (any, error) {
 	if l.held != nil {
 		<-l.held
 	}
+	time.Sleep(l.takes)
 	var results []raftfsm.BatchResult
 	for _, b := range c.Batches {
 		results = append(results, raftfsm.BatchResult{Outcomes: []store.Outcome{{ID: b.Number}}})

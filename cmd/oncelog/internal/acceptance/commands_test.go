@@ -63,8 +63,11 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 	good(t, "", strings.Fields("meter create funds --topic spent --sum usd --by customer --grants bought "+target)...)
 	good(t, "", "publish", "--topic", "spent", `{"customer":"acme","usd":1}`, target)
 
-	// These commands need several nodes, a secret or rclone, so their own tests decode their JSON.
-	checked := []string{"bench", "demo", "leave", "token create", "token list", "token revoke", "backup continuous", "backup replay", "backup restore"}
+	// These commands need several nodes, a stopped one, a secret or rclone, so their own tests decode their JSON.
+	checked := []string{
+		"bench", "demo", "leave", "drain-journal", "token create", "token list", "token revoke",
+		"backup continuous", "backup replay", "backup restore",
+	}
 	for _, tc := range [][2]string{
 		{"version", ""},
 		{"doctor", "--data-dir " + filepath.Join(dir, "new") + " --http-addr 127.0.0.1:0 --raft-addr 127.0.0.1:0 --gossip-addr 127.0.0.1:0 " + target},

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -46,6 +47,7 @@ func crashWithJournal(t *testing.T, c Config) (last uint64) {
 	n, err := New(c)
 	require.NoError(t, err)
 	awaitJournal(t, n)
+	awaitReady(t, n)
 	_, err = n.Publish(t.Context(), someEvent("before the crash"))
 	require.NoError(t, err)
 	require.NoError(t, n.Crash())
@@ -95,10 +97,10 @@ func TestDrainJournal(t *testing.T) {
 	t.Parallel()
 	c := testNode(t, "alone")
 	crashWithJournal(t, c)
-	for _, want := range []Drained{{HadJournal: true}, {}} {
-		drained, err := DrainJournal(c.DataDir)
+	for _, want := range []bool{true, false} {
+		found, err := DrainJournal(c.DataDir)
 		require.NoError(t, err)
-		require.Equal(t, want, drained)
+		require.Equal(t, want, found)
 		requireNoJournal(t, c)
 	}
 	requireEventSurvived(t, start(t, c))
@@ -106,20 +108,35 @@ func TestDrainJournal(t *testing.T) {
 	require.ErrorIs(t, err, ErrDirectoryInUse)
 }
 
-// An earlier version can't see the damage anymore, so it must find it on record.
-func TestDrainJournalRecordsALoss(t *testing.T) {
+// An earlier version couldn't see the damage anymore.
+func TestDrainJournalRefusesADamagedOne(t *testing.T) {
 	t.Parallel()
 	c := testNode(t, "alone")
 	crashWithJournal(t, c)
-	require.NoError(t, os.Remove(journalOf(c)))
-	drained, err := DrainJournal(c.DataDir)
+	require.NoError(t, os.Truncate(journalOf(c), 1<<20))
+	_, err := DrainJournal(c.DataDir)
+	require.ErrorIs(t, err, oncelog.ErrCorrupt)
+	require.ErrorContains(t, err, journalOf(c)+" has 1048576 bytes")
+	require.FileExists(t, journalOf(c))
+}
+
+// Someone mixes up the files of two nodes. That must cost nothing once the right file is back.
+func TestAnotherNodesLogLeavesTheJournalAlone(t *testing.T) {
+	t.Parallel()
+	c, other := testNode(t, "alone"), testNode(t, "alone")
+	crashWithJournal(t, c)
+	crashWithJournal(t, other)
+	_, err := DrainJournal(other.DataDir)
 	require.NoError(t, err)
-	require.ErrorContains(t, drained.Damage, journalOf(c)+" is missing")
-	requireNoJournal(t, c)
-	own, lock, err := datadir.OpenStopped(c.DataDir)
-	require.NoError(t, err)
-	require.NoError(t, datadir.Release(lock))
-	require.True(t, own.Regression.Unbounded)
+	own, theirs := filepath.Join(c.DataDir, raftlog.File), filepath.Join(other.DataDir, raftlog.File)
+	require.NoError(t, errors.Join(os.Rename(own, own+".aside"), os.Rename(theirs, own)))
+
+	_, err = DrainJournal(c.DataDir)
+	require.ErrorIs(t, err, oncelog.ErrCorrupt)
+	_, err = New(c)
+	require.ErrorIs(t, err, oncelog.ErrCorrupt)
+	require.NoError(t, os.Rename(own+".aside", own))
+	requireEventSurvived(t, start(t, c))
 }
 
 func TestDisableJournalStillReplaysOne(t *testing.T) {
@@ -129,7 +146,7 @@ func TestDisableJournalStillReplaysOne(t *testing.T) {
 	c.DisableJournal = true
 	n := start(t, c)
 	requireEventSurvived(t, n)
-	require.Never(t, func() bool { return usesJournal(n) }, 5*readyPoll, 10*time.Millisecond)
+	require.Never(t, func() bool { return usesJournal(n) }, 5*journalPoll, 10*time.Millisecond)
 	require.NoError(t, n.Crash())
 	requireNoJournal(t, c)
 }
@@ -207,6 +224,7 @@ func TestARecoveryKeepsTheEntriesOfTheJournal(t *testing.T) {
 	nodes := startCluster(t, func(*Config) {})
 	survivor := nodes[0]
 	awaitJournal(t, survivor.Node)
+	awaitReady(t, survivor.Node)
 	_, err := survivor.Publish(t.Context(), someEvent("before the crash"))
 	require.NoError(t, err)
 	awaitSameState(t, nodes)

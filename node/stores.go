@@ -47,7 +47,10 @@ func (n *Node) openStores() (err error) {
 	if err := n.group.LoadMembers(); err != nil {
 		return err
 	}
-	return membership.CheckOnlyVoter(n.group)
+	if err := membership.CheckOnlyVoter(n.group); err != nil {
+		return err
+	}
+	return n.group.Log.RecoverJournal()
 }
 
 // noteLoss restricts this node's vote, because its Raft log has lost something.

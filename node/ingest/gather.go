@@ -9,7 +9,7 @@ const (
 	crowdBytes  = 64 << 10
 	// gatherPercent is the share of a crowd that the next entry waits for. The last few would take too long.
 	gatherPercent = 70
-	// maxGather limits that wait.
+	// maxGather limits that wait. In an idle process, the timer can be a few milliseconds late.
 	maxGather = 2 * time.Millisecond
 )
 
@@ -18,7 +18,7 @@ const (
 // Publishers that wait for their receipts send the next events right after a commit. By then, the next entry
 // has left with the events that were queued. So the publishers split into groups that take turns, and each group
 // pays for a commit, which costs as much as dozens of events. A short wait joins the groups. For example, if a
-// commit returns 20 events while 20 are queued, the next entry waits until it has 28.
+// commit returns 10 KB of events while 10 KB are queued, the next entry waits until it has 14 KB.
 //
 // The zero value waits for nothing.
 type gathering struct {
@@ -27,8 +27,8 @@ type gathering struct {
 	deadline time.Time
 }
 
-// committed describes a commit that has just returned.
-type committed struct {
+// lastCommit describes a commit that has just returned.
+type lastCommit struct {
 	events int
 	took   time.Duration
 	// commands and bytes include what was queued during the commit.
@@ -36,7 +36,7 @@ type committed struct {
 }
 
 // gatherAfter returns what the entry after a commit waits for.
-func gatherAfter(c committed, now time.Time) gathering {
+func gatherAfter(c lastCommit, now time.Time) gathering {
 	// A single command may be the batch of a lone publisher, whose next one has no others to join.
 	if c.events < crowdEvents || c.commands == 1 || c.bytes > crowdBytes {
 		return gathering{}

@@ -78,6 +78,6 @@ func TestGatheringEndsWhenTheCrowdHasLeft(t *testing.T) {
 func TestGatheringNeverCostsMoreThanItSaves(t *testing.T) {
 	t.Parallel()
 	now, quick := time.Now(), 300*time.Microsecond
-	require.Equal(t, gathering{700, now.Add(quick)}, gatherAfter(committed{events: 20, commands: 4, bytes: 1000, took: quick}, now))
-	require.Zero(t, gatherAfter(committed{events: 2000, commands: 4, bytes: 2 * crowdBytes, took: quick}, now))
+	require.Equal(t, gathering{700, now.Add(quick)}, gatherAfter(lastCommit{events: 20, commands: 4, bytes: 1000, took: quick}, now))
+	require.Zero(t, gatherAfter(lastCommit{events: 2000, commands: 4, bytes: 2 * crowdBytes, took: quick}, now))
 }

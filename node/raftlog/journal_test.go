@@ -58,6 +58,7 @@ func TestVerifyReadsTheJournalAndAStartDrainsIt(t *testing.T) {
 	require.True(t, bytes.Equal(before, append(v.read(t, File), v.read(t, JournalFile)...)))
 
 	l, _ := openTestLog(t, v.dir)
+	require.NoError(t, l.RecoverJournal())
 	require.NoFileExists(t, filepath.Join(v.dir, JournalFile))
 	requireBounds(t, l, 1, 2*votedEntries)
 	sizes := NewTruncation(1<<20, 1<<20)

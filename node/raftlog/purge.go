@@ -69,8 +69,9 @@ func (l *Log) readPurged() error {
 // PurgeKeeping removes the entries up to cut from the log and from its files. The store must have them on disk.
 // The log then counts as purged up to index, so the entries in between must contain nothing that is erased.
 //
-// Raft only waits while the last few entries are copied and the file is renamed. After an error, the log is
-// intact, or it has told the node to stop. Don't call PurgeKeeping during Close.
+// Raft only waits while the journal is drained, and while the last few entries are copied and the file is
+// renamed. After an error, the log is intact, or it has told the node to stop. Don't call PurgeKeeping during
+// Close.
 func (l *Log) PurgeKeeping(ctx context.Context, index, cut uint64) error {
 	l.rewriteMu.Lock()
 	defer l.rewriteMu.Unlock()
@@ -257,7 +258,8 @@ func (p *purge) copyEntries(ctx context.Context, from Store, end uint64) error {
 	return context.Cause(ctx)
 }
 
-// replace completes the new file and puts it in the place of the old one, while Raft waits.
+// replace completes the new file and puts it in the place of the old one. Only the journal can
+// accept entries during that time.
 func (p *purge) replace(ctx context.Context) error {
 	f := p.log.file
 	f.mu.Lock()
@@ -296,7 +298,7 @@ func (p *purge) complete(ctx context.Context, old *chunks) error {
 	if err := p.truncateCopy(old); err != nil {
 		return err
 	}
-	// Raft is waiting, so it can't replace the entries that aren't applied yet. The term and the vote
+	// The file is locked, so Raft can't replace the entries that aren't applied yet. The term and the vote
 	// may have changed since create.
 	if err := errors.Join(p.copyEntries(ctx, old, last), p.copyKeys(old)); err != nil {
 		return err

@@ -141,12 +141,29 @@ func TestAnOldFileReturnsNoRecord(t *testing.T) {
 	require.NoError(t, j.DeleteRange(9, 10))
 	c.log = c.log[:8]
 
-	unused := c.with(old)
-	require.True(t, isSameLog(c.log, readAll(t, unused.open(t))))
-	require.Empty(t, unused.lost, "the store expects no file")
-
+	require.Len(t, c.requireNoticed(t, c.with(old), "doesn't know this journal"), 8)
 	require.NoError(t, j.Start())
 	require.Len(t, c.requireNoticed(t, c.with(old), "belongs to another journal"), 8)
+}
+
+// No checksum covers the key of the generation.
+func TestALostGenerationIsNoticed(t *testing.T) {
+	t.Parallel()
+	c := newCrashed(t)
+	c.store.generation = 0
+	c.requireNoticed(t, c.with(c.file()), "has entries after entry 6")
+}
+
+// The node may refuse to start, and the file may have the only copy of some events.
+func TestAStartThatFailsKeepsTheFile(t *testing.T) {
+	t.Parallel()
+	c := newCrashed(t)
+	m := c.with(c.file()[:pageBytes])
+	m.before = func(step string) error { return errors.New("the disk was changed: " + step) }
+	j, err := journal.Open(m.config())
+	require.NoError(t, err)
+	require.NoError(t, j.Close())
+	require.Len(t, m.lost, 1)
 }
 
 func TestEvidenceStaysUntilTheLossIsOnRecord(t *testing.T) {

@@ -13,8 +13,8 @@
 //
 //   - The log is the store's entries, followed by the pending ones. Readers see one log.
 //   - A record is only overwritten once the store has its entries.
-//   - While the store has a generation, the file of that generation exists, and the log loses no entry at
-//     its end. So a record's entries are either in the store or the next ones, and no old record returns.
+//   - While the store has a generation, the file of that generation exists, and the log's tail isn't
+//     truncated. So a record's entries are either in the store or the next ones, and no old record returns.
 //   - Neither the file nor a generation exists before Config.Announce has returned.
 //
 // README.md in package raftlog describes the effects of a crash at each step. format.go has the bytes.

@@ -95,12 +95,14 @@ var (
 	errOutdated  = errors.New("has lost an acknowledged write")
 )
 
+func generationOf(sector []byte) uint64 { return order.Uint64(sector[4:]) }
+
 // decodeSector returns the record that the sector at a place belongs to.
 func (l layout) decodeSector(sector []byte, place int) (extent, error) {
 	switch {
 	case order.Uint32(sector) != store.Checksum(sector[4:]):
 		return extent{}, errChecksum
-	case order.Uint64(sector[4:]) != l.generation:
+	case generationOf(sector) != l.generation:
 		return extent{}, errForeign
 	case order.Uint32(sector[12:]) != uint32(place):
 		return extent{}, errMisplaced

@@ -32,6 +32,8 @@ type Journal struct {
 	drained chan struct{}
 	// last is the index of the last entry that was written, or 0 if the log may end elsewhere.
 	last uint64
+	// hasLeftover means that a crash has left a file or a generation, which isn't drained yet.
+	hasLeftover bool
 	// abandoned is set by Abandon.
 	abandoned bool
 
@@ -79,20 +81,28 @@ func (j *Journal) write(entries []*raft.Log) error {
 	pages := extent{length: bodyLength(entries)}.pages()
 	switch {
 	case j.ring == nil:
-		return j.Store.StoreLogs(entries)
+		return j.bypass(entries)
+	case j.ring.err != nil:
+		// The failed record may be on disk. A replay would append its entries to others at their indexes.
+		return j.ring.err
 	case j.last == 0:
 		// A replay continues from the store's last entry, so the store must have one.
 		return j.move(entries)
 	case entries[0].Index != j.last+1:
 		// Raft never does this, and a replay couldn't follow it.
-		if err := j.drain(); err != nil {
-			return err
-		}
-		return j.Store.StoreLogs(entries)
+		return j.bypass(entries)
 	case pages > min(maxRecordPages, j.ring.pages/2):
 		return j.move(entries)
 	}
 	return j.append(entries, pages)
+}
+
+// bypass drains any file, and writes entries to the store. The caller must hold writeMu.
+func (j *Journal) bypass(entries []*raft.Log) error {
+	if err := j.drain(); err != nil {
+		return err
+	}
+	return j.Store.StoreLogs(entries)
 }
 
 // append writes entries to the file, as a record of some pages. The caller must hold writeMu.

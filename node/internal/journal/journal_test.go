@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -82,13 +83,17 @@ func TestRunEndsWithItsFile(t *testing.T) {
 
 func TestWithoutRoomForTheFileWritesGoToTheStore(t *testing.T) {
 	t.Parallel()
-	m, full := newMachine(), errors.New("no space left on device")
+	m, full := newMachine(), syscall.ENOSPC
 	j := m.open(t)
 	m.before = func(step string) error { return map[string]error{"write": full}[step] }
 	require.ErrorIs(t, j.Run(t.Context()), full)
 	require.Nil(t, m.file())
 	require.NoError(t, errors.Join(j.StoreLog(entry(1, 1, 10)), j.StoreLog(entry(2, 1, 10))))
 	require.Len(t, m.store.all(), 2)
+
+	m.before = func(step string) error { return map[string]error{"sync": syscall.EIO}[step] }
+	require.ErrorIs(t, j.Run(t.Context()), syscall.EIO)
+	require.ErrorIs(t, j.StoreLog(entry(3, 1, 10)), syscall.EIO, "a failed sync stops the node")
 }
 
 // Raft deletes an entry before it replaces it, but other callers may not.

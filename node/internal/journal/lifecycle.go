@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
+	"slices"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -15,19 +16,17 @@ import (
 // GenerationKey is the store's key for the generation of the file in use. A copy of the store must have it too.
 var GenerationKey = []byte("oncelog-journal")
 
-// Config connects a journal with its log. Only Pages and ReadOnly are optional.
+// Config connects a journal with its log. Only Pages is optional.
 type Config struct {
 	Store Store
 	Disk  Disk
 	// Pages is the size of the file, in pages of 4 KiB. It's part of the format, so only tests may change it.
 	// The default is 1,024.
 	Pages uint64
-	// ReadOnly makes Open and Close change nothing. The journal can then only be read.
-	ReadOnly bool
 	// Guard runs an operation on the disk, and stops the node if it fails or hangs.
 	Guard func(what string, operation func() error) error
 	// Lost is called by Open with evidence that the file has lost entries, which completes the sentence "The
-	// journal …". Lost must record that on disk, because Open then removes the file. If it returns an error, Open
+	// journal …". Lost must record that on disk, because the file will be removed. If it returns an error, Open
 	// fails.
 	Lost func(evidence error) error
 	// Announce durably records whether the log may have a journal. It's called with true before a file is
@@ -38,8 +37,9 @@ type Config struct {
 	Replayed func(*raft.Log)
 }
 
-// Open returns a journal without a file. If a crash has left a file, Open drains it. After an error, the
-// caller must close the store.
+// Open returns a journal without a file of its own, and changes nothing on disk. If a crash has left a file,
+// readers see its entries. That file stays until the first write, Recover or Run, so a start that fails destroys
+// nothing. After an error, the caller must close the store.
 func Open(c Config) (*Journal, error) {
 	c.Pages = cmp.Or(c.Pages, 1024)
 	j := &Journal{Store: c.Store, config: c, halfFull: make(chan struct{}, 1)}
@@ -47,59 +47,51 @@ func Open(c Config) (*Journal, error) {
 	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return nil, err
 	}
-	// Without a generation, a file was either not in use yet or already drained.
-	if generation != 0 {
-		if err := j.replay(generation); err != nil {
-			return nil, err
-		}
-	}
-	if c.ReadOnly {
-		return j, nil
-	}
-	if generation != 0 {
-		if err := j.retire(); err != nil {
-			return nil, err
-		}
-	}
-	if err := c.Disk.Remove(); err != nil {
+	data, err := c.Disk.Read()
+	isMissing := errors.Is(err, fs.ErrNotExist)
+	if err != nil && !isMissing {
 		return nil, err
 	}
-	if err := c.Announce(false); err != nil {
+	j.hasLeftover = generation != 0 || !isMissing
+	last, err := c.Store.LastIndex()
+	if err != nil {
 		return nil, err
+	}
+	var damage error
+	switch {
+	case generation == 0:
+		damage = checkUnused(data, c.Pages, last)
+	case isMissing:
+		damage = errors.New("is missing")
+	default:
+		j.pending, damage = layout{generation, c.Pages}.replay(data, last)
+	}
+	for _, entry := range j.pending {
+		c.Replayed(entry)
+	}
+	if damage != nil {
+		if err := c.Lost(damage); err != nil {
+			return nil, err
+		}
 	}
 	return j, nil
 }
 
-// replay makes the entries pending that only the file has.
-func (j *Journal) replay(generation uint64) error {
-	data, err := j.config.Disk.Read()
-	if errors.Is(err, fs.ErrNotExist) {
-		return j.config.Lost(errors.New("is missing"))
-	}
-	if err != nil {
+// Recover drains the file that a crash has left, if there is one, and announces that there is none. Don't call
+// it during Run.
+func (j *Journal) Recover() error {
+	if err := j.Drain(); err != nil {
 		return err
 	}
-	last, err := j.Store.LastIndex()
-	if err != nil {
-		return err
-	}
-	var damage error
-	j.pending, damage = layout{generation, j.config.Pages}.replay(data, last)
-	for _, entry := range j.pending {
-		j.config.Replayed(entry)
-	}
-	if damage != nil {
-		return j.config.Lost(damage)
-	}
-	return nil
+	return j.config.Announce(false)
 }
 
 // moveInterval is how often entries move to the store, unless the file is half full sooner.
 const moveInterval = time.Second
 
 // Run gives the journal a file, and moves entries to the store until the file is drained or ctx ends. Only
-// one call may run at a time, and none during Close. If Run can't create the file, writes keep going straight
-// to the store.
+// one call may run at a time, and none during Close. If there is no room for the file, Run returns the error,
+// and writes keep going straight to the store.
 func (j *Journal) Run(ctx context.Context) error {
 	drained, err := j.start()
 	if err != nil {
@@ -128,13 +120,9 @@ func (j *Journal) start() (drained <-chan struct{}, err error) {
 	if drained, err := j.current(); drained != nil || err != nil {
 		return drained, err
 	}
-	if err := j.config.Announce(true); err != nil {
-		return nil, err
-	}
-	// Writers don't wait for this part.
-	r, err := createRing(j.config.Disk, j.config.Pages)
+	r, err := j.create() // writers don't wait for this part
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("create the journal: %w", err), j.config.Disk.Remove())
+		return nil, err
 	}
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()
@@ -146,11 +134,37 @@ func (j *Journal) start() (drained <-chan struct{}, err error) {
 	return j.drained, nil
 }
 
-// current returns the channel of the file in use, or nil if there is none.
+// current returns the channel of the file in use. If there is none, it makes way for a new one.
 func (j *Journal) current() (drained <-chan struct{}, err error) {
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()
-	return j.drained, j.failure()
+	if j.ring != nil {
+		return j.drained, nil
+	}
+	return nil, j.drain()
+}
+
+// create announces a new file, and creates it. The log works without one, so a lack of space or of file
+// descriptors doesn't stop the node.
+func (j *Journal) create() (r *ring, err error) {
+	var shortage error
+	err = j.change("create the journal", func() error {
+		err := j.config.Announce(true)
+		if err == nil {
+			r, err = createRing(j.config.Disk, j.config.Pages)
+		}
+		if !isShortage(err) {
+			return err
+		}
+		shortage = err
+		return j.config.Disk.Remove()
+	})
+	return r, cmp.Or(err, shortage)
+}
+
+func isShortage(err error) bool {
+	errno, _ := errors.AsType[syscall.Errno](err)
+	return slices.Contains([]syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE}, errno)
 }
 
 // Drain moves all entries to the store, and removes the file with whatever older entries it still contains.
@@ -162,25 +176,21 @@ func (j *Journal) Drain() error {
 
 // drain is Drain. The caller must hold writeMu.
 func (j *Journal) drain() error {
-	if j.ring == nil {
+	if j.ring == nil && !j.hasLeftover {
 		return j.failure()
 	}
-	if err := j.retire(); err != nil {
+	if err := j.move(nil); err != nil {
+		return err
+	}
+	// If the file were removed while the store expects it, a crash would make it look lost.
+	if err := j.change("stop the journal", func() error { return j.Store.SetUint64(GenerationKey, 0) }); err != nil {
 		return err
 	}
 	if err := j.change("remove the journal", j.config.Disk.Remove); err != nil {
 		return err
 	}
+	j.hasLeftover = false
 	return j.closeFile()
-}
-
-// retire makes the store independent of the file. If the file were removed before that, a crash would make it
-// look lost.
-func (j *Journal) retire() error {
-	if err := j.move(nil); err != nil {
-		return err
-	}
-	return j.change("stop the journal", func() error { return j.Store.SetUint64(GenerationKey, 0) })
 }
 
 // closeFile closes the file, if there is one. The caller must hold writeMu.
@@ -201,7 +211,7 @@ func (j *Journal) Abandon() {
 	j.abandoned = true
 }
 
-// Close drains the journal, and closes the store.
+// Close drains the journal, unless its file is still the one that Open found. It closes the store.
 func (j *Journal) Close() error {
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()
@@ -210,7 +220,7 @@ func (j *Journal) Close() error {
 
 // finish is the part of Close that changes the disk. The caller must hold writeMu.
 func (j *Journal) finish() error {
-	if j.config.ReadOnly || j.abandoned {
+	if j.hasLeftover || j.abandoned {
 		return nil
 	}
 	if err := j.drain(); err != nil {

@@ -72,10 +72,12 @@ func (m *machine) config() journal.Config {
 	}
 }
 
+// open does what a node does when it starts.
 func (m *machine) open(t *testing.T) *journal.Journal {
 	t.Helper()
 	j, err := journal.Open(m.config())
 	require.NoError(t, err)
+	require.NoError(t, j.Recover())
 	return j
 }
 

@@ -51,6 +51,7 @@ func (s *simulation) step() error {
 		{"snapshot", 1, s.installSnapshot},
 		{"purge", 1, s.journal.Drain},
 		{"stop", 1, s.restart},
+		{"crash", 1, s.crash},
 	}
 	for {
 		if o := operations[s.random.IntN(len(operations))]; s.random.IntN(30) < o.weight {
@@ -115,14 +116,25 @@ func (s *simulation) installSnapshot() error {
 }
 
 func (s *simulation) restart() error {
+	// A node that runs has drained the file of an earlier crash.
+	if err := s.journal.Start(); err != nil {
+		return err
+	}
 	if err := s.journal.Close(); err != nil {
 		return err
 	}
 	require.False(s.t, s.announced, "an earlier version can take over after a stop")
-	reopened, err := journal.Open(s.config())
-	if err == nil {
-		s.journal = reopened
-	}
+	return s.reopen()
+}
+
+// crash ends the process, which loses nothing that was written. The next operation finds the file.
+func (s *simulation) crash() error {
+	s.journal.Abandon()
+	return errors.Join(s.journal.Close(), s.reopen())
+}
+
+func (s *simulation) reopen() (err error) {
+	s.journal, err = journal.Open(s.config())
 	return err
 }
 
@@ -134,15 +146,13 @@ func (s *simulation) requireRecovers(m *machine, when string, depth int) {
 		require.True(s.t, isRight(m.store.all()), "an earlier version would find another log %s", when)
 		require.Nil(s.t, m.file(), "an earlier version's erasures would miss the file %s", when)
 	}
-	if depth > 0 {
-		m.before = func(step string) error {
+	m.before = func(step string) error {
+		if depth > 0 {
 			s.requireRecovers(m.afterPowerLoss(s.random), when+", and before the recovery could "+step, depth-1)
-			return nil
 		}
+		return nil
 	}
-	readOnly := m.config()
-	readOnly.ReadOnly = true
-	reader, err := journal.Open(readOnly)
+	reader, err := journal.Open(m.config())
 	require.NoError(s.t, err, when)
 	verified := readAll(s.t, reader)
 
@@ -222,7 +232,7 @@ func TestAFailedStepLosesNothing(t *testing.T) {
 		if len(s.acknowledged) > 0 && s.operation != "stop" {
 			s.next, s.term = s.acknowledged[len(s.acknowledged)-1].Index+1, s.term+1
 			intended := s.intended
-			if s.write(1, 3000) != nil {
+			if s.write(1, []int{3000, 16 * pageBytes}[seed%2]) != nil {
 				s.intended = intended
 			}
 		}

@@ -39,6 +39,21 @@ func (l layout) replay(data []byte, last uint64) (entries []*raft.Log, damage er
 	return entries, img.damage
 }
 
+// checkUnused returns evidence if a file that the store doesn't expect has an entry after the store's last one.
+// A file that was drained, or isn't in use yet, has none. So the store must have lost the generation.
+func checkUnused(data []byte, pages, last uint64) (damage error) {
+	if len(data) < SectorBytes {
+		return nil
+	}
+	img := layout{generationOf(data), pages}.parse(data)
+	for page := img.begin(); page < img.newest.end(); page++ {
+		if entries, _ := img.entriesAt(page); len(entries) > 0 && entries[len(entries)-1].Index > last {
+			return fmt.Errorf("has entries after entry %d, but the log doesn't know this journal", last)
+		}
+	}
+	return nil
+}
+
 // image is the content of a file.
 type image struct {
 	layout

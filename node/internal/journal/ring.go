@@ -15,7 +15,7 @@ type ring struct {
 	// next is the number of the next page.
 	next uint64
 	// err is the error of a failed write. Another attempt could leave the sectors of two records under one
-	// number, so the ring accepts nothing more.
+	// number, so the ring must not be used again.
 	err error
 	// body and record are reused for each write.
 	body, record []byte
@@ -49,9 +49,7 @@ func (r *ring) fill() error {
 
 // append writes entries as the next record, and syncs it.
 func (r *ring) append(entries []*raft.Log) error {
-	if r.err == nil {
-		r.err = r.write(entries)
-	}
+	r.err = r.write(entries)
 	if r.err == nil {
 		r.err = r.file.Sync()
 	}

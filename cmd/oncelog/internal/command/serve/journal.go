@@ -24,8 +24,8 @@ A node writes its newest entries to a journal, which those versions can't read.
 So they refuse a directory with a journal. This command moves the entries to the
 Raft log, and removes the journal. Run it as the node's user.
 
-You only need it to go back after a crash, because a node drains its journal
-whenever it starts or stops.`,
+You only need it to go back after a crash or a failure of the disk. A node
+drains its journal whenever it starts, and when it stops normally.`,
 		Example: `  oncelog drain-journal --data-dir oncelog-data/n1`,
 		Args:    cli.MaxArgs(0),
 		PreRunE: cli.RejectEmpty,
@@ -41,31 +41,18 @@ whenever it starts or stops.`,
 	return cmd
 }
 
-// drainReport is the result of drain-journal, as JSON.
-type drainReport struct {
-	Drained bool   `json:"drained"`
-	Damage  string `json:"damage,omitempty"`
-}
-
 func drainJournal(c *console.Console, dir, output string) error {
-	drained, err := node.DrainJournal(dir)
+	found, err := node.DrainJournal(dir)
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && !drained.HadJournal:
+	case errors.Is(err, fs.ErrNotExist) && !found:
 		return fmt.Errorf("%s isn't the data directory of a node; check --data-dir: %w", dir, err)
 	case errors.Is(err, node.ErrDirectoryInUse):
 		return fmt.Errorf("%w; stop the node, which also drains its journal", err)
 	case err != nil:
 		return err
-	}
-	report := drainReport{Drained: drained.HadJournal}
-	if drained.Damage != nil {
-		report.Damage = drained.Damage.Error()
-		c.Say("oncelog: %s; the node won't vote until it has caught up with the others; check its disk", report.Damage)
-	}
-	switch {
 	case output == cli.OutputJSON:
-		return console.WriteJSON(c.Out, report)
-	case report.Drained:
+		return console.WriteJSON(c.Out, map[string]bool{"drained": found})
+	case found:
 		c.Print("drained the journal in %s", dir)
 	default:
 		c.Print("%s has no journal, so there is nothing to do", dir)

@@ -23,6 +23,7 @@ import (
 	"github.com/oncelog/oncelog/loadgen"
 	"github.com/oncelog/oncelog/node/security"
 	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 const (
@@ -127,19 +128,30 @@ func measureBatches(b *testing.B, program string) turnResult {
 	return s.throughput(b, batchers, batchEvents)
 }
 
-// measureRestarts restarts a follower after a crash, and after a clean stop. Single events precede both.
+// measureRestarts restarts a follower after a crash, and after a clean stop. The same number of single events
+// precedes each, because a start after a crash applies them again.
 func measureRestarts(b *testing.B, program string) turnResult {
+	const events = 8000
 	s := startSubject(b, program, 3)
 	defer s.discard(b)
-	publishFor := s.warmPublishers(b, callers, 1, client.WithoutPreferringLeader())
-	publishFor(turnLength(b))
-	follower := s.follower(b)
-	require.NoError(b, follower.Kill())
-	afterKill := s.timeStart(b, follower)
-
-	publishFor(turnLength(b))
-	afterStop := s.timeStart(b, s.stopFollower(b))
-	return turnResult{"ms-after-kill": afterKill.Seconds() * 1000, "ms-after-stop": afterStop.Seconds() * 1000}
+	log := s.publishers(b, callers, client.WithoutPreferringLeader())
+	result := make(turnResult)
+	for _, end := range []struct {
+		unit string
+		do   func(*cluster.Node) error
+	}{
+		{"ms-after-kill", (*cluster.Node).Kill},
+		{"ms-after-stop", func(n *cluster.Node) error { return n.Stop(b.Context()) }},
+	} {
+		s.runLoad(b, log, loadgen.Config{Concurrency: callers, Batch: 1, Workload: loadgen.Workload{Events: events}})
+		follower := s.follower(b)
+		require.NoError(b, end.do(follower))
+		begun := time.Now()
+		require.NoError(b, follower.Start())
+		testenv.Eventually(b, func() bool { return rig.CheckReady(b.Context(), follower) == nil }, rig.Patience, 2*time.Millisecond)
+		result[end.unit] = time.Since(begun).Seconds() * 1000
+	}
+	return result
 }
 
 // throughput publishes for a turn, and returns the speed and what the nodes have used for it.
@@ -158,23 +170,35 @@ func (s *subject) throughput(b *testing.B, publishers, batch int, options ...cli
 // warmPublishers returns a function that publishes new events of about 440 bytes, without joining them. It first
 // publishes for a moment itself, so that a turn doesn't include the handshakes of the connections.
 func (s *subject) warmPublishers(b *testing.B, publishers, batch int, options ...client.Option) func(time.Duration) loadgen.Report {
-	log, err := s.Client(append(options, client.WithoutJoining(), client.WithConcurrency(publishers))...)
-	require.NoError(b, err)
-	b.Cleanup(log.Close)
+	log := s.publishers(b, publishers, options...)
 	publishFor := func(length time.Duration) loadgen.Report {
-		cfg := loadgen.DefaultConfig()
-		cfg.Workload.Events, cfg.Workload.Duplicates, cfg.Workload.Seed = 0, 0, uint64(s.sent.Add(1))
-		cfg.Batch, cfg.Concurrency, cfg.Duration = batch, publishers, length
-		load, err := loadgen.New(cfg, log)
-		require.NoError(b, err)
-		report := load.Run(b.Context())
-		require.Zero(b, report.Unacked, "%v", report.Errors)
-		return report
+		return s.runLoad(b, log, loadgen.Config{Concurrency: publishers, Batch: batch, Duration: length})
 	}
 	publishFor(turnLength(b) / 4)
-	_, err = s.WaitCaughtUp(b.Context())
+	_, err := s.WaitCaughtUp(b.Context())
 	require.NoError(b, err)
 	return publishFor
+}
+
+// publishers returns a client for some publishers that doesn't join their events.
+func (s *subject) publishers(b *testing.B, count int, options ...client.Option) *client.Client {
+	log, err := s.Client(append(options, client.WithoutJoining(), client.WithConcurrency(count))...)
+	require.NoError(b, err)
+	b.Cleanup(log.Close)
+	return log
+}
+
+// runLoad publishes new events. Of shape, it only uses the concurrency, the batch, the duration and the number
+// of events.
+func (s *subject) runLoad(b *testing.B, log *client.Client, shape loadgen.Config) loadgen.Report {
+	cfg := loadgen.DefaultConfig()
+	cfg.Workload.Events, cfg.Workload.Duplicates, cfg.Workload.Seed = shape.Workload.Events, 0, uint64(s.sent.Add(1))
+	cfg.Batch, cfg.Concurrency, cfg.Duration = shape.Batch, shape.Concurrency, shape.Duration
+	load, err := loadgen.New(cfg, log)
+	require.NoError(b, err)
+	report := load.Run(b.Context())
+	require.Zero(b, report.Unacked, "%v", report.Errors)
+	return report
 }
 
 // discard stops the nodes and removes their data, without waiting for the end of the benchmark.

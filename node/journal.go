@@ -27,8 +27,8 @@ func (n *Node) runJournal(ctx context.Context) {
 		if !n.awaitProbation(ctx) {
 			return
 		}
-		n.config.Logger.Info("starting the Raft log's journal; if this node crashes from now on, " +
-			`run "oncelog drain-journal" before you go back to an earlier version`)
+		n.config.Logger.Info("starting the Raft log's journal; " +
+			`to go back to an earlier version after a crash, run "oncelog drain-journal" first`)
 	}
 	for part.Sleep(ctx, journalPoll) {
 		// An election shouldn't share the disk with the new file, and the disk's reserve must stay free.

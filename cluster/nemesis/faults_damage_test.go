@@ -80,7 +80,7 @@ func onJournal(name string, change edit) harm {
 	}
 }
 
-// newestPage returns the page of a journal that was written last, or one that is older by some pages.
+// newestPage returns the page of a journal that was written last, or some pages before that.
 func newestPage(content []byte, older int) []byte {
 	const numberAt = 16
 	pages := slices.SortedFunc(slices.Chunk(content, pageBytes), func(a, b []byte) int {

@@ -10,7 +10,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// The file is a circle of pages. Pages are numbered in the order in which they are written, so page n is at
+// The file is a circle of pages. Pages are numbered as they are written, so page n is at
 // n modulo the number of pages. A record fills whole pages, so that an interrupted write can't touch an
 // acknowledged record. A new file is one lap of empty records.
 //

@@ -47,8 +47,8 @@ type Journal struct {
 	// Invariant: they continue the store's entries. So the store isn't empty while there are any.
 	pending []*raft.Log
 	used    uint64
-	// err is the first error after which it's unknown what the store has on disk. The journal then changes
-	// nothing more, and leaves its file to the next start.
+	// err is set if an error has left the state of the disk unknown. The journal then changes nothing more, and
+	// leaves its file to the next start.
 	err error
 }
 

@@ -211,7 +211,7 @@ func (j *Journal) Abandon() {
 	j.abandoned = true
 }
 
-// Close drains the journal, unless its file is still the one that Open found. It closes the store.
+// Close drains the journal, unless it still has the file that Open found. It closes the store.
 func (j *Journal) Close() error {
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()

@@ -157,7 +157,7 @@ func (s *simulation) requireRecovers(m *machine, when string, depth int) {
 	verified := readAll(s.t, reader)
 
 	recovered := readAll(s.t, m.open(s.t))
-	require.Empty(s.t, m.lost, "a power loss is no damage, but was taken for it %s", when)
+	require.Empty(s.t, m.lost, "a power loss was taken for damage %s", when)
 	require.True(s.t, isRight(recovered), "the log is wrong %s", when)
 	require.True(s.t, isSameLog(recovered, verified), "a reader finds another log than a start %s", when)
 	require.True(s.t, isSameLog(recovered, m.store.all()), "the store lacks entries %s", when)

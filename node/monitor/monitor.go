@@ -422,7 +422,9 @@ func complete(c *oncelog.Change, leader membership.Status, answers map[uuid.UUID
 	}
 	waiting := false
 	for _, a := range answers {
-		waiting = waiting || a.Publishing.Waiting
+		// A node that hasn't heard of the election doesn't know yet that its clients are waiting for it.
+		isEarly := a.Cluster == leader.Cluster && a.Voting != 0 && a.Voting < c.Term
+		waiting = waiting || a.Publishing.Waiting || isEarly
 		if a.Publishing.GapTerm == c.Term {
 			c.Gap = max(c.Gap, a.Publishing.Gap)
 		}

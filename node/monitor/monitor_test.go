@@ -201,6 +201,25 @@ func TestALeaderThatEndsIsToldOnceWithReasonAndGap(t *testing.T) {
 	})
 }
 
+// An election can be over before the round of questions that it has caused.
+func TestAStatusFromBeforeTheElectionDoesNotHideTheGap(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, m := watchWorld(t)
+		w.change(func() {
+			w.leader, w.term = "n1", 8
+			w.setStatus("n3", func(s *membership.Status) { s.Voting = 7 })
+		})
+		w.change(func() {
+			w.setStatus("n3", func(s *membership.Status) {
+				s.Voting, s.Publishing = 8, membership.Publishing{GapTerm: 8, Gap: 9 * time.Millisecond}
+			})
+		})
+		pass(time.Second)
+		require.Equal(t, 9*time.Millisecond, historyOf(t, m).Changes[0].Gap)
+	})
+}
+
 func TestNoLeaderIsSaidAfterAWhile(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

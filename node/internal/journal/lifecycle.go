@@ -144,15 +144,12 @@ func (j *Journal) current() (drained <-chan struct{}, err error) {
 	return nil, j.drain()
 }
 
-// create announces a new file, and creates it. The log works without one, so a lack of space or of file
+// create returns a new file. The log works without one, so a lack of space or of file
 // descriptors doesn't stop the node.
 func (j *Journal) create() (r *ring, err error) {
 	var shortage error
-	err = j.change("create the journal", func() error {
-		err := j.config.Announce(true)
-		if err == nil {
-			r, err = createRing(j.config.Disk, j.config.Pages)
-		}
+	err = j.change("create the journal", func() (err error) {
+		r, err = j.announceAndCreate()
 		if !isShortage(err) {
 			return err
 		}
@@ -160,6 +157,13 @@ func (j *Journal) create() (r *ring, err error) {
 		return j.config.Disk.Remove()
 	})
 	return r, cmp.Or(err, shortage)
+}
+
+func (j *Journal) announceAndCreate() (*ring, error) {
+	if err := j.config.Announce(true); err != nil {
+		return nil, err
+	}
+	return createRing(j.config.Disk, j.config.Pages)
 }
 
 func isShortage(err error) bool {

@@ -50,9 +50,10 @@ func (r *ring) fill() error {
 // append writes entries as the next record, and syncs it.
 func (r *ring) append(entries []*raft.Log) error {
 	r.err = r.write(entries)
-	if r.err == nil {
-		r.err = r.file.Sync()
+	if r.err != nil {
+		return r.err
 	}
+	r.err = r.file.Sync()
 	return r.err
 }
 

@@ -158,6 +158,9 @@ type Totals struct {
 	Permalink string
 	// Warnings says why the totals may not be what you meant to ask for. Show them to people.
 	Warnings []Warning
+	// MissingColumns is only set if the total was slow. It has the fields to add to the node's setting "columns"
+	// to make it fast. It says nothing about the result.
+	MissingColumns []string
 }
 
 // Row has the totals of one group in one window.

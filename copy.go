@@ -66,6 +66,20 @@ func adviceForCopy(m *Member) string {
 	return text + "."
 }
 
+// withWaitingRewrites explains why nodes stay pending, or don't free disk space. The wait ends on its own, so it
+// doesn't change the tone.
+func (h Health) withWaitingRewrites(f *Frame) Health {
+	for _, m := range f.Cluster.Nodes {
+		if m.RewriteLacksBytes == 0 || m.SeenAt.Before(f.At) {
+			continue
+		}
+		h.Advice = sentences(h.Advice, fmt.Sprintf("%s is waiting to delete erased or removed events from its files, "+
+			"because a backup or a copy still needs the old files. It continues when that ends, "+
+			"or when its disk has another %s free.", m.Name, sizeText(max(m.RewriteLacksBytes, 1<<20))))
+	}
+	return h
+}
+
 func sizeText(bytes uint64) string {
 	if bytes < 1<<30 {
 		return thousands(bytes>>20) + " MiB"

@@ -169,7 +169,7 @@ type Receipt struct {
 	// with the same key.
 	ID uint64
 	// Conflict reports whether a duplicate has another payload than the stored event, which doesn't
-	// change.
+	// change. While that event is kept, the payloads are compared as JSON values.
 	Conflict bool
 	// Meter is the meter that refused the event. If the event exceeds several limits, it's the first
 	// name in byte order. A repeated refusal only names it if the event has limits.
@@ -189,6 +189,8 @@ type Receipt struct {
 	// Balances is only set for a refused event. It has the [Balance.Amount] at the event's timestamp for each
 	// of its limits on a meter with [Meter.Grants]. If that covers the event, only open holds were in the way.
 	Balances MeterTotals
+	// WindowExpired is like MeterRemoved, but the meter had just stopped keeping the event's window; see [Meter.Keep].
+	WindowExpired bool
 }
 
 // Err returns a [*ConflictError] if the event wasn't stored because the log has another payload for
@@ -197,7 +199,7 @@ func (r Receipt) Err() error {
 	if r.Status == Refused {
 		return &OverLimitError{
 			Key: r.Key, Meter: r.Meter, Totals: r.Totals, Left: r.Left, Resets: r.Resets, MeterRemoved: r.MeterRemoved,
-			Balances: r.Balances,
+			Balances: r.Balances, WindowExpired: r.WindowExpired,
 		}
 	}
 	if !r.Conflict {

@@ -37,7 +37,7 @@ const (
 // HealthOf returns the health of the cluster in a frame. A node counts as silent if it hasn't
 // responded since the previous frame.
 func HealthOf(f *Frame) Health {
-	h := healthOfDisks(f).withCopies(f)
+	h := healthOfDisks(f).withCopies(f).withWaitingRewrites(f)
 	problems := ""
 	for _, m := range f.Cluster.Nodes {
 		if m.Problem == "" {

@@ -301,6 +301,14 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			"Copying to s3://b doesn't work (n2: denied). All copies are identical up to event 56,149.",
 		},
 		{
+			"a purge waits for room", "n2", 1,
+			[]oncelog.Member{level("n1"), level("n2"), level("n3")},
+			func(f *oncelog.Frame) { f.Cluster.Nodes[1].RewriteLacksBytes = 300 << 20 },
+			oncelog.Good, "3 of 3 nodes, n2 leads, the cluster survives 1 failure.",
+			"All copies are identical up to event 56,149. n2 is waiting to delete erased or removed events from its files, " +
+				"because a backup or a copy still needs the old files. It continues when that ends, or when its disk has another 300 MiB free.",
+		},
+		{
 			"no cluster", "", 0, nil, nil,
 			oncelog.Bad, "This node is not in a cluster yet.", "It waits for the other nodes. Its output lists them.",
 		},

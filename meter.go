@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -28,7 +29,7 @@ const (
 )
 
 // Meter is an aggregation that the cluster keeps up to date. It counts each stored event once, and
-// neither retention nor an erasure lowers its totals. A meter's definition never changes.
+// neither retention nor an erasure lowers its totals. A meter's definition never changes, except for Keep.
 type Meter struct {
 	// Name follows the rules for a consumer's name.
 	Name string
@@ -40,8 +41,8 @@ type Meter struct {
 	Sum string
 	// By groups the events by the texts of these fields.
 	By []string
-	// Window is "hour", "day", "week", "month" or "year". With "", each group has one total. A spelling
-	// such as "1d" is stored as its [WindowName].
+	// Window is like [Aggregation.Window], as in "minute", "6h" or "month". With "", each group has one total. A
+	// spelling such as "1d" is stored as the window's name. A window below an hour needs Keep.
 	Window string
 	// Zone is the IANA time zone whose clock the windows follow, or the months of a [Statement]. "" means UTC.
 	Zone string
@@ -56,7 +57,25 @@ type Meter struct {
 	// then have events, and may serve another balance. A definition without After matches an existing balance
 	// with any. In a [MeterStatus], After is nil: see [MeterStatus.CountsAfter].
 	After *uint64
+	// Also has further functions to keep in each row. They don't affect limits, holds or [MeterQuery.Top], and a
+	// read only returns them with [MeterQuery.Also]. A balance has none.
+	Also MeterFunctions
+	// Keep is how long a row stays after its window has ended, such as "2h" or "30d". With "" or [KeepForever], rows
+	// stay. Unlike the other fields, it can be changed later, so it's ignored if the meter exists.
+	Keep string
 }
+
+// KeepForever is the value of [Meter.Keep] for rows that never expire.
+const KeepForever = "forever"
+
+// SkippedLate is the [Skipped.Field] for the events that a meter didn't count, because their window had expired.
+const SkippedLate = "keep"
+
+// ErrExpired means that a read asks for a window whose rows a meter no longer keeps; see [Meter.Keep].
+var ErrExpired = errors.New("expired")
+
+// windowText matches what could be a window. Only a node knows which durations are allowed.
+var windowText = regexp.MustCompile(`^(|minute|hour|day|week|month|year|([0-9.]+[a-zµμ]+)+)$`)
 
 // IsBalance reports whether the meter keeps a [Balance] for each group.
 func (m *Meter) IsBalance() bool { return m.Grants != "" }
@@ -70,7 +89,7 @@ func (m *Meter) AllTopics() TopicPatterns {
 }
 
 // Validate returns a [*ValidationError] that lists what is wrong with the definition, or nil. The node
-// checks the fields, the conditions and the zone.
+// checks the fields, the conditions, the durations and the zone.
 func (m *Meter) Validate() error {
 	var f faults
 	if invalid, ok := errors.AsType[*ValidationError](CheckConsumerName(m.Name)); ok {
@@ -84,9 +103,8 @@ func (m *Meter) Validate() error {
 			"can only have a * at its end, as in usage.*")
 	}
 	f.check(len(m.By) <= MaxMeterFields, "/by", "has %d fields; at most %d are allowed", len(m.By), MaxMeterFields)
-	f.check(slices.Contains([]string{"", "hour", "day", "week", "month", "year"}, WindowName(m.Window)), "/window",
-		"must be hour, day, week, month or year, not %q; a meter by the hour can be read in windows such as 6h",
-		m.Window)
+	f.check(windowText.MatchString(m.Window), "/window",
+		"must be minute, hour, day, week, month, year, or a duration such as 5m, 6h or 14d, not %q", m.Window)
 	if m.IsBalance() {
 		f.add("/grants", nameFault(m.Grants))
 		f.check(!strings.Contains(m.Grants, "*"), "/grants", "must be the whole name of one topic, without *")
@@ -98,19 +116,43 @@ func (m *Meter) Validate() error {
 			"can't have topic with grants, because grants and usage would never be in the same group")
 	}
 	f.check(m.After == nil || m.IsBalance(), "/after", "needs grants; any other meter counts all stored events")
+	m.checkAlso(&f)
 	// The stored definition names the default zone, and must be valid too.
-	texts := strings.Join(slices.Concat(m.AllTopics(), m.Where, m.By, []string{m.Sum, cmp.Or(m.Zone, "UTC")}), " ")
+	texts := strings.Join(slices.Concat(m.AllTopics(), m.Where, m.By, []string{m.Sum, cmp.Or(m.Zone, "UTC")},
+		m.Also.Sum, m.Also.Min, m.Also.Max, m.Also.Avg, m.Also.Last), " ")
 	f.check(len(texts) <= MaxMeterBytes, "", "has %d bytes of text; at most %d are allowed", len(texts), MaxMeterBytes)
 	f.check(utf8.ValidString(texts), "", "has a text that is not valid UTF-8")
 	return f.err("meter")
 }
 
 // Aggregation returns the functions, the groups and the windows of the meter's rows, with its
-// conditions. To compare a meter with a scan, add the topics.
+// conditions, but without Also. To compare a meter with a scan, add the topics.
 func (m *Meter) Aggregation() Aggregation {
 	a := Aggregation{Query: Query{Where: m.Where}, By: m.By, Window: m.Window, Zone: m.Zone}
 	if m.Sum != "" {
 		a.Functions = []Function{Sum.Of(m.Sum)}
+	}
+	return a
+}
+
+// AggregationFor is like [Meter.Aggregation], but describes the rows that a query returns.
+func (m *Meter) AggregationFor(q *MeterQuery) Aggregation {
+	a := m.Aggregation()
+	a.Window = cmp.Or(q.Window, a.Window)
+	if q.Regroups() {
+		a.By = q.By
+	}
+	for _, field := range q.Distinct {
+		a.Functions = append(a.Functions, Distinct.Of(field))
+	}
+	if q.Also {
+		a.Functions = append(a.Functions, m.Also.List()...)
+		slices.SortStableFunc(a.Functions, func(f, g Function) int {
+			return slices.Index(FunctionKinds(), f.Kind) - slices.Index(FunctionKinds(), g.Kind)
+		})
+	}
+	if q.Held {
+		a.Functions = append(a.Functions, m.HeldFunction())
 	}
 	return a
 }
@@ -130,15 +172,16 @@ type MeterStatus struct {
 	Earlier, Examined uint64
 	// Refused is the number of events that were refused because of a limit on this meter.
 	Refused uint64
-	// Skipped counts the events without a number in the Sum field, which add to their row's count only,
-	// and the events that were left out because a field of By has more than [MaxGroupBytes]. See also
-	// [SkippedGrants].
+	// Skipped counts the events without a number in the Sum field or in a field of Also, which still add to their
+	// row's count, and the events that were left out because a field of By has more than [MaxGroupBytes]. See also
+	// [SkippedGrants] and [SkippedLate].
 	Skipped []Skipped
 	// Removed and Erased are the numbers of events of its topics that were gone before the meter could
 	// count them.
 	Removed, Erased uint64
 	// Rows is the number of the meter's rows. Above 10,000, the node counts them in the background, so the
-	// number may be out of date. It's nil until the node has counted them once, and from earlier versions.
+	// number may be out of date. It's nil until the node has counted them once, which begins with the first request
+	// after a start. It's also nil from earlier versions.
 	Rows *uint64
 	// RefusedHolds is the number of attempts at a hold that didn't fit under a limit on this meter. The log
 	// doesn't keep it: it covers the whole cluster, but only since the node that responds has started.
@@ -153,6 +196,11 @@ type MeterStatus struct {
 	Failure string
 	// Warning explains how the meter's rules for its time zone differ from the responding node's, or is "".
 	Warning string
+	// Horizon is the start of the oldest window that the meter keeps. It never moves back, and is zero unless the
+	// meter has had a [Meter.Keep].
+	Horizon time.Time
+	// Paused means that no rows expire until Keep is set again, because the log was restored from a backup.
+	Paused bool
 }
 
 // MeterQuery selects rows of a meter. The zero MeterQuery selects all.
@@ -161,7 +209,8 @@ type MeterQuery struct {
 	// field mean "one of these".
 	Where []string
 	// Since and Until select the windows that begin in this range. Each must be the start of a window,
-	// because half a window would be a wrong total.
+	// because half a window would be a wrong total. Without Since and At, a read leaves out the windows before
+	// [MeterStatus.Horizon], with a [WarnExpired]. If it asks for one, the error is an [ErrExpired].
 	Since, Until time.Time
 	// At selects the one window that contains this time. For a [Balance], it selects which allowances are
 	// valid, and is the current time by default. It doesn't go back in history.
@@ -171,16 +220,27 @@ type MeterQuery struct {
 	// Window joins the rows into longer windows, such as "6h" for a meter by the hour, or "month" for one
 	// by the day. At then selects such a window, while Since and Until still refer to the meter's own.
 	Window string
-	// Empty is like [Aggregation.Empty]. If Where has one value for each field of [Meter.By], that group
+	// Empty is like [Aggregation.Empty]. If Where has one value for each field to group by, that group
 	// gets its rows even if it has no events.
 	Empty bool
-	// Held appends what the open holds reserve to each row's Values, after the sum. A group that has only
+	// Held appends what the open holds reserve to each row's Values, as the last one. A group that has only
 	// holds needs Empty, which is then allowed for a meter without a window too.
 	Held bool
 	// Ungrouped adds up the selected groups, so each window has one row, without By. It can't be combined
-	// with Top or Held.
+	// with Top or By.
 	Ungrouped bool
+	// By groups the rows by these fields of [Meter.By], in this order, and adds up the others. That includes
+	// balances and credit, but leaves out the allowances.
+	By []string
+	// Distinct counts the different texts in these fields of [Meter.By]. The counts follow the sum in each
+	// row's Values. As in an [Aggregation], each window then has one row, unless By is set.
+	Distinct []string
+	// Also adds the values of [Meter.Also] to each row. [Meter.AggregationFor] lists the functions of a row's Values.
+	Also bool
 }
+
+// Regroups reports whether the query chooses its own groups, instead of reading those of the meter.
+func (q *MeterQuery) Regroups() bool { return q.Ungrouped || len(q.By) > 0 || len(q.Distinct) > 0 }
 
 // Forgetting is a request to remove rows from a meter, and their texts from the files of all nodes. That
 // also resets their allowances and credit. It's safe to repeat a Forgetting.
@@ -270,6 +330,8 @@ type OverLimitError struct {
 	MeterRemoved bool
 	// Balances is [Receipt.Balances].
 	Balances MeterTotals
+	// WindowExpired is [Receipt.WindowExpired].
+	WindowExpired bool
 }
 
 // Error names the meter and its total.
@@ -283,6 +345,9 @@ func (e *OverLimitError) Error() string {
 		}
 		return fmt.Sprintf("refused: %s was removed while the event was on its way, so its limit couldn't be checked; %s",
 			meter, final)
+	case e.WindowExpired:
+		return "refused: the event's window expired while the event was on its way, so its limit couldn't be checked; " +
+			final + " and a current timestamp"
 	case e.Balances.Of(e.Meter) != "":
 		text := fmt.Sprintf("%v: %s has a balance of %s, and room for %s after the overdraft and the open holds",
 			ErrOverLimit, e.Meter, e.Balances.Of(e.Meter), left)

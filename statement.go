@@ -96,6 +96,8 @@ type HistoryQuery struct {
 	Limit         int
 	// Order is [ByID] or [ByIDDescending].
 	Order Order
+	// Partial accepts a [BalanceHistory.Partial] history, instead of an [ErrRefused].
+	Partial bool
 }
 
 // BalanceHistory explains the balance of one group, event by event.
@@ -106,6 +108,12 @@ type BalanceHistory struct {
 	// Through is the log's last position when the history was read, and Log the log's id.
 	Through uint64
 	Log     string
+	// Partial means that retention or an erasure has removed events, so Lines only has the remaining ones. No event
+	// is missing after the position MissingThrough.
+	Partial        bool
+	MissingThrough uint64
+	// BroughtForward is the credit right after MissingThrough. It's "" if that is unknown, or unless Partial is set.
+	BroughtForward string
 }
 
 // LineKind is what an event means for a balance.
@@ -119,6 +127,9 @@ const (
 )
 
 // HistoryLine shows how one event has changed a balance. It has the JSON format of the API.
+//
+// In a [BalanceHistory.Partial] history, each of the four figures after Amount is "" unless it's certain to be exact.
+// The API leaves such a figure out.
 type HistoryLine struct {
 	ID        uint64    `json:"id"`
 	Topic     string    `json:"topic"`
@@ -136,4 +147,6 @@ type HistoryLine struct {
 	// Credit and Balance are those right after the event. Balance is the [Balance.Amount] for its timestamp.
 	Credit  string `json:"credit"`
 	Balance string `json:"balance"`
+	// Uncertain means that the balance may have skipped this grant. It's only set in a partial history.
+	Uncertain bool `json:"uncertain,omitzero"`
 }

@@ -12,7 +12,8 @@ type Stats struct {
 	// Topics is sorted by name.
 	Topics []TopicStats
 	Uptime time.Duration
-	// Conflicts counts the duplicates whose payload differs from the stored one.
+	// Conflicts counts the duplicates whose payload isn't byte for byte the stored one. That includes retries that
+	// only spell it differently, whose receipts have no conflict. [Vitals.Conflicts] leaves those out.
 	Conflicts uint64
 	// Node and Leader are names. Leader is "" if the leader is unknown.
 	Node   string
@@ -76,7 +77,7 @@ type Cluster struct {
 	Nodes            []Member
 	// TokenExpires is when the next token expires. It's the zero time if none does.
 	TokenExpires time.Time
-	// RestingRules is how many retention rules rest, see [RetentionRule].
+	// RestingRules is how many retention rules rest, see [RetentionRule]. That includes each [MeterStatus.Paused].
 	RestingRules int
 	// SecondLog describes another log that accepts events that should be in this one. It's "" if
 	// there is none.
@@ -151,20 +152,45 @@ const (
 type Vitals struct {
 	// Index is nil if the node indexes no field.
 	Index *IndexStatus `json:"index,omitzero"`
+	// Columns is nil if the node keeps no columns.
+	Columns *ColumnStatus `json:"columns,omitzero"`
 	// Restored is set if the node's log comes from a backup or a recovery.
 	Restored bool `json:"restored,omitzero"`
 	// MemoryWarning names the settings to raise if a lack of memory slows the node down. Its wording can change.
 	MemoryWarning string `json:"memory_warning,omitzero"`
-	// StoreBytes is the size of the node's store on disk.
+	// StoreBytes is the size of the node's store on disk, including its index and its columns.
 	StoreBytes uint64 `json:"store_bytes,omitzero"`
 	// CopyLacksBytes is how much more free disk space the node would need if it had to get a full copy of the
 	// store. It's 0 if a copy would fit, during a copy, and while the disk is nearly full.
 	CopyLacksBytes uint64 `json:"copy_lacks_bytes,omitzero"`
+	// RewriteLacksBytes is set while the node waits to purge erased events, or to free removed ones, because a backup
+	// or a copy keeps its old files. It's how much more free disk space the node would need to continue now.
+	RewriteLacksBytes uint64 `json:"rewrite_lacks_bytes,omitzero"`
 	// Copy is nil unless the node is getting a full copy of the store.
 	Copy *CopyStatus `json:"copy,omitzero"`
+	// Conflicts is nil unless an event that the node has received in the last day was a conflict.
+	Conflicts *ConflictStatus `json:"conflicts,omitzero"`
 }
 
-// IndexStatus reports how far a node's index has come.
+// ConflictStatus lists events that weren't stored, because their event_id was in use with another payload. It leaves
+// out webhooks, whose senders do that on purpose. A node forgets it when it restarts.
+type ConflictStatus struct {
+	// Topics has the ten topics with the latest conflicts, the latest first.
+	Topics []TopicConflicts `json:"topics"`
+}
+
+// TopicConflicts describes the conflicts in one topic.
+type TopicConflicts struct {
+	Topic string `json:"topic"`
+	// Count is the number of conflicts since the topic was added to the list.
+	Count uint64 `json:"count"`
+	// At is the time of the latest conflict, and Position is that of the stored event with the same event_id.
+	At       time.Time `json:"at"`
+	Position uint64    `json:"position"`
+}
+
+// IndexStatus reports how far a node's index has come. A node with columns builds both together, newest events
+// first, so look at its [ColumnStatus] for the progress.
 type IndexStatus struct {
 	// Fields is the node's setting.
 	Fields []string `json:"fields"`
@@ -175,6 +201,27 @@ type IndexStatus struct {
 	Behind  uint64 `json:"behind"`
 	// Absent lists the Fields that no recent event has, which may be misspelled.
 	Absent []string `json:"absent,omitempty"`
+}
+
+// ColumnStatus reports how much of the log a node's columns cover. The node updates it once per second.
+type ColumnStatus struct {
+	// Fields is the node's setting.
+	Fields []string `json:"fields"`
+	// Covered and Uncovered count positions, starting at the first that retention has kept.
+	Covered   uint64 `json:"covered"`
+	Uncovered uint64 `json:"uncovered"`
+	// Since is how far back the columns reach without a gap. They may still lack the newest events.
+	Since uint64 `json:"since"`
+	// Absent lists the Fields that no recent event has, which may be misspelled.
+	Absent []string `json:"absent,omitempty"`
+}
+
+// Share returns the part of the log that is covered, from 0 to 1. An empty log counts as covered.
+func (c *ColumnStatus) Share() float64 {
+	if c.Uncovered == 0 {
+		return 1
+	}
+	return float64(c.Covered) / float64(c.Covered+c.Uncovered)
 }
 
 // BackupStatus describes the backups that the nodes keep writing.

@@ -56,4 +56,8 @@ const (
 	WarnRemoved WarningCode = "removed"
 	// WarnRefused means that the event with a query's topic and event_id was refused; see [Refused].
 	WarnRefused WarningCode = "refused"
+	// WarnSkipped means that some of a meter's selected events lack a field of [MeterQuery.Distinct].
+	WarnSkipped WarningCode = "skipped"
+	// WarnExpired means that a read of a meter leaves out the windows before the time in Value; see [Meter.Keep].
+	WarnExpired WarningCode = "expired"
 )

@@ -61,10 +61,13 @@ const (
 	// KindStatements is a KindBalances that may also create a balance with statements, and build it from
 	// stored events.
 	KindStatements Kind = 12
+	// KindFunctions is a KindStatements that may also create a meter with several functions or any window, and make
+	// a meter's rows expire.
+	KindFunctions Kind = 13
 
 	// LatestKind is the latest kind that this program understands. Nodes exchange it, because a
 	// leader must not write a kind at which another node would stop.
-	LatestKind = KindStatements
+	LatestKind = KindFunctions
 )
 
 // The layout of a command, in big endian:

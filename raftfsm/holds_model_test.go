@@ -113,6 +113,9 @@ func (m *meterModel) place(key oncelog.Key, r holdRequest) store.Outcome {
 		if had == nil {
 			had = new(big.Rat)
 		}
+		if m.meters[share.meter].hasExpired(share.row) && next.shares[share].Cmp(had) > 0 {
+			return refused(meter.Expired, share.meter)
+		}
 		if !m.fits(r.limits[i], share.row, new(big.Rat).Sub(next.shares[share], had), r.at) {
 			m.counts.Refused++
 			return refused(meter.NoRoom, share.meter)
@@ -222,7 +225,7 @@ func (m *meterModel) requireHolds(t *rapid.T, s *store.Store) {
 		require.ElementsMatch(t, want, meterRows(t, s, got.Meter, oncelog.MeterQuery{Held: true}))
 		for _, h := range m.holds {
 			for share := range h.shares {
-				if share.meter == got.Number && each.rows[share.row] == nil && h.shares[share].Sign() > 0 {
+				if share.meter == got.Number && each.rows[share.row] == nil && h.shares[share].Sign() > 0 && !each.hasExpired(share.row) {
 					where := []string{"customer=" + share.row.customer, "topic=" + share.row.topic}[:len(got.By)]
 					q := oncelog.MeterQuery{Held: true, Empty: true, Where: where}
 					require.Contains(t, meterRows(t, s, got.Meter, q), line(share.row, zero), "a row with only holds")

@@ -80,7 +80,7 @@ func (l *LeftOut) addBatch(e *LeftOutEntry, operations []Operation) {
 			continue
 		}
 		e.Changes = append(e.Changes, change)
-		e.Destroys = e.Destroys || slices.Contains([]OperationCode{EraseEvents, ForgetRows, RemoveMeter, SetRetention}, o.Code)
+		e.Destroys = e.Destroys || slices.Contains([]OperationCode{EraseEvents, ForgetRows, RemoveMeter, SetRetention, SetKeep}, o.Code)
 	}
 }
 

@@ -40,6 +40,10 @@ func (l *LeftOut) repeat(o *Operation, text string, batch []Operation) LeftOutCh
 		if m := l.meters.Numbered(o.Subject); m != nil {
 			c.Args = commandLine("meter remove", nil, m.Name)
 		}
+	case SetKeep:
+		if m := l.meters.Numbered(o.Subject); m != nil {
+			c.Args = commandLine("meter keep", nil, m.Name, o.keepText())
+		}
 	case ForgetRows:
 		c.Args = forgetCommand(l.meters.Numbered(o.Subject), batch)
 		if c.Args != nil {
@@ -115,6 +119,8 @@ func ruleCommand(r oncelog.RetentionRule) []string {
 func meterCommand(m oncelog.Meter) []string {
 	flags := slices.Concat(flagFor("topic", m.Topics...), flagFor("where", m.Where...), flagFor("sum", m.Sum),
 		flagFor("by", m.By...), flagFor("window", m.Window), flagFor("zone", m.Zone), flagFor("grants", m.Grants))
+	flags = slices.Concat(flags, flagFor("also-sum", m.Also.Sum...), flagFor("min", m.Also.Min...),
+		flagFor("max", m.Also.Max...), flagFor("avg", m.Also.Avg...), flagFor("last", m.Also.Last...), flagFor("keep", m.Keep))
 	if m.After != nil {
 		flags = append(flags, "--after", fmt.Sprint(*m.After))
 	}

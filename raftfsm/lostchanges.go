@@ -67,6 +67,8 @@ func (o *Operation) describe(meters meter.Set) (text string, position uint64) {
 		return fmt.Sprintf("create the meter %q", m.Name), 0
 	case RemoveMeter:
 		return "remove " + describeMeter(meters, o.Subject), 0
+	case SetKeep:
+		return fmt.Sprintf("set the keep of %s to %s", describeMeter(meters, o.Subject), o.keepText()), 0
 	case ForgetRows:
 		return "forget rows of " + describeMeter(meters, o.Subject), 0
 	case DeleteConsumer:

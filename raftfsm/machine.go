@@ -55,8 +55,8 @@ type machine struct {
 	// meters is the store's set of meters, with the changes of the transaction in progress. Only the
 	// machine of an FSM has it.
 	meters meter.Set
-	// usesHolds is [store.Holds.Used], with the changes of the transaction in progress.
-	usesHolds bool
+	// These are [store.Holds.Used] and [store.Store.UsesFunctions], with the changes of the transaction in progress.
+	usesHolds, usesFunctions bool
 	// hasTopic is [store.Store.HasTopic] at the current place in the log. It's only set while operations are
 	// applied.
 	hasTopic func(name string) bool
@@ -109,6 +109,7 @@ func (m *machine) mirror(s *store.Store) {
 	m.erased = s.Erased()
 	m.meters = s.MeterSet()
 	m.usesHolds = s.Holds().Used
+	m.usesFunctions = s.UsesFunctions()
 }
 
 // decodeMetadata decodes the machine from its metadata. unknown contains the names of the entries

@@ -67,6 +67,9 @@ func checkMeter(o *Operation) error {
 	if m.Statements { // earlier versions would apply their own rule for refunds
 		o.kind = KindStatements
 	}
+	if !m.IsClassic() { // earlier versions would ignore its functions and its keep, or reject its window
+		o.kind = KindFunctions
+	}
 	return nil
 }
 
@@ -86,11 +89,20 @@ func (d *draft) createMeter(o *Operation) {
 	case needsNewTopic && d.hasTopic(m.Grants):
 		d.reject(ErrGrantsStored)
 	default:
-		d.usesHolds = d.usesHolds || m.IsBalance()
+		d.usesHolds = d.usesHolds || m.IsBalance() // its version of the store includes holds
+		if !m.IsClassic() {
+			d.useFunctions()
+		}
 		d.meters = d.meters.With(m)
 		d.result = 1
 		d.step.Meters = append(d.step.Meters, store.MeterChange{Create: m})
 	}
+}
+
+// useFunctions notes that the store gets the version for [KindFunctions], which includes holds.
+func (d *draft) useFunctions() {
+	d.usesFunctions = true
+	d.usesHolds = true
 }
 
 func createsBalance(step store.Step) bool {

@@ -66,7 +66,7 @@ func (u *usage) encodedLimits() (limits []meter.Limit) {
 
 // modelMeters are the definitions that a scenario draws from, each with its encoding.
 var modelMeters = sync.OnceValue(func() map[string]*meter.Meter {
-	all := map[string]*meter.Meter{}
+	all, tokens := map[string]*meter.Meter{}, []string{"tokens"}
 	for key, m := range map[string]oncelog.Meter{
 		"month":  {Name: "a", Topics: []string{"usage"}, Sum: "tokens", By: []string{"customer"}, Window: "month", Zone: "Europe/Berlin"},
 		"credit": {Name: "b", Topics: []string{"usage*"}, Sum: "tokens", By: []string{"customer"}},
@@ -75,6 +75,12 @@ var modelMeters = sync.OnceValue(func() map[string]*meter.Meter {
 		"wallet": {Name: "w", Topics: []string{"usage*"}, Where: []string{"status<400"}, Sum: "tokens", By: []string{"customer"}, Grants: "grant"},
 		"rival":  {Name: "r", Topics: []string{"usage"}, Sum: "tokens", By: []string{"customer"}, Grants: "grant"},
 		"late":   {Name: "l", Topics: []string{"usage"}, Sum: "tokens", By: []string{"customer"}, Grants: "other"},
+		"several": {
+			Name: "s", Topics: []string{"usage*"}, Sum: "tokens", By: []string{"customer"}, Window: "month", Zone: "Europe/Berlin",
+			Also: oncelog.MeterFunctions{Sum: []string{"status"}, Min: tokens, Max: tokens, Avg: tokens, Last: []string{"tokens", "status"}},
+		},
+		"expiring": {Name: "e", Topics: []string{"usage*"}, Sum: "tokens", By: []string{"customer"}, Window: "day", Zone: "Europe/Berlin", Keep: "1h"},
+		"counting": {Name: "c", Topics: []string{"*"}, By: []string{"customer"}, Also: oncelog.MeterFunctions{Sum: tokens, Last: tokens}},
 	} {
 		definition, err := meter.Define(&m)
 		if err == nil {
@@ -96,6 +102,9 @@ type modelMeter struct {
 	rows                     map[modelKey]*modelRow
 	// lostRows means that the meter needn't equal the scan anymore.
 	lostRows bool
+	// horizon is the oldest window that is kept, or "".
+	keep    time.Duration
+	horizon string
 }
 
 type modelKey struct{ window, customer, topic string }
@@ -104,6 +113,7 @@ type modelRow struct {
 	count   uint64
 	total   big.Rat
 	balance modelBalance
+	events  []*usage
 }
 
 // measure returns an event's row and amount. ok is false if the meter doesn't take the event.
@@ -130,6 +140,9 @@ func (m *modelMeter) count(u *usage) {
 		return
 	case !ok:
 		return
+	case m.hasExpired(key):
+		m.skipped[oncelog.SkippedLate]++
+		return
 	case key.customer == overlong:
 		m.skipped["customer"]++
 		m.lostRows = true
@@ -138,6 +151,10 @@ func (m *modelMeter) count(u *usage) {
 		m.rows[key] = new(modelRow)
 	}
 	m.rows[key].count++
+	m.rows[key].events = append(m.rows[key].events, u)
+	if m.Sum == "" && m.HasAlso() && u.number("tokens") == nil {
+		m.skipped["tokens"]++
+	}
 	if amount == nil {
 		m.skipped["tokens"]++
 	} else {
@@ -179,8 +196,9 @@ func (m *meterModel) decide(u *usage) store.Outcome {
 		o.Duplicate = true
 		o.Conflict = !m.erased[o.ID] && string(m.events[o.ID-1].event().Payload) != string(u.event().Payload)
 	case !known:
+		settles := m.holds[key] != nil
 		m.end(key, &m.counts.Settled)
-		if o.Refusal = m.refusal(u); !o.IsRefused() {
+		if o.Refusal = m.refusal(u, settles); !o.IsRefused() {
 			m.events = append(m.events, u)
 			o.ID = uint64(len(m.events))
 			for _, each := range m.meters {
@@ -193,14 +211,19 @@ func (m *meterModel) decide(u *usage) store.Outcome {
 	return o
 }
 
-func (m *meterModel) refusal(u *usage) store.Refusal {
+func (m *meterModel) refusal(u *usage, settles bool) store.Refusal {
 	for _, limit := range u.limits {
 		key, amount, ok := m.measured(limit.meter, u)
 		if !ok {
 			return store.Refusal{Reason: meter.Unmeasured, Meter: limit.meter}
 		}
-		if !m.fits(limit, key, amount, u.at) {
-			m.meters[limit.meter].refused++
+		switch each := m.meters[limit.meter]; {
+		case each.hasExpired(key) && (settles || amount.Sign() <= 0):
+		case each.hasExpired(key):
+			each.refused++
+			return store.Refusal{Reason: meter.Expired, Meter: limit.meter}
+		case !m.fits(limit, key, amount, u.at):
+			each.refused++
 			return store.Refusal{Reason: meter.OverLimit, Meter: limit.meter}
 		}
 	}
@@ -230,7 +253,7 @@ func (m *meterModel) totals(u *usage) string {
 	totals := make([]string, len(u.limits))
 	for i, limit := range u.limits {
 		if each := m.meters[limit.meter]; each != nil {
-			if key, _, ok := each.measure(u); ok && key.customer != overlong {
+			if key, _, ok := each.measure(u); ok && key.customer != overlong && !each.hasExpired(key) {
 				totals[i] = plain(each.total(key))
 				if held := m.held(limit.meter, key); each.IsBalance() {
 					totals[i] += " " + plain(held.Sub(each.room(key, limit.most, u.at), held)) + " " + plain(each.room(key, "0", u.at))
@@ -255,7 +278,7 @@ func (m *meterModel) backfill(step store.Backfill) {
 			each.removed++
 		case m.erased[id]:
 			each.erased++
-		default:
+		case !each.hasExpired(each.rowOf(u)):
 			each.count(u)
 		}
 	}
@@ -381,7 +404,10 @@ func (s *meterScenario) publish() {
 }
 
 func (s *meterScenario) create() {
-	isTooNew := func(name string) bool { return modelMeters()[name].IsBalance() && s.kind < KindBalances }
+	isTooNew := func(name string) bool {
+		m := modelMeters()[name]
+		return m.IsBalance() && s.kind < KindBalances || !m.IsClassic() && s.kind < KindFunctions
+	}
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(modelMeters())), isTooNew)
 	s.createMeter(modelMeters()[rapid.SampledFrom(names).Draw(s.t, "definition")])
 }
@@ -404,6 +430,7 @@ func (s *meterScenario) createMeter(m *meter.Meter) {
 	if m.IsBalance() || !slices.ContainsFunc(s.model.events, func(u *usage) bool { return m.Topics.Match(u.topic) }) {
 		each.cursor = each.earlier
 	}
+	each.keep = m.FirstRetention.Keep
 	s.model.last++
 	s.model.meters[s.model.last] = each
 	s.operate(NewCreateMeter(m.Definition), BatchResult{Outcomes: stored(1)})
@@ -474,7 +501,8 @@ func (s *meterScenario) erase() {
 	s.operate(NewErasure(ErasurePlan{Events: events}), BatchResult{Outcomes: stored(count)})
 }
 
-func drawMeterScenario(t *rapid.T, kind Kind) *meterScenario {
+// drawMeterScenario draws a log with the actions of a kind of command, and with more of them.
+func drawMeterScenario(t *rapid.T, kind Kind, more ...func(*meterScenario)) *meterScenario {
 	s := &meterScenario{t: t, kind: kind, h: &history{index: firstIndex - 1}, planner: newReplica(t), again: func() {}, model: meterModel{
 		first: map[oncelog.Key]store.Outcome{}, removed: map[uint64]bool{}, erased: map[uint64]bool{}, meters: map[uint32]*modelMeter{},
 		holds: map[oncelog.Key]*modelHold{},
@@ -485,7 +513,9 @@ func drawMeterScenario(t *rapid.T, kind Kind) *meterScenario {
 		s.publish, s.publish, s.publish, s.publish, s.publish, s.publish, s.create, s.create, func() { s.again() },
 		func() { s.backfill(s.drawMeter(), false) }, func() { s.backfill(s.drawMeter(), true) },
 	}
-	if kind >= KindBalances {
+	if kind == KindFunctions {
+		actions = append(actions, func() { s.createMeter(modelMeters()["several"]) }, func() { s.createMeter(modelMeters()["counting"]) })
+	} else if kind >= KindBalances {
 		s.createMeter(modelMeters()["wallet"])
 		actions = append(actions, s.publish, s.publish, s.publish, s.publish)
 		if rapid.IntRange(0, 3).Draw(t, "full") == 3 {
@@ -499,11 +529,15 @@ func drawMeterScenario(t *rapid.T, kind Kind) *meterScenario {
 	if rapid.Bool().Draw(t, "removals") {
 		actions = append(actions, s.trim, s.erase, func() { s.deleteRows(false) }, func() { s.deleteRows(false) }, func() { s.deleteRows(true) })
 	}
+	for _, action := range more {
+		actions = append(actions, func() { action(s) })
+	}
 	for range rapid.IntRange(10, 50).Draw(t, "actions") {
 		rapid.SampledFrom(actions).Draw(t, "action")()
 	}
 	for _, number := range slices.Sorted(maps.Keys(s.model.meters)) {
 		s.backfill(number, true)
+		s.removeExpired(number)
 	}
 	return s
 }
@@ -511,6 +545,9 @@ func drawMeterScenario(t *rapid.T, kind Kind) *meterScenario {
 // meterRows returns the selected rows of a meter in the order of a response.
 func meterRows(t require.TestingT, s *store.Store, m *meter.Meter, q oncelog.MeterQuery) []string {
 	selection, err := m.Plan.Select(&q)
+	require.NoError(t, err)
+	i := slices.IndexFunc(s.Meters(), func(state meter.State) bool { return state.Number == m.Number })
+	_, err = selection.StartAt(s.Meters()[i].Retention.Oldest())
 	require.NoError(t, err)
 	result, err := selection.NewResult(q.Top)
 	require.NoError(t, err)
@@ -523,7 +560,7 @@ func meterRows(t require.TestingT, s *store.Store, m *meter.Meter, q oncelog.Met
 		}
 	}
 	_, _, err = s.ReadRowsAndHolds(context.Background(), m, &selection, func(window int64, group format.Group, row meter.Row) error {
-		fold.AddRow(window, group, row.Count, row.Total)
+		fold.AddRowWithCells(window, group, row.Count, row.Total, row.Also)
 		return nil
 	}, addHeld)
 	require.NoError(t, err)
@@ -584,6 +621,10 @@ func (m *meterModel) requireMeters(t *rapid.T, s *store.Store) {
 		require.ElementsMatch(t, want.want(""), rows)
 		if len(got.By) > 0 {
 			require.ElementsMatch(t, want.want("acme"), meterRows(t, s, got.Meter, oncelog.MeterQuery{Where: []string{"customer=acme"}}))
+		}
+		want.requireRetention(t, s, &got)
+		if got.HasAlso() {
+			m.requireFunctions(t, s, got.Meter)
 		}
 		if got.IsBalance() {
 			want.requireBalances(t, s, got.Meter)

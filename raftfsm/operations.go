@@ -61,6 +61,12 @@ const (
 	BackfillMeter OperationCode = 16
 	// ExpireHolds only brings the log's own time into the log, see [NewExpireHolds].
 	ExpireHolds OperationCode = 17
+	// SetKeep sets how long the meter Subject keeps its rows, see [NewSetKeep].
+	SetKeep OperationCode = 18
+	// AdvanceHorizon hides old rows of the meter Subject, see [NewAdvanceHorizon].
+	AdvanceHorizon OperationCode = 19
+	// RemoveRows removes hidden rows of the meter Subject, see [NewRemoveRows].
+	RemoveRows OperationCode = 20
 )
 
 // declaration contains everything that the codec and the state machine know about an operation.
@@ -94,6 +100,9 @@ var declarations = map[OperationCode]declaration{
 	ForgetRows:     {KindMeters, checkForgetRows, (*draft).forgetRows, false},
 	BackfillMeter:  {KindMeters, hasLength(backfillBytes, backfillBytes), (*draft).backfillMeter, false},
 	ExpireHolds:    {KindHolds, hasLength(0, 0), func(*draft, *Operation) {}, false},
+	SetKeep:        {KindFunctions, checkKeep, (*draft).setKeep, false},
+	AdvanceHorizon: {KindFunctions, hasLength(horizonBytes, horizonBytes), (*draft).advanceHorizon, false},
+	RemoveRows:     {KindFunctions, hasLength(1, MaxCommandBytes), (*draft).removeRows, false},
 }
 
 // timeCheckpointDeclaration declares an operation without a code of its own, see [timeSubject].

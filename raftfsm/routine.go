@@ -10,7 +10,14 @@ import (
 
 // IsRoutine reports whether a cluster writes an entry by itself, so that nobody would miss it: for an election, its
 // membership, a checkpoint of time or housekeeping. Every other entry is a change, even if it can't be decoded.
-func IsRoutine(entry *raft.Log) bool {
+func IsRoutine(entry *raft.Log) bool { return IsRoutineExcept(entry, Operation{}) }
+
+// NewMark returns an operation that changes nothing, but that no version takes for routine. It's an ack for a name
+// that no consumer can have, so ignore an error for which [IsRejection] returns true.
+func NewMark(name string) Operation { return NewAckClaim(consumer.Ack{Name: "(" + name + ")"}) }
+
+// IsRoutineExcept is like [IsRoutine], but ignores a mark.
+func IsRoutineExcept(entry *raft.Log, mark Operation) bool {
 	if entry.Type != raft.LogCommand {
 		return entry.Type == raft.LogNoop || entry.Type == raft.LogBarrier || entry.Type == raft.LogConfiguration
 	}
@@ -22,8 +29,9 @@ func IsRoutine(entry *raft.Log) bool {
 		if len(b.Operations) == 0 { // events or holds
 			return false
 		}
-		for i := range b.Operations {
-			if !b.Operations[i].isRoutine() {
+		for _, o := range b.Operations {
+			isMark := o.Code == mark.Code && bytes.Equal(o.Argument, mark.Argument)
+			if !isMark && !o.isRoutine() {
 				return false
 			}
 		}
@@ -33,7 +41,8 @@ func IsRoutine(entry *raft.Log) bool {
 
 func (o *Operation) isRoutine() bool {
 	switch o.Code {
-	case TrimTopic, SkipClaims, BackfillMeter, ExpireHolds: // a checkpoint of time has the code of a trim
+	// A checkpoint of time has the code of a trim.
+	case TrimTopic, SkipClaims, BackfillMeter, ExpireHolds, AdvanceHorizon, RemoveRows:
 		return true
 	case AckClaim: // see NewPurge
 		ack, _ := consumer.DecodeAck(o.Argument) // check has accepted it

@@ -35,9 +35,11 @@ func TestWhichEntriesAreRoutine(t *testing.T) {
 		"an ack":             with(NewTimeCheckpoint(1, 1), NewAckClaim(consumer.Ack{Name: "billing", Claim: 1})),
 		"an erasure":         with(NewErasureNote("purged holds", "", "")),
 		"a revoked token":    with(Operation{Code: RemoveToken, Subject: 1}),
+		"a mark":             with(NewMark("resumed")),
 		"an unknown type":    {Type: 99},
 		"an unknown command": {Data: []byte("from a later version")},
 	} {
 		require.False(t, IsRoutine(entry), name)
+		require.Equal(t, name == "a mark", IsRoutineExcept(entry, NewMark("resumed")), name)
 	}
 }

@@ -412,7 +412,7 @@ func VerifyContext(ctx context.Context, dir string, o store.Options) (Verified, 
 
 // Refound turns the state in s into the state of a new cluster whose only member is first. The new
 // cluster keeps the events, counters, consumers, tokens, schemas, erasures and retention rules, but
-// the rules remove nothing until someone sets them again. All sessions end, because the old nodes
+// neither the rules nor the meters remove anything until someone confirms that. All sessions end, because the old nodes
 // aren't members. The next claim gets a higher number than any claim that a worker may still hold.
 //
 // The change gets the next index of the Raft log, as if it were an entry. Refound returns this
@@ -435,5 +435,5 @@ func Refound(s *store.Store, cluster uuid.UUID, first raft.Server) (store.RaftPo
 		Index: at.Index, Term: at.Term, Type: raft.LogConfiguration,
 		Data: raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{first}}),
 	})
-	return at, s.Write(at, nil, m.save)
+	return at, s.Write(at, []store.Step{pauseKeeps(s.MeterSet())}, m.save)
 }

@@ -104,6 +104,9 @@ func (d *Decoder) receipt(r *oncelog.Receipt) error {
 		case "meter_removed":
 			r.MeterRemoved = s.peek() == 't'
 			err = s.skip()
+		case "window_expired":
+			r.WindowExpired = s.peek() == 't'
+			err = s.skip()
 		case "totals":
 			r.Totals, err = d.meterTotals()
 		case "left":

@@ -94,6 +94,9 @@ func AppendReceipt(dst []byte, r *oncelog.Receipt) []byte {
 	if r.MeterRemoved {
 		dst = append(dst, `,"meter_removed":true`...)
 	}
+	if r.WindowExpired {
+		dst = append(dst, `,"window_expired":true`...)
+	}
 	dst = appendTotalsAndLeft(dst, r.Totals, r.Left)
 	if !r.Resets.IsZero() {
 		dst = appendTime(append(dst, `,"resets":`...), r.Resets)

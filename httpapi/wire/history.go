@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/go-json-experiment/json"
 
@@ -19,17 +20,42 @@ func HistoryParameters(q *oncelog.HistoryQuery, c oncelog.Consistency) url.Value
 	p.set(q.Before != 0, "before", strconv.FormatUint(q.Before, 10))
 	p.set(q.Order != oncelog.ByID, "order", q.Order.String())
 	p.set(q.Limit != 0, "limit", strconv.Itoa(q.Limit))
+	p.set(q.Partial, "partial", "true")
 	p.set(c != oncelog.Linearizable, "consistency", c.String())
 	return url.Values(p)
+}
+
+// historyLine is an [oncelog.HistoryLine] that leaves out its unknown figures.
+type historyLine struct {
+	ID               uint64           `json:"id"`
+	Topic            string           `json:"topic"`
+	EventID          string           `json:"event_id"`
+	Timestamp        time.Time        `json:"timestamp"`
+	Kind             oncelog.LineKind `json:"kind"`
+	Starts           time.Time        `json:"starts,omitzero"`
+	Expires          time.Time        `json:"expires,omitzero"`
+	Amount           string           `json:"amount"`
+	PaidByCredit     string           `json:"paid_by_credit,omitzero"`
+	PaidByAllowances string           `json:"paid_by_allowances,omitzero"`
+	Credit           string           `json:"credit,omitzero"`
+	Balance          string           `json:"balance,omitzero"`
+	Uncertain        bool             `json:"uncertain,omitzero"`
 }
 
 // WriteHistory writes the history of a balance. It calls w.Write once for each line.
 func WriteHistory(w io.Writer, h *oncelog.BalanceHistory) error {
 	buf := appendString([]byte(`{"log":`), h.Log)
-	buf = fmt.Appendf(buf, `,"through":%d,"more":%t,"lines":[`, h.Through, h.More)
+	buf = fmt.Appendf(buf, `,"through":%d,"more":%t`, h.Through, h.More)
+	if h.Partial {
+		buf = fmt.Appendf(buf, `,"partial":true,"missing_through":%d`, h.MissingThrough)
+	}
+	if h.BroughtForward != "" {
+		buf = appendString(append(buf, `,"brought_forward":`...), h.BroughtForward)
+	}
+	buf = append(buf, `,"lines":[`...)
 	separator := ""
 	for i := range h.Lines {
-		buf = appendText(append(buf, separator...), &h.Lines[i])
+		buf = appendText(append(buf, separator...), (*historyLine)(&h.Lines[i]))
 		if _, err := w.Write(buf); err != nil {
 			return err
 		}
@@ -46,6 +72,10 @@ func ReadHistory(r io.Reader) (oncelog.BalanceHistory, error) {
 		More    bool                  `json:"more"`
 		Through uint64                `json:"through"`
 		Log     string                `json:"log"`
+
+		Partial        bool   `json:"partial"`
+		MissingThrough uint64 `json:"missing_through"`
+		BroughtForward string `json:"brought_forward"`
 	}
 	err := json.UnmarshalRead(r, &doc)
 	if len(doc.Lines) == 0 {

@@ -12,7 +12,8 @@ import (
 // whatMeter names the request in errors.
 const whatMeter = "meter"
 
-// definitionDocument is an [oncelog.Meter] without its name, which is in the path of a request.
+// definitionDocument is an [oncelog.Meter] without its name, which is in the path of a request. It also lacks Also,
+// for which a request is stricter than a response.
 type definitionDocument struct {
 	Name   string                `json:"-"`
 	Topics oncelog.TopicPatterns `json:"topics"`
@@ -23,11 +24,33 @@ type definitionDocument struct {
 	Zone   string                `json:"zone,omitempty"`
 	Grants string                `json:"grants,omitempty"`
 	After  *uint64               `json:"after,omitempty"`
+	Keep   string                `json:"keep,omitempty"`
+}
+
+// functionsDocument is [oncelog.MeterFunctions].
+type functionsDocument struct {
+	Sum  []string `json:"sum,omitempty"`
+	Min  []string `json:"min,omitempty"`
+	Max  []string `json:"max,omitempty"`
+	Avg  []string `json:"avg,omitempty"`
+	Last []string `json:"last,omitempty"`
+}
+
+func newDefinitionDocument(m *oncelog.Meter) definitionDocument {
+	return definitionDocument{m.Name, m.Topics, m.Where, m.Sum, m.By, m.Window, m.Zone, m.Grants, m.After, m.Keep}
+}
+
+func (d *definitionDocument) meter(also functionsDocument) oncelog.Meter {
+	return oncelog.Meter{
+		Name: d.Name, Topics: d.Topics, Where: d.Where, Sum: d.Sum, By: d.By, Window: d.Window, Zone: d.Zone,
+		Grants: d.Grants, After: d.After, Also: oncelog.MeterFunctions(also), Keep: d.Keep,
+	}
 }
 
 type meterDocument struct {
 	Name string `json:"name"`
 	definitionDocument
+	Also         functionsDocument `json:"also,omitempty"`
 	Ready        bool              `json:"ready"`
 	Earlier      uint64            `json:"earlier"`
 	Examined     uint64            `json:"examined"`
@@ -40,12 +63,14 @@ type meterDocument struct {
 	Statements   *bool             `json:"statements,omitzero"`
 	Failure      string            `json:"failure,omitempty"`
 	Warning      string            `json:"warning,omitempty"`
+	Horizon      time.Time         `json:"horizon,omitzero"`
+	Paused       bool              `json:"paused,omitzero"`
 }
 
 func newMeterDocument(m *oncelog.MeterStatus) meterDocument {
 	doc := meterDocument{
-		m.Name, definitionDocument(m.Meter), m.Ready, m.Earlier, m.Examined, m.Rows, m.Refused, m.RefusedHolds,
-		m.Skipped, m.Removed, m.Erased, nil, m.Failure, m.Warning,
+		m.Name, newDefinitionDocument(&m.Meter), functionsDocument(m.Also), m.Ready, m.Earlier, m.Examined, m.Rows,
+		m.Refused, m.RefusedHolds, m.Skipped, m.Removed, m.Erased, nil, m.Failure, m.Warning, m.Horizon, m.Paused,
 	}
 	if m.IsBalance() {
 		doc.After = &m.CountsAfter
@@ -56,9 +81,10 @@ func newMeterDocument(m *oncelog.MeterStatus) meterDocument {
 
 func (d *meterDocument) status() oncelog.MeterStatus {
 	m := oncelog.MeterStatus{
-		Meter: oncelog.Meter(d.definitionDocument), Ready: d.Ready, Earlier: d.Earlier, Examined: d.Examined,
+		Meter: d.meter(d.Also), Ready: d.Ready, Earlier: d.Earlier, Examined: d.Examined,
 		Rows: d.Rows, Refused: d.Refused, RefusedHolds: d.RefusedHolds, Removed: d.Removed, Erased: d.Erased,
 		Statements: d.Statements != nil && *d.Statements, Failure: d.Failure, Warning: d.Warning,
+		Horizon: d.Horizon, Paused: d.Paused,
 	}
 	m.Name = d.Name
 	m.Skipped = append(m.Skipped, d.Skipped...)
@@ -74,7 +100,10 @@ func (d *meterDocument) status() oncelog.MeterStatus {
 
 // AppendMeter appends the body of the request to create a meter.
 func AppendMeter(dst []byte, m oncelog.Meter) ([]byte, error) {
-	return appendDocument(dst, definitionDocument(m))
+	return appendDocument(dst, struct {
+		definitionDocument
+		Also functionsDocument `json:"also,omitempty"`
+	}{newDefinitionDocument(&m), functionsDocument(m.Also)})
 }
 
 // Meter decodes the body of the request to create a meter, as strictly as events. The caller must set
@@ -82,10 +111,38 @@ func AppendMeter(dst []byte, m oncelog.Meter) ([]byte, error) {
 func (d *Decoder) Meter(text []byte) (oncelog.Meter, error) {
 	var doc struct {
 		definitionDocument
+		Also struct {
+			functionsDocument
+			strict
+		} `json:"also"`
 		strict
 	}
 	err := d.request(whatMeter, text, &doc, func() error { return nil })
-	return oncelog.Meter(doc.definitionDocument), err
+	return doc.meter(doc.Also.functionsDocument), err
+}
+
+type keepDocument struct {
+	Keep string `json:"keep"`
+}
+
+// AppendKeep appends the body of the request to change an [oncelog.Meter.Keep].
+func AppendKeep(dst []byte, keep string) ([]byte, error) {
+	return appendDocument(dst, keepDocument{keep})
+}
+
+// Keep decodes the text written by AppendKeep, as strictly as events.
+func (d *Decoder) Keep(text []byte) (string, error) {
+	var doc struct {
+		keepDocument
+		strict
+	}
+	err := d.request(whatMeter, text, &doc, func() error {
+		if doc.Keep == "" { // usually a variable that isn't set
+			d.errors.addAt("/keep", `is required: a duration such as "2h" or "30d", or "forever"`)
+		}
+		return nil
+	})
+	return doc.Keep, err
 }
 
 // AppendMeterStatus appends the description of a meter.
@@ -135,7 +192,7 @@ func DecodeForgotten(text []byte) (oncelog.Forgotten, error) {
 
 // MeterParameters returns the parameters of GET /meters/{name}/totals for a query.
 func MeterParameters(q *oncelog.MeterQuery, c oncelog.Consistency) url.Values {
-	p := parameters{"where": slices.Clone(q.Where)}
+	p := parameters{"where": slices.Clone(q.Where), "by": slices.Clone(q.By), "distinct": slices.Clone(q.Distinct)}
 	for name, t := range map[string]time.Time{"since": q.Since, "until": q.Until, "at": q.At} {
 		p.set(!t.IsZero(), name, t.UTC().Format(time.RFC3339Nano))
 	}
@@ -143,6 +200,7 @@ func MeterParameters(q *oncelog.MeterQuery, c oncelog.Consistency) url.Values {
 	p.set(q.Window != "", "window", q.Window)
 	p.set(q.Empty, "empty", "true")
 	p.set(q.Held, "held", "true")
+	p.set(q.Also, "also", "true")
 	p.set(q.Ungrouped, "grouped", "false")
 	p.set(c != oncelog.Linearizable, "consistency", c.String())
 	return url.Values(p)

@@ -36,6 +36,7 @@ const (
 	CodeTrimmed        Code = "trimmed"
 	CodeOverLimit      Code = "over_limit"
 	CodeErased         Code = "erased"
+	CodeExpired        Code = "expired"
 	CodeInternal       Code = "internal"
 
 	CodeInvalidQuery    Code = "invalid_query"
@@ -115,6 +116,7 @@ var errorKinds = []errorKind{
 	{oncelog.ErrFixed, http.StatusConflict, CodeFixed, "", false},
 	{oncelog.ErrCursorAhead, http.StatusConflict, CodeCursorAhead, "", false},
 	{oncelog.ErrErased, http.StatusGone, CodeErased, "", false},
+	{oncelog.ErrExpired, http.StatusGone, CodeExpired, "", false},
 	{oncelog.ErrTrimmed, http.StatusGone, CodeTrimmed, "", false},
 	{oncelog.ErrUnexpectedCount, http.StatusGone, CodeUnexpectedCount, "", false},
 	{oncelog.ErrOutcomeUnknown, http.StatusServiceUnavailable, CodeOutcomeUnknown, OutcomeUnknown, true},
@@ -256,6 +258,7 @@ type problemMembers struct {
 	EventID   string               `json:"event_id,omitzero"`
 	Meter     string               `json:"meter,omitzero"`
 	Removed   bool                 `json:"meter_removed,omitzero"`
+	Expired   bool                 `json:"window_expired,omitzero"`
 	Totals    jsontext.Value       `json:"totals,omitzero"`
 	Left      jsontext.Value       `json:"left,omitzero"`
 	Balances  jsontext.Value       `json:"balances,omitzero"`
@@ -292,6 +295,7 @@ func (p *Problem) members() problemMembers {
 		m.Resets = over.Resets
 		m.Hold = over.Hold
 		m.Removed = over.MeterRemoved
+		m.Expired = over.WindowExpired
 		if !over.Totals.IsZero() {
 			m.Totals = appendMeterTotals(nil, over.Totals)
 		}
@@ -362,7 +366,7 @@ func DecodeProblem(text []byte) (*Problem, error) {
 	switch key := (oncelog.Key{Topic: doc.Topic, EventID: doc.EventID}); doc.Code {
 	case CodeOverLimit:
 		p.OverLimit = &oncelog.OverLimitError{
-			Key: key, Meter: doc.Meter, Resets: doc.Resets, Hold: doc.Hold, MeterRemoved: doc.Removed,
+			Key: key, Meter: doc.Meter, Resets: doc.Resets, Hold: doc.Hold, MeterRemoved: doc.Removed, WindowExpired: doc.Expired,
 		}
 		if err := decodeMeterTotals(doc.Totals, &p.OverLimit.Totals); err != nil {
 			return p, err

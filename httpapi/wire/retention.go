@@ -47,3 +47,18 @@ func (d *Decoder) Rule(text []byte) (oncelog.RetentionRule, error) {
 	})
 	return oncelog.RetentionRule(doc.ruleDocument), err
 }
+
+type cutoffDocument struct {
+	FirstID uint64 `json:"first_id"`
+}
+
+// AppendCutoff appends the position of the first event that a rule would keep.
+func AppendCutoff(dst []byte, first uint64) ([]byte, error) {
+	return appendDocument(dst, cutoffDocument{first})
+}
+
+// DecodeCutoff decodes the text written by AppendCutoff.
+func DecodeCutoff(text []byte) (uint64, error) {
+	doc, err := decode[cutoffDocument](text)
+	return doc.FirstID, err
+}

@@ -28,6 +28,8 @@ type totalsDocument struct {
 	Erased      uint64            `json:"erased"`
 	Permalink   string            `json:"permalink"`
 	Warnings    []oncelog.Warning `json:"warnings"`
+
+	MissingColumns []string `json:"missing_columns"`
 }
 
 type skippedDocument struct {
@@ -53,6 +55,9 @@ func WriteTotals(w io.Writer, a *oncelog.Aggregation, t *oncelog.Totals, rows it
 	buf = fmt.Appendf(buf, `,"other_groups":%d,"removed":%d,"erased":%d`, t.OtherGroups, t.Removed, t.Erased)
 	if t.Permalink != "" { // a meter has none
 		buf = appendString(append(buf, `,"permalink":`...), t.Permalink)
+	}
+	if len(t.MissingColumns) > 0 {
+		buf = appendText(append(buf, `,"missing_columns":`...), t.MissingColumns)
 	}
 	_, err := w.Write(append(appendText(append(buf, `,"warnings":`...), t.Warnings), '}'))
 	return err

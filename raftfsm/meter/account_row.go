@@ -82,7 +82,7 @@ func (f *Figures) AppendValue(dst []byte) []byte {
 	for i, amount := range f.amounts() {
 		if !amount.IsZero() {
 			present |= 1 << i
-			dst = appendAmount(dst, *amount)
+			dst = amount.AppendWithLength(dst)
 		}
 	}
 	binary.BigEndian.PutUint16(dst[start:], present)
@@ -125,7 +125,7 @@ func (s *Span) AppendValue(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(s.payments)))
 	for i := range s.payments {
 		dst = s.payments[i].source.appendAround(dst, &s.Period)
-		dst = appendAmount(dst, s.payments[i].amount)
+		dst = s.payments[i].amount.AppendWithLength(dst)
 	}
 	return dst
 }

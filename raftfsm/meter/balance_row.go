@@ -59,7 +59,7 @@ func (b *StoredBalance) Split() (archived, current []Allowance) {
 // the year 1, and the nanoseconds.
 func (b *StoredBalance) AppendValue(dst []byte) []byte {
 	_, current := b.Split()
-	dst = appendTime(appendAmount(dst, b.Credit), b.Horizon)
+	dst = appendTime(b.Credit.AppendWithLength(dst), b.Horizon)
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(b.Kept)), uint64(len(current)))
 	for i := range current {
 		a := &current[i]
@@ -96,7 +96,9 @@ func (p Period) AppendKey(dst []byte) []byte {
 
 // AppendValue appends the value of an archived allowance: the amounts granted, used and overage.
 func (a *Allowance) AppendValue(dst []byte) []byte {
-	return appendAmount(appendAmount(appendAmount(dst, a.Granted), a.Used), a.Overage)
+	dst = a.Granted.AppendWithLength(dst)
+	dst = a.Used.AppendWithLength(dst)
+	return a.Overage.AppendWithLength(dst)
 }
 
 // ParsePeriod decodes what [Period.AppendKey] appends.
@@ -156,15 +158,11 @@ func (d *valueDecoder) uvarint() uint64 {
 func (d *valueDecoder) time() time.Time { return timeOf(d.uvarint(), d.uvarint()) }
 
 func (d *valueDecoder) amount() format.Amount {
-	if len(d.rest) == 0 || len(d.rest) <= int(d.rest[0]) {
+	amount, rest, ok := format.CutSum(d.rest)
+	if !ok {
 		d.err = errBalance
 		return zero
 	}
-	end := 1 + int(d.rest[0])
-	amount, ok := format.ParseSum(d.rest[1:end])
-	d.rest = d.rest[end:]
-	if !ok {
-		d.err = errBalance
-	}
+	d.rest = rest
 	return amount
 }

@@ -35,7 +35,20 @@ type Counts struct {
 	SkippedGrants skipped
 	// Progress is left out too if it's zero. Otherwise, the store keeps both.
 	Progress Progress
+	// noOperand counts the events without a number for each function in [oncelog.Meter.Also]. Unless it's zero, it
+	// takes the place of Progress, which such a meter doesn't have.
+	noOperand [storedFunctions]skipped
+	// Retention is left out if it's zero. Otherwise, it comes before noOperand. A balance doesn't have it.
+	Retention Retention
 }
+
+const (
+	// storedFunctions is part of the store's format, so [oncelog.MaxMeterFunctions] can't exceed it.
+	storedFunctions = 8
+	// These marks precede noOperand and Retention in the store. Progress begins with its phase, which is neither.
+	operandsMark  = 0
+	retentionMark = 0xff
+)
 
 type skipped struct{ Count, FirstID uint64 }
 
@@ -64,6 +77,15 @@ func (c *Counts) Count(id uint64, r *format.Reading, row *Row) {
 		c.NoAmount.add(1, id)
 	}
 	row.Add(r)
+	if row.Also == nil {
+		return
+	}
+	row.Also.Add(id, r)
+	for i := range r.Also {
+		if !r.Also[i].IsNumber {
+			c.noOperand[i].add(1, id)
+		}
+	}
 }
 
 // SkipGrant notes that the grant at a position hasn't changed any balance.
@@ -86,10 +108,18 @@ func (c *Counts) Encode() []byte {
 	for _, n := range c.numbers() {
 		data = binary.BigEndian.AppendUint64(data, *n)
 	}
-	switch {
-	case c.Progress.Phase != 0:
+	if c.Progress.Phase != 0 {
 		return c.Progress.appendTo(data)
-	case c.SkippedGrants.Count == 0:
+	}
+	numbersEnd := len(data)
+	// Append only fails for types without a fixed size.
+	if c.Retention != (Retention{}) {
+		data, _ = binary.Append(append(data, retentionMark), binary.BigEndian, &c.Retention)
+	}
+	if c.noOperand != (Counts{}.noOperand) {
+		data, _ = binary.Append(append(data, operandsMark), binary.BigEndian, &c.noOperand)
+	}
+	if len(data) == numbersEnd && c.SkippedGrants.Count == 0 {
 		return data[:len(data)-2*8]
 	}
 	return data
@@ -104,7 +134,16 @@ func DecodeCounts(data []byte) (c Counts, err error) {
 			rest = rest[8:]
 		}
 	}
-	if len(rest) > 0 {
+	if len(rest) > 0 && rest[0] == retentionMark {
+		var size int
+		size, err = binary.Decode(rest[1:], binary.BigEndian, &c.Retention)
+		rest = rest[1+size:]
+	}
+	switch {
+	case err != nil || len(rest) == 0:
+	case rest[0] == operandsMark:
+		_, err = binary.Decode(rest[1:], binary.BigEndian, &c.noOperand)
+	default:
 		c.Progress, err = parseProgress(rest)
 	}
 	if err != nil || len(c.Encode()) != len(data) || c.Cursor > c.Earlier {
@@ -148,25 +187,43 @@ func (s *State) Status() oncelog.MeterStatus {
 	status.Topics = slices.Clone(s.Topics)
 	status.Where = slices.Clone(s.Where)
 	status.By = slices.Clone(s.By)
+	status.Also = s.Also.Clone()
+	status.Keep = "" // the definition only has the first value
+	if s.Retention.Keep > 0 {
+		status.Keep = format.DurationText(s.Retention.Keep)
+	}
+	status.Paused = s.Retention.IsPaused
+	if s.Retention.HasHorizon {
+		status.Horizon = s.Plan.WindowStart(s.Retention.Horizon).UTC()
+	}
 	if status.Ready {
 		status.Removed = s.Unseen
 	}
+	status.Skipped = s.skippedEvents()
+	return status
+}
+
+// skippedEvents returns [oncelog.MeterStatus.Skipped].
+func (s *State) skippedEvents() (all []oncelog.Skipped) {
 	byField := map[string]skipped{s.Sum: s.NoAmount}
+	for i, f := range s.Also.List() {
+		byField[f.Field] = s.noOperand[i] // all functions of a field skip the same events
+	}
 	for i, field := range s.By {
 		both := byField[field] // a meter may add up a field that it also groups by
 		both.add(s.Overlong[i].Count, s.Overlong[i].FirstID)
 		byField[field] = both
 	}
-	for field, events := range byField {
+	list := func(field string, events skipped) {
 		if events.Count > 0 {
-			status.Skipped = append(status.Skipped, oncelog.Skipped{
-				Field: field, Count: events.Count, FirstID: events.FirstID,
-			})
+			all = append(all, oncelog.Skipped{Field: field, Count: events.Count, FirstID: events.FirstID})
 		}
 	}
-	if g := s.SkippedGrants; g.Count > 0 {
-		status.Skipped = append(status.Skipped, oncelog.Skipped{Field: oncelog.SkippedGrants, Count: g.Count, FirstID: g.FirstID})
+	for field, events := range byField {
+		list(field, events)
 	}
-	slices.SortFunc(status.Skipped, func(a, b oncelog.Skipped) int { return cmp.Compare(a.Field, b.Field) })
-	return status
+	list(oncelog.SkippedGrants, s.SkippedGrants)
+	list(oncelog.SkippedLate, s.Retention.Late)
+	slices.SortStableFunc(all, func(a, b oncelog.Skipped) int { return cmp.Compare(a.Field, b.Field) })
+	return all
 }

@@ -10,6 +10,7 @@
 //   - A plain meter's row has one encoding, whatever the order in which its events were added.
 //   - Nothing depends on the machine. A definition carries the offsets of its time zone.
 //   - An event that a meter can't measure never passes a limit on that meter.
+//   - A meter's horizon never moves back, and no positive amount passes a limit before it, except to settle a hold.
 //   - A key has at most one hold, which never changes a row. A row's held sum is the sum of the open
 //     holds' shares in it.
 //   - In an [Account], a matched refund gives no source more than it has paid, and each month opens where the

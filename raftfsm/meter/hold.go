@@ -57,6 +57,8 @@ type Want struct {
 	Share
 	// Total is the row's total, which includes no holds.
 	Total, Limit format.Amount
+	// HasExpired means that the meter no longer keeps the row, so Total and Limit are unknown.
+	HasExpired bool
 }
 
 // Fits reports whether an amount may be added to what is used of a limit. An amount that isn't

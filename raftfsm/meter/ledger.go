@@ -81,8 +81,8 @@ func (l *Ledger) NextDeadline() uint64 {
 	return first.deadline
 }
 
-// Place grants a hold, or returns the reason why it doesn't and changes no hold. With [NoRoom], it also
-// returns the first meter that has no room. exists reports whether a meter is still there.
+// Place grants a hold, or returns the reason why it doesn't and changes no hold. With [NoRoom] and
+// [Expired], it also returns the first such meter. exists reports whether a meter is still there.
 //
 // If the holder already has the hold, each amount and the deadline become the larger of the old and the
 // new one. So repetitions can arrive in any order.
@@ -98,6 +98,9 @@ func (l *Ledger) Place(key HoldKey, r *Request, exists func(meter uint32) bool) 
 	for _, w := range r.Wants {
 		// The row's held sum includes what this hold had, so only the increase must fit.
 		had, _ := old.amountIn(w.Row)
+		if w.HasExpired && w.Amount.Exceeds(had) {
+			return Expired, w.Meter()
+		}
 		if !Fits(w.Total.Plus(l.Held([]byte(w.Row))), w.Amount.Minus(had), w.Limit) {
 			l.Refused++
 			return NoRoom, w.Meter()

@@ -92,6 +92,8 @@ const (
 	OverLimit Reason = 1
 	// Unmeasured means that the meter couldn't measure the event, because it had been removed.
 	Unmeasured Reason = 2
+	// Expired means that the meter no longer kept the window of the event or hold.
+	Expired Reason = 8
 )
 
 // A hold that isn't granted leaves no key, so the store keeps none of these reasons.

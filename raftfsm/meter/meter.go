@@ -26,6 +26,9 @@ type Meter struct {
 	Statements bool
 	// Definition is the result of [Define].
 	Definition []byte
+	// FirstRetention is what the meter starts with. [Counts.Retention] has the current values, and Keep is outdated
+	// once they change.
+	FirstRetention Retention
 }
 
 // definition is a meter in commands and in the store, as JSON.
@@ -42,16 +45,38 @@ type definition struct {
 
 	Statements bool    `json:"statements,omitempty"`
 	After      *uint64 `json:"after,omitempty"`
+
+	Also functions `json:"also,omitzero"`
+	Keep string    `json:"keep,omitempty"`
+	// Horizon is a time in the first window to count, in nanoseconds since 1970. It needs Keep.
+	Horizon *int64 `json:"horizon,omitempty"`
 }
+
+// functions is [oncelog.MeterFunctions] in a definition.
+type functions struct {
+	Sum  []string `json:"sum,omitempty"`
+	Min  []string `json:"min,omitempty"`
+	Max  []string `json:"max,omitempty"`
+	Avg  []string `json:"avg,omitempty"`
+	Last []string `json:"last,omitempty"`
+}
+
+// IsZero lets a meter with empty lists have the bytes that earlier versions write.
+func (f *functions) IsZero() bool { return (*oncelog.MeterFunctions)(f).IsZero() }
 
 // Define checks a meter, and encodes it with this machine's rules for its zone. The error is an
 // [*oncelog.ValidationError]. A balance only gets [Meter.Statements] if it has After, which requires them.
-func Define(m *oncelog.Meter) ([]byte, error) { return define(m, m.After != nil) }
+func Define(m *oncelog.Meter) ([]byte, error) { return define(m, m.After != nil, nil) }
 
 // DefineWithStatements is like [Define], but every balance gets [Meter.Statements].
-func DefineWithStatements(m *oncelog.Meter) ([]byte, error) { return define(m, m.IsBalance()) }
+func DefineWithStatements(m *oncelog.Meter) ([]byte, error) { return define(m, m.IsBalance(), nil) }
 
-func define(m *oncelog.Meter, statements bool) ([]byte, error) {
+// DefineWithHorizon is like [Define] for a meter with Keep, which then doesn't count the windows before a time's.
+func DefineWithHorizon(m *oncelog.Meter, horizon time.Time) ([]byte, error) {
+	return define(m, false, new(horizon.UnixNano()))
+}
+
+func define(m *oncelog.Meter, statements bool, horizon *int64) ([]byte, error) {
 	if err := m.Validate(); err != nil {
 		return nil, err
 	}
@@ -63,11 +88,17 @@ func define(m *oncelog.Meter, statements bool) ([]byte, error) {
 		return nil, asInvalid(err)
 	}
 	// Nodes of earlier versions read the definition too, and they only know windows and zones by their names.
-	return json.Marshal(definition{
+	window, _ := format.MeterWindow(m.Window) // the plan has accepted it
+	d := definition{
 		Name: m.Name, Topics: m.Topics, Where: m.Where, Sum: m.Sum, By: m.By, Grants: m.Grants,
-		Window: oncelog.WindowName(m.Window), Zone: zone.String(), Offsets: format.OffsetsOf(zone),
-		Statements: statements, After: m.After,
-	})
+		Window: window, Zone: zone.String(), Offsets: format.OffsetsOf(zone),
+		Statements: statements, After: m.After, Also: functions(m.Also),
+	}
+	if m.Keep != oncelog.KeepForever {
+		d.Keep = m.Keep
+		d.Horizon = horizon
+	}
+	return json.Marshal(d)
 }
 
 // asInvalid turns an error in a query into an error in a meter's definition. Other errors stay as they are.
@@ -80,7 +111,15 @@ func asInvalid(err error) error {
 
 // Invalid returns the error for a value in a field of a definition.
 func Invalid(field, value, detail string) error {
-	fault := oncelog.FieldError{Pointer: "/" + field, Detail: fmt.Sprintf("%q: %s", value, detail)}
+	for _, kind := range oncelog.FunctionKinds() {
+		if field == format.ExtraParameter(kind) {
+			field = "also/" + string(kind)
+		}
+	}
+	if value != "" {
+		detail = fmt.Sprintf("%q: %s", value, detail)
+	}
+	fault := oncelog.FieldError{Pointer: "/" + field, Detail: detail}
 	return &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "meter"}
 }
 
@@ -92,7 +131,7 @@ func Decode(number uint32, data []byte) (*Meter, error) {
 	}
 	m := &Meter{Number: number, Statements: d.Statements, Definition: slices.Clone(data), Meter: oncelog.Meter{
 		Name: d.Name, Topics: d.Topics, Where: d.Where, Sum: d.Sum, By: d.By, Window: d.Window, Zone: d.Zone,
-		Grants: d.Grants, After: d.After,
+		Grants: d.Grants, After: d.After, Also: oncelog.MeterFunctions(d.Also), Keep: d.Keep,
 	}}
 	if d.Statements && !m.IsBalance() || d.After != nil && !d.Statements {
 		return nil, fmt.Errorf("the meter %q: after needs statements, and statements need grants", d.Name)
@@ -108,7 +147,8 @@ func (m *Meter) prepare(d *definition) (err error) {
 	if err := m.Validate(); err != nil {
 		return err
 	}
-	if d.Window != oncelog.WindowName(d.Window) { // all versions must accept the same definitions
+	// All versions must accept the same definitions.
+	if name, _ := format.MeterWindow(d.Window); name != d.Window {
 		return fmt.Errorf("the window %q isn't a name", d.Window)
 	}
 	m.Location, err = format.ZoneOf(d.Zone, d.Offsets)
@@ -119,21 +159,40 @@ func (m *Meter) prepare(d *definition) (err error) {
 	if err != nil {
 		return err
 	}
+	m.FirstRetention.Keep, _ = m.Plan.ParseKeep(d.Keep) // the plan has accepted it
+	if d.Horizon != nil && m.FirstRetention.IsActive() {
+		m.FirstRetention.Advance(m.FirstRetention.Keep, m.Plan.WindowOf(time.Unix(0, *d.Horizon)))
+	}
 	if m.IsBalance() {
 		m.GrantPlan, err = format.NewGrantPlan(&m.Meter)
 	}
 	return err
 }
 
+// ParseKeep parses a new [oncelog.Meter.Keep]. It returns 0 if rows stay. The error is an [*oncelog.ValidationError].
+func (m *Meter) ParseKeep(text string) (time.Duration, error) {
+	keep, err := m.Plan.ParseKeep(text)
+	return keep, asInvalid(err)
+}
+
+// HasAlso reports whether the meter's rows have [Row.Also].
+func (m *Meter) HasAlso() bool { return !m.Also.IsZero() }
+
+// IsClassic reports whether version 0.7.0 can count the meter.
+func (m *Meter) IsClassic() bool {
+	return !m.HasAlso() && m.Keep == "" && slices.Contains([]string{"", "hour", "day", "week", "month", "year"}, m.Window)
+}
+
 // CountsLike reports whether two meters have the same definition. The order of topics and conditions
-// doesn't matter, and neither does an update of the zone's rules. Services repeat their definition at each
+// doesn't matter, and neither do Keep and an update of the zone's rules. Services repeat their definition at each
 // start, so if other has no After, it matches a balance with any, with or without statements.
 func (m *Meter) CountsLike(other *Meter) bool {
 	if other.After != nil && (m.After == nil || *m.After != *other.After) {
 		return false
 	}
 	return haveSameTexts(m.Topics, other.Topics) && haveSameTexts(m.Where, other.Where) && m.Sum == other.Sum &&
-		slices.Equal(m.By, other.By) && m.Window == other.Window && m.Zone == other.Zone && m.Grants == other.Grants
+		slices.Equal(m.By, other.By) && m.Window == other.Window && m.Zone == other.Zone && m.Grants == other.Grants &&
+		slices.Equal(m.Also.List(), other.Also.List()) // their order is that of a row's values
 }
 
 func haveSameTexts(a, b []string) bool {

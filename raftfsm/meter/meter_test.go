@@ -17,7 +17,7 @@ func TestADefinitionNamesItsWindow(t *testing.T) {
 	define := func(window string) ([]byte, error) {
 		return meter.Define(&oncelog.Meter{Name: "m", Topics: []string{"t"}, Window: window})
 	}
-	for spelling, name := range map[string]string{"1h": "hour", "1d": "day", "1w": "week"} {
+	for spelling, name := range map[string]string{"1h": "hour", "1d": "day", "1w": "week", "360m": "6h", "2w": "14d"} {
 		want, err := define(name)
 		require.NoError(t, err)
 		got, err := define(spelling)
@@ -26,7 +26,7 @@ func TestADefinitionNamesItsWindow(t *testing.T) {
 		_, err = meter.Decode(1, bytes.Replace(want, []byte(name), []byte(spelling), 1))
 		require.Error(t, err)
 	}
-	_, err := define("6h")
+	_, err := define("5h")
 	require.ErrorIs(t, err, oncelog.ErrInvalid)
 }
 

@@ -12,6 +12,8 @@ import (
 type Replay struct {
 	// Account has all its allowances and spans, but no months.
 	Account Account
+	// HasLowered means that it has counted a negative grant of an allowance.
+	HasLowered bool
 
 	meter             *Meter
 	group             format.Group
@@ -29,11 +31,8 @@ func (m *Meter) NewReplay(group format.Group) *Replay {
 
 // Add applies the next event of the meter's topics or grants, and reports whether the group's account counts it.
 func (r *Replay) Add(record *oncelog.Record) bool {
-	e := format.Event{
-		ID: record.ID, Timestamp: record.Timestamp.UnixNano(), Payload: record.Payload,
-		Topic: []byte(record.Topic), EventID: []byte(record.EventID), Source: []byte(record.Source),
-	}
-	r.line = oncelog.HistoryLine{ID: record.ID, Topic: record.Topic, EventID: record.EventID, Timestamp: record.Timestamp}
+	e := eventOf(record)
+	r.line = lineOf(record)
 	r.creditBefore = r.Account.Credit
 	var isCounted bool
 	if record.Topic == r.meter.Grants {
@@ -47,6 +46,24 @@ func (r *Replay) Add(record *oncelog.Record) bool {
 	return isCounted
 }
 
+func eventOf(record *oncelog.Record) format.Event {
+	return format.Event{
+		ID: record.ID, Timestamp: record.Timestamp.UnixNano(), Payload: record.Payload,
+		Topic: []byte(record.Topic), EventID: []byte(record.EventID), Source: []byte(record.Source),
+	}
+}
+
+func lineOf(record *oncelog.Record) oncelog.HistoryLine {
+	return oncelog.HistoryLine{ID: record.ID, Topic: record.Topic, EventID: record.EventID, Timestamp: record.Timestamp}
+}
+
+func usageKind(amount format.Amount) oncelog.LineKind {
+	if zero.Exceeds(amount) {
+		return oncelog.RefundLine
+	}
+	return oncelog.UsageLine
+}
+
 func (r *Replay) addGrant(e *format.Event, processedAt time.Time) bool {
 	g, err := r.meter.ReadGrant(r.grantGauge, e, &r.reading)
 	if err != nil || !bytes.Equal(r.reading.Group, r.group) {
@@ -55,8 +72,11 @@ func (r *Replay) addGrant(e *format.Event, processedAt time.Time) bool {
 	r.line.Kind = oncelog.GrantLine
 	r.line.Starts = g.Starts
 	r.line.Expires = g.Expires
-	err = r.Account.AddGrant(e.ID, g, processedAt)
-	return err == nil
+	if err := r.Account.AddGrant(e.ID, g, processedAt); err != nil {
+		return false
+	}
+	r.HasLowered = r.HasLowered || !g.IsCredit() && zero.Exceeds(g.Amount)
+	return true
 }
 
 func (r *Replay) addUsage(e *format.Event) bool {
@@ -64,10 +84,7 @@ func (r *Replay) addUsage(e *format.Event) bool {
 	if !matches || !bytes.Equal(r.reading.Group, r.group) {
 		return false
 	}
-	r.line.Kind = oncelog.UsageLine
-	if zero.Exceeds(r.reading.Amount) {
-		r.line.Kind = oncelog.RefundLine
-	}
+	r.line.Kind = usageKind(r.reading.Amount)
 	r.Account.Charge(e.ID, r.reading.Amount, r.line.Timestamp)
 	for r.Account.Payments > MaxPayments {
 		r.Account.DropOldestSpan()

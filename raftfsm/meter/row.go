@@ -20,6 +20,9 @@ type Row struct {
 	Balance *Balance
 	// Account is set with Balance if the meter has [Meter.Statements].
 	Account *Account
+	// Also is set if the meter has [oncelog.Meter.Also]. In a row that is read for a query, it's only valid as long
+	// as the row's group.
+	Also *format.Cells
 }
 
 // Add adds an event to the row.
@@ -109,30 +112,20 @@ func ParseKey(key []byte) (number uint32, window int64, err error) {
 //	0  u64  count
 //	8  u8   length of the total, which has at most 60 digits before the point and 40 after it
 //	9       the total in its shortest plain form, followed by the group
+//
+// If the meter has [format.Cells], the store writes them before this value.
 func (r *Row) AppendValue(dst []byte, group format.Group) []byte {
-	return append(appendAmount(binary.BigEndian.AppendUint64(dst, r.Count), r.Total), group...)
-}
-
-// appendAmount appends an amount's shortest plain form, after its length as a u8.
-func appendAmount(dst []byte, a format.Amount) []byte {
-	start := len(dst) + 1
-	dst = a.AppendTo(append(dst, 0))
-	dst[start-1] = byte(len(dst) - start)
-	return dst
+	return append(r.Total.AppendWithLength(binary.BigEndian.AppendUint64(dst, r.Count)), group...)
 }
 
 var errRow = errors.New("a meter's row can't be decoded")
 
 // ParseValue decodes what AppendValue appends. The group shares memory with the value.
 func ParseValue(value []byte) (r Row, group format.Group, err error) {
-	const header = 8 + 1
-	if len(value) < header || len(value) < header+int(value[8]) {
-		return r, nil, fmt.Errorf("%w: %w", oncelog.ErrCorrupt, errRow)
-	}
-	end := header + int(value[8])
-	total, ok := format.ParseSum(value[header:end])
+	const countBytes = 8
+	total, group, ok := format.CutSum(value[min(countBytes, len(value)):])
 	if !ok {
 		return r, nil, fmt.Errorf("%w: %w", oncelog.ErrCorrupt, errRow)
 	}
-	return Row{Count: binary.BigEndian.Uint64(value), Total: total}, value[end:], nil
+	return Row{Count: binary.BigEndian.Uint64(value), Total: total}, group, nil
 }

@@ -41,6 +41,18 @@ func Doubts(a oncelog.Aggregation) (warnings []oncelog.Warning) {
 	return slices.Concat(warnings, emptyRanges(&a.Query), emptyIntervals(a.Where))
 }
 
+// MeterDoubts is [Doubts] for the definition of a meter.
+func MeterDoubts(m *oncelog.Meter) []oncelog.Warning {
+	warnings := Doubts(m.Aggregation())
+	for _, f := range m.Also.List() {
+		for _, w := range Doubts(oncelog.Aggregation{Functions: []oncelog.Function{f}}) {
+			w.Parameter = format.ExtraParameter(f.Kind)
+			warnings = append(warnings, w)
+		}
+	}
+	return warnings
+}
+
 // doubtAboutColumn returns what is probably wrong with the field of a group or a function, or "".
 func doubtAboutColumn(name string) string {
 	f, err := format.ParseField(name)
@@ -161,7 +173,7 @@ func emptyIntervals(where []string) (warnings []oncelog.Warning) {
 	return warnings
 }
 
-func isAmong(o format.Operator, others ...format.Operator) bool { return slices.Contains(others, o) }
+func isAmong[T comparable](v T, others ...T) bool { return slices.Contains(others, v) }
 
 // CheckStrictly is like [Check], and also rejects conditions that [Doubts] would warn about. It's for
 // conditions that stay in force, where nobody would see a warning.

@@ -11,7 +11,8 @@ import (
 // in another row. Each is a path whose names and indexes are joined by dots.
 func NeededFields(m *oncelog.Meter) (paths []string) {
 	var fields []format.Field
-	for _, text := range slices.Concat([]string{m.Sum}, m.By) {
+	also := &m.Also
+	for _, text := range slices.Concat([]string{m.Sum}, m.By, also.Sum, also.Min, also.Max, also.Avg, also.Last) {
 		if f, err := format.ParseField(text); err == nil { // a meter that only counts has no Sum
 			fields = append(fields, f)
 		}

@@ -77,7 +77,7 @@ func ExplainsNoMatch(w oncelog.Warning) bool {
 		return w.Code == oncelog.WarnRefused
 	}
 	c, err := format.ParseCondition(w.Value)
-	return w.Parameter == "source" || w.Parameter == "search" ||
+	return isAmong(w.Parameter, "source", "search", "topic", "topics") ||
 		w.Parameter == "where" && err == nil && !c.Operator.IsNegative()
 }
 
@@ -189,6 +189,7 @@ func (r *review) takeSample(ctx context.Context, q *oncelog.Query, subjects []su
 
 // finds reports whether an event around the sample meets the conditions, searches and source of q. It
 // adds that event to the sample. A search that runs out of time proves nothing, so it counts as a find.
+// An [Excerpt] can only respond to the queries in [possibleSearches].
 func (r *review) finds(ctx context.Context, q oncelog.Query) bool {
 	search := r.around
 	search.Where = q.Where
@@ -236,10 +237,7 @@ func (r *review) checkValue(ctx context.Context, s *subject) {
 		r.warn(oncelog.WarnDoubtful, s.parameter, s.text, "%s", advice)
 		return
 	}
-	positive := s.Condition
-	if positive.Operator == format.Unequal {
-		positive.Operator = format.Equal
-	}
+	positive := positiveOf(s.Condition)
 	if r.sample.matches(positive.String()) {
 		return
 	}
@@ -255,6 +253,14 @@ func (r *review) checkValue(ctx context.Context, s *subject) {
 	if advice != "" && !r.finds(ctx, oncelog.Query{Where: []string{positive.String()}}) {
 		r.warn(oncelog.WarnDoubtful, s.parameter, s.text, "%s", advice)
 	}
+}
+
+// positiveOf turns != into =.
+func positiveOf(c format.Condition) format.Condition {
+	if c.Operator == format.Unequal {
+		c.Operator = format.Equal
+	}
+	return c
 }
 
 // checkSource warns if no event is from a source.

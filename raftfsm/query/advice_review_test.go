@@ -115,6 +115,7 @@ func ask(t *testing.T, l *memoryLog, parameters string, visible oncelog.TopicPat
 		require.NoError(t, err)
 		count++
 	}
+	requireTheSameWithoutALog(t, l, a.Query, count)
 	l.yielded = 0
 	outcome := strconv.Itoa(count)
 	for _, w := range query.Review(t.Context(), l, a, visible) {

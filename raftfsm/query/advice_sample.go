@@ -21,9 +21,7 @@ func readSample(ctx context.Context, log Log, q oncelog.Query, most int) (s samp
 		if err != nil {
 			break
 		}
-		s = append(s, Event{
-			ID: r.ID, Topic: []byte(r.Topic), EventID: []byte(r.EventID), Source: []byte(r.Source), Payload: r.Payload,
-		})
+		s = append(s, eventOf(&r))
 		size += len(r.Payload)
 		if size >= sampleBytes {
 			break

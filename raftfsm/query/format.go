@@ -44,6 +44,8 @@ const (
 	NoField = format.NoField
 	// MaxIndexFields is how many fields a node can index.
 	MaxIndexFields = format.MaxIndexFields
+	// MaxColumns is how many fields a node can keep as columns.
+	MaxColumns = format.MaxColumns
 	// FoldBytes is how much memory a [Fold] uses before it's full.
 	FoldBytes = format.FoldBytes
 )
@@ -56,6 +58,9 @@ func ParseAmount(text []byte) (a Amount, ok bool) { return format.ParseAmount(te
 
 // ParseSum returns the amount whose String is text.
 func ParseSum(text []byte) (a Amount, ok bool) { return format.ParseSum(text) }
+
+// MeterWindow returns the one spelling that a meter stores for a window, such as "minute" for "60s".
+func MeterWindow(text string) (string, error) { return format.MeterWindow(text) }
 
 // ParseDuration parses a duration such as 1.5s, 1h30m, 7d, 2w or 1y.
 func ParseDuration(text string) (total time.Duration, err error) {
@@ -78,6 +83,12 @@ func NewGrantPlan(m *oncelog.Meter) (*MeterPlan, error) { return format.NewGrant
 
 // NewIndexFields parses fields, which are written as on the left side of a condition.
 func NewIndexFields(names []string) (*IndexFields, error) { return format.NewIndexFields(names) }
+
+// CheckColumns returns an error unless a node can keep these fields as columns.
+func CheckColumns(names []string) error {
+	_, err := format.ParseColumns(names)
+	return err
+}
 
 // UsesLists reports whether one of the conditions looks into a list.
 func UsesLists(where []string) bool { return format.UsesLists(where) }

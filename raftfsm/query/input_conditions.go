@@ -21,3 +21,13 @@ func HasEmptyValue(text string) bool {
 	c, err := format.ParseCondition(text)
 	return err == nil && c.Operator > format.Absent && c.Operand == ""
 }
+
+// NamesIn returns the left side of each valid condition, as it was written, but without quotes.
+func NamesIn(where []string) (names []string) {
+	for _, text := range where {
+		if c, err := format.ParseCondition(text); err == nil {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}

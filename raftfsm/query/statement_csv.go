@@ -40,7 +40,16 @@ func WriteStatementCSV(w io.Writer, month string, by []string, rows iter.Seq[onc
 
 // WriteHistoryCSV is like [WriteCSV] for the history of a balance.
 func WriteHistoryCSV(w io.Writer, lines []oncelog.HistoryLine) error {
+	return WriteHistoryCSVFor(w, new(oncelog.HistoryQuery), lines)
+}
+
+// WriteHistoryCSVFor is like [WriteHistoryCSV], but adds the column "uncertain" if q accepts a partial history. So the
+// columns don't change on the day when retention first removes an event. An unknown figure is an empty cell.
+func WriteHistoryCSVFor(w io.Writer, q *oncelog.HistoryQuery, lines []oncelog.HistoryLine) error {
 	line := csvLine("id,topic,event_id,timestamp,kind,starts,expires,amount,paid_by_credit,paid_by_allowances,credit,balance,")
+	if q.Partial {
+		line.add("uncertain")
+	}
 	if err := line.writeTo(w); err != nil {
 		return err
 	}
@@ -54,6 +63,9 @@ func WriteHistoryCSV(w io.Writer, lines []oncelog.HistoryLine) error {
 			l.Amount, l.PaidByCredit, l.PaidByAllowances, l.Credit, l.Balance,
 		} {
 			line.add(cell)
+		}
+		if q.Partial {
+			line.add(strconv.FormatBool(l.Uncertain))
 		}
 		if err := line.writeTo(w); err != nil {
 			return err

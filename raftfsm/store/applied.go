@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
 // ErrFormat is the error for data in a format that this program doesn't know.
@@ -17,7 +18,8 @@ var ErrFormat = errors.New("unknown format version")
 // appliedStateVersion is the version of the whole key space.
 // A store changes to extendedVersion with its first schema or erasure, to meteredVersion with its
 // first meter, to filteredVersion with [Step.Filters], to holdsVersion with [Step.Holds], to
-// balancesVersion with its first balance, and to statementsVersion with the first one that has statements.
+// balancesVersion with its first balance, to statementsVersion with its first balance that has statements, and to
+// functionsVersion with its first meter that isn't [meter.Meter.IsClassic], or gets a keep later.
 // Earlier versions would ignore those, so they must not open the store after that.
 const (
 	appliedStateVersion = 3
@@ -27,11 +29,12 @@ const (
 	holdsVersion        = 7
 	balancesVersion     = 8
 	statementsVersion   = 9
+	functionsVersion    = 10
 )
 
 // appliedStateLen is the length of an encoded appliedState:
 //
-//	 0  u8       version, 3 to 9
+//	 0  u8       version, 3 to 10
 //	 1  2 × u64  log index, term
 //	17  4 × u64  received, unique, duplicates, conflicts
 //	49  u64      blocks
@@ -59,8 +62,30 @@ type appliedState struct {
 	holds             holdsState
 	// balances means that the version is at least balancesVersion. It requires holds.used.
 	balances bool
-	// statements means that the version is statementsVersion. It requires balances.
+	// statements means that the version is at least statementsVersion. It requires balances.
 	statements bool
+	// functions means that the version is functionsVersion. It requires statements.
+	functions bool
+}
+
+// raiseFor raises the version as far as a new meter requires.
+func (a *appliedState) raiseFor(m *meter.Meter) {
+	switch {
+	case !m.IsClassic():
+		a.raiseTo(functionsVersion)
+	case m.Statements:
+		a.raiseTo(statementsVersion)
+	case m.IsBalance():
+		a.raiseTo(balancesVersion)
+	}
+}
+
+// raiseTo raises the version to balancesVersion or a later one. Each version includes the earlier ones.
+func (a *appliedState) raiseTo(version int) {
+	a.holds.used = true
+	a.balances = true
+	a.statements = a.statements || version >= statementsVersion
+	a.functions = a.functions || version >= functionsVersion
 }
 
 // appendMeters appends what version 5 adds to the applied state and to its hashes.
@@ -103,6 +128,9 @@ func (a *appliedState) encode() []byte {
 	if a.statements {
 		b[0] = statementsVersion
 	}
+	if a.functions {
+		b[0] = functionsVersion
+	}
 	return b
 }
 
@@ -115,12 +143,13 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 		return a, fmt.Errorf("%w %d, from before the first release; this program knows %d and converts no older one",
 			ErrFormat, value[0], appliedStateVersion)
 	}
-	if value[0] > statementsVersion {
+	if value[0] > functionsVersion {
 		return a, fmt.Errorf("%w %d; this program knows %d to %d",
-			ErrFormat, value[0], appliedStateVersion, statementsVersion)
+			ErrFormat, value[0], appliedStateVersion, functionsVersion)
 	}
 	a.balances = value[0] >= balancesVersion
 	a.statements = value[0] >= statementsVersion
+	a.functions = value[0] >= functionsVersion
 	// Each version only appends to the one before, so the newest part is decoded and cut off first.
 	a.holds.used = value[0] >= holdsVersion
 	if a.holds.used {

@@ -91,5 +91,8 @@ func (t *txn) countEarlier(m *liveMeter, id uint64, r rawRecord) {
 	}
 	r.view(id, &t.meters.event)
 	t.read(m, &t.meters.event)
-	t.count(m, id)
+	// An old event wasn't late. Its row would only have expired by now.
+	if m.takes && !m.isLate() {
+		t.count(m, id)
+	}
 }

@@ -121,7 +121,7 @@ func TestTheCacheNeverReturnsAnOldBalance(t *testing.T) {
 	want, hits := make(map[rowID][]byte), 0
 	for i := range 50_000 {
 		id := idOfRow(fmt.Append(nil, random.IntN(600)))
-		if got, found := c.appendBalance(nil, id); found {
+		if got, found := c.appendLong(nil, id); found {
 			require.Equal(t, want[id], got)
 			hits++
 		}
@@ -134,7 +134,7 @@ func TestTheCacheNeverReturnsAnOldBalance(t *testing.T) {
 			fallthrough
 		default:
 			want[id] = bytes.Repeat(fmt.Append(nil, i), repeats)
-			require.NoError(t, c.putBalance(id, want[id]))
+			require.NoError(t, c.putLong(id, want[id]))
 		}
 	}
 	require.Greater(t, hits, 5000)

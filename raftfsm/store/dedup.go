@@ -77,13 +77,11 @@ func (t *txn) decide(events []stagedEvent, batchLimits meter.Limits, processedAt
 			continue
 		}
 		// The event's own hold ends first, so that it doesn't count against the event's limits.
-		if t.meters.holds.Open() > 0 {
-			t.meters.holds.Settle(t.holdKey(e))
-		}
+		settles := t.settle(e)
 		id := given.First + seen.Unique
 		// A limit needs a decision even if the last meter is gone, or its event would be stored unchecked.
 		if len(t.meters.all) > 0 || len(limits) > 0 {
-			o.Refusal = t.admit(id, e.record, limits, processedAt)
+			o.Refusal = t.admit(id, e.record, limits, settles, processedAt)
 			o.Totals = t.encodeFigures(limits)
 		}
 		// The key is written for a refusal too, so that each retry gets the same answer.

@@ -110,7 +110,7 @@ func TestFilterThatIsNotFilledStaysIncomplete(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	batch := s.gen.db.NewBatch()
-	for i := range 2 * fillPause {
+	for i := range 2 * fillRows {
 		require.NoError(t, batch.Set(fmt.Append([]byte{kindRow}, i), nil, nil))
 	}
 	require.NoError(t, batch.Commit(pebble.NoSync))
@@ -121,6 +121,7 @@ func TestFilterThatIsNotFilledStaysIncomplete(t *testing.T) {
 	f := newRowFilter(t, 64<<10)
 	require.ErrorIs(t, f.fill(stopped, s.gen.db), context.Canceled)
 	require.False(t, f.complete.Load())
+	f.misses.Store(fillMisses)
 	require.NoError(t, f.fill(t.Context(), s.gen.db))
 	require.True(t, f.complete.Load())
 	require.False(t, f.excludes(idOfRow([]byte("r7")).filterKey()))

@@ -43,8 +43,8 @@
 //	p  log index u64, id u64                    nothing: an event that is still to be purged, or
 //	                                            with a prefix after the id, rows of a meter
 //	q  as in r, expires, starts                 an archived span of a balance, see package meter
-//	r  meter u32, 16 bytes per text of the      a meter's row: its balance if it has one, count, total
-//	   group, window u64                        and texts, see package meter
+//	r  meter u32, 16 bytes per text of the      a meter's row: its balance or its further functions,
+//	   group, window u64                        count, total and texts, see package meter
 //	s  as in r, inverted month u32              a closed month of a balance, see package meter
 //	t  topic id u32, first id of a block u64    the topic's part of the block: events u32, bytes u32,
 //	                                            least and greatest timestamp u64
@@ -54,6 +54,7 @@
 //	me                                          the last log entry that repeated an erased event: index u64
 //	mh name                                     metadata that version 0.1.0 skips, see [Hidden]
 //	mk name                                     metadata that version 0.2.0 skips, too, see [Skipped]
+//	ml                                          the bytes that were removed when the indexes were last cleaned: u64
 //	mr                                          the range in which blocks were rewritten, until the old ones
 //	                                            are freed: first id u64, end u64
 //	ms                                          applied state: position, counters, digest chain

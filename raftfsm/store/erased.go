@@ -158,7 +158,9 @@ func (t *txn) erase(e *PurgeRequest) error {
 	if err := t.addScope(e.Index, e.Scope); err != nil {
 		return err
 	}
-	return queuePurge(t.batch, e)
+	request := *e
+	request.Rows = t.rowsToPurge(e.Rows)
+	return queuePurge(t.batch, &request)
 }
 
 // noteRetry notices a batch that repeats an erased event, or has a hold with its key. The store keeps

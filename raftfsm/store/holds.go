@@ -121,8 +121,7 @@ func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, no
 		if !m.measures() || (format.Amount{}).Exceeds(m.reading.Amount) {
 			return Outcome{Refusal: Refusal{meter.NotHoldable, limit.Meter}}
 		}
-		share := meter.Share{Row: string(m.row.key[1:]), Amount: m.reading.Amount}
-		request.Wants = append(request.Wants, meter.Want{Share: share, Limit: t.room(m.row, limit.Most)})
+		request.Wants = append(request.Wants, t.want(m, limit.Most))
 	}
 	ledger, key := &t.meters.holds, t.holdKey(e)
 	exists := func(number uint32) bool { return t.meters.find(number) != nil }
@@ -136,6 +135,26 @@ func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, no
 		t.store.countRefusedHold(o.Refusal.Meter)
 	}
 	return o
+}
+
+// want returns what the current hold asks of a meter that measures it.
+func (t *txn) want(m *liveMeter, most format.Amount) meter.Want {
+	if m.isLate() {
+		row := meter.AppendKey(nil, m.Number, m.reading.Group, m.reading.Window)
+		return meter.Want{Share: meter.Share{Row: string(row), Amount: m.reading.Amount}, HasExpired: true}
+	}
+	return meter.Want{Share: meter.Share{Row: string(m.row.key[1:]), Amount: m.reading.Amount}, Limit: t.room(m.row, most)}
+}
+
+// settle ends the hold of a new event, and reports whether there was one.
+func (t *txn) settle(e stagedEvent) bool {
+	ledger := &t.meters.holds
+	if ledger.Open() == 0 {
+		return false
+	}
+	before := ledger.Settled
+	ledger.Settle(t.holdKey(e))
+	return ledger.Settled > before
 }
 
 // RefusedHolds returns how many holds didn't fit into a meter since the store was opened. It isn't part of

@@ -166,6 +166,32 @@ func TestOnlyTheFirstEventOfAnOpenHoldSettlesIt(t *testing.T) {
 	}
 }
 
+func TestRegroupedHoldsStayWithinTheReadersMemory(t *testing.T) {
+	t.Parallel()
+	s, m := openStore(t, vfs.NewMem()), newMeter(t, 1)
+	play(t, s, changing(MeterChange{Create: m}))
+	play(t, s, holding("usage", "b", 0, 100, "acme", "bolt", "cog"))
+	errFull := errors.New("no memory is left")
+	readWithin := func(free int, q oncelog.MeterQuery) error {
+		selection, err := m.Plan.Select(&q)
+		require.NoError(t, err)
+		_, _, err = s.ReadRowsWithin(t.Context(), m, &selection,
+			func(int64, format.Group, meter.Row) error { return nil },
+			func(int64, format.Group, format.Amount) error { return nil },
+			func(bytes int) error {
+				free -= bytes
+				if free < 0 {
+					return errFull
+				}
+				return nil
+			})
+		return err
+	}
+	require.ErrorIs(t, readWithin(2*heldSumBytes, oncelog.MeterQuery{By: []string{"c"}}), errFull)
+	require.NoError(t, readWithin(heldSumBytes, oncelog.MeterQuery{By: []string{"c"}, Where: []string{"c=bolt"}}))
+	require.NoError(t, readWithin(heldSumBytes, oncelog.MeterQuery{Ungrouped: true}))
+}
+
 func TestAVisitorsErrorEndsTheReadOfHolds(t *testing.T) {
 	t.Parallel()
 	s, m := openStore(t, vfs.NewMem()), newMeter(t, 1)

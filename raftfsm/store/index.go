@@ -14,6 +14,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/oncelog/oncelog/raftfsm/internal/column"
 )
 
 // fieldIndex finds events by the values of [Options.Index]. It divides the ids into ranges of equal length,
@@ -46,9 +48,11 @@ type indexFile struct {
 	missing uint64
 	// verified is set once the header's Chain is known to be the store's.
 	verified atomic.Bool
+	// columns is nil without [Options.Columns]. It's set before verified.
+	columns *column.Directory
 }
 
-// openIndex returns the index for a generation that is about to become live, or nil if no field is indexed.
+// openIndex returns the index for a generation that is about to become live, or nil if the store needs none.
 // It removes outdated files before it returns: the generation may count as purged, although the purge was
 // done by another node, or by a version that knew nothing of these files.
 func (s *Store) openIndex(sum *summary) (*fieldIndex, error) {
@@ -66,7 +70,7 @@ func (s *Store) openIndex(sum *summary) (*fieldIndex, error) {
 		case err != nil:
 			x.warnOfDamage(name, err)
 		// After a crash, a file can be ahead of the store, which only has what was flushed.
-		case h.name() == name && h.Fields == s.indexed.ID() && h.Last <= sum.applied.Unique:
+		case h.name() == name && h.Fields == s.indexID() && h.Last <= sum.applied.Unique:
 			x.files[h.First] = &indexFile{indexHeader: h, missing: sum.horizon.missing}
 		}
 	}
@@ -122,22 +126,27 @@ func (x *fieldIndex) drop(f *indexFile) bool {
 // read calls use with the open file. If that fails, it returns false, and usually drops the file.
 func (x *fieldIndex) read(f *indexFile, use func(vfs.File) error) (ok bool) {
 	file, err := x.store.fs.Open(x.path(f))
-	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
-		return false // too many files are open, which says nothing about this one
-	}
 	if err == nil {
 		useErr := use(file)
 		closeErr := file.Close()
 		err = cmp.Or(useErr, closeErr)
 	}
-	// A file that is no longer in use was deleted on purpose.
 	if err != nil {
-		wasInUse := x.drop(f)
-		if wasInUse {
-			x.warnOfDamage(f.name(), err)
-		}
+		x.failed(f, err)
 	}
 	return err == nil
+}
+
+// failed usually drops a file that can't be read.
+func (x *fieldIndex) failed(f *indexFile, err error) {
+	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+		return // too many files are open, which says nothing about this one
+	}
+	// A file that is no longer in use was deleted on purpose.
+	wasInUse := x.drop(f)
+	if wasInUse {
+		x.warnOfDamage(f.name(), err)
+	}
 }
 
 func (x *fieldIndex) warnOfDamage(name string, err error) {
@@ -154,6 +163,23 @@ func (x *fieldIndex) clean() error {
 	// The count rises last. A build that has seen the new count must not find an outdated file to extend.
 	defer x.cleanings.Add(1)
 	return x.keepOnly(x.store.currentHorizon())
+}
+
+// purge is like clean, but also deletes the files of another history, which may have an erased event's values under
+// other ids.
+func (x *fieldIndex) purge() error {
+	if x == nil {
+		return nil
+	}
+	for _, f := range x.all() {
+		if f.verified.Load() {
+			continue
+		}
+		if _, err := x.keepIfOwn(f); err != nil {
+			return err
+		}
+	}
+	return x.clean()
 }
 
 // keepOnly durably deletes the files that weren't built from exactly the live events of a horizon.
@@ -202,10 +228,10 @@ func (x *fieldIndex) list() ([]string, error) {
 // Indexed returns the first id that retention has kept, and the id up to which the index covers all events.
 // ok is false if no field is indexed.
 func (s *Store) Indexed() (from, through uint64, ok bool) {
-	x := s.index.Load()
-	if x == nil {
+	if len(s.opts.Index) == 0 {
 		return 0, 0, false
 	}
+	x := s.index.Load()
 	from = s.currentHorizon().first
 	for through = from - 1; ; {
 		first, _ := x.rangeOf(through + 1)

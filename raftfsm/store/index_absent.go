@@ -82,10 +82,17 @@ func (f *fieldSearch) names() (names []string) {
 }
 
 // AbsentFields returns the fields of [Options.Index] that [Store.RunIndex] has found in no recent event.
-func (s *Store) AbsentFields() []string {
+func (s *Store) AbsentFields() []string { return s.absentAmong(s.opts.Index) }
+
+// AbsentColumns is [Store.AbsentFields] for [Options.Columns].
+func (s *Store) AbsentColumns() []string { return s.absentAmong(s.opts.Columns) }
+
+func (s *Store) absentAmong(fields []string) (absent []string) {
 	names := s.absentFields.Load()
-	if names == nil {
-		return nil
+	for _, name := range fields {
+		if names != nil && slices.Contains(*names, name) {
+			absent = append(absent, name)
+		}
 	}
-	return slices.Clone(*names)
+	return absent
 }

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"iter"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -22,14 +24,16 @@ const (
 	// The newest file is rewritten once there is a new event for every indexGrowth that it has. So a trickle
 	// of events causes few writes, and fewer than 4,096 are left to be scanned.
 	indexGrowth = 64
+	// roundFiles is how many files are built before the newest events have their turn again.
+	roundFiles = 4
 )
 
 var errIndexSpace = errors.New("the disk is nearly full")
 
-// RunIndex builds the index of [Options.Index], and keeps it up to date until ctx ends. It must return before
-// the store is closed.
+// RunIndex builds the index of [Options.Index] and [Options.Columns], and keeps it up to date until ctx ends.
+// It must return before the store is closed.
 func (s *Store) RunIndex(ctx context.Context, pace Pace) {
-	search := newFieldSearch(s.opts.Index)
+	search := newFieldSearch(slices.Concat(s.opts.Index, s.opts.Columns))
 	for s.indexed != nil && ctx.Err() == nil {
 		wait := indexInterval
 		if err := s.index.Load().update(ctx, pace); err != nil && ctx.Err() == nil {
@@ -58,22 +62,51 @@ func (x *fieldIndex) update(ctx context.Context, pace Pace) error {
 			}
 		}
 	}
-	for id, newest := x.store.currentHorizon().first, x.store.LastID(); id <= newest; {
-		first, end := x.rangeOf(id)
-		id = end + 1
-		last := min(end, newest)
-		if f := x.file(first); f != nil && !f.isWorthExtending(last, end) {
-			continue
+	for {
+		built := 0
+		for first, last := range x.outdated() {
+			switch err := x.build(ctx, pace, first, last); {
+			case errors.Is(err, errOvertaken), errors.Is(err, errRemoved): // the next update tries again
+			case errors.Is(err, oncelog.ErrClosed): // a snapshot has arrived, and has its own index
+				return nil
+			case err != nil:
+				return err
+			default:
+				built++
+			}
+			if built == roundFiles {
+				break
+			}
 		}
-		switch err := x.build(ctx, pace, first, last); {
-		case errors.Is(err, errOvertaken), errors.Is(err, errRemoved): // the next update tries again
-		case errors.Is(err, oncelog.ErrClosed): // a snapshot has arrived, and has its own index
+		if built < roundFiles {
 			return nil
-		case err != nil:
-			return err
 		}
 	}
-	return nil
+}
+
+// outdated yields the first and the last event of each range that needs a new file.
+func (x *fieldIndex) outdated() iter.Seq2[uint64, uint64] {
+	return func(yield func(first, last uint64) bool) {
+		from, newest := x.store.currentHorizon().first, x.store.LastID()
+		if from > newest {
+			return
+		}
+		length := x.store.opts.indexFileIDs
+		oldest, _ := x.rangeOf(from)
+		ranges := (newest-oldest)/length + 1
+		for i := range ranges {
+			// One customer's erasure drops nearly all files, and most totals are about recent events. An index
+			// alone keeps the order that its status describes.
+			if x.store.columns != nil {
+				i = ranges - 1 - i
+			}
+			first, end := x.rangeOf(oldest + i*length)
+			last := min(end, newest)
+			if f := x.file(first); (f == nil || f.isWorthExtending(last, end)) && !yield(first, last) {
+				return
+			}
+		}
+	}
 }
 
 // isWorthExtending reports whether to rewrite the file so that it reaches last. Its range reaches end.
@@ -81,24 +114,43 @@ func (f *indexFile) isWorthExtending(last, end uint64) bool {
 	return last > f.Last && (last == end || (last-f.Last)*indexGrowth > f.Last-f.First)
 }
 
-// verify drops a file unless it was built from this store's events. After a restore or a recovery, the same
-// ids can belong to other events.
+// verify lets queries use a file, or drops it.
 func (x *fieldIndex) verify(f *indexFile) error {
+	kept, err := x.keepIfOwn(f)
+	if kept {
+		f.verified.Store(x.readDirectory(f))
+	}
+	return err
+}
+
+// keepIfOwn drops a file unless it was built from this store's events. After a restore or a recovery, the same
+// ids can belong to other events.
+func (x *fieldIndex) keepIfOwn(f *indexFile) (kept bool, err error) {
 	switch chain, err := x.store.chainAfter(f.Last); {
 	case err == nil && chain == f.Chain:
-		f.verified.Store(true)
+		return true, nil
 	case err == nil || errors.Is(err, errRemoved):
 		x.drop(f)
+		return false, nil
 	default:
-		return err
+		return false, err
 	}
-	return nil
+}
+
+// readDirectory sets the columns of a file that isn't verified yet. It returns false if that fails.
+func (x *fieldIndex) readDirectory(f *indexFile) (ok bool) {
+	return x.store.columns == nil || x.read(f, func(file vfs.File) (err error) {
+		f.columns, err = x.store.readDirectory(file, &f.indexHeader)
+		return err
+	})
 }
 
 // indexBuilder is the [Fold] that collects the entries of a file.
 type indexBuilder struct {
 	indexHeader
-	table    indexTable
+	table indexTable
+	// columns is nil if the store has none.
+	columns  *columnsBuilder
 	hashesOf func(*format.Event) []uint64
 	worker   *ScanWorker
 	// cleanings is the index's count from before the builder has read anything.
@@ -110,6 +162,16 @@ func (b *indexBuilder) Add(e *format.Event) {
 	b.addTime(instantOfNanos(e.Timestamp))
 	for _, hash := range b.hashesOf(e) {
 		b.table.add(hash, e.ID-b.First, e.ID-b.worker.blockFirst)
+	}
+	if b.columns != nil {
+		b.columns.add(int(e.ID-b.First), e)
+	}
+}
+
+func (b *indexBuilder) addErased(e *format.Event) {
+	b.addTime(instantOfNanos(e.Timestamp))
+	if b.columns != nil {
+		b.columns.addErased(int(e.ID-b.First), e)
 	}
 }
 
@@ -125,23 +187,30 @@ func (b *indexBuilder) addTime(at instant) {
 // file lacks.
 func (x *fieldIndex) build(ctx context.Context, pace Pace, first, last uint64) error {
 	s := x.store
-	if free, err := s.Free(); err == nil && free < s.opts.DiskReserve {
+	needed := s.opts.DiskReserve
+	if s.columns != nil {
+		needed += needed / 2 // Their files are large, and below the reserve, the node accepts no events.
+	}
+	if free, err := s.Free(); err == nil && free < needed {
 		return errIndexSpace
 	}
 	b := &indexBuilder{hashesOf: s.indexed.Hasher(), cleanings: x.cleanings.Load()}
 	h := s.currentHorizon()
 	b.indexHeader = indexHeader{
-		Fields: s.indexed.ID(), First: first, Last: last, Live: h.liveHash(first, last), Least: always.greatest,
+		Fields: s.indexID(), First: first, Last: last, Live: h.liveHash(first, last), Least: always.greatest,
 	}
 	covered := first - 1
-	if old := x.file(first); old != nil {
-		loaded := x.read(old, func(file vfs.File) error { return b.load(file, old) })
+	if old := x.file(first); old != nil && old.verified.Load() {
+		loaded := x.read(old, func(file vfs.File) error { return b.load(s, file, old) })
 		if loaded {
 			covered = old.Last
 			if !old.isBuiltFrom(h) {
 				b.Live = unknownLive
 			}
 		}
+	}
+	if b.columns == nil {
+		b.columns = s.newColumnsBuilder(&b.indexHeader)
 	}
 	if err := b.scan(ctx, s, pace, covered); err != nil {
 		return err
@@ -155,7 +224,7 @@ func (x *fieldIndex) build(ctx context.Context, pace Pace, first, last uint64) e
 }
 
 // load starts with the entries of an earlier file. If it fails, the builder is unchanged.
-func (b *indexBuilder) load(file io.Reader, old *indexFile) error {
+func (b *indexBuilder) load(s *Store, file io.Reader, old *indexFile) error {
 	content := make([]byte, old.Size)
 	_, err := io.ReadFull(file, content)
 	if err != nil {
@@ -169,6 +238,13 @@ func (b *indexBuilder) load(file io.Reader, old *indexFile) error {
 			return err
 		}
 	}
+	columns := s.newColumnsBuilder(&b.indexHeader)
+	if columns != nil {
+		if err := columns.Load(r.file, old.columns); err != nil {
+			return err
+		}
+	}
+	b.columns = columns
 	b.table = table
 	b.Least = old.Least
 	b.Greatest = old.Greatest
@@ -187,7 +263,7 @@ func (b *indexBuilder) scan(ctx context.Context, s *Store, pace Pace, after uint
 	}
 	b.worker = scan.NewWorker(b)
 	defer b.worker.Close()
-	b.worker.onErased = b.addTime
+	b.worker.onErased = b.addErased
 	for more := true; more; {
 		err = pace(ctx, func() (err error) {
 			more, err = b.worker.Step()
@@ -218,7 +294,7 @@ func (x *fieldIndex) save(b *indexBuilder) error {
 	}
 	f := &indexFile{indexHeader: b.indexHeader, missing: h.missing}
 	f.verified.Store(true)
-	err := x.write(x.path(f), b.table.encode(&f.indexHeader))
+	err := x.write(x.path(f), b.encode(f))
 	if err == nil {
 		x.mu.Lock()
 		x.files[f.First] = f
@@ -226,6 +302,17 @@ func (x *fieldIndex) save(b *indexBuilder) error {
 	}
 	sweepErr := x.sweep() // this also deletes what a failed write has left
 	return cmp.Or(err, sweepErr)
+}
+
+// encode completes a file, and returns its content.
+func (b *indexBuilder) encode(f *indexFile) []byte {
+	if b.columns == nil {
+		return b.table.encode(&f.indexHeader, 0)
+	}
+	columns := b.columns.Encode()
+	content := b.table.encode(&f.indexHeader, columns.Len())
+	content, f.columns = columns.AppendTo(content, Checksum(f.encode()))
+	return content
 }
 
 func (x *fieldIndex) write(path string, content []byte) error {

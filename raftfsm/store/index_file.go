@@ -15,6 +15,7 @@ import (
 //	for each bucket: where its entries start u32, their CRC-32C u32
 //	where the last bucket ends u32
 //	the entries: 14 bits of a value's hash, the event's offset from First in 18 bits, its place in its block u16
+//	the columns, if the store has any
 //
 // The bucket's number has 10 more bits of the hash. So a lookup takes two small reads, and finds about one
 // wrong event per 16 million entries.
@@ -104,13 +105,14 @@ func (t *indexTable) add(hash, offset, inBlock uint64) {
 	t[bucket] = binary.BigEndian.AppendUint16(t[bucket], uint16(inBlock))
 }
 
-// encode completes the header, and returns the content of the file.
-func (t *indexTable) encode(h *indexHeader) []byte {
-	h.Version = indexVersion
-	h.Size = uint32(indexEntriesAt)
+// encode completes the header, and returns the content of the file up to its columns.
+func (t *indexTable) encode(h *indexHeader, columnBytes int) []byte {
+	end := indexEntriesAt
 	for _, entries := range t {
-		h.Size += uint32(len(entries))
+		end += len(entries)
 	}
+	h.Version = indexVersion
+	h.Size = uint32(end + columnBytes)
 	header := h.encode()
 	b := binary.BigEndian.AppendUint32(append(make([]byte, 0, h.Size), header...), Checksum(header))
 	start := indexEntriesAt
@@ -119,7 +121,7 @@ func (t *indexTable) encode(h *indexHeader) []byte {
 		b = binary.BigEndian.AppendUint32(b, bucketChecksum(header, bucket, entries))
 		start += len(entries)
 	}
-	b = binary.BigEndian.AppendUint32(b, h.Size)
+	b = binary.BigEndian.AppendUint32(b, uint32(end))
 	for _, entries := range t {
 		b = append(b, entries...)
 	}

@@ -18,6 +18,9 @@ const (
 	manyCandidatesInTime = indexFileIDs / 256
 	// stepLookups is how many files a query consults in one step, which takes a few milliseconds.
 	stepLookups = 128
+	// partialFiles is how many files a total may read although it only selects a part of their time. With a few
+	// late events in each file, even the shortest span overlaps them all, and only the time index can rule them out.
+	partialFiles = 64
 )
 
 // candidate is an event that may match a query.
@@ -60,6 +63,8 @@ type stretch struct {
 	candidates candidates
 	// times encloses the timestamps in an indexed stretch.
 	times span
+	// file is set if a worker can read its columns instead of the blocks.
+	file *indexFile
 }
 
 func (s *stretch) has(id uint64) bool { return s.first <= id && id <= s.last }
@@ -99,6 +104,8 @@ type indexCursor struct {
 	horizon  *horizon
 	// limit is the most candidates that are of use in one file.
 	limit int
+	// columns is the result of [ParallelScan.neededColumns].
+	columns []int
 
 	// current is the stretch of the last lookup, and lookups counts them.
 	current stretch
@@ -123,7 +130,18 @@ func newIndexCursor(p *plan, where []string) indexCursor {
 	return c
 }
 
-func (c *indexCursor) isUsed() bool { return len(c.required) > 0 }
+// useColumns makes the cursor look for files with these columns too.
+func (c *indexCursor) useColumns(p *plan, needed []int) {
+	if needed == nil {
+		return
+	}
+	c.store = p.store
+	c.times = p.times
+	c.horizon = p.horizon
+	c.columns = needed
+}
+
+func (c *indexCursor) isUsed() bool { return len(c.required) > 0 || c.columns != nil }
 
 // at returns the stretch with an event. It's valid until the next call.
 func (c *indexCursor) at(id uint64) *stretch {
@@ -148,8 +166,12 @@ func (c *indexCursor) lookUp(id uint64) stretch {
 		return stretch{first: f.Last + 1, last: last}
 	}
 	s := stretch{first: first, last: f.Last, times: f.times(), isIndexed: true}
-	if c.times.overlaps(s.times) {
-		s.candidates, s.isIndexed = c.candidatesIn(x, f)
+	if !c.times.overlaps(s.times) {
+		return s
+	}
+	s.candidates, s.isIndexed = c.candidatesIn(x, f)
+	if f.suits(c.columns, &s) {
+		s.file = f
 	}
 	return s
 }
@@ -157,6 +179,9 @@ func (c *indexCursor) lookUp(id uint64) stretch {
 // candidatesIn returns the events of a file that may match. ok is false if the file can't be read, or if all
 // required values are too frequent.
 func (c *indexCursor) candidatesIn(x *fieldIndex, f *indexFile) (common candidates, ok bool) {
+	if len(c.required) == 0 {
+		return nil, false
+	}
 	limit := c.limit
 	if !c.times.encloses(f.times()) {
 		limit = min(limit, manyCandidatesInTime)
@@ -191,9 +216,9 @@ func (c *indexCursor) skip(id, lo, hi uint64, descending bool) uint64 {
 	return id
 }
 
-// coversNearlyAll reports whether the cursor knows the candidates from lo to hi, except among so few events
-// that a scan reads them in a few milliseconds. The events from lo to just before first are outside of the
-// query's span of time.
+// coversNearlyAll reports whether the cursor knows the candidates or the columns from lo to hi, except among
+// so few events that a scan reads them in a few milliseconds. The events from lo to just before first are outside
+// of the query's span of time.
 func (c *indexCursor) coversNearlyAll(
 	ctx context.Context, pace Pace, lo, hi uint64,
 ) (first uint64, covers bool, err error) {
@@ -202,16 +227,21 @@ func (c *indexCursor) coversNearlyAll(
 		return first, false, nil
 	}
 	unknown, few := uint64(0), c.store.opts.indexFileIDs/8
+	partial := 0
 	for covers = true; covers && lo <= hi; {
 		err = pace(ctx, func() error {
 			for end := c.lookups + stepLookups; covers && lo <= hi && c.lookups < end; lo = c.current.last + 1 {
 				switch s := c.at(lo); {
+				case s.file != nil && !s.isIndexed:
+					if !c.times.encloses(s.times) {
+						partial++
+					}
 				case !s.isIndexed:
 					unknown += min(s.last, hi) - lo + 1
 				case lo == first && !c.times.overlaps(s.times):
 					first = min(s.last, hi) + 1
 				}
-				covers = unknown <= few
+				covers = unknown <= few && partial <= partialFiles
 			}
 			return nil
 		})

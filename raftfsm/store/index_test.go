@@ -23,8 +23,14 @@ import (
 )
 
 func openIndexed(t anyT, fs vfs.FS, fileIDs uint64, fields ...string) *Store {
+	return openWithFiles(t, fs, fileIDs, Options{Index: fields})
+}
+
+// openWithFiles opens a small store with the index and the columns in o.
+func openWithFiles(t anyT, fs vfs.FS, fileIDs uint64, o Options) *Store {
 	s, err := Open("store", Options{
-		FS: fs, Index: fields, indexFileIDs: fileIDs, MemTableBytes: 1 << 20, FilterBytes: 64 << 10, CacheBytes: 1 << 20,
+		FS: fs, Index: o.Index, Columns: o.Columns, indexFileIDs: fileIDs,
+		MemTableBytes: 1 << 20, FilterBytes: 64 << 10, CacheBytes: 1 << 20,
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() {
@@ -306,6 +312,22 @@ func TestTheIndexOfAnotherStateIsNotUsed(t *testing.T) {
 			}
 		})
 	}
+}
+
+// After a restore, a file can have values of other events with the same ids, and one of them may be erased now.
+func TestAPurgeDeletesTheFilesOfAnotherHistory(t *testing.T) {
+	t.Parallel()
+	s, other := indexedCalls(t, vfs.NewMem()), openIndexed(t, vfs.NewMem(), 0)
+	publishCalls(t, other, 600, 0)
+	publishCalls(t, other, 400, 1)
+	before := indexPaths(s)
+	incoming, err := s.Receive(bytes.NewReader(streamOf(t, other)))
+	require.NoError(t, err)
+	require.NoError(t, s.Swap(incoming))
+	require.Equal(t, before, indexPaths(s), "nothing has verified them yet")
+
+	awaitPurged(t, s, erase(t, s, false, 1))
+	require.Equal(t, before[1:2], indexPaths(s), "only the second file has the same live events in both histories")
 }
 
 func TestAPurgeAtEachStepOfABuild(t *testing.T) {

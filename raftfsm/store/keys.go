@@ -30,6 +30,7 @@ const (
 const (
 	metaAnchor       = 'a'
 	metaApplied      = 's'
+	metaCleaned      = 'l'
 	metaCounts       = 'c'
 	metaDefinition   = 'd'
 	metaRetried      = 'e'
@@ -86,6 +87,9 @@ func parseTopicKey(key []byte) (topic uint32, first uint64, err error) {
 // shrunkKey is the key of the last range in which blocks were shrunk: its first id and its end. The
 // entry exists until the old blocks are freed.
 func shrunkKey() []byte { return []byte{kindMeta, metaShrunk} }
+
+// cleanedKey is the key of what [generation.cleanedBytes] returns.
+func cleanedKey() []byte { return []byte{kindMeta, metaCleaned} }
 
 func appliedStateKey() []byte { return []byte{kindMeta, metaApplied} }
 

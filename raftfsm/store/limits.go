@@ -62,14 +62,17 @@ func (t *txn) read(m *liveMeter, e *format.Event) {
 		m.takes = m.gauge.Read(e, &m.reading)
 	}
 	m.row = nil
-	if m.takes && m.reading.Overlong == format.NoField {
+	if m.takes && m.reading.Overlong == format.NoField && !m.isLate() {
 		m.row = t.meters.rows.open(m.Meter, &m.reading)
 	}
 }
 
+// isLate reports whether the window of the current event, which the meter takes, has expired.
+func (m *liveMeter) isLate() bool { return m.Retention.HasExpired(m.reading.Window) }
+
 // admit decides whether a new event is stored. If it passes all its limits, the meters count it with
-// this id. Otherwise, admit returns the refusal, and no row changes.
-func (t *txn) admit(id uint64, r rawRecord, limits []meter.Limit, processedAt int64) Refusal {
+// this id. Otherwise, admit returns the refusal, and no row changes. settles means that the event has ended a hold.
+func (t *txn) admit(id uint64, r rawRecord, limits []meter.Limit, settles bool, processedAt int64) Refusal {
 	t.measure(r)
 	// All limits are checked before any meter counts, so a refusal has nothing to undo.
 	for _, limit := range limits {
@@ -79,9 +82,9 @@ func (t *txn) admit(id uint64, r rawRecord, limits []meter.Limit, processedAt in
 		if !m.measures() {
 			return Refusal{meter.Unmeasured, limit.Meter}
 		}
-		if !meter.Fits(t.held(m.row), m.reading.Amount, t.room(m.row, limit.Most)) {
+		if reason := t.checkLimit(m, limit.Most, settles); reason != 0 {
 			m.Refused++
-			return Refusal{meter.OverLimit, limit.Meter}
+			return Refusal{reason, limit.Meter}
 		}
 	}
 	for _, m := range t.meters.all {
@@ -91,6 +94,21 @@ func (t *txn) admit(id uint64, r rawRecord, limits []meter.Limit, processedAt in
 		}
 	}
 	return Refusal{}
+}
+
+// checkLimit returns why the current event doesn't pass a limit on a meter that measures it, or 0.
+func (t *txn) checkLimit(m *liveMeter, most format.Amount, settles bool) meter.Reason {
+	if m.isLate() {
+		// The row's total is unknown. But a refund always fits, and the work of a hold has been done.
+		if settles || !m.reading.Amount.Exceeds(format.Amount{}) {
+			return 0
+		}
+		return meter.Expired
+	}
+	if !meter.Fits(t.held(m.row), m.reading.Amount, t.room(m.row, most)) {
+		return meter.OverLimit
+	}
+	return 0
 }
 
 // measures reports whether a meter, which may be nil, can apply a limit to the current event.
@@ -114,6 +132,8 @@ func (t *txn) held(row *openRow) format.Amount { return t.meters.holds.Held(row.
 func (t *txn) count(m *liveMeter, id uint64) {
 	switch {
 	case !m.takes:
+	case m.isLate():
+		m.Retention.SkipLate(id)
 	// An event with an overlong text has no row, but the meter still has to record that it was left out.
 	case m.row == nil:
 		m.Count(id, &m.reading, nil)

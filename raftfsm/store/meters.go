@@ -16,8 +16,8 @@ import (
 )
 
 // This file keeps the meters themselves. limits.go counts and refuses events, rows.go loads and writes
-// the rows, backfill.go counts earlier events, holds.go keeps the holds, balances.go the balances, and
-// rows_read.go reads rows for queries.
+// the rows, backfill.go counts earlier events, holds.go keeps the holds, balances.go the balances,
+// rows_expiry.go removes old rows, and rows_read.go reads rows for queries.
 
 // MeterChange is the part of a [Step] that changes a meter. One of its fields is set.
 type MeterChange struct {
@@ -29,6 +29,8 @@ type MeterChange struct {
 	Forget meter.Prefix
 	// Backfill counts some of the events that were stored before a meter was created.
 	Backfill Backfill
+	// Retention changes which rows a meter keeps.
+	Retention *RetentionChange
 }
 
 // metering is the part of a transaction that concerns meters. Unlike the rest, it lasts from one
@@ -60,7 +62,7 @@ type liveMeter struct {
 	// grantGauge is nil for a plain meter.
 	gauge, grantGauge *format.Gauge
 	// takes means that the current event has one of the meter's topics, and meets its conditions. Only
-	// then are reading and row set. row is nil if the event has an overlong text.
+	// then are reading and row set. row is nil if the event has an overlong text, or is late.
 	takes   bool
 	reading format.Reading
 	row     *openRow
@@ -117,6 +119,9 @@ func (t *txn) changeMeter(c *MeterChange) error {
 		return t.removeMeter(c.Remove)
 	case c.Forget != nil:
 		return t.forgetRows(c.Forget)
+	case c.Retention != nil:
+		t.changeRetention(c.Retention)
+		return nil
 	default:
 		return t.backfill(c.Backfill)
 	}
@@ -125,9 +130,8 @@ func (t *txn) changeMeter(c *MeterChange) error {
 func (t *txn) createMeter(m *meter.Meter) error {
 	live := newLiveMeter(meter.State{Meter: m})
 	live.isNew = true
-	if m.IsBalance() {
-		t.applied.balances, t.applied.holds.used = true, true // the later version includes the earlier one
-	}
+	live.Retention = m.FirstRetention
+	t.applied.raiseFor(m)
 	for id := range t.topics.count() {
 		// A balance starts empty: earlier usage had no grants, so all of it would be a debt.
 		if topic := t.topics.current(id); m.Topics.Match(topic.name) && !m.IsBalance() {
@@ -139,7 +143,6 @@ func (t *txn) createMeter(m *meter.Meter) error {
 		live.Cursor = live.Earlier // there is nothing to count, so it's ready immediately
 	}
 	if m.Statements {
-		t.applied.statements = true
 		t.startBalance(live)
 	}
 	t.meters.all = append(t.meters.all, live)

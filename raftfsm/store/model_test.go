@@ -320,7 +320,7 @@ func TestTopicScanStopsAtItsBounds(t *testing.T) {
 	}
 	for _, descending := range []bool{false, true} {
 		scan, blocks := newBlockScan(20, 24, descending), 0
-		scan.index = topicIndex{[]uint32{0}, always}.find
+		scan.index = topicIndex{[]uint32{0}, always, s.currentHorizon()}.find
 		require.NoError(t, (&reader{gen: s.gen}).read(scan, func(block) bool { blocks++; return false }))
 		require.Equal(t, 5, blocks, "descending: %v", descending)
 	}

@@ -23,7 +23,7 @@ type Options struct {
 	// three memtables exist at the same time. The cache uses the memory that they leave free.
 	MemTableBytes int64
 	// FilterBytes is the size of the filter that recognizes new rows of meters, which works well for up to a
-	// million rows per MiB. After each Open, it's filled from the tables in the background. The default is
+	// million rows per MiB. After each Open, it's filled in the background while new rows arrive. The default is
 	// 16 MiB and the minimum 64 KiB. A value below the default also shrinks the filter of the newest dedup keys.
 	FilterBytes int64
 	// KeyCacheBytes is the most memory for the filters and indexes of the tables with dedup keys, which need
@@ -35,14 +35,19 @@ type Options struct {
 	// OpenTables is how many tables can be open at the same time. The default is 1,000 and the
 	// minimum 128.
 	OpenTables int
-	// DiskReserve is how many bytes must stay free on the disk while a snapshot is received, or the
-	// index is built.
+	// DiskReserve is how many bytes must stay free on the disk while a snapshot is received, the index
+	// is built, or tables are rewritten that a checkpoint keeps.
 	DiskReserve uint64
 	// Index lists the fields by whose values queries find events without a scan, once [Store.RunIndex] has
 	// covered them. Open removes the index of any other fields.
 	Index []string
+	// Columns lists the fields that totals read without the blocks, once [Store.RunIndex] has covered them. The
+	// columns share their files with the index, so a change of either list rebuilds both.
+	Columns []string
 	// indexFileIDs is how many ids a file of the index covers. 0 means the constant of that name.
 	indexFileIDs uint64
+	// rewriteBytes replaces the constant of that name, unless it's 0.
+	rewriteBytes uint64
 	// OnStall is called with true when writes start to wait for the disk, and with false when they
 	// continue. It must not block.
 	OnStall func(waiting bool)
@@ -67,6 +72,7 @@ func (o Options) withDefaults() (Options, error) {
 	o.OpenTables = cmp.Or(o.OpenTables, 1000)
 	o.sizes = cmp.Or(o.sizes, defaultKeySizes(o.FilterBytes))
 	o.indexFileIDs = cmp.Or(o.indexFileIDs, indexFileIDs)
+	o.rewriteBytes = cmp.Or(o.rewriteBytes, rewriteBytes)
 	o.RowCacheBytes = cmp.Or(o.RowCacheBytes, 128<<20)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.OnStall == nil {

@@ -79,6 +79,9 @@ type ParallelScan struct {
 	Removed uint64
 
 	plan plan
+	// fields has what the folds read, if wantsColumns is set.
+	fields       []format.Field
+	wantsColumns bool
 	// values is the cursor that each worker starts with.
 	values indexCursor
 	// wanted has the blocks to read wherever values knows no candidates. It's nil for all blocks.
@@ -88,7 +91,11 @@ type ParallelScan struct {
 	// taken is how many parts the workers have taken.
 	taken  atomic.Uint64
 	erased atomic.Uint64
+	parsed atomic.Uint64
 }
+
+// Parsed returns about how many events the workers have read from blocks.
+func (c *ParallelScan) Parsed() uint64 { return c.parsed.Load() }
 
 // Erased returns how many erased events the query's topics, ids and times select, except those that
 // retention has removed. It's complete when all workers are done.
@@ -99,21 +106,25 @@ func (c *ParallelScan) Erased() uint64 { return c.erased.Load() }
 // is set, the error may be an [*oncelog.TrimmedError], as in [Store.Events].
 func (s *Store) NewParallelScan(ctx context.Context, q oncelog.Query, pace Pace) (*ParallelScan, error) {
 	c := new(ParallelScan)
+	return c, c.prepare(ctx, s, q, pace)
+}
+
+func (c *ParallelScan) prepare(ctx context.Context, s *Store, q oncelog.Query, pace Pace) error {
 	index, err := c.begin(s, q)
 	if err != nil {
-		return c, err
+		return err
 	}
 	if index != nil {
 		// Reading the topic or time index takes longer with every event of other customers.
 		first, isEnough, err := c.values.coversNearlyAll(ctx, pace, c.plan.lo, c.plan.hi)
 		if err != nil {
-			return c, err
+			return err
 		}
 		// Retention deletes the index's files together with the old blocks, which the workers would then miss.
 		c.plan.lo = first
 		if !isEnough {
 			if err := c.beginWithIndex(ctx, s, q, pace); err != nil {
-				return c, err
+				return err
 			}
 		}
 	}
@@ -121,7 +132,7 @@ func (s *Store) NewParallelScan(ctx context.Context, q oncelog.Query, pace Pace)
 	if c.plan.hi >= c.plan.lo+cachedIDs {
 		c.tables, err = s.blockTables(c.plan.lo, c.plan.hi)
 	}
-	return c, err
+	return err
 }
 
 // narrow limits the scan's ids to the wanted blocks, so that its parts and tables don't grow with the log.
@@ -196,6 +207,7 @@ func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *blockSearch, err
 		}
 	}
 	c.values = newIndexCursor(p, where)
+	c.values.useColumns(p, c.neededColumns())
 	return newBlockSearch(p, rewrites), nil
 }
 
@@ -214,13 +226,29 @@ func (p *plan) countRemoved() (n uint64, ok bool) {
 
 // Parts returns the number of parts, which is the most workers that are of use.
 func (c *ParallelScan) Parts() uint64 {
-	return (c.plan.hi + c.partLength() - c.plan.lo) / c.partLength()
+	if c.plan.hi < c.plan.lo {
+		return 0
+	}
+	return (c.plan.hi-c.origin())/c.partLength() + 1
+}
+
+// origin returns the id where the first part would begin if it were whole.
+func (c *ParallelScan) origin() uint64 {
+	if c.values.columns == nil {
+		return c.plan.lo
+	}
+	first, _ := c.plan.store.index.Load().rangeOf(c.plan.lo)
+	return first
 }
 
 // partLength returns how many ids a part has. With the field index, a worker reads only a few blocks of each
 // table, so it matters that the workers don't all open the same tables.
 func (c *ParallelScan) partLength() uint64 {
 	const enoughParts = 32
+	// Each worker that opens a file's columns has to look up all their values again.
+	if c.values.columns != nil {
+		return c.plan.store.opts.indexFileIDs
+	}
 	if !c.values.isUsed() || c.wanted != nil {
 		return partEvents
 	}
@@ -231,8 +259,11 @@ func (c *ParallelScan) partLength() uint64 {
 type ScanWorker struct {
 	scan *ParallelScan
 	fold Fold
-	// onErased is called with the timestamp of each erased event that the worker reads, unless it's nil.
-	onErased func(instant)
+	// columns is nil if the worker only reads blocks.
+	columns *columnWorker
+	// onErased is called with each erased event that the worker reads, unless it's nil. Only its position, its
+	// topic and its timestamp are sure to be there.
+	onErased func(*format.Event)
 	// The worker still has to read the events from at to end, which is where its part ends.
 	at, end uint64
 	values  indexCursor
@@ -262,8 +293,11 @@ func (c *ParallelScan) NewWorker(fold Fold) *ScanWorker {
 	}
 }
 
-// Close closes the worker's file.
-func (k *ScanWorker) Close() { k.tables.close() }
+// Close closes the worker's files.
+func (k *ScanWorker) Close() {
+	k.tables.close()
+	k.columns.close()
+}
 
 // Step reads events for a few milliseconds, or until the fold is full. It reports whether there may
 // be more.
@@ -286,16 +320,23 @@ func (k *ScanWorker) Step() (more bool, err error) {
 func (k *ScanWorker) readStep(r *reader) error {
 	var b block
 	k.cost = 0
+	var parsed uint64
+	defer func() { k.scan.parsed.Add(parsed) }()
 	for asked := 0; k.cost < stepBytes && k.advance(); {
-		if err := k.readBlock(r, &b); err != nil {
-			return err
+		if k.readsColumns() {
+			k.readColumns()
+		} else {
+			if err := k.readBlock(r, &b); err != nil {
+				return err
+			}
+			// Events that are only trimmed are still in their blocks, so most trims do no harm.
+			if b.written != nil && k.scan.plan.isOvertaken(r.gen, &b) {
+				return errRemoved
+			}
+			parsed += b.last() + 1 - b.first
+			k.visit(&b)
+			r.visits++
 		}
-		// Events that are only trimmed are still in their blocks, so most trims do no harm.
-		if b.written != nil && k.scan.plan.isOvertaken(b) {
-			return errRemoved
-		}
-		k.visit(&b)
-		r.visits++
 		if k.cost-asked < askBytes {
 			continue
 		}
@@ -306,6 +347,8 @@ func (k *ScanWorker) readStep(r *reader) error {
 	}
 	return nil
 }
+
+func (k *ScanWorker) readsColumns() bool { return k.columns != nil && k.stretch.file != nil }
 
 // advance moves to the worker's next event. It returns false at the end of the step.
 func (k *ScanWorker) advance() bool {
@@ -339,11 +382,11 @@ func (k *ScanWorker) readBlock(r *reader, b *block) (err error) {
 
 // skip returns the first event at or after id that the worker has to read, or an id after the stretch.
 func (k *ScanWorker) skip(id uint64) uint64 {
-	if k.stretch.isIndexed {
+	if k.stretch.isIndexed || id > k.stretch.last {
 		return k.stretch.next(id)
 	}
-	// wanted only has the first id of each block, and a stretch can begin in the middle of one.
-	if id == k.stretch.first && k.scan.wanted.mayContinueAt(id) {
+	// wanted only has the first id of each block, and a stretch or a batch can begin in the middle of one.
+	if (id == k.stretch.first || k.readsColumns()) && k.scan.wanted.mayContinueAt(id) {
 		return id
 	}
 	return k.scan.wanted.next(id, k.stretch.last)
@@ -356,8 +399,9 @@ func (k *ScanWorker) nextStretch() bool {
 		if part >= k.scan.Parts() {
 			return false
 		}
-		k.at = k.scan.plan.lo + part*k.scan.partLength()
-		k.end = min(k.at+k.scan.partLength()-1, k.scan.plan.hi)
+		first := k.scan.origin() + part*k.scan.partLength()
+		k.at = max(first, k.scan.plan.lo)
+		k.end = min(first+k.scan.partLength()-1, k.scan.plan.hi)
 	}
 	lookups := k.values.lookups
 	k.stretch = *k.values.at(k.at)
@@ -414,11 +458,11 @@ func (k *ScanWorker) visit(b *block) {
 		switch {
 		// The event is removed, or has another topic. If the query has all topics, neither can be true beyond
 		// the last removed event, which saves the lookup.
-		case (!anyTopic || id <= p.horizon.last) && id <= k.lastSkipped(r):
+		case (!anyTopic || id <= p.horizon.last) && id <= k.lastSkipped(r.topic()):
 		// This comes before the names, because a purge overwrites them. The count must not depend on whether
 		// this node has purged the event yet.
 		case erased.Has(id):
-			k.countErased(r)
+			k.countErased()
 		case p.matchNames(r):
 			k.fold.Add(e)
 		}
@@ -427,31 +471,31 @@ func (k *ScanWorker) visit(b *block) {
 	k.cost += b.size() + blockCost
 }
 
-func (k *ScanWorker) countErased(r rawRecord) {
+func (k *ScanWorker) countErased() {
 	if !k.isErasedCounted {
 		k.scan.erased.Add(1)
 	}
 	if k.onErased != nil {
-		k.onErased(r.instant())
+		k.onErased(&k.event)
 	}
 }
 
-// lastSkipped returns the id through which the scan skips the events of a record's topic: the last
+// lastSkipped returns the id through which the scan skips the events of a topic: the last
 // removed event, or the highest id if the topic isn't selected. It saves [plan.match] from comparing
 // patterns and locking the store for each event.
-func (k *ScanWorker) lastSkipped(r rawRecord) uint64 {
-	if string(r.topic()) == string(k.topic) {
+func (k *ScanWorker) lastSkipped(topic []byte) uint64 {
+	if string(topic) == string(k.topic) {
 		return k.through
 	}
-	k.topic = append(k.topic[:0], r.topic()...)
+	k.topic = append(k.topic[:0], topic...)
 	var known bool
 	k.through, known = k.skipThrough[string(k.topic)]
 	if known {
 		return k.through
 	}
 	k.through = math.MaxUint64
-	if k.scan.plan.matchTopic(r) {
-		k.through = k.scan.plan.horizon.of(k.scan.plan.store.topicID(r))
+	if k.scan.plan.selectsTopic(topic) {
+		k.through = k.scan.plan.horizon.of(k.scan.plan.store.idOfTopic(topic))
 	}
 	if len(k.skipThrough) == manyTopics {
 		clear(k.skipThrough)
@@ -460,28 +504,27 @@ func (k *ScanWorker) lastSkipped(r rawRecord) uint64 {
 	return k.through
 }
 
-// isOvertaken reports whether a selected event of a block may have been removed or erased since the
-// plan was made.
-func (p *plan) isOvertaken(b block) bool {
+// isOvertaken reports whether a rewritten block may have lost an event that the plan selects. An event that was
+// only removed or erased since the plan was made does no harm, as long as it has its record.
+func (p *plan) isOvertaken(gen *generation, b *block) bool {
 	now := p.store.currentHorizon()
 	if now == p.horizon {
 		return false
 	}
-	// A new erasure only does harm once the purge has overwritten the record.
-	for _, e := range now.erased.within(max(b.first, p.lo), min(b.last(), p.hi)) {
-		if r := b.record(int(e.ID - b.first)); len(r) > 0 && r.isBlank() && !p.horizon.erased.Has(e.ID) &&
-			p.matchTopic(r) {
-			return true
+	var firstGap, lastGap uint64
+	for id := max(b.first, p.lo); id <= min(b.last(), p.hi); id++ {
+		switch r := b.record(int(id - b.first)); {
+		case len(r) == 0:
+			firstGap = cmp.Or(firstGap, id)
+			lastGap = id
+		// A purge leaves the topic and the timestamp.
+		case r.isBlank() && p.times.has(r.instant()) && p.matchTopic(r):
+			if !p.horizon.erased.Has(id) && !p.isRemoved(id, r) {
+				return true
+			}
 		}
 	}
-	for topic := range p.trimmable(now) {
-		// A record that was dropped no longer shows its topic. So any overlap of the newly removed ids with
-		// the block and the query has to count.
-		if max(p.horizon.of(topic)+1, b.first, p.lo) <= min(now.of(topic), b.last(), p.hi) {
-			return true
-		}
-	}
-	return false
+	return lastGap != 0 && gen.dropped.mayInclude(p, now, firstGap, lastGap)
 }
 
 // trimmable yields the query's topics that may have removed events at a horizon.

@@ -38,13 +38,28 @@ func newBlockSearch(p *plan, rewrites uint64) *blockSearch {
 	// Topics with more events are in nearly all blocks, unless the blocks are tiny. And tiny blocks
 	// are about as quick to read as their entries.
 	case !p.open && p.store.countEvents(p.topics) < p.store.Progress().Retained/4:
-		x.walk = newTopicWalk(p)
+		x.walk = newTopicWalk(p, p.topics)
 	case p.times != always:
 		x.walk = newTimeWalk(p.times)
+	// If some topics are kept for longer than others, most blocks may have no event left.
+	case p.lo <= p.horizon.last && p.mostEvents()+uint64(p.store.Topics()) < (p.hi-p.lo)/2:
+		x.walk = newTopicWalk(p, p.selectedTopics())
 	default:
 		return nil
 	}
 	return x
+}
+
+// selectedTopics returns the ids of the plan's topics, even if it has them all.
+func (p *plan) selectedTopics() []uint32 {
+	if !p.hasAllTopics() {
+		return p.topics
+	}
+	all := make([]uint32, p.store.Topics())
+	for id := range all {
+		all[id] = uint32(id)
+	}
+	return all
 }
 
 // findAll returns the blocks that may contain selected events, or nil for all blocks. The caller

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -180,6 +181,62 @@ func TestParallelScanSeesOneState(t *testing.T) {
 		require.Equal(t, s.RemovedEvents(), scan.Removed)
 		require.Equal(t, events+1-int(scan.Removed), count(t, scan), "the new state includes the late event")
 	})
+}
+
+// The first rule has rewritten the blocks, and the second one removes events during each long total.
+func TestATotalOnlyFailsIfItsEventsAreGone(t *testing.T) {
+	t.Parallel()
+	const blocks = 20
+	for name, c := range map[string]struct {
+		rewrite func(*testing.T, *Store)
+		isGone  bool
+	}{
+		"the events are only removed": {rewrite: func(*testing.T, *Store) {}},
+		"their blocks are shrunk":     {rewrite: shrinkAll, isGone: true},
+		"their records are purged": {isGone: true, rewrite: func(t *testing.T, s *Store) {
+			erase(t, s, true)
+			require.NoError(t, s.purge(t.Context(), s.gen))
+		}},
+		"a snapshot lacks them": {isGone: true, rewrite: func(t *testing.T, s *Store) {
+			sender := roundTrip(t, s)
+			sender.stopBackground()
+			shrinkAll(t, sender)
+			incoming, err := s.Receive(bytes.NewReader(streamOf(t, sender)))
+			require.NoError(t, err)
+			require.NoError(t, s.Swap(incoming))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := openStore(t, vfs.NewMem())
+			s.stopBackground()
+			fillRandom(t, s, blocks, "short", "long", "forever")
+			trim(t, s, "short", Keep{Events: 1})
+			shrinkAll(t, s)
+			want := ids(collect(t, s, oncelog.Query{}))
+			all, forever := newScan(t, s, oncelog.Query{}), newScan(t, s, oncelog.Query{Topics: []string{"forever"}})
+			trim(t, s, "long", Keep{From: 50})
+			c.rewrite(t, s)
+
+			got, err := scanIDs(forever)
+			require.NoError(t, err)
+			require.Len(t, got, 3*blocks)
+			got, err = scanIDs(all)
+			if c.isGone {
+				require.ErrorIs(t, err, oncelog.ErrUnavailable)
+				return
+			}
+			require.NoError(t, err)
+			require.Equal(t, want, got)
+		})
+	}
+}
+
+// shrinkAll drops the records of all removed events. The store's background tasks must be stopped.
+func shrinkAll(t *testing.T, s *Store) {
+	t.Helper()
+	_, err := s.shrinkSome(t.Context(), s.gen, s.currentHorizon(), 0, s.LastID()+1)
+	require.NoError(t, err)
 }
 
 func TestATotalThatSeesAnErasureSeesEarlierEvents(t *testing.T) {

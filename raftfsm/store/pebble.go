@@ -60,8 +60,13 @@ func newCache(o Options) *pebble.Cache {
 	return pebble.NewCache(o.CacheBytes + memTables*o.MemTableBytes)
 }
 
-// readOnlyCache is the cache size of a database that is opened to read it once.
-const readOnlyCache = 4 << 20
+const (
+	// readOnlyCache is the cache size of a database that is opened to read it once.
+	readOnlyCache = 4 << 20
+	// readOnlyFiles is how many tables such a database keeps open, in addition to [Options.OpenTables]. It's the
+	// least that Pebble allows, and enough, because verifying reads one table after the other.
+	readOnlyFiles = 64
+)
 
 // writableOptions returns the options of a live generation.
 func (s *Store) writableOptions(gen *generation) *pebble.Options {
@@ -69,6 +74,7 @@ func (s *Store) writableOptions(gen *generation) *pebble.Options {
 	o.ReadOnly = false
 	o.Cache = s.cache
 	o.MaxOpenFiles = s.opts.pebbleFiles()
+	o.Experimental.FileCacheShards = 0 // one for each core
 	o.MemTableSize = uint64(s.opts.MemTableBytes)
 	o.MemTableStopWritesThreshold = memTables
 	o.FormatMajorVersion = formatVersion
@@ -143,12 +149,13 @@ func spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err error) 
 // readOnlyOptions returns the options of a database that is only read. Its errors are returned to
 // the caller that reads it, and don't fail the store.
 func (s *Store) readOnlyOptions() *pebble.Options {
-	return &pebble.Options{
+	o := &pebble.Options{
 		FS:               markerFS{bufferedFS{s.fs}},
 		ReadOnly:         true,
 		ErrorIfNotExists: true,
 		DisableWAL:       true,
 		CacheSize:        readOnlyCache,
+		MaxOpenFiles:     readOnlyFiles,
 		Logger:           pebbleLogger{s},
 		EventListener: &pebble.EventListener{
 			BackgroundError: func(err error) { s.log.Warn("pebble", "error", err) },
@@ -156,6 +163,9 @@ func (s *Store) readOnlyOptions() *pebble.Options {
 		},
 		Filters: map[string]pebble.FilterPolicy{bloomFilter().Name(): bloomFilter()},
 	}
+	// Each shard closes its tables in the background, and on a busy machine, it can fall up to 100 behind.
+	o.Experimental.FileCacheShards = 1
+	return o
 }
 
 // bloomFilter reads the filter of any level.
@@ -282,10 +292,14 @@ type generation struct {
 	// floor is the id of the first event that the database still has in a block. All earlier blocks
 	// were deleted, or are being deleted.
 	floor atomic.Uint64
+	// dropped describes what the remaining blocks have lost.
+	dropped droppedEvents
 	// visits is the sum of [reader.visits]. It lets tests check the cost of a read without a clock.
 	visits atomic.Int64
 	// trimmed receives a signal when events were removed or erased.
 	trimmed chan struct{}
+	// checkpoints counts the checkpoints that have links to the database's files.
+	checkpoints atomic.Int64
 	// damage is the first corruption that was found in a checkpoint of the database, or nil.
 	damage atomic.Pointer[error]
 	// refs counts the store itself, its background tasks, long reads, and the calls into db that await has
@@ -316,6 +330,7 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 			dir, oncelog.ErrCorrupt, sum.applied.position.Index, durable.Index)
 	}
 	gen := &generation{number: number, dir: dir, flushed: make(chan struct{}, 1), trimmed: make(chan struct{}, 1)}
+	gen.rows.missed = make(chan struct{}, 1)
 	if gen.rows.keyFilter, err = newKeyFilter(s.opts.FilterBytes); err != nil {
 		return nil, summary{}, err
 	}
@@ -328,6 +343,7 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 	}
 	gen.refs.Store(1)
 	gen.floor.Store(sum.floor)
+	gen.dropped.reset(sum.horizon)
 	return gen, sum, nil
 }
 

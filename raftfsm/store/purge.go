@@ -272,7 +272,15 @@ func (p *purge) next(from uint64) uint64 {
 // blankBlocks overwrites the records. It merges each part before it writes the next one, which
 // keeps the extra disk space small.
 func (p *purge) blankBlocks(ctx context.Context) error {
-	for id := p.next(1); id != 0; id = p.next(id) {
+	for id := uint64(1); p.next(id) != 0; {
+		if err := p.store.awaitRoom(ctx, p.gen); err != nil {
+			return err
+		}
+		// Retention may have deleted the remaining blocks during the wait.
+		id = p.next(id)
+		if id == 0 {
+			break
+		}
 		ranges, end, err := p.blankSome(id)
 		if err != nil {
 			return err
@@ -293,9 +301,14 @@ func (p *purge) blankBlocks(ctx context.Context) error {
 }
 
 // blankSome overwrites records, starting with an event's block. It stops after half a memtable, so
-// that commits don't have to wait for a flush. It returns the ranges of keys to merge, and the id
-// at which to continue.
+// that commits don't have to wait for a flush, or once its blocks lie in rewriteBytes of tables. It
+// returns the ranges of keys to merge, and the id at which to continue.
 func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err error) {
+	levels, err := p.listTables(pebble.WithKeyRangeFilter([]byte{kindBlock}, after(kindBlock)))
+	if err != nil {
+		return nil, 0, err
+	}
+	replaced := newTableTally(levels)
 	r := reader{gen: p.gen}
 	defer func() { err = r.close(err) }()
 	limit := int(p.store.opts.MemTableBytes / 2)
@@ -309,20 +322,57 @@ func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err 
 		if isNextSpan && size+size/len(ranges) > limit {
 			break
 		}
+		keys := pebble.KeyRange{Start: blockKey(b.first), End: append(blockKey(b.first), 0)}
+		// No table has blocks of two spans, so a range per span leaves the tables between them alone.
+		isNewRange := len(ranges) == 0 || isNextSpan
+		if !isNewRange {
+			keys.Start = ranges[len(ranges)-1].Start
+		}
+		// The block isn't written yet, because Pebble may merge what is flushed without being asked.
+		needsMoreTables := replaced.add(keys)
+		if needsMoreTables && len(ranges) > 0 && replaced.bytes > p.store.opts.rewriteBytes {
+			break
+		}
 		if err := p.blank(b, r.it); err != nil {
 			return nil, 0, err
 		}
-		// A block that is already blank is merged too, because a crash may have come in between. No
-		// table has blocks of two spans, so a range per span leaves the tables between them alone.
-		if len(ranges) == 0 || isNextSpan {
-			ranges = append(ranges, pebble.KeyRange{Start: blockKey(b.first)})
+		// A block that is already blank is merged too, because a crash may have come in between.
+		if isNewRange {
+			ranges = append(ranges, keys)
 			span = b.first / tableIDs
 		}
-		ranges[len(ranges)-1].End = append(blockKey(b.first), 0)
+		ranges[len(ranges)-1] = keys
 		size += b.size()
 		end = b.last() + 1
 	}
 	return ranges, end, nil
+}
+
+// tableTally adds up the tables that merging some ranges replaces. A tiny block can replace a whole table.
+type tableTally struct {
+	bytes uint64
+	// ahead has the tables that begin after the ranges so far, in the order of their first keys.
+	ahead []pebble.SSTableInfo
+}
+
+func newTableTally(levels [][]pebble.SSTableInfo) *tableTally {
+	tables := slices.Concat(levels...)
+	slices.SortFunc(tables, func(a, b pebble.SSTableInfo) int {
+		return bytes.Compare(a.Smallest.UserKey, b.Smallest.UserKey)
+	})
+	return &tableTally{ahead: tables}
+}
+
+// add adds a range, which must end after the earlier ones. It reports whether that has added a table.
+func (t *tableTally) add(keys pebble.KeyRange) (hasAdded bool) {
+	for len(t.ahead) > 0 && bytes.Compare(t.ahead[0].Smallest.UserKey, keys.End) < 0 {
+		if overlaps(&t.ahead[0].TableInfo, keys) {
+			t.bytes += t.ahead[0].Size
+			hasAdded = true
+		}
+		t.ahead = t.ahead[1:]
+	}
+	return hasAdded
 }
 
 // blank overwrites the erased and the removed events of the block at the iterator's position. The
@@ -351,6 +401,10 @@ func (p *purge) blank(old block, it *pebble.Iterator) error {
 // it has something to merge. So one key of each virtual table is written again.
 func (p *purge) rewriteVirtualTables(ctx context.Context) error {
 	for {
+		// This comes first, because the wait can delete tables. The last round covers mergeMetadata too.
+		if err := p.store.awaitRoom(ctx, p.gen); err != nil {
+			return err
+		}
 		levels, err := p.listTables()
 		if err != nil {
 			return err
@@ -522,7 +576,7 @@ func (p *purge) awaitOldFiles(ctx context.Context) error {
 	}
 }
 
-func (p *purge) cleanIndex(context.Context) error { return p.store.index.Load().clean() }
+func (p *purge) cleanIndex(context.Context) error { return p.store.index.Load().purge() }
 
 // dequeue deletes the requests from the queue durably, so that the next start doesn't repeat them.
 func (p *purge) dequeue(context.Context) error {

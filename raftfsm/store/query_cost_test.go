@@ -151,6 +151,31 @@ func TestTheCostOfReadsDoesNotGrowWithTheLog(t *testing.T) {
 	}
 }
 
+// Imports often have nothing but a date.
+func TestPagesOfEqualTimestampsCostNoMoreThanOthers(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	var entries []entry
+	for day, events := range []int{entriesAhead, 2000, 1, 2 * entriesAhead, entriesAhead + 1, 3000, 5} {
+		for i := range events {
+			e := event("a", fmt.Sprint(day, ".", i), fmt.Sprintf(`{"n":%d}`, i%2))
+			e.Timestamp = time.Unix(int64(day+1)*86_400, 0)
+			entries = append(entries, entry{records: records(e)})
+		}
+	}
+	apply(t, s, 1, entries...)
+	for _, order := range []oncelog.Order{oncelog.ByTime, oncelog.ByTimeDescending} {
+		for _, q := range []oncelog.Query{{}, {Where: []string{"n=1"}}, {After: 100, Before: 4000}} {
+			q.Order = order
+			want := ids(naive(collect(t, s, oncelog.Query{Where: q.Where}), oncelog.Query{Order: order, After: q.After, Before: q.Before}))
+			require.Equal(t, want, ids(collect(t, s, q)), "%+v", q)
+			q.Limit = 100
+			visits := visitsOf(s, func() { require.Equal(t, want, pagedIDs(t, s, q), "%+v", q) })
+			require.Less(t, visits, 5*len(entries), "%+v", q)
+		}
+	}
+}
+
 func TestATotalOfAnEventIDOnlyReadsItsBlocks(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())

@@ -82,6 +82,9 @@ func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (p plan, err error
 	}
 	p.scan = newBlockScan(p.lo, p.hi, q.Order == oncelog.ByIDDescending)
 	p.scan.long = p.isSearch()
+	if p.open && p.lo <= p.horizon.last {
+		p.scan.gaps = &gapSkipper{store: s, horizon: p.horizon}
+	}
 	switch {
 	case q.EventID != "" && uint64(len(p.topics)) <= p.hi-p.lo+1: // otherwise it's less work to read the events
 		ids, err := s.findIDs(p.topics, q.EventID)
@@ -91,14 +94,14 @@ func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (p plan, err error
 		p.scan.restrictTo(ids)
 		p.byKey = true
 	case p.times != always:
-		index := &spanIndex{store: s}
+		index := &spanIndex{store: s, horizon: p.horizon}
 		if !p.open {
 			index.topics = p.topics
 		}
 		p.scan.times = p.times
 		p.scan.index = index.find
 	case !p.open:
-		p.scan.index = topicIndex{p.topics, always}.find
+		p.scan.index = topicIndex{p.topics, always, p.horizon}.find
 	}
 	p.scan.values = newIndexCursor(&p, q.Where)
 	return p, nil
@@ -209,11 +212,13 @@ func (p *plan) hasTopic(id uint32) bool {
 }
 
 // matchTopic reports whether the query selects a record's topic.
-func (p *plan) matchTopic(r rawRecord) bool {
-	if len(p.Topics) > 0 && !slices.ContainsFunc(p.Topics, func(t string) bool { return string(r.topic()) == t }) {
+func (p *plan) matchTopic(r rawRecord) bool { return p.selectsTopic(r.topic()) }
+
+func (p *plan) selectsTopic(name []byte) bool {
+	if len(p.Topics) > 0 && !slices.ContainsFunc(p.Topics, func(t string) bool { return string(name) == t }) {
 		return false
 	}
-	return p.Allowed == nil || p.Allowed.Match(string(r.topic()))
+	return p.Allowed == nil || p.Allowed.Match(string(name))
 }
 
 // matches returns the indexes of the block's selected records in the query's order.

@@ -51,11 +51,13 @@ type blockScan struct {
 	// wasted is the work that the scan has spent outside of times, in entries of an index: see [spanIndex].
 	times  span
 	wasted int
+	// gaps is nil unless the scan has all topics, and may come across removed events.
+	gaps *gapSkipper
 }
 
 func newBlockScan(lo, hi uint64, descending bool) *blockScan {
 	sc := &blockScan{
-		at: lo, lo: lo, hi: hi, descending: descending, index: everyBlock, maxAhead: fewBlocks, times: always,
+		at: lo, lo: lo, hi: hi, descending: descending, index: keptBlocks, maxAhead: fewBlocks, times: always,
 	}
 	if descending {
 		sc.at = hi
@@ -95,6 +97,9 @@ func (sc *blockScan) next(r *reader) (b block, err error) {
 	}
 	if sc.times != always {
 		sc.wasted += sc.times.wasteOf(&b)
+	}
+	if sc.gaps != nil {
+		sc.gaps.note(&b)
 	}
 	sc.begun = true
 	if sc.descending {
@@ -162,6 +167,14 @@ func (sc *blockScan) isFencedOff(first uint64) bool {
 	return sc.fence != 0 && sc.compare(first, sc.fence) >= 0
 }
 
+// keptBlocks is the index of a scan that reads all blocks with events that retention has kept.
+func keptBlocks(r *reader, sc *blockScan) error {
+	if sc.gaps == nil {
+		return everyBlock(r, sc)
+	}
+	return sc.gaps.find(r, sc)
+}
+
 // everyBlock is the index of a scan that reads all blocks. The ids of consecutive blocks have no
 // gaps: a gap means that data is corrupted.
 func everyBlock(_ *reader, sc *blockScan) error {
@@ -175,6 +188,8 @@ func everyBlock(_ *reader, sc *blockScan) error {
 type topicIndex struct {
 	topics []uint32
 	times  span
+	// horizon tells where the topics' events begin.
+	horizon *horizon
 }
 
 // find is the index of a scan. If it sets the scan's fence, finding no block doesn't mean that there is none.
@@ -198,10 +213,16 @@ func (x topicIndex) find(r *reader, sc *blockScan) error {
 			return err
 		}
 	}
+	return x.findEach(r, sc)
+}
+
+// findEach adds the next blocks of each topic.
+func (x topicIndex) findEach(r *reader, sc *blockScan) error {
 	it, err := r.over(kindTopic)
 	if err != nil {
 		return err
 	}
+	defer it.SetBounds([]byte{kindTopic}, after(kindTopic)) // for the reader's next user
 	for _, topic := range x.topics {
 		if err := x.findOne(r, it, topic, sc); err != nil {
 			return err
@@ -213,6 +234,8 @@ func (x topicIndex) find(r *reader, sc *blockScan) error {
 // findOne finds the blocks of one topic.
 func (x topicIndex) findOne(r *reader, it *pebble.Iterator, topic uint32, sc *blockScan) error {
 	floor := r.gen.floor.Load() // the blocks below it were deleted, but may still have entries
+	// The bounds leave out the entries of removed events. Even deleted ones take time until they are compacted.
+	it.SetBounds(topicKey(topic, x.horizon.of(topic)+1), topicKey(topic+1, 0))
 	ok, step := false, it.Next
 	if sc.descending {
 		ok = it.SeekLT(topicKey(topic, sc.at+1))
@@ -222,8 +245,8 @@ func (x topicIndex) findOne(r *reader, it *pebble.Iterator, topic uint32, sc *bl
 	}
 	for misses := 0; ok; ok = step() {
 		r.visits++
-		found, first, err := parseTopicKey(it.Key())
-		if err != nil || found != topic || first > sc.hi || sc.isFencedOff(first) {
+		_, first, err := parseTopicKey(it.Key())
+		if err != nil || first > sc.hi || sc.isFencedOff(first) {
 			return err
 		}
 		wanted := first >= floor

@@ -26,7 +26,8 @@ const (
 
 // spanIndex finds the blocks of a scan that has a span of time.
 type spanIndex struct {
-	store *Store
+	store   *Store
+	horizon *horizon
 	// topics is nil if the scan doesn't use the topic index.
 	topics []uint32
 	// walk is nil until the scan has wasted enough. rewrites is the store's value from before its first stride.
@@ -53,11 +54,11 @@ func (x *spanIndex) find(r *reader, sc *blockScan) error {
 			sc.firsts = true
 			return nil
 		case x.topics == nil:
-			return everyBlock(r, sc)
+			return keptBlocks(r, sc)
 		case isKnown:
 			sc.at = max(next[0], sc.lo) // a block that begins below lo can still contain it
 		}
-		err := topicIndex{x.topics, sc.times}.find(r, sc)
+		err := topicIndex{x.topics, sc.times, x.horizon}.find(r, sc)
 		if err != nil || len(sc.ahead) > 0 || sc.fence == 0 {
 			return err
 		}

@@ -45,11 +45,12 @@ func newTimeWalk(times span) *indexWalk {
 	return x
 }
 
-// newTopicWalk returns a walk of a plan's topics.
-func newTopicWalk(p *plan) *indexWalk {
+// newTopicWalk returns a walk of some topics within a plan. They must be sorted.
+func newTopicWalk(p *plan, topics []uint32) *indexWalk {
 	x := &indexWalk{kind: kindTopic, times: p.times, stride: firstStride}
-	from := p.lo - min(p.lo, blockEvents) // the block with lo may begin earlier
-	for _, topic := range p.topics {
+	for _, topic := range topics {
+		// The block with lo may begin earlier.
+		from := max(p.lo-min(p.lo, blockEvents), p.horizon.of(topic)+1)
 		x.left = append(x.left, pebble.KeyRange{Start: topicKey(topic, from), End: topicKey(topic, p.hi+1)})
 	}
 	return x

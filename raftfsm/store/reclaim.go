@@ -49,7 +49,7 @@ func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
 	if err := gen.mergeShrunk(ctx); err != nil {
 		return err
 	}
-	cleaned, err := cleanedBytes(ctx, gen, s.currentHorizon())
+	cleaned, err := gen.cleanedBytes()
 	if err != nil {
 		return err
 	}
@@ -63,16 +63,10 @@ func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
 		}
 		// Cleaning reads the whole indexes, so it waits until there is enough to gain: see cleanShare.
 		if since := h.removedBytes - cleaned; since > 0 && since*cleanShare >= h.keptBytes {
+			if err := s.clean(ctx, gen, h); err != nil {
+				return err
+			}
 			cleaned = h.removedBytes
-			if err := s.index.Load().clean(); err != nil {
-				return err
-			}
-			if err := cleanIndexes(ctx, gen, gen.floor.Load()); err != nil {
-				return err
-			}
-			if err := s.shrinkBlocks(ctx, gen, h); err != nil {
-				return err
-			}
 		}
 		select {
 		case <-ctx.Done():
@@ -82,27 +76,37 @@ func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
 	}
 }
 
-// cleanedBytes returns the size of the removed records that the topic index no longer lists. With that, a
-// start knows whether cleaning is due, without reading the entries of the events that are kept.
-func cleanedBytes(ctx context.Context, gen *generation, h *horizon) (uint64, error) {
-	return iterate(gen.db, keysOf(kindTopic), func(it *pebble.Iterator) (uint64, error) {
-		cleaned := h.removedBytes
-		for topic, last := range h.removed {
-			it.SetBounds(topicKey(uint32(topic), 0), topicKey(uint32(topic), last+1))
-			for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
-				e, err := currentTopicEntry(it)
-				if err != nil {
-					return 0, err
-				}
-				cleaned -= min(cleaned, uint64(e.bytes))
-			}
-			// The next topic's First would clear the error.
-			if err := it.Error(); err != nil {
-				return 0, err
-			}
-		}
-		return cleaned, context.Cause(ctx)
-	})
+// clean frees the space that removed events still use in the indexes, and in the blocks that can't be deleted.
+func (s *Store) clean(ctx context.Context, gen *generation, h *horizon) error {
+	if err := s.index.Load().clean(); err != nil {
+		return err
+	}
+	if err := cleanIndexes(ctx, gen, gen.floor.Load()); err != nil {
+		return err
+	}
+	if err := s.shrinkBlocks(ctx, gen, h); err != nil {
+		return err
+	}
+	// An interrupted step may return no error, but the next start must repeat it.
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	// This reaches the disk after the trims of h, and after the work above.
+	return gen.db.Set(cleanedKey(), binary.BigEndian.AppendUint64(nil, h.removedBytes), pebble.NoSync)
+}
+
+// cleanedBytes returns [horizon.removedBytes] as of the last complete call of clean. With that, a start knows
+// whether cleaning is due, without reading an index. Earlier versions don't update the number, which costs one
+// needless cleaning at most.
+func (g *generation) cleanedBytes() (uint64, error) {
+	value, err := getIfAny(g.db, cleanedKey())
+	if err != nil || value == nil {
+		return 0, err
+	}
+	if len(value) != 8 {
+		return 0, fmt.Errorf("%w: size %x of the cleaned records", oncelog.ErrCorrupt, value)
+	}
+	return binary.BigEndian.Uint64(value), nil
 }
 
 // deleteBlocks deletes the blocks before the last anchor at or below the horizon. The block with
@@ -142,7 +146,7 @@ func cleanIndexes(ctx context.Context, gen *generation, first uint64) error {
 	}
 	b := gen.db.NewBatch()
 	defer func() { _ = b.Close() }()
-	// The topic index comes last, because after a stop, it tells cleanedBytes what is left to do.
+	// The topic index comes last, because after a stop, it tells version 0.7.0 what is left to do.
 	for _, kind := range []byte{kindTime, kindTopic} {
 		_, err := iterate(gen.db, keysOf(kind), func(it *pebble.Iterator) (none struct{}, err error) {
 			for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
@@ -177,9 +181,6 @@ const (
 	shrinkSpan = 1 << 14
 	// shrinkBatch is how many bytes are rewritten in one commit.
 	shrinkBatch = 1 << 20
-	// shrinkBytes is how many bytes of blocks are rewritten before the old blocks are freed. The
-	// limit keeps the extra disk space small, and lets the node stop quickly.
-	shrinkBytes = 64 << 20
 )
 
 // share is how much of a range of events retention has kept and removed, in bytes of records.
@@ -203,6 +204,9 @@ func (s *Store) shrinkBlocks(ctx context.Context, gen *generation, h *horizon) e
 		for last = n + 1; shares[last].removed > 0; last++ { // treat consecutive ranges as one
 		}
 		for from, end := n*shrinkSpan, last*shrinkSpan; from < end; {
+			if err := s.awaitRoom(ctx, gen); err != nil {
+				return err
+			}
 			next, err := s.shrinkSome(ctx, gen, h, from, end)
 			if err != nil {
 				return err
@@ -281,7 +285,7 @@ func (s *Store) pauseSearches(ctx context.Context) (resume func(), err error) {
 	}, nil
 }
 
-// shrinkSome rewrites the blocks that begin at from or later and below end, up to shrinkBytes of
+// shrinkSome rewrites the blocks that begin at from or later and below end, up to rewriteBytes of
 // them. It returns where to continue.
 func (s *Store) shrinkSome(
 	ctx context.Context, gen *generation, h *horizon, from, end uint64,
@@ -304,7 +308,7 @@ func (s *Store) shrinkSome(
 	p := plan{store: s, horizon: h}
 	blocks := &pebble.IterOptions{LowerBound: blockKey(from), UpperBound: blockKey(end)}
 	return iterate(gen.db, blocks, func(it *pebble.Iterator) (uint64, error) {
-		read := 0
+		read := uint64(0)
 		for ok := it.First(); ok; ok = it.Next() {
 			if err := context.Cause(ctx); err != nil {
 				return end, err
@@ -313,12 +317,13 @@ func (s *Store) shrinkSome(
 			if err != nil {
 				return end, err
 			}
-			read += old.size()
+			// The key and the header matter, because they are all that is left of a block without events.
+			read += uint64(len(it.Key()) + len(it.Value()))
 			// Stopping at from itself would make the caller repeat this call forever.
-			if read > shrinkBytes && old.first > from {
+			if read > s.opts.rewriteBytes && old.first > from {
 				return old.first, commit()
 			}
-			if err := p.shrink(b, old, it); err != nil {
+			if err := p.shrink(gen, b, old, it); err != nil {
 				return end, err
 			}
 			reached = old.last() + 1
@@ -369,12 +374,12 @@ func (g *generation) mergeShrunk(ctx context.Context) error {
 
 // shrink writes a block without its removed events, and updates its index entries. It does nothing
 // if none of the block's events were removed.
-func (p *plan) shrink(batch *pebble.Batch, old block, it *pebble.Iterator) error {
-	gone := make(map[uint32]bool)
+func (p *plan) shrink(gen *generation, batch *pebble.Batch, old block, it *pebble.Iterator) error {
+	gone := make(map[uint32]uint64) // the last id of each topic
 	kept := make([]rawRecord, old.len())
 	for i, r := range old.events() {
-		if p.isRemoved(old.first+uint64(i), r) {
-			gone[p.store.topicID(r)] = true
+		if id := old.first + uint64(i); p.isRemoved(id, r) {
+			gone[p.store.topicID(r)] = id
 		} else {
 			kept[i] = r
 		}
@@ -390,7 +395,8 @@ func (p *plan) shrink(batch *pebble.Batch, old block, it *pebble.Iterator) error
 	if err := batch.Set(blockKey(old.first), shrunk, nil); err != nil {
 		return err
 	}
-	for topic := range gone {
+	for topic, last := range gone {
+		gen.dropped.add(topic, last)
 		if err := batch.Delete(topicKey(topic, old.first), nil); err != nil {
 			return err
 		}

@@ -390,8 +390,10 @@ func (p *plan) renew(isScanIntact bool) (plan, error) {
 var errRemoved = errors.New("the block was deleted")
 
 // topicID returns the id of a record's topic.
-func (s *Store) topicID(r rawRecord) uint32 {
+func (s *Store) topicID(r rawRecord) uint32 { return s.idOfTopic(r.topic()) }
+
+func (s *Store) idOfTopic(name []byte) uint32 {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
-	return s.topicIDs[string(r.topic())]
+	return s.topicIDs[string(name)]
 }

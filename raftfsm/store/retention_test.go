@@ -501,18 +501,33 @@ func (*stopsWhenIdle) Done() <-chan struct{} {
 
 func TestAStartOnlyCleansTheIndexesIfThatIsDue(t *testing.T) {
 	t.Parallel()
-	s := openStore(t, vfs.NewMem())
-	s.stopBackground()
-	const blocks = 4 * anchorInterval
-	fillRandom(t, s, blocks, "a")
-	trim(t, s, "a", Keep{Events: 10 * blocks / 2})
-	// Each index entry that is read costs one check of the context.
-	entriesReadAtStart := func() int {
-		ctx := &stopsWhenIdle{Context: context.WithoutCancel(t.Context())}
-		require.NoError(t, s.keepDeleting(ctx, s.gen))
-		return ctx.checks
+	for name, topics := range map[string][]string{
+		"blocks are deleted":              {"a"},
+		"too little is removed to shrink": {"a", "b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := openStore(t, vfs.NewMem())
+			s.stopBackground()
+			const blocks = 4 * anchorInterval
+			fillRandom(t, s, blocks, topics...)
+			trim(t, s, "a", Keep{From: 10*blocks/2 + 1})
+			// Each index entry that is read costs one check of the context.
+			entriesReadAtStart := func() int {
+				ctx := &stopsWhenIdle{Context: context.WithoutCancel(t.Context())}
+				require.NoError(t, s.keepDeleting(ctx, s.gen))
+				return ctx.checks
+			}
+			require.NoError(t, s.deleteBlocks(t.Context(), s.gen, s.currentHorizon()))
+			require.ErrorIs(t, s.keepDeleting(endAfterChecks(t, 5), s.gen), context.Canceled)
+			require.Greater(t, entriesReadAtStart(), 2*blocks, "the first cleaning was interrupted")
+			require.Less(t, entriesReadAtStart(), 10)
+			requireVerified(t, s)
+
+			publish(t, s, event("a", "next", `{}`)) // so that the checkpoint flushes
+			s = roundTrip(t, s)
+			s.stopBackground()
+			require.Less(t, entriesReadAtStart(), 10, "after a snapshot")
+		})
 	}
-	require.Greater(t, entriesReadAtStart(), 2*blocks)
-	require.Less(t, entriesReadAtStart(), 10)
-	requireVerified(t, s)
 }

@@ -2,10 +2,12 @@ package store
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
@@ -20,6 +22,8 @@ type openRow struct {
 	// Row includes the database's value only if isLoaded is set. Until then, it's what the transaction adds.
 	meter.Row
 	isLoaded, changed bool
+	// isRemoved means that the row has expired, and that the transaction deletes it. It may then lack its group.
+	isRemoved bool
 	// hash is the hash of the row in the database, or 0 if it isn't there. It needs isLoaded.
 	hash uint64
 	id   rowID
@@ -32,11 +36,17 @@ type openRow struct {
 
 // reset makes the row one that the transaction has neither loaded nor changed.
 func (r *openRow) reset() {
-	*r = openRow{id: r.id, key: r.key, group: r.group, balance: r.balance}
+	*r = openRow{Row: meter.Row{Also: r.Also}, id: r.id, key: r.key, group: r.group, balance: r.balance}
 	if r.balance != nil {
 		r.balance.reset()
 	}
+	if r.Also != nil {
+		r.Also.Clear()
+	}
 }
+
+// isLong reports whether the row has more than a count and a total.
+func (r *openRow) isLong() bool { return r.balance != nil || r.Also != nil }
 
 // openRows contains the rows that a transaction uses. The next transaction reuses their memory.
 type openRows struct {
@@ -48,8 +58,9 @@ type openRows struct {
 	// deleted has the prefixes of the keys that the transaction has deleted. The database and the cache
 	// may still show their rows.
 	deleted [][]byte
-	// balances has the memory for the rows' balances, and unused ones beyond its length, or nil.
+	// balances and cells have the memory for these parts of the rows, and unused ones beyond their lengths, or nil.
 	balances []*openBalance
+	cells    []*format.Cells
 	// reader reads the rows as they were before the transaction. It's nil until it's needed.
 	reader *pebble.Iterator
 	// order, spare and value are buffers.
@@ -66,7 +77,7 @@ const keptAllowances = 12
 // reset ends the transaction's use of all rows.
 func (o *openRows) reset() {
 	if o.reader != nil {
-		_ = o.reader.Close() // readRow has reported its errors
+		_ = o.reader.Close() // valueIf has reported its errors
 	}
 	if len(o.all) > keptRows {
 		*o = openRows{}
@@ -80,6 +91,7 @@ func (o *openRows) reset() {
 	o.byID = o.byID[:0]
 	o.all = o.all[:0]
 	o.balances = o.balances[:0]
+	o.cells = o.cells[:0]
 	o.deleted = nil
 	o.reader = nil
 }
@@ -90,7 +102,28 @@ func (o *openRows) open(m *meter.Meter, r *format.Reading) *openRow {
 	// for each event.
 	row := nextUnused(&o.all)
 	row.key = meter.AppendKey(append(row.key[:0], kindRow), m.Number, r.Group, r.Window)
-	id := idOfRow(row.key)
+	if known := o.add(row); known != nil {
+		return known
+	}
+	row.group = append(row.group, r.Group...)
+	if m.IsBalance() {
+		row.balance = nextUnused(&o.balances)
+		row.balance.reset()
+		row.balance.isAccount = m.Statements
+		o.balances = append(o.balances, row.balance)
+	}
+	if m.HasAlso() {
+		row.Also = nextUnused(&o.cells)
+		row.Also.Reset(m.Plan)
+		o.cells = append(o.cells, row.Also)
+	}
+	return row
+}
+
+// add returns the row with the same key as the spare one. If there is none, it empties and adds the spare row instead,
+// and returns nil.
+func (o *openRows) add(spare *openRow) (known *openRow) {
+	id := idOfRow(spare.key)
 	if 4*len(o.all) >= len(o.byID) {
 		o.grow()
 	}
@@ -98,16 +131,10 @@ func (o *openRows) open(m *meter.Meter, r *format.Reading) *openRow {
 	if *place != nil {
 		return *place
 	}
-	*row = openRow{id: id, key: row.key, group: append(row.group[:0], r.Group...)}
-	if m.IsBalance() {
-		row.balance = nextUnused(&o.balances)
-		row.balance.reset()
-		row.balance.isAccount = m.Statements
-		o.balances = append(o.balances, row.balance)
-	}
-	*place = row
-	o.all = append(o.all, row)
-	return row
+	*spare = openRow{id: id, key: spare.key, group: spare.group[:0]}
+	*place = spare
+	o.all = append(o.all, spare)
+	return nil
 }
 
 // place returns the element of byID that has a row, or else the unused one where it belongs.
@@ -199,7 +226,7 @@ func (t *txn) loadRow(row *openRow) error {
 			return err
 		}
 	}
-	before, _, err := parseRow(value, row.balance)
+	before, _, err := parseRow(value, row.balance, row.Also)
 	if err != nil {
 		return err
 	}
@@ -212,8 +239,15 @@ func (t *txn) loadRow(row *openRow) error {
 	return t.store.rowCache.putRow(row, value)
 }
 
-// parseRow decodes a row's value. balance must be nil exactly if the meter is a plain one.
-func parseRow(value []byte, balance *openBalance) (row meter.Row, group format.Group, err error) {
+// parseRow decodes a row's value. It sets balance, and adds to also. Each must be nil exactly if the meter has none.
+func parseRow(value []byte, balance *openBalance, also *format.Cells) (row meter.Row, group format.Group, err error) {
+	if also != nil {
+		var ok bool
+		value, ok = also.AddStored(value)
+		if !ok {
+			return row, nil, fmt.Errorf("%w: the functions in a meter's row can't be decoded", oncelog.ErrCorrupt)
+		}
+	}
 	if balance != nil {
 		if value, err = balance.parse(value); err != nil {
 			return row, nil, err
@@ -227,31 +261,45 @@ func (t *txn) readRow(row *openRow) (value []byte, err error) {
 	if t.gen.rows.excludes(row.id.filterKey()) {
 		return nil, nil
 	}
-	// Unlike a Get for each row, one iterator keeps the tables open. It skips the filters of the last level,
-	// which are large, and rarely exclude a row that the store's filter has let through.
+	// The iterator skips the filters of the last level, which are large, and rarely exclude a row that the store's
+	// filter has let through.
+	it, err := t.rowReader()
+	if err != nil {
+		return nil, err
+	}
+	found := it.SeekPrefixGE(row.key)
+	t.countRowRead(row, found)
+	return valueIf(found, it)
+}
+
+// rowReader returns [openRows.reader]. Unlike a Get for each row, one iterator keeps the tables open.
+func (t *txn) rowReader() (_ *pebble.Iterator, err error) {
 	rows := &t.meters.rows
 	if rows.reader == nil {
-		if rows.reader, err = t.gen.db.NewIter(keysOf(kindRow)); err != nil {
-			return nil, err
-		}
+		rows.reader, err = t.gen.db.NewIter(keysOf(kindRow))
 	}
-	found := rows.reader.SeekPrefixGE(row.key)
-	t.countRowRead(row, found)
+	return rows.reader, err
+}
+
+// valueIf returns the iterator's value if a seek has found its key, and otherwise nil.
+func valueIf(found bool, it *pebble.Iterator) ([]byte, error) {
 	if !found {
-		return nil, readError(rows.reader.Error())
+		return nil, readError(it.Error())
 	}
-	value, err = rows.reader.ValueAndErr()
+	value, err := it.ValueAndErr()
 	return value, readError(err)
 }
 
-// countRowRead records a read that more memory would have saved. Right after a start, rows are read with any
-// amount of memory.
+// countRowRead records a read that more memory, or a complete filter, would have saved. Right after a start, rows
+// are read with any amount of memory.
 func (t *txn) countRowRead(row *openRow, found bool) {
 	switch {
 	case found && t.store.rowCache.isFull(row):
 		t.store.memory.rowCache.addRead()
 	case !found && t.gen.rows.complete.Load():
 		t.store.memory.rowFilter.addRead()
+	case !found:
+		t.gen.rows.noteMiss()
 	}
 }
 
@@ -262,41 +310,55 @@ func (t *txn) writeRows() error {
 	var m *liveMeter
 	for row := range s.rowCache.prefetching(rows.sorted(0)) {
 		// Duplicates, refused events and holds open rows too, but must not create them.
-		if !row.changed {
+		if !row.changed && !row.isRemoved {
 			continue
-		}
-		if err := t.loadRow(row); err != nil {
-			return err
-		}
-		// The filter must learn of a new row, or readRow would skip it once it has left the cache.
-		if row.hash == 0 {
-			t.gen.rows.add(row.id.filterKey())
 		}
 		// A meter's rows are adjacent, so one search serves them all. The meter exists, because removing it
 		// resets its rows.
 		if number := meter.Prefix(row.key[1:]).Meter(); m == nil || m.Number != number {
 			m = t.meters.find(number)
 		}
-		rows.value = rows.value[:0]
-		if row.balance != nil {
-			added, err := row.balance.writeArchived(t.batch, row.key)
-			if err != nil {
-				return err
-			}
-			m.RowsHash += added
-			rows.value = row.balance.appendValue(rows.value)
+		var err error
+		if row.isRemoved {
+			err = t.deleteExpired(m, row)
+		} else {
+			err = t.writeRow(m, row)
 		}
-		rows.value = row.AppendValue(rows.value, row.group)
-		m.RowsHash += hashEntry(row.key, rows.value) - row.hash
-		if err := t.batch.Set(row.key, rows.value, nil); err != nil {
-			return err
-		}
-		// If the commit fails, the cache is cleared before its next use.
-		if err := s.rowCache.putRow(row, rows.value); err != nil {
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (t *txn) writeRow(m *liveMeter, row *openRow) error {
+	if err := t.loadRow(row); err != nil {
+		return err
+	}
+	// The filter must learn of a new row, or readRow would skip it once it has left the cache.
+	if row.hash == 0 {
+		t.gen.rows.add(row.id.filterKey())
+	}
+	rows := &t.meters.rows
+	rows.value = rows.value[:0]
+	if row.balance != nil {
+		added, err := row.balance.writeArchived(t.batch, row.key)
+		if err != nil {
+			return err
+		}
+		m.RowsHash += added
+		rows.value = row.balance.appendValue(rows.value)
+	}
+	if row.Also != nil {
+		rows.value = row.Also.AppendTo(rows.value)
+	}
+	rows.value = row.AppendValue(rows.value, row.group)
+	m.RowsHash += hashEntry(row.key, rows.value) - row.hash
+	if err := t.batch.Set(row.key, rows.value, nil); err != nil {
+		return err
+	}
+	// If the commit fails, the cache is cleared before its next use.
+	return t.store.rowCache.putRow(row, rows.value)
 }
 
 // forgetRows removes some rows of a meter.

@@ -26,7 +26,7 @@ func (id rowID) filterKey() dedupKey { return dedupKey{hi: id.hi, lo: id.lo} }
 
 // rowSlot is a row in the cache. It has no texts, because the event that needs a row has them too.
 //
-//	 0  u64  the id's hi, or 0 if the slot was never used
+//	 0  u64  the id's hi, or 0 if the slot is unused
 //	 8  u32  the lower half of the id's lo
 //	12  u32  the row's count, or 0 if the cache doesn't know the row's value
 //	16  16   the row's total as text, with four bits per character, and zeros after its end
@@ -112,20 +112,20 @@ type rowCache struct {
 	// shardSlots is the most slots of one shard.
 	shardSlots int
 	shards     [rowShards]rowShard
-	balances   valueRing
+	ring       valueRing
 	// prefetched only keeps the compiler from dropping the reads of prefetch.
 	prefetched uint64
 }
 
 type rowShard struct {
 	memory offHeap
-	// used counts the slots that have an id. No slot ever becomes unused again, so a search can end at the
-	// first unused one.
+	// used counts the slots that have an id. There is no unused slot between a row's home and the row, so a search
+	// can end at the first one.
 	used int
 }
 
 func newRowCache(bytes int64) rowCache {
-	return rowCache{shardSlots: int(bytes / rowShards / rowSlotBytes), balances: valueRing{size: uint64(bytes)}}
+	return rowCache{shardSlots: int(bytes / rowShards / rowSlotBytes), ring: valueRing{size: uint64(bytes)}}
 }
 
 func (c *rowCache) shardOf(id rowID) *rowShard { return &c.shards[id.lo>>32%rowShards] }
@@ -159,21 +159,21 @@ func (c *rowCache) prefetch(rows []sortedRow) {
 
 // appendRow appends a row's value up to its group, if it's cached.
 func (c *rowCache) appendRow(dst []byte, row *openRow) (_ []byte, ok bool) {
-	if row.balance != nil {
-		return c.appendBalance(dst, row.id)
+	if row.isLong() {
+		return c.appendLong(dst, row.id)
 	}
 	return c.appendValue(dst, row.id)
 }
 
 // putRow caches a row's value.
 func (c *rowCache) putRow(row *openRow, value []byte) error {
-	if row.balance != nil {
-		return c.putBalance(row.id, value[:len(value)-len(row.group)])
+	if row.isLong() {
+		return c.putLong(row.id, value[:len(value)-len(row.group)])
 	}
 	return c.put(row.id, value)
 }
 
-// appendValue is appendRow for a plain meter.
+// appendValue is appendRow for a row that fits into a slot.
 func (c *rowCache) appendValue(dst []byte, id rowID) (_ []byte, ok bool) {
 	// find returns this row's slot or an unused one, which has no value. So the id needs no second check.
 	if slot := c.shardOf(id).find(id); slot != nil {
@@ -182,7 +182,7 @@ func (c *rowCache) appendValue(dst []byte, id rowID) (_ []byte, ok bool) {
 	return dst, false
 }
 
-// put is putRow for a plain meter.
+// put is putRow for a row that fits into a slot.
 func (c *rowCache) put(id rowID, value []byte) error {
 	slot, err := c.claim(id)
 	if slot != nil {
@@ -205,17 +205,24 @@ func (c *rowCache) claim(id rowID) (*rowSlot, error) {
 
 // isFull reports whether a row may have had to make room for others.
 func (c *rowCache) isFull(row *openRow) bool {
-	if row.balance != nil && c.balances.head > c.balances.size {
+	if row.isLong() && c.ring.head > c.ring.size {
 		return true
 	}
 	return c.shardOf(row.id).used >= c.shardSlots/8*7
 }
 
-// drop removes a row's value.
+// drop removes a row, and frees its slot. So a meter whose rows expire only needs slots for the others.
 func (c *rowCache) drop(id rowID) {
-	// find may return an unused slot, which a row that isn't cached must not use up.
-	if slot := c.shardOf(id).find(id); slot != nil && slot.is(id) {
-		slot.set(id, nil)
+	h := c.shardOf(id)
+	home := h.home(id)
+	for i := range min(rowProbes, h.slots()) {
+		switch slot := h.slot(home + i); {
+		case slot.hi() == 0:
+			return
+		case slot.is(id):
+			h.free((home + i) % h.slots())
+			return
+		}
 	}
 }
 
@@ -225,8 +232,8 @@ func (c *rowCache) clear() {
 		c.shards[i].memory.free()
 		c.shards[i] = rowShard{}
 	}
-	c.balances.memory.free()
-	c.balances = valueRing{size: c.balances.size}
+	c.ring.memory.free()
+	c.ring = valueRing{size: c.ring.size}
 }
 
 func (h *rowShard) slots() int { return len(h.memory) / rowSlotBytes }
@@ -266,6 +273,26 @@ func (h *rowShard) claim(id rowID) *rowSlot {
 		h.used++
 	}
 	return slot
+}
+
+// free makes a slot unused. The gap would end the searches that pass it, so the next row that may be there moves
+// into it, and so on (Knuth's algorithm R, in section 6.4 of volume 3).
+func (h *rowShard) free(gap int) {
+	*h.slot(gap) = rowSlot{}
+	h.used--
+	for ahead := 1; ahead < min(rowProbes, h.slots()); ahead++ {
+		at := (gap + ahead) % h.slots()
+		slot := h.slot(at)
+		if slot.hi() == 0 {
+			return
+		}
+		if fromHome := (at - h.home(rowID{hi: slot.hi()}) + h.slots()) % h.slots(); fromHome >= ahead {
+			*h.slot(gap) = *slot
+			*slot = rowSlot{}
+			gap = at
+			ahead = 0
+		}
+	}
 }
 
 func (h *rowShard) resize(slots int) error {

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -10,37 +11,105 @@ import (
 // rowFilter recognizes most new rows of meters without reading a table. Its size is fixed, so it recognizes
 // fewer of them as the meters grow.
 //
-// Invariant: once complete is set, the filter contains every stored row. No bit is ever cleared.
+// Filling the filter reads all rows, and a meter gets more of them each day. So a start only reads the first few.
+// The rest is read in proportion to the new rows that arrive, because only those benefit from the filter.
+//
+// The bits of a removed row can't be cleared. So once many rows have expired, the filter starts again.
+//
+// Invariant: while complete is set, the filter contains every stored row, and nobody is filling it.
 type rowFilter struct {
 	keyFilter
 	complete atomic.Bool
+	// misses counts the reads that a complete filter would have saved. missed receives a signal after some of them.
+	misses atomic.Int64
+	missed chan struct{}
+	// removed counts the rows that have expired since the filter was empty. Only commits use it.
+	removed int
+}
+
+// restartIfStale empties the filter once half of its capacity is taken by removed rows. It must be called between
+// commits, because fill can't see the rows of one in progress.
+func (f *rowFilter) restartIfStale() {
+	if f.removed < len(f.memory)/2 || !f.complete.Load() {
+		return
+	}
+	f.removed = 0
+	clear(f.memory)
+	f.misses.Store(0)
+	f.complete.Store(false) // fill takes this for its signal, so it comes last
 }
 
 // excludes reports whether a row is certainly not stored. It reads complete before the bits, because a
 // missing bit doesn't prove anything until the filter has been filled.
 func (f *rowFilter) excludes(k dedupKey) bool { return f.complete.Load() && !f.mayHave(k) }
 
-// fillPause is how many keys fill reads before it checks the context again.
-const fillPause = 1 << 12
+const (
+	// The filter gets another fillRows rows each time that fillMisses new rows were looked up in the tables.
+	fillRows   = 1 << 14
+	fillMisses = 1 << 10
+)
 
-// fill adds the rows of all tables. Commits add whatever is stored in the meantime and afterwards.
-func (f *rowFilter) fill(ctx context.Context, db *pebble.DB) error {
-	onDisk := keysOf(kindRow)
-	// The memtables only have the rows of commits since the database was opened.
-	onDisk.OnlyReadGuaranteedDurable = true
-	_, err := iterate(db, onDisk, func(it *pebble.Iterator) (rows int, err error) {
-		for ok := it.First(); ok; ok = it.Next() {
-			f.add(idOfRow(it.Key()).filterKey())
-			rows++
-			if rows%fillPause == 0 && ctx.Err() != nil {
-				return rows, context.Cause(ctx)
+// noteMiss records that a new row was looked up in the tables. It never blocks.
+func (f *rowFilter) noteMiss() {
+	if f.misses.Add(1)%fillMisses != 0 {
+		return
+	}
+	select {
+	case f.missed <- struct{}{}:
+	default:
+	}
+}
+
+// keepFilled fills the filter after each start, until ctx ends.
+func (f *rowFilter) keepFilled(ctx context.Context, db *pebble.DB) error {
+	for {
+		if err := f.fill(ctx, db); err != nil {
+			return err
+		}
+		for f.complete.Load() {
+			select {
+			case <-f.missed:
+			case <-ctx.Done():
+				return context.Cause(ctx)
 			}
 		}
-		return rows, nil
-	})
-	if err != nil {
-		return err
+	}
+}
+
+// fill adds the stored rows. Commits add whatever is stored in the meantime and afterwards.
+func (f *rowFilter) fill(ctx context.Context, db *pebble.DB) (err error) {
+	from := []byte{kindRow}
+	for paid := int64(0); from != nil; paid += fillMisses {
+		for f.misses.Load() < paid && ctx.Err() == nil {
+			select {
+			case <-f.missed:
+			case <-ctx.Done():
+			}
+		}
+		if err := context.Cause(ctx); err != nil {
+			return err
+		}
+		if from, err = f.fillSome(db, from); err != nil {
+			return err
+		}
 	}
 	f.complete.Store(true)
 	return nil
+}
+
+// fillSome adds up to fillRows rows. It returns the key at which to continue, or nil at the end. Each call has
+// its own iterator, because a waiting one would keep old tables, and so hold up purges.
+func (f *rowFilter) fillSome(db *pebble.DB, from []byte) (next []byte, err error) {
+	rest := &pebble.IterOptions{LowerBound: from, UpperBound: after(kindRow)}
+	return iterate(db, rest, func(it *pebble.Iterator) ([]byte, error) {
+		rows := 0
+		for ok := it.First(); ok; ok = it.NextPrefix() {
+			if rows == fillRows {
+				return slices.Clone(it.Key()), nil
+			}
+			f.add(idOfRow(it.Key()).filterKey())
+			rows++
+		}
+		return nil, nil
+	})
 }

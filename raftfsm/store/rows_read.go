@@ -25,7 +25,7 @@ type HeldVisitor func(window int64, group format.Group, held format.Amount) erro
 
 // ReadRows calls visit with the selected rows of a meter, in no particular order. It returns the meter's
 // state and the id of the last event, from the same commit as the rows. If the meter has been removed,
-// the error is an [oncelog.ErrNotFound].
+// the error is an [oncelog.ErrNotFound]. If the selection has expired windows, it's [ErrHorizonMoved].
 func (s *Store) ReadRows(
 	ctx context.Context, m *meter.Meter, selection *format.Selection, visit RowVisitor,
 ) (state meter.State, last uint64, err error) {
@@ -34,9 +34,19 @@ func (s *Store) ReadRows(
 
 // ReadRowsAndHolds is like [Store.ReadRows]. Unless visitHeld is nil, it also receives the selected held
 // sums, from the same commit. Holds contain no texts, so these are only the sums of groups that have a
-// selected row, and of the selection's [format.Selection.Named] group.
+// selected row, and of the selection's [format.Selection.Named] group. If the selection regroups, that applies to
+// the result's groups, and visitHeld receives each sum with any of the meter's groups that belongs to the same one.
 func (s *Store) ReadRowsAndHolds(
 	ctx context.Context, m *meter.Meter, selection *format.Selection, visit RowVisitor, visitHeld HeldVisitor,
+) (state meter.State, last uint64, err error) {
+	return s.ReadRowsWithin(ctx, m, selection, visit, visitHeld, func(int) error { return nil })
+}
+
+// ReadRowsWithin is [Store.ReadRowsAndHolds] for a caller with a budget of memory. A selection that regroups
+// keeps held sums in memory until the read ends, and calls reserve before it takes more. An error ends the read.
+func (s *Store) ReadRowsWithin(
+	ctx context.Context, m *meter.Meter, selection *format.Selection, visit RowVisitor, visitHeld HeldVisitor,
+	reserve func(bytes int) error,
 ) (state meter.State, last uint64, err error) {
 	gen, err := s.retain()
 	if err != nil {
@@ -58,29 +68,30 @@ func (s *Store) ReadRowsAndHolds(
 		if !found {
 			return none, fmt.Errorf("the meter %s: %w", m.Name, oncelog.ErrNotFound)
 		}
+		if selection.ReachesBefore(counts.Retention.Oldest()) {
+			return none, ErrHorizonMoved
+		}
 		if visitHeld != nil && applied.holds.Open() > 0 {
-			held := heldReader{meter: m.Number, selection: selection, visit: visitHeld}
+			var held *pebble.Iterator
 			// A new iterator could see a later commit. An event that settled its hold in between would then
 			// be in neither the total nor the held sum.
-			if held.it, err = it.Clone(pebble.CloneOptions{IterOptions: keysOf(kindHeld)}); err != nil {
+			if held, err = it.Clone(pebble.CloneOptions{IterOptions: keysOf(kindHeld)}); err != nil {
 				return none, err
 			}
 			defer func() {
-				closeErr := held.it.Close()
+				closeErr := held.Close()
 				err = cmp.Or(err, closeErr)
 			}()
-			// A group can have holds before its first event, and then no row leads to it.
-			if group, ok := selection.Named(); ok {
-				if err := held.read(group); err != nil {
-					return none, err
-				}
+			readHeld, err := beginHeld(ctx, held, m.Number, selection, visitHeld, reserve)
+			if err != nil {
+				return none, err
 			}
 			visitRow := visit
 			visit = func(window int64, group format.Group, row meter.Row) error {
 				if err := visitRow(window, group, row); err != nil {
 					return err
 				}
-				return held.read(group)
+				return readHeld(it.Key()[1:], group)
 			}
 		}
 		pattern := meter.PatternOf(selection.Texts)
@@ -93,6 +104,28 @@ func (s *Store) ReadRowsAndHolds(
 		return none, nil
 	})
 	return state, last, err
+}
+
+// beginHeld visits the held sums of the selection's named group. It returns a function that does the same for the
+// group of the row with a key.
+func beginHeld(
+	ctx context.Context, it *pebble.Iterator, number uint32, selection *format.Selection, visit HeldVisitor,
+	reserve func(bytes int) error,
+) (read func(key []byte, group format.Group) error, err error) {
+	reader := heldReader{it: it, meter: number, selection: selection, visit: visit}
+	read = func(_ []byte, group format.Group) error { return reader.read(group) }
+	if kept, ok := selection.Regroups(); ok {
+		holds := regroupedHolds{kept: kept, visit: visit, waiting: make(map[string][]heldSum)}
+		if err := holds.load(ctx, it, number, selection, reserve); err != nil {
+			return nil, err
+		}
+		read = holds.read
+	}
+	// A group can have holds before its first event, and then no row leads to it.
+	if group, ok := selection.Named(); ok {
+		return read, read(meter.AppendKey(nil, number, group, 0), group)
+	}
+	return read, nil
 }
 
 // CountRows counts the rows of the meter with a number, up to a limit. It also returns the
@@ -178,6 +211,10 @@ func visitRows(
 	if m.IsBalance() {
 		balance = &openBalance{isAccount: m.Statements}
 	}
+	var also *format.Cells
+	if m.HasAlso() {
+		also = new(format.Cells)
+	}
 	archive := archiveAt(it)
 	defer archive.close()
 	// A busy row has a version for each recent commit. NextPrefix jumps over them, where Next would step.
@@ -190,10 +227,14 @@ func visitRows(
 		if err != nil {
 			return err
 		}
-		row, group, err := parseRow(value, balance)
+		if also != nil {
+			also.Reset(m.Plan)
+		}
+		row, group, err := parseRow(value, balance, also)
 		if err != nil {
 			return err
 		}
+		row.Also = also
 		switch {
 		case !selection.Has(window, group):
 			continue
@@ -246,14 +287,15 @@ func skipToSelected(ctx context.Context, it *pebble.Iterator, pattern meter.Patt
 	return false
 }
 
-// skipToMatch moves an iterator past the rows that don't match. It returns false at the end, or if ctx ends.
+// skipToMatch moves an iterator past the rows or held sums that don't match. It returns false at the end, or if
+// ctx ends.
 func skipToMatch(ctx context.Context, it *pebble.Iterator, pattern meter.Pattern) bool {
 	for it.Valid() && ctx.Err() == nil {
 		next := pattern.Skip(it.Key()[1:])
 		if next == nil {
 			return true
 		}
-		it.SeekGE(append([]byte{kindRow}, next...))
+		it.SeekGE(append([]byte{it.Key()[0]}, next...))
 	}
 	return false
 }
@@ -279,20 +321,12 @@ func (r *heldReader) read(group format.Group) error {
 	// The upper bound is exclusive, so it needs the extra zero byte to include the last window.
 	r.it.SetBounds(first, append(meter.AppendKey([]byte{kindHeld}, r.meter, group, r.selection.Last), 0))
 	for ok := r.it.First(); ok; ok = r.it.NextPrefix() {
-		_, window, err := meter.ParseKey(r.it.Key()[1:])
+		sum, err := heldSumAt(r.it)
 		if err != nil {
 			return err
 		}
-		value, err := r.it.ValueAndErr()
-		if err != nil {
-			return err
-		}
-		held, ok := format.ParseSum(value)
-		if !ok {
-			return errHolds
-		}
-		if r.selection.Has(window, group) {
-			if err := r.visit(window, group, held); err != nil {
+		if r.selection.Has(sum.window, group) {
+			if err := r.visit(sum.window, group, sum.amount); err != nil {
 				return err
 			}
 		}

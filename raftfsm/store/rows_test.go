@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -128,6 +129,34 @@ func TestNoResultDependsOnTheRowCache(t *testing.T) {
 		require.Equal(t, want, got, "a cache of %d bytes", size)
 		require.NoError(t, s.Close())
 	}
+}
+
+func TestOnlyNewRowsMakeAStartedStoreReadAllRows(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		fs := vfs.NewMem()
+		s := openStore(t, fs)
+		play(t, s, changing(MeterChange{Create: newMeter(t, 1)}))
+		customers := func(prefix string, n int) (names []string) {
+			for i := range n {
+				names = append(names, fmt.Sprint(prefix, i))
+			}
+			return names
+		}
+		old := customers("old", 20_000)
+		play(t, s, spending("usage", "a", 0, old...))
+		require.NoError(t, s.Close())
+
+		s = openStore(t, fs)
+		synctest.Wait()
+		require.False(t, s.gen.rows.complete.Load(), "the start has read all rows")
+		awaitPurged(t, s, erase(t, s, false, 1))
+		play(t, s, spending("usage", "b", 0, customers("new", 2000)...))
+		synctest.Wait()
+		require.True(t, s.gen.rows.complete.Load())
+		play(t, s, spending("usage", "c", 0, old...))
+		requireVerified(t, s) // a row that the filter lacks would start over, and spoil the meter's hash
+	})
 }
 
 func TestNeitherNewNorCachedRowsAreReadFromTheTables(t *testing.T) {

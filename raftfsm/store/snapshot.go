@@ -23,7 +23,7 @@ type Checkpoint struct {
 	db  *pebble.DB
 	// copies tracks dir.
 	copies *copies
-	// origin is the generation that the files are linked to, or nil for an archive.
+	// origin is the generation that the files are linked to. It's nil for an archive, and after Close.
 	origin *generation
 	log    *slog.Logger
 	summary
@@ -76,6 +76,7 @@ func (s *Store) linkFiles(c *Checkpoint) error {
 	}
 	defer s.genMu.RUnlock()
 	c.origin = gen
+	gen.checkpoints.Add(1)
 	_, err = awaitIn(s, gen, func() (struct{}, error) { return struct{}{}, gen.db.Checkpoint(c.dir) })
 	if missing, ok := errors.AsType[*os.LinkError](err); ok && errors.Is(err, fs.ErrNotExist) {
 		// A link fails the same way if its new directory is gone. Only a missing source is corruption.
@@ -163,5 +164,11 @@ func (c *Checkpoint) Close() error {
 		err = c.db.Close()
 		c.db = nil
 	}
-	return errors.Join(err, c.copies.remove(c.fs, c.dir))
+	err = errors.Join(err, c.copies.remove(c.fs, c.dir))
+	// Even if the files remain, rewriting must not wait for them forever.
+	if c.origin != nil {
+		c.origin.checkpoints.Add(-1)
+		c.origin = nil
+	}
+	return err
 }

@@ -95,7 +95,7 @@ func (r *monthReader) readRange(ctx context.Context, keys pebble.KeyRange) error
 		if err != nil {
 			return err
 		}
-		_, group, err := parseRow(value, &balance)
+		_, group, err := parseRow(value, &balance, nil)
 		if err != nil {
 			return err
 		}

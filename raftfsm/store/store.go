@@ -80,6 +80,8 @@ type Store struct {
 	rewrites atomic.Uint64
 	// rewriting is set while retention replaces such entries.
 	rewriting atomic.Bool
+	// rewriteLacks is what [Store.RewriteLacks] returns.
+	rewriteLacks atomic.Uint64
 	// serial numbers the temporary directories.
 	serial atomic.Uint64
 	copies copies
@@ -90,9 +92,10 @@ type Store struct {
 	untilClose context.Context
 	beginClose context.CancelFunc
 
-	// indexed has the fields of [Options.Index], and index belongs to the live generation. Both are nil if no
-	// field is indexed.
+	// indexed has the fields of [Options.Index], and index belongs to the live generation. Both are nil if the
+	// store has neither an index nor columns. columns is nil without [Options.Columns].
 	indexed *format.IndexFields
+	columns []format.Field
 	index   atomic.Pointer[fieldIndex]
 	// absentFields is the last result of the [fieldSearch].
 	absentFields atomic.Pointer[[]string]
@@ -108,7 +111,12 @@ func Open(dir string, o Options) (*Store, error) {
 		return nil, err
 	}
 	s := newStore(dir, o)
-	if len(o.Index) > 0 {
+	if len(o.Columns) > 0 {
+		if s.columns, err = format.ParseColumns(o.Columns); err != nil {
+			return nil, fmt.Errorf("%w: columns: %w", errOption, err)
+		}
+	}
+	if len(o.Index)+len(o.Columns) > 0 {
 		if s.indexed, err = format.NewIndexFields(o.Index); err != nil {
 			return nil, fmt.Errorf("%w: index: %w", errOption, err)
 		}
@@ -304,7 +312,7 @@ func (s *Store) startBackground() {
 	var tasks sync.WaitGroup
 	tasks.Go(func() {
 		// An incomplete filter excludes nothing, so lookups are slower, but still right.
-		if err := gen.rows.fill(ctx, gen.db); err != nil && ctx.Err() == nil {
+		if err := gen.rows.keepFilled(ctx, gen.db); err != nil && ctx.Err() == nil {
 			s.log.Warn("the filter of rows stays incomplete", "error", err)
 		}
 	})

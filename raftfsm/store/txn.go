@@ -347,6 +347,7 @@ func (t *txn) commit(pos RaftPosition) error {
 	// Only now may readers learn of the new ids: they would look for their blocks in Pebble.
 	t.makeVisible()
 	t.wakeReaders(before)
+	t.gen.rows.restartIfStale()
 	return nil
 }
 

@@ -74,3 +74,21 @@ func (a Amount) String() string { return a.d.String() }
 
 // AppendTo appends the result of String.
 func (a Amount) AppendTo(dst []byte) []byte { return a.d.appendTo(dst) }
+
+// AppendWithLength appends the result of String, after its length as a u8. Even a sum has at most 102 characters.
+func (a Amount) AppendWithLength(dst []byte) []byte {
+	start := len(dst) + 1
+	dst = a.AppendTo(append(dst, 0))
+	dst[start-1] = byte(len(dst) - start)
+	return dst
+}
+
+// CutSum decodes what [Amount.AppendWithLength] has appended at the start of data, and returns the rest.
+func CutSum(data []byte) (a Amount, rest []byte, ok bool) {
+	if len(data) == 0 || len(data) <= int(data[0]) {
+		return a, nil, false
+	}
+	end := 1 + int(data[0])
+	a, ok = ParseSum(data[1:end])
+	return a, data[end:], ok
+}

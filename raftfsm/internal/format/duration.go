@@ -44,3 +44,16 @@ func ParseDuration(text string) (total time.Duration, err error) {
 	}
 	return total, nil
 }
+
+// DurationText returns a positive duration in the largest unit that divides it, such as 90m or 14d.
+func DurationText(d time.Duration) string {
+	for _, unit := range []struct {
+		length time.Duration
+		name   string
+	}{{fullDay, "d"}, {time.Hour, "h"}, {time.Minute, "m"}, {time.Second, "s"}, {time.Millisecond, "ms"}} {
+		if d%unit.length == 0 {
+			return strconv.FormatInt(int64(d/unit.length), 10) + unit.name
+		}
+	}
+	return strconv.FormatInt(int64(d), 10) + "ns"
+}

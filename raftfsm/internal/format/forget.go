@@ -34,6 +34,7 @@ func (m *MeterPlan) SelectToForget(where []string) (Selection, error) {
 			strings.Join(m.by, ", "), m.by[0])
 		return s, &Error{"where", "", detail}
 	}
+	s.isForgetting = true
 	return s, nil
 }
 

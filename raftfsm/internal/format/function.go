@@ -82,8 +82,7 @@ const latestBytes = 40
 
 // add copies other if it's later, and returns by how many bytes l has grown.
 func (l *latest) add(other latest) (grown int) {
-	isLater := other.timestamp > l.timestamp || other.timestamp == l.timestamp && other.id > l.id
-	if other.id == 0 || l.id != 0 && !isLater {
+	if !isLater(other.id, other.timestamp, l.id, l.timestamp) {
 		return 0
 	}
 	before := cap(l.text)
@@ -91,6 +90,14 @@ func (l *latest) add(other latest) (grown int) {
 	l.timestamp = other.timestamp
 	l.text = append(l.text[:0], other.text...)
 	return cap(l.text) - before
+}
+
+// isLater reports whether an event replaces another as the last one. The position 0 stands for no event.
+func isLater(id uint64, timestamp int64, otherID uint64, otherTimestamp int64) bool {
+	if id == 0 || otherID == 0 {
+		return id != 0
+	}
+	return timestamp > otherTimestamp || timestamp == otherTimestamp && id > otherID
 }
 
 func (l *latest) result() oncelog.Value { return oncelog.Value{Text: string(l.text), Null: l.id == 0} }

@@ -17,7 +17,7 @@ type MeterPlan struct {
 	plan *plan
 	// by has the fields as the meter's author wrote them.
 	by []string
-	// gauges has the idle gauges of Inspect and WindowEnd.
+	// gauges has the idle gauges of Inspect, WindowEnd and WindowOf.
 	gauges sync.Pool
 }
 
@@ -28,6 +28,9 @@ func NewMeterPlan(m *oncelog.Meter, zone *time.Location) (*MeterPlan, error) {
 	a.Zone = "" // this machine's rules for the zone may differ from the meter's
 	p, err := newPlan(&a)
 	if err != nil {
+		return nil, err
+	}
+	if err := p.addExtras(m.Also.List()); err != nil {
 		return nil, err
 	}
 	p.window.zone = zone
@@ -43,7 +46,11 @@ func NewMeterPlan(m *oncelog.Meter, zone *time.Location) (*MeterPlan, error) {
 			return nil, &Error{"by", m.By[i], "the meter already groups by this field"}
 		}
 	}
-	return &MeterPlan{plan: p, by: m.By}, nil
+	plan := &MeterPlan{plan: p, by: m.By}
+	if _, err := plan.ParseKeep(m.Keep); err != nil {
+		return nil, err
+	}
+	return plan, nil
 }
 
 // NewGrantPlan is [NewMeterPlan] for the grants of a meter, to which its conditions don't apply.
@@ -90,6 +97,9 @@ type Reading struct {
 	// Missing is the index of the first field to group by that the event lacks, and Overlong of the
 	// first one with more than [oncelog.MaxGroupBytes]. Each is NoField if there is none.
 	Missing, Overlong int
+	// Also has an operand for each function in [oncelog.Meter.Also], and Timestamp is the event's.
+	Also      []Operand
+	Timestamp int64
 }
 
 // Gauge reads events for a meter. It isn't safe for concurrent use.
@@ -108,13 +118,16 @@ func (m *MeterPlan) NewGauge() *Gauge {
 	return &Gauge{plan: p, filter: p.newFilter(), clock: clock{window: p.window}}
 }
 
-// Read sets r to the reading of an event, and reuses the memory of r's group. It returns false if the
+// Read sets r to the reading of an event, and reuses the memory of r's slices. It returns false if the
 // event doesn't meet the meter's conditions. The caller must check the topic.
 func (g *Gauge) Read(e *Event, r *Reading) bool {
 	if !g.filter.Match(e) {
 		return false
 	}
-	*r = Reading{Group: r.Group[:0], Amount: AmountOf(1), HasAmount: true, Missing: NoField, Overlong: NoField}
+	*r = Reading{
+		Group: r.Group[:0], Amount: AmountOf(1), HasAmount: true, Missing: NoField, Overlong: NoField,
+		Also: r.Also[:0], Timestamp: e.Timestamp,
+	}
 	if g.clock.period != noWindow {
 		r.Window = g.clock.key(e.Timestamp)
 	}
@@ -131,6 +144,10 @@ func (g *Gauge) Read(e *Event, r *Reading) bool {
 	if len(g.plan.inputs) > 0 {
 		r.Amount.d, r.HasAmount = g.filter.values[g.plan.inputs[0].slot].number()
 	}
+	for _, extra := range g.plan.extras {
+		number, isNumber := g.filter.values[extra.slot].number()
+		r.Also = append(r.Also, Operand{number, isNumber})
+	}
 	return true
 }
 
@@ -145,7 +162,7 @@ func (g *Gauge) Period() (starts, expires oncelog.Value) {
 	return valueOf(&g.filter.values[g.plan.starts]), valueOf(&g.filter.values[g.plan.expires])
 }
 
-// Inspect is [Gauge.Read] for an event that isn't stored. The reading has no group.
+// Inspect is [Gauge.Read] for an event that isn't stored. The reading has no group, and no Also.
 func (m *MeterPlan) Inspect(e *oncelog.Event) (r Reading, matches bool) {
 	g := m.idleGauge()
 	defer m.gauges.Put(g)
@@ -156,6 +173,7 @@ func (m *MeterPlan) Inspect(e *oncelog.Event) (r Reading, matches bool) {
 	matches = g.Read(&g.event, &g.reading)
 	r = g.reading
 	r.Group = nil
+	r.Also = nil
 	return r, matches
 }
 
@@ -167,14 +185,18 @@ func (m *MeterPlan) WindowEnd(timestamp time.Time) time.Time {
 	}
 	g := m.idleGauge()
 	defer m.gauges.Put(g)
-	own := g.clock.key(timestamp.UnixNano())
-	for key := range g.clock.keys(timestamp.UnixNano(), nanosOf(timestamp.Add(2*g.clock.length))) {
-		if key != own {
-			return g.clock.start(key).UTC()
-		}
-	}
-	return endOfTime
+	return g.clock.end(timestamp).UTC()
 }
+
+// WindowOf returns the number of the window that contains a time, see [Reading]. The meter must have windows.
+func (m *MeterPlan) WindowOf(t time.Time) int64 {
+	g := m.idleGauge()
+	defer m.gauges.Put(g)
+	return g.clock.key(nanosOf(t))
+}
+
+// WindowStart returns the start of the window with a number, in the meter's zone.
+func (m *MeterPlan) WindowStart(window int64) time.Time { return m.plan.window.start(window) }
 
 func (m *MeterPlan) idleGauge() *Gauge {
 	if g, ok := m.gauges.Get().(*Gauge); ok {
@@ -199,11 +221,18 @@ func (m *MeterPlan) NewResult(top int) (*Result, error) {
 // AddRow adds a row of a meter. The fold must belong to a result from [MeterPlan.NewResult] or
 // [Selection.NewResult].
 func (f *Fold) AddRow(window int64, group Group, count uint64, total Amount) {
+	f.AddRowWithCells(window, group, count, total, nil)
+}
+
+// AddRowWithCells is [Fold.AddRow] for any meter. also may be nil, unless the [Selection] asks for it.
+func (f *Fold) AddRowWithCells(window int64, group Group, count uint64, total Amount, also *Cells) {
 	t, row := &f.table, f.meterRow(window, group)
 	*t.counts.at(row) += count
-	if len(t.plan.inputs) > 0 {
-		t.indirect += t.tallies[0].at(row).add(sum, tally{count, total.d})
+	if own := t.plan.ranking; own >= 0 { // the meter's own sum
+		t.indirect += t.tallies[own].at(row).add(sum, tally{count, total.d})
 	}
+	f.addCells(row, also)
+	f.countTexts(row, group, count)
 }
 
 // AddHeld adds what is held in a row of a meter. The fold must belong to the result of a [Selection]
@@ -213,17 +242,35 @@ func (f *Fold) AddHeld(window int64, group Group, amount Amount) {
 	t.indirect += t.tallies[len(t.tallies)-1].at(row).add(held, tally{1, amount.d})
 }
 
+// maxJoined limits [Fold.joined]. It's enough for the hours of a month, or the days of two years.
+const maxJoined = 768
+
+// joinedWindow returns the result's window that contains one of the meter's. All groups repeat the same windows,
+// and finding one in a time zone takes longer than adding up a row.
+func (f *Fold) joinedWindow(stored int64) int64 {
+	window, ok := f.joined[stored]
+	if ok {
+		return window
+	}
+	window = f.clock.keyAround(f.table.plan.stored, stored)
+	if f.joined == nil {
+		f.joined = make(map[int64]int64)
+	}
+	if len(f.joined) < maxJoined {
+		f.joined[stored] = window
+	}
+	return window
+}
+
 // meterRow returns the number of the table's row that a meter's row belongs to.
 func (f *Fold) meterRow(window int64, group Group) int {
-	if stored := f.table.plan.stored; stored != nil {
-		window = f.clock.keyAround(stored, window)
+	if f.table.plan.stored != nil {
+		window = f.joinedWindow(window)
 	}
 	f.key = f.key[:0]
 	if f.clock.period != noWindow {
 		f.key = binary.BigEndian.AppendUint64(f.key, uint64(window)^1<<63)
 	}
-	if len(f.table.plan.by) > 0 { // an ungrouped read has no fields, although the meter's rows do
-		f.key = append(f.key, group...)
-	}
+	f.key = f.table.plan.appendGroup(f.key, group)
 	return f.table.row(f.key)
 }

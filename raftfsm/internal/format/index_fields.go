@@ -24,17 +24,11 @@ type IndexFields struct {
 func NewIndexFields(names []string) (*IndexFields, error) {
 	x := new(IndexFields)
 	for _, name := range names {
-		c, err := ParseCondition(name)
-		switch {
-		case err != nil:
-			return nil, fmt.Errorf("%q: %w", name, err)
-		case c.Operator != Present:
-			return nil, fmt.Errorf("%q is a condition; name only its field, %s", name, c.WrittenName())
-		case c.Field.Origin == InList:
-			return nil, fmt.Errorf("%q leads into a list, which can't be indexed; "+
-				"name a field with one value, such as customer or user.id", name)
+		f, err := parseSingleField(name, "which can't be indexed")
+		if err != nil {
+			return nil, err
 		}
-		x.fields.add(c.Field)
+		x.fields.add(f)
 	}
 	if n := len(x.fields.list); n > MaxIndexFields {
 		return nil, fmt.Errorf("%d fields are too many; name at most %d", n, MaxIndexFields)
@@ -43,6 +37,21 @@ func NewIndexFields(names []string) (*IndexFields, error) {
 		x.seeds = append(x.seeds, xxhash.Sum64(append([]byte{byte(f.Origin)}, f.Path...)))
 	}
 	return x, nil
+}
+
+// parseSingleField parses a field of a setting. noList says why it must not lead into a list.
+func parseSingleField(name, noList string) (Field, error) {
+	c, err := ParseCondition(name)
+	switch {
+	case err != nil:
+		return Field{}, fmt.Errorf("%q: %w", name, err)
+	case c.Operator != Present:
+		return Field{}, fmt.Errorf("%q is a condition; name only its field, %s", name, c.WrittenName())
+	case c.Field.Origin == InList:
+		return Field{}, fmt.Errorf("%q leads into a list, %s; "+
+			"name a field with one value, such as customer or user.id", name, noList)
+	}
+	return c.Field, nil
 }
 
 // ID identifies the fields, whatever their order and spelling.

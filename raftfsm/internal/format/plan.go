@@ -21,12 +21,20 @@ type plan struct {
 	window   window
 	// stored is the window of a meter whose rows are joined into longer windows, or nil.
 	stored *window
+	// regrouping is nil unless a meter's rows are added up into other groups.
+	regrouping *regrouping
 	// by contains the slots of the fields to group by.
 	by        []int
 	functions []function
 	// inputs lists the fields of the functions, once for each spelling.
 	inputs []input
 	top    int
+	// ranking is the index of the sum that decides which groups top keeps, or -1 for their counts.
+	ranking int
+	// extras has the functions of [oncelog.Meter.Also]. If a result shows them, extraFunctions has their indexes
+	// in functions.
+	extras         []extra
+	extraFunctions []int
 	// isBalance means that the plan is for the usage of a meter with grants.
 	isBalance bool
 	// starts and expires are the slots of these fields, if the plan is for grants.
@@ -75,6 +83,7 @@ func newPlan(a *oncelog.Aggregation) (p *plan, err error) {
 			return nil, err
 		}
 	}
+	p.ranking = slices.Index(p.functions, sum)
 	return p, nil
 }
 

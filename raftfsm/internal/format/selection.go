@@ -33,25 +33,39 @@ type Selection struct {
 	empty *span
 	// showsEmpty is [oncelog.MeterQuery.Empty], which a meter without windows can have too.
 	showsEmpty bool
-	ungrouped  bool
+	// Also is [oncelog.MeterQuery.Also].
+	Also bool
+	// regrouping is nil if the result has the meter's own groups.
+	regrouping *regrouping
+	// namesFirst means that the query has a start, and isForgetting that it also selects expired rows.
+	namesFirst, isForgetting bool
 }
 
 // Named returns the group that has rows even without events. There is one if the query asks for empty
 // rows, and has exactly one text for each field. A meter without fields and windows always has its row.
+//
+// The fields that the query adds up need no text, and are missing in the group. If it adds up all, the one group
+// that remains always exists.
 func (s *Selection) Named() (group Group, ok bool) {
-	for _, wanted := range s.written {
-		if len(wanted) != 1 {
+	for field, wanted := range s.written {
+		switch {
+		case !s.keeps(field):
+			group = append(group, nullText, endOfText)
+		case len(wanted) == 1:
+			group = append(append(group, wanted[0]...), endOfText)
+		default:
 			return nil, false
 		}
-		group = append(append(group, wanted[0]...), endOfText)
 	}
-	return group, s.showsEmpty || len(s.Texts) == 0 && s.meter.plan.window.period == noWindow
+	return group, s.showsEmpty || s.isUngrouped() || len(s.Texts) == 0 && s.meter.plan.window.period == noWindow
 }
+
+func (s *Selection) isUngrouped() bool { return s.regrouping != nil && len(s.regrouping.kept) == 0 }
 
 // ListsAllowances reports whether the query is for one group of a balance.
 func (s *Selection) ListsAllowances() bool {
 	isAmbiguous := func(wanted []string) bool { return len(wanted) != 1 }
-	return s.meter.plan.isBalance && !s.ungrouped && !slices.ContainsFunc(s.written, isAmbiguous)
+	return s.meter.plan.isBalance && s.regrouping == nil && !slices.ContainsFunc(s.written, isAmbiguous)
 }
 
 // Has reports whether a row is selected.
@@ -61,6 +75,11 @@ func (s *Selection) Has(window int64, group Group) bool {
 			return false
 		}
 	}
+	return s.HasWindow(window)
+}
+
+// HasWindow reports whether one of the meter's windows is selected.
+func (s *Selection) HasWindow(window int64) bool {
 	return window >= s.First && window <= s.Last &&
 		(s.only == nil || s.longer.keyAround(&s.meter.plan.window, window) == *s.only)
 }
@@ -72,7 +91,7 @@ func (s *Selection) FillUntil(now time.Time) {
 	}
 }
 
-// NewResult is like [MeterPlan.NewResult], with the windows that the query asks for.
+// NewResult is like [MeterPlan.NewResult], with the windows, the groups and the functions that the query asks for.
 func (s *Selection) NewResult(top int) (*Result, error) {
 	r, err := s.meter.NewResult(top)
 	if err != nil {
@@ -83,15 +102,23 @@ func (s *Selection) NewResult(top int) (*Result, error) {
 	if s.longer != nil {
 		p.window, p.stored = s.longer.window, &s.meter.plan.window
 	}
+	var before, after []extra
+	if s.Also {
+		before, after = p.splitExtras()
+	}
+	p.show(before)
+	if s.regrouping != nil {
+		p.regroup(*s.regrouping)
+	}
+	p.show(after)
 	if s.Held {
 		p.functions = append(slices.Clip(p.functions), held)
-		*r = *newResult(p) // with a column for that function
 	}
-	if s.ungrouped {
-		p.by = nil
-		*r = *newResult(p)
-	} else if group, ok := s.Named(); ok {
-		r.addGroup(group)
+	if s.regrouping != nil || s.Held || s.Also {
+		r = newResult(p) // with a column for each function
+	}
+	if group, ok := s.Named(); ok && !s.isUngrouped() {
+		r.addGroup(p.appendGroup(nil, group))
 	}
 	if s.ListsAllowances() {
 		r.allowances = make(map[string][]oncelog.Allowance)
@@ -104,17 +131,15 @@ func (m *MeterPlan) Select(q *oncelog.MeterQuery) (s Selection, err error) {
 	if s.written, s.Texts, err = m.wantedTexts(q.Where); err != nil {
 		return s, err
 	}
-	switch {
-	case q.Ungrouped && q.Top != 0:
-		return s, &Error{"top", "", "it keeps the largest groups, and an ungrouped read has none; leave one of them out"}
-	case q.Ungrouped && q.Held:
-		return s, &Error{"held", "", "an ungrouped read would miss the groups that have only holds; read the groups instead"}
+	if s.regrouping, err = m.regroupingOf(q); err != nil {
+		return s, err
 	}
 	s.meter = m
 	s.Held = q.Held
+	s.Also = q.Also
 	s.At = q.At
 	s.showsEmpty = q.Empty
-	s.ungrouped = q.Ungrouped
+	s.namesFirst = !q.Since.IsZero() || !q.At.IsZero()
 	if s.First, s.Last, err = m.windows(q); err != nil {
 		return s, err
 	}
@@ -147,7 +172,7 @@ func (m *MeterPlan) wantedTexts(where []string) (written, all [][]string, err er
 		if err != nil {
 			return nil, nil, &Error{"where", text, err.Error()}
 		}
-		i := slices.IndexFunc(m.plan.by, func(slot int) bool { return m.plan.fields.list[slot] == c.Field })
+		i := m.indexOf(c.Field)
 		if i < 0 || c.Operator != Equal {
 			return nil, nil, &Error{
 				"where", text, m.selectable() + "; for other conditions, use /aggregate or oncelog aggregate",
@@ -179,8 +204,8 @@ func (s *Selection) join(text string, at time.Time) error {
 	case err != nil:
 		return err
 	case !w.consistsOf(stored):
-		return &Error{"window", text, s.meter.joinable() + "; for other windows, use /aggregate or oncelog aggregate"}
-	case w.period == stored.period:
+		return &Error{"window", text, s.meter.whyNotJoinable(&w) + "; for other windows, use /aggregate or oncelog aggregate"}
+	case w.period == stored.period && w.length == stored.length:
 		return nil
 	}
 	w.zone = stored.zone
@@ -188,14 +213,17 @@ func (s *Selection) join(text string, at time.Time) error {
 	if !at.IsZero() {
 		s.only = new(s.longer.key(at.UnixNano()))
 		c, reach := clock{window: *stored}, w.length+fullDay // a clock is never set back by more than a day
+		if w.period == partOfHour {                          // these windows never grow, and a day would be thousands of rows
+			reach = w.length
+		}
 		s.First = c.key(nanosOf(at.Add(-reach)))
 		s.Last = c.key(nanosOf(at.Add(reach)))
 	}
 	return nil
 }
 
-// joinable explains why the meter's rows don't add up to a window.
-func (m *MeterPlan) joinable() string {
+// whyNotJoinable explains why the meter's rows don't add up to a window.
+func (m *MeterPlan) whyNotJoinable(w *window) string {
 	switch m.plan.window.period {
 	case noWindow:
 		return "the meter has no window"
@@ -206,8 +234,11 @@ func (m *MeterPlan) joinable() string {
 	case year:
 		return "the meter counts by the year, and years don't add up to any other window"
 	default:
+	}
+	if w.length < m.plan.window.length {
 		return "it's shorter than the meter's own window"
 	}
+	return fmt.Sprintf("the meter's windows of %s only add up to multiples of that", m.plan.window.name())
 }
 
 // selectable describes the conditions that select rows.
@@ -266,13 +297,8 @@ func (m *MeterPlan) windowFrom(parameter string, t time.Time) (int64, error) {
 	if err != nil || c.start(key).Equal(t) {
 		return key, err
 	}
-	// Windows differ in length, so search for the next one, in steps that are shorter than any window.
-	next := key
-	for later := t; next == key; later = later.Add(10 * time.Minute) {
-		next = c.key(later.UnixNano())
-	}
 	detail := fmt.Sprintf("it's inside a window, and a meter only has whole ones; "+
 		"use %s or %s, or select the window with at",
-		c.start(key).Format(time.RFC3339), c.start(next).Format(time.RFC3339))
+		c.start(key).Format(time.RFC3339Nano), c.end(t).Format(time.RFC3339Nano))
 	return 0, &Error{parameter, t.In(c.zone).Format(time.RFC3339Nano), detail}
 }

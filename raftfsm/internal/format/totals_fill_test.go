@@ -69,7 +69,11 @@ func readMeter(m oncelog.Meter, q oncelog.MeterQuery, records []oncelog.Record) 
 
 func TestLongerWindowsOfAMeterEqualTheScan(t *testing.T) {
 	t.Parallel()
-	longer := map[string][]string{"hour": {"1h", "2h", "6h", "1d", "2d", "month"}, "day": {"1w", "30d", "month", "year"}, "week": {"1w", "14d"}, "month": {"year"}}
+	longer := map[string][]string{
+		"5m": {"300s", "10m", "30m", "hour", "8h", "day"}, "20m": {"hour", "month"}, "hour": {"1h", "2h", "6h", "1d", "2d", "month"},
+		"2h": {"6h", "8h", "day", "year"}, "day": {"1w", "30d", "month", "year"}, "2d": {"4d", "14d"}, "week": {"1w", "14d"},
+		"14d": {"28d"}, "month": {"year"},
+	}
 	for _, clock := range oddClocks {
 		var records []oncelog.Record
 		at, zone := must(time.Parse(time.RFC3339, clock.at)), must(time.LoadLocation(clock.zone))
@@ -77,7 +81,7 @@ func TestLongerWindowsOfAMeterEqualTheScan(t *testing.T) {
 			records = append(records, oncelog.Record{Event: oncelog.Event{Timestamp: at.Add(d), Payload: fmt.Appendf(nil, `{"n":1.5,"c":%d}`, d/time.Hour/20)}})
 		}
 		for stored, windows := range longer {
-			m := oncelog.Meter{Sum: "n", By: []string{"c"}, Window: stored, Zone: clock.zone}
+			m := oncelog.Meter{Sum: "n", By: []string{"c"}, Window: stored, Zone: clock.zone, Keep: "1y"}
 			for _, window := range windows {
 				a := m.Aggregation()
 				a.Window, a.Empty = window, true
@@ -106,9 +110,21 @@ func TestAMeterRejectsWindowsThatItsRowsCantMake(t *testing.T) {
 		{"week", "30d"},
 		{"month", "62d"},
 		{"year", "366d"},
+		{"4m", "10m"},
+		{"6h", "8h"},
+		{"6h", "hour"},
+		{"2d", "week"},
+		{"14d", "week"},
+		{"31d", "month"},
+		{"6d", "year"},
 	} {
-		_, err := readMeter(oncelog.Meter{Window: c[0]}, oncelog.MeterQuery{Window: c[1]}, nil)
+		m := oncelog.Meter{Window: c[0]}
+		if m.Window != "" {
+			m.Keep = "1y"
+		}
+		_, err := readMeter(m, oncelog.MeterQuery{Window: c[1]}, nil)
 		require.ErrorIs(t, err, oncelog.ErrInvalidQuery, c)
+		require.ErrorContains(t, err, fmt.Sprintf("window %q", c[1]))
 	}
 	_, err := readMeter(oncelog.Meter{}, oncelog.MeterQuery{Empty: true}, nil)
 	require.ErrorContains(t, err, "the meter has no window")
@@ -122,4 +138,14 @@ func TestAMeterHasEmptyRowsForANamedGroup(t *testing.T) {
 	require.Equal(t, []oncelog.Row{want}, must(readMeter(m, q, nil)).Rows)
 	q.Where = nil
 	require.Empty(t, must(readMeter(m, q, nil)).Rows)
+}
+
+func TestAMeterStoresOneSpellingOfEachWindow(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"": "", "1m": "minute", "60s": "minute", "60m": "hour", "120m": "2h", "1440m": "day", "168h": "week", "2w": "14d",
+		"31d": "31d", "366d": "366d", "1y": "year", "month": "month", "1m30s": "90s", "0.5s": "500ms",
+	} {
+		require.Equal(t, want, must(format.MeterWindow(text)), text)
+	}
 }

@@ -17,10 +17,23 @@ type Fold struct {
 	table  table
 	// key is a buffer for the key of a row.
 	key []byte
+	// joined caches [Fold.joinedWindow].
+	joined map[int64]int64
+	// limit is the size at which the fold is full.
+	limit int
+	batchState
 }
 
 // Full reports whether the fold should be merged before it gets more events.
-func (f *Fold) Full() bool { return f.table.sizeWith(&noRows) >= FoldBytes }
+func (f *Fold) Full() bool { return f.table.sizeWith(&noRows) >= f.limit }
+
+// SetLimit replaces [FoldBytes] for this fold. Only lower it while the fold is empty, which frees its memory.
+func (f *Fold) SetLimit(bytes int) {
+	if bytes < f.limit {
+		f.table = newTable(f.table.plan)
+	}
+	f.limit = bytes
+}
 
 // Add adds an event if it meets the aggregation's conditions and searches. The caller must apply
 // the other selectors.
@@ -32,28 +45,34 @@ func (f *Fold) Add(e *Event) {
 	row := t.row(f.rowKey(e))
 	*t.counts.at(row)++
 	for n := range t.plan.inputs {
-		in := &t.plan.inputs[n]
-		v := &f.filter.values[in.slot]
-		var number decimal
-		usable := !v.Missing()
-		if usable && in.numeric {
-			number, usable = v.number()
-		}
-		if !usable {
-			t.skip(n, 1, e.ID)
-		}
-		if v.Missing() {
-			continue
-		}
-		for _, i := range in.functions {
-			switch function := t.plan.functions[i]; {
-			case function == distinct:
-				f.see(row, i, f.filter.text(v))
-			case function == last:
-				t.indirect += t.latests[i].at(row).add(latest{e.ID, e.Timestamp, f.filter.text(v)})
-			case usable:
-				t.indirect += t.tallies[i].at(row).add(function, tally{1, number})
-			}
+		f.addInput(row, n, e)
+	}
+}
+
+// addInput adds the filter's value for the input n to a row.
+func (f *Fold) addInput(row, n int, e *Event) {
+	t := &f.table
+	in := &t.plan.inputs[n]
+	v := &f.filter.values[in.slot]
+	var number decimal
+	usable := !v.Missing()
+	if usable && in.numeric {
+		number, usable = v.number()
+	}
+	if !usable {
+		t.skip(n, 1, e.ID)
+	}
+	if v.Missing() {
+		return
+	}
+	for _, i := range in.functions {
+		switch function := t.plan.functions[i]; {
+		case function == distinct:
+			f.see(row, i, f.filter.text(v))
+		case function == last:
+			t.indirect += t.latests[i].at(row).add(latest{e.ID, e.Timestamp, f.filter.text(v)})
+		case usable:
+			t.indirect += t.tallies[i].at(row).add(function, tally{1, number})
 		}
 	}
 }

@@ -7,18 +7,18 @@ import (
 	"slices"
 )
 
-// column is an array that grows by pages. A slice would be copied whenever it grows, and need more
+// paged is an array that grows by pages. A slice would be copied whenever it grows, and need more
 // than twice its memory until the old copies are collected.
-type column[T any] struct{ pages []*[columnPage]T }
+type paged[T any] struct{ pages []*[pageLen]T }
 
-const columnPage = 512
+const pageLen = 512
 
-func (c *column[T]) at(i int) *T { return &c.pages[uint(i)/columnPage][uint(i)%columnPage] }
+func (c *paged[T]) at(i int) *T { return &c.pages[uint(i)/pageLen][uint(i)%pageLen] }
 
 // start sets the element i, which is at most one beyond the elements that were ever set.
-func (c *column[T]) start(i int, value T) {
-	if i == len(c.pages)*columnPage {
-		c.pages = append(c.pages, new([columnPage]T))
+func (c *paged[T]) start(i int, value T) {
+	if i == len(c.pages)*pageLen {
+		c.pages = append(c.pages, new([pageLen]T))
 	}
 	*c.at(i) = value
 }
@@ -33,7 +33,7 @@ type keySet struct {
 	// bits of the key's hash, followed by 24 bits with the key's number plus 1.
 	slots []uint32
 	// places tells where each key is in pages. pageBytes is the capacity of all pages.
-	places    column[place]
+	places    paged[place]
 	pages     [][]byte
 	pageBytes int
 	// spare contains empty pages that reset has kept.
@@ -50,6 +50,8 @@ const (
 	keyPage    = 32 << 10
 	numberBits = 24
 	numberMask = 1<<numberBits - 1
+	// lookahead is how many keys likelyNumbers handles at a time.
+	lookahead = 64
 )
 
 var keySeed = maphash.MakeSeed()
@@ -86,6 +88,40 @@ func (s *keySet) add(key []byte) (number int, isNew bool) {
 	s.len++
 	s.slots[i] = tag | uint32(s.len)
 	return s.len - 1, true
+}
+
+// likelyNumbers sets the numbers that the keys of other probably have in s, starting with its key from. It sets 0 if
+// it has no guess.
+//
+// Finding a key takes three reads that depend on each other, and in a large set, each misses the CPU's cache. Here,
+// each loop only has independent reads, which the CPU overlaps. add then finds everything in the cache.
+func (s *keySet) likelyNumbers(numbers *[lookahead]uint32, other *keySet, from int) (touched byte) {
+	n := min(lookahead, other.len-from)
+	var homes [lookahead]int
+	var tags [lookahead]uint32
+	for j := range n {
+		homes[j], tags[j] = s.home(other.key(from + j))
+	}
+	for j := range n {
+		numbers[j] = s.slots[homes[j]]
+	}
+	for j := range n {
+		slot := numbers[j]
+		for i := homes[j]; slot != 0 && slot&^numberMask != tags[j]; slot = s.slots[i] {
+			i = (i + 1) & (len(s.slots) - 1)
+		}
+		numbers[j] = max(slot&numberMask, 1) - 1
+	}
+	var places [lookahead]place
+	for j := range n {
+		places[j] = *s.places.at(int(numbers[j]))
+	}
+	for _, p := range places[:n] {
+		if p.len > 0 {
+			touched += s.pages[p.page][p.offset]
+		}
+	}
+	return touched
 }
 
 // home returns the slot at which the search for a key starts, and the hash bits of its slot.

@@ -3,6 +3,7 @@ package format
 import (
 	"bytes"
 	"cmp"
+	"math"
 	"slices"
 )
 
@@ -10,7 +11,7 @@ import (
 // they don't have to fetch the rows' keys from all over the memory.
 type sortedRow struct {
 	window uint64
-	// lead is the start of the group's texts, or the group's rank.
+	// lead is the start of the group's texts, after what all groups begin with. Or it's the group's rank.
 	lead   uint64
 	number uint32
 }
@@ -35,8 +36,9 @@ const (
 // out.
 func (t *table) sorted() (rows []sortedRow, otherGroups uint64) {
 	rows = make([]sortedRow, t.rows.len)
+	common := t.commonPrefix()
 	for i := range rows {
-		rows[i] = sortedRow{window: t.windowOf(i), lead: Group(t.groupOf(i)).Lead(), number: uint32(i)}
+		rows[i] = sortedRow{window: t.windowOf(i), lead: Group(t.groupOf(i)[common:]).Lead(), number: uint32(i)}
 	}
 	if p := t.plan; p.empty == nil && p.window.period != noWindow && slices.Contains(p.functions, held) {
 		// A window that has only holds is an empty one.
@@ -54,36 +56,85 @@ func (t *table) sorted() (rows []sortedRow, otherGroups uint64) {
 	return rows, otherGroups
 }
 
+// commonPrefix returns how many bytes all groups begin with. Names such as cus_000123 would otherwise have few leads.
+func (t *table) commonPrefix() int {
+	if t.rows.len == 0 {
+		return 0
+	}
+	prefix := t.groupOf(0)
+	for row := 1; row < t.rows.len && len(prefix) > 0; row++ {
+		group, n := t.groupOf(row), 0
+		for n < min(len(prefix), len(group)) && group[n] == prefix[n] {
+			n++
+		}
+		prefix = prefix[:n]
+	}
+	return len(prefix)
+}
+
 // keepTop returns the rows of the groups with the greatest scores, each with its group's rank as its
 // lead, and the number of the other groups.
 func (t *table) keepTop(rows []sortedRow) (kept []sortedRow, otherGroups uint64) {
-	slices.SortFunc(rows, t.compareGroups)
+	groups := t.scoredGroups(rows)
+	top := least(groups, t.plan.top, func(a, b group) int {
+		if order := b.score.compare(a.score); order != 0 {
+			return order
+		}
+		return t.compareGroups(rows[a.from], rows[b.from])
+	})
+	const unranked = math.MaxUint64
+	for i := range rows {
+		rows[i].lead = unranked
+	}
+	for rank, g := range top {
+		for i := g.from; i < g.to; i++ {
+			rows[i].lead = uint64(rank)
+		}
+	}
+	kept = slices.DeleteFunc(rows, func(row sortedRow) bool { return row.lead == unranked })
+	return kept, uint64(len(groups) - len(top))
+}
+
+// scoredGroups moves the rows of each group together, and returns the groups.
+func (t *table) scoredGroups(rows []sortedRow) []group {
+	hasWindows := t.plan.window.period != noWindow // otherwise, each row is a group
+	if hasWindows {
+		slices.SortFunc(rows, t.compareGroups)
+	}
 	groups := make([]group, 0, len(rows))
-	firstSum := slices.Index(t.plan.functions, sum)
 	for i, row := range rows {
 		number := int(row.number)
-		if i == 0 || !bytes.Equal(t.groupOf(number), t.groupOf(int(rows[i-1].number))) {
+		if i == 0 || !hasWindows || !bytes.Equal(t.groupOf(number), t.groupOf(int(rows[i-1].number))) {
 			groups = append(groups, group{from: uint32(i)})
 		}
 		score := decimal{narrow: int128{lo: *t.counts.at(number)}} // the scale doesn't affect the ranks
-		if firstSum >= 0 {
-			score = t.tallies[firstSum].at(number).total
+		if t.plan.ranking >= 0 {
+			score = t.tallies[t.plan.ranking].at(number).total
 		}
 		g := &groups[len(groups)-1]
 		g.score = g.score.plus(score)
 		g.to = uint32(i + 1)
 	}
-	// The rows are sorted by their texts, so from breaks a tie by text.
-	slices.SortFunc(groups, func(a, b group) int {
-		return cmp.Or(b.score.compare(a.score), cmp.Compare(a.from, b.from))
-	})
-	for rank, g := range groups {
-		for i := g.from; i < g.to; i++ {
-			rows[i].lead = uint64(rank)
+	return groups
+}
+
+// least returns the n least elements in their order, without sorting the others. It overwrites all.
+func least[T any](all []T, n int, compare func(a, b T) int) []T {
+	n = min(n, len(all))
+	kept, isSorted := all[:0], false
+	for _, element := range all {
+		// Once there are n candidates in order, most elements are ruled out by the last of them.
+		if isSorted && compare(element, kept[n-1]) >= 0 {
+			continue
+		}
+		kept = append(kept, element)
+		if len(kept) == 2*n {
+			slices.SortFunc(kept, compare)
+			kept, isSorted = kept[:n], true
 		}
 	}
-	kept = slices.DeleteFunc(rows, func(row sortedRow) bool { return row.lead >= uint64(t.plan.top) })
-	return kept, uint64(max(0, len(groups)-t.plan.top))
+	slices.SortFunc(kept, compare)
+	return kept[:n]
 }
 
 // sortable returns a byte of a row's key in a form that sorts correctly. endOfText wraps around

@@ -42,7 +42,7 @@ func newResult(p *plan) *Result {
 // NewFold returns an empty fold for the aggregation.
 func (r *Result) NewFold() *Fold {
 	p := r.table.plan
-	return &Fold{filter: p.newFilter(), clock: clock{window: p.window}, table: newTable(p)}
+	return &Fold{filter: p.newFilter(), clock: clock{window: p.window}, table: newTable(p), limit: FoldBytes}
 }
 
 // SizeWith returns the most memory in bytes that the result needs if f is merged into it, including
@@ -59,7 +59,12 @@ func (r *Result) SizeWith(f *Fold) int {
 }
 
 // Merge moves the events of a fold into the result, and leaves the fold empty.
-func (r *Result) Merge(f *Fold) { r.table.take(&f.table) }
+func (r *Result) Merge(f *Fold) {
+	r.table.take(&f.table)
+	if f.memo != nil {
+		f.BeginRange() // The memo refers to the fold's rows.
+	}
+}
 
 // Finish sorts the rows, and returns the Count, Skipped and OtherGroups of the totals.
 func (r *Result) Finish() (totals oncelog.Totals) {

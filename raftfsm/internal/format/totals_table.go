@@ -2,6 +2,7 @@ package format
 
 import (
 	"encoding/binary"
+	"runtime"
 
 	"github.com/oncelog/oncelog"
 )
@@ -21,10 +22,10 @@ type table struct {
 	plan *plan
 	// rows numbers the rows by their keys. A row's number is its index in all columns.
 	rows   keySet
-	counts column[uint64]
+	counts paged[uint64]
 	// tallies and latests have a column for each function, which uses only one of the two.
-	tallies []column[tally]
-	latests []column[latest]
+	tallies []paged[tally]
+	latests []paged[latest]
 	// seen has a key for each distinct text of each row and function; see [table.see].
 	seen keySet
 	// skipped has an element for each input.
@@ -36,7 +37,7 @@ type table struct {
 func newTable(p *plan) table {
 	t := table{
 		plan: p, rowBytes: 8, skipped: make([]oncelog.Skipped, len(p.inputs)),
-		tallies: make([]column[tally], len(p.functions)), latests: make([]column[latest], len(p.functions)),
+		tallies: make([]paged[tally], len(p.functions)), latests: make([]paged[latest], len(p.functions)),
 	}
 	for _, f := range p.functions {
 		if f == last {
@@ -98,9 +99,36 @@ func (t *table) skip(input int, count, firstID uint64) {
 	s.Count += count
 }
 
+// cachedRows is about how many rows fit into the CPU's cache.
+const cachedRows = 1 << 14
+
+// preload reads the rows that the next rows of other will be added to, so that they are in the CPU's cache.
+func (t *table) preload(other *table, from int) {
+	var rows [lookahead]uint32
+	touched := uint64(t.rows.likelyNumbers(&rows, &other.rows, from))
+	for _, row := range rows {
+		touched += *t.counts.at(int(row))
+	}
+	for i, f := range t.plan.functions {
+		if !f.isNumeric() {
+			continue
+		}
+		for _, row := range rows {
+			// A tally may lie in two lines of the cache.
+			if to := t.tallies[i].at(int(row)); to.total.wide == nil {
+				touched += to.n
+			}
+		}
+	}
+	runtime.KeepAlive(touched) // or the compiler would drop the reads
+}
+
 // take moves the contents of other into t.
 func (t *table) take(other *table) {
 	for from := range other.rows.len {
+		if from%lookahead == 0 && t.rows.len > cachedRows {
+			t.preload(other, from)
+		}
 		row := t.row(other.rows.key(from))
 		*t.counts.at(row) += *other.counts.at(from)
 		// The merged count makes room to tell the loop below where the row went.

@@ -75,12 +75,33 @@ func parseWindow(text, zone string) (w window, err error) {
 // consistsOf reports whether each of these windows is made of whole windows of another kind.
 func (w *window) consistsOf(part *window) bool {
 	switch {
-	case part.period == week: // it can span two months or years
-		return w.period == week || w.period == severalDays && w.length%fullWeek == 0
-	case w.period == severalDays && part.period > week: // months and years differ in length
+	case part.period == noWindow || w.period == noWindow:
+		return false
+	case part.period >= month: // months and years differ in length
+		return w.period >= part.period
+	case part.period > day && w.period >= month: // several days can span two months or years
 		return false
 	}
-	return part.period != noWindow && w.length >= part.length
+	// All other windows are counted from the same Monday's midnight, and months and years have whole days.
+	return w.length%part.length == 0
+}
+
+// name returns the one spelling that a meter stores for a window.
+func (w *window) name() string {
+	for name, named := range namedWindows {
+		// 31d isn't a month, but 168h is a week.
+		if named.length == w.length && (named.period == w.period || named.period < month) {
+			return name
+		}
+	}
+	return DurationText(w.length)
+}
+
+// MeterWindow returns the one spelling that a meter stores for a window, such as "minute" for "60s". The error is
+// an [*Error].
+func MeterWindow(text string) (string, error) {
+	w, err := parseWindow(text, "")
+	return w.name(), err
 }
 
 const (
@@ -151,6 +172,19 @@ func (c *clock) key(timestamp int64) int64 {
 	}
 }
 
+// keyAndSpan returns the key of a timestamp, and a span around the timestamp in which all have this key.
+func (c *clock) keyAndSpan(timestamp int64) (key, from, to int64) {
+	offset, steady := c.offset(timestamp)
+	if !steady {
+		return c.key(timestamp), timestamp, timestamp + 1
+	}
+	// While the offset stays the same, a window can only start where the zone's clock shows a multiple of step.
+	// That is only known for this hour.
+	step, hour := min(int64(c.length), hourNanos), timestamp-modulo(timestamp, hourNanos)
+	from = timestamp - modulo(timestamp+int64(offset), step)
+	return c.key(timestamp), max(from, hour), min(from+step, hour+hourNanos)
+}
+
 // keyAround returns the key of the window that contains a shorter one; see [window.consistsOf].
 func (c *clock) keyAround(part *window, key int64) int64 { return c.key(part.start(key).UnixNano()) }
 
@@ -175,6 +209,17 @@ func (c *clock) keys(since, until int64) iter.Seq[int64] {
 			t = next
 		}
 	}
+}
+
+// end returns the start of the first window after the one with a timestamp.
+func (c *clock) end(timestamp time.Time) time.Time {
+	own := c.key(timestamp.UnixNano())
+	for key := range c.keys(timestamp.UnixNano(), nanosOf(timestamp.Add(2*c.length))) {
+		if key != own {
+			return c.start(key)
+		}
+	}
+	return endOfTime
 }
 
 // All timestamps of events are in this range, which excludes its end.

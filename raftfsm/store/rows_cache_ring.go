@@ -2,8 +2,8 @@ package store
 
 import "encoding/binary"
 
-// A balance doesn't fit into a [rowSlot], and its length varies. So its value is in a ring buffer, and its
-// slot says where:
+// A balance or a row with several functions doesn't fit into a [rowSlot], and its length varies. So its value is in a
+// ring buffer, and its slot says where:
 //
 //	12  u32  the value's length, or 0 if the cache doesn't know the value
 //	16  u64  its position
@@ -51,28 +51,28 @@ func (r *valueRing) reserve(s *rowSlot, space uint64) (err error) {
 	return nil
 }
 
-// appendBalance is [rowCache.appendRow] for a balance.
-func (c *rowCache) appendBalance(dst []byte, id rowID) (_ []byte, ok bool) {
+// appendLong is [rowCache.appendRow] for such a row.
+func (c *rowCache) appendLong(dst []byte, id rowID) (_ []byte, ok bool) {
 	if slot := c.shardOf(id).find(id); slot != nil {
-		if space := c.balances.space(slot); space != nil {
+		if space := c.ring.space(slot); space != nil {
 			return append(dst, space[:binary.LittleEndian.Uint32(slot[12:])]...), true
 		}
 	}
 	return dst, false
 }
 
-// putBalance caches the value of a balance's row, up to its group.
-func (c *rowCache) putBalance(id rowID, value []byte) error {
+// putLong caches the value of such a row, up to its group.
+func (c *rowCache) putLong(id rowID, value []byte) error {
 	slot, err := c.claim(id)
 	if slot == nil {
 		return err
 	}
 	// claim may return another row's slot, whose bytes needn't be a position at all. Clearing the slot first
 	// also keeps the old value from being served if the new one gets no space.
-	if !slot.is(id) || len(c.balances.space(slot)) < len(value) {
+	if !slot.is(id) || len(c.ring.space(slot)) < len(value) {
 		slot.set(id, nil)
-		err = c.balances.reserve(slot, uint64(len(value)+spareBytes))
+		err = c.ring.reserve(slot, uint64(len(value)+spareBytes))
 	}
-	binary.LittleEndian.PutUint32(slot[12:], uint32(copy(c.balances.space(slot), value)))
+	binary.LittleEndian.PutUint32(slot[12:], uint32(copy(c.ring.space(slot), value)))
 	return err
 }

@@ -1,0 +1,45 @@
+package store
+
+import (
+	"slices"
+	"sync"
+)
+
+// droppedEvents knows how far shrinking has come in each topic. A dropped record no longer shows its topic, so
+// this tells a scan whether a gap in a block may have been one of its events.
+//
+// Invariant: no block lacks a record whose id is above its topic's entry in last.
+type droppedEvents struct {
+	// mu guards last, which is indexed by topic id.
+	mu   sync.RWMutex
+	last []uint64
+}
+
+// reset assumes the worst of a database that has just been opened: all removed events may be gone.
+func (d *droppedEvents) reset(h *horizon) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.last = slices.Clone(h.removed)
+}
+
+// add records an event. Call it before the block is written without that event.
+func (d *droppedEvents) add(topic uint32, id uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for len(d.last) <= int(topic) {
+		d.last = append(d.last, 0)
+	}
+	d.last[topic] = max(d.last[topic], id)
+}
+
+// mayInclude reports whether an event from first to last may have been dropped, although a plan counts on it.
+func (d *droppedEvents) mayInclude(p *plan, now *horizon, first, last uint64) bool {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	for topic := range p.trimmable(now) {
+		if int(topic) < len(d.last) && max(p.horizon.of(topic)+1, first) <= min(d.last[topic], last) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,29 @@
+package store
+
+import (
+	"slices"
+
+	"github.com/oncelog/oncelog"
+)
+
+// LastMissing returns the last position, up to through, at which an event of the topics may be removed or erased. It
+// returns 0 if they have all their events. A read that has ended has missed no event between the result and through.
+func (s *Store) LastMissing(topics oncelog.TopicPatterns, through uint64) (last uint64) {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	for id, removed := range s.horizon.removed {
+		if removed > last && topics.Match(s.topics[id].name) {
+			last = removed
+		}
+	}
+	if last >= through {
+		return through
+	}
+	for _, e := range slices.Backward(s.horizon.erased.within(last+1, through)) {
+		// The state machine doesn't check the topics of an erasure, so an unknown one may be any.
+		if int(e.Topic) >= len(s.topics) || topics.Match(s.topics[e.Topic].name) {
+			return e.ID
+		}
+	}
+	return last
+}

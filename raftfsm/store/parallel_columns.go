@@ -1,0 +1,334 @@
+package store
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/column"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
+)
+
+const (
+	// rareShare is the share of the events below which the topic index finds a topic's blocks faster.
+	rareShare = 256
+	// dictionaryPerBlock is how much of a dictionary can be read in the time of one block.
+	dictionaryPerBlock = 64 << 10
+	// batchEventCost is the work for one event of a batch, in the unit of stepBytes.
+	batchEventCost = 24
+)
+
+// ColumnFold is a [Fold] that also accepts columns.
+type ColumnFold interface {
+	Fold
+	BeginRange()
+	AddBatch(*format.Batch) error
+}
+
+// NewColumnScan is [Store.NewParallelScan] for folds that only read some fields. Where the store has
+// [Options.Columns] for all of them, workers can read these instead of the blocks: see [ScanWorker.UseColumns].
+func (s *Store) NewColumnScan(
+	ctx context.Context, q oncelog.Query, fields []format.Field, pace Pace,
+) (*ParallelScan, error) {
+	c := &ParallelScan{fields: fields, wantsColumns: true}
+	return c, c.prepare(ctx, s, q, pace)
+}
+
+// mayUseColumns reports whether columns could answer the plan's query faster than the blocks.
+func (p *plan) mayUseColumns() bool {
+	isRare := !p.open && p.store.countEvents(p.topics) < p.store.Progress().Retained/rareShare
+	return p.EventID == "" && !isRare
+}
+
+// neededColumns returns the indexes in [Store.columns] of the scan's fields, followed by the topic's, and by the
+// source's if the query selects one. It returns nil if the scan should read blocks.
+func (c *ParallelScan) neededColumns() (needed []int) {
+	p := &c.plan
+	if !c.wantsColumns || p.store.columns == nil || !p.mayUseColumns() {
+		return nil
+	}
+	for _, f := range c.fields {
+		needed = append(needed, slices.Index(p.store.columns, f))
+	}
+	if slices.Contains(needed, -1) {
+		return nil
+	}
+	needed = append(needed, format.TopicColumn)
+	if p.Source != "" {
+		needed = append(needed, format.SourceColumn)
+	}
+	return needed
+}
+
+// MissingColumns returns the names that [Options.Columns] lacks for this scan. It returns nil if it lacks none, or
+// if columns wouldn't help.
+func (c *ParallelScan) MissingColumns() (names []string) {
+	s := c.plan.store
+	if !c.wantsColumns || !c.plan.mayUseColumns() || slices.Contains(c.fields, format.Field{Origin: format.InEventID}) {
+		return nil
+	}
+	for _, f := range c.fields {
+		if f.Origin >= format.AtDottedPath && !slices.Contains(s.columns, f) {
+			names = append(names, f.Written())
+		}
+	}
+	if names == nil && s.columns == nil {
+		return []string{"topic"} // Any field turns on the columns that are always included.
+	}
+	return names
+}
+
+// ColumnBytes returns the most memory that a worker needs for columns, or 0 if it wouldn't read any.
+func (c *ParallelScan) ColumnBytes() int {
+	needed := c.values.columns
+	if needed == nil {
+		return 0
+	}
+	most := make([]int, len(needed))
+	for _, f := range c.plan.store.index.Load().all() {
+		if !f.verified.Load() || f.Last < c.plan.lo || f.First > c.plan.hi || !f.columns.Has(needed) {
+			continue
+		}
+		for i, field := range needed {
+			most[i] = max(most[i], f.columns.ReaderBytes(field))
+		}
+	}
+	bytes := format.MemoBytes + column.BufferBytes // for the timestamps
+	for _, n := range most {
+		bytes += n
+	}
+	return bytes
+}
+
+// suits reports whether a file has the needed columns, and whether they are faster than a stretch's blocks.
+func (f *indexFile) suits(needed []int, s *stretch) bool {
+	if needed == nil || !f.columns.Has(needed) {
+		return false
+	}
+	dictionaries := 0
+	for _, field := range needed {
+		dictionaries += f.columns.DictionaryBytes(field)
+	}
+	return !s.isIndexed || len(s.candidates)*dictionaryPerBlock > dictionaries
+}
+
+// columnWorker is the part of a [ScanWorker] that reads columns.
+type columnWorker struct {
+	fold ColumnFold
+	// file is the open file of opened, or nil.
+	opened *indexFile
+	file   vfs.File
+	// readers has one for each of the needed columns.
+	readers []*column.Reader
+	batch   format.Batch
+	// batchEvents is the most events in a batch from this file.
+	batchEvents int
+	// skipThrough has the result of [ScanWorker.lastSkipped] for the codes of the file's topics.
+	skipThrough map[uint64]uint64
+}
+
+// UseColumns lets a new worker read columns where it can. fold must be the worker's own.
+func (k *ScanWorker) UseColumns(fold ColumnFold) {
+	k.columns = &columnWorker{fold: fold, skipThrough: make(map[uint64]uint64)}
+	for range k.values.columns {
+		k.columns.readers = append(k.columns.readers, new(column.Reader))
+	}
+	k.columns.batch.Times = new(column.Reader)
+}
+
+func (w *columnWorker) close() {
+	if w == nil || w.file == nil {
+		return
+	}
+	_ = w.file.Close() // It was only read.
+	w.file = nil
+	w.opened = nil
+}
+
+// readColumns adds a batch of events to the fold. If the file can't be read, it leaves the rest of the stretch to
+// the blocks.
+func (k *ScanWorker) readColumns() {
+	s := &k.stretch
+	last, erased, err := k.addBatch(s.file)
+	if err != nil {
+		k.scan.plan.store.index.Load().failed(s.file, err)
+		s.file = nil
+		s.first = k.at // which may be in the middle of a wanted block
+		return
+	}
+	if !k.isErasedCounted {
+		k.scan.erased.Add(erased)
+	}
+	k.at = last + 1
+}
+
+// addBatch adds the selected events from the worker's next one up to last. After an error, it has added none.
+func (k *ScanWorker) addBatch(f *indexFile) (last, erased uint64, err error) {
+	if err := k.openColumns(f); err != nil {
+		return 0, 0, err
+	}
+	b := &k.columns.batch
+	b.Offsets, last = k.nextOffsets(b.Offsets[:0], f.First)
+	k.cost += blockCost + batchEventCost*len(b.Offsets)
+	// This selects events as [ScanWorker.visit] does, and in the same order.
+	if err := k.keepInTime(f); err != nil {
+		return 0, 0, err
+	}
+	if err := k.keepTopics(); err != nil {
+		return 0, 0, err
+	}
+	erased = dropErased(b, k.scan.plan.horizon.erased.within(k.at, last))
+	if err := k.keepSource(); err != nil {
+		return 0, 0, err
+	}
+	return last, erased, k.columns.fold.AddBatch(b)
+}
+
+func (k *ScanWorker) openColumns(f *indexFile) error {
+	w, s := k.columns, k.scan.plan.store
+	if w.opened == f {
+		return nil
+	}
+	w.close()
+	file, err := s.fs.Open(s.index.Load().path(f))
+	if err != nil {
+		return err
+	}
+	w.opened, w.file = f, file
+	eventBytes := 1
+	for i, field := range k.values.columns {
+		w.readers[i].OpenField(file, f.columns, field)
+		k.cost += f.columns.DictionaryBytes(field) / 8
+		eventBytes += f.columns.LongestValue(field)
+	}
+	// Each event may become a row with copies of its values, and the fold is only checked between batches.
+	w.batchEvents = min(max(format.FoldBytes/eventBytes, 1), column.BatchEvents)
+	w.batch.Times.OpenTimes(file, f.columns)
+	w.batch.First = f.First
+	w.batch.Fields = w.readers[:len(k.scan.fields)]
+	clear(w.skipThrough)
+	w.fold.BeginRange()
+	return nil
+}
+
+// nextOffsets appends the offsets of the worker's next events, and returns the last id that they stand for.
+func (k *ScanWorker) nextOffsets(offsets []uint32, first uint64) (_ []uint32, last uint64) {
+	s, most := &k.stretch, uint64(k.columns.batchEvents)
+	if !s.isIndexed {
+		// A full batch ends with a page, so it doesn't share one with the next batch.
+		last = min(s.last, k.at+most-1-(k.at-first)%most)
+		return column.AppendOffsets(offsets, uint32(k.at-first), uint32(last+1-first)), last
+	}
+	i, _ := s.candidates.search(k.at)
+	for _, c := range s.candidates[i:] {
+		if c.id > s.last || len(offsets) == k.columns.batchEvents {
+			break
+		}
+		// An event can be a candidate twice, for example if two hashes collide.
+		if c.id != last {
+			offsets = append(offsets, uint32(c.id-first))
+		}
+		last = c.id
+	}
+	return offsets, last
+}
+
+func (k *ScanWorker) keepInTime(f *indexFile) error {
+	b, times := &k.columns.batch, k.scan.plan.times
+	if times.encloses(f.times()) {
+		return nil
+	}
+	codes, err := b.Times.Read(b.Offsets)
+	if err != nil {
+		return err
+	}
+	kept := b.Offsets[:0]
+	for j, offset := range b.Offsets {
+		if times.has(instantOfNanos(b.Times.Timestamp(codes[j]))) {
+			kept = append(kept, offset)
+		}
+	}
+	b.Offsets = kept
+	return nil
+}
+
+// keepTopics removes the events of other topics, and the events that retention has removed.
+func (k *ScanWorker) keepTopics() error {
+	b, topics := &k.columns.batch, k.columns.readers[len(k.scan.fields)]
+	if k.scan.plan.hasAllTopics() && k.at > k.scan.plan.horizon.last {
+		return nil
+	}
+	codes, err := topics.Read(b.Offsets)
+	if err != nil || len(codes) == 0 {
+		return err
+	}
+	latest, through := codes[0], k.lastSkippedOf(topics, codes[0])
+	if topics.Width() == 0 && through < k.at {
+		return nil
+	}
+	kept := b.Offsets[:0]
+	for j, offset := range b.Offsets {
+		if codes[j] != latest {
+			latest = codes[j]
+			through = k.lastSkippedOf(topics, latest)
+		}
+		if b.First+uint64(offset) > through {
+			kept = append(kept, offset)
+		}
+	}
+	b.Offsets = kept
+	return nil
+}
+
+// lastSkippedOf is [ScanWorker.lastSkipped] for the code of a topic.
+func (k *ScanWorker) lastSkippedOf(topics *column.Reader, code uint64) uint64 {
+	through, isKnown := k.columns.skipThrough[code]
+	if isKnown {
+		return through
+	}
+	through = math.MaxUint64 // An event without a topic was removed before the file was built.
+	if name := topics.Value(code).Text; len(name) > 0 {
+		through = k.lastSkipped(name)
+	}
+	k.columns.skipThrough[code] = through
+	return through
+}
+
+// dropErased removes the erased events from a batch, and returns how many it had.
+func dropErased(b *format.Batch, erased []ErasedEvent) uint64 {
+	if len(erased) == 0 {
+		return 0
+	}
+	before := len(b.Offsets)
+	b.Offsets = slices.DeleteFunc(b.Offsets, func(offset uint32) bool {
+		id := b.First + uint64(offset)
+		for len(erased) > 0 && erased[0].ID < id {
+			erased = erased[1:]
+		}
+		return len(erased) > 0 && erased[0].ID == id
+	})
+	return uint64(before - len(b.Offsets))
+}
+
+func (k *ScanWorker) keepSource() error {
+	b, wanted := &k.columns.batch, k.scan.plan.Source
+	if wanted == "" {
+		return nil
+	}
+	sources := k.columns.readers[len(k.scan.fields)+1]
+	codes, err := sources.Read(b.Offsets)
+	if err != nil {
+		return err
+	}
+	kept := b.Offsets[:0]
+	for j, offset := range b.Offsets {
+		if string(sources.Value(codes[j]).Text) == wanted {
+			kept = append(kept, offset)
+		}
+	}
+	b.Offsets = kept
+	return nil
+}

@@ -1,0 +1,71 @@
+package store
+
+// Retention can't delete the blocks between the events of a topic that it keeps for longer than the others. With
+// one topic that stays forever, nearly all blocks of an old log have no event left.
+//
+// A query for all topics still reads one block after the other, which is fastest wherever most events are kept.
+// But after some blocks without events, it jumps to the next event of any topic. It first spends about the
+// cost of the jump on blocks, so a gap never takes much more than twice the cheaper way, however long it is.
+
+// topicsPerBlock is how many topics a jump examines in memory in the time that it takes to read a block.
+const topicsPerBlock = 128
+
+// gapSkipper is the part of a scan of all topics that skips the blocks whose events are all removed.
+type gapSkipper struct {
+	store   *Store
+	horizon *horizon
+	// idle counts the blocks since the last one with an event. A jump isn't worth it below patience.
+	idle, patience int
+}
+
+// note records a block that the scan has read.
+func (g *gapSkipper) note(b *block) {
+	g.idle++
+	view := plan{store: g.store, horizon: g.horizon}
+	for i, r := range b.events() {
+		if !view.isRemoved(b.first+uint64(i), r) {
+			g.idle = 0
+			return
+		}
+	}
+}
+
+// find is the index of a scan.
+func (g *gapSkipper) find(r *reader, sc *blockScan) error {
+	if g.idle < max(g.patience, fewBlocks) {
+		return everyBlock(r, sc)
+	}
+	next := blockScan{at: sc.at, lo: sc.lo, hi: sc.hi, descending: sc.descending, maxAhead: 1}
+	begun, all := g.store.addNearestTopics(&next)
+	g.patience = len(begun) + all/topicsPerBlock
+	if g.idle < g.patience {
+		return everyBlock(r, sc)
+	}
+	if err := (topicIndex{begun, always, g.horizon}).findEach(r, &next); err != nil {
+		return err
+	}
+	sc.ahead = next.ahead
+	sc.firsts = false // a topic's first or last event may be anywhere in its block
+	return nil
+}
+
+// addNearestTopics adds the nearest event of each topic that lies entirely ahead of a scan. It returns the topics
+// that the scan is in the middle of, whose next events only the topic index knows, and the number of all topics.
+func (s *Store) addNearestTopics(sc *blockScan) (begun []uint32, all int) {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	for id := range s.topics {
+		near, far := s.topics[id].first, s.topics[id].last
+		if sc.descending {
+			near, far = far, near
+		}
+		switch {
+		case s.topics[id].first == 0 || sc.compare(far, sc.at) < 0: // the topic has no event left to read
+		case sc.compare(near, sc.at) < 0:
+			begun = append(begun, uint32(id))
+		case sc.lo <= near && near <= sc.hi:
+			sc.add(near)
+		}
+	}
+	return begun, len(s.topics)
+}

@@ -1,0 +1,146 @@
+package store
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+)
+
+func newMinuteMeter(t *testing.T) *meter.Meter {
+	t.Helper()
+	m, err := meter.Decode(1, []byte(`{"name":"rpm","topics":["*"],"by":["c"],"window":"minute","zone":"UTC","offsets":[{}],"keep":"1m"}`))
+	require.NoError(t, err)
+	return m
+}
+
+// callsIn returns a step with an event of each customer in a minute.
+func callsIn(id string, minute int64, customers int) (step Step) {
+	for c := range customers {
+		e := event("call", fmt.Sprint(id, minute, "/", c), fmt.Sprintf(`{"c":"c%d"}`, c))
+		e.Timestamp = time.Unix(60*minute, 0)
+		step.Records = AppendRecord(step.Records, e)
+	}
+	return step
+}
+
+func hideBefore(t *testing.T, s *Store, minute int64) {
+	t.Helper()
+	play(t, s, changing(MeterChange{Retention: &RetentionChange{
+		Meter: 1, Kind: AdvanceHorizon, Keep: time.Minute, Horizon: time.Unix(60*minute, 0),
+	}}))
+}
+
+// With 1,000 rows a minute, the filter of 64 KiB would be full after an hour.
+func TestAMeterByTheMinuteStaysAsSmallAsInItsFirstMinutes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const customers = 1000
+		s := openWithRowCache(t, vfs.NewMem(), 0)
+		defer func() { require.NoError(t, s.Close()) }()
+		play(t, s, changing(MeterChange{Create: newMinuteMeter(t)}))
+		for minute := range int64(150) {
+			play(t, s, callsIn("a", minute, customers))
+			hideBefore(t, s, minute-1)
+			rows, _, err := s.FindExpiredRows(t.Context(), &s.Meters()[0], nil, 10*customers)
+			require.NoError(t, err)
+			play(t, s, changing(MeterChange{Retention: &RetentionChange{Meter: 1, Kind: RemoveRows, Rows: rows}}))
+			synctest.Wait()
+			if minute%3 == 0 { // A row that the refilled filter lacks would now start over, and spoil the meter's hash.
+				s.rowCache.clear()
+				play(t, s, callsIn("b", minute, 10))
+			}
+		}
+		requireVerified(t, s)
+		rows, _, err := s.CountRows(t.Context(), 1, 1e9)
+		require.NoError(t, err)
+		require.EqualValues(t, 2*customers, rows)
+		slots := 0
+		for i := range s.rowCache.shards {
+			slots += s.rowCache.shards[i].used
+		}
+		require.Equal(t, 2*customers, slots)
+
+		require.True(t, s.gen.rows.complete.Load())
+		passed := 0
+		for n := range 10_000 {
+			if !s.gen.rows.excludes(nthRow(n).filterKey()) {
+				passed++
+			}
+		}
+		require.Less(t, passed, 500, "of 10,000 new rows")
+	})
+}
+
+func TestAReadNoticesThatTheHorizonHasPassedIt(t *testing.T) {
+	t.Parallel()
+	s, m := openStore(t, vfs.NewMem()), newMinuteMeter(t)
+	play(t, s, changing(MeterChange{Create: m}))
+	play(t, s, callsIn("a", 5, 1))
+	selection, err := m.Plan.Select(&oncelog.MeterQuery{Since: time.Unix(300, 0)})
+	require.NoError(t, err)
+	visits := 0
+	read := func() error {
+		_, _, err := s.ReadRows(t.Context(), m, &selection, func(int64, format.Group, meter.Row) error { visits++; return nil })
+		return err
+	}
+	hideBefore(t, s, 5)
+	require.NoError(t, read())
+	hideBefore(t, s, 6)
+	require.ErrorIs(t, read(), ErrHorizonMoved)
+	require.Equal(t, 1, visits)
+}
+
+// The small cache is always full, so its rows replace each other, and its searches wrap around.
+func TestDroppingARowLeavesTheOthersInTheCache(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int64{1 << 20, 8 * rowShards * rowSlotBytes, 128 * rowShards * rowSlotBytes} {
+		c, random := testRowCache(t, size), rand.New(rand.NewPCG(7, 8))
+		for range 60_000 {
+			id := nthRow(random.IntN(15_000))
+			require.NoError(t, c.put(id, rowValue(t, 1, "1")))
+			if random.IntN(3) == 0 {
+				id = nthRow(random.IntN(15_000))
+				c.drop(id)
+				_, isCached := c.appendValue(nil, id)
+				require.False(t, isCached)
+			}
+		}
+		found, used := 0, 0
+		for n := range 15_000 {
+			if _, isCached := c.appendValue(nil, nthRow(n)); isCached {
+				found++
+			}
+		}
+		for i := range c.shards {
+			used += c.shards[i].used
+		}
+		require.Equal(t, used, found, "each used slot can be found, and no row has two")
+	}
+}
+
+// In a small store, any purge happens to rewrite all rows, so its files wouldn't show a range that is too narrow.
+func TestForgettingPurgesAllRowsOfAMeterWithAHorizon(t *testing.T) {
+	t.Parallel()
+	s, acme := openStore(t, vfs.NewMem()), meter.PrefixOf(1).With("acme")
+	s.stopBackground() // so that the requests stay in the queue
+	purged := func() []pebble.KeyRange {
+		play(t, s, changing(MeterChange{Forget: acme}))
+		p := s.newPurge(s.gen, s.currentHorizon())
+		require.NoError(t, p.readQueue(s.Applied().Index, 0))
+		return p.rows
+	}
+	play(t, s, changing(MeterChange{Create: newMinuteMeter(t)}))
+	require.Equal(t, groupRanges(acme), purged())
+	hideBefore(t, s, 5)
+	require.Contains(t, purged(), rowRange(meter.PrefixOf(1)))
+}

@@ -3,7 +3,7 @@ package client
 import (
 	"context"
 	"errors"
-	"io"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -104,6 +104,13 @@ func (c *Client) Retention(ctx context.Context) ([]oncelog.RetentionRule, error)
 	return ask(ctx, c, request{method: http.MethodGet, path: "/retention"}, wire.DecodeRules)
 }
 
+// RetentionCutoff returns the position of the first event that a rule with this [oncelog.RetentionRule.MaxAge] would
+// keep now. The error is an [oncelog.ErrNotFound] if the node runs version 0.7.0 or earlier.
+func (c *Client) RetentionCutoff(ctx context.Context, age time.Duration) (uint64, error) {
+	path := fmt.Sprintf("/retention/cutoff?max_age_seconds=%d", age/time.Second)
+	return ask(ctx, c, request{method: http.MethodGet, path: path}, wire.DecodeCutoff)
+}
+
 // SetRetention sets or replaces the retention rule of a topic or a prefix. Without a topic, it sets
 // the default rule, for all other topics. Within seconds, the nodes permanently remove the events
 // that exceed the rule.
@@ -124,35 +131,6 @@ func (c *Client) RemoveRetention(ctx context.Context, topic string) error {
 		path += "?topic=" + url.QueryEscape(topic)
 	}
 	return c.do(ctx, request{method: http.MethodDelete, path: path}, ignore)
-}
-
-// Backup returns a backup of the whole log, and its size in bytes. Read it before ctx ends, and
-// close it. A backup that is shorter than its size is incomplete.
-//
-// A node may take any time to prepare the backup of a large log, as long as it stays responsive. Use the
-// deadline of ctx to limit that.
-func (c *Client) Backup(
-	ctx context.Context, consistency oncelog.Consistency,
-) (backup io.ReadCloser, size int64, err error) {
-	// If a node stops sending, another node can't continue its backup. So the client waits for the
-	// node with its full patience, and not only for half of the remaining time.
-	r := request{
-		method: http.MethodGet, path: "/backup?consistency=" + consistency.String(),
-		silence: c.patience, staysWithNode: true,
-	}
-	err = c.persist(ctx, r, func(b *backoff) error {
-		r.waitsSince = b.since
-		r.probe = newProbe(consistency)
-		res, err := c.send(ctx, r) //nolint:bodyclose // the caller closes it
-		if errors.As(err, new(*transportError)) {
-			b.extend(r.probe.alive)
-		}
-		if err == nil {
-			backup, size = res.Body, res.ContentLength
-		}
-		return err
-	})
-	return backup, size, err
 }
 
 // ReportBackup tells the nodes whether a nightly backup was saved and verified, for their metrics.

@@ -36,7 +36,7 @@ func TestNodesOfAnEarlierVersionAreSkipped(t *testing.T) {
 				_, err := c.Aggregate(t.Context(), oncelog.Aggregation{}, oncelog.Linearizable)
 				return err
 			},
-			lines(2): func(c *client.Client) error {
+			list(2): func(c *client.Client) error {
 				for _, err := range c.Events(t.Context(), filtered, oncelog.Linearizable) {
 					return err
 				}
@@ -70,6 +70,7 @@ func TestNodesWithoutEmptyOrLongerWindowsAreSkipped(t *testing.T) {
 			`unknown parameter "empty"`: true, `unknown parameter "empty_until"`: true, `unknown parameter "window"; a meter takes where`: true,
 			`window "6h"` + windows: true, `window "1d"` + windows: true, `window "7m"` + windows: false,
 			`unknown parameter "grouped"; a meter takes where`: true, `window "14d": use minute, or hours that divide a day, such as 6h`: true,
+			`unknown parameter "by"; a meter takes where`: true, `unknown parameter "distinct"; a meter takes where`: true,
 			`window "999d": use minute, or up to 366 whole days, such as 14d`: false,
 		} {
 			old := newNode(t, fails(&wire.Problem{Status: http.StatusBadRequest, Code: "bad_request", Detail: detail})).URL

@@ -116,7 +116,7 @@ func BenchmarkPublish(b *testing.B) {
 
 // BenchmarkEventsPage reads pages of one event.
 func BenchmarkEventsPage(b *testing.B) {
-	c := benchClient(b, canned(b, "application/x-ndjson", lines(1)))
+	c := benchClient(b, canned(b, "application/json", list(1)))
 	query := oncelog.Query{Topics: []string{"order"}, Limit: 1}
 	measure(b, func(ctx context.Context) error {
 		for _, err := range c.Events(ctx, query, oncelog.Stale) {
@@ -135,7 +135,7 @@ func BenchmarkEventsScan(b *testing.B) {
 	for i := range ids {
 		ids[i] = uint64(i + 1)
 	}
-	c := benchClient(b, canned(b, "application/x-ndjson", lines(ids...)))
+	c := benchClient(b, canned(b, "application/json", list(ids...)))
 	measure(b, func(ctx context.Context) error {
 		for _, err := range c.Events(ctx, oncelog.Query{}, oncelog.Stale) {
 			if err != nil {

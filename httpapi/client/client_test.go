@@ -275,7 +275,7 @@ func TestACallWithoutADeadlineEnds(t *testing.T) {
 			if answers.Add(1) != 30 {
 				return nil, syscall.ECONNREFUSED
 			}
-			body := io.MultiReader(strings.NewReader(lines(7)), iotest.ErrReader(io.ErrUnexpectedEOF))
+			body := io.MultiReader(strings.NewReader(unfinished(7)), iotest.ErrReader(io.ErrUnexpectedEOF))
 			return &http.Response{StatusCode: 200, ProtoMajor: 2, Body: io.NopCloser(body), Request: r}, nil
 		})}
 		c := newClient(t, []string{"x"}, client.WithHTTPClient(h))
@@ -505,12 +505,28 @@ func TestBatchReceiptsMatchTheEvents(t *testing.T) {
 	})
 }
 
-func lines(ids ...uint64) string {
-	var text []byte
+// record returns the event at a position, as JSON.
+func record(id uint64) string {
+	return string(wire.AppendRecord(nil, &oncelog.Record{ID: id, Event: event(fmt.Sprint(id)), ProcessedAt: time.Unix(1, 0).UTC()}))
+}
+
+// unfinished returns a list of events without its end.
+func unfinished(ids ...uint64) string {
+	var records []string
 	for _, id := range ids {
-		text = append(wire.AppendRecord(text, &oncelog.Record{ID: id, Event: event(fmt.Sprint(id)), ProcessedAt: time.Unix(1, 0).UTC()}), '\n')
+		records = append(records, record(id))
 	}
-	return string(text)
+	return "[" + strings.Join(records, ",")
+}
+
+func list(ids ...uint64) string { return unfinished(ids...) + "]" }
+
+// listed returns what adds an event to the list 1, 2, 3 and so on.
+func listed(id uint64) string {
+	if id == 1 {
+		return unfinished(id)
+	}
+	return "," + record(id)
 }
 
 // breaks writes a part of a response and closes the connection.
@@ -532,7 +548,7 @@ func TestEventsContinueAfterABrokenConnection(t *testing.T) {
 				s(w, r)
 			}
 		}
-		half := lines(3)[:40]
+		half := "," + record(3)[:40]
 		for _, c := range []struct {
 			query   oncelog.Query
 			steps   []step
@@ -541,17 +557,17 @@ func TestEventsContinueAfterABrokenConnection(t *testing.T) {
 		}{
 			{
 				oncelog.Query{Topics: []string{"order"}},
-				[]step{watch(breaks(lines(1, 2) + half)), watch(fails(oncelog.ErrUnavailable)), watch(says(lines(3, 5)))},
+				[]step{watch(breaks(unfinished(1, 2) + half)), watch(fails(oncelog.ErrUnavailable)), watch(says(list(3, 5)))},
 				[]uint64{1, 2, 3, 5},
 				[]string{"topic=order", "after=2&topic=order", "after=2&topic=order"},
 			},
 			{
 				oncelog.Query{Order: oncelog.ByIDDescending, Limit: 3},
-				[]step{watch(breaks(lines(9, 8))), watch(says(lines(7)))},
+				[]step{watch(breaks(unfinished(9, 8))), watch(says(list(7)))},
 				[]uint64{9, 8, 7},
 				[]string{"limit=3&order=-id", "before=8&limit=1&order=-id"},
 			},
-			{oncelog.Query{Limit: 1}, []step{watch(breaks(lines(4)))}, []uint64{4}, []string{"limit=1"}},
+			{oncelog.Query{Limit: 1}, []step{watch(breaks(unfinished(4)))}, []uint64{4}, []string{"limit=1"}},
 		} {
 			queries = nil
 			n := newNode(t, c.steps...)
@@ -572,7 +588,7 @@ func TestEventsThroughAnOldProxy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host, l := listen(t)
 		go func() {
-			for _, body := range []string{lines(1, 2), lines(3) + lines(5)[:40], lines(5), ""} {
+			for _, body := range []string{unfinished(1, 2), unfinished(3) + "," + record(5)[:40], "", list(5)} {
 				conn, err := l.Accept()
 				if err != nil {
 					return
@@ -594,7 +610,7 @@ func TestEventsThroughAnOldProxy(t *testing.T) {
 func TestEventsEndInAnError(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := newNode(t, breaks(lines(1, 2)))
+		n := newNode(t, breaks(unfinished(1, 2)))
 		var ids []uint64
 		var failures []error
 		for record, err := range newClient(t, []string{n.URL}, client.WithoutRetries()).Events(t.Context(), oncelog.Query{}, oncelog.Stale) {
@@ -608,7 +624,7 @@ func TestEventsEndInAnError(t *testing.T) {
 		require.Len(t, failures, 1)
 		require.ErrorIs(t, failures[0], oncelog.ErrUnavailable)
 
-		n = newNode(t, says(lines(1, 2)))
+		n = newNode(t, says(list(1, 2)))
 		for _, err := range newClient(t, []string{n.URL}).Events(t.Context(), oncelog.Query{}, oncelog.Stale) {
 			require.NoError(t, err)
 			break

@@ -38,12 +38,12 @@ func TestEvent(t *testing.T) {
 func TestEventByKey(t *testing.T) {
 	t.Parallel()
 	stored := oncelog.Record{ID: 7, Event: event("-A 1"), ProcessedAt: event("").Timestamp}
-	none := says("")
+	none := says("[]")
 	for _, c := range []struct {
 		steps []step
 		want  error
 	}{
-		{[]step{says(string(wire.AppendRecord(nil, &stored)) + "\n")}, nil},
+		{[]step{says("[" + string(wire.AppendRecord(nil, &stored)) + "]")}, nil},
 		{[]step{none, none}, oncelog.ErrNotFound},
 		{[]step{none, fails(&oncelog.TrimmedError{From: 1, First: 9})}, oncelog.ErrTrimmed},
 	} {

@@ -42,20 +42,15 @@ func (c *Client) attempt(ctx context.Context, r request, read func([]byte) error
 		return incompleteAnswer(ctx, err)
 	}
 	if err := read(text.Bytes()); err != nil {
+		if isCutOff(res.Header, text.Bytes()) {
+			return incompleteAnswer(ctx, errCutOff)
+		}
 		return &transportError{cause: err, sent: true, complete: true}
 	}
 	if r.reviewed {
 		reportWarnings(ctx, res.Header)
 	}
 	return nil
-}
-
-// incompleteAnswer returns the error for a response that was cut off.
-func incompleteAnswer(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
-		err = ended(ctx)
-	}
-	return &transportError{cause: err, sent: true}
 }
 
 // send sends a request to one node. It returns an error unless the response has a status of
@@ -495,6 +490,9 @@ func problemOf(res *http.Response, proxy string) error {
 		return &transportError{cause: err, sent: true}
 	}
 	p, err := wire.DecodeProblem(text)
+	if err != nil && isCutOff(res.Header, text) {
+		return &transportError{cause: errCutOff, sent: true}
+	}
 	elsewhere := err != nil || p.Status != res.StatusCode
 	if elsewhere {
 		// The response isn't from a node but from something in between, such as a proxy.

@@ -154,7 +154,7 @@ func TestAnAnswerEndsWithItsContext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		server, _ := countConnections(t, func(w http.ResponseWriter, r *http.Request) {
-			_, _ = io.WriteString(w, lines(1))
+			_, _ = io.WriteString(w, unfinished(1))
 			_ = http.NewResponseController(w).Flush()
 			silent(w, r)
 		})
@@ -279,7 +279,7 @@ func TestRequestHeaders(t *testing.T) {
 			require.ErrorIs(t, err, oncelog.ErrInvalid)
 		}
 		require.Equal(t, http.Header{
-			"Accept": {"application/x-ndjson; spaces=yes"}, "User-Agent": {"oncelog-client"}, "Request-Timeout": {"9.500"},
+			"Accept": {"application/json"}, "User-Agent": {"oncelog-client"}, "Request-Timeout": {"9.500"},
 		}, got)
 	})
 }

@@ -52,6 +52,20 @@ func (c *Client) CreateMeter(ctx context.Context, m oncelog.Meter) (oncelog.Mete
 	return ask(ctx, c, r, wire.DecodeMeterStatus)
 }
 
+// SetMeterKeep changes the [oncelog.Meter.Keep] of a meter with a window, and ends its pause after a restore. Rows that
+// are older are permanently removed within seconds.
+func (c *Client) SetMeterKeep(ctx context.Context, name, keep string) (oncelog.MeterStatus, error) {
+	r, err := meterRequest(http.MethodPut, name, "/keep", nil)
+	if err != nil {
+		return oncelog.MeterStatus{}, err
+	}
+	r.body, err = wire.AppendKeep(nil, keep)
+	if err != nil {
+		return oncelog.MeterStatus{}, err
+	}
+	return ask(ctx, c, r, wire.DecodeMeterStatus)
+}
+
 // meterPoll is how often AwaitMeter asks.
 const meterPoll = 100 * time.Millisecond
 
@@ -92,8 +106,10 @@ func (c *Client) Meter(ctx context.Context, name string, consistency oncelog.Con
 }
 
 // MeterTotals returns rows of a meter, in the form of [Client.Aggregate] but without a permalink.
+// The rows only have the values of [oncelog.Meter.Also] if q.Also is set.
 // Skipped, Removed and Erased are those of the whole meter. The error is an [oncelog.ErrNotFound], an
-// [oncelog.ErrInvalidQuery], an [oncelog.ErrNotReady], an [oncelog.ErrTooManyGroups] or that of any read.
+// [oncelog.ErrInvalidQuery], an [oncelog.ErrNotReady], an [oncelog.ErrExpired], an [oncelog.ErrTooManyGroups] or
+// that of any read.
 func (c *Client) MeterTotals(
 	ctx context.Context, name string, q oncelog.MeterQuery, consistency oncelog.Consistency,
 ) (oncelog.Totals, error) {

@@ -92,13 +92,13 @@ func TestWithTimeoutLimitsTheWaitForAnEvent(t *testing.T) {
 		slowly := func(w http.ResponseWriter, r *http.Request) {
 			for id := range uint64(5) {
 				time.Sleep(3 * time.Second)
-				_, _ = io.WriteString(w, lines(id+1))
+				_, _ = io.WriteString(w, listed(id+1))
 				_ = http.NewResponseController(w).Flush()
 			}
 			silent(w, r)
 		}
 		hangs, next := newNode(t, slowly, silent), newNode(t, func(w http.ResponseWriter, r *http.Request) {
-			_, _ = io.WriteString(w, lines(6))
+			_, _ = io.WriteString(w, unfinished(6))
 			_ = http.NewResponseController(w).Flush()
 			silent(w, r)
 		}, silent)

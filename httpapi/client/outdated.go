@@ -32,7 +32,18 @@ func (e *outdatedError) Unwrap() []error { return []error{errors.ErrUnsupported,
 var unknownWindow = regexp.MustCompile(
 	`^window "\d+[hdwy]": .* such as 10s or 5m$|^window "\d+[dw]": .* such as 6h$|^unknown parameter "window"`)
 
-var statementPath = regexp.MustCompile(`^/meters/[^/]+/(statement|history)`)
+// unknownRegrouping matches how earlier versions reject by and distinct in a read of a meter.
+var unknownRegrouping = regexp.MustCompile(`^unknown parameter "(by|distinct)"; a meter takes`)
+
+var (
+	statementPath = regexp.MustCompile(`^/meters/[^/]+/(statement|history)`)
+	keepPath      = regexp.MustCompile(`^/meters/[^/]+/keep`)
+)
+
+// lacksMeterPath reports whether a node doesn't know a path below a meter, as opposed to the meter itself.
+func lacksMeterPath(path *regexp.Regexp, r request, p *wire.Problem) bool {
+	return p.Code == wire.CodeNotFound && path.MatchString(r.path) && !strings.Contains(p.Detail, "meter ")
+}
 
 // asOutdated returns an [*outdatedError] if a node's response shows that it doesn't know the
 // request, and any other response unchanged.
@@ -56,10 +67,21 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "show what is held", answer}
 	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "grouped"`):
 		return &outdatedError{t, "add up a meter's groups", answer}
+	case p.Status == http.StatusBadRequest && unknownRegrouping.MatchString(p.Detail):
+		return &outdatedError{t, "regroup a meter's rows with by or distinct", answer}
+	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "also"`),
+		hasFault(p, "/also", unknownField):
+		return &outdatedError{t, "keep several functions in a meter", answer}
 	case p.Status == http.StatusBadRequest && unknownWindow.MatchString(p.Detail):
 		return &outdatedError{t, "use this window", answer}
+	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "partial"`):
+		return &outdatedError{t, "show a partial history", answer}
 	case p.Status == http.StatusBadRequest && p.Detail == `unknown parameter "reason"`:
 		return &outdatedError{t, "keep a reason for forgetting rows", answer}
+	case hasFault(p, "/keep", unknownField), lacksMeterPath(keepPath, r, p):
+		return &outdatedError{t, "let a meter's rows expire", answer}
+	case hasFault(p, "/window", "must be hour, day, week, month or year"):
+		return &outdatedError{t, "give a meter this window", answer}
 	case hasFault(p, "/refused", unknownField):
 		return &outdatedError{t, "purge refused events", answer}
 	case hasFault(p, "/grants", unknownField):
@@ -71,7 +93,7 @@ func asOutdated(t *target, r request, answer error) error {
 	case hasFault(p, "/forever", unknownField), hasFault(p, "/topic", "must be the whole name of one topic"):
 		return &outdatedError{t, "use retention rules that name a prefix or keep events forever", answer}
 	case p.Code != wire.CodeNotFound:
-	case statementPath.MatchString(r.path) && !strings.Contains(p.Detail, "meter "):
+	case lacksMeterPath(statementPath, r, p):
 		return &outdatedError{t, "show statements or histories", answer}
 	case strings.HasPrefix(r.path, metersPath) && !strings.Contains(p.Detail, "meter "):
 		return &outdatedError{t, "use meters", answer}

@@ -106,7 +106,7 @@ func (c *Client) publishOne(
 		if over := p.OverLimit; over != nil {
 			receipt = oncelog.Receipt{
 				Key: key, Status: oncelog.Refused, Meter: over.Meter, Totals: over.Totals, Left: over.Left, Resets: over.Resets,
-				MeterRemoved: over.MeterRemoved, Balances: over.Balances,
+				MeterRemoved: over.MeterRemoved, Balances: over.Balances, WindowExpired: over.WindowExpired,
 			}
 		}
 		return p.OverLimit != nil

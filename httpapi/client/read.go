@@ -1,8 +1,6 @@
 package client
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -33,8 +31,10 @@ func (c *Client) Events(
 		r := &eventReader{client: c, query: q, consistency: consistency, yield: yield}
 		for more := true; more; more = r.continues {
 			r.continues = false
-			get := request{accept: wire.SpacedLines, searches: q.IsFiltered() || isRangeByID(&q)}
-			if err := r.read(ctx, get, r.takeLines); err != nil {
+			// Only an array shows where it ends. Some proxies end a broken response cleanly, so with one
+			// event per line, half of a list would look like all of it.
+			get := request{accept: "application/json", searches: q.IsFiltered() || isRangeByID(&q)}
+			if err := r.read(ctx, get, r.takeArray); err != nil {
 				yield(oncelog.Record{}, err)
 				return
 			}
@@ -227,19 +227,20 @@ func (r *eventReader) remember(h http.Header) {
 	r.query.Log = cmp.Or(h.Get(logHeader), r.query.Log)
 }
 
-// takeLines reads a response that has one event per line.
-func (r *eventReader) takeLines(ctx context.Context, res *http.Response, stream *lines) error {
+// takeArray reads a response that is a JSON array of events.
+func (r *eventReader) takeArray(ctx context.Context, res *http.Response, stream *lines) error {
+	stream.scanner.Split(new(arraySplitter).split)
 	for {
-		line, err := stream.next()
-		if errors.Is(err, io.EOF) && (!r.progress || !r.client.retry || hasMarkedEnd(res)) {
+		element, err := stream.next()
+		switch {
+		case errors.Is(err, io.EOF):
 			return r.turnPage(res.Header)
+		case errors.Is(err, wire.ErrAnswer):
+			return fmt.Errorf("client: %w", err)
+		case err != nil:
+			return incompleteAnswer(ctx, err) // makes the client request the remaining events
 		}
-		if err != nil {
-			// After io.EOF, the response may have been cut off. The error makes the client request
-			// the remaining events.
-			return incompleteAnswer(ctx, err)
-		}
-		if more, err := r.take(line, &stream.decoder); !more {
+		if more, err := r.take(element, &stream.decoder); !more {
 			return err
 		}
 	}
@@ -270,13 +271,6 @@ func (r *eventReader) turnPage(h http.Header) error {
 	}
 	r.continues = true
 	return nil
-}
-
-// hasMarkedEnd reports whether the client would notice that the response was cut off. With
-// HTTP/1.0, which some proxies use, a response without a length ends when the connection closes,
-// for whatever reason.
-func hasMarkedEnd(res *http.Response) bool {
-	return res.ProtoMajor > 1 || res.ContentLength >= 0 || len(res.TransferEncoding) > 0 || res.Uncompressed
 }
 
 // takeMessages reads a live stream.
@@ -349,98 +343,4 @@ func pathOf(q *oncelog.Query, consistency oncelog.Consistency) string {
 
 func withParameters(path string, parameters url.Values) string {
 	return strings.TrimSuffix(path+"?"+parameters.Encode(), "?")
-}
-
-// message is one message of a stream of server-sent events. Missing fields are zero.
-type message struct {
-	event string
-	id    uint64
-	data  []byte
-	// retry is how long to wait before the next request to the same node.
-	retry time.Duration
-}
-
-// read reads the next message.
-func (m *message) read(stream *lines) error {
-	*m = message{data: m.data[:0]}
-	for {
-		line, err := stream.next()
-		if err != nil || len(line) == 0 {
-			return err
-		}
-		name, value, _ := bytes.Cut(line, []byte(":"))
-		value = bytes.TrimPrefix(value, []byte(" "))
-		switch string(name) {
-		case "event":
-			m.event = string(value)
-		case "data":
-			m.data = append(m.data, value...)
-		case "id":
-			m.id, err = strconv.ParseUint(string(value), 10, 64)
-		case "retry":
-			var ms uint64
-			ms, err = strconv.ParseUint(string(value), 10, 31)
-			m.retry = time.Duration(ms) * time.Millisecond
-		}
-		if err != nil {
-			return fmt.Errorf("client: %w: %w", wire.ErrAnswer, err)
-		}
-	}
-}
-
-const (
-	// lineBuffer is as long as the chunks that nodes send.
-	lineBuffer = 32 << 10
-	// maxLineBytes is enough for the largest payload and the longest names.
-	maxLineBytes = oncelog.MaxPayloadBytes + 16<<10
-)
-
-// lines splits a stream of events into lines. Its buffer can be reused for the next stream.
-type lines struct {
-	src io.Reader
-	// waited is how long the last read of src took.
-	waited  time.Duration
-	scanner *bufio.Scanner
-	decoder wire.Decoder
-	buf     [lineBuffer]byte
-}
-
-// reset makes l read src.
-func (l *lines) reset(src io.Reader) {
-	l.src = src
-	l.scanner = bufio.NewScanner(l)
-	l.scanner.Buffer(l.buf[:], maxLineBytes)
-	l.scanner.Split(wholeLine)
-}
-
-// Read implements [io.Reader] for the scanner.
-func (l *lines) Read(p []byte) (int, error) {
-	begun := time.Now()
-	n, err := l.src.Read(p)
-	l.waited = time.Since(begun)
-	return n, err
-}
-
-// next returns the next line without its line feed. The line is valid until the next call. The
-// error is io.EOF only if the stream ends after a complete line.
-func (l *lines) next() ([]byte, error) {
-	if l.scanner.Scan() {
-		return l.scanner.Bytes(), nil
-	}
-	err := l.scanner.Err()
-	if errors.Is(err, bufio.ErrTooLong) {
-		return nil, fmt.Errorf("%w: it has a line of more than %d bytes", wire.ErrAnswer, maxLineBytes)
-	}
-	return nil, cmp.Or(err, io.EOF)
-}
-
-// wholeLine is a [bufio.SplitFunc] like [bufio.ScanLines], which would also return half a line.
-func wholeLine(data []byte, atEOF bool) (advance int, line []byte, err error) {
-	if i := bytes.IndexByte(data, '\n'); i >= 0 {
-		return i + 1, data[:i], nil
-	}
-	if atEOF && len(bytes.TrimSpace(data)) > 0 {
-		err = io.ErrUnexpectedEOF
-	}
-	return 0, nil, err
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/internal/pipes"
-	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
@@ -279,9 +278,10 @@ func TestASlowAnswerIsNotSilence(t *testing.T) {
 			}
 			for i := range pieces {
 				time.Sleep(9 * time.Second)
-				_, _ = io.WriteString(w, lines(uint64(i+1)))
+				_, _ = io.WriteString(w, listed(uint64(i+1)))
 				_ = http.NewResponseController(w).Flush()
 			}
+			_, _ = io.WriteString(w, "]")
 		}})
 		c := newClient(t, []string{"x"}, nodes, client.WithPatience(10*time.Second))
 		count := 0
@@ -306,10 +306,11 @@ func TestASearchIsNotSilence(t *testing.T) {
 				time.Sleep(time.Second)
 				_, _ = io.WriteString(w, " ")
 				if i == 30 {
-					_, _ = io.WriteString(w, lines(1))
+					_, _ = io.WriteString(w, unfinished(1))
 				}
 				_ = http.NewResponseController(w).Flush()
 			}
+			_, _ = io.WriteString(w, "]")
 		}})
 		c := newClient(t, []string{"x"}, nodes, client.WithPatience(10*time.Second))
 		count := 0
@@ -319,7 +320,7 @@ func TestASearchIsNotSilence(t *testing.T) {
 		}
 		require.Equal(t, 1, count)
 		require.Equal(t, 1, requests)
-		require.Equal(t, wire.SpacedLines, accepted)
+		require.Equal(t, "application/json", accepted, "a node sends spaces within an array")
 	})
 }
 

@@ -80,12 +80,12 @@ func TestAStalledNodeDelaysOneCall(t *testing.T) {
 			call   func(*client.Client) error
 		}{
 			{"publish", stores(1), func(c *client.Client) error { return errorOf(c.Publish(ctx, event("a"))) }},
-			{"read", says(lines(1)), func(c *client.Client) error { return errorOf(c.Event(ctx, 1)) }},
+			{"read", says(record(1)), func(c *client.Client) error { return errorOf(c.Event(ctx, 1)) }},
 			{"follow", says(sse(1)), func(c *client.Client) error { return errorOf(follow(ctx, c, oncelog.Query{Limit: 1})) }},
 			{"scan", says(someTotals), func(c *client.Client) error {
 				return errorOf(c.Aggregate(ctx, oncelog.Aggregation{}, oncelog.Linearizable))
 			}},
-			{"short deadline", says(lines(1)), func(c *client.Client) error {
+			{"short deadline", says(record(1)), func(c *client.Client) error {
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()
 				return errorOf(c.Event(ctx, 1))

@@ -26,8 +26,8 @@ func (c *Client) MeterStatement(
 // MeterHistory returns how each event has changed the balance of one group. A node scans the group's events,
 // as for [Client.Aggregate].
 //
-// The error is an [oncelog.ErrRefused] if some of these events were removed or erased, or one of
-// [Client.MeterStatement].
+// The error is an [oncelog.ErrRefused] if some of these events were removed or erased, unless q has
+// [oncelog.HistoryQuery.Partial]. Otherwise, it's one of [Client.MeterStatement].
 func (c *Client) MeterHistory(
 	ctx context.Context, name string, q oncelog.HistoryQuery, consistency oncelog.Consistency,
 ) (oncelog.BalanceHistory, error) {

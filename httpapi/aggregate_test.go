@@ -196,6 +196,19 @@ func TestTotalsAreLimitedToTheTokensTopics(t *testing.T) {
 	require.Equal(t, http.StatusGone, status)
 }
 
+func TestMissingColumnsReachTheClientWithoutAWarning(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		log := usageLog()
+		log.missingColumns = []string{"c", `"a=b"`}
+		require.Contains(t, log.get(t, "/aggregate?by=c").Body.String(), `"missing_columns":["c","\"a=b\""],"warnings":[]`)
+		c := servePipesOf(t, newServer(t, log.fakeLog, log.serves)).goClient()
+		totals, err := c.Aggregate(t.Context(), oncelog.Aggregation{By: []string{"c"}}, oncelog.Linearizable)
+		require.NoError(t, err)
+		require.Equal(t, log.missingColumns, totals.MissingColumns)
+	})
+}
+
 // The client and the server's own method return the same totals and the same errors.
 func TestTotalsInGo(t *testing.T) {
 	t.Parallel()

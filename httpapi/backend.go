@@ -36,7 +36,9 @@ type abilities interface {
 	erasureFinder
 	fieldFinder
 	expiryFinder
+	cutoffFinder
 	forgetter
+	keepSetter
 	bookkeeper
 }
 
@@ -55,7 +57,9 @@ func adapt(cfg Config) abilities {
 		erasureFinder
 		fieldFinder
 		expiryFinder
+		cutoffFinder
 		forgetter
+		keepSetter
 		bookkeeper
 	}{
 		optionally[Leader](cfg.Log, f),
@@ -68,7 +72,9 @@ func adapt(cfg Config) abilities {
 		optionally[erasureFinder](cfg.Eraser, f),
 		optionally[fieldFinder](cfg.Holds, f),
 		optionally[expiryFinder](cfg.Access.Tokens, f),
+		optionally[cutoffFinder](cfg.Log, f),
 		optionally[forgetter](cfg.Meters, f),
+		optionally[keepSetter](cfg.Meters, f),
 		optionally[bookkeeper](cfg.Meters, f),
 	}
 }
@@ -122,8 +128,16 @@ func (fallback) NeededFields(string) []string { return nil }
 
 func (fallback) Expired(string) *access.Grant { return nil }
 
+func (fallback) RetentionCutoff(context.Context, time.Duration) (uint64, error) {
+	return 0, fmt.Errorf("%w: this log can't predict what a rule removes", oncelog.ErrNotFound)
+}
+
 func (f fallback) Forget(ctx context.Context, rows oncelog.Forgetting, _ string) (oncelog.Forgotten, error) {
 	return f.meters.ForgetRows(ctx, rows.Meter, rows.Where)
+}
+
+func (fallback) SetMeterKeep(context.Context, string, string) (oncelog.MeterStatus, error) {
+	return oncelog.MeterStatus{}, fmt.Errorf("%w: a meter of this server keeps all its rows", oncelog.ErrRefused)
 }
 
 func (fallback) ReadStatement(

@@ -78,6 +78,9 @@ type Config struct {
 	// IdleTimeout limits the time between requests on one connection, and between the lines of one
 	// stream. The default is 5 min.
 	IdleTimeout time.Duration
+	// ShutdownDelay is how long [Server.Drain] only lets GET /readyz fail, so that a load balancer can notice that.
+	// By default, there is no such delay.
+	ShutdownDelay time.Duration
 	// MaxConnections limits the number of open connections. To accept one more, the server closes
 	// the connection that has waited longest for its client. If all connections wait for the Log,
 	// the new one waits too. The default is 2048.
@@ -93,6 +96,9 @@ type Config struct {
 	// TempDir is where the results of lines wait for their clients, in unnamed files of up to 1 GiB in total. The
 	// default is the system's directory for temporary files.
 	TempDir string
+	// TempRoom returns how many more bytes these files may take now. Results that get no room in a file wait in memory,
+	// compressed, where they can use another half of MaxBufferedBytes. It may be nil.
+	TempRoom func() int64
 }
 
 // withDefaults returns c with the default for each zero field.
@@ -104,6 +110,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Middleware == nil {
 		c.Middleware = func(h http.Handler) http.Handler { return h }
+	}
+	if c.TempRoom == nil {
+		c.TempRoom = func() int64 { return maxSpoolBytes }
 	}
 	if c.Clock == nil {
 		c.Clock = time.Now
@@ -141,7 +150,7 @@ func (c *Config) validate() error {
 		}
 	}
 	leastSize := min(int64(c.MaxConnections), int64(c.MaxHeaderBytes), c.MaxBufferedBytes)
-	if min(c.RequestTimeout, c.StallTimeout, c.IdleTimeout) < 0 || leastSize < 0 {
+	if min(c.RequestTimeout, c.StallTimeout, c.IdleTimeout, c.ShutdownDelay) < 0 || leastSize < 0 {
 		return errors.New("httpapi: a time limit or another limit is negative")
 	}
 	return nil

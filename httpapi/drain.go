@@ -20,14 +20,16 @@ const (
 )
 
 // Drain moves all clients to other nodes, so that the caller can then shut down the server without
-// causing errors. GET /readyz fails, and each response ends its connection. When all clients know,
-// but after notice at the latest, the server refuses new connections, ends the streams, and
-// finishes the requests in progress.
+// causing errors. GET /readyz fails, and each response ends its connection. After
+// [Config.ShutdownDelay], Drain waits until all clients know, but at most for notice. The server
+// then refuses new connections, ends the streams, and finishes the requests in progress.
 //
 // Clients of package client retry, so they need none of this. If there were no other clients
-// recently, Drain returns immediately. It also returns when ctx ends.
+// recently, Drain returns right after the delay. It also returns when ctx ends.
 func (s *Server) Drain(ctx context.Context) {
 	s.draining.Store(true)
+	// A load balancer may have no connection right now, so this wait doesn't depend on clients.
+	sleep(ctx, s.cfg.ShutdownDelay)
 	if !s.conns.haveClients() {
 		return
 	}

@@ -116,6 +116,24 @@ func TestDrainIsQuick(t *testing.T) {
 	}
 }
 
+func TestALoadBalancerGetsTimeToNotice(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const delay = 30 * time.Second
+		s := newServer(t, new(fakeLog), func(c *httpapi.Config) { c.ShutdownDelay = delay })
+		server := servePipesOf(t, s)
+		begin := time.Now()
+		drained := drain(t.Context(), s)
+		for _, pause := range []time.Duration{0, delay - time.Millisecond} {
+			time.Sleep(pause)
+			require.Equal(t, http.StatusServiceUnavailable, getOver(t, server.dial(), ask11, "/readyz").StatusCode)
+			require.Equal(t, http.StatusOK, getOver(t, server.dial(), ask11, "/stats").StatusCode)
+		}
+		<-drained
+		require.Equal(t, delay, time.Since(begin).Truncate(time.Second))
+	})
+}
+
 // slowListener accepts connections as slowly as a busy machine, so that they wait in the queue.
 type slowListener struct{ *net.TCPListener }
 

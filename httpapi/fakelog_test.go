@@ -258,7 +258,10 @@ func (l *fakeLog) RemoveRetention(_ context.Context, topic string) error {
 }
 
 func (l *fakeLog) Cluster(context.Context) (oncelog.Cluster, error) {
-	return oncelog.Cluster{ID: "c", Leader: "n2", Term: 3, Nodes: []oncelog.Member{{Name: "n2", Role: oncelog.Leader, Status: oncelog.Alive}}}, l.operateErr
+	at, leader := time.Unix(1, 0), oncelog.Member{Name: "n2", Role: oncelog.Leader, Status: oncelog.Alive}
+	leader.Conflicts = &oncelog.ConflictStatus{Topics: []oncelog.TopicConflicts{{Topic: "order", Count: 1, At: at, Position: 1}}}
+	backup := &oncelog.BackupStatus{Place: "/mnt/backups", VerifiedAt: at}
+	return oncelog.Cluster{ID: "c", Leader: "n2", Term: 3, Nodes: []oncelog.Member{leader}, Backup: backup}, l.operateErr
 }
 
 // Watch yields the frames that the test sends to frames.

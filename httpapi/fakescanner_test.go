@@ -27,6 +27,8 @@ type fakeScanner struct {
 	pace time.Duration
 	// scans counts the calls of Scan that are in progress.
 	scans atomic.Int64
+	// missingColumns is part of each total.
+	missingColumns []string
 }
 
 // newScanner returns a log with one event for each payload. Their topics are order and login in
@@ -92,6 +94,7 @@ func (s *fakeScanner) Scan(ctx context.Context, a oncelog.Aggregation, use func(
 	}
 	result.Merge(fold)
 	totals := result.Finish()
+	totals.MissingColumns = s.missingColumns
 	if s.removed > a.After {
 		totals.Removed = s.removed
 	}

@@ -31,6 +31,7 @@ Meters, which keep totals ready and enforce an event's "limits"
   GET /meters                           list them
   GET, PUT, DELETE /meters/{name}       show, create and remove one
   GET, DELETE /meters/{name}/totals     read its rows, or forget some
+  PUT /meters/{name}/keep               set how long it keeps its rows
   GET /meters/{name}/statement          read a month of a balance
   GET /meters/{name}/history            explain one customer's balance
   POST, DELETE /holds                   reserve an event's amount, or release it
@@ -56,6 +57,7 @@ Operations
   POST /cluster/transfer-leadership, /cluster/leave, /cluster/unfence
   POST /cluster/dismiss, /backup/reports, /export/reports
   GET, PUT, DELETE /retention           rules that remove old events
+  GET /retention/cutoff                 the first event that an age would keep
   GET, PUT, DELETE /schemas             which payloads a topic accepts
   GET, POST /erasures                   erase events from the files of all nodes
   GET  /erasures/position               the position of an erased event

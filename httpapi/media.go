@@ -163,16 +163,3 @@ func quality(ranges []string, offer string) float64 {
 	}
 	return found
 }
-
-// prefers reports whether the Prefer header (RFC 7240) contains a preference.
-func prefers(h http.Header, preference string) bool {
-	for _, value := range h["Prefer"] {
-		for given := range strings.SplitSeq(value, ",") {
-			name, _, _ := strings.Cut(given, ";")
-			if strings.ToLower(strings.ReplaceAll(strings.TrimSpace(name), `"`, "")) == preference {
-				return true
-			}
-		}
-	}
-	return false
-}

@@ -40,6 +40,11 @@ type forgetter interface {
 	Forget(ctx context.Context, f oncelog.Forgetting, by string) (oncelog.Forgotten, error)
 }
 
+// keepSetter is [Meters] whose rows can expire.
+type keepSetter interface {
+	SetMeterKeep(ctx context.Context, name, keep string) (oncelog.MeterStatus, error)
+}
+
 // meterRoutes returns the routes for meters, if the server has any.
 func (s *Server) meterRoutes() []route {
 	if s.cfg.Meters == nil {
@@ -53,6 +58,7 @@ func (s *Server) meterRoutes() []route {
 			"GET": s.meter, "PUT": forAdmins(s.createMeter), "DELETE": forAdmins(s.removeMeter),
 		}},
 		{"/meters/{name}/totals", read, methods{"GET": s.meterTotals, "DELETE": forAdmins(s.forgetRows)}},
+		{"/meters/{name}/keep", need{right: access.Admin}, methods{"PUT": s.setMeterKeep}},
 		{"/meters/{name}/statement", read, methods{"GET": s.meterStatement}},
 		{"/meters/{name}/history", read, methods{"GET": s.meterHistory}},
 	}
@@ -128,8 +134,26 @@ func (s *Server) createMeter(w http.ResponseWriter, r *http.Request) error {
 	}
 	// The conditions are left out, because they may name a customer who is forgotten later.
 	s.audit(r).Info("meter created", "meter", m.Name, "topics", m.Topics, "sum", m.Sum, "by_fields", m.By, "window",
-		m.Window, "grants", m.Grants, "after", status.CountsAfter)
+		m.Window, "grants", m.Grants, "after", status.CountsAfter, "also", m.Also.List(), "keep", status.Keep)
 	return answer(s, w, http.StatusCreated, &status, wire.AppendMeterStatus)
+}
+
+// setMeterKeep handles PUT /meters/{name}/keep.
+func (s *Server) setMeterKeep(w http.ResponseWriter, r *http.Request) error {
+	if _, err := newParams(r); err != nil {
+		return err
+	}
+	keep, err := readJSON(s, w, r, (*wire.Decoder).Keep)
+	if err != nil {
+		return err
+	}
+	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
+		m, err := s.backend.SetMeterKeep(ctx, r.PathValue("name"), keep)
+		if err == nil {
+			s.audit(r).Info("keep of a meter set", "meter", m.Name, "keep", keep)
+		}
+		return &m, asUnknown(err)
+	}, wire.AppendMeterStatus)
 }
 
 // removeMeter handles DELETE /meters/{name}.
@@ -172,11 +196,11 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 	if err := s.guardScan(r); err != nil {
 		return err
 	}
-	p, err := s.timedParams(r, "where", "since", "until", "at", "window", "empty", "held", "grouped", "top", "format",
-		"consistency")
+	p, err := s.timedParams(r, "where", "since", "until", "at", "window", "empty", "held", "grouped", "by", "distinct",
+		"also", "top", "format", "consistency")
 	if err != nil {
-		return badRequest("%v; a meter takes where, since, until, at, window, empty, held, grouped, top, format and "+
-			"consistency; try /aggregate", err)
+		return badRequest("%v; a meter takes where, since, until, at, window, empty, held, grouped, by, distinct, also, "+
+			"top, format and consistency; try /aggregate", err)
 	}
 	c, err := p.consistency()
 	if err != nil {
@@ -193,18 +217,9 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 		if err := mayRead(r, m); err != nil {
 			return oncelog.MeterQuery{}, err
 		}
-		a, isBalance = m.Aggregation(), m.IsBalance()
 		q, err := p.meterQuery(zone)
-		if err != nil {
-			return q, err
-		}
-		if q.Held {
-			a.Functions = append(a.Functions, m.HeldFunction())
-		}
-		if q.Ungrouped {
-			a.By = nil
-		}
-		return q, nil
+		a, isBalance = m.AggregationFor(&q), m.IsBalance()
+		return q, err
 	}
 	return s.withTimeout(r, func(ctx context.Context) error {
 		ctx, read := untilClientLeaves(ctx, r)
@@ -223,6 +238,8 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 // meterQuery parses the parameters that select a meter's rows. Times without an offset are in the zone.
 func (p params) meterQuery(zone *time.Location) (q oncelog.MeterQuery, err error) {
 	q.Where = p.values["where"]
+	q.By = p.values["by"]
+	q.Distinct = p.values["distinct"]
 	if err := p.time("since", zone, p.now, &q.Since); err != nil {
 		return q, err
 	}
@@ -241,11 +258,17 @@ func (p params) meterQuery(zone *time.Location) (q oncelog.MeterQuery, err error
 	if err := p.flag("held", &q.Held); err != nil {
 		return q, err
 	}
+	if err := p.flag("also", &q.Also); err != nil {
+		return q, err
+	}
 	var grouped bool
 	if err := p.flag("grouped", &grouped); err != nil {
 		return q, err
 	}
 	q.Ungrouped = p.values.Has("grouped") && !grouped
+	if grouped && len(q.Distinct) > 0 && len(q.By) == 0 {
+		return q, badRequest("distinct without by adds up all groups, so it can't be combined with grouped=true; add by")
+	}
 	err = p.top(&q.Top)
 	return q, err
 }

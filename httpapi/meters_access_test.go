@@ -99,7 +99,7 @@ func TestWhoMayUseAMeter(t *testing.T) {
 		_, list := s.do(http.MethodGet, "/meters", token, "")
 		for _, m := range meters {
 			mayRead := slices.Contains(readable, m.Name)
-			for _, below := range []string{"", "/totals", "/statement", "/history"} {
+			for _, below := range []string{"", "/totals", "/totals?by=customer&distinct=user", "/statement", "/history"} {
 				check(mayRead, http.MethodGet, "/meters/"+m.Name+below, "")
 			}
 			require.Equal(t, mayRead, strings.Contains(list, `"name":"`+m.Name+`"`), "%s: %s", settings, list)

@@ -69,7 +69,8 @@ func TestTheResponsesForMetersAreDescribed(t *testing.T) {
 		{"PUT", "/meters/other", `{"topics":["usage"]}`, 201},
 		{"PUT", "/meters/other", `{"topics":[]}`, 422},
 		{"GET", "/meters/tokens/totals?at=now&top=1", "", 200},
-		{"GET", "/meters/tokens/totals?by=customer", "", 400},
+		{"GET", "/meters/tokens/totals?by=customer", "", 200},
+		{"GET", "/meters/tokens/totals?sum=tokens", "", 400},
 		{"DELETE", "/meters/tokens/totals?where=customer=acme", "", 200},
 		{"DELETE", "/meters/tokens", "", 204},
 	} {

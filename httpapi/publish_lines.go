@@ -44,8 +44,6 @@ type lineStream struct {
 	size int
 	// accepted is set once a line has a receipt.
 	accepted bool
-	// throttled is how long the stream has waited for its token's rate.
-	throttled time.Duration
 }
 
 // lineResponse is the response to a [lineStream].
@@ -140,12 +138,22 @@ func (st *lineStream) receive() (b block, ok bool) {
 		select {
 		case b, ok = <-st.lines.blocks:
 			return b, ok
-		case <-st.lines.pauses.paused:
+		case <-st.lines.start.due:
 			st.response.beginEarly()
 		}
 	}
 	b, ok = <-st.lines.blocks
 	return b, ok
+}
+
+// wantsResults reports whether the results so far should be sent now.
+func (st *lineStream) wantsResults() bool {
+	start := st.lines.start
+	// A whole body can't be cut off. But until a line has a receipt, its status may still become 422.
+	if st.lines.complete.Load() && !start.endless {
+		return st.accepted
+	}
+	return start.isDue()
 }
 
 // answerBlock handles the lines of a block. It then returns its buffers to the
@@ -205,6 +213,7 @@ func (st *lineStream) decode() bool {
 		}
 		st.sc.results = append(st.sc.results, result)
 	}
+	st.lines.start.decoded(st.size)
 	return len(st.sc.results) > 0
 }
 
@@ -262,7 +271,7 @@ func (st *lineStream) publish(ctx context.Context) ([]oncelog.Receipt, error) {
 			return receipts, err
 		}
 		if _, isRate := errors.AsType[*rateError](err); isRate {
-			st.throttled += queueFullDelay
+			st.lines.start.throttled(queueFullDelay)
 		}
 	}
 	return nil, nil

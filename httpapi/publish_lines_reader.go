@@ -21,7 +21,9 @@ type lineReader struct {
 	src     io.Reader
 	rc      *http.ResponseController
 	timeout time.Duration
-	pauses  *pauseWatch
+	start   *earlyStart
+	// sized is set if the request has a Content-Length.
+	sized bool
 	// complete is set once the whole body has arrived.
 	complete atomic.Bool
 
@@ -61,7 +63,7 @@ const (
 func (s *Server) readLines(r *http.Request, src io.Reader, rc *http.ResponseController, timeout time.Duration) *lineReader {
 	l := &lineReader{
 		server: s, src: src, rc: rc, timeout: timeout, blocks: make(chan block, 1),
-		pauses: newPauseWatch(r.ContentLength >= 0, s.cfg.StallTimeout),
+		start: newEarlyStart(r, s.cfg.StallTimeout), sized: r.ContentLength >= 0,
 	}
 	l.reading, l.end = context.WithCancel(context.Background())
 	go l.run()
@@ -85,7 +87,7 @@ func (l *lineReader) run() {
 			l.setDeadline(time.Now().Add(l.server.cfg.StallTimeout), false)
 			credit = progressBytes
 		}
-		n, err := l.pauses.read(l.src, buf, len(begun) == 0)
+		n, err := l.start.read(l.src, buf, len(begun) == 0)
 		credit -= n
 		text := buf[:n]
 		end := bytes.LastIndexByte(text, '\n') + 1
@@ -200,7 +202,7 @@ const drainTimeout = time.Second
 // data, TCP would reset it, and the client might not get the error.
 func (l *lineReader) discard() {
 	l.close(drainTimeout)
-	if !l.pauses.sized || l.complete.Load() || errors.Is(l.err, os.ErrDeadlineExceeded) {
+	if !l.sized || l.complete.Load() || errors.Is(l.err, os.ErrDeadlineExceeded) {
 		_, _ = io.Copy(io.Discard, l.src)
 		return
 	}

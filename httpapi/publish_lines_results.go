@@ -5,31 +5,18 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
-	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/internal/spool"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-const (
-	// maxFileResults limits the waiting results of one request, and maxSpoolBytes those of all requests.
-	maxFileResults = 64 << 20
-	maxSpoolBytes  = 1 << 30
-	// maxRateSilence is how long results may wait for the end of a body that a token's rate holds up. Its sender would
-	// time out long before that end.
-	maxRateSilence = 5 * time.Second
-)
+// maxSpoolBytes limits the files for the waiting results of all requests.
+const maxSpoolBytes = 1 << 30
 
-// lineResults is the [lineResponse] with a result for each line. It has to suit three kinds of senders:
-//
-//   - A proxy such as nginx stops forwarding a body when the response begins. So the response to a file
-//     begins after its end.
-//   - A live sender wants its results while it sends. So the response also begins if the sender pauses.
-//   - Many clients read nothing before they have sent everything, even if they pause. So results wait in a
-//     queue, and a goroutine of their own sends them.
-//
-// A body that is too large for an array gets its results right away, and is only read as fast as they are.
+// lineResults is the [lineResponse] with a result for each line. It begins after the body, unless [earlyStart] says
+// otherwise. Even then, many clients read nothing before they have sent everything. So results wait in a queue, and a
+// goroutine of their own sends them.
 type lineResults struct {
 	stream *lineStream
 	queue  *spool.Queue
@@ -66,13 +53,12 @@ func (r *lineResults) add(results []lineResult, receipts []oncelog.Receipt) erro
 		panic(http.ErrAbortHandler) // the client has disconnected or stalled
 	}
 
-	isFile := st.size <= oncelog.MaxBodyBytes && r.size <= maxFileResults
-	// Until a line has a receipt, the status may still become 422.
-	isDecided := st.accepted && (st.lines.complete.Load() || st.lines.pauses.isLive() || st.throttled >= maxRateSilence)
-	if !isFile || isDecided {
+	if st.wantsResults() {
 		r.beginEarly()
 	}
-	if isFile {
+	// An endless body is only read as fast as its results are.
+	if !st.lines.start.endless {
+		// Lack of room must not begin the response, because a proxy would then cut the body off.
 		if err := r.queue.Spill(); err != nil && !r.begun {
 			return &spoolError{err}
 		}

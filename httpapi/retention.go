@@ -2,15 +2,39 @@ package httpapi
 
 import (
 	"context"
+	"math"
 	"net/http"
+	"strconv"
+	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
+// cutoffFinder is a [Log] that knows how old its events are.
+type cutoffFinder interface {
+	RetentionCutoff(ctx context.Context, age time.Duration) (uint64, error)
+}
+
 // retention handles GET /retention.
 func (s *Server) retention(w http.ResponseWriter, r *http.Request) error {
 	return answerWith(s, w, r, s.cfg.Log.Retention, wire.AppendRules)
+}
+
+// retentionCutoff handles GET /retention/cutoff.
+func (s *Server) retentionCutoff(w http.ResponseWriter, r *http.Request) error {
+	p, err := newParams(r, "max_age_seconds")
+	if err != nil {
+		return err
+	}
+	value, _ := p.value("max_age_seconds")
+	seconds, err := strconv.ParseInt(value, 10, 64)
+	if err != nil || seconds < 1 || seconds > int64(math.MaxInt64/time.Second) {
+		return badRequest("max_age_seconds must be a positive number of seconds, such as 86400, not %q", value)
+	}
+	return answerWith(s, w, r, func(ctx context.Context) (uint64, error) {
+		return s.backend.RetentionCutoff(ctx, time.Duration(seconds)*time.Second)
+	}, wire.AppendCutoff)
 }
 
 // setRetention handles PUT /retention.

@@ -84,6 +84,7 @@ func (s *Server) newRoutes() []route {
 		{"/cluster/dismiss", admin, methods{"POST": s.dismiss}},
 		{"/backup", admin, methods{"GET": s.backup}},
 		{"/retention", admin, methods{"GET": s.retention, "PUT": s.setRetention, "DELETE": s.removeRetention}},
+		{"/retention/cutoff", admin, methods{"GET": s.retentionCutoff}},
 		{"/tokens", tokens, methods{"GET": s.listTokens, "POST": s.createToken}},
 		{"/tokens/{id}", tokens, methods{"DELETE": s.revokeToken}},
 	}

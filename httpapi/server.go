@@ -32,7 +32,7 @@ type Server struct {
 	memory, windows *semaphore.Weighted
 	// pages limits the memory for pages that wait for their clients to read them.
 	pages *semaphore.Weighted
-	// spool limits the files for the results of lines that wait for their clients.
+	// spool limits the files and the memory for the results of lines that wait for their clients.
 	spool *spool.Space
 	// inboxes has the inboxes for webhooks by name. webhooks limits the bodies of webhooks that
 	// wait for the Log. This budget is separate, because anyone can send requests to an inbox.
@@ -103,7 +103,11 @@ func newServer(cfg Config, b abilities, scanner Scanner) (*Server, error) {
 		webhooks: semaphore.NewWeighted(cfg.MaxBufferedBytes / 4),
 		pages:    semaphore.NewWeighted(cfg.MaxBufferedBytes / 4), inboxes: make(map[string]*Inbox),
 		conns: newConnections(cfg.MaxConnections), requests: newRequestCounter(), local: pipes.Listen(),
-		spool:   spool.NewSpace(cfg.TempDir, int64(max(cfg.MaxConnections/8, 1)), maxSpoolBytes),
+		spool: spool.NewSpace(spool.Limits{
+			Dir: cfg.TempDir, Room: cfg.TempRoom, Files: int64(max(cfg.MaxConnections/8, 1)), FileBytes: maxSpoolBytes,
+			// This can't be a part of memory, because many uploads use all of that to read ahead.
+			MemoryBytes: cfg.MaxBufferedBytes / 2,
+		}),
 		backups: make(room, 1), watchers: make(room, maxWatchers),
 		waitingReaders: make(room, max(cfg.MaxConnections/2, 1)),
 	}

@@ -74,6 +74,7 @@ func TestAnswers(t *testing.T) {
 		{"topics", "GET", "/topics?consistency=stale", "", nil, 200, `[{"topic":"order","count":2,"first_id":1,"last_id":2,"retained":2,"bytes":100}]`},
 		{"stats", "GET", "/stats", "", nil, 200, `"uptime_seconds":1.5,`},
 		{"cluster", "GET", "/cluster", "", nil, 200, `"role":"leader"`},
+		{"the cluster's times", "GET", "/cluster", "", nil, 200, `"verified_at":1000`},
 		{"transfer", "POST", "/cluster/transfer-leadership", "", nil, 200, `{"leader":"n9"}`},
 		{"transfer to", "POST", "/cluster/transfer-leadership", `{"to":"n3"}`, nil, 200, `{"leader":"n3"}`},
 		{"leave", "POST", "/cluster/leave", `{"node":"n3"}`, asJSON, 200, `{"name":"n3","id":"id","voters":3,"failure_tolerance":1}`},

@@ -123,7 +123,7 @@ func setStatementHeaders(h http.Header, s *oncelog.Statement) {
 
 // meterHistory handles GET /meters/{name}/history.
 func (s *Server) meterHistory(w http.ResponseWriter, r *http.Request) error {
-	read, err := s.newBalanceRead(r, "history", "after", "before", "order", "limit")
+	read, err := s.newBalanceRead(r, "history", "after", "before", "order", "limit", "partial")
 	if err != nil {
 		return err
 	}
@@ -138,9 +138,8 @@ func (s *Server) meterHistory(w http.ResponseWriter, r *http.Request) error {
 			scanned()
 			s.writeReport(w, r, read.format, h.Log, func(out io.Writer) error {
 				if read.format.media == mediaCSV {
-					w.Header().Set("Oncelog-Through", strconv.FormatUint(h.Through, 10))
-					w.Header().Set("Oncelog-More", strconv.FormatBool(h.More))
-					return query.WriteHistoryCSV(out, h.Lines)
+					setHistoryHeaders(w.Header(), &h)
+					return query.WriteHistoryCSVFor(out, &q, h.Lines)
 				}
 				return wire.WriteHistory(out, &h)
 			})
@@ -149,10 +148,27 @@ func (s *Server) meterHistory(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
+// setHistoryHeaders adds the parts of a history that have no place in CSV.
+func setHistoryHeaders(header http.Header, h *oncelog.BalanceHistory) {
+	header.Set("Oncelog-Through", strconv.FormatUint(h.Through, 10))
+	header.Set("Oncelog-More", strconv.FormatBool(h.More))
+	if h.Partial {
+		header.Set("Oncelog-Missing-Through", strconv.FormatUint(h.MissingThrough, 10))
+	}
+	if h.BroughtForward != "" {
+		header.Set("Oncelog-Brought-Forward", h.BroughtForward)
+	}
+}
+
 func (p params) historyQuery() (oncelog.HistoryQuery, error) {
 	if p.values.Get("after") == "last" {
 		return oncelog.HistoryQuery{}, badRequest("in a history, after must be a position; for the last lines, use order=-id")
 	}
 	q, _, err := p.query()
-	return oncelog.HistoryQuery{Where: q.Where, After: q.After, Before: q.Before, Order: q.Order, Limit: q.Limit}, err
+	if err != nil {
+		return oncelog.HistoryQuery{}, err
+	}
+	history := oncelog.HistoryQuery{Where: q.Where, After: q.After, Before: q.Before, Order: q.Order, Limit: q.Limit}
+	err = p.flag("partial", &history.Partial)
+	return history, err
 }

@@ -59,10 +59,24 @@ var fakeHistory = oncelog.BalanceHistory{Log: "a", Through: 7, More: true, Lines
 	Amount: "1", PaidByCredit: "2", PaidByAllowances: "3", Credit: "-4", Balance: "5",
 }}}
 
+var fakePartialHistory = oncelog.BalanceHistory{
+	Log: "a", Through: 7, Partial: true, MissingThrough: 5, BroughtForward: "0",
+	Lines: []oncelog.HistoryLine{{
+		ID: 3, Topic: "grant", EventID: "a", Timestamp: time.Unix(0, 0).UTC(), Kind: oncelog.GrantLine, Amount: "-1", Uncertain: true,
+	}},
+}
+
 func (l *fakeLog) ReadHistory(
 	_ context.Context, _ string, _ oncelog.Consistency,
-	_ func(*oncelog.Meter, *time.Location) (oncelog.HistoryQuery, error), use func(oncelog.BalanceHistory) error,
+	plan func(*oncelog.Meter, *time.Location) (oncelog.HistoryQuery, error), use func(oncelog.BalanceHistory) error,
 ) error {
+	q, err := plan(&fakeMeter.Meter, time.UTC)
+	if err != nil {
+		return err
+	}
+	if q.Partial {
+		return use(fakePartialHistory)
+	}
 	return use(fakeHistory)
 }
 
@@ -119,6 +133,24 @@ func TestAHistoryInJSONAndCSV(t *testing.T) {
 	require.Equal(t, strconv.FormatBool(fakeHistory.More), w.Header().Get("Oncelog-More"))
 }
 
+func TestAPartialHistoryLeavesOutWhatIsUnknown(t *testing.T) {
+	t.Parallel()
+	w := call(t, new(fakeLog), "GET", "/meters/tokens/history?partial=true", "")
+	require.JSONEq(t, `{"log":"a","through":7,"more":false,"partial":true,"missing_through":5,"brought_forward":"0","lines":[
+		{"id":3,"topic":"grant","event_id":"a","timestamp":"1970-01-01T00:00:00Z","kind":"grant","amount":"-1","uncertain":true}]}`,
+		w.Body.String())
+	got, err := wire.ReadHistory(w.Body)
+	require.NoError(t, err)
+	require.Equal(t, fakePartialHistory, got)
+
+	w = call(t, new(fakeLog), "GET", "/meters/tokens/history?partial=true&format=csv", "")
+	require.Contains(t, w.Body.String(), ",balance,uncertain\n3,grant,a,1970-01-01T00:00:00Z,grant,,,-1,,,,,true\n")
+	require.Equal(t, "5", w.Header().Get("Oncelog-Missing-Through"))
+	require.Equal(t, "0", w.Header().Get("Oncelog-Brought-Forward"))
+
+	require.NotRegexp(t, "partial|missing|brought|uncertain", call(t, new(fakeLog), "GET", "/meters/tokens/history", "").Body.String())
+}
+
 func TestMistakesInStatementsAndHistories(t *testing.T) {
 	t.Parallel()
 	for target, words := range map[string]string{
@@ -127,6 +159,7 @@ func TestMistakesInStatementsAndHistories(t *testing.T) {
 		"statement?top=3":                 "needs debtors",
 		"statement?debtors=true&top=1001": "1 to 1000",
 		"history?after=last":              "order=-id",
+		"history?partial=yes":             "true or false",
 		"history?limit=0":                 "1 or more",
 	} {
 		w := call(t, new(fakeLog), "GET", "/meters/tokens/"+target, "")

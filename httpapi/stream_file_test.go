@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,66 +42,8 @@ func linesRequest(t *testing.T, body io.Reader, length int) *http.Request {
 	r, err := http.NewRequestWithContext(t.Context(), "POST", "http://x/publish/batch", body)
 	require.NoError(t, err)
 	r.Header.Set("Content-Type", "application/x-ndjson")
-	r.Header.Set("Prefer", "return=minimal") // which only applies to arrays
 	r.ContentLength = int64(length)
 	return r
-}
-
-func requireResults(t *testing.T, res *http.Response, n int) {
-	t.Helper()
-	text, err := io.ReadAll(res.Body)
-	require.NoError(t, err)
-	require.NoError(t, res.Body.Close())
-	require.Equal(t, 200, res.StatusCode)
-	require.Equal(t, n, strings.Count(string(text), `"event_id":"e1"`))
-}
-
-func TestAClientMaySendAFileBeforeItReads(t *testing.T) {
-	t.Parallel()
-	file := strings.Repeat(good+"\n", 10_000)
-	for _, pause := range []time.Duration{0, 3 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			conn := servePipes(t, new(fakeLog)).dial()
-			r := linesRequest(t, paced(file, len(file)/10, pause), -1)
-			require.NoError(t, r.Write(conn))
-			res, err := http.ReadResponse(bufio.NewReader(conn), r)
-			require.NoError(t, err)
-			requireResults(t, res, 10_000)
-		})
-	}
-}
-
-// Proxies cut a file off when its response begins, but a live sender can't wait for the end.
-func TestOnlyALiveSenderGetsResultsBeforeTheEnd(t *testing.T) {
-	t.Parallel()
-	const lines, line = 2000, len(good) + 1
-	for name, c := range map[string]struct {
-		length, part int
-		pause        time.Duration
-		isLive       bool
-	}{
-		"a file":                    {lines * line, 100 * line, 500 * time.Millisecond, false},
-		"chunks on a slow network":  {-1, 100*line + 1, 2 * time.Second, false},
-		"steady lines":              {-1, line, 5 * time.Millisecond, true},
-		"steady bursts":             {-1, 100 * line, 500 * time.Millisecond, true},
-		"waiting, despite a length": {lines * line, 100 * line, time.Minute, true},
-		"waiting with half a line":  {-1, 100*line + 1, 9 * time.Second, true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				begun := time.Now()
-				r := linesRequest(t, paced(strings.Repeat(good+"\n", lines), c.part, c.pause), c.length)
-				res, err := servePipes(t, new(fakeLog)).client().Do(r)
-				require.NoError(t, err)
-				waited := time.Since(begun)
-				requireResults(t, res, lines)
-				isEarly := waited < time.Since(begun)/2
-				time.Sleep(c.pause) // the body's last pause
-				require.Equal(t, c.isLive, isEarly, waited)
-			})
-		})
-	}
 }
 
 func TestASummaryCountsTheLines(t *testing.T) {
@@ -145,13 +88,59 @@ func TestAFileThatTheNodeCannotFinish(t *testing.T) {
 	require.Contains(t, res.text, `"outcome":"unknown"`)
 }
 
+// numberedLines returns n events with different ids.
+func numberedLines(n int) string {
+	var text strings.Builder
+	for i := range n {
+		text.WriteString(event(fmt.Sprint(i)) + "\n")
+	}
+	return text.String()
+}
+
+func TestResultsWithoutAFileWaitInMemory(t *testing.T) {
+	t.Parallel()
+	const uploads, lines = 4, 5000
+	for name, lackFiles := range map[string]func(*httpapi.Config){
+		"no directory":     func(c *httpapi.Config) { c.TempDir = t.TempDir() + "/missing" },
+		"too many uploads": func(c *httpapi.Config) { c.MaxConnections = 8 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				log := &fakeLog{publishErr: func(context.Context, []oncelog.Event) error { time.Sleep(time.Millisecond); return nil }}
+				// The bodies use up this memory, and the results only fit if they are compressed.
+				server := servePipes(t, log, lackFiles, func(c *httpapi.Config) { c.MaxBufferedBytes = 512 << 10 })
+				file, responses := numberedLines(lines), make([]answer, uploads)
+				var posting sync.WaitGroup
+				for i := range responses {
+					posting.Go(func() { responses[i] = doBy(t, server.client(), "POST", "http://x/publish/batch", file, asLines) })
+				}
+				posting.Wait()
+				for _, res := range responses {
+					require.Equal(t, 200, res.StatusCode, "%.300s", res.text)
+					results := strings.Split(strings.TrimSpace(res.text), "\n")
+					require.Len(t, results, lines)
+					for i, result := range results {
+						require.Contains(t, result, fmt.Sprintf(`"event_id":"%d"`, i))
+					}
+				}
+			})
+		})
+	}
+}
+
+// If the response began instead, nginx would cut the file off in silence.
 func TestAFileFailsIfItsResultsHaveNoRoom(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		server := servePipes(t, new(fakeLog), func(c *httpapi.Config) { c.TempDir = t.TempDir() + "/missing" })
-		res := doBy(t, server.client(), "POST", "http://x/publish/batch", strings.Repeat(good+"\n", 20_000), asLines)
+		server := servePipes(t, new(fakeLog), func(c *httpapi.Config) {
+			c.TempDir, c.MaxBufferedBytes = t.TempDir()+"/missing", 64<<10
+		})
+		res := doBy(t, server.client(), "POST", "http://x/publish/batch", numberedLines(20_000), asLines)
 		require.Equal(t, 503, res.StatusCode)
 		require.Contains(t, res.text, "return=summary")
+		res = doBy(t, server.client(), "POST", "http://x/publish/batch", numberedLines(3000), asLines)
+		require.Equal(t, 200, res.StatusCode, "the memory is free again")
 	})
 }
 

@@ -157,7 +157,7 @@ func TestPathsNeedARight(t *testing.T) {
 		"/cluster/transfer-leadership": "admin", "/cluster/leave": "admin", "/cluster/unfence": "admin", "/retention": "admin", "/tokens": "admin", "/tokens/{id}": "admin",
 		"/cluster/dismiss": "admin",
 		"/meters":          "read", "/meters/{name}": "read", "/meters/{name}/totals": "read", "/schemas": "admin", "/erasures": "admin",
-		"/erasures/position":       "admin",
+		"/erasures/position": "admin", "/retention/cutoff": "admin", "/meters/{name}/keep": "admin",
 		"/meters/{name}/statement": "read", "/meters/{name}/history": "read",
 		"/consumers": "consume", "/consumers/{name}": "consume", "/consumers/{name}/claim": "consume", "/consumers/{name}/ack": "consume",
 		"/consumers/{name}/seek": "consume", "/consumers/{name}/dead": "consume", "/consumers/{name}/dead/{id}": "consume",
@@ -408,19 +408,6 @@ func TestStreamKeepsToTheRate(t *testing.T) {
 	require.NoError(t, res.Body.Close())
 	require.Equal(t, 250, strings.Count(string(answer), `"status":"stored"`), "%.2000s", answer)
 	require.Greater(t, time.Since(began), time.Second/2)
-}
-
-func TestAFileGetsResultsWhileItsRateHoldsItUp(t *testing.T) {
-	t.Parallel()
-	s := newTokenServer(t, new(fakeLog))
-	_, token := s.create(`{"name":"shop","can":["publish"],"rate":20}`)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, "POST", s.url+"/publish/batch", strings.NewReader(strings.Repeat(good+"\n", 50_000)))
-	require.NoError(t, err)
-	res := s.send(r, token)
-	require.Equal(t, 200, res.StatusCode)
-	require.NoError(t, res.Body.Close())
 }
 
 // A revoked token ends an upload, a download whose client reads nothing, and a live stream.

@@ -30,7 +30,7 @@ func (s *Server) review(ctx context.Context, a oncelog.Aggregation) []oncelog.Wa
 	limitToGrant(ctx, &granted)
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout)
 	defer cancel()
-	return s.backend.Review(ctx, a, granted.Allowed)
+	return append(s.backend.Review(ctx, a, granted.Allowed), wire.ZoneWarnings(a.Zone)...)
 }
 
 // warnerFor returns a function that adds the warnings about a request for events to its response. Only

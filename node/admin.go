@@ -170,6 +170,12 @@ func (n *Node) Retention(ctx context.Context) ([]oncelog.RetentionRule, error) {
 	return n.retention.All(ctx)
 }
 
+// RetentionCutoff returns the position of the first event that a rule with this [oncelog.RetentionRule.MaxAge] would
+// keep now. Events don't age while the cluster has no leader, so their ProcessedAt can't tell that.
+func (n *Node) RetentionCutoff(ctx context.Context, age time.Duration) (uint64, error) {
+	return n.retention.Cutoff(ctx, age)
+}
+
 // SetRetention sets the rule for a topic. Within seconds, all nodes remove the events that exceed
 // it, oldest first. The error is an [oncelog.ErrInvalid] if the rule has no limit, and an
 // [oncelog.ErrRefused] if there are already 1,000 rules.

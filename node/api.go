@@ -41,9 +41,22 @@ func (n *Node) newAPI() (*httpapi.Server, error) {
 		Logger:         n.config.Logger.With("component", "api"),
 		Audit:          n.config.Logger.With("component", "audit"),
 		RequestTimeout: n.config.RequestTimeout,
+		IdleTimeout:    n.config.IdleTimeout,
+		ShutdownDelay:  n.config.ShutdownDelay,
 		MaxConnections: most,
 		TempDir:        n.config.DataDir,
+		TempRoom:       n.tempRoom,
 	})
+}
+
+// tempRoom returns how much of the disk the API may use for waiting results. It leaves twice the reserve, because
+// the events of these uploads need room too.
+func (n *Node) tempRoom() int64 {
+	free, err := n.disk.Free()
+	if err != nil {
+		return 0
+	}
+	return int64(free) - 2*n.config.DiskReserve
 }
 
 // apiAccess returns who may use the API. Without a secret, that is everyone.
@@ -95,7 +108,8 @@ func (s service) Publish(ctx context.Context, events []oncelog.Event) ([]oncelog
 
 // PublishWebhook implements [httpapi.WebhookPublisher].
 func (s service) PublishWebhook(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
-	return s.storeEvents(ctx, events)
+	// Stripe changes a webhook between its attempts, and GitHub uses one id for several hooks.
+	return s.storeEvents(ctx, events, true)
 }
 
 // Enqueue implements [httpapi.Publisher].

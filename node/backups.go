@@ -23,7 +23,7 @@ const (
 	copierPoll = 100 * time.Millisecond
 	// lastCopyTimeout bounds how long a stopping node copies its last entries.
 	lastCopyTimeout = 8 * time.Second
-	// recordTimeout bounds the wait for a stopping node's last checkpoint of time.
+	// recordTimeout bounds the wait for each of a stopping node's last entries.
 	recordTimeout = time.Second
 )
 
@@ -37,6 +37,7 @@ func (n *Node) newCopier() *archive.Copier {
 		Log: copiedLog{n}, Place: c.BackupTo, ClusterName: n.dir.Identity().ClusterName, Dir: c.DataDir,
 		Every: c.BackupEvery, FullEvery: c.BackupFullEvery, Keep: c.BackupKeep, Poll: min(c.BackupEvery, copierPoll),
 		DiskReserve: c.DiskReserve, Clock: c.Clock, Logger: c.Logger.With("component", "backup"),
+		IdentifyFull: backup.ReadClusterID,
 	}
 	if !c.DisableBackupVerify {
 		config.VerifyFull = backup.VerifyStream
@@ -48,13 +49,23 @@ func (n *Node) newCopier() *archive.Copier {
 func (n *Node) findSuccessor(ctx context.Context) lineage.Successor {
 	s, err := n.copier.FindSuccessor(ctx)
 	if err != nil && ctx.Err() == nil {
-		n.config.Logger.Warn("starting without knowing whether a restored log has taken this one's place, "+
+		n.config.Logger.Warn("starting without knowing whether another log has taken this one's place, "+
 			"because the backups can't be read", "error", err)
 	}
 	if s == nil {
 		return lineage.Successor{}
 	}
 	return lineage.Successor(*s)
+}
+
+// recordStart lets a node that stops right after its start record that its log continues.
+func (n *Node) recordStart() {
+	if n.copier == nil || !n.stopsNormally() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), recordTimeout)
+	defer cancel()
+	n.copier.AwaitStart(ctx)
 }
 
 // recordTime saves the log's own time before a single node stops. Otherwise, that time would stand still for a node

@@ -70,11 +70,8 @@ func TestANodeThatReturnsToItsOldDiskIsFenced(t *testing.T) {
 	moveToNewHost(t, c.BackupTo, "payment")
 
 	returnToOldDisk := func() *Node {
-		n, err := New(c)
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = n.Crash() })
-		require.ErrorContains(t, n.guard.Await(t.Context()), "this log is fenced: the backups show")
-		_, err = n.Publish(t.Context(), someEvent("payment"))
+		n := startFenced(t, c)
+		_, err := n.Publish(t.Context(), someEvent("payment"))
 		require.ErrorContains(t, err, "oncelog unfence")
 		view, err := n.Cluster(t.Context())
 		require.NoError(t, err)
@@ -87,6 +84,15 @@ func TestANodeThatReturnsToItsOldDiskIsFenced(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, n.Crash())
 	publishNew(t, startAlone(t, c), "a person has decided")
+}
+
+// forgetFormerMembers keeps a restored node from reaching the old cluster.
+func forgetFormerMembers(t *testing.T, c Config) {
+	t.Helper()
+	dir, err := datadir.Open(c.DataDir, c.Name)
+	require.NoError(t, err)
+	require.NoError(t, dir.Update(func(own *datadir.Identity) { own.Former = nil }))
+	require.NoError(t, dir.Close())
 }
 
 func TestASurvivorIsFencedWhenItsMajorityReturnsAfterARestore(t *testing.T) {
@@ -102,10 +108,7 @@ func TestASurvivorIsFencedWhenItsMajorityReturnsAfterARestore(t *testing.T) {
 	c := aloneWith(t, to)
 	_, err := Restore(t.Context(), RestoreConfig{From: to, DataDir: c.DataDir, Name: c.Name})
 	require.NoError(t, err)
-	dir, err := datadir.Open(c.DataDir, c.Name)
-	require.NoError(t, err)
-	require.NoError(t, dir.Update(func(own *datadir.Identity) { own.Former = nil })) // it can't reach the survivor
-	require.NoError(t, dir.Close())
+	forgetFormerMembers(t, c)
 	restored := startAlone(t, c)
 	publishNew(t, restored, "payment")
 	awaitCopied(t, restored)

@@ -86,6 +86,15 @@ func (l copiedLog) LastManualChanges() map[uuid.UUID]uint64 {
 
 func (l copiedLog) Overruled() uuid.UUID { return l.n.guard.Overruled() }
 
+func (l copiedLog) OpenedIn() uint64 { return l.n.guard.OpenedIn() }
+
+func (l copiedLog) Mark(ctx context.Context, mark raftfsm.Operation) error {
+	if _, err := l.n.asCluster().Propose(ctx, mark); err != nil && !raftfsm.IsRejection(err) {
+		return err
+	}
+	return nil
+}
+
 func (l copiedLog) Tick() time.Duration { return time.Duration(l.n.group.Tick()) * time.Millisecond }
 
 func (l copiedLog) Backup() (*archive.Full, error) {

@@ -89,6 +89,12 @@ type Config struct {
 	ClusterName string
 	// RequestTimeout bounds a request that has no shorter deadline. Default 10 s.
 	RequestTimeout time.Duration
+	// IdleTimeout is how long a client's connection stays open between two requests, or between two lines of a
+	// stream. It must exceed the time that a load balancer keeps idle connections. Default 5 min.
+	IdleTimeout time.Duration
+	// ShutdownDelay is how long [Node.Close] keeps serving while GET /readyz fails, so that a load balancer
+	// can notice that. A node without a leader isn't ready anyway, and doesn't wait. By default, there is no delay.
+	ShutdownDelay time.Duration
 	// QueueBytes bounds the events waiting to be stored, in bytes as stored. Publishers get an
 	// [oncelog.ErrQueueFull] above this limit. The minimum is 34 MiB, which the largest request may
 	// need. Default 64 MiB.
@@ -144,6 +150,9 @@ type Config struct {
 	// Index lists up to four fields, such as "customer". A query with a condition FIELD=VALUE on one of them
 	// skips the other events. The node builds the index in the background, and it changes no result.
 	Index []string
+	// Columns lists up to 16 fields that the node also keeps as columns. A total that needs no other fields reads
+	// those instead of the events. The node builds the columns in the background, and they change no result.
+	Columns []string
 	// Version is the program's version, as shown to other nodes and to people.
 	Version string
 	// Logger receives the node's output. By default, it is discarded.
@@ -231,6 +240,9 @@ func (c Config) validate() error {
 	if _, err := query.NewIndexFields(c.Index); err != nil {
 		return fmt.Errorf("%w: index: %w", ErrConfig, err)
 	}
+	if err := query.CheckColumns(c.Columns); err != nil {
+		return fmt.Errorf("%w: columns: %w", ErrConfig, err)
+	}
 	return nil
 }
 
@@ -302,6 +314,10 @@ func (c Config) check() error {
 		return fmt.Errorf("%d topics: must be 1 or more", c.MaxTopics)
 	case c.RequestTimeout < 0:
 		return fmt.Errorf("request timeout %s: must be positive", c.RequestTimeout)
+	case c.IdleTimeout < 0:
+		return fmt.Errorf("idle-timeout %s: must be positive", c.IdleTimeout)
+	case c.ShutdownDelay < 0:
+		return fmt.Errorf("shutdown-delay %s: must not be negative", c.ShutdownDelay)
 	}
 	return nil
 }

@@ -46,7 +46,10 @@ func TestConfigNamesTheFieldAtFault(t *testing.T) {
 		"join address \"x\"":        func(c *Config) { c.Join = []string{"x"} },
 		"bootstrap-expect 9":        func(c *Config) { c.BootstrapExpect = 9 },
 		"would join no other":       func(c *Config) { c.BootstrapExpect, c.Join = 1, []string{"127.0.0.1:1"} },
+		"columns: \"event_id\"":     func(c *Config) { c.Columns = []string{"customer", "event_id"} },
 		"queue of 5 bytes":          func(c *Config) { c.QueueBytes = 5 },
+		"shutdown-delay -1s":        func(c *Config) { c.ShutdownDelay = -time.Second },
+		"idle-timeout -1s":          func(c *Config) { c.IdleTimeout = -time.Second },
 		"request timeout -1s":       func(c *Config) { c.RequestTimeout = -time.Second },
 	} {
 		c := testNode(t, "n1")

@@ -2,7 +2,9 @@ package node
 
 import (
 	"context"
+	"errors"
 	"os"
+	"syscall"
 	"testing"
 	"time"
 
@@ -17,7 +19,7 @@ func TestANodeWhoseDirectoryIsGoneStops(t *testing.T) {
 		name string
 		lose func(dir string) error
 	}{
-		{"removed", os.RemoveAll},
+		{"removed", removeUsedDirectory},
 		{"moved", func(dir string) error { return os.Rename(dir, dir+".old") }},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -33,5 +35,14 @@ func TestANodeWhoseDirectoryIsGoneStops(t *testing.T) {
 			require.ErrorIs(t, err, ErrForeignDirectory)
 			require.ErrorContains(t, err, "while the node ran")
 		})
+	}
+}
+
+// removeUsedDirectory starts again if the node creates a file, such as its journal, during the removal.
+func removeUsedDirectory(dir string) error {
+	for {
+		if err := os.RemoveAll(dir); !errors.Is(err, syscall.ENOTEMPTY) {
+			return err
+		}
 	}
 }

@@ -9,14 +9,17 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/raftlog"
+	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 const password = "Zq8#vK2!xW9$mR4&"
@@ -114,6 +117,31 @@ func TestErase(t *testing.T) {
 	require.Equal(t, uint64(1), all.Count)
 	require.Len(t, all.Recent, 2)
 	require.Equal(t, oncelog.ErasureRecord{At: all.Recent[1].At, By: "admin", Reason: "ticket 4711", Count: 1}, all.Recent[1])
+}
+
+func TestAPurgeOnATightDiskWaitsForTheBackupAndSaysSo(t *testing.T) {
+	t.Parallel()
+	c, ctx, free := testNode(t, "n1"), t.Context(), new(atomic.Uint64)
+	c.DiskReserve = 1 << 20
+	free.Store(2 << 20)
+	c.store = func(o *store.Options) { o.FS = measuredDisk{vfs.Default, free} }
+	n := start(t, c)
+	awaitReady(t, n)
+	_, id := publishPassword(t, n)
+	running, _, err := n.Backup(ctx, oncelog.Linearizable)
+	require.NoError(t, err)
+	_, err = n.Erase(ctx, oncelog.Erasure{IDs: []uint64{id}}, "admin")
+	require.NoError(t, err)
+
+	require.Eventually(t, func() bool { return n.status().RewriteLacksBytes > 0 }, time.Minute, 10*time.Millisecond)
+	_, err = n.Publish(ctx, someEvent("later"))
+	require.NoError(t, err)
+	awaitPending(t, n, "n1")
+
+	require.NoError(t, running.Close())
+	awaitPending(t, n)
+	require.Zero(t, n.status().RewriteLacksBytes)
+	require.False(t, hasPassword(t, c.DataDir))
 }
 
 // An erasure costs a node that is down no full copy, unless it lacks an entry with the erased event

@@ -18,7 +18,8 @@ const (
 // Without these limits, clients could use up all files, and the store could no longer open its
 // tables or Raft reach the other nodes.
 func shareOfFiles(all int) (connections, tables int) {
-	// Files of the Raft log, gossip and the Raft port, including handshakes in progress.
+	// Files of the Raft log, gossip and the Raft port, including handshakes in progress, and the tables of a copy
+	// that is being verified.
 	const others = 384
 	left := all - min(others, all/8*3)
 	connections = min(left-min(left/2, enoughTables), maxConnections)

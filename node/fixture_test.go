@@ -67,7 +67,7 @@ func findingsOf(t *testing.T, n *Node) (f findings) {
 	f.Meters, err = n.Meters(t.Context(), oncelog.Linearizable)
 	require.NoError(t, err)
 	for i, m := range f.Meters {
-		totals, err := n.MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{Held: true}, oncelog.Linearizable)
+		totals, err := n.MeterTotals(t.Context(), m.Name, oncelog.MeterQuery{Held: true, Also: true}, oncelog.Linearizable)
 		require.NoError(t, err)
 		// No format has the number of rows, so it must be right for the data of any version.
 		require.Equal(t, new(uint64(len(totals.Rows))), m.Rows, m.Name)
@@ -136,6 +136,7 @@ var fixtureKinds = map[string]raftfsm.Kind{
 	"format-5": raftfsm.KindHolds,
 	"format-6": raftfsm.KindBalances,
 	"format-7": raftfsm.KindStatements,
+	"format-8": raftfsm.KindFunctions,
 }
 
 // latestKindOf returns the latest kind of command that a node's state shows to be in use.
@@ -268,13 +269,17 @@ func fixtureEvents(batch int) []oncelog.Event {
 	return append(events, strange, large)
 }
 
-// useMeters leaves a meter of earlier events, a meter with a refusal and a forgotten row, and the number of
-// a removed meter.
+// useMeters leaves a meter of earlier events, a meter with a refusal and a forgotten row, one with several
+// functions, and the number of a removed meter.
 func useMeters(t *testing.T, n *Node) {
 	t.Helper()
+	batch := []string{"batch"}
 	for _, m := range []oncelog.Meter{
 		tokensMeter,
 		{Name: "batches", Topics: []string{"*"}, Sum: "batch", By: []string{"topic"}, Window: "year"},
+		{Name: "functions", Topics: []string{"*"}, By: []string{"topic"}, Also: oncelog.MeterFunctions{
+			Sum: batch, Min: batch, Max: batch, Avg: batch, Last: []string{"batch", "tokens"},
+		}},
 		{Name: "removed", Topics: []string{"*"}},
 	} {
 		_, _, err := n.CreateMeter(t.Context(), m)
@@ -289,6 +294,7 @@ func useMeters(t *testing.T, n *Node) {
 	require.NoError(t, err)
 	useHolds(t, n, "in the store")
 	useBalance(t, n, "in the store")
+	useExpiry(t, n)
 	require.NoError(t, n.RemoveMeter(t.Context(), "removed"))
 	awaitPending(t, n)
 }
@@ -343,4 +349,23 @@ func putToken(t *testing.T, n *Node, s access.Settings) (id uint32) {
 	_, err = n.tokens.Put(t.Context(), id, value)
 	require.NoError(t, err)
 	return id
+}
+
+// useExpiry leaves a meter with a horizon, a removed row and a late event. Its keep is gone, so that time doesn't
+// change what later versions find.
+func useExpiry(t *testing.T, n *Node) {
+	t.Helper()
+	m, now := rateMeter, n.config.Clock()
+	m.Topics, m.Window, m.Keep = []string{"rated"}, "2h", "2d"
+	_, _, err := n.CreateMeter(t.Context(), m)
+	require.NoError(t, err)
+	for _, age := range []time.Duration{0, 24 * time.Hour, 72 * time.Hour} {
+		e := usageAt(now.Add(-age), age.String(), "acme", 1)
+		e.Topic = "rated"
+		_, err := n.Publish(t.Context(), e)
+		require.NoError(t, err)
+	}
+	shortenKeep(t, n, 1)
+	_, err = n.SetMeterKeep(t.Context(), m.Name, oncelog.KeepForever)
+	require.NoError(t, err)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/metering"
+	"github.com/oncelog/oncelog/raftfsm"
 )
 
 func (n *Node) newMetering() *metering.Service {
@@ -29,6 +30,18 @@ func (d delegate) Tick() (tick uint64, leads bool) {
 	return d.n.group.Tick(), true
 }
 
+func (d delegate) QuorumTime(ctx context.Context) (time.Time, error) {
+	if now, err := d.n.clock.Quorum(); err == nil {
+		return now, nil
+	}
+	d.n.askNodes(ctx) // right after a start, the monitor may not have asked yet
+	return d.n.clock.Quorum()
+}
+
+func (d delegate) TimeCheckpoints() (_ []raftfsm.TimeCheckpoint, tick uint64) {
+	return d.n.group.FSM.TimeCheckpoints(), d.n.group.Tick()
+}
+
 // CreateMeter creates a meter. created is false if the same meter exists. The meter counts the stored
 // events in the background, and can be used once it's [oncelog.MeterStatus.Ready].
 //
@@ -39,6 +52,12 @@ func (d delegate) Tick() (tick uint64, leads bool) {
 // returns an [oncelog.ErrNotReady] while a node runs a version without them.
 func (n *Node) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.MeterStatus, created bool, err error) {
 	return n.meters.CreateMeter(ctx, m)
+}
+
+// SetMeterKeep changes the [oncelog.Meter.Keep] of a meter with a window, and ends its pause after a restore. Rows that
+// are older are permanently removed within seconds.
+func (n *Node) SetMeterKeep(ctx context.Context, name, keep string) (oncelog.MeterStatus, error) {
+	return n.meters.SetKeep(ctx, name, keep)
 }
 
 // Meters returns all meters, sorted by name.

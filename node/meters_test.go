@@ -109,7 +109,7 @@ func (c caller) defineMeter() {
 	c.want("PUT /meters/tokens", definition, 200)
 	c.want("PUT /meters/tokens", `{"topics":["usage"]}`, 409, `"code":"fixed"`)
 	for body, pointer := range map[string]string{
-		`{}`: "/topics", `{"topics":["a*b"]}`: "/topics/0", `{"topics":["a"],"window":"5m"}`: "/window",
+		`{}`: "/topics", `{"topics":["a*b"]}`: "/topics/0", `{"topics":["a"],"window":"7m"}`: "/window",
 		`{"topics":["a"],"zone":"Mars"}`: "/zone", `{"topics":["a"],"where":["a~b"]}`: "/where",
 		`{"topics":["a"],"where":["a='b'"]}`: "/where", `{"topics":["a"],"by":["a","payload.a"]}`: "/by",
 		`{"topics":["a"],"by":["a","b","c","d","e"]}`: "/by", `{"topics":["a"],"sum":""}`: "/sum", `{"topics":["a"],"avg":"a"}`: "/avg",
@@ -180,8 +180,9 @@ func (c caller) readTotals() {
 	c.want("GET /meters/tokens/totals?grouped=false&where=customer=acme&since=2026-03-01&until=2026-05-01&empty=true", "", 200,
 		march+`4,"sum":{"tokens":"100"}},{"window":"2026-04-01T00:00:00+02:00","count":0,"sum":{"tokens":"0"}}]`)
 	c.want("GET /meters/tokens/totals?grouped=false&window=year&format=csv", "", 200, "window,count,sum(tokens)\n2026-01-01T00:00:00+01:00,6,101\n")
+	c.want("GET /meters/tokens/totals?grouped=false&held=true", "", 200, march+`6,"sum":{"tokens":"101"},"held":{"tokens":"0"}}]`)
 	c.want("GET /meters/tokens/totals?grouped=true", "", 200, acme)
-	for _, query := range []string{"grouped=false&top=1", "grouped=false&held=true", "grouped=no"} {
+	for _, query := range []string{"grouped=false&top=1", "grouped=no"} {
 		c.want("GET /meters/tokens/totals?"+query, "", 400, "grouped")
 	}
 	c.want("GET /meters/tokens/totals?at=2026-04-01T00:30", "", 200, `"rows":[]`)

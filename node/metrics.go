@@ -43,7 +43,8 @@ func (n *Node) scrapeNode(s metrics.Scrape) {
 		float64(progress.Unique))
 	s.Gauge("oncelog_store_retained_events", "Events that are neither removed by retention nor erased.",
 		float64(progress.Retained))
-	s.Gauge("oncelog_store_size_bytes", "Size of the store on disk.", metrics.OrNaN(store.Size()))
+	s.Gauge("oncelog_store_size_bytes", "Size of the store on disk, including its index and its columns.",
+		metrics.OrNaN(store.Size())+float64(n.indexBytes()))
 	_, indexed, _ := store.Indexed()
 	s.Gauge("oncelog_store_indexed_events",
 		"The position up to which this node's index covers all events; 0 without an index.", float64(indexed))
@@ -51,6 +52,8 @@ func (n *Node) scrapeNode(s metrics.Scrape) {
 		n.eraser.IsPending())
 	s.Counter("oncelog_store_snapshots_received_total",
 		"Full copies of the store that this node has received from a leader.", n.group.FSM.Restored())
+	n.scrapeColumns(s)
+	n.scrapeConflicts(s)
 	n.scrapeCopy(s)
 	n.scrapeMemory(s)
 	n.scrapeMeters(s)

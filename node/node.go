@@ -20,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog/node/ingest"
 	"github.com/oncelog/oncelog/node/internal/archive"
 	"github.com/oncelog/oncelog/node/internal/catchup"
+	"github.com/oncelog/oncelog/node/internal/conflicts"
 	"github.com/oncelog/oncelog/node/internal/erase"
 	"github.com/oncelog/oncelog/node/internal/gate"
 	"github.com/oncelog/oncelog/node/internal/leaderclock"
@@ -33,6 +34,7 @@ import (
 	"github.com/oncelog/oncelog/node/security"
 	"github.com/oncelog/oncelog/node/tokens"
 	"github.com/oncelog/oncelog/node/transport"
+	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 // Node is a running node. Its methods may be called from any goroutine.
@@ -66,14 +68,16 @@ type Node struct {
 	clock     leaderclock.Clock
 	consumers *consume.Keeper
 	keeper    *catchup.Keeper
+	conflicts *conflicts.Reviewer
 	eraser    *erase.Eraser
 	meters    *metering.Service
 	// copier is nil without Config.BackupTo.
 	copier *archive.Copier
 	// aggregations shares this node's memory and cores among the scans for totals.
 	aggregations *aggregate.Runner
-	// storeBytes is the store's size, as measureStore last saw it.
+	// storeBytes and coverage are what measureStore last saw. storeBytes leaves out the index and the columns.
 	storeBytes atomic.Uint64
+	coverage   atomic.Pointer[store.Coverage]
 
 	// httpListener and raftListener are bound before Raft and gossip start. peerListener accepts
 	// the connections of raftListener. With DisableHTTP, httpListener is nil.

@@ -175,6 +175,8 @@ func (n *Node) startRaft() error {
 	session := raftfsm.SessionID{Node: own.NodeID, Run: own.Session()}
 	n.proposer = ingest.NewProposer(session, n.submit, n.leaderMoved, n.config.QueueBytes)
 	n.proposer.OnAnswer, n.proposer.Renew = n.countAnswer, n.renewSession
+	n.conflicts = n.newReviewer()
+	n.proposer.Reviewer = n.conflicts
 	n.tokens = tokens.NewRegistry(n.group, n.asCluster(), n.Cluster)
 	n.watchSchemas()
 	n.retention = retention.NewTrimmer(n.group, n.asCluster(), &n.clock, logger.With("component", "retention"))

@@ -63,7 +63,7 @@ func (n *Node) publish(ctx context.Context, events []oncelog.Event) ([]oncelog.R
 	if err := n.checkPayloads(ctx, events); err != nil {
 		return nil, err
 	}
-	return n.storeEvents(ctx, events)
+	return n.storeEvents(ctx, events, false)
 }
 
 // checkPayloads returns an error if new events don't match their schemas, or are grants that their balance
@@ -78,7 +78,10 @@ func (n *Node) checkPayloads(ctx context.Context, events []oncelog.Event) error 
 
 // storeEvents is publish without checkPayloads. Once the events are queued, it clears the
 // slice. The queue holds them in their stored form, so memory would otherwise contain them twice.
-func (n *Node) storeEvents(ctx context.Context, events []oncelog.Event) (receipts []oncelog.Receipt, err error) {
+// With expectsConflicts, only the receipts mention conflicts.
+func (n *Node) storeEvents(
+	ctx context.Context, events []oncelog.Event, expectsConflicts bool,
+) (receipts []oncelog.Receipt, err error) {
 	ctx, cancel := n.withTimeout(ctx)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
@@ -90,6 +93,9 @@ func (n *Node) storeEvents(ctx context.Context, events []oncelog.Event) (receipt
 		return nil, err
 	}
 	pieces := ingest.SplitLimited(events, limits.Limits, deadline)
+	if expectsConflicts {
+		ingest.ExpectConflicts(pieces)
+	}
 	receipts = ingest.NewReceipts(events)
 	if err := n.take(pieces, n.proposer.Reserve); err != nil {
 		n.metrics.Publish.Failed(len(events), err)

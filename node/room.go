@@ -10,9 +10,11 @@ import (
 	"github.com/oncelog/oncelog/node/metrics"
 )
 
-// measureStore updates storeBytes until ctx ends. Measuring can wait for the disk, which a status must not do.
+// measureStore updates storeBytes and coverage until ctx ends. A status must not measure them itself: the size can
+// wait for the disk, and the coverage takes longer as the log grows.
 func (n *Node) measureStore(ctx context.Context) {
 	for {
+		n.coverage.Store(new(n.group.Store.Coverage()))
 		if size, err := n.group.Store.Size(); err == nil {
 			n.storeBytes.Store(size)
 		}
@@ -22,11 +24,21 @@ func (n *Node) measureStore(ctx context.Context) {
 	}
 }
 
-// addRoom adds the store's size to a status, and how the node stands with a full copy.
+// indexBytes returns the size of the files with the index and the columns.
+func (n *Node) indexBytes() uint64 {
+	if c := n.coverage.Load(); c != nil {
+		return c.Bytes
+	}
+	return 0
+}
+
+// addRoom adds the store's size to a status, what waits for disk space, and how the node stands with a full copy.
 func (n *Node) addRoom(s *membership.Status) {
-	s.StoreBytes = n.storeBytes.Load()
+	copied := n.storeBytes.Load() // A copy has neither the index nor the columns.
+	s.StoreBytes = copied + n.indexBytes()
+	s.RewriteLacksBytes = n.group.Store.RewriteLacks()
 	s.Copy = n.group.CopyStatus()
-	needed := s.StoreBytes + uint64(n.config.DiskReserve)
+	needed := copied + uint64(n.config.DiskReserve)
 	// A full disk and a copy in progress have their own advice. DiskFree is 0 until it's known.
 	if s.Copy == nil && !s.DiskLow && s.DiskFree > 0 && s.DiskFree < needed {
 		s.CopyLacksBytes = needed - s.DiskFree

@@ -16,7 +16,7 @@ import (
 
 const (
 	// requestsTimeout bounds how long a stopping node waits for clients to move to other nodes and
-	// for requests in progress.
+	// for requests in progress. It starts after [Config.ShutdownDelay].
 	requestsTimeout = 7 * time.Second
 	// movingTimeout is the part of requestsTimeout in which the node still accepts requests. After
 	// it, the node closes its port.
@@ -112,16 +112,20 @@ func (n *Node) Close() error {
 			n.err = n.abandon(reason)
 			return
 		}
+		// The clients of a test's only node have no other node to move to.
+		isOnlyTestNode := n.config.Temporary && n.config.BootstrapExpect == 1
+		drains, delay := n.mayServe() && !isOnlyTestNode, time.Duration(0)
+		if drains {
+			delay = n.config.ShutdownDelay
+		}
+		moving, stopMoving := context.WithTimeout(context.Background(), delay+movingTimeout)
+		defer stopMoving()
 		closed := make(chan error, 1)
 		go func() {
-			ctx, cancel := context.WithTimeout(context.Background(), requestsTimeout)
+			ctx, cancel := context.WithTimeout(context.Background(), delay+requestsTimeout)
 			defer cancel()
-			// The clients of a test's only node have no other node to move to.
-			isOnlyTestNode := n.config.Temporary && n.config.BootstrapExpect == 1
-			if n.mayServe() && !isOnlyTestNode {
-				moving, cancel := context.WithTimeout(ctx, movingTimeout)
+			if drains {
 				n.api.Drain(moving)
-				cancel()
 			}
 			closed <- n.shutdown(ctx)
 		}()
@@ -129,6 +133,7 @@ func (n *Node) Close() error {
 		case err := <-closed:
 			n.err = errors.Join(n.failed(), err)
 		case reason := <-n.failure:
+			stopMoving() // a node that has failed must not serve for the rest of its delay
 			n.proposer.Abort()
 			n.err = awaitClosed(closed, reason)
 		}
@@ -195,6 +200,7 @@ func (n *Node) shutdown(ctx context.Context) error {
 	if err := n.api.Shutdown(ctx); err != nil {
 		n.config.Logger.Warn("requests were cut off", "error", err)
 	}
+	n.recordStart()
 	n.recordTime()
 	n.closed.Store(true)
 	if lost := n.proposer.Drain(drainPatience); lost > 0 {

@@ -46,7 +46,7 @@ func (n *Node) ReadStatement(
 
 // MeterHistory explains the balance of one group. It scans all the group's events, whichever lines q selects. The
 // errors are those of [Node.MeterStatement]. It's also an [oncelog.ErrRefused] if one of these events was removed
-// or erased.
+// or erased, unless q has [oncelog.HistoryQuery.Partial].
 func (n *Node) MeterHistory(
 	ctx context.Context, name string, q oncelog.HistoryQuery, c oncelog.Consistency,
 ) (history oncelog.BalanceHistory, err error) {

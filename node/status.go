@@ -68,7 +68,9 @@ func (n *Node) status() membership.Status {
 	}
 	n.addRoom(&s)
 	s.Index = n.indexStatus()
+	s.Columns = n.columnStatus()
 	s.MemoryWarning = n.memoryWarning()
+	s.Conflicts = n.conflicts.Recent()
 	s.Backup = n.backupReport()
 	n.guard.Tell(&s)
 	s.Ancestors = append(s.Ancestors, own.Recovered...)

@@ -97,6 +97,7 @@ func openStores(c Config, own datadir.Identity, m *metrics.Metrics, log raftlog.
 		FilterBytes:   c.FilterBytes,
 		MemTableBytes: c.MemTableBytes,
 		Index:         c.Index,
+		Columns:       c.Columns,
 		DiskReserve:   uint64(c.DiskReserve),
 		Logger:        c.Logger.With("component", "store"),
 		OnError:       fail,

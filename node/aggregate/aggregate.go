@@ -10,8 +10,10 @@ import (
 	"iter"
 	"runtime"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -26,11 +28,19 @@ const maxWorkers = 8
 // no more, so a crowd of them waits at the start instead of failing halfway.
 const firstResultBytes = 4 << 20
 
+// slowEvents is how many events a total may parse before it names the columns that it lacks. They take about
+// half a second of CPU time.
+const slowEvents = 1_000_000
+
 // Runner runs aggregations. It's safe for concurrent use.
 type Runner struct {
 	store  *store.Store
 	memory *memory
-	cores  *cores
+	// spare is the memory that only makes workers faster.
+	spare *semaphore.Weighted
+	cores *cores
+	// slowEvents is the constant of that name, except in tests.
+	slowEvents uint64
 }
 
 // NewRunner returns a runner for the events in a store.
@@ -38,12 +48,15 @@ func NewRunner(s *store.Store) *Runner {
 	return &Runner{
 		store:  s,
 		memory: newMemory(memoryBytes, memoryPatience),
+		spare:  semaphore.NewWeighted(spareBytes),
 		cores:  newCores(runtime.GOMAXPROCS(0), func() uint64 { return s.Applied().Index }),
+
+		slowEvents: slowEvents,
 	}
 }
 
 // Run computes the totals of the events that the store has now, and calls use with their Count,
-// Skipped, OtherGroups, Removed and the warning about that, and with the rows. The result counts toward
+// Skipped, OtherGroups, Removed, the warning about that and MissingColumns, and with the rows. The result counts toward
 // the memory limit until use returns. Run ignores a.Log and a.Expect.
 //
 // The error is that of use, an [oncelog.ErrInvalidQuery], an [oncelog.ErrTooManyGroups], an
@@ -57,13 +70,16 @@ func (r *Runner) Run(
 		return err
 	}
 	workers := min(cap(r.cores.turns), maxWorkers)
-	j := job{cores: r.cores, result: result, share: share{memory: r.memory}, foldBytes: workers * query.FoldBytes}
+	j := job{
+		cores: r.cores, spare: r.spare, result: result,
+		share: share{memory: r.memory}, foldBytes: workers * query.FoldBytes,
+	}
 	defer j.share.shrink(0)
 	// This comes first, so that the memory also limits how many aggregations run at the same time.
 	if err := j.share.grow(ctx, j.foldBytes+firstResultBytes); err != nil {
 		return err
 	}
-	scan, err := r.store.NewParallelScan(ctx, a.Query, r.cores.run)
+	scan, err := r.newScan(ctx, a.Query, result)
 	if err != nil {
 		return err
 	}
@@ -73,6 +89,9 @@ func (r *Runner) Run(
 	}
 	totals.Removed = scan.Removed
 	totals.Erased = scan.Erased()
+	if scan.Parsed() >= r.slowEvents {
+		totals.MissingColumns = scan.MissingColumns()
+	}
 	switch lacks, err := scan.MayLackRemoved(); {
 	case err != nil:
 		return err
@@ -82,9 +101,20 @@ func (r *Runner) Run(
 	return use(totals, limitingGarbage(r.memory, result.Rows()))
 }
 
+func (r *Runner) newScan(ctx context.Context, q oncelog.Query, result *query.Result) (*store.ParallelScan, error) {
+	if fields, areEnough := result.Fields(); areEnough {
+		return r.store.NewColumnScan(ctx, q, fields, r.cores.run)
+	}
+	return r.store.NewParallelScan(ctx, q, r.cores.run)
+}
+
 // job is one aggregation in progress.
 type job struct {
 	cores *cores
+	spare *semaphore.Weighted
+	// isLarge is set once the result is large. Even a large fold then rarely sees a group twice. The estimate for
+	// merging such a fold could exceed the limit, although the result would fit.
+	isLarge atomic.Bool
 	// mu guards the other fields while the workers run. Don't wait for mu with a turn on a core: its
 	// holder may be waiting for one.
 	mu     sync.Mutex
@@ -97,8 +127,9 @@ type job struct {
 // run scans the events with a number of workers, and finishes the result.
 func (j *job) run(ctx context.Context, scan *store.ParallelScan, workers int) (totals oncelog.Totals, err error) {
 	group, untilError := errgroup.WithContext(ctx)
+	columnBytes := scan.ColumnBytes()
 	for range workers {
-		group.Go(func() error { return j.work(untilError, scan) })
+		group.Go(func() error { return j.work(untilError, scan, columnBytes) })
 	}
 	if err := group.Wait(); err != nil {
 		return totals, err
@@ -111,10 +142,17 @@ func (j *job) run(ctx context.Context, scan *store.ParallelScan, workers int) (t
 	return totals, err
 }
 
-// work is one worker of the scan.
-func (j *job) work(ctx context.Context, scan *store.ParallelScan) error {
+// work is one worker of the scan. It needs columnBytes of spare memory to read columns.
+func (j *job) work(ctx context.Context, scan *store.ParallelScan, columnBytes int) error {
 	fold := j.result.NewFold()
+	defer fold.Close()
+	columns, rows := loan{from: j.spare}, loan{from: j.spare}
+	defer columns.repay()
+	defer rows.repay()
 	worker := scan.NewWorker(fold)
+	if columnBytes > 0 && columns.take(columnBytes, 0) {
+		worker.UseColumns(fold)
+	}
 	defer worker.Close()
 	for more := true; more; {
 		err := j.cores.run(ctx, func() (err error) {
@@ -125,11 +163,21 @@ func (j *job) work(ctx context.Context, scan *store.ParallelScan) error {
 		if err != nil {
 			return err
 		}
-		if more && !fold.Full() {
+		mustShrink := rows.bytes > 0 && j.isLarge.Load()
+		canWait := more && !mustShrink
+		if canWait && !fold.Full() {
+			continue
+		}
+		// A larger fold saves merges, unless the result is large: see isLarge.
+		if canWait && !j.isLarge.Load() && rows.enlarge(fold) {
 			continue
 		}
 		if err := j.merge(ctx, fold); err != nil {
 			return err
+		}
+		if mustShrink {
+			fold.SetLimit(query.FoldBytes)
+			rows.repay()
 		}
 	}
 	return nil
@@ -139,7 +187,11 @@ func (j *job) work(ctx context.Context, scan *store.ParallelScan) error {
 func (j *job) merge(ctx context.Context, fold *query.Fold) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if err := j.share.grow(ctx, j.foldBytes+j.result.SizeWith(fold)); err != nil {
+	size := j.result.SizeWith(fold)
+	if size > largeBytes {
+		j.isLarge.Store(true)
+	}
+	if err := j.share.grow(ctx, j.foldBytes+size); err != nil {
 		return err
 	}
 	return j.cores.run(ctx, func() error {

@@ -44,7 +44,13 @@ const testEvents = 80_000
 // which is its last digit.
 func newTestRunner(t *testing.T) *Runner {
 	t.Helper()
-	s, err := store.Open("data", store.Options{FS: vfs.NewMem(), FilterBytes: 64 << 10})
+	return newTestRunnerWith(t, store.Options{})
+}
+
+func newTestRunnerWith(t *testing.T, o store.Options) *Runner {
+	t.Helper()
+	o.FS, o.FilterBytes = vfs.NewMem(), 64<<10
+	s, err := store.Open("data", o)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	write(t, s, testEvents, 1000, func(i int) oncelog.Event {

@@ -59,10 +59,14 @@ func billing(where string) oncelog.Aggregation {
 
 // usageStore returns a store on disk with n usage events, published in batches of a size.
 func usageStore(b *testing.B, n, batch int) *store.Store {
-	s, err := store.Open(b.TempDir(), store.Options{})
+	return storeWith(b, store.Options{}, n, batch, usage(n))
+}
+
+func storeWith(b *testing.B, o store.Options, n, batch int, event func(i int) oncelog.Event) *store.Store {
+	s, err := store.Open(b.TempDir(), o)
 	require.NoError(b, err)
 	b.Cleanup(func() { require.NoError(b, s.Close()) })
-	write(b, s, n, batch, usage(n))
+	write(b, s, n, batch, event)
 	_, err = s.Flush()
 	require.NoError(b, err)
 	// Wait for the compactions, which would count as the scans' time.

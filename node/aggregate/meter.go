@@ -2,7 +2,9 @@ package aggregate
 
 import (
 	"context"
+	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -11,7 +13,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
-// RunMeter is like Run for the selected rows of a meter, and also sets the totals' Through. Most reads
+// RunMeter is like Run for the selected rows of a meter, and also sets Through and Warnings. Most reads
 // have a few rows, so they neither wait for a core nor reserve memory in advance: a usage page stays
 // fast while scans use both. A read of thousands of rows rests like a scan.
 func (r *Runner) RunMeter(
@@ -40,7 +42,7 @@ func (r *Runner) RunMeter(
 		return err
 	}
 	addRow := func(window int64, group query.Group, row meter.Row) error {
-		fold.AddRow(window, group, row.Count, row.Total)
+		fold.AddRowWithCells(window, group, row.Count, row.Total, row.Also)
 		if b := row.Balance; b != nil {
 			fold.AddBalance(group, b.Room(query.Amount{}, selection.At), b.Credit)
 		}
@@ -56,7 +58,16 @@ func (r *Runner) RunMeter(
 			return added()
 		}
 	}
-	state, last, err := r.store.ReadRowsAndHolds(ctx, m, selection, addRow, addHeld)
+	reserved := 0
+	reserve := func(bytes int) error {
+		reserved += bytes
+		if reserved <= freeHeldBytes {
+			return nil
+		}
+		j.foldBytes = query.FoldBytes + reserved // so that each merge keeps it in the share
+		return j.share.grow(ctx, j.foldBytes)
+	}
+	state, last, err := r.store.ReadRowsWithin(ctx, m, selection, addRow, addHeld, reserve)
 	if err != nil {
 		return err
 	}
@@ -71,10 +82,34 @@ func (r *Runner) RunMeter(
 		return err
 	}
 	totals.Through = last
-	totals.Skipped = status.Skipped
+	totals.Warnings = uncountedWarnings(totals.Skipped)
+	totals.Skipped = shownSkipped(&status, selection)
 	totals.Removed = status.Removed
 	totals.Erased = status.Erased
 	return use(totals, limitingGarbage(r.memory, result.Rows()))
+}
+
+// shownSkipped returns the meter's skipped events, except for the fields whose functions a read leaves out.
+func shownSkipped(m *oncelog.MeterStatus, selection *query.Selection) []oncelog.Skipped {
+	if selection.Also {
+		return m.Skipped
+	}
+	return slices.DeleteFunc(m.Skipped, func(s oncelog.Skipped) bool {
+		isFunction := func(f oncelog.Function) bool { return f.Field == s.Field }
+		return s.Field != m.Sum && s.Field != oncelog.SkippedLate && slices.ContainsFunc(m.Also.List(), isFunction)
+	})
+}
+
+// uncountedWarnings describes the selected events that lack a field whose texts are counted. They can't be among a
+// meter's skipped events, which have a position and belong to the whole meter.
+func uncountedWarnings(uncounted []oncelog.Skipped) (warnings []oncelog.Warning) {
+	for _, s := range uncounted {
+		warnings = append(warnings, oncelog.Warning{
+			Code: oncelog.WarnSkipped, Parameter: "distinct", Value: s.Field,
+			Detail: fmt.Sprintf("the field is missing or null in %d of the selected events, which doesn't count as a value", s.Count),
+		})
+	}
+	return warnings
 }
 
 func describeAllowances(b *meter.Balance, at time.Time) (all []oncelog.Allowance) {
@@ -90,6 +125,9 @@ func describeAllowances(b *meter.Balance, at time.Time) (all []oncelog.Allowance
 // freeRows is how many rows a read of a meter can have before it takes its share of the memory: a
 // customer's days of one year.
 const freeRows = 400
+
+// freeHeldBytes is how much memory such a read can use for held sums before it takes its share.
+const freeHeldBytes = 64 << 10
 
 // stepRows is how many rows a read of a meter takes between two rests, which is a few milliseconds of work.
 const stepRows = 1 << 12

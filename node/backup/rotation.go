@@ -172,9 +172,6 @@ func logOf(path string) uuid.UUID {
 		return uuid.Nil
 	}
 	defer func() { _ = f.Close() }()
-	info, _, err := readHeader(f)
-	if err != nil {
-		return uuid.Nil
-	}
-	return info.ClusterID
+	log, _ := ReadClusterID(f)
+	return log
 }

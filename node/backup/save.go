@@ -117,6 +117,15 @@ func readHeader(r io.Reader) (i Info, length int64, err error) {
 	return i, int64(len(b)), nil
 }
 
+// ReadClusterID returns the id of the log that a backup contains. It only reads the header.
+func ReadClusterID(r io.Reader) (uuid.UUID, error) {
+	info, _, err := readHeader(r)
+	if err != nil {
+		return uuid.Nil, err
+	}
+	return info.ClusterID, nil
+}
+
 // describeStart explains a file that doesn't begin like a backup.
 func describeStart(start string) string {
 	for signature, kind := range map[string]string{

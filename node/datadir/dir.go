@@ -190,7 +190,10 @@ func (d *Dir) load(name string) error {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	d.state = own
-	return d.Update(func(s *Identity) { s.Run++ })
+	return d.Update(func(s *Identity) {
+		s.Name, s.TakesAnyName = name, false
+		s.Run++
+	})
 }
 
 // Identity returns the node's identity.
@@ -340,6 +343,8 @@ type Identity struct {
 	Version int       `json:"version"`
 	NodeID  uuid.UUID `json:"node_id"`
 	Name    string    `json:"name"`
+	// TakesAnyName is set between [AllowAnyName] and the node's first start.
+	TakesAnyName bool `json:"takes_any_name,omitempty"`
 	// ClusterID is uuid.Nil until the node belongs to a cluster.
 	//
 	// Invariant: once set, only a recovery changes it.
@@ -418,7 +423,7 @@ func (s *Identity) Outrun(last uint64) { s.Run = max(s.Run, last>>32) + 1 }
 
 // checkName returns an [ErrForeign] if the identity in dir belongs to a node with another name.
 func (s Identity) checkName(dir, name string) error {
-	if s.Name == name {
+	if s.Name == name || s.TakesAnyName {
 		return nil
 	}
 	return fmt.Errorf("%w: %s belongs to node %q, not %q; start with that name, or in another directory",

@@ -28,8 +28,8 @@ type Piece struct {
 	deadline   time.Time
 	// request is the number of the piece's request in its queue. Reserve sets it.
 	request uint64
-	// promised is set by Promise.
-	promised bool
+	// promised is set by Promise, and expectsConflicts by ExpectConflicts.
+	promised, expectsConflicts bool
 	// answer has space for the only result, so that sending it never blocks. Operations on consumers
 	// have a single outcome, whose ID is their result.
 	answer chan raftfsm.BatchResult
@@ -156,6 +156,20 @@ func (b *batch) events() (n int) {
 		n += p.events
 	}
 	return n
+}
+
+// answers divides the result of a batch among its pieces.
+func (b *batch) answers(outcomes []store.Outcome, err error) []raftfsm.BatchResult {
+	answers := make([]raftfsm.BatchResult, len(b.pieces))
+	for i, piece := range b.pieces {
+		answers[i] = raftfsm.BatchResult{Outcomes: outcomes, Err: err}
+		if err == nil && piece.operations == nil {
+			// Limit the capacity: Send appends to this slice, and would overwrite another request's outcomes.
+			answers[i].Outcomes = outcomes[:piece.events:piece.events]
+			outcomes = outcomes[piece.events:]
+		}
+	}
+	return answers
 }
 
 // encode returns the command for a batch.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -35,19 +36,36 @@ func (p *Proposer) send(b *batch) {
 	if events := b.events(); err == nil && isEvents && len(outcomes) != events {
 		err = fmt.Errorf("%w: %d results for %d events", oncelog.ErrOutcomeUnknown, len(outcomes), events)
 	}
-	// Release the space first, so that a publisher's next request isn't rejected because of its last
-	// one.
-	p.end(b, err == nil)
-	for _, piece := range b.pieces {
-		answer := raftfsm.BatchResult{Outcomes: outcomes, Err: err}
-		if err == nil && isEvents {
-			// Limit the capacity: Send appends to this slice, and would overwrite another request's
-			// outcomes.
-			answer.Outcomes, outcomes = outcomes[:piece.events:piece.events], outcomes[piece.events:]
+	p.finish(ctx, b, b.answers(outcomes, err))
+}
+
+// finish hands out the result of each piece of a batch.
+func (p *Proposer) finish(ctx context.Context, b *batch, answers []raftfsm.BatchResult) {
+	// A piece keeps its space during a review, which bounds the memory if reviews are slow.
+	var doubtful []int
+	var kept int64
+	for i, piece := range b.pieces {
+		if p.needsReview(piece, answers[i]) {
+			doubtful = append(doubtful, i)
+			kept += sizeOf(b.pieces[i : i+1])
 		}
-		p.answered(piece, answer)
-		piece.answer <- answer
 	}
+	// Release the other space first, so that a publisher's next request isn't rejected because of its last one.
+	p.end(b, answers[0].Err == nil, kept)
+	for i, piece := range b.pieces {
+		if !slices.Contains(doubtful, i) {
+			p.deliver(piece, answers[i])
+		}
+	}
+	// Reviews come last, because they may have to wait.
+	for _, i := range doubtful {
+		p.deliver(b.pieces[i], p.review(ctx, b.pieces[i], answers[i]))
+	}
+}
+
+func (p *Proposer) deliver(piece *Piece, answer raftfsm.BatchResult) {
+	p.answered(piece, answer)
+	piece.answer <- answer
 }
 
 // renew gives a batch a new session after the state machine has rejected its own. That happens if

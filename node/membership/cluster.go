@@ -211,6 +211,11 @@ func (c *Cluster) View(asked time.Time, answers map[uuid.UUID]Answer) oncelog.Cl
 			view.RestingRules++
 		}
 	}
+	for _, m := range c.Group.Store.Meters() {
+		if m.Retention.IsPaused {
+			view.RestingRules++
+		}
+	}
 	return view
 }
 

@@ -58,6 +58,9 @@ type Guard struct {
 	looked bool
 	// askedIn and answeredIn are the terms of the last call of FindSuccessor and of its result, or 0 once the log is open.
 	askedIn, answeredIn uint64
+	// openedIn is what OpenedIn returns. wasFenced is set from a fence until the log is open again.
+	openedIn  uint64
+	wasFenced bool
 	// writing counts the commands that are on their way into the log.
 	writing int
 	// strays maps the addresses of members that now belong to another log to their last reports.
@@ -153,6 +156,14 @@ func (g *Guard) Overruled() uuid.UUID {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.state.Overruled()
+}
+
+// OpenedIn returns the term when this node last let the log start to accept events, or 0. That only counts after
+// the node's own start, or after a fence.
+func (g *Guard) OpenedIn() uint64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.openedIn
 }
 
 // askBackups calls FindSuccessor in the background, once for each leader of a log that isn't open. An earlier result
@@ -298,7 +309,13 @@ func (g *Guard) update(change func(now time.Time)) lineage.Report {
 func (g *Guard) step() {
 	in := g.gather()
 	wasBlocked := g.state.Blocked != ""
-	g.state.Step(time.Now(), in)
+	now := time.Now()
+	g.state.Step(now, in)
+	// A log also opens again after a few seconds without a leader, but nobody has chosen it then.
+	if g.state.Opened().Equal(now) && (!g.begun || g.wasFenced) {
+		g.openedIn, _ = g.Group.Leads()
+	}
+	g.wasFenced = g.state.IsFenced() || g.wasFenced && !g.state.IsOpen()
 	if g.state.IsOpen() {
 		g.begun = true
 		g.askedIn, g.answeredIn = 0, 0 // after a pause, the log starts again in the same term

@@ -48,24 +48,44 @@ func (d Directory) within(use func(*os.Root) error) error {
 
 // Put implements [Place].
 func (d Directory) Put(_ context.Context, name string, content io.Reader, size int64) error {
+	return d.within(func(root *os.Root) error { return put(root, name, content, size) })
+}
+
+// ErrUnmarked is the error of [Directory.PutNextTo] if the marker is missing.
+var ErrUnmarked = errors.New("the directory lacks its marker")
+
+// PutNextTo is Put for a directory that must have the file marker. It opens the directory once for both files, so
+// it can't write to the mount point if the file system is unmounted in between.
+func (d Directory) PutNextTo(marker, name string, content io.Reader, size int64) error {
 	return d.within(func(root *os.Root) error {
-		if err := root.MkdirAll(path.Dir(name), 0o700); err != nil {
-			return err
-		}
-		upload := path.Join(path.Dir(name), rand.Text()+uploadSuffix)
-		defer func() { _ = root.Remove(upload) }() // it's only still there after an error
-		if err := writeFile(root, upload, content, size); err != nil {
-			return err
-		}
-		err := root.Rename(upload, name)
-		if errors.Is(err, errors.ErrUnsupported) {
-			return fmt.Errorf("%w; if this is a mounted bucket, use s3://BUCKET/PREFIX instead", err)
+		_, err := root.Stat(marker)
+		if errors.Is(err, fs.ErrNotExist) {
+			return ErrUnmarked
 		}
 		if err != nil {
 			return err
 		}
-		return syncParents(root, name)
+		return put(root, name, content, size)
 	})
+}
+
+func put(root *os.Root, name string, content io.Reader, size int64) error {
+	if err := root.MkdirAll(path.Dir(name), 0o700); err != nil {
+		return err
+	}
+	upload := path.Join(path.Dir(name), rand.Text()+uploadSuffix)
+	defer func() { _ = root.Remove(upload) }() // it's only still there after an error
+	if err := writeFile(root, upload, content, size); err != nil {
+		return err
+	}
+	err := root.Rename(upload, name)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return fmt.Errorf("%w; if this is a mounted bucket, use s3://BUCKET/PREFIX instead", err)
+	}
+	if err != nil {
+		return err
+	}
+	return syncParents(root, name)
 }
 
 func writeFile(root *os.Root, name string, content io.Reader, size int64) (err error) {

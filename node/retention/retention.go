@@ -43,8 +43,8 @@ type Trimmer struct {
 	Cluster part.Cluster
 	// Rules returns the rules that this node has applied.
 	Rules func() []oncelog.RetentionRule
-	// Tick returns the log's own time in milliseconds, if this node leads. TimeCheckpoints returns
-	// the recorded times.
+	// Tick returns the log's own time in milliseconds. Unless this node leads, it's a few seconds old.
+	// TimeCheckpoints returns the recorded times.
 	Tick            func() uint64
 	TimeCheckpoints func() []raftfsm.TimeCheckpoint
 	// Leads returns an error if this node doesn't lead.
@@ -139,6 +139,26 @@ func (t *Trimmer) Remove(ctx context.Context, topic string) error {
 	}
 	_, err = t.cluster().Propose(ctx, raftfsm.NewRetention(oncelog.RetentionRule{Topic: topic}))
 	return err
+}
+
+// Cutoff returns the position of the first event that a rule with this age would keep. Unlike the rule, it counts an
+// old event that only waits for its time checkpoint to become old too.
+func (t *Trimmer) Cutoff(ctx context.Context, age time.Duration) (uint64, error) {
+	if err := t.cluster().CatchUp(ctx); err != nil {
+		return 0, err
+	}
+	now, err := t.Now()
+	if err != nil {
+		return 0, err
+	}
+	byClocks, err := t.Store.FirstSince(now.Add(-age).UnixNano())
+	// An event can be this much older than the next checkpoint, because older checkpoints are thinned out.
+	gap := noteInterval + interval + age/32
+	if err != nil || age <= gap {
+		return byClocks, err
+	}
+	byLog, err := t.firstAfter(int64(t.Tick()) - (age - gap).Milliseconds())
+	return min(byClocks, byLog), err
 }
 
 // Run applies the rules while this node leads, until ctx ends.

@@ -176,3 +176,22 @@ func TestEventsOfAnEarlierVersionAgeToo(t *testing.T) {
 	l.pass(2 * maxAge)
 	l.requireTidy()
 }
+
+func TestTheCutoffAgreesWithTheRuleAfterAShutdown(t *testing.T) {
+	t.Parallel()
+	l := newTimedLog(t, 0, 0, 0)
+	requireCutoff := func(least, most uint64) {
+		first, err := l.Cutoff(t.Context(), maxAge)
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, first, least)
+		require.LessOrEqual(t, first, most)
+	}
+	l.pass(10 * time.Minute)
+	l.ran += 2 * maxAge
+	l.down += 2 * maxAge
+	requireCutoff(1, 1)
+	l.pass(55 * time.Minute)
+	removed := l.removed()
+	require.Positive(t, removed)
+	requireCutoff(removed+1, removed+6) // an event a minute, and a gap of about three minutes
+}

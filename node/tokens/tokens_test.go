@@ -3,6 +3,7 @@ package tokens
 import (
 	"context"
 	"errors"
+	"maps"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -90,5 +91,52 @@ func TestAChangeNamesTheNodesThatDoNotKnowIt(t *testing.T) {
 		pending, err = r.Put(t.Context(), id, value)
 		require.NoError(t, err, "it is in the log")
 		require.Equal(t, []string{"n1", "n2", "n3"}, pending)
+	})
+}
+
+func TestAnExpiredTokenMakesRoom(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const room = 3
+		stored := make(map[uint32][]byte)
+		r := (&fakeCluster{t: t}).registry()
+		r.Operate = func(_ context.Context, operations ...raftfsm.Operation) error {
+			next := maps.Clone(stored)
+			for _, o := range operations {
+				next[o.Subject] = o.Argument
+				if o.Code == raftfsm.RemoveToken {
+					delete(next, o.Subject)
+				}
+			}
+			if len(next) > room {
+				return raftfsm.ErrTooManyTokens
+			}
+			stored = next
+			r.Replace(stored)
+			return nil
+		}
+		put := func(name string, lifetime time.Duration) error {
+			s := access.Settings{Name: name, Can: []access.Right{access.Read}, Topics: oncelog.TopicPatterns{"*"}, Expires: time.Now().Add(lifetime)}
+			id, value, _, err := access.New(s, time.Now())
+			require.NoError(t, err)
+			_, err = r.Put(t.Context(), id, value)
+			time.Sleep(time.Second)
+			return err
+		}
+		names := func() (all []string) {
+			for _, token := range r.List() {
+				all = append(all, token.Name)
+			}
+			return all
+		}
+		require.NoError(t, errors.Join(put("valid", 9*time.Hour), put("second", 2*time.Hour), put("first", time.Hour)))
+		require.ErrorIs(t, put("early", time.Hour), oncelog.ErrRefused)
+
+		time.Sleep(3 * time.Hour)
+		require.NoError(t, put("a", time.Hour))
+		require.Equal(t, []string{"valid", "second", "a"}, names(), "only the token that expired first goes")
+		require.NoError(t, put("b", time.Hour))
+		require.ErrorIs(t, put("c", time.Hour), oncelog.ErrRefused)
+		require.Equal(t, []string{"valid", "a", "b"}, names())
 	})
 }

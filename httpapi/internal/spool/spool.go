@@ -1,30 +1,48 @@
 // Package spool queues the bytes of a response that its client doesn't read yet.
 //
-// A queue keeps a little in memory, and the rest in a file without a name, which disappears with the process.
+// A queue keeps its newest bytes in memory, and the rest in a file without a name, which disappears with the process.
+// What gets no room in a file stays in memory, compressed.
 package spool
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
+	"io"
 	"os"
 	"sync"
 
+	"github.com/klauspost/compress/flate"
 	"golang.org/x/sync/semaphore"
 )
 
-// memoryBytes is how much a queue keeps in memory after [Queue.Spill].
-const memoryBytes = 128 << 10
+// tailBytes is how much a queue keeps in memory, outside of any limit, after [Queue.Spill].
+const tailBytes = 128 << 10
 
-var errFull = errors.New("other requests use all room for waiting results")
+var (
+	errNoDisk   = errors.New("there is no room for a temporary file")
+	errNoMemory = errors.New("the memory for waiting results is used up")
+)
 
-// Space is what the files of all queues may use together.
-type Space struct {
-	dir          string
-	files, bytes *semaphore.Weighted
+// Limits is what all queues may use together.
+type Limits struct {
+	// Dir is where the files are, or "" for the system's directory for temporary files.
+	Dir string
+	// Room returns how many more bytes the disk can spare now.
+	Room func() int64
+
+	Files, FileBytes, MemoryBytes int64
 }
 
-// NewSpace returns room in dir, or in the directory for temporary files if dir is "".
-func NewSpace(dir string, files, bytes int64) *Space {
-	return &Space{dir, semaphore.NewWeighted(files), semaphore.NewWeighted(bytes)}
+// Space hands out the room within its limits.
+type Space struct {
+	limits                   Limits
+	files, fileBytes, memory *semaphore.Weighted
+}
+
+// NewSpace returns an unused space.
+func NewSpace(l Limits) *Space {
+	return &Space{l, semaphore.NewWeighted(l.Files), semaphore.NewWeighted(l.FileBytes), semaphore.NewWeighted(l.MemoryBytes)}
 }
 
 // Queue passes bytes from a writer to a reader. The writer calls Put, Spill, Wait and Close. The reader calls
@@ -35,11 +53,20 @@ type Queue struct {
 	// mu guards the fields below, and changed announces each change.
 	mu      sync.Mutex
 	changed sync.Cond
-	// The queue consists of the file's bytes from read to size, and then of tail. file may be nil.
-	file       *os.File
-	read, size int64
-	tail       []byte
-	closed     bool
+	// The queue consists of parts, and then of tail.
+	parts []part
+	tail  []byte
+	// file has size bytes, and may be nil.
+	file   *os.File
+	size   int64
+	closed bool
+}
+
+// part is an earlier tail. It's compressed, or else at an offset in the file.
+type part struct {
+	length     int
+	compressed []byte
+	offset     int64
 }
 
 // NewQueue returns an empty queue. Someone must call its Discard.
@@ -61,34 +88,61 @@ func (q *Queue) Put(p []byte) bool {
 	return true
 }
 
-// Spill moves the bytes in memory to the file, if there are too many. After an error, they remain in memory.
+// Spill moves a long tail into the space. After an error, the tail is unchanged.
 func (q *Queue) Spill() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	n := int64(len(q.tail))
-	if n <= memoryBytes {
+	if len(q.tail) <= tailBytes {
 		return nil
 	}
-	if err := q.openFile(); err != nil {
-		return err
+	p, noFile := q.writeTail()
+	if noFile != nil {
+		var err error
+		if p, err = q.compressTail(); err != nil {
+			return fmt.Errorf("%w, and %w", noFile, err)
+		}
 	}
-	if !q.space.bytes.TryAcquire(n) {
-		return errFull
-	}
-	if _, err := q.file.WriteAt(q.tail, q.size); err != nil {
-		q.space.bytes.Release(n)
-		return err
-	}
-	q.size += n
+	q.parts = append(q.parts, p)
 	q.tail = q.tail[:0]
 	return nil
 }
 
-// Wait blocks while there are too many bytes in memory.
+func (q *Queue) writeTail() (part, error) {
+	n := int64(len(q.tail))
+	if n > q.space.limits.Room() {
+		return part{}, errNoDisk
+	}
+	if err := q.openFile(); err != nil {
+		return part{}, err
+	}
+	if !q.space.fileBytes.TryAcquire(n) {
+		return part{}, errNoDisk
+	}
+	p := part{length: len(q.tail), offset: q.size}
+	if _, err := q.file.WriteAt(q.tail, p.offset); err != nil {
+		q.space.fileBytes.Release(n)
+		return part{}, err
+	}
+	q.size += n
+	return p, nil
+}
+
+func (q *Queue) compressTail() (part, error) {
+	var compressed bytes.Buffer
+	if err := flate.StatelessDeflate(&compressed, q.tail, true, nil); err != nil {
+		return part{}, err
+	}
+	if !q.space.memory.TryAcquire(int64(compressed.Len())) {
+		return part{}, errNoMemory
+	}
+	return part{length: len(q.tail), compressed: bytes.Clone(compressed.Bytes())}, nil // without the spare capacity
+}
+
+// Wait blocks while the tail is long.
 func (q *Queue) Wait() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for len(q.tail) > memoryBytes {
+	for len(q.tail) > tailBytes {
 		q.changed.Wait()
 	}
 }
@@ -105,29 +159,38 @@ func (q *Queue) Close() {
 func (q *Queue) Next() ([]byte, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for q.read == q.size && len(q.tail) == 0 && !q.closed {
-		q.closeFile()
-		q.tail = nil // a stream may be idle for a long time
+	for len(q.parts) == 0 && len(q.tail) == 0 && !q.closed {
+		q.free() // a stream may be idle for a long time
 		q.changed.Wait()
 	}
-	if q.read < q.size {
-		part := make([]byte, min(q.size-q.read, memoryBytes))
-		_, err := q.file.ReadAt(part, q.read)
-		q.read += int64(len(part))
-		return part, err
+	if len(q.parts) > 0 {
+		return q.takePart()
 	}
-	part := q.tail
+	text := q.tail
 	q.tail = nil
 	q.changed.Broadcast()
-	return part, nil
+	return text, nil
+}
+
+func (q *Queue) takePart() ([]byte, error) {
+	p := q.parts[0]
+	q.parts[0] = part{}
+	q.parts = q.parts[1:]
+	text := make([]byte, p.length)
+	if p.compressed == nil {
+		_, err := q.file.ReadAt(text, p.offset)
+		return text, err
+	}
+	defer q.space.memory.Release(int64(len(p.compressed)))
+	_, err := io.ReadFull(flate.NewReader(bytes.NewReader(p.compressed)), text)
+	return text, err
 }
 
 // Discard closes the queue, and drops what it contains.
 func (q *Queue) Discard() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.closeFile()
-	q.tail = nil
+	q.free()
 	q.closed = true
 	q.changed.Broadcast()
 }
@@ -137,9 +200,9 @@ func (q *Queue) openFile() error {
 		return nil
 	}
 	if !q.space.files.TryAcquire(1) {
-		return errFull
+		return errNoDisk
 	}
-	file, err := os.CreateTemp(q.space.dir, "results-*.tmp")
+	file, err := os.CreateTemp(q.space.limits.Dir, "results-*.tmp")
 	if err != nil {
 		q.space.files.Release(1)
 		return err
@@ -148,14 +211,17 @@ func (q *Queue) openFile() error {
 	return os.Remove(file.Name())
 }
 
-func (q *Queue) closeFile() {
+// free empties the queue, and returns its room to the space.
+func (q *Queue) free() {
+	for _, p := range q.parts {
+		q.space.memory.Release(int64(len(p.compressed)))
+	}
+	q.parts, q.tail = nil, nil
 	if q.file == nil {
 		return
 	}
 	_ = q.file.Close() // Nobody needs its contents anymore.
 	q.space.files.Release(1)
-	q.space.bytes.Release(q.size)
-	q.file = nil
-	q.read = 0
-	q.size = 0
+	q.space.fileBytes.Release(q.size)
+	q.file, q.size = nil, 0
 }

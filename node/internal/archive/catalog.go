@@ -27,6 +27,8 @@ type folder struct {
 	fulls, segments, notes []*file
 	// mentions are the other folders' notes about this one, including those that are void.
 	mentions []*file
+	// isMarked is set if its log has appended a mark after the listing, which voids those notes.
+	isMarked bool
 
 	// branches has a folder for each history if there are several, and branch tells those apart.
 	branches catalog

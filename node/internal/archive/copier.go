@@ -42,6 +42,10 @@ type Log interface {
 	LastManualChanges() map[uuid.UUID]uint64
 	// Overruled returns the log instead of which a person has let this one continue, or uuid.Nil.
 	Overruled() uuid.UUID
+	// OpenedIn returns the term when this node last let the log start. An election in an open log doesn't count.
+	OpenedIn() uint64
+	// Mark appends a [raftfsm.NewMark], and waits until it's applied.
+	Mark(ctx context.Context, mark raftfsm.Operation) error
 	// Tick returns the log's own time, while this node leads.
 	Tick() time.Duration
 	// Backup returns a full backup at an applied entry.
@@ -77,8 +81,10 @@ type Config struct {
 	FullEvery time.Duration
 	// VerifyFull verifies a full backup that is read back. If it's nil, only a new term's last segments are read back.
 	VerifyFull func(io.Reader) error
-	Clock      func() time.Time
-	Logger     *slog.Logger
+	// IdentifyFull returns the id of the log in a full backup.
+	IdentifyFull func(io.Reader) (uuid.UUID, error)
+	Clock        func() time.Time
+	Logger       *slog.Logger
 }
 
 // retryPause is the longest pause after a failed round.
@@ -201,6 +207,13 @@ func (c *Copier) isFinishing() bool {
 		return true
 	default:
 		return false
+	}
+}
+
+// AwaitStart waits until the copier has acted on the log's start, or has failed. That may take a mark, which a node
+// can't append once it's closed.
+func (c *Copier) AwaitStart(ctx context.Context) {
+	for c.state.isStarting(c.config.Log.Leads()) && c.Report().Failure == "" && sleep(ctx, c.config.Poll/10) {
 	}
 }
 

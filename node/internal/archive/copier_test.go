@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -41,7 +40,7 @@ func withRoundsOf(t *testing.T, every time.Duration, test func(*testing.T, *fake
 func requireCopied(t *testing.T, n *fakeNode, p *memoryPlace) {
 	t.Helper()
 	require.Equal(t, n.Applied(), n.status().CopiedEntry)
-	requireRestorable(t, p, listed(t, p), Moment{}, n.entries)
+	requireRestorable(t, p, listed(t, p), Moment{}, n.allEntries())
 }
 
 func (n *fakeNode) status() *oncelog.BackupStatus {
@@ -224,7 +223,8 @@ func TestWhatKeepsFilesFromBeingDeleted(t *testing.T) {
 // copyOf returns a restored node that hasn't started yet.
 func copyOf(t *testing.T, old *fakeNode, entry int) *fakeNode {
 	n := newFakeNode(t, old.Place, old.Every)
-	n.lineage, n.parted, n.entries = old.lineage, old.parted, slices.Clone(old.entries[:entry])
+	n.lineage, n.parted, n.entries = old.lineage, old.parted, old.allEntries()[:entry]
+	n.isExact = old.isExact
 	n.refound(t, old.Place.(*memoryPlace), old.status().Folder)
 	return n
 }
@@ -260,13 +260,13 @@ func TestAContainerWithoutAVolumeLosesNoEventToTheLimit(t *testing.T) {
 	withNode(t, func(t *testing.T, n *fakeNode, p *memoryPlace) {
 		for range 2 * freeFulls {
 			n.stop()
-			n = restoredFrom(t, n, len(n.entries))
+			n = restoredFrom(t, n, len(n.allEntries()))
 			n.append(1)
 			pass(2 * round)
 			requireCopied(t, n, p)
 		}
 		n.stop()
-		require.Contains(t, restoredFrom(t, n, len(n.entries)).status().Warning, "must wait", "without new events")
+		require.Contains(t, restoredFrom(t, n, len(n.allEntries())).status().Warning, "must wait", "without new events")
 	})
 }
 

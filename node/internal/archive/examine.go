@@ -24,9 +24,11 @@ const (
 type content struct {
 	// hashes has the entries at which other files end, by their indexes.
 	hashes map[uint64]uint64
-	// lastChange is the last entry that isn't routine, or 0.
-	lastChange uint64
-	manual     []Change
+	// lastChange is the last entry that isn't routine, except for a markResumed, and lastResumed is the last such mark.
+	// Each may be 0.
+	lastChange, lastResumed uint64
+	lastChangeHash          uint64
+	manual                  []Change
 }
 
 // examiner reads the segments that overlap, and those that a replaced log has added. Most folders have only a few.
@@ -62,12 +64,17 @@ func (e *examiner) readOverlaps(ctx context.Context, d *folder) error {
 	return nil
 }
 
-// readAdded reads what a folder has got since it was replaced, at least up to the first change.
+// readAdded reads what a folder has got since it was replaced.
 func (e *examiner) readAdded(ctx context.Context, d *folder) error {
 	through, ok := d.replacedThrough()
 	if !ok {
 		return nil
 	}
+	return e.readAfter(ctx, d, through)
+}
+
+// readAfter reads the segments after an entry, at least up to the first change.
+func (e *examiner) readAfter(ctx context.Context, d *folder, through uint64) error {
 	size, hasChanged := int64(0), false
 	for i, f := range d.chain(through) {
 		if hasChanged && (e.describe == nil || i >= listedFiles || size >= listedBytes) {
@@ -116,8 +123,10 @@ func (e *examiner) download(ctx context.Context, f *file, wanted []uint64) (*con
 		if slices.Contains(wanted, entry.Index) {
 			found.hashes[entry.Index] = hashOf(entry)
 		}
-		if !raftfsm.IsRoutine(entry) {
-			found.lastChange = entry.Index
+		if !raftfsm.IsRoutineExcept(entry, markResumed) {
+			found.lastChange, found.lastChangeHash = entry.Index, hashOf(entry)
+		} else if !raftfsm.IsRoutine(entry) {
+			found.lastResumed = entry.Index
 		}
 		if e.describe != nil {
 			for _, text := range e.describe(entry) {

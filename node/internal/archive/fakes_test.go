@@ -163,6 +163,8 @@ func (p *memoryPlace) names(text string) (names []string) {
 
 // fakeNode is a single node with a real copier, and a log without a state machine.
 type fakeNode struct {
+	// failingMarks is how many calls of Mark fail.
+	failingMarks int
 	Config
 	copier *Copier
 	stop   func()
@@ -180,15 +182,18 @@ type fakeNode struct {
 	erasure   uint64
 	damage    error
 	overruled uuid.UUID
+	openedIn  uint64
+	// isExact gives elections no position, as in a real log.
+	isExact bool
 }
 
 func newFakeNode(t testing.TB, p place.Place, every time.Duration) *fakeNode {
 	n := &fakeNode{lineage: Lineage{uuid.New()}, zero: time.Now(), stop: func() {}}
 	n.Config = Config{
 		Log: n, Place: p, Dir: t.TempDir(), Every: every, Poll: every / 4, Keep: 3 * day, Clock: n.now,
-		Logger:    slog.New(slog.DiscardHandler),
-		FullEvery: day, VerifyFull: verifyFakeState,
+		Logger: slog.New(slog.DiscardHandler),
 	}
+	completeConfig(&n.Config)
 	t.Cleanup(func() { n.stop() })
 	return n
 }
@@ -204,6 +209,13 @@ func (n *fakeNode) start() {
 	}).stop
 }
 
+// open is like start, for a log that wasn't accepting events before.
+func (n *fakeNode) open() {
+	n.stop()
+	n.openedIn = n.term + 1
+	n.start()
+}
+
 func (n *fakeNode) elect() {
 	n.term++
 	n.appendStamped(raftfsm.EncodeOpen(uuid.New())) // differs from a clone's entry in the same nanosecond
@@ -212,29 +224,24 @@ func (n *fakeNode) elect() {
 // refound does to a stopped node what a restore from a folder does.
 func (n *fakeNode) refound(t *testing.T, from *memoryPlace, folder string) {
 	n.lineage = append(slices.Clone(n.lineage), uuid.New())
-	// In these logs, each entry but an operation has a position, even the one that opens the new term.
 	_, position, _ := n.State()
-	n.parted = append(slices.Clone(n.parted), position+1)
+	if !n.isExact {
+		position++ // for the entry that opens the new term
+	}
+	n.parted = append(slices.Clone(n.parted), position)
 	n.dropped = n.Applied()
 	all := listed(t, from).named("")
 	d, _ := parseFolder(unnamed + "/" + folder)
-	require.NoError(t, Progress{Origin: all.seenBy(d, n.Applied())}.saveIn(n.Dir))
+	require.NoError(t, progressAfterRestore(all, d, n.Applied()).saveIn(n.Dir))
 }
 
 // clone returns a stopped node with a copy of the disk.
 func (n *fakeNode) clone(t *testing.T) *fakeNode {
 	c := newFakeNode(t, n.Place, n.Every)
-	c.lineage, c.parted, c.entries, c.dropped = n.lineage, n.parted, slices.Clone(n.entries), n.dropped
-	c.term, c.zero, c.skew = n.term, n.zero, n.skew
+	c.lineage, c.parted, c.entries, c.dropped = n.lineage, n.parted, n.allEntries(), n.dropped
+	c.term, c.zero, c.skew, c.isExact = n.term, n.zero, n.skew, n.isExact
 	require.NoError(t, os.CopyFS(c.Dir, os.DirFS(n.Dir)))
 	return c
-}
-
-// successor returns what the node would find if it started now.
-func (n *fakeNode) successor(t *testing.T) *Successor {
-	s, err := NewCopier(n.Config).FindSuccessor(t.Context())
-	require.NoError(t, err)
-	return s
 }
 
 // pass lets simulated time pass.
@@ -247,6 +254,12 @@ func (n *fakeNode) locked(do func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	do()
+}
+
+// allEntries returns a copy of the entries. A test must not read them directly, because a running copier appends marks.
+func (n *fakeNode) allEntries() (entries []*raft.Log) {
+	n.locked(func() { entries = slices.Clone(n.entries) })
+	return entries
 }
 
 func (n *fakeNode) now() (now time.Time) {
@@ -269,14 +282,18 @@ func (n *fakeNode) erase() {
 	n.locked(func() { n.erasure = uint64(len(n.entries)) })
 }
 
+// idle appends a routine entry.
+func (n *fakeNode) idle() { n.operate(raftfsm.NewTimeCheckpoint(1, 1)) }
+
 func (n *fakeNode) appendStamped(data []byte) {
 	raftfsm.Stamp(data, time.Now().UnixNano())
 	n.appendData(data)
 }
 
-func isOperation(entry *raft.Log) bool {
-	c, _ := raftfsm.Decode(entry.Data)
-	return len(c.Batches) > 0 && len(c.Batches[0].Operations) > 0
+func (n *fakeNode) hasPosition(entry *raft.Log) bool {
+	c, err := raftfsm.Decode(entry.Data) // a fake event is invalid
+	isOperation := len(c.Batches) > 0 && len(c.Batches[0].Operations) > 0
+	return err != nil || !isOperation && !n.isExact
 }
 
 func (n *fakeNode) appendData(data []byte) {
@@ -284,7 +301,7 @@ func (n *fakeNode) appendData(data []byte) {
 	defer n.mu.Unlock()
 	e := &raft.Log{Index: uint64(len(n.entries) + 1), Term: n.term, Data: data, AppendedAt: time.Now()}
 	position := n.position()
-	if !isOperation(e) {
+	if n.hasPosition(e) {
 		position++
 	}
 	e.Extensions = binary.BigEndian.AppendUint64(nil, position)
@@ -334,6 +351,16 @@ func (n *fakeNode) ManualChangesIn(entry *raft.Log) []string {
 
 func (n *fakeNode) LastManualChanges() map[uuid.UUID]uint64 { return nil }
 func (n *fakeNode) Overruled() uuid.UUID                    { return n.overruled }
+func (n *fakeNode) OpenedIn() uint64                        { return n.openedIn }
+
+func (n *fakeNode) Mark(_ context.Context, mark raftfsm.Operation) error {
+	if n.failingMarks > 0 {
+		n.failingMarks--
+		return context.DeadlineExceeded
+	}
+	n.operate(mark)
+	return nil
+}
 
 func (n *fakeNode) Entry(index uint64) (*raft.Log, error) {
 	n.mu.Lock()
@@ -356,17 +383,24 @@ func (n *fakeNode) Backlog(after uint64) (size int64, holdsUpPurge bool) {
 func (n *fakeNode) Backup() (*Full, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	last, damage := n.entries[len(n.entries)-1], n.damage
+	last, state := n.entries[len(n.entries)-1], slices.Concat(n.lineage[len(n.lineage)-1][:], fakeState)
+	damage := n.damage
 	return &Full{
-		ReadCloser: io.NopCloser(bytes.NewReader(fakeState)), Size: int64(len(fakeState)), Index: last.Index, Position: n.position(),
+		ReadCloser: io.NopCloser(bytes.NewReader(state)), Size: int64(len(state)), Index: last.Index, Position: n.position(),
 		Time: raftfsm.StampOf(last), Verify: func(context.Context) error { return damage },
 	}, nil
 }
 
-// fakeState is the content of each full backup.
+func identifyFakeState(r io.Reader) (log uuid.UUID, err error) {
+	_, err = io.ReadFull(r, log[:])
+	return log, err
+}
+
+// fakeState is the content of each full backup, after its log's id.
 var fakeState = make([]byte, 16<<10)
 
 func verifyFakeState(r io.Reader) error {
+	_, _ = identifyFakeState(r) // a short file fails below
 	if state, _ := io.ReadAll(r); !bytes.Equal(state, fakeState) {
 		return oncelog.ErrCorrupt
 	}

@@ -56,7 +56,7 @@ func TestACloneForksTheFolder(t *testing.T) {
 				n.writeSegments(c.original...)
 				requireSeveral(t, p, Moment{})
 				requireSeveral(t, p, Moment{Folder: forked})
-				for _, want := range [][]*raft.Log{clone.entries, n.entries} {
+				for _, want := range [][]*raft.Log{clone.allEntries(), n.allEntries()} {
 					requireInFolder(t, p, listed(t, p), forked, want)
 				}
 
@@ -84,7 +84,7 @@ func TestACloneForksTheFolder(t *testing.T) {
 func TestOverlapAloneIsNoFork(t *testing.T) {
 	withNode(t, func(t *testing.T, n *fakeNode, p *memoryPlace) {
 		n.writeSegments(2, 2)
-		putSegment(t, p, listed(t, p)[0], n.entries[:4], 1) // a deposed leader's
+		putSegment(t, p, listed(t, p)[0], n.allEntries()[:4], 1) // a deposed leader's
 		pass(surveyInterval)
 		require.Empty(t, n.status().Warning)
 		require.Len(t, listed(t, p), 1)
@@ -151,9 +151,9 @@ func TestAKillAfterAnyWriteLeavesOneHistory(t *testing.T) {
 				pass(round)
 				n.stop()
 				p.setFault(nil)
-				want := old.entries
+				want := old.allEntries()
 				if len(p.names(".backup")) == 2 {
-					want = n.entries
+					want = n.allEntries()
 				}
 				requireRestorable(t, p, listed(t, p), Moment{}, want)
 			})
@@ -165,7 +165,7 @@ func TestAContainerWithoutAVolumeLosesNoOtherChangeToTheLimit(t *testing.T) {
 	withNode(t, func(t *testing.T, n *fakeNode, p *memoryPlace) {
 		for life := range 2 * freeFulls {
 			n.stop()
-			n = restoredFrom(t, n, len(n.entries))
+			n = restoredFrom(t, n, len(n.allEntries()))
 			if life%2 == 0 {
 				n.erase()
 			} else {
@@ -182,7 +182,7 @@ func TestShortLivesLeaveOneReplacementEach(t *testing.T) {
 		const lives = 12
 		for range lives {
 			n.stop()
-			n = restoredFrom(t, n, len(n.entries))
+			n = restoredFrom(t, n, len(n.allEntries()))
 			n.writeSegments(1, 1)
 		}
 		require.Len(t, p.names(".replaces"), lives)
@@ -211,9 +211,9 @@ func TestTheRivalOfARestoredFolderIsKept(t *testing.T) {
 		chosen.start()
 		chosen.writeSegments(5)
 		chosen.stop()
-		n := restoredFrom(t, chosen, len(chosen.entries))
+		n := restoredFrom(t, chosen, len(chosen.allEntries()))
 		n.live(2 * n.Keep)
-		requireInFolder(t, p, listed(t, p), rival.status().Folder, rival.entries)
+		requireInFolder(t, p, listed(t, p), rival.status().Folder, rival.allEntries())
 		require.Contains(t, n.status().Warning, rival.status().Folder)
 		require.Empty(t, p.names(chosen.status().Folder))
 	})
@@ -226,7 +226,7 @@ func TestAFolderThatBeginsDuringARestoreIsARival(t *testing.T) {
 		slow := restoredFrom(t, old, 1)
 		d := listed(t, p)[1]
 		slow.append(2)
-		putSegment(t, p, d, slow.entries, 2) // as during a long upload
+		putSegment(t, p, d, slow.allEntries(), 2) // as during a long upload
 		n := copyOf(t, old, 1)
 		p.setFault(nil)
 		pass(time.Minute)
@@ -243,7 +243,7 @@ func TestAnOldDiskFindsItsSuccessor(t *testing.T) {
 		idle := restoredFrom(t, old, 1)
 		idle.stop()
 		require.Nil(t, old.successor(t), "the restored log has stored nothing")
-		n := restoredFrom(t, idle, len(idle.entries))
+		n := restoredFrom(t, idle, len(idle.allEntries()))
 		n.writeSegments(1)
 		seen := map[uuid.UUID]uint64{n.lineage[1]: idle.Applied()}
 		require.Equal(t, &Successor{Log: n.lineage[2], Shared: n.parted[0], Changes: seen}, old.successor(t))
@@ -274,7 +274,7 @@ func TestAnOpenLogReportsItsSuccessor(t *testing.T) {
 		n.writeSegments(1)
 		old.writeSegments(1, 1)
 		require.Contains(t, old.status().Problem, "a restored copy of this log has stored events")
-		requireInFolder(t, p, listed(t, p), old.status().Folder, old.entries)
+		requireInFolder(t, p, listed(t, p), old.status().Folder, old.allEntries())
 		old.stop()
 		require.Nil(t, old.successor(t), "it has changes that the other log lacks")
 		old.overruled = n.lineage[1]
@@ -322,5 +322,63 @@ func TestARestoreOnlyNeedsItsClustersFolders(t *testing.T) {
 			require.NoError(t, err)
 			require.Len(t, all.named(name), 1)
 		}
+	})
+}
+
+func TestAnUnusedLogStartsNextToTheRivalsThatItsRestoreHasSeen(t *testing.T) {
+	withRoundsOf(t, time.Hour, func(t *testing.T, chosen *fakeNode, p *memoryPlace) {
+		chosen.isExact = true
+		rival := chosen.clone(t)
+		chosen.writeSegments(1)
+		chosen.stop()
+		rival.start()
+		rival.writeSegments(5)
+		rival.stop()
+		fromFile := copyOf(t, chosen, 1)
+		fromFile.Dir = t.TempDir()
+		for _, n := range []*fakeNode{copyOf(t, chosen, len(chosen.allEntries())), fromFile} {
+			for range 2 {
+				require.Nil(t, n.successor(t))
+				n.open()
+				pass(time.Hour)
+				n.stop()
+			}
+			p.deleteFolder(n.status().Folder)
+		}
+	})
+}
+
+func TestTheFoldersOfHostsThatTookTurnsExpire(t *testing.T) {
+	withRoundsOf(t, time.Hour, func(t *testing.T, n *fakeNode, p *memoryPlace) {
+		n.isExact = true
+		n.stop()
+		restoredFrom(t, n, 1).stop()
+		n.open()
+		pass(time.Hour)
+		for range 2 {
+			n.stop()
+			zero := n.zero
+			n = copyOf(t, n, len(n.allEntries()))
+			n.zero = zero
+			n.open()
+			n.writeSegments(1, 1)
+		}
+		n.live(2 * n.Keep)
+		require.Len(t, listed(t, p), 1)
+	})
+}
+
+func TestAMarkThatFailsIsRepeatedInTheNextRound(t *testing.T) {
+	withRoundsOf(t, time.Minute, func(t *testing.T, n *fakeNode, p *memoryPlace) {
+		n.isExact = true
+		n.stop()
+		restoredFrom(t, n, 1).stop()
+		n.failingMarks = 2
+		n.open()
+		pass(5 * time.Minute)
+		require.Zero(t, n.failingMarks)
+		all := listed(t, p)
+		require.Len(t, all, 2)
+		require.True(t, all[1].isReplaced(), "the restored log's folder")
 	})
 }

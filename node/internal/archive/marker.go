@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"path/filepath"
 	"strings"
@@ -28,11 +29,28 @@ func (c *Copier) checkMarker(ctx context.Context) error {
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	case wasUsed:
-		return fmt.Errorf("the file %s is missing, so the directory isn't mounted, isn't shared by all nodes, or "+
-			"was emptied; if it's the right directory, run: touch %s",
-			marker, shellwords.Quote(filepath.Join(dir.String(), marker)))
+		return markerMissingIn(dir)
 	case c.writer == nil:
 		return nil
 	}
 	return c.place.Put(ctx, marker, strings.NewReader(""), 0)
+}
+
+// putIfMarked is [place.Place.Put], but repeats the check for the marker. A mount can vanish at any time during a round.
+func putIfMarked(ctx context.Context, p place.Place, name string, content io.Reader, size int64) error {
+	dir, isDirectory := p.(place.Directory)
+	if !isDirectory || name == marker {
+		return p.Put(ctx, name, content, size)
+	}
+	err := dir.PutNextTo(marker, name, content, size)
+	if errors.Is(err, place.ErrUnmarked) {
+		return markerMissingIn(dir)
+	}
+	return err
+}
+
+func markerMissingIn(dir place.Directory) error {
+	return fmt.Errorf("the file %s is missing, so the directory isn't mounted, isn't shared by all nodes, or "+
+		"was emptied; if it's the right directory, run: touch %s",
+		marker, shellwords.Quote(filepath.Join(dir.String(), marker)))
 }

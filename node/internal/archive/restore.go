@@ -64,6 +64,7 @@ func Restore(ctx context.Context, request Request) (Restored, error) {
 	}
 	r.warnOfFolder(d)
 	r.warnOfLater(later)
+	r.warnOfRunning(all)
 	return r.result, nil
 }
 
@@ -108,6 +109,20 @@ func (r *restore) warnOfFolder(d *folder) {
 	if r.result.Entry == r.last.index && r.result.At.Before(r.Until) {
 		r.warn("the backups end at %s, before --until; either nothing happened after that, or it wasn't copied",
 			r.result.At.Format(time.RFC3339Nano))
+	}
+}
+
+// warnOfRunning names the replaced logs that have kept running with more events. The place doesn't show whether
+// people have forgotten such a cluster, or still use it.
+func (r *restore) warnOfRunning(all catalog) {
+	if r.Folder != "" || r.result.Entry != r.last.index {
+		return
+	}
+	for _, d := range all.where((*folder).isReplaced) {
+		if through, _ := d.replacedThrough(); d.end().index > through && d.end().position > r.result.Position {
+			r.warn("the log in the folder %s has kept running after a restore replaced it, and ends at position %d; "+
+				"if that's the log that you use, restore it with --log %[1]s", d.name(), d.end().position)
+		}
 	}
 }
 

@@ -3,6 +3,8 @@ package archive
 import (
 	"slices"
 	"time"
+
+	"github.com/google/uuid"
 )
 
 const (
@@ -24,6 +26,10 @@ type ownLog struct {
 	hashes map[uint64]uint64
 	// known is what the members remember of earlier rounds.
 	known Progress
+	// isStarting is set at the first survey after the log has started.
+	isStarting bool
+	// overruled is [Log.Overruled].
+	overruled uuid.UUID
 }
 
 // toContinue returns the folder with a log's history, or nil if the log must begin a new one.

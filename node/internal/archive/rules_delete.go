@@ -45,7 +45,7 @@ func (c catalog) toDelete(l Lineage, own, intact *folder, h horizon) (due []dele
 	for _, d := range c.expired(l, own, len(own.fulls)-len(intact.fulls), h) {
 		for _, f := range slices.Concat(d.fulls, d.segments, d.notes) {
 			next := deletion{file: f}
-			if old := subjects[f]; old != nil && old.isReplaced() && !own.covers(old) {
+			if old := subjects[f]; old != nil && old.isReplacedBy(f) && !own.covers(old) {
 				next.after = old
 			}
 			due = append(due, next)
@@ -57,6 +57,12 @@ func (c catalog) toDelete(l Lineage, own, intact *folder, h horizon) (due []dele
 		}
 	}
 	return due
+}
+
+// isReplacedBy is false for an outdated note. Two folders that have taken turns would otherwise wait for each other.
+func (d *folder) isReplacedBy(note *file) bool {
+	through, _ := d.replacedThrough()
+	return d.isReplaced() && note.end.index >= through
 }
 
 // covers reports whether one of the folder's notes replaces all of another folder.

@@ -13,7 +13,7 @@ import (
 //  3. With its first own event, the log becomes the old log's [Successor].
 //
 // If the old folder has a change after the noted entry, that's its only copy. The notes are then void, and a person
-// must decide.
+// must decide. The old log also voids them if it continues after all (rules_resume.go).
 
 // replacedThrough returns the last entry that a note about the folder covers. ok is false if no note counts.
 func (d *folder) replacedThrough() (index uint64, ok bool) {
@@ -29,10 +29,17 @@ func (d *folder) replacedThrough() (index uint64, ok bool) {
 // isReplaced reports whether another folder has taken this one's place.
 func (d *folder) isReplaced() bool {
 	through, ok := d.replacedThrough()
-	return ok && !d.isForked() && d.isRoutineAfter(through)
+	return ok && d.isIdleAfter(through) && !d.hasResumedAfter(through) && !d.isMarked
 }
 
-func (d *folder) isRoutineAfter(index uint64) bool {
+// isIdleSinceReplaced is like isReplaced, but stays true if the log has merely started again.
+func (d *folder) isIdleSinceReplaced() bool {
+	through, ok := d.replacedThrough()
+	return ok && d.isIdleAfter(through)
+}
+
+// isIdleAfter reports whether the folder has no change after an entry.
+func (d *folder) isIdleAfter(index uint64) bool {
 	reached := index
 	for _, f := range d.chain(index) {
 		if f.hasChangeAfter(index) {
@@ -40,7 +47,7 @@ func (d *folder) isRoutineAfter(index uint64) bool {
 		}
 		reached = f.end.index
 	}
-	return reached >= d.end().index // a missing entry counts as a change
+	return !d.isForked() && reached >= d.end().index // a missing entry counts as a change
 }
 
 // hasChangeAfter also returns true if the segment couldn't be read.
@@ -135,7 +142,7 @@ func (c catalog) toReplace(own ownLog, in *folder) catalog {
 		}
 		// Before a rollback, this log may have acknowledged events that only d has.
 		if d.log == in.log {
-			return own.continues(d)
+			return own.continues(d) || d.isLeft()
 		}
 		return d.isReplaced()
 	})
@@ -156,8 +163,9 @@ func (l listing) toSucceed(own ownLog, in *folder) (due []predecessor) {
 		return nil
 	}
 	shared := make(map[string]uint64)
+	calledOff := in.replacements() // this log's events may be older than those logs, so they yield by toYield instead
 	for _, d := range l.folders {
-		if d.family == in.family && d.log != in.log && d.isReplaced() {
+		if d.family == in.family && d.log != in.log && d.isReplaced() && !slices.Contains(calledOff, d) {
 			shared[d.log] = 0 // unknown, unless it's an ancestor
 		}
 	}
@@ -187,5 +195,9 @@ func (c catalog) relatives(l Lineage) (own, others catalog) {
 // if a person has deleted the other log's folder.
 func (c catalog) supersedes(l Lineage) bool {
 	own, others := c.relatives(l)
-	return len(own) == 0 && len(others) > 0
+	return areIdleSinceReplaced(own) && len(others) > 0
+}
+
+func areIdleSinceReplaced(c catalog) bool {
+	return len(c.where((*folder).isIdleSinceReplaced)) == len(c)
 }

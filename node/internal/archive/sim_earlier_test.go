@@ -46,7 +46,7 @@ func (w *world) leadEarlier() {
 	own := all.where(func(d *folder) bool { return d.name() == known.Folder })[0]
 	n.elect()
 	n.append(2)
-	putSegment(w.t, w.place, own, n.entries, known.Copied)
+	putSegment(w.t, w.place, own, n.allEntries(), known.Copied)
 
 	h := horizon{tick: n.Tick() - n.Keep, stored: own.lastCopied().stored.Add(-n.Keep)}
 	fulls := len(all.fullTimes())

@@ -74,12 +74,13 @@ func (w *world) run() {
 	w.fullEvery = []time.Duration{day, 7 * day}[w.random.IntN(2)]
 	w.erased = make(map[time.Time][]string)
 	w.node = newFakeNode(w.t, w.place, time.Hour)
-	w.node.FullEvery = w.fullEvery
+	w.node.FullEvery, w.node.isExact = w.fullEvery, true
 	w.node.start()
 	steps := map[string]func(){
 		"restart": w.restart, "outage": w.outage, "restore": w.restoreAny, "drill": w.drill, "rollback": w.rollBack,
 		"clocks": w.changeClocks, "clone": w.bootClone, "return": w.bootRetired, "kill": w.kill, "short lives": w.liveBriefly,
 		"move": w.movePlace, "locks": w.lockFiles, "damage": w.damage, "0.6.0": w.leadEarlier, "tidy": w.deleteRivals,
+		"call off": w.callOff,
 	}
 	names := slices.Sorted(maps.Keys(steps))
 	for begun := time.Now(); time.Since(begun) < 28*day; {
@@ -130,7 +131,7 @@ func (w *world) snapshotOf(n *fakeNode) snapshot {
 	progress, err := os.ReadFile(filepath.Join(n.Dir, progressFile))
 	require.NoError(w.t, err)
 	r := n.copier.Report()
-	return snapshot{time.Now(), r.Folder, n.lineage, n.parted, slices.Clone(n.entries[:r.Copied]), n.Tick(), progress}
+	return snapshot{time.Now(), r.Folder, n.lineage, n.parted, n.allEntries()[:r.Copied], n.Tick(), progress}
 }
 
 // work appends entries, lets some hours pass, and checks all promises.
@@ -153,7 +154,7 @@ func (w *world) work() {
 		require.Contains(w.t, fmt.Sprint(r.Warnings), "another history")
 		return
 	}
-	requireRestorable(w.t, w.place, all, Moment{}, n.entries)
+	requireRestorable(w.t, w.place, all, Moment{}, n.allEntries())
 	require.Len(w.t, currentForEarlier(all.named("")), 1)
 	require.Empty(w.t, r.Failure)
 	if slices.Contains(w.damaged, strings.TrimPrefix(r.Loss.What, "the content of ")) {
@@ -166,14 +167,6 @@ func (w *world) work() {
 }
 
 func (w *world) catalog() catalog { return listed(w.t, w.place) }
-
-func listed(t testing.TB, p *memoryPlace) catalog {
-	t.Helper()
-	all, err := readCatalog(t.Context(), p, "")
-	require.NoError(t, err)
-	require.NoError(t, (&examiner{place: watch(p)}).examine(t.Context(), all))
-	return all
-}
 
 // requireInFolder restores a history from a folder, or from the right one of its branches.
 func requireInFolder(t *testing.T, p *memoryPlace, all catalog, name string, want []*raft.Log) {
@@ -242,7 +235,7 @@ func (w *world) nodeFrom(s snapshot) *fakeNode {
 	n := newFakeNode(w.t, w.place, time.Hour)
 	n.lineage, n.entries, n.term = slices.Clone(s.lineage), slices.Clone(s.entries), s.entries[len(s.entries)-1].Term
 	n.parted, n.zero, n.skew = s.parted, time.Now().Add(-s.tick), w.node.skew
-	n.FullEvery = w.fullEvery
+	n.FullEvery, n.isExact = w.fullEvery, true
 	return n
 }
 
@@ -272,6 +265,26 @@ func (w *world) restoreAny() {
 	w.node.start()
 }
 
+// callOff starts a restored log, and returns to the old one. Later steps must cope with the notes that this leaves.
+func (w *world) callOff() {
+	old, s := w.node, w.copied[max(0, len(w.copied)-1-w.random.IntN(2))]
+	if len(w.rivals) > 0 || s.folder != old.copier.Report().Folder {
+		return
+	}
+	old.stop()
+	restored := w.restored(s)
+	for _, n := range []*fakeNode{restored, old} {
+		require.Nil(w.t, n.successor(w.t))
+		n.open()
+		pass(3 * time.Hour)
+		n.stop()
+		requireRestorable(w.t, w.place, w.catalog(), Moment{}, n.allEntries())
+	}
+	old.start()
+	w.work()
+	require.NotNil(w.t, restored.successor(w.t))
+}
+
 // liveBriefly runs a container without a volume, which may be killed after any write.
 func (w *world) liveBriefly() {
 	w.deleteRivals()
@@ -290,7 +303,7 @@ func (w *world) liveBriefly() {
 		require.NoError(w.t, err)
 		if d.log == n.lineage.log() {
 			latest = w.snapshotOf(n)
-			latest.entries = n.entries
+			latest.entries = n.allEntries()
 		} else {
 			require.Zero(w.t, n.copier.Report().Copied)
 		}
@@ -374,7 +387,7 @@ func (w *world) lockFiles() {
 	})
 	w.node.live(day)
 	if len(w.rivals) == 0 {
-		requireRestorable(w.t, w.place, w.catalog(), Moment{}, w.node.entries)
+		requireRestorable(w.t, w.place, w.catalog(), Moment{}, w.node.allEntries())
 	}
 	w.place.setFault(nil)
 }

@@ -56,6 +56,8 @@ type state struct {
 	mu     sync.Mutex
 	known  Progress
 	writes bool
+	// startedIn is the term when a survey last acted on the log's start.
+	startedIn uint64
 	// isUploading is set while nothing counts as copied until a full backup has arrived.
 	isUploading bool
 	// uncopied is sorted.
@@ -107,6 +109,20 @@ func (s *state) isWriting() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.writes
+}
+
+// isStarting reports whether the log has started in a term, and no survey has acted on that yet.
+func (s *state) isStarting(term uint64) bool {
+	hasOpened := term != 0 && s.Log.OpenedIn() == term
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return hasOpened && s.startedIn != term
+}
+
+func (s *state) noteStarted(term uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.startedIn = term
 }
 
 func (s *state) resign() {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"slices"
@@ -15,7 +16,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// A log waits for these times before it starts: for the file of its successor, and for a listing if there is one.
+// A log waits for these times before it starts: for the file of its successor, and for a listing if it needs one.
 const (
 	successorTimeout = 5 * time.Second
 	listingTimeout   = time.Minute
@@ -34,16 +35,16 @@ type Successor struct {
 // FindSuccessor returns the log that continues instead of this one, or nil. Call it on the leader of a log that
 // doesn't accept events yet.
 func (c *Copier) FindSuccessor(ctx context.Context) (*Successor, error) {
-	own := c.config.Log.Lineage()
-	s, err := c.readSuccessor(ctx, own)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
+	log := c.config.Log
+	own := ownLog{Lineage: log.Lineage(), parted: log.Parted(), known: c.state.progress(), overruled: log.Overruled()}
+	s, err := c.readSuccessor(ctx, own.Lineage)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	// In the first case, the file is for an ancestor with the same short id.
-	if slices.Contains(own, s.Log) || s.Log == c.config.Log.Overruled() {
+	// A file that names this log or an ancestor is for an ancestor with the same short id.
+	hasSuccessor := err == nil && !slices.Contains(own.Lineage, s.Log) && s.Log != own.overruled
+	_, position, _ := log.State()
+	if !hasSuccessor && !own.isUnusedAt(position) {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
@@ -53,8 +54,32 @@ func (c *Copier) FindSuccessor(ctx context.Context) (*Successor, error) {
 		return nil, err
 	}
 	e := examiner{place: c.place}
-	if err := e.examine(ctx, all); err != nil || !all.supersedes(own) {
+	if err := e.examine(ctx, all); err != nil {
 		return nil, err
+	}
+	if hasSuccessor && all.supersedes(own.Lineage) {
+		return &s, nil
+	}
+	if d := all.toYield(own, position); d != nil {
+		return c.describeSuccessor(ctx, own, d)
+	}
+	return nil, nil
+}
+
+// describeSuccessor describes the log in a folder that has a full backup.
+func (c *Copier) describeSuccessor(ctx context.Context, own ownLog, d *folder) (*Successor, error) {
+	if i := slices.IndexFunc(own.Lineage, func(id uuid.UUID) bool { return shortID(id) == d.log }); i >= 0 {
+		inherited := maps.Clone(c.config.Log.LastManualChanges())
+		maps.DeleteFunc(inherited, func(log uuid.UUID, _ uint64) bool { return slices.Contains(own.Lineage[i+1:], log) })
+		return &Successor{Log: own.Lineage[i], Shared: own.parted[i], Changes: inherited}, nil
+	}
+	var s Successor // the folder's name only has the beginning of the id
+	err := c.place.stream(ctx, d.pathOf(d.fulls[len(d.fulls)-1]), func(content io.Reader) (err error) {
+		s.Log, err = c.config.IdentifyFull(content)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("the folder %s has newer events, but its log can't be identified: %w", d.name(), err)
 	}
 	return &s, nil
 }

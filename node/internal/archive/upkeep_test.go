@@ -154,7 +154,7 @@ func TestAFolderWithALockedFileStaysReplaced(t *testing.T) {
 		p.setFault(failFor("delete", p.names(".backup")[0], fs.ErrPermission))
 		for range 3 {
 			n.stop()
-			n = restoredFrom(t, n, len(n.entries))
+			n = restoredFrom(t, n, len(n.allEntries()))
 		}
 		n.live(2 * n.Keep)
 		requireCopied(t, n, p)

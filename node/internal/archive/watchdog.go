@@ -140,7 +140,7 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 func (w *watched) Put(ctx context.Context, name string, content io.Reader, size int64) error {
 	return w.run(ctx, func(c *call) error {
-		return w.Place.Put(c.ctx, name, readerFunc(func(p []byte) (n int, err error) {
+		return putIfMarked(c.ctx, w.Place, name, readerFunc(func(p []byte) (n int, err error) {
 			read := func() int {
 				n, err = content.Read(p)
 				return n

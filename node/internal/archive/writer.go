@@ -44,7 +44,11 @@ type writer struct {
 	isListing bool
 	// predecessors don't know yet that this log is their successor.
 	predecessors []predecessor
-	placeClock   placeClock
+	// wasUnused is set if a restored log had no event of its own at the last survey.
+	wasUnused bool
+	// isUnmarked is set if the last survey has failed to mark the log's start.
+	isUnmarked bool
+	placeClock placeClock
 	// end is the last entry before the next segment. It's nil after a gap, until a full backup starts.
 	end *point
 	// isAnchored is set if a stored full backup leads to end.
@@ -70,8 +74,11 @@ func (w *writer) round(ctx context.Context) error {
 		return err
 	}
 	failure := w.copyEntries(ctx)
+	if w.wasUnused && w.end != nil && w.hasOwnEvents(w.end.position) {
+		w.surveyed = time.Time{} // the old log may have resumed since the last survey, and this event overrules that
+	}
 	// A listing doesn't show an upload in progress, so the segments after it would seem to follow a gap.
-	if w.upload == nil && time.Since(w.surveyed) >= surveyInterval {
+	if w.upload == nil && (w.isUnmarked || time.Since(w.surveyed) >= surveyInterval) {
 		if err := w.survey(ctx); err != nil { // even after a failure, since it makes room in a full place
 			return err
 		}

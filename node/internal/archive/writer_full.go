@@ -32,6 +32,9 @@ func (w *writer) startFull(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, full.Close())
 	}
+	if err := w.markEarlyChanges(ctx, full); err != nil {
+		return errors.Join(err, full.Close())
+	}
 	path := w.folder.pathOf(&file{kind: kindFull, end: end, tick: w.Log.Tick(), made: now})
 	w.Logger.Info("saving a full backup", "file", path, "bytes", full.Size)
 	w.state.setUploading(!w.isAnchored)
@@ -51,6 +54,21 @@ func (w *writer) countedFulls() []time.Time {
 		return w.allFulls
 	}
 	return w.ownFulls.made
+}
+
+// markEarlyChanges lets a segment show that a restored log's first full backup contains changes. Otherwise, the old log
+// could call it off. Even events need the mark, because the node may die before it has become a [Successor].
+func (w *writer) markEarlyChanges(ctx context.Context, full *Full) error {
+	restored := w.state.progress().Restored
+	if restored == 0 || len(w.ownFulls.made) > 0 || isRoutine(w.Log, restored+1, full.Index) {
+		return nil
+	}
+	if err := w.Log.Mark(ctx, markChanged); err != nil {
+		// A node that is stopping appends nothing, but the backup is the only copy of those changes.
+		w.Logger.Info("the log's first changes couldn't be marked", "error", err)
+		return nil
+	}
+	return w.copyEntries(ctx)
 }
 
 // connect makes the segments reach a new full backup, or begin at it. It returns the backup's entry.

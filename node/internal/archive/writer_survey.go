@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -95,7 +96,7 @@ func (w *writer) describeLog(ctx context.Context, all catalog) (ownLog, error) {
 	}
 	own := ownLog{
 		Lineage: w.lineage, parted: w.Log.Parted(), applied: w.Log.Applied(), hashes: make(map[uint64]uint64),
-		tick: w.Log.Tick(), known: w.state.progress(),
+		tick: w.Log.Tick(), known: w.state.progress(), overruled: w.Log.Overruled(), isStarting: w.state.isStarting(w.term),
 	}
 	for _, d := range all {
 		index := d.end().index
@@ -147,7 +148,12 @@ func (w *writer) resume(last *file) {
 
 // takeOver records which folders and logs the folder d replaces. See rules_replace.go.
 func (w *writer) takeOver(ctx context.Context, found listing, own ownLog, d *folder) error {
-	for old, through := range found.folders.toFollow(own, d) {
+	if err := w.takeBack(ctx, found, own, d); err != nil {
+		return err
+	}
+	followed := found.folders.toFollow(own, d)
+	maps.Copy(followed, toLeave(w.findShared(ctx, found.folders, d), d))
+	for old, through := range followed {
 		if err := w.writeNote(ctx, d, kindFollows, old, through); err != nil {
 			return err
 		}
@@ -160,7 +166,38 @@ func (w *writer) takeOver(ctx context.Context, found listing, own ownLog, d *fol
 	}
 	w.predecessors = found.toSucceed(own, d)
 	_, position, _ := w.Log.State()
+	w.wasUnused = own.isUnusedAt(position)
 	return w.succeed(ctx, position)
+}
+
+// takeBack records that the log continues in the folder d, although it was replaced. See rules_resume.go.
+func (w *writer) takeBack(ctx context.Context, found listing, own ownLog, d *folder) error {
+	w.isUnmarked = false
+	if mark, ok := found.toMark(own, d); ok {
+		if err := w.Log.Mark(ctx, mark); err != nil {
+			// A node that is stopping must still copy its events. Otherwise, the next round tries again.
+			w.isUnmarked = true
+			w.Logger.Warn("a restore would still choose another log, because this one's start couldn't be recorded", "error", err)
+			return nil
+		}
+		d.isMarked = true
+		w.Logger.Warn("this log continues, although another one had replaced it in the backups", "folder", d.name())
+	}
+	w.state.noteStarted(w.term)
+	// A segment that can't be read counts as a change, so its folder stays a rival until a later survey.
+	_ = w.copyDuring(ctx, func(ctx context.Context) (err error) {
+		for other, after := range found.folders.toCompare(own, d) {
+			err = errors.Join(err, w.examiner.readAfter(ctx, other, after))
+		}
+		return err
+	})
+	for _, other := range found.toCallOff(own, d) {
+		if err := w.writeNote(ctx, d, kindReplacement, other, other.end().index); err != nil {
+			return err
+		}
+		w.Logger.Info("this log's backups replace those of a log without changes", "folder", d.name(), "replaced", other.name())
+	}
+	return nil
 }
 
 func (w *writer) writeNote(ctx context.Context, in *folder, k kind, old *folder, through uint64) error {

@@ -28,7 +28,7 @@ func advice(own Report, f datadir.Fence) string {
 	remedy := replaceAdvice
 	if f.Rule == ruleBackups {
 		text = fmt.Sprintf("this log is fenced: the backups show that cluster %s has taken the place of this one, %s, "+
-			"and has stored events since; ", f.YieldsTo, own.Log)
+			"and has events that this one lacks; ", f.YieldsTo, own.Log)
 		f.URL = "NEWER_CLUSTER"
 		remedy = "to get the newer log on this machine, restore it into an empty data directory"
 	}

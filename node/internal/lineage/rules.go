@@ -73,7 +73,7 @@ const (
 	ruleTogether
 	// If both were accepting events before they met, both continue and report it.
 	ruleRivals
-	// This is ruleTogether for a log that is only known from the backups, see [State.Supersede].
+	// This is ruleTogether or ruleUnused for a log that is only known from the backups, see [State.Supersede].
 	ruleBackups
 )
 

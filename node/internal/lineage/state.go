@@ -103,6 +103,9 @@ type heardPeer struct {
 // IsOpen reports whether the log accepts events.
 func (s *State) IsOpen() bool { return !s.opened.IsZero() }
 
+// Opened returns when the log began to accept events, or zero. It's the time of a Step if that Step has opened the log.
+func (s *State) Opened() time.Time { return s.opened }
+
 // IsFenced reports whether the log has yielded to another one.
 func (s *State) IsFenced() bool { return s.fence().YieldsTo != uuid.Nil }
 

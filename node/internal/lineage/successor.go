@@ -8,7 +8,7 @@ import (
 	"github.com/oncelog/oncelog/node/datadir"
 )
 
-// Successor is a log that has taken this log's place in the backups, and has stored events since.
+// Successor is a log that continues instead of this one in the backups, and has events that this one lacks.
 type Successor struct {
 	Log uuid.UUID
 	// Shared is the last position that both logs have in common.

@@ -3,6 +3,7 @@ package memory
 
 import (
 	"cmp"
+	"os"
 	"runtime/debug"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -17,7 +18,7 @@ func ForKeys() int64 {
 	machine, _ := memlimit.FromSystem()
 	container, _ := memlimit.FromCgroup()
 	heapLimit := debug.SetMemoryLimit(-1) // a negative value changes nothing
-	return shareForKeys(int64(machine), int64(container), heapLimit)
+	return shareForKeys(int64(machine), lowerLimit(int64(container), throttledAbove(os.DirFS("/"))), heapLimit)
 }
 
 // shareForKeys returns a quarter of the memory, or less if the heap's limit leaves little. GOMEMLIMIT

@@ -3,6 +3,7 @@ package memory
 import (
 	"math"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
 )
@@ -21,4 +22,26 @@ func TestTheKeysFitNextToTheHeap(t *testing.T) {
 		require.Equal(t, c.want, shareForKeys(c.machine, c.container, c.heapLimit), name)
 	}
 	require.Positive(t, ForKeys())
+}
+
+func TestTheLowestMemoryHighCounts(t *testing.T) {
+	const unit = "1:name=systemd:/\n0::/system.slice/oncelog.service\n"
+	for name, c := range map[string]struct {
+		groups, root, slice, service string
+		want                         int64
+	}{
+		"no limit":           {unit, "", "max\n", "max\n", 0},
+		"the service's":      {unit, "", "max\n", "500\n", 500},
+		"the slice's":        {unit, "", "400\n", "500\n", 400},
+		"the container's":    {"0::/\n", "300\n", "100\n", "", 300},
+		"cgroups, version 1": {"4:memory:/system.slice\n", "", "400\n", "", 0},
+	} {
+		require.Equal(t, c.want, throttledAbove(fstest.MapFS{
+			"proc/self/cgroup":                                       {Data: []byte(c.groups)},
+			"sys/fs/cgroup/memory.high":                              {Data: []byte(c.root)},
+			"sys/fs/cgroup/system.slice/memory.high":                 {Data: []byte(c.slice)},
+			"sys/fs/cgroup/system.slice/oncelog.service/memory.high": {Data: []byte(c.service)},
+		}), name)
+	}
+	require.Zero(t, throttledAbove(fstest.MapFS{}))
 }

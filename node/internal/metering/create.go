@@ -14,11 +14,18 @@ import (
 
 // CreateMeter creates a meter, unless the same one exists. It doesn't wait until the meter is ready.
 func (s *Service) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.MeterStatus, created bool, err error) {
+	if existing := s.findRepeated(ctx, &m); existing != nil {
+		s.awaitIfReplacing(ctx)
+		return s.status(ctx, existing), false, nil
+	}
 	operation, err := s.planCreation(ctx, m)
 	if err != nil {
 		return oncelog.MeterStatus{}, false, err
 	}
 	result, err := s.Cluster.Propose(ctx, operation)
+	if errors.Is(err, raftfsm.ErrMeterFixed) {
+		return oncelog.MeterStatus{}, false, s.explainFixed(ctx, &m)
+	}
 	if err != nil {
 		return oncelog.MeterStatus{}, false, explainRejection(&m, err)
 	}
@@ -32,12 +39,20 @@ func (s *Service) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.M
 	case status.Failure != "": // clients wait for a meter by repeating its definition
 		return status, created, fmt.Errorf("%w: %s", oncelog.ErrRefused, status.Failure)
 	}
-	// The meter may replace one whose removal hasn't returned, or never will. See maxStaleness. And a node
-	// only checks grants once it knows their meter.
-	if set := s.Store.MeterSet(); int(set.Last) > len(set.All) || m.IsBalance() && created {
+	if m.IsBalance() && created { // a node only checks grants once it knows their meter
 		s.Cluster.AwaitMembers(ctx)
+	} else {
+		s.awaitIfReplacing(ctx)
 	}
 	return status, created, nil
+}
+
+// awaitIfReplacing waits for all nodes if a meter may replace one whose removal hasn't returned, or never will. See
+// maxStaleness.
+func (s *Service) awaitIfReplacing(ctx context.Context) {
+	if set := s.Store.MeterSet(); int(set.Last) > len(set.All) {
+		s.Cluster.AwaitMembers(ctx)
+	}
 }
 
 // planCreation checks a definition, and returns an operation for it that all members know.
@@ -47,21 +62,57 @@ func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (raftfsm.Op
 		return raftfsm.Operation{}, err
 	}
 	// A query with a doubtful condition only gets a warning. A meter would be wrong for its whole life.
-	if doubts := query.Doubts(m.Aggregation()); len(doubts) > 0 {
+	if doubts := query.MeterDoubts(&m); len(doubts) > 0 {
 		return raftfsm.Operation{}, meter.Invalid(doubts[0].Parameter, doubts[0].Value, doubts[0].Detail)
 	}
 	operation := raftfsm.NewCreateMeter(definition)
 	if err := s.Cluster.Knows(ctx, operation.Kind()); err != nil {
 		return raftfsm.Operation{}, err
 	}
-	if !m.IsBalance() {
-		return operation, nil
+	switch {
+	case m.IsBalance():
+		definition, err = s.defineBalance(ctx, m)
+	case hasKeep(&m):
+		definition, err = s.defineWithHorizon(ctx, m, definition)
 	}
-	definition, err = s.defineBalance(ctx, m)
 	if err != nil {
 		return raftfsm.Operation{}, err
 	}
 	return raftfsm.NewCreateMeter(definition), nil
+}
+
+func hasKeep(m *oncelog.Meter) bool { return m.Keep != "" && m.Keep != oncelog.KeepForever }
+
+// findRepeated returns the existing meter if a definition with a keep only repeats it. A service sends that at each
+// start. It changes nothing, so it must neither wait for an upgrade, nor add an entry that prevents a downgrade.
+func (s *Service) findRepeated(ctx context.Context, m *oncelog.Meter) *meter.State {
+	if !hasKeep(m) {
+		return nil
+	}
+	// After an error, the attempt to create the meter reports it.
+	definition, err := meter.Define(m)
+	if err != nil {
+		return nil
+	}
+	wanted, _ := meter.Decode(0, definition) // Define has checked it
+	existing, err := s.meter(ctx, m.Name, oncelog.Linearizable)
+	if err != nil || !existing.CountsLike(wanted) {
+		return nil
+	}
+	return existing
+}
+
+// defineWithHorizon encodes a valid definition again, so that the meter doesn't count what it would remove.
+func (s *Service) defineWithHorizon(ctx context.Context, m oncelog.Meter, definition []byte) ([]byte, error) {
+	defined, err := meter.Decode(0, definition)
+	if err != nil {
+		return nil, err
+	}
+	horizon, _, err := s.horizonFor(ctx, defined.FirstRetention.Keep)
+	if err != nil {
+		return nil, err
+	}
+	return meter.DefineWithHorizon(&m, horizon)
 }
 
 // defineBalance encodes a valid balance, with statements if the cluster allows that.
@@ -97,9 +148,6 @@ func (s *Service) defineBalance(ctx context.Context, m oncelog.Meter) ([]byte, e
 func explainRejection(m *oncelog.Meter, err error) error {
 	const rebuild = `or set "after" (--after) to build the balance from the stored events after that position`
 	switch {
-	case errors.Is(err, raftfsm.ErrMeterFixed):
-		return fmt.Errorf("%w: the meter %s has another definition; choose a new name, or remove the meter first",
-			oncelog.ErrFixed, m.Name)
 	case errors.Is(err, raftfsm.ErrGrantsTaken):
 		return fmt.Errorf("%w: another meter gets its grants from the topic %q; choose a new topic, %s",
 			oncelog.ErrRefused, m.Grants, rebuild)

@@ -88,13 +88,18 @@ func hasLimits(events []oncelog.Event) bool {
 
 // errorFor returns the error for the faults of the events that are new.
 func (s *Service) errorFor(events []oncelog.Event, faults []fault) error {
+	// This comes first, because a hold that is settled between the two reads becomes a known key.
+	isHeld, err := s.heldIfLate(events, faults)
+	if err != nil {
+		return err
+	}
 	var mistakes, early []oncelog.FieldError
 	for _, f := range faults {
 		switch _, known, err := s.Store.Lookup(&events[f.event]); {
 		case err != nil:
 			return err
-		case known:
-		case f.isEarly:
+		case known, f.kind == lateFault && isHeld[events[f.event].Key()]:
+		case f.kind == earlyFault:
 			early = append(early, f.FieldError)
 		default:
 			mistakes = append(mistakes, f.FieldError)
@@ -109,13 +114,46 @@ func (s *Service) errorFor(events []oncelog.Event, faults []fault) error {
 	return nil
 }
 
+// heldIfLate returns the keys of the late events that have an open hold. Such a hold can still be renewed and settled.
+func (s *Service) heldIfLate(events []oncelog.Event, faults []fault) (map[oncelog.Key]bool, error) {
+	var late []oncelog.Event
+	for _, f := range faults {
+		if f.kind == lateFault {
+			late = append(late, events[f.event])
+		}
+	}
+	if late == nil {
+		return nil, nil
+	}
+	settles, err := s.Store.Settles(late)
+	held := make(map[oncelog.Key]bool)
+	for i := range settles {
+		if settles[i] {
+			held[late[i].Key()] = true
+		}
+	}
+	return held, err
+}
+
 // fault is a limit that can't be applied.
 type fault struct {
 	oncelog.FieldError
 	event int
-	// isEarly means that the limit is right, but its meter isn't ready.
-	isEarly bool
+	kind  faultKind
 }
+
+type faultKind int
+
+const (
+	wrongFault faultKind = iota
+	// earlyFault means that the limit is right, but its meter isn't ready.
+	earlyFault
+	// lateFault means that the limit is right, but the event's window has expired.
+	lateFault
+)
+
+const windowHasExpired = "can't be checked, because the meter no longer keeps the window of this timestamp; " +
+	"use a current timestamp, or publish the event without this limit"
 
 // checking is a Check in progress.
 type checking struct {
@@ -133,12 +171,12 @@ func check(events []oncelog.Event, meters []meter.State, p purpose) checking {
 		c.timestamps[i] = events[i].Timestamp
 		switch e := &events[i]; {
 		case len(e.Limits) == 0 && p == forHolds:
-			c.reject(i, "", `must name the meters to reserve in, such as {"tokens": 1000000}`, false)
+			c.reject(i, "", `must name the meters to reserve in, such as {"tokens": 1000000}`, wrongFault)
 		case len(e.Limits) == 0:
 		case p == forQueuedEvents:
-			c.reject(i, "", "can't be used with Prefer: respond-async, which would hide a refusal", false)
+			c.reject(i, "", "can't be used with Prefer: respond-async, which would hide a refusal", wrongFault)
 		case len(e.Limits) > oncelog.MaxLimits:
-			c.reject(i, "", fmt.Sprintf("must name at most %d meters", oncelog.MaxLimits), false)
+			c.reject(i, "", fmt.Sprintf("must name at most %d meters", oncelog.MaxLimits), wrongFault)
 		default:
 			c.addEvent(i, e)
 		}
@@ -152,28 +190,41 @@ func (c *checking) addEvent(i int, e *oncelog.Event) {
 		most, isNumber := query.ParseAmount([]byte(e.Limits[name]))
 		switch mistake := c.mistakeOf(m, e); {
 		case mistake != "":
-			c.reject(i, name, mistake, false)
+			c.reject(i, name, mistake, wrongFault)
 		case !isNumber:
-			c.reject(i, name, `must be a number, such as 1000000 or "12.50"`, false)
+			c.reject(i, name, `must be a number, such as 1000000 or "12.50"`, wrongFault)
 		case m.Failure() != "":
-			c.reject(i, name, "can't be checked: "+m.Failure(), false)
+			c.reject(i, name, "can't be checked: "+m.Failure(), wrongFault)
 		case !m.IsReady():
-			c.reject(i, name, stillCounting(m), true)
+			c.reject(i, name, stillCounting(m), earlyFault)
 		default:
 			c.Limits[i] = append(c.Limits[i], meter.Limit{Meter: m.Number, Most: most, OnBalance: m.IsBalance()})
+			// The limit stays, because renewing a hold must name the same rows.
+			if isTooLate(m, e) {
+				c.reject(i, name, windowHasExpired, lateFault)
+			}
 		}
 	}
+}
+
+// isTooLate reports whether an event that a meter measures needs room in a window that has expired.
+func isTooLate(m *meter.State, e *oncelog.Event) bool {
+	if !m.Retention.HasHorizon || !m.Retention.HasExpired(m.Plan.WindowOf(e.Timestamp)) {
+		return false
+	}
+	r, _ := m.Plan.Inspect(e)
+	return r.Amount.Exceeds(query.Amount{})
 }
 
 var pointerEscaper = strings.NewReplacer("~", "~0", "/", "~1")
 
 // reject records a fault of the limit for a meter, or of all of an event's limits if name is "".
-func (c *checking) reject(event int, name, detail string, isEarly bool) {
+func (c *checking) reject(event int, name, detail string, kind faultKind) {
 	pointer := fmt.Sprintf("/%d/limits", event)
 	if name != "" {
 		pointer += "/" + pointerEscaper.Replace(fmt.Sprintf("%.100s", name))
 	}
-	c.faults = append(c.faults, fault{oncelog.FieldError{Pointer: pointer, Detail: detail}, event, isEarly})
+	c.faults = append(c.faults, fault{oncelog.FieldError{Pointer: pointer, Detail: detail}, event, kind})
 }
 
 // mistakeOf returns why a meter, which may be nil, can't limit an event, or "". The result never quotes

@@ -1,5 +1,6 @@
 // Package metering is a node's part of meters. It creates, reads and removes them, checks the limits of
-// the events and holds that this node receives, and lets the leader count earlier events and expire holds.
+// the events and holds that this node receives, and lets the leader count earlier events, and expire
+// holds and rows.
 //
 // It decides nothing about a total or a limit: the state machine does that, with the rules of package
 // meter. The checks here only turn a publisher's mistake into an error, where the state machine could
@@ -47,10 +48,15 @@ type Service struct {
 
 // Node is what a Service needs to know about its own node.
 type Node interface {
-	// MayBackfill reports whether the node leads, and has enough disk space for more rows.
+	// MayBackfill reports whether the node leads, and has enough disk space for more rows, or for their removal.
 	MayBackfill() bool
 	// Tick returns the log's own time in milliseconds, if the node leads.
 	Tick() (tick uint64, leads bool)
+	// QuorumTime returns a time that the clocks of a quorum have reached.
+	QuorumTime(ctx context.Context) (time.Time, error)
+	// TimeCheckpoints is [raftfsm.FSM.TimeCheckpoints]. It also returns the log's own time, which is a few seconds old
+	// unless the node leads.
+	TimeCheckpoints() (_ []raftfsm.TimeCheckpoint, tick uint64)
 }
 
 // Run counts rows, and does the leader's work whenever this node leads, until ctx ends.
@@ -58,6 +64,8 @@ func (s *Service) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	running.Go(func() { s.backfillMeters(ctx) })
 	running.Go(func() { s.expireHolds(ctx) })
+	running.Go(func() { s.advanceHorizons(ctx) })
+	running.Go(func() { s.removeExpiredRows(ctx) })
 	running.Go(func() { s.recountRows(ctx) })
 	running.Wait()
 }

@@ -52,6 +52,9 @@ func newLagging(t *testing.T) *lagging {
 	return n
 }
 
+func (*lagging) QuorumTime(context.Context) (time.Time, error)       { return time.Now(), nil }
+func (*lagging) TimeCheckpoints() ([]raftfsm.TimeCheckpoint, uint64) { return nil, 0 }
+
 func (n *lagging) MayBackfill() bool { return n.mayBackfill }
 
 func (n *lagging) catchUp(context.Context) error {

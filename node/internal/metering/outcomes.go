@@ -11,12 +11,13 @@ import (
 // Complete adds what concerns limits to the receipt of the event with an index.
 func (c *Checked) Complete(r *oncelog.Receipt, event int, o *store.Outcome) {
 	r.MeterRemoved = o.Refusal.Reason == meter.Unmeasured // even for a retry without limits
+	r.WindowExpired = o.Refusal.Reason == meter.Expired
 	if c.Limits == nil || len(c.Limits[event]) == 0 {
 		return
 	}
 	if m := c.numbered(o.Refusal.Meter); m != nil {
 		r.Meter = m.Name
-		if !r.MeterRemoved {
+		if !r.MeterRemoved && !r.WindowExpired {
 			r.Resets = m.Plan.WindowEnd(c.timestamps[event])
 		}
 	}
@@ -43,6 +44,10 @@ func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.
 	case reason == meter.NotHoldable:
 		err = &oncelog.ValidationError{What: "hold", Fields: []oncelog.FieldError{{
 			Pointer: "/limits/" + r.Meter, Detail: "names a meter that has just been removed",
+		}}}
+	case reason == meter.Expired: // this includes a key whose event was refused for that reason
+		err = &oncelog.ValidationError{What: "hold", Fields: []oncelog.FieldError{{
+			Pointer: "/limits/" + r.Meter, Detail: windowHasExpired,
 		}}}
 	case reason == meter.OtherHolder:
 		seconds := max(1, (uint64(o.HeldMillis)+999)/1000)

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -27,6 +28,8 @@ type rowCounts struct {
 	// mu guards byNumber.
 	mu       sync.Mutex
 	byNumber map[uint32]rowCount
+	// isWanted is set once someone has asked for a count. Until then, a start doesn't read the rows.
+	isWanted atomic.Bool
 }
 
 // rowCount is the number of a meter's rows. It's right for as long as their hash stays the same.
@@ -63,6 +66,7 @@ func (s *Service) status(ctx context.Context, m *meter.State) oncelog.MeterStatu
 
 // Rows returns the number of a meter's rows; see [oncelog.MeterStatus.Rows].
 func (s *Service) Rows(ctx context.Context, m *meter.State) (rows uint64, known bool) {
+	s.rows.isWanted.Store(true)
 	count, known := s.rows.get(m.Number)
 	if !known || count.hash != m.RowsHash {
 		s.countRows(ctx, m.Number, quickRows)
@@ -92,7 +96,7 @@ func (s *Service) recountRows(ctx context.Context) {
 		for _, m := range s.Store.Meters() {
 			count, known := s.rows.get(m.Number)
 			now := stage{m.Number, m.IsReady()}
-			if _, rests := resting[now]; rests || known && count.hash == m.RowsHash {
+			if _, rests := resting[now]; !s.rows.isWanted.Load() || rests || known && count.hash == m.RowsHash {
 				continue
 			}
 			begin := time.Now()

@@ -66,5 +66,15 @@ func TestALargeMeterIsCountedInTheBackground(t *testing.T) {
 		require.NoError(t, n.catchUp(ctx))
 		time.Sleep(2 * time.Second)
 		require.Equal(t, new(uint64(quickRows+7)), rows(), "getting ready ends the rest")
+
+		started := &Service{Store: n.Store}
+		go started.recountRows(ctx)
+		time.Sleep(time.Minute)
+		_, known := started.rows.get(2)
+		require.False(t, known, "nobody has asked")
+		started.Rows(ctx, &n.Store.Meters()[0])
+		time.Sleep(2 * time.Second)
+		_, known = started.rows.get(2)
+		require.True(t, known)
 	})
 }

@@ -2,6 +2,7 @@ package metering
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/query"
+	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 // ReadMeter reads rows of a meter. plan receives the meter and its zone, and returns the query, so a
@@ -41,8 +43,8 @@ func (s *Service) ReadMeter(
 		return err
 	}
 	selection.FillUntil(now)
-	return s.Runner.RunMeter(ctx, m.Meter, &selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
-		t.Warnings = query.Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: q.Where}})
+	return s.readKept(ctx, m, selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+		t.Warnings = append(t.Warnings, query.Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: q.Where}})...)
 		if m.IsBalance() && asksForThePast {
 			t.Warnings = append(t.Warnings, noHistoryWarning(q.At))
 		}
@@ -51,6 +53,34 @@ func (s *Service) ReadMeter(
 		}
 		return use(t, rows)
 	})
+}
+
+// readKept is [aggregate.Runner.RunMeter] for the selected windows that haven't expired.
+func (s *Service) readKept(
+	ctx context.Context, m *meter.State, selection query.Selection, top int,
+	use func(oncelog.Totals, iter.Seq[oncelog.Row]) error,
+) error {
+	for ctx.Err() == nil {
+		kept := selection
+		warnings, err := kept.StartAt(m.Retention.Oldest())
+		if err != nil {
+			return err
+		}
+		err = s.Runner.RunMeter(ctx, m.Meter, &kept, top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+			t.Warnings = append(t.Warnings, warnings...)
+			return use(t, rows)
+		})
+		if !errors.Is(err, store.ErrHorizonMoved) {
+			return err
+		}
+		// The store shows a commit's meters a moment after its rows, so this may take a few rounds.
+		now := find(s.Store.Meters(), m.Name)
+		if now == nil || now.Number != m.Number {
+			return notFound(m.Name)
+		}
+		m = now
+	}
+	return context.Cause(ctx)
 }
 
 func noHistoryWarning(at time.Time) oncelog.Warning {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -51,6 +52,10 @@ func compareZone(m *meter.Meter, now time.Time) string {
 				"update the node's tzdata, and replace the meter if they still differ",
 				m.Name, stored, m.Zone, t.UTC().Format(time.DateOnly), own)
 		}
+	}
+	// The meter agrees with this node's rules for that name, but both may be outdated.
+	if outdated := wire.ZoneWarnings(m.Zone); len(outdated) > 0 {
+		return fmt.Sprintf("the meter %s has the zone %s, and %s", m.Name, m.Zone, outdated[0].Detail)
 	}
 	return ""
 }

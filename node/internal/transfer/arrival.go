@@ -1,16 +1,21 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
+
+// verifyPause is the pause after a verification that has failed for another reason than corruption.
+const verifyPause = 10 * time.Second
 
 // arrival is one copy on the receiver's side, across all attempts.
 type arrival struct {
@@ -127,7 +132,7 @@ func (r openEnded) Read(p []byte) (int, error) {
 
 func (a *arrival) verify(ctx context.Context) {
 	a.logger.Info("verifying a copy of the store")
-	incoming, err := a.partial.Verify(ctx, a.progress.move)
+	incoming, err := a.awaitVerdict(ctx)
 	if ctx.Err() != nil {
 		return // this says nothing about the files, which the next start can use
 	}
@@ -145,6 +150,27 @@ func (a *arrival) verify(ctx context.Context) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.verified = incoming
+}
+
+// awaitVerdict verifies the files until they prove to be intact or corrupted. Any other failure, such as too many
+// open files, would happen to a new copy too.
+func (a *arrival) awaitVerdict(ctx context.Context) (*store.Incoming, error) {
+	var firstFailure time.Time
+	for {
+		incoming, err := a.partial.Verify(ctx, a.progress.move)
+		if err == nil || errors.Is(err, oncelog.ErrCorrupt) || ctx.Err() != nil {
+			return incoming, err
+		}
+		firstFailure = cmp.Or(firstFailure, time.Now())
+		// Each try looks like progress to both sides, but a copy that doesn't advance keeps erasures pending.
+		if time.Since(firstFailure) >= patience {
+			return nil, fmt.Errorf("the verification has been failing for %s: %w", patience, err)
+		}
+		a.logger.Error("a copy of the store can't be verified; retrying", "error", err)
+		if !sleep(ctx, verifyPause) {
+			return nil, context.Cause(ctx)
+		}
+	}
 }
 
 // stop returns once nothing works on the files.

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"os"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,6 +30,9 @@ type pair struct {
 	// free and openTime describe the receiver's disk.
 	free     atomic.Uint64
 	openTime time.Duration
+	// tableErr is the error of opening a table of the copy. It's set before Send, and lasts until tableErrEnds.
+	tableErr     error
+	tableErrEnds time.Time
 	// sent counts the sender's bytes. A connection breaks after its lifetime, or once sent exceeds limit.
 	sent     atomic.Int64
 	limit    int64
@@ -46,6 +51,9 @@ func (d disk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 func (d disk) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	if strings.Contains(name, "incoming") && strings.Contains(name, "MANIFEST") {
 		time.Sleep(d.openTime)
+	}
+	if strings.Contains(name, "incoming") && strings.HasSuffix(name, ".sst") && time.Now().Before(d.tableErrEnds) {
+		return nil, &os.PathError{Op: "open", Path: name, Err: d.tableErr}
 	}
 	return d.FS.Open(name, options...)
 }
@@ -108,6 +116,32 @@ func TestAVerificationOutlastsItsConnection(t *testing.T) {
 		p.openTime, p.lifetime = time.Minute, 5*time.Second
 		require.NoError(t, p.sender.Send(t.Context()))
 		require.Equal(t, p.sender.Store.State(), p.receiver.Store.State())
+	})
+}
+
+func TestOnlyCorruptionMakesAVerificationDiscardTheCopy(t *testing.T) {
+	t.Parallel()
+	withPair(t, func(t *testing.T, p *pair) {
+		p.tableErr, p.tableErrEnds = syscall.EMFILE, time.Now().Add(5*time.Minute)
+		require.NoError(t, p.sender.Send(t.Context()))
+		require.Less(t, p.sent.Load(), p.sender.Checkpoint.Size()+500)
+		require.Equal(t, p.sender.Store.State(), p.receiver.Store.State())
+	})
+	withPair(t, func(t *testing.T, p *pair) {
+		p.tableErr, p.tableErrEnds = oncelog.ErrCorrupt, time.Now().Add(time.Hour)
+		require.ErrorIs(t, p.sender.Send(t.Context()), ErrRejected)
+		require.False(t, p.hasFiles())
+	})
+}
+
+func TestACopyThatCanNeverBeVerifiedIsGivenUp(t *testing.T) {
+	t.Parallel()
+	withPair(t, func(t *testing.T, p *pair) {
+		p.tableErr, p.tableErrEnds = syscall.EIO, time.Now().Add(time.Hour)
+		began := time.Now()
+		require.ErrorContains(t, p.sender.Send(t.Context()), syscall.EIO.Error())
+		require.Equal(t, patience, time.Since(began).Round(time.Minute))
+		require.False(t, p.hasFiles())
 	})
 }
 

@@ -146,3 +146,19 @@ func TestWhichHostIsUsed(t *testing.T) {
 		})
 	}
 }
+
+// Version 0.6.0 ignored the profile's endpoint, so a node must still start if that endpoint is unusable.
+func TestAnUnusableEndpointInTheProfileIsAProblemOfThePlace(t *testing.T) {
+	startBucket(t)
+	t.Setenv("AWS_ENDPOINT_URL", "")
+	for _, endpoint := range []string{"http://127.0.0.1:1/storage/v1/s3", "127.0.0.1:1", "http://:1", "http://id:secret@127.0.0.1:1"} {
+		writeConfig(t, "[default]\nendpoint_url = "+endpoint)
+		p, err := Open("s3://bucket/prefix/", Options{})
+		require.NoError(t, err, endpoint)
+		require.Equal(t, "s3://bucket/prefix", p.String())
+		_, err = p.Stat(t.Context(), "file")
+		require.ErrorContains(t, err, "endpoint_url")
+		require.NotContains(t, err.Error(), "secret")
+		require.Error(t, p.List(t.Context(), "", nil), "it must not pass for an empty place")
+	}
+}

@@ -32,18 +32,10 @@ type Options struct {
 // The keys come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, or else from
 // AWS_PROFILE in ~/.aws/credentials or AWS_SHARED_CREDENTIALS_FILE. AWS_REGION sets the region, and
 // AWS_ENDPOINT_URL another service than Amazon's. AWS_CA_BUNDLE or SSL_CERT_FILE names a private certificate
-// authority. Without these variables, the profile's endpoint_url and ca_bundle apply.
+// authority. Without these variables, the profile's endpoint_url and ca_bundle apply. If that endpoint_url is
+// invalid, Open succeeds, and each call of the place fails.
 func Open(location string, o Options) (place.Place, error) {
 	name, prefix, err := parseLocation(location)
-	if err != nil {
-		return nil, err
-	}
-	settings, _ := readProfile() // a broken profile is reported if the keys must come from it
-	endpoint, region, err := chooseEndpoint(settings)
-	if err != nil {
-		return nil, err
-	}
-	transport, err := newTransport(cmp.Or(os.Getenv("AWS_CA_BUNDLE"), settings.caBundle))
 	if err != nil {
 		return nil, err
 	}
@@ -51,18 +43,41 @@ func Open(location string, o Options) (place.Place, error) {
 	if o.UseRole {
 		b.keys.role = &credentials.IAM{}
 	}
+	err = b.connect()
+	// The profile is shared with other programs, so its endpoint must not keep a node from starting. Ignoring the
+	// endpoint would send the backups to Amazon instead.
+	if err != nil && endpointVariable() == "" {
+		return unusable{b.String(), err}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// connect creates the client. It sends no request.
+func (b *bucket) connect() error {
+	settings, _ := readProfile() // a broken profile is reported if the keys must come from it
+	endpoint, region, err := chooseEndpoint(settings)
+	if err != nil {
+		return err
+	}
+	transport, err := newTransport(cmp.Or(os.Getenv("AWS_CA_BUNDLE"), settings.caBundle))
+	if err != nil {
+		return err
+	}
 	b.client, err = minio.NewCore(endpoint.Host, &minio.Options{
 		Creds: credentials.New(&b.keys), Secure: endpoint.Scheme == "https", Region: region, Transport: transport,
 		// More attempts would only delay the report of a failure. The next round tries again.
 		MaxRetries: 4,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("the S3 endpoint: %w", err)
+		return fmt.Errorf("the S3 endpoint in AWS_ENDPOINT_URL or in the profile's endpoint_url: %w", err)
 	}
 	// By default, the library uses Amazon's dual-stack hosts, which bypass VPC endpoints.
 	b.client.SetS3EnableDualstack(strings.Contains(endpoint.Host, ".dualstack.") ||
 		strings.EqualFold(os.Getenv("AWS_USE_DUALSTACK_ENDPOINT"), "true"))
-	return b, nil
+	return nil
 }
 
 // parseLocation returns a prefix that is "" or ends with a slash. Its errors don't quote the location, in
@@ -83,9 +98,13 @@ func parseLocation(location string) (bucket, prefix string, err error) {
 	return bucket, path + "/", nil
 }
 
+func endpointVariable() string {
+	return cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+}
+
 func chooseEndpoint(p profile) (u *url.URL, region string, err error) {
 	source := "AWS_ENDPOINT_URL"
-	text := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	text := endpointVariable()
 	region = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
 	if text == "" && p.endpoint != "" {
 		source = "the AWS profile's endpoint_url"

@@ -1,0 +1,73 @@
+package aggregate
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// buildColumns returns once the columns cover all events.
+func buildColumns(t testing.TB, r *Runner) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	var building sync.WaitGroup
+	building.Go(func() { r.RunIndex(ctx) })
+	require.Eventually(t, func() bool { return r.store.Coverage().Uncovered == 0 }, time.Hour, 5*time.Millisecond)
+	cancel()
+	building.Wait()
+}
+
+func totalsOf(t *testing.T, r *Runner, a oncelog.Aggregation) (totals oncelog.Totals, rows []string) {
+	t.Helper()
+	require.NoError(t, r.Run(t.Context(), a, func(got oncelog.Totals, all iter.Seq[oncelog.Row]) error {
+		totals = got
+		for row := range all {
+			rows = append(rows, fmt.Sprint(row))
+		}
+		return nil
+	}))
+	return totals, rows
+}
+
+func TestSpareMemoryChangesNoTotal(t *testing.T) {
+	t.Parallel()
+	r := newTestRunnerWith(t, store.Options{Columns: []string{"n", "digit"}})
+	a := oncelog.Aggregation{By: []string{"n"}, Functions: []oncelog.Function{
+		oncelog.Sum.Of("n"), oncelog.Distinct.Of("digit"), oncelog.Last.Of("digit"), oncelog.Max.Of("digit"),
+	}}
+	_, want := totalsOf(t, r, a)
+	require.Len(t, want, testEvents)
+	buildColumns(t, r)
+	for _, spare := range []int64{0, 4 << 20, spareBytes} {
+		r.spare = semaphore.NewWeighted(spare)
+		_, got := totalsOf(t, r, a)
+		require.Equal(t, want, got)
+		require.True(t, r.spare.TryAcquire(spare), "memory has leaked")
+	}
+}
+
+func TestOnlyASlowTotalNamesItsMissingColumns(t *testing.T) {
+	t.Parallel()
+	r := newTestRunnerWith(t, store.Options{Columns: []string{"digit"}})
+	buildColumns(t, r)
+	r.slowEvents = testEvents / 2
+	missing := func(a oncelog.Aggregation) []string {
+		totals, _ := totalsOf(t, r, a)
+		require.Empty(t, totals.Warnings)
+		return totals.MissingColumns
+	}
+	a := oncelog.Aggregation{By: []string{"digit"}, Functions: []oncelog.Function{oncelog.Sum.Of("n")}}
+	require.Equal(t, []string{"n"}, missing(a))
+	a.After = testEvents - 100
+	require.Empty(t, missing(a))
+	require.Empty(t, missing(oncelog.Aggregation{By: []string{"digit"}}))
+}

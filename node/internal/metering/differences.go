@@ -1,0 +1,74 @@
+package metering
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// explainFixed returns the error for a valid definition whose name belongs to a meter with another one.
+func (s *Service) explainFixed(ctx context.Context, wanted *oncelog.Meter) error {
+	var what string
+	// Without the existing meter, which may have been removed in the meantime, the error is still right.
+	if existing, err := s.meter(ctx, wanted.Name, oncelog.Linearizable); err == nil {
+		what = strings.Join(differences(existing, wanted), "; ")
+	}
+	if what != "" {
+		what = " (" + what + ")"
+	}
+	return fmt.Errorf("%w: the meter %s has another definition%s; choose a new name, or remove the meter first",
+		oncelog.ErrFixed, wanted.Name, what)
+}
+
+// differences describes each field that [meter.Meter.CountsLike] objects to, as in `sum is "usd", not "tokens"`.
+func differences(existing *meter.State, wanted *oncelog.Meter) (all []string) {
+	add := func(field, has, wants string) {
+		if has != wants {
+			all = append(all, fmt.Sprintf("%s is %s, not %s", field, has, wants))
+		}
+	}
+	zone := wanted.Zone
+	if location, err := query.LoadZone(zone); err == nil {
+		zone = location.String() // as a definition stores it
+	}
+	add("topics", setText(existing.Topics), setText(wanted.Topics))
+	add("where", setText(existing.Where), setText(wanted.Where))
+	add("sum", valueText(existing.Sum), valueText(wanted.Sum))
+	add("also", listText(existing.Also.List()), listText(wanted.Also.List()))
+	add("by", listText(existing.By), listText(wanted.By))
+	window, _ := query.MeterWindow(wanted.Window) // the definition is valid
+	add("window", valueText(existing.Window), valueText(window))
+	add("zone", valueText(existing.Zone), valueText(zone))
+	add("grants", valueText(existing.Grants), valueText(wanted.Grants))
+	if wanted.After != nil && existing.IsBalance() {
+		add("after", fmt.Sprint(existing.CountsAfter()), fmt.Sprint(*wanted.After))
+	}
+	return all
+}
+
+const unset = "unset"
+
+func valueText(text string) string {
+	if text == "" {
+		return unset
+	}
+	return strconv.Quote(text)
+}
+
+func listText[T string | oncelog.Function](texts []T) string {
+	if len(texts) == 0 {
+		return unset
+	}
+	return fmt.Sprintf("%q", texts)
+}
+
+// setText is listText for a list whose order doesn't matter.
+func setText(texts []string) string {
+	return listText(slices.Compact(slices.Sorted(slices.Values(texts))))
+}

@@ -12,12 +12,15 @@ from . import testing
 from ._blocking import Client, Hold
 from ._client import AsyncClient
 from ._errors import (
-    AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Error, Invalid, OverLimit, Trimmed, Unauthorized, Unavailable,
+    AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Error, Expired, Invalid, OverLimit, Trimmed, Unauthorized,
+    Unavailable,
 )
 from ._events import Event, Receipt
 from ._hold import AsyncHold
 from ._queries import Totals
-from ._statements import History, HistoryLine, Statement, StatementRow, StatementTotals
+from ._statements import (
+    History, HistoryLine, PartialHistory, PartialHistoryLine, Statement, StatementRow, StatementTotals,
+)
 from ._types import Allowance, Row
 from ._version import __version__
 
@@ -32,11 +35,14 @@ __all__ = [
     "CursorAhead",
     "Error",
     "Event",
+    "Expired",
     "History",
     "HistoryLine",
     "Hold",
     "Invalid",
     "OverLimit",
+    "PartialHistory",
+    "PartialHistoryLine",
     "Receipt",
     "Row",
     "Statement",

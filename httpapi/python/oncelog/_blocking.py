@@ -4,16 +4,16 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal, overload
 
 from ._client import AsyncClient
 from ._events import Event, Receipt
 from ._hold import AsyncHold
 from ._queries import Pages, Totals
 from ._runtime import Threads, run
-from ._statements import History, Statement
+from ._statements import History, PartialHistory, Statement
 from ._types import (
-    AggregateQuery, ConsumerSettings, EventsQuery, HistoryQuery, Limits, MeterQuery, Names, Payload,
+    AggregateQuery, ConsumerSettings, EventsQuery, Functions, HistoryQuery, Limits, MeterQuery, Names, Payload,
     StatementQuery, Time, Where,
 )
 from ._worker import Stop
@@ -74,15 +74,19 @@ class Client:
     def create_meter(
         self, name: str, *, topics: Names, sum: str | None = None, by: Names | None = None,
         where: Where | None = None, window: str | None = None, zone: str | None = None, grants: str | None = None,
-        after: int | None = None,
+        after: int | None = None, also: Functions | None = None, keep: str | None = None,
     ) -> None:
         """Create a meter unless it exists, and wait until it has counted the stored events.
+
+        `also` has further functions, as in {"sum": ["input", "output"], "max": "ms"}. Read them with also=True.
+        `keep` is how long a row stays after its window, such as "2h". It's ignored if the meter exists.
 
         With the topic `grants`, it keeps balances, which count the events after the position `after`, or else
         from now on. Raises Invalid if the meter has another definition, or can't be built.
         """
         run(self._client.create_meter(
-            name, topics=topics, sum=sum, by=by, where=where, window=window, zone=zone, grants=grants, after=after))
+            name, topics=topics, sum=sum, by=by, where=where, window=window, zone=zone, grants=grants, after=after,
+            also=also, keep=keep))
 
     def meter_totals(self, name: str, *, where: Where | None = None, **parameters: Unpack[MeterQuery]) -> Totals:
         """Read a meter's rows, with the parameters of GET /meters/{name}/totals, such as at="now" or held=True.
@@ -97,13 +101,27 @@ class Client:
         """Read a month of a balance, such as month="2026-12". With debtors=True, only debtors get a row."""
         return run(self._client.meter_statement(name, where=where, **parameters))
 
+    @overload
     def meter_history(
-        self, name: str, *, where: Where | None = None, **parameters: Unpack[HistoryQuery],
-    ) -> History:
+        self, name: str, *, where: Where | None = None, partial: Literal[False] = False,
+        **parameters: Unpack[HistoryQuery],
+    ) -> History: ...
+
+    @overload
+    def meter_history(
+        self, name: str, *, where: Where | None = None, partial: Literal[True], **parameters: Unpack[HistoryQuery],
+    ) -> PartialHistory: ...
+
+    def meter_history(
+        self, name: str, *, where: Where | None = None, partial: bool = False, **parameters: Unpack[HistoryQuery],
+    ) -> History | PartialHistory:
         """Read how each event has changed the balance of the one group that `where` names.
 
-        order="-id" and limit=50 select the last 50 lines.
+        order="-id" and limit=50 select the last 50 lines. If events were removed or erased, the call fails, unless
+        partial=True accepts the lines that remain.
         """
+        if partial:
+            return run(self._client.meter_history(name, where=where, partial=True, **parameters))
         return run(self._client.meter_history(name, where=where, **parameters))
 
     def aggregate(

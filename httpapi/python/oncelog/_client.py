@@ -4,7 +4,7 @@ import os
 import socket
 import ssl
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal, overload
 from urllib.parse import quote
 
 from . import _events, _queries, _settings
@@ -15,9 +15,9 @@ from ._nodes import Nodes
 from ._queries import Pages, Totals, conditions, names, select
 from ._queue import Call
 from ._runtime import Runtime, Tasks
-from ._statements import History, Statement, read_history, read_statement
+from ._statements import History, PartialHistory, Statement, read_history, read_partial_history, read_statement
 from ._types import (
-    AggregateQuery, ConsumerSettings, EventsQuery, HistoryQuery, Limits, MeterQuery, Names, Payload,
+    AggregateQuery, ConsumerSettings, EventsQuery, Functions, HistoryQuery, Limits, MeterQuery, Names, Payload,
     StatementQuery, Time, Where,
 )
 from ._worker import Stop, Worker
@@ -61,11 +61,12 @@ class AsyncClient:
     async def create_meter(
         self, name: str, *, topics: Names, sum: str | None = None, by: Names | None = None,
         where: Where | None = None, window: str | None = None, zone: str | None = None, grants: str | None = None,
-        after: int | None = None,
+        after: int | None = None, also: Functions | None = None, keep: str | None = None,
     ) -> None:
         fields = dict(
             topics=names(topics), sum=sum, by=names(by), where=conditions(where), window=window, zone=zone,
-            grants=grants, after=after)
+            grants=grants, after=after, keep=keep,
+            also={kind: names(given) for kind, given in also.items()} if also else None)
         body = encode({field: value for field, value in fields.items() if value is not None})
         path, pause = f"/meters/{quote(name, safe='')}", 0.01
         while not await Call(self._nodes, "PUT", path, body).run(lambda meter: bool(loads(meter.content)["ready"])):
@@ -82,11 +83,25 @@ class AsyncClient:
         path = f"/meters/{quote(name, safe='')}/statement"
         return await _queries.get(self._nodes, path, {"where": conditions(where), **parameters}).run(read_statement)
 
+    @overload
     async def meter_history(
-        self, name: str, *, where: Where | None = None, **parameters: Unpack[HistoryQuery],
-    ) -> History:
+        self, name: str, *, where: Where | None = None, partial: Literal[False] = False,
+        **parameters: Unpack[HistoryQuery],
+    ) -> History: ...
+
+    @overload
+    async def meter_history(
+        self, name: str, *, where: Where | None = None, partial: Literal[True], **parameters: Unpack[HistoryQuery],
+    ) -> PartialHistory: ...
+
+    async def meter_history(
+        self, name: str, *, where: Where | None = None, partial: bool = False, **parameters: Unpack[HistoryQuery],
+    ) -> History | PartialHistory:
         path = f"/meters/{quote(name, safe='')}/history"
-        return await _queries.get(self._nodes, path, {"where": conditions(where), **parameters}).run(read_history)
+        query: dict[str, Any] = {"where": conditions(where), **parameters}
+        if partial:
+            return await _queries.get(self._nodes, path, {**query, "partial": True}).run(read_partial_history)
+        return await _queries.get(self._nodes, path, query).run(read_history)
 
     async def aggregate(
         self, *, topics: Names | None = None, where: Where | None = None, **parameters: Unpack[AggregateQuery],

@@ -65,6 +65,10 @@ class CursorAhead(Invalid):
         return int(self.problem.get("last_id", 0))
 
 
+class Expired(Invalid):
+    """The meter no longer keeps a window that you have asked for."""
+
+
 class Trimmed(Invalid):
     """Retention has removed events that you haven't read. To continue without them, pass `first_id` as `whole`."""
 
@@ -92,5 +96,5 @@ class Unavailable(Error):
 
 def error_of(problem: dict[str, Any]) -> Error:
     kinds = dict(over_limit=OverLimit, stored=AlreadyStored, held=AlreadyHeld, cursor_ahead=CursorAhead,
-                 trimmed=Trimmed)
+                 trimmed=Trimmed, expired=Expired)
     return kinds.get(problem.get("code", ""), Invalid)(problem["detail"], problem)

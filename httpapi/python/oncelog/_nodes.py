@@ -25,6 +25,7 @@ HEDGING_DELAY = 0.8  # seconds until a silent node's request also goes to the ne
 _AVOID_SILENT = 60
 _MOST_ATTEMPTS = 3  # at the same time, unless there are more nodes
 _LINES = "application/x-ndjson"
+_PROBLEM = "application/problem+json"
 _SCAN = re.compile(r"/aggregate|/meters/[^/]*/(history|statement)|/events.*[?&](where|search)=")
 
 _url = lru_cache(maxsize=64)(httpx.URL)  # Parsing a URL is a good part of a request's cost.
@@ -180,6 +181,8 @@ class Request:
                     "If the certificate is from your company's CA, set neither, and name that CA in SSL_CERT_FILE")
             raise _Retry(f"{type(outcome).__name__} {outcome}".strip())
         status = outcome.status_code
+        if _is_cut_off_problem(outcome):
+            raise _Retry(f"a response with the status {status} was cut off")
         if status >= 500 or status in (408, 425, 429):
             problem, after = _problem(outcome), outcome.headers.get("Retry-After", "")
             if self._shared and (problem.get("errors") or problem.get("code") == "too_many_holds"):
@@ -216,6 +219,17 @@ def _certificate_error(error: BaseException | None) -> ssl.SSLCertVerificationEr
     if error is None or isinstance(error, ssl.SSLCertVerificationError):
         return error
     return _certificate_error(error.__cause__ or error.__context__)
+
+
+def _is_cut_off_problem(response: httpx.Response) -> bool:
+    """A proxy may end a response early without an error. Without its code, a refusal would look like bad input."""
+    if not response.headers.get("Content-Type", "").startswith(_PROBLEM):
+        return False
+    try:
+        loads(response.content)
+    except ValueError:
+        return True
+    return False
 
 
 def _problem(response: httpx.Response) -> dict[str, Any]:

@@ -39,9 +39,7 @@ class StatementTotals(_Figures):
     debts: Decimal
 
 
-class HistoryLine(TypedDict):
-    """One event, with the credit and the balance right after it."""
-
+class _Line(TypedDict):
     id: int
     topic: str
     event_id: str
@@ -50,10 +48,25 @@ class HistoryLine(TypedDict):
     starts: str | None  # only in the grant of an allowance
     expires: str | None
     amount: Decimal
+
+
+class HistoryLine(_Line):
+    """One event, with the credit and the balance right after it."""
+
     paid_by_credit: Decimal
     paid_by_allowances: Decimal
     credit: Decimal
     balance: Decimal
+
+
+class PartialHistoryLine(_Line):
+    """Like HistoryLine, but a figure is None if it's unknown, because events were removed or erased."""
+
+    paid_by_credit: Decimal | None
+    paid_by_allowances: Decimal | None
+    credit: Decimal | None
+    balance: Decimal | None
+    uncertain: bool  # The balance may have skipped this grant.
 
 
 class Statement(dict[str, Any]):
@@ -75,7 +88,14 @@ class Statement(dict[str, Any]):
         return bool(self["closed"])
 
 
-class History(dict[str, Any]):
+class _History(dict[str, Any]):
+    @property
+    def more(self) -> bool:
+        """Whether `limit` has left out lines."""
+        return bool(self["more"])
+
+
+class History(_History):
     """The events of one group of a balance, with the API's fields."""
 
     @property
@@ -83,13 +103,34 @@ class History(dict[str, Any]):
         lines: list[HistoryLine] = self["lines"]
         return lines
 
+
+class PartialHistory(_History):
+    """A history that may lack events, which `partial=True` asks for."""
+
     @property
-    def more(self) -> bool:
-        """Whether `limit` has left out lines."""
-        return bool(self["more"])
+    def lines(self) -> list[PartialHistoryLine]:
+        lines: list[PartialHistoryLine] = self["lines"]
+        return lines
+
+    @property
+    def partial(self) -> bool:
+        """Whether events were removed or erased. If not, all figures are known."""
+        return bool(self["partial"])
+
+    @property
+    def missing_through(self) -> int | None:
+        """No event is missing after this position. It's None if the history is complete."""
+        position: int | None = self["missing_through"]
+        return position
+
+    @property
+    def brought_forward(self) -> Decimal | None:
+        """The credit right after `missing_through`, if it's known."""
+        credit: Decimal | None = self["brought_forward"]
+        return credit
 
 
-_AMOUNTS = {*_Figures.__annotations__, "outstanding_credit", "debts", "amount", "credit", "balance"}
+_AMOUNTS = {*_Figures.__annotations__, "outstanding_credit", "debts", "amount", "credit", "balance", "brought_forward"}
 
 
 def read_statement(response: httpx.Response) -> Statement:
@@ -104,6 +145,19 @@ def read_history(response: httpx.Response) -> History:
     for line in history["lines"]:
         line.setdefault("starts", None)
         line.setdefault("expires", None)
+    return history
+
+
+def read_partial_history(response: httpx.Response) -> PartialHistory:
+    history = PartialHistory(read_history(response))
+    _convert_amounts([history])
+    history.setdefault("partial", False)
+    history.setdefault("missing_through", None)
+    history.setdefault("brought_forward", None)
+    for line in history["lines"]:
+        line.setdefault("uncertain", False)
+        for figure in ("paid_by_credit", "paid_by_allowances", "credit", "balance"):
+            line.setdefault(figure, None)
     return history
 
 

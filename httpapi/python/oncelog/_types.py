@@ -10,6 +10,7 @@ Payload = Mapping[str, Any]
 Limits = Mapping[str, Union[int, float, Decimal, str]]
 Time = Union[datetime, str, float]
 Names = Union[str, Sequence[str]]
+Functions = Mapping[Literal["sum", "min", "max", "avg", "last"], Names]
 Where = Union[Mapping[str, Any], Names]
 
 
@@ -43,7 +44,10 @@ class EventsQuery(_Query, _ScanQuery, total=False):
 class MeterQuery(_TotalsQuery, total=False):
     at: Time | None
     held: bool
+    also: bool
     grouped: bool
+    by: Names | None
+    distinct: Names | None
 
 
 class StatementQuery(TypedDict, total=False):

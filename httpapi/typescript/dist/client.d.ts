@@ -1,5 +1,5 @@
 import { Hold } from "./hold.js";
-import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions, MeterDefinition, MeterQuery, NewEvent, Payload, PublishOptions, Receipt, Statement, StatementQuery, StoredEvent, Totals } from "./types.js";
+import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions, MeterDefinition, MeterQuery, NewEvent, PartialHistory, PartialHistoryQuery, Payload, PublishOptions, Receipt, Statement, StatementQuery, StoredEvent, Totals } from "./types.js";
 /**
  * A client for a cluster. Create one, and share it.
  *
@@ -31,6 +31,8 @@ export declare class Client {
     meterTotals(name: string, query?: MeterQuery): Promise<Totals>;
     /** Reads a month of a balance. */
     meterStatement(name: string, query?: StatementQuery): Promise<Statement>;
+    /** With `partial: true`, reads the lines that remain if events were removed or erased. */
+    meterHistory(name: string, query: PartialHistoryQuery): Promise<PartialHistory>;
     /** Reads how each event has changed the balance of the one group that `where` names. */
     meterHistory(name: string, query?: HistoryQuery): Promise<History>;
     /** Scans events, and returns their totals. */

@@ -50,8 +50,9 @@ export class Client {
      * Throws Invalid if the meter has another definition, or can't be built.
      */
     async createMeter(name, definition) {
-        const { topics, by, where, ...others } = { ...definition };
-        const body = stringify({ topics: names(topics), by: names(by), where: conditions(where), ...others });
+        const { topics, by, where, also, ...others } = { ...definition };
+        const lists = also && Object.fromEntries(Object.entries(also).map(([kind, fields]) => [kind, names(fields)]));
+        const body = stringify({ topics: names(topics), by: names(by), where: conditions(where), also: lists, ...others });
         const request = { method: "PUT", path: `/meters/${encodeURIComponent(name)}`, body };
         const isReady = () => new Call(this.#cluster, request).run(({ text }) => JSON.parse(text).ready);
         for (let pause = 10; (await isReady()) === false; pause = Math.min(2 * pause, 1000))
@@ -67,10 +68,11 @@ export class Client {
         const path = `/meters/${encodeURIComponent(name)}/statement`;
         return report(this.#cluster, path, { ...query, where: conditions(query.where) });
     }
-    /** Reads how each event has changed the balance of the one group that `where` names. */
     async meterHistory(name, query = {}) {
         const path = `/meters/${encodeURIComponent(name)}/history`;
-        return report(this.#cluster, path, { ...query, where: conditions(query.where) }, "lines");
+        // Nodes of version 0.7.0 reject the parameter, even if it's false.
+        const partial = query.partial || undefined;
+        return report(this.#cluster, path, { ...query, where: conditions(query.where), partial }, "lines");
     }
     /** Scans events, and returns their totals. */
     async aggregate(query = {}) {

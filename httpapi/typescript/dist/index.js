@@ -1,4 +1,4 @@
 export { Client } from "./client.js";
-export { AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Invalid, OncelogError, OverLimit, Trimmed, Unauthorized, Unavailable, } from "./errors.js";
+export { AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Expired, Invalid, OncelogError, OverLimit, Trimmed, Unauthorized, Unavailable, } from "./errors.js";
 export * from "./types.js";
 export { version } from "./version.js";

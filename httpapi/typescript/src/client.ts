@@ -11,8 +11,8 @@ import { Call } from "./queue.js";
 import { settlementsOf } from "./settlements.js";
 import type {
   AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions,
-  MeterDefinition, MeterQuery, NewEvent, Payload, PublishOptions, Receipt, SentEvent, Statement, StatementQuery,
-  StoredEvent, Totals,
+  MeterDefinition, MeterQuery, NewEvent, PartialHistory, PartialHistoryQuery, Payload, PublishOptions, Receipt,
+  SentEvent, Statement, StatementQuery, StoredEvent, Totals,
 } from "./types.js";
 import { Worker } from "./worker.js";
 
@@ -61,8 +61,9 @@ export class Client {
    * Throws Invalid if the meter has another definition, or can't be built.
    */
   async createMeter(name: string, definition: MeterDefinition): Promise<void> {
-    const { topics, by, where, ...others } = { ...definition };
-    const body = stringify({ topics: names(topics), by: names(by), where: conditions(where), ...others });
+    const { topics, by, where, also, ...others } = { ...definition };
+    const lists = also && Object.fromEntries(Object.entries(also).map(([kind, fields]) => [kind, names(fields)]));
+    const body = stringify({ topics: names(topics), by: names(by), where: conditions(where), also: lists, ...others });
     const request = { method: "PUT", path: `/meters/${encodeURIComponent(name)}`, body };
     const isReady = () => new Call(this.#cluster, request).run(({ text }) => JSON.parse(text).ready);
     for (let pause = 10; (await isReady()) === false; pause = Math.min(2 * pause, 1000)) await sleep(pause);
@@ -80,10 +81,15 @@ export class Client {
     return report(this.#cluster, path, { ...query, where: conditions(query.where) });
   }
 
+  /** With `partial: true`, reads the lines that remain if events were removed or erased. */
+  meterHistory(name: string, query: PartialHistoryQuery): Promise<PartialHistory>;
   /** Reads how each event has changed the balance of the one group that `where` names. */
-  async meterHistory(name: string, query: HistoryQuery = {}): Promise<History> {
+  meterHistory(name: string, query?: HistoryQuery): Promise<History>;
+  async meterHistory(name: string, query: Partial<PartialHistoryQuery> = {}): Promise<PartialHistory> {
     const path = `/meters/${encodeURIComponent(name)}/history`;
-    return report(this.#cluster, path, { ...query, where: conditions(query.where) }, "lines");
+    // Nodes of version 0.7.0 reject the parameter, even if it's false.
+    const partial = query.partial || undefined;
+    return report(this.#cluster, path, { ...query, where: conditions(query.where), partial }, "lines");
   }
 
   /** Scans events, and returns their totals. */

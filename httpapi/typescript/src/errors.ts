@@ -44,7 +44,7 @@ export class Conflict extends OncelogError {
 
 /** The call has a mistake, so repeating it won't help. */
 export class Invalid extends OncelogError {
-  override readonly name: "Invalid" | "CursorAhead" | "Trimmed" = "Invalid";
+  override readonly name: "Invalid" | "CursorAhead" | "Trimmed" | "Expired" = "Invalid";
 }
 
 /** The log was restored, and lacks events that you have read. To continue, read after `lastId`. */
@@ -57,6 +57,11 @@ export class CursorAhead extends Invalid {
 export class Trimmed extends Invalid {
   override readonly name = "Trimmed";
   readonly firstId: number = this.problem.first_id;
+}
+
+/** The meter no longer keeps a window that you have asked for. */
+export class Expired extends Invalid {
+  override readonly name = "Expired";
 }
 
 /** The token doesn't allow the call, or a node has the wrong certificate. */
@@ -77,6 +82,7 @@ export class Unavailable extends OncelogError {
 export function errorOf(problem: { detail: string; code?: string }): OncelogError {
   const kind = {
     over_limit: OverLimit, stored: AlreadyStored, held: AlreadyHeld, cursor_ahead: CursorAhead, trimmed: Trimmed,
+    expired: Expired,
   }[problem.code ?? ""] ?? Invalid;
   return new kind(problem.detail, problem);
 }

@@ -177,6 +177,8 @@ export class Exchange {
   #accept(node: Node, token: string, outcome: Response | Error): Response {
     if (!("status" in outcome)) throw outcome;
     const { status, headers } = outcome;
+    // A proxy may end a response early without an error. Without its code, a refusal would look like bad input.
+    if (headers["content-type"]?.startsWith("application/problem+json")) JSON.parse(outcome.text);
     if (status >= 500 || [408, 425, 429].includes(status)) {
       const seconds = Number(headers["retry-after"]) || 0;
       this.#retryAt = Math.max(this.#retryAt, performance.now() + 1000 * seconds);

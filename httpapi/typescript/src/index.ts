@@ -1,6 +1,6 @@
 export { Client } from "./client.js";
 export {
-  AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Invalid, OncelogError, OverLimit, Trimmed, Unauthorized,
+  AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Expired, Invalid, OncelogError, OverLimit, Trimmed, Unauthorized,
   Unavailable,
 } from "./errors.js";
 export type { Hold } from "./hold.js";

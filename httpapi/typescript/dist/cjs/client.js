@@ -53,8 +53,9 @@ class Client {
      * Throws Invalid if the meter has another definition, or can't be built.
      */
     async createMeter(name, definition) {
-        const { topics, by, where, ...others } = { ...definition };
-        const body = (0, json_js_1.stringify)({ topics: (0, queries_js_1.names)(topics), by: (0, queries_js_1.names)(by), where: (0, queries_js_1.conditions)(where), ...others });
+        const { topics, by, where, also, ...others } = { ...definition };
+        const lists = also && Object.fromEntries(Object.entries(also).map(([kind, fields]) => [kind, (0, queries_js_1.names)(fields)]));
+        const body = (0, json_js_1.stringify)({ topics: (0, queries_js_1.names)(topics), by: (0, queries_js_1.names)(by), where: (0, queries_js_1.conditions)(where), also: lists, ...others });
         const request = { method: "PUT", path: `/meters/${encodeURIComponent(name)}`, body };
         const isReady = () => new queue_js_1.Call(this.#cluster, request).run(({ text }) => JSON.parse(text).ready);
         for (let pause = 10; (await isReady()) === false; pause = Math.min(2 * pause, 1000))
@@ -70,10 +71,11 @@ class Client {
         const path = `/meters/${encodeURIComponent(name)}/statement`;
         return (0, queries_js_1.report)(this.#cluster, path, { ...query, where: (0, queries_js_1.conditions)(query.where) });
     }
-    /** Reads how each event has changed the balance of the one group that `where` names. */
     async meterHistory(name, query = {}) {
         const path = `/meters/${encodeURIComponent(name)}/history`;
-        return (0, queries_js_1.report)(this.#cluster, path, { ...query, where: (0, queries_js_1.conditions)(query.where) }, "lines");
+        // Nodes of version 0.7.0 reject the parameter, even if it's false.
+        const partial = query.partial || undefined;
+        return (0, queries_js_1.report)(this.#cluster, path, { ...query, where: (0, queries_js_1.conditions)(query.where), partial }, "lines");
     }
     /** Scans events, and returns their totals. */
     async aggregate(query = {}) {

@@ -35,7 +35,7 @@ export declare class Conflict extends OncelogError {
 }
 /** The call has a mistake, so repeating it won't help. */
 export declare class Invalid extends OncelogError {
-    readonly name: "Invalid" | "CursorAhead" | "Trimmed";
+    readonly name: "Invalid" | "CursorAhead" | "Trimmed" | "Expired";
 }
 /** The log was restored, and lacks events that you have read. To continue, read after `lastId`. */
 export declare class CursorAhead extends Invalid {
@@ -46,6 +46,10 @@ export declare class CursorAhead extends Invalid {
 export declare class Trimmed extends Invalid {
     readonly name = "Trimmed";
     readonly firstId: number;
+}
+/** The meter no longer keeps a window that you have asked for. */
+export declare class Expired extends Invalid {
+    readonly name = "Expired";
 }
 /** The token doesn't allow the call, or a node has the wrong certificate. */
 export declare class Unauthorized extends OncelogError {

@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.rejectUnknown = exports.errorOf = exports.Unavailable = exports.Unauthorized = exports.Trimmed = exports.CursorAhead = exports.Invalid = exports.Conflict = exports.AlreadyHeld = exports.AlreadyStored = exports.OverLimit = exports.OncelogError = void 0;
+exports.rejectUnknown = exports.errorOf = exports.Unavailable = exports.Unauthorized = exports.Expired = exports.Trimmed = exports.CursorAhead = exports.Invalid = exports.Conflict = exports.AlreadyHeld = exports.AlreadyStored = exports.OverLimit = exports.OncelogError = void 0;
 /** The base of all errors of this package. */
 class OncelogError extends Error {
     problem;
@@ -61,6 +61,11 @@ class Trimmed extends Invalid {
     firstId = this.problem.first_id;
 }
 exports.Trimmed = Trimmed;
+/** The meter no longer keeps a window that you have asked for. */
+class Expired extends Invalid {
+    name = "Expired";
+}
+exports.Expired = Expired;
 /** The token doesn't allow the call, or a node has the wrong certificate. */
 class Unauthorized extends OncelogError {
     name = "Unauthorized";
@@ -79,6 +84,7 @@ exports.Unavailable = Unavailable;
 function errorOf(problem) {
     const kind = {
         over_limit: OverLimit, stored: AlreadyStored, held: AlreadyHeld, cursor_ahead: CursorAhead, trimmed: Trimmed,
+        expired: Expired,
     }[problem.code ?? ""] ?? Invalid;
     return new kind(problem.detail, problem);
 }

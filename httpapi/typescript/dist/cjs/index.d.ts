@@ -1,5 +1,5 @@
 export { Client } from "./client.js";
-export { AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Invalid, OncelogError, OverLimit, Trimmed, Unauthorized, Unavailable, } from "./errors.js";
+export { AlreadyHeld, AlreadyStored, Conflict, CursorAhead, Expired, Invalid, OncelogError, OverLimit, Trimmed, Unauthorized, Unavailable, } from "./errors.js";
 export type { Hold } from "./hold.js";
 export * from "./types.js";
 export { version } from "./version.js";

@@ -14,7 +14,7 @@ var __exportStar = (this && this.__exportStar) || function(m, exports) {
     for (var p in m) if (p !== "default" && !Object.prototype.hasOwnProperty.call(exports, p)) __createBinding(exports, m, p);
 };
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.version = exports.Unavailable = exports.Unauthorized = exports.Trimmed = exports.OverLimit = exports.OncelogError = exports.Invalid = exports.CursorAhead = exports.Conflict = exports.AlreadyStored = exports.AlreadyHeld = exports.Client = void 0;
+exports.version = exports.Unavailable = exports.Unauthorized = exports.Trimmed = exports.OverLimit = exports.OncelogError = exports.Invalid = exports.Expired = exports.CursorAhead = exports.Conflict = exports.AlreadyStored = exports.AlreadyHeld = exports.Client = void 0;
 var client_js_1 = require("./client.js");
 Object.defineProperty(exports, "Client", { enumerable: true, get: function () { return client_js_1.Client; } });
 var errors_js_1 = require("./errors.js");
@@ -22,6 +22,7 @@ Object.defineProperty(exports, "AlreadyHeld", { enumerable: true, get: function 
 Object.defineProperty(exports, "AlreadyStored", { enumerable: true, get: function () { return errors_js_1.AlreadyStored; } });
 Object.defineProperty(exports, "Conflict", { enumerable: true, get: function () { return errors_js_1.Conflict; } });
 Object.defineProperty(exports, "CursorAhead", { enumerable: true, get: function () { return errors_js_1.CursorAhead; } });
+Object.defineProperty(exports, "Expired", { enumerable: true, get: function () { return errors_js_1.Expired; } });
 Object.defineProperty(exports, "Invalid", { enumerable: true, get: function () { return errors_js_1.Invalid; } });
 Object.defineProperty(exports, "OncelogError", { enumerable: true, get: function () { return errors_js_1.OncelogError; } });
 Object.defineProperty(exports, "OverLimit", { enumerable: true, get: function () { return errors_js_1.OverLimit; } });

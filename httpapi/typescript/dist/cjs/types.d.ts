@@ -104,6 +104,10 @@ export interface MeterDefinition {
     grants?: string | undefined;
     /** A balance counts the events after this position. By default, it counts from its creation. */
     after?: number | undefined;
+    /** Further functions to keep in each row, as in `{ sum: ["input", "output"], max: "ms" }`. */
+    also?: Partial<Record<"sum" | "min" | "max" | "avg" | "last", Names>> | undefined;
+    /** How long a row stays after its window, such as "2h". It's ignored if the meter exists. */
+    keep?: string | undefined;
 }
 export interface TotalsQuery {
     where?: Where | undefined;
@@ -120,8 +124,14 @@ export interface MeterQuery extends TotalsQuery {
     at?: Time | undefined;
     /** Adds `held` to each row. */
     held?: boolean | undefined;
+    /** Adds the functions of the meter's `also` to each row. */
+    also?: boolean | undefined;
     /** With false, the selected groups are added up. */
     grouped?: boolean | undefined;
+    /** Groups by these fields of the meter, and adds up its others. */
+    by?: Names | undefined;
+    /** Counts the different texts of these fields of the meter. Without `by`, all groups are added up. */
+    distinct?: Names | undefined;
 }
 /** The parameters of GET /aggregate. */
 export interface AggregateQuery extends TotalsQuery {
@@ -191,6 +201,8 @@ export interface Totals {
     removed: number;
     erased: number;
     permalink?: string;
+    /** After a slow aggregation, the fields to add to the nodes' setting `columns`. It says nothing about the result. */
+    missing_columns?: string[];
 }
 /** The parameters of GET /meters/{name}/statement. */
 export interface StatementQuery {
@@ -274,6 +286,25 @@ export interface History {
     more: boolean;
     lines: HistoryLine[];
 }
+/** Accepts the lines that remain if events were removed or erased. */
+export interface PartialHistoryQuery extends HistoryQuery {
+    partial: boolean | undefined;
+}
+declare type RunningFigure = "paid_by_credit" | "paid_by_allowances" | "credit" | "balance";
+/** Like HistoryLine, but without the figures that are unknown. */
+export interface PartialHistoryLine extends Omit<HistoryLine, RunningFigure>, Partial<Pick<HistoryLine, RunningFigure>> {
+    /** The balance may have skipped this grant. */
+    uncertain?: true;
+}
+/** A history that may lack events. If it's complete, it has all figures, and none of the optional fields. */
+export interface PartialHistory extends Omit<History, "lines"> {
+    partial?: true;
+    /** No event is missing after this position. */
+    missing_through?: number;
+    /** The credit right after `missing_through`, if it's known. */
+    brought_forward?: string;
+    lines: PartialHistoryLine[];
+}
 /** The parameters of GET /events. */
 export interface EventsOptions {
     topics?: Names | undefined;
@@ -312,3 +343,4 @@ export interface ConsumeOptions {
     /** Makes the worker finish the event in progress, give back the others, and return. */
     signal?: Signal | undefined;
 }
+export {};

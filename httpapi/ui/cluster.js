@@ -77,17 +77,32 @@ function drawWarnings(nodes, responding) {
   const memory = (node) => h('li', {}, h('b', {}, `${node.name} is short of memory`), `: ${node.memory_warning}.`);
   const room = (node) => h('li', {}, h('b', {}, `${node.name} has no room for a full copy`),
     `, which it needs if it falls far behind. Add at least ${sizeText(Math.max(node.copy_lacks_bytes, 2 ** 20))} to its disk.`);
+  const conflict = ({ topic, count, position }) => h('li', {},
+    h('b', {}, `${whole(count)} ${count === 1 ? 'conflict' : 'conflicts'} in ${topic}`),
+    `: events weren't stored, because their event_id was in use with another payload, most recently that of event ${whole(position)}.`);
   update($('node-warnings'), nodes.filter((node) => node.memory_warning).map(memory),
-    responding.filter((node) => node.copy_lacks_bytes).map(room));
+    responding.filter((node) => node.copy_lacks_bytes).map(room), conflictsOf(nodes).map(conflict));
+}
+
+// conflictsOf adds up the conflicts that the nodes have seen, by topic. Each sum has the latest position.
+function conflictsOf(nodes) {
+  const topics = new Map();
+  const oldestFirst = nodes.flatMap((node) => node.conflicts?.topics ?? []).sort((a, b) => a.at - b.at);
+  for (const seen of oldestFirst) topics.set(seen.topic, { ...seen, count: seen.count + (topics.get(seen.topic)?.count ?? 0) });
+  return [...topics.values()].sort((a, b) => a.topic.localeCompare(b.topic));
 }
 
 function drawDisks(nodes) {
   const size = (bytes) => bytes ? sizeText(bytes) : 'unknown';
   const isShort = (node) => node.disk_low || node.copy_lacks_bytes > 0 || node.copy?.stage === 'no_room';
+  const share = ({ covered, uncovered }) => `${uncovered ? Math.round(100 * covered / (covered + uncovered)) : 100}%`;
+  const hasColumns = nodes.some((node) => node.columns);
+  $('columns-title').hidden = !hasColumns;
   update($('disks'), nodes.map((node) => h('tr', {},
     h('th', { scope: 'row' }, node.name),
     h('td', {}, size(node.store_bytes)),
-    h('td', { class: isShort(node) && 'care' }, size(node.disk_free_bytes)))));
+    h('td', { class: isShort(node) && 'care' }, size(node.disk_free_bytes)),
+    hasColumns && h('td', {}, node.columns ? share(node.columns) : 'none'))));
 }
 
 // inspect shows the details of a node next to its name.

@@ -151,8 +151,8 @@ function linkToGroup(field, text) {
   return (text ?? '').length <= 200 && linkTo({ ...state, event: '', where });
 }
 
-// notesOn explains what the totals leave out, so that none is silently incomplete.
-function notesOn({ skipped, removed, erased, otherGroups, top, measure }) {
+// notesOn explains what the totals leave out, so that none is silently incomplete, and how to speed up a slow one.
+function notesOn({ skipped, removed, erased, otherGroups, missingColumns, top, measure }) {
   const needs = ['distinct', 'last'].includes(measure.kind) ? 'value' : 'number';
   return [
     ...skipped.map(({ field, count, first_id: id }) => [
@@ -163,8 +163,15 @@ function notesOn({ skipped, removed, erased, otherGroups, top, measure }) {
     erased > 0 && `${several(erased, 'erased event')} might have matched.`,
     otherGroups > 0 &&
       [`The table has no row of its own for ${several(otherGroups, 'smaller group')}. `, moreGroups(top)],
+    missingColumns && [
+      "This total was slow. To speed it up, add these fields to each node's setting: ",
+      h('code', {}, `columns = [${missingColumns.map(settingItem).join(', ')}]`),
+    ],
   ];
 }
+
+// settingItem writes a field for a list in the configuration file, which reads commas and quotes as in CSV.
+const settingItem = (field) => JSON.stringify(/,|^"/.test(field) ? `"${field.replaceAll('"', '""')}"` : field);
 
 // showWarnings shows why the question may not mean what its author thinks.
 function showWarnings(warnings) {

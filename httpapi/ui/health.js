@@ -24,7 +24,7 @@ function describeBackup(backup) {
   const progress = backup.copied_entry ? `copied through position ${whole(backup.copied_through)}` : 'this log is not copied yet';
   const lag = backup.lag_seconds ? `, ${age(Math.ceil(backup.lag_seconds))} behind` : '';
   const unsafe = backup.copied_entry ? '' : ' New changes are only safe once its first full backup is complete.';
-  const verified = backup.verified_at ? ` Last verified at ${backup.verified_at}.` : '';
+  const verified = backup.verified_at ? ` Last verified at ${new Date(backup.verified_at).toISOString().replace(/\.\d+/, '')}.` : '';
   return `Backup to ${backup.place}: ${progress}${lag}.${unsafe}${verified}`;
 }
 

@@ -13,13 +13,14 @@ export function offerMeter(button, totals) {
   const copier = h('button', { type: 'button', click: () => copy(copier, line) }, 'Copy');
   popOver(button, h('div', { class: 'offer' },
     h('p', {}, 'A meter keeps these totals up to date for all time, and can enforce a limit. To create it, run:'),
+    totals.measure.kind === 'last' && h('p', {}, "A meter's last skips the values that aren't numbers."),
     h('pre', {}, line.split(/(?<= )(?=--)/).map((part) => h('span', {}, part))), // Lines break between flags.
     copier));
   copier.focus();
 }
 
-function obstacleTo({ isAdditive, selection: { search } }) {
-  if (!isAdditive) return 'A meter can only count or sum. Choose one of these functions first.';
+function obstacleTo({ measure: { kind, field }, selection: { search } }) {
+  if (kind === 'distinct') return `A meter counts the distinct values of a field that it groups by. Count by ${field} first.`;
   return search && "A meter can't search. Replace the search with a condition first.";
 }
 
@@ -28,6 +29,6 @@ function meterCommand({ selection: { topic, topics, where, zone }, measure, by, 
   const name = words?.join('-').slice(0, 40) ?? 'events';
   return command(`meter create ${name}`, {
     topic: topic ?? topics ?? '*', where, ...measure.params, by,
-    window: lengths[window] < lengths.day ? 'hour' : window, zone, // A meter has no other window below a day.
+    window: lengths[window] < lengths.day ? 'hour' : window, zone, // Shorter ones would need --keep.
   });
 }

@@ -3,11 +3,13 @@
 import { here, linkTo, linkToEvent } from './address.js';
 import { get, Problem } from './api.js';
 import { alignedCells, amountCell, groupCell, tableParts, timeText } from './balances.js';
-import { subtract, withCommas } from './decimal.js';
+import { add, subtract, withCommas } from './decimal.js';
 import { figure, h } from './dom.js';
-import { whole } from './format.js';
+import { several, whole } from './format.js';
 
 const monthsAtFirst = 6, linesPerPage = 20;
+// By day, a page has up to daysPerPage lines, which add up to at most eventsPerPage events.
+const daysPerPage = 40, eventsPerPage = 10_000;
 
 // Each block of a month adds up to its last line.
 const blocks = [
@@ -20,13 +22,13 @@ const blocks = [
 ];
 
 const note = (...text) => h('p', { class: 'notes' }, ...text);
-const linkWith = (changes, text) => h('a', { href: linkTo({ ...here(), event: '', ...changes }) }, text);
-const table = (id, label, parts) =>
+export const linkWith = (changes, text) => h('a', { href: linkTo({ ...here(), event: '', ...changes }) }, text);
+export const table = (id, label, parts) =>
   h('div', { class: 'scroller', tabindex: 0, role: 'group', 'aria-label': label }, h('table', { id, class: 'totals' }, parts));
 
-function monthBefore(month) {
+export function monthPlus(month, months) {
   const [year, number] = month.split('-').map(Number);
-  return new Date(Date.UTC(year, number - 2)).toISOString().slice(0, 7);
+  return new Date(Date.UTC(year, number - 1 + months)).toISOString().slice(0, 7);
 }
 
 // readMonths returns the statements of one group, from the current month back to the group's first one.
@@ -37,7 +39,7 @@ async function readMonths({ name }, where, most, signal) {
     const statement = await get(`meters/${name}/statement`, { where, month }, signal);
     if (!statement.rows.length) break;
     statements.push(statement);
-    month = monthBefore(statement.month);
+    month = monthPlus(statement.month, -1);
   }
   return statements;
 }
@@ -59,29 +61,59 @@ export async function monthsOf(meter, where, state, signal) {
   ];
 }
 
-// historyOf shows a page of one group's events, the newest first.
-export async function historyOf({ name }, where, { before }, signal) {
-  const heading = h('h3', {}, 'History');
-  let history;
-  try {
-    history = await get(`meters/${name}/history`, { where, before, order: '-id', limit: linesPerPage }, signal);
-  } catch (error) {
-    // If events were removed or erased, asking again won't help.
-    if (error instanceof Problem && error.status === 409) {
-      return [heading, note('Some of these events were removed or erased, so there is no history. The months are complete.')];
-    }
+// readHistory returns the lines that remain, or null if events are missing and the node can't list the others.
+async function readHistory({ name }, params, signal) {
+  const readUnless = (status, partial) => get(`meters/${name}/history`, { ...params, partial }, signal).catch((error) => {
+    if (error instanceof Problem && error.status === status) return null;
     throw error;
-  }
-  const shown = history.lines;
-  if (!shown.length && !before) return [];
+  });
+  // Behind a load balancer, a node of version 0.7.0 may get the request, and it rejects the parameter.
+  return await readUnless(409) ?? readUnless(400, true);
+}
+
+// historyOf shows a page of one group's events, the newest first.
+export async function historyOf(meter, where, { before, history: step }, signal) {
+  const heading = h('h3', {}, 'History');
+  const isByDay = step === 'days';
+  const found = await readHistory(meter, { where, before, order: '-id', limit: isByDay ? eventsPerPage : linesPerPage }, signal);
+  if (!found) return [heading, note('Some of these events were removed or erased, so there is no history. The months are complete.')];
+  const history = isByDay ? byDay(found) : found, shown = history.lines;
+  if (!shown.length && !before && !history.partial) return [];
   const head = ['Event, time (UTC)', 'Amount', 'Balance', 'Credit', 'From allowances', 'From credit'];
   return [
     heading,
-    table('meter-history', 'History', tableParts(head, historyLines(shown))),
+    h('p', { class: 'links' }, isByDay ? linkWith({ history: '' }, 'Show each event') : linkWith({ history: 'days' }, 'Show by day')),
+    history.partial && note(`Some events up to position ${whole(history.missing_through)} were removed or erased. `,
+      shown.some((line) => !line.balance || !line.paid_by_credit) && 'The figures marked ? are no longer known. ', 'The months are complete.'),
+    table('meter-history', 'History', tableParts(head, historyLines(history, before))),
     h('p', { class: 'links' },
       Boolean(before) && linkWith({ before: '' }, 'Show the newest'),
-      history.more && linkWith({ before: shown.at(-1).id }, 'Show older events')),
+      history.more && linkWith({ before: shown.at(-1).first ?? shown.at(-1).id }, 'Show older events')),
   ];
+}
+
+const dayOf = (line) => line.timestamp.slice(0, 10);
+
+// byDay joins consecutive usage of the same day into one line, which also has a count and its first position. A grant,
+// a refund or late usage splits a day, because the running figures follow the log's order.
+function byDay(history) {
+  const lines = [], gap = history.missing_through ?? 0;
+  for (const line of history.lines) {
+    const later = lines.at(-1);
+    const continues = later?.count && line.kind === 'usage' && dayOf(later) === dayOf(line) && (later.id > gap) === (line.id > gap);
+    if (!continues) {
+      lines.push(line.kind === 'usage' ? { ...line, count: 1, first: line.id } : line);
+      continue;
+    }
+    later.count++;
+    later.first = line.id;
+    for (const field of ['amount', 'paid_by_credit', 'paid_by_allowances']) {
+      later[field] = later[field] && line[field] && add(later[field], line[field]); // One unknown figure makes the sum unknown.
+    }
+  }
+  // The oldest day may continue on the next page.
+  if (history.more && lines.length > 1) lines.pop();
+  return { ...history, lines: lines.slice(0, daysPerPage), more: history.more || lines.length > daysPerPage };
 }
 
 // changeOf returns an amount as the customer sees it: usage subtracts, and grants and refunds add.
@@ -90,19 +122,39 @@ function changeOf({ kind, amount }) {
   return change === '0' || change.startsWith('-') ? change : `+${change}`;
 }
 
-function historyLines(lines) {
+// placeOfGap returns the index at which the missing events would begin, or -1 if that's on another page.
+function placeOfGap({ lines, more, missing_through: gap }, before) {
+  if (before && Number(before) <= gap) return -1;
+  const i = lines.findIndex((line) => line.id <= gap);
+  return i < 0 && !more ? lines.length : i;
+}
+
+const eventCell = (line) => h('th', { scope: 'row' },
+  h('a', { href: linkToEvent(line.id), title: `Event ${whole(line.id)}` }, line.event_id),
+  h('small', { title: line.timestamp }, ` ${line.kind}, ${timeText(line.timestamp).slice(0, 16)}`),
+  line.uncertain && h('small', {}, h('span', { class: 'care' }, 'may have been skipped')));
+
+const dayCell = (line) => h('th', { scope: 'row' },
+  linkWith({ history: '', before: line.id + 1 }, dayOf(line)), h('small', {}, ` usage, ${several(line.count, 'event')}`));
+
+function historyLines(history, before) {
+  const { lines, brought_forward: forward } = history;
   const amountsOf = (line) => [line.amount, line.balance, line.credit, line.paid_by_allowances, line.paid_by_credit];
-  const cell = alignedCells(lines.flatMap(amountsOf).filter(Boolean));
-  return lines.map((line) => {
+  const known = alignedCells([...lines.flatMap(amountsOf), forward].filter(Boolean));
+  const cell = (amount, kind) => amount ? known(amount, kind) : h('td', { class: 'unknown', title: 'No longer known' }, '?');
+  const rows = lines.map((line) => {
     const change = changeOf(line);
     const granted = line.expires ? `allowance until ${line.expires.slice(0, 10)}` : 'credit';
     return h('tr', {},
-      h('th', { scope: 'row' },
-        h('a', { href: linkToEvent(line.id), title: `Event ${whole(line.id)}` }, line.event_id),
-        h('small', { title: line.timestamp }, ` ${line.kind}, ${timeText(line.timestamp).slice(0, 16)}`)),
+      line.count ? dayCell(line) : eventCell(line),
       cell(change, change.startsWith('+') && 'added'), cell(line.balance), cell(line.credit),
       line.kind === 'grant' ? h('td', { colspan: 2 }, granted) : [cell(line.paid_by_allowances, false), cell(line.paid_by_credit, false)]);
   });
+  const gap = forward ? placeOfGap(history, before) : -1;
+  if (gap < 0) return rows;
+  // The heading repeats the amount, because a phone only shows the first columns.
+  const heading = h('th', { scope: 'row' }, 'Brought forward', h('small', {}, ` credit of ${withCommas(forward)}`));
+  return rows.toSpliced(gap, 0, h('tr', {}, heading, h('td'), h('td'), cell(forward), h('td', { colspan: 2 })));
 }
 
 export const debtFigures = ({ totals }) => [

@@ -55,9 +55,9 @@ export class Totals {
 
   // fill takes the response of a meter, with what is held. If that leaves groups out, ungrouped must be
   // the response for all groups together.
-  fill({ rows, count, skipped, removed, erased, other_groups: otherGroups }, ungrouped) {
-    Object.assign(this, { count, skipped, removed, erased, otherGroups });
-    const heldIn = (row) => Object.values(row.held)[0];
+  fill({ rows, count, skipped, removed, erased, warnings, other_groups: otherGroups }, ungrouped) {
+    Object.assign(this, { count, skipped, removed, erased, warnings, otherGroups });
+    const heldIn = (row) => row.held ? Object.values(row.held)[0] : '0';
     // Empty rows were only asked for because of their holds.
     const used = rows.filter((row) => row.count || heldIn(row) !== '0' || !this.window && !this.by);
     this.#addRows(used);
@@ -70,13 +70,24 @@ export class Totals {
     if (this.window) this.#findStarts();
   }
 
+  // fillByWindow is fill for a measure that isn't additive. A meter can't compute it across its windows, so the
+  // groups only get a total if there is a single window.
+  fillByWindow({ rows, count, skipped, removed, erased, warnings, other_groups: otherGroups }) {
+    Object.assign(this, { count, skipped, removed, erased, warnings, otherGroups });
+    rows.forEach((row) => this.#groupOf(row).values.set(row.window, this.#valueOf(row)));
+    if (this.window) this.#findStarts();
+    if (this.starts.length > 1) return;
+    for (const group of this.groups.values()) [group.total] = group.values.values();
+  }
+
   // load has the node scan the selected events.
   async load(signal) {
     const params = { ...this.params, top: this.by && this.top };
-    const { rows, count, skipped, removed, erased, warnings, other_groups: otherGroups } = await get('aggregate', params, signal);
+    const response = await get('aggregate', params, signal);
+    const { rows, count, skipped, removed, erased, warnings, other_groups: otherGroups, missing_columns: missingColumns } = response;
     // A node of an earlier version sends no warnings, and doesn't know when removed events happened.
     const mayLackRemoved = warnings?.some(isAboutRetention) ?? true;
-    Object.assign(this, { count, skipped, removed: mayLackRemoved ? removed : 0, erased, otherGroups });
+    Object.assign(this, { count, skipped, removed: mayLackRemoved ? removed : 0, erased, otherGroups, missingColumns });
     this.#setWarnings(warnings);
     if (this.isAdditive) {
       this.#addRows(rows);

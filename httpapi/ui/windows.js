@@ -16,13 +16,19 @@ export const lengths = {
 const spellings = new Map(Object.entries({ '1m': 'minute', '1h': 'hour', '1d': 'day', '24h': 'day', '1w': 'week', '7d': 'week', '1y': 'year' }));
 export const windowName = (window) => spellings.get(window) ?? window;
 
-const isPartOfDay = (window) => lengths[window] > hour && lengths[window] < day;
+// lengthOf also knows the other durations that a meter can have, such as 30m or 14d.
+export function lengthOf(window) {
+  const [, count, unit] = /^(\d+)([a-z]+)$/.exec(window) ?? [];
+  return lengths[window] ?? count * { ns: 1e-6, ms: 1, s: second, m: minute, h: hour, d: day }[unit];
+}
+
+const isPartOfDay = (window) => lengthOf(window) > hour && lengthOf(window) < day;
 
 // A chart gets about calmBars if nobody chooses a window, and never more than maxBars.
 const calmBars = 100;
 export const maxBars = 1000;
 
-export const barsIn = ({ from, to }, window) => Math.ceil((to - from) / lengths[window]);
+export const barsIn = ({ from, to }, window) => Math.ceil((to - from) / lengthOf(window));
 
 // windowFor goes from hours straight to days, which are easier to compare than parts of a day.
 export const windowFor = (span) =>
@@ -49,11 +55,11 @@ export function boundsOf(start, window) {
   if (window === 'year') end.setUTCFullYear(end.getUTCFullYear() + 1);
   else if (window === 'month') end.setUTCMonth(end.getUTCMonth() + 1);
   // If the clock has skipped a window's first hour, start is later than usual, but the end isn't.
-  else if (isPartOfDay(window)) end.setTime((Math.floor(end / lengths[window]) + 1) * lengths[window]);
-  else end.setTime(end.getTime() + lengths[window]);
+  else if (isPartOfDay(window)) end.setTime((Math.floor(end / lengthOf(window)) + 1) * lengthOf(window));
+  else end.setTime(end.getTime() + lengthOf(window));
   const until = end.toISOString().slice(0, 19) + offset;
   const [from, to] = [Date.parse(start), Date.parse(until)];
-  if (lengths[window] <= hour) return { since: start, until, from, to };
+  if (lengthOf(window) <= hour) return { since: start, until, from, to };
   const length = isPartOfDay(window) ? 16 : 10;
   return { since: start.slice(0, length), until: until.slice(0, length), from, to };
 }
@@ -68,14 +74,14 @@ export function labelsOf(starts, window) {
     const year = start.slice(0, 4), month = months[start.slice(5, 7) - 1], date = `${month} ${Number(start.slice(8, 10))}`;
     if (window === 'year') return year;
     if (window === 'month') return `${month} ${year}`;
-    if (lengths[window] >= day) return i > 0 && differs(4) ? `${date}, ${year}` : date;
-    const time = start.slice(11, lengths[window] < minute ? 19 : 16);
+    if (lengthOf(window) >= day) return i > 0 && differs(4) ? `${date}, ${year}` : date;
+    const time = start.slice(11, lengthOf(window) < minute ? 19 : 16);
     return differs(10) ? `${date}, ${time}` : time;
   });
 }
 
 // nameOf returns the full name of a window. The offset tells the repeated hour in autumn apart.
 export function nameOf(start, window) {
-  if (lengths[window] < day) return `${start.slice(0, 10)} ${start.slice(11, 19)} ${start.slice(19).replace('Z', 'UTC')}`;
-  return window === 'week' ? `Week of ${start.slice(0, 10)}` : start.slice(0, { day: 10, month: 7, year: 4 }[window]);
+  if (lengthOf(window) < day) return `${start.slice(0, 10)} ${start.slice(11, 19)} ${start.slice(19).replace('Z', 'UTC')}`;
+  return window === 'week' ? `Week of ${start.slice(0, 10)}` : start.slice(0, { month: 7, year: 4 }[window] ?? 10);
 }

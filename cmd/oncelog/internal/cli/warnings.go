@@ -9,6 +9,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -27,6 +28,7 @@ type Warner struct {
 func (s *Selection) StartWarning(ctx context.Context, c *console.Console) context.Context {
 	s.Warner = &Warner{Console: c}
 	s.Warner.Warn(s.Doubts()...)
+	s.Warner.Warn(wire.ZoneWarnings(s.Zone)...) // the command reads --since and --until with this machine's rules
 	return client.OnWarning(ctx, func(w oncelog.Warning) { s.Warner.Warn(w) })
 }
 

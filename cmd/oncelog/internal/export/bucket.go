@@ -1,6 +1,7 @@
 package export
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -77,7 +78,7 @@ func (e *exporter) checkOverlap(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f, _, err := contents{newest, compressed}.describe()
+	f, _, err := contents{newest, bytes.NewReader(compressed)}.describe()
 	if err != nil && !errors.Is(err, errEmptied) {
 		return fmt.Errorf("the bucket's %w; replace it with an intact copy, or move it elsewhere", err)
 	}

@@ -8,8 +8,9 @@ import (
 )
 
 var (
-	// ErrBusy means that another run has locked the directory.
-	ErrBusy = errors.New("another export is using the directory; wait until it has ended, or use another --dir")
+	// ErrBusy means that another run, or an [Archive], has locked the directory.
+	ErrBusy = errors.New("another export is using the directory, or its files are being rewritten; " +
+		"wait until that has ended, or use another --dir")
 
 	errLogChanged = errors.New("the log was restored or recovered during the export, " +
 		"or --targets names nodes of two clusters; check that, and run the command again")

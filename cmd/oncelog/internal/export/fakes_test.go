@@ -174,6 +174,13 @@ func (d *fakeDisk) Create(name string) (_ file, err error) {
 	return f, err
 }
 
+func (d *fakeDisk) CreateLike(name, _ string) (file, error) { return d.Create(name) }
+
+func (d *fakeDisk) OpenToRead(name string) (readable, error) {
+	content, err := d.ReadFile(name)
+	return sizedFile{io.NewSectionReader(bytes.NewReader(content), 0, int64(len(content))), io.NopCloser(nil)}, err
+}
+
 func (d *fakeDisk) ReadFile(name string) ([]byte, error) {
 	f, err := d.mem.Open(name)
 	if err != nil {
@@ -293,7 +300,7 @@ func (b bucket) positions(t *testing.T) map[string][]uint64 {
 	positions := make(map[string][]uint64)
 	for name, content := range b {
 		if path.Ext(name) == ".parquet" {
-			_, err := parquetfile.Read([]byte(content), func(r oncelog.Record) {
+			_, err := parquetfile.Read(strings.NewReader(content), func(r oncelog.Record) {
 				require.Equal(t, "processed_date="+r.ProcessedAt.Format(time.DateOnly), path.Dir(name))
 				positions[name] = append(positions[name], r.ID)
 			})

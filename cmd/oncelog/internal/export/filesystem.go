@@ -7,12 +7,17 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
 )
 
 // fileSystem is one directory with its folders. In tests, it fills up and loses power.
 type fileSystem interface {
 	// Create creates a file that doesn't exist yet.
 	Create(name string) (file, error)
+	// CreateLike is Create, with the permissions of the file model, and with its owner if that's allowed.
+	CreateLike(name, model string) (file, error)
+	OpenToRead(name string) (readable, error)
 	ReadFile(name string) ([]byte, error)
 	Rename(from, to string) error
 	Remove(name string) error
@@ -27,10 +32,22 @@ type file interface {
 	Sync() error
 }
 
+type readable interface {
+	parquetfile.Content
+	io.Closer
+}
+
+// sizedFile is a readable whose size doesn't change.
+type sizedFile struct {
+	*io.SectionReader
+	io.Closer
+}
+
 // lockedDirectory is a real directory that no other export uses. As an [os.Root], it stays the same
 // directory even if someone renames it.
 type lockedDirectory struct {
 	*os.Root
+	// lock is nil after openUnlocked.
 	lock *os.File
 }
 
@@ -40,12 +57,36 @@ func lockDirectory(path string) (*lockedDirectory, error) {
 	if err := makeDirectory(path); err != nil {
 		return nil, err
 	}
+	// The lock is on a file, because NFS doesn't share a directory's lock between machines.
+	return lockWith(path, func(root *os.Root) (*os.File, error) {
+		return root.OpenFile(lockName, os.O_RDWR|os.O_CREATE, 0o666)
+	})
+}
+
+// lockExisting is like lockDirectory, but creates nothing, because some engines fail on a hidden file.
+// Where no export has run, it locks the directory itself.
+func lockExisting(path string) (*lockedDirectory, error) {
+	return lockWith(path, func(root *os.Root) (*os.File, error) {
+		lock, err := root.OpenFile(lockName, os.O_RDWR, 0)
+		if errors.Is(err, fs.ErrNotExist) {
+			return root.Open(top)
+		}
+		return lock, err
+	})
+}
+
+// openUnlocked opens a directory that will only be read.
+func openUnlocked(path string) (*lockedDirectory, error) {
+	root, err := os.OpenRoot(path)
+	return &lockedDirectory{Root: root}, err
+}
+
+func lockWith(path string, openLock func(*os.Root) (*os.File, error)) (*lockedDirectory, error) {
 	root, err := os.OpenRoot(path)
 	if err != nil {
 		return nil, err
 	}
-	// The lock is on a file, because NFS doesn't share a directory's lock between machines.
-	lock, err := root.OpenFile(lockName, os.O_RDWR|os.O_CREATE, 0o666)
+	lock, err := openLock(root)
 	if err != nil {
 		return nil, errors.Join(err, root.Close())
 	}
@@ -61,8 +102,11 @@ func lockDirectory(path string) (*lockedDirectory, error) {
 }
 
 func (d *lockedDirectory) unlock() {
-	// Closing isn't enough while a child process that is just starting shares the descriptor.
-	_ = errors.Join(syscall.Flock(int(d.lock.Fd()), syscall.LOCK_UN), d.lock.Close(), d.Close())
+	if d.lock != nil {
+		// Closing isn't enough while a child process that is just starting shares the descriptor.
+		_ = errors.Join(syscall.Flock(int(d.lock.Fd()), syscall.LOCK_UN), d.lock.Close())
+	}
+	_ = d.Close()
 }
 
 // makeDirectory creates a directory and its missing parents, and writes their names to disk. Otherwise a
@@ -83,6 +127,36 @@ func makeDirectory(path string) error {
 
 func (d *lockedDirectory) Create(name string) (file, error) {
 	return d.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+}
+
+func (d *lockedDirectory) CreateLike(name, model string) (file, error) {
+	info, err := d.Lstat(model)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, errors.New("it's a link, whose target would stay as it is; put the file itself there")
+	}
+	f, err := d.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	// Only root can give a file away, but others may still set its group. Some file systems allow none of this.
+	owner := info.Sys().(*syscall.Stat_t)
+	_ = errors.Join(f.Chown(-1, int(owner.Gid)), f.Chown(int(owner.Uid), -1), f.Chmod(info.Mode().Perm()))
+	return f, nil
+}
+
+func (d *lockedDirectory) OpenToRead(name string) (readable, error) {
+	f, err := d.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return sizedFile{io.NewSectionReader(f, 0, info.Size()), f}, nil
 }
 
 func (d *lockedDirectory) Names(folder string) ([]string, error) {

@@ -1,6 +1,7 @@
 package export
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"time"
@@ -29,6 +30,8 @@ type Format interface {
 	newEncoder(out io.Writer, columns []parquetfile.Column) (encoder, error)
 	// read calls use with each event of a file, and returns its columns.
 	read(c contents, use func(oncelog.Record)) ([]parquetfile.Column, error)
+	// rewrite writes a file with those of a file's events that keep accepts.
+	rewrite(out io.Writer, c contents, keep func(oncelog.Record) bool) error
 }
 
 // encoder turns events into a file.
@@ -55,10 +58,25 @@ func (JSONLines) newEncoder(out io.Writer, _ []parquetfile.Column) (encoder, err
 }
 
 func (JSONLines) read(c contents, use func(oncelog.Record)) ([]parquetfile.Column, error) {
-	return nil, c.readLines(func(r oncelog.Record) bool {
+	return nil, c.readLines(func(_ []byte, r oncelog.Record) bool {
 		use(r)
 		return true
 	})
+}
+
+func (JSONLines) rewrite(out io.Writer, c contents, keep func(oncelog.Record) bool) error {
+	lines := gzip.NewWriter(out)
+	var writeErr error
+	readErr := c.readLines(func(line []byte, r oncelog.Record) bool {
+		if keep(r) {
+			_, writeErr = lines.Write(line)
+		}
+		return writeErr == nil
+	})
+	if err := cmp.Or(readErr, writeErr); err != nil {
+		return err
+	}
+	return lines.Close()
 }
 
 type gzipEncoder struct{ *gzip.Writer }
@@ -92,4 +110,8 @@ func (Parquet) newEncoder(out io.Writer, columns []parquetfile.Column) (encoder,
 
 func (Parquet) read(c contents, use func(oncelog.Record)) ([]parquetfile.Column, error) {
 	return parquetfile.Read(c.compressed, use)
+}
+
+func (Parquet) rewrite(out io.Writer, c contents, keep func(oncelog.Record) bool) error {
+	return parquetfile.Rewrite(out, c.compressed, keep)
 }

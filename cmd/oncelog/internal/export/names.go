@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
 )
@@ -29,7 +30,24 @@ func draftName(first uint64) string { return fmt.Sprintf(".%020d.draft", first) 
 var (
 	filePattern  = regexp.MustCompile(`^(?:(\d{20})\.jsonl\.gz|` + folderPrefix + `\d{4}-\d\d-\d\d/(\d{20})\.parquet)$`)
 	draftPattern = regexp.MustCompile(`^\.\d{20}\.draft$`)
+	// leftoverPattern matches the base names of interrupted uploads: ours, and those of rclone itself.
+	leftoverPattern = regexp.MustCompile(`^\.?\d{20}\.(jsonl\.gz|parquet)\.(new|(.+\.)?partial)$`)
+	endingPattern   = regexp.MustCompile(`\.(jsonl|jsonl\.gz|parquet)$`)
 )
+
+// replacementName returns the hidden name of a file's new content in a place such as SFTP.
+func replacementName(name string) string {
+	return path.Join(path.Dir(name), "."+path.Base(name)+".new")
+}
+
+// replacedName reverses replacementName. It returns "" for other names.
+func replacedName(name string) string {
+	replaced := path.Join(path.Dir(name), strings.TrimPrefix(strings.TrimSuffix(path.Base(name), ".new"), "."))
+	if replacementName(replaced) != name {
+		return ""
+	}
+	return replaced
+}
 
 // finished is the first position and the name of a finished file.
 type finished struct {

@@ -22,31 +22,36 @@ var errEmptied = errors.New("has no events left")
 // contents is a finished file that is read back.
 type contents struct {
 	finished
-	compressed []byte
+	compressed parquetfile.Content
 }
 
 func (c contents) corrupted(err error) error {
 	return fmt.Errorf("%s is cut off or corrupted (%w)", c.name, err)
 }
 
+// unreadable is corrupted, with advice for a command that needs all files.
+func (c contents) unreadable(err error) error {
+	return fmt.Errorf("%w; replace it with an intact copy, or move it elsewhere", c.corrupted(err))
+}
+
 // records yields the events of JSON lines. Only its end shows that they are intact, because the checksum is there.
 func (c contents) records() iter.Seq2[oncelog.Record, error] {
 	return func(yield func(oncelog.Record, error) bool) {
-		if err := c.readLines(func(r oncelog.Record) bool { return yield(r, nil) }); err != nil {
+		if err := c.readLines(func(_ []byte, r oncelog.Record) bool { return yield(r, nil) }); err != nil {
 			yield(oncelog.Record{}, c.corrupted(err))
 		}
 	}
 }
 
-func (c contents) readLines(yield func(oncelog.Record) bool) error {
-	text, err := gzip.NewReader(bytes.NewReader(c.compressed))
+func (c contents) readLines(yield func(line []byte, r oncelog.Record) bool) error {
+	text, err := gzip.NewReader(io.NewSectionReader(c.compressed, 0, c.compressed.Size()))
 	if err != nil {
 		return err
 	}
 	var decoder wire.Decoder
 	for lines, next := bufio.NewReader(text), c.first; ; {
 		line, err := lines.ReadBytes('\n')
-		if errors.Is(err, io.EOF) && len(line) == 0 && next > c.first {
+		if errors.Is(err, io.EOF) && len(line) == 0 {
 			return nil
 		}
 		if err != nil {
@@ -58,7 +63,7 @@ func (c contents) readLines(yield func(oncelog.Record) bool) error {
 			return err
 		case r.ID < next:
 			return errors.New("its events don't fit its name, or are out of order")
-		case !yield(r):
+		case !yield(line, r):
 			return nil
 		}
 		next = r.ID + 1

@@ -1,6 +1,7 @@
 package export
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -173,7 +174,7 @@ func (r *Replay) each(first uint64, use func(*oncelog.Record) error) error {
 
 func (r *Replay) open(first uint64) (contents, error) {
 	compressed, err := os.ReadFile(filepath.Join(r.Dir, jsonName(first)))
-	return contents{finished{first, jsonName(first)}, compressed}, err
+	return contents{finished{first, jsonName(first)}, bytes.NewReader(compressed)}, err
 }
 
 // verify checks that the files are intact, and have each position after the log's end once. It reports all

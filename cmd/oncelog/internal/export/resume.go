@@ -1,6 +1,7 @@
 package export
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -72,20 +73,20 @@ func (e *exporter) resume(ctx context.Context) error {
 // readNewestFile reads the newest finished file.
 func (e *exporter) readNewestFile(ctx context.Context) (contents, error) {
 	newest, inBucket, err := e.newestFile()
-	c := contents{finished: newest}
+	var compressed []byte
 	switch {
 	case err != nil:
-	case c.first == 0 || c.first < e.state.File.First:
+	case newest.first == 0 || newest.first < e.state.File.First:
 		err = &StuckError{
 			"the export can't find the newest exported file",
 			"name its place with --move-to, or copy it into the directory, with its folder if it has one",
 		}
 	case inBucket:
-		c.compressed, err = e.Bucket.ReadFile(ctx, c.name)
+		compressed, err = e.Bucket.ReadFile(ctx, newest.name)
 	default:
-		c.compressed, err = e.dir.ReadFile(c.name)
+		compressed, err = e.dir.ReadFile(newest.name)
 	}
-	return c, err
+	return contents{newest, bytes.NewReader(compressed)}, err
 }
 
 // logHas reports whether the log has stored an exported event at its position. Two logs that agree on

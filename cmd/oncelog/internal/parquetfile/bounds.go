@@ -9,8 +9,10 @@ import (
 //
 // A file's index has bounds for each page, which engines use to skip pages. The library keeps each page's least
 // and greatest value in memory until the file ends, which for large values is twice the file's text.
-// [parquet.SkipPageBounds] prevents that, but the index then claims that all values are empty. So the types
-// below give the index fixed bounds that are true.
+// It also copies both values into the page's header, twice. [parquet.SkipPageBounds] only prevents the first,
+// and the index then claims that all values are empty. [parquet.SkipPageStatistics] prevents the second, but the
+// header then claims that the page has no NULLs. So the types below give the index fixed bounds that are true,
+// and leave only the number of NULLs in the statistics.
 type bounds struct{ lower, upper string }
 
 var (
@@ -32,6 +34,19 @@ func (t *boundedType) NewColumnIndexer(sizeLimit int) parquet.ColumnIndexer {
 func (t *boundedType) NewDictionary(column, values int, data encoding.Values) parquet.Dictionary {
 	return &boundedDictionary{t.Type.NewDictionary(column, values, data), t.bounds}
 }
+
+func (t *boundedType) NewColumnBuffer(column, values int) parquet.ColumnBuffer {
+	return boundedBuffer{t.Type.NewColumnBuffer(column, values)}
+}
+
+type boundedBuffer struct{ parquet.ColumnBuffer }
+
+func (b boundedBuffer) Page() parquet.Page { return boundedPage{b.ColumnBuffer.Page()} }
+
+// boundedPage hides its least and greatest value from the statistics.
+type boundedPage struct{ parquet.Page }
+
+func (boundedPage) Bounds() (least, greatest parquet.Value, ok bool) { return least, greatest, false }
 
 // boundedDictionary exists because a column with a dictionary gets its indexer from the dictionary's type.
 // It doesn't work with [parquet.DictionaryMaxBytes], which needs the library's own type.

@@ -1,5 +1,5 @@
-// Package parquetfile writes events as a Parquet file, and reads them back. It uses only the parts of the
-// format that common engines agree on. It doesn't name or sync files; package export does that.
+// Package parquetfile writes events as a Parquet file, and reads and rewrites such files. It uses only the parts
+// of the format that common engines agree on. It doesn't name or sync files; package export does that.
 package parquetfile
 
 import (

@@ -6,12 +6,14 @@ import (
 	"io"
 	"math/big"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"github.com/parquet-go/parquet-go/format"
 	"github.com/stretchr/testify/require"
 
@@ -162,6 +164,36 @@ func requireTrueBounds(t *testing.T, chunk *parquet.FileColumnChunk) {
 		}
 	}
 	require.NoError(t, pages.Close())
+}
+
+// An engine that believes a page's header skips the NULLs, and moves the other values to the wrong rows.
+func TestPagesCountTheirNullsInSmallHeaders(t *testing.T) {
+	t.Parallel()
+	var file bytes.Buffer
+	w := newWriter(t, &file, "s", "d=n:decimal", "n:integer", "b:boolean", "never", "none:decimal")
+	for id, payload := range []string{`{}`, `{"n":-1,"b":true,"s":"` + strings.Repeat("x", 100_000) + `"}`, `{"n":"n/a"}`} {
+		_, err := w.Write(eventWith(id+1, payload))
+		require.NoError(t, err)
+	}
+	require.NoError(t, w.Close())
+	f, err := parquet.OpenFile(bytes.NewReader(file.Bytes()), int64(file.Len()))
+	require.NoError(t, err)
+	nulls := make(map[string]int64)
+	for _, chunk := range f.Metadata().RowGroups[0].Columns {
+		page := bytes.NewReader(file.Bytes()[chunk.MetaData.DataPageOffset:])
+		var header format.PageHeader
+		require.NoError(t, thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(page)).Decode(&header))
+		name, statistics := chunk.MetaData.PathInSchema[0], header.DataPageHeader.V.Statistics
+		nulls[name] = statistics.NullCount
+		require.Less(t, page.Size()-int64(page.Len()), int64(200), "the size of the header of %s", name)
+		if slices.Contains([]string{"payload", "s", "never", "none"}, name) {
+			require.Equal(t, format.Statistics{NullCount: nulls[name]}, statistics, "%s has no bounds, not even empty ones", name)
+		}
+	}
+	require.Equal(t, map[string]int64{
+		"id": 0, "topic": 0, "event_id": 0, "source": 0, "timestamp": 0, "processed_at": 0, "payload": 0,
+		"skipped": 2, "s": 2, "d": 2, "n": 2, "b": 2, "never": 3, "none": 3,
+	}, nulls)
 }
 
 func BenchmarkWriter(b *testing.B) {

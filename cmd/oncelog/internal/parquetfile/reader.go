@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/parquet-go/parquet-go"
@@ -13,43 +14,74 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
+// Content is the bytes of a file.
+type Content interface {
+	io.ReaderAt
+	Size() int64
+}
+
 // Read calls use with each event of a file, and returns the columns after the fixed ones, without their
 // fields. It relies only on the schema and the rows, because an engine may have rewritten the file.
-func Read(content []byte, use func(oncelog.Record)) (columns []Column, err error) {
+func Read(content Content, use func(oncelog.Record)) (columns []Column, _ error) {
+	err := withFile(content, func(f *parquet.File) error {
+		for _, field := range f.Schema().Fields()[fixedColumns:] {
+			if field.Name() != FolderKey { // DuckDB adds it by default when it rewrites a file
+				columns = append(columns, Column{Name: field.Name(), Type: typeOf(field)})
+			}
+		}
+		return eachRow(f, func(_ parquet.Row, r oncelog.Record) error {
+			use(r)
+			return nil
+		})
+	})
+	return columns, err
+}
+
+// FilledColumns returns the names of the columns after the fixed ones that aren't NULL in all rows.
+func FilledColumns(content Content) (names []string, _ error) {
+	err := withFile(content, func(f *parquet.File) error {
+		for _, group := range f.Metadata().RowGroups {
+			for _, chunk := range group.Columns[fixedColumns:] {
+				if chunk.MetaData.Statistics.NullCount < chunk.MetaData.NumValues {
+					names = append(names, chunk.MetaData.PathInSchema[0])
+				}
+			}
+		}
+		return nil
+	})
+	return names, err
+}
+
+// withFile calls use with a file that starts with the fixed columns.
+func withFile(content Content, use func(*parquet.File) error) (err error) {
 	// The footer has no checksum, and the library panics if it contradicts itself.
 	defer func() {
 		if problem := recover(); problem != nil {
 			err = fmt.Errorf("%v", problem)
 		}
 	}()
-	f, err := parquet.OpenFile(bytes.NewReader(content), int64(len(content)),
-		parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
+	f, err := parquet.OpenFile(content, content.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if columns, err = columnsOf(f.Schema().Fields()); err != nil {
-		return nil, err
+	if err := checkFields(f.Schema().Fields()); err != nil {
+		return err
 	}
-	for _, group := range f.RowGroups() {
-		if err := readGroup(group, use); err != nil {
-			return nil, err
-		}
-	}
-	return columns, nil
+	return use(f)
 }
 
-func columnsOf(fields []parquet.Field) (columns []Column, _ error) {
+func checkFields(fields []parquet.Field) error {
+	for _, f := range fields {
+		if !f.Leaf() || f.Repeated() {
+			return fmt.Errorf("the column %s is a list or a structure", f.Name())
+		}
+	}
 	for i, want := range fixedFields {
 		if i >= len(fields) || fields[i].Name() != want.Name() || typeOf(fields[i]) != typeOf(want) {
-			return nil, fmt.Errorf("column %d should be %s, with the type %s", i+1, want.Name(), typeOf(want))
+			return fmt.Errorf("column %d should be %s, with the type %s", i+1, want.Name(), typeOf(want))
 		}
 	}
-	for _, f := range fields[fixedColumns:] {
-		if f.Name() != FolderKey { // DuckDB adds it by default when it rewrites a file
-			columns = append(columns, Column{Name: f.Name(), Type: typeOf(f)})
-		}
-	}
-	return columns, nil
+	return nil
 }
 
 // typeOf returns Parquet's name for a type that no [Column] can have.
@@ -71,9 +103,19 @@ func typeOf(node parquet.Node) Type {
 	}
 }
 
-func readGroup(group parquet.RowGroup, use func(oncelog.Record)) error {
+// eachRow calls use with each row and its event. The row is only valid during the call.
+func eachRow(f *parquet.File, use func(parquet.Row, oncelog.Record) error) error {
+	for _, group := range f.RowGroups() {
+		if err := readGroup(group, use); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func readGroup(group parquet.RowGroup, use func(parquet.Row, oncelog.Record) error) error {
 	rows := group.Rows()
-	defer func() { _ = rows.Close() }() // it only reads memory
+	defer func() { _ = rows.Close() }() // it only reads
 	row := make([]parquet.Row, 1)
 	for range group.NumRows() {
 		n, err := rows.ReadRows(row)
@@ -83,7 +125,13 @@ func readGroup(group parquet.RowGroup, use func(oncelog.Record)) error {
 		if n == 0 {
 			return io.ErrUnexpectedEOF
 		}
-		use(recordOf(row[0]))
+		r := recordOf(row[0])
+		if slices.ContainsFunc(row[0][:skippedColumn], parquet.Value.IsNull) || r.Validate() != nil {
+			return fmt.Errorf("the row with the id %d lacks a part of its event, such as the payload", r.ID)
+		}
+		if err := use(row[0], r); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -57,12 +57,12 @@ func (t Type) node() parquet.Node {
 	return parquet.Decimal(t.scale(), precision, parquet.FixedLenByteArrayType(decimalBytes))
 }
 
-func schemaWith(columns []Column) *parquet.Schema {
+func fieldsWith(columns []Column) []parquet.Field {
 	fields := slices.Clone(fixedFields)
 	for _, c := range columns {
 		fields = append(fields, named(c.Name, parquet.Optional(c.Type.node())))
 	}
-	return parquet.NewSchema("event", orderedGroup{fields: fields})
+	return fields
 }
 
 // orderedGroup keeps its fields in order. A [parquet.Group] sorts them, so a new column would move others.

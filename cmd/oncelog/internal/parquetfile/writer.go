@@ -67,24 +67,19 @@ func NewWriter(out io.Writer, columns []Column) (*Writer, error) {
 	if w.fields, err = query.NewFields(names...); err != nil {
 		return nil, err
 	}
-	w.file = parquet.NewGenericWriter[any](out, optionsFor(columns)...)
+	w.file = newFile(out, fieldsWith(columns))
 	return w, nil
 }
 
-func optionsFor(columns []Column) []parquet.WriterOption {
-	options := []parquet.WriterOption{
-		schemaWith(columns), parquet.Compression(codec), parquet.WriteBufferSize(0),
+func newFile(out io.Writer, fields []parquet.Field) *parquet.GenericWriter[any] {
+	return parquet.NewGenericWriter[any](out,
+		parquet.NewSchema("event", orderedGroup{fields: fields}), parquet.Compression(codec), parquet.WriteBufferSize(0),
 		// The library's defaults, version 2 and delta encoding, break Spark 3.2 and Iceberg's reader.
 		parquet.DataPageVersion(1), parquet.DefaultEncoding(&parquet.Plain),
-		// Texts of any length get fixed [bounds] instead of statistics.
-		parquet.DataPageStatistics(false), parquet.SkipPageBounds("payload"),
-	}
-	for _, c := range columns {
-		if c.Type == stringType {
-			options = append(options, parquet.SkipPageBounds(c.Name))
-		}
-	}
-	return options
+		// Without statistics, each page would claim to have no NULLs. They stay small, because texts of any
+		// length have fixed [bounds].
+		parquet.DataPageStatistics(true),
+	)
 }
 
 // Write adds whole events from [AppendEvent].

@@ -1,6 +1,6 @@
 // Package rclone puts files into a bucket, or any other place that the program rclone can reach, and gets
-// them back. A file appears there complete or not at all, and is never replaced or deleted. rclone takes its
-// settings from its own file and variables.
+// them back. A file appears there complete or not at all, and moving or copying never replaces one. rclone takes
+// its settings from its own file and variables.
 package rclone
 
 import (

@@ -85,32 +85,44 @@ func (r Remote) put(ctx context.Context, dir, name string, there map[string]entr
 	if err != nil {
 		return err
 	}
-	var backend struct {
-		Root, String string
-		Features     struct{ Move, BucketBased bool }
-	}
-	out, err := call{}.output(ctx, "backend", "features", "--", string(r))
+	backend, err := r.backend(ctx)
 	if err != nil {
 		return err
 	}
-	if err := decode(out, &backend); err != nil {
-		return err
-	}
-	isDisk := strings.HasPrefix(backend.String, "Local file system at ")
 	switch _, isTaken := there[name]; {
 	case isTaken:
-		if err := r.compare(ctx, path); err != nil || !isDisk {
+		if err := r.compare(ctx, path); err != nil || !backend.isDisk() {
 			return err
 		}
 		// The run that wrote the copy may have been killed before it synced it.
 		return errors.Join(syncPath(filepath.Join(backend.Root, name)), syncPath(backend.Root))
-	case isDisk:
+	case backend.isDisk():
 		return copyToDisk(ctx, path, backend.Root)
-	case backend.Features.Move && !backend.Features.BucketBased:
+	case backend.showsPartialUploads():
 		return r.uploadAndRename(ctx, path)
 	}
 	return r.uploadObject(ctx, path)
 }
+
+// backend describes the kind of a place.
+type backend struct {
+	Root, String string
+	Features     struct{ Move, BucketBased bool }
+}
+
+func (r Remote) backend(ctx context.Context) (*backend, error) {
+	out, err := call{}.output(ctx, "backend", "features", "--", string(r))
+	if err != nil {
+		return nil, err
+	}
+	b := new(backend)
+	return b, decode(out, b)
+}
+
+func (b *backend) isDisk() bool { return strings.HasPrefix(b.String, "Local file system at ") }
+
+// showsPartialUploads reports whether an upload needs a temporary name.
+func (b *backend) showsPartialUploads() bool { return b.Features.Move && !b.Features.BucketBased }
 
 // partialName is the name of a file while it's being written. The next attempt replaces what one has left.
 func partialName(name string) string { return "." + name + ".partial" }

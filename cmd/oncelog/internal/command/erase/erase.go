@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,22 +16,20 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
-	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // eraseOptions are the flags and arguments of erase.
 type eraseOptions struct {
 	cli.ClientOptions
-	cli.Selection
-	cli.Confirmation
+	Selection
 	// erasure has the positions in the arguments, and later the positions that the selectors match.
-	erasure oncelog.Erasure
-	// selects is set if there is a selector.
-	selects      bool
+	erasure      oncelog.Erasure
 	wait, meters bool
 	// keys has the events for the JSON of a dry run, and rows has what --meters forgets.
 	keys []erasedKey
 	rows []meterRows
+	// activity is only collected for --meters.
+	activity activity
 }
 
 // erasedKey is what to keep of an event, to erase it again after a restore.
@@ -81,8 +78,6 @@ and credit in these rows, and frees what open holds reserve there.`,
 	flags := cmd.Flags()
 	o.ClientOptions.Declare(flags)
 	o.Selection.Declare(flags)
-	o.DeclareStored(flags)
-	o.Confirmation.Declare(flags)
 	flags.BoolVar(&o.erasure.Expired, "expired", false,
 		"purge what the files still contain of events that retention has removed")
 	flags.BoolVar(&o.erasure.Refused, "refused", false, "purge the payloads of all holds and refused events, too")
@@ -94,69 +89,23 @@ and credit in these rows, and frees what open holds reserve there.`,
 	return cmd
 }
 
-// complete checks the arguments and flags. It rejects anything that may come from a shell variable
-// that isn't set, because the command would then erase other events than intended.
+// complete checks the arguments and flags.
 func (o *eraseOptions) complete(args []string, changed func(string) bool) error {
-	for _, arg := range args {
-		if err := o.addPositions(arg); err != nil {
-			return err
-		}
-	}
-	slices.Sort(o.erasure.IDs)
-	o.erasure.IDs = slices.Compact(o.erasure.IDs)
-	q := &o.Query
-	if i := slices.IndexFunc(q.Where, query.HasEmptyValue); i >= 0 {
-		return cli.Usagef("--where %q: the value must not be empty", q.Where[i])
-	}
-	if slices.ContainsFunc(slices.Concat(q.Where, q.Search),
-		func(text string) bool { return strings.TrimSpace(text) == "" }) {
-		return cli.Usagef("--where and --search must not be empty")
-	}
-	if changed("before") && q.Before == 0 {
-		return cli.Usagef("--before 0: must be 1 or more")
-	}
-	if err := o.Selection.Complete(); err != nil {
+	if err := o.Complete(args, changed); err != nil {
 		return err
 	}
-	if doubts := o.Doubts(); len(doubts) > 0 {
-		return cli.Usagef("nothing was erased: %s", cli.WarningText(doubts[0]))
-	}
-	selectors := []string{"topic", "topics", "where", "search", "event-id", "source", "before", "since", "until"}
-	o.selects = q.After > 0 || slices.ContainsFunc(selectors, changed)
+	o.erasure.IDs = o.Positions
 	switch {
-	case o.selects && len(args) > 0:
-		return cli.Usagef("give either positions or selectors such as --topic, not both")
-	case o.selects && o.erasure.Expired:
+	case o.Selects && o.erasure.Expired:
 		return cli.Usagef("--expired applies to all topics, so it can't have selectors such as --topic")
-	case !o.selects && len(args) == 0 && !o.erasure.Expired && !o.erasure.Refused:
-		return cli.Usagef("give the positions of the events, or select them with flags such as --topic and --where")
+	case !o.Selects && len(args) == 0 && !o.erasure.Expired && !o.erasure.Refused:
+		return ErrNoSelection
 	}
 	if err := (&oncelog.Erasure{Expired: true, Reason: o.erasure.Reason}).Validate(); err != nil {
 		return cli.Usagef("--reason: %w", err)
 	}
 	if o.meters {
 		return o.checkMeters(changed)
-	}
-	return nil
-}
-
-// addPositions adds a position such as 32, or a range such as 32-34.
-func (o *eraseOptions) addPositions(arg string) error {
-	from, through, isRange := strings.Cut(strings.TrimSuffix(arg, ","), "-") // status lists lost erasures with commas
-	if !isRange {
-		through = from
-	}
-	first, badFirst := strconv.ParseUint(from, 10, 64)
-	last, badLast := strconv.ParseUint(through, 10, 64)
-	if badFirst != nil || badLast != nil || first == 0 || last < first {
-		return cli.Usagef("%q is not the position of an event; to name an event by its key, use --topic and --event-id", arg)
-	}
-	count := last - first + 1
-	if count > uint64(oncelog.MaxErased-len(o.erasure.IDs)) {
-		return cli.Usagef("%q: a cluster can erase at most %s events", arg, console.Number(oncelog.MaxErased))
-	}
-	for i := range count {
-		o.erasure.IDs = append(o.erasure.IDs, first+i)
 	}
 	return nil
 }
@@ -179,8 +128,9 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, log *clien
 		return err
 	}
 	if o.DryRun {
-		if o.isDoubtful() {
-			c.Say("without --dry-run, the command rejects a selection that gets such a warning")
+		o.SayIfDoubtful(c)
+		for _, sentence := range o.activity.sentences(time.Now()) {
+			c.Say("%s", sentence)
 		}
 		return o.showDryRun(c)
 	}
@@ -219,8 +169,9 @@ func (o *eraseOptions) confirmAndErase(
 		all, err := log.Erasures(ctx)
 		return oncelog.Erased{Pending: all.Pending}, err
 	}
-	err = o.Confirm(ctx, c, "This permanently erases "+o.subject(uint64(len(o.erasure.IDs)))+".")
-	if err != nil {
+	warning := []string{"This permanently erases " + o.subject(uint64(len(o.erasure.IDs))) + "."}
+	warning = append(warning, o.activity.sentences(time.Now())...)
+	if err := o.Confirm(ctx, c, strings.Join(warning, " ")); err != nil {
 		return erased, err
 	}
 	if hasEvents {
@@ -233,22 +184,6 @@ func (o *eraseOptions) confirmAndErase(
 		erased.Pending, err = o.forgetRows(ctx, log)
 	}
 	return erased, err
-}
-
-// isDoubtful reports whether the node has warned that the selectors may match other events than
-// intended. A field that no event has is no reason to fail if it only makes nothing match: an earlier
-// run may have erased all events that had it.
-func (o *eraseOptions) isDoubtful() bool {
-	return slices.ContainsFunc(o.Warner.Printed, func(w oncelog.Warning) bool { return !query.ExplainsNoMatch(w) })
-}
-
-// checkWarnings returns an error if the events must not be erased because of a warning, even with --yes.
-func (o *eraseOptions) checkWarnings() error {
-	if o.isDoubtful() && !o.DryRun {
-		return cli.Usagef("nothing was erased, because the selection may not mean what you think; correct it, " +
-			"or give the positions of the events")
-	}
-	return nil
 }
 
 // subject describes what the erasure covers, with this number of events.
@@ -285,20 +220,23 @@ func (o *eraseOptions) showDryRun(c *console.Console) error {
 func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *client.Client) (err error) {
 	out := cli.NewRecordRows(cli.ForPreview(c, o.Output), cli.OutputTable)
 	shown := cli.Screenful
-	if o.DryRun && (o.Output != cli.OutputJSON || !o.selects) { // JSON needs the key of each position
+	if o.DryRun && (o.Output != cli.OutputJSON || !o.Selects) { // JSON needs the key of each position
 		shown = oncelog.MaxErased
 	}
 	topics := make(map[string]bool)
 	note := func(r *oncelog.Record) {
 		topics[r.Topic] = true
+		if o.meters && r.ProcessedAt.After(o.activity.latest) {
+			o.activity.latest = r.ProcessedAt
+		}
 		if o.DryRun {
 			o.keys = append(o.keys, erasedKey{r.ID, r.Topic, r.EventID})
 		}
 	}
-	if o.selects {
+	if o.Selects {
 		told := time.Now()
 		err = cli.EachEvent(o.WhileSearching(c, log.Events(ctx, o.Query, oncelog.Linearizable)), func(r *oncelog.Record) error {
-			if err := o.checkWarnings(); err != nil {
+			if err := o.CheckWarnings(); err != nil {
 				return err
 			}
 			note(r)
@@ -313,7 +251,7 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 			return out.AddRecord(r)
 		})
 		if err == nil {
-			err = o.checkWarnings()
+			err = o.CheckWarnings()
 		}
 		// Whoever erases a refused event by its key wants its payload gone.
 		isRefusal := func(w oncelog.Warning) bool { return w.Code == oncelog.WarnRefused }
@@ -329,7 +267,7 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 	case found == 0 && o.Query.EventID != "" && !o.erasure.Refused:
 		c.Say("no event matches; for the payload of a hold, add --refused, " +
 			"and for the remains of events that retention has removed, use --expired")
-	case found == 0 && o.selects && !o.meters && !o.erasure.Refused:
+	case found == 0 && o.Selects && !o.meters && !o.erasure.Refused:
 		c.Say("no event matches; to purge the remains of events that retention has removed, use --expired")
 	}
 	if err != nil {

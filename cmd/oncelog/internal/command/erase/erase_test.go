@@ -85,16 +85,16 @@ func TestEraseShowsTheProgressOfItsSearch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log := clitest.ClientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path != "/events" || r.URL.Query().Has("after") {
+			if r.URL.Path != "/events" {
 				return
 			}
 			time.Sleep(cli.ProgressInterval)
-			_, _ = fmt.Fprintln(w, `{"id":7000,"topic":"a","event_id":"1","source":"test","payload":{},`+
-				`"timestamp":"2026-01-01T00:00:00Z","processed_at":"2026-01-01T00:00:00Z"}`)
+			_, _ = fmt.Fprintln(w, `[{"id":7000,"topic":"a","event_id":"1","source":"test","payload":{},`+
+				`"timestamp":"2026-01-01T00:00:00Z","processed_at":"2026-01-01T00:00:00Z"}]`)
 		})
 		var said strings.Builder
 		c := &console.Console{Out: io.Discard, Err: &said}
-		o := eraseOptions{selects: true}
+		o := eraseOptions{Selection: Selection{Selects: true}}
 		require.NoError(t, o.preview(o.StartWarning(t.Context(), c), c, log))
 		require.Contains(t, said.String(), "found 1 event up to position 7,000")
 	})

@@ -121,7 +121,11 @@ func (o *eraseOptions) previewRows(
 		c.Print("no rows")
 	}
 	o.rows = append(o.rows, meterRows{m.Name, uint64(rows)})
-	return err
+	// With --yes, there is no question to show the amounts in.
+	if err != nil || rows == 0 || !m.IsBalance() || o.Yes && !o.DryRun {
+		return err
+	}
+	return o.activity.addBalance(ctx, log, m.Name, o.Query.Where)
 }
 
 // forgetRows forgets the rows that previewMeters has found, and returns the nodes that are pending. It must

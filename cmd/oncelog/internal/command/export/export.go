@@ -104,6 +104,7 @@ runs leave out events with an older timestamp, even if they arrive late.`,
 	flags.Lookup("file-size").DefValue = "128MiB"
 	_ = cmd.MarkFlagDirname("dir") // the flag exists
 	cli.CompleteTopics(cmd, &o.Targets)
+	cmd.AddCommand(newEraseCommand(c), newRepairCommand(c))
 	return cmd
 }
 

@@ -1,0 +1,69 @@
+package export
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
+)
+
+// archiveOptions are the flags and the first argument of the commands that rewrite exported files.
+type archiveOptions struct {
+	place, dir, output string
+}
+
+func (o *archiveOptions) declare(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&o.dir, "dir", "", "the export's `directory`, if PLACE is where --move-to moves its files")
+	cli.OutputVar(cmd.Flags(), &o.output)
+	_ = cmd.MarkFlagDirname("dir") // the flag exists
+}
+
+// cutPlace takes the place from the arguments, and returns the others.
+func (o *archiveOptions) cutPlace(args []string) ([]string, error) {
+	if len(args) == 0 || args[0] == "" {
+		return nil, cli.Usagef("name the directory or the remote that has the files, such as lake/usage or s3:bucket/usage")
+	}
+	o.place = args[0]
+	return args[1:], nil
+}
+
+// use opens the files, and calls do with them.
+func (o *archiveOptions) use(ctx context.Context, c *console.Console, dryRun bool, do func(*export.Archive) error) error {
+	archive, err := export.OpenArchive(ctx, export.ArchiveOptions{
+		Place: o.place, Dir: o.dir, DryRun: dryRun, OnProgress: cli.ReportLongSteps(c),
+	})
+	if errors.Is(err, export.ErrBusy) {
+		return fmt.Errorf("%s: an export or an erasure is using the files; wait until it has ended", o.place)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", o.place, err)
+	}
+	defer archive.Close()
+	for _, name := range archive.Ignored {
+		say(c, "warning: skipping %s, because no export gives a file that name", name)
+	}
+	if archive.MovesTo != "" && !archive.HasBucket() {
+		say(c, "warning: skipping %s, where this export has moved files; to include it, name it as the place", archive.MovesTo)
+	}
+	err = do(archive)
+	if err != nil && ctx.Err() != nil {
+		return errors.New("interrupted; repeat the command to finish")
+	}
+	if err != nil {
+		return err
+	}
+	if !archive.HasState && o.dir == "" {
+		say(c, "note: the export's own directory may have more files; add --dir to include them")
+	}
+	return nil
+}
+
+// say writes a message that fits the terminal.
+func say(c *console.Console, format string, args ...any) {
+	c.Say("%s", c.Wrap(fmt.Sprintf(format, args...)))
+}

@@ -1,0 +1,330 @@
+package export
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
+)
+
+// ArchiveOptions names the files of an [Archive].
+type ArchiveOptions struct {
+	// Place is a directory, or a remote of rclone. If an export moves its files there, Dir may name the
+	// export's directory, for the files that it hasn't moved yet.
+	Place, Dir string
+	// DryRun changes nothing, and lets exports run.
+	DryRun bool
+	// OnProgress is called with the number of files that a step, such as "searching", has completed.
+	OnProgress func(step string, done, all uint64)
+}
+
+// Archive is the files that an export has committed. It replaces one file at a time, under the same name, and
+// never changes the export's state. So it needs no record of its progress: after a crash, it starts over.
+type Archive struct {
+	ArchiveOptions
+	// HasState is set if the archive includes the export's own directory.
+	HasState bool
+	// Ignored has the files that have the ending of an exported file, but not its name.
+	Ignored []string
+	// MovesTo is the place that the export has moved files to, or "" if there is no state that names one.
+	MovesTo string
+
+	// parts has the bucket before the directory, which has the newer files.
+	parts   []*part
+	closers []func()
+}
+
+// part is the share of an archive that is on one shelf.
+type part struct {
+	shelf
+	files []*archived
+	// leftovers are temporary files. Nobody needs them, but they may contain any event.
+	leftovers []string
+}
+
+// archived is a committed file.
+type archived struct {
+	finished
+	// storedAs differs from name if a crash has left the file as a draft, or under its [replacementName].
+	storedAs string
+}
+
+var errNoFiles = errors.New("there are no exported files; name the directory or the remote that has files such as " +
+	jsonName(1) + ", or folders such as " + folderPrefix + "2027-01-01")
+
+// OpenArchive lists an export's files, and keeps exports out of its directory until the archive is closed.
+// It cleans up after any export or rewrite that has crashed.
+func OpenArchive(ctx context.Context, o ArchiveOptions) (*Archive, error) {
+	a := &Archive{ArchiveOptions: o}
+	if err := a.open(ctx); err != nil {
+		a.Close()
+		return nil, err
+	}
+	if err := a.tidy(ctx); err != nil {
+		a.Close()
+		return nil, err
+	}
+	return a, nil
+}
+
+// Close releases the locks, and deletes the downloads.
+func (a *Archive) Close() {
+	for _, closer := range a.closers {
+		closer()
+	}
+}
+
+func (a *Archive) open(ctx context.Context) error {
+	if a.Dir == "" {
+		if err := a.addPlace(ctx); err != nil {
+			return err
+		}
+		if a.MovesTo != "" {
+			return fmt.Errorf("this export moves its files to %s, so name that place, and add --dir %s", a.MovesTo, a.Place)
+		}
+		return requireFiles(a.parts...)
+	}
+	if err := a.addDirectory(ctx, a.Dir); err != nil {
+		return fmt.Errorf("--dir %s: %w", a.Dir, err)
+	}
+	switch {
+	case isSameDirectory(a.Dir, a.Place): // for an export whose earlier place is gone
+		return requireFiles(a.parts...)
+	case !a.HasState && len(a.files()) == 0:
+		return fmt.Errorf("--dir %s: no export has used this directory; give the --dir of the export", a.Dir)
+	case a.MovesTo != "" && !a.HasBucket():
+		return fmt.Errorf("the export in %s moves its files to %s, so name that place", a.Dir, a.MovesTo)
+	}
+	if err := a.addPlace(ctx); err != nil {
+		return err
+	}
+	if a.MovesTo == "" {
+		return requireFiles(a.parts[0]) // the directory's files must not hide a misspelled place
+	}
+	return requireFiles(a.parts...)
+}
+
+// HasBucket reports whether the archive's place is MovesTo.
+func (a *Archive) HasBucket() bool { return a.MovesTo == strings.TrimRight(a.Place, "/") }
+
+func isSameDirectory(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
+
+func requireFiles(parts ...*part) error {
+	if !slices.ContainsFunc(parts, func(p *part) bool { return len(p.files) > 0 }) {
+		return errNoFiles
+	}
+	return nil
+}
+
+func (a *Archive) addPlace(ctx context.Context) error {
+	dir, err := rclone.Remote(a.Place).LocalPath(ctx)
+	if err != nil {
+		return err
+	}
+	if dir != "" {
+		return a.addDirectory(ctx, dir)
+	}
+	remote, err := newRemoteShelf(rclone.Remote(a.Place))
+	if err != nil {
+		return err
+	}
+	a.closers = append(a.closers, remote.close)
+	return a.add(ctx, remote, File{})
+}
+
+func (a *Archive) addDirectory(ctx context.Context, dir string) error {
+	open := lockExisting
+	if a.DryRun {
+		open = openUnlocked
+	}
+	files, err := open(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return errors.New("there is no such directory; a remote needs a colon, as in s3:bucket/usage")
+	}
+	if err != nil {
+		return err
+	}
+	a.closers = append(a.closers, files.unlock)
+	return a.addFiles(ctx, files)
+}
+
+func (a *Archive) addFiles(ctx context.Context, files fileSystem) error {
+	dir := directory{files}
+	recorded, err := dir.load()
+	if err != nil && !errors.Is(err, errCorrupted) {
+		return err
+	}
+	if recorded == nil {
+		return a.add(ctx, localShelf{dir}, File{})
+	}
+	a.HasState = true
+	a.MovesTo = cmp.Or(a.MovesTo, recorded.Place)
+	return a.add(ctx, localShelf{dir}, recorded.File)
+}
+
+// add sorts out a shelf's files, and puts them before the others. committed is the file that its state names.
+func (a *Archive) add(ctx context.Context, s shelf, committed File) error {
+	names, err := s.names(ctx)
+	if err != nil {
+		return err
+	}
+	slices.Sort(names)
+	p := &part{shelf: s}
+	var unrevealed []*archived
+	for _, f := range finishedFiles(names) {
+		p.files = append(p.files, &archived{f, f.name})
+	}
+	for _, name := range names {
+		original := finishedFiles([]string{replacedName(name)})
+		switch {
+		case name == draftName(committed.First):
+			// It stays a draft, because only the export knows who should own its folder.
+			unrevealed = append(unrevealed, &archived{committed.finished(), name})
+		case len(original) > 0 && !slices.Contains(names, original[0].name):
+			unrevealed = append(unrevealed, &archived{original[0], name})
+		case draftPattern.MatchString(name), leftoverPattern.MatchString(path.Base(name)):
+			p.leftovers = append(p.leftovers, name)
+		case endingPattern.MatchString(name) && !filePattern.MatchString(name):
+			a.Ignored = append(a.Ignored, name)
+		}
+	}
+	p.files = append(p.files, unrevealed...)
+	a.parts = slices.Insert(a.parts, 0, p)
+	return nil
+}
+
+// files returns the files of all parts.
+func (a *Archive) files() (all []*archived) {
+	for _, p := range a.parts {
+		all = append(all, p.files...)
+	}
+	return all
+}
+
+// tidy deletes the leftovers, and completes an interrupted replacement.
+func (a *Archive) tidy(ctx context.Context) error {
+	if a.DryRun {
+		return nil
+	}
+	for _, p := range a.parts {
+		for _, name := range p.leftovers {
+			if err := p.remove(ctx, name); err != nil {
+				return err
+			}
+		}
+	}
+	isReplacement := func(f *archived) bool { return f.storedAs == replacementName(f.name) }
+	return a.each(ctx, "renaming", isReplacement, func(s shelf, f *archived, c contents) error {
+		// The upload may be incomplete, if it was someone else who removed the old file.
+		if _, err := f.format().read(c, func(oncelog.Record) {}); err != nil {
+			return c.unreadable(err)
+		}
+		if err := s.rename(ctx, f.storedAs, f.name); err != nil {
+			return err
+		}
+		f.storedAs = f.name
+		return nil
+	})
+}
+
+// filesPerFetch limits the disk space for downloads. Each fetch starts rclone, and may have to log in.
+const filesPerFetch = 32
+
+// each calls use with those files that are wanted, one at a time.
+func (a *Archive) each(
+	ctx context.Context, step string, wanted func(*archived) bool, use func(shelf, *archived, contents) error,
+) error {
+	among := func(files []*archived) []*archived {
+		return slices.DeleteFunc(slices.Clone(files), func(f *archived) bool { return !wanted(f) })
+	}
+	done, all := uint64(0), uint64(len(among(a.files())))
+	for _, p := range a.parts {
+		for some := range slices.Chunk(among(p.files), filesPerFetch) {
+			var names []string
+			for _, f := range some {
+				names = append(names, f.storedAs)
+			}
+			if err := p.fetch(ctx, names); err != nil {
+				return err
+			}
+			for _, f := range some {
+				if err := p.read(ctx, f, use); err != nil {
+					return err
+				}
+				done++
+				a.OnProgress(step, done, all)
+			}
+		}
+	}
+	return nil
+}
+
+func (p *part) read(ctx context.Context, f *archived, use func(shelf, *archived, contents) error) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	opened, err := p.open(f.storedAs)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s was moved away just now; stop what moves the files, and repeat the command", f.name)
+	}
+	if err != nil {
+		return err
+	}
+	defer func() { _ = opened.Close() }() // it was only read
+	err = use(p.shelf, f, contents{f.finished, interruptible{ctx, opened}})
+	if err != nil && f.storedAs != f.name {
+		return fmt.Errorf("%w (the file still has the hidden name %s)", err, f.storedAs)
+	}
+	return err
+}
+
+// interruptible is a file that can't be read after a context has ended.
+type interruptible struct {
+	ctx context.Context
+	readable
+}
+
+func (f interruptible) ReadAt(p []byte, offset int64) (int, error) {
+	if err := f.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return f.readable.ReadAt(p, offset)
+}
+
+func everyFile(*archived) bool { return true }
+
+// Repair rewrites each file for which [parquetfile.NeedsRepair] is true, and calls onFile after that.
+func (a *Archive) Repair(ctx context.Context, onFile func(name string)) error {
+	isParquet := func(f *archived) bool { return f.format() == Parquet{} }
+	return a.each(ctx, "repairing", isParquet, func(s shelf, f *archived, c contents) error {
+		isFlawed, err := parquetfile.NeedsRepair(c.compressed)
+		if err != nil {
+			return c.unreadable(err)
+		}
+		if !isFlawed {
+			return nil
+		}
+		if !a.DryRun {
+			repair := func(out io.Writer) error { return parquetfile.Repair(out, c.compressed) }
+			if err := s.replace(ctx, f.storedAs, repair); err != nil {
+				return fmt.Errorf("%s: %w", f.name, err)
+			}
+		}
+		onFile(f.name)
+		return nil
+	})
+}

@@ -14,7 +14,7 @@ import (
 
 // schema describes the columns that a table needs, and how a row becomes an event.
 type schema struct {
-	// required has at least one name.
+	// required is only empty for a table without ids.
 	required []string
 	// name returns the name of a column with this heading.
 	name func(heading string) string
@@ -23,6 +23,8 @@ type schema struct {
 	event func(row) (oncelog.Event, error)
 	// lazyQuotes allows quotes that aren't escaped.
 	lazyQuotes bool
+	// trims removes the white space around each field.
+	trims bool
 	// respell implements spelledAs. It is only set if flags name the columns.
 	respell func(columns []string, w *warnings) *schema
 }
@@ -94,7 +96,8 @@ func checkEventColumns(columns []string) error {
 var (
 	errNoEventColumns = errors.New(`is neither an event nor the names of its columns; events are JSON, ` +
 		`as "oncelog events --output json" prints them, or CSV whose first line is ` +
-		`topic,event_id,timestamp,source,payload; for other tables, use --topic and --event-id-from`)
+		`topic,event_id,timestamp,source,payload; for other tables, use --topic with --event-id-from, ` +
+		`or with --rows if they have no ids`)
 	errNotUTF8 = errors.New(`is not UTF-8; save the file as "CSV UTF-8"`)
 )
 

@@ -19,6 +19,8 @@ type csvReader struct {
 	columns []string
 	// named is the number of columns that have a name.
 	named int
+	// key is the column that a repeated header must have.
+	key string
 	// hasTitle is set if lines above the header were ignored.
 	hasTitle bool
 }
@@ -37,7 +39,7 @@ var separatorLine = regexp.MustCompile(`^\x{feff}?"?sep=([^"\r\n])"?[,;\t|]*\s*$
 
 // newCSVReader reads the header, which has the names of the columns.
 func newCSVReader(t *text, s *schema, w *warnings) (*csvReader, error) {
-	c := &csvReader{rows: rowReader{text: t}, schema: s}
+	c := &csvReader{rows: rowReader{text: t, trims: s.trims}, schema: s}
 	separators := usualSeparators
 	for {
 		line, err := t.readLine()
@@ -53,7 +55,8 @@ func newCSVReader(t *text, s *schema, w *warnings) (*csvReader, error) {
 	}
 	err := c.readHeader(separators)
 	// Someone who mistypes an event must get the error without typing more lines.
-	if err != nil && (s.respell != nil || t.next < len(t.held)) {
+	// Without a required column, every row would pass for the header.
+	if err != nil && len(s.required) > 0 && (s.respell != nil || t.next < len(t.held)) {
 		h, ambiguous := c.findHeader(separators)
 		if ambiguous != nil {
 			return nil, ambiguous
@@ -74,6 +77,7 @@ func newCSVReader(t *text, s *schema, w *warnings) (*csvReader, error) {
 			c.named++
 		}
 	}
+	c.key = cmp.Or(slices.Concat(c.schema.required, c.columns)...)
 	// Unless the header ends with one, a lone carriage return is a part of its field.
 	t.loneCR = t.held[t.next-1] == '\r'
 	c.rows.lazyQuotes = s.lazyQuotes
@@ -88,7 +92,7 @@ func (c *csvReader) readHeader(separators []string) error {
 	end := t.next
 	for _, separator := range separators {
 		t.next = 0
-		rows := rowReader{text: t, separator: separator}
+		rows := rowReader{text: t, separator: separator, trims: c.schema.trims}
 		fields, err := rows.read()
 		if err != nil {
 			failed = cmp.Or(failed, err)
@@ -111,7 +115,7 @@ func (c *csvReader) readHeader(separators []string) error {
 	case c.columns == nil:
 		return failed
 	}
-	if twice := duplicate(c.columns); twice != "" && c.schema.found(c.columns) > 0 {
+	if twice := duplicate(c.columns); twice != "" && (c.schema.found(c.columns) > 0 || len(c.schema.required) == 0) {
 		return fmt.Errorf("there are two columns with the name %q", twice)
 	}
 	err := c.schema.check(c.columns)
@@ -166,7 +170,7 @@ func (c *csvReader) read() (Batch, error) {
 			switch {
 			case c.named == 1:
 				const advice = "%q could be a value or a repeated header; remove it, or publish it as JSON"
-				return Batch{}, c.invalid(fmt.Errorf(advice, c.schema.required[0]), true)
+				return Batch{}, c.invalid(fmt.Errorf(advice, c.key), true)
 			case !slices.Equal(c.names(fields), c.columns):
 				const advice = "another table begins here, with other columns; publish each table separately"
 				return Batch{}, c.invalid(errors.New(advice), false)
@@ -217,7 +221,7 @@ func (c *csvReader) isHeader(fields []string) bool {
 		isName := func(field string) bool { return strings.EqualFold(strings.TrimSpace(field), name) }
 		return name != "" && slices.ContainsFunc(fields, isName)
 	}
-	if !has(c.schema.required[0]) {
+	if !has(c.key) {
 		return false
 	}
 	repeated := 0

@@ -14,5 +14,6 @@
 //
 // If the input contains only payloads, payloads.go creates their events. field.go finds an id or a
 // time in a payload, and fielduse.go notices if no line of a log file has them. table.go turns a row
-// into a payload, and number.go and dates.go read a spreadsheet's numbers and dates.
+// into a payload, chain.go gives it an id if it has none, and number.go and dates.go read a
+// spreadsheet's numbers and dates.
 package eventfile

@@ -44,9 +44,15 @@ func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (event
 		schema = newTable(o.Payloads, w).schema()
 	}
 	asJSON := func() (eventReader, error) {
-		if isBlank := len(bytes.Trim(t.held, whiteSpace)) == 0; o.Payloads != nil && o.Payloads.hasTypes() && !isBlank {
+		switch isBlank := len(bytes.Trim(t.held, whiteSpace)) == 0; {
+		case o.Payloads == nil || isBlank:
+		case o.Payloads.Rows:
+			return nil, errors.New("the input is JSON, not a table; use --event-id-from or --lines instead of --rows")
+		case o.Payloads.hasTypes():
 			return nil, errors.New("the input is JSON, whose values keep their types; " +
 				"leave out --numbers and --booleans")
+		case o.Payloads.Trim:
+			return nil, errors.New("the input is JSON, whose values keep their spaces; leave out --trim")
 		}
 		return newJSONReader(t, event), nil
 	}

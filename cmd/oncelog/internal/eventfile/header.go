@@ -64,7 +64,7 @@ func (c *csvReader) headerAt(at int, separators []string) (widest *header) {
 
 // fieldsAt returns the fields of the row that begins at an index, or nil if it is malformed.
 func (c *csvReader) fieldsAt(at int, separator string) []string {
-	rows := rowReader{text: c.rows.text, separator: separator, lazyQuotes: true}
+	rows := rowReader{text: c.rows.text, separator: separator, lazyQuotes: true, trims: c.schema.trims}
 	rows.text.next = at
 	fields, err := rows.read()
 	if err != nil {

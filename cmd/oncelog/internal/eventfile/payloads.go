@@ -18,7 +18,11 @@ type Payloads struct {
 	// Lines is set for a log file, in which each line is a payload or a message. IDs and Time then
 	// apply to the lines that have these fields.
 	Lines bool
-	// IDs are the fields that together identify a payload. Without Lines, there must be at least one.
+	// Rows is set for a table without ids, whose ids come from a hash that starts with Seed. Don't skip an
+	// invalid row then: correcting it would change the ids of all later rows.
+	Rows bool
+	Seed string
+	// IDs are the fields that together identify a payload. Without Lines or Rows, there must be at least one.
 	IDs []Field
 	// Time is the field with the timestamp. If it is nil, all events have the same timestamp, or
 	// the time of their publication if Timestamp is zero.
@@ -29,6 +33,8 @@ type Payloads struct {
 	// Decimal is the decimal mark of the Numbers. If it's zero, the mark is a point, and a number that
 	// could also be read with a comma is invalid.
 	Decimal DecimalMark
+	// Trim removes the white space around each cell of a table.
+	Trim bool
 
 	parseTime timeParser
 }
@@ -43,12 +49,15 @@ func (p *Payloads) with(parseTime timeParser) *Payloads {
 func (p *Payloads) hasTypes() bool { return len(p.Numbers)+len(p.Booleans) > 0 }
 
 // event returns the event for a payload.
-func (p *Payloads) event(text []byte) (e oncelog.Event, err error) {
+func (p *Payloads) event(text []byte) (oncelog.Event, error) { return p.identified(text, p.id) }
+
+// identified returns the event for a payload, with the event_id that a function finds.
+func (p *Payloads) identified(text []byte, id func(payload []byte) (string, error)) (e oncelog.Event, err error) {
 	e = oncelog.Event{Topic: p.Topic, Source: p.Source, Limits: p.Limits}
 	if e.Payload, err = wire.CompactPayload(text); err != nil {
 		return e, err
 	}
-	if e.EventID, err = p.id(e.Payload); err != nil {
+	if e.EventID, err = id(e.Payload); err != nil {
 		return e, err
 	}
 	if e.Timestamp, err = p.timeOf(e.Payload); err != nil {

@@ -13,6 +13,8 @@ type rowReader struct {
 	separator string
 	// lazyQuotes keeps a quote that neither begins nor ends a field, even if it isn't doubled.
 	lazyQuotes bool
+	// trims removes the white space around each field, inside and outside of its quotes.
+	trims bool
 
 	// The remaining fields describe the last row. rest is what is left of its current line.
 	fields []string
@@ -31,7 +33,12 @@ type quoteError struct {
 	open bool
 }
 
+const spaceBeforeQuote = "a space comes before a field's opening quote"
+
 func (e *quoteError) Error() string {
+	if e.problem == spaceBeforeQuote {
+		return e.problem + "; remove the spaces after the separators, or add --trim"
+	}
 	return e.problem + "; put the whole field in quotes, and double each quote in it"
 }
 
@@ -49,6 +56,9 @@ func (r *rowReader) read() ([]string, error) {
 	for more := true; more; {
 		var quoted, plain string
 		var isQuoted bool
+		if r.trims {
+			r.rest = strings.TrimLeft(r.rest, " ")
+		}
 		r.rest, isQuoted = strings.CutPrefix(r.rest, `"`)
 		if isQuoted {
 			var err error
@@ -62,9 +72,14 @@ func (r *rowReader) read() ([]string, error) {
 		}
 		r.hasLoneCR = r.hasLoneCR || strings.Contains(plain, "\r")
 		r.hasBareQuote = r.hasBareQuote || strings.Contains(plain, `"`)
+		if r.trims {
+			quoted, plain = strings.TrimSpace(quoted), strings.TrimSpace(plain)
+		}
 		switch {
 		case isQuoted && plain != "":
 			return nil, r.misplaced("a field continues after its closing quote")
+		case !r.lazyQuotes && plain != "" && strings.HasPrefix(strings.TrimLeft(plain, " "), `"`):
+			return nil, r.misplaced(spaceBeforeQuote)
 		case r.hasBareQuote && !r.lazyQuotes:
 			return nil, r.misplaced("a field contains a quote but doesn't begin with one")
 		}

@@ -1,6 +1,7 @@
 package eventfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -20,28 +21,54 @@ type table struct {
 	warnings *warnings
 	// hasDecimalCommas is set once a cell has looked like 0,10.
 	hasDecimalCommas bool
+	// spaced has the columns whose spaces a warning has mentioned.
+	spaced        map[string]bool
+	isTimeChecked bool
+	// chain is set at the first row of a table without ids.
+	chain *rowChain
 }
 
-func newTable(p *Payloads, w *warnings) *table { return &table{Payloads: p, warnings: w} }
+func newTable(p *Payloads, w *warnings) *table {
+	return &table{Payloads: p, warnings: w, spaced: make(map[string]bool)}
+}
 
 func (t *table) schema() *schema {
 	fields := slices.Clone(t.IDs)
 	if t.Time != nil {
 		fields = append(fields, *t.Time)
 	}
-	s := &schema{name: strings.TrimSpace, event: t.eventInRow, respell: t.respell}
+	s := &schema{name: strings.TrimSpace, event: t.eventInRow, respell: t.respell, trims: t.Trim}
+	if t.Rows {
+		fields = slices.Concat(fields, t.Numbers, t.Booleans) // any column helps to find the header
+		s.name = func(heading string) string { return strings.TrimSpace(withPlainBreaks(heading)) }
+		s.event = t.chainedEventInRow
+	}
+	if len(fields) == 0 {
+		s.check = checkUnaidedHeader
+		return s
+	}
 	for _, f := range fields {
 		s.required = append(s.required, f.path[0])
 	}
 	s.check = func(columns []string) error {
 		for _, f := range slices.Concat(fields, t.Numbers, t.Booleans) {
 			if !slices.ContainsFunc(columns, f.isColumn) {
-				return f.missingFrom(columns)
+				return t.missing(f, columns)
 			}
 		}
 		return nil
 	}
 	return s
+}
+
+// missing returns the error for a header that lacks a column.
+func (t *table) missing(f Field, columns []string) error {
+	err := f.missingFrom(columns)
+	// Someone who has misspelled the column of ids must not be led away from it.
+	if includes(t.IDs, f.path[0]) && !strings.HasSuffix(err.Error(), "?") {
+		return fmt.Errorf("%w; for a table without ids, use --rows instead of --event-id-from", err)
+	}
+	return err
 }
 
 // respell changes the flags' names rather than the columns', so that a row has the same payload however
@@ -73,8 +100,33 @@ func includes(fields []Field, column string) bool {
 }
 
 // eventInRow returns the event for a row.
-func (t *table) eventInRow(r row) (e oncelog.Event, err error) {
-	payload := []byte("{")
+func (t *table) eventInRow(r row) (oncelog.Event, error) {
+	payload, err := t.payloadOf(r)
+	if err != nil {
+		return oncelog.Event{}, err
+	}
+	return t.event(payload)
+}
+
+// chainedEventInRow is eventInRow for a table without ids.
+func (t *table) chainedEventInRow(r row) (oncelog.Event, error) {
+	if t.chain == nil {
+		t.chain = newRowChain(t.Seed, r.columns)
+	}
+	// A row with the same id must also have the same payload, or it would be a conflict.
+	for i, cell := range r.fields {
+		r.fields[i] = withPlainBreaks(cell)
+	}
+	id := t.chain.next(r.columns, r.fields)
+	payload, err := t.payloadOf(r)
+	if err != nil {
+		return oncelog.Event{}, err
+	}
+	return t.identified(payload, func([]byte) (string, error) { return id, nil })
+}
+
+func (t *table) payloadOf(r row) (payload []byte, err error) {
+	payload = []byte("{")
 	for i, cell := range r.fields {
 		column := r.columns[i]
 		isTyped := includes(t.Numbers, column) || includes(t.Booleans, column)
@@ -87,10 +139,50 @@ func (t *table) eventInRow(r row) (e oncelog.Event, err error) {
 		}
 		payload, _ = jsontext.AppendQuote(payload, column) // The header is valid UTF-8.
 		if payload, err = t.appendCell(append(payload, ':'), r, column, cell); err != nil {
-			return e, fmt.Errorf("%s %.40q %w", column, cell, err)
+			return nil, fmt.Errorf("%s %.40q %w", column, cell, err)
 		}
 	}
-	return t.event(append(payload, '}'))
+	t.warnAboutSpaces(r)
+	t.warnAboutTimestamp(r)
+	return append(payload, '}'), nil
+}
+
+// warnAboutTimestamp warns once if the events get the current time, although the table seems to have timestamps.
+func (t *table) warnAboutTimestamp(r row) {
+	if t.isTimeChecked || t.Time != nil || !t.Timestamp.IsZero() {
+		return
+	}
+	t.isTimeChecked = true
+	for _, column := range r.columns {
+		if strings.EqualFold(column, "timestamp") {
+			t.warnings.say("the events get the current time; to use the column %s, add --timestamp-from %[1]s", column)
+		}
+	}
+}
+
+// warnAboutSpaces names each column whose texts have spaces around them, once. People type one after each separator.
+func (t *table) warnAboutSpaces(r row) {
+	var columns []string
+	var example string
+	for i, cell := range r.fields {
+		column, trimmed := r.columns[i], strings.Trim(cell, " \t\u00a0")
+		if trimmed == cell || trimmed == "" || t.spaced[column] {
+			continue
+		}
+		// Parsing ignores the spaces, and the warning about a number has a better remedy.
+		isParsed := includes(t.Numbers, column) || includes(t.Booleans, column) || t.Time != nil && t.Time.isColumn(column)
+		if isParsed || t.warnings.has(column) {
+			continue
+		}
+		t.spaced[column] = true
+		columns = append(columns, column)
+		example = cmp.Or(example, cell)
+	}
+	if columns == nil {
+		return
+	}
+	t.warnings.say("line %d: the cells of %s keep the spaces around them, so %.40q differs from %.40q in totals "+
+		"and conditions; to remove the spaces, add --trim", r.line, strings.Join(columns, ", "), example, strings.TrimSpace(example))
 }
 
 // appendCell appends the JSON value of a cell.
@@ -100,6 +192,9 @@ func (t *table) appendCell(dst []byte, r row, column, cell string) ([]byte, erro
 	}
 	isID := includes(t.IDs, column)
 	if isID {
+		if strings.TrimSpace(cell) != cell {
+			return nil, errors.New("has white space at its start or end; add --trim, or publish the event as JSON")
+		}
 		if _, err := nameInField(cell); err != nil {
 			return nil, err
 		}
@@ -122,11 +217,6 @@ func (t *table) appendCell(dst []byte, r row, column, cell string) ([]byte, erro
 		return append(dst, value...), nil
 	case !isID && mayBeNumber(cell) && !t.warnings.has(column):
 		t.warnAboutNumber(r.line, column, cell, pointMayGroup)
-	}
-	// People type a space after each separator. No column has "" as its name, so this subject is free.
-	if strings.HasPrefix(cell, " ") && strings.TrimSpace(cell) != "" && !t.warnings.has(column) {
-		t.warnings.add("", "line %d: %s %.40q keeps its leading space, so it differs from %.40q in totals and "+
-			"conditions; remove any spaces after the separators", r.line, column, cell, strings.TrimSpace(cell))
 	}
 	return jsontext.AppendQuote(dst, cell)
 }

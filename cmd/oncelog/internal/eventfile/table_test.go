@@ -147,8 +147,45 @@ func TestSpacesAfterSeparatorsGetOneWarning(t *testing.T) {
 	t.Parallel()
 	got, said := readWarned(Payloads{}, "id, customer, user\n1, acme, u1\n2, acme, u2\n")
 	require.Contains(t, got, `{"id":"1","customer":" acme","user":" u1"}`)
-	require.Equal(t, `line 2: customer " acme" keeps its leading space, so it differs from "acme" in totals and `+
-		"conditions; remove any spaces after the separators", said)
+	require.Equal(t, `line 2: the cells of customer, user keep the spaces around them, so " acme" differs from "acme" in `+
+		"totals and conditions; to remove the spaces, add --trim", said)
+}
+
+func TestEachColumnWithSpacesIsNamed(t *testing.T) {
+	t.Parallel()
+	p := Payloads{Time: &fieldsOf("time")[0], Numbers: fieldsOf("tokens")}
+	_, said := readWarned(p, "id, time, tokens, note,customer\n1, 2026-03-01, 5, hi,acme\n2, 2026-03-01, 5, hi,bolt\u00a0\n")
+	require.Regexp(t, `^line 2: the cells of note keep .*\nline 3: the cells of customer keep .*"bolt\\u00a0" differs from "bolt".*$`, said)
+}
+
+func TestTrimMakesPaddedTablesPlain(t *testing.T) {
+	t.Parallel()
+	const want = `{"customer":"Smith, J.","id":"1","note":""}{"customer":"acme","id":"2","note":"a  b"}`
+	for _, text := range []string{
+		"customer,id,note\n\"Smith, J.\",1,\nacme,2,a  b\n",
+		"customer, \"id\", note\r\n \"Smith, J.\" , 1, \r\n\" acme\", 2, a  b \r\n",
+		"A title\ncustomer  | id | note\nSmith, J. | 1  |\nacme      | 2  | a  b\n",
+		"customer\tid\tnote\n Smith, J.\t 1\t\nacme\u00a0\t2\ta  b\n",
+	} {
+		got, said := readWarned(Payloads{Trim: true}, text)
+		require.Equal(t, want, got, said) //nolint:testifylint // These are two JSON values.
+		require.NotContains(t, said, "--trim")
+	}
+	_, said := readWarned(Payloads{}, "customer, id\nacme, 1\n")
+	require.Contains(t, said, `id " 1" has white space at its start or end; add --trim`)
+	_, said = readWarned(Payloads{}, "id, customer\n1, \"Foo, Inc\"\n")
+	require.Contains(t, said, "line 2: a space comes before a field's opening quote; remove the spaces after the separators, or add --trim")
+	_, said = readWarned(Payloads{Trim: true}, `{"id":" 1"}`)
+	require.Contains(t, said, "the input is JSON")
+}
+
+func TestAnUnusedColumnOfTimestampsGetsAWarning(t *testing.T) {
+	t.Parallel()
+	const text = "id,Timestamp\n1,2026-03-01\n2,2026-03-02\n"
+	_, said := readWarned(Payloads{}, text)
+	require.Equal(t, "the events get the current time; to use the column Timestamp, add --timestamp-from Timestamp", said)
+	_, said = readWarned(Payloads{Time: &fieldsOf("Timestamp")[0]}, text)
+	require.Empty(t, said)
 }
 
 func TestTypeAdvice(t *testing.T) {

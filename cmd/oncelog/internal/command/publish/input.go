@@ -34,8 +34,7 @@ func publishInput(
 		f, err := os.Open(args[0])
 		if err != nil && strings.HasPrefix(args[0], "{") {
 			if payloads != nil {
-				return cli.Usagef("--event-id-from needs a file, or - for standard input; " +
-					"for a single payload, use --event-id")
+				return cli.Usagef("%s needs a file, or - for standard input; for a single payload, use --event-id", o.payloadsFlag())
 			}
 			return cli.Usagef("an event needs its topic too: --topic TOPIC %s; "+
 				"for a complete event, use a file or standard input", shellwords.Quote(args[0]))
@@ -138,7 +137,7 @@ func (p *publication) publishAll(ctx, reading context.Context, events *eventfile
 		case err != nil && reading.Err() != nil:
 			return p.stopped()
 		case err != nil:
-			return withKeepGoing(err)
+			return p.withKeepGoing(err)
 		}
 		for _, invalid := range b.Skipped {
 			p.skip(invalid)
@@ -181,7 +180,7 @@ func (p *publication) publish(ctx context.Context, b eventfile.Batch) (err error
 			case p.keepGoing:
 				p.skip(rejected[i])
 			default:
-				return unpublished(b, withKeepGoing(rejected[i]))
+				return unpublished(b, p.withKeepGoing(rejected[i]))
 			}
 		}
 		b = rest
@@ -233,8 +232,8 @@ func (p *publication) skip(invalid *eventfile.LineError) {
 }
 
 // withKeepGoing names --keep-going in an error, if the flag would get past it.
-func withKeepGoing(err error) error {
-	if invalid, ok := errors.AsType[*eventfile.LineError](err); ok && invalid.Skippable {
+func (p *publication) withKeepGoing(err error) error {
+	if invalid, ok := errors.AsType[*eventfile.LineError](err); ok && invalid.Skippable && !p.chainsRows {
 		return fmt.Errorf("%w; to skip such lines, add --keep-going", err)
 	}
 	return err

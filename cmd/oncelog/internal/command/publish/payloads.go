@@ -14,13 +14,13 @@ import (
 
 // publishPayloads publishes each payload in the input as an event.
 func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, args []string) error {
-	flag := "--event-id-from"
-	if o.lines {
-		// Nobody can correct a log, so no line may stop the ones after it.
-		flag = "--lines"
-		o.keepGoing = true
-	}
+	flag := o.payloadsFlag()
 	switch {
+	case o.chainsRows && (o.lines || len(o.eventIDFrom) > 0):
+		return cli.Usagef("--rows is for a table without ids: leave it out, or leave out --event-id-from and --lines")
+	case o.chainsRows && o.keepGoing:
+		return cli.Usagef("--rows can't skip a row, because correcting it would store all later rows again; " +
+			"leave out --keep-going")
 	case o.event.Topic == "":
 		return cli.Usagef("%s needs --topic, because the input contains only payloads", flag)
 	case o.event.EventID != "":
@@ -30,6 +30,7 @@ func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, 
 	case o.dateOrder != "" && o.timestampFrom == "":
 		return cli.Usagef("--date-order needs --timestamp-from, which names the field that it applies to")
 	}
+	o.keepGoing = o.keepGoing || o.lines // nobody can correct a log, so no line may stop the ones after it
 	event, err := o.common()
 	if err != nil {
 		return err
@@ -44,10 +45,24 @@ func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, 
 	}
 	p := &eventfile.Payloads{Topic: event.Topic, Source: event.Source, Timestamp: event.Timestamp, Lines: o.lines}
 	p.Limits = event.Limits
+	p.Trim = o.trim
+	p.Rows = o.chainsRows
+	p.Seed = o.event.Source // never the machine's name, because a colleague may load the same table
 	if err := o.setFields(p); err != nil {
 		return err
 	}
 	return publishInput(ctx, c, o, p, args)
+}
+
+// payloadsFlag returns the flag that says that the input contains only payloads.
+func (o *publishOptions) payloadsFlag() string {
+	switch {
+	case o.chainsRows:
+		return "--rows"
+	case o.lines:
+		return "--lines"
+	}
+	return "--event-id-from"
 }
 
 // setFields applies the flags that name fields of the payloads.

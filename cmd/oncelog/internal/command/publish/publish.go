@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -40,11 +41,16 @@ type publishOptions struct {
 	// numbers and booleans name columns of a table, and decimal is the mark of these numbers.
 	numbers, booleans []string
 	decimal           string
+	trim              bool
 	keepGoing         bool
-	lines             bool
+	// lines and chainsRows are for a log file and for a table without ids.
+	lines, chainsRows bool
 	// hasTimeout is set if --timeout is.
 	hasTimeout bool
 }
+
+// orRows ends the advice to add --event-id-from.
+const orRows = "; for a table without ids, add --rows"
 
 // NewCommand returns the command "oncelog publish".
 func NewCommand(c *console.Console) *cobra.Command {
@@ -76,7 +82,12 @@ publishes a new event.
 With --event-id-from, the input contains only payloads: JSON objects, or CSV
 whose columns become fields. The named field is the event_id, so it is safe to
 run the command again. Cells are strings, except in the columns that --numbers
-and --booleans name. For numbers such as 1.200,50, add --decimal comma.
+and --booleans name. For numbers such as 1.200,50, add --decimal comma. Cells
+keep the spaces around them, unless you add --trim.
+
+With --rows, the input is such a table without a column of ids. A second run
+stores only the rows that were appended. But if you edit, insert or remove a
+row, or change --source, that row and all later ones are stored again.
 
 With --lines, the input is a log file. A line with a JSON object is a payload,
 and any other line becomes {"message": "..."}. A second run with the same
@@ -93,15 +104,18 @@ and any other line becomes {"message": "..."}. A second run with the same
 			if err := o.parseLimits(); err != nil {
 				return err
 			}
+			isTable := o.chainsRows || len(o.eventIDFrom) > 0 && !o.lines
 			switch {
 			case o.decimal != "" && len(o.numbers) == 0:
 				return cli.Usagef("--decimal needs --numbers, which names the columns that it applies to")
-			case len(o.numbers)+len(o.booleans) > 0 && (len(o.eventIDFrom) == 0 || o.lines):
-				return cli.Usagef("--numbers and --booleans are for a table: add --event-id-from, and leave out --lines")
-			case len(o.eventIDFrom) > 0 || o.lines:
+			case len(o.numbers)+len(o.booleans) > 0 && !isTable:
+				return cli.Usagef("--numbers and --booleans are for a table: add --event-id-from or --rows, and leave out --lines")
+			case o.trim && !isTable:
+				return cli.Usagef("--trim is for a table: add --event-id-from or --rows, and leave out --lines")
+			case isTable || o.lines:
 				return publishPayloads(cmd.Context(), c, o, args)
 			case o.timestampFrom != "":
-				return cli.Usagef("--timestamp-from needs --event-id-from or --lines: " +
+				return cli.Usagef("--timestamp-from needs --event-id-from, --rows or --lines: " +
 					"it names a field of the payloads in a file")
 			case o.event.Topic != "" && o.keepGoing:
 				return cli.Usagef("--keep-going is for several events; " +
@@ -131,7 +145,8 @@ func (o *publishOptions) checkArgs(cmd *cobra.Command, args []string) error {
 			words = append(words, "--"+f.Name, flagtype.Join(o.Targets.Shown()...))
 		case "limit":
 			words = append(words, "--limit", flagtype.Join(o.limits...))
-		case "event-id-from", "timestamp-from", "keep-going", "lines", "numbers", "booleans", "decimal", "date-order":
+		case "event-id-from", "timestamp-from", "keep-going", "lines", "numbers", "booleans", "decimal", "trim",
+			"date-order", "rows":
 			// A single event has no use for them.
 		default:
 			words = append(words, "--"+f.Name, f.Value.String())
@@ -151,6 +166,7 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 	flagtype.ListVar(flags, &o.limits, "limit",
 		"refuse an event that would take its total in a meter above a number; a `list` such as tokens=1000000")
 	flags.BoolVar(&o.lines, "lines", false, "publish each line of a log file as an event")
+	flags.BoolVar(&o.chainsRows, "rows", false, "publish each row of a table that has no column of ids as an event")
 	flags.BoolVar(&o.keepGoing, "keep-going", false,
 		"report invalid lines and continue, instead of stopping at the first one")
 	flags.StringVar(&o.event.Source, "source", "", "source of the events (default this machine's name)")
@@ -159,6 +175,7 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 		"`field` of each payload with its timestamp, such as /created_at")
 	flagtype.ListVar(flags, &o.numbers, "numbers", "`columns` of a table whose cells become numbers instead of strings")
 	flagtype.ListVar(flags, &o.booleans, "booleans", "`columns` of a table whose cells become true or false")
+	flags.BoolVar(&o.trim, "trim", false, "remove the spaces around each cell of a table")
 	flagtype.ChoiceVar(flags, &o.decimal, "decimal", "decimal mark of the --numbers", "point", "comma")
 	// Without the flag, no mark is assumed where that would be a guess.
 	o.decimal = ""
@@ -254,8 +271,11 @@ func readPayload(ctx context.Context, c *console.Console) (string, error) {
 	}
 	payload, err := wire.CompactPayload(text)
 	if err != nil {
-		return "", cli.Usagef("standard input must contain one JSON object: %w; "+
-			"if it has several, name the field that identifies each, as in --event-id-from /order_id", err)
+		advice := "if it has several, name the field that identifies each, as in --event-id-from /order_id"
+		if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
+			advice += orRows
+		}
+		return "", cli.Usagef("standard input must contain one JSON object: %w; %s", err, advice)
 	}
 	return string(payload), nil
 }
@@ -289,7 +309,7 @@ func (o *publishOptions) complete(payload string) (event oncelog.Event, err erro
 	if _, missing := os.Stat(payload); missing == nil {
 		return event, cli.Usagef("with --topic alone, the argument is a payload and not a file; " +
 			"if each line or row of the file is a payload, name the field that identifies it, " +
-			"as in --event-id-from /order_id")
+			"as in --event-id-from /order_id" + orRows)
 	}
 	return event, cli.Usagef("the payload %s: %w", payload, err)
 }

@@ -1,0 +1,76 @@
+package eventfile
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/oncelog/oncelog"
+)
+
+// rowChain gives ids to the rows of a table that has none. As in a log file, a row's id depends on all rows before it.
+// So equal rows get different ids, and a table that has grown keeps the ids of its earlier rows.
+//
+//	hash     = SHA-256(seed)
+//	hash     = SHA-256(hash, cell, cell, ...)    for the header, and then for each row
+//	cell     = its length in bytes as a big-endian u32, and its text in UTF-8
+//	event_id = the first 16 bytes of the row's hash, in hexadecimal
+//
+// A cell's text has no quotes, no white space around it, and LF for each line break. Columns without a name are left
+// out. So the ids don't depend on how the table was saved, or on flags such as --trim and --numbers.
+//
+// Invariant: the id of a row never changes. Otherwise, an upgrade would store tables again.
+type rowChain struct{ hash [sha256.Size]byte }
+
+func newRowChain(seed string, columns []string) *rowChain {
+	c := &rowChain{sha256.Sum256([]byte(seed))}
+	c.next(columns, columns)
+	return c
+}
+
+// next returns the id of the next row.
+func (c *rowChain) next(columns, cells []string) string {
+	data := c.hash[:]
+	for i, cell := range cells {
+		if columns[i] != "" {
+			cell = strings.TrimSpace(withPlainBreaks(cell))
+			data = binary.BigEndian.AppendUint32(data, uint32(len(cell)))
+			data = append(data, cell...)
+		}
+	}
+	c.hash = sha256.Sum256(data)
+	return hex.EncodeToString(c.hash[:16])
+}
+
+// withPlainBreaks undoes a conversion of a file's line endings, which also changes those within quotes.
+var withPlainBreaks = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace
+
+// checkUnaidedHeader rejects a first line that is probably not the header. If no flag names a column, any line would
+// pass for one.
+func checkUnaidedHeader(columns []string) error {
+	named := slices.DeleteFunc(slices.Clone(columns), func(name string) bool { return name == "" })
+	if len(named) < 2 {
+		return errors.New("there is only one column, so this may be a title; remove the lines above the header, " +
+			"or publish a plain list with --lines")
+	}
+	const confirm = "name a column in --numbers or --timestamp-from"
+	for _, name := range named {
+		// "Price, EUR;customer" and "1,50;acme" also split evenly at their commas.
+		if strings.ContainsAny(name, ";\t|") {
+			return fmt.Errorf("%.40q could be one column or several; rename the columns, or %s", name, confirm)
+		}
+		_, isDate := parseLocalDate(name)
+		if _, err := oncelog.ParseTimestamp(name); err == nil || isDate || isPlainNumber(name) {
+			return fmt.Errorf("%.40q looks like a value, not like a column's name; add a header, or %s", name, confirm)
+		}
+	}
+	return nil
+}
+
+func isPlainNumber(text string) bool {
+	return strings.Trim(text, "0123456789.,+-") == "" && strings.ContainsAny(text, "0123456789")
+}

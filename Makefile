@@ -181,6 +181,10 @@ packages-earlier: ## the scenarios and examples of 0.4.0 to 0.7.0 with today's p
 uploads: ## five HTTP clients post up to a million lines, directly and through nginx, HAProxy and Caddy
 	ONCELOG_UPLOADS=all $(GO_TEST) -tags long ./cluster/packages -run '^TestOrdinaryClientsPostFiles$$' -count=1 -v -timeout 0
 
+.PHONY: senders
+senders: ## files and live streams of lines, directly and through the manual's proxies; RELEASE=0.6.0 or 0.7.0 tries that version
+	ONCELOG_SENDERS=$(or $(RELEASE),all) $(GO_TEST) -tags long ./cluster/senders -run '^TestRealSendersGetWhatTheyNeed$$' -count=1 -v -timeout 0
+
 .PHONY: fuzz
 fuzz: ## every fuzz target in turn, FUZZTIME each (30s)
 	@set -e; go list ./... | while read -r pkg; do \

@@ -43,6 +43,8 @@ type Options struct {
 	Pprof bool
 	// RaftProfile selects Raft's timeouts, as in [node.Config].
 	RaftProfile node.RaftProfile
+	// Columns lists the fields that each node keeps as columns, as in [node.Config].
+	Columns []string
 	// Config is a configuration file that each process reads, as with "serve --config". The other
 	// options take precedence.
 	Config string
@@ -174,6 +176,7 @@ func (o Options) specs(binary string) ([]launch.Spec, error) {
 		s := launch.Spec{Binary: binary, File: o.Config, Pprof: a.Pprof, Config: node.Config{
 			Name: nodeName(i), HTTPAddr: a.HTTP, RaftAddr: a.Raft, GossipAddr: a.Gossip,
 			RaftProfile: o.RaftProfile, Security: security.Config{SecretFile: o.SecretFile, PlainAPI: o.PlainAPI},
+			Columns: o.Columns,
 		}}
 		s.DataDir = filepath.Join(dir, s.Name)
 		s.LogPath = s.DataDir + ".log"

@@ -54,12 +54,16 @@ func earlierProgram(b *testing.B) string {
 // turnResult has the figures of one turn, by their unit.
 type turnResult map[string]float64
 
-// compareVersions measures both programs once per round. Every other round is in reverse order.
 func compareVersions(b *testing.B, now, earlier string, measure func(b *testing.B, program string) turnResult) {
+	compareSides(b, "now", func() turnResult { return measure(b, now) }, "earlier", func() turnResult { return measure(b, earlier) })
+}
+
+// compareSides measures two sides once per round, and reports medians. Every other round is in reverse order.
+func compareSides(b *testing.B, name string, measure func() turnResult, otherName string, measureOther func() turnResult) {
 	var ours, theirs []turnResult
 	turns := []func(){
-		func() { ours = append(ours, measure(b, now)) },
-		func() { theirs = append(theirs, measure(b, earlier)) },
+		func() { ours = append(ours, measure()) },
+		func() { theirs = append(theirs, measureOther()) },
 	}
 	for b.Loop() {
 		for _, turn := range turns {
@@ -69,21 +73,21 @@ func compareVersions(b *testing.B, now, earlier string, measure func(b *testing.
 	}
 	b.ReportMetric(0, "ns/op") // leaves out the length of a round
 	for unit := range ours[0] {
-		reportMedians(b, unit, ours, theirs)
+		reportMedians(b, unit, name, ours, otherName, theirs)
 	}
 }
 
-// reportMedians reports one figure's median for each version, and the median and the range of the rounds' ratios.
-func reportMedians(b *testing.B, unit string, ours, theirs []turnResult) {
-	var now, earlier, ratios []float64
+// reportMedians reports one figure's median for each side, and the median and the range of the rounds' ratios.
+func reportMedians(b *testing.B, unit, name string, ours []turnResult, otherName string, theirs []turnResult) {
+	var figures, others, ratios []float64
 	for i := range ours {
-		now = append(now, ours[i][unit])
-		earlier = append(earlier, theirs[i][unit])
-		ratios = append(ratios, now[i]/earlier[i])
+		figures = append(figures, ours[i][unit])
+		others = append(others, theirs[i][unit])
+		ratios = append(ratios, figures[i]/others[i])
 	}
 	ratio := bench.SpreadOf(ratios)
-	b.ReportMetric(bench.SpreadOf(now).Median, unit+"-now")
-	b.ReportMetric(bench.SpreadOf(earlier).Median, unit+"-earlier")
+	b.ReportMetric(bench.SpreadOf(figures).Median, unit+"-"+name)
+	b.ReportMetric(bench.SpreadOf(others).Median, unit+"-"+otherName)
 	b.ReportMetric(ratio.Median, unit+"-ratio")
 	b.ReportMetric(ratio.Least, unit+"-ratio-min")
 	b.ReportMetric(ratio.Greatest, unit+"-ratio-max")

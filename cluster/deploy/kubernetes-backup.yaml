@@ -54,7 +54,7 @@ spec:
                 # Nine tenths of the memory limit below.
                 - {name: GOMEMLIMIT, value: 900MiB}
               resources:
-                requests: {cpu: 100m, memory: 256Mi}
+                requests: {cpu: 100m, memory: 1000Mi}
                 limits: {memory: 1000Mi}
               securityContext:
                 allowPrivilegeEscalation: false

@@ -44,11 +44,12 @@ spec:
           envFrom:
             - secretRef: {name: oncelog-bucket, optional: true}
           env:
-            # 60% of the memory limit below. The key cache takes up to another quarter, for 150 million events.
+            # Outside of this heap, the key cache takes up to a quarter of the limit below, which is enough for
+            # 200 million events. The other caches take up to 310 MiB.
             - {name: GOMEMLIMIT, value: 600MiB}
           resources:
-            requests: {cpu: 500m, memory: 512Mi}
-            limits: {memory: 1000Mi}
+            requests: {cpu: 500m, memory: 1500Mi}
+            limits: {memory: 1500Mi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

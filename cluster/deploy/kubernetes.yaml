@@ -90,14 +90,15 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: ONCELOG_API_NAMES
               value: "oncelog,oncelog.$(NAMESPACE),oncelog.$(NAMESPACE).svc,oncelog.$(NAMESPACE).svc.cluster.local,$(ONCELOG_NAME).oncelog-nodes,$(ONCELOG_NAME).oncelog-nodes.$(NAMESPACE).svc"
-            # 60% of the memory limit below. The key cache takes up to another quarter, for 150 million events.
+            # Outside of this heap, the key cache takes up to a quarter of the limit below, which is enough for
+            # 200 million events. The other caches take up to 310 MiB.
             - {name: GOMEMLIMIT, value: 600MiB}
           ports:
             - {name: https, containerPort: 8080}
           resources:
-            requests: {cpu: 500m, memory: 512Mi}
+            requests: {cpu: 500m, memory: 1500Mi}
             # No limit for the processor: a node that is halted for a moment loses its leadership.
-            limits: {memory: 1000Mi}
+            limits: {memory: 1500Mi}
           # /livez answers while the program works, also without a majority. Then a restart would not help.
           startupProbe:
             httpGet: {path: /livez, port: https, scheme: HTTPS}

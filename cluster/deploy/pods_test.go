@@ -50,7 +50,7 @@ type container struct {
 		Name, Value string
 		ValueFrom   struct{ FieldRef struct{ FieldPath string } }
 	}
-	Resources                                   struct{ Limits struct{ Memory string } }
+	Resources                                   struct{ Requests, Limits struct{ Memory string } }
 	StartupProbe, LivenessProbe, ReadinessProbe probe
 	SecurityContext                             struct {
 		AllowPrivilegeEscalation, ReadOnlyRootFilesystem bool

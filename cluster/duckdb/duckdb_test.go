@@ -172,20 +172,27 @@ func startNode(t testing.TB, program string) func(stdin io.Reader, args ...strin
 // serve starts a node, and returns its URL.
 func serve(t testing.TB, program string) string {
 	t.Helper()
-	node := exec.CommandContext(t.Context(), program, "serve", "--data-dir", t.TempDir(), "--log-level", "error",
+	_, url := serveFrom(t, program, t.TempDir())
+	return url
+}
+
+// serveFrom starts a node on a data directory.
+func serveFrom(t testing.TB, program, dir string, flags ...string) (node *exec.Cmd, url string) {
+	t.Helper()
+	node = exec.CommandContext(t.Context(), program, "serve", "--data-dir", dir, "--log-level", "error",
 		"--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0", "--gossip-addr", "127.0.0.1:0")
+	node.Args = append(node.Args, flags...)
 	said, err := node.StderrPipe()
 	check(t, err)
 	check(t, node.Start())
 	t.Cleanup(func() { _ = node.Wait() }) // the test's context has killed it
-	var url string
 	for lines := bufio.NewScanner(said); url == ""; {
 		if !lines.Scan() {
 			t.Fatal("the node has ended")
 		}
 		url = regexp.MustCompile(`http://[0-9.:]+`).FindString(lines.Text())
 	}
-	return url
+	return node, url
 }
 
 func commandsAt(t testing.TB, program, url string) func(stdin io.Reader, args ...string) []byte {

@@ -3,7 +3,6 @@ package duckdb
 import (
 	"bytes"
 	"fmt"
-	"log"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -14,30 +13,6 @@ import (
 	"testing"
 	"time"
 )
-
-// Under the name duckdb, the test's program stands in for DuckDB's shell in the manual's script.
-func TestMain(m *testing.M) {
-	if filepath.Base(os.Args[0]) != "duckdb" {
-		m.Run()
-		return
-	}
-	if err := shell(os.Args[len(os.Args)-1]); err != nil {
-		log.Fatal(err)
-	}
-}
-
-func shell(sql string) error {
-	if !strings.HasPrefix(sql, "SELECT") {
-		return execute(sql)
-	}
-	text, err := csvOf("", sql)
-	if err != nil {
-		return err
-	}
-	_, rows, _ := bytes.Cut(text, []byte("\n"))
-	_, err = os.Stdout.Write(rows)
-	return err
-}
 
 // fromManual returns the first group of a pattern in the manual.
 func fromManual(t testing.TB, pattern string) string {
@@ -53,14 +28,18 @@ func TestTheManualErasesACustomerFromTheFiles(t *testing.T) {
 	}
 	export := strings.Fields(fromManual(t, `(?m)^oncelog (export .*parquet.*)`) + " --column n:integer --column b:boolean")
 	zone, total, _ := strings.Cut(fromManual(t, `(?m)^duckdb -c "(.*)"`), ";")
-	script := fromManual(t, "(?s)```sh\n(set -e.*?)```")
-	oncelog := startNode(t, build(t))
-	program, err := os.Executable()
+	erase := strings.Fields(fromManual(t, `(?m)^oncelog (export erase .*)`) + " --yes")
+	view := fromManual(t, "(?s)```sql\n(.*?)```")
+	earlier, err := filepath.Abs("../../cmd/oncelog/internal/acceptance/testdata/exports")
 	check(t, err)
-	dir := t.TempDir()
-	t.Chdir(dir)
-	check(t, os.Symlink(program, "duckdb"))
-	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	program := build(t)
+	oncelog := startNode(t, program)
+	t.Chdir(t.TempDir())
+	offline := func(args ...string) {
+		cmd := exec.CommandContext(t.Context(), program, args...)
+		cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+		check(t, cmd.Run())
+	}
 
 	var id int
 	publish := func(customers ...string) {
@@ -72,16 +51,21 @@ func TestTheManualErasesACustomerFromTheFiles(t *testing.T) {
 		}
 		oncelog(&lines, "publish")
 	}
-	publish(`"acme"`) // this file will be empty
-	oncelog(nil, export...)
-	publish(`"acme"`, `null`, `"other"`, `"acme"`)
-	oncelog(nil, export...)
+	for _, customers := range [][]string{{`"acme"`}, {`"acme"`, `null`, `"other"`, `"acme"`}} { // the first file will be empty
+		publish(customers...)
+		oncelog(nil, export...)
+		oncelog(nil, "export", "--dir=lines")
+	}
 	oncelog(nil, "erase", "--where", "customer=acme", "--yes")
-	erase := exec.CommandContext(t.Context(), "sh", "-c", script)
-	erase.Stdout, erase.Stderr = t.Output(), t.Output()
-	check(t, erase.Run())
+	offline(erase...)
+	offline("export", "erase", "lines", "--where=customer=acme", "--yes")
+	requireEnginesAgree(t, "bucket/usage", 2)
+	inLines := query(t, strings.ReplaceAll(view, "lake/usage", "lines"), "SELECT 'all', count(*), sum(id) FROM usage")
+	if inLines[0] != "all 2 7" {
+		t.Errorf("JSON lines have %q instead of the positions 3 and 4", inLines)
+	}
 
-	// The export resumes after a file that DuckDB has written, and that has lost its last row.
+	// The export resumes after a file that has lost its last row.
 	check(t, os.RemoveAll("lake"))
 	publish(`"other"`)
 	oncelog(nil, append(export, "--resume")...)
@@ -89,6 +73,27 @@ func TestTheManualErasesACustomerFromTheFiles(t *testing.T) {
 	check(t, err)
 	if want := "customer,sum(usd)\nother,0.200000000000000002\n,0.100000000000000001\n"; string(got) != want {
 		t.Errorf("the totals are %q instead of %q", got, want)
+	}
+
+	// One of these files is DuckDB's own.
+	check(t, os.CopyFS("earlier", os.DirFS(earlier+"/script")))
+	offline("export", "erase", "earlier", "5", "--yes")
+	requireEnginesAgree(t, "earlier", 5)
+	offline("export", "repair", "earlier")
+	requireEnginesAgree(t, "earlier", 5)
+}
+
+// requireEnginesAgree requires that DuckDB and Arrow read the same rows in a directory.
+func requireEnginesAgree(t *testing.T, dir string, rows int) {
+	t.Helper()
+	inDuckDB, inArrow := readWithDuckDB(t, dir), readWithArrow(t, dir)
+	if len(inDuckDB) != rows || len(inArrow) != rows {
+		t.Fatalf("%s should have %d rows, but DuckDB has %d, and Arrow %d", dir, rows, len(inDuckDB), len(inArrow))
+	}
+	for i, row := range inArrow {
+		if !slices.Equal(row, inDuckDB[i][:len(row)]) { // only DuckDB adds the columns of later files
+			t.Errorf("DuckDB: %q\nArrow:  %q", inDuckDB[i], row)
+		}
 	}
 }
 

@@ -65,13 +65,8 @@ func TestEnginesReadParquetExactly(t *testing.T) {
 		"--column=cloud=data.amount:decimal"), &report))
 	const lake = " FROM 'lake/*/*.parquet' "
 
-	text, err := csvOf("", "SELECT * EXCLUDE (processed_date) "+
-		"REPLACE (epoch_us(timestamp) AS timestamp, epoch_us(processed_at) AS processed_at)"+lake+"ORDER BY id")
-	check(t, err)
-	inDuckDB, err := csv.NewReader(bytes.NewReader(text)).ReadAll()
-	check(t, err)
-	inDuckDB = inDuckDB[1:]
-	inArrow, stored := readWithArrow(t), storedRows(t, oncelog(nil, "events", "--json"))
+	inDuckDB, inArrow := readWithDuckDB(t, "lake"), readWithArrow(t, "lake")
+	stored := storedRows(t, oncelog(nil, "events", "--json"))
 	if len(stored) != 10_000 || len(inDuckDB) != len(stored) || len(inArrow) != len(stored) {
 		t.Fatalf("oncelog has %d events, DuckDB %d, and Arrow %d", len(stored), len(inDuckDB), len(inArrow))
 	}
@@ -133,9 +128,20 @@ func storedRows(t *testing.T, lines []byte) (rows [][]string) {
 	return rows
 }
 
-// readWithArrow returns the rows of all files, with the texts that DuckDB's CSV has.
-func readWithArrow(t *testing.T) (rows [][]string) {
-	paths, err := filepath.Glob("lake/*/*.parquet")
+// readWithDuckDB returns the rows of all files in a directory.
+func readWithDuckDB(t *testing.T, dir string) [][]string {
+	text, err := csvOf("", "SELECT * EXCLUDE (processed_date) "+
+		"REPLACE (epoch_us(timestamp) AS timestamp, epoch_us(processed_at) AS processed_at) "+
+		"FROM read_parquet('"+dir+"/*/*.parquet', union_by_name = true) ORDER BY id")
+	check(t, err)
+	rows, err := csv.NewReader(bytes.NewReader(text)).ReadAll()
+	check(t, err)
+	return rows[1:]
+}
+
+// readWithArrow returns the rows of all files in a directory, with the texts that DuckDB's CSV has.
+func readWithArrow(t *testing.T, dir string) (rows [][]string) {
+	paths, err := filepath.Glob(dir + "/*/*.parquet")
 	check(t, err)
 	for _, path := range paths {
 		f, err := file.OpenParquetFile(path, false)

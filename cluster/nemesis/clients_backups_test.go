@@ -104,7 +104,8 @@ func (r *restores) useDirectory(t *testing.T) {
 		}
 		<-ctx.Done()
 		if files, _ := os.ReadDir(unmounted); len(files) > 0 {
-			return fmt.Errorf("a node has written %s while the place wasn't mounted", files[0].Name())
+			// Without the place, purges would wait for the backup, and another check would fail first.
+			return errors.Join(fmt.Errorf("a node has written %s while the place wasn't mounted", files[0].Name()), pointTo(mounted))
 		}
 		return pointTo(mounted)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -20,8 +21,12 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 )
 
-// secretTimeout limits each request of the secrets.
-const secretTimeout = 4 * time.Second
+const (
+	// secretTimeout limits each request of the secrets.
+	secretTimeout = 4 * time.Second
+	// columnsPatience is a little more than a node's pause between two updates of its columns.
+	columnsPatience = 1500 * time.Millisecond
+)
 
 var allSecrets = oncelog.Query{Topics: []string{rig.SecretTopic}}
 
@@ -34,6 +39,8 @@ type secrets struct {
 	// sent counts the events, erased those whose erasure was acknowledged, and searches how often the
 	// files were searched.
 	sent, erased, searches int
+	// inColumns counts the erased events whose password was in a file of columns just before.
+	inColumns int
 	// gone is the position of the last erased event. All earlier ones of the topic are erased too.
 	gone atomic.Uint64
 	// streamed counts the events that the streams have delivered in time.
@@ -57,7 +64,8 @@ func (s *secrets) run(ctx context.Context) {
 	}
 	for rig.Sleep(ctx, rig.Between(s.random, 0, time.Second)) {
 		s.sent++
-		for !s.eraseNext(context.WithoutCancel(ctx), s.random.IntN(4) == 0) {
+		patience := oneOf(s.random, 0, 0, columnsPatience)
+		for !s.eraseNext(context.WithoutCancel(ctx), s.random.IntN(4) == 0, patience) {
 			if !rig.Sleep(ctx, 200*time.Millisecond) {
 				return
 			}
@@ -72,12 +80,14 @@ func (s *secrets) run(ctx context.Context) {
 }
 
 // eraseNext publishes the last event and erases it, at random nodes. It reports whether that worked.
-// If racing is set, a publisher retries the event during the erasure.
-func (s *secrets) eraseNext(ctx context.Context, racing bool) bool {
+// If racing is set, a publisher retries the event during the erasure. Before the erasure, it waits up to
+// patience for the password to reach a column.
+func (s *secrets) eraseNext(ctx context.Context, racing bool, patience time.Duration) bool {
 	first, ok := s.publishSecret(ctx, s.node(), s.sent, rig.SecretMark)
 	if !ok {
 		return false
 	}
+	wasInColumns := s.awaitColumns(ctx, patience)
 	var retrying sync.WaitGroup
 	defer retrying.Wait()
 	if n := s.node(); racing {
@@ -92,8 +102,23 @@ func (s *secrets) eraseNext(ctx context.Context, racing bool) bool {
 		return false
 	}
 	s.erased++
+	if wasInColumns {
+		s.inColumns++
+	}
 	s.gone.Store(first.ID)
 	s.checkReads(ctx, first.ID)
+	return true
+}
+
+// awaitColumns reports whether a node has a password in its columns in time.
+func (s *secrets) awaitColumns(ctx context.Context, patience time.Duration) bool {
+	hasPassword := func(n *cluster.Node) bool { return hasColumns(n) && rig.HasInColumns(n, rig.SecretMark) }
+	end := time.Now().Add(patience)
+	for !slices.ContainsFunc(s.nodes, hasPassword) {
+		if !time.Now().Before(end) || !rig.Sleep(ctx, 200*time.Millisecond) {
+			return false
+		}
+	}
 	return true
 }
 
@@ -201,7 +226,7 @@ func isPurged(ctx context.Context, n *cluster.Node) bool {
 func (s *secrets) requireGone(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
 	require.NoError(t, c.Await(t.Context(), "the last erasure", func(ctx context.Context) error {
-		if !s.eraseNext(ctx, false) {
+		if !s.eraseNext(ctx, false, 0) {
 			return errors.New("it has failed")
 		}
 		return nil
@@ -215,6 +240,6 @@ func (s *secrets) requireGone(t *testing.T, c *cluster.Cluster) {
 
 // String describes what was checked.
 func (s *secrets) String() string {
-	return fmt.Sprintf("erasures: %d; events that streams sent before their erasure: %d; searches of the files: %d",
-		s.erased, s.streamed.Load(), s.searches)
+	return fmt.Sprintf("erasures: %d, %d of a value in a column; events that streams sent before their erasure: %d; searches of the files: %d",
+		s.erased, s.inColumns, s.streamed.Load(), s.searches)
 }

@@ -35,6 +35,7 @@ const (
 // recountMeter is built again and again. It has the large events too, so that this takes several steps.
 var recountMeter = oncelog.Meter{
 	Name: "recount", Topics: []string{rig.UsageTopic, trafficTopic}, Sum: "amount", By: []string{"topic", "row"},
+	Also: oncelog.MeterFunctions{Min: []string{"amount"}, Max: []string{"amount"}, Avg: []string{"amount"}, Last: []string{"amount"}},
 }
 
 // allowances is a set of publishers that race for a few allowances, and retry until they know the
@@ -194,42 +195,49 @@ func (s *spender) readRow(ctx context.Context, row string) {
 }
 
 // recount builds recountMeter, compares it with a scan, and removes it. It reports whether it got as far as
-// the comparison. Each request goes to a random node.
+// the comparison.
 func (a *asker) recount(ctx context.Context) bool {
-	insist := func(request func(context.Context, *cluster.Node) error) bool {
-		for ; ctx.Err() == nil; rig.Sleep(ctx, 100*time.Millisecond) {
-			limited, cancel := context.WithTimeout(ctx, meterTimeout)
-			err := request(limited, a.node())
-			if cancel(); err == nil {
-				return true
-			}
-		}
-		return false
-	}
 	// A request that has timed out may still create or remove the meter later. So each attempt creates it.
-	compared := insist(func(ctx context.Context, n *cluster.Node) error {
+	compared := a.insist(ctx, func(ctx context.Context, n *cluster.Node) error {
 		if _, err := n.Client().CreateMeter(ctx, recountMeter); err != nil {
 			return err
 		}
 		return a.compareWithScan(ctx, n, &recountMeter)
 	})
-	insist(func(ctx context.Context, n *cluster.Node) error {
-		if err := n.Client().RemoveMeter(ctx, recountMeter.Name); !errors.Is(err, oncelog.ErrNotFound) {
+	a.insistOnRemoval(ctx, recountMeter.Name)
+	return compared
+}
+
+// insist sends a request to random nodes until it succeeds. It returns false if ctx ends first.
+func (a *asker) insist(ctx context.Context, request func(context.Context, *cluster.Node) error) bool {
+	for ; ctx.Err() == nil; rig.Sleep(ctx, 100*time.Millisecond) {
+		limited, cancel := context.WithTimeout(ctx, meterTimeout)
+		err := request(limited, a.node())
+		if cancel(); err == nil {
+			return true
+		}
+	}
+	return false
+}
+
+func (a *asker) insistOnRemoval(ctx context.Context, meter string) {
+	a.insist(ctx, func(ctx context.Context, n *cluster.Node) error {
+		if err := n.Client().RemoveMeter(ctx, meter); !errors.Is(err, oncelog.ErrNotFound) {
 			return err
 		}
 		return nil
 	})
-	return compared
 }
 
 // compareWithScan records a fault unless a meter's rows equal a scan of the same events. It returns an
 // error if it can't read them.
 func (tr *traffic) compareWithScan(ctx context.Context, n *cluster.Node, m *oncelog.Meter) error {
-	rows, err := n.Client().MeterTotals(ctx, m.Name, oncelog.MeterQuery{}, oncelog.Linearizable)
+	all := oncelog.MeterQuery{Also: !m.Also.IsZero()}
+	rows, err := n.Client().MeterTotals(ctx, m.Name, all, oncelog.Linearizable)
 	if err != nil {
 		return err
 	}
-	same := m.Aggregation()
+	same := m.AggregationFor(&all)
 	same.Topics, same.Before = m.Topics, rows.Through+1
 	scan, err := n.Client().Aggregate(ctx, same, oncelog.Linearizable)
 	if err == nil && (rows.Count != scan.Count || !reflect.DeepEqual(rows.Rows, scan.Rows)) {

@@ -50,8 +50,9 @@ func chaosTime(t *testing.T) time.Duration {
 // All faults, in random order, on a cluster of processes under load, while events are erased. The
 // responses to all clients must be possible for a single log that stores each event once. At the
 // end, the nodes must have stored exactly that log. See secrets for what is checked about erasures,
-// allowances for meters and limits, jobs for holds, wallets for balances, lookups for the index, and restores
-// for backups.
+// allowances for meters and limits, rates for expiring rows,
+// jobs for holds, wallets for balances, lookups for the index, reports
+// for columns, and restores for backups.
 func TestNemesis(t *testing.T) {
 	seed, length := rig.Seed(t), chaosTime(t)
 	t.Logf("repeat with: %s=%d %s=%.2g go test -tags long ./cluster/nemesis -run '^TestNemesis$' -count=1 -v -timeout 0",
@@ -70,6 +71,15 @@ func TestNemesis(t *testing.T) {
 	jobs{ch.traffic}.requireSettled(t, ch.cluster)
 	ch.wallets.requireBalanced(t, ch.cluster)
 	ch.restores.requireExact(t)
+	ch.reports.requireColumnsRead(t, ch.cluster)
+	full := ch.rates.requireWithinLimits(t, ch.cluster)
+	t.Logf("rows that reached their limit per window: %d", full)
+	// In a short run, the faults and the erasures may leave no time to build columns.
+	if length >= 2*time.Minute {
+		require.Positive(t, ch.reports.covered, "totals were compared while a node had columns")
+		require.Positive(t, ch.secrets.inColumns, "values were erased from columns")
+		require.Positive(t, min(full, ch.rates.gone, ch.rates.horizons), "rows were full, and expired")
+	}
 	total, kinds := ch.nemesis.total()
 	require.Positive(t, total)
 	require.True(t, kinds > 1 || ch.nemesis.only != nil)
@@ -110,6 +120,8 @@ type chaos struct {
 	allowances *allowances
 	wallets    *wallets
 	lookups    *lookups
+	reports    *reports
+	rates      *rates
 	// restores is nil unless the nodes back themselves up.
 	restores *restores
 	// healed is how long it took after the last fault until all nodes were ready and had a vote.
@@ -143,7 +155,10 @@ func newChaos(t *testing.T, seed uint64, prepare ...func(*chaos, *testing.T)) *c
 	ch.allowances = &allowances{traffic: ch.traffic}
 	ch.wallets = &wallets{traffic: ch.traffic}
 	ch.lookups = &lookups{asker: ch.traffic.asker(testsOwn + 3 + spenders + holders + payers), wallets: ch.wallets}
+	ch.reports = &reports{asker: ch.traffic.asker(ch.lookups.name + 1), secrets: ch.secrets}
+	ch.rates = &rates{asker: ch.traffic.asker(ch.reports.name + 1)}
 	indexEveryOtherNode(ch.cluster)
+	giveColumnsToTwoNodes(ch.cluster)
 	ch.nemesis = newNemesis(ch.cluster, func(line string) { t.Log(line) })
 	ch.nemesis.clocks, ch.nemesis.traffic = own, ch.traffic
 	for _, step := range prepare {
@@ -192,6 +207,8 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 		others.Go(func() { jobs{ch.traffic}.run(failing) })
 		others.Go(func() { ch.wallets.run(failing) })
 		others.Go(func() { ch.lookups.run(failing) })
+		others.Go(func() { ch.reports.run(failing) })
+		others.Go(func() { ch.rates.run(failing) })
 		if ch.restores != nil {
 			others.Go(func() {
 				ch.restores.run(failing)
@@ -284,11 +301,13 @@ elections: %d; snapshots installed: %d; purges of a Raft log: %d
 %s
 %s
 %s
+%s
+%s
 %s`,
 		ch.seed, h.Now().Seconds(), ch.healed.Seconds(),
 		len(h.All()), h.Count(history.Stored), h.Count(history.Duplicate), h.Count(history.NotApplied), h.Count(history.Unknown),
 		h.Count(history.Found), h.Count(history.Absent), h.Count(history.Counted), h.Count(history.NoAnswer),
-		total, kinds, ch.nemesis, elections, snapshots, purges, ch.secrets, ch.allowances, jobs{h}, ch.lookups)
+		total, kinds, ch.nemesis, elections, snapshots, purges, ch.secrets, ch.allowances, jobs{h}, ch.lookups, ch.reports, ch.rates)
 }
 
 // alarms returns lines of the nodes' output that a correct program never writes.

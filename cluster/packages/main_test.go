@@ -3,7 +3,8 @@
 //
 // Each scenario runs against all three clients: see [each]. A driver in testdata makes the calls,
 // and proxies in front of real nodes inject the faults. What only one language has is tested in that
-// language, by the other files in testdata.
+// language, by the other files in testdata. The tests of responses that are cut off use the same proxies
+// for the Go client and the commands.
 package packages
 
 import (

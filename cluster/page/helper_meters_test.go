@@ -50,7 +50,7 @@ func makeMeters(t *testing.T, page *browsertest.Page, n *cluster.Node) {
 		})
 		require.ErrorIs(t, err, want)
 	}
-	page.Await(meterList, `tokens\|ready\|none refused\ntokens-by-customer\|ready\|1 event refused`)
+	page.Await(meterList, `tokens\|ready\|no events refused\ntokens-by-customer\|ready\|1 event refused`)
 	page.Await(meterRows, `(?s).*\n`+markup+`\|700,000\.5\|.*`)
 	picture(page, "meters")
 	want := shellOutput(t, n, "oncelog meter show tokens-by-customer --output csv")

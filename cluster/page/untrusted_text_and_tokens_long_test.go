@@ -137,7 +137,7 @@ func TestPageShowsWhatATokenMayUse(t *testing.T) {
 	page.Await(`[...document.getElementById('topic-names').options].map((option) => option.value)`, "usage")
 	page.Click("Meters")
 	page.Await(meterRows, `All events\|3`)
-	require.Equal(t, "usage|ready|none refused", page.Value(meterList))
+	require.Equal(t, "usage|ready|no events refused", page.Value(meterList))
 	page.Value(`location.hash = '#meters?name=all'`)
 	page.Await(browsertest.Text("#meter"), "No meter is called “all”.")
 	page.Value(`location.hash = '#cluster'`)

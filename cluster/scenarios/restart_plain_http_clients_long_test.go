@@ -29,6 +29,8 @@ import (
 // open and never retry. If a node refuses a connection, the client continues with the next node.
 type ordinary struct {
 	nodes []string
+	// token is the token that useGo sends, or "".
+	token string
 	// served counts the requests.
 	served atomic.Int64
 
@@ -69,8 +71,11 @@ func (o *ordinary) useGo(ctx context.Context, transport *http.Transport, name st
 			return
 		}
 		r.Header.Set("Content-Type", "application/json")
+		if o.token != "" {
+			r.Header.Set("Authorization", "Bearer "+o.token)
+		}
 		res, err := client.Do(r)
-		if errors.Is(err, syscall.ECONNREFUSED) {
+		if errors.Is(err, syscall.ECONNREFUSED) && len(o.nodes) > 1 {
 			node++
 			continue
 		}

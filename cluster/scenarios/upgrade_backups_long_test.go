@@ -5,10 +5,12 @@ package scenarios
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
@@ -35,19 +37,9 @@ func TestTwoVersionsShareAPlace(t *testing.T) {
 func requireSharedPlace(t *testing.T, released string) {
 	t.Helper()
 	this, dir := nodetest.Program(t), t.TempDir()
-	config := filepath.Join(t.TempDir(), "oncelog.toml")
-	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, "backup-to = %q\nbackup-every = \"100ms\"", dir), 0o600))
-	start := func(program, in string, nodes int) *cluster.Cluster {
-		c, err := cluster.StartProcesses(t.Context(), program, cluster.Options{Nodes: nodes, Timeout: rig.Patience, Dir: in, Config: config})
-		require.NoError(t, err)
-		nodetest.CloseLater(t, c)
-		return c
-	}
 	requireBothRestore := func(c *cluster.Cluster, id string) {
 		log := c.Nodes()[0].Client()
-		receipt, err := log.Publish(t.Context(), oncelog.Event{Topic: "t", EventID: id, Source: "test", Timestamp: time.Now(), Payload: []byte("{}")})
-		require.NoError(t, err)
-		awaitBackup(t, c, "the event to be copied", func(b *oncelog.BackupStatus) bool { return b.CopiedThrough >= receipt.ID })
+		publishAndCopy(t, c, id)
 		want, err := log.Stats(t.Context(), oncelog.Linearizable)
 		require.NoError(t, err)
 		for _, program := range []string{this, released} {
@@ -55,7 +47,7 @@ func requireSharedPlace(t *testing.T, released string) {
 		}
 	}
 
-	c := start(released, t.TempDir(), 3)
+	c := startBackedUp(t, released, t.TempDir(), dir, 3)
 	requireBothRestore(c, "before the upgrade")
 	for _, n := range c.Nodes() {
 		require.NoError(t, n.Stop(t.Context()))
@@ -67,14 +59,84 @@ func requireSharedPlace(t *testing.T, released string) {
 	require.NoError(t, c.Close())
 	moved := t.TempDir()
 	restoreWith(t, this, dir, filepath.Join(moved, "n1"))
-	requireBothRestore(start(this, moved, 1), "after a restore")
+	requireBothRestore(startBackedUp(t, this, moved, dir, 1), "after a restore")
+}
+
+// The release runs the restored logs, and must understand how this version calls them off.
+func TestTheLastReleaseSeesThatARestoreWasCalledOff(t *testing.T) {
+	t.Parallel()
+	this, released, dir, ctx := nodetest.Program(t), releases.Last.Build(t), t.TempDir(), t.Context()
+	c := startBackedUp(t, this, t.TempDir(), dir, 1)
+	old := c.Nodes()[0]
+	publishAndCopy(t, c, "kept")
+	before := strconv.FormatUint(restoreWith(t, this, dir, t.TempDir()).Entry, 10)
+	publishAndCopy(t, c, "undone")
+	undo := func(ids ...string) {
+		require.NoError(t, old.Stop(ctx))
+		in := t.TempDir()
+		restoreWith(t, released, dir, filepath.Join(in, "n1"), "--until-entry", before)
+		undone := startBackedUp(t, released, in, dir, 1)
+		awaitBackup(t, undone, "the first full backup", func(b *oncelog.BackupStatus) bool { return b.CopiedEntry > 0 })
+		for _, id := range ids {
+			publishAndCopy(t, undone, id)
+		}
+		require.NoError(t, undone.Close())
+	}
+
+	undo()
+	for _, leader := range []string{this, released} {
+		rig.Spec(old).Binary = leader
+		require.NoError(t, c.Start(ctx))
+		require.NoError(t, old.Stop(ctx)) // which copies the rest
+		for _, program := range []string{this, released} {
+			require.EqualValues(t, 2, restoreWith(t, program, dir, t.TempDir()).Position, program)
+		}
+	}
+
+	rig.Spec(old).Binary = this
+	require.NoError(t, c.Start(ctx))
+	undo("only in the restored log")
+	require.NoError(t, old.Start())
+	require.NoError(t, c.Await(ctx, "a fence to lift", func(ctx context.Context) error {
+		u, err := old.Client().Unfence(ctx, false)
+		if err == nil && u.InsteadOf == "" {
+			return errors.New("the log isn't fenced")
+		}
+		return err
+	}))
+	require.NoError(t, c.WaitReady(ctx))
+	require.NoError(t, old.Stop(ctx))
+	for _, program := range []string{this, released} {
+		out, err := exec.CommandContext(ctx, program, "backup", "restore", "--from", dir, "--data-dir", t.TempDir()).CombinedOutput()
+		require.Error(t, err, program)
+		require.Regexp(t, `several\s+histories`, string(out))
+	}
+}
+
+// startBackedUp starts a cluster in a directory, with backups in another one.
+func startBackedUp(t *testing.T, program, in, to string, nodes int) *cluster.Cluster {
+	t.Helper()
+	config := filepath.Join(t.TempDir(), "oncelog.toml")
+	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, "backup-to = %q\nbackup-every = \"100ms\"", to), 0o600))
+	c, err := cluster.StartProcesses(t.Context(), program, cluster.Options{Nodes: nodes, Timeout: rig.Patience, Dir: in, Config: config})
+	require.NoError(t, err)
+	nodetest.CloseLater(t, c)
+	return c
+}
+
+func publishAndCopy(t *testing.T, c *cluster.Cluster, id string) {
+	t.Helper()
+	event := oncelog.Event{Topic: "t", EventID: id, Source: "test", Timestamp: time.Now(), Payload: []byte("{}")}
+	receipt, err := c.Nodes()[0].Client().Publish(t.Context(), event)
+	require.NoError(t, err)
+	awaitBackup(t, c, "the event to be copied", func(b *oncelog.BackupStatus) bool { return b.CopiedThrough >= receipt.ID })
 }
 
 // restoreWith has a program restore the backups in a place into a data directory.
-func restoreWith(t *testing.T, program, from, into string) (r node.Restored) {
+func restoreWith(t *testing.T, program, from, into string, flags ...string) (r node.Restored) {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), program,
-		"backup", "restore", "--from", from, "--data-dir", into, "--name", "n1", "--output", "json").Output()
+	args := []string{"backup", "restore", "--from", from, "--data-dir", into, "--name", "n1", "--output", "json"}
+	out, err := exec.CommandContext(t.Context(), program, append(args, flags...)...).Output()
 	require.NoError(t, err)
 	require.NoError(t, json.Unmarshal(out, &r))
 	return r

@@ -10,8 +10,8 @@ description: |
 homepage: https://github.com/oncelog/oncelog
 license: Apache-2.0
 section: database
-depends: [adduser, tzdata]
-recommends: [ca-certificates] # for "oncelog consume --to"
+depends: [adduser]
+recommends: [ca-certificates, tzdata] # for "oncelog consume --to", and for newer time zones than the program's own
 suggests: [bash-completion, rclone]
 contents:
   - src: bin/release/oncelog

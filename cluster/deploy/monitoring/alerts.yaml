@@ -63,6 +63,15 @@ groups:
           summary: Invalid events were left out of requests that succeeded
           do: Search the nodes' journals for "an event was rejected", which names the client and the reason. Fix the publisher.
           runbook: troubleshooting.md#a-client-gets-an-error
+      # A node reports a topic for a day after its last conflict. If your writers check versions in a topic, its
+      # conflicts are normal: leave it out with {topic!="account"}.
+      - alert: OncelogConflicts
+        expr: max by (job, topic) (oncelog_publish_conflict_position)
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Events of the topic {{ $labels.topic }} were not stored, because their event_id was reused'
+          do: '"oncelog get {{ $value | printf "%.0f" }}" shows a stored event whose event_id came again with another payload. Fix its publisher, and publish the missing events with new ids.'
+          runbook: publish.md#what-conflict-means
       # Senders of webhooks stop retrying soon, and some never retry. There may be only a few webhooks an hour.
       - alert: OncelogWebhooksTurnedAway
         expr: >

@@ -28,6 +28,17 @@ tests:
       - eval_time: 2h
         alertname: OncelogMemoryShort
         exp_alerts: [{ exp_labels: { severity: ticket, job: o, instance: n1, setting: key-cache-mib }, exp_annotations: { summary: 'n1 is slower because key-cache-mib is too small', do: 'Run "oncelog status", raise the setting, and restart the nodes one at a time.', runbook: large-logs.md#if-memory-is-short } }]
+  # Two nodes have seen conflicts in one topic. The alert ends when they stop reporting it.
+  - interval: 1m
+    input_series:
+      - { series: 'oncelog_publish_conflict_position{job="o",instance="n1",topic="usage"}', values: '_x10 12345678x60' }
+      - { series: 'oncelog_publish_conflict_position{job="o",instance="n2",topic="usage"}', values: '_x10 7x60' }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: OncelogConflicts }
+      - eval_time: 1h
+        alertname: OncelogConflicts
+        exp_alerts: [{ exp_labels: { severity: ticket, job: o, topic: usage }, exp_annotations: { summary: 'Events of the topic usage were not stored, because their event_id was reused', do: '"oncelog get 12345678" shows a stored event whose event_id came again with another payload. Fix its publisher, and publish the missing events with new ids.', runbook: publish.md#what-conflict-means } }]
+      - { eval_time: 2h, alertname: OncelogConflicts }
   # A token and a certificate end 15 days after 1970 began; a node without either says +Inf.
   - interval: 1m
     input_series:

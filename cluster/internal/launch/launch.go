@@ -62,6 +62,7 @@ func (s Spec) ServeArgs() []string {
 	add("--raft-advertise", s.RaftAdvertise)
 	add("--raft-profile", string(s.RaftProfile))
 	add("--index", strings.Join(s.Index, ","))
+	add("--columns", strings.Join(s.Columns, ","))
 	if s.BackupTo != nil {
 		add("--backup-to", s.BackupTo.String())
 		add("--backup-every", s.BackupEvery.String())

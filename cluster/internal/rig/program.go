@@ -79,6 +79,10 @@ func beNode(args []string) int {
 		c.Index = strings.Split(s, ",")
 		return nil
 	})
+	flags.Func("columns", "", func(s string) error {
+		c.Columns = strings.Split(s, ",")
+		return nil
+	})
 	flags.DurationVar(&c.BackupEvery, "backup-every", 0, "")
 	flags.Func("backup-to", "", func(s string) (err error) {
 		c.BackupTo = place.Directory(s)

@@ -248,6 +248,28 @@ class ABalance(Recipe):
         self.assertEqual(self.call("balance"), Decimal("5.6"))
 
 
+class PerMinute(Recipe):
+    def setUp(self):
+        start = datetime.now(timezone.utc).replace(second=0, microsecond=0)
+        super().setUp()
+        self.now, self.next = start, start + timedelta(minutes=1)
+
+    def refusal(self, estimate):
+        with self.assertRaises(oncelog.OverLimit) as refused:
+            self.call("admit", estimate)
+        return refused.exception.meter, refused.exception.resets
+
+    def test_both_limits_hold_until_the_next_minute(self):
+        self.call("admit", 99_000)
+        self.assertEqual(self.refusal(1001), ("tpm", self.next))
+        for _ in range(59):
+            self.call("admit", 1)
+        self.assertEqual(self.refusal(1), ("rpm", self.next))
+        self.now = self.next
+        self.call("admit", 100_000)
+        self.assertEqual([row["count"] for row in self.rows("rpm")], [60, 1])
+
+
 class Notices(Recipe):
     def hold(self, key, tokens, limit=5000):
         return self.log.hold("usage", {"customer": self.customer, "tokens": tokens},

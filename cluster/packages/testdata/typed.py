@@ -10,3 +10,8 @@ def balance(log: oncelog.Client) -> Decimal:
     print(log.publish("order", {}).status == "ok")  # type: ignore[comparison-overlap]
     row = log.meter_totals("wallet", at="now").rows[0]
     return row["allowances"][0]["left"]
+
+
+def credit(log: oncelog.Client) -> Decimal:
+    print(log.meter_history("wallet", partial=True).lines[0]["credit"] + 1)  # type: ignore[operator]
+    return log.meter_history("wallet").lines[0]["credit"]

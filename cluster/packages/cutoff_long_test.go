@@ -1,0 +1,159 @@
+//go:build long
+
+package packages
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
+	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/cluster/internal/releases"
+	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/client"
+)
+
+func nodeOfLastRelease(t *testing.T) nodes {
+	t.Helper()
+	n, err := startNodes(t.Context(), releases.Last.Build(t), cluster.Options{Nodes: 1, Dir: t.TempDir()})
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		n.log.Close()
+		require.NoError(t, n.Close())
+	})
+	return n
+}
+
+func TestAnEarlierNodesResponseThatEndsEarlyDoesNotFoolTheGoClient(t *testing.T) {
+	t.Parallel()
+	requireGoClientIsNotFooled(t, nodeOfLastRelease(t), 1)
+}
+
+// breakAfterAnEvent sends the beginning of a long list of events, calls die, and closes the connection, as a node
+// does that dies between two chunks. It passes other responses on.
+func breakAfterAnEvent(w http.ResponseWriter, r *http.Request, node http.Handler, die func()) {
+	whole := httptest.NewRecorder()
+	node.ServeHTTP(whole, r)
+	maps.Copy(w.Header(), whole.Header())
+	w.WriteHeader(whole.Code)
+	body := whole.Body.Bytes()
+	// processed_at is an event's last field.
+	ends := regexp.MustCompile(`"processed_at":"[^"]*"}\n?`).FindAllIndex(body, 101)
+	if len(ends) <= 100 {
+		_, _ = w.Write(body)
+		return
+	}
+	_, _ = w.Write(body[:ends[99][1]])
+	_ = http.NewResponseController(w).Flush()
+	die()
+	panic(http.ErrAbortHandler)
+}
+
+// behindCaddy is one node behind Caddy, with events 1 to 1,000 in the topic "usage".
+type behindCaddy struct {
+	nodes
+	front *front
+	url   string
+}
+
+const listedEvents = 1000
+
+func startBehindCaddy(t *testing.T) behindCaddy {
+	t.Helper()
+	b := behindCaddy{nodes: ownNodes(t, cluster.Options{Nodes: 1})}
+	rig.PublishUsage(t, b.Cluster, 0, listedEvents)
+	b.front = newFront(t, b.Targets())
+	b.url = "http://" + startProxy(t, "caddy", strings.TrimPrefix(b.front.targets[0], "http://"))
+	return b
+}
+
+// killDuring runs read, kills the node in the middle of the first long list, and restarts it.
+func (b behindCaddy) killDuring(t *testing.T, read func()) {
+	t.Helper()
+	node := b.Nodes()[0]
+	runs := node.Runs()
+	restarted := make(chan error, 1)
+	b.front.set(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		breakAfterAnEvent(w, r, next, func() {
+			b.front.set(pass)
+			killed := node.Kill()
+			go func() { restarted <- errors.Join(killed, b.Start(context.WithoutCancel(t.Context()))) }()
+		})
+	})
+	read()
+	require.True(t, node.Runs() > runs || !node.Alive(), "the node was killed")
+	require.NoError(t, <-restarted)
+}
+
+func TestANodeThatDiesBehindCaddyFoolsNobody(t *testing.T) {
+	t.Parallel()
+	b, dir := startBehindCaddy(t), t.TempDir()
+	command := func(args ...string) (out string) {
+		args = append([]string{nodetest.Program(t)}, append(args, "--targets", b.url, "--timeout", patience.String())...)
+		b.killDuring(t, func() { out = run(t, dir, environment(), args...) })
+		return out
+	}
+	require.Equal(t, listedEvents, strings.Count(command("events", "--output", "json"), `"processed_at"`))
+	require.Equal(t, listedEvents, strings.Count(command("events", "--output", "csv"), ",usage,"))
+	require.Contains(t, command("export", "--dir", "lines", "--output", "json"), text(`"events": %d`, listedEvents))
+	require.Contains(t, command("export", "--dir", "parquet", "--format", "parquet", "--output", "json"), text(`"events": %d`, listedEvents))
+
+	c, err := client.New([]string{b.url}, client.WithTimeout(patience))
+	require.NoError(t, err)
+	defer c.Close()
+	b.killDuring(t, func() {
+		records, err := collect(c.Events(t.Context(), oncelog.Query{}, oncelog.Linearizable))
+		require.NoError(t, err)
+		require.Len(t, records, listedEvents)
+	})
+	for _, d := range drivers {
+		log := d.root(t).call("client", obj{}, with{"targets": []string{b.url}, "timeout": patience.Seconds() / 2}).object()
+		b.killDuring(t, func() {
+			events := log.call("events", with{"topics": "usage"}).object().call("take", 2*listedEvents).ok()
+			require.Len(t, decode[[]obj](t, events.Result), listedEvents, d.name)
+		})
+	}
+
+	command("erase", "--topic", "usage", "--where", "tokens>=0", "--yes")
+	require.Empty(t, b.events(t, "usage"))
+}
+
+func TestTheManualFindsTheGapsOfAnEarlierExport(t *testing.T) {
+	t.Parallel()
+	b, dir := startBehindCaddy(t), t.TempDir()
+	export := func(program string) {
+		run(t, dir, environment(), program, "export", "--topic", "usage", "--dir", "lake/usage", "--targets", b.url)
+	}
+	_, section, _ := strings.Cut(document(t, "docs/upgrading.md"), "### Check an export for gaps")
+	recipe := regexp.MustCompile("(?s)```sh\n(.*?)```").FindStringSubmatch(section)[1]
+	recipe = strings.ReplaceAll(recipe, "20001", strconv.Itoa(listedEvents+1))
+	_, err := exec.LookPath("jq")
+	skipUnless(t, err)
+	bin := t.TempDir()
+	require.NoError(t, os.Symlink(nodetest.Program(t), filepath.Join(bin, "oncelog")))
+	missing := func() []string {
+		env := environment(b.targets(), "PATH="+bin+":"+os.Getenv("PATH"))
+		return strings.Fields(run(t, dir, env, "sh", "-ec", recipe))
+	}
+
+	b.killDuring(t, func() { export(releases.Last.Build(t)) })
+	require.Len(t, missing(), listedEvents-100)
+	require.Contains(t, missing(), "101")
+
+	require.NoError(t, os.RemoveAll(filepath.Join(dir, "lake")))
+	b.killDuring(t, func() { export(nodetest.Program(t)) })
+	require.Empty(t, missing())
+}

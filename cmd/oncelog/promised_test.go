@@ -48,7 +48,11 @@ func TestNothingPromisedIsTakenAway(t *testing.T) {
 		list = slices.Compact(list)
 		require.NoError(t, os.WriteFile(promised, []byte(strings.Join(list, "\n")+"\n"), 0o600))
 	}
-	gone := slices.DeleteFunc(code.missing(list, there), func(line string) bool { return corrected[line] != "" })
+	gone := slices.DeleteFunc(code.missing(list, there), func(line string) bool {
+		// The document used to give no type for an enumeration of strings.
+		field, wasUntyped := strings.CutSuffix(line, " any")
+		return corrected[line] != "" || wasUntyped && slices.Contains(there, field+" string")
+	})
 	require.Empty(t, gone, "Users rely on these, and they are gone or changed. Keep each as it was, or leave an alias "+
 		"if it has moved. %s only grows: do not remove its lines.", promised)
 
@@ -169,13 +173,14 @@ type schema struct {
 	Ref        string `json:"$ref"`
 	Type       any
 	Enum       []any
+	Examples   []any
 	Items      *schema
 	Properties map[string]schema
 }
 
-// lines returns a line for each field and each value of an enumeration.
+// lines returns a line for each field and each value of an enumeration or its examples.
 func (s *schema) lines(place string) (lines []string) {
-	for _, value := range s.Enum {
+	for _, value := range slices.Concat(s.Enum, s.Examples) {
 		lines = append(lines, fmt.Sprintf("%s %v", place, value))
 	}
 	for name, field := range s.Properties {

@@ -190,7 +190,7 @@ func testRowsThatAreNotEvents(o *old) {
 }
 
 // An event that was published to both systems is stored once. JSONB has changed the order of the
-// names in its payload and the format of its numbers, so it counts as a conflict.
+// names in its payload and the format of its numbers, which isn't a conflict.
 func testEventsOfBothSystems(o *old) {
 	o.exec(`UPDATE published SET payload = '{"value": 1.10, "a": 1e3, "big": 12345678901234567890}' WHERE id <= 6`)
 	payload := []byte(`{"value":1.10,"a":1e3,"big":12345678901234567890}`)
@@ -201,7 +201,7 @@ func testEventsOfBothSystems(o *old) {
 
 	status, out, said := o.run()
 	require.Zero(o, status, said)
-	require.Regexp(o, `stored +2999\nin the log already +1, 1 of them with another payload`, out)
+	require.Regexp(o, `stored +2999\nin the log already +1, 0 of them with another payload`, out)
 	for e, err := range o.nodes.Events(o.Context(), oncelog.Query{Limit: 2}, oncelog.Linearizable) {
 		require.NoError(o, err)
 		if e.ID == 1 {

@@ -24,7 +24,9 @@ func TestLongScansShowOnATerminal(t *testing.T) {
 			}
 			if r.URL.Path == "/aggregate" {
 				_, _ = io.WriteString(w, `{"count":1,"rows":[{"count":1}]}`)
+				return
 			}
+			_, _ = io.WriteString(w, "[]")
 		}))
 		t.Cleanup(node.Close)
 		tty, shown := openTerminal(t)

@@ -106,7 +106,7 @@ func TestWrongUseOfFiltersAndTotals(t *testing.T) {
 		"events --zone Local":                                 `--zone "Local": `,
 		"aggregate --window 7m":                               `--window "7m": `,
 		"aggregate --empty":                                   "--empty: it adds the windows without events, so it needs a window",
-		"meter create m -t a --window 6h":                     "a meter by the hour can be read in windows such as 6h",
+		"meter create m -t a --window 5h":                     "hours that divide a day, such as 6h",
 		"events --search=":                                    "must not be empty",
 		"aggregate --top 3":                                   "--top",
 		"aggregate --by a --top 0":                            "--top 0: must be 1 or more",

@@ -130,6 +130,7 @@ func TestARestorePrintsTheCommandsThatItLeavesOut(t *testing.T) {
 	for _, line := range []string{
 		"erase 1 3-4 --reason ticket --yes",
 		"meter create m --topic a --topic b --where x=1 --sum n --by c --by d --window day --zone Europe/Berlin",
+		"meter create several --topic a --zone UTC --also-sum a --also-sum b --min c --max d --avg e --last f",
 		"meter create wallet --topic usage --sum usd --by customer --zone UTC --grants grant --after 0",
 		"meter forget m --where d=VALUE --reason ticket --yes",
 		"meter remove m --yes",

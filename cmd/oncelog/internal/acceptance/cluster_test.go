@@ -34,6 +34,7 @@ func TestCluster(t *testing.T) {
 	for _, url := range urls {
 		await(t, cli.ExitGood, "n3", "status", "--targets", url)
 	}
+	await(t, cli.ExitGood, `(?m) columns\nn1 .* 100%$`, "status", "--targets", urls[0])
 	second := do(t, "", append([]string{"cluster", "--data-dir", dir}, freePorts...)...)
 	require.Equal(t, cli.ExitFailed, second.status)
 	require.Equal(t, "oncelog: "+dir+" is in use by another cluster; choose another with --data-dir\n", second.err)

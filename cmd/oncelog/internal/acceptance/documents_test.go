@@ -52,21 +52,26 @@ func TestCommandsOfTheDocuments(t *testing.T) {
 	}
 }
 
-// The guide's events are stored in December 2026, and its statement is read in January.
-func TestCommandsOfTheGuideToBalances(t *testing.T) {
+// The guides' events are stored in December 2026, and their statements are read in January.
+func TestCommandsOfTheGuidesToBalances(t *testing.T) {
 	t.Parallel()
 	testenv.SkipShort(t)
-	var months atomic.Int32
-	begin := time.Now()
-	clock := func() time.Time {
-		return time.Date(2026, time.December+time.Month(months.Load()), 21, 0, 0, 0, 0, time.UTC).Add(time.Since(begin))
+	for _, name := range []string{"balances.md", "moving-in.md"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var months atomic.Int32
+			begin := time.Now()
+			clock := func() time.Time {
+				return time.Date(2026, time.December+time.Month(months.Load()), 21, 0, 0, 0, 0, time.UTC).Add(time.Since(begin))
+			}
+			c := clustertest.Start(t, clustertest.WithNodes(1), clustertest.WithConfig(func(c *node.Config) { c.Clock = clock }))
+			requireCommandsWork(t, name, strings.NewReplacer("http://127.0.0.1:8080", c.URLs()[0]), func(commands string) {
+				if strings.Contains(commands, "last-month") {
+					months.Store(1)
+				}
+			})
+		})
 	}
-	c := clustertest.Start(t, clustertest.WithNodes(1), clustertest.WithConfig(func(c *node.Config) { c.Clock = clock }))
-	requireCommandsWork(t, "balances.md", strings.NewReplacer("http://127.0.0.1:8080", c.URLs()[0]), func(commands string) {
-		if strings.Contains(commands, "last-month") {
-			months.Store(1)
-		}
-	})
 }
 
 // requireCommandsWork calls prepare before each block of commands.
@@ -76,6 +81,9 @@ func requireCommandsWork(t *testing.T, document string, ports *strings.Replacer,
 	}
 	text, err := os.ReadFile(repository + "/docs/" + document)
 	require.NoError(t, err)
+	if _, err := exec.LookPath("jq"); err != nil && strings.Contains(string(text), "| jq ") {
+		t.Skip("no jq here, which the document uses")
+	}
 	examples := example.FindAllStringSubmatch(string(text), -1)
 	require.NotEmpty(t, examples)
 	require.Len(t, examples, strings.Count(string(text), "```text"), "each output stands below its commands")

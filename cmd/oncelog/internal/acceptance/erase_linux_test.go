@@ -32,3 +32,23 @@ func TestEraseAsksOnATerminal(t *testing.T) {
 	_, err = log.Event(t.Context(), 1)
 	require.ErrorIs(t, err, oncelog.ErrErased)
 }
+
+func TestExportEraseAsksOnATerminal(t *testing.T) {
+	t.Parallel()
+	dir := earlierExport(t, "0.7.0")
+	tty, shown := openTerminal(t)
+	for _, c := range []struct {
+		answer, left string
+		status       int
+	}{{"\n", "1 2 3 4 5 6 7", cli.ExitFailed}, {"y\n", "2 3 5 6 7", cli.ExitGood}} {
+		ended := make(chan int, 1)
+		go func() {
+			ended <- command.Run(t.Context(), []string{"export", "erase", dir, "--where=user=ann"}, tty, tty, tty)
+		}()
+		require.Regexp(t, `(?s)"ann".*"ann".*erases 2 events from 2 files`, readUntil(t, shown, "[y/N]"))
+		_, err := shown.WriteString(c.answer)
+		require.NoError(t, err)
+		require.Equal(t, c.status, <-ended)
+		require.Equal(t, c.left, positionsIn(exportedText(t, dir)))
+	}
+}

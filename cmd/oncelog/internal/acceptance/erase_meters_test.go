@@ -63,6 +63,23 @@ func TestEraseNextToMeters(t *testing.T) {
 	want("erasures", cli.ExitGood, "forgot 1 row of the meter tickets; t-4711", "purged holds and refused events")
 }
 
+func TestEraseSaysThatACustomerIsStillActive(t *testing.T) {
+	t.Parallel()
+	want := commandsAtNewNode(t)
+	want("meter create wallet -t usage --sum usd --by customer,plan --grants grant", cli.ExitGood)
+	want(`publish -t grant {"customer":"acme","plan":"a","usd":1250.5,"expires":"never"}`, cli.ExitGood)
+	want(`publish -t grant {"customer":"acme","plan":"b","usd":20,"expires":"2200-01-01T00:00:00Z"}`, cli.ExitGood)
+	want(`publish -t grant {"customer":"globex","plan":"a","usd":7,"expires":"never"}`, cli.ExitGood)
+	want(`publish -t usage --timestamp 2020-01-01T00:00:00Z {"customer":"acme","plan":"c","usd":0.25}`, cli.ExitGood)
+
+	const amounts = "In the balance wallet, customer=acme has a credit of 1,250.5, allowances of 20 and a debt of 0.25."
+	want("erase --where customer=acme --meters", cli.ExitUsage, "3 rows in 1 meter. "+amounts+" The latest event was stored ", " ago")
+	want("erase --where customer=acme --meters --dry-run", cli.ExitGood, amounts, "The latest event")
+	want("erase --where customer=globex --meters", cli.ExitUsage, "has a credit of 7. The")
+	require.Equal(t, "erased 3 events and 3 rows in 1 meter", strings.TrimSpace(
+		regexp.MustCompile(`(?m)^erased.*`).FindString(want("erase --where customer=acme --meters --yes", cli.ExitGood))))
+}
+
 // A row can't lose only the events of some of its topics.
 func TestEraseKeepsTheBillOfOtherTopics(t *testing.T) {
 	t.Parallel()

@@ -1,6 +1,7 @@
 package acceptance
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,7 +30,7 @@ func parquetText(t *testing.T, dir string) string {
 	for _, path := range parquetFiles(t, dir) {
 		content, err := os.ReadFile(path)
 		require.NoError(t, err)
-		_, err = parquetfile.Read(content, func(r oncelog.Record) { text = append(wire.AppendRecord(text, &r), '\n') })
+		_, err = parquetfile.Read(bytes.NewReader(content), func(r oncelog.Record) { text = append(wire.AppendRecord(text, &r), '\n') })
 		require.NoError(t, err)
 	}
 	return string(text)

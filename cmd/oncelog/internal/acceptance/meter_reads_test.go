@@ -47,7 +47,9 @@ func TestTimesAsPeopleWriteThem(t *testing.T) {
 	}
 	require.Equal(t, run("aggregate --window 14d").out, run("meter show daily --window 14d").out)
 	require.Contains(t, run("meter show tokens --at 2026-13").err, "month out of range")
-	require.Contains(t, run("meter create fortnights -t=usage --window=14d").err, "must be hour, day, week, month or year")
+	require.Contains(t, run("meter create fortnights -t=usage --window=fortnight").err, "a duration such as 5m, 6h or 14d")
+	require.Contains(t, run("meter create fortnights -t=usage --window=2w").out, "is ready")
+	require.Equal(t, run("aggregate usage --window 14d").out, run("meter show fortnights").out)
 }
 
 func TestAMeterSelectsLikeAScan(t *testing.T) {

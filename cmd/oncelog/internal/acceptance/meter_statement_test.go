@@ -28,6 +28,7 @@ func TestStatementsAndHistoriesOnTheCommandLine(t *testing.T) {
 	want(createWallet, cli.ExitFailed, "--after")
 	want(createWallet+" --after last", cli.ExitUsage, "--after")
 	want("meter create plain -t usage --after 0", cli.ExitUsage, "needs grants")
+	want(createWallet+" --after 1,000", cli.ExitFailed, "1000") // The log is shorter.
 	want(createWallet+" --after 0 --json", cli.ExitGood, `"after":0`, `"statements":true`, "forgotten groups")
 
 	require.NotContains(t, want("meter statement wallet --debtors", cli.ExitGood, "(UTC), open", "bolt", "outstanding credit  45"), "acme")
@@ -43,7 +44,13 @@ func TestStatementsAndHistoriesOnTheCommandLine(t *testing.T) {
 	require.NotContains(t, want(history+" --before 2 --json", cli.ExitGood, `"kind":"grant"`), "usage")
 	require.NotContains(t, want(history+" --after 1 --json", cli.ExitGood, `"kind":"usage"`), "grant")
 	want("erase 2 --yes", cli.ExitGood)
-	want(history, cli.ExitFailed, "statement")
+	want(history+" --json", cli.ExitFailed, "statement", "add --partial")
+	want(history+" -o csv", cli.ExitFailed, "add --partial")
+	require.Regexp(t, `credit +50 +0 +\? +\?\n +brought forward +45\n`, want(history, cli.ExitGood, "up to position 2", "now:"))
+	want(history+" --partial -o csv", cli.ExitGood, ",balance,uncertain\n", ",grant,,,50,0,0,,,false\n", "brought forward is 45")
+	want(history+" --partial --json", cli.ExitGood, `"missing_through":2,"brought_forward":"45"`, `"paid_by_allowances":"0"}`)
+	want("erase 1 --yes", cli.ExitGood)
+	require.Regexp(t, `balance\n +brought forward +45\n`, want(history, cli.ExitGood, "now:"))
 }
 
 func TestTheListOfMetersExplainsOldAndFailedBalances(t *testing.T) {
@@ -127,7 +134,7 @@ func TestCommandsSayWhatRetentionCostsABalance(t *testing.T) {
 	said(`publish -t usage {"customer":"acme","usd":5}`)
 	require.NotContains(t, said("retention set other --max-age 1s --dry-run"), "history")
 	for _, rule := range []string{"--dry-run", "gr* --dry-run", "usage"} {
-		require.Regexp(t, "wallet.*no history", said("retention set --max-age 1s "+rule))
+		require.Regexp(t, "wallet.*partial history", said("retention set --max-age 1s "+rule))
 	}
 	// The log records its own time once a minute, so --max-events takes effect sooner than --max-age.
 	good(t, "", "publish", "-t", "usage", `{"customer":"acme","usd":7}`, "--targets="+address)

@@ -42,3 +42,37 @@ func TestAMeterSaysWhenItsZoneHasChanged(t *testing.T) {
 	require.Regexp(t, `\+09:00 for Japan.*\+08:00`, do(t, "", "meter", target).err)
 	require.Contains(t, do(t, "", "meter", "show", "calls", target).err, "replace the meter")
 }
+
+// Without Debian's tzdata-legacy, a former name has no file, and Go's own rules apply. Here, its link names another zone.
+func TestAZonesFormerNameWarnsIfItHasOtherRules(t *testing.T) {
+	t.Parallel()
+	testenv.Slow(t)
+	zones := t.TempDir()
+	links := "# version 2026b\nL Asia/Taipei Japan\nL Asia/Kolkata Asia/Calcutta\n"
+	require.NoError(t, os.WriteFile(filepath.Join(zones, "tzdata.zi"), []byte(links), 0o600))
+	withZones := func(args ...string) *exec.Cmd {
+		command := exec.CommandContext(t.Context(), os.Args[0], args...)
+		command.Env = append(os.Environ(), "ZONEINFO="+zones)
+		return command
+	}
+	var said clitest.Buffer
+	node := withZones(serveArgs(t.TempDir())...)
+	node.Stderr = &said
+	require.NoError(t, node.Start())
+	defer func() {
+		require.NoError(t, node.Process.Signal(os.Interrupt))
+		require.NoError(t, node.Wait())
+	}()
+	target := "--targets=" + said.Find(t, `n1 serves (http://[0-9.:]+);`)
+	good(t, "", "publish", "-t", "usage", "{}", target)
+
+	const warning = `(?s)warning: --zone.*use\s+Asia/Taipei.*tzdata-legacy`
+	require.Regexp(t, warning, do(t, "", "aggregate", "usage", "--window=day", "--zone=Japan", target).err, "the node's rules")
+	require.NotContains(t, do(t, "", "aggregate", "usage", "--window=day", "--zone=Asia/Calcutta", target).err, "warning")
+	good(t, "", "meter", "create", "calls", "-t", "usage", "--window=month", "--zone=Japan", target)
+	require.Regexp(t, `(?s)the meter calls has the zone Japan.*tzdata-legacy`, do(t, "", "meter", target).err)
+	out, err := withZones("erase", "--since=2020-01-01", "--zone=Japan", "--yes", target).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Regexp(t, warning, string(out), "the command's rules")
+	require.Contains(t, string(out), "erased 1 event")
+}

@@ -35,8 +35,9 @@ type s3Server struct {
 	// The key may only create the bucket while isMissing is set.
 	isMissing, isReadOnly atomic.Bool
 	listings              atomic.Int64
-	// With KMS encryption, an ETag looks like an MD5 sum, but isn't one.
-	hasKMS atomic.Bool
+	// With KMS encryption, an ETag looks like an MD5 sum, but isn't one. With startsKMS, the next upload
+	// sets hasKMS.
+	hasKMS, startsKMS atomic.Bool
 }
 
 func serveS3(t testing.TB, dir string) *s3Server {
@@ -61,6 +62,7 @@ func (s *s3Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case key == "" && r.Method == http.MethodGet:
 		s.list(w, r.FormValue("prefix"), r.FormValue("delimiter") == "")
 	case key != "" && r.Method == http.MethodPut && !s.isReadOnly.Load():
+		s.hasKMS.CompareAndSwap(false, s.startsKMS.Load())
 		content, err := io.ReadAll(r.Body)
 		if err != nil || os.MkdirAll(filepath.Dir(path), 0o700) != nil ||
 			os.WriteFile(path+".new", content, 0o600) != nil || os.Rename(path+".new", path) != nil {

@@ -71,7 +71,9 @@ func TestReadersGoOnAfterAGap(t *testing.T) {
 		if r.URL.Path == "/events" && r.URL.Query().Get("whole") != "40061" {
 			w.WriteHeader(trimmed.Status)
 			_, _ = w.Write(wire.AppendProblem(nil, &trimmed))
+			return
 		}
+		_, _ = w.Write([]byte("[]"))
 	}))
 	defer node.Close()
 	for _, command := range []string{"events", "tail"} {

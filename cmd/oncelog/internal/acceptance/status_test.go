@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -39,6 +40,19 @@ func TestStatusNamesANodeThatIsShortOfMemory(t *testing.T) {
 	out := do(t, "", "status", "--targets", fakeNode(t, view)).out
 	require.Contains(t, out, "\nn3 is short of memory: raise key-cache-mib.\n")
 	require.Equal(t, 1, strings.Count(out, "short of memory"))
+}
+
+func TestStatusAddsUpTheConflictsOfAllNodes(t *testing.T) {
+	t.Parallel()
+	view, at := clitest.WoundedCluster(), time.Date(2026, 3, 1, 9, 0, 0, 0, time.UTC)
+	view.Nodes[0].Conflicts = &oncelog.ConflictStatus{Topics: []oncelog.TopicConflicts{
+		{Topic: "usage", Count: 1200, At: at.Add(time.Hour), Position: 7001}, {Topic: "order", Count: 1, At: at, Position: 3},
+	}}
+	view.Nodes[1].Conflicts = &oncelog.ConflictStatus{Topics: []oncelog.TopicConflicts{{Topic: "usage", Count: 5, At: at, Position: 9}}}
+	result := do(t, "", "status", "--targets", fakeNode(t, view))
+	require.Zero(t, result.status)
+	require.Contains(t, result.out, `"oncelog get 7001"`)
+	require.Regexp(t, `\nusage +1,205 +2026-03-01T10:00:00Z +7001\norder +1 +2026-03-01T09:00:00Z +3\n`, result.out)
 }
 
 // fakeNode responds to GET /cluster, and returns its URL.

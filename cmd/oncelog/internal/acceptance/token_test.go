@@ -74,6 +74,13 @@ func TestTokenCommands(t *testing.T) {
 	require.Equal(t, cli.ExitFailed, refused.status)
 	require.Contains(t, refused.err, "the token is not known here, or no longer")
 
+	require.NotContains(t, f.err, "warning")
+	repeated := do(t, "", "token", "create", "saved", "--can", "read", target)
+	require.Equal(t, cli.ExitGood, repeated.status)
+	require.Regexp(t, `^oncelog_token_[\w-]{43}\n$`, repeated.out)
+	first := tokens[slices.IndexFunc(tokens, func(token struct{ ID, Name string }) bool { return token.Name == "saved" })].ID
+	require.Regexp(t, `warning: the name "saved" .*oncelog token revoke `+first, repeated.err)
+
 	var created struct{ ID string }
 	require.NoError(t, json.Unmarshal([]byte(good(t, "", "token", "create", "brief", "--can", "read", target, "--json")), &created))
 	requireJSON(t, good(t, "", "token", "delete", created.ID, target, "--json"), "token revoke")

@@ -27,6 +27,11 @@ const (
 // One event in repeatEvery is sent twice.
 const repeatEvery = 12
 
+// Fields returns the fields of the payloads in [Usage] and [Logs].
+func Fields() []string {
+	return []string{"customer", "user", "model", "tokens", "cost", "region", "service", "level", "message", "status", "ms"}
+}
+
 // Batches yields the events from since to until, sorted by timestamp, in batches of about size
 // events. Some events occur twice, as if their publisher had retried.
 func Batches(since, until time.Time, size int) iter.Seq[[]oncelog.Event] {

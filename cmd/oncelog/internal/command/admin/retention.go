@@ -46,6 +46,7 @@ you confirm them or set them again.`,
 		if err != nil {
 			return err
 		}
+		defer sayPausedMeters(ctx, c, log)
 		return ShowRetention(c, q.Output, rules)
 	})
 	cmd.AddCommand(newRetentionSet(c), newRetentionRemove(c), newRetentionConfirm(c))
@@ -200,14 +201,15 @@ func newRetentionConfirm(c *console.Console) *cobra.Command {
 		Long: `Confirm the retention rules after a restore from a backup.
 
 Check the rules first with "oncelog retention". After you confirm them, events
-that exceed a limit are removed within seconds. This can't be undone.`,
+that exceed a limit are removed within seconds. This can't be undone. The
+command also lets the rows of meters with --keep expire again.`,
 		Args: cli.MaxArgs(0),
 	}, func(ctx context.Context, log *client.Client, _ []string) error {
 		rules, err := log.Retention(ctx)
 		if err != nil {
 			return err
 		}
-		var failed []error
+		failed := []error{confirmMeters(ctx, c, log)}
 		for i := range rules {
 			if !rules[i].Resting {
 				continue

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"time"
 
@@ -62,8 +63,8 @@ func warnOfEndingHistories(ctx context.Context, c *console.Console, log *client.
 		topics := append(slices.Clone(m.Topics), m.Grants)
 		// Either the rule covers one of the meter's topics or prefixes, or it lies within such a prefix.
 		if m.IsBalance() && (slices.ContainsFunc(topics, isRuled) || topics.Match(rule.Topic)) {
-			c.Say("%s", c.Wrap("warning: once the rule removes events of the balance "+m.Name+", their customers have no "+
-				"history, and the balance can't be rebuilt. Its amounts and statements remain."))
+			c.Say("%s", c.Wrap("warning: once the rule removes events of the balance "+m.Name+", their customers only have a "+
+				"partial history, and the balance can't be rebuilt. Its amounts and statements remain."))
 		}
 	}
 }
@@ -116,7 +117,10 @@ func countOld(
 	if rule.MaxAge == 0 {
 		return old, nil
 	}
-	young, err := FirstStoredSince(ctx, log, time.Now().Add(-rule.MaxAge), newest)
+	young, err := log.RetentionCutoff(ctx, rule.MaxAge)
+	if errors.Is(err, oncelog.ErrNotFound) { // an earlier version, for which the clock gives an upper bound
+		young, err = FirstStoredSince(ctx, log, time.Now().Add(-rule.MaxAge), newest)
+	}
 	if err != nil {
 		return nil, err
 	}

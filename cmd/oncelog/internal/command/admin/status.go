@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/sample"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
@@ -183,7 +185,7 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 		}
 		row := []any{name, m.Role, stateOf(&m, view), m.HTTPAddr, console.Number(m.AppliedIndex)}
 		if indexing {
-			row = append(row, indexProgress(m.Index))
+			row = append(row, indexProgress(m.Index, m.Columns))
 		}
 		if secured {
 			row = append(row, strings.Join(m.Secrets, " "))
@@ -198,7 +200,9 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 	showDisks(c, view.Nodes)
 	showBackupStatus(c, view)
 	showAbsentFields(c, view.Nodes)
+	showAbsentColumns(c, view.Nodes)
 	showMemoryWarnings(c, view.Nodes)
+	showConflicts(c, view.Nodes)
 	if len(view.LostChanges) > 0 {
 		c.Print("")
 		showLostChanges(c, view.LostChanges)
@@ -218,11 +222,20 @@ func showDisks(c *console.Console, nodes []oncelog.Member) {
 		return console.SizeText(bytes)
 	}
 	c.Print("")
-	t := c.NewTable("disk of", "store", "free")
+	header := []any{"disk of", "store", "free"}
+	if slices.ContainsFunc(nodes, func(m oncelog.Member) bool { return m.Columns != nil }) {
+		header = append(header, "columns")
+	}
+	t := c.NewTable(header...)
 	for _, m := range nodes {
-		if m.Status != oncelog.Left && answers(&m, nodes) {
-			t.AppendRow([]any{m.Name, size(m.StoreBytes), size(m.DiskFree)})
+		if m.Status == oncelog.Left || !answers(&m, nodes) {
+			continue
 		}
+		row := []any{m.Name, size(m.StoreBytes), size(m.DiskFree)}
+		if m.Columns != nil {
+			row = append(row, percent(m.Columns.Share()))
+		}
+		t.AppendRow(row)
 	}
 	t.Render()
 	for _, m := range nodes {
@@ -246,18 +259,23 @@ func copyState(s *oncelog.CopyStatus) string {
 }
 
 // indexProgress returns how much of the log a node's index covers.
-func indexProgress(x *oncelog.IndexStatus) string {
+func indexProgress(x *oncelog.IndexStatus, columns *oncelog.ColumnStatus) string {
 	switch {
 	case x == nil:
 		return ""
 	case len(x.Absent) > 0 && len(x.Absent) == len(x.Fields):
 		return "empty"
+	case columns != nil: // Both are built together, newest events first, so x.Through only moves at the end.
+		return percent(columns.Share())
 	case x.Behind == 0:
 		return "100%"
 	}
 	indexed := x.Through + 1 - x.From
-	return fmt.Sprintf("%.0f%%", 100*float64(indexed)/float64(indexed+x.Behind))
+	return percent(float64(indexed) / float64(indexed+x.Behind))
 }
+
+// percent rounds to the nearest number, so the few newest events that are never covered don't show.
+func percent(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) }
 
 // showAbsentFields names the indexed fields that no recent event has.
 func showAbsentFields(c *console.Console, nodes []oncelog.Member) {
@@ -271,6 +289,25 @@ func showAbsentFields(c *console.Console, nodes []oncelog.Member) {
 	for _, field := range slices.Compact(absent) {
 		c.Print("\n%s", c.Wrap(fmt.Sprintf(`No recent event has the indexed field %q. Check the setting "index".`, field)))
 	}
+}
+
+// showAbsentColumns names the fields of the setting "columns" that no recent event has.
+func showAbsentColumns(c *console.Console, nodes []oncelog.Member) {
+	var absent []string
+	for _, m := range nodes {
+		// A local cluster has the sample's columns by default, even if nobody publishes the sample.
+		if m.Columns != nil && !slices.Equal(m.Columns.Fields, sample.Fields()) {
+			for _, field := range m.Columns.Absent {
+				absent = append(absent, strconv.Quote(field))
+			}
+		}
+	}
+	if len(absent) == 0 {
+		return
+	}
+	slices.Sort(absent)
+	fields := strings.Join(slices.Compact(absent), " or ")
+	c.Print("\n%s", c.Wrap(fmt.Sprintf(`No recent event has the field %s. Check the setting "columns".`, fields)))
 }
 
 // showMemoryWarnings names the nodes that a lack of memory slows down.

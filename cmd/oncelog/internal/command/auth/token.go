@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -101,7 +102,27 @@ func createToken(ctx context.Context, c *console.Console, q cli.ClientOptions, s
 	if err != nil {
 		return err
 	}
-	return showNewToken(c, q.Output, &created, out)
+	if err := showNewToken(c, q.Output, &created, out); err != nil {
+		return err
+	}
+	// The token exists, so a script must not see a failure.
+	_ = q.Run(ctx, func(ctx context.Context, log *client.Client) error {
+		all, err := log.Tokens(ctx)
+		warnOfNamesakes(c, all, s.Name, created.ID)
+		return err
+	})
+	return nil
+}
+
+// warnOfNamesakes tells someone who has repeated the command that the earlier token stays valid.
+func warnOfNamesakes(c *console.Console, all []access.Token, name, newID string) {
+	others := slices.DeleteFunc(all, func(t access.Token) bool {
+		return t.Name != name || t.ID == newID || !t.Expires.After(time.Now())
+	})
+	if len(others) > 0 {
+		c.Say("warning: the name %q now has %s; once no program uses the oldest, run: oncelog token revoke %s",
+			name, console.Count(len(others)+1, "valid token"), others[0].ID)
+	}
 }
 
 func rightNames() string { return strings.Join(cli.NamesOf(access.Rights, rightName), ", ") }

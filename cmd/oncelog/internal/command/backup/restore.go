@@ -8,12 +8,14 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/settings"
+	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/shellwords"
 )
 
@@ -38,6 +40,7 @@ left out. For a drill or a staging copy, give a new --cluster-name.
 
 Without FILE, the command takes backup-to, cluster-name, aws-role, name and
 data-dir from the node's settings: its ONCELOG_ variables, and --config.
+Unless you give --name, the node can still take any name at its first start.
 
 With FILE, the state is that of the file, so tokens that were revoked later are
 valid again.
@@ -67,23 +70,32 @@ Start the new node first. Then add other nodes with empty directories.`,
 			if err := o.check(cmd.Flags()); err != nil {
 				return err
 			}
-			if path == "" && o.namesBackupTo(cmd.Context(), c) {
-				return restorePlace(cmd.Context(), c, o)
+			if err := o.restore(cmd.Context(), c, cmd.Flags(), path); err != nil || cmd.Flags().Changed("name") {
+				return err
 			}
-			for _, name := range []string{"until", "until-entry", "log", "cluster-name", "output", settings.ConfigFlag} {
-				if cmd.Flags().Changed(name) {
-					return cli.Usagef(`--%s: needs --from with the nodes' backup-to; it doesn't work with a FILE, `+
-						`or with the files of "backup continuous"`, name)
-				}
-			}
-			if o.from != "" {
-				return restoreFrom(cmd.Context(), c, rclone.Remote(o.from), path, o.DataDir, o.Name)
-			}
-			return restoreBackup(cmd.Context(), c, path, o.DataDir, o.Name)
+			// Scripts for 0.6.0 start the node as n1, and those for 0.7.0 with the name in its settings.
+			return datadir.AllowAnyName(o.DataDir)
 		},
 	}
 	o.declare(cmd.Flags())
 	return cmd
+}
+
+// restore restores the kind of backup that the flags and the file's path name.
+func (o *restoreOptions) restore(ctx context.Context, c *console.Console, flags *pflag.FlagSet, path string) error {
+	if path == "" && o.namesBackupTo(ctx, c) {
+		return restorePlace(ctx, c, *o)
+	}
+	for _, name := range []string{"until", "until-entry", "log", "cluster-name", "output", settings.ConfigFlag} {
+		if flags.Changed(name) {
+			return cli.Usagef(`--%s: needs --from with the nodes' backup-to; it doesn't work with a FILE, `+
+				`or with the files of "backup continuous"`, name)
+		}
+	}
+	if o.from != "" {
+		return restoreFrom(ctx, c, rclone.Remote(o.from), path, o.DataDir, o.Name)
+	}
+	return restoreBackup(ctx, c, path, o.DataDir, o.Name)
 }
 
 // restoreFrom restores a backup that "oncelog backup continuous" has copied: file, or the newest if that is "".

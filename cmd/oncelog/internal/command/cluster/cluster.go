@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/serve"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/sample"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/settings"
 	"github.com/oncelog/oncelog/node"
 )
@@ -28,7 +29,8 @@ func NewCommand(c *console.Console) *cobra.Command {
 
 Node n1 uses the given ports, n2 the next ones, and so on. Each node writes its
 output to a file in the data directory, such as n1.log. If the directory already
-has data, the nodes continue with it.
+has data, the nodes continue with it. Without --config, the nodes keep the
+fields of "oncelog sample" as columns.
 
 If you type it into a terminal, or add --interactive, it reads commands:
 
@@ -66,6 +68,9 @@ func runCluster(ctx context.Context, c *console.Console, o cluster.Options, inte
 	}
 	if o.SecretFile, o.PlainAPI, err = serve.CheckConfig(o.Config); err != nil {
 		return err
+	}
+	if o.Config == "" {
+		o.Columns = sample.Fields()
 	}
 	// Proxies cost speed, and can't read the traffic of nodes with a secret.
 	o.Links = interactive && o.SecretFile == ""

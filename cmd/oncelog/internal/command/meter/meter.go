@@ -52,7 +52,7 @@ the start of the node that responds.`,
 		return showMeters(c, q.Output, all)
 	})
 	cmd.AddCommand(newCreate(c), newShow(c), newStatement(c), newHistory(c),
-		newForget(c), newRemove(c))
+		newKeep(c), newForget(c), newRemove(c))
 	return cmd
 }
 
@@ -89,6 +89,8 @@ func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) er
 
 func meterState(m *oncelog.MeterStatus) string {
 	switch {
+	case m.Ready && m.Paused:
+		return "keep paused"
 	case m.Ready:
 		return "ready"
 	case m.Failure != "":
@@ -145,7 +147,11 @@ func percentExamined(m *oncelog.MeterStatus) uint64 {
 
 // definitionText describes a meter, as in "tokens in usage by customer per month".
 func definitionText(m *oncelog.Meter) string {
-	text := cmp.Or(m.Sum, "events") + " in " + strings.Join(m.Topics, ", ")
+	text := cmp.Or(m.Sum, "events")
+	for _, f := range m.Also.List() {
+		text += ", " + f.String()
+	}
+	text += " in " + strings.Join(m.Topics, ", ")
 	if len(m.By) > 0 {
 		text += " by " + strings.Join(m.By, ", ")
 	}
@@ -154,6 +160,9 @@ func definitionText(m *oncelog.Meter) string {
 	}
 	if m.Window != "" && m.Zone != "UTC" {
 		text += " (" + m.Zone + ")"
+	}
+	if m.Keep != "" {
+		text += ", kept for " + m.Keep
 	}
 	if m.IsBalance() {
 		text += ", paid from " + m.Grants
@@ -193,6 +202,7 @@ func newCreate(c *console.Console) *cobra.Command {
 	var q cli.ClientOptions
 	var m oncelog.Meter
 	var after string
+	var sum sumFlag
 	cmd := meterCommand(&q, &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create a meter, and wait until it has counted the stored events",
@@ -203,6 +213,12 @@ to count.
 A meter's definition never changes. Creating the same meter again does nothing.
 Try the definition with "oncelog aggregate" first: it takes the same flags.
 
+Limits, holds and --top use the one field of --sum. For up to 8 more columns in
+the same rows, add --also-sum, --min, --max, --avg and --last.
+
+With --keep, a row is removed that long after its window has ended. Windows
+below an hour need it. To change it later, use "oncelog meter keep".
+
 With --grants, the meter keeps balances, and only counts the events from now on.
 Create it before the first grant. A grant has the fields of --sum and --by, and
 "expires": a time for an allowance, or "never" for credit.
@@ -211,14 +227,17 @@ With --after, a balance is built from the stored events instead. That brings a
 removed balance back, or replaces one without a pause. Use the position that
 "oncelog meter" shows for the old one, or earlier usage becomes a debt.`,
 		Example: `  oncelog meter create tokens -t usage --sum tokens --by customer --window month
+  oncelog meter create usage -t call --sum usd --also-sum input,output --max ms
   oncelog meter create errors -t 'http.*' --where 'status>=500' --window hour
+  oncelog meter create rpm -t call --by customer --window minute --keep 2h
   oncelog meter create wallet -t usage --sum usd --by customer --grants grant
   oncelog meter create wallet2 -t usage --sum usd --by customer --grants grant \
     --after 0`,
 	}, func(ctx context.Context, log *client.Client, name string) error {
 		m.Name = name
+		m.Sum = sum.field
 		if after != "" {
-			position, err := strconv.ParseUint(after, 10, 64)
+			position, err := strconv.ParseUint(strings.ReplaceAll(after, ",", ""), 10, 64) // as tables print it
 			if err != nil {
 				return cli.Usagef("--after %q: must be the id of an event, or 0", after)
 			}
@@ -227,6 +246,9 @@ removed balance back, or replaces one without a pause. Use the position that
 		if err := checkDefinition(&m); err != nil {
 			return err
 		}
+		for _, warning := range append(sum.warnings(), keepWarnings(&m)...) {
+			c.Say("%s", c.Wrap("warning: "+warning))
+		}
 		return createMeter(ctx, c, log, &m, q.Output)
 	})
 	flags := cmd.Flags()
@@ -234,10 +256,16 @@ removed balance back, or replaces one without a pause. Use the position that
 		"count the events of these topics, or of topics with a prefix, such as 'usage.*'")
 	flags.StringArrayVar(&m.Where, "where", nil,
 		"only count events that meet a `condition`, such as 'status<400'; repeat it for more")
-	flags.StringVar(&m.Sum, "sum", "", "the `field` to add up (default: only count)")
+	flags.Var(&sum, "sum", "the `field` to add up (default: only count)")
+	flagtype.ListVar(flags, &m.Also.Sum, "also-sum", "further `fields` to add up")
+	flagtype.ListVar(flags, &m.Also.Min, "min", "keep the least number in these `fields`")
+	flagtype.ListVar(flags, &m.Also.Max, "max", "keep the greatest number in these `fields`")
+	flagtype.ListVar(flags, &m.Also.Avg, "avg", "keep the mean of these `fields`")
+	flagtype.ListVar(flags, &m.Also.Last, "last", "keep the latest number in these `fields`, by timestamp")
 	flagtype.ListVar(flags, &m.By, "by", "one total for each value of these `fields`")
 	flags.StringVar(&m.Window, "window", "",
-		"one total for each hour, day, week, month or year (default: one for all time)")
+		"one total for each minute, hour, day, week, month, year, or duration such as 6h (default: one for all time)")
+	flags.StringVar(&m.Keep, "keep", "", "remove a row once its window has been over for this `duration`, such as 2h or 90d")
 	flags.StringVar(&m.Zone, "zone", "", "time zone for --window or for statements, such as Europe/Berlin (default UTC)")
 	flags.StringVar(&m.Grants, "grants", "", "keep balances, whose allowances and credit come from this `topic`")
 	flags.StringVar(&after, "after", "", "with --grants: count the stored events after this `position`; 0 for all")
@@ -260,10 +288,15 @@ func checkDefinition(m *oncelog.Meter) error {
 	if _, err := query.NewMeterPlan(m, zone); err != nil {
 		return cli.FlagFault(err)
 	}
-	if doubts := query.Doubts(m.Aggregation()); len(doubts) > 0 {
+	if doubts := query.MeterDoubts(m); len(doubts) > 0 {
 		return cli.Usagef("%s", cli.WarningText(doubts[0]))
 	}
 	return nil
+}
+
+func mayHaveEventsAfter(ctx context.Context, log *client.Client, position uint64) bool {
+	stats, err := log.Stats(ctx, oncelog.Linearizable)
+	return err != nil || stats.Unique > position
 }
 
 func createMeter(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.Meter, output string) error {
@@ -271,7 +304,8 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 	if err != nil {
 		return err
 	}
-	if m.After != nil {
+	warnOfAnotherKeep(c, m, &status)
+	if m.After != nil && mayHaveEventsAfter(ctx, log, *m.After) {
 		c.Say("%s", c.Wrap("warning: if this replaces a balance, forgotten groups whose events remain come back, "+
 			"erased events don't count, and credit from wrong refunds of version 0.5.0 goes away; "+
 			"compare both balances before you switch"))
@@ -308,7 +342,7 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 // misspelled field. They don't prevent a meter, because its events may not have arrived yet.
 func warnOfUnknownNames(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.MeterStatus) {
 	const sample = 10_000
-	a := m.Aggregation()
+	a := m.AggregationFor(&oncelog.MeterQuery{Also: true})
 	a.Allowed = m.Topics
 	a.After = max(m.Earlier, sample) - sample
 	totals, err := log.Aggregate(ctx, a, oncelog.Stale)

@@ -1,7 +1,6 @@
 package meter
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node/shellwords"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -34,7 +34,7 @@ func newShow(c *console.Console) *cobra.Command {
 
 A meter only has whole windows, so --since and --until must each be the start of
 one. Times without an offset are in the meter's zone. For any other question,
-use "oncelog aggregate".
+use "oncelog aggregate". That includes the windows that --keep has removed.
 
 A meter with grants also shows each balance and credit. If --where names one
 group, its allowances follow, and --at selects which of them are valid. For
@@ -43,6 +43,7 @@ earlier amounts, use "oncelog meter statement" or "oncelog meter history".`,
   oncelog meter show tokens --since 2026-01-01 --until 2026-04-01 --output csv
   oncelog meter show tokens --at now --top 10 --held
   oncelog meter show tokens --since 2026-01-01 --window year --empty
+  oncelog meter show users --by customer --distinct user --window month
   oncelog meter show wallet --where customer=acme --held`,
 	}, func(ctx context.Context, log *client.Client, name string) error { return o.show(ctx, c, log, name) }, cli.OutputCSV)
 	flags := cmd.Flags()
@@ -55,6 +56,9 @@ earlier amounts, use "oncelog meter statement" or "oncelog meter history".`,
 	flags.BoolVar(&o.query.Held, "held", false,
 		"add what open holds reserve; a group that has only holds needs --where and --empty")
 	flags.BoolVar(&o.query.Ungrouped, "ungrouped", false, "add up all selected groups, for one total per window")
+	flagtype.ListVar(flags, &o.query.By, "by", "group by these `fields` of the meter, and add up its others")
+	flagtype.ListVar(flags, &o.query.Distinct, "distinct",
+		"count the different values of these `fields` of the meter; without --by, in all groups together")
 	flags.IntVar(&o.query.Top, "top", 0, "only this many groups, with the greatest totals")
 	cli.ConsistencyVar(flags, &o.consistency)
 	return cmd
@@ -69,38 +73,47 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 	if err := o.parseTimes(m.Zone); err != nil {
 		return err
 	}
+	o.query.Also = !m.Also.IsZero() // Earlier versions reject the parameter.
 	totals, err := log.MeterTotals(ctx, name, o.query, consistency)
 	if err != nil {
 		return err
 	}
-	a := m.Aggregation()
-	a.Window = cmp.Or(o.query.Window, a.Window)
-	if o.query.Held {
-		a.Functions = append(a.Functions, m.HeldFunction())
-	}
-	if o.query.Ungrouped {
-		a.By = nil
-	}
+	a := m.AggregationFor(&o.query)
 	if a.Zone == "UTC" {
 		a.Zone = "" // the table then leaves out the offsets
 	}
 	if err := printMeterTotals(c, o.Output, &m.Meter, a, totals); err != nil {
 		return err
 	}
-	// The note on --at below says the same, even for a future time, and with a node of an earlier version.
-	warnings := slices.DeleteFunc(totals.Warnings, func(w oncelog.Warning) bool { return w.Parameter == "at" })
-	(&cli.Warner{Console: c}).Warn(warnings...)
+	sayWarnings(c, totals.Warnings)
 	if len(totals.Rows) == 0 {
 		c.Say("the meter has no such rows")
 	}
+	if len(totals.Rows) == 0 && m.Window != "" && o.at != "" && o.at != "now" && o.query.Window == "" {
+		c.Say("--at selects one window (%s); for a longer one, add --window, as in --window month", m.Window)
+	}
 	if len(totals.Rows) == 0 && o.query.Held {
-		c.Say("to see what is held without a row, use %s", flagsForEmptyRow(&m.Meter))
+		c.Say("to see what is held without a row, use %s", flagsForEmptyRow(&oncelog.Meter{By: a.By, Window: a.Window}))
 	}
 	if m.IsBalance() && o.at != "" && o.at != "now" {
 		c.Say("--at only selects the valid allowances; all amounts are the current ones")
 	}
 	sayMeterNotes(c, &m.Meter, &totals)
 	return nil
+}
+
+func sayWarnings(c *console.Console, warnings []oncelog.Warning) {
+	warner := cli.Warner{Console: c}
+	for _, w := range warnings {
+		switch {
+		// The command's own note on --at says the same, even for a future time, and with a node of an earlier version.
+		case w.Parameter == "at":
+		case w.Code == oncelog.WarnExpired: // no flag is to blame
+			c.Say("the totals begin at %s, because earlier windows expire", w.Value)
+		default:
+			warner.Warn(w)
+		}
+	}
 }
 
 // flagsForEmptyRow returns the flags that show a row even if it has no events.
@@ -143,6 +156,11 @@ func sayMeterNotes(c *console.Console, m *oncelog.Meter, t *oncelog.Totals) {
 		if m.IsBalance() && s.Field == oncelog.SkippedGrants {
 			c.Say(`in the whole meter, %s couldn't be added to a balance; see "oncelog get %d"`,
 				console.Count(s.Count, "stored grant"), s.FirstID)
+			continue
+		}
+		if s.Field == oncelog.SkippedLate && m.Sum != s.Field && !slices.Contains(m.By, s.Field) {
+			c.Say(`in the whole meter, %s arrived after the window had expired; see "oncelog get %d"`,
+				console.Count(s.Count, "event"), s.FirstID)
 			continue
 		}
 		format := `in the whole meter, %s had no number in %q; see "oncelog get %d"`

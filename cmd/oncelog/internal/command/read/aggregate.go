@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -43,7 +45,8 @@ func NewAggregateCommand(c *console.Console) *cobra.Command {
 
 Each event counts once, however often it was published, and sums are exact.
 If a total leaves anything out, or the question looks like a mistake, a note
-on standard error says so.
+on standard error says so. After a slow total, another note names the fields to
+add to the nodes' setting "columns".
 
 A field is topic, source, event_id, a field of the payload such as tokens or
 user.country, or a JSON pointer such as /payload/items/0/sku.
@@ -201,7 +204,22 @@ func (o *aggregateOptions) show(ctx context.Context, c *console.Console, log *cl
 	for _, note := range notesOn(a, &totals) {
 		c.Say("%s", note)
 	}
+	adviseColumns(c, totals.MissingColumns)
 	return nil
+}
+
+// adviseColumns prints the fields that would speed up a slow total, as a line for the configuration file.
+func adviseColumns(c *console.Console, missing []string) {
+	if len(missing) == 0 {
+		return
+	}
+	items := make([]string, len(missing))
+	for i, field := range missing {
+		items[i] = flagtype.Join(field) // Commas and quotes have a meaning in the file's lists too.
+	}
+	// Unlike Go's escapes, those of JSON also work in TOML. The fields come from JSON, so they are valid UTF-8.
+	list, _ := json.Marshal(items, jsontext.SpaceAfterComma(true))
+	c.Say("this total was slow; to speed it up, add these fields to each node's setting:\n  columns = %s", list)
 }
 
 // notesOn returns a sentence for everything that totals leave out, and that no warning mentions.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
@@ -95,6 +96,10 @@ func (o *Options) Declare(flags *pflag.FlagSet) {
 		"host name or IP address at which clients and nodes reach this node (default the host of each address)")
 	flagtype.ListVar(flags, &o.node.APINames, "api-names", "additional host names that clients use for the API (IP "+
 		"addresses, localhost, the advertised host and the machine's name always work)")
+	flagtype.DurationVar(flags, &o.node.IdleTimeout, "idle-timeout", 5*time.Minute,
+		"how long a client's connection stays open between requests, or between the lines of a stream")
+	flagtype.DurationVar(flags, &o.node.ShutdownDelay, "shutdown-delay", 0,
+		"how long a node that stops keeps serving while /readyz fails, so that a load balancer notices")
 	flags.StringVar(&o.node.RaftAdvertise, "raft-advertise", "",
 		"host:port at which other nodes reach --raft-addr, such as the address of a proxy")
 	flags.IntVar(&o.node.BootstrapExpect, "bootstrap-expect", 0, "number of new nodes that create a cluster together, "+
@@ -109,6 +114,8 @@ func (o *Options) Declare(flags *pflag.FlagSet) {
 	o.backup.declare(flags)
 	flagtype.ListVar(flags, &o.node.Index, "index",
 		"up to 4 fields to index, such as customer, so that queries for one value need no scan")
+	flagtype.ListVar(flags, &o.node.Columns, "columns",
+		"up to 16 fields to keep as columns, such as customer,tokens, so that their totals need no scan")
 	flags.IntVar(&o.node.MaxTopics, "max-topics", 100_000,
 		"maximum number of topics; each topic permanently uses memory on every node")
 	flagtype.ChoiceVar(flags, (*string)(&o.node.RaftProfile), "raft-profile",
@@ -176,6 +183,15 @@ func (o *Options) resolve(flags *pflag.FlagSet) error {
 	}
 	if _, err := query.NewIndexFields(o.node.Index); err != nil {
 		return cli.Usagef("%s: %w", place("index"), err)
+	}
+	if err := query.CheckColumns(o.node.Columns); err != nil {
+		return cli.Usagef("%s: %w", place("columns"), err)
+	}
+	if d := o.node.IdleTimeout; d < time.Second {
+		return cli.Usagef("%s %s: must be at least 1s", place("idle-timeout"), d)
+	}
+	if d := o.node.ShutdownDelay; d < 0 {
+		return cli.Usagef("%s %s: must not be negative", place("shutdown-delay"), d)
 	}
 	if n := o.node.MaxTopics; n < 1 {
 		return cli.Usagef("%s %d: must be 1 or more", place("max-topics"), n)

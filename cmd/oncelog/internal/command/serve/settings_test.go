@@ -154,6 +154,8 @@ func TestBadSettings(t *testing.T) {
 		"choice":         {"ONCELOG_LOG_FORMAT", "xml", "", `ONCELOG_LOG_FORMAT "xml": must be text or json`},
 		"file":           {"", "", `bootstrap-expect = "x"`, `oncelog.toml:1: bootstrap-expect = "x": must be a whole number`},
 		"out of range":   {"", "", "\nbootstrap-expect = 9", "oncelog.toml:2: bootstrap-expect 9: must be 1 to 7"},
+		"never idle":     {"ONCELOG_IDLE_TIMEOUT", "0", "", `ONCELOG_IDLE_TIMEOUT 0s: must be at least 1s`},
+		"negative delay": {"", "", `shutdown-delay = "-1s"`, `oncelog.toml:1: shutdown-delay`},
 		"no port":        {"ONCELOG_HTTP_ADDR", "8080", "", `ONCELOG_HTTP_ADDR "8080": must be host:port, such as 127.0.0.1:8080`},
 		"open to others": {"", "", `raft-addr = "10.0.0.1:7000"`, "oncelog.toml:1: raft-addr 10.0.0.1:7000 can be reached from other machines"},
 		"empty":          {"ONCELOG_JOIN", "", "", `ONCELOG_JOIN "": must not be empty; leave it out for the default`},

@@ -1,0 +1,61 @@
+package acceptance
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+)
+
+func TestMeterKeepSaysWhatItRemoves(t *testing.T) {
+	t.Parallel()
+	address, _ := startNode(t)
+	args := func(line string) []string { return strings.Fields(line + " --targets=" + address) }
+	said := func(line string) string {
+		r := do(t, "", args(line)...)
+		return strings.Join(strings.Fields(r.out+r.err), " ")
+	}
+	publish := func(age time.Duration) {
+		good(t, "", args("publish -t call {} --timestamp "+time.Now().Add(-age).Format(time.RFC3339))...)
+	}
+	require.Contains(t, said("meter create rpm -t call --window minute"), "--keep: must be a duration")
+	good(t, "", args("meter create rpm -t call --window minute --keep 5h")...)
+	for _, hours := range []time.Duration{0, 3, 4} {
+		publish(hours * time.Hour)
+	}
+	require.Contains(t, said("meter"), "per minute, kept for 5h")
+	require.Contains(t, said("meter create rpm -t call --window 1m --keep 1h"), "still has --keep 5h; this changes it: oncelog meter keep rpm 1h")
+	require.NotContains(t, said("meter create rpm -t call --window 1m --keep 300m"), "still has")
+	require.Contains(t, said("meter create monthly -t other --window month --keep 18m"), "m means minutes")
+	for _, wrong := range []string{"meter keep rpm", "meter keep rpm forever", "meter keep rpm 2"} {
+		require.Equal(t, cli.ExitUsage, do(t, "", args(wrong)...).status, wrong)
+	}
+
+	require.JSONEq(t, `{"dry_run":true,"meter":"rpm","windows":2,"events":2}`, good(t, "", args("meter keep rpm 1h --dry-run -o json")...))
+	require.Contains(t, said("meter keep rpm 1d --dry-run"), "for 1 day removes no windows now")
+	require.Contains(t, said("meter keep rpm 1h"), "permanently remove up to 2 windows with the totals of 2 events")
+	require.Eventually(t, func() bool { return do(t, "", args("meter show rpm --at 2h")...).status != cli.ExitGood }, time.Minute, 10*time.Millisecond)
+	require.Regexp(t, `the totals begin at \S+, because earlier windows expire`, said("meter show rpm"))
+	require.Contains(t, said("meter show rpm --at 30m"), "--at selects one window (minute)")
+	publish(3 * time.Hour)
+	require.Contains(t, said("meter show rpm"), `1 event arrived after the window had expired; see "oncelog get 4"`)
+}
+
+func TestRetentionConfirmAlsoConfirmsTheKeepOfMeters(t *testing.T) {
+	t.Parallel()
+	address, _ := startNode(t)
+	file, restored := filepath.Join(t.TempDir(), "events.backup"), filepath.Join(t.TempDir(), "new")
+	good(t, "", "meter", "create", "rpm", "-t", "call", "--window=minute", "--keep=5h", "--targets", address)
+	good(t, "", "backup", "save", file, "--targets", address)
+	good(t, "", "backup", "restore", file, "--data-dir", restored)
+	to := "--targets=" + startCommand(t, append(serveArgs(restored), "--cluster-name", "copy")...).err.Find(t, `serves (http://[0-9.:]+);`)
+	require.Contains(t, do(t, "", "retention", to).err, "The meter rpm has --keep 5h, which is paused")
+	require.Contains(t, good(t, "", "meter", to), "keep paused")
+	require.Contains(t, good(t, "", "status", to), `run "oncelog retention confirm"`)
+	require.Contains(t, do(t, "", "retention", "confirm", to).err, "the rows of the meter rpm expire after 5h again")
+	require.NotContains(t, good(t, "", "meter", to), "paused")
+}

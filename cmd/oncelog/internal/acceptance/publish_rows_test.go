@@ -1,0 +1,47 @@
+package acceptance
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+)
+
+func TestPublishATableWithoutIDs(t *testing.T) {
+	t.Parallel()
+	want := commandsAtNewNode(t)
+	file := filepath.Join(t.TempDir(), "usage.csv")
+	save := func(text string) { require.NoError(t, os.WriteFile(file, []byte(text), 0o600)) }
+	const totals = "aggregate usage --sum usd --by customer --output csv"
+	publish := "publish -t usage " + file
+
+	save("customer,usd\nacme,0.10\nacme,0.10\nglobex,3")
+	want(publish+" --rows", cli.ExitGood, "stored 3, duplicates 0, conflicts 0")
+	before := want(totals, cli.ExitGood, "acme,2,0.2", "globex,1,3")
+	want(publish, cli.ExitUsage, "--rows")
+	want(publish+" --event-id-from id", cli.ExitFailed, "there is no column id", "--rows")
+	require.Contains(t, do(t, "customer,usd\nacme,1", "publish", "-t", "usage", "-").err, "--rows")
+	want("publish "+file, cli.ExitFailed, "--rows")
+
+	save("\ufeffcustomer;usd\r\nacme;0.10\r\nacme;0.10\r\nglobex;3\r\n")
+	want(publish+" --rows", cli.ExitGood, "stored 0, duplicates 3, conflicts 0")
+	want(totals, cli.ExitGood, before)
+
+	save("customer,usd\nacme,0.10\nacme,0.10\nglobex,3\nacme,0.10\nacme\n")
+	want(publish+" --rows", cli.ExitFailed, "stored 1, duplicates 3, conflicts 0", `line 6: 1 field for 2 columns`)
+	save("customer,usd\nacme,0.10\nacme,0.10\nglobex,3\nacme,0.10\nacme,1\n")
+	want(publish+" --rows", cli.ExitGood, "stored 1, duplicates 4, conflicts 0")
+
+	// The events have this machine's name as their source, but only the flag changes their ids.
+	machine, err := os.Hostname()
+	require.NoError(t, err)
+	want(publish+" --rows --source "+machine, cli.ExitGood, "stored 5, duplicates 0")
+
+	for _, flag := range []string{"--keep-going", "--lines", "--event-id-from=customer", "--event-id=1"} {
+		want(publish+" --rows "+flag, cli.ExitUsage, "--rows")
+	}
+	want("publish --rows "+file, cli.ExitUsage, "--rows needs --topic")
+}

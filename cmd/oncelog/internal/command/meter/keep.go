@@ -1,0 +1,191 @@
+package meter
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/node/shellwords"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// keepOptions are the flags of meter keep.
+type keepOptions struct {
+	cli.ClientOptions
+	dryRun, yes bool
+}
+
+func newKeep(c *console.Console) *cobra.Command {
+	var o keepOptions
+	cmd := o.Command(&cobra.Command{
+		Use:   "keep NAME DURATION",
+		Short: "Set how long a meter keeps its rows",
+		Long: `Set how long a meter keeps a row after its window has ended, or "forever".
+Older rows are then removed, but time without a leader doesn't count. This can't
+be undone, and a longer duration doesn't bring any rows back.
+
+The command reports how many windows it would remove now, and asks like
+"oncelog retention set". In DURATION, m means minutes: for a month, write 30d.`,
+		Example: `  oncelog meter keep rpm 6h
+  oncelog meter keep usage 2y --dry-run
+  oncelog meter keep usage forever`,
+		Args:              cli.MaxArgs(2),
+		ValidArgsFunction: cli.OnlyFirst(cli.Completion(&o.Targets, meterNames), cobra.ShellCompDirectiveNoFileComp),
+	}, func(ctx context.Context, log *client.Client, args []string) error {
+		if len(args) < 2 || args[0] == "" || args[1] == "" {
+			return cli.Usagef(`give the name of a meter and a duration, as in "oncelog meter keep rpm 6h"`)
+		}
+		return o.set(ctx, c, log, args[0], args[1])
+	})
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show how many windows would be removed now")
+	cmd.Flags().BoolVar(&o.yes, "yes", false, "don't ask for confirmation")
+	return cmd
+}
+
+func (o *keepOptions) set(ctx context.Context, c *console.Console, log *client.Client, name, text string) error {
+	m, err := log.Meter(ctx, name, oncelog.Linearizable)
+	if err != nil {
+		return err
+	}
+	plan, keep, err := parseKeep(&m.Meter, text)
+	if err != nil {
+		return err
+	}
+	lost, err := countExpiring(ctx, log, &m, plan, keep)
+	switch {
+	case o.dryRun && err != nil:
+		return err
+	case o.dryRun:
+		return o.showDryRun(c, name, keep, lost)
+	case keep > 0:
+		c.Say("%s", c.Wrap(describeKeep(name, keep, lost, err)))
+	}
+	if !o.yes {
+		if err := cli.ConfirmRisk(ctx, c, riskOf(keep, lost, err), "the duration"); err != nil {
+			return err
+		}
+	}
+	m, err = log.SetMeterKeep(ctx, name, text)
+	if err != nil {
+		return err
+	}
+	if o.Output == cli.OutputJSON {
+		return c.PrintJSON(wire.AppendMeterStatus(nil, &m))
+	}
+	c.Print("the meter %s now has --keep %s", name, cmp.Or(m.Keep, oncelog.KeepForever))
+	return nil
+}
+
+// parseKeep parses a new keep for a meter, whose plan it also returns.
+func parseKeep(m *oncelog.Meter, text string) (*query.MeterPlan, time.Duration, error) {
+	zone, err := query.LoadZone(m.Zone)
+	if err != nil {
+		return nil, 0, err
+	}
+	plan, err := query.NewMeterPlan(m, zone)
+	if err != nil {
+		return nil, 0, err
+	}
+	keep, err := plan.ParseKeep(text)
+	if err != nil {
+		return nil, 0, cli.Usagef("%w", err)
+	}
+	return plan, keep, nil
+}
+
+// expiring is what a keep would remove now.
+type expiring struct{ windows, events uint64 }
+
+// countExpiring goes by this machine's clock. After a shutdown, the cluster removes the same windows later.
+func countExpiring(
+	ctx context.Context, log *client.Client, m *oncelog.MeterStatus, plan *query.MeterPlan, keep time.Duration,
+) (expiring, error) {
+	if keep == 0 {
+		return expiring{}, nil
+	}
+	if !m.Ready {
+		return expiring{}, whyNotReady(m)
+	}
+	counting, cancel := context.WithTimeout(ctx, cli.MaxCounting)
+	defer cancel()
+	totals, err := log.MeterTotals(counting, m.Name, oncelog.MeterQuery{Ungrouped: true}, oncelog.Linearizable)
+	var lost expiring
+	horizon := time.Now().Add(-keep)
+	for _, row := range totals.Rows {
+		if !plan.WindowEnd(row.Window).After(horizon) {
+			lost.windows++
+			lost.events += row.Count
+		}
+	}
+	return lost, err
+}
+
+func describeKeep(name string, keep time.Duration, lost expiring, countErr error) string {
+	effect := "removes no windows now"
+	switch {
+	case countErr != nil:
+		effect = fmt.Sprintf("may remove windows now, but counting them has failed (%v)", countErr)
+	case lost.windows > 0:
+		effect = fmt.Sprintf("would permanently remove up to %s with the totals of %s",
+			console.Count(lost.windows, "window"), console.Count(lost.events, "event"))
+	}
+	return fmt.Sprintf("Keeping the rows of %s for %s %s.", name, cli.AgeInWords(keep), effect)
+}
+
+func riskOf(keep time.Duration, lost expiring, countErr error) cli.Risk {
+	// 18m may have been meant as months, even if no window has ended yet.
+	isShort := keep > 0 && keep < 24*time.Hour
+	switch {
+	case lost.windows > 0:
+		return cli.Removing
+	case countErr != nil || isShort:
+		return cli.Doubtful
+	}
+	return cli.Harmless
+}
+
+func (o *keepOptions) showDryRun(c *console.Console, name string, keep time.Duration, lost expiring) error {
+	switch {
+	case o.Output == cli.OutputJSON:
+		return console.WriteJSON(c.Out, map[string]any{
+			"dry_run": true, "meter": name, "windows": lost.windows, "events": lost.events,
+		})
+	case keep == 0:
+		c.Print("No more rows of %s would expire.", name)
+	default:
+		c.Print("%s", c.Wrap(describeKeep(name, keep, lost, nil)))
+	}
+	return nil
+}
+
+// warnOfAnotherKeep warns if a definition's keep was ignored, because the meter exists.
+func warnOfAnotherKeep(c *console.Console, wanted *oncelog.Meter, existing *oncelog.MeterStatus) {
+	// Both are valid, and "forever" gives 0, like "".
+	want, _ := query.ParseDuration(wanted.Keep)
+	has, _ := query.ParseDuration(existing.Keep)
+	if wanted.Keep == "" || want == has {
+		return
+	}
+	c.Say("warning: the meter exists, so it still has --keep %s; this changes it:", cmp.Or(existing.Keep, oncelog.KeepForever))
+	c.Say("  %s", shellwords.Join([]string{"oncelog", "meter", "keep", wanted.Name, wanted.Keep}))
+}
+
+// keepWarnings doubts minutes in the keep of a valid definition whose windows are days or longer.
+func keepWarnings(m *oncelog.Meter) []string {
+	window, _ := query.MeterWindow(m.Window)
+	isLong := slices.Contains([]string{"day", "week", "month", "year"}, window) || strings.HasSuffix(window, "d")
+	if !isLong || !strings.HasSuffix(m.Keep, "m") {
+		return nil
+	}
+	return []string{fmt.Sprintf(`in --keep %s, m means minutes; for months, set a number of days with "oncelog meter keep"`, m.Keep)}
+}

@@ -120,3 +120,28 @@ func deadlineAs(err, meaning error) error {
 	}
 	return err
 }
+
+// singleEventError removes the index of the event from the pointers of a validation error, because
+// the request contains no array.
+func singleEventError(err error) error {
+	if early, ok := errors.AsType[*oncelog.MeterNotReadyError](err); ok {
+		return &oncelog.MeterNotReadyError{Fields: wire.ErrorsByEvent(early.Fields)[0]}
+	}
+	var invalid *oncelog.ValidationError
+	if !errors.As(err, &invalid) {
+		return err
+	}
+	return withFaults(err, wire.ErrorsByEvent(invalid.Fields)[0])
+}
+
+// withFaults returns an error of the same kind as err, with other field errors.
+func withFaults(err error, faults []oncelog.FieldError) error {
+	if wire.ProblemOf(err).Code == codeForbidden {
+		return forbiddenTopics(faults)
+	}
+	other := &oncelog.ValidationError{Fields: faults}
+	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
+		other.What = invalid.What
+	}
+	return other
+}

@@ -2,15 +2,11 @@ package httpapi
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/httpapi/inbox"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -58,31 +54,6 @@ func (s *Server) writeReceipt(w http.ResponseWriter, sc *scratch, receipt *oncel
 	sc.out = wire.AppendReceipt(sc.out[:0], receipt)
 	s.write(w, http.StatusOK, jsonType, sc.out)
 	return nil
-}
-
-// singleEventError removes the index of the event from the pointers of a validation error, because
-// the request contains no array.
-func singleEventError(err error) error {
-	if early, ok := errors.AsType[*oncelog.MeterNotReadyError](err); ok {
-		return &oncelog.MeterNotReadyError{Fields: wire.ErrorsByEvent(early.Fields)[0]}
-	}
-	var invalid *oncelog.ValidationError
-	if !errors.As(err, &invalid) {
-		return err
-	}
-	return withFaults(err, wire.ErrorsByEvent(invalid.Fields)[0])
-}
-
-// withFaults returns an error of the same kind as err, with other field errors.
-func withFaults(err error, faults []oncelog.FieldError) error {
-	if wire.ProblemOf(err).Code == codeForbidden {
-		return forbiddenTopics(faults)
-	}
-	other := &oncelog.ValidationError{Fields: faults}
-	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
-		other.What = invalid.What
-	}
-	return other
 }
 
 // publishBatch handles POST /publish/batch with an array of events or CloudEvents, or a stream of
@@ -242,118 +213,4 @@ func (s *Server) writeReceipts(w http.ResponseWriter, r *http.Request, sc *scrat
 	out.buf = wire.AppendBatchTail(out.buf)
 	out.finish()
 	sc.out = out.buf
-}
-
-// reservation is the part of a budget that one request uses. A budget is a memory limit that all
-// requests share. A reservation isn't safe for concurrent use.
-type reservation struct {
-	budget *semaphore.Weighted
-	bytes  int64
-}
-
-// freeBytes is the memory that each request, and each block of a stream, may use without a
-// reservation. So small requests need no shared counter, and succeed even when the budget is used
-// up.
-const freeBytes = 16 << 10
-
-// grow makes the reservation cover at least n bytes. If the budget has no room, it changes nothing
-// and returns an [oncelog.ErrQueueFull].
-func (r *reservation) grow(n int) error {
-	more := int64(n) - freeBytes - r.bytes
-	if more <= 0 {
-		return nil
-	}
-	if !r.budget.TryAcquire(more) {
-		return fmt.Errorf("other requests use all memory for request bodies: %w", oncelog.ErrQueueFull)
-	}
-	r.bytes += more
-	return nil
-}
-
-// shrink makes the reservation cover at most n bytes.
-func (r *reservation) shrink(n int) {
-	if less := r.bytes - max(int64(n)-freeBytes, 0); less > 0 {
-		r.budget.Release(less)
-		r.bytes -= less
-	}
-}
-
-// release returns all bytes to the budget.
-func (r *reservation) release() { r.shrink(0) }
-
-// maxWebhookBytes limits the body of a webhook. It exceeds the limit for payloads, because some
-// senders indent their JSON, and the log doesn't keep that white space.
-const maxWebhookBytes = 4 * oncelog.MaxPayloadBytes
-
-// codeSignature is the code for a webhook without a valid signature.
-const codeSignature wire.Code = "bad_signature"
-
-// webhook handles POST /inbox/{name}. Senders of webhooks choose the host name, the headers and the
-// body. So guard doesn't apply to them, and their Accept header is ignored.
-func (s *Server) webhook(w http.ResponseWriter, r *http.Request) error {
-	err := s.storeWebhook(w, r)
-	if errors.Is(err, oncelog.ErrDiskFull) {
-		// Few senders, and no proxies, retry after a 507.
-		p := wire.ProblemOf(err)
-		p.Status = http.StatusServiceUnavailable
-		return &p
-	}
-	return err
-}
-
-func (s *Server) storeWebhook(w http.ResponseWriter, r *http.Request) error {
-	name := r.PathValue("name")
-	box := s.inboxes[name]
-	if box == nil {
-		return fmt.Errorf("inbox %q: %w", name, oncelog.ErrNotFound)
-	}
-	if err := checkWebhook(r); err != nil {
-		return err
-	}
-	r.Body = http.MaxBytesReader(w, r.Body, maxWebhookBytes)
-	sc := s.getScratch()
-	memory := reservation{budget: s.webhooks}
-	defer s.putScratch(sc)
-	defer memory.release()
-	timeout, err := s.receive(w, r, &memory, func(in *requestBuffer) error {
-		event, err := box.Event(r.Header, in.body, time.Now())
-		sc.events = append(sc.events[:0], event)
-		if errors.Is(err, inbox.ErrSignature) {
-			return newProblem(http.StatusUnauthorized, codeSignature, "%v", err)
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	event := sc.events[0] // storing clears the slice
-	store := func(events []oncelog.Event) ([]oncelog.Receipt, error) {
-		ctx, cancel := startWork(r, timeout)
-		defer cancel()
-		// An inbox checks a signature instead of a token, so there is no grant for grantedLog to check.
-		return publishWith(ctx, s.backend.PublishWebhook, events)
-	}
-	receipts, err := store(sc.events)
-	if err == nil && receipts[0].Conflict && box.Apart(r.Header, &event) {
-		receipts, err = store(append(sc.events[:0], event))
-	}
-	if err != nil {
-		return singleEventError(err)
-	}
-	return s.writeReceipt(w, sc, &receipts[0])
-}
-
-// checkWebhook checks everything that is known before the body arrives.
-func checkWebhook(r *http.Request) error {
-	if _, err := contentType(r.Header, mediaJSON); err != nil {
-		return newProblem(http.StatusUnsupportedMediaType, codeMediaType,
-			"%v; at GitHub, this is the content type in the webhook's settings", err)
-	}
-	if contentEncoding(r.Header) != "" {
-		return newProblem(http.StatusUnsupportedMediaType, codeEncoding, "a webhook must not be compressed")
-	}
-	if r.ContentLength > maxWebhookBytes {
-		return fmt.Errorf("a webhook of %d bytes: %w", r.ContentLength, oncelog.ErrTooLarge)
-	}
-	return nil
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +15,6 @@ import (
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/internal/erase"
 	"github.com/oncelog/oncelog/node/membership"
-	"github.com/oncelog/oncelog/node/rpc"
 )
 
 // Cluster returns the members of the cluster as this node knows them, and the progress that each
@@ -107,62 +105,6 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) (string, error
 				oncelog.ErrUnavailable)
 		}
 	}
-}
-
-// Leave removes a node from the cluster, by its name or id. The node stops when it learns of its
-// removal, and its data directory can't be used again. A node that doesn't respond is removed only
-// with force.
-//
-// The error is an [oncelog.ErrNotFound], an [oncelog.ErrRefused] if the remaining voters would have
-// no majority, or an [oncelog.ErrUnavailable] if no leader was found in time. If an ErrUnavailable
-// is also an [oncelog.ErrOutcomeUnknown], the node may have left or may still be removed.
-func (n *Node) Leave(ctx context.Context, node string, force bool) (oncelog.Departure, error) {
-	if err := n.checkOpen(oncelog.ErrUnavailable); err != nil {
-		return oncelog.Departure{}, err
-	}
-	ctx, cancel := n.withTimeout(ctx)
-	defer cancel()
-	var unanswered error // from an attempt that may have removed the node, even if a later attempt fails differently
-	for {
-		leader, known, moved := n.group.Leader()
-		var reply membership.LeaveReply
-		err := fmt.Errorf("%w: no leader is known", oncelog.ErrNotApplied)
-		if known {
-			reply, err = n.askToLeave(ctx, leader, membership.LeaveRequest{Node: node, Force: force})
-		}
-		if errors.Is(err, oncelog.ErrOutcomeUnknown) {
-			unanswered = err
-		}
-		if err == nil {
-			if !reply.Leads {
-				return reply.Departed, reply.Err()
-			}
-			err = n.cluster.TransferFrom(ctx, leader, uuid.Nil)
-		}
-		select {
-		case <-moved:
-		case <-time.After(rpc.RetryPause):
-		case <-ctx.Done():
-			err = cmp.Or(unanswered, err)
-			outcome := "may or may not have left"
-			if errors.Is(err, oncelog.ErrNotApplied) {
-				outcome = "has not left"
-			}
-			reason := errors.Join(err, context.Cause(ctx))
-			return oncelog.Departure{}, fmt.Errorf("%w: node %s %s: %w",
-				oncelog.ErrUnavailable, node, outcome, reason)
-		}
-	}
-}
-
-func (n *Node) askToLeave(
-	ctx context.Context, leader uuid.UUID, r membership.LeaveRequest,
-) (reply membership.LeaveReply, err error) {
-	if leader == n.group.Self {
-		return n.cluster.ServeLeave(ctx, r)
-	}
-	err = n.client.PostJSON(ctx, leader, rpc.MethodLeave, r, &reply)
-	return reply, err
 }
 
 // Retention returns the retention rules, ordered by topic.

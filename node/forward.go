@@ -8,7 +8,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/ingest"
 	"github.com/oncelog/oncelog/node/rpc"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -70,22 +69,6 @@ func (n *Node) propose(ctx context.Context, command []byte, from uuid.UUID) ([]s
 	return n.sequencer.Submit(command)
 }
 
-// prepareClaim returns the command to log for a batch that claims events.
-func (n *Node) prepareClaim(ctx context.Context, command []byte, b raftfsm.Batch) ([]byte, error) {
-	if _, err := n.group.Leads(); err != nil {
-		return nil, err // before that, the state machine may not have applied a recovery
-	}
-	skip, err := n.consumers.MustSkipClaims(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", oncelog.ErrNotApplied, err)
-	}
-	if !skip {
-		return command, nil
-	}
-	b.Operations = slices.Insert(b.Operations, 0, raftfsm.NewSkipClaims())
-	return raftfsm.EncodeOperations(b), nil
-}
-
 // checkBatchCommand decodes a command that a node sent. It returns an error unless the command
 // contains one valid batch of that node. The sender has checked the command too, but a mistake
 // would be costly: a command that can't be decoded would stop every node, each time it starts, and
@@ -106,14 +89,4 @@ func checkBatchCommand(command []byte, from uuid.UUID) (b raftfsm.Batch, err err
 		return b, fmt.Errorf("%w: %w", oncelog.ErrNotApplied, err)
 	}
 	return b, nil
-}
-
-// renewSession returns a session later than the last one that the state machine has recorded for
-// this node.
-func (n *Node) renewSession() raftfsm.SessionID {
-	own := n.dir.Identity().NodeID
-	if err := n.dir.Update(func(s *datadir.Identity) { s.Outrun(n.group.FSM.Session(own)) }); err != nil {
-		n.fail(err)
-	}
-	return raftfsm.SessionID{Node: own, Run: n.dir.Identity().Session()}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/membership"
+	"github.com/oncelog/oncelog/raftfsm"
 )
 
 // These errors of [New] and [Verify] mean that a node can't use its data directory.
@@ -65,4 +66,14 @@ func (n *Node) checkIdentity() error {
 			ErrNameTaken, holder.Name, holder.ID, holder.RaftAddr)
 	}
 	return nil
+}
+
+// renewSession returns a session later than the last one that the state machine has recorded for
+// this node.
+func (n *Node) renewSession() raftfsm.SessionID {
+	own := n.dir.Identity().NodeID
+	if err := n.dir.Update(func(s *datadir.Identity) { s.Outrun(n.group.FSM.Session(own)) }); err != nil {
+		n.fail(err)
+	}
+	return raftfsm.SessionID{Node: own, Run: n.dir.Identity().Session()}
 }

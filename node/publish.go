@@ -10,7 +10,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/ingest"
-	"github.com/oncelog/oncelog/node/membership"
 )
 
 // Publish stores one event and returns its receipt. If a limit refuses the event, it returns an
@@ -150,18 +149,6 @@ func (n *Node) takesEvents() error {
 		return err
 	}
 	return n.disk.Err()
-}
-
-// leavingPause is how long a node stops accepting events before its removal. If the node stays a
-// member after all, it then accepts events again.
-const leavingPause = 15 * time.Second
-
-// pause serves [rpc.MethodPause].
-func (n *Node) pause(ctx context.Context, _ struct{}) (r membership.Paused, err error) {
-	ctx, cancel := context.WithTimeout(ctx, membership.PauseTimeout)
-	defer cancel()
-	r.PendingBytes = n.proposer.Pause(ctx, leavingPause)
-	return r, nil
 }
 
 // take reserves queue space for the pieces of a request, unless this node doesn't accept events.

@@ -1,0 +1,46 @@
+package httpapi
+
+import (
+	"fmt"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/oncelog/oncelog"
+)
+
+// reservation is the part of a budget that one request uses. A budget is a memory limit that all
+// requests share. A reservation isn't safe for concurrent use.
+type reservation struct {
+	budget *semaphore.Weighted
+	bytes  int64
+}
+
+// freeBytes is the memory that each request, and each block of a stream, may use without a
+// reservation. So small requests need no shared counter, and succeed even when the budget is used
+// up.
+const freeBytes = 16 << 10
+
+// grow makes the reservation cover at least n bytes. If the budget has no room, it changes nothing
+// and returns an [oncelog.ErrQueueFull].
+func (r *reservation) grow(n int) error {
+	more := int64(n) - freeBytes - r.bytes
+	if more <= 0 {
+		return nil
+	}
+	if !r.budget.TryAcquire(more) {
+		return fmt.Errorf("other requests use all memory for request bodies: %w", oncelog.ErrQueueFull)
+	}
+	r.bytes += more
+	return nil
+}
+
+// shrink makes the reservation cover at most n bytes.
+func (r *reservation) shrink(n int) {
+	if less := r.bytes - max(int64(n)-freeBytes, 0); less > 0 {
+		r.budget.Release(less)
+		r.bytes -= less
+	}
+}
+
+// release returns all bytes to the budget.
+func (r *reservation) release() { r.shrink(0) }

@@ -37,7 +37,7 @@ linters:
         vocabulary:
           list-mode: strict
           files: ["${config-path}/*.go", "!$test"]
-          allow: ["$gostd"]
+          allow: ["$gostd", github.com/oncelog/oncelog/httpapi/english]
           deny:
             - {pkg: net/http, desc: "the vocabulary knows no HTTP"}
         state-machine:
@@ -76,8 +76,10 @@ linters:
           files: ["${config-path}/node/*/**.go", "!$test"]
           allow:
             - github.com/oncelog/oncelog/httpapi/access
+            - github.com/oncelog/oncelog/httpapi/english
             - github.com/oncelog/oncelog/httpapi/loglimit
             - github.com/oncelog/oncelog/httpapi/pin
+            - github.com/oncelog/oncelog/httpapi/sleep
             - github.com/oncelog/oncelog/httpapi/textfile
             - github.com/oncelog/oncelog/httpapi/wire
           deny:

@@ -3,6 +3,8 @@ package oncelog
 import (
 	"fmt"
 	"math"
+
+	"github.com/oncelog/oncelog/httpapi/english"
 )
 
 // CopyStatus describes a full copy of the store that a node is getting from the leader.
@@ -53,9 +55,9 @@ func adviceForCopy(m *Member) string {
 	if c.Stage == CopyNoRoom {
 		return fmt.Sprintf("%s has no room for a copy of the store: it needs %s of free disk space, and has %s. "+
 			"Free some space there or enlarge its disk, and it continues by itself.",
-			m.Name, sizeText(c.NeededBytes), sizeText(m.DiskFree))
+			m.Name, english.Size(c.NeededBytes), english.Size(m.DiskFree))
 	}
-	text := fmt.Sprintf("%s is %s a copy of the store: %d%% of %s", m.Name, c.Stage, int(100*c.Done), sizeText(c.Bytes))
+	text := fmt.Sprintf("%s is %s a copy of the store: %d%% of %s", m.Name, c.Stage, int(100*c.Done), english.Size(c.Bytes))
 	if c.SecondsLeft == 0 {
 		return text + "."
 	}
@@ -75,25 +77,18 @@ func (h Health) withWaitingRewrites(f *Frame) Health {
 		}
 		h.Advice = sentences(h.Advice, fmt.Sprintf("%s is waiting to delete erased or removed events from its files, "+
 			"because a backup or a copy still needs the old files. It continues when that ends, "+
-			"or when its disk has another %s free.", m.Name, sizeText(max(m.RewriteLacksBytes, 1<<20))))
+			"or when its disk has another %s free.", m.Name, english.Size(max(m.RewriteLacksBytes, 1<<20))))
 	}
 	return h
-}
-
-func sizeText(bytes uint64) string {
-	if bytes < 1<<30 {
-		return thousands(bytes>>20) + " MiB"
-	}
-	return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
 }
 
 func timeText(seconds float64) string {
 	const minute, hour = 60, 3600
 	switch {
 	case seconds < 2*minute:
-		return count(int(seconds), "second")
+		return english.Count(int(seconds), "second")
 	case seconds < 2*hour:
-		return count(int(math.Round(seconds/minute)), "minute")
+		return english.Count(int(math.Round(seconds/minute)), "minute")
 	}
-	return count(int(math.Round(seconds/hour)), "hour")
+	return english.Count(int(math.Round(seconds/hour)), "hour")
 }

@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/oncelog/oncelog/httpapi/english"
 )
 
 // Health describes the state of the cluster in words. The web page and the command line show the
@@ -65,7 +66,7 @@ func HealthOf(f *Frame) Health {
 		h.Tone = Care
 		h.Advice += fmt.Sprintf(` This log was restored from a backup, `+
 			`and nothing is removed by its %s until you run "oncelog retention confirm".`,
-			count(f.Cluster.RestingRules, "retention rule"))
+			english.Count(f.Cluster.RestingRules, "retention rule"))
 	}
 	h.Advice += endings(f)
 	return h.withBackup(f.Cluster.Backup).withLostChanges(f.Cluster.LostChanges).withConsumers(f.Consumers)
@@ -98,7 +99,7 @@ func (h Health) withLostChanges(lost []LostChange) Health {
 	}
 	const advice = `The log that continues lacks what people have changed in a related log. ` +
 		`Repeat the changes that "oncelog status" lists, and then run "oncelog dismiss".`
-	return Health{Bad, sentences(h.Text, count(len(lost), "change")+" must be repeated."), sentences(h.Advice, advice)}
+	return Health{Bad, sentences(h.Text, english.Count(len(lost), "change")+" must be repeated."), sentences(h.Advice, advice)}
 }
 
 // sentences joins the sentences that aren't empty.
@@ -147,7 +148,7 @@ func healthOfDisks(f *Frame) Health {
 
 // nodesThatRun returns how many voters respond, such as "2 of 3 nodes".
 func nodesThatRun(f *Frame) string {
-	return fmt.Sprintf("%d of %s", f.Cluster.Voters-len(f.silent()), count(f.Cluster.Voters, "node"))
+	return fmt.Sprintf("%d of %s", f.Cluster.Voters-len(f.silent()), english.Count(f.Cluster.Voters, "node"))
 }
 
 // healthOfVoters returns the health of the cluster, apart from full disks. takers is how many nodes
@@ -201,7 +202,7 @@ func survival(tolerance int, noun string) (Tone, string) {
 	if tolerance == 0 {
 		return Care, "one more failure stops writes."
 	}
-	return Good, fmt.Sprintf("the cluster survives %s.", count(tolerance, noun))
+	return Good, fmt.Sprintf("the cluster survives %s.", english.Count(tolerance, noun))
 }
 
 // adviceForNew is for a node that isn't in a cluster yet. It names the nodes that are.
@@ -235,7 +236,7 @@ func adviceForFew(f *Frame) string {
 	}
 	return fmt.Sprintf("To survive a failure, the cluster needs three nodes. "+
 		"Start %s, each with its own name, an empty directory and --join %s.",
-		count(missing, "more node"), join)
+		english.Count(missing, "more node"), join)
 }
 
 // adviceWithoutLeader names the silent voters that could restore the majority.
@@ -259,7 +260,7 @@ func adviceWithoutLeader(f *Frame, silent []Member) string {
 	}
 	advice := fmt.Sprintf("What is stored is safe. %s %s respond. %s: %s will do. %s",
 		names(others), plural(others, "doesn't", "don't"),
-		ifStopped(others), count(missing, "more node"), ifRunning(others))
+		ifStopped(others), english.Count(missing, "more node"), ifRunning(others))
 	if len(others) > voters/2 {
 		return advice + ": they may be storing events without this node."
 	}
@@ -367,7 +368,7 @@ func adviceForClocks(f *Frame) string {
 	})
 	by := most.Round(time.Second).String()
 	if days := int(most.Hours() / 24); days > 1 {
-		by = count(days, "day")
+		by = english.Count(days, "day")
 	}
 	switch len(wrong) {
 	case 0:
@@ -406,7 +407,7 @@ func proof(f *Frame) string {
 	case f.AgreedEvents == 0:
 		return "All nodes are up to date."
 	}
-	return fmt.Sprintf("All copies are identical up to event %s.", thousands(f.AgreedEvents))
+	return fmt.Sprintf("All copies are identical up to event %s.", english.Number(f.AgreedEvents))
 }
 
 // lagOf returns how many log entries the slowest of the members still has to apply.
@@ -415,7 +416,7 @@ func lagOf(members []Member) string {
 	if most == 1 {
 		return "1 log entry"
 	}
-	return thousands(most) + " log entries"
+	return english.Number(most) + " log entries"
 }
 
 func names(members []Member) string {
@@ -446,23 +447,6 @@ func plural(members []Member, one, many string) string {
 	return many
 }
 
-// count returns a number and its noun, in the plural unless the number is 1.
-func count(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
-}
-
-// thousands formats n with commas between groups of three digits.
-func thousands(n uint64) string {
-	text := strconv.FormatUint(n, 10)
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
-}
-
 // withConsumers adds the consumers that are stuck or blocked to the health of a cluster. It
 // explains the first one, and counts the others.
 func (h Health) withConsumers(consumers []Consumer) Health {
@@ -482,7 +466,7 @@ func (h Health) withConsumers(consumers []Consumer) Health {
 	}
 	text := fmt.Sprintf("The consumer %s is stuck.", first.Name)
 	if stuck > 1 {
-		text = fmt.Sprintf("The consumer %s and %s are stuck.", first.Name, count(stuck-1, "other"))
+		text = fmt.Sprintf("The consumer %s and %s are stuck.", first.Name, english.Count(stuck-1, "other"))
 	}
 	return Health{Care, sentences(h.Text, text), sentences(adviceForConsumer(first), h.Advice)}
 }
@@ -497,9 +481,9 @@ func adviceForConsumer(c *Consumer) string {
 	case c.Waiting == 1:
 		waiting = "1 event is held up"
 	case c.Waiting > 1 && c.Lag >= MaxLag: // nodes stop counting there
-		waiting = "at least " + thousands(c.Waiting) + " events are held up"
+		waiting = "at least " + english.Number(c.Waiting) + " events are held up"
 	case c.Waiting > 1:
-		waiting = thousands(c.Waiting) + " events are held up"
+		waiting = english.Number(c.Waiting) + " events are held up"
 	}
 	return fmt.Sprintf(`Event %d has been failing for minutes, and %s: "oncelog consumers show %s" shows why.`,
 		c.Stuck, waiting, c.Name)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 const (
@@ -29,7 +31,7 @@ const (
 func (s *Server) Drain(ctx context.Context) {
 	s.draining.Store(true)
 	// A load balancer may have no connection right now, so this wait doesn't depend on clients.
-	sleep(ctx, s.cfg.ShutdownDelay)
+	sleep.For(ctx, s.cfg.ShutdownDelay)
 	if !s.conns.haveClients() {
 		return
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -267,7 +268,7 @@ func (st *lineStream) publish(ctx context.Context) ([]oncelog.Receipt, error) {
 		if !errors.Is(err, oncelog.ErrQueueFull) {
 			return receipts, err
 		}
-		if !sleep(ctx, queueFullDelay) {
+		if !sleep.For(ctx, queueFullDelay) {
 			return receipts, err
 		}
 		if _, isRate := errors.AsType[*rateError](err); isRate {
@@ -300,16 +301,6 @@ func (st *lineStream) removeInvalid(faults map[int][]oncelog.FieldError) bool {
 // queueFullDelay is how long a stream waits before it retries when the log has no room. It is
 // shorter than the Retry-After for clients, because this retry costs no request.
 const queueFullDelay = 100 * time.Millisecond
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
 
 // abandonBody prepares an error status for a client that may still be sending.
 func (st *lineStream) abandonBody(w http.ResponseWriter) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // lineReader reads a stream in the background, so that all lines that arrive while one batch is
@@ -131,7 +132,7 @@ func (l *lineReader) awaitMemory(memory *reservation, n int) error {
 	ctx, cancel := context.WithTimeout(l.reading, l.timeout)
 	defer cancel()
 	err := memory.grow(n)
-	for err != nil && sleep(ctx, queueFullDelay) {
+	for err != nil && sleep.For(ctx, queueFullDelay) {
 		err = memory.grow(n)
 	}
 	return err

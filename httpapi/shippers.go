@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/internal/bulk"
 	"github.com/oncelog/oncelog/httpapi/internal/otlp"
 	"github.com/oncelog/oncelog/httpapi/internal/shipment"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -191,7 +192,7 @@ func (s *Server) partPublisher(timeout time.Duration) shipment.Publisher {
 			if !errors.Is(err, oncelog.ErrQueueFull) {
 				return receipts, err
 			}
-			if !sleep(ctx, queueFullDelay) {
+			if !sleep.For(ctx, queueFullDelay) {
 				return receipts, err
 			}
 		}

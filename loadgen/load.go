@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // Load publishes one workload to one log.
@@ -152,7 +153,7 @@ func (l *Load) retry(ctx context.Context, events []oncelog.Event) ([]oncelog.Rec
 		if kind.final {
 			return nil, outcome
 		}
-		if err := pause(ctx, wait); err != nil {
+		if !sleep.For(ctx, wait) {
 			return nil, outcome
 		}
 		l.tally.count(func(r *Report) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // Meter counts a load's acknowledged events while it runs, and measures the longest time without an
@@ -64,7 +66,7 @@ func (m *Meter) WaitAcked(ctx context.Context, acked int64) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		_ = pause(ctx, interval)
+		sleep.For(ctx, interval)
 	}
 	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // pacer spreads events evenly over time. Its schedule doesn't wait for late requests: after a
@@ -36,18 +38,8 @@ func (p *pacer) wait(ctx context.Context, n int) (due time.Time, err error) {
 	due = p.start.Add(time.Duration(float64(p.scheduled) * p.interval))
 	p.scheduled += int64(n)
 	p.mu.Unlock()
-	return due, pause(ctx, time.Until(due))
-}
-
-// pause waits for d. It returns an error if ctx ends first.
-func pause(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
+	if early := time.Until(due); early > 0 {
+		sleep.For(ctx, early)
 	}
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return due, ctx.Err()
 }

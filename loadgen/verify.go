@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // Check is one condition of a verification, and what the verification found.
@@ -159,7 +160,7 @@ func waitForNodes(ctx context.Context, nodes []Node, patience time.Duration) []n
 		if sameIndex(settled) {
 			return settled
 		}
-		if err := pause(ctx, interval); err != nil {
+		if !sleep.For(ctx, interval) {
 			return settled
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // failed returns the names of the failed checks.
@@ -340,7 +341,8 @@ type startingNode struct {
 }
 
 func (n *startingNode) Stats(ctx context.Context, c oncelog.Consistency) (oncelog.Stats, error) {
-	if err := pause(ctx, time.Until(n.ready)); err != nil {
+	sleep.For(ctx, time.Until(n.ready))
+	if err := ctx.Err(); err != nil {
 		return oncelog.Stats{}, err
 	}
 	return n.fakeLog.Stats(ctx, c)

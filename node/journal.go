@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/datadir"
-	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/node/raftlog"
 )
 
@@ -30,14 +30,14 @@ func (n *Node) runJournal(ctx context.Context) {
 		n.config.Logger.Info("starting the Raft log's journal; " +
 			`to go back to an earlier version after a crash, run "oncelog drain-journal" first`)
 	}
-	for part.Sleep(ctx, journalPoll) {
+	for sleep.For(ctx, journalPoll) {
 		// An election shouldn't share the disk with the new file, and the disk's reserve must stay free.
 		if !n.mayServe() || n.disk.Err() != nil {
 			continue
 		}
 		if err := n.group.Log.RunJournal(ctx); err != nil && n.running.Err() == nil {
 			n.config.Logger.Warn("the Raft log has no journal, so commits are slower; retrying", "error", err)
-			part.Sleep(ctx, journalRetry)
+			sleep.For(ctx, journalRetry)
 		}
 	}
 }
@@ -45,7 +45,7 @@ func (n *Node) runJournal(ctx context.Context) {
 // awaitProbation waits until the node has been ready without interruption for its probation. It returns false
 // if ctx ends first.
 func (n *Node) awaitProbation(ctx context.Context) bool {
-	for since := time.Now(); part.Sleep(ctx, n.config.probation/probationChecks); {
+	for since := time.Now(); sleep.For(ctx, n.config.probation/probationChecks); {
 		if n.Ready(ctx) != nil {
 			since = time.Now()
 		} else if time.Since(since) >= n.config.probation {

@@ -12,8 +12,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/internal/archive"
-	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/node/security"
 )
@@ -150,7 +150,7 @@ func awaitPlace(ctx context.Context, c Config) (bool, error) {
 			return false, nil
 		}
 		c.Logger.Warn("waiting for access to the backups, which may have a log to restore", "error", err)
-		if !part.Sleep(ctx, restoreReports) {
+		if !sleep.For(ctx, restoreReports) {
 			return false, context.Cause(ctx)
 		}
 	}

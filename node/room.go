@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/node/internal/part"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/node/metrics"
 )
@@ -18,7 +18,7 @@ func (n *Node) measureStore(ctx context.Context) {
 		if size, err := n.group.Store.Size(); err == nil {
 			n.storeBytes.Store(size)
 		}
-		if !part.Sleep(ctx, membership.UntilNext(time.Second)) {
+		if !sleep.For(ctx, membership.UntilNext(time.Second)) {
 			return
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/loadgen"
 )
 
@@ -34,7 +35,7 @@ func BenchmarkReturn(b *testing.B) {
 		for i, s := range []*subject{small, large} {
 			away := s.stopFollower(b)
 			s.load(b, missed, batchEvents, batchers)
-			rig.Sleep(b.Context(), 3*time.Second) // for the other nodes' compactions
+			sleep.For(b.Context(), 3*time.Second) // for the other nodes' compactions
 			seconds[i] += s.timeStart(b, away).Seconds()
 			written[i] += writtenBy(b, away.PID())
 			require.False(b, rig.GotACopy(b, away))

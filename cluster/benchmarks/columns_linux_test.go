@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/bench"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 const sixColumns = `columns = ["customer", "model", "status", "input_tokens", "output_tokens", "usd"]`
@@ -127,7 +128,7 @@ func BenchmarkColumnsAfterAnErasure(b *testing.B) {
 			break
 		}
 		require.Less(b, time.Since(purged), 10*time.Minute, "the total is still slow: %v", err)
-		rig.Sleep(b.Context(), time.Second)
+		sleep.For(b.Context(), time.Second)
 	}
 	b.ReportMetric(time.Since(purged).Seconds(), "s/fast-again")
 	b.ReportMetric(purged.Sub(begun).Seconds(), "s/erasure")
@@ -141,7 +142,7 @@ func (s *subject) awaitColumns(b *testing.B) {
 	const pause = 1500 * time.Millisecond // a node looks for new events once per second
 	for {
 		before := cpuSeconds(b, s.Cluster)
-		rig.Sleep(b.Context(), pause)
+		sleep.For(b.Context(), pause)
 		if cpuSeconds(b, s.Cluster)-before < pause.Seconds()/10 {
 			return
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // BenchmarkRepeatAnErasedEvent runs a job that retries an erased event every second for five minutes,
@@ -45,9 +46,9 @@ func BenchmarkRepeatAnErasedEvent(b *testing.B) {
 	}
 
 	for b.Loop() {
-		before := orders.speed(b, func() { rig.Sleep(ctx, length/5) })
+		before := orders.speed(b, func() { sleep.For(ctx, length/5) })
 		during := orders.speed(b, func() {
-			for end := time.Now().Add(length); time.Now().Before(end) && rig.Sleep(ctx, time.Second); {
+			for end := time.Now().Add(length); time.Now().Before(end) && sleep.For(ctx, time.Second); {
 				_, err := log.Publish(ctx, secret)
 				require.NoError(b, err)
 			}
@@ -58,7 +59,7 @@ func BenchmarkRepeatAnErasedEvent(b *testing.B) {
 		for _, n := range c.Nodes() {
 			require.Empty(b, rig.FilesWith(b, n.Dir(), rig.SecretMark), n.Name())
 		}
-		after := orders.speed(b, func() { rig.Sleep(ctx, length/5) })
+		after := orders.speed(b, func() { sleep.For(ctx, length/5) })
 		b.ReportMetric(before, "events/s-before")
 		b.ReportMetric(during, "events/s-during")
 		b.ReportMetric(after, "events/s-after")

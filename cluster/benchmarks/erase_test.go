@@ -25,6 +25,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // eventsToEraseFrom is the variable that changes the size of the benchmark's log.
@@ -54,7 +55,7 @@ func BenchmarkEraseScattered(b *testing.B) {
 	require.NoError(b, filling.Wait())
 
 	for b.Loop() {
-		usual := orders.longestWait(b, func() { rig.Sleep(ctx, calm) })
+		usual := orders.longestWait(b, func() { sleep.For(ctx, calm) })
 		before, took := diskUsage(b, c), time.Duration(0)
 		var extra int64
 		longest := orders.longestWait(b, func() {
@@ -77,7 +78,7 @@ func BenchmarkEraseScattered(b *testing.B) {
 				for i, now := range diskUsage(b, c) {
 					extra = max(extra, now-before[i])
 				}
-				rig.Sleep(ctx, 100*time.Millisecond)
+				sleep.For(ctx, 100*time.Millisecond)
 			}
 			took = time.Since(begin)
 		})

@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // percentVariable is how full BenchmarkFullNode makes its node. The default is 100.
@@ -244,7 +245,7 @@ func (f *fullNode) topics(n int) (remove func()) {
 func (f *fullNode) trim() {
 	f.do("a rule", func(ctx context.Context) error { return f.log.SetRetention(ctx, oncelog.RetentionRule{MaxEvents: 1}) })
 	f.do("retention", func(ctx context.Context) error {
-		rig.Sleep(ctx, time.Second) // the list is long
+		sleep.For(ctx, time.Second) // the list is long
 		topics, err := f.log.Topics(ctx)
 		if slices.ContainsFunc(topics, func(t oncelog.TopicStats) bool { return t.Retained == t.Count }) {
 			return errors.New("a topic still has all its events")

@@ -22,6 +22,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // The benchmarks of holds work like those of meters:
@@ -104,7 +105,7 @@ func (s *subject) holdAll(b *testing.B, ttl func() time.Duration) {
 
 // awaitOpenHolds waits until the number of open holds at the first node meets a condition.
 func (s *subject) awaitOpenHolds(ctx context.Context, isMet func(open int) bool) error {
-	for metric := regexp.MustCompile(`(?m)^oncelog_holds_open (.*)`); rig.Sleep(ctx, 500*time.Millisecond); {
+	for metric := regexp.MustCompile(`(?m)^oncelog_holds_open (.*)`); sleep.For(ctx, 500*time.Millisecond); {
 		res, err := http.Get(s.Nodes()[0].URL() + "/metrics")
 		if err != nil {
 			return err

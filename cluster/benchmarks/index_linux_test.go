@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // publishingLoads measure what a feature costs publishers.
@@ -132,7 +133,7 @@ func (s *subject) restartWithIndex(b *testing.B, fields ...string) time.Duration
 	require.NoError(b, s.Start(b.Context()))
 	for len(fields) > 0 && rig.IndexedThrough(b.Context(), n) < uint64(s.sent.Load()) {
 		require.NoError(b, n.Err())
-		rig.Sleep(b.Context(), 100*time.Millisecond)
+		sleep.For(b.Context(), 100*time.Millisecond)
 	}
 	return time.Since(begin)
 }

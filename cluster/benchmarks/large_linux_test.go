@@ -26,6 +26,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 const (
@@ -126,7 +127,7 @@ func (l *largeLog) awaitIdle(b *testing.B) eventCost {
 	const pause = 300 * time.Millisecond
 	for {
 		before := l.used(b)
-		rig.Sleep(b.Context(), pause)
+		sleep.For(b.Context(), pause)
 		if now := l.used(b); now.cpuSeconds-before.cpuSeconds < pause.Seconds()/10 {
 			return now
 		}
@@ -175,7 +176,7 @@ func (l *largeLog) restart(b *testing.B, settings string) {
 func (l *largeLog) eraseACustomer(b *testing.B) {
 	var longest time.Duration
 	publisher := l.connected(1, 1, func(c *bareConn) error {
-		rig.Sleep(b.Context(), 10*time.Millisecond)
+		sleep.For(b.Context(), 10*time.Millisecond)
 		began := time.Now()
 		err := c.post("/publish", func(dst []byte) []byte { return l.appendNext(dst, 1, "") })
 		longest = max(longest, time.Since(began))

@@ -33,6 +33,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // The benchmarks of meters run their loads in turns, so that a busy machine slows all of them alike.
@@ -228,7 +229,7 @@ func inTurns(b *testing.B, all ...*workload) {
 	for turn := turnLength(b); b.Loop(); slices.Reverse(all) {
 		for _, w := range all {
 			w.runFor(b, turn)
-			rig.Sleep(b.Context(), turn/8)
+			sleep.For(b.Context(), turn/8)
 		}
 	}
 }

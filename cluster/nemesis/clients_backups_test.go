@@ -21,6 +21,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/node/place/s3"
@@ -112,10 +113,10 @@ func (r *restores) useDirectory(t *testing.T) {
 }
 
 func (r *restores) run(ctx context.Context) {
-	for r.err == nil && rig.Sleep(ctx, rig.Between(r.random, 0, time.Second)) {
+	for r.err == nil && sleep.For(ctx, rig.Between(r.random, 0, time.Second)) {
 		begun := time.Now()
 		r.err = r.round(ctx)
-		rig.Sleep(ctx, time.Since(begun)/2) // restores take longer as the log grows
+		sleep.For(ctx, time.Since(begun)/2) // restores take longer as the log grows
 	}
 }
 
@@ -134,7 +135,7 @@ func (r *restores) round(ctx context.Context) error {
 			return err
 		}
 	}
-	for rig.Sleep(ctx, 100*time.Millisecond) {
+	for sleep.For(ctx, 100*time.Millisecond) {
 		b, reportedLog := r.reported(ctx)
 		// The nemesis also restores and recovers nodes. Their new log has other entries with the same indexes.
 		if reportedLog != "" && reportedLog != log {

@@ -17,7 +17,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
-	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 const (
@@ -57,7 +57,7 @@ func (w *wallets) run(ctx context.Context) {
 	running.Go(func() { w.rebuild(ctx) })
 	for i := range payers {
 		running.Go(func() {
-			for p := w.payer(i); rig.Sleep(ctx, spendingRound-w.Now()%spendingRound); {
+			for p := w.payer(i); sleep.For(ctx, spendingRound-w.Now()%spendingRound); {
 				p.act(ctx)
 			}
 		})

@@ -21,6 +21,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // reports is a client that publishes sales, and asks all nodes for random totals up to the same position. Some
@@ -73,7 +74,7 @@ func someOf(random *rand.Rand, most int, choices ...string) (some []string) {
 }
 
 func (r *reports) run(ctx context.Context) {
-	for rig.Sleep(ctx, 250*time.Millisecond) {
+	for sleep.For(ctx, 250*time.Millisecond) {
 		r.publishSales(context.WithoutCancel(ctx))
 		if r.newest > 0 {
 			r.compare(ctx, r.question())

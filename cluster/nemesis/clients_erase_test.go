@@ -19,6 +19,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 const (
@@ -62,16 +63,16 @@ func (s *secrets) run(ctx context.Context) {
 	for i, n := range s.nodes {
 		following.Go(func() { s.follow(ctx, n, rand.New(rand.NewPCG(s.seed, uint64(i)))) })
 	}
-	for rig.Sleep(ctx, rig.Between(s.random, 0, time.Second)) {
+	for sleep.For(ctx, rig.Between(s.random, 0, time.Second)) {
 		s.sent++
 		patience := oneOf(s.random, 0, 0, columnsPatience)
 		for !s.eraseNext(context.WithoutCancel(ctx), s.random.IntN(4) == 0, patience) {
-			if !rig.Sleep(ctx, 200*time.Millisecond) {
+			if !sleep.For(ctx, 200*time.Millisecond) {
 				return
 			}
 		}
 		for end := time.Now().Add(4 * time.Second); !s.checkFiles(ctx) && time.Now().Before(end); {
-			rig.Sleep(ctx, 100*time.Millisecond)
+			sleep.For(ctx, 100*time.Millisecond)
 		}
 		// The history counts both payloads as the same one, so its checks reject a conflict.
 		s.publishSecret(context.WithoutCancel(ctx), s.node(), 1+s.random.IntN(s.sent), "a guess: "+rig.SecretMark)
@@ -115,7 +116,7 @@ func (s *secrets) awaitColumns(ctx context.Context, patience time.Duration) bool
 	hasPassword := func(n *cluster.Node) bool { return hasColumns(n) && rig.HasInColumns(n, rig.SecretMark) }
 	end := time.Now().Add(patience)
 	for !slices.ContainsFunc(s.nodes, hasPassword) {
-		if !time.Now().Before(end) || !rig.Sleep(ctx, 200*time.Millisecond) {
+		if !time.Now().Before(end) || !sleep.For(ctx, 200*time.Millisecond) {
 			return false
 		}
 	}
@@ -166,7 +167,7 @@ func (s *secrets) checkReads(ctx context.Context, id uint64) {
 // the response to its erasure may have been on its way. So it's only a fault if the stream began
 // after that response, or if the node didn't have the event by then.
 func (s *secrets) follow(ctx context.Context, n *cluster.Node, random *rand.Rand) {
-	for rig.Sleep(ctx, 100*time.Millisecond) {
+	for sleep.For(ctx, 100*time.Millisecond) {
 		if !rig.Running(n) {
 			continue
 		}
@@ -199,7 +200,7 @@ func (s *secrets) checkFiles(ctx context.Context) bool {
 		}
 		// A retry without a response may just have reached the file, and the node only knows that once
 		// it has applied or dropped the entry. So a find must outlast two more linearizable reads there.
-		for round := 0; round == 0 || rig.Sleep(ctx, time.Second) && isPurged(ctx, n); round++ {
+		for round := 0; round == 0 || sleep.For(ctx, time.Second) && isPurged(ctx, n); round++ {
 			found, err := rig.Grep(n.Dir(), rig.SecretMark)
 			if err == nil && len(found) == 0 {
 				break

@@ -19,6 +19,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 const (
@@ -45,7 +46,7 @@ func (j jobs) run(ctx context.Context) {
 	for i := range holders {
 		running.Go(func() {
 			w := jobWorker{spender{asker: j.asker(first + i)}}
-			for rig.Sleep(ctx, spendingRound-j.Now()%spendingRound) {
+			for sleep.For(ctx, spendingRound-j.Now()%spendingRound) {
 				w.serve(ctx, w.nextJob())
 			}
 		})
@@ -105,7 +106,7 @@ func (w *jobWorker) work(ctx context.Context, hold history.Operation) {
 	if w.random.IntN(6) == 0 {
 		longest = 4 * time.Second
 	}
-	rig.Sleep(ctx, rig.Between(w.random, 0, longest))
+	sleep.For(ctx, rig.Between(w.random, 0, longest))
 	if w.random.IntN(3) == 0 {
 		hold.Amount = max(0, hold.Amount-2+w.random.IntN(7))
 		w.isGranted(ctx, hold)
@@ -115,7 +116,7 @@ func (w *jobWorker) work(ctx context.Context, hold history.Operation) {
 // insist repeats a request until its outcome is known, or ctx ends. It also ignores one response in ten, as
 // if it was lost. The history still has that response.
 func (w *jobWorker) insist(ctx context.Context, isKnown func() bool) {
-	for (!isKnown() || w.random.IntN(10) == 0) && rig.Sleep(ctx, rig.Between(w.random, 0, spendingRound)) {
+	for (!isKnown() || w.random.IntN(10) == 0) && sleep.For(ctx, rig.Between(w.random, 0, spendingRound)) {
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // lookups is a client that asks all nodes for the events and totals of the wallets' customers. Every other
@@ -31,7 +32,7 @@ func indexEveryOtherNode(c *cluster.Cluster) {
 }
 
 func (l *lookups) run(ctx context.Context) {
-	for rig.Sleep(ctx, 500*time.Millisecond) {
+	for sleep.For(ctx, 500*time.Millisecond) {
 		l.compare(ctx)
 	}
 }

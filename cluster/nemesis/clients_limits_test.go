@@ -19,6 +19,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 const (
@@ -64,12 +65,12 @@ func (al *allowances) run(ctx context.Context) {
 	for i := range spenders {
 		running.Go(func() {
 			s := spender{asker: al.asker(first + i)}
-			for rig.Sleep(ctx, spendingRound-al.Now()%spendingRound) {
+			for sleep.For(ctx, spendingRound-al.Now()%spendingRound) {
 				s.spend(ctx)
 			}
 		})
 	}
-	for a := al.asker(first + spenders); rig.Sleep(ctx, rig.Between(a.random, time.Second, 5*time.Second)); {
+	for a := al.asker(first + spenders); sleep.For(ctx, rig.Between(a.random, time.Second, 5*time.Second)); {
 		if a.recount(ctx) {
 			al.built++
 		}
@@ -91,7 +92,7 @@ func (s *spender) spend(ctx context.Context) {
 		ops = append(ops, s.nextCharge())
 	}
 	for !s.attempt(ctx, ops) {
-		if !rig.Sleep(ctx, rig.Between(s.random, 0, spendingRound)) {
+		if !sleep.For(ctx, rig.Between(s.random, 0, spendingRound)) {
 			return
 		}
 	}
@@ -210,7 +211,7 @@ func (a *asker) recount(ctx context.Context) bool {
 
 // insist sends a request to random nodes until it succeeds. It returns false if ctx ends first.
 func (a *asker) insist(ctx context.Context, request func(context.Context, *cluster.Node) error) bool {
-	for ; ctx.Err() == nil; rig.Sleep(ctx, 100*time.Millisecond) {
+	for ; ctx.Err() == nil; sleep.For(ctx, 100*time.Millisecond) {
 		limited, cancel := context.WithTimeout(ctx, meterTimeout)
 		err := request(limited, a.node())
 		if cancel(); err == nil {

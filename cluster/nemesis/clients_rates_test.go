@@ -20,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 const racers = 8
@@ -83,12 +84,12 @@ func (r *rates) runRace(ctx context.Context, c *race) {
 	for i := range racers {
 		running.Go(func() {
 			a := r.traffic.asker(r.name + 1 + i)
-			for n := 0; rig.Sleep(ctx, rig.Between(a.random, 0, 400*time.Millisecond)); n++ {
+			for n := 0; sleep.For(ctx, rig.Between(a.random, 0, 400*time.Millisecond)); n++ {
 				r.call(ctx, a, c, fmt.Sprint(i, "-", n))
 			}
 		})
 	}
-	for rig.Sleep(ctx, rig.Between(r.random, 0, 500*time.Millisecond)) {
+	for sleep.For(ctx, rig.Between(r.random, 0, 500*time.Millisecond)) {
 		reading, cancel := context.WithTimeout(ctx, meterTimeout)
 		r.compareKept(reading, c)
 		r.compareOne(reading, c)

@@ -14,7 +14,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/history"
-	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // rebuiltReads is how often a rebuilt balance is read before it's removed again.
@@ -30,7 +30,7 @@ func rebuiltWallet(name string) oncelog.Meter {
 // are checked like those of the live balance. Any request may fail, and is then repeated.
 func (w *wallets) rebuild(ctx context.Context) {
 	p, m := w.payer(payers), rebuiltWallet("rebuilt")
-	for reads := 0; rig.Sleep(ctx, 200*time.Millisecond); {
+	for reads := 0; sleep.For(ctx, 200*time.Millisecond); {
 		request, cancel := context.WithTimeout(ctx, meterTimeout)
 		generation := int(p.Now() / spendingRound / walletRounds)
 		// Recent customers were counted around the moment at which the balance became live.

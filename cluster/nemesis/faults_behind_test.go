@@ -10,7 +10,7 @@ import (
 
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
-	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // whileBehind calls during while one follower gets its entries so slowly that it falls behind, although it
@@ -58,7 +58,7 @@ func transferToBehind(ctx context.Context, m *nemesis, random *rand.Rand) error 
 		former = leader
 		m.note("pause %s, so that it loses its term", leader)
 		err := leader.Pause()
-		rig.Sleep(ctx, 2*time.Second)
+		sleep.For(ctx, 2*time.Second)
 		return errors.Join(err, leader.Continue())
 	})
 	if err != nil || former == nil {

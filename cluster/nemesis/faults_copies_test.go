@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/backup"
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/raftlog"
@@ -155,7 +156,7 @@ func (m *nemesis) setBackBeside(ctx context.Context, random *rand.Rand, n, partn
 	}
 	d := rig.Between(random, time.Second, 6*time.Second)
 	m.note("set back %s by %s", n, d.Round(time.Millisecond))
-	rig.Sleep(ctx, d)
+	sleep.For(ctx, d)
 	if err := n.Kill(); err != nil {
 		return err
 	}
@@ -165,11 +166,11 @@ func (m *nemesis) setBackBeside(ctx context.Context, random *rand.Rand, n, partn
 		}
 		own, back := rand.New(rand.NewPCG(random.Uint64(), 0)), make(chan error)
 		go func() {
-			rig.Sleep(ctx, rig.Between(own, 0, time.Second))
+			sleep.For(ctx, rig.Between(own, 0, time.Second))
 			back <- []strike{(*nemesis).kill, (*nemesis).restart}[own.IntN(2)](m, ctx, own, partner)
 		}()
 		defer func() { err = errors.Join(err, <-back) }()
-		rig.Sleep(ctx, rig.Between(random, 0, time.Second))
+		sleep.For(ctx, rig.Between(random, 0, time.Second))
 	}
 	if err := errors.Join(os.RemoveAll(n.Dir()), os.Rename(earlier, n.Dir()), n.Start()); err != nil {
 		return err
@@ -255,7 +256,7 @@ func (m *nemesis) goOnAlone(ctx context.Context, random *rand.Rand) (others []*c
 	others = slices.DeleteFunc(nodes, func(n *cluster.Node) bool { return n == last })
 	random.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 	if random.IntN(2) == 0 {
-		rig.Sleep(ctx, rig.Between(random, 0, 4*time.Second))
+		sleep.For(ctx, rig.Between(random, 0, 4*time.Second))
 	}
 	if replaced := others[0]; random.IntN(3) == 0 {
 		old, err := rig.NodeID(replaced)

@@ -20,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/raftlog"
 )
@@ -236,7 +237,7 @@ func (m *nemesis) damage(ctx context.Context, random *rand.Rand, n *cluster.Node
 		}
 		first, down = append(first, lagging), m.started()
 	}
-	rig.Sleep(ctx, rig.Between(random, 0, time.Second))
+	sleep.For(ctx, rig.Between(random, 0, time.Second))
 	if err := m.requireWrites(ctx, resumeTime, m.cluster.Alive()); err != nil {
 		return false, err
 	}
@@ -253,7 +254,7 @@ func (m *nemesis) damage(ctx context.Context, random *rand.Rand, n *cluster.Node
 		return false, err
 	}
 	if behind {
-		rig.Sleep(ctx, rig.Between(random, 3*time.Second, 5*time.Second)) // long enough for an election
+		sleep.For(ctx, rig.Between(random, 3*time.Second, 5*time.Second)) // long enough for an election
 		if err := poll.Each(m.startedBut(first...), (*cluster.Node).Start); err != nil {
 			return false, err
 		}
@@ -330,7 +331,7 @@ func (m *nemesis) continueWithout(ctx context.Context, random *rand.Rand, lost, 
 	m.note("lose %s, damage %s: %s", lost, damaged, what)
 	if err == nil && random.IntN(2) == 0 { // the operator first tries a restart
 		err = poll.Each(survivors, (*cluster.Node).Start)
-		rig.Sleep(ctx, rig.Between(random, time.Second, 3*time.Second))
+		sleep.For(ctx, rig.Between(random, time.Second, 3*time.Second))
 		err = errors.Join(err, poll.Each(survivors, (*cluster.Node).Kill))
 	}
 	m.note("recover with %v", survivors)

@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/launch"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // strace injects disk faults into the system calls that make a node wait for its disk. If a machine
@@ -97,7 +98,7 @@ func (m *nemesis) doom(ctx context.Context, random *rand.Rand, name, calls, how,
 		err = errors.Join(err, n.Err(), n.Start())
 		return fmt.Errorf("%w: %s ended and did not say %q: %w", cluster.ErrBroken, n, reason, err)
 	}
-	rig.Sleep(ctx, rig.Between(random, 0, 2*time.Second))
+	sleep.For(ctx, rig.Between(random, 0, 2*time.Second))
 	err = n.Start()
 	m.settle(ctx, random)
 	return err

@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/faultnet"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // linkFaultKinds are the faults of the links between nodes.
@@ -84,7 +85,7 @@ func onLinks(name string, fail func(context.Context, *nemesis, *cluster.Links, *
 		what := fail(ctx, m, links, random)
 		d := rig.Between(random, 500*time.Millisecond, 6*time.Second)
 		m.note("%s %s for %s", name, what, d.Round(time.Millisecond))
-		rig.Sleep(ctx, d)
+		sleep.For(ctx, d)
 		links.Heal()
 		m.note("%s is over: %d", name, totalLost(m.cluster)-before)
 		return nil

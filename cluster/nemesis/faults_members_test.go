@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // wipe removes a node's data. The node restarts as a new node with the same name.
@@ -32,7 +33,7 @@ func (m *nemesis) replace(ctx context.Context, random *rand.Rand, n *cluster.Nod
 	if err := n.Kill(); err != nil {
 		return err
 	}
-	rig.Sleep(ctx, rig.Between(random, 0, 2*time.Second))
+	sleep.For(ctx, rig.Between(random, 0, 2*time.Second))
 	if err := errors.Join(os.RemoveAll(n.Dir()), n.Start()); err != nil {
 		return err
 	}
@@ -59,7 +60,7 @@ func (m *nemesis) replaceAndReturn(ctx context.Context, random *rand.Rand, n *cl
 // comeBackRemoved starts the old machine of a node that was removed or replaced, either at the
 // node's address or at another one. It must stop on its own and log the reason.
 func (m *nemesis) comeBackRemoved(ctx context.Context, random *rand.Rand, n, old *cluster.Node) (err error) {
-	rig.Sleep(ctx, rig.Between(random, 0, 3*time.Second))
+	sleep.For(ctx, rig.Between(random, 0, 3*time.Second))
 	m.linkFaults.Lock()
 	defer m.linkFaults.Unlock()
 	if random.IntN(2) == 0 {
@@ -203,7 +204,7 @@ func (m *nemesis) awaitVote(ctx context.Context, n *cluster.Node, old string) er
 			m.note("%s votes after %s", n, time.Since(begin).Round(time.Millisecond))
 			return nil
 		}
-		rig.Sleep(ctx, poll.Interval)
+		sleep.For(ctx, poll.Interval)
 	}
 	m.note("%s does not vote yet; no link fails until it does", n)
 	m.linkFaults.Lock()

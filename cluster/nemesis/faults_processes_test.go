@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // processFaults are the faults that affect whole nodes.
@@ -88,7 +89,7 @@ func twoAtATime(ctx context.Context, m *nemesis, random *rand.Rand) error {
 	for i, n := range []*cluster.Node{a, b} {
 		own := rand.New(rand.NewPCG(random.Uint64(), 0))
 		both.Go(func() {
-			rig.Sleep(ctx, rig.Between(own, 0, time.Second))
+			sleep.For(ctx, rig.Between(own, 0, time.Second))
 			failed[i] = hits[i](m, ctx, own, n)
 		})
 	}
@@ -103,7 +104,7 @@ func (m *nemesis) kill(ctx context.Context, random *rand.Rand, n *cluster.Node) 
 	if err := n.Kill(); err != nil {
 		return err
 	}
-	rig.Sleep(ctx, d)
+	sleep.For(ctx, d)
 	err := n.Start()
 	m.settle(ctx, random)
 	return err
@@ -115,16 +116,16 @@ func killTwoLeaders(ctx context.Context, m *nemesis, random *rand.Rand) error {
 	first := m.leader(ctx, random)
 	m.note("kill leader after leader, first %s", first)
 	err := first.Kill()
-	rig.Sleep(ctx, rig.Between(random, 300*time.Millisecond, 2*time.Second))
+	sleep.For(ctx, rig.Between(random, 300*time.Millisecond, 2*time.Second))
 	second := m.leader(ctx, random)
 	if second == first {
 		return errors.Join(err, first.Start())
 	}
 	m.note("kill leader after leader, second %s", second)
 	err = errors.Join(err, second.Kill())
-	rig.Sleep(ctx, rig.Between(random, 0, 2*time.Second))
+	sleep.For(ctx, rig.Between(random, 0, 2*time.Second))
 	err = errors.Join(err, first.Start())
-	rig.Sleep(ctx, rig.Between(random, 0, 2*time.Second))
+	sleep.For(ctx, rig.Between(random, 0, 2*time.Second))
 	err = errors.Join(err, second.Start())
 	m.settle(ctx, random)
 	return err
@@ -134,11 +135,11 @@ func killTwoLeaders(ctx context.Context, m *nemesis, random *rand.Rand) error {
 func killAll(ctx context.Context, m *nemesis, random *rand.Rand) error {
 	m.note("kill all")
 	err := m.cluster.Kill()
-	rig.Sleep(ctx, rig.Between(random, 0, time.Second))
+	sleep.For(ctx, rig.Between(random, 0, time.Second))
 	nodes := m.started()
 	for _, i := range random.Perm(len(nodes)) {
 		err = errors.Join(err, nodes[i].Start())
-		rig.Sleep(ctx, rig.Between(random, 0, time.Second))
+		sleep.For(ctx, rig.Between(random, 0, time.Second))
 	}
 	m.settle(ctx, random)
 	return err
@@ -155,7 +156,7 @@ func killAtTheStart(ctx context.Context, m *nemesis, random *rand.Rand) error {
 		if err := n.Start(); err != nil {
 			return err
 		}
-		rig.Sleep(ctx, rig.Between(random, 0, 700*time.Millisecond))
+		sleep.For(ctx, rig.Between(random, 0, 700*time.Millisecond))
 	}
 	m.settle(ctx, random)
 	return nil
@@ -171,7 +172,7 @@ func (m *nemesis) pause(ctx context.Context, random *rand.Rand, n *cluster.Node)
 	if err := n.Pause(); err != nil {
 		return err
 	}
-	rig.Sleep(ctx, d)
+	sleep.For(ctx, d)
 	err := n.Continue()
 	m.settle(ctx, random)
 	return err
@@ -183,9 +184,9 @@ func stutter(ctx context.Context, m *nemesis, random *rand.Rand) (err error) {
 	m.note("stutter of %s for %s", n, d.Round(time.Millisecond))
 	for end := time.Now().Add(d); time.Now().Before(end) && err == nil; {
 		err = n.Pause()
-		rig.Sleep(ctx, rig.Between(random, 10*time.Millisecond, 300*time.Millisecond))
+		sleep.For(ctx, rig.Between(random, 10*time.Millisecond, 300*time.Millisecond))
 		err = errors.Join(err, n.Continue())
-		if !rig.Sleep(ctx, rig.Between(random, 10*time.Millisecond, 100*time.Millisecond)) {
+		if !sleep.For(ctx, rig.Between(random, 10*time.Millisecond, 100*time.Millisecond)) {
 			break
 		}
 	}
@@ -198,7 +199,7 @@ func (m *nemesis) restart(ctx context.Context, random *rand.Rand, n *cluster.Nod
 	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
 	defer cancel()
 	err := n.Stop(stopping)
-	rig.Sleep(ctx, rig.Between(random, 0, time.Second))
+	sleep.For(ctx, rig.Between(random, 0, time.Second))
 	err = errors.Join(err, n.Start())
 	m.settle(ctx, random)
 	return err

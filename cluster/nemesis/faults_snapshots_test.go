@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/faultnet"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // duringCopy calls fault while the leader slowly sends a snapshot to a follower.
@@ -56,7 +57,7 @@ func (m *nemesis) duringCopy(ctx context.Context, random *rand.Rand, fault func(
 		return err
 	}
 	for rig.CheckReceiving(ctx, behind) != nil {
-		if !rig.Sleep(waiting, time.Millisecond) {
+		if !sleep.For(waiting, time.Millisecond) {
 			return fmt.Errorf("%w: %s needed no snapshot", errNotNow, behind)
 		}
 	}
@@ -71,17 +72,17 @@ func (m *nemesis) outrun(ctx context.Context, leader, behind *cluster.Node) erro
 	// The usual load takes too long to fill the leader's log.
 	asker := m.traffic.asker(testsOwn)
 	before, err := rig.CountLogged(leader, rig.SnapshotTaken)
-	for now := before; err == nil && now < before+3 && rig.Sleep(ctx, time.Millisecond); {
+	for now := before; err == nil && now < before+3 && sleep.For(ctx, time.Millisecond); {
 		asker.publishBulk(ctx, leader)
 		now, err = rig.CountLogged(leader, rig.SnapshotTaken)
 	}
 	needsCopy := func(m oncelog.Member) bool { return m.Name == behind.Name() && m.CatchUp == oncelog.FromCopy }
-	for err == nil && rig.Sleep(ctx, poll.Interval) {
+	for err == nil && sleep.For(ctx, poll.Interval) {
 		if view, err := leader.Client().Cluster(ctx); err == nil && slices.ContainsFunc(view.Nodes, needsCopy) {
 			break
 		}
 	}
-	rig.Sleep(ctx, time.Second) // the node may have more entries than it has reported
+	sleep.For(ctx, time.Second) // the node may have more entries than it has reported
 	return err
 }
 
@@ -94,7 +95,7 @@ func pauseInSnapshot(ctx context.Context, m *nemesis, random *rand.Rand) error {
 			return err
 		}
 		link.Silence(faultnet.ToTarget)
-		rig.Sleep(ctx, d)
+		sleep.For(ctx, d)
 		link.Heal()
 		return leader.Continue()
 	})
@@ -117,7 +118,7 @@ func interruptCopy(ctx context.Context, m *nemesis, random *rand.Rand) error {
 				link.Heal()
 			}
 			link.Throttle(256 << 10)
-			rig.Sleep(ctx, rig.Between(random, 100*time.Millisecond, time.Second))
+			sleep.For(ctx, rig.Between(random, 100*time.Millisecond, time.Second))
 		}
 		return err
 	})

@@ -19,6 +19,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // foundingsVariable is the number of clusters to create.
@@ -49,7 +50,7 @@ func testFounding(t *testing.T, random *rand.Rand) {
 	links := linksOnDisk(ctx, t, c, first)
 	links.Isolate(first)
 	for _, n := range []*cluster.Node{wiped, last} {
-		rig.Sleep(ctx, rig.Between(random, 0, time.Second))
+		sleep.For(ctx, rig.Between(random, 0, time.Second))
 		require.NoError(t, n.Start())
 	}
 	requireNoCluster(t, c)
@@ -63,7 +64,7 @@ func testFounding(t *testing.T, random *rand.Rand) {
 	// Now they can found the cluster. Kill each of them at a random time.
 	links.Heal()
 	for _, i := range random.Perm(len(c.Nodes())) {
-		rig.Sleep(ctx, rig.Between(random, 0, 500*time.Millisecond))
+		sleep.For(ctx, rig.Between(random, 0, 500*time.Millisecond))
 		require.NoError(t, c.Nodes()[i].Kill())
 		require.NoError(t, c.Nodes()[i].Start())
 	}
@@ -74,7 +75,7 @@ func testFounding(t *testing.T, random *rand.Rand) {
 	require.NoError(t, c.Kill())
 	require.NoError(t, os.RemoveAll(last.Dir()))
 	for _, i := range random.Perm(len(c.Nodes())) {
-		rig.Sleep(ctx, rig.Between(random, 0, time.Second))
+		sleep.For(ctx, rig.Between(random, 0, time.Second))
 		require.NoError(t, c.Nodes()[i].Start())
 	}
 	require.NoError(t, newNemesis(c, func(string) {}).heal(ctx))

@@ -20,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // nemesis causes faults in random order: one at a time on the processes, and one at a time on the
@@ -96,7 +97,7 @@ func (m *nemesis) chosen(all []fault) []fault {
 func (m *nemesis) lane(ctx context.Context, random *rand.Rand, kinds []fault, resumes func(context.Context) error) {
 	for len(kinds) > 0 {
 		for _, i := range random.Perm(len(kinds)) {
-			if !rig.Sleep(ctx, rig.Between(random, 200*time.Millisecond, 1500*time.Millisecond)) || m.err() != nil {
+			if !sleep.For(ctx, rig.Between(random, 200*time.Millisecond, 1500*time.Millisecond)) || m.err() != nil {
 				return
 			}
 			m.bring(ctx, random, kinds[i], resumes)
@@ -228,7 +229,7 @@ func (m *nemesis) settle(ctx context.Context, random *rand.Rand) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	for _, n := range m.cluster.Alive() {
-		for rig.CheckReady(ctx, n) != nil && rig.Sleep(ctx, poll.Interval) {
+		for rig.CheckReady(ctx, n) != nil && sleep.For(ctx, poll.Interval) {
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // partitionVariable is how long the long partitions last, such as "70s".
@@ -70,7 +71,7 @@ func (ch *chaos) staysVoter(t *testing.T, apart *cluster.Node, seen oncelog.Live
 			}))
 		}
 	}
-	rig.Sleep(t.Context(), length)
+	sleep.For(t.Context(), length)
 	for _, n := range ch.cluster.Alive() {
 		if n != apart {
 			require.NoError(t, rig.CheckVotes(t.Context(), n, ch.nemesis.started(), ""))
@@ -109,7 +110,7 @@ func TestLeaderPausedForFourSeconds(t *testing.T) {
 		ch.await(t, "events to be stored", 50, history.Stored)
 		old := ch.nemesis.leader(ctx, random)
 		require.NoError(t, old.Pause())
-		rig.Sleep(ctx, 4*time.Second)
+		sleep.For(ctx, 4*time.Second)
 		_, err := ch.cluster.Leader(ctx)
 		require.NoError(t, err, "another node leads")
 		require.NoError(t, old.Continue())

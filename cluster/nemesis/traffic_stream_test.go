@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -61,7 +62,7 @@ func (a *asker) say(ctx context.Context, lines *io.PipeWriter, events []oncelog.
 		if _, err := lines.Write(append(text, '\n')); err != nil {
 			break
 		}
-		rig.Sleep(ctx, pauses[i])
+		sleep.For(ctx, pauses[i])
 	}
 	_ = lines.Close()
 	return calls

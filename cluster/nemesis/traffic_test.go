@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/history"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // traffic is a set of clients that keep publishing a few keys, reading them, and reading the
@@ -104,7 +105,7 @@ func (tr *traffic) run(ctx context.Context, clients int) {
 	for i := range clients {
 		asking.Go(func() {
 			c := tr.asker(i)
-			for rig.Sleep(ctx, rig.Between(c.random, 0, clientPause)) {
+			for sleep.For(ctx, rig.Between(c.random, 0, clientPause)) {
 				c.ask(context.WithoutCancel(ctx))
 			}
 		})

@@ -22,6 +22,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm"
 )
@@ -75,7 +76,7 @@ func TestAnErasedPasswordIsInNoFile(t *testing.T) {
 	for _, longest := range []time.Duration{30 * time.Millisecond, 1500 * time.Millisecond} {
 		pause := rand.N(longest)
 		t.Logf("kill -9 after %s", pause)
-		rig.Sleep(ctx, pause)
+		sleep.For(ctx, pause)
 		require.NoError(t, errors.Join(c.Kill(), c.Start(ctx)))
 	}
 	run("backup", "save", filepath.Join(backups, "new"))

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -65,7 +66,7 @@ func testExportSurvivesKills(t *testing.T, format string) {
 			l.awaitFile(t, ended)
 		}
 		// The moment is anywhere in the work on the next file or two.
-		rig.Sleep(t.Context(), rig.Between(random, 0, min(perFile, 100*time.Millisecond)+time.Millisecond))
+		sleep.For(t.Context(), rig.Between(random, 0, min(perFile, 100*time.Millisecond)+time.Millisecond))
 		_ = run.Process.Kill() // it may have ended
 		<-ended
 		if run.ProcessState.Success() { // on a busy machine, the export can outrun the test

@@ -20,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/loadgen"
 )
 
@@ -85,7 +86,7 @@ func repeat(t *testing.T, pause time.Duration, do func(ctx context.Context, n in
 	calls, ended := 0, make(chan struct{})
 	go func() {
 		defer close(ended)
-		for ; rig.Sleep(ctx, pause); calls++ {
+		for ; sleep.For(ctx, pause); calls++ {
 			if err := do(t.Context(), calls); err != nil {
 				t.Error(err)
 				return

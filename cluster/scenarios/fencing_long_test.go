@@ -23,6 +23,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // drillsVariable is how many times the power fails after a drill.
@@ -102,13 +103,13 @@ func TestAForgottenDrillNeverStopsProduction(t *testing.T) {
 			// The hardest case: the drill is first, and production has no events that the drill lacks.
 			drill.start(t, nil, drill.Nodes())
 			drill.awaitLeader(t)
-			rig.Sleep(t.Context(), 3*time.Second) // it would be accepting events by now
+			sleep.For(t.Context(), 3*time.Second) // it would be accepting events by now
 			machines = machines[1:]
 		}
 		random.Shuffle(len(machines), func(i, j int) { machines[i], machines[j] = machines[j], machines[i] })
 		for _, n := range machines {
 			require.NoError(t, n.Start())
-			rig.Sleep(t.Context(), rig.Between(random, 0, 2*time.Second))
+			sleep.For(t.Context(), rig.Between(random, 0, 2*time.Second))
 		}
 		production.awaitStored(t, fmt.Sprint("round ", round), held)
 		drill.awaitFenced(t)
@@ -154,13 +155,13 @@ func TestOldMachinesStayFencedWhileANodeCopies(t *testing.T) {
 		}
 		return nil
 	}))
-	rig.Sleep(ctx, 3*time.Second) // it calls them twice a second
+	sleep.For(ctx, 3*time.Second) // it calls them twice a second
 
 	// After this, the old machines only hear from the node that copies.
 	require.NoError(t, errors.Join(first.Kill(), old.Kill()))
 	old.start(t, nil, old.Nodes())
 	old.awaitLeader(t)
-	rig.Sleep(ctx, 3*time.Second)
+	sleep.For(ctx, 3*time.Second)
 	old.awaitFenced(t)
 	require.Zero(t, old.acknowledged.Load())
 	copied, err := rig.Stats(ctx, second, oncelog.Stale)

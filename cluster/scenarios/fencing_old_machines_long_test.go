@@ -21,6 +21,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/poll"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // restoresVariable is how many times a backup is restored next to old machines.
@@ -90,7 +91,7 @@ func testOldMachines(t *testing.T, random *rand.Rand, moved, together bool) {
 			return nil
 		}))
 	}
-	rig.Sleep(ctx, rig.Between(random, 0, 10*time.Second))
+	sleep.For(ctx, rig.Between(random, 0, 10*time.Second))
 	returning := old.Nodes()[random.IntN(2):] // a majority, or all
 	t.Logf("%d old machines return; the restored log has acknowledged %d events", len(returning), restored.acknowledged.Load())
 	if together {
@@ -104,7 +105,7 @@ func testOldMachines(t *testing.T, random *rand.Rand, moved, together bool) {
 	old.start(t, random, returning)
 	starting.Wait()
 	// A log that wrongly accepts events first needs a leader.
-	rig.Sleep(ctx, 15*time.Second)
+	sleep.For(ctx, 15*time.Second)
 	stop()
 	running.Wait()
 
@@ -151,7 +152,7 @@ func (l *writtenLog) publishTo(ctx context.Context, held *ledger) {
 	var clients sync.WaitGroup
 	for _, n := range l.Nodes() {
 		clients.Go(func() {
-			for i := 0; rig.Sleep(ctx, 50*time.Millisecond); i++ {
+			for i := 0; sleep.For(ctx, 50*time.Millisecond); i++ {
 				_ = l.publish(context.WithoutCancel(ctx), n, fmt.Sprintf("%s, %d", n.URL(), i), held)
 			}
 		})
@@ -187,7 +188,7 @@ func (l *writtenLog) start(t *testing.T, random *rand.Rand, nodes []*cluster.Nod
 			t.Error(err)
 		}
 		if random != nil {
-			rig.Sleep(t.Context(), rig.Between(random, 0, 4*time.Second))
+			sleep.For(t.Context(), rig.Between(random, 0, 4*time.Second))
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // Two of three nodes are lost, and the third continues alone as the runbook describes. Then the
@@ -62,7 +63,7 @@ func TestLostNodesThatComeBackAfterARecovery(t *testing.T) {
 
 			for _, n := range lost {
 				require.NoError(t, n.Start())
-				rig.Sleep(ctx, test.apart)
+				sleep.For(ctx, test.apart)
 			}
 			for _, n := range lost {
 				awaitStopped(t, c, n)

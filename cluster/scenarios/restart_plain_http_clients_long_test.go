@@ -23,6 +23,7 @@ import (
 
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // ordinary is a group of HTTP clients that know nothing about oncelog. They keep their connections
@@ -60,7 +61,7 @@ func (o *ordinary) await(ctx context.Context, c *cluster.Cluster, more int64) er
 func (o *ordinary) useGo(ctx context.Context, transport *http.Transport, name string) {
 	defer transport.CloseIdleConnections()
 	client := &http.Client{Transport: transport}
-	for n, node := 0, 0; rig.Sleep(ctx, rand.N(200*time.Millisecond)); n++ {
+	for n, node := 0, 0; sleep.For(ctx, rand.N(200*time.Millisecond)); n++ {
 		method, path, body := http.MethodGet, "/events?limit=1", ""
 		if n%2 == 0 {
 			method, path, body = http.MethodPost, "/publish", fmt.Sprintf(eventOfOrdinary, name, n)
@@ -96,7 +97,7 @@ const eventOfOrdinary = `{"topic":"ordinary","event_id":"%s %d","timestamp":"202
 
 // useCurl publishes with curl until ctx ends. It sends each event ten times over one connection.
 func (o *ordinary) useCurl(ctx context.Context, name string) {
-	for n, node := 0, 0; rig.Sleep(ctx, rand.N(200*time.Millisecond)); n++ {
+	for n, node := 0, 0; sleep.For(ctx, rand.N(200*time.Millisecond)); n++ {
 		args := []string{"-sS", "-w", `\n%{exitcode} %{http_code}`, "-H", "Content-Type: application/json", "-d", fmt.Sprintf(eventOfOrdinary, name, n)}
 		for range 10 {
 			args = append(args, o.nodes[node%len(o.nodes)]+"/publish")

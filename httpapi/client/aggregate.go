@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -102,7 +103,7 @@ func (p *probe) run(x *exchange, h *http.Client, t *target) (stop func()) {
 	begun, silence := time.Now(), x.silence
 	var probing sync.WaitGroup
 	probing.Go(func() {
-		for pause(ctx, silence/4); ctx.Err() == nil; pause(ctx, silence/4) {
+		for sleep.For(ctx, silence/4); ctx.Err() == nil; sleep.For(ctx, silence/4) {
 			res, err := newExchange(ctx, silence, 0).do(h, t, request{method: http.MethodGet, path: p.path})
 			if err != nil {
 				continue

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // Claim is a batch of events that no other worker has. The client renews it until it ends.
@@ -194,7 +195,7 @@ func failureOf(id uint64, err error) oncelog.Failure {
 // few are redelivered if this process dies.
 func (c *Claim) renew() {
 	for sent, lease := c.held, c.lease; ; {
-		pause(c.ctx, lease/3-time.Since(sent))
+		sleep.For(c.ctx, lease/3-time.Since(sent))
 		if c.ctx.Err() != nil {
 			return
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/loglimit"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -102,7 +103,7 @@ func (w *worker) next(ctx context.Context) (*Claim, error) {
 		if err := w.settle(ctx); err != nil {
 			return nil, err
 		}
-		pause(ctx, w.pause) // or the same events would come immediately
+		sleep.For(ctx, w.pause) // or the same events would come immediately
 	}
 	for ctx.Err() == nil {
 		claimed, err := w.claim(ctx)
@@ -118,7 +119,7 @@ func (w *worker) next(ctx context.Context) (*Claim, error) {
 		case claimed.Claim == 0:
 			w.warnOf(claimed.Blocked)
 			w.warnOfTopics(ctx, claimed.Selection)
-			pause(ctx, claimPause-time.Since(w.sent))
+			sleep.For(ctx, claimPause-time.Since(w.sent))
 		case ctx.Err() != nil:
 			w.ack = &oncelog.Ack{Claim: claimed.Claim, Release: true}
 		default:
@@ -268,7 +269,7 @@ func (w *worker) outlast(ctx context.Context) (context.Context, context.CancelFu
 	}
 	longer, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
-		pause(longer, farewell)
+		sleep.For(longer, farewell)
 		cancel(context.DeadlineExceeded)
 	})
 	limited, end := longer, func() {}

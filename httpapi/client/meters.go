@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -86,7 +87,7 @@ func (c *Client) AwaitMeter(
 		if progress != nil {
 			progress(m)
 		}
-		pause(ctx, meterPoll)
+		sleep.For(ctx, meterPoll)
 	}
 }
 

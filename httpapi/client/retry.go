@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -163,7 +164,7 @@ func (c *Client) awaitRetry(ctx context.Context, events int, b *backoff, last er
 	if b.allRefuse(last) && (!c.awaits || isHopeless(last)) {
 		return c.notListening(last)
 	}
-	pause(ctx, b.next(last))
+	sleep.For(ctx, b.next(last))
 	if ctx.Err() != nil {
 		if events == 0 && b.reason != nil {
 			last = b.reason // more useful than that the last attempt was cut off
@@ -174,14 +175,6 @@ func (c *Client) awaitRetry(ctx context.Context, events int, b *backoff, last er
 	c.resent.Add(1)
 	c.resentEvents.Add(int64(events))
 	return nil
-}
-
-// pause waits for some time, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // retryable reports whether a later attempt, or one on another node, may succeed.

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // A node that is frozen or cut off from the others is stalled. To a request, it looks like a node that
@@ -94,10 +96,10 @@ func (c *Client) examine(ctx context.Context, t *target) (stalled bool) {
 		ready = c.awaitReady(doubt, t)
 		end()
 	})
-	pause(doubt, checkPause)
+	sleep.For(doubt, checkPause)
 	hasAlternative := doubt.Err() == nil && c.isAnotherReady(doubt, t)
 	if hasAlternative {
-		pause(doubt, checkGrace)
+		sleep.For(doubt, checkGrace)
 	}
 	end()
 	asking.Wait()
@@ -121,7 +123,7 @@ func (c *Client) awaitReady(ctx context.Context, t *target) bool {
 		if c.isReady(ctx, t) {
 			return true
 		}
-		pause(ctx, checkPause)
+		sleep.For(ctx, checkPause)
 	}
 	return false
 }

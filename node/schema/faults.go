@@ -13,6 +13,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/english"
 )
 
 // maxFaults limits the faults of one payload or schema.
@@ -116,17 +117,17 @@ func describe(k jsonschema.ErrorKind) string {
 	case *kind.MultipleOf:
 		return "must be a multiple of " + decimal(k.Want)
 	case *kind.MinLength:
-		return "must have at least " + count(k.Want, "character")
+		return "must have at least " + english.Count(k.Want, "character")
 	case *kind.MaxLength:
-		return "must have at most " + count(k.Want, "character")
+		return "must have at most " + english.Count(k.Want, "character")
 	case *kind.MinItems:
-		return "must have at least " + count(k.Want, "item")
+		return "must have at least " + english.Count(k.Want, "item")
 	case *kind.MaxItems:
-		return "must have at most " + count(k.Want, "item")
+		return "must have at most " + english.Count(k.Want, "item")
 	case *kind.MinProperties:
-		return "must have at least " + count(k.Want, "field")
+		return "must have at least " + english.Count(k.Want, "field")
 	case *kind.MaxProperties:
-		return "must have at most " + count(k.Want, "field")
+		return "must have at most " + english.Count(k.Want, "field")
 	case *kind.Not:
 		return "must not match the schema in not"
 	case *kind.RefCycle:
@@ -161,13 +162,6 @@ func listed(values []any) string {
 func decimal(r *big.Rat) string {
 	digits, _ := r.FloatPrec()
 	return clip(r.FloatString(digits))
-}
-
-func count(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprint(n, " ", noun)
 }
 
 // escaper escapes a name in a JSON pointer (RFC 6901, section 3).

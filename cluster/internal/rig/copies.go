@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/faultnet"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 )
 
 // What Raft logs about snapshots.
@@ -122,7 +123,7 @@ func JoinWithFaults(tb testing.TB, program string, mebibytes int, interval time.
 		if _, err := leader.Client().Publish(ctx, Event("load", rand.Text())); err == nil {
 			events++
 		}
-		Sleep(ctx, 2*time.Millisecond)
+		sleep.For(ctx, 2*time.Millisecond)
 	}
 	tb.Logf("%d MiB in %s, with %d breaks, %d kills and %d new events: received %.3f times the store",
 		mebibytes, time.Since(began).Round(time.Second), breaks-1, kills, events, received())

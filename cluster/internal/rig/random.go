@@ -1,7 +1,6 @@
 package rig
 
 import (
-	"context"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -45,16 +44,4 @@ func NumberFromEnv(t *testing.T, variable string, otherwise int) int {
 // Between returns a random duration that is at least least and less than most.
 func Between(random *rand.Rand, least, most time.Duration) time.Duration {
 	return least + time.Duration(random.Int64N(int64(most-least)))
-}
-
-// Sleep waits for d. It returns false if ctx ends first.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

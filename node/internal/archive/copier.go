@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/raftfsm"
 )
@@ -127,7 +128,7 @@ func (c *Copier) Run(ctx context.Context) {
 	defer c.resign()
 	var due time.Time
 	hasFailed := false
-	for sleep(ctx, c.config.Poll) {
+	for sleep.For(ctx, c.config.Poll) {
 		isNew := c.followLeadership()
 		isUrgent := !hasFailed && c.writer != nil && c.writer.isUrgent()
 		if time.Now().Before(due) && !isNew && !isUrgent && !c.isFinishing() {
@@ -149,7 +150,7 @@ func (c *Copier) Run(ctx context.Context) {
 
 // listen has a goroutine of its own, so that the status stays up to date while the place hangs.
 func (c *Copier) listen(ctx context.Context) {
-	for sleep(ctx, c.config.Poll) {
+	for sleep.For(ctx, c.config.Poll) {
 		c.state.hear(c.config.Log.Peers())
 		c.state.noteApplied(c.config.Log.Applied())
 		c.state.save()
@@ -213,7 +214,7 @@ func (c *Copier) isFinishing() bool {
 // AwaitStart waits until the copier has acted on the log's start, or has failed. That may take a mark, which a node
 // can't append once it's closed.
 func (c *Copier) AwaitStart(ctx context.Context) {
-	for c.state.isStarting(c.config.Log.Leads()) && c.Report().Failure == "" && sleep(ctx, c.config.Poll/10) {
+	for c.state.isStarting(c.config.Log.Leads()) && c.Report().Failure == "" && sleep.For(ctx, c.config.Poll/10) {
 	}
 }
 
@@ -227,7 +228,7 @@ func (c *Copier) Finish(ctx context.Context) error {
 		if r.Copied >= applied {
 			return nil
 		}
-		isOver := !sleep(ctx, c.config.Poll/10)
+		isOver := !sleep.For(ctx, c.config.Poll/10)
 		if (isOver || r.Failure != "") && r.Copied > 0 && isRoutine(c.config.Log, r.Copied, applied) {
 			return nil // nobody would miss the rest
 		}
@@ -248,14 +249,4 @@ func isRoutine(log Log, after, through uint64) bool {
 		}
 	}
 	return true
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/backup"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -101,13 +102,13 @@ func (w *writer) findDamaged(ctx context.Context, files []*file, r *readBack) er
 func (w *writer) verify(ctx context.Context, f *file) error {
 	if f.kind == kindSegment {
 		_, err := openSegment(ctx, w.place, f)
-		sleep(ctx, time.Duration(f.size)*time.Second/readBackRate)
+		sleep.For(ctx, time.Duration(f.size)*time.Second/readBackRate)
 		return err
 	}
 	return w.place.stream(ctx, f.in.pathOf(f), func(content io.Reader) error {
 		paced := readerFunc(func(p []byte) (int, error) {
 			n, err := io.ReadFull(content, p) // a few long pauses cost less than many short ones
-			sleep(ctx, time.Duration(n)*time.Second/readBackRate)
+			sleep.For(ctx, time.Duration(n)*time.Second/readBackRate)
 			if err != nil {
 				return n, io.EOF // the pipe has no other errors
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/node/membership"
@@ -67,7 +68,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	var background sync.WaitGroup
 	defer background.Wait()
 	background.Go(func() { k.shrink(ctx) })
-	for part.Sleep(ctx, membership.UntilNext(interval)) {
+	for sleep.For(ctx, membership.UntilNext(interval)) {
 		keptBefore := k.keptFor()
 		k.Group.Truncation.Keep(k.decide())
 		if k.keptFor() < keptBefore { // a member's entries are now sent or dropped

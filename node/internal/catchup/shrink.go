@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/oncelog/oncelog/node/internal/part"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/membership"
 )
 
@@ -27,13 +27,13 @@ func (k *Keeper) shrink(ctx context.Context) {
 		}
 		if err != nil {
 			k.Logger.Warn("the Raft log's file couldn't be shrunk; retrying", "error", err)
-			part.Sleep(ctx, shrinkRetry)
+			sleep.For(ctx, shrinkRetry)
 			continue
 		}
 		after := sizes{file: log.FileSize(), entries: before.entries}
 		k.Logger.Info("shrank the Raft log's file", "from", before.file, "to", after.file)
 		for !k.sizes().haveChangedSince(after) && k.Group.Truncation.IsWasteful(after.file) && ctx.Err() == nil {
-			part.Sleep(ctx, interval)
+			sleep.For(ctx, interval)
 		}
 	}
 }
@@ -55,7 +55,7 @@ func (s sizes) haveChangedSince(attempt sizes) bool {
 func (k *Keeper) awaitWaste(ctx context.Context) bool {
 	truncation := k.Group.Truncation
 	for checks := 0; checks < wastefulChecks; {
-		if !part.Sleep(ctx, membership.UntilNext(interval)) {
+		if !sleep.For(ctx, membership.UntilNext(interval)) {
 			return false
 		}
 		// A copy that fills the disk would stop the node.

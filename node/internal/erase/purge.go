@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/oncelog/oncelog/node/internal/part"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/raftfsm"
 )
 
@@ -39,7 +39,7 @@ func (e *Eraser) Run(ctx context.Context) {
 	running.Go(func() { e.purgeRetries(ctx) })
 	defer running.Wait()
 	looked := time.Now()
-	for pause := idlePoll; part.Sleep(ctx, pause); {
+	for pause := idlePoll; sleep.For(ctx, pause); {
 		pause = idlePoll
 		// An erasure may have arrived right after the last look, and already waited for the previous purge.
 		deadline := looked.Add(e.Patience)
@@ -160,7 +160,7 @@ func awaitFor(ctx context.Context, limit time.Duration, isMet func() bool) bool 
 // await polls a condition until it's met. It returns false if ctx ends before that.
 func await(ctx context.Context, isMet func() bool) bool {
 	for !isMet() {
-		if !part.Sleep(ctx, poll) {
+		if !sleep.For(ctx, poll) {
 			return false
 		}
 	}

@@ -3,7 +3,7 @@ package erase
 import (
 	"context"
 
-	"github.com/oncelog/oncelog/node/internal/part"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
 )
@@ -14,7 +14,7 @@ import (
 // It first waits for Pause, so a job that repeats the event every second costs one purge per Pause.
 // Every node does this, because the leader may run a version that doesn't notice retries.
 func (e *Eraser) purgeRetries(ctx context.Context) {
-	for part.Sleep(ctx, idlePoll) {
+	for sleep.For(ctx, idlePoll) {
 		started := e.started()
 		if e.Group.FSM.PurgeDue() <= started {
 			continue

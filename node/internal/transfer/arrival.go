@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -46,7 +47,7 @@ func (a *arrival) serve(running context.Context, c call) {
 	a.attempt = startTask(running, func(ctx context.Context) {
 		context.AfterFunc(ctx, func() { _ = c.Close() })
 		reporting := startTask(ctx, func(ctx context.Context) {
-			for sleep(ctx, reportInterval) {
+			for sleep.For(ctx, reportInterval) {
 				a.report(c, report{State: stateWorking})
 			}
 		})
@@ -167,7 +168,7 @@ func (a *arrival) awaitVerdict(ctx context.Context) (*store.Incoming, error) {
 			return nil, fmt.Errorf("the verification has been failing for %s: %w", patience, err)
 		}
 		a.logger.Error("a copy of the store can't be verified; retrying", "error", err)
-		if !sleep(ctx, verifyPause) {
+		if !sleep.For(ctx, verifyPause) {
 			return nil, context.Cause(ctx)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -159,7 +160,7 @@ func (r *Receiver) drop(ctx context.Context, reason string) {
 		r.Logger.Info("dropping an unfinished copy of the store", "reason", reason)
 		if err := a.partial.Discard(ctx); err != nil {
 			r.Logger.Warn("an unfinished copy of the store is not removed yet", "error", err)
-			sleep(ctx, maxSilence)
+			sleep.For(ctx, maxSilence)
 			return
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/transport"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -78,7 +79,7 @@ func (s *Sender) Send(ctx context.Context) error {
 			s.Logger.Warn("the copy of the store was interrupted, and will continue", "error", err)
 			pause = minPause
 		}
-		if !sleep(ctx, pause) {
+		if !sleep.For(ctx, pause) {
 			return context.Cause(ctx)
 		}
 	}
@@ -102,7 +103,7 @@ func (s *Sender) AwaitRoom(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, roomPatience)
 	defer cancel()
 	s.offer.OnlyAsks = true
-	for sleep(ctx, maxPause) {
+	for sleep.For(ctx, maxPause) {
 		if err := s.attempt(ctx); !errors.Is(err, ErrNoRoom) {
 			return
 		}
@@ -198,14 +199,4 @@ type watchedWriter struct {
 func (w *watchedWriter) Write(p []byte) (n int, _ error) {
 	n, w.err = w.Writer.Write(p)
 	return n, w.err
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

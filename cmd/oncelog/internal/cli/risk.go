@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/english"
 )
 
 // MaxCounting is how long counting may delay a setting that removes data, which someone may need for a full disk.
@@ -52,11 +53,11 @@ func AgeInWords(age time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
 	case age%day == 0:
-		return console.Count(age/day, "day")
+		return english.Count(age/day, "day")
 	case age%time.Hour == 0:
-		return console.Count(age/time.Hour, "hour")
+		return english.Count(age/time.Hour, "hour")
 	case age%time.Minute == 0:
-		return console.Count(age/time.Minute, "minute")
+		return english.Count(age/time.Minute, "minute")
 	}
-	return console.Count(age/time.Second, "second")
+	return english.Count(age/time.Second, "second")
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/node/shellwords"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -50,7 +50,7 @@ func MaxArgs(n int) cobra.PositionalArgs {
 				args[n], shellwords.Quote(flagtype.Join(args[n])))
 		}
 		return Usagef("unexpected argument %q: %s accepts %s, and flags",
-			args[n], cmd.CommandPath(), console.Count(n, "argument"))
+			args[n], cmd.CommandPath(), english.Count(n, "argument"))
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/oncelog/oncelog/httpapi/english"
 )
 
 // csvReader reads events from CSV, as databases and spreadsheets write it.
@@ -200,14 +202,7 @@ func (c *csvReader) read() (Batch, error) {
 func (c *csvReader) countError(fields []string) error {
 	return fmt.Errorf("%s for %s, separated by %q; "+
 		"a field with a separator must be in quotes, and each quote in it doubled",
-		count(len(fields), "field"), count(len(c.columns), "column"), c.rows.separator)
-}
-
-func count(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
+		english.Count(len(fields), "field"), english.Count(len(c.columns), "column"), c.rows.separator)
 }
 
 func isBlank(fields []string) bool {

@@ -10,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -58,7 +59,7 @@ On a terminal, you must enter the node's name to confirm.`,
 				}
 				_, err = fmt.Fprintf(c.Out, "%s (%s) has left; %s, the cluster survives %s\n",
 					departed.Name, departed.ID,
-					console.Count(departed.Voters, "voter"), console.Count(departed.FailureTolerance, "more failure"))
+					english.Count(departed.Voters, "voter"), english.Count(departed.FailureTolerance, "more failure"))
 				return err
 			})
 		},

@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/node/retention"
 )
 
@@ -45,7 +46,7 @@ func describeRule(
 	case err != nil:
 		effect = fmt.Sprintf("may remove events now, but counting them has failed (%v)", err)
 	case events > 0:
-		effect = fmt.Sprintf("would permanently remove about %s now", console.Count(events, "event"))
+		effect = fmt.Sprintf("would permanently remove about %s now", english.Count(events, "event"))
 	}
 	if rule.MaxAge > 0 {
 		effect = fmt.Sprintf("keeps events for %s, and %s", cli.AgeInWords(rule.MaxAge), effect)

@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/textfile"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	validator "github.com/oncelog/oncelog/node/schema"
@@ -180,7 +181,7 @@ func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *cli
 		return err
 	}
 	result := fmt.Sprintf("Of the newest %s, %s would be rejected.",
-		console.Count(checked, "event"), console.Number(mismatches))
+		english.Count(checked, "event"), console.Number(mismatches))
 	switch {
 	case o.DryRun && o.Output == cli.OutputJSON:
 		report := map[string]any{"dry_run": true, "topic": s.Topic, "checked": checked, "mismatches": mismatches}

@@ -19,6 +19,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/sample"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -191,7 +192,7 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 			row = append(row, strings.Join(m.Secrets, " "))
 		}
 		if o.wide {
-			free := console.SizeText(m.DiskFree)
+			free := english.Size(m.DiskFree)
 			row = append(row, console.Number(m.Lag), m.RaftAddr, m.GossipAddr, free, m.Version, m.ID)
 		}
 		t.AppendRow(row)
@@ -219,7 +220,7 @@ func showDisks(c *console.Console, nodes []oncelog.Member) {
 		if bytes == 0 {
 			return "unknown"
 		}
-		return console.SizeText(bytes)
+		return english.Size(bytes)
 	}
 	c.Print("")
 	header := []any{"disk of", "store", "free"}

@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/access"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -121,7 +122,7 @@ func warnOfNamesakes(c *console.Console, all []access.Token, name, newID string)
 	})
 	if len(others) > 0 {
 		c.Say("warning: the name %q now has %s; once no program uses the oldest, run: oncelog token revoke %s",
-			name, console.Count(len(others)+1, "valid token"), others[0].ID)
+			name, english.Count(len(others)+1, "valid token"), others[0].ID)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/admin"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/backup"
 )
@@ -107,7 +108,7 @@ func showBackup(c *console.Console, output string, i backup.Info, size int64) er
 	t.AppendRow([]any{"program", i.Program})
 	entry := fmt.Sprintf("%s of the Raft log, term %s", console.Number(i.LogIndex), console.Number(i.LogTerm))
 	t.AppendRow([]any{"entry", entry})
-	events := fmt.Sprintf("%s, not counting %s", console.Number(i.Events), console.Count(i.Duplicates, "duplicate"))
+	events := fmt.Sprintf("%s, not counting %s", console.Number(i.Events), english.Count(i.Duplicates, "duplicate"))
 	t.AppendRow([]any{"events", events})
 	if i.Retained != i.Events {
 		t.AppendRow([]any{"retained", fmt.Sprintf("%s of the events", console.Number(i.Retained))})

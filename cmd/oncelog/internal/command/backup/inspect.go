@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/settings"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/node/place/s3"
@@ -109,7 +110,7 @@ func showFolder(c *console.Console, d node.BackupFolder) {
 		t.AppendRow([]any{"cluster", d.ClusterName})
 	}
 	t.AppendRow([]any{"files", fmt.Sprintf("%s and %s, %s bytes",
-		console.Count(d.FullBackups, "full backup"), console.Count(d.Segments, "segment"), console.Number(d.Bytes))})
+		english.Count(d.FullBackups, "full backup"), english.Count(d.Segments, "segment"), console.Number(d.Bytes))})
 	const point = "%s, position %s, entry %d"
 	for _, r := range d.Ranges {
 		from, through := r.From, r.Through

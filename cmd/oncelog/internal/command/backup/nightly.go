@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/backup"
 )
@@ -138,7 +139,7 @@ func checkRoomForBackup(dir string, size int64) error {
 	if needed, spare := uint64(max(size, 0)), 2*reserve; free < needed+spare {
 		return fmt.Errorf("%s has %s free, but the backup needs %s and must leave %s; "+
 			"free some space or use a larger disk", dir,
-			console.SizeText(free), console.SizeText(needed), console.SizeText(spare))
+			english.Size(free), english.Size(needed), english.Size(spare))
 	}
 	return nil
 }
@@ -170,11 +171,11 @@ func showRotated(c *console.Console, output string, r *backup.Rotated) error {
 		return console.WriteJSON(c.Out, NightlyReport{r.Info, r.Path, r.Size, append([]string{}, r.Removed...)})
 	}
 	// After a restore, readers go back to the number of all events, as "backup inspect" shows it.
-	events := console.Count(r.Events, "event")
+	events := english.Count(r.Events, "event")
 	if r.Retained != r.Events {
 		events += fmt.Sprintf(" (%s retained)", console.Number(r.Retained))
 	}
-	c.Print("saved %s: %s, %s", r.Path, events, console.Count(r.Size, "byte"))
+	c.Print("saved %s: %s, %s", r.Path, events, english.Count(r.Size, "byte"))
 	for _, path := range r.Removed {
 		c.Print("removed %s", path)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/settings"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/shellwords"
 )
@@ -148,20 +149,20 @@ func restoreBackup(ctx context.Context, c *console.Console, path, dir, name stri
 	if err != nil {
 		return err
 	}
-	c.Say("%s is good; restoring %s into %s", source, console.Count(f.Events, "event"), dir)
+	c.Say("%s is good; restoring %s into %s", source, english.Count(f.Events, "event"), dir)
 	cluster, err := f.Restore(dir, name)
 	err = errors.Join(err, f.Close())
 	if err != nil {
 		return err
 	}
 	c.Print("%s contains the %s up to entry %s of the Raft log, with the digest\n%s",
-		dir, console.Count(f.Events, "event"), console.Number(f.LogIndex), f.Digest)
+		dir, english.Count(f.Events, "event"), console.Number(f.LogIndex), f.Digest)
 	c.Print("It is the first node of the new cluster %s.", cluster)
 	c.Print("Next to nodes of the old cluster, it accepts no events. To replace one of them, start a new node with\n" +
 		"an empty directory instead. For a second cluster, start this one with a --cluster-name of its own.")
 	if f.Tokens > 0 {
 		c.Print("It accepts the %s of %s. Revoke again what you have revoked since then: oncelog token list",
-			console.Count(f.Tokens, "token"), f.MadeAt.Format("2006-01-02"))
+			english.Count(f.Tokens, "token"), f.MadeAt.Format("2006-01-02"))
 	}
 	if n := len(f.Retention); n > 0 {
 		c.Print("Its retention rules (%s) are paused until you confirm them. Check them first: oncelog retention",

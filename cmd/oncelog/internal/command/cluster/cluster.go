@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/sample"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/settings"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/node"
 )
 
@@ -85,7 +86,7 @@ func runCluster(ctx context.Context, c *console.Console, o cluster.Options, inte
 		return clusterError(o.Dir, err)
 	}
 	defer func() { err = errors.Join(err, closeCluster(c, nodes)) }()
-	c.Say("starting %s; their logs are in %s", console.Count(o.Nodes, "node"), o.Dir)
+	c.Say("starting %s; their logs are in %s", english.Count(o.Nodes, "node"), o.Dir)
 	if err := nodes.Start(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil

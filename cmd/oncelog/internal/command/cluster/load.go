@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/measure"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/loadgen"
 )
 
@@ -67,7 +68,7 @@ func (s *session) check(ctx context.Context) error {
 
 func (s *session) verify(ctx context.Context) error {
 	readers := s.readers()
-	s.console.Say("reading all events back from %d of %s", len(readers), console.Count(len(s.nodes.Nodes()), "node"))
+	s.console.Say("reading all events back from %d of %s", len(readers), english.Count(len(s.nodes.Nodes()), "node"))
 	before, err := loadgen.Baseline(ctx, readers)
 	if err != nil {
 		return err
@@ -123,7 +124,7 @@ func (l *steadyLoad) String() string {
 
 func (l *steadyLoad) receipts() string {
 	return fmt.Sprintf("%s acknowledged, %s of them as duplicates",
-		console.Count(l.meter.Acked(), "event"), console.Number(l.duplicates.Load()))
+		english.Count(l.meter.Acked(), "event"), console.Number(l.duplicates.Load()))
 }
 
 func (l *steadyLoad) record(op loadgen.Operation) {

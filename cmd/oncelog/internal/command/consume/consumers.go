@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -86,7 +87,7 @@ func printStuck(c *console.Console, s *oncelog.Consumer) {
 		text = s.Name + " delivers no events: " + s.Blocked
 	case s.Stuck != 0:
 		text = fmt.Sprintf("%s is stuck: event %d has been failing for minutes, with %s held up",
-			s.Name, s.Stuck, console.Count(s.Waiting, "event"))
+			s.Name, s.Stuck, english.Count(s.Waiting, "event"))
 	default:
 		return
 	}

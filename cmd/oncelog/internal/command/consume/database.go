@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/postgres"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/textfile"
 )
 
@@ -145,7 +146,7 @@ func (d *database) saySkipped() {
 	if d.sink.SQL != "" {
 		why = "whose effect is already recorded in oncelog_effects"
 	}
-	d.Say("skipped %s %s", console.Count(d.skipped, "event"), why)
+	d.Say("skipped %s %s", english.Count(d.skipped, "event"), why)
 	d.skipped = 0
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -190,7 +191,7 @@ func (o *eraseOptions) confirmAndErase(
 func (o *eraseOptions) subject(events uint64) string {
 	var parts []string
 	if events > 0 || o.meters || !o.erasure.Expired && !o.erasure.Refused {
-		parts = append(parts, console.Count(events, "event"))
+		parts = append(parts, english.Count(events, "event"))
 	}
 	if o.erasure.Expired {
 		parts = append(parts, "the remains of all events that retention has removed")
@@ -243,7 +244,7 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, log *cli
 			o.erasure.IDs = append(o.erasure.IDs, r.ID)
 			if time.Since(told) >= cli.ProgressInterval {
 				told = time.Now()
-				c.Say("found %s up to position %s", console.Count(len(o.erasure.IDs), "event"), console.Number(r.ID))
+				c.Say("found %s up to position %s", english.Count(len(o.erasure.IDs), "event"), console.Number(r.ID))
 			}
 			if len(o.erasure.IDs) > shown {
 				return nil
@@ -320,7 +321,7 @@ func eraseAll(
 		erased, err := log.Erase(ctx, e)
 		if len(e.IDs) > 1 && isOnlySlow(ctx, log, err) {
 			size = len(e.IDs) / 2
-			c.Say("a request took too long; continuing with %s at a time", console.Count(size, "event"))
+			c.Say("a request took too long; continuing with %s at a time", english.Count(size, "event"))
 			if errors.Is(err, oncelog.ErrOutcomeUnknown) {
 				c.Say("if that request erased its events after all, the final count leaves them out")
 			}
@@ -328,7 +329,7 @@ func eraseAll(
 		}
 		if err != nil && done > 0 {
 			err = fmt.Errorf("the first %s are erased; repeat the command for the rest: %w",
-				console.Count(done, "event"), err)
+				english.Count(done, "event"), err)
 		}
 		if err != nil {
 			return total, err
@@ -348,7 +349,7 @@ func eraseAll(
 		advanced = time.Now()
 		if time.Since(told) >= cli.ProgressInterval {
 			told = time.Now()
-			c.Say("erased %s of %s", console.Number(done), console.Count(len(all), "event"))
+			c.Say("erased %s of %s", console.Number(done), english.Count(len(all), "event"))
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -58,5 +59,5 @@ func showErasures(c *console.Console, all oncelog.Erasures) {
 	if len(all.Pending) > 0 {
 		state = "These nodes' files may still contain erased events: " + cli.PendingText(all)
 	}
-	c.Print("%s", c.Wrap("Erased in total: "+console.Count(all.Count, "event")+". "+state))
+	c.Print("%s", c.Wrap("Erased in total: "+english.Count(all.Count, "event")+". "+state))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/meter"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/node/shellwords"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -149,5 +150,5 @@ func (o *eraseOptions) rowsText() string {
 	for _, m := range o.rows {
 		rows += m.Rows
 	}
-	return console.Count(rows, "row") + " in " + console.Count(len(o.rows), "meter")
+	return english.Count(rows, "row") + " in " + english.Count(len(o.rows), "meter")
 }

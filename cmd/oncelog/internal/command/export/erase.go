@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/erase"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
+	"github.com/oncelog/oncelog/httpapi/english"
 )
 
 // eraseOptions are the flags and arguments of "export erase".
@@ -111,9 +112,9 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, archive *e
 	if err := o.preview(ctx, c, e); err != nil {
 		return err
 	}
-	subject := console.Count(e.Found, "event")
+	subject := english.Count(e.Found, "event")
 	if e.Found > 0 {
-		subject += " from " + console.Count(len(e.Files), "file")
+		subject += " from " + english.Count(len(e.Files), "file")
 	}
 	if o.DryRun {
 		o.SayIfDoubtful(c)
@@ -154,7 +155,7 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, e *expor
 	out.Flush()
 	switch given := uint64(len(o.Positions)); {
 	case e.Found == 0:
-		say(c, "no event matches; searched %s in %s", console.Count(e.Searched, "event"), console.Count(e.SearchedFiles, "file"))
+		say(c, "no event matches; searched %s in %s", english.Count(e.Searched, "event"), english.Count(e.SearchedFiles, "file"))
 	case e.Found < given:
 		say(c, "the files lack %s of these positions, which were erased before or never exported",
 			console.Number(given-e.Found))

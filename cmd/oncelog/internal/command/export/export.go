@@ -20,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/shellwords"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -241,10 +242,10 @@ func exportEvents(
 		c.Print("No new events through position %d.", report.ID)
 	default:
 		c.Print("Exported %s to %s, through position %d.",
-			console.Count(report.Events, "event"), console.Count(len(report.Files), "file"), report.ID)
+			english.Count(report.Events, "event"), english.Count(len(report.Files), "file"), report.ID)
 	}
 	if len(report.Moved) > 0 {
-		c.Print("Moved %s to %s.", console.Count(len(report.Moved), "file"), o.moveTo)
+		c.Print("Moved %s to %s.", english.Count(len(report.Moved), "file"), o.moveTo)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
+	"github.com/oncelog/oncelog/httpapi/english"
 )
 
 // repairOptions are the flags and arguments of "export repair".
@@ -60,9 +61,9 @@ func (o *repairOptions) repair(ctx context.Context, c *console.Console, archive 
 	case o.output == cli.OutputJSON:
 		return console.WriteJSON(c.Out, map[string]any{"dry_run": o.dryRun, "files": names})
 	case o.dryRun:
-		c.Print("would repair %s", console.Count(len(names), "file"))
+		c.Print("would repair %s", english.Count(len(names), "file"))
 	default:
-		c.Print("repaired %s", console.Count(len(names), "file"))
+		c.Print("repaired %s", english.Count(len(names), "file"))
 	}
 	return nil
 }

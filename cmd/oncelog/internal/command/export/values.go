@@ -4,6 +4,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
+	"github.com/oncelog/oncelog/httpapi/english"
 )
 
 // fileSummary describes an exported file. It mentions inexact values, because a run that is killed never gets
@@ -13,12 +14,12 @@ func fileSummary(f *export.File) string {
 	for _, column := range f.Columns {
 		all.Add(column)
 	}
-	text := console.Count(f.Events, "event")
+	text := english.Count(f.Events, "event")
 	if all.Rounded > 0 {
-		text += ", " + console.Count(all.Rounded, "value") + " rounded"
+		text += ", " + english.Count(all.Rounded, "value") + " rounded"
 	}
 	if all.Skipped > 0 {
-		text += ", " + console.Count(all.Skipped, "value") + " skipped"
+		text += ", " + english.Count(all.Skipped, "value") + " skipped"
 	}
 	return text
 }
@@ -41,11 +42,11 @@ func warnAboutValues(c *console.Console, files []export.File) {
 		}
 		if t.Rounded > 0 {
 			c.Say("note: column %s: rounded %s to fit the type %s; the column payload has all places",
-				t.Name, console.Count(t.Rounded, "value"), t.Type)
+				t.Name, english.Count(t.Rounded, "value"), t.Type)
 		}
 		if t.Skipped > 0 {
 			c.Say("warning: column %s: wrote NULL for %s that the type %s can't hold, first at position %d; "+
-				"find the rows with WHERE skipped IS NOT NULL", t.Name, console.Count(t.Skipped, "value"), t.Type, t.FirstSkipped)
+				"find the rows with WHERE skipped IS NOT NULL", t.Name, english.Count(t.Skipped, "value"), t.Type, t.FirstSkipped)
 		}
 	}
 }

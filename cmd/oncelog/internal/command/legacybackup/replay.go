@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 )
 
 // replayOptions has the flags of "oncelog backup replay".
@@ -105,7 +106,7 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 		OnProgress: func(step string, done, all int) {
 			if done == all || time.Since(told) >= cli.ProgressInterval {
 				told = time.Now()
-				c.Say("%s %s of %s", step, console.Number(done), console.Count(all, "file"))
+				c.Say("%s %s of %s", step, console.Number(done), english.Count(all, "file"))
 			}
 		},
 	}
@@ -131,9 +132,9 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 		return console.WriteJSON(c.Out, result)
 	}
 	c.Print("Published %s after position %d. The log ends at position %d.",
-		console.Count(result.Events, "event"), result.After, result.Position)
+		english.Count(result.Events, "event"), result.After, result.Position)
 	if result.Placeholders > 0 {
-		c.Print("Totals and balances lack %s; see the topic %s.", console.Count(result.Placeholders, "event"), export.GapTopic)
+		c.Print("Totals and balances lack %s; see the topic %s.", english.Count(result.Placeholders, "event"), export.GapTopic)
 	}
 	if result.LastExported.IsZero() {
 		return nil

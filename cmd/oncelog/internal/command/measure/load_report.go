@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/loadgen"
 )
 
@@ -17,23 +18,23 @@ func ShowLoad(c *console.Console, r *loadgen.Report) {
 	t := c.NewTable()
 	row := func(name, format string, args ...any) { t.AppendRow([]any{name, fmt.Sprintf(format, args...)}) }
 	row("run", "%s, seed %d", r.Ended, r.Seed)
-	sent := console.Count(r.Sent, "event")
+	sent := english.Count(r.Sent, "event")
 	if r.Planned != 0 && r.Sent != r.Planned {
-		sent = fmt.Sprintf("%s of %s", console.Number(r.Sent), console.Count(r.Planned, "event"))
+		sent = fmt.Sprintf("%s of %s", console.Number(r.Sent), english.Count(r.Planned, "event"))
 	}
-	row("sent", "%s in %s", sent, console.Count(r.Requests, "request"))
+	row("sent", "%s in %s", sent, english.Count(r.Requests, "request"))
 	row("stored", "%s", console.Number(r.Stored))
 	row("duplicates", "%s", console.Number(r.Duplicates))
 	if r.Conflicts > 0 {
-		row("conflicts", "%s with a different payload", console.Count(r.Conflicts, "duplicate"))
+		row("conflicts", "%s with a different payload", english.Count(r.Conflicts, "duplicate"))
 	}
 	row("not acknowledged", "%s", console.Number(r.Unacked))
 	if r.Resent > 0 {
 		row("retried", "%s with %s, because a node did not respond",
-			console.Count(r.Resent, "request"), console.Count(r.ResentEvents, "event"))
+			english.Count(r.Resent, "request"), english.Count(r.ResentEvents, "event"))
 	}
 	if r.Refused > 0 {
-		row("rejected", "%s, because a node's queue was full", console.Count(r.Refused, "request"))
+		row("rejected", "%s, because a node's queue was full", english.Count(r.Refused, "request"))
 	}
 	if len(r.Errors) > 0 {
 		var kinds []string
@@ -42,7 +43,7 @@ func ShowLoad(c *console.Console, r *loadgen.Report) {
 		}
 		row("failed attempts", "%s", strings.Join(kinds, ", "))
 	}
-	row("speed", "%s/s for %.2f s", console.Count(uint64(r.EventsPerSecond), "event"), r.ElapsedSeconds)
+	row("speed", "%s/s for %.2f s", english.Count(uint64(r.EventsPerSecond), "event"), r.ElapsedSeconds)
 	row("latency", "p50 %.1f  p90 %.1f  p99 %.1f  p99.9 %.1f  max %.1f ms",
 		r.Latency.P50, r.Latency.P90, r.Latency.P99, r.Latency.P999, r.Latency.Max)
 	t.Render()
@@ -65,7 +66,7 @@ func ShowVerdict(c *console.Console, v *loadgen.Verdict, nodes int, all bool) {
 			c.Print("ok      %s: %s", check.Name, check.Detail)
 		}
 	}
-	on := console.Count(nodes, "node")
+	on := english.Count(nodes, "node")
 	switch {
 	case !v.OK:
 		c.Print("%s: %d of %d checks failed on %s", c.Paint(console.Orange, "BAD"), failed, len(v.Checks), on)

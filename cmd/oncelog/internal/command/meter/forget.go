@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -57,13 +58,13 @@ func (o *forgetOptions) forget(ctx context.Context, c *console.Console, log *cli
 	case o.DryRun && o.Output == cli.OutputJSON:
 		return console.WriteJSON(c.Out, map[string]any{"dry_run": true, "meter": name, "rows": rows})
 	case o.DryRun:
-		c.Print("would forget %s", console.Count(rows, "row"))
+		c.Print("would forget %s", english.Count(rows, "row"))
 		c.Say("that would %s", WhatForgettingResets(o.where))
 		return nil
 	}
 	// Even without rows, the purge matters: a node's files may have the texts in a refused event.
 	warning := fmt.Sprintf("This permanently removes %s. It will %s.",
-		console.Count(rows, "row"), WhatForgettingResets(o.where))
+		english.Count(rows, "row"), WhatForgettingResets(o.where))
 	if err := o.Confirm(ctx, c, warning); err != nil {
 		return err
 	}
@@ -74,14 +75,14 @@ func (o *forgetOptions) forget(ctx context.Context, c *console.Console, log *cli
 	if o.wait {
 		if err := cli.AwaitPurge(ctx, c, log, forgotten.Pending); err != nil {
 			return fmt.Errorf("forgot %s, but files may still contain them: %w",
-				console.Count(forgotten.Rows, "row"), err)
+				english.Count(forgotten.Rows, "row"), err)
 		}
 		forgotten.Pending = nil
 	}
 	if o.Output == cli.OutputJSON {
 		return c.PrintJSON(wire.AppendForgotten(nil, forgotten))
 	}
-	c.Print("forgot %s", console.Count(forgotten.Rows, "row"))
+	c.Print("forgot %s", english.Count(forgotten.Rows, "row"))
 	cli.SayPending(c, forgotten.Pending, "are still purging their files")
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/shellwords"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -137,7 +138,7 @@ func describeKeep(name string, keep time.Duration, lost expiring, countErr error
 		effect = fmt.Sprintf("may remove windows now, but counting them has failed (%v)", countErr)
 	case lost.windows > 0:
 		effect = fmt.Sprintf("would permanently remove up to %s with the totals of %s",
-			console.Count(lost.windows, "window"), console.Count(lost.events, "event"))
+			english.Count(lost.windows, "window"), english.Count(lost.events, "event"))
 	}
 	return fmt.Sprintf("Keeping the rows of %s for %s %s.", name, cli.AgeInWords(keep), effect)
 }

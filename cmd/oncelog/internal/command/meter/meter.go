@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/shellwords"
 	"github.com/oncelog/oncelog/raftfsm/query"
@@ -131,7 +132,7 @@ func whyNotReady(m *oncelog.MeterStatus) error {
 }
 
 func refusalsText(m *oncelog.MeterStatus) any {
-	switch events, holds := console.Count(m.Refused, "event"), console.Count(m.RefusedHolds, "hold"); {
+	switch events, holds := english.Count(m.Refused, "event"), english.Count(m.RefusedHolds, "hold"); {
 	case m.RefusedHolds == 0:
 		return console.Number(m.Refused)
 	case m.Refused == 0:
@@ -316,7 +317,7 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 			if time.Since(told) >= cli.ProgressInterval {
 				told = time.Now()
 				c.Say("examined %s of %s (%d%%)",
-					console.Number(now.Examined), console.Count(now.Earlier, "event"), percentExamined(&now))
+					console.Number(now.Examined), english.Count(now.Earlier, "event"), percentExamined(&now))
 			}
 		})
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/node/shellwords"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -155,27 +156,27 @@ func sayMeterNotes(c *console.Console, m *oncelog.Meter, t *oncelog.Totals) {
 	for _, s := range t.Skipped {
 		if m.IsBalance() && s.Field == oncelog.SkippedGrants {
 			c.Say(`in the whole meter, %s couldn't be added to a balance; see "oncelog get %d"`,
-				console.Count(s.Count, "stored grant"), s.FirstID)
+				english.Count(s.Count, "stored grant"), s.FirstID)
 			continue
 		}
 		if s.Field == oncelog.SkippedLate && m.Sum != s.Field && !slices.Contains(m.By, s.Field) {
 			c.Say(`in the whole meter, %s arrived after the window had expired; see "oncelog get %d"`,
-				console.Count(s.Count, "event"), s.FirstID)
+				english.Count(s.Count, "event"), s.FirstID)
 			continue
 		}
 		format := `in the whole meter, %s had no number in %q; see "oncelog get %d"`
 		if slices.Contains(m.By, s.Field) {
 			format = `in the whole meter, the totals leave out %s with more than 255 bytes in %q; see "oncelog get %d"`
 		}
-		c.Say(format, console.Count(s.Count, "event"), s.Field, s.FirstID)
+		c.Say(format, english.Count(s.Count, "event"), s.Field, s.FirstID)
 	}
 	if t.OtherGroups > 0 {
-		c.Say("--top left out %s", console.Count(t.OtherGroups, "group"))
+		c.Say("--top left out %s", english.Count(t.OtherGroups, "group"))
 	}
 	if t.Removed > 0 {
-		c.Say("in the whole meter, retention had removed %s before the count", console.Count(t.Removed, "event"))
+		c.Say("in the whole meter, retention had removed %s before the count", english.Count(t.Removed, "event"))
 	}
 	if t.Erased > 0 {
-		c.Say("in the whole meter, %s couldn't be counted", console.Count(t.Erased, "erased event"))
+		c.Say("in the whole meter, %s couldn't be counted", english.Count(t.Erased, "erased event"))
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -130,5 +131,5 @@ refunded            %s, including %s that matched no usage
 outstanding credit  %s
 debts               %s, owed by %s of %s
 `, text(t.Used), text(t.Refunded), text(t.UnmatchedRefunds), text(t.OutstandingCredit), text(t.Debts),
-		console.Number(t.Debtors), console.Count(t.Groups, "group"))
+		console.Number(t.Debtors), english.Count(t.Groups, "group"))
 }

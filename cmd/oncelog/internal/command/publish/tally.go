@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/node/shellwords"
 )
 
@@ -67,7 +68,7 @@ func (t *tally) skippedError(isLogFile bool) error {
 	if t.skipped == 0 {
 		return nil
 	}
-	skipped := "skipped " + console.Count(t.skipped, "invalid line")
+	skipped := "skipped " + english.Count(t.skipped, "invalid line")
 	if isLogFile { // a correction would change the ids of all later lines
 		return errors.New(skipped)
 	}

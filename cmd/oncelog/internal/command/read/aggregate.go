@@ -19,6 +19,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -239,22 +240,14 @@ func notesOn(a *oncelog.Aggregation, t *oncelog.Totals) (notes []string) {
 			lacking = "a number"
 		}
 		notes = append(notes, fmt.Sprintf(`skipped %s without %s in %q; see "oncelog get %d"`,
-			counted(s.Count, "event"), lacking, s.Field, s.FirstID))
+			english.Count(s.Count, "event"), lacking, s.Field, s.FirstID))
 	}
 	if t.OtherGroups > 0 {
-		notes = append(notes, "--top left out "+counted(t.OtherGroups, "group"))
+		notes = append(notes, "--top left out "+english.Count(t.OtherGroups, "group"))
 	}
 	if t.Erased > 0 {
 		// Their payloads are gone, so they may as well have been another customer's.
-		notes = append(notes, counted(t.Erased, "erased event")+" might have matched")
+		notes = append(notes, english.Count(t.Erased, "erased event")+" might have matched")
 	}
 	return notes
-}
-
-// counted returns a number and its noun, in the plural unless the number is 1.
-func counted(n uint64, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return console.Number(n).String() + " " + noun
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
@@ -48,7 +49,7 @@ func printCSV(c *console.Console, events iter.Seq2[oncelog.Record, error], field
 	err = cmp.Or(err, sheetErr, outErr)
 	if left := &sheet.LeftOut; left.Events > 0 {
 		c.Say(`warning: the CSV has no column for %s in %s; see "oncelog get %d", and choose the columns with --field`,
-			fieldsText(left), console.Count(left.Events, "event"), left.FirstID)
+			fieldsText(left), english.Count(left.Events, "event"), left.FirstID)
 	}
 	if err == nil && n > 0 {
 		for _, field := range sheet.Unused() {

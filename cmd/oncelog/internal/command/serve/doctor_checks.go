@@ -21,8 +21,8 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/inbox"
 	"github.com/oncelog/oncelog/node"
 	"github.com/oncelog/oncelog/node/security"
@@ -60,7 +60,7 @@ func (d *doctor) checkDirectory() (f Finding, running bool) {
 // checkRoom checks the free space on a disk. It warns long before the reserve is reached, at the
 // same size as the alert OncelogDiskFilling.
 func checkRoom(free, reserve uint64) (result, text string) {
-	text = console.SizeText(free) + " free"
+	text = english.Size(free) + " free"
 	soon := 8 * reserve
 	if reserve < 256<<20 { // a quarter of a small disk
 		soon = 2 * reserve
@@ -68,10 +68,10 @@ func checkRoom(free, reserve uint64) (result, text string) {
 	switch {
 	case free < reserve:
 		return FindingFailure, fmt.Sprintf("%s: a node accepts no events below %s; free some space",
-			text, console.SizeText(reserve))
+			text, english.Size(reserve))
 	case free < soon:
 		return FindingWarning, fmt.Sprintf("%s: running low; a node accepts no events below %s",
-			text, console.SizeText(reserve))
+			text, english.Size(reserve))
 	}
 	return FindingOK, text
 }

@@ -1,0 +1,20 @@
+// Package sleep waits for some time, unless a context ends first.
+//
+// This package is part of the implementation. Programs should use package node, cluster or
+// httpapi/client instead.
+package sleep
+
+import (
+	"context"
+	"time"
+)
+
+// For waits for d. It returns false if ctx ends first.
+func For(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -9,7 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	sstblock "github.com/cockroachdb/pebble/v2/sstable/block"
-	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
 )
 
 // A long scan reads Pebble's table files itself, into one buffer, as a compaction does. Through the
@@ -57,7 +58,7 @@ type tableReader struct {
 	store *Store
 	// tables contains the tables after the current one.
 	tables []blockTable
-	file   bufferedFile
+	file   disk.BufferedFile
 	// reader and it are nil if the current table can't be read, or has ended.
 	reader *sstable.Reader
 	it     sstable.Iterator
@@ -126,7 +127,7 @@ func (r *tableReader) open(path string) {
 	if err != nil {
 		return
 	}
-	r.file = bufferedFile{File: file, buffer: r.file.buffer[:0]}
+	r.file.Reset(file)
 	readable, err := sstable.NewSimpleReadable(&r.file)
 	if err != nil {
 		_ = file.Close()
@@ -171,33 +172,4 @@ func (r *tableReader) closeTable() {
 	r.reader = nil
 	r.it = nil
 	r.last = 0
-}
-
-// bufferBytes is how much of a table is read with one system call.
-const bufferBytes = 64 << 10
-
-// bufferedFile joins small consecutive reads. A table block with blocks of one event has only 4 KiB,
-// and a system call for each would take a quarter of the scan's time.
-type bufferedFile struct {
-	vfs.File
-	// buffer contains the bytes from start on. next is where the last read has ended.
-	buffer      []byte
-	start, next int64
-}
-
-func (f *bufferedFile) ReadAt(p []byte, at int64) (int, error) {
-	consecutive, end := at == f.next, at+int64(len(p))
-	f.next = end
-	isBuffered := func() bool { return f.start <= at && end <= f.start+int64(len(f.buffer)) }
-	// Reading ahead is wasted on a scan that jumps, and saves few calls if the reads are large.
-	if consecutive && len(p) < bufferBytes/8 && !isBuffered() {
-		f.buffer = slices.Grow(f.buffer[:0], bufferBytes)[:bufferBytes]
-		n, _ := f.File.ReadAt(f.buffer, at) // if an error concerns p, the read below returns it
-		f.buffer = f.buffer[:n]
-		f.start = at
-	}
-	if isBuffered() {
-		return copy(p, f.buffer[at-f.start:]), nil
-	}
-	return f.File.ReadAt(p, at)
 }

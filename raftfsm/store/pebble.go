@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
 )
 
 // formatVersion is the newest on-disk format of Pebble v2.1. Followers receive the files unchanged,
@@ -150,7 +151,7 @@ func spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err error) 
 // the caller that reads it, and don't fail the store.
 func (s *Store) readOnlyOptions() *pebble.Options {
 	o := &pebble.Options{
-		FS:               markerFS{bufferedFS{s.fs}},
+		FS:               markerFS{disk.BufferedFS{FS: s.fs}},
 		ReadOnly:         true,
 		ErrorIfNotExists: true,
 		DisableWAL:       true,

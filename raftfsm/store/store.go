@@ -14,23 +14,21 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
 )
 
 // Store is the database of one node. Its methods are safe for concurrent use, except Write and
 // Swap: only the goroutine of the state machine may call those.
 type Store struct {
 	dir   string
-	fs    vfs.FS
+	fs    disk.WatchedFS
 	opts  Options
 	log   *slog.Logger
 	cache *pebble.Cache
 	lock  io.Closer
-	// diskCalls counts the calls of fs.
-	diskCalls *diskCalls
 
 	// failed is closed after the first failure in the background. failure is the reason, and is
 	// written before failed is closed.
@@ -134,8 +132,7 @@ func Open(dir string, o Options) (*Store, error) {
 
 // newStore returns a store that can open databases, but hasn't opened any yet.
 func newStore(dir string, o Options) *Store {
-	fs := watchedFS{o.FS, new(diskCalls)}
-	return &Store{dir: dir, fs: fs, diskCalls: fs.calls, opts: o, log: o.Logger, failed: make(chan struct{})}
+	return &Store{dir: dir, fs: disk.NewWatchedFS(o.FS), opts: o, log: o.Logger, failed: make(chan struct{})}
 }
 
 func (s *Store) open() error {
@@ -411,4 +408,11 @@ func awaitIn[T any](s *Store, gen *generation, call func() (T, error)) (T, error
 		defer s.drop(gen)
 		return call()
 	}, nil)
+}
+
+// WatchDisk calls hangs once the store has waited for its disk for limit, with hardly a break. Time that
+// the store spends computing doesn't count, however long that takes. Neither does a pause of the whole
+// process. After stop has returned, hangs isn't called anymore. Only one watch may run at a time.
+func (s *Store) WatchDisk(limit time.Duration, hangs func()) (stop func()) {
+	return s.fs.Watch(limit, hangs)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
 )
 
 // verifyTables checks that a lookup finds each key that a scan finds. Only a lookup trusts a table's bounds,
@@ -50,7 +51,7 @@ func openTableToVerify(ctx context.Context, fs vfs.FS, path string) (*sstable.Re
 	if err != nil {
 		return nil, err
 	}
-	readable, err := sstable.NewSimpleReadable(&bufferedFile{File: file})
+	readable, err := sstable.NewSimpleReadable(&disk.BufferedFile{File: file})
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}

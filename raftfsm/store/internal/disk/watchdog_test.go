@@ -1,4 +1,4 @@
-package store
+package disk
 
 import (
 	"sync/atomic"
@@ -31,16 +31,16 @@ func TestTheWatchdogOnlyCountsWaitsForTheDisk(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				s := newStore("", Options{FS: errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+				fs := NewWatchedFS(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 					if op.Kind == test.kind {
 						time.Sleep(test.call)
 					}
 					return nil
-				}))})
+				})))
 				var hung atomic.Bool
-				defer s.WatchDisk(10*time.Second, func() { hung.Store(true) })()
+				defer fs.Watch(10*time.Second, func() { hung.Store(true) })()
 				for begin := time.Now(); time.Since(begin) < time.Minute; time.Sleep(test.work) {
-					f, err := s.fs.Create("file", vfs.WriteCategoryUnspecified)
+					f, err := fs.Create("file", vfs.WriteCategoryUnspecified)
 					require.NoError(t, err)
 					_, _ = f.Write([]byte{1})
 					_, _ = f.ReadAt([]byte{0}, 0)

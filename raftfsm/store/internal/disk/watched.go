@@ -1,4 +1,4 @@
-package store
+package disk
 
 import (
 	"os"
@@ -6,23 +6,26 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// watchedFS counts its calls for [Store.WatchDisk]. Pebble's own health checks won't do, because they leave
+// WatchedFS counts its calls for [WatchedFS.Watch]. Pebble's own health checks won't do, because they leave
 // out reads, and take a pause of the process for a slow disk.
 //
 // ReuseForWrite, OpenReadWrite and WriteAt aren't counted: Pebble only uses them for its write-ahead log and
 // its shared cache, and the store has neither. Lock isn't counted either, and only runs when a database opens.
-type watchedFS struct {
+type WatchedFS struct {
 	vfs.FS
 	calls *diskCalls
 }
 
-// watchedFile is a file of a watchedFS.
+// NewWatchedFS returns a file system that passes its calls to fs.
+func NewWatchedFS(fs vfs.FS) WatchedFS { return WatchedFS{fs, new(diskCalls)} }
+
+// watchedFile is a file of a WatchedFS.
 type watchedFile struct {
 	vfs.File
 	calls *diskCalls
 }
 
-func (w watchedFS) watch(f vfs.File, err error) (vfs.File, error) {
+func (w WatchedFS) watch(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -30,70 +33,70 @@ func (w watchedFS) watch(f vfs.File, err error) (vfs.File, error) {
 }
 
 // Unwrap implements [vfs.FS].
-func (w watchedFS) Unwrap() vfs.FS { return w.FS }
+func (w WatchedFS) Unwrap() vfs.FS { return w.FS }
 
 // Create implements [vfs.FS].
-func (w watchedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (w WatchedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	defer w.calls.begin().end()
 	return w.watch(w.FS.Create(name, category))
 }
 
 // Open implements [vfs.FS].
-func (w watchedFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+func (w WatchedFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	defer w.calls.begin().end()
 	return w.watch(w.FS.Open(name, options...))
 }
 
 // OpenDir implements [vfs.FS].
-func (w watchedFS) OpenDir(name string) (vfs.File, error) {
+func (w WatchedFS) OpenDir(name string) (vfs.File, error) {
 	defer w.calls.begin().end()
 	return w.watch(w.FS.OpenDir(name))
 }
 
 // Link implements [vfs.FS].
-func (w watchedFS) Link(from, to string) error {
+func (w WatchedFS) Link(from, to string) error {
 	defer w.calls.begin().end()
 	return w.FS.Link(from, to)
 }
 
 // Rename implements [vfs.FS].
-func (w watchedFS) Rename(from, to string) error {
+func (w WatchedFS) Rename(from, to string) error {
 	defer w.calls.begin().end()
 	return w.FS.Rename(from, to)
 }
 
 // Remove implements [vfs.FS].
-func (w watchedFS) Remove(name string) error {
+func (w WatchedFS) Remove(name string) error {
 	defer w.calls.begin().end()
 	return w.FS.Remove(name)
 }
 
 // RemoveAll implements [vfs.FS].
-func (w watchedFS) RemoveAll(name string) error {
+func (w WatchedFS) RemoveAll(name string) error {
 	defer w.calls.begin().end()
 	return w.FS.RemoveAll(name)
 }
 
 // MkdirAll implements [vfs.FS].
-func (w watchedFS) MkdirAll(dir string, mode os.FileMode) error {
+func (w WatchedFS) MkdirAll(dir string, mode os.FileMode) error {
 	defer w.calls.begin().end()
 	return w.FS.MkdirAll(dir, mode)
 }
 
 // List implements [vfs.FS].
-func (w watchedFS) List(dir string) ([]string, error) {
+func (w WatchedFS) List(dir string) ([]string, error) {
 	defer w.calls.begin().end()
 	return w.FS.List(dir)
 }
 
 // Stat implements [vfs.FS].
-func (w watchedFS) Stat(name string) (vfs.FileInfo, error) {
+func (w WatchedFS) Stat(name string) (vfs.FileInfo, error) {
 	defer w.calls.begin().end()
 	return w.FS.Stat(name)
 }
 
 // GetDiskUsage implements [vfs.FS].
-func (w watchedFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
+func (w WatchedFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	defer w.calls.begin().end()
 	return w.FS.GetDiskUsage(path)
 }

@@ -1,4 +1,4 @@
-package store
+package disk
 
 import (
 	"sync"
@@ -14,11 +14,10 @@ const (
 	forgivenTicks = 4
 )
 
-// WatchDisk calls hangs once the store has waited for its disk for limit, with hardly a break. Time that
-// the store spends computing doesn't count, however long that takes. Neither does a pause of the whole
-// process. After stop has returned, hangs isn't called anymore. Only one watch may run at a time.
-func (s *Store) WatchDisk(limit time.Duration, hangs func()) (stop func()) {
-	w := &watchdog{calls: s.diskCalls, interval: limit / watchTicks, hangs: hangs}
+// Watch calls hangs once callers have waited for the disk for limit, with hardly a break. After stop has
+// returned, hangs isn't called anymore. Only one watch may run at a time.
+func (f WatchedFS) Watch(limit time.Duration, hangs func()) (stop func()) {
+	w := &watchdog{calls: f.calls, interval: limit / watchTicks, hangs: hangs}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	// The lock keeps the first tick from using timer before it's set.

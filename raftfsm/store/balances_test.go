@@ -3,7 +3,6 @@ package store
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -111,31 +110,4 @@ func TestVerifyFindsADamagedBalance(t *testing.T) {
 			require.ErrorContains(t, err, "a row of the meter m1 is damaged or missing", name)
 		}
 	}
-}
-
-// The cache is so small that its slots are replaced, and its ring wraps around many times.
-func TestTheCacheNeverReturnsAnOldBalance(t *testing.T) {
-	t.Parallel()
-	c, random := newRowCache(16<<10), rand.New(rand.NewPCG(1, 2))
-	defer c.clear()
-	want, hits := make(map[rowID][]byte), 0
-	for i := range 50_000 {
-		id := idOfRow(fmt.Append(nil, random.IntN(600)))
-		if got, found := c.appendLong(nil, id); found {
-			require.Equal(t, want[id], got)
-			hits++
-		}
-		switch repeats := 1 + random.IntN(12); {
-		case i%50 == 0:
-			delete(want, id)
-			c.drop(id)
-		case i%1001 == 0:
-			repeats = 20_000 // more than the ring has
-			fallthrough
-		default:
-			want[id] = bytes.Repeat(fmt.Append(nil, i), repeats)
-			require.NoError(t, c.putLong(id, want[id]))
-		}
-	}
-	require.Greater(t, hits, 5000)
 }

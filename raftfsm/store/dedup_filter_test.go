@@ -13,15 +13,18 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
 )
 
 func filterKey(i int) dedupKey { return newDedupKey(uint32(i%3), fmt.Append(nil, i)) }
 
 func newRowFilter(t *testing.T, bytes int64) *rowFilter {
-	f, err := newKeyFilter(bytes)
+	f, err := offheap.NewFilter(bytes)
 	require.NoError(t, err)
-	t.Cleanup(f.free)
-	return &rowFilter{keyFilter: f}
+	t.Cleanup(f.Free)
+	return &rowFilter{Filter: f}
 }
 
 func TestFilterKnowsWhatItHas(t *testing.T) {
@@ -29,21 +32,21 @@ func TestFilterKnowsWhatItHas(t *testing.T) {
 	const keys = 20_000 // 26 bits per key, like five million rows in the default filter
 	f := newRowFilter(t, 64<<10)
 	for i := range keys {
-		f.add(filterKey(i))
+		f.Add(filterKey(i).hash())
 	}
-	require.False(t, f.excludes(filterKey(keys)), "an incomplete filter excludes nothing")
+	require.False(t, f.excludes(filterKey(keys).hash()), "an incomplete filter excludes nothing")
 	f.complete.Store(true)
 	excluded := 0
 	for i := range keys {
-		require.False(t, f.excludes(filterKey(i)))
-		if f.excludes(filterKey(keys + i)) {
+		require.False(t, f.excludes(filterKey(i).hash()))
+		if f.excludes(filterKey(keys + i).hash()) {
 			excluded++
 		}
 	}
 	require.Greater(t, excluded, keys*99/100)
 	k := filterKey(0)
 	k.topic++
-	require.True(t, f.excludes(k), "the same event id in another topic is another key")
+	require.True(t, f.excludes(k.hash()), "the same event id in another topic is another key")
 }
 
 // TestFilterIsAskedWhileItIsFilled checks that the last key to be added is never excluded.
@@ -51,7 +54,7 @@ func TestFilterIsAskedWhileItIsFilled(t *testing.T) {
 	t.Parallel()
 	filters := make([]*rowFilter, 20_000)
 	for i := range filters {
-		filters[i] = &rowFilter{keyFilter: keyFilter{words: make([]atomic.Uint64, 8)}}
+		filters[i] = newRowFilter(t, 64)
 	}
 	var asked atomic.Int64
 	done := make(chan struct{})
@@ -61,7 +64,7 @@ func TestFilterIsAskedWhileItIsFilled(t *testing.T) {
 			for asked.Load() < int64(i) {
 				runtime.Gosched()
 			}
-			f.add(filterKey(i))
+			f.Add(filterKey(i).hash())
 			f.complete.Store(true)
 		}
 	}()
@@ -70,7 +73,7 @@ func TestFilterIsAskedWhileItIsFilled(t *testing.T) {
 		wrong := false
 		for complete, k := false, filterKey(i); !complete; runtime.Gosched() {
 			complete = f.complete.Load()
-			wrong = wrong || f.excludes(k)
+			wrong = wrong || f.excludes(k.hash())
 		}
 		require.False(t, wrong)
 	}
@@ -124,7 +127,7 @@ func TestFilterThatIsNotFilledStaysIncomplete(t *testing.T) {
 	f.misses.Store(fillMisses)
 	require.NoError(t, f.fill(t.Context(), s.gen.db))
 	require.True(t, f.complete.Load())
-	require.False(t, f.excludes(idOfRow([]byte("r7")).filterKey()))
+	require.False(t, f.excludes(rowcache.IDOf([]byte("r7"))))
 }
 
 // TestAFailedStoreWaitsForItsWorkToEnd checks that Close waits for the tasks of a failed store, so

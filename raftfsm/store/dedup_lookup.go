@@ -119,14 +119,13 @@ func (f *keyFinder) fitTables() {
 func (f *keyFinder) searchRecent(slots []slot) {
 	// In this short loop, the CPU waits for many words of the filter at the same time.
 	for i := range slots {
-		word, _ := f.young.filter.place(slots[i].key)
-		f.prefetched += byte(word.Load())
+		f.prefetched += f.young.filter.Prefetch(slots[i].key.hash())
 	}
 	f.sought = f.sought[:0]
 	f.soughtYoung = f.soughtYoung[:0]
 	for i := range slots {
 		v := &slots[i]
-		mayBeYoung := f.young.filter.mayHave(v.key)
+		mayBeYoung := f.young.filter.MayHave(v.key.hash())
 		if mayBeYoung {
 			v.stored, _ = f.recent.find(v.key)
 		}
@@ -283,7 +282,7 @@ func (f *keyFinder) add(k dedupKey, v stored, index uint64) {
 // clear forgets everything, and frees the memory. The next lookup must be in another generation.
 func (f *keyFinder) clear() {
 	f.recent.clear()
-	f.young.filter.free()
+	f.young.filter.Free()
 	for _, t := range f.tables.all {
 		t.unload()
 	}

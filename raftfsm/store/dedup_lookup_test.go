@@ -227,8 +227,8 @@ func TestTooLittleMemoryForRowsIsReported(t *testing.T) {
 		require.False(t, s.Memory().FilterIsShort)
 
 		require.Eventually(t, s.gen.rows.complete.Load, time.Minute, time.Millisecond)
-		for i := range 4 * len(s.gen.rows.memory) {
-			s.gen.rows.add(filterKey(i))
+		for i := range 4 * s.gen.rows.Bytes() {
+			s.gen.rows.Add(filterKey(i).hash())
 		}
 		play(t, s, changing(MeterChange{Create: newMeter(t, 2)}))
 		play(t, s, spending("usage", "c", 0, customers...))

@@ -6,6 +6,8 @@ import (
 	"math/bits"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
 )
 
 // recentKeys contains the dedup keys of the latest commits. It has all keys that aren't in the
@@ -21,7 +23,7 @@ import (
 type recentKeys struct {
 	segments []keySegment
 	// spare is the memory of a dropped segment, for the next one.
-	spare offHeap
+	spare offheap.Memory
 }
 
 const (
@@ -40,7 +42,7 @@ type keySegment struct {
 	// key's hash, which aren't all zero, and the entry's number. An unused slot is 0.
 	//
 	// An entry has the key's lo, hi and topic, and then the id and the payload's hash.
-	memory    offHeap
+	memory    offheap.Memory
 	len, most int
 	// last is the log index of the newest commit with keys in this segment.
 	last uint64
@@ -132,7 +134,7 @@ func (r *recentKeys) reserve(keys, most int) (err error) {
 		if g.memory != nil {
 			// The old entries can stay, because only the index leads to them.
 			clear(g.memory[:g.indexBytes()])
-		} else if g.memory, err = newOffHeap(g.indexBytes() + most*entryBytes); err != nil {
+		} else if g.memory, err = offheap.New(g.indexBytes() + most*entryBytes); err != nil {
 			return err
 		}
 		r.segments = append(r.segments, g)
@@ -170,7 +172,7 @@ func (r *recentKeys) dropDurable(durable uint64) {
 	// The last segment is still filling up, so it doesn't count toward keptSegments. A segment that isn't
 	// durable must stay: lookups skip the memtables, and would take its keys for new ones.
 	for ; n < len(r.segments)-1-keptSegments && r.segments[n].last <= durable; n++ {
-		r.spare.free()
+		r.spare.Free()
 		r.spare = r.segments[n].memory
 	}
 	r.segments = slices.Delete(r.segments, 0, n)
@@ -179,8 +181,8 @@ func (r *recentKeys) dropDurable(durable uint64) {
 // clear drops all keys, and frees their memory.
 func (r *recentKeys) clear() {
 	for i := range r.segments {
-		r.segments[i].memory.free()
+		r.segments[i].memory.Free()
 	}
-	r.spare.free()
+	r.spare.Free()
 	*r = recentKeys{}
 }

@@ -11,6 +11,8 @@ import (
 	sstblock "github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
 )
 
 // keyTable is one of Pebble's tables that may have dedup keys. With its filter in memory, it rules out most
@@ -19,7 +21,7 @@ type keyTable struct {
 	// filter is empty unless it's loaded.
 	filter tableFilter
 	// memory has the filter, followed by the index. It's nil unless the table is loaded.
-	memory offHeap
+	memory offheap.Memory
 	// idleAt is the value of [keyTables.lookups] from which the table is idle, and gets no memory.
 	idleAt int64
 	// allowed is what the table may load. err is why that has failed since the tables were last listed.
@@ -88,7 +90,7 @@ func (t *keyTable) load(fs vfs.FS) error {
 	if t.allowed == indexAndFilter {
 		start = t.filterBytes
 	}
-	if t.memory, err = newOffHeap(int(start + t.indexBytes)); err != nil {
+	if t.memory, err = offheap.New(int(start + t.indexBytes)); err != nil {
 		return err
 	}
 	copy(t.memory[start:], index)
@@ -144,7 +146,7 @@ func (t *keyTable) unload() {
 	t.memory = nil
 	t.filter = tableFilter{}
 	t.index = colblk.IndexBlockDecoder{}
-	memory.free()
+	memory.Free()
 }
 
 // prefetch asks the operating system to start reading the block of a key. The table must be loaded.

@@ -1,6 +1,10 @@
 package store
 
-import "github.com/cockroachdb/pebble/v2"
+import (
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
+)
 
 // youngKeys is a filter of the keys that were stored last. Each flush leaves a table that spans all keys, and
 // there can be dozens of those. One miss in this filter rules out all of them, and [recentKeys] too. A miss
@@ -9,7 +13,7 @@ import "github.com/cockroachdb/pebble/v2"
 // Invariant: the filter has each key of recentKeys, and each key whose sequence number in Pebble is at least
 // from. So nothing may write a dedup key a second time, because that would raise its number.
 type youngKeys struct {
-	filter keyFilter
+	filter offheap.Filter
 	from   pebble.SeqNum
 	// room is how many more keys the filter can take. It's 0 before the first restart.
 	room int64
@@ -19,7 +23,7 @@ type youngKeys struct {
 const youngBytes = 16 << 20
 
 func (y *youngKeys) add(k dedupKey) {
-	y.filter.add(k)
+	y.filter.Add(k.hash())
 	y.room--
 }
 
@@ -28,11 +32,11 @@ func (y *youngKeys) covers(t *pebble.TableInfo) bool { return t.SmallestSeqNum >
 
 // restart forgets the keys of the tables. Each stored key must be in one of them, or in recent.
 func (y *youngKeys) restart(levels [][]pebble.SSTableInfo, recent *recentKeys, o *Options) error {
-	filter, err := newKeyFilter(min(o.FilterBytes, youngBytes))
+	filter, err := offheap.NewFilter(min(o.FilterBytes, youngBytes))
 	if err != nil {
 		return err
 	}
-	y.filter.free()
+	y.filter.Free()
 	// In a new store, from stays 0, and so even covers the last level, where Pebble sets all numbers to 0.
 	*y = youngKeys{filter: filter, room: o.sizes.youngKeys}
 	for _, level := range levels {
@@ -42,7 +46,7 @@ func (y *youngKeys) restart(levels [][]pebble.SSTableInfo, recent *recentKeys, o
 	}
 	// These keys use no room, or a small filter would be full from the start, and restart after each flush.
 	for k := range recent.all() {
-		y.filter.add(k)
+		y.filter.Add(k.hash())
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
 )
 
 // Each key begins with one of these bytes.
@@ -135,6 +136,12 @@ func newDedupKey(topic uint32, eventID []byte) dedupKey {
 		hi:    binary.BigEndian.Uint64(digest[:]),
 		lo:    binary.BigEndian.Uint64(digest[8:]),
 	}
+}
+
+// hash returns the key as a filter takes it. The same event_id may occur in many topics, and multiplying the topic
+// by an odd constant selects a different word for each of them.
+func (k dedupKey) hash() offheap.Hash {
+	return offheap.Hash{Hi: k.hi + uint64(k.topic)*0x9e3779b97f4a7c15, Lo: k.lo}
 }
 
 // compare sorts keys like their encoding.

@@ -21,6 +21,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
 )
 
 // formatVersion is the newest on-disk format of Pebble v2.1. Followers receive the files unchanged,
@@ -332,14 +333,14 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 	}
 	gen := &generation{number: number, dir: dir, flushed: make(chan struct{}, 1), trimmed: make(chan struct{}, 1)}
 	gen.rows.missed = make(chan struct{}, 1)
-	if gen.rows.keyFilter, err = newKeyFilter(s.opts.FilterBytes); err != nil {
+	if gen.rows.Filter, err = offheap.NewFilter(s.opts.FilterBytes); err != nil {
 		return nil, summary{}, err
 	}
 	o := s.writableOptions(gen)
 	gen.files = newKeyFiles(o.FS, s.opts.keyFiles())
 	o.FS = gen.files
 	if gen.db, err = s.openPebble(dir, o); err != nil {
-		gen.rows.free()
+		gen.rows.Free()
 		return nil, summary{}, err
 	}
 	gen.refs.Store(1)
@@ -353,7 +354,7 @@ func (s *Store) closeGeneration(gen *generation) error { return s.finish(gen.clo
 
 func (g *generation) close() error {
 	g.compactions.Wait()
-	g.rows.free()
+	g.rows.Free()
 	g.files.closeAll()
 	return readError(g.db.Close())
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
 )
 
 // Unless an event has a limit, counting it doesn't need its row's total. So a transaction only collects
@@ -26,7 +27,7 @@ type openRow struct {
 	isRemoved bool
 	// hash is the hash of the row in the database, or 0 if it isn't there. It needs isLoaded.
 	hash uint64
-	id   rowID
+	id   rowcache.ID
 	// key is the row's key in the database.
 	key   []byte
 	group format.Group
@@ -123,7 +124,7 @@ func (o *openRows) open(m *meter.Meter, r *format.Reading) *openRow {
 // add returns the row with the same key as the spare one. If there is none, it empties and adds the spare row instead,
 // and returns nil.
 func (o *openRows) add(spare *openRow) (known *openRow) {
-	id := idOfRow(spare.key)
+	id := rowcache.IDOf(spare.key)
 	if 4*len(o.all) >= len(o.byID) {
 		o.grow()
 	}
@@ -138,8 +139,8 @@ func (o *openRows) add(spare *openRow) (known *openRow) {
 }
 
 // place returns the element of byID that has a row, or else the unused one where it belongs.
-func (o *openRows) place(id rowID) **openRow {
-	for i := id.lo; ; i++ {
+func (o *openRows) place(id rowcache.ID) **openRow {
+	for i := id.Lo; ; i++ {
 		place := &o.byID[i&uint64(len(o.byID)-1)]
 		if *place == nil || (*place).id == id {
 			return place
@@ -192,7 +193,7 @@ func (t *txn) loadRowsOf(events []stagedEvent) error {
 	for _, e := range events {
 		t.measure(e.record)
 	}
-	for row := range t.store.rowCache.prefetching(rows.sorted(first)) {
+	for row := range prefetching(&t.store.rowCache, rows.sorted(first)) {
 		if err := t.loadRow(row); err != nil {
 			return err
 		}
@@ -214,7 +215,7 @@ func (t *txn) loadRow(row *openRow) error {
 	}
 	t.store.memory.rowCache.addLookups(1)
 	t.store.memory.rowFilter.addLookups(1)
-	value, found := t.store.rowCache.appendRow(rows.value[:0], row)
+	value, found := t.store.appendCached(rows.value[:0], row)
 	if found {
 		// The cache leaves out the texts, but the hash must cover the value as the database has it.
 		value = append(value, row.group...)
@@ -236,7 +237,7 @@ func (t *txn) loadRow(row *openRow) error {
 	if found || row.changed { // it's cached already, or writeRows caches its new value
 		return nil
 	}
-	return t.store.rowCache.putRow(row, value)
+	return t.store.cacheRow(row, value)
 }
 
 // parseRow decodes a row's value. It sets balance, and adds to also. Each must be nil exactly if the meter has none.
@@ -258,7 +259,7 @@ func parseRow(value []byte, balance *openBalance, also *format.Cells) (row meter
 
 // readRow returns a row's value in the database, or nil. It's fastest if rows are read in order.
 func (t *txn) readRow(row *openRow) (value []byte, err error) {
-	if t.gen.rows.excludes(row.id.filterKey()) {
+	if t.gen.rows.excludes(row.id) {
 		return nil, nil
 	}
 	// The iterator skips the filters of the last level, which are large, and rarely exclude a row that the store's
@@ -294,7 +295,7 @@ func valueIf(found bool, it *pebble.Iterator) ([]byte, error) {
 // are read with any amount of memory.
 func (t *txn) countRowRead(row *openRow, found bool) {
 	switch {
-	case found && t.store.rowCache.isFull(row):
+	case found && t.store.rowCache.IsFull(row.id, row.isLong()):
 		t.store.memory.rowCache.addRead()
 	case !found && t.gen.rows.complete.Load():
 		t.store.memory.rowFilter.addRead()
@@ -308,7 +309,7 @@ func (t *txn) countRowRead(row *openRow, found bool) {
 func (t *txn) writeRows() error {
 	rows, s := &t.meters.rows, t.store
 	var m *liveMeter
-	for row := range s.rowCache.prefetching(rows.sorted(0)) {
+	for row := range prefetching(&s.rowCache, rows.sorted(0)) {
 		// Duplicates, refused events and holds open rows too, but must not create them.
 		if !row.changed && !row.isRemoved {
 			continue
@@ -337,7 +338,7 @@ func (t *txn) writeRow(m *liveMeter, row *openRow) error {
 	}
 	// The filter must learn of a new row, or readRow would skip it once it has left the cache.
 	if row.hash == 0 {
-		t.gen.rows.add(row.id.filterKey())
+		t.gen.rows.Add(row.id)
 	}
 	rows := &t.meters.rows
 	rows.value = rows.value[:0]
@@ -358,7 +359,7 @@ func (t *txn) writeRow(m *liveMeter, row *openRow) error {
 		return err
 	}
 	// If the commit fails, the cache is cleared before its next use.
-	return t.store.rowCache.putRow(row, rows.value)
+	return t.store.cacheRow(row, rows.value)
 }
 
 // forgetRows removes some rows of a meter.
@@ -389,7 +390,7 @@ func (t *txn) uncache(keys pebble.KeyRange) (hashes uint64, err error) {
 			// The database still shows what this transaction has deleted, whose hashes are already subtracted.
 			if !t.meters.rows.isDeleted(it.Key()) {
 				sum += hashEntry(it.Key(), value)
-				t.store.rowCache.drop(idOfRow(it.Key()))
+				t.store.rowCache.Drop(rowcache.IDOf(it.Key()))
 			}
 		}
 		return sum, nil

@@ -87,7 +87,7 @@ func (t *txn) markRemoved(m *liveMeter, keys ExpiredRows) {
 
 // deleteExpired adds a row's deletion to the Pebble batch, and to its meter's hash. What is held in the row stays.
 func (t *txn) deleteExpired(m *liveMeter, row *openRow) error {
-	t.store.rowCache.drop(row.id)
+	t.store.rowCache.Drop(row.id)
 	// Forgetting has already subtracted the hash of such a row.
 	if t.meters.rows.isDeleted(row.key) {
 		return nil

@@ -2,7 +2,6 @@ package store
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
 )
 
 func newMinuteMeter(t *testing.T) *meter.Meter {
@@ -56,7 +56,7 @@ func TestAMeterByTheMinuteStaysAsSmallAsInItsFirstMinutes(t *testing.T) {
 			play(t, s, changing(MeterChange{Retention: &RetentionChange{Meter: 1, Kind: RemoveRows, Rows: rows}}))
 			synctest.Wait()
 			if minute%3 == 0 { // A row that the refilled filter lacks would now start over, and spoil the meter's hash.
-				s.rowCache.clear()
+				s.rowCache.Clear()
 				play(t, s, callsIn("b", minute, 10))
 			}
 		}
@@ -64,16 +64,12 @@ func TestAMeterByTheMinuteStaysAsSmallAsInItsFirstMinutes(t *testing.T) {
 		rows, _, err := s.CountRows(t.Context(), 1, 1e9)
 		require.NoError(t, err)
 		require.EqualValues(t, 2*customers, rows)
-		slots := 0
-		for i := range s.rowCache.shards {
-			slots += s.rowCache.shards[i].used
-		}
-		require.Equal(t, 2*customers, slots)
+		require.Equal(t, 2*customers, s.rowCache.Len())
 
 		require.True(t, s.gen.rows.complete.Load())
 		passed := 0
 		for n := range 10_000 {
-			if !s.gen.rows.excludes(nthRow(n).filterKey()) {
+			if !s.gen.rows.excludes(rowcache.IDOf(fmt.Append(nil, n))) {
 				passed++
 			}
 		}
@@ -98,34 +94,6 @@ func TestAReadNoticesThatTheHorizonHasPassedIt(t *testing.T) {
 	hideBefore(t, s, 6)
 	require.ErrorIs(t, read(), ErrHorizonMoved)
 	require.Equal(t, 1, visits)
-}
-
-// The small cache is always full, so its rows replace each other, and its searches wrap around.
-func TestDroppingARowLeavesTheOthersInTheCache(t *testing.T) {
-	t.Parallel()
-	for _, size := range []int64{1 << 20, 8 * rowShards * rowSlotBytes, 128 * rowShards * rowSlotBytes} {
-		c, random := testRowCache(t, size), rand.New(rand.NewPCG(7, 8))
-		for range 60_000 {
-			id := nthRow(random.IntN(15_000))
-			require.NoError(t, c.put(id, rowValue(t, 1, "1")))
-			if random.IntN(3) == 0 {
-				id = nthRow(random.IntN(15_000))
-				c.drop(id)
-				_, isCached := c.appendValue(nil, id)
-				require.False(t, isCached)
-			}
-		}
-		found, used := 0, 0
-		for n := range 15_000 {
-			if _, isCached := c.appendValue(nil, nthRow(n)); isCached {
-				found++
-			}
-		}
-		for i := range c.shards {
-			used += c.shards[i].used
-		}
-		require.Equal(t, used, found, "each used slot can be found, and no row has two")
-	}
 }
 
 // In a small store, any purge happens to rewrite all rows, so its files wouldn't show a range that is too narrow.

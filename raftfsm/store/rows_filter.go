@@ -6,6 +6,9 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
 )
 
 // rowFilter recognizes most new rows of meters without reading a table. Its size is fixed, so it recognizes
@@ -18,7 +21,7 @@ import (
 //
 // Invariant: while complete is set, the filter contains every stored row, and nobody is filling it.
 type rowFilter struct {
-	keyFilter
+	offheap.Filter
 	complete atomic.Bool
 	// misses counts the reads that a complete filter would have saved. missed receives a signal after some of them.
 	misses atomic.Int64
@@ -30,18 +33,18 @@ type rowFilter struct {
 // restartIfStale empties the filter once half of its capacity is taken by removed rows. It must be called between
 // commits, because fill can't see the rows of one in progress.
 func (f *rowFilter) restartIfStale() {
-	if f.removed < len(f.memory)/2 || !f.complete.Load() {
+	if f.removed < f.Bytes()/2 || !f.complete.Load() {
 		return
 	}
 	f.removed = 0
-	clear(f.memory)
+	f.Clear()
 	f.misses.Store(0)
 	f.complete.Store(false) // fill takes this for its signal, so it comes last
 }
 
 // excludes reports whether a row is certainly not stored. It reads complete before the bits, because a
 // missing bit doesn't prove anything until the filter has been filled.
-func (f *rowFilter) excludes(k dedupKey) bool { return f.complete.Load() && !f.mayHave(k) }
+func (f *rowFilter) excludes(id rowcache.ID) bool { return f.complete.Load() && !f.MayHave(id) }
 
 const (
 	// The filter gets another fillRows rows each time that fillMisses new rows were looked up in the tables.
@@ -107,7 +110,7 @@ func (f *rowFilter) fillSome(db *pebble.DB, from []byte) (next []byte, err error
 			if rows == fillRows {
 				return slices.Clone(it.Key()), nil
 			}
-			f.add(idOfRow(it.Key()).filterKey())
+			f.Add(rowcache.IDOf(it.Key()))
 			rows++
 		}
 		return nil, nil

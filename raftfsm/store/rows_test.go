@@ -2,10 +2,8 @@ package store
 
 import (
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,71 +13,8 @@ import (
 
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
 )
-
-func testRowCache(t *testing.T, bytes int64) *rowCache {
-	t.Helper()
-	c := newRowCache(bytes)
-	t.Cleanup(c.clear)
-	return &c
-}
-
-func nthRow(n int) rowID { return idOfRow(fmt.Append(nil, n)) }
-
-func rowValue(t *testing.T, count uint64, total string) []byte {
-	t.Helper()
-	amount, ok := format.ParseSum([]byte(total))
-	require.True(t, ok, total)
-	return (&meter.Row{Count: count, Total: amount}).AppendValue(nil, nil)
-}
-
-func TestTheRowCacheKeepsAValueExactlyOrNotAtAll(t *testing.T) {
-	t.Parallel()
-	c := testRowCache(t, 1<<20)
-	for _, row := range []struct {
-		count uint64
-		total string
-		fits  bool
-	}{
-		{1, "0", true},
-		{math.MaxUint32, "-1234567890.5", true},
-		{math.MaxUint32 + 2, "1", false},
-		{7, "4321.000012345678901234567", true}, // with the float 1.2345678901234567e-05
-		{7, strings.Repeat("9", slotDigits), true},
-		{7, strings.Repeat("9", slotDigits+1), false},
-	} {
-		value := rowValue(t, row.count, row.total)
-		require.NoError(t, c.put(nthRow(1), append(value, "group"...)))
-		cached, ok := c.appendValue(nil, nthRow(1))
-		if require.Equal(t, row.fits, ok, row); ok {
-			require.Equal(t, value, cached)
-		}
-	}
-}
-
-// The customers take turns, which is the worst order for a cache that drops the oldest row.
-func TestTheRowCacheHasNoCliff(t *testing.T) {
-	t.Parallel()
-	for rows, least := range map[int]float64{25_000: 0.99, 35_000: 0.75, 65_000: 0.15} {
-		c, hits := testRowCache(t, 1<<20), 0
-		for round := range 3 {
-			hits = 0
-			for n := range rows {
-				if cached, ok := c.appendValue(nil, nthRow(n)); ok {
-					require.Equal(t, rowValue(t, uint64(round), fmt.Sprint(n)), cached)
-					hits++
-				}
-				require.NoError(t, c.put(nthRow(n), rowValue(t, uint64(round+1), fmt.Sprint(n))))
-			}
-		}
-		require.Greater(t, float64(hits)/float64(rows), least, "%d rows", rows)
-		memory := 0
-		for i := range c.shards {
-			memory += len(c.shards[i].memory)
-		}
-		require.Equal(t, 1<<20, memory)
-	}
-}
 
 // randomSpending returns a batch whose totals have all lengths. Some batches have limits, and some of
 // these are large enough to have their rows loaded in advance.
@@ -102,7 +37,7 @@ func randomSpending(random *rand.Rand) (step Step) {
 func TestNoResultDependsOnTheRowCache(t *testing.T) {
 	t.Parallel()
 	var want []any
-	for _, size := range []int64{1, 4 * rowShards * rowSlotBytes, 0} {
+	for _, size := range []int64{1, 8 << 10, 0} {
 		fs, random := vfs.NewMem(), rand.New(rand.NewPCG(5, 6))
 		s := openWithRowCache(t, fs, size)
 		play(t, s, changing(MeterChange{Create: newMeter(t, 1)}))
@@ -210,7 +145,7 @@ func TestEachRowIsOpenedOnceAndSorted(t *testing.T) {
 		for i := range n {
 			require.Same(t, rows.all[i], open(i))
 		}
-		for row := range testRowCache(t, 1<<20).prefetching(rows.sorted(0)) {
+		for row := range prefetching(new(rowcache.New(1<<20)), rows.sorted(0)) {
 			got = append(got, string(row.key))
 		}
 		slices.Sort(want)

@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
 )
 
 // Store is the database of one node. Its methods are safe for concurrent use, except Write and
@@ -61,7 +62,7 @@ type Store struct {
 	// throughout, and locks it before stateMu.
 	meteringMu sync.Mutex
 	metering   metering
-	rowCache   rowCache
+	rowCache   rowcache.Cache
 
 	// Only the goroutine of the state machine uses these fields, without a lock.
 	txn  txn
@@ -123,7 +124,7 @@ func Open(dir string, o Options) (*Store, error) {
 	s.keys.store = s
 	s.untilClose, s.beginClose = context.WithCancel(context.Background())
 	s.searches = make(chan struct{}, searchTurns)
-	s.rowCache = newRowCache(o.RowCacheBytes)
+	s.rowCache = rowcache.New(o.RowCacheBytes)
 	if err := s.open(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open the store in %s: %w", dir, err), s.release())
 	}
@@ -267,7 +268,7 @@ func (s *Store) Close() error {
 	s.gen = nil
 	// With genMu, no Write is using this memory.
 	s.keys.clear()
-	s.rowCache.clear()
+	s.rowCache.Clear()
 	s.genMu.Unlock()
 	unrefErr := s.unref(gen)
 	if err := cmp.Or(err, unrefErr); err != nil {

@@ -182,7 +182,7 @@ func (s *Store) loadMetering(gen *generation) error {
 	if s.metering.isLoaded {
 		return nil
 	}
-	s.rowCache.clear()
+	s.rowCache.Clear()
 	if err := s.metering.load(gen.db, &s.summary); err != nil {
 		return err
 	}

@@ -1,6 +1,10 @@
-package store
+package rowcache
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
+)
 
 // A balance or a row with several functions doesn't fit into a [rowSlot], and its length varies. So its value is in a
 // ring buffer, and its slot says where:
@@ -13,7 +17,7 @@ import "encoding/binary"
 // overwrites the oldest values once the ring is full.
 type valueRing struct {
 	// memory is nil until the first value arrives.
-	memory offHeap
+	memory offheap.Memory
 	size   uint64
 	// head is the position for the next value. Positions only grow, and wrap around in memory.
 	head uint64
@@ -38,7 +42,7 @@ func (r *valueRing) reserve(s *rowSlot, space uint64) (err error) {
 		return nil
 	}
 	if r.memory == nil {
-		if r.memory, err = newOffHeap(int(r.size)); err != nil {
+		if r.memory, err = offheap.New(int(r.size)); err != nil {
 			return err
 		}
 	}
@@ -51,8 +55,8 @@ func (r *valueRing) reserve(s *rowSlot, space uint64) (err error) {
 	return nil
 }
 
-// appendLong is [rowCache.appendRow] for such a row.
-func (c *rowCache) appendLong(dst []byte, id rowID) (_ []byte, ok bool) {
+// AppendLong is [Cache.Append] for a balance, or a row with several functions.
+func (c *Cache) AppendLong(dst []byte, id ID) (_ []byte, ok bool) {
 	if slot := c.shardOf(id).find(id); slot != nil {
 		if space := c.ring.space(slot); space != nil {
 			return append(dst, space[:binary.LittleEndian.Uint32(slot[12:])]...), true
@@ -61,8 +65,8 @@ func (c *rowCache) appendLong(dst []byte, id rowID) (_ []byte, ok bool) {
 	return dst, false
 }
 
-// putLong caches the value of such a row, up to its group.
-func (c *rowCache) putLong(id rowID, value []byte) error {
+// PutLong is [Cache.Put] for a balance, or a row with several functions. The value must end before its group.
+func (c *Cache) PutLong(id ID, value []byte) error {
 	slot, err := c.claim(id)
 	if slot == nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // TryGrants finds out what would happen to a meter's grants if these events were published now. It calls
@@ -98,8 +99,8 @@ func (t *grantTrial) readNew(events []oncelog.Event) (byRow map[string][]triedGr
 }
 
 func (t *grantTrial) isStored(e *oncelog.Event) bool {
-	var key [dedupKeyLen]byte
-	newDedupKey(t.topic, []byte(e.EventID)).put(key[:])
+	var key [dedup.KeyLen]byte
+	dedup.NewKey(t.topic, []byte(e.EventID)).Put(key[:])
 	// Without hasTopic, the id is 0, and the key would belong to another topic.
 	return t.hasTopic && t.get(key[:]) != nil
 }

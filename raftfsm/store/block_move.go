@@ -18,7 +18,7 @@ const (
 
 // noteFlush announces the tables of a flush. Pebble holds its mutex during the call, so it must not block.
 func (g *generation) noteFlush() {
-	g.isListed.Store(false)
+	g.files.NoteChange()
 	select {
 	case g.flushed <- struct{}{}:
 	default:

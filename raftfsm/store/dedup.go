@@ -6,6 +6,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // Outcome is the result for one event or hold of a batch. A hold whose key is stored or refused has the
@@ -32,10 +33,7 @@ func (o *Outcome) IsRefused() bool { return o.Refusal.Reason != 0 }
 // slot contains what the transaction knows about one dedup key. If the id is 0, no event with this
 // key is stored.
 type slot struct {
-	key dedupKey
-	stored
-	// askedPebble means that Pebble has searched all tables for the key.
-	askedPebble bool
+	dedup.Entry
 	// fresh means that this transaction stores or refuses the event.
 	fresh bool
 	// noted means that noteRefusals has seen the refusal in this transaction.
@@ -44,16 +42,13 @@ type slot struct {
 	recall uint32
 }
 
-// isDecided reports whether a lookup can skip the remaining tables.
-func (v *slot) isDecided() bool { return v.id != 0 || v.askedPebble }
-
 // assignSlots sorts the keys and assigns equal keys to the same slot.
 func (t *txn) assignSlots() {
-	slices.SortFunc(t.keys, func(a, b stagedKey) int { return a.compare(b.dedupKey) })
+	slices.SortFunc(t.keys, func(a, b stagedKey) int { return a.Compare(b.Key) })
 	for _, k := range t.keys {
 		n := len(t.slots)
-		if n == 0 || t.slots[n-1].key != k.dedupKey {
-			t.slots = append(t.slots, slot{key: k.dedupKey})
+		if n == 0 || t.slots[n-1].Key != k.Key {
+			t.slots = append(t.slots, slot{Entry: dedup.Entry{Key: k.Key}})
 			n++
 		}
 		t.events[k.event].slot = uint32(n - 1)
@@ -71,8 +66,8 @@ func (t *txn) decide(events []stagedEvent, batchLimits meter.Limits, processedAt
 		v, o := &t.slots[e.slot], &outcomes[i]
 		limits := t.nextLimits(&batchLimits)
 		// A refusal's mark isn't 0 either, so a refused event stays refused even if it would fit now.
-		if v.id != 0 {
-			*o = t.repeat(v.stored, e.record, limits)
+		if v.ID != 0 {
+			*o = t.repeat(v.Value, e.record, limits)
 			seen.addRepeated(o)
 			continue
 		}
@@ -87,10 +82,10 @@ func (t *txn) decide(events []stagedEvent, batchLimits meter.Limits, processedAt
 		// The key is written for a refusal too, so that each retry gets the same answer.
 		v.fresh = true
 		if o.IsRefused() {
-			v.stored = o.Refusal.mark()
+			v.Value = o.Refusal.mark()
 			continue
 		}
-		v.stored = stored{id: id, payload: e.record.payloadHash()}
+		v.Value = dedup.Value{ID: id, Payload: e.record.payloadHash()}
 		o.ID = id
 		seen.Received++
 		seen.Unique++
@@ -112,12 +107,12 @@ func (t *txn) recall(events []stagedEvent, batchLimits meter.Limits, first Range
 	outcomes := make([]Outcome, len(events))
 	for i, e := range events {
 		v := &t.slots[e.slot]
-		if v.id == 0 {
+		if v.ID == 0 {
 			return nil, fmt.Errorf("%w: event %d of a batch applied before is not stored", oncelog.ErrCorrupt, i)
 		}
-		outcomes[i] = t.repeat(v.stored, e.record, t.nextLimits(&batchLimits))
+		outcomes[i] = t.repeat(v.Value, e.record, t.nextLimits(&batchLimits))
 		// If the batch has a key twice, only the first event was stored, and the second stays a duplicate.
-		if first.contains(v.id) && v.recall != t.recalls {
+		if first.contains(v.ID) && v.recall != t.recalls {
 			outcomes[i].Duplicate, outcomes[i].Conflict = false, false
 		}
 		v.recall = t.recalls
@@ -126,7 +121,7 @@ func (t *txn) recall(events []stagedEvent, batchLimits meter.Limits, first Range
 }
 
 // repeat returns the outcome of an event whose key is stored. Its limits only select the totals.
-func (t *txn) repeat(v stored, r rawRecord, limits []meter.Limit) Outcome {
+func (t *txn) repeat(v dedup.Value, r rawRecord, limits []meter.Limit) Outcome {
 	o := known(v, r, t.erased)
 	if len(limits) > 0 {
 		t.measure(r)
@@ -137,11 +132,11 @@ func (t *txn) repeat(v stored, r rawRecord, limits []meter.Limit) Outcome {
 
 // known returns the outcome of an event whose key is stored. An erased event never conflicts,
 // because a publisher could then test guesses of its payload.
-func known(v stored, r rawRecord, erased ErasedSet) Outcome {
-	if v.isRefused() {
-		return Outcome{Refusal: v.refusal()}
+func known(v dedup.Value, r rawRecord, erased ErasedSet) Outcome {
+	if v.IsRefused() {
+		return Outcome{Refusal: refusalOf(v)}
 	}
-	return Outcome{ID: v.id, Duplicate: true, Conflict: v.payload != r.payloadHash() && !erased.Has(v.id)}
+	return Outcome{ID: v.ID, Duplicate: true, Conflict: v.Payload != r.payloadHash() && !erased.Has(v.ID)}
 }
 
 // Lookup returns the outcome that publishing an event would have if its key is stored, even if it
@@ -159,8 +154,8 @@ func (s *Store) Lookup(e *oncelog.Event) (o Outcome, found bool, err error) {
 	if !exists {
 		return o, false, nil
 	}
-	v, err := getStored(gen.db, newDedupKey(topic, r.eventID()))
-	if err != nil || v.id == 0 {
+	v, err := getStored(gen.db, dedup.NewKey(topic, r.eventID()))
+	if err != nil || v.ID == 0 {
 		return o, false, err
 	}
 	return known(v, r, s.Erased()), true, nil

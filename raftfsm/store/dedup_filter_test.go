@@ -14,11 +14,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
 )
 
-func filterKey(i int) dedupKey { return newDedupKey(uint32(i%3), fmt.Append(nil, i)) }
+func filterKey(i int) dedup.Key { return dedup.NewKey(uint32(i%3), fmt.Append(nil, i)) }
 
 func newRowFilter(t *testing.T, bytes int64) *rowFilter {
 	f, err := offheap.NewFilter(bytes)
@@ -32,21 +33,21 @@ func TestFilterKnowsWhatItHas(t *testing.T) {
 	const keys = 20_000 // 26 bits per key, like five million rows in the default filter
 	f := newRowFilter(t, 64<<10)
 	for i := range keys {
-		f.Add(filterKey(i).hash())
+		f.Add(filterKey(i).Hash())
 	}
-	require.False(t, f.excludes(filterKey(keys).hash()), "an incomplete filter excludes nothing")
+	require.False(t, f.excludes(filterKey(keys).Hash()), "an incomplete filter excludes nothing")
 	f.complete.Store(true)
 	excluded := 0
 	for i := range keys {
-		require.False(t, f.excludes(filterKey(i).hash()))
-		if f.excludes(filterKey(keys + i).hash()) {
+		require.False(t, f.excludes(filterKey(i).Hash()))
+		if f.excludes(filterKey(keys + i).Hash()) {
 			excluded++
 		}
 	}
 	require.Greater(t, excluded, keys*99/100)
 	k := filterKey(0)
-	k.topic++
-	require.True(t, f.excludes(k.hash()), "the same event id in another topic is another key")
+	k.Topic++
+	require.True(t, f.excludes(k.Hash()), "the same event id in another topic is another key")
 }
 
 // TestFilterIsAskedWhileItIsFilled checks that the last key to be added is never excluded.
@@ -64,7 +65,7 @@ func TestFilterIsAskedWhileItIsFilled(t *testing.T) {
 			for asked.Load() < int64(i) {
 				runtime.Gosched()
 			}
-			f.Add(filterKey(i).hash())
+			f.Add(filterKey(i).Hash())
 			f.complete.Store(true)
 		}
 	}()
@@ -73,7 +74,7 @@ func TestFilterIsAskedWhileItIsFilled(t *testing.T) {
 		wrong := false
 		for complete, k := false, filterKey(i); !complete; runtime.Gosched() {
 			complete = f.complete.Load()
-			wrong = wrong || f.excludes(k.hash())
+			wrong = wrong || f.excludes(k.Hash())
 		}
 		require.False(t, wrong)
 	}

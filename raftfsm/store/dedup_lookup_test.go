@@ -11,37 +11,14 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
-
-func TestATablesFilterIsReadAsPebbleReadsIt(t *testing.T) {
-	t.Parallel()
-	for _, keys := range []int{1, 60, 5000} {
-		for _, level := range []int{0, lastLevel} {
-			policy := bloom.FilterPolicy(filterBits(level))
-			require.Equal(t, filterName, "fullfilter."+policy.Name())
-			w := policy.NewWriter(pebble.TableFilter)
-			for i := range keys {
-				w.AddKey(dedupBytes(filterKey(i)))
-			}
-			data := w.Finish(nil)
-			filter, ok := parseTableFilter(data)
-			require.True(t, ok)
-			for i := range 10_000 {
-				k := filterKey(i)
-				require.Equal(t, policy.MayContain(pebble.TableFilter, data, dedupBytes(k)), filter.mayHave(tableHash(k)))
-			}
-			_, ok = parseTableFilter(data[1:])
-			require.False(t, ok)
-		}
-	}
-}
 
 // readCounter counts the bytes that are read from tables, and the tables that are open.
 type readCounter struct {
@@ -82,10 +59,14 @@ func numberedEvents(first, count, step int) (events []*oncelog.Event) {
 }
 
 // openUncompared opens a store with small tables, which only reads what it would read outside of tests.
-func openUncompared(t *testing.T, fs vfs.FS, budget int64) (*Store, error) {
+func openUncompared(t *testing.T, fs vfs.FS, budget int64, changes ...func(*Options)) (*Store, error) {
 	sizes := defaultKeySizes(64 << 10)
 	sizes.tableBytes = 128 << 10
-	s, err := Open(testDir, Options{FS: fs, CacheBytes: 1 << 20, KeyCacheBytes: budget, sizes: sizes, trustsKeys: true})
+	o := Options{FS: fs, CacheBytes: 1 << 20, KeyCacheBytes: budget, sizes: sizes, trustsKeys: true}
+	for _, change := range changes {
+		change(&o)
+	}
+	s, err := Open(testDir, o)
 	if err == nil {
 		t.Cleanup(func() { _ = s.Close() })
 	}
@@ -144,9 +125,9 @@ func requireFewReads(t *testing.T, disk *readCounter, stored int) {
 	require.Less(t, disk.bytes.Swap(0)/int64(stored), int64(10), "the start has read the keys themselves")
 
 	require.EqualValues(t, batch, publish(t, s, numberedEvents(stored, batch, 1)...).Count)
-	require.Less(t, disk.bytes.Swap(0)/batch, int64(tableBlockBytes/30), "bytes per new event")
+	require.Less(t, disk.bytes.Swap(0)/batch, int64(dedup.TableBlockBytes/30), "bytes per new event")
 	require.Zero(t, publish(t, s, numberedEvents(0, 400, stored/400)...).Count)
-	require.Less(t, disk.bytes.Swap(0)/400, int64(tableBlockBytes*5/4), "bytes per old duplicate")
+	require.Less(t, disk.bytes.Swap(0)/400, int64(dedup.TableBlockBytes*5/4), "bytes per old duplicate")
 
 	memory := s.Memory()
 	require.False(t, memory.KeyCacheIsShort)
@@ -163,7 +144,7 @@ func TestTooLittleMemoryForKeysCostsOneBlockAndIsReported(t *testing.T) {
 	s, err := openUncompared(t, disk, half)
 	require.NoError(t, err)
 	require.EqualValues(t, batch, publish(t, s, numberedEvents(stored, batch, 1)...).Count)
-	require.Less(t, disk.bytes.Load()/batch, int64(tableBlockBytes*3/4))
+	require.Less(t, disk.bytes.Load()/batch, int64(dedup.TableBlockBytes*3/4))
 	memory := s.Memory()
 	require.True(t, memory.KeyCacheIsShort)
 	require.LessOrEqual(t, memory.KeysUsed, int64(half))
@@ -172,24 +153,24 @@ func TestTooLittleMemoryForKeysCostsOneBlockAndIsReported(t *testing.T) {
 
 func TestAnIdleTopicLeavesItsMemoryToTheOthers(t *testing.T) {
 	t.Parallel()
-	const stored, budget = 20_000, 20_000
-	s, err := openUncompared(t, diskWithKeys(t, stored), budget)
+	const stored, budget, idle = 20_000, 20_000, 2 * shortageWindow
+	s, err := openUncompared(t, diskWithKeys(t, stored), budget, func(o *Options) { o.sizes.IdleLookups = idle })
 	require.NoError(t, err)
-	publishToAnother := func(first int) {
-		events := numberedEvents(first, shortageWindow, 1)
+	publishTo := func(topic string, first, count int) {
+		events := numberedEvents(first, count, 1)
 		for _, e := range events {
-			e.Topic = "b"
+			e.Topic = topic
 		}
 		publish(t, s, events...)
 	}
 	publish(t, s, numberedEvents(stored, shortageWindow, 1)...)
 	require.True(t, s.Memory().KeyCacheIsShort)
-	publishToAnother(0)
+	publishTo("b", 0, shortageWindow)
 	require.NoError(t, s.gen.compact(t.Context(), []byte{0}, []byte{0xff}))
 	publish(t, s, numberedEvents(0, 200, 1)...)
-	s.keys.tables.lookups += idleLookups
+	publishTo("c", 0, idle)
 	s.memory.keys = shortage{}
-	publishToAnother(shortageWindow)
+	publishTo("b", shortageWindow, shortageWindow)
 	require.False(t, s.Memory().KeyCacheIsShort)
 	require.Greater(t, s.Memory().KeysWanted, int64(budget))
 }
@@ -199,7 +180,7 @@ func TestAShortageIsReportedForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s shortage
 		for range shortageWindow {
-			s.addRead()
+			s.addReads(1)
 			s.addLookups(1)
 		}
 		s.addLookups(shortageWindow) // such as a batch of retries
@@ -228,7 +209,7 @@ func TestTooLittleMemoryForRowsIsReported(t *testing.T) {
 
 		require.Eventually(t, s.gen.rows.complete.Load, time.Minute, time.Millisecond)
 		for i := range 4 * s.gen.rows.Bytes() {
-			s.gen.rows.Add(filterKey(i).hash())
+			s.gen.rows.Add(filterKey(i).Hash())
 		}
 		play(t, s, changing(MeterChange{Create: newMeter(t, 2)}))
 		play(t, s, spending("usage", "c", 0, customers...))
@@ -246,7 +227,7 @@ func TestADamagedTableNeverMakesAKeyLookNew(t *testing.T) {
 	s, err := openUncompared(t, intact.CrashClone(vfs.CrashCloneCfg{}), 0)
 	require.NoError(t, err)
 	publish(t, s, numberedEvents(0, 1, 1)...)
-	path := s.keys.tables.all[0].path
+	path := s.keys.Inspect().Tables[0].Path
 	file, err := intact.Stat(path)
 	require.NoError(t, err)
 	noticed := 0
@@ -267,48 +248,17 @@ func TestADamagedTableNeverMakesAKeyLookNew(t *testing.T) {
 	require.Positive(t, noticed)
 }
 
-func TestAKeyIsFoundIfItsListedTableIsGone(t *testing.T) {
-	t.Parallel()
-	s, err := openUncompared(t, diskWithKeys(t, 10_000), 0)
-	require.NoError(t, err)
-	publish(t, s, numberedEvents(0, 1, 1)...) // one table is loaded, and the others aren't
-	for _, table := range s.keys.tables.all {
-		table.path += ".deleted"
-	}
-	require.EqualValues(t, 50, publish(t, s, numberedEvents(0, 150, 100)...).Count)
-}
-
 func TestLookupsKeepNeitherTooManyNorDeletedTablesOpen(t *testing.T) {
 	t.Parallel()
-	s, err := openUncompared(t, diskWithKeys(t, 10_000), 0)
+	// Of these, Pebble gets 66, and overlapping reads get 64.
+	s, err := openUncompared(t, diskWithKeys(t, 10_000), 0, func(o *Options) { o.OpenTables = 132 })
 	require.NoError(t, err)
-	files := s.gen.files
-	files.limit = 2
-	open := func() (n int) {
-		files.use(func() { n = len(files.open) })
-		return n
-	}
+	open := s.gen.files.CountOpen
 	require.EqualValues(t, 50, publish(t, s, numberedEvents(0, 150, 100)...).Count)
-	require.Greater(t, len(s.keys.tables.all), 2)
+	require.Greater(t, len(s.keys.Inspect().Tables), 2)
 	require.Equal(t, 2, open())
 	// No lookup follows, as after a purge on an idle node.
 	require.NoError(t, s.gen.compact(t.Context(), []byte{0}, []byte{0xff}))
 	require.NoError(t, s.newPurge(s.gen, s.currentHorizon()).awaitOldFiles(t.Context()))
 	require.Zero(t, open())
-}
-
-func TestReadsOverlapOnASlowDisk(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		calls, began := make([]int, 2+2*overlappingReads), time.Now()
-		var reads overlapper
-		reads.run(len(calls), func(i int) {
-			time.Sleep(time.Millisecond)
-			calls[i]++
-		})
-		require.Equal(t, 4*time.Millisecond, time.Since(began))
-		for _, n := range calls {
-			require.Equal(t, 1, n)
-		}
-	})
 }

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
@@ -38,7 +37,7 @@ func TestEachVerdictOnAKeyIsRight(t *testing.T) {
 	w.open(0)
 	defer func() { require.NoError(t, w.store.Close()) }()
 	play(t, w.store, changing(MeterChange{Create: newMeter(t, 1)}))
-	restarts, parts := map[pebble.SeqNum]bool{}, map[tableParts]bool{}
+	restarts, parts := map[uint64]bool{}, map[int]bool{}
 	faults := []func(){w.swap, w.trim, w.purge, w.swap}
 	for _, budget := range []int64{0, 1 << 10, 100, 0, 6 << 10, 0} {
 		w.crash(budget)
@@ -46,10 +45,11 @@ func TestEachVerdictOnAKeyIsRight(t *testing.T) {
 			for range 20 {
 				w.publish()
 				w.maybeFlush()
-				restarts[w.store.keys.young.from] = true
-				for _, table := range w.store.keys.tables.all {
-					if !w.store.keys.tables.isIdle(table) {
-						parts[table.allowed] = true
+				keys := w.store.keys.Inspect()
+				restarts[keys.YoungFrom] = true
+				for _, table := range keys.Tables {
+					if !table.IsIdle {
+						parts[table.Parts] = true
 					}
 				}
 				require.LessOrEqual(t, w.store.Memory().KeysUsed, w.store.opts.KeyCacheBytes)
@@ -65,7 +65,7 @@ func TestEachVerdictOnAKeyIsRight(t *testing.T) {
 func (w *keyWorld) open(budget int64) {
 	var err error
 	w.store, err = Open(testDir, Options{
-		FS: w.disk, MemTableBytes: 1 << 20, FilterBytes: 64 << 10, KeyCacheBytes: budget, sizes: tinyKeySizes,
+		FS: w.disk, MemTableBytes: 1 << 20, FilterBytes: 64 << 10, KeyCacheBytes: budget, sizes: tinyKeySizes(64 << 10),
 	})
 	require.NoError(w.t, err)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // This file connects the ledger of package meter, which decides about holds, with the dedup keys and the
@@ -71,7 +72,7 @@ func (s *Store) Settles(events []oncelog.Event) ([]bool, error) {
 	first := make(map[meter.HoldKey]int, len(events))
 	for i, e := range slices.Backward(events) {
 		topic := sha256.Sum256([]byte(e.Topic))
-		first[newHoldKey([8]byte(topic[:]), newDedupKey(noTopic, []byte(e.EventID)))] = i
+		first[newHoldKey([8]byte(topic[:]), dedup.NewKey(noTopic, []byte(e.EventID)))] = i
 	}
 	gen, err := s.borrow()
 	if err != nil {
@@ -98,8 +99,8 @@ func (t *txn) decideHolds(events []stagedEvent, step *Step) []Outcome {
 		v := &t.slots[e.slot]
 		limits := t.nextLimits(&batchLimits)
 		switch holder, ttl := step.Holds.At(i); {
-		case v.id != 0: // a key that has an outcome can't have a hold
-			outcomes[i] = t.repeat(v.stored, e.record, limits)
+		case v.ID != 0: // a key that has an outcome can't have a hold
+			outcomes[i] = t.repeat(v.Value, e.record, limits)
 		case ttl == 0: // that is how a batch encodes a release
 			t.meters.holds.Release(t.holdKey(e), holder)
 		default:
@@ -186,13 +187,13 @@ func (t *txn) holdKey(e stagedEvent) meter.HoldKey {
 			t.meters.topicHashes[e.topic] = topic
 		}
 	}
-	return newHoldKey(topic, t.slots[e.slot].key)
+	return newHoldKey(topic, t.slots[e.slot].Key)
 }
 
 // newHoldKey joins the hashes of a topic and an event_id.
-func newHoldKey(topic [8]byte, event dedupKey) (key meter.HoldKey) {
+func newHoldKey(topic [8]byte, event dedup.Key) (key meter.HoldKey) {
 	copy(key[:], topic[:])
-	binary.BigEndian.PutUint64(key[8:], event.hi)
-	binary.BigEndian.PutUint64(key[16:], event.lo)
+	binary.BigEndian.PutUint64(key[8:], event.Hi)
+	binary.BigEndian.PutUint64(key[16:], event.Lo)
 	return key
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // FuzzKeys checks that the parsers accept only keys that the encoders create, and that each key is
@@ -21,7 +22,7 @@ func FuzzKeys(f *testing.F) {
 	f.Add(timeKey(0, 6, 7))
 	f.Add(appliedStateKey())
 	f.Add(namedKey("machine"))
-	f.Add(dedupBytes(newDedupKey(5, []byte("event"))))
+	f.Add(dedupBytes(dedup.NewKey(5, []byte("event"))))
 	f.Add(append(blockKey(1), 0))
 	f.Fuzz(func(t *testing.T, key []byte) {
 		taken := 0
@@ -37,7 +38,7 @@ func FuzzKeys(f *testing.F) {
 		} else {
 			require.ErrorIs(t, err, oncelog.ErrCorrupt)
 		}
-		if k, err := parseDedupKey(key); err == nil {
+		if k, err := dedup.ParseKey(key); err == nil {
 			taken++
 			require.Equal(t, key, dedupBytes(k))
 		} else {
@@ -62,16 +63,16 @@ func FuzzKeyOrder(f *testing.F) {
 	f.Add(uint32(1), uint64(2), uint64(3), uint32(1), uint64(2), uint64(4))
 	f.Add(uint32(255), uint64(0), uint64(0), uint32(256), uint64(0), uint64(0))
 	f.Fuzz(func(t *testing.T, topicA uint32, a, loA uint64, topicB uint32, b, loB uint64) {
-		x, y := dedupKey{topicA, a, loA}, dedupKey{topicB, b, loB}
-		require.Equal(t, x.compare(y), bytes.Compare(dedupBytes(x), dedupBytes(y)))
-		require.Equal(t, x.compare(dedupKey{topicA, b, 0}), bytes.Compare(dedupBytes(x), dedupBytes(dedupKey{topicA, b, 0})))
+		x, y := dedup.Key{Topic: topicA, Hi: a, Lo: loA}, dedup.Key{Topic: topicB, Hi: b, Lo: loB}
+		require.Equal(t, x.Compare(y), bytes.Compare(dedupBytes(x), dedupBytes(y)))
+		require.Equal(t, x.Compare(dedup.Key{Topic: topicA, Hi: b, Lo: 0}), bytes.Compare(dedupBytes(x), dedupBytes(dedup.Key{Topic: topicA, Hi: b, Lo: 0})))
 		require.Equal(t, a < b, bytes.Compare(blockKey(a), blockKey(b)) < 0)
 		require.Equal(t, a < b, bytes.Compare(topicKey(topicA, a), topicKey(topicA, b)) < 0)
 	})
 }
 
-func dedupBytes(k dedupKey) []byte {
-	key := make([]byte, dedupKeyLen)
-	k.put(key)
+func dedupBytes(k dedup.Key) []byte {
+	key := make([]byte, dedup.KeyLen)
+	k.Put(key)
 	return key
 }

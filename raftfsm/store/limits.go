@@ -5,6 +5,7 @@ import (
 
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // Refusal describes why an event was refused, or a hold wasn't granted. Otherwise, it's zero.
@@ -14,18 +15,15 @@ type Refusal struct {
 	Meter uint32
 }
 
-// A refused event leaves only its dedup key, so that each later attempt is refused too. In place of an
-// id, the key has refusedBit, the reason in bits 32 to 39, and the meter. No id gets that high.
-const refusedBit = 1 << 63
-
-func (r Refusal) mark() stored {
-	return stored{id: refusedBit | uint64(r.Reason)<<32 | uint64(r.Meter)}
+// mark returns the value for a refused event. That event leaves only its dedup key, so that each later attempt is
+// refused too. In place of an id, the value has [dedup.RefusedBit], the reason in bits 32 to 39, and the meter.
+func (r Refusal) mark() dedup.Value {
+	return dedup.Value{ID: dedup.RefusedBit | uint64(r.Reason)<<32 | uint64(r.Meter)}
 }
 
-func (v stored) isRefused() bool { return v.id&refusedBit != 0 }
-
-func (v stored) refusal() Refusal {
-	return Refusal{Reason: meter.Reason(v.id >> 32), Meter: uint32(v.id)}
+// refusalOf decodes what mark encodes.
+func refusalOf(v dedup.Value) Refusal {
+	return Refusal{Reason: meter.Reason(v.ID >> 32), Meter: uint32(v.ID)}
 }
 
 // nextLimits removes the limits of a batch's next event from the batch's limits, and returns them. They

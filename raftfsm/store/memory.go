@@ -52,8 +52,8 @@ func (s *shortage) isCurrent() bool { return unixTime() < s.until.Load() }
 
 func unixTime() int64 { return time.Now().Unix() } //nolint:forbidigo // only a warning depends on it
 
-// addRead counts a read that more memory would have saved.
-func (s *shortage) addRead() { s.reads++ }
+// addReads counts reads that more memory would have saved.
+func (s *shortage) addReads(n int) { s.reads += n }
 
 func (s *shortage) addLookups(n int) {
 	s.lookups += n

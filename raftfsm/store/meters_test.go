@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // newMeter returns a meter that adds up the field n of all topics, by the field c.
@@ -262,8 +263,8 @@ func TestVerifyFindsDamagedMeters(t *testing.T) {
 	}
 	row := (&meter.Row{Count: 3, Total: format.AmountOf(13)}).AppendValue(nil, nil)
 	counts := meter.Counts{Earlier: 3, Cursor: 3}
-	refusal := make([]byte, dedupKeyLen)
-	newDedupKey(0, []byte("c1")).put(refusal)
+	refusal := make([]byte, dedup.KeyLen)
+	dedup.NewKey(0, []byte("c1")).Put(refusal)
 	for name, c := range map[string]struct {
 		// A nil value deletes the key.
 		key, value []byte

@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // model is the behavior that the store guarantees, implemented with maps and slices. It keeps the
@@ -168,7 +169,7 @@ func TestModel(t *testing.T) {
 func TestUnflushedKeysAreFoundThroughFlushes(t *testing.T) {
 	t.Parallel()
 	sizes := defaultKeySizes(64 << 10)
-	sizes.segment = 256
+	sizes.SegmentKeys = 256
 	s, err := Open(testDir, Options{FS: vfs.NewMem(), CacheBytes: 1 << 20, MemTableBytes: 1 << 20, FilterBytes: 64 << 10, sizes: sizes})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, s.Close()) }()
@@ -193,7 +194,7 @@ func TestUnflushedKeysAreFoundThroughFlushes(t *testing.T) {
 	}
 	require.Positive(t, s.gen.db.Metrics().Flush.Count, "the memtables were flushed meanwhile")
 	// At most 1 MiB per memtable, at least 300 bytes per event, and 256 keys per segment.
-	require.LessOrEqual(t, len(s.keys.recent.segments), keptSegments+1+memTables<<20/300/256+1)
+	require.LessOrEqual(t, s.keys.Inspect().Segments, dedup.KeptSegments+1+memTables<<20/300/256+1)
 	for b := range batches {
 		again(b)
 	}
@@ -201,7 +202,7 @@ func TestUnflushedKeysAreFoundThroughFlushes(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, s.Applied(), p)
 	again(0)
-	require.Len(t, s.keys.recent.segments, keptSegments+1, "the other flushed keys were dropped")
+	require.Equal(t, dedup.KeptSegments+1, s.keys.Inspect().Segments, "the other flushed keys were dropped")
 }
 
 func TestReadsAgainstTheModel(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog/raftfsm/invariant"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // Options configures a store. The zero value is a store on disk with the default settings.
@@ -105,30 +106,29 @@ var errOption = errors.New("bad option")
 func (o *Options) pebbleFiles() int { return min(max(o.OpenTables/2, 1), 4000) }
 
 // keyFiles returns how many tables lookups of dedup keys may keep open. They open some more while they read.
-func (o *Options) keyFiles() int { return max(o.OpenTables-o.pebbleFiles()-overlappingReads, 0) }
+func (o *Options) keyFiles() int { return max(o.OpenTables-o.pebbleFiles()-dedup.OverlappingReads, 0) }
 
 // comparesKeys reports whether each lookup of a dedup key is repeated in Pebble.
 func (o *Options) comparesKeys() bool { return invariant.CompareKeys && !o.trustsKeys }
 
 // keySizes are the sizes that decide where a dedup key is found.
 type keySizes struct {
-	// segment is how many keys fill a segment of [recentKeys], and youngKeys how many fill [youngKeys].
-	segment   int
-	youngKeys int64
+	dedup.Sizes
 	// These replace the constants of the same names.
 	sublevels             int
 	tableBytes, baseBytes int64
 }
 
 // tinyKeySizes make a few thousand keys pass through several levels, and fill all memory again and again.
-var tinyKeySizes = keySizes{segment: 4, youngKeys: 300, sublevels: 6, tableBytes: 32 << 10, baseBytes: 32 << 10}
+func tinyKeySizes(filterBytes int64) keySizes {
+	sizes := keySizes{Sizes: dedup.DefaultSizes(filterBytes), sublevels: 6, tableBytes: 32 << 10, baseBytes: 32 << 10}
+	sizes.SegmentKeys, sizes.YoungKeys = 4, 300
+	return sizes
+}
 
 func defaultKeySizes(filterBytes int64) keySizes {
 	if invariant.TinyKeys {
-		return tinyKeySizes
+		return tinyKeySizes(filterBytes)
 	}
-	return keySizes{
-		segment: segmentKeys, youngKeys: min(filterBytes, youngBytes),
-		sublevels: sublevels, tableBytes: tableBytes, baseBytes: baseBytes,
-	}
+	return keySizes{Sizes: dedup.DefaultSizes(filterBytes), sublevels: sublevels, tableBytes: tableBytes, baseBytes: baseBytes}
 }

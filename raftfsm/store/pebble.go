@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
 )
@@ -32,15 +33,12 @@ const (
 	// memTables is how many memtables may exist before writes wait for a flush: one that is being
 	// filled, one that is being written, and one that is waiting.
 	memTables = 3
-	// tableBlockBytes is the size of a table's blocks, and therefore of the read that finds a
-	// duplicate in the dedup index. A block of events is larger and gets its own table block.
-	tableBlockBytes = 4 << 10
 	// indexBlockBytes is large enough to keep a table's index in one block. A second level would
 	// add another read to each lookup.
 	indexBlockBytes = 256 << 10
 	// sublevels is Pebble's threshold for compacting L0, which starts at half as many sublevels.
 	// With a higher threshold, a dedup key is rewritten less often, but looking up an old duplicate
-	// checks more filters. So does looking up a new event, until [youngKeys] covers L0.
+	// checks more filters. So does looking up a new event, until the filter of young keys covers L0.
 	sublevels = 48
 	// stopSublevels is the number of sublevels at which writes wait for compactions.
 	stopSublevels = 96
@@ -86,7 +84,7 @@ func (s *Store) writableOptions(gen *generation) *pebble.Options {
 		DataCorruption:  func(i pebble.DataCorruptionInfo) { s.fail(corruption(i)) },
 		FlushEnd:        func(pebble.FlushInfo) { gen.noteFlush() },
 		// CompactionEnd would be too early: Pebble calls it before it shows the new tables.
-		TableDeleted: func(pebble.TableDeleteInfo) { gen.isListed.Store(false) },
+		TableDeleted: func(pebble.TableDeleteInfo) { gen.files.NoteChange() },
 		WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
 			s.opts.OnStall(true)
 			s.log.Warn("writes wait for the disk", "reason", i.Reason)
@@ -107,10 +105,10 @@ func (s *Store) writableOptions(gen *generation) *pebble.Options {
 	uncompressed := *sstable.NoCompression
 	for i := range o.Levels {
 		o.Levels[i] = pebble.LevelOptions{
-			BlockSize:      tableBlockBytes,
+			BlockSize:      dedup.TableBlockBytes,
 			IndexBlockSize: indexBlockBytes,
 			Compression:    func() *sstable.CompressionProfile { return &uncompressed },
-			FilterPolicy:   bloom.FilterPolicy(filterBits(i)),
+			FilterPolicy:   bloom.FilterPolicy(dedup.FilterBits(i)),
 		}
 		o.TargetFileSizes[i] = s.opts.sizes.tableBytes
 	}
@@ -171,19 +169,7 @@ func (s *Store) readOnlyOptions() *pebble.Options {
 }
 
 // bloomFilter reads the filter of any level.
-func bloomFilter() pebble.FilterPolicy { return bloom.FilterPolicy(filterBits(lastLevel)) }
-
-// lastLevel is Pebble's largest level.
-const lastLevel = 6
-
-// filterBits returns the bits per key in a level's filters. 10 bits let one in a hundred absent keys pass. A
-// lookup asks several tables above the last level, and they have few of the keys, so more bits are cheap there.
-func filterBits(level int) int {
-	if level == lastLevel {
-		return 10
-	}
-	return 14
-}
+func bloomFilter() pebble.FilterPolicy { return bloom.FilterPolicy(dedup.FilterBits(dedup.LastLevel)) }
 
 // openPebble opens a database. An error that doesn't come from the operating system means that the
 // files are corrupted.
@@ -286,9 +272,7 @@ type generation struct {
 	db     *pebble.DB
 	newest newestBlocks
 	rows   rowFilter
-	files  *keyFiles
-	// isListed means that no table was flushed or deleted since [keyFinder] last listed them.
-	isListed atomic.Bool
+	files  *dedup.Files
 	// flushed receives a signal after each flush.
 	flushed chan struct{}
 	// floor is the id of the first event that the database still has in a block. All earlier blocks
@@ -337,7 +321,7 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 		return nil, summary{}, err
 	}
 	o := s.writableOptions(gen)
-	gen.files = newKeyFiles(o.FS, s.opts.keyFiles())
+	gen.files = dedup.NewFiles(o.FS, s.opts.keyFiles())
 	o.FS = gen.files
 	if gen.db, err = s.openPebble(dir, o); err != nil {
 		gen.rows.Free()
@@ -355,7 +339,7 @@ func (s *Store) closeGeneration(gen *generation) error { return s.finish(gen.clo
 func (g *generation) close() error {
 	g.compactions.Wait()
 	g.rows.Free()
-	g.files.closeAll()
+	g.files.CloseAll()
 	return readError(g.db.Close())
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // plan is a query together with the scan that finds its blocks.
@@ -250,9 +251,9 @@ func (s *Store) findIDs(topics []uint32, eventID string) ([]uint64, error) {
 	}
 	defer s.genMu.RUnlock()
 	var ids []uint64
-	key := make([]byte, dedupKeyLen)
+	key := make([]byte, dedup.KeyLen)
 	for _, topic := range topics {
-		newDedupKey(topic, []byte(eventID)).put(key)
+		dedup.NewKey(topic, []byte(eventID)).Put(key)
 		value, closer, err := gen.db.Get(key)
 		if errors.Is(err, pebble.ErrNotFound) {
 			continue
@@ -260,13 +261,13 @@ func (s *Store) findIDs(topics []uint32, eventID string) ([]uint64, error) {
 		if err != nil {
 			return nil, readError(err)
 		}
-		v, err := parseStored(value)
+		v, err := dedup.ParseValue(value)
 		if err = errors.Join(err, closer.Close()); err != nil {
 			return nil, err
 		}
 		// The key of a refused event has a mark in place of an id, and no block to read.
-		if !v.isRefused() {
-			ids = append(ids, v.id)
+		if !v.IsRefused() {
+			ids = append(ids, v.ID)
 		}
 	}
 	return ids, nil

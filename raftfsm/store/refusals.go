@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // A refused event is only in the Raft log, and a retry puts it there again. That requires a purge if an
@@ -58,8 +59,8 @@ func groupKey(list int, hashes []byte) []byte {
 	return append(scopesKey('g'), hash[:8]...)
 }
 
-func refusalKey(k dedupKey) []byte {
-	key := k.encode()
+func refusalKey(k dedup.Key) []byte {
+	key := k.Encode()
 	return append(scopesKey('r'), key[:]...)
 }
 
@@ -122,7 +123,7 @@ func (t *txn) noteRefusals(step *Step, events []stagedEvent) error {
 	}
 	for i := range events {
 		v := &t.slots[events[i].slot]
-		if !v.isRefused() {
+		if !v.IsRefused() {
 			continue
 		}
 		// fresh stays set for the whole transaction, which can have both the refusal and its retries.
@@ -131,12 +132,12 @@ func (t *txn) noteRefusals(step *Step, events []stagedEvent) error {
 		switch {
 		case s.Last == 0: // any scope will come after this refusal, so there is no need for its index
 		case isFirst:
-			if err := t.setIndex(refusalKey(v.key), step.Index); err != nil {
+			if err := t.setIndex(refusalKey(v.Key), step.Index); err != nil {
 				return err
 			}
 		// One covered retry marks the whole log entry, so its other events need no lookup.
 		case t.retried < step.Index:
-			isCovered, err := t.isCovered(v.key, events[i].record)
+			isCovered, err := t.isCovered(v.Key, events[i].record)
 			if err != nil {
 				return err
 			}
@@ -149,7 +150,7 @@ func (t *txn) noteRefusals(step *Step, events []stagedEvent) error {
 }
 
 // isCovered reports whether an erasure has covered an event since it was refused.
-func (t *txn) isCovered(key dedupKey, r rawRecord) (bool, error) {
+func (t *txn) isCovered(key dedup.Key, r rawRecord) (bool, error) {
 	s := &t.meters.scopes
 	covered := s.All
 	r.view(0, &t.meters.event)

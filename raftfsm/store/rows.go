@@ -296,9 +296,9 @@ func valueIf(found bool, it *pebble.Iterator) ([]byte, error) {
 func (t *txn) countRowRead(row *openRow, found bool) {
 	switch {
 	case found && t.store.rowCache.IsFull(row.id, row.isLong()):
-		t.store.memory.rowCache.addRead()
+		t.store.memory.rowCache.addReads(1)
 	case !found && t.gen.rows.complete.Load():
-		t.store.memory.rowFilter.addRead()
+		t.store.memory.rowFilter.addReads(1)
 	case !found:
 		t.gen.rows.noteMiss()
 	}

@@ -127,7 +127,7 @@ func (s *Store) Swap(i *Incoming) error {
 	s.copies.add(old.dir, 0)
 	s.copies.forget(i.dir)
 	old.isReplaced = true
-	old.files.closeAll() // the new generation needs their share of the open files
+	old.files.CloseAll() // the new generation needs their share of the open files
 	// Closing waits for compactions, and deleting takes long too. The node can't vote until Swap returns.
 	s.removals.Go(func() { s.drop(old) })
 	return nil
@@ -164,7 +164,7 @@ func (s *Store) replace(next *generation, sum summary) {
 	defer s.stateMu.Unlock()
 	s.gen, s.summary = next, sum
 	// These caches describe the old database. They would lead to wrong decisions about the new one.
-	s.keys.clear()
+	s.keys.Clear()
 	s.metering = metering{}
 	// The sender may have shrunk other blocks, so searches can't continue in its time index.
 	s.rewrites.Add(1)

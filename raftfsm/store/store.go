@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
 )
@@ -66,7 +67,7 @@ type Store struct {
 
 	// Only the goroutine of the state machine uses these fields, without a lock.
 	txn  txn
-	keys keyFinder
+	keys dedup.Finder
 	// stopBackground ends the tasks that startBackground has started.
 	stopBackground func()
 
@@ -121,7 +122,7 @@ func Open(dir string, o Options) (*Store, error) {
 		}
 	}
 	s.cache = newCache(o)
-	s.keys.store = s
+	s.keys = s.newKeyFinder()
 	s.untilClose, s.beginClose = context.WithCancel(context.Background())
 	s.searches = make(chan struct{}, searchTurns)
 	s.rowCache = rowcache.New(o.RowCacheBytes)
@@ -267,7 +268,7 @@ func (s *Store) Close() error {
 	gen := s.gen
 	s.gen = nil
 	// With genMu, no Write is using this memory.
-	s.keys.clear()
+	s.keys.Clear()
 	s.rowCache.Clear()
 	s.genMu.Unlock()
 	unrefErr := s.unref(gen)

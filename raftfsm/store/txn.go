@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // Step is one step of a [Store.Write]: a batch of events or holds, or some other changes.
@@ -73,9 +74,11 @@ type txn struct {
 	// events contains an element for each event of all steps, and keys its dedup key. slots
 	// contains one element for each distinct key, sorted by key. Events with the same key share a
 	// slot, so duplicates within a batch or a transaction are found too.
-	events  []stagedEvent
-	keys    []stagedKey
-	slots   []slot
+	events []stagedEvent
+	keys   []stagedKey
+	slots  []slot
+	// sought is the buffer for lookUpKeys.
+	sought  []*dedup.Entry
 	recalls uint32
 
 	meters *metering
@@ -107,7 +110,7 @@ type stagedEvent struct {
 }
 
 type stagedKey struct {
-	dedupKey
+	dedup.Key
 	event uint32
 }
 
@@ -138,7 +141,7 @@ func (s *Store) Write(pos RaftPosition, steps []Step, metadata func() map[string
 	if err := s.checkFailed(); err != nil {
 		return err
 	}
-	// recentKeys also relies on this order when it drops old keys.
+	// The finder of dedup keys also relies on this order when it drops old keys.
 	if last := s.applied.position.Index; pos.Index <= last {
 		return fmt.Errorf("%w: log index %d after %d", errOrder, pos.Index, last)
 	}
@@ -206,6 +209,7 @@ func (t *txn) reset() {
 		t.events = old.events[:0]
 		t.keys = old.keys[:0]
 		t.slots = old.slots[:0]
+		t.sought = old.sought
 	}
 }
 
@@ -220,7 +224,7 @@ func (t *txn) run(steps []Step) error {
 		ends[i] = len(t.events)
 	}
 	t.assignSlots()
-	if err := t.store.keys.lookUp(t.gen, t.slots); err != nil {
+	if err := t.lookUpKeys(); err != nil {
 		return err
 	}
 	from := 0
@@ -247,7 +251,7 @@ func (t *txn) stage(step *Step) error {
 		if topic == noTopic && step.Holds == nil {
 			topic = t.topics.create(r.topic())
 		}
-		t.keys = append(t.keys, stagedKey{newDedupKey(topic, r.eventID()), uint32(len(t.events))})
+		t.keys = append(t.keys, stagedKey{dedup.NewKey(topic, r.eventID()), uint32(len(t.events))})
 		t.events = append(t.events, stagedEvent{record: r, topic: topic})
 	}
 	return nil
@@ -357,17 +361,17 @@ func (t *txn) writeIndexes() error {
 	fresh := 0
 	for i := range t.slots {
 		if v := &t.slots[i]; v.fresh {
-			op := t.batch.SetDeferred(dedupKeyLen, dedupValueLen)
-			v.key.put(op.Key)
-			v.put(op.Value)
-			if v.isRefused() { // no block has the event, so the digest of the blocks doesn't cover it
+			op := t.batch.SetDeferred(dedup.KeyLen, dedup.ValueLen)
+			v.Key.Put(op.Key)
+			v.Value.Put(op.Value)
+			if v.IsRefused() { // no block has the event, so the digest of the blocks doesn't cover it
 				t.applied.meters += hashEntry(op.Key, op.Value)
 			}
 			t.finish(op)
 			fresh++
 		}
 	}
-	if err := t.store.keys.recent.reserve(fresh, t.store.opts.sizes.segment); err != nil {
+	if err := t.store.keys.Reserve(fresh); err != nil {
 		return err
 	}
 	for _, id := range t.topics.touched {
@@ -400,7 +404,7 @@ func (t *txn) makeVisible() {
 	t.gen.newest.add(t.written)
 	for i := range t.slots {
 		if v := &t.slots[i]; v.fresh {
-			s.keys.add(v.key, v.stored, t.applied.position.Index)
+			s.keys.Add(v.Key, v.Value, t.applied.position.Index)
 		}
 	}
 	// The rest changes under one lock, so a reader never sees the counters of one commit with the topics

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // VerifyContext checks the store in dir without changing it. It also works on a disk that is mounted
@@ -227,23 +228,23 @@ func (a *audit) add(ctx context.Context, key, value []byte) error {
 
 // addKey adds an entry of the dedup index.
 func (a *audit) addKey(key, value []byte) error {
-	v, err := parseStored(value)
+	v, err := dedup.ParseValue(value)
 	if err != nil {
 		return err
 	}
 	// A refused event has no id and isn't counted in Unique, so only the hash of the meters covers its key.
-	if v.isRefused() {
+	if v.IsRefused() {
 		a.meters.entries += hashEntry(key, value)
 		return nil
 	}
-	k, err := parseDedupKey(key)
+	k, err := dedup.ParseKey(key)
 	// Blocks sort before dedup keys, so last is already the newest event.
-	if err != nil || v.id > a.last {
-		return fmt.Errorf("%w: dedup entry %x of event %d", oncelog.ErrCorrupt, key, v.id)
+	if err != nil || v.ID > a.last {
+		return fmt.Errorf("%w: dedup entry %x of event %d", oncelog.ErrCorrupt, key, v.ID)
 	}
 	a.keys++
-	if a.indexes.isKept(k.topic, v.id) || a.indexes.lingering.has(v.id) {
-		a.indexes.found(v.id, key, value)
+	if a.indexes.isKept(k.Topic, v.ID) || a.indexes.lingering.has(v.ID) {
+		a.indexes.found(v.ID, key, value)
 	}
 	return nil
 }

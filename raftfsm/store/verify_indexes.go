@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 const (
@@ -72,10 +73,10 @@ func (x *indexAudit) expectRecord(ctx context.Context, id uint64, topic uint32, 
 	if r.isBlank() {
 		return nil
 	}
-	var key [dedupKeyLen]byte
-	var value [dedupValueLen]byte
-	newDedupKey(topic, r.eventID()).put(key[:])
-	stored{id: id, payload: r.payloadHash()}.put(value[:])
+	var key [dedup.KeyLen]byte
+	var value [dedup.ValueLen]byte
+	dedup.NewKey(topic, r.eventID()).Put(key[:])
+	dedup.Value{ID: id, Payload: r.payloadHash()}.Put(value[:])
 	x.expect(id, key[:], value[:])
 	if x.isKept(topic, id) {
 		return nil
@@ -97,13 +98,13 @@ func (x *indexAudit) findLingering(ctx context.Context) error {
 		return "verifying the keys of removed events", keys, x.sum.applied.Unique
 	}
 	return visitEntries(ctx, x.db, keysOf(kindDedup), progress, func(key, value []byte) error {
-		v, err := parseStored(value)
-		if err != nil || v.isRefused() {
+		v, err := dedup.ParseValue(value)
+		if err != nil || v.IsRefused() {
 			return err
 		}
 		keys++
-		if x.lingering.has(v.id) {
-			x.found(v.id, key, value)
+		if x.lingering.has(v.ID) {
+			x.found(v.ID, key, value)
 		}
 		return nil
 	})
@@ -184,14 +185,14 @@ func (x *indexAudit) lookUpBlock(b block) error {
 		if r.isBlank() {
 			continue
 		}
-		var k [dedupKeyLen]byte
-		newDedupKey(topic, r.eventID()).put(k[:])
-		v, err := getKey(x.db, k[:], parseStored)
+		var k [dedup.KeyLen]byte
+		dedup.NewKey(topic, r.eventID()).Put(k[:])
+		v, err := getKey(x.db, k[:], dedup.ParseValue)
 		if err != nil {
 			return fmt.Errorf("event %d: dedup index: %w", id, err)
 		}
-		if v.id != id || v.payload != r.payloadHash() {
-			return fmt.Errorf("%w: event %d: the dedup index says event %d", oncelog.ErrCorrupt, id, v.id)
+		if v.ID != id || v.Payload != r.payloadHash() {
+			return fmt.Errorf("%w: event %d: the dedup index says event %d", oncelog.ErrCorrupt, id, v.ID)
 		}
 	}
 	for topic, want := range topics {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // countedGets counts the lookups in a database.
@@ -37,16 +38,16 @@ func storeToVerify(t *testing.T, fs vfs.FS, events int) *Store {
 
 // keyToVerify returns the dedup key of an event in a storeToVerify.
 func keyToVerify(id int) []byte {
-	key := make([]byte, dedupKeyLen)
-	newDedupKey(0, fmt.Append(nil, id)).put(key)
+	key := make([]byte, dedup.KeyLen)
+	dedup.NewKey(0, fmt.Append(nil, id)).Put(key)
 	return key
 }
 
 // spoilKey gives the dedup key of an event in a storeToVerify the hash of another payload.
 func spoilKey(t *testing.T, s *Store, id int) {
 	t.Helper()
-	value := make([]byte, dedupValueLen)
-	stored{id: uint64(id), payload: 1}.put(value)
+	value := make([]byte, dedup.ValueLen)
+	dedup.Value{ID: uint64(id), Payload: 1}.Put(value)
 	require.NoError(t, s.gen.db.Set(keyToVerify(id), value, pebble.NoSync))
 }
 

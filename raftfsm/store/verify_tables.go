@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
 )
 
@@ -88,7 +89,7 @@ func (a *tableAudit) run(ctx context.Context, fs vfs.FS, path string) (err error
 	if err != nil {
 		return err
 	}
-	if at, ok := layout.FilterByName(filterName); ok {
+	if at, ok := layout.FilterByName(dedup.FilterName); ok {
 		filter, err := a.table.BlockReader().Read(ctx, sstblock.ReadEnv{BufferPool: a.buffers}, nil, at, blockkind.Filter,
 			func(*sstblock.Metadata, []byte) error { return nil })
 		if err != nil {

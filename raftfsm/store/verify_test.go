@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // verifyDatabase checks the content of a database that doesn't change in the meantime.
@@ -70,18 +71,18 @@ func TestVerifyFindsWhatChecksumsDoNot(t *testing.T) {
 	other := rawRecord(AppendRecord(nil, event("a", "1", `{"n":9}`)))
 	forged := make([]byte, blockLen([]rawRecord{other}))
 	putBlock(forged, 1, []rawRecord{other})
-	dedup := make([]byte, dedupKeyLen)
-	newDedupKey(0, []byte("1")).put(dedup)
-	wrongID := make([]byte, dedupValueLen)
-	stored{id: 3}.put(wrongID)
+	firstKey := make([]byte, dedup.KeyLen)
+	dedup.NewKey(0, []byte("1")).Put(firstKey)
+	wrongID := make([]byte, dedup.ValueLen)
+	dedup.Value{ID: 3}.Put(wrongID)
 
 	for name, tamper := range map[string]func(*pebble.DB) error{
 		"another payload": func(db *pebble.DB) error { return db.Set(blockKey(1), forged, pebble.NoSync) },
 		"a missing block": func(db *pebble.DB) error { return db.Delete(blockKey(1), pebble.NoSync) },
 		"an extra block":  func(db *pebble.DB) error { return db.Set(blockKey(3), forged, pebble.NoSync) },
-		"a missing key":   func(db *pebble.DB) error { return db.Delete(dedup, pebble.NoSync) },
+		"a missing key":   func(db *pebble.DB) error { return db.Delete(firstKey, pebble.NoSync) },
 		"a key of no event": func(db *pebble.DB) error {
-			return db.Set(dedup, wrongID, pebble.NoSync)
+			return db.Set(firstKey, wrongID, pebble.NoSync)
 		},
 		"a missing index entry": func(db *pebble.DB) error { return db.Delete(topicKey(1, 2), pebble.NoSync) },
 		"a missing span of time": func(db *pebble.DB) error {
@@ -164,13 +165,13 @@ func TestVerifyAReadOnlyDisk(t *testing.T) {
 func TestVerifyOfflineHoldsEveryIndexAgainstEveryRecord(t *testing.T) {
 	t.Parallel()
 	key := func(topic uint32, id string) []byte {
-		k := make([]byte, dedupKeyLen)
-		newDedupKey(topic, []byte(id)).put(k)
+		k := make([]byte, dedup.KeyLen)
+		dedup.NewKey(topic, []byte(id)).Put(k)
 		return k
 	}
-	value := func(v stored) []byte {
-		b := make([]byte, dedupValueLen)
-		v.put(b)
+	value := func(v dedup.Value) []byte {
+		b := make([]byte, dedup.ValueLen)
+		v.Put(b)
 		return b
 	}
 	hashOf := func(payload string) uint64 {
@@ -190,19 +191,19 @@ func TestVerifyOfflineHoldsEveryIndexAgainstEveryRecord(t *testing.T) {
 	for want, tamper := range map[string]func(*pebble.Batch) error{
 		"": func(*pebble.Batch) error { return nil },
 		"event 1: the dedup index says event 2": func(b *pebble.Batch) error {
-			if err := b.Set(key(0, "1"), value(stored{2, hashOf(`{"n":1}`)}), nil); err != nil {
+			if err := b.Set(key(0, "1"), value(dedup.Value{ID: 2, Payload: hashOf(`{"n":1}`)}), nil); err != nil {
 				return err
 			}
-			return b.Set(key(0, "2"), value(stored{1, hashOf(`{"n":2}`)}), nil)
+			return b.Set(key(0, "2"), value(dedup.Value{ID: 1, Payload: hashOf(`{"n":2}`)}), nil)
 		},
 		"event 2: the dedup index": func(b *pebble.Batch) error {
-			return b.Set(key(0, "2"), value(stored{2, hashOf(`{"n":1}`)}), nil)
+			return b.Set(key(0, "2"), value(dedup.Value{ID: 2, Payload: hashOf(`{"n":1}`)}), nil)
 		},
 		"event 1: dedup index: corrupt data: it is missing": func(b *pebble.Batch) error {
 			if err := b.Delete(key(0, "1"), nil); err != nil {
 				return err
 			}
-			return b.Set(key(0, "x"), value(stored{1, 0}), nil)
+			return b.Set(key(0, "x"), value(dedup.Value{ID: 1, Payload: 0}), nil)
 		},
 		`block 1 has of topic "a" {events:2 `: func(b *pebble.Batch) error {
 			if err := b.Set(topicKey(0, 1), entry(one), nil); err != nil {

@@ -1,4 +1,4 @@
-package store
+package dedup
 
 import (
 	"math"
@@ -18,13 +18,9 @@ type keyTables struct {
 	byNumber map[pebble.TableNum]*keyTable
 	// young has the tables that [youngKeys] covers, and old the others.
 	young, old []tableRun
-	// lookups counts the keys that were looked up.
-	lookups int64
+	// lookups counts the keys that were looked up. idleLookups is [Sizes.IdleLookups].
+	lookups, idleLookups int64
 }
-
-// idleLookups is how long a table keeps its memory without being needed. Keys are sorted by topic, so a topic
-// that gets no more events leaves its memory to the others.
-const idleLookups = 1 << 24
 
 func (l *keyTables) isIdle(t *keyTable) bool { return l.lookups >= t.idleAt }
 
@@ -32,7 +28,7 @@ func (l *keyTables) isIdle(t *keyTable) bool { return l.lookups >= t.idleAt }
 func (l *keyTables) use(probes []probe) (anyWasIdle bool) {
 	for _, p := range probes {
 		anyWasIdle = anyWasIdle || l.isIdle(p.table)
-		p.table.idleAt = l.lookups + idleLookups
+		p.table.idleAt = l.lookups + l.idleLookups
 	}
 	return anyWasIdle
 }
@@ -41,14 +37,14 @@ func (l *keyTables) use(probes []probe) (anyWasIdle bool) {
 type tableRun []boundedTable
 
 type boundedTable struct {
-	first, last dedupKey
+	first, last Key
 	table       *keyTable
 }
 
 // update replaces the list with Pebble's. Tables that are in both keep what they have loaded.
 func (l *keyTables) update(fs vfs.FS, dir string, levels [][]pebble.SSTableInfo, young *youngKeys) {
 	gone := l.byNumber
-	*l = keyTables{byNumber: make(map[pebble.TableNum]*keyTable, len(gone)), lookups: l.lookups}
+	*l = keyTables{byNumber: make(map[pebble.TableNum]*keyTable, len(gone)), lookups: l.lookups, idleLookups: l.idleLookups}
 	for level, tables := range levels {
 		var youngRuns, oldRuns []tableRun
 		for i := range tables {
@@ -81,30 +77,30 @@ func newKeyTable(path string, level int, size uint64) *keyTable {
 	const bytesPerKey, bytesPerIndexEntry = 36, 20
 	return &keyTable{
 		path:        path,
-		filterBytes: int64(size) / bytesPerKey * int64(filterBits(level)) / 8,
-		indexBytes:  (int64(size)/tableBlockBytes + 1) * bytesPerIndexEntry,
+		filterBytes: int64(size) / bytesPerKey * int64(FilterBits(level)) / 8,
+		indexBytes:  (int64(size)/TableBlockBytes + 1) * bytesPerIndexEntry,
 	}
 }
 
 // boundOf rounds a table's bound, which can be any key, to a dedup key. No dedup key of the table is outside
 // of the rounded bounds.
-func boundOf(key []byte) dedupKey {
-	if key[0] < kindDedup {
-		return dedupKey{}
+func boundOf(key []byte) Key {
+	if key[0] < Kind {
+		return Key{}
 	}
-	if key[0] > kindDedup {
-		return dedupKey{math.MaxUint32, math.MaxUint64, math.MaxUint64}
+	if key[0] > Kind {
+		return Key{math.MaxUint32, math.MaxUint64, math.MaxUint64}
 	}
-	var padded [dedupKeyLen]byte
+	var padded [KeyLen]byte
 	copy(padded[:], key)
-	k, _ := parseDedupKey(padded[:]) // its kind and its length are right
+	k, _ := ParseKey(padded[:]) // its kind and its length are right
 	return k
 }
 
 // addToRuns puts a table into the first run that it doesn't overlap.
 func addToRuns(runs []tableRun, t boundedTable) []tableRun {
 	for i, run := range runs {
-		if at := run.search(t.first); at == len(run) || t.last.compare(run[at].first) < 0 {
+		if at := run.search(t.first); at == len(run) || t.last.Compare(run[at].first) < 0 {
 			runs[i] = slices.Insert(run, at, t)
 			return runs
 		}
@@ -113,21 +109,21 @@ func addToRuns(runs []tableRun, t boundedTable) []tableRun {
 }
 
 // search returns the index of the first table that doesn't end before a key.
-func (r tableRun) search(k dedupKey) int {
-	return sort.Search(len(r), func(i int) bool { return r[i].last.compare(k) >= 0 })
+func (r tableRun) search(k Key) int {
+	return sort.Search(len(r), func(i int) bool { return r[i].last.Compare(k) >= 0 })
 }
 
 // appendProbes appends a probe for each of some sorted keys that is within the bounds of a table.
 func (r tableRun) appendProbes(probes []probe, keys []soughtKey) []probe {
 	for _, k := range keys {
-		key := k.slot.key
-		if r[0].last.compare(key) < 0 {
+		key := k.entry.Key
+		if r[0].last.Compare(key) < 0 {
 			r = r[r.search(key):]
 		}
 		if len(r) == 0 {
 			break
 		}
-		if r[0].first.compare(key) <= 0 {
+		if r[0].first.Compare(key) <= 0 {
 			probes = append(probes, probe{k, r[0].table})
 		}
 	}
@@ -167,3 +163,19 @@ func (l *keyTables) fit(limit int64) (used, wanted int64) {
 	}
 	return used, wanted
 }
+
+// LastLevel is Pebble's largest level.
+const LastLevel = 6
+
+// FilterBits returns the bits per key in a level's filters. 10 bits let one in a hundred absent keys pass. A
+// lookup asks several tables above the last level, and they have few of the keys, so more bits are cheap there.
+func FilterBits(level int) int {
+	if level == LastLevel {
+		return 10
+	}
+	return 14
+}
+
+// TableBlockBytes is the size of a table's blocks, and therefore of the read that finds a duplicate. A block of
+// events is larger, and gets its own table block.
+const TableBlockBytes = 4 << 10

@@ -1,4 +1,4 @@
-package store
+package dedup
 
 import (
 	"github.com/cockroachdb/pebble/v2"
@@ -19,11 +19,8 @@ type youngKeys struct {
 	room int64
 }
 
-// youngBytes is the largest useful size of the filter. It covers all tables of L0 several times over.
-const youngBytes = 16 << 20
-
-func (y *youngKeys) add(k dedupKey) {
-	y.filter.Add(k.hash())
+func (y *youngKeys) add(k Key) {
+	y.filter.Add(k.Hash())
 	y.room--
 }
 
@@ -31,14 +28,14 @@ func (y *youngKeys) add(k dedupKey) {
 func (y *youngKeys) covers(t *pebble.TableInfo) bool { return t.SmallestSeqNum >= y.from }
 
 // restart forgets the keys of the tables. Each stored key must be in one of them, or in recent.
-func (y *youngKeys) restart(levels [][]pebble.SSTableInfo, recent *recentKeys, o *Options) error {
-	filter, err := offheap.NewFilter(min(o.FilterBytes, youngBytes))
+func (y *youngKeys) restart(levels [][]pebble.SSTableInfo, recent *recentKeys, sizes Sizes) error {
+	filter, err := offheap.NewFilter(sizes.YoungBytes)
 	if err != nil {
 		return err
 	}
 	y.filter.Free()
 	// In a new store, from stays 0, and so even covers the last level, where Pebble sets all numbers to 0.
-	*y = youngKeys{filter: filter, room: o.sizes.youngKeys}
+	*y = youngKeys{filter: filter, room: sizes.YoungKeys}
 	for _, level := range levels {
 		for i := range level {
 			y.from = max(y.from, level[i].LargestSeqNum+1)
@@ -46,7 +43,7 @@ func (y *youngKeys) restart(levels [][]pebble.SSTableInfo, recent *recentKeys, o
 	}
 	// These keys use no room, or a small filter would be full from the start, and restart after each flush.
 	for k := range recent.all() {
-		y.filter.Add(k.hash())
+		y.filter.Add(k.Hash())
 	}
 	return nil
 }

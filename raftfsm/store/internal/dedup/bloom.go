@@ -1,4 +1,4 @@
-package store
+package dedup
 
 import "encoding/binary"
 
@@ -16,8 +16,8 @@ type tableFilter struct {
 
 const (
 	lineBytes = 64
-	// filterName is the name of this format in a table.
-	filterName = "fullfilter.rocksdb.BuiltinBloomFilter"
+	// FilterName is the name of this format in a table.
+	FilterName = "fullfilter.rocksdb.BuiltinBloomFilter"
 )
 
 func parseTableFilter(data []byte) (f tableFilter, ok bool) {
@@ -47,15 +47,15 @@ func (f *tableFilter) mayHave(hash uint32) bool {
 }
 
 // tableHash returns the hash under which the tables' filters know a key.
-func tableHash(k dedupKey) uint32 {
+func tableHash(k Key) uint32 {
 	const seed, factor = 0xbc9f1d34, 0xc6a4a793
-	key := k.encode()
-	hash := uint32(seed ^ dedupKeyLen*factor%(1<<32))
-	for i := 0; i+4 <= dedupKeyLen; i += 4 {
+	key := k.Encode()
+	hash := uint32(seed ^ KeyLen*factor%(1<<32))
+	for i := 0; i+4 <= KeyLen; i += 4 {
 		hash = (hash + binary.LittleEndian.Uint32(key[i:])) * factor
 		hash ^= hash >> 16
 	}
 	// One byte is left, which the format treats as signed.
-	hash = (hash + uint32(int8(key[dedupKeyLen-1]))) * factor
+	hash = (hash + uint32(int8(key[KeyLen-1]))) * factor
 	return hash ^ hash>>24
 }

@@ -1,4 +1,4 @@
-package store
+package dedup
 
 const (
 	// localityKeys is the maximum number of cached events, at about 80 bytes each.
@@ -27,7 +27,7 @@ const (
 type localityCache struct {
 	// young receives the events that are read. When it's full, old is dropped and young becomes
 	// old.
-	young, old map[dedupKey]stored
+	young, old map[Key]Value
 	// marks counts the lookups in the tables by neighborhood. A neighborhood's index is its number
 	// modulo localityMarks.
 	marks [localityMarks]localityMark
@@ -43,9 +43,9 @@ type localityMark struct {
 	lookUps int
 }
 
-func (r *localityCache) find(k dedupKey) (stored, bool) {
+func (r *localityCache) find(k Key) (Value, bool) {
 	if r.credit == 0 {
-		return stored{}, false
+		return Value{}, false
 	}
 	v, ok := r.young[k]
 	if !ok {
@@ -63,7 +63,7 @@ func (r *localityCache) find(k dedupKey) (stored, bool) {
 }
 
 // has reports whether a key was added lately. Unlike find, it doesn't count as a hit or a miss.
-func (r *localityCache) has(k dedupKey) bool {
+func (r *localityCache) has(k Key) bool {
 	_, ok := r.young[k]
 	return ok
 }
@@ -86,22 +86,17 @@ func (r *localityCache) shouldRead(id uint64) bool {
 }
 
 // add caches the events of a block.
-func (r *localityCache) add(b block, topicIDs map[string]uint32) {
-	if len(r.young)+b.len() > localityKeys/2 {
+func (r *localityCache) add(block []Entry) {
+	if len(r.young)+len(block) > localityKeys/2 {
 		r.young, r.old = r.old, r.young
 		clear(r.young)
 	}
 	if r.young == nil {
-		r.young = make(map[dedupKey]stored)
+		r.young = make(map[Key]Value)
 	}
-	for i, e := range b.events() {
-		// A purge has overwritten the event_id, so only the tables still know the key.
-		if e.isBlank() {
-			continue
-		}
-		k := newDedupKey(topicIDs[string(e.topic())], e.eventID())
-		r.young[k] = stored{id: b.first + uint64(i), payload: e.payloadHash()}
+	for _, e := range block {
+		r.young[e.Key] = e.Value
 	}
 	// Without credit, find wouldn't even look at the new entries.
-	r.credit = min(r.credit+b.len(), localityKeys)
+	r.credit = min(r.credit+len(block), localityKeys)
 }

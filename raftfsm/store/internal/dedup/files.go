@@ -1,16 +1,17 @@
-package store
+package dedup
 
 import (
 	"io/fs"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// keyFiles keeps the tables open that lookups of dedup keys read, because opening a file costs more than reading
+// Files keeps the tables open that lookups of dedup keys read, because opening a file costs more than reading
 // a block. It's also the file system of the database, so it closes each table before Pebble deletes it. An open
 // file would keep its content on the disk, which may include rows that a purge has removed.
-type keyFiles struct {
+type Files struct {
 	vfs.FS
 	// limit is how many files stay open between two calls of use.
 	limit int
@@ -19,21 +20,29 @@ type keyFiles struct {
 	mu       sync.Mutex
 	open     map[string]vfs.File
 	removing map[string]bool
+
+	// isListed means that no table was flushed or deleted since a [Finder] last listed them.
+	isListed atomic.Bool
 }
 
-func newKeyFiles(fs vfs.FS, limit int) *keyFiles {
-	return &keyFiles{FS: fs, limit: limit, open: make(map[string]vfs.File), removing: make(map[string]bool)}
+// NewFiles returns a file system that keeps up to limit tables open. Lookups open up to [OverlappingReads] more
+// while they read.
+func NewFiles(fs vfs.FS, limit int) *Files {
+	return &Files{FS: fs, limit: limit, open: make(map[string]vfs.File), removing: make(map[string]bool)}
 }
+
+// NoteChange must be called whenever Pebble has flushed or deleted a table. It never blocks.
+func (f *Files) NoteChange() { f.isListed.Store(false) }
 
 // use calls read, which may call get, and use those files until it returns.
-func (f *keyFiles) use(read func()) {
+func (f *Files) use(read func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	read()
 	f.keepOnly(f.limit)
 }
 
-func (f *keyFiles) get(path string) (vfs.File, error) {
+func (f *Files) get(path string) (vfs.File, error) {
 	if file := f.open[path]; file != nil {
 		return file, nil
 	}
@@ -49,7 +58,7 @@ func (f *keyFiles) get(path string) (vfs.File, error) {
 }
 
 // keepOnly closes all but n files. Keys are hashes, so it doesn't matter which ones stay.
-func (f *keyFiles) keepOnly(n int) {
+func (f *Files) keepOnly(n int) {
 	for path := range f.open {
 		if len(f.open) <= n {
 			return
@@ -58,21 +67,29 @@ func (f *keyFiles) keepOnly(n int) {
 	}
 }
 
-func (f *keyFiles) closeFile(path string) {
+func (f *Files) closeFile(path string) {
 	if file := f.open[path]; file != nil {
 		_ = file.Close() // it was only read
 		delete(f.open, path)
 	}
 }
 
-func (f *keyFiles) closeAll() {
+// CountOpen returns how many tables are open.
+func (f *Files) CountOpen() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.open)
+}
+
+// CloseAll closes the open tables.
+func (f *Files) CloseAll() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.keepOnly(0)
 }
 
 // Remove implements [vfs.FS].
-func (f *keyFiles) Remove(path string) error {
+func (f *Files) Remove(path string) error {
 	f.mu.Lock()
 	f.closeFile(path)
 	f.removing[path] = true
@@ -86,4 +103,4 @@ func (f *keyFiles) Remove(path string) error {
 }
 
 // Unwrap implements [vfs.FS].
-func (f *keyFiles) Unwrap() vfs.FS { return f.FS }
+func (f *Files) Unwrap() vfs.FS { return f.FS }

@@ -1,4 +1,4 @@
-package store
+package dedup
 
 import (
 	"bytes"
@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	sstblock "github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
@@ -48,6 +49,9 @@ var (
 	errTableLayout = errors.New("only Pebble can read a table with this layout")
 	errNotLoaded   = errors.New("the table's index isn't in memory")
 )
+
+// tableOptions are enough to read a table's layout.
+var tableOptions = pebble.DefaultOptions().MakeReaderOptions()
 
 // keySchema describes the columns of a table's blocks. It's Pebble's default.
 var keySchema = colblk.DefaultKeySchema(tableOptions.Comparer, 16)
@@ -120,7 +124,7 @@ func (t *keyTable) readLayout(file vfs.File) (filter, index sstblock.Handle, err
 	if err != nil {
 		return filter, index, err
 	}
-	filter, hasFilter := layout.FilterByName(filterName)
+	filter, hasFilter := layout.FilterByName(FilterName)
 	if !hasFilter || len(layout.Index) != 1 || len(layout.ValueBlock) > 0 || !layout.Format.BlockColumnar() {
 		return filter, index, errTableLayout
 	}
@@ -150,8 +154,8 @@ func (t *keyTable) unload() {
 }
 
 // prefetch asks the operating system to start reading the block of a key. The table must be loaded.
-func (t *keyTable) prefetch(file vfs.File, k dedupKey) {
-	key := k.encode()
+func (t *keyTable) prefetch(file vfs.File, k Key) {
+	key := k.Encode()
 	var index colblk.IndexIter
 	index.InitWithDecoder(tableOptions.Comparer, &t.index, sstblock.NoTransforms)
 	if !index.SeekGE(key[:]) {
@@ -164,32 +168,32 @@ func (t *keyTable) prefetch(file vfs.File, k dedupKey) {
 
 // find returns what the table has under a key. The table must be loaded. Several goroutines may call find at the
 // same time.
-func (t *keyTable) find(file vfs.File, k dedupKey) (stored, error) {
+func (t *keyTable) find(file vfs.File, k Key) (Value, error) {
 	r := blockReaders.Get().(*blockReader)
 	defer blockReaders.Put(r)
-	key := k.encode()
+	key := k.Encode()
 	var index colblk.IndexIter
 	index.InitWithDecoder(tableOptions.Comparer, &t.index, sstblock.NoTransforms)
 	// A key beyond the end of its block is rare. Like Pebble, this then tries the next block, so it finds every
-	// key that verifyTables finds.
+	// key that the store's verification finds.
 	for ok := index.SeekGE(key[:]); ok; ok = index.Next() {
 		at, err := index.BlockHandleWithProperties()
 		if err != nil {
-			return stored{}, err
+			return Value{}, err
 		}
 		if err := r.open(file, at.Handle, t.checksum); err != nil {
-			return stored{}, err
+			return Value{}, err
 		}
 		entry := r.it.SeekGE(key[:], 0)
 		if entry == nil {
 			continue
 		}
 		if bytes.Equal(entry.K.UserKey, key[:]) {
-			return parseStored(entry.InPlaceValue())
+			return ParseValue(entry.InPlaceValue())
 		}
 		break
 	}
-	return stored{}, nil
+	return Value{}, nil
 }
 
 // blockReader has the memory for reading and searching one block of a table.

@@ -1,4 +1,4 @@
-package store
+package dedup
 
 import (
 	"encoding/binary"
@@ -26,12 +26,8 @@ type recentKeys struct {
 	spare offheap.Memory
 }
 
-const (
-	// segmentKeys is how many keys fill a segment. An entry's number must fit into 16 bits.
-	segmentKeys = 1 << 16
-	// keptSegments is how many full segments are kept even though they have been flushed.
-	keptSegments = 6
-)
+// KeptSegments is how many full segments are kept even though they have been flushed.
+const KeptSegments = 6
 
 // keySegment is a hash table that only grows. Its entries are in the order of their arrival, so adding
 // one only writes to a random place in the small index.
@@ -57,14 +53,14 @@ const (
 var keySeed = rand.Uint64() | 1 //nolint:forbidigo // it only decides where a key is in memory
 
 // hashOfKey returns a key's hash. Its high bits select the first slot, and the slot keeps the low 16 bits.
-func hashOfKey(k dedupKey) uint64 {
-	hi, lo := bits.Mul64(k.lo^uint64(k.topic), keySeed)
+func hashOfKey(k Key) uint64 {
+	hi, lo := bits.Mul64(k.Lo^uint64(k.Topic), keySeed)
 	return hi ^ lo
 }
 
 // probe returns the slot that has a key, with its entry. If there is none, it returns the unused slot
 // where the key belongs, and nil. There always is an unused slot.
-func (g *keySegment) probe(k dedupKey, hash uint64) (slot, entry []byte) {
+func (g *keySegment) probe(k Key, hash uint64) (slot, entry []byte) {
 	// The product's high half maps the hash to a slot without a division.
 	first, _ := bits.Mul64(hash, uint64(2*g.most))
 	for i := int(first); ; i++ {
@@ -91,17 +87,17 @@ func (g *keySegment) entry(number int) []byte {
 	return g.memory[g.indexBytes()+number*entryBytes:][:entryBytes]
 }
 
-func keyOfEntry(entry []byte) dedupKey {
-	return dedupKey{
-		lo:    binary.LittleEndian.Uint64(entry),
-		hi:    binary.LittleEndian.Uint64(entry[8:]),
-		topic: binary.LittleEndian.Uint32(entry[16:]),
+func keyOfEntry(entry []byte) Key {
+	return Key{
+		Lo:    binary.LittleEndian.Uint64(entry),
+		Hi:    binary.LittleEndian.Uint64(entry[8:]),
+		Topic: binary.LittleEndian.Uint32(entry[16:]),
 	}
 }
 
 // all yields the keys.
-func (r *recentKeys) all() iter.Seq[dedupKey] {
-	return func(yield func(dedupKey) bool) {
+func (r *recentKeys) all() iter.Seq[Key] {
+	return func(yield func(Key) bool) {
 		for _, g := range r.segments {
 			for i := range g.len {
 				if !yield(keyOfEntry(g.entry(i))) {
@@ -113,14 +109,14 @@ func (r *recentKeys) all() iter.Seq[dedupKey] {
 }
 
 // find searches the newest segment first.
-func (r *recentKeys) find(k dedupKey) (stored, bool) {
+func (r *recentKeys) find(k Key) (Value, bool) {
 	hash := hashOfKey(k)
 	for i := len(r.segments) - 1; i >= 0; i-- {
 		if _, entry := r.segments[i].probe(k, hash); entry != nil {
-			return stored{id: binary.LittleEndian.Uint64(entry[20:]), payload: binary.LittleEndian.Uint64(entry[28:])}, true
+			return Value{ID: binary.LittleEndian.Uint64(entry[20:]), Payload: binary.LittleEndian.Uint64(entry[28:])}, true
 		}
 	}
-	return stored{}, false
+	return Value{}, false
 }
 
 // reserve makes room for some keys, in segments of most keys. It comes before the commit, because it can fail.
@@ -143,7 +139,7 @@ func (r *recentKeys) reserve(keys, most int) (err error) {
 }
 
 // add adds a new key of the commit at index to the first segment that has room.
-func (r *recentKeys) add(k dedupKey, v stored, index uint64) {
+func (r *recentKeys) add(k Key, v Value, index uint64) {
 	i := len(r.segments) - 1
 	// reserve may have added several segments. They must fill up in order, because dropDurable drops them in
 	// order.
@@ -155,11 +151,11 @@ func (r *recentKeys) add(k dedupKey, v stored, index uint64) {
 	// One bit of the hash is always set, or the slot of entry 0 could look unused.
 	binary.LittleEndian.PutUint32(slot, uint32(hash|1)<<16|uint32(g.len))
 	entry := g.entry(g.len)
-	binary.LittleEndian.PutUint64(entry, k.lo)
-	binary.LittleEndian.PutUint64(entry[8:], k.hi)
-	binary.LittleEndian.PutUint32(entry[16:], k.topic)
-	binary.LittleEndian.PutUint64(entry[20:], v.id)
-	binary.LittleEndian.PutUint64(entry[28:], v.payload)
+	binary.LittleEndian.PutUint64(entry, k.Lo)
+	binary.LittleEndian.PutUint64(entry[8:], k.Hi)
+	binary.LittleEndian.PutUint32(entry[16:], k.Topic)
+	binary.LittleEndian.PutUint64(entry[20:], v.ID)
+	binary.LittleEndian.PutUint64(entry[28:], v.Payload)
 	g.len++
 	g.last = index
 }
@@ -169,9 +165,9 @@ func (g *keySegment) isFull() bool { return g.len == g.most }
 // dropDurable drops the segments up to the log index durable, except the newest segments.
 func (r *recentKeys) dropDurable(durable uint64) {
 	n := 0
-	// The last segment is still filling up, so it doesn't count toward keptSegments. A segment that isn't
+	// The last segment is still filling up, so it doesn't count toward KeptSegments. A segment that isn't
 	// durable must stay: lookups skip the memtables, and would take its keys for new ones.
-	for ; n < len(r.segments)-1-keptSegments && r.segments[n].last <= durable; n++ {
+	for ; n < len(r.segments)-1-KeptSegments && r.segments[n].last <= durable; n++ {
 		r.spare.Free()
 		r.spare = r.segments[n].memory
 	}

@@ -1,4 +1,4 @@
-package store
+package dedup
 
 import (
 	"time"
@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// overlappingReads is how many reads of one lookup may wait for the disk at the same time.
-	overlappingReads = 64
+	// OverlappingReads is how many reads of one lookup may wait for the disk at the same time.
+	OverlappingReads = 64
 	// Reading a block, or loading a table, only takes this long if it waits for the disk.
 	slowRead = 500 * time.Microsecond
 )
@@ -36,7 +36,7 @@ func (o *overlapper) run(n int, read func(i int)) {
 		return
 	}
 	var reads errgroup.Group
-	reads.SetLimit(overlappingReads)
+	reads.SetLimit(OverlappingReads)
 	for i := done; i < n; i++ {
 		reads.Go(func() error {
 			read(i)

@@ -1,0 +1,102 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+)
+
+func (s *Store) newKeyFinder() dedup.Finder {
+	return dedup.NewFinder(dedup.Config{
+		FS: s.fs, CacheBytes: s.opts.KeyCacheBytes, Sizes: s.opts.sizes.Sizes,
+		OnMemory: func(used, wanted int64) {
+			s.memory.keysUsed.Store(used)
+			s.memory.keysWanted.Store(wanted)
+		},
+		OnLookups: func(keys, extraReads int) {
+			s.memory.keys.addReads(extraReads)
+			s.memory.keys.addLookups(keys)
+		},
+	})
+}
+
+// lookUpKeys fills in the slots whose keys are stored. The slots must be sorted.
+func (t *txn) lookUpKeys() error {
+	t.sought = t.sought[:0]
+	for i := range t.slots {
+		t.sought = append(t.sought, &t.slots[i].Entry)
+	}
+	err := t.store.keys.LookUp(keySource{t}, t.sought)
+	switch {
+	case errors.Is(err, oncelog.ErrCorrupt): // readError would say so a second time
+		return err
+	case err != nil:
+		return readError(err)
+	case t.store.opts.comparesKeys():
+		return compareWithPebble(t.gen.db, t.slots)
+	}
+	return nil
+}
+
+// keySource is the database of a transaction, as a [dedup.Source].
+type keySource struct{ *txn }
+
+// Pebble implements [dedup.Source].
+func (k keySource) Pebble() (*pebble.DB, string, *dedup.Files) {
+	return k.gen.db, k.gen.dir, k.gen.files
+}
+
+// DurableIndex implements [dedup.Source].
+func (k keySource) DurableIndex() (uint64, error) {
+	durable, _, err := k.store.durableMeta(k.gen, "")
+	return durable.Index, err
+}
+
+// AppendBlock implements [dedup.Source].
+func (k keySource) AppendBlock(dst []dedup.Entry, id uint64) ([]dedup.Entry, error) {
+	err := k.gen.visitBlock(id, func(b block) {
+		for i, e := range b.events() {
+			// A purge has overwritten the event_id, so only the tables still know the key.
+			if e.isBlank() {
+				continue
+			}
+			dst = append(dst, dedup.Entry{
+				Key:   dedup.NewKey(k.store.topicIDs[string(e.topic())], e.eventID()),
+				Value: dedup.Value{ID: b.first + uint64(i), Payload: e.payloadHash()},
+			})
+		}
+	})
+	if errors.Is(err, errRemoved) {
+		return dst, nil // the event was removed, but its dedup key is kept
+	}
+	return dst, err
+}
+
+// getStored returns what is stored under a key. It's slower than [dedup.Finder], but any goroutine may call it.
+func getStored(db pebble.Reader, k dedup.Key) (dedup.Value, error) {
+	key := k.Encode()
+	value, err := getIfAny(db, key[:])
+	if value == nil || err != nil {
+		return dedup.Value{}, err
+	}
+	return dedup.ParseValue(value)
+}
+
+// compareWithPebble panics if a lookup has had another result than Pebble's own. An error won't do, because
+// tests with faults expect errors.
+func compareWithPebble(db pebble.Reader, slots []slot) error {
+	for _, v := range slots {
+		want, err := getStored(db, v.Key)
+		if err != nil {
+			return err
+		}
+		if v.Value != want {
+			panic(fmt.Sprintf("wrong verdict on key %x: found %+v, but Pebble has %+v", v.Key.Encode(), v.Value, want))
+		}
+	}
+	return nil
+}

@@ -218,7 +218,7 @@ func cloudEventError(err error) error {
 	for i, f := range invalid.Fields {
 		faults[i] = oncelog.FieldError{Pointer: cloudEventPointer(f.Pointer), Detail: f.Detail}
 	}
-	return withFaults(err, faults)
+	return withFieldErrors(err, faults)
 }
 
 // eventField splits a pointer into the event's index in a batch, its topic or payload, and the rest.

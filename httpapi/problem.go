@@ -131,15 +131,15 @@ func singleEventError(err error) error {
 	if !errors.As(err, &invalid) {
 		return err
 	}
-	return withFaults(err, wire.ErrorsByEvent(invalid.Fields)[0])
+	return withFieldErrors(err, wire.ErrorsByEvent(invalid.Fields)[0])
 }
 
-// withFaults returns an error of the same kind as err, with other field errors.
-func withFaults(err error, faults []oncelog.FieldError) error {
+// withFieldErrors returns an error of the same kind as err, with other field errors.
+func withFieldErrors(err error, fieldErrors []oncelog.FieldError) error {
 	if wire.ProblemOf(err).Code == codeForbidden {
-		return forbiddenTopics(faults)
+		return forbiddenTopics(fieldErrors)
 	}
-	other := &oncelog.ValidationError{Fields: faults}
+	other := &oncelog.ValidationError{Fields: fieldErrors}
 	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
 		other.What = invalid.What
 	}

@@ -187,7 +187,7 @@ func publishWith(ctx context.Context, publish publishFunc, events []oncelog.Even
 // enqueue responds as soon as the events are in the queue, before they are stored.
 func (s *Server) enqueue(
 	w http.ResponseWriter, r *http.Request, timeout time.Duration,
-	events []oncelog.Event, contentType []string, answer []byte,
+	events []oncelog.Event, contentType []string, response []byte,
 ) error {
 	ctx, cancel := startWork(r, timeout)
 	defer cancel()
@@ -195,7 +195,7 @@ func (s *Server) enqueue(
 		return asUnknown(err)
 	}
 	w.Header()["Preference-Applied"] = []string{"respond-async"}
-	s.write(w, http.StatusAccepted, contentType, answer)
+	s.write(w, http.StatusAccepted, contentType, response)
 	return nil
 }
 

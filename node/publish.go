@@ -21,7 +21,8 @@ func (n *Node) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt, e
 	}
 	receipts, err := n.publish(ctx, []oncelog.Event{e})
 	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok && invalid.Fields[0].Pointer != "/0/topic" {
-		// A single event needs no index. The limit of topics has always had one, so it keeps it.
+		// A single event isn't in an array, so "/0/payload" becomes "/payload". The error for too many topics
+		// keeps its "/0/topic", because programs may compare that pointer.
 		err = &oncelog.ValidationError{Fields: wire.ErrorsByEvent(invalid.Fields)[0]}
 	}
 	if err != nil {

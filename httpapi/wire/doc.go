@@ -1,7 +1,7 @@
 // Package wire encodes and decodes the JSON of oncelog's API, for servers and clients.
 //
-// This package is part of the implementation. Programs should use package node, cluster or
-// httpapi/client instead.
+// This package is part of the implementation. Programs only need what package httpapi/client returns
+// from here: a [Problem] with its [Code], and a [NewToken].
 //
 // Requests are decoded strictly, because an event's identity depends on them. Events must be I-JSON
 // (RFC 7493): invalid UTF-8, lone surrogates, a byte order mark, duplicate names at any depth, and

@@ -44,6 +44,15 @@ type reading struct{ selection, removed, erased, whole uint64 }
 // scan calls visit with a consumer's events after a position, in log order, until visit returns
 // false, the event last has been processed, or the time is up. It returns the position that it has
 // reached. removed is the number of events that retention has removed.
+//
+// For example, the window has the events 101 to 200, and the workers A and B both start after 150:
+//
+//  1. Both visit 151 to 200 from the window. Neither finds enough events for its lanes.
+//  2. A gets the turn, reads 201 to 260 from the log, and adds them to the window.
+//  3. B has waited for the turn. Its second look finds 201 to 260, so it needn't read them again.
+//
+// If A's read takes longer than readTime, B stops waiting and returns 200, because it may already have some events
+// for its worker. A worker that the window had nothing for waits until it gets the turn.
 func (k *Keeper) scan(
 	ctx context.Context, c *consumer.Consumer, removed, after, last uint64, visit func(*oncelog.Delivery) (more bool),
 ) (reached uint64, err error) {
@@ -134,6 +143,15 @@ func (k *Keeper) windowOf(name string) *window {
 
 // extend adds the events that a worker has read to the window, and drops the events that all lanes
 // have passed. Workers that are far behind the others read the log on their own.
+//
+// For example, if the window has 101 to 200, and a worker has read:
+//
+//	201 to 260               they are appended, and the window has 101 to 260
+//	41 to 90                 the window stays, because the other workers still need it
+//	501 to 560               they replace it, because a window can't have a gap
+//	any, after an erasure    they replace it, because it may contain an erased event
+//
+// If all lanes are done with 130, the window from the first line then shrinks to 131 to 260.
 func (k *Keeper) extend(w, next *window, c *consumer.Consumer) {
 	done := uint64(math.MaxUint64)
 	for _, lane := range c.Lanes {

@@ -1,7 +1,6 @@
 // Package security derives all keys and certificates of a cluster from its secret.
 //
-// This package is part of the implementation. Programs should use package node, cluster or
-// httpapi/client instead. They only need [Config] from here, to configure a node.
+// This package is part of the implementation. Programs only need [Config] from here, to configure a node.
 //
 // The secret is 32 random bytes in a file, which is the same on each node. A [Secret] provides the
 // keys and certificates that nodes use to authenticate each other, the key for gossip, the

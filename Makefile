@@ -228,12 +228,18 @@ modules-build modules-test modules-lint:
 		(cd $$(dirname $$file) && $(IN_EACH)); \
 	done
 
+# The profile must have no paths of this machine. -trimpath keeps them out of the names of source files. When
+# pprof is given a program, it records that name in place of each profiled program's absolute path.
+PROFILE_BENCHMARK = go test -trimpath -run '^$$' -o bin/profiles/$(1).test -cpuprofile bin/profiles/$(1).pprof
+
 .PHONY: pgo
-pgo: build ## a new profile for the compiler, from a run of the benchmark
+pgo: build ## a new profile for the compiler, from a run of the benchmarks; it needs a quiet machine
 	rm -rf bin/profiles && $(BIN) bench --only single,batch,read-followers,stale-followers,scan-raw --rounds 1 --profile-dir bin/profiles
-	go test ./node/aggregate -run '^$$' -bench OneAtATime -benchtime 8x -o bin/profiles/totals.test -cpuprofile bin/profiles/totals.pprof
-	go test ./raftfsm/store -run '^$$' -bench 'Meter/meters=1/customers=10000$$' -benchtime 1000x -o bin/profiles/meter.test -cpuprofile bin/profiles/meter.pprof
-	go tool pprof -proto bin/profiles/*.pprof > cmd/oncelog/default.pgo
+	$(call PROFILE_BENCHMARK,totals) ./node/aggregate -bench OneAtATime -benchtime 8x
+	$(call PROFILE_BENCHMARK,columns) ./node/aggregate -bench '^BenchmarkColumns$$' -benchtime 1s -events 1000000
+	$(call PROFILE_BENCHMARK,meter) ./raftfsm/store -bench 'Meter/meters=1/customers=10000$$' -benchtime 1000x
+	go tool pprof -proto -symbolize=none -output cmd/oncelog/default.pgo $(BIN) bin/profiles/*.pprof
+	$(GO_TEST) ./cmd/oncelog -run '^TestTheProfileHasNoLocalPaths$$'
 
 # For builds with -pgo=off: compiles one small package with the profile, which shows that Go can read it.
 .PHONY: pgo-check

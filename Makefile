@@ -2,6 +2,8 @@
 # C compiler. CONTRIBUTING.md lists the programs that some tests use.
 SHELL := /bin/bash
 GOLANGCI_LINT := go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+GOVULNCHECK := go run golang.org/x/vuln/cmd/govulncheck@v1.10.0
+ACTIONLINT := go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 BIN := bin/oncelog
 DATA ?= data
 # The environment of a shell often has a PORT of another program, so it does not count.
@@ -157,6 +159,14 @@ saturate: ## no election in MINUTES (5) of more load than the machine can take, 
 .PHONY: lint
 lint: ## the linter, at its pinned version
 	$(GOLANGCI_LINT) run ./...
+
+.PHONY: vulncheck
+vulncheck: ## known vulnerabilities in the code that oncelog calls; it queries vuln.go.dev
+	$(GOVULNCHECK) ./...
+
+.PHONY: workflows-lint
+workflows-lint: ## actionlint on the workflows in .github
+	$(ACTIONLINT)
 
 # DuckDB's tests need cgo, and so a C compiler for macOS.
 .PHONY: other-systems

@@ -1,0 +1,39 @@
+# ci.yml explains the steps that prepare the clone.
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  make:
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [chaos, fuzz, vulncheck]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: golang:1.26-bookworm
+      # strace attaches to running nodes to make their disks slow or fail.
+      options: --init --cap-add SYS_PTRACE
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - run: chown -R root:root .
+      - run: .ci/install
+        if: matrix.target == 'chaos'
+      - run: make ${{ matrix.target }}
+      - name: Keep the nodes' output and data, or the input that failed
+        if: failure() && matrix.target != 'vulncheck'
+        uses: actions/upload-artifact@v7
+        with:
+          name: ${{ matrix.target }}
+          path: ${{ matrix.target == 'chaos' && '/tmp/oncelog-TestNemesis*' || '**/testdata/fuzz' }}
+          retention-days: 14

@@ -47,6 +47,10 @@ demo: build ## a cluster under load, its leader killed after 5 s and brought bac
 image: ## the container image oncelog, from scratch; another name with ONCELOG_IMAGE=
 	@cluster/deploy/containers image
 
+.PHONY: prepare-release
+prepare-release: ## write VERSION into the changelog and all other files, and print the remaining steps
+	@cluster/deploy/prepare-release "$$VERSION"
+
 .PHONY: release
 release: ## static programs, packages for Debian, Python and TypeScript, lists of modules and checksums in bin/release
 	@cluster/deploy/release

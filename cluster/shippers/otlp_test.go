@@ -70,7 +70,7 @@ func TestOpenTelemetrySDK(t *testing.T) {
 
 	records := read(t, n)
 	require.Len(t, records, 4, "an id is stored once, and equal records without one are all kept")
-	require.JSONEq(t, codeBlock(t, "api.md", "From a record to an event"), string(records[0].Payload))
+	require.JSONEq(t, codeBlock(t, "api-events.md", "From a record to an event"), string(records[0].Payload))
 	require.Equal(t, []any{"logs", "shop", at}, []any{records[0].Topic, records[0].Source, records[0].Timestamp})
 	require.Equal(t, oncelog.Key{Topic: "order.paid", EventID: "order-7"}, records[1].Key())
 

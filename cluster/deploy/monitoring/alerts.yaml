@@ -127,7 +127,7 @@ groups:
         annotations:
           summary: The last nightly backup or its copy failed
           do: '"journalctl -u oncelog-backup" or the log of the Kubernetes job shows why. Fix the cause, and run the backup again.'
-          runbook: backup.md#nightly-backups
+          runbook: backup-files.md#nightly-backups
       # 27 hours allow for a slow backup and for daylight saving time. Without abs, a clock that was far ahead
       # would hide missing backups. Nodes remember the last report, so a switch to backup-to must end the alert.
       - alert: OncelogBackupMissing
@@ -138,7 +138,7 @@ groups:
         annotations:
           summary: "No nightly backup for {{ $value | humanizeDuration }}"
           do: Check that the timer or the CronJob is on, and that its token is valid. Then run the backup again.
-          runbook: backup.md#nightly-backups
+          runbook: backup-files.md#nightly-backups
       # The two alerts above stay silent if no report ever arrives, as with a wrong address or token. A new
       # cluster has 27 hours for its first backup. Delete this rule if you save backups in another way.
       - alert: OncelogBackupNeverReported
@@ -152,7 +152,7 @@ groups:
         annotations:
           summary: No node has heard of a nightly backup
           do: Turn the timer or the CronJob on. If it's on, its log shows why it can't reach the nodes.
-          runbook: backup.md#nightly-backups
+          runbook: backup-files.md#nightly-backups
       # These metrics come from "oncelog export --report NAME", and work like those of backups.
       - alert: OncelogExportFailed
         expr: >
@@ -185,7 +185,7 @@ groups:
         annotations:
           summary: "No events were copied to the bucket for {{ $value | humanizeDuration }}"
           do: '"journalctl -u oncelog-continuous" shows why. Until it works again, only the nodes have the new events.'
-          runbook: backup.md#if-a-copy-fails
+          runbook: backup-files.md#if-a-copy-fails
       # Only you know which exports should exist. For each of them, add a rule like this one:
       # - { record: "oncelog:export_expected", expr: vector(1), labels: { job: orders, export: hourly } }
       - alert: OncelogExportNeverReported

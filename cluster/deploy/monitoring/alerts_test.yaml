@@ -235,5 +235,5 @@ tests:
             exp_annotations: &uncopied
               summary: No events were copied to the bucket for 6m 0s
               do: '"journalctl -u oncelog-continuous" shows why. Until it works again, only the nodes have the new events.'
-              runbook: backup.md#if-a-copy-fails
+              runbook: backup-files.md#if-a-copy-fails
           - { exp_labels: { severity: page, job: p }, exp_annotations: *uncopied }

@@ -2,6 +2,7 @@ package oncelog_test
 
 import (
 	"cmp"
+	"fmt"
 	"go/build"
 	"io/fs"
 	"os"
@@ -23,8 +24,8 @@ var (
 	localLink = regexp.MustCompile(`\[[^\]]*\]\(([^)#:]*)(?:#([^)]*))?\)`)
 	codeBlock = regexp.MustCompile("(?ms)^ *```.*?^ *```")
 	heading   = regexp.MustCompile(`^#+ (.*)`)
-	// oldAnchor keeps links to a heading working after it was renamed.
-	oldAnchor = regexp.MustCompile(`<a id="(.*)">`)
+	// oldAnchor keeps links to a heading working after it was renamed or moved.
+	oldAnchor = regexp.MustCompile(`<a id="([^"]*)">`)
 	// notInAnchor is what GitHub drops from a heading to get its anchor.
 	notInAnchor = regexp.MustCompile(`[^\pL\pN _-]`)
 )
@@ -65,6 +66,24 @@ func TestLinksLeadToFilesAndHeadings(t *testing.T) {
 			} else if l.anchor != "" && sectionsOf(t, l.file)[l.anchor] == "" {
 				t.Errorf("%s links to %s#%s: there is no such heading", document, l.file, l.anchor)
 			}
+		}
+	}
+}
+
+// Bookmarks, other sites, and the alerts and units of a released version link to its manual's sections. If you rename
+// or move one, leave <a id="old"></a> at its subject, or at a link to its new place.
+func TestLinksToEarlierManualsStillWork(t *testing.T) {
+	t.Parallel()
+	addresses := strings.Fields(textOf(t, "docs/testdata/anchors-0.7.0.txt"))
+	require.NotEmpty(t, addresses)
+	pages := make(map[string]map[string]string)
+	for _, address := range addresses {
+		page, anchor, _ := strings.Cut(address, "#")
+		if pages[page] == nil {
+			pages[page] = sectionsOf(t, page)
+		}
+		if pages[page][anchor] == "" {
+			t.Errorf("%s has lost the anchor %q, which 0.7.0 had", page, anchor)
 		}
 	}
 }
@@ -260,21 +279,31 @@ func linksOf(t *testing.T, document string) (links []link) {
 	return links
 }
 
-// sectionsOf maps each anchor of a document to its text, up to the next heading.
+// sectionsOf maps each anchor of a document to its text, up to the next heading. Like GitHub, it appends -1, -2
+// and so on to repeated headings.
 func sectionsOf(t *testing.T, document string) map[string]string {
 	t.Helper()
-	sections := make(map[string]string)
-	anchor, inCode := "", false
+	sections, repeats := make(map[string]string), make(map[string]int)
+	var anchors []string
+	inCode := false
 	for line := range strings.Lines(textOf(t, document)) {
 		if strings.HasPrefix(strings.TrimSpace(line), "```") {
 			inCode = !inCode
 		}
 		if title := heading.FindStringSubmatch(line); title != nil && !inCode {
-			anchor = strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(title[1]), ""), " ", "-")
-		} else if old := oldAnchor.FindStringSubmatch(line); old != nil {
-			anchor = old[1]
+			anchor := strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(title[1]), ""), " ", "-")
+			anchors = []string{anchor}
+			if n := repeats[anchor]; n > 0 {
+				anchors[0] = fmt.Sprintf("%s-%d", anchor, n)
+			}
+			repeats[anchor]++
 		}
-		if anchor != "" {
+		if !inCode {
+			for _, old := range oldAnchor.FindAllStringSubmatch(line, -1) {
+				anchors = append(anchors, old[1])
+			}
+		}
+		for _, anchor := range anchors {
 			sections[anchor] += line
 		}
 	}

@@ -15,6 +15,9 @@ var (
 	errLogChanged = errors.New("the log was restored or recovered during the export, " +
 		"or --targets names nodes of two clusters; check that, and run the command again")
 
+	errReplayed = errors.New("the log was restored, and has the exported events at their positions again; " +
+		"to continue, run once with --replayed. " + unlessUndone)
+
 	errCorrupted = errors.New(stateName + " is corrupted; " + howToResume)
 )
 
@@ -29,10 +32,9 @@ const (
 	howToResume = "run once with --resume to continue after the last exported event. " +
 		"That needs the newest exported file, either in the directory or in the place that --move-to names"
 	keepApart = "and keep its files apart from the old ones. " +
-		"If lost events are published again, both exports will have them. " +
-		`But if "oncelog backup replay" has brought them back, run once with --replayed instead. ` +
-		"If the restore has undone an erasure, export again from the time of that erasure instead, " +
-		"or its events stay missing. " + HowToRewind
+		"If lost events are published again, both exports will have them. " + unlessUndone
+	// An export can't notice that events which it passed over are back. The restore prints [HowToRewind] for that.
+	unlessUndone = `If the restore has undone an erasure, follow docs/recovery.md, "Undo a mistake", instead`
 )
 
 // behindError returns the error for a finished file that the state doesn't know. A run would export its

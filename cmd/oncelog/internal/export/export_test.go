@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -241,6 +242,41 @@ func TestRestores(t *testing.T) {
 		o := topicA(f)
 		o.Log, o.Selection.After = "log-1", 4
 		require.ErrorIs(t, refused(t, log, newDisk(), o), oncelog.ErrCursorAhead, "--after and --log in a first run")
+	})
+}
+
+func TestTheAdviceAfterARestoreFitsTheLog(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, f Format) {
+		for _, eventsAreBack := range []bool{false, true} {
+			log, d := newLog("ababa"), newDisk()
+			kept(t, log, d, topicA(f))
+			lost := slices.Clone(log.records[2:])
+			log.restore(2)
+			log.publish("bbb")
+			if eventsAreBack {
+				for i := range lost {
+					lost[i].ProcessedAt = lost[i].ProcessedAt.Add(time.Hour)
+				}
+				copy(log.records[2:], lost)
+			}
+			advice, other := "export to a new directory", "--replayed"
+			if eventsAreBack && f == (JSONLines{}) {
+				advice, other = other, advice
+			}
+			files := d.contents(t)
+			delete(files, stateName)
+			withoutState := newDisk().write(t, files)
+			for _, err := range []error{refused(t, log, d, topicA(f)), refused(t, log, withoutState, resuming(topicA(f)))} {
+				require.ErrorContains(t, err, advice)
+				require.NotContains(t, err.Error(), other)
+				require.NotContains(t, err.Error(), HowToRewind)
+			}
+			if advice == "--replayed" {
+				o := topicA(f)
+				o.Replayed = true
+				kept(t, log, d, o)
+			}
+		}
 	})
 }
 

@@ -49,6 +49,8 @@ func (e *exporter) stepBack(ctx context.Context, ahead *oncelog.CursorAheadError
 		return nil
 	case e.Replayed:
 		return e.resume(ctx)
+	case ahead.Last > 0 && e.looksReplayed(ctx):
+		return errReplayed
 	case ahead.Last > 0:
 		return lostError(Position{e.state.Log, ahead.Last})
 	case e.Resume:

@@ -57,6 +57,9 @@ func (e *exporter) resume(ctx context.Context) error {
 	if err != nil && !errors.Is(err, errDiffers) {
 		return err
 	}
+	if !has && !e.Replayed && e.looksReplayed(ctx) {
+		return errReplayed
+	}
 	if !has {
 		return &StuckError{
 			fmt.Sprintf("the log doesn't have the last event of %s at position %d", newest.Name, last.ID),
@@ -68,6 +71,28 @@ func (e *exporter) resume(ctx context.Context) error {
 	e.state.File = newest
 	e.state.Earlier = nil
 	return e.commit(ctx, last.ID)
+}
+
+// looksReplayed reports whether a run with Replayed would continue, because the log has the newest file's events
+// at their positions. It only chooses the advice in an error, so it returns false if it can't tell.
+func (e *exporter) looksReplayed(ctx context.Context) bool {
+	if e.Format != (JSONLines{}) {
+		return false
+	}
+	file, err := e.readNewestFile(ctx)
+	if err != nil {
+		return false
+	}
+	_, last, err := file.describe()
+	if err != nil {
+		return false
+	}
+	now, err := endOf(ctx, e.log, Position{})
+	if err != nil || now.ID < last.ID {
+		return false
+	}
+	equal, err := file.compare(ctx, e.log, now.ID)
+	return err == nil && equal > 0
 }
 
 // readNewestFile reads the newest finished file.

@@ -17,7 +17,8 @@ import (
 
 // Rows are sorted by their group first, so the expired ones are spread over all of a meter's keys. Only the leader
 // searches for them, and the log carries their keys. That bounds the state machine's work for each entry, and makes it
-// independent of how a node divides the log into transactions.
+// independent of how a node divides the log into transactions. Each row adds 24 bytes to the Raft log and the backups,
+// and 16 more for each further field.
 
 // ErrHorizonMoved means that a read has visited no rows, because some of its windows have expired. Narrow the selection
 // with [format.Selection.StartAt], and read again.

@@ -7,7 +7,9 @@
 //
 // Each file has a random number, its generation. The store has the generation of the file in use, or 0. The
 // journal never empties a file, but drains it: the entries move to the store, the store forgets the
-// generation, and the file is removed. [Journal.Run] then creates the next one.
+// generation, and the file is removed. [Journal.Run] then creates the next one. That happens whenever
+// the log loses its last entry, because a replay would bring the dropped entries back, and an erasure
+// must reach them. Until the next file is ready, commits take two syncs.
 //
 // Invariants:
 //

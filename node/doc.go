@@ -24,4 +24,11 @@
 //   - metrics exports Prometheus metrics.
 //   - raftlog and datadir keep the Raft log and the node's identity on disk.
 //   - package raftfsm detects duplicates and stores events.
+//
+// # Fixed buffers
+//
+// A node has at most 16 batches, or 2 MiB, on their way to the leader. It keeps the newest 4 MiB of
+// events in memory, and 8 MiB for the workers of each of up to 4 consumers. Once it has received
+// 64 MiB of entries that it hasn't stored yet, the leader sends entries only to the others until the
+// node has caught up. docs/configuration.md has the other limits.
 package node

@@ -9,13 +9,16 @@ import (
 	"github.com/google/uuid"
 )
 
-// The names in a place are a format, which docs/formats.md describes:
+// The names in a place are a format, which docs/formats.md introduces:
 //
 //	CLUSTER/BEGUN-FAMILY-LOG/POINT-TICK-MADE.backup      a full backup
 //	CLUSTER/BEGUN-FAMILY-LOG/POINT-FIRST.segment         the entries from FIRST through POINT
 //	CLUSTER/BEGUN-FAMILY-LOG/INDEX-TICK-FOLDER.replaces  an empty file: FOLDER is replaced through INDEX
 //	CLUSTER/BEGUN-FAMILY-LOG/INDEX-TICK-FOLDER.follows   the same, once there is a full backup next to it
 //	CLUSTER/FAMILY-LOG.successor                         the [Successor] of LOG, in JSON
+//
+// LOG is the beginning of the log's id, and FAMILY is the same for the first log that it descends from.
+// A .successor file is never deleted.
 //
 // POINT is INDEX-HASH-POSITION-TIME. Version 0.6.0 ignores the last two kinds, so they must not contain events.
 const (

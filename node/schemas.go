@@ -45,6 +45,8 @@ func (n *Node) learnSchemas(ctx context.Context) {
 }
 
 // checkSchemas returns an error if new events don't match their schemas.
+//
+// The state machine stores schemas, but never validates. So a new version of the validator can't make the copies differ.
 func (n *Node) checkSchemas(ctx context.Context, events []oncelog.Event) error {
 	if n.schemas.Incomplete.Load() {
 		if err := n.takesEvents(); err != nil {

@@ -74,13 +74,17 @@ GO_TEST := go test -vet=off -pgo=off
 WITH_PROGRAM = dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && export PROGRAM_UNDER_TEST="$$dir/oncelog" && \
 	go build -pgo=off -ldflags='-s -w' -o "$$PROGRAM_UNDER_TEST" ./cmd/oncelog &&
 
-.PHONY: test-short
-test-short: ## the quick tests: those that start no nodes and compute little
-	$(GO_TEST) -short -p 4 ./...
-
 # /dev/shm, if it has 4 GB free and allows executables; otherwise /tmp.
 FAST_TMPDIR = $(or $(shell findmnt -nbo AVAIL,OPTIONS /dev/shm 2>/dev/null | tail -1 | \
 	awk '$$1 > 4e9 && /rw/ && !/noexec/ {print "/dev/shm"}'),/tmp)
+
+# Linking takes longer than the quick tests themselves, so this leaves out the packages that exist to start nodes.
+# The slowest packages come first.
+.PHONY: test-short
+test-short: export TMPDIR ?= $(FAST_TMPDIR)
+test-short: ## the quick tests of the parts: those that start no nodes and compute little
+	@$(GO_TEST) -short -p 4 ./httpapi/client ./raftfsm/store ./httpapi \
+		$$(go list ./... | grep -Ev '/oncelog/(cluster|docs)(/|$$)|/(node|acceptance)$$')
 
 # Tests of nodes mostly wait, so more packages run at once than there are cores, the slowest first.
 # Their syncs cost less in memory. "make race" and "make test-long" use the usual temporary directory.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // fixedMeters has meters without rows. It accepts each change, and changes nothing.
@@ -72,6 +73,7 @@ func (fixedMeters) ForgetRows(context.Context, string, []string) (oncelog.Forgot
 func (fixedMeters) RemoveMeter(context.Context, string) error { return nil }
 
 func TestWhoMayUseAMeter(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	var meters fixedMeters
 	for name, topics := range map[string]string{"one": "usage", "two": "usage order", "open": "usage*", "all": "*"} {

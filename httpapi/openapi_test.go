@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 var (
@@ -27,6 +28,7 @@ var (
 )
 
 func TestOpenAPIDocumentIsValid(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	require.Equal(t, openAPIText, call(t, new(fakeLog), "GET", "/openapi.json", "").Body.String())
 	c := jsonschema.NewCompiler()

@@ -23,6 +23,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/node/testlog"
 )
 
@@ -288,6 +289,7 @@ func TestRsyslogGetsAClosedConnectionAfterATemporaryFailure(t *testing.T) {
 }
 
 func TestShippersAndTokens(t *testing.T) {
+	testenv.SkipShort(t)
 	eachShipper(t, func(t *testing.T, s shipper) {
 		log := rejecting("topic", func(e oncelog.Event) bool { return e.Topic == "app.toomany" })
 		server := newTokenServer(t, log)

@@ -239,6 +239,7 @@ func filesIn(t *testing.T, dir, suffix string) []string {
 }
 
 func TestEachMomentOfAnEarlierPlaceIsRestored(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	dir, states := unpackPlace(t)
 	from := place.Directory(dir)

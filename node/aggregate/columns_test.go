@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -39,6 +40,7 @@ func totalsOf(t *testing.T, r *Runner, a oncelog.Aggregation) (totals oncelog.To
 }
 
 func TestSpareMemoryChangesNoTotal(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	r := newTestRunnerWith(t, store.Options{Columns: []string{"n", "digit"}})
 	a := oncelog.Aggregation{By: []string{"n"}, Functions: []oncelog.Function{

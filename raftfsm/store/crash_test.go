@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // crasher is a file system that can lose power. While it's armed, it copies the disk before each
@@ -105,6 +106,7 @@ func TestCrashAtEachStepOfSwap(t *testing.T) {
 // TestCrashAtEachStepOfOpenAndFlush checks that a crash never loses a position that Flush has
 // returned. It starts with the first write to an empty directory.
 func TestCrashAtEachStepOfOpenAndFlush(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	c, fs := newCrasher()
 	type promise struct {
@@ -176,6 +178,7 @@ func TestCrashWithoutFlushIsAPrefix(t *testing.T) {
 // TestAFullMemtableEndsBetweenTransactions checks that a flush never splits a transaction: after a
 // crash right after the flush, the counters still match the events.
 func TestAFullMemtableEndsBetweenTransactions(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	const flushes = 12
 	disk := vfs.NewCrashableMem()

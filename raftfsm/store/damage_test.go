@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // stopped is the disk of a closed store, with the store's last state and events.
@@ -98,6 +99,7 @@ func (s stopped) reportsDamage(t *testing.T, disk vfs.FS, what string) bool {
 
 // TestFlippedBits flips bits throughout every file of a closed store, one at a time.
 func TestFlippedBits(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	stop := newStopped(t)
 	require.False(t, stop.reportsDamage(t, stop.copy(), "undamaged"))

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
@@ -50,9 +51,10 @@ func TestFilterKnowsWhatItHas(t *testing.T) {
 	require.True(t, f.excludes(k.Hash()), "the same event id in another topic is another key")
 }
 
-// TestFilterIsAskedWhileItIsFilled checks that the last key to be added is never excluded.
+// TestFilterIsAskedWhileItIsFilled checks that the last key to be added is never excluded. Its two
+// goroutines spin, so it would take a hundred times as long next to other tests.
 func TestFilterIsAskedWhileItIsFilled(t *testing.T) {
-	t.Parallel()
+	testenv.SkipShort(t)
 	filters := make([]*rowFilter, 20_000)
 	for i := range filters {
 		filters[i] = newRowFilter(t, 64)

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
@@ -196,6 +197,7 @@ func TestTheIndexSkipsOtherCustomers(t *testing.T) {
 
 // The model's logs are too short for several parts, for frequent values, and for a walk through another index.
 func TestTheIndexNextToOtherIndexes(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	const events = 2*partEvents + 1000
 	plain, s := openIndexed(t, vfs.NewMem(), 0), openIndexed(t, vfs.NewMem(), 10_003, "customer", "plan")

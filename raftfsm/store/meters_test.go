@@ -120,6 +120,7 @@ func TestCrashAtEachStepOfAHold(t *testing.T) {
 
 // crashAtEachStep plays a log, after which the first meter has refused some events and has some rows.
 func crashAtEachStep(t *testing.T, log []Step, refused uint64, wantRows ...string) {
+	testenv.Slow(t)
 	t.Helper()
 	c, fs := newCrasher()
 	s := openWithRowCache(t, fs, 1)
@@ -189,6 +190,7 @@ func TestPurgesOfRowsEnd(t *testing.T) {
 
 // The only traces of the customer are rows: the old versions of one meter's, and another meter's.
 func TestCrashAtEachStepOfAPurgeOfRows(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	c, fs := newCrasher()
 	s := openStore(t, fs)

@@ -167,6 +167,7 @@ func TestModel(t *testing.T) {
 // TestUnflushedKeysAreFoundThroughFlushes immediately repeats each batch and an older one, while
 // memtables are filled, flushed and compacted. At the end, it repeats all batches.
 func TestUnflushedKeysAreFoundThroughFlushes(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	sizes := defaultKeySizes(64 << 10)
 	sizes.SegmentKeys = 256

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
@@ -70,6 +71,7 @@ func trim(t *testing.T, s *Store, topic string, keep Keep) Trim {
 }
 
 func TestParallelScanSeesWhatEventsReturns(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	for _, name := range []string{"sorted", "random"} {
 		t.Run(name, func(t *testing.T) {

@@ -144,6 +144,7 @@ func TestReadersSkipErasedEvents(t *testing.T) {
 
 // A long scan reads tables directly, so it may find a block as it was before the purge.
 func TestALongScanSkipsErasedEvents(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	const events = cachedIDs + 1000

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
@@ -42,6 +43,7 @@ func hideBefore(t *testing.T, s *Store, minute int64) {
 
 // With 1,000 rows a minute, the filter of 64 KiB would be full after an hour.
 func TestAMeterByTheMinuteStaysAsSmallAsInItsFirstMinutes(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const customers = 1000

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 func someCheckpoint(t *testing.T) *Checkpoint {
@@ -55,6 +56,7 @@ func finishCopy(t *testing.T, c *Checkpoint, s *Store) {
 }
 
 func TestCrashAtEachStepOfAnInterruptedCopy(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	c := someCheckpoint(t)
 	power, fs := newCrasher()
@@ -92,6 +94,7 @@ func TestCrashAtEachStepOfAnInterruptedCopy(t *testing.T) {
 
 // The stream's checksums can't notice damage from before a file is read, or from after it's written.
 func TestNoDamagedTableOfACopyIsAccepted(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	c := someCheckpoint(t)
 	s := openStore(t, vfs.NewMem())

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
@@ -165,6 +166,7 @@ const longStory = 4000
 // A transaction only fetches some of the archive, and a balance that is being built reads both committed blocks and
 // the transaction's own. None of that may show in the result.
 func TestAccountsDontDependOnTransactions(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for seed, count := range []int{longStory, 300, 300, 300, 300, 300} {
 		events := drawBookings(uint64(seed), count)

@@ -9,11 +9,14 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // TestSimulatedTurns checks the promises in each history of sim_turns_test.go, and that no decision is worse than an
 // earlier release's. With -v, it lists the differences.
 func TestSimulatedTurns(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	releases := map[string]map[string][]outcome{"0.6.0": recorded(t, "0.6.0"), "0.7.0": recorded(t, "0.7.0")}
 	for _, moves := range histories() {

@@ -29,6 +29,7 @@ func TestMain(m *testing.M) {
 
 // TestSimulatedWeeks runs real copiers for six weeks of simulated time. ONCELOG_SEEDS sets the number of runs.
 func TestSimulatedWeeks(t *testing.T) {
+	testenv.SkipShort(t)
 	seeds, _ := strconv.Atoi(os.Getenv("ONCELOG_SEEDS"))
 	for seed := range cmp.Or(seeds, 6) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

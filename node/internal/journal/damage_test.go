@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog/node/internal/journal"
 	"github.com/oncelog/oncelog/node/internal/journal/journaltest"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // crashed is a machine whose journal has gone around its file, and has entries that the store lacks.
@@ -58,6 +59,7 @@ func (c crashed) requireNoticed(t *testing.T, m *machine, evidence string) []*ra
 
 // ONCELOG_DAMAGE=all flips every bit instead of a sample.
 func TestNoFlippedBitGoesUnnoticed(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	c := newCrashed(t)
 	whole := c.file()

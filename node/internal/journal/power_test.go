@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/node/internal/journal"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // simulation does to a journal what Raft and a node do, at random.
@@ -169,6 +170,7 @@ func (s *simulation) requireRecovers(m *machine, when string, depth int) {
 // must then be exactly the one before or after the operation in progress: nothing that was acknowledged is
 // lost, and nothing that was dropped returns.
 func TestPowerLossAtEachStep(t *testing.T) {
+	testenv.SkipShort(t)
 	t.Parallel()
 	seen := make(map[string]bool)
 	for seed := range uint64(6) {

@@ -24,25 +24,25 @@ const (
 // blockScan reads the blocks that an index has found, sorted by id. It gets a few blocks from the
 // index first, and then twice as many each time.
 //
-// For example, suppose that each block has 100 events, and a query reads the topics a and b from the start. The topic
-// index lists each topic's blocks by their first ids:
+// For example, suppose that each block has 100 events, and a descending query reads the topics a and b from the newest
+// event, 1000, on. The topic index lists each topic's blocks by their first ids:
 //
-//	a: 101      401      701 801 901
-//	b:     201  401  601
+//	a: 901      601      301 201 101
+//	b:     801  601  401
 //
 // The scan asks for four blocks, and the index goes through one topic after the other:
 //
-//	a adds 101, 401, 701 and 801   ahead = 101 401 701 801   901 is too far, so a is done
-//	b adds 201                     ahead = 101 201 401 701   801 is displaced
-//	b adds 401                     ahead = 101 201 401 701   the block is only read once
-//	b adds 601                     ahead = 101 201 401 601   701 is displaced
+//	a adds 901, 601, 301 and 201   ahead = 901 601 301 201   101 is too far, so a is done
+//	b adds 801                     ahead = 901 801 601 301   201 is displaced
+//	b adds 601                     ahead = 901 801 601 301   the block is only read once
+//	b adds 401                     ahead = 901 801 601 401   301 is displaced
 //
-// next returns these four blocks, which moves at to 701. It then asks for eight blocks from there on, and gets 701,
-// 801 and 901. So a query that ends after one page has read little of the index, and a long one needs few seeks.
+// next returns these four blocks, which moves at to 400. It then asks for eight blocks from there on, and gets 301,
+// 201 and 101. So a query that ends after one page has read little of the index, and a long one needs few seeks.
 //
-// If the query also has a range of time, a's entries from 401 on might all be outside of it. After too many such
-// misses, the index stops at one of them, say 901, and sets the fence there. No block from 901 on may then be added,
-// even for b, because one of a's blocks that the index hasn't looked at could come before it.
+// If the query also has a range of time, a's blocks might all be outside of it. After more misses than the four that
+// it was asked for, the index stops, and sets the fence at the fifth, 101. No block from there on may be added, even
+// for b, because one of a's blocks that the index hasn't looked at could come before it.
 type blockScan struct {
 	// at is the next event of the scan, which continues up to hi, or down to lo if it's descending.
 	at, lo, hi uint64

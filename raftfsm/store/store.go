@@ -204,7 +204,7 @@ func (s *Store) createFirstGeneration() (current, error) {
 			return current{}, err
 		}
 	}
-	o := s.writableOptions(new(generation))
+	o := s.writableOptions(&generation{files: new(dedup.Files)})
 	o.ErrorIfNotExists = false
 	p := current{generation: 1}
 	db, err := s.openPebble(s.generationDir(p.generation), o)

@@ -2,7 +2,6 @@ package node
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -27,9 +26,7 @@ func (c *wrongClock) now() time.Time { return time.Now().Add(time.Duration(c.Loa
 // duplicates or positions, and processed_at never decreases.
 func TestClocksThatAreOffMoveNothing(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	chance := rand.New(rand.NewPCG(seed, 12))
+	chance := testenv.NewRand(t).Rand
 	clocks := map[string]*wrongClock{}
 	nodes := startCluster(t, func(c *Config) {
 		clock := new(wrongClock)

@@ -418,9 +418,7 @@ func (p *powered) missingOnFirst() (missing []oncelog.Receipt) {
 // acknowledged event still has its id, and the nodes agree.
 func TestPowerLossOfAllNodesLosesNothingAcknowledged(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	random := rand.New(rand.NewPCG(seed, 3))
+	random := testenv.NewRand(t).Rand
 	p := startPowered(t, random, false)
 	for round := range 5 {
 		p.work(round, 5+random.IntN(400))

@@ -49,7 +49,7 @@ type shop struct {
 
 // newShop starts a database with the tables of the example, and a cluster.
 func newShop(t *testing.T) *shop {
-	seed := rand.Uint64()
+	seed := rig.Seed(t)
 	t.Logf("seed %d", seed)
 	s := &shop{
 		T: t, database: postgrestest.New(t), program: nodetest.Program(t), nodes: rig.Processes(t),

@@ -58,7 +58,7 @@ func TestTotalsEqualThoseOfPostgreSQL(t *testing.T) {
 	const count, batch, publishers = 100_000, 100, 8
 	database := postgrestest.Start(t)
 	c := rig.Processes(t)
-	seed := rand.Uint64()
+	seed := rig.Seed(t)
 	t.Logf("seed %d", seed)
 	events := usageEvents(rand.New(rand.NewPCG(seed, 0)), count)
 

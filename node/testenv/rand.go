@@ -1,6 +1,7 @@
 package testenv
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -13,11 +14,12 @@ import (
 // which goroutine gets which number.
 type Rand struct{ *rand.Rand }
 
-// NewRand returns a generator with the seed in ONCELOG_SEED, or else a random one, and logs the seed.
+// NewRand returns a generator with the seed in ONCELOG_SEED, and logs the seed. Without that variable, it takes
+// RAPID_SEED, which CI derives from the commit, or else a random seed.
 func NewRand(t testing.TB) Rand {
 	t.Helper()
 	seed := uint64(rand.Uint32())
-	if text := os.Getenv("ONCELOG_SEED"); text != "" {
+	if text := cmp.Or(os.Getenv("ONCELOG_SEED"), os.Getenv("RAPID_SEED")); text != "" {
 		var err error
 		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
 			t.Fatalf("ONCELOG_SEED=%s: must be a whole number, such as 301", text)

@@ -1,6 +1,7 @@
 package rig
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -19,7 +20,7 @@ const (
 // Seed returns the seed from the environment, or a random seed.
 func Seed(t *testing.T) uint64 {
 	t.Helper()
-	text := os.Getenv(SeedVariable)
+	text := cmp.Or(os.Getenv(SeedVariable), os.Getenv("RAPID_SEED")) // CI derives the latter from the commit
 	if text == "" {
 		return uint64(rand.Uint32())
 	}

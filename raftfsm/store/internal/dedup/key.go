@@ -13,8 +13,9 @@ import (
 const (
 	// Kind is the first byte of each key in Pebble.
 	Kind = 'd'
-	// KeyLen and ValueLen are the lengths of a key and a value in Pebble.
-	KeyLen   = 1 + 4 + 16
+	// KeyLen is the length of a key in Pebble.
+	KeyLen = 1 + 4 + 16
+	// ValueLen is the length of a value in Pebble.
 	ValueLen = 8 + 8
 	// RefusedBit marks the value of a refused event. No id is that large.
 	RefusedBit = 1 << 63

@@ -16,13 +16,13 @@ const (
 
 // Watch calls hangs once callers have waited for the disk for limit, with hardly a break. After stop has
 // returned, hangs isn't called anymore. Only one watch may run at a time.
-func (f WatchedFS) Watch(limit time.Duration, hangs func()) (stop func()) {
-	w := &watchdog{calls: f.calls, interval: limit / watchTicks, hangs: hangs}
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (w WatchedFS) Watch(limit time.Duration, hangs func()) (stop func()) {
+	dog := &watchdog{calls: w.calls, interval: limit / watchTicks, hangs: hangs}
+	dog.mu.Lock()
+	defer dog.mu.Unlock()
 	// The lock keeps the first tick from using timer before it's set.
-	w.timer = time.AfterFunc(w.interval, w.tick)
-	return w.stop
+	dog.timer = time.AfterFunc(dog.interval, dog.tick)
+	return dog.stop
 }
 
 type watchdog struct {

@@ -32,7 +32,7 @@ func (t *txn) lookUpKeys() error {
 	}
 	err := t.store.keys.LookUp(keySource{t}, t.sought)
 	switch {
-	case errors.Is(err, oncelog.ErrCorrupt): // readError would say so a second time
+	case errors.Is(err, oncelog.ErrCorrupt): // readError would add that a second time
 		return err
 	case err != nil:
 		return readError(err)

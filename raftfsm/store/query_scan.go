@@ -37,12 +37,12 @@ const (
 //	b adds 601                     ahead = 901 801 601 301   the block is only read once
 //	b adds 401                     ahead = 901 801 601 401   301 is displaced
 //
-// next returns these four blocks, which moves at to 400. It then asks for eight blocks from there on, and gets 301,
+// next returns these four blocks, which moves at to 400. It then asks for eight more blocks, and gets 301,
 // 201 and 101. So a query that ends after one page has read little of the index, and a long one needs few seeks.
 //
 // If the query also has a range of time, a's blocks might all be outside of it. After more misses than the four that
-// it was asked for, the index stops, and sets the fence at the fifth, 101. No block from there on may be added, even
-// for b, because one of a's blocks that the index hasn't looked at could come before it.
+// it was asked for, the index stops, and sets the fence at the fifth, 101. No block at or beyond the fence may be added,
+// even for b, because one of a's blocks that the index hasn't looked at could come before it.
 type blockScan struct {
 	// at is the next event of the scan, which continues up to hi, or down to lo if it's descending.
 	at, lo, hi uint64

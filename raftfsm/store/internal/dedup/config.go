@@ -9,9 +9,9 @@ type Config struct {
 	// CacheBytes is the most memory for those filters and indexes.
 	CacheBytes int64
 	Sizes      Sizes
-	// OnMemory is told how much of CacheBytes is in use, and how much it would take for all keys.
+	// OnMemory receives how much of CacheBytes is in use, and how much it would take for all keys.
 	OnMemory func(used, wanted int64)
-	// OnLookups is told how many keys were looked up, and how many of their reads more memory would have saved.
+	// OnLookups receives how many keys were looked up, and how many of their reads more memory would have saved.
 	OnLookups func(keys, extraReads int)
 }
 

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-json-experiment/json"
+
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
@@ -49,6 +51,20 @@ func BenchmarkDecodeEvent(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := d.Event(text); err != nil {
+			b.Fatal(err)
+		}
+	}
+	perSecond(b, 1)
+}
+
+// BenchmarkDecodeEventWithTheLibrary shows what the scanner saves. The library checks less than a [wire.Decoder].
+func BenchmarkDecodeEventWithTheLibrary(b *testing.B) {
+	text := []byte(eventText(1))
+	b.SetBytes(int64(len(text)))
+	b.ReportAllocs()
+	for b.Loop() {
+		var e oncelog.Event
+		if err := json.Unmarshal(text, &e); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -203,13 +203,15 @@ uploads: ## five HTTP clients post up to a million lines, directly and through n
 senders: ## files and live streams of lines, directly and through the manual's proxies; RELEASE=0.6.0 or 0.7.0 tries that version
 	ONCELOG_SENDERS=$(or $(RELEASE),all) $(GO_TEST) -tags long ./cluster/senders -run '^TestRealSendersGetWhatTheyNeed$$' -count=1 -v -timeout 0
 
+# On a busy machine, Go 1.26 can report the end of FUZZTIME as a failure (https://go.dev/issue/75804).
+# Only that message has a line to itself, without the name of a test's file.
 .PHONY: fuzz
 fuzz: ## every fuzz target in turn, FUZZTIME each (30s)
-	@set -e; go list ./... | while read -r pkg; do \
-		for target in $$(go test -list '^Fuzz' $$pkg | grep '^Fuzz' || true); do \
-			echo "== $$pkg $$target"; \
-			go test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$pkg; \
-		done; \
+	@set -eo pipefail; log=$$(mktemp); trap 'rm $$log' EXIT; \
+	grep -roE --include='*_test.go' '^func Fuzz[[:alnum:]_]*' . | sort | while IFS=': ' read -r file _ target; do \
+		echo "== $$(dirname $$file) $$target"; \
+		$(GO_TEST) -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$(dirname $$file) </dev/null | tee $$log || \
+			grep -qx '    context deadline exceeded' $$log; \
 	done
 
 .PHONY: bench

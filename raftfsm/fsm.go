@@ -257,9 +257,9 @@ func (f *FSM) State() (store.State, Digest) {
 	if s.Applied != v.applied {
 		// Entries were applied between the two reads. That can't happen while mu is held.
 		f.mu.RLock()
-		defer f.mu.RUnlock()
 		s = f.store.State()
 		v = f.shown.Load()
+		f.mu.RUnlock() // before the digest, which can take long
 	}
 	return s, digestOf(s, v.encoded, &v.machine)
 }

@@ -270,7 +270,9 @@ func digestOf(s store.State, encoded []byte, m *machine) Digest {
 	h.Write(binary.BigEndian.AppendUint32(nil, uint32(len(retention))))
 	h.Write(retention)
 	h.Write(m.tokens.appendTo(nil))
-	h.Write(m.consumers.AppendTo(nil))
+	for piece := range m.consumers.Pieces() {
+		h.Write(piece)
+	}
 	h.Write(m.schemas.appendTo(nil))
 	h.Write(m.erasures.encode())
 	return Digest(h.Sum(nil))

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -24,6 +25,23 @@ func TestAnEventIsOneDeadLetter(t *testing.T) {
 		require.NoError(t, err)
 	}
 	require.Equal(t, []uint64{1}, c.Find("c").Dead)
+}
+
+// Each request for statistics computes the digest. If that copied all consumers at once, a few requests could
+// stall a node with many large consumers.
+func TestPiecesDoNotGrowWithTheNumberOfConsumers(t *testing.T) {
+	t.Parallel()
+	c := State{}.Change(0)
+	for _, name := range []string{"a", "b", "c"} {
+		_, err := c.Put(&Put{Name: name, Settings: oncelog.ConsumerSettings{Lanes: oncelog.MaxLanes}})
+		require.NoError(t, err)
+	}
+	pieces := slices.Collect(c.Pieces())
+	require.Len(t, pieces, 1+3, "the clock, and each consumer")
+	for _, piece := range pieces {
+		require.Less(t, len(piece), 2*len(c.Find("a").Encode()))
+	}
+	require.Empty(t, slices.Collect(State{}.Pieces()))
 }
 
 // A plan that was made for old settings would skip the events of a new topic, or use the lanes of

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -376,22 +377,37 @@ func Load(from *Stored) (s State, err error) {
 	return s, nil
 }
 
-// AppendTo appends the data for the digest: the whole state, or nothing if nobody has ever created
-// a consumer.
-func (s State) AppendTo(dst []byte) []byte {
-	if s.IsZero() {
-		return dst
+// Pieces yields the data for the digest: the whole state, or nothing if nobody has ever created
+// a consumer. Each consumer is a piece of its own, because all of them together can take 100 MB.
+func (s State) Pieces() iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		if s.IsZero() || !yield(s.EncodeClock()) {
+			return
+		}
+		for _, c := range s.all {
+			if !yield(c.encodeWithFailures()) {
+				return
+			}
+		}
 	}
-	dst = append(dst, s.EncodeClock()...)
-	for _, c := range s.all {
-		dst = append(dst, c.Encode()...)
-		dst = binary.AppendUvarint(dst, uint64(len(c.Dead)))
-		for _, id := range c.Dead {
-			dst = binary.AppendUvarint(dst, id)
-		}
-		for _, f := range c.Failing {
-			dst = append(binary.AppendUvarint(dst, f.ID), (&Trouble{Failing: f}).Encode()...)
-		}
+}
+
+// AppendTo appends all of [State.Pieces].
+func (s State) AppendTo(dst []byte) []byte {
+	for piece := range s.Pieces() {
+		dst = append(dst, piece...)
+	}
+	return dst
+}
+
+// encodeWithFailures adds the dead letters and the failing events to [Consumer.Encode].
+func (c *Consumer) encodeWithFailures() []byte {
+	dst := binary.AppendUvarint(c.Encode(), uint64(len(c.Dead)))
+	for _, id := range c.Dead {
+		dst = binary.AppendUvarint(dst, id)
+	}
+	for _, f := range c.Failing {
+		dst = append(binary.AppendUvarint(dst, f.ID), (&Trouble{Failing: f}).Encode()...)
 	}
 	return dst
 }

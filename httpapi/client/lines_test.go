@@ -37,6 +37,7 @@ func TestLines(t *testing.T) {
 		"one":         {"a\n", []string{"a"}, io.EOF},
 		"empty ones":  {"\n\nb\n", []string{"", "", "b"}, io.EOF},
 		"half a line": {"a\nb", []string{"a"}, io.ErrUnexpectedEOF},
+		"then spaces": {"a\n  ", []string{"a"}, io.EOF},
 		"long":        {"a\n" + long + "\nb\n", []string{"a", long, "b"}, io.EOF},
 		"half a long": {long, nil, io.ErrUnexpectedEOF},
 	} {
@@ -92,6 +93,7 @@ func TestLinesReturnAReadError(t *testing.T) {
 func FuzzLines(f *testing.F) {
 	f.Add([]byte("a\nbc\n\nd"), uint64(1))
 	f.Add(bytes.Repeat([]byte("x"), lineBuffer), uint64(2))
+	f.Add([]byte(" "), uint64(3))
 	f.Fuzz(func(t *testing.T, text []byte, seed uint64) {
 		l := new(lines)
 		l.reset(pieces{bytes.NewReader(text), rand.New(rand.NewPCG(seed, 0))})
@@ -99,7 +101,7 @@ func FuzzLines(f *testing.F) {
 		want := strings.Split(string(text), "\n")
 		rest := want[len(want)-1]
 		require.Equal(t, want[:len(want)-1], append([]string{}, got...))
-		if rest == "" {
+		if strings.TrimSpace(rest) == "" {
 			require.ErrorIs(t, err, io.EOF)
 		} else {
 			require.ErrorIs(t, err, io.ErrUnexpectedEOF)

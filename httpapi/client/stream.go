@@ -103,6 +103,7 @@ func wholeLine(data []byte, atEOF bool) (advance int, line []byte, err error) {
 	if i := bytes.IndexByte(data, '\n'); i >= 0 {
 		return i + 1, data[:i], nil
 	}
+	// Spaces after the last line only show that the node was still searching, see [wire.SpacedLines].
 	if atEOF && len(bytes.TrimSpace(data)) > 0 {
 		err = io.ErrUnexpectedEOF
 	}

@@ -48,7 +48,7 @@ func possibleSearches(q *oncelog.Query) []oncelog.Query {
 		if c, err := format.ParseCondition(text); err == nil {
 			positive := positiveOf(c)
 			searches = append(searches,
-				oncelog.Query{Where: []string{c.WrittenName()}}, oncelog.Query{Where: []string{positive.String()}})
+				oncelog.Query{Where: []string{presenceOf(c)}}, oncelog.Query{Where: []string{positive.String()}})
 		}
 	}
 	return searches

@@ -212,7 +212,7 @@ func (r *review) noEvent() string {
 
 // checkField reports whether events have a subject's field, and warns if they don't even name it.
 func (r *review) checkField(ctx context.Context, s *subject) bool {
-	if len(r.sample.valuesOf(s.Field)) > 0 || r.finds(ctx, oncelog.Query{Where: []string{s.WrittenName()}}) {
+	if len(r.sample.valuesOf(s.Field)) > 0 || r.finds(ctx, oncelog.Query{Where: []string{presenceOf(s.Condition)}}) {
 		return true
 	}
 	paths := r.sample.paths()
@@ -253,6 +253,14 @@ func (r *review) checkValue(ctx context.Context, s *subject) {
 	if advice != "" && !r.finds(ctx, oncelog.Query{Where: []string{positive.String()}}) {
 		r.warn(oncelog.WarnDoubtful, s.parameter, s.text, "%s", advice)
 	}
+}
+
+// presenceOf returns the condition that an event has c's field.
+func presenceOf(c format.Condition) string {
+	if strings.HasPrefix(c.Name, "!") { // as in !!paid; without quotes, it would negate the condition
+		c.QuotedName = true
+	}
+	return c.WrittenName()
 }
 
 // positiveOf turns != into =.

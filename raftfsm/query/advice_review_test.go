@@ -309,11 +309,18 @@ func TestReviewRevealsNothingAboutOtherTopics(t *testing.T) {
 	}
 }
 
+// Only the first ! negates. The second belongs to the field's name, which its author hardly meant.
+func TestADoubleNegationGetsAWarning(t *testing.T) {
+	t.Parallel()
+	require.Contains(t, ask(t, usageLog(), "where !!paid", nil), `no event has the field "!paid"`)
+}
+
 // FuzzReview checks that no payload and no condition makes a review panic.
 func FuzzReview(f *testing.F) {
 	f.Add(`{"a":[{"b":"\u0041"}],"":{"":[]}}`, "a.b=a")
 	f.Add(`{"a":1,"source":[true]}`, "source!=x")
 	f.Add(`{"a":[`, "/payload/a/0>1")
+	f.Add(`{}`, "!!")
 	f.Fuzz(func(t *testing.T, payload, text string) {
 		l := new(memoryLog)
 		l.add("a", "2026-01-01T00:00:00Z", payload)

@@ -204,7 +204,7 @@ senders: ## files and live streams of lines, directly and through the manual's p
 	ONCELOG_SENDERS=$(or $(RELEASE),all) $(GO_TEST) -tags long ./cluster/senders -run '^TestRealSendersGetWhatTheyNeed$$' -count=1 -v -timeout 0
 
 # On a busy machine, Go 1.26 can report the end of FUZZTIME as a failure (https://go.dev/issue/75804).
-# Only that message has a line to itself, without the name of a test's file.
+# A test's own errors start with a file name, so only this false failure matches the whole line.
 .PHONY: fuzz
 fuzz: ## every fuzz target in turn, FUZZTIME each (30s)
 	@set -eo pipefail; log=$$(mktemp); trap 'rm $$log' EXIT; \

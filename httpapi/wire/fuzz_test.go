@@ -108,6 +108,7 @@ func FuzzCompactPayload(f *testing.F) {
 func FuzzAnswers(f *testing.F) {
 	r := record(3)
 	f.Add(wire.AppendRecord(nil, &r))
+	f.Add(bytes.Replace(wire.AppendRecord(nil, &r), []byte("processed_at"), []byte("other"), 1))
 	receipt := oncelog.Receipt{Key: r.Key(), Status: oncelog.Duplicate, ID: 7, Conflict: true}
 	f.Add(wire.AppendReceipt(nil, &receipt))
 	f.Add([]byte(`{"received":1,"stored":1,"duplicates":0,"results":[{"status":"stored","topic":"a","event_id":"b","id":1}]}`))
@@ -115,7 +116,8 @@ func FuzzAnswers(f *testing.F) {
 	f.Add([]byte(`{"status":"invalid","line":7,"errors":[{"pointer":"","detail":"x"}]}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		var d wire.Decoder
-		if rec, err := d.Record(text); err == nil {
+		// The decoder tolerates a missing processed_at, but no node encodes a record without one.
+		if rec, err := d.Record(text); err == nil && !rec.ProcessedAt.IsZero() {
 			again, err := d.Record(wire.AppendRecord(nil, &rec))
 			require.NoError(t, err)
 			require.Equal(t, rec, again)

@@ -100,7 +100,11 @@ test-long: IGNORED = $(shell go list -f '{{range .IgnoredGoFiles}}{{$$.Dir}}/{{.
 test-long: FILES = $(shell grep -l '^//go:build long' $(IGNORED))
 test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6- | paste -sd'|' -)
 test-long: ## the long tests
-	@$(WITH_PROGRAM) $(GO_TEST) -tags long -count=1 -parallel 4 -timeout 40m -run '^($(NAMES))$$' $(sort $(dir $(FILES)))
+	@$(WITH_PROGRAM) $(GO_TEST) -tags long -count=1 -parallel 4 -timeout 60m -run '^($(NAMES))$$' $(sort $(dir $(FILES)))
+
+.PHONY: test-releases
+test-releases: export ONCELOG_RELEASES = all
+test-releases: test-long ## the long tests, including those that run a release before the last one
 
 # The nodes of package cluster are separate programs, which the detector doesn't see. The
 # detector needs cgo, with which Pebble would compile zstd from C, although the store never uses it.
@@ -189,19 +193,20 @@ packages-lint: ## flake8, mypy and tsc on the packages for Python and TypeScript
 	cluster/packages/lint
 
 .PHONY: packages-earlier
-packages-earlier: ## the scenarios and examples of 0.4.0 to 0.7.0 with today's packages; some with ONLY=Hold
+packages-earlier: ## the scenarios and examples of 0.4.0 to 0.8.0 with today's packages; some with ONLY=Hold
 	cluster/packages/earlier 8f90b44c9c0f98a8cf722da03168a903aae95804 -run '$(ONLY)'
 	cluster/packages/earlier 8b6f36c32948ffd912056aaadfe8efbd70567cea -run '$(ONLY)'
 	cluster/packages/earlier 938aa68f58a6aafbfabd4e09c10b7a84a56ea58e -run '$(ONLY)'
 	cluster/packages/earlier c145eb6a29bf646a5098e3b37b01d3b0b89aa91e -run '$(ONLY)'
+	cluster/packages/earlier 24d622b116ef46337777ffce0e7efc7977d5e1b2 -run '$(ONLY)'
 
 .PHONY: uploads
 uploads: ## five HTTP clients post up to a million lines, directly and through nginx, HAProxy and Caddy
 	ONCELOG_UPLOADS=all $(GO_TEST) -tags long ./cluster/packages -run '^TestOrdinaryClientsPostFiles$$' -count=1 -v -timeout 0
 
 .PHONY: senders
-senders: ## files and live streams of lines, directly and through the manual's proxies; RELEASE=0.6.0 or 0.7.0 tries that version
-	ONCELOG_SENDERS=$(or $(RELEASE),all) $(GO_TEST) -tags long ./cluster/senders -run '^TestRealSendersGetWhatTheyNeed$$' -count=1 -v -timeout 0
+senders: ## files and live streams of lines, directly and through the manual's proxies; RELEASE=0.8.0 tries that version
+	ONCELOG_RELEASES=all ONCELOG_SENDERS=$(or $(RELEASE),all) $(GO_TEST) -tags long ./cluster/senders -run '^TestRealSendersGetWhatTheyNeed$$' -count=1 -v -timeout 0
 
 # On a busy machine, Go 1.26 can report the end of FUZZTIME as a failure (https://go.dev/issue/75804).
 # A test's own errors start with a file name, so only this false failure matches the whole line.

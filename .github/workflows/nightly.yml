@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [chaos, fuzz, vulncheck]
+        target: [chaos, fuzz, vulncheck, test-releases]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:

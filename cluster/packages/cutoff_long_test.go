@@ -26,9 +26,9 @@ import (
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
-func nodeOfLastRelease(t *testing.T) nodes {
+func nodeOfEarlierRelease(t *testing.T) nodes {
 	t.Helper()
-	n, err := startNodes(t.Context(), releases.Last.Build(t), cluster.Options{Nodes: 1, Dir: t.TempDir()})
+	n, err := startNodes(t.Context(), releases.BeforeJournal.Build(t), cluster.Options{Nodes: 1, Dir: t.TempDir()})
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		n.log.Close()
@@ -39,7 +39,7 @@ func nodeOfLastRelease(t *testing.T) nodes {
 
 func TestAnEarlierNodesResponseThatEndsEarlyDoesNotFoolTheGoClient(t *testing.T) {
 	t.Parallel()
-	requireGoClientIsNotFooled(t, nodeOfLastRelease(t), 1)
+	requireGoClientIsNotFooled(t, nodeOfEarlierRelease(t), 1)
 }
 
 // breakAfterAnEvent sends the beginning of a long list of events, calls die, and closes the connection, as a node
@@ -149,7 +149,7 @@ func TestTheManualFindsTheGapsOfAnEarlierExport(t *testing.T) {
 		return strings.Fields(run(t, dir, env, "sh", "-ec", recipe))
 	}
 
-	b.killDuring(t, func() { export(releases.Last.Build(t)) })
+	b.killDuring(t, func() { export(releases.BeforeJournal.Build(t)) })
 	require.Len(t, missing(), listedEvents-100)
 	require.Contains(t, missing(), "101")
 

@@ -14,7 +14,7 @@ import (
 // If the node ignored by or distinct, a client would take its rows for the regrouped ones.
 func TestANodeThatCannotRegroupSaysSo(t *testing.T) {
 	t.Parallel()
-	n := nodeOfLastRelease(t)
+	n := nodeOfEarlierRelease(t)
 	for _, q := range []oncelog.MeterQuery{{By: []string{"customer"}}, {Distinct: []string{"customer"}}} {
 		_, err := n.log.MeterTotals(t.Context(), "tokens", q, oncelog.Linearizable)
 		require.ErrorIs(t, err, errors.ErrUnsupported)

@@ -38,9 +38,9 @@ func TestPageShowsAPartialHistory(t *testing.T) {
 }
 
 // During an upgrade, a load balancer can serve the page from one node, and its requests from another.
-func TestHistoriesAtANodeOfTheLastRelease(t *testing.T) {
+func TestHistoriesAtANodeOfAnEarlierRelease(t *testing.T) {
 	current := startForPage(t, cluster.Options{Nodes: 1}).Nodes()[0]
-	c, err := cluster.StartProcesses(t.Context(), releases.Last.Build(t), cluster.Options{Nodes: 1, Timeout: patience, Dir: t.TempDir()})
+	c, err := cluster.StartProcesses(t.Context(), releases.BeforeJournal.Build(t), cluster.Options{Nodes: 1, Timeout: patience, Dir: t.TempDir()})
 	require.NoError(t, err)
 	nodetest.CloseLater(t, c)
 	old := c.Nodes()[0]

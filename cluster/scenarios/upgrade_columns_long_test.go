@@ -17,7 +17,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 )
 
-// The last release knows nothing of columns, which contain plain values. Its erasures must still leave none behind.
+// Version 0.7.0 knows nothing of columns, which contain plain values. Its erasures must still leave none behind.
 func TestGoingBackWithColumns(t *testing.T) {
 	t.Parallel()
 	for name, index := range map[string][]string{"without an index": nil, "with an index": {"customer"}} {
@@ -31,7 +31,7 @@ func TestGoingBackWithColumns(t *testing.T) {
 func goBackWithColumns(t *testing.T, index []string) {
 	t.Helper()
 	const events = 2000
-	this, earlier, ctx := nodetest.Program(t), releases.Last.Build(t), t.Context()
+	this, earlier, ctx := nodetest.Program(t), releases.BeforeJournal.Build(t), t.Context()
 	columns := []string{"customer", "tokens", "amount"}
 	c, err := cluster.NewProcesses(this, cluster.Options{Nodes: 1, Timeout: rig.Patience, Dir: t.TempDir(), Columns: columns})
 	require.NoError(t, err)

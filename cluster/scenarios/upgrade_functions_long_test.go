@@ -20,7 +20,7 @@ import (
 
 func TestSeveralFunctionsAndExpiryWaitForTheLastNodesUpgrade(t *testing.T) {
 	t.Parallel()
-	this, earlier, ctx := nodetest.Program(t), releases.Last.Build(t), t.Context()
+	this, earlier, ctx := nodetest.Program(t), releases.BeforeJournal.Build(t), t.Context()
 	c, err := cluster.StartProcesses(ctx, earlier, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
 	require.NoError(t, err)
 	nodetest.CloseLater(t, c)

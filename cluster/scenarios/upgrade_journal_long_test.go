@@ -38,7 +38,7 @@ func awaitJournals(t *testing.T, c *cluster.Cluster) {
 // TestRollingUpgrade goes back before the journals have started. This test waits for them.
 func TestRollingUpgradeAndBackWithJournals(t *testing.T) {
 	t.Parallel()
-	earlier := releases.Last.Build(t)
+	earlier := releases.BeforeJournal.Build(t)
 	c, err := cluster.StartProcesses(t.Context(), earlier, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
 	require.NoError(t, err)
 	nodetest.CloseLater(t, c)
@@ -49,11 +49,11 @@ func TestRollingUpgradeAndBackWithJournals(t *testing.T) {
 	replaceUnderLoad(t, c, earlier)
 }
 
-// All nodes crash under load, so their newest events are only in the journals. The last release must not run
+// All nodes crash under load, so their newest events are only in the journals. Version 0.7.0 must not run
 // without those events, and must have them all after the manual's command.
 func TestGoingBackAfterACrash(t *testing.T) {
 	t.Parallel()
-	this, earlier, c := nodetest.Program(t), releases.Last.Build(t), rig.Processes(t)
+	this, earlier, c := nodetest.Program(t), releases.BeforeJournal.Build(t), rig.Processes(t)
 	awaitJournals(t, c)
 	tr := newTrial(t, c, steady)
 	report := tr.run(t, func(ctx context.Context) {

@@ -44,7 +44,8 @@ func TestRollingUpgrade(t *testing.T) {
 		"the first release": releases.First, "the version before fences": releases.BeforeFences,
 		"the version before meters": releases.BeforeMeters, "the version before holds": releases.BeforeHolds,
 		"the version before balances": releases.BeforeBalances, "the version before statements": releases.BeforeStatements,
-		"the version before Parquet": releases.BeforeParquet, "the last release": releases.Last,
+		"the version before Parquet": releases.BeforeParquet, "the version before the journal": releases.BeforeJournal,
+		"the last release": releases.Last,
 	} {
 		t.Run("from "+name, func(t *testing.T) {
 			released := earlier.Build(t)

@@ -21,8 +21,7 @@ import (
 // Release is an earlier version, and the commit that it was built from.
 type Release struct{ Version, Commit string }
 
-// The earlier versions, oldest first. This version must work next to each of them. A version with a +
-// was never released: it's a commit between two releases.
+// The earlier versions, oldest first. A version with a + was never released: it's a commit between two releases.
 var (
 	First = Release{"0.1.0", "cd632350769e6f199b3516f70577b0d8a12beba4"}
 	// BeforeRetries always limits the attempts of consumers.
@@ -40,9 +39,14 @@ var (
 	BeforeStatements = Release{"0.5.0", "8b6f36c32948ffd912056aaadfe8efbd70567cea"}
 	// BeforeParquet has statements, but can't export Parquet, and copies a store only inside a snapshot.
 	BeforeParquet = Release{"0.6.0", "938aa68f58a6aafbfabd4e09c10b7a84a56ea58e"}
-	// Last exports Parquet, and resumes an interrupted copy of a store.
-	Last = Release{"0.7.0", "c145eb6a29bf646a5098e3b37b01d3b0b89aa91e"}
+	// BeforeJournal exports Parquet, but has no journal, no columns, and only one function in each meter.
+	BeforeJournal = Release{"0.7.0", "c145eb6a29bf646a5098e3b37b01d3b0b89aa91e"}
+	// Last is the only release that users may run next to this version.
+	Last = Release{"0.8.0", "24d622b116ef46337777ffce0e7efc7977d5e1b2"}
 )
+
+// allVariable is "all" if tests should also run the releases before [Last].
+const allVariable = "ONCELOG_RELEASES"
 
 // root is the repository's root, as seen by the tests of a package directly below cluster.
 const root = "../.."
@@ -51,10 +55,13 @@ const root = "../.."
 var building sync.Mutex
 
 // Build returns the path of the release's program. A release never changes, so the program stays in
-// bin/releases for later runs.
+// bin/releases for later runs. A test that needs a release before [Last] only runs in "make test-releases".
 func (r Release) Build(t testing.TB) string {
 	t.Helper()
 	nodetest.SkipShort(t)
+	if _, isTest := t.(*testing.T); isTest && r != Last && os.Getenv(allVariable) != "all" {
+		t.Skipf(`needs version %s: set %s=all, or run "make test-releases"`, r.Version, allVariable)
+	}
 	building.Lock()
 	defer building.Unlock()
 	program, err := filepath.Abs(filepath.Join(root, "bin", "releases", r.Commit))

@@ -80,7 +80,7 @@ func (s *Store) writableOptions(gen *generation) *pebble.Options {
 	o.FormatMajorVersion = formatVersion
 	o.CompactionConcurrencyRange = func() (int, int) { return 1, 2 }
 	o.EventListener = &pebble.EventListener{
-		BackgroundError: func(err error) { s.fail(readError(err)) },
+		BackgroundError: s.noteBackgroundError,
 		DataCorruption:  func(i pebble.DataCorruptionInfo) { s.fail(corruption(i)) },
 		FlushEnd:        func(pebble.FlushInfo) { gen.noteFlush() },
 		// CompactionEnd would be too early: Pebble calls it before it shows the new tables.
@@ -113,6 +113,14 @@ func (s *Store) writableOptions(gen *generation) *pebble.Options {
 		o.TargetFileSizes[i] = s.opts.sizes.tableBytes
 	}
 	return o
+}
+
+// noteBackgroundError fails the store, unless Pebble has only canceled a flush that overlaps an Excise. It then
+// repeats that flush, and its waiters keep waiting.
+func (s *Store) noteBackgroundError(err error) {
+	if !errors.Is(err, pebble.ErrCancelledCompaction) {
+		s.fail(readError(err))
+	}
 }
 
 // spanPolicy separates the event blocks from all other keys, because Pebble ends a table where a

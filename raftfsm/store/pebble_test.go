@@ -3,9 +3,12 @@ package store
 import (
 	"bytes"
 	"log/slog"
+	"sync"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/go-json-experiment/json"
 	"github.com/stretchr/testify/require"
 )
@@ -32,4 +35,40 @@ func TestLogLinesAreObjects(t *testing.T) {
 		}
 	}
 	require.Positive(t, said)
+}
+
+// Retention excises old blocks. Pebble then cancels a flush that has keys on both sides of them, and repeats it.
+func TestACanceledFlushIsRepeated(t *testing.T) {
+	t.Parallel()
+	flushing, excised := make(chan struct{}), make(chan struct{})
+	pause := sync.OnceFunc(func() {
+		close(flushing)
+		<-excised
+	})
+	s, disk, failures := brokenStore(t, func(op errorfs.Op) bool {
+		if tableSync(op) {
+			pause()
+		}
+		return false
+	})
+	keys := [][]byte{{kindAllowance}, {kindDedup}}
+	for _, key := range keys {
+		require.NoError(t, s.gen.db.Set(key, nil, pebble.NoSync))
+	}
+	disk.on.Store(true)
+	flushed := make(chan error, 1)
+	go func() { flushed <- s.flushAll(s.gen) }()
+	<-flushing
+	require.NoError(t, s.gen.db.Excise(t.Context(), pebble.KeyRange{Start: blockKey(0), End: blockKey(100)}))
+	close(excised)
+
+	require.NoError(t, <-flushed)
+	require.Empty(t, failures)
+	onDisk, err := s.gen.db.NewIter(&pebble.IterOptions{OnlyReadGuaranteedDurable: true})
+	require.NoError(t, err)
+	for _, key := range keys {
+		require.True(t, onDisk.SeekPrefixGE(key))
+	}
+	require.NoError(t, onDisk.Close())
+	require.NoError(t, s.Close())
 }

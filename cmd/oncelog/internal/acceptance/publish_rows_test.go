@@ -45,3 +45,40 @@ func TestPublishATableWithoutIDs(t *testing.T) {
 	}
 	want("publish --rows "+file, cli.ExitUsage, "--rows needs --topic")
 }
+
+func TestPublishATableWhoseNewestRowsComeFirst(t *testing.T) {
+	t.Parallel()
+	want := commandsAtNewNode(t)
+	file := filepath.Join(t.TempDir(), "usage.csv")
+	save := func(rows string) { require.NoError(t, os.WriteFile(file, []byte("day,usd\n"+rows), 0o600)) }
+	publish := "publish -t usage --rows --any-order " + file
+
+	save("2026-11-02,1\n2026-11-02,1\n2026-11-01,3\n")
+	want("publish -t plain --rows "+file, cli.ExitGood, "stored 3", "column day descend", "--any-order", "a new topic")
+	require.NotContains(t, want(publish, cli.ExitGood, "stored 3"), "warning")
+
+	// The next download has a new day and another equal row, but no longer the oldest day.
+	save("2026-11-03,5\n2026-11-02,1\n2026-11-02,1\n2026-11-02,1\n")
+	want(publish, cli.ExitGood, "stored 2, duplicates 2, conflicts 0")
+	want("aggregate usage --sum usd --output csv", cli.ExitGood, "5,11")
+	save("2026-11-05\n2026-11-04,1\n2026-11-03,5\n")
+	want(publish+" --keep-going", cli.ExitFailed, "skipped line 2", "stored 1, duplicates 1")
+	want("publish -t usage --lines --any-order "+file, cli.ExitUsage, "add --rows")
+}
+
+func TestPublishAFileThatIsStillBeingWritten(t *testing.T) {
+	t.Parallel()
+	want := commandsAtNewNode(t)
+	file := filepath.Join(t.TempDir(), "usage.csv")
+	for topic, flag := range map[string]string{"a": "--rows", "b": "--lines", "c": "--event-id-from customer"} {
+		publish := "publish " + file + " " + flag + " -t " + topic
+		require.NoError(t, os.WriteFile(file, []byte("customer,usd\r\nglobex,3\r\nacme,25"), 0o600))
+		want(publish+".plain", cli.ExitGood, "line 3 has no line break", "--whole-lines")
+		want(publish+" --whole-lines", cli.ExitGood, "line 3 has no line break yet")
+
+		require.NoError(t, os.WriteFile(file, []byte("customer,usd\r\nglobex,3\r\nacme,2500\r"), 0o600))
+		require.NotContains(t, want(publish+" --whole-lines", cli.ExitGood, "stored 1,", "conflicts 0"), "warning")
+		require.NotContains(t, want("events --output json --topic "+topic, cli.ExitGood, `2500"}`), `25"}`)
+	}
+	want("publish --whole-lines "+file, cli.ExitUsage, "a table or a log file")
+}

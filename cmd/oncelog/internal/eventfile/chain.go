@@ -23,18 +23,44 @@ import (
 // A cell's text has no quotes, no white space around it, and LF for each line break. Columns without a name are left
 // out. So the ids don't depend on how the table was saved, or on flags such as --trim and --numbers.
 //
+// With [Payloads.AnyOrder], each row continues the chain of the equal rows before it instead, or else starts
+// from the header's hash. So its id only depends on its cells, and on how often they have occurred.
+//
 // Invariant: the id of a row never changes. Otherwise, an upgrade would store tables again.
-type rowChain struct{ hash [sha256.Size]byte }
+type rowChain struct {
+	hash rowHash
+	// equal is only set with AnyOrder. It maps the hash of each distinct row to that of its last repetition.
+	equal map[rowHash]rowHash
+}
 
-func newRowChain(seed string, columns []string) *rowChain {
-	c := &rowChain{sha256.Sum256([]byte(seed))}
-	c.next(columns, columns)
+type rowHash [sha256.Size]byte
+
+func newRowChain(p *Payloads, columns []string) *rowChain {
+	seed := rowHash(sha256.Sum256([]byte(p.Seed)))
+	c := &rowChain{hash: seed.extend(columns, columns)}
+	if p.AnyOrder {
+		c.equal = make(map[rowHash]rowHash)
+	}
 	return c
 }
 
 // next returns the id of the next row.
 func (c *rowChain) next(columns, cells []string) string {
-	data := c.hash[:]
+	hash := c.hash.extend(columns, cells)
+	if c.equal == nil {
+		c.hash = hash
+		return hash.id()
+	}
+	first := hash
+	if previous, ok := c.equal[first]; ok {
+		hash = previous.extend(columns, cells)
+	}
+	c.equal[first] = hash
+	return hash.id()
+}
+
+func (h rowHash) extend(columns, cells []string) rowHash {
+	data := h[:]
 	for i, cell := range cells {
 		if columns[i] != "" {
 			cell = strings.TrimSpace(withPlainBreaks(cell))
@@ -42,9 +68,10 @@ func (c *rowChain) next(columns, cells []string) string {
 			data = append(data, cell...)
 		}
 	}
-	c.hash = sha256.Sum256(data)
-	return hex.EncodeToString(c.hash[:16])
+	return sha256.Sum256(data)
 }
+
+func (h rowHash) id() string { return hex.EncodeToString(h[:16]) }
 
 // withPlainBreaks undoes a conversion of a file's line endings, which also changes those within quotes.
 var withPlainBreaks = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace

@@ -50,6 +50,9 @@ func TestTheIDsOfRowsNeverChange(t *testing.T) {
 	require.Equal(t, []string{
 		"692961e1f0f1a71422f276623c0d1b08", "a2c51ed9632cc2b78cf6c67533dfcac5", "4447dddda4b55f07f9faddead0f82399",
 	}, chainedIDs(t, Payloads{Seed: "shop"}, tableWithoutIDs))
+	require.Equal(t, []string{
+		"c52fa4836e970e3222efdf8b2fa358ea", "8551cbf5dd1b421ec0a703e343575d7e", "41728159ed5802f28389d9491ba67127",
+	}, chainedIDs(t, Payloads{AnyOrder: true}, tableWithoutIDs))
 }
 
 func TestRowsDoNotDependOnHowTheirTableWasSaved(t *testing.T) {

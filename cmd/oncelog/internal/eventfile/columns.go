@@ -21,6 +21,8 @@ type schema struct {
 	// check returns an error if the columns can't be used.
 	check func(columns []string) error
 	event func(row) (oncelog.Event, error)
+	// end, if set, is called after the last row.
+	end func()
 	// lazyQuotes allows quotes that aren't escaped.
 	lazyQuotes bool
 	// trims removes the white space around each field.

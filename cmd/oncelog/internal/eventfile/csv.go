@@ -161,6 +161,9 @@ func (c *csvReader) read() (Batch, error) {
 			}
 			return Batch{}, c.malformed(err, !malformed.open)
 		}
+		if errors.Is(err, io.EOF) && c.schema.end != nil {
+			c.schema.end()
+		}
 		if err != nil {
 			return Batch{}, c.failure(err)
 		}

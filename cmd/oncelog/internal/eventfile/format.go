@@ -30,6 +30,7 @@ func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (event
 	}
 	if o.Payloads != nil {
 		o.Payloads = o.Payloads.with(parseTime)
+		t.acceptsUnfinished = func(line int) bool { return o.Payloads.acceptsUnfinished(line, w) }
 	}
 	if o.Payloads != nil && o.Payloads.Lines {
 		return newLineReader(t, o.Payloads, w), nil
@@ -53,7 +54,10 @@ func open(source io.Reader, o Options, w *warnings, parseTime timeParser) (event
 				"leave out --numbers and --booleans")
 		case o.Payloads.Trim:
 			return nil, errors.New("the input is JSON, whose values keep their spaces; leave out --trim")
+		case o.Payloads.WholeLines:
+			return nil, errors.New("the input is JSON, whose unfinished values are never published; leave out --whole-lines")
 		}
+		t.acceptsUnfinished = nil
 		return newJSONReader(t, event), nil
 	}
 	if beginsLikeJSON(t) {

@@ -22,6 +22,10 @@ type Payloads struct {
 	// invalid row then: correcting it would change the ids of all later rows.
 	Rows bool
 	Seed string
+	// AnyOrder makes the ids of Rows independent of their order.
+	AnyOrder bool
+	// WholeLines leaves out the last line of a table or a log file if it has no line break.
+	WholeLines bool
 	// IDs are the fields that together identify a payload. Without Lines or Rows, there must be at least one.
 	IDs []Field
 	// Time is the field with the timestamp. If it is nil, all events have the same timestamp, or
@@ -47,6 +51,17 @@ func (p *Payloads) with(parseTime timeParser) *Payloads {
 }
 
 func (p *Payloads) hasTypes() bool { return len(p.Numbers)+len(p.Booleans) > 0 }
+
+// acceptsUnfinished warns about a last line without a line break, and reports whether to publish it. Many whole
+// files end that way, but so does a file that is still being written, where "acme,25" may become "acme,2500".
+func (p *Payloads) acceptsUnfinished(line int, w *warnings) bool {
+	if p.WholeLines {
+		w.say("line %d has no line break yet, so it's left out", line)
+		return false
+	}
+	w.say("line %d has no line break, so it may be incomplete; for a file that is still being written, add --whole-lines", line)
+	return true
+}
 
 // event returns the event for a payload.
 func (p *Payloads) event(text []byte) (oncelog.Event, error) { return p.identified(text, p.id) }

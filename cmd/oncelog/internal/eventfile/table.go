@@ -24,8 +24,9 @@ type table struct {
 	// spaced has the columns whose spaces a warning has mentioned.
 	spaced        map[string]bool
 	isTimeChecked bool
-	// chain is set at the first row of a table without ids.
-	chain *rowChain
+	// chain and trends are set at the first row of a table without ids.
+	chain  *rowChain
+	trends *trends
 }
 
 func newTable(p *Payloads, w *warnings) *table {
@@ -42,6 +43,7 @@ func (t *table) schema() *schema {
 		fields = slices.Concat(fields, t.Numbers, t.Booleans) // any column helps to find the header
 		s.name = func(heading string) string { return strings.TrimSpace(withPlainBreaks(heading)) }
 		s.event = t.chainedEventInRow
+		s.end = t.warnAboutOrder
 	}
 	if len(fields) == 0 {
 		s.check = checkUnaidedHeader
@@ -111,7 +113,11 @@ func (t *table) eventInRow(r row) (oncelog.Event, error) {
 // chainedEventInRow is eventInRow for a table without ids.
 func (t *table) chainedEventInRow(r row) (oncelog.Event, error) {
 	if t.chain == nil {
-		t.chain = newRowChain(t.Seed, r.columns)
+		t.chain = newRowChain(t.Payloads, r.columns)
+		t.trends = newTrends(r.columns, t.Time)
+	}
+	if !t.AnyOrder {
+		t.trends.add(r.fields)
 	}
 	// A row with the same id must also have the same payload, or it would be a conflict.
 	for i, cell := range r.fields {
@@ -145,6 +151,18 @@ func (t *table) payloadOf(r row) (payload []byte, err error) {
 	t.warnAboutSpaces(r)
 	t.warnAboutTimestamp(r)
 	return append(payload, '}'), nil
+}
+
+// warnAboutOrder warns at the end of a table if its next version would be stored again.
+func (t *table) warnAboutOrder() {
+	if t.trends == nil {
+		return
+	}
+	if column := t.trends.descending(); column != "" {
+		t.warnings.say("the times in the column %s descend, so a download with newer rows at the top would store all rows again; "+
+			"to count each row once, add --any-order. That flag doesn't recognize the rows that were loaded without it, "+
+			"so start the next download after these rows, or load everything into a new topic", column)
+	}
 }
 
 // warnAboutTimestamp warns once if the events get the current time, although the table seems to have timestamps.

@@ -26,6 +26,9 @@ func readWarned(p Payloads, text string) (payloads, said string) {
 	if !p.Lines {
 		p.IDs = fieldsOf("id")
 	}
+	if !strings.ContainsAny(text[max(0, len(text)-2):], "\r\n") {
+		text += "\n" // an unfinished line has a warning of its own
+	}
 	b := NewBatches(strings.NewReader(text), Options{Payloads: &p})
 	var lines []string
 	for {

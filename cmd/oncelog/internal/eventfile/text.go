@@ -43,6 +43,8 @@ type text struct {
 	wasUTF16 bool
 	// loneCR is set if a carriage return ends a line even without a line feed, as on old Macs.
 	loneCR bool
+	// acceptsUnfinished, if set, decides whether readLine returns a last line that has no line break.
+	acceptsUnfinished func(line int) bool
 
 	held []byte
 	// next is the index where Read and readLine continue.
@@ -113,7 +115,7 @@ func (t *text) Read(p []byte) (int, error) {
 func (t *text) readLine() ([]byte, error) {
 	for begin, from := t.next, t.next; ; {
 		n, complete := t.firstLine(t.held[from:])
-		if complete || errors.Is(t.err, io.EOF) && from+n > begin {
+		if complete || t.isLastLine(begin) {
 			t.next = from + n
 			return t.held[begin:t.next], nil
 		}
@@ -122,6 +124,18 @@ func (t *text) readLine() ([]byte, error) {
 			return nil, err
 		}
 	}
+}
+
+// isLastLine reports whether the source has ended, and the text from an index on counts as a line.
+func (t *text) isLastLine(begin int) bool {
+	rest := t.held[begin:]
+	switch {
+	case !errors.Is(t.err, io.EOF) || len(rest) == 0:
+		return false
+	case t.acceptsUnfinished == nil || bytes.HasSuffix(rest, []byte("\r")) || len(bytes.TrimSpace(rest)) == 0:
+		return true
+	}
+	return t.acceptsUnfinished(t.lineAt(begin))
 }
 
 // firstLine returns the length of the first line in b, and whether more bytes can't extend it.

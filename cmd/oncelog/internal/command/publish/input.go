@@ -233,7 +233,7 @@ func (p *publication) skip(invalid *eventfile.LineError) {
 
 // withKeepGoing names --keep-going in an error, if the flag would get past it.
 func (p *publication) withKeepGoing(err error) error {
-	if invalid, ok := errors.AsType[*eventfile.LineError](err); ok && invalid.Skippable && !p.chainsRows {
+	if invalid, ok := errors.AsType[*eventfile.LineError](err); ok && invalid.Skippable && (!p.chainsRows || p.anyOrder) {
 		return fmt.Errorf("%w; to skip such lines, add --keep-going", err)
 	}
 	return err

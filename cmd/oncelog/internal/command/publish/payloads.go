@@ -18,7 +18,7 @@ func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, 
 	switch {
 	case o.chainsRows && (o.lines || len(o.eventIDFrom) > 0):
 		return cli.Usagef("--rows is for a table without ids: leave it out, or leave out --event-id-from and --lines")
-	case o.chainsRows && o.keepGoing:
+	case o.chainsRows && o.keepGoing && !o.anyOrder:
 		return cli.Usagef("--rows can't skip a row, because correcting it would store all later rows again; " +
 			"leave out --keep-going")
 	case o.event.Topic == "":
@@ -47,6 +47,8 @@ func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, 
 	p.Limits = event.Limits
 	p.Trim = o.trim
 	p.Rows = o.chainsRows
+	p.AnyOrder = o.anyOrder
+	p.WholeLines = o.wholeLines
 	p.Seed = o.event.Source // never the machine's name, because a colleague may load the same table
 	if err := o.setFields(p); err != nil {
 		return err

@@ -45,6 +45,8 @@ type publishOptions struct {
 	keepGoing         bool
 	// lines and chainsRows are for a log file and for a table without ids.
 	lines, chainsRows bool
+	anyOrder          bool
+	wholeLines        bool
 	// hasTimeout is set if --timeout is.
 	hasTimeout bool
 }
@@ -87,11 +89,14 @@ keep the spaces around them, unless you add --trim.
 
 With --rows, the input is such a table without a column of ids. A second run
 stores only the rows that were appended. But if you edit, insert or remove a
-row, or change --source, that row and all later ones are stored again.
+row, or change --source, that row and all later ones are stored again. If
+new rows appear at the top, add --any-order from the first run on.
 
 With --lines, the input is a log file. A line with a JSON object is a payload,
 and any other line becomes {"message": "..."}. A second run with the same
---source stores only the lines that were added to the file.`,
+--source stores only the lines that were added to the file.
+
+If a table or a log file is still being written, add --whole-lines.`,
 		Example: `  oncelog publish --topic order '{"total": 3}'
   oncelog publish events.ndjson
   oncelog publish --topic order orders.csv --event-id-from /order_id
@@ -112,6 +117,10 @@ and any other line becomes {"message": "..."}. A second run with the same
 				return cli.Usagef("--numbers and --booleans are for a table: add --event-id-from or --rows, and leave out --lines")
 			case o.trim && !isTable:
 				return cli.Usagef("--trim is for a table: add --event-id-from or --rows, and leave out --lines")
+			case o.anyOrder && !o.chainsRows:
+				return cli.Usagef("--any-order is for a table without ids: add --rows")
+			case o.wholeLines && !isTable && !o.lines:
+				return cli.Usagef("--whole-lines is for a table or a log file: add --event-id-from, --rows or --lines")
 			case isTable || o.lines:
 				return publishPayloads(cmd.Context(), c, o, args)
 			case o.timestampFrom != "":
@@ -146,7 +155,7 @@ func (o *publishOptions) checkArgs(cmd *cobra.Command, args []string) error {
 		case "limit":
 			words = append(words, "--limit", flagtype.Join(o.limits...))
 		case "event-id-from", "timestamp-from", "keep-going", "lines", "numbers", "booleans", "decimal", "trim",
-			"date-order", "rows":
+			"date-order", "rows", "any-order", "whole-lines":
 			// A single event has no use for them.
 		default:
 			words = append(words, "--"+f.Name, f.Value.String())
@@ -167,6 +176,8 @@ func (o *publishOptions) declare(flags *pflag.FlagSet) {
 		"refuse an event that would take its total in a meter above a number; a `list` such as tokens=1000000")
 	flags.BoolVar(&o.lines, "lines", false, "publish each line of a log file as an event")
 	flags.BoolVar(&o.chainsRows, "rows", false, "publish each row of a table that has no column of ids as an event")
+	flags.BoolVar(&o.anyOrder, "any-order", false, "with --rows, recognize a row wherever it is in its table")
+	flags.BoolVar(&o.wholeLines, "whole-lines", false, "leave out the last line if it has no line break yet")
 	flags.BoolVar(&o.keepGoing, "keep-going", false,
 		"report invalid lines and continue, instead of stopping at the first one")
 	flags.StringVar(&o.event.Source, "source", "", "source of the events (default this machine's name)")

@@ -1,0 +1,31 @@
+package eventfile
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestWhichTimesDescend(t *testing.T) {
+	t.Parallel()
+	for cells, want := range map[string]bool{
+		"2026-11-03|2026-11-03|2026-11-02":                       true,
+		"|2026-11-03T10:00:00Z||2026-11-03T09:00:00Z":            true,
+		"1793700000|1793600000":                                  true,
+		"14.11.2026|13.11.2026|31.10.2026":                       true,
+		"11/14/2026 3:05 PM|11/14/2026 9:05 AM":                  true,
+		"2026-11-02|2026-11-02":                                  false,
+		"2026-11-02|2026-11-01|2026-11-03":                       false,
+		"10/30/2026|10/31/2026|11/01/2026|11/02/2026":            false,
+		"1990-05-01|1971-02-03|1984-07-07|1960-01-01|1955-01-01": false,
+		"300|20|1":    false,
+		"globex|acme": false,
+	} {
+		seen := newTrends([]string{"at"}, nil)
+		for cell := range strings.SplitSeq(cells, "|") {
+			seen.add([]string{cell})
+		}
+		assert.Equal(t, want, seen.descending() == "at", cells)
+	}
+}

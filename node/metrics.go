@@ -97,14 +97,18 @@ func (n *Node) scrapeCluster(s metrics.Scrape) {
 		"How often another node had a different digest at the same log entry. Anything except 0 is a defect.",
 		f.Differences)
 	scrapeBackupStatus(s, f.Cluster.Backup)
-	lag := make(map[string]uint64)
+	lag, up := make(map[string]uint64), make(map[string]float64)
 	for _, m := range f.Cluster.Nodes {
 		lag[m.Name] = max(lag[m.Name], m.Lag) // a dead node and its successor have the same name
+		if m.Status == oncelog.Alive {
+			up[m.Name] = 1
+		}
 	}
 	for name, entries := range lag {
 		s.Gauge("oncelog_cluster_lag_entries",
 			"Committed log entries that a node has yet to apply, as this node sees the cluster.",
 			float64(entries), "node", name)
+		s.Gauge("oncelog_cluster_node_up", "1 if a node is alive, as this node sees the cluster, else 0.", up[name], "node", name)
 	}
 	for _, c := range n.consumers.Known(ctx) {
 		s.Gauge("oncelog_consumer_lag_events", "Events that a consumer still has to process, 1,000,000 at most.",

@@ -217,8 +217,18 @@ groups:
           summary: "{{ $labels.instance }} runs out of disk space within three days"
           do: Remove old events with "oncelog retention", or move the nodes to larger disks, one at a time.
           runbook: troubleshooting.md#the-disk-fills-up
+      - alert: OncelogNodeDown
+        expr: oncelog_cluster_node_up == 0 and on (job, instance) oncelog_raft_is_leader == 1
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.node }} is down"
+          do: Start this node, or replace it.
+          runbook: operations.md#replace-a-dead-node
       - alert: OncelogNodeBehind
-        expr: oncelog_cluster_lag_entries > 128 and on (job, instance) oncelog_raft_is_leader == 1
+        expr: >
+          oncelog_cluster_lag_entries > 128 and on (job, instance) oncelog_raft_is_leader == 1
+          unless oncelog_cluster_node_up == 0
         for: 10m
         labels: { severity: ticket }
         annotations:

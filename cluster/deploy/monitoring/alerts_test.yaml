@@ -80,6 +80,17 @@ tests:
       - eval_time: 2m
         alertname: OncelogNoLeader
         exp_alerts: [{ exp_labels: { severity: page }, exp_annotations: *none }]
+  # A dead node falls behind too, but not because it's slow.
+  - interval: 1m
+    input_series:
+      - { series: 'oncelog_raft_is_leader{job="o",instance="n1"}', values: '1x15' }
+      - { series: 'oncelog_cluster_lag_entries{job="o",instance="n1",node="n3"}', values: '0 5000x14' }
+      - { series: 'oncelog_cluster_node_up{job="o",instance="n1",node="n3"}', values: '1 0x14' }
+    alert_rule_test:
+      - { eval_time: 13m, alertname: OncelogNodeBehind }
+      - eval_time: 13m
+        alertname: OncelogNodeDown
+        exp_alerts: [{ exp_labels: { severity: ticket, job: o, instance: n1, node: n3 }, exp_annotations: { summary: n3 is down, do: 'Start this node, or replace it.', runbook: operations.md#replace-a-dead-node } }]
   # A node that hangs behind, a full queue, a log that differs, an election every two minutes.
   - interval: 15s
     input_series:

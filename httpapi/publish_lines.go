@@ -45,6 +45,8 @@ type lineStream struct {
 	size int
 	// accepted is set once a line has a receipt.
 	accepted bool
+	// brokeOff is set if the body has stopped arriving before its end.
+	brokeOff bool
 }
 
 // lineResponse is the response to a [lineStream].
@@ -124,7 +126,9 @@ func (st *lineStream) run() error {
 		st.peer.awaitClient()
 		b, ok := st.receive()
 		if !ok {
-			return st.server.streamError(st.request, st.lines.err)
+			err := st.server.streamError(st.request, st.lines.err)
+			st.brokeOff = errors.Is(err, errStalled) || errors.Is(st.lines.err, io.ErrUnexpectedEOF)
+			return err
 		}
 		st.peer.awaitLog()
 		if err := st.answerBlock(ctx, &b); err != nil {

@@ -120,6 +120,9 @@ func (r *lineResults) sendAll() bool {
 
 func (r *lineResults) finish(err error) error {
 	st := r.stream
+	// A proxy may have cut the body off because the response had begun. The status is gone by then, so only a
+	// broken response keeps a client such as curl from reporting success.
+	isCutOff := r.begun && st.brokeOff
 	if err != nil {
 		_, lacksRoom := errors.AsType[*spoolError](err)
 		if !r.begun && (!st.accepted || lacksRoom) {
@@ -134,7 +137,7 @@ func (r *lineResults) finish(err error) error {
 	r.begin(!st.accepted && r.size > 0)
 	st.peer.awaitClient()
 	r.sending.Wait()
-	if r.failed {
+	if r.failed || isCutOff {
 		panic(http.ErrAbortHandler)
 	}
 	r.out.send() // without results, the header is still missing

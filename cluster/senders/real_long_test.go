@@ -22,7 +22,7 @@ import (
 )
 
 var realProxies = map[route]proxies.Proxy{
-	nginx: proxies.Nginx, haproxy: proxies.HAProxy, caddy: proxies.Caddy, plainCaddy: proxies.Caddy.Without("buffer_requests"),
+	nginx: proxies.Nginx, haproxy: proxies.HAProxy, caddy: proxies.Caddy, plainCaddy: proxies.Caddy.Without(proxies.CaddyBuffers),
 }
 
 // By default, this only posts one file through each proxy. ONCELOG_SENDERS=all runs the whole table, and
@@ -50,7 +50,7 @@ func TestRealSendersGetWhatTheyNeed(t *testing.T) {
 					stored = int(counted.Count)
 				}
 			}
-			// Without buffer_requests, Caddy now and then drops any server's response that closely follows the
+			// Without request_buffers, Caddy now and then drops any server's response that closely follows the
 			// body. A node can only make sure that the body arrives. The virtual clock's test checks the results.
 			if s.via == plainCaddy {
 				require.Equal(t, s.body.lines, stored, "events in the log")

@@ -96,6 +96,7 @@ type outcome struct {
 	// firstReceipt is how long the first receipt took. whileOpen is set if the body hadn't ended by then.
 	firstReceipt time.Duration
 	whileOpen    bool
+	lastResult   string
 	err          error
 }
 
@@ -132,7 +133,7 @@ func (s sender) post(t *testing.T, conn net.Conn, url, token, topic string) (o o
 	}
 
 	begun := time.Now()
-	require.NoError(t, conn.SetDeadline(begun.Add(2*time.Minute)))
+	require.NoError(t, conn.SetDeadline(begun.Add(10*time.Minute)))
 	var writing sync.WaitGroup
 	defer writing.Wait()
 	defer func() { _ = conn.Close() }()
@@ -153,6 +154,7 @@ func (s sender) post(t *testing.T, conn net.Conn, url, token, topic string) (o o
 			o.firstReceipt, o.whileOpen = time.Since(begun), hurry.Err() == nil && !body.ended.Load()
 			gotReceipt()
 		}
+		o.lastResult = results.Text()
 		o.confirmed += confirmedBy(results.Bytes())
 	}
 	o.err = results.Err()

@@ -9,11 +9,13 @@ const (
 	direct route = "direct"
 	// nginx receives the whole body first, and adds its length. It stops forwarding it when the response begins.
 	nginx route = "nginx"
+	// plainNginx has proxy_request_buffering off. It passes on the body as it comes, until the response begins.
+	plainNginx route = "plain nginx"
 	// haproxy passes on both directions as they come.
 	haproxy route = "haproxy"
 	// caddy receives the whole body first, adds X-Forwarded-For, and forwards all of it.
 	caddy route = "caddy"
-	// plainCaddy lacks the manual's buffer_requests. It passes on the body as it comes, and can lose parts of it
+	// plainCaddy lacks the manual's request_buffers. It passes on the body as it comes, and can lose parts of it
 	// once the response begins.
 	plainCaddy route = "plain caddy"
 )

@@ -99,14 +99,14 @@ func modelOf(t *testing.T, via route, node net.Conn) net.Conn {
 			return
 		}
 		var body io.Reader = r.Body
-		if via != plainCaddy {
+		if via == nginx || via == caddy {
 			text, _ := io.ReadAll(body) // after an error, events are missing
 			body = bytes.NewReader(text)
 			if via == nginx {
 				r.ContentLength, r.TransferEncoding = int64(len(text)), nil
 			}
 		}
-		if via != nginx {
+		if via == caddy || via == plainCaddy {
 			r.Header.Set("X-Forwarded-For", "127.0.0.1")
 		}
 		if via != caddy {

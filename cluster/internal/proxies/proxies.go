@@ -61,8 +61,16 @@ func localHAProxy(t *testing.T, config, addr, _ string) string {
 	return "global\n    maxconn 500\n" + replace(t, config, ":443 ssl crt /etc/haproxy/example.com.pem", addr)
 }
 
+// CaddyBuffers is the manual's directive that makes Caddy receive a whole body first.
+const CaddyBuffers = "request_buffers unlimited"
+
 func localCaddy(t *testing.T, config, addr, _ string) string {
 	t.Helper()
+	version, err := exec.CommandContext(t.Context(), "caddy", "version").Output()
+	require.NoError(t, err)
+	if strings.HasPrefix(strings.TrimPrefix(string(version), "v"), "2.6.") {
+		config = strings.Replace(config, CaddyBuffers, block(t, "write `(.*)` instead of `"+CaddyBuffers), 1)
+	}
 	return "{\nadmin off\nauto_https off\n}\n" + replace(t, config, "example.com {", "http://"+addr+" {\nbind 127.0.0.1")
 }
 

@@ -70,7 +70,8 @@ func allDamages() (all []damage) {
 		)
 	}
 	all = append(all,
-		damage{raftlog.JournalFile, "newest record", flip(func(b []byte) int { return find(b, overspent.EventID) })},
+		damage{raftlog.JournalFile, "newest record", invert(func(b []byte) int { return find(b, overspent.EventID) })},
+		damage{raftlog.File, "newest meta page", invert(func(b []byte) int { return boltFile(b).meta() + boltTxAt })},
 		damage{table, "properties", flip(func(b []byte) int { return find(b, "rocksdb.") })},
 		damage{table, "footer", flip(func(b []byte) int { return len(b) - 50 })},
 	)
@@ -96,7 +97,7 @@ func logDamages() (all []damage) {
 		name string
 		at   func(boltFile) int
 	}{
-		{"newest meta page", func(f boltFile) int { return f.meta() + boltTxAt }},
+		{"bit of the newest meta page", func(f boltFile) int { return f.meta() + boltTxAt }},
 		{"older meta page", func(f boltFile) int { return f.olderMeta() + boltTxAt }},
 		{"number of buckets", func(f boltFile) int { return f.root() + boltCountAt }},
 		{"name of the entries' bucket", inRoot("logs", 3)},
@@ -177,6 +178,14 @@ func flip(at func([]byte) int) func(*testing.T, string, string) {
 	return edit(func(b []byte) []byte {
 		i := at(b)
 		b[i] ^= max(b[i]&-b[i], 1)
+		return b
+	})
+}
+
+// invert flips all bits of a byte. Unlike a single bit, no checksum can correct that.
+func invert(at func([]byte) int) func(*testing.T, string, string) {
+	return edit(func(b []byte) []byte {
+		b[at(b)] ^= 0xff
 		return b
 	})
 }

@@ -73,6 +73,8 @@ type crashed struct {
 	acknowledged []oncelog.Receipt
 	// lastIndex is where the victim's Raft log ends before the damage.
 	lastIndex uint64
+	// synced is the victim's file committed from before the last events.
+	synced []byte
 	// peers is a peers.json that lists the victim and the intact node.
 	peers string
 }
@@ -126,6 +128,7 @@ func crashCluster(t *testing.T, leads, behind bool) *crashed {
 	}
 	heard, err := os.ReadFile(filepath.Join(victim.c.DataDir, committedFile))
 	require.NoError(t, err)
+	c.synced = slices.Clone(heard)
 	publish(spent, overspent)
 	require.Equal(t, oncelog.Refused, c.acknowledged[len(c.acknowledged)-1].Status)
 	c.acknowledged = c.acknowledged[:len(c.acknowledged)-1]

@@ -61,6 +61,9 @@ func (n *Node) open() (err error) {
 	if err := n.checkIdentity(); err != nil {
 		return err
 	}
+	if err := n.settleLog(); err != nil {
+		return err
+	}
 	if err := n.startRaft(); err != nil {
 		return err
 	}

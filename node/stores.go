@@ -37,20 +37,27 @@ func (n *Node) openStores() (err error) {
 		return err
 	}
 	n.undo = append(n.undo, n.group.CloseStores)
-	if c := n.group.FSM.Cluster(); !own.Owns(c, n.group.Store.Applied().Index) {
-		return fmt.Errorf("%w: its store belongs to cluster %s and its %s says %s; %s",
-			ErrForeignDirectory, c, datadir.IdentityFile, own.ClusterID, replaceDirectory)
-	}
 	if err := membership.Recover(n.group, n.config.DataDir, n.dir); err != nil {
 		return err
 	}
 	if err := n.group.LoadMembers(); err != nil {
 		return err
 	}
-	if err := membership.CheckOnlyVoter(n.group); err != nil {
+	return membership.CheckOnlyVoter(n.group)
+}
+
+// settleLog prepares the Raft log for Raft. It deletes what a crash has left, so it must follow the checks that
+// can stop a start.
+func (n *Node) settleLog() error {
+	g := n.group
+	if err := g.Log.Reconcile(); err != nil {
 		return err
 	}
-	return n.group.Log.RecoverJournal()
+	// The node still stops if no other voter has its entries. So the records after a gap stay until there is a leader.
+	if g.Log.Gap() == nil {
+		return g.Log.RecoverJournal()
+	}
+	return nil
 }
 
 // noteLoss restricts this node's vote, because its Raft log has lost something.
@@ -119,8 +126,19 @@ func openStores(c Config, own datadir.Identity, m *metrics.Metrics, log raftlog.
 	if err := g.Log.Claim(own.NodeID, own.ClusterID); err != nil {
 		return g, err
 	}
+	applied := g.Store.Applied().Index
+	if cluster := g.FSM.Cluster(); !own.Owns(cluster, applied) {
+		return g, fmt.Errorf("%w: its store belongs to cluster %s and its %s says %s; %s",
+			ErrForeignDirectory, cluster, datadir.IdentityFile, own.ClusterID, replaceDirectory)
+	}
+	// A log that ends before the store may be damaged, and misleads no check, so it stays until settleLog. But entries
+	// that contradict the store must go now. They were never committed, and could name the wrong members.
+	last, err := g.Log.LastIndex()
+	if err != nil || last < applied {
+		return g, err
+	}
 	if err := g.Log.Reconcile(); err != nil {
 		return g, err
 	}
-	return g, g.Truncation.Seed(g.Log, g.Store.Applied().Index)
+	return g, g.Truncation.Seed(g.Log, applied)
 }

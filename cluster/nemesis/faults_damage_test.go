@@ -100,9 +100,9 @@ var (
 
 	// journalHarms leave a journal that has lost entries, or can't prove that it hasn't.
 	journalHarms = []harm{
-		onJournal("flip a bit in a record of", func(random *rand.Rand, content []byte) []byte {
+		onJournal("flip bits in a record of", func(random *rand.Rand, content []byte) []byte {
 			page := newestPage(content, random.IntN(20))
-			page[random.IntN(sectorBytes)] ^= 1 << random.IntN(8)
+			page[random.IntN(sectorBytes)] ^= someBits(random)
 			return content
 		}),
 		onJournal("lose a sector of a record of", func(random *rand.Rand, content []byte) []byte {
@@ -142,8 +142,8 @@ func anyFile(random *rand.Rand, dir string) (string, error) {
 	return ofKind[random.IntN(len(ofKind))], nil
 }
 
-// flipNewestMeta flips a bit in the newer of the two meta pages that begin a bbolt file. bbolt then goes
-// back one transaction.
+// flipNewestMeta flips bits in the newer of the two meta pages that begin a bbolt file. Unless it's only one,
+// bbolt then goes back one transaction.
 func flipNewestMeta(random *rand.Rand, dir, _ string) (string, error) {
 	// These are offsets in a meta page. The checksum covers the bytes from begin on, and is the last field.
 	const begin, pageSize, txid, end = 16, 24, 64, 80
@@ -156,9 +156,12 @@ func flipNewestMeta(random *rand.Rand, dir, _ string) (string, error) {
 	if binary.NativeEndian.Uint64(second[txid:]) > binary.NativeEndian.Uint64(newest[txid:]) {
 		newest = second
 	}
-	newest[begin+random.IntN(end-begin)] ^= 1 << random.IntN(8)
-	return "flip a bit in the newest meta page of " + raftlog.File, os.WriteFile(path, content, 0o600)
+	newest[begin+random.IntN(end-begin)] ^= someBits(random)
+	return "flip bits in the newest meta page of " + raftlog.File, os.WriteFile(path, content, 0o600)
 }
+
+// someBits returns a mask. One in four has a single bit, which a node can correct.
+func someBits(random *rand.Rand) byte { return []byte{1, 3, 5, 7}[random.IntN(4)] << random.IntN(6) }
 
 // putBackLog includes the journal, so that the log has everything that it had then.
 func putBackLog(random *rand.Rand, dir, earlier string) (string, error) {

@@ -37,12 +37,16 @@ func NoteLoss(dir *datadir.Dir, committed store.RaftPosition) error {
 	})
 }
 
-// CheckOnlyVoter returns an error if this node is the only voter and has lost committed entries.
+// CheckOnlyVoter returns an error if this node is the only voter and may have lost committed entries.
 // Call it before Raft starts, because such a node elects itself without asking anyone.
 func CheckOnlyVoter(g *consensus.Group) error {
 	voters := slices.DeleteFunc(slices.Clone(g.Members().Servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
 	if len(voters) != 1 || serverID(voters[0]) != g.Self {
 		return nil
+	}
+	// Whatever an only voter stores is committed, even if the power fails before it has noted that.
+	if gap := g.Log.Gap(); gap != nil {
+		return unrecoverable(fmt.Errorf("%w, so acknowledged events may be lost, and there is no other voter", gap))
 	}
 	return checkRecoverable(g, store.RaftPosition{})
 }
@@ -55,11 +59,15 @@ func checkRecoverable(g *consensus.Group, longest store.RaftPosition) error {
 	if err != nil || later(last, longest).Compare(committed) >= 0 {
 		return err
 	}
-	return remedy.Included(fmt.Errorf(
-		"%w: raft log %s ends at entry %d, but the node had applied entry %d, and no other voter has it; "+
-			"keep this directory, and restore a backup into an empty directory, "+
-			"or continue without the lost events by creating %s (docs/recovery.md)",
-		oncelog.ErrCorrupt, g.Log.Path(), last.Index, committed.Index, recoveryFile))
+	return unrecoverable(fmt.Errorf(
+		"%w: raft log %s ends at entry %d, but the node had applied entry %d, and no other voter has it",
+		oncelog.ErrCorrupt, g.Log.Path(), last.Index, committed.Index))
+}
+
+// unrecoverable adds the remedies to a loss that no other node can make up for.
+func unrecoverable(loss error) error {
+	return remedy.Included(fmt.Errorf("%w; keep this directory, and restore a backup into an empty directory, "+
+		"or continue without the lost events by creating %s (docs/recovery.md)", loss, recoveryFile))
 }
 
 // boundLoss bounds this node's regression, if enough voters have responded.

@@ -121,6 +121,10 @@ func rewriteMembers(
 		Index: end.last.Index + 1, Term: recoveryTerm(end.last.Term, c),
 		Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c),
 	}
+	// If the log ends before the store, the entry would leave a gap.
+	if err := g.Log.Reconcile(); err != nil {
+		return next, nil, err
+	}
 	// Store the term first, because no entry may have a later term than Raft's current one.
 	term := entry.Term
 	if r := own.Regression; r != nil {

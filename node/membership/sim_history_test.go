@@ -173,6 +173,6 @@ func (n *simNode) tearMeta(newest bool) {
 	if newest == (binary.NativeEndian.Uint64(other) > binary.NativeEndian.Uint64(version)) {
 		version = other
 	}
-	version[0] ^= 1
+	version[0] ^= 0xff // a single bit would be corrected
 	n.writeLog(content)
 }

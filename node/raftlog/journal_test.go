@@ -19,15 +19,25 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/internal/journal"
 	"github.com/oncelog/oncelog/node/internal/journal/journaltest"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 // startJournal gives a log a journal, unless it has one. Nothing moves its entries in the background.
 func startJournal(t testing.TB, l *Log) {
 	t.Helper()
-	ended, cancel := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() { ended <- l.RunJournal(ctx) }()
+	testenv.Eventually(t, func() bool { return hasJournal(l) || len(ended) > 0 }, time.Minute, time.Millisecond)
 	cancel()
-	require.NoError(t, l.RunJournal(ended))
+	require.NoError(t, <-ended)
+}
+
+func hasJournal(l *Log) bool {
+	generation, _ := l.GetUint64(journal.GenerationKey)
+	return generation != 0
 }
 
 // smallJournal makes the tests quicker that copy or damage the file.
@@ -126,4 +136,32 @@ func (s *stallingStore) StoreLogs(logs []*raft.Log) error {
 		return <-s.results
 	}
 	return s.Store.StoreLogs(logs)
+}
+
+// With 12 ms for each write, creating the journal takes longer than StallLimit.
+func TestASlowDiskGetsAJournalAndDelaysNoStop(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		disk := journaltest.NewDisk()
+		disk.Before = func(string) error {
+			time.Sleep(12 * time.Millisecond)
+			return nil
+		}
+		l, err := Open(t.TempDir(), Options{
+			Fail:    func(err error) { t.Error(err) },
+			Journal: func(c *journal.Config) { c.Disk = disk },
+		})
+		require.NoError(t, err)
+		begun := time.Now()
+		stopping, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.NoError(t, l.RunJournal(stopping))
+		require.Less(t, time.Since(begun), 2*time.Second)
+		_, err = disk.Read()
+		require.ErrorIs(t, err, os.ErrNotExist)
+
+		startJournal(t, l)
+		require.Greater(t, time.Since(begun), StallLimit)
+		require.NoError(t, l.Close())
+	})
 }

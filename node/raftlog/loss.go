@@ -1,9 +1,12 @@
 package raftlog
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/internal/journal"
+	"github.com/oncelog/oncelog/node/internal/remedy"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -24,22 +27,52 @@ func (l *Log) reportLossIn(path string, evidence error) error {
 	if l.Lost == nil {
 		return nil
 	}
-	return l.Lost(l.Committed(), fmt.Errorf("%w: raft log %s %w", oncelog.ErrCorrupt, path, evidence))
+	evidence = fmt.Errorf("%w: raft log %s %w", oncelog.ErrCorrupt, path, evidence)
+	// If the store has all entries up to the end of a gap, the node doesn't need them.
+	if gap, ok := errors.AsType[*journal.GapError](evidence); ok && gap.Through > l.Applied().Index {
+		l.gap = evidence
+	}
+	return l.Lost(l.Committed(), evidence)
+}
+
+// Gap returns the evidence if Open has found that the log may lack more than an interrupted write, or else nil.
+// The node may have acknowledged those entries, but that doesn't make them committed, unless it's the only voter.
+func (l *Log) Gap() error { return l.gap }
+
+// leaveToAStart is Options.Lost for the tools that work on a stopped node. Only a start can tell whether the
+// damage has cost anything, so their advice must not give up the directory.
+func leaveToAStart(_ store.RaftPosition, evidence error) error {
+	return remedy.Included(fmt.Errorf("%w (keep this directory, and start the node with this version: "+
+		"it either recovers, or says what to do; once it's ready, stop it and try again)", evidence))
 }
 
 // checkFile checks the file before bbolt opens it. bbolt's first transaction overwrites a damaged
 // meta page, so the loss must be on record by then.
 func (l *Log) checkFile() error {
-	var damagedMeta bool
+	var found findings
 	err := l.protect("open", func() (err error) {
-		damagedMeta, err = checkPages(l.path, &l.atOpen)
+		found, err = checkPages(l.path, &l.atOpen)
 		return err
 	})
-	if err != nil || !damagedMeta {
+	switch {
+	case err != nil:
+		return err
+	case found.hidesEnd:
+		evidence := errors.New("has a damaged page that hides its last entries")
+		err = l.reportLossIn(l.path, &journal.GapError{Evidence: evidence, Through: journal.Unknown})
+	case found.damagedMeta:
+		// Nothing shows reliably whether the damaged page was the newer one.
+		err = l.reportLoss("has a damaged meta page, and may have lost its last write")
+	}
+	if err != nil {
 		return err
 	}
-	// Nothing shows reliably whether the damaged page was the newer one.
-	return l.reportLoss("has a damaged meta page, and may have lost its last write")
+	for _, m := range found.corrected {
+		if err := m.writeTo(l.path); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkLoss compares the log with the file committed. If Options.Lost accepts a loss, checkLoss
@@ -95,6 +128,7 @@ func (l *Log) checkLoss() error {
 // because other entries then take their indexes, and [Log.Conflicts] would take those for committed.
 // Entries that are still known to be committed stay protected.
 func (l *Log) AcceptLoss() error {
+	l.gap = nil
 	committed, applied := l.Committed(), l.Applied()
 	last, err := l.LastIndex()
 	if err != nil || committed.Index <= applied.Index { // the store has them all

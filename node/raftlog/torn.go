@@ -2,10 +2,10 @@ package raftlog
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"io/fs"
 	"os"
 	"slices"
@@ -30,6 +30,16 @@ type pages struct {
 	// version counts the file's transactions. A new file has version 1.
 	version uint64
 	sizes   *spans
+	findings
+}
+
+// findings describe the damage with which bbolt can still open a file.
+type findings struct {
+	// damagedMeta is set unless both meta pages are intact. corrected has those that can be repaired.
+	damagedMeta bool
+	corrected   []meta
+	// hidesEnd is set if a page at the end of a bucket has more elements than its header says.
+	hidesEnd bool
 }
 
 // A bbolt file uses the machine's byte order. A page begins with its id (u64), its kind and its
@@ -45,71 +55,47 @@ const (
 	leafPage    = 2
 	// bucketFlag marks an element of a leaf page whose value describes a bucket.
 	bucketFlag = 1
-	// metaSize is the length of the data in pages 0 and 1. The data ends with a checksum.
-	metaSize = 64
-	// The page size is that of the machine that created the file.
-	smallestPage, largestPage = 1 << 10, 64 << 10
 )
 
 var order = binary.NativeEndian
 
-// checkPages returns an oncelog.ErrCorrupt if the pages of a file don't belong together. It reports
-// whether one of the two meta pages is damaged. A missing or empty file is new. checkPages panics if
-// an element points outside its page, so it must run within Log.protect. On its way, it adds the
-// entries to sizes.
-func checkPages(path string, sizes *spans) (damagedMeta bool, err error) {
+// checkPages returns an oncelog.ErrCorrupt if the pages of a file don't belong together. A missing or empty
+// file is new. checkPages panics if an element points outside its page, so it must run within Log.protect.
+// On its way, it adds the entries to sizes.
+func checkPages(path string, sizes *spans) (none findings, err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+		return none, nil
 	}
 	if err != nil {
-		return false, err
+		return none, err
 	}
 	defer func() { _ = f.Close() }()
 	info, err := f.Stat()
 	if err != nil || info.Size() == 0 {
-		return false, err
+		return none, err
+	}
+	metas, err := readMetas(f)
+	if err != nil {
+		return none, err
+	}
+	if len(metas) == 0 {
+		return none, fmt.Errorf("%w: the file has no intact meta page", oncelog.ErrCorrupt)
 	}
 	data, err := unix.Mmap(int(f.Fd()), 0, int(info.Size()), unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
-		return false, err
+		return none, err
 	}
 	defer func() { _ = unix.Munmap(data) }()
-	p := pages{data: data, sizes: sizes}
-	root, intact := p.readMeta()
-	if intact == 0 {
-		return false, fmt.Errorf("%w: the file has no intact meta page", oncelog.ErrCorrupt)
-	}
+	newest := slices.MaxFunc(metas, func(a, b meta) int { return cmp.Compare(a.version(), b.version()) })
+	p := pages{data: data, size: newest.pageSize(), end: newest.end(), version: newest.version(), sizes: sizes}
 	p.seen = make([]bool, uint64(len(data))/p.size+1)
-	if _, err = p.check(root, nil, nil); err != nil {
-		return false, err
+	p.corrected = slices.DeleteFunc(slices.Clone(metas), func(m meta) bool { return !m.corrected })
+	p.damagedMeta = len(metas) < 2 || len(p.corrected) > 0
+	if _, err = p.check(newest.root(), nil, nil); err != nil {
+		return none, err
 	}
-	return intact == 1, p.checkBuckets(root)
-}
-
-// readMeta reads the newer of the two pages that describe the file. It returns the id of the root
-// page, and how many of the two are intact.
-func (p *pages) readMeta() (root uint64, intact int) {
-	const sizeAt, rootAt, endAt, versionAt, sumAt = 8, 16, 40, 48, 56
-	// The second meta page is one page into the file. The page size is in the first one, which may be
-	// damaged, so try every possible size.
-	for at := 0; at+pageHeader+metaSize <= len(p.data) && at <= largestPage; at = max(2*at, smallestPage) {
-		meta := p.data[at+pageHeader:][:metaSize]
-		sum := fnv.New64a()
-		_, _ = sum.Write(meta[:sumAt])
-		size := uint64(order.Uint32(meta[sizeAt:]))
-		isMetaPage := at == 0 || uint64(at) == size
-		if !isMetaPage || sum.Sum64() != order.Uint64(meta[sumAt:]) {
-			continue
-		}
-		intact++
-		if version := order.Uint64(meta[versionAt:]); version >= p.version {
-			p.version, p.size = version, size
-			root = order.Uint64(meta[rootAt:])
-			p.end = order.Uint64(meta[endAt:])
-		}
-	}
-	return root, intact
+	return p.findings, p.checkBuckets(newest.root())
 }
 
 // checkBuckets checks that the root page has the two buckets of raft-boltdb, unless the file is new.
@@ -162,6 +148,10 @@ func (p *pages) check(id uint64, first, end []byte) (last []byte, err error) {
 		}
 		p.seen[i] = true
 	}
+	// Entries that are hidden in the middle of the log show as missing when they are read.
+	if end == nil {
+		p.checkCount(page)
+	}
 	last = first
 	for i := range count {
 		key, value, child := p.element(page, kind, i)
@@ -183,15 +173,40 @@ func (p *pages) check(id uint64, first, end []byte) (last []byte, err error) {
 			}
 			last, err = p.check(child, key, next)
 		} else if value != nil {
-			if root := order.Uint64(value); root != 0 { // 0 means that the bucket is inline, within the value
-				_, err = p.check(root, nil, nil) // a bucket is a tree of its own, with unrelated keys
-			}
+			err = p.checkBucket(value)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
 	return last, nil
+}
+
+// checkBucket checks a bucket, which is a tree of its own. Its value has the id of its root page and a
+// sequence (u64 each). If the id is 0, the bucket's only page follows.
+func (p *pages) checkBucket(value []byte) error {
+	root := order.Uint64(value)
+	if root == 0 {
+		p.checkCount(value[16:])
+		return nil
+	}
+	_, err := p.check(root, nil, nil)
+	return err
+}
+
+// checkCount notes if a page has more elements than its header says. The first key follows the last element,
+// so its offset gives their real number. A page without elements has only zeros there.
+func (p *pages) checkCount(page []byte) {
+	if len(page) == pageHeader { // an empty bucket within a value
+		return
+	}
+	offsetAt := pageHeader
+	if order.Uint16(page[kindAt:]) == leafPage {
+		offsetAt += 4
+	}
+	if order.Uint32(page[offsetAt:]) > elementSize*uint32(order.Uint16(page[countAt:])) {
+		p.hidesEnd = true
+	}
 }
 
 // element returns the key of an element. In a branch page, child is the id of the page below the

@@ -38,7 +38,7 @@ func VerifyContext(
 	l, err := open(dir, Options{
 		Fail:    func(error) {}, // each operation also returns its error
 		Applied: func() store.RaftPosition { return applied },
-		Lost:    func(_ store.RaftPosition, evidence error) error { return evidence },
+		Lost:    leaveToAStart,
 	}, bbolt.Options{ReadOnly: true, Timeout: writable.Timeout})
 	if err != nil {
 		return 0, 0, err

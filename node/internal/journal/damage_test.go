@@ -71,6 +71,8 @@ func TestNoFlippedBitGoesUnnoticed(t *testing.T) {
 	for _, bit := range bits {
 		damaged := bytes.Clone(whole)
 		damaged[bit/8] ^= 1 << (bit % 8)
+		require.Len(t, c.requireNoticed(t, c.with(damaged), "wrong checksum"), len(c.log), "one bit is corrected")
+		damaged[bit/8] ^= 1 << ((bit + 1) % 8)
 		if log := c.requireNoticed(t, c.with(damaged), "wrong checksum"); len(log) == len(c.log) {
 			harmless++
 		}
@@ -117,6 +119,39 @@ func TestOtherDamageIsNoticed(t *testing.T) {
 		"belongs in another place":   slices.Concat(whole[pageBytes:], whole[:pageBytes]),
 	} {
 		t.Run(evidence, func(t *testing.T) { c.requireNoticed(t, c.with(file), evidence) })
+	}
+}
+
+// A single node stops at a gap, so it must only be reported if more than the last record may be lost.
+func TestWhichDamageIsAGap(t *testing.T) {
+	t.Parallel()
+	c := newCrashed(t)
+	garbled := func(index int) []byte {
+		file := c.file()
+		page := bytes.Index(file, c.log[index-1].Data[:100]) / pageBytes
+		clear(file[page*pageBytes:][:pageBytes])
+		return file
+	}
+	for name, s := range map[string]struct {
+		file    []byte
+		through uint64
+	}{
+		"a moved record":   {garbled(6), 0},
+		"the last record":  {garbled(10), 0},
+		"a longer file":    {append(c.file(), 0), 0},
+		"a pending record": {garbled(7), 10},
+		"no file":          {nil, journal.Unknown},
+		"an empty file":    {[]byte{}, journal.Unknown},
+		"only zeros":       {make([]byte, pages*pageBytes), journal.Unknown},
+		"another journal":  {newCrashed(t).file(), journal.Unknown},
+	} {
+		m := c.with(s.file)
+		c.requireNoticed(t, m, "")
+		var through uint64
+		if gap, ok := errors.AsType[*journal.GapError](m.lost[0]); ok {
+			through = gap.Through
+		}
+		require.Equal(t, s.through, through, name)
 	}
 }
 

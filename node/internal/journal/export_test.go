@@ -1,8 +1,10 @@
 package journal
 
+import "context"
+
 // Start and Move are the two halves of Run, so that tests decide when each happens.
 func (j *Journal) Start() error {
-	_, err := j.start()
+	_, err := j.start(context.Background())
 	return err
 }
 

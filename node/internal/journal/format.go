@@ -3,10 +3,12 @@ package journal
 import (
 	"encoding/binary"
 	"errors"
+	"math/bits"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/oncelog/oncelog/node/internal/bitflip"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -97,10 +99,20 @@ var (
 
 func generationOf(sector []byte) uint64 { return order.Uint64(sector[4:]) }
 
+func isIntact(sector []byte) bool { return order.Uint32(sector) == store.Checksum(sector[4:]) }
+
+// correct repairs a sector in which one bit has flipped, and reports whether it could. At this length, CRC-32C
+// detects up to five flipped bits, so damage to four or fewer never passes for another single bit.
+func (l layout) correct(sector []byte) bool {
+	// Searching each sector of an overwritten file would take seconds.
+	mayBeOwn := bits.OnesCount64(generationOf(sector)^l.generation) <= 1
+	return mayBeOwn && bitflip.Correct(sector, isIntact)
+}
+
 // decodeSector returns the record that the sector at a place belongs to.
 func (l layout) decodeSector(sector []byte, place int) (extent, error) {
 	switch {
-	case order.Uint32(sector) != store.Checksum(sector[4:]):
+	case !isIntact(sector):
 		return extent{}, errChecksum
 	case generationOf(sector) != l.generation:
 		return extent{}, errForeign

@@ -56,6 +56,9 @@ type Journal struct {
 // everything twice.
 const maxRecordPages = 32
 
+// largestRecord is maxRecordPages, or less in a test's small file.
+func (l layout) largestRecord() uint64 { return min(maxRecordPages, l.pages/2) }
+
 // StoreLog implements raft.LogStore.
 func (j *Journal) StoreLog(entry *raft.Log) error { return j.StoreLogs([]*raft.Log{entry}) }
 
@@ -82,16 +85,13 @@ func (j *Journal) write(entries []*raft.Log) error {
 	switch {
 	case j.ring == nil:
 		return j.bypass(entries)
-	case j.ring.err != nil:
-		// The failed record may be on disk. A replay would append its entries to others at their indexes.
-		return j.ring.err
 	case j.last == 0:
 		// A replay continues from the store's last entry, so the store must have one.
 		return j.move(entries)
 	case entries[0].Index != j.last+1:
 		// Raft never does this, and a replay couldn't follow it.
 		return j.bypass(entries)
-	case pages > min(maxRecordPages, j.ring.pages/2):
+	case pages > j.ring.largestRecord():
 		return j.move(entries)
 	}
 	return j.append(entries, pages)
@@ -114,6 +114,8 @@ func (j *Journal) append(entries []*raft.Log, pages uint64) error {
 		}
 	}
 	if err := j.ring.append(entries); err != nil {
+		// The record may be on disk, so nothing else may take its indexes, and the store must keep expecting the file.
+		j.fail(err)
 		return err
 	}
 	j.mu.Lock()
@@ -166,11 +168,15 @@ func (j *Journal) change(what string, operation func() error) error {
 	}
 	err := j.config.Guard(what, operation)
 	if err != nil {
-		j.mu.Lock()
-		defer j.mu.Unlock()
-		j.err = err
+		j.fail(err)
 	}
 	return err
+}
+
+func (j *Journal) fail(err error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.err = err
 }
 
 func (j *Journal) failure() error {

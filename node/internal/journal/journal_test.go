@@ -154,3 +154,19 @@ func TestTheFormatStaysReadable(t *testing.T) {
 	log := []*raft.Log{entry(1, 7, 2), entry(2, 7, 2)}
 	require.True(t, isSameLog(log, readAll(t, assemble(disk, log[:1], 0x0123456789abcdef, true).open(t))))
 }
+
+// The failed record may be in the file. If the store forgot the file, that record would look like a loss.
+func TestAfterAFailedWriteAStopChangesNothing(t *testing.T) {
+	t.Parallel()
+	m := newMachine()
+	j := m.open(t)
+	require.NoError(t, errors.Join(j.StoreLog(entry(1, 1, 10)), j.Start(), j.StoreLog(entry(2, 1, 10))))
+	m.before = func(step string) error { return map[string]error{"sync": syscall.EIO, "remove": syscall.EIO}[step] }
+	require.ErrorIs(t, j.StoreLog(entry(3, 1, 10)), syscall.EIO)
+	require.ErrorIs(t, j.Drain(), syscall.EIO)
+	require.ErrorIs(t, j.Close(), syscall.EIO)
+
+	m.before = func(string) error { return nil }
+	require.Len(t, readAll(t, m.open(t)), 3)
+	require.Empty(t, m.lost)
+}

@@ -27,7 +27,7 @@ type Config struct {
 	Guard func(what string, operation func() error) error
 	// Lost is called by Open with evidence that the file has lost entries, which completes the sentence "The
 	// journal …". Lost must record that on disk, because the file will be removed. If it returns an error, Open
-	// fails.
+	// fails. The evidence may be a [GapError].
 	Lost func(evidence error) error
 	// Announce durably records whether the log may have a journal. It's called with true before a file is
 	// created, and with false once the store has everything and the file is gone. In between, programs that
@@ -62,7 +62,7 @@ func Open(c Config) (*Journal, error) {
 	case generation == 0:
 		damage = checkUnused(data, c.Pages, last)
 	case isMissing:
-		damage = errors.New("is missing")
+		damage = &GapError{errors.New("is missing"), Unknown}
 	default:
 		j.pending, damage = layout{generation, c.Pages}.replay(data, last)
 	}
@@ -93,7 +93,10 @@ const moveInterval = time.Second
 // one call may run at a time, and none during Close. If there is no room for the file, Run returns the error,
 // and writes keep going straight to the store.
 func (j *Journal) Run(ctx context.Context) error {
-	drained, err := j.start()
+	drained, err := j.start(ctx)
+	if errors.Is(err, errStopped) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -116,11 +119,11 @@ func (j *Journal) Run(ctx context.Context) error {
 
 // start creates a file and puts it to use, unless the journal has one. The channel is closed when the file is
 // drained.
-func (j *Journal) start() (drained <-chan struct{}, err error) {
+func (j *Journal) start(ctx context.Context) (drained <-chan struct{}, err error) {
 	if drained, err := j.current(); drained != nil || err != nil {
 		return drained, err
 	}
-	r, err := j.create() // writers don't wait for this part
+	r, err := j.create(ctx) // writers don't wait for this part
 	if err != nil {
 		return nil, err
 	}
@@ -144,26 +147,41 @@ func (j *Journal) current() (drained <-chan struct{}, err error) {
 	return nil, j.drain()
 }
 
-// create returns a new file. The log works without one, so a lack of space or of file
+// errStopped means that the context of Run has ended before the file was ready.
+var errStopped = errors.New("stopped while creating the journal")
+
+// create returns a new file, or removes what it has begun.
+func (j *Journal) create(ctx context.Context) (*ring, error) {
+	step := func(operation func() error) error {
+		if ctx.Err() != nil {
+			return errStopped
+		}
+		return j.attempt("create the journal", operation)
+	}
+	if err := step(func() error { return j.config.Announce(true) }); err != nil {
+		return nil, err
+	}
+	r, err := createRing(j.config.Disk, j.config.Pages, step)
+	if err != nil {
+		failure := j.change("remove the journal", j.config.Disk.Remove)
+		return nil, cmp.Or(failure, err)
+	}
+	return r, nil
+}
+
+// attempt is change for an operation that the log can do without. So a lack of space or of file
 // descriptors doesn't stop the node.
-func (j *Journal) create() (r *ring, err error) {
+func (j *Journal) attempt(what string, operation func() error) error {
 	var shortage error
-	err = j.change("create the journal", func() (err error) {
-		r, err = j.announceAndCreate()
+	err := j.change(what, func() error {
+		err := operation()
 		if !isShortage(err) {
 			return err
 		}
 		shortage = err
-		return j.config.Disk.Remove()
+		return nil
 	})
-	return r, cmp.Or(err, shortage)
-}
-
-func (j *Journal) announceAndCreate() (*ring, error) {
-	if err := j.config.Announce(true); err != nil {
-		return nil, err
-	}
-	return createRing(j.config.Disk, j.config.Pages)
+	return cmp.Or(err, shortage)
 }
 
 func isShortage(err error) bool {
@@ -215,7 +233,7 @@ func (j *Journal) Abandon() {
 	j.abandoned = true
 }
 
-// Close drains the journal, unless it still has the file that Open found. It closes the store.
+// Close drains the journal, unless it still has the file that Open found, or a write has failed. It closes the store.
 func (j *Journal) Close() error {
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()

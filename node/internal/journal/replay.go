@@ -3,9 +3,23 @@ package journal
 import (
 	"cmp"
 	"fmt"
+	"math"
 
 	"github.com/hashicorp/raft"
 )
+
+// GapError is damage that no interrupted write explains, and that has cost entries, or hides whether it has.
+// With any other damage, the log lacks at most its last record, which may never have been acknowledged.
+type GapError struct {
+	Evidence error
+	// Through is the last entry that the log has had, or [Unknown].
+	Through uint64
+}
+
+// Unknown is the end of a gap that may have any length.
+const Unknown = math.MaxUint64
+
+func (e *GapError) Error() string { return e.Evidence.Error() }
 
 // replay returns the entries in a file's data that follow the store's last entry, without a gap. damage is
 // evidence that acknowledged entries may be missing. It completes the sentence "The journal …".
@@ -23,7 +37,7 @@ func (l layout) replay(data []byte, last uint64) (entries []*raft.Log, damage er
 	for page := img.begin(); page < img.newest.end(); page++ {
 		record, ok := img.entriesAt(page)
 		if !ok {
-			return entries, fmt.Errorf("has a record on page %d that can't be decoded", page%l.pages)
+			return entries, &GapError{fmt.Errorf("has a record on page %d that can't be decoded", page%l.pages), Unknown}
 		}
 		for _, e := range record {
 			switch {
@@ -32,9 +46,13 @@ func (l layout) replay(data []byte, last uint64) (entries []*raft.Log, damage er
 				entries = append(entries, e)
 				last++
 			default:
-				return entries, cmp.Or(img.damage, fmt.Errorf("has entry %d, but the log ends at entry %d", e.Index, last))
+				evidence := cmp.Or(img.damage, fmt.Errorf("has entry %d, but the log ends at entry %d", e.Index, last))
+				return entries, &GapError{evidence, img.lastIndex()}
 			}
 		}
+	}
+	if !img.showsItsEnd() {
+		return entries, &GapError{img.damage, Unknown}
 	}
 	return entries, img.damage
 }
@@ -46,10 +64,8 @@ func checkUnused(data []byte, pages, last uint64) (damage error) {
 		return nil
 	}
 	img := layout{generationOf(data), pages}.parse(data)
-	for page := img.begin(); page < img.newest.end(); page++ {
-		if entries, _ := img.entriesAt(page); len(entries) > 0 && entries[len(entries)-1].Index > last {
-			return fmt.Errorf("has entries after entry %d, but the log doesn't know this journal", last)
-		}
+	if through := img.lastIndex(); through > last {
+		return &GapError{fmt.Errorf("has entries after entry %d, but the log doesn't know this journal", last), through}
 	}
 	return nil
 }
@@ -66,14 +82,18 @@ type image struct {
 	damage error
 }
 
-// parse reads the header of each sector, and looks for damage.
+// parse reads the header of each sector, and looks for damage. It corrects flipped bits in data.
 func (l layout) parse(data []byte) *image {
 	img := &image{layout: l, data: data, records: make([]*extent, l.pages*sectorsPerPage)}
 	if size := int(l.pages) * pageBytes; len(data) != size {
 		img.damage = fmt.Errorf("has %d bytes instead of %d", len(data), size)
 	}
 	for place := range min(len(img.records), len(data)/SectorBytes) {
-		record, err := l.decodeSector(img.sector(place), place)
+		sector := img.sector(place)
+		if !isIntact(sector) && l.correct(sector) {
+			img.noteDamage(place, errChecksum) // nothing is lost, but the disk is faulty
+		}
+		record, err := l.decodeSector(sector, place)
 		if err != nil {
 			img.noteDamage(place, err)
 			continue
@@ -105,6 +125,31 @@ func (img *image) sector(place int) []byte { return img.data[place*SectorBytes:]
 
 // begin returns the number of the oldest page that no record has begun to overwrite.
 func (img *image) begin() uint64 { return max(img.newest.end(), img.pages) - img.pages }
+
+// showsItsEnd reports whether at most one record can have followed the newest one. An interrupted write may
+// garble all pages of its record, but it changes no others, and doesn't shorten the file.
+func (img *image) showsItsEnd() bool {
+	for n := range int(img.largestRecord()+1) * sectorsPerPage {
+		place := img.placeOf(img.newest.end(), n)
+		if img.records[place] != nil {
+			return true
+		}
+		if place >= len(img.data)/SectorBytes {
+			return false
+		}
+	}
+	return false
+}
+
+// lastIndex returns the index of the last entry in a complete record, or 0.
+func (img *image) lastIndex() (last uint64) {
+	for page := img.begin(); page < img.newest.end(); page++ {
+		if entries, _ := img.entriesAt(page); len(entries) > 0 {
+			last = entries[len(entries)-1].Index
+		}
+	}
+	return last
+}
 
 // entriesAt returns the entries of the record that begins on a page. There are none if no record begins there,
 // or if a part of its body is missing. It returns false if a complete body is invalid.

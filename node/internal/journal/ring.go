@@ -14,47 +14,46 @@ type ring struct {
 	file File
 	// next is the number of the next page.
 	next uint64
-	// err is the error of a failed write. Another attempt could leave the sectors of two records under one
-	// number, so the ring must not be used again.
-	err error
 	// body and record are reused for each write.
 	body, record []byte
 }
 
 // createRing creates a file of a new generation, and fills it. Records then only overwrite blocks, so a sync
-// has nothing else to write.
-func createRing(disk Disk, pages uint64) (*ring, error) {
-	file, err := disk.Create()
+// has nothing else to write. On a slow disk, that takes long, so each operation is a step of its own.
+func createRing(disk Disk, pages uint64, step func(operation func() error) error) (*ring, error) {
+	r := &ring{layout: layout{generation: 1 + rand.Uint64N(math.MaxUint64), pages: pages}}
+	err := step(func() (err error) {
+		r.file, err = disk.Create()
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
-	r := &ring{layout: layout{generation: 1 + rand.Uint64N(math.MaxUint64), pages: pages}, file: file}
-	if err := r.fill(); err != nil {
-		return nil, errors.Join(err, file.Close())
+	if err := r.fill(step); err != nil {
+		return nil, errors.Join(err, r.file.Close())
 	}
 	return r, nil
 }
 
 // fill writes one lap of empty records.
-func (r *ring) fill() error {
+func (r *ring) fill(step func(operation func() error) error) error {
 	// Linux caches what was written together as one unit, and each later write would dirty all of it. So
 	// each page gets a write of its own.
 	for range r.pages {
-		if err := r.write(nil); err != nil {
+		if err := step(func() error { return r.write(nil) }); err != nil {
 			return err
 		}
 	}
-	return r.file.Sync()
+	return step(r.file.Sync)
 }
 
-// append writes entries as the next record, and syncs it.
+// append writes entries as the next record, and syncs it. After an error, the ring must not be used again:
+// another attempt could leave the sectors of two records under one number.
 func (r *ring) append(entries []*raft.Log) error {
-	r.err = r.write(entries)
-	if r.err != nil {
-		return r.err
+	if err := r.write(entries); err != nil {
+		return err
 	}
-	r.err = r.file.Sync()
-	return r.err
+	return r.file.Sync()
 }
 
 // write writes entries as the next record.

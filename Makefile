@@ -94,13 +94,14 @@ test: ## the quick and the slow tests
 	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/scenarios ./node ./cmd/oncelog/internal/acceptance ./cluster/packages ./raftfsm/... ./...
 	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
 
-# The tag adds the long tests to the others, so -run names the tests of the files that need it.
+# The tag adds the long tests to the others, so the targets name the tests of the files that need it.
+long_files = $(shell grep -l '^//go:build long' $$(go list -f '{{range .IgnoredGoFiles}}{{$$.Dir}}/{{.}} {{end}}' $(1)))
+tests_in = ^($(shell grep -ho '^func Test[[:alnum:]_]*' $(1) | cut -c6- | paste -sd'|' -))$$
+
 .PHONY: test-long
-test-long: IGNORED = $(shell go list -f '{{range .IgnoredGoFiles}}{{$$.Dir}}/{{.}} {{end}}' ./...)
-test-long: FILES = $(shell grep -l '^//go:build long' $(IGNORED))
-test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6- | paste -sd'|' -)
+test-long: FILES = $(call long_files,./...)
 test-long: ## the long tests
-	@$(WITH_PROGRAM) $(GO_TEST) -tags long -count=1 -parallel 4 -timeout 60m -run '^($(NAMES))$$' $(sort $(dir $(FILES)))
+	@$(WITH_PROGRAM) $(GO_TEST) -tags long -count=1 -parallel 4 -timeout 60m -run '$(call tests_in,$(FILES))' $(sort $(dir $(FILES)))
 
 .PHONY: test-releases
 test-releases: export ONCELOG_RELEASES = all
@@ -110,10 +111,15 @@ test-releases: test-long ## the long tests, including those that run a release b
 # detector needs cgo, with which Pebble would compile zstd from C, although the store never uses it.
 RACE = -race -tags long,pebblegozstd $$(go list ./... | grep -v /cluster) ./cluster/clustertest
 
-.PHONY: race
+# The long tests of the commands run one step after another, so the detector only sees them at night.
+.PHONY: race race-long
+race: SKIP = $(call tests_in,$(call long_files,./cmd/...))
 race: ## the tests of what runs in one process, with the race detector; it needs a C compiler
+race-long: SKIP =
+race-long: ## the same, including the long tests of the commands
+race race-long:
 	CGO_ENABLED=1 GORACE=suppressions=$(CURDIR)/.ci/race-suppressions \
-		$(GO_TEST) -count=1 -parallel 4 -timeout 40m $(RACE)
+		$(GO_TEST) -count=1 -parallel 4 -timeout 40m -skip '$(SKIP)' $(RACE)
 
 # Only compiles, so that "make race" can start sooner.
 .PHONY: race-build
@@ -270,6 +276,11 @@ pgo: build ## a new profile for the compiler, from a run of the benchmarks; it n
 .PHONY: pgo-check
 pgo-check:
 	go build -pgo=cmd/oncelog/default.pgo unicode/utf8
+
+.PHONY: tidy
+tidy: ## tidy go.mod and go.sum, and then those of the nested modules, which depend on them
+	go mod tidy
+	@set -e; for file in $$(find . -mindepth 2 -name go.mod); do go -C $$(dirname $$file) mod tidy; done
 
 .PHONY: tidy-check
 tidy-check: ## fail if go.mod or go.sum are not tidy

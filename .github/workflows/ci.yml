@@ -1,26 +1,37 @@
 # "What CI checks" in CONTRIBUTING.md explains the container.
 name: CI
 
+# A branch is checked through its pull request, so each change runs once.
 on:
   push:
+    branches: [main]
   pull_request:
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ci-${{ github.ref }}
-  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+  group: ci-${{ github.event.pull_request.head.repo.full_name || github.repository }}-${{ github.head_ref || github.ref_name }}
+  cancel-in-progress: ${{ github.event_name != 'push' }}
 
 jobs:
-  checks:
+  run:
+    name: ${{ matrix.part }}
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [test, long, race, checks]
+        # These trace nodes, read their timer slack, and use namespaces, which an ordinary container forbids.
+        include:
+          - { part: test, rights: --privileged }
+          - { part: long, rights: --privileged }
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 60
     container:
       image: golang:1.26-bookworm
-      # Tests kill process trees, so an init must reap the orphans. They also trace nodes, read their
-      # timer slack, and install the Debian package in namespaces, which an ordinary container forbids.
-      options: --init --privileged --shm-size 1g
+      # Tests kill process trees, so an init must reap the orphans.
+      options: --init --shm-size 1g ${{ matrix.rights }}
     steps:
       - uses: actions/checkout@v6
         with:
@@ -28,4 +39,12 @@ jobs:
           persist-credentials: false
       # Git rejects another user's clone. safe.directory isn't enough, because some tests ignore git's settings.
       - run: chown -R root:root .
-      - run: .ci/run
+      - uses: actions/cache@v5
+        with:
+          path: |
+            /go/pkg/mod
+            ~/.cache/go-build
+            ~/.cache/golangci-lint
+          key: go-${{ matrix.part }}-${{ hashFiles('**/go.sum', 'Makefile') }}
+          restore-keys: go-${{ matrix.part }}-
+      - run: .ci/run ${{ matrix.part }}

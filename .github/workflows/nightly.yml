@@ -14,13 +14,16 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [chaos, fuzz, vulncheck, test-releases]
+        target: [chaos, fuzz, vulncheck, test-releases, race-long]
+        include:
+          # strace attaches to running nodes to make their disks slow or fail.
+          - { target: chaos, rights: --cap-add SYS_PTRACE }
+          - { target: test-releases, rights: --privileged }
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
       image: golang:1.26-bookworm
-      # strace attaches to running nodes to make their disks slow or fail.
-      options: --init --cap-add SYS_PTRACE
+      options: --init --shm-size 1g ${{ matrix.rights }}
     steps:
       - uses: actions/checkout@v6
         with:
@@ -28,10 +31,10 @@ jobs:
           persist-credentials: false
       - run: chown -R root:root .
       - run: .ci/install
-        if: matrix.target == 'chaos'
+        if: matrix.target != 'fuzz' && matrix.target != 'vulncheck'
       - run: make ${{ matrix.target }}
       - name: Keep the nodes' output and data, or the input that failed
-        if: failure() && matrix.target != 'vulncheck'
+        if: failure() && (matrix.target == 'chaos' || matrix.target == 'fuzz')
         uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.target }}

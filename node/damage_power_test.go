@@ -10,7 +10,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -26,16 +25,14 @@ type unplugged struct {
 	config Config
 }
 
-// heldStore keeps entries from moving out of the journal while held is locked.
-type heldStore struct {
-	journal.Store
-	held *sync.Mutex
-}
-
-func (s heldStore) StoreLogs(entries []*raft.Log) error {
-	s.held.Lock()
-	defer s.held.Unlock()
-	return s.Store.StoreLogs(entries)
+// holdMoves keeps entries from moving out of the journal while held is locked. No watchdog sees that wait.
+func holdMoves(c *journal.Config, held *sync.RWMutex) {
+	guard := c.Guard
+	c.Guard = func(what string, operation func() error) error {
+		held.RLock()
+		defer held.RUnlock()
+		return guard(what, operation)
+	}
 }
 
 // unplug runs a single node, whose last five events are only in its journal, or without one, only in raft.db.
@@ -43,9 +40,9 @@ func (s heldStore) StoreLogs(entries []*raft.Log) error {
 func unplug(t *testing.T, hasJournal, flushed bool) *unplugged {
 	t.Helper()
 	u := &unplugged{config: testNode(t, "alone"), crashed: crashed{images: t.TempDir()}}
-	c, held := u.config, new(sync.Mutex)
+	c, held := u.config, new(sync.RWMutex)
 	c.DisableJournal = !hasJournal
-	c.journal = func(o *journal.Config) { o.Store = heldStore{o.Store, held} }
+	c.journal = func(o *journal.Config) { holdMoves(o, held) }
 	n := start(t, c)
 	awaitReady(t, n)
 	if hasJournal {
@@ -69,10 +66,8 @@ func unplug(t *testing.T, hasJournal, flushed bool) *unplugged {
 	synced, err := os.ReadFile(filepath.Join(c.DataDir, committedFile))
 	require.NoError(t, err)
 	func() {
-		if hasJournal {
-			held.Lock()
-			defer held.Unlock()
-		}
+		held.Lock()
+		defer held.Unlock()
 		for i := range 5 {
 			publish(someEvent(fmt.Sprint("recent ", i)))
 			if flushed && i == 2 {
@@ -231,4 +226,15 @@ func TestTheAdviceForADamagedJournalLosesNothing(t *testing.T) {
 	require.NoError(t, u.recovers(t, n))
 	require.NoError(t, n.Close())
 	requireNoJournal(t, c)
+}
+
+// Without a stop's last write, raft.db expects the journal again, although it has all its entries.
+func TestASingleNodeMissesNoJournalThatItHasDrained(t *testing.T) {
+	t.Parallel()
+	c := testNode(t, "alone")
+	crashWithJournal(t, c)
+	_, err := DrainJournal(c.DataDir)
+	require.NoError(t, err)
+	invert(func(b []byte) int { return boltFile(b).meta() + boltTxAt })(t, filepath.Join(c.DataDir, raftlog.File), "")
+	requireEventSurvived(t, start(t, c))
 }

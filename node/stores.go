@@ -53,7 +53,8 @@ func (n *Node) settleLog() error {
 	if err := g.Log.Reconcile(); err != nil {
 		return err
 	}
-	// The node still stops if no other voter has its entries. So the records after a gap stay until there is a leader.
+	// The node still stops if no other voter has its entries. So unless Raft needed the log to be dropped,
+	// the records after a gap stay until there is a leader.
 	if g.Log.Gap() == nil {
 		return g.Log.RecoverJournal()
 	}
@@ -120,6 +121,7 @@ func openStores(c Config, own datadir.Identity, m *metrics.Metrics, log raftlog.
 	g.Truncation = raftlog.NewTruncation(c.SnapshotBytes, c.TrailingBytes)
 	log.Written, log.Took, log.Applied = g.Truncation.Append, m.LogWritten, g.Store.Applied
 	log.Disk, log.Journal = c.disk, c.journal
+	log.JournalDrained = !own.MayHaveJournal()
 	if g.Log, err = raftlog.Open(c.DataDir, log); err != nil {
 		return g, err
 	}

@@ -16,7 +16,7 @@ import (
 // GenerationKey is the store's key for the generation of the file in use. A copy of the store must have it too.
 var GenerationKey = []byte("oncelog-journal")
 
-// Config connects a journal with its log. Only Pages is optional.
+// Config connects a journal with its log. Only Pages and WasDrained are optional.
 type Config struct {
 	Store Store
 	Disk  Disk
@@ -33,6 +33,8 @@ type Config struct {
 	// created, and with false once the store has everything and the file is gone. In between, programs that
 	// don't know the journal must keep out: they would lose its entries, and their erasures would miss it.
 	Announce func(mayExist bool) error
+	// WasDrained is set if Announce has last recorded false.
+	WasDrained bool
 	// Replayed is called by Open with each entry that only the file has.
 	Replayed func(*raft.Log)
 }
@@ -61,6 +63,9 @@ func Open(c Config) (*Journal, error) {
 	switch {
 	case generation == 0:
 		damage = checkUnused(data, c.Pages, last)
+	case isMissing && c.WasDrained:
+		// The store has lost the write that cleared the generation. The entries had moved before that.
+		damage = errors.New("was drained, but the log still expects it")
 	case isMissing:
 		damage = &GapError{errors.New("is missing"), Unknown}
 	default:

@@ -9,7 +9,7 @@ import (
 )
 
 // GapError is damage that no interrupted write explains, and that has cost entries, or hides whether it has.
-// With any other damage, the log lacks at most its last record, which may never have been acknowledged.
+// With any other damage, the log lacks at most what one interrupted record could have overwritten.
 type GapError struct {
 	Evidence error
 	// Through is the last entry that the log has had, or [Unknown].
@@ -126,7 +126,7 @@ func (img *image) sector(place int) []byte { return img.data[place*SectorBytes:]
 // begin returns the number of the oldest page that no record has begun to overwrite.
 func (img *image) begin() uint64 { return max(img.newest.end(), img.pages) - img.pages }
 
-// showsItsEnd reports whether at most one record can have followed the newest one. An interrupted write may
+// showsItsEnd reports whether one interrupted write explains the unreadable pages after the newest record. It may
 // garble all pages of its record, but it changes no others, and doesn't shorten the file.
 func (img *image) showsItsEnd() bool {
 	for n := range int(img.largestRecord()+1) * sectorsPerPage {

@@ -149,6 +149,7 @@ func readErased(it *pebble.Iterator) (s ErasedSet, err error) {
 func (t *txn) erase(e *PurgeRequest) error {
 	t.erased = e.After
 	t.purge = e.Index
+	t.expectsMore = e.expectsMore()
 	t.applied.extended = true
 	for _, event := range e.added {
 		if err := t.batch.Set(event.key(), event.value(), nil); err != nil {

@@ -53,8 +53,9 @@ func play(t testing.TB, s *Store, step Step) (outcomes []Outcome) {
 		if purge.Index, purge.Rows = index, c.Forget; c.Remove != 0 {
 			purge.Rows = meter.PrefixOf(c.Remove)
 		}
-		if purge.Rows != nil {
-			step.Erasures = []PurgeRequest{purge}
+		if purge.Rows != nil && step.Erasures == nil {
+			note := PurgeRequest{Index: index, After: purge.After} // it ends a request to forget rows
+			step.Erasures = []PurgeRequest{purge, note}
 		}
 	}
 	require.NoError(t, s.Write(RaftPosition{Index: index, Term: 1}, []Step{step}, noMeta))

@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
 // A purge removes what is left of erased events from the store's files:
@@ -46,6 +47,8 @@ const (
 	maxPurgePoll = 500 * time.Millisecond
 	// compactionPatience is how long a purge waits for compactions before each flush.
 	compactionPatience = 3 * time.Second
+	// forgetPatience is how long a purge waits for the next entry of a request to forget rows.
+	forgetPatience = time.Second
 )
 
 const purgeKeyLen = 1 + 8 + 8
@@ -84,6 +87,8 @@ type purgeQueue struct {
 	done, last uint64
 	// reached is what [Store.Purging] returns.
 	reached uint64
+	// expectsMore is [PurgeRequest.expectsMore] for the last request.
+	expectsMore bool
 }
 
 func (q purgeQueue) isEmpty() bool { return q.done >= q.last }
@@ -181,6 +186,33 @@ func (c *copies) forget(dir string) {
 	delete(c.purged, dir)
 }
 
+// expectsMore reports whether a request forgets some rows of a meter. A person's request can take thousands of these,
+// and ends with a note, which has no rows.
+func (e *PurgeRequest) expectsMore() bool { return len(e.Rows) > len(meter.PrefixOf(0)) }
+
+// awaitLastRequest waits while rows are being forgotten, because a purge after each entry would rewrite the same tables
+// again and again. In the meantime, it deletes the blocks that retention removes.
+func (s *Store) awaitLastRequest(ctx context.Context, gen *generation) error {
+	for {
+		s.stateMu.RLock()
+		queue := s.queue
+		s.stateMu.RUnlock()
+		if queue.isEmpty() || !queue.expectsMore {
+			return nil
+		}
+		select {
+		case <-gen.trimmed: // each request signals this too
+		case <-time.After(forgetPatience):
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		if err := s.deleteBlocks(ctx, gen, s.currentHorizon()); err != nil {
+			return err
+		}
+	}
+}
+
 // purge completes the purges in the queue. It runs on the goroutine of deleteRemoved, so nothing
 // else rewrites or deletes blocks in the meantime.
 func (s *Store) purge(ctx context.Context, gen *generation) error {
@@ -233,6 +265,7 @@ func (s *Store) newPurge(gen *generation, h *horizon) *purge {
 // ids after the newest event, so that a faulty request can't stop every node.
 func (p *purge) readQueue(last, newest uint64) error {
 	queue := &pebble.IterOptions{LowerBound: purgeKey(0, 0), UpperBound: purgeKey(last+1, 0)}
+	var prefixes []string
 	_, err := iterate(p.gen.db, queue, func(it *pebble.Iterator) (none struct{}, err error) {
 		for ok := it.First(); ok; ok = it.Next() {
 			index, id, err := parsePurgeKey(it.Key())
@@ -245,7 +278,7 @@ func (p *purge) readQueue(last, newest uint64) error {
 			case id == purgeExpired:
 				p.expired = p.horizon.last
 			case id == purgeRows:
-				p.rows = append(p.rows, groupRanges(it.Key()[purgeKeyLen:])...)
+				prefixes = append(prefixes, string(it.Key()[purgeKeyLen:]))
 			case id <= newest:
 				p.ids = append(p.ids, id)
 			}
@@ -254,6 +287,11 @@ func (p *purge) readQueue(last, newest uint64) error {
 	})
 	// The keys are only sorted by id within each request, but next searches all of them.
 	slices.Sort(p.ids)
+	// Each request for a meter with a horizon names the whole meter, and under load, each compaction would rewrite it.
+	slices.Sort(prefixes)
+	for _, prefix := range slices.Compact(prefixes) {
+		p.rows = append(p.rows, groupRanges([]byte(prefix))...)
+	}
 	return err
 }
 

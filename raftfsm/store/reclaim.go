@@ -54,6 +54,9 @@ func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
 		return err
 	}
 	for {
+		if err := s.awaitLastRequest(ctx, gen); err != nil {
+			return err
+		}
 		h := s.currentHorizon()
 		if err := s.deleteBlocks(ctx, gen, h); err != nil {
 			return err

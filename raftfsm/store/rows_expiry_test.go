@@ -113,4 +113,42 @@ func TestForgettingPurgesAllRowsOfAMeterWithAHorizon(t *testing.T) {
 	require.Equal(t, groupRanges(acme), purged())
 	hideBefore(t, s, 5)
 	require.Contains(t, purged(), rowRange(meter.PrefixOf(1)))
+	require.Len(t, purged(), 2*len(groupRanges(acme)), "no range is compacted twice")
+}
+
+func TestForgettingInManyEntriesCompactsTheRowsOnce(t *testing.T) {
+	t.Parallel()
+	compactions := func(entries int) (count int64) {
+		synctest.Test(t, func(t *testing.T) {
+			s := openWithRowCache(t, vfs.NewMem(), 0)
+			defer func() { require.NoError(t, s.Close()) }()
+			play(t, s, changing(MeterChange{Create: newMinuteMeter(t)}))
+			play(t, s, callsIn("a", 5, 100))
+			hideBefore(t, s, 5)
+			_, err := s.Flush()
+			require.NoError(t, err)
+			forget := func(customer int) {
+				rows := meter.PrefixOf(1).With(fmt.Sprint("c", customer))
+				step := changing(MeterChange{Forget: rows})
+				step.Erasures = []PurgeRequest{{Index: s.Applied().Index + 1, Rows: rows}}
+				play(t, s, step)
+			}
+			for customer := range entries {
+				forget(customer)
+				time.Sleep(100 * time.Millisecond)
+			}
+			note := s.Erased().Erase(nil)
+			note.Index = s.Applied().Index + 1
+			play(t, s, Step{Erasures: []PurgeRequest{note}})
+			time.Sleep(500 * time.Millisecond)
+			require.Equal(t, note.Index, s.Purged(), "the note ends the wait")
+			count = s.gen.db.Metrics().Compact.Count
+
+			forget(entries)
+			time.Sleep(time.Minute)
+			require.Equal(t, s.Applied().Index, s.Purged(), "a request that breaks off is purged too")
+		})
+		return count
+	}
+	require.Equal(t, compactions(1), compactions(30))
 }

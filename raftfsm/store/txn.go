@@ -96,6 +96,8 @@ type txn struct {
 	// erasure, or 0.
 	erased ErasedSet
 	purge  uint64
+	// expectsMore is [PurgeRequest.expectsMore] for that request.
+	expectsMore bool
 	// retried is what [Store.Retried] returns after the commit.
 	retried uint64
 	// indexes has what setIndex has added to batch, which can't be read.
@@ -413,6 +415,7 @@ func (t *txn) makeVisible() {
 	defer s.stateMu.Unlock()
 	if t.purge > 0 {
 		s.queue.add(t.purge, s.applied.position.Index)
+		s.queue.expectsMore = t.expectsMore
 	}
 	s.applied = t.applied
 	s.others = t.others

@@ -180,6 +180,7 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 		return steps, nil, err
 	}
 	f.index = log.Index
+	f.stamp = c.ProcessedAt
 	f.clock = max(f.clock, c.ProcessedAt)
 	if c.Tick > f.consumers.Tick {
 		f.consumers = f.consumers.Advance(c.Tick)

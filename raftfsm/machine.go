@@ -52,6 +52,8 @@ type machine struct {
 	// the machine of an FSM has it. index is the entry that is being applied.
 	erased store.ErasedSet
 	index  uint64
+	// stamp is the leader's clock in the entry that is being applied.
+	stamp int64
 	// meters is the store's set of meters, with the changes of the transaction in progress. Only the
 	// machine of an FSM has it.
 	meters meter.Set

@@ -1,6 +1,8 @@
 package raftfsm
 
 import (
+	"time"
+
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -13,11 +15,27 @@ type TimeCheckpoint struct {
 	Tick uint64
 	// Last is the position of the last event that was stored by then.
 	Last uint64
-	// Clock is the latest processed_at by then, in nanoseconds since 1970.
+	// Clock is what the leader's clock showed, in nanoseconds since 1970, or 0 if that's unknown. It can be wrong, and
+	// it can decrease. Up to version 0.8.0, it was the latest processed_at instead.
 	Clock int64
 }
 
-// timeline contains time checkpoints in order: from one to the next, no field decreases. A timeline
+// ClockAt returns what the checkpoint's clock would show at another point of the log's own time.
+func (c TimeCheckpoint) ClockAt(tick int64) time.Time {
+	return time.Unix(0, c.Clock).Add(time.Duration(tick-int64(c.Tick)) * time.Millisecond)
+}
+
+// JumpSince returns how much further the clock has moved since an earlier checkpoint than the log's own time. That
+// happens when someone sets the clock, and without a leader. It returns 0 for up to a second in either direction.
+func (c TimeCheckpoint) JumpSince(earlier TimeCheckpoint) time.Duration {
+	jump := time.Unix(0, c.Clock).Sub(earlier.ClockAt(int64(c.Tick)))
+	if c.Clock == 0 || jump.Abs() <= time.Second {
+		return 0
+	}
+	return jump
+}
+
+// timeline contains time checkpoints in order: from one to the next, only Clock can decrease. A timeline
 // is never modified. In a log that this version created, it begins with the zero TimeCheckpoint.
 // The digest doesn't include the timeline, because nodes of earlier versions don't keep it.
 type timeline []TimeCheckpoint
@@ -39,10 +57,10 @@ func (all timeline) with(next TimeCheckpoint) timeline {
 			if i+1 < len(all) {
 				after = all[i+1]
 			}
-			// Without new events, a checkpoint says nothing that the one before it doesn't.
+			saysNothingNew := c.Last == before.Last && c.JumpSince(before) == 0
 			// Dropping any other checkpoint only makes events look younger, so none is removed too
 			// early.
-			if c.Last == before.Last || after.Tick-before.Tick <= (next.Tick-after.Tick)/gapShare {
+			if saysNothingNew || after.Tick-before.Tick <= (next.Tick-after.Tick)/gapShare {
 				continue
 			}
 		}
@@ -83,7 +101,8 @@ func NewTimeCheckpoint(tick, last uint64) Operation {
 // recordTime applies an operation from [NewTimeCheckpoint].
 func (d *draft) recordTime(o *Operation) {
 	report := o.trim()
-	d.timeline = d.timeline.with(TimeCheckpoint{Tick: report.Events, Last: report.First, Clock: d.clock})
+	// d.clock never decreases, so it would carry a short error of the clock into all later checkpoints.
+	d.timeline = d.timeline.with(TimeCheckpoint{Tick: report.Events, Last: report.First, Clock: d.stamp})
 	d.change(metaTimeline, encodeList(d.timeline))
 }
 

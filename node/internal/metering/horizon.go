@@ -39,6 +39,7 @@ func (s *Service) SetKeep(ctx context.Context, name, text string) (status oncelo
 
 // advanceHorizons hides the rows that expire while this node leads, until ctx ends.
 func (s *Service) advanceHorizons(ctx context.Context) {
+	s.started.Store(&startTime{clock: s.Clock(), at: time.Now()})
 	for pause := idlePause; ; {
 		select {
 		case <-time.After(pause):
@@ -46,6 +47,10 @@ func (s *Service) advanceHorizons(ctx context.Context) {
 			return
 		}
 		pause = idlePause
+		if err := s.recordJump(ctx); err != nil {
+			s.Logger.Debug("the clock could not be compared with the log's own time; retrying", "error", err)
+			pause = expiryPause
+		}
 		for _, m := range s.Store.Meters() {
 			if err := s.advanceHorizon(ctx, &m); err != nil {
 				s.Logger.Debug("a meter's horizon could not be moved; retrying", "meter", m.Name, "error", err)
@@ -59,49 +64,16 @@ func (s *Service) advanceHorizon(ctx context.Context, m *meter.State) error {
 	if !m.Retention.IsActive() {
 		return nil
 	}
-	tick, leads := s.Node.Tick()
-	if !leads {
+	if _, leads := s.Node.Tick(); !leads {
 		return nil
 	}
 	horizon, isChecked, err := s.horizonFor(ctx, m.Retention.Keep)
 	switch {
 	case err != nil:
 	case !isChecked: // a new log would only record its time after a minute
-		_, err = s.Cluster.Propose(ctx, raftfsm.NewTimeCheckpoint(tick, s.Store.LastID()))
+		err = s.recordTime(ctx)
 	case m.Plan.WindowOf(horizon) > m.Retention.Oldest():
 		_, err = s.Cluster.Propose(ctx, raftfsm.NewAdvanceHorizon(m.Number, m.Retention.Keep, horizon))
 	}
 	return err
-}
-
-// horizonFor returns the time that was keep ago. Someone may set all clocks ahead by days, but not the log's own time.
-// And a checkpoint may have the time of a single wrong clock. So both must agree. isChecked is false if the log has no
-// checkpoint yet.
-func (s *Service) horizonFor(ctx context.Context, keep time.Duration) (horizon time.Time, isChecked bool, err error) {
-	now, err := s.Node.QuorumTime(ctx)
-	if err != nil {
-		return horizon, false, err
-	}
-	horizon = now.Add(-keep)
-	checkpoints, tick := s.Node.TimeCheckpoints()
-	byLog, isChecked := clockBefore(checkpoints, tick, keep)
-	if isChecked && byLog.Before(horizon) {
-		horizon = byLog
-	}
-	return horizon, isChecked, nil
-}
-
-// clockBefore returns what the leader's clock showed some time ago, by the log's own time, which is now at tick. It
-// counts from the last checkpoint that is at least that old, so no later change of a clock affects the result. If all
-// checkpoints are younger, it counts back from the first one.
-func clockBefore(checkpoints []raftfsm.TimeCheckpoint, tick uint64, ago time.Duration) (_ time.Time, known bool) {
-	then := int64(tick) - ago.Milliseconds()
-	var from raftfsm.TimeCheckpoint
-	for _, c := range checkpoints {
-		// A new log's first checkpoint has no clock.
-		if from.Clock == 0 || int64(c.Tick) <= then {
-			from = c
-		}
-	}
-	return time.Unix(0, from.Clock).Add(time.Duration(then-int64(from.Tick)) * time.Millisecond), from.Clock != 0
 }

@@ -40,8 +40,10 @@ type Service struct {
 	current atomic.Pointer[time.Time]
 	// stuck is since when all steps of counting earlier events have failed, or nil.
 	stuck atomic.Pointer[time.Time]
-	rows  rowCounts
-	zones zoneWarnings
+	// started is nil until advanceHorizons runs.
+	started atomic.Pointer[startTime]
+	rows    rowCounts
+	zones   zoneWarnings
 	// Only backfillMeters uses build.
 	build build
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
 func TestWhichDefinitionsMatchABalance(t *testing.T) {
@@ -62,6 +64,11 @@ func TestABalanceIsNotBuiltFromAPartOfItsEvents(t *testing.T) {
 	b.book(grantEvent("top-up", 50, forever))
 	removeEvents(t, b.Node, oncelog.RetentionRule{Topic: "grant", MaxEvents: 1})
 	require.NoError(t, b.RemoveRetention(t.Context(), "grant")) // or the next grant could displace the top-up
+	// A node that doesn't know of the removal yet proposes the balance.
+	definition, err := meter.Define(new(berlinWallet("second", new(uint64(0)))))
+	require.NoError(t, err)
+	_, err = b.asCluster().Propose(t.Context(), raftfsm.NewCreateMeter(definition))
+	require.NoError(t, err)
 	_, _, creating := b.CreateMeter(t.Context(), berlinWallet("second", new(uint64(0))))
 	_, reading := b.MeterTotals(t.Context(), "second", oncelog.MeterQuery{}, oncelog.Linearizable)
 	limited := usageEvent("1", "acme", 1, "")

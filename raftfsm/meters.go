@@ -73,30 +73,43 @@ func checkMeter(o *Operation) error {
 	return nil
 }
 
-func (d *draft) createMeter(o *Operation) {
-	m, _ := meter.Decode(d.meters.Last+1, o.Argument) // check has accepted it
+// CheckNewMeter returns the error with which the state machine rejects a definition, or nil. hadGrants means that
+// its topic of grants has had events.
+func CheckNewMeter(m *meter.Meter, meters meter.Set, hadGrants bool) error {
 	// Whoever names a position knows that the topic of grants is in use.
 	needsNewTopic := m.IsBalance() && m.After == nil
-	switch existing := d.meters.Named(m.Name); {
+	switch existing := meters.Named(m.Name); {
 	case existing != nil && existing.CountsLike(m):
-		d.result = 0
+		return nil
 	case existing != nil:
-		d.reject(ErrMeterFixed)
-	case len(d.meters.All) >= maxMeters:
-		d.reject(ErrTooManyMeters)
-	case needsNewTopic && slices.ContainsFunc(d.meters.All, func(other *meter.Meter) bool { return other.Grants == m.Grants }):
-		d.reject(ErrGrantsTaken)
-	case needsNewTopic && d.hasTopic(m.Grants):
-		d.reject(ErrGrantsStored)
-	default:
-		d.usesHolds = d.usesHolds || m.IsBalance() // its version of the store includes holds
-		if !m.IsClassic() {
-			d.useFunctions()
-		}
-		d.meters = d.meters.With(m)
-		d.result = 1
-		d.step.Meters = append(d.step.Meters, store.MeterChange{Create: m})
+		return ErrMeterFixed
+	case len(meters.All) >= maxMeters:
+		return ErrTooManyMeters
+	case needsNewTopic && slices.ContainsFunc(meters.All, func(other *meter.Meter) bool { return other.Grants == m.Grants }):
+		return ErrGrantsTaken
+	case needsNewTopic && hadGrants:
+		return ErrGrantsStored
 	}
+	return nil
+}
+
+func (d *draft) createMeter(o *Operation) {
+	m, _ := meter.Decode(d.meters.Last+1, o.Argument) // check has accepted it
+	if err := CheckNewMeter(m, d.meters, m.IsBalance() && d.hasTopic(m.Grants)); err != nil {
+		d.reject(err)
+		return
+	}
+	if d.meters.Named(m.Name) != nil {
+		d.result = 0
+		return
+	}
+	d.usesHolds = d.usesHolds || m.IsBalance() // its version of the store includes holds
+	if !m.IsClassic() {
+		d.useFunctions()
+	}
+	d.meters = d.meters.With(m)
+	d.result = 1
+	d.step.Meters = append(d.step.Meters, store.MeterChange{Create: m})
 }
 
 // useFunctions notes that the store gets the version for [KindFunctions], which includes holds.

@@ -171,10 +171,14 @@ func (s *State) Failure() string {
 	if s.Progress.Phase != Failed {
 		return ""
 	}
+	return s.WhyNotBuilt(s.Cursor) + "; remove the failed balance before you use its name again"
+}
+
+// WhyNotBuilt explains what to do if retention has removed events of a new balance after a position.
+func (m *Meter) WhyNotBuilt(after uint64) string {
 	return fmt.Sprintf("the balance %s can't be built, because retention has removed events of its topics or grants "+
-		"after position %d; remove it, create it with a new topic of grants instead, and grant the opening amounts there; "+
-		"a backup from before the old balance was removed has these amounts",
-		s.Name, s.Cursor)
+		"after position %d; create it with a new topic of grants instead, and grant the opening amounts there "+
+		"(if it replaces a balance, take them from that balance or from a backup)", m.Name, after)
 }
 
 // Status returns the state as users see it.

@@ -27,3 +27,16 @@ func (s *Store) LastMissing(topics oncelog.TopicPatterns, through uint64) (last 
 	}
 	return last
 }
+
+// RemovedFrom returns how many events of the topics retention has removed, and the position of the last one.
+func (s *Store) RemovedFrom(topics oncelog.TopicPatterns) (events, last uint64) {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	for i := range s.topics {
+		if t := &s.topics[i]; topics.Match(t.name) {
+			events += t.removed.Events
+			last = max(last, t.removed.Last)
+		}
+	}
+	return events, last
+}

@@ -22,7 +22,7 @@ func (s *Service) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.M
 	if err != nil {
 		return oncelog.MeterStatus{}, false, err
 	}
-	result, err := s.Cluster.Propose(ctx, operation)
+	result, err := s.proposeCreation(ctx, operation)
 	if errors.Is(err, raftfsm.ErrMeterFixed) {
 		return oncelog.MeterStatus{}, false, s.explainFixed(ctx, &m)
 	}
@@ -47,6 +47,26 @@ func (s *Service) CreateMeter(ctx context.Context, m oncelog.Meter) (_ oncelog.M
 	return status, created, nil
 }
 
+// proposeCreation proposes a meter, unless this node can tell that it would be rejected or couldn't be built. Even a
+// rejected entry stays in the Raft log and the backups, where earlier versions would stop at its kind.
+func (s *Service) proposeCreation(ctx context.Context, operation raftfsm.Operation) (result uint64, err error) {
+	m, err := meter.Decode(0, operation.Argument)
+	if err != nil {
+		return 0, err
+	}
+	// The meters are read last. If another request creates the same meter in the meantime, its events are no obstacle.
+	hadGrants := s.Store.HasTopic(m.Grants)
+	_, lastRemoved := s.Store.RemovedFrom(m.AllTopics())
+	meters := s.Store.MeterSet()
+	if err := raftfsm.CheckNewMeter(m, meters, hadGrants); err != nil {
+		return 0, err
+	}
+	if meters.Named(m.Name) == nil && m.After != nil && lastRemoved > *m.After {
+		return 0, fmt.Errorf("%w: %s", oncelog.ErrRefused, m.WhyNotBuilt(*m.After))
+	}
+	return s.Cluster.Propose(ctx, operation)
+}
+
 // awaitIfReplacing waits for all nodes if a meter may replace one whose removal hasn't returned, or never will. See
 // maxStaleness.
 func (s *Service) awaitIfReplacing(ctx context.Context) {
@@ -55,7 +75,7 @@ func (s *Service) awaitIfReplacing(ctx context.Context) {
 	}
 }
 
-// planCreation checks a definition, and returns an operation for it that all members know.
+// planCreation checks a definition, catches up with the log, and returns an operation that all members know.
 func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (raftfsm.Operation, error) {
 	definition, err := meter.Define(&m)
 	if err != nil {
@@ -68,6 +88,9 @@ func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (raftfsm.Op
 	operation := raftfsm.NewCreateMeter(definition)
 	if err := s.Cluster.Knows(ctx, operation.Kind()); err != nil {
 		return raftfsm.Operation{}, err
+	}
+	if err := s.Cluster.CatchUp(ctx); err != nil {
+		return raftfsm.Operation{}, fmt.Errorf("%w: a meter can only be created with a majority: %s", oncelog.ErrNotApplied, err.Error())
 	}
 	switch {
 	case m.IsBalance():
@@ -117,9 +140,6 @@ func (s *Service) defineWithHorizon(ctx context.Context, m oncelog.Meter, defini
 
 // defineBalance encodes a valid balance, with statements if the cluster allows that.
 func (s *Service) defineBalance(ctx context.Context, m oncelog.Meter) ([]byte, error) {
-	if err := s.Cluster.CatchUp(ctx); err != nil {
-		return nil, fmt.Errorf("%w: a balance can only be created with a majority: %s", oncelog.ErrNotApplied, err.Error())
-	}
 	existing := find(s.Store.Meters(), m.Name)
 	if m.After != nil {
 		if last := s.Store.LastID(); *m.After > last {

@@ -363,6 +363,8 @@ function notesOn({ name, by = [], window, grants, statements, horizon }, totals)
     !isAdditive && starts.length > 1 && `The windows' ${totals.measure.label} can't be added up, so the groups have no total.`,
     ...warnings.filter(({ code }) => code === 'skipped').map(({ value, detail }) => `For distinct(${value}), ${detail}.`),
     ...warnings.filter(({ code }) => code === 'expired').map(({ value }) => `The windows before ${nameOf(value, window)} have expired.`),
+    ...warnings.filter(({ code }) => code === 'removed').map(({ detail }) => `Warning: ${detail}.`),
+    ...warnings.filter(({ parameter }) => parameter === 'last').map(({ value, detail }) => `For last(${value}), ${detail}.`),
     ...skipped.map(skip),
     removed > 0 && `In the whole meter, retention had removed ${several(removed, 'event')} before the count.`,
     erased > 0 && `In the whole meter, ${several(erased, 'erased event')} couldn't be counted.`,

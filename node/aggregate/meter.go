@@ -41,7 +41,11 @@ func (r *Runner) RunMeter(
 		working = time.Now()
 		return err
 	}
+	var pinned []oncelog.Warning
 	addRow := func(window int64, group query.Group, row meter.Row) error {
+		if pinned == nil { // one example is enough
+			pinned = pinnedWarnings(m, selection, &row)
+		}
 		fold.AddRowWithCells(window, group, row.Count, row.Total, row.Also)
 		if b := row.Balance; b != nil {
 			fold.AddBalance(group, b.Room(query.Amount{}, selection.At), b.Credit)
@@ -82,7 +86,7 @@ func (r *Runner) RunMeter(
 		return err
 	}
 	totals.Through = last
-	totals.Warnings = uncountedWarnings(totals.Skipped)
+	totals.Warnings = append(uncountedWarnings(totals.Skipped), pinned...)
 	totals.Skipped = shownSkipped(&status, selection)
 	totals.Removed = status.Removed
 	totals.Erased = status.Erased
@@ -110,6 +114,23 @@ func uncountedWarnings(uncounted []oncelog.Skipped) (warnings []oncelog.Warning)
 		})
 	}
 	return warnings
+}
+
+// pinnedWarnings returns a warning if a row shows a last value that no current event can replace. A day allows for
+// local times that were sent as UTC.
+func pinnedWarnings(m *meter.Meter, selection *query.Selection, row *meter.Row) []oncelog.Warning {
+	if !selection.Also || selection.Now.IsZero() || row.Also == nil {
+		return nil
+	}
+	index, id, timestamp := row.Also.LastAfter(selection.Now.Add(24 * time.Hour))
+	if id == 0 {
+		return nil
+	}
+	return []oncelog.Warning{{
+		Code: oncelog.WarnDoubtful, Parameter: "last", Value: m.Also.List()[index].Field,
+		Detail: fmt.Sprintf("the event at position %d is dated %s, so no earlier event replaces its value; "+
+			"if that date is wrong, erase the event and replace the meter", id, timestamp.Format(time.DateOnly)),
+	}}
 }
 
 func describeAllowances(b *meter.Balance, at time.Time) (all []oncelog.Allowance) {

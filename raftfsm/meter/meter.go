@@ -29,6 +29,8 @@ type Meter struct {
 	// FirstRetention is what the meter starts with. [Counts.Retention] has the current values, and Keep is outdated
 	// once they change.
 	FirstRetention Retention
+	// Created is the time from [WithCreation]. It's zero for a balance, and for a meter from version 0.8.0 or earlier.
+	Created time.Time
 }
 
 // definition is a meter in commands and in the store, as JSON.
@@ -50,6 +52,9 @@ type definition struct {
 	Keep string    `json:"keep,omitempty"`
 	// Horizon is a time in the first window to count, in nanoseconds since 1970. It needs Keep.
 	Horizon *int64 `json:"horizon,omitempty"`
+
+	// Created must only affect warnings, because versions up to 0.8.0 store it but ignore it.
+	Created time.Time `json:"created,omitzero"`
 }
 
 // functions is [oncelog.MeterFunctions] in a definition.
@@ -101,6 +106,16 @@ func define(m *oncelog.Meter, statements bool, horizon *int64) ([]byte, error) {
 	return json.Marshal(d)
 }
 
+// WithCreation adds the time of a meter's creation to the result of [Define].
+func WithCreation(data []byte, now time.Time) ([]byte, error) {
+	var d definition
+	if err := json.Unmarshal(data, &d); err != nil {
+		return nil, err
+	}
+	d.Created = now.UTC()
+	return json.Marshal(d)
+}
+
 // asInvalid turns an error in a query into an error in a meter's definition. Other errors stay as they are.
 func asInvalid(err error) error {
 	if invalid, ok := errors.AsType[*format.Error](err); ok {
@@ -129,7 +144,7 @@ func Decode(number uint32, data []byte) (*Meter, error) {
 	if err := json.Unmarshal(data, &d); err != nil {
 		return nil, fmt.Errorf("the definition of a meter: %w", err)
 	}
-	m := &Meter{Number: number, Statements: d.Statements, Definition: slices.Clone(data), Meter: oncelog.Meter{
+	m := &Meter{Number: number, Statements: d.Statements, Created: d.Created, Definition: slices.Clone(data), Meter: oncelog.Meter{
 		Name: d.Name, Topics: d.Topics, Where: d.Where, Sum: d.Sum, By: d.By, Window: d.Window, Zone: d.Zone,
 		Grants: d.Grants, After: d.After, Also: oncelog.MeterFunctions(d.Also), Keep: d.Keep,
 	}}

@@ -67,7 +67,7 @@ func (t *txn) backfill(step Backfill) error {
 		return nil
 	}
 	m.Cursor = step.Through
-	return t.gen.visitBlocks(step.After+1, step.Through, func(b block) (enough bool) {
+	err := t.gen.visitBlocks(step.After+1, step.Through, func(b block) (enough bool) {
 		for i, r := range b.events() {
 			// The blocks at both ends may reach outside the range, into events that are counted elsewhere.
 			if id := b.first + uint64(i); id > step.After && id <= step.Through {
@@ -76,6 +76,10 @@ func (t *txn) backfill(step Backfill) error {
 		}
 		return false
 	})
+	if err != nil {
+		return err
+	}
+	return t.noteUnseenTimes(&m.State)
 }
 
 // countEarlier counts a stored event, unless it's gone at this point of the log. Each node deletes and

@@ -59,6 +59,7 @@
 //	                                            are freed: first id u64, end u64
 //	ms                                          applied state: position, counters, digest chain
 //	mt topic id u32                             the topic's counters and name
+//	mu meter u32                                when the events happened that a meter lacks, see meters_unseen.go
 //	mw topic id u32                             when the topic's removed events happened, see [removedTimes]
 //	mx name                                     metadata of the state machine
 //	mz                                          which refused events the erasures cover, see refusals.go

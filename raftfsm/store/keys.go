@@ -36,6 +36,7 @@ const (
 	metaScopes       = 'z'
 	metaShrunk       = 'r'
 	metaTopic        = 't'
+	metaUnseenTimes  = 'u'
 	metaRemovedTimes = 'w'
 	metaNamed        = 'x'
 )

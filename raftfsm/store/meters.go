@@ -160,7 +160,7 @@ func (t *txn) removeMeter(number uint32) error {
 	t.meters.all = slices.DeleteFunc(t.meters.all, func(m *liveMeter) bool { return m == live })
 	definition, counts := meterKey(metaDefinition, number), meterKey(metaCounts, number)
 	t.applied.meters -= hashEntry(definition, live.Definition) + live.writtenHash()
-	for _, key := range [][]byte{definition, counts} {
+	for _, key := range [][]byte{definition, counts, meterKey(metaUnseenTimes, number)} {
 		if err := t.batch.Delete(key, nil); err != nil {
 			return err
 		}

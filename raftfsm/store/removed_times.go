@@ -83,14 +83,19 @@ func (g *generation) timesBefore(id uint64) span {
 	return times
 }
 
+// timesRemovedFrom includes the transaction's own trims, which the database doesn't show yet.
+func (t *txn) timesRemovedFrom(id uint32, current *topic) (span, error) {
+	if times, known := t.removedTimes[id]; known {
+		return times, nil
+	}
+	return t.gen.timesRemovedFrom(id, current)
+}
+
 // noteRemovedTimes records the timestamps of the events that a trim is about to remove from a topic.
-func (t *txn) noteRemovedTimes(cut *Trim, before *topic) (err error) {
-	// The database doesn't show an earlier trim of the same transaction yet.
-	times, known := t.removedTimes[cut.Topic]
-	if !known {
-		if times, err = t.gen.timesRemovedFrom(cut.Topic, before); err != nil {
-			return err
-		}
+func (t *txn) noteRemovedTimes(cut *Trim, before *topic) error {
+	times, err := t.timesRemovedFrom(cut.Topic, before)
+	if err != nil {
+		return err
 	}
 	// A trim removes whole blocks, so their entries in the topic index describe exactly its events.
 	from, to := topicKey(cut.Topic, before.removed.Last+1), topicKey(cut.Topic, cut.Last+1)

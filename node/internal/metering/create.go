@@ -92,11 +92,10 @@ func (s *Service) planCreation(ctx context.Context, m oncelog.Meter) (raftfsm.Op
 	if err := s.Cluster.CatchUp(ctx); err != nil {
 		return raftfsm.Operation{}, fmt.Errorf("%w: a meter can only be created with a majority: %s", oncelog.ErrNotApplied, err.Error())
 	}
-	switch {
-	case m.IsBalance():
+	if m.IsBalance() {
 		definition, err = s.defineBalance(ctx, m)
-	case hasKeep(&m):
-		definition, err = s.defineWithHorizon(ctx, m, definition)
+	} else {
+		definition, err = s.definePlain(ctx, m, definition)
 	}
 	if err != nil {
 		return raftfsm.Operation{}, err
@@ -123,6 +122,17 @@ func (s *Service) findRepeated(ctx context.Context, m *oncelog.Meter) *meter.Sta
 		return nil
 	}
 	return existing
+}
+
+// definePlain adds the times to the valid definition of a meter without grants.
+func (s *Service) definePlain(ctx context.Context, m oncelog.Meter, definition []byte) (_ []byte, err error) {
+	if hasKeep(&m) {
+		definition, err = s.defineWithHorizon(ctx, m, definition)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return meter.WithCreation(definition, s.Clock())
 }
 
 // defineWithHorizon encodes a valid definition again, so that the meter doesn't count what it would remove.

@@ -8,22 +8,39 @@ import (
 	"strings"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // explainFixed returns the error for a valid definition whose name belongs to a meter with another one.
 func (s *Service) explainFixed(ctx context.Context, wanted *oncelog.Meter) error {
-	var what string
+	var what, loss string
 	// Without the existing meter, which may have been removed in the meantime, the error is still right.
 	if existing, err := s.meter(ctx, wanted.Name, oncelog.Linearizable); err == nil {
 		what = strings.Join(differences(existing, wanted), "; ")
+		loss = s.lossOfReplacing(existing, wanted)
 	}
 	if what != "" {
 		what = " (" + what + ")"
 	}
-	return fmt.Errorf("%w: the meter %s has another definition%s; choose a new name, or remove the meter first",
-		oncelog.ErrFixed, wanted.Name, what)
+	return fmt.Errorf("%w: the meter %s has another definition%s; choose a new name, or remove the meter first%s",
+		oncelog.ErrFixed, wanted.Name, what, loss)
+}
+
+// lossOfReplacing returns the end of a sentence that says what a new meter couldn't count, or "".
+func (s *Service) lossOfReplacing(existing *meter.State, wanted *oncelog.Meter) string {
+	if existing.IsBalance() && wanted.IsBalance() {
+		if _, last := s.Store.RemovedFrom(existing.AllTopics()); existing.IsReady() && last > existing.CountsAfter() {
+			return ", but a new balance would lack the current amounts, because retention has removed some of their events"
+		}
+		return ""
+	}
+	events, _ := s.Store.RemovedFrom(wanted.Topics)
+	if events == 0 {
+		return ""
+	}
+	return ", but a new meter would lack " + english.Count(events, "event") + " that retention has removed from its topics"
 }
 
 // differences describes each field that [meter.Meter.CountsLike] objects to, as in `sum is "usd", not "tokens"`.

@@ -42,6 +42,7 @@ func (s *Service) ReadMeter(
 	if err := checkReady(m); err != nil {
 		return err
 	}
+	selection.Now = now
 	selection.FillUntil(now)
 	return s.readKept(ctx, m, selection, q.Top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 		t.Warnings = append(t.Warnings, query.Doubts(oncelog.Aggregation{Query: oncelog.Query{Where: q.Where}})...)
@@ -66,6 +67,13 @@ func (s *Service) readKept(
 		if err != nil {
 			return err
 		}
+		lacksRemoved, err := s.Store.MeterMayLackRemoved(m, &kept)
+		if err != nil {
+			return err
+		}
+		if lacksRemoved {
+			warnings = append(warnings, removedWarning)
+		}
 		err = s.Runner.RunMeter(ctx, m.Meter, &kept, top, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
 			t.Warnings = append(t.Warnings, warnings...)
 			return use(t, rows)
@@ -81,6 +89,11 @@ func (s *Service) readKept(
 		m = now
 	}
 	return context.Cause(ctx)
+}
+
+var removedWarning = oncelog.Warning{
+	Code:   oncelog.WarnRemoved,
+	Detail: "these totals may lack events that retention had removed before the meter could count them",
 }
 
 func noHistoryWarning(at time.Time) oncelog.Warning {

@@ -3,6 +3,7 @@ package format
 import (
 	"encoding/binary"
 	"slices"
+	"time"
 
 	"github.com/oncelog/oncelog"
 )
@@ -82,6 +83,17 @@ func (c *Cells) Add(id uint64, r *Reading) {
 		}
 		c.cells[i].merge(c.extras[i].function, one)
 	}
+}
+
+// LastAfter finds a cell of the function last whose event has a timestamp after a time. It returns the cell's index,
+// and the event's position and timestamp. If there is no such cell, the position is 0.
+func (c *Cells) LastAfter(t time.Time) (index int, id uint64, timestamp time.Time) {
+	for i, e := range c.extras {
+		if cell := &c.cells[i]; e.function == last && cell.n > 0 && cell.timestamp > t.UnixNano() {
+			return i, cell.n, time.Unix(0, cell.timestamp).UTC()
+		}
+	}
+	return 0, 0, time.Time{}
 }
 
 func (c *cell) merge(f function, other cell) {

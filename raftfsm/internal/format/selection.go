@@ -21,6 +21,8 @@ type Selection struct {
 	Held bool
 	// At selects which allowances of a balance are valid.
 	At time.Time
+	// Now is the time of the read, for the warning about values from the future. If it's zero, there is no such warning.
+	Now time.Time
 
 	meter *MeterPlan
 	// written is Texts without the plain forms.
@@ -82,6 +84,20 @@ func (s *Selection) Has(window int64, group Group) bool {
 func (s *Selection) HasWindow(window int64) bool {
 	return window >= s.First && window <= s.Last &&
 		(s.only == nil || s.longer.keyAround(&s.meter.plan.window, window) == *s.only)
+}
+
+// HasAnyWindow reports whether any of the meter's windows is selected, from the window of one time through that of
+// another. A meter without windows has one for all times.
+func (s *Selection) HasAnyWindow(from, through time.Time) bool {
+	stored := &s.meter.plan.window
+	if stored.period == noWindow {
+		return true
+	}
+	first, last := max(s.First, s.meter.WindowOf(from)), min(s.Last, s.meter.WindowOf(through))
+	if first > last {
+		return false
+	}
+	return s.only == nil || s.longer.keyAround(stored, first) <= *s.only && *s.only <= s.longer.keyAround(stored, last)
 }
 
 // FillUntil sets [oncelog.Aggregation.EmptyUntil] for a query with a start and no end.

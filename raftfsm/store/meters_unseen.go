@@ -1,0 +1,68 @@
+package store
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+)
+
+// A meter lacks the events that retention had removed before it could count them. The topics' [removedTimes] keep
+// growing over events that the meter has counted, so the store saves their span when the meter gets ready: the least
+// and the greatest timestamp, each as a u64.
+//
+// Only a warning depends on the span. Earlier versions skip its key and don't write it, so it isn't part of the digest.
+
+const unseenTimesLen = 2 * 8
+
+// needsUnseenTimes leaves out the meters of earlier versions, even if their entries are replayed, because a program
+// that reads them may take a new warning for an error.
+func needsUnseenTimes(m *meter.State) bool { return m.IsReady() && m.Unseen > 0 && !m.Created.IsZero() }
+
+// noteUnseenTimes saves the span after the last step of a backfill.
+func (t *txn) noteUnseenTimes(m *meter.State) error {
+	if !needsUnseenTimes(m) {
+		return nil
+	}
+	all := never
+	for id := range t.topics.count() {
+		topic := t.topics.current(id)
+		if !m.Topics.Match(topic.name) {
+			continue
+		}
+		times, err := t.timesRemovedFrom(id, topic)
+		if err != nil {
+			return err
+		}
+		all = all.union(times)
+	}
+	value := binary.BigEndian.AppendUint64(nil, uint64(all.least))
+	value = binary.BigEndian.AppendUint64(value, uint64(all.greatest))
+	return t.batch.Set(meterKey(metaUnseenTimes, m.Number), value, nil)
+}
+
+// MeterMayLackRemoved reports whether the selected windows may lack events that retention had removed before the meter
+// could count them. It returns false if an earlier version has created the meter, or has counted its earlier events.
+func (s *Store) MeterMayLackRemoved(m *meter.State, selection *format.Selection) (bool, error) {
+	if !needsUnseenTimes(m) {
+		return false, nil
+	}
+	gen, err := s.borrow()
+	if err != nil {
+		return false, err
+	}
+	defer s.genMu.RUnlock()
+	value, err := getIfAny(gen.db, meterKey(metaUnseenTimes, m.Number))
+	if err != nil || value == nil {
+		return false, err
+	}
+	if len(value) != unseenTimesLen {
+		return false, fmt.Errorf("%w: times %x of the events that the meter %s lacks", oncelog.ErrCorrupt, value, m.Name)
+	}
+	least, greatest := instant(binary.BigEndian.Uint64(value)), instant(binary.BigEndian.Uint64(value[8:]))
+	// One removed event with a wrong date must not cast doubt on all windows up to that date.
+	greatest = min(greatest, instantOf(m.Created))
+	return selection.HasAnyWindow(least.time(), greatest.time()), nil
+}

@@ -36,6 +36,11 @@ class Customer:
 
 
 class Blocking(Customer, unittest.TestCase):
+    def test_totals_have_the_skipped_events(self):
+        receipt = log.publish(self.name, {"tokens": "n/a"})
+        self.assertEqual(log.aggregate(topics=self.name, sum="tokens").skipped,
+                         [{"field": "tokens", "count": 1, "first_id": receipt.id}])
+
     def test_a_block_settles_or_releases(self):
         with self.hold() as hold:
             self.assertEqual(hold.left, {"tokens": Decimal(60)})

@@ -36,6 +36,12 @@ class Totals(dict[str, Any]):
         warnings: list[dict[str, str]] = self.get("warnings", [])
         return warnings
 
+    @property
+    def skipped(self) -> list[dict[str, Any]]:
+        """The events that the totals leave out, as in [{"field": "price", "count": 2, "first_id": 8}]."""
+        skipped: list[dict[str, Any]] = self.get("skipped", [])
+        return skipped
+
 
 def get(nodes: Nodes, path: str, parameters: Mapping[str, Any]) -> Call:
     return Call(nodes, "GET", f"{path}?{_query(parameters)}")

@@ -128,7 +128,8 @@ func healthOfDisks(f *Frame) Health {
 		return Health{
 			Bad,
 			fmt.Sprintf("%s, %s leads, the disks are nearly full, nothing can be stored.", nodesThatRun(f), c.Leader),
-			sentences(`What is stored is safe and can be read. Make room: "oncelog retention" removes old events.`,
+			sentences(`What is stored is safe and can be read.`,
+				`Make room: "oncelog retention" removes old events, but a meter's --keep needs free space.`,
 				adviceForSilent(f, silent)),
 		}
 	case len(silent) > 0 && c.FailureTolerance == 0:

@@ -124,7 +124,7 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			[]oncelog.Member{full("n1"), full("n2"), full("n3")},
 			nil,
 			oncelog.Bad, "3 of 3 nodes, n2 leads, the disks are nearly full, nothing can be stored.",
-			`What is stored is safe and can be read. Make room: "oncelog retention" removes old events.`,
+			`What is stored is safe and can be read. Make room: "oncelog retention" removes old events, but a meter's --keep needs free space.`,
 		},
 		{
 			"a token and certificates end soon", "n2", 1,
@@ -212,7 +212,7 @@ func TestHealthSaysWhatIsAndWhatToDo(t *testing.T) {
 			[]oncelog.Member{full("n1"), silent("n2"), full("n3")},
 			nil,
 			oncelog.Bad, "2 of 3 nodes, n1 leads, the disks are nearly full, nothing can be stored.",
-			`What is stored is safe and can be read. Make room: "oncelog retention" removes old events. ` +
+			`What is stored is safe and can be read. Make room: "oncelog retention" removes old events, but a meter's --keep needs free space. ` +
 				"n2 last responded at 14:32:06. If it has stopped, start it again with the same directory. Otherwise, check its machine and the network.",
 		},
 		{

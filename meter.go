@@ -194,13 +194,16 @@ type MeterStatus struct {
 	Statements bool
 	// Failure explains why a balance couldn't be built, or is "". Such a balance never becomes ready.
 	Failure string
-	// Warning explains how the meter's rules for its time zone differ from the responding node's, or is "".
+	// Warning says that the meter waits for disk space, or how its rules for its time zone differ from the responding
+	// node's. Otherwise, it's "".
 	Warning string
 	// Horizon is the start of the oldest window that the meter keeps. It never moves back, and is zero unless the
 	// meter has had a [Meter.Keep].
 	Horizon time.Time
 	// Paused means that no rows expire until Keep is set again, because the log was restored from a backup.
 	Paused bool
+	// RowsOutdated means that the meter has changed since the node counted Rows.
+	RowsOutdated bool
 }
 
 // MeterQuery selects rows of a meter. The zero MeterQuery selects all.

@@ -23,6 +23,14 @@ func (d delegate) MayBackfill() bool {
 	return err == nil && d.n.takesEvents() == nil
 }
 
+func (d delegate) LeaderLacksRoom() bool {
+	if _, err := d.n.group.Leads(); err == nil {
+		return d.n.disk.Err() != nil
+	}
+	leader, known, _ := d.n.group.Leader()
+	return known && d.Answers()[leader].DiskLow
+}
+
 func (d delegate) Tick() (tick uint64, leads bool) {
 	if _, err := d.n.group.Leads(); err != nil {
 		return 0, false

@@ -2,9 +2,11 @@ package node
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -91,4 +93,41 @@ func TestAMeterWarnsOfALastValueFromTheFuture(t *testing.T) {
 	}
 	c.want("GET /meters/gauge/totals?also=true&where=customer=globex", "", 200, noWarnings)
 	c.want("GET /meters/gauge/totals", "", 200, noWarnings)
+}
+
+func TestMetersSayThatTheyWaitForDiskSpace(t *testing.T) {
+	t.Parallel()
+	var free atomic.Uint64
+	free.Store(1 << 40)
+	nodes := startCluster(t, func(c *Config) {
+		c.DiskReserve = 1000
+		c.free = func() (uint64, error) { return free.Load(), nil }
+	})
+	leader, _ := leaderOf(t, nodes)
+	c := caller{t, leader.Node}
+	c.want("PUT /meters/daily", `{"topics":["usage"],"window":"day"}`, 201)
+	c.want("POST /publish", usageJSON("1", `{}`, ""), 200)
+	setFree := func(bytes uint64) {
+		free.Store(bytes)
+		for _, n := range nodes {
+			n.disk.Check(t.Context())
+		}
+	}
+	awaitWarning := func(name, pattern string) {
+		for _, n := range nodes {
+			require.EventuallyWithT(t, func(collect *assert.CollectT) {
+				m, err := n.Meter(t.Context(), name, oncelog.Linearizable)
+				require.NoError(collect, err)
+				require.Regexp(collect, pattern, m.Warning)
+			}, time.Minute, 10*time.Millisecond)
+		}
+	}
+	setFree(1)
+	require.NotContains(t, c.want("GET /meters/daily", "", 200), "warning")
+	c.want("PUT /meters/daily/keep", `{"keep":"1d"}`, 200)
+	awaitWarning("daily", "expired rows.*disk is nearly full")
+	c.want("PUT /meters/new", `{"topics":["usage"]}`, 201)
+	awaitWarning("new", "earlier events.*disk is nearly full")
+	setFree(1 << 40)
+	awaitWarning("daily", "^$")
 }

@@ -73,7 +73,7 @@ func checkMeter(o *Operation) error {
 	return nil
 }
 
-// CheckNewMeter returns the error with which the state machine rejects a definition, or nil. hadGrants means that
+// CheckNewMeter returns the state machine's reason to reject a definition, or nil. hadGrants means that
 // its topic of grants has had events.
 func CheckNewMeter(m *meter.Meter, meters meter.Set, hadGrants bool) error {
 	// Whoever names a position knows that the topic of grants is in use.

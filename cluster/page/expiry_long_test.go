@@ -36,6 +36,7 @@ func TestPageShowsTheWindowsThatAMeterKeeps(t *testing.T) {
 		page.Await(browsertest.Text("#meter-figures"), fmt.Sprintf(`Events\s*%d`, events))
 	}
 	show("rpm", 3)
+	require.NotContains(t, page.Value(`document.getElementById('meter-notes').textContent`), "arrived after")
 	picture(page, "minutes")
 	show("rpm&range=all", 4)
 	page.Await(browsertest.Text("#meter-notes"), `(?s).*The windows before .* have expired.*1 event arrived after the window had expired.*`)

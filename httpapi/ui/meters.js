@@ -245,7 +245,7 @@ function overview(meter) {
       Topics: topics.join(', '), Grants: grants, Conditions: where?.join(', '), Sum: sum,
       Also: alsoOf(meter).map(({ label }) => label).join(', '), By: by?.join(', '),
       'After position': grants && after !== undefined && whole(after),
-      Window: window && `${window} in ${zone ?? 'UTC'}`, Keep: keep, Rows: rows && whole(rows),
+      Window: window && `${window} in ${zone ?? 'UTC'}`, Keep: keep, Rows: rows && whole(rows) + (meter.rows_outdated ? ' at the last count' : ''),
       Refused: refusals(meter) + (meter.refused_holds ? ' (holds count from this node\'s start)' : ''),
     }),
     meter.warning && h('p', { class: 'care' }, `Warning: ${meter.warning}.`),
@@ -346,9 +346,12 @@ function drawBalances(meter, rows, where, notes) {
 // notesOn explains what the totals leave out, so that none is silently incomplete.
 function notesOn({ name, by = [], window, grants, statements, horizon }, totals) {
   const { series, skipped, removed, erased, otherGroups, top, hasHolds, isAdditive, starts, warnings = [] } = totals;
+  // A late event belongs to an expired window, so it's only worth a note if the selection reaches back to those.
+  const isLate = (field) => horizon && field === 'keep';
+  const reachesExpired = warnings.some(({ code }) => code === 'expired');
   const skip = ({ field, count, first_id: id }) => [
     grants && field === 'grants' ? `In the whole meter, ${several(count, 'stored grant')} couldn't be added to a balance, such as `
-    : horizon && field === 'keep' ? `In the whole meter, ${several(count, 'event')} arrived after the window had expired, such as `
+    : isLate(field) ? `These totals aren't affected, but ${several(count, 'event')} arrived after the window had expired, such as `
     : by.includes(field)
       ? `In the whole meter, the totals leave out ${several(count, 'event')} with more than 255 bytes in ${field}, such as `
       : `In the whole meter, ${several(count, 'event')} had no number in ${field}, such as `,
@@ -365,7 +368,7 @@ function notesOn({ name, by = [], window, grants, statements, horizon }, totals)
     ...warnings.filter(({ code }) => code === 'expired').map(({ value }) => `The windows before ${nameOf(value, window)} have expired.`),
     ...warnings.filter(({ code }) => code === 'removed').map(({ detail }) => `Warning: ${detail}.`),
     ...warnings.filter(({ parameter }) => parameter === 'last').map(({ value, detail }) => `For last(${value}), ${detail}.`),
-    ...skipped.map(skip),
+    ...skipped.filter(({ field }) => reachesExpired || !isLate(field)).map(skip),
     removed > 0 && `In the whole meter, retention had removed ${several(removed, 'event')} before the count.`,
     erased > 0 && `In the whole meter, ${several(erased, 'erased event')} couldn't be counted.`,
   ];

@@ -65,12 +65,14 @@ type meterDocument struct {
 	Warning      string            `json:"warning,omitempty"`
 	Horizon      time.Time         `json:"horizon,omitzero"`
 	Paused       bool              `json:"paused,omitzero"`
+	RowsOutdated bool              `json:"rows_outdated,omitzero"`
 }
 
 func newMeterDocument(m *oncelog.MeterStatus) meterDocument {
 	doc := meterDocument{
 		m.Name, newDefinitionDocument(&m.Meter), functionsDocument(m.Also), m.Ready, m.Earlier, m.Examined, m.Rows,
 		m.Refused, m.RefusedHolds, m.Skipped, m.Removed, m.Erased, nil, m.Failure, m.Warning, m.Horizon, m.Paused,
+		m.RowsOutdated,
 	}
 	if m.IsBalance() {
 		doc.After = &m.CountsAfter
@@ -84,7 +86,7 @@ func (d *meterDocument) status() oncelog.MeterStatus {
 		Meter: d.meter(d.Also), Ready: d.Ready, Earlier: d.Earlier, Examined: d.Examined,
 		Rows: d.Rows, Refused: d.Refused, RefusedHolds: d.RefusedHolds, Removed: d.Removed, Erased: d.Erased,
 		Statements: d.Statements != nil && *d.Statements, Failure: d.Failure, Warning: d.Warning,
-		Horizon: d.Horizon, Paused: d.Paused,
+		Horizon: d.Horizon, Paused: d.Paused, RowsOutdated: d.RowsOutdated,
 	}
 	m.Name = d.Name
 	m.Skipped = append(m.Skipped, d.Skipped...)

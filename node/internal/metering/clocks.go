@@ -19,7 +19,7 @@ const (
 	// probation is how long the clocks must stay ahead, without a break, before a horizon follows them. It's also how long
 	// a clock that was behind delays a horizon.
 	probation = 10 * time.Minute
-	// jumpPause is the least time from a checkpoint to one that records a jump ahead. It limits the entries for an unsteady
+	// jumpPause is how old the last checkpoint must be before a jump ahead is recorded. It limits the entries for an unsteady
 	// clock. It also leaves a gap after each correct checkpoint, so that the log keeps it for longer than probation.
 	jumpPause = time.Minute
 )
@@ -38,7 +38,7 @@ func (s *Service) horizonFor(ctx context.Context, keep time.Duration) (horizon t
 	times := append(recentPredictions(checkpoints, tick), now)
 	// In a new log, even the first checkpoint may be from the current error.
 	if start := s.started.Load(); start != nil && int64(tick) < probation.Milliseconds() {
-		// Round drops the monotonic reading, with which a comparison wouldn't notice that the clock was set.
+		// Round drops the monotonic reading, or a comparison wouldn't notice that the clock was set.
 		times = append(times, start.clock.Round(0).Add(time.Since(start.at)))
 	}
 	horizon = slices.MinFunc(times, time.Time.Compare).Add(-keep)

@@ -54,7 +54,7 @@ func (s *Service) proposeCreation(ctx context.Context, operation raftfsm.Operati
 	if err != nil {
 		return 0, err
 	}
-	// The meters are read last. If another request creates the same meter in the meantime, its events are no obstacle.
+	// The meters are read last. If another request has just created this meter, its grants must not cause a rejection.
 	hadGrants := s.Store.HasTopic(m.Grants)
 	_, lastRemoved := s.Store.RemovedFrom(m.AllTopics())
 	meters := s.Store.MeterSet()

@@ -28,7 +28,7 @@ func (s *Service) explainFixed(ctx context.Context, wanted *oncelog.Meter) error
 		oncelog.ErrFixed, wanted.Name, what, loss)
 }
 
-// lossOfReplacing returns the end of a sentence that says what a new meter couldn't count, or "".
+// lossOfReplacing returns the end of a sentence about what a new meter couldn't count, or "".
 func (s *Service) lossOfReplacing(existing *meter.State, wanted *oncelog.Meter) string {
 	if existing.IsBalance() && wanted.IsBalance() {
 		if _, last := s.Store.RemovedFrom(existing.AllTopics()); existing.IsReady() && last > existing.CountsAfter() {

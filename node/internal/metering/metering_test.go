@@ -55,7 +55,8 @@ func newLagging(t *testing.T) *lagging {
 func (*lagging) QuorumTime(context.Context) (time.Time, error)       { return time.Now(), nil }
 func (*lagging) TimeCheckpoints() ([]raftfsm.TimeCheckpoint, uint64) { return nil, 0 }
 
-func (n *lagging) MayBackfill() bool { return n.mayBackfill }
+func (n *lagging) MayBackfill() bool   { return n.mayBackfill }
+func (*lagging) LeaderLacksRoom() bool { return false }
 
 func (n *lagging) catchUp(context.Context) error {
 	steps, next := []store.Step{{Meters: n.behind}}, store.RaftPosition{Index: n.Store.Applied().Index + 1, Term: 1}

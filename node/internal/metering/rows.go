@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -53,34 +52,31 @@ func (c *rowCounts) set(number uint32, count rowCount, existing meter.Set) {
 	maps.DeleteFunc(c.byNumber, func(number uint32, _ rowCount) bool { return existing.Numbered(number) == nil })
 }
 
-// status returns a meter's status with the numbers that only this node keeps.
-func (s *Service) status(ctx context.Context, m *meter.State) oncelog.MeterStatus {
-	status := m.Status()
-	status.Warning = s.zones.of(m.Meter, s.Clock)
-	status.RefusedHolds = s.Store.RefusedHolds(m.Number)
-	if rows, known := s.Rows(ctx, m); known {
-		status.Rows = &rows
-	}
-	return status
-}
-
 // Rows returns the number of a meter's rows; see [oncelog.MeterStatus.Rows].
 func (s *Service) Rows(ctx context.Context, m *meter.State) (rows uint64, known bool) {
-	s.rows.isWanted.Store(true)
+	s.refreshRows(ctx, m)
 	count, known := s.rows.get(m.Number)
-	if !known || count.hash != m.RowsHash {
-		s.countRows(ctx, m.Number, quickRows)
-		count, known = s.rows.get(m.Number)
-	}
 	return count.rows, known
 }
 
-// countRows updates a meter's count, unless it has more than most rows.
-func (s *Service) countRows(ctx context.Context, number uint32, most uint64) {
-	// If the store can't be read, the last count stays. Reads of the rows report the error.
-	if rows, hash, err := s.Store.CountRows(ctx, number, most+1); err == nil && rows <= most {
-		s.rows.set(number, rowCount{rows, hash}, s.Store.MeterSet())
+// refreshRows counts the rows of a small meter if they have changed. It reports whether the count is up to date.
+func (s *Service) refreshRows(ctx context.Context, m *meter.State) bool {
+	s.rows.isWanted.Store(true)
+	if count, known := s.rows.get(m.Number); known && count.hash == m.RowsHash {
+		return true
 	}
+	return s.countRows(ctx, m.Number, quickRows)
+}
+
+// countRows updates a meter's count, unless it has more than most rows.
+func (s *Service) countRows(ctx context.Context, number uint32, most uint64) (isUpdated bool) {
+	rows, hash, err := s.Store.CountRows(ctx, number, most+1)
+	// If the store can't be read, the last count stays. Reads of the rows report the error.
+	if err != nil || rows > most {
+		return false
+	}
+	s.rows.set(number, rowCount{rows, hash}, s.Store.MeterSet())
+	return true
 }
 
 // recountRows counts the rows of the meters that have changed, until ctx ends.

@@ -28,6 +28,7 @@ func TestALargeMeterIsCountedInTheBackground(t *testing.T) {
 			require.NoError(t, err)
 			return status.Rows
 		}
+		isOutdated := func() bool { return n.status(t.Context(), &n.Store.Meters()[0]).RowsOutdated }
 		add := func(events int) {
 			step := store.Step{IDs: new(store.Range), Outcomes: new([]store.Outcome)}
 			for range events {
@@ -39,6 +40,7 @@ func TestALargeMeterIsCountedInTheBackground(t *testing.T) {
 		}
 		require.Equal(t, new(uint64(0)), rows())
 		add(quickRows)
+		require.False(t, isOutdated())
 		require.Equal(t, new(uint64(quickRows)), rows())
 
 		add(1)
@@ -53,8 +55,10 @@ func TestALargeMeterIsCountedInTheBackground(t *testing.T) {
 		add(5)
 		time.Sleep(minRecount / 2)
 		require.Equal(t, new(uint64(quickRows+1)), rows(), "the meter rests")
+		require.True(t, isOutdated())
 		time.Sleep(minRecount)
 		require.Equal(t, new(uint64(quickRows+6)), rows())
+		require.False(t, isOutdated())
 
 		m, err = meter.Decode(2, definition)
 		require.NoError(t, err)

@@ -1,11 +1,15 @@
 package acceptance
 
 import (
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
@@ -43,6 +47,36 @@ func TestMeterKeepSaysWhatItRemoves(t *testing.T) {
 	require.Contains(t, said("meter show rpm --at 30m"), "--at selects one window (minute)")
 	publish(3 * time.Hour)
 	require.Contains(t, said("meter show rpm"), `1 event arrived after the window had expired; see "oncelog get 4"`)
+	require.NotContains(t, said("meter show rpm --at now"), "expired", "a late event belongs to no window that is kept")
+	require.NotContains(t, said("meter create rpm -t call --window minute --keep 1h"), "expired")
+}
+
+func TestMeterCommandsPassOnTheDoubtsOfANode(t *testing.T) {
+	t.Parallel()
+	const status = `{"name":"m","topics":["t"],"window":"day","ready":true,"rows":7,"rows_outdated":true,"warning":"the disk is full"}`
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		body := status
+		if r.URL.Path == "/meters" {
+			body = "[" + status + "]"
+		}
+		_, _ = io.WriteString(w, body)
+	}))
+	defer server.Close()
+	for line, want := range map[string]string{
+		"meter":                "m has changed since its rows were counted",
+		"meter keep m forever": "warning: the disk is full",
+		"meter create m -t t":  "warning: the disk is full",
+	} {
+		assert.Contains(t, do(t, "", append(strings.Fields(line), "--targets", server.URL)...).err, want, line)
+	}
+}
+
+func TestTheHelpSaysWhichCommandsDestroyDataWithoutATerminal(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"retention set", "retention remove", "meter keep", "meter remove"} {
+		assert.Contains(t, good(t, "", strings.Fields(command+" --help")...), "Without a terminal", command)
+	}
 }
 
 func TestRetentionConfirmAlsoConfirmsTheKeepOfMeters(t *testing.T) {

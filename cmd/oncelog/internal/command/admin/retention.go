@@ -115,7 +115,7 @@ func newRetentionSet(c *console.Console) *cobra.Command {
 The command reports how many events the rule would remove now. If there are any,
 or if --max-age is less than a day, it asks first if you have typed it. A script
 in a terminal's foreground only asks if events would go, and continues after
-10 s without an answer.
+10 s without an answer. Without a terminal, it doesn't ask or need --yes.
 
 In --max-age, m means minutes: for a month, write 30d.`,
 		Example: `  oncelog retention set --max-age 30d
@@ -172,7 +172,8 @@ func newRetentionRemove(c *console.Console) *cobra.Command {
 		Long: `Remove the rule of a topic or a prefix, or the default rule.
 
 Its topics then follow the next more general rule, which may remove their events.
-On a terminal, the command asks before that happens.`,
+On a terminal, the command asks before that happens. Without a terminal, it
+doesn't ask or need --yes.`,
 		Args:              cli.MaxArgs(1),
 		ValidArgsFunction: cli.Completion(&q.Targets, cli.TopicNames),
 	}, func(ctx context.Context, log *client.Client, args []string) error {

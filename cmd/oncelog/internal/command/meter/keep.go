@@ -36,7 +36,9 @@ Older rows are then removed, but time without a leader doesn't count. This can't
 be undone, and a longer duration doesn't bring any rows back.
 
 The command reports how many windows it would remove now, and asks like
-"oncelog retention set". In DURATION, m means minutes: for a month, write 30d.`,
+"oncelog retention set". Without a terminal, it doesn't ask or need --yes.
+
+In DURATION, m means minutes: for a month, write 30d.`,
 		Example: `  oncelog meter keep rpm 6h
   oncelog meter keep usage 2y --dry-run
   oncelog meter keep usage forever`,
@@ -80,6 +82,7 @@ func (o *keepOptions) set(ctx context.Context, c *console.Console, log *client.C
 	if err != nil {
 		return err
 	}
+	sayMeterWarning(c, &m)
 	if o.Output == cli.OutputJSON {
 		return c.PrintJSON(wire.AppendMeterStatus(nil, &m))
 	}

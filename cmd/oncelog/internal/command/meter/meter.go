@@ -81,11 +81,18 @@ func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) er
 	t.Render()
 	for i := range all {
 		sayWhatABalanceLacks(c, &all[i])
-		if warning := all[i].Warning; warning != "" {
-			c.Say("%s", c.Wrap("warning: "+warning))
+		sayMeterWarning(c, &all[i])
+		if all[i].RowsOutdated {
+			c.Say("%s", c.Wrap(all[i].Name+" has changed since its rows were counted, so their number may be out of date"))
 		}
 	}
 	return nil
+}
+
+func sayMeterWarning(c *console.Console, m *oncelog.MeterStatus) {
+	if m.Warning != "" {
+		c.Say("%s", c.Wrap("warning: "+m.Warning))
+	}
 }
 
 func meterState(m *oncelog.MeterStatus) string {
@@ -212,7 +219,8 @@ Publishing continues in the meantime. If you stop waiting, the cluster continues
 to count.
 
 A meter's definition never changes. Creating the same meter again does nothing.
-Try the definition with "oncelog aggregate" first: it takes the same flags.
+Try the definition with "oncelog aggregate" first. There, list the fields of
+--also-sum in --sum, and leave out --keep and --grants.
 
 Limits, holds and --top use the one field of --sum. For up to 8 more columns in
 the same rows, add --also-sum, --min, --max, --avg and --last.
@@ -306,6 +314,7 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 		return err
 	}
 	warnOfAnotherKeep(c, m, &status)
+	sayMeterWarning(c, &status)
 	if m.After != nil && mayHaveEventsAfter(ctx, log, *m.After) {
 		c.Say("%s", c.Wrap("warning: if this replaces a balance, forgotten groups whose events remain come back, "+
 			"erased events don't count, and credit from wrong refunds of version 0.5.0 goes away; "+

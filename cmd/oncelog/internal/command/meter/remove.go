@@ -22,7 +22,8 @@ func newRemove(c *console.Console) *cobra.Command {
 		Use:   "remove NAME",
 		Short: "Remove a meter with all its totals",
 		Long: `Remove a meter with all its totals. Events with a limit on this meter are then
-rejected. On a terminal, the command asks first.
+rejected. On a terminal, the command asks first. Without a terminal, it doesn't
+ask or need --yes.
 
 A new meter can only count the events that are still stored. For a balance, this
 prints the command that builds it again. If retention has removed any of its

@@ -160,8 +160,7 @@ func sayMeterNotes(c *console.Console, m *oncelog.Meter, t *oncelog.Totals) {
 			continue
 		}
 		if s.Field == oncelog.SkippedLate && m.Sum != s.Field && !slices.Contains(m.By, s.Field) {
-			c.Say(`in the whole meter, %s arrived after the window had expired; see "oncelog get %d"`,
-				english.Count(s.Count, "event"), s.FirstID)
+			sayLateEvents(c, s, t.Warnings)
 			continue
 		}
 		format := `in the whole meter, %s had no number in %q; see "oncelog get %d"`
@@ -178,5 +177,14 @@ func sayMeterNotes(c *console.Console, m *oncelog.Meter, t *oncelog.Totals) {
 	}
 	if t.Erased > 0 {
 		c.Say("in the whole meter, %s couldn't be counted", english.Count(t.Erased, "erased event"))
+	}
+}
+
+// sayLateEvents only mentions late events if a read reaches back to expired windows. They belong to no other window, and
+// their count never decreases, so one import of old events would otherwise cast doubt on every later read.
+func sayLateEvents(c *console.Console, late oncelog.Skipped, warnings []oncelog.Warning) {
+	if slices.ContainsFunc(warnings, func(w oncelog.Warning) bool { return w.Code == oncelog.WarnExpired }) {
+		c.Say(`these totals aren't affected, but %s arrived after the window had expired; see "oncelog get %d"`,
+			english.Count(late.Count, "event"), late.FirstID)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"github.com/parquet-go/parquet-go/encoding"
 )
 
-// bounds enclose all possible values of a text column.
+// bounds enclose the values of a text column. The format requires them to be UTF-8.
 //
 // A file's index has bounds for each page, which engines use to skip pages. The library keeps each page's least
 // and greatest value in memory until the file ends, which for large values is twice the file's text.
@@ -17,18 +17,38 @@ type bounds struct{ lower, upper string }
 
 var (
 	anyObject = bounds{"{", "|"}
-	anyText   = bounds{"", "\xff"} // UTF-8 never has this byte
+	// No text is greater than all others. This bound is the last character of Unicode, and a column's dictionary
+	// raises it for a text that begins with that character.
+	anyText = bounds{"", "\U0010FFFF"}
 )
 
-func textWithin(b bounds) parquet.Node { return parquet.Leaf(&boundedType{parquet.String().Type(), b}) }
+func textWithin(b bounds) parquet.Node {
+	return parquet.Leaf(&boundedType{Type: parquet.String().Type(), bounds: b})
+}
 
 type boundedType struct {
 	parquet.Type
 	bounds bounds
+	// dictionary is nil if the column has none.
+	dictionary parquet.Dictionary
+}
+
+// currentBounds returns bounds that enclose the row group's values so far.
+func (t *boundedType) currentBounds() bounds {
+	b := t.bounds
+	if t.dictionary == nil {
+		return b
+	}
+	for i := range int32(t.dictionary.Len()) {
+		if text := t.dictionary.Index(i).ByteArray(); string(text) > b.upper {
+			b.upper = string(text)
+		}
+	}
+	return b
 }
 
 func (t *boundedType) NewColumnIndexer(sizeLimit int) parquet.ColumnIndexer {
-	return &boundedIndexer{t.Type.NewColumnIndexer(sizeLimit), t.bounds}
+	return &boundedIndexer{t.Type.NewColumnIndexer(sizeLimit), t}
 }
 
 func (t *boundedType) NewDictionary(column, values int, data encoding.Values) parquet.Dictionary {
@@ -55,15 +75,17 @@ type boundedDictionary struct {
 	bounds bounds
 }
 
-func (d *boundedDictionary) Type() parquet.Type { return &boundedType{d.Dictionary.Type(), d.bounds} }
+func (d *boundedDictionary) Type() parquet.Type {
+	return &boundedType{d.Dictionary.Type(), d.bounds, d.Dictionary}
+}
 
 type boundedIndexer struct {
 	parquet.ColumnIndexer
-	bounds bounds
+	column *boundedType
 }
 
 func (i *boundedIndexer) IndexPage(values, nulls int64, _, _ parquet.Value) {
-	b := i.bounds
+	b := i.column.currentBounds()
 	if nulls == values {
 		b = bounds{} // the format requires that for a page without values
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding/thrift"
@@ -138,6 +139,28 @@ func TestBoundsAreTrueAndEncodingsAreCommon(t *testing.T) {
 				require.Contains(t, []format.Encoding{format.Plain, format.RLEDictionary}, pages.Encoding)
 			}
 			requireTrueBounds(t, chunk.(*parquet.FileColumnChunk))
+		}
+	}
+}
+
+// The format requires bounds that are values of the column's type.
+func TestBoundsOfTextsAreUTF8(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"acme", "a" + strings.Repeat("é", 20), strings.Repeat("\U0010FFFF", 9) + "z"} {
+		e := oncelog.Event{Topic: "t", EventID: text, Source: text, Payload: []byte(`{"name":"` + text + `"}`)}
+		e.Timestamp = time.Unix(1, 0)
+		written := fileOf(t, AppendEvent(nil, &oncelog.Record{ID: 1, Event: e, ProcessedAt: e.Timestamp}))
+		for _, content := range []*bytes.Reader{written, bytes.NewReader(without(t, written, 0))} {
+			f, err := parquet.OpenFile(content, content.Size())
+			require.NoError(t, err)
+			for i, chunk := range f.RowGroups()[0].ColumnChunks() {
+				requireTrueBounds(t, chunk.(*parquet.FileColumnChunk))
+				if chunk.Type().Kind() != parquet.ByteArray {
+					continue
+				}
+				lower, upper := f.ColumnIndexes()[i].MinValues[0], f.ColumnIndexes()[i].MaxValues[0]
+				require.True(t, utf8.Valid(lower) && utf8.Valid(upper), "column %d: %q to %q", i, lower, upper)
+			}
 		}
 	}
 }

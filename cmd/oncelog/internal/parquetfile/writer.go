@@ -3,6 +3,7 @@ package parquetfile
 import (
 	"cmp"
 	"io"
+	"math"
 	"strings"
 	"unicode/utf8"
 
@@ -79,6 +80,8 @@ func newFile(out io.Writer, fields []parquet.Field) *parquet.GenericWriter[any] 
 		// Without statistics, each page would claim to have no NULLs. They stay small, because texts of any
 		// length have fixed [bounds].
 		parquet.DataPageStatistics(true),
+		// The library would cut the bounds of an event_id or a source in the middle of a character.
+		parquet.ColumnIndexSizeLimit(func([]string) int { return math.MaxInt }),
 	)
 }
 

@@ -24,6 +24,8 @@ type ArchiveOptions struct {
 	Place, Dir string
 	// DryRun changes nothing, and lets exports run.
 	DryRun bool
+	// WithStrays includes the files in all subfolders, and those with other names. Only an [Erasure] can handle them.
+	WithStrays bool
 	// OnProgress is called with the number of files that a step, such as "searching", has completed.
 	OnProgress func(step string, done, all uint64)
 }
@@ -36,12 +38,16 @@ type Archive struct {
 	HasState bool
 	// Ignored has the files that have the ending of an exported file, but not its name.
 	Ignored []string
+	// Links has the symbolic links that the search for strays hasn't followed.
+	Links []string
 	// MovesTo is the place that the export has moved files to, or "" if there is no state that names one.
 	MovesTo string
 
 	// parts has the bucket before the directory, which has the newer files.
 	parts   []*part
 	closers []func()
+	// unlisted has the folders that couldn't be searched for strays.
+	unlisted []Skipped
 }
 
 // part is the share of an archive that is on one shelf.
@@ -50,13 +56,19 @@ type part struct {
 	files []*archived
 	// leftovers are temporary files. Nobody needs them, but they may contain any event.
 	leftovers []string
+	hasState  bool
 }
 
-// archived is a committed file.
+// archived is a committed file, or a stray.
 type archived struct {
 	finished
 	// storedAs differs from name if a crash has left the file as a draft, or under its [replacementName].
 	storedAs string
+	isStray  bool
+	// owner is the folder of the other export that a stray belongs to, or "".
+	owner string
+	// failure is why a stray couldn't be read or rewritten. That must not keep events in the other files.
+	failure error
 }
 
 var errNoFiles = errors.New("there are no exported files; name the directory or the remote that has files such as " +
@@ -100,7 +112,7 @@ func (a *Archive) open(ctx context.Context) error {
 	switch {
 	case isSameDirectory(a.Dir, a.Place): // for an export whose earlier place is gone
 		return requireFiles(a.parts...)
-	case !a.HasState && len(a.files()) == 0:
+	case !a.HasState && !a.parts[0].isExport():
 		return fmt.Errorf("--dir %s: no export has used this directory; give the --dir of the export", a.Dir)
 	case a.MovesTo != "" && !a.HasBucket():
 		return fmt.Errorf("the export in %s moves its files to %s, so name that place", a.Dir, a.MovesTo)
@@ -124,10 +136,18 @@ func isSameDirectory(a, b string) bool {
 }
 
 func requireFiles(parts ...*part) error {
-	if !slices.ContainsFunc(parts, func(p *part) bool { return len(p.files) > 0 }) {
+	if !slices.ContainsFunc(parts, (*part).isExport) {
 		return errNoFiles
 	}
 	return nil
+}
+
+// isExport reports whether the part has an export's files. Strays alone don't show that, because someone may have
+// named the parent of several exports by mistake.
+func (p *part) isExport() bool {
+	return slices.ContainsFunc(p.files, func(f *archived) bool {
+		return !f.isStray || p.hasState && likelyPattern.MatchString(f.name)
+	})
 }
 
 func (a *Archive) addPlace(ctx context.Context) error {
@@ -143,7 +163,13 @@ func (a *Archive) addPlace(ctx context.Context) error {
 		return err
 	}
 	a.closers = append(a.closers, remote.close)
-	return a.add(ctx, remote, File{})
+	if err := a.add(ctx, remote, File{}); err != nil {
+		return err
+	}
+	if a.WithStrays {
+		a.addRemoteStrays(ctx, remote)
+	}
+	return nil
 }
 
 func (a *Archive) addDirectory(ctx context.Context, dir string) error {
@@ -159,7 +185,13 @@ func (a *Archive) addDirectory(ctx context.Context, dir string) error {
 		return err
 	}
 	a.closers = append(a.closers, files.unlock)
-	return a.addFiles(ctx, files)
+	if err := a.addFiles(ctx, files); err != nil {
+		return err
+	}
+	if a.WithStrays {
+		a.addLocalStrays(dir)
+	}
+	return nil
 }
 
 func (a *Archive) addFiles(ctx context.Context, files fileSystem) error {
@@ -183,19 +215,19 @@ func (a *Archive) add(ctx context.Context, s shelf, committed File) error {
 		return err
 	}
 	slices.Sort(names)
-	p := &part{shelf: s}
+	p := &part{shelf: s, hasState: slices.Contains(names, stateName)}
 	var unrevealed []*archived
 	for _, f := range finishedFiles(names) {
-		p.files = append(p.files, &archived{f, f.name})
+		p.files = append(p.files, &archived{finished: f, storedAs: f.name})
 	}
 	for _, name := range names {
 		original := finishedFiles([]string{replacedName(name)})
 		switch {
 		case name == draftName(committed.First):
 			// It stays a draft, because only the export knows who should own its folder.
-			unrevealed = append(unrevealed, &archived{committed.finished(), name})
+			unrevealed = append(unrevealed, &archived{finished: committed.finished(), storedAs: name})
 		case len(original) > 0 && !slices.Contains(names, original[0].name):
-			unrevealed = append(unrevealed, &archived{original[0], name})
+			unrevealed = append(unrevealed, &archived{finished: original[0], storedAs: name})
 		case draftPattern.MatchString(name), leftoverPattern.MatchString(path.Base(name)):
 			p.leftovers = append(p.leftovers, name)
 		case endingPattern.MatchString(name) && !filePattern.MatchString(name):
@@ -244,6 +276,16 @@ func (a *Archive) tidy(ctx context.Context) error {
 // filesPerFetch limits the disk space for downloads. Each fetch starts rclone, and may have to log in.
 const filesPerFetch = 32
 
+// fetches divides files into downloads. The strays come last and have their own, which may fail.
+func fetches(files []*archived) [][]*archived {
+	own := slices.IndexFunc(files, func(f *archived) bool { return f.isStray })
+	if own < 0 {
+		own = len(files)
+	}
+	all := slices.Collect(slices.Chunk(files[:own], filesPerFetch))
+	return slices.AppendSeq(all, slices.Chunk(files[own:], filesPerFetch))
+}
+
 // each calls use with those files that are wanted, one at a time.
 func (a *Archive) each(
 	ctx context.Context, step string, wanted func(*archived) bool, use func(shelf, *archived, contents) error,
@@ -253,18 +295,21 @@ func (a *Archive) each(
 	}
 	done, all := uint64(0), uint64(len(among(a.files())))
 	for _, p := range a.parts {
-		for some := range slices.Chunk(among(p.files), filesPerFetch) {
+		for _, some := range fetches(among(p.files)) {
 			var names []string
 			for _, f := range some {
 				names = append(names, f.storedAs)
 			}
-			if err := p.fetch(ctx, names); err != nil {
-				return err
-			}
+			fetchErr := p.fetch(ctx, names)
 			for _, f := range some {
-				if err := p.read(ctx, f, use); err != nil {
+				err := fetchErr
+				if err == nil {
+					err = p.read(ctx, f, use)
+				}
+				if err != nil && (!f.isStray || ctx.Err() != nil) {
 					return err
 				}
+				f.failure = err
 				done++
 				a.OnProgress(step, done, all)
 			}
@@ -278,6 +323,9 @@ func (p *part) read(ctx context.Context, f *archived, use func(shelf, *archived,
 		return err
 	}
 	opened, err := p.open(f.storedAs)
+	if err != nil && f.isStray && !likelyPattern.MatchString(path.Base(f.name)) {
+		return nil // Nothing suggests that it's an exported file.
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s was moved away just now; stop what moves the files, and repeat the command", f.name)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"time"
 
@@ -55,14 +56,23 @@ func (e *Erasure) selects(r *oncelog.Record) bool {
 }
 
 // Search reads all files, and calls onEvent with each selected event. It fails if a file can't show which of
-// its events are selected.
+// its events are selected, unless that file is a stray: see [Erasure.Skipped].
 func (e *Erasure) Search(ctx context.Context, onEvent func(*oncelog.Record)) error {
 	excerpt, err := query.NewExcerpt(e.query)
 	if err != nil {
 		return err
 	}
 	err = e.archive.each(ctx, "searching", everyFile, func(_ shelf, f *archived, c contents) error {
+		if f.isStray && !basePattern.MatchString(path.Base(f.name)) {
+			return checkUnrelated(c)
+		}
+		if obstacle := e.obstacleFor(f); obstacle != nil {
+			return e.checkUnaffected(c, excerpt, obstacle)
+		}
 		found, err := e.searchFile(c, excerpt, onEvent)
+		if err != nil {
+			return err
+		}
 		e.SearchedFiles++
 		e.Searched += found.Erased + found.Left
 		e.Found += found.Erased
@@ -70,7 +80,7 @@ func (e *Erasure) Search(ctx context.Context, onEvent func(*oncelog.Record)) err
 			e.Files = append(e.Files, found)
 			e.affected[f] = found
 		}
-		return err
+		return nil
 	})
 	if err != nil {
 		return err
@@ -160,8 +170,9 @@ func (e *Erasure) dependsOnRounding(r oncelog.Record, unit time.Duration) bool {
 var errChanged = errors.New("it has changed since it was searched; check that no other erasure is running")
 
 // Erase rewrites the files that Search has found, and calls onFile after each of them. A file stays even if it
-// becomes empty, because an export looks for its name.
+// becomes empty, because an export looks for its name. Afterwards, Found and Files only count what was erased.
 func (e *Erasure) Erase(ctx context.Context, onFile func(ErasedFile)) error {
+	e.Found, e.Files = 0, nil
 	isAffected := func(f *archived) bool { return e.affected[f].Erased > 0 }
 	return e.archive.each(ctx, "rewriting", isAffected, func(s shelf, f *archived, c contents) error {
 		confirmed := e.affected[f]
@@ -169,6 +180,8 @@ func (e *Erasure) Erase(ctx context.Context, onFile func(ErasedFile)) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", f.name, err)
 		}
+		e.Found += confirmed.Erased
+		e.Files = append(e.Files, confirmed)
 		onFile(confirmed)
 		return nil
 	})

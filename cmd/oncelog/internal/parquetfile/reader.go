@@ -37,6 +37,11 @@ func Read(content Content, use func(oncelog.Record)) (columns []Column, _ error)
 	return columns, err
 }
 
+// HasEvents reports whether some content is a Parquet file that starts with the fixed columns.
+func HasEvents(content Content) bool {
+	return withFile(content, func(*parquet.File) error { return nil }) == nil
+}
+
 // FilledColumns returns the names of the columns after the fixed ones that aren't NULL in all rows.
 func FilledColumns(content Content) (names []string, _ error) {
 	err := withFile(content, func(f *parquet.File) error {

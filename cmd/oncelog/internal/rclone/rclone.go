@@ -153,6 +153,16 @@ func (r Remote) NamesWithFolders(ctx context.Context, prefix string) ([]string, 
 	return slices.Sorted(maps.Keys(entries)), nil
 }
 
+// AllNames returns the sorted names of the files in the directory, and in its folders at any depth.
+func (r Remote) AllNames(ctx context.Context) ([]string, error) {
+	// Only root can read lost+found, which is at the top of most disks.
+	files, err := r.listWith(ctx, nil, "--recursive", "--fast-list", "--files-only", "--exclude=/lost+found/**")
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", r, err)
+	}
+	return slices.Sorted(maps.Keys(files)), nil
+}
+
 // ReadFile returns the content of a file in the directory, or in one of its folders.
 func (r Remote) ReadFile(ctx context.Context, name string) ([]byte, error) {
 	out, err := r.folderOf(name).readFile(ctx, path.Base(name))

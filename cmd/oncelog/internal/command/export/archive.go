@@ -15,6 +15,7 @@ import (
 // archiveOptions are the flags and the first argument of the commands that rewrite exported files.
 type archiveOptions struct {
 	place, dir, output string
+	withStrays         bool
 }
 
 func (o *archiveOptions) declare(cmd *cobra.Command) {
@@ -35,7 +36,7 @@ func (o *archiveOptions) cutPlace(args []string) ([]string, error) {
 // use opens the files, and calls do with them.
 func (o *archiveOptions) use(ctx context.Context, c *console.Console, dryRun bool, do func(*export.Archive) error) error {
 	archive, err := export.OpenArchive(ctx, export.ArchiveOptions{
-		Place: o.place, Dir: o.dir, DryRun: dryRun, OnProgress: cli.ReportLongSteps(c),
+		Place: o.place, Dir: o.dir, DryRun: dryRun, WithStrays: o.withStrays, OnProgress: cli.ReportLongSteps(c),
 	})
 	if errors.Is(err, export.ErrBusy) {
 		return fmt.Errorf("%s: an export or an erasure is using the files; wait until it has ended", o.place)
@@ -44,9 +45,6 @@ func (o *archiveOptions) use(ctx context.Context, c *console.Console, dryRun boo
 		return fmt.Errorf("%s: %w", o.place, err)
 	}
 	defer archive.Close()
-	for _, name := range archive.Ignored {
-		say(c, "warning: skipping %s, because no export gives a file that name", name)
-	}
 	if archive.MovesTo != "" && !archive.HasBucket() {
 		say(c, "warning: skipping %s, where this export has moved files; to include it, name it as the place", archive.MovesTo)
 	}
@@ -61,6 +59,12 @@ func (o *archiveOptions) use(ctx context.Context, c *console.Console, dryRun boo
 		say(c, "note: the export's own directory may have more files; add --dir to include them")
 	}
 	return nil
+}
+
+func warnOfIgnored(c *console.Console, names []string) {
+	for _, name := range names {
+		say(c, "warning: skipping %s, because no export gives a file that name", name)
+	}
 }
 
 // say writes a message that fits the terminal.

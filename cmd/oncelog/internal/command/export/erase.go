@@ -28,7 +28,7 @@ type eraseOptions struct {
 var clusterFlags = []string{"expired", "refused", "meters", "wait", "reason", "targets", "log", cli.WholeFlag}
 
 func newEraseCommand(c *console.Console) *cobra.Command {
-	var o eraseOptions
+	o := eraseOptions{archiveOptions: archiveOptions{withStrays: true}}
 	cmd := &cobra.Command{
 		Use:   "erase PLACE [ID...]",
 		Short: "Permanently erase events from exported files",
@@ -102,6 +102,7 @@ type erasureReport struct {
 	Files          []export.ErasedFile `json:"files"`
 	SearchedEvents uint64              `json:"searched_events"`
 	SearchedFiles  int                 `json:"searched_files"`
+	Skipped        []export.Skipped    `json:"skipped,omitempty"`
 }
 
 func (o *eraseOptions) erase(ctx context.Context, c *console.Console, archive *export.Archive) error {
@@ -112,25 +113,47 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, archive *e
 	if err := o.preview(ctx, c, e); err != nil {
 		return err
 	}
+	warnOfIgnored(c, e.Unrelated())
+	for _, name := range archive.Links {
+		say(c, "warning: skipping %s, because it's a symbolic link", name)
+	}
+	if o.DryRun {
+		o.SayIfDoubtful(c)
+	} else if err := o.confirmAndErase(ctx, c, e); err != nil {
+		return err
+	}
+	skipped := e.Skipped()
+	for _, s := range skipped {
+		say(c, "warning: skipping %s: %s", s.Name, s.Reason)
+	}
+	if err := o.report(c, e, skipped); err != nil {
+		return err
+	}
+	if len(skipped) > 0 && !o.DryRun {
+		return errors.New("the erasure is incomplete, because the skipped files may still have the events")
+	}
+	return nil
+}
+
+func (o *eraseOptions) report(c *console.Console, e *export.Erasure, skipped []export.Skipped) error {
+	switch {
+	case o.output == cli.OutputJSON:
+		files := append([]export.ErasedFile{}, e.Files...)
+		return console.WriteJSON(c.Out, erasureReport{o.DryRun, e.Found, files, e.Searched, e.SearchedFiles, skipped})
+	case o.DryRun:
+		c.Print("would erase %s", subjectOf(e))
+	default:
+		c.Print("erased %s", subjectOf(e))
+	}
+	return nil
+}
+
+func subjectOf(e *export.Erasure) string {
 	subject := english.Count(e.Found, "event")
 	if e.Found > 0 {
 		subject += " from " + english.Count(len(e.Files), "file")
 	}
-	if o.DryRun {
-		o.SayIfDoubtful(c)
-	} else if err := o.confirmAndErase(ctx, c, e, subject); err != nil {
-		return err
-	}
-	switch {
-	case o.output == cli.OutputJSON:
-		files := append([]export.ErasedFile{}, e.Files...)
-		return console.WriteJSON(c.Out, erasureReport{o.DryRun, e.Found, files, e.Searched, e.SearchedFiles})
-	case o.DryRun:
-		c.Print("would erase %s", subject)
-	default:
-		c.Print("erased %s", subject)
-	}
-	return nil
+	return subject
 }
 
 // preview searches the files, and shows the selected events. Only a dry run shows more than a screenful.
@@ -154,6 +177,7 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, e *expor
 	}
 	out.Flush()
 	switch given := uint64(len(o.Positions)); {
+	case len(e.Skipped()) > 0: // The skipped files may have the missing events.
 	case e.Found == 0:
 		say(c, "no event matches; searched %s in %s", english.Count(e.Searched, "event"), english.Count(e.SearchedFiles, "file"))
 	case e.Found < given:
@@ -166,11 +190,11 @@ func (o *eraseOptions) preview(ctx context.Context, c *console.Console, e *expor
 	return nil
 }
 
-func (o *eraseOptions) confirmAndErase(ctx context.Context, c *console.Console, e *export.Erasure, subject string) error {
+func (o *eraseOptions) confirmAndErase(ctx context.Context, c *console.Console, e *export.Erasure) error {
 	if e.Found == 0 {
 		return nil
 	}
-	if err := o.Confirm(ctx, c, "This permanently erases "+subject+"."); err != nil {
+	if err := o.Confirm(ctx, c, "This permanently erases "+subjectOf(e)+"."); err != nil {
 		return err
 	}
 	err := e.Erase(ctx, func(f export.ErasedFile) {

@@ -48,6 +48,7 @@ command is interrupted, repeat it.`,
 }
 
 func (o *repairOptions) repair(ctx context.Context, c *console.Console, archive *export.Archive) error {
+	warnOfIgnored(c, archive.Ignored)
 	names := []string{}
 	err := archive.Repair(ctx, func(name string) {
 		names = append(names, name)

@@ -1,0 +1,191 @@
+package export
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/klauspost/compress/gzip"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// A stray is a file that isn't where an export would put it. People move, rename and unpack exported files, and an
+// erasure that overlooked them would wrongly report that the events are gone.
+
+var (
+	// basePattern matches the name of an exported file without its folder.
+	basePattern = regexp.MustCompile(`^\d{20}\.(jsonl\.gz|parquet)$`)
+	// packedPattern matches an exported file or folder that another program has compressed.
+	packedPattern = regexp.MustCompile(
+		`(\d{20}\.(jsonl|parquet)|` + folderPrefix + `)[^/]*\.(7z|bz2|gz|lz4|tar|tgz|xz|zip|zst)$`)
+	// likelyPattern matches the base names that are worth a download.
+	likelyPattern = regexp.MustCompile(`(?i)\d{20}|\.(json|ndjson|gz|parquet)`)
+	// linePattern matches the start of exported JSON lines.
+	linePattern = regexp.MustCompile(`^\{"id":\d+,"topic":"[^"]+","event_id":`)
+)
+
+// Skipped is a file or a folder that may still have selected events after an erasure.
+type Skipped struct {
+	Name   string `json:"name"`
+	Reason string `json:"reason"`
+}
+
+// addLocalStrays adds the strays at any depth of the directory that was added last.
+func (a *Archive) addLocalStrays(dir string) {
+	var names []string
+	_ = fs.WalkDir(os.DirFS(dir), top, func(name string, entry fs.DirEntry, err error) error { // This never fails.
+		full := filepath.Join(dir, name)
+		switch {
+		// Only root can read lost+found, which is at the top of most disks.
+		case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission) && name == "lost+found":
+		case err != nil:
+			a.unlisted = append(a.unlisted, Skipped{name + "/", err.Error()})
+		case entry.IsDir() && name != top && (isSameDirectory(full, a.Dir) || isSameDirectory(full, a.Place)):
+			return fs.SkipDir // It's the archive's other part.
+		case entry.Type().IsRegular():
+			names = append(names, name)
+		// Like an export, the archive follows the links that have an export's names.
+		case entry.Type() == fs.ModeSymlink && !strings.HasPrefix(name, folderPrefix) && !filePattern.MatchString(name):
+			a.Links = append(a.Links, name)
+		}
+		return nil
+	})
+	a.parts[0].addStrays(names)
+}
+
+// addRemoteStrays is like addLocalStrays, but rules out most unrelated files by their names.
+func (a *Archive) addRemoteStrays(ctx context.Context, s *remoteShelf) {
+	names, err := s.remote.AllNames(ctx)
+	if err != nil {
+		a.unlisted = append(a.unlisted, Skipped{"*/", err.Error()})
+	}
+	a.parts[0].addStrays(slices.DeleteFunc(names, func(name string) bool {
+		base := path.Base(name)
+		return base != stateName && !likelyPattern.MatchString(base) && !packedPattern.MatchString(base)
+	}))
+}
+
+// addStrays adds those of a shelf's names that the part doesn't have yet.
+func (p *part) addStrays(names []string) {
+	exists, isKnown := make(map[string]bool), make(map[string]bool)
+	for _, name := range names {
+		exists[name] = true
+	}
+	for _, f := range p.files {
+		isKnown[f.storedAs] = true
+	}
+	for _, name := range p.leftovers {
+		isKnown[name] = true
+	}
+	for _, name := range names {
+		f := &archived{finished: finished{name: name}, storedAs: name, isStray: true, owner: ownerOf(name, exists)}
+		base, original := path.Base(name), replacedName(name)
+		switch {
+		case isKnown[name]:
+			continue
+		case f.owner != "": // Its export may be running, so even its temporary files stay.
+		case basePattern.MatchString(path.Base(original)) && !exists[original]:
+			f.name = original
+		// Only a rewrite uses such names. Other temporary files may be another export's uploads.
+		case leftoverPattern.MatchString(base) && strings.Contains(base, ".new"):
+			p.leftovers = append(p.leftovers, name)
+			continue
+		}
+		p.files = append(p.files, f)
+	}
+}
+
+// ownerOf returns the nearest subfolder around a file that has a state file, or "".
+func ownerOf(name string, exists map[string]bool) string {
+	for folder := path.Dir(name); folder != top && folder != "/"; folder = path.Dir(folder) {
+		if exists[path.Join(folder, stateName)] {
+			return folder + "/"
+		}
+	}
+	return ""
+}
+
+var (
+	errRenamed = errors.New("it looks like an exported file that was renamed, packed or unpacked; " +
+		"restore its name and format, or delete it")
+	errOtherExport = errors.New("it's another export with selected events; name it as the place")
+	errOtherLog    = errors.New("its positions may be another log's; select the events by a condition, or move the file back")
+)
+
+// obstacleFor returns why the erasure must not change a file, or nil.
+func (e *Erasure) obstacleFor(f *archived) error {
+	switch {
+	case f.owner != "":
+		return errOtherExport
+	case f.isStray && (len(e.ids) > 0 || e.query.After > 0 || e.query.Before > 0):
+		return errOtherLog
+	}
+	return nil
+}
+
+// checkUnaffected returns the obstacle if a file has selected events.
+func (e *Erasure) checkUnaffected(c contents, excerpt *query.Excerpt, obstacle error) error {
+	found, err := e.searchFile(c, excerpt, func(*oncelog.Record) {})
+	if found.Erased > 0 {
+		return obstacle
+	}
+	return err
+}
+
+// Skipped returns what may still have selected events, although Search and Erase have succeeded.
+func (e *Erasure) Skipped() []Skipped {
+	all := slices.Clone(e.archive.unlisted)
+	for _, f := range e.archive.files() {
+		switch {
+		case errors.Is(f.failure, errOtherExport):
+			all = append(all, Skipped{f.owner, f.failure.Error()})
+		case f.failure != nil:
+			all = append(all, Skipped{f.name, f.failure.Error()})
+		}
+	}
+	slices.SortFunc(all, func(a, b Skipped) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.Compact(all)
+}
+
+// Unrelated returns those of [Archive.Ignored] in which Search has found no sign of an export.
+func (e *Erasure) Unrelated() (names []string) {
+	for _, f := range e.archive.files() {
+		if f.failure == nil && !basePattern.MatchString(path.Base(f.name)) && slices.Contains(e.archive.Ignored, f.name) {
+			names = append(names, f.name)
+		}
+	}
+	return names
+}
+
+func checkUnrelated(c contents) error {
+	if c.looksExported() {
+		return errRenamed
+	}
+	return nil
+}
+
+// looksExported reports whether a file with any name seems to have exported events.
+func (c contents) looksExported() bool {
+	if packedPattern.MatchString(c.name) || parquetfile.HasEvents(c.compressed) {
+		return true
+	}
+	fromStart := func() io.Reader { return io.NewSectionReader(c.compressed, 0, c.compressed.Size()) }
+	text := fromStart()
+	if unpacked, err := gzip.NewReader(fromStart()); err == nil {
+		text = unpacked
+	}
+	start, _ := bufio.NewReader(text).Peek(1024) // The file may be shorter.
+	return linePattern.Match(start)
+}

@@ -7,10 +7,10 @@ package conflicts
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"iter"
 	"log/slog"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -21,7 +21,7 @@ import (
 // Store has this node's copy of the log.
 type Store interface {
 	LastID() uint64
-	Events(ctx context.Context, q oncelog.Query) iter.Seq2[oncelog.Record, error]
+	PayloadsAt(ctx context.Context, ids []uint64, visit func(id uint64, payload []byte)) error
 }
 
 // Reviewer reviews the conflicts of the events that one node has received. It's safe for concurrent use.
@@ -38,34 +38,41 @@ type Reviewer struct {
 // Review clears Conflict in the outcome of each record whose payload is the same JSON value as the stored one. A
 // conflict remains if the stored event was removed or erased. After an error, some conflicts are undecided.
 func (r *Reviewer) Review(ctx context.Context, records []byte, outcomes []store.Outcome) error {
+	retries := make(map[uint64][]retry)
 	for i, e := range store.SplitRecords(records) {
-		if !outcomes[i].Conflict {
-			continue
+		if o := &outcomes[i]; o.Conflict {
+			retries[o.ID] = append(retries[o.ID], retry{e.Payload, o})
 		}
-		stored, err := r.payloadAt(ctx, outcomes[i].ID)
-		if err != nil {
-			return fmt.Errorf("compare an event with event %d, which has the same event_id: %w", outcomes[i].ID, err)
-		}
-		outcomes[i].Conflict = !sameValue(e.Payload, stored)
+	}
+	if len(retries) == 0 {
+		return nil
+	}
+	if err := r.compare(ctx, retries); err != nil {
+		return fmt.Errorf("compare an event with the stored event that has the same event_id: %w", err)
 	}
 	return nil
 }
 
-// payloadAt returns the payload of the event at a position, or nil if the event is gone.
-func (r *Reviewer) payloadAt(ctx context.Context, id uint64) ([]byte, error) {
-	// The leader may have responded before this node has applied the event.
-	if r.Store.LastID() < id {
+// retry is a record whose payload has other bytes than the stored one.
+type retry struct {
+	payload []byte
+	outcome *store.Outcome
+}
+
+// compare decides the retries of the event at each position. It follows the log's order, so each block is read once.
+func (r *Reviewer) compare(ctx context.Context, retries map[uint64][]retry) error {
+	ids := slices.Sorted(maps.Keys(retries))
+	// The leader may have responded before this node has applied the events.
+	if r.Store.LastID() < ids[len(ids)-1] {
 		if err := r.CatchUp(ctx); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	for record, err := range r.Store.Events(ctx, oncelog.Query{After: id - 1, Before: id + 1, Limit: 1}) {
-		if errors.Is(err, oncelog.ErrTrimmed) {
-			break
+	return r.Store.PayloadsAt(ctx, ids, func(id uint64, stored []byte) {
+		for _, again := range retries[id] {
+			again.outcome.Conflict = !sameValue(again.payload, stored)
 		}
-		return record.Payload, err
-	}
-	return nil, nil
+	})
 }
 
 // Report remembers and logs the conflicts among the outcomes of records. It never mentions an event_id or a

@@ -1,0 +1,57 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"slices"
+)
+
+// PayloadsAt calls visit with the payload of the event at each of some ascending positions. It leaves out events that
+// were removed or erased, or aren't stored yet. It reads each block once, and the caller may keep the payloads.
+func (s *Store) PayloadsAt(ctx context.Context, ids []uint64, visit func(id uint64, payload []byte)) error {
+	for len(ids) > 0 && ids[0] <= s.LastID() {
+		if err := context.Cause(ctx); err != nil {
+			return err
+		}
+		found, last, err := s.liveInFirstBlock(ids)
+		if err != nil {
+			return err
+		}
+		for _, f := range found {
+			visit(f.id, f.raw.payload())
+		}
+		done, _ := slices.BinarySearch(ids, last+1)
+		ids = ids[done:]
+	}
+	return nil
+}
+
+// liveInFirstBlock copies the live events among ids from the block with the first id. It covers the ids up to last.
+func (s *Store) liveInFirstBlock(ids []uint64) (found []foundRecord, last uint64, err error) {
+	if first := s.currentHorizon().first; ids[0] < first {
+		return nil, first - 1, nil
+	}
+	gen, err := s.borrow()
+	if err != nil {
+		return nil, 0, err
+	}
+	defer s.genMu.RUnlock()
+	err = gen.visitBlock(ids[0], func(b block) {
+		// The horizon is newer than the block, so it knows of each record that a purge has overwritten.
+		p := plan{store: s, horizon: s.currentHorizon()}
+		last = b.last()
+		end, _ := slices.BinarySearch(ids, last+1)
+		for _, id := range ids[:end] {
+			f := b.at(int(id - b.first))
+			if len(f.raw) == 0 || p.horizon.erased.Has(id) || p.isRemoved(id, f.raw) {
+				continue
+			}
+			f.raw = slices.Clone(f.raw)
+			found = append(found, f)
+		}
+	})
+	if errors.Is(err, errRemoved) {
+		return nil, ids[0], nil
+	}
+	return found, last, err
+}

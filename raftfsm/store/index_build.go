@@ -201,7 +201,10 @@ func (x *fieldIndex) build(ctx context.Context, pace Pace, first, last uint64) e
 	}
 	covered := first - 1
 	if old := x.file(first); old != nil && old.verified.Load() {
-		loaded := x.read(old, func(file vfs.File) error { return b.load(s, file, old) })
+		loaded, err := b.load(ctx, x, pace, old)
+		if err != nil {
+			return err
+		}
 		if loaded {
 			covered = old.Last
 			if !old.isBuiltFrom(h) {
@@ -209,10 +212,10 @@ func (x *fieldIndex) build(ctx context.Context, pace Pace, first, last uint64) e
 			}
 		}
 	}
-	if b.columns == nil {
-		b.columns = s.newColumnsBuilder(&b.indexHeader)
-	}
 	if err := b.scan(ctx, s, pace, covered); err != nil {
+		return err
+	}
+	if err := b.columns.encode(ctx, pace); err != nil {
 		return err
 	}
 	return pace(ctx, func() (err error) {
@@ -223,31 +226,51 @@ func (x *fieldIndex) build(ctx context.Context, pace Pace, first, last uint64) e
 	})
 }
 
-// load starts with the entries of an earlier file. If it fails, the builder is unchanged.
-func (b *indexBuilder) load(s *Store, file io.Reader, old *indexFile) error {
-	content := make([]byte, old.Size)
-	_, err := io.ReadFull(file, content)
-	if err != nil {
-		return err
-	}
-	r := newIndexReader(bytes.NewReader(content), &old.indexHeader)
+// load starts with the content of an earlier file. Unless ok is set, the builder is unchanged.
+func (b *indexBuilder) load(ctx context.Context, x *fieldIndex, pace Pace, old *indexFile) (ok bool, err error) {
 	var table indexTable
-	for bucket := range indexBuckets {
-		table[bucket], err = r.bucket(bucket)
-		if err != nil {
-			return err
-		}
+	var columns *columnsBuilder
+	steps := []func(vfs.File) error{func(file vfs.File) error {
+		columns = x.store.newColumnsBuilder(&b.indexHeader)
+		return table.load(file, old)
+	}}
+	for field := range x.store.columns {
+		steps = append(steps, func(file vfs.File) error { return columns.LoadField(file, old.columns, field) })
 	}
-	columns := s.newColumnsBuilder(&b.indexHeader)
-	if columns != nil {
-		if err := columns.Load(r.file, old.columns); err != nil {
-			return err
+	for _, step := range steps {
+		// Each step opens the file again, so that a purge can really delete it during a pause.
+		err := pace(ctx, func() error {
+			ok = x.read(old, step)
+			return nil
+		})
+		if err != nil || !ok {
+			return false, err
 		}
 	}
 	b.columns = columns
 	b.table = table
 	b.Least = old.Least
 	b.Greatest = old.Greatest
+	return true, nil
+}
+
+// load reads the entries of a file.
+func (t *indexTable) load(file io.Reader, f *indexFile) (err error) {
+	size := f.Size
+	if f.columns != nil {
+		size -= f.columns.Bytes
+	}
+	content := make([]byte, size)
+	if _, err := io.ReadFull(file, content); err != nil {
+		return err
+	}
+	r := newIndexReader(bytes.NewReader(content), &f.indexHeader)
+	for bucket := range indexBuckets {
+		t[bucket], err = r.bucket(bucket)
+		if err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -266,6 +289,10 @@ func (b *indexBuilder) scan(ctx context.Context, s *Store, pace Pace, after uint
 	b.worker.onErased = b.addErased
 	for more := true; more; {
 		err = pace(ctx, func() (err error) {
+			// This takes much memory, so it's part of a step.
+			if b.columns == nil {
+				b.columns = s.newColumnsBuilder(&b.indexHeader)
+			}
 			more, err = b.worker.Step()
 			return err
 		})
@@ -294,7 +321,7 @@ func (x *fieldIndex) save(b *indexBuilder) error {
 	}
 	f := &indexFile{indexHeader: b.indexHeader, missing: h.missing}
 	f.verified.Store(true)
-	err := x.write(x.path(f), b.encode(f))
+	err := x.write(x.path(f), b.encode(f)...)
 	if err == nil {
 		x.mu.Lock()
 		x.files[f.First] = f
@@ -304,18 +331,18 @@ func (x *fieldIndex) save(b *indexBuilder) error {
 	return cmp.Or(err, sweepErr)
 }
 
-// encode completes a file, and returns its content.
-func (b *indexBuilder) encode(f *indexFile) []byte {
+// encode completes a file, and returns its parts.
+func (b *indexBuilder) encode(f *indexFile) (parts [][]byte) {
 	if b.columns == nil {
-		return b.table.encode(&f.indexHeader, 0)
+		return [][]byte{b.table.encode(&f.indexHeader, 0)}
 	}
 	columns := b.columns.Encode()
-	content := b.table.encode(&f.indexHeader, columns.Len())
-	content, f.columns = columns.AppendTo(content, Checksum(f.encode()))
-	return content
+	head := b.table.encode(&f.indexHeader, columns.Len())
+	parts, f.columns = columns.Complete(head, Checksum(f.encode()))
+	return parts
 }
 
-func (x *fieldIndex) write(path string, content []byte) error {
+func (x *fieldIndex) write(path string, parts ...[]byte) error {
 	if err := x.store.fs.MkdirAll(x.dir, 0o700); err != nil {
 		return err
 	}
@@ -323,7 +350,11 @@ func (x *fieldIndex) write(path string, content []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = file.Write(content)
+	for _, part := range parts {
+		if _, err = file.Write(part); err != nil {
+			break
+		}
+	}
 	closeErr := file.Close()
 	return cmp.Or(err, closeErr)
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"encoding/binary"
 	"io"
 
@@ -66,6 +67,20 @@ func (b *columnsBuilder) addErased(offset int, e *format.Event) {
 	b.Add(offset, e.Timestamp)
 	topic := format.Value{Kind: format.String, Raw: e.Topic}
 	b.Set(offset, format.TopicColumn, topic.ColumnValue())
+}
+
+// encode encodes one column in each step. It does nothing if b is nil.
+func (b *columnsBuilder) encode(ctx context.Context, pace Pace) error {
+	for more := b != nil; more; {
+		err := pace(ctx, func() error {
+			more = b.EncodeNext()
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Coverage reports how far the index's files have come.

@@ -114,7 +114,7 @@ func (t *indexTable) encode(h *indexHeader, columnBytes int) []byte {
 	h.Version = indexVersion
 	h.Size = uint32(end + columnBytes)
 	header := h.encode()
-	b := binary.BigEndian.AppendUint32(append(make([]byte, 0, h.Size), header...), Checksum(header))
+	b := binary.BigEndian.AppendUint32(append(make([]byte, 0, end), header...), Checksum(header))
 	start := indexEntriesAt
 	for bucket, entries := range t {
 		b = binary.BigEndian.AppendUint32(b, uint32(start))

@@ -38,12 +38,19 @@ func add(b *Builder, events map[int]event, from, to int) {
 
 func encode(t require.TestingT, b *Builder) ([]byte, *Directory) {
 	columns := b.Encode()
-	file, built := columns.AppendTo([]byte("the index"), owner)
+	parts, built := columns.Complete([]byte("the index"), owner)
+	file := slices.Concat(parts...)
 	require.Len(t, file, len("the index")+columns.Len())
 	read, err := ReadDirectory(bytes.NewReader(file), int64(len(file)), 2, owner)
 	require.NoError(t, err)
 	require.Equal(t, built, read)
 	return file, read
+}
+
+func load(t require.TestingT, b *Builder, file []byte, d *Directory) {
+	for field := range b.fields {
+		require.NoError(t, b.LoadField(bytes.NewReader(file), d, field))
+	}
 }
 
 // read returns the events at some offsets. An offset without an event has the zero event.
@@ -104,7 +111,7 @@ func TestColumnsLoseNothing(t *testing.T) {
 		add(b, events, 0, half)
 		file, d := encode(t, b)
 		b = NewBuilder(2, n)
-		require.NoError(t, b.Load(bytes.NewReader(file), d))
+		load(t, b, file, d)
 		add(b, events, half, n)
 		file, d = encode(t, b)
 
@@ -201,7 +208,7 @@ func TestAFieldWithTooLargeADictionaryHasNoColumn(t *testing.T) {
 	file, d := encode(t, b)
 	require.Less(t, len(file), 1000)
 	b = NewBuilder(2, n+1)
-	require.NoError(t, b.Load(bytes.NewReader(file), d))
+	load(t, b, file, d)
 	add(b, events, n, n+1)
 	_, d = encode(t, b)
 	require.True(t, d.Has([]int{0}))

@@ -34,14 +34,13 @@ type header struct {
 
 func (h *header) pageBytes() int { return pageEvents/8*int(h.Width) + checksumBytes }
 
-// appendTo completes the columns. owner ties them to the rest of their file.
-func (d *Directory) appendTo(columns []byte, owner uint32) []byte {
-	start := len(columns)
+// encode returns the directory for columns that end at start. owner ties them to the rest of their file.
+func (d *Directory) encode(start int, owner uint32) []byte {
 	d.Bytes = uint32(start + d.len())
 	// These only fail for types without a fixed size.
-	columns, _ = binary.Append(columns, binary.LittleEndian, &d.summary)
-	columns, _ = binary.Append(columns, binary.LittleEndian, d.headers)
-	return seal(columns, start, owner)
+	part, _ := binary.Append(nil, binary.LittleEndian, &d.summary)
+	part, _ = binary.Append(part, binary.LittleEndian, d.headers)
+	return binary.LittleEndian.AppendUint32(part, checksum(part, start, owner))
 }
 
 func (d *Directory) len() int {

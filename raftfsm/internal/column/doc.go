@@ -45,6 +45,9 @@ const (
 	MaxEvents = 1 << 18
 	// MaxDictionaryBytes limits a dictionary. A range whose values need more has no column for that field.
 	MaxDictionaryBytes = 4 << 20
+	// dictionaryBudget limits all dictionaries of a range together, and so the memory of a [Builder]. Beyond it, the
+	// field with the largest dictionary has no column.
+	dictionaryBudget = 16 << 20
 
 	pageEvents    = 512
 	checksumBytes = 4
@@ -61,13 +64,13 @@ var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 )
 
-// seal appends the checksum of everything from start on.
-func seal(columns []byte, start int, seed uint32) []byte {
-	return binary.LittleEndian.AppendUint32(columns, crc32.Update(seed, castagnoli, columns[start:])+uint32(start))
+// checksum returns the checksum of a part that begins at start.
+func checksum(part []byte, start int, seed uint32) uint32 {
+	return crc32.Update(seed, castagnoli, part) + uint32(start)
 }
 
 // isSealed reports whether a part that was read at start ends with its checksum.
 func isSealed(part []byte, start int, seed uint32) bool {
 	n := len(part) - checksumBytes
-	return crc32.Update(seed, castagnoli, part[:n])+uint32(start) == binary.LittleEndian.Uint32(part[n:])
+	return checksum(part[:n], start, seed) == binary.LittleEndian.Uint32(part[n:])
 }

@@ -9,6 +9,7 @@ const (
 	MaxPlaces = 18
 	// wordBits is enough for a word per event, and the missing value. The digits get the rest of a code.
 	wordBits   = 19
+	wordMask   = 1<<wordBits - 1
 	digitLimit = 1 << (64 - wordBits)
 )
 

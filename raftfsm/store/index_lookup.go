@@ -216,38 +216,41 @@ func (c *indexCursor) skip(id, lo, hi uint64, descending bool) uint64 {
 	return id
 }
 
-// coversNearlyAll reports whether the cursor knows the candidates or the columns from lo to hi, except among
-// so few events that a scan reads them in a few milliseconds. The events from lo to just before first are outside
-// of the query's span of time.
-func (c *indexCursor) coversNearlyAll(
-	ctx context.Context, pace Pace, lo, hi uint64,
-) (first uint64, covers bool, err error) {
-	first = lo
-	if !c.isUsed() {
-		return first, false, nil
-	}
-	unknown, few := uint64(0), c.store.opts.indexFileIDs/8
-	partial := 0
-	for covers = true; covers && lo <= hi; {
-		err = pace(ctx, func() error {
-			for end := c.lookups + stepLookups; covers && lo <= hi && c.lookups < end; lo = c.current.last + 1 {
+// survey is what the index's files know about a query's range of ids.
+type survey struct {
+	// The events before first are outside of the query's span of time.
+	first uint64
+	// coversNearlyAll is set if the files have the candidates or the columns, except for so few events that a scan
+	// reads them in a few milliseconds.
+	coversNearlyAll bool
+	// whole and partial count the files with columns and without candidates, by how much of their time is selected.
+	whole, partial uint64
+}
+
+// survey looks at the files from lo to hi. It stops as soon as they don't cover nearly all events.
+func (c *indexCursor) survey(ctx context.Context, pace Pace, lo, hi uint64) (survey, error) {
+	v := survey{first: lo, coversNearlyAll: c.isUsed()}
+	var unknown uint64
+	for v.coversNearlyAll && lo <= hi {
+		err := pace(ctx, func() error {
+			for end := c.lookups + stepLookups; v.coversNearlyAll && lo <= hi && c.lookups < end; lo = c.current.last + 1 {
 				switch s := c.at(lo); {
+				case s.file != nil && !s.isIndexed && c.times.encloses(s.times):
+					v.whole++
 				case s.file != nil && !s.isIndexed:
-					if !c.times.encloses(s.times) {
-						partial++
-					}
+					v.partial++
 				case !s.isIndexed:
 					unknown += min(s.last, hi) - lo + 1
-				case lo == first && !c.times.overlaps(s.times):
-					first = min(s.last, hi) + 1
+				case lo == v.first && !c.times.overlaps(s.times):
+					v.first = min(s.last, hi) + 1
 				}
-				covers = unknown <= few && partial <= partialFiles
+				v.coversNearlyAll = unknown <= c.store.opts.indexFileIDs/8 && v.partial <= partialFiles
 			}
 			return nil
 		})
 		if err != nil {
-			return first, false, err
+			return v, err
 		}
 	}
-	return first, covers, nil
+	return v, nil
 }

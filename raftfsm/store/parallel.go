@@ -86,6 +86,8 @@ type ParallelScan struct {
 	values indexCursor
 	// wanted has the blocks to read wherever values knows no candidates. It's nil for all blocks.
 	wanted *blockSet
+	// unsearched is the query, if the scan only does without the topic or time index because it has columns.
+	unsearched *oncelog.Query
 	// tables contains the files that the workers try first.
 	tables []blockTable
 	// taken is how many parts the workers have taken.
@@ -115,22 +117,62 @@ func (c *ParallelScan) prepare(ctx context.Context, s *Store, q oncelog.Query, p
 		return err
 	}
 	if index != nil {
-		// Reading the topic or time index takes longer with every event of other customers.
-		first, isEnough, err := c.values.coversNearlyAll(ctx, pace, c.plan.lo, c.plan.hi)
-		if err != nil {
+		if err := c.findBlocks(ctx, index, q, pace); err != nil {
 			return err
 		}
-		// Retention deletes the index's files together with the old blocks, which the workers would then miss.
-		c.plan.lo = first
-		if !isEnough {
-			if err := c.beginWithIndex(ctx, s, q, pace); err != nil {
-				return err
-			}
-		}
 	}
+	return c.settle()
+}
+
+// findBlocks reads the topic or time index, unless the field index or the columns are faster without it.
+func (c *ParallelScan) findBlocks(ctx context.Context, index *blockSearch, q oncelog.Query, pace Pace) error {
+	v, err := c.values.survey(ctx, pace, c.plan.lo, c.plan.hi)
+	if err != nil {
+		return err
+	}
+	// Retention deletes the index's files together with the old blocks, which the workers would then miss.
+	c.plan.lo = v.first
+	files := v.whole + v.partial
+	switch {
+	case !v.coversNearlyAll:
+		return c.beginWithIndex(ctx, c.plan.store, q, pace)
+	// Reading the topic or time index takes longer with every event of other customers.
+	case files == 0 && len(c.values.required) > 0, c.plan.lo > c.plan.hi:
+		return nil
+	// A span that encloses several files isn't narrow, so the time index would rule out little.
+	case v.whole <= 1 || index.walk.kind == kindTopic:
+		c.wanted, err = index.findQuickly(ctx, pace, (files+1)*entriesPerFile)
+	}
+	if c.wanted == nil {
+		c.unsearched = &q
+	}
+	return err
+}
+
+// ExpectBlocks prepares the scan for workers that can't use its columns. Without the topic or time index, they would
+// read far too many blocks. Call it before the first worker is created: the scan may then see a newer state.
+func (c *ParallelScan) ExpectBlocks(ctx context.Context, pace Pace) error {
+	if c.unsearched == nil {
+		return nil
+	}
+	if err := c.beginWithIndex(ctx, c.plan.store, *c.unsearched, pace); err != nil {
+		return err
+	}
+	c.unsearched = nil
+	return c.settle()
+}
+
+// settle decides how the workers read the scan's ids.
+func (c *ParallelScan) settle() (err error) {
 	c.narrow()
+	// A scan of columns has long parts, which would keep the workers from sharing the blocks.
+	if c.values.columns != nil && len(c.filesWithColumns()) == 0 {
+		c.values.columns = nil
+		c.values.current = stretch{}
+	}
+	c.tables = nil
 	if c.plan.hi >= c.plan.lo+cachedIDs {
-		c.tables, err = s.blockTables(c.plan.lo, c.plan.hi)
+		c.tables, err = c.plan.store.blockTables(c.plan.lo, c.plan.hi)
 	}
 	return err
 }
@@ -161,7 +203,7 @@ func (c *ParallelScan) beginWithIndex(ctx context.Context, s *Store, q oncelog.Q
 	if err != nil || index == nil {
 		return err
 	}
-	c.wanted, err = index.findAll(ctx, pace)
+	c.wanted, err = index.findAll(ctx, pace, math.MaxUint64)
 	if err != nil || c.plan.horizon == s.currentHorizon() {
 		return err
 	}
@@ -407,6 +449,9 @@ func (k *ScanWorker) nextStretch() bool {
 	k.stretch = *k.values.at(k.at)
 	k.stretch.first = k.at
 	k.stretch.last = min(k.stretch.last, k.end)
+	if k.readsColumns() && k.needsFewEvents() {
+		k.stretch.file = nil
+	}
 	// The lookups are converted to bytes, so that stepLookups of them use up a step.
 	k.cost += (k.values.lookups - lookups) * stepBytes / stepLookups
 	k.includeErased()

@@ -17,6 +17,8 @@ const (
 	rareShare = 256
 	// dictionaryPerBlock is how much of a dictionary can be read in the time of one block.
 	dictionaryPerBlock = 64 << 10
+	// usualBlockEvents is about how many events a full block has.
+	usualBlockEvents = 256
 	// batchEventCost is the work for one event of a batch, in the unit of stepBytes.
 	batchEventCost = 24
 )
@@ -88,10 +90,7 @@ func (c *ParallelScan) ColumnBytes() int {
 		return 0
 	}
 	most := make([]int, len(needed))
-	for _, f := range c.plan.store.index.Load().all() {
-		if !f.verified.Load() || f.Last < c.plan.lo || f.First > c.plan.hi || !f.columns.Has(needed) {
-			continue
-		}
+	for _, f := range c.filesWithColumns() {
 		for i, field := range needed {
 			most[i] = max(most[i], f.columns.ReaderBytes(field))
 		}
@@ -103,16 +102,43 @@ func (c *ParallelScan) ColumnBytes() int {
 	return bytes
 }
 
+// filesWithColumns returns the files in the scan's range that have all needed columns.
+func (c *ParallelScan) filesWithColumns() []*indexFile {
+	return slices.DeleteFunc(c.plan.store.index.Load().all(), func(f *indexFile) bool {
+		return !f.verified.Load() || f.Last < c.plan.lo || f.First > c.plan.hi || !f.columns.Has(c.values.columns)
+	})
+}
+
 // suits reports whether a file has the needed columns, and whether they are faster than a stretch's blocks.
 func (f *indexFile) suits(needed []int, s *stretch) bool {
 	if needed == nil || !f.columns.Has(needed) {
 		return false
 	}
-	dictionaries := 0
-	for _, field := range needed {
-		dictionaries += f.columns.DictionaryBytes(field)
+	return !s.isIndexed || len(s.candidates)*dictionaryPerBlock > f.dictionaryBytes(needed)
+}
+
+func (f *indexFile) dictionaryBytes(fields []int) (bytes int) {
+	for _, field := range fields {
+		bytes += f.columns.DictionaryBytes(field)
 	}
-	return !s.isIndexed || len(s.candidates)*dictionaryPerBlock > dictionaries
+	return bytes
+}
+
+// needsFewEvents reports whether the worker needs so little of its stretch's file that the blocks are faster.
+func (k *ScanWorker) needsFewEvents() bool {
+	s, f, wanted := &k.stretch, k.stretch.file, k.scan.wanted
+	if s.isIndexed {
+		return false // suits has decided that.
+	}
+	// The columns cost their buffers and their dictionaries, but never more than all of the file's blocks.
+	enough := k.scan.plan.store.opts.indexFileIDs / rareShare
+	enough += uint64(f.dictionaryBytes(k.values.columns)) * usualBlockEvents / dictionaryPerBlock
+	enough = min(enough, (f.Last-f.First)/2)
+	var events uint64
+	for id := wanted.next(s.first, s.last); id <= s.last && events < enough; id = wanted.next(id+usualBlockEvents, s.last) {
+		events += min(usualBlockEvents, s.last+1-id)
+	}
+	return events < enough
 }
 
 // columnWorker is the part of a [ScanWorker] that reads columns.

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"math"
 	"math/bits"
 )
@@ -11,6 +12,9 @@ const (
 	fewIDs = 1 << 12
 	// blockEvents is the maximum number of events in a block.
 	blockEvents = maxBlockBytes / recordHeader
+	// entriesPerFile is how many entries of an index are worth reading to avoid the columns of one file. They take a
+	// fraction of the columns' time. If there are more, their blocks would take longer than the columns.
+	entriesPerFile = 1 << 10
 )
 
 // blockSearch finds the blocks that a parallel scan needs. If both the topic index and the time index can help,
@@ -19,9 +23,10 @@ type blockSearch struct {
 	plan *plan
 	// rewrites is the store's value when the plan was made.
 	rewrites uint64
-	// walk fills found.
+	// walk fills found, unless it needs more entries than limit.
 	walk  *indexWalk
 	found *blockSet
+	limit uint64
 	// shortcut is nil, or reads the time index into inTime while walk reads the topic index. If it ends first,
 	// walk only continues within its result.
 	shortcut *indexWalk
@@ -62,17 +67,18 @@ func (p *plan) selectedTopics() []uint32 {
 	return all
 }
 
-// findAll returns the blocks that may contain selected events, or nil for all blocks. The caller
-// must have a turn in [Store.searches].
-func (x *blockSearch) findAll(ctx context.Context, pace Pace) (*blockSet, error) {
+// findAll returns the blocks that may contain selected events, or nil for all blocks. It stops after about
+// limit entries. The caller must have a turn in [Store.searches], or notice a rewrite itself.
+func (x *blockSearch) findAll(ctx context.Context, pace Pace, limit uint64) (*blockSet, error) {
 	p := x.plan
+	x.limit = limit
 	x.found = newBlockSet(p.lo, p.hi)
 	if x.walk.kind == kindTopic && p.times != always {
 		x.shortcut = newTimeWalk(p.times)
 		x.inTime = newBlockSet(p.lo, p.hi)
 	}
 	for !x.walk.isDone() {
-		if x.walk.entries > (p.hi-p.lo)/2 {
+		if x.walk.entries > min(limit, (p.hi-p.lo)/2) {
 			return nil, nil // the index costs more than it saves
 		}
 		if err := pace(ctx, x.step); err != nil {
@@ -80,6 +86,21 @@ func (x *blockSearch) findAll(ctx context.Context, pace Pace) (*blockSet, error)
 		}
 	}
 	return x.found, nil
+}
+
+// findQuickly is findAll for a scan that can do without the result, so it doesn't wait for a turn. It returns nil if
+// retention or a snapshot may have replaced entries in the meantime.
+func (x *blockSearch) findQuickly(ctx context.Context, pace Pace, limit uint64) (*blockSet, error) {
+	s := x.plan.store
+	found, err := x.findAll(ctx, pace, limit)
+	if err != nil && !errors.Is(err, errOvertaken) {
+		return nil, err
+	}
+	// The order matters: see [Store.pauseSearches].
+	if s.rewriting.Load() || s.rewrites.Load() != x.rewrites || s.currentHorizon() != x.plan.horizon {
+		return nil, nil
+	}
+	return found, nil
 }
 
 func (x *blockSearch) step() error {
@@ -90,7 +111,7 @@ func (x *blockSearch) step() error {
 	}
 	defer s.genMu.RUnlock()
 	r := reader{gen: gen}
-	for err == nil && !x.walk.isDone() && !r.isSpent() {
+	for err == nil && !x.walk.isDone() && !r.isSpent() && x.walk.entries <= x.limit {
 		err = x.advance(&r)
 	}
 	if err := r.close(err); err != nil {

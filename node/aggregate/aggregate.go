@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/oncelog/oncelog"
+	machine "github.com/oncelog/oncelog/node/internal/memory"
 	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -34,8 +35,9 @@ const slowEvents = 1_000_000
 
 // Runner runs aggregations. It's safe for concurrent use.
 type Runner struct {
-	store  *store.Store
-	memory *memory
+	store     *store.Store
+	memory    *memory
+	container *machine.Container
 	// spare is the memory that only makes workers faster.
 	spare *semaphore.Weighted
 	cores *cores
@@ -45,14 +47,17 @@ type Runner struct {
 
 // NewRunner returns a runner for the events in a store.
 func NewRunner(s *store.Store) *Runner {
-	return &Runner{
+	r := &Runner{
 		store:  s,
 		memory: newMemory(memoryBytes, memoryPatience),
 		spare:  semaphore.NewWeighted(spareBytes),
 		cores:  newCores(runtime.GOMAXPROCS(0), func() uint64 { return s.Applied().Index }),
 
+		container:  new(machine.Container),
 		slowEvents: slowEvents,
 	}
+	r.memory.hasRoom = r.container.HasRoom
+	return r
 }
 
 // Run computes the totals of the events that the store has now, and calls use with their Count,
@@ -126,31 +131,46 @@ type job struct {
 
 // run scans the events with a number of workers, and finishes the result.
 func (j *job) run(ctx context.Context, scan *store.ParallelScan, workers int) (totals oncelog.Totals, err error) {
-	group, untilError := errgroup.WithContext(ctx)
-	columnBytes := scan.ColumnBytes()
-	for range workers {
-		group.Go(func() error { return j.work(untilError, scan, columnBytes) })
-	}
-	if err := group.Wait(); err != nil {
+	if err := j.scan(ctx, scan, workers); err != nil {
 		return totals, err
 	}
 	j.share.shrink(j.share.bytes - j.foldBytes)
 	err = j.cores.run(ctx, func() error {
 		totals = j.result.Finish()
+		j.share.promise(0)
 		return j.result.CheckRows()
 	})
 	return totals, err
 }
 
-// work is one worker of the scan. It needs columnBytes of spare memory to read columns.
-func (j *job) work(ctx context.Context, scan *store.ParallelScan, columnBytes int) error {
+// scan runs the workers. A worker only reads columns if there is spare memory for that.
+func (j *job) scan(ctx context.Context, scan *store.ParallelScan, workers int) error {
+	columns := loan{from: j.spare}
+	defer columns.repay()
+	withColumns, bytes := 0, scan.ColumnBytes()
+	for bytes > 0 && withColumns < workers && j.share.memory.fits(columns.bytes+bytes) && columns.take(bytes, 0) {
+		withColumns++
+	}
+	if withColumns < workers {
+		if err := scan.ExpectBlocks(ctx, j.cores.run); err != nil {
+			return err
+		}
+	}
+	group, untilError := errgroup.WithContext(ctx)
+	for i := range workers {
+		group.Go(func() error { return j.work(untilError, scan, i < withColumns) })
+	}
+	return group.Wait()
+}
+
+// work is one worker of the scan.
+func (j *job) work(ctx context.Context, scan *store.ParallelScan, usesColumns bool) error {
 	fold := j.result.NewFold()
 	defer fold.Close()
-	columns, rows := loan{from: j.spare}, loan{from: j.spare}
-	defer columns.repay()
+	rows := loan{from: j.spare}
 	defer rows.repay()
 	worker := scan.NewWorker(fold)
-	if columnBytes > 0 && columns.take(columnBytes, 0) {
+	if usesColumns {
 		worker.UseColumns(fold)
 	}
 	defer worker.Close()
@@ -162,6 +182,10 @@ func (j *job) work(ctx context.Context, scan *store.ParallelScan, columnBytes in
 		})
 		if err != nil {
 			return err
+		}
+		// A crowd of totals can fill a container with their folds, before any of them has merged one.
+		if more && j.share.memory.held.Load() >= largeBytes && !j.share.memory.hasRoom(0) {
+			return errNoMemory
 		}
 		mustShrink := rows.bytes > 0 && j.isLarge.Load()
 		canWait := more && !mustShrink
@@ -191,6 +215,7 @@ func (j *job) merge(ctx context.Context, fold *query.Fold) error {
 	if size > largeBytes {
 		j.isLarge.Store(true)
 	}
+	j.share.promise(j.result.FinishBytes(fold))
 	if err := j.share.grow(ctx, j.foldBytes+size); err != nil {
 		return err
 	}

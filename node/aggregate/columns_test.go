@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -72,4 +73,26 @@ func TestOnlyASlowTotalNamesItsMissingColumns(t *testing.T) {
 	a.After = testEvents - 100
 	require.Empty(t, missing(a))
 	require.Empty(t, missing(oncelog.Aggregation{By: []string{"digit"}}))
+}
+
+func TestATotalWithoutSpareMemoryStillUsesTheTimeIndex(t *testing.T) {
+	t.Parallel()
+	r := newTestRunnerWith(t, store.Options{Columns: []string{"digit"}})
+	// Each of these has its own entry in the time index, so a quick look at that index doesn't find them all.
+	const singles = 5000
+	write(t, r.store, singles, 1, func(i int) oncelog.Event {
+		at := time.Unix(int64(testEvents+i), 0)
+		return oncelog.Event{Topic: "usage", EventID: fmt.Sprint("single", i), Source: "test", Timestamp: at, Payload: []byte(`{}`)}
+	})
+	buildColumns(t, r)
+	a := oncelog.Aggregation{Query: oncelog.Query{Since: time.Unix(testEvents, 0)}, By: []string{"digit"}}
+	result, err := query.NewResult(a)
+	require.NoError(t, err)
+	scan, err := r.newScan(t.Context(), a.Query, result)
+	require.NoError(t, err)
+	j := job{cores: r.cores, spare: semaphore.NewWeighted(0), result: result, share: share{memory: r.memory}}
+	totals, err := j.run(t.Context(), scan, 1)
+	require.NoError(t, err)
+	require.EqualValues(t, singles, totals.Count)
+	require.Equal(t, singles, int(scan.Parsed()))
 }

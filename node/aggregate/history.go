@@ -170,9 +170,9 @@ func (p *historyPage) add(ctx context.Context, id uint64, describe func() oncelo
 		return nil
 	}
 	err := p.share.grow(ctx, p.bytes)
-	if errors.Is(err, oncelog.ErrTooManyGroups) {
-		return fmt.Errorf("%w: the history needs more than %d MiB; read a part at a time, with limit and after",
-			oncelog.ErrTooManyGroups, p.share.memory.limit>>20)
+	if tooLarge, ok := errors.AsType[tooLargeError](err); ok {
+		return fmt.Errorf("%w: the history needs %s; read a part at a time, with limit and after",
+			oncelog.ErrTooManyGroups, tooLarge.need)
 	}
 	return err
 }

@@ -5,7 +5,6 @@ package aggregate
 import (
 	"encoding/binary"
 	"encoding/hex"
-	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,13 +13,6 @@ import (
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
-
-func liveBytes() int {
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int(m.HeapAlloc)
-}
 
 // The largest aggregations that the manual promises must fit even with the most workers, and their
 // share must cover what they really use. The test measures the heap, so it can't run in parallel.

@@ -30,16 +30,22 @@ type memory struct {
 	// held is the sum of all shares. collecting is locked while limitGarbage runs.
 	held       atomic.Int64
 	collecting sync.Mutex
+	// hasRoom reports whether the node's container has room for some bytes. promised is the sum for [share.promise].
+	hasRoom  func(bytes int) bool
+	promised atomic.Int64
 }
 
 func newMemory(limit int, patience time.Duration) *memory {
-	return &memory{limit: limit, patience: patience, free: semaphore.NewWeighted(int64(limit))}
+	return &memory{
+		limit: limit, patience: patience, free: semaphore.NewWeighted(int64(limit)),
+		hasRoom: func(int) bool { return true },
+	}
 }
 
 // share is the memory that one aggregation holds.
 type share struct {
-	memory *memory
-	bytes  int
+	memory          *memory
+	bytes, promised int
 }
 
 // errNoMemory is the error of an aggregation that would fit if it were alone.
@@ -53,14 +59,37 @@ func (e busyError) Error() string {
 	return "other aggregations are using this node's memory; try again later, or ask another node"
 }
 
+// tooLargeError is the error of an aggregation that doesn't fit even if it's alone.
+type tooLargeError struct{ need string }
+
+func (e tooLargeError) Unwrap() error { return oncelog.ErrTooManyGroups }
+func (e tooLargeError) Error() string {
+	return fmt.Sprintf("%v: the rows and distinct values need %s; group by fewer fields, use a longer window, "+
+		"or aggregate a part of the events at a time, with since and until or with where", e.Unwrap(), e.need)
+}
+
 // grow makes the share at least bytes large.
 func (s *share) grow(ctx context.Context, bytes int) error {
+	before := s.bytes
+	if err := s.take(ctx, bytes); err != nil {
+		return err
+	}
+	// Most totals never use much of their first share. After that, one measurement for each MiB is enough.
+	if before == 0 || s.bytes>>20 == before>>20 {
+		return nil
+	}
+	err := s.awaitRoom(ctx, s.bytes-before)
+	if err != nil {
+		s.shrink(before) // or another worker would use the memory
+	}
+	return err
+}
+
+// take is grow without a look at the container.
+func (s *share) take(ctx context.Context, bytes int) error {
 	m, more := s.memory, int64(bytes-s.bytes)
 	if bytes > m.limit {
-		return fmt.Errorf("%w: the rows and distinct values need more than %d MiB; "+
-			"group by fewer fields, use a longer window, "+
-			"or aggregate a part of the events at a time, with since and until or with where",
-			oncelog.ErrTooManyGroups, m.limit>>20)
+		return tooLargeError{fmt.Sprintf("more than %d MiB", m.limit>>20)}
 	}
 	if more <= 0 {
 		return nil
@@ -85,6 +114,7 @@ func (s *share) grow(ctx context.Context, bytes int) error {
 
 // shrink reduces the share to bytes.
 func (s *share) shrink(bytes int) {
+	s.promise(min(s.promised, bytes))
 	less := int64(s.bytes - bytes)
 	s.memory.held.Add(-less)
 	s.memory.free.Release(less)

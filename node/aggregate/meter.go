@@ -82,6 +82,7 @@ func (r *Runner) RunMeter(
 	}
 	result.Merge(fold)
 	totals, status := result.Finish(), state.Status()
+	j.share.promise(0)
 	if err := result.CheckRows(); err != nil {
 		return err
 	}

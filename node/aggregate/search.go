@@ -25,7 +25,7 @@ func (r *Runner) Review(ctx context.Context, a oncelog.Aggregation, visible once
 }
 
 // RunIndex does what [store.Store.RunIndex] does. It takes turns with the aggregations.
-func (r *Runner) RunIndex(ctx context.Context) { r.store.RunIndex(ctx, r.cores.run) }
+func (r *Runner) RunIndex(ctx context.Context) { r.store.RunIndex(ctx, r.buildingPace) }
 
 // pacedLog is a store whose searches all take turns.
 type pacedLog struct {

@@ -36,9 +36,9 @@ func (r *Runner) RunStatement(
 		working = time.Now()
 		return err
 	})
-	if errors.Is(err, oncelog.ErrTooManyGroups) {
-		return fmt.Errorf("%w: the statement needs more than %d MiB; select some of the groups with where",
-			oncelog.ErrTooManyGroups, r.memory.limit>>20)
+	if tooLarge, ok := errors.AsType[tooLargeError](err); ok {
+		return fmt.Errorf("%w: the statement needs %s; select some of the groups with where",
+			oncelog.ErrTooManyGroups, tooLarge.need)
 	}
 	if err != nil {
 		return err

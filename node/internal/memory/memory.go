@@ -1,10 +1,10 @@
-// Package memory decides how much of the machine's memory a store may use for its dedup keys.
+// Package memory decides how much of the machine's memory a store may use for its dedup keys, and keeps a node
+// within the limit of its container.
 package memory
 
 import (
 	"cmp"
 	"os"
-	"runtime/debug"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
@@ -17,8 +17,7 @@ func ForKeys() int64 {
 	// Each of these is 0 if it's unknown or unlimited.
 	machine, _ := memlimit.FromSystem()
 	container, _ := memlimit.FromCgroup()
-	heapLimit := debug.SetMemoryLimit(-1) // a negative value changes nothing
-	return shareForKeys(int64(machine), lowerLimit(int64(container), throttledAbove(os.DirFS("/"))), heapLimit)
+	return shareForKeys(int64(machine), lowerLimit(int64(container), throttledAbove(os.DirFS("/"))), goLimit.ofProgram())
 }
 
 // shareForKeys returns a quarter of the memory, or less if the heap's limit leaves little. GOMEMLIMIT

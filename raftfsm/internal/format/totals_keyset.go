@@ -18,9 +18,19 @@ func (c *paged[T]) at(i int) *T { return &c.pages[uint(i)/pageLen][uint(i)%pageL
 // start sets the element i, which is at most one beyond the elements that were ever set.
 func (c *paged[T]) start(i int, value T) {
 	if i == len(c.pages)*pageLen {
-		c.pages = append(c.pages, new([pageLen]T))
+		c.grow()
 	}
 	*c.at(i) = value
+}
+
+func (c *paged[T]) grow() {
+	if len(c.pages) == 0 {
+		c.pages = append(c.pages, new([pageLen]T))
+		return
+	}
+	// Go gives a small object with pointers a header, so a page of 16 KiB would take 18. Two pages need no header.
+	pair := new([2][pageLen]T)
+	c.pages = append(c.pages, &pair[0], &pair[1])
 }
 
 // keySet numbers distinct keys 0, 1, 2 and so on. Unlike a map, it knows its exact size, needs 13 to

@@ -47,7 +47,19 @@ func (r *Result) NewFold() *Fold {
 
 // SizeWith returns the most memory in bytes that the result needs if f is merged into it, including
 // the memory for Finish. The caller must not merge a fold that would bring the size above 256 MiB.
-func (r *Result) SizeWith(f *Fold) int {
+func (r *Result) SizeWith(f *Fold) int { return r.table.sizeWith(&f.table) + r.sortingBytes(f) }
+
+// FinishBytes returns about how much memory Finish allocates if f is merged into the result.
+func (r *Result) FinishBytes(f *Fold) int {
+	bytes := r.sortingBytes(f)
+	if p := r.table.plan; p.top > 0 && p.ranking >= 0 && p.window.period != noWindow {
+		// If two rows of a group have wide sums, its score is another wide number.
+		bytes += min(r.table.indirect, r.table.rows.len*wideBytes) / 2
+	}
+	return bytes
+}
+
+func (r *Result) sortingBytes(f *Fold) int {
 	sorting := sortedRowBytes
 	if r.table.plan.top > 0 {
 		sorting += groupBytes
@@ -55,7 +67,7 @@ func (r *Result) SizeWith(f *Fold) int {
 	if r.table.plan.empty != nil {
 		sorting += sortedRowBytes
 	}
-	return r.table.sizeWith(&f.table) + (r.table.rows.len+f.table.rows.len)*sorting
+	return (r.table.rows.len + f.table.rows.len) * sorting
 }
 
 // Merge moves the events of a fold into the result, and leaves the fold empty.

@@ -21,7 +21,7 @@ const (
 // WatchMemory keeps garbage and aggregations within the memory of the node's container, until ctx ends.
 func (r *Runner) WatchMemory(ctx context.Context) { r.container.Watch(ctx) }
 
-// fits reports whether the container has room for some bytes, next to those that were promised.
+// fits reports whether the container has room for some bytes, next to the promised memory.
 func (m *memory) fits(bytes int) bool {
 	return m.hasRoom(bytes + int(m.promised.Load()) + keptForOthers)
 }

@@ -159,7 +159,7 @@ func (e *Erasure) Skipped() []Skipped {
 	return slices.Compact(all)
 }
 
-// Unrelated returns those of [Archive.Ignored] in which Search has found no sign of an export.
+// Unrelated returns the files in [Archive.Ignored] that didn't look like an export to Search.
 func (e *Erasure) Unrelated() (names []string) {
 	for _, f := range e.archive.files() {
 		if f.failure == nil && !basePattern.MatchString(path.Base(f.name)) && slices.Contains(e.archive.Ignored, f.name) {

@@ -89,9 +89,15 @@ func TestANodeThatReturnsToItsOldDiskIsFenced(t *testing.T) {
 // forgetFormerMembers keeps a restored node from reaching the old cluster.
 func forgetFormerMembers(t *testing.T, c Config) {
 	t.Helper()
+	setFormerMembers(t, c)
+}
+
+// setFormerMembers sets where a stopped node will look for related logs.
+func setFormerMembers(t *testing.T, c Config, addrs ...string) {
+	t.Helper()
 	dir, err := datadir.Open(c.DataDir, c.Name)
 	require.NoError(t, err)
-	require.NoError(t, dir.Update(func(own *datadir.Identity) { own.Former = nil }))
+	require.NoError(t, dir.Update(func(own *datadir.Identity) { own.Former = addrs }))
 	require.NoError(t, dir.Close())
 }
 

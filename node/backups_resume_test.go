@@ -22,13 +22,20 @@ func liveOnce(t *testing.T, c Config, ids ...string) copiedState {
 	return copied
 }
 
-// startFenced starts a single node that must yield to a log in its backups.
-func startFenced(t *testing.T, c Config) *Node {
+// startAndDecide starts a single node, and returns an error if it yields to another log.
+func startAndDecide(t *testing.T, c Config) (*Node, error) {
 	t.Helper()
 	n, err := New(c)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = n.Crash() })
-	require.ErrorContains(t, n.guard.Await(t.Context()), "this log is fenced: the backups show")
+	return n, n.guard.Await(t.Context())
+}
+
+// startFenced starts a single node that must yield to a log in its backups.
+func startFenced(t *testing.T, c Config) *Node {
+	t.Helper()
+	n, err := startAndDecide(t, c)
+	require.ErrorContains(t, err, "this log is fenced: the backups show")
 	return n
 }
 
@@ -56,13 +63,53 @@ func TestARestoreThatIsCalledOffIsNotRestored(t *testing.T) {
 	require.NoError(t, old.Close())
 	liveOnce(t, undone)
 
+	liveOnce(t, c)
+	_, err := restoreNewest(t, c.BackupTo)
+	require.ErrorContains(t, err, "several histories", "the start may have been an accident")
+
 	old = startAlone(t, c)
+	publishNew(t, old, "k")
 	want := awaitCopied(t, old)
+	awaitBackup(t, old, func(b *oncelog.BackupStatus) bool { return b.Warning == "" })
 	r, err := restoreNewest(t, c.BackupTo)
 	require.NoError(t, err)
-	require.EqualValues(t, 10, r.Position)
+	require.EqualValues(t, 11, r.Position)
 	require.Equal(t, want, stateOf(r))
-	require.Empty(t, awaitBackup(t, old, func(*oncelog.BackupStatus) bool { return true }).Warning)
+}
+
+func TestALateEventOnlyFencesAPlainRestore(t *testing.T) {
+	t.Parallel()
+	c := aloneWith(t, place.Directory(t.TempDir()))
+	old, undone := undoLaterEvents(t, c)
+	plain := aloneWith(t, c.BackupTo)
+	require.NoError(t, RestoreIfEmpty(t.Context(), plain))
+	publishNew(t, old, "a webhook", "another webhook")
+	require.NoError(t, old.Close())
+	require.NoError(t, startFenced(t, plain).Close())
+
+	n, err := startAndDecide(t, undone)
+	require.NoError(t, err)
+	b := awaitBackup(t, n, func(b *oncelog.BackupStatus) bool { return b.CopiedEntry > 0 })
+	require.Contains(t, b.Warning, "positions 11 to 12")
+	require.NoError(t, n.Close())
+
+	liveOnce(t, c, "after the first start")
+	startFenced(t, undone)
+}
+
+func TestAnOldMachineYieldsToARunningUndo(t *testing.T) {
+	t.Parallel()
+	c := aloneWith(t, place.Directory(t.TempDir()))
+	old, undone := undoLaterEvents(t, c)
+	require.NoError(t, old.Close())
+	n := startAlone(t, undone)
+	awaitCopied(t, n)
+
+	setFormerMembers(t, c, n.raftAddr())
+	c.startsEarly = false
+	_, err := startAndDecide(t, c)
+	require.ErrorContains(t, err, "it was accepting events when this one started")
+	publishNew(t, n, "f")
 }
 
 func TestARestoreAsksAfterAnUnfence(t *testing.T) {

@@ -184,6 +184,7 @@ func TestTheLastLeaderCopiesTheRestWithoutAMajority(t *testing.T) {
 	require.Eventually(t, func() bool { return leader.leaderTerm() == 0 }, time.Minute, 10*time.Millisecond)
 	require.NoError(t, leader.Close())
 	require.EqualValues(t, 1, restoreLatest(t, to).Position)
+	require.Len(t, filesIn(t, to.String(), ".stopped"), 1, "only the node that writes records its stop")
 
 	err := RestoreIfEmpty(t.Context(), aloneWith(t, to))
 	require.ErrorContains(t, err, "cluster of 3 nodes")

@@ -172,6 +172,9 @@ func (n *Node) startRaft() error {
 		n.disk.Free = n.config.free
 	}
 	n.copier = n.newCopier()
+	if n.copier != nil {
+		n.guard.LeftOut = n.copier.LeftOut
+	}
 	n.keeper = n.newKeeper()
 	n.eraser.Keeper = n.keeper
 	n.topics = &ingest.TopicLimit{Max: n.config.MaxTopics, Store: n.group.Store, Logger: logger}

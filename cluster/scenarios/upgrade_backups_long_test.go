@@ -83,13 +83,25 @@ func TestTheLastReleaseSeesThatARestoreWasCalledOff(t *testing.T) {
 		require.NoError(t, undone.Close())
 	}
 
+	requireBothAsk := func() {
+		for _, program := range []string{this, released} {
+			out, err := exec.CommandContext(ctx, program, "backup", "restore", "--from", dir, "--data-dir", t.TempDir()).CombinedOutput()
+			require.Error(t, err, program)
+			require.Regexp(t, `several\s+histories`, string(out))
+		}
+	}
+
 	undo()
+	require.NoError(t, c.Start(ctx))
+	require.NoError(t, old.Stop(ctx))
+	requireBothAsk()
 	for _, leader := range []string{this, released} {
 		rig.Spec(old).Binary = leader
 		require.NoError(t, c.Start(ctx))
+		publishAndCopy(t, c, "decisive")
 		require.NoError(t, old.Stop(ctx)) // which copies the rest
 		for _, program := range []string{this, released} {
-			require.EqualValues(t, 2, restoreWith(t, program, dir, t.TempDir()).Position, program)
+			require.EqualValues(t, 3, restoreWith(t, program, dir, t.TempDir()).Position, program)
 		}
 	}
 
@@ -106,11 +118,7 @@ func TestTheLastReleaseSeesThatARestoreWasCalledOff(t *testing.T) {
 	}))
 	require.NoError(t, c.WaitReady(ctx))
 	require.NoError(t, old.Stop(ctx))
-	for _, program := range []string{this, released} {
-		out, err := exec.CommandContext(ctx, program, "backup", "restore", "--from", dir, "--data-dir", t.TempDir()).CombinedOutput()
-		require.Error(t, err, program)
-		require.Regexp(t, `several\s+histories`, string(out))
-	}
+	requireBothAsk()
 }
 
 // startBackedUp starts a cluster in a directory, with backups in another one.

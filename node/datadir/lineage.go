@@ -34,6 +34,8 @@ func (l Lineage) Equal(other Lineage) bool {
 type Origin struct {
 	Log  uuid.UUID `json:"log"`
 	Last uint64    `json:"last"`
+	// LeftOut is the position through which an undo has left out that log's later events on purpose, or 0.
+	LeftOut uint64 `json:"left_out,omitempty"`
 }
 
 // Fence records that a log has yielded to another one, or that this was lifted.

@@ -41,6 +41,8 @@ type Guard struct {
 	Temporary bool
 	// FindSuccessor, if set, asks the backups for a log that continues instead of this one. The result may be zero.
 	FindSuccessor func(context.Context) lineage.Successor
+	// LeftOut, if set, returns [datadir.Origin.LeftOut] for a log. It must not block.
+	LeftOut func(log uuid.UUID) uint64
 	// Fail stops the node with an error.
 	Fail   func(error)
 	Logger *slog.Logger
@@ -383,7 +385,11 @@ func (g *Guard) stored(own datadir.Identity) lineage.Report {
 		Members: founders(g.Group.Members()), Events: g.Group.Store.Progress().Unique,
 	}
 	for _, a := range g.Group.FSM.Ancestors() {
-		r.Origins = append(r.Origins, datadir.Origin{Log: a.Cluster, Last: a.Events})
+		origin := datadir.Origin{Log: a.Cluster, Last: a.Events}
+		if g.LeftOut != nil {
+			origin.LeftOut = g.LeftOut(a.Cluster)
+		}
+		r.Origins = append(r.Origins, origin)
 	}
 	for _, c := range g.Group.FSM.ManualChanges() {
 		r.Changes = append(r.Changes, datadir.Change{

@@ -25,8 +25,9 @@ type folder struct {
 	family, log string
 	// The full backups and the segments are sorted by their last entries.
 	fulls, segments, notes []*file
-	// mentions are the other folders' notes about this one, including those that are void.
-	mentions []*file
+	// mentions are the other folders' notes that replace this one, even if they are void. remarks are their
+	// other notes about it.
+	mentions, remarks []*file
 	// isMarked is set if its log has appended a mark after the listing, which voids those notes.
 	isMarked bool
 
@@ -80,7 +81,7 @@ func list(ctx context.Context, p place.Place, below string) (listing, error) {
 		slices.SortFunc(d.segments, byEnd)
 		for _, note := range d.notes {
 			if old := folders[path.Dir(dir)+"/"+note.replaced]; old != nil {
-				old.mentions = append(old.mentions, note)
+				old.addNoteAbout(note)
 			}
 		}
 	}
@@ -105,6 +106,15 @@ func (d *folder) add(f *file) {
 	default:
 		d.notes = append(d.notes, f)
 	}
+}
+
+// addNoteAbout adds another folder's note about this one.
+func (d *folder) addNoteAbout(note *file) {
+	if note.kind.replaces() {
+		d.mentions = append(d.mentions, note)
+		return
+	}
+	d.remarks = append(d.remarks, note)
 }
 
 // files returns the full backups and the segments, sorted by their last entries.

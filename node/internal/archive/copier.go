@@ -2,7 +2,6 @@ package archive
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"log/slog"
 	"sync"
@@ -116,6 +115,9 @@ func NewCopier(c Config) *Copier {
 // Report returns what this node tells the others. It never waits for the place.
 func (c *Copier) Report() Report { return c.state.report() }
 
+// LeftOut returns the position through which an undo has left out another log's events on purpose, or 0.
+func (c *Copier) LeftOut(log uuid.UUID) uint64 { return c.state.progress().LeftOut[shortID(log)] }
+
 // IsResponsible reports whether this node leads, or was the last to write to the place.
 func (c *Copier) IsResponsible() bool { return c.config.Log.Leads() != 0 || c.state.isWriting() }
 
@@ -216,28 +218,6 @@ func (c *Copier) isFinishing() bool {
 func (c *Copier) AwaitStart(ctx context.Context) {
 	for c.state.isStarting(c.config.Log.Leads()) && c.Report().Failure == "" && sleep.For(ctx, c.config.Poll/10) {
 	}
-}
-
-// Finish copies what this node has applied, unless another node takes over. It returns an error if ctx ends
-// before that. Call it once, while Run is running.
-func (c *Copier) Finish(ctx context.Context) error {
-	close(c.finishing)
-	applied := c.config.Log.Applied()
-	for !c.config.Log.IsSuperseded() {
-		r := c.Report()
-		if r.Copied >= applied {
-			return nil
-		}
-		isOver := !sleep.For(ctx, c.config.Poll/10)
-		if (isOver || r.Failure != "") && r.Copied > 0 && isRoutine(c.config.Log, r.Copied, applied) {
-			return nil // nobody would miss the rest
-		}
-		if isOver {
-			return fmt.Errorf("the changes after position %d (entries %d to %d) aren't copied to %s: %w",
-				r.Position, r.Copied+1, applied, c.place, c.state.reasonForLag())
-		}
-	}
-	return nil
 }
 
 // isRoutine reports whether a log has no change after one entry and through another. An entry that it has dropped

@@ -6,9 +6,7 @@
 //
 // What always holds:
 //   - Backups and segments never change, and their names describe their contents (names.go). So each decision is a
-//     pure function of a listing, and of the few segments that examine.go reads: what to copy (rules_copy.go), what
-//     to replace (rules_replace.go), whether a replaced log continues after all (rules_resume.go), which folder a
-//     moved disk leaves behind (rules_snapshot.go), what to delete (rules_delete.go), and what to restore (rules_restore.go).
+//     pure function of a listing, and of the few segments that examine.go reads. README.md lists the rules.
 //   - Segments of two leaders may overlap, so there is no lock. If a clone has written a second history into a
 //     folder, nobody continues, replaces or deletes that folder (rules_fork.go).
 //   - [Restore] applies each entry once and in order, or fails.

@@ -15,7 +15,9 @@ func completeConfig(c *Config) {
 }
 
 func progressAfterRestore(all catalog, from *folder, entry uint64) Progress {
-	return Progress{Origin: all.seenBy(from, entry)}
+	origin := all.seenBy(from, entry)
+	origin.IsNewUndo = entry < origin.SeenEntries[from.name()]
+	return Progress{Origin: origin}
 }
 
 func listed(t testing.TB, p *memoryPlace) catalog {

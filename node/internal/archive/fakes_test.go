@@ -216,13 +216,21 @@ func (n *fakeNode) open() {
 	n.start()
 }
 
+// finish is a normal stop, while stop is a crash.
+func (n *fakeNode) finish(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*n.Every)
+	defer cancel()
+	require.NoError(t, n.copier.Finish(ctx))
+	n.stop()
+}
+
 func (n *fakeNode) elect() {
 	n.term++
 	n.appendStamped(raftfsm.EncodeOpen(uuid.New())) // differs from a clone's entry in the same nanosecond
 }
 
 // refound does to a stopped node what a restore from a folder does.
-func (n *fakeNode) refound(t *testing.T, from *memoryPlace, folder string) {
+func (n *fakeNode) refound(t *testing.T, from *memoryPlace, name string) {
 	n.lineage = append(slices.Clone(n.lineage), uuid.New())
 	_, position, _ := n.State()
 	if !n.isExact {
@@ -231,7 +239,10 @@ func (n *fakeNode) refound(t *testing.T, from *memoryPlace, folder string) {
 	n.parted = append(slices.Clone(n.parted), position)
 	n.dropped = n.Applied()
 	all := listed(t, from).named("")
-	d, _ := parseFolder(unnamed + "/" + folder)
+	d, _ := parseFolder(unnamed + "/" + name)
+	if found := all.where(func(other *folder) bool { return other.name() == name }); len(found) > 0 {
+		d = found[0]
+	}
 	require.NoError(t, progressAfterRestore(all, d, n.Applied()).saveIn(n.Dir))
 }
 

@@ -15,17 +15,24 @@ import (
 //	CLUSTER/BEGUN-FAMILY-LOG/POINT-FIRST.segment         the entries from FIRST through POINT
 //	CLUSTER/BEGUN-FAMILY-LOG/INDEX-TICK-FOLDER.replaces  an empty file: FOLDER is replaced through INDEX
 //	CLUSTER/BEGUN-FAMILY-LOG/INDEX-TICK-FOLDER.follows   the same, once there is a full backup next to it
+//	CLUSTER/BEGUN-FAMILY-LOG/INDEX-TICK-FOLDER.copies    LOG was restored from all of FOLDER, which ended at INDEX
+//	CLUSTER/BEGUN-FAMILY-LOG/INDEX-TICK-FOLDER.omits     LOG has started without FOLDER's late events through INDEX
+//	CLUSTER/BEGUN-FAMILY-LOG/INDEX-TICK.stopped          the leader has stopped normally after INDEX
 //	CLUSTER/FAMILY-LOG.successor                         the [Successor] of LOG, in JSON
 //
 // LOG is the beginning of the log's id, and FAMILY is the same for the first log that it descends from.
 // A .successor file is never deleted.
 //
-// POINT is INDEX-HASH-POSITION-TIME. Version 0.6.0 ignores the last two kinds, so they must not contain events.
+// POINT is INDEX-HASH-POSITION-TIME. Version 0.6.0 only knows the first three kinds, and 0.8.0 also .follows and
+// .successor. They never delete the other files, so those must not contain events.
 const (
 	kindFull        kind = ".backup"
 	kindSegment     kind = ".segment"
 	kindReplacement kind = ".replaces"
 	kindFollows     kind = ".follows"
+	kindCopies      kind = ".copies"
+	kindOmits       kind = ".omits"
+	kindStopped     kind = ".stopped"
 	kindSuccessor   kind = ".successor"
 
 	entryTimeLayout = "20060102T150405.000000000Z"
@@ -36,8 +43,11 @@ const (
 
 type kind string
 
-// isNote reports whether files of this kind say that their folder replaces another.
-func (k kind) isNote() bool { return k == kindReplacement || k == kindFollows }
+// replaces reports whether files of this kind say that their folder replaces another.
+func (k kind) replaces() bool { return k == kindReplacement || k == kindFollows }
+
+// namesFolder reports whether files of this kind are notes about another folder.
+func (k kind) namesFolder() bool { return k.replaces() || k == kindCopies || k == kindOmits }
 
 // point is an entry of one history.
 type point struct {
@@ -53,7 +63,7 @@ type point struct {
 // file is what a listing says about a file.
 type file struct {
 	kind kind
-	// end is the last entry. In a note, it only has the index of the replaced folder's last entry.
+	// end is the last entry. In a note, it only has the index.
 	end point
 	// first is a segment's first entry.
 	first uint64
@@ -73,7 +83,10 @@ type file struct {
 }
 
 func (f *file) name() string {
-	if f.kind.isNote() {
+	if f.kind == kindStopped {
+		return fmt.Sprintf("%012d-%d%s", f.end.index, f.tick.Milliseconds(), f.kind)
+	}
+	if f.kind.namesFolder() {
 		return fmt.Sprintf("%012d-%d-%s%s", f.end.index, f.tick.Milliseconds(), f.replaced, f.kind)
 	}
 	at := time.Unix(0, f.end.time).UTC().Format(entryTimeLayout)
@@ -87,7 +100,7 @@ func (f *file) name() string {
 // parseFile returns false for any name that [file.name] doesn't return. Such files are left alone.
 func parseFile(name string) (*file, bool) {
 	f := &file{}
-	for _, k := range []kind{kindFull, kindSegment, kindReplacement, kindFollows} {
+	for _, k := range []kind{kindFull, kindSegment, kindReplacement, kindFollows, kindCopies, kindOmits, kindStopped} {
 		if strings.HasSuffix(name, string(k)) {
 			f.kind = k
 		}
@@ -101,7 +114,7 @@ func parseFile(name string) (*file, bool) {
 	case f.kind == kindSegment && len(fields) == 5:
 		f.end = parsePoint(fields)
 		f.first = number(fields[4])
-	case f.kind.isNote() && len(fields) == 5:
+	case f.kind.namesFolder() && len(fields) == 5, f.kind == kindStopped && len(fields) == 2:
 		f.end.index = number(fields[0])
 		f.tick = time.Duration(number(fields[1])) * time.Millisecond
 		f.replaced = strings.Join(fields[2:], "-")

@@ -49,6 +49,12 @@ type Origin struct {
 	// Version 0.6.0 only knows Seen.
 	Seen        map[string]uint64 `json:"seen,omitempty"`
 	SeenEntries map[string]uint64 `json:"seen_entries,omitempty"`
+	// IsNewUndo is set from the restore of an earlier moment until the log's first start. See rules_undo.go.
+	IsNewUndo bool `json:"new_undo,omitempty"`
+	// Late has the end, at that start, of each folder that had got more events since the restore.
+	Late map[string]Point `json:"late,omitempty"`
+	// LeftOut has the position through which each log's events were left out on purpose, by the log's short id.
+	LeftOut map[string]uint64 `json:"left_out,omitempty"`
 }
 
 // Verified is when a leader has last read the folder's segments and its full backup.

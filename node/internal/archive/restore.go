@@ -49,7 +49,9 @@ func Restore(ctx context.Context, request Request) (Restored, error) {
 		if err := r.fill(ctx, s); err != nil {
 			return err
 		}
-		return Progress{Origin: all.seenBy(d, r.result.Entry)}.saveIn(r.DataDir)
+		origin := all.seenBy(d, r.result.Entry)
+		origin.IsNewUndo = r.UntilEntry != 0 || !r.Until.IsZero()
+		return Progress{Origin: origin}.saveIn(r.DataDir)
 	})
 	later := all.where(func(other *folder) bool { return other.begun.After(d.begun) })
 	wrongClock := append(catalog{d}, later...).whyClockMisleads(r.Moment)

@@ -38,25 +38,36 @@ func (c catalog) toDelete(l Lineage, own, intact *folder, h horizon) (due []dele
 	}
 	subjects := make(map[*file]*folder)
 	for _, d := range c {
-		for _, note := range d.mentions {
+		for _, note := range slices.Concat(d.mentions, d.remarks) {
 			subjects[note] = d
 		}
 	}
 	for _, d := range c.expired(l, own, len(own.fulls)-len(intact.fulls), h) {
 		for _, f := range slices.Concat(d.fulls, d.segments, d.notes) {
 			next := deletion{file: f}
-			if old := subjects[f]; old != nil && old.isReplacedBy(f) && !own.covers(old) {
+			if old := subjects[f]; old != nil && f.kind.replaces() && old.isReplacedBy(f) && !own.covers(old) {
 				next.after = old
 			}
 			due = append(due, next)
 		}
 	}
 	for _, note := range own.notes {
-		if old := subjects[note]; old == nil || own.covers(old) && !old.isCoveredBy(note) {
+		if !own.needs(note, subjects[note], h) {
 			due = append(due, deletion{file: note})
 		}
 	}
 	return due
+}
+
+// needs reports whether one of the folder's notes must stay. old is the folder that the note is about, or nil.
+func (d *folder) needs(note *file, old *folder, h horizon) bool {
+	switch {
+	case note.kind == kindStopped:
+		return !h.hasPassed(note) // a bucket may lock recent files
+	case old == nil:
+		return false
+	}
+	return !note.kind.replaces() || !d.covers(old) || old.isCoveredBy(note)
 }
 
 // isReplacedBy is false for an outdated note. Two folders that have taken turns would otherwise wait for each other.

@@ -29,7 +29,7 @@ func (d *folder) replacedThrough() (index uint64, ok bool) {
 // isReplaced reports whether another folder has taken this one's place.
 func (d *folder) isReplaced() bool {
 	through, ok := d.replacedThrough()
-	return ok && d.isIdleAfter(through) && !d.hasResumedAfter(through) && !d.isMarked
+	return ok && d.isIdleAfter(through) && !d.hasResumedAfter(through) && !d.isMarked && !d.runsNextToClone()
 }
 
 // isIdleSinceReplaced is like isReplaced, but stays true if the log has merely started again.
@@ -63,9 +63,14 @@ func (d *folder) isCoveredBy(note *file) bool {
 // seenBy returns what a log that was restored from a folder knows at its start. The entries that a restore has seen
 // are either in the new log, or were left out on purpose. That's not true of a rival, which was merely not chosen.
 func (c catalog) seenBy(restored *folder, entry uint64) Origin {
-	origin := Origin{Restored: entry, Seen: make(map[string]uint64), SeenEntries: make(map[string]uint64)}
+	origin := Origin{
+		Restored: entry, Seen: make(map[string]uint64), SeenEntries: make(map[string]uint64), LeftOut: make(map[string]uint64),
+	}
 	hasRivals := len(c.current()) > 1
 	for _, d := range c {
+		if d.isGivenUp() && d.end().position > restored.end().position { // by an earlier undo
+			origin.LeftOut[d.log] = max(origin.LeftOut[d.log], d.end().position)
+		}
 		isChosen := d.name() == restored.name()
 		if !isChosen && (d.isReplaced() || hasRivals && d.hasBegun()) {
 			continue
@@ -195,7 +200,12 @@ func (c catalog) relatives(l Lineage) (own, others catalog) {
 // if a person has deleted the other log's folder.
 func (c catalog) supersedes(l Lineage) bool {
 	own, others := c.relatives(l)
-	return areIdleSinceReplaced(own) && len(others) > 0
+	return len(own.where((*folder).isGivenUp)) == len(own) && len(others) > 0
+}
+
+// isGivenUp is like isIdleSinceReplaced, but is also true if the folder is only kept for the late events of an undo.
+func (d *folder) isGivenUp() bool {
+	return d.isIdleSinceReplaced() || d.omittedThrough() > 0 && !d.hasEventsSinceReplaced()
 }
 
 func areIdleSinceReplaced(c catalog) bool {

@@ -13,9 +13,9 @@ import (
 //
 //  1. It appends a mark to its log. That entry isn't routine, so it voids the notes, and both folders are current.
 //  2. If the restored log has no change that the old one lacks, a .replaces note calls it off. Otherwise, a person
-//     must decide.
+//     must decide. After an undo, this step waits for the old log's next event, because a start may be an accident.
 //
-// The restored log can do the same in return, so hosts can take turns. But once the old log has more events, the
+// The restored log can do the same in return, so hosts can take turns. But once the old log has new events, the
 // restored one yields to it. An old log that never stopped writes no mark, because nobody has chosen it.
 var (
 	// markResumed says that the log has started again. It's no change: the log still yields to a [Successor], and
@@ -86,7 +86,7 @@ func (own ownLog) accountsFor(d *folder) (index uint64, ok bool) {
 
 // opponents returns the current folders that have replaced this log's folder, or that this log has once replaced.
 func (c catalog) opponents(own ownLog, in *folder) catalog {
-	if len(in.fulls) == 0 || in.isReplaced() {
+	if len(in.fulls) == 0 || in.isReplaced() || c.hidesOriginalOf(in) {
 		return nil // a restore needs the others
 	}
 	replacements := in.replacements()
@@ -115,8 +115,36 @@ func (c catalog) toCompare(own ownLog, in *folder) map[*folder]uint64 {
 	return after
 }
 
-// toCallOff returns the opponents that have no change that this log lacks.
-func (l listing) toCallOff(own ownLog, in *folder) catalog {
+// toCallOff returns the opponents to replace now, and the opponents to replace with the next event.
+func (l listing) toCallOff(own ownLog, in *folder) (now, later catalog) {
+	copies, replacements := l.folders.copiesOf(in.log), in.replacements()
+	for _, d := range l.idleOpponents(own, in) {
+		hasEvents := !own.isUnusedAt(in.end().position)
+		if slices.Contains(replacements, d) {
+			hasEvents = in.hasEventsSinceReplaced()
+		}
+		// Without an undo between the two, an accidental start neither loses a change nor brings back a mistake.
+		if hasEvents || copies[d.log] || own.hasOverruled(d) {
+			now = append(now, d)
+		} else {
+			later = append(later, d)
+		}
+	}
+	return now, later
+}
+
+// decisivePosition returns the position of the next event if that may call another log off, and otherwise 0.
+func (own ownLog) decisivePosition(in *folder) uint64 {
+	last := in.end().position
+	// The old log of an unused one may resume at any time.
+	if in.hasBegun() && (own.isUnusedAt(last) || len(in.mentions) > 0 && !in.hasEventsSinceReplaced()) {
+		return last + 1
+	}
+	return 0
+}
+
+// idleOpponents returns the opponents that have no change that this log lacks.
+func (l listing) idleOpponents(own ownLog, in *folder) catalog {
 	after := l.folders.toCompare(own, in)
 	hasChanges := func(d *folder) bool {
 		index, ok := after[d]
@@ -124,8 +152,7 @@ func (l listing) toCallOff(own ownLog, in *folder) catalog {
 	}
 	return l.folders.opponents(own, in).where(func(d *folder) bool {
 		if _, ok := own.accountsFor(d); ok {
-			mustYield := own.isUnusedAt(in.end().position) && d.end().position > in.end().position && !own.hasOverruled(d)
-			return !hasChanges(d) && !mustYield
+			return !hasChanges(d)
 		}
 		// Its first full backup may have events of its own, and has the changes of the replacements before it.
 		hasEvents := l.isSucceeded(in) || d.end().position > in.end().position
@@ -158,11 +185,13 @@ func (c catalog) toYield(own ownLog, last uint64) *folder {
 			return false
 		}
 		// A restore leaves out events on purpose if it has seen them, or if they are in a rival that it didn't choose.
-		seen, wasSeen := known.Seen[d.name()]
-		if wasSeen && position > seen {
-			return true
+		if seen, wasSeen := known.Seen[d.name()]; wasSeen {
+			return position > max(seen, known.Late[d.name()].Position)
 		}
-		isLater := !wasSeen && len(ours) > 0 && d.begun.After(ours[0].begun)
+		if position == known.LeftOut[d.log] { // the same events in another folder, or those of an earlier undo
+			return false
+		}
+		isLater := len(ours) > 0 && d.begun.After(ours[0].begun)
 		entry, ok := known.SeenEntries[d.name()]
 		return slices.Contains(others, d) && (isCalledOff || isLater || ok && d.hasResumedAfter(entry))
 	})

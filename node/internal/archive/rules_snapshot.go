@@ -12,15 +12,19 @@ import (
 //	old machine          11          a checkpoint
 //	new machine          11  12 ...  an election, and new events
 //
-// If the old folder has no change after the last shared entry, the new one replaces it, as after a restore
-// (rules_replace.go). A later change in the old folder voids that in the same way.
+// A clone for a test does the same, but its original keeps running. So the new folder only replaces the old one if that
+// already ends with the note of a normal stop, and has no change after the last shared entry. Any later entry in the
+// old folder voids the replacement, even a routine one.
 
-// findShared returns the last entry that the log is known to share with each other folder of its id. It also examines
-// the segments after that entry.
+// findShared returns the last entry that the log is known to share with each folder that it may have moved from. It
+// also examines the segments after that entry.
 func (w *writer) findShared(ctx context.Context, all catalog, in *folder) map[*folder]uint64 {
+	if in.hasBegun() {
+		return nil // a machine that stops now has run next to this one, and may only be restarting
+	}
 	shared := make(map[*folder]uint64)
 	for _, d := range all {
-		if d == in || d.log != in.log || d.isForked() || d.isReplaced() {
+		if d == in || d.log != in.log || d.isForked() || d.isLeft() || !d.endsWithStop() {
 			continue
 		}
 		for _, f := range slices.Backward(d.files()) {
@@ -41,7 +45,7 @@ func (w *writer) examineAfter(ctx context.Context, d *folder, shared uint64) uin
 			shared = c.lastChange
 		}
 	}
-	// A segment that can't be read counts as a change, so its folder stays a rival until a later survey.
+	// A segment that can't be read counts as a change, so its folder stays a rival.
 	_ = w.examiner.readAfter(ctx, d, shared)
 	return shared
 }
@@ -59,14 +63,33 @@ func (w *writer) hasEntry(index, hash uint64) bool {
 func toLeave(shared map[*folder]uint64, in *folder) map[*folder]uint64 {
 	due := make(map[*folder]uint64)
 	for d, through := range shared {
-		isNoted := slices.ContainsFunc(d.mentions, func(note *file) bool { return note.in == in && note.end.index >= through })
-		// The note counts as soon as its folder has a full backup, so the shared entries must be there by then.
-		hasShared := !in.hasBegun() || in.end().index >= through
-		if !isNoted && hasShared && !in.isReplaced() && d.isIdleAfter(through) {
-			due[d] = through
+		end := d.end().index
+		isNoted := slices.ContainsFunc(d.mentions, func(note *file) bool { return note.in == in && note.end.index >= end })
+		if !isNoted && d.isIdleAfter(through) {
+			due[d] = end
 		}
 	}
 	return due
+}
+
+func (d *folder) endsWithStop() bool {
+	return slices.ContainsFunc(d.notes, func(note *file) bool { return note.kind == kindStopped && note.end.index == d.end().index })
+}
+
+// runsNextToClone reports whether the folder has got more entries since a folder of the same log replaced it.
+func (d *folder) runsNextToClone() bool {
+	through, _ := d.replacedThrough()
+	return d.end().index > through && slices.ContainsFunc(d.mentions, func(note *file) bool {
+		return note.in.log == d.log && note.in.hasBegun() && note.end.index == through
+	})
+}
+
+// hidesOriginalOf reports whether a folder may be a clone's, while another log has replaced its original. If the clone
+// called that log off, a restore would return the clone.
+func (c catalog) hidesOriginalOf(in *folder) bool {
+	return slices.ContainsFunc(c, func(d *folder) bool {
+		return d != in && d.log == in.log && d.hasBegun() && d.isReplaced() && !d.isLeft()
+	})
 }
 
 // isLeft reports whether a folder of the same log has replaced this one, and so has all its changes.

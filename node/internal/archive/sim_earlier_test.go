@@ -64,7 +64,7 @@ func (w *world) leadEarlier() {
 		}
 		fulls -= len(d.fulls)
 		for _, f := range slices.Concat(d.fulls, d.segments, d.notes) {
-			if f.kind != kindFollows {
+			if f.kind == kindFull || f.kind == kindSegment || f.kind == kindReplacement {
 				require.NoError(w.t, w.place.Delete(w.t.Context(), d.pathOf(f)))
 			}
 		}

@@ -1,9 +1,11 @@
 package archive
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"unicode"
 
@@ -14,17 +16,28 @@ import (
 )
 
 // TestSimulatedTurns checks the promises in each history of sim_turns_test.go, and that no decision is worse than an
-// earlier release's. With -v, it lists the differences.
+// earlier release's. With -v, it lists the differences, and how often a restore asks.
 func TestSimulatedTurns(t *testing.T) {
 	testenv.SkipShort(t)
 	t.Parallel()
-	releases := map[string]map[string][]outcome{"0.6.0": recorded(t, "0.6.0"), "0.7.0": recorded(t, "0.7.0")}
+	releases := make(map[string]map[string][]outcome)
+	for _, version := range []string{"0.6.0", "0.7.0", "0.8.0"} {
+		releases[version] = recorded(t, version)
+		t.Logf("%s: %s", version, tally(releases[version]))
+	}
+	var mu sync.Mutex // guards today
+	today := make(map[string][]outcome)
+	t.Cleanup(func() { t.Logf("today: %s", tally(today)) })
 	for _, moves := range histories() {
 		t.Run(moves, func(t *testing.T) {
 			t.Parallel()
 			turns := takeTurns(t, moves)
+			mu.Lock()
+			defer mu.Unlock()
+			today[moves] = nil // two seeds may have the same history
 			for i, now := range turns {
-				assert.True(t, now.restored == "?" || now.isRight(now.restored), "after %s: %s", moves[:i+1], now.outcome)
+				today[moves] = append(today[moves], now.outcome)
+				assert.False(t, now.isWrong, "after %s: %s", moves[:i+1], now.outcome)
 				assert.True(t, now.isRefused || !now.wouldStoreTwice(), "after %s: %s", moves[:i+1], now.outcome)
 				wasClear := i == 0 || turns[i-1].restored == turns[i-1].inUse && len(turns[i-1].right) == 1
 				if wasClear && strings.Contains("dk", moves[i:i+1]) {
@@ -39,6 +52,22 @@ func TestSimulatedTurns(t *testing.T) {
 	}
 }
 
+func tally(histories map[string][]outcome) string {
+	var all, asking, wrong int
+	for _, outcomes := range histories {
+		for _, o := range outcomes {
+			all++
+			if o.restored == "?" {
+				asking++
+			}
+			if o.isWrong {
+				wrong++
+			}
+		}
+	}
+	return fmt.Sprintf("of %d restores in %d histories, %d ask and %d return a wrong history", all, len(histories), asking, wrong)
+}
+
 func recorded(t *testing.T, version string) map[string][]outcome {
 	text, err := os.ReadFile("testdata/" + version + ".txt")
 	require.NoError(t, err)
@@ -48,7 +77,10 @@ func recorded(t *testing.T, version string) map[string][]outcome {
 		var outcomes []outcome
 		for _, word := range words[1:] {
 			parts := strings.Split(word, "/")
-			outcomes = append(outcomes, outcome{inUse: parts[0], restored: parts[1], kept: parts[2], isRefused: len(parts) > 3})
+			outcomes = append(outcomes, outcome{
+				inUse: parts[0], restored: parts[1], kept: parts[2],
+				isRefused: slices.Contains(parts, "refused"), isWrong: slices.Contains(parts, "wrong"),
+			})
 		}
 		all[words[0]] = outcomes
 	}
@@ -80,6 +112,9 @@ func (now turn) whyItDiffers(then outcome) string {
 		if now.isRefused && missing(needed, now.returned.facts) != "" {
 			return "a host that lacks events is fenced"
 		}
+		if !now.isRefused && now.returned.isUnused() && now.returned.laterEvents(now.kept) == "" {
+			return "events from before a host's first start don't fence it"
+		}
 		return ""
 	}
 	switch {
@@ -92,6 +127,10 @@ func (now turn) whyItDiffers(then outcome) string {
 	case !now.isRight(then.restored):
 		return "a restore asks instead of returning the wrong log"
 	// In the remaining cases, today's restore asks although the release's result was right.
+	case now.isContested:
+		return "a return after an undo looks like an accidental boot"
+	case now.wasCloned:
+		return "a move after a crash looks like a clone"
 	case now.wasUnfenced:
 		return "a person has chosen each of the two logs"
 	case now.wasAccident && now.running.isUnused():
@@ -122,9 +161,4 @@ func (h *host) laterEvents(facts string) string {
 
 func events(facts string) string {
 	return string(slices.DeleteFunc([]rune(facts), unicode.IsUpper))
-}
-
-// missing returns the facts that aren't among others.
-func missing(facts, others string) string {
-	return string(slices.DeleteFunc([]rune(facts), func(r rune) bool { return strings.ContainsRune(others, r) }))
 }

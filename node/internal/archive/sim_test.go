@@ -273,10 +273,15 @@ func (w *world) callOff() {
 		return
 	}
 	old.stop()
-	restored := w.restored(s)
+	restored, seen := w.restored(s), len(old.allEntries())
 	for _, n := range []*fakeNode{restored, old} {
 		require.Nil(w.t, n.successor(w.t))
 		n.open()
+		if n == old && len(s.entries) < seen { // after an undo, a mere start decides nothing
+			pass(3 * time.Hour)
+			requireSeveral(w.t, w.place, Moment{})
+			n.append(1)
+		}
 		pass(3 * time.Hour)
 		n.stop()
 		requireRestorable(w.t, w.place, w.catalog(), Moment{}, n.allEntries())

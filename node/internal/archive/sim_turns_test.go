@@ -31,6 +31,7 @@ var turnMoves = map[rune]func(*turns){
 	// Undo the last event or change.
 	'u': func(s *turns) { s.moveTo(s.restore(1)) },
 	'i': (*turns).undoWhileIdling,
+	'L': (*turns).undoWithLateEvent,
 	// Go back to the host before, or to the first one.
 	'b': func(s *turns) { s.returnTo(s.previous) },
 	'f': func(s *turns) { s.returnTo(s.hosts[0]) },
@@ -41,6 +42,10 @@ var turnMoves = map[rune]func(*turns){
 	'd': func(s *turns) { s.moveDisk() },
 	'k': func(s *turns) { s.store(s.running); s.moveDisk() },
 	'l': func(s *turns) { s.moveDisk(s.store) },
+	'D': (*turns).moveDiskAfterCrash,
+	// Try an erasure in a clone. The running host may be down for a while before the clone stops.
+	't': func(s *turns) { s.tryInClone(false) },
+	'T': func(s *turns) { s.tryInClone(true) },
 }
 
 // histories returns some known histories, and random ones. ONCELOG_SEEDS sets the number of the latter.
@@ -51,13 +56,16 @@ func histories() []string {
 		"mbeb", "mbebm", "mbewb", "mbewmb", "mwbeb", "mbbeb", "mbbbm", "mcbbem", "mbmb", "mwb", // hosts take turns
 		"ei", "eiew", "moem", "moeb", "mcoeb", "men", "menb", // the old log runs, but nobody has chosen it
 		"d", "dem", "ddd", "dwm", "kem", "lem", "db", "deb", "dmf", "mdb", "mdf", "mcdf", "mdef", "eubdm", // snapshots
+		"t", "T", "te", "dt", "mt", "D", "De", // clones, and what looks like one
+		"euos", "cuos", "euoem", "eubem", "eubeb", "eubo", "euceo", "euwos", "eumfb", "eumfeb", "mom", // starts after an undo
+		"eLs", "eLos", "eLeb", "eLbeb", "eLew", // late events
 	}
 	seeds, _ := strconv.Atoi(os.Getenv("ONCELOG_SEEDS"))
 	const letters = "eeecwsmmECuuibbbbfxno"
 	for seed := range cmp.Or(seeds, 100) {
 		all = append(all, randomMoves(seed, letters))
 		if seed%4 == 0 {
-			all = append(all, randomMoves(seed, letters+"ddddkl"))
+			all = append(all, randomMoves(seed, letters+"ddddkl"), randomMoves(seed, "eeecwsmuuLbbfooodDtT"))
 		}
 	}
 	return all
@@ -80,12 +88,17 @@ type outcome struct {
 	kept string
 	// isRefused is set if the move's host was fenced, or had no single history to restore.
 	isRefused bool
+	// isWrong is set if the restore returns a history that isn't in [turn.right].
+	isWrong bool
 }
 
 func (o outcome) String() string {
 	text := o.inUse + "/" + o.restored + "/" + o.kept
 	if o.isRefused {
 		text += "/refused"
+	}
+	if o.isWrong {
+		text += "/wrong"
 	}
 	return text
 }
@@ -112,6 +125,10 @@ type past struct {
 	wasUnfenced, hasOutlived bool
 	// wasAccident is set once a host has started next to the running one, or without a look at the place.
 	wasAccident bool
+	// wasCloned is set once a snapshot has started, although its original hadn't stopped normally.
+	wasCloned bool
+	// isUndoOpen is set from an undo until the next event. isContested is set if another host has started in that time.
+	isUndoOpen, isContested bool
 }
 
 // host is a machine with a data directory.
@@ -140,6 +157,8 @@ type turns struct {
 	place             *memoryPlace
 	hosts             []*host
 	running, previous *host
+	// inUse is the host that was running before the move.
+	inUse *host
 	// chosen has the hosts for [turn.right].
 	chosen []*host
 	letter byte
@@ -159,6 +178,7 @@ func takeTurns(t *testing.T, moves string) (all []turn) {
 		pass(2 * turnRound)
 		for _, move := range moves {
 			s.letter++
+			s.inUse = s.running
 			s.turn = turn{before: s.running.facts, past: s.turn.past}
 			turnMoves[move](s)
 			pass(2 * turnRound) // less than a survey's interval
@@ -201,6 +221,7 @@ func (s *turns) observe() turn {
 	for _, h := range s.chosen {
 		now.right = append(now.right, h.facts)
 	}
+	now.isWrong = now.restored != "?" && !slices.Contains(now.right, now.restored)
 	now.running = new(*s.running) // as it is now
 	if now.returned != nil {
 		now.returned = new(*now.returned)
@@ -211,6 +232,7 @@ func (s *turns) observe() turn {
 func (s *turns) store(h *host) {
 	h.append(1)
 	h.add(s.letter)
+	s.turn.isUndoOpen, s.turn.isContested = false, false
 	s.chosen = []*host{h}
 }
 
@@ -232,7 +254,7 @@ func (s *turns) wait() {
 func (s *turns) stop(h *host) {
 	h.idle() // the checkpoint of a node that stops
 	pass(turnRound)
-	h.stop()
+	h.finish(s.t)
 	pass(time.Hour)
 }
 
@@ -247,6 +269,9 @@ func (s *turns) start(h *host) {
 func (s *turns) open(h *host) {
 	if h.copier != nil && len(s.place.names(h.copier.Report().Folder+"/")) == 0 {
 		s.turn.hasOutlived = true
+	}
+	if h.copier != nil && h != s.inUse && s.turn.isUndoOpen {
+		s.turn.isContested = true
 	}
 	h.open()
 }
@@ -267,6 +292,7 @@ func (s *turns) restore(leftOut int) *host {
 	h.term, h.zero, h.facts = from.term, from.zero, from.through(index)
 	h.indexes = slices.Clone(from.indexes[:len(h.facts)])
 	s.turn.undone += from.through(d.end().index)[len(h.facts):]
+	s.turn.isUndoOpen = s.turn.isUndoOpen || index < d.end().index
 	h.refound(s.t, s.place, d.name())
 	return h
 }
@@ -283,12 +309,65 @@ func (s *turns) moveTo(h *host, early ...func(*host)) {
 	}
 }
 
-// moveDisk keeps the running host if its snapshot is fenced.
-func (s *turns) moveDisk(late ...func(*host)) {
+// snapshot returns a host with a copy of the running host's disk.
+func (s *turns) snapshot() *host {
 	old := s.running
 	h := &host{fakeNode: old.clone(s.t), facts: old.facts, indexes: slices.Clone(old.indexes), born: old.born}
 	h.Poll, h.overruled = old.Poll, old.overruled
 	s.hosts = append(s.hosts, h)
+	return h
+}
+
+// outdatedSnapshot returns a snapshot that lacks a routine entry, or nil if it would be fenced.
+func (s *turns) outdatedSnapshot() *host {
+	h := s.snapshot()
+	s.running.idle()
+	pass(time.Hour)
+	if h.yieldsTo(s.t) != uuid.Nil {
+		return nil
+	}
+	s.turn.wasCloned = true
+	return h
+}
+
+func (s *turns) moveDiskAfterCrash() {
+	if h := s.outdatedSnapshot(); h != nil {
+		s.running.stop()
+		s.start(h)
+	}
+}
+
+func (s *turns) tryInClone(isOriginalDown bool) {
+	clone, chosen := s.outdatedSnapshot(), s.chosen
+	if clone == nil {
+		return
+	}
+	clone.open()
+	pass(2 * turnRound)
+	s.change(clone)
+	s.chosen = chosen
+	if isOriginalDown {
+		s.stop(s.running)
+		defer s.running.start()
+	}
+	s.stop(clone)
+}
+
+// undoWithLateEvent stores an event between the restore and the restored host's first start.
+func (s *turns) undoWithLateEvent() {
+	h := s.restore(1)
+	if h == nil {
+		return
+	}
+	s.store(s.running)
+	h.born++ // the event doesn't count as stored after the restore
+	s.turn.isUndoOpen = true
+	s.returnTo(h)
+}
+
+// moveDisk keeps the running host if its snapshot is fenced.
+func (s *turns) moveDisk(late ...func(*host)) {
+	old, h := s.running, s.snapshot()
 	for _, add := range late {
 		add(old)
 	}
@@ -351,5 +430,14 @@ func (s *turns) bootPrevious() {
 	s.open(h)
 	pass(turnRound)
 	h.stop()
-	s.chosen, s.turn.wasAccident = append(s.chosen, h), true
+	s.turn.wasAccident = true
+	// Its log is only as good as the running one if it lacks nothing, and brings back no mistake.
+	if missing(s.running.facts, h.facts) == "" && !strings.ContainsAny(missing(h.facts, s.running.facts), s.turn.undone) {
+		s.chosen = append(s.chosen, h)
+	}
+}
+
+// missing returns the facts that aren't among others.
+func missing(facts, others string) string {
+	return string(slices.DeleteFunc([]rune(facts), func(r rune) bool { return strings.ContainsRune(others, r) }))
 }

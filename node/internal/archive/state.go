@@ -58,13 +58,15 @@ type state struct {
 	writes bool
 	// startedIn is the term when a survey last acted on the log's start.
 	startedIn uint64
+	// decisive is the last survey's [ownLog.decisivePosition].
+	decisive uint64
 	// isUploading is set while nothing counts as copied until a full backup has arrived.
 	isUploading bool
 	// uncopied is sorted.
 	uncopied []arrival
 	failures [activities]failure
 	// Each of these is a warning, or empty.
-	rivals, undeleted, unverified string
+	late, rivals, undeleted, unverified string
 	// succeeded is a problem, or empty.
 	succeeded string
 }
@@ -125,12 +127,34 @@ func (s *state) noteStarted(term uint64) {
 	s.startedIn = term
 }
 
+// noteFirstStart completes the log's origin from the first listing after an undo, and returns it.
+func (s *state) noteFirstStart(c catalog) Origin {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.known.Origin = s.known.atFirstStart(c)
+	return s.known.Origin
+}
+
+func (s *state) setDecisive(position uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.decisive = position
+}
+
+// isDecisive reports whether the events through a position may call another log off, which takes a survey.
+func (s *state) isDecisive(position uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.decisive != 0 && position >= s.decisive
+}
+
 func (s *state) resign() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.writes = false
 	s.failures[fulls] = failure{}
-	s.rivals, s.undeleted, s.unverified, s.succeeded = "", "", "", ""
+	s.decisive = 0
+	s.late, s.rivals, s.undeleted, s.unverified, s.succeeded = "", "", "", "", ""
 }
 
 // hear adopts the progress of the node that writes. Without one, it adopts the furthest progress.
@@ -279,7 +303,7 @@ func (s *state) report() Report {
 	if leads && now.Sub(r.Loss.At).Abs() < day {
 		r.Warnings = append(r.Warnings, r.Loss.warning())
 	}
-	for _, warning := range []string{s.rivals, s.undeleted, s.unverified} {
+	for _, warning := range []string{s.late, s.rivals, s.undeleted, s.unverified} {
 		if warning != "" {
 			r.Warnings = append(r.Warnings, warning)
 		}

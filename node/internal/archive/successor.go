@@ -57,6 +57,7 @@ func (c *Copier) FindSuccessor(ctx context.Context) (*Successor, error) {
 	if err := e.examine(ctx, all); err != nil {
 		return nil, err
 	}
+	own.known.Origin = c.state.noteFirstStart(all)
 	if hasSuccessor && all.supersedes(own.Lineage) {
 		return &s, nil
 	}

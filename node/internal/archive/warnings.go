@@ -17,8 +17,26 @@ func (l Loss) warning() string {
 		"files there", l.What, l.At.Format(time.RFC3339))
 }
 
+// lateWarning names the late events of an undo for as long as their folder exists, or returns "".
+func (c catalog) lateWarning(o Origin) string {
+	for _, d := range c {
+		late, ok := o.Late[d.name()]
+		if !ok {
+			continue
+		}
+		what := fmt.Sprintf("the event at position %d", late.Position)
+		if first := o.Seen[d.name()] + 1; first < late.Position {
+			what = fmt.Sprintf("the events at positions %d to %d", first, late.Position)
+		}
+		return fmt.Sprintf("after the restore, the old log stored %s; if your saved events end earlier, copy the rest "+
+			"from a drill with --log %s", what, d.name())
+	}
+	return ""
+}
+
 // rivalsWarning describes the first folder that a restore could choose instead of the log's own, or returns "".
-func (c catalog) rivalsWarning(own *folder) string {
+// undecided has the folders that the log's next event calls off.
+func (c catalog) rivalsWarning(own *folder, undecided catalog) string {
 	// Until its first full backup, a restored log hasn't replaced its parent.
 	rivals := c.current().where(func(d *folder) bool { return d != own && (len(own.fulls) > 0 || d.isForked()) })
 	if len(rivals) == 0 {
@@ -26,9 +44,12 @@ func (c catalog) rivalsWarning(own *folder) string {
 	}
 	d := rivals[0]
 	text := fmt.Sprintf("the folder %s has another history of this cluster, so a restore needs --log; ", d.name())
+	if slices.Contains(undecided, d) {
+		return text + "both logs have started since a restore, so keep the other one stopped, and this log's next event will replace it"
+	}
 	if d.isForked() {
 		text += "two machines have written to it, so stop any clone of a node; "
-	} else if through, _ := d.replacedThrough(); through > 0 {
+	} else if through, _ := d.replacedThrough(); through > 0 && !d.isIdleAfter(through) {
 		text += fmt.Sprintf("this log lacks its changes after entry %d%s; a drill with --log %s --until-entry %[1]d "+
 			"lists the manual ones; ", through, d.describeChangesAfter(through), d.name())
 	}

@@ -44,8 +44,6 @@ type writer struct {
 	isListing bool
 	// predecessors don't know yet that this log is their successor.
 	predecessors []predecessor
-	// wasUnused is set if a restored log had no event of its own at the last survey.
-	wasUnused bool
 	// isUnmarked is set if the last survey has failed to mark the log's start.
 	isUnmarked bool
 	placeClock placeClock
@@ -74,8 +72,8 @@ func (w *writer) round(ctx context.Context) error {
 		return err
 	}
 	failure := w.copyEntries(ctx)
-	if w.wasUnused && w.end != nil && w.hasOwnEvents(w.end.position) {
-		w.surveyed = time.Time{} // the old log may have resumed since the last survey, and this event overrules that
+	if w.end != nil && w.state.isDecisive(w.end.position) {
+		w.surveyed = time.Time{}
 	}
 	// A listing doesn't show an upload in progress, so the segments after it would seem to follow a gap.
 	if w.upload == nil && (w.isUnmarked || time.Since(w.surveyed) >= surveyInterval) {

@@ -25,6 +25,7 @@ func (w *writer) survey(ctx context.Context) error {
 		return err
 	}
 	all := found.folders
+	w.state.noteFirstStart(all) // in case FindSuccessor couldn't read the place
 	own, err := w.describeLog(ctx, all)
 	if err != nil {
 		return err
@@ -49,7 +50,7 @@ func (w *writer) survey(ctx context.Context) error {
 	if err := w.takeOver(ctx, found, own, d); err != nil {
 		return err
 	}
-	w.warnOfOthers(found, d)
+	w.warnOfOthers(found, own, d)
 	w.resume(intact.lastCopied())
 	w.startReadBack(ctx, intact)
 	w.surveyed = time.Now()
@@ -151,6 +152,9 @@ func (w *writer) takeOver(ctx context.Context, found listing, own ownLog, d *fol
 	if err := w.takeBack(ctx, found, own, d); err != nil {
 		return err
 	}
+	if err := w.writeRemarks(ctx, found.folders, own.known.Origin, d); err != nil {
+		return err
+	}
 	followed := found.folders.toFollow(own, d)
 	maps.Copy(followed, toLeave(w.findShared(ctx, found.folders, d), d))
 	for old, through := range followed {
@@ -166,7 +170,7 @@ func (w *writer) takeOver(ctx context.Context, found listing, own ownLog, d *fol
 	}
 	w.predecessors = found.toSucceed(own, d)
 	_, position, _ := w.Log.State()
-	w.wasUnused = own.isUnusedAt(position)
+	w.state.setDecisive(own.decisivePosition(d))
 	return w.succeed(ctx, position)
 }
 
@@ -191,11 +195,26 @@ func (w *writer) takeBack(ctx context.Context, found listing, own ownLog, d *fol
 		}
 		return err
 	})
-	for _, other := range found.toCallOff(own, d) {
+	due, _ := found.toCallOff(own, d)
+	for _, other := range due {
 		if err := w.writeNote(ctx, d, kindReplacement, other, other.end().index); err != nil {
 			return err
 		}
 		w.Logger.Info("this log's backups replace those of a log without changes", "folder", d.name(), "replaced", other.name())
+	}
+	return nil
+}
+
+// writeRemarks records what the log's restore has left out. See rules_undo.go.
+func (w *writer) writeRemarks(ctx context.Context, all catalog, origin Origin, in *folder) error {
+	for _, old := range all {
+		k, through, isDue := origin.toRemark(old, in)
+		if !isDue {
+			continue
+		}
+		if err := w.writeNote(ctx, in, k, old, through); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -206,11 +225,13 @@ func (w *writer) writeNote(ctx context.Context, in *folder, k kind, old *folder,
 		return fmt.Errorf("record that the folder %s is replaced: %w", old.name(), err)
 	}
 	in.add(note)
-	old.mentions = append(old.mentions, note)
+	old.addNoteAbout(note)
 	return nil
 }
 
-func (w *writer) warnOfOthers(found listing, own *folder) {
-	w.state.warn(&w.state.rivals, found.folders.rivalsWarning(own))
+func (w *writer) warnOfOthers(found listing, own ownLog, in *folder) {
+	_, undecided := found.toCallOff(own, in)
+	w.state.warn(&w.state.late, found.folders.lateWarning(own.known.Origin))
+	w.state.warn(&w.state.rivals, found.folders.rivalsWarning(in, undecided))
 	w.state.warn(&w.state.succeeded, found.successorProblem(w.ClusterName, w.lineage, w.Log.Overruled()))
 }

@@ -34,6 +34,7 @@ func mergeOrigins(a, b []datadir.Origin) []datadir.Origin {
 	for _, o := range b {
 		if at := indexOf(merged, o.Log); at >= 0 {
 			merged[at].Last = max(merged[at].Last, o.Last)
+			merged[at].LeftOut = max(merged[at].LeftOut, o.LeftOut)
 		} else {
 			merged = append(merged, o)
 		}

@@ -38,6 +38,8 @@ type Report struct {
 	Fences   []datadir.Fence `json:"fences,omitempty"`
 	// Changes are the last manual changes of the log and its origins. Earlier versions omit them.
 	Changes []datadir.Change `json:"changes,omitempty"`
+	// KnowsUndos means that the node reads [datadir.Origin.LeftOut], unlike versions up to 0.8.0.
+	KnowsUndos bool `json:"knows_undos,omitempty"`
 	// Age is the age of a report that another node forwards.
 	Age time.Duration `json:"age,omitempty"`
 }
@@ -65,7 +67,8 @@ const (
 	ruleFenced = 1 + iota
 	// A log that was founded on an empty disk yields to a log that has its node as a member.
 	ruleEmptyDisk
-	// A restored log that has stored nothing since the two parted yields to a log that has.
+	// A restored log that has stored nothing since the two parted yields to a log that has. Events
+	// that an undo has left out don't count.
 	ruleUnused
 	// A log that starts yields to a log that is accepting events.
 	ruleStartsLater
@@ -115,11 +118,11 @@ func (m meeting) decide() (verdict, int) {
 
 	// Only a leader can know that its log has stored nothing. Any node can know the opposite.
 	common := min(ours.fork, theirs.fork)
-	unused := ours.isUnusedCopy() && other.Events > common
+	unused := ours.isUnusedCopy() && other.Events > max(common, own.leftOutOf(other))
 	switch {
 	case unused && own.Current && !m.writing:
 		return yields, ruleUnused
-	case unused && own.Open > 0, theirs.isUnusedCopy() && own.Events > common:
+	case unused && own.Open > 0, theirs.isUnusedCopy() && own.Events > max(common, other.leftOutOf(own)):
 		return m.undecided(), ruleUnused
 	case own.Open > 0 || m.wereRivals: // a long election doesn't turn a rival into a log that starts
 		return m.regardless(), ruleRivals
@@ -178,6 +181,16 @@ func (r Report) base() (last uint64) {
 		last = max(last, o.Last)
 	}
 	return last
+}
+
+// leftOutOf returns the position through which this log's undo has left out another log's events, or 0.
+func (r Report) leftOutOf(old Report) uint64 {
+	at := indexOf(r.Origins, old.Log)
+	// An earlier version would wait for this log to yield, and then open next to it.
+	if at < 0 || !old.KnowsUndos {
+		return 0
+	}
+	return r.Origins[at].LeftOut
 }
 
 // branch is one of two related logs, seen from the last log that both descend from.

@@ -38,6 +38,8 @@ func TestWhichLogContinues(t *testing.T) {
 	backup := datadir.Origin{Log: old.Log, Last: 90}
 	unused := alone(member("n1", first.Addr), 90, backup)
 	used := having(unused, 95)
+	undone := with(unused, func(r *Report) { r.Origins = []datadir.Origin{{Log: old.Log, Last: 90, LeftOut: 100}} })
+	mistaken := with(old, func(r *Report) { r.KnowsUndos = true })
 	sibling := alone(member("n1", "10.0.0.7:7000"), 100, datadir.Origin{Log: old.Log, Last: 100})
 	again := alone(member("n1", "10.0.0.8:7000"), 95, backup, datadir.Origin{Log: used.Log, Last: 95})
 	recovered := with(unused, func(r *Report) { r.Log = raftfsm.Successor(old.Log, raft.Configuration{}) })
@@ -104,6 +106,12 @@ func TestWhichLogContinues(t *testing.T) {
 		"a recovered log isn't a drill": {
 			meeting{own: open(recovered), other: leading(old)}, continues, ruleRivals,
 		},
+
+		"an undo has left the events out": {meeting{own: open(undone), other: mistaken}, continues, ruleRivals},
+		"its old log starts":              {meeting{own: leading(mistaken), other: open(undone)}, yields, ruleStartsLater},
+		"its old log is still open":       {meeting{own: leading(undone), other: open(mistaken)}, yields, ruleStartsLater},
+		"its old log has a newer event":   {meeting{own: open(undone), other: having(mistaken, 101)}, yields, ruleUnused},
+		"its old log runs 0.8.0":          {meeting{own: open(undone), other: old}, yields, ruleUnused},
 
 		"old machines return": {meeting{own: old, other: open(used)}, yields, ruleStartsLater},
 		"a backup is restored next to its idle log": {

@@ -116,6 +116,7 @@ func (s *State) fence() datadir.Fence {
 // Report returns what this node tells other logs.
 func (s *State) Report(now time.Time) Report {
 	r := s.in.Self
+	r.KnowsUndos = true
 	r.Origins = slices.Clone(s.Facts.Origins)
 	r.Events = max(r.Events, s.events)
 	// After a crash, the store may lack the log's own events. The log must not look unused then.

@@ -317,10 +317,20 @@ func (p *powered) work(round, receipts int) {
 
 // failDuringRecords cuts the power while a majority of the nodes is writing a record to its journal.
 func (p *powered) failDuringRecords() {
-	p.mains.stalled.Lock()
-	defer p.mains.stalled.Unlock()
-	require.Eventually(p.t, func() bool { return p.mains.unsynced() >= 2 }, time.Minute, time.Millisecond)
-	p.mains.fail()
+	testenv.Eventually(p.t, func() bool {
+		p.mains.stalled.Lock()
+		defer p.mains.stalled.Unlock()
+		// If the followers have already synced the record that the leader stalls at, no other follows. So this gives
+		// up long before the disk would count as hung, and tries again.
+		for range 200 {
+			if p.mains.unsynced() >= 2 {
+				p.mains.fail()
+				return true
+			}
+			time.Sleep(time.Millisecond)
+		}
+		return false
+	}, time.Minute, 10*time.Millisecond)
 }
 
 // workUntil is work with its own way to cut the power.

@@ -27,7 +27,7 @@ import (
 // Version 0.6.0 is a case of its own, because it ignores some of the notes in a place.
 func TestTwoVersionsShareAPlace(t *testing.T) {
 	t.Parallel()
-	for _, earlier := range []releases.Release{releases.BeforeParquet, releases.Last} {
+	for _, earlier := range []releases.Release{releases.BeforeParquet, releases.BeforeJournal, releases.Last} {
 		t.Run(earlier.Version, func(t *testing.T) { requireSharedPlace(t, earlier.Build(t)) })
 	}
 }
@@ -63,9 +63,16 @@ func requireSharedPlace(t *testing.T, released string) {
 }
 
 // The release runs the restored logs, and must understand how this version calls them off.
-func TestTheLastReleaseSeesThatARestoreWasCalledOff(t *testing.T) {
+func TestEarlierReleasesSeeThatARestoreWasCalledOff(t *testing.T) {
 	t.Parallel()
-	this, released, dir, ctx := nodetest.Program(t), releases.Last.Build(t), t.TempDir(), t.Context()
+	for _, earlier := range []releases.Release{releases.BeforeJournal, releases.Last} {
+		t.Run(earlier.Version, func(t *testing.T) { requireCallOffIsSeen(t, earlier.Build(t)) })
+	}
+}
+
+func requireCallOffIsSeen(t *testing.T, released string) {
+	t.Helper()
+	this, dir, ctx := nodetest.Program(t), t.TempDir(), t.Context()
 	c := startBackedUp(t, this, t.TempDir(), dir, 1)
 	old := c.Nodes()[0]
 	publishAndCopy(t, c, "kept")

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -125,7 +126,13 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 			want := doWithFile(t, c.line, c.clean)
 			require.Contains(t, want, c.says)
 			for form, content := range savedForms(t, c.clean) {
-				assert.Equal(t, withoutWaits(want), withoutWaits(doWithFile(t, c.line, content)), form)
+				got := doWithFile(t, c.line, content)
+				if form == "no last line ending" && (name == "log" || name == "table") {
+					warning := regexp.MustCompile(`warning: line \d has no line break.*\n`)
+					assert.Regexp(t, warning, got)
+					got = warning.ReplaceAllString(got, "")
+				}
+				assert.Equal(t, withoutWaits(want), withoutWaits(got), form)
 			}
 			wide := encoded(t, utf32.UTF32(utf32.LittleEndian, utf32.UseBOM), c.clean)
 			assert.Contains(t, doWithFile(t, c.line, wide), "is UTF-32; save it as UTF-8")

@@ -96,3 +96,25 @@ func TestAnEventJustBeforeAStopDecidesAnUndo(t *testing.T) {
 		})
 	}
 }
+
+// The old machine died before it had copied its last event, so that event doesn't show that anyone has returned to it.
+func TestAnEventFromBeforeAnAccidentalBootCallsNothingOff(t *testing.T) {
+	withNode(t, func(t *testing.T, old *fakeNode, p *memoryPlace) {
+		old.isExact = true
+		old.writeSegments(1)
+		old.stop()
+		old.append(1)
+		restoredFrom(t, old, 1)
+		p.setFault(failFor("list", "", fs.ErrPermission)) // a real copier waits for FindSuccessor
+		old.open()
+		successor, err := old.copier.FindSuccessor(t.Context())
+		require.NoError(t, err)
+		require.Nil(t, successor)
+		p.setFault(failFor("list", "", nil))
+		pass(2 * surveyInterval)
+		requireSeveral(t, p, Moment{})
+		old.append(1)
+		pass(2 * round)
+		requireCopied(t, old, p)
+	})
+}

@@ -28,6 +28,8 @@ type Progress struct {
 	// Copied is the last copied entry, and Position the last event by then.
 	Copied   uint64 `json:"copied"`
 	Position uint64 `json:"position"`
+	// StartedAt is the last event from before the log's latest start.
+	StartedAt uint64 `json:"started_at,omitempty"`
 	// KeptFrom is the oldest copied entry that should stay restorable. It's 0 if oncelog deletes nothing,
 	// because the place may then expire old files itself.
 	KeptFrom uint64 `json:"kept_from,omitempty"`

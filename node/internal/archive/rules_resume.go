@@ -121,7 +121,7 @@ func (l listing) toCallOff(own ownLog, in *folder) (now, later catalog) {
 	for _, d := range l.idleOpponents(own, in) {
 		hasEvents := !own.isUnusedAt(in.end().position)
 		if slices.Contains(replacements, d) {
-			hasEvents = in.hasEventsSinceReplaced()
+			hasEvents = own.hasReturnedTo(in)
 		}
 		// Without an undo between the two, an accidental start neither loses a change nor brings back a mistake.
 		if hasEvents || copies[d.log] || own.hasOverruled(d) {
@@ -133,12 +133,18 @@ func (l listing) toCallOff(own ownLog, in *folder) (now, later catalog) {
 	return now, later
 }
 
+// hasReturnedTo reports whether publishers use a replaced log again. An event from before its start doesn't show that,
+// even if a crash has delayed its copy until now.
+func (own ownLog) hasReturnedTo(in *folder) bool {
+	return in.hasEventsSinceReplaced() && in.end().position > own.known.StartedAt
+}
+
 // decisivePosition returns the position of the next event if that may call another log off, and otherwise 0.
 func (own ownLog) decisivePosition(in *folder) uint64 {
 	last := in.end().position
 	// The old log of an unused one may resume at any time.
-	if in.hasBegun() && (own.isUnusedAt(last) || len(in.mentions) > 0 && !in.hasEventsSinceReplaced()) {
-		return last + 1
+	if in.hasBegun() && (own.isUnusedAt(last) || len(in.mentions) > 0 && !own.hasReturnedTo(in)) {
+		return max(last, own.known.StartedAt) + 1
 	}
 	return 0
 }

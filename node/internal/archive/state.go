@@ -177,6 +177,7 @@ func (s *state) hear(peers []Report) {
 			s.known = s.known.remembering(r.Progress)
 			continue
 		}
+		r.StartedAt = max(r.StartedAt, s.known.StartedAt) // a leader notes its start before it writes
 		if r.Writes {
 			s.known = r.Progress
 			return

@@ -36,6 +36,8 @@ type Successor struct {
 // doesn't accept events yet.
 func (c *Copier) FindSuccessor(ctx context.Context) (*Successor, error) {
 	log := c.config.Log
+	_, position, _ := log.State()
+	c.state.update(func(p *Progress) { p.StartedAt = position })
 	own := ownLog{Lineage: log.Lineage(), parted: log.Parted(), known: c.state.progress(), overruled: log.Overruled()}
 	s, err := c.readSuccessor(ctx, own.Lineage)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -43,7 +45,6 @@ func (c *Copier) FindSuccessor(ctx context.Context) (*Successor, error) {
 	}
 	// A file that names this log or an ancestor is for an ancestor with the same short id.
 	hasSuccessor := err == nil && !slices.Contains(own.Lineage, s.Log) && s.Log != own.overruled
-	_, position, _ := log.State()
 	if !hasSuccessor && !own.isUnusedAt(position) {
 		return nil, nil
 	}

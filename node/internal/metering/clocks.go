@@ -15,14 +15,8 @@ import (
 // the leader adds a checkpoint as soon as its clock jumps back. So each error that ends leaves a correct checkpoint,
 // which overrules the next error, even under another leader.
 
-const (
-	// probation is how long the clocks must stay ahead, without a break, before a horizon follows them. It's also how long
-	// a clock that was behind delays a horizon.
-	probation = 10 * time.Minute
-	// jumpPause is how old the last checkpoint must be before a jump ahead is recorded. It limits the entries for an unsteady
-	// clock. It also leaves a gap after each correct checkpoint, so that the log keeps it for longer than probation.
-	jumpPause = time.Minute
-)
+// probation is how long the clocks must stay ahead, without a break, before a horizon follows them.
+const probation = 10 * time.Minute
 
 // startTime is what this node's clock showed at its start. at is the same moment on the monotonic clock.
 type startTime struct{ clock, at time.Time }
@@ -77,8 +71,8 @@ func clockBefore(checkpoints []raftfsm.TimeCheckpoint, tick uint64, ago time.Dur
 	return from.ClockAt(then), from.Clock != 0
 }
 
-// recordJump adds a checkpoint if this node leads, and its clock has jumped since the last one. It doesn't need a meter,
-// because a later meter's first horizon depends on the checkpoints too.
+// recordJump adds a checkpoint if this node leads, and its clock has jumped back since the last one. It doesn't need a
+// meter, because a later meter's first horizon depends on the checkpoints too.
 func (s *Service) recordJump(ctx context.Context) error {
 	if _, leads := s.Node.Tick(); !leads {
 		return nil
@@ -93,9 +87,8 @@ func (s *Service) recordJump(ctx context.Context) error {
 	}
 	// A leader stamps its entries with the later of these. Any other clock could differ from each new checkpoint again.
 	now := raftfsm.TimeCheckpoint{Tick: tick, Clock: max(quorum.UnixNano(), s.Clock().UnixNano())}
-	last := checkpoints[len(checkpoints)-1]
-	jump := now.JumpSince(last)
-	if jump == 0 || jump > 0 && tick < last.Tick+uint64(jumpPause.Milliseconds()) {
+	// A jump ahead is left to the regular checkpoints. An entry with a wrong time would raise every later processed_at.
+	if now.JumpSince(checkpoints[len(checkpoints)-1]) >= 0 {
 		return nil
 	}
 	return s.recordTime(ctx)

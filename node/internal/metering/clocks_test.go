@@ -170,18 +170,34 @@ func TestAHorizonCatchesUpWithTheClock(t *testing.T) {
 		n.createMeter()
 		time.Sleep(time.Minute)
 		n.jump(-year, n.publish)
-		time.Sleep(12 * time.Minute)
+		time.Sleep(time.Minute)
+		n.publish()
+		time.Sleep(11 * time.Minute)
 		n.requireHorizonIsRight()
 
 		n.stop()
 		time.Sleep(time.Hour)
 		n.began = n.began.Add(time.Hour) // the log's own time stands still without a leader
 		n.start()
+		n.publish()
 		time.Sleep(n.keep + time.Minute)
 		n.requireHorizonIsRight()
 
 		before := n.fsm.TimeCheckpoints()
 		time.Sleep(10 * time.Minute)
 		require.Equal(t, before, n.fsm.TimeCheckpoints(), "a steady clock needs no entries")
+	})
+}
+
+func TestAShortJumpAheadLeavesNoTraceInAnIdleLog(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newTimedNode(t, time.Hour)
+		n.publish()
+		time.Sleep(5 * time.Minute)
+		before := n.Store.Applied()
+		n.jump(year)
+		time.Sleep(time.Minute)
+		require.Equal(t, before, n.Store.Applied())
 	})
 }

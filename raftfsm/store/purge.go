@@ -49,6 +49,8 @@ const (
 	compactionPatience = 3 * time.Second
 	// forgetPatience is how long a purge waits for the next entry of a request to forget rows.
 	forgetPatience = time.Second
+	// maxForgetWait limits those waits together, so that a long series of requests can't hold up an erasure.
+	maxForgetWait = 30 * time.Second
 )
 
 const purgeKeyLen = 1 + 8 + 8
@@ -193,6 +195,7 @@ func (e *PurgeRequest) expectsMore() bool { return len(e.Rows) > len(meter.Prefi
 // awaitLastRequest waits while rows are being forgotten, because a purge after each entry would rewrite the same tables
 // again and again. In the meantime, it deletes the blocks that retention removes.
 func (s *Store) awaitLastRequest(ctx context.Context, gen *generation) error {
+	overdue := time.After(maxForgetWait)
 	for {
 		s.stateMu.RLock()
 		queue := s.queue
@@ -202,6 +205,8 @@ func (s *Store) awaitLastRequest(ctx context.Context, gen *generation) error {
 		}
 		select {
 		case <-gen.trimmed: // each request signals this too
+		case <-overdue:
+			return nil
 		case <-time.After(forgetPatience):
 			return nil
 		case <-ctx.Done():

@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"runtime"
@@ -40,8 +41,12 @@ type Container struct {
 func (c *Container) Watch(ctx context.Context) {
 	defer c.heapBytes.Store(0)
 	defer goLimit.lowerTo(0)
+	var limit uint64
 	for ctx.Err() == nil {
-		limit, _ := memlimit.FromCgroup() // It's 0 if it's unknown or unlimited.
+		// A read can fail under load, for example without a free file descriptor. The last limit then still applies.
+		if current, err := memlimit.FromCgroup(); err == nil || errors.Is(err, memlimit.ErrNoLimit) {
+			limit = current
+		}
 		if limit == 0 {
 			return
 		}

@@ -98,14 +98,16 @@ test: ## the quick and the slow tests
 long_files = $(shell grep -l '^//go:build long' $$(go list -f '{{range .IgnoredGoFiles}}{{$$.Dir}}/{{.}} {{end}}' $(1)))
 tests_in = ^($(shell grep -ho '^func Test[[:alnum:]_]*' $(1) | cut -c6- | paste -sd'|' -))$$
 
+# As in "make test", the slowest package comes first.
 .PHONY: test-long
 test-long: FILES = $(call long_files,./...)
 test-long: ## the long tests
-	@$(WITH_PROGRAM) $(GO_TEST) -tags long -count=1 -parallel 4 -timeout 60m -run '$(call tests_in,$(FILES))' $(sort $(dir $(FILES)))
+	@$(WITH_PROGRAM) $(GO_TEST) -tags long -count=1 -p 3 -parallel 4 -timeout 60m -run '$(call tests_in,$(FILES))' \
+		./cluster/scenarios $(sort $(dir $(FILES)))
 
 .PHONY: test-releases
 test-releases: export ONCELOG_RELEASES = all
-test-releases: test-long ## the long tests, including those that run a release before the last one
+test-releases: test-long ## the long tests, including the ones that package this version or run an old one
 
 # The nodes of package cluster are separate programs, which the detector doesn't see. The
 # detector needs cgo, with which Pebble would compile zstd from C, although the store never uses it.

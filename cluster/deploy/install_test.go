@@ -9,11 +9,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cluster/internal/releases"
 )
 
 // "go install" must build the program from the module alone, as a proxy provides it. The program
 // must print its commit.
 func TestGoInstall(t *testing.T) {
+	releases.Nightly(t)
 	c := newCheckout(t, "checkout")
 	commit := c.run("git", "rev-parse", "HEAD")[:12]
 	const module = "github.com/oncelog/oncelog"

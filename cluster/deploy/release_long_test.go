@@ -10,11 +10,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/cluster/internal/releases"
 )
 
 // A release must be identical, byte for byte, if another user builds it in another directory and
 // with other tags. Its programs must print their version and commit.
 func TestRelease(t *testing.T) {
+	releases.Nightly(t)
 	first := newCheckout(t, "first")
 	sums := first.release()
 	require.Len(t, strings.Split(sums, "\n"), 5, "a program, its modules, and packages for Debian, Python and TypeScript")

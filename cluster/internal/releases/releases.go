@@ -45,8 +45,13 @@ var (
 	Last = Release{"0.8.0", "24d622b116ef46337777ffce0e7efc7977d5e1b2"}
 )
 
-// allVariable is "all" if tests should also run the releases before [Last].
-const allVariable = "ONCELOG_RELEASES"
+// Nightly skips a test that compiles a whole release, unless "make test-releases" runs it.
+func Nightly(t *testing.T) {
+	t.Helper()
+	if os.Getenv("ONCELOG_RELEASES") != "all" {
+		t.Skip(`builds a release: set ONCELOG_RELEASES=all, or run "make test-releases"`)
+	}
+}
 
 // root is the repository's root, as seen by the tests of a package directly below cluster.
 const root = "../.."
@@ -55,12 +60,12 @@ const root = "../.."
 var building sync.Mutex
 
 // Build returns the path of the release's program. A release never changes, so the program stays in
-// bin/releases for later runs. A test that needs a release before [Last] only runs in "make test-releases".
+// bin/releases for later runs. A test that needs a release before [Last] is [Nightly].
 func (r Release) Build(t testing.TB) string {
 	t.Helper()
 	nodetest.SkipShort(t)
-	if _, isTest := t.(*testing.T); isTest && r != Last && os.Getenv(allVariable) != "all" {
-		t.Skipf(`needs version %s: set %s=all, or run "make test-releases"`, r.Version, allVariable)
+	if test, ok := t.(*testing.T); ok && r != Last {
+		Nightly(test)
 	}
 	building.Lock()
 	defer building.Unlock()

@@ -33,9 +33,9 @@ type pages struct {
 	findings
 }
 
-// findings describe the damage with which bbolt can still open a file.
+// findings describe damage that doesn't keep bbolt from opening a file.
 type findings struct {
-	// damagedMeta is set unless both meta pages are intact. corrected has those that can be repaired.
+	// damagedMeta is set unless both meta pages are intact. corrected has the pages that can be repaired.
 	damagedMeta bool
 	corrected   []meta
 	// hidesEnd is set if a page at the end of a bucket has more elements than its header says.

@@ -101,7 +101,7 @@ func generationOf(sector []byte) uint64 { return order.Uint64(sector[4:]) }
 
 func isIntact(sector []byte) bool { return order.Uint32(sector) == store.Checksum(sector[4:]) }
 
-// correct repairs a sector in which one bit has flipped, and reports whether it could. At this length, CRC-32C
+// correct repairs a sector that has one flipped bit, and reports whether it could. At this length, CRC-32C
 // detects up to five flipped bits, so damage to four or fewer never passes for another single bit.
 func (l layout) correct(sector []byte) bool {
 	// Searching each sector of an overwritten file would take seconds.

@@ -126,7 +126,7 @@ func (t *text) readLine() ([]byte, error) {
 	}
 }
 
-// isLastLine reports whether the source has ended, and the text from an index on counts as a line.
+// isLastLine reports whether the source has ended, and the text that starts at an index counts as a line.
 func (t *text) isLastLine(begin int) bool {
 	rest := t.held[begin:]
 	switch {

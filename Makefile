@@ -87,41 +87,43 @@ test-short: ## the quick tests of the parts: those that start no nodes and compu
 		$$(go list ./... | grep -Ev '/oncelog/(cluster|docs)(/|$$)|/(node|acceptance)$$')
 
 # Tests of nodes mostly wait, so more packages run at once than there are cores, the slowest first.
-# Their syncs cost less in memory. "make race" and "make test-long" use the usual temporary directory.
+# Their syncs cost less in memory. "make race-all" and "make test-long" use the usual temporary directory.
 .PHONY: test
 test: export TMPDIR ?= $(FAST_TMPDIR)
 test: ## the quick and the slow tests
 	@$(WITH_PROGRAM) $(GO_TEST) -p 4 -timeout 20m ./cluster/scenarios ./node ./cmd/oncelog/internal/acceptance ./cluster/packages ./raftfsm/... ./...
 	@for language in python node; do cluster/packages/find $$language >/dev/null || true; done
 
-# The tag adds the long tests to the others, so the targets name the tests of the files that need it.
-long_files = $(shell grep -l '^//go:build long' $$(go list -f '{{range .IgnoredGoFiles}}{{$$.Dir}}/{{.}} {{end}}' $(1)))
-tests_in = ^($(shell grep -ho '^func Test[[:alnum:]_]*' $(1) | cut -c6- | paste -sd'|' -))$$
-
-# As in "make test", the slowest package comes first.
+# The tag adds the long tests to the others, so -run names the tests of the files that need it.
+# As in "make test", the packages that wait the longest come first.
 .PHONY: test-long
-test-long: FILES = $(call long_files,./...)
+test-long: IGNORED = $(shell go list -f '{{range .IgnoredGoFiles}}{{$$.Dir}}/{{.}} {{end}}' ./...)
+test-long: FILES = $(shell grep -l '^//go:build long' $(IGNORED))
+test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6- | paste -sd'|' -)
 test-long: ## the long tests
-	@$(WITH_PROGRAM) $(GO_TEST) -tags long -count=1 -p 3 -parallel 4 -timeout 60m -run '$(call tests_in,$(FILES))' \
-		./cluster/scenarios $(sort $(dir $(FILES)))
+	@$(WITH_PROGRAM) $(GO_TEST) -tags long -count=1 -p 3 -parallel 4 -timeout 60m -run '^($(NAMES))$$' \
+		./cluster/scenarios ./node $(sort $(dir $(FILES)))
 
 .PHONY: test-releases
 test-releases: export ONCELOG_RELEASES = all
 test-releases: test-long ## the long tests, including the ones that package this version or run an old one
 
-# The nodes of package cluster are separate programs, which the detector doesn't see. The
-# detector needs cgo, with which Pebble would compile zstd from C, although the store never uses it.
-RACE = -race -tags long,pebblegozstd $$(go list ./... | grep -v /cluster) ./cluster/clustertest
+# The nodes of package cluster are separate programs, which the detector doesn't see.
+IN_ONE_PROCESS = $(shell go list ./... | grep -v /cluster | sed 's|^github.com/oncelog/oncelog|.|') ./cluster/clustertest
+# The acceptance tests mostly repeat the goroutines of package node.
+CONCURRENT = $(filter-out %/acceptance/,$(sort $(dir $(shell \
+	grep -lE '^[[:space:]]*go |errgroup|"sync|AfterFunc' $(addsuffix /*.go,$(IN_ONE_PROCESS))))))
+# The detector needs cgo, with which Pebble would compile zstd from C, although the store never uses it.
+RACE = -race -tags long,pebblegozstd ./node ./raftfsm/store $(CONCURRENT)
 
-# The long tests of the commands run one step after another, so the detector only sees them at night.
-.PHONY: race race-long
-race: SKIP = $(call tests_in,$(call long_files,./cmd/...))
-race: ## the tests of what runs in one process, with the race detector; it needs a C compiler
-race-long: SKIP =
-race-long: ## the same, including the long tests of the commands
-race race-long:
-	CGO_ENABLED=1 GORACE=suppressions=$(CURDIR)/.ci/race-suppressions \
-		$(GO_TEST) -count=1 -parallel 4 -timeout 40m -skip '$(SKIP)' $(RACE)
+.PHONY: race race-all
+race: export TMPDIR ?= $(FAST_TMPDIR)
+race: ## the tests of the packages with goroutines or locks, with the race detector; it needs a C compiler
+race-all: RACE += $(IN_ONE_PROCESS)
+race-all: ## the same for all tests that run in one process, including the acceptance tests
+race race-all:
+	CGO_ENABLED=1 GORACE="suppressions=$(CURDIR)/.ci/race-suppressions atexit_sleep_ms=0" \
+		$(GO_TEST) -count=1 -parallel 4 -timeout 40m $(RACE)
 
 # Only compiles, so that "make race" can start sooner.
 .PHONY: race-build

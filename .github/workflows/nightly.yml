@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [chaos, fuzz, vulncheck, test-releases, race-long]
+        target: [chaos, fuzz, vulncheck, test-releases, race-all]
         include:
           # strace attaches to running nodes to make their disks slow or fail.
           - { target: chaos, rights: --cap-add SYS_PTRACE }

@@ -36,6 +36,7 @@ func TestDismissAndUnfenceReportAFailedWrite(t *testing.T) {
 	awaitLostChanges(t, restored.Node, change) // until the restored log knows that it yields, it accepts events
 	awaitRefused(t, restored.Node)
 
+	awaitJournal(t, old.Node)
 	blockIdentityFile(t, old.c.DataDir)
 	_, err := old.Dismiss(t.Context(), []string{view.LostChanges[0].ID})
 	require.ErrorContains(t, err, "couldn't save the change")
@@ -74,6 +75,7 @@ func startRestored(t *testing.T, from *backup.File) *restartable {
 	n.restart()
 	t.Cleanup(func() { _ = n.Close() })
 	awaitReady(t, n.Node)
+	awaitJournal(t, n.Node) // its creation writes the identity file too
 	return n
 }
 

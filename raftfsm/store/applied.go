@@ -18,8 +18,9 @@ var ErrFormat = errors.New("unknown format version")
 // appliedStateVersion is the version of the whole key space.
 // A store changes to extendedVersion with its first schema or erasure, to meteredVersion with its
 // first meter, to filteredVersion with [Step.Filters], to holdsVersion with [Step.Holds], to
-// balancesVersion with its first balance, to statementsVersion with its first balance that has statements, and to
-// functionsVersion with its first meter that isn't [meter.Meter.IsClassic], or gets a keep later.
+// balancesVersion with its first balance, to statementsVersion with its first balance that has statements, to
+// functionsVersion with its first meter that isn't [meter.Meter.IsClassic], or gets a keep later, and to
+// erasVersion with its first retention rule that lets keys expire.
 // Earlier versions would ignore those, so they must not open the store after that.
 const (
 	appliedStateVersion = 3
@@ -30,11 +31,12 @@ const (
 	balancesVersion     = 8
 	statementsVersion   = 9
 	functionsVersion    = 10
+	erasVersion         = 11
 )
 
 // appliedStateLen is the length of an encoded appliedState:
 //
-//	 0  u8       version, 3 to 10
+//	 0  u8       version, 3 to 11
 //	 1  2 × u64  log index, term
 //	17  4 × u64  received, unique, duplicates, conflicts
 //	49  u64      blocks
@@ -64,8 +66,10 @@ type appliedState struct {
 	balances bool
 	// statements means that the version is at least statementsVersion. It requires balances.
 	statements bool
-	// functions means that the version is functionsVersion. It requires statements.
+	// functions means that the version is at least functionsVersion. It requires statements.
 	functions bool
+	// eras means that the version is erasVersion. It requires functions.
+	eras bool
 }
 
 // raiseFor raises the version as far as a new meter requires.
@@ -86,6 +90,7 @@ func (a *appliedState) raiseTo(version int) {
 	a.balances = true
 	a.statements = a.statements || version >= statementsVersion
 	a.functions = a.functions || version >= functionsVersion
+	a.eras = a.eras || version >= erasVersion
 }
 
 // appendMeters appends what version 5 adds to the applied state and to its hashes.
@@ -131,6 +136,9 @@ func (a *appliedState) encode() []byte {
 	if a.functions {
 		b[0] = functionsVersion
 	}
+	if a.eras {
+		b[0] = erasVersion
+	}
 	return b
 }
 
@@ -143,13 +151,14 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 		return a, fmt.Errorf("%w %d, from before the first release; this program knows %d and converts no older one",
 			ErrFormat, value[0], appliedStateVersion)
 	}
-	if value[0] > functionsVersion {
+	if value[0] > erasVersion {
 		return a, fmt.Errorf("%w %d; this program knows %d to %d",
-			ErrFormat, value[0], appliedStateVersion, functionsVersion)
+			ErrFormat, value[0], appliedStateVersion, erasVersion)
 	}
 	a.balances = value[0] >= balancesVersion
 	a.statements = value[0] >= statementsVersion
 	a.functions = value[0] >= functionsVersion
+	a.eras = value[0] >= erasVersion
 	// Each version only appends to the one before, so the newest part is decoded and cut off first.
 	a.holds.used = value[0] >= holdsVersion
 	if a.holds.used {

@@ -41,7 +41,14 @@ type TopicStats struct {
 	// Retained is how many events retention hasn't removed. Bytes is their total size.
 	Retained uint64
 	Bytes    uint64
+	// ExpiredKeys is how many of the events have lost their keys, see [RetentionRule.KeepKeys].
+	ExpiredKeys uint64
+	// KeyHorizon is the greatest timestamp of any expired key, or zero. An event with an unknown key must be dated later.
+	KeyHorizon time.Time
 }
+
+// Keys returns how many of the stored events still have their keys.
+func (t TopicStats) Keys() uint64 { return t.Count - t.ExpiredKeys }
 
 // Role is a node's role in the Raft cluster.
 type Role string
@@ -158,6 +165,8 @@ type Vitals struct {
 	Restored bool `json:"restored,omitzero"`
 	// MemoryWarning names the settings to raise if a lack of memory slows the node down. Its wording can change.
 	MemoryWarning string `json:"memory_warning,omitzero"`
+	// KeyWarning explains why keys outlive their [RetentionRule.KeepKeys]. Only the leader sets it. Its wording can change.
+	KeyWarning string `json:"key_warning,omitzero"`
 	// StoreBytes is the size of the node's store on disk, including its index and its columns.
 	StoreBytes uint64 `json:"store_bytes,omitzero"`
 	// CopyLacksBytes is how much more free disk space the node would need if it had to get a full copy of the

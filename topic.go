@@ -8,7 +8,7 @@ import (
 
 // RetentionRule defines how long the log keeps the events of a topic. Events beyond any of the
 // limits are removed, the oldest first. If a removed event is published again, it's still a
-// duplicate.
+// duplicate, unless KeepKeys has let its key expire.
 //
 // Events are removed in blocks, so the log often keeps a few more than the rule requires, and never
 // fewer.
@@ -32,7 +32,14 @@ type RetentionRule struct {
 	// Literal means that Topic ends in *, but isn't a prefix. Only version 0.1.0 could set such a
 	// rule, and an upgrade must not extend it to other topics.
 	Literal bool
+	// KeepKeys lets the keys of removed events expire, so that the topic stops growing. A retry within this time is a
+	// duplicate. A later retry is never stored if it has its original timestamp, but may be stored again if it has a new
+	// one. KeepKeys needs a Topic, and must be at least [MinKeepKeys] and MaxAge. With 0, keys are permanent.
+	KeepKeys time.Duration
 }
+
+// MinKeepKeys is the shortest [RetentionRule.KeepKeys].
+const MinKeepKeys = time.Minute
 
 // Validate returns a [*ValidationError] unless the rule can be set. It needs either a limit or
 // Forever, an age in whole seconds, and a topic that an event can have.
@@ -50,7 +57,24 @@ func (r *RetentionRule) Validate() error {
 	hasLimit := r.MaxAge != 0 || r.MaxEvents != 0 || r.MaxBytes != 0
 	f.check(hasLimit || r.Forever, "", "must have max_age_seconds, max_events, max_bytes or forever")
 	f.check(!hasLimit || !r.Forever, "/forever", "can't be combined with a limit")
+	f.add("/keep_keys_seconds", r.keepKeysFault())
 	return f.err("retention rule")
+}
+
+func (r *RetentionRule) keepKeysFault() string {
+	switch {
+	case r.KeepKeys == 0:
+		return ""
+	case r.Topic == "":
+		return "can't be part of the default rule; name a topic or a prefix"
+	case r.Forever:
+		return "can't be combined with forever, because an event keeps its key until it's removed"
+	case r.KeepKeys < MinKeepKeys || r.KeepKeys%time.Second != 0:
+		return "must be a whole number of at least 60"
+	case r.KeepKeys < r.MaxAge:
+		return "must be at least max_age_seconds, because an event keeps its key until it's removed"
+	}
+	return ""
 }
 
 // The limits of schemas.

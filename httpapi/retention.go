@@ -48,7 +48,7 @@ func (s *Server) setRetention(w http.ResponseWriter, r *http.Request) error {
 		if err == nil {
 			s.audit(r).Info("retention set",
 				"topic", rule.Topic, "max_age", rule.MaxAge, "max_events", rule.MaxEvents, "max_bytes", rule.MaxBytes,
-				"forever", rule.Forever)
+				"forever", rule.Forever, "keep_keys", rule.KeepKeys)
 		}
 		return &rule, err
 	}, wire.AppendRule)

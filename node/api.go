@@ -117,6 +117,9 @@ func (s service) Enqueue(ctx context.Context, events []oncelog.Event) error {
 	if err := s.checkPayloads(ctx, events); err != nil {
 		return err
 	}
+	if err := s.keys.Check(ctx, events); err != nil {
+		return err
+	}
 	if _, err := s.meters.Check(ctx, events, false); err != nil {
 		return err
 	}

@@ -55,18 +55,22 @@ func (n *Node) propose(ctx context.Context, command []byte, from uuid.UUID) ([]s
 	if err := n.gate.Check(ctx, raftfsm.KindOf(command)); err != nil {
 		return nil, fmt.Errorf("%w: %w", oncelog.ErrNotApplied, err)
 	}
-	if b.Holds != nil {
-		// Until the term is open, the log's own time may still jump ahead, which would cut a hold short.
+	if b.Holds != nil || hasOperation(&b, raftfsm.ChangeEra) {
+		// Until the term is open, the log's own time may still jump ahead, which would cut a hold or a key's life short.
 		if _, err := n.group.Leads(); err != nil {
 			return nil, err
 		}
 	}
-	if slices.ContainsFunc(b.Operations, func(o raftfsm.Operation) bool { return o.Code == raftfsm.TakeLanes }) {
+	if hasOperation(&b, raftfsm.TakeLanes) {
 		if command, err = n.prepareClaim(ctx, command, b); err != nil {
 			return nil, err
 		}
 	}
 	return n.sequencer.Submit(command)
+}
+
+func hasOperation(b *raftfsm.Batch, code raftfsm.OperationCode) bool {
+	return slices.ContainsFunc(b.Operations, func(o raftfsm.Operation) bool { return o.Code == code })
 }
 
 // checkBatchCommand decodes a command that a node sent. It returns an error unless the command

@@ -63,6 +63,9 @@ func (n *Node) placeHolds(ctx context.Context, holds []oncelog.Hold) (results []
 	if err := n.topics.Check(events); err != nil {
 		return nil, err
 	}
+	if err := n.keys.CheckHolds(ctx, events); err != nil {
+		return nil, err
+	}
 	limits, err := n.meters.CheckHolds(ctx, events)
 	if err != nil {
 		return nil, err

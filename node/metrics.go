@@ -7,6 +7,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/metrics"
 	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 // countAnswer records the outcome of published events.
@@ -16,6 +17,10 @@ func (n *Node) countAnswer(events int, a raftfsm.BatchResult) {
 		return
 	}
 	n.metrics.Publish.Applied(a.Outcomes)
+	// A publisher that doesn't wait gets no error.
+	if store.HasTooOld(a.Outcomes) {
+		n.config.Logger.Warn("events became too old to check for duplicates while they were queued, and were left out")
+	}
 }
 
 // scrapeNode reports this node's view of itself to Prometheus.

@@ -23,6 +23,7 @@ import (
 	"github.com/oncelog/oncelog/node/internal/conflicts"
 	"github.com/oncelog/oncelog/node/internal/erase"
 	"github.com/oncelog/oncelog/node/internal/gate"
+	"github.com/oncelog/oncelog/node/internal/keys"
 	"github.com/oncelog/oncelog/node/internal/leaderclock"
 	"github.com/oncelog/oncelog/node/internal/metering"
 	"github.com/oncelog/oncelog/node/internal/schemas"
@@ -71,6 +72,7 @@ type Node struct {
 	conflicts *conflicts.Reviewer
 	eraser    *erase.Eraser
 	meters    *metering.Service
+	keys      keys.Service
 	// copier is nil without Config.BackupTo.
 	copier *archive.Copier
 	// aggregations shares this node's memory and cores among the scans for totals.

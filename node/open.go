@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog/node/follow"
 	"github.com/oncelog/oncelog/node/ingest"
 	"github.com/oncelog/oncelog/node/internal/gate"
+	"github.com/oncelog/oncelog/node/internal/keys"
 	"github.com/oncelog/oncelog/node/membership"
 	"github.com/oncelog/oncelog/node/monitor"
 	"github.com/oncelog/oncelog/node/retention"
@@ -190,6 +191,10 @@ func (n *Node) startRaft() error {
 	n.aggregations = aggregate.NewRunner(n.group.Store)
 	n.meters = n.newMetering()
 	n.retention.Uncounted = n.meters.Uncounted
+	n.keys = keys.Service{
+		Cluster: n.asCluster(), FSM: n.group.FSM, Store: n.group.Store, Logger: logger.With("component", "keys"),
+		Clock: n.config.Clock, Tick: delegate{n}.Tick, Ago: n.meters.Ago,
+	}
 	n.gate = &gate.Gate{
 		FSM: n.group.FSM, Roster: n.cluster, Group: n.group,
 		Rounds: make(chan map[uuid.UUID]membership.Status, 1), Logger: logger,

@@ -38,8 +38,8 @@ func (n *Node) Publish(ctx context.Context, e oncelog.Event) (oncelog.Receipt, e
 // the same order. A batch can have up to [oncelog.MaxBatchEvents] events with
 // [oncelog.MaxBodyBytes] of payload. PublishBatch removes white space between the tokens of a
 // payload. A new event that doesn't match its topic's [oncelog.Schema] is invalid, and so is one
-// with [oncelog.Limits] that can't be applied. An event that exceeds a limit doesn't stop the batch: its
-// receipt has the status [oncelog.Refused].
+// with [oncelog.Limits] that can't be applied, or with a timestamp that [oncelog.RetentionRule.KeepKeys] rules out.
+// An event that exceeds a limit doesn't stop the batch: its receipt has the status [oncelog.Refused].
 //
 // PublishBatch waits until ctx ends, but no longer than [Config.RequestTimeout]. After an
 // [oncelog.ErrOutcomeUnknown], the events may have been stored. After an [oncelog.ErrInvalid],
@@ -86,6 +86,9 @@ func (n *Node) storeEvents(
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	if err := n.topics.Check(events); err != nil {
+		return nil, err
+	}
+	if err := n.keys.Check(ctx, events); err != nil {
 		return nil, err
 	}
 	limits, err := n.meters.Check(ctx, events, true)

@@ -65,6 +65,7 @@ func (n *Node) start() {
 	}
 	n.background.Go(func() { n.eraser.Run(ctx) })
 	n.background.Go(func() { n.meters.Run(ctx) })
+	n.background.Go(func() { n.keys.Run(ctx) })
 	n.background.Go(func() { n.aggregations.RunIndex(ctx) })
 	n.background.Go(func() { n.aggregations.WatchMemory(ctx) })
 	n.background.Go(n.proposer.Run)

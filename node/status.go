@@ -70,6 +70,7 @@ func (n *Node) status() membership.Status {
 	s.Index = n.indexStatus()
 	s.Columns = n.columnStatus()
 	s.MemoryWarning = n.memoryWarning()
+	s.KeyWarning = n.keys.Warning()
 	s.Conflicts = n.conflicts.Recent()
 	s.Backup = n.backupReport()
 	n.guard.Tell(&s)

@@ -64,10 +64,12 @@ const (
 	// KindFunctions is a KindStatements that may also create a meter with several functions or any window, and make
 	// a meter's rows expire.
 	KindFunctions Kind = 13
+	// KindEras is a KindFunctions that may also set a retention rule that lets keys expire, and change their eras.
+	KindEras Kind = 14
 
 	// LatestKind is the latest kind that this program understands. Nodes exchange it, because a
 	// leader must not write a kind at which another node would stop.
-	LatestKind = KindFunctions
+	LatestKind = KindEras
 )
 
 // The layout of a command, in big endian:

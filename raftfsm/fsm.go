@@ -127,7 +127,7 @@ func (f *FSM) decodeTransaction(logs []*raft.Log, responses []any) (steps []stor
 		}
 		bytes += len(log.Data)
 		// A state hash describes the state at its entry, which the nodes compare.
-		if store.HasStateHash(log.Index) || f.endsForMeters(steps[before:], bytes) {
+		if store.HasStateHash(log.Index) || f.endsForMeters(steps[before:], bytes) || endsForEras(steps) {
 			return steps, i + 1, nil
 		}
 	}
@@ -192,6 +192,7 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 	if HasTick(log.Data) && f.usesHolds {
 		steps = append(steps, store.Step{Tick: now, Expire: true})
 	}
+	keyRule := f.keyRule()
 	results := make([]BatchResult, len(c.Batches))
 	for i := range c.Batches {
 		b, result := &c.Batches[i], &results[i]
@@ -218,11 +219,11 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 		default:
 			steps = append(steps, store.Step{
 				Index: log.Index, Records: b.Records, Limits: b.Limits, ProcessedAt: f.clock, Repeated: status.repeated,
-				IDs: status.ids, Outcomes: &result.Outcomes,
+				IDs: status.ids, Outcomes: &result.Outcomes, Rule: keyRule,
 			})
 		}
 	}
-	return steps, results, nil
+	return f.appendEraStep(steps), results, nil
 }
 
 // Digest is a hash of the whole state. Nodes with the same applied index have the same digest.

@@ -97,7 +97,7 @@ var traces = map[Kind]func(*machine) bool{
 	KindMeters:   func(m *machine) bool { return m.meters.Last > 0 },
 	KindFilters: func(m *machine) bool {
 		hasConditions := func(c *consumer.Consumer) bool { return len(c.Settings.Where) > 0 }
-		needsKind := func(r oncelog.RetentionRule) bool { return kindOfRule(r) == KindFilters }
+		needsKind := func(r oncelog.RetentionRule) bool { return kindOfRule(r) >= KindFilters }
 		return slices.ContainsFunc(m.consumers.All(), hasConditions) || slices.ContainsFunc(m.rules.sorted(), needsKind)
 	},
 	KindHolds:    func(m *machine) bool { return m.usesHolds },
@@ -106,6 +106,7 @@ var traces = map[Kind]func(*machine) bool{
 		return slices.ContainsFunc(m.meters.All, func(m *meter.Meter) bool { return m.Statements })
 	},
 	KindFunctions: func(m *machine) bool { return m.usesFunctions },
+	KindEras:      func(m *machine) bool { return m.usesEras },
 }
 
 // Uses reports whether the state shows that a kind of command is in use. A node that doesn't know

@@ -107,6 +107,7 @@ func ruleCommand(r oncelog.RetentionRule) []string {
 		topic = []string{r.Topic}
 	}
 	flags := slices.Concat(flagFor("max-age", r.MaxAge), flagFor("max-events", r.MaxEvents), flagFor("max-bytes", r.MaxBytes))
+	flags = append(flags, flagFor("keep-keys", r.KeepKeys)...)
 	if r.Forever {
 		flags = append(flags, "--forever")
 	}

@@ -144,6 +144,9 @@ func describeRule(r oncelog.RetentionRule) string {
 	if r.MaxBytes > 0 {
 		limits = append(limits, fmt.Sprint(r.MaxBytes, " bytes"))
 	}
+	if r.KeepKeys > 0 {
+		limits = append(limits, "keys for "+r.KeepKeys.String())
+	}
 	if r.Forever {
 		limits = append(limits, "forever")
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
@@ -59,6 +60,12 @@ type machine struct {
 	meters meter.Set
 	// These are [store.Holds.Used] and [store.Store.UsesFunctions], with the changes of the transaction in progress.
 	usesHolds, usesFunctions bool
+	// usesEras is like usesHolds. eraStep collects what the entry in progress does to eras.
+	usesEras    bool
+	eraStep     store.EraStep
+	grantTopics grantTopics
+	// keyHorizon is [store.Store.KeyHorizon]. A drop ends its transaction, so all nodes get the same result.
+	keyHorizon func(topic string) time.Time
 	// hasTopic is [store.Store.HasTopic] at the current place in the log. It's only set while operations are
 	// applied.
 	hasTopic func(name string) bool
@@ -112,6 +119,8 @@ func (m *machine) mirror(s *store.Store) {
 	m.meters = s.MeterSet()
 	m.usesHolds = s.Holds().Used
 	m.usesFunctions = s.UsesFunctions()
+	m.usesEras = s.UsesEras()
+	m.keyHorizon = s.KeyHorizon
 }
 
 // decodeMetadata decodes the machine from its metadata. unknown contains the names of the entries
@@ -138,6 +147,8 @@ func decodeMetadata(entries map[string][]byte) (m *machine, unknown []string, er
 			m.repeatsClaims = true
 		case name == metaRetention:
 			m.rules, err = decodeRules(value)
+		case name == metaGrantTopics:
+			m.grantTopics, err = decodeGrantTopics(value)
 		case name == metaTimeline:
 			m.timeline, err = decodeList[TimeCheckpoint](value)
 		case name == metaKinds:
@@ -262,8 +273,8 @@ func (m *machine) change(name string, value []byte) {
 
 // digestOf returns the digest of the whole state except what earlier versions don't know: the
 // ancestors, repeatsClaims, the timeline, the kinds and the manual changes. It's the SHA-256 of the
-// store's digest, the encoded machine, the length of the rules, the rules, the tokens, the consumers, the schemas and
-// the erasures.
+// store's digest, the encoded machine, the length of the rules, the rules, the tokens, the consumers, the schemas,
+// the erasures and the topics of grants.
 func digestOf(s store.State, encoded []byte, m *machine) Digest {
 	h := sha256.New()
 	h.Write(s.Digest[:])
@@ -277,6 +288,7 @@ func digestOf(s store.State, encoded []byte, m *machine) Digest {
 	}
 	h.Write(m.schemas.appendTo(nil))
 	h.Write(m.erasures.encode())
+	h.Write(m.grantTopics.encode())
 	return Digest(h.Sum(nil))
 }
 

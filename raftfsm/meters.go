@@ -26,6 +26,8 @@ var (
 	ErrGrantsTaken = errors.New("another meter gets its grants from this topic")
 	// ErrGrantsStored means that the topic of grants has had events, which a new balance would never count.
 	ErrGrantsStored = errors.New("the topic of grants has already had events")
+	// ErrGrantsExpired means that keys of the topic of grants have expired, so a repeated grant could count twice.
+	ErrGrantsExpired = errors.New("keys of the topic of grants have expired")
 )
 
 // NewCreateMeter returns the operation that creates the meter with the result of [meter.Define]. Its
@@ -103,11 +105,16 @@ func (d *draft) createMeter(o *Operation) {
 		d.result = 0
 		return
 	}
+	if m.IsBalance() && d.usesEras && !d.keyHorizon(m.Grants).IsZero() {
+		d.reject(ErrGrantsExpired)
+		return
+	}
 	d.usesHolds = d.usesHolds || m.IsBalance() // its version of the store includes holds
 	if !m.IsClassic() {
 		d.useFunctions()
 	}
 	d.meters = d.meters.With(m)
+	d.noteGrantTopics()
 	d.result = 1
 	d.step.Meters = append(d.step.Meters, store.MeterChange{Create: m})
 }

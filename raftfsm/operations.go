@@ -67,6 +67,8 @@ const (
 	AdvanceHorizon OperationCode = 19
 	// RemoveRows removes hidden rows of the meter Subject, see [NewRemoveRows].
 	RemoveRows OperationCode = 20
+	// ChangeEra ends, surveys or drops an era of a topic's keys, see [FSM.PlanEras].
+	ChangeEra OperationCode = 21
 )
 
 // declaration contains everything that the codec and the state machine know about an operation.
@@ -103,6 +105,7 @@ var declarations = map[OperationCode]declaration{
 	SetKeep:        {KindFunctions, checkKeep, (*draft).setKeep, false},
 	AdvanceHorizon: {KindFunctions, hasLength(horizonBytes, horizonBytes), (*draft).advanceHorizon, false},
 	RemoveRows:     {KindFunctions, hasLength(1, MaxCommandBytes), (*draft).removeRows, false},
+	ChangeEra:      {KindEras, checkEraChange, (*draft).changeEra, false},
 }
 
 // timeCheckpointDeclaration declares an operation without a code of its own, see [timeSubject].
@@ -237,7 +240,7 @@ var rejections = []error{
 	consumer.ErrTooMany, consumer.ErrUnknown, consumer.ErrFixed, consumer.ErrLost, consumer.ErrChanged,
 	ErrTooManySchemas, ErrTooManyErased,
 	ErrTooManyMeters, ErrMeterFixed, ErrUnknownMeter,
-	ErrGrantsTaken, ErrGrantsStored,
+	ErrGrantsTaken, ErrGrantsStored, ErrGrantsExpired,
 }
 
 // IsRejection reports whether err means that operations weren't applied, and never will be.

@@ -42,7 +42,7 @@ func IsRoutineExcept(entry *raft.Log, mark Operation) bool {
 func (o *Operation) isRoutine() bool {
 	switch o.Code {
 	// A checkpoint of time has the code of a trim.
-	case TrimTopic, SkipClaims, BackfillMeter, ExpireHolds, AdvanceHorizon, RemoveRows:
+	case TrimTopic, SkipClaims, BackfillMeter, ExpireHolds, AdvanceHorizon, RemoveRows, ChangeEra:
 		return true
 	case AckClaim: // see NewPurge
 		ack, _ := consumer.DecodeAck(o.Argument) // check has accepted it

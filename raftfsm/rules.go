@@ -33,6 +33,7 @@ const metaRetention = "retention"
 //	0  u8       length of the topic, 0 for the default rule
 //	1           topic
 //	   3 × u64  seconds, events, bytes; 0 means no limit
+//	   u64      only with keepKeysFlag: the seconds for which keys are kept
 const ruleBytes = 1 + 3*8
 
 // These flags share the u64 of the seconds, and need [KindFilters]. A topic that ends in * is only a
@@ -40,6 +41,8 @@ const ruleBytes = 1 + 3*8
 const (
 	prefixFlag  = 1 << 63
 	foreverFlag = 1 << 62
+	// keepKeysFlag needs [KindEras].
+	keepKeysFlag = 1 << 61
 )
 
 // A resting rule removes nothing until someone sets it again. Earlier versions don't know resting
@@ -68,11 +71,17 @@ func flagsOf(r oncelog.RetentionRule) (flags uint64) {
 	if r.Forever {
 		flags |= foreverFlag
 	}
+	if r.KeepKeys > 0 {
+		flags |= keepKeysFlag
+	}
 	return flags
 }
 
 // kindOfRule returns the kind of command that a rule needs, or 0 if any kind will do.
 func kindOfRule(r oncelog.RetentionRule) Kind {
+	if r.KeepKeys > 0 {
+		return KindEras
+	}
 	if flagsOf(r) != 0 {
 		return KindFilters
 	}
@@ -87,7 +96,11 @@ func appendRule(dst []byte, r oncelog.RetentionRule) []byte {
 		seconds = min(seconds+restingSeconds, maxSeconds)
 		events, bytes = events|restingLimit, bytes|restingLimit
 	}
-	return append(dst, encodeList([]uint64{seconds | flagsOf(r), events, bytes})...)
+	numbers := []uint64{seconds | flagsOf(r), events, bytes}
+	if r.KeepKeys > 0 {
+		numbers = append(numbers, uint64(r.KeepKeys/time.Second))
+	}
+	return append(dst, encodeList(numbers)...)
 }
 
 // decodeRule decodes the first rule in data.
@@ -97,7 +110,7 @@ func decodeRule(data []byte) (r oncelog.RetentionRule, rest []byte, err error) {
 	}
 	end := 1 + int(data[0])
 	numbers := data[end:]
-	flags := binary.BigEndian.Uint64(numbers) & (prefixFlag | foreverFlag)
+	flags := binary.BigEndian.Uint64(numbers) & (prefixFlag | foreverFlag | keepKeysFlag)
 	seconds := binary.BigEndian.Uint64(numbers) &^ flags
 	if seconds > maxSeconds {
 		return r, nil, fmt.Errorf("a retention rule of %d seconds", seconds)
@@ -113,11 +126,19 @@ func decodeRule(data []byte) (r oncelog.RetentionRule, rest []byte, err error) {
 		r.Resting = true
 	}
 	r.MaxAge = time.Duration(seconds) * time.Second
+	rest = numbers[24:]
+	if flags&keepKeysFlag != 0 {
+		if len(rest) < 8 || binary.BigEndian.Uint64(rest) > maxSeconds {
+			return r, nil, fmt.Errorf("a retention rule for %q without a valid time for its keys", r.Topic)
+		}
+		r.KeepKeys = time.Duration(binary.BigEndian.Uint64(rest)) * time.Second
+		rest = rest[8:]
+	}
 	r.Literal = flagsOf(r)&^flags == prefixFlag
 	if flagsOf(r) != flags {
 		return r, nil, fmt.Errorf("a retention rule for %q with the flags %#x", r.Topic, flags)
 	}
-	return r, numbers[24:], nil
+	return r, rest, nil
 }
 
 func checkRule(o *Operation) error {
@@ -137,6 +158,26 @@ func (d *draft) applyRule(o *Operation) {
 		delete(d.rules, rule.Topic)
 	}
 	d.change(metaRetention, d.rules.encode())
+	// Even a removal can put topics under a rule with keep-keys.
+	if d.usesEras || rule.KeepKeys > 0 {
+		d.useEras()
+	}
+}
+
+// find returns the rule of a topic: the one with its name, or else the one with the longest prefix, or else the default
+// rule. It decides which topics get eras, so it's part of the log's format.
+func (r rules) find(topic string) oncelog.RetentionRule {
+	if rule, ok := r[topic]; ok {
+		return rule
+	}
+	pattern := []byte(topic)
+	for end := len(topic); end > 0; end-- {
+		pattern = append(pattern[:end], '*')
+		if rule, ok := r[string(pattern)]; ok && !rule.Literal {
+			return rule
+		}
+	}
+	return r[""]
 }
 
 // rest returns a copy of the rules. Each rule that could remove events rests there.

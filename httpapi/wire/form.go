@@ -22,7 +22,6 @@ type form struct {
 // fields and the names of the API, so Go can convert one to the other.
 var typeForms = []form{
 	like(func(s *oncelog.Stats) any { return (*statsDocument)(s) }),
-	like(func(t *oncelog.TopicStats) any { return (*topicDocument)(t) }),
 	like(func(c *oncelog.Cluster) any { return (*clusterDocument)(c) }),
 	like(func(h *oncelog.Health) any { return (*healthDocument)(h) }),
 	like(func(c *oncelog.LostChange) any { return (*lostChangeDocument)(c) }),
@@ -41,6 +40,7 @@ var typeForms = []form{
 	like(func(s *oncelog.Skipped) any { return (*skippedDocument)(s) }),
 	like(func(w *oncelog.Warning) any { return (*warningDocument)(w) }),
 	like(func(t *access.Token) any { return (*tokenDocument)(t) }),
+	copied(newTopicDocument, (*topicDocument).stats),
 	copied(newErasureRecordDocument, (*erasureRecordDocument).record),
 	copied(newChangeDocument, (*changeDocument).change),
 	copied(newConsumerDocument, (*consumerDocument).consumer),

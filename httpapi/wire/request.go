@@ -43,16 +43,17 @@ func (d *Decoder) maxElements() int64 {
 // numberLimits has the smallest and the largest value of numbers in requests. All other numbers
 // must be at least 1.
 var numberLimits = map[string][2]uint64{
-	"after":           {0, math.MaxUint64 - 1},
-	"lanes":           {1, oncelog.MaxLanes},
-	"lease_seconds":   {1, uint64(oncelog.MaxLease / time.Second)},
-	"limit":           {1, oncelog.MaxClaimEvents},
-	"max_age_seconds": {1, uint64(math.MaxInt64 / time.Second)},
-	"max_attempts":    {0, oncelog.MaxAttempts},
-	"rate":            {0, math.MaxInt},
-	"retry_seconds":   {0, uint64(oncelog.MaxRetryPause / time.Second)},
-	"through":         {0, math.MaxUint64},
-	"wait":            {0, uint64(oncelog.MaxClaimWait / time.Second)},
+	"after":             {0, math.MaxUint64 - 1},
+	"keep_keys_seconds": {uint64(oncelog.MinKeepKeys / time.Second), uint64(math.MaxInt64 / time.Second)},
+	"lanes":             {1, oncelog.MaxLanes},
+	"lease_seconds":     {1, uint64(oncelog.MaxLease / time.Second)},
+	"limit":             {1, oncelog.MaxClaimEvents},
+	"max_age_seconds":   {1, uint64(math.MaxInt64 / time.Second)},
+	"max_attempts":      {0, oncelog.MaxAttempts},
+	"rate":              {0, math.MaxInt},
+	"retry_seconds":     {0, uint64(oncelog.MaxRetryPause / time.Second)},
+	"through":           {0, math.MaxUint64},
+	"wait":              {0, uint64(oncelog.MaxClaimWait / time.Second)},
 }
 
 // emptyFaults has the errors of fields that can be left out, but not be empty.

@@ -15,6 +15,7 @@ type ruleDocument struct {
 	Resting   bool          `json:"resting,omitzero"`
 	Forever   bool          `json:"forever,omitzero"`
 	Literal   bool          `json:"literal,omitzero"`
+	KeepKeys  time.Duration `json:"keep_keys_seconds,omitzero"`
 }
 
 // AppendRule appends a retention rule. It is both the body of the request to set the rule and the

@@ -63,8 +63,15 @@ func (p *Proposer) finish(ctx context.Context, b *batch, answers []raftfsm.Batch
 	}
 }
 
+var errKeysExpired = fmt.Errorf("%w: old keys expired during the request, so an event is now too old to check "+
+	"for duplicates; retry to find out which one", oncelog.ErrOutcomeUnknown)
+
 func (p *Proposer) deliver(piece *Piece, answer raftfsm.BatchResult) {
 	p.answered(piece, answer)
+	// The piece's other events may be stored, so it's too late to reject it as invalid.
+	if store.HasTooOld(answer.Outcomes) {
+		answer = raftfsm.BatchResult{Err: errKeysExpired}
+	}
 	piece.answer <- answer
 }
 

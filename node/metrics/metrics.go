@@ -156,9 +156,11 @@ func (p *Publish) Invalid() { p.invalid.Inc() }
 
 // Applied records the outcomes of applied events.
 func (p *Publish) Applied(outcomes []store.Outcome) {
-	var duplicates, conflicts, overLimit int
+	var duplicates, conflicts, overLimit, tooOld int
 	for _, o := range outcomes {
 		switch {
+		case o.IsTooOld():
+			tooOld++
 		case o.IsRefused():
 			overLimit++
 		case o.Conflict:
@@ -167,7 +169,8 @@ func (p *Publish) Applied(outcomes []store.Outcome) {
 			duplicates++
 		}
 	}
-	p.stored.Add(float64(len(outcomes) - duplicates - conflicts - overLimit))
+	p.stored.Add(float64(len(outcomes) - duplicates - conflicts - overLimit - tooOld))
+	p.invalid.Add(float64(tooOld))
 	p.overLimit.Add(float64(overLimit))
 	p.duplicate.Add(float64(duplicates))
 	p.conflict.Add(float64(conflicts))

@@ -99,10 +99,10 @@ func (t *Trimmer) Set(ctx context.Context, rule oncelog.RetentionRule) error {
 	}
 	rule.Resting = false
 	set := raftfsm.NewRetention(rule)
-	if set.Kind() == raftfsm.KindFilters {
+	if feature, isNew := newFeatures[set.Kind()]; isNew {
 		// The leader checks this, too, but its rejection would be retried until the request times out.
-		if err := t.cluster().Knows(ctx, raftfsm.KindFilters); err != nil {
-			return fmt.Errorf("%w, so a rule can't name a prefix or keep events forever yet", err)
+		if err := t.cluster().Knows(ctx, set.Kind()); err != nil {
+			return fmt.Errorf("%w, so a rule can't %s yet", err, feature)
 		}
 		// Earlier versions stop at an entry of this kind even if it's rejected.
 		all, err := t.All(ctx)
@@ -119,6 +119,12 @@ func (t *Trimmer) Set(ctx context.Context, rule oncelog.RetentionRule) error {
 		return errTooManyRules
 	}
 	return err
+}
+
+// newFeatures describes what a rule does if it needs a kind of command that not all versions know.
+var newFeatures = map[raftfsm.Kind]string{
+	raftfsm.KindFilters: "name a prefix or keep events forever",
+	raftfsm.KindEras:    "let keys expire",
 }
 
 var errTooManyRules = fmt.Errorf("%w: %w: remove one, or use one rule for a prefix such as usage.*",

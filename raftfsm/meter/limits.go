@@ -96,6 +96,9 @@ const (
 	Expired Reason = 8
 )
 
+// TooOld means that the key of an event or a hold is unknown, but may have expired. It leaves no key.
+const TooOld Reason = 9
+
 // A hold that isn't granted leaves no key, so the store keeps none of these reasons.
 const (
 	// NoRoom means that the hold doesn't fit next to a row's total and the other holds.

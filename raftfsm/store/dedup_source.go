@@ -30,6 +30,14 @@ func (t *txn) lookUpKeys() error {
 	for i := range t.slots {
 		t.sought = append(t.sought, &t.slots[i].Entry)
 	}
+	if err := t.lookUpSought(); err != nil || !t.applied.eras {
+		return err
+	}
+	return t.lookUpClosedEras()
+}
+
+// lookUpSought fills in the entries of sought whose keys are stored.
+func (t *txn) lookUpSought() error {
 	err := t.store.keys.LookUp(keySource{t}, t.sought)
 	switch {
 	case errors.Is(err, oncelog.ErrCorrupt): // readError would add that a second time
@@ -37,7 +45,7 @@ func (t *txn) lookUpKeys() error {
 	case err != nil:
 		return readError(err)
 	case t.store.opts.comparesKeys():
-		return compareWithPebble(t.gen.db, t.slots)
+		return compareWithPebble(t.gen.db, t.sought)
 	}
 	return nil
 }
@@ -60,14 +68,11 @@ func (k keySource) DurableIndex() (uint64, error) {
 func (k keySource) AppendBlock(dst []dedup.Entry, id uint64) ([]dedup.Entry, error) {
 	err := k.gen.visitBlock(id, func(b block) {
 		for i, e := range b.events() {
-			// A purge has overwritten the event_id, so only the tables still know the key.
-			if e.isBlank() {
-				continue
+			neighbor := b.first + uint64(i)
+			// Under any other era's number, this node's cache would know a key after the other nodes have dropped it.
+			if key, ok := k.store.keyOf(neighbor, k.store.topicIDs[string(e.topic())], e); ok {
+				dst = append(dst, dedup.Entry{Key: key, Value: dedup.Value{ID: neighbor, Payload: e.payloadHash()}})
 			}
-			dst = append(dst, dedup.Entry{
-				Key:   dedup.NewKey(k.store.topicIDs[string(e.topic())], e.eventID()),
-				Value: dedup.Value{ID: b.first + uint64(i), Payload: e.payloadHash()},
-			})
 		}
 	})
 	if errors.Is(err, errRemoved) {
@@ -88,8 +93,8 @@ func getStored(db pebble.Reader, k dedup.Key) (dedup.Value, error) {
 
 // compareWithPebble panics if a lookup has had another result than Pebble's own. An error won't do, because
 // tests with faults expect errors.
-func compareWithPebble(db pebble.Reader, slots []slot) error {
-	for _, v := range slots {
+func compareWithPebble(db pebble.Reader, entries []*dedup.Entry) error {
+	for _, v := range entries {
 		want, err := getStored(db, v.Key)
 		if err != nil {
 			return err

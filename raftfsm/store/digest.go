@@ -10,7 +10,7 @@ import (
 )
 
 // digest returns the hash of the whole state: the chain, the counters, the topics sorted by id, and
-// the erased events, the meters and the holds if there are any.
+// their eras, the erased events, the meters and the holds if there are any.
 func digest(a *appliedState, topics []topic, erased ErasedSet) [sha256.Size]byte {
 	h := sha256.New()
 	h.Write(a.chain[:])
@@ -22,7 +22,8 @@ func digest(a *appliedState, topics []topic, erased ErasedSet) [sha256.Size]byte
 	for i := range topics {
 		// The length marks where the name ends, so different lists of topics can't have the same bytes.
 		b = append(b[:0], byte(len(topics[i].name)))
-		h.Write(append(b, topics[i].encode()...))
+		b = append(b, topics[i].encode()...)
+		h.Write(topics[i].eras.AppendTo(b))
 	}
 	// Features that aren't in use add nothing, so the digest matches that of versions without them.
 	if erased.Len() > 0 {
@@ -149,7 +150,7 @@ type StateHash struct {
 	Index uint64 `json:"index"`
 	// Hash is a hash of all events and the counters.
 	Hash uint64 `json:"hash"`
-	// Others is a hash of everything else: the state machine's metadata, the meters, the holds, and
+	// Others is a hash of everything else: the state machine's metadata, the meters, the holds, the eras, and
 	// what retention has removed. Nodes of earlier versions omit it.
 	Others uint64 `json:"others,omitempty"`
 	// Events is how many events were stored. Nodes of version 0.1 omit it.

@@ -12,7 +12,7 @@
 //   - The disk contains the complete state after some log position. Pebble runs without a write-ahead log
 //     and flushes its memtables in order. The Raft log replays whatever wasn't flushed.
 //   - Event ids are 1, 2, 3 and so on without gaps. A key (topic, event_id) is stored under one id and
-//     keeps it, even after the event was removed or erased.
+//     keeps it, even after the event was removed or erased, unless a rule lets the key expire (see package era).
 //   - A reader gets every event that is neither removed nor erased, or an error.
 //   - The same batches in the same order lead to the same keys, values and digest, however they are divided
 //     into transactions. What the package stores doesn't depend on a clock, random numbers, environment
@@ -52,6 +52,7 @@
 //	mc meter u32                                a meter's counts
 //	md meter u32                                a meter's definition
 //	me                                          the last log entry that repeated an erased event: index u64
+//	mg topic id u32                             the topic's eras, see package era
 //	mh name                                     metadata that version 0.1.0 skips, see [Hidden]
 //	mk name                                     metadata that version 0.2.0 skips, too, see [Skipped]
 //	ml                                          the bytes that were removed when the indexes were last cleaned: u64
@@ -65,5 +66,6 @@
 //	mz                                          which refused events the erasures cover, see refusals.go
 //
 // Topic ids start at 0, in the order in which the topics first occurred. A block contains at most
-// about 64 KiB of records, all from one batch.
+// about 64 KiB of records, all from one batch. After a topic's first era, its dedup keys have the number of their
+// era in place of the topic id.
 package store

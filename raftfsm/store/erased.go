@@ -166,13 +166,13 @@ func (t *txn) erase(e *PurgeRequest) error {
 
 // noteRetry notices a batch that repeats an erased event, or has a hold with its key. The store keeps
 // nothing of such an event, but the Raft log has it again. A rejected batch is rare, so it counts without
-// a closer look.
+// a closer look. So does an event whose key may have expired.
 func (t *txn) noteRetry(step *Step) {
 	if t.erased.Len() == 0 {
 		return
 	}
 	// In the outcome of a refused hold, ID may be a number of milliseconds.
-	isErased := func(o Outcome) bool { return !o.IsRefused() && t.erased.Has(o.ID) }
+	isErased := func(o Outcome) bool { return o.IsTooOld() || !o.IsRefused() && t.erased.Has(o.ID) }
 	if step.Refused || step.Outcomes != nil && slices.ContainsFunc(*step.Outcomes, isErased) {
 		t.retried = step.Index
 	}
@@ -217,7 +217,7 @@ func (s *Store) Retried() uint64 {
 	return s.retried
 }
 
-// HasErased reports whether one of the records has the key of an erased event.
+// HasErased reports whether one of the records has the key of an erased event, or may have had it before it expired.
 func (s *Store) HasErased(records []byte) (bool, error) {
 	erased := s.Erased()
 	for erased.Len() > 0 && len(records) > 0 {
@@ -229,6 +229,9 @@ func (s *Store) HasErased(records []byte) (bool, error) {
 		o, found, err := s.Lookup(&oncelog.Event{Topic: string(r.topic()), EventID: string(r.eventID())})
 		if err != nil || found && erased.Has(o.ID) {
 			return err == nil, err
+		}
+		if _, eras := s.erasByName(string(r.topic())); !found && eras.IsTooOld(r.timestamp()) {
+			return true, nil
 		}
 	}
 	return false, nil

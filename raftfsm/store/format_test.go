@@ -196,7 +196,7 @@ func TestAppliedStateOfAnotherVersion(t *testing.T) {
 
 	for version, want := range map[byte]string{
 		2:  "unknown format version 2, from before the first release; this program knows 3 and converts no older one",
-		11: "unknown format version 11; this program knows 3 to 10",
+		12: "unknown format version 12; this program knows 3 to 11",
 	} {
 		b[0] = version
 		_, err = decodeAppliedState(b)

@@ -103,6 +103,9 @@ func (t *txn) decideHolds(events []stagedEvent, step *Step) []Outcome {
 			outcomes[i] = t.repeat(v.Value, e.record, limits)
 		case ttl == 0: // that is how a batch encodes a release
 			t.meters.holds.Release(t.holdKey(e), holder)
+		// A renewal passes, because its work is already in progress.
+		case t.erasOf(e.topic).IsTooOld(e.record.timestamp()) && t.meters.holds.Deadline(t.holdKey(e)) == 0:
+			outcomes[i] = tooOld
 		default:
 			outcomes[i] = t.place(e, limits, holder, step.Tick, uint64(ttl))
 			outcomes[i].Totals = t.encodeFigures(limits)

@@ -32,6 +32,7 @@ const (
 	metaCleaned      = 'l'
 	metaCounts       = 'c'
 	metaDefinition   = 'd'
+	metaEras         = 'g'
 	metaRetried      = 'e'
 	metaScopes       = 'z'
 	metaShrunk       = 'r'

@@ -292,6 +292,8 @@ type generation struct {
 	visits atomic.Int64
 	// trimmed receives a signal when events were removed or erased.
 	trimmed chan struct{}
+	// erasChanged receives a signal when an era has ended or was dropped.
+	erasChanged chan struct{}
 	// checkpoints counts the checkpoints that have links to the database's files.
 	checkpoints atomic.Int64
 	// damage is the first corruption that was found in a checkpoint of the database, or nil.
@@ -324,6 +326,7 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 			dir, oncelog.ErrCorrupt, sum.applied.position.Index, durable.Index)
 	}
 	gen := &generation{number: number, dir: dir, flushed: make(chan struct{}, 1), trimmed: make(chan struct{}, 1)}
+	gen.erasChanged = make(chan struct{}, 1)
 	gen.rows.missed = make(chan struct{}, 1)
 	if gen.rows.Filter, err = offheap.NewFilter(s.opts.FilterBytes); err != nil {
 		return nil, summary{}, err

@@ -1,18 +1,14 @@
 package store
 
 import (
-	"errors"
 	"iter"
 	"math"
 	"slices"
 	"strings"
 	"sync"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
-	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // plan is a query together with the scan that finds its blocks.
@@ -251,22 +247,14 @@ func (s *Store) findIDs(topics []uint32, eventID string) ([]uint64, error) {
 	}
 	defer s.genMu.RUnlock()
 	var ids []uint64
-	key := make([]byte, dedup.KeyLen)
 	for _, topic := range topics {
-		dedup.NewKey(topic, []byte(eventID)).Put(key)
-		value, closer, err := gen.db.Get(key)
-		if errors.Is(err, pebble.ErrNotFound) {
-			continue
-		}
+		t, _ := s.topicAt(topic)
+		v, err := getFromEras(gen.db, t.eras.Numbers(topic), []byte(eventID))
 		if err != nil {
-			return nil, readError(err)
-		}
-		v, err := dedup.ParseValue(value)
-		if err = errors.Join(err, closer.Close()); err != nil {
 			return nil, err
 		}
 		// The key of a refused event has a mark in place of an id, and no block to read.
-		if !v.IsRefused() {
+		if v.ID != 0 && !v.IsRefused() {
 			ids = append(ids, v.ID)
 		}
 	}

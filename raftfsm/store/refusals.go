@@ -61,8 +61,10 @@ func groupKey(list int, hashes []byte) []byte {
 
 func refusalKey(k dedup.Key) []byte {
 	key := k.Encode()
-	return append(scopesKey('r'), key[:]...)
+	return refusalKeyOf(key[:])
 }
+
+func refusalKeyOf(encoded []byte) []byte { return append(scopesKey('r'), encoded...) }
 
 // readScopes reads the scopes of a database.
 func readScopes(db pebble.Reader) (s scopes, err error) {
@@ -122,6 +124,10 @@ func (t *txn) noteRefusals(step *Step, events []stagedEvent) error {
 		}
 	}
 	for i := range events {
+		// Without its key, nothing shows whether the event was once refused.
+		if s.Last > 0 && (*step.Outcomes)[i].IsTooOld() {
+			t.retried = step.Index
+		}
 		v := &t.slots[events[i].slot]
 		if !v.IsRefused() {
 			continue

@@ -328,13 +328,17 @@ func (p *plan) misses(id uint64, topic uint32, accepted *horizon) bool {
 	return id > p.After && (p.Whole > 0 && id >= p.Whole || accepted != nil && id > accepted.of(topic))
 }
 
-// confirmGap returns gap only if an event with the query's event_id is among the removed events.
-// The dedup keys still contain the ids of removed events.
+// confirmGap returns gap only if an event with the query's event_id may be among the removed events.
+// The dedup keys still contain the ids of removed events, until they expire.
 func (s *Store) confirmGap(p *plan, accepted *horizon, gap error) error {
 	for _, topic := range p.topics {
 		ids, err := s.findIDs([]uint32{topic}, p.EventID)
 		if err != nil {
 			return err
+		}
+		// The horizon would come too late: a drop deletes its keys a moment before readers learn of it.
+		if t, _ := s.topicAt(topic); len(ids) == 0 && t.eras.IsDivided() {
+			ids = []uint64{p.horizon.of(topic)}
 		}
 		if len(ids) > 0 && ids[0] <= p.horizon.of(topic) && p.misses(ids[0], topic, accepted) {
 			return gap

@@ -17,6 +17,8 @@ type summary struct {
 	// Invariant: the counts add up to applied.Unique.
 	topics   []topic
 	topicIDs map[string]uint32
+	// nextEra is the number for the next era that starts.
+	nextEra uint32
 	// meters is sorted by number, and replaced with each commit.
 	meters []meter.State
 	// nextDeadline is [Holds.NextDeadline]. It's 0 until the first commit has read the holds.
@@ -32,7 +34,7 @@ type summary struct {
 	// database is opened.
 	floor uint64
 	// others is the sum of the hashes of everything except the events: of each entry of the state
-	// machine's metadata, and of what retention has removed from each topic.
+	// machine's metadata, of what retention has removed from each topic, and of its eras.
 	others uint64
 	// lastMeta contains the metadata that the last transaction set. The next transaction usually
 	// sets the same entries.
@@ -81,6 +83,9 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 	sum := summary{applied: applied, topicIDs: make(map[string]uint32), allowed: new(allowedTopics)}
 	events, err := sum.readTopics(it)
 	if err != nil {
+		return summary{}, err
+	}
+	if err := sum.readEras(it); err != nil {
 		return summary{}, err
 	}
 	named, err := hashNamedMeta(it)

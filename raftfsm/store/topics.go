@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/era"
 )
 
 // Topics returns the number of topics after the last commit.
@@ -106,6 +107,18 @@ type topic struct {
 	first uint64
 	// removed describes the events that retention has removed.
 	removed Removed
+	// eras is nil unless the topic has had a rule with keep-keys. Once committed, it's never modified. It has an entry of
+	// its own, whose hash is erasHash.
+	eras     *era.History
+	erasHash uint64
+}
+
+// expiredKeys returns how many of the stored events have lost their keys.
+func (t *topic) expiredKeys() uint64 {
+	if t.eras == nil {
+		return 0
+	}
+	return t.eras.Expired
 }
 
 // add counts a new event.
@@ -171,6 +184,7 @@ func (s *summary) stats(id uint32) oncelog.TopicStats {
 	return oncelog.TopicStats{
 		Topic: t.name, Count: t.count, LastID: t.last,
 		FirstID: t.first, Retained: t.count - t.removed.Events - s.horizon.holes[id], Bytes: t.bytes - t.removed.Bytes,
+		ExpiredKeys: t.expiredKeys(), KeyHorizon: keyHorizon(t.eras),
 	}
 }
 
@@ -312,6 +326,9 @@ func (y *topicTally) touch(id uint32) *tally {
 			v.topic = y.known[id]
 		} else {
 			v.name = y.fresh[int(id)-len(y.known)]
+		}
+		if v.eras != nil {
+			v.eras = new(*v.eras) // readers still use the original
 		}
 	}
 	return v

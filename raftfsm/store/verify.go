@@ -108,6 +108,7 @@ type audit struct {
 	times   []instant
 	spans   []span
 	meters  meterAudit
+	eras    eraAudit
 	indexes *indexAudit
 	// anchorIter moves through the anchors while the audit reads the blocks.
 	anchorIter *pebble.Iterator
@@ -128,7 +129,7 @@ type audit struct {
 func newAudit(db pebble.Reader, sum *summary, all bool) *audit {
 	return &audit{
 		db: db, all: all, sum: sum, hash: sha256.New(),
-		kept: make([]topic, len(sum.topics)), indexes: newIndexAudit(db, sum),
+		kept: make([]topic, len(sum.topics)), indexes: newIndexAudit(db, sum), eras: newEraAudit(sum.topics),
 	}
 }
 
@@ -147,7 +148,10 @@ func (a *audit) run(ctx context.Context) error {
 	if err := a.compare(); err != nil {
 		return err
 	}
-	return a.indexes.compare(ctx)
+	if err := a.indexes.compare(ctx); err != nil {
+		return err
+	}
+	return a.eras.compare()
 }
 
 // progress returns what the audit is reading, and how far it has come.
@@ -157,7 +161,7 @@ func (a *audit) progress() (step string, done, total uint64) {
 		deleted := max(a.sum.floor, 1) - 1
 		return stepEvents, a.last - deleted, events - deleted
 	}
-	return stepIndexes, a.keys + a.timed, events + a.entries
+	return stepIndexes, a.keys + a.timed, a.indexes.liveKeys + a.entries
 }
 
 // begin starts the audit at the first block. If earlier blocks were deleted, the first block must
@@ -232,18 +236,24 @@ func (a *audit) addKey(key, value []byte) error {
 	if err != nil {
 		return err
 	}
-	// A refused event has no id and isn't counted in Unique, so only the hash of the meters covers its key.
-	if v.IsRefused() {
-		a.meters.entries += hashEntry(key, value)
-		return nil
-	}
 	k, err := dedup.ParseKey(key)
 	// Blocks sort before dedup keys, so last is already the newest event.
-	if err != nil || v.ID > a.last {
+	if err != nil || v.ID > a.last && !v.IsRefused() {
 		return fmt.Errorf("%w: dedup entry %x of event %d", oncelog.ErrCorrupt, key, v.ID)
 	}
+	// A refused event has no id and isn't counted in Unique, so only the hash of the meters covers its key.
+	if v.IsRefused() {
+		hash := hashEntry(key, value)
+		a.meters.entries += hash
+		_, err := a.eras.addKey(k, v, hash)
+		return err
+	}
+	topic, err := a.eras.addKey(k, v, 0)
+	if err != nil {
+		return err
+	}
 	a.keys++
-	if a.indexes.isKept(k.Topic, v.ID) || a.indexes.lingering.has(v.ID) {
+	if a.indexes.isKept(topic, v.ID) || a.indexes.lingering.has(v.ID) {
 		a.indexes.found(v.ID, key, value)
 	}
 	return nil
@@ -273,6 +283,9 @@ func (a *audit) addBlock(ctx context.Context, key, value []byte) error {
 			a.kept[topic].add(id, r)
 		}
 		if err := a.checkErased(id, topic, r); err != nil {
+			return err
+		}
+		if err := a.eras.checkRecord(id, topic, r); err != nil {
 			return err
 		}
 		if a.all && !r.isBlank() && !r.matchesPayloadHash() {
@@ -362,9 +375,9 @@ func (b *block) appendTimes(dst []instant) []instant {
 // compare returns an error if the totals differ from the applied state and the topics.
 func (a *audit) compare() error {
 	applied := &a.sum.applied
-	// Dedup keys outlive their events, so there is one for each id. Entries of the topic index go with the
-	// records.
-	if a.last != applied.Unique || a.keys != applied.Unique || a.indexed != a.present {
+	// Dedup keys outlive their events, so there is one for each id until it expires. Entries of the topic index
+	// go with the records.
+	if a.last != applied.Unique || a.keys != a.indexes.liveKeys || a.indexed != a.present {
 		return fmt.Errorf("%w: events up to %d and %d dedup entries, with %d records and %d in the topic index; the applied state has %d",
 			oncelog.ErrCorrupt, a.last, a.keys, a.present, a.indexed, applied.Unique)
 	}

@@ -25,8 +25,9 @@ const (
 //
 // A dedup key outlives its record, and only counts in the sums while the record is readable.
 type indexAudit struct {
-	db  pebble.Reader
-	sum *summary
+	db       pebble.Reader
+	sum      *summary
+	liveKeys uint64
 	// An id belongs to sums[id>>shift].
 	sums  [auditRanges]uint64
 	shift int
@@ -40,7 +41,7 @@ type indexAudit struct {
 
 func newIndexAudit(db pebble.Reader, sum *summary) *indexAudit {
 	return &indexAudit{
-		db: db, sum: sum, shift: bits.Len64(sum.applied.Unique / auditRanges),
+		db: db, sum: sum, liveKeys: sum.liveKeys(), shift: bits.Len64(sum.applied.Unique / auditRanges),
 		lingering: idWindow{width: lingeringIDs}, topics: make([]topicEntry, len(sum.topics)),
 	}
 }
@@ -69,13 +70,12 @@ func (x *indexAudit) expectRecord(ctx context.Context, id uint64, topic uint32, 
 		x.inBlock = append(x.inBlock, topic)
 	}
 	x.topics[topic].add(r)
-	// The event_id is gone, so the key can't be computed again.
-	if r.isBlank() {
+	k, ok := x.sum.keyOf(id, topic, r)
+	if !ok {
 		return nil
 	}
-	var key [dedup.KeyLen]byte
+	key := k.Encode()
 	var value [dedup.ValueLen]byte
-	dedup.NewKey(topic, r.eventID()).Put(key[:])
 	dedup.Value{ID: id, Payload: r.payloadHash()}.Put(value[:])
 	x.expect(id, key[:], value[:])
 	if x.isKept(topic, id) {
@@ -95,7 +95,7 @@ func (x *indexAudit) findLingering(ctx context.Context) error {
 	defer x.lingering.clear()
 	var keys uint64
 	progress := func() (string, uint64, uint64) {
-		return "verifying the keys of removed events", keys, x.sum.applied.Unique
+		return "verifying the keys of removed events", keys, x.liveKeys
 	}
 	return visitEntries(ctx, x.db, keysOf(kindDedup), progress, func(key, value []byte) error {
 		v, err := dedup.ParseValue(value)
@@ -182,12 +182,12 @@ func (x *indexAudit) lookUpBlock(b block) error {
 		e := topics[topic]
 		e.add(r)
 		topics[topic] = e
-		if r.isBlank() {
+		k, ok := x.sum.keyOf(id, topic, r)
+		if !ok {
 			continue
 		}
-		var k [dedup.KeyLen]byte
-		dedup.NewKey(topic, r.eventID()).Put(k[:])
-		v, err := getKey(x.db, k[:], dedup.ParseValue)
+		key := k.Encode()
+		v, err := getKey(x.db, key[:], dedup.ParseValue)
 		if err != nil {
 			return fmt.Errorf("event %d: dedup index: %w", id, err)
 		}

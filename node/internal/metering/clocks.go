@@ -43,6 +43,15 @@ func (s *Service) horizonFor(ctx context.Context, keep time.Duration) (horizon t
 	return horizon, isChecked, nil
 }
 
+// Ago returns the time up to which a horizon with this keep may move, or the zero time if that isn't known yet.
+func (s *Service) Ago(ctx context.Context, keep time.Duration) (time.Time, error) {
+	horizon, isChecked, err := s.horizonFor(ctx, keep)
+	if !isChecked {
+		return time.Time{}, err
+	}
+	return horizon, nil
+}
+
 // recentPredictions returns the time at tick according to each checkpoint that was the latest one within probation.
 func recentPredictions(checkpoints []raftfsm.TimeCheckpoint, tick uint64) (times []time.Time) {
 	for _, c := range slices.Backward(checkpoints) {

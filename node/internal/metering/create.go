@@ -58,6 +58,10 @@ func (s *Service) proposeCreation(ctx context.Context, operation raftfsm.Operati
 	hadGrants := s.Store.HasTopic(m.Grants)
 	_, lastRemoved := s.Store.RemovedFrom(m.AllTopics())
 	meters := s.Store.MeterSet()
+	// This comes first, because the remedies for the other errors wouldn't help.
+	if meters.Named(m.Name) == nil && !s.Store.KeyHorizon(m.Grants).IsZero() {
+		return 0, raftfsm.ErrGrantsExpired
+	}
 	if err := raftfsm.CheckNewMeter(m, meters, hadGrants); err != nil {
 		return 0, err
 	}
@@ -184,6 +188,9 @@ func explainRejection(m *oncelog.Meter, err error) error {
 	case errors.Is(err, raftfsm.ErrGrantsStored):
 		return fmt.Errorf("%w: the topic %q has already had events, which a new balance wouldn't count; "+
 			"choose a new topic for its grants, %s", oncelog.ErrRefused, m.Grants, rebuild)
+	case errors.Is(err, raftfsm.ErrGrantsExpired):
+		return fmt.Errorf("%w: keys of the topic %q have expired, so a repeated grant could count twice; "+
+			"choose a new topic for the grants", oncelog.ErrRefused, m.Grants)
 	case errors.Is(err, raftfsm.ErrTooManyMeters):
 		fault := oncelog.FieldError{Detail: err.Error() + "; remove one first"}
 		return &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "meter"}

@@ -95,7 +95,7 @@ func (s *Service) errorFor(events []oncelog.Event, faults []fault) error {
 	}
 	var mistakes, early []oncelog.FieldError
 	for _, f := range faults {
-		switch _, known, err := s.Store.Lookup(&events[f.event]); {
+		switch _, known, err := s.Store.ConfirmRetry(&events[f.event]); {
 		case err != nil:
 			return err
 		case known, f.kind == lateFault && isHeld[events[f.event].Key()]:

@@ -55,7 +55,7 @@ func (r *Registry) check(ctx context.Context, events []oncelog.Event, caughtUp b
 				return r.check(ctx, events, true) // this node was behind, and the event may match the new schema
 			}
 		}
-		switch _, stored, err := r.Store.Lookup(&events[i]); {
+		switch _, stored, err := r.Store.ConfirmRetry(&events[i]); {
 		case err != nil:
 			return err
 		case stored:

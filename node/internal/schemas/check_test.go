@@ -32,6 +32,6 @@ func TestANewNodeCatchesUpBeforeItsFirstCheck(t *testing.T) {
 
 type emptyStore struct{}
 
-func (emptyStore) Lookup(*oncelog.Event) (store.Outcome, bool, error) {
+func (emptyStore) ConfirmRetry(*oncelog.Event) (store.Outcome, bool, error) {
 	return store.Outcome{}, false, nil
 }

@@ -36,7 +36,7 @@ type Registry struct {
 
 // Store finds the events that this node has applied. It is a [store.Store].
 type Store interface {
-	Lookup(e *oncelog.Event) (o store.Outcome, found bool, err error)
+	ConfirmRetry(e *oncelog.Event) (o store.Outcome, found bool, err error)
 }
 
 // set has the schemas at one point in the log. It never changes.

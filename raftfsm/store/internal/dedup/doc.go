@@ -1,8 +1,8 @@
 // Package dedup finds out which events are already stored, by their keys. The store decides what follows from that.
 //
-// A key never changes and is never deleted, so a [Finder] reads Pebble's tables itself, and keeps each table's Bloom
-// filter and index in memory. Pebble would load the filters through its cache, and once they no longer fit, each new
-// event would read over 100 KB.
+// A key never changes, and the store never asks for a key that it has deleted. So a [Finder] reads Pebble's tables
+// itself, and keeps each table's Bloom filter and index in memory. Pebble would load the filters through its cache, and
+// once they no longer fit, each new event would read over 100 KB.
 //
 // A finder looks for the sorted keys of a commit in these steps:
 //

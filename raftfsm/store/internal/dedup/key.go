@@ -24,6 +24,7 @@ const (
 // Key identifies an event by its topic and 128 bits of the SHA-256 of its event_id. It
 // consists of integers because they are faster to compare and hash than bytes.
 type Key struct {
+	// Topic is the id of the topic, or the number of one of its eras.
 	Topic  uint32
 	Hi, Lo uint64
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // keyTables lists the tables with dedup keys, and divides the memory among them. The list may be out of date:
-// a key is never changed or deleted, so a table that a compaction has replaced still gives right answers for
+// a key that is looked up has never changed, so a table that a compaction has replaced still gives right answers for
 // as long as it can be read.
 type keyTables struct {
 	// all is sorted from the first level to the last.

@@ -1,0 +1,92 @@
+// Package keys is a node's part of keys that expire. It lets the leader end and drop eras, and checks the timestamps of
+// the events that this node receives.
+//
+// It decides nothing about a duplicate: the state machine does that, with the rules of package era.
+package keys
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/node/internal/part"
+	"github.com/oncelog/oncelog/raftfsm"
+	"github.com/oncelog/oncelog/raftfsm/store"
+)
+
+// interval is how often the leader looks for eras to end or to drop, and reports the progress of a survey.
+const interval = 5 * time.Second
+
+// Service lets the keys of a cluster expire. Its methods may be called from any goroutine.
+type Service struct {
+	Cluster part.Cluster
+	FSM     *raftfsm.FSM
+	Store   *store.Store
+	Logger  *slog.Logger
+	// Clock is this node's clock.
+	Clock func() time.Time
+	// Tick returns the log's own time in milliseconds, if the node leads.
+	Tick func() (tick uint64, leads bool)
+	// Ago returns a time that is at least keep in the past, even if a clock has just jumped.
+	Ago func(ctx context.Context, keep time.Duration) (time.Time, error)
+
+	// overdue is [raftfsm.EraPlan.Overdue] of the last plan, or nil.
+	overdue atomic.Pointer[[]string]
+}
+
+// Run calls Work regularly, until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	for sleep.For(ctx, interval) {
+		if err := s.Work(ctx); err != nil && ctx.Err() == nil {
+			s.Logger.Warn("old keys could not be dropped; retrying", "error", err)
+		}
+	}
+}
+
+// Work proposes the changes of eras that are due, if this node leads.
+func (s *Service) Work(ctx context.Context) error {
+	tick, leads := s.Tick()
+	if !leads {
+		s.overdue.Store(nil)
+		return nil
+	}
+	ago := func(keep time.Duration) (time.Time, error) { return s.Ago(ctx, keep) }
+	plan, err := s.FSM.PlanEras(s.withProgress(ctx), tick, ago)
+	if err != nil {
+		return err
+	}
+	s.overdue.Store(&plan.Overdue)
+	if len(plan.Operations) == 0 {
+		return nil
+	}
+	_, err = s.Cluster.Propose(ctx, plan.Operations...)
+	return err
+}
+
+// withProgress returns a context with which a long survey reports its progress.
+func (s *Service) withProgress(ctx context.Context) context.Context {
+	reported := time.Now()
+	return store.OnProgress(ctx, func(step string, done, total uint64) {
+		if time.Since(reported) >= interval {
+			reported = time.Now()
+			s.Logger.Info("preparing a topic's earlier keys to expire", "step", step, "done", done, "of", total)
+		}
+	})
+}
+
+// Warning returns [oncelog.Vitals.KeyWarning].
+func (s *Service) Warning() string {
+	overdue := s.overdue.Load()
+	if overdue == nil || len(*overdue) == 0 {
+		return ""
+	}
+	first, others := (*overdue)[0], len(*overdue)-1
+	if others == 0 {
+		return first
+	}
+	return fmt.Sprintf("%s; keys are also overdue in %s", first, english.Count(others, "other topic"))
+}

@@ -1,0 +1,76 @@
+package era
+
+import (
+	"fmt"
+	"time"
+)
+
+const (
+	// MinKeys is how many keys an era needs to end. Fewer aren't worth a drop and a compaction.
+	MinKeys = 10_000
+	// Each new key is looked up in all live eras, so there are at most usualEras. Those that only a timestamp keeps
+	// alive don't count, or a few wrong dates would make all later keys permanent. maxEras includes them.
+	usualEras = 6
+	maxEras   = 16
+	// minGrace is more than retention needs to remove an event that has just become too old.
+	minGrace = 5 * time.Minute
+)
+
+// Topic is a topic as the leader sees it when it plans.
+type Topic struct {
+	ID   uint32
+	Name string
+	*History
+	Moment
+}
+
+// Plan returns the changes that are due. limit is the time that was keep ago, and the horizon won't pass it. The caller
+// must fill in the Tally of a [Survey].
+func (t *Topic) Plan(keep time.Duration, limit time.Time) (changes []Change) {
+	add := func(a Action, number uint32) {
+		changes = append(changes, Change{Action: a, Topic: t.ID, Number: number, Keep: keep})
+	}
+	live, pinned := len(t.Closed)+1, 0
+	for _, e := range t.Closed {
+		switch {
+		case e.NeedsSurvey:
+			add(Survey, e.Number)
+		case !t.hasPassed(keep, e.Ended), e.hasEvents(t.FirstKept):
+		case e.latest().After(limit):
+			pinned++
+		default:
+			add(Drop, e.Number)
+		}
+	}
+	// The first era may have keys of any age, so it doesn't wait.
+	isDue := !t.IsDivided() || t.hasPassed(keep/2, t.Started)
+	if isDue && t.Current.keys() >= MinKeys && live-pinned < usualEras && live < maxEras {
+		add(End, t.Current.Number)
+	}
+	return changes
+}
+
+// Overdue explains why the oldest overdue era is still there. It returns "" if there is none. Its arguments are Plan's.
+func (t *Topic) Overdue(keep time.Duration, limit time.Time) string {
+	// Retention measures an age to within a 32nd.
+	grace := minGrace + keep/16
+	for _, e := range t.Closed {
+		if !t.hasPassed(keep, e.Ended+uint64(grace.Milliseconds())) {
+			break
+		}
+		latest := e.latest().Format(time.RFC3339)
+		switch {
+		case e.hasEvents(t.FirstKept):
+			return fmt.Sprintf("retention hasn't removed the event at position %d", t.FirstKept)
+		case !e.latest().After(limit):
+		case e.Number < FirstNumber:
+			return fmt.Sprintf("its first events may be dated up to %s, so keep-keys counts from then", latest)
+		default:
+			return fmt.Sprintf("an event is dated %s, so keep-keys counts from then", latest)
+		}
+	}
+	return ""
+}
+
+func (e *Era) keys() uint64      { return e.Stored + e.Refused }
+func (e *Era) latest() time.Time { return time.Unix(0, e.Greatest).UTC() }

@@ -1,0 +1,132 @@
+package store
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog/raftfsm/internal/era"
+)
+
+// Pebble compacts where writes pile up, and nothing writes to an era after its end. So its last tables would stay in
+// L0, where each costs a filter per lookup, and a drop wouldn't free them. This file compacts such eras. It finds its
+// work in the list of tables, so it resumes after a restart or a snapshot.
+
+// noteEraChange wakes keepCompactingEras. It never blocks.
+func (g *generation) noteEraChange() {
+	select {
+	case g.erasChanged <- struct{}{}:
+	default:
+	}
+}
+
+// keepCompactingEras calls compactEras now and after each change of an era, until ctx ends.
+func (s *Store) keepCompactingEras(ctx context.Context, gen *generation) {
+	for {
+		// Close and Swap interrupt this work, which must not fail the store.
+		if err := s.compactEras(ctx, gen); err != nil && ctx.Err() == nil {
+			s.fail(fmt.Errorf("compact old keys: %w", readError(err)))
+			return
+		}
+		select {
+		case <-gen.erasChanged:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *Store) compactEras(ctx context.Context, gen *generation) error {
+	topics := s.Eras()
+	if len(topics) == 0 {
+		return nil
+	}
+	// The last keys of an era, or its deletion, may still be in a memtable.
+	if err := s.flushMemTables(gen); err != nil {
+		return err
+	}
+	levels, err := gen.db.SSTables(pebble.WithKeyRangeFilter([]byte{kindDedup}, after(kindDedup)))
+	if err != nil {
+		return err
+	}
+	for _, number := range erasToCompact(levels, topics) {
+		if err := s.compactEra(ctx, gen, number); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// erasToCompact returns the dropped eras with which a table begins or ends, and such closed eras in L0. An era in the
+// middle of a table is small, and gets compacted with its neighbors.
+func erasToCompact(levels [][]pebble.SSTableInfo, topics []era.Topic) (numbers []uint32) {
+	isFirst, isClosed, isCurrent := make(map[uint32]bool), make(map[uint32]bool), make(map[uint32]bool)
+	for _, t := range topics {
+		isFirst[t.ID] = true
+		isCurrent[t.Current.Number] = true
+		for i := range t.Closed {
+			isClosed[t.Closed[i].Number] = true
+		}
+	}
+	consider := func(level int, bound []byte) {
+		if len(bound) < 1+4 || bound[0] != kindDedup {
+			return
+		}
+		n := binary.BigEndian.Uint32(bound[1:])
+		hasEnded := (isFirst[n] || n >= era.FirstNumber) && !isCurrent[n]
+		if hasEnded && (level == 0 || !isClosed[n]) {
+			numbers = append(numbers, n)
+		}
+	}
+	for level, tables := range levels {
+		for i := range tables {
+			consider(level, tables[i].Smallest.UserKey)
+			consider(level, tables[i].Largest.UserKey)
+		}
+	}
+	slices.Sort(numbers)
+	return slices.Compact(numbers)
+}
+
+// compactEra compacts an era in steps of about rewriteBytes. Its keys are hashes, so equal ranges have equal sizes.
+func (s *Store) compactEra(ctx context.Context, gen *generation, number uint32) error {
+	keys := eraRange(number)
+	size, err := gen.db.EstimateDiskUsage(keys.Start, keys.End)
+	if err != nil {
+		return err
+	}
+	steps, start := size/s.opts.rewriteBytes+1, keys.Start
+	for step := uint64(1); step <= steps; step++ {
+		end := keys.End
+		if step < steps {
+			end = binary.BigEndian.AppendUint64(slices.Clone(keys.Start), math.MaxUint64/steps*step)
+		}
+		if err := s.awaitRoomForKeys(ctx, gen); err != nil {
+			return err
+		}
+		if err := gen.compact(ctx, start, end); err != nil {
+			return err
+		}
+		start = end
+	}
+	return nil
+}
+
+// awaitRoomForKeys is like awaitRoom, but leaves the blocks to their own goroutine.
+func (s *Store) awaitRoomForKeys(ctx context.Context, gen *generation) error {
+	for ctx.Err() == nil {
+		if lacks, err := s.lackOfRoom(gen); err != nil || lacks == 0 {
+			return err
+		}
+		select {
+		case <-time.After(roomPoll):
+		case <-ctx.Done():
+		}
+	}
+	return context.Cause(ctx)
+}

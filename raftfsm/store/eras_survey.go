@@ -1,0 +1,70 @@
+package store
+
+import (
+	"context"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog/raftfsm/internal/era"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+)
+
+// SurveyFirstEra returns the tally of a topic's first era, which must have ended. It may read all keys of that era, and
+// reports its progress (see [OnProgress]). Nodes can get different timestamps, so the result must go through the log.
+func (s *Store) SurveyFirstEra(ctx context.Context, topic uint32) (tally era.Tally, err error) {
+	gen, err := s.retain()
+	if err != nil {
+		return tally, err
+	}
+	defer s.drop(gen)
+	s.stateMu.RLock()
+	t, mayHaveRefusals := s.topics[topic], s.applied.meters != 0
+	s.stateMu.RUnlock()
+	greatest, err := gen.greatestTimestamp(ctx, topic, &t)
+	tally.Greatest = greatest.time().UnixNano()
+	if err != nil || !mayHaveRefusals {
+		return tally, err
+	}
+	var stored uint64
+	progress := func() (string, uint64, uint64) { return "reading the keys", stored, t.count }
+	keys := eraRange(topic)
+	bounds := &pebble.IterOptions{LowerBound: keys.Start, UpperBound: keys.End}
+	err = visitEntries(ctx, gen.db, bounds, progress, func(key, value []byte) error {
+		v, err := dedup.ParseValue(value)
+		if !v.IsRefused() {
+			stored++
+			return err
+		}
+		tally.Refused++
+		tally.RefusalHash += hashEntry(key, value)
+		return nil
+	})
+	return tally, err
+}
+
+// greatestTimestamp returns the greatest timestamp that this node knows among a topic's kept and removed events.
+func (g *generation) greatestTimestamp(ctx context.Context, id uint32, t *topic) (greatest instant, err error) {
+	var events uint64
+	progress := func() (string, uint64, uint64) { return "reading the timestamps", events, t.count }
+	bounds := &pebble.IterOptions{LowerBound: topicKey(id, 0), UpperBound: topicKey(id, t.last+1)}
+	err = visitEntries(ctx, g.db, bounds, progress, func(_, value []byte) error {
+		e, err := parseTopicEntry(value)
+		events += uint64(e.events)
+		greatest = max(greatest, e.greatest)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	// The topic is read again, because the index may have lacked events that were removed in the meantime.
+	latest, err := getKey(g.db, topicMetaKey(id), decodeTopic)
+	if err != nil {
+		return 0, err
+	}
+	removed, err := g.timesRemovedFrom(id, &latest)
+	// An earlier version has recorded nothing. That must not make the keys permanent, see [era.Adopt].
+	if removed.greatest == always.greatest {
+		return greatest, err
+	}
+	return max(greatest, removed.greatest), err
+}

@@ -285,7 +285,8 @@ func (s *scenario) feed(t *rapid.T, r *replica) *replica {
 			r.open()
 		case "crash":
 			r.crash(rapid.Uint64().Draw(t, "crash"))
-			at = int(max(firstIndex, r.store.Applied().Index+1) - firstIndex)
+			first := s.logs[0].Index
+			at = int(max(first, r.store.Applied().Index+1) - first)
 		case "move":
 			r = r.move()
 		}

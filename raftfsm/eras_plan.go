@@ -45,7 +45,7 @@ func (f *FSM) PlanEras(
 		}
 		t.Tick = tick
 		if reason := t.Overdue(keep, limits[keep]); reason != "" {
-			plan.Overdue = append(plan.Overdue, fmt.Sprintf("keys of the topic %q are overdue: %s", t.Name, reason))
+			plan.Overdue = append(plan.Overdue, fmt.Sprintf("in the topic %q, %s", t.Name, reason))
 		}
 		if len(changes) < eraChangesAtOnce {
 			changes = append(changes, t.Plan(keep, limits[keep])...)
@@ -54,7 +54,7 @@ func (f *FSM) PlanEras(
 	for _, topic := range m.grantTopics {
 		if m.rules.find(topic).KeepKeys > 0 {
 			plan.Overdue = append(plan.Overdue, fmt.Sprintf(
-				"keys of the topic %q never expire, because it has had a balance's grants: give it a rule without keep-keys", topic))
+				"the topic %q keeps its keys, because it has had a balance's grants; give it a rule without keep-keys", topic))
 		}
 	}
 	plan.Operations, err = f.completeEraChanges(ctx, changes)

@@ -90,6 +90,8 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "build a balance from stored events", answer}
 	case hasFault(p, "/where", unknownField):
 		return &outdatedError{t, "give a consumer conditions", answer}
+	case hasFault(p, "/keep_keys_seconds", unknownField):
+		return &outdatedError{t, "let keys expire", answer}
 	case hasFault(p, "/forever", unknownField), hasFault(p, "/topic", "must be the whole name of one topic"):
 		return &outdatedError{t, "use retention rules that name a prefix or keep events forever", answer}
 	case p.Code != wire.CodeNotFound:

@@ -4,7 +4,7 @@ import { linkTo } from './address.js';
 import { post } from './api.js';
 import { $, facts, h, popOver, put, set, update } from './dom.js';
 import { Figure } from './figure.js';
-import { age, clock, lagText, sizeText, whole } from './format.js';
+import { age, clock, lagText, several, sizeText, whole } from './format.js';
 import './publish.js';
 import { may } from './session.js';
 import * as tail from './tail.js';
@@ -75,12 +75,14 @@ function stateOf(node, cluster) {
 
 function drawWarnings(nodes, responding) {
   const memory = (node) => h('li', {}, h('b', {}, `${node.name} is short of memory`), `: ${node.memory_warning}.`);
+  const keys = (node) => h('li', {}, h('b', {}, 'Keys are overdue'), `: ${node.key_warning}.`);
   const room = (node) => h('li', {}, h('b', {}, `${node.name} has no room for a full copy`),
     `, which it needs if it falls far behind. Add at least ${sizeText(Math.max(node.copy_lacks_bytes, 2 ** 20))} to its disk.`);
   const conflict = ({ topic, count, position }) => h('li', {},
     h('b', {}, `${whole(count)} ${count === 1 ? 'conflict' : 'conflicts'} in ${topic}`),
     `: events weren't stored, because their event_id was in use with another payload, most recently that of event ${whole(position)}.`);
   update($('node-warnings'), nodes.filter((node) => node.memory_warning).map(memory),
+    responding.filter((node) => node.key_warning).map(keys),
     responding.filter((node) => node.copy_lacks_bytes).map(room), conflictsOf(nodes).map(conflict));
 }
 
@@ -158,7 +160,8 @@ function drawTopics(topics, count) {
   const row = (t) => h('li', {},
     h('a', { class: 'share', href: linkTo({ view: 'events', topic: t.topic }), style: `--share: ${t.retained / (shown[0].retained || 1)};` },
       h('span', {}, t.topic),
-      h('b', {}, whole(t.retained), t.retained < t.count && h('small', {}, ` kept of ${whole(t.count)}`))));
+      h('b', {}, whole(t.retained), t.retained < t.count && h('small', {}, ` kept of ${whole(t.count)}`))),
+    t.key_horizon && h('p', { class: 'keys' }, `${several(t.keys, 'key')}; expired up to ${t.key_horizon.slice(0, 16).replace('T', ' ')} UTC`));
   const all = linkTo({ view: 'events', range: 'all', by: 'topic', top: Math.min(count, 1000) });
   update($('topics'), shown.map(row),
     count > shown.length && h('li', { class: 'none' }, h('a', { href: all }, `and ${whole(count - shown.length)} more`)),

@@ -88,5 +88,5 @@ func (s *Service) Warning() string {
 	if others == 0 {
 		return first
 	}
-	return fmt.Sprintf("%s; keys are also overdue in %s", first, english.Count(others, "other topic"))
+	return fmt.Sprintf("%s (keys are also overdue in %s)", first, english.Count(others, "other topic"))
 }

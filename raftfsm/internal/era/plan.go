@@ -64,7 +64,7 @@ func (t *Topic) Overdue(keep time.Duration, limit time.Time) string {
 			return fmt.Sprintf("retention hasn't removed the event at position %d", t.FirstKept)
 		case !e.latest().After(limit):
 		case e.Number < FirstNumber:
-			return fmt.Sprintf("its first events may be dated up to %s, so keep-keys counts from then", latest)
+			return fmt.Sprintf("the first events may be dated up to %s, so keep-keys counts from then", latest)
 		default:
 			return fmt.Sprintf("an event is dated %s, so keep-keys counts from then", latest)
 		}

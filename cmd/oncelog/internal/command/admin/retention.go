@@ -30,7 +30,7 @@ A rule names a topic, or a prefix such as 'usage.*'. An exact name wins, then
 the longest prefix, and then the default rule. Limits apply to each topic
 separately. When a topic exceeds a limit, the cluster removes its oldest events
 within seconds. This can't be undone. If a removed event is published again, it
-is still recognized as a duplicate.
+is still recognized as a duplicate, unless --keep-keys has let its key expire.
 
 After a restore from a backup, the rules are paused: they remove nothing until
 you confirm them or set them again.`,
@@ -66,30 +66,23 @@ func ShowRetention(c *console.Console, output string, rules []oncelog.RetentionR
 		return nil
 	}
 	header := []any{"topic", "max age", "max events", "max bytes"}
+	expiresKeys := slices.ContainsFunc(rules, func(r oncelog.RetentionRule) bool { return r.KeepKeys > 0 })
+	if expiresKeys {
+		header = append(header, "keep keys")
+	}
 	resting := slices.ContainsFunc(rules, func(r oncelog.RetentionRule) bool { return r.Resting })
 	if resting {
 		header = append(header, "state")
 	}
 	t := c.NewTable(header...)
 	for _, r := range rules {
-		age, events, bytes := "any", "any", "any"
-		if r.Forever {
-			age = "forever"
+		row := ruleCells(r)
+		switch {
+		case r.KeepKeys > 0:
+			row = append(row, flagtype.DurationText(r.KeepKeys))
+		case expiresKeys:
+			row = append(row, "forever")
 		}
-		if r.MaxAge > 0 {
-			age = flagtype.DurationText(r.MaxAge)
-		}
-		if r.MaxEvents > 0 {
-			events = console.Number(r.MaxEvents).String()
-		}
-		if r.MaxBytes > 0 {
-			bytes = console.Number(r.MaxBytes).String()
-		}
-		topic := cmp.Or(r.Topic, allTopics)
-		if r.Literal {
-			topic += " (not a prefix)"
-		}
-		row := []any{topic, age, events, bytes}
 		if r.Resting {
 			row = append(row, "paused")
 		}
@@ -101,6 +94,28 @@ func ShowRetention(c *console.Console, output string, rules []oncelog.RetentionR
 			`They remove nothing until you run "oncelog retention confirm" or set them again.`))
 	}
 	return nil
+}
+
+// ruleCells returns a rule's topic and its limits.
+func ruleCells(r oncelog.RetentionRule) []any {
+	age, events, bytes := "any", "any", "any"
+	if r.Forever {
+		age = "forever"
+	}
+	if r.MaxAge > 0 {
+		age = flagtype.DurationText(r.MaxAge)
+	}
+	if r.MaxEvents > 0 {
+		events = console.Number(r.MaxEvents).String()
+	}
+	if r.MaxBytes > 0 {
+		bytes = console.Number(r.MaxBytes).String()
+	}
+	topic := cmp.Or(r.Topic, allTopics)
+	if r.Literal {
+		topic += " (not a prefix)"
+	}
+	return []any{topic, age, events, bytes}
 }
 
 func newRetentionSet(c *console.Console) *cobra.Command {
@@ -117,15 +132,23 @@ or if --max-age is less than a day, it asks first if you have typed it. A script
 in a terminal's foreground only asks if events would go, and continues after
 10 s without an answer. Without a terminal, it doesn't ask or need --yes.
 
-In --max-age, m means minutes: for a month, write 30d.`,
+Each event leaves a key, so a topic only stops growing with --keep-keys. A later
+retry is then never stored if it has its original timestamp, but can count twice
+with a new one. This flag always asks, and needs --yes without a terminal.
+
+In a duration, m means minutes: for a month, write 30d.`,
 		Example: `  oncelog retention set --max-age 30d
   oncelog retention set 'usage.*' --max-age 1y
+  oncelog retention set 'logs.*' --max-age 2d --keep-keys 7d
   oncelog retention set sensor --max-events 1000000 --max-bytes 10GiB
   oncelog retention set invoice --forever`,
 		Args:              cli.MaxArgs(1),
 		ValidArgsFunction: cli.Completion(&q.Targets, cli.TopicNames),
 	}, func(ctx context.Context, log *client.Client, args []string) (err error) {
 		if rule.Topic, err = topicOf(args); err != nil {
+			return err
+		}
+		if err := checkKeepKeys(rule); err != nil {
 			return err
 		}
 		if (rule == oncelog.RetentionRule{Topic: rule.Topic}) {
@@ -157,6 +180,8 @@ In --max-age, m means minutes: for a month, write 30d.`,
 		"remove the oldest events when a topic has more than this number")
 	cmd.Flags().Var((*flagtype.Size)(&rule.MaxBytes), "max-bytes",
 		"remove the oldest events when a topic is larger than this, such as 500MB or 10GiB")
+	flagtype.SecondsVar(cmd.Flags(), &rule.KeepKeys, "keep-keys",
+		"recognize duplicates for at least this long, and then let their keys expire (default forever)")
 	cmd.Flags().BoolVar(&rule.Forever, "forever", false, "keep all events, whatever a more general rule says")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show how many events the rule would remove now")
 	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask for confirmation")

@@ -29,6 +29,7 @@ func previewRetention(
 	if err != nil {
 		return err
 	}
+	defer describeKeys(ctx, c, log, rule)
 	defer warnOfEndingHistories(ctx, c, log, rule)
 	if output == cli.OutputJSON {
 		return c.PrintJSON(json.Marshal(map[string]any{"dry_run": true, "topics": all}))
@@ -58,15 +59,17 @@ func warnOfEndingHistories(ctx context.Context, c *console.Console, log *client.
 		return
 	}
 	ruleOf := finderWith(rules, rule)
-	isRuled := func(topic string) bool { return ruleOf(topic) == rule }
 	for _, m := range meters {
-		topics := append(slices.Clone(m.Topics), m.Grants)
-		// Either the rule covers one of the meter's topics or prefixes, or it lies within such a prefix.
-		if m.IsBalance() && (slices.ContainsFunc(topics, isRuled) || topics.Match(rule.Topic)) {
+		if m.IsBalance() && reaches(rule, ruleOf, append(slices.Clone(m.Topics), m.Grants)) {
 			c.Say("%s", c.Wrap("warning: once the rule removes events of the balance "+m.Name+", their customers only have a "+
 				"partial history, and the balance can't be rebuilt. Its amounts and statements remain."))
 		}
 	}
+}
+
+// reaches reports whether a rule covers one of some topics or prefixes, or lies within such a prefix.
+func reaches(rule oncelog.RetentionRule, ruleOf func(string) oncelog.RetentionRule, topics oncelog.TopicPatterns) bool {
+	return slices.ContainsFunc(topics, func(topic string) bool { return ruleOf(topic) == rule }) || topics.Match(rule.Topic)
 }
 
 // finderWith returns what finds a topic's rule once a new rule is set. It changes rules.

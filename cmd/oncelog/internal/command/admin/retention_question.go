@@ -15,11 +15,19 @@ import (
 	"github.com/oncelog/oncelog/node/retention"
 )
 
-// confirmRule reports what a new rule would do, and asks if it could be a costly mistake. It never blocks a script.
+// confirmRule reports what a new rule would do, and asks if it could be a costly mistake. Without --keep-keys, it
+// never blocks a script.
 func confirmRule(ctx context.Context, c *console.Console, log *client.Client, rule oncelog.RetentionRule, yes bool) error {
 	risk, err := describeRule(ctx, c, log, "The rule", rule)
-	if err != nil || yes {
+	if err != nil {
 		return err
+	}
+	warnOfPermanentKeys(ctx, c, log, rule)
+	if rule.KeepKeys > 0 {
+		return (&cli.Confirmation{Yes: yes}).Confirm(ctx, c, "Expired keys can't be brought back.")
+	}
+	if yes {
+		return nil
 	}
 	return cli.ConfirmRisk(ctx, c, risk, "the rule")
 }
@@ -53,13 +61,14 @@ func describeRule(
 	}
 	c.Say("%s", c.Wrap(subject+" "+effect+"."))
 	warnOfEndingHistories(counting, c, log, rule)
+	describeKeys(ctx, c, log, rule)
 
 	// 18m may have been meant as months, even if no event is that old yet.
 	isShort := rule.MaxAge > 0 && rule.MaxAge < 24*time.Hour
 	switch {
 	case events > 0:
 		return cli.Removing, nil
-	case err != nil || isShort:
+	case err != nil || isShort || rule.KeepKeys > 0:
 		return cli.Doubtful, nil
 	}
 	return cli.Harmless, nil

@@ -203,6 +203,7 @@ func showCluster(c *console.Console, o statusOptions, view *oncelog.Cluster) err
 	showAbsentFields(c, view.Nodes)
 	showAbsentColumns(c, view.Nodes)
 	showMemoryWarnings(c, view.Nodes)
+	showKeyWarning(c, view.Nodes)
 	showConflicts(c, view.Nodes)
 	if len(view.LostChanges) > 0 {
 		c.Print("")
@@ -309,6 +310,15 @@ func showAbsentColumns(c *console.Console, nodes []oncelog.Member) {
 	slices.Sort(absent)
 	fields := strings.Join(slices.Compact(absent), " or ")
 	c.Print("\n%s", c.Wrap(fmt.Sprintf(`No recent event has the field %s. Check the setting "columns".`, fields)))
+}
+
+// showKeyWarning says why keys outlive their rule.
+func showKeyWarning(c *console.Console, nodes []oncelog.Member) {
+	for _, m := range nodes {
+		if m.KeyWarning != "" && m.Role == oncelog.Leader {
+			c.Print("\n%s", c.Wrap("Keys are overdue: "+m.KeyWarning+"."))
+		}
+	}
 }
 
 // showMemoryWarnings names the nodes that a lack of memory slows down.

@@ -250,6 +250,9 @@ func (p *publication) connect(ctx context.Context) (batchPublisher, error) {
 	if err != nil {
 		return nil, err
 	}
+	if warning := p.restampWarning(ctx, log); warning != "" {
+		p.say("%s", warning)
+	}
 	return log, nil
 }
 

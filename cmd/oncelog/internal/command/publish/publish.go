@@ -237,6 +237,9 @@ func publishOne(ctx context.Context, c *console.Console, o publishOptions, args 
 		if err != nil && receipt.Status != oncelog.Refused {
 			return err
 		}
+		if warning := o.restampWarning(ctx, log); warning != "" {
+			c.Say("%s", warning)
+		}
 		out := newReceiptRows(c, o.Output)
 		if err := out.AddReceipt(&receipt); err != nil {
 			return err

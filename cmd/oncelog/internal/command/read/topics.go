@@ -2,9 +2,12 @@ package read
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/httpapi/client"
@@ -36,6 +39,21 @@ func NewTopicsCommand(c *console.Console) *cobra.Command {
 			})
 		}
 		t.Render()
+		showKeys(c, topics)
 		return nil
 	})
+}
+
+// showKeys lists the topics that have expired keys, if there are any. It changes topics.
+func showKeys(c *console.Console, topics []oncelog.TopicStats) {
+	topics = slices.DeleteFunc(topics, func(t oncelog.TopicStats) bool { return t.KeyHorizon.IsZero() })
+	if len(topics) == 0 {
+		return
+	}
+	c.Print("")
+	t := c.NewTable("topic", "keys", "key horizon")
+	for _, topic := range topics {
+		t.AppendRow([]any{topic.Topic, console.Number(topic.Keys()), topic.KeyHorizon.Format(time.RFC3339)})
+	}
+	t.Render()
 }

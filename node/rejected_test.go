@@ -38,6 +38,10 @@ func TestARejectedRequestRaisesNoFormat(t *testing.T) {
 	c.wantRejected("PUT /schemas?topic=usage", `{"type":7}`, 422)
 	c.wantRejected("DELETE /schemas?topic=usage", "", 404)
 	c.wantRejected("POST /erasures", `{"ids":[9]}`, 409)
+	for _, rule := range []string{`"max_events":1`, `"topic":"a","forever":true`, `"topic":"a","max_age_seconds":61`} {
+		c.wantRejected("PUT /retention", `{"keep_keys_seconds":60,`+rule+`}`, 422, "/keep_keys_seconds")
+	}
+	c.wantRejected("PUT /retention", `{"topic":"a","max_events":1,"keep_keys_seconds":59}`, 422, "/keep_keys_seconds")
 	c.wantRejected("DELETE /meters/m", "", 404)
 	c.wantRejected("DELETE /meters/m/totals?where=a=b", "", 404)
 	const limited = `{"topic":"usage","event_id":"2","timestamp":"2026-01-01T00:00:00Z","source":"s","payload":{},"limits":{"m":1}`

@@ -50,7 +50,7 @@ func chaosTime(t *testing.T) time.Duration {
 // All faults, in random order, on a cluster of processes under load, while events are erased. The
 // responses to all clients must be possible for a single log that stores each event once. At the
 // end, the nodes must have stored exactly that log. See secrets for what is checked about erasures,
-// allowances for meters and limits, rates for expiring rows,
+// allowances for meters and limits, rates for expiring rows, shipper for expiring keys,
 // jobs for holds, wallets for balances, lookups for the index, reports
 // for columns, and restores for backups.
 func TestNemesis(t *testing.T) {
@@ -79,6 +79,10 @@ func TestNemesis(t *testing.T) {
 		require.Positive(t, ch.reports.covered, "totals were compared while a node had columns")
 		require.Positive(t, ch.secrets.inColumns, "values were erased from columns")
 		require.Positive(t, min(full, ch.rates.gone, ch.rates.horizons), "rows were full, and expired")
+	}
+	// The log's own time stands still without a leader, so a key's minute can take several.
+	if length >= 10*time.Minute && len(ch.shipper.chunks) > 0 {
+		require.Positive(t, min(ch.shipper.horizons, ch.shipper.duplicates, ch.shipper.tooOld), "keys expired, and were retried")
 	}
 	total, kinds := ch.nemesis.total()
 	require.Positive(t, total)
@@ -122,6 +126,7 @@ type chaos struct {
 	lookups    *lookups
 	reports    *reports
 	rates      *rates
+	shipper    *shipper
 	// restores is nil unless the nodes back themselves up.
 	restores *restores
 	// healed is how long it took after the last fault until all nodes were ready and had a vote.
@@ -157,6 +162,7 @@ func newChaos(t *testing.T, seed uint64, prepare ...func(*chaos, *testing.T)) *c
 	ch.lookups = &lookups{asker: ch.traffic.asker(testsOwn + 3 + spenders + holders + payers), wallets: ch.wallets}
 	ch.reports = &reports{asker: ch.traffic.asker(ch.lookups.name + 1), secrets: ch.secrets}
 	ch.rates = &rates{asker: ch.traffic.asker(ch.reports.name + 1)}
+	ch.shipper = &shipper{asker: ch.traffic.asker(ch.rates.name + 1 + racers)}
 	indexEveryOtherNode(ch.cluster)
 	giveColumnsToTwoNodes(ch.cluster)
 	ch.nemesis = newNemesis(ch.cluster, func(line string) { t.Log(line) })
@@ -209,6 +215,7 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 		others.Go(func() { ch.lookups.run(failing) })
 		others.Go(func() { ch.reports.run(failing) })
 		others.Go(func() { ch.rates.run(failing) })
+		others.Go(func() { ch.shipper.run(failing) })
 		if ch.restores != nil {
 			others.Go(func() {
 				ch.restores.run(failing)
@@ -221,6 +228,7 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 		require.NoError(t, ch.nemesis.heal(ctx))
 		ch.healed = time.Since(begin)
 	})
+	ch.shipper.finish(t, ch.cluster)
 	ch.wallets.finish(t, ch.cluster)
 }
 
@@ -303,11 +311,12 @@ elections: %d; snapshots installed: %d; purges of a Raft log: %d
 %s
 %s
 %s
+%s
 %s`,
 		ch.seed, h.Now().Seconds(), ch.healed.Seconds(),
 		len(h.All()), h.Count(history.Stored), h.Count(history.Duplicate), h.Count(history.NotApplied), h.Count(history.Unknown),
 		h.Count(history.Found), h.Count(history.Absent), h.Count(history.Counted), h.Count(history.NoAnswer),
-		total, kinds, ch.nemesis, elections, snapshots, purges, ch.secrets, ch.allowances, jobs{h}, ch.lookups, ch.reports, ch.rates)
+		total, kinds, ch.nemesis, elections, snapshots, purges, ch.secrets, ch.allowances, jobs{h}, ch.lookups, ch.reports, ch.rates, ch.shipper)
 }
 
 // alarms returns lines of the nodes' output that a correct program never writes.

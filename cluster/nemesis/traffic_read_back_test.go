@@ -20,7 +20,8 @@ import (
 func (tr *traffic) readBack(ctx context.Context, nodes []*cluster.Node) error {
 	keys := make(map[oncelog.Key]bool)
 	for _, o := range tr.All() {
-		if o.Request == history.AskPublish && o.Key.Topic != rig.SecretTopic { // those are erased
+		// Secrets are erased, and lines are removed.
+		if o.Request == history.AskPublish && o.Key.Topic != rig.SecretTopic && o.Key.Topic != linesRule.Topic {
 			keys[o.Key] = true
 		}
 	}
@@ -43,6 +44,8 @@ func (tr *traffic) readNode(ctx context.Context, n *cluster.Node, keys map[oncel
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("%s: read back: %w", n, err)
+		case r.Topic == linesRule.Topic:
+			continue
 		case !keys[r.Key()]:
 			return nil, fmt.Errorf("exactly-once storage %w: %s holds event %d, %v, which nobody has published", cluster.ErrBroken, n, r.ID, r.Key())
 		case r.ProcessedAt.Before(stamped):

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net/http"
 	"strings"
@@ -272,7 +273,8 @@ func (a *asker) read(ctx context.Context, n *cluster.Node) {
 // readPlace reads a recently acknowledged event by its id.
 func (a *asker) readPlace(ctx context.Context, n *cluster.Node) {
 	if known := a.acked.Load(); known != nil {
-		a.find(ctx, n, known.Key, oncelog.Query{After: known.ID - 1, Before: known.ID + 1})
+		// With Whole, it's no error if retention has removed later events of another topic.
+		a.find(ctx, n, known.Key, oncelog.Query{After: known.ID - 1, Before: known.ID + 1, Whole: math.MaxInt64})
 	}
 }
 

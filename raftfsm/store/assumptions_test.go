@@ -21,7 +21,7 @@ func openBarePebble(t *testing.T) barePebble {
 	t.Helper()
 	options, err := Options{FS: vfs.NewMem()}.withDefaults()
 	require.NoError(t, err)
-	o := newStore(testDir, options).writableOptions(nil)
+	o := newStore(testDir, options).writableOptions(new(generation))
 	o.ErrorIfNotExists, o.EventListener = false, nil
 	db, err := pebble.Open(testDir, o)
 	require.NoError(t, err)

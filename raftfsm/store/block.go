@@ -26,7 +26,7 @@ const (
 	//
 	// If a block was shrunk, the highest bit of n is set, the records of removed events are empty,
 	// and the hash of the original value precedes the records. A purge writes the same layout, but
-	// overwrites the event_id, the source and the payload of a record with zeros.
+	// overwrites the event_id, the source and the payload of a record with zeros. For a run, see runLen.
 	blockHeader = 12
 	shrunkBit   = 1 << 31
 )
@@ -54,10 +54,11 @@ func putBlock(dst []byte, processedAt int64, records []rawRecord) {
 // block is a decoded block. It shares memory with the value that was decoded. Its methods take a
 // pointer, because a scan calls them for each event, and would spend 7% of its time on the copies.
 type block struct {
-	first       uint64
+	// ids is the number of the block's ids, which begin with first. It's 0 for no block.
+	first, ids  uint64
 	processedAt int64
 	// Invariant: ends has an ascending u32 for each record, the last one is len(records), and every
-	// record is well formed.
+	// record is well formed. But a run has no ends, and records is the rest of its value.
 	ends    []byte
 	records []byte
 	// written is the hash of the original value if the block was shrunk or purged, and nil
@@ -76,6 +77,9 @@ func (b *block) decode(first uint64, value []byte) error {
 		return fmt.Errorf("block %d: %w: header cut off", first, oncelog.ErrCorrupt)
 	}
 	n := uint64(binary.BigEndian.Uint32(value[8:]))
+	if n == shrunkBit {
+		return b.decodeRun(first, value)
+	}
 	shrunk := n&shrunkBit != 0
 	n &^= shrunkBit
 	// Ids start at 1, and no block is written empty. A corrupted n must neither reach beyond the value nor
@@ -85,6 +89,7 @@ func (b *block) decode(first uint64, value []byte) error {
 	}
 	split := blockHeader + 4*int(n)
 	b.first = first
+	b.ids = n
 	b.processedAt = int64(binary.BigEndian.Uint64(value))
 	b.ends = value[blockHeader:split]
 	b.records = value[split:]
@@ -126,10 +131,12 @@ func (b *block) check() error {
 
 // has reports whether the block contains the event with this id. For an id below first, the difference
 // wraps around, so one comparison checks both ends.
-func (b *block) has(id uint64) bool { return id-b.first < uint64(b.len()) }
+func (b *block) has(id uint64) bool { return id-b.first < b.ids }
 
-func (b *block) len() int      { return len(b.ends) / 4 }
-func (b *block) last() uint64  { return b.first + uint64(b.len()) - 1 }
+// len returns the number of records, including empty ones. A run has none.
+func (b *block) len() int { return len(b.ends) / 4 }
+
+func (b *block) last() uint64  { return b.first + b.ids - 1 }
 func (b *block) end(i int) int { return int(binary.BigEndian.Uint32(b.ends[4*i:])) }
 func (b *block) size() int     { return len(b.ends) + len(b.records) }
 
@@ -144,7 +151,7 @@ func (b *block) events() iter.Seq2[int, rawRecord] {
 	}
 }
 
-// record returns the i-th record. It's empty if the event was removed and the block was shrunk.
+// record returns the i-th record. It's empty if the event was removed and the block was shrunk. b must not be a run.
 func (b *block) record(i int) rawRecord {
 	start, end := 0, b.end(i)
 	if i > 0 {

@@ -39,7 +39,7 @@ func (r *reader) read(blocks scan, visit func(block) (enough bool)) (err error) 
 	for {
 		b, err := blocks.next(r)
 		r.visits++
-		if err != nil || b.len() == 0 || visit(b) || r.isSpent() {
+		if err != nil || b.ids == 0 || visit(b) || r.isSpent() {
 			return err
 		}
 	}
@@ -101,7 +101,7 @@ func (r *reader) over(kind byte) (it *pebble.Iterator, err error) {
 
 // block returns the block that contains the event. It's valid until the reader is used again.
 func (r *reader) block(id uint64) (b block, err error) {
-	if b, err := r.newest(id); err != nil || b.len() > 0 {
+	if b, err := r.newest(id); err != nil || b.ids > 0 {
 		return b, err
 	}
 	return r.iterated(id)
@@ -170,24 +170,43 @@ func (r *reader) nextBlock(first uint64) (block, error) {
 	return r.block(first)
 }
 
-// blockAt returns the block that begins with the event first. It's cheaper than block, because
-// Pebble doesn't read any other keys.
+// blockAt returns the block that begins with the event first, or the run that has absorbed it. It's cheaper than
+// block, because Pebble doesn't read any other keys.
 func (r *reader) blockAt(first uint64) (b block, err error) {
 	if err := r.free(); err != nil {
 		return b, err
 	}
-	if b, err := r.newest(first); err != nil || b.len() > 0 {
+	if b, err := r.newest(first); err != nil || b.ids > 0 {
 		return b, err
 	}
 	value, closer, err := r.gen.db.Get(blockKey(first))
 	if errors.Is(err, pebble.ErrNotFound) {
-		return block{}, r.gen.missing(first)
+		return r.absorbed(first)
 	}
 	if err != nil {
 		return block{}, err
 	}
 	r.value = closer
 	return decodeBlock(first, value)
+}
+
+// absorbed is blockAt for a block whose key is gone. If the reader's iterator is older than the run, it still has the block.
+func (r *reader) absorbed(first uint64) (block, error) {
+	b, err := r.iterated(first)
+	if err == nil && !b.isRun() && b.first != first {
+		return block{}, r.gen.missing(first)
+	}
+	return b, err
+}
+
+// visitStored is visitBlock without the newest blocks in memory, which may have been rewritten since.
+func (g *generation) visitStored(id uint64, visit func(*block) error) error {
+	r := reader{gen: g}
+	b, err := r.iterated(id)
+	if err == nil {
+		err = visit(&b)
+	}
+	return r.close(err)
 }
 
 // visitBlock calls visit with the block that contains the event.

@@ -135,6 +135,7 @@ func TestColumnsChangeNoTotal(t *testing.T) {
 		w.publish(t)
 		t.Repeat(map[string]func(*rapid.T){
 			"": w.compare, "publish": w.publish, "trim": w.trim, "erase": w.erase, "restore": w.restore, "damage": w.damage,
+			"run": w.addRun,
 			"restart": func(t *rapid.T) {
 				require.NoError(t, w.indexed.Close())
 				w.open(t)

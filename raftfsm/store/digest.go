@@ -3,10 +3,13 @@ package store
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"hash"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog"
 )
 
 // digest returns the hash of the whole state: the chain, the counters, the topics sorted by id, and
@@ -63,14 +66,41 @@ func (b *block) writtenHash(h hash.Hash, value []byte) [sha256.Size]byte {
 	return hashOf(h, value)
 }
 
-// chainAfter returns the chain after the block with an event. It reads the blocks since the last anchor.
+// add adds a stored block or a run. value is the block's current value.
+func (c *chain) add(h hash.Hash, b *block, value []byte) error {
+	if !b.isRun() {
+		c.extend(h, blockKey(b.first), b.writtenHash(h, value))
+		return nil
+	}
+	r := b.run()
+	if r.before != *c {
+		return fmt.Errorf("%w: the events before %d do not have the digest of the run after them", oncelog.ErrCorrupt, b.first)
+	}
+	*c = r.after
+	return nil
+}
+
+// chainAfter returns the chain after the block with an event. For an event in a run, it returns the chain before the
+// run, which covers the same records, and stays the same while the run grows.
 func (s *Store) chainAfter(id uint64) (c chain, err error) {
 	gen, err := s.borrow()
 	if err != nil {
 		return c, err
 	}
 	defer s.genMu.RUnlock()
-	c, err = gen.readChain(id)
+	c, err = iterate(gen.db, keysOf(kindBlock), func(it *pebble.Iterator) (chain, error) {
+		if !it.SeekLT(blockKey(id + 1)) {
+			return chain{}, missing(id)
+		}
+		b, err := currentBlock(it)
+		if err != nil {
+			return chain{}, err
+		}
+		if b.isRun() {
+			return b.run().before, nil
+		}
+		return chainBefore(it, b.last()+1)
+	})
 	// Retention may have deleted the anchor or the blocks during these reads. It sets floor before that.
 	if id < gen.floor.Load() {
 		return c, errRemoved
@@ -78,36 +108,41 @@ func (s *Store) chainAfter(id uint64) (c chain, err error) {
 	return c, readError(err)
 }
 
-// readChain computes the chain after an event from the last anchor and the blocks that follow it.
-func (g *generation) readChain(id uint64) (c chain, err error) {
-	from, err := lastAnchor(g.db, id)
-	if err != nil {
+// chainBefore computes the chain before the block that begins with first, from the last anchor or run. It changes the
+// iterator's bounds. One iterator must read both anchors and blocks, because a run can replace them at any time.
+func chainBefore(it *pebble.Iterator, first uint64) (c chain, err error) {
+	// The first blocks have no anchor, and their chain starts at zero.
+	var from uint64
+	it.SetBounds(anchorKey(0), anchorKey(first+1))
+	if it.Last() {
+		if from, err = parseAnchorKey(it.Key()); err != nil {
+			return c, err
+		}
+		copy(c[:], it.Value())
+	}
+	if err := it.Error(); err != nil || from == first {
 		return c, err
 	}
-	// The first blocks have no anchor, and their chain starts at zero.
-	if from > 0 {
-		_, err := getKey(g.db, anchorKey(from), func(value []byte) (int, error) { return copy(c[:], value), nil })
-		if err != nil {
-			return c, err
-		}
+	type link struct {
+		first   uint64
+		written [sha256.Size]byte
 	}
-	blocks := &pebble.IterOptions{LowerBound: blockKey(from), UpperBound: blockKey(id + 1)}
-	return iterate(g.db, blocks, c.with)
-}
-
-// with returns the chain after all blocks of an iterator.
-func (c chain) with(it *pebble.Iterator) (chain, error) {
+	var links []link
 	h := sha256.New()
-	for ok := it.First(); ok; ok = it.Next() {
-		value, err := it.ValueAndErr()
-		if err != nil {
-			return c, err
-		}
+	it.SetBounds(blockKey(from), blockKey(first))
+	for ok := it.Last(); ok; ok = it.Prev() {
 		b, err := currentBlock(it)
 		if err != nil {
 			return c, err
 		}
-		c.extend(h, it.Key(), b.writtenHash(h, value))
+		if b.isRun() {
+			c = b.run().after
+			break
+		}
+		links = append(links, link{b.first, b.writtenHash(h, it.Value())})
+	}
+	for _, l := range slices.Backward(links) {
+		c.extend(h, blockKey(l.first), l.written)
 	}
 	return c, nil
 }

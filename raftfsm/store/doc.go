@@ -32,7 +32,8 @@
 //
 //	key                                         value
 //	a  as in r, expires, starts                 an archived allowance of a balance, see package meter
-//	b  first id u64                             block: the new events of one batch, or a part of them
+//	b  first id u64                             block: the new events of one batch, or a part of them;
+//	                                            or a run of blocks without events, see runLen
 //	d  topic id u32, SHA-256(event_id)[:16]     id u64, SHA-256(payload)[:8]; or the mark of a refusal
 //	e  id u64                                   an erased event: topic id u32
 //	h  deadline u64, SHA-256(topic)[:8],        an open hold: its holder and shares, see package meter
@@ -49,6 +50,7 @@
 //	t  topic id u32, first id of a block u64    the topic's part of the block: events u32, bytes u32,
 //	                                            least and greatest timestamp u64
 //	ma first id of a block u64                  anchor: the digest chain before the block
+//	mb                                          the id below which all emptied blocks are in runs: u64
 //	mc meter u32                                a meter's counts
 //	md meter u32                                a meter's definition
 //	me                                          the last log entry that repeated an erased event: index u64

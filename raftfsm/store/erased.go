@@ -273,7 +273,7 @@ func (s *Store) planBlock(ids []uint64) (events []ErasedEvent, err error) {
 			e := ErasedEvent{ID: ids[i], Topic: RemovedTopic}
 			// A removed event keeps its record until this node shrinks the block, so the horizon has to be
 			// asked too.
-			if r := b.record(int(e.ID - b.first)); len(r) > 0 && e.ID > h.of(s.topicID(r)) {
+			if r := b.at(int(e.ID - b.first)).raw; len(r) > 0 && e.ID > h.of(s.topicID(r)) {
 				e.Topic = s.topicID(r)
 			}
 			events = append(events, e)

@@ -239,7 +239,7 @@ func FuzzCountRecords(f *testing.F) {
 	})
 }
 
-// FuzzDecodeBlock checks that decodeBlock accepts only what putBlock and shrinkValue encode.
+// FuzzDecodeBlock checks that decodeBlock accepts only what putBlock, shrinkValue and runs encode.
 func FuzzDecodeBlock(f *testing.F) {
 	one := rawRecord(AppendRecord(nil, goldenEvent()))
 	good := make([]byte, blockLen([]rawRecord{one, one}))
@@ -250,10 +250,15 @@ func FuzzDecodeBlock(f *testing.F) {
 	require.NoError(f, err)
 	f.Add(uint64(1), shrinkValue(good, whole, []rawRecord{nil, one}))
 	f.Add(uint64(1), shrinkValue(good, whole, []rawRecord{nil, nil}))
+	f.Add(uint64(1), (&run{ids: 1 << 40, blocks: 1 << 33, after: chain{1}}).encode())
 	f.Fuzz(func(t *testing.T, first uint64, value []byte) {
 		b, err := decodeBlock(first, value)
 		if err != nil {
 			require.ErrorIs(t, err, oncelog.ErrCorrupt)
+			return
+		}
+		if b.isRun() {
+			require.Equal(t, value, new(b.run()).encode())
 			return
 		}
 		var all []rawRecord

@@ -103,6 +103,15 @@ func (s *Store) Coverage() (c Coverage) {
 	c.Since = newest + 1
 	hasGap := false
 	for last := newest; last >= from; {
+		if gap, ok := x.gapAt(last, s.currentHorizon()); ok {
+			start := max(gap.first, from)
+			if !hasGap {
+				c.Since = start
+			}
+			c.Covered += last - start + 1
+			last = start - 1
+			continue
+		}
 		first, _ := x.rangeOf(last)
 		start := max(first, from)
 		f := x.file(first)

@@ -157,6 +157,9 @@ func (c *indexCursor) lookUp(id uint64) stretch {
 		return stretch{first: 1, last: math.MaxUint64}
 	}
 	x := c.store.index.Load()
+	if gap, ok := x.gapAt(id, c.horizon); ok {
+		return stretch{first: gap.first, last: gap.last, times: never, isIndexed: true}
+	}
 	first, last := x.rangeOf(id)
 	f := x.file(first)
 	switch {

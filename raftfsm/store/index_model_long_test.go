@@ -87,6 +87,16 @@ func (w *twins) trim(t *rapid.T) {
 	}
 }
 
+// addRun stores and removes the events of another topic. Only the store with the index replaces them with a run.
+func (w *twins) addRun(t *rapid.T) {
+	allowRuns(w.indexed)
+	blocks := rapid.IntRange(1, 600).Draw(t, "blocks")
+	for _, s := range w.both() {
+		addBlocks(t, s, "logs", blocks)
+		removeTopic(t, s, "logs")
+	}
+}
+
 func (w *twins) erase(t *rapid.T) {
 	ids := rapid.SliceOfN(rapid.Uint64Range(1, w.plain.LastID()), 1, 20).Draw(t, "ids")
 	expired := rapid.Bool().Draw(t, "expired")
@@ -169,6 +179,7 @@ func TestTheIndexChangesNoAnswer(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"": w.compare, "publish": w.publish, "publish more": w.publish, "trim": w.trim, "erase": w.erase,
 			"restore": w.restore, "damage": w.damage,
+			"run": w.addRun,
 			"restart": func(t *rapid.T) {
 				require.NoError(t, w.indexed.Close())
 				w.open(t)

@@ -33,6 +33,7 @@ const (
 	metaCounts       = 'c'
 	metaDefinition   = 'd'
 	metaEras         = 'g'
+	metaEmptied      = 'b'
 	metaRetried      = 'e'
 	metaScopes       = 'z'
 	metaShrunk       = 'r'
@@ -87,8 +88,13 @@ func parseTopicKey(key []byte) (topic uint32, first uint64, err error) {
 // entry exists until the old blocks are freed.
 func shrunkKey() []byte { return []byte{kindMeta, metaShrunk} }
 
-// cleanedKey is the key of what [generation.cleanedBytes] returns.
+// cleanedKey is the key of [horizon.removedBytes] as of the last complete call of clean. With that, a start knows
+// whether cleaning is due, without reading an index. Earlier versions don't update the number, which costs one
+// needless cleaning at most.
 func cleanedKey() []byte { return []byte{kindMeta, metaCleaned} }
+
+// emptiedKey is the key of the id at which [Store.replaceEarlierEmptied] continues.
+func emptiedKey() []byte { return []byte{kindMeta, metaEmptied} }
 
 func appliedStateKey() []byte { return []byte{kindMeta, metaApplied} }
 

@@ -69,7 +69,7 @@ func (n *newestBlocks) from(id uint64, most int) []*newestBlock {
 }
 
 // newest returns the block with an event if it is one of the newest, and otherwise a block without
-// events.
+// ids.
 func (r *reader) newest(id uint64) (block, error) {
 	blocks := r.gen.newest.from(id, 1)
 	// Retention doesn't update this list, so it may still have a block that was deleted.

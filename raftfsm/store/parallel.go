@@ -371,6 +371,12 @@ func (k *ScanWorker) readStep(r *reader) error {
 			if err := k.readBlock(r, &b); err != nil {
 				return err
 			}
+			if b.isRun() {
+				if err := k.passRun(r, &b); err != nil {
+					return err
+				}
+				continue
+			}
 			// Events that are only trimmed are still in their blocks, so most trims do no harm.
 			if b.written != nil && k.scan.plan.isOvertaken(r.gen, &b) {
 				return errRemoved

@@ -61,7 +61,7 @@ func scanIDs(scan *ParallelScan) ([]uint64, error) {
 }
 
 // trim applies a retention rule to one topic.
-func trim(t *testing.T, s *Store, topic string, keep Keep) Trim {
+func trim(t anyT, s *Store, topic string, keep Keep) Trim {
 	t.Helper()
 	trims, err := s.PlanTrims(t.Context(), 10, func(name string) Keep { return map[string]Keep{topic: keep}[name] })
 	require.NoError(t, err)

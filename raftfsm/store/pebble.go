@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -45,7 +44,7 @@ const (
 	// tableBytes is the size of a table. With larger tables, each compaction rewrites more dedup
 	// keys that could have stayed where they are.
 	tableBytes = 4 << 20
-	// tableIDs is the maximum range of event ids in one table of blocks.
+	// tableIDs is the maximum range of event ids in one table of blocks, unless spans are joined. It's a power of two.
 	tableIDs = 1 << 16
 	// baseBytes is the size of the first level below L0. With a smaller size, dedup keys are
 	// rewritten once more on their way down. With a larger size, each compaction into this level
@@ -97,7 +96,7 @@ func (s *Store) writableOptions(gen *generation) *pebble.Options {
 	o.L0CompactionThreshold = s.opts.sizes.sublevels
 	o.L0StopWritesThreshold = stopSublevels
 	o.LBaseMaxBytes = s.opts.sizes.baseBytes
-	o.Experimental.SpanPolicyFunc = spanPolicy
+	o.Experimental.SpanPolicyFunc = gen.spanPolicy
 	// Otherwise, a range deletion could leave its values in the file of a virtual table, at any time
 	// after a purge has looked for such tables.
 	o.Experimental.EnableDeleteOnlyCompactionExcises = func() bool { return false }
@@ -133,17 +132,15 @@ func (s *Store) noteBackgroundError(err error) {
 //
 // The dedup keys get their own tables too, without compression: they are mostly hashes. Reading or purging other
 // keys then never involves their large filters and indexes.
-func spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err error) {
+func (g *generation) spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err error) {
 	policy.PreferFastCompression = true
 	switch {
 	case start[0] < kindBlock:
 		end = []byte{kindBlock}
 	case start[0] == kindBlock:
-		var id [8]byte
-		copy(id[:], start[1:])
 		end = after(kindBlock)
 		// next wraps around to 0 in the last span.
-		if next := (binary.BigEndian.Uint64(id[:])/tableIDs + 1) * tableIDs; next > 0 {
+		if next := g.spanOf(idAt(start)).last + 1; next > 0 {
 			end = blockKey(next)
 		}
 	case start[0] <= kindDedup:
@@ -286,6 +283,8 @@ type generation struct {
 	// floor is the id of the first event that the database still has in a block. All earlier blocks
 	// were deleted, or are being deleted.
 	floor atomic.Uint64
+	// joined has the spans that [Store.joinSpans] has chosen, in order.
+	joined atomic.Pointer[[]idRange]
 	// dropped describes what the remaining blocks have lost.
 	dropped droppedEvents
 	// visits is the sum of [reader.visits]. It lets tests check the cost of a read without a clock.

@@ -366,7 +366,11 @@ func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err 
 			break
 		}
 		keys := pebble.KeyRange{Start: blockKey(b.first), End: append(blockKey(b.first), 0)}
-		// No table has blocks of two spans, so a range per span leaves the tables between them alone.
+		// A lower level may still have the blocks that a run has absorbed.
+		if b.isRun() {
+			keys.End = append(blockKey(b.last()), 0)
+		}
+		// Only small tables have blocks of two spans, so a range per span leaves the tables between them alone.
 		isNewRange := len(ranges) == 0 || isNextSpan
 		if !isNewRange {
 			keys.Start = ranges[len(ranges)-1].Start
@@ -457,7 +461,7 @@ func (p *purge) rewriteVirtualTables(ctx context.Context) error {
 		if i < 0 {
 			return nil
 		}
-		key := slices.Clone(tables[i].Smallest.UserKey) // Excise leaves tight bounds, so this key exists
+		key := slices.Clone(tables[i].Smallest.UserKey) // Excise leaves tight bounds, so this is a block's key
 		if err := p.rewriteBlock(ctx, key); err != nil {
 			return fmt.Errorf("table %s: %w", tables[i].FileNum, err)
 		}
@@ -471,11 +475,7 @@ func (p *purge) rewriteBlock(ctx context.Context, key []byte) error {
 	if _, err := parseBlockKey(key); err != nil {
 		return err
 	}
-	value, err := getKey(p.gen.db, key, func(value []byte) ([]byte, error) { return slices.Clone(value), nil })
-	if err != nil {
-		return err
-	}
-	if err := p.gen.db.Set(key, value, pebble.NoSync); err != nil {
+	if err := p.gen.touchBlock(key); err != nil {
 		return err
 	}
 	return p.merge(ctx, pebble.KeyRange{Start: key, End: slices.Concat(key, []byte{0})})

@@ -221,6 +221,9 @@ func (p *plan) selectsTopic(name []byte) bool {
 // matches returns the indexes of the block's selected records in the query's order.
 func (p *plan) matches(b block) iter.Seq[int] {
 	return func(yield func(int) bool) {
+		if b.isRun() {
+			return
+		}
 		first, last := max(b.first, p.lo), min(b.last(), p.hi)
 		descending, known := p.Order == oncelog.ByIDDescending, &p.scan.values.current
 		id, step := first, uint64(1)

@@ -243,8 +243,11 @@ type foundRecord struct {
 	processedAt int64
 }
 
-// at returns the i-th record. It shares memory with the block.
+// at returns the i-th record, which is empty in a run. It shares memory with the block.
 func (b *block) at(i int) foundRecord {
+	if b.isRun() {
+		return foundRecord{}
+	}
 	return foundRecord{raw: b.record(i), id: b.first + uint64(i), processedAt: b.processedAt}
 }
 

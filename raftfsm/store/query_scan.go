@@ -9,7 +9,7 @@ import (
 
 // scan finds the blocks that a query needs, in the query's order.
 type scan interface {
-	// next returns the next block, or a block without events at the end. If the reader is spent, such a
+	// next returns the next block, or a block without ids at the end. If the reader is spent, such a
 	// block may only mean the end of the step.
 	next(r *reader) (block, error)
 }
@@ -106,7 +106,7 @@ func (sc *blockScan) next(r *reader) (b block, err error) {
 	default:
 		b, err = sc.nextOfIndex(r)
 	}
-	if err != nil || b.len() == 0 {
+	if err != nil || b.ids == 0 {
 		sc.at = 0 // the end
 		return block{}, err
 	}

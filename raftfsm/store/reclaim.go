@@ -45,11 +45,15 @@ func (s *Store) deleteRemoved(ctx context.Context, gen *generation) {
 
 // keepDeleting does the work of deleteRemoved, until ctx ends or a step fails.
 func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
+	// Without the joined spans, a compaction would divide their tables again.
+	if _, err := s.joinSpans(gen); err != nil {
+		return err
+	}
 	// The node may have stopped after it shrank blocks, but before it freed their old versions.
 	if err := gen.mergeShrunk(ctx); err != nil {
 		return err
 	}
-	cleaned, err := gen.cleanedBytes()
+	cleaned, err := gen.readNumber(cleanedKey())
 	if err != nil {
 		return err
 	}
@@ -87,7 +91,13 @@ func (s *Store) clean(ctx context.Context, gen *generation, h *horizon) error {
 	if err := cleanIndexes(ctx, gen, gen.floor.Load()); err != nil {
 		return err
 	}
+	if err := s.replaceEarlierEmptied(ctx, gen, h); err != nil {
+		return err
+	}
 	if err := s.shrinkBlocks(ctx, gen, h); err != nil {
+		return err
+	}
+	if err := s.mergeSmallTables(ctx, gen); err != nil {
 		return err
 	}
 	// An interrupted step may return no error, but the next start must repeat it.
@@ -95,19 +105,21 @@ func (s *Store) clean(ctx context.Context, gen *generation, h *horizon) error {
 		return err
 	}
 	// This reaches the disk after the trims of h, and after the work above.
-	return gen.db.Set(cleanedKey(), binary.BigEndian.AppendUint64(nil, h.removedBytes), pebble.NoSync)
+	return gen.writeNumber(cleanedKey(), h.removedBytes)
 }
 
-// cleanedBytes returns [horizon.removedBytes] as of the last complete call of clean. With that, a start knows
-// whether cleaning is due, without reading an index. Earlier versions don't update the number, which costs one
-// needless cleaning at most.
-func (g *generation) cleanedBytes() (uint64, error) {
-	value, err := getIfAny(g.db, cleanedKey())
+func (g *generation) writeNumber(key []byte, n uint64) error {
+	return g.db.Set(key, binary.BigEndian.AppendUint64(nil, n), pebble.NoSync)
+}
+
+// readNumber returns what writeNumber has written, or 0.
+func (g *generation) readNumber(key []byte) (uint64, error) {
+	value, err := getIfAny(g.db, key)
 	if err != nil || value == nil {
 		return 0, err
 	}
 	if len(value) != 8 {
-		return 0, fmt.Errorf("%w: size %x of the cleaned records", oncelog.ErrCorrupt, value)
+		return 0, fmt.Errorf("%w: number %x under the key %q", oncelog.ErrCorrupt, value, key)
 	}
 	return binary.BigEndian.Uint64(value), nil
 }
@@ -207,28 +219,31 @@ func (s *Store) shrinkBlocks(ctx context.Context, gen *generation, h *horizon) e
 		for last = n + 1; shares[last].removed > 0; last++ { // treat consecutive ranges as one
 		}
 		for from, end := n*shrinkSpan, last*shrinkSpan; from < end; {
-			if err := s.awaitRoom(ctx, gen); err != nil {
+			if from, err = s.shrinkStep(ctx, gen, h, from, end); err != nil {
 				return err
 			}
-			next, err := s.shrinkSome(ctx, gen, h, from, end)
-			if err != nil {
-				return err
-			}
-			if err := gen.mergeShrunk(ctx); err != nil {
-				return err
-			}
-			// Long searches may delay this loop, and the disk must not fill up in the meantime.
-			if err := s.deleteBlocks(ctx, gen, s.currentHorizon()); err != nil {
-				return err
-			}
-			// Someone may be waiting for a purge.
-			if err := s.purge(ctx, gen); err != nil {
-				return err
-			}
-			from = next
 		}
 	}
 	return nil
+}
+
+// shrinkStep calls shrinkSome, frees the old blocks, and does the work that can't wait for all steps.
+func (s *Store) shrinkStep(ctx context.Context, gen *generation, h *horizon, from, end uint64) (next uint64, err error) {
+	if err := s.awaitRoom(ctx, gen); err != nil {
+		return 0, err
+	}
+	if next, err = s.shrinkSome(ctx, gen, h, from, end); err != nil {
+		return 0, err
+	}
+	if err := gen.mergeShrunk(ctx); err != nil {
+		return 0, err
+	}
+	// Long searches may delay the steps, and the disk must not fill up in the meantime.
+	if err := s.deleteBlocks(ctx, gen, s.currentHorizon()); err != nil {
+		return 0, err
+	}
+	// Someone may be waiting for a purge.
+	return next, s.purge(ctx, gen)
 }
 
 // sharesOf adds up the entries of the topic index. The index has an entry for each topic in each
@@ -300,8 +315,12 @@ func (s *Store) shrinkSome(
 	defer resume()
 	b := gen.db.NewBatch()
 	defer func() { _ = b.Close() }()
+	runs := s.newRunWriter(gen, b)
 	reached := from
 	commit := func() error {
+		if err := runs.write(); err != nil {
+			return err
+		}
 		// Rewritten blocks reach the disk together with the range in which old blocks must be freed.
 		if err := b.Set(shrunkKey(), binary.BigEndian.AppendUint64(blockKey(from)[1:], reached), nil); err != nil {
 			return err
@@ -326,16 +345,19 @@ func (s *Store) shrinkSome(
 			if read > s.opts.rewriteBytes && old.first > from {
 				return old.first, commit()
 			}
-			if err := p.shrink(gen, b, old, it); err != nil {
+			if err := p.shrink(gen, b, runs, old, it.Value()); err != nil {
 				return end, err
 			}
-			reached = old.last() + 1
+			reached = min(old.last()+1, end) // a run can reach far beyond end
 			if b.Len() > shrinkBatch {
 				if err := commit(); err != nil {
 					return end, err
 				}
 				b.Reset()
 			}
+		}
+		if err := runs.addNextRun(s.LastID()); err != nil {
+			return end, err
 		}
 		return end, commit()
 	})
@@ -375,27 +397,20 @@ func (g *generation) mergeShrunk(ctx context.Context) error {
 	return g.db.Delete(shrunkKey(), pebble.NoSync)
 }
 
-// shrink writes a block without its removed events, and updates its index entries. It does nothing
-// if none of the block's events were removed.
-func (p *plan) shrink(gen *generation, batch *pebble.Batch, old block, it *pebble.Iterator) error {
+// shrink writes a block without its removed events, or adds it to a run, and updates its index entries.
+func (p *plan) shrink(gen *generation, batch *pebble.Batch, runs *runWriter, old block, value []byte) error {
 	gone := make(map[uint32]uint64) // the last id of each topic
 	kept := make([]rawRecord, old.len())
+	isEmptied := true
 	for i, r := range old.events() {
 		if id := old.first + uint64(i); p.isRemoved(id, r) {
 			gone[p.store.topicID(r)] = id
 		} else {
 			kept[i] = r
+			isEmptied = false
 		}
 	}
-	if len(gone) == 0 {
-		return nil
-	}
-	value, err := it.ValueAndErr()
-	if err != nil {
-		return err
-	}
-	shrunk := shrinkValue(value, old, kept)
-	if err := batch.Set(blockKey(old.first), shrunk, nil); err != nil {
+	if err := runs.add(&old, value, isEmptied); err != nil || len(gone) == 0 {
 		return err
 	}
 	for topic, last := range gone {
@@ -403,6 +418,13 @@ func (p *plan) shrink(gen *generation, batch *pebble.Batch, old block, it *pebbl
 		if err := batch.Delete(topicKey(topic, old.first), nil); err != nil {
 			return err
 		}
+	}
+	if isEmptied && runs != nil {
+		return replaceTimes(batch, old, block{})
+	}
+	shrunk := shrinkValue(value, old, kept)
+	if err := batch.Set(blockKey(old.first), shrunk, nil); err != nil {
+		return err
 	}
 	next, err := decodeBlock(old.first, shrunk)
 	if err != nil {

@@ -137,7 +137,7 @@ func (g *generation) eventsOf(topic string, at uint64) (first, last uint64, err 
 
 // FirstSince returns the id of the first event that was processed at this time or later, in
 // nanoseconds since 1970. If there's no such event, it returns the id that the next event will get.
-// Events are processed in the order of their ids.
+// Events are processed in the order of their ids. Among removed events, the result may be too low.
 func (s *Store) FirstSince(processedAt int64) (uint64, error) {
 	gen, err := s.borrow()
 	if err != nil {

@@ -164,7 +164,7 @@ func (m *retained) checkGap(t *rapid.T, s *Store, q oncelog.Query) {
 func TestRetentionModel(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	deleted, shrunk := 0, 0
+	deleted, shrunk, runs := 0, 0, 0
 	run := func(t *rapid.T) {
 		m := &retained{newModel(), make(map[string]uint64)}
 		fs := vfs.NewCrashableMem()
@@ -183,6 +183,14 @@ func TestRetentionModel(t *testing.T) {
 					m.results = append(m.results, applied{Range: Range{First: m.Unique + 1}, Outcomes: []Outcome{}})
 					m.replay(t, s)
 				}
+			},
+			"write runs": func(t *rapid.T) {
+				m.append(nil)
+				allowRuns(s)
+				m.replay(t, s)
+				s.stopBackground()
+				reclaim(t, s)
+				s.startBackground()
 			},
 			"flush":   func(t *rapid.T) { _, err := s.Flush(); require.NoError(t, err) },
 			"restart": func(t *rapid.T) { require.NoError(t, s.Close()); s = openModelStore(t, fs) },
@@ -210,9 +218,13 @@ func TestRetentionModel(t *testing.T) {
 			deleted++
 		}
 		shrunk += shrunkBlocks(t, s)
+		runs += len(runsOf(t, s))
 
 		alone := openModelStore(t, vfs.NewMem())
 		defer func() { require.NoError(t, alone.Close()) }()
+		if s.UsesEras() {
+			allowRuns(alone)
+		}
 		for i, e := range m.log {
 			require.Equal(t, []applied{m.results[i]}, apply(t, alone, uint64(i+1), e))
 		}
@@ -220,11 +232,12 @@ func TestRetentionModel(t *testing.T) {
 	}
 	// In twenty runs, as with -short, retention may remove too little to delete or shrink any
 	// block. In that case, there are more runs.
-	for round := 0; round == 0 || round < 20 && (deleted == 0 || shrunk == 0); round++ {
+	for round := 0; round == 0 || round < 20 && (deleted == 0 || shrunk == 0 || runs == 0); round++ {
 		rapid.Check(t, run)
 	}
 	require.Positive(t, deleted, "some runs have deleted blocks")
 	require.Positive(t, shrunk, "some runs have shrunk blocks")
+	require.Positive(t, runs, "some emptied blocks were replaced")
 }
 
 // shrunkBlocks returns how many blocks were rewritten without their removed events.

@@ -115,8 +115,9 @@ type audit struct {
 
 	last uint64
 	// kept contains the events of each topic that retention hasn't removed.
-	kept   []topic
-	blocks uint64
+	kept []topic
+	// blocks includes those in runs. anchored is how many blocks must still have an anchor.
+	blocks, anchored uint64
 	// present is how many events have a record.
 	present uint64
 	// sound is the last event that an anchor has confirmed.
@@ -303,7 +304,12 @@ func (a *audit) addBlock(ctx context.Context, key, value []byte) error {
 	a.times = b.appendTimes(a.times[:0])
 	a.spans = appendSpans(a.spans[:0], a.times)
 	a.entries += uint64(len(a.spans))
-	a.chain.extend(a.hash, key, b.writtenHash(a.hash, value))
+	if err := a.chain.add(a.hash, &b, value); err != nil {
+		return err
+	}
+	if b.isRun() {
+		a.blocks += b.run().blocks - 1 // checkAnchor has counted the first one
+	}
 	a.last = b.last()
 	a.indexes.expectBlock(first, a.spans)
 	return nil
@@ -336,6 +342,7 @@ func (a *audit) checkAnchor(first uint64) error {
 	if !hasAnchor(a.blocks) {
 		return nil
 	}
+	a.anchored++
 	anchor, err := a.readAnchor(first)
 	if err != nil {
 		return err
@@ -385,7 +392,7 @@ func (a *audit) compare() error {
 	// blocks is only known up to a multiple of anchorInterval.
 	wereDeleted := a.sum.floor > 1 && a.blocks < applied.blocks
 	sound := a.blocks == applied.blocks || wereDeleted && a.blocks%anchorInterval == applied.blocks%anchorInterval
-	if !sound || a.anchors != a.blocks/anchorInterval || a.timed != a.entries {
+	if !sound || a.anchors != a.anchored || a.timed != a.entries {
 		return fmt.Errorf("%w: %d blocks of %d, with %d anchors and %d of %d entries in the index of time",
 			oncelog.ErrCorrupt, a.blocks, applied.blocks, a.anchors, a.timed, a.entries)
 	}

@@ -1,0 +1,115 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"iter"
+)
+
+// indexGaps lists the ranges of the field index that lie within runs. They count as covered without a file. Otherwise,
+// one old event would keep an empty file for each range after it.
+type indexGaps struct {
+	// ranges is sorted. Each element consists of whole ranges of the index.
+	ranges []idRange
+	// missing is like [indexFile.missing].
+	missing uint64
+	// rewrites is the store's value from before the search for the gaps.
+	rewrites uint64
+}
+
+// gapAt returns the gap with an id, if a reader with this horizon needs none of its events.
+func (x *fieldIndex) gapAt(id uint64, h *horizon) (gap idRange, ok bool) {
+	gaps := x.gaps.Load()
+	if gaps == nil || gaps.missing > h.missing {
+		return idRange{}, false
+	}
+	return findRange(gaps.ranges, id)
+}
+
+// rangesOutsideGaps yields the first and the last id of each range that overlaps lo to hi, and needs a file.
+func (x *fieldIndex) rangesOutsideGaps(lo, hi uint64, descending bool) iter.Seq2[uint64, uint64] {
+	return func(yield func(first, last uint64) bool) {
+		id := lo
+		if descending {
+			id = hi
+		}
+		for lo <= id && id <= hi {
+			r, isGap := x.gapAt(id, x.store.currentHorizon())
+			if !isGap {
+				r.first, r.last = x.rangeOf(id)
+				if !yield(r.first, r.last) {
+					return
+				}
+			}
+			id = r.last + 1
+			if descending {
+				id = r.first - 1
+			}
+		}
+	}
+}
+
+// updateGaps looks for gaps if blocks were rewritten since the last time, and deletes their files.
+func (x *fieldIndex) updateGaps(ctx context.Context) error {
+	s := x.store
+	rewrites := s.rewrites.Load()
+	if known := x.gaps.Load(); !s.UsesEras() || known != nil && known.rewrites == rewrites {
+		return nil
+	}
+	ranges, err := x.findGaps(ctx, s.currentHorizon())
+	if err != nil {
+		return err
+	}
+	x.dirMu.Lock()
+	defer x.dirMu.Unlock()
+	if x.closed { // the runs may be those of the next generation
+		return nil
+	}
+	x.gaps.Store(&indexGaps{ranges: ranges, missing: s.currentHorizon().missing, rewrites: rewrites})
+	for _, f := range x.all() {
+		if _, ok := findRange(ranges, f.First); ok {
+			x.drop(f)
+		}
+	}
+	return x.sweep()
+}
+
+// findGaps reads one block for each gap, and for each other range that isn't known to have events.
+func (x *fieldIndex) findGaps(ctx context.Context, h *horizon) (gaps []idRange, err error) {
+	for first, last := x.rangeOf(h.first); last <= h.last; first, last = x.rangeOf(last + 1) {
+		if f := x.file(first); f != nil && f.times() != never {
+			continue
+		}
+		if err := context.Cause(ctx); err != nil {
+			return nil, err
+		}
+		end, err := x.store.skipRun(first)
+		if err != nil {
+			return nil, err
+		}
+		if next, _ := x.rangeOf(end); next > first {
+			last = next - 1
+			gaps = append(gaps, idRange{first, last})
+		}
+	}
+	return gaps, nil
+}
+
+// skipRun returns the id after the run that has id, or id itself if no run has it.
+func (s *Store) skipRun(id uint64) (uint64, error) {
+	gen, err := s.borrow()
+	if err != nil {
+		return 0, err
+	}
+	defer s.genMu.RUnlock()
+	err = gen.visitStored(id, func(b *block) error {
+		if b.isRun() {
+			id = b.last() + 1
+		}
+		return nil
+	})
+	if errors.Is(err, errRemoved) {
+		return id, nil
+	}
+	return id, err
+}

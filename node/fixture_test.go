@@ -137,6 +137,7 @@ var fixtureKinds = map[string]raftfsm.Kind{
 	"format-6": raftfsm.KindBalances,
 	"format-7": raftfsm.KindStatements,
 	"format-8": raftfsm.KindFunctions,
+	"format-9": raftfsm.KindEras,
 }
 
 // latestKindOf returns the latest kind of command that a node's state shows to be in use.
@@ -174,8 +175,8 @@ func TestNoFixtureIsOverwritten(t *testing.T) {
 //
 // The directory contains everything that the formats can store: events with several topics, times
 // and sizes, duplicates, a conflict, a valid token, a revoked token, a topic with events
-// removed by retention, a schema, erased events, meters, rules for a prefix and forever, and a consumer
-// with conditions. The log was truncated after a snapshot, and purged. The last events are only in the
+// removed by retention, a schema, erased events, expired keys, meters, rules for a prefix and forever, and a
+// consumer with conditions. The log was truncated after a snapshot, and purged. The last events are only in the
 // log, as if the process had been killed.
 func TestWriteFixture(t *testing.T) {
 	name := os.Getenv(fixtureVariable)
@@ -184,7 +185,7 @@ func TestWriteFixture(t *testing.T) {
 	}
 	require.NoError(t, checkNewFixture(name))
 	c := testNode(t, name)
-	clock := clockAt(endOfMarch)
+	clock := clockAt(endOfMarch.Add(-time.Hour))
 	c.Clock = clock.now
 	c.SnapshotBytes, c.TrailingBytes = 64<<10, 1
 	n, err := New(c)
@@ -209,6 +210,7 @@ func TestWriteFixture(t *testing.T) {
 		_, err := n.PublishBatch(t.Context(), fixtureEvents(batch))
 		require.NoError(t, err)
 	}
+	useEras(ager{caller{t, n}, clock})
 	_, err = n.tokens.Remove(t.Context(), revoked)
 	require.NoError(t, err)
 	removeEvents(t, n, oncelog.RetentionRule{Topic: "login.app", MaxEvents: 50})
@@ -224,6 +226,7 @@ func TestWriteFixture(t *testing.T) {
 	useHolds(t, n, "only in the log")
 	useBalance(t, n, "only in the log")
 	bookkeeper{t, n}.create("rebuilt", new(uint64(0)))
+	require.NoError(t, n.SetRetention(t.Context(), oncelog.RetentionRule{Topic: "login.web", MaxEvents: 1000, KeepKeys: keptKeys}))
 	_, err = n.PublishBatch(t.Context(), []oncelog.Event{
 		someEvent("only in the log"), usageEvent("fits", "acme", 22, "100"), usageEvent("too much", "acme", 1, "100"),
 	})
@@ -297,6 +300,18 @@ func useMeters(t *testing.T, n *Node) {
 	useExpiry(t, n)
 	require.NoError(t, n.RemoveMeter(t.Context(), "removed"))
 	awaitPending(t, n)
+}
+
+// useEras leaves a dropped era with its emptied blocks, and one event in the next era. It takes an hour.
+func useEras(a ager) {
+	a.keepKeys("lines", time.Minute)
+	a.fillEra("lines", "expired")
+	a.pass(59 * time.Minute)
+	require.NoError(a.t, a.n.SetRetention(a.t.Context(), oncelog.RetentionRule{Topic: "lines", MaxEvents: 10, KeepKeys: keptKeys}))
+	e := usageAt(a.clock.now(), "kept", "acme", 0)
+	e.Topic = "lines"
+	_, err := a.n.Publish(a.t.Context(), e)
+	require.NoError(a.t, err)
 }
 
 // useMonths leaves a closed month and an archived span in the store.

@@ -180,10 +180,17 @@ type TrimmedError struct {
 	From, First uint64
 	// Rest is the query for the remaining events that weren't read yet. Only the Go client sets it.
 	Rest *Query
+	// KeyHorizon is set if the query's event_id is unknown, but may have expired. The error then doesn't prove that
+	// the event was ever stored. See [TopicStats.KeyHorizon].
+	KeyHorizon time.Time
 }
 
 // Error names the range of the missing events.
 func (e *TrimmedError) Error() string {
+	if !e.KeyHorizon.IsZero() {
+		return fmt.Sprintf("the event_id is unknown, but keys have expired, so the event may have been stored if it's dated %s or earlier",
+			e.KeyHorizon.Format(time.RFC3339Nano))
+	}
 	return fmt.Sprintf("%v: events from %d on are missing; from %d on, none is", ErrTrimmed, e.From, e.First)
 }
 

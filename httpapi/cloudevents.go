@@ -221,8 +221,8 @@ func cloudEventError(err error) error {
 	return withFieldErrors(err, faults)
 }
 
-// eventField splits a pointer into the event's index in a batch, its topic or payload, and the rest.
-var eventField = regexp.MustCompile(`(?s)^(/\d+)?(/topic|/payload)(.*)`)
+// eventField splits a pointer into the event's index in a batch, its field, and the rest.
+var eventField = regexp.MustCompile(`(?s)^(/\d+)?(/topic|/timestamp|/payload)(.*)`)
 
 // cloudEventPointer turns a pointer into an event into a pointer into its CloudEvent. The topic is the
 // CloudEvent's type, and the payload is the whole CloudEvent.
@@ -232,6 +232,8 @@ func cloudEventPointer(pointer string) string {
 		return pointer
 	case parts[2] == "/topic":
 		return parts[1] + "/type"
+	case parts[2] == "/timestamp":
+		return parts[1] + "/time"
 	default:
 		return parts[1] + parts[3]
 	}

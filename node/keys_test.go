@@ -86,6 +86,9 @@ func TestAnUnchangedRetryIsNeverStoredAgain(t *testing.T) {
 	a.want("POST /publish\nPrefer: respond-async", retry, 422, tooOld)
 	a.want("POST /publish/batch", "["+fresh+","+retry+"]", 422, `"/1/timestamp"`)
 	a.want("POST /publish", dated(retry, a.clock.now().Add(25*time.Hour)), 422, "more than a day ahead")
+	a.want("POST /publish\nContent-Type: application/cloudevents+json",
+		`{"specversion":"1.0","type":"usage","source":"s","id":"1","time":"2026-03-10T00:00:00Z"}`, 422, `"/time"`)
+	a.want("GET /events?topic=usage&event_id=e0&whole=1", "", 410, `"key_horizon":"2026-03-10T00:00:00Z"`)
 	// This event has passed the node's check just before the drop.
 	pieces := ingest.Split([]oncelog.Event{usageEvent("e0", "acme", 0, "")}, time.Now().Add(time.Minute))
 	require.NoError(t, a.n.proposer.Reserve(pieces))
@@ -119,6 +122,7 @@ func TestOnlyARenewalPassesTheKeyHorizon(t *testing.T) {
 	require.NoError(t, err)
 	a.want("POST /holds", holdJSON("e0", 1, "me"), 422, `"/timestamp"`)
 	a.want("POST /publish", usageJSON("job", `{}`, ""), 422, `"/timestamp"`)
+	a.want("POST /publish", dated(usageJSON("job", `{}`, ""), a.clock.now().AddDate(1, 0, 0)), 422, "ahead")
 	require.NoError(t, a.n.Release(t.Context(), hold.Key(), hold.Holder))
 	require.Zero(t, a.n.group.Store.Holds().Open())
 }

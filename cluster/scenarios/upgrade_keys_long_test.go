@@ -73,5 +73,6 @@ func TestTheLastReleaseExplainsAnEventThatIsTooOld(t *testing.T) {
 		"too old to check for duplicates")
 	require.Contains(t, run(earlier, true, "retention"), "lines")
 	require.Contains(t, run(earlier, true, "topics"), "lines")
+	require.Contains(t, run(this, false, "get", "lines/never-sent"), "may have been stored if it's dated 2026-03-31T21:00:00Z or earlier")
 	require.Regexp(t, `key horizon\nlines +1 +2026-03-31T21:00:00Z\n`, run(this, true, "topics"))
 }

@@ -58,7 +58,8 @@ func (c *Client) Event(ctx context.Context, id uint64) (oncelog.Record, error) {
 }
 
 // EventByKey returns the event with the given topic and event_id. It returns the same errors as
-// [Client.Event], except that an erased event is an [oncelog.ErrNotFound].
+// [Client.Event], except that an erased event is an [oncelog.ErrNotFound]. If the topic's keys
+// expire, see [oncelog.TrimmedError.KeyHorizon].
 func (c *Client) EventByKey(ctx context.Context, key oncelog.Key) (oncelog.Record, error) {
 	q := oncelog.Query{Topics: []string{key.Topic}, EventID: key.EventID, Limit: 1}
 	for key.EventID != "" { // else the query would select any event of the topic

@@ -254,6 +254,7 @@ type problemMembers struct {
 	Log       string               `json:"log,omitzero"`
 	From      uint64               `json:"from,omitzero"`
 	First     uint64               `json:"first_id,omitzero"`
+	Horizon   time.Time            `json:"key_horizon,omitzero"`
 	Topic     string               `json:"topic,omitzero"`
 	EventID   string               `json:"event_id,omitzero"`
 	Meter     string               `json:"meter,omitzero"`
@@ -287,6 +288,7 @@ func (p *Problem) members() problemMembers {
 	}
 	if p.Trimmed != nil {
 		m.From, m.First = p.Trimmed.From, p.Trimmed.First
+		m.Horizon = p.Trimmed.KeyHorizon
 	}
 	if over := p.OverLimit; over != nil {
 		m.Topic = over.Topic
@@ -361,7 +363,7 @@ func DecodeProblem(text []byte) (*Problem, error) {
 		p.LastID = *doc.LastID
 	}
 	if doc.First > 0 {
-		p.Trimmed = &oncelog.TrimmedError{From: doc.From, First: doc.First}
+		p.Trimmed = &oncelog.TrimmedError{From: doc.From, First: doc.First, KeyHorizon: doc.Horizon}
 	}
 	switch key := (oncelog.Key{Topic: doc.Topic, EventID: doc.EventID}); doc.Code {
 	case CodeOverLimit:

@@ -136,6 +136,14 @@ func (s *Store) KeyHorizon(topic string) time.Time {
 	return keyHorizon(eras)
 }
 
+// keyHorizonAfterWrite waits for a Write in progress, because a drop deletes its keys a moment before it shows its
+// horizon. The caller must hold genMu's read lock.
+func (s *Store) keyHorizonAfterWrite(topic string) time.Time {
+	s.meteringMu.Lock()
+	defer s.meteringMu.Unlock()
+	return s.KeyHorizon(topic)
+}
+
 func keyHorizon(eras *era.History) time.Time {
 	if !eras.HasHorizon() {
 		return time.Time{}
@@ -144,7 +152,8 @@ func keyHorizon(eras *era.History) time.Time {
 }
 
 // ConfirmRetry is [Store.Lookup] for a faulty event, which may only be published because its key is known. That key could
-// expire on the way. So ConfirmRetry may set the event's timestamp back to where the horizon would then stop it.
+// expire on the way. So ConfirmRetry may set the event's timestamp back to where the horizon would then stop it. In
+// that case it also removes the event's limits, which would select the totals of another window.
 func (s *Store) ConfirmRetry(e *oncelog.Event) (o Outcome, found bool, err error) {
 	_, eras := s.erasByName(e.Topic)
 	o, number, err := s.lookUp(e)
@@ -153,6 +162,7 @@ func (s *Store) ConfirmRetry(e *oncelog.Event) (o Outcome, found bool, err error
 	}
 	if latest, isClosed := eras.LatestIn(number); isClosed && e.Timestamp.After(latest) {
 		e.Timestamp = latest
+		e.Limits = nil
 	}
 	return o, true, nil
 }

@@ -147,13 +147,16 @@ func TestAReadByKeyKnowsAllErasAndReportsAGap(t *testing.T) {
 		require.Equal(t, []uint64{id}, ids(collect(t, s.Store, oncelog.Query{EventID: fmt.Sprint(id)})))
 	}
 	s.removeOldEvents()
+	require.Empty(t, collect(t, s.Store, oncelog.Query{EventID: "never sent", Whole: 1}))
 	s.change(era.Drop, 0)
 	require.Len(t, collect(t, s.Store, oncelog.Query{EventID: "300", Whole: 1}), 1)
-	var gap error
-	for _, err := range s.Events(t.Context(), oncelog.Query{EventID: "1", Whole: 1}) {
-		gap = err
+	for id, horizon := range map[string]time.Time{"1": time.Unix(100, 0).UTC(), "150": {}} {
+		var gap *oncelog.TrimmedError
+		for _, err := range s.Events(t.Context(), oncelog.Query{EventID: id, Whole: 1}) {
+			require.ErrorAs(t, err, &gap)
+		}
+		require.Equal(t, &oncelog.TrimmedError{From: 1, First: 201, KeyHorizon: horizon}, gap)
 	}
-	require.ErrorAs(t, gap, new(*oncelog.TrimmedError))
 }
 
 func TestARetryOfAnErasedEventIsPurgedAfterItsKeyHasExpired(t *testing.T) {

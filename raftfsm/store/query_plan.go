@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"iter"
 	"math"
 	"slices"
@@ -64,8 +65,8 @@ func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (p plan, err error
 	}
 	s.stateMu.RUnlock()
 	// The removed events may all have other event_ids. Checking that reads the disk.
-	if err != nil && q.EventID != "" {
-		err = s.confirmGap(&p, accepted, err)
+	if gap, ok := errors.AsType[*oncelog.TrimmedError](err); ok && q.EventID != "" {
+		err = s.confirmGap(&p, accepted, gap)
 	}
 	if err != nil {
 		return p, err

@@ -15,8 +15,8 @@ import (
 // removedTimes is the span of the timestamps of a topic's removed events. It tells a month that
 // retention has touched from an intact month, after the events and their index entries are gone.
 //
-// Only a warning depends on it. Earlier versions skip its key and don't update it, so it isn't part of
-// the digest.
+// Only a warning and [Store.SurveyFirstEra] depend on it. Earlier versions skip its key and don't update it,
+// so it isn't part of the digest.
 //
 //	 0  u64  last
 //	 8  u64  least timestamp

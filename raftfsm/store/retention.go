@@ -330,21 +330,32 @@ func (p *plan) misses(id uint64, topic uint32, accepted *horizon) bool {
 
 // confirmGap returns gap only if an event with the query's event_id may be among the removed events.
 // The dedup keys still contain the ids of removed events, until they expire.
-func (s *Store) confirmGap(p *plan, accepted *horizon, gap error) error {
-	for _, topic := range p.topics {
-		ids, err := s.findIDs([]uint32{topic}, p.EventID)
-		if err != nil {
+func (s *Store) confirmGap(p *plan, accepted *horizon, gap *oncelog.TrimmedError) error {
+	gen, err := s.borrow()
+	if err != nil {
+		return err
+	}
+	defer s.genMu.RUnlock()
+	doubt := *gap
+	for _, id := range p.topics {
+		t, _ := s.topicAt(id)
+		removed := p.horizon.of(id)
+		switch v, err := getFromEras(gen.db, t.eras.Numbers(id), []byte(p.EventID)); {
+		case err != nil:
 			return err
-		}
-		// The horizon would come too late: a drop deletes its keys a moment before readers learn of it.
-		if t, _ := s.topicAt(topic); len(ids) == 0 && t.eras.IsDivided() {
-			ids = []uint64{p.horizon.of(topic)}
-		}
-		if len(ids) > 0 && ids[0] <= p.horizon.of(topic) && p.misses(ids[0], topic, accepted) {
+		case v.IsRefused():
+		case v.ID != 0 && v.ID <= removed && p.misses(v.ID, id, accepted):
 			return gap
+		case v.ID == 0 && t.eras.IsDivided() && p.misses(removed, id, accepted):
+			if horizon := s.keyHorizonAfterWrite(t.name); horizon.After(doubt.KeyHorizon) {
+				doubt.KeyHorizon = horizon
+			}
 		}
 	}
-	return nil
+	if doubt.KeyHorizon.IsZero() {
+		return nil
+	}
+	return &doubt
 }
 
 // rest returns the arguments of planQuery for the remaining part of a query after the horizon has

@@ -28,15 +28,16 @@ type suspect struct {
 //
 // The state machine checks the horizon again, because it can move in the meantime.
 func (s *Service) Check(ctx context.Context, events []oncelog.Event) error {
-	return s.check(ctx, events, false)
+	return s.check(ctx, events, nil)
 }
 
 // CheckHolds is like [Service.Check] for the events of holds, but lets renewals pass.
 func (s *Service) CheckHolds(ctx context.Context, events []oncelog.Event) error {
-	return s.check(ctx, events, true)
+	return s.check(ctx, events, events)
 }
 
-func (s *Service) check(ctx context.Context, events []oncelog.Event, areHolds bool) error {
+// check checks events. holds has those of them that ask for a hold.
+func (s *Service) check(ctx context.Context, events, holds []oncelog.Event) error {
 	if !s.FSM.Uses(raftfsm.KindEras) || len(s.suspects(events)) == 0 {
 		return nil
 	}
@@ -45,7 +46,7 @@ func (s *Service) check(ctx context.Context, events []oncelog.Event, areHolds bo
 			oncelog.ErrNotApplied, err.Error())
 	}
 	// The holds come first: if one is settled in the meantime, the lookup below finds its event.
-	isHeld, err := s.held(events)
+	isRenewal, err := s.held(holds)
 	if err != nil {
 		return err
 	}
@@ -56,11 +57,9 @@ func (s *Service) check(ctx context.Context, events []oncelog.Event, areHolds bo
 		if err != nil {
 			return err
 		}
-		// Only the horizon stops a settlement, because its work has been done.
-		if isKnown || isHeld[e.Key()] && (areHolds || each.horizon.IsZero()) {
-			continue
+		if !isKnown && !isRenewal[e.Key()] {
+			faults = append(faults, each.fault())
 		}
-		faults = append(faults, each.fault())
 	}
 	if faults == nil {
 		return nil
@@ -89,7 +88,7 @@ func (s *Service) suspects(events []oncelog.Event) (all []suspect) {
 // held returns the keys of the events that have an open hold.
 func (s *Service) held(events []oncelog.Event) (map[oncelog.Key]bool, error) {
 	isHeld := make(map[oncelog.Key]bool)
-	if s.Store.Holds().Open() == 0 {
+	if len(events) == 0 {
 		return isHeld, nil
 	}
 	settles, err := s.Store.Settles(events)

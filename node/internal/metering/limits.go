@@ -74,7 +74,13 @@ func (s *Service) check(ctx context.Context, events []oncelog.Event, p purpose) 
 	}
 	s.current.Store(&now)
 	c := check(events, s.Store.Meters(), p)
-	return c.Checked, s.errorFor(events, c.faults)
+	err := s.errorFor(events, c.faults)
+	for _, f := range c.faults {
+		if events[f.event].Limits == nil { // see ConfirmRetry
+			c.Limits[f.event] = nil
+		}
+	}
+	return c.Checked, err
 }
 
 func hasLimits(events []oncelog.Event) bool {

@@ -283,10 +283,11 @@ func (r *Replay) checkUnreadable(ctx context.Context, first uint64) error {
 			return nil
 		}
 		_, err = r.Log.EventByKey(ctx, exported.Key())
-		if errors.Is(err, oncelog.ErrTrimmed) { // retention leaves the key, so the log has had this event
+		switch {
+		case err == nil, errors.Is(err, oncelog.ErrNotFound), !keyHorizonOf(err).IsZero():
+		case errors.Is(err, oncelog.ErrTrimmed): // retention has left the key, so the log has had this event
 			return nil
-		}
-		if err != nil && !errors.Is(err, oncelog.ErrNotFound) {
+		default:
 			return err
 		}
 		// An older node, or a token without admin, can't tell. The advice below still applies then.
@@ -338,8 +339,14 @@ func (r *Replay) flush(ctx context.Context) error {
 		return r.explainRejection(err)
 	}
 	for _, receipt := range receipts {
+		id := r.result.Position + 1
+		// A restored log keeps keys that the lost log had let expire.
+		if receipt.Status == oncelog.Duplicate && receipt.ID < id {
+			return fmt.Errorf("%s wasn't stored there, because position %d has its key; %s. If the old log had let that key "+
+				"expire, also add --skip %d", eventName(id, receipt.Key), receipt.ID, startOver, id)
+		}
 		// A duplicate at the right position comes from the client's own retry.
-		if id := r.result.Position + 1; receipt.ID != id || receipt.Conflict {
+		if receipt.ID != id || receipt.Conflict {
 			return fmt.Errorf("%s wasn't stored there, because something else has published to the log; %s",
 				eventName(id, receipt.Key), startOver)
 		}

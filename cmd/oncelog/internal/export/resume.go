@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/oncelog/oncelog"
 )
@@ -122,7 +123,9 @@ func (e *exporter) logHas(ctx context.Context, exported *oncelog.Record) (bool, 
 		// Retention leaves only the key to compare.
 		stored, err = e.log.EventByKey(ctx, exported.Key())
 	}
-	switch {
+	switch horizon := keyHorizonOf(err); {
+	case !horizon.IsZero(): // not even the key is left, but a later timestamp would still have it
+		return !exported.Timestamp.After(horizon), nil
 	case errors.Is(err, oncelog.ErrTrimmed), errors.Is(err, oncelog.ErrErased):
 		return true, nil
 	case errors.Is(err, oncelog.ErrNotFound):
@@ -130,4 +133,12 @@ func (e *exporter) logHas(ctx context.Context, exported *oncelog.Record) (bool, 
 	}
 	return stored.ID == exported.ID && stored.Key() == exported.Key() &&
 		stored.ProcessedAt.Truncate(e.Format.timeUnit()).Equal(exported.ProcessedAt), err
+}
+
+// keyHorizonOf returns [oncelog.TrimmedError.KeyHorizon], or zero for any other error.
+func keyHorizonOf(err error) time.Time {
+	if gap, ok := errors.AsType[*oncelog.TrimmedError](err); ok {
+		return gap.KeyHorizon
+	}
+	return time.Time{}
 }

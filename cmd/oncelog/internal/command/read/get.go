@@ -94,12 +94,20 @@ func (w wanted) find(ctx context.Context, log *client.Client) (r oncelog.Record,
 		r, err = findKey(ctx, log, w.key)
 	}
 	switch {
+	case mayHaveExpired(err):
+		return r, fmt.Errorf("%s: %w", w, err)
 	case errors.Is(err, oncelog.ErrTrimmed):
 		return r, fmt.Errorf("retention removed %s", w)
 	case errors.Is(err, oncelog.ErrNotFound):
 		return r, w.explain(ctx, log)
 	}
 	return r, err
+}
+
+// mayHaveExpired reports whether an error leaves open if the event was ever stored.
+func mayHaveExpired(err error) bool {
+	gap, ok := errors.AsType[*oncelog.TrimmedError](err)
+	return ok && !gap.KeyHorizon.IsZero()
 }
 
 // findKey is [client.Client.EventByKey], with an error of its own for an event that was refused.
@@ -128,7 +136,7 @@ func findPath(ctx context.Context, log *client.Client, path string) (r oncelog.R
 		}
 		key = oncelog.Key{Topic: topic.Topic, EventID: id}
 		r, err = findKey(ctx, log, key)
-		if !errors.Is(err, oncelog.ErrNotFound) {
+		if !errors.Is(err, oncelog.ErrNotFound) && !mayHaveExpired(err) {
 			return r, key, err
 		}
 	}

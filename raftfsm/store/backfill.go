@@ -22,30 +22,49 @@ func (s *Store) PlanBackfill(m *meter.State, bytes int) (Backfill, error) {
 		return Backfill{}, err
 	}
 	defer s.genMu.RUnlock()
-	// If retention has deleted all remaining blocks, none is visited, and this step completes the backfill.
 	step := Backfill{Meter: m.Number, After: m.Cursor, Through: m.Earlier}
-	err = gen.visitBlocks(m.Cursor+1, m.Earlier, func(b block) (enough bool) {
-		step.Through = min(b.last(), m.Earlier)
+	err = s.visitBlocks(gen, m.Cursor+1, m.Earlier, func(b block) (enough bool) {
 		bytes -= b.size()
+		// A node that doesn't have the run yet reads a few of its blocks before it skips the others.
+		if b.isRun() {
+			bytes -= runCost
+		}
+		if bytes <= 0 {
+			step.Through = min(b.last(), m.Earlier)
+		}
 		return bytes <= 0
 	})
 	return step, err
 }
 
+// runCost is how many bytes a run counts for in a step.
+const runCost = 4 << 10
+
 // visitBlocks calls visit with each block that has events from first to last, until visit returns true.
-// It skips the blocks that retention has deleted.
-func (g *generation) visitBlocks(first, last uint64, visit func(block) (enough bool)) error {
-	r := reader{gen: g}
-	for id := first; id <= last; {
-		b, err := r.iterated(id)
-		switch {
-		case errors.Is(err, errRemoved):
-			id = g.floor.Load()
-		case err != nil || visit(b):
+// It skips the blocks that retention has deleted, and may skip others whose events are all removed.
+func (s *Store) visitBlocks(gen *generation, first, last uint64, visit func(block) (enough bool)) error {
+	r, sc := reader{gen: gen}, newBlockScan(first, last, false)
+	// One step can cross a run of any length, so every node must be able to skip that far. Earlier versions can't.
+	if s.UsesEras() {
+		sc.gaps = &gapSkipper{store: s, horizon: s.currentHorizon()}
+	}
+	for sc.at <= last {
+		sc.ahead = sc.ahead[:0]
+		if err := keptBlocks(&r, sc); err != nil || len(sc.ahead) == 0 {
 			return r.close(err)
-		default:
-			id = b.last() + 1
 		}
+		b, err := r.iterated(sc.ahead[0])
+		if errors.Is(err, errRemoved) {
+			sc.at = gen.floor.Load()
+			continue
+		}
+		if err != nil || visit(b) {
+			return r.close(err)
+		}
+		if sc.gaps != nil {
+			sc.gaps.note(&b)
+		}
+		sc.at = b.last() + 1
 	}
 	return r.close(nil)
 }
@@ -67,7 +86,7 @@ func (t *txn) backfill(step Backfill) error {
 		return nil
 	}
 	m.Cursor = step.Through
-	err := t.gen.visitBlocks(step.After+1, step.Through, func(b block) (enough bool) {
+	err := t.store.visitBlocks(t.gen, step.After+1, step.Through, func(b block) (enough bool) {
 		for i, r := range b.events() {
 			// The blocks at both ends may reach outside the range, into events that are counted elsewhere.
 			if id := b.first + uint64(i); id > step.After && id <= step.Through {

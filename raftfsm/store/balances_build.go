@@ -51,7 +51,7 @@ func (t *txn) build(m *liveMeter, through uint64) error {
 		return false
 	}
 	// Nodes divide the log into transactions differently, so the newest blocks may be in either place.
-	if err := t.gen.visitBlocks(after+1, min(m.Cursor, t.store.applied.Unique), count); err != nil {
+	if err := t.store.visitBlocks(t.gen, after+1, min(m.Cursor, t.store.applied.Unique), count); err != nil {
 		return err
 	}
 	if err := t.visitOwnBlocks(count); err != nil {
@@ -61,7 +61,7 @@ func (t *txn) build(m *liveMeter, through uint64) error {
 	return nil
 }
 
-// visitOwnBlocks is [generation.visitBlocks] for the blocks that the transaction has yet to commit.
+// visitOwnBlocks is [Store.visitBlocks] for the blocks that the transaction has yet to commit.
 func (t *txn) visitOwnBlocks(visit func(block) (enough bool)) error {
 	writes := t.batch.Reader()
 	for {

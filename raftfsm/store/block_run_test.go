@@ -312,3 +312,33 @@ func TestCrashAtEachStepOfWritingRuns(t *testing.T) {
 	}
 	require.Greater(t, len(seen), 1, "the crashes came at different steps")
 }
+
+// The leader may plan a step across a run that this node hasn't written yet.
+func TestABackfillSkipsRemovedBlocksWithOrWithoutRuns(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	s.stopBackground()
+	allowRuns(s)
+	for _, topic := range []string{"kept", "kept", "new"} {
+		addBlocks(t, s, topic, 2)
+		addBlocks(t, s, "logs", 100)
+	}
+	removeTopic(t, s, "logs")
+	want := ids(collect(t, s, oncelog.Query{}))
+	for range 2 {
+		var found []uint64
+		visits := 0
+		require.NoError(t, s.visitBlocks(s.gen, 1, s.LastID(), func(b block) (enough bool) {
+			visits++
+			for i, r := range b.events() {
+				if string(r.topic()) != "logs" {
+					found = append(found, b.first+uint64(i))
+				}
+			}
+			return false
+		}))
+		require.Equal(t, want, found)
+		require.LessOrEqual(t, visits, 3*(2+fewBlocks))
+		reclaim(t, s)
+	}
+}

@@ -81,7 +81,7 @@ func (c *chain) add(h hash.Hash, b *block, value []byte) error {
 }
 
 // chainAfter returns the chain after the block with an event. For an event in a run, it returns the chain before the
-// run, which covers the same records, and stays the same while the run grows.
+// run, which covers the same records, and stays the same while later blocks join the run.
 func (s *Store) chainAfter(id uint64) (c chain, err error) {
 	gen, err := s.borrow()
 	if err != nil {

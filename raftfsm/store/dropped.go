@@ -47,13 +47,18 @@ func (d *droppedEvents) mayInclude(p *plan, now *horizon, first, last uint64) bo
 // passRun moves a worker past a run. It returns errRemoved if the run may have absorbed one of the scan's events.
 func (k *ScanWorker) passRun(r *reader, b *block) error {
 	c, p := k.scan, &k.scan.plan
-	last := min(b.last(), p.hi)
-	if r.gen.dropped.mayInclude(p, p.store.currentHorizon(), k.at, last) {
+	now, last := p.store.currentHorizon(), min(b.last(), p.hi)
+	end := min(last, k.stretch.last)
+	if r.gen.dropped.mayInclude(p, now, k.at, end) {
 		return errRemoved
 	}
-	k.at = min(last, k.stretch.last) + 1
+	k.at = end + 1
 	k.cost += blockCost
 	r.visits++
+	// Only the later parts know whether the scan wants the events that they have lost.
+	if r.gen.dropped.mayInclude(p, now, k.at, last) {
+		return nil
+	}
 	// A run can enclose millions of parts, which no worker needs to take. If another worker interferes, the next
 	// part leads here again.
 	if taken, part := c.taken.Load(), (last-c.origin())/c.partLength(); taken < part {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
@@ -24,9 +25,12 @@ import (
 var linesRule = oncelog.RetentionRule{Topic: "lines", MaxEvents: 2000, KeepKeys: oncelog.MinKeepKeys}
 
 const (
-	// A new chunk of lines is due every chunkInterval, which fills an era in under a minute.
-	chunkLines    = 150
+	// A new chunk is due every chunkInterval, which fills an era in about a minute. Tiny eras only need a few lines.
+	chunkLines    = 50
+	fewLines      = 3
 	chunkInterval = 250 * time.Millisecond
+	// openChunks limits the requests in progress, so that a slow cluster can recover.
+	openChunks = 8
 	// linesAge is more than any clock is off, so the lines are never too far ahead.
 	linesAge = 30 * 24 * time.Hour
 )
@@ -35,6 +39,7 @@ const (
 // a line is stored twice.
 type shipper struct {
 	*asker
+	hasTinyEras bool
 	// chunks has the time at which each chunk was first sent.
 	chunks []time.Time
 	// horizon is the latest one seen, and horizons counts them.
@@ -48,19 +53,27 @@ type shipper struct {
 
 func (s *shipper) run(ctx context.Context) {
 	s.insist(ctx, func(ctx context.Context, n *cluster.Node) error { return n.Client().SetRetention(ctx, linesRule) })
-	var sending sync.WaitGroup
-	defer sending.Wait()
+	size := chunkLines
+	if s.hasTinyEras {
+		size = 2 * fewLines
+	}
+	var sending errgroup.Group
+	sending.SetLimit(openChunks)
+	defer func() { _ = sending.Wait() }()
 	send := func(chunk, lines int) {
 		n, created := s.node(), s.chunks[chunk]
-		sending.Go(func() { s.send(ctx, n, chunk, lines, created) })
+		sending.Go(func() error {
+			s.send(ctx, n, chunk, lines, created)
+			return nil
+		})
 	}
 	for sleep.For(ctx, chunkInterval) {
 		newest := len(s.chunks)
 		s.chunks = append(s.chunks, time.Now())
-		send(newest, chunkLines)
-		send(s.random.IntN(newest+1), 3)
+		send(newest, size)
+		send(s.random.IntN(newest+1), fewLines)
 		// These are the lines whose keys may be expiring right now.
-		send(max(0, newest-int(rig.Between(s.random, linesRule.KeepKeys/2, 3*linesRule.KeepKeys)/chunkInterval)), 3)
+		send(max(0, newest-int(rig.Between(s.random, linesRule.KeepKeys/2, 3*linesRule.KeepKeys)/chunkInterval)), fewLines)
 		if newest%8 == 0 {
 			s.watchHorizon(ctx)
 		}

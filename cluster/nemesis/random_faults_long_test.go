@@ -162,7 +162,7 @@ func newChaos(t *testing.T, seed uint64, prepare ...func(*chaos, *testing.T)) *c
 	ch.lookups = &lookups{asker: ch.traffic.asker(testsOwn + 3 + spenders + holders + payers), wallets: ch.wallets}
 	ch.reports = &reports{asker: ch.traffic.asker(ch.lookups.name + 1), secrets: ch.secrets}
 	ch.rates = &rates{asker: ch.traffic.asker(ch.reports.name + 1)}
-	ch.shipper = &shipper{asker: ch.traffic.asker(ch.rates.name + 1 + racers)}
+	ch.shipper = &shipper{asker: ch.traffic.asker(ch.rates.name + 1 + racers), hasTinyEras: own}
 	indexEveryOtherNode(ch.cluster)
 	giveColumnsToTwoNodes(ch.cluster)
 	ch.nemesis = newNemesis(ch.cluster, func(line string) { t.Log(line) })

@@ -5,7 +5,7 @@ var (
 	// CompareKeys makes each store compare its verdict on every dedup key with Pebble's own Get, and panic
 	// if they differ.
 	CompareKeys = Enabled
-	// TinyKeys makes each store's tables and its memory for young keys so small that a few thousand events
+	// TinyKeys makes each store's tables, its eras and its memory for young keys so small that a few thousand events
 	// have the effects of a billion.
 	TinyKeys = false
 )

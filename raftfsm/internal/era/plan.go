@@ -3,6 +3,8 @@ package era
 import (
 	"fmt"
 	"time"
+
+	"github.com/oncelog/oncelog/raftfsm/invariant"
 )
 
 const (
@@ -44,7 +46,7 @@ func (t *Topic) Plan(keep time.Duration, limit time.Time) (changes []Change) {
 	}
 	// The first era may have keys of any age, so it doesn't wait.
 	isDue := !t.IsDivided() || t.hasPassed(keep/2, t.Started)
-	if isDue && t.Current.keys() >= MinKeys && live-pinned < usualEras && live < maxEras {
+	if isDue && t.Current.mayEnd() && live-pinned < usualEras && live < maxEras {
 		add(End, t.Current.Number)
 	}
 	return changes
@@ -72,5 +74,10 @@ func (t *Topic) Overdue(keep time.Duration, limit time.Time) string {
 	return ""
 }
 
-func (e *Era) keys() uint64      { return e.Stored + e.Refused }
+// mayEnd reports whether an era has enough keys to end.
+func (e *Era) mayEnd() bool {
+	keys := e.Stored + e.Refused
+	return keys >= MinKeys || invariant.TinyKeys && keys > 0
+}
+
 func (e *Era) latest() time.Time { return time.Unix(0, e.Greatest).UTC() }

@@ -21,6 +21,8 @@ func NewBudget(payloads, bytes int) Budget {
 	return Budget{min(stepsPerPayload, maxSteps/max(payloads, 1)), min(stepsPerByte, maxSteps/max(bytes, 1))}
 }
 
+func (b Budget) stepsFor(payload []byte) int { return b.perPayload + b.perByte*len(payload) }
+
 // exceeded describes a payload that has used up its share.
 func (b Budget) exceeded() string {
 	const detail = "takes too many steps to check against the schema; "

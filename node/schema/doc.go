@@ -8,6 +8,8 @@
 // So this package limits what a schema and a payload may contain, and counts the steps of each
 // check. It never measures time, so the result doesn't depend on how busy the machine is.
 //
+// A quick path accepts most valid payloads without the library, and never changes a result: see quick.go.
+//
 // The errors name places and rules, but never a payload's values, because nodes log them. The
 // package knows nothing about clusters.
 package schema

@@ -63,11 +63,7 @@ func (m *meter) install(s *jsonschema.Schema, tracks bool) {
 	if tracks {
 		g.perMember, g.perItem = 16, 12
 	}
-	for _, bound := range []*big.Rat{s.Minimum, s.Maximum, s.ExclusiveMinimum, s.ExclusiveMaximum, s.MultipleOf} {
-		if bound != nil {
-			g.bounds += 10 + (bound.Num().BitLen()+bound.Denom().BitLen())/2
-		}
-	}
+	g.bounds = boundsCost(s)
 	if s.Types != nil && !s.Types.IsEmpty() {
 		g.types = s.Types.ToStrings()
 		g.wrongType = wrongType{violation(mustBe(g.types))}
@@ -87,6 +83,16 @@ func (m *meter) install(s *jsonschema.Schema, tracks bool) {
 	s.Enum = nil
 	s.UniqueItems = false
 	s.Format = &jsonschema.Format{Name: "guard", Validate: g.check}
+}
+
+// boundsCost returns the steps for comparing a fraction with the numbers in a subschema.
+func boundsCost(s *jsonschema.Schema) (steps int) {
+	for _, bound := range []*big.Rat{s.Minimum, s.Maximum, s.ExclusiveMinimum, s.ExclusiveMaximum, s.MultipleOf} {
+		if bound != nil {
+			steps += 10 + (bound.Num().BitLen()+bound.Denom().BitLen())/2
+		}
+	}
+	return steps
 }
 
 func (m *meter) newChoice(rule string, values ...any) choice {

@@ -66,6 +66,23 @@ func (a *Account) ParseValue(value []byte) (rest []byte, err error) {
 	return d.rest, d.err
 }
 
+// Prefetch brings the memory that AppendValue and ParseValue usually need into the CPU's cache. The result means
+// nothing, but the caller must use it, or the compiler may drop the reads.
+func (a *Account) Prefetch() int {
+	read := a.Kept + a.Payments
+	// ParseValue reuses the elements beyond the lengths.
+	if cap(a.Allowances) > 0 {
+		read += a.Allowances[:1][0].Expires.Nanosecond()
+	}
+	if cap(a.Spans) == 0 {
+		return read
+	}
+	if payments := a.Spans[:1][0].payments; cap(payments) > 0 {
+		read += payments[:1][0].source.Expires.Nanosecond()
+	}
+	return read
+}
+
 // amounts returns the figures in the order of the encoding.
 func (f *Figures) amounts() [9]*format.Amount {
 	return [...]*format.Amount{

@@ -9,6 +9,7 @@ import (
 	"math/bits"
 	"math/rand/v2"
 
+	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
 )
 
@@ -40,9 +41,6 @@ const (
 	slotDigits = 32
 	// beforeDigits precedes the characters of a total in ASCII: "-", "." and the digits.
 	beforeDigits = ','
-	// totalAt is where the total begins in a row's value, after the count and the total's length. See
-	// AppendValue in package meter.
-	totalAt = 8 + 1
 )
 
 func (s *rowSlot) hi() uint64 { return binary.LittleEndian.Uint64(s[:]) }
@@ -57,12 +55,15 @@ func (s *rowSlot) set(id ID, value []byte) {
 	// The id stays even without a value, because an unused slot would end the search for the rows behind it.
 	binary.LittleEndian.PutUint64(s[:], id.Hi)
 	binary.LittleEndian.PutUint32(s[8:], uint32(id.Lo))
-	if value == nil || binary.BigEndian.Uint64(value) > math.MaxUint32 || value[totalAt-1] > slotDigits {
+	if value == nil {
 		return
 	}
-	// The count is big endian, and fits into its last four bytes.
-	copy(s[12:16], value[4:8])
-	for i, char := range value[totalAt:][:value[totalAt-1]] {
+	count, total := meter.SplitValue(value)
+	if count > math.MaxUint32 || len(total) > slotDigits {
+		return
+	}
+	binary.BigEndian.PutUint32(s[12:], uint32(count))
+	for i, char := range total {
 		// The difference is from 1 to 13, so it fits into four bits and leaves 0 to mark the end.
 		s[16+i/2] |= (char - beforeDigits) << (i % 2 * 4)
 	}
@@ -74,17 +75,15 @@ func (s *rowSlot) appendValue(dst []byte) (_ []byte, ok bool) {
 	if count == 0 {
 		return dst, false
 	}
-	dst = append(binary.BigEndian.AppendUint64(dst, uint64(count)), 0)
-	start := len(dst)
+	total := make([]byte, 0, slotDigits)
 	for i := range slotDigits {
 		char := s[16+i/2] >> (i % 2 * 4) & 0xf
 		if char == 0 {
 			break
 		}
-		dst = append(dst, beforeDigits+char)
+		total = append(total, beforeDigits+char)
 	}
-	dst[start-1] = byte(len(dst) - start)
-	return dst, true
+	return meter.JoinValue(dst, uint64(count), total), true
 }
 
 const (

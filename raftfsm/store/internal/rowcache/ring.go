@@ -55,6 +55,15 @@ func (r *valueRing) reserve(s *rowSlot, space uint64) (err error) {
 	return nil
 }
 
+// PrefetchLong is [Cache.Prefetch] for a value in the ring. It needs the row's slot, so prefetch that first.
+func (c *Cache) PrefetchLong(id ID) {
+	if slot := c.shardOf(id).find(id); slot != nil {
+		if space := c.ring.space(slot); space != nil {
+			c.prefetched += uint64(space[0]) + uint64(space[len(space)-1])
+		}
+	}
+}
+
 // AppendLong is [Cache.Append] for a balance, or a row with several functions.
 func (c *Cache) AppendLong(dst []byte, id ID) (_ []byte, ok bool) {
 	if slot := c.shardOf(id).find(id); slot != nil {

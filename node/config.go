@@ -111,7 +111,8 @@ type Config struct {
 	// GOMEMLIMIT leaves less.
 	KeyCacheBytes int64
 	// RowCacheBytes is the most memory for the rows of meters that are in use; allow 40 MiB per million
-	// rows. Default 128 MiB.
+	// rows. The default is a sixteenth of the machine's or container's memory, or less if GOMEMLIMIT and
+	// the key cache leave less, but always from 128 MiB to 1 GiB.
 	RowCacheBytes int64
 	// RaftProfile chooses Raft's timeouts. Default RaftDefault.
 	RaftProfile RaftProfile
@@ -198,6 +199,7 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	c.KeyCacheBytes = cmp.Or(c.KeyCacheBytes, memory.ForKeys())
+	c.RowCacheBytes = cmp.Or(c.RowCacheBytes, memory.ForRows(c.KeyCacheBytes))
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 16<<20)
 	c.TrailingBytes = cmp.Or(c.TrailingBytes, 48<<20)
 	c.CatchUpBytes = cmp.Or(c.CatchUpBytes, 1<<30)

@@ -21,7 +21,10 @@ func (n *Node) memorySettings() []memorySetting {
 			"key-cache-mib", m.KeyCacheIsShort, "new events read the disk to rule out duplicates",
 			fmt.Sprintf("from %d to more than %d", n.config.KeyCacheBytes>>20, m.KeysWanted>>20+1),
 		},
-		{"row-cache-mib", m.RowCacheIsShort, "the rows of meters don't fit into memory", "until they fit"},
+		{
+			"row-cache-mib", m.RowCacheIsShort, "the rows of meters don't fit into memory",
+			fmt.Sprintf("from %d until they fit", n.config.RowCacheBytes>>20),
+		},
 		{"filter-mib", m.FilterIsShort, "new rows of meters read the disk", "to at least 1 per million rows"},
 	}
 }

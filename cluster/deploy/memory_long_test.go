@@ -31,9 +31,9 @@ func mebibytes(t *testing.T, quantity string) int {
 
 func TestFullCachesFitIntoThePods(t *testing.T) {
 	t.Parallel()
-	const recentKeys = 22
+	const recentKeys, rowCache = 22, 128
 	// Rows and balances have a cache each, and rows and young keys a filter each.
-	caches := 2*defaultOf(t, "row-cache-mib") + 2*defaultOf(t, "filter-mib") + recentKeys
+	caches := 2*rowCache + 2*defaultOf(t, "filter-mib") + recentKeys
 	for file, appliesEvents := range map[string]bool{"kubernetes.yaml": true, "kubernetes-restore.yaml": true, "kubernetes-backup.yaml": false} {
 		c := readPod(t, file).Containers[0]
 		needed := 0
@@ -45,6 +45,7 @@ func TestFullCachesFitIntoThePods(t *testing.T) {
 		require.Positive(t, needed, file)
 		limit := mebibytes(t, c.Resources.Limits.Memory)
 		if appliesEvents {
+			require.LessOrEqual(t, limit/16, rowCache, "%s: the row caches would be larger", file)
 			needed += caches + limit/4 // for the key cache
 		}
 		require.LessOrEqual(t, needed, limit, file)

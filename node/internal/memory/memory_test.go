@@ -24,6 +24,22 @@ func TestTheKeysFitNextToTheHeap(t *testing.T) {
 	require.Positive(t, ForKeys())
 }
 
+func TestTheRowsFitNextToTheHeapAndTheKeys(t *testing.T) {
+	const unset = math.MaxInt64 >> 20
+	for name, mib := range map[string]struct{ all, heapLimit, keys, want int64 }{
+		"a small container": {512, unset, 128, 128},
+		"2 GiB":             {2048, unset, 512, 128},
+		"8 GiB":             {8192, unset, 2048, 512},
+		"a large machine":   {65536, unset, 16384, 1024},
+		"a small heap":      {8192, 1024, 2048, 512},
+		"a large heap":      {8192, 6144, 1366, 277},
+		"a heap of 100%":    {8192, 8192, 512, 128},
+		"a large key cache": {8192, unset, 6000, 128},
+	} {
+		require.Equal(t, mib.want<<20, shareForRows(mib.all<<20, mib.heapLimit<<20, mib.keys<<20), name)
+	}
+}
+
 func TestTheLowestMemoryHighCounts(t *testing.T) {
 	const unit = "1:name=systemd:/\n0::/system.slice/oncelog.service\n"
 	for name, c := range map[string]struct {

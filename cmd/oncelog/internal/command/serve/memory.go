@@ -21,8 +21,9 @@ func (o *memoryOptions) declare(flags *pflag.FlagSet) {
 	flags.Int64Var(&o.keyCache, "key-cache-mib", 0,
 		"most memory for recognizing duplicates in MiB, up to 65536; a million events take 1.5; 0 means a quarter of all memory")
 	flags.Int64Var(&o.memTable, "memtable-mib", 16, "size of a memtable in MiB, 1 to 1024; a node has up to three")
-	flags.Int64Var(&o.rowCache, "row-cache-mib", 128,
-		"most memory for the rows of meters in MiB, 1 to 65536; use 40 per million rows that are in use")
+	flags.Int64Var(&o.rowCache, "row-cache-mib", 0,
+		"most memory for the rows of meters in MiB, up to 65536; use 40 per million rows that are in use; "+
+			"0 means a sixteenth of all memory, from 128 to 1024")
 	flags.Int64Var(&o.catchUp, "catch-up-mib", 1024,
 		"most disk space for the entries that an absent node still needs, in MiB, 1 to 65536; beyond it, that node gets a full copy")
 }
@@ -37,7 +38,7 @@ func (o *memoryOptions) complete(flags *pflag.FlagSet, c *node.Config) error {
 		{"filter-mib", o.filter, 1, 1 << 16},
 		{"key-cache-mib", o.keyCache, 0, 1 << 16},
 		{"memtable-mib", o.memTable, 1, 1 << 10},
-		{"row-cache-mib", o.rowCache, 1, 1 << 16},
+		{"row-cache-mib", o.rowCache, 0, 1 << 16},
 		{"catch-up-mib", o.catchUp, 1, 1 << 16},
 	} {
 		if size.mib < size.least || size.mib > size.most {

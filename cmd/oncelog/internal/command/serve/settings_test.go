@@ -260,11 +260,13 @@ func TestMemoryFlags(t *testing.T) {
 	require.EqualValues(t, 400<<20, o.node.RowCacheBytes)
 
 	for flag, value := range map[string]string{
-		"--cache-mib": "0", "--filter-mib": "65537", "--memtable-mib": "1025", "--row-cache-mib": "-1",
+		"--cache-mib": "0", "--filter-mib": "65537", "--memtable-mib": "1025",
 	} {
 		_, err := optionsFrom(t, "", flag, value)
 		require.ErrorContains(t, err, flag+" "+value+": must be 1 to ")
 	}
+	_, err = optionsFrom(t, "", "--row-cache-mib", "-1")
+	require.ErrorContains(t, err, "--row-cache-mib -1: must be 0 to ")
 }
 
 func TestProfilesAreForThisMachine(t *testing.T) {

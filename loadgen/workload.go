@@ -17,8 +17,8 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// Workload defines which events to publish. Workloads that differ in Seed, Topics, PayloadBytes or
-// Start have no events in common.
+// Workload defines which events to publish. Workloads that differ in Seed, Topics, PayloadBytes,
+// Start or Customers have no events in common.
 type Workload struct {
 	// Events is the number of events, including repeats. 0 means no limit, for a run that ends
 	// after a duration.
@@ -33,6 +33,8 @@ type Workload struct {
 	Seed uint64
 	// Start is the first event's timestamp. Each further event's timestamp is a millisecond later.
 	Start time.Time
+	// Customers is 0 unless the events are usage, see [Workload.UsageOf].
+	Customers int
 }
 
 const (
@@ -64,6 +66,8 @@ func (w Workload) validate() error {
 	case w.PayloadBytes < minPayloadBytes || w.PayloadBytes > oncelog.MaxPayloadBytes:
 		return fmt.Errorf("payload-bytes %d: must be %d to %d",
 			w.PayloadBytes, minPayloadBytes, oncelog.MaxPayloadBytes)
+	case w.Customers > 0 && w.PayloadBytes < minUsageBytes:
+		return fmt.Errorf("payload-bytes %d: must be %d or more for usage", w.PayloadBytes, minUsageBytes)
 	}
 	for _, topic := range w.Topics {
 		sample := newCatalogue(w).event(0)
@@ -151,7 +155,7 @@ func newCatalogue(w Workload) *catalogue {
 	h.Write(binary.BigEndian.AppendUint64(nil, uint64(w.PayloadBytes)))
 	h.Write(binary.BigEndian.AppendUint64(nil, uint64(w.Start.UnixNano())))
 	h.Write([]byte(strings.Join(w.Topics, "\x00")))
-	tag := h.Sum64()
+	tag := h.Sum64() + uint64(w.Customers)
 	// This is a version 8 UUID (RFC 9562), whose bits can be chosen freely.
 	prefix := fmt.Sprintf("%08x-%04x-8%03x-8%03x-", tag>>32, tag>>16&0xffff, tag>>4&0xfff, tag&0xf)
 	return &catalogue{w: w, prefix: prefix}
@@ -196,6 +200,9 @@ func below(chance *rand.PCG, n int) int {
 
 // appendPayload appends a compact JSON object of exactly PayloadBytes.
 func (c *catalogue) appendPayload(b []byte, index int64, chance *rand.PCG) []byte {
+	if c.w.Customers > 0 {
+		return c.appendUsage(b, chance)
+	}
 	end := len(b) + c.w.PayloadBytes - len(`"}`)
 	b = append(b, `{"n":`...)
 	b = strconv.AppendInt(b, index, 10)

@@ -24,6 +24,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/loadgen"
 )
 
 // Options configures a benchmark.
@@ -107,11 +108,13 @@ func caseNames(cases []Case) string {
 	return strings.Join(names, ", ")
 }
 
-// benchmark is the state of one call of [Run].
+// benchmark measures some cases on one cluster.
 type benchmark struct {
 	*cluster.Cluster
 	options Options
 	cases   []Case
+	// hasSetup means that the cluster has the schema, the columns and the meters for usage.
+	hasSetup bool
 	// clients has a client for each combination of nodes, keyed by their URLs.
 	clients map[string]*client.Client
 	report  Report
@@ -120,17 +123,44 @@ type benchmark struct {
 // Run starts a cluster of processes and measures the cases. Each round measures every case once, so
 // that a disturbance of the machine affects all cases. After each case, Run checks the log, and
 // returns an error if the case didn't do all of its work.
-func Run(ctx context.Context, o Options) (report Report, err error) {
+//
+// The case "setup" gets a cluster of its own afterwards, in the subdirectory of that name, because its columns and
+// meters would slow down the other cases.
+func Run(ctx context.Context, o Options) (Report, error) {
 	if err := o.Validate(); err != nil {
 		return Report{}, err
 	}
-	b := &benchmark{options: o, cases: o.cases(), clients: make(map[string]*client.Client)}
 	if o.ProfileDir != "" {
 		if err := os.MkdirAll(o.ProfileDir, 0o750); err != nil {
 			return Report{}, fmt.Errorf("profiles: %w", err)
 		}
 	}
+	bare := &benchmark{options: o, cases: slices.DeleteFunc(o.cases(), isSetup)}
+	setup := &benchmark{options: o, cases: []Case{setupCase()}, hasSetup: true}
+	if len(bare.cases) == 0 {
+		return setup.runOnCluster(ctx)
+	}
+	report, err := bare.runOnCluster(ctx)
+	if err != nil || !slices.ContainsFunc(o.cases(), isSetup) {
+		return report, err
+	}
+	ofSetup, err := setup.runOnCluster(ctx)
+	report.Cases = append(report.Cases, ofSetup.Cases...)
+	report.Elections += ofSetup.Elections
+	return report, err
+}
+
+// runOnCluster creates the benchmark's cluster, runs the benchmark, and stops the cluster.
+func (b *benchmark) runOnCluster(ctx context.Context) (report Report, err error) {
+	o := b.options
 	options := cluster.Options{Nodes: o.Nodes, Dir: o.Dir, Links: o.Delay > 0, Pprof: o.ProfileDir != ""}
+	if b.hasSetup {
+		options.Columns = loadgen.UsageColumns()
+	}
+	if b.hasSetup && o.Dir != "" { // a missing directory must stay an error
+		options.Dir = filepath.Join(o.Dir, setupName)
+	}
+	b.clients = make(map[string]*client.Client)
 	if b.Cluster, err = cluster.NewProcesses(o.Binary, options); err != nil {
 		return Report{}, err
 	}
@@ -171,7 +201,14 @@ func (b *benchmark) run(ctx context.Context) error {
 		return err
 	}
 	b.say("warming up, with %d events in the log", before.Unique)
-	for _, c := range warmUp() {
+	first := warmUp()
+	if b.hasSetup {
+		if err := loadgen.SetUpUsage(ctx, all, customersFor(b.options.Events)); err != nil {
+			return err
+		}
+		first = b.cases
+	}
+	for _, c := range first {
 		if _, err := b.measure(ctx, c); err != nil {
 			return fmt.Errorf("warm-up: %w", err)
 		}

@@ -57,7 +57,9 @@ const (
 )
 
 // Cases returns all cases, in the order in which Run measures them.
-func Cases() []Case { return slices.Concat(publishingCases(), readingCases(), namedCases()) }
+func Cases() []Case {
+	return slices.Concat(publishingCases(), readingCases(), namedCases(), []Case{setupCase()})
+}
 
 func publishingCases() []Case {
 	single, batch := publishing(connections, 1, singleShare), publishing(batches, batchSize, 1)
@@ -149,6 +151,28 @@ func namedCases() []Case {
 			Unit:  unitEvents, audience: askAll, ByName: true, run: live,
 		},
 	}
+}
+
+const setupName = "setup"
+
+func isSetup(c Case) bool { return c.Name == setupName }
+
+func setupCase() Case {
+	return Case{
+		Name: setupName, About: "like batch, with a schema, six columns and four meters",
+		Unit: unitEvents, audience: askAll, run: publishingUsage,
+	}
+}
+
+// customersFor returns 10,000, or fewer if their grants would take most of a short benchmark.
+func customersFor(events int64) int { return int(min(events, 10_000)) }
+
+func publishingUsage(ctx context.Context, t *trial) (measured, error) {
+	cfg := loadgen.DefaultConfig()
+	cfg.Concurrency = batches
+	cfg.Batch = batchSize
+	cfg.Workload = t.workload(1).UsageOf(customersFor(t.events))
+	return publish(ctx, cfg, t.client)
 }
 
 // warmUp returns the cases that run before the first round. They open the connections, and publish

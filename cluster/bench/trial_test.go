@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -45,7 +46,7 @@ func TestBadOptions(t *testing.T) {
 func TestCasesAreChosen(t *testing.T) {
 	t.Parallel()
 	o := DefaultOptions()
-	require.Equal(t, caseNames(Cases()), caseNames(o.cases())+", sustained, overload, live")
+	require.Equal(t, caseNames(Cases()), strings.Replace(caseNames(o.cases()), "setup", "sustained, overload, live, setup", 1))
 	o.Only = []string{"overload", "batch"}
 	require.Equal(t, "batch, overload", caseNames(o.cases()))
 	o.Only = []string{"scan", "single"}

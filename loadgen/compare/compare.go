@@ -98,8 +98,9 @@ func compare(ctx context.Context, o options, progress io.Writer) (c comparison, 
 		{workloadPaced, g.paced},
 		{workloadLone, g.lone},
 		{workloadConsume, g.consume},
+		{workloadSetup, g.setup},
 	} {
-		inAll := w.name != workloadConsume && w.name != workloadSpread
+		inAll := w.name != workloadConsume && w.name != workloadSpread && w.name != workloadSetup
 		if o.workload != w.name && (o.workload != workloadAll || !inAll) {
 			continue
 		}
@@ -115,14 +116,25 @@ func compare(ctx context.Context, o options, progress io.Writer) (c comparison, 
 // batch publishes batches of 1,000 events. JetStream gets as many messages at a time as the window
 // allows, on one connection to each server.
 func (g runner) batch(ctx context.Context) (workloadResult, error) {
-	const requests = 12
-	cfg := g.config(g.events, requests, 1000)
+	return g.inBatches(ctx, workloadBatch, g.config(g.events, batchRequests, batchEvents))
+}
+
+const batchRequests, batchEvents = 12, 1000
+
+// setup is batch with the usage of 10,000 customers, for which oncelog has a schema, six columns and four meters.
+func (g runner) setup(ctx context.Context) (workloadResult, error) {
+	cfg := g.config(g.events, batchRequests, batchEvents)
+	cfg.Workload = cfg.Workload.UsageOf(10_000)
+	return g.inBatches(ctx, workloadSetup, cfg)
+}
+
+func (g runner) inBatches(ctx context.Context, name string, cfg loadgen.Config) (workloadResult, error) {
 	window, trials, err := g.bestWindow(ctx, cfg)
 	if err != nil {
 		return workloadResult{}, err
 	}
 	logs := g.logs(jetStreamOptions{sync: g.sync, conns: replicas, window: window}, client.WithoutJoining())
-	m, err := g.compareLogs(ctx, workloadBatch, cfg, logs)
+	m, err := g.compareLogs(ctx, name, cfg, logs)
 	m.Window, m.Trials = window, trials
 	return m, err
 }
@@ -233,14 +245,14 @@ const (
 )
 
 func oncelogOf(name, binary string, options ...client.Option) system {
-	return system{name: name, start: func(ctx context.Context, dir string, concurrency int) (eventLog, error) {
-		return startOncelog(ctx, binary, dir, append(options, client.WithConcurrency(concurrency)))
+	return system{name: name, start: func(ctx context.Context, dir string, cfg loadgen.Config) (eventLog, error) {
+		return startOncelog(ctx, binary, dir, cfg.Workload.Customers, append(options, client.WithConcurrency(cfg.Concurrency)))
 	}}
 }
 
 func jetStreamOf(o jetStreamOptions) system {
-	return system{name: nameJetStream, start: func(ctx context.Context, dir string, concurrency int) (eventLog, error) {
-		return startJetStream(ctx, dir, concurrency, o)
+	return system{name: nameJetStream, start: func(ctx context.Context, dir string, cfg loadgen.Config) (eventLog, error) {
+		return startJetStream(ctx, dir, cfg.Concurrency, o)
 	}}
 }
 

@@ -95,11 +95,13 @@ const (
 	workloadSpread = "spread"
 	// workloadConsume isn't part of workloadAll, because it measures reading.
 	workloadConsume = "consume"
-	workloadAll     = "all"
-	syncAlways      = "always"
-	syncDefault     = "default"
-	outputTable     = "table"
-	outputJSON      = "json"
+	// workloadSetup isn't part of workloadAll, because only oncelog does the extra work.
+	workloadSetup = "setup"
+	workloadAll   = "all"
+	syncAlways    = "always"
+	syncDefault   = "default"
+	outputTable   = "table"
+	outputJSON    = "json"
 )
 
 // parse parses the command line.
@@ -107,8 +109,9 @@ func parse(args []string, errOut io.Writer) (options, error) {
 	var o options
 	flags := flag.NewFlagSet("compare", flag.ContinueOnError)
 	flags.SetOutput(errOut)
-	flags.StringVar(&o.workload, "workload", workloadAll, "batch, single, many, paced, lone, all of these, spread or consume")
-	flags.Int64Var(&o.events, "events", 500_000, "events of the workloads batch and consume, repeats included")
+	flags.StringVar(&o.workload, "workload", workloadAll,
+		"batch, single, many, paced, lone, all of these, spread, consume or setup")
+	flags.Int64Var(&o.events, "events", 500_000, "events of the workloads batch, consume and setup, repeats included")
 	flags.Int64Var(&o.singleEvents, "single-events", 50_000, "events of the workloads single, spread and many")
 	flags.DurationVar(&o.duration, "duration", 5*time.Second, "length of a round of the workloads paced and lone")
 	flags.Float64Var(&o.duplicates, "duplicates", 0.3, "share of events that repeat an earlier one")
@@ -139,7 +142,7 @@ func (o options) validate() error {
 			"workload", o.workload,
 			[]string{
 				workloadBatch, workloadSingle, workloadMany, workloadPaced, workloadLone,
-				workloadAll, workloadSpread, workloadConsume,
+				workloadAll, workloadSpread, workloadConsume, workloadSetup,
 			},
 		},
 		{"sync", o.sync, []string{syncAlways, syncDefault}},

@@ -79,7 +79,7 @@ func TestAnEarlierProgramTakesItsTurn(t *testing.T) {
 func TestWrongUse(t *testing.T) {
 	t.Parallel()
 	for line, says := range map[string]string{
-		"--workload both":  `--workload "both": must be one of [batch single many paced lone all spread consume]`,
+		"--workload both":  `--workload "both": must be one of [batch single many paced lone all spread consume setup]`,
 		"--sync never":     `--sync "never": must be one of [always default]`,
 		"--output xml":     `--output "xml": must be one of [table json]`,
 		"--events 0":       "--events and --single-events must be 1 or more",

@@ -19,8 +19,13 @@ type onceLog struct {
 	cluster *cluster.Cluster
 }
 
-func startOncelog(ctx context.Context, binary, dir string, options []client.Option) (eventLog, error) {
-	c, err := cluster.StartProcesses(ctx, binary, cluster.Options{Nodes: replicas, Dir: dir})
+// startOncelog starts a cluster. With customers, it has the setup for their usage.
+func startOncelog(ctx context.Context, binary, dir string, customers int, options []client.Option) (eventLog, error) {
+	nodes := cluster.Options{Nodes: replicas, Dir: dir}
+	if customers > 0 {
+		nodes.Columns = loadgen.UsageColumns()
+	}
+	c, err := cluster.StartProcesses(ctx, binary, nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -28,7 +33,14 @@ func startOncelog(ctx context.Context, binary, dir string, options []client.Opti
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	return &onceLog{Client: all, cluster: c}, nil
+	log := &onceLog{Client: all, cluster: c}
+	if customers == 0 {
+		return log, nil
+	}
+	if err := loadgen.SetUpUsage(ctx, all, customers); err != nil {
+		return nil, errors.Join(err, log.Close())
+	}
+	return log, nil
 }
 
 // Readers implements [eventLog].

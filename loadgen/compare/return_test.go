@@ -38,7 +38,7 @@ func publishNew(b *testing.B, log loadgen.Publisher, events int64) {
 
 func returnToOncelog(b *testing.B, binary string) time.Duration {
 	ctx := b.Context()
-	log, err := startOncelog(ctx, binary, b.TempDir(), nil)
+	log, err := startOncelog(ctx, binary, b.TempDir(), 0, nil)
 	require.NoError(b, err)
 	defer func() { require.NoError(b, log.Close()) }()
 	nodes := log.(*onceLog).cluster

@@ -26,9 +26,8 @@ type eventLog interface {
 // system is one of the logs to compare.
 type system struct {
 	name string
-	// start starts a new cluster in an empty directory, for the given number of concurrent
-	// requests.
-	start func(ctx context.Context, dir string, concurrency int) (eventLog, error)
+	// start starts a new cluster in an empty directory, for the given load.
+	start func(ctx context.Context, dir string, cfg loadgen.Config) (eventLog, error)
 	// consumes is set to measure how fast a team consumes the events, instead of how fast they are
 	// published.
 	consumes bool
@@ -67,11 +66,17 @@ func (c system) run(ctx context.Context, parent string, number int, cfg loadgen.
 }
 
 func (r *round) run(ctx context.Context, c system, dir string, cfg loadgen.Config) (err error) {
-	log, err := c.start(ctx, dir, cfg.Concurrency)
+	log, err := c.start(ctx, dir, cfg)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
+	var before oncelog.Stats
+	if cfg.Workload.Customers > 0 { // oncelog already has their grants
+		if before, err = loadgen.Baseline(ctx, log.Readers()); err != nil {
+			return err
+		}
+	}
 	var watch stopwatch
 	if cfg.Rate > 0 {
 		cfg.History = watch.record
@@ -84,7 +89,7 @@ func (r *round) run(ctx context.Context, c system, dir string, cfg loadgen.Confi
 	if cfg.Rate > 0 {
 		r.Latency = watch.latency()
 	}
-	verdict, err := load.Verify(ctx, log.Readers(), oncelog.Stats{}, r.Report)
+	verdict, err := load.Verify(ctx, log.Readers(), before, r.Report)
 	if err != nil {
 		return err
 	}

@@ -87,7 +87,7 @@ func TestRoundFindsWhatALogDoesWrong(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			log := &memoryLog{ids: make(map[oncelog.Key]uint64), bend: tc.bend}
-			c := system{name: "memory", start: func(context.Context, string, int) (eventLog, error) { return log, nil }}
+			c := system{name: "memory", start: func(context.Context, string, loadgen.Config) (eventLog, error) { return log, nil }}
 			dir := t.TempDir()
 			r := c.run(t.Context(), dir, 7, cfg)
 			require.True(t, log.closed)
@@ -107,7 +107,7 @@ func TestRoundFindsWhatALogDoesWrong(t *testing.T) {
 func TestRoundReportsALogThatDoesNotStart(t *testing.T) {
 	t.Parallel()
 	broken := errors.New("no such luck")
-	c := system{name: "broken", start: func(context.Context, string, int) (eventLog, error) { return nil, broken }}
+	c := system{name: "broken", start: func(context.Context, string, loadgen.Config) (eventLog, error) { return nil, broken }}
 	r := c.run(t.Context(), t.TempDir(), 1, loadgen.DefaultConfig())
 	require.False(t, r.valid())
 	require.Contains(t, r.String(), "INVALID: no such luck")

@@ -150,8 +150,8 @@ fixture: ## a data directory of the new format FORMAT for the tests of later ver
 	ONCELOG_FIXTURE=format-$(FORMAT) go test ./node -run '^TestWriteFixture$$' -count=1
 
 .PHONY: chaos
-chaos: ## the nemesis: faults by chance under load, MINUTES long (5), again with SEED=, some with ONLY=disk
-	ONCELOG_SEED=$(SEED) ONCELOG_MINUTES=$(MINUTES) ONCELOG_ONLY='$(ONLY)' go test -tags long ./cluster/nemesis -run '^TestNemesis$$' -count=1 -v -timeout 0
+chaos: ## the nemesis: faults by chance under load, MINUTES long (5), again with SEED=, some with ONLY=disk, next to the last release with MIXED=1
+	ONCELOG_MIXED=$(MIXED) ONCELOG_SEED=$(SEED) ONCELOG_MINUTES=$(MINUTES) ONCELOG_ONLY='$(ONLY)' go test -tags long ./cluster/nemesis -run '^TestNemesis$$' -count=1 -v -timeout 0
 
 .PHONY: faults
 faults: ## the tests of nodes and their parts, COUNT times each (20); some with ONLY=Clock

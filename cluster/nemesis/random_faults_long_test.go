@@ -58,7 +58,7 @@ func TestNemesis(t *testing.T) {
 	t.Logf("repeat with: %s=%d %s=%.2g go test -tags long ./cluster/nemesis -run '^TestNemesis$' -count=1 -v -timeout 0",
 		rig.SeedVariable, seed, rig.MinutesVariable, length.Minutes())
 	t.Setenv(rig.TinyKeysVariable, "1")
-	ch := newChaos(t, seed, (*chaos).backUp)
+	ch := newChaos(t, seed, (*chaos).mixVersions, (*chaos).backUp)
 	if only := os.Getenv(onlyVariable); only != "" {
 		var err error
 		ch.nemesis.only, err = regexp.Compile(only)
@@ -215,7 +215,9 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 		others.Go(func() { ch.lookups.run(failing) })
 		others.Go(func() { ch.reports.run(failing) })
 		others.Go(func() { ch.rates.run(failing) })
-		others.Go(func() { ch.shipper.run(failing) })
+		if !isMixed() {
+			others.Go(func() { ch.shipper.run(failing) })
+		}
 		if ch.restores != nil {
 			others.Go(func() {
 				ch.restores.run(failing)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -16,6 +17,9 @@ import (
 // Pebble compacts where writes pile up, and nothing writes to an era after its end. So its last tables would stay in
 // L0, where each costs a filter per lookup, and a drop wouldn't free them. This file compacts such eras. It finds its
 // work in the list of tables, so it resumes after a restart or a snapshot.
+
+// dropPatience is how long Pebble gets to delete the tables of dropped eras on its own.
+const dropPatience = 30 * time.Second
 
 // noteEraChange wakes keepCompactingEras. It never blocks.
 func (g *generation) noteEraChange() {
@@ -54,7 +58,15 @@ func (s *Store) compactEras(ctx context.Context, gen *generation) error {
 	if err != nil {
 		return err
 	}
-	for _, number := range erasToCompact(levels, topics) {
+	patience, cancel := context.WithTimeout(ctx, dropPatience)
+	defer cancel()
+	isDropped := erasToCompact(levels, topics)
+	for _, number := range slices.Sorted(maps.Keys(isDropped)) {
+		if isDropped[number] {
+			if err := gen.awaitDeletedTables(patience, number); err != nil {
+				return err
+			}
+		}
 		if err := s.compactEra(ctx, gen, number); err != nil {
 			return err
 		}
@@ -63,8 +75,9 @@ func (s *Store) compactEras(ctx context.Context, gen *generation) error {
 }
 
 // erasToCompact returns the dropped eras with which a table begins or ends, and such closed eras in L0. An era in the
-// middle of a table is small, and gets compacted with its neighbors.
-func erasToCompact(levels [][]pebble.SSTableInfo, topics []era.Topic) (numbers []uint32) {
+// middle of a table is small, and gets compacted with its neighbors. The result tells which eras are dropped.
+func erasToCompact(levels [][]pebble.SSTableInfo, topics []era.Topic) map[uint32]bool {
+	isDropped := make(map[uint32]bool)
 	isFirst, isClosed, isCurrent := make(map[uint32]bool), make(map[uint32]bool), make(map[uint32]bool)
 	for _, t := range topics {
 		isFirst[t.ID] = true
@@ -80,7 +93,7 @@ func erasToCompact(levels [][]pebble.SSTableInfo, topics []era.Topic) (numbers [
 		n := binary.BigEndian.Uint32(bound[1:])
 		hasEnded := (isFirst[n] || n >= era.FirstNumber) && !isCurrent[n]
 		if hasEnded && (level == 0 || !isClosed[n]) {
-			numbers = append(numbers, n)
+			isDropped[n] = !isClosed[n]
 		}
 	}
 	for level, tables := range levels {
@@ -89,8 +102,23 @@ func erasToCompact(levels [][]pebble.SSTableInfo, topics []era.Topic) (numbers [
 			consider(level, tables[i].Largest.UserKey)
 		}
 	}
-	slices.Sort(numbers)
-	return slices.Compact(numbers)
+	return isDropped
+}
+
+// awaitDeletedTables waits until little is left of a dropped era, or ctx ends. Soon after a flush, Pebble deletes the
+// tables within a deleted range without reading them. A compaction that came first could read them all in one step.
+func (g *generation) awaitDeletedTables(ctx context.Context, number uint32) error {
+	keys := eraRange(number)
+	for {
+		if size, err := g.db.EstimateDiskUsage(keys.Start, keys.End); err != nil || size <= rewriteBytes {
+			return err
+		}
+		select {
+		case <-time.After(roomPoll):
+		case <-ctx.Done():
+			return nil
+		}
+	}
 }
 
 // compactEra compacts an era in steps of about rewriteBytes. Its keys are hashes, so equal ranges have equal sizes.

@@ -50,6 +50,9 @@ const (
 	// rewritten once more on their way down. With a larger size, each compaction into this level
 	// takes longer.
 	baseBytes = 64 << 20
+	// manifestBytes is the size from which Pebble replaces its manifest, once that has more changes than tables. A start
+	// reads the manifest twice, and by default, it would grow to 128 MiB.
+	manifestBytes = 128 << 10
 )
 
 // newCache returns the cache for table blocks. Pebble takes the memory of the memtables from the
@@ -76,6 +79,7 @@ func (s *Store) writableOptions(gen *generation) *pebble.Options {
 	o.Experimental.FileCacheShards = 0 // one for each core
 	o.MemTableSize = uint64(s.opts.MemTableBytes)
 	o.MemTableStopWritesThreshold = memTables
+	o.MaxManifestFileSize = manifestBytes
 	o.FormatMajorVersion = formatVersion
 	o.CompactionConcurrencyRange = func() (int, int) { return 1, 2 }
 	o.EventListener = &pebble.EventListener{
@@ -283,6 +287,8 @@ type generation struct {
 	// floor is the id of the first event that the database still has in a block. All earlier blocks
 	// were deleted, or are being deleted.
 	floor atomic.Uint64
+	// cleanedFloor is the floor of the last complete call of cleanIndexes. Only that function uses it.
+	cleanedFloor uint64
 	// joined has the spans that [Store.joinSpans] has chosen, in order.
 	joined atomic.Pointer[[]idRange]
 	// dropped describes what the remaining blocks have lost.

@@ -156,6 +156,10 @@ func lastAnchor(db pebble.Reader, id uint64) (uint64, error) {
 // cleanIndexes deletes the anchors of the blocks that begin below first, and their entries in the
 // topic index and the time index.
 func cleanIndexes(ctx context.Context, gen *generation, first uint64) error {
+	// While a topic keeps an old event, no further block is deleted.
+	if first <= gen.cleanedFloor {
+		return nil
+	}
 	if err := gen.db.DeleteRange(anchorKey(0), anchorKey(first), pebble.NoSync); err != nil {
 		return err
 	}
@@ -186,6 +190,9 @@ func cleanIndexes(ctx context.Context, gen *generation, first uint64) error {
 		if err != nil {
 			return err
 		}
+	}
+	if ctx.Err() == nil {
+		gen.cleanedFloor = first
 	}
 	return gen.db.Apply(b, pebble.NoSync)
 }

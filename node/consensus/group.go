@@ -271,7 +271,7 @@ func (g *Group) Tick() uint64 {
 	return uint64(g.clock.time(g.CurrentTerm(), g.knownTime()) / time.Millisecond)
 }
 
-// SkipToTick moves a leader's [Group.Tick] ahead. It's only for simulations, in which months must pass in minutes.
+// SkipToTick moves a leader's [Group.Tick] ahead. It's only for simulations, where months must pass in minutes.
 func (g *Group) SkipToTick(tick uint64) {
 	g.clock.mu.Lock()
 	defer g.clock.mu.Unlock()

@@ -50,7 +50,7 @@ const (
 	// rewritten once more on their way down. With a larger size, each compaction into this level
 	// takes longer.
 	baseBytes = 64 << 20
-	// manifestBytes is the size from which Pebble replaces its manifest, once that has more changes than tables. A start
+	// manifestBytes limits the manifest, unless that lists more tables than changes. A start
 	// reads the manifest twice, and by default, it would grow to 128 MiB.
 	manifestBytes = 128 << 10
 )

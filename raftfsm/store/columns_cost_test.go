@@ -82,3 +82,27 @@ func TestExtendingColumnsIsPaced(t *testing.T) {
 	}))
 	require.GreaterOrEqual(t, readingSteps, len(s.columns))
 }
+
+func TestColumnsAreRewrittenLessOftenWhileEventsArrive(t *testing.T) {
+	t.Parallel()
+	s := openUsage(t, vfs.NewMem())
+	uncoveredAfter := func(events int) int {
+		if events > 0 {
+			addUsage(t, s, events, oneOfTen)
+		}
+		s.index.Load().beginRound()
+		updateIndex(t, s)
+		return int(s.Coverage().Uncovered)
+	}
+	require.Zero(t, uncoveredAfter(300))
+	for round := 1; round < busyRounds; round++ {
+		require.Equal(t, 10*round, uncoveredAfter(10))
+	}
+	require.Zero(t, uncoveredAfter(10), "no event waits for longer")
+	require.Equal(t, 100, uncoveredAfter(100))
+	require.Zero(t, uncoveredAfter(100), "a total would scan too many")
+	require.Equal(t, 50, uncoveredAfter(50))
+	require.Zero(t, uncoveredAfter(0), "the events have stopped")
+	require.Zero(t, uncoveredAfter(340))
+	require.Zero(t, uncoveredAfter(10), "the range is complete")
+}

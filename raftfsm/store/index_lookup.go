@@ -230,6 +230,15 @@ type survey struct {
 	whole, partial uint64
 }
 
+// usualLag returns how many of the newest events the files may lack while the builder keeps up.
+func (s *Store) usualLag() uint64 {
+	lag := s.opts.indexFileIDs / 8 // These can arrive between two rounds.
+	if s.columns != nil {
+		lag += s.opts.indexFileIDs / busyParts
+	}
+	return lag
+}
+
 // survey looks at the files from lo to hi. It stops as soon as they don't cover nearly all events.
 func (c *indexCursor) survey(ctx context.Context, pace Pace, lo, hi uint64) (survey, error) {
 	v := survey{first: lo, coversNearlyAll: c.isUsed()}
@@ -247,7 +256,7 @@ func (c *indexCursor) survey(ctx context.Context, pace Pace, lo, hi uint64) (sur
 				case lo == v.first && !c.times.overlaps(s.times):
 					v.first = min(s.last, hi) + 1
 				}
-				v.coversNearlyAll = unknown <= c.store.opts.indexFileIDs/8 && v.partial <= partialFiles
+				v.coversNearlyAll = unknown <= c.store.usualLag() && v.partial <= partialFiles
 			}
 			return nil
 		})

@@ -24,7 +24,7 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 	}
 	p, err := s.timedParams(r, "topic", "topics", "event_id", "source", "after", "before", "since", "until", "zone",
 		"where", wire.ListsParameter, "search", "whole", "log", "consistency",
-		"sum", "min", "max", "avg", "distinct", "last",
+		"sum", "min", "max", "avg", "distinct", "last", "p50", "p90", "p95", "p99",
 		"by", "window", "empty", "empty_until", "top", "expect", "format")
 	if err != nil {
 		return err

@@ -191,6 +191,17 @@ func (s *Server) forgetRows(w http.ResponseWriter, r *http.Request) error {
 	}, wire.AppendForgotten)
 }
 
+// explainMeterParameters adds a remedy to an error in the parameters of a meter's totals.
+func explainMeterParameters(r *http.Request, err error) error {
+	for name := range r.URL.Query() {
+		if oncelog.FunctionKind(name).IsPercentile() {
+			return badRequest("%s: meters don't keep percentiles; use /aggregate", name)
+		}
+	}
+	return badRequest("%v; a meter takes where, since, until, at, window, empty, held, grouped, by, distinct, also, "+
+		"top, format and consistency; try /aggregate", err)
+}
+
 // meterTotals handles GET /meters/{name}/totals.
 func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 	if err := s.guardScan(r); err != nil {
@@ -199,8 +210,7 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 	p, err := s.timedParams(r, "where", "since", "until", "at", "window", "empty", "held", "grouped", "by", "distinct",
 		"also", "top", "format", "consistency")
 	if err != nil {
-		return badRequest("%v; a meter takes where, since, until, at, window, empty, held, grouped, by, distinct, also, "+
-			"top, format and consistency; try /aggregate", err)
+		return explainMeterParameters(r, err)
 	}
 	c, err := p.consistency()
 	if err != nil {

@@ -25,7 +25,9 @@ type params struct {
 	now time.Time
 }
 
-var repeatable = []string{"topic", "topics", "where", "search", "sum", "min", "max", "avg", "distinct", "last", "by"}
+var repeatable = []string{
+	"topic", "topics", "where", "search", "sum", "min", "max", "avg", "distinct", "last", "p50", "p90", "p95", "p99", "by",
+}
 
 func newParams(r *http.Request, known ...string) (params, error) {
 	values, err := url.ParseQuery(r.URL.RawQuery)

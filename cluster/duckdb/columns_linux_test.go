@@ -62,11 +62,18 @@ var questionsWithManyGroups = []question{
 	},
 }
 
+// DuckDB is quickest with one list of percentiles, because it then collects the values only once.
+var latencyByModel = question{
+	"p50, p95 and p99 by model", "p50=latency_ms&p95=latency_ms&p99=latency_ms&by=model",
+	"SELECT model, n, p[1], p[2], p[3] FROM " +
+		"(SELECT model, count(*) n, quantile_disc(latency_ms, [0.5, 0.95, 0.99]) p FROM calls GROUP BY 1) ORDER BY 1",
+}
+
 // A node with columns and DuckDB's own table answer the same questions about the same events, in turns. The node
 // sends each result as CSV, while DuckDB only has to complete it in memory. Run it with -benchtime 1x.
 func BenchmarkColumns(b *testing.B) {
 	const six = "--columns=customer,model,status,input_tokens,output_tokens,usd"
-	const seven = six + ",user"
+	const eight = six + ",user,latency_ms"
 	events, rounds := size(b, "ONCELOG_EVENTS", 10_000_000), size(b, "ONCELOG_ROUNDS", 5)
 	n := &node{program: os.Getenv("PROGRAM_UNDER_TEST"), dir: b.TempDir()}
 	if n.program == "" {
@@ -89,8 +96,8 @@ func BenchmarkColumns(b *testing.B) {
 	}
 	fmt.Printf("peak memory for the first 5: %.0f MiB with six columns, %.0f MiB without\n", peakWith(six), peakWith())
 
-	n.restart(b, seven)
-	questions := slices.Concat(commonQuestions, questionsWithManyGroups)
+	n.restart(b, eight)
+	questions := slices.Concat(commonQuestions, questionsWithManyGroups, []question{latencyByModel})
 	fmt.Printf("%-30s %24s %24s\n", "", "CPU ms", "wall ms")
 	fmt.Printf("%-30s%[2]s%[2]s\n", "medians", "  oncelog   DuckDB  ratio")
 	cpuRatio, wallRatio := 1.0, 1.0
@@ -105,7 +112,7 @@ func BenchmarkColumns(b *testing.B) {
 	fmt.Printf("%-30s %24.2f %24.2f\n", "geometric mean of the first 5", math.Pow(cpuRatio, root), math.Pow(wallRatio, root))
 	peakWithColumns := n.peakMiB(b)
 
-	n.restart(b, seven, "--index=customer")
+	n.restart(b, eight, "--index=customer")
 	compare(b, n, db, question{"one customer, with the index", oneCustomer.query, oneCustomer.sql}, rounds)
 
 	n.restart(b)
@@ -116,7 +123,7 @@ func BenchmarkColumns(b *testing.B) {
 		db.requireResult(b, q, result)
 		fmt.Printf("%-30s %8.1f %24.1f\n", q.name, scan.cpu, scan.wall)
 	}
-	fmt.Printf("peak memory: %.0f MiB to build and read seven columns, %.0f MiB without\n", peakWithColumns, n.peakMiB(b))
+	fmt.Printf("peak memory: %.0f MiB to build and read eight columns, %.0f MiB without\n", peakWithColumns, n.peakMiB(b))
 	b.ReportMetric(0, "ns/op")
 }
 
@@ -220,9 +227,9 @@ func (db database) requireResult(b *testing.B, q question, ours []byte) {
 }
 
 // plainRows returns the rows of a CSV file, with one spelling for each number and time.
-func plainRows(b *testing.B, text []byte) (rows []string) {
+func plainRows(t testing.TB, text []byte) (rows []string) {
 	records, err := csv.NewReader(bytes.NewReader(text)).ReadAll()
-	check(b, err)
+	check(t, err)
 	for _, cells := range records[1:] {
 		for i, cell := range cells {
 			cells[i] = plainCell(cell)

@@ -40,12 +40,18 @@ func TestPageShowsEvents(t *testing.T) {
 		askForHours(t, home.NewTab(t, first.URL()+"/#events?topic=usage&since=7d&window=1d"))
 	})
 	t.Run("periods", func(t *testing.T) {
-		for option, since := range map[string]string{"Today": "today", "This": "this-month"} {
-			page := home.NewTab(t, first.URL()+"/#events?topic=usage")
-			awaitAnswer(page, "topic=usage")
-			page.Choose("Time range", option)
-			awaitAnswer(page, "since="+since)
-			page.Await(browsertest.Text("#filters-mistake"), "")
+		for option, since := range map[string]string{
+			"Today": "today", "This w": "this-week", "This m": "this-month",
+			"Last w": "last-week&until=this-week", "Last m": "last-month&until=this-month",
+		} {
+			// A subtest closes its tab. Open tabs would use up the browser's six connections.
+			t.Run(option, func(t *testing.T) {
+				page := home.NewTab(t, first.URL()+"/#events?topic=usage")
+				awaitAnswer(page, "topic=usage")
+				page.Choose("Time range", option)
+				awaitAnswer(page, "since="+since)
+				page.Await(browsertest.Text("#filters-mistake"), "")
+			})
 		}
 	})
 	t.Run("errors of a service", func(t *testing.T) { askForErrors(t, home.NewTab(t, first.URL()), second) })

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -92,7 +93,8 @@ func awaitColumns(t *testing.T, c *cluster.Cluster, position uint64) {
 func usageTotals(t *testing.T, n *cluster.Node) (all []oncelog.Totals) {
 	t.Helper()
 	var functions []oncelog.Function
-	for _, kind := range oncelog.FunctionKinds() {
+	// The earlier version has no percentiles.
+	for _, kind := range slices.DeleteFunc(oncelog.FunctionKinds(), oncelog.FunctionKind.IsPercentile) {
 		functions = append(functions, kind.Of("amount"))
 	}
 	for _, a := range []oncelog.Aggregation{

@@ -82,6 +82,20 @@ func TestNodesWithoutEmptyOrLongerWindowsAreSkipped(t *testing.T) {
 	})
 }
 
+func TestNodesWithoutPercentilesAreSkipped(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		old := newNode(t, fails(&wire.Problem{Status: http.StatusBadRequest, Code: "bad_request", Detail: `unknown parameter "p95"`})).URL
+		current := newNode(t, says(`{"rows":[{"count":7,"p95":{"ms":"812"}}]}`)).URL
+		a := oncelog.Aggregation{Functions: []oncelog.Function{oncelog.P95.Of("ms")}}
+		_, err := newClient(t, []string{old}).Aggregate(t.Context(), a, oncelog.Linearizable)
+		require.EqualError(t, err, fmt.Sprintf("the node at %s can't compute percentiles: upgrade it", old))
+		totals, err := newClient(t, []string{old, current}).Aggregate(t.Context(), a, oncelog.Linearizable)
+		require.NoError(t, err)
+		require.Equal(t, []oncelog.Value{{Text: "812"}}, totals.Rows[0].Values)
+	})
+}
+
 func TestAggregateContinuesAtTheNextNode(t *testing.T) {
 	t.Parallel()
 	// diesLate passes all probes, and fails after longer than the client's timeout.

@@ -35,6 +35,9 @@ var unknownWindow = regexp.MustCompile(
 // unknownRegrouping matches how earlier versions reject by and distinct in a read of a meter.
 var unknownRegrouping = regexp.MustCompile(`^unknown parameter "(by|distinct)"; a meter takes`)
 
+// unknownPercentile matches how earlier versions reject a percentile in an aggregation.
+var unknownPercentile = regexp.MustCompile(`^unknown parameter "p(50|90|95|99)"$`)
+
 var (
 	statementPath = regexp.MustCompile(`^/meters/[^/]+/(statement|history)`)
 	keepPath      = regexp.MustCompile(`^/meters/[^/]+/keep`)
@@ -61,6 +64,8 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "filter or aggregate events", answer}
 	case p.Status == http.StatusBadRequest && p.Detail == `unknown parameter "`+wire.ListsParameter+`"`:
 		return &outdatedError{t, "look into lists", answer}
+	case p.Status == http.StatusBadRequest && unknownPercentile.MatchString(p.Detail):
+		return &outdatedError{t, "compute percentiles", answer}
 	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "empty`):
 		return &outdatedError{t, "add empty windows", answer}
 	case p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, `unknown parameter "held"`):

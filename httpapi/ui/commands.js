@@ -1,9 +1,11 @@
 // Writes command lines that can be pasted into a shell.
 
+import { functions } from './query.js';
+
 const defaultTargets = ['http://localhost:8080', 'http://127.0.0.1:8080'];
 
 // These flags take lists. A comma separates the items, unless they are quoted as in CSV.
-const lists = ['topic', 'topics', 'by', 'sum', 'min', 'max', 'avg', 'distinct', 'last'];
+const lists = ['topic', 'topics', 'by', ...functions];
 
 const quote = (word) => /^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 

@@ -49,7 +49,7 @@ for (const part of $('custom-range').children) {
 function chooseRange() {
   const isCustom = input.range.value === 'custom';
   $('custom-range').hidden = !isCustom;
-  if (!isCustom) [input.since.value, input.until.value] = [input.range.value, ''];
+  if (!isCustom) [input.since.value, input.until.value] = [input.range.value, untilOf(input.range.value)];
 }
 
 function chooseFunction() {
@@ -107,11 +107,14 @@ function explainAt(name, text) {
 function valuesFor(state) {
   const { kind, field } = measureOf(state);
   const { topic = '', since = '', until = '', search = '', by = '', window = '', zone } = state;
-  const isPreset = !until && optionOf(input.range, since);
+  const isPreset = optionOf(input.range, since) && until === untilOf(since);
   return { topic, range: isPreset ? since : 'custom', since, until, search, function: kind, field, by, window: windowName(window), zone };
 }
 
 const optionOf = (select, value) => [...select.options].find((option) => option.value === value);
+
+// untilOf returns where one of the offered time ranges ends, or '' if it's open.
+const untilOf = (since) => optionOf(input.range, since).dataset.until ?? '';
 
 // showControls makes the controls describe a state.
 export function showControls(state) {

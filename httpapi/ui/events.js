@@ -23,6 +23,7 @@ const livePause = 2000;
 
 const headlines = {
   sum: 'sum of', avg: 'average of', min: 'minimum of', max: 'maximum of', distinct: 'values of', last: 'last',
+  p50: 'median of', p90: 'p90 of', p95: 'p95 of', p99: 'p99 of',
 };
 
 const chart = new Chart($('chart'), narrow);

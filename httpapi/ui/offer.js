@@ -3,6 +3,7 @@
 import { command } from './commands.js';
 import { copy } from './dialogs.js';
 import { h, popOver } from './dom.js';
+import { percentiles } from './query.js';
 import { lengths } from './windows.js';
 
 // offerMeter shows the command below a button, or why there is none. totals answers the question.
@@ -21,6 +22,7 @@ export function offerMeter(button, totals) {
 
 function obstacleTo({ measure: { kind, field }, selection: { search } }) {
   if (kind === 'distinct') return `A meter counts the distinct values of a field that it groups by. Count by ${field} first.`;
+  if (percentiles.includes(kind)) return "Meters don't keep percentiles. Choose the average or the maximum first.";
   return search && "A meter can't search. Replace the search with a condition first.";
 }
 

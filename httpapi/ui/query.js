@@ -2,7 +2,8 @@
 
 import { get } from './api.js';
 
-export const functions = ['sum', 'avg', 'min', 'max', 'distinct', 'last'];
+export const percentiles = ['p50', 'p90', 'p95', 'p99'];
+export const functions = ['sum', 'avg', 'min', 'max', ...percentiles, 'distinct', 'last'];
 
 // selectionOf returns the parameters that select events.
 export function selectionOf({ topic, where, search, since, until, zone }) {

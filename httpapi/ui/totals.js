@@ -38,7 +38,7 @@ export class Totals {
     Object.assign(this, { selection, measure, by, window, top, fields: [by].flat().filter(Boolean) });
   }
 
-  // Counts and sums can be added up. A mean or a number of distinct values can't.
+  // Counts and sums can be added up. A mean, a percentile or a number of distinct values can't.
   get isAdditive() { return ['count', 'sum'].includes(this.measure.kind); }
 
   get params() { return { ...this.selection, ...this.measure.params, by: this.by, window: this.window }; }

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"errors"
 	"net/url"
 	"slices"
 	"strconv"
@@ -115,12 +116,28 @@ func (d *Decoder) Meter(text []byte) (oncelog.Meter, error) {
 		definitionDocument
 		Also struct {
 			functionsDocument
+			noPercentiles
 			strict
 		} `json:"also"`
 		strict
 	}
 	err := d.request(whatMeter, text, &doc, func() error { return nil })
 	return doc.meter(doc.Also.functionsDocument), err
+}
+
+// noPercentiles is embedded where someone may ask a meter for a percentile.
+type noPercentiles struct {
+	P50 unwantedPercentile `json:"p50"`
+	P90 unwantedPercentile `json:"p90"`
+	P95 unwantedPercentile `json:"p95"`
+	P99 unwantedPercentile `json:"p99"`
+}
+
+type unwantedPercentile struct{}
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (*unwantedPercentile) UnmarshalJSON([]byte) error {
+	return errors.New("is a percentile, which meters don't keep; use /aggregate")
 }
 
 type keepDocument struct {

@@ -125,6 +125,19 @@ func TestRunner(t *testing.T) {
 		require.ErrorContains(t, err, "more than 16 MiB; group by fewer fields")
 		requireAllFree(t)
 	})
+	t.Run("needs memory for the different values of percentiles", func(t *testing.T) {
+		r.memory = newMemory(4*query.FoldBytes, time.Minute)
+		of := func(fields ...string) (a oncelog.Aggregation) {
+			for _, field := range fields {
+				a.Functions = append(a.Functions, oncelog.P50.Of(field), oncelog.P90.Of(field), oncelog.P99.Of(field))
+			}
+			return a
+		}
+		_, rows := totalsOf(t, r, of("n", "digit"))
+		require.Contains(t, rows[0], "[39999 71999 79199 4 8 9]")
+		require.ErrorIs(t, r.Run(t.Context(), of("n", "event_id"), ignore), oncelog.ErrTooManyGroups)
+		requireAllFree(t)
+	})
 	t.Run("lets small aggregations wait for each other", func(t *testing.T) {
 		r.memory = newMemory(8*query.FoldBytes, time.Minute)
 		var crowd errgroup.Group

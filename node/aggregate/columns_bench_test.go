@@ -35,7 +35,7 @@ func calls(n int) func(i int) oncelog.Event {
 
 // callsRunner returns a runner with columns for n calls, which were published in batches of a size.
 func callsRunner(b *testing.B, n, batch int) *Runner {
-	columns := []string{"customer", "user", "model", "status", "input_tokens", "output_tokens", "usd"}
+	columns := []string{"customer", "user", "model", "status", "input_tokens", "output_tokens", "usd", "latency_ms"}
 	r := NewRunner(storeWith(b, store.Options{Columns: columns}, n, batch, calls(n)))
 	before := cpuTime()
 	buildColumns(b, r)
@@ -64,6 +64,9 @@ func questions() []question {
 		{"distinct", oncelog.Aggregation{Query: all, Window: "day", Functions: []oncelog.Function{oncelog.Distinct.Of("customer")}}},
 		{"80000-rows", oncelog.Aggregation{Query: month, By: []string{"customer", "model"}, Functions: sums}},
 		{"top-10", oncelog.Aggregation{Query: all, By: []string{"user"}, Top: 10, Functions: sums[:1]}},
+		{"percentiles", oncelog.Aggregation{Query: all, By: []string{"model"}, Functions: []oncelog.Function{
+			oncelog.P50.Of("latency_ms"), oncelog.P95.Of("latency_ms"), oncelog.P99.Of("latency_ms"),
+		}}},
 	}
 }
 

@@ -5,6 +5,7 @@ package aggregate
 import (
 	"encoding/binary"
 	"encoding/hex"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -18,10 +19,15 @@ import (
 // share must cover what they really use. The test measures the heap, so it can't run in parallel.
 func TestPromisedAggregationsFit(t *testing.T) {
 	testenv.Slow(t)
-	for events, a := range map[int]oncelog.Aggregation{
-		1_000_000: {Functions: []oncelog.Function{oncelog.Sum.Of("n")}, By: []string{"event_id"}, Window: "hour", Top: 1_000_000},
-		5_000_000: {Functions: []oncelog.Function{oncelog.Distinct.Of("event_id")}},
+	for _, c := range []struct {
+		events int
+		oncelog.Aggregation
+	}{
+		{1_000_000, oncelog.Aggregation{Functions: []oncelog.Function{oncelog.Sum.Of("n")}, By: []string{"event_id"}, Window: "hour", Top: 1_000_000}},
+		{5_000_000, oncelog.Aggregation{Functions: []oncelog.Function{oncelog.Distinct.Of("event_id")}}},
+		{5_000_000, oncelog.Aggregation{Functions: []oncelog.Function{oncelog.P95.Of("source")}}},
 	} {
+		events, a := c.events, c.Aggregation
 		before := liveBytes()
 		result, err := query.NewResult(a)
 		require.NoError(t, err)
@@ -30,6 +36,7 @@ func TestPromisedAggregationsFit(t *testing.T) {
 		for i := range events {
 			e.ID++
 			binary.BigEndian.PutUint64(id, e.ID)
+			e.Source = strconv.AppendUint(e.Source[:0], e.ID, 10)
 			hex.Encode(e.EventID, id)
 			if fold.Add(&e); fold.Full() || i == events-1 {
 				size = max(size, result.SizeWith(fold))

@@ -41,6 +41,10 @@ class Blocking(Customer, unittest.TestCase):
         self.assertEqual(log.aggregate(topics=self.name, sum="tokens").skipped,
                          [{"field": "tokens", "count": 1, "first_id": receipt.id}])
 
+    def test_a_percentile_is_a_decimal(self):
+        log.publish(self.name, {"ms": "0.10"})
+        self.assertEqual(log.aggregate(topics=self.name, p95="ms").rows[0]["p95"], {"ms": Decimal("0.1")})
+
     def test_a_block_settles_or_releases(self):
         with self.hold() as hold:
             self.assertEqual(hold.left, {"tokens": Decimal(60)})

@@ -54,7 +54,7 @@ async def totals(nodes: Nodes, path: str, parameters: Mapping[str, Any]) -> Tota
 def _read_totals(response: httpx.Response) -> Totals:
     result = Totals(loads(response.content))
     for row in result["rows"]:
-        for function in row.keys() & {"sum", "held", "min", "max", "avg"}:
+        for function in row.keys() & {"sum", "held", "min", "max", "avg", "p50", "p90", "p95", "p99"}:
             row[function] = {name: text and Decimal(text) for name, text in row[function].items()}
         row.update({name: Decimal(row[name]) for name in row.keys() & {"balance", "credit"}})
         for allowance in row.get("allowances", ()):

@@ -70,6 +70,10 @@ class AggregateQuery(_ScanQuery, _TotalsQuery, total=False):
     min: Names | None
     max: Names | None
     avg: Names | None
+    p50: Names | None
+    p90: Names | None
+    p95: Names | None
+    p99: Names | None
     distinct: Names | None
     last: Names | None
     by: Names | None
@@ -111,6 +115,10 @@ class Row(TypedDict):
     min: dict[str, Decimal | None]
     max: dict[str, Decimal | None]
     avg: dict[str, Decimal | None]
+    p50: dict[str, Decimal | None]
+    p90: dict[str, Decimal | None]
+    p95: dict[str, Decimal | None]
+    p99: dict[str, Decimal | None]
     distinct: dict[str, int]
     last: dict[str, str | None]
     balance: Decimal

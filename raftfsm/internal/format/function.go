@@ -18,20 +18,29 @@ const (
 	held
 	distinct
 	last
+	// The tally of a percentile stays empty until the result is finished.
+	p50
+	p90
+	p95
+	p99
 )
 
 var functionsByKind = map[oncelog.FunctionKind]function{
 	oncelog.Sum: sum, oncelog.Min: minimum, oncelog.Max: maximum,
 	oncelog.Avg: average, oncelog.Distinct: distinct, oncelog.Last: last,
+	oncelog.P50: p50, oncelog.P90: p90, oncelog.P95: p95, oncelog.P99: p99,
 }
 
+// isNumeric reports whether [tally.add] computes the function.
 func (f function) isNumeric() bool { return f <= held }
+
+func (f function) isPercentile() bool { return f >= p50 }
 
 // tally is the state of a function other than last, in one row.
 type tally struct {
 	// n is the number of values. For distinct, it's the number of different texts.
 	n uint64
-	// total is the sum, the least or the greatest of the values.
+	// total is the sum, the least, the greatest or a percentile of the values.
 	total decimal
 }
 

@@ -287,6 +287,14 @@ func plainFunction(f oncelog.Function, records []oncelog.Record) oncelog.Value {
 		return oncelog.Value{Text: plainDecimal(slices.MinFunc(numbers, (*big.Rat).Cmp))}
 	case f.Kind == oncelog.Max:
 		return oncelog.Value{Text: plainDecimal(slices.MaxFunc(numbers, (*big.Rat).Cmp))}
+	case f.Kind.IsPercentile():
+		// It's the least value that at least this share of the values don't exceed.
+		slices.SortFunc(numbers, (*big.Rat).Cmp)
+		percent, rank := must(strconv.Atoi(string(f.Kind[1:]))), 1
+		for 100*rank < percent*len(numbers) {
+			rank++
+		}
+		return oncelog.Value{Text: plainDecimal(numbers[rank-1])}
 	}
 	mean := sum.Quo(sum, big.NewRat(int64(len(numbers)), 1))
 	text := mean.FloatString(18) // rounds half away from zero

@@ -28,7 +28,9 @@ type plan struct {
 	functions []function
 	// inputs lists the fields of the functions, once for each spelling.
 	inputs []input
-	top    int
+	// histograms is how many inputs have percentiles.
+	histograms int
+	top        int
 	// ranking is the index of the sum that decides which groups top keeps, or -1 for their counts.
 	ranking int
 	// extras has the functions of [oncelog.Meter.Also]. If a result shows them, extraFunctions has their indexes
@@ -55,6 +57,9 @@ type input struct {
 	numeric bool
 	// functions contains their indexes in plan.functions.
 	functions []int
+	// If the input has percentiles, histogram is its index in [table.histograms].
+	hasPercentiles bool
+	histogram      int
 }
 
 func newPlan(a *oncelog.Aggregation) (p *plan, err error) {
@@ -122,7 +127,7 @@ func checkShape(a *oncelog.Aggregation) error {
 func (p *plan) addFunction(f oncelog.Function) error {
 	kind, ok := functionsByKind[f.Kind]
 	if !ok {
-		return &Error{"function", string(f.Kind), "use sum, min, max, avg, distinct or last"}
+		return &Error{"function", string(f.Kind), "use sum, min, max, avg, distinct, last, p50, p90, p95 or p99"}
 	}
 	parsed, err := ParseField(f.Field)
 	if err != nil {
@@ -134,7 +139,12 @@ func (p *plan) addFunction(f oncelog.Function) error {
 		p.inputs = append(p.inputs, input{name: f.Field, slot: p.fields.add(parsed)})
 	}
 	in := &p.inputs[i]
-	in.numeric = in.numeric || kind.isNumeric()
+	in.numeric = in.numeric || kind.isNumeric() || kind.isPercentile()
+	if kind.isPercentile() && !in.hasPercentiles {
+		in.hasPercentiles = true
+		in.histogram = p.histograms
+		p.histograms++
+	}
 	in.functions = append(in.functions, len(p.functions))
 	p.functions = append(p.functions, kind)
 	return nil

@@ -28,6 +28,9 @@ const (
 	MemoBytes = 16*memoEntries + 12*column.BatchEvents
 )
 
+// golden is 2^64 divided by the golden ratio. Multiplying by it spreads numbers evenly.
+const golden = 0x9e3779b97f4a7c15
+
 // The questions of a plan. Each test and each input has its own.
 const (
 	rowQuestion = iota
@@ -52,6 +55,5 @@ func (m *memo) forget() {
 // find returns the place for a key. Keys that differ only in their low bits never share one, and their places
 // are close together, so that the codes of a small dictionary stay in the CPU's cache.
 func (m *memo) find(key, salt uint64) *memoEntry {
-	const golden = 0x9e3779b97f4a7c15
 	return &m.entries[(key+(key>>memoBits+salt)*golden>>(64-memoBits))%memoEntries]
 }

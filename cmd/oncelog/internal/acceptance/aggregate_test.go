@@ -71,6 +71,10 @@ func TestAggregateAndFilters(t *testing.T) {
 `, err: skipped + "--top left out 1 group\n"},
 		do(t, "", "aggregate", target, "usage", "--sum=t", "--by=c", "--top=1", "--window=hour", "--zone=Europe/Berlin"))
 	require.Equal(t, result{out: "c,count,min(t)\n'=x,1,\n\"a,b\",2,-1000\n", err: skipped}, do(t, "", "aggregate", target, "--min=t", "--by=c", "-o", "csv"))
+	var percentiles struct{ Permalink string }
+	require.NoError(t, json.Unmarshal([]byte(do(t, "", "aggregate", target, "--p50=t", "--p99=t", "--by=c", "-o", "json").out), &percentiles))
+	require.Equal(t, result{out: "c,count,p50(t),p99(t)\n'=x,1,,\n\"a,b\",2,-1000,1234567.5\n", err: skipped},
+		do(t, "", "aggregate", target, "--permalink", percentiles.Permalink, "-o", "csv"))
 	require.Equal(t, 2, strings.Count(good(t, "", "events", target, "--where=c=a,b", "-o", "json"), "\n"))
 	require.Equal(t, 1, strings.Count(good(t, "", "events", target, "--until=2026-10-25 03:00", "--where=t>0", "--zone=Europe/Berlin", "-o", "json"), "\n"))
 
@@ -107,6 +111,7 @@ func TestWrongUseOfFiltersAndTotals(t *testing.T) {
 		"aggregate --window 7m":                               `--window "7m": `,
 		"aggregate --empty":                                   "--empty: it adds the windows without events, so it needs a window",
 		"meter create m -t a --window 5h":                     "hours that divide a day, such as 6h",
+		"meter create m -t a --p95 ms":                        `meters don't keep percentiles; use "oncelog aggregate --p95"`,
 		"events --search=":                                    "must not be empty",
 		"aggregate --top 3":                                   "--top",
 		"aggregate --by a --top 0":                            "--top 0: must be 1 or more",

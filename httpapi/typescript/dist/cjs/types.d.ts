@@ -142,6 +142,10 @@ export interface AggregateQuery extends TotalsQuery {
     min?: Names | undefined;
     max?: Names | undefined;
     avg?: Names | undefined;
+    p50?: Names | undefined;
+    p90?: Names | undefined;
+    p95?: Names | undefined;
+    p99?: Names | undefined;
     distinct?: Names | undefined;
     last?: Names | undefined;
     by?: Names | undefined;
@@ -162,6 +166,10 @@ export interface Row {
     min?: Record<string, string | null>;
     max?: Record<string, string | null>;
     avg?: Record<string, string | null>;
+    p50?: Record<string, string | null>;
+    p90?: Record<string, string | null>;
+    p95?: Record<string, string | null>;
+    p99?: Record<string, string | null>;
     distinct?: Record<string, number>;
     last?: Record<string, string | null>;
     balance?: string;

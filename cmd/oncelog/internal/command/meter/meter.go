@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
@@ -54,7 +55,16 @@ the start of the node that responds.`,
 	})
 	cmd.AddCommand(newCreate(c), newShow(c), newStatement(c), newHistory(c),
 		newKeep(c), newForget(c), newRemove(c))
+	cmd.SetFlagErrorFunc(explainPercentileFlag)
 	return cmd
+}
+
+func explainPercentileFlag(cmd *cobra.Command, err error) error {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if ok && oncelog.FunctionKind(unknown.GetSpecifiedName()).IsPercentile() {
+		return cli.Usagef(`meters don't keep percentiles; use "oncelog aggregate --%s"`, unknown.GetSpecifiedName())
+	}
+	return cli.FlagError(cmd, err)
 }
 
 func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) error {

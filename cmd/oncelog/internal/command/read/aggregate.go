@@ -57,7 +57,7 @@ the same rows at any later time, or fails.`,
 		Example: `  oncelog aggregate --by topic
   oncelog aggregate usage --sum tokens --by customer --window month
   oncelog aggregate http --where 'status>=500' --window 5m --since 1h --empty
-  oncelog aggregate http --by path --avg ms --top 10 --output csv`,
+  oncelog aggregate http --by path --avg ms --p95 ms --top 10 --output csv`,
 		Args:    topicArgs,
 		PreRunE: cli.RejectEmpty,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -81,6 +81,10 @@ var functionHelp = map[oncelog.FunctionKind]string{
 	oncelog.Avg:      "mean of each of these `fields`",
 	oncelog.Distinct: "number of different values of each of these `fields`",
 	oncelog.Last:     "value with the latest timestamp of each of these `fields`",
+	oncelog.P50:      "exact median of each of these `fields`",
+	oncelog.P90:      "exact 90th percentile of each of these `fields`",
+	oncelog.P95:      "exact 95th percentile of each of these `fields`",
+	oncelog.P99:      "exact 99th percentile of each of these `fields`",
 }
 
 func (o *aggregateOptions) declare(flags *pflag.FlagSet) {
@@ -144,7 +148,8 @@ func (o *aggregateOptions) complete(flags *pflag.FlagSet) (err error) {
 // as --targets, because it may come from anyone.
 var permalinkParameters = []string{
 	"topic", "topics", "event_id", "source", "after", "before", "since", "until", "where", "search", "log",
-	"sum", "min", "max", "avg", "distinct", "last", "by", "window", "zone", "empty", "empty_until", "top", "expect",
+	"sum", "min", "max", "avg", "distinct", "last", "p50", "p90", "p95", "p99",
+	"by", "window", "zone", "empty", "empty_until", "top", "expect",
 }
 
 // setFromPermalink sets the flags that have the same names as the parameters of a permalink, which

@@ -64,10 +64,21 @@ func (l *csvLine) addText(v oncelog.Value) {
 		text = "'" + text // else a spreadsheet would run it, or merge two ids into one number
 	}
 	// In some countries, spreadsheets split at semicolons, so a formula could begin after one.
-	if text == "" && !v.Null || strings.ContainsAny(text, "\",;\t\r\n") {
+	if text == "" && !v.Null || needsQuotes(text) {
 		text = `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
 	}
 	l.add(text)
+}
+
+// needsQuotes is much quicker than strings.ContainsAny for short texts.
+func needsQuotes(text string) bool {
+	for i := range len(text) {
+		switch text[i] {
+		case '"', ',', ';', '\t', '\r', '\n':
+			return true
+		}
+	}
+	return false
 }
 
 // losesDigits reports whether a spreadsheet would take an id for a number, and change it: it drops the
@@ -75,10 +86,10 @@ func (l *csvLine) addText(v oncelog.Value) {
 func losesDigits(text string) bool {
 	const kept, digits = 15, "0123456789"
 	text = strings.TrimPrefix(text, "-")
-	rest := strings.TrimLeft(text, digits)
-	if rest == text {
+	if text == "" || text[0] < '0' || text[0] > '9' {
 		return false
 	}
+	rest := strings.TrimLeft(text, digits)
 	if rest == "" {
 		return len(text) > kept || len(text) > 1 && text[0] == '0'
 	}

@@ -3,6 +3,7 @@ package column
 import (
 	"encoding/binary"
 	"io"
+	"runtime"
 	"slices"
 )
 
@@ -196,6 +197,21 @@ func (r *Reader) Value(code uint64) Value {
 	}
 	r.text = s.appendNumber(r.text[:0], code>>r.header.WordBits)
 	return Value{Kind: word[0] - shapeMark, Text: r.text}
+}
+
+// Preload brings the words of the last Read into the CPU's cache. These reads overlap, while each call of Value would
+// wait for its own.
+func (r *Reader) Preload() {
+	var touched byte
+	base, mask, words := r.header.Base, r.wordMask(), r.dictionary[4*r.header.Words:]
+	for _, code := range r.codes {
+		touched += r.dictionary[4*((code+base)&mask)]
+	}
+	for _, code := range r.codes {
+		end := binary.LittleEndian.Uint32(r.dictionary[4*((code+base)&mask):])
+		touched += words[end-1]
+	}
+	runtime.KeepAlive(touched) // or the compiler would drop the reads
 }
 
 func (r *Reader) wordMask() uint64 { return 1<<r.header.WordBits - 1 }

@@ -31,13 +31,14 @@ const (
 // golden is 2^64 divided by the golden ratio. Multiplying by it spreads numbers evenly.
 const golden = 0x9e3779b97f4a7c15
 
-// The questions of a plan. Each test and each input has its own.
+// The questions of a plan. Each test, each input and each axis of a grid has its own.
 const (
 	rowQuestion = iota
 	windowQuestion
-	firstInputQuestion
-	firstTestQuestion = firstInputQuestion + oncelog.MaxFunctions
-	questions         = firstTestQuestion + oncelog.MaxConditions
+	firstAxisQuestion
+	firstInputQuestion = firstAxisQuestion + 1 + oncelog.MaxGroupFields
+	firstTestQuestion  = firstInputQuestion + oncelog.MaxFunctions
+	questions          = firstTestQuestion + oncelog.MaxConditions
 )
 
 // memos saves a small total the time for clearing a new memo. They contain codes, but no values that an erasure

@@ -84,6 +84,9 @@ func (h *histogram) atRank(bins []uint32, rank uint64) decimal {
 // partition moves the bins below a number to the front. It returns how many they are, and how many events they have.
 func (h *histogram) partition(bins []uint32, pivot decimal) (less int, events uint64) {
 	for j, i := range bins {
+		if j%pageLen == 0 {
+			h.preload(bins[j:min(j+pageLen, len(bins))])
+		}
 		if b := h.bins.at(int(i)); h.number(b).compare(pivot) < 0 {
 			bins[j], bins[less] = bins[less], i
 			less++

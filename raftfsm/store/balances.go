@@ -89,6 +89,7 @@ func (t *txn) grant(m *liveMeter, id uint64, processedAt time.Time) error {
 	g, fault := m.ReadGrant(m.grantGauge, &t.meters.event, &m.reading)
 	if fault != nil {
 		t.skipGrant(m, id, fault)
+		m.reading.Group = nil // as in findRow
 		return nil
 	}
 	// measure only opens rows for usage. A grant's group isn't known until ReadGrant has read it.

@@ -8,14 +8,20 @@ const (
 	listRows = 1 << 14
 	// listsPerTry is how many lists a fold makes before it tries again, because later events may have fewer groups.
 	listsPerTry = 256
+	// listedBytes is the size of a result from which it gets no more lists. Each row of a list counts as new, so near
+	// the limit, a total could fail with columns and succeed without them.
+	listedBytes = 176 << 20
 )
 
 // CanGrow reports whether a higher limit would let a full fold keep its rows for longer.
 func (f *Fold) CanGrow() bool { return !f.table.rows.isList }
 
 // nextLists returns [batchState.lists] for the time after the fold's merge.
-func (f *Fold) nextLists() int {
+func (f *Fold) nextLists(resultBytes int) int {
 	t := &f.table
+	if resultBytes > listedBytes {
+		return 0
+	}
 	if f.lists > 0 {
 		return f.lists - 1
 	}

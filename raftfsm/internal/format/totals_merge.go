@@ -25,7 +25,7 @@ func (r *Result) Prepare(f *Fold) {
 // Merge moves the events of a fold into the result, and leaves the fold empty.
 func (r *Result) Merge(f *Fold) {
 	f.carrySubtotals()
-	f.lists = f.nextLists()
+	f.lists = f.nextLists(r.SizeWith(f))
 	// Everything in a table belongs to a row, so a table without rows can simply be replaced. The fold isn't a list,
 	// because only a merge of many rows starts one.
 	if r.table.rows.len == 0 {
@@ -67,6 +67,10 @@ func (t *table) take(other *table, targets []uint32) {
 	}
 	for i := range t.histograms {
 		t.histograms[i].take(&other.histograms[i], targets)
+	}
+	// Otherwise, each of them could keep as much memory as the whole fold may have.
+	if len(other.histograms) > 1 {
+		clear(other.histograms)
 	}
 	for i, s := range other.skipped {
 		t.skip(i, s.Count, s.FirstID)

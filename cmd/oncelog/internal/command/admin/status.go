@@ -276,7 +276,7 @@ func indexProgress(x *oncelog.IndexStatus, columns *oncelog.ColumnStatus) string
 	return percent(float64(indexed) / float64(indexed+x.Behind))
 }
 
-// percent rounds to the nearest number, so the few newest events that are never covered don't show.
+// percent rounds to the nearest number, so in a large log, the newest events that aren't covered yet don't show.
 func percent(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) }
 
 // showAbsentFields names the indexed fields that no recent event has.

@@ -71,7 +71,7 @@ func TestAnswers(t *testing.T) {
 		{"a preview of nothing", "GET", "/events?preview=0", "", []string{"Accept: application/x-ndjson"}, 400, "preview must be"},
 		{"no events", "GET", "/events?topic=none", "", nil, 200, "[]"},
 		{"one event", "GET", "/events/2", "", nil, 200, `{"id":2,"topic":"login"`},
-		{"topics", "GET", "/topics?consistency=stale", "", nil, 200, `[{"topic":"order","count":2,"first_id":1,"last_id":2,"retained":2,"bytes":100}]`},
+		{"topics", "GET", "/topics?consistency=stale", "", nil, 200, `[{"topic":"order","count":2,"first_id":1,"last_id":2,"retained":2,"bytes":100,"keys":2}]`},
 		{"stats", "GET", "/stats", "", nil, 200, `"uptime_seconds":1.5,`},
 		{"cluster", "GET", "/cluster", "", nil, 200, `"role":"leader"`},
 		{"the cluster's times", "GET", "/cluster", "", nil, 200, `"verified_at":1000`},

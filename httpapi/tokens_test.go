@@ -314,7 +314,7 @@ func TestTokenReadsItsTopics(t *testing.T) {
 	status, _ = s.do("GET", "/events/2", token, "")
 	require.Equal(t, 404, status, "as if there were none")
 	_, text = s.do("GET", "/topics", token, "")
-	require.JSONEq(t, `[{"topic":"order","count":2,"first_id":1,"last_id":2,"retained":2,"bytes":100}]`, text)
+	require.JSONEq(t, `[{"topic":"order","count":2,"first_id":1,"last_id":2,"retained":2,"bytes":100,"keys":2}]`, text)
 	_, other := s.create(`{"name":"other","can":["read"],"topics":["login"]}`)
 	_, text = s.do("GET", "/topics", other, "")
 	require.Equal(t, "[]", text)

@@ -96,7 +96,7 @@ func TestDocuments(t *testing.T) {
 	text, err := wire.AppendStats(nil, &stats)
 	require.NoError(t, err)
 	require.Equal(t, `{"total_received_queued":60067,"unique_processed_db":54583,"estimated_duplicate_dropped":5484,`+
-		`"topics_count":[{"topic":"login","count":13724,"first_id":9,"last_id":54580,"retained":13000,"bytes":390000}],"uptime_seconds":1834.58,"conflicts":2,"node":"n1","leader":"n2",`+
+		`"topics_count":[{"topic":"login","count":13724,"first_id":9,"last_id":54580,"retained":13000,"bytes":390000,"keys":13724}],"uptime_seconds":1834.58,"conflicts":2,"node":"n1","leader":"n2",`+
 		`"term":3,"applied_index":1042,"digest":"sha256:00","retained":40061}`, string(text))
 	gotStats, err := wire.DecodeStats(text)
 	require.NoError(t, err)
@@ -121,7 +121,7 @@ func TestDocuments(t *testing.T) {
 	topics := []oncelog.TopicStats{{Topic: "order", Count: 13773, FirstID: 40061, LastID: 54583, Retained: 3621, Bytes: 412794}}
 	text, err = wire.AppendTopics(nil, topics)
 	require.NoError(t, err)
-	require.JSONEq(t, `[{"topic":"order","count":13773,"first_id":40061,"last_id":54583,"retained":3621,"bytes":412794}]`, string(text))
+	require.JSONEq(t, `[{"topic":"order","count":13773,"first_id":40061,"last_id":54583,"retained":3621,"bytes":412794,"keys":13773}]`, string(text))
 	gotTopics, err := wire.DecodeTopics(text)
 	require.NoError(t, err)
 	require.Equal(t, topics, gotTopics)

@@ -118,7 +118,8 @@ func (g *growingNode) publish(topic string, events int) {
 // endRound doesn't wait for the node's timers, which follow the real clock.
 func (g *growingNode) endRound() {
 	g.rounds.Add(1)
-	g.node.group.SkipToTick(g.tick())
+	_, err := g.node.asCluster().Propose(g.b.Context(), raftfsm.NewTimeCheckpoint(g.tick(), g.store().LastID()))
+	require.NoError(g.b, err)
 	testenv.Eventually(g.b, func() bool {
 		g.node.clock.Learn([]uuid.UUID{{}}, map[uuid.UUID]membership.Status{{}: {Clock: g.now()}})
 		return cmp.Or(g.node.retention.Work(g.b.Context()), g.node.keys.Work(g.b.Context())) == nil

@@ -271,13 +271,6 @@ func (g *Group) Tick() uint64 {
 	return uint64(g.clock.time(g.CurrentTerm(), g.knownTime()) / time.Millisecond)
 }
 
-// SkipToTick moves a leader's [Group.Tick] ahead. It's only for simulations, where months must pass in minutes.
-func (g *Group) SkipToTick(tick uint64) {
-	g.clock.mu.Lock()
-	defer g.clock.mu.Unlock()
-	g.clock.counted = max(g.clock.counted, time.Duration(tick)*time.Millisecond)
-}
-
 // HearTick records the log's own time, as reported by the leader of a term. If this node becomes
 // the next leader, it continues from there, because the last log entry with a time may be old. The
 // reporting leader may have just lost its quorum without knowing it, so HearTick subtracts twice

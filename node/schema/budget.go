@@ -21,6 +21,7 @@ func NewBudget(payloads, bytes int) Budget {
 	return Budget{min(stepsPerPayload, maxSteps/max(payloads, 1)), min(stepsPerByte, maxSteps/max(bytes, 1))}
 }
 
+// stepsFor returns a payload's share. The quick path and the library each get it once.
 func (b Budget) stepsFor(payload []byte) int { return b.perPayload + b.perByte*len(payload) }
 
 // exceeded describes a payload that has used up its share.

@@ -19,7 +19,7 @@ import (
 // EraStep changes the eras of topics. Only the last step of a Write may have one, because all keys are looked up before
 // the first step.
 type EraStep struct {
-	// HasNewRules gives eras to the topics whose keys can expire from now on, and raises the store's version.
+	// HasNewRules gives eras to the topics whose keys can now expire, and raises the store's version.
 	HasNewRules bool
 	Changes     []era.Change
 }

@@ -67,7 +67,7 @@ func (s *Service) Work(ctx context.Context) error {
 	return err
 }
 
-// withProgress returns a context with which a long survey reports its progress.
+// withProgress returns a context that logs the progress of a long survey.
 func (s *Service) withProgress(ctx context.Context) context.Context {
 	reported := time.Now()
 	return store.OnProgress(ctx, func(step string, done, total uint64) {

@@ -1,4 +1,4 @@
-// Package era has the rules by which a topic's dedup keys expire. It reads no clock and no disk.
+// Package era decides when a topic's dedup keys expire. It reads no clock and no disk.
 //
 // An era has the keys that a topic got between two entries of the Raft log. Its number replaces the topic's id in
 // these keys, so the store can drop them as one range. The horizon is the greatest timestamp of any dropped key. With

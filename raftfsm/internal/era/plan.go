@@ -10,7 +10,7 @@ import (
 const (
 	// MinKeys is how many keys an era needs to end. Fewer aren't worth a drop and a compaction.
 	MinKeys = 10_000
-	// Each new key is looked up in all live eras, so there are at most usualEras. Those that only a timestamp keeps
+	// Each new key is looked up in all live eras, so there are at most usualEras. Eras that only a timestamp keeps
 	// alive don't count, or a few wrong dates would make all later keys permanent. maxEras includes them.
 	usualEras = 6
 	maxEras   = 16

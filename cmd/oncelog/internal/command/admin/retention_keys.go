@@ -34,7 +34,7 @@ func checkKeepKeys(r oncelog.RetentionRule) error {
 	return nil
 }
 
-// describeKeys says what a rule's keep-keys means for retries, and names the meters that it affects.
+// describeKeys explains what a rule's keep-keys means for retries, and names the meters that it affects.
 func describeKeys(ctx context.Context, c *console.Console, log *client.Client, rule oncelog.RetentionRule) {
 	if rule.KeepKeys == 0 {
 		return

@@ -312,7 +312,7 @@ func showAbsentColumns(c *console.Console, nodes []oncelog.Member) {
 	c.Print("\n%s", c.Wrap(fmt.Sprintf(`No recent event has the field %s. Check the setting "columns".`, fields)))
 }
 
-// showKeyWarning says why keys outlive their rule.
+// showKeyWarning explains why keys outlive their rule.
 func showKeyWarning(c *console.Console, nodes []oncelog.Member) {
 	for _, m := range nodes {
 		if m.KeyWarning != "" && m.Role == oncelog.Leader {

@@ -211,6 +211,10 @@ func (r *reports) compare(ctx context.Context, a oncelog.Aggregation) {
 	}
 	want := responses[plain]
 	for _, got := range responses {
+		// A question about all topics includes the shipper's lines, which retention can remove between two responses.
+		if a.Topics == nil && got.totals.Removed != want.totals.Removed {
+			continue
+		}
 		if !assert.ObjectsAreEqual(want.totals, got.totals) {
 			r.fault(fmt.Errorf("%+v: %s returns %+v, but %s returns %+v", a, got.node, got.totals, want.node, want.totals))
 		} else if hasColumns(got.node) {

@@ -85,7 +85,9 @@ func addLongRun(t *testing.T, s *Store, ids uint64) {
 // readAllWays returns the sorted ids of the topic "kept", as each kind of reader finds them.
 func readAllWays(t *testing.T, s *Store) (found [][]uint64) {
 	for _, q := range []oncelog.Query{
-		{Source: "test-kept"}, {Topics: []string{"kept"}}, {Source: "test-kept", Since: time.Unix(1, 0)},
+		{Source: "test-kept"},
+		{Topics: []string{"kept"}},
+		{Source: "test-kept", Since: time.Unix(1, 0)},
 		{Source: "test-kept", Where: []string{"n=1"}},
 	} {
 		scanned := total(t, s, q).answer.ids

@@ -37,6 +37,8 @@ type fakeLog struct {
 	// removed has the position of each topic's last event that retention has removed.
 	removed map[string]uint64
 	allowed oncelog.TopicPatterns
+	// keyHorizon is set if the keys of removed events have expired.
+	keyHorizon time.Time
 	// before is called before a read gets to a position.
 	before func(id uint64)
 }
@@ -112,7 +114,11 @@ func (l *fakeLog) Event(_ context.Context, id uint64) (oncelog.Record, error) {
 }
 
 func (l *fakeLog) EventByKey(_ context.Context, key oncelog.Key) (oncelog.Record, error) {
-	return l.find(func(r oncelog.Record) bool { return r.Key() == key })
+	record, err := l.find(func(r oncelog.Record) bool { return r.Key() == key })
+	if err != nil && !l.keyHorizon.IsZero() {
+		err = &oncelog.TrimmedError{KeyHorizon: l.keyHorizon}
+	}
+	return record, err
 }
 
 func (l *fakeLog) find(matches func(oncelog.Record) bool) (oncelog.Record, error) {

@@ -18,9 +18,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/ingest"
-	"github.com/oncelog/oncelog/node/internal/metering"
-	"github.com/oncelog/oncelog/node/membership"
-	"github.com/oncelog/oncelog/node/metrics"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/node/testlog"
 	"github.com/oncelog/oncelog/raftfsm"
@@ -406,12 +403,10 @@ func (l heldLeader) Submit(_ context.Context, command []byte) ([]store.Outcome, 
 // request.
 func TestPublishLetsGoOfARequestWhileItWaits(t *testing.T) {
 	t.Parallel()
+	n := publisherOnly(t)
 	synctest.Test(t, func(t *testing.T) {
 		hold, never := make(chan struct{}), make(chan struct{})
-		n := &Node{proposer: ingest.NewProposer(raftfsm.SessionID{Run: 1}, heldLeader(hold).Submit, func() <-chan struct{} { return never }, 1<<30), disk: new(membership.DiskGuard), guard: new(membership.Guard), metrics: metrics.New()}
-		n.topics = &ingest.TopicLimit{Max: 10, Store: new(store.Store)}
-		n.meters, n.config.Clock = &metering.Service{Store: new(store.Store)}, time.Now
-		n.config.RequestTimeout = time.Minute
+		n.proposer = ingest.NewProposer(raftfsm.SessionID{Run: 1}, heldLeader(hold).Submit, func() <-chan struct{} { return never }, 1<<30)
 		n.publications.Term = func() uint64 { return 1 }
 		go n.proposer.Run()
 		es := []oncelog.Event{someEvent("a"), someEvent("b")}

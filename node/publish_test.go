@@ -32,13 +32,26 @@ type log interface {
 
 var _ = []log{(*Node)(nil), (*client.Client)(nil)}
 
+// publisherOnly returns a node with an empty log, and only the parts that check events. The test adds a proposer.
+func publisherOnly(t *testing.T) *Node {
+	db, err := store.Open(t.TempDir(), store.Options{})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
+	n := &Node{
+		config: Config{RequestTimeout: time.Minute, Clock: time.Now},
+		disk:   new(membership.DiskGuard), guard: new(membership.Guard), metrics: metrics.New(),
+		topics: &ingest.TopicLimit{Max: 10, Store: db}, meters: &metering.Service{Store: db},
+	}
+	n.keys.FSM, err = raftfsm.New(db, func(err error) { t.Error(err) })
+	require.NoError(t, err)
+	return n
+}
+
 // After an ErrQueueFull, the events must be unchanged, because a stream publishes them again.
 func TestEventsAreWholeAfterAFullQueue(t *testing.T) {
 	t.Parallel()
-	n := &Node{proposer: ingest.NewProposer(raftfsm.SessionID{Run: 1}, nil, nil, 1), disk: new(membership.DiskGuard), guard: new(membership.Guard), metrics: metrics.New()}
-	n.topics = &ingest.TopicLimit{Max: 10, Store: new(store.Store)}
-	n.meters = &metering.Service{Store: new(store.Store)}
-	n.config.RequestTimeout, n.config.Clock = time.Minute, time.Now
+	n := publisherOnly(t)
+	n.proposer = ingest.NewProposer(raftfsm.SessionID{Run: 1}, nil, nil, 1)
 	events := []oncelog.Event{someEvent("a")}
 	_, err := service{Node: n}.Publish(t.Context(), events)
 	require.ErrorIs(t, err, oncelog.ErrQueueFull)

@@ -131,16 +131,19 @@ func TestADiskThatFailsStopsItsNodeAlone(t *testing.T) {
 			loads[1].await(t, 100)
 			faults[broken.c.Name].Store(nil)
 			before, _ := alive[0].group.LeaderWithID()
+			missed := alive[0].group.Store.LastID()
 			broken.restart()
-			awaitReady(t, broken.Node)
-			after, _ := alive[0].group.LeaderWithID()
-			require.Equal(t, before, after, "nobody else had to restart")
+			// The load has no limit, so on a busy machine the node can't close the whole gap until the load ends.
+			require.Eventually(t, func() bool { return broken.group.Store.LastID() >= missed }, time.Minute, 10*time.Millisecond)
 			var acked int64
 			for _, l := range loads {
 				l.end()
 				require.Empty(t, l.errs, "the clients of the others see no error")
 				acked += l.acked.Load()
 			}
+			awaitReady(t, broken.Node)
+			after, _ := alive[0].group.LeaderWithID()
+			require.Equal(t, before, after, "nobody else had to restart")
 			require.GreaterOrEqual(t, awaitSameState(t, nodes).Unique, uint64(acked))
 		})
 	}

@@ -59,7 +59,7 @@ type keyScenario struct {
 	expected []BatchResult
 	changes  []era.Change
 
-	// These are what may be sent again.
+	// These may be retried.
 	attempts []attempt
 	proposed []era.Change
 	resends  []func()
@@ -190,7 +190,7 @@ func (s *keyScenario) publish() {
 	})
 }
 
-// recalled returns the outcomes of a batch that its node has sent again. It never calls another event stored.
+// recalled returns the outcomes of a batch that its node has resent. It never calls another event stored.
 func (s *keyScenario) recalled(attempts []attempt, first []store.Outcome) (outcomes []store.Outcome) {
 	inDoubt := map[oncelog.Key]bool{}
 	for i, a := range attempts {

@@ -17,7 +17,7 @@ import (
 const (
 	// joinedBytes is the size up to which spans are joined. Each change of a joined span rewrites that much.
 	joinedBytes = 1 << 20
-	// joinedTables is the number of tables from which it's worth a flush and a compaction to merge them.
+	// joinedTables is how many tables a merge needs to be worth a flush and a compaction.
 	joinedTables = 4
 )
 
@@ -92,7 +92,7 @@ func joinNeighbors(groups []tableGroup, shouldJoin func(a, b tableGroup) bool) (
 	return joined
 }
 
-// joinSpans decides which spans share their tables from now on. It returns the groups of their present tables.
+// joinSpans decides which spans will share their tables. It returns the groups of their present tables.
 func (s *Store) joinSpans(gen *generation) ([]tableGroup, error) {
 	if !s.UsesEras() {
 		return nil, nil

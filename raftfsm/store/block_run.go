@@ -29,7 +29,7 @@ const (
 	//	28  32   the digest chain before its first block
 	//	60  32   the digest chain after its last block
 	runLen = blockHeader + 2*8 + 2*sha256.Size
-	// rangeBlocks is the number of blocks from which they are deleted as a range. Until the next compaction, each
+	// rangeBlocks is the smallest number of blocks to delete as a range. Until the next compaction, each
 	// deleted key slows down a seek in the run, but each deleted range slows down all reads of the memtable.
 	rangeBlocks = 256
 )

@@ -74,7 +74,7 @@ func (s *Store) compactEras(ctx context.Context, gen *generation) error {
 	return nil
 }
 
-// erasToCompact returns the dropped eras with which a table begins or ends, and such closed eras in L0. An era in the
+// erasToCompact returns the dropped eras at either end of a table, and such closed eras in L0. An era in the
 // middle of a table is small, and gets compacted with its neighbors. The result shows which eras are dropped.
 func erasToCompact(levels [][]pebble.SSTableInfo, topics []era.Topic) map[uint32]bool {
 	isDropped := make(map[uint32]bool)

@@ -8,7 +8,7 @@ const (
 	listRows = 1 << 14
 	// listsPerTry is how many lists a fold makes before it tries again, because later events may have fewer groups.
 	listsPerTry = 256
-	// listedBytes is the size of a result from which it gets no more lists. Each row of a list counts as new, so near
+	// listedBytes limits lists to results below this size. Each row of a list counts as new, so near
 	// the limit, a total could fail with columns and succeed without them.
 	listedBytes = 176 << 20
 )

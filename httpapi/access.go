@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,15 +50,16 @@ func (a *Access) curl(addr string) string {
 	return options + scheme + addr
 }
 
-// check returns an error unless g is sufficient. g is nil for a sender without a token.
-func (n need) check(g *access.Grant) error {
+// check returns an error unless g is sufficient for a method. g is nil for a sender without a token.
+func (n need) check(g *access.Grant, method string) error {
+	enough := n.rightsFor(method)
 	switch {
 	case g == nil && n.always:
 		return errAdminNeeded
 	case g == nil || n.right == "":
 		return nil
-	case !g.May(n.right):
-		return newProblem(http.StatusForbidden, codeForbidden, "%s", g.Denial(n.right))
+	case !slices.ContainsFunc(enough, g.May):
+		return newProblem(http.StatusForbidden, codeForbidden, "%s", g.Denial(enough[0]))
 	case n.allTopics && g.Allowed() != nil:
 		return newProblem(http.StatusForbidden, codeForbidden,
 			"the token %q may read some topics, and this tells of all", g.Name)
@@ -99,7 +101,7 @@ func (s *Server) authorize(r *http.Request, rt *route) (*http.Request, error) {
 		g, err = nil, nil
 	}
 	if err == nil && rt != nil {
-		err = needed.check(g)
+		err = needed.check(g, r.Method)
 	}
 	if g != nil {
 		r = r.WithContext(withGrant(r.Context(), g))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"net/http"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -37,6 +38,7 @@ type abilities interface {
 	fieldFinder
 	expiryFinder
 	cutoffFinder
+	consumerDefiner
 	forgetter
 	keepSetter
 	bookkeeper
@@ -58,6 +60,7 @@ func adapt(cfg Config) abilities {
 		fieldFinder
 		expiryFinder
 		cutoffFinder
+		consumerDefiner
 		forgetter
 		keepSetter
 		bookkeeper
@@ -73,6 +76,7 @@ func adapt(cfg Config) abilities {
 		optionally[fieldFinder](cfg.Holds, f),
 		optionally[expiryFinder](cfg.Access.Tokens, f),
 		optionally[cutoffFinder](cfg.Log, f),
+		optionally[consumerDefiner](cfg.Consumers, f),
 		optionally[forgetter](cfg.Meters, f),
 		optionally[keepSetter](cfg.Meters, f),
 		optionally[bookkeeper](cfg.Meters, f),
@@ -130,6 +134,11 @@ func (fallback) Expired(string) *access.Grant { return nil }
 
 func (fallback) RetentionCutoff(context.Context, time.Duration) (uint64, error) {
 	return 0, fmt.Errorf("%w: this log can't predict what a rule removes", oncelog.ErrNotFound)
+}
+
+func (fallback) DefineConsumer(context.Context, string, oncelog.ConsumerSettings) (oncelog.Consumer, bool, error) {
+	return oncelog.Consumer{}, false, newProblem(http.StatusForbidden, codeForbidden,
+		"on this server, creating or changing a consumer needs the right consume")
 }
 
 func (f fallback) Forget(ctx context.Context, rows oncelog.Forgetting, _ string) (oncelog.Forgotten, error) {

@@ -15,6 +15,13 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
+// consumerDefiner is [Consumers] that a token with the right define can use.
+type consumerDefiner interface {
+	// DefineConsumer is PutConsumer, but returns an [oncelog.ErrUnauthorized] instead of changing which
+	// events an existing consumer gets.
+	DefineConsumer(ctx context.Context, name string, s oncelog.ConsumerSettings) (oncelog.Consumer, bool, error)
+}
+
 // ofConsumer returns a handler that calls h if the sender may use all topics of the consumer.
 func (s *Server) ofConsumer(h handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
@@ -95,7 +102,7 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 		if err != nil && !errors.Is(err, oncelog.ErrNotFound) {
 			return err
 		}
-		c, created, err = s.cfg.Consumers.PutConsumer(ctx, name, settings)
+		c, created, err = s.putConsumerAs(ctx, grantOf(r.Context()), name, settings)
 		return asUnknown(err)
 	})
 	if err != nil {
@@ -115,6 +122,22 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 		wire.SetWarnings(w.Header(), s.review(r.Context(), oncelog.Aggregation{Query: selected}))
 	}
 	return answer(s, w, status, &c, wire.AppendConsumer)
+}
+
+// putConsumerAs creates or changes a consumer as far as g allows.
+func (s *Server) putConsumerAs(
+	ctx context.Context, g *access.Grant, name string, settings oncelog.ConsumerSettings,
+) (oncelog.Consumer, bool, error) {
+	if g == nil || g.May(access.Consume) {
+		return s.cfg.Consumers.PutConsumer(ctx, name, settings)
+	}
+	c, created, err := s.backend.DefineConsumer(ctx, name, settings)
+	if errors.Is(err, oncelog.ErrUnauthorized) {
+		err = newProblem(http.StatusForbidden, codeForbidden,
+			"%s, so it can't change the topics, source or conditions of the consumer %q, which could skip events",
+			g.Denial(access.Consume), name)
+	}
+	return c, created, err
 }
 
 // checkConsumerTopics returns an error if g doesn't allow all topics that a consumer would get.

@@ -79,6 +79,10 @@ func (l *fakeLog) PutConsumer(_ context.Context, name string, s oncelog.Consumer
 	return c.Consumer, !known, nil
 }
 
+func (l *fakeLog) DefineConsumer(ctx context.Context, name string, s oncelog.ConsumerSettings) (oncelog.Consumer, bool, error) {
+	return l.PutConsumer(ctx, name, s)
+}
+
 func (l *fakeLog) Consumers(context.Context) (all []oncelog.Consumer, _ error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -54,10 +54,12 @@ func (s *Server) meterRoutes() []route {
 	read := need{right: access.Read}
 	return []route{
 		{"/meters", read, methods{"GET": s.meters}},
-		{"/meters/{name}", read, methods{
-			"GET": s.meter, "PUT": forAdmins(s.createMeter), "DELETE": forAdmins(s.removeMeter),
+		{"/meters/{name}", read.except(rights{"PUT": {access.Define}, "DELETE": {access.Admin}}), methods{
+			"GET": s.meter, "PUT": s.createMeter, "DELETE": s.removeMeter,
 		}},
-		{"/meters/{name}/totals", read, methods{"GET": s.meterTotals, "DELETE": forAdmins(s.forgetRows)}},
+		{"/meters/{name}/totals", read.except(rights{"DELETE": {access.Admin}}), methods{
+			"GET": s.meterTotals, "DELETE": s.forgetRows,
+		}},
 		{"/meters/{name}/keep", need{right: access.Admin}, methods{"PUT": s.setMeterKeep}},
 		{"/meters/{name}/statement", read, methods{"GET": s.meterStatement}},
 		{"/meters/{name}/history", read, methods{"GET": s.meterHistory}},
@@ -71,16 +73,6 @@ func mayRead(r *http.Request, m *oncelog.Meter) error {
 			"the token %q may not read all topics of the meter %s", g.Name, m.Name)
 	}
 	return nil
-}
-
-// forAdmins returns a handler that needs more than the other methods of its path.
-func forAdmins(h handler) handler {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		if err := (need{right: access.Admin}).check(grantOf(r.Context())); err != nil {
-			return err
-		}
-		return h(w, r)
-	}
 }
 
 // meters handles GET /meters.

@@ -34,6 +34,8 @@ type route struct {
 type need struct {
 	// right is "" if the sender needs no token.
 	right access.Right
+	// exceptions replace right for some methods.
+	exceptions rights
 	// allTopics is set if the response reveals all topics.
 	allTopics bool
 	// always is set if the need applies even while requests without a token are accepted.
@@ -44,6 +46,26 @@ type need struct {
 	// protocol is set if the sender is a log shipper. It then has more ways to send a token, and gets
 	// errors in its own format.
 	protocol protocol
+}
+
+// rights lists the rights for each method. Any one of them is enough.
+type rights map[string][]access.Right
+
+// except returns n with other rights for some methods.
+func (n need) except(exceptions rights) need {
+	n.exceptions = exceptions
+	return n
+}
+
+// rightsFor returns the rights of which a request needs one.
+func (n need) rightsFor(method string) []access.Right {
+	if method == http.MethodHead {
+		method = http.MethodGet
+	}
+	if others, ok := n.exceptions[method]; ok {
+		return others
+	}
+	return []access.Right{n.right}
 }
 
 // newRoutes returns all routes. Paths for anybody reveal nothing about events. For the paths that
@@ -83,16 +105,19 @@ func (s *Server) newRoutes() []route {
 		{"/cluster/unfence", admin, methods{"POST": s.unfence}},
 		{"/cluster/dismiss", admin, methods{"POST": s.dismiss}},
 		{"/backup", admin, methods{"GET": s.backup}},
-		{"/retention", admin, methods{"GET": s.retention, "PUT": s.setRetention, "DELETE": s.removeRetention}},
-		{"/retention/cutoff", admin, methods{"GET": s.retentionCutoff}},
+		// Even a longer rule needs admin, because a check that it's longer would race with other changes.
+		{"/retention", admin.except(rights{"GET": {access.Define}}), methods{
+			"GET": s.retention, "PUT": s.setRetention, "DELETE": s.removeRetention,
+		}},
+		{"/retention/cutoff", admin.except(rights{"GET": {access.Define}}), methods{"GET": s.retentionCutoff}},
 		{"/tokens", tokens, methods{"GET": s.listTokens, "POST": s.createToken}},
 		{"/tokens/{id}", tokens, methods{"DELETE": s.revokeToken}},
 	}
 	routes = append(routes, s.shipperRoutes()...)
 	if s.cfg.Consumers != nil {
 		routes = append(routes, []route{
-			{"/consumers", consume, methods{"GET": s.consumers}},
-			{"/consumers/{name}", consume, methods{
+			{"/consumers", consume.except(rights{"GET": {access.Consume, access.Define}}), methods{"GET": s.consumers}},
+			{"/consumers/{name}", consume.except(rights{"PUT": {access.Consume, access.Define}}), methods{
 				"GET": s.ofConsumer(s.consumer), "PUT": s.putConsumer, "DELETE": s.ofConsumer(s.removeConsumer),
 			}},
 			{"/consumers/{name}/claim", consume, methods{"POST": s.ofConsumer(s.claim)}},
@@ -104,7 +129,8 @@ func (s *Server) newRoutes() []route {
 	}
 	if s.cfg.Schemas != nil {
 		handlers := methods{"GET": s.schemas, "PUT": s.setSchema, "DELETE": s.removeSchema}
-		routes = append(routes, route{"/schemas", admin, handlers})
+		needs := admin.except(rights{"GET": {access.Define}, "PUT": {access.Define}})
+		routes = append(routes, route{"/schemas", needs, handlers})
 	}
 	if s.cfg.Eraser != nil {
 		routes = append(routes, route{"/erasures", admin, methods{"GET": s.erasures, "POST": s.erase}})

@@ -47,19 +47,29 @@ func (s *Server) showSession(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) permissionsOf(r *http.Request) (permissions, error) {
 	a := &s.cfg.Access
 	if a.IsRoot == nil {
-		return permissions{Can: access.Rights}, nil
+		return permissions{Can: rightsOf(access.NewRoot(r.Context()))}, nil
 	}
 	g, err := s.identify(r)
 	switch {
 	case err == nil:
-		can := slices.DeleteFunc(slices.Clone(access.Rights), func(right access.Right) bool { return !g.May(right) })
-		return permissions{Name: g.Name, Can: can, Topics: g.Allowed()}, nil
+		return permissions{Name: g.Name, Can: rightsOf(g), Topics: g.Allowed()}, nil
 	case errors.Is(err, errTokenUnchecked):
 		return permissions{}, err
 	case a.needsToken():
 		return permissions{}, nil
 	}
-	return permissions{Can: access.Rights}, nil
+	return permissions{Can: rightsOf(access.NewRoot(r.Context()))}, nil
+}
+
+// rightsOf returns a token's rights, and those that they include.
+func rightsOf(g *access.Grant) []access.Right {
+	return slices.DeleteFunc(slices.Clone(access.Rights), func(right access.Right) bool {
+		// An admin's client may have been generated before define existed, and reject it as unknown.
+		if right == access.Define {
+			return !slices.Contains(g.Can, right)
+		}
+		return !g.May(right)
+	})
 }
 
 const (

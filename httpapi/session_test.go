@@ -18,10 +18,12 @@ func TestSessionTellsWhatATokenMayDo(t *testing.T) {
 	s := &tokenServer{t, "https://" + addr, nil, trusted}
 	_, reports := s.create(`{"name":"reports","can":["read"],"topics":["usage"]}`)
 	_, owner := s.create(`{"name":"owner","can":["admin"],"topics":["usage"]}`)
+	_, ci := s.create(`{"name":"ci","can":["define"]}`)
 	for token, want := range map[string]string{
 		"":         `{"can":[]}`,
 		"nonsense": `{"can":[]}`,
 		reports:    `{"name":"reports","can":["read"],"topics":["usage"]}`,
+		ci:         `{"name":"ci","can":["read","define"]}`,
 		owner:      `{"name":"owner",` + everything + `}`,
 		rootToken:  `{"name":"root",` + everything + `}`,
 	} {

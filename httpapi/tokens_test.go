@@ -167,6 +167,7 @@ func TestPathsNeedARight(t *testing.T) {
 	for _, right := range access.Rights {
 		_, tokens[string(right)] = s.create(fmt.Sprintf(`{"name":"t","can":[%q]}`, right))
 	}
+	delete(tokens, "define") // see TestEachRouteIsDecidedForDefine
 	_, some := s.create(`{"name":"some","can":["read"],"topics":["o*","usage"]}`)
 	server, _ := listen(t, new(fakeLog))
 	for path, allow := range server.Routes() {

@@ -133,3 +133,10 @@ func (s service) Expired(token string) *access.Grant { return s.tokens.Expired(t
 func (s service) Scan(ctx context.Context, a oncelog.Aggregation, use pin.UseTotals) error {
 	return s.aggregations.Run(ctx, a, use)
 }
+
+// DefineConsumer creates or changes a consumer, but not which events an existing one gets.
+func (s service) DefineConsumer(
+	ctx context.Context, name string, settings oncelog.ConsumerSettings,
+) (oncelog.Consumer, bool, error) {
+	return s.consumers.DefineConsumer(ctx, name, settings)
+}

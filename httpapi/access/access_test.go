@@ -150,6 +150,7 @@ func TestSettingsAreChecked(t *testing.T) {
 		"/can/0":    func(s *Settings) { s.Can = []Right{"write"} },
 		"/can/1":    func(s *Settings) { s.Can = []Right{Read, Read} },
 		"/topics":   func(s *Settings) { s.Topics = nil },
+		"/topics ":  func(s *Settings) { s.Can, s.Topics = []Right{Define}, oncelog.TopicPatterns{"usage"} },
 		"/topics/1": func(s *Settings) { s.Topics = oncelog.TopicPatterns{"*", "a\n*"} },
 		"/topics/0": func(s *Settings) { s.Topics = oncelog.TopicPatterns{""} },
 		"/rate":     func(s *Settings) { s.Rate = -1 },

@@ -93,7 +93,9 @@ func (g *Grant) AfterEnd(f func()) (stop func()) {
 }
 
 // May reports whether the token has a right.
-func (g *Grant) May(r Right) bool { return slices.Contains(g.Can, r) || slices.Contains(g.Can, Admin) }
+func (g *Grant) May(r Right) bool {
+	return slices.Contains(g.Can, r) || slices.Contains(g.Can, Admin) || r == Read && slices.Contains(g.Can, Define)
+}
 
 // Denial returns the message for a token that doesn't have a right.
 func (g *Grant) Denial(r Right) string {
@@ -102,7 +104,7 @@ func (g *Grant) Denial(r Right) string {
 
 // Allowed returns the topics that the token may use, or nil for all.
 func (g *Grant) Allowed() oncelog.TopicPatterns {
-	if slices.Contains(g.Can, Admin) || slices.Contains(g.Topics, "*") {
+	if g.hasAllTopics() {
 		return nil
 	}
 	return g.Topics

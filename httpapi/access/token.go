@@ -26,10 +26,13 @@ const (
 	Consume Right = "consume"
 	// Admin includes all other rights.
 	Admin Right = "admin"
+	// Define includes Read, for all topics. It also allows creating meters and consumers and setting
+	// schemas, but nothing that removes data or makes a consumer skip events.
+	Define Right = "define"
 )
 
 // Rights has all rights.
-var Rights = []Right{Publish, Read, Consume, Admin}
+var Rights = []Right{Publish, Read, Consume, Admin, Define}
 
 // Limits of a token's settings.
 const (
@@ -73,6 +76,9 @@ func (s *Settings) Check(now time.Time) error {
 		require(isName(beginning) || open && beginning == "", fmt.Sprintf("/topics/%d", i),
 			"must be the name of a topic, or the beginning of names with a * behind it")
 	}
+	// Meters and schemas aren't checked against a token's topics, so a limit would only seem to hold.
+	require(!slices.Contains(s.Can, Define) || s.hasAllTopics(), "/topics",
+		"must be left out, because the right define applies to all topics")
 	require(s.Rate >= 0 && s.Rate <= MaxRate, "/rate",
 		"must be a number of events from 1 to %d, or 0 for any number", MaxRate)
 	require(s.Expires.After(now), "/expires", "must be a time to come")
@@ -80,6 +86,10 @@ func (s *Settings) Check(now time.Time) error {
 		return &oncelog.ValidationError{Fields: faults, What: "token"}
 	}
 	return nil
+}
+
+func (s *Settings) hasAllTopics() bool {
+	return slices.Contains(s.Can, Admin) || slices.Contains(s.Topics, "*")
 }
 
 // isName reports whether s could be the name of a topic.

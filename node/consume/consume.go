@@ -247,41 +247,9 @@ func (k *Keeper) ConsumerSettings(ctx context.Context, name string) (s oncelog.C
 func (k *Keeper) PutConsumer(
 	ctx context.Context, name string, s oncelog.ConsumerSettings,
 ) (oncelog.Consumer, bool, error) {
-	if err := oncelog.CheckConsumerName(name); err != nil {
-		return oncelog.Consumer{}, false, err
-	}
-	if err := s.Validate(); err != nil {
-		return oncelog.Consumer{}, false, err
-	}
-	if err := checkConditions(s.Where); err != nil {
-		return oncelog.Consumer{}, false, err
-	}
-	if err := k.cluster().CatchUp(ctx); err != nil {
-		return oncelog.Consumer{}, false, err
-	}
-	whole := uint64(0)
-	c := k.FSM.Consumers().Find(name)
-	if len(s.Where) == 0 && (c == nil || c.Settings.Where == nil) {
-		s.Where = nil // there are no conditions to remove, so earlier versions can do this, too
-	}
-	if s.Where != nil {
-		if err := k.cluster().Knows(ctx, raftfsm.KindFilters); err != nil {
-			return oncelog.Consumer{}, false, fmt.Errorf("%w, so a consumer can't have conditions yet", err)
-		}
-	}
-	tracks, err := k.tracks(ctx, c == nil, s.MaxAttempts)
+	put, _, err := k.planPut(ctx, name, s)
 	if err != nil {
 		return oncelog.Consumer{}, false, err
-	}
-	if c != nil {
-		s.After = 0 // it only matters for a new consumer
-	} else if s.After, whole, err = k.start(ctx, s.After, s.Topics); err != nil {
-		return oncelog.Consumer{}, false, err
-	}
-	put := consumer.Put{Name: name, Settings: s, Whole: whole, Tracks: tracks}
-	// Earlier versions stop at an entry of a later kind even if it's rejected, so try the change here first.
-	if _, err := k.FSM.Consumers().Change(0).Put(&put); err != nil {
-		return oncelog.Consumer{}, false, explain(name, err)
 	}
 	created, err := k.propose(ctx, name, raftfsm.NewPutConsumer(put))
 	if err != nil {
@@ -289,6 +257,50 @@ func (k *Keeper) PutConsumer(
 	}
 	shown, err := k.Consumer(ctx, name)
 	return shown, created == 1, err
+}
+
+// planPut checks a consumer's settings, and catches up. It returns the change, and the state that it was tried on.
+func (k *Keeper) planPut(
+	ctx context.Context, name string, s oncelog.ConsumerSettings,
+) (put consumer.Put, state consumer.State, _ error) {
+	if err := oncelog.CheckConsumerName(name); err != nil {
+		return put, state, err
+	}
+	if err := s.Validate(); err != nil {
+		return put, state, err
+	}
+	if err := checkConditions(s.Where); err != nil {
+		return put, state, err
+	}
+	if err := k.cluster().CatchUp(ctx); err != nil {
+		return put, state, err
+	}
+	whole := uint64(0)
+	state = k.FSM.Consumers()
+	c := state.Find(name)
+	if len(s.Where) == 0 && (c == nil || c.Settings.Where == nil) {
+		s.Where = nil // there are no conditions to remove, so earlier versions can do this, too
+	}
+	if s.Where != nil {
+		if err := k.cluster().Knows(ctx, raftfsm.KindFilters); err != nil {
+			return put, state, fmt.Errorf("%w, so a consumer can't have conditions yet", err)
+		}
+	}
+	tracks, err := k.tracks(ctx, c == nil, s.MaxAttempts)
+	if err != nil {
+		return put, state, err
+	}
+	if c != nil {
+		s.After = 0 // it only matters for a new consumer
+	} else if s.After, whole, err = k.start(ctx, s.After, s.Topics); err != nil {
+		return put, state, err
+	}
+	put = consumer.Put{Name: name, Settings: s, Whole: whole, Tracks: tracks}
+	// Earlier versions stop at an entry of a later kind even if it's rejected, so try the change here first.
+	if _, err := state.Change(0).Put(&put); err != nil {
+		return put, state, explain(name, err)
+	}
+	return put, state, nil
 }
 
 // checkConditions returns an [*oncelog.ValidationError] unless a consumer can have these conditions.

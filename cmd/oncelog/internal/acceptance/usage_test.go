@@ -97,7 +97,7 @@ func TestWrongUse(t *testing.T) {
 		"serve --bootstrap-expect 1 --join a:1":  "would join no other",
 		"version --output yaml":                  `--output "yaml": must be table or json`,
 		"token create":                           "the token needs a name",
-		"token create x":                         "--can is required: publish, read, consume, admin",
+		"token create x":                         "--can is required: publish, read, consume, admin, define",
 		"token create x --can read --expires y":  `--expires "y": is not a timestamp`,
 		"token revoke":                           "give the token's id",
 	} {

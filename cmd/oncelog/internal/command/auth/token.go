@@ -45,7 +45,10 @@ func newTokenCreate(c *console.Console) *cobra.Command {
 stores only its hash.
 
 NAME tells people what the token is for. --topic accepts the names of topics,
-and prefixes such as 'order*'.`,
+and prefixes such as 'order*'.
+
+The right define is for deployments. It can read all topics, create meters and
+consumers, and set schemas, but it can't remove anything.`,
 		Example: `  oncelog token create shop --can publish --topic 'order*' --out shop.token
   oncelog token create mailer --can consume --topic order
   oncelog token create reports --can read --expires 2027-06-30T00:00:00Z`,

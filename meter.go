@@ -204,6 +204,8 @@ type MeterStatus struct {
 	Paused bool
 	// RowsOutdated means that the meter has changed since the node counted Rows.
 	RowsOutdated bool
+	// Thresholds is zero if the meter has none.
+	Thresholds Thresholds
 }
 
 // MeterQuery selects rows of a meter. The zero MeterQuery selects all.

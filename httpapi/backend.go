@@ -41,6 +41,7 @@ type abilities interface {
 	consumerDefiner
 	forgetter
 	keepSetter
+	thresholdSetter
 	bookkeeper
 }
 
@@ -63,6 +64,7 @@ func adapt(cfg Config) abilities {
 		consumerDefiner
 		forgetter
 		keepSetter
+		thresholdSetter
 		bookkeeper
 	}{
 		optionally[Leader](cfg.Log, f),
@@ -79,6 +81,7 @@ func adapt(cfg Config) abilities {
 		optionally[consumerDefiner](cfg.Consumers, f),
 		optionally[forgetter](cfg.Meters, f),
 		optionally[keepSetter](cfg.Meters, f),
+		optionally[thresholdSetter](cfg.Meters, f),
 		optionally[bookkeeper](cfg.Meters, f),
 	}
 }
@@ -148,6 +151,12 @@ func (f fallback) Forget(ctx context.Context, rows oncelog.Forgetting, _ string)
 func (fallback) SetMeterKeep(context.Context, string, string) (oncelog.MeterStatus, error) {
 	return oncelog.MeterStatus{}, fmt.Errorf("%w: a meter of this server keeps all its rows", oncelog.ErrRefused)
 }
+
+func (fallback) SetThresholds(context.Context, string, oncelog.Thresholds) (oncelog.MeterStatus, error) {
+	return oncelog.MeterStatus{}, fmt.Errorf("%w: a meter of this server can't have thresholds", oncelog.ErrRefused)
+}
+
+func (fallback) RemoveThresholds(context.Context, string) error { return nil }
 
 func (fallback) ReadStatement(
 	context.Context, string, oncelog.Consistency,

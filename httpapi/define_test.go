@@ -64,6 +64,7 @@ const (
 		DELETE /meters/{name}
 		DELETE /meters/{name}/totals
 		PUT /meters/{name}/keep
+		PUT DELETE /meters/{name}/thresholds
 		DELETE /schemas
 		PUT DELETE /retention
 		GET DELETE /consumers/{name}

@@ -32,6 +32,8 @@ Meters, which keep totals ready and enforce an event's "limits"
   GET, PUT, DELETE /meters/{name}       show, create and remove one
   GET, DELETE /meters/{name}/totals     read its rows, or forget some
   PUT /meters/{name}/keep               set how long it keeps its rows
+  PUT /meters/{name}/thresholds         store notices at thresholds
+  DELETE /meters/{name}/thresholds      remove its thresholds
   GET /meters/{name}/statement          read a month of a balance
   GET /meters/{name}/history            explain one customer's balance
   POST, DELETE /holds                   reserve an event's amount, or release it

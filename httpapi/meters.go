@@ -61,6 +61,7 @@ func (s *Server) meterRoutes() []route {
 			"GET": s.meterTotals, "DELETE": s.forgetRows,
 		}},
 		{"/meters/{name}/keep", need{right: access.Admin}, methods{"PUT": s.setMeterKeep}},
+		{"/meters/{name}/thresholds", need{right: access.Admin}, methods{"PUT": s.setThresholds, "DELETE": s.removeThresholds}},
 		{"/meters/{name}/statement", read, methods{"GET": s.meterStatement}},
 		{"/meters/{name}/history", read, methods{"GET": s.meterHistory}},
 	}

@@ -129,15 +129,16 @@ func unpackFixture(t *testing.T, name string, want any) (dir string) {
 
 // fixtureKinds has the latest kind of command that each fixture uses, which tells the formats apart.
 var fixtureKinds = map[string]raftfsm.Kind{
-	"format-1": raftfsm.KindMixed,
-	"format-2": raftfsm.KindErasures,
-	"format-3": raftfsm.KindMeters,
-	"format-4": raftfsm.KindFilters,
-	"format-5": raftfsm.KindHolds,
-	"format-6": raftfsm.KindBalances,
-	"format-7": raftfsm.KindStatements,
-	"format-8": raftfsm.KindFunctions,
-	"format-9": raftfsm.KindEras,
+	"format-1":  raftfsm.KindMixed,
+	"format-2":  raftfsm.KindErasures,
+	"format-3":  raftfsm.KindMeters,
+	"format-4":  raftfsm.KindFilters,
+	"format-5":  raftfsm.KindHolds,
+	"format-6":  raftfsm.KindBalances,
+	"format-7":  raftfsm.KindStatements,
+	"format-8":  raftfsm.KindFunctions,
+	"format-9":  raftfsm.KindEras,
+	"format-10": raftfsm.KindThresholds,
 }
 
 // latestKindOf returns the latest kind of command that a node's state shows to be in use.
@@ -175,7 +176,7 @@ func TestNoFixtureIsOverwritten(t *testing.T) {
 //
 // The directory contains everything that the formats can store: events with several topics, times
 // and sizes, duplicates, a conflict, a valid token, a revoked token, a topic with events
-// removed by retention, a schema, erased events, expired keys, meters, rules for a prefix and forever, and a
+// removed by retention, a schema, erased events, expired keys, meters, notices, rules for a prefix and forever, and a
 // consumer with conditions. The log was truncated after a snapshot, and purged. The last events are only in the
 // log, as if the process had been killed.
 func TestWriteFixture(t *testing.T) {
@@ -222,7 +223,9 @@ func TestWriteFixture(t *testing.T) {
 	_, _, err = n.consumers.PutConsumer(t.Context(), "late", oncelog.ConsumerSettings{Where: []string{"batch>30"}})
 	require.NoError(t, err)
 	useMeters(t, n)
+	useThresholds(t, n, "wallet", oncelog.Thresholds{Notices: "billing", Balance: []string{"0", "5"}, Percent: []string{"80"}})
 	useMonths(t, n, clock)
+	useThresholds(t, n, "tokens", oncelog.Thresholds{Notices: "only in the log", Total: []string{"100"}})
 	useHolds(t, n, "only in the log")
 	useBalance(t, n, "only in the log")
 	bookkeeper{t, n}.create("rebuilt", new(uint64(0)))
@@ -312,6 +315,12 @@ func useEras(a ager) {
 	e.Topic = "lines"
 	_, err := a.n.Publish(a.t.Context(), e)
 	require.NoError(a.t, err)
+}
+
+func useThresholds(t *testing.T, n *Node, meter string, thresholds oncelog.Thresholds) {
+	t.Helper()
+	_, err := n.SetThresholds(t.Context(), meter, thresholds)
+	require.NoError(t, err)
 }
 
 // useMonths leaves a closed month and an archived span in the store.

@@ -68,6 +68,17 @@ func (n *Node) SetMeterKeep(ctx context.Context, name, keep string) (oncelog.Met
 	return n.meters.SetKeep(ctx, name, keep)
 }
 
+// SetThresholds replaces the thresholds of a meter that is ready. They apply to the events after this call. The error is
+// an [oncelog.ErrInvalid] if the meter can't have them.
+func (n *Node) SetThresholds(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {
+	return n.meters.SetThresholds(ctx, name, t)
+}
+
+// RemoveThresholds removes a meter's thresholds, if it has any. Its notices stay.
+func (n *Node) RemoveThresholds(ctx context.Context, name string) error {
+	return n.meters.RemoveThresholds(ctx, name)
+}
+
 // Meters returns all meters, sorted by name.
 func (n *Node) Meters(ctx context.Context, c oncelog.Consistency) ([]oncelog.MeterStatus, error) {
 	return n.meters.Meters(ctx, c)

@@ -24,6 +24,8 @@ import (
 type modelBalance struct {
 	credit     big.Rat
 	allowances []*modelAllowance
+	// account is only used for a balance with statements.
+	account meter.Account
 }
 
 type modelAllowance struct {
@@ -31,7 +33,7 @@ type modelAllowance struct {
 	granted, used, overage big.Rat
 }
 
-// modelProcessedAt is the time of all entries. Of the periods in a scenario, some have ended by then.
+// modelProcessedAt is the time of all entries, unless a scenario has thresholds. Some periods have ended by then.
 const modelProcessedAt = "2026-04-01T00:00:00Z"
 
 func least(a, b *big.Rat) *big.Rat {
@@ -104,6 +106,24 @@ func (b *modelBalance) use(amount *big.Rat, at time.Time) {
 	b.credit.Add(&b.credit, returned.Add(returned, rest))
 }
 
+// addGrant and charge leave the refunds of a balance with statements to package meter, which has a model for them.
+func (b *modelBalance) addGrant(u *usage) {
+	var g meter.Grant
+	g.Amount, _ = format.ParseAmount([]byte(u.tokens))
+	g.Starts, _ = time.Parse(time.RFC3339, u.starts)
+	g.Expires, _ = time.Parse(time.RFC3339, u.expires)
+	_ = b.account.AddGrant(1, g, u.at) // grant has accepted it
+}
+
+func (b *modelBalance) charge(u *usage) {
+	amount, _ := format.ParseAmount([]byte(u.tokens))
+	b.account.Charge(1, amount, u.at)
+	b.credit = *rat(b.account.Credit.String())
+	for i, a := range b.account.Allowances {
+		b.allowances[i].used, b.allowances[i].overage = *rat(a.Used.String()), *rat(a.Overage.String())
+	}
+}
+
 // room returns a group's room without its holds.
 func (m *modelMeter) room(key modelKey, limit string, at time.Time) *big.Rat {
 	b := new(modelBalance)
@@ -128,6 +148,9 @@ func (m *modelMeter) grant(u *usage) {
 	}
 	if amount != nil && u.customer != "" && u.customer != overlong && row.balance.grant(u, amount) {
 		m.rows[key] = row
+		if m.Statements {
+			row.balance.addGrant(u)
+		}
 	} else {
 		m.skipped[oncelog.SkippedGrants]++
 	}

@@ -66,10 +66,12 @@ const (
 	KindFunctions Kind = 13
 	// KindEras is a KindFunctions that may also set a retention rule that lets keys expire, and change their eras.
 	KindEras Kind = 14
+	// KindThresholds is a KindEras that may also set the thresholds of a meter.
+	KindThresholds Kind = 15
 
 	// LatestKind is the latest kind that this program understands. Nodes exchange it, because a
 	// leader must not write a kind at which another node would stop.
-	LatestKind = KindEras
+	LatestKind = KindThresholds
 )
 
 // The layout of a command, in big endian:

@@ -209,6 +209,7 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 			earlier := steps
 			f.hasTopic = func(name string) bool { return f.store.HasTopicAfter(earlier, name) }
 			*result, step = f.operateOnce(b.Operations, status)
+			step.Rule = keyRule // thresholds can create a topic
 			steps = append(steps, step)
 			f.hasTopic = nil
 		case b.Holds != nil:

@@ -105,8 +105,9 @@ var traces = map[Kind]func(*machine) bool{
 	KindStatements: func(m *machine) bool {
 		return slices.ContainsFunc(m.meters.All, func(m *meter.Meter) bool { return m.Statements })
 	},
-	KindFunctions: func(m *machine) bool { return m.usesFunctions },
-	KindEras:      func(m *machine) bool { return m.usesEras },
+	KindFunctions:  func(m *machine) bool { return m.usesFunctions },
+	KindEras:       func(m *machine) bool { return m.usesEras },
+	KindThresholds: func(m *machine) bool { return countWatched(m.meters) > 0 },
 }
 
 // Uses reports whether the state shows that a kind of command is in use. A node that doesn't know

@@ -84,17 +84,26 @@ func (l *LeftOut) addBatch(e *LeftOutEntry, operations []Operation) {
 	}
 }
 
-// follow keeps the meters up to date. It returns false for a definition that has created no meter.
+// follow keeps the meters up to date. It returns false for a definition that has created no meter, and for thresholds
+// that were rejected.
 func (l *LeftOut) follow(o *Operation) bool {
-	if o.Code == RemoveMeter {
-		l.meters = l.meters.Without(o.Subject)
-	}
-	if o.Code != CreateMeter {
-		return true
-	}
 	hasTopic := func(name string) bool { return l.newTopics[name] || l.store.HasTopic(name) }
 	d := draft{machine: machine{meters: l.meters, hasTopic: hasTopic}}
-	d.createMeter(o)
-	l.meters = d.meters
-	return d.result == 1
+	switch o.Code {
+	case RemoveMeter:
+		l.meters = l.meters.Without(o.Subject)
+	case CreateMeter:
+		d.createMeter(o)
+		l.meters = d.meters
+		return d.result == 1
+	case SetThresholds:
+		d.setThresholds(o)
+		if d.err != nil {
+			return false
+		}
+		l.meters = d.meters
+		l.newTopics[o.thresholds().Notices] = true
+	default:
+	}
+	return true
 }

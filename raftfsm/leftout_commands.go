@@ -44,6 +44,10 @@ func (l *LeftOut) repeat(o *Operation, text string, batch []Operation) LeftOutCh
 		if m := l.meters.Numbered(o.Subject); m != nil {
 			c.Args = commandLine("meter keep", nil, m.Name, o.keepText())
 		}
+	case SetThresholds:
+		if m := l.meters.Numbered(o.Subject); m != nil {
+			c.Args = commandLine("meter thresholds", thresholdFlags(o.thresholds()), m.Name)
+		}
 	case ForgetRows:
 		c.Args = forgetCommand(l.meters.Numbered(o.Subject), batch)
 		if c.Args != nil {
@@ -126,6 +130,14 @@ func meterCommand(m oncelog.Meter) []string {
 		flags = append(flags, "--after", fmt.Sprint(*m.After))
 	}
 	return commandLine("meter create", flags, m.Name)
+}
+
+func thresholdFlags(t oncelog.Thresholds) []string {
+	if t.IsZero() {
+		return []string{"--off"}
+	}
+	return slices.Concat(flagFor("notices", t.Notices), flagFor("percent", t.Percent...), flagFor("total", t.Total...),
+		flagFor("balance", t.Balance...), flagFor("of", t.Of))
 }
 
 // forgetCommand needs the last batch of a request, which ends with a [NewScope] and a [NewErasureNote].

@@ -69,6 +69,11 @@ func (o *Operation) describe(meters meter.Set) (text string, position uint64) {
 		return "remove " + describeMeter(meters, o.Subject), 0
 	case SetKeep:
 		return fmt.Sprintf("set the keep of %s to %s", describeMeter(meters, o.Subject), o.keepText()), 0
+	case SetThresholds:
+		if o.thresholds().IsZero() {
+			return "remove the thresholds of " + describeMeter(meters, o.Subject), 0
+		}
+		return "set the thresholds of " + describeMeter(meters, o.Subject), 0
 	case ForgetRows:
 		return "forget rows of " + describeMeter(meters, o.Subject), 0
 	case DeleteConsumer:

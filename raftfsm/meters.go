@@ -87,6 +87,8 @@ func CheckNewMeter(m *meter.Meter, meters meter.Set, hadGrants bool) error {
 		return ErrMeterFixed
 	case len(meters.All) >= maxMeters:
 		return ErrTooManyMeters
+	case hasNoticesIn(meters, m.Grants):
+		return ErrNoticesAsGrants
 	case needsNewTopic && slices.ContainsFunc(meters.All, func(other *meter.Meter) bool { return other.Grants == m.Grants }):
 		return ErrGrantsTaken
 	case needsNewTopic && hadGrants:
@@ -171,6 +173,9 @@ func (d *draft) backfillMeter(o *Operation) {
 // that it keeps in memory until its commit.
 const meteredBytes = 8 << 20
 
+// noticeWeight is how many further meters a meter with thresholds counts as, because each event could cause a notice.
+const noticeWeight = 4
+
 // endsForMeters reports whether a transaction must end after an entry. steps are the entry's steps, and
 // bytes is the size of all entries so far.
 func (m *machine) endsForMeters(steps []store.Step, bytes int) bool {
@@ -181,5 +186,6 @@ func (m *machine) endsForMeters(steps []store.Step, bytes int) bool {
 			return true
 		}
 	}
-	return bytes*len(m.meters.All) > meteredBytes
+	weight := len(m.meters.All) + noticeWeight*countWatched(m.meters)
+	return bytes*weight > meteredBytes
 }

@@ -31,6 +31,8 @@ type usage struct {
 	limits                      []usageLimit
 	// starts and expires are for grants.
 	starts, expires string
+	// quota is for percentages. notice is the payload if the event is a notice.
+	quota, notice string
 }
 
 type usageLimit struct {
@@ -41,8 +43,11 @@ type usageLimit struct {
 var overlong = strings.Repeat("x", oncelog.MaxGroupBytes+1)
 
 func (u *usage) event() oncelog.Event {
+	if u.notice != "" {
+		return oncelog.Event{Topic: u.topic, EventID: u.id, Timestamp: u.at, Source: "oncelog", Payload: []byte(u.notice)}
+	}
 	payload := map[string]any{"status": u.status}
-	for field, text := range map[string]string{"customer": u.customer, "starts": u.starts, "expires": u.expires} {
+	for field, text := range map[string]string{"customer": u.customer, "starts": u.starts, "expires": u.expires, "quota": u.quota} {
 		if text != "" {
 			payload[field] = text
 		}
@@ -80,9 +85,14 @@ var modelMeters = sync.OnceValue(func() map[string]*meter.Meter {
 			Also: oncelog.MeterFunctions{Sum: []string{"status"}, Min: tokens, Max: tokens, Avg: tokens, Last: []string{"tokens", "status"}},
 		},
 		"expiring": {Name: "e", Topics: []string{"usage*"}, Sum: "tokens", By: []string{"customer"}, Window: "day", Zone: "Europe/Berlin", Keep: "1h"},
+		"account":  {Name: "w", Topics: []string{"usage*"}, Sum: "tokens", By: []string{"customer"}, Grants: "grant"},
+		"notices":  {Name: "n", Topics: []string{"billing"}, By: []string{"customer"}},
 		"counting": {Name: "c", Topics: []string{"*"}, By: []string{"customer"}, Also: oncelog.MeterFunctions{Sum: tokens, Last: tokens}},
 	} {
 		definition, err := meter.Define(&m)
+		if key == "account" {
+			definition, err = meter.DefineWithStatements(&m)
+		}
 		if err == nil {
 			all[key], err = meter.Decode(0, definition)
 		}
@@ -105,6 +115,8 @@ type modelMeter struct {
 	// horizon is the oldest window that is kept, or "".
 	keep    time.Duration
 	horizon string
+
+	thresholds oncelog.Thresholds
 }
 
 type modelKey struct{ window, customer, topic string }
@@ -114,6 +126,8 @@ type modelRow struct {
 	total   big.Rat
 	balance modelBalance
 	events  []*usage
+	// lapsedThrough is the last expiry that an event of the group has seen.
+	lapsedThrough string
 }
 
 // measure returns an event's row and amount. ok is false if the meter doesn't take the event.
@@ -160,6 +174,9 @@ func (m *modelMeter) count(u *usage) {
 	} else {
 		m.rows[key].total.Add(&m.rows[key].total, amount)
 		m.rows[key].balance.use(amount, u.at)
+		if m.Statements {
+			m.rows[key].balance.charge(u)
+		}
 	}
 }
 
@@ -186,6 +203,10 @@ type meterModel struct {
 	now    uint64
 	holds  map[oncelog.Key]*modelHold
 	counts meter.HoldCounts
+	// processedAt is the time of the last entry. notices has those of the current batch, and seen describes all so far.
+	processedAt time.Time
+	notices     []*usage
+	seen        []string
 }
 
 func (m *meterModel) decide(u *usage) store.Outcome {
@@ -201,8 +222,8 @@ func (m *meterModel) decide(u *usage) store.Outcome {
 		if o.Refusal = m.refusal(u, settles); !o.IsRefused() {
 			m.events = append(m.events, u)
 			o.ID = uint64(len(m.events))
-			for _, each := range m.meters {
-				each.count(u)
+			for _, number := range slices.Sorted(maps.Keys(m.meters)) {
+				m.countAndWatch(m.meters[number], u)
 			}
 		}
 		m.first[key] = o
@@ -319,8 +340,7 @@ func (s *meterScenario) add(command []byte, result BatchResult) {
 	if HasTick(entry) {
 		StampTick(entry, s.tick)
 	}
-	processedAt, _ := time.Parse(time.RFC3339, modelProcessedAt)
-	Stamp(entry, processedAt.UnixNano())
+	Stamp(entry, s.model.processedAt.UnixNano())
 }
 
 func (s *meterScenario) batch() Batch {
@@ -378,6 +398,9 @@ func (s *meterScenario) publish() {
 		if s.kind >= KindBalances {
 			s.asGrant(u)
 		}
+		if s.kind >= KindThresholds {
+			u.quota = rapid.SampledFrom([]string{"10", "3", "", "0", "-5", "1e39"}).Draw(t, "quota")
+		}
 		if len(s.requests) > 0 && rapid.IntRange(0, 3).Draw(t, "settlement") == 0 {
 			held := rapid.SampledFrom(s.requests).Draw(t, "held")
 			u.topic, u.id, u.customer, u.at = held.topic, held.id, held.customer, held.at
@@ -392,6 +415,7 @@ func (s *meterScenario) publish() {
 		e := u.event()
 		events, records, outcomes = append(events, u), store.AppendRecord(records, &e), append(outcomes, s.model.decide(u))
 	}
+	s.model.storeNotices()
 	b.Events = len(events)
 	s.add(EncodePublish(b, records), BatchResult{Outcomes: outcomes})
 	s.again = func() {
@@ -406,6 +430,9 @@ func (s *meterScenario) publish() {
 func (s *meterScenario) create() {
 	isTooNew := func(name string) bool {
 		m := modelMeters()[name]
+		if name == "account" || name == "notices" {
+			return s.kind < KindThresholds
+		}
 		return m.IsBalance() && s.kind < KindBalances || !m.IsClassic() && s.kind < KindFunctions
 	}
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(modelMeters())), isTooNew)
@@ -508,14 +535,18 @@ func drawMeterScenario(t *rapid.T, kind Kind, more ...func(*meterScenario)) *met
 		holds: map[oncelog.Key]*modelHold{},
 	}}
 	defer s.planner.close()
+	s.model.processedAt, _ = time.Parse(time.RFC3339, modelProcessedAt)
 	s.hashes, s.logs, s.results = knownHashes{}, []*raft.Log{s.h.members(nodeA)}, []any{nil}
 	actions := []func(){
 		s.publish, s.publish, s.publish, s.publish, s.publish, s.publish, s.create, s.create, func() { s.again() },
 		func() { s.backfill(s.drawMeter(), false) }, func() { s.backfill(s.drawMeter(), true) },
 	}
-	if kind == KindFunctions {
+	switch {
+	case kind == KindThresholds:
+		actions = append(actions, s.startWatching()...)
+	case kind == KindFunctions:
 		actions = append(actions, func() { s.createMeter(modelMeters()["several"]) }, func() { s.createMeter(modelMeters()["counting"]) })
-	} else if kind >= KindBalances {
+	case kind >= KindBalances:
 		s.createMeter(modelMeters()["wallet"])
 		actions = append(actions, s.publish, s.publish, s.publish, s.publish)
 		if rapid.IntRange(0, 3).Draw(t, "full") == 3 {
@@ -656,5 +687,6 @@ func (s *meterScenario) requireAgreement(t *rapid.T) {
 	for _, r := range []*replica{one, two} {
 		s.model.requireMeters(t, r.store)
 		s.model.requireHolds(t, r.store)
+		s.model.requireEvents(t, r.store)
 	}
 }

@@ -69,6 +69,8 @@ const (
 	RemoveRows OperationCode = 20
 	// ChangeEra ends, surveys or drops an era of a topic's keys, see [FSM.PlanEras].
 	ChangeEra OperationCode = 21
+	// SetThresholds sets or removes the thresholds of the meter Subject, see [NewSetThresholds].
+	SetThresholds OperationCode = 22
 )
 
 // declaration contains everything that the codec and the state machine know about an operation.
@@ -106,6 +108,7 @@ var declarations = map[OperationCode]declaration{
 	AdvanceHorizon: {KindFunctions, hasLength(horizonBytes, horizonBytes), (*draft).advanceHorizon, false},
 	RemoveRows:     {KindFunctions, hasLength(1, MaxCommandBytes), (*draft).removeRows, false},
 	ChangeEra:      {KindEras, checkEraChange, (*draft).changeEra, false},
+	SetThresholds:  {KindThresholds, checkThresholds, (*draft).setThresholds, false},
 }
 
 // timeCheckpointDeclaration declares an operation without a code of its own, see [timeSubject].
@@ -241,6 +244,7 @@ var rejections = []error{
 	ErrTooManySchemas, ErrTooManyErased,
 	ErrTooManyMeters, ErrMeterFixed, ErrUnknownMeter,
 	ErrGrantsTaken, ErrGrantsStored, ErrGrantsExpired,
+	ErrTooManyWatched, ErrNoticesAsGrants, errBadThresholds,
 }
 
 // IsRejection reports whether err means that operations weren't applied, and never will be.

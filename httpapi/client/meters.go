@@ -67,6 +67,30 @@ func (c *Client) SetMeterKeep(ctx context.Context, name, keep string) (oncelog.M
 	return ask(ctx, c, r, wire.DecodeMeterStatus)
 }
 
+// SetThresholds replaces the thresholds of a meter. They apply to the events after this call. The error is an
+// [oncelog.ErrInvalid] if the meter can't have them, and an [oncelog.ErrNotReady] until the meter is ready, and all
+// nodes support thresholds.
+func (c *Client) SetThresholds(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {
+	r, err := meterRequest(http.MethodPut, name, "/thresholds", nil)
+	if err != nil {
+		return oncelog.MeterStatus{}, err
+	}
+	r.body, err = wire.AppendThresholds(nil, t)
+	if err != nil {
+		return oncelog.MeterStatus{}, err
+	}
+	return ask(ctx, c, r, wire.DecodeMeterStatus)
+}
+
+// RemoveThresholds removes a meter's thresholds, if it has any. Its notices stay.
+func (c *Client) RemoveThresholds(ctx context.Context, name string) error {
+	r, err := meterRequest(http.MethodDelete, name, "/thresholds", nil)
+	if err != nil {
+		return err
+	}
+	return c.do(ctx, r, ignore)
+}
+
 // meterPoll is how often AwaitMeter asks.
 const meterPoll = 100 * time.Millisecond
 

@@ -39,8 +39,9 @@ var unknownRegrouping = regexp.MustCompile(`^unknown parameter "(by|distinct)"; 
 var unknownPercentile = regexp.MustCompile(`^unknown parameter "p(50|90|95|99)"$`)
 
 var (
-	statementPath = regexp.MustCompile(`^/meters/[^/]+/(statement|history)`)
-	keepPath      = regexp.MustCompile(`^/meters/[^/]+/keep`)
+	statementPath  = regexp.MustCompile(`^/meters/[^/]+/(statement|history)`)
+	keepPath       = regexp.MustCompile(`^/meters/[^/]+/keep`)
+	thresholdsPath = regexp.MustCompile(`^/meters/[^/]+/thresholds`)
 )
 
 // lacksMeterPath reports whether a node doesn't know a path below a meter, as opposed to the meter itself.
@@ -100,6 +101,8 @@ func asOutdated(t *target, r request, answer error) error {
 	case hasFault(p, "/forever", unknownField), hasFault(p, "/topic", "must be the whole name of one topic"):
 		return &outdatedError{t, "use retention rules that name a prefix or keep events forever", answer}
 	case p.Code != wire.CodeNotFound:
+	case lacksMeterPath(thresholdsPath, r, p):
+		return &outdatedError{t, "give a meter thresholds", answer}
 	case lacksMeterPath(statementPath, r, p):
 		return &outdatedError{t, "show statements or histories", answer}
 	case strings.HasPrefix(r.path, metersPath) && !strings.Contains(p.Detail, "meter "):

@@ -51,29 +51,30 @@ func (d *definitionDocument) meter(also functionsDocument) oncelog.Meter {
 type meterDocument struct {
 	Name string `json:"name"`
 	definitionDocument
-	Also         functionsDocument `json:"also,omitempty"`
-	Ready        bool              `json:"ready"`
-	Earlier      uint64            `json:"earlier"`
-	Examined     uint64            `json:"examined"`
-	Rows         *uint64           `json:"rows,omitzero"`
-	Refused      uint64            `json:"refused"`
-	RefusedHolds uint64            `json:"refused_holds,omitzero"`
-	Skipped      []oncelog.Skipped `json:"skipped"`
-	Removed      uint64            `json:"removed"`
-	Erased       uint64            `json:"erased"`
-	Statements   *bool             `json:"statements,omitzero"`
-	Failure      string            `json:"failure,omitempty"`
-	Warning      string            `json:"warning,omitempty"`
-	Horizon      time.Time         `json:"horizon,omitzero"`
-	Paused       bool              `json:"paused,omitzero"`
-	RowsOutdated bool              `json:"rows_outdated,omitzero"`
+	Also         functionsDocument  `json:"also,omitempty"`
+	Ready        bool               `json:"ready"`
+	Earlier      uint64             `json:"earlier"`
+	Examined     uint64             `json:"examined"`
+	Rows         *uint64            `json:"rows,omitzero"`
+	Refused      uint64             `json:"refused"`
+	RefusedHolds uint64             `json:"refused_holds,omitzero"`
+	Skipped      []oncelog.Skipped  `json:"skipped"`
+	Removed      uint64             `json:"removed"`
+	Erased       uint64             `json:"erased"`
+	Statements   *bool              `json:"statements,omitzero"`
+	Failure      string             `json:"failure,omitempty"`
+	Warning      string             `json:"warning,omitempty"`
+	Horizon      time.Time          `json:"horizon,omitzero"`
+	Paused       bool               `json:"paused,omitzero"`
+	RowsOutdated bool               `json:"rows_outdated,omitzero"`
+	Thresholds   oncelog.Thresholds `json:"thresholds,omitzero"`
 }
 
 func newMeterDocument(m *oncelog.MeterStatus) meterDocument {
 	doc := meterDocument{
 		m.Name, newDefinitionDocument(&m.Meter), functionsDocument(m.Also), m.Ready, m.Earlier, m.Examined, m.Rows,
 		m.Refused, m.RefusedHolds, m.Skipped, m.Removed, m.Erased, nil, m.Failure, m.Warning, m.Horizon, m.Paused,
-		m.RowsOutdated,
+		m.RowsOutdated, m.Thresholds,
 	}
 	if m.IsBalance() {
 		doc.After = &m.CountsAfter
@@ -87,7 +88,7 @@ func (d *meterDocument) status() oncelog.MeterStatus {
 		Meter: d.meter(d.Also), Ready: d.Ready, Earlier: d.Earlier, Examined: d.Examined,
 		Rows: d.Rows, Refused: d.Refused, RefusedHolds: d.RefusedHolds, Removed: d.Removed, Erased: d.Erased,
 		Statements: d.Statements != nil && *d.Statements, Failure: d.Failure, Warning: d.Warning,
-		Horizon: d.Horizon, Paused: d.Paused, RowsOutdated: d.RowsOutdated,
+		Horizon: d.Horizon, Paused: d.Paused, RowsOutdated: d.RowsOutdated, Thresholds: d.Thresholds,
 	}
 	m.Name = d.Name
 	m.Skipped = append(m.Skipped, d.Skipped...)

@@ -29,13 +29,17 @@ func (b *StoredBalance) IsArchived(p Period) bool { return !p.Expires.After(b.Ho
 func (b *StoredBalance) Archive(timestamp, processedAt time.Time) {
 	for i := range b.Allowances {
 		a := &b.Allowances[i]
-		if a.Expires.After(timestamp) || a.Expires.After(processedAt) {
+		if !a.hasExpiredBy(timestamp, processedAt) {
 			return
 		}
 		if !b.IsArchived(a.Period) {
 			b.Horizon = a.Expires
 		}
 	}
+}
+
+func (p Period) hasExpiredBy(timestamp, processedAt time.Time) bool {
+	return !p.Expires.After(timestamp) && !p.Expires.After(processedAt)
 }
 
 // Split divides Allowances into the archived ones and those in the row.

@@ -196,6 +196,7 @@ func (s *State) Status() oncelog.MeterStatus {
 	if s.Retention.Keep > 0 {
 		status.Keep = format.DurationText(s.Retention.Keep)
 	}
+	status.Thresholds = s.Thresholds.Status()
 	status.Paused = s.Retention.IsPaused
 	if s.Retention.HasHorizon {
 		status.Horizon = s.Plan.WindowStart(s.Retention.Horizon).UTC()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/notice"
 )
 
 // Meter is a definition that is ready for use. It never changes.
@@ -31,6 +32,9 @@ type Meter struct {
 	FirstRetention Retention
 	// Created is the time from [WithCreation]. It's zero for a balance, and for a meter from version 0.8.0 or earlier.
 	Created time.Time
+	// Thresholds is nil if the meter has none. EncodedThresholds is what was passed to [Meter.WithThresholds].
+	Thresholds        *notice.Thresholds
+	EncodedThresholds []byte
 }
 
 // definition is a meter in commands and in the store, as JSON.

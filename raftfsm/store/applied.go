@@ -19,8 +19,8 @@ var ErrFormat = errors.New("unknown format version")
 // A store changes to extendedVersion with its first schema or erasure, to meteredVersion with its
 // first meter, to filteredVersion with [Step.Filters], to holdsVersion with [Step.Holds], to
 // balancesVersion with its first balance, to statementsVersion with its first balance that has statements, to
-// functionsVersion with its first meter that isn't [meter.Meter.IsClassic], or gets a keep later, and to
-// erasVersion with its first retention rule that lets keys expire.
+// functionsVersion with its first meter that isn't [meter.Meter.IsClassic], or gets a keep later, to
+// erasVersion with its first retention rule that lets keys expire, and to thresholdsVersion with its first thresholds.
 // Earlier versions would ignore those, so they must not open the store after that.
 const (
 	appliedStateVersion = 3
@@ -32,11 +32,12 @@ const (
 	statementsVersion   = 9
 	functionsVersion    = 10
 	erasVersion         = 11
+	thresholdsVersion   = 12
 )
 
 // appliedStateLen is the length of an encoded appliedState:
 //
-//	 0  u8       version, 3 to 11
+//	 0  u8       version, 3 to 12
 //	 1  2 × u64  log index, term
 //	17  4 × u64  received, unique, duplicates, conflicts
 //	49  u64      blocks
@@ -68,8 +69,10 @@ type appliedState struct {
 	statements bool
 	// functions means that the version is at least functionsVersion. It requires statements.
 	functions bool
-	// eras means that the version is erasVersion. It requires functions.
+	// eras means that the version is at least erasVersion. It requires functions.
 	eras bool
+	// thresholds means that the version is thresholdsVersion. It requires eras.
+	thresholds bool
 }
 
 // raiseFor raises the version as far as a new meter requires.
@@ -91,6 +94,7 @@ func (a *appliedState) raiseTo(version int) {
 	a.statements = a.statements || version >= statementsVersion
 	a.functions = a.functions || version >= functionsVersion
 	a.eras = a.eras || version >= erasVersion
+	a.thresholds = a.thresholds || version >= thresholdsVersion
 }
 
 // appendMeters appends what version 5 adds to the applied state and to its hashes.
@@ -139,6 +143,9 @@ func (a *appliedState) encode() []byte {
 	if a.eras {
 		b[0] = erasVersion
 	}
+	if a.thresholds {
+		b[0] = thresholdsVersion
+	}
 	return b
 }
 
@@ -151,14 +158,15 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 		return a, fmt.Errorf("%w %d, from before the first release; this program knows %d and converts no older one",
 			ErrFormat, value[0], appliedStateVersion)
 	}
-	if value[0] > erasVersion {
+	if value[0] > thresholdsVersion {
 		return a, fmt.Errorf("%w %d; this program knows %d to %d",
-			ErrFormat, value[0], appliedStateVersion, erasVersion)
+			ErrFormat, value[0], appliedStateVersion, thresholdsVersion)
 	}
 	a.balances = value[0] >= balancesVersion
 	a.statements = value[0] >= statementsVersion
 	a.functions = value[0] >= functionsVersion
 	a.eras = value[0] >= erasVersion
+	a.thresholds = value[0] >= thresholdsVersion
 	// Each version only appends to the one before, so the newest part is decoded and cut off first.
 	a.holds.used = value[0] >= holdsVersion
 	if a.holds.used {

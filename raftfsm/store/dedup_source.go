@@ -25,15 +25,15 @@ func (s *Store) newKeyFinder() dedup.Finder {
 }
 
 // lookUpKeys fills in the slots whose keys are stored. The slots must be sorted.
-func (t *txn) lookUpKeys() error {
+func (t *txn) lookUpKeys(slots []slot) error {
 	t.sought = t.sought[:0]
-	for i := range t.slots {
-		t.sought = append(t.sought, &t.slots[i].Entry)
+	for i := range slots {
+		t.sought = append(t.sought, &slots[i].Entry)
 	}
 	if err := t.lookUpSought(); err != nil || !t.applied.eras {
 		return err
 	}
-	return t.lookUpClosedEras()
+	return t.lookUpClosedEras(slots)
 }
 
 // lookUpSought fills in the entries of sought whose keys are stored.

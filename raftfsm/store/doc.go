@@ -58,6 +58,7 @@
 //	mh name                                     metadata that version 0.1.0 skips, see [Hidden]
 //	mk name                                     metadata that version 0.2.0 skips, too, see [Skipped]
 //	ml                                          the bytes that were removed when the indexes were last cleaned: u64
+//	mn meter u32                                a meter's thresholds, see package notice
 //	mr                                          the range in which blocks were rewritten, until the old ones
 //	                                            are freed: first id u64, end u64
 //	ms                                          applied state: position, counters, digest chain

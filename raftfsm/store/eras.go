@@ -167,7 +167,7 @@ func (t *txn) deleteKeys(e *era.Era) error {
 	return t.batch.DeleteRange(keys.Start, keys.End, nil)
 }
 
-// UsesEras reports whether the store has had a rule that lets keys expire.
+// UsesEras reports whether the store has had a rule that lets keys expire, or has a later version.
 func (s *Store) UsesEras() bool {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()

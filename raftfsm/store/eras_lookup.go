@@ -36,30 +36,31 @@ type closedKey struct {
 const closedKeys = 4096
 
 // lookUpClosedEras fills in the slots whose keys are in closed eras, and gives their keys the numbers of those eras.
-func (t *txn) lookUpClosedEras() error {
-	t.listClosedEras()
+func (t *txn) lookUpClosedEras(slots []slot) error {
+	t.listClosedEras(slots)
 	for _, e := range t.closed.eras {
 		for i := e.first; i < e.end; i++ {
-			if v := &t.slots[i]; v.ID == 0 {
+			if v := &slots[i]; v.ID == 0 {
 				key := dedup.Key{Topic: e.number, Hi: v.Hi, Lo: v.Lo}
 				t.closed.keys = append(t.closed.keys, closedKey{dedup.Entry{Key: key}, i})
 			}
 			if len(t.closed.keys) < closedKeys {
 				continue
 			}
-			if err := t.lookUpClosedKeys(); err != nil {
+			if err := t.lookUpClosedKeys(slots); err != nil {
 				return err
 			}
 		}
 	}
-	return t.lookUpClosedKeys()
+	return t.lookUpClosedKeys(slots)
 }
 
-// listClosedEras lists the closed eras of the transaction's topics. It sorts them, because the finder needs sorted keys.
-func (t *txn) listClosedEras() {
-	for first, end := 0, 0; first < len(t.slots); first = end {
-		topic := t.slots[first].topicID
-		for end < len(t.slots) && t.slots[end].topicID == topic {
+// listClosedEras lists the closed eras of the slots' topics. It sorts them, because the finder needs sorted keys.
+func (t *txn) listClosedEras(slots []slot) {
+	t.closed.eras = t.closed.eras[:0]
+	for first, end := 0, 0; first < len(slots); first = end {
+		topic := slots[first].topicID
+		for end < len(slots) && slots[end].topicID == topic {
 			end++
 		}
 		if eras := t.erasOf(topic); eras != nil {
@@ -72,7 +73,7 @@ func (t *txn) listClosedEras() {
 }
 
 // lookUpClosedKeys looks up the keys that were collected, and empties their list.
-func (t *txn) lookUpClosedKeys() error {
+func (t *txn) lookUpClosedKeys(slots []slot) error {
 	keys := t.closed.keys
 	t.closed.keys = keys[:0]
 	t.sought = t.sought[:0]
@@ -84,7 +85,7 @@ func (t *txn) lookUpClosedKeys() error {
 	}
 	for i := range keys {
 		if k := &keys[i]; k.ID != 0 {
-			t.slots[k.slot].Entry = k.Entry
+			slots[k.slot].Entry = k.Entry
 		}
 	}
 	return nil

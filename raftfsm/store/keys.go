@@ -37,6 +37,7 @@ const (
 	metaRetried      = 'e'
 	metaScopes       = 'z'
 	metaShrunk       = 'r'
+	metaThresholds   = 'n'
 	metaTopic        = 't'
 	metaUnseenTimes  = 'u'
 	metaRemovedTimes = 'w'

@@ -4,10 +4,11 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
-// Limits and balances need their rows while an event is decided. Loading them one by one would wait for memory or for
-// the disk each time. So the meters read a large batch ahead, in parts, and the rows of each part are loaded together.
+// Limits, balances and thresholds need their rows while an event is decided. Loading them one by one would wait for memory
+// or for the disk each time. So the meters read a large batch ahead, in parts, and the rows of each part are loaded together.
 //
 // No result depends on this: a reading only depends on the event and the meter, meters only change between batches, and
 // a row that is only opened or loaded isn't written.
@@ -44,10 +45,13 @@ func (m *metering) expect(events []stagedEvent, hasLimits bool) {
 	a := &m.ahead
 	a.part, a.rest = nil, nil
 	a.hasLimits = hasLimits
-	if len(events) >= sortedLoad && (hasLimits || slices.ContainsFunc(m.all, (*liveMeter).IsBalance)) {
+	if len(events) >= sortedLoad && (hasLimits || slices.ContainsFunc(m.all, (*liveMeter).needsRowsEarly)) {
 		a.rest = events
 	}
 }
+
+// needsRowsEarly reports whether even an event without limits needs its row.
+func (m *liveMeter) needsRowsEarly() bool { return m.IsBalance() || m.Thresholds != nil }
 
 // takeMeasurements gives the meters their measurements of an event, and reports whether it was read ahead. It skips the
 // batch's earlier events, because some, such as most duplicates, are never measured.
@@ -94,7 +98,9 @@ func (t *txn) readNextPart() bool {
 	}
 	needed := t.meters.rows.sorted(firstNew)
 	if !a.hasLimits {
-		needed = slices.DeleteFunc(needed, func(row sortedRow) bool { return row.balance == nil })
+		needed = slices.DeleteFunc(needed, func(row sortedRow) bool {
+			return !t.meters.find(meter.Prefix(row.key[1:]).Meter()).needsRowsEarly()
+		})
 	}
 	for row := range prefetching(&t.store.rowCache, needed) {
 		if err := t.loadRow(row); err != nil {

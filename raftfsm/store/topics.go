@@ -31,6 +31,9 @@ func (s *Store) HasTopic(name string) bool {
 // HasTopicAfter returns what HasTopic will return once these steps are written.
 func (s *Store) HasTopicAfter(steps []Step, name string) bool {
 	for i := range steps {
+		if slices.Contains(steps[i].noticeTopics(), name) {
+			return true
+		}
 		// A hold creates no topic, see stage.
 		for rest := steps[i].Records; len(rest) > 0 && steps[i].Holds == nil; {
 			r, err := firstRecord(rest)

@@ -215,7 +215,7 @@ func (a *audit) add(ctx context.Context, key, value []byte) error {
 		a.meters.holds += hashEntry(key, value)
 		return nil
 	case kindMeta:
-		if len(key) >= 2 && (key[1] == metaDefinition || key[1] == metaCounts) {
+		if len(key) >= 2 && (key[1] == metaDefinition || key[1] == metaCounts || key[1] == metaThresholds) {
 			a.meters.entries += hashEntry(key, value)
 		}
 		if len(key) < 2 || key[1] != metaAnchor {

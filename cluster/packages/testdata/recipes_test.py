@@ -182,36 +182,6 @@ class ABalance(Recipe):
         lines = self.log.meter_history("wallet", where=where).lines
         self.assertEqual([line["paid_by_credit"] for line in lines if not line["expires"]], [10, 0, 0, -10])
 
-    def warned_after(self):
-        self.call("warn_if_low")
-        warnings = self.log.events(topics=["warning"], where={"customer": self.customer})
-        return [warning["event_id"].rsplit("/", 1)[1] for warning in warnings]
-
-    def test_a_low_balance_warns_once_per_top_up(self):
-        self.assertEqual(self.warned_after(), [])
-        self.call("top_up", f"{self.customer}/p1", 1)
-        self.assertEqual(self.warned_after(), [])
-        for key in ("r1", "r2"):
-            self.call("answer", key, "hi")
-            self.assertEqual(self.warned_after(), ["p1"])
-        self.call("top_up", f"{self.customer}/chargeback", -1)
-        self.midnight()
-        self.assertEqual(self.warned_after(), ["p1"])
-        self.call("top_up", f"{self.customer}/p2", 1)
-        self.assertEqual(self.warned_after(), ["p1"])
-        self.call("answer", "r3", "hi")
-        self.assertEqual(self.warned_after(), ["p1", "p2"])
-
-    def test_a_top_up_during_the_check_keeps_its_warning(self):
-        events = self.log.events
-
-        def top_up_first(**query):
-            self.call("top_up", f"{self.customer}/p1", 5)
-            return events(**query)
-
-        self.log.events = top_up_first
-        self.assertEqual(self.warned_after(), [])
-
     def test_the_free_tier_is_granted_once_a_month_by_any_server(self):
         for key in ("r1", "r2"):
             self.call("answer", key, "hi")
@@ -277,21 +247,10 @@ class Notices(Recipe):
 
     def serve(self, key, tokens, limit=5000):
         self.hold(key, tokens, limit).settle()
-        self.call("after_each_request", limit=limit)
 
     def notices(self):
-        keys = (event["event_id"].split("/", 1) for event in self.log.events(topics=["warning", "refused"]))
+        keys = (event["event_id"].split("/", 1) for event in self.log.events(topics=["refused"]))
         return [notice for customer, notice in keys if customer == self.customer]
-
-    def test_each_month_and_limit_warns_once(self):
-        self.serve("r1", 3999)
-        self.assertEqual(self.notices(), [])
-        self.serve("r2", 1)
-        self.serve("r3", 1)
-        self.serve("r4", 5000, limit=10000)
-        self.midnight()
-        self.serve("r5", 4000)
-        self.assertEqual(self.notices(), ["2026-01/80-of-5000", "2026-01/80-of-10000", "2026-02/80-of-5000"])
 
     def test_each_minute_with_refusals_is_recorded_once(self):
         for self.now in (JANUARY, JANUARY, FEBRUARY):
@@ -301,19 +260,6 @@ class Notices(Recipe):
             self.call("after_a_refusal", refused.exception)
         self.assertIn("4900 left", next(iter(self.log.events(topics=["refused"])))["payload"]["why"])
         self.assertEqual(self.notices(), ["2026-01-31T23:59/refused", "2026-02-01T00:00/refused"])
-
-    def test_an_estimate_doesnt_use_up_the_warning(self):
-        with self.hold("r1", 4500) as hold:
-            self.serve("r2", 10)
-            hold.settle({"tokens": 10})
-        self.serve("r3", 10)
-        self.assertEqual(self.notices(), [])
-
-    def test_the_next_request_sends_the_warning_that_a_crash_has_lost(self):
-        self.hold("r1", 4500).settle()
-        self.assertEqual(self.notices(), [])
-        self.serve("r2", 1)
-        self.assertEqual(self.notices(), ["2026-01/80-of-5000"])
 
 
 unittest.main(warnings="ignore")

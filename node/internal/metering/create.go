@@ -188,6 +188,9 @@ func explainRejection(m *oncelog.Meter, err error) error {
 	case errors.Is(err, raftfsm.ErrGrantsStored):
 		return fmt.Errorf("%w: the topic %q has already had events, which a new balance wouldn't count; "+
 			"choose a new topic for its grants, %s", oncelog.ErrRefused, m.Grants, rebuild)
+	case errors.Is(err, raftfsm.ErrNoticesAsGrants):
+		return fmt.Errorf("%w: a meter stores its notices in the topic %q; choose a new topic for the grants",
+			oncelog.ErrRefused, m.Grants)
 	case errors.Is(err, raftfsm.ErrGrantsExpired):
 		return fmt.Errorf("%w: keys of the topic %q have expired, so a repeated grant could count twice; "+
 			"choose a new topic for the grants", oncelog.ErrRefused, m.Grants)

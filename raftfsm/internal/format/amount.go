@@ -41,6 +41,12 @@ func (a Amount) Plus(b Amount) Amount { return Amount{a.d.plus(b.d)} }
 // Minus returns a - b.
 func (a Amount) Minus(b Amount) Amount { return Amount{a.d.plus(b.d.negated())} }
 
+// Times returns a × n.
+func (a Amount) Times(n uint64) Amount { return Amount{a.d.times(n)} }
+
+// Compare returns -1, 0 or 1 if a is less than, equal to or greater than b.
+func (a Amount) Compare(b Amount) int { return a.d.compare(b.d) }
+
 // Exceeds reports whether a is greater than b.
 func (a Amount) Exceeds(b Amount) bool { return a.d.compare(b.d) > 0 }
 

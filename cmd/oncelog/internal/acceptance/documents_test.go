@@ -43,7 +43,7 @@ var example = regexp.MustCompile("(?s)```sh\n([^`]*)```\n```text\n([^`]*)```")
 func TestCommandsOfTheDocuments(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for _, name := range []string{"theory.md", "meters.md", "retention.md", "keys.md"} {
+	for _, name := range []string{"theory.md", "meters.md", "retention.md", "keys.md", "notices.md"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testenv.SkipShort(t)

@@ -54,7 +54,7 @@ the start of the node that responds.`,
 		return showMeters(c, q.Output, all)
 	})
 	cmd.AddCommand(newCreate(c), newShow(c), newStatement(c), newHistory(c),
-		newKeep(c), newForget(c), newRemove(c))
+		newKeep(c), newThresholds(c), newForget(c), newRemove(c))
 	cmd.SetFlagErrorFunc(explainPercentileFlag)
 	return cmd
 }
@@ -81,6 +81,9 @@ func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) er
 		counts := definitionText(&m.Meter)
 		if m.IsBalance() {
 			counts += fmt.Sprintf(", after %d", m.CountsAfter)
+		}
+		if !m.Thresholds.IsZero() {
+			counts += "; " + thresholdsText(m.Thresholds)
 		}
 		var rows any = "?"
 		if m.Rows != nil {

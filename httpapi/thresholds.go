@@ -1,0 +1,49 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/wire"
+)
+
+// thresholdSetter is [Meters] that can store notices.
+type thresholdSetter interface {
+	SetThresholds(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error)
+	RemoveThresholds(ctx context.Context, name string) error
+}
+
+// setThresholds handles PUT /meters/{name}/thresholds.
+func (s *Server) setThresholds(w http.ResponseWriter, r *http.Request) error {
+	if _, err := newParams(r); err != nil {
+		return err
+	}
+	t, err := readJSON(s, w, r, (*wire.Decoder).Thresholds)
+	if err != nil {
+		return err
+	}
+	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
+		m, err := s.backend.SetThresholds(ctx, r.PathValue("name"), t)
+		if err == nil {
+			s.audit(r).Info("thresholds of a meter set", "meter", m.Name, "notices", t.Notices,
+				"percent", t.Percent, "total", t.Total, "balance", t.Balance, "of", t.Of)
+		}
+		return &m, asUnknown(err)
+	}, wire.AppendMeterStatus)
+}
+
+// removeThresholds handles DELETE /meters/{name}/thresholds.
+func (s *Server) removeThresholds(w http.ResponseWriter, r *http.Request) error {
+	if _, err := newParams(r); err != nil {
+		return err
+	}
+	name := r.PathValue("name")
+	err := s.withTimeout(r, func(ctx context.Context) error { return asUnknown(s.backend.RemoveThresholds(ctx, name)) })
+	if err != nil {
+		return err
+	}
+	s.audit(r).Info("thresholds of a meter removed", "meter", name)
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}

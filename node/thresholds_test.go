@@ -1,0 +1,90 @@
+package node
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+)
+
+func TestThresholdsAreSetShownAndRemoved(t *testing.T) {
+	t.Parallel()
+	c := nodeWithMeters(t, tokensMeter)
+	use := func(id string, tokens int) {
+		c.want("POST /publish", usageJSON(id, fmt.Sprintf(`{"customer":"acme","tokens":%d}`, tokens), ""), 200)
+	}
+	c.wantRejected("DELETE /meters/tokens/thresholds", "", 204)
+	use("before", 5)
+	c.want("PUT /schemas?topic=billing", `false`, 200)
+	const shown = `"thresholds":{"notices":"billing","total":["2.5","10","1000"]}`
+	c.want("PUT /meters/tokens/thresholds", `{"notices":"billing","total":[1e3,"10","2.50"]}`, 200, shown)
+	c.want("GET /meters/tokens", "", 200, shown)
+	use("exact", 5)
+	use("exact", 5)
+	c.want("DELETE /meters/tokens/thresholds", "", 204)
+	require.NotContains(t, c.want("GET /meters/tokens", "", 200), "thresholds")
+	use("after", 1000)
+
+	var notices []string
+	for r, err := range c.n.Events(t.Context(), oncelog.Query{Topics: []string{"billing"}}, oncelog.Linearizable) {
+		require.NoError(t, err)
+		n, err := oncelog.ParseNotice(r.Payload)
+		require.NoError(t, err)
+		require.True(t, r.Timestamp.Equal(r.ProcessedAt))
+		notices = append(notices, fmt.Sprintf("%s at %d", n.Reached.Total, n.Cause))
+	}
+	require.Equal(t, []string{"10 at 2"}, notices)
+	c.want("GET /stats", "", 200, `"total_received_queued":5`, `"unique_processed_db":4`)
+}
+
+func TestAWrongThresholdIsExplainedAndRaisesNoFormat(t *testing.T) {
+	t.Parallel()
+	c := nodeWithMeters(t, tokensMeter)
+	c.want("PUT /meters/wallet", walletJSON, 201)
+	for _, wrong := range []struct{ meter, body, reason string }{
+		{"tokens", `"total":[1]`, "name the topic"},
+		{"tokens", `"notices":"n*","total":[1]`, "without *"},
+		{"tokens", `"notices":"usage","total":[1]`, "that the meter tokens counts"},
+		{"tokens", `"notices":"grant","total":[1]`, "topic of grants"},
+		{"tokens", `"notices":"n"`, "at least one number"},
+		{"tokens", `"notices":"n","totals":[1]`, "not a field"},
+		{"tokens", `"notices":"n","total":1`, "must be an array"},
+		{"tokens", `"notices":"n","total":[null]`, "write a number"},
+		{"tokens", `"notices":"n","total":["1,000"]`, "without a unit or separators"},
+		{"tokens", `"notices":"n","total":[1,"1.0"]`, "has 1 twice"},
+		{"tokens", `"notices":"n","total":[1,2,3,4,5,6,7,8,9]`, "at most 8"},
+		{"tokens", `"notices":"n","balance":[1]`, "is for meters with grants"},
+		{"tokens", `"notices":"n","percent":[80]`, "is required with percent"},
+		{"tokens", `"notices":"n","total":[1],"of":"quota"`, "no effect without percent"},
+		{"tokens", `"notices":"n","percent":[80],"of":"5000"`, "not a number"},
+		{"tokens", `"notices":"n","percent":[80],"of":"source"`, "field of the payload"},
+		{"wallet", `"notices":"grant","balance":[1]`, "that the meter wallet counts"},
+		{"wallet", `"notices":"n","total":[1]`, "is for plain meters"},
+		{"wallet", `"notices":"n","percent":[80],"of":"quota"`, "refers to its allowances"},
+		{"wallet", `"notices":"n","balance":[-1]`, "never falls below 0"},
+		{"wallet", `"notices":"n","percent":["80%"]`, "without a unit"},
+		{"wallet", `"notices":"n","percent":[0]`, "above 0"},
+		{"wallet", `"notices":"n","percent":[101]`, "up to 100"},
+		{"wallet", `"notices":"n","percent":[33.333]`, "two decimal places"},
+	} {
+		c.wantRejected("PUT /meters/"+wrong.meter+"/thresholds", "{"+wrong.body+"}", 422, wrong.reason)
+	}
+	const valid = `{"notices":"n","total":[1]}`
+	c.wantRejected("PUT /meters/absent/thresholds", valid, 404)
+	for i, by := range []string{`"source"`, `"/payload/items/0"`, `"notice.id"`, `"user","user.id"`} {
+		c.want(fmt.Sprint("PUT /meters/odd", i), `{"topics":["a"],"by":[`+by+`]}`, 201)
+		c.wantRejected(fmt.Sprintf("PUT /meters/odd%d/thresholds", i), valid, 422, "create a meter that groups by")
+	}
+
+	for i := range oncelog.MaxMetersWithThresholds {
+		c.want(fmt.Sprint("PUT /meters/m", i), `{"topics":["a"]}`, 201)
+		c.want(fmt.Sprintf("PUT /meters/m%d/thresholds", i), valid, 200)
+	}
+	c.wantRejected("PUT /meters/tokens/thresholds", valid, 422, "4 meters have thresholds already")
+	c.wantRejected("PUT /meters/paid", `{"topics":["a"],"sum":"usd","grants":"n","after":0}`, 409, "stores its notices")
+	c.want("PUT /meters/m0/thresholds", `{"notices":"n","total":[2]}`, 200)
+	c.want("DELETE /meters/m0", "", 204)
+	c.want("PUT /meters/tokens/thresholds", valid, 200)
+}

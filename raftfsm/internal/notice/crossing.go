@@ -1,0 +1,75 @@
+package notice
+
+import (
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
+)
+
+var zero format.Amount
+
+// Figures is what thresholds see of a row.
+type Figures struct {
+	// Used is a plain meter's total, or how much of a balance's valid allowances is gone.
+	Used format.Amount
+	// Of is 100%. Unless it's positive, no percentage is reached.
+	Of format.Amount
+	// Balance is 0 on a plain meter.
+	Balance format.Amount
+}
+
+// reaches reports whether the used share is at least some basis points. It multiplies, because a division would round.
+func (f *Figures) reaches(basisPoints uint64) bool {
+	return f.Of.Exceeds(zero) && !f.Of.Times(basisPoints).Exceeds(f.Used.Times(whole))
+}
+
+// Crossed returns the furthest threshold of each kind that an event has crossed. It's zero if there is none.
+func (t *Thresholds) Crossed(before, after *Figures) (r oncelog.Reached) {
+	for i, points := range t.basisPoints {
+		if !after.reaches(points) {
+			break
+		}
+		if !before.reaches(points) {
+			r.Percent = t.percent[i].String()
+		}
+	}
+	for _, total := range t.total {
+		if total.Exceeds(after.Used) {
+			break
+		}
+		if total.Exceeds(before.Used) {
+			r.Total = total.String()
+		}
+	}
+	// A balance falls, so its lowest threshold is the furthest.
+	for _, balance := range t.balance {
+		if !after.Balance.Exceeds(balance) && before.Balance.Exceeds(balance) {
+			r.Balance = balance.String()
+			break
+		}
+	}
+	return r
+}
+
+// QuotaReader finds [Figures.Of] in the events of a plain meter. It isn't safe for concurrent use.
+type QuotaReader struct{ reader *format.Reader }
+
+// NewQuotaReader returns a reader for [oncelog.Thresholds.Of]. t may be nil.
+func (t *Thresholds) NewQuotaReader() QuotaReader {
+	if t == nil || t.of == "" {
+		return QuotaReader{}
+	}
+	return QuotaReader{format.NewReader(t.ofField)}
+}
+
+// Read returns an event's number, or 0 if it has none.
+func (q QuotaReader) Read(e *format.Event) format.Amount {
+	if q.reader == nil {
+		return zero
+	}
+	q.reader.Load(e)
+	quota, isNumber := q.reader.Value(0).Amount()
+	if !isNumber {
+		return zero
+	}
+	return quota
+}

@@ -1,0 +1,150 @@
+package notice
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/format"
+)
+
+// Thresholds are ready for use on one meter. They never change.
+type Thresholds struct {
+	// Topic is the topic of the notices.
+	Topic string
+
+	meter     string
+	isBalance bool
+	// Each list is in ascending order. basisPoints has an element for each percentage.
+	percent, total, balance []format.Amount
+	basisPoints             []uint64
+	// of is [oncelog.Thresholds.Of], and ofField is that field, unless it's "".
+	of      string
+	ofField format.Field
+	group   []groupField
+}
+
+const (
+	// whole is 100% in basis points.
+	whole = 100 * 100
+	// maxPercent is for plain meters, where a total can exceed a soft limit.
+	maxPercent = 10_000
+)
+
+// New checks the thresholds for a valid meter. The error is an [*oncelog.ValidationError].
+func New(m *oncelog.Meter, given oncelog.Thresholds) (_ *Thresholds, err error) {
+	if err := given.ValidateFor(m); err != nil {
+		return nil, err
+	}
+	t := &Thresholds{Topic: given.Notices, meter: m.Name, isBalance: m.IsBalance(), of: given.Of}
+	if err := t.setPercent(given.Percent); err != nil {
+		return nil, err
+	}
+	if t.total, err = parseNumbers("/total", given.Total); err != nil {
+		return nil, err
+	}
+	if t.balance, err = parseNumbers("/balance", given.Balance); err != nil {
+		return nil, err
+	}
+	if len(t.balance) > 0 && zero.Exceeds(t.balance[0]) {
+		return nil, invalid("/balance", "has %s, but a balance never falls below 0, even with a debt; use 0 or more", t.balance[0])
+	}
+	if t.ofField, err = parseOf(given.Of); err != nil {
+		return nil, err
+	}
+	if t.group, err = parseGroup(m); err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+func (t *Thresholds) setPercent(texts []string) (err error) {
+	if t.percent, err = parseNumbers("/percent", texts); err != nil {
+		return err
+	}
+	most := uint64(maxPercent)
+	if t.isBalance {
+		most = 100 // the credit pays for the rest
+	}
+	for _, percent := range t.percent {
+		points, err := strconv.ParseUint(percent.Times(100).String(), 10, 64)
+		if err != nil || points == 0 || points > most*100 {
+			return invalid("/percent", "has %s; use a number above 0 and up to %d, with at most two decimal places", percent, most)
+		}
+		t.basisPoints = append(t.basisPoints, points)
+	}
+	return nil
+}
+
+// parseNumbers returns the numbers in ascending order.
+func parseNumbers(pointer string, texts []string) (numbers []format.Amount, err error) {
+	for _, text := range texts {
+		number, ok := format.ParseAmount([]byte(text))
+		if !ok {
+			return nil, invalid(pointer, "has %.100q; write a number without a unit or separators, such as 80 or 2.5", text)
+		}
+		at, isRepeated := slices.BinarySearchFunc(numbers, number, format.Amount.Compare)
+		if isRepeated {
+			return nil, invalid(pointer, "has %s twice; remove one", number)
+		}
+		numbers = slices.Insert(numbers, at, number)
+	}
+	return numbers, nil
+}
+
+func parseOf(text string) (format.Field, error) {
+	if text == "" {
+		return format.Field{}, nil
+	}
+	field, err := format.ParseField(text)
+	switch {
+	case err != nil:
+		return field, invalid("/of", "%.100q: %v", text, err)
+	case format.IsNumeric(text):
+		return field, invalid("/of", "must name a field, not a number; for a limit that is the same for everyone, use total")
+	case field.Origin < format.AtDottedPath || field.HasBrackets() || len(text) > oncelog.MaxNameBytes:
+		return field, invalid("/of", "must name one field of the payload in up to %d bytes, such as quota", oncelog.MaxNameBytes)
+	}
+	return field, nil
+}
+
+func invalid(pointer, detail string, args ...any) error {
+	fault := oncelog.FieldError{Pointer: pointer, Detail: fmt.Sprintf(detail, args...)}
+	return &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "set of thresholds"}
+}
+
+// Status returns the thresholds as users see them. t may be nil.
+func (t *Thresholds) Status() oncelog.Thresholds {
+	if t == nil {
+		return oncelog.Thresholds{}
+	}
+	return oncelog.Thresholds{
+		Notices: t.Topic, Percent: textsOf(t.percent), Total: textsOf(t.total), Balance: textsOf(t.balance), Of: t.of,
+	}
+}
+
+func textsOf(numbers []format.Amount) (texts []string) {
+	for _, number := range numbers {
+		texts = append(texts, number.String())
+	}
+	return texts
+}
+
+// Encode returns thresholds as commands and the store have them: as JSON, or as nothing if there are none.
+func Encode(t oncelog.Thresholds) []byte {
+	if t.IsZero() {
+		return nil
+	}
+	data, _ := json.Marshal(t) // texts always have an encoding
+	return data
+}
+
+// Decode decodes what Encode returns.
+func Decode(data []byte) (t oncelog.Thresholds, err error) {
+	if len(data) > 0 {
+		err = json.Unmarshal(data, &t)
+	}
+	return t, err
+}

@@ -29,7 +29,7 @@ func (t *Thresholds) Crossed(before, after *Figures) (r oncelog.Reached) {
 			break
 		}
 		if !before.reaches(points) {
-			r.Percent = t.percent[i].String()
+			r.Percent = t.percent[i].text
 		}
 	}
 	for _, total := range t.total {
@@ -37,13 +37,13 @@ func (t *Thresholds) Crossed(before, after *Figures) (r oncelog.Reached) {
 			break
 		}
 		if total.Exceeds(before.Used) {
-			r.Total = total.String()
+			r.Total = total.text
 		}
 	}
 	// A balance falls, so its lowest threshold is the furthest.
 	for _, balance := range t.balance {
-		if !after.Balance.Exceeds(balance) && before.Balance.Exceeds(balance) {
-			r.Balance = balance.String()
+		if !after.Balance.Exceeds(balance.Amount) && before.Balance.Exceeds(balance.Amount) {
+			r.Balance = balance.text
 			break
 		}
 	}

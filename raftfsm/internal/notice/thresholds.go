@@ -18,12 +18,19 @@ type Thresholds struct {
 	meter     string
 	isBalance bool
 	// Each list is in ascending order. basisPoints has an element for each percentage.
-	percent, total, balance []format.Amount
+	percent, total, balance []number
 	basisPoints             []uint64
 	// of is [oncelog.Thresholds.Of], and ofField is that field, unless it's "".
 	of      string
 	ofField format.Field
 	group   []groupField
+}
+
+// number is one threshold.
+type number struct {
+	format.Amount
+	// text is its shortest plain form.
+	text string
 }
 
 const (
@@ -48,7 +55,7 @@ func New(m *oncelog.Meter, given oncelog.Thresholds) (_ *Thresholds, err error) 
 	if t.balance, err = parseNumbers("/balance", given.Balance); err != nil {
 		return nil, err
 	}
-	if len(t.balance) > 0 && zero.Exceeds(t.balance[0]) {
+	if len(t.balance) > 0 && zero.Exceeds(t.balance[0].Amount) {
 		return nil, invalid("/balance", "has %s, but a balance never falls below 0, even with a debt; use 0 or more", t.balance[0])
 	}
 	if t.ofField, err = parseOf(given.Of); err != nil {
@@ -79,17 +86,17 @@ func (t *Thresholds) setPercent(texts []string) (err error) {
 }
 
 // parseNumbers returns the numbers in ascending order.
-func parseNumbers(pointer string, texts []string) (numbers []format.Amount, err error) {
+func parseNumbers(pointer string, texts []string) (numbers []number, err error) {
 	for _, text := range texts {
-		number, ok := format.ParseAmount([]byte(text))
+		amount, ok := format.ParseAmount([]byte(text))
 		if !ok {
 			return nil, invalid(pointer, "has %.100q; write a number without a unit or separators, such as 80 or 2.5", text)
 		}
-		at, isRepeated := slices.BinarySearchFunc(numbers, number, format.Amount.Compare)
+		at, isRepeated := slices.BinarySearchFunc(numbers, amount, number.Compare)
 		if isRepeated {
-			return nil, invalid(pointer, "has %s twice; remove one", number)
+			return nil, invalid(pointer, "has %s twice; remove one", amount)
 		}
-		numbers = slices.Insert(numbers, at, number)
+		numbers = slices.Insert(numbers, at, number{amount, amount.String()})
 	}
 	return numbers, nil
 }
@@ -125,9 +132,9 @@ func (t *Thresholds) Status() oncelog.Thresholds {
 	}
 }
 
-func textsOf(numbers []format.Amount) (texts []string) {
-	for _, number := range numbers {
-		texts = append(texts, number.String())
+func textsOf(numbers []number) (texts []string) {
+	for _, n := range numbers {
+		texts = append(texts, n.text)
 	}
 	return texts
 }

@@ -191,6 +191,12 @@ type Receipt struct {
 	Balances MeterTotals
 	// WindowExpired is like MeterRemoved, but the meter had just stopped keeping the event's window; see [Meter.Keep].
 	WindowExpired bool
+	// WindowEnds has the end of the row's window for each meter in Left that has windows. Nodes up to
+	// version 0.8.0 send neither WindowEnds nor RetryAt.
+	WindowEnds MeterTimes
+	// RetryAt is when the windows of all limits that a refused event exceeds have ended. It promises no room. It's
+	// zero if new windows won't help, because one of these limits has no window, or is below the event's amount.
+	RetryAt time.Time
 }
 
 // Err returns a [*ConflictError] if the event wasn't stored because the log has another payload for
@@ -199,7 +205,7 @@ func (r Receipt) Err() error {
 	if r.Status == Refused {
 		return &OverLimitError{
 			Key: r.Key, Meter: r.Meter, Totals: r.Totals, Left: r.Left, Resets: r.Resets, MeterRemoved: r.MeterRemoved,
-			Balances: r.Balances, WindowExpired: r.WindowExpired,
+			Balances: r.Balances, WindowExpired: r.WindowExpired, WindowEnds: r.WindowEnds, RetryAt: r.RetryAt,
 		}
 	}
 	if !r.Conflict {

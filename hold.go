@@ -99,6 +99,8 @@ type HoldReceipt struct {
 	// Left has each limit minus that total, and minus all that is held in the row, including this hold. For
 	// a meter with [Meter.Grants], it's the room that remains.
 	Left MeterTotals
+	// WindowEnds is described at [Receipt.WindowEnds].
+	WindowEnds MeterTimes
 }
 
 // A hold that isn't granted fails with [ErrOverLimit], or with one of these errors. Don't do the work then.

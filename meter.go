@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -277,7 +276,15 @@ type Forgotten struct {
 type Limits map[string]json.Number
 
 // Meters returns the names of the meters in byte order.
-func (l Limits) Meters() []string { return slices.Sorted(maps.Keys(l)) }
+func (l Limits) Meters() []string {
+	// Each event with limits comes here, and slices.Sorted would allocate four times.
+	names := slices.Grow([]string(nil), len(l))
+	for name := range l {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return names
+}
 
 // MeterTotals has the total of an event's row for each meter of its [Limits]. It isn't a map, so that a
 // [Receipt] can be compared with ==. The zero value has no totals.
@@ -318,6 +325,27 @@ func (t MeterTotals) IsZero() bool { return t.pairs == "" }
 // String returns the totals in the form "requests=7 tokens=4800".
 func (t MeterTotals) String() string { return strings.TrimSpace(t.pairs) }
 
+// MeterTimes has a time for each of some meters. Like [MeterTotals], it can be compared with ==, and its zero value
+// is empty. As MeterTotals, it has each time in RFC 3339.
+type MeterTimes MeterTotals
+
+// With returns the times with one more meter.
+func (t MeterTimes) With(meter string, at time.Time) MeterTimes {
+	return MeterTimes(MeterTotals(t).With(meter, at.UTC().Format(time.RFC3339Nano)))
+}
+
+// Of returns the time for a meter in UTC, or the zero time if there is none.
+func (t MeterTimes) Of(meter string) time.Time {
+	at, _ := time.Parse(time.RFC3339Nano, MeterTotals(t).Of(meter))
+	return at
+}
+
+// IsZero reports whether there are no times.
+func (t MeterTimes) IsZero() bool { return MeterTotals(t).IsZero() }
+
+// String returns the times in the form "rpm=2026-12-01T09:01:00Z tokens=2027-01-01T00:00:00Z".
+func (t MeterTimes) String() string { return MeterTotals(t).String() }
+
 // ErrOverLimit means that an event was refused because of its [Limits]. It isn't stored, and no later
 // event with its key will be. It also means that a [Hold] doesn't fit. The error is an [*OverLimitError].
 var ErrOverLimit = errors.New("over the limit")
@@ -337,6 +365,11 @@ type OverLimitError struct {
 	Balances MeterTotals
 	// WindowExpired is [Receipt.WindowExpired].
 	WindowExpired bool
+	// WindowEnds is [Receipt.WindowEnds].
+	WindowEnds MeterTimes
+	// RetryAt is [Receipt.RetryAt]. If a hold's increase was refused, it's judged by the hold's whole amount, so
+	// it can be too late, or zero.
+	RetryAt time.Time
 }
 
 // Error names the meter and its total.

@@ -91,7 +91,7 @@ func (c caller) spendBalance() {
 	c.want("POST /publish", acmeUses("r1", 25, ""), 200)
 	c.want("POST /holds", acmeUses("r2", 1, held), 200, `"totals":{"wallet":"25"},"left":{"wallet":"7"}`)
 	c.want("POST /publish/batch", batchJSON(acmeUses("r3", 8, prepaid), acmeUses("r4", 12, `,"limits":{"wallet":5}`)), 200,
-		`"meter":"wallet","totals":{"wallet":"25"},"left":{"wallet":"7"},"balances":{"wallet":"8"}}`,
+		`"meter":"wallet","totals":{"wallet":"25"},"left":{"wallet":"7"},"balances":{"wallet":"8"},"retry_at":null}`,
 		`"totals":{"wallet":"37"},"left":{"wallet":"0"}}`)
 	c.want("POST /publish", acmeUses("refund", -19, prepaid), 200, `"totals":{"wallet":"18"},"left":{"wallet":"14"}}`)
 }

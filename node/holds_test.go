@@ -60,7 +60,7 @@ func TestHoldsThroughTheAPI(t *testing.T) {
 }
 
 func (c caller) holdAndSettle() {
-	require.JSONEq(c.t, `{"status":"held","topic":"usage","event_id":"r1","totals":{"tokens":"0"},"left":{"tokens":"40"},"fields":["customer","tokens"]}`,
+	require.JSONEq(c.t, `{"status":"held","topic":"usage","event_id":"r1","totals":{"tokens":"0"},"left":{"tokens":"40"},"window_ends":{"tokens":"2026-03-31T22:00:00Z"},"fields":["customer","tokens"]}`,
 		c.want("POST /holds", holdJSON("r1", 60, "a"), 200))
 	c.want("GET /topics", "", 200, "[]")
 	c.want("POST /holds", holdJSON("r1", 50, "a"), 200, `"left":{"tokens":"40"}`)
@@ -72,9 +72,10 @@ func (c caller) holdAndSettle() {
 
 	// The month ends at midnight in Berlin.
 	const full = `"meter":"tokens","totals":{"tokens":"0"},"left":{"tokens":"20"},"resets":"2026-03-31T22:00:00Z"`
-	c.want("POST /holds", holdJSON("r2", 30, "a"), 402, `"code":"over_limit"`, full+`,"hold":true`)
-	c.want("POST /publish", usageJSON("refused", `{"customer":"acme","tokens":30}`, `,"limits":{"tokens":100}`), 402, full+"}")
-	c.want("POST /holds", holdJSON("refused", 0, "a"), 402, full+"}", "new event_id")
+	const times = `,"window_ends":{"tokens":"2026-03-31T22:00:00Z"},"retry_at":"2026-03-31T22:00:00Z"}`
+	c.want("POST /holds", holdJSON("r2", 30, "a"), 402, `"code":"over_limit"`, full+`,"hold":true`+times)
+	c.want("POST /publish", usageJSON("refused", `{"customer":"acme","tokens":30}`, `,"limits":{"tokens":100}`), 402, full+times)
+	c.want("POST /holds", holdJSON("refused", 0, "a"), 402, full+times, "new event_id")
 	c.want("GET /meters/tokens", "", 200, `"refused":1,`)
 
 	c.want("POST /publish", usageJSON("r1", `"invalid"`, ""), 422)
@@ -82,8 +83,8 @@ func (c caller) holdAndSettle() {
 	c.want("POST /publish", usageJSON("r1", `{"customer":"acme","tokens":10}`, ""), 200, `"id":1}`)
 	c.want("POST /holds", holdJSON("r1", 500, "b"), 409, `"code":"stored"`, `"id":1}`)
 	c.want("POST /holds/batch", "["+holdJSON("r2", 30, "a")+","+holdJSON("r3", 60, "a")+","+holdJSON("r4", 1, "a")+"]", 200,
-		`"event_id":"r2","totals":{"tokens":"10"},"left":{"tokens":"60"},"fields":["customer","tokens"]},`,
-		`"left":{"tokens":"0"},"fields":["customer","tokens"]},{"status":402,`)
+		`"event_id":"r2","totals":{"tokens":"10"},"left":{"tokens":"60"},"window_ends":{"tokens":"2026-03-31T22:00:00Z"},"fields":["customer","tokens"]},`,
+		`"left":{"tokens":"0"},"window_ends":{"tokens":"2026-03-31T22:00:00Z"},"fields":["customer","tokens"]},{"status":402,`)
 	c.want("POST /holds", holdJSON("zero", 0, "a"), 200)
 
 	c.want("DELETE /holds?topic=usage&event_id=r3&holder=b", "", 204)
@@ -170,8 +171,9 @@ func TestHoldsInGo(t *testing.T) {
 					assert.Contains(t, fmt.Sprint(err), "not a valid hold: /limits/tokns")
 				case isOver:
 					assert.Equal(t, oncelog.OverLimitError{
-						Key: h.Key(), Meter: "tokens", Hold: true, Resets: time.Date(2026, 3, 31, 22, 0, 0, 0, time.UTC),
-						Totals: oncelog.MeterTotals{}.With("tokens", "0"), Left: oncelog.MeterTotals{}.With("tokens", "0"),
+						Key: h.Key(), Meter: "tokens", Hold: true, Resets: usageWindowEnd, RetryAt: usageWindowEnd,
+						WindowEnds: oncelog.MeterTimes{}.With("tokens", usageWindowEnd),
+						Totals:     oncelog.MeterTotals{}.With("tokens", "0"), Left: oncelog.MeterTotals{}.With("tokens", "0"),
 					}, *over)
 				case isHeld:
 					assert.InDelta(t, oncelog.DefaultHoldTTL, other.ExpiresIn, float64(time.Minute))

@@ -24,6 +24,9 @@ var tokensMeter = oncelog.Meter{
 	Window: "month", Zone: "Europe/Berlin",
 }
 
+// usageWindowEnd ends the window of a usageEvent in tokensMeter.
+var usageWindowEnd = time.Date(2026, 3, 31, 22, 0, 0, 0, time.UTC)
+
 func usageEvent(id, customer string, tokens int, limit json.Number) oncelog.Event {
 	e := oncelog.Event{
 		Topic: "usage", EventID: id, Timestamp: time.Date(2026, 3, 10, 0, 0, 0, 0, time.UTC), Source: "api",
@@ -121,8 +124,8 @@ func (c caller) defineMeter() {
 
 func (c caller) runIntoLimit() {
 	const forty, limit = `{"customer":"acme","tokens":40}`, `,"limits":{"tokens":"100"}`
-	c.want("POST /publish", usageJSON("r1", forty, limit), 200, `"status":"stored"`, `"id":2,"totals":{"tokens":"100"},"left":{"tokens":"0"}}`)
-	c.want("POST /publish", usageJSON("r1", forty, `,"limits":{"tokens":0}`), 200, `"conflict":false,"totals":{"tokens":"100"},"left":{"tokens":"-100"}}`)
+	c.want("POST /publish", usageJSON("r1", forty, limit), 200, `"status":"stored"`, `"id":2,"totals":{"tokens":"100"},"left":{"tokens":"0"},"window_ends":{"tokens":"2026-03-31T22:00:00Z"}}`)
+	c.want("POST /publish", usageJSON("r1", forty, `,"limits":{"tokens":0}`), 200, `"conflict":false,"totals":{"tokens":"100"},"left":{"tokens":"-100"},"window_ends":{"tokens":"2026-03-31T22:00:00Z"}}`)
 	refusal := []string{`"code":"over_limit"`, `"outcome":"not_applied"`, `"retryable":false`, `"meter":"tokens","totals":{"tokens":"100"}`}
 	c.want("POST /publish", usageJSON("r2", forty, limit), 402, refusal...)
 	c.want("POST /publish", usageJSON("r2", forty, `,"limits":{"tokens":1e9}`), 402, refusal...)
@@ -132,7 +135,7 @@ func (c caller) runIntoLimit() {
 
 	batch := []string{usageJSON("r3", forty, limit), usageJSON("refund", `{"customer":"acme","tokens":-40}`, limit), usageJSON("r4", forty, limit)}
 	c.want("POST /publish/batch", "["+strings.Join(batch, ",")+"]", 200, `{"received":3,"stored":2,"duplicates":0,"refused":1,`,
-		`{"status":"refused","topic":"usage","event_id":"r3","meter":"tokens","totals":{"tokens":"100"},"left":{"tokens":"0"},"resets":"2026-03-31T22:00:00Z"}`, `"totals":{"tokens":"60"}`)
+		`{"status":"refused","topic":"usage","event_id":"r3","meter":"tokens","totals":{"tokens":"100"},"left":{"tokens":"0"},"resets":"2026-03-31T22:00:00Z","window_ends":{"tokens":"2026-03-31T22:00:00Z"},"retry_at":"2026-03-31T22:00:00Z"}`, `"totals":{"tokens":"60"}`)
 	c.want("GET /meters/tokens", "", 200, `"ready":true`, `"refused":2,"skipped":[],"removed":0,"erased":0`)
 	c.want("GET /stats", "", 200, `"total_received_queued":6`)
 	c.want("GET /metrics", "", 200, `oncelog_meter_refused_events_total{meter="tokens"} 2`, `oncelog_meter_rows{meter="tokens"} 1`)

@@ -58,6 +58,18 @@ func TestHoldAndSettle(t *testing.T) {
 	})
 }
 
+func TestWindowEndsAndRetryAt(t *testing.T) {
+	each(t, func(s *scene) {
+		const ends, retry = `{"window_ends":{"tokens":"2026-04-01T00:00:00.000Z"}}`, `{"retry_at":"2026-04-01T00:00:00.000Z"}`
+		s.hold(4000, "r1").returns(ends)
+		s.hold(5000, "r2").fails("OverLimit", "").has(ends).has(retry)
+		s.hold(5001, "r2").fails("OverLimit", "").has(ends).has(`{"retry_at":null}`)
+		s.log.call("publish", "usage", s.usage(1), s.upTo(5000, "r3")).returns(ends)
+		event := obj{"topic": "usage", "payload": s.usage(5000), "timestamp": march, "limits": obj{"tokens": 5000}}
+		s.log.call("publish_batch", []obj{event}).returns("[" + retry + "]")
+	})
+}
+
 func TestRenewAndRelease(t *testing.T) {
 	each(t, func(s *scene) {
 		hold := s.hold(1000, "r1").object()

@@ -115,6 +115,10 @@ func (d *Decoder) receipt(r *oncelog.Receipt) error {
 			r.Balances, err = d.meterTotals()
 		case "resets":
 			r.Resets, err = d.timeValue()
+		case "window_ends":
+			r.WindowEnds, err = d.meterTimes()
+		case "retry_at":
+			r.RetryAt, err = d.timeOrNull()
 		case "conflict":
 			r.Conflict = s.peek() == 't'
 			err = s.skip()
@@ -179,6 +183,19 @@ func (d *Decoder) timeValue() (time.Time, error) {
 		return time.Time{}, fmt.Errorf("%w: a time %w", ErrAnswer, err)
 	}
 	return t, nil
+}
+
+func (d *Decoder) timeOrNull() (time.Time, error) {
+	if d.scan.peek() == 'n' {
+		return time.Time{}, d.scan.skip()
+	}
+	return d.timeValue()
+}
+
+// meterTimes keeps the times as text, because most callers never ask for them.
+func (d *Decoder) meterTimes() (oncelog.MeterTimes, error) {
+	texts, err := d.meterTotals()
+	return oncelog.MeterTimes(texts), err
 }
 
 // uint reads a whole number.

@@ -104,7 +104,32 @@ func AppendReceipt(dst []byte, r *oncelog.Receipt) []byte {
 	if !r.Balances.IsZero() {
 		dst = appendMeterTotals(append(dst, `,"balances":`...), r.Balances)
 	}
+	dst = appendWindowEnds(dst, r.WindowEnds)
+	if r.Status == oncelog.Refused && knowsRetryAt(r.Resets, r.RetryAt, r.WindowEnds) {
+		dst = appendTimeOrNull(append(dst, `,"retry_at":`...), r.RetryAt)
+	}
 	return append(dst, '}')
+}
+
+// appendWindowEnds appends the member "window_ends", unless it's empty.
+func appendWindowEnds(dst []byte, ends oncelog.MeterTimes) []byte {
+	if ends.IsZero() {
+		return dst
+	}
+	return appendMeterTotals(append(dst, `,"window_ends":`...), oncelog.MeterTotals(ends))
+}
+
+// knowsRetryAt is false for a refusal that only has resets, as from a node of version 0.8.0. Commands print such
+// a refusal again, and null would claim that waiting can't help.
+func knowsRetryAt(resets, retryAt time.Time, ends oncelog.MeterTimes) bool {
+	return resets.IsZero() || !retryAt.IsZero() || !ends.IsZero()
+}
+
+func appendTimeOrNull(dst []byte, t time.Time) []byte {
+	if t.IsZero() {
+		return append(dst, "null"...)
+	}
+	return appendTime(dst, t)
 }
 
 // AppendBatchHead appends the response to a batch up to its results. The caller then appends the

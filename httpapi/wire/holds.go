@@ -135,7 +135,8 @@ func ParseTTL(text string) (time.Duration, error) {
 func AppendGrant(dst []byte, g *oncelog.HoldReceipt) []byte {
 	dst = appendString(append(dst, `{"status":"held","topic":`...), g.Topic)
 	dst = appendString(append(dst, `,"event_id":`...), g.EventID)
-	return append(appendTotalsAndLeft(dst, g.Totals, g.Left), '}')
+	dst = appendTotalsAndLeft(dst, g.Totals, g.Left)
+	return append(appendWindowEnds(dst, g.WindowEnds), '}')
 }
 
 // AppendGrantWithFields is AppendGrant with the fields of the payload that the hold's meters need.
@@ -221,6 +222,8 @@ func (d *Decoder) holdResult(r *HoldResult) error {
 			g.Totals, err = d.meterTotals()
 		case string(name) == "left":
 			g.Left, err = d.meterTotals()
+		case string(name) == "window_ends":
+			g.WindowEnds, err = d.meterTimes()
 		default:
 			err = s.skip()
 		}

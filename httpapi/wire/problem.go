@@ -265,6 +265,8 @@ type problemMembers struct {
 	Balances  jsontext.Value       `json:"balances,omitzero"`
 	Resets    time.Time            `json:"resets,omitzero"`
 	Hold      bool                 `json:"hold,omitzero"`
+	Ends      jsontext.Value       `json:"window_ends,omitzero"`
+	RetryAt   jsontext.Value       `json:"retry_at,omitzero"`
 	ID        uint64               `json:"id,omitzero"`
 	ExpiresIn time.Duration        `json:"expires_in,omitzero"`
 }
@@ -291,22 +293,7 @@ func (p *Problem) members() problemMembers {
 		m.Horizon = p.Trimmed.KeyHorizon
 	}
 	if over := p.OverLimit; over != nil {
-		m.Topic = over.Topic
-		m.EventID = over.EventID
-		m.Meter = over.Meter
-		m.Resets = over.Resets
-		m.Hold = over.Hold
-		m.Removed = over.MeterRemoved
-		m.Expired = over.WindowExpired
-		if !over.Totals.IsZero() {
-			m.Totals = appendMeterTotals(nil, over.Totals)
-		}
-		if !over.Left.IsZero() {
-			m.Left = appendMeterTotals(nil, over.Left)
-		}
-		if !over.Balances.IsZero() {
-			m.Balances = appendMeterTotals(nil, over.Balances)
-		}
+		m.setRefusal(over)
 	}
 	if p.Stored != nil {
 		m.Topic = p.Stored.Topic
@@ -319,6 +306,31 @@ func (p *Problem) members() problemMembers {
 		m.ExpiresIn = p.Held.ExpiresIn
 	}
 	return m
+}
+
+func (m *problemMembers) setRefusal(over *oncelog.OverLimitError) {
+	m.Topic = over.Topic
+	m.EventID = over.EventID
+	m.Meter = over.Meter
+	m.Resets = over.Resets
+	m.Hold = over.Hold
+	m.Removed = over.MeterRemoved
+	m.Expired = over.WindowExpired
+	if !over.Totals.IsZero() {
+		m.Totals = appendMeterTotals(nil, over.Totals)
+	}
+	if !over.Left.IsZero() {
+		m.Left = appendMeterTotals(nil, over.Left)
+	}
+	if !over.Balances.IsZero() {
+		m.Balances = appendMeterTotals(nil, over.Balances)
+	}
+	if !over.WindowEnds.IsZero() {
+		m.Ends = appendMeterTotals(nil, oncelog.MeterTotals(over.WindowEnds))
+	}
+	if knowsRetryAt(over.Resets, over.RetryAt, over.WindowEnds) {
+		m.RetryAt = appendTimeOrNull(nil, over.RetryAt)
+	}
 }
 
 // AppendProblem appends the problem document.
@@ -367,25 +379,29 @@ func DecodeProblem(text []byte) (*Problem, error) {
 	}
 	switch key := (oncelog.Key{Topic: doc.Topic, EventID: doc.EventID}); doc.Code {
 	case CodeOverLimit:
-		p.OverLimit = &oncelog.OverLimitError{
-			Key: key, Meter: doc.Meter, Resets: doc.Resets, Hold: doc.Hold, MeterRemoved: doc.Removed, WindowExpired: doc.Expired,
-		}
-		if err := decodeMeterTotals(doc.Totals, &p.OverLimit.Totals); err != nil {
-			return p, err
-		}
-		if err := decodeMeterTotals(doc.Left, &p.OverLimit.Left); err != nil {
-			return p, err
-		}
-		if err := decodeMeterTotals(doc.Balances, &p.OverLimit.Balances); err != nil {
-			return p, err
-		}
+		p.OverLimit, err = doc.refusal(key)
 	case CodeStored:
 		p.Stored = &oncelog.AlreadyStoredError{Key: key, ID: doc.ID}
 	case CodeHeld:
 		p.Held = &oncelog.AlreadyHeldError{Key: key, ExpiresIn: doc.ExpiresIn}
 	default:
 	}
-	return p, nil
+	return p, err
+}
+
+// refusal is the inverse of setRefusal.
+func (m *problemMembers) refusal(key oncelog.Key) (_ *oncelog.OverLimitError, err error) {
+	over := &oncelog.OverLimitError{
+		Key: key, Meter: m.Meter, Resets: m.Resets, Hold: m.Hold, MeterRemoved: m.Removed, WindowExpired: m.Expired,
+	}
+	if m.RetryAt != nil {
+		over.RetryAt, err = decode[time.Time](m.RetryAt)
+	}
+	return over, errors.Join(err,
+		decodeMeterTotals(m.Totals, &over.Totals),
+		decodeMeterTotals(m.Left, &over.Left),
+		decodeMeterTotals(m.Balances, &over.Balances),
+		decodeMeterTotals(m.Ends, (*oncelog.MeterTotals)(&over.WindowEnds)))
 }
 
 // decodeMeterTotals decodes the value of a member, which is nil if the member is missing.

@@ -13,6 +13,7 @@ Cluster.prototype.hedgingDelay = function (size) {
 };
 
 const camel = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
+const snake = (name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 
 function queue() {
   const stream = new PassThrough({ objectMode: true });
@@ -59,7 +60,8 @@ const root = {
 const objects = [root];
 
 function keep(object) {
-  return { object: objects.push(object) - 1, event_id: object.eventId, totals: object.totals, left: object.left };
+  const { eventId, totals, left, windowEnds } = object;
+  return { object: objects.push(object) - 1, eventId, totals, left, windowEnds };
 }
 
 function reader(events) {
@@ -83,7 +85,7 @@ async function serve({ id, object, call, args, options }) {
     response = { error: error instanceof OncelogError ? error.name : "other", message: error.message, result: error };
   }
   const text = JSON.stringify({ id, ...response }, (_, value) => (typeof value === "bigint" ? `$big${value}` : value));
-  const named = text.replaceAll('"eventId":', '"event_id":').replaceAll('"expiresIn":', '"expires_in":');
+  const named = text.replace(/"(eventId|expiresIn|windowEnds|retryAt)":/g, snake);
   console.log(named.replace(/"\$big(-?\d+)"/g, "$1"));
 }
 

@@ -103,7 +103,7 @@ def describe(value):
         value = Reader(value)
     if isinstance(value, (oncelog.Client, oncelog.AsyncClient, oncelog.Hold, oncelog.AsyncHold, Reader, Worker)):
         objects.append(value)
-        return {"object": len(objects) - 1, **fields(value, "event_id", "totals", "left")}
+        return {"object": len(objects) - 1, **fields(value, "event_id", "totals", "left", "window_ends")}
     if isinstance(value, oncelog.Receipt):
         return fields(value, *(field.name for field in dataclasses.fields(value)))
     if isinstance(value, datetime):
@@ -128,7 +128,7 @@ async def serve(request):
         response = {"result": await method(*request["args"], **request["options"])}
     except Exception as error:
         kind = type(error).__name__ if isinstance(error, oncelog.Error) else "other"
-        details = fields(error, "meter", "totals", "left", "balances", "resets", "id",
+        details = fields(error, "meter", "totals", "left", "balances", "resets", "window_ends", "retry_at", "id",
                          "expires_in", "event", "events", "problem")
         response = {"error": kind, "message": str(error), "result": details}
     print(json.dumps({"id": request["id"], **response}, default=describe), flush=True)

@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Literal, overload
 
@@ -190,6 +191,11 @@ class Hold:
     def left(self) -> dict[str, Decimal]:
         """What was left of each limit then, after all holds, including this one."""
         return self._hold.left
+
+    @property
+    def window_ends(self) -> dict[str, datetime]:
+        """When the hold's window ends in each meter that has windows. It's empty with nodes up to version 0.8.0."""
+        return self._hold.window_ends
 
     def settle(self, changes: Payload | None = None) -> Receipt:
         """Publish the estimate with these top-level fields replaced. No limit applies: the work is done."""

@@ -4,7 +4,7 @@ from datetime import datetime
 from decimal import Decimal
 from typing import Any
 
-from ._json import decimals
+from ._json import decimals, moment, moments
 
 
 class Error(Exception):
@@ -19,16 +19,21 @@ class OverLimit(Error):
     """A limit has refused the event or the hold. `resets` is the end of the meter's window, if it has one.
 
     `balances` ignores holds, so it tells an empty balance from one that open holds have reserved.
+
+    `retry_at` is when the windows of all exceeded limits have ended. It's None if new windows won't help.
+    Nodes up to version 0.8.0 send neither `retry_at` nor `window_ends`.
     """
 
     def __init__(self, message: str, problem: dict[str, Any] | None = None) -> None:
         super().__init__(message, problem)
-        resets = self.problem.get("resets")
+        resets, retry_at = self.problem.get("resets"), self.problem.get("retry_at")
         self.meter: str | None = self.problem.get("meter")
         self.totals: dict[str, Decimal] = decimals(self.problem.get("totals"))
         self.left: dict[str, Decimal] = decimals(self.problem.get("left"))
         self.balances: dict[str, Decimal] = decimals(self.problem.get("balances"))
-        self.resets = datetime.fromisoformat(resets.replace("Z", "+00:00")) if resets else None
+        self.resets = moment(resets) if resets else None
+        self.window_ends: dict[str, datetime] = moments(self.problem.get("window_ends"))
+        self.retry_at = moment(retry_at) if retry_at else None
 
 
 class AlreadyStored(Error):

@@ -12,7 +12,7 @@ from typing import Any, Literal, TypedDict
 import httpx
 
 from ._errors import Conflict, Invalid, Unavailable
-from ._json import decimals, dumps, loads, plain
+from ._json import decimals, dumps, loads, moment, moments, plain
 from ._nodes import Nodes
 from ._queue import BATCH_BYTES, BATCH_EVENTS, Call
 
@@ -46,6 +46,8 @@ class Receipt:
     totals: dict[str, Decimal] = field(default_factory=dict)
     left: dict[str, Decimal] = field(default_factory=dict)
     balances: dict[str, Decimal] = field(default_factory=dict)
+    window_ends: dict[str, datetime] = field(default_factory=dict)
+    retry_at: datetime | None = None  # of a refused event: see OverLimit
 
 
 def complete(event: Mapping[str, Any], source: str) -> dict[str, Any]:
@@ -135,5 +137,6 @@ def _receipt(result: dict[str, Any], event: dict[str, Any]) -> Receipt:
     return Receipt(
         result["status"], event["event_id"], result.get("id"), result.get("conflict", False),
         result.get("errors", []), decimals(result.get("totals")), decimals(result.get("left")),
-        decimals(result.get("balances")),
+        decimals(result.get("balances")), moments(result.get("window_ends")),
+        moment(result["retry_at"]) if result.get("retry_at") else None,
     )

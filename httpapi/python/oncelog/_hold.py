@@ -4,13 +4,14 @@ import re
 import uuid
 from collections.abc import Coroutine, Generator, Iterator, Mapping
 from contextlib import suppress
+from datetime import datetime
 from decimal import Decimal
 from typing import Any
 from urllib.parse import urlencode
 
 from ._errors import Error, Invalid, Unauthorized, Unavailable
 from ._events import Receipt, copy, encode, publish
-from ._json import decimals
+from ._json import decimals, moments
 from ._nodes import HEDGING_DELAY, Nodes
 from ._queue import Call
 from ._runtime import logger
@@ -27,6 +28,7 @@ class AsyncHold:
         self.event_id: str = event["event_id"]
         self.totals: dict[str, Decimal] = {}
         self.left: dict[str, Decimal] = {}
+        self.window_ends: dict[str, datetime] = {}
         self._nodes = nodes
         self._event = event
         self._terms: dict[str, Any] = {"limits": limits, "holder": uuid.uuid4().hex}
@@ -96,6 +98,7 @@ class AsyncHold:
 
     def _read_grant(self, grant: dict[str, Any]) -> None:
         self.totals, self.left = decimals(grant.get("totals")), decimals(grant.get("left"))
+        self.window_ends = moments(grant.get("window_ends"))
         self._needed = grant.get("fields", self._needed)
 
     async def _settle(self, event: dict[str, Any], body: bytes) -> Receipt:

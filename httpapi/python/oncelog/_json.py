@@ -69,3 +69,11 @@ def loads(text: bytes) -> Any:
 
 def decimals(texts: Mapping[str, str] | None) -> dict[str, Decimal]:
     return {name: Decimal(text) for name, text in (texts or {}).items()}
+
+
+def moment(text: str) -> datetime:
+    return datetime.fromisoformat(text.replace("Z", "+00:00"))  # Python only knows the Z from version 3.11 on.
+
+
+def moments(texts: Mapping[str, str] | None) -> dict[str, datetime]:
+    return {name: moment(text) for name, text in (texts or {}).items()}

@@ -16,6 +16,10 @@ export declare class OverLimit extends OncelogError {
     readonly balances: Amounts;
     /** The end of the meter's window, if it has one. */
     readonly resets: Date | undefined;
+    /** The end of the window in each meter that has windows. Nodes up to 0.8.0 send neither this nor `retryAt`. */
+    readonly windowEnds: Record<string, Date>;
+    /** When the windows of all exceeded limits have ended. It's undefined if new windows won't help. */
+    readonly retryAt: Date | undefined;
 }
 /** The request has been served and paid for. Don't do its work again. */
 export declare class AlreadyStored extends OncelogError {

@@ -1,4 +1,5 @@
 import { randomUUID } from "node:crypto";
+import { dates } from "./dates.js";
 import { Invalid, OncelogError, Unauthorized, Unavailable } from "./errors.js";
 import { copy, stringify } from "./json.js";
 import { Call } from "./queue.js";
@@ -10,6 +11,8 @@ export class Hold {
     totals = {};
     /** What was left of each limit then, after all holds, including this one. */
     left = {};
+    /** When the hold's window ends in each meter that has windows. It's empty with nodes up to 0.8.0. */
+    windowEnds = {};
     #cluster;
     #terms;
     #event;
@@ -70,9 +73,10 @@ export class Hold {
         const body = stringify({ ...event, ...this.#terms });
         return new Call(this.#cluster, { method: "POST", path: "/holds", body }, signal);
     }
-    #readGrant({ totals = {}, left = {}, fields = this.#needed }) {
+    #readGrant({ totals = {}, left = {}, window_ends = {}, fields = this.#needed }) {
         this.totals = totals;
         this.left = left;
+        this.windowEnds = dates(window_ends);
         this.#needed = fields;
     }
     #release({ background }) {

@@ -1,3 +1,4 @@
+import { dates } from "./dates.js";
 import type { Amounts, SentEvent } from "./types.js";
 
 /** The base of all errors of this package. */
@@ -21,6 +22,10 @@ export class OverLimit extends OncelogError {
   readonly balances: Amounts = this.problem.balances ?? {};
   /** The end of the meter's window, if it has one. */
   readonly resets: Date | undefined = this.problem.resets && new Date(this.problem.resets);
+  /** The end of the window in each meter that has windows. Nodes up to 0.8.0 send neither this nor `retryAt`. */
+  readonly windowEnds: Record<string, Date> = dates(this.problem.window_ends);
+  /** When the windows of all exceeded limits have ended. It's undefined if new windows won't help. */
+  readonly retryAt: Date | undefined = this.problem.retry_at ? new Date(this.problem.retry_at) : undefined;
 }
 
 /** The request has been served and paid for. Don't do its work again. */

@@ -1,4 +1,5 @@
 import { randomUUID } from "node:crypto";
+import { dates } from "./dates.js";
 import type { Cluster } from "./exchange.js";
 import { Invalid, OncelogError, Unauthorized, Unavailable } from "./errors.js";
 import { copy, stringify } from "./json.js";
@@ -13,6 +14,8 @@ export class Hold {
   totals: Amounts = {};
   /** What was left of each limit then, after all holds, including this one. */
   left: Amounts = {};
+  /** When the hold's window ends in each meter that has windows. It's empty with nodes up to 0.8.0. */
+  windowEnds: Record<string, Date> = {};
   readonly #cluster: Cluster;
   readonly #terms;
   #event: SentEvent;
@@ -76,9 +79,10 @@ export class Hold {
     return new Call(this.#cluster, { method: "POST", path: "/holds", body }, signal);
   }
 
-  #readGrant({ totals = {}, left = {}, fields = this.#needed }): void {
+  #readGrant({ totals = {}, left = {}, window_ends = {}, fields = this.#needed }): void {
     this.totals = totals;
     this.left = left;
+    this.windowEnds = dates(window_ends);
     this.#needed = fields;
   }
 

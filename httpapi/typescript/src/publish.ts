@@ -1,5 +1,6 @@
 // Events on their way to a node, and the receipts that come back.
 import { randomUUID } from "node:crypto";
+import { dates } from "./dates.js";
 import type { Cluster } from "./exchange.js";
 import { Conflict, Invalid, Unavailable } from "./errors.js";
 import { stringify } from "./json.js";
@@ -88,5 +89,8 @@ function* partsOf(lines: Line[]): Generator<Line[]> {
 function receiptOf(result: any, event: SentEvent): Receipt {
   const { status, id, conflict = false, errors = [], totals = {}, left = {}, balances = {}, detail } = result;
   if (!["stored", "duplicate", "refused", "invalid"].includes(status)) throw new Error(detail ?? "not a receipt");
-  return { status, eventId: event.event_id, id, conflict, errors, totals, left, balances };
+  const receipt: Receipt = { status, eventId: event.event_id, id, conflict, errors, totals, left, balances };
+  if (result.window_ends) receipt.windowEnds = dates(result.window_ends);
+  if (result.retry_at) receipt.retryAt = new Date(result.retry_at);
+  return receipt;
 }

@@ -102,6 +102,10 @@ export interface Receipt {
   left: Amounts;
   /** The balances of a refused event, without any holds. */
   balances: Amounts;
+  /** The end of the event's window in each meter of `left` that has windows. */
+  windowEnds?: Record<string, Date>;
+  /** Only a refused event can have it: see OverLimit. */
+  retryAt?: Date;
 }
 
 /** The body of PUT /meters/{name}. */

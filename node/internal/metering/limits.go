@@ -24,8 +24,16 @@ type Checked struct {
 	Limits [][]meter.Limit
 	// meters has the meters that the limits refer to.
 	meters []meter.State
-	// timestamps has the timestamp of each event, which selects its windows.
-	timestamps []time.Time
+	// events has what the receipts need, because the events themselves are dropped once they are queued.
+	events []checkedEvent
+	last   cachedEnds
+}
+
+type checkedEvent struct {
+	// timestamp selects the event's windows.
+	timestamp time.Time
+	// amounts has the event's amount for each of its limits.
+	amounts []query.Amount
 }
 
 // purpose is what limits are checked for.
@@ -171,10 +179,10 @@ type checking struct {
 // check sorts the limits into applicable ones and faults.
 func check(events []oncelog.Event, meters []meter.State, p purpose) checking {
 	c := checking{purpose: p, Checked: Checked{
-		Limits: make([][]meter.Limit, len(events)), meters: meters, timestamps: make([]time.Time, len(events)),
+		Limits: make([][]meter.Limit, len(events)), meters: meters, events: make([]checkedEvent, len(events)),
 	}}
 	for i := range events {
-		c.timestamps[i] = events[i].Timestamp
+		c.events[i].timestamp = events[i].Timestamp
 		switch e := &events[i]; {
 		case len(e.Limits) == 0 && p == forHolds:
 			c.reject(i, "", `must name the meters to reserve in, such as {"tokens": 1000000}`, wrongFault)
@@ -194,7 +202,7 @@ func (c *checking) addEvent(i int, e *oncelog.Event) {
 	for _, name := range e.Limits.Meters() {
 		m := find(c.meters, name)
 		most, isNumber := query.ParseAmount([]byte(e.Limits[name]))
-		switch mistake := c.mistakeOf(m, e); {
+		switch amount, mistake := c.amountOf(m, e); {
 		case mistake != "":
 			c.reject(i, name, mistake, wrongFault)
 		case !isNumber:
@@ -205,8 +213,9 @@ func (c *checking) addEvent(i int, e *oncelog.Event) {
 			c.reject(i, name, stillCounting(m), earlyFault)
 		default:
 			c.Limits[i] = append(c.Limits[i], meter.Limit{Meter: m.Number, Most: most, OnBalance: m.IsBalance()})
+			c.events[i].amounts = append(c.events[i].amounts, amount)
 			// The limit stays, because renewing a hold must name the same rows.
-			if isTooLate(m, e) {
+			if isTooLate(m, e.Timestamp, amount) {
 				c.reject(i, name, windowHasExpired, lateFault)
 			}
 		}
@@ -214,12 +223,8 @@ func (c *checking) addEvent(i int, e *oncelog.Event) {
 }
 
 // isTooLate reports whether an event that a meter measures needs room in a window that has expired.
-func isTooLate(m *meter.State, e *oncelog.Event) bool {
-	if !m.Retention.HasHorizon || !m.Retention.HasExpired(m.Plan.WindowOf(e.Timestamp)) {
-		return false
-	}
-	r, _ := m.Plan.Inspect(e)
-	return r.Amount.Exceeds(query.Amount{})
+func isTooLate(m *meter.State, timestamp time.Time, amount query.Amount) bool {
+	return m.Retention.HasHorizon && m.Retention.HasExpired(m.Plan.WindowOf(timestamp)) && amount.Exceeds(query.Amount{})
 }
 
 var pointerEscaper = strings.NewReplacer("~", "~0", "/", "~1")
@@ -233,25 +238,26 @@ func (c *checking) reject(event int, name, detail string, kind faultKind) {
 	c.faults = append(c.faults, fault{oncelog.FieldError{Pointer: pointer, Detail: detail}, event, kind})
 }
 
-// mistakeOf returns why a meter, which may be nil, can't limit an event, or "". The result never quotes
-// the payload, because it may reach the node's output, which no purge cleans.
-func (c *checking) mistakeOf(m *meter.State, e *oncelog.Event) string {
+// amountOf returns an event's amount in a meter, which may be nil, or why the meter can't limit the event. The
+// mistake never quotes the payload, because it may reach the node's output, which no purge cleans.
+func (c *checking) amountOf(m *meter.State, e *oncelog.Event) (amount query.Amount, mistake string) {
 	if m == nil {
-		return `names no meter; "oncelog meter" lists them`
+		return amount, `names no meter; "oncelog meter" lists them`
 	}
 	if e.Topic == m.Grants {
-		return "can't limit a grant for the same meter; leave it out"
+		return amount, "can't limit a grant for the same meter; leave it out"
 	}
 	if !m.Topics.Match(e.Topic) {
-		return "names a meter that doesn't count this topic"
+		return amount, "names a meter that doesn't count this topic"
 	}
-	switch r, matches := m.Plan.Inspect(e); {
+	r, matches := m.Plan.Inspect(e)
+	switch {
 	case !matches:
-		return "names a meter that wouldn't count this event, because it doesn't meet the meter's conditions"
+		return amount, "names a meter that wouldn't count this event, because it doesn't meet the meter's conditions"
 	case !meter.IsMeasured(&r):
-		return m.Lack(&r)
+		return amount, m.Lack(&r)
 	case c.purpose == forHolds && (query.Amount{}).Exceeds(r.Amount):
-		return fmt.Sprintf("can't reserve the negative amount in the field %q; publish a refund as an event", m.Sum)
+		return amount, fmt.Sprintf("can't reserve the negative amount in the field %q; publish a refund as an event", m.Sum)
 	}
-	return ""
+	return r.Amount, ""
 }

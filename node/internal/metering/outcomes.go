@@ -1,10 +1,12 @@
 package metering
 
 import (
+	"slices"
 	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/query"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -15,10 +17,11 @@ func (c *Checked) Complete(r *oncelog.Receipt, event int, o *store.Outcome) {
 	if c.Limits == nil || len(c.Limits[event]) == 0 {
 		return
 	}
+	timestamp := c.events[event].timestamp
 	if m := c.numbered(o.Refusal.Meter); m != nil {
 		r.Meter = m.Name
 		if !r.MeterRemoved && !r.WindowExpired {
-			r.Resets = m.Plan.WindowEnd(c.timestamps[event])
+			r.Resets = m.Plan.WindowEnd(timestamp)
 		}
 	}
 	for limit, figures := range o.Figures(c.Limits[event]) {
@@ -29,6 +32,58 @@ func (c *Checked) Complete(r *oncelog.Receipt, event int, o *store.Outcome) {
 			r.Balances = r.Balances.With(name, figures.Balance)
 		}
 	}
+	if !r.Left.IsZero() {
+		r.WindowEnds = c.windowEnds(c.Limits[event], timestamp)
+	}
+	if !r.Resets.IsZero() {
+		r.RetryAt = c.retryAt(r, event)
+	}
+}
+
+// cachedEnds is the last result of windowEnds, with its arguments.
+type cachedEnds struct {
+	limits []meter.Limit
+	second int64
+	ends   oncelog.MeterTimes
+}
+
+// windowEnds returns when a timestamp's window ends in each of the limits' meters.
+func (c *Checked) windowEnds(limits []meter.Limit, timestamp time.Time) (ends oncelog.MeterTimes) {
+	// Windows end at whole seconds, so most events of a batch can share the result.
+	isSameMeter := func(a, b meter.Limit) bool { return a.Meter == b.Meter }
+	if c.last.second == timestamp.Unix() && slices.EqualFunc(c.last.limits, limits, isSameMeter) {
+		return c.last.ends
+	}
+	for _, limit := range limits {
+		m := c.numbered(limit.Meter)
+		if end := m.Plan.WindowEnd(timestamp); !end.IsZero() {
+			ends = ends.With(m.Name, end)
+		}
+	}
+	c.last = cachedEnds{limits, timestamp.Unix(), ends}
+	return ends
+}
+
+// retryAt returns [oncelog.Receipt.RetryAt] for an event that a meter with windows has refused. The state machine
+// only names the first limit that is exceeded, so the others follow from what they have left.
+func (c *Checked) retryAt(r *oncelog.Receipt, event int) time.Time {
+	// The meter that refused always counts, although the figures of a repeated refusal may have room by now.
+	latest := r.Resets
+	for i, limit := range c.Limits[event] {
+		name, amount := c.numbered(limit.Meter).Name, c.events[event].amounts[i]
+		left, hasRow := query.ParseSum([]byte(r.Left.Of(name)))
+		if !hasRow || meter.Fits(query.Amount{}, amount, left) {
+			continue
+		}
+		end := r.WindowEnds.Of(name)
+		if end.IsZero() || amount.Exceeds(limit.Most) {
+			return time.Time{}
+		}
+		if end.After(latest) {
+			latest = end
+		}
+	}
+	return latest
 }
 
 // Verdict turns the outcome of the hold with an index into a grant, or the reason why there is none.
@@ -40,7 +95,7 @@ func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.
 	case o.Duplicate:
 		err = &oncelog.AlreadyStoredError{Key: key, ID: o.ID}
 	case !o.IsRefused():
-		return oncelog.HoldReceipt{Key: key, Totals: r.Totals, Left: r.Left}, nil
+		return oncelog.HoldReceipt{Key: key, Totals: r.Totals, Left: r.Left, WindowEnds: r.WindowEnds}, nil
 	case reason == meter.NotHoldable:
 		err = &oncelog.ValidationError{What: "hold", Fields: []oncelog.FieldError{{
 			Pointer: "/limits/" + r.Meter, Detail: "names a meter that has just been removed",
@@ -59,7 +114,7 @@ func (c *Checked) Verdict(key oncelog.Key, hold int, o *store.Outcome) (oncelog.
 	default: // the hold doesn't fit, or a publication with its key was refused
 		err = &oncelog.OverLimitError{
 			Key: key, Meter: r.Meter, Totals: r.Totals, Left: r.Left, Resets: r.Resets, Hold: reason == meter.NoRoom,
-			MeterRemoved: r.MeterRemoved, Balances: r.Balances,
+			MeterRemoved: r.MeterRemoved, Balances: r.Balances, WindowEnds: r.WindowEnds, RetryAt: r.RetryAt,
 		}
 	}
 	return oncelog.HoldReceipt{}, err

@@ -47,6 +47,11 @@ func TestHoldCommands(t *testing.T) {
 	want(hold+"--event-id r8"+estimate, cli.ExitFailed, "already stored at position 1")
 	want("meter show tokens --held --output csv", cli.ExitGood, "acme,1,1200,0\n")
 
+	want("meter create daily -t call --window day", cli.ExitGood)
+	const call = "hold -t call --timestamp 2026-12-01T09:00Z --limit daily=1 {} --event-id "
+	want(call+"c1", cli.ExitGood, "daily=2026-12-02T00:00:00Z")
+	want(call+"c2", cli.ExitFailed, "retry at 2026-12-02T00:00:00Z")
+
 	want("hold -t usage"+estimate, cli.ExitUsage, "--limit")
 	want(hold, cli.ExitUsage, "needs a payload")
 	want(hold+"--ttl 25h"+estimate, cli.ExitUsage, "24 hours")

@@ -52,7 +52,7 @@ func TestMeterCommands(t *testing.T) {
 	want(event+`,"event_id":"a"}`+"\n"+event+`,"event_id":"b"}`+"\n", words{"publish", "-"}, cli.ExitFailed,
 		"stored, tokens=1700", "stored 1, duplicates 0, conflicts 0, refused 1", "line 2: over the limit: tokens is at 1700")
 	want(`{"id":"c","customer":"acme","tokens":500}`, words{"publish", "-", "-t=usage", march, "--event-id-from=id", "--limit=tokens=2000", "--json"},
-		cli.ExitFailed, `{"status":"refused","topic":"usage","event_id":"c","meter":"tokens","totals":{"tokens":"1700"},"left":{"tokens":"300"},"resets":"2026-04-30T22:00:00Z"}`)
+		cli.ExitFailed, `{"status":"refused","topic":"usage","event_id":"c","meter":"tokens","totals":{"tokens":"1700"},"left":{"tokens":"300"},"resets":"2026-04-30T22:00:00Z","window_ends":{"tokens":"2026-04-30T22:00:00Z"},"retry_at":"2026-04-30T22:00:00Z"}`)
 	for _, limit := range []string{"", "tokens", "tokens=", "tokens=1,000", "tokens=1,tokens=2"} {
 		want("", words{"publish", "-t=usage", "--limit=" + limit, "{}"}, cli.ExitUsage, "--limit")
 	}

@@ -1,6 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.rejectUnknown = exports.errorOf = exports.Unavailable = exports.Unauthorized = exports.Expired = exports.Trimmed = exports.CursorAhead = exports.Invalid = exports.Conflict = exports.AlreadyHeld = exports.AlreadyStored = exports.OverLimit = exports.OncelogError = void 0;
+const dates_js_1 = require("./dates.js");
 /** The base of all errors of this package. */
 class OncelogError extends Error {
     problem;
@@ -23,6 +24,10 @@ class OverLimit extends OncelogError {
     balances = this.problem.balances ?? {};
     /** The end of the meter's window, if it has one. */
     resets = this.problem.resets && new Date(this.problem.resets);
+    /** The end of the window in each meter that has windows. Nodes up to 0.8.0 send neither this nor `retryAt`. */
+    windowEnds = (0, dates_js_1.dates)(this.problem.window_ends);
+    /** When the windows of all exceeded limits have ended. It's undefined if new windows won't help. */
+    retryAt = this.problem.retry_at ? new Date(this.problem.retry_at) : undefined;
 }
 exports.OverLimit = OverLimit;
 /** The request has been served and paid for. Don't do its work again. */

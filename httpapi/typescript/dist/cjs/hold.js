@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Hold = void 0;
 const node_crypto_1 = require("node:crypto");
+const dates_js_1 = require("./dates.js");
 const errors_js_1 = require("./errors.js");
 const json_js_1 = require("./json.js");
 const queue_js_1 = require("./queue.js");
@@ -13,6 +14,8 @@ class Hold {
     totals = {};
     /** What was left of each limit then, after all holds, including this one. */
     left = {};
+    /** When the hold's window ends in each meter that has windows. It's empty with nodes up to 0.8.0. */
+    windowEnds = {};
     #cluster;
     #terms;
     #event;
@@ -73,9 +76,10 @@ class Hold {
         const body = (0, json_js_1.stringify)({ ...event, ...this.#terms });
         return new queue_js_1.Call(this.#cluster, { method: "POST", path: "/holds", body }, signal);
     }
-    #readGrant({ totals = {}, left = {}, fields = this.#needed }) {
+    #readGrant({ totals = {}, left = {}, window_ends = {}, fields = this.#needed }) {
         this.totals = totals;
         this.left = left;
+        this.windowEnds = (0, dates_js_1.dates)(window_ends);
         this.#needed = fields;
     }
     #release({ background }) {

@@ -3,6 +3,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.publishBatch = exports.publish = exports.complete = void 0;
 // Events on their way to a node, and the receipts that come back.
 const node_crypto_1 = require("node:crypto");
+const dates_js_1 = require("./dates.js");
 const errors_js_1 = require("./errors.js");
 const json_js_1 = require("./json.js");
 const queue_js_1 = require("./queue.js");
@@ -89,5 +90,10 @@ function receiptOf(result, event) {
     const { status, id, conflict = false, errors = [], totals = {}, left = {}, balances = {}, detail } = result;
     if (!["stored", "duplicate", "refused", "invalid"].includes(status))
         throw new Error(detail ?? "not a receipt");
-    return { status, eventId: event.event_id, id, conflict, errors, totals, left, balances };
+    const receipt = { status, eventId: event.event_id, id, conflict, errors, totals, left, balances };
+    if (result.window_ends)
+        receipt.windowEnds = (0, dates_js_1.dates)(result.window_ends);
+    if (result.retry_at)
+        receipt.retryAt = new Date(result.retry_at);
+    return receipt;
 }

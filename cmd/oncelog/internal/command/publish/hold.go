@@ -104,6 +104,9 @@ func (o *holdOptions) place(ctx context.Context, c *console.Console, log *client
 	if problem, ok := errors.AsType[*wire.Problem](err); ok && o.Output == cli.OutputJSON {
 		_ = c.PrintJSON(wire.AppendProblem(nil, problem), nil) // the console remembers an error
 	}
+	if over, ok := errors.AsType[*oncelog.OverLimitError](err); ok && over.Hold && !over.RetryAt.IsZero() {
+		return fmt.Errorf("%w; retry at %s", err, cli.TimeText(over.RetryAt))
+	}
 	if err != nil {
 		return err
 	}
@@ -118,6 +121,9 @@ func (o *holdOptions) place(ctx context.Context, c *console.Console, log *client
 	t.AppendRow([]any{"timestamp", cli.TimeText(h.Timestamp)})
 	t.AppendRow([]any{"totals", grant.Totals.String()})
 	t.AppendRow([]any{"left", grant.Left.String()})
+	if !grant.WindowEnds.IsZero() {
+		t.AppendRow([]any{"ends", grant.WindowEnds.String()})
+	}
 	t.Render()
 	return nil
 }

@@ -247,6 +247,14 @@ func TestTheExampleExplainsRefusalsAndLosesNoBillAtShutdown(t *testing.T) {
 	require.ElementsMatch(t, begun, stored)
 }
 
+func TestTheExampleLimitsEachMinute(t *testing.T) {
+	t.Parallel()
+	python := program(t, "python")
+	skipUnless(t, canImport(t, python, "fastapi"))
+	n := ownNodes(t, cluster.Options{Nodes: 1})
+	t.Log(run(t, "", environment(n.targets()), python, "testdata/usage_test.py", "-v"))
+}
+
 // awaitNothingHeld returns what each customer has used, according to the service.
 func awaitNothingHeld(t *testing.T, s *service) map[string]int {
 	t.Helper()

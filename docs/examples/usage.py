@@ -1,19 +1,21 @@
-"""An API that streams its answers, and sells a subscription of tokens with top-ups.
+"""An API that streams its answers, sells a subscription of tokens with top-ups, and has limits per minute.
 
 It needs FastAPI, uvicorn and the package oncelog:
 
     uvicorn usage:app
     curl localhost:8000/top-ups --json '{"customer": "acme", "payment": "p1", "tokens": 1000}'
-    curl -N localhost:8000/answers -H 'Customer: acme' -H 'Idempotency-Key: r1' --json '{"prompt": "say it loud"}'
+    curl -iN localhost:8000/answers -H 'Customer: acme' -H 'Idempotency-Key: r1' --json '{"prompt": "say it loud"}'
     curl localhost:8000/usage -H 'Customer: acme'
 """
 import asyncio
 import json
 import logging
+import math
+import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import datetime
-from typing import Any
+from typing import Any, Union
 
 import oncelog
 from fastapi import FastAPI, Header, HTTPException
@@ -21,6 +23,7 @@ from fastapi.responses import StreamingResponse
 from pydantic import BaseModel, Field
 
 ALLOWANCE = 5000  # tokens per billing period
+LIMITS = {"rpm": 60, "tpm": 2000, "wallet": 0}  # requests and tokens per minute, and no overdraft
 TTL = 60  # seconds: longer than any answer takes
 
 log = oncelog.AsyncClient()
@@ -30,6 +33,8 @@ log = oncelog.AsyncClient()
 async def lifespan(_: object) -> AsyncIterator[None]:
     async with log:  # At shutdown, this waits for the settlements in progress.
         await log.create_meter("wallet", topics="usage", sum="tokens", by="customer", grants="grant")
+        await log.create_meter("rpm", topics="usage", by="customer", window="minute", keep="2h")
+        await log.create_meter("tpm", topics="usage", sum="tokens", by="customer", window="minute", keep="2h")
         yield
 
 
@@ -51,7 +56,7 @@ class TopUp(BaseModel):
 
 class Question(BaseModel):
     prompt: str
-    max_tokens: int = Field(default=100, gt=0, le=1000)
+    max_tokens: int = Field(default=100, gt=0, le=LIMITS["tpm"])  # More would fit into no minute.
 
 
 async def model(question: Question) -> AsyncIterator[str]:
@@ -74,6 +79,33 @@ async def top_up(paid: TopUp) -> None:
     await log.publish("grant", grant, event_id=f"payment/{paid.payment}")
 
 
+def seconds_until(moment: datetime) -> str:
+    return str(max(0, math.ceil(moment.timestamp() - time.time())))  # Rounding down would invite a retry too early.
+
+
+def rate_limit_headers(outcome: Union[oncelog.AsyncHold, oncelog.OverLimit]) -> dict[str, str]:
+    headers = {}
+    for meter, end in outcome.window_ends.items():
+        unit = {"rpm": "Requests", "tpm": "Tokens"}[meter]
+        headers[f"X-RateLimit-Limit-{unit}"] = str(LIMITS[meter])
+        headers[f"X-RateLimit-Remaining-{unit}"] = str(max(0, int(outcome.left[meter])))
+        headers[f"X-RateLimit-Reset-{unit}"] = seconds_until(end)
+    return headers
+
+
+def refusal(error: oncelog.OverLimit, question: Question) -> HTTPException:
+    headers = rate_limit_headers(error)
+    # This comes first, because waiting for the next minute wouldn't fill the wallet.
+    if error.balances.get("wallet", 0) < question.max_tokens:
+        return HTTPException(402, "Your balance is too low for this request. Please top it up.", headers)
+    if error.retry_at:
+        headers["Retry-After"] = seconds_until(error.retry_at)
+        return HTTPException(429, "You have reached your limit for this minute.", headers)
+    # Open holds can end at any moment, but the minute may be full too. The refusal then has its end in resets.
+    headers["Retry-After"] = seconds_until(error.resets) if error.resets else "1"
+    return HTTPException(429, "Your other requests have reserved your balance.", headers)
+
+
 # A real API would know its customer from an API key.
 @app.post("/answers")
 async def answer(
@@ -81,11 +113,9 @@ async def answer(
 ) -> StreamingResponse:
     try:
         hold = await log.hold("usage", {"customer": customer, "tokens": question.max_tokens},
-                              event_id=f"{customer}/{idempotency_key}", limits={"wallet": 0}, ttl=TTL)
+                              event_id=f"{customer}/{idempotency_key}", limits=LIMITS, ttl=TTL)
     except oncelog.OverLimit as error:
-        if error.balances.get("wallet", 0) >= question.max_tokens:
-            raise HTTPException(429, "Your other requests have reserved your balance.", {"Retry-After": "1"})
-        raise HTTPException(402, "Your balance is too low for this request. Please top it up.")
+        raise refusal(error, question)
     except oncelog.AlreadyStored:
         raise HTTPException(409, "This request has already been answered.")
     except oncelog.AlreadyHeld:
@@ -106,7 +136,7 @@ async def answer(
             except oncelog.Unavailable as error:
                 logging.error("send this event again: %s", json.dumps(error.event))
 
-    return StreamingResponse(stream(), media_type="text/plain")
+    return StreamingResponse(stream(), media_type="text/plain", headers=rate_limit_headers(hold))
 
 
 @app.get("/usage")

@@ -224,20 +224,38 @@ class PerMinute(Recipe):
         super().setUp()
         self.now, self.next = start, start + timedelta(minutes=1)
 
-    def refusal(self, estimate):
-        with self.assertRaises(oncelog.OverLimit) as refused:
-            self.call("admit", estimate)
-        return refused.exception.meter, refused.exception.resets
+    def ask(self):
+        self.call("limited_answer", "hi")
 
-    def test_both_limits_hold_until_the_next_minute(self):
-        self.call("admit", 99_000)
-        self.assertEqual(self.refusal(1001), ("tpm", self.next))
-        for _ in range(59):
-            self.call("admit", 1)
-        self.assertEqual(self.refusal(1), ("rpm", self.next))
+    def refusal(self):
+        with self.assertRaises(oncelog.OverLimit) as refused:
+            self.ask()
+        return refused.exception.meter, refused.exception.retry_at
+
+    def test_the_real_tokens_count_until_the_next_minute(self):
+        for self.spent in (1, 1, 1, 5998):
+            self.ask()
+        self.assertEqual(self.refusal(), ("tpm", self.next))
         self.now = self.next
-        self.call("admit", 100_000)
-        self.assertEqual([row["count"] for row in self.rows("rpm")], [60, 1])
+        self.ask()
+
+    def test_failures_count_as_requests(self):
+        self.during_work = lambda: 1 / 0
+        for _ in range(60):
+            self.assertRaises(ZeroDivisionError, self.ask)
+        self.assertEqual(self.refusal(), ("rpm", self.next))
+        self.assertEqual([row["sum"]["tokens"] for row in self.rows("tpm")], [0])
+
+    def test_two_calls_run_at_a_time_and_count_where_they_began(self):
+        def third_call():
+            self.now = self.next
+            self.assertEqual(self.refusal(), ("parallel", None))
+
+        steps = [self.ask, third_call, lambda: None]
+        self.during_work = lambda: steps.pop(0)()
+        self.ask()
+        self.ask()
+        self.assertEqual([row["count"] for row in self.rows("rpm")], [2, 1])
 
 
 class Notices(Recipe):

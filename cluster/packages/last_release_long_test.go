@@ -27,6 +27,8 @@ func TestTheClientsInventNothingThatTheLastReleaseLacks(t *testing.T) {
 		s.hold(4000, "r2").fails("OverLimit", "").
 			has(`{"resets":"2026-04-01T00:00:00.000Z","window_ends":{"tokens":null},"retry_at":null}`)
 		s.log.call("publish", "usage", s.usage(1), s.upTo(5000, "r3")).stores()
+		s.log.call("meter_thresholds", "tokens").ok()
+		s.log.call("set_thresholds", "tokens", with{"notices": "billing", "total": 1}).fails("Invalid", "there is no path")
 	}
 
 	e, err := oncelog.NewEvent("usage", obj{"customer": "acme", "tokens": 2})

@@ -5,6 +5,7 @@ import { get, Latest, poll } from './api.js';
 import { balanceOf, balanceTable } from './balances.js';
 import { Chart } from './chart.js';
 import { command } from './commands.js';
+import { withCommas } from './decimal.js';
 import { copy, downloadCSV } from './dialogs.js';
 import { $, facts, figure, h, put, update, walkWithArrows } from './dom.js';
 import { conditions } from './fields.js';
@@ -246,12 +247,27 @@ function overview(meter) {
       Also: alsoOf(meter).map(({ label }) => label).join(', '), By: by?.join(', '),
       'After position': grants && after !== undefined && whole(after),
       Window: window && `${window} in ${zone ?? 'UTC'}`, Keep: keep, Rows: rows && whole(rows) + (meter.rows_outdated ? ' at the last count' : ''),
+      ...thresholdFacts(meter),
       Refused: refusals(meter) + (meter.refused_holds ? ' (holds count from this node\'s start)' : ''),
     }),
     meter.warning && h('p', { class: 'care' }, `Warning: ${meter.warning}.`),
     paused && h('p', { class: 'care' }, 'This log was restored, so no rows expire until you run ', h('code', {}, 'oncelog retention confirm'), '.'),
     !ready && h('p', { class: 'none' }, failure ?? `It's counting the events from before it existed: ${percent(meter)} so far.`),
   ];
+}
+
+function thresholdFacts({ thresholds }) {
+  if (!thresholds) return {};
+  const { notices, percent: shares, total, balance, of = 'the allowances' } = thresholds;
+  const list = new Intl.ListFormat('en');
+  return {
+    Thresholds: [
+      shares && `${list.format(shares.map((share) => `${share}%`))} of ${of}`,
+      total && `a total of ${list.format(total.map(withCommas))}`,
+      balance && `a balance of ${list.format(balance.map(withCommas))}`,
+    ].filter(Boolean).join('; '),
+    Notices: h('a', { href: linkTo({ view: 'events', topic: notices }) }, notices),
+  };
 }
 
 function showControls(meter, state) {

@@ -15,3 +15,9 @@ def balance(log: oncelog.Client) -> Decimal:
 def credit(log: oncelog.Client) -> Decimal:
     print(log.meter_history("wallet", partial=True).lines[0]["credit"] + 1)  # type: ignore[operator]
     return log.meter_history("wallet").lines[0]["credit"]
+
+
+def reached(event: oncelog.Event) -> Decimal:
+    notice: oncelog.Notice = event["payload"]["notice"]
+    print(notice["balance"] < 2)  # type: ignore[operator]
+    return Decimal(notice["reached"]["percent"])

@@ -21,6 +21,7 @@ from ._queries import Totals
 from ._statements import (
     History, HistoryLine, PartialHistory, PartialHistoryLine, Statement, StatementRow, StatementTotals,
 )
+from ._thresholds import Notice, Thresholds
 from ._types import Allowance, Row
 from ._version import __version__
 
@@ -40,6 +41,7 @@ __all__ = [
     "HistoryLine",
     "Hold",
     "Invalid",
+    "Notice",
     "OverLimit",
     "PartialHistory",
     "PartialHistoryLine",
@@ -48,6 +50,7 @@ __all__ = [
     "Statement",
     "StatementRow",
     "StatementTotals",
+    "Thresholds",
     "Totals",
     "Trimmed",
     "Unauthorized",

@@ -13,6 +13,7 @@ from ._hold import AsyncHold
 from ._queries import Pages, Totals
 from ._runtime import Threads, run
 from ._statements import History, PartialHistory, Statement
+from ._thresholds import Numbers, Thresholds
 from ._types import (
     AggregateQuery, ConsumerSettings, EventsQuery, Functions, HistoryQuery, Limits, MeterQuery, Names, Payload,
     StatementQuery, Time, Where,
@@ -88,6 +89,25 @@ class Client:
         run(self._client.create_meter(
             name, topics=topics, sum=sum, by=by, where=where, window=window, zone=zone, grants=grants, after=after,
             also=also, keep=keep))
+
+    def set_thresholds(
+        self, name: str, *, notices: str, percent: Numbers | None = None, total: Numbers | None = None,
+        balance: Numbers | None = None, of: str | None = None,
+    ) -> None:
+        """Replace a meter's thresholds. When an event crosses one, a Notice is stored in the topic `notices`.
+
+        `total` is for plain meters, and `balance` for balances. On a plain meter, `percent` needs `of`, the
+        payload's field with the limit. Raises Invalid if the meter can't have these thresholds.
+        """
+        run(self._client.set_thresholds(name, notices=notices, percent=percent, total=total, balance=balance, of=of))
+
+    def remove_thresholds(self, name: str) -> None:
+        """Remove a meter's thresholds, if it has any. Its notices stay."""
+        run(self._client.remove_thresholds(name))
+
+    def meter_thresholds(self, name: str) -> Thresholds | None:
+        """Read a meter's thresholds, or return None if it has none."""
+        return run(self._client.meter_thresholds(name))
 
     def meter_totals(self, name: str, *, where: Where | None = None, **parameters: Unpack[MeterQuery]) -> Totals:
         """Read a meter's rows, with the parameters of GET /meters/{name}/totals, such as at="now" or held=True.

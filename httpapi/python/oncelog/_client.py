@@ -16,6 +16,7 @@ from ._queries import Pages, Totals, conditions, names, select
 from ._queue import Call
 from ._runtime import Runtime, Tasks
 from ._statements import History, PartialHistory, Statement, read_history, read_partial_history, read_statement
+from ._thresholds import Numbers, Thresholds, numbers, read_thresholds, thresholds_path
 from ._types import (
     AggregateQuery, ConsumerSettings, EventsQuery, Functions, HistoryQuery, Limits, MeterQuery, Names, Payload,
     StatementQuery, Time, Where,
@@ -72,6 +73,20 @@ class AsyncClient:
         while not await Call(self._nodes, "PUT", path, body).run(lambda meter: bool(loads(meter.content)["ready"])):
             await self._nodes.runtime.wait((), pause)
             pause = min(2 * pause, 1)
+
+    async def set_thresholds(
+        self, name: str, *, notices: str, percent: Numbers | None = None, total: Numbers | None = None,
+        balance: Numbers | None = None, of: str | None = None,
+    ) -> None:
+        fields = dict(notices=notices, percent=numbers(percent), total=numbers(total), balance=numbers(balance), of=of)
+        body = encode({field: value for field, value in fields.items() if value is not None})
+        await Call(self._nodes, "PUT", thresholds_path(name), body).run(read_thresholds)
+
+    async def remove_thresholds(self, name: str) -> None:
+        await Call(self._nodes, "DELETE", thresholds_path(name)).run(lambda _: None)
+
+    async def meter_thresholds(self, name: str) -> Thresholds | None:
+        return await Call(self._nodes, "GET", f"/meters/{quote(name, safe='')}").run(read_thresholds)
 
     async def meter_totals(self, name: str, *, where: Where | None = None, **parameters: Unpack[MeterQuery]) -> Totals:
         path = f"/meters/{quote(name, safe='')}/totals"

@@ -9,6 +9,7 @@ import { complete, publish, publishBatch } from "./publish.js";
 import { conditions, events, names, report, select } from "./queries.js";
 import { Call } from "./queue.js";
 import { settlementsOf } from "./settlements.js";
+import { encodeThresholds, readThresholds, thresholdsPath } from "./thresholds.js";
 import { Worker } from "./worker.js";
 /**
  * A client for a cluster. Create one, and share it.
@@ -57,6 +58,24 @@ export class Client {
         const isReady = () => new Call(this.#cluster, request).run(({ text }) => JSON.parse(text).ready);
         for (let pause = 10; (await isReady()) === false; pause = Math.min(2 * pause, 1000))
             await sleep(pause);
+    }
+    /**
+     * Replaces a meter's thresholds. When an event crosses one, a Notice is stored in the topic `notices`.
+     *
+     * Throws Invalid if the meter can't have these thresholds.
+     */
+    async setThresholds(name, thresholds) {
+        const path = thresholdsPath(name);
+        await new Call(this.#cluster, { method: "PUT", path, body: encodeThresholds(thresholds) }).run(readThresholds);
+    }
+    /** Removes a meter's thresholds, if it has any. Its notices stay. */
+    async removeThresholds(name) {
+        const path = thresholdsPath(name);
+        await new Call(this.#cluster, { method: "DELETE", path }).run(() => { });
+    }
+    /** Reads a meter's thresholds, or returns undefined if it has none. */
+    async meterThresholds(name) {
+        return new Call(this.#cluster, { method: "GET", path: `/meters/${encodeURIComponent(name)}` }).run(readThresholds);
     }
     /** Reads a meter's rows. */
     async meterTotals(name, query = {}) {

@@ -9,10 +9,11 @@ import { complete, publish, publishBatch } from "./publish.js";
 import { conditions, events, names, report, select } from "./queries.js";
 import { Call } from "./queue.js";
 import { settlementsOf } from "./settlements.js";
+import { encodeThresholds, readThresholds, thresholdsPath } from "./thresholds.js";
 import type {
   AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions,
-  MeterDefinition, MeterQuery, NewEvent, PartialHistory, PartialHistoryQuery, Payload, PublishOptions, Receipt,
-  SentEvent, Statement, StatementQuery, StoredEvent, Totals,
+  MeterDefinition, MeterQuery, NewEvent, NewThresholds, PartialHistory, PartialHistoryQuery, Payload, PublishOptions,
+  Receipt, SentEvent, Statement, StatementQuery, StoredEvent, Thresholds, Totals,
 } from "./types.js";
 import { Worker } from "./worker.js";
 
@@ -67,6 +68,27 @@ export class Client {
     const request = { method: "PUT", path: `/meters/${encodeURIComponent(name)}`, body };
     const isReady = () => new Call(this.#cluster, request).run(({ text }) => JSON.parse(text).ready);
     for (let pause = 10; (await isReady()) === false; pause = Math.min(2 * pause, 1000)) await sleep(pause);
+  }
+
+  /**
+   * Replaces a meter's thresholds. When an event crosses one, a Notice is stored in the topic `notices`.
+   *
+   * Throws Invalid if the meter can't have these thresholds.
+   */
+  async setThresholds(name: string, thresholds: NewThresholds): Promise<void> {
+    const path = thresholdsPath(name);
+    await new Call(this.#cluster, { method: "PUT", path, body: encodeThresholds(thresholds) }).run(readThresholds);
+  }
+
+  /** Removes a meter's thresholds, if it has any. Its notices stay. */
+  async removeThresholds(name: string): Promise<void> {
+    const path = thresholdsPath(name);
+    await new Call(this.#cluster, { method: "DELETE", path }).run(() => {});
+  }
+
+  /** Reads a meter's thresholds, or returns undefined if it has none. */
+  async meterThresholds(name: string): Promise<Thresholds | undefined> {
+    return new Call(this.#cluster, { method: "GET", path: `/meters/${encodeURIComponent(name)}` }).run(readThresholds);
   }
 
   /** Reads a meter's rows. */

@@ -126,6 +126,46 @@ export interface MeterDefinition {
   keep?: string | undefined;
 }
 
+export type Numbers = number | bigint | string | readonly (number | bigint | string)[];
+
+/** The body of PUT /meters/{name}/thresholds. */
+export interface NewThresholds {
+  /** The topic for the notices. */
+  notices: string;
+  /** The used share of a balance's valid allowances. On a plain meter, it needs `of`. */
+  percent?: Numbers | undefined;
+  /** Totals that a plain meter's row rises to. */
+  total?: Numbers | undefined;
+  /** Amounts that a balance falls to. */
+  balance?: Numbers | undefined;
+  /** The payload's field with the total that is 100%. */
+  of?: string | undefined;
+}
+
+/** The thresholds that a meter has. */
+export interface Thresholds extends NewThresholds {
+  percent: string[];
+  total: string[];
+  balance: string[];
+}
+
+/** The type of `event.payload.notice`. The payload also has the meter's `by` fields. */
+export interface Notice {
+  meter: string;
+  /** The furthest threshold of each kind that was crossed. */
+  reached: { percent?: string; total?: string; balance?: string };
+  /** The position of the event that crossed it. */
+  cause: number;
+  /** A plain meter's total, and the start of its window. */
+  total?: string;
+  window?: string;
+  /** How much of a balance's valid allowances is gone. */
+  used?: string;
+  /** The amount that is 100%. */
+  of?: string;
+  balance?: string;
+}
+
 export interface TotalsQuery {
   where?: Where | undefined;
   since?: Time | undefined;

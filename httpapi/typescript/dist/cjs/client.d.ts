@@ -1,5 +1,5 @@
 import { Hold } from "./hold.js";
-import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions, MeterDefinition, MeterQuery, NewEvent, PartialHistory, PartialHistoryQuery, Payload, PublishOptions, Receipt, Statement, StatementQuery, StoredEvent, Totals } from "./types.js";
+import type { AggregateQuery, ClientOptions, ConsumeOptions, Delivery, EventsOptions, History, HistoryQuery, HoldOptions, MeterDefinition, MeterQuery, NewEvent, NewThresholds, PartialHistory, PartialHistoryQuery, Payload, PublishOptions, Receipt, Statement, StatementQuery, StoredEvent, Thresholds, Totals } from "./types.js";
 /**
  * A client for a cluster. Create one, and share it.
  *
@@ -27,6 +27,16 @@ export declare class Client {
      * Throws Invalid if the meter has another definition, or can't be built.
      */
     createMeter(name: string, definition: MeterDefinition): Promise<void>;
+    /**
+     * Replaces a meter's thresholds. When an event crosses one, a Notice is stored in the topic `notices`.
+     *
+     * Throws Invalid if the meter can't have these thresholds.
+     */
+    setThresholds(name: string, thresholds: NewThresholds): Promise<void>;
+    /** Removes a meter's thresholds, if it has any. Its notices stay. */
+    removeThresholds(name: string): Promise<void>;
+    /** Reads a meter's thresholds, or returns undefined if it has none. */
+    meterThresholds(name: string): Promise<Thresholds | undefined>;
     /** Reads a meter's rows. */
     meterTotals(name: string, query?: MeterQuery): Promise<Totals>;
     /** Reads a month of a balance. */

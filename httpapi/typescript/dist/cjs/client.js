@@ -12,6 +12,7 @@ const publish_js_1 = require("./publish.js");
 const queries_js_1 = require("./queries.js");
 const queue_js_1 = require("./queue.js");
 const settlements_js_1 = require("./settlements.js");
+const thresholds_js_1 = require("./thresholds.js");
 const worker_js_1 = require("./worker.js");
 /**
  * A client for a cluster. Create one, and share it.
@@ -60,6 +61,24 @@ class Client {
         const isReady = () => new queue_js_1.Call(this.#cluster, request).run(({ text }) => JSON.parse(text).ready);
         for (let pause = 10; (await isReady()) === false; pause = Math.min(2 * pause, 1000))
             await (0, promises_1.setTimeout)(pause);
+    }
+    /**
+     * Replaces a meter's thresholds. When an event crosses one, a Notice is stored in the topic `notices`.
+     *
+     * Throws Invalid if the meter can't have these thresholds.
+     */
+    async setThresholds(name, thresholds) {
+        const path = (0, thresholds_js_1.thresholdsPath)(name);
+        await new queue_js_1.Call(this.#cluster, { method: "PUT", path, body: (0, thresholds_js_1.encodeThresholds)(thresholds) }).run(thresholds_js_1.readThresholds);
+    }
+    /** Removes a meter's thresholds, if it has any. Its notices stay. */
+    async removeThresholds(name) {
+        const path = (0, thresholds_js_1.thresholdsPath)(name);
+        await new queue_js_1.Call(this.#cluster, { method: "DELETE", path }).run(() => { });
+    }
+    /** Reads a meter's thresholds, or returns undefined if it has none. */
+    async meterThresholds(name) {
+        return new queue_js_1.Call(this.#cluster, { method: "GET", path: `/meters/${encodeURIComponent(name)}` }).run(thresholds_js_1.readThresholds);
     }
     /** Reads a meter's rows. */
     async meterTotals(name, query = {}) {

@@ -1,0 +1,23 @@
+// The thresholds of a meter, on their way to a node and back.
+import { Invalid } from "./errors.js";
+import { stringify } from "./json.js";
+/** @internal */
+export function thresholdsPath(name) {
+    // Such a name would vanish from the path, and DELETE would remove a meter that is called "thresholds".
+    if (/^[./]*$/.test(name))
+        throw new Invalid(`"${name}" isn't the name of a meter`);
+    return `/meters/${encodeURIComponent(name)}/thresholds`;
+}
+/** @internal */
+export function encodeThresholds(thresholds) {
+    const { percent = [], total = [], balance = [], ...others } = { ...thresholds };
+    return stringify({ percent: [percent].flat(), total: [total].flat(), balance: [balance].flat(), ...others });
+}
+/** @internal */
+export function readThresholds({ text }) {
+    const { name, thresholds } = JSON.parse(text);
+    // A proxy's response must not pass for a meter without thresholds.
+    if (!name)
+        throw new Error("the response isn't a meter");
+    return thresholds && { percent: [], total: [], balance: [], ...thresholds };
+}

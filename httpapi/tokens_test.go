@@ -159,7 +159,7 @@ func TestPathsNeedARight(t *testing.T) {
 		"/meters":          "read", "/meters/{name}": "read", "/meters/{name}/totals": "read", "/schemas": "admin", "/erasures": "admin",
 		"/erasures/position": "admin", "/retention/cutoff": "admin", "/meters/{name}/keep": "admin",
 		"/meters/{name}/thresholds": "admin",
-		"/meters/{name}/statement": "read", "/meters/{name}/history": "read",
+		"/meters/{name}/statement":  "read", "/meters/{name}/history": "read",
 		"/consumers": "consume", "/consumers/{name}": "consume", "/consumers/{name}/claim": "consume", "/consumers/{name}/ack": "consume",
 		"/consumers/{name}/seek": "consume", "/consumers/{name}/dead": "consume", "/consumers/{name}/dead/{id}": "consume",
 	}

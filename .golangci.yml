@@ -117,6 +117,8 @@ linters:
             - "!${config-path}/cmd/oncelog/internal/cli/*.go"
             - "!${config-path}/cmd/oncelog/internal/clitest/*.go"
             - "!${config-path}/cmd/oncelog/internal/command/**.go"
+            - "!${config-path}/cmd/oncelog/internal/definitions/*.go"
+            - "!${config-path}/cmd/oncelog/internal/preview/*.go"
             - "!${config-path}/cmd/oncelog/internal/settings/*.go"
             - "${config-path}/docs/examples/**.go"
             - "!${config-path}/docs/examples/embedded/*.go"
@@ -136,6 +138,8 @@ linters:
           files:
             - "${config-path}/cmd/oncelog/internal/cli/*.go"
             - "${config-path}/cmd/oncelog/internal/command/**.go"
+            - "${config-path}/cmd/oncelog/internal/definitions/*.go"
+            - "${config-path}/cmd/oncelog/internal/preview/*.go"
             - "!${config-path}/cmd/oncelog/internal/command/backup/*.go"
             - "!${config-path}/cmd/oncelog/internal/command/cluster/*.go"
             - "!${config-path}/cmd/oncelog/internal/command/measure/*.go"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
-	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/admin"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
@@ -126,7 +126,7 @@ func TestRetentionDryRun(t *testing.T) {
 
 	between := time.Now()
 	publishSignups(t, log, 15)
-	young, err := admin.FirstStoredSince(t.Context(), log, between, 15)
+	young, err := preview.FirstStoredSince(t.Context(), log, between, 15)
 	require.NoError(t, err)
 	require.EqualValues(t, 11, young)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node/retention"
 )
@@ -51,7 +52,7 @@ func describeKeys(ctx context.Context, c *console.Console, log *client.Client, r
 	ruleOf := finderWith(rules, rule)
 	var affected []string
 	for _, m := range meters {
-		if reaches(rule, ruleOf, m.Topics) {
+		if preview.Reaches(rule, ruleOf, m.Topics) {
 			affected = append(affected, m.Name)
 		}
 		if m.IsBalance() && ruleOf(m.Grants) == rule {

@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/textfile"
@@ -207,14 +208,6 @@ func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *cli
 	return nil
 }
 
-const (
-	// triedEvents is how many of the newest events schema set checks.
-	triedEvents = 1000
-	// searchedEvents limits how many events it reads to find them. A prefix also selects topics that
-	// have a schema of their own.
-	searchedEvents = 100 * triedEvents
-)
-
 // trySchema checks the newest events that a schema would apply to, and shows the first that don't
 // match.
 func trySchema(
@@ -228,35 +221,13 @@ func trySchema(
 	if err != nil {
 		return 0, 0, err
 	}
-	isNew := make(map[string]bool)
-	for _, other := range append(others, s) {
-		isNew[other.Topic] = other.Topic == s.Topic
-	}
-	applies := validator.NewTable(isNew)
 	out := cli.NewRows(c, cli.OutputTable, "id", "topic", "problem")
 	defer out.Flush()
-	q := oncelog.Query{Allowed: oncelog.TopicPatterns{s.Topic}, Order: oncelog.ByIDDescending, Limit: searchedEvents}
-	for r, err := range log.Events(ctx, q, oncelog.Linearizable) {
-		if err != nil {
-			return 0, 0, err
+	checked, err = preview.Schema(ctx, log, s.Topic, compiled, others, func(r *oncelog.Record, problem string) {
+		mismatches++
+		if mismatches <= cli.Screenful {
+			out.AddRow(r.ID, r.Topic, problem)
 		}
-		if !applies.Find(r.Topic) {
-			continue
-		}
-		faults, err := compiled.Check(ctx, r.Payload, validator.NewBudget(1, len(r.Payload)))
-		if err != nil {
-			return 0, 0, err
-		}
-		if len(faults) > 0 {
-			mismatches++
-			if mismatches <= cli.Screenful {
-				out.AddRow(r.ID, r.Topic, faults[0].Pointer+" "+faults[0].Detail)
-			}
-		}
-		checked++
-		if checked == triedEvents {
-			break
-		}
-	}
-	return checked, mismatches, nil
+	})
+	return checked, mismatches, err
 }

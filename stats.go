@@ -179,6 +179,9 @@ type Vitals struct {
 	Copy *CopyStatus `json:"copy,omitzero"`
 	// Conflicts is nil unless an event that the node has received in the last day was a conflict.
 	Conflicts *ConflictStatus `json:"conflicts,omitzero"`
+	// LatestKind is the number of the newest kind of command that the node knows. It grows with each feature that all
+	// nodes must have, even between releases. Version 0.8.0 and earlier versions don't report it.
+	LatestKind int `json:"latest_kind,omitzero"`
 }
 
 // ConflictStatus lists events that weren't stored, because their event_id was in use with another payload. It leaves

@@ -72,6 +72,7 @@ func (n *Node) status() membership.Status {
 	s.MemoryWarning = n.memoryWarning()
 	s.KeyWarning = n.keys.Warning()
 	s.Conflicts = n.conflicts.Recent()
+	s.LatestKind = int(raftfsm.LatestKind)
 	s.Backup = n.backupReport()
 	n.guard.Tell(&s)
 	s.Ancestors = append(s.Ancestors, own.Recovered...)

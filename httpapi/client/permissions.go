@@ -16,10 +16,24 @@ import (
 // Reads leave out the events of other topics without an error. If the cluster needs a token and the node
 // doesn't know this one, the error is an [oncelog.ErrUnauthorized].
 func (c *Client) AllowedTopics(ctx context.Context) (oncelog.TopicPatterns, error) {
-	var session struct {
-		Can    []access.Right        `json:"can"`
-		Topics oncelog.TopicPatterns `json:"topics"`
-	}
+	session, err := c.permissions(ctx)
+	return session.Topics, err
+}
+
+// Rights returns what the client may do. [access.Admin] includes every other right, even one that isn't listed. The
+// errors are those of [Client.AllowedTopics].
+func (c *Client) Rights(ctx context.Context) ([]access.Right, error) {
+	session, err := c.permissions(ctx)
+	return session.Can, err
+}
+
+type permissions struct {
+	Can    []access.Right        `json:"can"`
+	Topics oncelog.TopicPatterns `json:"topics"`
+}
+
+func (c *Client) permissions(ctx context.Context) (permissions, error) {
+	var session permissions
 	err := c.do(ctx, request{method: http.MethodGet, path: "/session"}, func(text []byte) error {
 		if err := json.Unmarshal(text, &session); err != nil {
 			return fmt.Errorf("%w: %w", wire.ErrAnswer, err)
@@ -27,11 +41,11 @@ func (c *Client) AllowedTopics(ctx context.Context) (oncelog.TopicPatterns, erro
 		return nil
 	})
 	if err != nil {
-		return session.Topics, err
+		return session, err
 	}
 	// The node responds to an unknown token with no rights and no topics, which must not pass for "no limit".
 	if len(session.Can) == 0 {
-		return session.Topics, fmt.Errorf("%w: the node doesn't know the token", oncelog.ErrUnauthorized)
+		return session, fmt.Errorf("%w: the node doesn't know the token", oncelog.ErrUnauthorized)
 	}
-	return session.Topics, nil
+	return session, nil
 }

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
 
@@ -87,6 +88,12 @@ assert m.version("oncelog") == oncelog.__version__ and "LICENSE" in [file.name f
 
 			require.NoError(t, os.WriteFile(dir+"/test_readme.py", []byte(testOf(t, page, "python")), 0o600))
 			require.Contains(t, run(t, dir, append(outside(n), binary(t)), installed, "-m", "pytest", "test_readme.py"), "1 passed")
+			require.NoError(t, os.CopyFS(dir+"/defined", fstest.MapFS{
+				"pytest.ini": {Data: []byte("[pytest]\noncelog_apply = d.toml")},
+				"d.toml":     {Data: []byte("meter.m.topic = 'a'")},
+				"test_it.py": {Data: []byte("import httpx\ndef test(oncelog_node): httpx.get(oncelog_node.url + '/meters/m').raise_for_status()")},
+			}))
+			require.Contains(t, run(t, dir, append(outside(n), binary(t)), installed, "-m", "pytest", "defined"), "1 passed")
 
 			// The first guide says that a second run is refused.
 			page = document(t, "docs/getting-started.md")

@@ -2,6 +2,7 @@ package packages
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -64,5 +65,22 @@ console.log(await startNode().then((node) => node.url, String));`},
 		require.Empty(t, left)
 		require.Regexp(t, "can't run .*/releases", run(t, "", environment("ONCELOG_BINARY="+dir+"/none"), command...))
 		require.Contains(t, run(t, "", environment("ONCELOG_BINARY=false"), command...), "has started no node")
+	}
+}
+
+func TestANodeForTestsStartsWithItsDefinitions(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "my definitions.toml")
+	require.NoError(t, os.WriteFile(file, []byte("[meter.calls]\ntopic = ['call']"), 0o600))
+	for language, args := range map[string][]string{
+		"python": {"-c", `import httpx, oncelog, pathlib, sys
+with oncelog.testing.Node(apply=pathlib.Path(sys.argv[1])) as node: print(httpx.get(node.url + "/meters").text)`},
+		"node": {"--input-type=module", "--eval", `import { startNode } from "../../httpapi/typescript/dist/testing.js";
+const node = await startNode({ apply: process.argv[1] });
+console.log(await (await fetch(node.url + "/meters")).text());
+await node.stop();`},
+	} {
+		command := append([]string{program(t, language)}, args...)
+		require.Contains(t, run(t, "", environment(binary(t)), append(command, file)...), `"name":"calls"`)
 	}
 }

@@ -3,6 +3,7 @@
 // It writes data to standard output, and progress and other messages to standard error. The exit
 // status is 0 for success, 1 for a failure or a failed verification, and 2 for invalid arguments.
 // "oncelog serve" exits with 78 if it has a configuration file and its settings are invalid.
+// "oncelog apply --check" exits with 3 if the cluster differs from the file.
 //
 // The commands are in internal/command, which has a folder for each family.
 package main

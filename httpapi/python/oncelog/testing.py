@@ -9,16 +9,20 @@ from ._errors import Error
 
 
 class Node:
-    """An empty node at `url`. It ends with stop(), with its `with` block, or with this process."""
+    """An empty node at `url`. It ends with stop(), with its `with` block, or with this process.
 
-    def __init__(self) -> None:
+    `apply` names a file for "oncelog apply", whose definitions the node starts with.
+    """
+
+    def __init__(self, *, apply: str | os.PathLike[str] | None = None) -> None:
+        flags = [] if apply is None else ["--apply", os.fspath(apply)]
         binary = os.environ.get("ONCELOG_BINARY") or "oncelog"
         advice = (
             "get the current program from https://github.com/oncelog/oncelog/releases, "
             "and put it on the PATH or name it in ONCELOG_BINARY")
         try:
             self._process = subprocess.Popen(
-                [binary, "serve", "--temporary"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+                [binary, "serve", "--temporary", *flags], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         except OSError as error:
             raise Error(f"can't run {binary}: {error.strerror}; {advice}") from None
         assert self._process.stdout

@@ -6,9 +6,10 @@ import { OncelogError } from "./errors.js";
 const ADVICE = "get the current program from https://github.com/oncelog/oncelog/releases, " +
     "and put it on the PATH or name it in ONCELOG_BINARY";
 /** Starts an empty node. It ends with stop(), or with this process. */
-export async function startNode() {
+export async function startNode({ apply } = {}) {
+    const flags = apply === undefined ? [] : ["--apply", apply];
     const binary = process.env.ONCELOG_BINARY || "oncelog";
-    const child = spawn(binary, ["serve", "--temporary"], { stdio: ["pipe", "pipe", "inherit"] });
+    const child = spawn(binary, ["serve", "--temporary", ...flags], { stdio: ["pipe", "pipe", "inherit"] });
     await once(child, "spawn").catch((error) => {
         throw new OncelogError(`can't run ${binary}: ${error.code}; ${ADVICE}`);
     });

@@ -13,10 +13,16 @@ export interface TestNode {
   readonly stop: () => Promise<void>;
 }
 
+export interface TestNodeOptions {
+  /** The path of a file for "oncelog apply", whose definitions the node starts with. */
+  readonly apply?: string;
+}
+
 /** Starts an empty node. It ends with stop(), or with this process. */
-export async function startNode(): Promise<TestNode> {
+export async function startNode({ apply }: TestNodeOptions = {}): Promise<TestNode> {
+  const flags = apply === undefined ? [] : ["--apply", apply];
   const binary = process.env.ONCELOG_BINARY || "oncelog";
-  const child = spawn(binary, ["serve", "--temporary"], { stdio: ["pipe", "pipe", "inherit"] });
+  const child = spawn(binary, ["serve", "--temporary", ...flags], { stdio: ["pipe", "pipe", "inherit"] });
   await once(child, "spawn").catch((error) => {
     throw new OncelogError(`can't run ${binary}: ${error.code}; ${ADVICE}`);
   });

@@ -39,11 +39,14 @@ import (
 // example is a block of commands, followed by the block of their output.
 var example = regexp.MustCompile("(?s)```sh\n([^`]*)```\n```text\n([^`]*)```")
 
+// savedFile is a TOML file that a document asks its reader to create.
+var savedFile = regexp.MustCompile("Save this as `([^`]+)`:\n\n```toml\n([^`]*)```")
+
 // On a new cluster, the commands in a document print the output below them, in this order.
 func TestCommandsOfTheDocuments(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for _, name := range []string{"theory.md", "meters.md", "retention.md", "keys.md", "notices.md"} {
+	for _, name := range []string{"theory.md", "meters.md", "retention.md", "keys.md", "notices.md", "definitions.md"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testenv.SkipShort(t)
@@ -93,6 +96,9 @@ func requireCommandsWork(t *testing.T, document string, ports *strings.Replacer,
 	require.NoError(t, err)
 	require.NoError(t, os.Mkdir(filepath.Join(here, "bin"), 0o700))
 	require.NoError(t, os.Symlink(program, filepath.Join(here, "bin", "oncelog")))
+	for _, file := range savedFile.FindAllStringSubmatch(string(text), -1) {
+		require.NoError(t, os.WriteFile(filepath.Join(here, file[1]), []byte(file[2]), 0o600))
+	}
 	environment := append(os.Environ(), ports.Replace("ONCELOG_TARGETS=http://127.0.0.1:8080"))
 	for _, e := range examples {
 		prepare(e[1])

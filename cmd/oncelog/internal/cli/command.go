@@ -11,6 +11,8 @@ const (
 	ExitGood   = 0
 	ExitFailed = 1
 	ExitUsage  = 2
+	// ExitDiffers is the status of "oncelog apply --check" for a cluster that differs from the file.
+	ExitDiffers = 3
 	// ExitConfig is the status of a node with invalid settings, if it has a configuration file.
 	// Restarting it would be useless. A missing file doesn't count, because it may still appear.
 	// Go's panics exit with 2, so 2 can't have this meaning. It is EX_CONFIG in sysexits.h.

@@ -4,6 +4,7 @@
 // Each family of commands has a package below this one, and package cli has what they share:
 //
 //	admin         status, health, leave, unfence, dismiss, retention, schema
+//	apply         apply, definitions
 //	auth          secret, token
 //	backup        backup save, nightly, inspect, restore
 //	cluster       cluster

@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/admin"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/apply"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/auth"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/backup"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/cluster"
@@ -59,6 +60,9 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	} else {
 		c.Say("oncelog: %v", err)
 	}
+	if errors.Is(err, apply.ErrDiffers) {
+		return cli.ExitDiffers
+	}
 	if cli.IsOutOfTime(err) {
 		c.Say("the node's certificate has ended, or a clock is wrong: run NTP on this machine and on the nodes")
 	} else if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
@@ -95,7 +99,7 @@ publish it.
 
 The exit status is 0 for success, 1 for a failure or a failed check, and 2 for
 invalid usage. "oncelog serve" exits with 78 if it has a configuration file and
-its settings are invalid.`,
+its settings are invalid. "oncelog apply --check" exits with 3 for a difference.`,
 		Version: version.Current().Version,
 		Example: `  oncelog cluster                      start three nodes on this machine
   oncelog demo                         kill the leader of a cluster under load
@@ -120,6 +124,7 @@ its settings are invalid.`,
 	addGroup(root, "Operate a cluster:",
 		admin.NewStatusCommand(c), admin.NewHealthCommand(), admin.NewLeaveCommand(c),
 		admin.NewUnfenceCommand(c), admin.NewDismissCommand(c), admin.NewSchemaCommand(c), admin.NewRetentionCommand(c),
+		apply.NewCommand(c), apply.NewDefinitionsCommand(c),
 		serve.NewDoctorCommand(c), serve.NewConfigCommand(c), serve.NewDrainJournalCommand(c),
 		consume.NewConsumersCommand(c), erase.NewCommand(c), erase.NewErasuresCommand(c),
 		auth.NewSecretCommand(c), auth.NewTokenCommand(c), backups)

@@ -43,8 +43,11 @@ func DurationVar(flags *pflag.FlagSet, p *time.Duration, name string, value time
 
 // SecondsVar defines a flag with a duration in whole seconds.
 func SecondsVar(flags *pflag.FlagSet, p *time.Duration, name, usage string) {
-	flags.Var(durationValue{p, true}, name, usage)
+	flags.Var(Seconds(p), name, usage)
 }
+
+// Seconds returns the value of a flag with a duration in whole seconds.
+func Seconds(p *time.Duration) pflag.Value { return durationValue{p, true} }
 
 // Type implements [pflag.Value].
 func (durationValue) Type() string { return "duration" }

@@ -40,7 +40,7 @@ func Apply(flags *pflag.FlagSet) ([]inbox.Inbox, error) {
 		}
 		// A variable without a flag may be for another command or program. For example, Kubernetes
 		// sets some for every service.
-		if f := flags.Lookup(name); f != nil && !f.Changed && name != TemporaryFlag {
+		if f := flags.Lookup(name); f != nil && !f.Changed && !isForTests(name) {
 			if err := set(f, value, variable, variable); err != nil {
 				return nil, cli.Usagef("%s %q: %w", variable, value, err)
 			}
@@ -77,7 +77,7 @@ func ApplyFile(flags *pflag.FlagSet, path string) ([]inbox.Inbox, error) {
 	delete(file.settings, InboxTable)
 	for _, name := range slices.Sorted(maps.Keys(file.settings)) {
 		f := flags.Lookup(name)
-		if f == nil || name == ConfigFlag || name == TemporaryFlag || name == "help" {
+		if f == nil || name == ConfigFlag || isForTests(name) || name == "help" {
 			return nil, file.wrong(name, "unknown setting %q; %s", name, advice(flags, name))
 		}
 		if f.Changed {
@@ -93,7 +93,7 @@ func ApplyFile(flags *pflag.FlagSet, path string) ([]inbox.Inbox, error) {
 
 // advice suggests the setting that the user probably meant, or else lists all settings.
 func advice(flags *pflag.FlagSet, name string) string {
-	known := cli.FlagNames(flags, ConfigFlag, TemporaryFlag, "help")
+	known := cli.FlagNames(flags, ConfigFlag, TemporaryFlag, ApplyFlag, "help")
 	if near := cli.Similar(strings.ReplaceAll(name, "_", "-"), append(known, InboxTable)); len(near) > 0 {
 		return fmt.Sprintf("did you mean %s?", strings.Join(near, " or "))
 	}
@@ -258,6 +258,11 @@ func PlaceOf(flags *pflag.FlagSet, name string) string {
 
 // TemporaryFlag only works on the command line, so that no stray variable makes a node discard its data.
 const TemporaryFlag = "temporary"
+
+// ApplyFlag names the definitions of a temporary node, so it isn't a setting either.
+const ApplyFlag = "apply"
+
+func isForTests(flag string) bool { return flag == TemporaryFlag || flag == ApplyFlag }
 
 // IsTemporary reports whether the command line has --temporary.
 func IsTemporary(flags *pflag.FlagSet) bool {

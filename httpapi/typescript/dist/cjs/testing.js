@@ -9,9 +9,10 @@ const errors_js_1 = require("./errors.js");
 const ADVICE = "get the current program from https://github.com/oncelog/oncelog/releases, " +
     "and put it on the PATH or name it in ONCELOG_BINARY";
 /** Starts an empty node. It ends with stop(), or with this process. */
-async function startNode() {
+async function startNode({ apply } = {}) {
+    const flags = apply === undefined ? [] : ["--apply", apply];
     const binary = process.env.ONCELOG_BINARY || "oncelog";
-    const child = (0, node_child_process_1.spawn)(binary, ["serve", "--temporary"], { stdio: ["pipe", "pipe", "inherit"] });
+    const child = (0, node_child_process_1.spawn)(binary, ["serve", "--temporary", ...flags], { stdio: ["pipe", "pipe", "inherit"] });
     await (0, node_events_1.once)(child, "spawn").catch((error) => {
         throw new errors_js_1.OncelogError(`can't run ${binary}: ${error.code}; ${ADVICE}`);
     });

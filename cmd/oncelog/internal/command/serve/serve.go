@@ -20,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/version"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/definitions"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/settings"
 	"github.com/oncelog/oncelog/httpapi"
@@ -41,6 +42,8 @@ type Options struct {
 	config    string
 	logLevel  string
 	logFormat string
+	// definitions has the file of --apply, or is nil.
+	definitions *definitions.File
 }
 
 // The formats of the node's output.
@@ -64,13 +67,17 @@ variables override the file.
 
 With --temporary, the node is for a test. It uses free loopback ports and a new
 directory, ignores ONCELOG_* variables, and prints {"url":"..."} when it's
-ready. When its standard input closes, it stops and removes the directory.`,
+ready. When its standard input closes, it stops and removes the directory. With
+--apply, it first sets the definitions of a file, like "oncelog apply".`,
 		Example: `  oncelog serve
   oncelog serve --name n1 --bootstrap-expect 3 --join 127.0.0.1:7947,127.0.0.1:7948`,
 		Args: cli.MaxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.node.Temporary {
 				return serveTemporary(cmd.Context(), c, &o, cmd.Flags())
+			}
+			if cmd.Flags().Changed(settings.ApplyFlag) {
+				return cli.Usagef(`--apply needs --temporary; for any other node, run "oncelog apply"`)
 			}
 			if err := o.complete(cmd.Flags()); err != nil {
 				return err
@@ -81,6 +88,7 @@ ready. When its standard input closes, it stops and removes the directory.`,
 	o.Declare(cmd.Flags())
 	cmd.Flags().BoolVar(&o.node.Temporary, settings.TemporaryFlag, false,
 		"run a node for a test, and remove its data at the end")
+	cmd.Flags().String(settings.ApplyFlag, "", "with --temporary: start with the definitions in this `file`")
 	return cmd
 }
 
@@ -246,7 +254,7 @@ func serve(ctx context.Context, c *console.Console, o Options) error {
 	}
 	url := o.security.scheme() + "://" + n.Addr()
 	if o.node.Temporary {
-		return runTemporary(ctx, c, n, url)
+		return runTemporary(ctx, c, n, url, o.definitions)
 	}
 	if o.logFormat == logJSON {
 		o.node.Logger.Info("serving", "name", o.node.Name, "api", url, "data", o.node.DataDir)

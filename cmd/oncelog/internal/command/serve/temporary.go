@@ -5,13 +5,13 @@ import (
 	"errors"
 	"io"
 	"os"
-	"sync"
 	"time"
 
 	"github.com/spf13/pflag"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/definitions"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/settings"
 	"github.com/oncelog/oncelog/node"
 )
@@ -30,6 +30,11 @@ func serveTemporary(ctx context.Context, c *console.Console, o *Options, flags *
 	}
 	if err := cli.CheckEmpty(flags); err != nil {
 		return err
+	}
+	if path := flags.Lookup(settings.ApplyFlag).Value.String(); path != "" {
+		if o.definitions, err = definitions.Read(path); err != nil {
+			return cli.UsageError{Err: err}
+		}
 	}
 	const freePort = "127.0.0.1:0"
 	o.node.RaftAddr, o.node.GossipAddr = freePort, freePort
@@ -58,24 +63,48 @@ func serveTemporary(ctx context.Context, c *console.Console, o *Options, flags *
 	return serve(ctx, c, *o)
 }
 
-// runTemporary runs a node, and prints its URL once it accepts events.
-func runTemporary(ctx context.Context, c *console.Console, n *node.Node, url string) error {
-	var announcing sync.WaitGroup
-	defer announcing.Wait()
+// runTemporary runs a node, and prints its URL once it accepts events and has the definitions, which may be nil.
+func runTemporary(ctx context.Context, c *console.Console, n *node.Node, url string, file *definitions.File) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	announcing.Go(func() {
-		for ctx.Err() == nil {
-			if n.Ready(ctx) == nil {
-				c.Print(`{"url":%q}`, url)
-				return
-			}
-			time.Sleep(2 * time.Millisecond)
+	ended := make(chan error, 1)
+	go func() {
+		defer stop()
+		ended <- n.Run(ctx)
+	}()
+	switch err := prepare(ctx, c, n, file); {
+	case err == nil:
+		c.Print(`{"url":%q}`, url)
+	// After the URL, closing the input is the usual way to stop the node, and needs no message.
+	case errors.Is(context.Cause(ctx), errInputClosed):
+		c.Say("%v", errInputClosed)
+	case ctx.Err() == nil:
+		stop()
+		return errors.Join(err, <-ended)
+	}
+	return <-ended
+}
+
+// prepare waits until a new node is ready, and applies the definitions.
+func prepare(ctx context.Context, c *console.Console, n *node.Node, file *definitions.File) error {
+	for n.Ready(ctx) != nil {
+		if ctx.Err() != nil {
+			return ctx.Err()
 		}
-		// After the URL, closing the input is the usual way to stop the node, and needs no message.
-		if errors.Is(context.Cause(ctx), errInputClosed) {
-			c.Say("%v", errInputClosed)
-		}
-	})
-	return n.Run(ctx)
+		time.Sleep(2 * time.Millisecond)
+	}
+	if file == nil {
+		return nil
+	}
+	log, err := n.Client()
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	plan, err := definitions.NewPlan(ctx, log, file)
+	if err != nil {
+		return err
+	}
+	const allowLoss = true // The node has nothing to lose.
+	return plan.Apply(ctx, c, log, allowLoss)
 }

@@ -1,0 +1,190 @@
+package definitions
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster/clustertest"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/node"
+	"github.com/oncelog/oncelog/node/retention"
+	"github.com/oncelog/oncelog/node/testenv"
+)
+
+func startNode(t *testing.T) *client.Client {
+	testenv.SkipShort(t)
+	return clustertest.Start(t, clustertest.WithNodes(1)).Client()
+}
+
+func silent() *console.Console { return console.New(nil, io.Discard, io.Discard) }
+
+func apply(ctx context.Context, log *client.Client, f *File, allowLoss bool) error {
+	p, err := NewPlan(ctx, log, f)
+	if err != nil {
+		return err
+	}
+	return p.Apply(ctx, silent(), log, allowLoss)
+}
+
+func planOf(t *testing.T, log *client.Client, text string) *Plan {
+	p, err := NewPlan(t.Context(), log, fileOf(t, text))
+	require.NoError(t, err)
+	return p
+}
+
+// publish stores ten events in each topic.
+func publish(t *testing.T, log *client.Client, topics ...string) {
+	var events []oncelog.Event
+	for i := range 10 * len(topics) {
+		events = append(events, oncelog.Event{
+			Topic: topics[i/10], EventID: fmt.Sprint(i), Timestamp: time.Now(), Source: "test", Payload: []byte(`{"n":1}`),
+		})
+	}
+	_, err := log.PublishBatch(t.Context(), events)
+	require.NoError(t, err)
+}
+
+// trap interrupts one PUT, before or after its effect.
+type trap struct {
+	hasEffect bool
+	// The trap closes sprung when it has a request, and the test closes released to abort that request.
+	sprung, released chan struct{}
+}
+
+func withTraps(next *atomic.Pointer[trap]) clustertest.Option {
+	return clustertest.WithConfig(func(c *node.Config) {
+		c.Middleware = func(api http.Handler) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				var caught *trap
+				if r.Method == http.MethodPut {
+					caught = next.Swap(nil)
+				}
+				if caught == nil {
+					api.ServeHTTP(w, r)
+					return
+				}
+				if caught.hasEffect {
+					api.ServeHTTP(httptest.NewRecorder(), r)
+				}
+				close(caught.sprung)
+				<-caught.released
+				panic(http.ErrAbortHandler)
+			})
+		}
+	})
+}
+
+// Each step is interrupted twice: the command dies before its request arrives, and then dies together with the leader
+// before it gets the response.
+func TestRepeatingFinishesAfterAKillAtEachStep(t *testing.T) {
+	t.Parallel()
+	testenv.Slow(t)
+	const before = `
+		meter.old = {topic = "*", window = "day", keep = "2d"}
+		consumer.old = {topic = "logs.*", where = "n=1"}
+		retention."*".max-events = 10`
+	const after = `
+		schema."*".json = "false"
+		schema."logs.*".json = "true"
+		meter.old = {topic = "*", window = "day", keep = "3d"}
+		meter.new = {topic = "logs.*", sum = "n"}
+		consumer.old = {topic = "logs.*", where = "n=1", lease = "1m"}
+		consumer.new = {}
+		retention."*".max-events = 20
+		retention."logs.audit".forever = true`
+	var next atomic.Pointer[trap]
+	c := clustertest.Start(t, withTraps(&next))
+	log, file := c.Client(), fileOf(t, after)
+	require.NoError(t, apply(t.Context(), log, fileOf(t, before), true))
+	publish(t, log, "logs.web", "logs.audit")
+
+	interrupt := func(hasEffect bool) {
+		caught := &trap{hasEffect, make(chan struct{}), make(chan struct{})}
+		next.Store(caught)
+		defer close(caught.released)
+		ctx, kill := context.WithCancel(t.Context())
+		defer kill()
+		ended := make(chan error, 1)
+		go func() { ended <- apply(ctx, log, file, false) }()
+		select {
+		case <-caught.sprung:
+			kill()
+			require.Error(t, <-ended)
+		case err := <-ended:
+			t.Fatalf("the command has sent nothing: %v", err)
+		}
+	}
+	steps, kills := planOf(t, log, after).Changes(), 0
+	for ; planOf(t, log, after).Differs(); kills++ {
+		require.Less(t, kills, 5*steps, "the command makes no progress")
+		interrupt(false)
+		interrupt(true)
+		leader := c.Leader()
+		c.Crash(leader)
+		c.Restart(leader)
+
+		s, err := readDefinitions(t.Context(), log)
+		require.NoError(t, err)
+		require.NotEqualValues(t, 20, retention.Finder(s.rules)("logs.audit").MaxEvents)
+		require.False(t, len(s.schemas) == 1 && s.schemas[0].Topic == "*", "logs.* is rejected")
+		require.True(t, len(s.rules) == 1 || s.meter("new").Ready, "a rule came before the meter had counted")
+		for _, consumer := range s.consumers {
+			require.Zero(t, consumer.Done)
+		}
+	}
+	t.Logf("%d steps, %d kills of the command, and %d of the leader", steps, 2*kills, kills)
+	require.GreaterOrEqual(t, kills, strings.Count(after, "\n"))
+	require.Len(t, c.Events(), 20)
+	for _, name := range []string{"old", "new"} {
+		totals, err := log.MeterTotals(t.Context(), name, oncelog.MeterQuery{}, oncelog.Linearizable)
+		require.NoError(t, err)
+		require.EqualValues(t, 20, totals.Count)
+	}
+}
+
+func TestThePreviewConsidersTheWholeFileAndALossStopsEverything(t *testing.T) {
+	t.Parallel()
+	log := startNode(t)
+	publish(t, log, "a", "b")
+	const text = `
+		schema."*".json = '{"required": ["usd"]}'
+		schema.a.json = "true"
+		meter.m.topic = "a"
+		retention."*".max-events = 3
+		retention.a.forever = true`
+	p := planOf(t, log, text)
+	require.Equal(t, "create a accepts 10 recent events; "+
+		"LOSS * rejects 10 of 10 recent events, such as event 20: /payload/usd is required; "+
+		"create m counts 10 stored events; create a keeps all events; LOSS * max-events 3, removes about 7 events now", outline(p))
+	require.EqualError(t, p.Apply(t.Context(), silent(), log, false), "--allow-loss is needed for 2 changes")
+	require.Equal(t, outline(p), outline(planOf(t, log, text)))
+}
+
+func TestAStepThatHasBecomeALossIsNotTaken(t *testing.T) {
+	t.Parallel()
+	log := startNode(t)
+	require.NoError(t, log.SetRetention(t.Context(), oncelog.RetentionRule{MaxEvents: 1}))
+	p := planOf(t, log, "retention.a.max-events = 2")
+	require.NoError(t, log.SetRetention(t.Context(), oncelog.RetentionRule{MaxEvents: 3}))
+	require.ErrorContains(t, p.Apply(t.Context(), silent(), log, false), "has changed in the meantime")
+}
+
+func TestASelectionCountsAsAWhole(t *testing.T) {
+	t.Parallel()
+	log := startNode(t)
+	for _, text := range []string{"consumer.c = {topic = 'a', where = 'n=1', attempts = 3}", "consumer.c = {source = 's', attempts = 0}"} {
+		require.NoError(t, apply(t.Context(), log, fileOf(t, text), true))
+		require.Empty(t, outline(planOf(t, log, text)))
+	}
+}

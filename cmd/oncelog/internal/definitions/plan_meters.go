@@ -1,0 +1,152 @@
+package definitions
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/raftfsm/query"
+)
+
+// newKeep is the keep of an existing meter.
+type newKeep string
+
+func (p *Plan) planMeters() {
+	// A balance without a position must be the first one with its grants, wherever the file lists it.
+	for _, hasPosition := range []bool{false, true} {
+		for _, m := range p.file.meters {
+			if hasPosition == (m.want.After != nil) {
+				p.planMeter(m)
+			}
+		}
+	}
+}
+
+func (p *Plan) planMeter(m listed[oncelog.Meter]) {
+	has := p.state.meter(m.name)
+	if has == nil {
+		p.planNewMeter(m)
+		return
+	}
+	switch changed := differences(meterKeys, definitionOf(has.Meter), definitionOf(m.want)); {
+	case len(changed) > 0:
+		remedy := "add a second meter with a new name"
+		if removed := p.state.removed[m.name]; removed > 0 {
+			remedy += ", which would lack " + english.Count(removed, "event") + " that retention has removed"
+		}
+		p.refuse(m.table, changed[0].key, "a meter's definition can't change (%s); %s", describe(changed), remedy)
+	case has.Failure != "":
+		p.refuse(m.table, "", "%s", has.Failure)
+	case !has.Ready:
+		p.add(m.table, Step{Action: Wait, Detail: "is still counting stored events"})
+	}
+}
+
+// definitionOf returns the part of a valid meter that never changes, in one spelling.
+func definitionOf(m oncelog.Meter) oncelog.Meter {
+	m.Topics = asSet(m.Topics)
+	m.Where = asSet(query.Canonical(m.Where))
+	m.Window, _ = query.MeterWindow(m.Window)
+	if zone, err := query.LoadZone(m.Zone); err == nil {
+		m.Zone = zone.String()
+	}
+	m.Keep, m.After = "", nil
+	return m
+}
+
+func (p *Plan) planNewMeter(m listed[oncelog.Meter]) {
+	p.Problems = append(p.Problems, m.blame(checkMeter(m.want, true))...)
+	p.doubtKeep(m)
+	if m.want.IsBalance() {
+		p.checkNewBalance(m)
+	}
+	var stored uint64
+	for _, t := range p.state.stats.Topics {
+		if m.want.AllTopics().Match(t.Topic) {
+			stored += t.Retained
+		}
+	}
+	step := Step{Action: Create, sets: m.want}
+	switch {
+	case stored == 0:
+	case !m.want.IsBalance():
+		step.Detail = "counts " + english.Count(stored, "stored event")
+	case m.want.After == nil:
+		step.Detail = "only counts new events"
+	default:
+		step.Detail = fmt.Sprintf("counts the stored events after position %d", *m.want.After)
+	}
+	if removed := p.state.removed[m.name]; removed > 0 && !m.want.IsBalance() {
+		p.warn(m.table, "", "it will lack %s that retention has removed", english.Count(removed, "event"))
+	}
+	p.add(m.table, step)
+}
+
+// checkNewBalance finds the reasons for which a node would reject a balance.
+func (p *Plan) checkNewBalance(m listed[oncelog.Meter]) {
+	const remedy = "choose a new topic, or add after = 0 to build the balance from all stored events"
+	grants := m.want.Grants
+	topic := find(p.state.stats.Topics, func(t oncelog.TopicStats) bool { return t.Topic == grants })
+	isTaken := slices.ContainsFunc(p.plannedMeters(), func(other oncelog.Meter) bool { return other.Grants == grants })
+	switch {
+	case topic != nil && !topic.KeyHorizon.IsZero():
+		p.refuse(m.table, "grants", "keys of the topic %q have expired, so a grant could count twice; choose a new topic", grants)
+	case m.want.After != nil && p.state.removed[m.name] > 0:
+		p.refuse(m.table, "after", "retention has removed some of its events after position %d; "+
+			"choose a later position, or leave after out and choose a new topic for the grants", *m.want.After)
+	case m.want.After != nil:
+		p.needPosition(m.table, *m.want.After)
+	case isTaken:
+		p.refuse(m.table, "grants", "another balance gets its grants from the topic %q; %s", grants, remedy)
+	case topic != nil:
+		p.refuse(m.table, "grants", "the topic %q has already had events; %s", grants, remedy)
+	}
+}
+
+// plannedMeters returns the meters that exist after the steps so far.
+func (p *Plan) plannedMeters() (all []oncelog.Meter) {
+	for _, m := range p.state.meters {
+		all = append(all, m.Meter)
+	}
+	for _, s := range p.Steps {
+		if m, ok := s.sets.(oncelog.Meter); ok {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// planKeep changes the keep of an existing meter. A new meter gets its keep when it's created, and has no rows to lose.
+func (p *Plan) planKeep(m listed[oncelog.Meter]) {
+	has := p.state.meter(m.name)
+	if has == nil || m.want.Keep == "" || keepOf(has.Meter) == keepOf(m.want) {
+		return
+	}
+	p.needAdmin(m.table, "keep")
+	p.needNoPause(m.table, "keep")
+	p.doubtKeep(m)
+	step := Step{Action: Change, Loss: isTighter(keepOf(has.Meter), keepOf(m.want)), sets: newKeep(m.want.Keep), isLate: true}
+	step.Detail = fmt.Sprintf("keep %s to %s", cmp.Or(has.Keep, oncelog.KeepForever), m.want.Keep)
+	if step.Loss {
+		step.Detail += ", removes older rows"
+	}
+	p.add(m.table, step)
+}
+
+// keepOf returns how long a valid meter keeps its rows, or 0 for forever.
+func keepOf(m oncelog.Meter) time.Duration {
+	keep, _ := query.ParseDuration(m.Keep)
+	return keep
+}
+
+// doubtKeep warns about a keep in minutes, unless the windows are shorter than a day.
+func (p *Plan) doubtKeep(m listed[oncelog.Meter]) {
+	length, err := query.ParseDuration(m.want.Window)
+	isShort := m.want.Window == "minute" || m.want.Window == "hour" || err == nil && length < 24*time.Hour
+	if !isShort {
+		p.doubtMinutes(m.table, "keep")
+	}
+}

@@ -1,0 +1,125 @@
+package definitions
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/node/retention"
+)
+
+// maxRules is raftfsm.MaxRules, which clients can't import.
+const maxRules = 1000
+
+func ruleName(r oncelog.RetentionRule) string { return cmp.Or(r.Topic, defaultRule) }
+
+func (p *Plan) planRule(r listed[oncelog.RetentionRule]) {
+	has := find(p.state.rules, func(has oncelog.RetentionRule) bool { return has.Topic == r.want.Topic })
+	if has != nil && !has.Literal && len(differences(ruleKeys, *has, r.want)) == 0 {
+		return
+	}
+	// A new rule takes its topics from a more general rule, so that rule decides whether they lose anything. A literal
+	// rule only covers one topic of the prefix that replaces it, so both comparisons count there.
+	patterns := slices.DeleteFunc(slices.Clone(p.state.rules), func(r oncelog.RetentionRule) bool { return r.Literal })
+	followed := retention.Finder(patterns)(r.name)
+	step := Step{Action: Create, Loss: keepsLess(followed, r.want), sets: r.want, isLate: true}
+	if has != nil {
+		step.Action = Change
+		step.Loss = step.Loss || keepsLess(*has, r.want)
+	}
+	step.Detail = cmp.Or(describe(differences(ruleKeys, followed, r.want)), "the same limits as before")
+	if r.want.Forever {
+		step.Detail = "keeps all events"
+	}
+	p.add(r.table, step)
+
+	p.needAdmin(r.table, "")
+	p.needNoPause(r.table, "")
+	if r.want.KeepKeys > 0 {
+		p.needUpgrade(r.table, "keep-keys")
+	}
+	if strings.Contains(strings.TrimSuffix(r.name, "*"), "*") {
+		p.warn(r.table, "", "a * only stands for other text at the end, so this rule is for a single topic")
+	}
+	if step.Loss {
+		p.doubtMinutes(r.table, "max-age")
+		p.warnOfMeters(r)
+	}
+}
+
+func keepsLess(from, to oncelog.RetentionRule) bool {
+	return isTighter(from.MaxAge, to.MaxAge) || isTighter(from.MaxEvents, to.MaxEvents) ||
+		isTighter(from.MaxBytes, to.MaxBytes) || isTighter(from.KeepKeys, to.KeepKeys)
+}
+
+func (p *Plan) doubtMinutes(t table, key string) {
+	if text, _ := t.values[key].(string); strings.TrimLeft(text, "0123456789") == "m" {
+		p.warn(t, key, "in %s, m means minutes; for months, write a number of days, such as 90d", text)
+	}
+}
+
+// warnOfMeters names the meters that a tighter rule affects.
+func (p *Plan) warnOfMeters(r listed[oncelog.RetentionRule]) {
+	ruleOf := p.finalRules()
+	var counting []string
+	for _, m := range p.plannedMeters() {
+		if m.IsBalance() && preview.Reaches(r.want, ruleOf, m.AllTopics()) {
+			p.warn(r.table, "", "once it removes events of the balance %s, that balance can't be rebuilt, "+
+				"and its histories are partial", m.Name)
+		}
+		if preview.Reaches(r.want, ruleOf, m.Topics) {
+			counting = append(counting, m.Name)
+		}
+	}
+	if r.want.KeepKeys > 0 && len(counting) > 0 {
+		p.warn(r.table, "keep-keys", "after keep-keys, a retry with a new timestamp counts twice in %s", strings.Join(counting, ", "))
+	}
+}
+
+// finalRules returns what finds a topic's rule once the whole file is applied.
+func (p *Plan) finalRules() func(topic string) oncelog.RetentionRule {
+	byTopic := make(map[string]oncelog.RetentionRule)
+	for _, r := range p.state.rules {
+		byTopic[r.Topic] = r
+	}
+	for _, r := range p.file.rules {
+		byTopic[r.want.Topic] = r.want
+	}
+	return retention.Finder(slices.Collect(maps.Values(byTopic)))
+}
+
+// tryRules adds how many events each tighter rule removes now. No decision depends on the number, and a rule may be
+// urgent, so counting has a time limit and may fail.
+func (p *Plan) tryRules(ctx context.Context, log *client.Client) {
+	ctx, cancel := context.WithTimeout(ctx, cli.MaxCounting)
+	defer cancel()
+	ruleOf := p.finalRules()
+	for i := range p.Steps {
+		step := &p.Steps[i]
+		rule, ok := step.sets.(oncelog.RetentionRule)
+		if !ok || !step.Loss {
+			continue
+		}
+		topics, err := preview.Rule(ctx, log, rule, ruleOf)
+		var events uint64
+		for _, t := range topics {
+			events += t.Events
+		}
+		switch {
+		case err != nil:
+			step.Detail += fmt.Sprintf(", may remove events now (counting them has failed: %v)", err)
+		case events > 0:
+			step.Detail += ", removes about " + english.Count(events, "event") + " now"
+		default:
+			step.Detail += ", removes no events now"
+		}
+	}
+}

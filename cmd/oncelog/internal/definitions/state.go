@@ -1,0 +1,121 @@
+package definitions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/access"
+	"github.com/oncelog/oncelog/httpapi/client"
+)
+
+// state is everything about a cluster that a plan depends on.
+type state struct {
+	rights    []access.Right
+	schemas   []oncelog.Schema
+	meters    []oncelog.MeterStatus
+	consumers []oncelog.Consumer
+	rules     []oncelog.RetentionRule
+
+	// The fields below are only set by readState.
+	nodes []oncelog.Member
+	stats oncelog.Stats
+	// removed has, for each of the file's meters, how many removed events it would lack if it were created now.
+	removed map[string]uint64
+}
+
+func (s *state) may(right access.Right) bool {
+	return slices.Contains(s.rights, right) || slices.Contains(s.rights, access.Admin)
+}
+
+// readDefinitions reads the token's rights, and the cluster's objects.
+func readDefinitions(ctx context.Context, log *client.Client) (_ *state, err error) {
+	var s state
+	s.rights, err = log.Rights(ctx)
+	if errors.Is(err, oncelog.ErrUnauthorized) {
+		return nil, fmt.Errorf("%w; use --token-file with a token that may define, or an admin's for version 0.8.0", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !s.may(access.Define) {
+		return nil, errors.New(`the token needs the right define, or admin for version 0.8.0; ` +
+			`create one with "oncelog token create ci --can define"`)
+	}
+	if s.schemas, err = log.Schemas(ctx); err != nil {
+		return nil, err
+	}
+	if s.meters, err = log.Meters(ctx, oncelog.Linearizable); err != nil {
+		return nil, err
+	}
+	if s.consumers, err = log.Consumers(ctx); err != nil {
+		return nil, err
+	}
+	s.rules, err = log.Retention(ctx)
+	return &s, err
+}
+
+func readState(ctx context.Context, log *client.Client, f *File) (*state, error) {
+	s, err := readDefinitions(ctx, log)
+	if err != nil {
+		return nil, err
+	}
+	view, err := log.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.nodes = view.Nodes
+	if s.stats, err = log.Stats(ctx, oncelog.Linearizable); err != nil {
+		return nil, err
+	}
+	s.removed = make(map[string]uint64)
+	for _, m := range f.meters {
+		var after uint64
+		if m.want.After != nil {
+			after = *m.want.After
+		}
+		if s.stats.Retained == s.stats.Unique || after >= s.stats.Unique {
+			continue
+		}
+		// Removed doesn't depend on the end of the range, so it's enough to scan one event.
+		one := oncelog.Query{Allowed: m.want.AllTopics(), After: after, Before: after + 2}
+		totals, err := log.Aggregate(ctx, oncelog.Aggregation{Query: one}, oncelog.Linearizable)
+		if err != nil {
+			return nil, err
+		}
+		s.removed[m.name] = totals.Removed
+	}
+	return s, nil
+}
+
+// find returns the first element that matches, or nil.
+func find[T any](all []T, matches func(T) bool) *T {
+	if i := slices.IndexFunc(all, matches); i >= 0 {
+		return &all[i]
+	}
+	return nil
+}
+
+func (s *state) meter(name string) *oncelog.MeterStatus {
+	return find(s.meters, func(m oncelog.MeterStatus) bool { return m.Name == name })
+}
+
+// isPaused reports whether a restore has paused a rule or a meter's keep.
+func (s *state) isPaused() bool {
+	return slices.ContainsFunc(s.rules, func(r oncelog.RetentionRule) bool { return r.Resting }) ||
+		slices.ContainsFunc(s.meters, func(m oncelog.MeterStatus) bool { return m.Paused })
+}
+
+// outdatedNodes returns the nodes that run version 0.8.0 or earlier. A program that was built from source has a version
+// such as 0.8.0+devel both at that release and after it, so the version only decides for a node that doesn't respond.
+func (s *state) outdatedNodes() (names []string) {
+	for _, n := range s.nodes {
+		hasResponded := !n.Clock.IsZero()
+		if n.LatestKind == 0 && (hasResponded || n.Version == "0.8.0") {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}

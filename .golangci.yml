@@ -152,6 +152,7 @@ linters:
             - github.com/oncelog/oncelog/node/schema
             - github.com/oncelog/oncelog/node/security
             - github.com/oncelog/oncelog/node/shellwords
+            - github.com/oncelog/oncelog/raftfsm/meter
             - github.com/oncelog/oncelog/raftfsm/query
           deny:
             - {pkg: github.com/oncelog/oncelog/, desc: "clients know only the API"}

@@ -25,6 +25,7 @@ consumer.mailer = {where = "usd>1"}
 retention."logs.*".max-age = "2d"
 `
 	const newer = known + `retention."logs.*".keep-keys = "7d"
+meter.calls = {topic = "call", thresholds = {notices = "billing", total = 1000}}
 `
 	this, ctx := nodetest.Program(t), t.Context()
 	c, err := cluster.StartProcesses(ctx, releases.Last.Build(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
@@ -48,7 +49,7 @@ retention."logs.*".max-age = "2d"
 		require.NoError(t, c.Start(ctx))
 	}
 
-	require.Contains(t, apply(newer, "--allow-loss", 1), "d.toml:6: retention logs.*: version 0.8.0 lacks keep-keys; upgrade n1")
+	require.Regexp(t, "d.toml:6: .* lacks keep-keys; upgrade n1.*\nd.toml:7: .* lacks thresholds", apply(newer, "--allow-loss", 1))
 	require.Contains(t, apply(known, "--allow-loss", 0), "applied 5 changes")
 	apply(known, "--check", 0)
 	upgrade(c.Nodes()[:2]...)

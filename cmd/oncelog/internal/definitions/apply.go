@@ -68,6 +68,11 @@ func (s Step) send(ctx context.Context, c *console.Console, log *client.Client) 
 	case oncelog.ConsumerSettings:
 		w := &cli.Warner{Console: c}
 		_, err = log.Consumer(client.OnWarning(ctx, func(warning oncelog.Warning) { w.Warn(warning) }), s.Name, value)
+	case oncelog.Thresholds:
+		if value.IsZero() {
+			return log.RemoveThresholds(ctx, s.Name)
+		}
+		_, err = log.SetThresholds(ctx, s.Name, value)
 	case newKeep:
 		_, err = log.SetMeterKeep(ctx, s.Name, string(value))
 	case oncelog.RetentionRule:

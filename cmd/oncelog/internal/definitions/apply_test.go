@@ -98,7 +98,7 @@ func TestRepeatingFinishesAfterAKillAtEachStep(t *testing.T) {
 		schema."*".json = "false"
 		schema."logs.*".json = "true"
 		meter.old = {topic = "*", window = "day", keep = "3d"}
-		meter.new = {topic = "logs.*", sum = "n"}
+		meter.new = {topic = "logs.*", sum = "n", thresholds = {notices = "billing", total = 5}}
 		consumer.old = {topic = "logs.*", where = "n=1", lease = "1m"}
 		consumer.new = {}
 		retention."*".max-events = 20
@@ -180,11 +180,18 @@ func TestAStepThatHasBecomeALossIsNotTaken(t *testing.T) {
 	require.ErrorContains(t, p.Apply(t.Context(), silent(), log, false), "has changed in the meantime")
 }
 
-func TestASelectionCountsAsAWhole(t *testing.T) {
+func TestSelectionsAndThresholdsCountAsAWhole(t *testing.T) {
 	t.Parallel()
 	log := startNode(t)
-	for _, text := range []string{"consumer.c = {topic = 'a', where = 'n=1', attempts = 3}", "consumer.c = {source = 's', attempts = 0}"} {
+	for _, text := range []string{
+		"consumer.c = {topic = 'a', where = 'n=1', attempts = 3}",
+		"consumer.c = {source = 's', attempts = 0}",
+		"meter.m = {topic = 'a', thresholds = {notices = 'n', percent = [90, '80.0'], of = 'quota'}}",
+		"meter.m = {topic = 'a', thresholds = {notices = 'n', total = 2.5}}",
+		"meter.m = {topic = 'a', thresholds.off = true}",
+	} {
+		require.True(t, planOf(t, log, text).Differs())
 		require.NoError(t, apply(t.Context(), log, fileOf(t, text), true))
-		require.Empty(t, outline(planOf(t, log, text)))
+		require.False(t, planOf(t, log, text).Differs())
 	}
 }

@@ -30,6 +30,9 @@ func (s *state) text() string {
 	}
 	for _, m := range s.meters {
 		tables = append(tables, tableText(meterKeys(s.exported(m.Meter)), kindMeter, m.Name))
+		if !m.Thresholds.IsZero() {
+			tables = append(tables, tableText(thresholdKeys(&m.Thresholds), kindMeter, m.Name, thresholdsKey))
+		}
 	}
 	for _, c := range s.consumers {
 		c.Topics = topicsOf(c.ConsumerSettings)

@@ -28,6 +28,7 @@ func TestAnExportRebuildsARandomCluster(t *testing.T) {
 			dice{rand.New(rand.NewPCG(seed, 0))}.define(t, original)
 			text, err := Export(t.Context(), original)
 			require.NoError(t, err)
+			t.Logf("%d tables, %d of them with thresholds", strings.Count(text, "\n[")+1, strings.Count(text, ".thresholds]"))
 			require.NoError(t, apply(t.Context(), empty, fileOf(t, text), true), text)
 			require.Equal(t, definitionsOf(t, original), definitionsOf(t, empty))
 			for _, log := range []*client.Client{original, empty} {
@@ -44,7 +45,7 @@ func definitionsOf(t *testing.T, log *client.Client) []any {
 	require.NotZero(t, len(s.schemas)*len(s.meters)*len(s.consumers)*len(s.rules))
 	all := []any{s.schemas, s.rules}
 	for _, m := range s.meters {
-		all = append(all, m.Meter)
+		all = append(all, m.Meter, m.Thresholds)
 	}
 	for _, c := range s.consumers {
 		all = append(all, c.Name, c.ConsumerSettings)
@@ -103,6 +104,17 @@ func (d dice) define(t *testing.T, log *client.Client) {
 			KeepKeys: pick(d, 0, 49*time.Hour),
 		}
 		try(nil, log.SetRetention(ctx, pick(d, rule, rule, oncelog.RetentionRule{Topic: rule.Topic, Forever: true})))
+	}
+	meters, err := log.Meters(ctx, oncelog.Linearizable)
+	require.NoError(t, err)
+	for _, m := range meters {
+		numbers := []string{"0.10", pick(d, "1e6", "0.0000001", "12345678901234567890.123456789")}
+		thresholds := oncelog.Thresholds{Notices: "n" + d.text(), Percent: []string{"99.99", "80"}, Balance: numbers}
+		if !m.IsBalance() {
+			thresholds.Balance, thresholds.Total, thresholds.Of = nil, numbers, d.field()
+		}
+		try(log.AwaitMeter(ctx, m.Name, nil))
+		try(log.SetThresholds(ctx, m.Name, thresholds))
 	}
 }
 

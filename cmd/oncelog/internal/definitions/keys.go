@@ -28,6 +28,8 @@ type (
 	conditions []string
 	// attempts writes [oncelog.NoLimit] as 0.
 	attempts int
+	// amounts are exact decimal numbers.
+	amounts []string
 )
 
 func meterKeys(m *oncelog.Meter) []key {
@@ -46,6 +48,16 @@ func meterKeys(m *oncelog.Meter) []key {
 		{"keep", &m.Keep},
 		{"grants", &m.Grants},
 		{"after", &m.After},
+	}
+}
+
+func thresholdKeys(t *oncelog.Thresholds) []key {
+	return []key{
+		{"notices", &t.Notices},
+		{"percent", (*amounts)(&t.Percent)},
+		{"total", (*amounts)(&t.Total)},
+		{"balance", (*amounts)(&t.Balance)},
+		{"of", &t.Of},
 	}
 }
 
@@ -89,6 +101,12 @@ func (k key) set(value any) (err error) {
 		*field, err = parseList(value)
 	case *conditions:
 		*field, err = parseList(value)
+	case *amounts:
+		*field, err = parseAmounts(value)
+	case *map[string]any:
+		if *field, _ = value.(map[string]any); *field == nil {
+			return fmt.Errorf("a table, as in [meter.NAME.%s]", k.name)
+		}
 	case *bool:
 		*field = value == true
 		if _, ok := value.(bool); !ok {
@@ -146,6 +164,30 @@ func parseList(value any) ([]string, error) {
 	return texts, nil
 }
 
+// exactDigits is how many digits survive in a TOML number with a fraction, which is a float64.
+const exactDigits = 15
+
+func parseAmounts(value any) (texts []string, err error) {
+	for _, item := range itemsOf(value) {
+		text := fmt.Sprint(item)
+		if fraction, ok := item.(float64); ok {
+			text = strconv.FormatFloat(fraction, 'f', -1, 64)
+			if digits := strings.Trim(strings.Replace(text, ".", "", 1), "-0"); len(digits) > exactDigits {
+				return nil, fmt.Errorf("in quotes if it has more than %d digits, or TOML would round it", exactDigits)
+			}
+		}
+		texts = append(texts, text)
+	}
+	return texts, nil
+}
+
+func amountText(amount string) string {
+	if len(amount) > exactDigits {
+		return quote(amount)
+	}
+	return amount
+}
+
 func parseNumber(text string, least uint64) (uint64, error) {
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || n < least {
@@ -169,6 +211,8 @@ func (k key) text() string {
 		return unlessZero(len(*field), listText(*field))
 	case *conditions:
 		return unlessZero(len(*field), listText(*field))
+	case *amounts:
+		return unlessZero(len(*field), "["+strings.Join(cli.NamesOf(*field, amountText), ", ")+"]")
 	case *bool:
 		return unlessZero(*field, "true")
 	case *int:

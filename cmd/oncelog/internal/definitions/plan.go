@@ -78,6 +78,7 @@ func compare(f *File, s *state) *Plan {
 	for _, c := range f.consumers {
 		p.planConsumer(c)
 	}
+	p.planThresholds()
 	for _, m := range f.meters {
 		p.planKeep(m)
 	}

@@ -90,8 +90,9 @@ func (p *Plan) checkNewBalance(m listed[oncelog.Meter]) {
 	const remedy = "choose a new topic, or add after = 0 to build the balance from all stored events"
 	grants := m.want.Grants
 	topic := find(p.state.stats.Topics, func(t oncelog.TopicStats) bool { return t.Topic == grants })
-	isTaken := slices.ContainsFunc(p.plannedMeters(), func(other oncelog.Meter) bool { return other.Grants == grants })
 	switch {
+	case slices.ContainsFunc(p.state.meters, func(other oncelog.MeterStatus) bool { return other.Thresholds.Notices == grants }):
+		p.refuse(m.table, "grants", "a meter stores its notices in the topic %q; choose a new topic", grants)
 	case topic != nil && !topic.KeyHorizon.IsZero():
 		p.refuse(m.table, "grants", "keys of the topic %q have expired, so a grant could count twice; choose a new topic", grants)
 	case m.want.After != nil && p.state.removed[m.name] > 0:
@@ -99,11 +100,15 @@ func (p *Plan) checkNewBalance(m listed[oncelog.Meter]) {
 			"choose a later position, or leave after out and choose a new topic for the grants", *m.want.After)
 	case m.want.After != nil:
 		p.needPosition(m.table, *m.want.After)
-	case isTaken:
+	case p.hasGrantsIn(grants):
 		p.refuse(m.table, "grants", "another balance gets its grants from the topic %q; %s", grants, remedy)
 	case topic != nil:
 		p.refuse(m.table, "grants", "the topic %q has already had events; %s", grants, remedy)
 	}
+}
+
+func (p *Plan) hasGrantsIn(topic string) bool {
+	return slices.ContainsFunc(p.plannedMeters(), func(m oncelog.Meter) bool { return m.Grants == topic })
 }
 
 // plannedMeters returns the meters that exist after the steps so far.

@@ -33,6 +33,9 @@ func stateOf(f *File) *state {
 	for _, l := range f.meters {
 		s.meters = append(s.meters, oncelog.MeterStatus{Meter: l.want, Ready: true})
 	}
+	for _, l := range f.thresholds {
+		s.meter(l.name).Thresholds = l.want
+	}
 	for _, l := range f.consumers {
 		s.consumers = append(s.consumers, oncelog.Consumer{Name: l.name, ConsumerSettings: l.want})
 	}
@@ -63,6 +66,13 @@ func TestPlans(t *testing.T) {
 		consumer = "[consumer.c] | "
 		rule     = "[retention.'a*'] | max-age = '2d' | "
 	)
+	watched := func(names ...string) (text string) {
+		for _, name := range names {
+			text += "meter." + name + " = {topic = 'a', thresholds = {notices = 'g', total = 1}} | "
+		}
+		return text
+	}
+	full := watched("a", "b", "c", "d")
 	asDefiner := func(s *state) { s.rights = []access.Right{access.Define} }
 	paused := func(s *state) { s.rules[0].Resting = true }
 	trimmed := func(s *state) { s.removed = map[string]uint64{"m": 7} }
@@ -91,6 +101,13 @@ func TestPlans(t *testing.T) {
 		"removed grants":  {"", "[meter.m]" + balance + "after = 0", "f:5: .* has removed", trimmed},
 		"later positions": {"[meter.m]" + balance + consumer, "[meter.m]" + balance + "after = 9 | " + consumer + "after = 9", "$", nil},
 		"beyond the log":  {"", consumer + "after = 9", "f:2: .* last position", nil},
+
+		"omitted thresholds":    {watched("a"), "meter.a.topic = 'a'", "$", nil},
+		"thresholds as definer": {"", watched("a"), "f:1: .* admin", asDefiner},
+		"too many thresholds":   {full, watched("e"), "f:1: .* only 4 meters", nil},
+		"moved thresholds":      {full, watched("e") + "meter.a = {topic = 'a', thresholds.off = true}", "create e; change a off; create e notices g", nil},
+		"notices as grants":     {watched("a"), "[meter.m]" + balance, "f:4: .* its notices", nil},
+		"grants as notices":     {"", watched("a") + "[meter.m]" + balance, "f:1: .* a balance's grants", nil},
 
 		"omitted settings":     {consumer + "lease = '5s' | lanes = 2 | attempts = 3 | topic = '*'", consumer, "$", nil},
 		"omitted conditions":   {consumer + "where = 'a=1'", consumer, "LOSS c where", nil},

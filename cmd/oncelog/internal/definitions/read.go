@@ -33,6 +33,8 @@ type File struct {
 	meters    []listed[oncelog.Meter]
 	consumers []listed[oncelog.ConsumerSettings]
 	rules     []listed[oncelog.RetentionRule]
+	// thresholds have the names of their meters. They are zero if the file turns them off.
+	thresholds []listed[oncelog.Thresholds]
 }
 
 // IsEmpty reports whether the file defines nothing.
@@ -99,6 +101,8 @@ func (f *File) addKind(kind string, at *place, value any) (problems Problems) {
 		return Problems{at.problem(`a file can't define tokens; run "oncelog token create" once instead`)}
 	case kind == "inbox":
 		return Problems{at.problem("an inbox is a setting of the nodes; move it to their configuration file")}
+	case kind == thresholdsKey:
+		return Problems{at.problem("thresholds belong to a meter; write [meter.NAME.thresholds]")}
 	case add == nil:
 		kinds := []string{kindSchema, kindMeter, kindConsumer, kindRule}
 		return Problems{at.problem("unknown table %q; %s", kind, suggest(kind, kinds))}
@@ -144,7 +148,7 @@ func (t table) fill(keys []key) (problems Problems) {
 			if expected := keys[i].set(t.values[name]); expected != nil {
 				err = fmt.Errorf("%s must be %w", name, expected)
 			}
-		case isTable:
+		case isTable && len(cli.Similar(name, []string{thresholdsKey})) == 0:
 			err = fmt.Errorf("unknown table %q; a name with dots needs quotes, as in %s", name, header(t.kind, t.name+"."+name))
 		case t.kind == kindConsumer && slices.Contains(workerFlags, name):
 			err = fmt.Errorf(`%q is a setting of each worker; pass --%[1]s to "oncelog consume" instead`, name)
@@ -215,14 +219,18 @@ func (f *File) addSchema(t table) Problems {
 
 func (f *File) addMeter(t table) Problems {
 	m := oncelog.Meter{Name: t.name}
-	if problems := t.fill(meterKeys(&m)); problems != nil {
+	var thresholds map[string]any
+	if problems := t.fill(append(meterKeys(&m), key{thresholdsKey, &thresholds})); problems != nil {
 		return problems
 	}
 	if err := checkMeter(m, false); err != nil {
 		return t.blame(err)
 	}
 	f.meters = append(f.meters, listed[oncelog.Meter]{t, m})
-	return nil
+	if thresholds == nil {
+		return nil
+	}
+	return f.addThresholds(f.meters[len(f.meters)-1], thresholds)
 }
 
 // checkMeter returns the error with which a node would reject a definition. It's lenient unless the meter is new,

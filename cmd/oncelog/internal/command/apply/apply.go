@@ -32,10 +32,10 @@ func NewCommand(c *console.Console) *cobra.Command {
 		Short: "Set the schemas, meters, consumers and rules of a file",
 		Long: `Set the schemas, meters, consumers and retention rules of a TOML file.
 
-The file has the tables [schema.TOPIC], [meter.NAME], [consumer.NAME] and
-[retention.TOPIC]. A schema has the key file or json. The other keys are the
-flags of "meter create", "consume" and "retention set". To start from what a
-cluster already has, run "oncelog definitions".
+The file has the tables [schema.TOPIC], [meter.NAME], [meter.NAME.thresholds],
+[consumer.NAME] and [retention.TOPIC]. A schema has the key file or json. The
+other keys are the flags of "meter create", "meter thresholds", "consume" and
+"retention set". To start from what a cluster has, run "oncelog definitions".
 
 The command checks the whole file first, and only sends the differences, so you
 can interrupt and repeat it. It never asks, and leaves alone what the file

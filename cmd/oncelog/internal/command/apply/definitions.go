@@ -21,7 +21,7 @@ func NewDefinitionsCommand(c *console.Console) *cobra.Command {
 		Use:   "definitions",
 		Short: "Print the schemas, meters, consumers and rules as a file",
 		Long: `Print the schemas, meters, consumers and retention rules as a TOML file for
-"oncelog apply". The file has no positions and no tokens, so it fits any cluster.`,
+"oncelog apply". The file has no positions or tokens, so it fits any cluster.`,
 		Example: `  oncelog definitions > definitions.toml`,
 		Args:    cli.MaxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -1,0 +1,67 @@
+package definitions
+
+import (
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+)
+
+// thresholdsKey names the table within a meter's table.
+const thresholdsKey = "thresholds"
+
+// addThresholds adds the table of thresholds within a valid meter's table.
+func (f *File) addThresholds(m listed[oncelog.Meter], values map[string]any) Problems {
+	t := table{thresholdsKey, m.name, m.place.of(thresholdsKey), values}
+	var want oncelog.Thresholds
+	var off bool
+	if problems := t.fill(append(thresholdKeys(&want), key{"off", &off})); problems != nil {
+		return problems
+	}
+	if off && !want.IsZero() {
+		return Problems{t.problem("off", "off removes the thresholds, so leave the other keys out")}
+	}
+	var err error
+	if !off {
+		want, err = meter.NormalizeThresholds(&m.want, want)
+	}
+	f.thresholds = append(f.thresholds, listed[oncelog.Thresholds]{t, want})
+	return t.blame(err)
+}
+
+func (p *Plan) planThresholds() {
+	watched := make(map[string]oncelog.Thresholds)
+	for _, m := range p.state.meters {
+		if !m.Thresholds.IsZero() {
+			watched[m.Name] = m.Thresholds
+		}
+	}
+	// Removals come first, because they make room for the thresholds of other meters.
+	for _, t := range p.file.thresholds {
+		if t.want.IsZero() && !watched[t.name].IsZero() {
+			delete(watched, t.name)
+			p.needAdmin(t.table, "")
+			p.add(t.table, Step{Action: Change, Detail: "off", sets: t.want, isLate: true})
+		}
+	}
+	for _, t := range p.file.thresholds {
+		has := watched[t.name]
+		if has.Equal(t.want) {
+			continue
+		}
+		watched[t.name] = t.want
+		step := Step{Action: Change, Detail: describe(differences(thresholdKeys, has, t.want)), sets: t.want, isLate: true}
+		if has.IsZero() {
+			step.Action = Create
+		}
+		p.add(t.table, step)
+
+		p.needAdmin(t.table, "")
+		p.needUpgrade(t.table, thresholdsKey)
+		if has.IsZero() && len(watched) > oncelog.MaxMetersWithThresholds {
+			p.refuse(t.table, "", "only %d meters can have thresholds; remove another meter's with off = true",
+				oncelog.MaxMetersWithThresholds)
+		}
+		if p.hasGrantsIn(t.want.Notices) {
+			p.refuse(t.table, "notices", "the topic %q has a balance's grants; choose another topic", t.want.Notices)
+		}
+	}
+}

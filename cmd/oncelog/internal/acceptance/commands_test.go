@@ -105,6 +105,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		{"schema", target},
 		{"schema show", "a " + target},
 		{"schema remove", "a " + target},
+		{"apply", saveDefinitions(t, "[consumer.defined]") + " " + target},
 		{"erase", "1 --yes --wait " + target},
 		{"erasures", target},
 		{"backup save", filepath.Join(dir, "backup") + " " + target},
@@ -115,6 +116,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		{"sample", "--days 1 " + target},
 		{"meter history", "funds --where customer=acme " + target},
 		{"meter statement", "funds " + target},
+		{"meter thresholds", "funds --notices billing --balance 2 " + target},
 	} {
 		requireJSON(t, good(t, "", strings.Fields(tc[0]+" --output json "+tc[1])...), tc[0])
 		checked = append(checked, tc[0])

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	payers = 12
+	payers = 18
 	// walletRounds is how many rounds a customer is active.
 	walletRounds = 12
 )
@@ -93,6 +93,10 @@ func (p *payer) act(ctx context.Context) {
 		starts := p.random.IntN(walletDays)
 		b.Starts, b.Expires = history.WalletDay(starts).Format(time.RFC3339), history.WalletDay(starts+1+p.random.IntN(2)).Format(time.RFC3339)
 	}
+	if !holds && p.random.IntN(2) == 0 {
+		b.Customer = fmt.Sprint("n", generation)
+		p.moveToThePresent(&b)
+	}
 	p.sent++
 	e := b.Event(fmt.Sprint(p.name, "-", p.sent))
 	if holds && b.Expires == "" {
@@ -109,6 +113,17 @@ func (p *payer) act(ctx context.Context) {
 		p.wallets.note(func() { p.wallets.unfinished = append(p.wallets.unfinished, e) })
 	} else if p.random.IntN(3) == 0 {
 		_ = p.wallets.look(ctx, p.node(), history.WalletMeter.Name, b) // other clients check the errors of reads
+	}
+}
+
+// moveToThePresent changes a booking's times, because thresholds only see the allowances that are valid when an event is
+// stored. Most of these expire while their customer is active. The others outlast any wrong clock.
+func (p *payer) moveToThePresent(b *history.Booking) {
+	const step = 2 * time.Second
+	b.At = time.Now().UTC().Truncate(step)
+	if b.Starts != "" {
+		length := []time.Duration{step, step, 2 * step, 1000 * time.Hour}[p.random.IntN(4)]
+		b.Starts, b.Expires = b.At.Format(time.RFC3339), b.At.Add(length).Format(time.RFC3339)
 	}
 }
 
@@ -153,11 +168,11 @@ func (p *payer) book(ctx context.Context, e oncelog.Event, after uint64) bool {
 	return true
 }
 
-// look reads the balance of a booking's customer on its day.
+// look reads the balance of a booking's customer at its timestamp.
 func (w *wallets) look(ctx context.Context, n *cluster.Node, name string, b history.Booking) error {
 	ctx, cancel := context.WithTimeout(ctx, meterTimeout)
 	defer cancel()
-	q := oncelog.MeterQuery{Where: []string{"customer=" + b.Customer}, At: history.WalletDay(b.Day), Empty: true}
+	q := oncelog.MeterQuery{Where: []string{"customer=" + b.Customer}, At: b.Timestamp(), Empty: true}
 	totals, err := n.Client().MeterTotals(ctx, name, q, oncelog.Linearizable)
 	if err == nil {
 		w.note(func() {

@@ -16,13 +16,14 @@ import (
 
 // Publishers race for allowances with limits, and workers with holds. Twice, the leader is killed right
 // after it has refused an event, while others are in progress. No limit may be exceeded, no event that fits
-// may be refused, no key may have two holders, and a hold that expires costs nothing. TestNemesis checks
-// the same, but some of its runs kill no leader.
+// may be refused, no key may have two holders, a hold that expires costs nothing, and each crossing of a
+// threshold has one notice. TestNemesis checks the same, but some of its runs kill no leader.
 func TestLimitsAndHoldsOutliveTheirLeaders(t *testing.T) {
 	ch := newChaos(t, rig.Seed(t))
 	workers := jobs{ch.traffic}
 	ch.allowances.start(t, ch.cluster)
 	ch.wallets.start(t, ch.cluster)
+	ch.setThresholds(t)
 	ch.underLoad(t, func(ctx context.Context) {
 		racing, stop := context.WithCancel(ctx)
 		var clients sync.WaitGroup

@@ -52,7 +52,7 @@ func chaosTime(t *testing.T) time.Duration {
 // end, the nodes must have stored exactly that log. See secrets for what is checked about erasures,
 // allowances for meters and limits, rates for expiring rows, shipper for expiring keys,
 // jobs for holds, wallets for balances, lookups for the index, reports
-// for columns, and restores for backups.
+// for columns, requireNotices for thresholds, and restores for backups.
 func TestNemesis(t *testing.T) {
 	seed, length := rig.Seed(t), chaosTime(t)
 	t.Logf("repeat with: %s=%d %s=%.2g go test -tags long ./cluster/nemesis -run '^TestNemesis$' -count=1 -v -timeout 0",
@@ -79,6 +79,9 @@ func TestNemesis(t *testing.T) {
 		require.Positive(t, ch.reports.covered, "totals were compared while a node had columns")
 		require.Positive(t, ch.secrets.inColumns, "values were erased from columns")
 		require.Positive(t, min(full, ch.rates.gone, ch.rates.horizons), "rows were full, and expired")
+	}
+	if length >= 2*time.Minute && ch.notices != nil {
+		require.Positive(t, min(ch.notices.Percent, ch.notices.Balance), "balances crossed both kinds of thresholds")
 	}
 	// The log's own time stands still without a leader, so a key's minute can take several.
 	if length >= 10*time.Minute && len(ch.shipper.chunks) > 0 {
@@ -127,6 +130,8 @@ type chaos struct {
 	reports    *reports
 	rates      *rates
 	shipper    *shipper
+	// notices is nil unless the meters have thresholds.
+	notices *history.Notices
 	// restores is nil unless the nodes back themselves up.
 	restores *restores
 	// healed is how long it took after the last fault until all nodes were ready and had a vote.
@@ -204,6 +209,9 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 	t.Helper()
 	ch.allowances.start(t, ch.cluster)
 	ch.wallets.start(t, ch.cluster)
+	if !isMixed() {
+		ch.setThresholds(t)
+	}
 	ch.underLoad(t, func(ctx context.Context) {
 		failing, stop := context.WithTimeout(ctx, length)
 		defer stop()
@@ -268,6 +276,9 @@ func (ch *chaos) requireWhole(t *testing.T) {
 	require.NoError(t, ch.cluster.Check(ctx))
 	for _, check := range ch.agree(ctx).Checks {
 		require.True(t, check.OK, "%s: %s", check.Name, check.Detail)
+	}
+	if ch.notices != nil {
+		ch.requireNotices(t)
 	}
 	require.NoError(t, ch.traffic.readBack(ctx, ch.cluster.Alive()))
 	final := ch.traffic.asker(testsOwn)

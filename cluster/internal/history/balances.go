@@ -56,16 +56,10 @@ func CheckBalances(log []oncelog.Record, sightings []Sighting) error {
 		}
 		a.position, a.sent, a.periods = r.ID, b.Sent, slices.Clone(a.periods)
 		a.coins = slices.Clone(a.coins)
-		switch room := a.room(b.Day, b.Limit); {
-		case b.Expires != "":
-			a.grant(b)
-		case b.Amount > room:
+		if room := a.room(b.at(), b.Limit); b.Expires == "" && b.Amount > room {
 			return fmt.Errorf("balances %w: event %d, %+v, was stored with a room of %d", cluster.ErrBroken, r.ID, b, room)
-		case b.Amount >= 0:
-			a.use(b.Day, b.Amount)
-		default:
-			a.refund(b.Day, -b.Amount)
 		}
+		a.book(b)
 		stories[b.Customer] = append(stories[b.Customer], a)
 	}
 	for _, s := range sightings {
@@ -82,13 +76,13 @@ func (s *Sighting) check(story []account) error {
 	}
 	if s.Read == nil {
 		for ; len(story) > 0 && story[0].sent <= s.Back; story = story[1:] {
-			if s.Amount > story[0].room(s.Day, s.Limit) {
+			if s.Amount > story[0].room(s.at(), s.Limit) {
 				return nil
 			}
 		}
 		return fmt.Errorf("balances %w: %+v was refused, although it fit", cluster.ErrBroken, s.Booking)
 	}
-	got, want := fmt.Sprintln(s.Read.Amount, s.Read.Credit), fmt.Sprintln(story[0].room(s.Day, 0), story[0].credit)
+	got, want := fmt.Sprintln(s.Read.Amount, s.Read.Credit), fmt.Sprintln(story[0].room(s.at(), 0), story[0].credit)
 	for _, a := range s.Read.Allowances {
 		got += fmt.Sprintln(a.Starts.Format(time.RFC3339), a.Expires.Format(time.RFC3339), a.Granted, a.Used, a.Overage)
 	}
@@ -101,8 +95,7 @@ func (s *Sighting) check(story []account) error {
 	return nil
 }
 
-func (a *account) valid(day int) (valid []*period) {
-	at := WalletDay(day).Format(time.RFC3339)
+func (a *account) valid(at string) (valid []*period) {
 	for i, p := range a.periods {
 		if p.starts <= at && at < p.expires {
 			valid = append(valid, &a.periods[i])
@@ -111,16 +104,29 @@ func (a *account) valid(day int) (valid []*period) {
 	return valid
 }
 
-func (a *account) room(day, limit int) int {
+func (a *account) room(at string, limit int) int {
 	room := max(0, a.credit+limit)
-	for _, p := range a.valid(day) {
+	for _, p := range a.valid(at) {
 		room += max(0, p.granted-p.used)
 	}
 	return room
 }
 
+// book applies a stored booking, and reports whether it counts.
+func (a *account) book(b Booking) bool {
+	switch {
+	case b.Expires != "":
+		return a.grant(b)
+	case b.Amount >= 0:
+		a.use(b.at(), b.Amount)
+	default:
+		a.refund(b.at(), -b.Amount)
+	}
+	return true
+}
+
 // grant skips a negative grant that doesn't fit, which a race can store.
-func (a *account) grant(b Booking) {
+func (a *account) grant(b Booking) (counts bool) {
 	i, exists := slices.BinarySearchFunc(a.periods, b.Expires+b.Starts, func(p period, both string) int {
 		return strings.Compare(p.expires+p.starts, both)
 	})
@@ -133,7 +139,10 @@ func (a *account) grant(b Booking) {
 		a.periods = slices.Insert(a.periods, i, period{starts: b.Starts, expires: b.Expires, granted: b.Amount})
 		a.cut(b.Starts)
 		a.cut(b.Expires)
+	default:
+		return false
 	}
+	return true
 }
 
 // cut ends the spans at a new edge that follows all their usage.
@@ -157,11 +166,11 @@ func (a *account) shareLatest() {
 	}
 }
 
-func (a *account) use(day, amount int) {
+func (a *account) use(at string, amount int) {
 	if amount == 0 {
 		return
 	}
-	at, span := WalletDay(day).Format(time.RFC3339), coin{to: oncelog.Never}
+	span := coin{to: oncelog.Never}
 	for _, p := range a.periods {
 		for _, edge := range []string{p.starts, p.expires} {
 			if edge <= at {
@@ -172,7 +181,7 @@ func (a *account) use(day, amount int) {
 		}
 	}
 	for range amount {
-		span.source = a.payOne(day)
+		span.source = a.payOne(at)
 		a.coins = append(a.coins, span)
 	}
 	for i, c := range a.coins {
@@ -183,22 +192,21 @@ func (a *account) use(day, amount int) {
 	a.shareLatest()
 }
 
-func (a *account) payOne(day int) (source string) {
-	for _, p := range a.valid(day) {
+func (a *account) payOne(at string) (source string) {
+	for _, p := range a.valid(at) {
 		if p.used < p.granted {
 			p.used++
 			return p.expires + p.starts
 		}
 	}
-	for _, p := range a.valid(day) {
+	for _, p := range a.valid(at) {
 		p.overage++
 	}
 	a.credit--
 	return oncelog.Never
 }
 
-func (a *account) refund(day, amount int) {
-	at := WalletDay(day).Format(time.RFC3339)
+func (a *account) refund(at string, amount int) {
 	slices.SortFunc(a.coins, func(x, y coin) int {
 		return cmp.Or(strings.Compare(x.to, y.to), strings.Compare(y.from, x.from), strings.Compare(y.source, x.source))
 	})
@@ -213,7 +221,7 @@ func (a *account) refund(day, amount int) {
 		if source == oncelog.Never {
 			a.credit++
 		}
-		for _, p := range a.valid(day) {
+		for _, p := range a.valid(at) {
 			switch source {
 			case oncelog.Never:
 				p.overage = max(0, p.overage-1)

@@ -20,6 +20,8 @@ type Booking struct {
 	Expires string `json:"expires,omitempty"`
 	Day     int    `json:"day"`
 	Limit   int    `json:"limit"`
+	// At replaces Day, unless it's zero. It's a whole second in UTC.
+	At time.Time `json:"at,omitzero"`
 	// Sent is a time before the first attempt.
 	Sent time.Duration `json:"sent"`
 }
@@ -27,13 +29,24 @@ type Booking struct {
 // WalletDay returns the start of the day with a number.
 func WalletDay(n int) time.Time { return time.Date(2026, 1, 1+n, 0, 0, 0, 0, time.UTC) }
 
+// Timestamp returns the timestamp of the booking's event.
+func (b *Booking) Timestamp() time.Time {
+	if b.At.IsZero() {
+		return WalletDay(b.Day)
+	}
+	return b.At
+}
+
+// at returns the timestamp in the form of Starts and Expires, which sorts like the times.
+func (b *Booking) at() string { return b.Timestamp().Format(time.RFC3339) }
+
 // Event returns the booking as an event.
 func (b *Booking) Event(id string) oncelog.Event {
 	e := oncelog.Event{Topic: WalletMeter.Grants, EventID: id, Source: "test"}
 	if b.Expires == "" {
 		e.Topic, e.Limits = WalletMeter.Topics[0], oncelog.Limits{WalletMeter.Name: json.Number(strconv.Itoa(b.Limit))}
 	}
-	e.Timestamp = WalletDay(b.Day)
+	e.Timestamp = b.Timestamp()
 	e.Payload, _ = json.Marshal(b)
 	return e
 }

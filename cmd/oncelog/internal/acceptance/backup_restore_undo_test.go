@@ -4,6 +4,8 @@ import (
 	"compress/gzip"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -16,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
 )
 
 // settingsFor returns the configuration file of a node with backups.
@@ -115,6 +118,49 @@ func TestTheManualUndoesTheErasureOfABusyCustomer(t *testing.T) {
 	require.ElementsMatch(t, strings.Fields(undone.run("events --topic usage --output json")), exported)
 }
 
+func TestAfterAnUndoANoticeKeepsItsWebhookID(t *testing.T) {
+	t.Parallel()
+	to, dir, later := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "later.jsonl")
+	old := startBackedUp(t, t.TempDir(), to)
+	old.run("meter create calls --topic call")
+	old.run("meter thresholds calls --notices billing --total 1")
+	before := time.Now().Format(time.RFC3339Nano)
+	old.run("publish --topic order {}")
+	old.run("erase 1 --yes") // so the cause will get another position
+	old.run("publish --topic call {}")
+	old.run("publish --topic billing --source oncelog --event-id mine {}")
+	old.awaitCopied("4")
+	firstID, first := deliverNotice(t, old.url)
+	require.Contains(t, first, `"cause":2`)
+
+	out := good(t, "", "backup", "restore", "--from", to, "--data-dir", dir, "--until", before)
+	require.NoError(t, os.WriteFile(later, []byte(old.run(captured(t, `oncelog (events .*) >later`, out)[0])), 0o600))
+	require.Equal(t, cli.ExitGood, old.end())
+	undone := startBackedUp(t, dir, to)
+	publish := strings.Fields(commandOf(t, "recovery.md", "publish later", "later.jsonl", later) + " --targets " + undone.url)
+	for _, want := range []string{"stored 2, duplicates 0, conflicts 0", "stored 0, duplicates 2, conflicts 0"} {
+		require.Regexp(t, "^left out 1 saved notice, .*\n"+want+"\n$", do(t, "", publish...).err)
+	}
+	secondID, second := deliverNotice(t, undone.url)
+	require.Contains(t, second, `"cause":1`)
+	require.Equal(t, captured(t, `"event_id":"(.*?)"`, first), captured(t, `"event_id":"(.*?)"`, second))
+	require.Equal(t, firstID, secondID)
+}
+
+// deliverNotice sends a node's first notice to a webhook, and returns what the receiver got.
+func deliverNotice(t *testing.T, url string) (webhookID, body string) {
+	t.Helper()
+	var got clitest.Buffer
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		text, _ := io.ReadAll(r.Body)
+		_, _ = fmt.Fprintf(&got, "%s %s\n", r.Header.Get("Webhook-Id"), text)
+	}))
+	defer receiver.Close()
+	worker := startCommand(t, "consume", "warnings", "--where", "notice", "--to", receiver.URL, "--targets", url)
+	defer worker.end()
+	return got.Find(t, `^(\S+) `), got.Find(t, ` (.+)`)
+}
+
 func TestARestorePrintsTheCommandsThatItLeavesOut(t *testing.T) {
 	t.Parallel()
 	to := t.TempDir()
@@ -132,6 +178,8 @@ func TestARestorePrintsTheCommandsThatItLeavesOut(t *testing.T) {
 		"meter create m --topic a --topic b --where x=1 --sum n --by c --by d --window day --zone Europe/Berlin",
 		"meter create several --topic a --zone UTC --also-sum a --also-sum b --min c --max d --avg e --last f",
 		"meter create wallet --topic usage --sum usd --by customer --zone UTC --grants grant --after 0",
+		"meter thresholds wallet --notices billing --percent 80 --percent 95 --balance 2",
+		"meter thresholds wallet --off",
 		"meter forget m --where d=VALUE --reason ticket --yes",
 		"meter remove m --yes",
 		"retention set sensor --max-age 720h0m0s --max-events 9 --max-bytes 5000000 --yes",

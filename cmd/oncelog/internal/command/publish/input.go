@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/eventfile"
+	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/shellwords"
 )
@@ -89,6 +90,10 @@ type publication struct {
 	isTable bool
 	// last is the line on which the last published event begins.
 	last int
+	// noticeTopics has each meter's topic for notices. It's nil until the input has a notice. leftOut counts the notices
+	// that weren't published.
+	noticeTopics map[string]string
+	leftOut      console.Number
 }
 
 // say overrides the method of the console, to clear the progress line first.
@@ -99,6 +104,7 @@ func (p *publication) say(format string, args ...any) {
 
 type batchPublisher interface {
 	PublishBatch(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error)
+	Meters(ctx context.Context, c oncelog.Consistency) ([]oncelog.MeterStatus, error)
 	Close()
 }
 
@@ -111,8 +117,11 @@ func (p *publication) run(ctx, reading context.Context, events *eventfile.Batche
 	err := p.publishAll(ctx, reading, events)
 	p.progress.Clear()
 	p.rows.Flush()
+	if p.leftOut > 0 {
+		p.say("left out %s, because this cluster's meters store their own", english.Count(p.leftOut, "saved notice"))
+	}
 	switch {
-	case p.total() > 0 || p.skipped > 0:
+	case p.total() > 0 || p.skipped > 0 || p.leftOut > 0:
 		p.say("%s", &p.tally)
 	case err == nil:
 		p.say("the input is empty: nothing was published")
@@ -161,6 +170,9 @@ func (p *publication) publish(ctx context.Context, b eventfile.Batch) (err error
 		if p.log, err = p.connect(ctx); err != nil {
 			return err
 		}
+	}
+	if b, err = p.withoutNotices(ctx, b); err != nil {
+		return unpublished(b, err)
 	}
 	for len(b.Events) > 0 {
 		receipts, err := p.send(ctx, b.Events)

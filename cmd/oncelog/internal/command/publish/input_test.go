@@ -27,6 +27,14 @@ func TestMain(m *testing.M) { clitest.Main(m) }
 type testLog struct {
 	from   time.Time
 	events []oncelog.Event
+
+	meters    []oncelog.MeterStatus
+	metersErr error
+}
+
+// Meters implements batchPublisher.
+func (l *testLog) Meters(context.Context, oncelog.Consistency) ([]oncelog.MeterStatus, error) {
+	return l.meters, l.metersErr
 }
 
 // Close implements batchPublisher.

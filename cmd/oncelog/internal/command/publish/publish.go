@@ -66,7 +66,8 @@ The input contains JSON objects, arrays of them, or CSV with the columns topic,
 event_id, timestamp, source and payload. It can be compressed with gzip or zstd.
 If any event of an array is invalid, none of them is published, unless the array
 is too large for one request (100,000 events or 32 MiB). You can also publish
-the output of "oncelog events --output json".
+the output of "oncelog events --output json". The command then leaves out the
+notices of meters that have thresholds here, because they store their own.
 
 The command stops at the first invalid line. With --keep-going, it reports such
 lines, publishes all valid events, even those of the same array, and exits with

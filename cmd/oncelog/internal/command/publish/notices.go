@@ -1,0 +1,64 @@
+package publish
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/eventfile"
+)
+
+// withoutNotices leaves out the saved notices of meters that have thresholds in this cluster. Such a meter stores a new
+// notice when the cause arrives. The saved one has the same key, but the old log's position and figures.
+func (p *publication) withoutNotices(ctx context.Context, b eventfile.Batch) (eventfile.Batch, error) {
+	rest := eventfile.Batch{Events: make([]oncelog.Event, 0, len(b.Events))}
+	for i := range b.Events {
+		e := &b.Events[i]
+		if meter, isNotice := meterOfNotice(e); isNotice {
+			topic, err := p.noticeTopic(ctx, meter)
+			if err != nil {
+				return b, err
+			}
+			if topic == e.Topic {
+				p.leftOut++
+				continue
+			}
+		}
+		rest.Events = append(rest.Events, *e)
+		rest.Lines = append(rest.Lines, b.Lines[i])
+	}
+	return rest, nil
+}
+
+// meterOfNotice returns the meter that has stored an event. Anyone may use the notices' source, so that isn't enough.
+func meterOfNotice(e *oncelog.Event) (meter string, isNotice bool) {
+	if e.Source != oncelog.NoticeSource {
+		return "", false
+	}
+	n, err := oncelog.ParseNotice(e.Payload)
+	return n.Meter, err == nil && strings.HasPrefix(e.EventID, n.Meter+"/")
+}
+
+// noticeTopic returns the topic in which a meter stores notices, or "". Only the first call asks the cluster.
+func (p *publication) noticeTopic(ctx context.Context, meter string) (string, error) {
+	if p.noticeTopics != nil {
+		return p.noticeTopics[meter], nil
+	}
+	// What was read before an interrupt is still published.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.Timeout)
+	defer cancel()
+	meters, err := p.log.Meters(ctx, oncelog.Linearizable)
+	switch {
+	case errors.Is(err, oncelog.ErrForbidden):
+		p.say("warning: the token can't read the meters, so saved notices are published too, and may conflict with new ones")
+	case err != nil && !errors.Is(err, errors.ErrUnsupported):
+		return "", fmt.Errorf("the input has notices, but the meters' thresholds can't be read: %w", err)
+	}
+	p.noticeTopics = make(map[string]string)
+	for i := range meters {
+		p.noticeTopics[meters[i].Name] = meters[i].Thresholds.Notices
+	}
+	return p.noticeTopics[meter], nil
+}

@@ -268,6 +268,9 @@ func TestAPlaceWithBackupsButNoFiles(t *testing.T) {
 
 	m.restore()
 	require.Contains(t, m.fail(m.guide("replay")+"/typo"), "check --from")
+	m.run("meter create calls --topic call")
+	m.run("meter thresholds calls --notices billing --total 1")
+	m.run(captured(t, `run "oncelog (meter thresholds .*?)"`, m.fail(m.guide("replay")))[0])
 	require.Equal(t, "Published 0 events after position 1. The log ends at position 1.\n", m.run(m.guide("replay")))
 	continuous = m.startContinuous()
 	continuous.out.Find(t, "saved ")

@@ -44,6 +44,7 @@ cluster that wasn't restored from a backup.
   2. Restore the newest backup, as in the example, and start the node.
   3. Create the meters and schemas that are newer than the backup. Build a
      missing balance after the replay, with "oncelog meter create --after".
+     Remove any thresholds until the replay is done.
   4. Run this command, and check the time that it prints. Nothing else shows
      whether the newest files are missing. If it's interrupted, run it again.
   5. Give readers the log's id and the position that it prints, and not the
@@ -97,6 +98,9 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 			return err
 		}
 	}
+	if err := checkNoThresholds(ctx, log); err != nil {
+		return err
+	}
 	place := rclone.Remote(o.from).Join(eventsFolder)
 	told := time.Now()
 	replay := export.Replay{
@@ -140,6 +144,21 @@ func (o *replayOptions) run(ctx context.Context, c *console.Console) error {
 		return nil
 	}
 	c.Print("The newest exported event was stored at %s.", result.LastExported.UTC().Format(time.RFC3339))
+	return nil
+}
+
+// checkNoThresholds returns an error if a meter could store a notice, which would take the position of an exported event.
+func checkNoThresholds(ctx context.Context, log *client.Client) error {
+	meters, err := log.Meters(ctx, oncelog.Linearizable)
+	if err != nil {
+		return fmt.Errorf("read the meters: %w", err)
+	}
+	for i := range meters {
+		if m := &meters[i]; !m.Thresholds.IsZero() {
+			return fmt.Errorf(`the meter %s has thresholds, and a new notice would take another event's position; note what `+
+				`"oncelog meter" shows, run "oncelog meter thresholds %[1]s --off", and set them again after the replay`, m.Name)
+		}
+	}
 	return nil
 }
 

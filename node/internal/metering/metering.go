@@ -35,6 +35,8 @@ type Service struct {
 	Logger  *slog.Logger
 	// Clock is this node's clock, and LogTime is [raftfsm.FSM.ProcessedAt].
 	Clock, LogTime func() time.Time
+	// MaxTopics is the setting max-topics, which also applies to the topic that thresholds create.
+	MaxTopics int
 
 	// current is a time at which this node knew all meters, or nil.
 	current atomic.Pointer[time.Time]

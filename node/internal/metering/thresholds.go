@@ -20,6 +20,10 @@ func (s *Service) SetThresholds(ctx context.Context, name string, t oncelog.Thre
 	if err != nil {
 		return status, err
 	}
+	if s.Store.Topics() >= s.MaxTopics && !s.Store.HasTopic(t.Notices) {
+		return status, invalidThresholds("/notices",
+			fmt.Sprintf("would be a new topic, but only %d are allowed (--max-topics); choose an existing one", s.MaxTopics))
+	}
 	// Until then, its totals are too low, so crossings would be missed.
 	if err := checkReady(m); err != nil {
 		return status, err
@@ -61,14 +65,17 @@ func (s *Service) changeThresholds(ctx context.Context, m *meter.State, t oncelo
 
 // explainThresholds adds the remedy if the state machine rejects thresholds.
 func explainThresholds(err error) error {
-	var fault oncelog.FieldError
 	switch {
 	case errors.Is(err, raftfsm.ErrTooManyWatched):
-		fault.Detail = fmt.Sprintf("can't be set, because %v, which is the most; remove those of another meter first", err)
+		return invalidThresholds("",
+			fmt.Sprintf("can't be used, because %v, which is the limit; remove those of another meter first", err))
 	case errors.Is(err, raftfsm.ErrNoticesAsGrants):
-		fault = oncelog.FieldError{Pointer: "/notices", Detail: "is a balance's topic of grants; choose another topic"}
-	default:
-		return err
+		return invalidThresholds("/notices", "is a balance's topic of grants; choose another topic")
 	}
+	return err
+}
+
+func invalidThresholds(pointer, detail string) error {
+	fault := oncelog.FieldError{Pointer: pointer, Detail: detail}
 	return &oncelog.ValidationError{Fields: []oncelog.FieldError{fault}, What: "set of thresholds"}
 }

@@ -126,6 +126,8 @@ func TestTablesFitTheTerminal(t *testing.T) {
 	node := startCommand(t, serveArgs(t.TempDir())...)
 	target := "--targets=" + node.err.Find(t, `n1 serves (http://[0-9.:]+);`)
 	good(t, "", "load", target, "--events", "100", "--duplicates", "0")
+	good(t, "", "meter", "create", "wallet", "--topic=usage", "--sum=usd", "--by=customer", "--grants=grant", target)
+	good(t, "", "meter", "thresholds", "wallet", "--notices=billing", "--percent=80,95", "--balance=2.75", target)
 	onTerminal := func(until string, args ...string) string {
 		tty, shown := openTerminal(t)
 		ctx, stop := context.WithCancel(t.Context())
@@ -138,7 +140,7 @@ func TestTablesFitTheTerminal(t *testing.T) {
 	}
 	colours := strings.NewReplacer(console.Blue, "", console.Orange, "", console.Plain, "")
 	for command, until := range map[string]string{
-		"status": "127.0.0.1:", "stats": "uptime", "verify": "GOOD",
+		"status": "127.0.0.1:", "stats": "uptime", "verify": "GOOD", "meter": "2.75",
 		"events": "events in the log; --limit 0 shows all",
 	} {
 		for line := range strings.Lines(onTerminal(until, command)) {

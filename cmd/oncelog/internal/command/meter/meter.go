@@ -82,9 +82,6 @@ func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) er
 		if m.IsBalance() {
 			counts += fmt.Sprintf(", after %d", m.CountsAfter)
 		}
-		if !m.Thresholds.IsZero() {
-			counts += "; " + thresholdsText(m.Thresholds)
-		}
 		var rows any = "?"
 		if m.Rows != nil {
 			rows = console.Number(*m.Rows)
@@ -93,6 +90,10 @@ func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) er
 	}
 	t.Render()
 	for i := range all {
+		// A terminal would cut them off in the table.
+		if !all[i].Thresholds.IsZero() {
+			c.Say("%s", c.Wrap(all[i].Name+" stores "+thresholdsText(all[i].Thresholds)))
+		}
 		sayWhatABalanceLacks(c, &all[i])
 		sayMeterWarning(c, &all[i])
 		if all[i].RowsOutdated {

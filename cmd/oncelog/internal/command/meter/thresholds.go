@@ -81,6 +81,13 @@ func (o *thresholdOptions) change(ctx context.Context, log *client.Client, name 
 	return log.Meter(ctx, name, oncelog.Linearizable)
 }
 
+// asFlags names the flags where a node's advice names the fields of a request.
+var asFlags = strings.NewReplacer(
+	"in percent, total or balance", "in --percent, --total or --balance",
+	"use balance", "use --balance", "use total", "use --total",
+	"or percent", "or --percent", "with percent", "with --percent", "without percent", "without --percent",
+)
+
 // withFlagNames turns the faults in a request into a usage error. Its fields have the names of the flags.
 func withFlagNames(err error) error {
 	p, ok := errors.AsType[*wire.Problem](err)
@@ -89,22 +96,23 @@ func withFlagNames(err error) error {
 	}
 	var faults []string
 	for _, f := range p.Errors {
-		faults = append(faults, cmp.Or(strings.Replace(f.Pointer, "/", "--", 1), "the command")+" "+f.Detail)
+		faults = append(faults, cmp.Or(strings.Replace(f.Pointer, "/", "--", 1), "the command")+" "+asFlags.Replace(f.Detail))
 	}
 	return cli.Usagef("%s", strings.Join(faults, "\n"))
 }
 
-// thresholdsText describes thresholds, as in "notices in billing at a balance of 2".
+// thresholdsText describes thresholds, as in "notices in billing at a balance of 2". It puts no commas between
+// numbers, so that anyone who wrote 1,500 sees that these are two thresholds.
 func thresholdsText(t oncelog.Thresholds) string {
 	var kinds []string
 	if len(t.Percent) > 0 {
-		kinds = append(kinds, strings.Join(t.Percent, "%, ")+"% of "+cmp.Or(t.Of, "the allowances"))
+		kinds = append(kinds, strings.Join(t.Percent, "% or ")+"% of "+cmp.Or(t.Of, "the allowances"))
 	}
 	if len(t.Total) > 0 {
-		kinds = append(kinds, "a total of "+strings.Join(t.Total, ", "))
+		kinds = append(kinds, "a total of "+strings.Join(t.Total, " or "))
 	}
 	if len(t.Balance) > 0 {
-		kinds = append(kinds, "a balance of "+strings.Join(t.Balance, ", "))
+		kinds = append(kinds, "a balance of "+strings.Join(t.Balance, " or "))
 	}
 	return fmt.Sprintf("notices in %s at %s", t.Notices, strings.Join(kinds, ", and at "))
 }
@@ -117,7 +125,7 @@ var thousands = regexp.MustCompile(`\d,0\d\d(\D|$)`)
 
 func (f *numbersFlag) Set(text string) error {
 	if thousands.MatchString(text) {
-		return errors.New("a comma separates thresholds, so write each number without commas")
+		return errors.New("written without commas inside a number, because a comma separates thresholds")
 	}
 	for number := range strings.SplitSeq(text, ",") {
 		*f = append(*f, strings.TrimSpace(number))

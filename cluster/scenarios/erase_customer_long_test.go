@@ -15,12 +15,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/client"
 )
 
-// A customer has events, rows in four meters, a refused event and an open hold. One command erases them,
+// A customer has events, notices, rows in four meters, a refused event and an open hold. One command erases them,
 // although one node is down, or frozen, until the command waits for it.
 func TestOneCommandErasesACustomer(t *testing.T) {
 	t.Parallel()
@@ -39,7 +40,7 @@ func TestOneCommandErasesACustomer(t *testing.T) {
 		require.NoError(t, cmd.Start())
 		return cmd, out
 	}
-	meters := createCustomerMeters(t, log)
+	meters := createCustomerMeters(t, c, log)
 	serveCustomer(t, log, "bolt")
 	for i, fault := range []struct{ begin, end func() error }{{away.Kill, away.Start}, {away.Pause, away.Continue}} {
 		name := fmt.Sprint(rig.SecretMark, i)
@@ -58,7 +59,7 @@ func TestOneCommandErasesACustomer(t *testing.T) {
 		}))
 		require.NoError(t, fault.end())
 		require.NoError(t, erase.Wait())
-		require.Contains(t, out.String(), "erased 3 events and 8 rows in 4 meters")
+		require.Contains(t, out.String(), "erased 7 events and 8 rows in 4 meters")
 		for _, n := range c.Nodes() {
 			require.Empty(t, rig.FilesWith(t, n.Dir(), name), n.Name())
 		}
@@ -66,7 +67,7 @@ func TestOneCommandErasesACustomer(t *testing.T) {
 	list, out := command("erasures")
 	require.NoError(t, list.Wait())
 	require.Contains(t, out.String(), "forgot 3 rows of the meter models; ticket 4711")
-	require.Contains(t, out.String(), "Erased in total: 6 events. No node's files contain erased events.")
+	require.Contains(t, out.String(), "Erased in total: 14 events. No node's files contain erased events.")
 	for _, name := range meters {
 		totals, err := log.MeterTotals(ctx, name, oncelog.MeterQuery{Held: true}, oncelog.Linearizable)
 		require.NoError(t, err)
@@ -75,7 +76,7 @@ func TestOneCommandErasesACustomer(t *testing.T) {
 	require.NoError(t, c.Check(ctx))
 }
 
-func createCustomerMeters(t *testing.T, log *client.Client) (names []string) {
+func createCustomerMeters(t *testing.T, c *cluster.Cluster, log *client.Client) (names []string) {
 	for name, by := range map[string]string{
 		"tokens": "customer", "models": "model,customer", "usage": "customer,model", "regions": "region,customer,plan",
 	} {
@@ -83,12 +84,16 @@ func createCustomerMeters(t *testing.T, log *client.Client) (names []string) {
 			Name: name, Topics: []string{"usage"}, Sum: "tokens", By: strings.Split(by, ","),
 		})
 		require.NoError(t, err)
+		require.NoError(t, c.Await(t.Context(), "the thresholds of "+name, func(ctx context.Context) error {
+			_, err := log.SetThresholds(ctx, name, oncelog.Thresholds{Notices: "billing", Total: []string{"20", "30"}})
+			return err
+		}))
 		names = append(names, name)
 	}
 	return names
 }
 
-// serveCustomer stores three events, has one refused, and leaves a hold open.
+// serveCustomer stores three events that cause four notices, has one refused, and leaves a hold open.
 func serveCustomer(t *testing.T, log *client.Client, name string) {
 	use := func(model string) oncelog.Event {
 		e, err := oncelog.NewEvent("usage", fmt.Sprintf(`{%s"customer":%q,"tokens":10}`, model, name))

@@ -18,6 +18,8 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 )
 
+// Rejected requests for keep-keys or thresholds leave the way back open. TestAWebhookGetsEachNoticeOnce shows that
+// thresholds close it.
 func TestOnlyKeepKeysPreventsGoingBack(t *testing.T) {
 	t.Parallel()
 	this, earlier, ctx := nodetest.Program(t), releases.Last.Build(t), t.Context()
@@ -42,10 +44,26 @@ func TestOnlyKeepKeysPreventsGoingBack(t *testing.T) {
 	require.NoError(t, c.Await(ctx, "the rule", setRule))
 	require.NoError(t, c.Await(ctx, "the event", publish))
 
+	require.NoError(t, c.Await(ctx, "the meter", func(ctx context.Context) error {
+		_, err := first.Client().CreateMeter(ctx, rig.UsageMeter)
+		return err
+	}))
+	thresholds := oncelog.Thresholds{Notices: "billing"}
+	setThresholds := func(ctx context.Context) error {
+		_, err := first.Client().SetThresholds(ctx, rig.UsageMeter.Name, thresholds)
+		return err
+	}
+	require.ErrorIs(t, setThresholds(ctx), oncelog.ErrInvalid)
+	require.NoError(t, first.Client().RemoveThresholds(ctx, rig.UsageMeter.Name))
+
+	thresholds.Total = []string{"100"}
 	rule.KeepKeys = time.Hour
 	replace(earlier, last)
 	require.Contains(t, awaitNotReady(t, c, setRule).Detail, last.Name())
+	require.Contains(t, awaitNotReady(t, c, setThresholds).Detail, last.Name())
 	replace(earlier, c.Nodes()[:2]...)
+	require.ErrorIs(t, setThresholds(ctx), errors.ErrUnsupported)
+	require.ErrorContains(t, setThresholds(ctx), "give a meter thresholds")
 	require.ErrorIs(t, setRule(ctx), errors.ErrUnsupported)
 	require.NoError(t, c.Await(ctx, "the retry", publish))
 	require.Equal(t, oncelog.Duplicate, receipt.Status)

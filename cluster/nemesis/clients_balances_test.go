@@ -94,7 +94,8 @@ func (p *payer) act(ctx context.Context) {
 		b.Starts, b.Expires = history.WalletDay(starts).Format(time.RFC3339), history.WalletDay(starts+1+p.random.IntN(2)).Format(time.RFC3339)
 	}
 	if !holds && p.random.IntN(2) == 0 {
-		b.Customer = fmt.Sprint("n", generation)
+		// With several customers, some allowances expire before they are used up.
+		b.Customer = fmt.Sprint("n", generation, "-", p.random.IntN(4))
 		p.moveToThePresent(&b)
 	}
 	p.sent++
@@ -119,10 +120,9 @@ func (p *payer) act(ctx context.Context) {
 // moveToThePresent changes a booking's times, because thresholds only see the allowances that are valid when an event is
 // stored. Most of these expire while their customer is active. The others outlast any wrong clock.
 func (p *payer) moveToThePresent(b *history.Booking) {
-	const step = 2 * time.Second
-	b.At = time.Now().UTC().Truncate(step)
+	b.At = time.Now().UTC().Truncate(time.Second)
 	if b.Starts != "" {
-		length := []time.Duration{step, step, 2 * step, 1000 * time.Hour}[p.random.IntN(4)]
+		length := []time.Duration{time.Second, time.Second, 2 * time.Second, 1000 * time.Hour}[p.random.IntN(4)]
 		b.Starts, b.Expires = b.At.Format(time.RFC3339), b.At.Add(length).Format(time.RFC3339)
 	}
 }

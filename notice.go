@@ -77,7 +77,7 @@ func (t Thresholds) topicFault(m *Meter) string {
 }
 
 // Notice reports that an event has crossed [Thresholds]. The cluster stores it together with that event, as an ordinary
-// event whose payload has the texts of the meter's [Meter.By], and the Notice in "notice". Each amount is in its shortest
+// event whose payload has the fields of the meter's [Meter.By], and the Notice in "notice". Each amount is in its shortest
 // plain decimal form.
 type Notice struct {
 	Meter   string  `json:"meter"`

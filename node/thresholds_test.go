@@ -88,3 +88,17 @@ func TestAWrongThresholdIsExplainedAndRaisesNoFormat(t *testing.T) {
 	c.want("DELETE /meters/m0", "", 204)
 	c.want("PUT /meters/tokens/thresholds", valid, 200)
 }
+
+func TestAConditionOnTheGroupFindsACauseAndItsNotice(t *testing.T) {
+	t.Parallel()
+	c := nodeWithMeters(t, tokensMeter)
+	c.want("PUT /meters/tokens/thresholds", `{"notices":"billing","total":[1]}`, 200)
+	for condition, customer := range map[string]string{
+		"customer=1.50": `1.50`, "customer=2.50": `"2.50"`, "customer.name=zed": `{"name":"zed"}`, "customer[]=zed": `["zed"]`,
+	} {
+		c.want("POST /publish", usageJSON(condition, `{"tokens":1,"customer":`+customer+`}`, ""), 200)
+		found, err := c.n.Aggregate(t.Context(), oncelog.Aggregation{Query: oncelog.Query{Where: []string{condition}}}, oncelog.Linearizable)
+		require.NoError(t, err)
+		require.EqualValues(t, 2, found.Count, condition)
+	}
+}

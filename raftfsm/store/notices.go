@@ -21,9 +21,9 @@ type notices struct {
 }
 
 // queueNotice adds the notice for a crossing to those of the current batch.
-func (t *txn) queueNotice(thresholds *notice.Thresholds, c *notice.Crossing) {
+func (t *txn) queueNotice(reader *notice.Reader, c *notice.Crossing) {
 	n := &t.notices
-	e := thresholds.Event(c, n.payload[:0])
+	e := reader.Notice(c, n.payload[:0])
 	n.payload = e.Payload
 	n.record = AppendRecord(n.record[:0], &e)
 	record := rawRecord(slices.Clone(n.record))

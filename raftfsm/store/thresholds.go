@@ -32,7 +32,7 @@ func (t *txn) setThresholds(m *meter.Meter) error {
 		return err
 	}
 	live.Meter = m
-	live.quota = m.Thresholds.NewQuotaReader()
+	live.noticeReader = m.Thresholds.NewReader()
 	if m.Thresholds == nil {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (t *txn) enterAndWatch(m *liveMeter, id uint64, e stagedEvent, processedAt 
 		after = row.balance.FiguresAt(now)
 	} else {
 		// Both have this event's quota, so changing a quota crosses nothing.
-		before = notice.Figures{Used: row.Total, Of: m.quota.Read(&t.meters.event)}
+		before = notice.Figures{Used: row.Total, Of: m.noticeReader.Quota(&t.meters.event)}
 		t.enter(m, id, processedAt)
 		after = notice.Figures{Used: row.Total, Of: before.Of}
 	}
@@ -92,11 +92,11 @@ func (t *txn) enterAndWatch(m *liveMeter, id uint64, e stagedEvent, processedAt 
 		return
 	}
 	key := t.holdKey(e)
-	c := notice.Crossing{Reached: reached, Figures: after, Group: row.group, Cause: id, Key: key[:], ProcessedAt: now}
+	c := notice.Crossing{Event: &t.meters.event, Reached: reached, Figures: after, Cause: id, Key: key[:], ProcessedAt: now}
 	if m.Window != "" {
 		c.Window = m.Plan.WindowStart(m.reading.Window)
 	}
-	t.queueNotice(m.Thresholds, &c)
+	t.queueNotice(m.noticeReader, &c)
 }
 
 // watchedRow returns the row in which the current event could cross a meter's thresholds, or nil.

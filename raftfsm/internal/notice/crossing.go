@@ -50,24 +50,36 @@ func (t *Thresholds) Crossed(before, after *Figures) (r oncelog.Reached) {
 	return r
 }
 
-// QuotaReader finds [Figures.Of] in the events of a plain meter. It isn't safe for concurrent use.
-type QuotaReader struct{ reader *format.Reader }
-
-// NewQuotaReader returns a reader for [oncelog.Thresholds.Of]. t may be nil.
-func (t *Thresholds) NewQuotaReader() QuotaReader {
-	if t == nil || t.of == "" {
-		return QuotaReader{}
-	}
-	return QuotaReader{format.NewReader(t.ofField)}
+// Reader finds what thresholds need in events. It isn't safe for concurrent use.
+type Reader struct {
+	thresholds *Thresholds
+	// quota is nil without [oncelog.Thresholds.Of].
+	quota, group *format.Reader
 }
 
-// Read returns an event's number, or 0 if it has none.
-func (q QuotaReader) Read(e *format.Event) format.Amount {
-	if q.reader == nil {
+// NewReader returns a reader for the thresholds, or nil if t is nil.
+func (t *Thresholds) NewReader() *Reader {
+	if t == nil {
+		return nil
+	}
+	fields := make([]format.Field, len(t.group))
+	for i, f := range t.group {
+		fields[i] = f.Field
+	}
+	r := &Reader{thresholds: t, group: format.NewReader(fields...)}
+	if t.of != "" {
+		r.quota = format.NewReader(t.ofField)
+	}
+	return r
+}
+
+// Quota returns [Figures.Of] for an event of a plain meter, or 0 if it has none.
+func (r *Reader) Quota(e *format.Event) format.Amount {
+	if r.quota == nil {
 		return zero
 	}
-	q.reader.Load(e)
-	quota, isNumber := q.reader.Value(0).Amount()
+	r.quota.Load(e)
+	quota, isNumber := r.quota.Value(0).Amount()
 	if !isNumber {
 		return zero
 	}

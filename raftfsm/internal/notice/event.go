@@ -16,11 +16,11 @@ const member = "notice"
 
 // Crossing describes an event that has crossed thresholds.
 type Crossing struct {
+	Event   *format.Event
 	Reached oncelog.Reached
 	// Figures are those after the event.
 	Figures
-	// Group and Window identify the row. Window is the zero time if the meter has no windows.
-	Group  format.Group
+	// Window is the start of the row's window, or the zero time.
 	Window time.Time
 	// Cause is the event's position, and Key the hash of its topic and event_id.
 	Cause       uint64
@@ -28,20 +28,22 @@ type Crossing struct {
 	ProcessedAt time.Time
 }
 
-// Event returns the notice for a crossing. It appends the payload to an empty buffer, which may be nil.
+// Notice returns the notice for a crossing. It appends the payload to an empty buffer, which may be nil.
 //
 // The event_id names nobody, and stays the same if the cause gets another position, because it's resent after a restore.
-func (t *Thresholds) Event(c *Crossing, buffer []byte) oncelog.Event {
+func (r *Reader) Notice(c *Crossing, buffer []byte) oncelog.Event {
+	t := r.thresholds
+	r.group.Load(c.Event)
 	return oncelog.Event{
 		Topic: t.Topic, EventID: t.meter + "/" + hex.EncodeToString(c.Key), Source: oncelog.NoticeSource,
-		Timestamp: c.ProcessedAt, Payload: t.appendPayload(buffer, c),
+		Timestamp: c.ProcessedAt, Payload: t.appendPayload(buffer, c, r.group),
 	}
 }
 
 // appendPayload doesn't marshal an [oncelog.Notice], because a new field or a new version of Go could change the bytes.
-func (t *Thresholds) appendPayload(dst []byte, c *Crossing) []byte {
+func (t *Thresholds) appendPayload(dst []byte, c *Crossing, group *format.Reader) []byte {
 	p := payload{append(dst, '{')}
-	p.addGroup(t.group, c.Group)
+	p.addGroup(t.group, group)
 	p.open(member)
 	p.add("meter", t.meter)
 	p.open("reached")

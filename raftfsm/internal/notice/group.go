@@ -8,22 +8,21 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
-// A notice repeats the texts of its group under the meter's own fields. So the condition that erases a customer's events
-// also finds their notices.
+// A notice repeats its cause's values in the fields by which the meter groups. So the condition that erases a
+// customer's events also finds their notices.
 
 // groupField is a field by which a meter groups.
 type groupField struct {
-	// index is its place in [oncelog.Meter.By].
-	index int
-	path  []string
+	format.Field
+	path []string
 }
 
-// maxPathNames keeps a notice within the nesting that a payload may have.
+// maxPathNames limits how deeply a notice nests a field.
 const maxPathNames = 16
 
 // parseGroup returns a meter's fields. It sorts them, so that those in the same object are adjacent.
 func parseGroup(m *oncelog.Meter) (fields []groupField, err error) {
-	for i, text := range m.By {
+	for _, text := range m.By {
 		field, err := format.ParseField(text)
 		path := strings.Split(field.Path, ".")
 		if err != nil || field.Origin != format.AtDottedPath || path[0] == member || len(path) > maxPathNames {
@@ -32,11 +31,11 @@ func parseGroup(m *oncelog.Meter) (fields []groupField, err error) {
 		}
 		for _, other := range fields {
 			if sharedNames(path, other.path) == min(len(path), len(other.path)) {
-				return nil, invalid("", "can't be used on the meter %s, because a notice can't have a text in both %q and %q; "+
-					"create a meter that groups by one of them", m.Name, m.By[other.index], text)
+				return nil, invalid("", "can't be used on the meter %s, because a notice can't have a value in both %q and %q; "+
+					"create a meter that groups by one of them", m.Name, other.Path, text)
 			}
 		}
-		fields = append(fields, groupField{i, path})
+		fields = append(fields, groupField{field, path})
 	}
 	slices.SortFunc(fields, func(a, b groupField) int { return slices.Compare(a.path, b.path) })
 	return fields, nil
@@ -50,12 +49,12 @@ func sharedNames(a, b []string) (n int) {
 	return n
 }
 
-// addGroup adds the texts of a group, in nested objects. It leaves out the fields that the event lacks.
-func (p *payload) addGroup(fields []groupField, group format.Group) {
+// addGroup adds the values that a reader has found, in nested objects. It leaves out the fields that the event lacks.
+func (p *payload) addGroup(fields []groupField, group *format.Reader) {
 	var opened []string
-	for _, f := range fields {
-		text, exists := group.Text(f.index)
-		if !exists {
+	for i, f := range fields {
+		value := group.Value(i)
+		if value.Missing() {
 			continue
 		}
 		objects, name := f.path[:len(f.path)-1], f.path[len(f.path)-1]
@@ -66,7 +65,12 @@ func (p *payload) addGroup(fields []groupField, group format.Group) {
 		}
 		opened = objects
 		p.name(name)
-		p.quote(string(text))
+		// A value keeps its type, because conditions such as id=1.50 or user.name=a wouldn't match it as a string.
+		if text := group.Text(value); value.Kind == format.String {
+			p.quote(string(text))
+		} else {
+			p.text = append(p.text, text...)
+		}
 	}
 	p.close(len(opened))
 }

@@ -42,16 +42,16 @@ func TestTheBytesOfNoticesNeverChange(t *testing.T) {
 		`{}`,
 	} {
 		c := Crossing{
-			Figures: Figures{Used: format.AmountOf(uint64(4 + 3*i)), Of: format.AmountOf(uint64(15 * i))}, Group: groupOf([]byte(cause)),
+			Figures: Figures{Used: format.AmountOf(uint64(4 + 3*i)), Of: format.AmountOf(uint64(15 * i))}, Event: &format.Event{Payload: []byte(cause)},
 			Window: time.Date(2026, 4, 1, 0, 0, 0, 0, time.FixedZone("", 1800*i)), Cause: 4711, Key: []byte{0x5c, byte(i)},
 			ProcessedAt: time.Unix(1, 0),
 		}
 		c.Reached = thresholds.Crossed(&Figures{Of: c.Of}, &c.Figures)
-		e := thresholds.Event(&c, nil)
+		e := thresholds.NewReader().Notice(&c, nil)
 		fmt.Fprintf(&got, "%s %s %s %+q\n", e.Topic, e.EventID, e.Source, string(e.Payload))
 
 		require.NoError(t, e.Validate())
-		require.Equal(t, c.Group, groupOf(e.Payload), "the meter's fields must find the notice")
+		require.Equal(t, groupOf([]byte(cause)), groupOf(e.Payload), "the meter's fields must find the notice")
 		parsed, err := oncelog.ParseNotice(e.Payload)
 		require.NoError(t, err)
 		require.Equal(t, c.Reached, parsed.Reached)

@@ -195,3 +195,12 @@ func TestSelectionsAndThresholdsCountAsAWhole(t *testing.T) {
 		require.False(t, planOf(t, log, text).Differs())
 	}
 }
+
+func TestASchemaIsNotTriedOnNotices(t *testing.T) {
+	t.Parallel()
+	log := startNode(t)
+	const meter = "meter.m = {topic = 'a', thresholds = {notices = 'billing', total = 1}}\n"
+	require.NoError(t, apply(t.Context(), log, fileOf(t, meter), false))
+	publish(t, log, "a")
+	require.Equal(t, "create * accepts 10 recent events", outline(planOf(t, log, meter+`schema."*".json = '{"required": ["n"]}'`)))
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node/schema"
 )
@@ -32,7 +33,8 @@ func Schema(
 		if err != nil {
 			return 0, err
 		}
-		if !applies.Find(r.Topic) {
+		// A schema never rejects a notice.
+		if _, isNotice := cli.MeterOfNotice(&r.Event); isNotice || !applies.Find(r.Topic) {
 			continue
 		}
 		faults, err := compiled.Check(ctx, r.Payload, schema.NewBudget(1, len(r.Payload)))

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/eventfile"
 )
 
@@ -16,7 +16,7 @@ func (p *publication) withoutNotices(ctx context.Context, b eventfile.Batch) (ev
 	rest := eventfile.Batch{Events: make([]oncelog.Event, 0, len(b.Events))}
 	for i := range b.Events {
 		e := &b.Events[i]
-		if meter, isNotice := meterOfNotice(e); isNotice {
+		if meter, isNotice := cli.MeterOfNotice(e); isNotice {
 			topic, err := p.noticeTopic(ctx, meter)
 			if err != nil {
 				return b, err
@@ -30,15 +30,6 @@ func (p *publication) withoutNotices(ctx context.Context, b eventfile.Batch) (ev
 		rest.Lines = append(rest.Lines, b.Lines[i])
 	}
 	return rest, nil
-}
-
-// meterOfNotice returns the meter that has stored an event. Anyone may use the notices' source, so that isn't enough.
-func meterOfNotice(e *oncelog.Event) (meter string, isNotice bool) {
-	if e.Source != oncelog.NoticeSource {
-		return "", false
-	}
-	n, err := oncelog.ParseNotice(e.Payload)
-	return n.Meter, err == nil && strings.HasPrefix(e.EventID, n.Meter+"/")
 }
 
 // noticeTopic returns the topic in which a meter stores notices, or "". Only the first call asks the cluster.

@@ -46,6 +46,8 @@ func TestTheStatusesAndOutputsOfApply(t *testing.T) {
 	require.Equal(t, both, good(t, "", "definitions", "--targets", url))
 	require.Equal(t, "the cluster matches the file\n", apply(cli.ExitGood, both).out)
 	require.Contains(t, apply(cli.ExitGood, meter, "--check").out, "not in the file")
+	apply(cli.ExitDiffers, meter, "--check", "--strict")
+	apply(cli.ExitUsage, meter, "--strict")
 	apply(cli.ExitFailed, meter+"sum = 'n'")
 	require.Contains(t, apply(cli.ExitDiffers, meter+"sum = 'n'", "--check").err, "second meter")
 }
@@ -99,6 +101,8 @@ func TestTheJobOfTheGuideToDefinitions(t *testing.T) {
 	require.Len(t, steps, 2)
 	as(ci, steps[0][1], cli.ExitGood)
 	as(ci, steps[1][1], cli.ExitGood)
+	as(root, "retention set call --max-age 2d", cli.ExitGood)
+	require.Contains(t, as(ci, steps[1][1], cli.ExitDiffers).out, "retention call")
 	as(root, "retention set --max-age 1y", cli.ExitGood)
 	require.Contains(t, as(ci, steps[1][1], cli.ExitDiffers).out, "365d to 90d, removes no events now")
 }

@@ -204,3 +204,13 @@ func TestASchemaIsNotTriedOnNotices(t *testing.T) {
 	publish(t, log, "a")
 	require.Equal(t, "create * accepts 10 recent events", outline(planOf(t, log, meter+`schema."*".json = '{"required": ["n"]}'`)))
 }
+
+func TestAPlanWarnsOfAMisspelledFieldAndOfAFractionAsPercent(t *testing.T) {
+	t.Parallel()
+	log := startNode(t)
+	publish(t, log, "a")
+	p := planOf(t, log, "[meter.m] | topic = 'a' | sum = 'tokns' | thresholds = {notices = 'b', percent = 0.8, of = 'n'}")
+	require.NoError(t, p.Check(false))
+	require.Regexp(t, "f:3: meter m: .*tokns", p.Warnings.Error())
+	require.Regexp(t, "f:4: .* less than 1%", p.Warnings.Error())
+}

@@ -24,7 +24,7 @@ const (
 	Change Action = "change"
 	// Wait is for an existing meter that is still counting.
 	Wait Action = "wait"
-	// Leave is for an object that the file doesn't list.
+	// Leave is for an object, a keep or thresholds that the file doesn't list.
 	Leave Action = "leave"
 )
 
@@ -64,6 +64,7 @@ func NewPlan(ctx context.Context, log *client.Client, f *File) (*Plan, error) {
 	if err := p.trySchemas(ctx, log); err != nil {
 		return nil, err
 	}
+	p.tryMeters(ctx, log)
 	p.tryRules(ctx, log)
 	return p, nil
 }
@@ -89,6 +90,7 @@ func compare(f *File, s *state) *Plan {
 	takeStock(p, kindMeter, oncelog.MaxMeters, f.meters, s.meters, func(m oncelog.MeterStatus) string { return m.Name })
 	takeStock(p, kindConsumer, oncelog.MaxConsumers, f.consumers, s.consumers, func(c oncelog.Consumer) string { return c.Name })
 	takeStock(p, kindRule, maxRules, f.rules, s.rules, ruleName)
+	p.listOmitted()
 	p.Problems.sort()
 	return p
 }
@@ -182,6 +184,9 @@ func (p *Plan) count(matches func(Step) bool) (n int) {
 
 // Changes returns how many steps change the cluster.
 func (p *Plan) Changes() int { return p.count(func(s Step) bool { return s.sets != nil }) }
+
+// HasUnlisted reports whether the cluster has anything that the file doesn't list.
+func (p *Plan) HasUnlisted() bool { return p.count(func(s Step) bool { return s.Action == Leave }) > 0 }
 
 // Differs reports whether the cluster differs from the file, even in a way that no step can change.
 func (p *Plan) Differs() bool { return p.Changes() > 0 || len(p.Problems) > 0 }

@@ -2,11 +2,14 @@ package definitions
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
+	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
@@ -85,6 +88,18 @@ func (p *Plan) planNewMeter(m listed[oncelog.Meter]) {
 	p.add(m.table, step)
 }
 
+// tryMeters warns of the fields of new meters that no recent event has, because a definition can't be corrected later.
+func (p *Plan) tryMeters(ctx context.Context, log *client.Client) {
+	for _, m := range p.file.meters {
+		if p.state.meter(m.name) != nil {
+			continue
+		}
+		for _, w := range preview.Meter(ctx, log, &m.want, p.state.stats.Unique) {
+			p.warn(m.table, w.Parameter, "%s", w)
+		}
+	}
+}
+
 // checkNewBalance finds the reasons for which a node would reject a balance.
 func (p *Plan) checkNewBalance(m listed[oncelog.Meter]) {
 	const remedy = "choose a new topic, or add after = 0 to build the balance from all stored events"
@@ -139,6 +154,22 @@ func (p *Plan) planKeep(m listed[oncelog.Meter]) {
 		step.Detail += ", removes older rows"
 	}
 	p.add(m.table, step)
+}
+
+// listOmitted lists the keeps and the thresholds that only the cluster has for the file's meters.
+func (p *Plan) listOmitted() {
+	for _, m := range p.file.meters {
+		has := p.state.meter(m.name)
+		if has == nil {
+			continue
+		}
+		if has.Keep != "" && m.want.Keep == "" {
+			p.add(m.table, Step{Action: Leave, Detail: "its keep of " + has.Keep + " isn't in the file"})
+		}
+		if !has.Thresholds.IsZero() && m.values[thresholdsKey] == nil {
+			p.add(m.table, Step{Action: Leave, Detail: "its thresholds aren't in the file"})
+		}
+	}
 }
 
 // keepOf returns how long a valid meter keeps its rows, or 0 for forever.

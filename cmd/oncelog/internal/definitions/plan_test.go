@@ -85,7 +85,7 @@ func TestPlans(t *testing.T) {
 		"order of schemas": {"", "[schema] | '*'.json = 'false' | 'ab*'.json = 'true' | a.json = 'true'", `create a; create ab\*; create \*`, nil},
 
 		"other spellings": {kept + "where = ['a=1', 'b=2']", "[meter.m] | topic = ['a'] | window = '60s' | zone = 'UTC' | keep = '120m' | where = ['b == 2', 'a=1']", "$", nil},
-		"omitted keep":    {kept, meter, "$", nil},
+		"omitted keep":    {kept, meter, "leave m its keep of 2h isn't in the file$", nil},
 		"missing keep":    {"", meter, "f:1: meter m: keep: must be a duration", nil},
 		"first keep":      {"", kept, "create m", asDefiner},
 		"shorter keep":    {kept, meter + "keep = '1h'", "LOSS m keep 2h to 1h", nil},
@@ -102,7 +102,7 @@ func TestPlans(t *testing.T) {
 		"later positions": {"[meter.m]" + balance + consumer, "[meter.m]" + balance + "after = 9 | " + consumer + "after = 9", "$", nil},
 		"beyond the log":  {"", consumer + "after = 9", "f:2: .* last position", nil},
 
-		"omitted thresholds":    {watched("a"), "meter.a.topic = 'a'", "$", nil},
+		"omitted thresholds":    {watched("a"), "meter.a.topic = 'a'", "leave a its thresholds aren't in the file$", nil},
 		"thresholds as definer": {"", watched("a"), "f:1: .* admin", asDefiner},
 		"too many thresholds":   {full, watched("e"), "f:1: .* only 4 meters", nil},
 		"moved thresholds":      {full, watched("e") + "meter.a = {topic = 'a', thresholds.off = true}", "create e; change a off; create e notices g", nil},

@@ -223,6 +223,9 @@ func (f *File) addMeter(t table) Problems {
 	if problems := t.fill(append(meterKeys(&m), key{thresholdsKey, &thresholds})); problems != nil {
 		return problems
 	}
+	if thresholds != nil && len(t.values) == 1 {
+		return Problems{t.problem("", "the file only has its thresholds; correct the name, or add %s", header(t.kind, t.name))}
+	}
 	if err := checkMeter(m, false); err != nil {
 		return t.blame(err)
 	}

@@ -35,6 +35,7 @@ func TestAMistakeGetsItsLineAndARemedy(t *testing.T) {
 		{meter + "[meter.m.thresholds] | notices = 'n' | total = ['5k']", `5: thresholds m: total has "5k"; write a number`},
 		{meter + "[meter.m.thresholds] | total = 1234567890.123456789", `4: thresholds m: total must be in quotes`},
 		{meter + "[meter.m.thresholds] | total = 1 | off = true", `5: thresholds m: off removes`},
+		{meter + "[meter.n.thresholds] | off = true", `3: meter n: the file only has its thresholds; correct the name`},
 		{" | [meter.m]", `2: meter m: topic must name at least one topic`},
 		{"[meter] | m = {topic = 'a', x = 1}", `2: meter m: unknown key "x"; use one of topic, where`},
 		{"[meters.m]", `1: unknown table "meters"; did you mean meter?`},

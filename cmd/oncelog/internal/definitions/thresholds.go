@@ -1,6 +1,8 @@
 package definitions
 
 import (
+	"strings"
+
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
@@ -59,6 +61,9 @@ func (p *Plan) planThresholds() {
 		if has.IsZero() && len(watched) > oncelog.MaxMetersWithThresholds {
 			p.refuse(t.table, "", "only %d meters can have thresholds; remove another meter's with off = true",
 				oncelog.MaxMetersWithThresholds)
+		}
+		if percent := t.want.Percent; len(percent) > 0 && strings.HasPrefix(percent[0], "0.") {
+			p.warn(t.table, "percent", "%s means less than 1%%; for 80%%, write 80", percent[0])
 		}
 		if p.hasGrantsIn(t.want.Notices) {
 			p.refuse(t.table, "notices", "the topic %q has a balance's grants; choose another topic", t.want.Notices)

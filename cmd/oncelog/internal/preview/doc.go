@@ -1,2 +1,2 @@
-// Package preview estimates what a new retention rule or schema would do to a cluster's events. It only reads.
+// Package preview estimates what a new retention rule, schema or meter would do to a cluster's events. It only reads.
 package preview

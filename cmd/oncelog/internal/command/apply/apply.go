@@ -21,7 +21,7 @@ var ErrDiffers = errors.New("the cluster differs from the file")
 // options are the flags of apply.
 type options struct {
 	cli.ClientOptions
-	dryRun, check, allowLoss bool
+	dryRun, check, strict, allowLoss bool
 }
 
 // NewCommand returns the command "oncelog apply".
@@ -49,10 +49,14 @@ nothing is changed unless you add --allow-loss.`,
 		if len(args) == 0 || args[0] == "" {
 			return cli.Usagef(`give the file with the definitions; "oncelog definitions" prints one`)
 		}
+		if o.strict && !o.check {
+			return cli.Usagef("--strict needs --check, because apply never removes what the file doesn't list")
+		}
 		return o.run(ctx, c, log, args[0])
 	})
-	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "only print the plan, and fail if applying it would")
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "only print the plan, and fail if it can't be applied")
 	cmd.Flags().BoolVar(&o.check, "check", false, "only print the plan, and exit with 3 if anything differs")
+	cmd.Flags().BoolVar(&o.strict, "strict", false, "with --check: also count what the file doesn't list")
 	cmd.Flags().BoolVar(&o.allowLoss, "allow-loss", false, "also make changes that can remove, skip or reject data")
 	return cmd
 }
@@ -86,12 +90,16 @@ func (o *options) run(ctx context.Context, c *console.Console, log *client.Clien
 			Differs bool `json:"differs"`
 			Applied bool `json:"applied"`
 			*definitions.Plan
-		}{plan.Differs(), err == nil && !o.dryRun && !o.check, plan})))
+		}{o.differs(plan), err == nil && !o.dryRun && !o.check, plan})))
 	}
 	if err == nil {
 		c.Print("%s", summary)
 	}
 	return err
+}
+
+func (o *options) differs(plan *definitions.Plan) bool {
+	return plan.Differs() || o.strict && plan.HasUnlisted()
 }
 
 // follow does with a plan what the flags ask for.
@@ -100,7 +108,7 @@ func (o *options) follow(
 ) (summary string, err error) {
 	switch err := plan.Check(o.allowLoss); {
 	// A job that watches for changes by hand needs the same status, even if it couldn't undo them.
-	case o.check && plan.Differs():
+	case o.check && o.differs(plan):
 		sayProblems(c, "", plan.Problems)
 		return "", ErrDiffers
 	case len(plan.Problems) > 0:

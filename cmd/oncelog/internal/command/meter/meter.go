@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/preview"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
@@ -358,25 +359,9 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 		Skipped: status.Skipped, Removed: status.Removed, Erased: status.Erased,
 	})
 	sayWhatABalanceLacks(c, &status)
-	warnOfUnknownNames(ctx, c, log, &status)
-	return nil
-}
-
-// warnOfUnknownNames prints the warnings that a query for the meter's events would get, such as for a
-// misspelled field. They don't prevent a meter, because its events may not have arrived yet.
-func warnOfUnknownNames(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.MeterStatus) {
-	const sample = 10_000
-	a := m.AggregationFor(&oncelog.MeterQuery{Also: true})
-	a.Allowed = m.Topics
-	a.After = max(m.Earlier, sample) - sample
-	totals, err := log.Aggregate(ctx, a, oncelog.Stale)
-	if err != nil || totals.Count == 0 {
-		return // without events, every name is unknown
-	}
 	w := cli.Warner{Console: c}
-	for _, warning := range totals.Warnings {
-		if warning.Code != oncelog.WarnRemoved {
-			w.Warn(warning)
-		}
+	for _, warning := range preview.Meter(ctx, log, &status.Meter, status.Earlier) {
+		w.Warn(warning)
 	}
+	return nil
 }

@@ -134,7 +134,9 @@ func (q *question) attempt(t *testing.T, url string) (final bool, err error) {
 	if q.status == http.StatusOK && err == nil {
 		q.complete = assert.Len(t, strings.Fields(string(answer)), q.words)
 	}
-	return response.Header.Get("Retry-After") == "", err
+	// The service promises nothing while other holds are open, but these customers keep asking.
+	isOpen := q.status == http.StatusTooManyRequests || strings.Contains(string(answer), "still being answered")
+	return !isOpen && response.Header.Get("Retry-After") == "", err
 }
 
 // Customers retry and hang up, while one of two services and the leader are killed.

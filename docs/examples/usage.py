@@ -101,8 +101,7 @@ def refusal(error: oncelog.OverLimit, question: Question) -> HTTPException:
     if error.retry_at:
         headers["Retry-After"] = seconds_until(error.retry_at)
         return HTTPException(429, "You have reached your limit for this minute.", headers)
-    # Open holds can end at any moment, but the minute may be full too. The refusal then has its end in resets.
-    headers["Retry-After"] = seconds_until(error.resets) if error.resets else "1"
+    # Those requests may use up the balance, so there is no time at which a retry is sure to help.
     return HTTPException(429, "Your other requests have reserved your balance.", headers)
 
 
@@ -119,7 +118,7 @@ async def answer(
     except oncelog.AlreadyStored:
         raise HTTPException(409, "This request has already been answered.")
     except oncelog.AlreadyHeld:
-        raise HTTPException(409, "This request is still being answered.", {"Retry-After": "1"})
+        raise HTTPException(409, "This request is still being answered.")
     except oncelog.Unavailable:
         raise HTTPException(503, "Please try again. This request costs you nothing.", {"Retry-After": "1"})
 

@@ -63,12 +63,12 @@ class PerMinute(unittest.IsolatedAsyncioTestCase):
         await self.use_up_the_requests()
         await self.ask(2, 402)
 
-    async def test_a_reserved_balance_also_waits_for_a_full_minute(self):
+    async def test_a_reserved_balance_gets_no_retry_after(self):
         await self.top_up(100)
         await usage.log.hold("usage", {"customer": self.customer, "tokens": 90}, limits={"wallet": 0})
-        await self.ask(20, 429, "1")
+        await self.ask(20, 429)
         await self.use_up_the_requests()
-        await self.ask(20, 429, "40")
+        await self.ask(20, 429)
 
 
 unittest.main(warnings="ignore")

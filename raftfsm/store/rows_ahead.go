@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
-	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
 // Limits, balances and thresholds need their rows while an event is decided. Loading them one by one would wait for memory
@@ -98,9 +97,7 @@ func (t *txn) readNextPart() bool {
 	}
 	needed := t.meters.rows.sorted(firstNew)
 	if !a.hasLimits {
-		needed = slices.DeleteFunc(needed, func(row sortedRow) bool {
-			return !t.meters.find(meter.Prefix(row.key[1:]).Meter()).needsRowsEarly()
-		})
+		needed = slices.DeleteFunc(needed, func(row sortedRow) bool { return row.balance == nil && !row.isWatched })
 	}
 	for row := range prefetching(&t.store.rowCache, needed) {
 		if err := t.loadRow(row); err != nil {

@@ -196,7 +196,7 @@ func TestAppliedStateOfAnotherVersion(t *testing.T) {
 
 	for version, want := range map[byte]string{
 		2:  "unknown format version 2, from before the first release; this program knows 3 and converts no older one",
-		12: "unknown format version 12; this program knows 3 to 11",
+		13: "unknown format version 13; this program knows 3 to 12",
 	} {
 		b[0] = version
 		_, err = decodeAppliedState(b)

@@ -99,14 +99,16 @@ func (t *txn) enterAndWatch(m *liveMeter, id uint64, e stagedEvent, processedAt 
 	t.queueNotice(m.noticeReader, &c)
 }
 
-// watchedRow returns the row in which the current event could cross a meter's thresholds, or nil.
+// watchedRow returns the row where the current event could cross a meter's thresholds, or nil.
 func (t *txn) watchedRow(m *liveMeter) *openRow {
+	// A meter that is still counting lacks earlier events.
 	if !m.IsReady() {
 		return nil
 	}
 	if m.Grants != string(t.meters.event.Topic) {
 		return m.row
 	}
+	// measure opens no row for a grant. If this grant is faulty, enter will report it.
 	if _, fault := m.ReadGrant(m.grantGauge, &t.meters.event, &m.reading); fault != nil {
 		return nil
 	}

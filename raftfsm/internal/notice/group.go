@@ -8,10 +8,10 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/format"
 )
 
-// A notice repeats its cause's values in the fields by which the meter groups. So the condition that erases a
+// A notice repeats its cause's values in the meter's grouping fields. So the condition that erases a
 // customer's events also finds their notices.
 
-// groupField is a field by which a meter groups.
+// groupField is a field that a meter groups by.
 type groupField struct {
 	format.Field
 	path []string

@@ -49,26 +49,31 @@ func New(m *oncelog.Meter, given oncelog.Thresholds) (_ *Thresholds, err error) 
 	if err := t.setPercent(given.Percent); err != nil {
 		return nil, err
 	}
-	if t.total, err = parseNumbers("/total", given.Total); err != nil {
+	t.total, err = parseNumbers("/total", given.Total)
+	if err != nil {
 		return nil, err
 	}
-	if t.balance, err = parseNumbers("/balance", given.Balance); err != nil {
+	t.balance, err = parseNumbers("/balance", given.Balance)
+	if err != nil {
 		return nil, err
 	}
 	if len(t.balance) > 0 && zero.Exceeds(t.balance[0].Amount) {
 		return nil, invalid("/balance", "has %s, but a balance never falls below 0, even with a debt; use 0 or more", t.balance[0])
 	}
-	if t.ofField, err = parseOf(given.Of); err != nil {
+	t.ofField, err = parseOf(given.Of)
+	if err != nil {
 		return nil, err
 	}
-	if t.group, err = parseGroup(m); err != nil {
+	t.group, err = parseGroup(m)
+	if err != nil {
 		return nil, err
 	}
 	return t, nil
 }
 
 func (t *Thresholds) setPercent(texts []string) (err error) {
-	if t.percent, err = parseNumbers("/percent", texts); err != nil {
+	t.percent, err = parseNumbers("/percent", texts)
+	if err != nil {
 		return err
 	}
 	most := uint64(maxPercent)

@@ -12,7 +12,7 @@ import (
 )
 
 // Apply takes the steps, unless [Plan.Check] objects, and reports long waits on the console. After an error, some of
-// the steps may have been taken, including the one that has failed.
+// the steps may have been taken, including the failed step.
 func (p *Plan) Apply(ctx context.Context, c *console.Console, log *client.Client, allowLoss bool) error {
 	if err := p.Check(allowLoss); err != nil {
 		return err

@@ -104,7 +104,8 @@ func (k key) set(value any) (err error) {
 	case *amounts:
 		*field, err = parseAmounts(value)
 	case *map[string]any:
-		if *field, _ = value.(map[string]any); *field == nil {
+		*field, _ = value.(map[string]any)
+		if *field == nil {
 			return fmt.Errorf("a table, as in [meter.NAME.%s]", k.name)
 		}
 	case *bool:

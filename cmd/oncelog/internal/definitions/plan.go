@@ -43,7 +43,7 @@ type Step struct {
 	isLate bool
 }
 
-// Plan has the steps that make a cluster match a file, in the order in which they're taken.
+// Plan lists the steps from a cluster's definitions to a file's, in order.
 type Plan struct {
 	Steps []Step `json:"steps"`
 	// Problems prevent all steps, and Warnings prevent none.
@@ -95,7 +95,7 @@ func compare(f *File, s *state) *Plan {
 	return p
 }
 
-// mostSpecificFirst sorts schemas or rules in the order in which they win: names, and then prefixes from the longest to
+// mostSpecificFirst sorts schemas or rules by precedence: names, and then prefixes from the longest to
 // the shortest. If logs.* were set before logs.audit, it would briefly apply to that topic, and could remove its events.
 func mostSpecificFirst[T any](all []listed[T]) []listed[T] {
 	rank := func(name string) int {

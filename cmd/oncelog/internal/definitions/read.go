@@ -202,7 +202,8 @@ func (f *File) addSchema(t table) Problems {
 			path = filepath.Join(filepath.Dir(t.place.file), path)
 		}
 		var err error
-		if document, err = readText(path); err != nil {
+		document, err = readText(path)
+		if err != nil {
 			return Problems{t.problem(key, "%v; give a path that is relative to %s", err, filepath.Base(t.place.file))}
 		}
 	}
@@ -236,7 +237,7 @@ func (f *File) addMeter(t table) Problems {
 	return f.addThresholds(f.meters[len(f.meters)-1], thresholds)
 }
 
-// checkMeter returns the error with which a node would reject a definition. It's lenient unless the meter is new,
+// checkMeter returns why a node would reject a definition. It's lenient unless the meter is new,
 // because an existing meter already has a keep, and may have a condition that only an earlier version accepted.
 func checkMeter(m oncelog.Meter, isNew bool) error {
 	if err := m.Validate(); err != nil {

@@ -44,13 +44,16 @@ func readDefinitions(ctx context.Context, log *client.Client) (_ *state, err err
 		return nil, errors.New(`the token needs the right define, or admin for version 0.8.0; ` +
 			`create one with "oncelog token create ci --can define"`)
 	}
-	if s.schemas, err = log.Schemas(ctx); err != nil {
+	s.schemas, err = log.Schemas(ctx)
+	if err != nil {
 		return nil, err
 	}
-	if s.meters, err = log.Meters(ctx, oncelog.Linearizable); err != nil {
+	s.meters, err = log.Meters(ctx, oncelog.Linearizable)
+	if err != nil {
 		return nil, err
 	}
-	if s.consumers, err = log.Consumers(ctx); err != nil {
+	s.consumers, err = log.Consumers(ctx)
+	if err != nil {
 		return nil, err
 	}
 	s.rules, err = log.Retention(ctx)
@@ -67,7 +70,8 @@ func readState(ctx context.Context, log *client.Client, f *File) (*state, error)
 		return nil, err
 	}
 	s.nodes = view.Nodes
-	if s.stats, err = log.Stats(ctx, oncelog.Linearizable); err != nil {
+	s.stats, err = log.Stats(ctx, oncelog.Linearizable)
+	if err != nil {
 		return nil, err
 	}
 	s.removed = make(map[string]uint64)

@@ -171,7 +171,8 @@ func (p *publication) publish(ctx context.Context, b eventfile.Batch) (err error
 			return err
 		}
 	}
-	if b, err = p.withoutNotices(ctx, b); err != nil {
+	b, err = p.withoutNotices(ctx, b)
+	if err != nil {
 		return unpublished(b, err)
 	}
 	for len(b.Events) > 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
@@ -13,7 +14,10 @@ import (
 // withoutNotices leaves out the saved notices of meters that have thresholds in this cluster. Such a meter stores a new
 // notice when the cause arrives. The saved one has the same key, but the old log's position and figures.
 func (p *publication) withoutNotices(ctx context.Context, b eventfile.Batch) (eventfile.Batch, error) {
-	rest := eventfile.Batch{Events: make([]oncelog.Event, 0, len(b.Events))}
+	if !slices.ContainsFunc(b.Events, func(e oncelog.Event) bool { return e.Source == oncelog.NoticeSource }) {
+		return b, nil
+	}
+	var rest eventfile.Batch
 	for i := range b.Events {
 		e := &b.Events[i]
 		if meter, isNotice := cli.MeterOfNotice(e); isNotice {
@@ -32,7 +36,7 @@ func (p *publication) withoutNotices(ctx context.Context, b eventfile.Batch) (ev
 	return rest, nil
 }
 
-// noticeTopic returns the topic in which a meter stores notices, or "". Only the first call asks the cluster.
+// noticeTopic returns the topic of a meter's notices, or "". Only the first call asks the cluster.
 func (p *publication) noticeTopic(ctx context.Context, meter string) (string, error) {
 	if p.noticeTopics != nil {
 		return p.noticeTopics[meter], nil

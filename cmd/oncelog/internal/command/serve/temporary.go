@@ -32,7 +32,8 @@ func serveTemporary(ctx context.Context, c *console.Console, o *Options, flags *
 		return err
 	}
 	if path := flags.Lookup(settings.ApplyFlag).Value.String(); path != "" {
-		if o.definitions, err = definitions.Read(path); err != nil {
+		o.definitions, err = definitions.Read(path)
+		if err != nil {
 			return cli.UsageError{Err: err}
 		}
 	}

@@ -390,3 +390,29 @@ type History struct {
 	Samples []Sample
 	Changes []Change
 }
+
+// CopyStatus describes a full copy of the store that a node is getting from the leader.
+type CopyStatus struct {
+	Stage CopyStage `json:"stage"`
+	// Bytes is the size of the whole copy.
+	Bytes uint64 `json:"bytes"`
+	// Done is the share of this stage that is done, from 0 to 1.
+	Done float64 `json:"done"`
+	// SecondsLeft estimates the rest of this stage. It's 0 if there is no estimate.
+	SecondsLeft float64 `json:"seconds_left,omitzero"`
+	// NeededBytes is the free disk space that ends the stage [CopyNoRoom].
+	NeededBytes uint64 `json:"needed_bytes,omitzero"`
+}
+
+// CopyStage is what a node is doing with a copy. Later versions may add stages.
+type CopyStage string
+
+// The stages of a copy, in their order.
+const (
+	// CopyNoRoom: nothing is sent until the node's disk has room.
+	CopyNoRoom CopyStage = "no_room"
+	// CopyReceiving: the files are arriving.
+	CopyReceiving CopyStage = "receiving"
+	// CopyVerifying: the node reads all files before it uses them.
+	CopyVerifying CopyStage = "verifying"
+)

@@ -56,10 +56,10 @@ linters:
           files:
             - "${config-path}/raftfsm/**.go"
             - "!${config-path}/raftfsm/query/*.go"
-            - "!${config-path}/raftfsm/internal/format/forget.go"
+            - "!${config-path}/raftfsm/internal/eval/forget.go"
             - "!$test"
           deny:
-            - {pkg: github.com/oncelog/oncelog/raftfsm/query, desc: "it changes between versions; use internal/format"}
+            - {pkg: github.com/oncelog/oncelog/raftfsm/query, desc: "it changes between versions; use internal/eval"}
             - {pkg: github.com/oncelog/oncelog/raftfsm/internal/habit, desc: "advice changes between versions"}
         query:
           files: ["${config-path}/raftfsm/query/**.go", "${config-path}/raftfsm/internal/**.go", "!$test"]
@@ -173,7 +173,7 @@ linters:
           msg: "chance rides in the log entry: replicas must not draw lots"
         - pattern: ^os\.(Getenv|LookupEnv|Environ)$
           msg: "replicas must not depend on their environment"
-        - pattern: ^format\.(Doubt|MeterPlan\.(SelectToForget|FirstTexts))$
+        - pattern: ^eval\.(Doubt|MeterPlan\.(SelectToForget|FirstTexts))$
           msg: "advice changes between versions: replicas must not depend on it"
         - pattern: ^fmt\.Print(|f|ln)$
           msg: "only cmd speaks to standard output"
@@ -221,7 +221,7 @@ linters:
         path-except: raftfsm/
       - linters: [forbidigo]
         text: "between versions"
-        path: raftfsm/(query/|internal/format/forget)
+        path: raftfsm/(query/|internal/eval/forget)
       - linters: [forbidigo]
         path: _test\.go
       - linters: [forbidigo]

@@ -14,7 +14,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -109,14 +109,14 @@ func (b *modelBalance) use(amount *big.Rat, at time.Time) {
 // addGrant and charge leave the refunds of a balance with statements to package meter, which has a model for them.
 func (b *modelBalance) addGrant(u *usage) {
 	var g meter.Grant
-	g.Amount, _ = format.ParseAmount([]byte(u.tokens))
+	g.Amount, _ = eval.ParseAmount([]byte(u.tokens))
 	g.Starts, _ = time.Parse(time.RFC3339, u.starts)
 	g.Expires, _ = time.Parse(time.RFC3339, u.expires)
 	_ = b.account.AddGrant(1, g, u.at) // grant has accepted it
 }
 
 func (b *modelBalance) charge(u *usage) {
-	amount, _ := format.ParseAmount([]byte(u.tokens))
+	amount, _ := eval.ParseAmount([]byte(u.tokens))
 	b.account.Charge(1, amount, u.at)
 	b.credit = *rat(b.account.Credit.String())
 	for i, a := range b.account.Allowances {
@@ -206,7 +206,7 @@ func (m *modelMeter) requireBalances(t *rapid.T, s *store.Store, got *meter.Mete
 	read := func(q oncelog.MeterQuery, check func(modelKey, *meter.Balance)) {
 		selection, err := got.Plan.Select(&q)
 		require.NoError(t, err)
-		_, _, err = s.ReadRows(context.Background(), got, &selection, func(_ int64, group format.Group, row meter.Row) error {
+		_, _, err = s.ReadRows(context.Background(), got, &selection, func(_ int64, group eval.Group, row meter.Row) error {
 			check(modelKey{customer: strings.ToValidUTF8(string(group), "")}, row.Balance)
 			return nil
 		})
@@ -214,7 +214,7 @@ func (m *modelMeter) requireBalances(t *rapid.T, s *store.Store, got *meter.Mete
 	}
 	at := genTime.Draw(t, "at")
 	read(oncelog.MeterQuery{At: at}, func(key modelKey, b *meter.Balance) {
-		require.Equal(t, plain(m.room(key, "0", at)), b.Room(format.Amount{}, at).String())
+		require.Equal(t, plain(m.room(key, "0", at)), b.Room(eval.Amount{}, at).String())
 		require.Equal(t, plain(&m.rows[key].balance.credit), b.Credit.String())
 	})
 	for _, customer := range []string{"acme", "bolt"} {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -41,7 +41,7 @@ func (o *Operation) keepText() string {
 	if o.keep() == 0 {
 		return oncelog.KeepForever
 	}
-	return format.DurationText(o.keep())
+	return eval.DurationText(o.keep())
 }
 
 func checkKeep(o *Operation) error {

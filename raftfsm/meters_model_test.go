@@ -18,7 +18,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -63,7 +63,7 @@ func (u *usage) event() oncelog.Event {
 
 func (u *usage) encodedLimits() (limits []meter.Limit) {
 	for _, limit := range u.limits {
-		most, _ := format.ParseAmount([]byte(limit.most))
+		most, _ := eval.ParseAmount([]byte(limit.most))
 		limits = append(limits, meter.Limit{Meter: limit.meter, Most: most})
 	}
 	return limits
@@ -585,12 +585,12 @@ func meterRows(t require.TestingT, s *store.Store, m *meter.Meter, q oncelog.Met
 	fold := result.NewFold()
 	var addHeld store.HeldVisitor
 	if q.Held {
-		addHeld = func(window int64, group format.Group, held format.Amount) error {
+		addHeld = func(window int64, group eval.Group, held eval.Amount) error {
 			fold.AddHeld(window, group, held)
 			return nil
 		}
 	}
-	_, _, err = s.ReadRowsAndHolds(context.Background(), m, &selection, func(window int64, group format.Group, row meter.Row) error {
+	_, _, err = s.ReadRowsAndHolds(context.Background(), m, &selection, func(window int64, group eval.Group, row meter.Row) error {
 		fold.AddRowWithCells(window, group, row.Count, row.Total, row.Also)
 		return nil
 	}, addHeld)
@@ -598,7 +598,7 @@ func meterRows(t require.TestingT, s *store.Store, m *meter.Meter, q oncelog.Met
 	return finishRows(result, fold)
 }
 
-func finishRows(result *format.Result, fold *format.Fold) (rows []string) {
+func finishRows(result *eval.Result, fold *eval.Fold) (rows []string) {
 	result.Merge(fold)
 	result.Finish()
 	for row := range result.Rows() {
@@ -608,12 +608,12 @@ func finishRows(result *format.Result, fold *format.Fold) (rows []string) {
 }
 
 func scannedRows(t require.TestingT, s *store.Store, m *meter.Meter) []string {
-	result, err := format.NewResult(m.Aggregation())
+	result, err := eval.NewResult(m.Aggregation())
 	require.NoError(t, err)
 	fold := result.NewFold()
 	for r, err := range s.Events(context.Background(), oncelog.Query{Allowed: m.Topics}) {
 		require.NoError(t, err)
-		fold.Add(&format.Event{ID: r.ID, Timestamp: r.Timestamp.UnixNano(), Topic: []byte(r.Topic), Payload: r.Payload})
+		fold.Add(&eval.Event{ID: r.ID, Timestamp: r.Timestamp.UnixNano(), Topic: []byte(r.Topic), Payload: r.Payload})
 	}
 	return finishRows(result, fold)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -29,7 +29,7 @@ func TestTheFormatOfMetersNeverChanges(t *testing.T) {
 	defer r.close()
 	r.apply(h.members(nodeA), h.command(EncodeOperations(operationsOf(nodeA, 1, 1, 1, NewCreateMeter([]byte(pinnedMeter))))))
 	var got strings.Builder
-	most, _ := format.ParseAmount([]byte("1e3"))
+	most, _ := eval.ParseAmount([]byte("1e3"))
 	for i, payload := range []string{
 		`{"status":200,"user":{"org":"acme"},"plan":"pro","tokens":0.10}`,
 		`{"status":"200","user.org":"\u0061cme","plan":"pro","tokens":"9.999e2"}`,

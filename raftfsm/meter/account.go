@@ -3,7 +3,7 @@ package meter
 import (
 	"time"
 
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // Account is the balance of one group in a meter with [Meter.Statements]. It grants and pays like a [Balance],
@@ -47,7 +47,7 @@ func (a *Account) AddGrant(id uint64, g Grant, processedAt time.Time) error {
 // Charge pays for the usage at a position, or refunds it if the amount is negative. It needs the allowances and
 // the spans that contain the timestamp, and the allowances with the nearest edges. Afterwards, the caller must
 // call DropOldestSpan while Payments exceeds [MaxPayments].
-func (a *Account) Charge(id uint64, amount format.Amount, at time.Time) {
+func (a *Account) Charge(id uint64, amount eval.Amount, at time.Time) {
 	a.count(id)
 	switch month := &a.Current; {
 	case amount.Exceeds(zero):
@@ -68,7 +68,7 @@ func (a *Account) count(id uint64) {
 }
 
 // leftOf returns what is left of the allowance with a period, or 0 if there is none.
-func (a *Account) leftOf(p Period) format.Amount {
+func (a *Account) leftOf(p Period) eval.Amount {
 	i, exists := a.find(p)
 	if !exists {
 		return zero

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // The store divides an account like a [StoredBalance]. A span is archived once it ends at or before Horizon, and
@@ -84,8 +84,8 @@ func (a *Account) Prefetch() int {
 }
 
 // amounts returns the figures in the order of the encoding.
-func (f *Figures) amounts() [9]*format.Amount {
-	return [...]*format.Amount{
+func (f *Figures) amounts() [9]*eval.Amount {
+	return [...]*eval.Amount{
 		&f.Used, &f.Refunded, &f.Unmatched, &f.Opening.Credit, &f.Opening.Allowances,
 		&f.Granted.Credit, &f.Granted.Allowances, &f.Closing.Credit, &f.Closing.Allowances,
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // booking is a grant, or else usage or a refund with the timestamp at. It's stored on the day today.
@@ -70,7 +70,7 @@ func (b booking) applyOldRuleTo(a *Account) {
 	a.Use(dollars(b.amount), day(b.at))
 }
 
-func (b booking) credit() format.Amount {
+func (b booking) credit() eval.Amount {
 	if b.grant == nil || !b.grant.IsCredit() {
 		return zero
 	}
@@ -83,7 +83,7 @@ const stories = 2000
 func breaches(apply func(booking, *Account)) (unrestored, inflated []uint64) {
 	for seed := range uint64(stories) {
 		var a Account
-		var bought format.Amount
+		var bought eval.Amount
 		for _, b := range drawStory(seed) {
 			apply(b, &a)
 			bought = bought.Plus(b.credit())
@@ -116,7 +116,7 @@ func TestOnlyUnmatchedRefundsCreateCredit(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(stories / 4) {
 		var a Account
-		var bought format.Amount
+		var bought eval.Amount
 		story := drawStory(seed)
 		for _, i := range rand.New(rand.NewPCG(seed, 1)).Perm(len(story)) {
 			story[i].applyTo(&a)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // This file has the rules of balances, to which an [Account] adds its own. Every node applies them to every
@@ -17,7 +17,7 @@ import (
 // Balance is what one group has been granted, and how its usage was paid.
 type Balance struct {
 	// Credit never expires. If it's negative, it's a debt.
-	Credit format.Amount
+	Credit eval.Amount
 	// Allowances is sorted by period. It may lack allowances that don't matter for a call: a grant only
 	// needs the one with its period and a full group's first one, and all else needs the valid ones.
 	Allowances []Allowance
@@ -31,13 +31,13 @@ type Allowance struct {
 	// Overage is what the credit has paid for usage within the period.
 	//
 	// Invariant: none of the three is negative. Used can exceed Granted after a negative grant.
-	Granted, Used, Overage format.Amount
+	Granted, Used, Overage eval.Amount
 }
 
 // Left returns how much the allowance can still pay.
-func (a *Allowance) Left() format.Amount { return a.Granted.Minus(a.Used).Max(zero) }
+func (a *Allowance) Left() eval.Amount { return a.Granted.Minus(a.Used).Max(zero) }
 
-var zero format.Amount
+var zero eval.Amount
 
 // Period is when an allowance is valid. Starts is the zero time if the grant had none.
 type Period struct{ Starts, Expires time.Time }
@@ -54,7 +54,7 @@ func (p Period) Compare(other Period) int {
 type Grant struct {
 	// Period is zero for credit.
 	Period
-	Amount format.Amount
+	Amount eval.Amount
 }
 
 // IsCredit reports whether the grant never expires.
@@ -101,7 +101,7 @@ func (b *Balance) Grant(g Grant, processedAt time.Time) error {
 
 // Use pays for usage with a timestamp: first from the valid allowances, and then from the credit. A
 // negative amount is a refund.
-func (b *Balance) Use(amount format.Amount, at time.Time) {
+func (b *Balance) Use(amount eval.Amount, at time.Time) {
 	if zero.Exceeds(amount) {
 		b.refund(zero.Minus(amount), at)
 		return
@@ -120,8 +120,8 @@ func (b *Balance) Use(amount format.Amount, at time.Time) {
 // valid periods. Otherwise, each refund would turn an allowance that expires into credit that doesn't.
 //
 // Where allowances overlap, that can still happen. So only balances without [Meter.Statements] use this rule.
-func (b *Balance) refund(amount format.Amount, at time.Time) {
-	var overage format.Amount
+func (b *Balance) refund(amount eval.Amount, at time.Time) {
+	var overage eval.Amount
 	for i := range b.Allowances {
 		if a := &b.Allowances[i]; a.Contains(at) {
 			overage = overage.Max(a.Overage) // not the sum: allowances that overlap count the same overage
@@ -141,7 +141,7 @@ func (b *Balance) refund(amount format.Amount, at time.Time) {
 }
 
 // chargeCredit takes an amount, which may be negative, from the credit, and adds it to each valid overage.
-func (b *Balance) chargeCredit(amount format.Amount, at time.Time) {
+func (b *Balance) chargeCredit(amount eval.Amount, at time.Time) {
 	b.Credit = b.Credit.Minus(amount)
 	for i := range b.Allowances {
 		if a := &b.Allowances[i]; a.Contains(at) {
@@ -152,7 +152,7 @@ func (b *Balance) chargeCredit(amount format.Amount, at time.Time) {
 
 // Room returns how much usage with a timestamp fits under a limit, which is the overdraft. The caller must
 // subtract what is held. With a limit of 0, it's the balance that users see.
-func (b *Balance) Room(limit format.Amount, at time.Time) format.Amount {
+func (b *Balance) Room(limit eval.Amount, at time.Time) eval.Amount {
 	room := b.Credit.Plus(limit).Max(zero) // a debt doesn't shrink the allowances
 	for i := range b.Allowances {
 		if a := &b.Allowances[i]; a.Contains(at) {

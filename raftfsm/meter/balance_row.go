@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // StoredBalance is a balance as the store divides it. The current allowances are in the group's row, so
@@ -161,8 +161,8 @@ func (d *valueDecoder) uvarint() uint64 {
 
 func (d *valueDecoder) time() time.Time { return timeOf(d.uvarint(), d.uvarint()) }
 
-func (d *valueDecoder) amount() format.Amount {
-	amount, rest, ok := format.CutSum(d.rest)
+func (d *valueDecoder) amount() eval.Amount {
+	amount, rest, ok := eval.CutSum(d.rest)
 	if !ok {
 		d.err = errBalance
 		return zero

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // wallet is a balance whose times are numbers of days.
@@ -28,8 +28,8 @@ func day(n int) time.Time {
 	return time.Date(2027, 1, 1+n, 0, 0, 0, 0, time.UTC)
 }
 
-func dollars(n int) format.Amount {
-	amount, _ := format.ParseAmount(fmt.Append(nil, n))
+func dollars(n int) eval.Amount {
+	amount, _ := eval.ParseAmount(fmt.Append(nil, n))
 	return amount
 }
 

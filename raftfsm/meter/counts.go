@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // Counts is the state of a meter other than its rows. The store keeps its numbers in this order, each as
@@ -68,8 +68,8 @@ func (c *Counts) IsCounting() bool { return !c.IsReady() && c.Progress.Phase != 
 
 // Count adds the event at a position to its row, and notes what it lacks. If the event has an overlong
 // text, it has no row, and row is nil.
-func (c *Counts) Count(id uint64, r *format.Reading, row *Row) {
-	if r.Overlong != format.NoField {
+func (c *Counts) Count(id uint64, r *eval.Reading, row *Row) {
+	if r.Overlong != eval.NoField {
 		c.Overlong[r.Overlong].add(1, id)
 		return
 	}
@@ -194,7 +194,7 @@ func (s *State) Status() oncelog.MeterStatus {
 	status.Also = s.Also.Clone()
 	status.Keep = "" // the definition only has the first value
 	if s.Retention.Keep > 0 {
-		status.Keep = format.DurationText(s.Retention.Keep)
+		status.Keep = eval.DurationText(s.Retention.Keep)
 	}
 	status.Thresholds = s.Thresholds.Status()
 	status.Paused = s.Retention.IsPaused

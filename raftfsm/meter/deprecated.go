@@ -3,7 +3,7 @@ package meter
 import (
 	"encoding/binary"
 
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // Restore adds a hold from its key and value in the store. It doesn't count the hold.
@@ -24,6 +24,6 @@ func (l *Ledger) Restore(key, value []byte) error {
 // Admits reports whether an event may be added under a limit, if nothing is held in the row.
 //
 // Deprecated: Use [Fits].
-func (r *Row) Admits(e *format.Reading, limit format.Amount) bool {
+func (r *Row) Admits(e *eval.Reading, limit eval.Amount) bool {
 	return Fits(r.Total, e.Amount, limit)
 }

@@ -17,5 +17,5 @@
 //     last one closed.
 //
 // Every node evaluates fields, conditions and numbers, so their meaning is a format: a change would
-// make the nodes' rows differ. The golden files here and in package format pin it.
+// make the nodes' rows differ. The golden files here and in package eval pin it.
 package meter

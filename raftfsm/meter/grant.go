@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // ReadGrant reads an event of the meter's topic of grants with a gauge of its GrantPlan, and sets r to the
 // event's reading. The error says why the meter can't count the event. It never quotes the payload,
 // because it may reach the node's output, which no purge cleans.
-func (m *Meter) ReadGrant(gauge *format.Gauge, e *format.Event, r *format.Reading) (Grant, error) {
+func (m *Meter) ReadGrant(gauge *eval.Gauge, e *eval.Event, r *eval.Reading) (Grant, error) {
 	gauge.Read(e, r) // the meter's conditions don't apply, so every event matches
 	if lack := m.Lack(r); lack != "" {
 		return Grant{}, errors.New("it " + lack)
@@ -28,11 +28,11 @@ func (m *Meter) ReadGrant(gauge *format.Gauge, e *format.Event, r *format.Readin
 }
 
 // Lack describes why [IsMeasured] is false for a reading, or returns "".
-func (m *Meter) Lack(r *format.Reading) string {
+func (m *Meter) Lack(r *eval.Reading) string {
 	switch {
-	case r.Missing != format.NoField:
+	case r.Missing != eval.NoField:
 		return fmt.Sprintf("needs the field %q, by which the meter groups", m.By[r.Missing])
-	case r.Overlong != format.NoField:
+	case r.Overlong != eval.NoField:
 		return fmt.Sprintf("needs at most %d bytes in the field %q", oncelog.MaxGroupBytes, m.By[r.Overlong])
 	case !r.HasAmount:
 		return fmt.Sprintf("needs a number in the field %q, which the meter adds up", m.Sum)

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"hash/maphash"
 
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // heldSums has the sum of all shares in each row. There can be millions, so nearly all take 24 bytes, which
@@ -13,7 +13,7 @@ import (
 // Invariant: each sum is positive, and in only one of the maps. A row without holds is in neither.
 type heldSums struct {
 	short map[rowID]shortSum
-	long  map[rowID]format.Amount
+	long  map[rowID]eval.Amount
 }
 
 // shortSum is the text of a sum, padded with zero bytes.
@@ -30,29 +30,29 @@ func idOfRow(row []byte) rowID {
 	return rowID{uint32(first), uint32(first >> 32), uint32(maphash.Bytes(rowSeeds[1], row))}
 }
 
-func (h *heldSums) get(row []byte) format.Amount {
+func (h *heldSums) get(row []byte) eval.Amount {
 	if h.short == nil { // without holds, an event with a limit needs no hash
-		return format.Amount{}
+		return eval.Amount{}
 	}
 	id := idOfRow(row)
 	if text, found := h.short[id]; found {
-		sum, _ := format.ParseSum(bytes.TrimRight(text[:], "\x00")) // set has written it
+		sum, _ := eval.ParseSum(bytes.TrimRight(text[:], "\x00")) // set has written it
 		return sum
 	}
 	return h.long[id]
 }
 
-func (h *heldSums) set(row []byte, sum format.Amount) {
+func (h *heldSums) set(row []byte, sum eval.Amount) {
 	if h.short == nil {
 		h.short = make(map[rowID]shortSum)
-		h.long = make(map[rowID]format.Amount)
+		h.long = make(map[rowID]eval.Amount)
 	}
 	var buffer [48]byte
 	var short shortSum
 	id := idOfRow(row)
 	delete(h.long, id)
 	switch text := sum.AppendTo(buffer[:0]); {
-	case !sum.Exceeds(format.Amount{}):
+	case !sum.Exceeds(eval.Amount{}):
 		delete(h.short, id)
 	case len(text) <= len(short):
 		copy(short[:], text)

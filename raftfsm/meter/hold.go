@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // HoldKey identifies a hold by the key of its event: 8 bytes of the topic's SHA-256, and 16 bytes of the
@@ -39,7 +39,7 @@ type Share struct {
 	// Row is the row's key, see [AppendKey].
 	Row string
 	// Amount is never negative. It's 0 after the row was forgotten, or its meter removed.
-	Amount format.Amount
+	Amount eval.Amount
 }
 
 // Meter returns the number of the share's meter.
@@ -56,19 +56,19 @@ type Request struct {
 type Want struct {
 	Share
 	// Total is the row's total, which includes no holds.
-	Total, Limit format.Amount
+	Total, Limit eval.Amount
 	// HasExpired means that the meter no longer keeps the row, so Total and Limit are unknown.
 	HasExpired bool
 }
 
 // Fits reports whether an amount may be added to what is used of a limit. An amount that isn't
 // positive always fits, so a refund is stored even if the row is above its limit.
-func Fits(used, amount, limit format.Amount) bool {
-	return !amount.Exceeds(format.Amount{}) || !used.Plus(amount).Exceeds(limit)
+func Fits(used, amount, limit eval.Amount) bool {
+	return !amount.Exceeds(eval.Amount{}) || !used.Plus(amount).Exceeds(limit)
 }
 
 // amountIn returns what the hold reserves in a row, and whether it names the row.
-func (h *Hold) amountIn(row string) (amount format.Amount, names bool) {
+func (h *Hold) amountIn(row string) (amount eval.Amount, names bool) {
 	for _, s := range h.Shares {
 		if s.Row == row {
 			return s.Amount, true
@@ -117,7 +117,7 @@ func decodeHold(deadline uint64, value string) (h Hold, ok bool) {
 		if amount, rest, ok = cutCounted(rest); !ok {
 			return h, false
 		}
-		if s.Amount, ok = format.ParseSum([]byte(amount)); !ok {
+		if s.Amount, ok = eval.ParseSum([]byte(amount)); !ok {
 			return h, false
 		}
 		h.Shares = append(h.Shares, s)

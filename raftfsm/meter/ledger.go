@@ -12,7 +12,7 @@ import (
 	"github.com/google/btree"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // These limits are part of the log's format.
@@ -43,7 +43,7 @@ type Ledger struct {
 	// changedHolds lists the changes of open in order. changedRows has the former sum of each row whose
 	// element in held has changed.
 	changedHolds []HoldChange
-	changedRows  map[string]format.Amount
+	changedRows  map[string]eval.Amount
 }
 
 type openHold struct {
@@ -67,7 +67,7 @@ func (e expiry) compare(other expiry) int {
 func (e expiry) isBefore(other expiry) bool { return e.compare(other) < 0 }
 
 // Held returns the sum of what the open holds reserve in a row.
-func (l *Ledger) Held(row []byte) format.Amount { return l.held.get(row) }
+func (l *Ledger) Held(row []byte) eval.Amount { return l.held.get(row) }
 
 // Deadline returns when a hold expires, or 0 if it isn't open.
 func (l *Ledger) Deadline(key HoldKey) uint64 { return l.open[key].deadline }
@@ -170,8 +170,8 @@ func (l *Ledger) Forget(rows Prefix) {
 		value = append(value[:0], old[:len(Holder{})]...)
 		for row, text := range encodedShares(old) {
 			if strings.HasPrefix(row, prefix) {
-				amount, _ := format.ParseSum([]byte(text))
-				l.addToRow(row, format.Amount{}.Minus(amount))
+				amount, _ := eval.ParseSum([]byte(text))
+				l.addToRow(row, eval.Amount{}.Minus(amount))
 				text = nothing
 			}
 			value = appendCounted(appendCounted(value, row), text)
@@ -220,14 +220,14 @@ func (l *Ledger) remove(key HoldKey, h *Hold) {
 	delete(l.open, key)
 	l.byDeadline.Delete(at)
 	for _, s := range h.Shares {
-		l.addToRow(s.Row, format.Amount{}.Minus(s.Amount))
+		l.addToRow(s.Row, eval.Amount{}.Minus(s.Amount))
 	}
 }
 
-func (l *Ledger) addToRow(row string, amount format.Amount) {
+func (l *Ledger) addToRow(row string, amount eval.Amount) {
 	before := l.Held([]byte(row))
 	if l.changedRows == nil {
-		l.changedRows = make(map[string]format.Amount)
+		l.changedRows = make(map[string]eval.Amount)
 	}
 	if _, noted := l.changedRows[row]; !noted {
 		l.changedRows[row] = before
@@ -256,7 +256,7 @@ func (c *HoldChange) Replaces(previous *HoldChange) bool {
 // RowChange is a row whose held sum may have changed.
 type RowChange struct {
 	Row           string
-	Before, After format.Amount
+	Before, After eval.Amount
 }
 
 // ChangedHolds returns the changes since [Ledger.Commit], in order.
@@ -294,7 +294,7 @@ func (l *Ledger) Load(key, value []byte) error {
 
 // LoadHeld sets what is held in a row from the text in the store.
 func (l *Ledger) LoadHeld(row, text []byte) error {
-	sum, ok := format.ParseSum(text)
+	sum, ok := eval.ParseSum(text)
 	if !ok {
 		return corruptHold(row)
 	}
@@ -314,6 +314,6 @@ func (l *Ledger) HasRightSums() bool {
 			sums.set([]byte(s.Row), sums.get([]byte(s.Row)).Plus(s.Amount))
 		}
 	}
-	isSame := func(a, b format.Amount) bool { return !a.Exceeds(b) && !b.Exceeds(a) }
+	isSame := func(a, b eval.Amount) bool { return !a.Exceeds(b) && !b.Exceeds(a) }
 	return maps.Equal(sums.short, l.held.short) && maps.EqualFunc(sums.long, l.held.long, isSame)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -23,7 +23,7 @@ func TestTheLedgerIsBounded(t *testing.T) {
 		return key
 	}
 	place := func(n int, deadline uint64) meter.Reason {
-		want := meter.Want{Share: meter.Share{Row: string(row), Amount: format.AmountOf(1)}, Limit: format.AmountOf(1e9)}
+		want := meter.Want{Share: meter.Share{Row: string(row), Amount: eval.AmountOf(1)}, Limit: eval.AmountOf(1e9)}
 		reason, _ := l.Place(key(n), &meter.Request{Deadline: deadline, Wants: []meter.Want{want}}, func(uint32) bool { return true })
 		l.Commit()
 		return reason
@@ -71,10 +71,10 @@ func TestHeldSumsOfAnyLengthAreExact(t *testing.T) {
 	t.Parallel()
 	var l meter.Ledger
 	row := meter.AppendKey(nil, 1, nil, 0)
-	limit, _ := format.ParseAmount([]byte("1e30"))
+	limit, _ := eval.ParseAmount([]byte("1e30"))
 	sums := []string{"0", "999999999990", "1000000000000", "1000000000000.00000000000000000001"}
 	for i, text := range []string{"999999999990", "10", "1e-20"} {
-		amount, _ := format.ParseAmount([]byte(text))
+		amount, _ := eval.ParseAmount([]byte(text))
 		want := meter.Want{Share: meter.Share{Row: string(row), Amount: amount}, Limit: limit}
 		l.Place(meter.HoldKey{byte(i)}, &meter.Request{Wants: []meter.Want{want}}, nil)
 		require.Equal(t, sums[i+1], l.Held(row).String())

@@ -6,14 +6,14 @@ import (
 	"fmt"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // Limit is one of an event's limits.
 type Limit struct {
 	// Meter is the number of the meter.
 	Meter uint32
-	Most  format.Amount
+	Most  eval.Amount
 	// OnBalance means that the outcome will have a third figure for this limit. It isn't part of [Limits].
 	OnBalance bool
 }
@@ -53,7 +53,7 @@ func (l Limits) Next(dst []Limit) (limits []Limit, rest Limits, err error) {
 			return nil, nil, errLimits
 		}
 		end := header + int(rest[numberBytes])
-		most, ok := format.ParseAmount(rest[header:end])
+		most, ok := eval.ParseAmount(rest[header:end])
 		if !ok {
 			return nil, nil, errors.New("a limit that isn't a number")
 		}
@@ -80,8 +80,8 @@ func (l Limits) Check(events int) (err error) {
 // IsMeasured reports whether a limit can apply to an event with this reading. An event without a field
 // to group by would share one row with all other such events, and one without an amount would be
 // free.
-func IsMeasured(r *format.Reading) bool {
-	return r.HasAmount && r.Missing == format.NoField && r.Overlong == format.NoField
+func IsMeasured(r *eval.Reading) bool {
+	return r.HasAmount && r.Missing == eval.NoField && r.Overlong == eval.NoField
 }
 
 // Reason is why an event was refused, which the store keeps with its key, or why a hold wasn't granted.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/internal/notice"
 )
 
@@ -20,9 +20,9 @@ type Meter struct {
 	Number uint32
 	// Location has the rules that the zone had when the meter was created.
 	Location *time.Location
-	Plan     *format.MeterPlan
+	Plan     *eval.MeterPlan
 	// GrantPlan reads the grants of a balance. It's nil for a plain meter.
-	GrantPlan *format.MeterPlan
+	GrantPlan *eval.MeterPlan
 	// Statements means that each group of a balance has an [Account]. Otherwise, it only has a [Balance].
 	Statements bool
 	// Definition is the result of [Define].
@@ -39,15 +39,15 @@ type Meter struct {
 
 // definition is a meter in commands and in the store, as JSON.
 type definition struct {
-	Name    string          `json:"name"`
-	Topics  []string        `json:"topics"`
-	Where   []string        `json:"where,omitempty"`
-	Sum     string          `json:"sum,omitempty"`
-	By      []string        `json:"by,omitempty"`
-	Window  string          `json:"window,omitempty"`
-	Zone    string          `json:"zone"`
-	Offsets []format.Offset `json:"offsets"`
-	Grants  string          `json:"grants,omitempty"`
+	Name    string        `json:"name"`
+	Topics  []string      `json:"topics"`
+	Where   []string      `json:"where,omitempty"`
+	Sum     string        `json:"sum,omitempty"`
+	By      []string      `json:"by,omitempty"`
+	Window  string        `json:"window,omitempty"`
+	Zone    string        `json:"zone"`
+	Offsets []eval.Offset `json:"offsets"`
+	Grants  string        `json:"grants,omitempty"`
 
 	Statements bool    `json:"statements,omitempty"`
 	After      *uint64 `json:"after,omitempty"`
@@ -89,18 +89,18 @@ func define(m *oncelog.Meter, statements bool, horizon *int64) ([]byte, error) {
 	if err := m.Validate(); err != nil {
 		return nil, err
 	}
-	zone, err := format.LoadZone(m.Zone)
+	zone, err := eval.LoadZone(m.Zone)
 	if err != nil {
 		return nil, asInvalid(err)
 	}
-	if _, err := format.NewMeterPlan(m, zone); err != nil {
+	if _, err := eval.NewMeterPlan(m, zone); err != nil {
 		return nil, asInvalid(err)
 	}
 	// Nodes of earlier versions read the definition too, and they only know windows and zones by their names.
-	window, _ := format.MeterWindow(m.Window) // the plan has accepted it
+	window, _ := eval.MeterWindow(m.Window) // the plan has accepted it
 	d := definition{
 		Name: m.Name, Topics: m.Topics, Where: m.Where, Sum: m.Sum, By: m.By, Grants: m.Grants,
-		Window: window, Zone: zone.String(), Offsets: format.OffsetsOf(zone),
+		Window: window, Zone: zone.String(), Offsets: eval.OffsetsOf(zone),
 		Statements: statements, After: m.After, Also: functions(m.Also),
 	}
 	if m.Keep != oncelog.KeepForever {
@@ -122,7 +122,7 @@ func WithCreation(data []byte, now time.Time) ([]byte, error) {
 
 // asInvalid turns an error in a query into an error in a meter's definition. Other errors stay as they are.
 func asInvalid(err error) error {
-	if invalid, ok := errors.AsType[*format.Error](err); ok {
+	if invalid, ok := errors.AsType[*eval.Error](err); ok {
 		return Invalid(invalid.Parameter, invalid.Value, invalid.Detail)
 	}
 	return err
@@ -131,7 +131,7 @@ func asInvalid(err error) error {
 // Invalid returns the error for a value in a field of a definition.
 func Invalid(field, value, detail string) error {
 	for _, kind := range oncelog.FunctionKinds() {
-		if field == format.ExtraParameter(kind) {
+		if field == eval.ExtraParameter(kind) {
 			field = "also/" + string(kind)
 		}
 	}
@@ -167,14 +167,14 @@ func (m *Meter) prepare(d *definition) (err error) {
 		return err
 	}
 	// All versions must accept the same definitions.
-	if name, _ := format.MeterWindow(d.Window); name != d.Window {
+	if name, _ := eval.MeterWindow(d.Window); name != d.Window {
 		return fmt.Errorf("the window %q isn't a name", d.Window)
 	}
-	m.Location, err = format.ZoneOf(d.Zone, d.Offsets)
+	m.Location, err = eval.ZoneOf(d.Zone, d.Offsets)
 	if err != nil {
 		return err
 	}
-	m.Plan, err = format.NewMeterPlan(&m.Meter, m.Location)
+	m.Plan, err = eval.NewMeterPlan(&m.Meter, m.Location)
 	if err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func (m *Meter) prepare(d *definition) (err error) {
 		m.FirstRetention.Advance(m.FirstRetention.Keep, m.Plan.WindowOf(time.Unix(0, *d.Horizon)))
 	}
 	if m.IsBalance() {
-		m.GrantPlan, err = format.NewGrantPlan(&m.Meter)
+		m.GrantPlan, err = eval.NewGrantPlan(&m.Meter)
 	}
 	return err
 }

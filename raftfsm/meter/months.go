@@ -3,7 +3,7 @@ package meter
 import (
 	"time"
 
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // Month is 12 times the year, plus the months since January.
@@ -29,7 +29,7 @@ func MonthOf(t time.Time, zone *time.Location) Month {
 }
 
 // End returns the first instant of the next month.
-func (m Month) End(zone *time.Location) time.Time { return format.InZone((m + 1).firstDay(), zone) }
+func (m Month) End(zone *time.Location) time.Time { return eval.InZone((m + 1).firstDay(), zone) }
 
 // String returns the form "2026-12".
 func (m Month) String() string { return m.firstDay().Format(monthLayout) }
@@ -39,12 +39,12 @@ func (m Month) firstDay() time.Time {
 }
 
 // Sources has an amount for the credit, and one for all allowances together.
-type Sources struct{ Credit, Allowances format.Amount }
+type Sources struct{ Credit, Allowances eval.Amount }
 
 // Figures describes one month of an account. See [oncelog.StatementRow], whose other figures follow from these.
 type Figures struct {
 	Month                     Month
-	Used, Refunded, Unmatched format.Amount
+	Used, Refunded, Unmatched eval.Amount
 	Opening, Granted, Closing Sources
 }
 
@@ -55,7 +55,7 @@ func (f *Figures) Paid() Sources {
 }
 
 // Expired returns what the allowances have lost without paying for anything.
-func (f *Figures) Expired() format.Amount {
+func (f *Figures) Expired() eval.Amount {
 	return f.Opening.Allowances.Plus(f.Granted.Allowances).Minus(f.Paid().Allowances).Minus(f.Closing.Allowances)
 }
 

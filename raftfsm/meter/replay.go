@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // Replay runs the events of one group through the rules again, to explain its balance.
@@ -16,16 +16,16 @@ type Replay struct {
 	HasLowered bool
 
 	meter             *Meter
-	group             format.Group
-	gauge, grantGauge *format.Gauge
-	reading           format.Reading
+	group             eval.Group
+	gauge, grantGauge *eval.Gauge
+	reading           eval.Reading
 	// line is the last event's line without its amounts, and creditBefore the credit before that event.
 	line         oncelog.HistoryLine
-	creditBefore format.Amount
+	creditBefore eval.Amount
 }
 
 // NewReplay returns a replay for a group of a meter with Statements.
-func (m *Meter) NewReplay(group format.Group) *Replay {
+func (m *Meter) NewReplay(group eval.Group) *Replay {
 	return &Replay{meter: m, group: group, gauge: m.Plan.NewGauge(), grantGauge: m.GrantPlan.NewGauge()}
 }
 
@@ -46,8 +46,8 @@ func (r *Replay) Add(record *oncelog.Record) bool {
 	return isCounted
 }
 
-func eventOf(record *oncelog.Record) format.Event {
-	return format.Event{
+func eventOf(record *oncelog.Record) eval.Event {
+	return eval.Event{
 		ID: record.ID, Timestamp: record.Timestamp.UnixNano(), Payload: record.Payload,
 		Topic: []byte(record.Topic), EventID: []byte(record.EventID), Source: []byte(record.Source),
 	}
@@ -57,14 +57,14 @@ func lineOf(record *oncelog.Record) oncelog.HistoryLine {
 	return oncelog.HistoryLine{ID: record.ID, Topic: record.Topic, EventID: record.EventID, Timestamp: record.Timestamp}
 }
 
-func usageKind(amount format.Amount) oncelog.LineKind {
+func usageKind(amount eval.Amount) oncelog.LineKind {
 	if zero.Exceeds(amount) {
 		return oncelog.RefundLine
 	}
 	return oncelog.UsageLine
 }
 
-func (r *Replay) addGrant(e *format.Event, processedAt time.Time) bool {
+func (r *Replay) addGrant(e *eval.Event, processedAt time.Time) bool {
 	g, err := r.meter.ReadGrant(r.grantGauge, e, &r.reading)
 	if err != nil || !bytes.Equal(r.reading.Group, r.group) {
 		return false
@@ -79,7 +79,7 @@ func (r *Replay) addGrant(e *format.Event, processedAt time.Time) bool {
 	return true
 }
 
-func (r *Replay) addUsage(e *format.Event) bool {
+func (r *Replay) addUsage(e *eval.Event) bool {
 	matches := r.gauge.Read(e, &r.reading)
 	if !matches || !bytes.Equal(r.reading.Group, r.group) {
 		return false

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // Rewind explains the balance of a group whose events aren't all stored. It starts with the group's row, and undoes
@@ -18,9 +18,9 @@ import (
 // So the credit before that usage is unknown.
 type Rewind struct {
 	meter             *Meter
-	group             format.Group
-	gauge, grantGauge *format.Gauge
-	reading           format.Reading
+	group             eval.Group
+	gauge, grantGauge *eval.Gauge
+	reading           eval.Reading
 
 	// first is [Account.First], and gap the last position at which an event may be missing.
 	first, gap uint64
@@ -38,11 +38,11 @@ type Rewind struct {
 
 // figure is an amount that may be unknown.
 type figure struct {
-	amount  format.Amount
+	amount  eval.Amount
 	isKnown bool
 }
 
-func known(amount format.Amount) figure { return figure{amount, true} }
+func known(amount eval.Amount) figure { return figure{amount, true} }
 
 func (f figure) plus(other figure) figure {
 	return figure{f.amount.Plus(other.amount), f.isKnown && other.isKnown}
@@ -76,7 +76,7 @@ func (a *pastAllowance) left() figure {
 
 // NewRewind returns a rewind for a group of a meter with Statements. The account must have all its allowances, and be
 // from the same commit as the state. No event of the meter's topics or grants may be missing after the position gap.
-func (s *State) NewRewind(group format.Group, a *Account, gap uint64) *Rewind {
+func (s *State) NewRewind(group eval.Group, a *Account, gap uint64) *Rewind {
 	r := &Rewind{
 		meter: s.Meter, group: group, gauge: s.Plan.NewGauge(), grantGauge: s.GrantPlan.NewGauge(),
 		first: a.First, gap: gap, skipped: s.SkippedGrants, credit: known(a.Credit),
@@ -150,7 +150,7 @@ func (r *Rewind) validAt(at time.Time) (valid []*pastAllowance) {
 	return valid
 }
 
-func (r *Rewind) undoGrant(e *format.Event, line *oncelog.HistoryLine) bool {
+func (r *Rewind) undoGrant(e *eval.Event, line *oncelog.HistoryLine) bool {
 	g, err := r.meter.ReadGrant(r.grantGauge, e, &r.reading)
 	if err != nil || !bytes.Equal(r.reading.Group, r.group) || e.ID == r.skipped.FirstID {
 		return false
@@ -193,7 +193,7 @@ func (r *Rewind) mayHaveSkipped(id uint64, g *Grant) bool {
 	return isFull || zero.Exceeds(g.Amount) // see the errors of [Balance.Grant]
 }
 
-func (r *Rewind) undoUsage(e *format.Event, line *oncelog.HistoryLine) bool {
+func (r *Rewind) undoUsage(e *eval.Event, line *oncelog.HistoryLine) bool {
 	matches := r.gauge.Read(e, &r.reading)
 	if !matches || !bytes.Equal(r.reading.Group, r.group) {
 		return false
@@ -208,7 +208,7 @@ func (r *Rewind) undoUsage(e *format.Event, line *oncelog.HistoryLine) bool {
 }
 
 // undoCharge undoes [Account.Charge] in the allowances, and returns what the credit has paid.
-func (r *Rewind) undoCharge(amount format.Amount, at time.Time) (byCredit figure) {
+func (r *Rewind) undoCharge(amount eval.Amount, at time.Time) (byCredit figure) {
 	valid := r.validAt(at)
 	switch {
 	case amount.IsZero():

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // A refund only names a timestamp, so an account must know which sources have paid for the usage around it. The
@@ -35,7 +35,7 @@ type Span struct {
 type payment struct {
 	// source is the period of an allowance, or allTime for the credit, which therefore sorts last.
 	source Period
-	amount format.Amount
+	amount eval.Amount
 }
 
 // allTime ends after any allowance.
@@ -70,7 +70,7 @@ func (p *Period) cut(edge, at time.Time) {
 }
 
 // pay is [Balance.Use] for a positive amount, and records the payments.
-func (a *Account) pay(amount format.Amount, at time.Time) {
+func (a *Account) pay(amount eval.Amount, at time.Time) {
 	span := a.openSpan(a.SpanAt(at))
 	for i := range a.Allowances {
 		if source := &a.Allowances[i]; source.Contains(at) {
@@ -93,7 +93,7 @@ func (a *Account) pay(amount format.Amount, at time.Time) {
 
 // payBack undoes the payments of the spans that contain a timestamp, in reverse order. The narrowest span comes
 // first, because a wider one also has to serve refunds that the narrow one can't.
-func (a *Account) payBack(amount format.Amount, at time.Time) (unmatched format.Amount) {
+func (a *Account) payBack(amount eval.Amount, at time.Time) (unmatched eval.Amount) {
 	for amount.Exceeds(zero) {
 		i := a.narrowestSpan(at)
 		if i < 0 {
@@ -118,7 +118,7 @@ func (a *Account) payBack(amount format.Amount, at time.Time) (unmatched format.
 	return amount
 }
 
-func (a *Account) returnTo(source Period, amount format.Amount, at time.Time) {
+func (a *Account) returnTo(source Period, amount eval.Amount, at time.Time) {
 	if source.Compare(allTime) == 0 {
 		a.chargeCredit(zero.Minus(amount), at)
 		return

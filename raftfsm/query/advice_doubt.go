@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/internal/habit"
 )
 
@@ -27,7 +27,7 @@ func Doubts(a oncelog.Aggregation) (warnings []oncelog.Warning) {
 		}
 	}
 	for _, text := range a.Where {
-		doubt("where", text, format.Doubt(text))
+		doubt("where", text, eval.Doubt(text))
 	}
 	for _, name := range a.By {
 		doubt("by", name, doubtAboutColumn(name))
@@ -46,7 +46,7 @@ func MeterDoubts(m *oncelog.Meter) []oncelog.Warning {
 	warnings := Doubts(m.Aggregation())
 	for _, f := range m.Also.List() {
 		for _, w := range Doubts(oncelog.Aggregation{Functions: []oncelog.Function{f}}) {
-			w.Parameter = format.ExtraParameter(f.Kind)
+			w.Parameter = eval.ExtraParameter(f.Kind)
 			warnings = append(warnings, w)
 		}
 	}
@@ -55,7 +55,7 @@ func MeterDoubts(m *oncelog.Meter) []oncelog.Warning {
 
 // doubtAboutColumn returns what is probably wrong with the field of a group or a function, or "".
 func doubtAboutColumn(name string) string {
-	f, err := format.ParseField(name)
+	f, err := eval.ParseField(name)
 	if err != nil || name[0] == '/' {
 		return ""
 	}
@@ -142,25 +142,25 @@ func emptyRanges(q *oncelog.Query) (warnings []oncelog.Warning) {
 // ms>500. Their author expects that one of them is enough.
 func emptyIntervals(where []string) (warnings []oncelog.Warning) {
 	type bound struct {
-		format.Condition
+		eval.Condition
 		text   string
 		number Amount
 	}
 	var bounds []bound
 	for _, text := range where {
-		c, err := format.ParseCondition(text)
+		c, err := eval.ParseCondition(text)
 		// In a list, each of two conditions can hold for another element.
-		if number, ok := ParseAmount([]byte(c.Operand)); err == nil && ok && !c.Quoted && c.Field.Origin != format.InList {
+		if number, ok := ParseAmount([]byte(c.Operand)); err == nil && ok && !c.Quoted && c.Field.Origin != eval.InList {
 			bounds = append(bounds, bound{c, text, number})
 		}
 	}
 	for _, upper := range bounds {
 		i := slices.IndexFunc(bounds, func(lower bound) bool {
-			if lower.Field != upper.Field || !isAmong(lower.Operator, format.Greater, format.GreaterOrEqual) ||
-				!isAmong(upper.Operator, format.Less, format.LessOrEqual) {
+			if lower.Field != upper.Field || !isAmong(lower.Operator, eval.Greater, eval.GreaterOrEqual) ||
+				!isAmong(upper.Operator, eval.Less, eval.LessOrEqual) {
 				return false
 			}
-			if lower.Operator == format.Greater || upper.Operator == format.Less {
+			if lower.Operator == eval.Greater || upper.Operator == eval.Less {
 				return !upper.number.Exceeds(lower.number)
 			}
 			return lower.number.Exceeds(upper.number)

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // Excerpt reviews a query against events that are read only once, such as exported files. It keeps the few
@@ -45,7 +45,7 @@ func possibleSearches(q *oncelog.Query) []oncelog.Query {
 		searches = append(searches, oncelog.Query{Search: []string{text}})
 	}
 	for _, text := range q.Where {
-		if c, err := format.ParseCondition(text); err == nil {
+		if c, err := eval.ParseCondition(text); err == nil {
 			positive := positiveOf(c)
 			searches = append(searches,
 				oncelog.Query{Where: []string{presenceOf(c)}}, oncelog.Query{Where: []string{positive.String()}})

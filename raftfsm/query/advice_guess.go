@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // The functions in this file guess what the author of a query meant, from what a sample contains.
@@ -20,11 +20,11 @@ var (
 )
 
 // generalPath returns a field as [sample.paths] would.
-func generalPath(f format.Field) string {
+func generalPath(f eval.Field) string {
 	switch f.Origin {
-	case format.InList:
+	case eval.InList:
 		return bracketIndex.ReplaceAllString(f.Path, "[]")
-	case format.AtPointer:
+	case eval.AtPointer:
 		return anIndex.ReplaceAllString(f.Dotted(), "[]")
 	default:
 		return f.Path
@@ -69,14 +69,14 @@ func guessField(s *subject, paths []string) string {
 
 // misfitOfShape returns advice if a condition compares a whole list or object, or numbers as texts.
 // Such a condition can match events, but not the ones that its author has in mind.
-func misfitOfShape(c *format.Condition, values []format.Value) string {
-	startsWith := func(bracket byte) func(format.Value) bool {
-		return func(v format.Value) bool { return v.Kind == format.Literal && v.Raw[0] == bracket }
+func misfitOfShape(c *eval.Condition, values []eval.Value) string {
+	startsWith := func(bracket byte) func(eval.Value) bool {
+		return func(v eval.Value) bool { return v.Kind == eval.Literal && v.Raw[0] == bracket }
 	}
 	// An operand in JSON, and ~, look at the whole text on purpose.
-	whole := c.QuotedName || c.Operator == format.Contains || strings.IndexAny(c.Operand, "[{") == 0
+	whole := c.QuotedName || c.Operator == eval.Contains || strings.IndexAny(c.Operand, "[{") == 0
 	switch {
-	case !whole && c.Field.Origin != format.AtPointer && slices.ContainsFunc(values, startsWith('[')):
+	case !whole && c.Field.Origin != eval.AtPointer && slices.ContainsFunc(values, startsWith('[')):
 		inList := *c
 		inList.Name += "[]"
 		if c.Name[0] == '/' {
@@ -91,22 +91,22 @@ func misfitOfShape(c *format.Condition, values []format.Value) string {
 	return ""
 }
 
-func numbersAdvice(c *format.Condition) string {
+func numbersAdvice(c *eval.Condition) string {
 	return fmt.Sprintf("%s has numbers, but %q is a text; a value can't be a range, a pattern or another field",
 		c.Name, c.Operand)
 }
 
 // misfitOfValue returns advice if a condition that matches none of its field's values nearly matches one,
 // or has another type than all of them.
-func misfitOfValue(c *format.Condition, values []format.Value) string {
+func misfitOfValue(c *eval.Condition, values []eval.Value) string {
 	number, numeric := ParseAmount([]byte(c.Operand))
-	isBoolean := func(v format.Value) bool { return v.Kind == format.Literal && (v.Raw[0] == 't' || v.Raw[0] == 'f') }
+	isBoolean := func(v eval.Value) bool { return v.Kind == eval.Literal && (v.Raw[0] == 't' || v.Raw[0] == 'f') }
 	switch {
-	case c.Quoted || c.Operator == format.Contains:
+	case c.Quoted || c.Operator == eval.Contains:
 		return ""
 	case all(values, isBoolean) && (c.Operator.IsOrder() || c.Operand != "true" && c.Operand != "false"):
 		return fmt.Sprintf("%s is true or false; write %[1]s=true or %[1]s=false", c.WrittenName())
-	case !numeric && all(values, func(v format.Value) bool { return v.Kind == format.Number }):
+	case !numeric && all(values, func(v eval.Value) bool { return v.Kind == eval.Number }):
 		return numbersAdvice(c)
 	case c.Operator.IsOrder() && numeric && len(values) > 0 && !slices.ContainsFunc(values, isNumeric):
 		return fmt.Sprintf("%s has texts such as %.40q, which a number never matches; to compare texts, "+
@@ -125,14 +125,14 @@ func misfitOfValue(c *format.Condition, values []format.Value) string {
 	return ""
 }
 
-func isNumeric(v format.Value) bool {
+func isNumeric(v eval.Value) bool {
 	_, ok := v.Amount()
 	return ok
 }
 
 // all reports whether there are values, and is returns true for each.
-func all(values []format.Value, is func(format.Value) bool) bool {
-	return len(values) > 0 && !slices.ContainsFunc(values, func(v format.Value) bool { return !is(v) })
+func all(values []eval.Value, is func(eval.Value) bool) bool {
+	return len(values) > 0 && !slices.ContainsFunc(values, func(v eval.Value) bool { return !is(v) })
 }
 
 // didYouMean returns a question to add to a sentence, or "" without a guess.

@@ -4,27 +4,27 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // NeededFields returns the fields of a payload without which a valid meter would skip an event, or count it
 // in another row. Each is a path whose names and indexes are joined by dots.
 func NeededFields(m *oncelog.Meter) (paths []string) {
-	var fields []format.Field
+	var fields []eval.Field
 	also := &m.Also
 	for _, text := range slices.Concat([]string{m.Sum}, m.By, also.Sum, also.Min, also.Max, also.Avg, also.Last) {
-		if f, err := format.ParseField(text); err == nil { // a meter that only counts has no Sum
+		if f, err := eval.ParseField(text); err == nil { // a meter that only counts has no Sum
 			fields = append(fields, f)
 		}
 	}
 	for _, text := range m.Where {
-		if c, err := format.ParseCondition(text); err == nil && !c.Operator.IsNegative() {
+		if c, err := eval.ParseCondition(text); err == nil && !c.Operator.IsNegative() {
 			fields = append(fields, c.Field)
 		}
 	}
 	for _, f := range fields {
 		// Any element of a list may meet a condition, so only the list itself is certainly needed.
-		if f.Origin >= format.AtDottedPath {
+		if f.Origin >= eval.AtDottedPath {
 			paths = append(paths, f.Dotted())
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // Log is what [Review] needs to know about the stored events.
@@ -61,7 +61,7 @@ func Review(ctx context.Context, log Log, a oncelog.Aggregation, visible oncelog
 	ctx, cancel := context.WithTimeout(ctx, searchTime)
 	defer cancel()
 	for i := range subjects {
-		if s := &subjects[i]; r.checkField(ctx, s) && s.Operator > format.Absent {
+		if s := &subjects[i]; r.checkField(ctx, s) && s.Operator > eval.Absent {
 			r.checkValue(ctx, s)
 		}
 	}
@@ -76,7 +76,7 @@ func ExplainsNoMatch(w oncelog.Warning) bool {
 	if w.Code != oncelog.WarnNotFound {
 		return w.Code == oncelog.WarnRefused
 	}
-	c, err := format.ParseCondition(w.Value)
+	c, err := eval.ParseCondition(w.Value)
 	return isAmong(w.Parameter, "source", "search", "topic", "topics") ||
 		w.Parameter == "where" && err == nil && !c.Operator.IsNegative()
 }
@@ -94,7 +94,7 @@ type review struct {
 // subject is a condition of the query. The field of a group or a function is the condition that this
 // field is present.
 type subject struct {
-	format.Condition
+	eval.Condition
 	parameter, text string
 }
 
@@ -108,13 +108,13 @@ func (r *review) warn(code oncelog.WarningCode, parameter, value, text string, a
 // subjectsOf returns the parts of a query that name a field, unless they already have a warning.
 func (r *review) subjectsOf(a *oncelog.Aggregation) (subjects []subject) {
 	for _, text := range a.Where {
-		if c, err := format.ParseCondition(text); err == nil {
+		if c, err := eval.ParseCondition(text); err == nil {
 			subjects = append(subjects, subject{c, "where", text})
 		}
 	}
 	addColumn := func(parameter, name string) {
-		if f, err := format.ParseField(name); err == nil && f.Origin >= format.AtDottedPath {
-			subjects = append(subjects, subject{format.Condition{Field: f, Name: name, QuotedName: true}, parameter, name})
+		if f, err := eval.ParseField(name); err == nil && f.Origin >= eval.AtDottedPath {
+			subjects = append(subjects, subject{eval.Condition{Field: f, Name: name, QuotedName: true}, parameter, name})
 		}
 	}
 	for _, name := range a.By {
@@ -242,10 +242,10 @@ func (r *review) checkValue(ctx context.Context, s *subject) {
 		return
 	}
 	advice := misfitOfValue(&s.Condition, values)
-	if shadowed := "payload." + s.Name; s.Field.Origin < format.AtDottedPath {
+	if shadowed := "payload." + s.Name; s.Field.Origin < eval.AtDottedPath {
 		if r.sample.matches(shadowed + strings.TrimPrefix(positive.String(), s.WrittenName())) {
 			advice = fmt.Sprintf("%s is the event's own field; for the payload's, write %s", s.Name, shadowed)
-		} else if s.Field.Origin == format.InTopic && positive.Operator == format.Equal && !s.Quoted {
+		} else if s.Field.Origin == eval.InTopic && positive.Operator == eval.Equal && !s.Quoted {
 			r.checkTopic(s.parameter, s.text, s.Operand, false)
 			return
 		}
@@ -256,7 +256,7 @@ func (r *review) checkValue(ctx context.Context, s *subject) {
 }
 
 // presenceOf returns the condition that an event has c's field.
-func presenceOf(c format.Condition) string {
+func presenceOf(c eval.Condition) string {
 	if strings.HasPrefix(c.Name, "!") { // as in !!paid; without quotes, it would negate the condition
 		c.QuotedName = true
 	}
@@ -264,9 +264,9 @@ func presenceOf(c format.Condition) string {
 }
 
 // positiveOf turns != into =.
-func positiveOf(c format.Condition) format.Condition {
-	if c.Operator == format.Unequal {
-		c.Operator = format.Equal
+func positiveOf(c eval.Condition) eval.Condition {
+	if c.Operator == eval.Unequal {
+		c.Operator = eval.Equal
 	}
 	return c
 }

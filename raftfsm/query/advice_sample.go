@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // sample has a few events, which show what the others probably look like.
@@ -52,7 +52,7 @@ func (s sample) matches(condition string) bool {
 }
 
 // valuesOf returns up to largeSample values of a field that aren't missing.
-func (s sample) valuesOf(f format.Field) (values []format.Value) {
+func (s sample) valuesOf(f eval.Field) (values []eval.Value) {
 	for v := range f.Values(s) {
 		values = append(values, v)
 		if len(values) == largeSample {
@@ -70,7 +70,7 @@ const (
 
 // paths returns the paths of the payloads' fields, such as user.id and items[].sku, sorted.
 func (s sample) paths() []string {
-	reader := format.NewReader()
+	reader := eval.NewReader()
 	paths := make(map[string]bool)
 	var visit func(p []byte, path string)
 	visit = func(p []byte, path string) {
@@ -88,7 +88,7 @@ func (s sample) paths() []string {
 		case '[':
 			path += "[]"
 			paths[path[len("."):]] = true // even if the list is empty
-			for _, element := range format.Elements(p) {
+			for _, element := range eval.Elements(p) {
 				visit(element, path)
 			}
 		}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // ownColumns come before those of the payload.
@@ -37,9 +37,9 @@ type Sheet struct {
 	used  []bool
 	// columns has the index of each name. It's nil if the fields were chosen, and reader finds them.
 	columns map[string]int
-	reader  *format.Reader
+	reader  *eval.Reader
 	// cells has the current event's value for each column.
-	cells []format.Value
+	cells []eval.Value
 	// Until the header is written, waiting has the events, whose payloads have waitingBytes.
 	hasHeader    bool
 	waiting      []oncelog.Record
@@ -62,7 +62,7 @@ func NewSheet(w io.Writer, fields []string) (*Sheet, error) {
 	if len(fields) == 0 {
 		s.columns = make(map[string]int)
 	}
-	var chosen []format.Field
+	var chosen []eval.Field
 	for _, name := range fields {
 		if name == "id" { // the column has the position, but in a query, this is a field of the payload
 			name = "payload.id"
@@ -70,7 +70,7 @@ func NewSheet(w io.Writer, fields []string) (*Sheet, error) {
 		if slices.Contains(ownColumns, name) {
 			continue
 		}
-		f, err := format.ParseField(name)
+		f, err := eval.ParseField(name)
 		if err != nil {
 			return nil, &Error{Parameter: "field", Value: name, Detail: err.Error()}
 		}
@@ -79,14 +79,14 @@ func NewSheet(w io.Writer, fields []string) (*Sheet, error) {
 			s.addColumn(name)
 		}
 	}
-	s.reader = format.NewReader(chosen...)
+	s.reader = eval.NewReader(chosen...)
 	return s, nil
 }
 
 func (s *Sheet) addColumn(name string) {
 	s.names = append(s.names, name)
 	s.used = append(s.used, false)
-	s.cells = append(s.cells, format.Value{})
+	s.cells = append(s.cells, eval.Value{})
 }
 
 // Add adds a line for an event. It may keep the event's payload until Flush.
@@ -169,7 +169,7 @@ func (s *Sheet) load(r *oncelog.Record) {
 	clear(s.cells)
 	for path, v := range s.reader.Leaves(r.Payload) {
 		name := dottedName(path)
-		if i, ok := s.columns[name]; ok && s.cells[i].Kind != format.Unseen { // as in {"a.b":1,"a":{"b":2}}
+		if i, ok := s.columns[name]; ok && s.cells[i].Kind != eval.Unseen { // as in {"a.b":1,"a":{"b":2}}
 			name = pointerName(path)
 		}
 		i, ok := s.columns[name]
@@ -206,10 +206,10 @@ func (l *LeftOut) add(id uint64, field string) {
 // one of the event's own columns.
 func dottedName(path []string) string {
 	name := strings.Join(path, ".")
-	switch f, _ := format.ParseField(name); {
+	switch f, _ := eval.ParseField(name); {
 	case name == "":
 		return pointerName(path)
-	case name == "id" || f != format.Field{Origin: format.AtDottedPath, Path: name}:
+	case name == "id" || f != eval.Field{Origin: eval.AtDottedPath, Path: name}:
 		return "payload." + name
 	}
 	return name

@@ -11,7 +11,7 @@
 // A valid query can still be a mistake. [Doubts] looks for likely mistakes in its text, and [Review]
 // also compares it with the events. Neither changes a result.
 //
-// What a query means is a stored format, which raftfsm/internal/format defines. This package passes those
+// What a query means is a stored format, which raftfsm/internal/eval defines. This package passes those
 // names on, and adds what may change in any version: advice, the tidying of input, and CSV. So the state
 // machine must not import it.
 package query

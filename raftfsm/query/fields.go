@@ -1,23 +1,23 @@
 package query
 
-import "github.com/oncelog/oncelog/raftfsm/internal/format"
+import "github.com/oncelog/oncelog/raftfsm/internal/eval"
 
 // Fields finds the texts that totals would group an event by. It isn't safe for concurrent use.
 type Fields struct {
-	reader format.Reader
+	reader eval.Reader
 }
 
 // NewFields parses the names of fields.
 func NewFields(names ...string) (*Fields, error) {
-	fields := make([]format.Field, len(names))
+	fields := make([]eval.Field, len(names))
 	for i, name := range names {
-		f, err := format.ParseField(name)
+		f, err := eval.ParseField(name)
 		if err != nil {
 			return nil, err
 		}
 		fields[i] = f
 	}
-	return &Fields{*format.NewReader(fields...)}, nil
+	return &Fields{*eval.NewReader(fields...)}, nil
 }
 
 // Load finds the fields in an event.

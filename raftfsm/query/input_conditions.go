@@ -1,6 +1,6 @@
 package query
 
-import "github.com/oncelog/oncelog/raftfsm/internal/format"
+import "github.com/oncelog/oncelog/raftfsm/internal/eval"
 
 // Canonical returns each condition in its usual spelling, so that "status == 500" and "status=500" are
 // equal. It leaves an invalid condition as it is.
@@ -8,7 +8,7 @@ func Canonical(where []string) []string {
 	usual := make([]string, len(where))
 	for i, text := range where {
 		usual[i] = text
-		if c, err := format.ParseCondition(text); err == nil {
+		if c, err := eval.ParseCondition(text); err == nil {
 			usual[i] = c.String()
 		}
 	}
@@ -18,14 +18,14 @@ func Canonical(where []string) []string {
 // HasEmptyValue reports whether a condition compares a field with the empty text, with or without
 // quotes. It returns false for an invalid condition, which [Check] rejects.
 func HasEmptyValue(text string) bool {
-	c, err := format.ParseCondition(text)
-	return err == nil && c.Operator > format.Absent && c.Operand == ""
+	c, err := eval.ParseCondition(text)
+	return err == nil && c.Operator > eval.Absent && c.Operand == ""
 }
 
 // NamesIn returns the left side of each valid condition, as it was written, but without quotes.
 func NamesIn(where []string) (names []string) {
 	for _, text := range where {
-		if c, err := format.ParseCondition(text); err == nil {
+		if c, err := eval.ParseCondition(text); err == nil {
 			names = append(names, c.Name)
 		}
 	}

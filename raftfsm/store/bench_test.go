@@ -21,7 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -175,7 +175,7 @@ func BenchmarkMeter(b *testing.B) {
 			}
 			var limits meter.Limits
 			for i := 0; i < benchBatch && bench.limit > 0; i++ {
-				limits = limits.Append([]meter.Limit{{Meter: 1, Most: format.AmountOf(bench.limit)}})
+				limits = limits.Append([]meter.Limit{{Meter: 1, Most: eval.AmountOf(bench.limit)}})
 			}
 			m := g.stopwatch()
 			for ; b.Loop(); m.events += benchBatch {

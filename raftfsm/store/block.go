@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 const (
@@ -374,7 +374,7 @@ func (r rawRecord) payload() []byte {
 }
 
 // view sets e to the event in r, which has this id. It shares memory with the record.
-func (r rawRecord) view(id uint64, e *format.Event) {
+func (r rawRecord) view(id uint64, e *eval.Event) {
 	topic, eventID, source := r.ends()
 	e.ID = id
 	e.Timestamp = r.timestamp()

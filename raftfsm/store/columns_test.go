@@ -12,19 +12,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // watchedFold counts its batches, and can pretend that it's always full.
 type watchedFold struct {
-	*format.Fold
+	*eval.Fold
 	isFull  bool
 	batches int
 }
 
 func (f *watchedFold) Full() bool { return f.isFull }
 
-func (f *watchedFold) AddBatch(b *format.Batch) error {
+func (f *watchedFold) AddBatch(b *eval.Batch) error {
 	f.batches++
 	return f.Fold.AddBatch(b)
 }
@@ -38,7 +38,7 @@ type aggregated struct {
 }
 
 func aggregate(t anyT, s *Store, a oncelog.Aggregation, mergesOften bool) aggregated {
-	result, err := format.NewResult(a)
+	result, err := eval.NewResult(a)
 	require.NoError(t, err)
 	var scan *ParallelScan
 	if fields, ok := result.Fields(); ok {
@@ -203,7 +203,7 @@ func TestARangeWithFewEventsLeftGetsNoColumns(t *testing.T) {
 func TestLongValuesMakeBatchesShort(t *testing.T) {
 	t.Parallel()
 	s := openUsage(t, vfs.NewMem())
-	addUsage(t, s, 100, func(int) string { return strings.Repeat("x", format.FoldBytes/32) })
+	addUsage(t, s, 100, func(int) string { return strings.Repeat("x", eval.FoldBytes/32) })
 	updateIndex(t, s)
 	require.Equal(t, 4, aggregate(t, s, usageByCustomer, false).batches)
 }

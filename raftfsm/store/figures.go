@@ -4,7 +4,7 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -46,8 +46,8 @@ func (t *txn) encodeFigures(limits []meter.Limit) string {
 		if held := t.held(m.row); m.IsBalance() {
 			b, timestamp := t.balance(m.row)
 			text = b.Room(limit.Most, timestamp).Minus(held).AppendTo(append(text, ' '))
-			text = b.Room(format.Amount{}, timestamp).AppendTo(append(text, ' '))
-		} else if held.Exceeds(format.Amount{}) {
+			text = b.Room(eval.Amount{}, timestamp).AppendTo(append(text, ' '))
+		} else if held.Exceeds(eval.Amount{}) {
 			text = held.AppendTo(append(text, ' '))
 		}
 	}
@@ -82,7 +82,7 @@ func decodeFigures(part string, limit meter.Limit) Figures {
 	return Figures{Total: total, Left: left.String()}
 }
 
-func decodeFigure(text string) format.Amount {
-	amount, _ := format.ParseSum([]byte(text)) // encodeFigures has written it
+func decodeFigure(text string) eval.Amount {
+	amount, _ := eval.ParseSum([]byte(text)) // encodeFigures has written it
 	return amount
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
@@ -122,7 +122,7 @@ func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, no
 		m := t.meters.find(limit.Meter)
 		// The node that received the hold has checked this, but the meter may be gone since.
 		// A negative hold would make room for other events, although it may never be settled.
-		if !m.measures() || (format.Amount{}).Exceeds(m.reading.Amount) {
+		if !m.measures() || (eval.Amount{}).Exceeds(m.reading.Amount) {
 			return Outcome{Refusal: Refusal{meter.NotHoldable, limit.Meter}}
 		}
 		request.Wants = append(request.Wants, t.want(m, limit.Most))
@@ -142,7 +142,7 @@ func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, no
 }
 
 // want returns what the current hold asks of a meter that measures it.
-func (t *txn) want(m *liveMeter, most format.Amount) meter.Want {
+func (t *txn) want(m *liveMeter, most eval.Amount) meter.Want {
 	if m.isLate() {
 		row := meter.AppendKey(nil, m.Number, m.reading.Group, m.reading.Window)
 		return meter.Want{Share: meter.Share{Row: string(row), Amount: m.reading.Amount}, HasExpired: true}

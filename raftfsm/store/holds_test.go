@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -176,8 +176,8 @@ func TestRegroupedHoldsStayWithinTheReadersMemory(t *testing.T) {
 		selection, err := m.Plan.Select(&q)
 		require.NoError(t, err)
 		_, _, err = s.ReadRowsWithin(t.Context(), m, &selection,
-			func(int64, format.Group, meter.Row) error { return nil },
-			func(int64, format.Group, format.Amount) error { return nil },
+			func(int64, eval.Group, meter.Row) error { return nil },
+			func(int64, eval.Group, eval.Amount) error { return nil },
 			func(bytes int) error {
 				free -= bytes
 				if free < 0 {
@@ -202,8 +202,8 @@ func TestAVisitorsErrorEndsTheReadOfHolds(t *testing.T) {
 	require.NoError(t, err)
 	heldSums := func(rowErr error) (visited int) {
 		_, _, err := s.ReadRowsAndHolds(t.Context(), m, &all,
-			func(int64, format.Group, meter.Row) error { return rowErr },
-			func(int64, format.Group, format.Amount) error {
+			func(int64, eval.Group, meter.Row) error { return rowErr },
+			func(int64, eval.Group, eval.Amount) error {
 				visited++
 				return nil
 			})

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // searchedFiles limits a [fieldSearch] to the events of the index's newest files, about 4 million. Otherwise, a
@@ -23,20 +23,20 @@ type fieldSearch struct {
 
 type soughtField struct {
 	name     string
-	hashesOf func(*format.Event) []uint64
+	hashesOf func(*eval.Event) []uint64
 }
 
 func newFieldSearch(names []string) *fieldSearch {
 	f := new(fieldSearch)
 	for _, name := range names {
-		field, _ := format.NewIndexFields([]string{name}) // Open has checked the names
+		field, _ := eval.NewIndexFields([]string{name}) // Open has checked the names
 		f.absent = append(f.absent, soughtField{name, field.Hasher()})
 	}
 	return f
 }
 
 // Add implements [Fold].
-func (f *fieldSearch) Add(e *format.Event) {
+func (f *fieldSearch) Add(e *eval.Event) {
 	f.absent = slices.DeleteFunc(f.absent, func(field soughtField) bool { return len(field.hashesOf(e)) > 0 })
 }
 

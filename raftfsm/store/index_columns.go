@@ -8,7 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/oncelog/oncelog/raftfsm/internal/column"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // With [Options.Columns], each file of the field index ends with columns, which package column describes. They are
@@ -37,7 +37,7 @@ func (s *Store) readDirectory(file io.ReaderAt, h *indexHeader) (*column.Directo
 // columnsBuilder collects the columns of a file.
 type columnsBuilder struct {
 	*column.Builder
-	values *format.Reader
+	values *eval.Reader
 	fields int
 }
 
@@ -48,11 +48,11 @@ func (s *Store) newColumnsBuilder(h *indexHeader) *columnsBuilder {
 	}
 	return &columnsBuilder{
 		Builder: column.NewBuilder(len(s.columns), int(h.Last-h.First+1)),
-		values:  format.NewReader(s.columns...), fields: len(s.columns),
+		values:  eval.NewReader(s.columns...), fields: len(s.columns),
 	}
 }
 
-func (b *columnsBuilder) add(offset int, e *format.Event) {
+func (b *columnsBuilder) add(offset int, e *eval.Event) {
 	b.Add(offset, e.Timestamp)
 	b.values.Load(e)
 	for field := range b.fields {
@@ -63,10 +63,10 @@ func (b *columnsBuilder) add(offset int, e *format.Event) {
 }
 
 // addErased only keeps the topic and the timestamp, as a purged block does.
-func (b *columnsBuilder) addErased(offset int, e *format.Event) {
+func (b *columnsBuilder) addErased(offset int, e *eval.Event) {
 	b.Add(offset, e.Timestamp)
-	topic := format.Value{Kind: format.String, Raw: e.Topic}
-	b.Set(offset, format.TopicColumn, topic.ColumnValue())
+	topic := eval.Value{Kind: eval.String, Raw: e.Topic}
+	b.Set(offset, eval.TopicColumn, topic.ColumnValue())
 }
 
 // encode encodes one column in each step. It does nothing if b is nil.

@@ -98,7 +98,7 @@ func (s *stretch) seek(id uint64, descending bool) uint64 {
 // indexCursor looks up a query in one file of the index after another. The zero value rules out nothing.
 type indexCursor struct {
 	store *Store
-	// required is the result of [format.IndexFields.Required].
+	// required is the result of [eval.IndexFields.Required].
 	required [][]uint64
 	times    span
 	horizon  *horizon

@@ -20,7 +20,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 func openIndexed(t anyT, fs vfs.FS, fileIDs uint64, fields ...string) *Store {
@@ -90,7 +90,7 @@ func requireOnlyLiveEntries(t anyT, s *Store) {
 
 // filterFold is a total: the events that meet the conditions, among those that a scan has read.
 type filterFold struct {
-	filter *format.Filter
+	filter *eval.Filter
 	read   int
 	answer struct {
 		ids             []uint64
@@ -99,7 +99,7 @@ type filterFold struct {
 }
 
 func (f *filterFold) Full() bool { return false }
-func (f *filterFold) Add(e *format.Event) {
+func (f *filterFold) Add(e *eval.Event) {
 	if f.read++; f.filter.Match(e) {
 		f.answer.ids = append(f.answer.ids, e.ID)
 	}
@@ -112,7 +112,7 @@ func total(t anyT, s *Store, q oncelog.Query) *filterFold {
 }
 
 func finishTotal(t anyT, scan *ParallelScan, q oncelog.Query) *filterFold {
-	filter, err := format.NewFilter(q.Where, nil)
+	filter, err := eval.NewFilter(q.Where, nil)
 	require.NoError(t, err)
 	f := &filterFold{filter: filter}
 	worker := scan.NewWorker(f)

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -72,15 +72,15 @@ func commitLedger(l *meter.Ledger, batch *pebble.Batch) (added uint64, err error
 		// A sum of zero has no key and no hash. So a hold that begins and ends in one transaction leaves the
 		// same state as on a node that applied it in two.
 		key = append(append(key[:0], kindHeld), c.Row...)
-		if c.Before.Exceeds(format.Amount{}) {
+		if c.Before.Exceeds(eval.Amount{}) {
 			value = c.Before.AppendTo(value[:0])
 			added -= hashEntry(key, value)
 		}
-		if c.After.Exceeds(format.Amount{}) {
+		if c.After.Exceeds(eval.Amount{}) {
 			value = c.After.AppendTo(value[:0])
 			added += hashEntry(key, value)
 			err = batch.Set(key, value, nil)
-		} else if c.Before.Exceeds(format.Amount{}) {
+		} else if c.Before.Exceeds(eval.Amount{}) {
 			err = batch.Delete(key, nil)
 		}
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -25,7 +25,7 @@ func BenchmarkFullLedger(b *testing.B) {
 		var limits []meter.Limit
 		for n := uint32(1); n <= oncelog.MaxLimits; n++ {
 			write(changing(MeterChange{Create: newMeter(b, n)}))
-			limits = append(limits, meter.Limit{Meter: n, Most: format.AmountOf(12)})
+			limits = append(limits, meter.Limit{Meter: n, Most: eval.AmountOf(12)})
 		}
 		customers := make([]string, 1000)
 		for batch := range meter.MaxHolds / len(customers) {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
@@ -32,7 +32,7 @@ func spending(topic, id string, limit uint64, customers ...string) (step Step) {
 	for i, c := range customers {
 		step.Records = AppendRecord(step.Records, event(topic, fmt.Sprint(id, i), fmt.Sprintf(`{"c":%q,"n":4}`, c)))
 		if limit > 0 {
-			step.Limits = step.Limits.Append([]meter.Limit{{Meter: 1, Most: format.AmountOf(limit)}})
+			step.Limits = step.Limits.Append([]meter.Limit{{Meter: 1, Most: eval.AmountOf(limit)}})
 		}
 	}
 	return step
@@ -68,7 +68,7 @@ func rowsOf(t *testing.T, s *Store) (rows []string) {
 	for _, m := range s.Meters() {
 		all, err := m.Plan.Select(&oncelog.MeterQuery{})
 		require.NoError(t, err)
-		_, _, err = s.ReadRows(t.Context(), m.Meter, &all, func(_ int64, group format.Group, row meter.Row) error {
+		_, _, err = s.ReadRows(t.Context(), m.Meter, &all, func(_ int64, group eval.Group, row meter.Row) error {
 			rows = append(rows, fmt.Sprintf("%s %s %s", m.Name, group[:len(group)-1], row.Total))
 			return nil
 		})
@@ -264,7 +264,7 @@ func TestVerifyFindsDamagedMeters(t *testing.T) {
 	rowKey := func(number uint32, customer string) []byte {
 		return meter.AppendWindow(rowRange(meter.PrefixOf(number).With(customer)).Start, 0)
 	}
-	row := (&meter.Row{Count: 3, Total: format.AmountOf(13)}).AppendValue(nil, nil)
+	row := (&meter.Row{Count: 3, Total: eval.AmountOf(13)}).AppendValue(nil, nil)
 	counts := meter.Counts{Earlier: 3, Cursor: 3}
 	refusal := make([]byte, dedup.KeyLen)
 	dedup.NewKey(0, []byte("c1")).Put(refusal)

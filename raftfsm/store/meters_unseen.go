@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -45,7 +45,7 @@ func (t *txn) noteUnseenTimes(m *meter.State) error {
 
 // MeterMayLackRemoved reports whether the selected windows may lack events that retention had removed before the meter
 // could count them. It returns false if an earlier version has created the meter, or has counted its earlier events.
-func (s *Store) MeterMayLackRemoved(m *meter.State, selection *format.Selection) (bool, error) {
+func (s *Store) MeterMayLackRemoved(m *meter.State, selection *eval.Selection) (bool, error) {
 	if !needsUnseenTimes(m) {
 		return false, nil
 	}

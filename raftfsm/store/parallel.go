@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 const (
@@ -64,7 +64,7 @@ func (p Pace) stepIf(ctx context.Context, isPaced bool, step func() error) error
 // Fold receives the events of a [ScanWorker].
 type Fold interface {
 	// Add must not keep the event's bytes, and must not call the store.
-	Add(e *format.Event)
+	Add(e *eval.Event)
 	// Full ends a step early, at the end of a block. If blocks are small, it's only called after several.
 	Full() bool
 }
@@ -80,7 +80,7 @@ type ParallelScan struct {
 
 	plan plan
 	// fields has what the folds read, if wantsColumns is set.
-	fields       []format.Field
+	fields       []eval.Field
 	wantsColumns bool
 	// values is the cursor that each worker starts with.
 	values indexCursor
@@ -305,7 +305,7 @@ type ScanWorker struct {
 	columns *columnWorker
 	// onErased is called with each erased event that the worker reads, unless it's nil. Only its position, its
 	// topic and its timestamp are sure to be there.
-	onErased func(*format.Event)
+	onErased func(*eval.Event)
 	// The worker still has to read the events from at to end, which is where its part ends.
 	at, end uint64
 	values  indexCursor
@@ -318,7 +318,7 @@ type ScanWorker struct {
 	// cost is the work of the current step, in the unit of stepBytes.
 	cost   int
 	tables tableReader
-	event  format.Event
+	event  eval.Event
 	// skipThrough caches the result of [ScanWorker.lastSkipped] for each topic, and topic and
 	// through for the latest one.
 	skipThrough map[string]uint64

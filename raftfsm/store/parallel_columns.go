@@ -9,7 +9,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/column"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 const (
@@ -27,13 +27,13 @@ const (
 type ColumnFold interface {
 	Fold
 	BeginRange()
-	AddBatch(*format.Batch) error
+	AddBatch(*eval.Batch) error
 }
 
 // NewColumnScan is [Store.NewParallelScan] for folds that only read some fields. Where the store has
 // [Options.Columns] for all of them, workers can read these instead of the blocks: see [ScanWorker.UseColumns].
 func (s *Store) NewColumnScan(
-	ctx context.Context, q oncelog.Query, fields []format.Field, pace Pace,
+	ctx context.Context, q oncelog.Query, fields []eval.Field, pace Pace,
 ) (*ParallelScan, error) {
 	c := &ParallelScan{fields: fields, wantsColumns: true}
 	return c, c.prepare(ctx, s, q, pace)
@@ -58,9 +58,9 @@ func (c *ParallelScan) neededColumns() (needed []int) {
 	if slices.Contains(needed, -1) {
 		return nil
 	}
-	needed = append(needed, format.TopicColumn)
+	needed = append(needed, eval.TopicColumn)
 	if p.Source != "" {
-		needed = append(needed, format.SourceColumn)
+		needed = append(needed, eval.SourceColumn)
 	}
 	return needed
 }
@@ -69,11 +69,11 @@ func (c *ParallelScan) neededColumns() (needed []int) {
 // if columns wouldn't help.
 func (c *ParallelScan) MissingColumns() (names []string) {
 	s := c.plan.store
-	if !c.wantsColumns || !c.plan.mayUseColumns() || slices.Contains(c.fields, format.Field{Origin: format.InEventID}) {
+	if !c.wantsColumns || !c.plan.mayUseColumns() || slices.Contains(c.fields, eval.Field{Origin: eval.InEventID}) {
 		return nil
 	}
 	for _, f := range c.fields {
-		if f.Origin >= format.AtDottedPath && !slices.Contains(s.columns, f) {
+		if f.Origin >= eval.AtDottedPath && !slices.Contains(s.columns, f) {
 			names = append(names, f.Written())
 		}
 	}
@@ -95,7 +95,7 @@ func (c *ParallelScan) ColumnBytes() int {
 			most[i] = max(most[i], f.columns.ReaderBytes(field))
 		}
 	}
-	bytes := format.MemoBytes + column.BufferBytes // for the timestamps
+	bytes := eval.MemoBytes + column.BufferBytes // for the timestamps
 	for _, n := range most {
 		bytes += n
 	}
@@ -149,7 +149,7 @@ type columnWorker struct {
 	file   vfs.File
 	// readers has one for each of the needed columns.
 	readers []*column.Reader
-	batch   format.Batch
+	batch   eval.Batch
 	// batchEvents is the most events in a batch from this file.
 	batchEvents int
 	// skipThrough has the result of [ScanWorker.lastSkipped] for the codes of the file's topics.
@@ -231,7 +231,7 @@ func (k *ScanWorker) openColumns(f *indexFile) error {
 		eventBytes += f.columns.LongestValue(field)
 	}
 	// Each event may become a row with copies of its values, and the fold is only checked between batches.
-	w.batchEvents = min(max(format.FoldBytes/eventBytes, 1), column.BatchEvents)
+	w.batchEvents = min(max(eval.FoldBytes/eventBytes, 1), column.BatchEvents)
 	w.batch.Times.OpenTimes(file, f.columns)
 	w.batch.First = f.First
 	w.batch.Fields = w.readers[:len(k.scan.fields)]
@@ -324,7 +324,7 @@ func (k *ScanWorker) lastSkippedOf(topics *column.Reader, code uint64) uint64 {
 }
 
 // dropErased removes the erased events from a batch, and returns how many it had.
-func dropErased(b *format.Batch, erased []ErasedEvent) uint64 {
+func dropErased(b *eval.Batch, erased []ErasedEvent) uint64 {
 	if len(erased) == 0 {
 		return 0
 	}

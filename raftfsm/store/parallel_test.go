@@ -17,14 +17,14 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // idFold collects the ids of its events. It's full after every 1,000, to make steps end often.
 type idFold struct{ ids []uint64 }
 
-func (f *idFold) Add(e *format.Event) { f.ids = append(f.ids, e.ID) }
-func (f *idFold) Full() bool          { return len(f.ids)%1000 == 999 }
+func (f *idFold) Add(e *eval.Event) { f.ids = append(f.ids, e.ID) }
+func (f *idFold) Full() bool        { return len(f.ids)%1000 == 999 }
 
 func newScan(t *testing.T, s *Store, q oncelog.Query) *ParallelScan {
 	t.Helper()

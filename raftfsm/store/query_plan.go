@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // plan is a query together with the scan that finds its blocks.
@@ -27,8 +27,8 @@ type plan struct {
 	scan  *blockScan
 	byKey bool
 	// filter is nil unless the query has conditions or searches. event is its buffer.
-	filter *format.Filter
-	event  *format.Event
+	filter *eval.Filter
+	event  *eval.Event
 	// store and horizon determine which events are removed or erased.
 	store   *Store
 	horizon *horizon
@@ -44,10 +44,10 @@ type plan struct {
 func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (p plan, err error) {
 	p = plan{Query: q, times: timesOf(&q), store: s}
 	if q.IsFiltered() {
-		if p.filter, err = format.NewFilter(q.Where, q.Search); err != nil {
+		if p.filter, err = eval.NewFilter(q.Where, q.Search); err != nil {
 			return p, err
 		}
-		p.event = new(format.Event)
+		p.event = new(eval.Event)
 	}
 	s.stateMu.RLock()
 	p.lo = s.horizon.first

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
@@ -48,7 +48,7 @@ type scopes struct {
 	All  uint64 `json:"all"`
 	// FieldLists has the distinct fields of the scopes, and gauges reads each list.
 	FieldLists [][]string `json:"field_lists"`
-	gauges     []*format.Gauge
+	gauges     []*eval.Gauge
 }
 
 func scopesKey(rest ...byte) []byte { return append([]byte{kindMeta, metaScopes}, rest...) }
@@ -81,7 +81,7 @@ func readScopes(db pebble.Reader) (s scopes, err error) {
 // addGauges creates the gauges that are missing.
 func (s *scopes) addGauges() error {
 	for _, fields := range s.FieldLists[len(s.gauges):] {
-		plan, err := format.NewMeterPlan(&oncelog.Meter{By: fields}, nil)
+		plan, err := eval.NewMeterPlan(&oncelog.Meter{By: fields}, nil)
 		if err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ func (t *txn) isCovered(key dedup.Key, r rawRecord) (bool, error) {
 	s := &t.meters.scopes
 	covered := s.All
 	r.view(0, &t.meters.event)
-	var reading format.Reading
+	var reading eval.Reading
 	for list, gauge := range s.gauges {
 		gauge.Read(&t.meters.event, &reading)
 		// Only the hashes of the texts are used, so any meter's number will do.

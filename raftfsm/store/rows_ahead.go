@@ -3,7 +3,7 @@ package store
 import (
 	"slices"
 
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // Limits, balances and thresholds need their rows while an event is decided. Loading them one by one would wait for memory
@@ -24,7 +24,7 @@ type measurement struct {
 	// takes means that the event has one of the meter's topics, and meets its conditions. Only
 	// then are reading and row set. row is nil if the event has an overlong text, or is late.
 	takes   bool
-	reading format.Reading
+	reading eval.Reading
 	row     *openRow
 }
 

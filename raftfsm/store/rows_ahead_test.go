@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -27,7 +27,7 @@ func randomUsage(random *rand.Rand, events int, hasLimits bool) Step {
 		payload := fmt.Sprintf(`{"c":%q,"m":%d,"n":%d.5,"expires":"never"}`, customer, random.IntN(3), random.IntN(9)-2)
 		step.Records = AppendRecord(step.Records, event(topic, fmt.Sprint(random.IntN(8000)), payload))
 		if hasLimits {
-			limits := []meter.Limit{{Meter: 1}, {Meter: 3, Most: format.AmountOf(60)}}
+			limits := []meter.Limit{{Meter: 1}, {Meter: 3, Most: eval.AmountOf(60)}}
 			step.Limits = step.Limits.Append(limits[:random.IntN(3)])
 		}
 	}

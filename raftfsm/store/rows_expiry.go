@@ -21,7 +21,7 @@ import (
 // and 16 more for each further field.
 
 // ErrHorizonMoved means that a read has visited no rows, because some of its windows have expired. Narrow the selection
-// with [format.Selection.StartAt], and read again.
+// with [eval.Selection.StartAt], and read again.
 var ErrHorizonMoved = fmt.Errorf("%w: the meter's horizon has passed the first selected window", oncelog.ErrExpired)
 
 // RetentionChange changes the [meter.Retention] of a meter with windows, or removes expired rows.

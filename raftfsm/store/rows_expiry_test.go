@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
 )
@@ -88,7 +88,7 @@ func TestAReadNoticesThatTheHorizonHasPassedIt(t *testing.T) {
 	require.NoError(t, err)
 	visits := 0
 	read := func() error {
-		_, _, err := s.ReadRows(t.Context(), m, &selection, func(int64, format.Group, meter.Row) error { visits++; return nil })
+		_, _, err := s.ReadRows(t.Context(), m, &selection, func(int64, eval.Group, meter.Row) error { visits++; return nil })
 		return err
 	}
 	hideBefore(t, s, 5)

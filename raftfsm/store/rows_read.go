@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -18,26 +18,26 @@ import (
 const maxRowRanges = 1000
 
 // RowVisitor receives a row of a meter. The group is only valid during the call.
-type RowVisitor func(window int64, group format.Group, row meter.Row) error
+type RowVisitor func(window int64, group eval.Group, row meter.Row) error
 
 // HeldVisitor receives what is held in a row of a meter. The group is only valid during the call.
-type HeldVisitor func(window int64, group format.Group, held format.Amount) error
+type HeldVisitor func(window int64, group eval.Group, held eval.Amount) error
 
 // ReadRows calls visit with the selected rows of a meter, in no particular order. It returns the meter's
 // state and the id of the last event, from the same commit as the rows. If the meter has been removed,
 // the error is an [oncelog.ErrNotFound]. If the selection has expired windows, it's [ErrHorizonMoved].
 func (s *Store) ReadRows(
-	ctx context.Context, m *meter.Meter, selection *format.Selection, visit RowVisitor,
+	ctx context.Context, m *meter.Meter, selection *eval.Selection, visit RowVisitor,
 ) (state meter.State, last uint64, err error) {
 	return s.ReadRowsAndHolds(ctx, m, selection, visit, nil)
 }
 
 // ReadRowsAndHolds is like [Store.ReadRows]. Unless visitHeld is nil, it also receives the selected held
 // sums, from the same commit. Holds contain no texts, so these are only the sums of groups that have a
-// selected row, and of the selection's [format.Selection.Named] group. If the selection regroups, that applies to
+// selected row, and of the selection's [eval.Selection.Named] group. If the selection regroups, that applies to
 // the result's groups, and visitHeld receives each sum with any of the meter's groups that belongs to the same one.
 func (s *Store) ReadRowsAndHolds(
-	ctx context.Context, m *meter.Meter, selection *format.Selection, visit RowVisitor, visitHeld HeldVisitor,
+	ctx context.Context, m *meter.Meter, selection *eval.Selection, visit RowVisitor, visitHeld HeldVisitor,
 ) (state meter.State, last uint64, err error) {
 	return s.ReadRowsWithin(ctx, m, selection, visit, visitHeld, func(int) error { return nil })
 }
@@ -45,7 +45,7 @@ func (s *Store) ReadRowsAndHolds(
 // ReadRowsWithin is [Store.ReadRowsAndHolds] for a caller with a budget of memory. A selection that regroups
 // keeps held sums in memory until the read ends, and calls reserve before it takes more. An error ends the read.
 func (s *Store) ReadRowsWithin(
-	ctx context.Context, m *meter.Meter, selection *format.Selection, visit RowVisitor, visitHeld HeldVisitor,
+	ctx context.Context, m *meter.Meter, selection *eval.Selection, visit RowVisitor, visitHeld HeldVisitor,
 	reserve func(bytes int) error,
 ) (state meter.State, last uint64, err error) {
 	gen, err := s.retain()
@@ -87,7 +87,7 @@ func (s *Store) ReadRowsWithin(
 				return none, err
 			}
 			visitRow := visit
-			visit = func(window int64, group format.Group, row meter.Row) error {
+			visit = func(window int64, group eval.Group, row meter.Row) error {
 				if err := visitRow(window, group, row); err != nil {
 					return err
 				}
@@ -109,11 +109,11 @@ func (s *Store) ReadRowsWithin(
 // beginHeld visits the held sums of the selection's named group. It returns a function that does the same for the
 // group of the row with a key.
 func beginHeld(
-	ctx context.Context, it *pebble.Iterator, number uint32, selection *format.Selection, visit HeldVisitor,
+	ctx context.Context, it *pebble.Iterator, number uint32, selection *eval.Selection, visit HeldVisitor,
 	reserve func(bytes int) error,
-) (read func(key []byte, group format.Group) error, err error) {
+) (read func(key []byte, group eval.Group) error, err error) {
 	reader := heldReader{it: it, meter: number, selection: selection, visit: visit}
-	read = func(_ []byte, group format.Group) error { return reader.read(group) }
+	read = func(_ []byte, group eval.Group) error { return reader.read(group) }
 	if kept, ok := selection.Regroups(); ok {
 		holds := regroupedHolds{kept: kept, visit: visit, waiting: make(map[string][]heldSum)}
 		if err := holds.load(ctx, it, number, selection, reserve); err != nil {
@@ -177,7 +177,7 @@ func (s *Store) ReadHeldKeys(ctx context.Context, number uint32, visit func(row 
 
 // selectedRanges returns ranges of keys that contain all selected rows. If the selection has texts for
 // the first fields, the ranges contain no rows of other groups.
-func selectedRanges(number uint32, s *format.Selection) (ranges []pebble.KeyRange) {
+func selectedRanges(number uint32, s *eval.Selection) (ranges []pebble.KeyRange) {
 	fields, combinations := 0, 1
 	for _, texts := range s.Texts {
 		combinations *= len(texts)
@@ -204,16 +204,16 @@ func selectedRanges(number uint32, s *format.Selection) (ranges []pebble.KeyRang
 
 // visitRows visits the selected rows within the iterator's bounds.
 func visitRows(
-	ctx context.Context, it *pebble.Iterator, m *meter.Meter, selection *format.Selection, pattern meter.Pattern,
+	ctx context.Context, it *pebble.Iterator, m *meter.Meter, selection *eval.Selection, pattern meter.Pattern,
 	visit RowVisitor,
 ) error {
 	var balance *openBalance
 	if m.IsBalance() {
 		balance = &openBalance{isAccount: m.Statements}
 	}
-	var also *format.Cells
+	var also *eval.Cells
 	if m.HasAlso() {
-		also = new(format.Cells)
+		also = new(eval.Cells)
 	}
 	archive := archiveAt(it)
 	defer archive.close()
@@ -266,7 +266,7 @@ const nearRows = 8
 
 // skipToSelected is like skipToMatch, but also skips the windows that aren't selected. Otherwise, reading today's
 // rows of all groups would take longer with each day of the meter's history.
-func skipToSelected(ctx context.Context, it *pebble.Iterator, pattern meter.Pattern, s *format.Selection) bool {
+func skipToSelected(ctx context.Context, it *pebble.Iterator, pattern meter.Pattern, s *eval.Selection) bool {
 	for skipped := 1; skipToMatch(ctx, it, pattern); skipped++ {
 		key := it.Key()
 		_, window, err := meter.ParseKey(key[1:])
@@ -304,7 +304,7 @@ func skipToMatch(ctx context.Context, it *pebble.Iterator, pattern meter.Pattern
 type heldReader struct {
 	it        *pebble.Iterator
 	meter     uint32
-	selection *format.Selection
+	selection *eval.Selection
 	visit     HeldVisitor
 	// first is the key at which the last group begins. A group's rows are adjacent, so comparing with
 	// that key is enough to read each group once.
@@ -312,7 +312,7 @@ type heldReader struct {
 }
 
 // read visits the selected held sums of a group, unless it has just done that.
-func (r *heldReader) read(group format.Group) error {
+func (r *heldReader) read(group eval.Group) error {
 	first := meter.AppendKey([]byte{kindHeld}, r.meter, group, r.selection.First)
 	if bytes.Equal(first, r.first) {
 		return nil

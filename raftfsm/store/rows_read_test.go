@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -35,7 +35,7 @@ func TestReadingAFewWindowsOfAllGroupsSkipsTheirHistory(t *testing.T) {
 		require.NoError(t, err)
 		rows := 0
 		stats, err := iterate(s.gen.db, keysOf(kindRow), func(it *pebble.Iterator) (pebble.IteratorStats, error) {
-			err := visitRows(t.Context(), it, m, &selection, nil, func(int64, format.Group, meter.Row) error {
+			err := visitRows(t.Context(), it, m, &selection, nil, func(int64, eval.Group, meter.Row) error {
 				rows++
 				return nil
 			})

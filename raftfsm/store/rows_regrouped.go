@@ -5,7 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -14,7 +14,7 @@ const heldSumBytes = 256
 
 type heldSum struct {
 	window int64
-	amount format.Amount
+	amount eval.Amount
 }
 
 // regroupedHolds has the held sums for a read that adds up groups.
@@ -22,7 +22,7 @@ type heldSum struct {
 // A customer's sum must include the holds of a user who has no row yet, so the rows can't lead to the holds as
 // they do for a [heldReader]. Instead, the holds are read first, and wait for a row that has the customer's text.
 type regroupedHolds struct {
-	// kept has the fields that remain, see [format.Selection.Regroups].
+	// kept has the fields that remain, see [eval.Selection.Regroups].
 	kept  []int
 	visit HeldVisitor
 	// waiting has the sums that haven't been visited, by the hashes of the kept fields.
@@ -33,7 +33,7 @@ type regroupedHolds struct {
 
 // load reads the selected held sums. It calls reserve before it takes more memory.
 func (h *regroupedHolds) load(
-	ctx context.Context, it *pebble.Iterator, number uint32, selection *format.Selection, reserve func(bytes int) error,
+	ctx context.Context, it *pebble.Iterator, number uint32, selection *eval.Selection, reserve func(bytes int) error,
 ) error {
 	keys, pattern := prefixRange(kindHeld, meter.PrefixOf(number)), meter.PatternOf(selection.Texts)
 	it.SetBounds(keys.Start, keys.End)
@@ -71,7 +71,7 @@ func (h *regroupedHolds) add(key []byte, sum heldSum, reserve func(bytes int) er
 }
 
 // read visits the sums that belong to the same result group as the row with this key, unless it has done that before.
-func (h *regroupedHolds) read(key []byte, group format.Group) error {
+func (h *regroupedHolds) read(key []byte, group eval.Group) error {
 	hashes := h.hashesOf(key)
 	sums := h.waiting[string(hashes)]
 	delete(h.waiting, string(hashes))
@@ -105,7 +105,7 @@ func heldSumAt(it *pebble.Iterator) (heldSum, error) {
 	if err != nil {
 		return heldSum{}, err
 	}
-	amount, ok := format.ParseSum(value)
+	amount, ok := eval.ParseSum(value)
 	if !ok {
 		return heldSum{}, errHolds
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
 )
@@ -25,7 +25,7 @@ func randomSpending(random *rand.Rand) (step Step) {
 		payload := fmt.Sprintf(`{"c":"c%d","n":%s}`, random.IntN(300), amounts[random.IntN(len(amounts))])
 		step.Records = AppendRecord(step.Records, event("usage", fmt.Sprint(random.IntN(20_000)), payload))
 		if limited {
-			step.Limits = step.Limits.Append([]meter.Limit{{Meter: 1, Most: format.AmountOf(2)}})
+			step.Limits = step.Limits.Append([]meter.Limit{{Meter: 1, Most: eval.AmountOf(2)}})
 		}
 	}
 	step.IDs, step.Outcomes = new(Range), new([]Outcome)
@@ -136,7 +136,7 @@ func TestEachRowIsOpenedOnceAndSorted(t *testing.T) {
 	for _, n := range []int{3000, 1, presortedRows - 1, presortedRows} {
 		open := func(i int) *openRow {
 			// Six rows share a customer, so only their meters and windows tell them apart.
-			return rows.open(meters[i%3], &format.Reading{Group: fmt.Appendf(nil, "%d\xff", i/6), Window: int64(-i)})
+			return rows.open(meters[i%3], &eval.Reading{Group: fmt.Appendf(nil, "%d\xff", i/6), Window: int64(-i)})
 		}
 		var want, got []string
 		for i := range n {

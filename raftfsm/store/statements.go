@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -39,8 +39,8 @@ func (b *openBalance) writeMonths(batch *pebble.Batch, row []byte) (added uint64
 // particular order. The arguments are only valid during the call. now must be at least the last event's
 // processed_at. The progress is from the same commit as the figures, and errors are like those of [Store.ReadRows].
 func (s *Store) ReadMonth(
-	ctx context.Context, m *meter.Meter, selection *format.Selection, month meter.Month, now time.Time,
-	visit func(format.Group, *meter.Figures) error,
+	ctx context.Context, m *meter.Meter, selection *eval.Selection, month meter.Month, now time.Time,
+	visit func(eval.Group, *meter.Figures) error,
 ) (meter.Progress, error) {
 	gen, err := s.retain()
 	if err != nil {
@@ -80,10 +80,10 @@ func (s *Store) ReadMonth(
 type monthReader struct {
 	// rows and closed see the same commit.
 	rows, closed *pebble.Iterator
-	selection    *format.Selection
+	selection    *eval.Selection
 	month        meter.Month
 	elapsed      meter.Period
-	visit        func(format.Group, *meter.Figures) error
+	visit        func(eval.Group, *meter.Figures) error
 }
 
 func (r *monthReader) readRange(ctx context.Context, keys pebble.KeyRange) error {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -201,7 +201,7 @@ func TestTheFormatOfAccountsNeverChanges(t *testing.T) {
 	m := s.Meters()[0]
 
 	// A history must follow the same rules, even where they drop allowances and spans.
-	replay := m.NewReplay(format.Group("acme\xff"))
+	replay := m.NewReplay(eval.Group("acme\xff"))
 	for _, r := range collect(t, s, oncelog.Query{}) {
 		replay.Add(&r)
 	}

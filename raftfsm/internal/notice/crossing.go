@@ -2,19 +2,19 @@ package notice
 
 import (
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
-var zero format.Amount
+var zero eval.Amount
 
 // Figures is what thresholds see of a row.
 type Figures struct {
 	// Used is a plain meter's total, or how much of a balance's valid allowances is gone.
-	Used format.Amount
+	Used eval.Amount
 	// Of is 100%. Unless it's positive, no percentage is reached.
-	Of format.Amount
+	Of eval.Amount
 	// Balance is 0 on a plain meter.
-	Balance format.Amount
+	Balance eval.Amount
 }
 
 // reaches reports whether the used share is at least some basis points. It multiplies, because a division would round.
@@ -54,7 +54,7 @@ func (t *Thresholds) Crossed(before, after *Figures) (r oncelog.Reached) {
 type Reader struct {
 	thresholds *Thresholds
 	// quota is nil without [oncelog.Thresholds.Of].
-	quota, group *format.Reader
+	quota, group *eval.Reader
 }
 
 // NewReader returns a reader for the thresholds, or nil if t is nil.
@@ -62,19 +62,19 @@ func (t *Thresholds) NewReader() *Reader {
 	if t == nil {
 		return nil
 	}
-	fields := make([]format.Field, len(t.group))
+	fields := make([]eval.Field, len(t.group))
 	for i, f := range t.group {
 		fields[i] = f.Field
 	}
-	r := &Reader{thresholds: t, group: format.NewReader(fields...)}
+	r := &Reader{thresholds: t, group: eval.NewReader(fields...)}
 	if t.of != "" {
-		r.quota = format.NewReader(t.ofField)
+		r.quota = eval.NewReader(t.ofField)
 	}
 	return r
 }
 
 // Quota returns [Figures.Of] for an event of a plain meter, or 0 if it has none.
-func (r *Reader) Quota(e *format.Event) format.Amount {
+func (r *Reader) Quota(e *eval.Event) eval.Amount {
 	if r.quota == nil {
 		return zero
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // member is the name of the payload's member with the [oncelog.Notice].
@@ -16,7 +16,7 @@ const member = "notice"
 
 // Crossing describes an event that has crossed thresholds.
 type Crossing struct {
-	Event   *format.Event
+	Event   *eval.Event
 	Reached oncelog.Reached
 	// Figures are those after the event.
 	Figures
@@ -41,7 +41,7 @@ func (r *Reader) Notice(c *Crossing, buffer []byte) oncelog.Event {
 }
 
 // appendPayload doesn't marshal an [oncelog.Notice], because a new field or a new version of Go could change the bytes.
-func (t *Thresholds) appendPayload(dst []byte, c *Crossing, group *format.Reader) []byte {
+func (t *Thresholds) appendPayload(dst []byte, c *Crossing, group *eval.Reader) []byte {
 	p := payload{append(dst, '{')}
 	p.addGroup(t.group, group)
 	p.open(member)

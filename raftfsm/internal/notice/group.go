@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // A notice repeats its cause's values in the meter's grouping fields. So the condition that erases a
@@ -13,7 +13,7 @@ import (
 
 // groupField is a field that a meter groups by.
 type groupField struct {
-	format.Field
+	eval.Field
 	path []string
 }
 
@@ -23,9 +23,9 @@ const maxPathNames = 16
 // parseGroup returns a meter's fields. It sorts them, so that those in the same object are adjacent.
 func parseGroup(m *oncelog.Meter) (fields []groupField, err error) {
 	for _, text := range m.By {
-		field, err := format.ParseField(text)
+		field, err := eval.ParseField(text)
 		path := strings.Split(field.Path, ".")
-		if err != nil || field.Origin != format.AtDottedPath || path[0] == member || len(path) > maxPathNames {
+		if err != nil || field.Origin != eval.AtDottedPath || path[0] == member || len(path) > maxPathNames {
 			return nil, invalid("", "can't be used on the meter %s, because a notice can't repeat its field %q; "+
 				"create a meter that groups by payload fields such as customer or user.id, outside %q", m.Name, text, member)
 		}
@@ -50,7 +50,7 @@ func sharedNames(a, b []string) (n int) {
 }
 
 // addGroup adds the values that a reader has found, in nested objects. It leaves out the fields that the event lacks.
-func (p *payload) addGroup(fields []groupField, group *format.Reader) {
+func (p *payload) addGroup(fields []groupField, group *eval.Reader) {
 	var opened []string
 	for i, f := range fields {
 		value := group.Value(i)
@@ -66,7 +66,7 @@ func (p *payload) addGroup(fields []groupField, group *format.Reader) {
 		opened = objects
 		p.name(name)
 		// A value keeps its type, because conditions such as id=1.50 or user.name=a wouldn't match it as a string.
-		if text := group.Text(value); value.Kind == format.String {
+		if text := group.Text(value); value.Kind == eval.String {
 			p.quote(string(text))
 		} else {
 			p.text = append(p.text, text...)

@@ -12,11 +12,11 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
-func amount(text string) format.Amount {
-	a, _ := format.ParseAmount([]byte(text))
+func amount(text string) eval.Amount {
+	a, _ := eval.ParseAmount([]byte(text))
 	return a
 }
 
@@ -26,11 +26,11 @@ func TestTheBytesOfNoticesNeverChange(t *testing.T) {
 	m := oncelog.Meter{Name: "m", Topics: []string{"a"}, By: []string{"user.org.id", "payload.source", "user.name", `a "b"`}}
 	thresholds, err := New(&m, oncelog.Thresholds{Notices: "n", Total: []string{"1e1", "2.50"}, Percent: []string{"33.33"}, Of: "q"})
 	require.NoError(t, err)
-	plan, err := format.NewMeterPlan(&m, time.UTC)
+	plan, err := eval.NewMeterPlan(&m, time.UTC)
 	require.NoError(t, err)
-	groupOf := func(payload []byte) format.Group {
-		var r format.Reading
-		plan.NewGauge().Read(&format.Event{Payload: payload}, &r)
+	groupOf := func(payload []byte) eval.Group {
+		var r eval.Reading
+		plan.NewGauge().Read(&eval.Event{Payload: payload}, &r)
 		return r.Group
 	}
 
@@ -42,7 +42,7 @@ func TestTheBytesOfNoticesNeverChange(t *testing.T) {
 		`{}`,
 	} {
 		c := Crossing{
-			Figures: Figures{Used: format.AmountOf(uint64(4 + 3*i)), Of: format.AmountOf(uint64(15 * i))}, Event: &format.Event{Payload: []byte(cause)},
+			Figures: Figures{Used: eval.AmountOf(uint64(4 + 3*i)), Of: eval.AmountOf(uint64(15 * i))}, Event: &eval.Event{Payload: []byte(cause)},
 			Window: time.Date(2026, 4, 1, 0, 0, 0, 0, time.FixedZone("", 1800*i)), Cause: 4711, Key: []byte{0x5c, byte(i)},
 			ProcessedAt: time.Unix(1, 0),
 		}

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
 
 // Thresholds are ready for use on one meter. They never change.
@@ -22,13 +22,13 @@ type Thresholds struct {
 	basisPoints             []uint64
 	// of is [oncelog.Thresholds.Of], and ofField is that field, unless it's "".
 	of      string
-	ofField format.Field
+	ofField eval.Field
 	group   []groupField
 }
 
 // number is one threshold.
 type number struct {
-	format.Amount
+	eval.Amount
 	// text is its shortest plain form.
 	text string
 }
@@ -93,7 +93,7 @@ func (t *Thresholds) setPercent(texts []string) (err error) {
 // parseNumbers returns the numbers in ascending order.
 func parseNumbers(pointer string, texts []string) (numbers []number, err error) {
 	for _, text := range texts {
-		amount, ok := format.ParseAmount([]byte(text))
+		amount, ok := eval.ParseAmount([]byte(text))
 		if !ok {
 			return nil, invalid(pointer, "has %.100q; write a number without a unit or separators, such as 80 or 2.5", text)
 		}
@@ -106,17 +106,17 @@ func parseNumbers(pointer string, texts []string) (numbers []number, err error) 
 	return numbers, nil
 }
 
-func parseOf(text string) (format.Field, error) {
+func parseOf(text string) (eval.Field, error) {
 	if text == "" {
-		return format.Field{}, nil
+		return eval.Field{}, nil
 	}
-	field, err := format.ParseField(text)
+	field, err := eval.ParseField(text)
 	switch {
 	case err != nil:
 		return field, invalid("/of", "%.100q: %v", text, err)
-	case format.IsNumeric(text):
+	case eval.IsNumeric(text):
 		return field, invalid("/of", "must name a field, not a number; for a limit that is the same for everyone, use total")
-	case field.Origin < format.AtDottedPath || field.HasBrackets() || len(text) > oncelog.MaxNameBytes:
+	case field.Origin < eval.AtDottedPath || field.HasBrackets() || len(text) > oncelog.MaxNameBytes:
 		return field, invalid("/of", "must name one field of the payload in up to %d bytes, such as quota", oncelog.MaxNameBytes)
 	}
 	return field, nil

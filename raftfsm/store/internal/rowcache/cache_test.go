@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncelog/oncelog/raftfsm/internal/format"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -25,7 +25,7 @@ func nthRow(n int) ID { return IDOf(fmt.Append(nil, n)) }
 
 func rowValue(t *testing.T, count uint64, total string) []byte {
 	t.Helper()
-	amount, ok := format.ParseSum([]byte(total))
+	amount, ok := eval.ParseSum([]byte(total))
 	require.True(t, ok, total)
 	return (&meter.Row{Count: count, Total: amount}).AppendValue(nil, nil)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // ErrFormat is the error for data in a format that this program doesn't know.
@@ -55,7 +56,7 @@ type appliedState struct {
 	position RaftPosition
 	Counters
 	blocks uint64
-	chain  chain
+	chain  layout.Chain
 	// extended means that the version is at least extendedVersion, and filtered that it's at
 	// least filteredVersion.
 	extended, filtered bool

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // openArchive opens a stream that is stored as a part of a larger file.
@@ -72,7 +73,7 @@ func TestArchiveOfADamagedStoreIsRefused(t *testing.T) {
 	for i := range 3 {
 		publish(t, s, event("a", fmt.Sprint(i), `{}`))
 	}
-	require.NoError(t, s.gen.db.Delete(blockKey(2), pebble.NoSync))
+	require.NoError(t, s.gen.db.Delete(layout.BlockKey(2), pebble.NoSync))
 	_, err := openArchive(streamOf(t, s))
 	require.ErrorIs(t, err, oncelog.ErrCorrupt)
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // These tests check what a purge assumes about Pebble. README.md has the list.
@@ -32,7 +34,7 @@ func openBarePebble(t *testing.T) barePebble {
 // flushBlocks writes one table with the keys of these blocks.
 func (p barePebble) flushBlocks(ids ...uint64) {
 	for _, id := range ids {
-		require.NoError(p.t, p.Set(blockKey(id), []byte("events"), pebble.NoSync))
+		require.NoError(p.t, p.Set(layout.BlockKey(id), []byte("events"), pebble.NoSync))
 	}
 	require.NoError(p.t, p.Flush())
 }
@@ -45,7 +47,7 @@ func (p barePebble) levels() [][]pebble.SSTableInfo {
 
 func TestSequenceNumbersTellEarlierWritesFromLaterOnes(t *testing.T) {
 	t.Parallel()
-	p, keys := openBarePebble(t), pebble.KeyRange{Start: blockKey(1), End: blockKey(2)}
+	p, keys := openBarePebble(t), pebble.KeyRange{Start: layout.BlockKey(1), End: layout.BlockKey(2)}
 	p.flushBlocks(1)
 	p.flushBlocks(1)
 	through := lastSeqNum(p.levels())
@@ -61,9 +63,9 @@ func TestAnExcisedTableBeginsWithAKeyThatItHas(t *testing.T) {
 	t.Parallel()
 	p := openBarePebble(t)
 	p.flushBlocks(10, 20, 30)
-	require.NoError(t, p.Excise(t.Context(), pebble.KeyRange{Start: blockKey(0), End: blockKey(15)}))
+	require.NoError(t, p.Excise(t.Context(), pebble.KeyRange{Start: layout.BlockKey(0), End: layout.BlockKey(15)}))
 	tables := slices.Concat(p.levels()...)
 	require.Len(t, tables, 1)
 	require.True(t, tables[0].Virtual)
-	require.Equal(t, blockKey(20), tables[0].Smallest.UserKey)
+	require.Equal(t, layout.BlockKey(20), tables[0].Smallest.UserKey)
 }

@@ -36,7 +36,7 @@ func (s *Store) newest(topics []string, after uint64) (last uint64, found bool) 
 	found = len(topics) == 0 && s.applied.Unique > after
 	for _, name := range topics {
 		id, known := s.topicIDs[name]
-		found = found || known && s.topics[id].last > after
+		found = found || known && s.topics[id].Last > after
 	}
 	return s.applied.Unique, found
 }
@@ -103,7 +103,7 @@ func (t *txn) wakeReaders(before uint64) {
 	}
 	for _, id := range t.topics.touched {
 		// A topic may only have been trimmed. Waking its readers does no harm, because Await checks again.
-		s.wake(t.store.topics[id].name)
+		s.wake(t.store.topics[id].Name)
 	}
 	s.wake(anyTopic)
 }

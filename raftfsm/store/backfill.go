@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // Backfill makes a meter count a range of the events that were stored before it was created. The log
@@ -23,14 +24,14 @@ func (s *Store) PlanBackfill(m *meter.State, bytes int) (Backfill, error) {
 	}
 	defer s.genMu.RUnlock()
 	step := Backfill{Meter: m.Number, After: m.Cursor, Through: m.Earlier}
-	err = s.visitBlocks(gen, m.Cursor+1, m.Earlier, func(b block) (enough bool) {
-		bytes -= b.size()
+	err = s.visitBlocks(gen, m.Cursor+1, m.Earlier, func(b layout.Block) (enough bool) {
+		bytes -= b.Size()
 		// A node that doesn't have the run yet reads a few of its blocks before it skips the others.
-		if b.isRun() {
+		if b.IsRun() {
 			bytes -= runCost
 		}
 		if bytes <= 0 {
-			step.Through = min(b.last(), m.Earlier)
+			step.Through = min(b.Last(), m.Earlier)
 		}
 		return bytes <= 0
 	})
@@ -42,7 +43,7 @@ const runCost = 4 << 10
 
 // visitBlocks calls visit with each block that has events from first to last, until visit returns true.
 // It skips the blocks that retention has deleted, and may skip others whose events are all removed.
-func (s *Store) visitBlocks(gen *generation, first, last uint64, visit func(block) (enough bool)) error {
+func (s *Store) visitBlocks(gen *generation, first, last uint64, visit func(layout.Block) (enough bool)) error {
 	r, sc := reader{gen: gen}, newBlockScan(first, last, false)
 	// One step can cross a run of any length, so every node must be able to skip that far. Earlier versions can't.
 	if s.UsesEras() {
@@ -64,7 +65,7 @@ func (s *Store) visitBlocks(gen *generation, first, last uint64, visit func(bloc
 		if sc.gaps != nil {
 			sc.gaps.note(&b)
 		}
-		sc.at = b.last() + 1
+		sc.at = b.Last() + 1
 	}
 	return r.close(nil)
 }
@@ -86,10 +87,10 @@ func (t *txn) backfill(step Backfill) error {
 		return nil
 	}
 	m.Cursor = step.Through
-	err := t.store.visitBlocks(t.gen, step.After+1, step.Through, func(b block) (enough bool) {
-		for i, r := range b.events() {
+	err := t.store.visitBlocks(t.gen, step.After+1, step.Through, func(b layout.Block) (enough bool) {
+		for i, r := range b.Events() {
 			// The blocks at both ends may reach outside the range, into events that are counted elsewhere.
-			if id := b.first + uint64(i); id > step.After && id <= step.Through {
+			if id := b.First + uint64(i); id > step.After && id <= step.Through {
 				t.countEarlier(m, id, r)
 			}
 		}
@@ -103,8 +104,8 @@ func (t *txn) backfill(step Backfill) error {
 
 // countEarlier counts a stored event, unless it's gone at this point of the log. Each node deletes and
 // overwrites records at its own pace, so the state decides that, and not whether the record is there.
-func (t *txn) countEarlier(m *liveMeter, id uint64, r rawRecord) {
-	if !m.Topics.Match(string(r.topic())) || id <= t.topics.current(t.topics.find(r.topic())).removed.Last {
+func (t *txn) countEarlier(m *liveMeter, id uint64, r layout.Record) {
+	if !m.Topics.Match(string(r.Topic())) || id <= t.topics.current(t.topics.find(r.Topic())).Removed.Last {
 		return
 	}
 	m.Unseen--
@@ -112,7 +113,7 @@ func (t *txn) countEarlier(m *liveMeter, id uint64, r rawRecord) {
 		m.Erased++
 		return
 	}
-	r.view(id, &t.meters.event)
+	r.View(id, &t.meters.event)
 	t.read(m, &t.meters.event)
 	// An old event wasn't late. Its row would only have expired by now.
 	if m.takes && !m.isLate() {

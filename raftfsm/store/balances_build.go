@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // A balance depends on the order of its events, so it can't count new events next to earlier ones, as a plain meter
@@ -28,7 +29,7 @@ func (t *txn) updatePhase(m *liveMeter) {
 	topics := m.AllTopics()
 	for id := range t.topics.count() {
 		// Each node deletes records at its own pace, so the state decides, and not whether they are still there.
-		if topic := t.topics.current(id); topic.removed.Last > m.Cursor && topics.Match(topic.name) {
+		if topic := t.topics.current(id); topic.Removed.Last > m.Cursor && topics.Match(topic.Name) {
 			m.Progress.Phase = meter.Failed
 		}
 	}
@@ -42,10 +43,10 @@ func (t *txn) build(m *liveMeter, through uint64) error {
 	}
 	after := m.Cursor
 	m.Cursor = min(through, m.Earlier)
-	count := func(b block) (enough bool) {
-		for i, r := range b.events() {
-			if id := b.first + uint64(i); id > after && id <= m.Cursor {
-				t.countStored(m, id, r, time.Unix(0, b.processedAt))
+	count := func(b layout.Block) (enough bool) {
+		for i, r := range b.Events() {
+			if id := b.First + uint64(i); id > after && id <= m.Cursor {
+				t.countStored(m, id, r, time.Unix(0, b.ProcessedAt))
 			}
 		}
 		return false
@@ -62,7 +63,7 @@ func (t *txn) build(m *liveMeter, through uint64) error {
 }
 
 // visitOwnBlocks is [Store.visitBlocks] for the blocks that the transaction has yet to commit.
-func (t *txn) visitOwnBlocks(visit func(block) (enough bool)) error {
+func (t *txn) visitOwnBlocks(visit func(layout.Block) (enough bool)) error {
 	writes := t.batch.Reader()
 	for {
 		_, key, value, ok, err := writes.Next()
@@ -72,11 +73,11 @@ func (t *txn) visitOwnBlocks(visit func(block) (enough bool)) error {
 		if key[0] != kindBlock {
 			continue
 		}
-		first, err := parseBlockKey(key)
+		first, err := layout.ParseBlockKey(key)
 		if err != nil {
 			return err
 		}
-		b, err := decodeBlock(first, value)
+		b, err := layout.DecodeBlock(first, value)
 		if err != nil {
 			return err
 		}
@@ -87,8 +88,8 @@ func (t *txn) visitOwnBlocks(visit func(block) (enough bool)) error {
 }
 
 // countStored does for one balance what [txn.admit] did for the live ones when the event was stored.
-func (t *txn) countStored(m *liveMeter, id uint64, r rawRecord, processedAt time.Time) {
-	if !m.hasTopic(r.topic()) {
+func (t *txn) countStored(m *liveMeter, id uint64, r layout.Record, processedAt time.Time) {
+	if !m.hasTopic(r.Topic()) {
 		return
 	}
 	if t.erased.Has(id) {
@@ -96,7 +97,7 @@ func (t *txn) countStored(m *liveMeter, id uint64, r rawRecord, processedAt time
 		m.advance(id, processedAt)
 		return
 	}
-	r.view(0, &t.meters.event)
+	r.View(0, &t.meters.event)
 	t.read(m, &t.meters.event)
 	t.count(m, id)
 	t.book(m, id, processedAt)

@@ -270,7 +270,7 @@ func BenchmarkSlowReads(b *testing.B) {
 	// Keys are sorted by topic, so the keys of a new topic would need no reads.
 	topic := "usage"
 	if len(s.topics) > 0 {
-		topic = s.topics[0].name
+		topic = s.topics[0].Name
 	}
 	var records []byte
 	publishBatch := func() {

@@ -5,9 +5,10 @@ import (
 	"context"
 	"encoding/binary"
 	"slices"
-	"sort"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // Each span of tableIDs ids has its own tables: see [generation.spanPolicy]. A span within a run has no keys, and so no
@@ -21,29 +22,19 @@ const (
 	joinedTables = 4
 )
 
-// idRange is a range of ids that includes both ends.
-type idRange struct{ first, last uint64 }
-
-// findRange returns the range with an id. The ranges must be sorted, and must not overlap.
-func findRange(ranges []idRange, id uint64) (found idRange, ok bool) {
-	i := sort.Search(len(ranges), func(i int) bool { return ranges[i].last >= id })
-	if i == len(ranges) || ranges[i].first > id {
-		return idRange{}, false
-	}
-	return ranges[i], true
+// spansOf returns the range of the whole spans that r overlaps.
+func spansOf(r layout.IdRange) layout.IdRange {
+	return layout.IdRange{First: r.First &^ (tableIDs - 1), Last: r.Last | (tableIDs - 1)}
 }
 
-// spans returns the range of the whole spans that r overlaps.
-func (r idRange) spans() idRange { return idRange{r.first &^ (tableIDs - 1), r.last | (tableIDs - 1)} }
-
 // spanOf returns the span with an id, including the spans that are joined with it.
-func (g *generation) spanOf(id uint64) idRange {
+func (g *generation) spanOf(id uint64) layout.IdRange {
 	if joined := g.joined.Load(); joined != nil {
-		if found, ok := findRange(*joined, id); ok {
+		if found, ok := layout.FindRange(*joined, id); ok {
 			return found
 		}
 	}
-	return idRange{id, id}.spans()
+	return spansOf(layout.IdRange{First: id, Last: id})
 }
 
 // idAt returns the id in a bound among the keys of blocks, which needn't be a valid key.
@@ -55,7 +46,7 @@ func idAt(bound []byte) uint64 {
 
 // tableGroup describes neighboring tables of blocks. Its range reaches from their first key to their last key.
 type tableGroup struct {
-	idRange
+	layout.IdRange
 	tables int
 	bytes  uint64
 }
@@ -65,16 +56,16 @@ type tableGroup struct {
 func groupTables(tables []pebble.SSTableInfo, before uint64) []tableGroup {
 	var groups []tableGroup
 	for _, t := range tables {
-		keys := idRange{idAt(t.Smallest.UserKey), idAt(t.Largest.UserKey)}
+		keys := layout.IdRange{First: idAt(t.Smallest.UserKey), Last: idAt(t.Largest.UserKey)}
 		if t.Largest.IsExclusiveSentinel() { // the end of a deleted range
-			keys.last--
+			keys.Last--
 		}
-		if hasOnlyBlocks(&t) && keys.spans().last < before {
+		if hasOnlyBlocks(&t) && spansOf(keys).Last < before {
 			groups = append(groups, tableGroup{keys, 1, t.Size})
 		}
 	}
-	slices.SortFunc(groups, func(a, b tableGroup) int { return cmp.Compare(a.first, b.first) })
-	groups = joinNeighbors(groups, func(a, b tableGroup) bool { return b.first <= a.spans().last })
+	slices.SortFunc(groups, func(a, b tableGroup) int { return cmp.Compare(a.First, b.First) })
+	groups = joinNeighbors(groups, func(a, b tableGroup) bool { return b.First <= spansOf(a.IdRange).Last })
 	return joinNeighbors(groups, func(a, b tableGroup) bool { return a.bytes+b.bytes <= joinedBytes })
 }
 
@@ -85,7 +76,7 @@ func joinNeighbors(groups []tableGroup, shouldJoin func(a, b tableGroup) bool) (
 			continue
 		}
 		previous := &joined[len(joined)-1]
-		previous.last = max(previous.last, g.last)
+		previous.Last = max(previous.Last, g.Last)
 		previous.tables += g.tables
 		previous.bytes += g.bytes
 	}
@@ -97,14 +88,14 @@ func (s *Store) joinSpans(gen *generation) ([]tableGroup, error) {
 	if !s.UsesEras() {
 		return nil, nil
 	}
-	levels, err := gen.db.SSTables(pebble.WithKeyRangeFilter([]byte{kindBlock}, after(kindBlock)))
+	levels, err := gen.db.SSTables(pebble.WithKeyRangeFilter([]byte{kindBlock}, layout.KeyAfter(kindBlock)))
 	if err != nil {
 		return nil, err
 	}
 	groups := groupTables(slices.Concat(levels...), s.currentHorizon().last)
-	joined := make([]idRange, len(groups))
+	joined := make([]layout.IdRange, len(groups))
 	for i, g := range groups {
-		joined[i] = g.spans()
+		joined[i] = spansOf(g.IdRange)
 	}
 	gen.joined.Store(&joined)
 	return groups, nil
@@ -124,12 +115,12 @@ func (s *Store) mergeSmallTables(ctx context.Context, gen *generation) error {
 			return err
 		}
 		// Pebble only rewrites the tables of the last level that lie between the keys of a level above.
-		for _, id := range []uint64{g.first, g.last} {
-			if err := gen.touchBlock(blockKey(id)); err != nil {
+		for _, id := range []uint64{g.First, g.Last} {
+			if err := gen.touchBlock(layout.BlockKey(id)); err != nil {
 				return err
 			}
 		}
-		if err := gen.compact(ctx, blockKey(g.first), append(blockKey(g.last), 0)); err != nil {
+		if err := gen.compact(ctx, layout.BlockKey(g.First), append(layout.BlockKey(g.Last), 0)); err != nil {
 			return err
 		}
 	}

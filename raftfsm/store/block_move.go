@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 const (
@@ -43,7 +45,7 @@ func (s *Store) moveFlushedBlocks(ctx context.Context, gen *generation) {
 }
 
 func (g *generation) moveBlocks(ctx context.Context) error {
-	levels, err := g.db.SSTables(pebble.WithKeyRangeFilter([]byte{kindBlock}, after(kindBlock)))
+	levels, err := g.db.SSTables(pebble.WithKeyRangeFilter([]byte{kindBlock}, layout.KeyAfter(kindBlock)))
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // reader reads blocks and indexes of one generation.
@@ -34,12 +35,12 @@ func (r *reader) isSpent() bool { return r.visits >= stepEntries }
 
 // read calls visit with the next blocks of a scan until visit returns true or the reader is spent. The next
 // reader continues after that block. A block is valid until visit returns.
-func (r *reader) read(blocks scan, visit func(block) (enough bool)) (err error) {
+func (r *reader) read(blocks scan, visit func(layout.Block) (enough bool)) (err error) {
 	defer func() { err = r.close(err) }()
 	for {
 		b, err := blocks.next(r)
 		r.visits++
-		if err != nil || b.ids == 0 || visit(b) || r.isSpent() {
+		if err != nil || b.IDs == 0 || visit(b) || r.isSpent() {
 			return err
 		}
 	}
@@ -82,9 +83,9 @@ func (r *reader) free() (err error) {
 // over returns an iterator over the keys of a kind. The iterator shows the keys as they were at the
 // first call. An iterator over an index is valid until a call for another index.
 func (r *reader) over(kind byte) (it *pebble.Iterator, err error) {
-	if kind == kindBlock {
+	if kind == layout.KindBlock {
 		if r.it == nil {
-			r.it, err = r.gen.db.NewIter(keysOf(kind))
+			r.it, err = r.gen.db.NewIter(layout.KeysOf(kind))
 		}
 		return r.it, err
 	}
@@ -95,13 +96,13 @@ func (r *reader) over(kind byte) (it *pebble.Iterator, err error) {
 		return nil, err
 	}
 	r.kind = kind
-	r.index, err = r.gen.db.NewIter(keysOf(kind))
+	r.index, err = r.gen.db.NewIter(layout.KeysOf(kind))
 	return r.index, err
 }
 
 // block returns the block that contains the event. It's valid until the reader is used again.
-func (r *reader) block(id uint64) (b block, err error) {
-	if b, err := r.newest(id); err != nil || b.ids > 0 {
+func (r *reader) block(id uint64) (b layout.Block, err error) {
+	if b, err := r.newest(id); err != nil || b.IDs > 0 {
 		return b, err
 	}
 	return r.iterated(id)
@@ -112,10 +113,10 @@ func (r *reader) block(id uint64) (b block, err error) {
 const nearIDs = 16
 
 // iterated is block without a look at the newest blocks in memory.
-func (r *reader) iterated(id uint64) (b block, err error) {
-	it, err := r.over(kindBlock)
+func (r *reader) iterated(id uint64) (b layout.Block, err error) {
+	it, err := r.over(layout.KindBlock)
 	if err != nil {
-		return block{}, err
+		return layout.Block{}, err
 	}
 	for {
 		var ok, sought bool
@@ -126,29 +127,29 @@ func (r *reader) iterated(id uint64) (b block, err error) {
 			ok = it.Prev()
 		default:
 			// A block's key is its first id, so the event is in the last block that begins at or before it.
-			ok = it.SeekLT(blockKey(id + 1))
+			ok = it.SeekLT(layout.BlockKey(id + 1))
 			sought = true
 		}
 		if !ok {
 			r.first, r.last = 0, 0
 			if err := it.Error(); err != nil {
-				return block{}, err
+				return layout.Block{}, err
 			}
-			return block{}, r.gen.missing(id)
+			return layout.Block{}, r.gen.missing(id)
 		}
-		if b, err = currentBlock(it); err != nil {
-			return block{}, err
+		if b, err = layout.CurrentBlock(it); err != nil {
+			return layout.Block{}, err
 		}
-		wasBeyond, isBeyond := r.first > id, b.first > id
-		r.first = b.first
-		r.last = b.last()
-		if b.has(id) {
+		wasBeyond, isBeyond := r.first > id, b.First > id
+		r.first = b.First
+		r.last = b.Last()
+		if b.Has(id) {
 			return b, nil
 		}
 		// A seek finds the only block that can have the event. And if a step has crossed the event, the
 		// next one would lead back, forever.
 		if sought || wasBeyond != isBeyond {
-			return block{}, r.gen.missing(id)
+			return layout.Block{}, r.gen.missing(id)
 		}
 	}
 }
@@ -158,7 +159,7 @@ const longStreak = 8
 
 // nextBlock is blockAt for a caller that may need many tiny blocks in a row. It then steps from one to the next,
 // because each Get searches the levels again, and a larger log has more of them.
-func (r *reader) nextBlock(first uint64) (block, error) {
+func (r *reader) nextBlock(first uint64) (layout.Block, error) {
 	r.streak++
 	if max(first, r.previous)-min(first, r.previous) > nearIDs {
 		r.streak = 0
@@ -172,35 +173,35 @@ func (r *reader) nextBlock(first uint64) (block, error) {
 
 // blockAt returns the block that begins with the event first, or the run that has absorbed it. It's cheaper than
 // block, because Pebble doesn't read any other keys.
-func (r *reader) blockAt(first uint64) (b block, err error) {
+func (r *reader) blockAt(first uint64) (b layout.Block, err error) {
 	if err := r.free(); err != nil {
 		return b, err
 	}
-	if b, err := r.newest(first); err != nil || b.ids > 0 {
+	if b, err := r.newest(first); err != nil || b.IDs > 0 {
 		return b, err
 	}
-	value, closer, err := r.gen.db.Get(blockKey(first))
+	value, closer, err := r.gen.db.Get(layout.BlockKey(first))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return r.absorbed(first)
 	}
 	if err != nil {
-		return block{}, err
+		return layout.Block{}, err
 	}
 	r.value = closer
-	return decodeBlock(first, value)
+	return layout.DecodeBlock(first, value)
 }
 
 // absorbed is blockAt for a block whose key is gone. If the reader's iterator is older than the run, it still has the block.
-func (r *reader) absorbed(first uint64) (block, error) {
+func (r *reader) absorbed(first uint64) (layout.Block, error) {
 	b, err := r.iterated(first)
-	if err == nil && !b.isRun() && b.first != first {
-		return block{}, r.gen.missing(first)
+	if err == nil && !b.IsRun() && b.First != first {
+		return layout.Block{}, r.gen.missing(first)
 	}
 	return b, err
 }
 
 // visitStored is visitBlock without the newest blocks in memory, which may have been rewritten since.
-func (g *generation) visitStored(id uint64, visit func(*block) error) error {
+func (g *generation) visitStored(id uint64, visit func(*layout.Block) error) error {
 	r := reader{gen: g}
 	b, err := r.iterated(id)
 	if err == nil {
@@ -210,7 +211,7 @@ func (g *generation) visitStored(id uint64, visit func(*block) error) error {
 }
 
 // visitBlock calls visit with the block that contains the event.
-func (g *generation) visitBlock(id uint64, visit func(block)) error {
+func (g *generation) visitBlock(id uint64, visit func(layout.Block)) error {
 	r := reader{gen: g}
 	b, err := r.block(id)
 	if err == nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // allowRuns raises the store's version. The next commit stores it.
@@ -38,13 +39,13 @@ func reclaim(t anyT, s *Store) {
 	require.NoError(t, s.clean(t.Context(), s.gen, s.currentHorizon()))
 }
 
-func runsOf(t require.TestingT, s *Store) []idRange {
-	runs, err := iterate(s.gen.db, keysOf(kindBlock), func(it *pebble.Iterator) (runs []idRange, err error) {
+func runsOf(t require.TestingT, s *Store) []layout.IdRange {
+	runs, err := iterate(s.gen.db, layout.KeysOf(kindBlock), func(it *pebble.Iterator) (runs []layout.IdRange, err error) {
 		for ok := it.First(); ok; ok = it.Next() {
-			b, err := currentBlock(it)
+			b, err := layout.CurrentBlock(it)
 			require.NoError(t, err)
-			if b.isRun() {
-				runs = append(runs, idRange{b.first, b.last()})
+			if b.IsRun() {
+				runs = append(runs, layout.IdRange{First: b.First, Last: b.Last()})
 			}
 		}
 		return runs, nil
@@ -70,15 +71,15 @@ func removeTopic(t anyT, s *Store, topic string) { trim(t, s, topic, Keep{From: 
 func addLongRun(t *testing.T, s *Store, ids uint64) {
 	s.stateMu.Lock()
 	defer s.stateMu.Unlock()
-	r := run{first: s.applied.Unique + 1, ids: ids, blocks: ids, before: s.applied.chain, after: chain{1}}
-	require.NoError(t, s.gen.db.Set(blockKey(r.first), r.encode(), pebble.NoSync))
-	s.applied.chain = r.after
+	r := layout.Run{First: s.applied.Unique + 1, IDs: ids, Blocks: ids, Before: s.applied.chain, After: layout.Chain{1}}
+	require.NoError(t, s.gen.db.Set(layout.BlockKey(r.First), r.Encode(), pebble.NoSync))
+	s.applied.chain = r.After
 	s.applied.blocks += ids
 	s.applied.Unique += ids
 	s.applied.Received += ids
 	logs := &s.topics[s.topicIDs["logs"]]
-	logs.count += ids
-	logs.removed.Events += ids
+	logs.Count += ids
+	logs.Removed.Events += ids
 	s.gen.newest = newestBlocks{}
 }
 
@@ -123,7 +124,7 @@ func TestEmptiedBlocksBecomeRunsOnceTheVersionAllowsIt(t *testing.T) {
 		removeTopic(t, s, "logs")
 		before := s.State()
 		reclaim(t, s)
-		require.Equal(t, []idRange{{anchorInterval, 99}, {101, s.LastID()}}, runsOf(t, s))
+		require.Equal(t, []layout.IdRange{{First: anchorInterval, Last: 99}, {First: 101, Last: s.LastID()}}, runsOf(t, s))
 		require.Equal(t, before, roundTrip(t, s).State())
 	}
 	requireKept(t, s, 100)
@@ -146,7 +147,7 @@ func TestRunsOfMoreThan32Bits(t *testing.T) {
 	removeTopic(t, s, "logs")
 	removeTopic(t, s, "between")
 	reclaim(t, s)
-	require.Equal(t, []idRange{{2, 257}, {258, s.LastID() - 1}}, runsOf(t, s))
+	require.Equal(t, []layout.IdRange{{First: 2, Last: 257}, {First: 258, Last: s.LastID() - 1}}, runsOf(t, s))
 
 	visits := s.gen.visits.Load()
 	requireKept(t, s, 1, s.LastID())
@@ -228,7 +229,7 @@ func TestAPurgeReachesAbsorbedBlocks(t *testing.T) {
 	addLongRun(t, s, tableIDs)
 	secret := fillRandom(t, s, 1, "logs")[0]
 	removeTopic(t, s, "logs")
-	require.NoError(t, s.gen.compact(t.Context(), blockKey(0), after(kindBlock)))
+	require.NoError(t, s.gen.compact(t.Context(), layout.BlockKey(0), layout.KeyAfter(kindBlock)))
 	shrinkAll(t, s)
 	require.Positive(t, tracesOf(t, fs, secret))
 	erase(t, s, true)
@@ -245,12 +246,12 @@ func TestVerifyChecksRuns(t *testing.T) {
 	removeTopic(t, s, "logs")
 	reclaim(t, s)
 	requireVerified(t, s)
-	good, err := getIfAny(s.gen.db, blockKey(2))
+	good, err := getIfAny(s.gen.db, layout.BlockKey(2))
 	require.NoError(t, err)
-	for i := 8; i < runLen; i++ { // only Pebble's checksum covers processed_at
+	for i := 8; i < layout.RunLen; i++ { // only Pebble's checksum covers processed_at
 		bad := slices.Clone(good)
 		bad[i] ^= 1
-		require.NoError(t, s.gen.db.Set(blockKey(2), bad, pebble.NoSync))
+		require.NoError(t, s.gen.db.Set(layout.BlockKey(2), bad, pebble.NoSync))
 		_, err := verifyDatabase(s.gen.db, true)
 		require.ErrorIs(t, err, oncelog.ErrCorrupt, "byte %d", i)
 	}
@@ -309,7 +310,7 @@ func TestCrashAtEachStepOfWritingRuns(t *testing.T) {
 		after := openWithRuns(t, crash.disk)
 		seen[fmt.Sprint(runsOf(t, after))] = true
 		reclaim(t, after)
-		require.Equal(t, []idRange{{2, s.LastID() - 1}}, runsOf(t, after), crash.op)
+		require.Equal(t, []layout.IdRange{{First: 2, Last: s.LastID() - 1}}, runsOf(t, after), crash.op)
 		require.NoError(t, after.Close())
 	}
 	require.Greater(t, len(seen), 1, "the crashes came at different steps")
@@ -330,11 +331,11 @@ func TestABackfillSkipsRemovedBlocksWithOrWithoutRuns(t *testing.T) {
 	for range 2 {
 		var found []uint64
 		visits := 0
-		require.NoError(t, s.visitBlocks(s.gen, 1, s.LastID(), func(b block) (enough bool) {
+		require.NoError(t, s.visitBlocks(s.gen, 1, s.LastID(), func(b layout.Block) (enough bool) {
 			visits++
-			for i, r := range b.events() {
-				if string(r.topic()) != "logs" {
-					found = append(found, b.first+uint64(i))
+			for i, r := range b.Events() {
+				if string(r.Topic()) != "logs" {
+					found = append(found, b.First+uint64(i))
 				}
 			}
 			return false

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // watchedFold counts its batches, and can pretend that it's always full.
@@ -216,6 +217,6 @@ func TestTheLastBatchEndsAScanOfSomeBlocks(t *testing.T) {
 		scan: &ParallelScan{wanted: newBlockSet(1, last)}, columns: new(columnWorker),
 		stretch: stretch{first: 1, last: last, file: new(indexFile)},
 	}
-	k.scan.wanted.add(last - blockEvents)
+	k.scan.wanted.add(last - layout.MaxBlockEvents)
 	require.EqualValues(t, last+1, k.skip(last+1))
 }

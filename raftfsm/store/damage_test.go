@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // stopped is the disk of a closed store, with the store's last state and events.
@@ -197,7 +198,7 @@ func TestContentsThatDoNotBelongTogether(t *testing.T) {
 	t.Parallel()
 	stop := newStopped(t)
 	for name, tamper := range map[string]func(*pebble.DB) error{
-		"last block": func(db *pebble.DB) error { return db.Delete(blockKey(stop.state.Unique), pebble.NoSync) },
+		"last block": func(db *pebble.DB) error { return db.Delete(layout.BlockKey(stop.state.Unique), pebble.NoSync) },
 		"applied":    func(db *pebble.DB) error { return db.Delete(appliedStateKey(), pebble.NoSync) },
 		"topic":      func(db *pebble.DB) error { return db.Delete(topicMetaKey(0), pebble.NoSync) },
 	} {

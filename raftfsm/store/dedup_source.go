@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 func (s *Store) newKeyFinder() dedup.Finder {
@@ -66,12 +67,12 @@ func (k keySource) DurableIndex() (uint64, error) {
 
 // AppendBlock implements [dedup.Source].
 func (k keySource) AppendBlock(dst []dedup.Entry, id uint64) ([]dedup.Entry, error) {
-	err := k.gen.visitBlock(id, func(b block) {
-		for i, e := range b.events() {
-			neighbor := b.first + uint64(i)
+	err := k.gen.visitBlock(id, func(b layout.Block) {
+		for i, e := range b.Events() {
+			neighbor := b.First + uint64(i)
 			// Under any other era's number, this node's cache would know a key after the other nodes have dropped it.
-			if key, ok := k.store.keyOf(neighbor, k.store.topicIDs[string(e.topic())], e); ok {
-				dst = append(dst, dedup.Entry{Key: key, Value: dedup.Value{ID: neighbor, Payload: e.payloadHash()}})
+			if key, ok := k.store.keyOf(neighbor, k.store.topicIDs[string(e.Topic())], e); ok {
+				dst = append(dst, dedup.Entry{Key: key, Value: dedup.Value{ID: neighbor, Payload: e.PayloadHash()}})
 			}
 		}
 	})

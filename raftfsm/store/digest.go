@@ -3,18 +3,16 @@ package store
 import (
 	"crypto/sha256"
 	"encoding/binary"
-	"fmt"
-	"hash"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // digest returns the hash of the whole state: the chain, the counters, the topics sorted by id, and
 // their eras, the erased events, the meters and the holds if there are any.
-func digest(a *appliedState, topics []topic, erased ErasedSet) [sha256.Size]byte {
+func digest(a *appliedState, topics []layout.Topic, erased ErasedSet) [sha256.Size]byte {
 	h := sha256.New()
 	h.Write(a.chain[:])
 	var b []byte
@@ -24,9 +22,9 @@ func digest(a *appliedState, topics []topic, erased ErasedSet) [sha256.Size]byte
 	h.Write(b)
 	for i := range topics {
 		// The length marks where the name ends, so different lists of topics can't have the same bytes.
-		b = append(b[:0], byte(len(topics[i].name)))
-		b = append(b, topics[i].encode()...)
-		h.Write(topics[i].eras.AppendTo(b))
+		b = append(b[:0], byte(len(topics[i].Name)))
+		b = append(b, topics[i].Encode()...)
+		h.Write(topics[i].Eras.AppendTo(b))
 	}
 	// Features that aren't in use add nothing, so the digest matches that of versions without them.
 	if erased.Len() > 0 {
@@ -36,70 +34,26 @@ func digest(a *appliedState, topics []topic, erased ErasedSet) [sha256.Size]byte
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// chain is the running hash of all blocks: the SHA-256 of the previous chain, the block's key, and
-// the SHA-256 of the block's original value. So the chain can still be checked after a block was
-// shrunk.
-type chain [sha256.Size]byte
-
-// extend adds a block. written is the hash of the block's original value.
-func (c *chain) extend(h hash.Hash, key []byte, written [sha256.Size]byte) {
-	h.Reset()
-	h.Write(c[:])
-	h.Write(key)
-	h.Write(written[:])
-	h.Sum(c[:0])
-}
-
-// hashOf returns the SHA-256 of a value. It reuses h.
-func hashOf(h hash.Hash, value []byte) (sum [sha256.Size]byte) {
-	h.Reset()
-	h.Write(value)
-	h.Sum(sum[:0])
-	return sum
-}
-
-// writtenHash returns the hash of the block's original value. value is its current one.
-func (b *block) writtenHash(h hash.Hash, value []byte) [sha256.Size]byte {
-	if b.written != nil {
-		return [sha256.Size]byte(b.written)
-	}
-	return hashOf(h, value)
-}
-
-// add adds a stored block or a run. value is the block's current value.
-func (c *chain) add(h hash.Hash, b *block, value []byte) error {
-	if !b.isRun() {
-		c.extend(h, blockKey(b.first), b.writtenHash(h, value))
-		return nil
-	}
-	r := b.run()
-	if r.before != *c {
-		return fmt.Errorf("%w: the events before %d do not have the digest of the run after them", oncelog.ErrCorrupt, b.first)
-	}
-	*c = r.after
-	return nil
-}
-
 // chainAfter returns the chain after the block with an event. For an event in a run, it returns the chain before the
 // run, which covers the same records, and stays the same while later blocks join the run.
-func (s *Store) chainAfter(id uint64) (c chain, err error) {
+func (s *Store) chainAfter(id uint64) (c layout.Chain, err error) {
 	gen, err := s.borrow()
 	if err != nil {
 		return c, err
 	}
 	defer s.genMu.RUnlock()
-	c, err = iterate(gen.db, keysOf(kindBlock), func(it *pebble.Iterator) (chain, error) {
-		if !it.SeekLT(blockKey(id + 1)) {
-			return chain{}, missing(id)
+	c, err = iterate(gen.db, layout.KeysOf(kindBlock), func(it *pebble.Iterator) (layout.Chain, error) {
+		if !it.SeekLT(layout.BlockKey(id + 1)) {
+			return layout.Chain{}, missing(id)
 		}
-		b, err := currentBlock(it)
+		b, err := layout.CurrentBlock(it)
 		if err != nil {
-			return chain{}, err
+			return layout.Chain{}, err
 		}
-		if b.isRun() {
-			return b.run().before, nil
+		if b.IsRun() {
+			return b.Run().Before, nil
 		}
-		return chainBefore(it, b.last()+1)
+		return chainBefore(it, b.Last()+1)
 	})
 	// Retention may have deleted the anchor or the blocks during these reads. It sets floor before that.
 	if id < gen.floor.Load() {
@@ -110,7 +64,7 @@ func (s *Store) chainAfter(id uint64) (c chain, err error) {
 
 // chainBefore computes the chain before the block that begins with first, from the last anchor or run. It changes the
 // iterator's bounds. One iterator must read both anchors and blocks, because a run can replace them at any time.
-func chainBefore(it *pebble.Iterator, first uint64) (c chain, err error) {
+func chainBefore(it *pebble.Iterator, first uint64) (c layout.Chain, err error) {
 	// The first blocks have no anchor, and their chain starts at zero.
 	var from uint64
 	it.SetBounds(anchorKey(0), anchorKey(first+1))
@@ -129,20 +83,20 @@ func chainBefore(it *pebble.Iterator, first uint64) (c chain, err error) {
 	}
 	var links []link
 	h := sha256.New()
-	it.SetBounds(blockKey(from), blockKey(first))
+	it.SetBounds(layout.BlockKey(from), layout.BlockKey(first))
 	for ok := it.Last(); ok; ok = it.Prev() {
-		b, err := currentBlock(it)
+		b, err := layout.CurrentBlock(it)
 		if err != nil {
 			return c, err
 		}
-		if b.isRun() {
-			c = b.run().after
+		if b.IsRun() {
+			c = b.Run().After
 			break
 		}
-		links = append(links, link{b.first, b.writtenHash(h, it.Value())})
+		links = append(links, link{b.First, b.WrittenHash(h, it.Value())})
 	}
 	for _, l := range slices.Backward(links) {
-		c.extend(h, blockKey(l.first), l.written)
+		c.Extend(h, layout.BlockKey(l.first), l.written)
 	}
 	return c, nil
 }

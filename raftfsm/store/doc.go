@@ -33,7 +33,7 @@
 //	key                                         value
 //	a  as in r, expires, starts                 an archived allowance of a balance, see package meter
 //	b  first id u64                             block: the new events of one batch, or a part of them;
-//	                                            or a run of blocks without events, see runLen
+//	                                            or a run of blocks without events, see layout.RunLen
 //	d  topic id u32, SHA-256(event_id)[:16]     id u64, SHA-256(payload)[:8]; or the mark of a refusal
 //	e  id u64                                   an erased event: topic id u32
 //	h  deadline u64, SHA-256(topic)[:8],        an open hold: its holder and shares, see package meter

@@ -3,6 +3,8 @@ package store
 import (
 	"slices"
 	"sync"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // droppedEvents knows how far shrinking has come in each topic. A dropped record no longer shows its topic, so
@@ -45,9 +47,9 @@ func (d *droppedEvents) mayInclude(p *plan, now *horizon, first, last uint64) bo
 }
 
 // passRun moves a worker past a run. It returns errRemoved if the run may have absorbed one of the scan's events.
-func (k *ScanWorker) passRun(r *reader, b *block) error {
+func (k *ScanWorker) passRun(r *reader, b *layout.Block) error {
 	c, p := k.scan, &k.scan.plan
-	now, last := p.store.currentHorizon(), min(b.last(), p.hi)
+	now, last := p.store.currentHorizon(), min(b.Last(), p.hi)
 	end := min(last, k.stretch.last)
 	if r.gen.dropped.mayInclude(p, now, k.at, end) {
 		return errRemoved

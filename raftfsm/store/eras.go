@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // This file stores each topic's [era.History], and applies its changes to the dedup keys. Package era has the rules.
@@ -53,27 +54,27 @@ func (s *summary) readEras(it *pebble.Iterator) error {
 			return err
 		}
 		t := &s.topics[binary.BigEndian.Uint32(id)]
-		if t.eras, err = era.Decode(value, t.count); err != nil {
-			return fmt.Errorf("%w: topic %q: %w", oncelog.ErrCorrupt, t.name, err)
+		if t.Eras, err = era.Decode(value, t.Count); err != nil {
+			return fmt.Errorf("%w: topic %q: %w", oncelog.ErrCorrupt, t.Name, err)
 		}
-		t.erasHash = hashEntry(it.Key(), value)
-		s.others += t.erasHash
+		t.ErasHash = hashEntry(it.Key(), value)
+		s.others += t.ErasHash
 		// A current era is never dropped, so one of them has the highest number so far.
-		s.nextEra = max(s.nextEra, t.eras.Current.Number+1)
+		s.nextEra = max(s.nextEra, t.Eras.Current.Number+1)
 	}
 	return it.Error()
 }
 
 // writeEras adds the eras of a topic that the transaction has touched to the Pebble batch.
-func (t *txn) writeEras(id uint32, touched *topic) error {
-	if touched.eras == nil {
+func (t *txn) writeEras(id uint32, touched *layout.Topic) error {
+	if touched.Eras == nil {
 		return nil
 	}
 	key := erasKey(id)
-	t.encodedEras = touched.eras.AppendTo(t.encodedEras[:0])
-	t.others -= touched.erasHash
-	touched.erasHash = hashEntry(key, t.encodedEras)
-	t.others += touched.erasHash
+	t.encodedEras = touched.Eras.AppendTo(t.encodedEras[:0])
+	t.others -= touched.ErasHash
+	touched.ErasHash = hashEntry(key, t.encodedEras)
+	t.others += touched.ErasHash
 	return t.batch.Set(key, t.encodedEras, nil)
 }
 
@@ -82,14 +83,14 @@ func (t *txn) erasOf(topic uint32) *era.History {
 	if !t.applied.eras || topic == noTopic {
 		return nil
 	}
-	return t.topics.current(topic).eras
+	return t.topics.current(topic).Eras
 }
 
 // createTopic gives a new topic its id, and its first era if its keys can expire.
 func (t *txn) createTopic(name []byte, step *Step) uint32 {
 	id := t.topics.create(name)
 	if step.Rule != nil && step.Rule(string(name)).KeepKeys > 0 {
-		t.topics.touch(id).eras = era.New(id)
+		t.topics.touch(id).Eras = era.New(id)
 	}
 	return id
 }
@@ -99,15 +100,15 @@ func (t *txn) addToEra(e stagedEvent, v *slot) {
 	if t.erasOf(e.topic) == nil {
 		return
 	}
-	current := &t.topics.touch(e.topic).eras.Current
+	current := &t.topics.touch(e.topic).Eras.Current
 	if !v.IsRefused() {
-		current.AddEvent(e.record.timestamp())
+		current.AddEvent(e.record.Timestamp())
 		return
 	}
 	key := v.Key.Encode()
 	var value [dedup.ValueLen]byte
 	v.Value.Put(value[:])
-	current.AddRefusal(e.record.timestamp(), hashEntry(key[:], value[:]))
+	current.AddRefusal(e.record.Timestamp(), hashEntry(key[:], value[:]))
 }
 
 // changeEras applies a step's [EraStep].
@@ -115,8 +116,8 @@ func (t *txn) changeEras(step *Step) error {
 	if step.Eras.HasNewRules {
 		t.applied.raiseTo(erasVersion)
 		for id := range t.topics.count() {
-			if topic := t.topics.current(id); topic.eras == nil && step.Rule(topic.name).KeepKeys > 0 {
-				t.topics.touch(id).eras = era.Adopt(id, topic.count, step.ProcessedAt)
+			if topic := t.topics.current(id); topic.Eras == nil && step.Rule(topic.Name).KeepKeys > 0 {
+				t.topics.touch(id).Eras = era.Adopt(id, topic.Count, step.ProcessedAt)
 			}
 		}
 	}
@@ -135,19 +136,19 @@ func (t *txn) changeEra(c era.Change, step *Step) error {
 	}
 	topic := t.topics.touch(c.Topic)
 	// Someone may have corrected the rule since the leader planned the change.
-	if rule := step.Rule(topic.name); rule.KeepKeys != c.Keep || rule.Resting {
+	if rule := step.Rule(topic.Name); rule.KeepKeys != c.Keep || rule.Resting {
 		return nil
 	}
 	t.hasChangedEras = true
-	now := era.Moment{Tick: step.Tick, Last: t.applied.Unique, FirstKept: topic.first}
+	now := era.Moment{Tick: step.Tick, Last: t.applied.Unique, FirstKept: topic.First}
 	switch c.Action {
 	case era.End:
-		topic.eras.End(c, now, t.nextEra)
-		t.nextEra = max(t.nextEra, topic.eras.Current.Number+1)
+		topic.Eras.End(c, now, t.nextEra)
+		t.nextEra = max(t.nextEra, topic.Eras.Current.Number+1)
 	case era.Survey:
-		topic.eras.Survey(c)
+		topic.Eras.Survey(c)
 	case era.Drop:
-		if dropped, ok := topic.eras.Drop(c, now); ok {
+		if dropped, ok := topic.Eras.Drop(c, now); ok {
 			return t.deleteKeys(&dropped)
 		}
 	}
@@ -179,9 +180,9 @@ func (s *Store) Eras() (topics []era.Topic) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	for id := range s.topics {
-		if t := &s.topics[id]; t.eras != nil {
-			now := era.Moment{Last: s.applied.Unique, FirstKept: t.first}
-			topics = append(topics, era.Topic{ID: uint32(id), Name: t.name, History: t.eras, Moment: now})
+		if t := &s.topics[id]; t.Eras != nil {
+			now := era.Moment{Last: s.applied.Unique, FirstKept: t.First}
+			topics = append(topics, era.Topic{ID: uint32(id), Name: t.Name, History: t.Eras, Moment: now})
 		}
 	}
 	return topics

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // Pebble compacts where writes pile up, and nothing writes to an era after its end. So its last tables would stay in
@@ -54,7 +55,7 @@ func (s *Store) compactEras(ctx context.Context, gen *generation) error {
 	if err := s.flushMemTables(gen); err != nil {
 		return err
 	}
-	levels, err := gen.db.SSTables(pebble.WithKeyRangeFilter([]byte{kindDedup}, after(kindDedup)))
+	levels, err := gen.db.SSTables(pebble.WithKeyRangeFilter([]byte{kindDedup}, layout.KeyAfter(kindDedup)))
 	if err != nil {
 		return err
 	}

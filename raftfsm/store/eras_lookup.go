@@ -10,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // A key is in at most one live era of its topic, because it's only written if all of them lack it.
@@ -92,12 +93,12 @@ func (t *txn) lookUpClosedKeys(slots []slot) error {
 }
 
 // keyOf returns the key of a stored event. ok is false if the key has expired, or a purge has overwritten the event_id.
-func (s *summary) keyOf(id uint64, topic uint32, r rawRecord) (_ dedup.Key, ok bool) {
-	number, isLive := s.topics[topic].eras.NumberAt(topic, id)
-	if !isLive || r.isBlank() {
+func (s *summary) keyOf(id uint64, topic uint32, r layout.Record) (_ dedup.Key, ok bool) {
+	number, isLive := s.topics[topic].Eras.NumberAt(topic, id)
+	if !isLive || r.IsBlank() {
 		return dedup.Key{}, false
 	}
-	return dedup.NewKey(number, r.eventID()), true
+	return dedup.NewKey(number, r.EventID()), true
 }
 
 // getFromEras is getStored for an event_id whose key can have any of some numbers.
@@ -119,7 +120,7 @@ func (s *Store) erasByName(name string) (uint32, *era.History) {
 	if !exists {
 		return noTopic, nil
 	}
-	return id, s.topics[id].eras
+	return id, s.topics[id].Eras
 }
 
 // keyNumbers returns each number that the keys of a topic can have.

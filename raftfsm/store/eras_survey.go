@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // SurveyFirstEra returns the tally of a topic's first era, which must have ended. It may read all keys of that era, and
@@ -21,12 +22,12 @@ func (s *Store) SurveyFirstEra(ctx context.Context, topic uint32) (tally era.Tal
 	t, mayHaveRefusals := s.topics[topic], s.applied.meters != 0
 	s.stateMu.RUnlock()
 	greatest, err := gen.greatestTimestamp(ctx, topic, &t)
-	tally.Greatest = greatest.time().UnixNano()
+	tally.Greatest = greatest.Time().UnixNano()
 	if err != nil || !mayHaveRefusals {
 		return tally, err
 	}
 	var stored uint64
-	progress := func() (string, uint64, uint64) { return "reading the keys", stored, t.count }
+	progress := func() (string, uint64, uint64) { return "reading the keys", stored, t.Count }
 	keys := eraRange(topic)
 	bounds := &pebble.IterOptions{LowerBound: keys.Start, UpperBound: keys.End}
 	err = visitEntries(ctx, gen.db, bounds, progress, func(key, value []byte) error {
@@ -43,28 +44,28 @@ func (s *Store) SurveyFirstEra(ctx context.Context, topic uint32) (tally era.Tal
 }
 
 // greatestTimestamp returns the greatest timestamp that this node knows among a topic's kept and removed events.
-func (g *generation) greatestTimestamp(ctx context.Context, id uint32, t *topic) (greatest instant, err error) {
+func (g *generation) greatestTimestamp(ctx context.Context, id uint32, t *layout.Topic) (greatest layout.Instant, err error) {
 	var events uint64
-	progress := func() (string, uint64, uint64) { return "reading the timestamps", events, t.count }
-	bounds := &pebble.IterOptions{LowerBound: topicKey(id, 0), UpperBound: topicKey(id, t.last+1)}
+	progress := func() (string, uint64, uint64) { return "reading the timestamps", events, t.Count }
+	bounds := &pebble.IterOptions{LowerBound: layout.TopicKey(id, 0), UpperBound: layout.TopicKey(id, t.Last+1)}
 	err = visitEntries(ctx, g.db, bounds, progress, func(_, value []byte) error {
-		e, err := parseTopicEntry(value)
-		events += uint64(e.events)
-		greatest = max(greatest, e.greatest)
+		e, err := layout.ParseTopicEntry(value)
+		events += uint64(e.Events)
+		greatest = max(greatest, e.Greatest)
 		return err
 	})
 	if err != nil {
 		return 0, err
 	}
 	// The topic is read again, because the index may have lacked events that were removed in the meantime.
-	latest, err := getKey(g.db, topicMetaKey(id), decodeTopic)
+	latest, err := getKey(g.db, topicMetaKey(id), layout.DecodeTopic)
 	if err != nil {
 		return 0, err
 	}
 	removed, err := g.timesRemovedFrom(id, &latest)
 	// An earlier version has recorded nothing. That must not make the keys permanent, see [era.Adopt].
-	if removed.greatest == always.greatest {
+	if removed.Greatest == layout.Always.Greatest {
 		return greatest, err
 	}
-	return max(greatest, removed.greatest), err
+	return max(greatest, removed.Greatest), err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // Erasing takes two steps. A commit records which events are erased, and after that, readers skip
@@ -221,16 +222,16 @@ func (s *Store) Retried() uint64 {
 func (s *Store) HasErased(records []byte) (bool, error) {
 	erased := s.Erased()
 	for erased.Len() > 0 && len(records) > 0 {
-		r, err := firstRecord(records)
+		r, err := layout.FirstRecord(records)
 		if err != nil {
 			return false, err
 		}
 		records = records[len(r):]
-		o, found, err := s.Lookup(&oncelog.Event{Topic: string(r.topic()), EventID: string(r.eventID())})
+		o, found, err := s.Lookup(&oncelog.Event{Topic: string(r.Topic()), EventID: string(r.EventID())})
 		if err != nil || found && erased.Has(o.ID) {
 			return err == nil, err
 		}
-		if _, eras := s.erasByName(string(r.topic())); !found && eras.IsTooOld(r.timestamp()) {
+		if _, eras := s.erasByName(string(r.Topic())); !found && eras.IsTooOld(r.Timestamp()) {
 			return true, nil
 		}
 	}
@@ -268,12 +269,12 @@ func (s *Store) planBlock(ids []uint64) (events []ErasedEvent, err error) {
 	}
 	defer s.genMu.RUnlock()
 	h := s.currentHorizon()
-	err = gen.visitBlock(ids[0], func(b block) {
-		for i := 0; i < len(ids) && b.has(ids[i]); i++ {
+	err = gen.visitBlock(ids[0], func(b layout.Block) {
+		for i := 0; i < len(ids) && b.Has(ids[i]); i++ {
 			e := ErasedEvent{ID: ids[i], Topic: RemovedTopic}
 			// A removed event keeps its record until this node shrinks the block, so the horizon has to be
 			// asked too.
-			if r := b.at(int(e.ID - b.first)).raw; len(r) > 0 && e.ID > h.of(s.topicID(r)) {
+			if r := b.At(int(e.ID - b.First)).Record; len(r) > 0 && e.ID > h.of(s.topicID(r)) {
 				e.Topic = s.topicID(r)
 			}
 			events = append(events, e)
@@ -283,16 +284,4 @@ func (s *Store) planBlock(ids []uint64) (events []ErasedEvent, err error) {
 		return []ErasedEvent{{ID: ids[0], Topic: RemovedTopic}}, nil
 	}
 	return events, err
-}
-
-// isBlank reports whether a purge has overwritten the record. No event_id contains a zero byte.
-func (r rawRecord) isBlank() bool { return r[recordHeader+int(r[20])] == 0 }
-
-// blank returns a copy of the record with zeros for its event_id, source and payload. It keeps the
-// size, the topic and the timestamp, so the indexes and the trims stay valid.
-func (r rawRecord) blank() rawRecord {
-	topic, _, _ := r.ends()
-	blank := make(rawRecord, len(r))
-	copy(blank, r[:topic])
-	return blank
 }

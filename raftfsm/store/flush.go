@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // Flush writes all commits to disk and returns the durable position, which is at least
@@ -84,7 +86,7 @@ func (s *Store) durableMeta(gen *generation, name string) (RaftPosition, []byte,
 		RaftPosition
 		value []byte
 	}
-	onDisk := keysOf(kindMeta)
+	onDisk := layout.KeysOf(kindMeta)
 	// There is no write-ahead log, so a crash loses whatever is only in the memtables.
 	onDisk.OnlyReadGuaranteedDurable = true
 	// One iterator reads both, so a flush in between can't pair the position with a later value.

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // goldenEvent returns an event with the record
@@ -55,7 +56,7 @@ func TestCountRecords(t *testing.T) {
 		return b
 	}
 	for name, bad := range map[string][]byte{
-		"cut header":      one[:recordHeader-1],
+		"cut header":      one[:layout.RecordHeader-1],
 		"cut payload":     one[:len(one)-1],
 		"no topic":        changed(20, 0),
 		"no event id":     changed(21, 0),
@@ -119,15 +120,15 @@ func TestBlocksAreCutAlike(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	payload := func(n int) string { return `"` + strings.Repeat("x", n-2) + `"` }
-	rest := recordHeader + len("a") + len("0") + len("test-a")
+	rest := layout.RecordHeader + len("a") + len("0") + len("test-a")
 	publish(t, s,
-		event("a", "0", payload(maxBlockBytes/2-rest)), event("a", "1", payload(maxBlockBytes/2-rest)), // fill a block
-		event("a", "2", payload(maxBlockBytes)), // gets its own block
+		event("a", "0", payload(layout.MaxBlockBytes/2-rest)), event("a", "1", payload(layout.MaxBlockBytes/2-rest)), // fill a block
+		event("a", "2", payload(layout.MaxBlockBytes)), // gets its own block
 		event("a", "3", payload(10)))
 	publish(t, s, event("a", "4", payload(10))) // another batch, so another block
 	var firsts []uint64
-	require.NoError(t, (&reader{gen: s.gen}).read(newBlockScan(1, 5, false), func(b block) bool {
-		firsts = append(firsts, b.first)
+	require.NoError(t, (&reader{gen: s.gen}).read(newBlockScan(1, 5, false), func(b layout.Block) bool {
+		firsts = append(firsts, b.First)
 		return false
 	}))
 	require.Equal(t, []uint64{1, 3, 4, 5}, firsts)
@@ -135,14 +136,14 @@ func TestBlocksAreCutAlike(t *testing.T) {
 
 func TestDecodeBlockRefusesWhatPutBlockNeverMakes(t *testing.T) {
 	t.Parallel()
-	one := rawRecord(AppendRecord(nil, goldenEvent()))
-	good := make([]byte, blockLen([]rawRecord{one, one}))
-	putBlock(good, 5, []rawRecord{one, one})
-	b, err := decodeBlock(10, good)
+	one := layout.Record(AppendRecord(nil, goldenEvent()))
+	good := make([]byte, layout.BlockLen([]layout.Record{one, one}))
+	layout.PutBlock(good, 5, []layout.Record{one, one})
+	b, err := layout.DecodeBlock(10, good)
 	require.NoError(t, err)
-	require.Equal(t, uint64(11), b.last())
-	found := b.at(1)
-	require.Equal(t, oncelog.Record{ID: 11, Event: *goldenEvent(), ProcessedAt: time.Unix(0, 5).UTC()}, found.event())
+	require.Equal(t, uint64(11), b.Last())
+	found := b.At(1)
+	require.Equal(t, oncelog.Record{ID: 11, Event: *goldenEvent(), ProcessedAt: time.Unix(0, 5).UTC()}, found.Event())
 
 	change := func(at int, to byte) []byte {
 		b := bytes.Clone(good)
@@ -157,15 +158,15 @@ func TestDecodeBlockRefusesWhatPutBlockNeverMakes(t *testing.T) {
 		"one event":   change(11, 1),
 		"more events": change(11, 3),
 		"many events": change(8, 0xff),
-		"other end":   change(blockHeader+3, 35),
-		"bad record":  change(blockHeader+8+23, 1),
+		"other end":   change(layout.BlockHeader+3, 35),
+		"bad record":  change(layout.BlockHeader+8+23, 1),
 	} {
-		_, err := decodeBlock(10, bad)
+		_, err := layout.DecodeBlock(10, bad)
 		require.ErrorIs(t, err, oncelog.ErrCorrupt, name)
 	}
-	_, err = decodeBlock(0, good)
+	_, err = layout.DecodeBlock(0, good)
 	require.ErrorIs(t, err, oncelog.ErrCorrupt, "ids begin at 1")
-	_, err = decodeBlock(1<<64-1, good)
+	_, err = layout.DecodeBlock(1<<64-1, good)
 	require.ErrorIs(t, err, oncelog.ErrCorrupt, "ids end")
 }
 
@@ -225,13 +226,13 @@ func FuzzCountRecords(f *testing.F) {
 		}
 		var again []byte
 		for range n {
-			r, err := firstRecord(b[len(again):])
+			r, err := layout.FirstRecord(b[len(again):])
 			require.NoError(t, err)
-			topic, eventID, source := r.ends()
-			again = append(again, r[:recordHeader]...)
-			again = append(again, r.topic()...)
-			again = append(again, r.eventID()...)
-			again = append(again, r.source()...)
+			topic, eventID, source := r.Ends()
+			again = append(again, r[:layout.RecordHeader]...)
+			again = append(again, r.Topic()...)
+			again = append(again, r.EventID()...)
+			again = append(again, r.Source()...)
 			again = append(again, r[source:]...)
 			require.Less(t, topic, eventID)
 		}
@@ -239,40 +240,40 @@ func FuzzCountRecords(f *testing.F) {
 	})
 }
 
-// FuzzDecodeBlock checks that decodeBlock accepts only what putBlock, shrinkValue and runs encode.
+// FuzzDecodeBlock checks that layout.DecodeBlock accepts only what layout.PutBlock, layout.ShrinkValue and runs encode.
 func FuzzDecodeBlock(f *testing.F) {
-	one := rawRecord(AppendRecord(nil, goldenEvent()))
-	good := make([]byte, blockLen([]rawRecord{one, one}))
-	putBlock(good, 5, []rawRecord{one, one})
+	one := layout.Record(AppendRecord(nil, goldenEvent()))
+	good := make([]byte, layout.BlockLen([]layout.Record{one, one}))
+	layout.PutBlock(good, 5, []layout.Record{one, one})
 	f.Add(uint64(1), good)
 	f.Add(uint64(1), good[:40])
-	whole, err := decodeBlock(1, good)
+	whole, err := layout.DecodeBlock(1, good)
 	require.NoError(f, err)
-	f.Add(uint64(1), shrinkValue(good, whole, []rawRecord{nil, one}))
-	f.Add(uint64(1), shrinkValue(good, whole, []rawRecord{nil, nil}))
-	f.Add(uint64(1), (&run{ids: 1 << 40, blocks: 1 << 33, after: chain{1}}).encode())
+	f.Add(uint64(1), layout.ShrinkValue(good, whole, []layout.Record{nil, one}))
+	f.Add(uint64(1), layout.ShrinkValue(good, whole, []layout.Record{nil, nil}))
+	f.Add(uint64(1), (&layout.Run{IDs: 1 << 40, Blocks: 1 << 33, After: layout.Chain{1}}).Encode())
 	f.Fuzz(func(t *testing.T, first uint64, value []byte) {
-		b, err := decodeBlock(first, value)
+		b, err := layout.DecodeBlock(first, value)
 		if err != nil {
 			require.ErrorIs(t, err, oncelog.ErrCorrupt)
 			return
 		}
-		if b.isRun() {
-			require.Equal(t, value, new(b.run()).encode())
+		if b.IsRun() {
+			require.Equal(t, value, new(b.Run()).Encode())
 			return
 		}
-		var all []rawRecord
-		for i := range b.len() {
-			all = append(all, b.record(i))
+		var all []layout.Record
+		for i := range b.Len() {
+			all = append(all, b.Record(i))
 		}
-		for i := range b.events() {
-			found := b.at(i)
-			require.Equal(t, first+uint64(i), found.event().ID)
+		for i := range b.Events() {
+			found := b.At(i)
+			require.Equal(t, first+uint64(i), found.Event().ID)
 		}
-		again := make([]byte, blockLen(all))
-		putBlock(again, b.processedAt, all)
-		if b.written != nil {
-			again = shrinkValue(nil, b, all)
+		again := make([]byte, layout.BlockLen(all))
+		layout.PutBlock(again, b.ProcessedAt, all)
+		if b.IsRewritten() {
+			again = layout.ShrinkValue(nil, b, all)
 		}
 		require.Equal(t, value, again)
 	})

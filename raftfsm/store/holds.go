@@ -104,7 +104,7 @@ func (t *txn) decideHolds(events []stagedEvent, step *Step) []Outcome {
 		case ttl == 0: // that is how a batch encodes a release
 			t.meters.holds.Release(t.holdKey(e), holder)
 		// A renewal passes, because its work is already in progress.
-		case t.erasOf(e.topic).IsTooOld(e.record.timestamp()) && t.meters.holds.Deadline(t.holdKey(e)) == 0:
+		case t.erasOf(e.topic).IsTooOld(e.record.Timestamp()) && t.meters.holds.Deadline(t.holdKey(e)) == 0:
 			outcomes[i] = tooOld
 		default:
 			outcomes[i] = t.place(e, limits, holder, step.Tick, uint64(ttl))
@@ -183,7 +183,7 @@ func (s *Store) countRefusedHold(number uint32) {
 func (t *txn) holdKey(e stagedEvent) meter.HoldKey {
 	topic, cached := t.meters.topicHashes[e.topic]
 	if !cached {
-		hash := sha256.Sum256(e.record.topic())
+		hash := sha256.Sum256(e.record.Topic())
 		topic = [8]byte(hash[:])
 		// All topics that don't exist yet share noTopic, so caching one's hash would give it to the others.
 		if e.topic != noTopic {

@@ -104,7 +104,7 @@ func (s *Store) Coverage() (c Coverage) {
 	hasGap := false
 	for last := newest; last >= from; {
 		if gap, ok := x.gapAt(last, s.currentHorizon()); ok {
-			start := max(gap.first, from)
+			start := max(gap.First, from)
 			if !hasGap {
 				c.Since = start
 			}

@@ -7,6 +7,8 @@ import (
 	"io"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // A file of the field index is a hash table for a range of ids:
@@ -47,15 +49,15 @@ type indexHeader struct {
 	// First and Last are the ids that the file covers.
 	First, Last uint64
 	// Chain is the digest chain after the block with Last. It identifies all events up to there.
-	Chain chain
+	Chain layout.Chain
 	// Live identifies those of the events that were neither removed nor erased: see [horizon.liveHash].
 	Live uint64
 	// Least and Greatest enclose the timestamps of the live and the erased events.
-	Least, Greatest instant
+	Least, Greatest layout.Instant
 }
 
-func (h *indexHeader) name() string { return fmt.Sprintf("%012d-%012d.index", h.First, h.Last) }
-func (h *indexHeader) times() span  { return span{h.Least, h.Greatest} }
+func (h *indexHeader) name() string       { return fmt.Sprintf("%012d-%012d.index", h.First, h.Last) }
+func (h *indexHeader) times() layout.Span { return layout.Span{Least: h.Least, Greatest: h.Greatest} }
 
 func (h *indexHeader) encode() []byte {
 	b, _ := binary.Append(nil, binary.BigEndian, h) // it only fails for types without a fixed size

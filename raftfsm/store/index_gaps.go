@@ -4,13 +4,15 @@ import (
 	"context"
 	"errors"
 	"iter"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // indexGaps lists the ranges of the field index that lie within runs. They count as covered without a file. Otherwise,
 // one old event would keep an empty file for each range after it.
 type indexGaps struct {
 	// ranges is sorted. Each element consists of whole ranges of the index.
-	ranges []idRange
+	ranges []layout.IdRange
 	// missing is like [indexFile.missing].
 	missing uint64
 	// rewrites is the store's value from before the search for the gaps.
@@ -18,12 +20,12 @@ type indexGaps struct {
 }
 
 // gapAt returns the gap with an id, if a reader with this horizon needs none of its events.
-func (x *fieldIndex) gapAt(id uint64, h *horizon) (gap idRange, ok bool) {
+func (x *fieldIndex) gapAt(id uint64, h *horizon) (gap layout.IdRange, ok bool) {
 	gaps := x.gaps.Load()
 	if gaps == nil || gaps.missing > h.missing {
-		return idRange{}, false
+		return layout.IdRange{}, false
 	}
-	return findRange(gaps.ranges, id)
+	return layout.FindRange(gaps.ranges, id)
 }
 
 // rangesOutsideGaps yields the first and the last id of each range that overlaps lo to hi, and needs a file.
@@ -36,14 +38,14 @@ func (x *fieldIndex) rangesOutsideGaps(lo, hi uint64, descending bool) iter.Seq2
 		for lo <= id && id <= hi {
 			r, isGap := x.gapAt(id, x.store.currentHorizon())
 			if !isGap {
-				r.first, r.last = x.rangeOf(id)
-				if !yield(r.first, r.last) {
+				r.First, r.Last = x.rangeOf(id)
+				if !yield(r.First, r.Last) {
 					return
 				}
 			}
-			id = r.last + 1
+			id = r.Last + 1
 			if descending {
-				id = r.first - 1
+				id = r.First - 1
 			}
 		}
 	}
@@ -67,7 +69,7 @@ func (x *fieldIndex) updateGaps(ctx context.Context) error {
 	}
 	x.gaps.Store(&indexGaps{ranges: ranges, missing: s.currentHorizon().missing, rewrites: rewrites})
 	for _, f := range x.all() {
-		if _, ok := findRange(ranges, f.First); ok {
+		if _, ok := layout.FindRange(ranges, f.First); ok {
 			x.drop(f)
 		}
 	}
@@ -75,9 +77,9 @@ func (x *fieldIndex) updateGaps(ctx context.Context) error {
 }
 
 // findGaps reads one block for each gap, and for each other range that isn't known to have events.
-func (x *fieldIndex) findGaps(ctx context.Context, h *horizon) (gaps []idRange, err error) {
+func (x *fieldIndex) findGaps(ctx context.Context, h *horizon) (gaps []layout.IdRange, err error) {
 	for first, last := x.rangeOf(h.first); last <= h.last; first, last = x.rangeOf(last + 1) {
-		if f := x.file(first); f != nil && f.times() != never {
+		if f := x.file(first); f != nil && f.times() != layout.Never {
 			continue
 		}
 		if err := context.Cause(ctx); err != nil {
@@ -89,7 +91,7 @@ func (x *fieldIndex) findGaps(ctx context.Context, h *horizon) (gaps []idRange, 
 		}
 		if next, _ := x.rangeOf(end); next > first {
 			last = next - 1
-			gaps = append(gaps, idRange{first, last})
+			gaps = append(gaps, layout.IdRange{First: first, Last: last})
 		}
 	}
 	return gaps, nil
@@ -102,9 +104,9 @@ func (s *Store) skipRun(id uint64) (uint64, error) {
 		return 0, err
 	}
 	defer s.genMu.RUnlock()
-	err = gen.visitStored(id, func(b *block) error {
-		if b.isRun() {
-			id = b.last() + 1
+	err = gen.visitStored(id, func(b *layout.Block) error {
+		if b.IsRun() {
+			id = b.Last() + 1
 		}
 		return nil
 	})

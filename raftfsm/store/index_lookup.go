@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 const (
@@ -62,7 +64,7 @@ type stretch struct {
 	isIndexed  bool
 	candidates candidates
 	// times encloses the timestamps in an indexed stretch.
-	times span
+	times layout.Span
 	// file is set if a worker can read its columns instead of the blocks.
 	file *indexFile
 }
@@ -100,7 +102,7 @@ type indexCursor struct {
 	store *Store
 	// required is the result of [eval.IndexFields.Required].
 	required [][]uint64
-	times    span
+	times    layout.Span
 	horizon  *horizon
 	// limit is the most candidates that are of use in one file.
 	limit int
@@ -158,7 +160,7 @@ func (c *indexCursor) lookUp(id uint64) stretch {
 	}
 	x := c.store.index.Load()
 	if gap, ok := x.gapAt(id, c.horizon); ok {
-		return stretch{first: gap.first, last: gap.last, times: never, isIndexed: true}
+		return stretch{first: gap.First, last: gap.Last, times: layout.Never, isIndexed: true}
 	}
 	first, last := x.rangeOf(id)
 	f := x.file(first)
@@ -169,7 +171,7 @@ func (c *indexCursor) lookUp(id uint64) stretch {
 		return stretch{first: f.Last + 1, last: last}
 	}
 	s := stretch{first: first, last: f.Last, times: f.times(), isIndexed: true}
-	if !c.times.overlaps(s.times) {
+	if !c.times.Overlaps(s.times) {
 		return s
 	}
 	s.candidates, s.isIndexed = c.candidatesIn(x, f)
@@ -186,7 +188,7 @@ func (c *indexCursor) candidatesIn(x *fieldIndex, f *indexFile) (common candidat
 		return nil, false
 	}
 	limit := c.limit
-	if !c.times.encloses(f.times()) {
+	if !c.times.Encloses(f.times()) {
 		limit = min(limit, manyCandidatesInTime)
 	}
 	isIntact := x.read(f, func(file vfs.File) error {
@@ -247,13 +249,13 @@ func (c *indexCursor) survey(ctx context.Context, pace Pace, lo, hi uint64) (sur
 		err := pace(ctx, func() error {
 			for end := c.lookups + stepLookups; v.coversNearlyAll && lo <= hi && c.lookups < end; lo = c.current.last + 1 {
 				switch s := c.at(lo); {
-				case s.file != nil && !s.isIndexed && c.times.encloses(s.times):
+				case s.file != nil && !s.isIndexed && c.times.Encloses(s.times):
 					v.whole++
 				case s.file != nil && !s.isIndexed:
 					v.partial++
 				case !s.isIndexed:
 					unknown += min(s.last, hi) - lo + 1
-				case lo == v.first && !c.times.overlaps(s.times):
+				case lo == v.first && !c.times.Overlaps(s.times):
 					v.first = min(s.last, hi) + 1
 				}
 				v.coversNearlyAll = unknown <= c.store.usualLag() && v.partial <= partialFiles

@@ -21,6 +21,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 func openIndexed(t anyT, fs vfs.FS, fileIDs uint64, fields ...string) *Store {
@@ -165,7 +166,7 @@ func TestATrimOfOldBlocksLeavesAnIndexedTotalAlone(t *testing.T) {
 	for _, topic := range []string{"most", "some", "rare"} {
 		trim(t, s, topic, Keep{From: 6000})
 	}
-	isDeleted := func() bool { return s.gen.visitBlock(1, func(block) {}) != nil }
+	isDeleted := func() bool { return s.gen.visitBlock(1, func(layout.Block) {}) != nil }
 	require.Eventually(t, isDeleted, time.Minute, time.Millisecond)
 	require.NoError(t, s.index.Load().clean())
 	require.Equal(t, []uint64{8001}, finishTotal(t, scan, q).answer.ids)
@@ -175,7 +176,7 @@ func TestATrimOfOldBlocksLeavesAnIndexedTotalAlone(t *testing.T) {
 func blocksRead(t *testing.T, s *Store, q oncelog.Query) (n int) {
 	w, err := s.planQuery(q, nil)
 	require.NoError(t, err)
-	require.NoError(t, (&reader{gen: s.gen}).read(w.scan, func(block) bool { n++; return false }))
+	require.NoError(t, (&reader{gen: s.gen}).read(w.scan, func(layout.Block) bool { n++; return false }))
 	return n
 }
 

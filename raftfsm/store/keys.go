@@ -6,23 +6,24 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // Each key begins with one of these bytes.
 const (
 	kindAllowance = 'a'
-	kindBlock     = 'b'
+	kindBlock     = layout.KindBlock
 	kindDedup     = dedup.Kind
 	kindErased    = 'e'
 	kindHold      = 'h'
 	kindHeld      = 'l'
 	kindMeta      = 'm'
-	kindTime      = 'o'
+	kindTime      = layout.KindTime
 	kindPurge     = 'p'
 	kindSpan      = 'q'
 	kindRow       = 'r'
 	kindMonth     = 's'
-	kindTopic     = 't'
+	kindTopic     = layout.KindTopic
 )
 
 // In a metadata key, one of these bytes follows kindMeta.
@@ -45,45 +46,9 @@ const (
 )
 
 const (
-	blockKeyLen   = 1 + 8
-	topicKeyLen   = 1 + 4 + 8
-	topicValueLen = 4 + 4 + 8 + 8
-	timeKeyLen    = 1 + 1 + 8 + 8
-	timeValueLen  = 8
-
 	anchorKeyLen    = 1 + 1 + 8
 	topicMetaKeyLen = 1 + 1 + 4
 )
-
-func blockKey(first uint64) []byte {
-	return binary.BigEndian.AppendUint64([]byte{kindBlock}, first)
-}
-
-func parseBlockKey(key []byte) (first uint64, err error) {
-	if len(key) != blockKeyLen || key[0] != kindBlock {
-		return 0, fmt.Errorf("%w: key %x of a block", oncelog.ErrCorrupt, key)
-	}
-	return binary.BigEndian.Uint64(key[1:]), nil
-}
-
-func putTopicKey(dst []byte, topic uint32, first uint64) {
-	dst[0] = kindTopic
-	binary.BigEndian.PutUint32(dst[1:], topic)
-	binary.BigEndian.PutUint64(dst[5:], first)
-}
-
-func topicKey(topic uint32, first uint64) []byte {
-	key := make([]byte, topicKeyLen)
-	putTopicKey(key, topic, first)
-	return key
-}
-
-func parseTopicKey(key []byte) (topic uint32, first uint64, err error) {
-	if len(key) != topicKeyLen || key[0] != kindTopic {
-		return 0, 0, fmt.Errorf("%w: key %x of a topic index entry", oncelog.ErrCorrupt, key)
-	}
-	return binary.BigEndian.Uint32(key[1:]), binary.BigEndian.Uint64(key[5:]), nil
-}
 
 // shrunkKey is the key of the last range in which blocks were shrunk: its first id and its end. The
 // entry exists until the old blocks are freed.
@@ -123,6 +88,3 @@ func parseTopicMetaKey(key []byte) (topic uint32, ok bool) {
 }
 
 func namedKey(name string) []byte { return append([]byte{kindMeta, metaNamed}, name...) }
-
-// after returns the first key after all keys of a kind.
-func after(kind byte) []byte { return []byte{kind + 1} }

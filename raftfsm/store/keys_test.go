@@ -8,33 +8,34 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // FuzzKeys checks that the parsers accept only keys that the encoders create, and that each key is
 // accepted as only one kind.
 func FuzzKeys(f *testing.F) {
 	f.Add([]byte{})
-	f.Add(blockKey(1))
-	f.Add(blockKey(1<<64 - 1))
-	f.Add(topicKey(2, 3))
+	f.Add(layout.BlockKey(1))
+	f.Add(layout.BlockKey(1<<64 - 1))
+	f.Add(layout.TopicKey(2, 3))
 	f.Add(topicMetaKey(4))
 	f.Add(anchorKey(5))
-	f.Add(timeKey(0, 6, 7))
+	f.Add(layout.TimeKey(0, 6, 7))
 	f.Add(appliedStateKey())
 	f.Add(namedKey("machine"))
 	f.Add(dedupBytes(dedup.NewKey(5, []byte("event"))))
-	f.Add(append(blockKey(1), 0))
+	f.Add(append(layout.BlockKey(1), 0))
 	f.Fuzz(func(t *testing.T, key []byte) {
 		taken := 0
-		if first, err := parseBlockKey(key); err == nil {
+		if first, err := layout.ParseBlockKey(key); err == nil {
 			taken++
-			require.Equal(t, key, blockKey(first))
+			require.Equal(t, key, layout.BlockKey(first))
 		} else {
 			require.ErrorIs(t, err, oncelog.ErrCorrupt)
 		}
-		if topic, first, err := parseTopicKey(key); err == nil {
+		if topic, first, err := layout.ParseTopicKey(key); err == nil {
 			taken++
-			require.Equal(t, key, topicKey(topic, first))
+			require.Equal(t, key, layout.TopicKey(topic, first))
 		} else {
 			require.ErrorIs(t, err, oncelog.ErrCorrupt)
 		}
@@ -44,9 +45,9 @@ func FuzzKeys(f *testing.F) {
 		} else {
 			require.ErrorIs(t, err, oncelog.ErrCorrupt)
 		}
-		if e, err := parseTimeEntry(key, bytes.Repeat([]byte{0xff}, timeValueLen)); err == nil {
+		if e, err := layout.ParseTimeEntry(key, bytes.Repeat([]byte{0xff}, layout.TimeValueLen)); err == nil {
 			taken++
-			require.Equal(t, key, timeKey(e.class(), e.least, e.first))
+			require.Equal(t, key, layout.TimeKey(e.Class(), e.Least, e.First))
 		} else {
 			require.ErrorIs(t, err, oncelog.ErrCorrupt)
 		}
@@ -66,8 +67,8 @@ func FuzzKeyOrder(f *testing.F) {
 		x, y := dedup.Key{Topic: topicA, Hi: a, Lo: loA}, dedup.Key{Topic: topicB, Hi: b, Lo: loB}
 		require.Equal(t, x.Compare(y), bytes.Compare(dedupBytes(x), dedupBytes(y)))
 		require.Equal(t, x.Compare(dedup.Key{Topic: topicA, Hi: b, Lo: 0}), bytes.Compare(dedupBytes(x), dedupBytes(dedup.Key{Topic: topicA, Hi: b, Lo: 0})))
-		require.Equal(t, a < b, bytes.Compare(blockKey(a), blockKey(b)) < 0)
-		require.Equal(t, a < b, bytes.Compare(topicKey(topicA, a), topicKey(topicA, b)) < 0)
+		require.Equal(t, a < b, bytes.Compare(layout.BlockKey(a), layout.BlockKey(b)) < 0)
+		require.Equal(t, a < b, bytes.Compare(layout.TopicKey(topicA, a), layout.TopicKey(topicA, b)) < 0)
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // This file writes the ledger of package meter to the database, and loads it. The ledger is in memory, so
@@ -139,7 +140,7 @@ func readLedger(db pebble.Reader, state *holdsState) (meter.Ledger, error) {
 
 // loadKeys calls load for each key of a kind, without its first byte. It returns the sum of their hashes.
 func loadKeys(db pebble.Reader, kind byte, load func(key, value []byte) error) (uint64, error) {
-	return iterate(db, keysOf(kind), func(it *pebble.Iterator) (hash uint64, err error) {
+	return iterate(db, layout.KeysOf(kind), func(it *pebble.Iterator) (hash uint64, err error) {
 		for ok := it.First(); ok; ok = it.Next() {
 			value, err := it.ValueAndErr()
 			if err != nil {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // Meta returns an entry of the state machine's metadata after the last commit, or nil if the entry
@@ -32,7 +34,7 @@ func (s *Store) Metadata() (map[string][]byte, error) {
 }
 
 func readMetadata(db *pebble.DB) (map[string][]byte, error) {
-	return iterate(db, keysOf(kindMeta), func(it *pebble.Iterator) (map[string][]byte, error) {
+	return iterate(db, layout.KeysOf(kindMeta), func(it *pebble.Iterator) (map[string][]byte, error) {
 		entries := make(map[string][]byte)
 		for _, prefix := range [][]byte{{kindMeta, metaHidden}, {kindMeta, metaSkipped}, namedKey("")} {
 			for ok := it.SeekGE(prefix); ok && bytes.HasPrefix(it.Key(), prefix); ok = it.Next() {

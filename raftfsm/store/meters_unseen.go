@@ -7,6 +7,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // A meter lacks the events that retention had removed before it could count them. The topics' [removedTimes] keep
@@ -26,20 +27,20 @@ func (t *txn) noteUnseenTimes(m *meter.State) error {
 	if !needsUnseenTimes(m) {
 		return nil
 	}
-	all := never
+	all := layout.Never
 	for id := range t.topics.count() {
 		topic := t.topics.current(id)
-		if !m.Topics.Match(topic.name) {
+		if !m.Topics.Match(topic.Name) {
 			continue
 		}
 		times, err := t.timesRemovedFrom(id, topic)
 		if err != nil {
 			return err
 		}
-		all = all.union(times)
+		all = all.Union(times)
 	}
-	value := binary.BigEndian.AppendUint64(nil, uint64(all.least))
-	value = binary.BigEndian.AppendUint64(value, uint64(all.greatest))
+	value := binary.BigEndian.AppendUint64(nil, uint64(all.Least))
+	value = binary.BigEndian.AppendUint64(value, uint64(all.Greatest))
 	return t.batch.Set(meterKey(metaUnseenTimes, m.Number), value, nil)
 }
 
@@ -61,8 +62,8 @@ func (s *Store) MeterMayLackRemoved(m *meter.State, selection *eval.Selection) (
 	if len(value) != unseenTimesLen {
 		return false, fmt.Errorf("%w: times %x of the events that the meter %s lacks", oncelog.ErrCorrupt, value, m.Name)
 	}
-	least, greatest := instant(binary.BigEndian.Uint64(value)), instant(binary.BigEndian.Uint64(value[8:]))
+	least, greatest := layout.Instant(binary.BigEndian.Uint64(value)), layout.Instant(binary.BigEndian.Uint64(value[8:]))
 	// One removed event with a wrong date must not cast doubt on all windows up to that date.
-	greatest = min(greatest, instantOf(m.Created))
-	return selection.HasAnyWindow(least.time(), greatest.time()), nil
+	greatest = min(greatest, layout.InstantOf(m.Created))
+	return selection.HasAnyWindow(least.Time(), greatest.Time()), nil
 }

@@ -12,7 +12,7 @@ func (s *Store) LastMissing(topics oncelog.TopicPatterns, through uint64) (last 
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	for id, removed := range s.horizon.removed {
-		if removed > last && topics.Match(s.topics[id].name) {
+		if removed > last && topics.Match(s.topics[id].Name) {
 			last = removed
 		}
 	}
@@ -21,7 +21,7 @@ func (s *Store) LastMissing(topics oncelog.TopicPatterns, through uint64) (last 
 	}
 	for _, e := range slices.Backward(s.horizon.erased.within(last+1, through)) {
 		// The state machine doesn't check the topics of an erasure, so an unknown one may be any.
-		if int(e.Topic) >= len(s.topics) || topics.Match(s.topics[e.Topic].name) {
+		if int(e.Topic) >= len(s.topics) || topics.Match(s.topics[e.Topic].Name) {
 			return e.ID
 		}
 	}
@@ -33,9 +33,9 @@ func (s *Store) RemovedFrom(topics oncelog.TopicPatterns) (events, last uint64) 
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	for i := range s.topics {
-		if t := &s.topics[i]; topics.Match(t.name) {
-			events += t.removed.Events
-			last = max(last, t.removed.Last)
+		if t := &s.topics[i]; topics.Match(t.Name) {
+			events += t.Removed.Events
+			last = max(last, t.Removed.Last)
 		}
 	}
 	return events, last

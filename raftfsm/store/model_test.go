@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // model is the behavior that the store guarantees, implemented with maps and slices. It keeps the
@@ -322,8 +323,8 @@ func TestTopicScanStopsAtItsBounds(t *testing.T) {
 	}
 	for _, descending := range []bool{false, true} {
 		scan, blocks := newBlockScan(20, 24, descending), 0
-		scan.index = topicIndex{[]uint32{0}, always, s.currentHorizon()}.find
-		require.NoError(t, (&reader{gen: s.gen}).read(scan, func(block) bool { blocks++; return false }))
+		scan.index = topicIndex{[]uint32{0}, layout.Always, s.currentHorizon()}.find
+		require.NoError(t, (&reader{gen: s.gen}).read(scan, func(layout.Block) bool { blocks++; return false }))
 		require.Equal(t, 5, blocks, "descending: %v", descending)
 	}
 }

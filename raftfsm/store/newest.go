@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 const (
@@ -35,7 +37,7 @@ type newestBlock struct {
 	first, last uint64
 	size        int
 	// content is nil until the block is read.
-	content atomic.Pointer[block]
+	content atomic.Pointer[layout.Block]
 }
 
 // add adds the blocks of a transaction, and drops the oldest ones.
@@ -70,25 +72,25 @@ func (n *newestBlocks) from(id uint64, most int) []*newestBlock {
 
 // newest returns the block with an event if it is one of the newest, and otherwise a block without
 // ids.
-func (r *reader) newest(id uint64) (block, error) {
+func (r *reader) newest(id uint64) (layout.Block, error) {
 	blocks := r.gen.newest.from(id, 1)
 	// Retention doesn't update this list, so it may still have a block that was deleted.
 	if len(blocks) == 0 || id < r.gen.floor.Load() {
-		return block{}, nil
+		return layout.Block{}, nil
 	}
 	n := blocks[0]
 	if known := n.content.Load(); known != nil {
 		return *known, nil
 	}
-	value, closer, err := r.gen.db.Get(blockKey(n.first))
+	value, closer, err := r.gen.db.Get(layout.BlockKey(n.first))
 	if errors.Is(err, pebble.ErrNotFound) { // retention has just removed it
-		return block{}, nil
+		return layout.Block{}, nil
 	}
 	if err != nil {
-		return block{}, err
+		return layout.Block{}, err
 	}
 	// Pebble's memory is only valid until Close, but the block stays for later readers.
-	b, err := decodeBlock(n.first, slices.Clone(value))
+	b, err := layout.DecodeBlock(n.first, slices.Clone(value))
 	if err := errors.Join(err, closer.Close()); err != nil {
 		return b, err
 	}

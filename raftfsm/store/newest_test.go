@@ -29,7 +29,7 @@ func TestNewestBlocksAreLimited(t *testing.T) {
 	}
 	inMemory := 0
 	for _, b := range s.gen.newest.blocks {
-		inMemory += b.content.Load().size()
+		inMemory += b.content.Load().Size()
 	}
 	require.Greater(t, inMemory, newestBytes*8/10)
 	require.LessOrEqual(t, inMemory, newestBytes)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/oncelog/oncelog/raftfsm/internal/notice"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // A batch's notices follow its events, in the same Pebble batch, so no crash can separate them. They are outside its range
@@ -26,8 +27,8 @@ func (t *txn) queueNotice(reader *notice.Reader, c *notice.Crossing) {
 	e := reader.Notice(c, n.payload[:0])
 	n.payload = e.Payload
 	n.record = AppendRecord(n.record[:0], &e)
-	record := rawRecord(slices.Clone(n.record))
-	n.queued = append(n.queued, stagedEvent{record: record, topic: t.topics.find(record.topic())})
+	record := layout.Record(slices.Clone(n.record))
+	n.queued = append(n.queued, stagedEvent{record: record, topic: t.topics.find(record.Topic())})
 }
 
 // storeNotices stores the queued notices. Unlike a publisher's event, a notice is never too old for its topic's keys,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 const (
@@ -183,7 +184,7 @@ func (c *ParallelScan) narrow() {
 		return
 	}
 	p := &c.plan
-	p.hi = min(p.hi, c.wanted.greatest+blockEvents)
+	p.hi = min(p.hi, c.wanted.greatest+layout.MaxBlockEvents)
 	// If nothing is wanted, lo ends up just beyond hi, and such a range has no parts.
 	p.lo = min(max(p.lo, c.wanted.least), p.hi+1)
 }
@@ -259,7 +260,7 @@ func (p *plan) countRemoved() (n uint64, ok bool) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	for topic := range p.trimmable(s.horizon) {
-		if removed := s.topics[topic].removed; removed.Last > p.After {
+		if removed := s.topics[topic].Removed; removed.Last > p.After {
 			n += removed.Events
 		}
 	}
@@ -360,7 +361,7 @@ func (k *ScanWorker) Step() (more bool, err error) {
 // readStep reads the blocks of one step. Unlike [reader.read], it decodes them all in one place. If each has
 // only one event, passing them around would take a sixth of the scan's time.
 func (k *ScanWorker) readStep(r *reader) error {
-	var b block
+	var b layout.Block
 	k.cost = 0
 	var parsed uint64
 	defer func() { k.scan.parsed.Add(parsed) }()
@@ -371,17 +372,17 @@ func (k *ScanWorker) readStep(r *reader) error {
 			if err := k.readBlock(r, &b); err != nil {
 				return err
 			}
-			if b.isRun() {
+			if b.IsRun() {
 				if err := k.passRun(r, &b); err != nil {
 					return err
 				}
 				continue
 			}
 			// Events that are only trimmed are still in their blocks, so most trims do no harm.
-			if b.written != nil && k.scan.plan.isOvertaken(r.gen, &b) {
+			if b.IsRewritten() && k.scan.plan.isOvertaken(r.gen, &b) {
 				return errRemoved
 			}
-			parsed += b.last() + 1 - b.first
+			parsed += b.Last() + 1 - b.First
 			k.visit(&b)
 			r.visits++
 		}
@@ -412,7 +413,7 @@ func (k *ScanWorker) advance() bool {
 }
 
 // readBlock sets b to the block with the worker's next event, from a table if possible.
-func (k *ScanWorker) readBlock(r *reader, b *block) (err error) {
+func (k *ScanWorker) readBlock(r *reader, b *layout.Block) (err error) {
 	var first uint64
 	if k.stretch.isIndexed {
 		first = k.stretch.candidates.blockOf(k.at)
@@ -472,11 +473,11 @@ func (k *ScanWorker) includeErased() {
 	k.isErasedCounted = false
 	erased := p.horizon.erased.within(s.first, s.last)
 	// Without the field index, visit comes across the erased events anyway.
-	if !s.isIndexed || len(erased) == 0 || !p.times.overlaps(s.times) {
+	if !s.isIndexed || len(erased) == 0 || !p.times.Overlaps(s.times) {
 		return
 	}
 	// Only the blocks have the timestamps, but they don't matter if the query selects them all.
-	k.isErasedCounted = p.times.encloses(s.times)
+	k.isErasedCounted = p.times.Encloses(s.times)
 	var selected candidates
 	for _, e := range erased {
 		// An erased event that retention has removed since is already part of Removed.
@@ -494,22 +495,22 @@ func (k *ScanWorker) includeErased() {
 
 // visit adds the worker's events in a block to the fold. If the block reaches into another stretch, it's read
 // again there.
-func (k *ScanWorker) visit(b *block) {
+func (k *ScanWorker) visit(b *layout.Block) {
 	p, e := &k.scan.plan, &k.event
 	anyTopic := p.hasAllTopics()
-	erased := ErasedSet{events: p.horizon.erased.within(b.first, b.last())}
-	k.blockFirst = b.first
-	last := min(b.last(), k.stretch.last)
+	erased := ErasedSet{events: p.horizon.erased.within(b.First, b.Last())}
+	k.blockFirst = b.First
+	last := min(b.Last(), k.stretch.last)
 	for id := k.at; id <= last; id = k.stretch.next(id + 1) {
-		r := b.record(int(id - b.first))
-		if len(r) == 0 || !p.times.has(r.instant()) {
+		r := b.Record(int(id - b.First))
+		if len(r) == 0 || !p.times.Has(r.Instant()) {
 			continue
 		}
-		r.view(id, e)
+		r.View(id, e)
 		switch {
 		// The event is removed, or has another topic. If the query has all topics, neither can be true beyond
 		// the last removed event, which saves the lookup.
-		case (!anyTopic || id <= p.horizon.last) && id <= k.lastSkipped(r.topic()):
+		case (!anyTopic || id <= p.horizon.last) && id <= k.lastSkipped(r.Topic()):
 		// This comes before the names, because a purge overwrites them. The count must not depend on whether
 		// this node has purged the event yet.
 		case erased.Has(id):
@@ -519,7 +520,7 @@ func (k *ScanWorker) visit(b *block) {
 		}
 	}
 	k.at = last + 1
-	k.cost += b.size() + blockCost
+	k.cost += b.Size() + blockCost
 }
 
 func (k *ScanWorker) countErased() {
@@ -557,19 +558,19 @@ func (k *ScanWorker) lastSkipped(topic []byte) uint64 {
 
 // isOvertaken reports whether a rewritten block may have lost an event that the plan selects. An event that was
 // only removed or erased since the plan was made does no harm, as long as it has its record.
-func (p *plan) isOvertaken(gen *generation, b *block) bool {
+func (p *plan) isOvertaken(gen *generation, b *layout.Block) bool {
 	now := p.store.currentHorizon()
 	if now == p.horizon {
 		return false
 	}
 	var firstGap, lastGap uint64
-	for id := max(b.first, p.lo); id <= min(b.last(), p.hi); id++ {
-		switch r := b.record(int(id - b.first)); {
+	for id := max(b.First, p.lo); id <= min(b.Last(), p.hi); id++ {
+		switch r := b.Record(int(id - b.First)); {
 		case len(r) == 0:
 			firstGap = cmp.Or(firstGap, id)
 			lastGap = id
 		// A purge leaves the topic and the timestamp.
-		case r.isBlank() && p.times.has(r.instant()) && p.matchTopic(r):
+		case r.IsBlank() && p.times.Has(r.Instant()) && p.matchTopic(r):
 			if !p.horizon.erased.Has(id) && !p.isRemoved(id, r) {
 				return true
 			}

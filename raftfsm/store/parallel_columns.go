@@ -10,6 +10,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/column"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 const (
@@ -264,7 +265,7 @@ func (k *ScanWorker) nextOffsets(offsets []uint32, first uint64) (_ []uint32, la
 
 func (k *ScanWorker) keepInTime(f *indexFile) error {
 	b, times := &k.columns.batch, k.scan.plan.times
-	if times.encloses(f.times()) {
+	if times.Encloses(f.times()) {
 		return nil
 	}
 	codes, err := b.Times.Read(b.Offsets)
@@ -273,7 +274,7 @@ func (k *ScanWorker) keepInTime(f *indexFile) error {
 	}
 	kept := b.Offsets[:0]
 	for j, offset := range b.Offsets {
-		if times.has(instantOfNanos(b.Times.Timestamp(codes[j]))) {
+		if times.Has(layout.InstantOfNanos(b.Times.Timestamp(codes[j]))) {
 			kept = append(kept, offset)
 		}
 	}

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"math"
 	"math/bits"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 const (
 	// fewIDs is the number of ids up to which a parallel scan reads all blocks without an index.
 	fewIDs = 1 << 12
-	// blockEvents is the maximum number of events in a block.
-	blockEvents = maxBlockBytes / recordHeader
 	// entriesPerFile is how many entries of an index are worth reading to avoid the columns of one file. They take a
 	// fraction of the columns' time. If there are more, their blocks would take longer than the columns.
 	entriesPerFile = 1 << 10
@@ -44,7 +44,7 @@ func newBlockSearch(p *plan, rewrites uint64) *blockSearch {
 	// are about as quick to read as their entries.
 	case !p.open && p.store.countEvents(p.topics) < p.store.Progress().Retained/4:
 		x.walk = newTopicWalk(p, p.topics)
-	case p.times != always:
+	case p.times != layout.Always:
 		x.walk = newTimeWalk(p.times)
 	// If some topics are kept for longer than others, most blocks may have no event left.
 	case p.lo <= p.horizon.last && p.mostEvents()+uint64(p.store.Topics()) < (p.hi-p.lo)/2:
@@ -73,7 +73,7 @@ func (x *blockSearch) findAll(ctx context.Context, pace Pace, limit uint64) (*bl
 	p := x.plan
 	x.limit = limit
 	x.found = newBlockSet(p.lo, p.hi)
-	if x.walk.kind == kindTopic && p.times != always {
+	if x.walk.kind == kindTopic && p.times != layout.Always {
 		x.shortcut = newTimeWalk(p.times)
 		x.inTime = newBlockSet(p.lo, p.hi)
 	}
@@ -161,7 +161,7 @@ func newBlockSet(lo, hi uint64) *blockSet {
 
 // add adds a block, unless it can't have an event from lo to hi. If the block begins below lo, lo stands for it.
 func (s *blockSet) add(first uint64) {
-	if first+blockEvents < s.lo || first > s.hi {
+	if first+layout.MaxBlockEvents < s.lo || first > s.hi {
 		return
 	}
 	id := max(first, s.lo)
@@ -204,5 +204,5 @@ func (s *blockSet) next(from, end uint64) uint64 {
 // mayContinueAt reports whether one of the set's blocks may contain an event.
 func (s *blockSet) mayContinueAt(id uint64) bool {
 	// The set only knows where blocks begin, so look back as far as a block can reach.
-	return s == nil || s.next(id-min(id-s.lo, blockEvents), id) <= id
+	return s == nil || s.next(id-min(id-s.lo, layout.MaxBlockEvents), id) <= id
 }

@@ -11,6 +11,7 @@ import (
 	sstblock "github.com/cockroachdb/pebble/v2/sstable/block"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // A long scan reads Pebble's table files itself, into one buffer, as a compaction does. Through the
@@ -40,11 +41,11 @@ func (s *Store) blockTables(lo, hi uint64) (tables []blockTable, err error) {
 		return nil, err
 	}
 	defer s.genMu.RUnlock()
-	levels, err := gen.db.SSTables(pebble.WithKeyRangeFilter(blockKey(lo), blockKey(hi+1)))
+	levels, err := gen.db.SSTables(pebble.WithKeyRangeFilter(layout.BlockKey(lo), layout.BlockKey(hi+1)))
 	for _, level := range levels {
 		for _, t := range level {
 			// A table that retention has cut is virtual: it has no file of its own, only a backing one.
-			if first, err := parseBlockKey(t.Smallest.UserKey); err == nil {
+			if first, err := layout.ParseBlockKey(t.Smallest.UserKey); err == nil {
 				tables = append(tables, blockTable{first, s.fs.PathJoin(gen.dir, t.BackingSSTNum.String()+".sst")})
 			}
 		}
@@ -71,7 +72,7 @@ type tableReader struct {
 
 // find sets b to the block that contains an event, and reports whether it has found that block. b is valid
 // until the next call. isFirst means that the event begins its block, which is then cheaper to find.
-func (r *tableReader) find(b *block, id uint64, isFirst bool) bool {
+func (r *tableReader) find(b *layout.Block, id uint64, isFirst bool) bool {
 	if len(r.tables) > 0 && r.tables[0].first <= id {
 		// The worker may have jumped over whole tables, which needn't be opened.
 		next := sort.Search(len(r.tables), func(i int) bool { return r.tables[i].first > id })
@@ -82,12 +83,12 @@ func (r *tableReader) find(b *block, id uint64, isFirst bool) bool {
 	for r.it != nil {
 		previous := r.last
 		found := r.advance(b, id, isFirst)
-		if found && b.has(id) {
+		if found && b.Has(id) {
 			return true
 		}
 		// The table lacks the block. If the iterator hasn't advanced, another round could repeat the same
 		// seek forever.
-		if !found || b.first > id || r.last == previous {
+		if !found || b.First > id || r.last == previous {
 			break
 		}
 	}
@@ -96,7 +97,7 @@ func (r *tableReader) find(b *block, id uint64, isFirst bool) bool {
 }
 
 // advance moves the iterator toward the block with an event, and sets b to the block that it's at then.
-func (r *tableReader) advance(b *block, id uint64, isFirst bool) (ok bool) {
+func (r *tableReader) advance(b *layout.Block, id uint64, isFirst bool) (ok bool) {
 	var key, value []byte // they stay empty at the end of the table, or after an error
 	// Stepping to a nearby block is cheaper than a seek. Keys are first ids, so a seek for any other event
 	// has to look backward.
@@ -105,20 +106,20 @@ func (r *tableReader) advance(b *block, id uint64, isFirst bool) (ok bool) {
 			key, value = kv.K.UserKey, kv.InPlaceValue()
 		}
 	} else if isFirst {
-		if kv := r.it.SeekGE(blockKey(id), 0); kv != nil {
+		if kv := r.it.SeekGE(layout.BlockKey(id), 0); kv != nil {
 			key, value = kv.K.UserKey, kv.InPlaceValue()
 		}
-	} else if kv := r.it.SeekLT(blockKey(id+1), 0); kv != nil {
+	} else if kv := r.it.SeekLT(layout.BlockKey(id+1), 0); kv != nil {
 		key, value = kv.K.UserKey, kv.InPlaceValue()
 	}
-	first, err := parseBlockKey(key)
+	first, err := layout.ParseBlockKey(key)
 	if err != nil {
 		return false
 	}
-	if err := b.decode(first, value); err != nil {
+	if err := b.Decode(first, value); err != nil {
 		return false
 	}
-	r.last = b.last()
+	r.last = b.Last()
 	return true
 }
 

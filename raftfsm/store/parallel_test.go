@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // idFold collects the ids of its events. It's full after every 1,000, to make steps end often.
@@ -272,16 +273,16 @@ func TestTableReader(t *testing.T) {
 	fillMixed(t, s, events, arrivals["sorted"])
 	_, err = s.Flush()
 	require.NoError(t, err)
-	require.NoError(t, s.gen.db.Compact(t.Context(), []byte{kindBlock}, after(kindBlock), false))
+	require.NoError(t, s.gen.db.Compact(t.Context(), []byte{layout.KindBlock}, layout.KeyAfter(layout.KindBlock), false))
 	tables := withTables(t, newScan(t, s, oncelog.Query{})).tables
 	require.Len(t, tables, 1)
 
 	r := tableReader{store: s, tables: tables}
 	for id := uint64(1); id <= events; {
-		var b block
+		var b layout.Block
 		found := r.find(&b, id, false)
-		require.True(t, found && b.has(id), "event %d", id)
-		id = b.last() + 1 + id%(2*nearIDs)
+		require.True(t, found && b.Has(id), "event %d", id)
+		id = b.Last() + 1 + id%(2*nearIDs)
 	}
 	r.close()
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"log/slog"
@@ -21,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
 )
 
@@ -142,15 +142,15 @@ func (g *generation) spanPolicy(start []byte) (policy pebble.SpanPolicy, end []b
 	case start[0] < kindBlock:
 		end = []byte{kindBlock}
 	case start[0] == kindBlock:
-		end = after(kindBlock)
+		end = layout.KeyAfter(kindBlock)
 		// next wraps around to 0 in the last span.
-		if next := g.spanOf(idAt(start)).last + 1; next > 0 {
-			end = blockKey(next)
+		if next := g.spanOf(idAt(start)).Last + 1; next > 0 {
+			end = layout.BlockKey(next)
 		}
 	case start[0] <= kindDedup:
 		policy.PreferFastCompression = false
 		// Each purge compacts the metadata. In a shared table, that would pull in the dedup keys of whole levels.
-		end = after(kindDedup)
+		end = layout.KeyAfter(kindDedup)
 	}
 	return policy, end, nil
 }
@@ -250,11 +250,6 @@ func (s *Store) closeDB(db *pebble.DB) error {
 	return s.finish(func() error { return readError(db.Close()) })
 }
 
-// keysOf returns the options for iterating over the keys of a kind.
-func keysOf(kind byte) *pebble.IterOptions {
-	return &pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: after(kind)}
-}
-
 // iterate calls read with a new iterator and closes the iterator. If the iterator has an error,
 // iterate returns that error, because read may have seen only a part of the data.
 func iterate[T any](db pebble.Reader, o *pebble.IterOptions, read func(*pebble.Iterator) (T, error)) (T, error) {
@@ -290,7 +285,7 @@ type generation struct {
 	// cleanedFloor is the floor of the last complete call of cleanIndexes. Only that function uses it.
 	cleanedFloor uint64
 	// joined has the spans that [Store.joinSpans] has chosen, in order.
-	joined atomic.Pointer[[]idRange]
+	joined atomic.Pointer[[]layout.IdRange]
 	// dropped describes what the remaining blocks have lost.
 	dropped droppedEvents
 	// visits is the sum of [reader.visits]. It lets tests check the cost of a read without a clock.
@@ -443,16 +438,8 @@ func (s *Store) Free() (uint64, error) {
 	return usage.AvailBytes, err
 }
 
-// castagnoli is the polynomial of CRC-32C, the checksum of all formats.
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // Checksum returns the CRC-32C of the joined parts.
-func Checksum(parts ...[]byte) (sum uint32) {
-	for _, p := range parts {
-		sum = crc32.Update(sum, castagnoli, p)
-	}
-	return sum
-}
+func Checksum(parts ...[]byte) uint32 { return layout.Checksum(parts...) }
 
 // writeFile creates a file from r and syncs it. It doesn't sync the directory.
 func writeFile(vs vfs.FS, path string, r io.Reader) (err error) {

@@ -11,6 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/go-json-experiment/json"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // TestLogLinesAreObjects checks that no JSON log line contains the same name twice, which some
@@ -59,7 +61,7 @@ func TestACanceledFlushIsRepeated(t *testing.T) {
 	flushed := make(chan error, 1)
 	go func() { flushed <- s.flushAll(s.gen) }()
 	<-flushing
-	require.NoError(t, s.gen.db.Excise(t.Context(), pebble.KeyRange{Start: blockKey(0), End: blockKey(100)}))
+	require.NoError(t, s.gen.db.Excise(t.Context(), pebble.KeyRange{Start: layout.BlockKey(0), End: layout.BlockKey(100)}))
 	close(excised)
 
 	require.NoError(t, <-flushed)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // A purge removes what is left of erased events from the store's files:
@@ -110,7 +111,7 @@ func readPurgeQueue(it *pebble.Iterator) (q purgeQueue, err error) {
 		return q, it.Error()
 	}
 	first, _, err := parsePurgeKey(it.Key())
-	if err != nil || !it.SeekLT(after(kindPurge)) {
+	if err != nil || !it.SeekLT(layout.KeyAfter(kindPurge)) {
 		return q, errors.Join(err, it.Error())
 	}
 	last, _, err := parsePurgeKey(it.Key())
@@ -347,7 +348,7 @@ func (p *purge) blankBlocks(ctx context.Context) error {
 // that commits don't have to wait for a flush, or once its blocks lie in rewriteBytes of tables. It
 // returns the ranges of keys to merge, and the id at which to continue.
 func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err error) {
-	levels, err := p.listTables(pebble.WithKeyRangeFilter([]byte{kindBlock}, after(kindBlock)))
+	levels, err := p.listTables(pebble.WithKeyRangeFilter([]byte{kindBlock}, layout.KeyAfter(kindBlock)))
 	if err != nil {
 		return nil, 0, err
 	}
@@ -360,15 +361,15 @@ func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err 
 		if err != nil {
 			return nil, 0, err
 		}
-		isNextSpan := len(ranges) > 0 && b.first/tableIDs != span
+		isNextSpan := len(ranges) > 0 && b.First/tableIDs != span
 		// Stopping within a span would rewrite its table twice, so a span only begins if an average one fits.
 		if isNextSpan && size+size/len(ranges) > limit {
 			break
 		}
-		keys := pebble.KeyRange{Start: blockKey(b.first), End: append(blockKey(b.first), 0)}
+		keys := pebble.KeyRange{Start: layout.BlockKey(b.First), End: append(layout.BlockKey(b.First), 0)}
 		// A lower level may still have the blocks that a run has absorbed.
-		if b.isRun() {
-			keys.End = append(blockKey(b.last()), 0)
+		if b.IsRun() {
+			keys.End = append(layout.BlockKey(b.Last()), 0)
 		}
 		// Only small tables have blocks of two spans, so a range per span leaves the tables between them alone.
 		isNewRange := len(ranges) == 0 || isNextSpan
@@ -386,11 +387,11 @@ func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err 
 		// A block that is already blank is merged too, because a crash may have come in between.
 		if isNewRange {
 			ranges = append(ranges, keys)
-			span = b.first / tableIDs
+			span = b.First / tableIDs
 		}
 		ranges[len(ranges)-1] = keys
-		size += b.size()
-		end = b.last() + 1
+		size += b.Size()
+		end = b.Last() + 1
 	}
 	return ranges, end, nil
 }
@@ -424,15 +425,15 @@ func (t *tableTally) add(keys pebble.KeyRange) (hasAdded bool) {
 
 // blank overwrites the erased and the removed events of the block at the iterator's position. The
 // commit that erased or removed them came earlier, so it reaches the disk no later than the block.
-func (p *purge) blank(old block, it *pebble.Iterator) error {
+func (p *purge) blank(old layout.Block, it *pebble.Iterator) error {
 	view := plan{store: p.store, horizon: p.horizon}
-	erased := ErasedSet{events: p.horizon.erased.within(old.first, old.last())}
-	records, changed := make([]rawRecord, old.len()), false
-	for i, r := range old.events() {
-		id := old.first + uint64(i)
+	erased := ErasedSet{events: p.horizon.erased.within(old.First, old.Last())}
+	records, changed := make([]layout.Record, old.Len()), false
+	for i, r := range old.Events() {
+		id := old.First + uint64(i)
 		records[i] = r
-		if !r.isBlank() && (erased.Has(id) || view.isRemoved(id, r)) {
-			records[i] = r.blank()
+		if !r.IsBlank() && (erased.Has(id) || view.isRemoved(id, r)) {
+			records[i] = r.Blank()
 			changed = true
 		}
 	}
@@ -440,7 +441,7 @@ func (p *purge) blank(old block, it *pebble.Iterator) error {
 	if err != nil || !changed {
 		return err
 	}
-	return p.gen.db.Set(blockKey(old.first), shrinkValue(value, old, records), pebble.NoSync)
+	return p.gen.db.Set(layout.BlockKey(old.First), layout.ShrinkValue(value, old, records), pebble.NoSync)
 }
 
 // rewriteVirtualTables frees the blocks that deleteBlocks has left in files. If it deletes only a
@@ -472,7 +473,7 @@ func (p *purge) rewriteVirtualTables(ctx context.Context) error {
 func (p *purge) rewriteBlock(ctx context.Context, key []byte) error {
 	// Only blocks are excised, and spanPolicy gives them their own tables, so this never fails. Looking up
 	// duplicates relies on each dedup key being written only once, and writing another key could undo a commit.
-	if _, err := parseBlockKey(key); err != nil {
+	if _, err := layout.ParseBlockKey(key); err != nil {
 		return err
 	}
 	if err := p.gen.touchBlock(key); err != nil {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // erase applies an erasure as the next log entry, and returns its index.
@@ -252,7 +253,7 @@ func TestASnapshotBringsItsPurges(t *testing.T) {
 func fillAndTrim(t *testing.T, s *Store) []*oncelog.Event {
 	t.Helper()
 	all := slices.Concat(fillRandom(t, s, 70, "b"), fillRandom(t, s, 40, "a", "a", "a", "b"))
-	require.NoError(t, s.gen.compact(t.Context(), blockKey(0), after(kindBlock)))
+	require.NoError(t, s.gen.compact(t.Context(), layout.BlockKey(0), layout.KeyAfter(kindBlock)))
 	trim(t, s, "b", Keep{From: 1001})
 	require.Eventually(t, func() bool {
 		levels, err := s.gen.db.SSTables()
@@ -416,7 +417,7 @@ func countListings(s *Store) (*purge, *int) {
 func writeSpans(t *testing.T, s *Store, spans uint64) (ranges []pebble.KeyRange) {
 	t.Helper()
 	for span := range spans {
-		keys := pebble.KeyRange{Start: blockKey(span*tableIDs + 1), End: blockKey(span*tableIDs + 2)}
+		keys := pebble.KeyRange{Start: layout.BlockKey(span*tableIDs + 1), End: layout.BlockKey(span*tableIDs + 2)}
 		require.NoError(t, s.gen.db.Set(keys.Start, []byte("events"), pebble.NoSync))
 		ranges = append(ranges, keys)
 	}
@@ -457,7 +458,7 @@ func TestAPurgeLeavesTheTablesOfDedupKeysAlone(t *testing.T) {
 		fillRandom(t, s, 2, "a")
 	}
 	dedupTables := func() (numbers []uint64) {
-		levels, err := s.gen.db.SSTables(pebble.WithKeyRangeFilter([]byte{kindDedup}, after(kindDedup)))
+		levels, err := s.gen.db.SSTables(pebble.WithKeyRangeFilter([]byte{kindDedup}, layout.KeyAfter(kindDedup)))
 		require.NoError(t, err)
 		for _, table := range slices.Concat(levels...) {
 			numbers = append(numbers, uint64(table.FileNum))
@@ -513,12 +514,12 @@ func TestAStepOfAPurgeEndsBetweenTwoSpans(t *testing.T) {
 	p := s.newPurge(s.gen, s.currentHorizon())
 	const blocksPerSpan = 4 // and ten of them fill a step
 	payload := fmt.Sprintf(`"%0*d"`, int(s.opts.MemTableBytes/20), 0)
-	records := []rawRecord{AppendRecord(nil, event("a", "1", payload))}
-	value := make([]byte, blockLen(records))
-	putBlock(value, 0, records)
+	records := []layout.Record{AppendRecord(nil, event("a", "1", payload))}
+	value := make([]byte, layout.BlockLen(records))
+	layout.PutBlock(value, 0, records)
 	for i := range uint64(4 * blocksPerSpan) {
 		id := 1 + i*tableIDs/blocksPerSpan
-		require.NoError(t, s.gen.db.Set(blockKey(id), value, pebble.NoSync))
+		require.NoError(t, s.gen.db.Set(layout.BlockKey(id), value, pebble.NoSync))
 		p.ids = append(p.ids, id)
 	}
 	_, end, err := p.blankSome(1)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 var allOrders = []oncelog.Order{oncelog.ByID, oncelog.ByIDDescending, oncelog.ByTime, oncelog.ByTimeDescending}
@@ -198,7 +199,7 @@ func TestATrimOfOldBlocksLeavesATotalOfRecentOnesAlone(t *testing.T) {
 			trims, err := s.PlanTrims(t.Context(), 10, func(string) Keep { return Keep{From: id} })
 			require.NoError(t, err)
 			apply(t, s, s.Applied().Index+1, entry{trims: trims})
-			isDeleted := func() bool { return errors.Is(s.gen.visitBlock(id-1000, func(block) {}), errRemoved) }
+			isDeleted := func() bool { return errors.Is(s.gen.visitBlock(id-1000, func(layout.Block) {}), errRemoved) }
 			require.Eventually(t, isDeleted, time.Minute, time.Millisecond)
 		}
 		scan, err := s.NewParallelScan(t.Context(), q, func(_ context.Context, step func() error) error {
@@ -268,19 +269,19 @@ func TestAListNoticesARewriteBetweenTwoStrides(t *testing.T) {
 	p, err := s.planQuery(oncelog.Query{Since: loneTime(from)}, nil)
 	require.NoError(t, err)
 	r := reader{gen: s.gen}
-	require.NoError(t, r.read(p.scan, func(block) bool { return r.visits > firstStride }))
+	require.NoError(t, r.read(p.scan, func(layout.Block) bool { return r.visits > firstStride }))
 
 	resume, err := s.pauseSearches(t.Context())
 	require.NoError(t, err)
-	key, value, at := make([]byte, timeKeyLen), make([]byte, timeValueLen), instantOf(loneTime(from))
-	timeEntry{span{at, at}, moved}.put(key, value)
+	key, value, at := make([]byte, layout.TimeKeyLen), make([]byte, layout.TimeValueLen), layout.InstantOf(loneTime(from))
+	layout.TimeEntry{Span: layout.Span{Least: at, Greatest: at}, First: moved}.Put(key, value)
 	require.NoError(t, s.gen.db.Set(key, value, pebble.NoSync))
-	require.NoError(t, s.gen.db.Delete(timeKey(0, instantOf(loneTime(moved)), moved), pebble.NoSync))
+	require.NoError(t, s.gen.db.Delete(layout.TimeKey(0, layout.InstantOf(loneTime(moved)), moved), pebble.NoSync))
 	resume()
 
 	isFound := false
-	require.NoError(t, (&reader{gen: s.gen}).read(p.scan, func(b block) bool {
-		isFound = b.has(moved)
+	require.NoError(t, (&reader{gen: s.gen}).read(p.scan, func(b layout.Block) bool {
+		isFound = b.Has(moved)
 		return isFound
 	}))
 	require.True(t, isFound)

@@ -1,5 +1,7 @@
 package store
 
+import "github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+
 // Retention can't delete the blocks between the events of a topic that it keeps for longer than the others. With
 // one topic that stays forever, nearly all blocks of an old log have no event left.
 //
@@ -19,11 +21,11 @@ type gapSkipper struct {
 }
 
 // note records a block that the scan has read.
-func (g *gapSkipper) note(b *block) {
+func (g *gapSkipper) note(b *layout.Block) {
 	g.idle++
 	view := plan{store: g.store, horizon: g.horizon}
-	for i, r := range b.events() {
-		if !view.isRemoved(b.first+uint64(i), r) {
+	for i, r := range b.Events() {
+		if !view.isRemoved(b.First+uint64(i), r) {
 			g.idle = 0
 			return
 		}
@@ -41,7 +43,7 @@ func (g *gapSkipper) find(r *reader, sc *blockScan) error {
 	if g.idle < g.patience {
 		return everyBlock(r, sc)
 	}
-	if err := (topicIndex{begun, always, g.horizon}).findEach(r, &next); err != nil {
+	if err := (topicIndex{begun, layout.Always, g.horizon}).findEach(r, &next); err != nil {
 		return err
 	}
 	sc.ahead = next.ahead
@@ -55,12 +57,12 @@ func (s *Store) addNearestTopics(sc *blockScan) (begun []uint32, all int) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	for id := range s.topics {
-		near, far := s.topics[id].first, s.topics[id].last
+		near, far := s.topics[id].First, s.topics[id].Last
 		if sc.descending {
 			near, far = far, near
 		}
 		switch {
-		case s.topics[id].first == 0 || sc.compare(far, sc.at) < 0: // the topic has no event left to read
+		case s.topics[id].First == 0 || sc.compare(far, sc.at) < 0: // the topic has no event left to read
 		case sc.compare(near, sc.at) < 0:
 			begun = append(begun, uint32(id))
 		case sc.lo <= near && near <= sc.hi:

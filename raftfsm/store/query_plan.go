@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // plan is a query together with the scan that finds its blocks.
@@ -18,7 +19,7 @@ type plan struct {
 	// lo and hi are the first and the last id that may match.
 	lo, hi uint64
 	// times is the span of the timestamps that may match.
-	times span
+	times layout.Span
 	// topics contains the ids of the topics that may match. open means that there are too many
 	// topics to look them up one by one.
 	topics []uint32
@@ -91,7 +92,7 @@ func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (p plan, err error
 		}
 		p.scan.restrictTo(ids)
 		p.byKey = true
-	case p.times != always:
+	case p.times != layout.Always:
 		index := &spanIndex{store: s, horizon: p.horizon}
 		if !p.open {
 			index.topics = p.topics
@@ -99,7 +100,7 @@ func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (p plan, err error
 		p.scan.times = p.times
 		p.scan.index = index.find
 	case !p.open:
-		p.scan.index = topicIndex{p.topics, always, p.horizon}.find
+		p.scan.index = topicIndex{p.topics, layout.Always, p.horizon}.find
 	}
 	p.scan.values = newIndexCursor(&p, q.Where)
 	return p, nil
@@ -110,7 +111,7 @@ func (p *plan) selectsNothing() bool {
 	// lo alone isn't enough, because After+1 wraps around if After is the highest possible id.
 	noIDs := p.After >= p.hi || p.lo > p.hi
 	noTopics := !p.open && len(p.topics) == 0
-	noTimes := p.times.least > p.times.greatest
+	noTimes := p.times.Least > p.times.Greatest
 	return noIDs || noTopics || noTimes
 }
 
@@ -119,26 +120,26 @@ func (p *plan) isSearch() bool { return p.filter != nil || p.Source != "" }
 
 // timesOf returns the span of time that a query selects. If the span ends before it begins, no
 // event matches.
-func timesOf(q *oncelog.Query) span {
-	times := always
+func timesOf(q *oncelog.Query) layout.Span {
+	times := layout.Always
 	if !q.Since.IsZero() {
-		times.least = instantOf(q.Since)
+		times.Least = layout.InstantOf(q.Since)
 	}
 	if !q.Until.IsZero() {
-		end := instantOf(q.Until)
+		end := layout.InstantOf(q.Until)
 		// Until is exclusive, and end-1 would wrap around and select all times.
 		if end == 0 {
-			return span{1, 0}
+			return layout.Span{Least: 1, Greatest: 0}
 		}
-		times.greatest = end - 1
+		times.Greatest = end - 1
 	}
 	// The cursor's own instant stays in the span, because events with higher ids may share it.
 	if !q.From.Timestamp.IsZero() {
-		switch from := instantOf(q.From.Timestamp); q.Order {
+		switch from := layout.InstantOf(q.From.Timestamp); q.Order {
 		case oncelog.ByTime:
-			times.least = max(times.least, from)
+			times.Least = max(times.Least, from)
 		case oncelog.ByTimeDescending:
-			times.greatest = min(times.greatest, from)
+			times.Greatest = min(times.Greatest, from)
 		case oncelog.ByID, oncelog.ByIDDescending:
 		}
 	}
@@ -174,31 +175,31 @@ func (s *Store) selectTopics(q oncelog.Query) []uint32 {
 func (s *Store) keptOf(topics []uint32) (first, last uint64) {
 	first = math.MaxUint64
 	for _, id := range topics {
-		if t := &s.topics[id]; t.first != 0 {
-			first, last = min(first, t.first), max(last, t.last)
+		if t := &s.topics[id]; t.First != 0 {
+			first, last = min(first, t.First), max(last, t.Last)
 		}
 	}
 	return first, last
 }
 
 // match reports whether the query selects an event.
-func (p *plan) match(id uint64, r rawRecord) bool {
-	if !p.matchNames(r) || !p.matchTopic(r) || !p.times.has(r.instant()) || p.isRemoved(id, r) {
+func (p *plan) match(id uint64, r layout.Record) bool {
+	if !p.matchNames(r) || !p.matchTopic(r) || !p.times.Has(r.Instant()) || p.isRemoved(id, r) {
 		return false
 	}
-	if p.horizon.erased.Has(id) || r.isBlank() { // it can be blank if the horizon is out of date
+	if p.horizon.erased.Has(id) || r.IsBlank() { // it can be blank if the horizon is out of date
 		return false
 	}
 	if p.filter == nil {
 		return true
 	}
-	r.view(id, p.event)
+	r.View(id, p.event)
 	return p.filter.Match(p.event)
 }
 
 // matchNames reports whether the query selects a record's event_id and source.
-func (p *plan) matchNames(r rawRecord) bool {
-	return (p.EventID == "" || string(r.eventID()) == p.EventID) && (p.Source == "" || string(r.source()) == p.Source)
+func (p *plan) matchNames(r layout.Record) bool {
+	return (p.EventID == "" || string(r.EventID()) == p.EventID) && (p.Source == "" || string(r.Source()) == p.Source)
 }
 
 func (p *plan) hasAllTopics() bool { return len(p.Topics) == 0 && p.Allowed == nil }
@@ -210,7 +211,7 @@ func (p *plan) hasTopic(id uint32) bool {
 }
 
 // matchTopic reports whether the query selects a record's topic.
-func (p *plan) matchTopic(r rawRecord) bool { return p.selectsTopic(r.topic()) }
+func (p *plan) matchTopic(r layout.Record) bool { return p.selectsTopic(r.Topic()) }
 
 func (p *plan) selectsTopic(name []byte) bool {
 	if len(p.Topics) > 0 && !slices.ContainsFunc(p.Topics, func(t string) bool { return string(name) == t }) {
@@ -220,12 +221,12 @@ func (p *plan) selectsTopic(name []byte) bool {
 }
 
 // matches returns the indexes of the block's selected records in the query's order.
-func (p *plan) matches(b block) iter.Seq[int] {
+func (p *plan) matches(b layout.Block) iter.Seq[int] {
 	return func(yield func(int) bool) {
-		if b.isRun() {
+		if b.IsRun() {
 			return
 		}
-		first, last := max(b.first, p.lo), min(b.last(), p.hi)
+		first, last := max(b.First, p.lo), min(b.Last(), p.hi)
 		descending, known := p.Order == oncelog.ByIDDescending, &p.scan.values.current
 		id, step := first, uint64(1)
 		if descending {
@@ -233,9 +234,9 @@ func (p *plan) matches(b block) iter.Seq[int] {
 			id, step = last, -step
 		}
 		for id = known.seek(id, descending); first <= id && id <= last; id = known.seek(id+step, descending) {
-			i := int(id - b.first)
+			i := int(id - b.First)
 			// A block that was shrunk has empty records in place of its removed events.
-			if r := b.record(i); len(r) > 0 && p.match(id, r) && !yield(i) {
+			if r := b.Record(i); len(r) > 0 && p.match(id, r) && !yield(i) {
 				return
 			}
 		}
@@ -253,7 +254,7 @@ func (s *Store) findIDs(topics []uint32, eventID string) ([]uint64, error) {
 	var ids []uint64
 	for _, topic := range topics {
 		t, _ := s.topicAt(topic)
-		v, err := getFromEras(gen.db, t.eras.Numbers(topic), []byte(eventID))
+		v, err := getFromEras(gen.db, t.Eras.Numbers(topic), []byte(eventID))
 		if err != nil {
 			return nil, err
 		}
@@ -292,7 +293,7 @@ type patternTopics struct {
 }
 
 // find returns the ids of the topics that the patterns select, in ascending order.
-func (a *allowedTopics) find(patterns oncelog.TopicPatterns, topics []topic) []uint32 {
+func (a *allowedTopics) find(patterns oncelog.TopicPatterns, topics []layout.Topic) []uint32 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	key := strings.Join(patterns, "\x00")
@@ -307,7 +308,7 @@ func (a *allowedTopics) find(patterns oncelog.TopicPatterns, topics []topic) []u
 	}
 	before := len(known.ids)
 	for ; known.seen < len(topics); known.seen++ {
-		if patterns.Match(topics[known.seen].name) {
+		if patterns.Match(topics[known.seen].Name) {
 			known.ids = append(known.ids, uint32(known.seen))
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // PayloadsAt calls visit with the payload of the event at each of some ascending positions. It leaves out events that
@@ -18,7 +20,7 @@ func (s *Store) PayloadsAt(ctx context.Context, ids []uint64, visit func(id uint
 			return err
 		}
 		for _, f := range found {
-			visit(f.id, f.raw.payload())
+			visit(f.ID, f.Record.Payload())
 		}
 		done, _ := slices.BinarySearch(ids, last+1)
 		ids = ids[done:]
@@ -27,7 +29,7 @@ func (s *Store) PayloadsAt(ctx context.Context, ids []uint64, visit func(id uint
 }
 
 // liveInFirstBlock copies the live events among ids from the block with the first id. It covers the ids up to last.
-func (s *Store) liveInFirstBlock(ids []uint64) (found []foundRecord, last uint64, err error) {
+func (s *Store) liveInFirstBlock(ids []uint64) (found []layout.Found, last uint64, err error) {
 	if first := s.currentHorizon().first; ids[0] < first {
 		return nil, first - 1, nil
 	}
@@ -36,17 +38,17 @@ func (s *Store) liveInFirstBlock(ids []uint64) (found []foundRecord, last uint64
 		return nil, 0, err
 	}
 	defer s.genMu.RUnlock()
-	err = gen.visitBlock(ids[0], func(b block) {
+	err = gen.visitBlock(ids[0], func(b layout.Block) {
 		// The horizon is newer than the block, so it knows of each record that a purge has overwritten.
 		p := plan{store: s, horizon: s.currentHorizon()}
-		last = b.last()
+		last = b.Last()
 		end, _ := slices.BinarySearch(ids, last+1)
 		for _, id := range ids[:end] {
-			f := b.at(int(id - b.first))
-			if len(f.raw) == 0 || p.horizon.erased.Has(id) || p.isRemoved(id, f.raw) {
+			f := b.At(int(id - b.First))
+			if len(f.Record) == 0 || p.horizon.erased.Has(id) || p.isRemoved(id, f.Record) {
 				continue
 			}
-			f.raw = slices.Clone(f.raw)
+			f.Record = slices.Clone(f.Record)
 			found = append(found, f)
 		}
 	})

@@ -7,9 +7,9 @@ import (
 	"iter"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // LastID returns the id of the newest event that readers can see.
@@ -111,7 +111,7 @@ func (s *Store) read(
 		}
 		// readChunk has unlocked genMu, so a slow caller delays neither Swap nor Close.
 		for i := range c.found {
-			r := c.found[i].event()
+			r := c.found[i].Event()
 			left--
 			if !visit(r) || left == 0 {
 				// The chunk may have read further, but continuing from there would skip events that visit
@@ -168,7 +168,7 @@ type chunk struct {
 	plan *plan
 	// limit is the maximum number of events in found.
 	limit int
-	found []foundRecord
+	found []layout.Found
 	// seenBytes is the size of the blocks that were read. It's 0 at the end of the query.
 	// keptBytes is the size of the records that were copied.
 	seenBytes, keptBytes int
@@ -197,13 +197,13 @@ func (s *Store) readChunk(c *chunk) error {
 
 // visit copies the selected records of a block. If most records are selected, it copies all of the
 // block's records together.
-func (c *chunk) visit(b block) (enough bool) {
-	c.seenBytes += b.size()
-	c.reached = b.last()
+func (c *chunk) visit(b layout.Block) (enough bool) {
+	c.seenBytes += b.Size()
+	c.reached = b.Last()
 	if c.plan.Order == oncelog.ByIDDescending {
-		c.reached = b.first
+		c.reached = b.First
 	}
-	c.hasEntered = c.hasEntered || c.plan.times == always || c.plan.times.wasteOf(&b) == 0
+	c.hasEntered = c.hasEntered || c.plan.times == layout.Always || wasteOf(&b, c.plan.times) == 0
 	var places []int
 	for i := range c.plan.matches(b) {
 		places = append(places, i)
@@ -212,18 +212,18 @@ func (c *chunk) visit(b block) (enough bool) {
 		}
 	}
 	// The block's memory is only valid during this call, but the caller may keep the events.
-	copyAll := 2*len(places) > b.len()
+	copyAll := 2*len(places) > b.Len()
 	if copyAll {
-		b.records = slices.Clone(b.records)
+		b.Detach()
 	}
 	c.found = slices.Grow(c.found, len(places))
 	for _, i := range places {
-		f := b.at(i)
+		f := b.At(i)
 		if !copyAll {
-			f.raw = slices.Clone(f.raw)
+			f.Record = slices.Clone(f.Record)
 		}
 		c.found = append(c.found, f)
-		c.keptBytes += len(f.raw)
+		c.keptBytes += len(f.Record)
 	}
 	switch {
 	case len(c.found) == c.limit:
@@ -234,37 +234,4 @@ func (c *chunk) visit(b block) (enough bool) {
 	// Lookups in the field index count too, because they take time even if they lead to few blocks.
 	c.isSparse = c.seenBytes >= sparseBytes || c.plan.scan.values.lookups-c.lookups >= stepLookups
 	return c.isSparse || c.keptBytes >= chunkBytes
-}
-
-// foundRecord is a record with its id and processed_at, which its block stores.
-type foundRecord struct {
-	raw         rawRecord
-	id          uint64
-	processedAt int64
-}
-
-// at returns the i-th record, which is empty in a run. It shares memory with the block.
-func (b *block) at(i int) foundRecord {
-	if b.isRun() {
-		return foundRecord{}
-	}
-	return foundRecord{raw: b.record(i), id: b.first + uint64(i), processedAt: b.processedAt}
-}
-
-// event decodes the record. The payload shares memory with the record. The names are copied as one
-// string.
-func (f *foundRecord) event() oncelog.Record {
-	topic, eventID, source := f.raw.ends()
-	names := string(f.raw[:source])
-	return oncelog.Record{
-		ID: f.id,
-		Event: oncelog.Event{
-			Topic:     names[recordHeader:topic],
-			EventID:   names[topic:eventID],
-			Source:    names[eventID:source],
-			Timestamp: time.Unix(0, f.raw.timestamp()).UTC(),
-			Payload:   []byte(f.raw[source:]),
-		},
-		ProcessedAt: time.Unix(0, f.processedAt).UTC(),
-	}
 }

@@ -5,13 +5,15 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // scan finds the blocks that a query needs, in the query's order.
 type scan interface {
 	// next returns the next block, or a block without ids at the end. If the reader is spent, such a
 	// block may only mean the end of the step.
-	next(r *reader) (block, error)
+	next(r *reader) (layout.Block, error)
 }
 
 const (
@@ -64,7 +66,7 @@ type blockScan struct {
 	// fence is the first id of the block at which the topic index has stopped looking for the next blocks, or 0.
 	fence uint64
 	// wasted is the work that the scan has spent outside of times, in entries of an index: see [spanIndex].
-	times  span
+	times  layout.Span
 	wasted int
 	// gaps is nil unless the scan has all topics, and may come across removed events.
 	gaps *gapSkipper
@@ -72,7 +74,7 @@ type blockScan struct {
 
 func newBlockScan(lo, hi uint64, descending bool) *blockScan {
 	sc := &blockScan{
-		at: lo, lo: lo, hi: hi, descending: descending, index: keptBlocks, maxAhead: fewBlocks, times: always,
+		at: lo, lo: lo, hi: hi, descending: descending, index: keptBlocks, maxAhead: fewBlocks, times: layout.Always,
 	}
 	if descending {
 		sc.at = hi
@@ -91,7 +93,7 @@ func (sc *blockScan) restrictTo(ids []uint64) {
 	sc.index = func(*reader, *blockScan) error { return nil }
 }
 
-func (sc *blockScan) next(r *reader) (b block, err error) {
+func (sc *blockScan) next(r *reader) (b layout.Block, err error) {
 	from := sc.at
 	sc.at = sc.values.skip(sc.at, sc.lo, sc.hi, sc.descending)
 	// If the field index knows where the candidate's block begins, a Get saves the seek.
@@ -106,21 +108,21 @@ func (sc *blockScan) next(r *reader) (b block, err error) {
 	default:
 		b, err = sc.nextOfIndex(r)
 	}
-	if err != nil || b.ids == 0 {
+	if err != nil || b.IDs == 0 {
 		sc.at = 0 // the end
-		return block{}, err
+		return layout.Block{}, err
 	}
-	if sc.times != always {
-		sc.wasted += sc.times.wasteOf(&b)
+	if sc.times != layout.Always {
+		sc.wasted += wasteOf(&b, sc.times)
 	}
 	if sc.gaps != nil {
 		sc.gaps.note(&b)
 	}
 	sc.begun = true
 	if sc.descending {
-		sc.at = b.first - 1
+		sc.at = b.First - 1
 	} else {
-		sc.at = max(sc.at, b.last()+1) // the first block may end before at
+		sc.at = max(sc.at, b.Last()+1) // the first block may end before at
 	}
 	// More than one element can be behind the scan now: a block may have several of restrictTo's events, and
 	// the field index may have skipped blocks.
@@ -131,13 +133,13 @@ func (sc *blockScan) next(r *reader) (b block, err error) {
 }
 
 // nextOfIndex returns the first block of ahead, which it refills if necessary.
-func (sc *blockScan) nextOfIndex(r *reader) (block, error) {
+func (sc *blockScan) nextOfIndex(r *reader) (layout.Block, error) {
 	if len(sc.ahead) == 0 {
 		if sc.begun {
 			sc.maxAhead = min(2*sc.maxAhead, manyBlocks)
 		}
 		if err := sc.index(r, sc); err != nil || len(sc.ahead) == 0 {
-			return block{}, err
+			return layout.Block{}, err
 		}
 	}
 	// A Get needs the block's first id. It's cheaper than a seek, but a long scan reaches a nearby block
@@ -202,7 +204,7 @@ func everyBlock(_ *reader, sc *blockScan) error {
 // topicIndex finds the blocks that contain the topics' events of a time span.
 type topicIndex struct {
 	topics []uint32
-	times  span
+	times  layout.Span
 	// horizon tells where the topics' events begin.
 	horizon *horizon
 }
@@ -213,7 +215,7 @@ func (x topicIndex) find(r *reader, sc *blockScan) error {
 	sc.fence = 0
 	// A reader that is nearly up to date has only a few blocks left. Looking through them in memory is faster
 	// than opening the index.
-	if x.times == always {
+	if x.times == layout.Always {
 		added := r.addNewest(sc)
 		if added {
 			return nil
@@ -237,7 +239,7 @@ func (x topicIndex) findEach(r *reader, sc *blockScan) error {
 	if err != nil {
 		return err
 	}
-	defer it.SetBounds([]byte{kindTopic}, after(kindTopic)) // for the reader's next user
+	defer it.SetBounds([]byte{kindTopic}, layout.KeyAfter(kindTopic)) // for the reader's next user
 	for _, topic := range x.topics {
 		if err := x.findOne(r, it, topic, sc); err != nil {
 			return err
@@ -250,27 +252,27 @@ func (x topicIndex) findEach(r *reader, sc *blockScan) error {
 func (x topicIndex) findOne(r *reader, it *pebble.Iterator, topic uint32, sc *blockScan) error {
 	floor := r.gen.floor.Load() // the blocks below it were deleted, but may still have entries
 	// The bounds leave out the entries of removed events. Even deleted ones take time until they are compacted.
-	it.SetBounds(topicKey(topic, x.horizon.of(topic)+1), topicKey(topic+1, 0))
+	it.SetBounds(layout.TopicKey(topic, x.horizon.of(topic)+1), layout.TopicKey(topic+1, 0))
 	ok, step := false, it.Next
 	if sc.descending {
-		ok = it.SeekLT(topicKey(topic, sc.at+1))
+		ok = it.SeekLT(layout.TopicKey(topic, sc.at+1))
 		step = it.Prev
 	} else {
-		ok = it.SeekGE(topicKey(topic, sc.at))
+		ok = it.SeekGE(layout.TopicKey(topic, sc.at))
 	}
 	for misses := 0; ok; ok = step() {
 		r.visits++
-		_, first, err := parseTopicKey(it.Key())
+		_, first, err := layout.ParseTopicKey(it.Key())
 		if err != nil || first > sc.hi || sc.isFencedOff(first) {
 			return err
 		}
 		wanted := first >= floor
-		if wanted && x.times != always {
-			e, err := currentTopicEntry(it)
+		if wanted && x.times != layout.Always {
+			e, err := layout.CurrentTopicEntry(it)
 			if err != nil {
 				return err
 			}
-			wanted = e.overlaps(x.times)
+			wanted = e.Overlaps(x.times)
 		}
 		if wanted {
 			more := sc.add(first)

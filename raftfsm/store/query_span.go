@@ -1,6 +1,10 @@
 package store
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+)
 
 // A query for a span of time that sorts by id has two ways to its next block:
 //
@@ -164,11 +168,11 @@ func (x *spanIndex) keepNearest(sc *blockScan) {
 }
 
 // wasteOf returns the cost of a block in entries of an index, or 0 if the block has an event in the span.
-func (s span) wasteOf(b *block) int {
-	for _, r := range b.events() {
-		if s.has(r.instant()) {
+func wasteOf(b *layout.Block, s layout.Span) int {
+	for _, r := range b.Events() {
+		if s.Has(r.Instant()) {
 			return 0
 		}
 	}
-	return blockEntries + b.size()/bytesPerEntry
+	return blockEntries + b.Size()/bytesPerEntry
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 const (
@@ -22,7 +24,7 @@ const (
 // between them.
 type indexWalk struct {
 	kind  byte
-	times span
+	times layout.Span
 	// left contains the ranges of keys that remain to be read, in ascending order.
 	left []pebble.KeyRange
 	// stride is how many entries the next advance reads, and entries how many have been read.
@@ -33,13 +35,13 @@ type indexWalk struct {
 }
 
 // newTimeWalk returns a walk that finds blocks in no particular order, and some of them more than once.
-func newTimeWalk(times span) *indexWalk {
+func newTimeWalk(times layout.Span) *indexWalk {
 	x := &indexWalk{kind: kindTime, times: times, stride: firstStride}
 	// An entry that begins before the span can reach into it, so each range starts earlier by the width of
 	// its class.
-	for class := range uint8(maxClass + 1) {
+	for class := range uint8(layout.MaxClass + 1) {
 		x.left = append(x.left, pebble.KeyRange{
-			Start: openAt(class, times.least), End: timeKey(class, times.greatest, math.MaxUint64),
+			Start: layout.OpenAt(class, times.Least), End: layout.TimeKey(class, times.Greatest, math.MaxUint64),
 		})
 	}
 	return x
@@ -50,8 +52,8 @@ func newTopicWalk(p *plan, topics []uint32) *indexWalk {
 	x := &indexWalk{kind: kindTopic, times: p.times, stride: firstStride}
 	for _, topic := range topics {
 		// The block with lo may begin earlier.
-		from := max(p.lo-min(p.lo, blockEvents), p.horizon.of(topic)+1)
-		x.left = append(x.left, pebble.KeyRange{Start: topicKey(topic, from), End: topicKey(topic, p.hi+1)})
+		from := max(p.lo-min(p.lo, layout.MaxBlockEvents), p.horizon.of(topic)+1)
+		x.left = append(x.left, pebble.KeyRange{Start: layout.TopicKey(topic, from), End: layout.TopicKey(topic, p.hi+1)})
 	}
 	return x
 }
@@ -98,26 +100,26 @@ func (x *indexWalk) visit(it *pebble.Iterator, found func(first uint64)) (ok boo
 	if x.kind == kindTopic {
 		return x.visitTopic(it, found)
 	}
-	e, err := currentTimeEntry(it)
+	e, err := layout.CurrentTimeEntry(it)
 	if err != nil {
 		return false, err
 	}
-	if e.overlaps(x.times) {
-		found(e.first)
+	if e.Overlaps(x.times) {
+		found(e.First)
 	}
 	return it.Next(), nil
 }
 
 func (x *indexWalk) visitTopic(it *pebble.Iterator, found func(first uint64)) (ok bool, err error) {
-	topic, first, err := parseTopicKey(it.Key())
+	topic, first, err := layout.ParseTopicKey(it.Key())
 	if err != nil {
 		return false, err
 	}
-	e, err := currentTopicEntry(it)
+	e, err := layout.CurrentTopicEntry(it)
 	if err != nil {
 		return false, err
 	}
-	if e.overlaps(x.times) {
+	if e.Overlaps(x.times) {
 		found(first)
 		return it.Next(), nil
 	}
@@ -126,7 +128,7 @@ func (x *indexWalk) visitTopic(it *pebble.Iterator, found func(first uint64)) (o
 		return it.Next(), nil
 	}
 	if next := x.within.next(first, x.within.hi); next > first+seekCost {
-		return it.SeekGE(topicKey(topic, next)), nil
+		return it.SeekGE(layout.TopicKey(topic, next)), nil
 	}
 	return it.Next(), nil
 }

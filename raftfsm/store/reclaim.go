@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // A trim only hides events. This file frees their disk space, which each node does at its own pace.
@@ -138,7 +138,7 @@ func (s *Store) deleteBlocks(ctx context.Context, gen *generation, h *horizon) e
 	}
 	// A reader that can't find a block checks floor, so floor must be set first.
 	gen.floor.Store(first)
-	return gen.db.Excise(context.WithoutCancel(ctx), pebble.KeyRange{Start: blockKey(0), End: blockKey(first)})
+	return gen.db.Excise(context.WithoutCancel(ctx), pebble.KeyRange{Start: layout.BlockKey(0), End: layout.BlockKey(first)})
 }
 
 // lastAnchor returns the first id of the last block that has an anchor and begins at id or below.
@@ -167,7 +167,7 @@ func cleanIndexes(ctx context.Context, gen *generation, first uint64) error {
 	defer func() { _ = b.Close() }()
 	// The topic index comes last, because after a stop, it tells version 0.7.0 what is left to do.
 	for _, kind := range []byte{kindTime, kindTopic} {
-		_, err := iterate(gen.db, keysOf(kind), func(it *pebble.Iterator) (none struct{}, err error) {
+		_, err := iterate(gen.db, layout.KeysOf(kind), func(it *pebble.Iterator) (none struct{}, err error) {
 			for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
 				key := it.Key()
 				if len(key) < 8 {
@@ -257,22 +257,22 @@ func (s *Store) shrinkStep(ctx context.Context, gen *generation, h *horizon, fro
 // block, until the block is rewritten without the topic.
 func sharesOf(ctx context.Context, gen *generation, h *horizon) (map[uint64]share, error) {
 	shares, floor := make(map[uint64]share), gen.floor.Load()
-	return iterate(gen.db, keysOf(kindTopic), func(it *pebble.Iterator) (map[uint64]share, error) {
+	return iterate(gen.db, layout.KeysOf(kindTopic), func(it *pebble.Iterator) (map[uint64]share, error) {
 		for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
-			topic, first, err := parseTopicKey(it.Key())
+			topic, first, err := layout.ParseTopicKey(it.Key())
 			if err != nil {
 				return nil, err
 			}
-			e, err := currentTopicEntry(it)
+			e, err := layout.CurrentTopicEntry(it)
 			if err != nil {
 				return nil, err
 			}
 			of := shares[first/shrinkSpan]
 			// A trim takes all of a topic's events in a block or none, so the block's first id decides.
 			if first <= h.of(topic) {
-				of.removed += uint64(e.bytes)
+				of.removed += uint64(e.Bytes)
 			} else {
-				of.kept += uint64(e.bytes)
+				of.kept += uint64(e.Bytes)
 			}
 			// Deleted blocks may still have entries, but there is nothing left of them to rewrite.
 			if first >= floor {
@@ -329,33 +329,33 @@ func (s *Store) shrinkSome(
 			return err
 		}
 		// Rewritten blocks reach the disk together with the range in which old blocks must be freed.
-		if err := b.Set(shrunkKey(), binary.BigEndian.AppendUint64(blockKey(from)[1:], reached), nil); err != nil {
+		if err := b.Set(shrunkKey(), binary.BigEndian.AppendUint64(layout.BlockKey(from)[1:], reached), nil); err != nil {
 			return err
 		}
 		return gen.db.Apply(b, pebble.NoSync)
 	}
 	p := plan{store: s, horizon: h}
-	blocks := &pebble.IterOptions{LowerBound: blockKey(from), UpperBound: blockKey(end)}
+	blocks := &pebble.IterOptions{LowerBound: layout.BlockKey(from), UpperBound: layout.BlockKey(end)}
 	return iterate(gen.db, blocks, func(it *pebble.Iterator) (uint64, error) {
 		read := uint64(0)
 		for ok := it.First(); ok; ok = it.Next() {
 			if err := context.Cause(ctx); err != nil {
 				return end, err
 			}
-			old, err := currentBlock(it)
+			old, err := layout.CurrentBlock(it)
 			if err != nil {
 				return end, err
 			}
 			// The key and the header matter, because they are all that is left of a block without events.
 			read += uint64(len(it.Key()) + len(it.Value()))
 			// Stopping at from itself would make the caller repeat this call forever.
-			if read > s.opts.rewriteBytes && old.first > from {
-				return old.first, commit()
+			if read > s.opts.rewriteBytes && old.First > from {
+				return old.First, commit()
 			}
 			if err := p.shrink(gen, b, runs, old, it.Value()); err != nil {
 				return end, err
 			}
-			reached = min(old.last()+1, end) // a run can reach far beyond end
+			reached = min(old.Last()+1, end) // a run can reach far beyond end
 			if b.Len() > shrinkBatch {
 				if err := commit(); err != nil {
 					return end, err
@@ -395,8 +395,8 @@ func (g *generation) mergeShrunk(ctx context.Context) error {
 			return err
 		}
 		next := min(end, (from/tableIDs+1)*tableIDs)
-		// A compaction includes its end, so blockKey(next) could add a table of the next span.
-		if err := g.compact(ctx, blockKey(from), append(blockKey(next-1), 0)); err != nil {
+		// A compaction includes its end, so layout.BlockKey(next) could add a table of the next span.
+		if err := g.compact(ctx, layout.BlockKey(from), append(layout.BlockKey(next-1), 0)); err != nil {
 			return err
 		}
 		from = next
@@ -405,12 +405,12 @@ func (g *generation) mergeShrunk(ctx context.Context) error {
 }
 
 // shrink writes a block without its removed events, or adds it to a run, and updates its index entries.
-func (p *plan) shrink(gen *generation, batch *pebble.Batch, runs *runWriter, old block, value []byte) error {
+func (p *plan) shrink(gen *generation, batch *pebble.Batch, runs *runWriter, old layout.Block, value []byte) error {
 	gone := make(map[uint32]uint64) // the last id of each topic
-	kept := make([]rawRecord, old.len())
+	kept := make([]layout.Record, old.Len())
 	isEmptied := true
-	for i, r := range old.events() {
-		if id := old.first + uint64(i); p.isRemoved(id, r) {
+	for i, r := range old.Events() {
+		if id := old.First + uint64(i); p.isRemoved(id, r) {
 			gone[p.store.topicID(r)] = id
 		} else {
 			kept[i] = r
@@ -422,18 +422,18 @@ func (p *plan) shrink(gen *generation, batch *pebble.Batch, runs *runWriter, old
 	}
 	for topic, last := range gone {
 		gen.dropped.add(topic, last)
-		if err := batch.Delete(topicKey(topic, old.first), nil); err != nil {
+		if err := batch.Delete(layout.TopicKey(topic, old.First), nil); err != nil {
 			return err
 		}
 	}
 	if isEmptied && runs != nil {
-		return replaceTimes(batch, old, block{})
+		return replaceTimes(batch, old, layout.Block{})
 	}
-	shrunk := shrinkValue(value, old, kept)
-	if err := batch.Set(blockKey(old.first), shrunk, nil); err != nil {
+	shrunk := layout.ShrinkValue(value, old, kept)
+	if err := batch.Set(layout.BlockKey(old.First), shrunk, nil); err != nil {
 		return err
 	}
-	next, err := decodeBlock(old.first, shrunk)
+	next, err := layout.DecodeBlock(old.First, shrunk)
 	if err != nil {
 		return err
 	}
@@ -441,34 +441,19 @@ func (p *plan) shrink(gen *generation, batch *pebble.Batch, runs *runWriter, old
 }
 
 // replaceTimes replaces the block's entries in the time index.
-func replaceTimes(batch *pebble.Batch, old, next block) error {
+func replaceTimes(batch *pebble.Batch, old, next layout.Block) error {
 	// The deletions come first, because a new entry may have the same key as an old one.
-	for _, s := range appendSpans(nil, old.appendTimes(nil)) {
-		if err := batch.Delete(timeKey(s.class(), s.least, old.first), nil); err != nil {
+	for _, s := range layout.AppendSpans(nil, old.AppendTimes(nil)) {
+		if err := batch.Delete(layout.TimeKey(s.Class(), s.Least, old.First), nil); err != nil {
 			return err
 		}
 	}
-	for _, s := range appendSpans(nil, next.appendTimes(nil)) {
-		key, value := make([]byte, timeKeyLen), make([]byte, timeValueLen)
-		timeEntry{s, next.first}.put(key, value)
+	for _, s := range layout.AppendSpans(nil, next.AppendTimes(nil)) {
+		key, value := make([]byte, layout.TimeKeyLen), make([]byte, layout.TimeValueLen)
+		layout.TimeEntry{Span: s, First: next.First}.Put(key, value)
 		if err := batch.Set(key, value, nil); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// shrinkValue returns the value of a block with only the kept records, each at its old index.
-func shrinkValue(value []byte, old block, kept []rawRecord) []byte {
-	// The digest chain was built from the original value, so its hash must survive every rewrite.
-	written := old.written
-	if written == nil {
-		sum := sha256.Sum256(value)
-		written = sum[:]
-	}
-	header := blockHeader + 4*len(kept)
-	shrunk := make([]byte, blockLen(kept))
-	putBlock(shrunk, old.processedAt, kept)
-	binary.BigEndian.PutUint32(shrunk[8:], uint32(len(kept))|shrunkBit)
-	return slices.Concat(shrunk[:header], written, shrunk[header:])
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // A refused event is only in the Raft log, and a retry puts it there again. That requires a purge if an
@@ -156,10 +157,10 @@ func (t *txn) noteRefusals(step *Step, events []stagedEvent) error {
 }
 
 // isCovered reports whether an erasure has covered an event since it was refused.
-func (t *txn) isCovered(key dedup.Key, r rawRecord) (bool, error) {
+func (t *txn) isCovered(key dedup.Key, r layout.Record) (bool, error) {
 	s := &t.meters.scopes
 	covered := s.All
-	r.view(0, &t.meters.event)
+	r.View(0, &t.meters.event)
 	var reading eval.Reading
 	for list, gauge := range s.gauges {
 		gauge.Read(&t.meters.event, &reading)

@@ -4,12 +4,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // removedTimes is the span of the timestamps of a topic's removed events. It tells a month that
@@ -24,7 +24,7 @@ import (
 type removedTimes struct {
 	// last is the [Removed.Last] that the span was written for.
 	last uint64
-	span
+	layout.Span
 }
 
 const (
@@ -33,58 +33,51 @@ const (
 	trimEntries = 1 << 17
 )
 
-// never is the span that contains no event.
-var never = span{math.MaxUint64, 0}
-
-func (s span) union(other span) span {
-	return span{min(s.least, other.least), max(s.greatest, other.greatest)}
-}
-
 func removedTimesKey(topic uint32) []byte {
 	return binary.BigEndian.AppendUint32([]byte{kindMeta, metaRemovedTimes}, topic)
 }
 
 func (r removedTimes) encode() []byte {
 	b := binary.BigEndian.AppendUint64(nil, r.last)
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(r.least)), uint64(r.greatest))
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(r.Least)), uint64(r.Greatest))
 }
 
 // timesRemovedFrom returns a span with the timestamps of a topic's removed events, as of the last commit.
-func (g *generation) timesRemovedFrom(id uint32, t *topic) (span, error) {
-	if t.removed.Last == 0 {
-		return never, nil
+func (g *generation) timesRemovedFrom(id uint32, t *layout.Topic) (layout.Span, error) {
+	if t.Removed.Last == 0 {
+		return layout.Never, nil
 	}
 	value, closer, err := g.db.Get(removedTimesKey(id))
 	// An earlier version has removed the events without recording their times.
 	if errors.Is(err, pebble.ErrNotFound) {
-		return g.timesBefore(t.first), nil
+		return g.timesBefore(t.First), nil
 	}
 	if err != nil {
-		return always, readError(err)
+		return layout.Always, readError(err)
 	}
 	defer func() { _ = closer.Close() }() // only releases memory
 	if len(value) != removedTimesLen {
-		return always, fmt.Errorf("%w: times %x of removed events", oncelog.ErrCorrupt, value)
+		return layout.Always, fmt.Errorf("%w: times %x of removed events", oncelog.ErrCorrupt, value)
 	}
-	known := span{instant(binary.BigEndian.Uint64(value[8:])), instant(binary.BigEndian.Uint64(value[16:]))}
-	if binary.BigEndian.Uint64(value) < t.removed.Last { // an earlier version has removed more since
-		return known.union(g.timesBefore(t.first)), nil
+	known := layout.Span{Least: layout.Instant(binary.BigEndian.Uint64(value[8:])), Greatest: layout.Instant(binary.BigEndian.Uint64(value[16:]))}
+	if binary.BigEndian.Uint64(value) < t.Removed.Last { // an earlier version has removed more since
+		return known.Union(g.timesBefore(t.First)), nil
 	}
 	return known, nil
 }
 
 // timesBefore estimates the timestamps of the events up to a position, without reading them: an event
 // rarely happens after it was received. It returns always if it can't read the event at that position.
-func (g *generation) timesBefore(id uint64) span {
-	times := always
+func (g *generation) timesBefore(id uint64) layout.Span {
+	times := layout.Always
 	if id > 0 {
-		_ = g.visitBlock(id, func(b block) { times.greatest = instantOf(time.Unix(0, b.processedAt)) })
+		_ = g.visitBlock(id, func(b layout.Block) { times.Greatest = layout.InstantOf(time.Unix(0, b.ProcessedAt)) })
 	}
 	return times
 }
 
 // timesRemovedFrom includes the transaction's own trims, which the database doesn't show yet.
-func (t *txn) timesRemovedFrom(id uint32, current *topic) (span, error) {
+func (t *txn) timesRemovedFrom(id uint32, current *layout.Topic) (layout.Span, error) {
 	if times, known := t.removedTimes[id]; known {
 		return times, nil
 	}
@@ -92,16 +85,16 @@ func (t *txn) timesRemovedFrom(id uint32, current *topic) (span, error) {
 }
 
 // noteRemovedTimes records the timestamps of the events that a trim is about to remove from a topic.
-func (t *txn) noteRemovedTimes(cut *Trim, before *topic) error {
+func (t *txn) noteRemovedTimes(cut *Trim, before *layout.Topic) error {
 	times, err := t.timesRemovedFrom(cut.Topic, before)
 	if err != nil {
 		return err
 	}
 	// A trim removes whole blocks, so their entries in the topic index describe exactly its events.
-	from, to := topicKey(cut.Topic, before.removed.Last+1), topicKey(cut.Topic, cut.Last+1)
+	from, to := layout.TopicKey(cut.Topic, before.Removed.Last+1), layout.TopicKey(cut.Topic, cut.Last+1)
 	add := func(value []byte) error {
-		e, err := parseTopicEntry(value)
-		times = times.union(e.span)
+		e, err := layout.ParseTopicEntry(value)
+		times = times.Union(e.Span)
 		return err
 	}
 	complete, err := iterate(t.gen.db, &pebble.IterOptions{LowerBound: from, UpperBound: to},
@@ -121,7 +114,7 @@ func (t *txn) noteRemovedTimes(cut *Trim, before *topic) error {
 	committed := t.store.applied.Unique
 	// An estimate stands in for the unread entries. It needs a block that is already in the database.
 	if !complete {
-		times = times.union(t.gen.timesBefore(min(cut.Last, committed)))
+		times = times.Union(t.gen.timesBefore(min(cut.Last, committed)))
 	}
 	// A node that catches up can store and remove an event in the same transaction.
 	for r, more := t.batch.Reader(), cut.Last > committed; more; {
@@ -137,7 +130,7 @@ func (t *txn) noteRemovedTimes(cut *Trim, before *topic) error {
 		}
 	}
 	if t.removedTimes == nil {
-		t.removedTimes = make(map[uint32]span)
+		t.removedTimes = make(map[uint32]layout.Span)
 	}
 	t.removedTimes[cut.Topic] = times
 	return t.batch.Set(removedTimesKey(cut.Topic), removedTimes{cut.Last, times}.encode(), nil)
@@ -148,7 +141,7 @@ func (t *txn) noteRemovedTimes(cut *Trim, before *topic) error {
 func (c *ParallelScan) MayLackRemoved() (bool, error) {
 	p, s := &c.plan, c.plan.store
 	// A query for all times lacks every removed event, so there is no need to read their spans.
-	if c.Removed == 0 || p.times == always {
+	if c.Removed == 0 || p.times == layout.Always {
 		return c.Removed > 0, nil
 	}
 	gen, err := s.borrow()
@@ -159,7 +152,7 @@ func (c *ParallelScan) MayLackRemoved() (bool, error) {
 	for id := range p.trimmable(p.horizon) {
 		// Like countRemoved, this ignores a topic whose removed events all come before the query's start.
 		if t, ok := s.topicAt(id); ok && p.horizon.of(id) > p.After {
-			if times, err := gen.timesRemovedFrom(id, &t); err != nil || times.overlaps(p.times) {
+			if times, err := gen.timesRemovedFrom(id, &t); err != nil || times.Overlaps(p.times) {
 				return err == nil, err
 			}
 		}

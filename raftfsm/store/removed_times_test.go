@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 func monthOf(m int) time.Time { return time.Date(2026, time.Month(m), 1, 0, 0, 0, 0, time.UTC) }
@@ -63,7 +64,7 @@ func TestEventsThatAnEarlierVersionRemovedHappenedBeforeTheyArrived(t *testing.T
 	for name, forget := range map[string]func(db *pebble.DB) error{
 		"upgrade": func(db *pebble.DB) error { return db.Delete(removedTimesKey(0), pebble.NoSync) },
 		"rollback": func(db *pebble.DB) error {
-			return db.Set(removedTimesKey(0), removedTimes{1, never}.encode(), pebble.NoSync)
+			return db.Set(removedTimesKey(0), removedTimes{1, layout.Never}.encode(), pebble.NoSync)
 		},
 	} {
 		s := openStore(t, vfs.NewMem())

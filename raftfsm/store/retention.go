@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // Keep defines which events of a topic retention keeps. It removes events beyond any of the limits,
@@ -45,14 +46,14 @@ func (s *Store) PlanTrims(ctx context.Context, most int, keep func(topic string)
 		if err := context.Cause(ctx); err != nil {
 			return nil, err
 		}
-		cut, err := gen.planTrim(ctx, id, &t, keep(t.name))
+		cut, err := gen.planTrim(ctx, id, &t, keep(t.Name))
 		if errors.Is(err, errRemoved) {
 			break // another leader's trim was applied first
 		}
 		if err != nil {
 			return nil, err
 		}
-		if cut.Last > t.removed.Last {
+		if cut.Last > t.Removed.Last {
 			trims = append(trims, cut)
 		}
 	}
@@ -60,47 +61,47 @@ func (s *Store) PlanTrims(ctx context.Context, most int, keep func(topic string)
 }
 
 // topicAt returns a topic by its id.
-func (s *Store) topicAt(id uint32) (topic, bool) {
+func (s *Store) topicAt(id uint32) (layout.Topic, bool) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	if int(id) >= len(s.topics) {
-		return topic{}, false
+		return layout.Topic{}, false
 	}
 	return s.topics[id], true
 }
 
 // planTrim returns the trim for a topic. If there's nothing to remove, its Last is the topic's last
 // removed event.
-func (g *generation) planTrim(ctx context.Context, id uint32, t *topic, keep Keep) (cut Trim, err error) {
-	cut = Trim{Topic: id, Removed: t.removed}
+func (g *generation) planTrim(ctx context.Context, id uint32, t *layout.Topic, keep Keep) (cut Trim, err error) {
+	cut = Trim{Topic: id, Removed: t.Removed}
 	// Removing a block removes at least one event. If that alone is too much, there's nothing to
 	// do.
-	if t.first == 0 || !keep.exceeded(t.first, t.count-t.removed.Events-1, t.bytes-t.removed.Bytes-1) {
+	if t.First == 0 || !keep.exceeded(t.First, t.Count-t.Removed.Events-1, t.Bytes-t.Removed.Bytes-1) {
 		return cut, nil
 	}
 	var last, next uint64 // the last block that is removed and the first one that is kept
 	// The index is read after the topic's counters, so it contains all blocks that they count.
-	ofTopic := &pebble.IterOptions{LowerBound: topicKey(id, 0), UpperBound: topicKey(id+1, 0)}
+	ofTopic := &pebble.IterOptions{LowerBound: layout.TopicKey(id, 0), UpperBound: layout.TopicKey(id+1, 0)}
 	_, err = iterate(g.db, ofTopic, func(it *pebble.Iterator) (none struct{}, err error) {
 		// The topic's first event may be in the middle of a block, whose entry then has a lower id.
-		for ok := it.SeekLT(topicKey(id, t.first+1)); ok; ok = it.Next() {
+		for ok := it.SeekLT(layout.TopicKey(id, t.First+1)); ok; ok = it.Next() {
 			if err := context.Cause(ctx); err != nil {
 				return none, err
 			}
-			_, first, err := parseTopicKey(it.Key())
+			_, first, err := layout.ParseTopicKey(it.Key())
 			// The counters in t don't include newer blocks, so subtracting those could wrap around.
-			if err != nil || first > t.last {
+			if err != nil || first > t.Last {
 				return none, err
 			}
-			if first <= t.removed.Last {
+			if first <= t.Removed.Last {
 				return none, errRemoved // a trim was applied since the counters were read
 			}
-			e, err := currentTopicEntry(it)
+			e, err := layout.CurrentTopicEntry(it)
 			if err != nil {
 				return none, err
 			}
-			events, bytes := cut.Events+uint64(e.events), cut.Bytes+uint64(e.bytes)
-			if !keep.exceeded(first, t.count-events, t.bytes-bytes) {
+			events, bytes := cut.Events+uint64(e.Events), cut.Bytes+uint64(e.Bytes)
+			if !keep.exceeded(first, t.Count-events, t.Bytes-bytes) {
 				next = first
 				return none, nil
 			}
@@ -114,20 +115,20 @@ func (g *generation) planTrim(ctx context.Context, id uint32, t *topic, keep Kee
 		return cut, err
 	}
 	// A trim names exact events, but the index only knows their blocks.
-	_, cut.Last, err = g.eventsOf(t.name, last)
+	_, cut.Last, err = g.eventsOf(t.Name, last)
 	if err != nil || next == 0 {
 		return cut, err
 	}
-	cut.First, _, err = g.eventsOf(t.name, next)
+	cut.First, _, err = g.eventsOf(t.Name, next)
 	return cut, err
 }
 
 // eventsOf returns the ids of a topic's first and last event in the block that begins with at.
 func (g *generation) eventsOf(topic string, at uint64) (first, last uint64, err error) {
-	err = g.visitBlock(at, func(b block) {
-		for i, r := range b.events() {
-			if string(r.topic()) == topic {
-				last = b.first + uint64(i)
+	err = g.visitBlock(at, func(b layout.Block) {
+		for i, r := range b.Events() {
+			if string(r.Topic()) == topic {
+				last = b.First + uint64(i)
 				first = cmp.Or(first, last)
 			}
 		}
@@ -155,23 +156,17 @@ func (s *Store) FirstSince(processedAt int64) (uint64, error) {
 		if err != nil {
 			return 0, r.close(err)
 		}
-		if b.processedAt >= processedAt {
-			hi = b.first
+		if b.ProcessedAt >= processedAt {
+			hi = b.First
 		} else {
-			lo = b.last() + 1
+			lo = b.Last() + 1
 		}
 	}
 	return lo, r.close(nil)
 }
 
-// Removed describes the events that retention has removed from a topic. They are the topic's oldest
-// events.
-type Removed struct {
-	// Last is the id of the last removed event, or 0 if there are none.
-	Last uint64
-	// Events is the number of removed events, and Bytes the size of their records.
-	Events, Bytes uint64
-}
+// Removed describes the events that retention has removed from a topic.
+type Removed = layout.Removed
 
 // Trim removes the oldest events of a topic. Their dedup keys stay, so the events are still
 // duplicates if they are published again.
@@ -193,18 +188,18 @@ func (t *txn) trim(cut Trim) error {
 		return nil
 	}
 	v := t.topics.touch(cut.Topic)
-	keepsNone := cut.First == 0 && cut.Last == v.last && cut.Events == v.count && cut.Bytes == v.bytes
-	keepsSome := cut.First > cut.Last && cut.First <= v.last && cut.Events < v.count && cut.Bytes < v.bytes
-	if cut.Last <= v.removed.Last || !keepsNone && !keepsSome {
+	keepsNone := cut.First == 0 && cut.Last == v.Last && cut.Events == v.Count && cut.Bytes == v.Bytes
+	keepsSome := cut.First > cut.Last && cut.First <= v.Last && cut.Events < v.Count && cut.Bytes < v.Bytes
+	if cut.Last <= v.Removed.Last || !keepsNone && !keepsSome {
 		return nil
 	}
 	// This comes before the update, because it needs to know where the previous trim ended.
-	if err := t.noteRemovedTimes(&cut, &v.topic); err != nil {
+	if err := t.noteRemovedTimes(&cut, &v.Topic); err != nil {
 		return err
 	}
-	t.others -= v.hashRemoved()
-	v.removed, v.first = cut.Removed, cut.First
-	t.others += v.hashRemoved()
+	t.others -= v.HashRemoved()
+	v.Removed, v.First = cut.Removed, cut.First
+	t.others += v.HashRemoved()
 	t.trimmed = true
 	return nil
 }
@@ -231,22 +226,22 @@ type horizon struct {
 }
 
 // newHorizon returns the horizon for topics with unique events in total.
-func newHorizon(topics []topic, unique uint64, erased ErasedSet) *horizon {
+func newHorizon(topics []layout.Topic, unique uint64, erased ErasedSet) *horizon {
 	h := &horizon{first: unique + 1, erased: erased, holes: make(map[uint32]uint64)}
 	for i := range topics {
 		t := &topics[i]
-		if t.first != 0 {
-			h.first = min(h.first, t.first)
+		if t.First != 0 {
+			h.first = min(h.first, t.First)
 		}
-		if t.removed.Last != 0 {
+		if t.Removed.Last != 0 {
 			// The slice is indexed by topic id, so the untrimmed topics in between need zeros.
 			h.removed = append(h.removed, make([]uint64, i-len(h.removed))...)
-			h.removed = append(h.removed, t.removed.Last)
-			h.last = max(h.last, t.removed.Last)
-			h.events += t.removed.Events
-			h.removedBytes += t.removed.Bytes
+			h.removed = append(h.removed, t.Removed.Last)
+			h.last = max(h.last, t.Removed.Last)
+			h.events += t.Removed.Events
+			h.removedBytes += t.Removed.Bytes
 		}
-		h.keptBytes += t.bytes - t.removed.Bytes
+		h.keptBytes += t.Bytes - t.Removed.Bytes
 	}
 	h.removed = slices.Clip(h.removed)
 	h.missing = h.events
@@ -279,7 +274,7 @@ func (s *Store) currentHorizon() *horizon {
 func (s *Store) RemovedEvents() uint64 { return s.currentHorizon().events }
 
 // isRemoved reports whether a record was removed, according to the query's horizon.
-func (p *plan) isRemoved(id uint64, r rawRecord) bool {
+func (p *plan) isRemoved(id uint64, r layout.Record) bool {
 	// This saves looking up the topic, which takes a lock.
 	if id > p.horizon.last {
 		return false
@@ -318,7 +313,7 @@ func (s *Store) checkGap(p *plan, accepted *horizon) error {
 	// be sent straight to its first event.
 	first := last + 1
 	if len(p.topics) == 1 {
-		first = max(first, s.topics[p.topics[0]].first)
+		first = max(first, s.topics[p.topics[0]].First)
 	}
 	return &oncelog.TrimmedError{From: max(p.After+1, p.Whole), First: first}
 }
@@ -340,14 +335,14 @@ func (s *Store) confirmGap(p *plan, accepted *horizon, gap *oncelog.TrimmedError
 	for _, id := range p.topics {
 		t, _ := s.topicAt(id)
 		removed := p.horizon.of(id)
-		switch v, err := getFromEras(gen.db, t.eras.Numbers(id), []byte(p.EventID)); {
+		switch v, err := getFromEras(gen.db, t.Eras.Numbers(id), []byte(p.EventID)); {
 		case err != nil:
 			return err
 		case v.IsRefused():
 		case v.ID != 0 && v.ID <= removed && p.misses(v.ID, id, accepted):
 			return gap
-		case v.ID == 0 && t.eras.IsDivided() && p.misses(removed, id, accepted):
-			if horizon := s.keyHorizonAfterWrite(t.name); horizon.After(doubt.KeyHorizon) {
+		case v.ID == 0 && t.Eras.IsDivided() && p.misses(removed, id, accepted):
+			if horizon := s.keyHorizonAfterWrite(t.Name); horizon.After(doubt.KeyHorizon) {
 				doubt.KeyHorizon = horizon
 			}
 		}
@@ -388,7 +383,7 @@ func (p *plan) renew(isScanIntact bool) (plan, error) {
 	next.reached = p.reached
 	next.hasEntered = p.hasEntered
 	// Only a scan for a span of time has work that is worth keeping: its walk of the time index.
-	if err != nil || next.scan == nil || !isScanIntact || p.scan.times == always {
+	if err != nil || next.scan == nil || !isScanIntact || p.scan.times == layout.Always {
 		return next, err
 	}
 	// The old scan could lead to deleted blocks if retention has overtaken it, and it knows no newer events.
@@ -405,7 +400,7 @@ func (p *plan) renew(isScanIntact bool) (plan, error) {
 var errRemoved = errors.New("the block was deleted")
 
 // topicID returns the id of a record's topic.
-func (s *Store) topicID(r rawRecord) uint32 { return s.idOfTopic(r.topic()) }
+func (s *Store) topicID(r layout.Record) uint32 { return s.idOfTopic(r.Topic()) }
 
 func (s *Store) idOfTopic(name []byte) uint32 {
 	s.stateMu.RLock()

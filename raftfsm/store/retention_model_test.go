@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // retained is a model of a log with retention. It keeps all events, and the last removed id of each
@@ -68,7 +69,7 @@ func (m *retained) trim(t *rapid.T, s *Store) []Trim {
 	require.NoError(t, err)
 	require.True(t, slices.IsSortedFunc(trims, func(a, b Trim) int { return int(a.Topic) - int(b.Topic) }))
 	for _, cut := range trims {
-		m.removed[s.topics[cut.Topic].name] = cut.Last
+		m.removed[s.topics[cut.Topic].Name] = cut.Last
 	}
 	m.log = append(m.log, entry{trims: trims, processedAt: int64(len(m.log) + 1)})
 	m.results = append(m.results, applied{Range: Range{First: m.Unique + 1}, Outcomes: []Outcome{}})
@@ -242,11 +243,11 @@ func TestRetentionModel(t *testing.T) {
 
 // shrunkBlocks returns how many blocks were rewritten without their removed events.
 func shrunkBlocks(t require.TestingT, s *Store) (n int) {
-	_, err := iterate(s.gen.db, keysOf(kindBlock), func(it *pebble.Iterator) (struct{}, error) {
+	_, err := iterate(s.gen.db, layout.KeysOf(kindBlock), func(it *pebble.Iterator) (struct{}, error) {
 		for ok := it.First(); ok; ok = it.Next() {
-			b, err := currentBlock(it)
+			b, err := layout.CurrentBlock(it)
 			require.NoError(t, err)
-			if b.written != nil {
+			if b.IsRewritten() {
 				n++
 			}
 		}

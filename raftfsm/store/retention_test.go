@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // TestReadersAreOvertaken removes events while readers are reading them. Each reader must get
@@ -124,7 +125,7 @@ func removeAll(t *testing.T, s *Store, events uint64) {
 	require.NoError(t, err)
 	require.Eventually(t, func() bool { return s.gen.floor.Load() >= want }, time.Minute, time.Millisecond)
 	require.Eventually(t, func() bool {
-		err := s.gen.visitBlock(1, func(block) {})
+		err := s.gen.visitBlock(1, func(layout.Block) {})
 		return errors.Is(err, errRemoved)
 	}, time.Minute, time.Millisecond)
 }

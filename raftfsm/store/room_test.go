@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // crowdedDisk counts a table as used space until its last link is gone.
@@ -67,7 +68,7 @@ func withCrowdedDisk(t *testing.T, test func(*testing.T, *Store, *crowdedDisk)) 
 		}
 		_, err = s.Flush()
 		require.NoError(t, err)
-		require.NoError(t, s.gen.compact(t.Context(), blockKey(0), after(kindBlock)))
+		require.NoError(t, s.gen.compact(t.Context(), layout.BlockKey(0), layout.KeyAfter(kindBlock)))
 		time.Sleep(time.Second)
 		disk.size.Store(disk.used() * 4 / 3)
 		test(t, s, disk)

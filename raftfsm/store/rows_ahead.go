@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // Limits, balances and thresholds need their rows while an event is decided. Loading them one by one would wait for memory
@@ -54,7 +55,7 @@ func (m *liveMeter) needsRowsEarly() bool { return m.IsBalance() || m.Thresholds
 
 // takeMeasurements gives the meters their measurements of an event, and reports whether it was read ahead. It skips the
 // batch's earlier events, because some, such as most duplicates, are never measured.
-func (t *txn) takeMeasurements(r rawRecord) (isRead bool) {
+func (t *txn) takeMeasurements(r layout.Record) (isRead bool) {
 	a := &t.meters.ahead
 	for a.next < len(a.part) || t.readNextPart() {
 		n := a.next

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // BenchmarkRowSize measures the disk space of a meter's compacted rows, if each customer has one month, or twelve.
@@ -44,7 +45,7 @@ func newCustomers(random *rand.Rand, months int) (step Step) {
 }
 
 func compactedRowBytes(b *testing.B, s *Store) uint64 {
-	start, end := []byte{kindRow}, after(kindRow)
+	start, end := []byte{kindRow}, layout.KeyAfter(kindRow)
 	_, err := s.Flush()
 	require.NoError(b, err)
 	require.NoError(b, s.gen.compact(b.Context(), start, end))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/rowcache"
 )
@@ -103,7 +104,7 @@ func (f *rowFilter) fill(ctx context.Context, db *pebble.DB) (err error) {
 // fillSome adds up to fillRows rows. It returns the key at which to continue, or nil at the end. Each call has
 // its own iterator, because a waiting one would keep old tables, and so hold up purges.
 func (f *rowFilter) fillSome(db *pebble.DB, from []byte) (next []byte, err error) {
-	rest := &pebble.IterOptions{LowerBound: from, UpperBound: after(kindRow)}
+	rest := &pebble.IterOptions{LowerBound: from, UpperBound: layout.KeyAfter(kindRow)}
 	return iterate(db, rest, func(it *pebble.Iterator) ([]byte, error) {
 		rows := 0
 		for ok := it.First(); ok; ok = it.NextPrefix() {

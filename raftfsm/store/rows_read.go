@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // maxRowRanges limits how many ranges of keys a read seeks. Beyond that, it reads fewer and larger ones.
@@ -55,7 +56,7 @@ func (s *Store) ReadRowsWithin(
 	defer s.drop(gen)
 
 	// One iterator sees one commit, even if its bounds change.
-	_, err = iterate(gen.db, keysOf(kindMeta), func(it *pebble.Iterator) (none struct{}, err error) {
+	_, err = iterate(gen.db, layout.KeysOf(kindMeta), func(it *pebble.Iterator) (none struct{}, err error) {
 		applied, err := readAppliedState(it)
 		if err != nil {
 			return none, err
@@ -75,7 +76,7 @@ func (s *Store) ReadRowsWithin(
 			var held *pebble.Iterator
 			// A new iterator could see a later commit. An event that settled its hold in between would then
 			// be in neither the total nor the held sum.
-			if held, err = it.Clone(pebble.CloneOptions{IterOptions: keysOf(kindHeld)}); err != nil {
+			if held, err = it.Clone(pebble.CloneOptions{IterOptions: layout.KeysOf(kindHeld)}); err != nil {
 				return none, err
 			}
 			defer func() {
@@ -137,7 +138,7 @@ func (s *Store) CountRows(ctx context.Context, number uint32, most uint64) (rows
 	}
 	defer s.drop(gen)
 
-	hash, err = iterate(gen.db, keysOf(kindMeta), func(it *pebble.Iterator) (uint64, error) {
+	hash, err = iterate(gen.db, layout.KeysOf(kindMeta), func(it *pebble.Iterator) (uint64, error) {
 		counts, _, err := readCounts(it, number)
 		if err != nil {
 			return 0, err

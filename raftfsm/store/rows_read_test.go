@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 func TestReadingAFewWindowsOfAllGroupsSkipsTheirHistory(t *testing.T) {
@@ -34,7 +35,7 @@ func TestReadingAFewWindowsOfAllGroupsSkipsTheirHistory(t *testing.T) {
 		selection, err := m.Plan.Select(&oncelog.MeterQuery{Since: hour(first), Until: hour(first + 2)})
 		require.NoError(t, err)
 		rows := 0
-		stats, err := iterate(s.gen.db, keysOf(kindRow), func(it *pebble.Iterator) (pebble.IteratorStats, error) {
+		stats, err := iterate(s.gen.db, layout.KeysOf(kindRow), func(it *pebble.Iterator) (pebble.IteratorStats, error) {
 			err := visitRows(t.Context(), it, m, &selection, nil, func(int64, eval.Group, meter.Row) error {
 				rows++
 				return nil

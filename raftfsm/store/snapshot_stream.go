@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // A snapshot is sent as one stream with the files of a Pebble database, sorted by name. The stream
@@ -72,7 +73,7 @@ func encodeHeader(files []streamedFile) (header []byte, size int64) {
 
 // write writes the file's entry in the stream.
 func (f streamedFile) write(w io.Writer, content io.Reader, buffer []byte) error {
-	crc := crc32.New(castagnoli)
+	crc := crc32.New(layout.Castagnoli)
 	both := io.MultiWriter(w, crc)
 	if _, err := both.Write(f.head()); err != nil {
 		return err
@@ -223,7 +224,7 @@ func plainName(name string) bool {
 
 // readFile passes the content of one file to take and verifies its checksum.
 func readFile(f streamedFile, r io.Reader, take func(streamedFile, io.Reader) error) error {
-	crc := crc32.New(castagnoli)
+	crc := crc32.New(layout.Castagnoli)
 	crc.Write(f.head())
 	body := &io.LimitedReader{R: r, N: f.size}
 	if err := take(f, io.TeeReader(body, crc)); err != nil {

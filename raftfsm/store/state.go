@@ -84,7 +84,7 @@ func (s *summary) state() State {
 	}
 	state.Topics = make([]oncelog.TopicStats, 0, len(s.topics))
 	for i := range s.topics {
-		if s.topics[i].count > 0 { // a topic whose events were all refused only has an id
+		if s.topics[i].Count > 0 { // a topic whose events were all refused only has an id
 			state.Topics = append(state.Topics, s.stats(uint32(i)))
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // monthBytes is the length of the month at the end of a [monthKey].
@@ -48,7 +49,7 @@ func (s *Store) ReadMonth(
 	}
 	defer s.drop(gen)
 
-	return iterate(gen.db, keysOf(kindMeta), func(it *pebble.Iterator) (meter.Progress, error) {
+	return iterate(gen.db, layout.KeysOf(kindMeta), func(it *pebble.Iterator) (meter.Progress, error) {
 		counts, found, err := readCounts(it, m.Number)
 		if err != nil {
 			return meter.Progress{}, err
@@ -62,7 +63,7 @@ func (s *Store) ReadMonth(
 		if now.Before(r.elapsed.Expires) && counts.Progress.Month <= month {
 			r.elapsed.Expires = now
 		}
-		r.closed, err = it.Clone(pebble.CloneOptions{IterOptions: keysOf(kindMonth)})
+		r.closed, err = it.Clone(pebble.CloneOptions{IterOptions: layout.KeysOf(kindMonth)})
 		if err != nil {
 			return meter.Progress{}, err
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // summary is the part of the database that the store keeps in memory.
@@ -15,7 +16,7 @@ type summary struct {
 	applied appliedState
 	// topics contains each topic at the index that is its id. topicIDs maps names to ids.
 	// Invariant: the counts add up to applied.Unique.
-	topics   []topic
+	topics   []layout.Topic
 	topicIDs map[string]uint32
 	// nextEra is the number for the next era that starts.
 	nextEra uint32
@@ -59,7 +60,7 @@ func (s *summary) readTopics(it *pebble.Iterator) (events uint64, err error) {
 		if err != nil {
 			return 0, err
 		}
-		t, err := decodeTopic(value)
+		t, err := layout.DecodeTopic(value)
 		if err != nil {
 			return 0, err
 		}
@@ -68,9 +69,9 @@ func (s *summary) readTopics(it *pebble.Iterator) (events uint64, err error) {
 			return 0, fmt.Errorf("%w: topic %d is missing", oncelog.ErrCorrupt, next)
 		}
 		s.topics = append(s.topics, t)
-		s.topicIDs[t.name] = id
-		s.others += t.hashRemoved()
-		events += t.count
+		s.topicIDs[t.Name] = id
+		s.others += t.HashRemoved()
+		events += t.Count
 	}
 	return events, it.Error()
 }
@@ -126,7 +127,7 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 			oncelog.ErrCorrupt, last, applied.Unique)
 	}
 	if it.SeekGE([]byte{kindBlock}) && it.Key()[0] == kindBlock {
-		sum.floor, err = parseBlockKey(it.Key())
+		sum.floor, err = layout.ParseBlockKey(it.Key())
 	}
 	// A trim is on disk before its blocks are deleted, so not even a crash can explain this.
 	if sum.floor > sum.horizon.first {
@@ -138,14 +139,14 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 
 // lastBlockEnd returns the id of the newest event in a block, or 0 if there are no blocks.
 func lastBlockEnd(it *pebble.Iterator) (uint64, error) {
-	if !it.SeekLT(after(kindBlock)) || it.Key()[0] != kindBlock {
+	if !it.SeekLT(layout.KeyAfter(kindBlock)) || it.Key()[0] != kindBlock {
 		return 0, nil
 	}
-	b, err := currentBlock(it)
+	b, err := layout.CurrentBlock(it)
 	if err != nil {
 		return 0, err
 	}
-	return b.last(), nil
+	return b.Last(), nil
 }
 
 // hashNamedMeta returns the sum of the hashes of the state machine's metadata.

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 const (
@@ -28,7 +29,7 @@ const (
 // complement of the event's instant. So keys ascend in both directions, and events with the same
 // timestamp are sorted by id.
 type sortKey struct {
-	at instant
+	at layout.Instant
 	id uint64
 	// block is the first id of the event's block, and size the length of its record. They don't
 	// affect the order.
@@ -82,7 +83,7 @@ func (s *Store) eventsByTime(
 				return err
 			}
 			for i := range records {
-				r := records[i].event()
+				r := records[i].Event()
 				if !visit(r) {
 					return nil
 				}
@@ -102,7 +103,7 @@ func (s *Store) eventsByTime(
 }
 
 // directed converts an instant to the value that it has in the keys of a query.
-func directed(order oncelog.Order, at instant) instant {
+func directed(order oncelog.Order, at layout.Instant) layout.Instant {
 	if order == oncelog.ByTimeDescending {
 		return ^at
 	}
@@ -122,7 +123,7 @@ func firstPart(found []sortKey) []sortKey {
 }
 
 // readRecords returns the records of the keys, in the same order. It reads each block only once.
-func (s *Store) readRecords(of []sortKey) ([]foundRecord, error) {
+func (s *Store) readRecords(of []sortKey) ([]layout.Found, error) {
 	gen, err := s.borrow()
 	if err != nil {
 		return nil, err
@@ -133,22 +134,22 @@ func (s *Store) readRecords(of []sortKey) ([]foundRecord, error) {
 		byID[i] = i
 	}
 	slices.SortFunc(byID, func(i, j int) int { return cmp.Compare(of[i].id, of[j].id) })
-	records := make([]foundRecord, len(of))
+	records := make([]layout.Found, len(of))
 	r := reader{gen: gen}
-	var b block
+	var b layout.Block
 	for _, i := range byID {
-		if b.first != of[i].block {
+		if b.First != of[i].block {
 			if b, err = r.nextBlock(of[i].block); err != nil {
 				break
 			}
 		}
-		records[i] = b.at(int(of[i].id - b.first))
+		records[i] = b.At(int(of[i].id - b.First))
 		// The event may have been removed or erased since the search found its key.
-		if len(records[i].raw) == 0 || records[i].raw.isBlank() || s.Erased().Has(of[i].id) {
+		if len(records[i].Record) == 0 || records[i].Record.IsBlank() || s.Erased().Has(of[i].id) {
 			err = errRemoved
 			break
 		}
-		records[i].raw = slices.Clone(records[i].raw)
+		records[i].Record = slices.Clone(records[i].Record)
 	}
 	return records, r.close(err)
 }
@@ -163,7 +164,7 @@ type timeSearch struct {
 	most  int
 	// within is the span of the current block, in the direction of the query. A block with several
 	// spans is visited once per span.
-	within span
+	within layout.Span
 	// found contains the first keys found so far, in order.
 	found []sortKey
 	// rewrites is the store's value when the search started.
@@ -197,7 +198,7 @@ func (s *Store) searchTimes(
 	if len(found) == most {
 		return found, reached, nil // more events may match before examined
 	}
-	return found, oncelog.Moment{Timestamp: directed(q.Order, search.examined.at).time(), ID: search.examined.id}, nil
+	return found, oncelog.Moment{Timestamp: directed(q.Order, search.examined.at).Time(), ID: search.examined.id}, nil
 }
 
 // pause decides after each step whether a search with a filter ends before it's complete. A rare
@@ -224,9 +225,9 @@ func (s *Store) beginSearch(search *timeSearch, q oncelog.Query, most int) error
 	if err != nil {
 		return err
 	}
-	*search = timeSearch{plan: p, most: most, within: always, rewrites: rewrites}
+	*search = timeSearch{plan: p, most: most, within: layout.Always, rewrites: rewrites}
 	if !q.From.Timestamp.IsZero() {
-		search.after = sortKey{at: directed(q.Order, instantOf(q.From.Timestamp)), id: q.From.ID}
+		search.after = sortKey{at: directed(q.Order, layout.InstantOf(q.From.Timestamp)), id: q.From.ID}
 	}
 	switch {
 	case p.scan == nil: // nothing can match
@@ -264,7 +265,7 @@ func (s *timeSearch) endRound() {
 		return
 	}
 	s.blocks = s.plan.scan
-	s.within = always
+	s.within = layout.Always
 	s.found = nil
 }
 
@@ -273,7 +274,7 @@ func (s *Store) countEvents(topics []uint32) (n uint64) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	for _, id := range topics {
-		n += s.topics[id].count - s.topics[id].removed.Events
+		n += s.topics[id].Count - s.topics[id].Removed.Events
 	}
 	return n
 }
@@ -367,10 +368,10 @@ func (s *Store) searchStep(search *timeSearch, left *int) (more bool, err error)
 	}
 	cost := 0
 	r := reader{gen: gen}
-	err = r.read(search.blocks, func(b block) bool {
+	err = r.read(search.blocks, func(b layout.Block) bool {
 		search.visit(b)
 		*left--
-		cost += b.size() + blockCost
+		cost += b.Size() + blockCost
 		more = *left == 0 || cost >= stepBytes
 		return more
 	})
@@ -387,13 +388,13 @@ func (s *Store) searchStep(search *timeSearch, left *int) (more bool, err error)
 }
 
 // visit adds the block's wanted events to the search.
-func (s *timeSearch) visit(b block) {
-	for i, r := range b.events() {
+func (s *timeSearch) visit(b layout.Block) {
+	for i, r := range b.Events() {
 		m := sortKey{
-			at: directed(s.plan.Order, r.instant()), id: b.first + uint64(i), block: b.first, size: uint32(len(r)),
+			at: directed(s.plan.Order, r.Instant()), id: b.First + uint64(i), block: b.First, size: uint32(len(r)),
 		}
 		// Without the check of within, a block with several spans would add its events once for each of them.
-		if !s.within.has(m.at) || m.compare(s.after) <= 0 || m.id < s.plan.lo || m.id > s.plan.hi {
+		if !s.within.Has(m.at) || m.compare(s.after) <= 0 || m.id < s.plan.lo || m.id > s.plan.hi {
 			continue
 		}
 		// The cheap comparison comes first, because match may have to parse the payload.
@@ -415,13 +416,13 @@ func (s *timeSearch) last() *sortKey {
 }
 
 // wanted returns the span in which the search may still want events, in the direction of the query.
-func (s *timeSearch) wanted() span {
+func (s *timeSearch) wanted() layout.Span {
 	w := s.plan.times
 	if s.plan.Order == oncelog.ByTimeDescending {
-		w = span{^w.greatest, ^w.least}
+		w = layout.Span{Least: ^w.Greatest, Greatest: ^w.Least}
 	}
 	if last := s.last(); last != nil {
-		w.greatest = min(w.greatest, last.at)
+		w.Greatest = min(w.Greatest, last.at)
 	}
 	return w
 }

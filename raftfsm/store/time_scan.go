@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // entriesAhead is how many entries of a class are read together.
@@ -34,25 +35,25 @@ type timeClass struct {
 	// with the same timestamp are sorted by id in both directions, so it reads these entries forward.
 	tiesEnd []byte
 	// ahead contains the next entries.
-	ahead []timeEntry
+	ahead []layout.TimeEntry
 }
 
-func (sc *timeScan) next(r *reader) (block, error) {
+func (sc *timeScan) next(r *reader) (layout.Block, error) {
 	if sc.classes == nil {
 		// Entries name a block by its first id. Comparing that with lo would skip a block that has lo in its
 		// middle.
-		err := r.gen.visitBlock(sc.search.plan.lo, func(b block) { sc.from = b.first })
+		err := r.gen.visitBlock(sc.search.plan.lo, func(b layout.Block) { sc.from = b.First })
 		if err != nil {
-			return block{}, err
+			return layout.Block{}, err
 		}
 		if err := sc.open(r); err != nil {
-			return block{}, err
+			return layout.Block{}, err
 		}
 	}
 	for !r.isSpent() {
 		class, err := sc.nearest(r)
 		if err != nil || class == nil {
-			return block{}, err
+			return layout.Block{}, err
 		}
 		// This must happen while the entry is still in ahead, because its block hasn't been examined yet.
 		if sc.search.plan.filter != nil {
@@ -60,14 +61,14 @@ func (sc *timeScan) next(r *reader) (block, error) {
 		}
 		e := class.ahead[0]
 		class.ahead = class.ahead[1:]
-		sc.search.within = class.directed(e.span)
-		if wanted, err := sc.wants(r, e.first); err != nil {
-			return block{}, err
+		sc.search.within = class.directed(e.Span)
+		if wanted, err := sc.wants(r, e.First); err != nil {
+			return layout.Block{}, err
 		} else if wanted {
-			return r.nextBlock(e.first)
+			return r.nextBlock(e.First)
 		}
 	}
-	return block{}, nil
+	return layout.Block{}, nil
 }
 
 // examined returns a key up to which no entry that is still to be read has an event. Its id is at
@@ -97,10 +98,10 @@ func (sc *timeScan) examined() sortKey {
 // search.within.
 func (sc *timeScan) wants(r *reader, first uint64) (bool, error) {
 	s := sc.search
-	if first < sc.from || first > s.plan.hi || !s.within.overlaps(s.wanted()) {
+	if first < sc.from || first > s.plan.hi || !s.within.Overlaps(s.wanted()) {
 		return false, nil
 	}
-	if s.within.greatest == s.after.at && first < s.after.id {
+	if s.within.Greatest == s.after.at && first < s.after.id {
 		// The block can only contain wanted events with the same timestamp as the last one, and
 		// they must come after it.
 		if err := sc.findResumeBlock(r); err != nil || first < sc.resume {
@@ -110,7 +111,7 @@ func (sc *timeScan) wants(r *reader, first uint64) (bool, error) {
 	last := s.last()
 	// Ties are sorted by id, so a span that begins at the last key's instant only helps if it has lower ids.
 	// Otherwise, each page would read all the blocks that share one timestamp.
-	return last == nil || s.within.least < last.at || first < last.id, nil
+	return last == nil || s.within.Least < last.at || first < last.id, nil
 }
 
 // findResumeBlock sets resume.
@@ -124,7 +125,7 @@ func (sc *timeScan) findResumeBlock(r *reader) error {
 		sc.resume = id
 		return nil
 	}
-	return r.gen.visitBlock(id, func(b block) { sc.resume = b.first })
+	return r.gen.visitBlock(id, func(b layout.Block) { sc.resume = b.First })
 }
 
 // open finds the first entry of each class that may be wanted.
@@ -134,19 +135,19 @@ func (sc *timeScan) open(r *reader) error {
 		return err
 	}
 	sc.classes = []*timeClass{} // not nil, even if there are none
-	at, descending := sc.search.wanted().least, sc.search.plan.Order == oncelog.ByTimeDescending
-	return timeClasses(it, func(class uint8) error {
+	at, descending := sc.search.wanted().Least, sc.search.plan.Order == oncelog.ByTimeDescending
+	return layout.TimeClasses(it, func(class uint8) error {
 		c := &timeClass{class: class, descending: descending}
 		sc.classes = append(sc.classes, c)
 		switch {
 		// In a descending query, ^at is the latest wanted instant. Entries that begin after it can't match,
 		// however wide they are.
 		case descending:
-			c.key = timeKey(class, ^at, math.MaxUint64)
+			c.key = layout.TimeKey(class, ^at, math.MaxUint64)
 		case class == 0:
 			c.key, err = sc.firstTie(r, at)
 		default:
-			c.key = openAt(class, at)
+			c.key = layout.OpenAt(class, at)
 		}
 		return err
 	})
@@ -154,21 +155,21 @@ func (sc *timeScan) open(r *reader) error {
 
 // firstTie returns the first key to read among the blocks whose events all have one timestamp. It skips the blocks
 // that earlier pages have returned, which may be the whole log.
-func (sc *timeScan) firstTie(r *reader, at instant) ([]byte, error) {
+func (sc *timeScan) firstTie(r *reader, at layout.Instant) ([]byte, error) {
 	s := sc.search
 	if directed(s.plan.Order, at) != s.after.at || s.after.id <= sc.from {
-		return timeKey(0, at, sc.from), nil
+		return layout.TimeKey(0, at, sc.from), nil
 	}
 	err := sc.findResumeBlock(r)
-	return timeKey(0, at, sc.resume), err
+	return layout.TimeKey(0, at, sc.resume), err
 }
 
 // nearest returns the class whose next entry has the first key. It returns nil if no entry can
 // contain a wanted key.
 func (sc *timeScan) nearest(r *reader) (*timeClass, error) {
 	var best *timeClass
-	var least instant
-	end := sortKey{at: sc.search.wanted().greatest, id: math.MaxUint64}
+	var least layout.Instant
+	end := sortKey{at: sc.search.wanted().Greatest, id: math.MaxUint64}
 	if last := sc.search.last(); last != nil {
 		end = *last
 	}
@@ -180,7 +181,7 @@ func (sc *timeScan) nearest(r *reader) (*timeClass, error) {
 		if len(class.ahead) == 0 || class.leastKey().compare(end) > 0 {
 			continue
 		}
-		if at := class.directed(class.ahead[0].span).least; best == nil || at < least {
+		if at := class.directed(class.ahead[0].Span).Least; best == nil || at < least {
 			best, least = class, at
 		}
 	}
@@ -195,8 +196,8 @@ func (sc *timeScan) fill(r *reader, c *timeClass) error {
 		if err == nil && isBackward && c.hasOnlyTies() {
 			last := c.ahead[0]
 			c.ahead = nil
-			c.tiesEnd = timeKey(0, last.least, last.first+1)
-			c.key, err = sc.firstTie(r, last.least)
+			c.tiesEnd = layout.TimeKey(0, last.Least, last.First+1)
+			c.key, err = sc.firstTie(r, last.Least)
 		}
 		if err != nil {
 			return err
@@ -210,7 +211,7 @@ func (c *timeClass) isBackward() bool { return c.descending && c.tiesEnd == nil 
 
 // hasOnlyTies reports whether ahead is full of blocks whose events all have the same timestamp.
 func (c *timeClass) hasOnlyTies() bool {
-	return c.class == 0 && len(c.ahead) == entriesAhead && c.ahead[0].span == c.ahead[entriesAhead-1].span
+	return c.class == 0 && len(c.ahead) == entriesAhead && c.ahead[0].Span == c.ahead[entriesAhead-1].Span
 }
 
 // read reads the next entries.
@@ -240,7 +241,7 @@ func (c *timeClass) read(r *reader) error {
 			}
 			return nil
 		}
-		e, err := currentTimeEntry(it)
+		e, err := layout.CurrentTimeEntry(it)
 		if err != nil {
 			return err
 		}
@@ -248,7 +249,7 @@ func (c *timeClass) read(r *reader) error {
 	}
 	if c.tiesEnd != nil {
 		// Without its block, the key sorts before all entries of the instant.
-		c.key = c.tiesEnd[:timeKeyLen-8]
+		c.key = c.tiesEnd[:layout.TimeKeyLen-8]
 		c.tiesEnd = nil
 	}
 	return it.Error()
@@ -259,25 +260,25 @@ func (c *timeClass) leastKey() sortKey {
 	if c.isBackward() {
 		return sortKey{at: c.reach(), id: 1}
 	}
-	return sortKey{at: c.reach(), id: c.ahead[0].first} // entries of the same instant come in the order of their ids
+	return sortKey{at: c.reach(), id: c.ahead[0].First} // entries of the same instant come in the order of their ids
 }
 
 // reach returns the first instant, in the direction of the query, that the next entry or any later
 // entry can contain. In a descending query, entries are sorted by their start, so a later entry may
 // end later, but only by the width of the class.
-func (c *timeClass) reach() instant {
-	least := c.ahead[0].least
+func (c *timeClass) reach() layout.Instant {
+	least := c.ahead[0].Least
 	if !c.descending {
 		return least
 	}
 	// min keeps the sum from wrapping around.
-	return ^(least + min(^least, classWidth(c.class)))
+	return ^(least + min(^least, layout.ClassWidth(c.class)))
 }
 
 // directed converts a span to the direction of the query.
-func (c *timeClass) directed(s span) span {
+func (c *timeClass) directed(s layout.Span) layout.Span {
 	if c.descending {
-		return span{^s.greatest, ^s.least}
+		return layout.Span{Least: ^s.Greatest, Greatest: ^s.Least}
 	}
 	return s
 }

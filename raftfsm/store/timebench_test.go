@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // BenchmarkByTime reads pages of 100 events at random places, sorted by id and by timestamp. There
@@ -79,7 +80,7 @@ func benchSmall(b *testing.B, s *Store, records []byte) (stored int) {
 		from := stored
 		for range 4 {
 			if stored < len(records) {
-				r, err := firstRecord(records[stored:])
+				r, err := layout.FirstRecord(records[stored:])
 				require.NoError(b, err)
 				stored += len(r)
 			}

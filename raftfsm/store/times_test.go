@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"slices"
 	"testing"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 const day = int64(24 * time.Hour)
@@ -130,7 +130,7 @@ func TestTimeFilterSkipsBlocks(t *testing.T) {
 			w, err := s.planQuery(oncelog.Query{Topics: c.topics, Order: order, Since: at(150), Until: at(155)}, nil)
 			require.NoError(t, err)
 			read, found := 0, 0
-			require.NoError(t, (&reader{gen: s.gen}).read(w.scan, func(b block) bool {
+			require.NoError(t, (&reader{gen: s.gen}).read(w.scan, func(b layout.Block) bool {
 				read++
 				for range w.matches(b) {
 					found++
@@ -158,11 +158,11 @@ func TestSearchStaysAtOneStateOfTheIndex(t *testing.T) {
 	}
 	w, err := s.planQuery(oncelog.Query{Order: oncelog.ByTime}, nil)
 	require.NoError(t, err)
-	search := &timeSearch{plan: w, most: 2 * blocks, within: always, after: sortKey{at: instantOf(at(0)), id: 2}}
+	search := &timeSearch{plan: w, most: 2 * blocks, within: layout.Always, after: sortKey{at: layout.InstantOf(at(0)), id: 2}}
 	read := 0
-	require.NoError(t, (&reader{gen: s.gen}).read(&timeScan{search: search}, func(block) bool {
+	require.NoError(t, (&reader{gen: s.gen}).read(&timeScan{search: search}, func(layout.Block) bool {
 		if read++; read == 1 {
-			last := timeKey(0, instantOf(at(blocks-1)), 2*blocks-1)
+			last := layout.TimeKey(0, layout.InstantOf(at(blocks-1)), 2*blocks-1)
 			require.NoError(t, s.gen.db.Delete(last, pebble.NoSync))
 		}
 		return false
@@ -293,34 +293,11 @@ func TestAShortSearchRestartsAfterARewrite(t *testing.T) {
 	require.Len(t, search.found, 2)
 }
 
-func TestSpans(t *testing.T) {
-	t.Parallel()
-	const s = instant(time.Second)
-	for name, c := range map[string]struct {
-		times []instant
-		want  []span
-	}{
-		"one":              {[]instant{5}, []span{{5, 5}}},
-		"a second":         {[]instant{s, 0, 5}, []span{{0, s}}},
-		"a hole":           {[]instant{9*s + 1, 8 * s, 9 * s, 1}, []span{{1, 1}, {8 * s, 9*s + 1}}},
-		"the widest hole":  {[]instant{0, 2 * s, 5 * s, 7 * s}, []span{{0, 2 * s}, {5 * s, 7 * s}}},
-		"the first of two": {[]instant{0, 2 * s, 4 * s}, []span{{0, 0}, {2 * s, 4 * s}}},
-		"the ends of time": {[]instant{math.MaxUint64, 0}, []span{{0, 0}, {math.MaxUint64, math.MaxUint64}}},
-	} {
-		require.Equal(t, c.want, appendSpans(nil, slices.Clone(c.times)), name)
-	}
-	many := make([]instant, 64)
-	for i := range many {
-		many[i] = instant(i) * 2 * s
-	}
-	require.Len(t, appendSpans(nil, many), 6, "one hole, and one for each 16 events")
-}
-
 func TestInstants(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		at   time.Time
-		want instant
+		want layout.Instant
 	}{
 		{time.Time{}, 0},
 		{time.Unix(0, math.MinInt64), 0},
@@ -329,46 +306,8 @@ func TestInstants(t *testing.T) {
 		{time.Unix(0, math.MaxInt64), math.MaxUint64},
 		{time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC), math.MaxUint64},
 	} {
-		require.Equal(t, c.want, instantOf(c.at), "%v", c.at)
+		require.Equal(t, c.want, layout.InstantOf(c.at), "%v", c.at)
 	}
 	e := goldenEvent()
-	require.Equal(t, instantOf(e.Timestamp), rawRecord(AppendRecord(nil, e)).instant())
-}
-
-// FuzzParseTimeEntry checks that only what put encodes is accepted.
-func FuzzParseTimeEntry(f *testing.F) {
-	key, value := make([]byte, timeKeyLen), make([]byte, timeValueLen)
-	timeEntry{span{5, 9}, 7}.put(key, value)
-	f.Add(key, value)
-	f.Add(value, key)
-	f.Fuzz(func(t *testing.T, key, value []byte) {
-		e, err := parseTimeEntry(key, value)
-		if err != nil {
-			require.ErrorIs(t, err, oncelog.ErrCorrupt)
-			return
-		}
-		againKey, againValue := make([]byte, timeKeyLen), make([]byte, timeValueLen)
-		e.put(againKey, againValue)
-		require.Equal(t, key, againKey)
-		require.Equal(t, value, againValue)
-	})
-}
-
-// FuzzParseTopicEntry checks that only what put encodes is accepted.
-func FuzzParseTopicEntry(f *testing.F) {
-	value := make([]byte, topicValueLen)
-	one := topicEntry{1, 36, span{5, 9}}
-	one.put(value)
-	f.Add(value)
-	f.Add(value[:4])
-	f.Fuzz(func(t *testing.T, value []byte) {
-		e, err := parseTopicEntry(value)
-		if err != nil {
-			require.ErrorIs(t, err, oncelog.ErrCorrupt)
-			return
-		}
-		again := make([]byte, topicValueLen)
-		e.put(again)
-		require.True(t, bytes.Equal(value, again))
-	})
+	require.Equal(t, layout.InstantOf(e.Timestamp), layout.Record(AppendRecord(nil, e)).Instant())
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // VerifyContext checks the store in dir without changing it. It also works on a disk that is mounted
@@ -104,9 +104,9 @@ type audit struct {
 	all     bool
 	sum     *summary
 	hash    hash.Hash
-	chain   chain
-	times   []instant
-	spans   []span
+	chain   layout.Chain
+	times   []layout.Instant
+	spans   []layout.Span
 	meters  meterAudit
 	eras    eraAudit
 	indexes *indexAudit
@@ -115,7 +115,7 @@ type audit struct {
 
 	last uint64
 	// kept contains the events of each topic that retention hasn't removed.
-	kept []topic
+	kept []layout.Topic
 	// blocks includes those in runs. anchored is how many blocks must still have an anchor.
 	blocks, anchored uint64
 	// present is how many events have a record.
@@ -130,12 +130,12 @@ type audit struct {
 func newAudit(db pebble.Reader, sum *summary, all bool) *audit {
 	return &audit{
 		db: db, all: all, sum: sum, hash: sha256.New(),
-		kept: make([]topic, len(sum.topics)), indexes: newIndexAudit(db, sum), eras: newEraAudit(sum.topics),
+		kept: make([]layout.Topic, len(sum.topics)), indexes: newIndexAudit(db, sum), eras: newEraAudit(sum.topics),
 	}
 }
 
 func (a *audit) run(ctx context.Context) error {
-	_, err := iterate(a.db, keysOf(kindMeta), func(anchors *pebble.Iterator) (none struct{}, err error) {
+	_, err := iterate(a.db, layout.KeysOf(kindMeta), func(anchors *pebble.Iterator) (none struct{}, err error) {
 		a.anchorIter = anchors
 		if err := a.begin(); err != nil {
 			return none, err
@@ -187,20 +187,20 @@ func (a *audit) add(ctx context.Context, key, value []byte) error {
 	case kindDedup:
 		return a.addKey(key, value)
 	case kindTime:
-		e, err := parseTimeEntry(key, value)
-		if e.first >= a.sum.floor { // otherwise cleanIndexes still has to delete it
+		e, err := layout.ParseTimeEntry(key, value)
+		if e.First >= a.sum.floor { // otherwise cleanIndexes still has to delete it
 			a.timed++
-			a.indexes.found(e.first, key, value)
+			a.indexes.found(e.First, key, value)
 		}
 		return err
 	case kindTopic:
-		e, err := parseTopicEntry(value)
-		_, first, keyErr := parseTopicKey(key)
+		e, err := layout.ParseTopicEntry(value)
+		_, first, keyErr := layout.ParseTopicKey(key)
 		if keyErr != nil {
 			err = keyErr
 		}
 		if first >= a.sum.floor {
-			a.indexed += uint64(e.events)
+			a.indexed += uint64(e.Events)
 			a.indexes.found(first, key, value)
 		}
 		return err
@@ -261,27 +261,27 @@ func (a *audit) addKey(key, value []byte) error {
 }
 
 func (a *audit) addBlock(ctx context.Context, key, value []byte) error {
-	first, err := parseBlockKey(key)
+	first, err := layout.ParseBlockKey(key)
 	if err != nil {
 		return err
 	}
 	if first != a.last+1 {
 		return missing(a.last + 1)
 	}
-	b, err := decodeBlock(first, value)
+	b, err := layout.DecodeBlock(first, value)
 	if err != nil {
 		return err
 	}
-	for i, r := range b.events() {
-		id := b.first + uint64(i)
+	for i, r := range b.Events() {
+		id := b.First + uint64(i)
 		a.present++
-		topic, ok := a.sum.topicIDs[string(r.topic())]
+		topic, ok := a.sum.topicIDs[string(r.Topic())]
 		if !ok {
 			return fmt.Errorf("%w: event %d is of no known topic", oncelog.ErrCorrupt, id)
 		}
 		// A removed event may still have its record, but no longer counts among the kept ones.
 		if id > a.sum.horizon.of(topic) {
-			a.kept[topic].add(id, r)
+			a.kept[topic].Add(id, r)
 		}
 		if err := a.checkErased(id, topic, r); err != nil {
 			return err
@@ -289,7 +289,7 @@ func (a *audit) addBlock(ctx context.Context, key, value []byte) error {
 		if err := a.eras.checkRecord(id, topic, r); err != nil {
 			return err
 		}
-		if a.all && !r.isBlank() && !r.matchesPayloadHash() {
+		if a.all && !r.IsBlank() && !r.MatchesPayloadHash() {
 			return fmt.Errorf("%w: event %d: the payload has another hash than when it was stored",
 				oncelog.ErrCorrupt, id)
 		}
@@ -301,35 +301,30 @@ func (a *audit) addBlock(ctx context.Context, key, value []byte) error {
 	if err := a.checkAnchor(first); err != nil {
 		return err
 	}
-	a.times = b.appendTimes(a.times[:0])
-	a.spans = appendSpans(a.spans[:0], a.times)
+	a.times = b.AppendTimes(a.times[:0])
+	a.spans = layout.AppendSpans(a.spans[:0], a.times)
 	a.entries += uint64(len(a.spans))
-	if err := a.chain.add(a.hash, &b, value); err != nil {
+	if err := a.chain.Add(a.hash, &b, value); err != nil {
 		return err
 	}
-	if b.isRun() {
-		a.blocks += b.run().blocks - 1 // checkAnchor has counted the first one
+	if b.IsRun() {
+		a.blocks += b.Run().Blocks - 1 // checkAnchor has counted the first one
 	}
-	a.last = b.last()
+	a.last = b.Last()
 	a.indexes.expectBlock(first, a.spans)
 	return nil
 }
 
-func (r rawRecord) matchesPayloadHash() bool {
-	sum := sha256.Sum256(r.payload())
-	return binary.BigEndian.Uint64(sum[:]) == r.payloadHash()
-}
-
 // checkErased checks that a record is blank only if its event is gone, and that an erased event is
 // blank once the purges are complete.
-func (a *audit) checkErased(id uint64, topic uint32, r rawRecord) error {
+func (a *audit) checkErased(id uint64, topic uint32, r layout.Record) error {
 	switch erased := a.sum.horizon.erased.Has(id); {
 	// A purge also overwrites the removed events in the blocks that it rewrites.
-	case r.isBlank() && !erased && id > a.sum.horizon.of(topic):
+	case r.IsBlank() && !erased && id > a.sum.horizon.of(topic):
 		return fmt.Errorf("%w: event %d is overwritten, but wasn't erased", oncelog.ErrCorrupt, id)
-	// isBlank only looks at one byte, and the digest doesn't cover a rewritten block's content. An erased
+	// IsBlank only looks at one byte, and the digest doesn't cover a rewritten block's content. An erased
 	// event may stay readable while its purge is in the queue.
-	case r.isBlank() && !slices.Equal(r, r.blank()), !r.isBlank() && erased && a.sum.queue.isEmpty():
+	case r.IsBlank() && !slices.Equal(r, r.Blank()), !r.IsBlank() && erased && a.sum.queue.isEmpty():
 		return fmt.Errorf("%w: event %d was purged, but isn't overwritten", oncelog.ErrCorrupt, id)
 	}
 	return nil
@@ -356,27 +351,19 @@ func (a *audit) checkAnchor(first uint64) error {
 }
 
 // readAnchor returns the anchor of the block that begins with first.
-func (a *audit) readAnchor(first uint64) (chain, error) {
+func (a *audit) readAnchor(first uint64) (layout.Chain, error) {
 	key := anchorKey(first)
 	if !a.anchorIter.SeekGE(key) || !bytes.Equal(a.anchorIter.Key(), key) {
-		return chain{}, fmt.Errorf("anchor before event %d: %w: it is missing", first, oncelog.ErrCorrupt)
+		return layout.Chain{}, fmt.Errorf("anchor before event %d: %w: it is missing", first, oncelog.ErrCorrupt)
 	}
 	value, err := a.anchorIter.ValueAndErr()
 	if err != nil {
-		return chain{}, err
+		return layout.Chain{}, err
 	}
-	if len(value) != len(chain{}) {
-		return chain{}, fmt.Errorf("anchor before event %d: %w: it has %d bytes", first, oncelog.ErrCorrupt, len(value))
+	if len(value) != len(layout.Chain{}) {
+		return layout.Chain{}, fmt.Errorf("anchor before event %d: %w: it has %d bytes", first, oncelog.ErrCorrupt, len(value))
 	}
-	return chain(value), nil
-}
-
-// appendTimes appends the timestamps of the block's events.
-func (b *block) appendTimes(dst []instant) []instant {
-	for _, r := range b.events() {
-		dst = append(dst, r.instant())
-	}
-	return dst
+	return layout.Chain(value), nil
 }
 
 // compare returns an error if the totals differ from the applied state and the topics.
@@ -398,12 +385,12 @@ func (a *audit) compare() error {
 	}
 	for id, t := range a.sum.topics {
 		kept := &a.kept[id]
-		sameSize := kept.count == t.count-t.removed.Events && kept.bytes == t.bytes-t.removed.Bytes
+		sameSize := kept.Count == t.Count-t.Removed.Events && kept.Bytes == t.Bytes-t.Removed.Bytes
 		// A topic remembers its last id even after retention has removed all of its events.
-		sameRange := kept.first == t.first && (kept.last == t.last || kept.last == 0)
+		sameRange := kept.First == t.First && (kept.Last == t.Last || kept.Last == 0)
 		if !sameSize || !sameRange {
 			return fmt.Errorf("%w: topic %q has %d events from %d to %d; it must have %d from %d to %d",
-				oncelog.ErrCorrupt, t.name, kept.count, kept.first, kept.last, t.count-t.removed.Events, t.first, t.last)
+				oncelog.ErrCorrupt, t.Name, kept.Count, kept.First, kept.Last, t.Count-t.Removed.Events, t.First, t.Last)
 		}
 	}
 	if a.chain != applied.chain {

@@ -6,11 +6,12 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // eraAudit compares the dedup keys with the eras that describe them.
 type eraAudit struct {
-	topics []topic
+	topics []layout.Topic
 	live   map[uint32]*auditedEra
 }
 
@@ -19,10 +20,10 @@ type auditedEra struct {
 	want, found era.Era
 }
 
-func newEraAudit(topics []topic) eraAudit {
+func newEraAudit(topics []layout.Topic) eraAudit {
 	a := eraAudit{topics: topics, live: make(map[uint32]*auditedEra)}
 	for id := range topics {
-		for _, e := range topics[id].eras.Live() {
+		for _, e := range topics[id].Eras.Live() {
 			a.live[e.Number] = &auditedEra{topic: uint32(id), want: e}
 		}
 	}
@@ -30,11 +31,11 @@ func newEraAudit(topics []topic) eraAudit {
 }
 
 // checkRecord checks that the horizon will cover a record's timestamp once its era is dropped.
-func (a *eraAudit) checkRecord(id uint64, topic uint32, r rawRecord) error {
-	eras := a.topics[topic].eras
+func (a *eraAudit) checkRecord(id uint64, topic uint32, r layout.Record) error {
+	eras := a.topics[topic].Eras
 	number, isLive := eras.NumberAt(topic, id)
 	// The first era may have events whose timestamps nobody has recorded.
-	if !isLive || number < era.FirstNumber || r.timestamp() <= a.live[number].want.Greatest {
+	if !isLive || number < era.FirstNumber || r.Timestamp() <= a.live[number].want.Greatest {
 		return nil
 	}
 	return fmt.Errorf("%w: event %d is dated after the greatest timestamp of its era", oncelog.ErrCorrupt, id)
@@ -42,7 +43,7 @@ func (a *eraAudit) checkRecord(id uint64, topic uint32, r rawRecord) error {
 
 // addKey counts an entry of the dedup index, and returns its topic. refusal is the hash of a refused event's entry.
 func (a *eraAudit) addKey(k dedup.Key, v dedup.Value, refusal uint64) (topic uint32, err error) {
-	if k.Topic < uint32(len(a.topics)) && a.topics[k.Topic].eras == nil {
+	if k.Topic < uint32(len(a.topics)) && a.topics[k.Topic].Eras == nil {
 		return k.Topic, nil
 	}
 	e := a.live[k.Topic]
@@ -53,7 +54,7 @@ func (a *eraAudit) addKey(k dedup.Key, v dedup.Value, refusal uint64) (topic uin
 		e.found.AddRefusal(0, refusal)
 		return e.topic, nil
 	}
-	if number, isLive := a.topics[e.topic].eras.NumberAt(e.topic, v.ID); !isLive || number != k.Topic {
+	if number, isLive := a.topics[e.topic].Eras.NumberAt(e.topic, v.ID); !isLive || number != k.Topic {
 		return 0, fmt.Errorf("%w: the dedup entry of event %d is in the wrong era", oncelog.ErrCorrupt, v.ID)
 	}
 	e.found.AddEvent(0)
@@ -66,7 +67,7 @@ func (a *eraAudit) compare() error {
 		hasRefusals := e.found.Refused == e.want.Refused && e.found.RefusalHash == e.want.RefusalHash
 		if e.found.Stored != e.want.Stored || !hasRefusals && !e.want.NeedsSurvey {
 			return fmt.Errorf("%w: an era of topic %q has recorded %d events and %d refusals, which its %d and %d keys don't match",
-				oncelog.ErrCorrupt, a.topics[e.topic].name, e.want.Stored, e.want.Refused, e.found.Stored, e.found.Refused)
+				oncelog.ErrCorrupt, a.topics[e.topic].Name, e.want.Stored, e.want.Refused, e.found.Stored, e.found.Refused)
 		}
 	}
 	return nil
@@ -75,7 +76,7 @@ func (a *eraAudit) compare() error {
 // liveKeys returns how many stored events still have their dedup keys.
 func (s *summary) liveKeys() (keys uint64) {
 	for i := range s.topics {
-		keys += s.topics[i].count - s.topics[i].expiredKeys()
+		keys += s.topics[i].Count - s.topics[i].ExpiredKeys()
 	}
 	return keys
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // fewFiles is a file system that limits the open files of incoming snapshots.
@@ -56,7 +57,7 @@ func receivedTables(t *testing.T, disk vfs.FS, blocks int) *Partial {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, from.Close()) }()
 	fillRandom(t, from, blocks, "a")
-	levels, err := from.gen.db.SSTables(pebble.WithKeyRangeFilter(blockKey(0), after(kindBlock)))
+	levels, err := from.gen.db.SSTables(pebble.WithKeyRangeFilter(layout.BlockKey(0), layout.KeyAfter(kindBlock)))
 	require.NoError(t, err)
 	tables := 0
 	for _, level := range levels {

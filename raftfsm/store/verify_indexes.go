@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 const (
@@ -35,14 +36,14 @@ type indexAudit struct {
 	// show which ones these are.
 	lingering idWindow
 	// topics has the current block's entries by topic, and inBlock lists the topics that have one.
-	topics  []topicEntry
+	topics  []layout.TopicEntry
 	inBlock []uint32
 }
 
 func newIndexAudit(db pebble.Reader, sum *summary) *indexAudit {
 	return &indexAudit{
 		db: db, sum: sum, liveKeys: sum.liveKeys(), shift: bits.Len64(sum.applied.Unique / auditRanges),
-		lingering: idWindow{width: lingeringIDs}, topics: make([]topicEntry, len(sum.topics)),
+		lingering: idWindow{width: lingeringIDs}, topics: make([]layout.TopicEntry, len(sum.topics)),
 	}
 }
 
@@ -65,18 +66,18 @@ func (x *indexAudit) isKept(topic uint32, id uint64) bool {
 }
 
 // expectRecord adds the next record of the current block.
-func (x *indexAudit) expectRecord(ctx context.Context, id uint64, topic uint32, r rawRecord) error {
-	if x.topics[topic].events == 0 {
+func (x *indexAudit) expectRecord(ctx context.Context, id uint64, topic uint32, r layout.Record) error {
+	if x.topics[topic].Events == 0 {
 		x.inBlock = append(x.inBlock, topic)
 	}
-	x.topics[topic].add(r)
+	x.topics[topic].Add(r)
 	k, ok := x.sum.keyOf(id, topic, r)
 	if !ok {
 		return nil
 	}
 	key := k.Encode()
 	var value [dedup.ValueLen]byte
-	dedup.Value{ID: id, Payload: r.payloadHash()}.Put(value[:])
+	dedup.Value{ID: id, Payload: r.PayloadHash()}.Put(value[:])
 	x.expect(id, key[:], value[:])
 	if x.isKept(topic, id) {
 		return nil
@@ -97,7 +98,7 @@ func (x *indexAudit) findLingering(ctx context.Context) error {
 	progress := func() (string, uint64, uint64) {
 		return "verifying the keys of removed events", keys, x.liveKeys
 	}
-	return visitEntries(ctx, x.db, keysOf(kindDedup), progress, func(key, value []byte) error {
+	return visitEntries(ctx, x.db, layout.KeysOf(kindDedup), progress, func(key, value []byte) error {
 		v, err := dedup.ParseValue(value)
 		if err != nil || v.IsRefused() {
 			return err
@@ -111,20 +112,20 @@ func (x *indexAudit) findLingering(ctx context.Context) error {
 }
 
 // expectBlock ends the current block, which begins with first.
-func (x *indexAudit) expectBlock(first uint64, spans []span) {
+func (x *indexAudit) expectBlock(first uint64, spans []layout.Span) {
 	for _, topic := range x.inBlock {
-		var key [topicKeyLen]byte
-		var value [topicValueLen]byte
-		putTopicKey(key[:], topic, first)
-		x.topics[topic].put(value[:])
+		var key [layout.TopicKeyLen]byte
+		var value [layout.TopicValueLen]byte
+		layout.PutTopicKey(key[:], topic, first)
+		x.topics[topic].Put(value[:])
 		x.expect(first, key[:], value[:])
-		x.topics[topic] = topicEntry{}
+		x.topics[topic] = layout.TopicEntry{}
 	}
 	x.inBlock = x.inBlock[:0]
 	for _, s := range spans {
-		var key [timeKeyLen]byte
-		var value [timeValueLen]byte
-		timeEntry{s, first}.put(key[:], value[:])
+		var key [layout.TimeKeyLen]byte
+		var value [layout.TimeValueLen]byte
+		layout.TimeEntry{Span: s, First: first}.Put(key[:], value[:])
 		x.expect(first, key[:], value[:])
 	}
 }
@@ -148,19 +149,19 @@ func (x *indexAudit) compare(ctx context.Context) error {
 
 // lookUpRange calls lookUpBlock for the blocks with the ids from from up to end.
 func (x *indexAudit) lookUpRange(ctx context.Context, from, end uint64) error {
-	blocks := &pebble.IterOptions{LowerBound: blockKey(0), UpperBound: blockKey(end)}
+	blocks := &pebble.IterOptions{LowerBound: layout.BlockKey(0), UpperBound: layout.BlockKey(end)}
 	_, err := iterate(x.db, blocks, func(it *pebble.Iterator) (none struct{}, err error) {
 		// The range may begin within a block, or before the first one.
-		ok := it.SeekLT(blockKey(from + 1))
+		ok := it.SeekLT(layout.BlockKey(from + 1))
 		if !ok && it.Error() == nil {
 			ok = it.First()
 		}
 		for ; ok; ok = it.Next() {
-			b, err := currentBlock(it)
+			b, err := layout.CurrentBlock(it)
 			if err != nil {
 				return none, err
 			}
-			if err := ReportProgress(ctx, "locating a difference", max(b.first, from)-from, end-from); err != nil {
+			if err := ReportProgress(ctx, "locating a difference", max(b.First, from)-from, end-from); err != nil {
 				return none, err
 			}
 			if err := x.lookUpBlock(b); err != nil {
@@ -174,13 +175,13 @@ func (x *indexAudit) lookUpRange(ctx context.Context, from, end uint64) error {
 
 // lookUpBlock checks that the dedup index contains each record of a block with its id and payload,
 // and that the topic index and the time index contain the block with the right values.
-func (x *indexAudit) lookUpBlock(b block) error {
-	topics := make(map[uint32]topicEntry)
-	for i, r := range b.events() {
-		id := b.first + uint64(i)
-		topic := x.sum.topicIDs[string(r.topic())]
+func (x *indexAudit) lookUpBlock(b layout.Block) error {
+	topics := make(map[uint32]layout.TopicEntry)
+	for i, r := range b.Events() {
+		id := b.First + uint64(i)
+		topic := x.sum.topicIDs[string(r.Topic())]
 		e := topics[topic]
-		e.add(r)
+		e.Add(r)
 		topics[topic] = e
 		k, ok := x.sum.keyOf(id, topic, r)
 		if !ok {
@@ -191,29 +192,29 @@ func (x *indexAudit) lookUpBlock(b block) error {
 		if err != nil {
 			return fmt.Errorf("event %d: dedup index: %w", id, err)
 		}
-		if v.ID != id || v.Payload != r.payloadHash() {
+		if v.ID != id || v.Payload != r.PayloadHash() {
 			return fmt.Errorf("%w: event %d: the dedup index says event %d", oncelog.ErrCorrupt, id, v.ID)
 		}
 	}
 	for topic, want := range topics {
-		got, err := getKey(x.db, topicKey(topic, b.first), parseTopicEntry)
+		got, err := getKey(x.db, layout.TopicKey(topic, b.First), layout.ParseTopicEntry)
 		if err != nil {
-			return fmt.Errorf("block %d: topic index: %w", b.first, err)
+			return fmt.Errorf("block %d: topic index: %w", b.First, err)
 		}
 		if got != want {
 			return fmt.Errorf("%w: block %d has of topic %q %+v; the topic index says %+v",
-				oncelog.ErrCorrupt, b.first, x.sum.topics[topic].name, want, got)
+				oncelog.ErrCorrupt, b.First, x.sum.topics[topic].Name, want, got)
 		}
 	}
-	for _, s := range appendSpans(nil, b.appendTimes(nil)) {
-		key := timeKey(s.class(), s.least, b.first)
-		got, err := getKey(x.db, key, func(value []byte) (timeEntry, error) { return parseTimeEntry(key, value) })
+	for _, s := range layout.AppendSpans(nil, b.AppendTimes(nil)) {
+		key := layout.TimeKey(s.Class(), s.Least, b.First)
+		got, err := getKey(x.db, key, func(value []byte) (layout.TimeEntry, error) { return layout.ParseTimeEntry(key, value) })
 		if err != nil {
-			return fmt.Errorf("block %d: index of time: %w", b.first, err)
+			return fmt.Errorf("block %d: index of time: %w", b.First, err)
 		}
-		if got.span != s {
+		if got.Span != s {
 			return fmt.Errorf("%w: block %d has events from %v to %v; the index of time says to %v",
-				oncelog.ErrCorrupt, b.first, s.least, s.greatest, got.greatest)
+				oncelog.ErrCorrupt, b.First, s.Least, s.Greatest, got.Greatest)
 		}
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // countedGets counts the lookups in a database.
@@ -193,7 +194,7 @@ func TestVerifyFindsATableThatHidesAKey(t *testing.T) {
 	}{
 		"filter":         {func(o *pebble.Options) { o.Levels[0].FilterPolicy = forgetfulPolicy{bloomFilter()} }, "its filter"},
 		"low separator":  {separateWith(func(last []byte) []byte { return last[:len(last)-1] }), "its index"},
-		"high separator": {separateWith(func([]byte) []byte { return after(kindDedup) }), "its index"},
+		"high separator": {separateWith(func([]byte) []byte { return layout.KeyAfter(kindDedup) }), "its index"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fs := vfs.NewMem()

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 type progressKey struct{}
@@ -46,7 +48,7 @@ func onShare(ctx context.Context, db *pebble.DB, report func(share float64)) con
 		}
 	}
 	firstID := func(t pebble.SSTableInfo) uint64 {
-		id, _ := parseBlockKey(t.Smallest.UserKey)
+		id, _ := layout.ParseBlockKey(t.Smallest.UserKey)
 		return id
 	}
 	slices.SortFunc(ofBlocks, func(a, b pebble.SSTableInfo) int { return cmp.Compare(firstID(a), firstID(b)) })

@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // verifyDatabase checks the content of a database that doesn't change in the meantime.
@@ -68,40 +69,40 @@ func TestACheckpointIsCompleteWhileRetentionDeletesBlocks(t *testing.T) {
 func TestVerifyFindsWhatChecksumsDoNot(t *testing.T) {
 	t.Parallel()
 	one, two := event("a", "1", `{"n":1}`), event("b", "2", `{"n":2}`)
-	other := rawRecord(AppendRecord(nil, event("a", "1", `{"n":9}`)))
-	forged := make([]byte, blockLen([]rawRecord{other}))
-	putBlock(forged, 1, []rawRecord{other})
+	other := layout.Record(AppendRecord(nil, event("a", "1", `{"n":9}`)))
+	forged := make([]byte, layout.BlockLen([]layout.Record{other}))
+	layout.PutBlock(forged, 1, []layout.Record{other})
 	firstKey := make([]byte, dedup.KeyLen)
 	dedup.NewKey(0, []byte("1")).Put(firstKey)
 	wrongID := make([]byte, dedup.ValueLen)
 	dedup.Value{ID: 3}.Put(wrongID)
 
 	for name, tamper := range map[string]func(*pebble.DB) error{
-		"another payload": func(db *pebble.DB) error { return db.Set(blockKey(1), forged, pebble.NoSync) },
-		"a missing block": func(db *pebble.DB) error { return db.Delete(blockKey(1), pebble.NoSync) },
-		"an extra block":  func(db *pebble.DB) error { return db.Set(blockKey(3), forged, pebble.NoSync) },
+		"another payload": func(db *pebble.DB) error { return db.Set(layout.BlockKey(1), forged, pebble.NoSync) },
+		"a missing block": func(db *pebble.DB) error { return db.Delete(layout.BlockKey(1), pebble.NoSync) },
+		"an extra block":  func(db *pebble.DB) error { return db.Set(layout.BlockKey(3), forged, pebble.NoSync) },
 		"a missing key":   func(db *pebble.DB) error { return db.Delete(firstKey, pebble.NoSync) },
 		"a key of no event": func(db *pebble.DB) error {
 			return db.Set(firstKey, wrongID, pebble.NoSync)
 		},
-		"a missing index entry": func(db *pebble.DB) error { return db.Delete(topicKey(1, 2), pebble.NoSync) },
+		"a missing index entry": func(db *pebble.DB) error { return db.Delete(layout.TopicKey(1, 2), pebble.NoSync) },
 		"a missing span of time": func(db *pebble.DB) error {
-			at := rawRecord(AppendRecord(nil, one)).instant()
-			return db.Delete(timeKey(0, at, 1), pebble.NoSync)
+			at := layout.Record(AppendRecord(nil, one)).Instant()
+			return db.Delete(layout.TimeKey(0, at, 1), pebble.NoSync)
 		},
 		"an anchor of no block": func(db *pebble.DB) error { return db.Set(anchorKey(1), make([]byte, 32), pebble.NoSync) },
 		"a missing topic":       func(db *pebble.DB) error { return db.Delete(topicMetaKey(0), pebble.NoSync) },
 		"a renamed topic": func(db *pebble.DB) error {
-			renamed := topic{name: "c", count: 1, last: 1}
-			return db.Set(topicMetaKey(0), renamed.encode(), pebble.NoSync)
+			renamed := layout.Topic{Name: "c", Count: 1, Last: 1}
+			return db.Set(topicMetaKey(0), renamed.Encode(), pebble.NoSync)
 		},
 		"topics exchanged": func(db *pebble.DB) error {
-			first, second := topic{name: "b", count: 1, last: 1}, topic{name: "a", count: 1, last: 2}
-			if err := db.Set(topicMetaKey(0), first.encode(), pebble.NoSync); err != nil {
+			first, second := layout.Topic{Name: "b", Count: 1, Last: 1}, layout.Topic{Name: "a", Count: 1, Last: 2}
+			if err := db.Set(topicMetaKey(0), first.Encode(), pebble.NoSync); err != nil {
 				return err
 			}
-			second.count, first.count = 2, 0
-			return db.Set(topicMetaKey(1), second.encode(), pebble.NoSync)
+			second.Count, first.Count = 2, 0
+			return db.Set(topicMetaKey(1), second.Encode(), pebble.NoSync)
 		},
 		"a missing applied state": func(db *pebble.DB) error { return db.Delete(appliedStateKey(), pebble.NoSync) },
 		"an older applied state": func(db *pebble.DB) error {
@@ -175,19 +176,19 @@ func TestVerifyOfflineHoldsEveryIndexAgainstEveryRecord(t *testing.T) {
 		return b
 	}
 	hashOf := func(payload string) uint64 {
-		return rawRecord(AppendRecord(nil, event("a", "1", payload))).payloadHash()
+		return layout.Record(AppendRecord(nil, event("a", "1", payload))).PayloadHash()
 	}
 	entry := func(events ...*oncelog.Event) []byte {
-		var e topicEntry
+		var e layout.TopicEntry
 		for _, event := range events {
-			e.add(AppendRecord(nil, event))
+			e.Add(AppendRecord(nil, event))
 		}
-		b := make([]byte, topicValueLen)
-		e.put(b)
+		b := make([]byte, layout.TopicValueLen)
+		e.Put(b)
 		return b
 	}
 	one, two, three := event("a", "1", `{"n":1}`), event("a", "2", `{"n":2}`), event("b", "1", `{"n":3}`)
-	at := instantOf(one.Timestamp)
+	at := layout.InstantOf(one.Timestamp)
 	for want, tamper := range map[string]func(*pebble.Batch) error{
 		"": func(*pebble.Batch) error { return nil },
 		"event 1: the dedup index says event 2": func(b *pebble.Batch) error {
@@ -206,24 +207,24 @@ func TestVerifyOfflineHoldsEveryIndexAgainstEveryRecord(t *testing.T) {
 			return b.Set(key(0, "x"), value(dedup.Value{ID: 1, Payload: 0}), nil)
 		},
 		`block 1 has of topic "a" {events:2 `: func(b *pebble.Batch) error {
-			if err := b.Set(topicKey(0, 1), entry(one), nil); err != nil {
+			if err := b.Set(layout.TopicKey(0, 1), entry(one), nil); err != nil {
 				return err
 			}
-			return b.Set(topicKey(1, 3), entry(three, three), nil)
+			return b.Set(layout.TopicKey(1, 3), entry(three, three), nil)
 		},
 		"block 1: index of time: corrupt data: it is missing": func(b *pebble.Batch) error {
-			if err := b.Delete(timeKey(0, at, 1), nil); err != nil {
+			if err := b.Delete(layout.TimeKey(0, at, 1), nil); err != nil {
 				return err
 			}
-			key, value := make([]byte, timeKeyLen), make([]byte, timeValueLen)
-			timeEntry{span{at, at}, 2}.put(key, value)
+			key, value := make([]byte, layout.TimeKeyLen), make([]byte, layout.TimeValueLen)
+			layout.TimeEntry{Span: layout.Span{Least: at, Greatest: at}, First: 2}.Put(key, value)
 			return b.Set(key, value, nil)
 		},
 		"block 3: topic index: corrupt data: it is missing": func(b *pebble.Batch) error {
-			if err := b.Delete(topicKey(1, 3), nil); err != nil {
+			if err := b.Delete(layout.TopicKey(1, 3), nil); err != nil {
 				return err
 			}
-			return b.Set(topicKey(1, 1), entry(three), nil)
+			return b.Set(layout.TopicKey(1, 1), entry(three), nil)
 		},
 	} {
 		fs := vfs.NewMem()
@@ -261,10 +262,10 @@ func TestAnchorsSayWhereTheDamageIs(t *testing.T) {
 	require.Equal(t, uint64(3*anchorInterval), sum.applied.blocks)
 
 	const damaged = anchorInterval + anchorInterval/2 // each event has its own block
-	forged := rawRecord(AppendRecord(nil, event("a", fmt.Sprint(damaged-1), `[]`)))
-	b := make([]byte, blockLen([]rawRecord{forged}))
-	putBlock(b, damaged, []rawRecord{forged})
-	require.NoError(t, s.gen.db.Set(blockKey(damaged), b, pebble.NoSync))
+	forged := layout.Record(AppendRecord(nil, event("a", fmt.Sprint(damaged-1), `[]`)))
+	b := make([]byte, layout.BlockLen([]layout.Record{forged}))
+	layout.PutBlock(b, damaged, []layout.Record{forged})
+	require.NoError(t, s.gen.db.Set(layout.BlockKey(damaged), b, pebble.NoSync))
 	_, err = verifyDatabase(s.gen.db, false)
 	require.ErrorIs(t, err, oncelog.ErrCorrupt)
 	require.ErrorContains(t, err, fmt.Sprintf("events %d to %d do not have the digest", anchorInterval, 2*anchorInterval-1))

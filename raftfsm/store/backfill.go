@@ -5,6 +5,7 @@ import (
 
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // Backfill makes a meter count a range of the events that were stored before it was created. The log
@@ -44,7 +45,7 @@ const runCost = 4 << 10
 // visitBlocks calls visit with each block that has events from first to last, until visit returns true.
 // It skips the blocks that retention has deleted, and may skip others whose events are all removed.
 func (s *Store) visitBlocks(gen *generation, first, last uint64, visit func(layout.Block) (enough bool)) error {
-	r, sc := reader{gen: gen}, newBlockScan(first, last, false)
+	r, sc := view.Reader{DB: gen.blocks}, newBlockScan(first, last, false)
 	// One step can cross a run of any length, so every node must be able to skip that far. Earlier versions can't.
 	if s.UsesEras() {
 		sc.gaps = &gapSkipper{store: s, horizon: s.currentHorizon()}
@@ -52,22 +53,22 @@ func (s *Store) visitBlocks(gen *generation, first, last uint64, visit func(layo
 	for sc.at <= last {
 		sc.ahead = sc.ahead[:0]
 		if err := keptBlocks(&r, sc); err != nil || len(sc.ahead) == 0 {
-			return r.close(err)
+			return r.Close(err)
 		}
-		b, err := r.iterated(sc.ahead[0])
-		if errors.Is(err, errRemoved) {
-			sc.at = gen.floor.Load()
+		b, err := r.StoredBlock(sc.ahead[0])
+		if errors.Is(err, view.ErrRemoved) {
+			sc.at = gen.blocks.Floor()
 			continue
 		}
 		if err != nil || visit(b) {
-			return r.close(err)
+			return r.Close(err)
 		}
 		if sc.gaps != nil {
 			sc.gaps.note(&b)
 		}
 		sc.at = b.Last() + 1
 	}
-	return r.close(nil)
+	return r.Close(nil)
 }
 
 // backfill applies a step. It does nothing unless the step continues where the meter has got to, so a

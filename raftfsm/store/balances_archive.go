@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // openBalance is a group's balance, with the archived allowances and spans that were needed so far. Fetching all of
@@ -135,12 +136,12 @@ func (r *archiveReader) scan(
 		}
 		value, err := r.it.ValueAndErr()
 		if err != nil {
-			return readError(err)
+			return view.ReadError(err)
 		}
 		if err := insert(key[rowLength:], value); err != nil {
 			return err
 		}
 		*fetched = slices.Insert(*fetched, i, fetchedEntry{period, hashEntry(key, value)})
 	}
-	return readError(r.it.Error())
+	return view.ReadError(r.it.Error())
 }

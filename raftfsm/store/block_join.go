@@ -92,7 +92,7 @@ func (s *Store) joinSpans(gen *generation) ([]tableGroup, error) {
 	if err != nil {
 		return nil, err
 	}
-	groups := groupTables(slices.Concat(levels...), s.currentHorizon().last)
+	groups := groupTables(slices.Concat(levels...), s.currentHorizon().Last)
 	joined := make([]layout.IdRange, len(groups))
 	for i, g := range groups {
 		joined[i] = spansOf(g.IdRange)

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // While one topic keeps an old event, the blocks after it can't be deleted, only emptied. From erasVersion on,
@@ -50,10 +51,10 @@ func (s *Store) newRunWriter(gen *generation, batch *pebble.Batch) *runWriter {
 func (w *runWriter) begin(first uint64) (err error) {
 	w.next = first
 	w.chain, err = iterate(w.gen.db, nil, func(it *pebble.Iterator) (layout.Chain, error) { return chainBefore(it, first) })
-	if err != nil || first <= max(w.gen.floor.Load(), 1) {
+	if err != nil || first <= max(w.gen.blocks.Floor(), 1) {
 		return err
 	}
-	return w.gen.visitStored(first-1, func(b *layout.Block) error {
+	return w.gen.blocks.VisitStored(first-1, func(b *layout.Block) error {
 		if b.IsRun() {
 			w.open = b.Run()
 		}
@@ -72,7 +73,7 @@ func (w *runWriter) add(b *layout.Block, value []byte, isEmptied bool) error {
 		}
 	}
 	if b.First != w.next {
-		return missing(w.next)
+		return view.Missing(w.next)
 	}
 	before := w.chain
 	if err := w.chain.Add(w.hash, b, value); err != nil {
@@ -111,7 +112,7 @@ func (w *runWriter) addNextRun(newest uint64) error {
 	if w == nil || w.open.IDs == 0 || w.next > newest {
 		return nil
 	}
-	return w.gen.visitStored(w.next, func(b *layout.Block) error {
+	return w.gen.blocks.VisitStored(w.next, func(b *layout.Block) error {
 		if !b.IsRun() {
 			return nil
 		}
@@ -153,7 +154,7 @@ func (w *runWriter) deleteAbsorbed() error {
 
 // replaceEarlierEmptied writes the runs for the blocks that were emptied before the store's version allowed that. No
 // index leads to those blocks, so it reads all blocks up to the last removed event, once in the life of a store.
-func (s *Store) replaceEarlierEmptied(ctx context.Context, gen *generation, h *horizon) error {
+func (s *Store) replaceEarlierEmptied(ctx context.Context, gen *generation, h *view.Horizon) error {
 	if !s.UsesEras() {
 		return nil
 	}
@@ -161,13 +162,13 @@ func (s *Store) replaceEarlierEmptied(ctx context.Context, gen *generation, h *h
 	if err != nil {
 		return err
 	}
-	from = max(from, gen.floor.Load())
-	for from <= h.last {
+	from = max(from, gen.blocks.Floor())
+	for from <= h.Last {
 		// With this horizon, no event counts as removed, so the other blocks stay as they are.
-		if from, err = s.shrinkStep(ctx, gen, new(horizon), from, h.last+1); err != nil {
+		if from, err = s.shrinkStep(ctx, gen, new(view.Horizon), from, h.Last+1); err != nil {
 			return err
 		}
-		if from > h.last {
+		if from > h.Last {
 			from = math.MaxUint64
 		}
 		if err := gen.writeNumber(emptiedKey(), from); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // allowRuns raises the store's version. The next commit stores it.
@@ -80,8 +81,11 @@ func addLongRun(t *testing.T, s *Store, ids uint64) {
 	logs := &s.topics[s.topicIDs["logs"]]
 	logs.Count += ids
 	logs.Removed.Events += ids
-	s.gen.newest = newestBlocks{}
+	forgetNewest(s)
 }
+
+// forgetNewest empties the list of the newest blocks, with a block that doesn't fit into it.
+func forgetNewest(s *Store) { s.gen.owner.NoteWritten([]*view.NewestBlock{{Size: view.NewestBytes}}) }
 
 // readAllWays returns the sorted ids of the topic "kept", as each kind of reader finds them.
 func readAllWays(t *testing.T, s *Store) (found [][]uint64) {
@@ -149,12 +153,12 @@ func TestRunsOfMoreThan32Bits(t *testing.T) {
 	reclaim(t, s)
 	require.Equal(t, []layout.IdRange{{First: 2, Last: 257}, {First: 258, Last: s.LastID() - 1}}, runsOf(t, s))
 
-	visits := s.gen.visits.Load()
+	visits := s.gen.blocks.Visits()
 	requireKept(t, s, 1, s.LastID())
 	scan := newScan(t, s, oncelog.Query{})
 	scan.wanted = nil
 	require.Equal(t, []uint64{1, s.LastID()}, finishTotal(t, scan, oncelog.Query{}).answer.ids)
-	require.Less(t, s.gen.visits.Load()-visits, int64(1000))
+	require.Less(t, s.gen.blocks.Visits()-visits, int64(1000))
 
 	require.NoError(t, s.PayloadsAt(t.Context(), []uint64{between}, func(uint64, []byte) { t.Error("it was removed") }))
 	erase(t, s, true, between)
@@ -195,7 +199,7 @@ func TestReadersRaceWithRuns(t *testing.T) {
 		kept = append(kept, s.LastID())
 		addBlocks(t, s, "logs", 1+random.IntN(100))
 	}
-	s.gen.newest = newestBlocks{}
+	forgetNewest(s)
 	overtaken := newScan(t, s, oncelog.Query{})
 	unaffected := newScan(t, s, oncelog.Query{Topics: []string{"kept"}})
 	removeTopic(t, s, "logs")
@@ -211,11 +215,11 @@ func TestReadersRaceWithRuns(t *testing.T) {
 		require.Equal(t, want, got)
 	}
 	_, err = scanIDs(overtaken)
-	require.ErrorIs(t, err, errOvertaken)
+	require.ErrorIs(t, err, view.ErrOvertaken)
 	require.Equal(t, kept, finishTotal(t, unaffected, oncelog.Query{}).answer.ids)
 	// A search has found this event before its block was absorbed.
 	_, err = s.readRecords([]sortKey{{id: kept[1] - 1, block: kept[1] - 1}})
-	require.ErrorIs(t, err, errRemoved)
+	require.ErrorIs(t, err, view.ErrRemoved)
 }
 
 func TestAPurgeReachesAbsorbedBlocks(t *testing.T) {
@@ -274,7 +278,7 @@ func TestRunsNeedNoFilesOfTheIndex(t *testing.T) {
 			return len(indexPaths(s)) == 2 && s.Coverage().Uncovered == 0
 		}, time.Minute, time.Millisecond)
 		_, err := scanIDs(overtaken)
-		require.ErrorIs(t, err, errOvertaken)
+		require.ErrorIs(t, err, view.ErrOvertaken)
 
 		require.NoError(t, s.Close())
 		s = openWithFiles(t, fs, 16, o)

@@ -48,7 +48,7 @@ func TestANarrowTotalReadsNoMoreWithColumns(t *testing.T) {
 		})
 	}
 	t.Run("while retention rewrites the time index", func(t *testing.T) {
-		resume, err := with.pauseSearches(t.Context())
+		resume, err := with.rewrites.Begin(t.Context())
 		require.NoError(t, err)
 		defer resume()
 		a := usageByCustomer

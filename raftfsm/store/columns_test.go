@@ -14,6 +14,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // watchedFold counts its batches, and can pretend that it's always full.
@@ -43,9 +44,9 @@ func aggregate(t anyT, s *Store, a oncelog.Aggregation, mergesOften bool) aggreg
 	require.NoError(t, err)
 	var scan *ParallelScan
 	if fields, ok := result.Fields(); ok {
-		scan, err = s.NewColumnScan(t.Context(), a.Query, fields, unpaced)
+		scan, err = s.NewColumnScan(t.Context(), a.Query, fields, view.Unpaced)
 	} else {
-		scan, err = s.NewParallelScan(t.Context(), a.Query, unpaced)
+		scan, err = s.NewParallelScan(t.Context(), a.Query, view.Unpaced)
 	}
 	require.NoError(t, err)
 	fold := &watchedFold{Fold: result.NewFold(), isFull: mergesOften}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // Damage returns an [oncelog.ErrCorrupt] if a checkpoint has shown that the store's files are corrupted.
@@ -40,7 +41,7 @@ func (c *Checkpoint) VerifyChecksums(ctx context.Context) error {
 		}
 		path := c.fs.PathJoin(c.dir, f.name)
 		if err := c.verifyTable(ctx, path); err != nil {
-			err = fmt.Errorf("%s: %w", path, readError(err))
+			err = fmt.Errorf("%s: %w", path, view.ReadError(err))
 			c.noteDamage(err)
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 func (s *Store) newKeyFinder() dedup.Finder {
@@ -41,10 +42,10 @@ func (t *txn) lookUpKeys(slots []slot) error {
 func (t *txn) lookUpSought() error {
 	err := t.store.keys.LookUp(keySource{t}, t.sought)
 	switch {
-	case errors.Is(err, oncelog.ErrCorrupt): // readError would add that a second time
+	case errors.Is(err, oncelog.ErrCorrupt): // view.ReadError would add that a second time
 		return err
 	case err != nil:
-		return readError(err)
+		return view.ReadError(err)
 	case t.store.opts.comparesKeys():
 		return compareWithPebble(t.gen.db, t.sought)
 	}
@@ -67,7 +68,7 @@ func (k keySource) DurableIndex() (uint64, error) {
 
 // AppendBlock implements [dedup.Source].
 func (k keySource) AppendBlock(dst []dedup.Entry, id uint64) ([]dedup.Entry, error) {
-	err := k.gen.visitBlock(id, func(b layout.Block) {
+	err := k.gen.blocks.VisitBlock(id, func(b layout.Block) {
 		for i, e := range b.Events() {
 			neighbor := b.First + uint64(i)
 			// Under any other era's number, this node's cache would know a key after the other nodes have dropped it.
@@ -76,7 +77,7 @@ func (k keySource) AppendBlock(dst []dedup.Entry, id uint64) ([]dedup.Entry, err
 			}
 		}
 	})
-	if errors.Is(err, errRemoved) {
+	if errors.Is(err, view.ErrRemoved) {
 		return dst, nil // the event was removed, but its dedup key is kept
 	}
 	return dst, err

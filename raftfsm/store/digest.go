@@ -8,11 +8,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // digest returns the hash of the whole state: the chain, the counters, the topics sorted by id, and
 // their eras, the erased events, the meters and the holds if there are any.
-func digest(a *appliedState, topics []layout.Topic, erased ErasedSet) [sha256.Size]byte {
+func digest(a *appliedState, topics []layout.Topic, erased view.ErasedSet) [sha256.Size]byte {
 	h := sha256.New()
 	h.Write(a.chain[:])
 	var b []byte
@@ -28,7 +29,7 @@ func digest(a *appliedState, topics []layout.Topic, erased ErasedSet) [sha256.Si
 	}
 	// Features that aren't in use add nothing, so the digest matches that of versions without them.
 	if erased.Len() > 0 {
-		h.Write(binary.BigEndian.AppendUint64(b[:0], erased.hash))
+		h.Write(binary.BigEndian.AppendUint64(b[:0], erased.Sum()))
 	}
 	h.Write(a.holds.appendTo(a.appendMeters(b[:0])))
 	return [sha256.Size]byte(h.Sum(nil))
@@ -44,7 +45,7 @@ func (s *Store) chainAfter(id uint64) (c layout.Chain, err error) {
 	defer s.genMu.RUnlock()
 	c, err = iterate(gen.db, layout.KeysOf(kindBlock), func(it *pebble.Iterator) (layout.Chain, error) {
 		if !it.SeekLT(layout.BlockKey(id + 1)) {
-			return layout.Chain{}, missing(id)
+			return layout.Chain{}, view.Missing(id)
 		}
 		b, err := layout.CurrentBlock(it)
 		if err != nil {
@@ -56,10 +57,10 @@ func (s *Store) chainAfter(id uint64) (c layout.Chain, err error) {
 		return chainBefore(it, b.Last()+1)
 	})
 	// Retention may have deleted the anchor or the blocks during these reads. It sets floor before that.
-	if id < gen.floor.Load() {
-		return c, errRemoved
+	if id < gen.blocks.Floor() {
+		return c, view.ErrRemoved
 	}
-	return c, readError(err)
+	return c, view.ReadError(err)
 }
 
 // chainBefore computes the chain before the block that begins with first, from the last anchor or run. It changes the

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // Pebble compacts where writes pile up, and nothing writes to an era after its end. So its last tables would stay in
@@ -35,7 +36,7 @@ func (s *Store) keepCompactingEras(ctx context.Context, gen *generation) {
 	for {
 		// Close and Swap interrupt this work, which must not fail the store.
 		if err := s.compactEras(ctx, gen); err != nil && ctx.Err() == nil {
-			s.fail(fmt.Errorf("compact old keys: %w", readError(err)))
+			s.fail(fmt.Errorf("compact old keys: %w", view.ReadError(err)))
 			return
 		}
 		select {

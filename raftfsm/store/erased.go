@@ -1,80 +1,44 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
-	"sort"
 
-	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // Erasing takes two steps. A commit records which events are erased, and after that, readers skip
 // them. Later, each node purges them from its files at its own pace, see purge.go.
 
 // ErasedEvent is an event that is erased, or about to be.
-type ErasedEvent struct {
-	ID uint64
-	// Topic is the id of the event's topic, or [RemovedTopic].
-	Topic uint32
-}
+type ErasedEvent = view.ErasedEvent
 
 // RemovedTopic is the topic of an event that retention had removed when its erasure was planned.
 // Such an event is purged, but doesn't count as erased.
 const RemovedTopic = math.MaxUint32
 
 // ErasedSet is a set of erased events. It's never modified, and the zero value is empty.
-type ErasedSet struct {
-	// events is sorted by id. hash is the sum of their hashes.
-	events []ErasedEvent
-	hash   uint64
-}
+type ErasedSet struct{ set view.ErasedSet }
 
 // Len returns the number of events.
-func (s ErasedSet) Len() uint64 { return uint64(len(s.events)) }
+func (s ErasedSet) Len() uint64 { return s.set.Len() }
 
 // Has reports whether an event is erased.
-func (s ErasedSet) Has(id uint64) bool {
-	if len(s.events) == 0 { // the usual case, which this check lets the compiler inline
-		return false
-	}
-	return s.search(id)
-}
-
-// search does the work of Has, which runs for each event of a scan. The compiler inlines the comparison
-// with sort.Search, but not with slices.BinarySearchFunc.
-func (s ErasedSet) search(id uint64) bool {
-	i := sort.Search(len(s.events), func(i int) bool { return s.events[i].ID >= id })
-	return i < len(s.events) && s.events[i].ID == id
-}
+func (s ErasedSet) Has(id uint64) bool { return s.set.Has(id) }
 
 // Count returns how many of the events from lo to hi are erased.
-func (s ErasedSet) Count(lo, hi uint64) uint64 { return uint64(len(s.within(lo, hi))) }
+func (s ErasedSet) Count(lo, hi uint64) uint64 { return s.set.Count(lo, hi) }
 
 // First returns the id of the oldest erased event. The set must not be empty.
-func (s ErasedSet) First() uint64 { return s.events[0].ID }
-
-// within returns the events from lo to hi.
-func (s ErasedSet) within(lo, hi uint64) []ErasedEvent {
-	if len(s.events) == 0 { // the usual case, and a scan asks for each block
-		return nil
-	}
-	compare := func(e ErasedEvent, id uint64) int { return cmp.Compare(e.ID, id) }
-	from, _ := slices.BinarySearchFunc(s.events, lo, compare)
-	n, found := slices.BinarySearchFunc(s.events[from:], hi, compare)
-	if found {
-		n++
-	}
-	return s.events[from : from+n]
-}
+func (s ErasedSet) First() uint64 { return s.set.First() }
 
 // PurgeRequest is the part of a [Step] that erases events, and queues a purge of the store's files.
 type PurgeRequest struct {
@@ -95,7 +59,7 @@ type PurgeRequest struct {
 // Erase returns the request that adds events to the set. They must be sorted by id. The caller sets
 // its Index.
 func (s ErasedSet) Erase(events []ErasedEvent) PurgeRequest {
-	e := PurgeRequest{After: s, IDs: make([]uint64, 0, len(events)), added: make([]ErasedEvent, 0, len(events))}
+	e := PurgeRequest{IDs: make([]uint64, 0, len(events)), added: make([]ErasedEvent, 0, len(events))}
 	for _, event := range events {
 		// An event that is removed or already erased doesn't join the set, but its record may still be in the
 		// files.
@@ -104,33 +68,13 @@ func (s ErasedSet) Erase(events []ErasedEvent) PurgeRequest {
 			e.added = append(e.added, event)
 		}
 	}
-	if len(e.added) == 0 {
-		return e
-	}
-	// Readers use the old set without a lock, so it can't be changed in place.
-	merged, from := make([]ErasedEvent, 0, len(s.events)+len(e.added)), uint64(0)
-	for _, event := range e.added {
-		merged = append(append(merged, s.within(from, event.ID)...), event)
-		from = event.ID
-		e.After.hash += event.hash()
-	}
-	e.After.events = append(merged, s.within(from, math.MaxUint64)...)
+	e.After.set = s.set.With(e.added)
 	return e
 }
 
-func (e ErasedEvent) key() []byte   { return binary.BigEndian.AppendUint64([]byte{kindErased}, e.ID) }
-func (e ErasedEvent) value() []byte { return binary.BigEndian.AppendUint32(nil, e.Topic) }
-
-// hash returns the hash of the event's id as a u64, followed by its topic id as a u32.
-func (e ErasedEvent) hash() uint64 {
-	var b [8 + 4]byte
-	binary.BigEndian.PutUint64(b[:], e.ID)
-	binary.BigEndian.PutUint32(b[8:], e.Topic)
-	return xxhash.Sum64(b[:])
-}
-
 // readErased reads the erased events of a database.
-func readErased(it *pebble.Iterator) (s ErasedSet, err error) {
+func readErased(it *pebble.Iterator) (s view.ErasedSet, err error) {
+	var events []ErasedEvent
 	for ok := it.SeekGE([]byte{kindErased}); ok && it.Key()[0] == kindErased; ok = it.Next() {
 		value, err := it.ValueAndErr()
 		if err != nil {
@@ -140,20 +84,20 @@ func readErased(it *pebble.Iterator) (s ErasedSet, err error) {
 			return s, fmt.Errorf("%w: entry %x of an erased event", oncelog.ErrCorrupt, it.Key())
 		}
 		e := ErasedEvent{ID: binary.BigEndian.Uint64(it.Key()[1:]), Topic: binary.BigEndian.Uint32(value)}
-		s.events = append(s.events, e)
-		s.hash += e.hash()
+		events = append(events, e)
 	}
-	return s, it.Error()
+	return s.With(events), it.Error()
 }
 
 // erase records an erasure, and queues its purge.
 func (t *txn) erase(e *PurgeRequest) error {
-	t.erased = e.After
+	t.erased = e.After.set
 	t.purge = e.Index
 	t.expectsMore = e.expectsMore()
 	t.applied.extended = true
 	for _, event := range e.added {
-		if err := t.batch.Set(event.key(), event.value(), nil); err != nil {
+		key := binary.BigEndian.AppendUint64([]byte{kindErased}, event.ID)
+		if err := t.batch.Set(key, binary.BigEndian.AppendUint32(nil, event.Topic), nil); err != nil {
 			return err
 		}
 	}
@@ -192,7 +136,7 @@ func (t *txn) writeRetried() error {
 }
 
 // readRetried reads what [Store.Retried] returns.
-func readRetried(it *pebble.Iterator, applied RaftPosition, erased ErasedSet) (uint64, error) {
+func readRetried(it *pebble.Iterator, applied RaftPosition, erased view.ErasedSet) (uint64, error) {
 	if !it.SeekPrefixGE(retriedKey()) {
 		if erased.Len() == 0 {
 			return 0, it.Error()
@@ -239,7 +183,7 @@ func (s *Store) HasErased(records []byte) (bool, error) {
 }
 
 // Erased returns the erased events after the last commit.
-func (s *Store) Erased() ErasedSet { return s.currentHorizon().erased }
+func (s *Store) Erased() ErasedSet { return ErasedSet{s.currentHorizon().Erased} }
 
 // PlanErasure returns the events with these ids for [ErasedSet.Erase], sorted and without
 // duplicates. The ids must be from 1 to [Store.LastID]. It may have to read a block for each of
@@ -269,18 +213,18 @@ func (s *Store) planBlock(ids []uint64) (events []ErasedEvent, err error) {
 	}
 	defer s.genMu.RUnlock()
 	h := s.currentHorizon()
-	err = gen.visitBlock(ids[0], func(b layout.Block) {
+	err = gen.blocks.VisitBlock(ids[0], func(b layout.Block) {
 		for i := 0; i < len(ids) && b.Has(ids[i]); i++ {
 			e := ErasedEvent{ID: ids[i], Topic: RemovedTopic}
 			// A removed event keeps its record until this node shrinks the block, so the horizon has to be
 			// asked too.
-			if r := b.At(int(e.ID - b.First)).Record; len(r) > 0 && e.ID > h.of(s.topicID(r)) {
+			if r := b.At(int(e.ID - b.First)).Record; len(r) > 0 && e.ID > h.LastRemoved(s.topicID(r)) {
 				e.Topic = s.topicID(r)
 			}
 			events = append(events, e)
 		}
 	})
-	if errors.Is(err, errRemoved) {
+	if errors.Is(err, view.ErrRemoved) {
 		return []ErasedEvent{{ID: ids[0], Topic: RemovedTopic}}, nil
 	}
 	return events, err

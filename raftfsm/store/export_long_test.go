@@ -3,7 +3,7 @@
 package store
 
 // Visits returns how many index entries and blocks the store's readers have visited.
-func (s *Store) Visits() int64 { return s.gen.visits.Load() }
+func (s *Store) Visits() int64 { return s.gen.blocks.Visits() }
 
 // TrustingKeys turns off the comparison of each key's lookup with Pebble's, which only tests pay for.
 func (o Options) TrustingKeys() Options {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // searchedFiles limits a [fieldSearch] to the events of the index's newest files, about 4 million. Otherwise, a
@@ -44,13 +45,13 @@ func (f *fieldSearch) Add(e *eval.Event) {
 func (*fieldSearch) Full() bool { return false }
 
 // update searches the events that are new since its last call.
-func (f *fieldSearch) update(ctx context.Context, s *Store, pace Pace) error {
+func (f *fieldSearch) update(ctx context.Context, s *Store, pace view.Pace) error {
 	last := s.LastID()
 	if len(f.absent) == 0 || last == f.through {
 		return nil
 	}
 	recent := min(last, searchedFiles*s.opts.indexFileIDs)
-	after := max(f.through, s.currentHorizon().first-1, last-recent)
+	after := max(f.through, s.currentHorizon().First-1, last-recent)
 	scan, err := s.NewParallelScan(ctx, oncelog.Query{After: after, Before: last + 1}, pace)
 	if err != nil {
 		return err

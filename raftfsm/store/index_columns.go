@@ -99,7 +99,7 @@ func (s *Store) Coverage() (c Coverage) {
 	if x == nil {
 		return c
 	}
-	from, newest := s.currentHorizon().first, s.LastID()
+	from, newest := s.currentHorizon().First, s.LastID()
 	c.Since = newest + 1
 	hasGap := false
 	for last := newest; last >= from; {

@@ -50,7 +50,7 @@ type indexHeader struct {
 	First, Last uint64
 	// Chain is the digest chain after the block with Last. It identifies all events up to there.
 	Chain layout.Chain
-	// Live identifies those of the events that were neither removed nor erased: see [horizon.liveHash].
+	// Live identifies those of the events that were neither removed nor erased: see [view.Horizon.LiveHash].
 	Live uint64
 	// Least and Greatest enclose the timestamps of the live and the erased events.
 	Least, Greatest layout.Instant

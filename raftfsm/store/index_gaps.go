@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // indexGaps lists the ranges of the field index that lie within runs. They count as covered without a file. Otherwise,
@@ -20,9 +21,9 @@ type indexGaps struct {
 }
 
 // gapAt returns the gap with an id, if a reader with this horizon needs none of its events.
-func (x *fieldIndex) gapAt(id uint64, h *horizon) (gap layout.IdRange, ok bool) {
+func (x *fieldIndex) gapAt(id uint64, h *view.Horizon) (gap layout.IdRange, ok bool) {
 	gaps := x.gaps.Load()
-	if gaps == nil || gaps.missing > h.missing {
+	if gaps == nil || gaps.missing > h.Missing {
 		return layout.IdRange{}, false
 	}
 	return layout.FindRange(gaps.ranges, id)
@@ -54,7 +55,7 @@ func (x *fieldIndex) rangesOutsideGaps(lo, hi uint64, descending bool) iter.Seq2
 // updateGaps looks for gaps if blocks were rewritten since the last time, and deletes their files.
 func (x *fieldIndex) updateGaps(ctx context.Context) error {
 	s := x.store
-	rewrites := s.rewrites.Load()
+	rewrites := s.rewrites.Count()
 	if known := x.gaps.Load(); !s.UsesEras() || known != nil && known.rewrites == rewrites {
 		return nil
 	}
@@ -67,7 +68,7 @@ func (x *fieldIndex) updateGaps(ctx context.Context) error {
 	if x.closed { // the runs may be those of the next generation
 		return nil
 	}
-	x.gaps.Store(&indexGaps{ranges: ranges, missing: s.currentHorizon().missing, rewrites: rewrites})
+	x.gaps.Store(&indexGaps{ranges: ranges, missing: s.currentHorizon().Missing, rewrites: rewrites})
 	for _, f := range x.all() {
 		if _, ok := layout.FindRange(ranges, f.First); ok {
 			x.drop(f)
@@ -77,8 +78,8 @@ func (x *fieldIndex) updateGaps(ctx context.Context) error {
 }
 
 // findGaps reads one block for each gap, and for each other range that isn't known to have events.
-func (x *fieldIndex) findGaps(ctx context.Context, h *horizon) (gaps []layout.IdRange, err error) {
-	for first, last := x.rangeOf(h.first); last <= h.last; first, last = x.rangeOf(last + 1) {
+func (x *fieldIndex) findGaps(ctx context.Context, h *view.Horizon) (gaps []layout.IdRange, err error) {
+	for first, last := x.rangeOf(h.First); last <= h.Last; first, last = x.rangeOf(last + 1) {
 		if f := x.file(first); f != nil && f.times() != layout.Never {
 			continue
 		}
@@ -104,13 +105,13 @@ func (s *Store) skipRun(id uint64) (uint64, error) {
 		return 0, err
 	}
 	defer s.genMu.RUnlock()
-	err = gen.visitStored(id, func(b *layout.Block) error {
+	err = gen.blocks.VisitStored(id, func(b *layout.Block) error {
 		if b.IsRun() {
 			id = b.Last() + 1
 		}
 		return nil
 	})
-	if errors.Is(err, errRemoved) {
+	if errors.Is(err, view.ErrRemoved) {
 		return id, nil
 	}
 	return id, err

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 const (
@@ -103,7 +104,7 @@ type indexCursor struct {
 	// required is the result of [eval.IndexFields.Required].
 	required [][]uint64
 	times    layout.Span
-	horizon  *horizon
+	horizon  *view.Horizon
 	// limit is the most candidates that are of use in one file.
 	limit int
 	// columns is the result of [ParallelScan.neededColumns].
@@ -126,7 +127,7 @@ func newIndexCursor(p *plan, where []string) indexCursor {
 	}
 	if !p.open {
 		// If the topics are rarer than the value, the topic index finds fewer blocks.
-		files := (s.LastID()-p.horizon.first)/s.opts.indexFileIDs + 1
+		files := (s.LastID()-p.horizon.First)/s.opts.indexFileIDs + 1
 		c.limit = int(min(s.countEvents(p.topics)/files, manyCandidates))
 	}
 	return c
@@ -165,7 +166,7 @@ func (c *indexCursor) lookUp(id uint64) stretch {
 	first, last := x.rangeOf(id)
 	f := x.file(first)
 	switch {
-	case f == nil || !f.verified.Load() || f.missing > c.horizon.missing:
+	case f == nil || !f.verified.Load() || f.missing > c.horizon.Missing:
 		return stretch{first: first, last: last}
 	case id > f.Last:
 		return stretch{first: f.Last + 1, last: last}

@@ -22,6 +22,7 @@ import (
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 func openIndexed(t anyT, fs vfs.FS, fileIDs uint64, fields ...string) *Store {
@@ -43,7 +44,9 @@ func openWithFiles(t anyT, fs vfs.FS, fileIDs uint64, o Options) *Store {
 	return s
 }
 
-func updateIndex(t anyT, s *Store) { require.NoError(t, s.index.Load().update(t.Context(), unpaced)) }
+func updateIndex(t anyT, s *Store) {
+	require.NoError(t, s.index.Load().update(t.Context(), view.Unpaced))
+}
 
 func requireIndexed(t *testing.T, s *Store, want uint64) {
 	t.Helper()
@@ -107,7 +110,7 @@ func (f *filterFold) Add(e *eval.Event) {
 }
 
 func total(t anyT, s *Store, q oncelog.Query) *filterFold {
-	scan, err := s.NewParallelScan(t.Context(), q, unpaced)
+	scan, err := s.NewParallelScan(t.Context(), q, view.Unpaced)
 	require.NoError(t, err)
 	return finishTotal(t, scan, q)
 }
@@ -166,7 +169,7 @@ func TestATrimOfOldBlocksLeavesAnIndexedTotalAlone(t *testing.T) {
 	for _, topic := range []string{"most", "some", "rare"} {
 		trim(t, s, topic, Keep{From: 6000})
 	}
-	isDeleted := func() bool { return s.gen.visitBlock(1, func(layout.Block) {}) != nil }
+	isDeleted := func() bool { return s.gen.blocks.VisitBlock(1, func(layout.Block) {}) != nil }
 	require.Eventually(t, isDeleted, time.Minute, time.Millisecond)
 	require.NoError(t, s.index.Load().clean())
 	require.Equal(t, []uint64{8001}, finishTotal(t, scan, q).answer.ids)
@@ -176,7 +179,7 @@ func TestATrimOfOldBlocksLeavesAnIndexedTotalAlone(t *testing.T) {
 func blocksRead(t *testing.T, s *Store, q oncelog.Query) (n int) {
 	w, err := s.planQuery(q, nil)
 	require.NoError(t, err)
-	require.NoError(t, (&reader{gen: s.gen}).read(w.scan, func(layout.Block) bool { n++; return false }))
+	require.NoError(t, readBlocks(&view.Reader{DB: s.gen.blocks}, w.scan, func(layout.Block) bool { n++; return false }))
 	return n
 }
 
@@ -383,7 +386,7 @@ func TestTheIndexLeavesTheDiskReserve(t *testing.T) {
 	s, err := Open("store", Options{FS: smallDisk{vfs.NewMem(), 1 << 20}, DiskReserve: 2 << 20, Index: []string{"customer"}})
 	require.NoError(t, err)
 	publishCalls(t, s, 100, 0)
-	require.ErrorIs(t, s.index.Load().update(t.Context(), unpaced), errIndexSpace)
+	require.ErrorIs(t, s.index.Load().update(t.Context(), view.Unpaced), errIndexSpace)
 	require.Equal(t, []uint64{7}, ids(collect(t, s, customer7)))
 	require.NoError(t, s.Close())
 }
@@ -428,7 +431,7 @@ func TestABuildThatBeginsDuringAPurgeIsDiscarded(t *testing.T) {
 	hook.Store(new(func(errorfs.Op) error { b.cleanings = x.cleanings.Load(); return nil }))
 	awaitPurged(t, s, erase(t, s, false, 907))
 	hook.Store(nil)
-	require.ErrorIs(t, x.save(b), errOvertaken)
+	require.ErrorIs(t, x.save(b), view.ErrOvertaken)
 }
 
 func TestANewLayoutOfTheIndexNeedsANewVersion(t *testing.T) {
@@ -445,6 +448,6 @@ func TestTheSearchForAbsentFieldsOnlyReadsRecentEvents(t *testing.T) {
 	fillLone(t, s, 2000)
 	publish(t, s, event("a", "1", `{"new":1}`))
 	search := newFieldSearch(s.opts.Index)
-	require.Less(t, visitsOf(s, func() { require.NoError(t, search.update(t.Context(), s, unpaced)) }), 500)
+	require.Less(t, visitsOf(s, func() { require.NoError(t, search.update(t.Context(), s, view.Unpaced)) }), 500)
 	require.Equal(t, []string{"misspelled"}, search.names())
 }

@@ -54,7 +54,7 @@ const (
 // entry exists until the old blocks are freed.
 func shrunkKey() []byte { return []byte{kindMeta, metaShrunk} }
 
-// cleanedKey is the key of [horizon.removedBytes] as of the last complete call of clean. With that, a start knows
+// cleanedKey is the key of [view.Horizon.RemovedBytes] as of the last complete call of clean. With that, a start knows
 // whether cleaning is due, without reading an index. Earlier versions don't update the number, which costs one
 // needless cleaning at most.
 func cleanedKey() []byte { return []byte{kindMeta, metaCleaned} }

@@ -11,7 +11,7 @@ import (
 func (s *Store) LastMissing(topics oncelog.TopicPatterns, through uint64) (last uint64) {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
-	for id, removed := range s.horizon.removed {
+	for id, removed := range s.horizon.Removed {
 		if removed > last && topics.Match(s.topics[id].Name) {
 			last = removed
 		}
@@ -19,7 +19,7 @@ func (s *Store) LastMissing(topics oncelog.TopicPatterns, through uint64) (last 
 	if last >= through {
 		return through
 	}
-	for _, e := range slices.Backward(s.horizon.erased.within(last+1, through)) {
+	for _, e := range slices.Backward(s.horizon.Erased.Within(last+1, through)) {
 		// The state machine doesn't check the topics of an erasure, so an unknown one may be any.
 		if int(e.Topic) >= len(s.topics) || topics.Match(s.topics[e.Topic].Name) {
 			return e.ID

@@ -17,6 +17,7 @@ import (
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // model is the behavior that the store guarantees, implemented with maps and slices. It keeps the
@@ -324,7 +325,7 @@ func TestTopicScanStopsAtItsBounds(t *testing.T) {
 	for _, descending := range []bool{false, true} {
 		scan, blocks := newBlockScan(20, 24, descending), 0
 		scan.index = topicIndex{[]uint32{0}, layout.Always, s.currentHorizon()}.find
-		require.NoError(t, (&reader{gen: s.gen}).read(scan, func(layout.Block) bool { blocks++; return false }))
+		require.NoError(t, readBlocks(&view.Reader{DB: s.gen.blocks}, scan, func(layout.Block) bool { blocks++; return false }))
 		require.Equal(t, 5, blocks, "descending: %v", descending)
 	}
 }

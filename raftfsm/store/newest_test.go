@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // Only the newest blocks stay in memory, and only once they are read.
@@ -16,21 +17,23 @@ func TestNewestBlocksAreLimited(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	const written = 100
-	payload := `{"text":"` + strings.Repeat("x", 2*newestBytes/written) + `"}`
+	payload := `{"text":"` + strings.Repeat("x", 2*view.NewestBytes/written) + `"}`
 	for i := range written {
 		publish(t, s, event("a", fmt.Sprint(i), payload))
 	}
-	known := s.gen.newest.from(written, 1)
+	known := s.gen.blocks.NewestFrom(written, 1)
 	require.Len(t, known, 1)
-	require.Nil(t, known[0].content.Load())
-	require.Empty(t, s.gen.newest.from(1, 1))
+	require.Zero(t, known[0].LoadedBytes())
+	require.Empty(t, s.gen.blocks.NewestFrom(1, 1))
 	for _, q := range []oncelog.Query{{}, {Topics: []string{"a"}}, {Topics: []string{"a"}, Order: oncelog.ByIDDescending}} {
 		require.Len(t, collect(t, s, q), written)
 	}
 	inMemory := 0
-	for _, b := range s.gen.newest.blocks {
-		inMemory += b.content.Load().Size()
+	for id := uint64(1); id <= written; id++ {
+		for _, b := range s.gen.blocks.NewestFrom(id, 1) {
+			inMemory += b.LoadedBytes()
+		}
 	}
-	require.Greater(t, inMemory, newestBytes*8/10)
-	require.LessOrEqual(t, inMemory, newestBytes)
+	require.Greater(t, inMemory, view.NewestBytes*8/10)
+	require.LessOrEqual(t, inMemory, view.NewestBytes)
 }

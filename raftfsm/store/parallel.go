@@ -12,6 +12,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 const (
@@ -26,28 +27,9 @@ const (
 	askBytes = 8 << 10
 )
 
-// errOvertaken ends a parallel scan whose result would be incomplete.
-var errOvertaken error = overtakenError{}
-
-// overtakenError matches [oncelog.ErrUnavailable], so clients retry. It doesn't have that error's text, which
-// claims that there is no quorum.
-type overtakenError struct{}
-
-func (overtakenError) Error() string {
-	return "retention removed events, or someone erased them, before the scan reached them; try again"
-}
-
-func (overtakenError) Unwrap() error { return oncelog.ErrUnavailable }
-
-// Pace calls step when a scan may use a core, and returns its error. If ctx ends before that, it
-// returns the cause.
-type Pace func(ctx context.Context, step func() error) error
-
-func unpaced(_ context.Context, step func() error) error { return step() }
-
 // stepIf calls step at this pace if isPaced is set, and otherwise immediately. It also calls step if the
 // deadline passes during the wait, because a late search must still make progress: see [interruption].
-func (p Pace) stepIf(ctx context.Context, isPaced bool, step func() error) error {
+func stepIf(ctx context.Context, p Pace, isPaced bool, step func() error) error {
 	if !isPaced {
 		return step()
 	}
@@ -90,7 +72,7 @@ type ParallelScan struct {
 	// unsearched is the query, if the scan only does without the topic or time index because it has columns.
 	unsearched *oncelog.Query
 	// tables contains the files that the workers try first.
-	tables []blockTable
+	tables []view.Table
 	// taken is how many parts the workers have taken.
 	taken  atomic.Uint64
 	erased atomic.Uint64
@@ -193,12 +175,10 @@ func (c *ParallelScan) narrow() {
 func (c *ParallelScan) beginWithIndex(ctx context.Context, s *Store, q oncelog.Query, pace Pace) error {
 	// The index is read in steps. With a turn, retention can't replace entries between them, but it
 	// may have done so during the wait.
-	select {
-	case s.searches <- struct{}{}:
-		defer func() { <-s.searches }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := s.rewrites.AwaitTurn(ctx); err != nil {
+		return err
 	}
+	defer s.rewrites.EndTurn()
 	newest := s.LastID() // before the plan, so that the search covers at least these events
 	index, err := c.begin(s, q)
 	if err != nil || index == nil {
@@ -224,7 +204,7 @@ func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *blockSearch, err
 	q.Where = nil
 	q.Search = nil
 	q.Order = oncelog.ByID
-	rewrites := s.rewrites.Load() // before anything is read
+	rewrites := s.rewrites.Count() // before anything is read
 	// If a trim comes between the plan and the count, its events would be both scanned and reported as
 	// removed. So try again until both have seen the same horizon.
 	for counted := false; !counted; {
@@ -234,7 +214,7 @@ func (c *ParallelScan) begin(s *Store, q oncelog.Query) (index *blockSearch, err
 		c.Removed, counted = p.countRemoved()
 	}
 	// Erased events count whatever their event_id was, so the scan has to find all of them.
-	p.byKey = p.byKey && len(p.horizon.erased.within(p.lo, p.hi)) == 0
+	p.byKey = p.byKey && len(p.horizon.Erased.Within(p.lo, p.hi)) == 0
 	switch {
 	case p.scan == nil || p.byKey && len(p.scan.ahead) == 0:
 		// This empty range has no parts, so the workers end without touching a block.
@@ -318,7 +298,7 @@ type ScanWorker struct {
 	blockFirst uint64
 	// cost is the work of the current step, in the unit of stepBytes.
 	cost   int
-	tables tableReader
+	tables view.TableReader
 	event  eval.Event
 	// skipThrough caches the result of [ScanWorker.lastSkipped] for each topic, and topic and
 	// through for the latest one.
@@ -331,14 +311,14 @@ type ScanWorker struct {
 func (c *ParallelScan) NewWorker(fold Fold) *ScanWorker {
 	// at starts beyond end, so that the first step takes a part.
 	return &ScanWorker{
-		scan: c, fold: fold, at: 1, tables: tableReader{store: c.plan.store, tables: c.tables},
+		scan: c, fold: fold, at: 1, tables: view.NewTableReader(c.tables),
 		values: c.values, skipThrough: make(map[string]uint64),
 	}
 }
 
 // Close closes the worker's files.
 func (k *ScanWorker) Close() {
-	k.tables.close()
+	k.tables.Close()
 	k.columns.close()
 }
 
@@ -350,17 +330,17 @@ func (k *ScanWorker) Step() (more bool, err error) {
 		return false, err
 	}
 	defer k.scan.plan.store.genMu.RUnlock()
-	r := reader{gen: gen}
-	err = r.close(k.readStep(&r))
-	if errors.Is(err, errRemoved) {
-		err = errOvertaken
+	r := view.Reader{DB: gen.blocks}
+	err = r.Close(k.readStep(&r))
+	if errors.Is(err, view.ErrRemoved) {
+		err = view.ErrOvertaken
 	}
 	return k.at <= k.end || k.scan.taken.Load() < k.scan.Parts(), err
 }
 
-// readStep reads the blocks of one step. Unlike [reader.read], it decodes them all in one place. If each has
+// readStep reads the blocks of one step. Unlike [readBlocks], it decodes them all in one place. If each has
 // only one event, passing them around would take a sixth of the scan's time.
-func (k *ScanWorker) readStep(r *reader) error {
+func (k *ScanWorker) readStep(r *view.Reader) error {
 	var b layout.Block
 	k.cost = 0
 	var parsed uint64
@@ -379,12 +359,12 @@ func (k *ScanWorker) readStep(r *reader) error {
 				continue
 			}
 			// Events that are only trimmed are still in their blocks, so most trims do no harm.
-			if b.IsRewritten() && k.scan.plan.isOvertaken(r.gen, &b) {
-				return errRemoved
+			if b.IsRewritten() && k.scan.plan.isOvertaken(r.DB, &b) {
+				return view.ErrRemoved
 			}
 			parsed += b.Last() + 1 - b.First
 			k.visit(&b)
-			r.visits++
+			r.Visits++
 		}
 		if k.cost-asked < askBytes {
 			continue
@@ -413,18 +393,18 @@ func (k *ScanWorker) advance() bool {
 }
 
 // readBlock sets b to the block with the worker's next event, from a table if possible.
-func (k *ScanWorker) readBlock(r *reader, b *layout.Block) (err error) {
+func (k *ScanWorker) readBlock(r *view.Reader, b *layout.Block) (err error) {
 	var first uint64
 	if k.stretch.isIndexed {
 		first = k.stretch.candidates.blockOf(k.at)
 	}
-	if k.tables.find(b, cmp.Or(first, k.at), first != 0) {
+	if k.tables.Find(b, cmp.Or(first, k.at), first != 0) {
 		return nil
 	}
 	if first != 0 {
-		*b, err = r.blockAt(first)
+		*b, err = r.BlockAt(first)
 	} else {
-		*b, err = r.iterated(k.at)
+		*b, err = r.StoredBlock(k.at)
 	}
 	return err
 }
@@ -471,7 +451,7 @@ func (k *ScanWorker) nextStretch() bool {
 func (k *ScanWorker) includeErased() {
 	p, s := &k.scan.plan, &k.stretch
 	k.isErasedCounted = false
-	erased := p.horizon.erased.within(s.first, s.last)
+	erased := p.horizon.Erased.Within(s.first, s.last)
 	// Without the field index, visit comes across the erased events anyway.
 	if !s.isIndexed || len(erased) == 0 || !p.times.Overlaps(s.times) {
 		return
@@ -481,7 +461,7 @@ func (k *ScanWorker) includeErased() {
 	var selected candidates
 	for _, e := range erased {
 		// An erased event that retention has removed since is already part of Removed.
-		if p.hasTopic(e.Topic) && e.ID > p.horizon.of(e.Topic) {
+		if p.hasTopic(e.Topic) && e.ID > p.horizon.LastRemoved(e.Topic) {
 			selected = append(selected, candidate{id: e.ID})
 		}
 	}
@@ -498,7 +478,7 @@ func (k *ScanWorker) includeErased() {
 func (k *ScanWorker) visit(b *layout.Block) {
 	p, e := &k.scan.plan, &k.event
 	anyTopic := p.hasAllTopics()
-	erased := ErasedSet{events: p.horizon.erased.within(b.First, b.Last())}
+	erased := p.horizon.Erased.Part(b.First, b.Last())
 	k.blockFirst = b.First
 	last := min(b.Last(), k.stretch.last)
 	for id := k.at; id <= last; id = k.stretch.next(id + 1) {
@@ -510,7 +490,7 @@ func (k *ScanWorker) visit(b *layout.Block) {
 		switch {
 		// The event is removed, or has another topic. If the query has all topics, neither can be true beyond
 		// the last removed event, which saves the lookup.
-		case (!anyTopic || id <= p.horizon.last) && id <= k.lastSkipped(r.Topic()):
+		case (!anyTopic || id <= p.horizon.Last) && id <= k.lastSkipped(r.Topic()):
 		// This comes before the names, because a purge overwrites them. The count must not depend on whether
 		// this node has purged the event yet.
 		case erased.Has(id):
@@ -547,7 +527,7 @@ func (k *ScanWorker) lastSkipped(topic []byte) uint64 {
 	}
 	k.through = math.MaxUint64
 	if k.scan.plan.selectsTopic(topic) {
-		k.through = k.scan.plan.horizon.of(k.scan.plan.store.idOfTopic(topic))
+		k.through = k.scan.plan.horizon.LastRemoved(k.scan.plan.store.idOfTopic(topic))
 	}
 	if len(k.skipThrough) == manyTopics {
 		clear(k.skipThrough)
@@ -558,7 +538,7 @@ func (k *ScanWorker) lastSkipped(topic []byte) uint64 {
 
 // isOvertaken reports whether a rewritten block may have lost an event that the plan selects. An event that was
 // only removed or erased since the plan was made does no harm, as long as it has its record.
-func (p *plan) isOvertaken(gen *generation, b *layout.Block) bool {
+func (p *plan) isOvertaken(db *view.DB, b *layout.Block) bool {
 	now := p.store.currentHorizon()
 	if now == p.horizon {
 		return false
@@ -571,21 +551,58 @@ func (p *plan) isOvertaken(gen *generation, b *layout.Block) bool {
 			lastGap = id
 		// A purge leaves the topic and the timestamp.
 		case r.IsBlank() && p.times.Has(r.Instant()) && p.matchTopic(r):
-			if !p.horizon.erased.Has(id) && !p.isRemoved(id, r) {
+			if !p.horizon.Erased.Has(id) && !p.isRemoved(id, r) {
 				return true
 			}
 		}
 	}
-	return lastGap != 0 && gen.dropped.mayInclude(p, now, firstGap, lastGap)
+	return lastGap != 0 && db.MayLack(p.trimmable(now), p.horizon, firstGap, lastGap)
 }
 
 // trimmable yields the query's topics that may have removed events at a horizon.
-func (p *plan) trimmable(h *horizon) iter.Seq[uint32] {
+func (p *plan) trimmable(h *view.Horizon) iter.Seq[uint32] {
 	if !p.hasAllTopics() {
 		return slices.Values(p.topics)
 	}
 	return func(yield func(uint32) bool) {
-		for topic := 0; topic < len(h.removed) && yield(uint32(topic)); topic++ {
+		for topic := 0; topic < len(h.Removed) && yield(uint32(topic)); topic++ {
 		}
 	}
+}
+
+// passRun moves a worker past a run. It returns view.ErrRemoved if the run may have absorbed one of the scan's events.
+func (k *ScanWorker) passRun(r *view.Reader, b *layout.Block) error {
+	c, p := k.scan, &k.scan.plan
+	now, last := p.store.currentHorizon(), min(b.Last(), p.hi)
+	end := min(last, k.stretch.last)
+	if r.DB.MayLack(p.trimmable(now), p.horizon, k.at, end) {
+		return view.ErrRemoved
+	}
+	k.at = end + 1
+	k.cost += blockCost
+	r.Visits++
+	// Only the later parts know whether the scan wants the events that they have lost.
+	if r.DB.MayLack(p.trimmable(now), p.horizon, k.at, last) {
+		return nil
+	}
+	// A run can enclose millions of parts, which no worker needs to take. If another worker interferes, the next
+	// part leads here again.
+	if taken, part := c.taken.Load(), (last-c.origin())/c.partLength(); taken < part {
+		c.taken.CompareAndSwap(taken, part)
+	}
+	return nil
+}
+
+// cachedIDs is the number of ids up to which a scan uses the cache. Such a scan evicts little, and is
+// faster if it's repeated.
+const cachedIDs = 1 << 17
+
+// blockTables returns the tables with the blocks that begin from lo to hi.
+func (s *Store) blockTables(lo, hi uint64) ([]view.Table, error) {
+	gen, err := s.borrow()
+	if err != nil {
+		return nil, err
+	}
+	defer s.genMu.RUnlock()
+	return gen.blocks.Tables(lo, hi)
 }

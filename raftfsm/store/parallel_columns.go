@@ -207,7 +207,7 @@ func (k *ScanWorker) addBatch(f *indexFile) (last, erased uint64, err error) {
 	if err := k.keepTopics(); err != nil {
 		return 0, 0, err
 	}
-	erased = dropErased(b, k.scan.plan.horizon.erased.within(k.at, last))
+	erased = dropErased(b, k.scan.plan.horizon.Erased.Within(k.at, last))
 	if err := k.keepSource(); err != nil {
 		return 0, 0, err
 	}
@@ -285,7 +285,7 @@ func (k *ScanWorker) keepInTime(f *indexFile) error {
 // keepTopics removes the events of other topics, and the events that retention has removed.
 func (k *ScanWorker) keepTopics() error {
 	b, topics := &k.columns.batch, k.columns.readers[len(k.scan.fields)]
-	if k.scan.plan.hasAllTopics() && k.at > k.scan.plan.horizon.last {
+	if k.scan.plan.hasAllTopics() && k.at > k.scan.plan.horizon.Last {
 		return nil
 	}
 	codes, err := topics.Read(b.Offsets)

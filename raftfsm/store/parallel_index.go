@@ -7,6 +7,7 @@ import (
 	"math/bits"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 const (
@@ -47,7 +48,7 @@ func newBlockSearch(p *plan, rewrites uint64) *blockSearch {
 	case p.times != layout.Always:
 		x.walk = newTimeWalk(p.times)
 	// If some topics are kept for longer than others, most blocks may have no event left.
-	case p.lo <= p.horizon.last && p.mostEvents()+uint64(p.store.Topics()) < (p.hi-p.lo)/2:
+	case p.lo <= p.horizon.Last && p.mostEvents()+uint64(p.store.Topics()) < (p.hi-p.lo)/2:
 		x.walk = newTopicWalk(p, p.selectedTopics())
 	default:
 		return nil
@@ -68,7 +69,7 @@ func (p *plan) selectedTopics() []uint32 {
 }
 
 // findAll returns the blocks that may contain selected events, or nil for all blocks. It stops after about
-// limit entries. The caller must have a turn in [Store.searches], or notice a rewrite itself.
+// limit entries. The caller must have a turn in [view.Rewrites], or notice a rewrite itself.
 func (x *blockSearch) findAll(ctx context.Context, pace Pace, limit uint64) (*blockSet, error) {
 	p := x.plan
 	x.limit = limit
@@ -93,11 +94,10 @@ func (x *blockSearch) findAll(ctx context.Context, pace Pace, limit uint64) (*bl
 func (x *blockSearch) findQuickly(ctx context.Context, pace Pace, limit uint64) (*blockSet, error) {
 	s := x.plan.store
 	found, err := x.findAll(ctx, pace, limit)
-	if err != nil && !errors.Is(err, errOvertaken) {
+	if err != nil && !errors.Is(err, view.ErrOvertaken) {
 		return nil, err
 	}
-	// The order matters: see [Store.pauseSearches].
-	if s.rewriting.Load() || s.rewrites.Load() != x.rewrites || s.currentHorizon() != x.plan.horizon {
+	if s.rewrites.AnySince(x.rewrites) || s.currentHorizon() != x.plan.horizon {
 		return nil, nil
 	}
 	return found, nil
@@ -110,22 +110,22 @@ func (x *blockSearch) step() error {
 		return err
 	}
 	defer s.genMu.RUnlock()
-	r := reader{gen: gen}
-	for err == nil && !x.walk.isDone() && !r.isSpent() && x.walk.entries <= x.limit {
+	r := view.Reader{DB: gen.blocks}
+	for err == nil && !x.walk.isDone() && !r.IsSpent() && x.walk.entries <= x.limit {
 		err = x.advance(&r)
 	}
-	if err := r.close(err); err != nil {
+	if err := r.Close(err); err != nil {
 		return err
 	}
 	// Entries may be missing if a snapshot has replaced the index.
-	if s.rewrites.Load() != x.rewrites {
-		return errOvertaken
+	if s.rewrites.Count() != x.rewrites {
+		return view.ErrOvertaken
 	}
 	return nil
 }
 
 // advance reads one stride of the walk that is behind.
-func (x *blockSearch) advance(r *reader) error {
+func (x *blockSearch) advance(r *view.Reader) error {
 	if x.shortcut == nil || x.walk.entries < x.shortcut.entries {
 		return x.walk.advance(r, x.found.add)
 	}

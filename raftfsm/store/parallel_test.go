@@ -19,6 +19,7 @@ import (
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // idFold collects the ids of its events. It's full after every 1,000, to make steps end often.
@@ -29,7 +30,7 @@ func (f *idFold) Full() bool        { return len(f.ids)%1000 == 999 }
 
 func newScan(t *testing.T, s *Store, q oncelog.Query) *ParallelScan {
 	t.Helper()
-	scan, err := s.NewParallelScan(t.Context(), q, unpaced)
+	scan, err := s.NewParallelScan(t.Context(), q, view.Unpaced)
 	require.NoError(t, err)
 	return scan
 }
@@ -143,7 +144,7 @@ func TestParallelScanSeesOneState(t *testing.T) {
 		require.Equal(t, cut.Events, newScan(t, s, oncelog.Query{After: cut.Last - 1, Since: time.Unix(1<<32, 0)}).Removed)
 		require.Zero(t, newScan(t, s, oncelog.Query{After: cut.Last}).Removed)
 		require.Zero(t, newScan(t, s, oncelog.Query{Topics: []string{"large"}}).Removed)
-		_, err := s.NewParallelScan(t.Context(), oncelog.Query{Whole: 1}, unpaced)
+		_, err := s.NewParallelScan(t.Context(), oncelog.Query{Whole: 1}, view.Unpaced)
 		require.ErrorIs(t, err, oncelog.ErrTrimmed)
 	})
 	t.Run("blocks are shrunk", func(t *testing.T) {
@@ -152,7 +153,7 @@ func TestParallelScanSeesOneState(t *testing.T) {
 		all, small := newScan(t, s, oncelog.Query{}), newScan(t, s, oncelog.Query{Topics: []string{"small"}})
 		direct := withTables(t, newScan(t, s, oncelog.Query{}))
 		trim(t, s, "large", Keep{Events: 1})
-		require.Eventually(t, func() bool { return s.rewrites.Load() > 0 }, time.Minute, time.Millisecond)
+		require.Eventually(t, func() bool { return s.rewrites.Count() > 0 }, time.Minute, time.Millisecond)
 		_, err := scanIDs(all)
 		require.ErrorIs(t, err, oncelog.ErrUnavailable)
 		require.Equal(t, events/2, count(t, small))
@@ -277,30 +278,32 @@ func TestTableReader(t *testing.T) {
 	tables := withTables(t, newScan(t, s, oncelog.Query{})).tables
 	require.Len(t, tables, 1)
 
-	r := tableReader{store: s, tables: tables}
+	r := view.NewTableReader(tables)
 	for id := uint64(1); id <= events; {
 		var b layout.Block
-		found := r.find(&b, id, false)
+		found := r.Find(&b, id, false)
 		require.True(t, found && b.Has(id), "event %d", id)
-		id = b.Last() + 1 + id%(2*nearIDs)
+		id = b.Last() + 1 + id%(2*view.NearIDs)
 	}
-	r.close()
+	r.Close()
 
 	gone := newScan(t, s, oncelog.Query{})
-	gone.tables = []blockTable{{1, dir + "/gone.sst"}}
+	gone.tables = slices.Clone(tables)
+	gone.tables[0].Path = dir + "/gone.sst"
 	got, err := scanIDs(gone)
 	require.NoError(t, err)
 	require.Len(t, got, events)
 
 	// Damage in a copy shows that nothing wrong is read. The database's file is intact.
-	content, err := os.ReadFile(tables[0].path)
+	content, err := os.ReadFile(tables[0].Path)
 	require.NoError(t, err)
 	for _, at := range []int{100, len(content) / 2, len(content) - 2000, len(content) - 500, len(content) - 20} {
 		damaged := slices.Clone(content)
 		clear(damaged[at : at+16])
 		scan := newScan(t, s, oncelog.Query{})
-		scan.tables = []blockTable{{1, dir + "/damaged.sst"}}
-		require.NoError(t, os.WriteFile(scan.tables[0].path, damaged, 0o600))
+		scan.tables = slices.Clone(tables)
+		scan.tables[0].Path = dir + "/damaged.sst"
+		require.NoError(t, os.WriteFile(scan.tables[0].Path, damaged, 0o600))
 		again, err := scanIDs(scan)
 		require.NoError(t, err)
 		require.True(t, slices.Equal(got, again), "damage at byte %d", at)

@@ -22,6 +22,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/offheap"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // formatVersion is the newest on-disk format of Pebble v2.1. Followers receive the files unchanged,
@@ -84,7 +85,7 @@ func (s *Store) writableOptions(gen *generation) *pebble.Options {
 	o.CompactionConcurrencyRange = func() (int, int) { return 1, 2 }
 	o.EventListener = &pebble.EventListener{
 		BackgroundError: s.noteBackgroundError,
-		DataCorruption:  func(i pebble.DataCorruptionInfo) { s.fail(corruption(i)) },
+		DataCorruption:  func(i pebble.DataCorruptionInfo) { s.fail(view.Corruption(i)) },
 		FlushEnd:        func(pebble.FlushInfo) { gen.noteFlush() },
 		// CompactionEnd would be too early: Pebble calls it before it shows the new tables.
 		TableDeleted: func(pebble.TableDeleteInfo) { gen.files.NoteChange() },
@@ -122,7 +123,7 @@ func (s *Store) writableOptions(gen *generation) *pebble.Options {
 // repeats that flush, and its waiters keep waiting.
 func (s *Store) noteBackgroundError(err error) {
 	if !errors.Is(err, pebble.ErrCancelledCompaction) {
-		s.fail(readError(err))
+		s.fail(view.ReadError(err))
 	}
 }
 
@@ -168,7 +169,7 @@ func (s *Store) readOnlyOptions() *pebble.Options {
 		Logger:           pebbleLogger{s},
 		EventListener: &pebble.EventListener{
 			BackgroundError: func(err error) { s.log.Warn("pebble", "error", err) },
-			DataCorruption:  func(i pebble.DataCorruptionInfo) { s.log.Warn("pebble", "error", corruption(i)) },
+			DataCorruption:  func(i pebble.DataCorruptionInfo) { s.log.Warn("pebble", "error", view.Corruption(i)) },
 		},
 		Filters: map[string]pebble.FilterPolicy{bloomFilter().Name(): bloomFilter()},
 	}
@@ -205,22 +206,6 @@ func (s *Store) closeLate(db *pebble.DB) {
 	}
 }
 
-// corruption returns Pebble's report of a corrupted file as an error.
-func corruption(i pebble.DataCorruptionInfo) error {
-	return fmt.Errorf("%s: %w: %w", i.Path, oncelog.ErrCorrupt, i.Details)
-}
-
-// readError returns err. If Pebble reports corrupted data, the error matches [oncelog.ErrCorrupt].
-func readError(err error) error {
-	if i := pebble.ExtractDataCorruptionInfo(err); i != nil {
-		return corruption(*i)
-	}
-	if pebble.IsCorruptionError(err) {
-		return fmt.Errorf("%w: %w", oncelog.ErrCorrupt, err)
-	}
-	return err
-}
-
 // pebbleLogger logs Pebble's messages.
 type pebbleLogger struct{ store *Store }
 
@@ -247,7 +232,7 @@ func (l pebbleLogger) Fatalf(format string, args ...any) {
 
 // closeDB closes a database that was open for writing.
 func (s *Store) closeDB(db *pebble.DB) error {
-	return s.finish(func() error { return readError(db.Close()) })
+	return s.finish(func() error { return view.ReadError(db.Close()) })
 }
 
 // iterate calls read with a new iterator and closes the iterator. If the iterator has an error,
@@ -256,14 +241,14 @@ func iterate[T any](db pebble.Reader, o *pebble.IterOptions, read func(*pebble.I
 	var none T
 	it, err := db.NewIter(o)
 	if err != nil {
-		return none, readError(err)
+		return none, view.ReadError(err)
 	}
 	value, err := read(it)
 	if err := errors.Join(it.Error(), it.Close()); err != nil {
-		return none, readError(err)
+		return none, view.ReadError(err)
 	}
 	if err != nil {
-		return none, readError(err)
+		return none, view.ReadError(err)
 	}
 	return value, nil
 }
@@ -274,22 +259,17 @@ type generation struct {
 	number uint64
 	dir    string
 	db     *pebble.DB
-	newest newestBlocks
+	// blocks is what readers get of db, and owner keeps it up to date.
+	blocks *view.DB
+	owner  view.Owner
 	rows   rowFilter
 	files  *dedup.Files
 	// flushed receives a signal after each flush.
 	flushed chan struct{}
-	// floor is the id of the first event that the database still has in a block. All earlier blocks
-	// were deleted, or are being deleted.
-	floor atomic.Uint64
 	// cleanedFloor is the floor of the last complete call of cleanIndexes. Only that function uses it.
 	cleanedFloor uint64
 	// joined has the spans that [Store.joinSpans] has chosen, in order.
 	joined atomic.Pointer[[]layout.IdRange]
-	// dropped describes what the remaining blocks have lost.
-	dropped droppedEvents
-	// visits is the sum of [reader.visits]. It lets tests check the cost of a read without a clock.
-	visits atomic.Int64
 	// trimmed receives a signal when events were removed or erased.
 	trimmed chan struct{}
 	// erasChanged receives a signal when an era has ended or was dropped.
@@ -339,8 +319,8 @@ func (s *Store) openGeneration(number uint64, durable RaftPosition) (*generation
 		return nil, summary{}, err
 	}
 	gen.refs.Store(1)
-	gen.floor.Store(sum.floor)
-	gen.dropped.reset(sum.horizon)
+	gen.blocks, gen.owner = view.NewDB(gen.db, s.fs, dir, sum.horizon)
+	gen.owner.SetFloor(sum.floor)
 	return gen, sum, nil
 }
 
@@ -351,7 +331,7 @@ func (g *generation) close() error {
 	g.compactions.Wait()
 	g.rows.Free()
 	g.files.CloseAll()
-	return readError(g.db.Close())
+	return view.ReadError(g.db.Close())
 }
 
 // inspect reads the summary of a database without changing it.

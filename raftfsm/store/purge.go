@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // A purge removes what is left of erased events from the store's files:
@@ -254,7 +255,7 @@ type purge struct {
 	// listTables takes time for each table of the store, even with a range of keys. Tests count its calls.
 	listTables func(...pebble.SSTablesOption) ([][]pebble.SSTableInfo, error)
 	// horizon includes the purge's requests, which are those up to the log index through.
-	horizon *horizon
+	horizon *view.Horizon
 	through uint64
 	// ids contains the events to purge, in order. All events up to expired are examined too.
 	ids     []uint64
@@ -263,7 +264,7 @@ type purge struct {
 	rows []pebble.KeyRange
 }
 
-func (s *Store) newPurge(gen *generation, h *horizon) *purge {
+func (s *Store) newPurge(gen *generation, h *view.Horizon) *purge {
 	return &purge{store: s, gen: gen, listTables: gen.db.SSTables, horizon: h}
 }
 
@@ -282,7 +283,7 @@ func (p *purge) readQueue(last, newest uint64) error {
 			case id == purgeRequest:
 				p.through = index
 			case id == purgeExpired:
-				p.expired = p.horizon.last
+				p.expired = p.horizon.Last
 			case id == purgeRows:
 				prefixes = append(prefixes, string(it.Key()[purgeKeyLen:]))
 			case id <= newest:
@@ -303,7 +304,7 @@ func (p *purge) readQueue(last, newest uint64) error {
 
 // next returns the first event to examine whose id is at least from, or 0. It skips deleted blocks.
 func (p *purge) next(from uint64) uint64 {
-	from = max(from, p.gen.floor.Load(), 1)
+	from = max(from, p.gen.blocks.Floor(), 1)
 	if from <= p.expired {
 		return from
 	}
@@ -353,11 +354,11 @@ func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err 
 		return nil, 0, err
 	}
 	replaced := newTableTally(levels)
-	r := reader{gen: p.gen}
-	defer func() { err = r.close(err) }()
+	r := view.Reader{DB: p.gen.blocks}
+	defer func() { err = r.Close(err) }()
 	limit := int(p.store.opts.MemTableBytes / 2)
 	for size, span := 0, uint64(0); id != 0 && size < limit; id = p.next(end) {
-		b, err := r.iterated(id)
+		b, err := r.StoredBlock(id)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -381,7 +382,7 @@ func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err 
 		if needsMoreTables && len(ranges) > 0 && replaced.bytes > p.store.opts.rewriteBytes {
 			break
 		}
-		if err := p.blank(b, r.it); err != nil {
+		if err := p.blank(b, r.It); err != nil {
 			return nil, 0, err
 		}
 		// A block that is already blank is merged too, because a crash may have come in between.
@@ -426,13 +427,12 @@ func (t *tableTally) add(keys pebble.KeyRange) (hasAdded bool) {
 // blank overwrites the erased and the removed events of the block at the iterator's position. The
 // commit that erased or removed them came earlier, so it reaches the disk no later than the block.
 func (p *purge) blank(old layout.Block, it *pebble.Iterator) error {
-	view := plan{store: p.store, horizon: p.horizon}
-	erased := ErasedSet{events: p.horizon.erased.within(old.First, old.Last())}
+	erased := view.ErasedSet{Events: p.horizon.Erased.Within(old.First, old.Last())}
 	records, changed := make([]layout.Record, old.Len()), false
 	for i, r := range old.Events() {
 		id := old.First + uint64(i)
 		records[i] = r
-		if !r.IsBlank() && (erased.Has(id) || view.isRemoved(id, r)) {
+		if !r.IsBlank() && (erased.Has(id) || p.horizon.HasRemoved(id, r, p.store.idOfTopic)) {
 			records[i] = r.Blank()
 			changed = true
 		}

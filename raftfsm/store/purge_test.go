@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -19,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // erase applies an erasure as the next log entry, and returns its index.
@@ -336,7 +338,7 @@ func TestVerifyFindsAnEventThatWasOverwritten(t *testing.T) {
 	s := openStore(t, vfs.NewMem())
 	fillRandom(t, s, 1, "a")
 	awaitPurged(t, s, erase(t, s, false, 2))
-	require.NoError(t, s.gen.db.Delete(ErasedEvent{ID: 2}.key(), pebble.NoSync))
+	require.NoError(t, s.gen.db.Delete(binary.BigEndian.AppendUint64([]byte{kindErased}, 2), pebble.NoSync))
 	_, err := verifyDatabase(s.gen.db, false)
 	require.ErrorIs(t, err, oncelog.ErrCorrupt)
 	require.ErrorContains(t, err, "event 2 is overwritten, but wasn't erased")
@@ -529,9 +531,9 @@ func TestAStepOfAPurgeEndsBetweenTwoSpans(t *testing.T) {
 
 // A search asks for each event of the log whether it's erased.
 func BenchmarkErasedSetHas(b *testing.B) {
-	var set ErasedSet
+	var set view.ErasedSet
 	for i := range uint64(200_000) {
-		set.events = append(set.events, ErasedEvent{ID: 1000 * i})
+		set.Events = append(set.Events, ErasedEvent{ID: 1000 * i})
 	}
 	for id := uint64(0); b.Loop(); id++ {
 		set.Has(id % 200_000_000)

@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 var allOrders = []oncelog.Order{oncelog.ByID, oncelog.ByIDDescending, oncelog.ByTime, oncelog.ByTimeDescending}
@@ -49,9 +50,9 @@ func fillLone(t testing.TB, s *Store, events int) {
 
 // visitsOf returns how many index entries and blocks a read visits.
 func visitsOf(s *Store, read func()) int {
-	before := s.gen.visits.Load()
+	before := s.gen.blocks.Visits()
 	read()
-	return int(s.gen.visits.Load() - before)
+	return int(s.gen.blocks.Visits() - before)
 }
 
 // pagedIDs returns the ids of all events that a query selects, with a new query for each page.
@@ -76,7 +77,7 @@ func pagedIDs(t testing.TB, s *Store, q oncelog.Query) []uint64 {
 
 // totalIDs returns the ids of the events in a total.
 func totalIDs(t testing.TB, s *Store, q oncelog.Query) []uint64 {
-	scan, err := s.NewParallelScan(t.Context(), q, unpaced)
+	scan, err := s.NewParallelScan(t.Context(), q, view.Unpaced)
 	require.NoError(t, err)
 	found, err := scanIDs(scan)
 	require.NoError(t, err)
@@ -148,7 +149,7 @@ func TestTheCostOfReadsDoesNotGrowWithTheLog(t *testing.T) {
 					require.ErrorIs(t, err, context.Canceled)
 				}
 			})
-			require.Less(t, visits, 2*stepEntries+manyBlocks)
+			require.Less(t, visits, 2*view.StepEntries+manyBlocks)
 		})
 	}
 }
@@ -199,7 +200,9 @@ func TestATrimOfOldBlocksLeavesATotalOfRecentOnesAlone(t *testing.T) {
 			trims, err := s.PlanTrims(t.Context(), 10, func(string) Keep { return Keep{From: id} })
 			require.NoError(t, err)
 			apply(t, s, s.Applied().Index+1, entry{trims: trims})
-			isDeleted := func() bool { return errors.Is(s.gen.visitBlock(id-1000, func(layout.Block) {}), errRemoved) }
+			isDeleted := func() bool {
+				return errors.Is(s.gen.blocks.VisitBlock(id-1000, func(layout.Block) {}), view.ErrRemoved)
+			}
 			require.Eventually(t, isDeleted, time.Minute, time.Millisecond)
 		}
 		scan, err := s.NewParallelScan(t.Context(), q, func(_ context.Context, step func() error) error {
@@ -231,7 +234,7 @@ func listWhile(t *testing.T, s *Store, q oncelog.Query, change func()) (found []
 func TestATrimBeforeAListReachesItsSpanIsNoGap(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	const from = 2 * stepEntries
+	const from = 2 * view.StepEntries
 	for _, topics := range [][]string{nil, {"most"}} {
 		s := openStore(t, vfs.NewMem())
 		s.stopBackground()
@@ -246,7 +249,7 @@ func TestATrimBeforeAListReachesItsSpanIsNoGap(t *testing.T) {
 func TestAListKeepsItsWalkAcrossErasures(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	const from = 3 * stepEntries
+	const from = 3 * view.StepEntries
 	s := openStore(t, vfs.NewMem())
 	s.stopBackground()
 	fillLone(t, s, 2*from)
@@ -268,10 +271,10 @@ func TestAListNoticesARewriteBetweenTwoStrides(t *testing.T) {
 	fillLone(t, s, last)
 	p, err := s.planQuery(oncelog.Query{Since: loneTime(from)}, nil)
 	require.NoError(t, err)
-	r := reader{gen: s.gen}
-	require.NoError(t, r.read(p.scan, func(layout.Block) bool { return r.visits > firstStride }))
+	r := view.Reader{DB: s.gen.blocks}
+	require.NoError(t, readBlocks(&r, p.scan, func(layout.Block) bool { return r.Visits > firstStride }))
 
-	resume, err := s.pauseSearches(t.Context())
+	resume, err := s.rewrites.Begin(t.Context())
 	require.NoError(t, err)
 	key, value, at := make([]byte, layout.TimeKeyLen), make([]byte, layout.TimeValueLen), layout.InstantOf(loneTime(from))
 	layout.TimeEntry{Span: layout.Span{Least: at, Greatest: at}, First: moved}.Put(key, value)
@@ -280,7 +283,7 @@ func TestAListNoticesARewriteBetweenTwoStrides(t *testing.T) {
 	resume()
 
 	isFound := false
-	require.NoError(t, (&reader{gen: s.gen}).read(p.scan, func(b layout.Block) bool {
+	require.NoError(t, readBlocks(&view.Reader{DB: s.gen.blocks}, p.scan, func(b layout.Block) bool {
 		isFound = b.Has(moved)
 		return isFound
 	}))

@@ -1,6 +1,9 @@
 package store
 
-import "github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+import (
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
+)
 
 // Retention can't delete the blocks between the events of a topic that it keeps for longer than the others. With
 // one topic that stays forever, nearly all blocks of an old log have no event left.
@@ -15,7 +18,7 @@ const topicsPerBlock = 128
 // gapSkipper is the part of a scan of all topics that skips the blocks whose events are all removed.
 type gapSkipper struct {
 	store   *Store
-	horizon *horizon
+	horizon *view.Horizon
 	// idle counts the blocks since the last one with an event. A jump isn't worth it below patience.
 	idle, patience int
 }
@@ -23,9 +26,8 @@ type gapSkipper struct {
 // note records a block that the scan has read.
 func (g *gapSkipper) note(b *layout.Block) {
 	g.idle++
-	view := plan{store: g.store, horizon: g.horizon}
 	for i, r := range b.Events() {
-		if !view.isRemoved(b.First+uint64(i), r) {
+		if !g.horizon.HasRemoved(b.First+uint64(i), r, g.store.idOfTopic) {
 			g.idle = 0
 			return
 		}
@@ -33,7 +35,7 @@ func (g *gapSkipper) note(b *layout.Block) {
 }
 
 // find is the index of a scan.
-func (g *gapSkipper) find(r *reader, sc *blockScan) error {
+func (g *gapSkipper) find(r *view.Reader, sc *blockScan) error {
 	if g.idle < max(g.patience, fewBlocks) {
 		return everyBlock(r, sc)
 	}

@@ -5,12 +5,11 @@ import (
 	"iter"
 	"math"
 	"slices"
-	"strings"
-	"sync"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // plan is a query together with the scan that finds its blocks.
@@ -32,7 +31,7 @@ type plan struct {
 	event  *eval.Event
 	// store and horizon determine which events are removed or erased.
 	store   *Store
-	horizon *horizon
+	horizon *view.Horizon
 	// reached is the last event that was examined, in the direction of the query, or 0.
 	reached uint64
 	// hasEntered means that the query has examined a block with a timestamp in times.
@@ -42,7 +41,7 @@ type plan struct {
 // planQuery fixes the last id that the query may return, and chooses the index that has to read the
 // least. It returns an [*oncelog.TrimmedError] if events that the query selects are missing, but
 // were still there at the horizon accepted; see checkGap.
-func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (p plan, err error) {
+func (s *Store) planQuery(q oncelog.Query, accepted *view.Horizon) (p plan, err error) {
 	p = plan{Query: q, times: timesOf(&q), store: s}
 	if q.IsFiltered() {
 		if p.filter, err = eval.NewFilter(q.Where, q.Search); err != nil {
@@ -51,7 +50,7 @@ func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (p plan, err error
 		p.event = new(eval.Event)
 	}
 	s.stateMu.RLock()
-	p.lo = s.horizon.first
+	p.lo = s.horizon.First
 	p.hi = s.applied.Unique
 	p.horizon = s.horizon
 	// This uses the same lock as hi, so that events of a new topic aren't missed.
@@ -81,7 +80,7 @@ func (s *Store) planQuery(q oncelog.Query, accepted *horizon) (p plan, err error
 	}
 	p.scan = newBlockScan(p.lo, p.hi, q.Order == oncelog.ByIDDescending)
 	p.scan.long = p.isSearch()
-	if p.open && p.lo <= p.horizon.last {
+	if p.open && p.lo <= p.horizon.Last {
 		p.scan.gaps = &gapSkipper{store: s, horizon: p.horizon}
 	}
 	switch {
@@ -160,7 +159,7 @@ func (s *Store) selectTopics(q oncelog.Query) []uint32 {
 		slices.Sort(ids)
 		ids = slices.Compact(ids)
 	case q.Allowed != nil:
-		ids = s.allowed.find(q.Allowed, s.topics)
+		ids = s.allowed.Find(q.Allowed, s.topics)
 	// A dedup key begins with the topic, so the event_id has to be looked up in each of them.
 	case q.EventID != "":
 		for id := range s.topics {
@@ -187,7 +186,7 @@ func (p *plan) match(id uint64, r layout.Record) bool {
 	if !p.matchNames(r) || !p.matchTopic(r) || !p.times.Has(r.Instant()) || p.isRemoved(id, r) {
 		return false
 	}
-	if p.horizon.erased.Has(id) || r.IsBlank() { // it can be blank if the horizon is out of date
+	if p.horizon.Erased.Has(id) || r.IsBlank() { // it can be blank if the horizon is out of date
 		return false
 	}
 	if p.filter == nil {
@@ -266,53 +265,6 @@ func (s *Store) findIDs(topics []uint32, eventID string) ([]uint64, error) {
 	return ids, nil
 }
 
-const (
-	// manyTopics is the maximum number of topics, selected by patterns, for which a query uses the
-	// topic index. With more topics, it's faster to read all events and skip the others.
-	manyTopics = 1000
-	// keptPatterns is how many different lists of patterns are remembered, and keptTopics how many
-	// topics for all of them, which takes 16 MiB.
-	keptPatterns = 1000
-	keptTopics   = 4 << 20
-)
-
-// allowedTopics remembers which topics match a reader's patterns. So each topic is compared with
-// the patterns once, and not in each query.
-type allowedTopics struct {
-	// mu guards the other fields. byPatterns maps a query's joined patterns to their topics. kept
-	// is the number of topics in it.
-	mu         sync.Mutex
-	byPatterns map[string]*patternTopics
-	kept       int
-}
-
-type patternTopics struct {
-	// seen is how many topics have been compared. Topics are never removed.
-	seen int
-	ids  []uint32
-}
-
-// find returns the ids of the topics that the patterns select, in ascending order.
-func (a *allowedTopics) find(patterns oncelog.TopicPatterns, topics []layout.Topic) []uint32 {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	key := strings.Join(patterns, "\x00")
-	known := a.byPatterns[key]
-	if known == nil {
-		if a.byPatterns == nil || len(a.byPatterns) >= keptPatterns || a.kept >= keptTopics {
-			a.byPatterns = make(map[string]*patternTopics)
-			a.kept = 0
-		}
-		known = new(patternTopics)
-		a.byPatterns[key] = known
-	}
-	before := len(known.ids)
-	for ; known.seen < len(topics); known.seen++ {
-		if patterns.Match(topics[known.seen].Name) {
-			known.ids = append(known.ids, uint32(known.seen))
-		}
-	}
-	a.kept += len(known.ids) - before
-	// Queries share this array, so a caller's append must not be able to write into it.
-	return known.ids[:len(known.ids):len(known.ids)]
-}
+// manyTopics is the maximum number of topics, selected by patterns, for which a query uses the topic index. With
+// more topics, it's faster to read all events and skip the others.
+const manyTopics = 1000

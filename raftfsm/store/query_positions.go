@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // PayloadsAt calls visit with the payload of the event at each of some ascending positions. It leaves out events that
@@ -30,7 +31,7 @@ func (s *Store) PayloadsAt(ctx context.Context, ids []uint64, visit func(id uint
 
 // liveInFirstBlock copies the live events among ids from the block with the first id. It covers the ids up to last.
 func (s *Store) liveInFirstBlock(ids []uint64) (found []layout.Found, last uint64, err error) {
-	if first := s.currentHorizon().first; ids[0] < first {
+	if first := s.currentHorizon().First; ids[0] < first {
 		return nil, first - 1, nil
 	}
 	gen, err := s.borrow()
@@ -38,21 +39,21 @@ func (s *Store) liveInFirstBlock(ids []uint64) (found []layout.Found, last uint6
 		return nil, 0, err
 	}
 	defer s.genMu.RUnlock()
-	err = gen.visitBlock(ids[0], func(b layout.Block) {
+	err = gen.blocks.VisitBlock(ids[0], func(b layout.Block) {
 		// The horizon is newer than the block, so it knows of each record that a purge has overwritten.
 		p := plan{store: s, horizon: s.currentHorizon()}
 		last = b.Last()
 		end, _ := slices.BinarySearch(ids, last+1)
 		for _, id := range ids[:end] {
 			f := b.At(int(id - b.First))
-			if len(f.Record) == 0 || p.horizon.erased.Has(id) || p.isRemoved(id, f.Record) {
+			if len(f.Record) == 0 || p.horizon.Erased.Has(id) || p.isRemoved(id, f.Record) {
 				continue
 			}
 			f.Record = slices.Clone(f.Record)
 			found = append(found, f)
 		}
 	})
-	if errors.Is(err, errRemoved) {
+	if errors.Is(err, view.ErrRemoved) {
 		return nil, ids[0], nil
 	}
 	return found, last, err

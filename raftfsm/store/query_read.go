@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // LastID returns the id of the newest event that readers can see.
@@ -42,7 +43,7 @@ func (s *Store) LastID() uint64 {
 // Sorting by time takes long if the timestamps aren't sorted at all. Only two such queries run at
 // the same time, and others wait. They also wait while retention rewrites blocks.
 func (s *Store) Events(ctx context.Context, q oncelog.Query) iter.Seq2[oncelog.Record, error] {
-	return s.PacedEvents(ctx, q, unpaced)
+	return s.PacedEvents(ctx, q, view.Unpaced)
 }
 
 // PacedEvents is like [Store.Events], but a query that reads far more than it returns does that in steps
@@ -69,7 +70,7 @@ func (s *Store) PacedEvents(ctx context.Context, q oncelog.Query, pace Pace) ite
 func (s *Store) Read(
 	ctx context.Context, q oncelog.Query, isOver func() bool, visit func(oncelog.Record) (more bool),
 ) (reached uint64, err error) {
-	return s.read(ctx, q, unpaced, isOver, visit)
+	return s.read(ctx, q, view.Unpaced, isOver, visit)
 }
 
 func (s *Store) read(
@@ -92,11 +93,11 @@ func (s *Store) read(
 			continue
 		}
 		// The first chunk doesn't wait, so a reader that is up to date never queues behind scans.
-		readErr := pace.stepIf(ctx, c.isSparse, func() (err error) {
+		readErr := stepIf(ctx, pace, c.isSparse, func() (err error) {
 			c = &chunk{plan: &p, limit: left, lookups: p.scan.values.lookups}
 			return s.readChunk(c)
 		})
-		if errors.Is(readErr, errRemoved) || p.horizon != s.currentHorizon() {
+		if errors.Is(readErr, view.ErrRemoved) || p.horizon != s.currentHorizon() {
 			// Some blocks may already have lost their events. Or a descending scan continued below
 			// lo, and reached a block that was deleted after the scan had found it in an index.
 			p, err = p.renew(readErr == nil && len(c.found) == 0)
@@ -189,9 +190,9 @@ func (s *Store) readChunk(c *chunk) error {
 		return err
 	}
 	defer s.genMu.RUnlock()
-	r := reader{gen: gen}
-	err = r.read(c.plan.scan, c.visit)
-	c.isSparse = c.isSparse || r.isSpent()
+	r := view.Reader{DB: gen.blocks}
+	err = readBlocks(&r, c.plan.scan, c.visit)
+	c.isSparse = c.isSparse || r.IsSpent()
 	return err
 }
 

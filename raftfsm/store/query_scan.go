@@ -7,16 +7,33 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // scan finds the blocks that a query needs, in the query's order.
 type scan interface {
 	// next returns the next block, or a block without ids at the end. If the reader is spent, such a
 	// block may only mean the end of the step.
-	next(r *reader) (layout.Block, error)
+	next(r *view.Reader) (layout.Block, error)
+}
+
+// readBlocks calls visit with the next blocks of a scan until visit returns true or the reader is spent. The next
+// reader continues after that block. A block is valid until visit returns.
+func readBlocks(r *view.Reader, blocks scan, visit func(layout.Block) (enough bool)) (err error) {
+	defer func() { err = r.Close(err) }()
+	for {
+		b, err := blocks.next(r)
+		r.Visits++
+		if err != nil || b.IDs == 0 || visit(b) || r.IsSpent() {
+			return err
+		}
+	}
 }
 
 const (
+	// fewNewest is the maximum number of the newest blocks that a query searches for its topics. With more, the
+	// topic index is faster.
+	fewNewest = 16
 	// fewBlocks is how many blocks a scan first gets from its index. Most queries need only one.
 	fewBlocks = 4
 	// manyBlocks is the maximum number of blocks that a scan gets from its index at a time.
@@ -57,7 +74,7 @@ type blockScan struct {
 	// values takes the place of index wherever the field index knows the candidates.
 	values indexCursor
 	// index calls add for the next blocks.
-	index func(r *reader, sc *blockScan) error
+	index func(r *view.Reader, sc *blockScan) error
 	// ahead contains an event of each of the next blocks, in the scan's order. maxAhead limits its
 	// length. If firsts is set, they are the first events of their blocks.
 	ahead    []uint64
@@ -90,21 +107,21 @@ func (sc *blockScan) restrictTo(ids []uint64) {
 			sc.add(id)
 		}
 	}
-	sc.index = func(*reader, *blockScan) error { return nil }
+	sc.index = func(*view.Reader, *blockScan) error { return nil }
 }
 
-func (sc *blockScan) next(r *reader) (b layout.Block, err error) {
+func (sc *blockScan) next(r *view.Reader) (b layout.Block, err error) {
 	from := sc.at
 	sc.at = sc.values.skip(sc.at, sc.lo, sc.hi, sc.descending)
 	// If the field index knows where the candidate's block begins, a Get saves the seek.
 	switch first := sc.values.current.candidates.blockOf(sc.at); {
 	case sc.at < sc.lo || sc.at > sc.hi:
 	case first != 0:
-		b, err = r.blockAt(first)
+		b, err = r.BlockAt(first)
 	case sc.at != from || sc.values.current.isIndexed:
 		// A skip can end in the middle of a block, which index would miss. So that block is read even
 		// where the field index ends.
-		b, err = r.block(sc.at)
+		b, err = r.Block(sc.at)
 	default:
 		b, err = sc.nextOfIndex(r)
 	}
@@ -133,7 +150,7 @@ func (sc *blockScan) next(r *reader) (b layout.Block, err error) {
 }
 
 // nextOfIndex returns the first block of ahead, which it refills if necessary.
-func (sc *blockScan) nextOfIndex(r *reader) (layout.Block, error) {
+func (sc *blockScan) nextOfIndex(r *view.Reader) (layout.Block, error) {
 	if len(sc.ahead) == 0 {
 		if sc.begun {
 			sc.maxAhead = min(2*sc.maxAhead, manyBlocks)
@@ -144,10 +161,10 @@ func (sc *blockScan) nextOfIndex(r *reader) (layout.Block, error) {
 	}
 	// A Get needs the block's first id. It's cheaper than a seek, but a long scan reaches a nearby block
 	// faster still by stepping its iterator.
-	if distance := max(sc.at, sc.ahead[0]) - min(sc.at, sc.ahead[0]); sc.firsts && (!sc.long || distance >= nearIDs) {
-		return r.nextBlock(sc.ahead[0])
+	if distance := max(sc.at, sc.ahead[0]) - min(sc.at, sc.ahead[0]); sc.firsts && (!sc.long || distance >= view.NearIDs) {
+		return r.NextBlock(sc.ahead[0])
 	}
-	return r.block(sc.ahead[0])
+	return r.Block(sc.ahead[0])
 }
 
 // compare sorts ids in the scan's order.
@@ -171,6 +188,24 @@ func (sc *blockScan) add(id uint64) (more bool) {
 	return true
 }
 
+// addNewest adds the next blocks to a scan if they are among the newest, and reports whether it has
+// done so.
+func (sc *blockScan) addNewest(db *view.DB) bool {
+	// The extra block shows whether the scan is more than fewNewest blocks behind.
+	blocks := db.NewestFrom(sc.at, fewNewest+1)
+	if sc.descending && !sc.begun { // this block usually has the newest event of the topics
+		blocks = blocks[:min(len(blocks), 1)]
+	}
+	// The list only looks forward, so it's of no use to a descending scan after its first block.
+	if len(blocks) == 0 || len(blocks) > fewNewest || sc.descending && sc.begun {
+		return false
+	}
+	for _, b := range blocks {
+		sc.add(b.First)
+	}
+	return true
+}
+
 // stopAt moves the fence to a nearer block. It drops the next blocks from there on, because others may be
 // missing between them.
 func (sc *blockScan) stopAt(first uint64) {
@@ -185,7 +220,7 @@ func (sc *blockScan) isFencedOff(first uint64) bool {
 }
 
 // keptBlocks is the index of a scan that reads all blocks with events that retention has kept.
-func keptBlocks(r *reader, sc *blockScan) error {
+func keptBlocks(r *view.Reader, sc *blockScan) error {
 	if sc.gaps == nil {
 		return everyBlock(r, sc)
 	}
@@ -194,7 +229,7 @@ func keptBlocks(r *reader, sc *blockScan) error {
 
 // everyBlock is the index of a scan that reads all blocks. The ids of consecutive blocks have no
 // gaps: a gap means that data is corrupted.
-func everyBlock(_ *reader, sc *blockScan) error {
+func everyBlock(_ *view.Reader, sc *blockScan) error {
 	// A scan may start in the middle of a block, and a descending one enters each block at its end.
 	sc.firsts = sc.begun && !sc.descending
 	sc.add(sc.at)
@@ -206,17 +241,17 @@ type topicIndex struct {
 	topics []uint32
 	times  layout.Span
 	// horizon tells where the topics' events begin.
-	horizon *horizon
+	horizon *view.Horizon
 }
 
 // find is the index of a scan. If it sets the scan's fence, finding no block doesn't mean that there is none.
-func (x topicIndex) find(r *reader, sc *blockScan) error {
+func (x topicIndex) find(r *view.Reader, sc *blockScan) error {
 	sc.firsts = true
 	sc.fence = 0
 	// A reader that is nearly up to date has only a few blocks left. Looking through them in memory is faster
 	// than opening the index.
 	if x.times == layout.Always {
-		added := r.addNewest(sc)
+		added := sc.addNewest(r.DB)
 		if added {
 			return nil
 		}
@@ -234,8 +269,8 @@ func (x topicIndex) find(r *reader, sc *blockScan) error {
 }
 
 // findEach adds the next blocks of each topic.
-func (x topicIndex) findEach(r *reader, sc *blockScan) error {
-	it, err := r.over(kindTopic)
+func (x topicIndex) findEach(r *view.Reader, sc *blockScan) error {
+	it, err := r.Over(kindTopic)
 	if err != nil {
 		return err
 	}
@@ -249,10 +284,10 @@ func (x topicIndex) findEach(r *reader, sc *blockScan) error {
 }
 
 // findOne finds the blocks of one topic.
-func (x topicIndex) findOne(r *reader, it *pebble.Iterator, topic uint32, sc *blockScan) error {
-	floor := r.gen.floor.Load() // the blocks below it were deleted, but may still have entries
+func (x topicIndex) findOne(r *view.Reader, it *pebble.Iterator, topic uint32, sc *blockScan) error {
+	floor := r.DB.Floor() // the blocks below it were deleted, but may still have entries
 	// The bounds leave out the entries of removed events. Even deleted ones take time until they are compacted.
-	it.SetBounds(layout.TopicKey(topic, x.horizon.of(topic)+1), layout.TopicKey(topic+1, 0))
+	it.SetBounds(layout.TopicKey(topic, x.horizon.LastRemoved(topic)+1), layout.TopicKey(topic+1, 0))
 	ok, step := false, it.Next
 	if sc.descending {
 		ok = it.SeekLT(layout.TopicKey(topic, sc.at+1))
@@ -261,7 +296,7 @@ func (x topicIndex) findOne(r *reader, it *pebble.Iterator, topic uint32, sc *bl
 		ok = it.SeekGE(layout.TopicKey(topic, sc.at))
 	}
 	for misses := 0; ok; ok = step() {
-		r.visits++
+		r.Visits++
 		_, first, err := layout.ParseTopicKey(it.Key())
 		if err != nil || first > sc.hi || sc.isFencedOff(first) {
 			return err

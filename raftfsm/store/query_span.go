@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // A query for a span of time that sorts by id has two ways to its next block:
@@ -31,7 +32,7 @@ const (
 // spanIndex finds the blocks of a scan that has a span of time.
 type spanIndex struct {
 	store   *Store
-	horizon *horizon
+	horizon *view.Horizon
 	// topics is nil if the scan doesn't use the topic index.
 	topics []uint32
 	// walk is nil until the scan has wasted enough. rewrites is the store's value from before its first stride.
@@ -44,8 +45,8 @@ type spanIndex struct {
 }
 
 // find is the index of a scan.
-func (x *spanIndex) find(r *reader, sc *blockScan) error {
-	for !r.isSpent() {
+func (x *spanIndex) find(r *view.Reader, sc *blockScan) error {
+	for !r.IsSpent() {
 		if err := x.catchUp(r, sc); err != nil {
 			return err
 		}
@@ -91,7 +92,7 @@ func (x *spanIndex) next(sc *blockScan) (firsts []uint64, isKnown bool) {
 }
 
 // catchUp spends as much work on the time index as the scan has wasted.
-func (x *spanIndex) catchUp(r *reader, sc *blockScan) error {
+func (x *spanIndex) catchUp(r *view.Reader, sc *blockScan) error {
 	if x.walk == nil {
 		if sc.wasted < firstStride {
 			return nil
@@ -100,7 +101,7 @@ func (x *spanIndex) catchUp(r *reader, sc *blockScan) error {
 	}
 	for !x.walk.isDone() && sc.wasted >= x.walk.stride {
 		sc.wasted -= x.walk.stride
-		if err := x.advance(r, sc); err != nil || r.isSpent() {
+		if err := x.advance(r, sc); err != nil || r.IsSpent() {
 			return err
 		}
 	}
@@ -116,16 +117,16 @@ func (x *spanIndex) restart(sc *blockScan, stride int) {
 }
 
 // advance reads one stride of the walk.
-func (x *spanIndex) advance(r *reader, sc *blockScan) error {
+func (x *spanIndex) advance(r *view.Reader, sc *blockScan) error {
 	isFirst := x.walk.entries == 0
 	if isFirst {
-		x.rewrites = x.store.rewrites.Load()
+		x.rewrites = x.store.rewrites.Count()
 		// An open iterator could show the index as it was before a rewrite that has just been counted.
-		if err := r.closeIndex(); err != nil {
+		if err := r.CloseIndex(); err != nil {
 			return err
 		}
 	}
-	floor := r.gen.floor.Load()
+	floor := r.DB.Floor()
 	err := x.walk.advance(r, func(first uint64) {
 		// The entries of deleted blocks stay in the index until cleanIndexes gets to them.
 		if floor <= first && first <= sc.hi && sc.compare(first, sc.at) >= 0 {
@@ -137,7 +138,7 @@ func (x *spanIndex) advance(r *reader, sc *blockScan) error {
 	}
 	// Between two strides, a rewrite may have moved an entry to where the walk had already been. A single stride
 	// sees one state. Strides keep growing, so a short span succeeds even during a long rewrite.
-	if !isFirst && x.store.isRewrittenSince(x.rewrites) {
+	if !isFirst && x.store.rewrites.AnySince(x.rewrites) {
 		x.restart(sc, x.walk.stride)
 		return nil
 	}

@@ -8,13 +8,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 const (
-	// stepEntries is about how many entries of an index are read while genMu is locked once. A seek costs
-	// as much as seekCost entries.
-	stepEntries = 1 << 14
-	seekCost    = 64
+	// A seek costs as much as seekCost entries.
+	seekCost = 64
 	// firstStride is how many entries a walk reads first.
 	firstStride = 1 << 8
 )
@@ -52,7 +51,7 @@ func newTopicWalk(p *plan, topics []uint32) *indexWalk {
 	x := &indexWalk{kind: kindTopic, times: p.times, stride: firstStride}
 	for _, topic := range topics {
 		// The block with lo may begin earlier.
-		from := max(p.lo-min(p.lo, layout.MaxBlockEvents), p.horizon.of(topic)+1)
+		from := max(p.lo-min(p.lo, layout.MaxBlockEvents), p.horizon.LastRemoved(topic)+1)
 		x.left = append(x.left, pebble.KeyRange{Start: layout.TopicKey(topic, from), End: layout.TopicKey(topic, p.hi+1)})
 	}
 	return x
@@ -61,23 +60,23 @@ func newTopicWalk(p *plan, topics []uint32) *indexWalk {
 func (x *indexWalk) isDone() bool { return len(x.left) == 0 }
 
 // advance reads one stride, and calls found with the first id of each block that it finds.
-func (x *indexWalk) advance(r *reader, found func(first uint64)) error {
-	it, err := r.over(x.kind)
+func (x *indexWalk) advance(r *view.Reader, found func(first uint64)) error {
+	it, err := r.Over(x.kind)
 	if err != nil {
 		return err
 	}
-	end := r.visits + x.stride
-	x.stride = min(2*x.stride, stepEntries)
-	for !x.isDone() && r.visits < end {
-		r.visits++
+	end := r.Visits + x.stride
+	x.stride = min(2*x.stride, view.StepEntries)
+	for !x.isDone() && r.Visits < end {
+		r.Visits++
 		keys := &x.left[0]
 		for ok := it.SeekGE(keys.Start); ok && bytes.Compare(it.Key(), keys.End) < 0; {
-			if r.visits >= end {
+			if r.Visits >= end {
 				// The next stride may have a new iterator, and this one's key doesn't outlive it.
 				keys.Start = slices.Clone(it.Key())
 				return nil
 			}
-			r.visits++
+			r.Visits++
 			x.entries++
 			ok, err = x.visit(it, found)
 			if err != nil {

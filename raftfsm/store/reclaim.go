@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // A trim only hides events. This file frees their disk space, which each node does at its own pace.
@@ -39,7 +40,7 @@ func (s *Store) deleteRemoved(ctx context.Context, gen *generation) {
 	err := s.keepDeleting(ctx, gen)
 	// Close and Swap interrupt this work, which must not fail the store.
 	if err != nil && ctx.Err() == nil {
-		s.fail(fmt.Errorf("delete what retention has removed or what was erased: %w", readError(err)))
+		s.fail(fmt.Errorf("delete what retention has removed or what was erased: %w", view.ReadError(err)))
 	}
 }
 
@@ -69,11 +70,11 @@ func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
 			return err
 		}
 		// Cleaning reads the whole indexes, so it waits until there is enough to gain: see cleanShare.
-		if since := h.removedBytes - cleaned; since > 0 && since*cleanShare >= h.keptBytes {
+		if since := h.RemovedBytes - cleaned; since > 0 && since*cleanShare >= h.KeptBytes {
 			if err := s.clean(ctx, gen, h); err != nil {
 				return err
 			}
-			cleaned = h.removedBytes
+			cleaned = h.RemovedBytes
 		}
 		select {
 		case <-ctx.Done():
@@ -84,11 +85,11 @@ func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
 }
 
 // clean frees the space that removed events still use in the indexes, and in the blocks that can't be deleted.
-func (s *Store) clean(ctx context.Context, gen *generation, h *horizon) error {
+func (s *Store) clean(ctx context.Context, gen *generation, h *view.Horizon) error {
 	if err := s.index.Load().clean(); err != nil {
 		return err
 	}
-	if err := cleanIndexes(ctx, gen, gen.floor.Load()); err != nil {
+	if err := cleanIndexes(ctx, gen, gen.blocks.Floor()); err != nil {
 		return err
 	}
 	if err := s.replaceEarlierEmptied(ctx, gen, h); err != nil {
@@ -105,7 +106,7 @@ func (s *Store) clean(ctx context.Context, gen *generation, h *horizon) error {
 		return err
 	}
 	// This reaches the disk after the trims of h, and after the work above.
-	return gen.writeNumber(cleanedKey(), h.removedBytes)
+	return gen.writeNumber(cleanedKey(), h.RemovedBytes)
 }
 
 func (g *generation) writeNumber(key []byte, n uint64) error {
@@ -126,9 +127,9 @@ func (g *generation) readNumber(key []byte) (uint64, error) {
 
 // deleteBlocks deletes the blocks before the last anchor at or below the horizon. The block with
 // the anchor stays, so that the remaining blocks can still be verified.
-func (s *Store) deleteBlocks(ctx context.Context, gen *generation, h *horizon) error {
-	first, err := lastAnchor(gen.db, h.first)
-	if err != nil || first <= gen.floor.Load() {
+func (s *Store) deleteBlocks(ctx context.Context, gen *generation, h *view.Horizon) error {
+	first, err := lastAnchor(gen.db, h.First)
+	if err != nil || first <= gen.blocks.Floor() {
 		return err
 	}
 	// Excise drops whole tables, immediately and durably. So the trim must be on disk first.
@@ -137,7 +138,7 @@ func (s *Store) deleteBlocks(ctx context.Context, gen *generation, h *horizon) e
 		return err
 	}
 	// A reader that can't find a block checks floor, so floor must be set first.
-	gen.floor.Store(first)
+	gen.owner.SetFloor(first)
 	return gen.db.Excise(context.WithoutCancel(ctx), pebble.KeyRange{Start: layout.BlockKey(0), End: layout.BlockKey(first)})
 }
 
@@ -211,7 +212,7 @@ type share struct{ kept, removed uint64 }
 // shrinkBlocks rewrites blocks without the events that retention has removed, if that saves at
 // least half of their data. That helps if some topics are kept much longer than others: blocks with
 // events of both can't be deleted.
-func (s *Store) shrinkBlocks(ctx context.Context, gen *generation, h *horizon) error {
+func (s *Store) shrinkBlocks(ctx context.Context, gen *generation, h *view.Horizon) error {
 	shares, err := sharesOf(ctx, gen, h)
 	if err != nil {
 		return err
@@ -235,7 +236,7 @@ func (s *Store) shrinkBlocks(ctx context.Context, gen *generation, h *horizon) e
 }
 
 // shrinkStep calls shrinkSome, frees the old blocks, and does the work that can't wait for all steps.
-func (s *Store) shrinkStep(ctx context.Context, gen *generation, h *horizon, from, end uint64) (next uint64, err error) {
+func (s *Store) shrinkStep(ctx context.Context, gen *generation, h *view.Horizon, from, end uint64) (next uint64, err error) {
 	if err := s.awaitRoom(ctx, gen); err != nil {
 		return 0, err
 	}
@@ -255,8 +256,8 @@ func (s *Store) shrinkStep(ctx context.Context, gen *generation, h *horizon, fro
 
 // sharesOf adds up the entries of the topic index. The index has an entry for each topic in each
 // block, until the block is rewritten without the topic.
-func sharesOf(ctx context.Context, gen *generation, h *horizon) (map[uint64]share, error) {
-	shares, floor := make(map[uint64]share), gen.floor.Load()
+func sharesOf(ctx context.Context, gen *generation, h *view.Horizon) (map[uint64]share, error) {
+	shares, floor := make(map[uint64]share), gen.blocks.Floor()
 	return iterate(gen.db, layout.KeysOf(kindTopic), func(it *pebble.Iterator) (map[uint64]share, error) {
 		for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
 			topic, first, err := layout.ParseTopicKey(it.Key())
@@ -269,7 +270,7 @@ func sharesOf(ctx context.Context, gen *generation, h *horizon) (map[uint64]shar
 			}
 			of := shares[first/shrinkSpan]
 			// A trim takes all of a topic's events in a block or none, so the block's first id decides.
-			if first <= h.of(topic) {
+			if first <= h.LastRemoved(topic) {
 				of.removed += uint64(e.Bytes)
 			} else {
 				of.kept += uint64(e.Bytes)
@@ -283,39 +284,12 @@ func sharesOf(ctx context.Context, gen *generation, h *horizon) (map[uint64]shar
 	})
 }
 
-// pauseSearches waits until no search has a turn, and keeps searches from getting one until resume
-// is called.
-func (s *Store) pauseSearches(ctx context.Context) (resume func(), err error) {
-	taken := 0
-	release := func() {
-		for range taken {
-			<-s.searches
-		}
-	}
-	for taken < searchTurns {
-		select {
-		case s.searches <- struct{}{}:
-			taken++
-		case <-ctx.Done():
-			release()
-			return nil, context.Cause(ctx)
-		}
-	}
-	// Short searches run without a turn, so they must notice the rewrite themselves.
-	s.rewriting.Store(true)
-	return func() {
-		s.rewrites.Add(1) // first, so that a search sees at least one of the two
-		s.rewriting.Store(false)
-		release()
-	}, nil
-}
-
 // shrinkSome rewrites the blocks that begin at from or later and below end, up to rewriteBytes of
 // them. It returns where to continue.
 func (s *Store) shrinkSome(
-	ctx context.Context, gen *generation, h *horizon, from, end uint64,
+	ctx context.Context, gen *generation, h *view.Horizon, from, end uint64,
 ) (next uint64, err error) {
-	resume, err := s.pauseSearches(ctx)
+	resume, err := s.rewrites.Begin(ctx)
 	if err != nil {
 		return end, err
 	}
@@ -334,7 +308,6 @@ func (s *Store) shrinkSome(
 		}
 		return gen.db.Apply(b, pebble.NoSync)
 	}
-	p := plan{store: s, horizon: h}
 	blocks := &pebble.IterOptions{LowerBound: layout.BlockKey(from), UpperBound: layout.BlockKey(end)}
 	return iterate(gen.db, blocks, func(it *pebble.Iterator) (uint64, error) {
 		read := uint64(0)
@@ -352,7 +325,7 @@ func (s *Store) shrinkSome(
 			if read > s.opts.rewriteBytes && old.First > from {
 				return old.First, commit()
 			}
-			if err := p.shrink(gen, b, runs, old, it.Value()); err != nil {
+			if err := s.shrink(gen, h, b, runs, old, it.Value()); err != nil {
 				return end, err
 			}
 			reached = min(old.Last()+1, end) // a run can reach far beyond end
@@ -405,13 +378,15 @@ func (g *generation) mergeShrunk(ctx context.Context) error {
 }
 
 // shrink writes a block without its removed events, or adds it to a run, and updates its index entries.
-func (p *plan) shrink(gen *generation, batch *pebble.Batch, runs *runWriter, old layout.Block, value []byte) error {
+func (s *Store) shrink(
+	gen *generation, h *view.Horizon, batch *pebble.Batch, runs *runWriter, old layout.Block, value []byte,
+) error {
 	gone := make(map[uint32]uint64) // the last id of each topic
 	kept := make([]layout.Record, old.Len())
 	isEmptied := true
 	for i, r := range old.Events() {
-		if id := old.First + uint64(i); p.isRemoved(id, r) {
-			gone[p.store.topicID(r)] = id
+		if id := old.First + uint64(i); h.HasRemoved(id, r, s.idOfTopic) {
+			gone[s.topicID(r)] = id
 		} else {
 			kept[i] = r
 			isEmptied = false
@@ -421,7 +396,7 @@ func (p *plan) shrink(gen *generation, batch *pebble.Batch, runs *runWriter, old
 		return err
 	}
 	for topic, last := range gone {
-		gen.dropped.add(topic, last)
+		gen.owner.NoteDropped(topic, last)
 		if err := batch.Delete(layout.TopicKey(topic, old.First), nil); err != nil {
 			return err
 		}

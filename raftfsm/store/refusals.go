@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // A refused event is only in the Raft log, and a retry puts it there again. That requires a purge if an
@@ -214,7 +215,7 @@ func getIfAny(db pebble.Reader, key []byte) ([]byte, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, readError(err)
+		return nil, view.ReadError(err)
 	}
 	// The copy of an empty value must not be nil, which means that the key doesn't exist.
 	return append([]byte{}, value...), closer.Close()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // removedTimes is the span of the timestamps of a topic's removed events. It tells a month that
@@ -53,7 +54,7 @@ func (g *generation) timesRemovedFrom(id uint32, t *layout.Topic) (layout.Span, 
 		return g.timesBefore(t.First), nil
 	}
 	if err != nil {
-		return layout.Always, readError(err)
+		return layout.Always, view.ReadError(err)
 	}
 	defer func() { _ = closer.Close() }() // only releases memory
 	if len(value) != removedTimesLen {
@@ -71,7 +72,7 @@ func (g *generation) timesRemovedFrom(id uint32, t *layout.Topic) (layout.Span, 
 func (g *generation) timesBefore(id uint64) layout.Span {
 	times := layout.Always
 	if id > 0 {
-		_ = g.visitBlock(id, func(b layout.Block) { times.Greatest = layout.InstantOf(time.Unix(0, b.ProcessedAt)) })
+		_ = g.blocks.VisitBlock(id, func(b layout.Block) { times.Greatest = layout.InstantOf(time.Unix(0, b.ProcessedAt)) })
 	}
 	return times
 }
@@ -151,7 +152,7 @@ func (c *ParallelScan) MayLackRemoved() (bool, error) {
 	defer s.genMu.RUnlock()
 	for id := range p.trimmable(p.horizon) {
 		// Like countRemoved, this ignores a topic whose removed events all come before the query's start.
-		if t, ok := s.topicAt(id); ok && p.horizon.of(id) > p.After {
+		if t, ok := s.topicAt(id); ok && p.horizon.LastRemoved(id) > p.After {
 			if times, err := gen.timesRemovedFrom(id, &t); err != nil || times.Overlaps(p.times) {
 				return err == nil, err
 			}

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // Keep defines which events of a topic retention keeps. It removes events beyond any of the limits,
@@ -47,7 +47,7 @@ func (s *Store) PlanTrims(ctx context.Context, most int, keep func(topic string)
 			return nil, err
 		}
 		cut, err := gen.planTrim(ctx, id, &t, keep(t.Name))
-		if errors.Is(err, errRemoved) {
+		if errors.Is(err, view.ErrRemoved) {
 			break // another leader's trim was applied first
 		}
 		if err != nil {
@@ -94,7 +94,7 @@ func (g *generation) planTrim(ctx context.Context, id uint32, t *layout.Topic, k
 				return none, err
 			}
 			if first <= t.Removed.Last {
-				return none, errRemoved // a trim was applied since the counters were read
+				return none, view.ErrRemoved // a trim was applied since the counters were read
 			}
 			e, err := layout.CurrentTopicEntry(it)
 			if err != nil {
@@ -125,7 +125,7 @@ func (g *generation) planTrim(ctx context.Context, id uint32, t *layout.Topic, k
 
 // eventsOf returns the ids of a topic's first and last event in the block that begins with at.
 func (g *generation) eventsOf(topic string, at uint64) (first, last uint64, err error) {
-	err = g.visitBlock(at, func(b layout.Block) {
+	err = g.blocks.VisitBlock(at, func(b layout.Block) {
 		for i, r := range b.Events() {
 			if string(r.Topic()) == topic {
 				last = b.First + uint64(i)
@@ -145,16 +145,16 @@ func (s *Store) FirstSince(processedAt int64) (uint64, error) {
 		return 0, err
 	}
 	defer s.genMu.RUnlock()
-	r, hi := reader{gen: gen}, s.LastID()+1
-	_, err = r.over(kindBlock) // from here on, r sees all events below hi, whatever is deleted
+	r, hi := view.Reader{DB: gen.blocks}, s.LastID()+1
+	_, err = r.Over(kindBlock) // from here on, r sees all events below hi, whatever is deleted
 	if err != nil {
-		return 0, r.close(err)
+		return 0, r.Close(err)
 	}
-	lo := max(1, gen.floor.Load())
+	lo := max(1, gen.blocks.Floor())
 	for lo < hi {
-		b, err := r.block(lo + (hi-lo)/2)
+		b, err := r.Block(lo + (hi-lo)/2)
 		if err != nil {
-			return 0, r.close(err)
+			return 0, r.Close(err)
 		}
 		if b.ProcessedAt >= processedAt {
 			hi = b.First
@@ -162,7 +162,7 @@ func (s *Store) FirstSince(processedAt int64) (uint64, error) {
 			lo = b.Last() + 1
 		}
 	}
-	return lo, r.close(nil)
+	return lo, r.Close(nil)
 }
 
 // Removed describes the events that retention has removed from a topic.
@@ -204,101 +204,38 @@ func (t *txn) trim(cut Trim) error {
 	return nil
 }
 
-// horizon describes which events are removed or erased, as of one commit. It's never modified, so a
-// reader can keep the horizon with which it started to read a part of the log.
-type horizon struct {
-	// removed contains the id of the last removed event of each topic, indexed by topic id. last is
-	// the highest of them.
-	removed []uint64
-	last    uint64
-	// first is the id of the first event that is kept. If there is none, it's the id that the next
-	// event will get.
-	first uint64
-	// events is how many events were removed. removedBytes is the size of their records, and
-	// keptBytes the size of all other records.
-	events                  uint64
-	removedBytes, keptBytes uint64
-	// erased contains the erased events. holes counts those that retention hasn't removed since, by
-	// topic id, and missing all events that are removed or erased.
-	erased  ErasedSet
-	holes   map[uint32]uint64
-	missing uint64
-}
-
-// newHorizon returns the horizon for topics with unique events in total.
-func newHorizon(topics []layout.Topic, unique uint64, erased ErasedSet) *horizon {
-	h := &horizon{first: unique + 1, erased: erased, holes: make(map[uint32]uint64)}
-	for i := range topics {
-		t := &topics[i]
-		if t.First != 0 {
-			h.first = min(h.first, t.First)
-		}
-		if t.Removed.Last != 0 {
-			// The slice is indexed by topic id, so the untrimmed topics in between need zeros.
-			h.removed = append(h.removed, make([]uint64, i-len(h.removed))...)
-			h.removed = append(h.removed, t.Removed.Last)
-			h.last = max(h.last, t.Removed.Last)
-			h.events += t.Removed.Events
-			h.removedBytes += t.Removed.Bytes
-		}
-		h.keptBytes += t.Bytes - t.Removed.Bytes
-	}
-	h.removed = slices.Clip(h.removed)
-	h.missing = h.events
-	for _, e := range erased.within(h.first, unique) {
-		// An event that is both erased and removed must only count once.
-		if e.ID > h.of(e.Topic) {
-			h.holes[e.Topic]++
-			h.missing++
-		}
-	}
-	return h
-}
-
-// of returns the id of the topic's last removed event, or 0.
-func (h *horizon) of(topic uint32) uint64 {
-	if int(topic) < len(h.removed) {
-		return h.removed[topic]
-	}
-	return 0
-}
-
 // currentHorizon returns the horizon of the last commit.
-func (s *Store) currentHorizon() *horizon {
+func (s *Store) currentHorizon() *view.Horizon {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
 	return s.horizon
 }
 
 // RemovedEvents returns how many events retention has removed.
-func (s *Store) RemovedEvents() uint64 { return s.currentHorizon().events }
+func (s *Store) RemovedEvents() uint64 { return s.currentHorizon().RemovedEvents }
 
 // isRemoved reports whether a record was removed, according to the query's horizon.
 func (p *plan) isRemoved(id uint64, r layout.Record) bool {
-	// This saves looking up the topic, which takes a lock.
-	if id > p.horizon.last {
-		return false
-	}
-	return id <= p.horizon.of(p.store.topicID(r))
+	return p.horizon.HasRemoved(id, r, p.store.idOfTopic)
 }
 
 // checkGap returns an [*oncelog.TrimmedError] if retention removed an event that matches the
 // query's topics and must not be missing. That concerns events at p.Whole or later. If a part of
 // the events was already read with the horizon accepted, it also concerns events removed since
 // then.
-func (s *Store) checkGap(p *plan, accepted *horizon) error {
+func (s *Store) checkGap(p *plan, accepted *view.Horizon) error {
 	last, missing := uint64(0), false
 	check := func(topic uint32) {
-		removed := p.horizon.of(topic)
+		removed := p.horizon.LastRemoved(topic)
 		last = max(last, removed)
 		// A reader that could only have got erased events has missed nothing.
 		missing = missing ||
-			p.misses(removed, topic, accepted) && p.horizon.erased.Count(p.After+1, removed) < removed-p.After
+			p.misses(removed, topic, accepted) && p.horizon.Erased.Count(p.After+1, removed) < removed-p.After
 	}
 	switch {
-	case p.horizon.last <= p.After:
+	case p.horizon.Last <= p.After:
 	case p.hasAllTopics():
-		for topic := range p.horizon.removed {
+		for topic := range p.horizon.Removed {
 			check(uint32(topic))
 		}
 	default:
@@ -319,13 +256,13 @@ func (s *Store) checkGap(p *plan, accepted *horizon) error {
 }
 
 // misses reports whether the removed event id of a topic is missing for the query's reader.
-func (p *plan) misses(id uint64, topic uint32, accepted *horizon) bool {
-	return id > p.After && (p.Whole > 0 && id >= p.Whole || accepted != nil && id > accepted.of(topic))
+func (p *plan) misses(id uint64, topic uint32, accepted *view.Horizon) bool {
+	return id > p.After && (p.Whole > 0 && id >= p.Whole || accepted != nil && id > accepted.LastRemoved(topic))
 }
 
 // confirmGap returns gap only if an event with the query's event_id may be among the removed events.
 // The dedup keys still contain the ids of removed events, until they expire.
-func (s *Store) confirmGap(p *plan, accepted *horizon, gap *oncelog.TrimmedError) error {
+func (s *Store) confirmGap(p *plan, accepted *view.Horizon, gap *oncelog.TrimmedError) error {
 	gen, err := s.borrow()
 	if err != nil {
 		return err
@@ -334,7 +271,7 @@ func (s *Store) confirmGap(p *plan, accepted *horizon, gap *oncelog.TrimmedError
 	doubt := *gap
 	for _, id := range p.topics {
 		t, _ := s.topicAt(id)
-		removed := p.horizon.of(id)
+		removed := p.horizon.LastRemoved(id)
 		switch v, err := getFromEras(gen.db, t.Eras.Numbers(id), []byte(p.EventID)); {
 		case err != nil:
 			return err
@@ -355,7 +292,7 @@ func (s *Store) confirmGap(p *plan, accepted *horizon, gap *oncelog.TrimmedError
 
 // rest returns the arguments of planQuery for the remaining part of a query after the horizon has
 // changed.
-func (p *plan) rest() (q oncelog.Query, accepted *horizon) {
+func (p *plan) rest() (q oncelog.Query, accepted *view.Horizon) {
 	q = p.Query
 	// The reader hasn't seen anything yet, so starting over leaves no gap in its result.
 	if p.reached == 0 {
@@ -395,9 +332,6 @@ func (p *plan) renew(isScanIntact bool) (plan, error) {
 	next.scan = p.scan
 	return next, nil
 }
-
-// errRemoved means that a block or a record was deleted after the read had started.
-var errRemoved = errors.New("the block was deleted")
 
 // topicID returns the id of a record's topic.
 func (s *Store) topicID(r layout.Record) uint32 { return s.idOfTopic(r.Topic()) }

@@ -215,7 +215,7 @@ func TestRetentionModel(t *testing.T) {
 			"check": func(t *rapid.T) { m.check(t, s) },
 		})
 		m.check(t, s)
-		if s.gen.floor.Load() > 1 {
+		if s.gen.blocks.Floor() > 1 {
 			deleted++
 		}
 		shrunk += shrunkBlocks(t, s)

@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // TestReadersAreOvertaken removes events while readers are reading them. Each reader must get
@@ -52,7 +53,7 @@ func TestReadersAreOvertaken(t *testing.T) {
 				removeAll(t, s, 100)
 			}
 		}
-		require.Equal(t, uint64(2*anchorInterval*2-1), s.gen.floor.Load())
+		require.Equal(t, uint64(2*anchorInterval*2-1), s.gen.blocks.Floor())
 		if q.Order == oncelog.ByID {
 			require.NotNil(t, trimmed, "%+v: %d events", q, len(got))
 			require.Greater(t, trimmed.From, got[len(got)-1])
@@ -105,7 +106,7 @@ func TestDescendingReadWhileBlocksAreDeleted(t *testing.T) {
 				require.NoError(t, err)
 				if got = append(got, r.ID); len(got) == 1 {
 					require.NoError(t, s.deleteBlocks(t.Context(), s.gen, s.currentHorizon()))
-					require.Equal(t, uint64(old+1), s.gen.floor.Load())
+					require.Equal(t, uint64(old+1), s.gen.blocks.Floor())
 				}
 			}
 			require.Equal(t, want, got)
@@ -121,12 +122,12 @@ func removeAll(t *testing.T, s *Store, events uint64) {
 	require.NoError(t, err)
 	require.Len(t, trims, 2)
 	apply(t, s, s.Applied().Index+1, entry{trims: trims})
-	want, err := lastAnchor(s.gen.db, s.currentHorizon().first)
+	want, err := lastAnchor(s.gen.db, s.currentHorizon().First)
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return s.gen.floor.Load() >= want }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool { return s.gen.blocks.Floor() >= want }, time.Minute, time.Millisecond)
 	require.Eventually(t, func() bool {
-		err := s.gen.visitBlock(1, func(layout.Block) {})
-		return errors.Is(err, errRemoved)
+		err := s.gen.blocks.VisitBlock(1, func(layout.Block) {})
+		return errors.Is(err, view.ErrRemoved)
 	}, time.Minute, time.Millisecond)
 }
 
@@ -391,7 +392,7 @@ func TestDamagedTrimmedStoreIsFound(t *testing.T) {
 		return err
 	}
 	require.NoError(t, receive())
-	first := s.gen.floor.Load()
+	first := s.gen.blocks.Floor()
 	require.Greater(t, first, uint64(1))
 	value, closer, err := s.gen.db.Get(anchorKey(first))
 	require.NoError(t, err)

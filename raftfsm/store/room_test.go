@@ -114,7 +114,7 @@ func TestAPurgeWaitsWhileACheckpointKeepsTheOldTables(t *testing.T) {
 				trim(t, s, "short", Keep{Events: crowdedBlocks / 2})
 				trim(t, s, "long", Keep{Events: crowdedBlocks / 2})
 				time.Sleep(time.Minute)
-				require.Greater(t, s.gen.floor.Load(), reached)
+				require.Greater(t, s.gen.blocks.Floor(), reached)
 				requireReserve(t, s)
 				require.Less(t, s.Purged(), index)
 

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // Checkpoint is a read-only copy of the store at one position, which can be sent to a follower. It
@@ -84,7 +85,7 @@ func (s *Store) linkFiles(c *Checkpoint) error {
 			return fmt.Errorf("%w: %s is missing", oncelog.ErrCorrupt, missing.Old)
 		}
 	}
-	return readError(err)
+	return view.ReadError(err)
 }
 
 // listFiles lists the files to send. Call it before the database is opened, because that creates a

@@ -167,7 +167,7 @@ func (s *Store) replace(next *generation, sum summary) {
 	s.keys.Clear()
 	s.metering = metering{}
 	// The sender may have shrunk other blocks, so searches can't continue in its time index.
-	s.rewrites.Add(1)
+	s.rewrites.NoteSnapshot()
 }
 
 // removeGeneration closes and removes a generation that a snapshot has replaced. It only logs errors,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // This file fetches and writes the archived spans of an account, as allowances.go does for its allowances.
@@ -43,7 +44,7 @@ func (r *archiveReader) lastExpired(row []byte, at time.Time) (meter.Period, err
 		return meter.Period{}, err
 	}
 	if !r.it.Last() {
-		return meter.Period{}, readError(r.it.Error())
+		return meter.Period{}, view.ReadError(r.it.Error())
 	}
 	return meter.ParsePeriod(r.it.Key()[len(row):])
 }

@@ -79,8 +79,8 @@ func (s *Store) State() State {
 
 func (s *summary) state() State {
 	state := State{
-		Applied: s.applied.position, Counters: s.applied.Counters, Retained: s.applied.Unique - s.horizon.missing,
-		Digest: digest(&s.applied, s.topics, s.horizon.erased),
+		Applied: s.applied.position, Counters: s.applied.Counters, Retained: s.applied.Unique - s.horizon.Missing,
+		Digest: digest(&s.applied, s.topics, s.horizon.Erased),
 	}
 	state.Topics = make([]oncelog.TopicStats, 0, len(s.topics))
 	for i := range s.topics {
@@ -123,7 +123,7 @@ type Progress struct {
 // Progress returns how far the store has got. It's cheap.
 func (s *Store) Progress() Progress {
 	s.stateMu.RLock()
-	applied, hashes, last, removed := s.applied, slices.Clone(s.hashes), s.stateHash(), s.horizon.missing
+	applied, hashes, last, removed := s.applied, slices.Clone(s.hashes), s.stateHash(), s.horizon.Missing
 	s.stateMu.RUnlock()
 	// If the last commit is at a multiple of hashInterval, its hash is already in the list.
 	if len(hashes) == 0 || hashes[len(hashes)-1] != last {

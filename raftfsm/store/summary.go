@@ -9,6 +9,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // summary is the part of the database that the store keeps in memory.
@@ -25,9 +26,9 @@ type summary struct {
 	// nextDeadline is [Holds.NextDeadline]. It's 0 until the first commit has read the holds.
 	nextDeadline uint64
 	// allowed caches which topics readers may see.
-	allowed *allowedTopics
+	allowed *view.AllowedTopics
 	// horizon describes what is removed or erased. It's never nil.
-	horizon *horizon
+	horizon *view.Horizon
 	queue   purgeQueue
 	// retried is what [Store.Retried] returns.
 	retried uint64
@@ -81,7 +82,7 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 	if err != nil {
 		return summary{}, err
 	}
-	sum := summary{applied: applied, topicIDs: make(map[string]uint32), allowed: new(allowedTopics)}
+	sum := summary{applied: applied, topicIDs: make(map[string]uint32), allowed: new(view.AllowedTopics)}
 	events, err := sum.readTopics(it)
 	if err != nil {
 		return summary{}, err
@@ -110,7 +111,7 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 	if err != nil {
 		return summary{}, err
 	}
-	sum.horizon = newHorizon(sum.topics, applied.Unique, erased)
+	sum.horizon = view.NewHorizon(sum.topics, applied.Unique, erased)
 	// The map is shorter than the list if two topics have the same name.
 	if events != applied.Unique || len(sum.topicIDs) != len(sum.topics) {
 		return summary{}, fmt.Errorf("%w: %d events in %d topics, but %d in the applied state",
@@ -130,9 +131,9 @@ func readSummary(it *pebble.Iterator) (summary, error) {
 		sum.floor, err = layout.ParseBlockKey(it.Key())
 	}
 	// A trim is on disk before its blocks are deleted, so not even a crash can explain this.
-	if sum.floor > sum.horizon.first {
+	if sum.floor > sum.horizon.First {
 		err = fmt.Errorf("%w: the first block begins at event %d, but event %d is kept",
-			oncelog.ErrCorrupt, sum.floor, sum.horizon.first)
+			oncelog.ErrCorrupt, sum.floor, sum.horizon.First)
 	}
 	return sum, err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 const (
@@ -18,8 +19,6 @@ const (
 	// searchBlocks is how many blocks a search may read before it has to wait for a turn. If the
 	// timestamps are roughly sorted, a search needs only a few blocks.
 	searchBlocks = 1 << 10
-	// searchTurns is how many searches can read more blocks than that at the same time.
-	searchTurns = 2
 	// fewEvents is the maximum number of events in a query's topics for which the search reads all
 	// their blocks. With more events, the time index is faster.
 	fewEvents = 1 << 12
@@ -45,7 +44,7 @@ func (m sortKey) compare(other sortKey) int {
 // false. It finds the next searchEvents events, sorts them, and then reads their records in small
 // parts. No lock is held while visit runs.
 func (s *Store) eventsByTime(
-	ctx context.Context, q oncelog.Query, pace Pace, visit func(oncelog.Record) (more bool),
+	ctx context.Context, q oncelog.Query, pace view.Pace, visit func(oncelog.Record) (more bool),
 ) error {
 	// Events that are stored after this point must not appear between the others.
 	if end := s.LastID() + 1; q.Before == 0 || q.Before > end {
@@ -62,7 +61,7 @@ func (s *Store) eventsByTime(
 		}
 		most := min(left, searchEvents)
 		found, reached, err := s.searchTimes(ctx, q, most, pace)
-		if errors.Is(err, errRemoved) {
+		if errors.Is(err, view.ErrRemoved) {
 			continue // the horizon has moved
 		}
 		if err != nil {
@@ -73,7 +72,7 @@ func (s *Store) eventsByTime(
 		for len(found) > 0 {
 			part := firstPart(found)
 			records, err := s.readRecords(part)
-			if errors.Is(err, errRemoved) {
+			if errors.Is(err, view.ErrRemoved) {
 				// Search again after the last event that was delivered. Continuing at reached would skip the
 				// rest of found.
 				end, reached = false, oncelog.Moment{}
@@ -135,23 +134,23 @@ func (s *Store) readRecords(of []sortKey) ([]layout.Found, error) {
 	}
 	slices.SortFunc(byID, func(i, j int) int { return cmp.Compare(of[i].id, of[j].id) })
 	records := make([]layout.Found, len(of))
-	r := reader{gen: gen}
+	r := view.Reader{DB: gen.blocks}
 	var b layout.Block
 	for _, i := range byID {
 		if b.First != of[i].block {
-			if b, err = r.nextBlock(of[i].block); err != nil {
+			if b, err = r.NextBlock(of[i].block); err != nil {
 				break
 			}
 		}
 		records[i] = b.At(int(of[i].id - b.First))
 		// The event may have been removed or erased since the search found its key.
 		if len(records[i].Record) == 0 || records[i].Record.IsBlank() || s.Erased().Has(of[i].id) {
-			err = errRemoved
+			err = view.ErrRemoved
 			break
 		}
 		records[i].Record = slices.Clone(records[i].Record)
 	}
-	return records, r.close(err)
+	return records, r.Close(err)
 }
 
 // timeSearch finds the next events of a query that sorts by time.
@@ -184,7 +183,7 @@ type timeSearch struct {
 // fewer events although there are more. reached is then the place up to which it has examined all
 // events. Otherwise reached is zero.
 func (s *Store) searchTimes(
-	ctx context.Context, q oncelog.Query, most int, pace Pace,
+	ctx context.Context, q oncelog.Query, most int, pace view.Pace,
 ) (found []sortKey, reached oncelog.Moment, err error) {
 	search := new(timeSearch)
 	if err := s.beginSearch(search, q, most); err != nil {
@@ -220,7 +219,7 @@ func (s *timeSearch) pause(timeIsUp bool) bool {
 
 // beginSearch starts or restarts a search.
 func (s *Store) beginSearch(search *timeSearch, q oncelog.Query, most int) error {
-	rewrites := s.rewrites.Load() // before anything is read
+	rewrites := s.rewrites.Count() // before anything is read
 	p, err := s.planQuery(q, nil)
 	if err != nil {
 		return err
@@ -249,7 +248,7 @@ func (s *Store) beginSearch(search *timeSearch, q oncelog.Query, most int) error
 func (p *plan) mostEvents() uint64 {
 	ids := p.hi - p.lo + 1
 	if p.open {
-		return min(ids, p.store.LastID()-p.horizon.events)
+		return min(ids, p.store.LastID()-p.horizon.RemovedEvents)
 	}
 	return min(ids, p.store.countEvents(p.topics))
 }
@@ -282,7 +281,7 @@ func (s *Store) countEvents(topics []uint32) (n uint64) {
 // runSearch runs a search until it's complete or ctx ends. A search that reads many blocks waits
 // for its turn, so that only a few of them run at the same time and no blocks are rewritten during
 // the search. If blocks were rewritten before that, the search restarts and keeps its turn.
-func (s *Store) runSearch(ctx context.Context, search *timeSearch, pace Pace) error {
+func (s *Store) runSearch(ctx context.Context, search *timeSearch, pace view.Pace) error {
 	for hasTurn := false; search.blocks != nil; {
 		if err := interruption(ctx, &search.plan.Query, oncelog.Moment{}); err != nil {
 			return err
@@ -304,7 +303,7 @@ func (s *Store) runSearch(ctx context.Context, search *timeSearch, pace Pace) er
 			if err := s.awaitTurn(ctx, &search.plan.Query); err != nil {
 				return err
 			}
-			defer func() { <-s.searches }()
+			defer s.rewrites.EndTurn()
 			hasTurn = true
 		}
 		if mustRestart {
@@ -316,35 +315,28 @@ func (s *Store) runSearch(ctx context.Context, search *timeSearch, pace Pace) er
 	return nil
 }
 
-// awaitTurn takes a slot in searches for a query.
+// awaitTurn takes a turn for a query.
 func (s *Store) awaitTurn(ctx context.Context, q *oncelog.Query) error {
-	select {
-	case s.searches <- struct{}{}:
-	case <-ctx.Done():
-		if err := interruption(ctx, q, oncelog.Moment{}); err != nil {
-			return err
-		}
-		s.searches <- struct{}{} // the search is late, but must still make progress
+	if err := s.rewrites.AwaitTurn(ctx); err == nil {
+		return nil
 	}
-	return nil
+	if err := interruption(ctx, q, oncelog.Moment{}); err != nil {
+		return err
+	}
+	// The search is late, but must still make progress.
+	return s.rewrites.AwaitTurn(context.WithoutCancel(ctx))
 }
 
 // errRewritten is the error of a search if entries in the time index were replaced since it
 // started. The search could miss an event, or find it twice.
 var errRewritten = errors.New("the index of time has changed")
 
-// isRewrittenSince reports whether entries in the time index may have been replaced since [Store.rewrites] had
-// this value.
-func (s *Store) isRewrittenSince(rewrites uint64) bool {
-	return s.rewriting.Load() || rewrites != s.rewrites.Load()
-}
-
 // searchSome reads up to searchBlocks blocks, in short steps. It reports whether there may be more.
-func (s *Store) searchSome(ctx context.Context, search *timeSearch, pace Pace) (more bool, err error) {
+func (s *Store) searchSome(ctx context.Context, search *timeSearch, pace view.Pace) (more bool, err error) {
 	left := searchBlocks
 	for more = true; more && left > 0; {
 		// If the timestamps are sorted, even a full result takes only the first step.
-		err = pace.stepIf(ctx, left < searchBlocks, func() (err error) {
+		err = stepIf(ctx, pace, left < searchBlocks, func() (err error) {
 			more, err = s.searchStep(search, &left)
 			return err
 		})
@@ -363,12 +355,12 @@ func (s *Store) searchStep(search *timeSearch, left *int) (more bool, err error)
 		return false, err
 	}
 	defer s.genMu.RUnlock()
-	if search.rewrites != s.rewrites.Load() {
+	if search.rewrites != s.rewrites.Count() {
 		return false, errRewritten
 	}
 	cost := 0
-	r := reader{gen: gen}
-	err = r.read(search.blocks, func(b layout.Block) bool {
+	r := view.Reader{DB: gen.blocks}
+	err = readBlocks(&r, search.blocks, func(b layout.Block) bool {
 		search.visit(b)
 		*left--
 		cost += b.Size() + blockCost
@@ -376,11 +368,11 @@ func (s *Store) searchStep(search *timeSearch, left *int) (more bool, err error)
 		return more
 	})
 	// A rewrite has several commits, and may have begun during the step.
-	if s.isRewrittenSince(search.rewrites) {
+	if s.rewrites.AnySince(search.rewrites) {
 		return false, errRewritten
 	}
 	// That many entries take about as long as searchBlocks blocks.
-	if r.isSpent() {
+	if r.IsSpent() {
 		*left = 0
 		return true, err
 	}

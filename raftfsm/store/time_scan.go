@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // entriesAhead is how many entries of a class are read together.
@@ -38,11 +39,11 @@ type timeClass struct {
 	ahead []layout.TimeEntry
 }
 
-func (sc *timeScan) next(r *reader) (layout.Block, error) {
+func (sc *timeScan) next(r *view.Reader) (layout.Block, error) {
 	if sc.classes == nil {
 		// Entries name a block by its first id. Comparing that with lo would skip a block that has lo in its
 		// middle.
-		err := r.gen.visitBlock(sc.search.plan.lo, func(b layout.Block) { sc.from = b.First })
+		err := r.DB.VisitBlock(sc.search.plan.lo, func(b layout.Block) { sc.from = b.First })
 		if err != nil {
 			return layout.Block{}, err
 		}
@@ -50,7 +51,7 @@ func (sc *timeScan) next(r *reader) (layout.Block, error) {
 			return layout.Block{}, err
 		}
 	}
-	for !r.isSpent() {
+	for !r.IsSpent() {
 		class, err := sc.nearest(r)
 		if err != nil || class == nil {
 			return layout.Block{}, err
@@ -65,7 +66,7 @@ func (sc *timeScan) next(r *reader) (layout.Block, error) {
 		if wanted, err := sc.wants(r, e.First); err != nil {
 			return layout.Block{}, err
 		} else if wanted {
-			return r.nextBlock(e.First)
+			return r.NextBlock(e.First)
 		}
 	}
 	return layout.Block{}, nil
@@ -96,7 +97,7 @@ func (sc *timeScan) examined() sortKey {
 
 // wants reports whether the block that begins with first can contain wanted events in the span
 // search.within.
-func (sc *timeScan) wants(r *reader, first uint64) (bool, error) {
+func (sc *timeScan) wants(r *view.Reader, first uint64) (bool, error) {
 	s := sc.search
 	if first < sc.from || first > s.plan.hi || !s.within.Overlaps(s.wanted()) {
 		return false, nil
@@ -115,7 +116,7 @@ func (sc *timeScan) wants(r *reader, first uint64) (bool, error) {
 }
 
 // findResumeBlock sets resume.
-func (sc *timeScan) findResumeBlock(r *reader) error {
+func (sc *timeScan) findResumeBlock(r *view.Reader) error {
 	id := sc.search.after.id
 	if sc.resume != 0 {
 		return nil
@@ -125,12 +126,12 @@ func (sc *timeScan) findResumeBlock(r *reader) error {
 		sc.resume = id
 		return nil
 	}
-	return r.gen.visitBlock(id, func(b layout.Block) { sc.resume = b.First })
+	return r.DB.VisitBlock(id, func(b layout.Block) { sc.resume = b.First })
 }
 
 // open finds the first entry of each class that may be wanted.
-func (sc *timeScan) open(r *reader) error {
-	it, err := r.over(kindTime)
+func (sc *timeScan) open(r *view.Reader) error {
+	it, err := r.Over(kindTime)
 	if err != nil {
 		return err
 	}
@@ -155,7 +156,7 @@ func (sc *timeScan) open(r *reader) error {
 
 // firstTie returns the first key to read among the blocks whose events all have one timestamp. It skips the blocks
 // that earlier pages have returned, which may be the whole log.
-func (sc *timeScan) firstTie(r *reader, at layout.Instant) ([]byte, error) {
+func (sc *timeScan) firstTie(r *view.Reader, at layout.Instant) ([]byte, error) {
 	s := sc.search
 	if directed(s.plan.Order, at) != s.after.at || s.after.id <= sc.from {
 		return layout.TimeKey(0, at, sc.from), nil
@@ -166,7 +167,7 @@ func (sc *timeScan) firstTie(r *reader, at layout.Instant) ([]byte, error) {
 
 // nearest returns the class whose next entry has the first key. It returns nil if no entry can
 // contain a wanted key.
-func (sc *timeScan) nearest(r *reader) (*timeClass, error) {
+func (sc *timeScan) nearest(r *view.Reader) (*timeClass, error) {
 	var best *timeClass
 	var least layout.Instant
 	end := sortKey{at: sc.search.wanted().Greatest, id: math.MaxUint64}
@@ -189,7 +190,7 @@ func (sc *timeScan) nearest(r *reader) (*timeClass, error) {
 }
 
 // fill reads the next entries of a class if none are left.
-func (sc *timeScan) fill(r *reader, c *timeClass) error {
+func (sc *timeScan) fill(r *view.Reader, c *timeClass) error {
 	for len(c.ahead) == 0 && c.key != nil {
 		isBackward := c.isBackward()
 		err := c.read(r)
@@ -215,8 +216,8 @@ func (c *timeClass) hasOnlyTies() bool {
 }
 
 // read reads the next entries.
-func (c *timeClass) read(r *reader) error {
-	it, err := r.over(kindTime)
+func (c *timeClass) read(r *view.Reader) error {
+	it, err := r.Over(kindTime)
 	if err != nil {
 		return err
 	}
@@ -233,7 +234,7 @@ func (c *timeClass) read(r *reader) error {
 		if c.tiesEnd != nil && bytes.Compare(it.Key(), c.tiesEnd) >= 0 {
 			break
 		}
-		r.visits++
+		r.Visits++
 		if len(c.ahead) == entriesAhead {
 			c.key = slices.Clone(it.Key())
 			if c.isBackward() {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 const day = int64(24 * time.Hour)
@@ -130,7 +131,7 @@ func TestTimeFilterSkipsBlocks(t *testing.T) {
 			w, err := s.planQuery(oncelog.Query{Topics: c.topics, Order: order, Since: at(150), Until: at(155)}, nil)
 			require.NoError(t, err)
 			read, found := 0, 0
-			require.NoError(t, (&reader{gen: s.gen}).read(w.scan, func(b layout.Block) bool {
+			require.NoError(t, readBlocks(&view.Reader{DB: s.gen.blocks}, w.scan, func(b layout.Block) bool {
 				read++
 				for range w.matches(b) {
 					found++
@@ -160,7 +161,7 @@ func TestSearchStaysAtOneStateOfTheIndex(t *testing.T) {
 	require.NoError(t, err)
 	search := &timeSearch{plan: w, most: 2 * blocks, within: layout.Always, after: sortKey{at: layout.InstantOf(at(0)), id: 2}}
 	read := 0
-	require.NoError(t, (&reader{gen: s.gen}).read(&timeScan{search: search}, func(layout.Block) bool {
+	require.NoError(t, readBlocks(&view.Reader{DB: s.gen.blocks}, &timeScan{search: search}, func(layout.Block) bool {
 		if read++; read == 1 {
 			last := layout.TimeKey(0, layout.InstantOf(at(blocks-1)), 2*blocks-1)
 			require.NoError(t, s.gen.db.Delete(last, pebble.NoSync))
@@ -179,8 +180,8 @@ func TestLongSearchesWaitForTheirTurn(t *testing.T) {
 	for i := range stored {
 		publish(t, s, event("a", fmt.Sprint(i), `{}`))
 	}
-	for range searchTurns {
-		s.searches <- struct{}{}
+	for range view.SearchTurns {
+		require.NoError(t, s.rewrites.AwaitTurn(t.Context()))
 	}
 	require.Len(t, collect(t, s, oncelog.Query{Order: oncelog.ByTime, Limit: 10}), 10)
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -199,9 +200,9 @@ func TestLongSearchesWaitForTheirTurn(t *testing.T) {
 	}
 	cancel(context.DeadlineExceeded)
 	require.ErrorIs(t, <-done, context.DeadlineExceeded)
-	<-s.searches
+	s.rewrites.EndTurn()
 	require.Len(t, collect(t, s, oncelog.Query{Order: oncelog.ByTime}), stored)
-	require.Len(t, s.searches, searchTurns-1, "it has given its turn back")
+	require.Equal(t, view.SearchTurns-1, s.rewrites.TurnsTaken(), "it has given its turn back")
 }
 
 // TestLongSearchWhileBlocksAreRewritten rewrites blocks in the middle of a search, or swaps in a
@@ -250,11 +251,11 @@ func TestLongSearchWhileBlocksAreRewritten(t *testing.T) {
 		q := oncelog.Query{Order: oncelog.ByTime}
 		search := new(timeSearch)
 		require.NoError(t, s.beginSearch(search, q, searchEvents))
-		more, err := s.searchSome(t.Context(), search, unpaced)
+		more, err := s.searchSome(t.Context(), search, view.Unpaced)
 		require.NoError(t, err)
 		require.True(t, more)
 		change(s)
-		require.NoError(t, s.runSearch(t.Context(), search, unpaced))
+		require.NoError(t, s.runSearch(t.Context(), search, view.Unpaced))
 		var got []uint64
 		for _, m := range search.found {
 			got = append(got, m.id)
@@ -269,12 +270,12 @@ func TestLongSearchWhileBlocksAreRewritten(t *testing.T) {
 func TestRewritesWaitForLongSearches(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
-	s.searches <- struct{}{}
+	require.NoError(t, s.rewrites.AwaitTurn(t.Context()))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := s.shrinkSome(ctx, s.gen, s.currentHorizon(), 0, 1)
 	require.ErrorIs(t, err, context.Canceled)
-	require.Len(t, s.searches, 1, "it has given the other place back")
+	require.Equal(t, 1, s.rewrites.TurnsTaken(), "it has given the other place back")
 }
 
 // A search that ends in the middle of a rewrite may have seen both old and new entries of the time index.
@@ -282,14 +283,14 @@ func TestAShortSearchRestartsAfterARewrite(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	publish(t, s, event("a", "1", `{}`), event("a", "2", `{}`))
-	resume, err := s.pauseSearches(t.Context())
+	resume, err := s.rewrites.Begin(t.Context())
 	require.NoError(t, err)
 	search := new(timeSearch)
 	require.NoError(t, s.beginSearch(search, oncelog.Query{Order: oncelog.ByTime}, searchEvents))
-	_, err = s.searchSome(t.Context(), search, unpaced)
+	_, err = s.searchSome(t.Context(), search, view.Unpaced)
 	require.ErrorIs(t, err, errRewritten)
 	go resume()
-	require.NoError(t, s.runSearch(t.Context(), search, unpaced))
+	require.NoError(t, s.runSearch(t.Context(), search, view.Unpaced))
 	require.Len(t, search.found, 2)
 }
 

@@ -86,7 +86,7 @@ func (s *summary) stats(id uint32) oncelog.TopicStats {
 	t := &s.topics[id]
 	return oncelog.TopicStats{
 		Topic: t.Name, Count: t.Count, LastID: t.Last,
-		FirstID: t.First, Retained: t.Count - t.Removed.Events - s.horizon.holes[id], Bytes: t.Bytes - t.Removed.Bytes,
+		FirstID: t.First, Retained: t.Count - t.Removed.Events - s.horizon.Holes[id], Bytes: t.Bytes - t.Removed.Bytes,
 		ExpiredKeys: t.ExpiredKeys(), KeyHorizon: keyHorizon(t.Eras),
 	}
 }

@@ -1,6 +1,9 @@
 package store
 
-import "github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+import (
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
+)
 
 // blockBuilder collects the records of the next block.
 type blockBuilder struct {
@@ -46,8 +49,8 @@ func (t *txn) closeBlock(processedAt int64) {
 	copy(op.Key, layout.BlockKey(b.first))
 	layout.PutBlock(op.Value, processedAt, b.records)
 	t.applied.chain.Extend(t.hash, op.Key, layout.HashOf(t.hash, op.Value))
-	t.written = append(t.written, &newestBlock{
-		first: b.first, last: b.first + uint64(len(b.records)) - 1, size: len(op.Value),
+	t.written = append(t.written, &view.NewestBlock{
+		First: b.first, Last: b.first + uint64(len(b.records)) - 1, Size: len(op.Value),
 	})
 	t.finish(op)
 	t.topics.endBlock(func(topic uint32, e layout.TopicEntry) {

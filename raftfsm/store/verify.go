@@ -15,6 +15,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // VerifyContext checks the store in dir without changing it. It also works on a disk that is mounted
@@ -266,7 +267,7 @@ func (a *audit) addBlock(ctx context.Context, key, value []byte) error {
 		return err
 	}
 	if first != a.last+1 {
-		return missing(a.last + 1)
+		return view.Missing(a.last + 1)
 	}
 	b, err := layout.DecodeBlock(first, value)
 	if err != nil {
@@ -280,7 +281,7 @@ func (a *audit) addBlock(ctx context.Context, key, value []byte) error {
 			return fmt.Errorf("%w: event %d is of no known topic", oncelog.ErrCorrupt, id)
 		}
 		// A removed event may still have its record, but no longer counts among the kept ones.
-		if id > a.sum.horizon.of(topic) {
+		if id > a.sum.horizon.LastRemoved(topic) {
 			a.kept[topic].Add(id, r)
 		}
 		if err := a.checkErased(id, topic, r); err != nil {
@@ -318,9 +319,9 @@ func (a *audit) addBlock(ctx context.Context, key, value []byte) error {
 // checkErased checks that a record is blank only if its event is gone, and that an erased event is
 // blank once the purges are complete.
 func (a *audit) checkErased(id uint64, topic uint32, r layout.Record) error {
-	switch erased := a.sum.horizon.erased.Has(id); {
+	switch erased := a.sum.horizon.Erased.Has(id); {
 	// A purge also overwrites the removed events in the blocks that it rewrites.
-	case r.IsBlank() && !erased && id > a.sum.horizon.of(topic):
+	case r.IsBlank() && !erased && id > a.sum.horizon.LastRemoved(topic):
 		return fmt.Errorf("%w: event %d is overwritten, but wasn't erased", oncelog.ErrCorrupt, id)
 	// IsBlank only looks at one byte, and the digest doesn't cover a rewritten block's content. An erased
 	// event may stay readable while its purge is in the queue.

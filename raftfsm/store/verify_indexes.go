@@ -62,7 +62,7 @@ func (x *indexAudit) found(id uint64, key, value []byte) {
 
 // isKept reports whether an event is neither removed nor erased.
 func (x *indexAudit) isKept(topic uint32, id uint64) bool {
-	return id > x.sum.horizon.of(topic) && !x.sum.horizon.erased.Has(id)
+	return id > x.sum.horizon.LastRemoved(topic) && !x.sum.horizon.Erased.Has(id)
 }
 
 // expectRecord adds the next record of the current block.

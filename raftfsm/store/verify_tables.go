@@ -16,6 +16,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // verifyTables checks that a lookup finds each key that a scan finds. Only a lookup trusts a table's bounds,
@@ -23,7 +24,7 @@ import (
 func verifyTables(ctx context.Context, fs vfs.FS, dir string, db *pebble.DB) error {
 	levels, err := db.SSTables()
 	if err != nil {
-		return readError(err)
+		return view.ReadError(err)
 	}
 	tables := slices.Concat(levels...)
 	var buffers sstblock.BufferPool
@@ -36,7 +37,7 @@ func verifyTables(ctx context.Context, fs vfs.FS, dir string, db *pebble.DB) err
 		path := fs.PathJoin(dir, t.BackingSSTNum.String()+".sst")
 		a := tableAudit{info: t, buffers: &buffers}
 		if err := a.run(ctx, fs, path); err != nil {
-			return fmt.Errorf("%s: %w", path, readError(err))
+			return fmt.Errorf("%s: %w", path, view.ReadError(err))
 		}
 	}
 	return nil
@@ -56,7 +57,7 @@ func openTableToVerify(ctx context.Context, fs vfs.FS, path string) (*sstable.Re
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	table, err := sstable.NewReader(ctx, readable, tableOptions)
+	table, err := sstable.NewReader(ctx, readable, view.TableOptions)
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}

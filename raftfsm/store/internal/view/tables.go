@@ -1,4 +1,4 @@
-package store
+package view
 
 import (
 	"cmp"
@@ -23,42 +23,34 @@ import (
 // only a shortcut: if a file is gone, lacks the block or is corrupted, the scan asks the database,
 // which has the block or reports the problem.
 
-// cachedIDs is the number of ids up to which a scan uses the cache. Such a scan evicts little, and is
-// faster if it's repeated.
-const cachedIDs = 1 << 17
-
-// blockTable is a file with blocks.
-type blockTable struct {
+// Table is a file with blocks.
+type Table struct {
 	// first is the id of its first event.
 	first uint64
-	path  string
+	Path  string
+	files Files
 }
 
-// blockTables returns the tables with blocks that begin from lo to hi, sorted by their first id.
-func (s *Store) blockTables(lo, hi uint64) (tables []blockTable, err error) {
-	gen, err := s.borrow()
-	if err != nil {
-		return nil, err
-	}
-	defer s.genMu.RUnlock()
-	levels, err := gen.db.SSTables(pebble.WithKeyRangeFilter(layout.BlockKey(lo), layout.BlockKey(hi+1)))
+// Tables returns the tables with blocks that begin from lo to hi, sorted by their first id.
+func (db *DB) Tables(lo, hi uint64) (tables []Table, err error) {
+	levels, err := db.pebble.SSTables(pebble.WithKeyRangeFilter(layout.BlockKey(lo), layout.BlockKey(hi+1)))
 	for _, level := range levels {
 		for _, t := range level {
 			// A table that retention has cut is virtual: it has no file of its own, only a backing one.
 			if first, err := layout.ParseBlockKey(t.Smallest.UserKey); err == nil {
-				tables = append(tables, blockTable{first, s.fs.PathJoin(gen.dir, t.BackingSSTNum.String()+".sst")})
+				path := db.files.PathJoin(db.dir, t.BackingSSTNum.String()+".sst")
+				tables = append(tables, Table{first, path, db.files})
 			}
 		}
 	}
-	slices.SortFunc(tables, func(a, b blockTable) int { return cmp.Compare(a.first, b.first) })
-	return tables, readError(err)
+	slices.SortFunc(tables, func(a, b Table) int { return cmp.Compare(a.first, b.first) })
+	return tables, ReadError(err)
 }
 
-// tableReader reads blocks from tables, in ascending order.
-type tableReader struct {
-	store *Store
+// TableReader reads blocks from tables, in ascending order.
+type TableReader struct {
 	// tables contains the tables after the current one.
-	tables []blockTable
+	tables []Table
 	file   disk.BufferedFile
 	// reader and it are nil if the current table can't be read, or has ended.
 	reader *sstable.Reader
@@ -70,14 +62,17 @@ type tableReader struct {
 	last uint64
 }
 
-// find sets b to the block that contains an event, and reports whether it has found that block. b is valid
+// NewTableReader returns a reader for the result of [DB.Tables]. The caller must close it.
+func NewTableReader(tables []Table) TableReader { return TableReader{tables: tables} }
+
+// Find sets b to the block that contains an event, and reports whether it has found that block. b is valid
 // until the next call. isFirst means that the event begins its block, which is then cheaper to find.
-func (r *tableReader) find(b *layout.Block, id uint64, isFirst bool) bool {
+func (r *TableReader) Find(b *layout.Block, id uint64, isFirst bool) bool {
 	if len(r.tables) > 0 && r.tables[0].first <= id {
 		// The worker may have jumped over whole tables, which needn't be opened.
 		next := sort.Search(len(r.tables), func(i int) bool { return r.tables[i].first > id })
 		r.closeTable()
-		r.open(r.tables[next-1].path)
+		r.open(r.tables[next-1])
 		r.tables = r.tables[next:]
 	}
 	for r.it != nil {
@@ -97,11 +92,11 @@ func (r *tableReader) find(b *layout.Block, id uint64, isFirst bool) bool {
 }
 
 // advance moves the iterator toward the block with an event, and sets b to the block that it's at then.
-func (r *tableReader) advance(b *layout.Block, id uint64, isFirst bool) (ok bool) {
+func (r *TableReader) advance(b *layout.Block, id uint64, isFirst bool) (ok bool) {
 	var key, value []byte // they stay empty at the end of the table, or after an error
 	// Stepping to a nearby block is cheaper than a seek. Keys are first ids, so a seek for any other event
 	// has to look backward.
-	if r.last != 0 && id > r.last && id-r.last <= nearIDs {
+	if r.last != 0 && id > r.last && id-r.last <= NearIDs {
 		if kv := r.it.Next(); kv != nil {
 			key, value = kv.K.UserKey, kv.InPlaceValue()
 		}
@@ -123,8 +118,8 @@ func (r *tableReader) advance(b *layout.Block, id uint64, isFirst bool) (ok bool
 	return true
 }
 
-func (r *tableReader) open(path string) {
-	file, err := r.store.fs.Open(path)
+func (r *TableReader) open(t Table) {
+	file, err := t.files.Open(t.Path)
 	if err != nil {
 		return
 	}
@@ -134,7 +129,7 @@ func (r *tableReader) open(path string) {
 		_ = file.Close()
 		return
 	}
-	r.reader, err = sstable.NewReader(context.Background(), readable, tableOptions)
+	r.reader, err = sstable.NewReader(context.Background(), readable, TableOptions)
 	if err != nil {
 		_ = file.Close()
 		return
@@ -154,16 +149,17 @@ func (r *tableReader) open(path string) {
 	r.it = it
 }
 
-// tableOptions are enough to read a table without its filter.
-var tableOptions = pebble.DefaultOptions().MakeReaderOptions()
+// TableOptions are enough to read a table without its filter.
+var TableOptions = pebble.DefaultOptions().MakeReaderOptions()
 
-func (r *tableReader) close() {
+// Close closes the current table, and frees the buffers.
+func (r *TableReader) Close() {
 	r.closeTable()
 	r.buffers.Release()
 }
 
 // closeTable ignores errors, because each block was checked when it was read.
-func (r *tableReader) closeTable() {
+func (r *TableReader) closeTable() {
 	if r.it != nil {
 		_ = r.it.Close()
 	}

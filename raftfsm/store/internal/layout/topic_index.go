@@ -20,6 +20,11 @@ type TopicEntry struct {
 	Span
 }
 
+// String returns the entry for a report of corruption.
+func (e TopicEntry) String() string {
+	return fmt.Sprintf("{events:%d bytes:%d span:{least:%d greatest:%d}}", e.Events, e.Bytes, e.Least, e.Greatest)
+}
+
 // Add adds an event of the topic.
 func (e *TopicEntry) Add(r Record) {
 	at := r.Instant()

@@ -8,15 +8,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
 )
 
-// A reader with access to more than manyTopics topics must still get all of their events.
+// A reader with access to more than read.ManyTopics topics must still get all of their events.
 func TestManyAllowedTopics(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
-	for i := range manyTopics + 10 {
+	for i := range read.ManyTopics + 10 {
 		publish(t, s, event(fmt.Sprintf("open-%d", i), "x", `{}`), event(fmt.Sprintf("closed-%d", i), "x", `{}`))
-		if i%100 != 0 && i < manyTopics-2 {
+		if i%100 != 0 && i < read.ManyTopics-2 {
 			continue
 		}
 		q := oncelog.Query{Allowed: oncelog.TopicPatterns{"open*"}, After: 2 * uint64(i), Limit: 5}

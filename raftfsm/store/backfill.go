@@ -1,11 +1,8 @@
 package store
 
 import (
-	"errors"
-
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
-	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // Backfill makes a meter count a range of the events that were stored before it was created. The log
@@ -25,7 +22,7 @@ func (s *Store) PlanBackfill(m *meter.State, bytes int) (Backfill, error) {
 	}
 	defer s.genMu.RUnlock()
 	step := Backfill{Meter: m.Number, After: m.Cursor, Through: m.Earlier}
-	err = s.visitBlocks(gen, m.Cursor+1, m.Earlier, func(b layout.Block) (enough bool) {
+	err = s.reads.VisitBlocks(gen.blocks, m.Cursor+1, m.Earlier, func(b layout.Block) (enough bool) {
 		bytes -= b.Size()
 		// A node that doesn't have the run yet reads a few of its blocks before it skips the others.
 		if b.IsRun() {
@@ -41,35 +38,6 @@ func (s *Store) PlanBackfill(m *meter.State, bytes int) (Backfill, error) {
 
 // runCost is how many bytes a run counts for in a step.
 const runCost = 4 << 10
-
-// visitBlocks calls visit with each block that has events from first to last, until visit returns true.
-// It skips the blocks that retention has deleted, and may skip others whose events are all removed.
-func (s *Store) visitBlocks(gen *generation, first, last uint64, visit func(layout.Block) (enough bool)) error {
-	r, sc := view.Reader{DB: gen.blocks}, newBlockScan(first, last, false)
-	// One step can cross a run of any length, so every node must be able to skip that far. Earlier versions can't.
-	if s.UsesEras() {
-		sc.gaps = &gapSkipper{store: s, horizon: s.currentHorizon()}
-	}
-	for sc.at <= last {
-		sc.ahead = sc.ahead[:0]
-		if err := keptBlocks(&r, sc); err != nil || len(sc.ahead) == 0 {
-			return r.Close(err)
-		}
-		b, err := r.StoredBlock(sc.ahead[0])
-		if errors.Is(err, view.ErrRemoved) {
-			sc.at = gen.blocks.Floor()
-			continue
-		}
-		if err != nil || visit(b) {
-			return r.Close(err)
-		}
-		if sc.gaps != nil {
-			sc.gaps.note(&b)
-		}
-		sc.at = b.Last() + 1
-	}
-	return r.Close(nil)
-}
 
 // backfill applies a step. It does nothing unless the step continues where the meter has got to, so a
 // step that two leaders have proposed counts once.
@@ -88,7 +56,7 @@ func (t *txn) backfill(step Backfill) error {
 		return nil
 	}
 	m.Cursor = step.Through
-	err := t.store.visitBlocks(t.gen, step.After+1, step.Through, func(b layout.Block) (enough bool) {
+	err := t.store.reads.VisitBlocks(t.gen.blocks, step.After+1, step.Through, func(b layout.Block) (enough bool) {
 		for i, r := range b.Events() {
 			// The blocks at both ends may reach outside the range, into events that are counted elsewhere.
 			if id := b.First + uint64(i); id > step.After && id <= step.Through {

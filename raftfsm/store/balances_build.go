@@ -52,7 +52,7 @@ func (t *txn) build(m *liveMeter, through uint64) error {
 		return false
 	}
 	// Nodes divide the log into transactions differently, so the newest blocks may be in either place.
-	if err := t.store.visitBlocks(t.gen, after+1, min(m.Cursor, t.store.applied.Unique), count); err != nil {
+	if err := t.store.reads.VisitBlocks(t.gen.blocks, after+1, min(m.Cursor, t.store.applied.Unique), count); err != nil {
 		return err
 	}
 	if err := t.visitOwnBlocks(count); err != nil {
@@ -62,7 +62,7 @@ func (t *txn) build(m *liveMeter, through uint64) error {
 	return nil
 }
 
-// visitOwnBlocks is [Store.visitBlocks] for the blocks that the transaction has yet to commit.
+// visitOwnBlocks is [read.Log.VisitBlocks] for the blocks that the transaction has yet to commit.
 func (t *txn) visitOwnBlocks(visit func(layout.Block) (enough bool)) error {
 	writes := t.batch.Reader()
 	for {

@@ -23,18 +23,18 @@ const (
 )
 
 // spansOf returns the range of the whole spans that r overlaps.
-func spansOf(r layout.IdRange) layout.IdRange {
-	return layout.IdRange{First: r.First &^ (tableIDs - 1), Last: r.Last | (tableIDs - 1)}
+func spansOf(r layout.IDRange) layout.IDRange {
+	return layout.IDRange{First: r.First &^ (tableIDs - 1), Last: r.Last | (tableIDs - 1)}
 }
 
 // spanOf returns the span with an id, including the spans that are joined with it.
-func (g *generation) spanOf(id uint64) layout.IdRange {
+func (g *generation) spanOf(id uint64) layout.IDRange {
 	if joined := g.joined.Load(); joined != nil {
 		if found, ok := layout.FindRange(*joined, id); ok {
 			return found
 		}
 	}
-	return spansOf(layout.IdRange{First: id, Last: id})
+	return spansOf(layout.IDRange{First: id, Last: id})
 }
 
 // idAt returns the id in a bound among the keys of blocks, which needn't be a valid key.
@@ -46,7 +46,7 @@ func idAt(bound []byte) uint64 {
 
 // tableGroup describes neighboring tables of blocks. Its range reaches from their first key to their last key.
 type tableGroup struct {
-	layout.IdRange
+	layout.IDRange
 	tables int
 	bytes  uint64
 }
@@ -56,7 +56,7 @@ type tableGroup struct {
 func groupTables(tables []pebble.SSTableInfo, before uint64) []tableGroup {
 	var groups []tableGroup
 	for _, t := range tables {
-		keys := layout.IdRange{First: idAt(t.Smallest.UserKey), Last: idAt(t.Largest.UserKey)}
+		keys := layout.IDRange{First: idAt(t.Smallest.UserKey), Last: idAt(t.Largest.UserKey)}
 		if t.Largest.IsExclusiveSentinel() { // the end of a deleted range
 			keys.Last--
 		}
@@ -65,7 +65,7 @@ func groupTables(tables []pebble.SSTableInfo, before uint64) []tableGroup {
 		}
 	}
 	slices.SortFunc(groups, func(a, b tableGroup) int { return cmp.Compare(a.First, b.First) })
-	groups = joinNeighbors(groups, func(a, b tableGroup) bool { return b.First <= spansOf(a.IdRange).Last })
+	groups = joinNeighbors(groups, func(a, b tableGroup) bool { return b.First <= spansOf(a.IDRange).Last })
 	return joinNeighbors(groups, func(a, b tableGroup) bool { return a.bytes+b.bytes <= joinedBytes })
 }
 
@@ -93,9 +93,9 @@ func (s *Store) joinSpans(gen *generation) ([]tableGroup, error) {
 		return nil, err
 	}
 	groups := groupTables(slices.Concat(levels...), s.currentHorizon().Last)
-	joined := make([]layout.IdRange, len(groups))
+	joined := make([]layout.IDRange, len(groups))
 	for i, g := range groups {
-		joined[i] = spansOf(g.IdRange)
+		joined[i] = spansOf(g.IDRange)
 	}
 	gen.joined.Store(&joined)
 	return groups, nil

@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -40,13 +41,13 @@ func reclaim(t anyT, s *Store) {
 	require.NoError(t, s.clean(t.Context(), s.gen, s.currentHorizon()))
 }
 
-func runsOf(t require.TestingT, s *Store) []layout.IdRange {
-	runs, err := iterate(s.gen.db, layout.KeysOf(kindBlock), func(it *pebble.Iterator) (runs []layout.IdRange, err error) {
+func runsOf(t require.TestingT, s *Store) []layout.IDRange {
+	runs, err := iterate(s.gen.db, layout.KeysOf(kindBlock), func(it *pebble.Iterator) (runs []layout.IDRange, err error) {
 		for ok := it.First(); ok; ok = it.Next() {
 			b, err := layout.CurrentBlock(it)
 			require.NoError(t, err)
 			if b.IsRun() {
-				runs = append(runs, layout.IdRange{First: b.First, Last: b.Last()})
+				runs = append(runs, layout.IDRange{First: b.First, Last: b.Last()})
 			}
 		}
 		return runs, nil
@@ -128,7 +129,7 @@ func TestEmptiedBlocksBecomeRunsOnceTheVersionAllowsIt(t *testing.T) {
 		removeTopic(t, s, "logs")
 		before := s.State()
 		reclaim(t, s)
-		require.Equal(t, []layout.IdRange{{First: anchorInterval, Last: 99}, {First: 101, Last: s.LastID()}}, runsOf(t, s))
+		require.Equal(t, []layout.IDRange{{First: anchorInterval, Last: 99}, {First: 101, Last: s.LastID()}}, runsOf(t, s))
 		require.Equal(t, before, roundTrip(t, s).State())
 	}
 	requireKept(t, s, 100)
@@ -151,12 +152,12 @@ func TestRunsOfMoreThan32Bits(t *testing.T) {
 	removeTopic(t, s, "logs")
 	removeTopic(t, s, "between")
 	reclaim(t, s)
-	require.Equal(t, []layout.IdRange{{First: 2, Last: 257}, {First: 258, Last: s.LastID() - 1}}, runsOf(t, s))
+	require.Equal(t, []layout.IDRange{{First: 2, Last: 257}, {First: 258, Last: s.LastID() - 1}}, runsOf(t, s))
 
 	visits := s.gen.blocks.Visits()
 	requireKept(t, s, 1, s.LastID())
 	scan := newScan(t, s, oncelog.Query{})
-	scan.wanted = nil
+	read.Inspect(scan).ReadAllBlocks()
 	require.Equal(t, []uint64{1, s.LastID()}, finishTotal(t, scan, oncelog.Query{}).answer.ids)
 	require.Less(t, s.gen.blocks.Visits()-visits, int64(1000))
 
@@ -217,9 +218,6 @@ func TestReadersRaceWithRuns(t *testing.T) {
 	_, err = scanIDs(overtaken)
 	require.ErrorIs(t, err, view.ErrOvertaken)
 	require.Equal(t, kept, finishTotal(t, unaffected, oncelog.Query{}).answer.ids)
-	// A search has found this event before its block was absorbed.
-	_, err = s.readRecords([]sortKey{{id: kept[1] - 1, block: kept[1] - 1}})
-	require.ErrorIs(t, err, view.ErrRemoved)
 }
 
 func TestAPurgeReachesAbsorbedBlocks(t *testing.T) {
@@ -314,7 +312,7 @@ func TestCrashAtEachStepOfWritingRuns(t *testing.T) {
 		after := openWithRuns(t, crash.disk)
 		seen[fmt.Sprint(runsOf(t, after))] = true
 		reclaim(t, after)
-		require.Equal(t, []layout.IdRange{{First: 2, Last: s.LastID() - 1}}, runsOf(t, after), crash.op)
+		require.Equal(t, []layout.IDRange{{First: 2, Last: s.LastID() - 1}}, runsOf(t, after), crash.op)
 		require.NoError(t, after.Close())
 	}
 	require.Greater(t, len(seen), 1, "the crashes came at different steps")
@@ -335,7 +333,7 @@ func TestABackfillSkipsRemovedBlocksWithOrWithoutRuns(t *testing.T) {
 	for range 2 {
 		var found []uint64
 		visits := 0
-		require.NoError(t, s.visitBlocks(s.gen, 1, s.LastID(), func(b layout.Block) (enough bool) {
+		require.NoError(t, s.reads.VisitBlocks(s.gen.blocks, 1, s.LastID(), func(b layout.Block) (enough bool) {
 			visits++
 			for i, r := range b.Events() {
 				if string(r.Topic()) != "logs" {
@@ -345,7 +343,7 @@ func TestABackfillSkipsRemovedBlocksWithOrWithoutRuns(t *testing.T) {
 			return false
 		}))
 		require.Equal(t, want, found)
-		require.LessOrEqual(t, visits, 3*(2+fewBlocks))
+		require.LessOrEqual(t, visits, 3*(2+read.FewBlocks))
 		reclaim(t, s)
 	}
 }

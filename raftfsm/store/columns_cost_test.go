@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/fieldindex"
 )
 
 func TestANarrowTotalReadsNoMoreWithColumns(t *testing.T) {
@@ -72,7 +73,7 @@ func TestExtendingColumnsIsPaced(t *testing.T) {
 	updateIndex(t, s)
 	addUsage(t, s, 100, oneOfTen)
 	readingSteps := 0
-	require.NoError(t, s.index.Load().update(t.Context(), func(_ context.Context, step func() error) error {
+	require.NoError(t, s.indexer.Live().Update(t.Context(), func(_ context.Context, step func() error) error {
 		require.Zero(t, reads.Load(), "the file was read between two steps")
 		err := step()
 		if reads.Swap(0) > 0 {
@@ -80,7 +81,7 @@ func TestExtendingColumnsIsPaced(t *testing.T) {
 		}
 		return err
 	}))
-	require.GreaterOrEqual(t, readingSteps, len(s.columns))
+	require.GreaterOrEqual(t, readingSteps, len(s.indexer.Columns()))
 }
 
 func TestColumnsAreRewrittenLessOftenWhileEventsArrive(t *testing.T) {
@@ -90,12 +91,12 @@ func TestColumnsAreRewrittenLessOftenWhileEventsArrive(t *testing.T) {
 		if events > 0 {
 			addUsage(t, s, events, oneOfTen)
 		}
-		s.index.Load().beginRound()
+		s.indexer.Live().BeginRound()
 		updateIndex(t, s)
 		return int(s.Coverage().Uncovered)
 	}
 	require.Zero(t, uncoveredAfter(300))
-	for round := 1; round < busyRounds; round++ {
+	for round := 1; round < fieldindex.BusyRounds; round++ {
 		require.Equal(t, 10*round, uncoveredAfter(10))
 	}
 	require.Zero(t, uncoveredAfter(10), "no event waits for longer")

@@ -128,7 +128,7 @@ func TestColumnsChangeNoTotal(t *testing.T) {
 	var compared, fromColumns int
 	rapid.Check(t, func(t *rapid.T) {
 		w := &columnTwins{compared: &compared, fromColumns: &fromColumns}
-		w.fs = vfs.NewMem()
+		w.fs = &lockableFS{FS: vfs.NewMem()}
 		w.fileIDs = rapid.SampledFrom([]uint64{200, 3000, 10_000}).Draw(t, "ids per file")
 		w.plain = openIndexed(t, vfs.NewMem(), 0)
 		w.open(t)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
-	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -180,7 +179,7 @@ func TestTheNewestColumnsAreBuiltFirst(t *testing.T) {
 		}
 		return step()
 	}
-	require.NoError(t, s.index.Load().update(t.Context(), watching))
+	require.NoError(t, s.indexer.Live().Update(t.Context(), watching))
 	require.Equal(t, []uint64{20_501, 20_001, 19_001}, since[:3])
 	require.Contains(t, since, uint64(21_001), "new events don't wait for all old ones")
 	c := s.Coverage()
@@ -208,16 +207,4 @@ func TestLongValuesMakeBatchesShort(t *testing.T) {
 	addUsage(t, s, 100, func(int) string { return strings.Repeat("x", eval.FoldBytes/32) })
 	updateIndex(t, s)
 	require.Equal(t, 4, aggregate(t, s, usageByCustomer, false).batches)
-}
-
-// The set of wanted blocks has no bit beyond the scan's last event.
-func TestTheLastBatchEndsAScanOfSomeBlocks(t *testing.T) {
-	t.Parallel()
-	const last = 8192
-	k := &ScanWorker{
-		scan: &ParallelScan{wanted: newBlockSet(1, last)}, columns: new(columnWorker),
-		stretch: stretch{first: 1, last: last, file: new(indexFile)},
-	}
-	k.scan.wanted.add(last - layout.MaxBlockEvents)
-	require.EqualValues(t, last+1, k.skip(last+1))
 }

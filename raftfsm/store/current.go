@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
 )
 
 // current is the content of the file CURRENT, which names the live generation. The file looks like
@@ -76,5 +77,5 @@ func writeCurrent(vs vfs.FS, dir string, p current) error {
 		return err
 	}
 	// Until the directory is synced, a power loss can undo the rename.
-	return syncDir(vs, dir)
+	return disk.SyncDir(vs, dir)
 }

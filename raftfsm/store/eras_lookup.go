@@ -138,14 +138,6 @@ func (s *Store) KeyHorizon(topic string) time.Time {
 	return keyHorizon(eras)
 }
 
-// keyHorizonAfterWrite waits for a Write in progress, because a drop deletes its keys a moment before it shows its
-// horizon. The caller must hold genMu's read lock.
-func (s *Store) keyHorizonAfterWrite(topic string) time.Time {
-	s.meteringMu.Lock()
-	defer s.meteringMu.Unlock()
-	return s.KeyHorizon(topic)
-}
-
 func keyHorizon(eras *era.History) time.Time {
 	if !eras.HasHorizon() {
 		return time.Time{}

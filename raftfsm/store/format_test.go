@@ -14,7 +14,6 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
-	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // goldenEvent returns an event with the record
@@ -128,7 +127,7 @@ func TestBlocksAreCutAlike(t *testing.T) {
 		event("a", "3", payload(10)))
 	publish(t, s, event("a", "4", payload(10))) // another batch, so another block
 	var firsts []uint64
-	require.NoError(t, readBlocks(&view.Reader{DB: s.gen.blocks}, newBlockScan(1, 5, false), func(b layout.Block) bool {
+	require.NoError(t, s.reads.VisitBlocks(s.gen.blocks, 1, 5, func(b layout.Block) bool {
 		firsts = append(firsts, b.First)
 		return false
 	}))

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,11 +22,23 @@ import (
 // twins are two stores with the same log. Only one has the index, so the other is the oracle.
 type twins struct {
 	plain, indexed *Store
-	fs             vfs.FS
+	fs             *lockableFS
 	fileIDs        uint64
 	// events has all events that were ever stored, and snapshots some earlier states.
 	events    []oncelog.Record
 	snapshots [][]byte
+}
+
+// lockableFS deletes no file of the index while mu is locked.
+type lockableFS struct {
+	vfs.FS
+	mu sync.Mutex
+}
+
+func (fs *lockableFS) RemoveAll(name string) error {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	return fs.FS.RemoveAll(name)
 }
 
 var (
@@ -125,9 +138,8 @@ func (w *twins) damage(t *rapid.T) {
 		t.Skip("no files")
 	}
 	// A purge may be deleting files, and this must not bring one back.
-	x := w.indexed.index.Load()
-	x.dirMu.Lock()
-	defer x.dirMu.Unlock()
+	w.fs.mu.Lock()
+	defer w.fs.mu.Unlock()
 	path, other := rapid.SampledFrom(paths).Draw(t, "file"), rapid.SampledFrom(paths).Draw(t, "other")
 	content := contentOf(w.fs, path)
 	if len(content) == 0 {
@@ -149,11 +161,11 @@ func (w *twins) damage(t *rapid.T) {
 		require.NoError(t, w.fs.Remove(path))
 		return
 	}
-	require.NoError(t, x.write(path, content))
+	require.NoError(t, writeFile(w.fs, path, bytes.NewReader(content)))
 }
 
 func (w *twins) compare(t *rapid.T) {
-	if w.indexed.indexed != nil && rapid.IntRange(0, 2).Draw(t, "lag") < 2 {
+	if w.indexed.indexer.Live() != nil && rapid.IntRange(0, 2).Draw(t, "lag") < 2 {
 		updateIndex(t, w.indexed)
 	}
 	for range 3 {
@@ -172,7 +184,7 @@ func TestTheIndexChangesNoAnswer(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t)
 	rapid.Check(t, func(t *rapid.T) {
-		w := &twins{fs: vfs.NewMem(), fileIDs: rapid.SampledFrom([]uint64{200, 3000}).Draw(t, "ids per file")}
+		w := &twins{fs: &lockableFS{FS: vfs.NewMem()}, fileIDs: rapid.SampledFrom([]uint64{200, 3000}).Draw(t, "ids per file")}
 		w.plain = openIndexed(t, vfs.NewMem(), 0)
 		w.open(t)
 		w.publish(t)

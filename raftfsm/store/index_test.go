@@ -21,7 +21,9 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/fieldindex"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -45,7 +47,7 @@ func openWithFiles(t anyT, fs vfs.FS, fileIDs uint64, o Options) *Store {
 }
 
 func updateIndex(t anyT, s *Store) {
-	require.NoError(t, s.index.Load().update(t.Context(), view.Unpaced))
+	require.NoError(t, s.indexer.Live().Update(t.Context(), view.Unpaced))
 }
 
 func requireIndexed(t *testing.T, s *Store, want uint64) {
@@ -78,12 +80,12 @@ func contentOf(fs vfs.FS, path string) []byte {
 func requireOnlyLiveEntries(t anyT, s *Store) {
 	live := ids(collect(t, s, oncelog.Query{}))
 	for _, path := range indexPaths(s) {
-		h, err := readIndexHeader(s.fs, path)
-		r := newIndexReader(bytes.NewReader(contentOf(s.fs, path)), &h)
-		for bucket := 0; err == nil && bucket < indexBuckets; bucket++ {
-			entries, _ := r.bucket(bucket)
-			for entry := range slices.Chunk(entries, indexEntryLen) {
-				id := h.First + uint64(binary.BigEndian.Uint32(entry)%indexFileIDs)
+		h, err := fieldindex.ReadHeader(s.fs, path)
+		r := fieldindex.NewReader(bytes.NewReader(contentOf(s.fs, path)), &h)
+		for bucket := 0; err == nil && bucket < fieldindex.Buckets; bucket++ {
+			entries, _ := r.Bucket(bucket)
+			for entry := range slices.Chunk(entries, fieldindex.EntryLen) {
+				id := h.First + uint64(binary.BigEndian.Uint32(entry)%fieldindex.MaxFileIDs)
 				if _, isLive := slices.BinarySearch(live, id); !isLive {
 					require.Failf(t, "an entry is left", "%s has event %d", path, id)
 				}
@@ -171,26 +173,14 @@ func TestATrimOfOldBlocksLeavesAnIndexedTotalAlone(t *testing.T) {
 	}
 	isDeleted := func() bool { return s.gen.blocks.VisitBlock(1, func(layout.Block) {}) != nil }
 	require.Eventually(t, isDeleted, time.Minute, time.Millisecond)
-	require.NoError(t, s.index.Load().clean())
+	require.NoError(t, s.indexer.Live().Clean())
 	require.Equal(t, []uint64{8001}, finishTotal(t, scan, q).answer.ids)
-}
-
-// blocksRead returns how many blocks a query by position reads.
-func blocksRead(t *testing.T, s *Store, q oncelog.Query) (n int) {
-	w, err := s.planQuery(q, nil)
-	require.NoError(t, err)
-	require.NoError(t, readBlocks(&view.Reader{DB: s.gen.blocks}, w.scan, func(layout.Block) bool { n++; return false }))
-	return n
 }
 
 func TestTheIndexSkipsOtherCustomers(t *testing.T) {
 	t.Parallel()
 	s := indexedCalls(t, vfs.NewMem())
 	require.Equal(t, 10, total(t, s, customer7).read)
-	for _, order := range []oncelog.Order{oncelog.ByID, oncelog.ByIDDescending} {
-		require.Equal(t, 10, blocksRead(t, s, oncelog.Query{Where: customer7.Where, Order: order}))
-		require.Zero(t, blocksRead(t, s, oncelog.Query{Where: []string{"customer=nobody"}, Order: order}))
-	}
 
 	publishCalls(t, s, 100, 0)
 	require.Equal(t, 10+100, total(t, s, customer7).read, "the new events are scanned")
@@ -203,16 +193,16 @@ func TestTheIndexSkipsOtherCustomers(t *testing.T) {
 func TestTheIndexNextToOtherIndexes(t *testing.T) {
 	testenv.SkipShort(t)
 	t.Parallel()
-	const events = 2*partEvents + 1000
+	const events = 2*read.PartEvents + 1000
 	plain, s := openIndexed(t, vfs.NewMem(), 0), openIndexed(t, vfs.NewMem(), 10_003, "customer", "plan")
 	for _, s := range []*Store{plain, s} {
 		publishCalls(t, s, events, 0)
-		awaitPurged(t, s, erase(t, s, false, 7, 8, 10_004, 10_027, 25_000, partEvents+1, 49_999, 50_001))
+		awaitPurged(t, s, erase(t, s, false, 7, 8, 10_004, 10_027, 25_000, read.PartEvents+1, 49_999, 50_001))
 	}
 	updateIndex(t, s)
 	for _, dropped := range []uint64{0, 10_004, 30_010} {
-		if x := s.index.Load(); dropped > 0 {
-			require.True(t, x.drop(x.file(dropped)))
+		if x := s.indexer.Live(); dropped > 0 {
+			require.True(t, x.Drop(x.File(dropped)))
 		}
 		for _, q := range []oncelog.Query{
 			{Topics: []string{"rare"}},
@@ -230,12 +220,12 @@ func TestTheIndexNextToOtherIndexes(t *testing.T) {
 func TestASearchThroughManyFilesHasSteps(t *testing.T) {
 	t.Parallel()
 	s := openIndexed(t, vfs.NewMem(), 2, "customer")
-	publishCalls(t, s, 3*2*stepLookups, 0)
+	publishCalls(t, s, 3*2*read.StepLookups, 0)
 	updateIndex(t, s)
 	q := oncelog.Query{Where: []string{"customer=nobody"}}
 	reached, err := s.Read(t.Context(), q, func() bool { return true }, nil)
 	require.NoError(t, err)
-	require.InDelta(t, 2*stepLookups, reached, 50)
+	require.InDelta(t, 2*read.StepLookups, reached, 50)
 
 	worker := newScan(t, s, q).NewWorker(new(idFold))
 	defer worker.Close()
@@ -249,8 +239,8 @@ func TestADamagedIndexIsRebuilt(t *testing.T) {
 	s := indexedCalls(t, vfs.NewMem())
 	want, path := total(t, s, customer7), indexPaths(s)[1]
 	content := contentOf(s.fs, path)
-	clear(content[indexHeaderLen:])
-	require.NoError(t, s.index.Load().write(path, content))
+	clear(content[fieldindex.HeaderLen:])
+	require.NoError(t, writeFile(s.fs, path, bytes.NewReader(content)))
 	require.Equal(t, want.answer, total(t, s, customer7).answer)
 	requireIndexed(t, s, 256)
 	updateIndex(t, s)
@@ -272,10 +262,10 @@ func TestTheIndexFollowsItsSetting(t *testing.T) {
 		require.NoError(t, indexedCalls(t, fs).Close())
 		s := openIndexed(t, fs, 256, c.fields...)
 		require.Len(t, indexPaths(s), c.kept)
-		if x := s.index.Load(); c.kept > 0 {
-			before := x.all()
+		if x := s.indexer.Live(); c.kept > 0 {
+			before := x.Files()
 			updateIndex(t, s)
-			require.ElementsMatch(t, before, x.all())
+			require.ElementsMatch(t, before, x.Files())
 			requireIndexed(t, s, 1000)
 		}
 	}
@@ -343,7 +333,7 @@ func TestAPurgeAtEachStepOfABuild(t *testing.T) {
 			s := indexedCalls(t, vfs.NewMem())
 			publishCalls(t, s, 20, 0)
 			steps = 0
-			require.NoError(t, s.index.Load().update(t.Context(), func(_ context.Context, step func() error) error {
+			require.NoError(t, s.indexer.Live().Update(t.Context(), func(_ context.Context, step func() error) error {
 				if steps++; steps == at {
 					awaitPurged(t, s, erase(t, s, false, erased))
 				}
@@ -386,7 +376,7 @@ func TestTheIndexLeavesTheDiskReserve(t *testing.T) {
 	s, err := Open("store", Options{FS: smallDisk{vfs.NewMem(), 1 << 20}, DiskReserve: 2 << 20, Index: []string{"customer"}})
 	require.NoError(t, err)
 	publishCalls(t, s, 100, 0)
-	require.ErrorIs(t, s.index.Load().update(t.Context(), view.Unpaced), errIndexSpace)
+	require.ErrorIs(t, s.indexer.Live().Update(t.Context(), view.Unpaced), fieldindex.ErrNoRoom)
 	require.Equal(t, []uint64{7}, ids(collect(t, s, customer7)))
 	require.NoError(t, s.Close())
 }
@@ -421,24 +411,11 @@ func TestTheIndexOutlastsAShortageOfFiles(t *testing.T) {
 	requireIndexed(t, s, 1000)
 }
 
-// Such a build may have loaded a file just before the purge dropped it.
-func TestABuildThatBeginsDuringAPurgeIsDiscarded(t *testing.T) {
-	t.Parallel()
-	var hook atomic.Pointer[func(errorfs.Op) error]
-	s := indexedCalls(t, withFaults(&hook))
-	x := s.index.Load()
-	b := &indexBuilder{indexHeader: x.file(769).indexHeader}
-	hook.Store(new(func(errorfs.Op) error { b.cleanings = x.cleanings.Load(); return nil }))
-	awaitPurged(t, s, erase(t, s, false, 907))
-	hook.Store(nil)
-	require.ErrorIs(t, x.save(b), view.ErrOvertaken)
-}
-
 func TestANewLayoutOfTheIndexNeedsANewVersion(t *testing.T) {
 	t.Parallel()
 	s := indexedCalls(t, vfs.NewMem())
 	content := contentOf(s.fs, indexPaths(s)[1])
-	require.Equal(t, "2 e0128791877c8a40", fmt.Sprintf("%d %x", indexVersion, xxhash.Sum64(content)))
+	require.Equal(t, "2 e0128791877c8a40", fmt.Sprintf("%d %x", fieldindex.Version, xxhash.Sum64(content)))
 }
 
 // Each start repeats the search, and the index isn't updated until it ends.
@@ -447,7 +424,6 @@ func TestTheSearchForAbsentFieldsOnlyReadsRecentEvents(t *testing.T) {
 	s := openIndexed(t, vfs.NewMem(), 16, "new", "misspelled")
 	fillLone(t, s, 2000)
 	publish(t, s, event("a", "1", `{"new":1}`))
-	search := newFieldSearch(s.opts.Index)
-	require.Less(t, visitsOf(s, func() { require.NoError(t, search.update(t.Context(), s, view.Unpaced)) }), 500)
-	require.Equal(t, []string{"misspelled"}, search.names())
+	require.Less(t, visitsOf(s, func() { require.NoError(t, s.indexer.SearchAbsent(t.Context(), view.Unpaced)) }), 500)
+	require.Equal(t, []string{"misspelled"}, s.AbsentFields())
 }

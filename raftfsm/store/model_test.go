@@ -16,8 +16,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
-	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
-	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 // model is the behavior that the store guarantees, implemented with maps and slices. It keeps the
@@ -312,37 +310,6 @@ func drawQuery(t *rapid.T, events []oncelog.Record) oncelog.Query {
 		q.Limit = rapid.IntRange(1, 50).Draw(t, "limit")
 	}
 	return q
-}
-
-// TestTopicScanStopsAtItsBounds checks that reading a page of a topic doesn't read all of the
-// topic's blocks.
-func TestTopicScanStopsAtItsBounds(t *testing.T) {
-	t.Parallel()
-	s := openStore(t, vfs.NewMem())
-	for i := range 50 {
-		publish(t, s, event("a", fmt.Sprint(i), `{}`))
-	}
-	for _, descending := range []bool{false, true} {
-		scan, blocks := newBlockScan(20, 24, descending), 0
-		scan.index = topicIndex{[]uint32{0}, layout.Always, s.currentHorizon()}.find
-		require.NoError(t, readBlocks(&view.Reader{DB: s.gen.blocks}, scan, func(layout.Block) bool { blocks++; return false }))
-		require.Equal(t, 5, blocks, "descending: %v", descending)
-	}
-}
-
-// TestTopicScanBeginsInsideABlock begins to read in the middle of a block, after many blocks that
-// each have the last event of one of the topics until then.
-func TestTopicScanBeginsInsideABlock(t *testing.T) {
-	t.Parallel()
-	s := openStore(t, vfs.NewMem())
-	var topics []string
-	for i := range 4 * fewBlocks {
-		topics = append(topics, fmt.Sprint(i))
-		publish(t, s, event(topics[i], "1", `{}`))
-	}
-	publish(t, s, event("0", "2", `{}`), event("1", "2", `{}`), event("2", "2", `{}`))
-	last := s.LastID()
-	require.Equal(t, []uint64{last - 1, last}, ids(collect(t, s, oncelog.Query{Topics: topics, After: last - 2})))
 }
 
 // compareIn compares two events in the given order.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncelog/oncelog/raftfsm/invariant"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/fieldindex"
 )
 
 // Options configures a store. The zero value is a store on disk with the default settings.
@@ -72,7 +73,7 @@ func (o Options) withDefaults() (Options, error) {
 	o.KeyCacheBytes = cmp.Or(o.KeyCacheBytes, math.MaxInt64)
 	o.OpenTables = cmp.Or(o.OpenTables, 1000)
 	o.sizes = cmp.Or(o.sizes, defaultKeySizes(o.FilterBytes))
-	o.indexFileIDs = cmp.Or(o.indexFileIDs, indexFileIDs)
+	o.indexFileIDs = cmp.Or(o.indexFileIDs, fieldindex.MaxFileIDs)
 	o.rewriteBytes = cmp.Or(o.rewriteBytes, rewriteBytes)
 	o.RowCacheBytes = cmp.Or(o.RowCacheBytes, 128<<20)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))

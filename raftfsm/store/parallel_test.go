@@ -19,6 +19,7 @@ import (
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -38,10 +39,8 @@ func newScan(t *testing.T, s *Store, q oncelog.Query) *ParallelScan {
 // withTables makes a scan read the tables itself, as if it were long.
 func withTables(t *testing.T, scan *ParallelScan) *ParallelScan {
 	t.Helper()
-	var err error
-	scan.tables, err = scan.plan.store.blockTables(1, scan.plan.store.LastID())
-	require.NoError(t, err)
-	require.NotEmpty(t, scan.tables)
+	require.NoError(t, read.Inspect(scan).BypassCache())
+	require.NotEmpty(t, read.Inspect(scan).Tables())
 	return scan
 }
 
@@ -79,18 +78,18 @@ func TestParallelScanSeesWhatEventsReturns(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := openStore(t, vfs.NewMem())
-			fillMixed(t, s, partEvents+9000, arrivals[name])
+			fillMixed(t, s, read.PartEvents+9000, arrivals[name])
 			trim(t, s, "even", Keep{From: 3000})
 			for _, c := range []struct {
 				q       oncelog.Query
 				indexed bool
 			}{
 				{q: oncelog.Query{}},
-				{q: oncelog.Query{After: 1234, Before: partEvents + 2345, Source: "test-odd"}},
+				{q: oncelog.Query{After: 1234, Before: read.PartEvents + 2345, Source: "test-odd"}},
 				{q: oncelog.Query{Topics: []string{"even", "absent"}}},
 				{q: oncelog.Query{Allowed: oncelog.TopicPatterns{"o*", "rare"}}},
 				{q: oncelog.Query{Allowed: oncelog.TopicPatterns{}}},
-				{q: oncelog.Query{After: partEvents + 9000}},
+				{q: oncelog.Query{After: read.PartEvents + 9000}},
 				{q: oncelog.Query{EventID: "4001"}, indexed: true},
 				{q: oncelog.Query{EventID: "absent"}},
 				{q: oncelog.Query{Topics: []string{"rare"}, After: 777}, indexed: true},
@@ -99,12 +98,12 @@ func TestParallelScanSeesWhatEventsReturns(t *testing.T) {
 				{q: oncelog.Query{Topics: []string{"even"}, Until: time.Unix(400, 0)}, indexed: true},
 			} {
 				scan := newScan(t, s, c.q)
-				require.Equal(t, c.indexed, scan.wanted != nil, "%+v", c.q)
+				require.Equal(t, c.indexed, read.Inspect(scan).SkipsBlocks(), "%+v", c.q)
 				want := ids(collect(t, s, c.q))
 				for _, scan := range []*ParallelScan{scan, withTables(t, newScan(t, s, c.q))} {
 					got, err := scanIDs(scan)
 					require.NoError(t, err)
-					require.True(t, slices.Equal(want, got), "%+v with %d tables", c.q, len(scan.tables))
+					require.True(t, slices.Equal(want, got), "%+v with %d tables", c.q, len(read.Inspect(scan).Tables()))
 				}
 			}
 		})
@@ -275,7 +274,7 @@ func TestTableReader(t *testing.T) {
 	_, err = s.Flush()
 	require.NoError(t, err)
 	require.NoError(t, s.gen.db.Compact(t.Context(), []byte{layout.KindBlock}, layout.KeyAfter(layout.KindBlock), false))
-	tables := withTables(t, newScan(t, s, oncelog.Query{})).tables
+	tables := read.Inspect(withTables(t, newScan(t, s, oncelog.Query{}))).Tables()
 	require.Len(t, tables, 1)
 
 	r := view.NewTableReader(tables)
@@ -287,9 +286,8 @@ func TestTableReader(t *testing.T) {
 	}
 	r.Close()
 
-	gone := newScan(t, s, oncelog.Query{})
-	gone.tables = slices.Clone(tables)
-	gone.tables[0].Path = dir + "/gone.sst"
+	gone := withTables(t, newScan(t, s, oncelog.Query{}))
+	read.Inspect(gone).Tables()[0].Path = dir + "/gone.sst"
 	got, err := scanIDs(gone)
 	require.NoError(t, err)
 	require.Len(t, got, events)
@@ -300,28 +298,11 @@ func TestTableReader(t *testing.T) {
 	for _, at := range []int{100, len(content) / 2, len(content) - 2000, len(content) - 500, len(content) - 20} {
 		damaged := slices.Clone(content)
 		clear(damaged[at : at+16])
-		scan := newScan(t, s, oncelog.Query{})
-		scan.tables = slices.Clone(tables)
-		scan.tables[0].Path = dir + "/damaged.sst"
-		require.NoError(t, os.WriteFile(scan.tables[0].Path, damaged, 0o600))
+		scan := withTables(t, newScan(t, s, oncelog.Query{}))
+		read.Inspect(scan).Tables()[0].Path = dir + "/damaged.sst"
+		require.NoError(t, os.WriteFile(read.Inspect(scan).Tables()[0].Path, damaged, 0o600))
 		again, err := scanIDs(scan)
 		require.NoError(t, err)
 		require.True(t, slices.Equal(got, again), "damage at byte %d", at)
 	}
-}
-
-func TestBlockSetOfManyIDs(t *testing.T) {
-	t.Parallel()
-	const lo, hi = 1000, 1000 + 100*blockSetBits
-	set := newBlockSet(lo, hi)
-	require.LessOrEqual(t, len(set.words), blockSetBits/64)
-	from := uint64(lo + 1<<set.shift)
-	for _, id := range []uint64{5000, 77_777_777, hi} {
-		set.add(id)
-		next := set.next(from, hi)
-		require.True(t, next <= id && id-next < 1<<set.shift, "%d for %d", next, id)
-		require.Equal(t, id, set.next(id, hi))
-		from = next + 1<<set.shift
-	}
-	require.Greater(t, set.next(6000, 7000), uint64(7000))
 }

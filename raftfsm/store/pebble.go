@@ -269,7 +269,7 @@ type generation struct {
 	// cleanedFloor is the floor of the last complete call of cleanIndexes. Only that function uses it.
 	cleanedFloor uint64
 	// joined has the spans that [Store.joinSpans] has chosen, in order.
-	joined atomic.Pointer[[]layout.IdRange]
+	joined atomic.Pointer[[]layout.IDRange]
 	// trimmed receives a signal when events were removed or erased.
 	trimmed chan struct{}
 	// erasChanged receives a signal when an era has ended or was dropped.
@@ -434,15 +434,6 @@ func writeFile(vs vfs.FS, path string, r io.Reader) (err error) {
 	return f.Sync()
 }
 
-// syncDir makes the entries of a directory durable.
-func syncDir(vs vfs.FS, dir string) error {
-	d, err := vs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
-
 // unwritableFS is the file system of a store that is only read. It can also lock a file on a disk
 // that is mounted read-only, or a file that belongs to another user: if the file can't be written,
 // opening it is enough.
@@ -471,7 +462,7 @@ type markerFS struct{ vfs.FS }
 // Create implements [vfs.FS].
 func (m markerFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	if strings.HasPrefix(m.PathBase(name), "marker.") {
-		if err := syncDir(m.FS, m.PathDir(name)); err != nil {
+		if err := disk.SyncDir(m.FS, m.PathDir(name)); err != nil {
 			return nil, err
 		}
 	}

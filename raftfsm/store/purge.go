@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
@@ -382,7 +383,7 @@ func (p *purge) blankSome(id uint64) (ranges []pebble.KeyRange, end uint64, err 
 		if needsMoreTables && len(ranges) > 0 && replaced.bytes > p.store.opts.rewriteBytes {
 			break
 		}
-		if err := p.blank(b, r.It); err != nil {
+		if err := p.blank(b, &r); err != nil {
 			return nil, 0, err
 		}
 		// A block that is already blank is merged too, because a crash may have come in between.
@@ -424,10 +425,10 @@ func (t *tableTally) add(keys pebble.KeyRange) (hasAdded bool) {
 	return hasAdded
 }
 
-// blank overwrites the erased and the removed events of the block at the iterator's position. The
+// blank overwrites the erased and the removed events of the block that was read last. The
 // commit that erased or removed them came earlier, so it reaches the disk no later than the block.
-func (p *purge) blank(old layout.Block, it *pebble.Iterator) error {
-	erased := view.ErasedSet{Events: p.horizon.Erased.Within(old.First, old.Last())}
+func (p *purge) blank(old layout.Block, blocks *view.Reader) error {
+	erased := p.horizon.Erased.Part(old.First, old.Last())
 	records, changed := make([]layout.Record, old.Len()), false
 	for i, r := range old.Events() {
 		id := old.First + uint64(i)
@@ -437,7 +438,7 @@ func (p *purge) blank(old layout.Block, it *pebble.Iterator) error {
 			changed = true
 		}
 	}
-	value, err := it.ValueAndErr()
+	value, err := blocks.StoredValue()
 	if err != nil || !changed {
 		return err
 	}
@@ -610,7 +611,7 @@ func (p *purge) awaitOldFiles(ctx context.Context) error {
 		old = slices.DeleteFunc(old, func(name string) bool { return !unused[name] })
 		if len(old) == 0 {
 			// Until the directory is synced, a power loss can bring the deleted files back.
-			return syncDir(fs, p.gen.dir)
+			return disk.SyncDir(fs, p.gen.dir)
 		}
 		select {
 		case <-time.After(pause):
@@ -620,7 +621,7 @@ func (p *purge) awaitOldFiles(ctx context.Context) error {
 	}
 }
 
-func (p *purge) cleanIndex(context.Context) error { return p.store.index.Load().purge() }
+func (p *purge) cleanIndex(context.Context) error { return p.store.indexer.Live().Purge() }
 
 // dequeue deletes the requests from the queue durably, so that the next start doesn't repeat them.
 func (p *purge) dequeue(context.Context) error {

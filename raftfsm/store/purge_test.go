@@ -20,6 +20,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -150,7 +151,7 @@ func TestALongScanSkipsErasedEvents(t *testing.T) {
 	testenv.SkipShort(t)
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
-	const events = cachedIDs + 1000
+	const events = read.CachedIDs + 1000
 	for s.LastID() < events {
 		batch := make([]*oncelog.Event, min(5000, events-s.LastID()))
 		for i := range batch {
@@ -164,7 +165,7 @@ func TestALongScanSkipsErasedEvents(t *testing.T) {
 	_, err := s.Flush()
 	require.NoError(t, err)
 	check := func(scan *ParallelScan) {
-		require.NotEmpty(t, scan.tables)
+		require.NotEmpty(t, read.Inspect(scan).Tables())
 		got, err := scanIDs(scan)
 		require.NoError(t, err)
 		require.Len(t, got, events-len(gone))
@@ -531,10 +532,11 @@ func TestAStepOfAPurgeEndsBetweenTwoSpans(t *testing.T) {
 
 // A search asks for each event of the log whether it's erased.
 func BenchmarkErasedSetHas(b *testing.B) {
-	var set view.ErasedSet
+	var events []ErasedEvent
 	for i := range uint64(200_000) {
-		set.Events = append(set.Events, ErasedEvent{ID: 1000 * i})
+		events = append(events, ErasedEvent{ID: 1000 * i})
 	}
+	set := view.ErasedSet{}.With(events)
 	for id := uint64(0); b.Loop(); id++ {
 		set.Has(id % 200_000_000)
 	}

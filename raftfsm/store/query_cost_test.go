@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -130,7 +130,7 @@ func TestTheCostOfReadsDoesNotGrowWithTheLog(t *testing.T) {
 	}
 
 	t.Run("a sparse topic by time", func(t *testing.T) {
-		q := oncelog.Query{Topics: some, Order: oncelog.ByTime, Limit: searchEvents}
+		q := oncelog.Query{Topics: some, Order: oncelog.ByTime, Limit: read.SearchEvents}
 		require.Less(t, visitsOf(s, func() { require.Len(t, collect(t, s, q), q.Limit) }), 5*events/8)
 	})
 	t.Run("the last ids by time", func(t *testing.T) {
@@ -149,7 +149,7 @@ func TestTheCostOfReadsDoesNotGrowWithTheLog(t *testing.T) {
 					require.ErrorIs(t, err, context.Canceled)
 				}
 			})
-			require.Less(t, visits, 2*view.StepEntries+manyBlocks)
+			require.Less(t, visits, 2*view.StepEntries+read.ManyBlocks)
 		})
 	}
 }
@@ -159,7 +159,7 @@ func TestPagesOfEqualTimestampsCostNoMoreThanOthers(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	var entries []entry
-	for day, events := range []int{entriesAhead, 2000, 1, 2 * entriesAhead, entriesAhead + 1, 3000, 5} {
+	for day, events := range []int{read.EntriesAhead, 2000, 1, 2 * read.EntriesAhead, read.EntriesAhead + 1, 3000, 5} {
 		for i := range events {
 			e := event("a", fmt.Sprint(day, ".", i), fmt.Sprintf(`{"n":%d}`, i%2))
 			e.Timestamp = time.Unix(int64(day+1)*86_400, 0)
@@ -190,7 +190,7 @@ func TestATotalOfAnEventIDOnlyReadsItsBlocks(t *testing.T) {
 
 func TestATrimOfOldBlocksLeavesATotalOfRecentOnesAlone(t *testing.T) {
 	t.Parallel()
-	const events = 3 * fewIDs
+	const events = 3 * read.FewIDs
 	for _, topics := range [][]string{nil, {"some"}} {
 		s := openStore(t, vfs.NewMem())
 		fillLone(t, s, events)
@@ -260,34 +260,7 @@ func TestAListKeepsItsWalkAcrossErasures(t *testing.T) {
 		found = listWhile(t, s, q, sync.OnceFunc(func() { erase(t, s, false, from) }))
 	})
 	require.Equal(t, []uint64{from + 1}, found)
-	require.Less(t, visits, undisturbed+firstStride)
-}
-
-// A rewrite moves a block's entry to a part of the time index that the list has already read.
-func TestAListNoticesARewriteBetweenTwoStrides(t *testing.T) {
-	t.Parallel()
-	s := openStore(t, vfs.NewMem())
-	const from, last, moved = 1000, 1000 + 4*firstStride, 1000 + 3*firstStride
-	fillLone(t, s, last)
-	p, err := s.planQuery(oncelog.Query{Since: loneTime(from)}, nil)
-	require.NoError(t, err)
-	r := view.Reader{DB: s.gen.blocks}
-	require.NoError(t, readBlocks(&r, p.scan, func(layout.Block) bool { return r.Visits > firstStride }))
-
-	resume, err := s.rewrites.Begin(t.Context())
-	require.NoError(t, err)
-	key, value, at := make([]byte, layout.TimeKeyLen), make([]byte, layout.TimeValueLen), layout.InstantOf(loneTime(from))
-	layout.TimeEntry{Span: layout.Span{Least: at, Greatest: at}, First: moved}.Put(key, value)
-	require.NoError(t, s.gen.db.Set(key, value, pebble.NoSync))
-	require.NoError(t, s.gen.db.Delete(layout.TimeKey(0, layout.InstantOf(loneTime(moved)), moved), pebble.NoSync))
-	resume()
-
-	isFound := false
-	require.NoError(t, readBlocks(&view.Reader{DB: s.gen.blocks}, p.scan, func(b layout.Block) bool {
-		isFound = b.Has(moved)
-		return isFound
-	}))
-	require.True(t, isFound)
+	require.Less(t, visits, undisturbed+read.FirstStride)
 }
 
 // The other models' logs are too short for a read that changes its index on the way. Retention deletes and

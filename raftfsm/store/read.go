@@ -1,6 +1,112 @@
 package store
 
-import "github.com/oncelog/oncelog/raftfsm/store/internal/view"
+import (
+	"context"
+	"iter"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/fieldindex"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
+)
 
 // Pace calls step when a scan may use a core, and returns its error. If ctx ends before that, it returns the cause.
 type Pace = view.Pace
+
+// The types of a total's scan. Package read documents them.
+type (
+	ParallelScan = read.ParallelScan
+	ScanWorker   = read.ScanWorker
+	Fold         = read.Fold
+	ColumnFold   = read.ColumnFold
+)
+
+// Coverage reports how far the index's files have come.
+type Coverage = fieldindex.Coverage
+
+// Events returns the stored events that q selects, in q's order. It doesn't return events that are
+// stored after the iteration has started. It holds only a few blocks in memory, regardless of the
+// number of events. The caller may keep the records. An iteration can continue across a
+// [Store.Swap].
+//
+// If the iteration fails, the last element is a zero Record with the error. The error may be an
+// [oncelog.ErrCorrupt], [oncelog.ErrClosed] or the reason why ctx ended.
+//
+// A query with conditions or searches can read for a long time without a match. If the deadline of
+// ctx passes, its error is an [*oncelog.UnfinishedError] that tells where to continue. That place is
+// always beyond the query's start, even if reaching it takes until after the deadline. If a
+// condition can't be parsed, the error is an [oncelog.ErrInvalidQuery].
+//
+// Erased events are left out, and never count as missing.
+//
+// Events that retention has removed are left out. But if an event is missing at q.Whole or later,
+// or is removed before the iteration reaches it, the error is an [*oncelog.TrimmedError]. Only q's
+// topics and event_id determine whether an event is missing. Without q.Whole, an iteration misses nothing
+// while it's still looking for its span of time.
+//
+// Sorting by time takes long if the timestamps aren't sorted at all. Only two such queries run at
+// the same time, and others wait. They also wait while retention rewrites blocks.
+func (s *Store) Events(ctx context.Context, q oncelog.Query) iter.Seq2[oncelog.Record, error] {
+	return s.PacedEvents(ctx, q, view.Unpaced)
+}
+
+// PacedEvents is like [Store.Events], but a query that reads far more than it returns does that in steps
+// that pace allows. Any other query is limited by how fast its caller takes the events.
+func (s *Store) PacedEvents(ctx context.Context, q oncelog.Query, pace Pace) iter.Seq2[oncelog.Record, error] {
+	return s.reads.PacedEvents(ctx, q, pace)
+}
+
+// Read calls visit with the events that [Store.Events] would return, until visit returns false or
+// isOver returns true. It returns the position that it has reached: a query that continues after it
+// misses nothing. Every call makes progress, whatever isOver returns. q must not sort by time, and
+// the position is only valid for ascending ids.
+func (s *Store) Read(
+	ctx context.Context, q oncelog.Query, isOver func() bool, visit func(oncelog.Record) (more bool),
+) (reached uint64, err error) {
+	return s.reads.Read(ctx, q, isOver, visit)
+}
+
+// PayloadsAt calls visit with the payload of the event at each of some ascending positions. It leaves out events that
+// were removed or erased, or aren't stored yet. It reads each block once, and the caller may keep the payloads.
+func (s *Store) PayloadsAt(ctx context.Context, ids []uint64, visit func(id uint64, payload []byte)) error {
+	return s.reads.PayloadsAt(ctx, ids, visit)
+}
+
+// NewParallelScan prepares a scan. It ignores q's Search, Order, From and Limit. The caller must also check
+// q's Where, which only lets the scan skip events with the help of [Options.Index]. If q.Whole
+// is set, the error may be an [*oncelog.TrimmedError], as in [Store.Events].
+func (s *Store) NewParallelScan(ctx context.Context, q oncelog.Query, pace Pace) (*ParallelScan, error) {
+	return s.reads.NewParallelScan(ctx, q, pace)
+}
+
+// NewColumnScan is [Store.NewParallelScan] for folds that only read some fields. Where the store has
+// [Options.Columns] for all of them, workers can read these instead of the blocks: see [ScanWorker.UseColumns].
+func (s *Store) NewColumnScan(
+	ctx context.Context, q oncelog.Query, fields []eval.Field, pace Pace,
+) (*ParallelScan, error) {
+	return s.reads.NewColumnScan(ctx, q, fields, pace)
+}
+
+// RunIndex builds the index of [Options.Index] and [Options.Columns], and keeps it up to date until ctx ends.
+// It must return before the store is closed.
+func (s *Store) RunIndex(ctx context.Context, pace Pace) {
+	s.indexer.Run(ctx, pace)
+}
+
+// Indexed returns the first id that retention has kept, and the id up to which the index covers all events.
+// ok is false if no field is indexed.
+func (s *Store) Indexed() (from, through uint64, ok bool) {
+	return s.indexer.Indexed()
+}
+
+// Coverage returns the zero value if the store has neither an index nor columns.
+func (s *Store) Coverage() Coverage {
+	return s.indexer.Coverage()
+}
+
+// AbsentFields returns the fields of [Options.Index] that [Store.RunIndex] has found in no recent event.
+func (s *Store) AbsentFields() []string { return s.indexer.AbsentAmong(s.opts.Index) }
+
+// AbsentColumns is [Store.AbsentFields] for [Options.Columns].
+func (s *Store) AbsentColumns() []string { return s.indexer.AbsentAmong(s.opts.Columns) }

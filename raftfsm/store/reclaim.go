@@ -86,7 +86,7 @@ func (s *Store) keepDeleting(ctx context.Context, gen *generation) error {
 
 // clean frees the space that removed events still use in the indexes, and in the blocks that can't be deleted.
 func (s *Store) clean(ctx context.Context, gen *generation, h *view.Horizon) error {
-	if err := s.index.Load().clean(); err != nil {
+	if err := s.indexer.Live().Clean(); err != nil {
 		return err
 	}
 	if err := cleanIndexes(ctx, gen, gen.blocks.Floor()); err != nil {

@@ -136,27 +136,3 @@ func (t *txn) noteRemovedTimes(cut *Trim, before *layout.Topic) error {
 	t.removedTimes[cut.Topic] = times
 	return t.batch.Set(removedTimesKey(cut.Topic), removedTimes{cut.Last, times}.encode(), nil)
 }
-
-// MayLackRemoved reports whether one of the events that [ParallelScan.Removed] counts may have had a
-// timestamp that the query selects.
-func (c *ParallelScan) MayLackRemoved() (bool, error) {
-	p, s := &c.plan, c.plan.store
-	// A query for all times lacks every removed event, so there is no need to read their spans.
-	if c.Removed == 0 || p.times == layout.Always {
-		return c.Removed > 0, nil
-	}
-	gen, err := s.borrow()
-	if err != nil {
-		return false, err
-	}
-	defer s.genMu.RUnlock()
-	for id := range p.trimmable(p.horizon) {
-		// Like countRemoved, this ignores a topic whose removed events all come before the query's start.
-		if t, ok := s.topicAt(id); ok && p.horizon.LastRemoved(id) > p.After {
-			if times, err := gen.timesRemovedFrom(id, &t); err != nil || times.Overlaps(p.times) {
-				return err == nil, err
-			}
-		}
-	}
-	return false, nil
-}

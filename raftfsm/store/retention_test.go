@@ -18,6 +18,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -86,7 +87,7 @@ func TestDescendingReadWhileBlocksAreDeleted(t *testing.T) {
 			first.Timestamp = time.Unix(0, 0)
 			publish(t, s, first)
 			for i := range 100 {
-				publish(t, s, event("kept", fmt.Sprint(i), fmt.Sprintf(`{"x":"%0*d"}`, chunkBytes/30, 0)))
+				publish(t, s, event("kept", fmt.Sprint(i), fmt.Sprintf(`{"x":"%0*d"}`, read.ChunkBytes/30, 0)))
 			}
 			publish(t, s, event("trimmed", "last", `{}`))
 			trims, err := s.PlanTrims(t.Context(), 10, func(topic string) Keep {
@@ -137,7 +138,7 @@ func TestGapsOfOtherTopics(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	events := []*oncelog.Event{event("other", "1", `{}`)}
-	for i := range manyTopics + 1 {
+	for i := range read.ManyTopics + 1 {
 		events = append(events, event(fmt.Sprintf("t%d", i), "1", `{}`))
 	}
 	publish(t, s, events...)
@@ -155,7 +156,7 @@ func TestGapsOfOtherTopics(t *testing.T) {
 	}
 	q := oncelog.Query{Allowed: oncelog.TopicPatterns{"t*"}, Whole: 1}
 	trim("other")
-	require.Len(t, collect(t, s, q), manyTopics+2)
+	require.Len(t, collect(t, s, q), read.ManyTopics+2)
 	trim("t7")
 	for _, err := range s.Events(t.Context(), q) {
 		require.ErrorIs(t, err, oncelog.ErrTrimmed)

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/disk"
 )
 
 // Incoming is a complete and verified snapshot on disk. It exists until [Store.Swap], Discard, or
@@ -42,7 +43,7 @@ func (i *Incoming) receive(ctx context.Context, r io.Reader) error {
 	if err := receiveFiles(s.fs, i.dir, s.opts.DiskReserve, r); err != nil {
 		return err
 	}
-	if err := syncDir(s.fs, s.dir); err != nil {
+	if err := disk.SyncDir(s.fs, s.dir); err != nil {
 		return err
 	}
 	if err := i.verify(ctx, nil); err != nil {
@@ -111,14 +112,14 @@ func (s *Store) Swap(i *Incoming) error {
 	}
 	// The background tasks work on the old generation, which is about to be closed.
 	s.stopBackground()
-	index, err := s.openIndex(&sum)
+	index, err := s.indexer.Open(sum.horizon, sum.applied.Unique)
 	if err != nil {
 		// The files may have entries of events that the snapshot has purged.
 		s.fail(fmt.Errorf("swap in a snapshot: %w", err))
 		return errors.Join(s.failure, s.closeGeneration(next))
 	}
 	s.replace(next, sum)
-	s.index.Store(index) // not earlier, or its files would be verified against the old generation
+	s.indexer.SetLive(index) // not earlier, or its files would be verified against the old generation
 	// No commit announces the snapshot's events, so waiting readers would miss them until the next one.
 	s.sleepers.wakeAll()
 	s.startBackground()
@@ -140,7 +141,7 @@ func (s *Store) openReceived(i *Incoming, number uint64) (*generation, summary, 
 		return nil, summary{}, err
 	}
 	// The new name must be on disk before CURRENT refers to it.
-	if err := syncDir(s.fs, s.dir); err != nil {
+	if err := disk.SyncDir(s.fs, s.dir); err != nil {
 		return nil, summary{}, err
 	}
 	gen, sum, err := s.openGeneration(number, i.position)
@@ -202,5 +203,5 @@ func (s *Store) removeDatabase(ctx context.Context, dir string) error {
 		return err
 	}
 	// Otherwise, a power loss could bring erased events back.
-	return syncDir(s.fs, s.dir)
+	return disk.SyncDir(s.fs, s.dir)
 }

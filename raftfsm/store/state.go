@@ -133,3 +133,10 @@ func (s *Store) Progress() Progress {
 		Applied: applied.position, Counters: applied.Counters, Retained: applied.Unique - removed, StateHashes: hashes,
 	}
 }
+
+// LastID returns the id of the newest event that readers can see.
+func (s *Store) LastID() uint64 {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	return s.applied.Unique
+}

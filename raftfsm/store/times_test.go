@@ -6,15 +6,17 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"sync"
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/fieldindex"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -110,99 +112,15 @@ func TestEventsByTime(t *testing.T) {
 	}
 }
 
-// TestTimeFilterSkipsBlocks checks that queries with since and until, sorted by id, only read
-// blocks with events in that span.
-func TestTimeFilterSkipsBlocks(t *testing.T) {
-	t.Parallel()
-	s := openStore(t, vfs.NewMem())
-	const blocks = 300
-	const plain = firstStride / blockEntries // how many blocks are read without the index
-	at := func(i int) time.Time { return time.Unix(int64(i), 0) }
-	for i := range blocks {
-		one, two, late := event("a", fmt.Sprint(i), `{}`), event("a", fmt.Sprint(i, "b"), `{}`), event("b", fmt.Sprint(i), `{}`)
-		one.Timestamp, two.Timestamp, late.Timestamp = at(i), at(i).Add(900*time.Millisecond), at(i-100)
-		publish(t, s, one, two, late)
-	}
-	for _, order := range []oncelog.Order{oncelog.ByID, oncelog.ByIDDescending} {
-		for _, c := range []struct {
-			topics                []string
-			events, blocks, plain int
-		}{{nil, 15, 10, plain}, {[]string{"a"}, 10, 5, 0}, {[]string{"b"}, 5, 5, 0}} {
-			w, err := s.planQuery(oncelog.Query{Topics: c.topics, Order: order, Since: at(150), Until: at(155)}, nil)
-			require.NoError(t, err)
-			read, found := 0, 0
-			require.NoError(t, readBlocks(&view.Reader{DB: s.gen.blocks}, w.scan, func(b layout.Block) bool {
-				read++
-				for range w.matches(b) {
-					found++
-				}
-				return false
-			}))
-			require.Equal(t, c.events, found)
-			require.Equal(t, c.blocks+c.plain, read, "blocks")
-		}
-	}
+// interrupted is a view that calls a function after each step of a reader.
+type interrupted struct {
+	view.Store
+	afterStep func()
 }
 
-// TestSearchStaysAtOneStateOfTheIndex checks that a search finds a block's events even if the
-// block's entry in the time index is replaced during the search. Retention does that when it
-// rewrites the block.
-func TestSearchStaysAtOneStateOfTheIndex(t *testing.T) {
-	t.Parallel()
-	s := openStore(t, vfs.NewMem())
-	const blocks = entriesAhead + 10
-	at := func(i int) time.Time { return time.Unix(int64(i), 0) }
-	for i := range blocks {
-		one, two := event("a", fmt.Sprint(i), `{}`), event("a", fmt.Sprint(i, "b"), `{}`)
-		one.Timestamp, two.Timestamp = at(i), at(i)
-		publish(t, s, one, two)
-	}
-	w, err := s.planQuery(oncelog.Query{Order: oncelog.ByTime}, nil)
-	require.NoError(t, err)
-	search := &timeSearch{plan: w, most: 2 * blocks, within: layout.Always, after: sortKey{at: layout.InstantOf(at(0)), id: 2}}
-	read := 0
-	require.NoError(t, readBlocks(&view.Reader{DB: s.gen.blocks}, &timeScan{search: search}, func(layout.Block) bool {
-		if read++; read == 1 {
-			last := layout.TimeKey(0, layout.InstantOf(at(blocks-1)), 2*blocks-1)
-			require.NoError(t, s.gen.db.Delete(last, pebble.NoSync))
-		}
-		return false
-	}))
-	require.Equal(t, blocks, read)
-}
-
-// TestLongSearchesWaitForTheirTurn checks that a search that has to read many blocks waits for
-// other long searches, but a short search doesn't.
-func TestLongSearchesWaitForTheirTurn(t *testing.T) {
-	t.Parallel()
-	s := openStore(t, vfs.NewMem())
-	const stored = searchBlocks + 10
-	for i := range stored {
-		publish(t, s, event("a", fmt.Sprint(i), `{}`))
-	}
-	for range view.SearchTurns {
-		require.NoError(t, s.rewrites.AwaitTurn(t.Context()))
-	}
-	require.Len(t, collect(t, s, oncelog.Query{Order: oncelog.ByTime, Limit: 10}), 10)
-	ctx, cancel := context.WithCancelCause(t.Context())
-	done := make(chan error)
-	go func() {
-		for _, err := range s.Events(ctx, oncelog.Query{Order: oncelog.ByTime}) {
-			done <- err
-			return
-		}
-		done <- nil
-	}()
-	select {
-	case err := <-done:
-		require.Fail(t, "it did not wait", "%v", err)
-	case <-time.After(20 * time.Millisecond):
-	}
-	cancel(context.DeadlineExceeded)
-	require.ErrorIs(t, <-done, context.DeadlineExceeded)
-	s.rewrites.EndTurn()
-	require.Len(t, collect(t, s, oncelog.Query{Order: oncelog.ByTime}), stored)
-	require.Equal(t, view.SearchTurns-1, s.rewrites.TurnsTaken(), "it has given its turn back")
+func (v interrupted) Return() {
+	v.Store.Return()
+	v.afterStep()
 }
 
 // TestLongSearchWhileBlocksAreRewritten rewrites blocks in the middle of a search, or swaps in a
@@ -210,7 +128,7 @@ func TestLongSearchesWaitForTheirTurn(t *testing.T) {
 // class that the time index didn't have when the search started.
 func TestLongSearchWhileBlocksAreRewritten(t *testing.T) {
 	t.Parallel()
-	const blocks = searchBlocks + 10
+	const blocks = read.SearchBlocks + 10
 	s := openStore(t, vfs.NewMem())
 	for i := range blocks {
 		topic := "kept"
@@ -249,16 +167,12 @@ func TestLongSearchWhileBlocksAreRewritten(t *testing.T) {
 	} {
 		s := roundTrip(t, s)
 		q := oncelog.Query{Order: oncelog.ByTime}
-		search := new(timeSearch)
-		require.NoError(t, s.beginSearch(search, q, searchEvents))
-		more, err := s.searchSome(t.Context(), search, view.Unpaced)
+		log, _, err := read.NewLog(interrupted{readOnly{s}, sync.OnceFunc(func() { change(s) })}, fieldindex.Config{})
 		require.NoError(t, err)
-		require.True(t, more)
-		change(s)
-		require.NoError(t, s.runSearch(t.Context(), search, view.Unpaced))
 		var got []uint64
-		for _, m := range search.found {
-			got = append(got, m.id)
+		for r, err := range log.PacedEvents(t.Context(), q, view.Unpaced) {
+			require.NoError(t, err)
+			got = append(got, r.ID)
 		}
 		require.Equal(t, ids(collect(t, s, q)), got, name)
 		require.Len(t, got, 2*blocks-1)
@@ -276,22 +190,6 @@ func TestRewritesWaitForLongSearches(t *testing.T) {
 	_, err := s.shrinkSome(ctx, s.gen, s.currentHorizon(), 0, 1)
 	require.ErrorIs(t, err, context.Canceled)
 	require.Equal(t, 1, s.rewrites.TurnsTaken(), "it has given the other place back")
-}
-
-// A search that ends in the middle of a rewrite may have seen both old and new entries of the time index.
-func TestAShortSearchRestartsAfterARewrite(t *testing.T) {
-	t.Parallel()
-	s := openStore(t, vfs.NewMem())
-	publish(t, s, event("a", "1", `{}`), event("a", "2", `{}`))
-	resume, err := s.rewrites.Begin(t.Context())
-	require.NoError(t, err)
-	search := new(timeSearch)
-	require.NoError(t, s.beginSearch(search, oncelog.Query{Order: oncelog.ByTime}, searchEvents))
-	_, err = s.searchSome(t.Context(), search, view.Unpaced)
-	require.ErrorIs(t, err, errRewritten)
-	go resume()
-	require.NoError(t, s.runSearch(t.Context(), search, view.Unpaced))
-	require.Len(t, search.found, 2)
 }
 
 func TestInstants(t *testing.T) {

@@ -47,14 +47,14 @@ func (s Span) Union(other Span) Span {
 	return Span{min(s.Least, other.Least), max(s.Greatest, other.Greatest)}
 }
 
-// IdRange is a range of ids that includes both ends.
-type IdRange struct{ First, Last uint64 }
+// IDRange is a range of ids that includes both ends.
+type IDRange struct{ First, Last uint64 }
 
 // FindRange returns the range with an id. The ranges must be sorted, and must not overlap.
-func FindRange(ranges []IdRange, id uint64) (found IdRange, ok bool) {
+func FindRange(ranges []IDRange, id uint64) (found IDRange, ok bool) {
 	i := sort.Search(len(ranges), func(i int) bool { return ranges[i].Last >= id })
 	if i == len(ranges) || ranges[i].First > id {
-		return IdRange{}, false
+		return IDRange{}, false
 	}
 	return ranges[i], true
 }

@@ -27,17 +27,17 @@ func (e ErasedEvent) hash() uint64 {
 
 // ErasedSet is a set of erased events. It's never modified, and the zero value is empty.
 type ErasedSet struct {
-	// Events is sorted by id. hash is the sum of their hashes.
-	Events []ErasedEvent
+	// events is sorted by id. hash is the sum of their hashes.
+	events []ErasedEvent
 	hash   uint64
 }
 
 // Len returns the number of events.
-func (s ErasedSet) Len() uint64 { return uint64(len(s.Events)) }
+func (s ErasedSet) Len() uint64 { return uint64(len(s.events)) }
 
 // Has reports whether an event is erased.
 func (s ErasedSet) Has(id uint64) bool {
-	if len(s.Events) == 0 { // the usual case, which this check lets the compiler inline
+	if len(s.events) == 0 { // the usual case, which this check lets the compiler inline
 		return false
 	}
 	return s.search(id)
@@ -46,32 +46,32 @@ func (s ErasedSet) Has(id uint64) bool {
 // search does the work of Has, which runs for each event of a scan. The compiler inlines the comparison
 // with sort.Search, but not with slices.BinarySearchFunc.
 func (s ErasedSet) search(id uint64) bool {
-	i := sort.Search(len(s.Events), func(i int) bool { return s.Events[i].ID >= id })
-	return i < len(s.Events) && s.Events[i].ID == id
+	i := sort.Search(len(s.events), func(i int) bool { return s.events[i].ID >= id })
+	return i < len(s.events) && s.events[i].ID == id
 }
 
 // Count returns how many of the events from lo to hi are erased.
 func (s ErasedSet) Count(lo, hi uint64) uint64 { return uint64(len(s.Within(lo, hi))) }
 
 // First returns the id of the oldest erased event. The set must not be empty.
-func (s ErasedSet) First() uint64 { return s.Events[0].ID }
+func (s ErasedSet) First() uint64 { return s.events[0].ID }
 
 // Within returns the events from lo to hi.
 func (s ErasedSet) Within(lo, hi uint64) []ErasedEvent {
-	if len(s.Events) == 0 { // the usual case, and a scan asks for each block
+	if len(s.events) == 0 { // the usual case, and a scan asks for each block
 		return nil
 	}
 	compare := func(e ErasedEvent, id uint64) int { return cmp.Compare(e.ID, id) }
-	from, _ := slices.BinarySearchFunc(s.Events, lo, compare)
-	n, found := slices.BinarySearchFunc(s.Events[from:], hi, compare)
+	from, _ := slices.BinarySearchFunc(s.events, lo, compare)
+	n, found := slices.BinarySearchFunc(s.events[from:], hi, compare)
 	if found {
 		n++
 	}
-	return s.Events[from : from+n]
+	return s.events[from : from+n]
 }
 
 // Part returns the set of the events from lo to hi, in which lookups are faster. It has no hash.
-func (s ErasedSet) Part(lo, hi uint64) ErasedSet { return ErasedSet{Events: s.Within(lo, hi)} }
+func (s ErasedSet) Part(lo, hi uint64) ErasedSet { return ErasedSet{events: s.Within(lo, hi)} }
 
 // Sum returns the sum of the events' hashes.
 func (s ErasedSet) Sum() uint64 { return s.hash }
@@ -82,14 +82,14 @@ func (s ErasedSet) With(added []ErasedEvent) ErasedSet {
 		return s
 	}
 	// Readers use the old set without a lock, so it can't be changed in place.
-	merged := ErasedSet{Events: make([]ErasedEvent, 0, len(s.Events)+len(added)), hash: s.hash}
+	merged := ErasedSet{events: make([]ErasedEvent, 0, len(s.events)+len(added)), hash: s.hash}
 	from := uint64(0)
 	for _, event := range added {
-		merged.Events = append(merged.Events, s.Within(from, event.ID)...)
-		merged.Events = append(merged.Events, event)
+		merged.events = append(merged.events, s.Within(from, event.ID)...)
+		merged.events = append(merged.events, event)
 		merged.hash += event.hash()
 		from = event.ID
 	}
-	merged.Events = append(merged.Events, s.Within(from, math.MaxUint64)...)
+	merged.events = append(merged.events, s.Within(from, math.MaxUint64)...)
 	return merged
 }

@@ -13,8 +13,8 @@ import (
 // Reader reads blocks and indexes of a database, for one goroutine. Set DB, and call Close in the end.
 type Reader struct {
 	DB *DB
-	// It reads blocks, and index reads the keys of kind. Each is nil until it's needed.
-	It, index *pebble.Iterator
+	// it reads blocks, and index reads the keys of kind. Each is nil until it's needed.
+	it, index *pebble.Iterator
 	kind      byte
 	// first and last are the ids of the events in the block iterator's current block, or 0.
 	first, last uint64
@@ -40,10 +40,10 @@ func (r *Reader) Close(err error) error {
 	freeErr := r.free()
 	indexErr := r.CloseIndex()
 	err = cmp.Or(err, freeErr, indexErr)
-	if r.It != nil {
-		closeErr := r.It.Close()
+	if r.it != nil {
+		closeErr := r.it.Close()
 		err = cmp.Or(err, closeErr)
-		r.It = nil
+		r.it = nil
 	}
 	return ReadError(err)
 }
@@ -72,10 +72,10 @@ func (r *Reader) free() (err error) {
 // first call. An iterator over an index is valid until a call for another index.
 func (r *Reader) Over(kind byte) (it *pebble.Iterator, err error) {
 	if kind == layout.KindBlock {
-		if r.It == nil {
-			r.It, err = r.DB.pebble.NewIter(layout.KeysOf(kind))
+		if r.it == nil {
+			r.it, err = r.DB.pebble.NewIter(layout.KeysOf(kind))
 		}
-		return r.It, err
+		return r.it, err
 	}
 	if r.kind == kind {
 		return r.index, nil
@@ -141,6 +141,9 @@ func (r *Reader) StoredBlock(id uint64) (b layout.Block, err error) {
 		}
 	}
 }
+
+// StoredValue returns the encoded form of the block that [Reader.StoredBlock] has just returned.
+func (r *Reader) StoredValue() ([]byte, error) { return r.it.ValueAndErr() }
 
 // longStreak is how many nearby blocks a reader must need before an iterator pays off.
 const longStreak = 8

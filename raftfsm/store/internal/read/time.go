@@ -1,4 +1,4 @@
-package store
+package read
 
 import (
 	"cmp"
@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// searchEvents is the maximum number of events that a search finds. It needs 32 bytes for each
+	// SearchEvents is the maximum number of events that a search finds. It needs 32 bytes for each
 	// event.
-	searchEvents = 1 << 12
-	// searchBlocks is how many blocks a search may read before it has to wait for a turn. If the
+	SearchEvents = 1 << 12
+	// SearchBlocks is how many blocks a search may read before it has to wait for a turn. If the
 	// timestamps are roughly sorted, a search needs only a few blocks.
-	searchBlocks = 1 << 10
+	SearchBlocks = 1 << 10
 	// fewEvents is the maximum number of events in a query's topics for which the search reads all
 	// their blocks. With more events, the time index is faster.
 	fewEvents = 1 << 12
@@ -41,13 +41,13 @@ func (m sortKey) compare(other sortKey) int {
 }
 
 // eventsByTime calls visit with the events that q selects, sorted by timestamp, until visit returns
-// false. It finds the next searchEvents events, sorts them, and then reads their records in small
+// false. It finds the next SearchEvents events, sorts them, and then reads their records in small
 // parts. No lock is held while visit runs.
-func (s *Store) eventsByTime(
+func (l *Log) eventsByTime(
 	ctx context.Context, q oncelog.Query, pace view.Pace, visit func(oncelog.Record) (more bool),
 ) error {
 	// Events that are stored after this point must not appear between the others.
-	if end := s.LastID() + 1; q.Before == 0 || q.Before > end {
+	if end := l.store.LastID() + 1; q.Before == 0 || q.Before > end {
 		q.Before = end
 	}
 	left := q.Limit
@@ -59,8 +59,8 @@ func (s *Store) eventsByTime(
 		if err := interruption(ctx, &q, examined); err != nil {
 			return err
 		}
-		most := min(left, searchEvents)
-		found, reached, err := s.searchTimes(ctx, q, most, pace)
+		most := min(left, SearchEvents)
+		found, reached, err := l.searchTimes(ctx, q, most, pace)
 		if errors.Is(err, view.ErrRemoved) {
 			continue // the horizon has moved
 		}
@@ -71,7 +71,7 @@ func (s *Store) eventsByTime(
 		end = len(found) < most && reached.ID == 0
 		for len(found) > 0 {
 			part := firstPart(found)
-			records, err := s.readRecords(part)
+			records, err := l.readRecords(part)
 			if errors.Is(err, view.ErrRemoved) {
 				// Search again after the last event that was delivered. Continuing at reached would skip the
 				// rest of found.
@@ -109,12 +109,12 @@ func directed(order oncelog.Order, at layout.Instant) layout.Instant {
 	return at
 }
 
-// firstPart returns the first keys whose records fit into chunkBytes, but at least one.
+// firstPart returns the first keys whose records fit into ChunkBytes, but at least one.
 func firstPart(found []sortKey) []sortKey {
 	size := 0
 	for i, m := range found {
 		size += int(m.size)
-		if size > chunkBytes && i > 0 {
+		if size > ChunkBytes && i > 0 {
 			return found[:i]
 		}
 	}
@@ -122,19 +122,19 @@ func firstPart(found []sortKey) []sortKey {
 }
 
 // readRecords returns the records of the keys, in the same order. It reads each block only once.
-func (s *Store) readRecords(of []sortKey) ([]layout.Found, error) {
-	gen, err := s.borrow()
+func (l *Log) readRecords(of []sortKey) ([]layout.Found, error) {
+	db, err := l.store.Borrow()
 	if err != nil {
 		return nil, err
 	}
-	defer s.genMu.RUnlock()
+	defer l.store.Return()
 	byID := make([]int, len(of))
 	for i := range of {
 		byID[i] = i
 	}
 	slices.SortFunc(byID, func(i, j int) int { return cmp.Compare(of[i].id, of[j].id) })
 	records := make([]layout.Found, len(of))
-	r := view.Reader{DB: gen.blocks}
+	r := view.Reader{DB: db}
 	var b layout.Block
 	for _, i := range byID {
 		if b.First != of[i].block {
@@ -144,7 +144,7 @@ func (s *Store) readRecords(of []sortKey) ([]layout.Found, error) {
 		}
 		records[i] = b.At(int(of[i].id - b.First))
 		// The event may have been removed or erased since the search found its key.
-		if len(records[i].Record) == 0 || records[i].Record.IsBlank() || s.Erased().Has(of[i].id) {
+		if len(records[i].Record) == 0 || records[i].Record.IsBlank() || l.store.Horizon().Erased.Has(of[i].id) {
 			err = view.ErrRemoved
 			break
 		}
@@ -168,7 +168,7 @@ type timeSearch struct {
 	found []sortKey
 	// rewrites is the store's value when the search started.
 	rewrites uint64
-	// patience is how many more rounds of searchBlocks the search spends on the time index before the plan's
+	// patience is how many more rounds of SearchBlocks the search spends on the time index before the plan's
 	// own scan takes over. If it's 0, the search keeps its scan.
 	patience uint64
 	// These fields are only used with a filter. The search has examined all events up to the key
@@ -182,14 +182,14 @@ type timeSearch struct {
 // searchTimes returns up to most events of a query, sorted by time. With a filter, it may return
 // fewer events although there are more. reached is then the place up to which it has examined all
 // events. Otherwise reached is zero.
-func (s *Store) searchTimes(
+func (l *Log) searchTimes(
 	ctx context.Context, q oncelog.Query, most int, pace view.Pace,
 ) (found []sortKey, reached oncelog.Moment, err error) {
 	search := new(timeSearch)
-	if err := s.beginSearch(search, q, most); err != nil {
+	if err := l.beginSearch(search, q, most); err != nil {
 		return nil, reached, err
 	}
-	if err := s.runSearch(ctx, search, pace); err != nil || !search.paused {
+	if err := l.runSearch(ctx, search, pace); err != nil || !search.paused {
 		return search.found, reached, err
 	}
 	// Matches beyond examined must wait, because an unread block may have an event that comes before them.
@@ -218,9 +218,9 @@ func (s *timeSearch) pause(timeIsUp bool) bool {
 }
 
 // beginSearch starts or restarts a search.
-func (s *Store) beginSearch(search *timeSearch, q oncelog.Query, most int) error {
-	rewrites := s.rewrites.Count() // before anything is read
-	p, err := s.planQuery(q, nil)
+func (l *Log) beginSearch(search *timeSearch, q oncelog.Query, most int) error {
+	rewrites := l.store.Rewrites().Count() // before anything is read
+	p, err := l.planQuery(q, nil)
 	if err != nil {
 		return err
 	}
@@ -232,11 +232,11 @@ func (s *Store) beginSearch(search *timeSearch, q oncelog.Query, most int) error
 	case p.scan == nil: // nothing can match
 	// The plan's own scan goes by id, so it must read all of its blocks to know the earliest event. That is
 	// only cheap for an event_id, or for small topics.
-	case q.EventID == "" && (p.open || s.countEvents(p.topics) > fewEvents):
+	case q.EventID == "" && (p.open || l.countEvents(p.topics) > fewEvents):
 		search.blocks = &timeScan{search: search}
 		// A search with a filter must be able to pause, and only the time index tells where to continue.
 		if p.filter == nil {
-			search.patience = p.mostEvents()/searchBlocks + 1
+			search.patience = p.mostEvents()/SearchBlocks + 1
 		}
 	default:
 		search.blocks = p.scan
@@ -250,7 +250,7 @@ func (p *plan) mostEvents() uint64 {
 	if p.open {
 		return min(ids, p.store.LastID()-p.horizon.RemovedEvents)
 	}
-	return min(ids, p.store.countEvents(p.topics))
+	return min(ids, p.log.countEvents(p.topics))
 }
 
 // endRound starts over with the plan's own scan once the time index has cost as much as that scan can. The time
@@ -268,25 +268,15 @@ func (s *timeSearch) endRound() {
 	s.found = nil
 }
 
-// countEvents returns how many events the topics have.
-func (s *Store) countEvents(topics []uint32) (n uint64) {
-	s.stateMu.RLock()
-	defer s.stateMu.RUnlock()
-	for _, id := range topics {
-		n += s.topics[id].Count - s.topics[id].Removed.Events
-	}
-	return n
-}
-
 // runSearch runs a search until it's complete or ctx ends. A search that reads many blocks waits
 // for its turn, so that only a few of them run at the same time and no blocks are rewritten during
 // the search. If blocks were rewritten before that, the search restarts and keeps its turn.
-func (s *Store) runSearch(ctx context.Context, search *timeSearch, pace view.Pace) error {
+func (l *Log) runSearch(ctx context.Context, search *timeSearch, pace view.Pace) error {
 	for hasTurn := false; search.blocks != nil; {
 		if err := interruption(ctx, &search.plan.Query, oncelog.Moment{}); err != nil {
 			return err
 		}
-		more, err := s.searchSome(ctx, search, pace)
+		more, err := l.searchSome(ctx, search, pace)
 		mustRestart := errors.Is(err, errRewritten)
 		if !mustRestart {
 			if err != nil || !more {
@@ -300,14 +290,14 @@ func (s *Store) runSearch(ctx context.Context, search *timeSearch, pace view.Pac
 		}
 		// A restart needs the turn too, or it would fail again until the rewrite is complete.
 		if !hasTurn {
-			if err := s.awaitTurn(ctx, &search.plan.Query); err != nil {
+			if err := l.awaitTurn(ctx, &search.plan.Query); err != nil {
 				return err
 			}
-			defer s.rewrites.EndTurn()
+			defer l.store.Rewrites().EndTurn()
 			hasTurn = true
 		}
 		if mustRestart {
-			if err := s.beginSearch(search, search.plan.Query, search.most); err != nil {
+			if err := l.beginSearch(search, search.plan.Query, search.most); err != nil {
 				return err
 			}
 		}
@@ -316,28 +306,28 @@ func (s *Store) runSearch(ctx context.Context, search *timeSearch, pace view.Pac
 }
 
 // awaitTurn takes a turn for a query.
-func (s *Store) awaitTurn(ctx context.Context, q *oncelog.Query) error {
-	if err := s.rewrites.AwaitTurn(ctx); err == nil {
+func (l *Log) awaitTurn(ctx context.Context, q *oncelog.Query) error {
+	if err := l.store.Rewrites().AwaitTurn(ctx); err == nil {
 		return nil
 	}
 	if err := interruption(ctx, q, oncelog.Moment{}); err != nil {
 		return err
 	}
 	// The search is late, but must still make progress.
-	return s.rewrites.AwaitTurn(context.WithoutCancel(ctx))
+	return l.store.Rewrites().AwaitTurn(context.WithoutCancel(ctx))
 }
 
 // errRewritten is the error of a search if entries in the time index were replaced since it
 // started. The search could miss an event, or find it twice.
 var errRewritten = errors.New("the index of time has changed")
 
-// searchSome reads up to searchBlocks blocks, in short steps. It reports whether there may be more.
-func (s *Store) searchSome(ctx context.Context, search *timeSearch, pace view.Pace) (more bool, err error) {
-	left := searchBlocks
+// searchSome reads up to SearchBlocks blocks, in short steps. It reports whether there may be more.
+func (l *Log) searchSome(ctx context.Context, search *timeSearch, pace view.Pace) (more bool, err error) {
+	left := SearchBlocks
 	for more = true; more && left > 0; {
 		// If the timestamps are sorted, even a full result takes only the first step.
-		err = stepIf(ctx, pace, left < searchBlocks, func() (err error) {
-			more, err = s.searchStep(search, &left)
+		err = stepIf(ctx, pace, left < SearchBlocks, func() (err error) {
+			more, err = l.searchStep(search, &left)
 			return err
 		})
 		if err != nil {
@@ -349,17 +339,17 @@ func (s *Store) searchSome(ctx context.Context, search *timeSearch, pace view.Pa
 
 // searchStep reads about stepBytes, and at most the blocks that are left. It reports whether there may
 // be more.
-func (s *Store) searchStep(search *timeSearch, left *int) (more bool, err error) {
-	gen, err := s.borrow()
+func (l *Log) searchStep(search *timeSearch, left *int) (more bool, err error) {
+	db, err := l.store.Borrow()
 	if err != nil {
 		return false, err
 	}
-	defer s.genMu.RUnlock()
-	if search.rewrites != s.rewrites.Count() {
+	defer l.store.Return()
+	if search.rewrites != l.store.Rewrites().Count() {
 		return false, errRewritten
 	}
 	cost := 0
-	r := view.Reader{DB: gen.blocks}
+	r := view.Reader{DB: db}
 	err = readBlocks(&r, search.blocks, func(b layout.Block) bool {
 		search.visit(b)
 		*left--
@@ -368,10 +358,10 @@ func (s *Store) searchStep(search *timeSearch, left *int) (more bool, err error)
 		return more
 	})
 	// A rewrite has several commits, and may have begun during the step.
-	if s.rewrites.AnySince(search.rewrites) {
+	if l.store.Rewrites().AnySince(search.rewrites) {
 		return false, errRewritten
 	}
-	// That many entries take about as long as searchBlocks blocks.
+	// That many entries take about as long as SearchBlocks blocks.
 	if r.IsSpent() {
 		*left = 0
 		return true, err

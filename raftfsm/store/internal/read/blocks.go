@@ -1,4 +1,4 @@
-package store
+package read
 
 import (
 	"cmp"
@@ -34,10 +34,10 @@ const (
 	// fewNewest is the maximum number of the newest blocks that a query searches for its topics. With more, the
 	// topic index is faster.
 	fewNewest = 16
-	// fewBlocks is how many blocks a scan first gets from its index. Most queries need only one.
-	fewBlocks = 4
-	// manyBlocks is the maximum number of blocks that a scan gets from its index at a time.
-	manyBlocks = 1 << 11
+	// FewBlocks is how many blocks a scan first gets from its index. Most queries need only one.
+	FewBlocks = 4
+	// ManyBlocks is the maximum number of blocks that a scan gets from its index at a time.
+	ManyBlocks = 1 << 11
 )
 
 // blockScan reads the blocks that an index has found, sorted by id. It gets a few blocks from the
@@ -91,7 +91,7 @@ type blockScan struct {
 
 func newBlockScan(lo, hi uint64, descending bool) *blockScan {
 	sc := &blockScan{
-		at: lo, lo: lo, hi: hi, descending: descending, index: keptBlocks, maxAhead: fewBlocks, times: layout.Always,
+		at: lo, lo: lo, hi: hi, descending: descending, index: keptBlocks, maxAhead: FewBlocks, times: layout.Always,
 	}
 	if descending {
 		sc.at = hi
@@ -114,7 +114,7 @@ func (sc *blockScan) next(r *view.Reader) (b layout.Block, err error) {
 	from := sc.at
 	sc.at = sc.values.skip(sc.at, sc.lo, sc.hi, sc.descending)
 	// If the field index knows where the candidate's block begins, a Get saves the seek.
-	switch first := sc.values.current.candidates.blockOf(sc.at); {
+	switch first := sc.values.current.candidates.BlockOf(sc.at); {
 	case sc.at < sc.lo || sc.at > sc.hi:
 	case first != 0:
 		b, err = r.BlockAt(first)
@@ -153,7 +153,7 @@ func (sc *blockScan) next(r *view.Reader) (b layout.Block, err error) {
 func (sc *blockScan) nextOfIndex(r *view.Reader) (layout.Block, error) {
 	if len(sc.ahead) == 0 {
 		if sc.begun {
-			sc.maxAhead = min(2*sc.maxAhead, manyBlocks)
+			sc.maxAhead = min(2*sc.maxAhead, ManyBlocks)
 		}
 		if err := sc.index(r, sc); err != nil || len(sc.ahead) == 0 {
 			return layout.Block{}, err
@@ -270,11 +270,11 @@ func (x topicIndex) find(r *view.Reader, sc *blockScan) error {
 
 // findEach adds the next blocks of each topic.
 func (x topicIndex) findEach(r *view.Reader, sc *blockScan) error {
-	it, err := r.Over(kindTopic)
+	it, err := r.Over(layout.KindTopic)
 	if err != nil {
 		return err
 	}
-	defer it.SetBounds([]byte{kindTopic}, layout.KeyAfter(kindTopic)) // for the reader's next user
+	defer it.SetBounds([]byte{layout.KindTopic}, layout.KeyAfter(layout.KindTopic)) // for the reader's next user
 	for _, topic := range x.topics {
 		if err := x.findOne(r, it, topic, sc); err != nil {
 			return err

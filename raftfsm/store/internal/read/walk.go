@@ -1,4 +1,4 @@
-package store
+package read
 
 import (
 	"bytes"
@@ -14,8 +14,8 @@ import (
 const (
 	// A seek costs as much as seekCost entries.
 	seekCost = 64
-	// firstStride is how many entries a walk reads first.
-	firstStride = 1 << 8
+	// FirstStride is how many entries a walk reads first.
+	FirstStride = 1 << 8
 )
 
 // indexWalk finds all blocks with events in a span of time, in the topic index or the time index. Nothing tells
@@ -35,7 +35,7 @@ type indexWalk struct {
 
 // newTimeWalk returns a walk that finds blocks in no particular order, and some of them more than once.
 func newTimeWalk(times layout.Span) *indexWalk {
-	x := &indexWalk{kind: kindTime, times: times, stride: firstStride}
+	x := &indexWalk{kind: layout.KindTime, times: times, stride: FirstStride}
 	// An entry that begins before the span can reach into it, so each range starts earlier by the width of
 	// its class.
 	for class := range uint8(layout.MaxClass + 1) {
@@ -48,7 +48,7 @@ func newTimeWalk(times layout.Span) *indexWalk {
 
 // newTopicWalk returns a walk of some topics within a plan. They must be sorted.
 func newTopicWalk(p *plan, topics []uint32) *indexWalk {
-	x := &indexWalk{kind: kindTopic, times: p.times, stride: firstStride}
+	x := &indexWalk{kind: layout.KindTopic, times: p.times, stride: FirstStride}
 	for _, topic := range topics {
 		// The block with lo may begin earlier.
 		from := max(p.lo-min(p.lo, layout.MaxBlockEvents), p.horizon.LastRemoved(topic)+1)
@@ -96,7 +96,7 @@ func (x *indexWalk) advance(r *view.Reader, found func(first uint64)) error {
 
 // visit examines the iterator's entry, and moves on. It reports whether there is another entry.
 func (x *indexWalk) visit(it *pebble.Iterator, found func(first uint64)) (ok bool, err error) {
-	if x.kind == kindTopic {
+	if x.kind == layout.KindTopic {
 		return x.visitTopic(it, found)
 	}
 	e, err := layout.CurrentTimeEntry(it)

@@ -1,11 +1,11 @@
-package store
+package fieldindex
 
 import (
 	"context"
 	"slices"
 
-	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
@@ -13,7 +13,7 @@ import (
 // field that is misspelled, or that only newer events have, would make each start read the whole log.
 const searchedFiles = 16
 
-// fieldSearch is the [Fold] that looks for one event with each indexed field, to reveal a misspelled field.
+// fieldSearch is the [Visitor] that looks for one event with each indexed field, to reveal a misspelled field.
 // The index's files can't show that, because they mix the hashes of all fields. The search usually ends in
 // the first block.
 type fieldSearch struct {
@@ -30,42 +30,33 @@ type soughtField struct {
 func newFieldSearch(names []string) *fieldSearch {
 	f := new(fieldSearch)
 	for _, name := range names {
-		field, _ := eval.NewIndexFields([]string{name}) // Open has checked the names
+		field, _ := eval.NewIndexFields([]string{name}) // New has checked the names
 		f.absent = append(f.absent, soughtField{name, field.Hasher()})
 	}
 	return f
 }
 
-// Add implements [Fold].
-func (f *fieldSearch) Add(e *eval.Event) {
+// Add implements [Visitor].
+func (f *fieldSearch) Add(e *eval.Event, _ uint64) {
 	f.absent = slices.DeleteFunc(f.absent, func(field soughtField) bool { return len(field.hashesOf(e)) > 0 })
 }
 
-// Full implements [Fold].
-func (*fieldSearch) Full() bool { return false }
+// AddErased implements [Visitor].
+func (*fieldSearch) AddErased(*eval.Event) {}
+
+// IsDone implements [Visitor].
+func (f *fieldSearch) IsDone() bool { return len(f.absent) == 0 }
 
 // update searches the events that are new since its last call.
-func (f *fieldSearch) update(ctx context.Context, s *Store, pace view.Pace) error {
-	last := s.LastID()
-	if len(f.absent) == 0 || last == f.through {
+func (f *fieldSearch) update(ctx context.Context, ix *Indexer, pace view.Pace) error {
+	last := ix.store.LastID()
+	if f.IsDone() || last == f.through {
 		return nil
 	}
-	recent := min(last, searchedFiles*s.opts.indexFileIDs)
-	after := max(f.through, s.currentHorizon().First-1, last-recent)
-	scan, err := s.NewParallelScan(ctx, oncelog.Query{After: after, Before: last + 1}, pace)
-	if err != nil {
+	recent := min(last, searchedFiles*ix.config.FileIDs)
+	after := max(f.through, ix.store.Horizon().First-1, last-recent)
+	if err := ix.scan(ctx, pace, layout.IDRange{First: after + 1, Last: last}, f); err != nil {
 		return err
-	}
-	worker := scan.NewWorker(f)
-	defer worker.Close()
-	for more := true; more && len(f.absent) > 0; {
-		err := pace(ctx, func() (err error) {
-			more, err = worker.Step()
-			return err
-		})
-		if err != nil {
-			return err
-		}
 	}
 	f.through = last
 	return nil
@@ -82,14 +73,16 @@ func (f *fieldSearch) names() (names []string) {
 	return names
 }
 
-// AbsentFields returns the fields of [Options.Index] that [Store.RunIndex] has found in no recent event.
-func (s *Store) AbsentFields() []string { return s.absentAmong(s.opts.Index) }
+// SearchAbsent looks for the absent fields in the new events. [Indexer.Run] calls it in each round.
+func (ix *Indexer) SearchAbsent(ctx context.Context, pace view.Pace) error {
+	err := ix.search.update(ctx, ix, pace)
+	ix.absentFields.Store(new(ix.search.names()))
+	return err
+}
 
-// AbsentColumns is [Store.AbsentFields] for [Options.Columns].
-func (s *Store) AbsentColumns() []string { return s.absentAmong(s.opts.Columns) }
-
-func (s *Store) absentAmong(fields []string) (absent []string) {
-	names := s.absentFields.Load()
+// AbsentAmong returns those of the fields that [Indexer.Run] has found in no recent event.
+func (ix *Indexer) AbsentAmong(fields []string) (absent []string) {
+	names := ix.absentFields.Load()
 	for _, name := range fields {
 		if names != nil && slices.Contains(*names, name) {
 			absent = append(absent, name)

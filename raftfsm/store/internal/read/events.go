@@ -1,4 +1,4 @@
-package store
+package read
 
 import (
 	"cmp"
@@ -13,49 +13,15 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
-// LastID returns the id of the newest event that readers can see.
-func (s *Store) LastID() uint64 {
-	s.stateMu.RLock()
-	defer s.stateMu.RUnlock()
-	return s.applied.Unique
-}
-
-// Events returns the stored events that q selects, in q's order. It doesn't return events that are
-// stored after the iteration has started. It holds only a few blocks in memory, regardless of the
-// number of events. The caller may keep the records. An iteration can continue across a
-// [Store.Swap].
-//
-// If the iteration fails, the last element is a zero Record with the error. The error may be an
-// [oncelog.ErrCorrupt], [oncelog.ErrClosed] or the reason why ctx ended.
-//
-// A query with conditions or searches can read for a long time without a match. If the deadline of
-// ctx passes, its error is an [*oncelog.UnfinishedError] that tells where to continue. That place is
-// always beyond the query's start, even if reaching it takes until after the deadline. If a
-// condition can't be parsed, the error is an [oncelog.ErrInvalidQuery].
-//
-// Erased events are left out, and never count as missing.
-//
-// Events that retention has removed are left out. But if an event is missing at q.Whole or later,
-// or is removed before the iteration reaches it, the error is an [*oncelog.TrimmedError]. Only q's
-// topics and event_id determine whether an event is missing. Without q.Whole, an iteration misses nothing
-// while it's still looking for its span of time.
-//
-// Sorting by time takes long if the timestamps aren't sorted at all. Only two such queries run at
-// the same time, and others wait. They also wait while retention rewrites blocks.
-func (s *Store) Events(ctx context.Context, q oncelog.Query) iter.Seq2[oncelog.Record, error] {
-	return s.PacedEvents(ctx, q, view.Unpaced)
-}
-
-// PacedEvents is like [Store.Events], but a query that reads far more than it returns does that in steps
-// that pace allows. Any other query is limited by how fast its caller takes the events.
-func (s *Store) PacedEvents(ctx context.Context, q oncelog.Query, pace Pace) iter.Seq2[oncelog.Record, error] {
+// PacedEvents yields the events that q selects, as store.Store.PacedEvents describes.
+func (l *Log) PacedEvents(ctx context.Context, q oncelog.Query, pace view.Pace) iter.Seq2[oncelog.Record, error] {
 	return func(yield func(oncelog.Record, error) bool) {
 		visit := func(r oncelog.Record) bool { return yield(r, nil) }
 		var err error
 		if q.Order.IsByTime() {
-			err = s.eventsByTime(ctx, q, pace, visit)
+			err = l.eventsByTime(ctx, q, pace, visit)
 		} else {
-			_, err = s.read(ctx, q, pace, func() bool { return false }, visit)
+			_, err = l.read(ctx, q, pace, func() bool { return false }, visit)
 		}
 		if err != nil {
 			yield(oncelog.Record{}, err)
@@ -63,22 +29,19 @@ func (s *Store) PacedEvents(ctx context.Context, q oncelog.Query, pace Pace) ite
 	}
 }
 
-// Read calls visit with the events that [Store.Events] would return, until visit returns false or
-// isOver returns true. It returns the position that it has reached: a query that continues after it
-// misses nothing. Every call makes progress, whatever isOver returns. q must not sort by time, and
-// the position is only valid for ascending ids.
-func (s *Store) Read(
+// Read calls visit with the events that q selects, as store.Store.Read describes.
+func (l *Log) Read(
 	ctx context.Context, q oncelog.Query, isOver func() bool, visit func(oncelog.Record) (more bool),
 ) (reached uint64, err error) {
-	return s.read(ctx, q, view.Unpaced, isOver, visit)
+	return l.read(ctx, q, view.Unpaced, isOver, visit)
 }
 
-func (s *Store) read(
-	ctx context.Context, q oncelog.Query, pace Pace, isOver func() bool, visit func(oncelog.Record) (more bool),
+func (l *Log) read(
+	ctx context.Context, q oncelog.Query, pace view.Pace, isOver func() bool, visit func(oncelog.Record) (more bool),
 ) (reached uint64, err error) {
-	end := max(q.After, min(s.LastID(), q.Before-1)) // if Before is 0, Before-1 is the highest id
+	end := max(q.After, min(l.store.LastID(), q.Before-1)) // if Before is 0, Before-1 is the highest id
 	reached = q.After
-	p, err := s.planQuery(q, nil)
+	p, err := l.planQuery(q, nil)
 	left := cmp.Or(q.Limit, math.MaxInt)
 	var examined oncelog.Moment // in either direction
 	c := new(chunk)
@@ -88,16 +51,16 @@ func (s *Store) read(
 		}
 		// Events were removed or erased since the plan was made. The old plan could still return them, and
 		// wouldn't tell the reader about a gap.
-		if p.horizon != s.currentHorizon() {
+		if p.horizon != l.store.Horizon() {
 			p, err = p.renew(true)
 			continue
 		}
 		// The first chunk doesn't wait, so a reader that is up to date never queues behind scans.
 		readErr := stepIf(ctx, pace, c.isSparse, func() (err error) {
 			c = &chunk{plan: &p, limit: left, lookups: p.scan.values.lookups}
-			return s.readChunk(c)
+			return l.readChunk(c)
 		})
-		if errors.Is(readErr, view.ErrRemoved) || p.horizon != s.currentHorizon() {
+		if errors.Is(readErr, view.ErrRemoved) || p.horizon != l.store.Horizon() {
 			// Some blocks may already have lost their events. Or a descending scan continued below
 			// lo, and reached a block that was deleted after the scan had found it in an index.
 			p, err = p.renew(readErr == nil && len(c.found) == 0)
@@ -110,7 +73,7 @@ func (s *Store) read(
 		if c.seenBytes == 0 {
 			break
 		}
-		// readChunk has unlocked genMu, so a slow caller delays neither Swap nor Close.
+		// readChunk has returned the database, so a slow caller delays neither Swap nor Close.
 		for i := range c.found {
 			r := c.found[i].Event()
 			left--
@@ -156,15 +119,15 @@ func interruption(ctx context.Context, q *oncelog.Query, examined oncelog.Moment
 }
 
 const (
-	// chunkBytes is how many bytes of records a query reads before it unlocks genMu. It may exceed
+	// ChunkBytes is how many bytes of records a query reads before it returns the database. It may exceed
 	// this limit by one block.
-	chunkBytes = 64 << 10
-	// sparseBytes is how much a search reads for a chunk, unless it finds chunkBytes earlier. Each chunk
+	ChunkBytes = 64 << 10
+	// sparseBytes is how much a search reads for a chunk, unless it finds ChunkBytes earlier. Each chunk
 	// needs a new iterator, and may have to wait for its turn.
 	sparseBytes = 1 << 20
 )
 
-// chunk is the part of a query's result that is read while genMu is locked once.
+// chunk is the part of a query's result that is read while the database is borrowed once.
 type chunk struct {
 	plan *plan
 	// limit is the maximum number of events in found.
@@ -184,13 +147,13 @@ type chunk struct {
 }
 
 // readChunk fills an empty chunk with the next events of its query.
-func (s *Store) readChunk(c *chunk) error {
-	gen, err := s.borrow()
+func (l *Log) readChunk(c *chunk) error {
+	db, err := l.store.Borrow()
 	if err != nil {
 		return err
 	}
-	defer s.genMu.RUnlock()
-	r := view.Reader{DB: gen.blocks}
+	defer l.store.Return()
+	r := view.Reader{DB: db}
 	err = readBlocks(&r, c.plan.scan, c.visit)
 	c.isSparse = c.isSparse || r.IsSpent()
 	return err
@@ -230,9 +193,9 @@ func (c *chunk) visit(b layout.Block) (enough bool) {
 	case len(c.found) == c.limit:
 		return true
 	case !c.plan.isSearch():
-		return c.seenBytes >= chunkBytes
+		return c.seenBytes >= ChunkBytes
 	}
 	// Lookups in the field index count too, because they take time even if they lead to few blocks.
-	c.isSparse = c.seenBytes >= sparseBytes || c.plan.scan.values.lookups-c.lookups >= stepLookups
-	return c.isSparse || c.keptBytes >= chunkBytes
+	c.isSparse = c.seenBytes >= sparseBytes || c.plan.scan.values.lookups-c.lookups >= StepLookups
+	return c.isSparse || c.keptBytes >= ChunkBytes
 }

@@ -1,4 +1,4 @@
-package store
+package read
 
 import (
 	"context"
@@ -9,14 +9,13 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
-// PayloadsAt calls visit with the payload of the event at each of some ascending positions. It leaves out events that
-// were removed or erased, or aren't stored yet. It reads each block once, and the caller may keep the payloads.
-func (s *Store) PayloadsAt(ctx context.Context, ids []uint64, visit func(id uint64, payload []byte)) error {
-	for len(ids) > 0 && ids[0] <= s.LastID() {
+// PayloadsAt calls visit with the payloads of the live events at some ascending positions.
+func (l *Log) PayloadsAt(ctx context.Context, ids []uint64, visit func(id uint64, payload []byte)) error {
+	for len(ids) > 0 && ids[0] <= l.store.LastID() {
 		if err := context.Cause(ctx); err != nil {
 			return err
 		}
-		found, last, err := s.liveInFirstBlock(ids)
+		found, last, err := l.liveInFirstBlock(ids)
 		if err != nil {
 			return err
 		}
@@ -30,18 +29,18 @@ func (s *Store) PayloadsAt(ctx context.Context, ids []uint64, visit func(id uint
 }
 
 // liveInFirstBlock copies the live events among ids from the block with the first id. It covers the ids up to last.
-func (s *Store) liveInFirstBlock(ids []uint64) (found []layout.Found, last uint64, err error) {
-	if first := s.currentHorizon().First; ids[0] < first {
+func (l *Log) liveInFirstBlock(ids []uint64) (found []layout.Found, last uint64, err error) {
+	if first := l.store.Horizon().First; ids[0] < first {
 		return nil, first - 1, nil
 	}
-	gen, err := s.borrow()
+	db, err := l.store.Borrow()
 	if err != nil {
 		return nil, 0, err
 	}
-	defer s.genMu.RUnlock()
-	err = gen.blocks.VisitBlock(ids[0], func(b layout.Block) {
+	defer l.store.Return()
+	err = db.VisitBlock(ids[0], func(b layout.Block) {
 		// The horizon is newer than the block, so it knows of each record that a purge has overwritten.
-		p := plan{store: s, horizon: s.currentHorizon()}
+		p := plan{store: l.store, horizon: l.store.Horizon()}
 		last = b.Last()
 		end, _ := slices.BinarySearch(ids, last+1)
 		for _, id := range ids[:end] {

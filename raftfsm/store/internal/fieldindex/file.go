@@ -1,4 +1,4 @@
-package store
+package fieldindex
 
 import (
 	"encoding/binary"
@@ -22,26 +22,26 @@ import (
 // The bucket's number has 10 more bits of the hash. So a lookup takes two small reads, and finds about one
 // wrong event per 16 million entries.
 const (
-	// indexVersion is the version of this layout. Files of other versions are rebuilt.
-	indexVersion = 2
-	offsetBits   = 18
-	// indexFileIDs is how many ids a complete file covers.
-	indexFileIDs = 1 << offsetBits
-	indexBuckets = 1 << 10
+	// Version is the version of this layout. Files of other versions are rebuilt.
+	Version    = 2
+	offsetBits = 18
+	// MaxFileIDs is how many ids a complete file covers.
+	MaxFileIDs = 1 << offsetBits
+	Buckets    = 1 << 10
 
-	indexEntryLen = 4 + 2
-	indexSlotLen  = 4 + 4
+	EntryLen = 4 + 2
+	slotLen  = 4 + 4
 )
 
 var (
-	indexHeaderLen = binary.Size(indexHeader{}) + 4
-	indexEntriesAt = indexHeaderLen + indexBuckets*indexSlotLen + 4
+	HeaderLen = binary.Size(Header{}) + 4
+	entriesAt = HeaderLen + Buckets*slotLen + 4
 
 	errIndexFile = errors.New("the file is corrupted, or of another version")
 )
 
-// indexHeader records what a file of the index was built from.
-type indexHeader struct {
+// Header records what a file of the index was built from.
+type Header struct {
 	// Size is the length of the file.
 	Version, Size uint32
 	// Fields identifies the indexed fields.
@@ -56,16 +56,16 @@ type indexHeader struct {
 	Least, Greatest layout.Instant
 }
 
-func (h *indexHeader) name() string       { return fmt.Sprintf("%012d-%012d.index", h.First, h.Last) }
-func (h *indexHeader) times() layout.Span { return layout.Span{Least: h.Least, Greatest: h.Greatest} }
+func (h *Header) name() string       { return fmt.Sprintf("%012d-%012d.index", h.First, h.Last) }
+func (h *Header) Times() layout.Span { return layout.Span{Least: h.Least, Greatest: h.Greatest} }
 
-func (h *indexHeader) encode() []byte {
+func (h *Header) encode() []byte {
 	b, _ := binary.Append(nil, binary.BigEndian, h) // it only fails for types without a fixed size
 	return b
 }
 
-// readIndexHeader reads and checks the header of a file.
-func readIndexHeader(fs vfs.FS, path string) (h indexHeader, err error) {
+// ReadHeader reads and checks the header of a file.
+func ReadHeader(fs vfs.FS, path string) (h Header, err error) {
 	file, err := fs.Open(path)
 	if err != nil {
 		return h, err
@@ -75,13 +75,13 @@ func readIndexHeader(fs vfs.FS, path string) (h indexHeader, err error) {
 	if err != nil {
 		return h, err
 	}
-	b := make([]byte, indexHeaderLen)
+	b := make([]byte, HeaderLen)
 	if _, err := io.ReadFull(file, b); err != nil {
 		return h, err
 	}
 	n, err := binary.Decode(b, binary.BigEndian, &h)
-	if err != nil || Checksum(b[:n]) != binary.BigEndian.Uint32(b[n:]) ||
-		h.Version != indexVersion || int64(h.Size) != info.Size() {
+	if err != nil || layout.Checksum(b[:n]) != binary.BigEndian.Uint32(b[n:]) ||
+		h.Version != Version || int64(h.Size) != info.Size() {
 		return h, errIndexFile
 	}
 	return h, nil
@@ -89,17 +89,17 @@ func readIndexHeader(fs vfs.FS, path string) (h indexHeader, err error) {
 
 // splitHash returns the bucket of a value's hash, and the bits that its entries have above the offset.
 func splitHash(hash uint64) (bucket int, tag uint32) {
-	return int(hash % indexBuckets), uint32(hash>>32) &^ (indexFileIDs - 1)
+	return int(hash % Buckets), uint32(hash>>32) &^ (MaxFileIDs - 1)
 }
 
 // bucketChecksum includes the header and the bucket's number. Otherwise zeros would pass as an empty
 // bucket, and so hide events, as would the intact bucket of another file.
 func bucketChecksum(header []byte, bucket int, entries []byte) uint32 {
-	return Checksum(header, entries) + uint32(bucket)
+	return layout.Checksum(header, entries) + uint32(bucket)
 }
 
 // indexTable has the encoded entries of each bucket, while a file is being built.
-type indexTable [indexBuckets][]byte
+type indexTable [Buckets][]byte
 
 func (t *indexTable) add(hash, offset, inBlock uint64) {
 	bucket, tag := splitHash(hash)
@@ -108,16 +108,16 @@ func (t *indexTable) add(hash, offset, inBlock uint64) {
 }
 
 // encode completes the header, and returns the content of the file up to its columns.
-func (t *indexTable) encode(h *indexHeader, columnBytes int) []byte {
-	end := indexEntriesAt
+func (t *indexTable) encode(h *Header, columnBytes int) []byte {
+	end := entriesAt
 	for _, entries := range t {
 		end += len(entries)
 	}
-	h.Version = indexVersion
+	h.Version = Version
 	h.Size = uint32(end + columnBytes)
 	header := h.encode()
-	b := binary.BigEndian.AppendUint32(append(make([]byte, 0, end), header...), Checksum(header))
-	start := indexEntriesAt
+	b := binary.BigEndian.AppendUint32(append(make([]byte, 0, end), header...), layout.Checksum(header))
+	start := entriesAt
 	for bucket, entries := range t {
 		b = binary.BigEndian.AppendUint32(b, uint32(start))
 		b = binary.BigEndian.AppendUint32(b, bucketChecksum(header, bucket, entries))
@@ -130,24 +130,24 @@ func (t *indexTable) encode(h *indexHeader, columnBytes int) []byte {
 	return b
 }
 
-// indexReader reads the buckets of a file whose header is known.
-type indexReader struct {
+// Reader reads the buckets of a file whose header is known.
+type Reader struct {
 	file    io.ReaderAt
-	header  *indexHeader
+	header  *Header
 	encoded []byte
 }
 
-func newIndexReader(file io.ReaderAt, h *indexHeader) indexReader {
-	return indexReader{file, h, h.encode()}
+func NewReader(file io.ReaderAt, h *Header) Reader {
+	return Reader{file, h, h.encode()}
 }
 
-// bucket returns the encoded entries of a bucket.
-func (r indexReader) bucket(bucket int) ([]byte, error) {
-	slot := make([]byte, indexSlotLen+4) // a bucket ends where the next one starts
-	if _, err := r.file.ReadAt(slot, int64(indexHeaderLen+bucket*indexSlotLen)); err != nil {
+// Bucket returns the encoded entries of a bucket.
+func (r Reader) Bucket(bucket int) ([]byte, error) {
+	slot := make([]byte, slotLen+4) // a bucket ends where the next one starts
+	if _, err := r.file.ReadAt(slot, int64(HeaderLen+bucket*slotLen)); err != nil {
 		return nil, err
 	}
-	start, end := binary.BigEndian.Uint32(slot), binary.BigEndian.Uint32(slot[indexSlotLen:])
+	start, end := binary.BigEndian.Uint32(slot), binary.BigEndian.Uint32(slot[slotLen:])
 	if start > end || end > r.header.Size {
 		return nil, errIndexFile
 	}
@@ -163,25 +163,25 @@ func (r indexReader) bucket(bucket int) ([]byte, error) {
 }
 
 // find returns the events with one of the hashes. ok is false if there are more than limit.
-func (r indexReader) find(hashes []uint64, limit int) (found candidates, ok bool, err error) {
+func (r Reader) find(hashes []uint64, limit int) (found Candidates, ok bool, err error) {
 	for _, hash := range hashes {
 		bucket, tag := splitHash(hash)
-		entries, err := r.bucket(bucket)
+		entries, err := r.Bucket(bucket)
 		if err != nil {
 			return nil, false, err
 		}
-		for ; len(entries) >= indexEntryLen; entries = entries[indexEntryLen:] {
+		for ; len(entries) >= EntryLen; entries = entries[EntryLen:] {
 			offset := binary.BigEndian.Uint32(entries) ^ tag
-			if offset >= indexFileIDs { // the tags differ
+			if offset >= MaxFileIDs { // the tags differ
 				continue
 			}
 			if len(found) == limit {
 				return nil, false, nil
 			}
 			id := r.header.First + uint64(offset)
-			found = append(found, candidate{id: id, block: id - uint64(binary.BigEndian.Uint16(entries[4:]))})
+			found = append(found, Candidate{ID: id, block: id - uint64(binary.BigEndian.Uint16(entries[4:]))})
 		}
 	}
-	found.sort()
+	found.Sort()
 	return found, true, nil
 }

@@ -1,4 +1,4 @@
-package store
+package read
 
 import (
 	"context"
@@ -10,7 +10,9 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/column"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/fieldindex"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
 const (
@@ -31,30 +33,29 @@ type ColumnFold interface {
 	AddBatch(*eval.Batch) error
 }
 
-// NewColumnScan is [Store.NewParallelScan] for folds that only read some fields. Where the store has
-// [Options.Columns] for all of them, workers can read these instead of the blocks: see [ScanWorker.UseColumns].
-func (s *Store) NewColumnScan(
-	ctx context.Context, q oncelog.Query, fields []eval.Field, pace Pace,
+// NewColumnScan prepares a scan for folds that only read some fields, and so may use columns.
+func (l *Log) NewColumnScan(
+	ctx context.Context, q oncelog.Query, fields []eval.Field, pace view.Pace,
 ) (*ParallelScan, error) {
 	c := &ParallelScan{fields: fields, wantsColumns: true}
-	return c, c.prepare(ctx, s, q, pace)
+	return c, c.prepare(ctx, l, q, pace)
 }
 
 // mayUseColumns reports whether columns could answer the plan's query faster than the blocks.
 func (p *plan) mayUseColumns() bool {
-	isRare := !p.open && p.store.countEvents(p.topics) < p.store.Progress().Retained/rareShare
+	isRare := !p.open && p.log.countEvents(p.topics) < p.log.countRetained()/rareShare
 	return p.EventID == "" && !isRare
 }
 
-// neededColumns returns the indexes in [Store.columns] of the scan's fields, followed by the topic's, and by the
+// neededColumns returns the indexes in [fieldindex.Indexer.Columns] of the scan's fields, followed by the topic's, and by the
 // source's if the query selects one. It returns nil if the scan should read blocks.
 func (c *ParallelScan) neededColumns() (needed []int) {
 	p := &c.plan
-	if !c.wantsColumns || p.store.columns == nil || !p.mayUseColumns() {
+	if !c.wantsColumns || p.log.indexer.Columns() == nil || !p.mayUseColumns() {
 		return nil
 	}
 	for _, f := range c.fields {
-		needed = append(needed, slices.Index(p.store.columns, f))
+		needed = append(needed, slices.Index(p.log.indexer.Columns(), f))
 	}
 	if slices.Contains(needed, -1) {
 		return nil
@@ -66,19 +67,19 @@ func (c *ParallelScan) neededColumns() (needed []int) {
 	return needed
 }
 
-// MissingColumns returns the names that [Options.Columns] lacks for this scan. It returns nil if it lacks none, or
+// MissingColumns returns the names that [fieldindex.Config.Columns] lacks for this scan. It returns nil if it lacks none, or
 // if columns wouldn't help.
 func (c *ParallelScan) MissingColumns() (names []string) {
-	s := c.plan.store
+	l := c.plan.log
 	if !c.wantsColumns || !c.plan.mayUseColumns() || slices.Contains(c.fields, eval.Field{Origin: eval.InEventID}) {
 		return nil
 	}
 	for _, f := range c.fields {
-		if f.Origin >= eval.AtDottedPath && !slices.Contains(s.columns, f) {
+		if f.Origin >= eval.AtDottedPath && !slices.Contains(l.indexer.Columns(), f) {
 			names = append(names, f.Written())
 		}
 	}
-	if names == nil && s.columns == nil {
+	if names == nil && l.indexer.Columns() == nil {
 		return []string{"topic"} // Any field turns on the columns that are always included.
 	}
 	return names
@@ -93,7 +94,7 @@ func (c *ParallelScan) ColumnBytes() int {
 	most := make([]int, len(needed))
 	for _, f := range c.filesWithColumns() {
 		for i, field := range needed {
-			most[i] = max(most[i], f.columns.ReaderBytes(field))
+			most[i] = max(most[i], f.Columns.ReaderBytes(field))
 		}
 	}
 	bytes := eval.MemoBytes + column.BufferBytes // for the timestamps
@@ -104,36 +105,29 @@ func (c *ParallelScan) ColumnBytes() int {
 }
 
 // filesWithColumns returns the files in the scan's range that have all needed columns.
-func (c *ParallelScan) filesWithColumns() []*indexFile {
-	return slices.DeleteFunc(c.plan.store.index.Load().all(), func(f *indexFile) bool {
-		return !f.verified.Load() || f.Last < c.plan.lo || f.First > c.plan.hi || !f.columns.Has(c.values.columns)
+func (c *ParallelScan) filesWithColumns() []*fieldindex.File {
+	return slices.DeleteFunc(c.plan.log.indexer.Live().Files(), func(f *fieldindex.File) bool {
+		return !f.IsVerified() || f.Last < c.plan.lo || f.First > c.plan.hi || !f.Columns.Has(c.values.columns)
 	})
 }
 
-// suits reports whether a file has the needed columns, and whether they are faster than a stretch's blocks.
-func (f *indexFile) suits(needed []int, s *stretch) bool {
-	if needed == nil || !f.columns.Has(needed) {
+// prefersColumns reports whether a file has the needed columns, and whether they are faster than a stretch's blocks.
+func (s *stretch) prefersColumns(f *fieldindex.File, needed []int) bool {
+	if needed == nil || !f.Columns.Has(needed) {
 		return false
 	}
-	return !s.isIndexed || len(s.candidates)*dictionaryPerBlock > f.dictionaryBytes(needed)
-}
-
-func (f *indexFile) dictionaryBytes(fields []int) (bytes int) {
-	for _, field := range fields {
-		bytes += f.columns.DictionaryBytes(field)
-	}
-	return bytes
+	return !s.isIndexed || len(s.candidates)*dictionaryPerBlock > f.DictionaryBytes(needed)
 }
 
 // needsFewEvents reports whether the worker needs so little of its stretch's file that the blocks are faster.
 func (k *ScanWorker) needsFewEvents() bool {
 	s, f, wanted := &k.stretch, k.stretch.file, k.scan.wanted
 	if s.isIndexed {
-		return false // suits has decided that.
+		return false // prefersColumns has decided that.
 	}
 	// The columns cost their buffers and their dictionaries, but never more than all of the file's blocks.
-	enough := k.scan.plan.store.opts.indexFileIDs / rareShare
-	enough += uint64(f.dictionaryBytes(k.values.columns)) * usualBlockEvents / dictionaryPerBlock
+	enough := k.scan.plan.log.indexer.FileIDs() / rareShare
+	enough += uint64(f.DictionaryBytes(k.values.columns)) * usualBlockEvents / dictionaryPerBlock
 	enough = min(enough, (f.Last-f.First)/2)
 	var events uint64
 	for id := wanted.next(s.first, s.last); id <= s.last && events < enough; id = wanted.next(id+usualBlockEvents, s.last) {
@@ -146,7 +140,7 @@ func (k *ScanWorker) needsFewEvents() bool {
 type columnWorker struct {
 	fold ColumnFold
 	// file is the open file of opened, or nil.
-	opened *indexFile
+	opened *fieldindex.File
 	file   vfs.File
 	// readers has one for each of the needed columns.
 	readers []*column.Reader
@@ -181,7 +175,7 @@ func (k *ScanWorker) readColumns() {
 	s := &k.stretch
 	last, erased, err := k.addBatch(s.file)
 	if err != nil {
-		k.scan.plan.store.index.Load().failed(s.file, err)
+		k.scan.plan.log.indexer.Live().NoteFailure(s.file, err)
 		s.file = nil
 		s.first = k.at // which may be in the middle of a wanted block
 		return
@@ -193,7 +187,7 @@ func (k *ScanWorker) readColumns() {
 }
 
 // addBatch adds the selected events from the worker's next one up to last. After an error, it has added none.
-func (k *ScanWorker) addBatch(f *indexFile) (last, erased uint64, err error) {
+func (k *ScanWorker) addBatch(f *fieldindex.File) (last, erased uint64, err error) {
 	if err := k.openColumns(f); err != nil {
 		return 0, 0, err
 	}
@@ -214,26 +208,26 @@ func (k *ScanWorker) addBatch(f *indexFile) (last, erased uint64, err error) {
 	return last, erased, k.columns.fold.AddBatch(b)
 }
 
-func (k *ScanWorker) openColumns(f *indexFile) error {
-	w, s := k.columns, k.scan.plan.store
+func (k *ScanWorker) openColumns(f *fieldindex.File) error {
+	w, l := k.columns, k.scan.plan.log
 	if w.opened == f {
 		return nil
 	}
 	w.close()
-	file, err := s.fs.Open(s.index.Load().path(f))
+	file, err := l.indexer.Live().OpenFile(f)
 	if err != nil {
 		return err
 	}
 	w.opened, w.file = f, file
 	eventBytes := 1
 	for i, field := range k.values.columns {
-		w.readers[i].OpenField(file, f.columns, field)
-		k.cost += f.columns.DictionaryBytes(field) / 8
-		eventBytes += f.columns.LongestValue(field)
+		w.readers[i].OpenField(file, f.Columns, field)
+		k.cost += f.Columns.DictionaryBytes(field) / 8
+		eventBytes += f.Columns.LongestValue(field)
 	}
 	// Each event may become a row with copies of its values, and the fold is only checked between batches.
 	w.batchEvents = min(max(eval.FoldBytes/eventBytes, 1), column.BatchEvents)
-	w.batch.Times.OpenTimes(file, f.columns)
+	w.batch.Times.OpenTimes(file, f.Columns)
 	w.batch.First = f.First
 	w.batch.Fields = w.readers[:len(k.scan.fields)]
 	clear(w.skipThrough)
@@ -249,23 +243,23 @@ func (k *ScanWorker) nextOffsets(offsets []uint32, first uint64) (_ []uint32, la
 		last = min(s.last, k.at+most-1-(k.at-first)%most)
 		return column.AppendOffsets(offsets, uint32(k.at-first), uint32(last+1-first)), last
 	}
-	i, _ := s.candidates.search(k.at)
+	i, _ := s.candidates.Search(k.at)
 	for _, c := range s.candidates[i:] {
-		if c.id > s.last || len(offsets) == k.columns.batchEvents {
+		if c.ID > s.last || len(offsets) == k.columns.batchEvents {
 			break
 		}
 		// An event can be a candidate twice, for example if two hashes collide.
-		if c.id != last {
-			offsets = append(offsets, uint32(c.id-first))
+		if c.ID != last {
+			offsets = append(offsets, uint32(c.ID-first))
 		}
-		last = c.id
+		last = c.ID
 	}
 	return offsets, last
 }
 
-func (k *ScanWorker) keepInTime(f *indexFile) error {
+func (k *ScanWorker) keepInTime(f *fieldindex.File) error {
 	b, times := &k.columns.batch, k.scan.plan.times
-	if times.Encloses(f.times()) {
+	if times.Encloses(f.Times()) {
 		return nil
 	}
 	codes, err := b.Times.Read(b.Offsets)
@@ -325,7 +319,7 @@ func (k *ScanWorker) lastSkippedOf(topics *column.Reader, code uint64) uint64 {
 }
 
 // dropErased removes the erased events from a batch, and returns how many it had.
-func dropErased(b *eval.Batch, erased []ErasedEvent) uint64 {
+func dropErased(b *eval.Batch, erased []view.ErasedEvent) uint64 {
 	if len(erased) == 0 {
 		return 0
 	}

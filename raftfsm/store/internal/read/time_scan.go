@@ -1,4 +1,4 @@
-package store
+package read
 
 import (
 	"bytes"
@@ -10,8 +10,8 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
-// entriesAhead is how many entries of a class are read together.
-const entriesAhead = 32
+// EntriesAhead is how many entries of a class are read together.
+const EntriesAhead = 32
 
 // timeScan uses the time index to read blocks, starting with those that have the first keys. It
 // ends when no other block can contain a wanted event.
@@ -131,7 +131,7 @@ func (sc *timeScan) findResumeBlock(r *view.Reader) error {
 
 // open finds the first entry of each class that may be wanted.
 func (sc *timeScan) open(r *view.Reader) error {
-	it, err := r.Over(kindTime)
+	it, err := r.Over(layout.KindTime)
 	if err != nil {
 		return err
 	}
@@ -212,12 +212,12 @@ func (c *timeClass) isBackward() bool { return c.descending && c.tiesEnd == nil 
 
 // hasOnlyTies reports whether ahead is full of blocks whose events all have the same timestamp.
 func (c *timeClass) hasOnlyTies() bool {
-	return c.class == 0 && len(c.ahead) == entriesAhead && c.ahead[0].Span == c.ahead[entriesAhead-1].Span
+	return c.class == 0 && len(c.ahead) == EntriesAhead && c.ahead[0].Span == c.ahead[EntriesAhead-1].Span
 }
 
 // read reads the next entries.
 func (c *timeClass) read(r *view.Reader) error {
-	it, err := r.Over(kindTime)
+	it, err := r.Over(layout.KindTime)
 	if err != nil {
 		return err
 	}
@@ -235,7 +235,7 @@ func (c *timeClass) read(r *view.Reader) error {
 			break
 		}
 		r.Visits++
-		if len(c.ahead) == entriesAhead {
+		if len(c.ahead) == EntriesAhead {
 			c.key = slices.Clone(it.Key())
 			if c.isBackward() {
 				c.key = append(c.key, 0) // SeekLT finds the entry itself

@@ -1,4 +1,4 @@
-package store
+package read
 
 import (
 	"errors"
@@ -29,8 +29,9 @@ type plan struct {
 	// filter is nil unless the query has conditions or searches. event is its buffer.
 	filter *eval.Filter
 	event  *eval.Event
-	// store and horizon determine which events are removed or erased.
-	store   *Store
+	log    *Log
+	store  view.Store
+	// horizon determines which events are removed or erased.
 	horizon *view.Horizon
 	// reached is the last event that was examined, in the direction of the query, or 0.
 	reached uint64
@@ -41,32 +42,32 @@ type plan struct {
 // planQuery fixes the last id that the query may return, and chooses the index that has to read the
 // least. It returns an [*oncelog.TrimmedError] if events that the query selects are missing, but
 // were still there at the horizon accepted; see checkGap.
-func (s *Store) planQuery(q oncelog.Query, accepted *view.Horizon) (p plan, err error) {
-	p = plan{Query: q, times: timesOf(&q), store: s}
+func (l *Log) planQuery(q oncelog.Query, accepted *view.Horizon) (p plan, err error) {
+	p = plan{Query: q, times: timesOf(&q), log: l, store: l.store}
 	if q.IsFiltered() {
 		if p.filter, err = eval.NewFilter(q.Where, q.Search); err != nil {
 			return p, err
 		}
 		p.event = new(eval.Event)
 	}
-	s.stateMu.RLock()
-	p.lo = s.horizon.First
-	p.hi = s.applied.Unique
-	p.horizon = s.horizon
+	state := l.store.LockState()
+	p.lo = state.Horizon.First
+	p.hi = state.LastID
+	p.horizon = state.Horizon
 	// This uses the same lock as hi, so that events of a new topic aren't missed.
-	p.topics = s.selectTopics(q)
-	p.open = len(q.Topics) == 0 && (q.Allowed == nil || len(p.topics) > manyTopics)
+	p.topics = selectTopics(&state, q)
+	p.open = len(q.Topics) == 0 && (q.Allowed == nil || len(p.topics) > ManyTopics)
 	// Any other reader starts with whatever retention has kept, so it can't miss anything.
 	if q.Whole > 0 || accepted != nil {
-		err = s.checkGap(&p, accepted)
+		err = p.checkGap(&state, accepted)
 	}
 	if !p.open {
-		p.lo, p.hi = s.keptOf(p.topics)
+		p.lo, p.hi = keptOf(&state, p.topics)
 	}
-	s.stateMu.RUnlock()
+	l.store.UnlockState()
 	// The removed events may all have other event_ids. Checking that reads the disk.
 	if gap, ok := errors.AsType[*oncelog.TrimmedError](err); ok && q.EventID != "" {
-		err = s.confirmGap(&p, accepted, gap)
+		err = p.confirmGap(accepted, gap)
 	}
 	if err != nil {
 		return p, err
@@ -81,18 +82,18 @@ func (s *Store) planQuery(q oncelog.Query, accepted *view.Horizon) (p plan, err 
 	p.scan = newBlockScan(p.lo, p.hi, q.Order == oncelog.ByIDDescending)
 	p.scan.long = p.isSearch()
 	if p.open && p.lo <= p.horizon.Last {
-		p.scan.gaps = &gapSkipper{store: s, horizon: p.horizon}
+		p.scan.gaps = &gapSkipper{store: l.store, horizon: p.horizon}
 	}
 	switch {
 	case q.EventID != "" && uint64(len(p.topics)) <= p.hi-p.lo+1: // otherwise it's less work to read the events
-		ids, err := s.findIDs(p.topics, q.EventID)
+		ids, err := l.findIDs(p.topics, q.EventID)
 		if err != nil {
 			return p, err
 		}
 		p.scan.restrictTo(ids)
 		p.byKey = true
 	case p.times != layout.Always:
-		index := &spanIndex{store: s, horizon: p.horizon}
+		index := &spanIndex{store: l.store, horizon: p.horizon}
 		if !p.open {
 			index.topics = p.topics
 		}
@@ -147,22 +148,22 @@ func timesOf(q *oncelog.Query) layout.Span {
 
 // selectTopics returns the ids of the topics in q that exist and are allowed, without duplicates.
 // For an event_id without a topic, it returns all allowed topics.
-func (s *Store) selectTopics(q oncelog.Query) []uint32 {
+func selectTopics(state *view.State, q oncelog.Query) []uint32 {
 	var ids []uint32
 	switch {
 	case len(q.Topics) > 0:
 		for _, name := range q.Topics {
-			if id, ok := s.topicIDs[name]; ok && (q.Allowed == nil || q.Allowed.Match(name)) {
+			if id, ok := state.TopicIDs[name]; ok && (q.Allowed == nil || q.Allowed.Match(name)) {
 				ids = append(ids, id)
 			}
 		}
 		slices.Sort(ids)
 		ids = slices.Compact(ids)
 	case q.Allowed != nil:
-		ids = s.allowed.Find(q.Allowed, s.topics)
+		ids = state.Allowed.Find(q.Allowed, state.Topics)
 	// A dedup key begins with the topic, so the event_id has to be looked up in each of them.
 	case q.EventID != "":
-		for id := range s.topics {
+		for id := range state.Topics {
 			ids = append(ids, uint32(id))
 		}
 	}
@@ -171,10 +172,10 @@ func (s *Store) selectTopics(q oncelog.Query) []uint32 {
 
 // keptOf returns the ids of the first and the last event of the topics. last is 0 if they have no
 // events.
-func (s *Store) keptOf(topics []uint32) (first, last uint64) {
+func keptOf(state *view.State, topics []uint32) (first, last uint64) {
 	first = math.MaxUint64
 	for _, id := range topics {
-		if t := &s.topics[id]; t.First != 0 {
+		if t := &state.Topics[id]; t.First != 0 {
 			first, last = min(first, t.First), max(last, t.Last)
 		}
 	}
@@ -244,27 +245,25 @@ func (p *plan) matches(b layout.Block) iter.Seq[int] {
 
 // findIDs looks up an event_id in the dedup index for each of the topics. The result may include
 // another event whose event_id has the same hash.
-func (s *Store) findIDs(topics []uint32, eventID string) ([]uint64, error) {
-	gen, err := s.borrow()
-	if err != nil {
-		return nil, err
-	}
-	defer s.genMu.RUnlock()
+func (l *Log) findIDs(topics []uint32, eventID string) ([]uint64, error) {
 	var ids []uint64
 	for _, topic := range topics {
-		t, _ := s.topicAt(topic)
-		v, err := getFromEras(gen.db, t.Eras.Numbers(topic), []byte(eventID))
+		id, _, err := l.store.FindKey(topic, eventID)
 		if err != nil {
 			return nil, err
 		}
-		// The key of a refused event has a mark in place of an id, and no block to read.
-		if v.ID != 0 && !v.IsRefused() {
-			ids = append(ids, v.ID)
+		if id != 0 {
+			ids = append(ids, id)
 		}
 	}
 	return ids, nil
 }
 
-// manyTopics is the maximum number of topics, selected by patterns, for which a query uses the topic index. With
+// ManyTopics is the maximum number of topics, selected by patterns, for which a query uses the topic index. With
 // more topics, it's faster to read all events and skip the others.
-const manyTopics = 1000
+const ManyTopics = 1000
+
+// isRemoved reports whether a record was removed, according to the query's horizon.
+func (p *plan) isRemoved(id uint64, r layout.Record) bool {
+	return p.horizon.HasRemoved(id, r, p.store.TopicID)
+}

@@ -1,4 +1,4 @@
-package store
+package read
 
 import (
 	"slices"
@@ -31,7 +31,7 @@ const (
 
 // spanIndex finds the blocks of a scan that has a span of time.
 type spanIndex struct {
-	store   *Store
+	store   view.Store
 	horizon *view.Horizon
 	// topics is nil if the scan doesn't use the topic index.
 	topics []uint32
@@ -69,7 +69,7 @@ func (x *spanIndex) find(r *view.Reader, sc *blockScan) error {
 		}
 		sc.at = sc.fence
 		sc.begun = true
-		sc.maxAhead = min(2*sc.maxAhead, manyBlocks)
+		sc.maxAhead = min(2*sc.maxAhead, ManyBlocks)
 	}
 	// This block may have no wanted event. But it ends the step, and tells the query how far it has got.
 	sc.firsts = false
@@ -94,10 +94,10 @@ func (x *spanIndex) next(sc *blockScan) (firsts []uint64, isKnown bool) {
 // catchUp spends as much work on the time index as the scan has wasted.
 func (x *spanIndex) catchUp(r *view.Reader, sc *blockScan) error {
 	if x.walk == nil {
-		if sc.wasted < firstStride {
+		if sc.wasted < FirstStride {
 			return nil
 		}
-		x.restart(sc, firstStride)
+		x.restart(sc, FirstStride)
 	}
 	for !x.walk.isDone() && sc.wasted >= x.walk.stride {
 		sc.wasted -= x.walk.stride
@@ -120,7 +120,7 @@ func (x *spanIndex) restart(sc *blockScan, stride int) {
 func (x *spanIndex) advance(r *view.Reader, sc *blockScan) error {
 	isFirst := x.walk.entries == 0
 	if isFirst {
-		x.rewrites = x.store.rewrites.Count()
+		x.rewrites = x.store.Rewrites().Count()
 		// An open iterator could show the index as it was before a rewrite that has just been counted.
 		if err := r.CloseIndex(); err != nil {
 			return err
@@ -138,7 +138,7 @@ func (x *spanIndex) advance(r *view.Reader, sc *blockScan) error {
 	}
 	// Between two strides, a rewrite may have moved an entry to where the walk had already been. A single stride
 	// sees one state. Strides keep growing, so a short span succeeds even during a long rewrite.
-	if !isFirst && x.store.rewrites.AnySince(x.rewrites) {
+	if !isFirst && x.store.Rewrites().AnySince(x.rewrites) {
 		x.restart(sc, x.walk.stride)
 		return nil
 	}

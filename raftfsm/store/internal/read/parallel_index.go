@@ -1,4 +1,4 @@
-package store
+package read
 
 import (
 	"context"
@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// fewIDs is the number of ids up to which a parallel scan reads all blocks without an index.
-	fewIDs = 1 << 12
+	// FewIDs is the number of ids up to which a parallel scan reads all blocks without an index.
+	FewIDs = 1 << 12
 	// entriesPerFile is how many entries of an index are worth reading to avoid the columns of one file. They take a
 	// fraction of the columns' time. If there are more, their blocks would take longer than the columns.
 	entriesPerFile = 1 << 10
@@ -36,19 +36,19 @@ type blockSearch struct {
 
 // newBlockSearch returns nil if no index would save much work.
 func newBlockSearch(p *plan, rewrites uint64) *blockSearch {
-	if p.byKey || p.hi < p.lo+fewIDs {
+	if p.byKey || p.hi < p.lo+FewIDs {
 		return nil
 	}
 	x := &blockSearch{plan: p, rewrites: rewrites}
 	switch {
 	// Topics with more events are in nearly all blocks, unless the blocks are tiny. And tiny blocks
 	// are about as quick to read as their entries.
-	case !p.open && p.store.countEvents(p.topics) < p.store.Progress().Retained/4:
+	case !p.open && p.log.countEvents(p.topics) < p.log.countRetained()/4:
 		x.walk = newTopicWalk(p, p.topics)
 	case p.times != layout.Always:
 		x.walk = newTimeWalk(p.times)
 	// If some topics are kept for longer than others, most blocks may have no event left.
-	case p.lo <= p.horizon.Last && p.mostEvents()+uint64(p.store.Topics()) < (p.hi-p.lo)/2:
+	case p.lo <= p.horizon.Last && p.mostEvents()+uint64(p.log.countTopics()) < (p.hi-p.lo)/2:
 		x.walk = newTopicWalk(p, p.selectedTopics())
 	default:
 		return nil
@@ -61,7 +61,7 @@ func (p *plan) selectedTopics() []uint32 {
 	if !p.hasAllTopics() {
 		return p.topics
 	}
-	all := make([]uint32, p.store.Topics())
+	all := make([]uint32, p.log.countTopics())
 	for id := range all {
 		all[id] = uint32(id)
 	}
@@ -70,11 +70,11 @@ func (p *plan) selectedTopics() []uint32 {
 
 // findAll returns the blocks that may contain selected events, or nil for all blocks. It stops after about
 // limit entries. The caller must have a turn in [view.Rewrites], or notice a rewrite itself.
-func (x *blockSearch) findAll(ctx context.Context, pace Pace, limit uint64) (*blockSet, error) {
+func (x *blockSearch) findAll(ctx context.Context, pace view.Pace, limit uint64) (*blockSet, error) {
 	p := x.plan
 	x.limit = limit
 	x.found = newBlockSet(p.lo, p.hi)
-	if x.walk.kind == kindTopic && p.times != layout.Always {
+	if x.walk.kind == layout.KindTopic && p.times != layout.Always {
 		x.shortcut = newTimeWalk(p.times)
 		x.inTime = newBlockSet(p.lo, p.hi)
 	}
@@ -91,26 +91,26 @@ func (x *blockSearch) findAll(ctx context.Context, pace Pace, limit uint64) (*bl
 
 // findQuickly is findAll for a scan that can do without the result, so it doesn't wait for a turn. It returns nil if
 // retention or a snapshot may have replaced entries in the meantime.
-func (x *blockSearch) findQuickly(ctx context.Context, pace Pace, limit uint64) (*blockSet, error) {
-	s := x.plan.store
+func (x *blockSearch) findQuickly(ctx context.Context, pace view.Pace, limit uint64) (*blockSet, error) {
+	l := x.plan.log
 	found, err := x.findAll(ctx, pace, limit)
 	if err != nil && !errors.Is(err, view.ErrOvertaken) {
 		return nil, err
 	}
-	if s.rewrites.AnySince(x.rewrites) || s.currentHorizon() != x.plan.horizon {
+	if l.store.Rewrites().AnySince(x.rewrites) || l.store.Horizon() != x.plan.horizon {
 		return nil, nil
 	}
 	return found, nil
 }
 
 func (x *blockSearch) step() error {
-	s := x.plan.store
-	gen, err := s.borrow()
+	l := x.plan.log
+	db, err := l.store.Borrow()
 	if err != nil {
 		return err
 	}
-	defer s.genMu.RUnlock()
-	r := view.Reader{DB: gen.blocks}
+	defer l.store.Return()
+	r := view.Reader{DB: db}
 	for err == nil && !x.walk.isDone() && !r.IsSpent() && x.walk.entries <= x.limit {
 		err = x.advance(&r)
 	}
@@ -118,7 +118,7 @@ func (x *blockSearch) step() error {
 		return err
 	}
 	// Entries may be missing if a snapshot has replaced the index.
-	if s.rewrites.Count() != x.rewrites {
+	if l.store.Rewrites().Count() != x.rewrites {
 		return view.ErrOvertaken
 	}
 	return nil

@@ -1,0 +1,60 @@
+package fieldindex
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// Candidate is an event that may match a query.
+type Candidate struct {
+	ID uint64
+	// block is the first id of the event's block, or 0 if that is unknown. Without this key, Pebble must seek
+	// backward, and usually decompresses the following block too.
+	block uint64
+}
+
+// Candidates is sorted by id.
+type Candidates []Candidate
+
+func (c Candidates) Sort() {
+	slices.SortFunc(c, func(a, b Candidate) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+func (c Candidates) Search(id uint64) (i int, found bool) {
+	return slices.BinarySearchFunc(c, id, func(a Candidate, id uint64) int { return cmp.Compare(a.ID, id) })
+}
+
+func (c Candidates) lacks(other Candidate) bool {
+	_, found := c.Search(other.ID)
+	return !found
+}
+
+// BlockOf returns [Candidate.block] for any event.
+func (c Candidates) BlockOf(id uint64) uint64 {
+	if i, found := c.Search(id); found {
+		return c[i].block
+	}
+	return 0
+}
+
+// Find returns the events of a file that may have a value from each list of hashes. It ignores a list with more than
+// limit events. ok is false if that leaves no list, or if the file can't be read.
+func (x *Index) Find(f *File, required [][]uint64, limit int) (common Candidates, ok bool) {
+	isIntact := x.read(f, func(file vfs.File) error {
+		r := NewReader(file, &f.Header)
+		for _, hashes := range required {
+			switch found, areFew, err := r.find(hashes, limit); {
+			case err != nil:
+				return err
+			case areFew && ok:
+				common = slices.DeleteFunc(common, found.lacks)
+			case areFew:
+				common, ok = found, true
+			}
+		}
+		return nil
+	})
+	return common, ok && isIntact
+}

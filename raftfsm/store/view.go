@@ -1,0 +1,78 @@
+package store
+
+import (
+	"time"
+
+	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
+)
+
+// readOnly implements [view.Store], which documents its methods.
+type readOnly struct{ s *Store }
+
+func (v readOnly) Borrow() (*view.DB, error) {
+	gen, err := v.s.borrow()
+	if err != nil {
+		return nil, err
+	}
+	return gen.blocks, nil
+}
+
+func (v readOnly) Return() { v.s.genMu.RUnlock() }
+
+func (v readOnly) LockState() view.State {
+	s := v.s
+	s.stateMu.RLock()
+	return view.State{
+		LastID: s.applied.Unique, Horizon: s.horizon, Topics: s.topics, TopicIDs: s.topicIDs, Allowed: s.allowed,
+	}
+}
+
+func (v readOnly) UnlockState()               { v.s.stateMu.RUnlock() }
+func (v readOnly) LastID() uint64             { return v.s.LastID() }
+func (v readOnly) Horizon() *view.Horizon     { return v.s.currentHorizon() }
+func (v readOnly) TopicID(name []byte) uint32 { return v.s.idOfTopic(name) }
+func (v readOnly) MayHaveRuns() bool          { return v.s.UsesEras() }
+func (v readOnly) Rewrites() *view.Rewrites   { return v.s.rewrites }
+
+func (v readOnly) ChainAfter(id uint64) (layout.Chain, error) { return v.s.chainAfter(id) }
+
+func (v readOnly) FindKey(topic uint32, eventID string) (id uint64, isRefused bool, err error) {
+	gen, err := v.s.borrow()
+	if err != nil {
+		return 0, false, err
+	}
+	defer v.Return()
+	t, _ := v.s.topicAt(topic)
+	key, err := getFromEras(gen.db, t.Eras.Numbers(topic), []byte(eventID))
+	// The key of a refused event has a mark in place of an id.
+	if key.IsRefused() {
+		return 0, true, err
+	}
+	return key.ID, false, err
+}
+
+func (v readOnly) KeyHorizon(topic uint32) (time.Time, error) {
+	t, _ := v.s.topicAt(topic)
+	if !t.Eras.IsDivided() {
+		return time.Time{}, nil
+	}
+	if _, err := v.s.borrow(); err != nil {
+		return time.Time{}, err
+	}
+	defer v.Return()
+	// This waits for a Write in progress, because a drop deletes its keys a moment before it shows its horizon.
+	v.s.meteringMu.Lock()
+	defer v.s.meteringMu.Unlock()
+	return v.s.KeyHorizon(t.Name), nil
+}
+
+func (v readOnly) RemovedTimes(topic uint32) (layout.Span, error) {
+	gen, err := v.s.borrow()
+	if err != nil {
+		return layout.Always, err
+	}
+	defer v.Return()
+	t, _ := v.s.topicAt(topic)
+	return gen.timesRemovedFrom(topic, &t)
+}

@@ -175,6 +175,8 @@ linters:
           msg: "replicas must not depend on their environment"
         - pattern: ^eval\.(Doubt|MeterPlan\.(SelectToForget|FirstTexts))$
           msg: "advice changes between versions: replicas must not depend on it"
+        - pattern: ^pebble\.(DB|Batch|Writer|Open)$
+          msg: "readers must not write: they get the database as a view.DB"
         - pattern: ^fmt\.Print(|f|ln)$
           msg: "only cmd speaks to standard output"
     funlen:
@@ -222,6 +224,9 @@ linters:
       - linters: [forbidigo]
         text: "between versions"
         path: raftfsm/(query/|internal/eval/forget)
+      - linters: [forbidigo]
+        text: "readers must not"
+        path-except: raftfsm/store/internal/(read|fieldindex|view|layout)/[^/]*$
       - linters: [forbidigo]
         path: _test\.go
       - linters: [forbidigo]

@@ -86,7 +86,9 @@ func (w *runWriter) add(b *layout.Block, value []byte, isEmptied bool) error {
 		// A deleted range must not cross a long run, because its flush would write a table for each span.
 		return w.write()
 	case isEmptied:
-		w.extend(layout.Run{First: b.First, IDs: b.IDs, Blocks: 1, ProcessedAt: b.ProcessedAt, Before: before, After: w.chain})
+		w.extend(layout.Run{
+			First: b.First, IDs: b.IDs, Blocks: 1, ProcessedAt: b.ProcessedAt, Before: before, After: w.chain,
+		})
 		return nil
 	}
 	err := w.write()

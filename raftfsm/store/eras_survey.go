@@ -44,7 +44,9 @@ func (s *Store) SurveyFirstEra(ctx context.Context, topic uint32) (tally era.Tal
 }
 
 // greatestTimestamp returns the greatest timestamp that this node knows among a topic's kept and removed events.
-func (g *generation) greatestTimestamp(ctx context.Context, id uint32, t *layout.Topic) (greatest layout.Instant, err error) {
+func (g *generation) greatestTimestamp(
+	ctx context.Context, id uint32, t *layout.Topic,
+) (greatest layout.Instant, err error) {
 	var events uint64
 	progress := func() (string, uint64, uint64) { return "reading the timestamps", events, t.Count }
 	bounds := &pebble.IterOptions{LowerBound: layout.TopicKey(id, 0), UpperBound: layout.TopicKey(id, t.Last+1)}

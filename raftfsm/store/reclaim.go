@@ -139,7 +139,8 @@ func (s *Store) deleteBlocks(ctx context.Context, gen *generation, h *view.Horiz
 	}
 	// A reader that can't find a block checks floor, so floor must be set first.
 	gen.owner.SetFloor(first)
-	return gen.db.Excise(context.WithoutCancel(ctx), pebble.KeyRange{Start: layout.BlockKey(0), End: layout.BlockKey(first)})
+	deleted := pebble.KeyRange{Start: layout.BlockKey(0), End: layout.BlockKey(first)}
+	return gen.db.Excise(context.WithoutCancel(ctx), deleted)
 }
 
 // lastAnchor returns the first id of the last block that has an anchor and begins at id or below.
@@ -236,7 +237,9 @@ func (s *Store) shrinkBlocks(ctx context.Context, gen *generation, h *view.Horiz
 }
 
 // shrinkStep calls shrinkSome, frees the old blocks, and does the work that can't wait for all steps.
-func (s *Store) shrinkStep(ctx context.Context, gen *generation, h *view.Horizon, from, end uint64) (next uint64, err error) {
+func (s *Store) shrinkStep(
+	ctx context.Context, gen *generation, h *view.Horizon, from, end uint64,
+) (next uint64, err error) {
 	if err := s.awaitRoom(ctx, gen); err != nil {
 		return 0, err
 	}

@@ -60,7 +60,10 @@ func (g *generation) timesRemovedFrom(id uint32, t *layout.Topic) (layout.Span, 
 	if len(value) != removedTimesLen {
 		return layout.Always, fmt.Errorf("%w: times %x of removed events", oncelog.ErrCorrupt, value)
 	}
-	known := layout.Span{Least: layout.Instant(binary.BigEndian.Uint64(value[8:])), Greatest: layout.Instant(binary.BigEndian.Uint64(value[16:]))}
+	known := layout.Span{
+		Least:    layout.Instant(binary.BigEndian.Uint64(value[8:])),
+		Greatest: layout.Instant(binary.BigEndian.Uint64(value[16:])),
+	}
 	if binary.BigEndian.Uint64(value) < t.Removed.Last { // an earlier version has removed more since
 		return known.Union(g.timesBefore(t.First)), nil
 	}

@@ -208,7 +208,9 @@ func (x *indexAudit) lookUpBlock(b layout.Block) error {
 	}
 	for _, s := range layout.AppendSpans(nil, b.AppendTimes(nil)) {
 		key := layout.TimeKey(s.Class(), s.Least, b.First)
-		got, err := getKey(x.db, key, func(value []byte) (layout.TimeEntry, error) { return layout.ParseTimeEntry(key, value) })
+		got, err := getKey(x.db, key, func(value []byte) (layout.TimeEntry, error) {
+			return layout.ParseTimeEntry(key, value)
+		})
 		if err != nil {
 			return fmt.Errorf("block %d: index of time: %w", b.First, err)
 		}

@@ -33,6 +33,7 @@ const (
 	roundFiles = 4
 )
 
+// ErrNoRoom means that a new file would come too close to [Config.DiskReserve].
 var ErrNoRoom = errors.New("the disk is nearly full")
 
 // BeginRound decides whether the next update is patient with the newest file.

@@ -18,10 +18,12 @@ type Candidate struct {
 // Candidates is sorted by id.
 type Candidates []Candidate
 
+// Sort restores the order after candidates were added.
 func (c Candidates) Sort() {
 	slices.SortFunc(c, func(a, b Candidate) int { return cmp.Compare(a.ID, b.ID) })
 }
 
+// Search returns the index of the first candidate at or after an id.
 func (c Candidates) Search(id uint64) (i int, found bool) {
 	return slices.BinarySearchFunc(c, id, func(a Candidate, id uint64) int { return cmp.Compare(a.ID, id) })
 }
@@ -31,7 +33,7 @@ func (c Candidates) lacks(other Candidate) bool {
 	return !found
 }
 
-// BlockOf returns [Candidate.block] for any event.
+// BlockOf returns the first id of an event's block, or 0 if that is unknown.
 func (c Candidates) BlockOf(id uint64) uint64 {
 	if i, found := c.Search(id); found {
 		return c[i].block

@@ -13,7 +13,7 @@ import (
 
 // A file of the field index is a hash table for a range of ids:
 //
-//	the indexHeader, and its CRC-32C
+//	the Header, and its CRC-32C
 //	for each bucket: where its entries start u32, their CRC-32C u32
 //	where the last bucket ends u32
 //	the entries: 14 bits of a value's hash, the event's offset from First in 18 bits, its place in its block u16
@@ -34,6 +34,7 @@ const (
 )
 
 var (
+	// HeaderLen includes the checksum.
 	HeaderLen = binary.Size(Header{}) + 4
 	entriesAt = HeaderLen + Buckets*slotLen + 4
 
@@ -56,7 +57,9 @@ type Header struct {
 	Least, Greatest layout.Instant
 }
 
-func (h *Header) name() string       { return fmt.Sprintf("%012d-%012d.index", h.First, h.Last) }
+func (h *Header) name() string { return fmt.Sprintf("%012d-%012d.index", h.First, h.Last) }
+
+// Times returns the span from Least to Greatest.
 func (h *Header) Times() layout.Span { return layout.Span{Least: h.Least, Greatest: h.Greatest} }
 
 func (h *Header) encode() []byte {
@@ -137,6 +140,7 @@ type Reader struct {
 	encoded []byte
 }
 
+// NewReader returns a reader for a file with this header.
 func NewReader(file io.ReaderAt, h *Header) Reader {
 	return Reader{file, h, h.encode()}
 }

@@ -34,7 +34,7 @@ type Index struct {
 	// dirMu guards changes to the directory, and closed. Lock it before the store's state.
 	dirMu  sync.Mutex
 	closed bool
-	// cleanings counts the calls of clean that have ended.
+	// cleanings counts the calls of Clean that have ended.
 	cleanings atomic.Uint64
 	// gaps is nil until the store can have runs.
 	gaps atomic.Pointer[indexGaps]
@@ -191,7 +191,7 @@ func (x *Index) Clean() error {
 	return x.keepOnly(x.store.Horizon())
 }
 
-// Purge is like clean, but also deletes the files of another history, which may have an erased event's values under
+// Purge is like Clean, but also deletes the files of another history, which may have an erased event's values under
 // other ids.
 func (x *Index) Purge() error {
 	if x == nil {

@@ -32,6 +32,7 @@ const (
 	shrunkBit   = 1 << 31
 )
 
+// BlockLen returns the length of a block with these records.
 func BlockLen(records []Record) int {
 	n := BlockHeader + 4*len(records)
 	for _, r := range records {
@@ -55,7 +56,7 @@ func PutBlock(dst []byte, processedAt int64, records []Record) {
 // Block is a decoded block. It shares memory with the value that was decoded. Its methods take a
 // pointer, because a scan calls them for each event, and would spend 7% of its time on the copies.
 type Block struct {
-	// IDs is the number of the block's ids, which begin with first. It's 0 for no block.
+	// IDs is the number of the block's ids, which begin with First. It's 0 for no block.
 	First, IDs  uint64
 	ProcessedAt int64
 	// Invariant: ends has an ascending u32 for each record, the last one is len(records), and every
@@ -67,6 +68,7 @@ type Block struct {
 	written []byte
 }
 
+// DecodeBlock decodes and checks the block or the run that begins with the id first.
 func DecodeBlock(first uint64, value []byte) (b Block, err error) {
 	err = b.Decode(first, value)
 	return b, err
@@ -130,16 +132,20 @@ func (b *Block) check() error {
 	return nil
 }
 
-// Has reports whether the block contains the event with this id. For an id below first, the difference
+// Has reports whether the block contains the event with this id. For an id below First, the difference
 // wraps around, so one comparison checks both ends.
 func (b *Block) Has(id uint64) bool { return id-b.First < b.IDs }
 
 // Len returns the number of records, including empty ones. A run has none.
 func (b *Block) Len() int { return len(b.ends) / 4 }
 
-func (b *Block) Last() uint64  { return b.First + b.IDs - 1 }
+// Last returns the block's last id.
+func (b *Block) Last() uint64 { return b.First + b.IDs - 1 }
+
 func (b *Block) end(i int) int { return int(binary.BigEndian.Uint32(b.ends[4*i:])) }
-func (b *Block) Size() int     { return len(b.ends) + len(b.records) }
+
+// Size returns the length of the records and their offsets.
+func (b *Block) Size() int { return len(b.ends) + len(b.records) }
 
 // Events yields the records that weren't removed, with their indexes.
 func (b *Block) Events() iter.Seq2[int, Record] {

@@ -25,10 +25,12 @@ const (
 	TimeValueLen  = 8
 )
 
+// BlockKey returns the key of the block that begins with the id first.
 func BlockKey(first uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{KindBlock}, first)
 }
 
+// ParseBlockKey is the inverse of [BlockKey].
 func ParseBlockKey(key []byte) (first uint64, err error) {
 	if len(key) != BlockKeyLen || key[0] != KindBlock {
 		return 0, fmt.Errorf("%w: key %x of a block", oncelog.ErrCorrupt, key)
@@ -36,18 +38,21 @@ func ParseBlockKey(key []byte) (first uint64, err error) {
 	return binary.BigEndian.Uint64(key[1:]), nil
 }
 
+// PutTopicKey writes the result of [TopicKey] into dst.
 func PutTopicKey(dst []byte, topic uint32, first uint64) {
 	dst[0] = KindTopic
 	binary.BigEndian.PutUint32(dst[1:], topic)
 	binary.BigEndian.PutUint64(dst[5:], first)
 }
 
+// TopicKey returns the key of a topic's entry for the block that begins with the id first.
 func TopicKey(topic uint32, first uint64) []byte {
 	key := make([]byte, TopicKeyLen)
 	PutTopicKey(key, topic, first)
 	return key
 }
 
+// ParseTopicKey is the inverse of [TopicKey].
 func ParseTopicKey(key []byte) (topic uint32, first uint64, err error) {
 	if len(key) != TopicKeyLen || key[0] != KindTopic {
 		return 0, 0, fmt.Errorf("%w: key %x of a topic index entry", oncelog.ErrCorrupt, key)

@@ -61,10 +61,13 @@ func FirstRecord(b []byte) (Record, error) {
 	return b[:size:size], nil
 }
 
+// Timestamp returns the event's timestamp, in nanoseconds since 1970.
 func (r Record) Timestamp() int64 { return int64(binary.BigEndian.Uint64(r)) }
 
+// Instant returns the event's timestamp as the indexes have it.
 func (r Record) Instant() Instant { return InstantOfNanos(r.Timestamp()) }
 
+// PayloadHash returns the first 8 bytes of the payload's SHA-256.
 func (r Record) PayloadHash() uint64 { return binary.BigEndian.Uint64(r[8:]) }
 
 // Ends returns the offsets at which the topic, the event_id and the source end.
@@ -74,21 +77,25 @@ func (r Record) Ends() (topic, eventID, source int) {
 	return topic, eventID, eventID + int(r[22])
 }
 
+// Topic returns the event's topic. Like the other parts, it shares memory with the record.
 func (r Record) Topic() []byte {
 	topic, _, _ := r.Ends()
 	return r[RecordHeader:topic]
 }
 
+// EventID returns the event's event_id.
 func (r Record) EventID() []byte {
 	topic, eventID, _ := r.Ends()
 	return r[topic:eventID]
 }
 
+// Source returns the event's source.
 func (r Record) Source() []byte {
 	_, eventID, source := r.Ends()
 	return r[eventID:source]
 }
 
+// Payload returns the event's payload.
 func (r Record) Payload() []byte {
 	_, _, source := r.Ends()
 	return r[source:]
@@ -105,8 +112,8 @@ func (r Record) View(id uint64, e *eval.Event) {
 	e.Payload = r[source:]
 }
 
-// ValidateNames first checks the bytes of the names. Nearly all names are printable ASCII, so the
-// event usually doesn't have to be decoded.
+// ValidateNames returns an error if [oncelog.Event.Validate] would reject the names. Nearly all names are
+// printable ASCII, so the event usually doesn't have to be decoded.
 func (r Record) ValidateNames() error {
 	topic, eventID, source := r.Ends()
 	plain := true
@@ -123,6 +130,7 @@ func (r Record) ValidateNames() error {
 	return e.Validate()
 }
 
+// MatchesPayloadHash reports whether the payload has the hash in the record's header.
 func (r Record) MatchesPayloadHash() bool {
 	sum := sha256.Sum256(r.Payload())
 	return binary.BigEndian.Uint64(sum[:]) == r.PayloadHash()

@@ -25,6 +25,7 @@ type Run struct {
 	Before, After      Chain
 }
 
+// Encode returns the run's value.
 func (r *Run) Encode() []byte {
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, RunLen), uint64(r.ProcessedAt))
 	b = binary.BigEndian.AppendUint32(b, shrunkBit)
@@ -49,6 +50,7 @@ func (b *Block) decodeRun(first uint64, value []byte) error {
 	return nil
 }
 
+// IsRun reports whether the block is a [Run].
 func (b *Block) IsRun() bool { return len(b.ends) == 0 }
 
 // Run returns the content of a block that is a run.

@@ -24,6 +24,7 @@ func InstantOf(t time.Time) Instant {
 // InstantOfNanos flips the sign bit, so that times before 1970 sort first.
 func InstantOfNanos(nanos int64) Instant { return Instant(nanos) ^ 1<<63 }
 
+// Time returns the instant in UTC.
 func (i Instant) Time() time.Time { return time.Unix(0, int64(i^1<<63)).UTC() }
 
 // Span is a range of time that includes both ends.
@@ -35,14 +36,18 @@ var Always = Span{0, math.MaxUint64}
 // Never is the span that contains no event.
 var Never = Span{math.MaxUint64, 0}
 
+// Has reports whether an instant is in the span.
 func (s Span) Has(at Instant) bool { return s.Least <= at && at <= s.Greatest }
 
+// Overlaps reports whether two spans share an instant.
 func (s Span) Overlaps(other Span) bool {
 	return s.Least <= other.Greatest && other.Least <= s.Greatest
 }
 
+// Encloses reports whether all of other is in the span.
 func (s Span) Encloses(other Span) bool { return s.Has(other.Least) && s.Has(other.Greatest) }
 
+// Union returns the smallest span that encloses both.
 func (s Span) Union(other Span) Span {
 	return Span{min(s.Least, other.Least), max(s.Greatest, other.Greatest)}
 }

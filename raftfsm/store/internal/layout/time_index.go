@@ -31,6 +31,7 @@ const (
 	// eventsPerHole events. holeWidth and eventsPerHole are part of the format.
 	eventsPerHole = 16
 
+	// MaxClass is the class of the widest spans.
 	MaxClass = 64
 )
 
@@ -73,7 +74,7 @@ func AppendSpans(dst []Span, times []Instant) []Span {
 	return append(dst, Span{times[from], whole.Greatest})
 }
 
-// TimeEntry is an entry of the time index: a span of the block that begins with first.
+// TimeEntry is an entry of the time index: a span of the block that begins with First.
 type TimeEntry struct {
 	Span
 	First uint64
@@ -93,11 +94,13 @@ func putTimeKey(dst []byte, class uint8, least Instant, first uint64) {
 	binary.BigEndian.PutUint64(dst[10:], first)
 }
 
+// Put encodes the entry into [TimeKeyLen] and [TimeValueLen] bytes.
 func (e TimeEntry) Put(key, value []byte) {
 	putTimeKey(key, e.Class(), e.Least, e.First)
 	binary.BigEndian.PutUint64(value, uint64(e.Greatest))
 }
 
+// ParseTimeEntry is the inverse of [TimeEntry.Put].
 func ParseTimeEntry(key, value []byte) (TimeEntry, error) {
 	if len(key) != TimeKeyLen || key[0] != KindTime || len(value) != TimeValueLen {
 		return TimeEntry{}, fmt.Errorf("%w: entry %x of the index of time", oncelog.ErrCorrupt, key)

@@ -10,10 +10,10 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
 )
 
-// Topic contains what the store knows about a topic. Its id is its index in summary.topics.
+// Topic contains what the store knows about a topic.
 type Topic struct {
 	Name string
-	// Count is how many events were ever stored, and bytes the size of their records. Last is the
+	// Count is how many events were ever stored, and Bytes the size of their records. Last is the
 	// id of the newest event.
 	Count, Bytes, Last uint64
 	// First is the id of the first event that retention hasn't removed, or 0 if there is none.
@@ -66,6 +66,7 @@ func (t *Topic) numbers() [topicHeader / 8]*uint64 {
 	return [...]*uint64{&t.Count, &t.Bytes, &t.Last, &t.First, &t.Removed.Last, &t.Removed.Events, &t.Removed.Bytes}
 }
 
+// Encode returns the topic's value, which doesn't include its eras.
 func (t *Topic) Encode() []byte {
 	b := make([]byte, 0, topicHeader+len(t.Name))
 	for _, n := range t.numbers() {
@@ -74,6 +75,7 @@ func (t *Topic) Encode() []byte {
 	return append(b, t.Name...)
 }
 
+// DecodeTopic is the inverse of [Topic.Encode].
 func DecodeTopic(value []byte) (Topic, error) {
 	if len(value) <= topicHeader || len(value) > topicHeader+oncelog.MaxNameBytes {
 		return Topic{}, fmt.Errorf("%w: topic of %d bytes", oncelog.ErrCorrupt, len(value))

@@ -38,6 +38,7 @@ func (e *TopicEntry) Add(r Record) {
 	e.Greatest = max(e.Greatest, at)
 }
 
+// Put encodes the entry into [TopicValueLen] bytes.
 func (e *TopicEntry) Put(dst []byte) {
 	binary.BigEndian.PutUint32(dst, e.Events)
 	binary.BigEndian.PutUint32(dst[4:], e.Bytes)
@@ -45,6 +46,7 @@ func (e *TopicEntry) Put(dst []byte) {
 	binary.BigEndian.PutUint64(dst[16:], uint64(e.Greatest))
 }
 
+// ParseTopicEntry is the inverse of [TopicEntry.Put].
 func ParseTopicEntry(value []byte) (TopicEntry, error) {
 	if len(value) != TopicValueLen {
 		return TopicEntry{}, fmt.Errorf("%w: topic index entry of %d bytes", oncelog.ErrCorrupt, len(value))

@@ -47,8 +47,8 @@ func (p *plan) mayUseColumns() bool {
 	return p.EventID == "" && !isRare
 }
 
-// neededColumns returns the indexes in [fieldindex.Indexer.Columns] of the scan's fields, followed by the topic's, and by the
-// source's if the query selects one. It returns nil if the scan should read blocks.
+// neededColumns returns the indexes in [fieldindex.Indexer.Columns] of the scan's fields, followed by the topic's,
+// and by the source's if the query selects one. It returns nil if the scan should read blocks.
 func (c *ParallelScan) neededColumns() (needed []int) {
 	p := &c.plan
 	if !c.wantsColumns || p.log.indexer.Columns() == nil || !p.mayUseColumns() {
@@ -67,8 +67,8 @@ func (c *ParallelScan) neededColumns() (needed []int) {
 	return needed
 }
 
-// MissingColumns returns the names that [fieldindex.Config.Columns] lacks for this scan. It returns nil if it lacks none, or
-// if columns wouldn't help.
+// MissingColumns returns the names that [fieldindex.Config.Columns] lacks for this scan. It returns nil if it lacks
+// none, or if columns wouldn't help.
 func (c *ParallelScan) MissingColumns() (names []string) {
 	l := c.plan.log
 	if !c.wantsColumns || !c.plan.mayUseColumns() || slices.Contains(c.fields, eval.Field{Origin: eval.InEventID}) {

@@ -70,7 +70,7 @@ func (s ErasedSet) Within(lo, hi uint64) []ErasedEvent {
 	return s.events[from : from+n]
 }
 
-// Part returns the set of the events from lo to hi, in which lookups are faster. It has no hash.
+// Part returns the set of the events from lo to hi. A smaller set has faster lookups, but no Sum.
 func (s ErasedSet) Part(lo, hi uint64) ErasedSet { return ErasedSet{events: s.Within(lo, hi)} }
 
 // Sum returns the sum of the events' hashes.

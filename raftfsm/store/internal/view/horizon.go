@@ -20,11 +20,11 @@ type Horizon struct {
 	// event will get.
 	First uint64
 	// RemovedEvents is how many events were removed. RemovedBytes is the size of their records, and
-	// keptBytes the size of all other records.
+	// KeptBytes the size of all other records.
 	RemovedEvents           uint64
 	RemovedBytes, KeptBytes uint64
 	// Erased contains the erased events. Holes counts those that retention hasn't removed since, by
-	// topic id, and missing all events that are removed or erased.
+	// topic id, and Missing all events that are removed or erased.
 	Erased  ErasedSet
 	Holes   map[uint32]uint64
 	Missing uint64

@@ -100,7 +100,7 @@ func (r *Reader) Block(id uint64) (b layout.Block, err error) {
 // That matters for events that were published one at a time, because each has its own block.
 const NearIDs = 16
 
-// StoredBlock is block without a look at the newest blocks in memory.
+// StoredBlock is Block without a look at the newest blocks in memory.
 func (r *Reader) StoredBlock(id uint64) (b layout.Block, err error) {
 	it, err := r.Over(layout.KindBlock)
 	if err != nil {
@@ -163,7 +163,7 @@ func (r *Reader) NextBlock(first uint64) (layout.Block, error) {
 }
 
 // BlockAt returns the block that begins with the event first, or the run that has absorbed it. It's cheaper than
-// block, because Pebble doesn't read any other keys.
+// Block, because Pebble doesn't read any other keys.
 func (r *Reader) BlockAt(first uint64) (b layout.Block, err error) {
 	if err := r.free(); err != nil {
 		return b, err
@@ -182,7 +182,8 @@ func (r *Reader) BlockAt(first uint64) (b layout.Block, err error) {
 	return layout.DecodeBlock(first, value)
 }
 
-// absorbed is BlockAt for a block whose key is gone. If the reader's iterator is older than the run, it still has the block.
+// absorbed is BlockAt for a block whose key is gone. If the reader's iterator is older than the run, it still has
+// the block.
 func (r *Reader) absorbed(first uint64) (layout.Block, error) {
 	b, err := r.StoredBlock(first)
 	if err == nil && !b.IsRun() && b.First != first {

@@ -147,7 +147,7 @@ type columnWorker struct {
 	batch   eval.Batch
 	// batchEvents is the most events in a batch from this file.
 	batchEvents int
-	// skipThrough has the result of [ScanWorker.lastSkipped] for the codes of the file's topics.
+	// skipThrough has the result of [selector.lastSkipped] for the codes of the file's topics.
 	skipThrough map[uint64]uint64
 }
 
@@ -194,14 +194,14 @@ func (k *ScanWorker) addBatch(f *fieldindex.File) (last, erased uint64, err erro
 	b := &k.columns.batch
 	b.Offsets, last = k.nextOffsets(b.Offsets[:0], f.First)
 	k.cost += blockCost + batchEventCost*len(b.Offsets)
-	// This selects events as [ScanWorker.visit] does, and in the same order.
+	// These are the questions of [selector.judge], for one column at a time.
 	if err := k.keepInTime(f); err != nil {
 		return 0, 0, err
 	}
 	if err := k.keepTopics(); err != nil {
 		return 0, 0, err
 	}
-	erased = dropErased(b, k.scan.plan.horizon.Erased.Within(k.at, last))
+	erased = dropErased(b, k.selector.horizon.Erased.Within(k.at, last))
 	if err := k.keepSource(); err != nil {
 		return 0, 0, err
 	}
@@ -258,7 +258,7 @@ func (k *ScanWorker) nextOffsets(offsets []uint32, first uint64) (_ []uint32, la
 }
 
 func (k *ScanWorker) keepInTime(f *fieldindex.File) error {
-	b, times := &k.columns.batch, k.scan.plan.times
+	b, times := &k.columns.batch, k.selector.times
 	if times.Encloses(f.Times()) {
 		return nil
 	}
@@ -279,7 +279,7 @@ func (k *ScanWorker) keepInTime(f *fieldindex.File) error {
 // keepTopics removes the events of other topics, and the events that retention has removed.
 func (k *ScanWorker) keepTopics() error {
 	b, topics := &k.columns.batch, k.columns.readers[len(k.scan.fields)]
-	if k.scan.plan.hasAllTopics() && k.at > k.scan.plan.horizon.Last {
+	if k.selector.skipsNoTopicFrom(k.at) {
 		return nil
 	}
 	codes, err := topics.Read(b.Offsets)
@@ -304,7 +304,7 @@ func (k *ScanWorker) keepTopics() error {
 	return nil
 }
 
-// lastSkippedOf is [ScanWorker.lastSkipped] for the code of a topic.
+// lastSkippedOf is [selector.lastSkipped] for the code of a topic.
 func (k *ScanWorker) lastSkippedOf(topics *column.Reader, code uint64) uint64 {
 	through, isKnown := k.columns.skipThrough[code]
 	if isKnown {
@@ -312,7 +312,7 @@ func (k *ScanWorker) lastSkippedOf(topics *column.Reader, code uint64) uint64 {
 	}
 	through = math.MaxUint64 // An event without a topic was removed before the file was built.
 	if name := topics.Value(code).Text; len(name) > 0 {
-		through = k.lastSkipped(name)
+		through = k.selector.lastSkipped(name)
 	}
 	k.columns.skipThrough[code] = through
 	return through
@@ -335,8 +335,8 @@ func dropErased(b *eval.Batch, erased []view.ErasedEvent) uint64 {
 }
 
 func (k *ScanWorker) keepSource() error {
-	b, wanted := &k.columns.batch, k.scan.plan.Source
-	if wanted == "" {
+	b := &k.columns.batch
+	if k.selector.Source == "" {
 		return nil
 	}
 	sources := k.columns.readers[len(k.scan.fields)+1]
@@ -346,7 +346,7 @@ func (k *ScanWorker) keepSource() error {
 	}
 	kept := b.Offsets[:0]
 	for j, offset := range b.Offsets {
-		if string(sources.Value(codes[j]).Text) == wanted {
+		if k.selector.isSource(sources.Value(codes[j]).Text) {
 			kept = append(kept, offset)
 		}
 	}

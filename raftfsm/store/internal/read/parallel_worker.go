@@ -3,7 +3,6 @@ package read
 import (
 	"cmp"
 	"errors"
-	"math"
 
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/fieldindex"
@@ -13,8 +12,9 @@ import (
 
 // ScanWorker reads parts of a [ParallelScan] until none is left. Each goroutine needs its own.
 type ScanWorker struct {
-	scan *ParallelScan
-	fold Fold
+	scan     *ParallelScan
+	fold     Fold
+	selector selector
 	// columns is nil if the worker only reads blocks.
 	columns *columnWorker
 	// onErased is called with each erased event that the worker reads, unless it's nil. Only its position, its
@@ -33,11 +33,6 @@ type ScanWorker struct {
 	cost   int
 	tables view.TableReader
 	event  eval.Event
-	// skipThrough caches the result of [ScanWorker.lastSkipped] for each topic, and topic and
-	// through for the latest one.
-	skipThrough map[string]uint64
-	topic       []byte
-	through     uint64
 }
 
 // NewWorker returns a worker that adds its events to fold. The caller must close it.
@@ -45,7 +40,7 @@ func (c *ParallelScan) NewWorker(fold Fold) *ScanWorker {
 	// at starts beyond end, so that the first step takes a part.
 	return &ScanWorker{
 		scan: c, fold: fold, at: 1, tables: view.NewTableReader(c.tables),
-		values: c.values, skipThrough: make(map[string]uint64),
+		values: c.values, selector: c.plan.clone(),
 	}
 }
 
@@ -92,7 +87,7 @@ func (k *ScanWorker) readStep(r *view.Reader) error {
 				continue
 			}
 			// Events that are only trimmed are still in their blocks, so most trims do no harm.
-			if b.IsRewritten() && k.scan.plan.isOvertaken(r.DB, &b) {
+			if b.IsRewritten() && k.isOvertaken(r.DB, &b) {
 				return view.ErrRemoved
 			}
 			parsed += b.Last() + 1 - b.First
@@ -191,45 +186,37 @@ func (k *ScanWorker) includeErased() {
 	}
 	// Only the blocks have the timestamps, but they don't matter if the query selects them all.
 	k.isErasedCounted = p.times.Encloses(s.times)
-	var selected fieldindex.Candidates
+	var counted fieldindex.Candidates
 	for _, e := range erased {
 		// An erased event that retention has removed since is already part of Removed.
 		if p.hasTopic(e.Topic) && e.ID > p.horizon.LastRemoved(e.Topic) {
-			selected = append(selected, fieldindex.Candidate{ID: e.ID})
+			counted = append(counted, fieldindex.Candidate{ID: e.ID})
 		}
 	}
 	if k.isErasedCounted {
-		k.scan.erased.Add(uint64(len(selected)))
+		k.scan.erased.Add(uint64(len(counted)))
 		return
 	}
-	s.candidates = append(selected, s.candidates...)
+	s.candidates = append(counted, s.candidates...)
 	s.candidates.Sort()
 }
 
 // visit adds the worker's events in a block to the fold. If the block reaches into another stretch, it's read
 // again there.
 func (k *ScanWorker) visit(b *layout.Block) {
-	p, e := &k.scan.plan, &k.event
-	anyTopic := p.hasAllTopics()
-	erased := p.horizon.Erased.Part(b.First, b.Last())
+	erased := k.selector.horizon.Erased.Part(b.First, b.Last())
 	k.blockFirst = b.First
 	last := min(b.Last(), k.stretch.last)
 	for id := k.at; id <= last; id = k.stretch.next(id + 1) {
 		r := b.Record(int(id - b.First))
-		if len(r) == 0 || !p.times.Has(r.Instant()) {
-			continue
-		}
-		r.View(id, e)
-		switch {
-		// The event is removed, or has another topic. If the query has all topics, neither can be true beyond
-		// the last removed event, which saves the lookup.
-		case (!anyTopic || id <= p.horizon.Last) && id <= k.lastSkipped(r.Topic()):
-		// This comes before the names, because a purge overwrites them. The count must not depend on whether
-		// this node has purged the event yet.
-		case erased.Has(id):
+		switch k.selector.judge(id, r, &erased) {
+		case selected:
+			r.View(id, &k.event)
+			k.fold.Add(&k.event)
+		case selectedButErased:
+			r.View(id, &k.event)
 			k.countErased()
-		case p.matchNames(r):
-			k.fold.Add(e)
+		case skipped:
 		}
 	}
 	k.at = last + 1
@@ -243,30 +230,6 @@ func (k *ScanWorker) countErased() {
 	if k.onErased != nil {
 		k.onErased(&k.event)
 	}
-}
-
-// lastSkipped returns the id through which the scan skips the events of a topic: the last
-// removed event, or the highest id if the topic isn't selected. It saves [plan.match] from comparing
-// patterns and locking the store for each event.
-func (k *ScanWorker) lastSkipped(topic []byte) uint64 {
-	if string(topic) == string(k.topic) {
-		return k.through
-	}
-	k.topic = append(k.topic[:0], topic...)
-	var known bool
-	k.through, known = k.skipThrough[string(k.topic)]
-	if known {
-		return k.through
-	}
-	k.through = math.MaxUint64
-	if k.scan.plan.selectsTopic(topic) {
-		k.through = k.scan.plan.horizon.LastRemoved(k.scan.plan.store.TopicID(topic))
-	}
-	if len(k.skipThrough) == ManyTopics {
-		clear(k.skipThrough)
-	}
-	k.skipThrough[string(k.topic)] = k.through
-	return k.through
 }
 
 // passRun moves a worker past a run. It returns view.ErrRemoved if the run may have absorbed one of the scan's events.
@@ -294,7 +257,8 @@ func (k *ScanWorker) passRun(r *view.Reader, b *layout.Block) error {
 
 // isOvertaken reports whether a rewritten block may have lost an event that the plan selects. An event that was
 // only removed or erased since the plan was made does no harm, as long as it has its record.
-func (p *plan) isOvertaken(db *view.DB, b *layout.Block) bool {
+func (k *ScanWorker) isOvertaken(db *view.DB, b *layout.Block) bool {
+	p := &k.scan.plan
 	now := p.store.Horizon()
 	if now == p.horizon {
 		return false
@@ -306,10 +270,8 @@ func (p *plan) isOvertaken(db *view.DB, b *layout.Block) bool {
 			firstGap = cmp.Or(firstGap, id)
 			lastGap = id
 		// A purge leaves the topic and the timestamp.
-		case r.IsBlank() && p.times.Has(r.Instant()) && p.matchTopic(r):
-			if !p.horizon.Erased.Has(id) && !p.isRemoved(id, r) {
-				return true
-			}
+		case r.IsBlank() && k.selector.isInScope(id, r) && !p.horizon.Erased.Has(id):
+			return true
 		}
 	}
 	return lastGap != 0 && db.MayLack(p.trimmable(now), p.horizon, firstGap, lastGap)

@@ -14,11 +14,9 @@ import (
 
 // plan is a query together with the scan that finds its blocks.
 type plan struct {
-	oncelog.Query
+	selector
 	// lo and hi are the first and the last id that may match.
 	lo, hi uint64
-	// times is the span of the timestamps that may match.
-	times layout.Span
 	// topics contains the ids of the topics that may match. open means that there are too many
 	// topics to look them up one by one.
 	topics []uint32
@@ -30,9 +28,6 @@ type plan struct {
 	filter *eval.Filter
 	event  *eval.Event
 	log    *Log
-	store  view.Store
-	// horizon determines which events are removed or erased.
-	horizon *view.Horizon
 	// reached is the last event that was examined, in the direction of the query, or 0.
 	reached uint64
 	// hasEntered means that the query has examined a block with a timestamp in times.
@@ -43,7 +38,7 @@ type plan struct {
 // least. It returns an [*oncelog.TrimmedError] if events that the query selects are missing, but
 // were still there at the horizon accepted; see checkGap.
 func (l *Log) planQuery(q oncelog.Query, accepted *view.Horizon) (p plan, err error) {
-	p = plan{Query: q, times: timesOf(&q), log: l, store: l.store}
+	p = plan{selector: selector{Query: q, times: timesOf(&q), store: l.store}, log: l}
 	if q.IsFiltered() {
 		if p.filter, err = eval.NewFilter(q.Where, q.Search); err != nil {
 			return p, err
@@ -184,10 +179,8 @@ func keptOf(state *view.State, topics []uint32) (first, last uint64) {
 
 // match reports whether the query selects an event.
 func (p *plan) match(id uint64, r layout.Record) bool {
-	if !p.matchNames(r) || !p.matchTopic(r) || !p.times.Has(r.Instant()) || p.isRemoved(id, r) {
-		return false
-	}
-	if p.horizon.Erased.Has(id) || r.IsBlank() { // it can be blank if the horizon is out of date
+	// A selected record can be blank if the horizon is out of date.
+	if p.judge(id, r, &p.horizon.Erased) != selected || r.IsBlank() {
 		return false
 	}
 	if p.filter == nil {
@@ -197,27 +190,10 @@ func (p *plan) match(id uint64, r layout.Record) bool {
 	return p.filter.Match(p.event)
 }
 
-// matchNames reports whether the query selects a record's event_id and source.
-func (p *plan) matchNames(r layout.Record) bool {
-	return (p.EventID == "" || string(r.EventID()) == p.EventID) && (p.Source == "" || string(r.Source()) == p.Source)
-}
-
-func (p *plan) hasAllTopics() bool { return len(p.Topics) == 0 && p.Allowed == nil }
-
 // hasTopic reports whether the query selects the topic with this id.
 func (p *plan) hasTopic(id uint32) bool {
 	_, found := slices.BinarySearch(p.topics, id)
 	return found || p.hasAllTopics()
-}
-
-// matchTopic reports whether the query selects a record's topic.
-func (p *plan) matchTopic(r layout.Record) bool { return p.selectsTopic(r.Topic()) }
-
-func (p *plan) selectsTopic(name []byte) bool {
-	if len(p.Topics) > 0 && !slices.ContainsFunc(p.Topics, func(t string) bool { return string(name) == t }) {
-		return false
-	}
-	return p.Allowed == nil || p.Allowed.Match(string(name))
 }
 
 // matches returns the indexes of the block's selected records in the query's order.
@@ -235,8 +211,7 @@ func (p *plan) matches(b layout.Block) iter.Seq[int] {
 		}
 		for id = known.seek(id, descending); first <= id && id <= last; id = known.seek(id+step, descending) {
 			i := int(id - b.First)
-			// A block that was shrunk has empty records in place of its removed events.
-			if r := b.Record(i); len(r) > 0 && p.match(id, r) && !yield(i) {
+			if p.match(id, b.Record(i)) && !yield(i) {
 				return
 			}
 		}
@@ -262,8 +237,3 @@ func (l *Log) findIDs(topics []uint32, eventID string) ([]uint64, error) {
 // ManyTopics is the maximum number of topics, selected by patterns, for which a query uses the topic index. With
 // more topics, it's faster to read all events and skip the others.
 const ManyTopics = 1000
-
-// isRemoved reports whether a record was removed, according to the query's horizon.
-func (p *plan) isRemoved(id uint64, r layout.Record) bool {
-	return p.horizon.HasRemoved(id, r, p.store.TopicID)
-}

@@ -40,12 +40,12 @@ func (l *Log) liveInFirstBlock(ids []uint64) (found []layout.Found, last uint64,
 	defer l.store.Return()
 	err = db.VisitBlock(ids[0], func(b layout.Block) {
 		// The horizon is newer than the block, so it knows of each record that a purge has overwritten.
-		p := plan{store: l.store, horizon: l.store.Horizon()}
+		live := selector{times: layout.Always, store: l.store, horizon: l.store.Horizon()}
 		last = b.Last()
 		end, _ := slices.BinarySearch(ids, last+1)
 		for _, id := range ids[:end] {
 			f := b.At(int(id - b.First))
-			if len(f.Record) == 0 || p.horizon.Erased.Has(id) || p.isRemoved(id, f.Record) {
+			if live.judge(id, f.Record, &live.horizon.Erased) != selected {
 				continue
 			}
 			f.Record = slices.Clone(f.Record)

@@ -358,5 +358,7 @@ var _ [column.MaxPlaces]struct{} = [narrowPlaces]struct{}{}
 func product(digits uint64, unit int64) int128 {
 	hi, lo := bits.Mul64(digits, uint64(unit))
 	// As an unsigned factor, a negative unit is 2^64 too large.
-	return int128{int64(hi) - unit>>63&int64(digits), lo}
+	ifNegative := unit >> 63 // all bits are set, or none
+	excess := int64(digits) & ifNegative
+	return int128{int64(hi) - excess, lo}
 }

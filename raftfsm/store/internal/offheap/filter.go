@@ -32,7 +32,7 @@ func (f *Filter) place(h Hash) (word *atomic.Uint64, mask uint64) {
 	// The high half of Mul64 scales Hi to the number of words, and unlike a remainder, it keeps the order.
 	at, _ := bits.Mul64(h.Hi, uint64(len(f.words)))
 	// Four slices of Lo serve as the filter's four hash functions.
-	mask = 1<<(h.Lo&63) | 1<<(h.Lo>>6&63) | 1<<(h.Lo>>12&63) | 1<<(h.Lo>>18&63)
+	mask = 1<<(h.Lo&63) | 1<<((h.Lo>>6)&63) | 1<<((h.Lo>>12)&63) | 1<<((h.Lo>>18)&63)
 	return &f.words[at], mask
 }
 

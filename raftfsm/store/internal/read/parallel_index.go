@@ -156,7 +156,8 @@ type blockSet struct {
 
 func newBlockSet(lo, hi uint64) *blockSet {
 	shift := bits.Len64((hi - lo) / blockSetBits)
-	return &blockSet{lo: lo, hi: hi, shift: shift, words: make([]uint64, (hi-lo)>>shift/64+1), least: math.MaxUint64}
+	lastBit := (hi - lo) >> shift
+	return &blockSet{lo: lo, hi: hi, shift: shift, words: make([]uint64, lastBit/64+1), least: math.MaxUint64}
 }
 
 // add adds a block, unless it can't have an event from lo to hi. If the block begins below lo, lo stands for it.
@@ -178,7 +179,7 @@ func (s *blockSet) extended(from, hi uint64) *blockSet {
 	}
 	wider := newBlockSet(s.lo, hi)
 	// Both sets begin at lo, so each old bit lies within one new bit.
-	for id := s.next(s.lo, s.hi); id <= s.hi; id = s.next(id+1<<s.shift, s.hi) {
+	for id := s.next(s.lo, s.hi); id <= s.hi; id = s.next(id+(1<<s.shift), s.hi) {
 		wider.add(id)
 	}
 	for id := max(from, s.hi+1); id <= hi; id++ {
@@ -194,12 +195,15 @@ func (s *blockSet) next(from, end uint64) uint64 {
 		bit := (from - s.lo) >> s.shift
 		if word := s.words[bit/64] >> (bit % 64); word != 0 {
 			// A bit can stand for several ids, and the first of them may be below from.
-			return max(from, s.lo+(bit+uint64(bits.TrailingZeros64(word)))<<s.shift)
+			return max(from, s.idOf(bit+uint64(bits.TrailingZeros64(word))))
 		}
-		from = s.lo + (bit/64+1)*64<<s.shift
+		from = s.idOf((bit/64 + 1) * 64)
 	}
 	return from
 }
+
+// idOf returns the first of the ids that a bit stands for.
+func (s *blockSet) idOf(bit uint64) uint64 { return s.lo + (bit << s.shift) }
 
 // mayContinueAt reports whether one of the set's blocks may contain an event.
 func (s *blockSet) mayContinueAt(id uint64) bool {

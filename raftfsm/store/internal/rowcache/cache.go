@@ -77,7 +77,7 @@ func (s *rowSlot) appendValue(dst []byte) (_ []byte, ok bool) {
 	}
 	total := make([]byte, 0, slotDigits)
 	for i := range slotDigits {
-		char := s[16+i/2] >> (i % 2 * 4) & 0xf
+		char := (s[16+i/2] >> (i % 2 * 4)) & 0xf
 		if char == 0 {
 			break
 		}
@@ -128,7 +128,7 @@ func New(bytes int64) Cache {
 	return Cache{shardSlots: int(bytes / rowShards / rowSlotBytes), ring: valueRing{size: uint64(bytes)}}
 }
 
-func (c *Cache) shardOf(id ID) *rowShard { return &c.shards[id.Lo>>32%rowShards] }
+func (c *Cache) shardOf(id ID) *rowShard { return &c.shards[(id.Lo>>32)%rowShards] }
 
 // Prefetch brings a row's home slot into the CPU's cache. A lookup spends most of its time waiting for memory, and in
 // a short loop of these calls, the CPU waits for many slots at the same time.

@@ -105,7 +105,7 @@ var traces = map[Kind]func(*machine) bool{
 	KindStatements: func(m *machine) bool {
 		return slices.ContainsFunc(m.meters.All, func(m *meter.Meter) bool { return m.Statements })
 	},
-	KindFunctions:  func(m *machine) bool { return m.usesFunctions },
+	KindFunctions:  func(m *machine) bool { return m.usesNewerMeters },
 	KindEras:       func(m *machine) bool { return m.usesEras },
 	KindThresholds: func(m *machine) bool { return countWatched(m.meters) > 0 },
 }

@@ -59,7 +59,7 @@ type machine struct {
 	// machine of an FSM has it.
 	meters meter.Set
 	// These are [store.Holds.Used] and [store.Store.UsesFunctions], with the changes of the transaction in progress.
-	usesHolds, usesFunctions bool
+	usesHolds, usesNewerMeters bool
 	// usesEras is like usesHolds. eraStep collects what the entry in progress does to eras.
 	usesEras    bool
 	eraStep     store.EraStep
@@ -118,7 +118,7 @@ func (m *machine) mirror(s *store.Store) {
 	m.erased = s.Erased()
 	m.meters = s.MeterSet()
 	m.usesHolds = s.Holds().Used
-	m.usesFunctions = s.UsesFunctions()
+	m.usesNewerMeters = s.UsesFunctions()
 	m.usesEras = s.UsesEras()
 	m.keyHorizon = s.KeyHorizon
 }

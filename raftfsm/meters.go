@@ -123,7 +123,7 @@ func (d *draft) createMeter(o *Operation) {
 
 // useFunctions notes that the store gets the version for [KindFunctions], which includes holds.
 func (d *draft) useFunctions() {
-	d.usesFunctions = true
+	d.usesNewerMeters = true
 	d.usesHolds = true
 }
 

@@ -61,7 +61,7 @@ func (c *Checkpoint) verifyTable(ctx context.Context, path string) error {
 // noteDamage records an error if it shows that the files of the checkpoint are corrupted. They are the
 // store's own files under other names.
 func (c *Checkpoint) noteDamage(err error) {
-	// An archive has no origin, so its damage says nothing about a live store.
+	// A saved stream has no origin, so its damage says nothing about a live store.
 	if c.origin == nil || !errors.Is(err, oncelog.ErrCorrupt) {
 		return
 	}

@@ -121,7 +121,8 @@ func (t *txn) rowsToPurge(forgotten meter.Prefix) meter.Prefix {
 	return forgotten
 }
 
-// UsesFunctions reports whether the store has had a meter that version 0.7.0 can't count.
+// UsesFunctions reports whether the store has had a meter that version 0.7.0 can't count: one with several
+// functions, with rows that expire, or with a window such as 6h.
 func (s *Store) UsesFunctions() bool {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()

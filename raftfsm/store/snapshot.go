@@ -24,7 +24,7 @@ type Checkpoint struct {
 	db  *pebble.DB
 	// copies tracks dir.
 	copies *copies
-	// origin is the generation that the files are linked to. It's nil for an archive, and after Close.
+	// origin is the generation that the files are linked to. It's nil for a saved stream, and after Close.
 	origin *generation
 	log    *slog.Logger
 	summary

@@ -13,24 +13,24 @@ import (
 
 // OpenArchiveContext opens a checkpoint whose stream was saved in a file. The stream is in r, between the
 // offsets from and to. OpenArchiveContext reads the complete stream and then the whole database, and verifies
-// everything that [Store.ReceiveContext] verifies. It writes nothing to disk. If the archive is corrupted or
-// incomplete, it returns an [oncelog.ErrCorrupt] that names the place. If a newer version wrote the archive,
+// everything that [Store.ReceiveContext] verifies. It writes nothing to disk. If the stream is corrupted or
+// incomplete, it returns an [oncelog.ErrCorrupt] that names the place. If a newer version wrote the stream,
 // it returns an [ErrFormat]. Close r after the checkpoint. It ends with ctx, and reports its progress (see
 // [OnProgress]).
 func OpenArchiveContext(ctx context.Context, r io.ReaderAt, from, to int64, o Options) (_ *Checkpoint, err error) {
 	if o, err = o.withDefaults(); err != nil {
 		return nil, err
 	}
-	fs := &archiveFS{FS: vfs.NewMem(), archive: r, files: make(map[string]archivedFile)}
+	fs := &streamFS{FS: vfs.NewMem(), stream: r, files: make(map[string]savedFile)}
 	if err := fs.index(ctx, from, to); err != nil {
 		return nil, err
 	}
 	o.FS = fs
-	c := &Checkpoint{fs: fs, dir: archiveDir, copies: new(copies)}
+	c := &Checkpoint{fs: fs, dir: streamDir, copies: new(copies)}
 	if err := c.listFiles(); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	if err := c.open(newStore(archiveDir, o)); err != nil {
+	if err := c.open(newStore(streamDir, o)); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	if _, err := verifyFiles(ctx, fs, c.dir, c.db, false); err != nil {
@@ -52,28 +52,28 @@ func VerifyStream(r io.Reader) error {
 	})
 }
 
-// archiveDir is the directory that contains the files of an archiveFS.
-const archiveDir = "/archive"
+// streamDir is the directory that contains the files of a streamFS.
+const streamDir = "/archive"
 
-// archiveFS is a file system with the files of a stream. Pebble reads their content directly from the
-// archive, so verifying a backup doesn't need room for a second copy. The in-memory file system has
+// streamFS is a file system with the files of a stream. Pebble reads their content directly from the
+// stream, so verifying a backup doesn't need room for a second copy. The in-memory file system has
 // an empty file for each of them, and the files that Pebble creates, such as its lock.
-type archiveFS struct {
+type streamFS struct {
 	vfs.FS
-	archive io.ReaderAt
+	stream io.ReaderAt
 	// files contains the files by path.
-	files map[string]archivedFile
+	files map[string]savedFile
 }
 
-// archivedFile is a file in an archive. Its content begins at the offset at.
-type archivedFile struct{ at, size int64 }
+// savedFile is a file in a saved stream. Its content begins at the offset at.
+type savedFile struct{ at, size int64 }
 
 // index reads the whole stream, verifies its checksums, and records where the files are.
-func (a *archiveFS) index(ctx context.Context, from, to int64) error {
-	if err := a.MkdirAll(archiveDir, 0o700); err != nil {
+func (s *streamFS) index(ctx context.Context, from, to int64) error {
+	if err := s.MkdirAll(streamDir, 0o700); err != nil {
 		return err
 	}
-	r := &offsetReader{r: bufio.NewReaderSize(io.NewSectionReader(a.archive, from, to-from), 1<<20), at: from}
+	r := &offsetReader{r: bufio.NewReaderSize(io.NewSectionReader(s.stream, from, to-from), 1<<20), at: from}
 	files, left, err := readHeader(r)
 	if err != nil {
 		return fmt.Errorf("before byte %d: header of the snapshot: %w", r.at, err)
@@ -82,10 +82,10 @@ func (a *archiveFS) index(ctx context.Context, from, to int64) error {
 		if err := ReportProgress(ctx, "verifying the checksums", uint64(r.at-from), uint64(to-from)); err != nil {
 			return err
 		}
-		path := a.PathJoin(archiveDir, f.name)
-		a.files[path] = archivedFile{r.at, f.size}
+		path := s.PathJoin(streamDir, f.name)
+		s.files[path] = savedFile{r.at, f.size}
 		_, err := io.Copy(io.Discard, body)
-		return errors.Join(err, writeFile(a.FS, path, strings.NewReader("")))
+		return errors.Join(err, writeFile(s.FS, path, strings.NewReader("")))
 	})
 	if err != nil {
 		return fmt.Errorf("before byte %d: %w", r.at, err)
@@ -106,43 +106,43 @@ func (o *offsetReader) Read(p []byte) (int, error) {
 }
 
 // Open implements [vfs.FS].
-func (a *archiveFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
-	file, err := a.FS.Open(name, options...)
-	if f, ok := a.files[name]; ok && err == nil {
-		return openArchived{file, io.NewSectionReader(a.archive, f.at, f.size)}, nil
+func (s *streamFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	file, err := s.FS.Open(name, options...)
+	if f, ok := s.files[name]; ok && err == nil {
+		return openSavedFile{file, io.NewSectionReader(s.stream, f.at, f.size)}, nil
 	}
 	return file, err
 }
 
 // Stat implements [vfs.FS].
-func (a *archiveFS) Stat(name string) (vfs.FileInfo, error) {
-	info, err := a.FS.Stat(name)
-	if f, ok := a.files[name]; ok && err == nil {
-		return archivedInfo{info, f.size}, nil
+func (s *streamFS) Stat(name string) (vfs.FileInfo, error) {
+	info, err := s.FS.Stat(name)
+	if f, ok := s.files[name]; ok && err == nil {
+		return savedFileInfo{info, f.size}, nil
 	}
 	return info, err
 }
 
 // Unwrap implements [vfs.FS].
-func (a *archiveFS) Unwrap() vfs.FS { return a.FS }
+func (s *streamFS) Unwrap() vfs.FS { return s.FS }
 
-// openArchived is an open file of an archive: an empty file with other content.
-type openArchived struct {
+// openSavedFile is an open file of a saved stream: an empty file with other content.
+type openSavedFile struct {
 	vfs.File
 	content *io.SectionReader
 }
 
-func (f openArchived) Read(p []byte) (int, error)             { return f.content.Read(p) }
-func (f openArchived) ReadAt(p []byte, at int64) (int, error) { return f.content.ReadAt(p, at) }
-func (f openArchived) Stat() (vfs.FileInfo, error) {
+func (f openSavedFile) Read(p []byte) (int, error)             { return f.content.Read(p) }
+func (f openSavedFile) ReadAt(p []byte, at int64) (int, error) { return f.content.ReadAt(p, at) }
+func (f openSavedFile) Stat() (vfs.FileInfo, error) {
 	info, err := f.File.Stat()
-	return archivedInfo{info, f.content.Size()}, err
+	return savedFileInfo{info, f.content.Size()}, err
 }
 
-// archivedInfo describes a file of an archive.
-type archivedInfo struct {
+// savedFileInfo describes a file of a saved stream.
+type savedFileInfo struct {
 	vfs.FileInfo
 	size int64
 }
 
-func (i archivedInfo) Size() int64 { return i.size }
+func (i savedFileInfo) Size() int64 { return i.size }

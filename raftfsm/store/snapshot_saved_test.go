@@ -16,17 +16,17 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
-// openArchive opens a stream that is stored as a part of a larger file.
-func openArchive(stream []byte) (*Checkpoint, error) {
+// openSaved opens a stream that is stored as a part of a larger file.
+func openSaved(stream []byte) (*Checkpoint, error) {
 	const before, behind = "header", "more"
 	file := bytes.NewReader(slices.Concat([]byte(before), stream, []byte(behind)))
 	return OpenArchive(file, int64(len(before)), file.Size()-int64(len(behind)), Options{})
 }
 
-func TestArchiveHasTheStateOfItsStore(t *testing.T) {
+func TestASavedStreamHasTheStateOfItsStore(t *testing.T) {
 	t.Parallel()
 	state, stream := sender(t)
-	c, err := openArchive(stream)
+	c, err := openSaved(stream)
 	require.NoError(t, err)
 	require.Equal(t, state.Applied, c.RaftPosition())
 	require.Equal(t, state, c.State())
@@ -42,14 +42,14 @@ func TestArchiveHasTheStateOfItsStore(t *testing.T) {
 }
 
 // A stream is rejected if it ends too early or too late, or if a single bit has changed.
-func TestDamagedArchiveIsRefused(t *testing.T) {
+func TestADamagedSavedStreamIsRefused(t *testing.T) {
 	t.Parallel()
 	_, stream := sender(t)
 	for _, length := range []int{0, 1, streamHeader - 1, streamHeader, streamHeader + 1, len(stream) / 2, len(stream) - 4, len(stream) - 1} {
-		_, err := openArchive(stream[:length])
+		_, err := openSaved(stream[:length])
 		require.ErrorIs(t, err, oncelog.ErrCorrupt, "the first %d of %d bytes", length, len(stream))
 	}
-	_, err := openArchive(append(bytes.Clone(stream), 0))
+	_, err := openSaved(append(bytes.Clone(stream), 0))
 	require.ErrorIs(t, err, oncelog.ErrCorrupt)
 
 	const seed = 7
@@ -61,19 +61,19 @@ func TestDamagedArchiveIsRefused(t *testing.T) {
 		}
 		damaged := bytes.Clone(stream)
 		damaged[at] ^= 1 << random.IntN(8)
-		_, err := openArchive(damaged)
+		_, err := openSaved(damaged)
 		require.True(t, isRejection(err), "byte %d of %d: %v", at, len(stream), err)
 	}
 }
 
 // If the sender's disk is corrupted, the checksums of its stream are still right.
-func TestArchiveOfADamagedStoreIsRefused(t *testing.T) {
+func TestASavedStreamOfADamagedStoreIsRefused(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, vfs.NewMem())
 	for i := range 3 {
 		publish(t, s, event("a", fmt.Sprint(i), `{}`))
 	}
 	require.NoError(t, s.gen.db.Delete(layout.BlockKey(2), pebble.NoSync))
-	_, err := openArchive(streamOf(t, s))
+	_, err := openSaved(streamOf(t, s))
 	require.ErrorIs(t, err, oncelog.ErrCorrupt)
 }

@@ -57,23 +57,13 @@ type appliedState struct {
 	Counters
 	blocks uint64
 	chain  layout.Chain
-	// extended means that the version is at least extendedVersion, and filtered that it's at
-	// least filteredVersion.
-	extended, filtered bool
+	// raised is the highest version that raiseTo was called with, or 0. The version only rises as far as the features
+	// in use require, so that a node can be downgraded until then.
+	raised uint8
 	// lastMeter is the number of the last meter that was ever created, or 0. meters is the sum of the
 	// hashes of all definitions, counts and keys of refused events. The counts include the rows' hashes.
 	lastMeter, meters uint64
 	holds             holdsState
-	// balances means that the version is at least balancesVersion. It requires holds.used.
-	balances bool
-	// statements means that the version is at least statementsVersion. It requires balances.
-	statements bool
-	// functions means that the version is at least functionsVersion. It requires statements.
-	functions bool
-	// eras means that the version is at least erasVersion. It requires functions.
-	eras bool
-	// thresholds means that the version is thresholdsVersion. It requires eras.
-	thresholds bool
 }
 
 // raiseFor raises the version as far as a new meter requires.
@@ -88,20 +78,27 @@ func (a *appliedState) raiseFor(m *meter.Meter) {
 	}
 }
 
-// raiseTo raises the version to balancesVersion or a later one. Each version includes the earlier ones.
-func (a *appliedState) raiseTo(version int) {
-	a.holds.used = true
-	a.balances = true
-	a.statements = a.statements || version >= statementsVersion
-	a.functions = a.functions || version >= functionsVersion
-	a.eras = a.eras || version >= erasVersion
-	a.thresholds = a.thresholds || version >= thresholdsVersion
+// raiseTo raises the version, unless it's higher already. Each version includes the earlier ones.
+func (a *appliedState) raiseTo(version uint8) {
+	a.raised = max(a.raised, version)
+	a.holds.used = a.raised >= holdsVersion
 }
 
-// appendMeters appends what version 5 adds to the applied state and to its hashes.
+// version returns the version of the key space.
+func (a *appliedState) version() uint8 {
+	if a.hasMeters() {
+		return max(a.raised, meteredVersion)
+	}
+	return max(a.raised, appliedStateVersion)
+}
+
+func (a *appliedState) hasMeters() bool { return a.lastMeter != 0 || a.meters != 0 }
+func (a *appliedState) usesEras() bool  { return a.raised >= erasVersion }
+
+// appendMeters appends what version 5 adds to the digest.
 func (a *appliedState) appendMeters(dst []byte) []byte {
-	// A store that never used meters must keep the bytes and the digest that earlier versions have.
-	if a.lastMeter == 0 && a.meters == 0 {
+	// A store that never used meters must keep the digest that earlier versions have.
+	if !a.hasMeters() {
 		return dst
 	}
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, a.lastMeter), a.meters)
@@ -109,45 +106,17 @@ func (a *appliedState) appendMeters(dst []byte) []byte {
 
 func (a *appliedState) encode() []byte {
 	b := make([]byte, 0, meteredStateLen)
-	// The version only rises as far as the features in use require, so that a node can be downgraded until
-	// then. Each check below overrides the ones before it.
-	b = append(b, appliedStateVersion)
-	if a.extended {
-		b[0] = extendedVersion
-	}
+	b = append(b, a.version())
 	for _, n := range a.numbers() {
 		b = binary.BigEndian.AppendUint64(b, *n)
 	}
-	b = a.appendMeters(append(b, a.chain[:]...))
-	if len(b) == meteredStateLen {
-		b[0] = meteredVersion
+	b = append(b, a.chain[:]...)
+	if a.version() < meteredVersion {
+		return b
 	}
-	if a.filtered {
-		b = b[:meteredStateLen] // without meters, their numbers are 0
-		b[0] = filteredVersion
-	}
-	if a.holds.used {
-		// The holds have a fixed offset. Without meters, the slice's spare capacity supplies zeros in their
-		// place.
-		b = a.holds.appendTo(b[:meteredStateLen])
-		b[0] = holdsVersion
-	}
-	if a.balances {
-		b[0] = balancesVersion
-	}
-	if a.statements {
-		b[0] = statementsVersion
-	}
-	if a.functions {
-		b[0] = functionsVersion
-	}
-	if a.eras {
-		b[0] = erasVersion
-	}
-	if a.thresholds {
-		b[0] = thresholdsVersion
-	}
-	return b
+	b = binary.BigEndian.AppendUint64(b, a.lastMeter)
+	b = binary.BigEndian.AppendUint64(b, a.meters)
+	return a.holds.appendTo(b)
 }
 
 func decodeAppliedState(value []byte) (appliedState, error) {
@@ -163,13 +132,10 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 		return a, fmt.Errorf("%w %d; this program knows %d to %d",
 			ErrFormat, value[0], appliedStateVersion, thresholdsVersion)
 	}
-	a.balances = value[0] >= balancesVersion
-	a.statements = value[0] >= statementsVersion
-	a.functions = value[0] >= functionsVersion
-	a.eras = value[0] >= erasVersion
-	a.thresholds = value[0] >= thresholdsVersion
+	if value[0] > appliedStateVersion {
+		a.raiseTo(value[0])
+	}
 	// Each version only appends to the one before, so the newest part is decoded and cut off first.
-	a.holds.used = value[0] >= holdsVersion
 	if a.holds.used {
 		if len(value) != meteredStateLen+holdsStateLen {
 			return a, fmt.Errorf("%w: applied state of %d bytes", oncelog.ErrCorrupt, len(value))
@@ -186,8 +152,6 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 	} else if value[0] >= meteredVersion || len(value) != appliedStateLen {
 		return a, fmt.Errorf("%w: applied state of %d bytes", oncelog.ErrCorrupt, len(value))
 	}
-	a.extended = value[0] >= extendedVersion
-	a.filtered = value[0] >= filteredVersion
 	value = value[1:]
 	for _, n := range a.numbers() {
 		*n = binary.BigEndian.Uint64(value)

@@ -32,7 +32,7 @@ func (t *txn) lookUpKeys(slots []slot) error {
 	for i := range slots {
 		t.sought = append(t.sought, &slots[i].Entry)
 	}
-	if err := t.lookUpSought(); err != nil || !t.applied.eras {
+	if err := t.lookUpSought(); err != nil || !t.applied.usesEras() {
 		return err
 	}
 	return t.lookUpClosedEras(slots)

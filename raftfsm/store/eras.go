@@ -46,7 +46,7 @@ func (s *summary) readEras(it *pebble.Iterator) error {
 	prefix := []byte{kindMeta, metaEras}
 	for ok := it.SeekGE(prefix); ok && bytes.HasPrefix(it.Key(), prefix); ok = it.Next() {
 		id := it.Key()[len(prefix):]
-		if len(id) != 4 || binary.BigEndian.Uint32(id) >= uint32(len(s.topics)) || !s.applied.eras {
+		if len(id) != 4 || binary.BigEndian.Uint32(id) >= uint32(len(s.topics)) || !s.applied.usesEras() {
 			return fmt.Errorf("%w: key %x of a topic's eras", oncelog.ErrCorrupt, it.Key())
 		}
 		value, err := it.ValueAndErr()
@@ -80,7 +80,7 @@ func (t *txn) writeEras(id uint32, touched *layout.Topic) error {
 
 // erasOf returns the eras of a topic, or nil. To change them, touch the topic first.
 func (t *txn) erasOf(topic uint32) *era.History {
-	if !t.applied.eras || topic == noTopic {
+	if !t.applied.usesEras() || topic == noTopic {
 		return nil
 	}
 	return t.topics.current(topic).Eras
@@ -172,7 +172,7 @@ func (t *txn) deleteKeys(e *era.Era) error {
 func (s *Store) UsesEras() bool {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
-	return s.applied.eras
+	return s.applied.usesEras()
 }
 
 // Eras returns the topics that have eras, without a Tick. The caller must not modify their histories.

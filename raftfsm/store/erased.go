@@ -94,7 +94,7 @@ func (t *txn) erase(e *PurgeRequest) error {
 	t.erased = e.After.set
 	t.purge = e.Index
 	t.expectsMore = e.expectsMore()
-	t.applied.extended = true
+	t.applied.raiseTo(extendedVersion)
 	for _, event := range e.added {
 		key := binary.BigEndian.AppendUint64([]byte{kindErased}, event.ID)
 		if err := t.batch.Set(key, binary.BigEndian.AppendUint32(nil, event.Topic), nil); err != nil {

@@ -301,7 +301,7 @@ func TestAStepWithFiltersRaisesTheVersion(t *testing.T) {
 		require.EqualValues(t, 6, s.applied.encode()[0])
 	}
 	for _, meters := range []uint64{0, 7} {
-		a := appliedState{extended: true, filtered: true, lastMeter: meters, meters: meters}
+		a := appliedState{raised: filteredVersion, lastMeter: meters, meters: meters}
 		decoded, err := decodeAppliedState(a.encode())
 		require.NoError(t, err)
 		require.Equal(t, a, decoded)

@@ -93,7 +93,7 @@ func (s *Store) Settles(events []oncelog.Event) ([]bool, error) {
 
 // decideHolds places or releases the hold of each record of a batch, in order.
 func (t *txn) decideHolds(events []stagedEvent, step *Step) []Outcome {
-	t.applied.holds.used = true
+	t.applied.raiseTo(holdsVersion)
 	outcomes, batchLimits := make([]Outcome, len(events)), step.Limits
 	for i, e := range events {
 		v := &t.slots[e.slot]

@@ -126,7 +126,7 @@ func (t *txn) rowsToPurge(forgotten meter.Prefix) meter.Prefix {
 func (s *Store) UsesFunctions() bool {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
-	return s.applied.functions
+	return s.applied.raised >= functionsVersion
 }
 
 // FindExpiredRows returns a meter's expired rows, beginning at a key from an earlier call, or at nil. It stops after

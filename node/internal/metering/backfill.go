@@ -24,8 +24,6 @@ const (
 	maxBuildRest = 20 * time.Millisecond
 	// tailEvents is how many more events than expected the last step of a balance may count.
 	tailEvents = 4096
-	// idlePause is how often a node looks for a meter that isn't ready, or a hold that is due.
-	idlePause = 200 * time.Millisecond
 	// patience is how long retention waits for a meter whose steps keep failing, and how long such a step grows.
 	patience = time.Minute
 )
@@ -33,12 +31,7 @@ const (
 // backfillMeters has new meters count the earlier events while this node leads, until ctx ends.
 func (s *Service) backfillMeters(ctx context.Context) {
 	published := s.Store.LastID()
-	for pause := idlePause; ; {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return
-		}
+	repeat(ctx, func() time.Duration {
 		begin := time.Now()
 		worked, err := s.backfill(ctx)
 		if err == nil {
@@ -47,19 +40,20 @@ func (s *Service) backfillMeters(ctx context.Context) {
 			s.stuck.CompareAndSwap(nil, &begin)
 			s.Logger.Info("a meter's earlier events could not be counted; retrying", "error", err)
 		}
-		switch last := s.Store.LastID(); {
-		case !worked:
-			pause = idlePause
+		if !worked {
 			s.build = build{}
-		case err != nil:
-			pause = idlePause
-		case last == published:
-			pause = 0
-		default:
-			pause = min(restFactor*time.Since(begin), s.longestRest())
-			published = last
+			return idlePause
 		}
-	}
+		if err != nil {
+			return idlePause
+		}
+		last := s.Store.LastID()
+		if last == published { // nobody is publishing, so a rest would help nobody
+			return 0
+		}
+		published = last
+		return min(restFactor*time.Since(begin), s.longestRest())
+	})
 }
 
 func (s *Service) longestRest() time.Duration {

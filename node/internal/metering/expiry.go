@@ -20,33 +20,28 @@ const (
 // does that, so this only matters if there is no other one.
 func (s *Service) expireHolds(ctx context.Context) {
 	published := s.Store.LastID()
-	for pause := idlePause; ; {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return
-		}
-		pause = idlePause
+	repeat(ctx, func() time.Duration {
 		before := s.Store.Holds()
 		if before.Open() == 0 {
-			continue
+			return idlePause
 		}
 		if now, leads := s.Node.Tick(); !leads || before.NextDeadline >= now {
-			continue
+			return idlePause
 		}
 		begin := time.Now()
-		_, err := s.Cluster.Propose(ctx, raftfsm.NewExpireHolds())
-		switch last := s.Store.LastID(); {
-		case err != nil:
+		if _, err := s.Cluster.Propose(ctx, raftfsm.NewExpireHolds()); err != nil {
 			s.Logger.Debug("holds could not be expired; retrying", "error", err)
-			pause = expiryPause
-		case s.Store.Holds().Expired-before.Expired < meter.MaxExpiries:
-			pause = expiryPause
-		case last == published: // the entry was full, so more may be due
-			pause = 0
-		default:
-			pause = min(expiryRest*time.Since(begin), maxRest)
-			published = last
+			return expiryPause
 		}
-	}
+		if s.Store.Holds().Expired-before.Expired < meter.MaxExpiries {
+			return expiryPause
+		}
+		// The entry was full, so more holds may be due. The leader only rests if someone is publishing.
+		last := s.Store.LastID()
+		if last == published {
+			return 0
+		}
+		published = last
+		return min(expiryRest*time.Since(begin), maxRest)
+	})
 }

@@ -40,13 +40,8 @@ func (s *Service) SetKeep(ctx context.Context, name, text string) (status oncelo
 // advanceHorizons hides the rows that expire while this node leads, until ctx ends.
 func (s *Service) advanceHorizons(ctx context.Context) {
 	s.started.Store(&startTime{clock: s.Clock(), at: time.Now()})
-	for pause := idlePause; ; {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return
-		}
-		pause = idlePause
+	repeat(ctx, func() time.Duration {
+		pause := idlePause
 		if err := s.recordJump(ctx); err != nil {
 			s.Logger.Debug("the clock could not be compared with the log's own time; retrying", "error", err)
 			pause = expiryPause
@@ -57,7 +52,8 @@ func (s *Service) advanceHorizons(ctx context.Context) {
 				pause = expiryPause
 			}
 		}
-	}
+		return pause
+	})
 }
 
 func (s *Service) advanceHorizon(ctx context.Context, m *meter.State) error {

@@ -33,19 +33,15 @@ type sweep struct {
 // removeExpiredRows removes hidden rows while this node leads, until ctx ends.
 func (s *Service) removeExpiredRows(ctx context.Context) {
 	sweeps := make(map[uint32]sweep)
-	for pause := idlePause; ; {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return
-		}
-		pause = idlePause
+	repeat(ctx, func() time.Duration {
 		// The entries and the deletions take space long before the rows free any.
 		if !s.Node.MayBackfill() {
 			clear(sweeps)
-			continue
+			return idlePause
 		}
-		begin, remaining := time.Now(), make(map[uint32]sweep)
+		begin := time.Now()
+		pause := idlePause
+		remaining := make(map[uint32]sweep)
 		for _, m := range s.Store.Meters() {
 			w := sweeps[m.Number]
 			switch err := s.sweepSome(ctx, &m, &w); {
@@ -58,7 +54,8 @@ func (s *Service) removeExpiredRows(ctx context.Context) {
 			remaining[m.Number] = w
 		}
 		sweeps = remaining
-	}
+		return pause
+	})
 }
 
 // sweepSome takes the next step of a sweep, if there is one. An event adds at most one row to a meter, so a step that

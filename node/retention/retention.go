@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/internal/leaderclock"
 	"github.com/oncelog/oncelog/node/internal/part"
@@ -169,16 +170,12 @@ func (t *Trimmer) Cutoff(ctx context.Context, age time.Duration) (uint64, error)
 
 // Run applies the rules while this node leads, until ctx ends.
 func (t *Trimmer) Run(ctx context.Context) {
-	for {
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
-			return
+	for sleep.For(ctx, interval) {
+		if t.Leads() != nil {
+			continue
 		}
-		if t.Leads() == nil {
-			if err := t.Work(ctx); err != nil && ctx.Err() == nil {
-				t.Logger.Warn("old events could not be removed; it will be tried again", "error", err)
-			}
+		if err := t.Work(ctx); err != nil && ctx.Err() == nil {
+			t.Logger.Warn("old events could not be removed; it will be tried again", "error", err)
 		}
 	}
 }

@@ -45,131 +45,151 @@ type abilities interface {
 	bookkeeper
 }
 
-// adapt returns the abilities of another program's backend, with a fallback for each one that it lacks.
-func adapt(cfg Config) abilities {
-	f := fallback{log: cfg.Log, meters: cfg.Meters}
-	reviewer, _ := cfg.Log.(Reviewer) // Review only counts if the log can also scan
-	return struct {
-		Leader
-		WebhookPublisher
-		Unfencer
-		Dismisser
-		SchemaReviewer
-		queryReviewer
-		settlementFinder
-		erasureFinder
-		fieldFinder
-		expiryFinder
-		cutoffFinder
-		consumerDefiner
-		forgetter
-		keepSetter
-		thresholdSetter
-		bookkeeper
-	}{
-		optionally[Leader](cfg.Log, f),
-		optionally[WebhookPublisher](cfg.Log, f),
-		optionally[Unfencer](cfg.Log, f),
-		optionally[Dismisser](cfg.Log, f),
-		optionally[SchemaReviewer](cfg.Schemas, f),
-		optionally[queryReviewer](reviewer, f),
-		optionally[settlementFinder](cfg.Log, f),
-		optionally[erasureFinder](cfg.Eraser, f),
-		optionally[fieldFinder](cfg.Holds, f),
-		optionally[expiryFinder](cfg.Access.Tokens, f),
-		optionally[cutoffFinder](cfg.Log, f),
-		optionally[consumerDefiner](cfg.Consumers, f),
-		optionally[forgetter](cfg.Meters, f),
-		optionally[keepSetter](cfg.Meters, f),
-		optionally[thresholdSetter](cfg.Meters, f),
-		optionally[bookkeeper](cfg.Meters, f),
+// adapter implements [abilities] for another program's backend. Each method calls the backend if it has the
+// ability, and otherwise does what the older interfaces allow.
+type adapter struct{ cfg Config }
+
+func (a *adapter) IsLeader() bool {
+	if log, ok := a.cfg.Log.(Leader); ok {
+		return log.IsLeader()
 	}
+	return false
 }
 
-// optionally returns part if it implements T, and otherwise the fallback.
-func optionally[T any](part any, fallback T) T {
-	if ability, ok := part.(T); ok {
-		return ability
+func (a *adapter) PublishWebhook(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
+	if log, ok := a.cfg.Log.(WebhookPublisher); ok {
+		return log.PublishWebhook(ctx, events)
 	}
-	return fallback
+	// The mark lets the log still recognize webhooks with IsWebhook.
+	return a.cfg.Log.Publish(context.WithValue(ctx, webhookKey{}, true), events)
 }
 
-// fallback implements [abilities] as far as the older interfaces allow.
-type fallback struct {
-	log    Log
-	meters Meters
-}
-
-func (fallback) IsLeader() bool { return false }
-
-// PublishWebhook marks the context, so that the log can still recognize webhooks with [IsWebhook].
-func (f fallback) PublishWebhook(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
-	return f.log.Publish(context.WithValue(ctx, webhookKey{}, true), events)
-}
-
-func (fallback) Unfence(context.Context, bool) (oncelog.Unfenced, error) {
+func (a *adapter) Unfence(ctx context.Context, force bool) (oncelog.Unfenced, error) {
+	if log, ok := a.cfg.Log.(Unfencer); ok {
+		return log.Unfence(ctx, force)
+	}
 	return oncelog.Unfenced{}, fmt.Errorf("%w: this log can't be fenced", oncelog.ErrRefused)
 }
 
-func (fallback) Dismiss(context.Context, []string) ([]oncelog.LostChange, error) {
+func (a *adapter) Dismiss(ctx context.Context, ids []string) ([]oncelog.LostChange, error) {
+	if log, ok := a.cfg.Log.(Dismisser); ok {
+		return log.Dismiss(ctx, ids)
+	}
 	return nil, fmt.Errorf("%w: this log reports no lost changes", oncelog.ErrRefused)
 }
 
-func (fallback) SchemaWarnings([]byte) []oncelog.Warning { return nil }
-
-func (fallback) Review(_ context.Context, a oncelog.Aggregation, _ oncelog.TopicPatterns) []oncelog.Warning {
-	return query.Doubts(a)
+func (a *adapter) SchemaWarnings(document []byte) []oncelog.Warning {
+	if schemas, ok := a.cfg.Schemas.(SchemaReviewer); ok {
+		return schemas.SchemaWarnings(document)
+	}
+	return nil
 }
 
-func (fallback) FindSettlements(context.Context, []oncelog.Event) ([]oncelog.Receipt, error) {
+func (a *adapter) Review(ctx context.Context, q oncelog.Aggregation, visible oncelog.TopicPatterns) []oncelog.Warning {
+	if log, ok := a.cfg.Log.(Reviewer); ok { // Review only counts if the log can also scan
+		return log.Review(ctx, q, visible)
+	}
+	return query.Doubts(q)
+}
+
+func (a *adapter) FindSettlements(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {
+	if log, ok := a.cfg.Log.(settlementFinder); ok {
+		return log.FindSettlements(ctx, events)
+	}
 	return nil, nil
 }
 
-func (fallback) HasOpenHolds() bool { return false }
+func (a *adapter) HasOpenHolds() bool {
+	if log, ok := a.cfg.Log.(settlementFinder); ok {
+		return log.HasOpenHolds()
+	}
+	return false
+}
 
-func (fallback) ErasedPosition(context.Context, oncelog.Key) (uint64, error) {
+func (a *adapter) ErasedPosition(ctx context.Context, key oncelog.Key) (uint64, error) {
+	if eraser, ok := a.cfg.Eraser.(erasureFinder); ok {
+		return eraser.ErasedPosition(ctx, key)
+	}
 	return 0, oncelog.ErrNotFound
 }
 
-func (fallback) NeededFields(string) []string { return nil }
+func (a *adapter) NeededFields(meter string) []string {
+	if holds, ok := a.cfg.Holds.(fieldFinder); ok {
+		return holds.NeededFields(meter)
+	}
+	return nil
+}
 
-func (fallback) Expired(string) *access.Grant { return nil }
+func (a *adapter) Expired(token string) *access.Grant {
+	if tokens, ok := a.cfg.Access.Tokens.(expiryFinder); ok {
+		return tokens.Expired(token)
+	}
+	return nil
+}
 
-func (fallback) RetentionCutoff(context.Context, time.Duration) (uint64, error) {
+func (a *adapter) RetentionCutoff(ctx context.Context, age time.Duration) (uint64, error) {
+	if log, ok := a.cfg.Log.(cutoffFinder); ok {
+		return log.RetentionCutoff(ctx, age)
+	}
 	return 0, fmt.Errorf("%w: this log can't predict what a rule removes", oncelog.ErrNotFound)
 }
 
-func (fallback) DefineConsumer(context.Context, string, oncelog.ConsumerSettings) (oncelog.Consumer, bool, error) {
+func (a *adapter) DefineConsumer(
+	ctx context.Context, name string, settings oncelog.ConsumerSettings,
+) (oncelog.Consumer, bool, error) {
+	if consumers, ok := a.cfg.Consumers.(consumerDefiner); ok {
+		return consumers.DefineConsumer(ctx, name, settings)
+	}
 	return oncelog.Consumer{}, false, newProblem(http.StatusForbidden, codeForbidden,
 		"on this server, creating or changing a consumer needs the right consume")
 }
 
-func (f fallback) Forget(ctx context.Context, rows oncelog.Forgetting, _ string) (oncelog.Forgotten, error) {
-	return f.meters.ForgetRows(ctx, rows.Meter, rows.Where)
+func (a *adapter) Forget(ctx context.Context, rows oncelog.Forgetting, by string) (oncelog.Forgotten, error) {
+	if meters, ok := a.cfg.Meters.(forgetter); ok {
+		return meters.Forget(ctx, rows, by)
+	}
+	return a.cfg.Meters.ForgetRows(ctx, rows.Meter, rows.Where)
 }
 
-func (fallback) SetMeterKeep(context.Context, string, string) (oncelog.MeterStatus, error) {
+func (a *adapter) SetMeterKeep(ctx context.Context, name, keep string) (oncelog.MeterStatus, error) {
+	if meters, ok := a.cfg.Meters.(keepSetter); ok {
+		return meters.SetMeterKeep(ctx, name, keep)
+	}
 	return oncelog.MeterStatus{}, fmt.Errorf("%w: a meter of this server keeps all its rows", oncelog.ErrRefused)
 }
 
-func (fallback) SetThresholds(context.Context, string, oncelog.Thresholds) (oncelog.MeterStatus, error) {
+func (a *adapter) SetThresholds(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {
+	if meters, ok := a.cfg.Meters.(thresholdSetter); ok {
+		return meters.SetThresholds(ctx, name, t)
+	}
 	return oncelog.MeterStatus{}, fmt.Errorf("%w: a meter of this server can't have thresholds", oncelog.ErrRefused)
 }
 
-func (fallback) RemoveThresholds(context.Context, string) error { return nil }
+func (a *adapter) RemoveThresholds(ctx context.Context, name string) error {
+	if meters, ok := a.cfg.Meters.(thresholdSetter); ok {
+		return meters.RemoveThresholds(ctx, name)
+	}
+	return nil
+}
 
-func (fallback) ReadStatement(
-	context.Context, string, oncelog.Consistency,
-	func(*oncelog.Meter, *time.Location) (oncelog.StatementQuery, error),
-	func(oncelog.Statement, iter.Seq[oncelog.StatementRow]) error,
+func (a *adapter) ReadStatement(
+	ctx context.Context, name string, c oncelog.Consistency,
+	plan func(*oncelog.Meter, *time.Location) (oncelog.StatementQuery, error),
+	use func(oncelog.Statement, iter.Seq[oncelog.StatementRow]) error,
 ) error {
+	if meters, ok := a.cfg.Meters.(bookkeeper); ok {
+		return meters.ReadStatement(ctx, name, c, plan, use)
+	}
 	return fmt.Errorf("%w: a meter of this server has no statement", oncelog.ErrNotFound)
 }
 
-func (fallback) ReadHistory(
-	context.Context, string, oncelog.Consistency,
-	func(*oncelog.Meter, *time.Location) (oncelog.HistoryQuery, error),
-	func(oncelog.BalanceHistory) error,
+func (a *adapter) ReadHistory(
+	ctx context.Context, name string, c oncelog.Consistency,
+	plan func(*oncelog.Meter, *time.Location) (oncelog.HistoryQuery, error),
+	use func(oncelog.BalanceHistory) error,
 ) error {
+	if meters, ok := a.cfg.Meters.(bookkeeper); ok {
+		return meters.ReadHistory(ctx, name, c, plan, use)
+	}
 	return fmt.Errorf("%w: a meter of this server has no history", oncelog.ErrNotFound)
 }

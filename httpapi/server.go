@@ -77,7 +77,7 @@ type Server struct {
 // New returns a server. Call Serve to accept connections.
 func New(cfg Config) (*Server, error) {
 	scanner, _ := cfg.Log.(Scanner)
-	return newServer(cfg, adapt(cfg), scanner)
+	return newServer(cfg, &adapter{cfg}, scanner)
 }
 
 // NewForNode is like [New], with one backend in place of the Log, Schemas, Eraser, Meters and Holds of cfg.

@@ -17,8 +17,8 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 )
 
-// ArchiveOptions names the files of an [Archive].
-type ArchiveOptions struct {
+// FileSetOptions names the files of a [FileSet].
+type FileSetOptions struct {
 	// Place is a directory, or a remote of rclone. If an export moves its files there, Dir may name the
 	// export's directory, for the files that it hasn't moved yet.
 	Place, Dir string
@@ -30,11 +30,11 @@ type ArchiveOptions struct {
 	OnProgress func(step string, done, all uint64)
 }
 
-// Archive is the files that an export has committed. It replaces one file at a time, under the same name, and
+// FileSet is the files that an export has committed. It replaces one file at a time, under the same name, and
 // never changes the export's state. So it needs no record of its progress: after a crash, it starts over.
-type Archive struct {
-	ArchiveOptions
-	// HasState is set if the archive includes the export's own directory.
+type FileSet struct {
+	FileSetOptions
+	// HasState reports whether the set includes the export's own directory.
 	HasState bool
 	// Ignored has the files that have the ending of an exported file, but not its name.
 	Ignored []string
@@ -50,17 +50,17 @@ type Archive struct {
 	unlisted []Skipped
 }
 
-// part is the share of an archive that is on one shelf.
+// part is the share of a file set that is on one shelf.
 type part struct {
 	shelf
-	files []*archived
+	files []*listedFile
 	// leftovers are temporary files. Nobody needs them, but they may contain any event.
 	leftovers []string
 	hasState  bool
 }
 
-// archived is a committed file, or a stray.
-type archived struct {
+// listedFile is a committed file, or a stray.
+type listedFile struct {
 	finished
 	// storedAs differs from name if a crash has left the file as a draft, or under its [replacementName].
 	storedAs string
@@ -74,60 +74,60 @@ type archived struct {
 var errNoFiles = errors.New("there are no exported files; name the directory or the remote that has files such as " +
 	jsonName(1) + ", or folders such as " + folderPrefix + "2027-01-01")
 
-// OpenArchive lists an export's files, and keeps exports out of its directory until the archive is closed.
+// OpenFileSet lists an export's files, and keeps exports out of its directory until the file set is closed.
 // It cleans up after any export or rewrite that has crashed.
-func OpenArchive(ctx context.Context, o ArchiveOptions) (*Archive, error) {
-	a := &Archive{ArchiveOptions: o}
-	if err := a.open(ctx); err != nil {
-		a.Close()
+func OpenFileSet(ctx context.Context, o FileSetOptions) (*FileSet, error) {
+	set := &FileSet{FileSetOptions: o}
+	if err := set.open(ctx); err != nil {
+		set.Close()
 		return nil, err
 	}
-	if err := a.tidy(ctx); err != nil {
-		a.Close()
+	if err := set.tidy(ctx); err != nil {
+		set.Close()
 		return nil, err
 	}
-	return a, nil
+	return set, nil
 }
 
 // Close releases the locks, and deletes the downloads.
-func (a *Archive) Close() {
-	for _, closer := range a.closers {
+func (set *FileSet) Close() {
+	for _, closer := range set.closers {
 		closer()
 	}
 }
 
-func (a *Archive) open(ctx context.Context) error {
-	if a.Dir == "" {
-		if err := a.addPlace(ctx); err != nil {
+func (set *FileSet) open(ctx context.Context) error {
+	if set.Dir == "" {
+		if err := set.addPlace(ctx); err != nil {
 			return err
 		}
-		if a.MovesTo != "" {
-			return fmt.Errorf("this export moves its files to %s, so name that place, and add --dir %s", a.MovesTo, a.Place)
+		if set.MovesTo != "" {
+			return fmt.Errorf("this export moves its files to %s, so name that place, and add --dir %s", set.MovesTo, set.Place)
 		}
-		return requireFiles(a.parts...)
+		return requireFiles(set.parts...)
 	}
-	if err := a.addDirectory(ctx, a.Dir); err != nil {
-		return fmt.Errorf("--dir %s: %w", a.Dir, err)
+	if err := set.addDirectory(ctx, set.Dir); err != nil {
+		return fmt.Errorf("--dir %s: %w", set.Dir, err)
 	}
 	switch {
-	case isSameDirectory(a.Dir, a.Place): // for an export whose earlier place is gone
-		return requireFiles(a.parts...)
-	case !a.HasState && !a.parts[0].isExport():
-		return fmt.Errorf("--dir %s: no export has used this directory; give the --dir of the export", a.Dir)
-	case a.MovesTo != "" && !a.HasBucket():
-		return fmt.Errorf("the export in %s moves its files to %s, so name that place", a.Dir, a.MovesTo)
+	case isSameDirectory(set.Dir, set.Place): // for an export whose earlier place is gone
+		return requireFiles(set.parts...)
+	case !set.HasState && !set.parts[0].isExport():
+		return fmt.Errorf("--dir %s: no export has used this directory; give the --dir of the export", set.Dir)
+	case set.MovesTo != "" && !set.HasBucket():
+		return fmt.Errorf("the export in %s moves its files to %s, so name that place", set.Dir, set.MovesTo)
 	}
-	if err := a.addPlace(ctx); err != nil {
+	if err := set.addPlace(ctx); err != nil {
 		return err
 	}
-	if a.MovesTo == "" {
-		return requireFiles(a.parts[0]) // the directory's files must not hide a misspelled place
+	if set.MovesTo == "" {
+		return requireFiles(set.parts[0]) // the directory's files must not hide a misspelled place
 	}
-	return requireFiles(a.parts...)
+	return requireFiles(set.parts...)
 }
 
-// HasBucket reports whether the archive's place is MovesTo.
-func (a *Archive) HasBucket() bool { return a.MovesTo == strings.TrimRight(a.Place, "/") }
+// HasBucket reports whether the file set's place is MovesTo.
+func (set *FileSet) HasBucket() bool { return set.MovesTo == strings.TrimRight(set.Place, "/") }
 
 func isSameDirectory(a, b string) bool {
 	infoA, errA := os.Stat(a)
@@ -145,36 +145,36 @@ func requireFiles(parts ...*part) error {
 // isExport reports whether the part has an export's files. Strays alone don't show that, because someone may have
 // named the parent of several exports by mistake.
 func (p *part) isExport() bool {
-	return slices.ContainsFunc(p.files, func(f *archived) bool {
+	return slices.ContainsFunc(p.files, func(f *listedFile) bool {
 		return !f.isStray || p.hasState && likelyPattern.MatchString(f.name)
 	})
 }
 
-func (a *Archive) addPlace(ctx context.Context) error {
-	dir, err := rclone.Remote(a.Place).LocalPath(ctx)
+func (set *FileSet) addPlace(ctx context.Context) error {
+	dir, err := rclone.Remote(set.Place).LocalPath(ctx)
 	if err != nil {
 		return err
 	}
 	if dir != "" {
-		return a.addDirectory(ctx, dir)
+		return set.addDirectory(ctx, dir)
 	}
-	remote, err := newRemoteShelf(rclone.Remote(a.Place))
+	remote, err := newRemoteShelf(rclone.Remote(set.Place))
 	if err != nil {
 		return err
 	}
-	a.closers = append(a.closers, remote.close)
-	if err := a.add(ctx, remote, File{}); err != nil {
+	set.closers = append(set.closers, remote.close)
+	if err := set.add(ctx, remote, File{}); err != nil {
 		return err
 	}
-	if a.WithStrays {
-		a.addRemoteStrays(ctx, remote)
+	if set.WithStrays {
+		set.addRemoteStrays(ctx, remote)
 	}
 	return nil
 }
 
-func (a *Archive) addDirectory(ctx context.Context, dir string) error {
+func (set *FileSet) addDirectory(ctx context.Context, dir string) error {
 	open := lockExisting
-	if a.DryRun {
+	if set.DryRun {
 		open = openUnlocked
 	}
 	files, err := open(dir)
@@ -184,83 +184,83 @@ func (a *Archive) addDirectory(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	a.closers = append(a.closers, files.unlock)
-	if err := a.addFiles(ctx, files); err != nil {
+	set.closers = append(set.closers, files.unlock)
+	if err := set.addFiles(ctx, files); err != nil {
 		return err
 	}
-	if a.WithStrays {
-		a.addLocalStrays(dir)
+	if set.WithStrays {
+		set.addLocalStrays(dir)
 	}
 	return nil
 }
 
-func (a *Archive) addFiles(ctx context.Context, files fileSystem) error {
+func (set *FileSet) addFiles(ctx context.Context, files fileSystem) error {
 	dir := directory{files}
 	recorded, err := dir.load()
 	if err != nil && !errors.Is(err, errCorrupted) {
 		return err
 	}
 	if recorded == nil {
-		return a.add(ctx, localShelf{dir}, File{})
+		return set.add(ctx, localShelf{dir}, File{})
 	}
-	a.HasState = true
-	a.MovesTo = cmp.Or(a.MovesTo, recorded.Place)
-	return a.add(ctx, localShelf{dir}, recorded.File)
+	set.HasState = true
+	set.MovesTo = cmp.Or(set.MovesTo, recorded.Place)
+	return set.add(ctx, localShelf{dir}, recorded.File)
 }
 
 // add sorts out a shelf's files, and puts them before the others. committed is the file that its state names.
-func (a *Archive) add(ctx context.Context, s shelf, committed File) error {
+func (set *FileSet) add(ctx context.Context, s shelf, committed File) error {
 	names, err := s.names(ctx)
 	if err != nil {
 		return err
 	}
 	slices.Sort(names)
 	p := &part{shelf: s, hasState: slices.Contains(names, stateName)}
-	var unrevealed []*archived
+	var unrevealed []*listedFile
 	for _, f := range finishedFiles(names) {
-		p.files = append(p.files, &archived{finished: f, storedAs: f.name})
+		p.files = append(p.files, &listedFile{finished: f, storedAs: f.name})
 	}
 	for _, name := range names {
 		original := finishedFiles([]string{replacedName(name)})
 		switch {
 		case name == draftName(committed.First):
 			// It stays a draft, because only the export knows who should own its folder.
-			unrevealed = append(unrevealed, &archived{finished: committed.finished(), storedAs: name})
+			unrevealed = append(unrevealed, &listedFile{finished: committed.finished(), storedAs: name})
 		case len(original) > 0 && !slices.Contains(names, original[0].name):
-			unrevealed = append(unrevealed, &archived{finished: original[0], storedAs: name})
+			unrevealed = append(unrevealed, &listedFile{finished: original[0], storedAs: name})
 		case draftPattern.MatchString(name), leftoverPattern.MatchString(path.Base(name)):
 			p.leftovers = append(p.leftovers, name)
 		case endingPattern.MatchString(name) && !filePattern.MatchString(name):
-			a.Ignored = append(a.Ignored, name)
+			set.Ignored = append(set.Ignored, name)
 		}
 	}
 	p.files = append(p.files, unrevealed...)
-	a.parts = slices.Insert(a.parts, 0, p)
+	set.parts = slices.Insert(set.parts, 0, p)
 	return nil
 }
 
 // files returns the files of all parts.
-func (a *Archive) files() (all []*archived) {
-	for _, p := range a.parts {
+func (set *FileSet) files() (all []*listedFile) {
+	for _, p := range set.parts {
 		all = append(all, p.files...)
 	}
 	return all
 }
 
 // tidy deletes the leftovers, and completes an interrupted replacement.
-func (a *Archive) tidy(ctx context.Context) error {
-	if a.DryRun {
+func (set *FileSet) tidy(ctx context.Context) error {
+	if set.DryRun {
 		return nil
 	}
-	for _, p := range a.parts {
+	for _, p := range set.parts {
 		for _, name := range p.leftovers {
 			if err := p.remove(ctx, name); err != nil {
 				return err
 			}
 		}
 	}
-	isReplacement := func(f *archived) bool { return f.storedAs == replacementName(f.name) }
-	return a.each(ctx, "renaming", isReplacement, func(s shelf, f *archived, c contents) error {
+	isReplacement := func(f *listedFile) bool { return f.storedAs == replacementName(f.name) }
+	return set.each(ctx, "renaming", isReplacement, func(s shelf, f *listedFile, c contents) error {
 		// The upload may be incomplete, if it was someone else who removed the old file.
 		if _, err := f.format().read(c, func(oncelog.Record) {}); err != nil {
 			return c.unreadable(err)
@@ -277,8 +277,8 @@ func (a *Archive) tidy(ctx context.Context) error {
 const filesPerFetch = 32
 
 // fetches divides files into downloads. The strays come last and have their own, which may fail.
-func fetches(files []*archived) [][]*archived {
-	own := slices.IndexFunc(files, func(f *archived) bool { return f.isStray })
+func fetches(files []*listedFile) [][]*listedFile {
+	own := slices.IndexFunc(files, func(f *listedFile) bool { return f.isStray })
 	if own < 0 {
 		own = len(files)
 	}
@@ -287,14 +287,14 @@ func fetches(files []*archived) [][]*archived {
 }
 
 // each calls use with those files that are wanted, one at a time.
-func (a *Archive) each(
-	ctx context.Context, step string, wanted func(*archived) bool, use func(shelf, *archived, contents) error,
+func (set *FileSet) each(
+	ctx context.Context, step string, wanted func(*listedFile) bool, use func(shelf, *listedFile, contents) error,
 ) error {
-	among := func(files []*archived) []*archived {
-		return slices.DeleteFunc(slices.Clone(files), func(f *archived) bool { return !wanted(f) })
+	among := func(files []*listedFile) []*listedFile {
+		return slices.DeleteFunc(slices.Clone(files), func(f *listedFile) bool { return !wanted(f) })
 	}
-	done, all := uint64(0), uint64(len(among(a.files())))
-	for _, p := range a.parts {
+	done, all := uint64(0), uint64(len(among(set.files())))
+	for _, p := range set.parts {
 		for _, some := range fetches(among(p.files)) {
 			var names []string
 			for _, f := range some {
@@ -311,14 +311,14 @@ func (a *Archive) each(
 				}
 				f.failure = err
 				done++
-				a.OnProgress(step, done, all)
+				set.OnProgress(step, done, all)
 			}
 		}
 	}
 	return nil
 }
 
-func (p *part) read(ctx context.Context, f *archived, use func(shelf, *archived, contents) error) error {
+func (p *part) read(ctx context.Context, f *listedFile, use func(shelf, *listedFile, contents) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -353,12 +353,12 @@ func (f interruptible) ReadAt(p []byte, offset int64) (int, error) {
 	return f.readable.ReadAt(p, offset)
 }
 
-func everyFile(*archived) bool { return true }
+func everyFile(*listedFile) bool { return true }
 
 // Repair rewrites each file for which [parquetfile.NeedsRepair] is true, and calls onFile after that.
-func (a *Archive) Repair(ctx context.Context, onFile func(name string)) error {
-	isParquet := func(f *archived) bool { return f.format() == Parquet{} }
-	return a.each(ctx, "repairing", isParquet, func(s shelf, f *archived, c contents) error {
+func (set *FileSet) Repair(ctx context.Context, onFile func(name string)) error {
+	isParquet := func(f *listedFile) bool { return f.format() == Parquet{} }
+	return set.each(ctx, "repairing", isParquet, func(s shelf, f *listedFile, c contents) error {
 		isFlawed, err := parquetfile.NeedsRepair(c.compressed)
 		if err != nil {
 			return c.unreadable(err)
@@ -366,7 +366,7 @@ func (a *Archive) Repair(ctx context.Context, onFile func(name string)) error {
 		if !isFlawed {
 			return nil
 		}
-		if !a.DryRun {
+		if !set.DryRun {
 			repair := func(out io.Writer) error { return parquetfile.Repair(out, c.compressed) }
 			if err := s.replace(ctx, f.storedAs, repair); err != nil {
 				return fmt.Errorf("%s: %w", f.name, err)

@@ -23,7 +23,7 @@
 // event up to that file's last one. A run only notices the loss if it sees such a file, in the directory
 // or in its [Bucket].
 //
-// An [Archive] changes finished files afterward, for an [Erasure] or a repair.
+// A [FileSet] changes finished files afterward, for an [Erasure] or a repair.
 //
 // A [Replay] goes the other way: it publishes the files of an export of all events to a restored log.
 package export

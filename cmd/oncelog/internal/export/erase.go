@@ -14,7 +14,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
-// Erasure removes events from the files of an [Archive], in two steps: Search only reads, so that the user
+// Erasure removes events from the files of a [FileSet], in two steps: Search only reads, so that the user
 // can confirm, and Erase then rewrites the files that have selected events.
 type Erasure struct {
 	// Search sets these fields. Found counts the selected events, and Searched all events.
@@ -24,12 +24,12 @@ type Erasure struct {
 	// Warnings has what a node would say about the query.
 	Warnings []oncelog.Warning
 
-	archive *Archive
+	set     *FileSet
 	query   oncelog.Query
 	matcher *query.Matcher
 	ids     []uint64
 	// affected has each element of Files.
-	affected map[*archived]ErasedFile
+	affected map[*listedFile]ErasedFile
 }
 
 // ErasedFile describes a file with selected events.
@@ -42,12 +42,12 @@ type ErasedFile struct {
 
 // NewErasure returns an erasure of the events that a query selects. If there are any ids, which must be
 // sorted, it only selects the events at these positions.
-func (a *Archive) NewErasure(q oncelog.Query, ids []uint64) (*Erasure, error) {
+func (set *FileSet) NewErasure(q oncelog.Query, ids []uint64) (*Erasure, error) {
 	matcher, err := query.NewMatcher(q)
 	if err != nil {
 		return nil, err
 	}
-	return &Erasure{archive: a, query: q, matcher: matcher, ids: ids, affected: make(map[*archived]ErasedFile)}, nil
+	return &Erasure{set: set, query: q, matcher: matcher, ids: ids, affected: make(map[*listedFile]ErasedFile)}, nil
 }
 
 func (e *Erasure) selects(r *oncelog.Record) bool {
@@ -62,7 +62,7 @@ func (e *Erasure) Search(ctx context.Context, onEvent func(*oncelog.Record)) err
 	if err != nil {
 		return err
 	}
-	err = e.archive.each(ctx, "searching", everyFile, func(_ shelf, f *archived, c contents) error {
+	err = e.set.each(ctx, "searching", everyFile, func(_ shelf, f *listedFile, c contents) error {
 		if f.isStray && !basePattern.MatchString(path.Base(f.name)) {
 			return checkUnrelated(c)
 		}
@@ -173,8 +173,8 @@ var errChanged = errors.New("it has changed since it was searched; check that no
 // becomes empty, because an export looks for its name. Afterwards, Found and Files only count what was erased.
 func (e *Erasure) Erase(ctx context.Context, onFile func(ErasedFile)) error {
 	e.Found, e.Files = 0, nil
-	isAffected := func(f *archived) bool { return e.affected[f].Erased > 0 }
-	return e.archive.each(ctx, "rewriting", isAffected, func(s shelf, f *archived, c contents) error {
+	isAffected := func(f *listedFile) bool { return e.affected[f].Erased > 0 }
+	return e.set.each(ctx, "rewriting", isAffected, func(s shelf, f *listedFile, c contents) error {
 		confirmed := e.affected[f]
 		err := s.replace(ctx, f.storedAs, func(out io.Writer) error { return e.rewrite(out, c, confirmed) })
 		if err != nil {

@@ -25,27 +25,27 @@ import (
 
 func noProgress(string, uint64, uint64) {}
 
-// archiveOn is OpenArchive for a disk in memory.
-func archiveOn(t *testing.T, d *fakeDisk) (*Archive, error) {
-	a := &Archive{ArchiveOptions: ArchiveOptions{OnProgress: noProgress}}
-	if err := a.addFiles(t.Context(), d); err != nil {
+// fileSetOn is OpenFileSet for a disk in memory.
+func fileSetOn(t *testing.T, d *fakeDisk) (*FileSet, error) {
+	set := &FileSet{FileSetOptions: FileSetOptions{OnProgress: noProgress}}
+	if err := set.addFiles(t.Context(), d); err != nil {
 		return nil, err
 	}
-	return a, a.tidy(t.Context())
+	return set, set.tidy(t.Context())
 }
 
-func search(t *testing.T, a *Archive, q oncelog.Query, ids ...uint64) (*Erasure, error) {
-	e, err := a.NewErasure(q, ids)
+func search(t *testing.T, set *FileSet, q oncelog.Query, ids ...uint64) (*Erasure, error) {
+	e, err := set.NewErasure(q, ids)
 	require.NoError(t, err)
 	return e, e.Search(t.Context(), func(*oncelog.Record) {})
 }
 
 func eraseOn(t *testing.T, d *fakeDisk, q oncelog.Query, ids ...uint64) error {
-	a, err := archiveOn(t, d)
+	set, err := fileSetOn(t, d)
 	if err != nil {
 		return err
 	}
-	e, err := search(t, a, q, ids...)
+	e, err := search(t, set, q, ids...)
 	if err != nil {
 		return err
 	}
@@ -160,14 +160,14 @@ func TestAnErasureDeletesInterruptedUploads(t *testing.T) {
 		})
 		require.NoError(t, d.Rename(second, replacementName(second)))
 
-		a, err := archiveOn(t, d)
+		set, err := fileSetOn(t, d)
 		require.NoError(t, err)
-		require.Equal(t, []string{"upload.parquet"}, a.Ignored)
+		require.Equal(t, []string{"upload.parquet"}, set.Ignored)
 		require.ElementsMatch(t, []string{stateName, first, second, "notes.partial", "upload.parquet"},
 			slices.Collect(maps.Keys(d.contents(t))))
 
 		require.NoError(t, d.Remove(first))
-		_, err = archiveOn(t, d.write(t, map[string]string{replacementName(first): content[:len(content)-4]}))
+		_, err = fileSetOn(t, d.write(t, map[string]string{replacementName(first): content[:len(content)-4]}))
 		require.ErrorContains(t, err, "is cut off")
 		require.NotContains(t, d.contents(t), first)
 	})
@@ -194,9 +194,9 @@ func TestAFileThatChangesAfterTheSearchIsLeftAlone(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, f Format) {
 		d := newDisk()
 		kept(t, newLog("aa"), d, topicA(f))
-		a, err := archiveOn(t, d)
+		set, err := fileSetOn(t, d)
 		require.NoError(t, err)
-		e, err := search(t, a, oncelog.Query{}, 1)
+		e, err := search(t, set, oncelog.Query{}, 1)
 		require.NoError(t, err)
 		require.NoError(t, eraseOn(t, d, oncelog.Query{}, 2))
 		before := d.contents(t)
@@ -244,21 +244,21 @@ func TestAnErasureKeepsExportsOutAndKeepsPermissions(t *testing.T) {
 	const other = 4711
 	ownerErr := os.Chown(file, other, other) // only root may do this
 
-	options := ArchiveOptions{Place: o.Dir, OnProgress: noProgress}
+	options := FileSetOptions{Place: o.Dir, OnProgress: noProgress}
 	log.publish("a")
 	log.before = func(uint64) {
-		_, err := OpenArchive(t.Context(), options)
+		_, err := OpenFileSet(t.Context(), options)
 		require.ErrorIs(t, err, ErrBusy)
 	}
 	_, err = Run(t.Context(), log, o)
 	require.NoError(t, err)
 
-	a, err := OpenArchive(t.Context(), options)
+	set, err := OpenFileSet(t.Context(), options)
 	require.NoError(t, err)
-	defer a.Close()
+	defer set.Close()
 	_, err = Run(t.Context(), log, o)
 	require.ErrorIs(t, err, ErrBusy)
-	e, err := search(t, a, oncelog.Query{}, 1)
+	e, err := search(t, set, oncelog.Query{}, 1)
 	require.NoError(t, err)
 	require.NoError(t, e.Erase(t.Context(), func(ErasedFile) {}))
 	require.EqualValues(t, 1, e.Found)

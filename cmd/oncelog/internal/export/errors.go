@@ -8,7 +8,7 @@ import (
 )
 
 var (
-	// ErrBusy means that another run, or an [Archive], has locked the directory.
+	// ErrBusy means that another run, or a [FileSet], has locked the directory.
 	ErrBusy = errors.New("another export is using the directory, or its files are being rewritten; " +
 		"wait until that has ended, or use another --dir")
 

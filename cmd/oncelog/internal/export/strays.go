@@ -43,7 +43,7 @@ type Skipped struct {
 }
 
 // addLocalStrays adds the strays at any depth of the directory that was added last.
-func (a *Archive) addLocalStrays(dir string) {
+func (set *FileSet) addLocalStrays(dir string) {
 	var names []string
 	_ = fs.WalkDir(os.DirFS(dir), top, func(name string, entry fs.DirEntry, err error) error { // This never fails.
 		full := filepath.Join(dir, name)
@@ -51,27 +51,27 @@ func (a *Archive) addLocalStrays(dir string) {
 		// Only root can read lost+found, which is at the top of most disks.
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission) && name == "lost+found":
 		case err != nil:
-			a.unlisted = append(a.unlisted, Skipped{name + "/", err.Error()})
-		case entry.IsDir() && name != top && (isSameDirectory(full, a.Dir) || isSameDirectory(full, a.Place)):
-			return fs.SkipDir // It's the archive's other part.
+			set.unlisted = append(set.unlisted, Skipped{name + "/", err.Error()})
+		case entry.IsDir() && name != top && (isSameDirectory(full, set.Dir) || isSameDirectory(full, set.Place)):
+			return fs.SkipDir // It's the file set's other part.
 		case entry.Type().IsRegular():
 			names = append(names, name)
-		// Like an export, the archive follows the links that have an export's names.
+		// Like an export, the file set follows the links that have an export's names.
 		case entry.Type() == fs.ModeSymlink && !strings.HasPrefix(name, folderPrefix) && !filePattern.MatchString(name):
-			a.Links = append(a.Links, name)
+			set.Links = append(set.Links, name)
 		}
 		return nil
 	})
-	a.parts[0].addStrays(names)
+	set.parts[0].addStrays(names)
 }
 
 // addRemoteStrays is like addLocalStrays, but rules out most unrelated files by their names.
-func (a *Archive) addRemoteStrays(ctx context.Context, s *remoteShelf) {
+func (set *FileSet) addRemoteStrays(ctx context.Context, s *remoteShelf) {
 	names, err := s.remote.AllNames(ctx)
 	if err != nil {
-		a.unlisted = append(a.unlisted, Skipped{"*/", err.Error()})
+		set.unlisted = append(set.unlisted, Skipped{"*/", err.Error()})
 	}
-	a.parts[0].addStrays(slices.DeleteFunc(names, func(name string) bool {
+	set.parts[0].addStrays(slices.DeleteFunc(names, func(name string) bool {
 		base := path.Base(name)
 		return base != stateName && !likelyPattern.MatchString(base) && !packedPattern.MatchString(base)
 	}))
@@ -90,7 +90,7 @@ func (p *part) addStrays(names []string) {
 		isKnown[name] = true
 	}
 	for _, name := range names {
-		f := &archived{finished: finished{name: name}, storedAs: name, isStray: true, owner: ownerOf(name, exists)}
+		f := &listedFile{finished: finished{name: name}, storedAs: name, isStray: true, owner: ownerOf(name, exists)}
 		base, original := path.Base(name), replacedName(name)
 		switch {
 		case isKnown[name]:
@@ -125,7 +125,7 @@ var (
 )
 
 // obstacleFor returns why the erasure must not change a file, or nil.
-func (e *Erasure) obstacleFor(f *archived) error {
+func (e *Erasure) obstacleFor(f *listedFile) error {
 	switch {
 	case f.owner != "":
 		return errOtherExport
@@ -146,8 +146,8 @@ func (e *Erasure) checkUnaffected(c contents, excerpt *query.Excerpt, obstacle e
 
 // Skipped returns what may still have selected events, although Search and Erase have succeeded.
 func (e *Erasure) Skipped() []Skipped {
-	all := slices.Clone(e.archive.unlisted)
-	for _, f := range e.archive.files() {
+	all := slices.Clone(e.set.unlisted)
+	for _, f := range e.set.files() {
 		switch {
 		case errors.Is(f.failure, errOtherExport):
 			all = append(all, Skipped{f.owner, f.failure.Error()})
@@ -159,10 +159,10 @@ func (e *Erasure) Skipped() []Skipped {
 	return slices.Compact(all)
 }
 
-// Unrelated returns the files in [Archive.Ignored] that didn't look like an export to Search.
+// Unrelated returns the files in [FileSet.Ignored] that didn't look like an export to Search.
 func (e *Erasure) Unrelated() (names []string) {
-	for _, f := range e.archive.files() {
-		if f.failure == nil && !basePattern.MatchString(path.Base(f.name)) && slices.Contains(e.archive.Ignored, f.name) {
+	for _, f := range e.set.files() {
+		if f.failure == nil && !basePattern.MatchString(path.Base(f.name)) && slices.Contains(e.set.Ignored, f.name) {
 			names = append(names, f.name)
 		}
 	}

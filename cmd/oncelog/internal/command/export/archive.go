@@ -12,20 +12,20 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
 )
 
-// archiveOptions are the flags and the first argument of the commands that rewrite exported files.
-type archiveOptions struct {
+// fileSetOptions are the flags and the first argument of the commands that rewrite exported files.
+type fileSetOptions struct {
 	place, dir, output string
 	withStrays         bool
 }
 
-func (o *archiveOptions) declare(cmd *cobra.Command) {
+func (o *fileSetOptions) declare(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&o.dir, "dir", "", "the export's `directory`, if PLACE is where --move-to moves its files")
 	cli.OutputVar(cmd.Flags(), &o.output)
 	_ = cmd.MarkFlagDirname("dir") // the flag exists
 }
 
 // cutPlace takes the place from the arguments, and returns the others.
-func (o *archiveOptions) cutPlace(args []string) ([]string, error) {
+func (o *fileSetOptions) cutPlace(args []string) ([]string, error) {
 	if len(args) == 0 || args[0] == "" {
 		return nil, cli.Usagef("name the directory or the remote that has the files, such as lake/usage or s3:bucket/usage")
 	}
@@ -34,8 +34,8 @@ func (o *archiveOptions) cutPlace(args []string) ([]string, error) {
 }
 
 // use opens the files, and calls do with them.
-func (o *archiveOptions) use(ctx context.Context, c *console.Console, dryRun bool, do func(*export.Archive) error) error {
-	archive, err := export.OpenArchive(ctx, export.ArchiveOptions{
+func (o *fileSetOptions) use(ctx context.Context, c *console.Console, dryRun bool, do func(*export.FileSet) error) error {
+	set, err := export.OpenFileSet(ctx, export.FileSetOptions{
 		Place: o.place, Dir: o.dir, DryRun: dryRun, WithStrays: o.withStrays, OnProgress: cli.ReportLongSteps(c),
 	})
 	if errors.Is(err, export.ErrBusy) {
@@ -44,18 +44,18 @@ func (o *archiveOptions) use(ctx context.Context, c *console.Console, dryRun boo
 	if err != nil {
 		return fmt.Errorf("%s: %w", o.place, err)
 	}
-	defer archive.Close()
-	if archive.MovesTo != "" && !archive.HasBucket() {
-		say(c, "warning: skipping %s, where this export has moved files; to include it, name it as the place", archive.MovesTo)
+	defer set.Close()
+	if set.MovesTo != "" && !set.HasBucket() {
+		say(c, "warning: skipping %s, where this export has moved files; to include it, name it as the place", set.MovesTo)
 	}
-	err = do(archive)
+	err = do(set)
 	if err != nil && ctx.Err() != nil {
 		return errors.New("interrupted; repeat the command to finish")
 	}
 	if err != nil {
 		return err
 	}
-	if !archive.HasState && o.dir == "" {
+	if !set.HasState && o.dir == "" {
 		say(c, "note: the export's own directory may have more files; add --dir to include them")
 	}
 	return nil

@@ -19,7 +19,7 @@ import (
 
 // eraseOptions are the flags and arguments of "export erase".
 type eraseOptions struct {
-	archiveOptions
+	fileSetOptions
 	erase.Selection
 }
 
@@ -28,7 +28,7 @@ type eraseOptions struct {
 var clusterFlags = []string{"expired", "refused", "meters", "wait", "reason", "targets", "log", cli.WholeFlag}
 
 func newEraseCommand(c *console.Console) *cobra.Command {
-	o := eraseOptions{archiveOptions: archiveOptions{withStrays: true}}
+	o := eraseOptions{fileSetOptions: fileSetOptions{withStrays: true}}
 	cmd := &cobra.Command{
 		Use:   "erase PLACE [ID...]",
 		Short: "Permanently erase events from exported files",
@@ -53,8 +53,8 @@ export may write them again.`,
 			if err := o.complete(args, cmd.Flags().Changed); err != nil {
 				return err
 			}
-			return o.use(cmd.Context(), c, o.DryRun, func(archive *export.Archive) error {
-				return o.erase(cmd.Context(), c, archive)
+			return o.use(cmd.Context(), c, o.DryRun, func(set *export.FileSet) error {
+				return o.erase(cmd.Context(), c, set)
 			})
 		},
 	}
@@ -105,8 +105,8 @@ type erasureReport struct {
 	Skipped        []export.Skipped    `json:"skipped,omitempty"`
 }
 
-func (o *eraseOptions) erase(ctx context.Context, c *console.Console, archive *export.Archive) error {
-	e, err := archive.NewErasure(o.Query, o.Positions)
+func (o *eraseOptions) erase(ctx context.Context, c *console.Console, set *export.FileSet) error {
+	e, err := set.NewErasure(o.Query, o.Positions)
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, archive *e
 		return err
 	}
 	warnOfIgnored(c, e.Unrelated())
-	for _, name := range archive.Links {
+	for _, name := range set.Links {
 		say(c, "warning: skipping %s, because it's a symbolic link", name)
 	}
 	if o.DryRun {

@@ -13,7 +13,7 @@ import (
 
 // repairOptions are the flags and arguments of "export repair".
 type repairOptions struct {
-	archiveOptions
+	fileSetOptions
 	dryRun bool
 }
 
@@ -37,8 +37,8 @@ command is interrupted, repeat it.`,
 			if _, err := o.cutPlace(args); err != nil {
 				return err
 			}
-			return o.use(cmd.Context(), c, o.dryRun, func(archive *export.Archive) error {
-				return o.repair(cmd.Context(), c, archive)
+			return o.use(cmd.Context(), c, o.dryRun, func(set *export.FileSet) error {
+				return o.repair(cmd.Context(), c, set)
 			})
 		},
 	}
@@ -47,10 +47,10 @@ command is interrupted, repeat it.`,
 	return cmd
 }
 
-func (o *repairOptions) repair(ctx context.Context, c *console.Console, archive *export.Archive) error {
-	warnOfIgnored(c, archive.Ignored)
+func (o *repairOptions) repair(ctx context.Context, c *console.Console, set *export.FileSet) error {
+	warnOfIgnored(c, set.Ignored)
 	names := []string{}
-	err := archive.Repair(ctx, func(name string) {
+	err := set.Repair(ctx, func(name string) {
 		names = append(names, name)
 		if o.output != cli.OutputJSON {
 			c.Print("%s", name)

@@ -9,8 +9,11 @@
 //   - It makes reads linearizable on any node (reads.go).
 //   - It starts an election as soon as a quorum agrees that the leader is lost (lostleader.go).
 //   - It hands over leadership, on request or if this node can't open its term (handover.go).
-//   - Its transport has flow control (transport.go), and sends distant followers many entries at a
-//     time (pipeline.go).
+//   - Its transport has flow control (transport.go).
+//   - If the round trip to a follower takes 10 ms or more, it sends entries without waiting for the
+//     previous response. For nearer followers, a few large requests are faster (pipeline.go, distance.go).
+//   - On a busy follower, it collects small committed entries for 4 ms and applies them together, because
+//     a transaction for each would take CPU time from new commits (pacer.go).
 //
 // Guarantees:
 //

@@ -1,6 +1,6 @@
-// Package ingest combines many small events into a few large entries of the Raft log. A commit
-// costs each node the same few disk writes, no matter how large the entry is, so large entries
-// store more events per second.
+// Package ingest combines many small events into a few large entries of the Raft log. Each commit
+// waits for the disk: a small one for one sync in the journal, and a large one for two in bbolt. An
+// entry's events share that cost, so large entries store more events per second.
 //
 // This package is part of the implementation. Programs should use package node, cluster or
 // httpapi/client instead.
@@ -8,7 +8,7 @@
 // Events pass through two stages. On the node that received them, a [Proposer] combines the events
 // of all requests into batches, and resends each batch until the leader has responded. On the
 // leader, a [Sequencer] combines the batches of all nodes into entries. Events that arrive while
-// others are in flight go into the next batch or entry. Only a crowded Sequencer also waits for more.
+// others are in flight go into the next batch or entry.
 //
 // Operations, which change tokens, retention and consumers, take the same path. In a Proposer, they
 // have their own queue and batches, so operations and events don't compete for space. Holds and
@@ -21,6 +21,21 @@
 //   - A command is an encoded batch, which the node's [Proposer] submits to the leader.
 //   - An entry contains one or more commands, which the leader commits together.
 //   - Pieces and batches are in flight from their first attempt until they have a result.
+//
+// These rules decide how large an entry gets, and when the Sequencer sends it:
+//   - Batches and entries are full at 512 KiB ([raftfsm.MaxCommandBytes]), because Raft is fastest with a
+//     few entries of about that size.
+//   - A piece can have up to 2 MiB, because a large request waits for one commit per piece. A piece of
+//     more than 512 KiB gets a batch and an entry of its own.
+//   - A full entry can't grow, so it's sent immediately. Up to eight entries can be in flight, which lets
+//     their commits overlap.
+//   - A smaller entry keeps growing until no other entry is in flight, as in Nagle's algorithm (RFC 896).
+//     So entries grow with the load, and a lone publisher never waits for a timer.
+//   - If the last commit carried many small events, the next entry also waits up to 2 ms for their
+//     publishers to send more. Otherwise, the publishers would split into groups that take turns, and each
+//     group would pay for a commit (gather.go).
+//   - If all followers are far away, waiting for an entry in flight would add a long round trip. Up to 16
+//     entries can then be in flight, including small ones. Package consensus measures the distance.
 //
 // Guarantees:
 //   - The positions of a request's events follow their order in the request. If only a part of a request

@@ -4,6 +4,8 @@
 // A [Journal] sits in front of the log's [Store]. It appends a small write as one record to a file of
 // fixed size, which it overwrites in a circle, and keeps the entries in memory. Within about a second, they
 // move to the store in one transaction. Large writes, the term and the vote go straight to the store.
+// A write is large if it exceeds about 120 KiB, because a second sync then costs less than writing
+// everything twice.
 //
 // Each file has a random number, its generation. The store has the generation of the file in use, or 0. The
 // journal never empties a file, but drains it: the entries move to the store, the store forgets the

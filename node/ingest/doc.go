@@ -18,8 +18,8 @@
 //   - A piece is the part of a request's events that can be in flight at a time. A request submits its
 //     next piece once the previous one is stored.
 //   - A batch is one or more pieces that a node sends together. Its session and number identify it.
-//   - A command is an encoded batch, which the node's [Proposer] submits to the leader.
-//   - An entry contains one or more commands, which the leader commits together.
+//   - A command is the encoded form of batches. A [Proposer] submits one command for each batch.
+//   - An entry of the Raft log contains one command, which the [Sequencer] joins from the submitted ones.
 //   - Pieces and batches are in flight from their first attempt until they have a result.
 //
 // These rules decide how large an entry gets, and when the Sequencer sends it:

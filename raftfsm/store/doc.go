@@ -8,6 +8,8 @@
 // [Store.Write] takes batches of records in log order, drops the duplicates and writes the rest in
 // one Pebble batch, together with the log position of the batches.
 //
+// Queries and scans are the work of the internal packages read and fieldindex, which can't write to the database.
+//
 // The package guarantees:
 //   - The disk contains the complete state after some log position. Pebble runs without a write-ahead log
 //     and flushes its memtables in order. The Raft log replays whatever wasn't flushed.

@@ -74,7 +74,12 @@ func TestLinksLeadToFilesAndHeadings(t *testing.T) {
 // or move one, leave <a id="old"></a> at its subject, or at a link to its new place.
 func TestLinksToEarlierManualsStillWork(t *testing.T) {
 	t.Parallel()
-	addresses := strings.Fields(textOf(t, "docs/testdata/anchors-0.7.0.txt"))
+	lists, err := filepath.Glob("docs/testdata/anchors-*.txt") // each has the anchors that its release added
+	require.NoError(t, err)
+	var addresses []string
+	for _, list := range lists {
+		addresses = append(addresses, strings.Fields(textOf(t, list))...)
+	}
 	require.NotEmpty(t, addresses)
 	pages := make(map[string]map[string]string)
 	for _, address := range addresses {
@@ -83,7 +88,7 @@ func TestLinksToEarlierManualsStillWork(t *testing.T) {
 			pages[page] = sectionsOf(t, page)
 		}
 		if pages[page][anchor] == "" {
-			t.Errorf("%s has lost the anchor %q, which 0.7.0 had", page, anchor)
+			t.Errorf("%s has lost the anchor %q, which an earlier release had", page, anchor)
 		}
 	}
 }

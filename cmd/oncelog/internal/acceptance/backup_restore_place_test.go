@@ -29,7 +29,7 @@ func startBackedUp(t *testing.T, dir, to string, flags ...string) *backedUp {
 	testenv.SkipShort(t)
 	n := startCommand(t, append(append(serveArgs(dir), "--backup-to", to, "--backup-every", "50ms"), flags...)...)
 	b := &backedUp{backgroundCommand: n, t: t, url: n.err.Find(t, `n1 serves (http://[0-9.:]+);`)}
-	b.awaitCopied(`\d+`)
+	b.awaitCopied(`[\d,]+`)
 	return b
 }
 

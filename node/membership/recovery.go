@@ -37,7 +37,7 @@ const (
 // before Recover is done, the file is still there, and the next start applies it again.
 //
 // Recover doesn't use raft.RecoverCluster, which could lose acknowledged events here, and leave two
-// survivors with different logs (docs/decisions.md).
+// survivors with different logs (README.md).
 func Recover(g *consensus.Group, dir string, identity *datadir.Dir) error {
 	path := filepath.Join(dir, recoveryFile)
 	c, err := readPeers(path)

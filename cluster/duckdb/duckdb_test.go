@@ -37,7 +37,7 @@ var amounts = []string{
 func TestTheViewAgreesWithAggregate(t *testing.T) {
 	manual, err := os.ReadFile("../../docs/export.md")
 	check(t, err)
-	view := string(regexp.MustCompile("(?s)```sql\n(.*?)```").FindSubmatch(manual)[1])
+	view := exampleView(t)
 	tinyType := string(regexp.MustCompile("use `(DECIMAL.*?)`").FindSubmatch(manual)[1])
 	oncelog := startNode(t, build(t))
 	t.Chdir(t.TempDir())

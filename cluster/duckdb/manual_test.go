@@ -22,6 +22,14 @@ func fromManual(t testing.TB, pattern string) string {
 	return strings.ReplaceAll(string(regexp.MustCompile(pattern).FindSubmatch(manual)[1]), "s3:bucket", "./bucket")
 }
 
+// exampleView returns the manual's view on an export of JSON lines.
+func exampleView(t testing.TB) string {
+	t.Helper()
+	view, err := os.ReadFile("../../docs/examples/usage.sql")
+	check(t, err)
+	return string(view)
+}
+
 func TestTheManualErasesACustomerFromTheFiles(t *testing.T) {
 	if _, err := exec.LookPath("rclone"); err != nil && os.Getenv("CI") == "" {
 		t.Skip("no rclone here, which this test needs: apt-get install rclone")
@@ -29,7 +37,7 @@ func TestTheManualErasesACustomerFromTheFiles(t *testing.T) {
 	export := strings.Fields(fromManual(t, `(?m)^oncelog (export .*parquet.*)`) + " --column n:integer --column b:boolean")
 	zone, total, _ := strings.Cut(fromManual(t, `(?m)^duckdb -c "(.*)"`), ";")
 	erase := strings.Fields(fromManual(t, `(?m)^oncelog (export erase .*)`) + " --yes")
-	view := fromManual(t, "(?s)```sql\n(.*?)```")
+	view := exampleView(t)
 	earlier, err := filepath.Abs("../../cmd/oncelog/internal/acceptance/testdata/exports")
 	check(t, err)
 	program := build(t)
@@ -100,7 +108,7 @@ func requireEnginesAgree(t *testing.T, dir string, rows int) {
 // A million events are added up by customer in three ways, in turns. Each time includes starting DuckDB or
 // the command.
 func BenchmarkTotalByCustomer(b *testing.B) {
-	view := fromManual(b, "(?s)```sql\n(.*?)```")
+	view := exampleView(b)
 	oncelog := startNode(b, build(b))
 	b.Chdir(b.TempDir())
 	r := rand.New(rand.NewPCG(1, 1))

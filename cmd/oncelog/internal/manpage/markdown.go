@@ -19,7 +19,7 @@ const (
 // Markdown returns the sections of a reference: a list of root's commands by group, the flags that
 // many of them share, and each command with its usage and its flags. It leaves out the longer help.
 func Markdown(root *cobra.Command) string {
-	r := reference{uses: make(map[flagHelp]int), tables: make(map[string]string)}
+	r := reference{uses: make(map[flagHelp]int)}
 	var commands []*cobra.Command
 	for _, group := range append(slices.Clone(root.Groups()), &cobra.Group{Title: "Other commands:"}) {
 		var links []string
@@ -68,8 +68,14 @@ type reference struct {
 	strings.Builder
 	// uses counts the commands that have each flag.
 	uses map[flagHelp]int
-	// tables maps each table of flags to a link to the section that has it.
-	tables map[string]string
+	// tables has the tables of flags so far.
+	tables []flagTable
+}
+
+// flagTable is the table of a command's own flags.
+type flagTable struct {
+	cmd   *cobra.Command
+	flags []flagHelp
 }
 
 func (r *reference) printf(format string, args ...any) { fmt.Fprintf(&r.Builder, format, args...) }
@@ -107,19 +113,38 @@ func (r *reference) command(cmd *cobra.Command) {
 	if usage := strings.TrimSuffix(cmd.UseLine(), " [flags]"); usage != cmd.CommandPath() {
 		r.printf("\nUsage: `%s`\n", usage)
 	}
-	rows := table(own)
-	if first := r.tables[rows]; first != "" && len(own) >= longTable {
-		r.printf("\nIt takes the flags of %s.\n", first)
-	} else if len(own) > 0 {
-		r.tables[rows] = link(cmd.CommandPath(), cmd)
-		for i, f := range own { // another command may have all of these flags but one
-			r.tables[table(slices.Concat(own[:i], own[i+1:]))] = fmt.Sprintf("%s, except `%s`", r.tables[rows], f.names)
-		}
-		r.printf("\n%s", rows)
-	}
+	r.ownFlags(flagTable{cmd, own})
 	if len(common) > 0 {
 		r.printf("\n[Common flags](#common-flags): %s\n", strings.Join(common, ", "))
 	}
+}
+
+// ownFlags adds a table, or a link to an earlier table that has all of its flags.
+func (r *reference) ownFlags(own flagTable) {
+	if len(own.flags) == 0 {
+		return
+	}
+	i := slices.IndexFunc(r.tables, func(earlier flagTable) bool { return own.namesMissingFrom(earlier) == nil })
+	if i < 0 || len(own.flags) < longTable {
+		r.tables = append(r.tables, own)
+		r.printf("\n%s", table(own.flags))
+		return
+	}
+	earlier := r.tables[i]
+	r.printf("\nIt takes the flags of %s", link(earlier.cmd.CommandPath(), earlier.cmd))
+	if others := earlier.namesMissingFrom(own); others != nil {
+		r.printf(", except %s", strings.Join(others, " and "))
+	}
+	r.printf(".\n")
+}
+
+func (t flagTable) namesMissingFrom(other flagTable) (names []string) {
+	for _, f := range t.flags {
+		if !slices.Contains(other.flags, f) {
+			names = append(names, "`"+f.names+"`")
+		}
+	}
+	return names
 }
 
 func table(flags []flagHelp) string {

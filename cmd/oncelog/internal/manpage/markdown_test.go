@@ -84,4 +84,8 @@ func TestTheReferenceDoesNotRepeatALongTable(t *testing.T) {
 	require.Contains(t, run, "--flag0")
 	require.NotContains(t, try, "--flag0")
 	require.Contains(t, try, "It takes the flags of [tool run](#tool-run).")
+
+	root.Commands()[0].Flags().Bool("more", false, "")
+	root.Commands()[0].Flags().Bool("most", false, "")
+	require.Contains(t, Markdown(root), "(#tool-run), except `--more` and `--most`.")
 }

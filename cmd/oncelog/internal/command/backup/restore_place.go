@@ -35,7 +35,7 @@ func (o *restoreOptions) declare(flags *pflag.FlagSet) {
 	flags.StringVar(&o.until, "until", "",
 		"leave out the changes after this `time`, such as 2026-12-17T14:02:00Z, or 15m for 15 minutes ago; the default zone is UTC")
 	flags.Uint64Var(&o.UntilEntry, "until-entry", 0, "leave out the changes after this `entry` of the Raft log")
-	flags.StringVar(&o.Folder, "log", "", "restore this `folder`, if the place has several histories")
+	flags.StringVar(&o.Folder, "log", "", "restore this `folder`, if the place has several branches")
 	flags.StringVar(&o.ClusterName, "cluster-name", "",
 		"name of the new cluster; if the place has backups with this name, those are restored (default the old name)")
 	settings.RoleVar(flags, &o.s3)

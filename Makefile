@@ -145,8 +145,8 @@ model: ## the state machine against a model of it, CASES random logs (1000)
 	$(GO_TEST) -run TestReplicasAgreeWithTheModelAndEachOther ./raftfsm -rapid.checks=$(CASES)
 
 .PHONY: fixture
-fixture: ## a data directory of the new format FORMAT for the tests of later versions; it never overwrites one
-	$(if $(FORMAT),,$(error name the new format, as in "make fixture FORMAT=9"))
+fixture: ## a data directory for the tests of later versions, with the next free number in FORMAT
+	$(if $(FORMAT),,$(error name the next free number in node/testdata, as in "make fixture FORMAT=11"))
 	ONCELOG_FIXTURE=format-$(FORMAT) go test ./node -run '^TestWriteFixture$$' -count=1
 
 .PHONY: chaos

@@ -14,13 +14,17 @@ import (
 // Pace calls step when a scan may use a core, and returns its error. If ctx ends before that, it returns the cause.
 type Pace = view.Pace
 
-// The types of a total's scan. Package read documents them.
-type (
-	ParallelScan = read.ParallelScan
-	ScanWorker   = read.ScanWorker
-	Fold         = read.Fold
-	ColumnFold   = read.ColumnFold
-)
+// ParallelScan divides the events that a query selects among workers, which together see one state of the store.
+type ParallelScan = read.ParallelScan
+
+// ScanWorker reads parts of a [ParallelScan] until none is left. Each goroutine needs its own.
+type ScanWorker = read.ScanWorker
+
+// Fold receives the events of a [ScanWorker].
+type Fold = read.Fold
+
+// ColumnFold is a [Fold] that also accepts columns.
+type ColumnFold = read.ColumnFold
 
 // Coverage reports how far the index's files have come.
 type Coverage = fieldindex.Coverage

@@ -71,7 +71,7 @@ func (g *generation) timesRemovedFrom(id uint32, t *layout.Topic) (layout.Span, 
 }
 
 // timesBefore estimates the timestamps of the events up to a position, without reading them: an event
-// rarely happens after it was received. It returns always if it can't read the event at that position.
+// rarely happens after it was received. It returns [layout.Always] if it can't read the event at that position.
 func (g *generation) timesBefore(id uint64) layout.Span {
 	times := layout.Always
 	if id > 0 {

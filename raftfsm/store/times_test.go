@@ -167,7 +167,11 @@ func TestLongSearchWhileBlocksAreRewritten(t *testing.T) {
 	} {
 		s := roundTrip(t, s)
 		q := oncelog.Query{Order: oncelog.ByTime}
-		log, _, err := read.NewLog(interrupted{readOnly{s}, sync.OnceFunc(func() { change(s) })}, fieldindex.Config{})
+		midway := sync.OnceFunc(func() {
+			require.Greater(t, s.gen.blocks.Visits(), int64(read.SearchBlocks), "the search has begun")
+			change(s)
+		})
+		log, _, err := read.NewLog(interrupted{readOnly{s}, midway}, fieldindex.Config{})
 		require.NoError(t, err)
 		var got []uint64
 		for r, err := range log.PacedEvents(t.Context(), q, view.Unpaced) {

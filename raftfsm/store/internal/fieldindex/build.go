@@ -25,8 +25,8 @@ const (
 	// The newest file is rewritten once there is a new event for every indexGrowth that it has. So a trickle
 	// of events causes few writes, and fewer than 4,096 are left to be scanned.
 	indexGrowth = 64
-	// Columns take much longer to rewrite than an index. So while events keep arriving, that rule only applies in one
-	// of BusyRounds. In the others, the file must double, or grow by one of busyParts of its range.
+	// BusyRounds is how many rounds apart that rule applies to columns while events keep arriving, because they take
+	// much longer to rewrite. In the other rounds, the file must double, or grow by one of busyParts of its range.
 	BusyRounds = 10
 	busyParts  = 8
 	// roundFiles is how many files are built before the newest events have their turn again.

@@ -179,6 +179,10 @@ func keptOf(state *view.State, topics []uint32) (first, last uint64) {
 
 // match reports whether the query selects an event.
 func (p *plan) match(id uint64, r layout.Record) bool {
+	// A list doesn't count erased events, so it can start with the names, which rule out the most for the least work.
+	if len(r) == 0 || !p.hasNames(r) {
+		return false
+	}
 	// A selected record can be blank if the horizon is out of date.
 	if p.judge(id, r, &p.horizon.Erased) != selected || r.IsBlank() {
 		return false

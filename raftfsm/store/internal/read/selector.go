@@ -57,7 +57,7 @@ func (s *selector) judge(id uint64, r layout.Record, erased *view.ErasedSet) ver
 	// this node has purged the event yet.
 	case erased.Has(id):
 		return selectedButErased
-	case s.EventID != "" && string(r.EventID()) != s.EventID, s.Source != "" && !s.isSource(r.Source()):
+	case !s.hasNames(r):
 		return skipped
 	}
 	return selected
@@ -67,6 +67,11 @@ func (s *selector) judge(id uint64, r layout.Record, erased *view.ErasedSet) ver
 // works for a record that a purge has overwritten.
 func (s *selector) isInScope(id uint64, r layout.Record) bool {
 	return s.times.Has(r.Instant()) && (s.skipsNoTopicFrom(id) || id > s.lastSkipped(r.Topic()))
+}
+
+// hasNames reports whether the query selects a record's event_id and source.
+func (s *selector) hasNames(r layout.Record) bool {
+	return (s.EventID == "" || string(r.EventID()) == s.EventID) && (s.Source == "" || s.isSource(r.Source()))
 }
 
 func (s *selector) isSource(name []byte) bool { return string(name) == s.Source }
@@ -93,7 +98,7 @@ func (s *selector) lookUp(topic []byte) uint64 {
 		if !s.selectsTopic(topic) {
 			return math.MaxUint64
 		}
-		if s.horizon.Last == 0 {
+		if s.horizon.Last <= s.After { // the query's range has no removed events
 			return 0
 		}
 	}
@@ -107,10 +112,10 @@ func (s *selector) lookUp(topic []byte) uint64 {
 	if s.skipThrough == nil {
 		s.skipThrough = make(map[string]uint64)
 	}
-	if len(s.skipThrough) == ManyTopics {
-		clear(s.skipThrough)
+	// If even more topics take turns, replacing entries would cost more than it saves.
+	if len(s.skipThrough) < ManyTopics {
+		s.skipThrough[string(topic)] = through
 	}
-	s.skipThrough[string(topic)] = through
 	return through
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// function is an [oncelog.FunctionKind] that is quick to compare.
+// function is an [oncelog.FunctionKind] that is quick to compare. isNumeric and isPercentile rely on the order.
 type function uint8
 
 const (

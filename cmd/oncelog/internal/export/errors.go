@@ -96,7 +96,8 @@ func (e *removedError) Error() string {
 			"If this is a new export, run once with --accept-gap to start with the events that are left"
 	}
 	return removed + " that weren't exported; to continue with the events that are left, run once with " +
-		"--accept-gap. To prevent gaps, export more often or keep events longer"
+		"--accept-gap. To prevent gaps, export more often or keep events longer.\n" +
+		"If you have moved these events' files away to rewind the export, put them back, and use --resume instead"
 }
 
 func (*removedError) Unwrap() error { return oncelog.ErrTrimmed }

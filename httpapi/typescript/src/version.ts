@@ -1,1 +1,1 @@
-export const version: string = "0.8.0";
+export const version: string = "0.9.0";

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
@@ -289,6 +290,7 @@ func TestRunsNeedNoFilesOfTheIndex(t *testing.T) {
 }
 
 func TestCrashAtEachStepOfWritingRuns(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c, fs := newCrasher()
 	s := openStore(t, fs)

@@ -191,6 +191,7 @@ func TestAShortageIsReportedForAWhile(t *testing.T) {
 }
 
 func TestTooLittleMemoryForRowsIsReported(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	customers := make([]string, 2*shortageWindow)
 	for i := range customers {

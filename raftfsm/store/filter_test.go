@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 // arrivals lists how the timestamps, in seconds, can depend on the ids.
@@ -80,6 +81,7 @@ func readLate(t *testing.T, s *Store, q oncelog.Query) (found []uint64, pages in
 }
 
 func TestFilteredReads(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for name, arrival := range arrivals {
 		t.Run(name, func(t *testing.T) {

@@ -191,7 +191,7 @@ func TestTheIndexSkipsOtherCustomers(t *testing.T) {
 
 // The model's logs are too short for several parts, for frequent values, and for a walk through another index.
 func TestTheIndexNextToOtherIndexes(t *testing.T) {
-	testenv.SkipShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const events = 2*read.PartEvents + 1000
 	plain, s := openIndexed(t, vfs.NewMem(), 0), openIndexed(t, vfs.NewMem(), 10_003, "customer", "plan")

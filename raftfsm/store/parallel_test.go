@@ -72,7 +72,7 @@ func trim(t anyT, s *Store, topic string, keep Keep) Trim {
 }
 
 func TestParallelScanSeesWhatEventsReturns(t *testing.T) {
-	testenv.SkipShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, name := range []string{"sorted", "random"} {
 		t.Run(name, func(t *testing.T) {

@@ -86,7 +86,7 @@ func totalIDs(t testing.TB, s *Store, q oncelog.Query) []uint64 {
 
 // The subtests share the store's count of visits, so they don't run in parallel.
 func TestTheCostOfReadsDoesNotGrowWithTheLog(t *testing.T) {
-	testenv.SkipShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const events = 48_000
 	s, err := Open(testDir, Options{FS: vfs.NewMem()})

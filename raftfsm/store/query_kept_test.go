@@ -14,7 +14,7 @@ import (
 
 // The subtests share the store's count of visits, so they don't run in parallel.
 func TestATopicThatStaysMakesNoReadWalkTheRemovedEvents(t *testing.T) {
-	testenv.SkipShort(t)
+	testenv.Slow(t)
 	t.Parallel()
 	const events, recent = 20_000, 100
 	s := openStore(t, vfs.NewMem())

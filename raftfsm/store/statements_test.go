@@ -195,6 +195,7 @@ func TestAccountsDontDependOnTransactions(t *testing.T) {
 
 // The counts have the hash of all keys and values. Don't update them: make a change a new kind of command.
 func TestTheFormatOfAccountsNeverChanges(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := storeAfter(t, []Step{creatingAccounts(t, 1)})
 	playTogether(t, s, drawBookings(0, longStory), 500)

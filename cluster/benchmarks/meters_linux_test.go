@@ -29,7 +29,6 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/nodetest"
-	"github.com/oncelog/oncelog/cluster/internal/releases"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/cmd/oncelog/import/postgrestest"
 	"github.com/oncelog/oncelog/httpapi/client"
@@ -101,7 +100,7 @@ func BenchmarkMeterUnused(b *testing.B) {
 	} {
 		b.Run(name, func(b *testing.B) {
 			now := newWorkload(b, startSubject(b, nodetest.Program(b), 3))
-			earlier := newWorkload(b, startSubject(b, releases.Last.Build(b), 3))
+			earlier := newWorkload(b, startSubject(b, earlierProgram(b), 3))
 			inTurns(b, now, earlier)
 			reportRatio(b, "now", now, "earlier", earlier)
 		})

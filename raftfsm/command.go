@@ -125,7 +125,7 @@ type Batch struct {
 	Operations []Operation
 }
 
-// Command is a decoded log entry.
+// Command is the decoded content of an entry in the Raft log.
 type Command struct {
 	Kind        Kind
 	ProcessedAt int64

@@ -47,6 +47,9 @@ func (*fieldSearch) AddErased(*eval.Event) {}
 // IsDone implements [Visitor].
 func (f *fieldSearch) IsDone() bool { return len(f.absent) == 0 }
 
+// BypassesCache implements [Visitor]. While a field is absent, each round searches a few new events.
+func (*fieldSearch) BypassesCache() bool { return false }
+
 // update searches the events that are new since its last call.
 func (f *fieldSearch) update(ctx context.Context, ix *Indexer, pace view.Pace) error {
 	last := ix.store.LastID()

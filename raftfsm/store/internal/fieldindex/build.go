@@ -174,6 +174,9 @@ func (b *builder) AddErased(e *eval.Event) {
 // IsDone implements [Visitor].
 func (*builder) IsDone() bool { return false }
 
+// BypassesCache implements [Visitor]. A builder reads each block once, so its blocks don't belong in the cache.
+func (*builder) BypassesCache() bool { return true }
+
 func (b *builder) addTime(at layout.Instant) {
 	b.Least = min(b.Least, at)
 	b.Greatest = max(b.Greatest, at)

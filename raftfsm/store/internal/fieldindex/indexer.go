@@ -41,6 +41,9 @@ type Visitor interface {
 	AddErased(e *eval.Event)
 	// IsDone ends the scan after the current step.
 	IsDone() bool
+	// BypassesCache reports whether even a short scan should keep its blocks out of Pebble's cache. For that, the
+	// scan must list all of Pebble's tables, which takes longer as the store grows.
+	BypassesCache() bool
 }
 
 // Indexer keeps a store's index up to date. The store opens a new [Index] whenever a snapshot replaces its events.

@@ -53,9 +53,10 @@ func (l *Log) scanForIndex(ctx context.Context, pace view.Pace, ids layout.IDRan
 	if err != nil {
 		return err
 	}
-	// Even if it's short, this scan isn't repeated, so its blocks don't belong in the cache.
-	if err := scan.bypassCache(ids.First, ids.Last); err != nil {
-		return err
+	if v.BypassesCache() {
+		if err := scan.bypassCache(ids.First, ids.Last); err != nil {
+			return err
+		}
 	}
 	fold := &indexFold{visitor: v}
 	fold.worker = scan.NewWorker(fold)

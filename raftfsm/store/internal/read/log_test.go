@@ -46,3 +46,16 @@ func newReader(t *testing.T, l *Log) *view.Reader {
 	t.Cleanup(l.store.Return)
 	return &view.Reader{DB: db}
 }
+
+// A misspelled field is searched for in every round, and listing the tables takes longer as the store grows.
+func TestTheSearchForAbsentFieldsListsNoTables(t *testing.T) {
+	t.Parallel()
+	s, l := openLog(t, "misspelled")
+	s.AddBlock(event("call", "1", `{"customer":7}`))
+	require.NoError(t, l.indexer.SearchAbsent(t.Context(), view.Unpaced))
+	require.Equal(t, []string{"misspelled"}, l.indexer.AbsentAmong([]string{"misspelled"}))
+	require.Zero(t, s.TableLists)
+
+	require.NoError(t, l.indexer.Live().Update(t.Context(), view.Unpaced))
+	require.Positive(t, s.TableLists, "building the index bypasses the cache")
+}

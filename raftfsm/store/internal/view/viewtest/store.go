@@ -20,11 +20,24 @@ type Store struct {
 	view.Store
 	// Pebble lets a test replace blocks and entries, as retention does.
 	Pebble *pebble.DB
+	// TableLists counts how often a reader has listed Pebble's tables, and TopicLookups how often it has called TopicID.
+	TableLists, TopicLookups int
 
 	t        testing.TB
 	db       *view.DB
 	state    view.State
 	rewrites *view.Rewrites
+}
+
+// counting is the database of a [Store].
+type counting struct {
+	view.Pebble
+	store *Store
+}
+
+func (c counting) SSTables(options ...pebble.SSTablesOption) ([][]pebble.SSTableInfo, error) {
+	c.store.TableLists++
+	return c.Pebble.SSTables(options...)
 }
 
 // New returns an empty store that is closed when the test ends.
@@ -35,7 +48,7 @@ func New(t testing.TB) *Store {
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
 	s := &Store{Pebble: db, t: t, rewrites: view.NewRewrites()}
 	s.state = view.State{TopicIDs: make(map[string]uint32), Horizon: view.NewHorizon(nil, 0, view.ErasedSet{})}
-	s.db, _ = view.NewDB(db, files, "", s.state.Horizon)
+	s.db, _ = view.NewDB(counting{db, s}, files, "", s.state.Horizon)
 	return s
 }
 
@@ -111,7 +124,10 @@ func (s *Store) LastID() uint64 { return s.state.LastID }
 func (s *Store) Horizon() *view.Horizon { return s.state.Horizon }
 
 // TopicID implements [view.Store].
-func (s *Store) TopicID(name []byte) uint32 { return s.state.TopicIDs[string(name)] }
+func (s *Store) TopicID(name []byte) uint32 {
+	s.TopicLookups++
+	return s.state.TopicIDs[string(name)]
+}
 
 // ChainAfter implements [view.Store].
 func (*Store) ChainAfter(uint64) (layout.Chain, error) { return layout.Chain{}, nil }

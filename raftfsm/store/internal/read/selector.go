@@ -9,8 +9,12 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
-// fewTopics is how many names and patterns are faster to compare than to look up in a map.
-const fewTopics = 8
+const (
+	// fewTopics is how many names and patterns are faster to compare than to look up in a map.
+	fewTopics = 8
+	// missesPerCache is after how many misses a selector starts over with an empty cache of topics.
+	missesPerCache = 16 * ManyTopics
+)
 
 // selector decides which events a query selects by time, topic, retention, erasure and names. Lists, scans of blocks
 // and scans of columns all ask it, so they can't disagree. The query's range of ids and its conditions are left to
@@ -29,6 +33,8 @@ type selector struct {
 	skipThrough map[string]uint64
 	topic       []byte
 	through     uint64
+	// misses counts the topics that skipThrough has lacked since it was empty.
+	misses int
 }
 
 // clone returns a selector for another goroutine.
@@ -109,14 +115,21 @@ func (s *selector) lookUp(topic []byte) uint64 {
 	if s.selectsTopic(topic) {
 		through = s.horizon.LastRemoved(s.store.TopicID(topic))
 	}
-	if s.skipThrough == nil {
+	s.remember(topic, through)
+	return through
+}
+
+// remember adds a topic to the cache, unless that is full. If even more topics take turns, replacing entries would cost
+// more than it saves. But a long log may move on to other topics, so the cache is emptied now and then.
+func (s *selector) remember(topic []byte, through uint64) {
+	if s.skipThrough == nil || s.misses == missesPerCache {
 		s.skipThrough = make(map[string]uint64)
+		s.misses = 0
 	}
-	// If even more topics take turns, replacing entries would cost more than it saves.
+	s.misses++
 	if len(s.skipThrough) < ManyTopics {
 		s.skipThrough[string(topic)] = through
 	}
-	return through
 }
 
 func (s *selector) selectsTopic(name []byte) bool {

@@ -171,13 +171,19 @@ func TestLongSearchWhileBlocksAreRewritten(t *testing.T) {
 			require.Greater(t, s.gen.blocks.Visits(), int64(read.SearchBlocks), "the search has begun")
 			change(s)
 		})
-		log, _, err := read.NewLog(interrupted{readOnly{s}, midway}, fieldindex.Config{})
+		hadTurn := false
+		afterStep := func() {
+			midway()
+			hadTurn = hadTurn || s.rewrites.TurnsTaken() > 0
+		}
+		log, _, err := read.NewLog(interrupted{readOnly{s}, afterStep}, fieldindex.Config{})
 		require.NoError(t, err)
 		var got []uint64
 		for r, err := range log.PacedEvents(t.Context(), q, view.Unpaced) {
 			require.NoError(t, err)
 			got = append(got, r.ID)
 		}
+		require.True(t, hadTurn, "only a search that its first step hasn't finished takes a turn")
 		require.Equal(t, ids(collect(t, s, q)), got, name)
 		require.Len(t, got, 2*blocks-1)
 	}

@@ -93,6 +93,7 @@ func (e *removedError) Error() string {
 	if e.isNew {
 		return removed + ", and the directory has no record of an earlier run.\n" +
 			"If you have exported before, " + howToResume + ".\n" +
+			"If you have moved these events' files away to rewind the export, put them back first.\n" +
 			"If this is a new export, run once with --accept-gap to start with the events that are left"
 	}
 	return removed + " that weren't exported; to continue with the events that are left, run once with " +

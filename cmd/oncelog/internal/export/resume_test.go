@@ -129,7 +129,9 @@ func TestAcceptingAGapThatKeepsGrowing(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, f Format) {
 		log, d, o := newLog("aaaaaaaa"), newDisk(), topicA(f)
 		log.removed["a"] = 1
-		require.ErrorContains(t, refused(t, log, d, o), "If you have exported before")
+		err := refused(t, log, d, o)
+		require.ErrorContains(t, err, "If you have exported before")
+		require.ErrorContains(t, err, "to rewind the export, put them back", "a rewind can leave no file")
 
 		var gaps [][2]uint64
 		o.AcceptGap, o.OnGap = true, func(gap *oncelog.TrimmedError) { gaps = append(gaps, [2]uint64{gap.From, gap.First}) }

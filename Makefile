@@ -78,13 +78,13 @@ WITH_PROGRAM = dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && export PROGRAM_
 FAST_TMPDIR = $(or $(shell findmnt -nbo AVAIL,OPTIONS /dev/shm 2>/dev/null | tail -1 | \
 	awk '$$1 > 4e9 && /rw/ && !/noexec/ {print "/dev/shm"}'),/tmp)
 
-# Linking takes longer than the quick tests themselves, so this leaves out the packages that exist to start nodes.
-# The slowest packages come first.
+# Linking takes longer than the quick tests themselves, so this leaves out the program's packages, and those that
+# exist to start nodes. The slowest packages come first.
 .PHONY: test-short
 test-short: export TMPDIR ?= $(FAST_TMPDIR)
 test-short: ## the quick tests of the parts: those that start no nodes and compute little
 	@$(GO_TEST) -short -p 4 ./httpapi/client ./raftfsm/store ./httpapi \
-		$$(go list ./... | grep -Ev '/oncelog/(cluster|docs)(/|$$)|/(node|acceptance)$$')
+		$$(go list ./... | grep -Ev '/oncelog/(cluster|cmd|docs)(/|$$)|/node$$')
 
 # Tests of nodes mostly wait, so more packages run at once than there are cores, the slowest first.
 # Their syncs cost less in memory. "make race-all" and "make test-long" use the usual temporary directory.

@@ -3,6 +3,7 @@ package aggregate
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -49,12 +50,15 @@ func TestQueriesThatReadMuchTakeTurns(t *testing.T) {
 	}
 
 	t.Run("the search for warnings", func(t *testing.T) {
-		steps = 0
-		require.Len(t, r.Review(t.Context(), oncelog.Aggregation{By: []string{"absent"}}, nil), 1)
-		require.Positive(t, steps)
-		steps = 0
-		require.Len(t, r.Review(t.Context(), oncelog.Aggregation{Query: oncelog.Query{Source: "other"}}, nil), 1)
-		require.Positive(t, steps)
+		// The search gives up after a second. On a virtual clock, even a busy machine is fast enough.
+		synctest.Test(t, func(t *testing.T) {
+			steps = 0
+			require.Len(t, r.Review(t.Context(), oncelog.Aggregation{By: []string{"absent"}}, nil), 1)
+			require.Positive(t, steps)
+			steps = 0
+			require.Len(t, r.Review(t.Context(), oncelog.Aggregation{Query: oncelog.Query{Source: "other"}}, nil), 1)
+			require.Positive(t, steps)
+		})
 	})
 	t.Run("a search for warnings that gets no turn claims nothing", func(t *testing.T) {
 		r.cores.turns <- struct{}{}

@@ -131,7 +131,8 @@ func TestARestoreAsksAfterAnUnfence(t *testing.T) {
 func TestAnElectionOrAnOutageInTheOldClusterCallsNoRestoreOff(t *testing.T) {
 	t.Parallel()
 	to := place.Directory(t.TempDir())
-	leader, others := leaderOf(t, startCluster(t, backingUp(to)))
+	nodes := startCluster(t, backingUp(to))
+	leader, _ := leaderOf(t, nodes)
 	before := awaitCopied(t, leader.Node)
 	publishNew(t, leader.Node, "a mistake")
 	awaitCopied(t, leader.Node)
@@ -149,7 +150,7 @@ func TestAnElectionOrAnOutageInTheOldClusterCallsNoRestoreOff(t *testing.T) {
 		require.Zero(t, r.Position)
 		require.Contains(t, fmt.Sprint(r.Warnings), "has kept running")
 	}
-	first := leader
+	first, others := leaderOf(t, nodes) // a busy machine may have had an election since the start
 	require.NoError(t, first.Close())
 	leader, others = leaderOf(t, others)
 	requireUndone()

@@ -50,7 +50,7 @@ func TestQueriesThatReadMuchTakeTurns(t *testing.T) {
 	}
 
 	t.Run("the search for warnings", func(t *testing.T) {
-		// The search gives up after a second. On a virtual clock, even a busy machine is fast enough.
+		// The search ends after a second. On a virtual clock, even a busy machine is fast enough.
 		synctest.Test(t, func(t *testing.T) {
 			steps = 0
 			require.Len(t, r.Review(t.Context(), oncelog.Aggregation{By: []string{"absent"}}, nil), 1)

@@ -38,6 +38,17 @@ func TestANodeWhoseDirectoryIsGoneStops(t *testing.T) {
 	}
 }
 
+func TestAMissingFileDoesNotHideThatTheDirectoryIsGone(t *testing.T) {
+	t.Parallel()
+	c := testNode(t, "alone")
+	n, err := New(c)
+	require.NoError(t, err)
+	awaitRecorded(t, n)
+	require.NoError(t, removeUsedDirectory(c.DataDir))
+	n.renewSession() // it can't write the identity file
+	require.ErrorIs(t, n.Close(), ErrForeignDirectory)
+}
+
 // removeUsedDirectory starts again if the node creates a file, such as its journal, during the removal.
 func removeUsedDirectory(dir string) error {
 	for {

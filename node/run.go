@@ -1,9 +1,11 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"time"
 
@@ -161,6 +163,10 @@ func (n *Node) stopRemoved() {
 // heartbeats would keep the other nodes from electing a new one. Then it tells them why it is
 // stopping. For half of failTimeout, the new leader can still store this node's events in progress.
 func (n *Node) abandon(reason error) error {
+	// If the whole directory is gone, any part may fail first, and its error only names one file.
+	if errors.Is(reason, fs.ErrNotExist) {
+		reason = cmp.Or(n.dir.CheckPresent(), reason)
+	}
 	n.config.Logger.Error("the node must stop", "reason", reason)
 	time.AfterFunc(failTimeout/2, n.proposer.Abort)
 	closed := make(chan error, 1)

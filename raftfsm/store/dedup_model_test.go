@@ -13,6 +13,7 @@ import (
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
 	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
 
 // keyWorld is a store with tiny sizes, and a map of what it must know. The store itself also compares each
@@ -137,4 +138,25 @@ func (w *keyWorld) purge() {
 	index := erase(w.t, w.store, true, w.store.LastID())
 	w.publish()
 	awaitPurged(w.t, w.store, index)
+}
+
+// The other tests rely on this comparison.
+func TestTheComparisonWithPebbleNoticesWrongVerdicts(t *testing.T) {
+	t.Parallel()
+	s := openStore(t, vfs.NewMem())
+	publish(t, s, event("a", "stored", `{}`))
+	stored := dedup.Entry{Key: dedup.NewKey(s.topicIDs["a"], []byte("stored"))}
+	absent := dedup.Entry{Key: dedup.NewKey(s.topicIDs["a"], []byte("absent"))}
+	compare := func(entries ...*dedup.Entry) func() {
+		return func() { require.NoError(t, compareWithPebble(s.gen.db, entries)) }
+	}
+	require.Panics(t, compare(&absent, &stored), "a stored key is taken for new")
+
+	var err error
+	stored.Value, err = getStored(s.gen.db, stored.Key)
+	require.NoError(t, err)
+	require.NotPanics(t, compare(&absent, &stored, &absent))
+
+	absent.Value = stored.Value
+	require.Panics(t, compare(&stored, &absent), "a new key is taken for stored")
 }

@@ -96,14 +96,33 @@ func getStored(db pebble.Reader, k dedup.Key) (dedup.Value, error) {
 // compareWithPebble panics if a lookup has had another result than Pebble's own. An error won't do, because
 // tests with faults expect errors.
 func compareWithPebble(db pebble.Reader, entries []*dedup.Entry) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	// A Get for each key would open the tables again, and with the race detector, Pebble records a stack trace each time.
+	it, err := db.NewIter(&pebble.IterOptions{UseL6Filters: true})
+	if err != nil {
+		return view.ReadError(err)
+	}
+	defer func() { _ = it.Close() }() // valueIf reports its errors
 	for _, v := range entries {
-		want, err := getStored(db, v.Key)
+		key := v.Key.Encode()
+		want, err := seekStored(it, key[:])
 		if err != nil {
 			return err
 		}
 		if v.Value != want {
-			panic(fmt.Sprintf("wrong verdict on key %x: found %+v, but Pebble has %+v", v.Key.Encode(), v.Value, want))
+			panic(fmt.Sprintf("wrong verdict on key %x: found %+v, but Pebble has %+v", key, v.Value, want))
 		}
 	}
 	return nil
+}
+
+// seekStored is [getStored] with an iterator.
+func seekStored(it *pebble.Iterator, key []byte) (dedup.Value, error) {
+	value, err := valueIf(it.SeekPrefixGE(key), it)
+	if value == nil || err != nil {
+		return dedup.Value{}, err
+	}
+	return dedup.ParseValue(value)
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -61,6 +62,10 @@ type copiedState struct {
 
 func awaitCopied(t *testing.T, n *Node) (copied copiedState) {
 	t.Helper()
+	// A node that has started on another port adds an entry for that, up to a second later.
+	testenv.Eventually(t, func() bool {
+		return strings.Contains(fmt.Sprint(n.group.FSM.Configuration().Servers), n.raftAddr())
+	}, time.Minute, 10*time.Millisecond, "the node's address is noted")
 	require.NoError(t, n.group.CatchUp(t.Context()))
 	awaitBackup(t, n, func(b *oncelog.BackupStatus) bool {
 		state, digest := n.group.FSM.State()

@@ -149,9 +149,6 @@ func (r *reports) question() oncelog.Aggregation {
 		a.Top = oneOf(r.random, 0, 0, 3)
 	}
 	for _, kind := range oncelog.FunctionKinds() {
-		if kind.IsPercentile() && isMixed() {
-			continue
-		}
 		if r.random.IntN(2) == 0 {
 			a.Functions = append(a.Functions, kind.Of(oneOf(r.random, "amount", "amount", "user.id", "customer")))
 		}

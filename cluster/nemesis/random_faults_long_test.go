@@ -80,11 +80,11 @@ func TestNemesis(t *testing.T) {
 		require.Positive(t, ch.secrets.inColumns, "values were erased from columns")
 		require.Positive(t, min(full, ch.rates.gone, ch.rates.horizons), "rows were full, and expired")
 	}
-	if length >= 2*time.Minute && ch.notices != nil {
+	if length >= 2*time.Minute {
 		require.Positive(t, min(ch.notices.Percent, ch.notices.Balance), "balances crossed both kinds of thresholds")
 	}
 	// The log's own time stands still without a leader, so a key's minute can take several.
-	if length >= 10*time.Minute && len(ch.shipper.chunks) > 0 {
+	if length >= 10*time.Minute {
 		require.Positive(t, min(ch.shipper.horizons, ch.shipper.duplicates, ch.shipper.tooOld), "keys expired, and were retried")
 	}
 	total, kinds := ch.nemesis.total()
@@ -209,9 +209,7 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 	t.Helper()
 	ch.allowances.start(t, ch.cluster)
 	ch.wallets.start(t, ch.cluster)
-	if !isMixed() {
-		ch.setThresholds(t)
-	}
+	ch.setThresholds(t)
 	ch.underLoad(t, func(ctx context.Context) {
 		failing, stop := context.WithTimeout(ctx, length)
 		defer stop()
@@ -223,9 +221,7 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 		others.Go(func() { ch.lookups.run(failing) })
 		others.Go(func() { ch.reports.run(failing) })
 		others.Go(func() { ch.rates.run(failing) })
-		if !isMixed() {
-			others.Go(func() { ch.shipper.run(failing) })
-		}
+		others.Go(func() { ch.shipper.run(failing) })
 		if ch.restores != nil {
 			others.Go(func() {
 				ch.restores.run(failing)

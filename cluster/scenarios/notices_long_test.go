@@ -31,7 +31,7 @@ import (
 )
 
 // The commands of docs/notices.md send one notice at 80% and one for a low balance to a webhook, although the leader dies
-// in between. A restore has the same notices. The last release can use that log as a client, but not as a node.
+// in between. A restore has the same notices. Version 0.8.0 can use that log as a client, but not as a node.
 func TestAWebhookGetsEachNoticeOnce(t *testing.T) {
 	t.Parallel()
 	this, backups, ctx := nodetest.Program(t), t.TempDir(), t.Context()
@@ -61,8 +61,8 @@ func TestAWebhookGetsEachNoticeOnce(t *testing.T) {
 	require.Len(t, recordsOf(t, c.Nodes()[0]), 6)
 
 	restored := replaceWithItsBackup(t, c, backups)
-	t.Run("the last release", func(t *testing.T) {
-		earlier := releases.Last.Build(t)
+	t.Run("the version before thresholds", func(t *testing.T) {
+		earlier := releases.BeforeThresholds.Build(t)
 		useNoticesWith(t, restored, earlier)
 		requireRefusedUnchanged(t, restored, earlier)
 	})

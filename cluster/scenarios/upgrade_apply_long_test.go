@@ -16,7 +16,7 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 )
 
-func TestApplyNamesWhatTheLastReleaseLacks(t *testing.T) {
+func TestApplyNamesWhatOlderNodesLack(t *testing.T) {
 	t.Parallel()
 	const known = `schema.call.json = '{"required": ["usd"]}'
 meter.rpm = {topic = "call", max = "ms", window = "minute", keep = "2h"}
@@ -28,7 +28,7 @@ retention."logs.*".max-age = "2d"
 meter.calls = {topic = "call", thresholds = {notices = "billing", total = 1000}}
 `
 	this, ctx := nodetest.Program(t), t.Context()
-	c, err := cluster.StartProcesses(ctx, releases.Last.Build(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
+	c, err := cluster.StartProcesses(ctx, releases.BeforeThresholds.Build(t), cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
 	require.NoError(t, err)
 	nodetest.CloseLater(t, c)
 	dir := t.TempDir()

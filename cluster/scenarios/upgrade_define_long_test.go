@@ -17,10 +17,10 @@ import (
 	"github.com/oncelog/oncelog/node/security"
 )
 
-// The last release gives such a token no access, but must apply what it does through other nodes.
-func TestADefineTokenLosesNothingNextToTheLastRelease(t *testing.T) {
+// Version 0.8.0 gives such a token no access, but must apply what it does through other nodes.
+func TestADefineTokenLosesNothingNextToAnOlderNode(t *testing.T) {
 	t.Parallel()
-	earlier, c, ctx := releases.Last.Build(t), securedProcesses(t), t.Context()
+	earlier, c, ctx := releases.BeforeThresholds.Build(t), securedProcesses(t), t.Context()
 	upgraded, old := c.Nodes()[0], c.Nodes()[2]
 	require.NoError(t, old.Stop(ctx))
 	rig.Spec(old).Binary = earlier

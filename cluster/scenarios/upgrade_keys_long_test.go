@@ -18,11 +18,11 @@ import (
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 )
 
-// Rejected requests for keep-keys or thresholds leave the way back open. TestAWebhookGetsEachNoticeOnce shows that
-// thresholds close it.
+// Rejected requests for keep-keys or thresholds leave the way back to 0.8.0 open. TestAWebhookGetsEachNoticeOnce
+// shows that thresholds close it.
 func TestOnlyKeepKeysPreventsGoingBack(t *testing.T) {
 	t.Parallel()
-	this, earlier, ctx := nodetest.Program(t), releases.Last.Build(t), t.Context()
+	this, earlier, ctx := nodetest.Program(t), releases.BeforeThresholds.Build(t), t.Context()
 	c, err := cluster.StartProcesses(ctx, this, cluster.Options{Timeout: rig.Patience, Dir: t.TempDir()})
 	require.NoError(t, err)
 	nodetest.CloseLater(t, c)
@@ -78,9 +78,9 @@ func TestOnlyKeepKeysPreventsGoingBack(t *testing.T) {
 	require.Contains(t, string(said), "version 11; this program knows 3 to 10")
 }
 
-func TestTheLastReleaseExplainsAnEventThatIsTooOld(t *testing.T) {
+func TestAnOlderCommandExplainsAnEventThatIsTooOld(t *testing.T) {
 	t.Parallel()
-	this, earlier, url := nodetest.Program(t), releases.Last.Build(t), rig.NodeWithExpiredKeys(t)
+	this, earlier, url := nodetest.Program(t), releases.BeforeThresholds.Build(t), rig.NodeWithExpiredKeys(t)
 	run := func(program string, succeeds bool, args ...string) string {
 		said, err := exec.CommandContext(t.Context(), program, append(args, "--targets", url)...).CombinedOutput()
 		require.Equal(t, succeeds, err == nil, "%s", said)

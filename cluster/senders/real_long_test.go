@@ -26,7 +26,7 @@ var realProxies = map[route]proxies.Proxy{
 }
 
 // By default, this only posts one file through each proxy. ONCELOG_SENDERS=all runs the whole table, and
-// ONCELOG_SENDERS=0.6.0, 0.7.0 or 0.8.0 shows which needs that release has met.
+// ONCELOG_SENDERS=0.6.0, or a later version, shows which needs that release has met.
 func TestRealSendersGetWhatTheyNeed(t *testing.T) {
 	selection := os.Getenv("ONCELOG_SENDERS")
 	c := proxies.StartNodes(t, programFor(t, selection), cluster.Options{Nodes: 1})
@@ -63,7 +63,7 @@ func TestRealSendersGetWhatTheyNeed(t *testing.T) {
 
 func programFor(t *testing.T, selection string) string {
 	t.Helper()
-	for _, release := range []releases.Release{releases.BeforeParquet, releases.BeforeJournal, releases.Last} {
+	for _, release := range []releases.Release{releases.BeforeParquet, releases.BeforeJournal, releases.BeforeThresholds, releases.Last} {
 		if release.Version == selection {
 			return release.Build(t)
 		}

@@ -41,8 +41,10 @@ var (
 	BeforeParquet = Release{"0.6.0", "938aa68f58a6aafbfabd4e09c10b7a84a56ea58e"}
 	// BeforeJournal exports Parquet, but has no journal, no columns, and only one function in each meter.
 	BeforeJournal = Release{"0.7.0", "c145eb6a29bf646a5098e3b37b01d3b0b89aa91e"}
+	// BeforeThresholds has a journal and columns, but no thresholds, no keys that expire, and no right to define.
+	BeforeThresholds = Release{"0.8.0", "24d622b116ef46337777ffce0e7efc7977d5e1b2"}
 	// Last is the only release that users may run next to this version.
-	Last = Release{"0.8.0", "24d622b116ef46337777ffce0e7efc7977d5e1b2"}
+	Last = Release{"0.9.0", "53b1083414478c5612f84405dcfb56cbc4cbbdc3"}
 )
 
 // Nightly skips a test that compiles a whole release, unless "make test-releases" runs it.

@@ -14,9 +14,9 @@ import (
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
-func TestTheClientsInventNothingThatTheLastReleaseLacks(t *testing.T) {
+func TestTheClientsInventNothingThatAnOlderNodeLacks(t *testing.T) {
 	t.Parallel()
-	n, err := startNodes(t.Context(), releases.Last.Build(t), cluster.Options{Nodes: 1, Dir: t.TempDir()})
+	n, err := startNodes(t.Context(), releases.BeforeThresholds.Build(t), cluster.Options{Nodes: 1, Dir: t.TempDir()})
 	require.NoError(t, err)
 	nodetest.CloseLater(t, n.Cluster)
 	defer n.log.Close()

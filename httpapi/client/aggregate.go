@@ -38,6 +38,7 @@ func scan[T any](
 	r := request{method: http.MethodGet, path: path, silence: c.patience, scans: true}
 	err = c.persist(ctx, r, func(b *backoff) error {
 		r.waitsSince = b.since
+		r.detour = &b.detour
 		r.probe = newProbe(consistency)
 		var err error
 		result, err = scanAtOneNode(ctx, c, r, decode)

@@ -28,6 +28,7 @@ func (c *Client) Backup(
 	}
 	err = c.persist(ctx, r, func(b *backoff) error {
 		r.waitsSince = b.since
+		r.detour = &b.detour
 		r.probe = newProbe(consistency)
 		res, err := c.send(ctx, r)
 		if errors.As(err, new(*transportError)) {

@@ -38,6 +38,10 @@
 // node is silent, the client checks it with GET /readyz. If only other nodes are ready, the calls move
 // there, and the node gets no more calls until it's ready again.
 //
+// If a node says that it's much slower than the others, the client sends that node's share of the calls to
+// the other nodes for a minute. The slow node still gets the retries, and its share of stale reads and of calls
+// that can't be retried. Open streams stay where they are.
+//
 // Retries never store an event twice. If only the response was lost, the receipt of the retried
 // event reports a duplicate. A call that isn't safe to repeat, such as [Client.SeekConsumer], is
 // only retried if the first attempt had no effect. [WithLogger] logs the retries, and

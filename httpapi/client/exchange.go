@@ -62,7 +62,16 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	for _, t := range c.rotation.stalled() {
 		c.checkOf(ctx, t, checkAfter) // in the background, so that no call waits for the node again
 	}
-	t, trial := c.choose(r)
+	t, trial := c.route(r)
+	res, err := c.sendTo(ctx, r, t, trial)
+	if err != nil && ctx.Err() == nil && !isVerdict(err) {
+		c.rotation.doubt(t, time.Now())
+	}
+	return res, err
+}
+
+// sendTo is [Client.send] for a node that has been chosen. trial reports whether it didn't respond last time.
+func (c *Client) sendTo(ctx context.Context, r request, t *target, trial bool) (*http.Response, error) {
 	waiting, cancel := ctx, func() {}
 	if !r.waitsSince.IsZero() {
 		waiting, cancel = c.limit(ctx, r, r.waitsSince)
@@ -99,6 +108,7 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 		return nil, c.failure(t, r, err, x.sent())
 	}
 	c.recordAnswer(ctx, t)
+	c.rotation.noteSpeed(t, res, time.Now())
 	// A node that is cut off fails when the request's time is up, which may be before any check.
 	if res.StatusCode >= http.StatusInternalServerError && time.Since(begun) >= min(patience/3, checkAfter) {
 		c.rotation.stall(t, time.Now())

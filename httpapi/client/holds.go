@@ -74,13 +74,13 @@ func (c *Client) holdOne(ctx context.Context, exchange exchangeFunc, text []byte
 }
 
 // sendHolds makes one attempt to place the holds of calls.
-func (c *Client) sendHolds(ctx context.Context, calls []*call) (results []result, err error) {
+func (c *Client) sendHolds(ctx context.Context, attempt exchangeFunc, calls []*call) (results []result, err error) {
 	if len(calls) == 1 {
-		r, err := c.holdOne(ctx, c.attempt, calls[0].text, calls[0].key)
+		r, err := c.holdOne(ctx, attempt, calls[0].text, calls[0].key)
 		return []result{r}, err
 	}
 	req := request{method: http.MethodPost, path: holdsPath + "/batch", body: arrayOf(calls), events: len(calls)}
-	err = c.attempt(ctx, req, func(answer []byte) error {
+	err = attempt(ctx, req, func(answer []byte) error {
 		all, err := withDecoder(c, (*wire.Decoder).HoldResults)(answer)
 		if err != nil {
 			return err

@@ -36,7 +36,7 @@ const (
 type joiner struct {
 	client *Client
 	// send makes one attempt, and returns a result for each call.
-	send func(context.Context, []*call) ([]result, error)
+	send func(context.Context, exchangeFunc, []*call) ([]result, error)
 	// room is how much of maxPublishBytes is free.
 	room *semaphore.Weighted
 
@@ -201,8 +201,12 @@ func (j *joiner) deliver(b *batch) {
 	defer j.pass(b)
 	defer time.AfterFunc(maxTurn, func() { j.pass(b) }).Stop()
 	retries := j.client.newBackoff()
+	attempt := func(ctx context.Context, r request, read func([]byte) error) error {
+		r.detour = &retries.detour
+		return j.client.attempt(ctx, r, read)
+	}
 	for calls := j.take(b); len(calls) > 0; calls = j.take(b) {
-		results, err := j.send(ctx, calls)
+		results, err := j.send(ctx, attempt, calls)
 		err = j.settle(b, calls, results, err)
 		if err == nil {
 			continue
@@ -310,7 +314,7 @@ func (j *joiner) isShutOut(ctx context.Context, b *batch, err error) bool {
 	if b.admitted || len(b.calls) == 1 || !isBlocked(err) {
 		return false
 	}
-	_, err = j.send(ctx, []*call{{text: []byte("{}")}})
+	_, err = j.send(ctx, j.client.attempt, []*call{{text: []byte("{}")}})
 	b.admitted = !isBlocked(err)
 	return !b.admitted
 }

@@ -82,12 +82,12 @@ func (c *Client) PublishBatch(ctx context.Context, events []oncelog.Event) ([]on
 type exchangeFunc func(ctx context.Context, r request, read func([]byte) error) error
 
 // sendEvents makes one attempt to publish the events of calls.
-func (c *Client) sendEvents(ctx context.Context, calls []*call) ([]result, error) {
+func (c *Client) sendEvents(ctx context.Context, attempt exchangeFunc, calls []*call) ([]result, error) {
 	if len(calls) == 1 {
-		receipt, err := c.publishOne(ctx, c.attempt, calls[0].text, calls[0].key)
+		receipt, err := c.publishOne(ctx, attempt, calls[0].text, calls[0].key)
 		return []result{{receipt: receipt}}, err
 	}
-	receipts, err := c.publishBatch(ctx, c.attempt, arrayOf(calls), len(calls), func(i int) oncelog.Key {
+	receipts, err := c.publishBatch(ctx, attempt, arrayOf(calls), len(calls), func(i int) oncelog.Key {
 		return calls[i].key
 	})
 	results := make([]result, len(receipts))

@@ -136,6 +136,7 @@ func (r *eventReader) read(
 		call.path = r.path()
 		call.log = r.query.Log
 		call.waitsSince = b.since
+		call.detour = &b.detour
 		res, err := c.send(ctx, call)
 		// The same request would time out again. Without a limit, the node sends signs of life while it searches.
 		if c.retry && r.mayBeLatePage(err) {

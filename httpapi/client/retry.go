@@ -57,6 +57,8 @@ type request struct {
 	warn func(error)
 	// node is the node to ask, or nil for the next in turn.
 	node *target
+	// detour is shared by all attempts of the request. If it's nil, the request doesn't avoid slow nodes.
+	detour *detour
 }
 
 // repeatable reports whether the client retries after an attempt that may have had an effect. It
@@ -99,7 +101,10 @@ func withDecoder[T any](c *Client, method func(*wire.Decoder, []byte) (T, error)
 func (c *Client) do(ctx context.Context, r request, read func([]byte) error) error {
 	ctx, cancel := c.limit(ctx, r, time.Now())
 	defer cancel()
-	return c.persist(ctx, r, func(*backoff) error { return c.attempt(ctx, r, read) })
+	return c.persist(ctx, r, func(b *backoff) error {
+		r.detour = &b.detour
+		return c.attempt(ctx, r, read)
+	})
 }
 
 // ignore discards a response.
@@ -169,7 +174,7 @@ func (c *Client) awaitRetry(ctx context.Context, events int, b *backoff, last er
 		if events == 0 && b.reason != nil {
 			last = b.reason // more useful than that the last attempt was cut off
 		}
-		return fmt.Errorf("%w, after %d attempts: %w", ended(ctx), b.attempts, last)
+		return fmt.Errorf("%w, after %d attempts: %w", ended(ctx), max(b.attempts, 1), last)
 	}
 	c.log().DebugContext(ctx, "retrying a request", "attempts", b.attempts, "error", last)
 	c.resent.Add(1)
@@ -217,6 +222,7 @@ type backoff struct {
 	reason error
 	// outdated has the nodes whose version doesn't support the request.
 	outdated map[*target]bool
+	detour   detour
 }
 
 // extend gives a request more time for retries, because a node had been working on it for so long
@@ -253,11 +259,17 @@ func (b *backoff) allRefuse(err error) bool {
 
 // next returns the delay after an attempt that failed with last.
 func (b *backoff) next(last error) time.Duration {
-	b.attempts++
 	if answer, ok := errors.AsType[*answerError](last); ok {
 		b.reason = last
 		b.retryAfter = max(b.retryAfter, answer.retryAfter)
 	}
+	b.detour.over = true
+	if b.detour.bypassed != nil {
+		// A detour doesn't count, so the first round still reaches every node.
+		b.unreachable = 0
+		return 0
+	}
+	b.attempts++
 	round := b.attempts / b.targets
 	delay := firstBackoff
 	for range round {

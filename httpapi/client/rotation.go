@@ -28,6 +28,10 @@ type target struct {
 	skipUntil time.Time
 	// ordinaryUntil is when a leader that has failed can be preferred again.
 	ordinaryUntil time.Time
+	// slowUntil is when the client stops avoiding a node that has said that it's slow.
+	slowUntil time.Time
+	// doubtUntil is when a node that has failed can take a slow node's turn again.
+	doubtUntil time.Time
 	// misses counts how many times in a row the node didn't respond.
 	misses int
 	// trial is set while a request finds out whether the node responds again.
@@ -52,6 +56,8 @@ type rotation struct {
 	mu sync.Mutex
 	// turn is the index of the next node.
 	turn int
+	// detourTurn is the index of the next node that may take a slow node's turn.
+	detourTurn int
 	// leader is the node that last stored a publication as the leader, or nil. The client prefers it
 	// until leadsUntil.
 	leader     *target

@@ -23,10 +23,13 @@ T = TypeVar("T")
 
 HEDGING_DELAY = 0.8  # seconds until a silent node's request also goes to the next node
 _AVOID_SILENT = 60
+_AVOID_SLOW = 60
+_DOUBT = 3  # seconds without detours to a node that has failed. All nodes may fail while a slow leader hands over.
 _MOST_ATTEMPTS = 3  # at the same time, unless there are more nodes
 _LINES = "application/x-ndjson"
 _PROBLEM = "application/problem+json"
 _SCAN = re.compile(r"/aggregate|/meters/[^/]*/(history|statement)|/events.*[?&](where|search)=")
+_STALE = re.compile(r"[?&]consistency=stale")
 
 _url = lru_cache(maxsize=64)(httpx.URL)  # Parsing a URL is a good part of a request's cost.
 
@@ -36,6 +39,8 @@ class Node:
         self.base = str(url).rstrip("/")
         self.gets_token = is_private(url)
         self.avoid_until = 0.0
+        self.slow_until = 0.0  # set when the node says that it's slow
+        self.doubt_until = 0.0  # when it can take detours again
         self.failure = ""  # the last one, unless the node has responded since
 
 
@@ -54,6 +59,14 @@ class Nodes:
     def in_order(self) -> list[Node]:
         now = monotonic()
         return sorted(self.all, key=lambda node: (node.avoid_until > now, node is not self.preferred))
+
+    def faster_than(self, usual: Node) -> Node | None:
+        """Return a node for a detour, if the usual node is slow and another is likely to do better."""
+        now = monotonic()
+        if usual.slow_until <= now:
+            return None
+        others = [node for node in self.in_order() if max(node.slow_until, node.doubt_until) <= now]
+        return min(others, key=lambda node: bool(node.failure)) if others else None
 
     def hedging_delay(self, body_size: int) -> float:
         """A large body takes longer to send, and a short timeout must leave time for another node."""
@@ -75,6 +88,9 @@ class Request:
     attempt at another node, and the first response counts. A scan is too costly for that, so it stays with
     a node that keeps reporting that it's ready.
 
+    If the usual node says that it's slow, the request takes a detour: one attempt at another node, ahead of the
+    usual attempts. A detour never changes the order of the nodes, so stale reads stay where they are.
+
     `wait` is how long a node may wait for events before it responds. With `exclusive`, a new attempt
     undoes the earlier ones, so only its own response counts. A `shared` request keeps other calls waiting,
     so it raises Postponed instead of retrying for a reason that doesn't apply to them.
@@ -90,6 +106,7 @@ class Request:
         # Behind a single URL may be a load balancer, where another node would report that it's ready.
         self._checks = len(nodes.all) > 1 and _SCAN.match(path) is not None
         self._untried: list[Node] = []
+        self._detour: Node | None = None
         self._pause = 0.05
         self._retry_at = 0.0  # when the pauses that nodes have asked for are over
         self.running: dict[Future, Node] = {}
@@ -118,6 +135,7 @@ class Request:
                     return self._accept(node, attempt.result(), read)
                 except _Retry as retry:
                     node.failure = str(retry)
+                    node.doubt_until = max(node.doubt_until, now + _DOUBT)
                     self._retry_at = max(self._retry_at, now + retry.after)
                     next_attempt = self._next_attempt(now)
             if not self.running or done or now < next_attempt:
@@ -143,6 +161,8 @@ class Request:
             # If all are busy, one is asked twice: behind its URL may be a load balancer.
             order = self._nodes.in_order()
             self._untried = [node for node in order if node not in self.running.values()] or order[:1]
+        if self.attempts == 0 and not _STALE.search(self._path):
+            self._plan_detour()
         node = self._untried.pop(0)
         headers = {"Content-Type": self._type, "User-Agent": f"oncelog-python/{__version__}"}
         if node.gets_token and self._nodes.token.text:
@@ -158,9 +178,18 @@ class Request:
         self.running[self._nodes.runtime.send(request)] = node
         self.attempts += 1
 
+    def _plan_detour(self) -> None:
+        self._detour = self._nodes.faster_than(self._untried[0])
+        if self._detour:
+            self._untried.sort(key=lambda node: node is not self._detour)
+
     def _avoid_silent_nodes(self, now: float) -> None:
         for node in self.running.values():
-            node.avoid_until = now + _AVOID_SILENT
+            if node is self._detour:
+                node.doubt_until = now + _AVOID_SILENT
+            else:
+                node.avoid_until = now + _AVOID_SILENT
+                node.doubt_until = max(node.doubt_until, now + _DOUBT)
         if self._exclusive:
             self.running.clear()
 
@@ -173,6 +202,16 @@ class Request:
         return max(now, self._retry_at) + pause
 
     def _accept(self, node: Node, outcome: Outcome, read: Callable[[httpx.Response], T]) -> T:
+        try:
+            return self._result(node, outcome, read)
+        except Error as error:
+            # A wrong certificate, a withheld token or a proxy's rejection may only affect the detour's node.
+            is_verdict = "code" in error.problem and error.problem.get("status") != 401
+            if node is self._detour and self._untried and not is_verdict:
+                raise _Retry(str(error)) from None
+            raise
+
+    def _result(self, node: Node, outcome: Outcome, read: Callable[[httpx.Response], T]) -> T:
         if isinstance(outcome, Exception):
             if untrusted := _certificate_error(outcome):
                 raise Unauthorized(
@@ -194,7 +233,7 @@ class Request:
                 token.reload()
             if token.text and outcome.request.headers.get("Authorization") != f"Bearer {token.text}":
                 raise _Retry("the token has been renewed")
-        self._nodes.preferred, node.avoid_until, node.failure = node, 0, ""
+        self._note_response(node, outcome)
         # A stream whose events are all invalid gets 422, with a result for each.
         if status >= 300 and not outcome.headers.get("Content-Type", "").startswith(_LINES):
             raise _error(node, token, outcome)
@@ -202,6 +241,12 @@ class Request:
             return read(outcome)
         except (ValueError, LookupError, TypeError) as error:
             raise _Retry(f"unexpected response: {error!r}") from None
+
+    def _note_response(self, node: Node, response: httpx.Response) -> None:
+        node.slow_until = monotonic() + _AVOID_SLOW if response.headers.get("Oncelog-Slow") == "true" else 0
+        node.doubt_until, node.failure = 0, ""
+        if node is not self._detour:
+            self._nodes.preferred, node.avoid_until = node, 0
 
 
 class _Retry(Exception):

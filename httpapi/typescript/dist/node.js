@@ -12,6 +12,10 @@ export class Node {
     base;
     getsToken;
     avoidUntil = 0;
+    /** Set when the node says that it's slow. */
+    slowUntil = 0;
+    /** When the node can take detours again. */
+    doubtUntil = 0;
     /** The last failure, unless the node has responded since. */
     failure;
     #agent;

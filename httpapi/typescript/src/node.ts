@@ -40,6 +40,10 @@ export class Node {
   readonly base: string;
   readonly getsToken: boolean;
   avoidUntil = 0;
+  /** Set when the node says that it's slow. */
+  slowUntil = 0;
+  /** When the node can take detours again. */
+  doubtUntil = 0;
   /** The last failure, unless the node has responded since. */
   failure: string | undefined;
   readonly #agent: http.Agent;

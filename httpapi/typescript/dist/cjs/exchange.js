@@ -6,8 +6,11 @@ const errors_js_1 = require("./errors.js");
 const node_js_1 = require("./node.js");
 const HEDGING_DELAY = 800; // until a silent node's request also goes to the next node
 const AVOID_SILENT = 60000;
+const AVOID_SLOW = 60000;
+const DOUBT = 3000; // without detours to a node that has failed. All nodes may fail while a slow leader hands over.
 const MOST_ATTEMPTS = 3; // at the same time, unless there are more nodes
 const SCAN = /^\/aggregate|^\/meters\/[^/]*\/(history|statement)|^\/events.*[?&](where|search)=/;
+const STALE = /[?&]consistency=stale/;
 /** @internal What all calls of a client share. */
 class Cluster {
     nodes;
@@ -29,6 +32,14 @@ class Cluster {
         const rank = (node) => (node.avoidUntil > now ? 2 : node === this.preferred ? 0 : 1);
         return [...this.nodes].sort((a, b) => rank(a) - rank(b));
     }
+    /** Returns a node for a detour, if the usual node is slow and another is likely to do better. */
+    fasterThan(usual) {
+        const now = performance.now();
+        if (usual.slowUntil <= now)
+            return undefined;
+        const others = this.inOrder().filter((node) => Math.max(node.slowUntil, node.doubtUntil) <= now);
+        return others.find((node) => !node.failure) ?? others[0];
+    }
     /** A large body takes longer to send, and a short timeout must leave time for another node. */
     hedgingDelay(bodySize) {
         return Math.min(HEDGING_DELAY + bodySize / 1000, this.timeout / 3);
@@ -49,6 +60,9 @@ exports.Postponed = Postponed;
  * A slow node looks like a frozen one. So an attempt that takes long continues, next to a new attempt at
  * another node, and the first response counts. A scan is too costly for that, so it stays with a node that
  * keeps reporting that it's ready.
+ *
+ * If the usual node says that it's slow, the request takes a detour: one attempt at another node, ahead of the
+ * usual attempts. A detour never changes the order of the nodes, so stale reads stay where they are.
  */
 class Exchange {
     cluster;
@@ -56,6 +70,7 @@ class Exchange {
     attempts = 0;
     #running = [];
     #untried = [];
+    #detour;
     #check;
     #pause = 50;
     #retryAt = 0; // when the pauses that nodes have asked for are over
@@ -90,9 +105,10 @@ class Exchange {
                         return read(this.#accept(node, token, outcome));
                     }
                     catch (error) {
-                        if (error instanceof errors_js_1.OncelogError)
+                        if (error instanceof errors_js_1.OncelogError && this.#endsCall(node, error))
                             throw error;
                         node.failure = error.message || error.code;
+                        node.doubtUntil = Math.max(node.doubtUntil, now + DOUBT);
                         nextAttempt = this.#nextAttempt(now);
                     }
                 }
@@ -103,10 +119,7 @@ class Exchange {
                     nextAttempt = now + hedgingDelay;
                 }
                 else {
-                    for (const { node } of this.#running)
-                        node.avoidUntil = now + AVOID_SILENT;
-                    if (this.request.exclusive)
-                        this.#abort();
+                    this.#avoidSilentNodes(now);
                     hedgingDelay *= 2;
                 }
             }
@@ -123,6 +136,8 @@ class Exchange {
         if (this.#untried.length === 0) {
             this.#untried = this.cluster.inOrder().filter((node) => !this.#running.some((other) => other.node === node));
         }
+        if (this.attempts === 0 && !STALE.test(this.request.path))
+            this.#planDetour();
         // If all are busy, one is asked twice: behind its URL may be a load balancer.
         const node = this.#untried.shift() ?? this.cluster.preferred;
         const token = this.cluster.token.text;
@@ -136,6 +151,30 @@ class Exchange {
         };
         this.#running.push(attempt);
         this.attempts++;
+    }
+    #planDetour() {
+        const detour = this.cluster.fasterThan(this.#untried[0]);
+        if (detour)
+            this.#untried = [detour, ...this.#untried.filter((node) => node !== detour)];
+        this.#detour = detour;
+    }
+    /** A wrong certificate, a withheld token or a proxy's rejection may only affect the detour's node. */
+    #endsCall(node, { problem }) {
+        const isVerdict = "code" in problem && problem.status !== 401;
+        return isVerdict || node !== this.#detour || this.#untried.length === 0;
+    }
+    #avoidSilentNodes(now) {
+        for (const { node } of this.#running) {
+            if (node === this.#detour) {
+                node.doubtUntil = now + AVOID_SILENT;
+            }
+            else {
+                node.avoidUntil = now + AVOID_SILENT;
+                node.doubtUntil = Math.max(node.doubtUntil, now + DOUBT);
+            }
+        }
+        if (this.request.exclusive)
+            this.#abort();
     }
     /** Asks the node of the latest attempt whether it's ready. */
     #startCheck() {
@@ -192,13 +231,20 @@ class Exchange {
         }
         if (status === 401 && this.cluster.token.reload() !== token)
             throw new Error("the token has been renewed");
-        this.cluster.preferred = node;
-        node.avoidUntil = 0;
-        node.failure = undefined;
+        this.#noteResponse(node, outcome);
         // A stream whose events are all invalid gets 422, with a result for each.
         if (status >= 300 && !headers["content-type"]?.startsWith(node_js_1.LINES))
             throw rejection(node, token, outcome);
         return outcome;
+    }
+    #noteResponse(node, { headers }) {
+        node.slowUntil = headers["oncelog-slow"] === "true" ? performance.now() + AVOID_SLOW : 0;
+        node.doubtUntil = 0;
+        node.failure = undefined;
+        if (node === this.#detour)
+            return;
+        this.cluster.preferred = node;
+        node.avoidUntil = 0;
     }
 }
 exports.Exchange = Exchange;

@@ -251,6 +251,11 @@ copy: ## copy a store of MIB (1000) to a new node: with faults, next to 0.6.0, a
 compare: ## the same load through oncelog and NATS JetStream, in turns; COMPARE="--workload single"
 	cd loadgen/compare && go run . $(COMPARE)
 
+.PHONY: slow
+slow: build ## what one slow machine costs, next to EARLIER_PROGRAM and JetStream; as root on Linux; SLOW="--faults loss"
+	go build -C loadgen/compare -o $(CURDIR)/bin/ ./slow github.com/nats-io/nats-server/v2
+	@exec bin/slow $(SLOW)
+
 .PHONY: modules-check modules-build modules-test modules-lint
 modules-check: modules-test modules-lint ## the tests and the linter of the modules that the product does not depend on
 # Only DuckDB needs cgo. The linter itself is built without it, or Go would compile it a second time.

@@ -22,7 +22,7 @@ func Long(t *testing.T) {
 // Deprecated: Use [Slow].
 func NoRace(t *testing.T) {
 	t.Helper()
-	if invariant.Enabled {
+	if invariant.Race {
 		t.Skip("too slow with the race detector")
 	}
 }

@@ -20,7 +20,7 @@ import (
 // the race detector, which would make it ten times slower and find nothing new.
 func Slow(t *testing.T) {
 	t.Helper()
-	if testing.Short() || invariant.Enabled { // true in builds with the race detector
+	if testing.Short() || invariant.Race {
 		t.Skip(`slow: "make test" runs it`)
 	}
 }

@@ -4,7 +4,7 @@ package invariant
 var (
 	// CompareKeys makes each store compare its verdict on every dedup key with Pebble's own, and panic
 	// if they differ.
-	CompareKeys = Enabled
+	CompareKeys = Race
 	// TinyKeys makes each store's tables, its eras and its memory for young keys so small that a few thousand events
 	// have the effects of a billion.
 	TinyKeys = false

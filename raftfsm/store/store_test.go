@@ -19,7 +19,7 @@ import (
 func TestMain(m *testing.M) {
 	flag.Parse()
 	// With the race detector, each of Pebble's lookups takes milliseconds.
-	invariant.CompareKeys = flag.Lookup("test.bench").Value.String() == "" && !invariant.Enabled
+	invariant.CompareKeys = flag.Lookup("test.bench").Value.String() == "" && !invariant.Race
 	goleak.VerifyTestMain(m)
 }
 

@@ -67,12 +67,17 @@ compose: build ## three nodes in containers, on ports 8080 to 8082, and a publis
 compose-down: ## stop the containers; their data stays for the next "make compose"
 	@cluster/deploy/containers compose down
 
+# Tests check invariants, unlike benchmarks and releases. GOFLAGS passes the tag on to the programs that tests build.
+# A flag -tags replaces the one in GOFLAGS, so it must repeat this tag.
+INVARIANTS := oncelog_invariants
+WITH_INVARIANTS := GOFLAGS="$$GOFLAGS -tags=$(INVARIANTS)"
+
 # The linter vets the code. With the profile in cmd/oncelog, Go would compile every package again.
-GO_TEST := go test -vet=off -pgo=off
+GO_TEST := $(WITH_INVARIANTS) go test -vet=off -pgo=off
 
 # Builds the program once, for all packages that start it. Its new path keeps their results out of Go's cache.
 WITH_PROGRAM = dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && export PROGRAM_UNDER_TEST="$$dir/oncelog" && \
-	go build -pgo=off -ldflags='-s -w' -o "$$PROGRAM_UNDER_TEST" ./cmd/oncelog &&
+	go build -tags $(INVARIANTS) -pgo=off -ldflags='-s -w' -o "$$PROGRAM_UNDER_TEST" ./cmd/oncelog &&
 
 # /dev/shm, if it has 4 GB free and allows executables; otherwise /tmp.
 FAST_TMPDIR = $(or $(shell findmnt -nbo AVAIL,OPTIONS /dev/shm 2>/dev/null | tail -1 | \
@@ -101,7 +106,7 @@ test-long: IGNORED = $(shell go list -f '{{range .IgnoredGoFiles}}{{$$.Dir}}/{{.
 test-long: FILES = $(shell grep -l '^//go:build long' $(IGNORED))
 test-long: NAMES = $(shell grep -ho '^func Test[[:alnum:]_]*' $(FILES) | cut -c6- | paste -sd'|' -)
 test-long: ## the long tests
-	@$(WITH_PROGRAM) $(GO_TEST) -tags long -count=1 -p 3 -parallel 4 -timeout 60m -run '^($(NAMES))$$' \
+	@$(WITH_PROGRAM) $(GO_TEST) -tags long,$(INVARIANTS) -count=1 -p 3 -parallel 4 -timeout 60m -run '^($(NAMES))$$' \
 		./cluster/scenarios ./node $(sort $(dir $(FILES)))
 
 .PHONY: test-releases
@@ -147,15 +152,15 @@ model: ## the state machine against a model of it, CASES random logs (1000)
 .PHONY: fixture
 fixture: ## a data directory for the tests of later versions, with the next free number in FORMAT
 	$(if $(FORMAT),,$(error name the next free number in node/testdata, as in "make fixture FORMAT=11"))
-	ONCELOG_FIXTURE=format-$(FORMAT) go test ./node -run '^TestWriteFixture$$' -count=1
+	ONCELOG_FIXTURE=format-$(FORMAT) $(GO_TEST) ./node -run '^TestWriteFixture$$' -count=1
 
 .PHONY: chaos
 chaos: ## the nemesis: faults by chance under load, MINUTES long (5), again with SEED=, some with ONLY=disk, next to the last release with MIXED=1
-	ONCELOG_MIXED=$(MIXED) ONCELOG_SEED=$(SEED) ONCELOG_MINUTES=$(MINUTES) ONCELOG_ONLY='$(ONLY)' go test -tags long ./cluster/nemesis -run '^TestNemesis$$' -count=1 -v -timeout 0
+	ONCELOG_MIXED=$(MIXED) ONCELOG_SEED=$(SEED) ONCELOG_MINUTES=$(MINUTES) ONCELOG_ONLY='$(ONLY)' $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/nemesis -run '^TestNemesis$$' -count=1 -v -timeout 0
 
 .PHONY: faults
 faults: ## the tests of nodes and their parts, COUNT times each (20); some with ONLY=Clock
-	$(GO_TEST) -tags long -count=$(COUNT) -timeout 0 -run '$(ONLY)' ./cluster ./cluster/scenarios ./cluster/nemesis ./cluster/internal/... ./gossip ./node/... ./raftfsm/...
+	$(GO_TEST) -tags long,$(INVARIANTS) -count=$(COUNT) -timeout 0 -run '$(ONLY)' ./cluster ./cluster/scenarios ./cluster/nemesis ./cluster/internal/... ./gossip ./node/... ./raftfsm/...
 
 MINIO ?= bin/minio
 bin/minio:
@@ -167,7 +172,7 @@ minio: $(MINIO) ## the bucket's tests against a real MinIO on loopback, with the
 
 .PHONY: minio-large
 minio-large: $(MINIO) ## save and restore 5 GB in MinIO while requests fail, connections break and the bucket is down; on Linux
-	ONCELOG_MINIO=$(abspath $(MINIO)) $(GO_TEST) ./node/place/s3 -run '^$$' -bench LargeStore -benchtime 1x -v -timeout 0
+	ONCELOG_MINIO=$(abspath $(MINIO)) go test ./node/place/s3 -run '^$$' -bench LargeStore -benchtime 1x -v -timeout 0
 
 .PHONY: failover
 failover: ## what a lost leader costs: KILLS (30), PAUSES (5), CUTS (5), ROLLS (5), PROFILE (default); tables, and JSON in REPORT (bin/failover)
@@ -176,7 +181,7 @@ failover: ## what a lost leader costs: KILLS (30), PAUSES (5), CUTS (5), ROLLS (
 
 .PHONY: saturate
 saturate: ## no election in MINUTES (5) of more load than the machine can take, PROFILE (default)
-	ONCELOG_SATURATED=$(MINUTES)m ONCELOG_RAFT_PROFILE=$(PROFILE) go test -tags long ./cluster/scenarios -run '^TestSaturatedNodesKeepTheirLeader$$' -count=1 -v -timeout 0
+	ONCELOG_SATURATED=$(MINUTES)m ONCELOG_RAFT_PROFILE=$(PROFILE) $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/scenarios -run '^TestSaturatedNodesKeepTheirLeader$$' -count=1 -v -timeout 0
 
 .PHONY: lint
 lint: ## the linter, at its pinned version
@@ -213,11 +218,11 @@ packages-earlier: ## the scenarios and examples of 0.4.0 to 0.9.0 with today's p
 
 .PHONY: uploads
 uploads: ## five HTTP clients post up to a million lines, directly and through nginx, HAProxy and Caddy
-	ONCELOG_UPLOADS=all $(GO_TEST) -tags long ./cluster/packages -run '^TestOrdinaryClientsPostFiles$$' -count=1 -v -timeout 0
+	ONCELOG_UPLOADS=all $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/packages -run '^TestOrdinaryClientsPostFiles$$' -count=1 -v -timeout 0
 
 .PHONY: senders
 senders: ## files and live streams of lines, directly and through the manual's proxies; RELEASE=0.8.0 tries that version
-	ONCELOG_RELEASES=all ONCELOG_SENDERS=$(or $(RELEASE),all) $(GO_TEST) -tags long ./cluster/senders -run '^TestRealSendersGetWhatTheyNeed$$' -count=1 -v -timeout 0
+	ONCELOG_RELEASES=all ONCELOG_SENDERS=$(or $(RELEASE),all) $(GO_TEST) -tags long,$(INVARIANTS) ./cluster/senders -run '^TestRealSendersGetWhatTheyNeed$$' -count=1 -v -timeout 0
 
 # On a busy machine, Go 1.26 can report the end of FUZZTIME as a failure (https://go.dev/issue/75804).
 # A test's own errors start with a file name, so only this false failure matches the whole line.
@@ -260,7 +265,7 @@ slow: build ## what one slow machine costs, next to EARLIER_PROGRAM and JetStrea
 modules-check: modules-test modules-lint ## the tests and the linter of the modules that the product does not depend on
 # Only DuckDB needs cgo. The linter itself is built without it, or Go would compile it a second time.
 WITH_CGO = env CGO_ENABLED=$$([[ $$file = */duckdb/* ]] && echo 1 || echo 0)
-modules-build: IN_EACH = $(WITH_CGO) go list -pgo=off -test -deps -export ./... >/dev/null
+modules-build: IN_EACH = $(WITH_CGO) go list -tags $(INVARIANTS) -pgo=off -test -deps -export ./... >/dev/null
 modules-test: IN_EACH = $(WITH_CGO) $(GO_TEST) -count=1 ./...
 modules-lint: IN_EACH = go mod tidy -diff && $(subst go run,go run -exec "$(WITH_CGO)",$(GOLANGCI_LINT)) run ./...
 modules-build modules-test modules-lint:

@@ -67,3 +67,19 @@ func testsIn(t *testing.T, folder string, long bool) (names []string) {
 	}
 	return names
 }
+
+// Without the tag, the tests would pass and check no invariants. With it, benchmarks would measure the checks.
+func TestMakeChecksInvariantsExceptInMeasurements(t *testing.T) {
+	t.Parallel()
+	commands := goTestCommand.FindAllString(textOf(t, "Makefile"), -1)
+	require.NotEmpty(t, commands)
+	for _, command := range commands {
+		if strings.HasSuffix(command, "-pgo=off") { // the definition of GO_TEST
+			continue
+		}
+		replacesTag := strings.Contains(command, " -tags ") && !strings.Contains(command, ",$(INVARIANTS) ")
+		hasTag := strings.HasPrefix(command, "$(GO_TEST)") && !replacesTag
+		measures := regexp.MustCompile(` -bench | -cpuprofile |TestLeaderKilledAgainAndAgain`).MatchString(command)
+		require.Equal(t, !measures, hasTag, command)
+	}
+}

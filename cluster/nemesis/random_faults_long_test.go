@@ -55,8 +55,7 @@ func chaosTime(t *testing.T) time.Duration {
 // for columns, requireNotices for thresholds, and restores for backups.
 func TestNemesis(t *testing.T) {
 	seed, length := rig.Seed(t), chaosTime(t)
-	t.Logf("repeat with: %s=%d %s=%.2g go test -tags long ./cluster/nemesis -run '^TestNemesis$' -count=1 -v -timeout 0",
-		rig.SeedVariable, seed, rig.MinutesVariable, length.Minutes())
+	t.Logf("repeat with: make chaos SEED=%d MINUTES=%.2g", seed, length.Minutes())
 	t.Setenv(rig.TinyKeysVariable, "1")
 	ch := newChaos(t, seed, (*chaos).mixVersions, (*chaos).backUp)
 	if only := os.Getenv(onlyVariable); only != "" {

@@ -89,7 +89,7 @@ func TestCloseWaitsForTheRound(t *testing.T) {
 func TestInvariantsAreChecked(t *testing.T) {
 	t.Parallel()
 	if !invariant.Enabled {
-		t.Skip("invariants are checked in builds with the race detector")
+		t.Skip(`needs the tag oncelog_invariants: "make test" runs it`)
 	}
 	b := batcher{last: 8, next: &round{done: make(chan struct{})}, ask: func() (uint64, error) { return 7, nil }}
 	require.PanicsWithValue(t, "read index 7 after 8: a read could miss what an earlier one returned", b.run)

@@ -31,7 +31,7 @@ func TestCaughtUpSinceStartsAgainAfterAGap(t *testing.T) {
 func TestInvariantsAreChecked(t *testing.T) {
 	t.Parallel()
 	if !invariant.Enabled {
-		t.Skip("invariants are checked in builds with the race detector")
+		t.Skip(`needs the tag oncelog_invariants: "make test" runs it`)
 	}
 	self := uuid.New()
 	m := Cluster{Group: &consensus.Group{Self: self}}

@@ -133,7 +133,7 @@ func TestWhatIsNotWrittenInParallel(t *testing.T) {
 func TestInvariantsAreChecked(t *testing.T) {
 	t.Parallel()
 	if !invariant.Enabled {
-		t.Skip("they are with -race")
+		t.Skip(`needs the tag oncelog_invariants: "make test" runs it`)
 	}
 	a, held := leadersLog(t)
 	require.PanicsWithValue(t, "async: a write begins while another one is under way", func() { a.begin(entries(6, 6)) })

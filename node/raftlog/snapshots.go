@@ -128,8 +128,9 @@ func (r *Truncation) check() {
 		panic(fmt.Sprintf("truncation: snapshot %d, covered %d, applied %d, total %d",
 			r.snapshot, r.covered, r.applied, r.total))
 	}
-	for i := 1; i < len(r.marks); i++ {
-		if before, m := r.marks[i-1], r.marks[i]; before.index >= m.index || before.total > m.total {
+	// A long log has many marks, but new ones only appear at the end.
+	if n := len(r.marks); n > 1 {
+		if before, m := r.marks[n-2], r.marks[n-1]; before.index >= m.index || before.total > m.total {
 			panic(fmt.Sprintf("truncation: mark %+v is followed by %+v", before, m))
 		}
 	}

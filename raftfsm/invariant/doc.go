@@ -1,11 +1,13 @@
-// Package invariant controls whether the program checks invariants while it runs. Only builds with
-// the race detector check them, so "make race" does, but "make test" doesn't:
+// Package invariant controls whether the program checks invariants while it runs. Builds with the tag
+// oncelog_invariants or the race detector check them. The Makefile sets that tag for tests and for the
+// programs that they start, so a check must be cheap:
 //
 //	if invariant.Enabled && applied > last {
 //		panic(…)
 //	}
 //
-// In all other builds, the compiler removes this code. [CompareKeys] and [TinyKeys] work in any build.
+// In all other builds, such as releases and benchmarks, the compiler removes this code. The tag isn't named
+// "invariants", because that would turn on Pebble's slow checks too. [CompareKeys] and [TinyKeys] work in any build.
 //
 // This package is part of the implementation. Programs should use package node, cluster or
 // httpapi/client instead.

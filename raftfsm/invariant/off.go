@@ -1,6 +1,6 @@
-//go:build !race
+//go:build !oncelog_invariants && !race
 
 package invariant
 
-// Enabled is true in builds with the race detector.
+// Enabled is true in builds with the tag oncelog_invariants, and in those with the race detector.
 const Enabled = false

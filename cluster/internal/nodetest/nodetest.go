@@ -14,6 +14,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/oncelog/oncelog/raftfsm/invariant"
 )
 
 // raceVariable makes build use the race detector.
@@ -122,6 +124,9 @@ func build() (path string, err error) {
 	args := []string{"build", "-pgo=off", "-ldflags=-s -w", "-o", path}
 	if os.Getenv(raceVariable) != "" {
 		args = append(args, "-race")
+	}
+	if invariant.Enabled {
+		args = append(args, "-tags=oncelog_invariants")
 	}
 	args = append(args, "github.com/oncelog/oncelog/cmd/oncelog")
 	out, err := exec.CommandContext(context.Background(), "go", args...).CombinedOutput()

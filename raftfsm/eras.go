@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -41,8 +42,7 @@ func (d *draft) changeEra(o *Operation) { d.eraStep.Changes = append(d.eraStep.C
 
 // useEras notes that the rules for keys may have changed, and that the store gets the version for [KindEras].
 func (d *draft) useEras() {
-	d.useFunctions()
-	d.usesEras = true
+	d.raiseTo(version.Eras)
 	d.eraStep.HasNewRules = true
 	d.noteGrantTopics()
 }
@@ -64,7 +64,7 @@ func endsForEras(steps []store.Step) bool {
 
 // keyRule returns [store.Step.Rule]. Later changes of the machine don't affect it.
 func (m *machine) keyRule() func(topic string) oncelog.RetentionRule {
-	if !m.usesEras {
+	if !m.usesEras() {
 		return nil
 	}
 	rules, grants := m.rules, m.grantTopics
@@ -97,7 +97,7 @@ func (g grantTopics) has(topic string) bool {
 
 // noteGrantTopics adds the topics of the current balances. Before the first rule, earlier versions may share the log.
 func (d *draft) noteGrantTopics() {
-	if !d.usesEras {
+	if !d.usesEras() {
 		return
 	}
 	for _, m := range d.meters.All {

@@ -26,7 +26,7 @@ func (f *FSM) PlanEras(
 	ctx context.Context, tick uint64, ago func(keep time.Duration) (time.Time, error),
 ) (plan EraPlan, err error) {
 	m := f.shown.Load()
-	if !m.usesEras {
+	if !m.usesEras() {
 		return plan, nil
 	}
 	ruleOf := m.keyRule()

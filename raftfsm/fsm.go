@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -140,6 +141,7 @@ func (f *FSM) commit(last *raft.Log, steps []store.Step) error {
 	if err := f.store.Write(position, steps, f.save); err != nil {
 		return err
 	}
+	f.checkVersion(f.store)
 	if !f.schemasChanged && !slices.ContainsFunc(steps, createsBalance) {
 		return nil
 	}
@@ -189,7 +191,7 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 	// Nodes divide the log into transactions differently, so holds only go by the time in the entries.
 	// FSM.Tick won't do: it includes the timeline, which not all nodes have.
 	now := f.consumers.Tick
-	if HasTick(log.Data) && f.usesHolds {
+	if HasTick(log.Data) && f.usesHolds() {
 		steps = append(steps, store.Step{Tick: now, Expire: true})
 	}
 	keyRule := f.keyRule()
@@ -213,7 +215,7 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 			steps = append(steps, step)
 			f.hasTopic = nil
 		case b.Holds != nil:
-			f.usesHolds = true
+			f.raiseTo(version.Holds)
 			steps = append(steps, store.Step{
 				Index: log.Index, Records: b.Records, Limits: b.Limits, Holds: b.Holds, Tick: now, Outcomes: &result.Outcomes,
 			})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -100,13 +101,13 @@ var traces = map[Kind]func(*machine) bool{
 		needsKind := func(r oncelog.RetentionRule) bool { return kindOfRule(r) >= KindFilters }
 		return slices.ContainsFunc(m.consumers.All(), hasConditions) || slices.ContainsFunc(m.rules.sorted(), needsKind)
 	},
-	KindHolds:    func(m *machine) bool { return m.usesHolds },
+	KindHolds:    (*machine).usesHolds,
 	KindBalances: func(m *machine) bool { return slices.ContainsFunc(m.meters.All, (*meter.Meter).IsBalance) },
 	KindStatements: func(m *machine) bool {
 		return slices.ContainsFunc(m.meters.All, func(m *meter.Meter) bool { return m.Statements })
 	},
-	KindFunctions:  func(m *machine) bool { return m.usesNewerMeters },
-	KindEras:       func(m *machine) bool { return m.usesEras },
+	KindFunctions:  func(m *machine) bool { return m.version >= version.Functions },
+	KindEras:       (*machine).usesEras,
 	KindThresholds: func(m *machine) bool { return countWatched(m.meters) > 0 },
 }
 

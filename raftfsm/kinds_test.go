@@ -7,6 +7,8 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/consumer"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
+	"github.com/oncelog/oncelog/raftfsm/invariant"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
@@ -62,4 +64,17 @@ func TestWhichKindsTheStateUses(t *testing.T) {
 	requireUses(KindConsumers)
 	put(2, consumer.Put{Name: "tracking", Tracks: true})
 	requireUses(KindRetries)
+}
+
+// An operation that only raises one of the two would give other results after a restart.
+func TestTheMachineAndItsStoreMustHaveTheSameVersion(t *testing.T) {
+	t.Parallel()
+	if !invariant.Enabled {
+		t.Skip(`needs the tag oncelog_invariants: "make test" runs it`)
+	}
+	r, h := newReplica(t), &history{}
+	defer r.close()
+	r.fsm.raiseTo(version.Holds)
+	require.PanicsWithValue(t, "the state machine has version 7, but its store has version 3",
+		func() { r.apply(h.members(nodeA)) })
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog/raftfsm/consumer"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
+	"github.com/oncelog/oncelog/raftfsm/invariant"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -58,10 +60,12 @@ type machine struct {
 	// meters is the store's set of meters, with the changes of the transaction in progress. Only the
 	// machine of an FSM has it.
 	meters meter.Set
-	// These are [store.Holds.Used] and [store.Store.UsesFunctions], with the changes of the transaction in progress.
-	usesHolds, usesNewerMeters bool
-	// usesEras is like usesHolds. eraStep collects what the entry in progress does to eras.
-	usesEras    bool
+	// version is [store.Store.Version], with the changes of the transaction in progress. No result depends on the
+	// versions before [version.Holds], so it needn't tell those apart.
+	//
+	// Invariant: otherwise, it equals the store's after each commit, or a restart would change later results.
+	version uint8
+	// eraStep collects what the entry in progress does to eras.
 	eraStep     store.EraStep
 	grantTopics grantTopics
 	// keyHorizon is [store.Store.KeyHorizon]. A drop ends its transaction, so all nodes get the same result.
@@ -117,10 +121,24 @@ func loadMachine(s metadata) (*machine, error) {
 func (m *machine) mirror(s *store.Store) {
 	m.erased = s.Erased()
 	m.meters = s.MeterSet()
-	m.usesHolds = s.Holds().Used
-	m.usesNewerMeters = s.UsesFunctions()
-	m.usesEras = s.UsesEras()
+	m.version = s.Version()
 	m.keyHorizon = s.KeyHorizon
+}
+
+// raiseTo notes that the transaction in progress raises the store's version, unless that is higher already.
+func (m *machine) raiseTo(v uint8) { m.version = max(m.version, v) }
+
+func (m *machine) usesHolds() bool { return m.version >= version.Holds }
+func (m *machine) usesEras() bool  { return m.version >= version.Eras }
+
+// checkVersion panics if the machine and the store disagree about the version, in builds that check invariants.
+func (m *machine) checkVersion(s *store.Store) {
+	if !invariant.Enabled {
+		return
+	}
+	if stored := s.Version(); stored != m.version && max(stored, m.version) >= version.Holds {
+		panic(fmt.Sprintf("the state machine has version %d, but its store has version %d", m.version, stored))
+	}
 }
 
 // decodeMetadata decodes the machine from its metadata. unknown contains the names of the entries

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -107,24 +108,15 @@ func (d *draft) createMeter(o *Operation) {
 		d.result = 0
 		return
 	}
-	if m.IsBalance() && d.usesEras && !d.keyHorizon(m.Grants).IsZero() {
+	if m.IsBalance() && d.usesEras() && !d.keyHorizon(m.Grants).IsZero() {
 		d.reject(ErrGrantsExpired)
 		return
 	}
-	d.usesHolds = d.usesHolds || m.IsBalance() // its version of the store includes holds
-	if !m.IsClassic() {
-		d.useFunctions()
-	}
+	d.raiseTo(version.ForMeter(m))
 	d.meters = d.meters.With(m)
 	d.noteGrantTopics()
 	d.result = 1
 	d.step.Meters = append(d.step.Meters, store.MeterChange{Create: m})
-}
-
-// useFunctions notes that the store gets the version for [KindFunctions], which includes holds.
-func (d *draft) useFunctions() {
-	d.usesNewerMeters = true
-	d.usesHolds = true
 }
 
 func createsBalance(step store.Step) bool {

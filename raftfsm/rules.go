@@ -159,7 +159,7 @@ func (d *draft) applyRule(o *Operation) {
 	}
 	d.change(metaRetention, d.rules.encode())
 	// Even a removal can put topics under a rule with keep-keys.
-	if d.usesEras || rule.KeepKeys > 0 {
+	if d.usesEras() || rule.KeepKeys > 0 {
 		d.useEras()
 	}
 }

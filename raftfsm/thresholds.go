@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/notice"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store"
 )
@@ -80,7 +81,8 @@ func (d *draft) setThresholds(o *Operation) {
 		d.reject(errBadThresholds)
 		return
 	}
-	d.useEras() // the store's version for thresholds includes them
+	d.raiseTo(version.Thresholds)
+	d.useEras() // that version includes them
 	d.meters.All = slices.Clone(d.meters.All)
 	d.meters.All[slices.Index(d.meters.All, before)] = after
 	d.step.Meters = append(d.step.Meters, store.MeterChange{SetThresholds: after})

@@ -9,32 +9,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/meter"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
 // ErrFormat is the error for data in a format that this program doesn't know.
 var ErrFormat = errors.New("unknown format version")
-
-// appliedStateVersion is the version of the whole key space.
-// A store changes to extendedVersion with its first schema or erasure, to meteredVersion with its
-// first meter, to filteredVersion with [Step.Filters], to holdsVersion with [Step.Holds], to
-// balancesVersion with its first balance, to statementsVersion with its first balance that has statements, to
-// functionsVersion with its first meter that isn't [meter.Meter.IsClassic], or gets a keep later, to
-// erasVersion with its first retention rule that lets keys expire, and to thresholdsVersion with its first thresholds.
-// Earlier versions would ignore those, so they must not open the store after that.
-const (
-	appliedStateVersion = 3
-	extendedVersion     = 4
-	meteredVersion      = 5
-	filteredVersion     = 6
-	holdsVersion        = 7
-	balancesVersion     = 8
-	statementsVersion   = 9
-	functionsVersion    = 10
-	erasVersion         = 11
-	thresholdsVersion   = 12
-)
 
 // appliedStateLen is the length of an encoded appliedState:
 //
@@ -66,34 +46,29 @@ type appliedState struct {
 	holds             holdsState
 }
 
-// raiseFor raises the version as far as a new meter requires.
-func (a *appliedState) raiseFor(m *meter.Meter) {
-	switch {
-	case !m.IsClassic():
-		a.raiseTo(functionsVersion)
-	case m.Statements:
-		a.raiseTo(statementsVersion)
-	case m.IsBalance():
-		a.raiseTo(balancesVersion)
-	}
+// raiseTo raises the version, unless it's higher already. Each version includes the earlier ones.
+func (a *appliedState) raiseTo(v uint8) {
+	a.raised = max(a.raised, v)
+	a.holds.used = a.raised >= version.Holds
 }
 
-// raiseTo raises the version, unless it's higher already. Each version includes the earlier ones.
-func (a *appliedState) raiseTo(version uint8) {
-	a.raised = max(a.raised, version)
-	a.holds.used = a.raised >= holdsVersion
+// Version returns the version of the store's format, see docs/formats.md.
+func (s *Store) Version() uint8 {
+	s.stateMu.RLock()
+	defer s.stateMu.RUnlock()
+	return s.applied.version()
 }
 
 // version returns the version of the key space.
 func (a *appliedState) version() uint8 {
 	if a.hasMeters() {
-		return max(a.raised, meteredVersion)
+		return max(a.raised, version.Meters)
 	}
-	return max(a.raised, appliedStateVersion)
+	return max(a.raised, version.First)
 }
 
 func (a *appliedState) hasMeters() bool { return a.lastMeter != 0 || a.meters != 0 }
-func (a *appliedState) usesEras() bool  { return a.raised >= erasVersion }
+func (a *appliedState) usesEras() bool  { return a.raised >= version.Eras }
 
 // appendMeters appends what version 5 adds to the digest.
 func (a *appliedState) appendMeters(dst []byte) []byte {
@@ -111,7 +86,7 @@ func (a *appliedState) encode() []byte {
 		b = binary.BigEndian.AppendUint64(b, *n)
 	}
 	b = append(b, a.chain[:]...)
-	if a.version() < meteredVersion {
+	if a.version() < version.Meters {
 		return b
 	}
 	b = binary.BigEndian.AppendUint64(b, a.lastMeter)
@@ -124,15 +99,15 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 	if len(value) == 0 {
 		return a, fmt.Errorf("%w: the applied state is empty", oncelog.ErrCorrupt)
 	}
-	if value[0] < appliedStateVersion {
+	if value[0] < version.First {
 		return a, fmt.Errorf("%w %d, from before the first release; this program knows %d and converts no older one",
-			ErrFormat, value[0], appliedStateVersion)
+			ErrFormat, value[0], version.First)
 	}
-	if value[0] > thresholdsVersion {
+	if value[0] > version.Latest {
 		return a, fmt.Errorf("%w %d; this program knows %d to %d",
-			ErrFormat, value[0], appliedStateVersion, thresholdsVersion)
+			ErrFormat, value[0], version.First, version.Latest)
 	}
-	if value[0] > appliedStateVersion {
+	if value[0] > version.First {
 		a.raiseTo(value[0])
 	}
 	// Each version only appends to the one before, so the newest part is decoded and cut off first.
@@ -145,11 +120,11 @@ func decodeAppliedState(value []byte) (appliedState, error) {
 		}
 		value = value[:meteredStateLen]
 	}
-	if value[0] >= meteredVersion && len(value) == meteredStateLen {
+	if value[0] >= version.Meters && len(value) == meteredStateLen {
 		meters := value[appliedStateLen:]
 		a.lastMeter = binary.BigEndian.Uint64(meters)
 		a.meters = binary.BigEndian.Uint64(meters[8:])
-	} else if value[0] >= meteredVersion || len(value) != appliedStateLen {
+	} else if value[0] >= version.Meters || len(value) != appliedStateLen {
 		return a, fmt.Errorf("%w: applied state of %d bytes", oncelog.ErrCorrupt, len(value))
 	}
 	value = value[1:]

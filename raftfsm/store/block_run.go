@@ -12,7 +12,7 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
 )
 
-// While one topic keeps an old event, the blocks after it can't be deleted, only emptied. From erasVersion on,
+// While one topic keeps an old event, the blocks after it can't be deleted, only emptied. From the store's version 11 on,
 // consecutive blocks without events become one run, so the store doesn't grow with what it has removed.
 //
 // A run has the key of its first block, and keeps that block's anchor if there is one. The other keys and anchors are

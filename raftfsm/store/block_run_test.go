@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/read"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/view"
@@ -24,7 +25,7 @@ import (
 func allowRuns(s *Store) {
 	s.stateMu.Lock()
 	defer s.stateMu.Unlock()
-	s.applied.raiseTo(erasVersion)
+	s.applied.raiseTo(version.Eras)
 }
 
 // openWithRuns opens a store that writes runs, but only when the test calls reclaim.

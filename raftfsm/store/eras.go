@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
@@ -114,7 +115,7 @@ func (t *txn) addToEra(e stagedEvent, v *slot) {
 // changeEras applies a step's [EraStep].
 func (t *txn) changeEras(step *Step) error {
 	if step.Eras.HasNewRules {
-		t.applied.raiseTo(erasVersion)
+		t.applied.raiseTo(version.Eras)
 		for id := range t.topics.count() {
 			if topic := t.topics.current(id); topic.Eras == nil && step.Rule(topic.Name).KeepKeys > 0 {
 				t.topics.touch(id).Eras = era.Adopt(id, topic.Count, step.ProcessedAt)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
 
@@ -301,7 +302,7 @@ func TestAStepWithFiltersRaisesTheVersion(t *testing.T) {
 		require.EqualValues(t, 6, s.applied.encode()[0])
 	}
 	for _, meters := range []uint64{0, 7} {
-		a := appliedState{raised: filteredVersion, lastMeter: meters, meters: meters}
+		a := appliedState{raised: version.Filters, lastMeter: meters, meters: meters}
 		decoded, err := decodeAppliedState(a.encode())
 		require.NoError(t, err)
 		require.Equal(t, a, decoded)

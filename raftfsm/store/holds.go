@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 )
@@ -93,7 +94,7 @@ func (s *Store) Settles(events []oncelog.Event) ([]bool, error) {
 
 // decideHolds places or releases the hold of each record of a batch, in order.
 func (t *txn) decideHolds(events []stagedEvent, step *Step) []Outcome {
-	t.applied.raiseTo(holdsVersion)
+	t.applied.raiseTo(version.Holds)
 	outcomes, batchLimits := make([]Outcome, len(events)), step.Limits
 	for i, e := range events {
 		v := &t.slots[e.slot]

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
 )
@@ -89,9 +90,9 @@ func TestOnlyAHoldRaisesTheStoresVersion(t *testing.T) {
 	s := openStore(t, vfs.NewMem())
 	play(t, s, changing(MeterChange{Create: newMeter(t, 1)}))
 	play(t, s, spending("usage", "a", 12, "acme", "acme", "acme"))
-	require.Equal(t, byte(meteredVersion), s.applied.encode()[0])
+	require.Equal(t, byte(version.Meters), s.applied.encode()[0])
 	require.True(t, play(t, s, holding("usage", "b", 0, 1, "acme"))[0].IsRefused())
-	require.Equal(t, byte(holdsVersion), s.applied.encode()[0])
+	require.Equal(t, byte(version.Holds), s.applied.encode()[0])
 }
 
 func TestVerifyFindsDamagedHolds(t *testing.T) {

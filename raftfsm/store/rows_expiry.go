@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -61,7 +62,7 @@ func (t *txn) changeRetention(c *RetentionChange) {
 	}
 	switch c.Kind {
 	case SetKeep:
-		t.applied.raiseTo(functionsVersion)
+		t.applied.raiseTo(version.Functions)
 		m.Retention.Keep = c.Keep
 		m.Retention.IsPaused = false
 	case PauseKeep:
@@ -126,7 +127,7 @@ func (t *txn) rowsToPurge(forgotten meter.Prefix) meter.Prefix {
 func (s *Store) UsesFunctions() bool {
 	s.stateMu.RLock()
 	defer s.stateMu.RUnlock()
-	return s.applied.raised >= functionsVersion
+	return s.applied.raised >= version.Functions
 }
 
 // FindExpiredRows returns a meter's expired rows, beginning at a key from an earlier call, or at nil. It stops after

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/notice"
+	"github.com/oncelog/oncelog/raftfsm/internal/version"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -26,7 +27,7 @@ func (s *Step) noticeTopics() (topics []string) {
 
 // setThresholds replaces an existing meter with a copy that has other thresholds.
 func (t *txn) setThresholds(m *meter.Meter) error {
-	t.applied.raiseTo(thresholdsVersion)
+	t.applied.raiseTo(version.Thresholds)
 	live := t.meters.find(m.Number)
 	if err := t.deleteThresholds(live.Meter); err != nil {
 		return err

@@ -7,7 +7,8 @@
 // The package guarantees:
 //   - The state after an entry depends only on the entries up to it. Clocks, random
 //     numbers, environment variables and the iteration order of maps don't affect it. The
-//     leader writes the time into the entry.
+//     leader writes the time into the entry. Nodes divide the log into transactions
+//     differently, and that doesn't affect the state either.
 //   - The changes of an entry and the applied index reach the store in the same
 //     transaction. Entries up to the applied index are skipped.
 //   - If a node proposes a batch of events again, the batch is applied and counted once,

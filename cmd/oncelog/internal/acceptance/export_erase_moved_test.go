@@ -3,12 +3,15 @@ package acceptance
 import (
 	"encoding/json"
 	"os"
+	"path"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/node/testenv"
 )
 
@@ -26,39 +29,91 @@ func putFiles(t *testing.T, dir string, files map[string]string) {
 	}
 }
 
-// requireErasure runs "export erase", which must fail exactly if it skips something.
-func requireErasure(t *testing.T, place, selection string, erased int, skipped ...string) {
+// requireErasure runs "export erase", which must fail exactly if it skips something. It returns the suggested commands.
+func requireErasure(t *testing.T, place, selection string, erased int, skipped ...string) (commands []string) {
 	t.Helper()
 	f := do(t, "", "export", "erase", place, selection, "--yes", "--json")
 	var report struct {
 		Erased  int
-		Skipped []struct{ Name string }
+		Skipped []struct{ Name, Command string }
 	}
 	require.NoError(t, json.Unmarshal([]byte(f.out), &report), f.err)
 	require.Equal(t, erased, report.Erased, f.err)
 	var names []string
 	for _, s := range report.Skipped {
 		names = append(names, s.Name)
+		commands = append(commands, s.Command)
 		require.Contains(t, f.err, s.Name)
+		require.Contains(t, f.err, s.Command)
 	}
 	require.ElementsMatch(t, skipped, names)
 	require.Equal(t, min(len(skipped), 1), f.status, f.err)
+	return commands
 }
 
-func TestExportEraseReachesMovedFiles(t *testing.T) {
+// An export that moves its files to a subfolder leaves no state there, so nothing tells its files from moved ones.
+func TestExportEraseLeavesSubfoldersAlone(t *testing.T) {
 	t.Parallel()
 	for version, name := range map[string]string{"0.6.0": secondLines, "0.7.0": secondParquet} {
 		dir := earlierExport(t, version)
-		putFiles(t, dir, map[string]string{
-			"old/2026/" + name: filesIn(t, dir)[name],
-			"notes.txt":        "cyd", "old/users.jsonl": `{"id":5,"user":"cyd"}` + "\n", "upload.parquet": "PAR1", name + ".md5": "0",
-		})
-		requireErasure(t, dir, "--where=user=cyd", 2)
+		content := filesIn(t, dir)[name]
+		others := map[string]string{
+			"old/2026/" + name: content, "flat/" + path.Base(name): content,
+			"notes.txt": "cyd", "old/users.jsonl": `{"id":5,"user":"cyd"}` + "\n", "upload.parquet": "PAR1", name + ".md5": "0",
+		}
+		putFiles(t, dir, others)
 		requireErasure(t, dir, "1", 1)
-		// These positions may be another log's.
-		requireErasure(t, dir, "4", 1, "old/2026/"+name)
-		requireErasure(t, dir, "--after=6", 1, "old/2026/"+name)
+		requireErasure(t, dir, "4", 1, "old/2026/", "flat/")
+		requireErasure(t, dir, "--after=6", 1, "old/2026/", "flat/")
+		commands := requireErasure(t, dir, "--where=user=cyd", 1, "old/2026/", "flat/")
+		require.Subset(t, filesIn(t, dir), others)
+
+		for _, folder := range []string{"/flat", "/old/2026"} {
+			require.Contains(t, commands, "oncelog export erase "+dir+folder+"/ --where user=cyd")
+			requireErasure(t, dir+folder+"/", "--where=user=cyd", 1)
+		}
 		require.Equal(t, "4 6 7", positionsIn(exportedText(t, dir+"/old/2026")))
+		requireErasure(t, dir, "--where=user=cyd", 0)
+	}
+}
+
+// The other export, or an erasure of its files, may be running.
+func TestExportEraseLeavesTheTemporaryFilesOfSubfoldersAlone(t *testing.T) {
+	t.Parallel()
+	dir := earlierExport(t, "0.6.0")
+	lines, table := filesIn(t, dir)[secondLines], filesIn(t, earlierExport(t, "0.7.0"))[secondParquet]
+	const draft = ".00000000000000000004.draft"
+	others := map[string]string{
+		"a/" + secondLines: lines, "a/." + secondLines + ".new": lines[:20], "b/." + secondLines + ".new": lines,
+		"c/" + draft: lines, "d/" + draft: table, "e/" + draft: "",
+	}
+	putFiles(t, dir, others)
+	requireErasure(t, dir, "1", 1)
+	requireErasure(t, dir, "--where=user=cyd", 1, "a/", "b/", "c/", "d/")
+	require.Subset(t, filesIn(t, dir), others)
+}
+
+// An earlier erasure was killed while the file, which has left its day's folder, had its hidden name.
+func TestExportEraseReachesAFileOutsideItsDay(t *testing.T) {
+	t.Parallel()
+	dir, name := earlierExport(t, "0.7.0"), path.Base(secondParquet)
+	require.NoError(t, os.Rename(filepath.Join(dir, secondParquet), filepath.Join(dir, "."+name+".new")))
+	requireErasure(t, dir, "4", 0, name) // Its positions may be another log's.
+	requireErasure(t, dir, "--where=user=cyd", 1)
+	require.FileExists(t, filepath.Join(dir, name))
+}
+
+func TestExportEraseRepeatsTheSelectionForASubfolder(t *testing.T) {
+	t.Parallel()
+	place, dir := earlierExport(t, "0.6.0"), earlierExport(t, "0.6.0")
+	putFiles(t, dir, map[string]string{"my invoices/" + secondLines: filesIn(t, dir)[secondLines]})
+	start := "oncelog export erase '" + dir + "/my invoices/' "
+	for selection, want := range map[string]string{
+		"4-5 7": "4-5 7",
+		"-t * -t a,b --where user!=\"a,b\" --where user=cyd --after 3": "--after 3 --topic '*,a,b' --where 'user!=\"a,b\"' --where user=cyd",
+	} {
+		f := do(t, "", append([]string{"export", "erase", place, "--dir", dir, "--dry-run"}, strings.Fields(selection)...)...)
+		require.Contains(t, f.err, start+want+"\n")
 	}
 }
 
@@ -81,15 +136,18 @@ func TestExportEraseNamesWhatItCannotErase(t *testing.T) {
 	requireErasure(t, dir, "--search=cyd", 0, always...)
 }
 
-// An earlier erasure was killed while the moved file had its hidden name.
-func TestExportEraseReachesMovedFilesInARemote(t *testing.T) {
+// An earlier erasure was killed while the subfolder's file had its hidden name.
+func TestExportEraseLeavesSubfoldersOfARemoteAlone(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t)
 	clitest.RequireRclone(t)
 	dir := earlierExport(t, "0.6.0")
-	lines := filesIn(t, dir)[secondLines]
-	require.NoError(t, os.Remove(filepath.Join(dir, secondLines)))
-	putFiles(t, dir, map[string]string{"#old one/." + secondLines + ".new": lines, "a/b/copy.gz": lines, "a/users.json": "{}"})
-	requireErasure(t, remotes["sftp"](t, dir), "--search=cyd", 1, "a/b/copy.gz")
+	lines, place := filesIn(t, dir)[secondLines], remotes["sftp"](t, dir)
+	others := map[string]string{"#old one/." + secondLines + ".new": lines, "a/b/copy.gz": lines, "a/users.json": "{}"}
+	putFiles(t, dir, others)
+	requireErasure(t, place, "--search=cyd", 1, "#old one/", "a/b/copy.gz")
+	require.Subset(t, filesIn(t, dir), others)
+
+	requireErasure(t, string(rclone.Remote(place).Join("#old one/")), "--search=cyd", 1)
 	require.Equal(t, "4 6 7", positionsIn(exportedText(t, dir+"/#old one")))
 }

@@ -63,6 +63,9 @@ func (e *Erasure) Search(ctx context.Context, onEvent func(*oncelog.Record)) err
 		return err
 	}
 	err = e.set.each(ctx, "searching", everyFile, func(_ shelf, f *listedFile, c contents) error {
+		if f.owner != "" && isTemporary(f.name) {
+			return e.checkTemporary(c, excerpt)
+		}
 		if f.isStray && !basePattern.MatchString(path.Base(f.name)) {
 			return checkUnrelated(c)
 		}

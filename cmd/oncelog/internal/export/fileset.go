@@ -53,6 +53,8 @@ type FileSet struct {
 // part is the share of a file set that is on one shelf.
 type part struct {
 	shelf
+	// place is the shelf's directory or remote. It's only set with the strays.
+	place string
 	files []*listedFile
 	// leftovers are temporary files. Nobody needs them, but they may contain any event.
 	leftovers []string
@@ -65,7 +67,7 @@ type listedFile struct {
 	// storedAs differs from name if a crash has left the file as a draft, or under its [replacementName].
 	storedAs string
 	isStray  bool
-	// owner is the folder of the other export that a stray belongs to, or "".
+	// owner is the subfolder of the other export that a stray may belong to, or "". Such a file never changes.
 	owner string
 	// failure is why a stray couldn't be read or rewritten. That must not keep events in the other files.
 	failure error
@@ -142,11 +144,12 @@ func requireFiles(parts ...*part) error {
 	return nil
 }
 
-// isExport reports whether the part has an export's files. Strays alone don't show that, because someone may have
-// named the parent of several exports by mistake.
+// isExport reports whether the part has an export's files. Strays in subfolders don't show that, because someone
+// may have named the parent of several exports by mistake.
 func (p *part) isExport() bool {
 	return slices.ContainsFunc(p.files, func(f *listedFile) bool {
-		return !f.isStray || p.hasState && likelyPattern.MatchString(f.name)
+		isAtTop := f.owner == "" && basePattern.MatchString(f.name)
+		return !f.isStray || isAtTop || p.hasState && likelyPattern.MatchString(f.name)
 	})
 }
 
@@ -228,6 +231,7 @@ func (set *FileSet) add(ctx context.Context, s shelf, committed File) error {
 			unrevealed = append(unrevealed, &listedFile{finished: committed.finished(), storedAs: name})
 		case len(original) > 0 && !slices.Contains(names, original[0].name):
 			unrevealed = append(unrevealed, &listedFile{finished: original[0], storedAs: name})
+		case isOnlyCopy(name, names): // It's a stray's.
 		case draftPattern.MatchString(name), leftoverPattern.MatchString(path.Base(name)):
 			p.leftovers = append(p.leftovers, name)
 		case endingPattern.MatchString(name) && !filePattern.MatchString(name):

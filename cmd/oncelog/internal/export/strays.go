@@ -18,15 +18,21 @@ import (
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/parquetfile"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/rclone"
 	"github.com/oncelog/oncelog/raftfsm/query"
 )
 
 // A stray is a file that isn't where an export would put it. People move, rename and unpack exported files, and an
 // erasure that overlooked them would wrongly report that the events are gone.
+//
+// An erasure only reads the strays in subfolders. An export leaves no state in the place that it moves its files to, so
+// nothing shows whether such a file was moved there, or belongs to another export.
 
 var (
 	// basePattern matches the name of an exported file without its folder.
 	basePattern = regexp.MustCompile(`^\d{20}\.(jsonl\.gz|parquet)$`)
+	// dayPattern matches the name of a day's folder.
+	dayPattern = regexp.MustCompile(`^` + folderPrefix + `\d{4}-\d\d-\d\d$`)
 	// packedPattern matches an exported file or folder that another program has compressed.
 	packedPattern = regexp.MustCompile(
 		`(\d{20}\.(jsonl|parquet)|` + folderPrefix + `)[^/]*\.(7z|bz2|gz|lz4|tar|tgz|xz|zip|zst)$`)
@@ -40,6 +46,8 @@ var (
 type Skipped struct {
 	Name   string `json:"name"`
 	Reason string `json:"reason"`
+	// Place is set for a folder that may be another export. An erasure of that place reaches its events.
+	Place string `json:"-"`
 }
 
 // addLocalStrays adds the strays at any depth of the directory that was added last.
@@ -51,7 +59,7 @@ func (set *FileSet) addLocalStrays(dir string) {
 		// Only root can read lost+found, which is at the top of most disks.
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission) && name == "lost+found":
 		case err != nil:
-			set.unlisted = append(set.unlisted, Skipped{name + "/", err.Error()})
+			set.unlisted = append(set.unlisted, Skipped{Name: name + "/", Reason: err.Error()})
 		case entry.IsDir() && name != top && (isSameDirectory(full, set.Dir) || isSameDirectory(full, set.Place)):
 			return fs.SkipDir // It's the file set's other part.
 		case entry.Type().IsRegular():
@@ -62,27 +70,25 @@ func (set *FileSet) addLocalStrays(dir string) {
 		}
 		return nil
 	})
-	set.parts[0].addStrays(names)
+	set.parts[0].addStrays(dir, names)
 }
 
 // addRemoteStrays is like addLocalStrays, but rules out most unrelated files by their names.
 func (set *FileSet) addRemoteStrays(ctx context.Context, s *remoteShelf) {
 	names, err := s.remote.AllNames(ctx)
 	if err != nil {
-		set.unlisted = append(set.unlisted, Skipped{"*/", err.Error()})
+		set.unlisted = append(set.unlisted, Skipped{Name: "*/", Reason: err.Error()})
 	}
-	set.parts[0].addStrays(slices.DeleteFunc(names, func(name string) bool {
+	set.parts[0].addStrays(set.Place, slices.DeleteFunc(names, func(name string) bool {
 		base := path.Base(name)
-		return base != stateName && !likelyPattern.MatchString(base) && !packedPattern.MatchString(base)
+		return !likelyPattern.MatchString(base) && !packedPattern.MatchString(base)
 	}))
 }
 
 // addStrays adds those of a shelf's names that the part doesn't have yet.
-func (p *part) addStrays(names []string) {
-	exists, isKnown := make(map[string]bool), make(map[string]bool)
-	for _, name := range names {
-		exists[name] = true
-	}
+func (p *part) addStrays(place string, names []string) {
+	p.place = place
+	isKnown := make(map[string]bool)
 	for _, f := range p.files {
 		isKnown[f.storedAs] = true
 	}
@@ -90,37 +96,44 @@ func (p *part) addStrays(names []string) {
 		isKnown[name] = true
 	}
 	for _, name := range names {
-		f := &listedFile{finished: finished{name: name}, storedAs: name, isStray: true, owner: ownerOf(name, exists)}
-		base, original := path.Base(name), replacedName(name)
-		switch {
-		case isKnown[name]:
+		if isKnown[name] {
 			continue
-		case f.owner != "": // Its export may be running, so even its temporary files stay.
-		case basePattern.MatchString(path.Base(original)) && !exists[original]:
-			f.name = original
-		// Only a rewrite uses such names. Other temporary files may be another export's uploads.
-		case leftoverPattern.MatchString(base) && strings.Contains(base, ".new"):
-			p.leftovers = append(p.leftovers, name)
-			continue
+		}
+		f := &listedFile{finished: finished{name: name}, storedAs: name, isStray: true, owner: ownerOf(name)}
+		if f.owner == "" && isOnlyCopy(name, names) {
+			f.name = replacedName(name)
 		}
 		p.files = append(p.files, f)
 	}
 }
 
-// ownerOf returns the nearest subfolder around a file that has a state file, or "".
-func ownerOf(name string, exists map[string]bool) string {
-	for folder := path.Dir(name); folder != top && folder != "/"; folder = path.Dir(folder) {
-		if exists[path.Join(folder, stateName)] {
-			return folder + "/"
-		}
+// isOnlyCopy reports whether a name is the [replacementName] of an exported file that isn't among the names.
+func isOnlyCopy(name string, names []string) bool {
+	original := replacedName(name)
+	return basePattern.MatchString(path.Base(original)) && !slices.Contains(names, original)
+}
+
+// ownerOf returns the subfolder that would be the place of a file's export, or "" for the top.
+func ownerOf(name string) string {
+	folder := path.Dir(name)
+	if dayPattern.MatchString(path.Base(folder)) && strings.Contains(path.Base(name), ".parquet") {
+		folder = path.Dir(folder)
 	}
-	return ""
+	if folder == top {
+		return ""
+	}
+	return folder + "/"
+}
+
+// isTemporary reports whether an export or an erasure may still be writing a file with this name.
+func isTemporary(name string) bool {
+	return draftPattern.MatchString(path.Base(name)) || leftoverPattern.MatchString(path.Base(name))
 }
 
 var (
 	errRenamed = errors.New("it looks like an exported file that was renamed, packed or unpacked; " +
 		"restore its name and format, or delete it")
-	errOtherExport = errors.New("it's another export with selected events; name it as the place")
+	errOtherExport = errors.New("it has selected events, but its files may belong to another export")
 	errOtherLog    = errors.New("its positions may be another log's; select the events by a condition, or move the file back")
 )
 
@@ -135,10 +148,23 @@ func (e *Erasure) obstacleFor(f *listedFile) error {
 	return nil
 }
 
-// checkUnaffected returns the obstacle if a file has selected events.
+// checkTemporary returns errOtherExport if a temporary file shows selected events. It may be incomplete, so it's
+// no failure if the file can't be read.
+func (e *Erasure) checkTemporary(c contents, excerpt *query.Excerpt) error {
+	c.name = jsonName(0) // A draft's name doesn't show its format.
+	if parquetfile.HasEvents(c.compressed) {
+		c.name = ".parquet"
+	}
+	if found, _ := e.searchFile(c, excerpt, func(*oncelog.Record) {}); found.Erased > 0 {
+		return errOtherExport
+	}
+	return nil
+}
+
+// checkUnaffected returns the obstacle if a file has selected events, or the reason why it can't tell.
 func (e *Erasure) checkUnaffected(c contents, excerpt *query.Excerpt, obstacle error) error {
 	found, err := e.searchFile(c, excerpt, func(*oncelog.Record) {})
-	if found.Erased > 0 {
+	if err == nil && found.Erased > 0 {
 		return obstacle
 	}
 	return err
@@ -147,15 +173,18 @@ func (e *Erasure) checkUnaffected(c contents, excerpt *query.Excerpt, obstacle e
 // Skipped returns what may still have selected events, although Search and Erase have succeeded.
 func (e *Erasure) Skipped() []Skipped {
 	all := slices.Clone(e.set.unlisted)
-	for _, f := range e.set.files() {
-		switch {
-		case errors.Is(f.failure, errOtherExport):
-			all = append(all, Skipped{f.owner, f.failure.Error()})
-		case f.failure != nil:
-			all = append(all, Skipped{f.name, f.failure.Error()})
+	for _, p := range e.set.parts {
+		for _, f := range p.files {
+			switch {
+			case errors.Is(f.failure, errOtherExport):
+				place := rclone.Remote(p.place).Join(f.owner)
+				all = append(all, Skipped{Name: f.owner, Reason: f.failure.Error(), Place: string(place)})
+			case f.failure != nil:
+				all = append(all, Skipped{Name: f.name, Reason: f.failure.Error()})
+			}
 		}
 	}
-	slices.SortFunc(all, func(a, b Skipped) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(all, func(a, b Skipped) int { return cmp.Compare(a.Name, b.Name) })
 	return slices.Compact(all)
 }
 

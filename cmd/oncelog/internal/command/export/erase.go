@@ -14,13 +14,17 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/command/erase"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/export"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/flagtype"
 	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/node/shellwords"
 )
 
 // eraseOptions are the flags and arguments of "export erase".
 type eraseOptions struct {
 	fileSetOptions
 	erase.Selection
+	// selectors has the arguments and flags that select the events, for a command on another place.
+	selectors []string
 }
 
 // clusterFlags are the flags of "oncelog erase" that mean nothing for files. People copy that command's line, so
@@ -50,7 +54,7 @@ export may write them again.`,
 		Args:    cobra.ArbitraryArgs,
 		PreRunE: cli.RejectEmpty,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := o.complete(args, cmd.Flags().Changed); err != nil {
+			if err := o.complete(args, cmd.Flags()); err != nil {
 				return err
 			}
 			return o.use(cmd.Context(), c, o.DryRun, func(set *export.FileSet) error {
@@ -78,7 +82,7 @@ func explainClusterFlag(cmd *cobra.Command, err error) error {
 	return cli.FlagError(cmd, err)
 }
 
-func (o *eraseOptions) complete(args []string, changed func(string) bool) error {
+func (o *eraseOptions) complete(args []string, flags *pflag.FlagSet) error {
 	if o.Query.After == oncelog.Newest {
 		return cli.Usagef("--after last only applies to a cluster, not to exported files; give a position")
 	}
@@ -86,13 +90,33 @@ func (o *eraseOptions) complete(args []string, changed func(string) bool) error 
 	if err != nil {
 		return err
 	}
-	if err := o.Complete(positions, changed); err != nil {
+	if err := o.Complete(positions, flags.Changed); err != nil {
 		return err
 	}
 	if !o.Selects && len(positions) == 0 {
 		return erase.ErrNoSelection
 	}
+	o.selectors = slices.Concat(positions, selectingFlags(flags))
 	return nil
+}
+
+// selectingFlags returns the selectors that were set. It leaves out --yes, so that people see what a command would erase.
+func selectingFlags(flags *pflag.FlagSet) (words []string) {
+	flags.Visit(func(f *pflag.Flag) {
+		values := []string{f.Value.String()}
+		switch f.Name {
+		case "where", "search":
+			values = f.Value.(pflag.SliceValue).GetSlice()
+		case "topic", "topics":
+			values[0] = flagtype.Join(f.Value.(pflag.SliceValue).GetSlice()...)
+		case "dir", "yes", "dry-run", "output", "json":
+			return
+		}
+		for _, value := range values {
+			words = append(words, "--"+f.Name, value)
+		}
+	})
+	return words
 }
 
 // erasureReport is what an erasure has done, or what a dry run would do.
@@ -102,7 +126,13 @@ type erasureReport struct {
 	Files          []export.ErasedFile `json:"files"`
 	SearchedEvents uint64              `json:"searched_events"`
 	SearchedFiles  int                 `json:"searched_files"`
-	Skipped        []export.Skipped    `json:"skipped,omitempty"`
+	Skipped        []skippedPart       `json:"skipped,omitempty"`
+}
+
+// skippedPart is a skipped file or folder. Command erases the events in a folder that may be another export.
+type skippedPart struct {
+	export.Skipped
+	Command string `json:"command,omitempty"`
 }
 
 func (o *eraseOptions) erase(ctx context.Context, c *console.Console, set *export.FileSet) error {
@@ -122,10 +152,7 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, set *expor
 	} else if err := o.confirmAndErase(ctx, c, e); err != nil {
 		return err
 	}
-	skipped := e.Skipped()
-	for _, s := range skipped {
-		say(c, "warning: skipping %s: %s", s.Name, s.Reason)
-	}
+	skipped := o.warnOfSkipped(c, e)
 	if err := o.report(c, e, skipped); err != nil {
 		return err
 	}
@@ -135,7 +162,20 @@ func (o *eraseOptions) erase(ctx context.Context, c *console.Console, set *expor
 	return nil
 }
 
-func (o *eraseOptions) report(c *console.Console, e *export.Erasure, skipped []export.Skipped) error {
+func (o *eraseOptions) warnOfSkipped(c *console.Console, e *export.Erasure) (all []skippedPart) {
+	for _, s := range e.Skipped() {
+		part := skippedPart{Skipped: s}
+		say(c, "warning: skipping %s: %s", s.Name, s.Reason)
+		if s.Place != "" {
+			part.Command = shellwords.Join(append([]string{"oncelog", "export", "erase", s.Place}, o.selectors...))
+			c.Say("if you want to erase them there too, run:\n  %s", part.Command)
+		}
+		all = append(all, part)
+	}
+	return all
+}
+
+func (o *eraseOptions) report(c *console.Console, e *export.Erasure, skipped []skippedPart) error {
 	switch {
 	case o.output == cli.OutputJSON:
 		files := append([]export.ErasedFile{}, e.Files...)

@@ -39,7 +39,7 @@ const (
 // HealthOf returns the health of the cluster in a frame. A node counts as silent if it hasn't
 // responded since the previous frame.
 func HealthOf(f *Frame) Health {
-	h := healthOfDisks(f).withCopies(f).withWaitingRewrites(f)
+	h := healthOfDisks(f).withSlowNodes(f).withCopies(f).withWaitingRewrites(f)
 	problems := ""
 	for _, m := range f.Cluster.Nodes {
 		if m.Problem == "" {
@@ -53,7 +53,7 @@ func HealthOf(f *Frame) Health {
 		}
 		problems = sentences(problems, problem)
 	}
-	problems = sentences(problems, adviceForSecrets(f), adviceForClocks(f))
+	problems = sentences(problems, adviceForSecrets(f), adviceForGossip(f), adviceForClocks(f))
 	if h.Tone == Good && problems != "" {
 		h.Tone = Care
 	}
@@ -164,6 +164,8 @@ func healthOfVoters(f *Frame, takers int) Health {
 	switch {
 	case c.Voters == 0:
 		return Health{Bad, "This node is not in a cluster yet.", adviceForNew(f)}
+	case len(c.BrokenLinks) > 0 && !f.Differ:
+		return healthOfLinks(f)
 	case c.Leader == "" && 2*len(silent) >= c.Voters:
 		// This node can't tell whether the other nodes are down or just unreachable.
 		return Health{Bad, nodes + ", no leader in reach, this node can't store events.", adviceWithoutLeader(f, silent)}
@@ -430,7 +432,7 @@ func names(members []Member) string {
 }
 
 // partition returns the members for which is returns true, and the others.
-func partition(members []Member, is func(Member) bool) (these, others []Member) {
+func partition[T any](members []T, is func(T) bool) (these, others []T) {
 	for _, m := range members {
 		if is(m) {
 			these = append(these, m)
@@ -442,7 +444,7 @@ func partition(members []Member, is func(Member) bool) (these, others []Member) 
 }
 
 // plural returns the word that fits the number of members.
-func plural(members []Member, one, many string) string {
+func plural[T any](members []T, one, many string) string {
 	if len(members) == 1 {
 		return one
 	}

@@ -93,6 +93,10 @@ type Cluster struct {
 	LostChanges []LostChange
 	// Backup is nil unless the nodes have the setting backup-to.
 	Backup *BackupStatus
+	// BrokenLinks lists the pairs of voters that both run, but can't reach each other.
+	BrokenLinks []BrokenLink
+	// HandoverWait is nil unless the leader should hand over because it's slow or misses a voter, but doesn't.
+	HandoverWait *HandoverWait
 	// Health summarizes the other fields in words.
 	Health Health
 }
@@ -136,6 +140,8 @@ type Member struct {
 	// CatchUp is how a node that doesn't respond would catch up if it returned now. It's "" for other nodes,
 	// and if that is unknown.
 	CatchUp CatchUp
+	// Slow is nil unless the node is much slower than another voter.
+	Slow *Slowness
 	Vitals
 }
 

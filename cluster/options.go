@@ -43,6 +43,9 @@ type Options struct {
 	Pprof bool
 	// RaftProfile selects Raft's timeouts, as in [node.Config].
 	RaftProfile node.RaftProfile
+	// SlowHandover lets a leader that is much slower than another node hand over, as in production. By default, a
+	// busy machine doesn't take a test's leader away.
+	SlowHandover bool
 	// Columns lists the fields that each node keeps as columns, as in [node.Config].
 	Columns []string
 	// Config is a configuration file that each process reads, as with "serve --config". The other
@@ -176,7 +179,7 @@ func (o Options) specs(binary string) ([]launch.Spec, error) {
 		s := launch.Spec{Binary: binary, File: o.Config, Pprof: a.Pprof, Config: node.Config{
 			Name: nodeName(i), HTTPAddr: a.HTTP, RaftAddr: a.Raft, GossipAddr: a.Gossip,
 			RaftProfile: o.RaftProfile, Security: security.Config{SecretFile: o.SecretFile, PlainAPI: o.PlainAPI},
-			Columns: o.Columns,
+			Columns: o.Columns, DisableSlowHandover: !o.SlowHandover,
 		}}
 		s.DataDir = filepath.Join(dir, s.Name)
 		s.LogPath = s.DataDir + ".log"

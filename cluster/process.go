@@ -30,7 +30,7 @@ func startProcess(s launch.Spec) (*nodeRun, error) {
 	// The process has its own copy of the file.
 	defer func() { _ = log.Close() }()
 	cmd := &exec.Cmd{
-		Path: s.Binary, Args: append([]string{s.Binary}, s.ServeArgs()...), Env: launch.Environment(),
+		Path: s.Binary, Args: append([]string{s.Binary}, s.ServeArgs()...), Env: s.ServeEnvironment(),
 		Stdout: log, Stderr: log, SysProcAttr: launch.ProcessAttributes(),
 	}
 	run := newNodeRun()

@@ -43,6 +43,7 @@ type abilities interface {
 	keepSetter
 	thresholdSetter
 	bookkeeper
+	slowReporter
 }
 
 // adapter implements [abilities] for another program's backend. Each method calls the backend if it has the
@@ -54,6 +55,11 @@ func (a *adapter) IsLeader() bool {
 		return log.IsLeader()
 	}
 	return false
+}
+
+func (a *adapter) IsSlow() bool {
+	log, ok := a.cfg.Log.(slowReporter)
+	return ok && log.IsSlow()
 }
 
 func (a *adapter) PublishWebhook(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {

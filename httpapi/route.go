@@ -160,6 +160,7 @@ func (rt *route) allow() string {
 
 // serveHTTP finds the route for a request.
 func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
+	s.markSlow(w)
 	// Without RawPath, an escaped slash separates segments like any other.
 	r.URL.Path = pathOf(r.URL)
 	r.URL.RawPath = ""

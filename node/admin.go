@@ -27,10 +27,11 @@ func (n *Node) Cluster(ctx context.Context) (oncelog.Cluster, error) {
 }
 
 // clusterNow returns the cluster with the replies of its nodes, as [membership.Cluster.View] does,
-// and adds when this node's next token expires, how absent members would catch up, and the backups.
+// and adds when this node's next token expires, how absent members would catch up, what is slow, and the backups.
 func (n *Node) clusterNow(asked time.Time, answers map[uuid.UUID]membership.Answer) oncelog.Cluster {
 	c := n.cluster.View(asked, answers)
 	n.keeper.Describe(&c, answers)
+	n.pace.Describe(&c)
 	c.Backup = n.backupStatus(&c, answers)
 	c.TokenExpires = n.tokens.NextExpiry(asked)
 	return c
@@ -71,7 +72,8 @@ func (n *Node) Ready(ctx context.Context) error {
 }
 
 // TransferLeadership hands leadership to the node named to, or to any other node if to is "". It
-// returns the new leader's name.
+// returns the new leader's name. A node that is named keeps leading even if it's slow, unless it
+// becomes much slower.
 func (n *Node) TransferLeadership(ctx context.Context, to string) (string, error) {
 	if err := n.checkOpen(oncelog.ErrUnavailable); err != nil {
 		return "", err
@@ -86,6 +88,9 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) (string, error
 	leader, known, _ := n.group.Leader()
 	if !known {
 		return "", fmt.Errorf("%w: no leader is known", oncelog.ErrUnavailable)
+	}
+	if target != uuid.Nil {
+		n.pace.Name(ctx, target)
 	}
 	if leader == target {
 		return to, nil

@@ -19,6 +19,7 @@ import (
 	"github.com/oncelog/oncelog/node/consensus"
 	"github.com/oncelog/oncelog/node/internal/journal"
 	"github.com/oncelog/oncelog/node/internal/memory"
+	"github.com/oncelog/oncelog/node/internal/pace"
 	"github.com/oncelog/oncelog/node/place"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/security"
@@ -118,6 +119,9 @@ type Config struct {
 	RaftProfile RaftProfile
 	// Timing overrides the profile's timeouts unless it is zero.
 	Timing Timing
+	// DisableSlowHandover makes this node keep leading even if another voter would be much faster. The status still
+	// reports slow nodes.
+	DisableSlowHandover bool
 	// When the Raft log has grown by SnapshotBytes, the node flushes the store and truncates the
 	// log. It keeps about TrailingBytes of the log for followers that are behind. Defaults 16 MiB
 	// and 48 MiB. The log is mapped into memory, so most of it counts toward the process's memory.
@@ -178,6 +182,8 @@ type Config struct {
 	// startsEarly skips the wait for calls from related logs. stableTime sets membership.Cluster.StableTime.
 	startsEarly bool
 	stableTime  time.Duration
+	// pace replaces the scale that follows from Timing.
+	pace pace.Scale
 }
 
 func (c Config) withDefaults() Config {
@@ -198,6 +204,7 @@ func (c Config) withDefaults() Config {
 			c.Timing.Lease = min(timing.Lease, c.Timing.Heartbeat)
 		}
 	}
+	c.pace = cmp.Or(c.pace, pace.ScaleOf(c.Timing.Heartbeat))
 	c.KeyCacheBytes = cmp.Or(c.KeyCacheBytes, memory.ForKeys())
 	c.RowCacheBytes = cmp.Or(c.RowCacheBytes, memory.ForRows(c.KeyCacheBytes))
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 16<<20)

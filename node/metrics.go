@@ -35,6 +35,8 @@ func (n *Node) scrapeNode(s metrics.Scrape) {
 		float64(n.proposer.PendingBytes()))
 	s.Truth("oncelog_raft_has_leader", "1 while this node knows a leader, else 0.", hasLeader)
 	s.Truth("oncelog_raft_is_leader", "1 while this node leads and accepts events, else 0.", err == nil)
+	s.Truth("oncelog_node_slow", "1 while this node is much slower than another voter, or can't reach one that runs, "+
+		"else 0. A steady delay doesn't count.", n.pace.HasFault())
 	const refusing = "1 while this node's log accepts no events because it has yielded to a related log (fenced), " +
 		"or is still looking for such a log (starting), else 0."
 	fenced := n.guard.IsFenced()

@@ -62,6 +62,7 @@ func testNode(t testing.TB, name string, join ...string) Config {
 		Join: join, Timing: timing, RequestTimeout: time.Minute, // a busy machine may need more than the default
 		CacheBytes: 1 << 20, FilterBytes: 1 << 20, // many nodes run at the same time
 		Logger: testlog.New(t), stableTime: time.Second,
+		DisableSlowHandover: true, // most tests hold on to their leader
 	}
 }
 

@@ -56,6 +56,7 @@ func (n *Node) start() {
 	n.background.Go(func() { n.cluster.Run(ctx) })
 	n.background.Go(func() { n.gate.Run(ctx) })
 	n.background.Go(func() { n.monitor.Run(ctx) })
+	n.background.Go(func() { n.pace.Run(ctx) })
 	n.background.Go(func() { n.retention.Run(ctx) })
 	n.background.Go(func() { n.group.Truncation.Run(ctx, n.group.Raft, consensus.TrailingEntries, n.config.Logger) })
 	if !n.config.DisableJournal {

@@ -33,6 +33,7 @@ func (n *Node) openStores() (err error) {
 		return err
 	}
 	callbacks := raftlog.Options{Fail: n.fail, Lost: n.noteLoss, AnnounceJournal: n.dir.AnnounceJournal}
+	callbacks.BeginWrite, callbacks.EndWrite = n.writes.Begin, n.writes.End
 	if n.group, err = openStores(n.config, own, n.metrics, callbacks); err != nil {
 		return err
 	}

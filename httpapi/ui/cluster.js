@@ -59,17 +59,22 @@ function draw(frame) {
 function drawNode(node, { at, cluster }) {
   const lane = figure.lanes.get(node.name);
   const responds = node.seen_at >= at;
-  put(lane.role, !responds ? 'offline' : node.role === 'nonvoter' ? 'no vote yet' : node.role);
-  put(lane.state, responds ? stateOf(node, cluster) : 'no response');
+  const isCut = cluster.broken_links?.some((link) => link.nodes.includes(node.name)); // it runs, even if it doesn't respond
+  const lags = !node.level || isCut || (node.slow && node.slow.cause !== 'distance');
+  put(lane.role, !responds && !isCut ? 'offline' : node.role === 'nonvoter' ? 'no vote yet' : node.role);
+  put(lane.state, isCut ? 'broken link' : responds ? stateOf(node, cluster) : 'no response');
   put(lane.place, !responds ? `since ${clock(node.seen_at)}` : `entry ${whole(node.applied_index)}`);
-  set(lane.row, 'data-state', !responds ? 'away' : !node.level ? 'behind' : node.name === cluster.leader ? 'leads' : 'level');
+  set(lane.row, 'data-state', !responds ? 'away' : lags ? 'behind' : node.name === cluster.leader ? 'leads' : 'level');
 }
+
+const slowStates = { disk: 'slow disk', cpu: 'slow CPU', network: 'slow links', distance: 'slow links' };
 
 function stateOf(node, cluster) {
   if (node.disk_low) return 'disk full';
   if (!cluster.leader) return 'no leader'; // nodes that are out of reach may be far ahead
   if (node.copy?.stage === 'no_room') return 'needs room';
   if (node.copy) return `${node.copy.stage === 'verifying' ? 'verify' : 'copy'} ${Math.floor(100 * node.copy.done)}%`;
+  if (node.slow) return slowStates[node.slow.cause] ?? 'slow';
   return node.level ? 'up to date' : `${whole(node.lag)} behind`;
 }
 

@@ -90,6 +90,8 @@ type Group struct {
 	heardTick  atomic.Uint64
 	leadership leadership
 	proposals  proposals
+	// votes passes the durations of votes to followLeader.
+	votes chan time.Duration
 
 	receiver transfer.Receiver
 	// copied maps the id of a follower to what CopiedTo returns.
@@ -136,6 +138,8 @@ type Config struct {
 	// Regression is set if this node's disk has lost entries that the node had acknowledged. See
 	// regression.go.
 	Regression *datadir.LogRegression
+	// Successors, if set, returns the voters that are known to be able to lead, the best one first.
+	Successors func() []uuid.UUID
 	// WrapLog returns the log that Raft writes to. Tests use it to inject faults.
 	WrapLog func(*raftlog.Log) raft.LogStore
 }
@@ -144,6 +148,7 @@ type Config struct {
 func (g *Group) Start(c Config) error {
 	g.config = c
 	g.leadership.changed = make(chan struct{})
+	g.votes = make(chan time.Duration, 16)
 	g.leaderIndex = batcher{ask: g.askLeader, tasks: &g.background}
 	g.ownIndex = batcher{ask: g.confirmedIndex, tasks: &g.background}
 	logger := raftLogger(g.Logger.With("component", "raft"))
@@ -160,7 +165,7 @@ func (g *Group) Start(c Config) error {
 	g.Transport = &raftTransport{
 		NetworkTransport: network,
 		requests:         make(chan raft.RPC),
-		terms:            &termStore{StableStore: g.Log},
+		terms:            &termStore{StableStore: g.Log, onVote: g.noteVote},
 		group:            g,
 		logFull:          func() (bool, <-chan struct{}) { return g.Truncation.Full(g.CommitIndex()) },
 		silence:          g.Silence,

@@ -168,7 +168,7 @@ func (g *Group) watchOpening(ctx context.Context) {
 		case <-overdue:
 			if g.isOpening(term) {
 				g.Logger.Warn("this node can't open its term: handing over leadership", "term", term)
-				if err := g.abandonTerm(ctx, term); err != nil {
+				if err := g.abandonTerm(ctx, term, g.successors(), true); err != nil {
 					g.Logger.Warn("no other node can take over", "term", term, "error", err)
 				}
 			}
@@ -178,18 +178,66 @@ func (g *Group) watchOpening(ctx context.Context) {
 	}
 }
 
-// abandonTerm ends this node's term in favor of the responding voter with the longest log.
-func (g *Group) abandonTerm(ctx context.Context, term uint64) error {
+func (g *Group) successors() []uuid.UUID {
+	if g.config.Successors == nil {
+		return nil
+	}
+	return g.config.Successors()
+}
+
+// Yield hands leadership to one of the successors, and prefers the first ones. Unlike HandOver, it also works if this
+// node's entries no longer arrive. With orAnyone, another voter takes over if none of the successors can.
+func (g *Group) Yield(ctx context.Context, successors []uuid.UUID, orAnyone bool) error {
+	term := g.CurrentTerm()
+	if g.State() != raft.Leader {
+		return ErrNotLeader
+	}
+	return g.abandonTerm(ctx, term, successors, orAnyone)
+}
+
+// abandonTerm is Yield for a term.
+func (g *Group) abandonTerm(ctx context.Context, term uint64, successors []uuid.UUID, orAnyone bool) error {
 	// This also leaves out this node, which sends itself no heartbeats.
 	others := slices.DeleteFunc(slices.Clone(g.GetConfiguration().Configuration().Servers), func(s raft.Server) bool {
 		return s.Suffrage != raft.Voter || !g.Transport.responds(s.ID)
 	})
-	slices.SortFunc(others, func(a, b raft.Server) int { return g.matchOf(b).Compare(g.matchOf(a)) })
-	err := g.handOver(ctx, term, others)
-	// This node won't vote for a shorter log, so a voter that is behind only wins if the others are a
-	// majority. Otherwise, an election would only interrupt its catching up.
-	if errors.Is(err, errBehind) && len(others) > len(g.Voters())/2 && g.leadsIn(term) {
-		return g.callElection(ctx, term, others[0])
+	candidates := g.rank(others, successors, orAnyone)
+	err := g.handOver(ctx, term, candidates)
+	if !errors.Is(err, errBehind) || !g.leadsIn(term) {
+		return err
 	}
-	return err
+	// An election that the candidate can't win would only interrupt its catching up.
+	i := slices.IndexFunc(candidates, func(s raft.Server) bool { return g.canWin(s, others) })
+	if i < 0 {
+		return err
+	}
+	return g.callElection(ctx, term, candidates[i])
+}
+
+// rank returns the voters that are successors, in the successors' order. With orAnyone, the other voters follow, the
+// longest log first.
+func (g *Group) rank(voters []raft.Server, successors []uuid.UUID, orAnyone bool) (ranked []raft.Server) {
+	rest := slices.SortedFunc(slices.Values(voters), func(a, b raft.Server) int { return g.matchOf(b).Compare(g.matchOf(a)) })
+	for _, id := range successors {
+		if i := slices.IndexFunc(rest, func(s raft.Server) bool { return string(s.ID) == id.String() }); i >= 0 {
+			ranked = append(ranked, rest[i])
+			rest = slices.Delete(rest, i, i+1)
+		}
+	}
+	if orAnyone {
+		return append(ranked, rest...)
+	}
+	return ranked
+}
+
+// canWin reports whether a candidate that is behind this node can get a majority from the others. Nobody votes for a
+// shorter log.
+func (g *Group) canWin(candidate raft.Server, others []raft.Server) bool {
+	votes := 0
+	for _, s := range others {
+		if g.matchOf(s).Compare(g.matchOf(candidate)) <= 0 {
+			votes++
+		}
+	}
+	return votes > len(g.Voters())/2
 }

@@ -64,6 +64,9 @@ func (g *Group) followLeader(ctx context.Context) {
 				g.heardTick.Store(0)
 			}
 			g.leaderChanged()
+			g.allowForVote(0)
+		case took := <-g.votes:
+			g.allowForVote(took)
 		case elected := <-g.LeaderCh():
 			if elected {
 				g.leaderChanged() // watchOpening must know of the term, however long openTerm takes

@@ -47,6 +47,8 @@ type Cluster struct {
 	Guard *Guard
 	// Status returns this node's status.
 	Status func() Status
+	// Responding, if set, returns the voters that are known to respond, whatever gossip says.
+	Responding func() []uuid.UUID
 	// OnRemoved stops the node after its removal, and Fail stops it after an error.
 	OnRemoved func()
 	Fail      func(error)
@@ -114,8 +116,10 @@ func (c *Cluster) forgetFarewells(sent time.Time, answers map[uuid.UUID]Status) 
 }
 
 // everyone returns the other nodes that gossip sees alive, and the members that it doesn't see.
-func (c *Cluster) everyone() []uuid.UUID {
-	all := slices.Concat(c.others(), c.present())
+func (c *Cluster) everyone() []uuid.UUID { return union(c.others(), c.present()) }
+
+func union(a, b []uuid.UUID) []uuid.UUID {
+	all := slices.Concat(a, b)
 	slices.SortFunc(all, func(a, b uuid.UUID) int { return bytes.Compare(a[:], b[:]) })
 	return slices.Compact(all)
 }
@@ -130,11 +134,14 @@ func (c *Cluster) present() (others []uuid.UUID) {
 	return others
 }
 
-// Ask returns the status of this node, and of each node that gossip sees alive and that responds in
+// Ask returns the status of this node, and of each node that is known to be alive and that responds in
 // time. The monitor calls it every second. The guards of the membership work with the same
 // responses (see Run).
 func (c *Cluster) Ask(ctx context.Context) map[uuid.UUID]Status {
 	asked := c.present()
+	if c.Responding != nil {
+		asked = union(asked, c.Responding()) // a firewall may block only gossip
+	}
 	if c.Group.State() != raft.Leader && c.Group.Silence() > maxSilence {
 		asked = c.everyone() // the leader may have removed this node while gossip didn't work
 	}
@@ -325,7 +332,7 @@ func (c *Cluster) viewMembers(servers []raft.Server, leader uuid.UUID) []oncelog
 	return members
 }
 
-// NameOf returns a node's name, or its id if gossip doesn't know the name.
+// NameOf returns a node's name, or its id if neither gossip nor Raft knows the name.
 func (c *Cluster) NameOf(id uuid.UUID) string {
 	if own := c.Dir.Identity(); own.NodeID == id {
 		return own.Name
@@ -333,7 +340,7 @@ func (c *Cluster) NameOf(id uuid.UUID) string {
 	if m, ok := c.Gossip.Lookup(id.String()); ok {
 		return m.Name
 	}
-	return id.String()
+	return cmp.Or(c.Members()[id], id.String())
 }
 
 // IDOf returns the id of the live node with a name, or an oncelog.ErrNotFound.

@@ -49,6 +49,8 @@ type Status struct {
 	Damage string `json:"damage,omitempty"`
 	// DiskLow means that the node accepts no events, because its disk is nearly full.
 	DiskLow bool `json:"disk_low"`
+	// Slow means that the node is much slower than another voter. Earlier versions omit this field.
+	Slow bool `json:"slow,omitempty"`
 	// Joined means that the node is or was a member.
 	Joined bool `json:"joined"`
 	// Members are the servers of the configuration at Applied, or of a later one.

@@ -58,13 +58,15 @@ type Target struct {
 }
 
 // isBetterThan reports whether t is a better leader than other. Enough disk space matters most, then an
-// intact store, and then how much the voter has applied.
+// intact store, then speed, and then how much the voter has applied.
 func (t Target) isBetterThan(other Target) bool {
 	switch {
 	case t.DiskLow != other.DiskLow:
 		return other.DiskLow
 	case (t.Damage == "") != (other.Damage == ""):
 		return t.Damage == ""
+	case t.Slow != other.Slow:
+		return other.Slow
 	}
 	return t.Applied > other.Applied
 }

@@ -235,6 +235,15 @@ groups:
           summary: "{{ $labels.node }} cannot keep up"
           do: Check this node's disk and network. Publishing slows down only if another node fails, too.
           runbook: troubleshooting.md#the-cluster-is-slow
+      # A fault may come and go, so it needn't show in every sample.
+      - alert: OncelogNodeSlow
+        expr: avg_over_time(oncelog_node_slow[5m]) > 0.5
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} is slow, or can't reach another node"
+          do: '"oncelog status" shows whether the cause is its disk, its CPU or the network. Fix it before another node fails.'
+          runbook: troubleshooting.md#the-cluster-is-slow
       - alert: OncelogConsumerBehind
         expr: >
           time() - max by (job, consumer) (oncelog_consumer_oldest_timestamp_seconds and on (job, instance) oncelog_raft_is_leader == 1) > 600

@@ -91,6 +91,21 @@ tests:
       - eval_time: 13m
         alertname: OncelogNodeDown
         exp_alerts: [{ exp_labels: { severity: ticket, job: o, instance: n1, node: n3 }, exp_annotations: { summary: n3 is down, do: 'Start this node, or replace it.', runbook: operations.md#replace-a-dead-node } }]
+  # n1 is slow for two minutes, and n2 in three of every four.
+  - interval: 1m
+    input_series:
+      - { series: 'oncelog_node_slow{job="o",instance="n1"}', values: '0 0 1 1 0x12' }
+      - { series: 'oncelog_node_slow{job="o",instance="n2"}', values: '0 1 1 1 0 1 1 1 0 1 1 1 0 1 1 1' }
+    alert_rule_test:
+      - { eval_time: 6m, alertname: OncelogNodeSlow }
+      - eval_time: 11m
+        alertname: OncelogNodeSlow
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: o, instance: n2 }
+            exp_annotations:
+              summary: n2 is slow, or can't reach another node
+              do: '"oncelog status" shows whether the cause is its disk, its CPU or the network. Fix it before another node fails.'
+              runbook: troubleshooting.md#the-cluster-is-slow
   # A node that hangs behind, a full queue, a log that differs, an election every two minutes.
   - interval: 15s
     input_series:

@@ -78,6 +78,14 @@ func (s Spec) ServeArgs() []string {
 	return args
 }
 
+// ServeEnvironment returns a node's environment. It has the settings that earlier programs would reject as flags.
+func (s Spec) ServeEnvironment() []string {
+	if s.DisableSlowHandover {
+		return append(Environment(), "ONCELOG_DISABLE_SLOW_HANDOVER=true")
+	}
+	return Environment()
+}
+
 // Environment returns this process's environment without the variables that configure nodes.
 func Environment() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ONCELOG_") })

@@ -335,6 +335,8 @@ func stateOf(m *oncelog.Member, view *oncelog.Cluster) string {
 	switch {
 	case m.Status == oncelog.Left:
 		return "has left"
+	case slices.ContainsFunc(view.BrokenLinks, func(l oncelog.BrokenLink) bool { return slices.Contains(l.Nodes[:], m.Name) }):
+		return "broken link"
 	case !answers(m, view.Nodes):
 		return "no response"
 	case m.DiskLow:
@@ -343,10 +345,25 @@ func stateOf(m *oncelog.Member, view *oncelog.Cluster) string {
 		return "no leader"
 	case m.Copy != nil:
 		return copyState(m.Copy)
+	case m.Slow != nil:
+		return slowState(m.Slow.Cause)
 	case !m.Level:
 		return "catching up"
 	}
 	return "up to date"
+}
+
+func slowState(cause oncelog.SlowCause) string {
+	switch cause {
+	case oncelog.SlowDisk:
+		return "slow disk"
+	case oncelog.SlowCPU:
+		return "slow CPU"
+	case oncelog.SlowNetwork, oncelog.SlowDistance:
+		return "slow links"
+	default:
+		return "slow"
+	}
 }
 
 // answers reports whether a node has responded as recently as any other.

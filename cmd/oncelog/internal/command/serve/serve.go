@@ -129,6 +129,8 @@ func (o *Options) Declare(flags *pflag.FlagSet) {
 	flagtype.ChoiceVar(flags, (*string)(&o.node.RaftProfile), "raft-profile",
 		"Raft timeouts, which must be the same on all nodes",
 		string(node.RaftDefault), string(node.RaftFast), string(node.RaftSlow))
+	flags.BoolVar(&o.node.DisableSlowHandover, "disable-slow-handover", false,
+		"keep leading even if another node would be much faster")
 	flags.BoolVar(&o.journal, "raft-journal", true, "commit small writes with one sync instead of two")
 	flagtype.ChoiceVar(flags, &o.logLevel, "log-level", "minimum level of the node's messages",
 		"info", "debug", "warn", "error")

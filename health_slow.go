@@ -1,0 +1,152 @@
+package oncelog
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/oncelog/oncelog/httpapi/english"
+)
+
+// withSlowNodes names the nodes that are slow, with their figures. Distance is no fault, so it only adds advice.
+func (h Health) withSlowNodes(f *Frame) Health {
+	advice := ""
+	for _, m := range f.Cluster.Nodes {
+		// A broken link explains a node's figures better, and a silent node may have stopped since.
+		if m.Slow == nil || f.hasBrokenLink(m) || m.SeenAt.Before(f.At) {
+			continue
+		}
+		advice = sentences(advice, adviceForSlow(&m))
+		if m.Slow.Cause == SlowDistance {
+			continue
+		}
+		h.Text = sentences(h.Text, m.Name+" is slow.")
+		if h.Tone == Good {
+			h.Tone = Care
+		}
+	}
+	if len(f.Cluster.BrokenLinks) > 0 { // healthOfLinks has explained why a handover is due
+		h.Advice = sentences(h.Advice, adviceForWait(&f.Cluster), advice)
+		return h
+	}
+	h.Advice = sentences(advice, adviceForWait(&f.Cluster), h.Advice)
+	return h
+}
+
+func adviceForSlow(m *Member) string {
+	figures := fmt.Sprintf("%s, compared with %s for a faster node", millisText(m.Slow.Millis), millisText(m.Slow.OthersMillis))
+	switch m.Slow.Cause {
+	case SlowDisk:
+		return fmt.Sprintf("The disk of %s is slow: a write takes %s. Check whether it's throttled or failing.", m.Name, figures)
+	case SlowCPU:
+		return fmt.Sprintf("%s is short of CPU time: it has to wait %s. Check its CPU limit, and what else runs there.",
+			m.Name, figures)
+	case SlowDistance:
+		return fmt.Sprintf("The links of %s are slow but steady: a round trip takes %s. That's normal if it's far away.",
+			m.Name, figures)
+	default:
+		return fmt.Sprintf("The links of %s are slow at times: a round trip takes %s. Check for packet loss or congestion.",
+			m.Name, figures)
+	}
+}
+
+func millisText(millis float64) string {
+	if millis < 10 {
+		return strconv.FormatFloat(max(millis, 0.1), 'f', 1, 64) + " ms"
+	}
+	return english.Number(uint64(math.Round(millis))) + " ms"
+}
+
+// adviceForWait explains why the leader hasn't handed over, or returns "".
+func adviceForWait(c *Cluster) string {
+	if c.HandoverWait == nil {
+		return ""
+	}
+	left := timeText(c.HandoverWait.SecondsLeft)
+	switch c.HandoverWait.Reason {
+	case WaitDisabled:
+		return c.Leader + " keeps leading, because it has the setting disable-slow-handover."
+	case WaitNoSuccessor:
+		return c.Leader + " is waiting to hand over until a better node is able to lead."
+	case WaitNamed:
+		return c.Leader + " keeps leading, because someone chose it as the leader."
+	case WaitRecent:
+		return fmt.Sprintf("%s is waiting another %s to hand over, because an earlier leader was slow too. "+
+			"To hand over now, use POST /cluster/transfer-leadership.", c.Leader, left)
+	case WaitCopy:
+		return c.Leader + " is waiting to hand over until the copy is complete, because a new leader would restart it."
+	default:
+		return fmt.Sprintf("%s has tried to hand over, and tries again in %s.", c.Leader, left)
+	}
+}
+
+func (f *Frame) hasBrokenLink(m Member) bool {
+	return slices.ContainsFunc(f.Cluster.BrokenLinks, func(l BrokenLink) bool { return slices.Contains(l.Nodes[:], m.Name) })
+}
+
+// healthOfLinks returns the health of a cluster with broken links. Their nodes are running, even if they seem silent or
+// behind.
+func healthOfLinks(f *Frame) Health {
+	c := &f.Cluster
+	_, silent := partition(f.silent(), f.hasBrokenLink)
+	h := Health{Tone: Care}
+	leads := c.Leader + " leads"
+	if c.Leader == "" {
+		leads = "no leader in reach"
+	}
+	// The leader needs a majority that it reaches.
+	missed, _ := partition(c.BrokenLinks, func(l BrokenLink) bool { return slices.Contains(l.Nodes[:], c.Leader) })
+	if c.Leader == "" || 2*(len(missed)+len(silent)) >= c.Voters {
+		h.Tone = Bad
+	}
+	nodes := fmt.Sprintf("%d of %s", c.Voters-len(silent), english.Count(c.Voters, "node"))
+	broken := plural(c.BrokenLinks, "a link is broken", "links are broken")
+	h.Text = fmt.Sprintf("%s, %s, %s.", nodes, leads, broken)
+	h.Advice = sentences(adviceForLinks(c), adviceForSilent(f, silent))
+	return h
+}
+
+func adviceForLinks(c *Cluster) string {
+	full, cut := partition(c.BrokenLinks, func(l BrokenLink) bool { return l.OnlyFullPackets })
+	advice := ""
+	if len(full) > 0 {
+		advice = fmt.Sprintf("Small packets arrive, but full ones are dropped %s. "+
+			"Check the MTU of the nodes' interfaces, and of any tunnel between them.", between(full, c.Voters))
+	}
+	if len(cut) > 0 {
+		advice = sentences(advice, fmt.Sprintf("There's no connection %s, although they're running. "+
+			"Check the routes and firewalls for the Raft port.", between(cut, c.Voters)))
+	}
+	return advice
+}
+
+// between describes some links, such as "between n1 and n2".
+func between(links []BrokenLink, voters int) string {
+	if voters > 2 && len(links) == voters*(voters-1)/2 {
+		return "between all nodes"
+	}
+	if voters > 2 && len(links) == voters-1 {
+		for _, name := range links[0].Nodes {
+			if !slices.ContainsFunc(links, func(l BrokenLink) bool { return !slices.Contains(l.Nodes[:], name) }) {
+				return "between " + name + " and the other nodes"
+			}
+		}
+	}
+	text := "between " + links[0].Nodes[0] + " and " + links[0].Nodes[1]
+	for _, l := range links[1:] {
+		text += ", and between " + l.Nodes[0] + " and " + l.Nodes[1]
+	}
+	return text
+}
+
+// adviceForGossip names the nodes that respond, although gossip has given up on them.
+func adviceForGossip(f *Frame) string {
+	hidden, _ := partition(f.Cluster.Nodes, func(m Member) bool { return m.Status == Failed && !m.SeenAt.Before(f.At) })
+	// Without a leader, nodes that have just restarted respond before gossip has found them.
+	if len(hidden) == 0 || f.Cluster.Leader == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s %s running, but gossip from %s doesn't reach %s. Open the gossip port for TCP and UDP, "+
+		"and check the setting join.", names(hidden), plural(hidden, "is", "are"), f.Node, plural(hidden, "it", "them"))
+}

@@ -1,0 +1,188 @@
+package pace
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/oncelog/oncelog"
+)
+
+// restTime is how long the other nodes wait after one has handed over. If the leader's own work is what makes it
+// slow, they would otherwise pass leadership around.
+const restTime = 10 * time.Minute
+
+// observation is what a node knows at the end of a round.
+type observation struct {
+	at    time.Time
+	round round
+	leads bool
+	// commit and last are the commit index and the index of the log's last entry.
+	commit, last uint64
+	// copied grows while a follower's copy of the store advances.
+	copied float64
+	// named means that a person has just chosen this node as the leader.
+	named bool
+}
+
+// decision is what a leader should do. The zero value means that it has no reason to hand over.
+type decision struct {
+	// successors are the voters to hand over to, the best one first.
+	successors []uuid.UUID
+	// isStuck means that any other leader would be better, because this one commits nothing.
+	isStuck bool
+	// wait is set instead of successors if the leader should hand over, but can't yet.
+	wait *oncelog.HandoverWait
+}
+
+// judge decides whether one node hands over leadership.
+type judge struct {
+	self     uuid.UUID
+	disabled bool
+
+	history history
+	// previous is the last observation.
+	previous observation
+	// stalled counts the rounds in a row in which this leader had something to commit, but didn't.
+	stalled int
+	// copyUntil is when the last progress of a copy stops counting.
+	copyUntil time.Time
+	// restUntil is the end of the wait that another node's handover has begun, and ownRestUntil is the end of the wait
+	// that this node's has begun for the others.
+	restUntil, ownRestUntil time.Time
+	// retryAt is the earliest time for this node's next attempt, and backoff is the pause before it.
+	retryAt time.Time
+	backoff time.Duration
+	// choice is nil unless a person has named this node as the leader.
+	choice *choice
+}
+
+// choice describes a node at the time when a person named it as the leader.
+type choice struct {
+	commit time.Duration
+	missed []uuid.UUID
+	// until is when the choice ends, unless the node leads then.
+	until time.Time
+}
+
+// step adds a round, and returns what to do. If the decision has successors, step assumes that the caller tries them.
+func (j *judge) step(o observation) decision {
+	j.observe(o)
+	if !o.leads {
+		return decision{}
+	}
+	better := j.betterLeaders()
+	if len(better) == 0 {
+		return decision{}
+	}
+	// A voter that hasn't reported in this round may be gone.
+	d := decision{successors: slices.DeleteFunc(better, func(id uuid.UUID) bool { return !o.round.reports[id].MayLead })}
+	d.isStuck = j.stalled >= badRounds && slices.ContainsFunc(d.successors, func(id uuid.UUID) bool {
+		return o.round.hasMajorityWithout(id, j.self)
+	})
+	if wait := j.reasonToWait(o.at, d); wait != nil {
+		return decision{wait: wait}
+	}
+	j.noteAttempt(o)
+	return d
+}
+
+func (j *judge) observe(o observation) {
+	j.history = j.history.with(o.round)
+	// If the link drops full packets, the followers' requests may not even reach the leader.
+	hasWork := o.last > o.commit || o.round.reached(j.self) <= len(o.round.voters)/2
+	j.stalled++
+	if !o.leads || !hasWork || o.commit != j.previous.commit {
+		j.stalled = 0
+	}
+	if o.copied > j.previous.copied {
+		j.copyUntil = o.at.Add(keptRounds * o.round.Round)
+	}
+	for id, report := range o.round.reports {
+		// This node keeps the time itself, because the one that has handed over may stop responding.
+		if until := o.at.Add(report.Rest); id != j.self && until.After(j.restUntil) {
+			j.restUntil = until
+		}
+	}
+	j.observeChoice(o)
+	j.previous = o
+}
+
+func (j *judge) observeChoice(o observation) {
+	// A person names a node just before it leads, so the choice must outlast the election.
+	until := o.at.Add(keptRounds * o.round.Round)
+	switch {
+	case o.named:
+		j.choice = &choice{commit: j.history.ownCommit(j.self), missed: j.history.missed(j.self), until: until}
+	case j.choice == nil:
+	case o.leads:
+		j.choice.until = until
+	case o.at.After(j.choice.until):
+		j.choice = nil
+	}
+}
+
+// betterLeaders returns the voters that are much faster than this one, or reach more nodes. The best one comes first.
+func (j *judge) betterLeaders() []uuid.UUID {
+	h := j.history
+	better := slices.DeleteFunc(slices.Clone(h.latest().voters), func(id uuid.UUID) bool {
+		return !h.isSlower(j.self, id) && !h.reachesMore(id, j.self)
+	})
+	return h.bestFirst(better)
+}
+
+// bestFirst sorts voters by how many others they reach, and then by the time for a commit.
+func (h history) bestFirst(voters []uuid.UUID) []uuid.UUID {
+	slices.SortStableFunc(voters, func(a, b uuid.UUID) int {
+		return cmp.Or(cmp.Compare(h.latest().reached(b), h.latest().reached(a)), cmp.Compare(h.ownCommit(a), h.ownCommit(b)))
+	})
+	return voters
+}
+
+// reasonToWait returns why this node doesn't hand over now, or nil if it does.
+func (j *judge) reasonToWait(now time.Time, d decision) *oncelog.HandoverWait {
+	until := func(reason oncelog.WaitReason, end time.Time) *oncelog.HandoverWait {
+		return &oncelog.HandoverWait{Reason: reason, SecondsLeft: math.Ceil(end.Sub(now).Seconds())}
+	}
+	// The clients of a voter that the leader misses can't write at all.
+	writesFail := d.isStuck || len(j.history.missed(j.self)) > 0
+	switch {
+	case j.disabled:
+		return &oncelog.HandoverWait{Reason: oncelog.WaitDisabled}
+	case len(d.successors) == 0:
+		return &oncelog.HandoverWait{Reason: oncelog.WaitNoSuccessor}
+	case j.isAsChosen() && !d.isStuck:
+		return &oncelog.HandoverWait{Reason: oncelog.WaitNamed}
+	case now.Before(j.restUntil) && !d.isStuck:
+		return until(oncelog.WaitRecent, j.restUntil)
+	case now.Before(j.copyUntil) && !writesFail:
+		return &oncelog.HandoverWait{Reason: oncelog.WaitCopy}
+	case now.Before(j.retryAt):
+		return until(oncelog.WaitRetry, j.retryAt)
+	}
+	return nil
+}
+
+// isAsChosen reports whether a person has named this node as the leader, and it hasn't become much worse since then.
+func (j *judge) isAsChosen() bool {
+	if j.choice == nil || j.history.ownCommit(j.self) > factor*j.choice.commit {
+		return false
+	}
+	return !slices.ContainsFunc(j.history.missed(j.self), func(id uuid.UUID) bool {
+		return !slices.Contains(j.choice.missed, id)
+	})
+}
+
+// noteAttempt doesn't ask whether the attempt succeeds. One that times out may still take effect, and after one that
+// succeeds, this node may be elected again.
+func (j *judge) noteAttempt(o observation) {
+	if o.at.Sub(j.retryAt) > restTime {
+		j.backoff = o.round.Round
+	}
+	j.backoff = min(2*j.backoff, restTime)
+	j.retryAt = o.at.Add(j.backoff)
+	j.ownRestUntil = o.at.Add(restTime)
+}

@@ -1,0 +1,73 @@
+package pace
+
+import (
+	"slices"
+
+	"github.com/google/uuid"
+)
+
+// always reports whether a condition holds in all rounds.
+func (h history) always(holds func(round) bool) bool {
+	return !slices.ContainsFunc(h, func(r round) bool { return !holds(r) })
+}
+
+// lately reports whether a condition has held in each of the last badRounds.
+func (h history) lately(holds func(round) bool) bool {
+	return len(h) >= badRounds && h.last(badRounds).always(holds)
+}
+
+// reached counts the voters that a node reaches, including itself.
+func (r round) reached(id uuid.UUID) (count int) {
+	for _, other := range r.voters {
+		if r.reaches(id, other) {
+			count++
+		}
+	}
+	return count
+}
+
+// hasMajorityWithout reports whether a node exchanges full packets with a majority that leaves out another one.
+func (r round) hasMajorityWithout(id, left uuid.UUID) bool {
+	count := r.reached(id)
+	if r.reaches(id, left) {
+		count--
+	}
+	return count > len(r.voters)/2
+}
+
+// runs reports whether a voter is known to run, because it has reported or another one reaches it.
+func (r round) runs(id uuid.UUID) bool { return r.has(id) || r.reached(id) > 1 }
+
+// isBroken reports whether two voters both run, but keep missing each other.
+func (h history) isBroken(a, b uuid.UUID) bool {
+	return h.lately(func(r round) bool { return r.isLost(r.link(a, b).Trip) && r.runs(a) && r.runs(b) })
+}
+
+// carriesSmallPackets reports whether two voters keep getting each other's reports.
+func (h history) carriesSmallPackets(a, b uuid.UUID) bool {
+	return h.lately(func(r round) bool { return r.link(a, b).Heard })
+}
+
+// missed returns the voters that a node keeps missing.
+func (h history) missed(id uuid.UUID) []uuid.UUID {
+	return slices.DeleteFunc(slices.Clone(h.latest().voters), func(other uuid.UUID) bool { return !h.isBroken(id, other) })
+}
+
+// reachesMore reports whether a rival could serve a voter that this node keeps missing, at no great cost to the others.
+func (h history) reachesMore(rival, id uuid.UUID) bool {
+	common := h.common(id, rival)
+	if common == nil || h.isSlower(rival, id) || h.latest().reached(rival) <= h.latest().reached(id) {
+		return false
+	}
+	// If the rival has any trouble with that voter, all of the voter's links are probably bad.
+	return slices.ContainsFunc(h.missed(id), func(missed uuid.UUID) bool {
+		return common.always(func(r round) bool { return r.reachesWell(rival, missed) })
+	})
+}
+
+// reachesWell reports whether a link loses no packets. By default, it allows for 125 ms of noise, and TCP takes at least
+// 200 ms to resend a packet.
+func (r round) reachesWell(a, b uuid.UUID) bool {
+	link := r.link(a, b)
+	return r.reaches(a, b) && link.Trip <= link.Least+r.Round/8
+}

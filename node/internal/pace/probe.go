@@ -1,0 +1,92 @@
+package pace
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/node/rpc"
+)
+
+// The number of probes per round and link. A few would miss most lost packets, but many would cost CPU time.
+const (
+	idleProbes     = 1
+	busyProbes     = 10
+	doubtfulProbes = 50
+)
+
+// fullPacket is the body of about one probe per round, because a link with a wrong MTU only drops packets of full size.
+var fullPacket = make([]byte, 2000)
+
+// peer is another voter.
+type peer struct {
+	trips *Timer
+	// heard is what [Link.Heard] reports.
+	heard atomic.Bool
+	// stop ends the probes.
+	stop context.CancelFunc
+}
+
+// probe times calls to a voter until ctx ends.
+func (w *Watch) probe(ctx context.Context, id uuid.UUID, trips *Timer) {
+	var paddedAt, doubtUntil time.Time
+	previous := w.Scale.Round
+	for ctx.Err() == nil {
+		var body []byte
+		if time.Since(paddedAt) >= w.Scale.Round*3/4 {
+			body, paddedAt = fullPacket, time.Now()
+		}
+		took, ok := w.roundTrip(ctx, id, body, trips)
+		// A distant voter's probes are all slow, so only a jump is a reason to look closer.
+		if ok && took > previous+w.Scale.Floor {
+			doubtUntil = time.Now().Add(badRounds * w.Scale.Round)
+		}
+		previous = took
+		switch {
+		case !ok:
+			w.pause(ctx, idleProbes)
+		case time.Now().Before(doubtUntil):
+			w.pause(ctx, doubtfulProbes)
+		case w.Disk.Read().Age < keptRounds*w.Scale.Round:
+			w.pause(ctx, busyProbes)
+		default:
+			w.pause(ctx, idleProbes)
+		}
+	}
+}
+
+// roundTrip sends one probe, and records its duration. One that fails counts as a whole round.
+func (w *Watch) roundTrip(ctx context.Context, id uuid.UUID, body []byte, trips *Timer) (took time.Duration, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, w.Scale.Round)
+	defer cancel()
+	began := time.Now()
+	trips.Begin(0)
+	// All versions respond to this call immediately, and ignore its body.
+	_, err := w.Probes.Post(ctx, id, rpc.MethodConfirm, body)
+	took = time.Since(began)
+	if err != nil {
+		took = w.Scale.Round
+	}
+	trips.Record(took)
+	return took, err == nil
+}
+
+// pause waits for the next of so many probes per round. The time is random, or it could miss a periodic fault.
+func (w *Watch) pause(ctx context.Context, probes time.Duration) {
+	mean := w.Scale.Round / probes
+	w.sleep(ctx, mean*3/4+rand.N(mean/2))
+}
+
+// sleep waits, and records how late this process wakes up. It reports whether ctx is still alive.
+func (w *Watch) sleep(ctx context.Context, d time.Duration) bool {
+	due := time.Now().Add(max(d, 0))
+	if !sleep.For(ctx, d) {
+		return false
+	}
+	w.stalls.Record(time.Since(due))
+	return true
+}

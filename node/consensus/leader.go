@@ -64,7 +64,7 @@ func (g *Group) followLeader(ctx context.Context) {
 				g.heardTick.Store(0)
 			}
 			g.leaderChanged()
-			g.allowForVote(0)
+			g.forgetVotes()
 		case took := <-g.votes:
 			g.allowForVote(took)
 		case elected := <-g.LeaderCh():

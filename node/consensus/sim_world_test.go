@@ -127,17 +127,24 @@ type simLog struct {
 	fail  func(error)
 	// beforeTerm, if set, is called when a write of Raft's current term begins.
 	beforeTerm atomic.Pointer[func()]
+	// slowSync is a time.Duration that each sync takes in addition. A term or a vote takes two syncs per key.
+	slowSync atomic.Int64
 }
 
 func (*simLog) Close() error { return nil }
 
-func (l *simLog) StoreLogs(logs []*raft.Log) error {
+func (l *simLog) sync(times time.Duration) {
 	l.world.sleepAbout(simSync)
+	time.Sleep(times * time.Duration(l.slowSync.Load()))
+}
+
+func (l *simLog) StoreLogs(logs []*raft.Log) error {
+	l.sync(1)
 	return l.InmemStore.StoreLogs(logs)
 }
 
 func (l *simLog) Set(key, value []byte) error {
-	l.world.sleepAbout(simSync)
+	l.sync(2)
 	return l.InmemStore.Set(key, value)
 }
 
@@ -145,7 +152,7 @@ func (l *simLog) SetUint64(key []byte, value uint64) error {
 	if before := l.beforeTerm.Load(); before != nil && bytes.Equal(key, raftlog.TermKey) {
 		(*before)()
 	}
-	l.world.sleepAbout(simSync)
+	l.sync(2)
 	if stored, _ := l.GetUint64(key); value < stored {
 		l.fail(fmt.Errorf("%s goes back from %d to %d", key, stored, value))
 	}

@@ -54,6 +54,8 @@ type termStore struct {
 	// holds steady.
 	latest atomic.Uint64
 	steady sync.Mutex
+	// writing is set while Raft's main goroutine writes a new term or a vote.
+	writing atomic.Bool
 
 	// voting is the term of the vote that Raft is writing, and candidate is the last candidate that it
 	// has written since the start. Only Raft's main goroutine uses them.
@@ -76,6 +78,8 @@ func (s *termStore) SetUint64(key []byte, term uint64) error {
 		s.steady.Lock()
 		s.latest.Store(term)
 		s.steady.Unlock()
+		s.writing.Store(true)
+		defer s.writing.Store(false)
 	}
 	return s.StableStore.SetUint64(key, term)
 }
@@ -86,6 +90,8 @@ func (s *termStore) SetUint64(key []byte, term uint64) error {
 // then, the candidate belongs to the previous vote, whose term is over.
 func (s *termStore) Set(key, candidate []byte) error {
 	began := time.Now()
+	s.writing.Store(true)
+	defer s.writing.Store(false)
 	if err := s.StableStore.Set(key, candidate); err != nil {
 		return err
 	}

@@ -53,7 +53,7 @@ func HealthOf(f *Frame) Health {
 		}
 		problems = sentences(problems, problem)
 	}
-	problems = sentences(problems, adviceForSecrets(f), adviceForGossip(f), adviceForClocks(f))
+	problems = sentences(problems, adviceForSecrets(f), adviceForGossip(f), adviceForRaftPort(f), adviceForClocks(f))
 	if h.Tone == Good && problems != "" {
 		h.Tone = Care
 	}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/oncelog/oncelog/httpapi/english"
 )
@@ -40,7 +41,7 @@ func adviceForSlow(m *Member) string {
 	case SlowDisk:
 		return fmt.Sprintf("The disk of %s is slow: a write takes %s. Check whether it's throttled or failing.", m.Name, figures)
 	case SlowCPU:
-		return fmt.Sprintf("%s is short of CPU time: it has to wait %s. Check its CPU limit, and what else runs there.",
+		return fmt.Sprintf("%s is short of CPU time: a wait for the CPU takes %s. Check its CPU limit, and what else runs there.",
 			m.Name, figures)
 	case SlowDistance:
 		return fmt.Sprintf("The links of %s are slow but steady: a round trip takes %s. That's normal if it's far away.",
@@ -82,7 +83,7 @@ func adviceForWait(c *Cluster) string {
 }
 
 func (f *Frame) hasBrokenLink(m Member) bool {
-	return slices.ContainsFunc(f.Cluster.BrokenLinks, func(l BrokenLink) bool { return slices.Contains(l.Nodes[:], m.Name) })
+	return slices.ContainsFunc(f.Cluster.BrokenLinks, func(l BrokenLink) bool { return l.Joins(m.Name) })
 }
 
 // healthOfLinks returns the health of a cluster with broken links. Their nodes are running, even if they seem silent or
@@ -90,21 +91,24 @@ func (f *Frame) hasBrokenLink(m Member) bool {
 func healthOfLinks(f *Frame) Health {
 	c := &f.Cluster
 	_, silent := partition(f.silent(), f.hasBrokenLink)
-	h := Health{Tone: Care}
-	leads := c.Leader + " leads"
-	if c.Leader == "" {
-		leads = "no leader in reach"
-	}
-	// The leader needs a majority that it reaches.
-	missed, _ := partition(c.BrokenLinks, func(l BrokenLink) bool { return slices.Contains(l.Nodes[:], c.Leader) })
-	if c.Leader == "" || 2*(len(missed)+len(silent)) >= c.Voters {
-		h.Tone = Bad
-	}
 	nodes := fmt.Sprintf("%d of %s", c.Voters-len(silent), english.Count(c.Voters, "node"))
 	broken := plural(c.BrokenLinks, "a link is broken", "links are broken")
-	h.Text = fmt.Sprintf("%s, %s, %s.", nodes, leads, broken)
-	h.Advice = sentences(adviceForLinks(c), adviceForSilent(f, silent))
-	return h
+	advice := sentences(adviceForLinks(c), adviceForSilent(f, silent))
+	if c.Leader == "" {
+		text := fmt.Sprintf("%s, %s, no leader in reach, this node can't store events.", nodes, broken)
+		return Health{Bad, text, sentences("What is stored is safe.", advice)}
+	}
+	text := fmt.Sprintf("%s, %s leads, %s", nodes, c.Leader, broken)
+	missed, _ := partition(c.BrokenLinks, func(l BrokenLink) bool { return l.Joins(c.Leader) })
+	// The leader needs a majority that it reaches.
+	tolerance := (c.Voters-1)/2 - len(missed) - len(silent)
+	switch {
+	case tolerance < 0:
+		return Health{Bad, text + ", writes may fail.", sentences("What is stored is safe.", advice)}
+	case tolerance == 0:
+		return Health{Care, text + ", one more failure stops writes.", advice}
+	}
+	return Health{Care, text + ".", advice}
 }
 
 func adviceForLinks(c *Cluster) string {
@@ -115,7 +119,7 @@ func adviceForLinks(c *Cluster) string {
 			"Check the MTU of the nodes' interfaces, and of any tunnel between them.", between(full, c.Voters))
 	}
 	if len(cut) > 0 {
-		advice = sentences(advice, fmt.Sprintf("There's no connection %s, although they're running. "+
+		advice = sentences(advice, fmt.Sprintf("The nodes are running, but there's no connection %s. "+
 			"Check the routes and firewalls for the Raft port.", between(cut, c.Voters)))
 	}
 	return advice
@@ -128,7 +132,7 @@ func between(links []BrokenLink, voters int) string {
 	}
 	if voters > 2 && len(links) == voters-1 {
 		for _, name := range links[0].Nodes {
-			if !slices.ContainsFunc(links, func(l BrokenLink) bool { return !slices.Contains(l.Nodes[:], name) }) {
+			if !slices.ContainsFunc(links, func(l BrokenLink) bool { return !l.Joins(name) }) {
 				return "between " + name + " and the other nodes"
 			}
 		}
@@ -147,6 +151,22 @@ func adviceForGossip(f *Frame) string {
 	if len(hidden) == 0 || f.Cluster.Leader == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s %s running, but gossip from %s doesn't reach %s. Open the gossip port for TCP and UDP, "+
-		"and check the setting join.", names(hidden), plural(hidden, "is", "are"), f.Node, plural(hidden, "it", "them"))
+	return fmt.Sprintf("%s %s running, but gossip from %s doesn't reach %s. If that lasts, open the gossip port "+
+		"for TCP and UDP, and check the setting join.", names(hidden), plural(hidden, "is", "are"), f.Node, plural(hidden, "it", "them"))
+}
+
+// gossipPatience is longer than gossip takes to notice that a node has stopped.
+const gossipPatience = time.Minute
+
+// adviceForRaftPort names the nodes that only gossip reaches. With a secret, a wrong MTU looks like that, because even
+// the handshake of TLS needs full packets.
+func adviceForRaftPort(f *Frame) string {
+	mute, _ := partition(f.silent(), func(m Member) bool {
+		isLong := f.At.Sub(m.SeenAt) > gossipPatience && f.Stats.Uptime > gossipPatience
+		return isLong && m.Status == Alive && hasNoProblem(m) && !f.hasBrokenLink(m) && !f.isLockedOut(m)
+	})
+	if len(mute) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Gossip still reaches %s, so check the Raft port and the MTU first.", names(mute))
 }

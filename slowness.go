@@ -31,6 +31,9 @@ type BrokenLink struct {
 	OnlyFullPackets bool `json:"only_full_packets,omitzero"`
 }
 
+// Joins reports whether the node with a name is at one end of the link.
+func (l BrokenLink) Joins(name string) bool { return l.Nodes[0] == name || l.Nodes[1] == name }
+
 // HandoverWait explains why a leader keeps leading, although another voter would be much better.
 type HandoverWait struct {
 	Reason WaitReason `json:"reason"`

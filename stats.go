@@ -95,7 +95,7 @@ type Cluster struct {
 	Backup *BackupStatus
 	// BrokenLinks lists the pairs of voters that both run, but can't reach each other.
 	BrokenLinks []BrokenLink
-	// HandoverWait is nil unless the leader should hand over because it's slow or misses a voter, but doesn't.
+	// HandoverWait is nil unless the leader should hand over because it's slow or can't reach a voter, but doesn't.
 	HandoverWait *HandoverWait
 	// Health summarizes the other fields in words.
 	Health Health

@@ -30,7 +30,7 @@ func (d slowDisk) StoreLogs(logs []*raft.Log) error {
 }
 
 // slowCluster starts nodes with a slowDisk each. The map contains the disks by node name.
-func slowCluster(t *testing.T) ([]*restartable, map[string]slowDisk) {
+func slowCluster(t *testing.T, change func(*Config)) ([]*restartable, map[string]slowDisk) {
 	t.Helper()
 	disks := map[string]slowDisk{}
 	nodes := startCluster(t, func(c *Config) {
@@ -41,19 +41,20 @@ func slowCluster(t *testing.T) ([]*restartable, map[string]slowDisk) {
 			return d
 		}
 		c.Timing = patientTiming
+		change(c)
 	})
 	return nodes, disks
 }
 
-// A slow disk that doesn't hang only costs time: no client sees an error, no node stops, and there
-// is no election. A slow follower doesn't delay the other nodes, and catches up when its disk is
-// fast again.
+// Without the handover, a slow disk that doesn't hang only costs time: no client sees an error, no node
+// stops, and there is no election. A slow follower doesn't delay the other nodes, and catches up when its
+// disk is fast again.
 func TestASlowDiskIsOnlySlow(t *testing.T) {
 	t.Parallel()
 	for _, who := range []string{"leader", "follower"} {
 		t.Run(who, func(t *testing.T) {
 			t.Parallel()
-			nodes, disks := slowCluster(t)
+			nodes, disks := slowCluster(t, func(c *Config) { c.DisableSlowHandover = true })
 			leader, others := leaderOf(t, nodes)
 			slow := leader
 			if who == "follower" {

@@ -60,21 +60,22 @@ function drawNode(node, { at, cluster }) {
   const lane = figure.lanes.get(node.name);
   const responds = node.seen_at >= at;
   const isCut = cluster.broken_links?.some((link) => link.nodes.includes(node.name)); // it runs, even if it doesn't respond
-  const lags = !node.level || isCut || (node.slow && node.slow.cause !== 'distance');
+  const lags = !node.level || isCut || hasSlowFault(node);
   put(lane.role, !responds && !isCut ? 'offline' : node.role === 'nonvoter' ? 'no vote yet' : node.role);
   put(lane.state, isCut ? 'broken link' : responds ? stateOf(node, cluster) : 'no response');
   put(lane.place, !responds ? `since ${clock(node.seen_at)}` : `entry ${whole(node.applied_index)}`);
   set(lane.row, 'data-state', !responds ? 'away' : lags ? 'behind' : node.name === cluster.leader ? 'leads' : 'level');
 }
 
-const slowStates = { disk: 'slow disk', cpu: 'slow CPU', network: 'slow links', distance: 'slow links' };
+const slowStates = { disk: 'slow disk', cpu: 'slow CPU' };
+const hasSlowFault = (node) => node.slow && node.slow.cause !== 'distance';
 
 function stateOf(node, cluster) {
   if (node.disk_low) return 'disk full';
   if (!cluster.leader) return 'no leader'; // nodes that are out of reach may be far ahead
   if (node.copy?.stage === 'no_room') return 'needs room';
   if (node.copy) return `${node.copy.stage === 'verifying' ? 'verify' : 'copy'} ${Math.floor(100 * node.copy.done)}%`;
-  if (node.slow) return slowStates[node.slow.cause] ?? 'slow';
+  if (hasSlowFault(node)) return slowStates[node.slow.cause] ?? 'slow links';
   return node.level ? 'up to date' : `${whole(node.lag)} behind`;
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
@@ -116,4 +117,41 @@ func TestALeaderThatCannotOpenItsTermMakesWay(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The leader's entries no longer arrive, so no voter can catch up, and it must force an election.
+func TestYieldForcesAnElectionInFavorOfASuccessor(t *testing.T) {
+	t.Parallel()
+	for chosen := range 2 {
+		withLeader(t, simLatency, func(t *testing.T, w *simWorld, leader *simNode, others []*simNode) {
+			time.Sleep(time.Second) // both followers get all entries
+			term := leader.group.CurrentTerm()
+			loseAnEntry(leader)
+			require.NoError(t, leader.group.Yield(t.Context(), []uuid.UUID{others[chosen].id}, true))
+			require.Equal(t, others[chosen].id, w.awaitLeader(leader).id)
+			require.Equal(t, term+1, others[chosen].group.CurrentTerm())
+		})
+	}
+}
+
+func TestYieldCallsNoElectionThatItsSuccessorWouldLose(t *testing.T) {
+	t.Parallel()
+	withLeader(t, simLatency, func(t *testing.T, w *simWorld, leader *simNode, others []*simNode) {
+		time.Sleep(time.Second)
+		term, behind := leader.group.CurrentTerm(), []uuid.UUID{others[0].id}
+		others[0].disk.slowSync.Store(int64(5 * time.Second))
+		w.write(leader)
+		loseAnEntry(leader)
+		require.ErrorIs(t, leader.group.Yield(t.Context(), behind, false), errBehind)
+		require.True(t, leader.group.leadsIn(term))
+		require.NoError(t, leader.group.Yield(t.Context(), behind, true))
+		require.Equal(t, Candidacy{Term: term + 1, Why: oncelog.LeaderHanded}, others[1].group.Candidacy())
+		others[0].disk.slowSync.Store(0)
+	})
+}
+
+func loseAnEntry(leader *simNode) {
+	leader.losesEntries.Store(true)
+	leader.group.Apply(raftfsm.EncodeOpen(leader.world.cluster), time.Second)
+	time.Sleep(100 * time.Millisecond)
 }

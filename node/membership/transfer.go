@@ -58,14 +58,15 @@ type Target struct {
 }
 
 // isBetterThan reports whether t is a better leader than other. Enough disk space matters most, then an
-// intact store, then speed, and then how much the voter has applied.
+// intact store, and then how much the voter has applied. Among voters that are up to date, a slow one comes last.
 func (t Target) isBetterThan(other Target) bool {
+	commit := max(t.Commit, other.Commit)
 	switch {
 	case t.DiskLow != other.DiskLow:
 		return other.DiskLow
 	case (t.Damage == "") != (other.Damage == ""):
 		return t.Damage == ""
-	case t.Slow != other.Slow:
+	case t.Slow != other.Slow && t.caughtUp(commit) && other.caughtUp(commit):
 		return other.Slow
 	}
 	return t.Applied > other.Applied

@@ -25,7 +25,7 @@ type findings struct {
 func newFindings(j *judge, d decision) *findings {
 	f := &findings{
 		history: j.history, slow: make(map[uuid.UUID]*oncelog.Slowness),
-		missed: j.history.missed(j.self), wait: d.wait, restUntil: j.ownRestUntil,
+		missed: j.history.missed(j.self), wait: d.wait, restUntil: j.triedAt.Add(restTime),
 	}
 	for _, id := range j.history.latest().voters {
 		f.slow[id] = j.history.slowness(id)
@@ -36,7 +36,7 @@ func newFindings(j *judge, d decision) *findings {
 // IsSlow reports whether this node is much slower than another voter, even if that is only due to distance.
 func (w *Watch) IsSlow() bool { return w.findings.Load().slow[w.Self] != nil }
 
-// HasFault reports whether this node is slow for another reason than distance, or keeps missing a voter that runs.
+// HasFault reports whether this node is slow for another reason than distance, or has a broken link.
 func (w *Watch) HasFault() bool {
 	f := w.findings.Load()
 	slow := f.slow[w.Self]

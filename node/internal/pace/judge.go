@@ -11,9 +11,13 @@ import (
 	"github.com/oncelog/oncelog"
 )
 
-// restTime is how long the other nodes wait after one has handed over. If the leader's own work is what makes it
-// slow, they would otherwise pass leadership around.
-const restTime = 10 * time.Minute
+const (
+	// restTime is how long the other nodes wait after one has handed over. If the leader's own work is what makes it
+	// slow, they would otherwise pass leadership around.
+	restTime = 10 * time.Minute
+	// stuckRounds limits the pause between the attempts of a leader that commits nothing, so has no writes to pause.
+	stuckRounds = 30
+)
 
 // observation is what a node knows at the end of a round.
 type observation struct {
@@ -50,11 +54,10 @@ type judge struct {
 	stalled int
 	// copyUntil is when the last progress of a copy stops counting.
 	copyUntil time.Time
-	// restUntil is the end of the wait that another node's handover has begun, and ownRestUntil is the end of the wait
-	// that this node's has begun for the others.
-	restUntil, ownRestUntil time.Time
-	// retryAt is the earliest time for this node's next attempt, and backoff is the pause before it.
-	retryAt time.Time
+	// restUntil is when the rest after another node's handover ends.
+	restUntil time.Time
+	// triedAt is when this node last tried to hand over, and backoff is the pause before its next attempt.
+	triedAt time.Time
 	backoff time.Duration
 	// choice is nil unless a person has named this node as the leader.
 	choice *choice
@@ -63,7 +66,9 @@ type judge struct {
 // choice describes a node at the time when a person named it as the leader.
 type choice struct {
 	commit time.Duration
-	missed []uuid.UUID
+	// lacksDisk is set while commit leaves out the disk, because the node hasn't written since its start.
+	lacksDisk bool
+	missed    []uuid.UUID
 	// until is when the choice ends, unless the node leads then.
 	until time.Time
 }
@@ -83,6 +88,12 @@ func (j *judge) step(o observation) decision {
 	d.isStuck = j.stalled >= badRounds && slices.ContainsFunc(d.successors, func(id uuid.UUID) bool {
 		return o.round.hasMajorityWithout(id, j.self)
 	})
+	if !d.isStuck {
+		// The clients of a voter that only this node reaches would lose more than the others gain.
+		d.successors = slices.DeleteFunc(d.successors, func(id uuid.UUID) bool {
+			return len(j.history.missed(id)) > len(j.history.missed(j.self))
+		})
+	}
 	if wait := j.reasonToWait(o.at, d); wait != nil {
 		return decision{wait: wait}
 	}
@@ -114,10 +125,20 @@ func (j *judge) observe(o observation) {
 func (j *judge) observeChoice(o observation) {
 	// A person names a node just before it leads, so the choice must outlast the election.
 	until := o.at.Add(keptRounds * o.round.Round)
+	if o.named {
+		j.choice = &choice{
+			commit: j.history.ownCommit(j.self), missed: j.history.missed(j.self), until: until,
+			lacksDisk: !j.history.always(func(r round) bool { return r.lastDisk(j.self) > 0 || !r.has(j.self) }),
+		}
+	}
+	if j.choice == nil {
+		return
+	}
+	if disk := o.round.lastDisk(j.self); j.choice.lacksDisk && disk > 0 {
+		j.choice.commit = max(j.choice.commit, disk)
+		j.choice.lacksDisk = false
+	}
 	switch {
-	case o.named:
-		j.choice = &choice{commit: j.history.ownCommit(j.self), missed: j.history.missed(j.self), until: until}
-	case j.choice == nil:
 	case o.leads:
 		j.choice.until = until
 	case o.at.After(j.choice.until):
@@ -147,8 +168,12 @@ func (j *judge) reasonToWait(now time.Time, d decision) *oncelog.HandoverWait {
 	until := func(reason oncelog.WaitReason, end time.Time) *oncelog.HandoverWait {
 		return &oncelog.HandoverWait{Reason: reason, SecondsLeft: math.Ceil(end.Sub(now).Seconds())}
 	}
-	// The clients of a voter that the leader misses can't write at all.
+	// The clients of a voter that the leader doesn't reach can't write at all.
 	writesFail := d.isStuck || len(j.history.missed(j.self)) > 0
+	retryAt := j.triedAt.Add(j.backoff)
+	if d.isStuck {
+		retryAt = j.triedAt.Add(min(j.backoff, stuckRounds*j.history.latest().Round))
+	}
 	switch {
 	case j.disabled:
 		return &oncelog.HandoverWait{Reason: oncelog.WaitDisabled}
@@ -160,8 +185,8 @@ func (j *judge) reasonToWait(now time.Time, d decision) *oncelog.HandoverWait {
 		return until(oncelog.WaitRecent, j.restUntil)
 	case now.Before(j.copyUntil) && !writesFail:
 		return &oncelog.HandoverWait{Reason: oncelog.WaitCopy}
-	case now.Before(j.retryAt):
-		return until(oncelog.WaitRetry, j.retryAt)
+	case now.Before(retryAt):
+		return until(oncelog.WaitRetry, retryAt)
 	}
 	return nil
 }
@@ -176,13 +201,12 @@ func (j *judge) isAsChosen() bool {
 	})
 }
 
-// noteAttempt doesn't ask whether the attempt succeeds. One that times out may still take effect, and after one that
-// succeeds, this node may be elected again.
+// noteAttempt doubles the backoff, whether or not the attempt succeeds. One that times out may still take effect, and
+// after one that succeeds, this node may be elected again.
 func (j *judge) noteAttempt(o observation) {
-	if o.at.Sub(j.retryAt) > restTime {
+	if o.at.Sub(j.triedAt) > j.backoff+restTime {
 		j.backoff = o.round.Round
 	}
 	j.backoff = min(2*j.backoff, restTime)
-	j.retryAt = o.at.Add(j.backoff)
-	j.ownRestUntil = o.at.Add(restTime)
+	j.triedAt = o.at
 }

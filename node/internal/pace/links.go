@@ -38,22 +38,26 @@ func (r round) hasMajorityWithout(id, left uuid.UUID) bool {
 // runs reports whether a voter is known to run, because it has reported or another one reaches it.
 func (r round) runs(id uuid.UUID) bool { return r.has(id) || r.reached(id) > 1 }
 
-// isBroken reports whether two voters both run, but keep missing each other.
+// isBroken reports whether two voters both run, but keep failing to reach each other.
 func (h history) isBroken(a, b uuid.UUID) bool {
 	return h.lately(func(r round) bool { return r.isLost(r.link(a, b).Trip) && r.runs(a) && r.runs(b) })
 }
 
-// carriesSmallPackets reports whether two voters keep getting each other's reports.
+// carriesSmallPackets reports whether one of two voters loses its probes, but still gets the other's reports. Both must
+// hold at the same end, because a firewall may only block the connections in one direction.
 func (h history) carriesSmallPackets(a, b uuid.UUID) bool {
-	return h.lately(func(r round) bool { return r.link(a, b).Heard })
+	return h.lately(func(r round) bool {
+		there, back := r.reports[a].Links[b], r.reports[b].Links[a]
+		return there.Heard && r.isLost(there.Trip) || back.Heard && r.isLost(back.Trip)
+	})
 }
 
-// missed returns the voters that a node keeps missing.
+// missed returns the voters to which a node has a broken link.
 func (h history) missed(id uuid.UUID) []uuid.UUID {
 	return slices.DeleteFunc(slices.Clone(h.latest().voters), func(other uuid.UUID) bool { return !h.isBroken(id, other) })
 }
 
-// reachesMore reports whether a rival could serve a voter that this node keeps missing, at no great cost to the others.
+// reachesMore reports whether a rival could serve a voter that this node can't reach, at no great cost to the others.
 func (h history) reachesMore(rival, id uuid.UUID) bool {
 	common := h.common(id, rival)
 	if common == nil || h.isSlower(rival, id) || h.latest().reached(rival) <= h.latest().reached(id) {

@@ -34,15 +34,16 @@ type peer struct {
 // probe times calls to a voter until ctx ends.
 func (w *Watch) probe(ctx context.Context, id uuid.UUID, trips *Timer) {
 	var paddedAt, doubtUntil time.Time
-	previous := w.Scale.Round
+	var previous time.Duration
 	for ctx.Err() == nil {
 		var body []byte
 		if time.Since(paddedAt) >= w.Scale.Round*3/4 {
 			body, paddedAt = fullPacket, time.Now()
 		}
 		took, ok := w.roundTrip(ctx, id, body, trips)
-		// A distant voter's probes are all slow, so only a jump is a reason to look closer.
-		if ok && took > previous+w.Scale.Floor {
+		// A distant voter's probes are all slow, so only a jump is a reason to look closer. After a failure, that also
+		// shows a recovery sooner.
+		if ok && previous > 0 && (took-previous).Abs() > w.Scale.Floor {
 			doubtUntil = time.Now().Add(badRounds * w.Scale.Round)
 		}
 		previous = took
@@ -75,9 +76,9 @@ func (w *Watch) roundTrip(ctx context.Context, id uuid.UUID, body []byte, trips 
 	return took, err == nil
 }
 
-// pause waits for the next of so many probes per round. The time is random, or it could miss a periodic fault.
-func (w *Watch) pause(ctx context.Context, probes time.Duration) {
-	mean := w.Scale.Round / probes
+// pause waits for the next of so many probes per round. The time is random, so that it can't miss a periodic fault.
+func (w *Watch) pause(ctx context.Context, probes int) {
+	mean := w.Scale.Round / time.Duration(probes)
 	w.sleep(ctx, mean*3/4+rand.N(mean/2))
 }
 

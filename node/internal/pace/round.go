@@ -37,7 +37,7 @@ type Report struct {
 	Links map[uuid.UUID]Link `json:"links"`
 	// MayLead is false if the node has another problem, such as a full disk.
 	MayLead bool `json:"may_lead"`
-	// Rest is how much longer the other nodes must wait, because this one has handed over.
+	// Rest is how much longer the other nodes must wait before they hand over, because this one has done so.
 	Rest time.Duration `json:"rest,omitempty"`
 	// Wait is set if the node leads, and should hand over, but doesn't.
 	Wait *oncelog.HandoverWait `json:"wait,omitempty"`
@@ -48,7 +48,7 @@ type Link struct {
 	// Trip is their mean duration, as in [Reading], and Least is the shortest.
 	Trip  time.Duration `json:"trip"`
 	Least time.Duration `json:"least"`
-	// Heard means that the voter's last report has arrived, so small packets get through.
+	// Heard means that the voter has responded to the last request for its report, so small packets get through.
 	Heard bool `json:"heard"`
 }
 
@@ -68,7 +68,7 @@ func (r round) has(id uuid.UUID) bool {
 // link returns the worse of what both ends have measured, because a fault may affect only one direction.
 func (r round) link(a, b uuid.UUID) Link {
 	there, back := r.reports[a].Links[b], r.reports[b].Links[a]
-	return Link{Trip: max(there.Trip, back.Trip), Least: max(there.Least, back.Least), Heard: there.Heard || back.Heard}
+	return Link{Trip: max(there.Trip, back.Trip), Least: max(there.Least, back.Least)}
 }
 
 // reaches reports whether two nodes are known to exchange full packets.
@@ -108,22 +108,28 @@ type estimate struct {
 }
 
 func (r round) estimate(leader uuid.UUID, disk disks) estimate {
-	arrival := func(id uuid.UUID) time.Duration { return r.link(leader, id).Trip + disk(id) }
-	followers := slices.DeleteFunc(slices.Clone(r.voters), func(id uuid.UUID) bool { return id == leader })
-	slices.SortFunc(followers, func(a, b uuid.UUID) int { return cmp.Compare(arrival(a), arrival(b)) })
-	last := followers[len(r.voters)/2-1]
-	link := r.link(leader, last)
-	return estimate{
-		// The leader's own disk is part of every majority (see raftlog.Async).
-		commit: max(disk(leader), arrival(last)),
-		disk:   disk(leader), stall: r.reports[leader].Stall, trip: link.Trip, least: link.Least,
+	own := estimate{disk: disk(leader), stall: r.reports[leader].Stall}
+	// Each of these assumes that one follower completes the majority.
+	through := make([]estimate, 0, len(r.voters))
+	for _, id := range r.voters {
+		if id == leader {
+			continue
+		}
+		e, link := own, r.link(leader, id)
+		e.trip, e.least = link.Trip, link.Least
+		e.commit = link.Trip + disk(id)
+		through = append(through, e)
 	}
+	slices.SortFunc(through, func(a, b estimate) int { return cmp.Compare(a.commit, b.commit) })
+	e := through[len(r.voters)/2-1]
+	e.commit = max(e.commit, own.disk) // the leader's own disk is part of every majority (see raftlog.Async)
+	return e
 }
 
 // estimatePair returns estimates that can be compared. If the rival hasn't written lately, its disk isn't known to be
 // fast, so only the links count.
 func (r round) estimatePair(id, rival uuid.UUID) (own, other estimate) {
-	// While the leader's disk stalls, the followers get nothing to write. Their earlier writes must do.
+	// While the leader's disk stalls, the followers get nothing to write. So their earlier writes count.
 	wasFaster := r.wroteWithin(rival, keptRounds) && r.currentDisk(id) > factor*r.lastDisk(rival)
 	if !r.wroteWithin(rival, 1) && !wasFaster {
 		return r.estimate(id, noDisks), r.estimate(rival, noDisks)

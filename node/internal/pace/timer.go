@@ -55,7 +55,6 @@ func (t *Timer) End() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.add(t.running())
-	t.began = time.Time{}
 }
 
 // Record records an operation with a duration, instead of the one in progress, if any.
@@ -63,7 +62,6 @@ func (t *Timer) Record(took time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.add(took)
-	t.began = time.Time{}
 }
 
 func (t *Timer) running() time.Duration {
@@ -75,7 +73,7 @@ func (t *Timer) running() time.Duration {
 
 func (t *Timer) add(took time.Duration) {
 	took = max(took, 1) // a Mean of 0 would mean that nothing was measured
-	t.ended = time.Now()
+	t.began, t.ended = time.Time{}, time.Now()
 	if t.ended.Sub(t.slots[0].began) >= t.round/time.Duration(len(t.slots)) {
 		copy(t.slots[1:], t.slots[:])
 		t.slots[0] = slot{began: t.ended, least: took}

@@ -1,7 +1,6 @@
 package pace
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -77,6 +76,9 @@ func (h history) isSlower(id, rival uuid.UUID) bool { return len(h.slowRounds(id
 
 // slowness returns what makes a voter much slower than another one, or nil if it isn't.
 func (h history) slowness(id uuid.UUID) *oncelog.Slowness {
+	if h.ownCommit(id) <= h.latest().Floor {
+		return nil // the usual case needs no comparisons
+	}
 	var clearest comparison
 	for _, rival := range h.latest().voters {
 		if slow := h.slowRounds(id, rival); len(slow.own) > len(clearest.own) {
@@ -123,9 +125,13 @@ func nthWorst(all []estimate, n int) estimate {
 	if len(all) == 0 {
 		return estimate{}
 	}
+	values := make([]time.Duration, len(all))
 	nth := func(figure func(estimate) time.Duration) time.Duration {
-		sorted := slices.SortedFunc(slices.Values(all), func(a, b estimate) int { return cmp.Compare(figure(b), figure(a)) })
-		return figure(sorted[min(n, len(sorted))-1])
+		for i, e := range all {
+			values[i] = figure(e)
+		}
+		slices.Sort(values)
+		return values[max(0, len(values)-n)]
 	}
 	return estimate{
 		commit: nth(func(e estimate) time.Duration { return e.commit }),

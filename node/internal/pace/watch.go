@@ -2,6 +2,7 @@ package pace
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -131,7 +132,7 @@ func (w *Watch) Run(ctx context.Context) {
 	}
 }
 
-// setPeers starts and stops probes, so that there are some for each other voter. A node without a vote sends none.
+// setPeers starts and stops probes, so that each other voter is probed. A node without a vote sends none.
 func (w *Watch) setPeers(ctx context.Context, voters []uuid.UUID, probing *sync.WaitGroup) {
 	if !slices.Contains(voters, w.Self) {
 		voters = nil
@@ -170,7 +171,8 @@ func (w *Watch) collect(ctx context.Context, voters []uuid.UUID) round {
 			var r Report
 			err := w.Reports.PostJSON(ctx, id, rpc.MethodPace, Request{}, &r)
 			if p := w.peers[id]; p != nil {
-				p.heard.Store(err == nil)
+				// Version 0.9.0 responds with an error, which also needs a working link.
+				p.heard.Store(!errors.Is(err, rpc.ErrNotSent) && !errors.Is(err, rpc.ErrNoReply))
 			}
 			if err != nil {
 				return
@@ -202,7 +204,7 @@ func (w *Watch) decide(ctx context.Context, r round) {
 	if len(d.successors) == 0 {
 		return
 	}
-	w.Logger.Warn("this node is slow: handing over leadership", append(w.reasons(found), "to", w.NameOf(d.successors[0]))...)
+	w.Logger.Warn("this node is slow: handing over leadership", w.reasons(found)...)
 	if err := w.Group.Yield(ctx, d.successors, d.isStuck); err != nil {
 		w.Logger.Warn("this node should hand over leadership, but can't yet", "reason", "it is slow", "error", err)
 	}

@@ -42,6 +42,21 @@ func TestStatusNamesANodeThatIsShortOfMemory(t *testing.T) {
 	require.Equal(t, 1, strings.Count(out, "short of memory"))
 }
 
+func TestStatusShowsWhatIsSlow(t *testing.T) {
+	t.Parallel()
+	view := clitest.WoundedCluster()
+	view.Nodes[2].Slow = &oncelog.Slowness{Cause: oncelog.SlowDisk, Millis: 50, OthersMillis: 2}
+	view.BrokenLinks = []oncelog.BrokenLink{{Nodes: [2]string{"n1", "n2"}}}
+	result := do(t, "", "status", "--targets", fakeNode(t, view))
+	require.Zero(t, result.status)
+	require.Contains(t, result.out, `
+node  role      state        API              entry
+n1    follower  broken link  127.0.0.1:8080  53,926
+n2    follower  broken link  127.0.0.1:8081  53,412
+n3    leader    slow disk    127.0.0.1:8082  53,926
+`)
+}
+
 func TestStatusAddsUpTheConflictsOfAllNodes(t *testing.T) {
 	t.Parallel()
 	view, at := clitest.WoundedCluster(), time.Date(2026, 3, 1, 9, 0, 0, 0, time.UTC)

@@ -335,7 +335,7 @@ func stateOf(m *oncelog.Member, view *oncelog.Cluster) string {
 	switch {
 	case m.Status == oncelog.Left:
 		return "has left"
-	case slices.ContainsFunc(view.BrokenLinks, func(l oncelog.BrokenLink) bool { return slices.Contains(l.Nodes[:], m.Name) }):
+	case slices.ContainsFunc(view.BrokenLinks, func(l oncelog.BrokenLink) bool { return l.Joins(m.Name) }):
 		return "broken link"
 	case !answers(m, view.Nodes):
 		return "no response"
@@ -345,7 +345,7 @@ func stateOf(m *oncelog.Member, view *oncelog.Cluster) string {
 		return "no leader"
 	case m.Copy != nil:
 		return copyState(m.Copy)
-	case m.Slow != nil:
+	case m.Slow != nil && m.Slow.Cause != oncelog.SlowDistance: // that is no fault, and may last forever
 		return slowState(m.Slow.Cause)
 	case !m.Level:
 		return "catching up"
@@ -359,10 +359,8 @@ func slowState(cause oncelog.SlowCause) string {
 		return "slow disk"
 	case oncelog.SlowCPU:
 		return "slow CPU"
-	case oncelog.SlowNetwork, oncelog.SlowDistance:
-		return "slow links"
 	default:
-		return "slow"
+		return "slow links"
 	}
 }
 

@@ -118,6 +118,16 @@ func (l *Links) Isolate(n *Node) {
 	}
 }
 
+// Delay delays everything that a node and the others send each other by d, so a round trip takes twice that.
+func (l *Links) Delay(n *Node, d time.Duration) {
+	for _, other := range l.nodes {
+		if other != n {
+			l.Between(n, other).Delay(d)
+			l.Between(other, n).Delay(d)
+		}
+	}
+}
+
 // Heal removes the faults of all links.
 func (l *Links) Heal() {
 	for _, p := range l.proxies {

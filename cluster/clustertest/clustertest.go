@@ -52,7 +52,8 @@ func Start(t testing.TB, options ...Option) *Cluster {
 	var err error
 	c.nodes, err = cluster.NewInProcess(cluster.Options{
 		Nodes: c.settings.nodes, Dir: t.TempDir(), Links: true, Timeout: timeout, Configure: c.configure,
-		OnFailure: func(f cluster.Failure) { t.Errorf("clustertest: %s has ended: %v", f.Node, f.Err) },
+		SlowHandover: c.settings.slowHandover,
+		OnFailure:    func(f cluster.Failure) { t.Errorf("clustertest: %s has ended: %v", f.Node, f.Err) },
 	})
 	c.must(err)
 	t.Cleanup(c.close)

@@ -7,6 +7,7 @@
 //	c.Crash(leader)
 //	c.Restart(leader)
 //	c.Isolate(c.Leader())
+//	c.Slow(c.Follower())
 //	c.Heal()
 //	c.LoseNextReply()
 //

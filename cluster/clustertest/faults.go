@@ -1,6 +1,9 @@
 package clustertest
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Crash stops a node as kill -9 would: its connections break, and it neither hands over leadership nor
 // flushes its store. Crash doesn't wait for a new leader.
@@ -36,6 +39,16 @@ func (c *Cluster) Isolate(n *Node) {
 	}
 	c.links.Isolate(n)
 	c.isolated[n] = true
+}
+
+// Slow adds 100 ms to each round trip between a node and the other nodes, until [Cluster.Heal]. A slow leader
+// delays all writes, and only hands over in a cluster that was started [WithSlowHandover]. Slow doesn't wait for that.
+func (c *Cluster) Slow(n *Node) {
+	c.t.Helper()
+	if c.settings.nodes == 1 {
+		c.t.Fatal("clustertest: a cluster of one node has no links to slow down; use more nodes")
+	}
+	c.links.Delay(n, 50*time.Millisecond)
 }
 
 // Heal restores the network, restarts any stopped nodes, and waits until every node is up to date.

@@ -12,13 +12,18 @@ import (
 type Option func(*settings)
 
 type settings struct {
-	nodes       int
-	clusterName string
-	changes     []func(*node.Config)
+	nodes        int
+	clusterName  string
+	slowHandover bool
+	changes      []func(*node.Config)
 }
 
 // WithNodes sets the number of nodes, 1 to 7. The default is 3.
 func WithNodes(n int) Option { return func(s *settings) { s.nodes = n } }
+
+// WithSlowHandover makes a slow leader hand over its leadership after a few seconds, as in production. Without
+// it, a leader keeps its place, so that a busy machine can't move it in the middle of a test.
+func WithSlowHandover() Option { return func(s *settings) { s.slowHandover = true } }
 
 // WithConfig calls change with a node's settings before each of its starts, for example to set Index or
 // Clock. It must keep the names, the directory and the addresses. It can't add a secret, because the links

@@ -50,14 +50,15 @@ func startSession(t *testing.T, args ...string) *typist {
 	return p
 }
 
-// enter types a line, and waits until the output after it matches a pattern.
-func (p *typist) enter(line, pattern string) {
+// enter types a line, and waits until the output after it matches a pattern. It returns that output.
+func (p *typist) enter(line, pattern string) string {
 	p.t.Helper()
 	before, expected := len(p.screen.String()), regexp.MustCompile(pattern)
 	_, err := fmt.Fprintln(p.keys, line)
 	require.NoError(p.t, err)
 	require.Eventually(p.t, func() bool { return expected.MatchString(p.screen.String()[before:]) },
 		time.Minute, 10*time.Millisecond, "%s: %s", line, pattern)
+	return p.screen.String()[before:]
 }
 
 func (p *typist) quit() (status int) {
@@ -84,7 +85,11 @@ func TestTheSessionOfTheReadme(t *testing.T) {
 	for step := range strings.SplitSeq(string(shown[1]), "\n> ") {
 		command, output, _ := strings.Cut(step, "\n")
 		pattern := number.ReplaceAllLiteralString(regexp.QuoteMeta(output), number.String())
-		p.enter(command, strings.ReplaceAll(pattern, "\n", "(?s:.*)")) // a busy machine has more elections
+		pattern = strings.ReplaceAll(pattern, "\n", "(?s:.*)") // a busy machine has more elections
+		if command == "slow leader" {
+			pattern += "|an earlier leader was slow too" // and it may have slowed a leader already
+		}
+		p.enter(command, pattern)
 	}
 	p.enter("status", "the load is on")
 	require.Equal(t, cli.ExitGood, p.quit())
@@ -105,6 +110,7 @@ func TestASessionOutlivesMistakesAndAllNodes(t *testing.T) {
 	require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
 	p.screen.Find(t, `type "start n2"`)
 	p.enter("freeze n2", "n2 is down")
+	p.enter("slow n2", "n2 isn't connected")
 	p.enter("start n2", "n2 is running")
 
 	good(t, someEvents, "publish", "--timeout=1m", targets)
@@ -126,6 +132,32 @@ func TestASessionOutlivesMistakesAndAllNodes(t *testing.T) {
 	require.Contains(t, p.screen.String(), `the command "explode" has failed`)
 }
 
+func TestSlowExplainsWhyTheLeaderStays(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	config := filepath.Join(dir, "oncelog.toml")
+	require.NoError(t, os.WriteFile(config, []byte("disable-slow-handover = true\n"), 0o600))
+	p := startSession(t, "--data-dir", dir, "--config", config)
+	slow := func(node, explanation string) bool {
+		return strings.Contains(p.enter("slow "+node, `no handover.*\n|wouldn't help|came after`), explanation)
+	}
+	explainsAll := func() bool {
+		if !slow("leader", "disable-slow-handover") {
+			return false
+		}
+		status := p.enter("status", `, slow(?s:.*)the load is off`)
+		follower := regexp.MustCompile(`(n\d) +follower `).FindStringSubmatch(status)
+		return follower != nil && slow(follower[1], "is a follower") && slow("leader", "every majority has a slow node")
+	}
+	for attempts := 1; !explainsAll(); attempts++ {
+		require.Less(t, attempts, 10, "an election on a busy machine only spoils some attempts")
+		p.enter("heal", "up to date")
+	}
+	p.enter("heal", "up to date")
+	require.NotContains(t, p.enter("status", "the load is off"), "slow")
+	require.Equal(t, cli.ExitGood, p.quit())
+}
+
 func TestCheckNoticesLostEvents(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -134,6 +166,7 @@ func TestCheckNoticesLostEvents(t *testing.T) {
 	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, "cluster-secret-file = %q\n", secret), 0o600))
 	p := startSession(t, "--data-dir", dir, "--nodes=1", "--config", config)
 	p.enter("cut n1", "doesn't work in a cluster with a secret")
+	p.enter("slow n1", "doesn't work in a cluster with a secret")
 	p.enter("load", "publishing")
 	p.enter("load", "the load is off")
 	p.enter("kill n1", "killed")

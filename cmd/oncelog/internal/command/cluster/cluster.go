@@ -21,7 +21,7 @@ import (
 
 // NewCommand returns the command "oncelog cluster".
 func NewCommand(c *console.Console) *cobra.Command {
-	o := cluster.Options{}
+	o := cluster.Options{SlowHandover: true}
 	var interactive, typed bool
 	cmd := &cobra.Command{
 		Use:   "cluster",

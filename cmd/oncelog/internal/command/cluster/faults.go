@@ -50,12 +50,20 @@ func (s *session) freeze(_ context.Context, n *cluster.Node) error {
 	return nil
 }
 
-func (s *session) cutOff(_ context.Context, n *cluster.Node) error {
+// checkLinks returns an error if the cluster has no links that a command could change.
+func (s *session) checkLinks(command string) error {
 	if s.links == nil {
-		return errors.New(`cut doesn't work in a cluster with a secret; "freeze" has a similar effect`)
+		return fmt.Errorf(`%s doesn't work in a cluster with a secret; try "freeze" instead`, command)
 	}
 	if len(s.nodes.Nodes()) == 1 {
-		return errors.New("a cluster of one node has no links to cut")
+		return fmt.Errorf("a cluster of one node has no links to %s", command)
+	}
+	return nil
+}
+
+func (s *session) cutOff(_ context.Context, n *cluster.Node) error {
+	if err := s.checkLinks("cut"); err != nil {
+		return err
 	}
 	// A broken network drops packets. If it reset connections, the others would report a dead process.
 	for _, other := range s.nodes.Nodes() {
@@ -100,6 +108,7 @@ func (s *session) heal(ctx context.Context) error {
 		s.links.Heal()
 	}
 	clear(s.cut)
+	clear(s.slow)
 	s.resumeAll()
 	if err := s.nodes.Start(ctx); err != nil {
 		return err

@@ -16,6 +16,7 @@ const clusterCommands = `  load         turn steady publishing with duplicates o
   stop NODE    stop a node cleanly
   freeze NODE  suspend a node's process
   cut NODE     cut a node off from the others; clients still reach it
+  slow NODE    delay a node's links, and show what that does to writes
   start NODE   start a node that is down, or resume a frozen one
   heal         bring back all nodes and links
   check        verify that each node has each acknowledged event once
@@ -31,8 +32,8 @@ type session struct {
 	console *console.Console
 	nodes   *cluster.Cluster
 	// links is nil if the cluster has a secret.
-	links       *cluster.Links
-	cut, frozen map[*cluster.Node]bool
+	links             *cluster.Links
+	cut, slow, frozen map[*cluster.Node]bool
 	// lastLeader is the node that the word "leader" last stood for, or nil.
 	lastLeader *cluster.Node
 	leaders    *leaderWatch
@@ -47,7 +48,7 @@ func runSession(
 ) (err error) {
 	s := &session{
 		console: c, nodes: nodes, load: steadyLoad{nodes: nodes},
-		cut: make(map[*cluster.Node]bool), frozen: make(map[*cluster.Node]bool),
+		cut: make(map[*cluster.Node]bool), slow: make(map[*cluster.Node]bool), frozen: make(map[*cluster.Node]bool),
 	}
 	if hasLinks {
 		if s.links, err = nodes.Links(ctx); err != nil {
@@ -126,7 +127,7 @@ func (s *session) execute(ctx context.Context, words []string) error {
 		"load": s.toggleLoad, "heal": s.heal, "check": s.check, "status": s.status, "help": s.help,
 	}
 	forNode := map[string]func(context.Context, *cluster.Node) error{
-		"kill": s.kill, "stop": s.stop, "freeze": s.freeze, "cut": s.cutOff, "start": s.start,
+		"kill": s.kill, "stop": s.stop, "freeze": s.freeze, "cut": s.cutOff, "slow": s.slowDown, "start": s.start,
 	}
 	name, args := words[0], words[1:]
 	if command := forCluster[name]; command != nil {

@@ -20,6 +20,9 @@ func (s *session) status(ctx context.Context) error {
 	})
 	for _, n := range s.nodes.Nodes() {
 		state, stats := s.stateOf(ctx, n)
+		if s.slow[n] {
+			state += ", slow"
+		}
 		var events, duplicates any = "", ""
 		if stats != nil {
 			events, duplicates = console.Number(stats.Unique), console.Number(stats.Duplicates)

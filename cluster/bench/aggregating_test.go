@@ -26,7 +26,7 @@ const scannedParts, partEvents = 8, 50_000
 // BenchmarkPublishingNextToAggregations measures how much of its speed publishing keeps while two
 // clients send one aggregation after another to the leader. It fails if there is an election.
 func BenchmarkPublishingNextToAggregations(b *testing.B) {
-	c, err := cluster.StartProcesses(b.Context(), nodetest.Program(b), cluster.Options{Dir: b.TempDir()})
+	c, err := cluster.StartProcesses(b.Context(), nodetest.Program(b), cluster.Options{Dir: b.TempDir(), SlowHandover: true})
 	require.NoError(b, err)
 	b.Cleanup(func() { require.NoError(b, c.Close()) })
 	publishMany(b, c, scannedParts*partEvents)

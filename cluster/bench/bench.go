@@ -153,7 +153,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 // runOnCluster creates the benchmark's cluster, runs the benchmark, and stops the cluster.
 func (b *benchmark) runOnCluster(ctx context.Context) (report Report, err error) {
 	o := b.options
-	options := cluster.Options{Nodes: o.Nodes, Dir: o.Dir, Links: o.Delay > 0, Pprof: o.ProfileDir != ""}
+	options := cluster.Options{Nodes: o.Nodes, Dir: o.Dir, Links: o.Delay > 0, Pprof: o.ProfileDir != "", SlowHandover: true}
 	if b.hasSetup {
 		options.Columns = loadgen.UsageColumns()
 	}

@@ -28,7 +28,7 @@ func BenchmarkRepeatAnErasedEvent(b *testing.B) {
 	minutes, err := strconv.ParseFloat(cmp.Or(os.Getenv(rig.MinutesVariable), "5"), 64)
 	require.NoError(b, err)
 	length, ctx := time.Duration(minutes*float64(time.Minute)), b.Context()
-	c, err := cluster.StartProcesses(ctx, nodetest.Program(b), cluster.Options{Timeout: 5 * time.Minute, Dir: b.TempDir()})
+	c, err := cluster.StartProcesses(ctx, nodetest.Program(b), cluster.Options{Timeout: 5 * time.Minute, Dir: b.TempDir(), SlowHandover: true})
 	require.NoError(b, err)
 	defer func() { require.NoError(b, c.Close()) }()
 	log, err := c.Client()

@@ -40,7 +40,7 @@ func BenchmarkEraseScattered(b *testing.B) {
 	events, err := strconv.Atoi(cmp.Or(os.Getenv(eventsToEraseFrom), "5000000"))
 	require.NoError(b, err)
 	ctx := b.Context()
-	c, err := cluster.StartProcesses(ctx, nodetest.Program(b), cluster.Options{Timeout: 20 * time.Minute, Dir: b.TempDir()})
+	c, err := cluster.StartProcesses(ctx, nodetest.Program(b), cluster.Options{Timeout: 20 * time.Minute, Dir: b.TempDir(), SlowHandover: true})
 	require.NoError(b, err)
 	defer func() { require.NoError(b, c.Close()) }()
 	log, err := c.Client()

@@ -65,7 +65,7 @@ type fullNode struct {
 }
 
 func startFullNode(b *testing.B) *fullNode {
-	c, err := cluster.StartProcesses(b.Context(), nodetest.Program(b), cluster.Options{Nodes: 1, Joiners: 1, Timeout: 2 * rig.Patience, Dir: b.TempDir()})
+	c, err := cluster.StartProcesses(b.Context(), nodetest.Program(b), cluster.Options{Nodes: 1, Joiners: 1, Timeout: 2 * rig.Patience, Dir: b.TempDir(), SlowHandover: true})
 	require.NoError(b, err)
 	b.Cleanup(func() { require.NoError(b, c.Close()) })
 	return &fullNode{&subject{Cluster: c, log: c.Nodes()[0].Client(), leader: c.Nodes()[0].Addresses().HTTP}, b}

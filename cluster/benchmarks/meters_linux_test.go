@@ -261,6 +261,7 @@ func startSubject(b *testing.B, program string, nodes int, settings ...string) *
 }
 
 func startSubjectWith(b *testing.B, program string, options cluster.Options) *subject {
+	options.SlowHandover = true
 	c, err := cluster.StartProcesses(b.Context(), program, options)
 	require.NoError(b, err)
 	b.Cleanup(func() { require.NoError(b, c.Close()) })

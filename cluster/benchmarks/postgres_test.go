@@ -27,7 +27,7 @@ import (
 // share of the speed of \copy. ONCELOG_PROGRAM can name another build of the worker, to compare.
 func BenchmarkIntoPostgres(b *testing.B) {
 	const events, batch = 100_000, 1000
-	nodes, err := cluster.StartProcesses(b.Context(), nodetest.Program(b), cluster.Options{Timeout: rig.Patience, Dir: b.TempDir()})
+	nodes, err := cluster.StartProcesses(b.Context(), nodetest.Program(b), cluster.Options{Timeout: rig.Patience, Dir: b.TempDir(), SlowHandover: true})
 	require.NoError(b, err)
 	defer func() { require.NoError(b, nodes.Close()) }()
 	log, err := nodes.Client()

@@ -18,7 +18,7 @@ func TestMain(m *testing.M) { rig.Main(m) }
 // A node that hangs should delay a restart by about 1.5 s, compared with a node that is off: half
 // a second for gossip, and one for its status.
 func BenchmarkRestartWithoutTheThirdNode(b *testing.B) {
-	c, err := cluster.NewProcesses(nodetest.Program(b), cluster.Options{Timeout: rig.Patience, Dir: b.TempDir()})
+	c, err := cluster.NewProcesses(nodetest.Program(b), cluster.Options{Timeout: rig.Patience, Dir: b.TempDir(), SlowHandover: true})
 	require.NoError(b, err)
 	defer func() { require.NoError(b, c.Close()) }()
 	var off, hung time.Duration

@@ -40,7 +40,7 @@ const typicalSchema = `{
 // time of all three nodes.
 func BenchmarkSchema(b *testing.B) {
 	start := func(program string) *cluster.Cluster {
-		c, err := cluster.StartProcesses(b.Context(), program, cluster.Options{Timeout: rig.Patience, Dir: b.TempDir()})
+		c, err := cluster.StartProcesses(b.Context(), program, cluster.Options{Timeout: rig.Patience, Dir: b.TempDir(), SlowHandover: true})
 		require.NoError(b, err)
 		b.Cleanup(func() { require.NoError(b, c.Close()) })
 		return c

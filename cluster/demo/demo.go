@@ -94,7 +94,7 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 		return Report{}, fmt.Errorf("%w: a demonstration with %d events; it takes %d",
 			cluster.ErrOptions, o.Workload.Events, MinEvents)
 	}
-	c, err := cluster.NewProcesses(o.Binary, cluster.Options{Nodes: Nodes, Dir: o.Dir})
+	c, err := cluster.NewProcesses(o.Binary, cluster.Options{Nodes: Nodes, Dir: o.Dir, SlowHandover: true})
 	if err != nil {
 		return Report{}, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncelog/oncelog/cluster"
 	"github.com/oncelog/oncelog/cluster/internal/rig"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/loadgen"
@@ -21,7 +22,7 @@ const saturatedVariable = "ONCELOG_SATURATED"
 // The nodes, their publishers and other processes together need more CPU time than the machine has.
 // No leader may be replaced because it's slow, and the counters must be exact.
 func TestSaturatedNodesKeepTheirLeader(t *testing.T) {
-	c := profiled(t)
+	c := profiledWith(t, cluster.Options{SlowHandover: true})
 	length, asked := 3*time.Second, false
 	if text := os.Getenv(saturatedVariable); text != "" {
 		var err error

@@ -21,7 +21,7 @@ type onceLog struct {
 
 // startOncelog starts a cluster. With customers, it has the setup for their usage.
 func startOncelog(ctx context.Context, binary, dir string, customers int, options []client.Option) (eventLog, error) {
-	nodes := cluster.Options{Nodes: replicas, Dir: dir}
+	nodes := cluster.Options{Nodes: replicas, Dir: dir, SlowHandover: true}
 	if customers > 0 {
 		nodes.Columns = loadgen.UsageColumns()
 	}

@@ -51,6 +51,11 @@ func slowDisk(ctx context.Context, m *nemesis, random *rand.Rand) error {
 	m.note("slow disk of %s for %s, %s a write", n, d.Round(time.Millisecond), each.Round(time.Millisecond))
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
+	return delaySyncs(ctx, n, each)
+}
+
+// delaySyncs delays each of a node's syncs until ctx ends.
+func delaySyncs(ctx context.Context, n *cluster.Node, each time.Duration) error {
 	return tamper(ctx, n, syncCalls, fmt.Sprintf("delay_enter=%d", each.Microseconds()))
 }
 

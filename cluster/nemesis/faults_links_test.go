@@ -68,6 +68,7 @@ var linkFaultKinds = []fault{
 		m.eachLink(l, func(link *faultnet.Link) { link.Throttle(rate) }, n)
 		return fmt.Sprintf("%s to %d bytes/s", n, rate)
 	}),
+	{"lasting slow links", lastingSlowLinks},
 }
 
 // onLinks returns a fault of links that lasts at most 6 s.
@@ -75,11 +76,9 @@ func onLinks(name string, fail func(context.Context, *nemesis, *cluster.Links, *
 	return fault{name, func(ctx context.Context, m *nemesis, random *rand.Rand) error {
 		m.linkFaults.Lock()
 		defer m.linkFaults.Unlock()
-		asking, cancel := context.WithTimeout(ctx, 5*time.Second)
-		links, err := m.cluster.Links(asking)
-		cancel()
+		links, err := m.links(ctx)
 		if err != nil {
-			return fmt.Errorf("%w: the nodes do not all know each other", errNotNow)
+			return err
 		}
 		before := totalLost(m.cluster)
 		what := fail(ctx, m, links, random)
@@ -90,6 +89,17 @@ func onLinks(name string, fail func(context.Context, *nemesis, *cluster.Links, *
 		m.note("%s is over: %d", name, totalLost(m.cluster)-before)
 		return nil
 	}}
+}
+
+// links returns the links between the nodes, or an errNotNow.
+func (m *nemesis) links(ctx context.Context) (*cluster.Links, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	links, err := m.cluster.Links(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("%w: the nodes do not all know each other", errNotNow)
+	}
+	return links, nil
 }
 
 // eachLink calls do for all links of the given nodes. Without nodes, it calls do for all links.

@@ -35,6 +35,7 @@ var processFaults = []fault{
 	{"interrupt copy", interruptCopy},
 	{"stutter", stutter},
 	{"slow disk", slowDisk},
+	{"lasting slow disk", lastingSlowDisk},
 	{"failing disk", failingDisk},
 	{"full disk", fullDisk},
 	{"hung disk", hungDisk},

@@ -57,7 +57,7 @@ func TestNemesis(t *testing.T) {
 	seed, length := rig.Seed(t), chaosTime(t)
 	t.Logf("repeat with: make chaos SEED=%d MINUTES=%.2g", seed, length.Minutes())
 	t.Setenv(rig.TinyKeysVariable, "1")
-	ch := newChaos(t, seed, (*chaos).mixVersions, (*chaos).backUp)
+	ch := newChaos(t, seed, (*chaos).mixVersions, (*chaos).backUp, (*chaos).allowHandovers)
 	if only := os.Getenv(onlyVariable); only != "" {
 		var err error
 		ch.nemesis.only, err = regexp.Compile(only)
@@ -85,6 +85,9 @@ func TestNemesis(t *testing.T) {
 	// The log's own time stands still without a leader, so a key's minute can take several.
 	if length >= 10*time.Minute {
 		require.Positive(t, min(ch.shipper.horizons, ch.shipper.duplicates, ch.shipper.tooOld), "keys expired, and were retried")
+	}
+	if length >= 10*time.Minute && ch.nemesis.only == nil {
+		require.Positive(t, ch.nemesis.handovers(), "slow leaders handed over")
 	}
 	total, kinds := ch.nemesis.total()
 	require.Positive(t, total)
@@ -313,7 +316,7 @@ func (ch *chaos) summary(t *testing.T) string {
 	return fmt.Sprintf(`seed %d, %.0f s, healed %.2f s after the last fault
 operations: %d; stored %d, duplicate %d, not applied %d, unknown %d; reads: found %d, absent %d, counts %d, without an answer %d
 faults: %d of %d kinds: %s
-elections: %d; snapshots installed: %d; purges of a Raft log: %d
+elections: %d; handovers for slowness: %d; snapshots installed: %d; purges of a Raft log: %d
 %s
 %s
 %s
@@ -324,7 +327,8 @@ elections: %d; snapshots installed: %d; purges of a Raft log: %d
 		ch.seed, h.Now().Seconds(), ch.healed.Seconds(),
 		len(h.All()), h.Count(history.Stored), h.Count(history.Duplicate), h.Count(history.NotApplied), h.Count(history.Unknown),
 		h.Count(history.Found), h.Count(history.Absent), h.Count(history.Counted), h.Count(history.NoAnswer),
-		total, kinds, ch.nemesis, elections, snapshots, purges, ch.secrets, ch.allowances, jobs{h}, ch.lookups, ch.reports, ch.rates, ch.shipper)
+		total, kinds, ch.nemesis, elections, ch.nemesis.handovers(), snapshots, purges,
+		ch.secrets, ch.allowances, jobs{h}, ch.lookups, ch.reports, ch.rates, ch.shipper)
 }
 
 // alarms returns lines of the nodes' output that a correct program never writes.

@@ -62,6 +62,7 @@ func OwnProgram(t testing.TB) string {
 func beNode(args []string) int {
 	logger := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	c := node.Config{SnapshotBytes: tinyLog, TrailingBytes: tinyTrailing, Logger: logger}
+	c.DisableSlowHandover = os.Getenv("ONCELOG_DISABLE_SLOW_HANDOVER") != ""
 	flags := flag.NewFlagSet("serve", flag.ContinueOnError)
 	flags.StringVar(&c.Name, "name", "", "")
 	flags.StringVar(&c.DataDir, "data-dir", "", "")

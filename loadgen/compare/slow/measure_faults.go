@@ -33,7 +33,8 @@ type outcome struct {
 func (b *benchmark) measureFaults(ctx context.Context) error {
 	t := newTable(fmt.Sprintf("Writes through the healthy nodes; \"late\" is %s to %s after the fault began",
 		lateStart(b.after), b.after),
-		"fault", "system", "p90 before\nms", "p90 late\nms", "recovery\ns", "errors", "leader\nchanges", "new leader\ns")
+		"fault", "system", "p90\nbefore\nms", "p90\nlate\nms", "first\nback\ns", "stays\nback\ns", "errors",
+		"leader\nchanges", "new\nleader\ns")
 	defer t.print()
 	var failures []error
 	for _, f := range b.faults {
@@ -61,13 +62,14 @@ func (b *benchmark) measureFaults(ctx context.Context) error {
 
 func (b *benchmark) figures(f fault, o outcome) []any {
 	before := o.writes.between(-b.before, 0).p90()
-	newLeader := "never"
+	first, lasting := o.writes.recovery(2*before, b.after)
+	newLeader := never
 	if len(o.changes) > 0 {
-		newLeader = seconds(o.changes[0], true)
+		newLeader = o.changes[0]
 	}
 	return []any{
 		f.name, o.system.label, milliseconds(before), milliseconds(o.writes.between(lateStart(b.after), b.after).p90()),
-		seconds(o.writes.recovery(2*before, b.after)), o.writes.failures(), len(o.changes), newLeader,
+		seconds(first), seconds(lasting), o.writes.failures(), len(o.changes), seconds(newLeader),
 	}
 }
 

@@ -30,7 +30,7 @@ func address(port int) string { return fmt.Sprintf("10.0.0.%d", port) }
 type network struct {
 	hosts [portLimit]*host
 	tuns  [portLimit]*os.File
-	// sent counts the packets from one port to another.
+	// sent counts the packets with data from one port to another.
 	sent [portLimit][portLimit]atomic.Int64
 	// damage is nil until a fault begins.
 	damage atomic.Pointer[damage]
@@ -93,6 +93,8 @@ func (n *network) plugIn(ctx context.Context, port int) (err error) {
 func (n *network) forward(from int) {
 	// In an IPv4 header, the first four bits are the version, and byte 19 ends the destination.
 	const headerSize, version, destination = 20, 4, 19
+	// Acknowledgments, and the keep-alives of idle connections, are no larger than this.
+	const bareSize = 80
 	buffer := make([]byte, 1<<16)
 	for {
 		size, err := n.tuns[from].Read(buffer)
@@ -103,7 +105,9 @@ func (n *network) forward(from int) {
 		if size < headerSize || buffer[0]>>4 != version || to < 1 || to >= portLimit {
 			continue
 		}
-		n.sent[from][to].Add(1)
+		if size > bareSize {
+			n.sent[from][to].Add(1)
+		}
 		switch d := n.damage.Load(); {
 		case d == nil || !d.covers(from, to):
 			n.deliver(to, buffer[:size])

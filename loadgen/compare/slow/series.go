@@ -59,19 +59,30 @@ const (
 // lateStart returns when the last two fifths of a fault begin: after 15 of 25 s.
 func lateStart(end time.Duration) time.Duration { return end * 3 / 5 }
 
-// recovery returns how long it takes until all windows before end have a p90 of at most limit. It returns false if
-// the latency doesn't recover.
-func (s series) recovery(limit, end time.Duration) (time.Duration, bool) {
-	// A fault that comes and goes may happen to pause at the end.
+// never is the time until something that didn't happen.
+const never time.Duration = -1
+
+// recovery returns how long it takes until a window has a p90 of at most limit, and until all further windows
+// before end do.
+func (s series) recovery(limit, end time.Duration) (first, lasting time.Duration) {
+	first, lasting = never, never
+	// The pauses of a fault that comes and goes are no recovery.
 	if s.between(lateStart(end), end).p90() > limit {
-		return 0, false
+		return first, lasting
 	}
-	for from := end - window; from >= 0; from -= step {
+	for from := time.Duration(0); from+window <= end; from += step {
 		if s.between(from, from+window).p90() > limit {
-			return from + step, from != end-window
+			lasting = never
+			continue
+		}
+		if first == never {
+			first = from
+		}
+		if lasting == never {
+			lasting = from
 		}
 	}
-	return 0, true
+	return first, lasting
 }
 
 // milliseconds formats a latency for a table.
@@ -86,8 +97,8 @@ func milliseconds(d time.Duration) string {
 }
 
 // seconds formats the time until something happened.
-func seconds(d time.Duration, happened bool) string {
-	if !happened {
+func seconds(d time.Duration) string {
+	if d == never {
 		return "never"
 	}
 	return fmt.Sprintf("%.1f", d.Seconds())

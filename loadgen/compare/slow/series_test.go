@@ -16,12 +16,12 @@ func TestRecoveryMustLast(t *testing.T) {
 		fails func(due time.Duration) bool
 		want  string
 	}{
-		"no effect":          {func(time.Duration) bool { return false }, "0.0"},
-		"a few errors":       {func(due time.Duration) bool { return due%s < s/20 }, "0.0"},
-		"handover":           {func(due time.Duration) bool { return due < 3*s+s/20 }, "3.0"},
-		"relapse":            {func(due time.Duration) bool { return due < 3*s || due > 8*s && due < 9*s+s/20 }, "9.0"},
-		"relapse at the end": {func(due time.Duration) bool { return due > end-s/2 }, "never"},
-		"pause at the end":   {func(due time.Duration) bool { return due%(7*s) < 2*s }, "never"},
+		"no effect":          {func(time.Duration) bool { return false }, "0.0 0.0"},
+		"a few errors":       {func(due time.Duration) bool { return due%s < s/20 }, "0.0 0.0"},
+		"handover":           {func(due time.Duration) bool { return due < 3*s+s/20 }, "3.0 3.0"},
+		"relapse":            {func(due time.Duration) bool { return due < 3*s || due > 8*s && due < 9*s+s/20 }, "2.9 9.0"},
+		"relapse at the end": {func(due time.Duration) bool { return due > end-s/2 }, "0.0 never"},
+		"pause at the end":   {func(due time.Duration) bool { return due%(7*s) < 2*s }, "never never"},
 	} {
 		var requests series
 		for due := time.Duration(0); due < end; due += 10 * time.Millisecond {
@@ -31,6 +31,7 @@ func TestRecoveryMustLast(t *testing.T) {
 			}
 			requests = append(requests, r)
 		}
-		require.Equal(t, c.want, seconds(requests.recovery(2*time.Millisecond, end)), name)
+		first, lasting := requests.recovery(2*time.Millisecond, end)
+		require.Equal(t, c.want, seconds(first)+" "+seconds(lasting), name)
 	}
 }

@@ -82,23 +82,20 @@ func (b *benchmark) suffer(ctx context.Context, c *cluster, f fault, o *outcome)
 	begin := time.Now().Add(warmUp + b.before)
 	note("%s, %s: %s leads, and %s is the bystander; the fault begins at %s",
 		f.name, o.system.label, c.leader.name, c.bystander.name, begin.Format("15:04:05.000"))
-	loading, stopLoad := context.WithDeadline(ctx, begin.Add(b.after))
-	defer stopLoad()
-	// The fault outlasts the load, so that it also applies to the last requests.
-	faulty, stopFault := context.WithCancel(ctx)
-	defer stopFault()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
 	var observers sync.WaitGroup
-	observers.Go(func() { o.changes = c.watchLeader(loading, begin) })
+	observers.Go(func() { o.changes = c.watchLeader(ctx, begin) })
 	observers.Go(func() {
-		o.writes = b.write(ctx, loading, healthy, begin)
-		stopFault()
+		o.writes = b.write(ctx, healthy, begin)
+		stop()
 	})
 	sleep.For(ctx, time.Until(begin))
 	err := c.checkRoles(ctx)
 	if err == nil {
-		err = f.cause(faulty, c)
+		err = f.cause(ctx, c)
 	}
-	stopLoad()
+	stop()
 	observers.Wait()
 	if err == nil && o.writes.between(-b.before, 0).p90() == failed {
 		err = errors.New("writes failed before the fault")
@@ -106,15 +103,22 @@ func (b *benchmark) suffer(ctx context.Context, c *cluster, f fault, o *outcome)
 	return errors.Join(err, save(c.files+".csv", o.writes))
 }
 
-// write sends events to the nodes in turn until loading ends, and waits for the responses.
-func (b *benchmark) write(ctx, loading context.Context, nodes []*node, begin time.Time) (writes series) {
+// write sends events to the nodes in turn, and returns the writes that count. The load continues until the last of
+// them has ended, because a backlog would otherwise shrink faster.
+func (b *benchmark) write(ctx context.Context, nodes []*node, begin time.Time) (writes series) {
+	counted := int((warmUp + b.before + b.after) / writeInterval)
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
 	var mu sync.Mutex // guards writes
 	var first sync.Once
-	atFixedTimes(loading, writeInterval, func(i int, due time.Time) {
+	atFixedTimes(ctx, writeInterval, func(i int, due time.Time) {
 		ctx, cancel := context.WithDeadline(ctx, due.Add(b.timeout))
 		defer cancel()
 		n := nodes[i%len(nodes)]
 		err := n.publish(ctx, newEvent(i/len(nodes)))
+		if i >= counted {
+			return
+		}
 		s := sample{due.Sub(begin), latency(due, err)}
 		if err != nil {
 			first.Do(func() { note("  first error (%s, %.2f s): %v", n.name, s.due.Seconds(), err) })
@@ -122,6 +126,9 @@ func (b *benchmark) write(ctx, loading context.Context, nodes []*node, begin tim
 		mu.Lock()
 		defer mu.Unlock()
 		writes = append(writes, s)
+		if len(writes) == counted {
+			stop()
+		}
 	})
 	return writes
 }

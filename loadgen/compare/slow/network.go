@@ -93,7 +93,7 @@ func (n *network) plugIn(ctx context.Context, port int) (err error) {
 func (n *network) forward(from int) {
 	// In an IPv4 header, the first four bits are the version, and byte 19 ends the destination.
 	const headerSize, version, destination = 20, 4, 19
-	// Acknowledgments, and the keep-alives of idle connections, are no larger than this.
+	// Acknowledgments, and the keep-alives of idle connections, have at most this size.
 	const bareSize = 80
 	buffer := make([]byte, 1<<16)
 	for {

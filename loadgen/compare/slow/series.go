@@ -66,7 +66,7 @@ const never time.Duration = -1
 // before end do.
 func (s series) recovery(limit, end time.Duration) (first, lasting time.Duration) {
 	first, lasting = never, never
-	// The pauses of a fault that comes and goes are no recovery.
+	// The pauses of a fault that comes and goes don't count as a recovery.
 	if s.between(lateStart(end), end).p90() > limit {
 		return first, lasting
 	}

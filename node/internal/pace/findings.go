@@ -91,14 +91,15 @@ func (w *Watch) Describe(c *oncelog.Cluster) {
 	}
 }
 
-// logChange logs when this node becomes slow, and when it recovers.
+// logChange logs when this node becomes slow or loses a link, and when it recovers.
 func (w *Watch) logChange(before, now *findings) {
-	wasWell, isWell := len(w.reasons(before)) == 0, len(w.reasons(now)) == 0
 	switch {
-	case wasWell && !isWell:
-		w.Logger.Warn("this node is slower than the others, or reaches fewer nodes", w.reasons(now)...)
-	case isWell && !wasWell:
-		w.Logger.Info("this node is no longer slow")
+	case now.slow[w.Self] != nil && before.slow[w.Self] == nil:
+		w.Logger.Warn("this node is slower than the others", w.reasons(now)...)
+	case len(now.missed) > len(before.missed):
+		w.Logger.Warn("this node can't reach a voter that is running", w.reasons(now)...)
+	case len(w.reasons(before)) > 0 && len(w.reasons(now)) == 0:
+		w.Logger.Info("this node's speed and links are back to normal")
 	}
 }
 

@@ -12,9 +12,8 @@ import (
 	"github.com/oncelog/oncelog/node/rpc"
 )
 
-// The number of probes per round and link. A few would miss most lost packets, but many would cost CPU time.
+// The number of probes per round and link, unless the cluster is idle. A few would miss most lost packets, but many would cost CPU time.
 const (
-	idleProbes     = 1
 	busyProbes     = 10
 	doubtfulProbes = 50
 )
@@ -49,13 +48,13 @@ func (w *Watch) probe(ctx context.Context, id uuid.UUID, trips *Timer) {
 		previous = took
 		switch {
 		case !ok:
-			w.pause(ctx, idleProbes)
+			w.awaitRound(ctx)
 		case time.Now().Before(doubtUntil):
 			w.pause(ctx, doubtfulProbes)
 		case w.Disk.Read().Age < keptRounds*w.Scale.Round:
 			w.pause(ctx, busyProbes)
 		default:
-			w.pause(ctx, idleProbes)
+			w.awaitRound(ctx)
 		}
 	}
 }
@@ -80,6 +79,11 @@ func (w *Watch) roundTrip(ctx context.Context, id uuid.UUID, body []byte, trips 
 func (w *Watch) pause(ctx context.Context, probes int) {
 	mean := w.Scale.Round / time.Duration(probes)
 	w.sleep(ctx, mean*3/4+rand.N(mean/2))
+}
+
+// awaitRound waits for the next multiple of a round. An idle node's other work is due then too, so it wakes up only once.
+func (w *Watch) awaitRound(ctx context.Context) bool {
+	return w.sleep(ctx, time.Until(time.Now().Truncate(w.Scale.Round).Add(w.Scale.Round)))
 }
 
 // sleep waits, and records how late this process wakes up. It reports whether ctx is still alive.

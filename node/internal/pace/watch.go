@@ -119,8 +119,7 @@ func (w *Watch) report() Report {
 func (w *Watch) Run(ctx context.Context) {
 	var probing sync.WaitGroup
 	defer probing.Wait()
-	for began := time.Now(); w.sleep(ctx, w.Scale.Round-time.Since(began)); {
-		began = time.Now()
+	for w.awaitRound(ctx) {
 		voters := w.Group.Voters()
 		w.setPeers(ctx, voters, &probing)
 		if len(voters) < 2 {

@@ -69,6 +69,8 @@ type choice struct {
 	// lacksDisk is set while commit leaves out the disk, because the node hasn't written since its start.
 	lacksDisk bool
 	missed    []uuid.UUID
+	// rounds counts the rounds since then.
+	rounds int
 	// until is when the choice ends, unless the node leads then.
 	until time.Time
 }
@@ -126,14 +128,17 @@ func (j *judge) observeChoice(o observation) {
 	// A person names a node just before it leads, so the choice must outlast the election.
 	until := o.at.Add(keptRounds * o.round.Round)
 	if o.named {
+		// A fault that has just ended must not excuse the next one, so only the latest rounds count.
+		recent := j.history.last(badRounds)
 		j.choice = &choice{
-			commit: j.history.ownCommit(j.self), missed: j.history.missed(j.self), until: until,
-			lacksDisk: !j.history.always(func(r round) bool { return r.lastDisk(j.self) > 0 || !r.has(j.self) }),
+			commit: median(recent.estimates(j.self)).commit, missed: j.history.missed(j.self), until: until,
+			lacksDisk: !recent.always(func(r round) bool { return r.lastDisk(j.self) > 0 }),
 		}
 	}
 	if j.choice == nil {
 		return
 	}
+	j.choice.rounds++
 	if disk := o.round.lastDisk(j.self); j.choice.lacksDisk && disk > 0 {
 		j.choice.commit = max(j.choice.commit, disk)
 		j.choice.lacksDisk = false
@@ -193,7 +198,11 @@ func (j *judge) reasonToWait(now time.Time, d decision) *oncelog.HandoverWait {
 
 // isAsChosen reports whether a person has named this node as the leader, and it hasn't become much worse since then.
 func (j *judge) isAsChosen() bool {
-	if j.choice == nil || j.history.ownCommit(j.self) > factor*j.choice.commit {
+	if j.choice == nil {
+		return false
+	}
+	since := j.history.last(j.choice.rounds)
+	if len(since) >= badRounds && since.ownCommit(j.self) > max(since.latest().Floor, factor*j.choice.commit) {
 		return false
 	}
 	return !slices.ContainsFunc(j.history.missed(j.self), func(id uuid.UUID) bool {

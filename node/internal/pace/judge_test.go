@@ -137,6 +137,17 @@ func TestANamedLeaderKeepsItsPlace(t *testing.T) {
 			require.Len(t, w.attempts, 1)
 		})
 	})
+	t.Run("but a fault that had ended excuses no new one", func(t *testing.T) {
+		simulate(t, threeOrMore, func(t *testing.T, w *world) {
+			w.run(keptRounds, far(200*ms))
+			w.run(2, far(0))
+			w.named, w.leader = 2, 2
+			w.run(keptRounds, far(0))
+			require.Empty(t, w.attempts)
+			w.run(3, far(200*ms))
+			require.Len(t, w.attempts, 1)
+		})
+	})
 	t.Run("even if it hadn't written since its start", func(t *testing.T) {
 		simulate(t, threeOrMore, func(t *testing.T, w *world) {
 			w.reports[2].Disk, w.isIdle = 0, true

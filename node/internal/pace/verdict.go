@@ -109,13 +109,17 @@ func newSlowness(cause oncelog.SlowCause, own, others time.Duration) *oncelog.Sl
 
 // ownCommit returns how long a voter's commits take in its bad rounds, without a comparison. It's 0 if that is unknown.
 func (h history) ownCommit(id uuid.UUID) time.Duration {
-	var all []estimate
+	return nthWorst(h.estimates(id), badRounds).commit
+}
+
+// estimates returns a voter's estimate for each round in which it has reported.
+func (h history) estimates(id uuid.UUID) (all []estimate) {
 	for _, r := range h {
 		if r.has(id) {
 			all = append(all, r.estimate(id, r.lastDisk))
 		}
 	}
-	return nthWorst(all, badRounds).commit
+	return all
 }
 
 func median(all []estimate) estimate { return nthWorst(all, len(all)/2+1) }

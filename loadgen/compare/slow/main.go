@@ -95,7 +95,7 @@ func parse(ctx context.Context) (*benchmark, error) {
 	flag.DurationVar(&b.before, "before", 3*time.Second, "how long to measure before a fault")
 	flag.DurationVar(&b.after, "after", 25*time.Second, "how long a fault lasts")
 	flag.DurationVar(&b.idle, "idle", 20*time.Second, "how long to measure an idle cluster")
-	flag.DurationVar(&b.timeout, "timeout", 5*time.Second, "when a write without a response counts as an error")
+	flag.DurationVar(&b.timeout, "timeout", 10*time.Second, "when a write without a response counts as an error")
 	flag.StringVar(&b.chart, "chart", "sync50", "the fault that the chart shows")
 	flag.StringVar(&b.out, "out", "bin", "where to create the directory for the results")
 	flag.Parse()

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -41,6 +42,26 @@ func TestAnyStartOrderFoundsOneCluster(t *testing.T) {
 			}
 			require.Len(t, views, 1, "one cluster id")
 		})
+	}
+}
+
+// The nodes are asked one after another, so an entry may arrive in between.
+func TestNodesThatHaveCaughtUpAreAtOneIndex(t *testing.T) {
+	t.Parallel()
+	c := rig.InProcess(t, 3)
+	for round := range 10 {
+		var publishing sync.WaitGroup
+		publishing.Go(func() {
+			for i := range 10 {
+				_, _ = c.Nodes()[0].Client().Publish(t.Context(), rig.Event("order", fmt.Sprint(round, "-", i)))
+			}
+		})
+		stats, err := c.WaitCaughtUp(t.Context())
+		publishing.Wait()
+		require.NoError(t, err)
+		for _, s := range stats {
+			require.Equal(t, stats[0].AppliedIndex, s.AppliedIndex)
+		}
 	}
 }
 

@@ -137,6 +137,10 @@ func (c *Cluster) WaitCaughtUp(ctx context.Context) (stats []oncelog.Stats, err 
 			if s.AppliedIndex != least {
 				return fmt.Errorf("it is at index %d and not at %d", s.AppliedIndex, least)
 			}
+			// The nodes add entries of their own, for example when a meter becomes ready.
+			if first := stats[0]; first.AppliedIndex != least {
+				return fmt.Errorf("it is at index %d, but %s was still at %d", least, first.Node, first.AppliedIndex)
+			}
 			return nil
 		})
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/oncelog/oncelog/httpapi/english"
 )
 
-// withSlowNodes names the nodes that are slow, with their figures. Distance is no fault, so it only adds advice.
+// withSlowNodes names the nodes that are slow, with their figures. Distance isn't a fault, so it only adds advice.
 func (h Health) withSlowNodes(f *Frame) Health {
 	advice := ""
 	for _, m := range f.Cluster.Nodes {
@@ -144,7 +144,7 @@ func between(links []BrokenLink, voters int) string {
 	return text
 }
 
-// adviceForGossip names the nodes that respond, although gossip has given up on them.
+// adviceForGossip names the nodes that respond, although gossip considers them failed.
 func adviceForGossip(f *Frame) string {
 	hidden, _ := partition(f.Cluster.Nodes, func(m Member) bool { return m.Status == Failed && !m.SeenAt.Before(f.At) })
 	// Without a leader, nodes that have just restarted respond before gossip has found them.

@@ -1,6 +1,6 @@
 package oncelog
 
-// Slowness describes a voter under which a commit would take much longer than under another one.
+// Slowness describes a voter whose commits as the leader would take much longer than another voter's.
 type Slowness struct {
 	Cause SlowCause `json:"cause"`
 	// Millis is the node's figure for the cause, in milliseconds. OthersMillis is the same figure for a faster voter.
@@ -19,7 +19,7 @@ const (
 	SlowCPU SlowCause = "cpu"
 	// SlowNetwork: some round trips to the other voters take long, or fail. The figure is their duration.
 	SlowNetwork SlowCause = "network"
-	// SlowDistance: all round trips take about equally long. That's no fault if the node is far away.
+	// SlowDistance: all round trips take about equally long. That's normal if the node is far away.
 	SlowDistance SlowCause = "distance"
 )
 

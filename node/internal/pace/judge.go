@@ -115,7 +115,7 @@ func (j *judge) observe(o observation) {
 		j.copyUntil = o.at.Add(keptRounds * o.round.Round)
 	}
 	for id, report := range o.round.reports {
-		// This node keeps the time itself, because the one that has handed over may stop responding.
+		// This node keeps the time itself, because the node that has handed over may stop responding.
 		if until := o.at.Add(report.Rest); id != j.self && until.After(j.restUntil) {
 			j.restUntil = until
 		}
@@ -210,8 +210,8 @@ func (j *judge) isAsChosen() bool {
 	})
 }
 
-// noteAttempt doubles the backoff, whether or not the attempt succeeds. One that times out may still take effect, and
-// after one that succeeds, this node may be elected again.
+// noteAttempt doubles the backoff, whether or not the attempt succeeds. It may take effect after a timeout, and
+// after a success, this node may be elected again.
 func (j *judge) noteAttempt(o observation) {
 	if o.at.Sub(j.triedAt) > j.backoff+restTime {
 		j.backoff = o.round.Round

@@ -59,7 +59,7 @@ func (w *Watch) probe(ctx context.Context, id uuid.UUID, trips *Timer) {
 	}
 }
 
-// roundTrip sends one probe, and records its duration. One that fails counts as a whole round.
+// roundTrip sends one probe, and records its duration. A failed probe counts as a whole round.
 func (w *Watch) roundTrip(ctx context.Context, id uuid.UUID, body []byte, trips *Timer) (took time.Duration, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, w.Scale.Round)
 	defer cancel()
@@ -75,7 +75,7 @@ func (w *Watch) roundTrip(ctx context.Context, id uuid.UUID, body []byte, trips 
 	return took, err == nil
 }
 
-// pause waits for the next of so many probes per round. The time is random, so that it can't miss a periodic fault.
+// pause waits between two probes, given their number per round. The time is random, so that it can't miss a periodic fault.
 func (w *Watch) pause(ctx context.Context, probes int) {
 	mean := w.Scale.Round / time.Duration(probes)
 	w.sleep(ctx, mean*3/4+rand.N(mean/2))
@@ -83,7 +83,9 @@ func (w *Watch) pause(ctx context.Context, probes int) {
 
 // awaitRound waits for the next multiple of a round. An idle node's other work is due then too, so it wakes up only once.
 func (w *Watch) awaitRound(ctx context.Context) bool {
-	return w.sleep(ctx, time.Until(time.Now().Truncate(w.Scale.Round).Add(w.Scale.Round)))
+	// After a delay, the next multiple may be so close that both rounds would see the same figures.
+	earliest := time.Now().Add(w.Scale.Round / 4)
+	return w.sleep(ctx, time.Until(earliest.Truncate(w.Scale.Round).Add(w.Scale.Round)))
 }
 
 // sleep waits, and records how late this process wakes up. It reports whether ctx is still alive.

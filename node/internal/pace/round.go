@@ -23,7 +23,7 @@ func ScaleOf(heartbeat time.Duration) Scale {
 	return Scale{Round: 2 * heartbeat, Floor: heartbeat / 20}
 }
 
-// isLost reports whether a round trip is so long that Raft would give up on the other node.
+// isLost reports whether a round trip lasts as long as the heartbeat timeout.
 func (s Scale) isLost(trip time.Duration) bool { return trip >= s.Round/2 }
 
 // Report is what a voter has measured. It must fit into a small packet, because a broken link may carry no others.

@@ -345,7 +345,7 @@ func stateOf(m *oncelog.Member, view *oncelog.Cluster) string {
 		return "no leader"
 	case m.Copy != nil:
 		return copyState(m.Copy)
-	case m.Slow != nil && m.Slow.Cause != oncelog.SlowDistance: // that is no fault, and may last forever
+	case m.Slow != nil && m.Slow.Cause != oncelog.SlowDistance: // distance isn't a fault, and may be permanent
 		return slowState(m.Slow.Cause)
 	case !m.Level:
 		return "catching up"

@@ -44,8 +44,8 @@ func adviceForSlow(m *Member) string {
 		return fmt.Sprintf("%s is short of CPU time: a wait for the CPU takes %s. Check its CPU limit, and what else runs there.",
 			m.Name, figures)
 	case SlowDistance:
-		return fmt.Sprintf("The links of %s are slow but steady: a round trip takes %s. That's normal if it's far away.",
-			m.Name, figures)
+		return fmt.Sprintf("The links of %s are slow but steady: a round trip takes %s. "+
+			"Unless it's far away, check its route.", m.Name, figures)
 	default:
 		return fmt.Sprintf("The links of %s are slow at times: a round trip takes %s. Check for packet loss or congestion.",
 			m.Name, figures)
@@ -73,7 +73,7 @@ func adviceForWait(c *Cluster) string {
 	case WaitNamed:
 		return c.Leader + " keeps leading, because someone chose it as the leader."
 	case WaitRecent:
-		return fmt.Sprintf("%s is waiting another %s to hand over, because an earlier leader was slow too. "+
+		return fmt.Sprintf("%s is waiting another %s to hand over, because another node has recently done so. "+
 			"To hand over now, use POST /cluster/transfer-leadership.", c.Leader, left)
 	case WaitCopy:
 		return c.Leader + " is waiting to hand over until the copy is complete, because a new leader would restart it."
@@ -105,10 +105,21 @@ func healthOfLinks(f *Frame) Health {
 	switch {
 	case tolerance < 0:
 		return Health{Bad, text + ", writes may fail.", sentences("What is stored is safe.", advice)}
-	case tolerance == 0:
+	case len(missed) > 0:
+		advice = sentences(advice, fmt.Sprintf("Requests to %s fail while %s leads.", cutOffFromLeader(c, missed), c.Leader))
+	}
+	if tolerance == 0 {
 		return Health{Care, text + ", one more failure stops writes.", advice}
 	}
 	return Health{Care, text + ".", advice}
+}
+
+// cutOffFromLeader returns the names at the other ends of the leader's links.
+func cutOffFromLeader(c *Cluster, links []BrokenLink) string {
+	cut, _ := partition(c.Nodes, func(m Member) bool {
+		return m.Name != c.Leader && slices.ContainsFunc(links, func(l BrokenLink) bool { return l.Joins(m.Name) })
+	})
+	return names(cut)
 }
 
 func adviceForLinks(c *Cluster) string {
@@ -128,7 +139,7 @@ func adviceForLinks(c *Cluster) string {
 // between describes some links, such as "between n1 and n2".
 func between(links []BrokenLink, voters int) string {
 	if voters > 2 && len(links) == voters*(voters-1)/2 {
-		return "between all nodes"
+		return "on all links between the nodes"
 	}
 	if voters > 2 && len(links) == voters-1 {
 		for _, name := range links[0].Nodes {
@@ -152,7 +163,7 @@ func adviceForGossip(f *Frame) string {
 		return ""
 	}
 	return fmt.Sprintf("%s %s running, but gossip from %s doesn't reach %s. If that lasts, open the gossip port "+
-		"for TCP and UDP, and check the setting join.", names(hidden), plural(hidden, "is", "are"), f.Node, plural(hidden, "it", "them"))
+		`for TCP and UDP, and check the setting "join".`, names(hidden), plural(hidden, "is", "are"), f.Node, plural(hidden, "it", "them"))
 }
 
 // gossipPatience is longer than gossip takes to notice that a node has stopped.

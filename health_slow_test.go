@@ -40,7 +40,7 @@ func TestHealthNamesWhatIsSlowOrBroken(t *testing.T) {
 			func(c *oncelog.Cluster) { slow(&c.Nodes[1], oncelog.SlowNetwork) },
 			oncelog.Care, well + " n2 is slow.", "The links of n2 are slow at times: a round trip takes " + figures,
 		},
-		"distance is no fault": {
+		"distance isn't a fault": {
 			func(c *oncelog.Cluster) { slow(&c.Nodes[1], oncelog.SlowDistance) },
 			oncelog.Good, well, "The links of n2 are slow but steady: a round trip takes " + figures,
 		},
@@ -56,7 +56,8 @@ func TestHealthNamesWhatIsSlowOrBroken(t *testing.T) {
 				c.Nodes[1].Level = false
 				c.BrokenLinks = append(c.BrokenLinks, link("n1", "n2", false))
 			},
-			oncelog.Care, "3 of 3 nodes, n1 leads, a link is broken, one more failure stops writes.", "no connection between n1 and n2.",
+			oncelog.Care, "3 of 3 nodes, n1 leads, a link is broken, one more failure stops writes.",
+			"no connection between n1 and n2. Check the routes and firewalls for the Raft port. Requests to n2 fail while n1 leads.",
 		},
 		"one node has a wrong MTU": {
 			func(c *oncelog.Cluster) {
@@ -72,7 +73,7 @@ func TestHealthNamesWhatIsSlowOrBroken(t *testing.T) {
 				silence(&c.Nodes[2])
 				c.BrokenLinks = append(c.BrokenLinks, link("n1", "n2", true), link("n1", "n3", true), link("n2", "n3", true))
 			},
-			oncelog.Bad, "3 of 3 nodes, n1 leads, links are broken, writes may fail.", "dropped between all nodes. Check the MTU",
+			oncelog.Bad, "3 of 3 nodes, n1 leads, links are broken, writes may fail.", "dropped on all links between the nodes. Check the MTU",
 		},
 		"only gossip is blocked": {
 			func(c *oncelog.Cluster) { c.Nodes[0].Status = oncelog.Failed },

@@ -59,9 +59,13 @@ function draw(frame) {
 function drawNode(node, { at, cluster }) {
   const lane = figure.lanes.get(node.name);
   const responds = node.seen_at >= at;
-  const isCut = cluster.broken_links?.some((link) => link.nodes.includes(node.name)); // it runs, even if it doesn't respond
+  const linksOf = (name) => (cluster.broken_links ?? []).filter((link) => link.nodes.includes(name));
+  const links = linksOf(node.name);
+  const runs = responds || links.length > 0;
+  // If the other end has more broken links, the fault is probably there.
+  const isCut = links.some((link) => link.nodes.every((end) => linksOf(end).length <= links.length));
   const lags = !node.level || isCut || hasSlowFault(node);
-  put(lane.role, !responds && !isCut ? 'offline' : node.role === 'nonvoter' ? 'no vote yet' : node.role);
+  put(lane.role, !runs ? 'offline' : node.role === 'nonvoter' ? 'no vote yet' : node.role);
   put(lane.state, isCut ? 'broken link' : responds ? stateOf(node, cluster) : 'no response');
   put(lane.place, !responds ? `since ${clock(node.seen_at)}` : `entry ${whole(node.applied_index)}`);
   set(lane.row, 'data-state', !responds ? 'away' : lags ? 'behind' : node.name === cluster.leader ? 'leads' : 'level');

@@ -55,6 +55,11 @@ n1    follower  broken link  127.0.0.1:8080  53,926
 n2    follower  broken link  127.0.0.1:8081  53,412
 n3    leader    slow disk    127.0.0.1:8082  53,926
 `)
+
+	view.BrokenLinks = append(view.BrokenLinks, oncelog.BrokenLink{Nodes: [2]string{"n2", "n3"}})
+	out := do(t, "", "status", "--targets", fakeNode(t, view)).out
+	require.Contains(t, out, "n2    follower  broken link")
+	require.Equal(t, 1, strings.Count(out, "broken link"), "both links are n2's")
 }
 
 func TestStatusAddsUpTheConflictsOfAllNodes(t *testing.T) {

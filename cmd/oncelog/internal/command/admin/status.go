@@ -335,7 +335,7 @@ func stateOf(m *oncelog.Member, view *oncelog.Cluster) string {
 	switch {
 	case m.Status == oncelog.Left:
 		return "has left"
-	case slices.ContainsFunc(view.BrokenLinks, func(l oncelog.BrokenLink) bool { return l.Joins(m.Name) }):
+	case hasBrokenLink(m.Name, view.BrokenLinks):
 		return "broken link"
 	case !answers(m, view.Nodes):
 		return "no response"
@@ -351,6 +351,19 @@ func stateOf(m *oncelog.Member, view *oncelog.Cluster) string {
 		return "catching up"
 	}
 	return "up to date"
+}
+
+// hasBrokenLink reports whether a node may be the cause of a broken link. If the other end has more broken links, the
+// fault is probably there.
+func hasBrokenLink(name string, links []oncelog.BrokenLink) bool {
+	count := make(map[string]int)
+	for _, l := range links {
+		count[l.Nodes[0]]++
+		count[l.Nodes[1]]++
+	}
+	return slices.ContainsFunc(links, func(l oncelog.BrokenLink) bool {
+		return l.Joins(name) && count[name] == max(count[l.Nodes[0]], count[l.Nodes[1]])
+	})
 }
 
 func slowState(cause oncelog.SlowCause) string {

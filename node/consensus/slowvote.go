@@ -22,7 +22,7 @@ func (g *Group) noteVote(took time.Duration) {
 	}
 }
 
-// allowForVote lengthens the election timeout after a slow vote. Only followLeader changes Raft's configuration.
+// allowForVote lengthens the election timeout after a slow vote. Only followLeader calls it.
 func (g *Group) allowForVote(took time.Duration) {
 	_, usual := g.config.Timing.raft()
 	c := g.ReloadableConfig()

@@ -10,10 +10,11 @@ import (
 )
 
 // A voter is slow if its commits would take longer than the floor, and factor times as long as another voter's, in
-// badRounds of the last keptRounds.
+// badRounds of the last keptRounds. If the other voter's commits exceed the floor too, it takes mostRounds.
 const (
 	keptRounds = 10
 	badRounds  = 3
+	mostRounds = 6
 	factor     = 3
 )
 
@@ -65,7 +66,12 @@ func (h history) slowRounds(id, rival uuid.UUID) (slow comparison) {
 			slow.other = append(slow.other, c.other[i])
 		}
 	}
-	if len(slow.own) < badRounds {
+	needed := badRounds
+	// Under full load, a node's own work, such as a backup, is enough to hold up a few of its writes.
+	if usual > h.latest().Floor {
+		needed = mostRounds
+	}
+	if len(slow.own) < needed {
 		return comparison{}
 	}
 	return slow

@@ -128,6 +128,23 @@ func TestBursts(t *testing.T) {
 			w.requireCalm(t)
 		})
 	})
+	t.Run("under full load, only lasting slowness counts", func(t *testing.T) {
+		simulate(t, threeOrMore, func(t *testing.T, w *world) {
+			underLoad := func(seconds int) func([]machine) {
+				return func(m []machine) {
+					for i := range m {
+						m[i].disk += 30 * ms
+					}
+					burst(w, 0, seconds, 10, 330*ms)(m)
+				}
+			}
+			w.run(keptRounds, underLoad(0))
+			w.run(30, underLoad(4))
+			w.requireCalm(t)
+			w.run(6, underLoad(10))
+			require.Len(t, w.attempts, 1)
+		})
+	})
 	t.Run("a disk that keeps stalling is slow", func(t *testing.T) {
 		simulate(t, threeOrMore, func(t *testing.T, w *world) {
 			w.run(60, burst(w, 0, 2, 6, 1500*ms))

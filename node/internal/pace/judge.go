@@ -50,7 +50,7 @@ type judge struct {
 	history history
 	// previous is the last observation.
 	previous observation
-	// stalled counts the rounds in a row in which this leader had something to commit, but didn't.
+	// stalled counts how many rounds in a row this leader has failed to commit its work.
 	stalled int
 	// copyUntil is when the last progress of a copy stops counting.
 	copyUntil time.Time

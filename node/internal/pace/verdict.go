@@ -10,7 +10,7 @@ import (
 )
 
 // A voter is slow if its commits would take longer than the floor, and factor times as long as another voter's, in
-// badRounds of the last keptRounds. If the other voter's commits exceed the floor too, it takes mostRounds.
+// badRounds of the last keptRounds. If the other voter's commits exceed the floor too, that must hold in mostRounds.
 const (
 	keptRounds = 10
 	badRounds  = 3

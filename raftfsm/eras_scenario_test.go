@@ -142,8 +142,16 @@ func (s *keyScenario) entry(actions ...func()) {
 	Stamp(data, s.now()*int64(time.Second))
 	log := s.h.command(data)
 	s.logs, s.results = append(s.logs, log), append(s.results, s.expected)
+	horizons := s.keyHorizons()
 	require.Equal(s.t, s.expected, s.leader.fsm.Apply(log))
+	if !slices.Equal(horizons, s.keyHorizons()) {
+		require.Equal(s.t, log.Index, s.leader.fsm.LastChangeForChecks(), "nodes check timestamps against the horizons")
+	}
 	s.hashes.compare(s.leader)
+}
+
+func (s *keyScenario) keyHorizons() []time.Time {
+	return []time.Time{s.leader.store.KeyHorizon("a1"), s.leader.store.KeyHorizon("a2"), s.leader.store.KeyHorizon("b")}
 }
 
 func (s *keyScenario) add(command []byte, result BatchResult) {

@@ -44,6 +44,9 @@ type FSM struct {
 	// mu guards the fields below. It's held while the store writes, which can take a long time.
 	mu sync.RWMutex
 	machine
+	// lastChangeForChecks is what [FSM.LastChangeForChecks] returns, and facts is the state at that index.
+	lastChangeForChecks uint64
+	facts               checkedFacts
 	// onTokens is set by OnTokens.
 	onTokens func(map[uint32][]byte)
 	// onSchemas is set by OnSchemas.
@@ -65,6 +68,7 @@ func New(s *store.Store, fail func(error)) (*FSM, error) {
 	}
 	m.mirror(s)
 	f := &FSM{store: s, fail: fail, machine: *m}
+	f.assumeChange()
 	f.show()
 	return f, nil
 }
@@ -142,6 +146,7 @@ func (f *FSM) commit(last *raft.Log, steps []store.Step) error {
 		return err
 	}
 	f.checkVersion(f.store)
+	f.noteFacts(last.Index, steps)
 	if !f.schemasChanged && !slices.ContainsFunc(steps, createsBalance) {
 		return nil
 	}
@@ -214,6 +219,7 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 			step.Rule = keyRule // thresholds can create a topic
 			steps = append(steps, step)
 			f.hasTopic = nil
+			f.noteOperations(log.Index, b.Operations)
 		case b.Holds != nil:
 			f.raiseTo(version.Holds)
 			steps = append(steps, store.Step{
@@ -240,15 +246,19 @@ func (d Digest) String() string { return "sha256:" + hex.EncodeToString(d[:]) }
 // sessions as they were at the position applied. All other fields are never modified.
 type view struct {
 	machine
-	encoded []byte
-	applied store.RaftPosition
+	encoded             []byte
+	applied             store.RaftPosition
+	lastChangeForChecks uint64
 	// replaced is closed when the next view is shown.
 	replaced chan struct{}
 }
 
 // show publishes the current state to other goroutines. The caller must hold mu, unless it's New.
 func (f *FSM) show() {
-	v := &view{machine: f.machine, encoded: f.encode(), applied: f.store.Applied(), replaced: make(chan struct{})}
+	v := &view{
+		machine: f.machine, encoded: f.encode(), applied: f.store.Applied(), lastChangeForChecks: f.lastChangeForChecks,
+		replaced: make(chan struct{}),
+	}
 	if before := f.shown.Swap(v); before != nil {
 		close(before.replaced)
 	}

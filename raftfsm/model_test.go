@@ -332,7 +332,11 @@ func (r *replica) send(follower *replica) *raft.SnapshotMeta {
 	received, source, err := to.Open(sink.ID())
 	require.NoError(r.t, err)
 	require.Equal(r.t, meta.Configuration, received.Configuration)
+	restored := follower.fsm.Restored()
 	require.NoError(r.t, follower.fsm.Restore(source))
+	if follower.fsm.Restored() > restored {
+		require.Equal(r.t, meta.Index, follower.fsm.LastChangeForChecks(), "a snapshot can change anything")
+	}
 	return meta
 }
 

@@ -99,6 +99,7 @@ func (f *FSM) swap(incoming *store.Incoming) error {
 	m.mirror(f.store)
 	m.tokensChanged, m.schemasChanged = true, true
 	f.machine = *m
+	f.assumeChange()
 	f.tellTokens()
 	f.tellSchemas()
 	return nil

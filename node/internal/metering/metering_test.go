@@ -35,6 +35,8 @@ type lagging struct {
 	awaited int
 	// mayBackfill is the result of MayBackfill.
 	mayBackfill bool
+	// lastChange is the result of LastChangeForChecks.
+	lastChange uint64
 }
 
 func newLagging(t *testing.T) *lagging {
@@ -57,6 +59,12 @@ func (*lagging) TimeCheckpoints() ([]raftfsm.TimeCheckpoint, uint64) { return ni
 
 func (n *lagging) MayBackfill() bool   { return n.mayBackfill }
 func (*lagging) LeaderLacksRoom() bool { return false }
+
+func (n *lagging) AppliedIndex() uint64        { return n.Store.Applied().Index }
+func (n *lagging) LastChangeForChecks() uint64 { return n.lastChange }
+
+// LeaderBasis fails as it does if the leader runs version 0.9.0.
+func (*lagging) LeaderBasis(context.Context) (Basis, error) { return Basis{}, oncelog.ErrNotApplied }
 
 func (n *lagging) catchUp(context.Context) error {
 	steps, next := []store.Step{{Meters: n.behind}}, store.RaftPosition{Index: n.Store.Applied().Index + 1, Term: 1}

@@ -68,6 +68,8 @@ func rowsOf(t *testing.T, s *Store) (rows []string) {
 	for _, m := range s.Meters() {
 		all, err := m.Plan.Select(&oncelog.MeterQuery{})
 		require.NoError(t, err)
+		_, err = all.StartAt(m.Retention.Oldest())
+		require.NoError(t, err)
 		_, _, err = s.ReadRows(t.Context(), m.Meter, &all, func(_ int64, group eval.Group, row meter.Row) error {
 			rows = append(rows, fmt.Sprintf("%s %s %s", m.Name, group[:len(group)-1], row.Total))
 			return nil

@@ -3,9 +3,13 @@ package store
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/oncelog/oncelog/raftfsm/meter"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
@@ -52,4 +56,50 @@ func compactedRowBytes(b *testing.B, s *Store) uint64 {
 	size, err := s.gen.db.EstimateDiskUsage(start, end)
 	require.NoError(b, err)
 	return size
+}
+
+// BenchmarkFirstEvents measures the CPU time of the first 160,000 events after a start, with and without the pass that
+// warms the cache of rows. Each of 100,000 customers has a row in three meters. The aim is a ratio of at most 0.6. Use
+// -benchtime 1x.
+func BenchmarkFirstEvents(b *testing.B) {
+	const customers, events = 100_000, 160_000
+	dir, random := b.TempDir(), rand.New(rand.NewPCG(1, 2))
+	s, err := Open(dir, Options{})
+	require.NoError(b, err)
+	play(b, s, eachKindOfRow(b, "month"))
+	for round := range 5 {
+		for some := range slices.Chunk(random.Perm(customers), benchBatch) {
+			play(b, s, usageOf(fmt.Sprint(round, "/", some[0]), 0, some))
+		}
+	}
+	require.NoError(b, s.Close())
+	var steps []Step
+	for i := range events / benchBatch {
+		steps = append(steps, usageOf(fmt.Sprint("next", i), 0, random.Perm(customers)[:benchBatch]))
+	}
+
+	var cold, warmed time.Duration
+	for b.Loop() {
+		cold += timeAfterStart(b, dir, steps, skipWarming)
+		warmed += timeAfterStart(b, dir, steps, func(testing.TB, *Store) {})
+	}
+	b.ReportMetric(float64(cold.Milliseconds())/float64(b.N), "cold-cpu-ms")
+	b.ReportMetric(float64(warmed.Milliseconds())/float64(b.N), "warmed-cpu-ms")
+	b.ReportMetric(float64(warmed)/float64(cold), "ratio")
+}
+
+// timeAfterStart opens a copy of a store, and returns the process's CPU time while it applies some steps.
+func timeAfterStart(b *testing.B, dir string, steps []Step, prepare func(testing.TB, *Store)) time.Duration {
+	copied := b.TempDir()
+	require.NoError(b, os.CopyFS(copied, os.DirFS(dir)))
+	s, err := Open(copied, Options{})
+	require.NoError(b, err)
+	prepare(b, s)
+	begin := cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID)
+	for _, step := range steps {
+		play(b, s, step)
+	}
+	took := cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID) - begin
+	require.NoError(b, s.Close())
+	return took
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -57,8 +58,12 @@ func TestALeaderWithASlowDiskHandsOver(t *testing.T) {
 	})
 	slow, other := nodes[0], nodes[1]
 	loads := []*load{startLoad(t, other.Node, "a-"), startLoad(t, nodes[2].Node, "b-")}
+	// TransferLeadership would name n1, which then keeps its place if a busy machine has already slowed its disk.
 	require.Eventually(t, func() bool {
-		_, err := other.TransferLeadership(t.Context(), "n1")
+		for _, n := range nodes[1:] {
+			_ = n.group.Yield(t.Context(), []uuid.UUID{slow.group.Self}, false) // only the leader succeeds
+		}
+		_, err := slow.group.Leads()
 		return err == nil
 	}, time.Minute, 100*time.Millisecond)
 	disks["n1"].each.Store(verySlow)

@@ -2,6 +2,7 @@ package pace
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -28,8 +29,8 @@ type observation struct {
 	commit, last uint64
 	// copied grows while a follower's copy of the store advances.
 	copied float64
-	// named means that a person has just chosen this node as the leader.
-	named bool
+	// named is set if a person has just chosen this node as the leader. It describes the node's disk at that moment.
+	named *Reading
 }
 
 // decision is what a leader should do. The zero value means that it has no reason to hand over.
@@ -127,12 +128,13 @@ func (j *judge) observe(o observation) {
 func (j *judge) observeChoice(o observation) {
 	// A person names a node just before it leads, so the choice must outlast the election.
 	until := o.at.Add(keptRounds * o.round.Round)
-	if o.named {
-		// A fault that has just ended must not excuse the next one, so only the latest rounds count.
-		recent := j.history.last(badRounds)
+	if o.named != nil {
+		// A fault that has just ended must not excuse the next one, so only the latest rounds count. The disk may have
+		// become slow since the choice, and the person has only accepted it as it was then.
+		recent := j.history.last(badRounds).withDisk(j.self, o.named.Mean)
 		j.choice = &choice{
 			commit: median(recent.estimates(j.self)).commit, missed: j.history.missed(j.self), until: until,
-			lacksDisk: !recent.always(func(r round) bool { return r.lastDisk(j.self) > 0 }),
+			lacksDisk: o.named.Mean == 0,
 		}
 	}
 	if j.choice == nil {
@@ -149,6 +151,19 @@ func (j *judge) observeChoice(o observation) {
 	case o.at.After(j.choice.until):
 		j.choice = nil
 	}
+}
+
+// withDisk returns a copy of the history in which all writes of a voter took the same time.
+func (h history) withDisk(id uuid.UUID, took time.Duration) history {
+	h = slices.Clone(h)
+	for i := range h {
+		if report, ok := h[i].reports[id]; ok {
+			report.Disk = took
+			h[i].reports = maps.Clone(h[i].reports)
+			h[i].reports[id] = report
+		}
+	}
+	return h
 }
 
 // betterLeaders returns the voters that are much faster than this one, or reach more nodes. The best one comes first.

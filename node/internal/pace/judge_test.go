@@ -148,6 +148,14 @@ func TestANamedLeaderKeepsItsPlace(t *testing.T) {
 			require.Len(t, w.attempts, 1)
 		})
 	})
+	t.Run("but not if its disk becomes slow right after its start and the choice", func(t *testing.T) {
+		simulate(t, threeOrMore, func(t *testing.T, w *world) {
+			w.judges[2].history = nil
+			w.named, w.leader = 2, 2
+			w.run(keptRounds, slowDisk(2))
+			require.Len(t, w.attempts, 1)
+		})
+	})
 	t.Run("even if it hadn't written since its start", func(t *testing.T) {
 		simulate(t, threeOrMore, func(t *testing.T, w *world) {
 			w.reports[2].Disk, w.isIdle = 0, true

@@ -46,6 +46,8 @@ type world struct {
 	failsHandovers, isCopying bool
 	// named is the node that a person names before the next round, or -1.
 	named int
+	// namedDisk describes that node's disk before the round.
+	namedDisk Reading
 
 	second, leader int
 	commit         uint64
@@ -99,6 +101,9 @@ func (w *world) step() {
 		machines[i].disk = ms + w.random.Duration(4*ms)
 	}
 	w.faults(machines)
+	if w.named >= 0 {
+		w.namedDisk = Reading{Mean: w.reports[w.named].Disk}
+	}
 	for i := range machines {
 		w.measure(machines, i)
 	}
@@ -164,7 +169,10 @@ func (w *world) measure(m []machine, i int) {
 func (w *world) judge(m []machine, i int, leads bool) {
 	o := observation{
 		at: w.now(), round: round{Scale: scale, voters: w.ids, reports: make(map[uuid.UUID]Report)},
-		leads: leads, commit: w.commit, last: w.commit, named: w.named == i,
+		leads: leads, commit: w.commit, last: w.commit,
+	}
+	if w.named == i {
+		o.named = &w.namedDisk
 	}
 	if !w.isIdle {
 		o.last++

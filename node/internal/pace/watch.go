@@ -53,7 +53,7 @@ type Watch struct {
 	// judge is only used by Run.
 	judge judge
 	// named is set from when a person names this node as the leader until the next round.
-	named atomic.Bool
+	named atomic.Pointer[Reading]
 	// findings is the result of the last round. It's never modified.
 	findings atomic.Pointer[findings]
 
@@ -81,7 +81,7 @@ type Request struct {
 // Serve serves rpc.MethodPace.
 func (w *Watch) Serve(_ context.Context, r Request) (Report, error) {
 	if r.Named {
-		w.named.Store(true)
+		w.named.Store(new(w.Disk.Read()))
 	}
 	return w.report(), nil
 }
@@ -90,7 +90,7 @@ func (w *Watch) Serve(_ context.Context, r Request) (Report, error) {
 // handover.
 func (w *Watch) Name(ctx context.Context, id uuid.UUID) {
 	if id == w.Self {
-		w.named.Store(true)
+		w.named.Store(new(w.Disk.Read()))
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.Scale.Round/2)
@@ -193,7 +193,10 @@ func (w *Watch) collect(ctx context.Context, voters []uuid.UUID) round {
 func (w *Watch) decide(ctx context.Context, r round) {
 	// A person names a node before it leads. In the other order, a round could see it lead, but miss the choice.
 	leads := w.Group.State() == raft.Leader
-	named := r.has(w.Self) && w.named.Swap(false)
+	var named *Reading
+	if r.has(w.Self) {
+		named = w.named.Swap(nil)
+	}
 	d := w.judge.step(observation{
 		at: time.Now(), round: r, leads: leads, named: named,
 		commit: w.Group.CommitIndex(), last: w.Group.LastIndex(), copied: w.Copied(),

@@ -75,6 +75,8 @@ func TestRefusedBodiesAreReadToTheirEnd(t *testing.T) {
 	request(fmt.Sprint("Content-Length: ", len(body)), body, 413)
 	request(fmt.Sprint("Content-Length: ", megabyte), body[:megabyte], 429)
 	request("Content-Type: a/b\r\nTransfer-Encoding: chunked", fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", megabyte, body[:megabyte]), 415)
+	request("Transfer-Encoding: chunked", fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", megabyte, body[:megabyte]), 429)
+	request("Transfer-Encoding: chunked", fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(good), good), 200)
 	request(fmt.Sprint("Content-Length: ", len(good)), good, 200)
 }
 

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"time"
@@ -139,14 +140,9 @@ func (s *Server) receiveWithin(w http.ResponseWriter, r *http.Request, longest t
 		return 0, err
 	}
 	timeout = min(timeout, longest)
-	if n := r.ContentLength; n < 0 || n > freeBytes && n <= oncelog.MaxBodyBytes {
-		if err := s.cfg.Log.Admit(max(n, 0), timeout); err != nil {
-			return 0, err
-		}
-	}
 	in := s.getRequestBuffer()
 	defer s.putRequestBuffer(in)
-	if err := s.readBody(w, r, in, memory, oncelog.MaxBodyBytes); err != nil {
+	if err := s.readAdmitted(w, r, in, memory, timeout); err != nil {
 		return 0, err
 	}
 	size, err := decode(in)
@@ -155,6 +151,32 @@ func (s *Server) receiveWithin(w http.ResponseWriter, r *http.Request, longest t
 	}
 	memory.shrink(size)
 	return timeout, nil
+}
+
+// smallBodyBytes is the longest body that may turn out to be a small request, for which the log keeps room.
+const smallBodyBytes = 128 << 10
+
+// readAdmitted reads a body with events, unless it's large and the log would reject them.
+func (s *Server) readAdmitted(
+	w http.ResponseWriter, r *http.Request, in *requestBuffer, memory *reservation, timeout time.Duration,
+) error {
+	var rejection error
+	if n := r.ContentLength; n < 0 || n > freeBytes && n <= oncelog.MaxBodyBytes {
+		rejection = s.cfg.Log.Admit(max(n, 0), timeout)
+	}
+	if rejection == nil {
+		return s.readBody(w, r, in, memory, oncelog.MaxBodyBytes)
+	}
+	// Some clients and proxies send even a small body in chunks, without its length.
+	mayBeSmall := r.ContentLength < 0 && r.Header.Get("Expect") == "" && errors.Is(rejection, oncelog.ErrQueueFull)
+	if !mayBeSmall {
+		return rejection
+	}
+	err := s.readBody(w, r, in, memory, smallBodyBytes)
+	if errors.Is(err, oncelog.ErrTooLarge) {
+		return rejection
+	}
+	return err
 }
 
 // store publishes events and returns their receipts, within the timeout.

@@ -97,8 +97,8 @@ type Config struct {
 	// can notice that. A node without a leader isn't ready anyway, and doesn't wait. By default, there is no delay.
 	ShutdownDelay time.Duration
 	// QueueBytes bounds the events waiting to be stored, in bytes as stored. Publishers get an
-	// [oncelog.ErrQueueFull] above this limit. The minimum is 34 MiB, which the largest request may
-	// need. Default 64 MiB.
+	// [oncelog.ErrQueueFull] above this limit, but small requests get a 64th more. The minimum is 34 MiB,
+	// which the largest request may need. Default 64 MiB.
 	QueueBytes int64
 	// CacheBytes is the size of the store's block cache, at least 1 MiB. FilterBytes is the size of
 	// the filter that recognizes new rows of meters, at least 64 KiB; allow 1 MiB per million rows.

@@ -2,13 +2,10 @@ package ingest
 
 import (
 	"fmt"
-	"log/slog"
 	"math"
-	"sync/atomic"
 	"time"
 
 	"github.com/oncelog/oncelog"
-	"github.com/oncelog/oncelog/raftfsm/store"
 )
 
 const (
@@ -16,6 +13,13 @@ const (
 	// of it for more than 1/waitShare of its time. The rest of the time is a reserve in case the
 	// throughput drops or the leader changes.
 	waitShare = 4
+	// pacedWaitShare replaces it for large requests while checks arrive. These can cost a third of the throughput
+	// immediately, and the estimate needs a few seconds to follow.
+	pacedWaitShare = 2 * waitShare
+	// checkMemory is how long a check counts for that. It exceeds pacedTime, because other nodes get checks too.
+	checkMemory = 10 * time.Second
+	// reservedShare is the part of the memory for events that small requests get on top of it.
+	reservedShare = 64
 	// lightLoadBytes is how many bytes can be ahead of a request before the estimated wait matters, so a
 	// wrong estimate never rejects light loads. It is twice the maximum in flight, so the next
 	// batches are ready when the previous ones are done.
@@ -38,6 +42,66 @@ const (
 	minRetryAfter = time.Second
 	maxRetryAfter = 10 * time.Second
 )
+
+// CheckCapacity returns the error that Reserve would return for size bytes of events now, or nil.
+// It lets a server reject a request before reading the body. A size of 0 stands for a large request.
+func (p *Proposer) CheckCapacity(size int64, deadline time.Time) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// Such a body may turn out to be small, because JSON is longer than records. If it isn't, Reserve decides again.
+	if size > 0 && size < 2*checkBytes {
+		return p.checkCapacity(&p.small, min(size, checkBytes), time.Now(), deadline)
+	}
+	return p.checkCapacity(&p.large, size, time.Now(), deadline)
+}
+
+// checkCapacity is like CheckCapacity, for any queue. The caller must hold mu.
+func (p *Proposer) checkCapacity(q *queue, size int64, now, deadline time.Time) error {
+	left := deadline.Sub(now)
+	permitted := left / waitShare
+	if q == &p.large && now.Sub(p.checkedAt) < checkMemory {
+		permitted = left / pacedWaitShare
+	}
+	switch {
+	case p.closed:
+		return fmt.Errorf("%w: the node is shutting down", oncelog.ErrNotApplied)
+	case now.Before(p.pausedUntil):
+		return fmt.Errorf("%w: the node is about to leave its cluster", oncelog.ErrNotApplied)
+	case !p.fits(q, size, now):
+		if q == &p.large {
+			p.claimedUntil = now.Add(2 * maxRetryAfter)
+		}
+		return q.admission.reject(now, q.pending, size, permitted)
+	// On a slow disk, a request that fits could still time out in the queue, and its retry would add to the load.
+	case q.takesLongerThan(permitted):
+		return q.admission.reject(now, q.pending, size, permitted)
+	// The large queue is often as long as it may get, so with the same share, it would reject small requests too.
+	case len(q.promises) > 0 && p.large.takesLongerThan(2*permitted):
+		return p.large.admission.reject(now, p.large.pending, size, permitted)
+	}
+	return nil
+}
+
+// fits reports whether there is memory for another request. The caller must hold mu.
+//
+// Invariant: both queues of events together have at most small.limit. So large requests always leave the reserve.
+func (p *Proposer) fits(q *queue, size int64, now time.Time) bool {
+	switch {
+	case q.pending+size > q.limit:
+		return false
+	case q == &p.operations:
+		return true
+	// Otherwise, small requests could take each byte that becomes free, and a large one would never fit.
+	case q == &p.small && now.Before(p.claimedUntil) && q.pending+size > p.small.limit-p.large.limit:
+		return false
+	}
+	return p.small.pending+p.large.pending+size <= p.small.limit
+}
+
+// takesLongerThan reports whether storing the pending pieces will probably take longer than a duration.
+func (q *queue) takesLongerThan(d time.Duration) bool {
+	return q.pending > lightLoadBytes && q.admission.timeFor(q.pending) > d
+}
 
 // admission rejects events that would probably wait too long. A limit in bytes isn't enough,
 // because one disk may need a minute for what another stores in a second. Also, clients retry
@@ -91,13 +155,12 @@ func (a *admission) timeFor(size int64) time.Duration {
 // time to store the events ahead, and the events that were rejected earlier. So clients return one
 // after the other: if all returned together, most would be rejected again. They return a bit early,
 // by up to half of the permitted wait, so that the queue doesn't run empty.
-func (a *admission) reject(now time.Time, ahead, size int64, left time.Duration) error {
+func (a *admission) reject(now time.Time, ahead, size int64, permitted time.Duration) error {
 	wait := a.timeFor(ahead)
 	storableSince := now.Sub(a.rejectedAt).Seconds() * a.bytes / a.seconds
 	a.deferredBytes = max(a.deferredBytes-storableSince, 0)
 	a.rejectedAt = now
-	permittedWait := max(left, 0) / waitShare
-	headStart := min(wait, permittedWait) / 2
+	headStart := min(wait, max(permitted, 0)) / 2
 	after := wait + a.timeFor(int64(a.deferredBytes)) - headStart
 	// A client whose delay is capped returns before its turn. Counting its events at each rejection would
 	// make the estimate grow without limit.
@@ -107,52 +170,4 @@ func (a *admission) reject(now time.Time, ahead, size int64, left time.Duration)
 	return fmt.Errorf("%w: %d bytes wait already, about %s of work",
 		&oncelog.QueueFullError{RetryAfter: min(max(after, minRetryAfter), maxRetryAfter)},
 		ahead, wait.Round(time.Millisecond))
-}
-
-// maxFaults is the maximum number of events that one error lists.
-const maxFaults = 100
-
-// TopicLimit bounds the number of topics, because every node keeps all topics in memory. It counts
-// the topics that this node has applied, so concurrent requests may exceed the limit by a few
-// topics.
-type TopicLimit struct {
-	Max    int
-	Store  *store.Store
-	Logger *slog.Logger
-	warned atomic.Bool
-}
-
-// Check returns an [oncelog.ValidationError] if events would create more topics than the limit. It
-// always accepts events of existing topics.
-func (l *TopicLimit) Check(events []oncelog.Event) error {
-	known := l.Store.Topics()
-	if nearlyFull := known >= l.Max-l.Max/5; nearlyFull && !l.warned.Swap(true) {
-		l.Logger.Warn("there will soon be as many topics as are allowed: put what differs into event_id or payload",
-			"topics", known, "max_topics", l.Max)
-	}
-	// Even a new topic for each event would fit, so there is no need to look any of them up.
-	if known+len(events) <= l.Max {
-		return nil
-	}
-	var faults []oncelog.FieldError
-	// numbers contains the number that each new topic would have, counting the existing topics
-	// first. An existing topic has 0.
-	numbers := make(map[string]int)
-	for i := range events {
-		topic := events[i].Topic
-		number, seen := numbers[topic]
-		if !seen && !l.Store.HasTopic(topic) {
-			known++
-			number = known
-		}
-		numbers[topic] = number
-		if number > l.Max && len(faults) < maxFaults {
-			faults = append(faults, oncelog.FieldError{Pointer: fmt.Sprintf("/%d/topic", i), Detail: fmt.Sprintf(
-				"would be topic %d; %d are allowed (--max-topics): put what differs into event_id or payload", number, l.Max)})
-		}
-	}
-	if len(faults) == 0 {
-		return nil
-	}
-	return &oncelog.ValidationError{Fields: faults}
 }

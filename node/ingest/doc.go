@@ -12,7 +12,7 @@
 //
 // Operations, which change tokens, retention and consumers, take the same path. In a Proposer, they
 // have their own queue and batches, so operations and events don't compete for space. Holds and
-// releases share the queue of events, but have their own batches too.
+// releases share the queues of events, but have their own batches too.
 //
 // Terms, from small to large:
 //   - A piece is the part of a request's events that can be in flight at a time. A request submits its
@@ -37,9 +37,23 @@
 //   - If all followers are far away, waiting for an entry in flight would add a long round trip. Up to 16
 //     entries can then be in flight, including small ones. Package consensus measures the distance.
 //
+// These rules keep small requests from waiting behind bulk:
+//   - A request is small if it's one piece below 8 KiB, or below 64 KiB with limits or holds. A small request
+//     with limits or holds is a check. A node marks its commands with their class (class.go).
+//   - In a Proposer, small and large requests have separate queues, each with its own batches in flight and
+//     its own estimate of the wait. Small requests have a reserve of memory. After a large request was
+//     rejected for lack of memory, they only get that reserve until a large one is accepted (admission.go).
+//   - A small request only waits for the earlier large requests that its node has promised to store.
+//   - For a second after each check, the Sequencer gives small commands a track of their own. Each track
+//     follows the rules above. But unless the followers are far away, the state machine then gets large
+//     entries one at a time, and rests after each (pacing.go). So a check waits for about one large entry.
+//   - That costs bulk about a fifth of its rate. So a node that gets checks accepts a shorter queue of it.
+//
 // Guarantees:
 //   - The positions of a request's events follow their order in the request. If only a part of a request
 //     is stored, it is always the first part.
+//   - A request comes after those whose result had arrived before it was sent. A small request also comes after
+//     the large ones that its node had promised. Other requests can overtake each other.
 //   - A retried batch keeps its session and number, so the state machine applies it only once. There are two
 //     exceptions: the batch gets a new session if the state machine has rejected its own, and it may get a
 //     new number while it waits for disk space.

@@ -127,7 +127,7 @@ func (p *Proposer) submit(ctx context.Context, b *batch) ([]store.Outcome, error
 			// The deadline could interrupt another attempt, and turn this clear error into an unknown outcome.
 			return nil, err
 		}
-		p.markRetried(b)
+		p.markRetried(b, err)
 		select {
 		case <-newLeader:
 		case <-time.After(retryPause):
@@ -162,12 +162,20 @@ func checkCommand(command []byte) error {
 	return nil
 }
 
-// markRetried makes sure that no other batch waits for this one, which may be retried for a long time.
-func (p *Proposer) markRetried(b *batch) {
+// markRetried makes sure that no other batch waits for its share because of this one, which may be retried for a
+// long time. cause is the error of its last attempt.
+func (p *Proposer) markRetried(b *batch, cause error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.queueOf(b.pieces[0]).carried -= b.carried
+	q := p.queueOf(b.pieces[0])
+	q.carried -= b.carried
 	b.carried = 0
+	if q == &p.large && b.pieces[0].promised {
+		p.diskFull = nil
+		if errors.Is(cause, oncelog.ErrDiskFull) {
+			p.diskFull = cause
+		}
+	}
 	p.wake()
 }
 

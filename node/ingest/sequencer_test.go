@@ -69,7 +69,7 @@ func sequencing(t *testing.T, log *scriptedLog, test func(t *testing.T, s *Seque
 		test(t, s)
 		s.Close()
 		<-done
-		require.Zero(t, s.inFlight)
+		require.Zero(t, s.main.inFlight+s.small.inFlight)
 		_, err := s.Submit(commandOf(1, events(1, "{}")))
 		require.ErrorIs(t, err, oncelog.ErrNotApplied, "a closed one takes nothing")
 	})

@@ -49,7 +49,7 @@ type fakeLog struct {
 	operations  atomic.Int64 // calls that change the cluster
 	consistency []oncelog.Consistency
 	noQuorum    atomic.Bool   // linearizable reads fail
-	slow        time.Duration // how long reads in id order take
+	slow        time.Duration // how long reads in id order take, and reads of rows
 	awaitErr    error         // the result of Await where there is no event
 	added       chan struct{} // closed at the next event; nil while nobody waits
 	removed     uint64        // the last event that retention has removed

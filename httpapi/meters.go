@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -224,18 +225,48 @@ func (s *Server) meterTotals(w http.ResponseWriter, r *http.Request) error {
 		a, isBalance = m.AggregationFor(&q), m.IsBalance()
 		return q, err
 	}
-	return s.withTimeout(r, func(ctx context.Context) error {
-		ctx, read := untilClientLeaves(ctx, r)
-		defer read()
-		return s.cfg.Meters.ReadMeter(ctx, name, c, plan, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
-			read()
-			if isBalance && format.media == mediaCSV {
-				a, rows = query.WithBalanceColumns(a, rows)
-			}
-			s.writeTotals(w, r, format, &a, &t, rows)
+	return s.scanMeter(r, c, plan, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) {
+		if isBalance && format.media == mediaCSV {
+			a, rows = query.WithBalanceColumns(a, rows)
+		}
+		s.writeTotals(w, r, format, &a, &t, rows)
+	})
+}
+
+// scanMeter is [Meters.ReadMeter] for the meter of a request. Finding the meter needs a majority, and has the usual time
+// limit. Reading its rows may take as long as the client waits.
+func (s *Server) scanMeter(
+	r *http.Request, c oncelog.Consistency, plan func(*oncelog.Meter, *time.Location) (oncelog.MeterQuery, error),
+	write func(oncelog.Totals, iter.Seq[oncelog.Row]),
+) error {
+	const late = "the totals weren't ready within the Request-Timeout of %v; allow more time, or select fewer rows with where or at"
+	var isFound bool
+	var readErr error
+	err := s.runScan(r, c, late, func(ctx context.Context, scanned func()) error {
+		ctx, end := context.WithCancelCause(ctx)
+		defer end(nil)
+		finding := time.AfterFunc(s.cfg.RequestTimeout, func() { end(oncelog.ErrUnavailable) })
+		defer finding.Stop()
+		found := func(m *oncelog.Meter, zone *time.Location) (oncelog.MeterQuery, error) {
+			finding.Stop()
+			isFound = true
+			return plan(m, zone)
+		}
+		readErr = s.cfg.Meters.ReadMeter(ctx, r.PathValue("name"), c, found, func(t oncelog.Totals, rows iter.Seq[oncelog.Row]) error {
+			scanned()
+			write(t, rows)
 			return nil
 		})
+		if errors.Is(readErr, context.Canceled) {
+			readErr = cmp.Or(context.Cause(ctx), readErr)
+		}
+		return readErr
 	})
+	// If the time ran out before the meter was found, fewer rows wouldn't help.
+	if !isFound && readErr != nil {
+		return asUnavailable(readErr)
+	}
+	return err
 }
 
 // meterQuery parses the parameters that select a meter's rows. Times without an offset are in the zone.

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/sleep"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -33,13 +34,16 @@ var fakeRows = []oncelog.StatementRow{
 }
 
 func (l *fakeLog) ReadStatement(
-	_ context.Context, _ string, _ oncelog.Consistency,
+	ctx context.Context, _ string, _ oncelog.Consistency,
 	plan func(*oncelog.Meter, *time.Location) (oncelog.StatementQuery, error),
 	use func(oncelog.Statement, iter.Seq[oncelog.StatementRow]) error,
 ) error {
 	q, err := plan(&fakeMeter.Meter, time.UTC)
 	if err != nil {
 		return err
+	}
+	if !sleep.For(ctx, l.slow) {
+		return ctx.Err()
 	}
 	s := oncelog.Statement{Month: q.Month, Zone: "UTC", Closed: true, After: 3, Through: 7, Log: "a"}
 	return use(s, func(yield func(oncelog.StatementRow) bool) {

@@ -76,7 +76,7 @@ func (f *FSM) noteFacts(index uint64, steps []store.Step) {
 	}
 }
 
-// assumeChange is for a state that was loaded, in which any entry may have been the last change.
+// assumeChange is for a state that was loaded. Any of its entries may have been the last change.
 func (f *FSM) assumeChange() {
 	f.facts = f.checkedFacts()
 	f.lastChangeForChecks = f.store.Applied().Index

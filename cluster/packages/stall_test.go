@@ -10,8 +10,10 @@ import (
 
 func TestASlowScanIsNotRepeated(t *testing.T) {
 	each(t, func(s *scene) {
+		fillBalance(s.T, s.nodes, s.name)
 		s.setHedging(true)
 		for path, scan := range map[string]func(){
+			"GET /meters":    func() { s.log.call("meter_totals", s.name).ok() },
 			"GET /aggregate": func() { s.log.call("aggregate", with{"topics": s.name}).ok() },
 			"GET /events":    func() { s.log.call("events", with{"topics": s.name, "where": "a"}).object().call("take", 1).ok() },
 		} {

@@ -28,7 +28,7 @@ _DOUBT = 3  # seconds without detours to a node that has failed. All nodes may f
 _MOST_ATTEMPTS = 3  # at the same time, unless there are more nodes
 _LINES = "application/x-ndjson"
 _PROBLEM = "application/problem+json"
-_SCAN = re.compile(r"/aggregate|/meters/[^/]*/(history|statement)|/events.*[?&](where|search)=")
+_SCAN = re.compile(r"/aggregate|/meters/[^/]*/(history|statement|totals(?!.*[?&]where=))|/events.*[?&](where|search)=")
 _STALE = re.compile(r"[?&]consistency=stale")
 
 _url = lru_cache(maxsize=64)(httpx.URL)  # Parsing a URL is a good part of a request's cost.

@@ -7,7 +7,7 @@ const AVOID_SILENT = 60_000;
 const AVOID_SLOW = 60_000;
 const DOUBT = 3000; // without detours to a node that has failed. All nodes may fail while a slow leader hands over.
 const MOST_ATTEMPTS = 3; // at the same time, unless there are more nodes
-const SCAN = /^\/aggregate|^\/meters\/[^/]*\/(history|statement)|^\/events.*[?&](where|search)=/;
+const SCAN = /^\/aggregate|^\/meters\/[^/]*\/(history|statement|totals(?!.*[?&]where=))|^\/events.*[?&](where|search)=/;
 const STALE = /[?&]consistency=stale/;
 
 /** @internal What all calls of a client share. */

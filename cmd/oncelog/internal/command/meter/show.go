@@ -75,7 +75,10 @@ func (o *meterShowOptions) show(ctx context.Context, c *console.Console, log *cl
 		return err
 	}
 	o.query.Also = !m.Also.IsZero() // Earlier versions reject the parameter.
+	busy := console.NewBusyLine(c, "reading rows")
+	busy.Show()
 	totals, err := log.MeterTotals(ctx, name, o.query, consistency)
+	busy.Hide()
 	if err != nil {
 		return err
 	}

@@ -59,7 +59,10 @@ func (o *statementOptions) show(ctx context.Context, c *console.Console, log *cl
 	if err != nil {
 		return err
 	}
+	busy := console.NewBusyLine(c, "reading rows")
+	busy.Show()
 	s, err := log.MeterStatement(ctx, name, o.query, consistency)
+	busy.Hide()
 	if err != nil {
 		return err
 	}

@@ -69,7 +69,7 @@ func (f *follower) commit(c store.MeterChange) {
 	f.leader.behind = []store.MeterChange{c}
 	require.NoError(f.t, f.leader.catchUp(f.t.Context()))
 	if c.Retention == nil {
-		f.leader.lastChange = f.AppliedIndex() + 1
+		f.leader.lastChange.Store(f.AppliedIndex() + 1)
 	}
 }
 

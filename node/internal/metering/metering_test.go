@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,7 +37,7 @@ type lagging struct {
 	// mayBackfill is the result of MayBackfill.
 	mayBackfill bool
 	// lastChange is the result of LastChangeForChecks.
-	lastChange uint64
+	lastChange atomic.Uint64
 }
 
 func newLagging(t *testing.T) *lagging {
@@ -61,7 +62,7 @@ func (n *lagging) MayBackfill() bool   { return n.mayBackfill }
 func (*lagging) LeaderLacksRoom() bool { return false }
 
 func (n *lagging) AppliedIndex() uint64        { return n.Store.Applied().Index }
-func (n *lagging) LastChangeForChecks() uint64 { return n.lastChange }
+func (n *lagging) LastChangeForChecks() uint64 { return n.lastChange.Load() }
 
 // LeaderBasis fails as it does if the leader runs version 0.9.0.
 func (*lagging) LeaderBasis(context.Context) (Basis, error) { return Basis{}, oncelog.ErrNotApplied }
@@ -227,6 +228,23 @@ func TestBuildingEndsAlthoughStepsFail(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStepsAreSmallerWhileChecksArrive(t *testing.T) {
+	t.Parallel()
+	firstStep := func(areArriving bool) (events uint64) {
+		n := newBuilding(t)
+		n.AreChecksArriving = func() bool { return areArriving }
+		n.Cluster = &part.Funcs{ProposeFunc: func(_ context.Context, o ...raftfsm.Operation) (uint64, error) {
+			events = binary.BigEndian.Uint64(o[0].Argument[8:])
+			return 0, nil
+		}}
+		_, err := n.backfill(t.Context())
+		require.NoError(t, err)
+		return events
+	}
+	require.EqualValues(t, 16, firstStep(false))
+	require.EqualValues(t, 4, firstStep(true))
 }
 
 func TestAStepDoesNotGrowThroughoutAnOutage(t *testing.T) {

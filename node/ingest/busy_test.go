@@ -100,10 +100,11 @@ func TestChecksDoNotWaitBehindBulkAndCostItAtMostAThird(t *testing.T) {
 		{sync: time.Millisecond, applyRate: 32 << 20},
 		{sync: 8 * time.Millisecond, applyRate: 12 << 20},
 		{sync: 8 * time.Millisecond, applyRate: 32 << 20},
+		{sync: time.Millisecond, applyRate: 8 << 20, writeRate: 6 << 20},
 	} {
-		t.Run(fmt.Sprintf("syncs of %v, %d MiB a second", h.sync, h.applyRate>>20), func(t *testing.T) {
+		t.Run(fmt.Sprintf("syncs of %v, applying %d MiB a second", h.sync, h.applyRate>>20), func(t *testing.T) {
 			t.Parallel()
-			entryTime := h.timeToApply(bulk.events * bulk.eventBytes)
+			entryTime := h.timeToApply(bulk.events*bulk.eventBytes) + h.timeToWrite(bulk.events*bulk.eventBytes)
 			m := mix{publishers: 24, large: bulk, small: check, length: 60 * entryTime}
 			alone, _ := m.run(t, h)
 			for _, m.perSecond = range []int{1, 300} {
@@ -111,7 +112,7 @@ func TestChecksDoNotWaitBehindBulkAndCostItAtMostAThird(t *testing.T) {
 				require.Zero(t, checks.rejected+checks.failed+large.failed)
 				require.GreaterOrEqual(t, len(large.waits), len(alone.waits)*2/3, "next to %d checks a second", m.perSecond)
 				// 18 entries of bulk are always waiting on the leader.
-				require.Less(t, checks.percentile(90), 2*entryTime+10*h.sync)
+				require.Less(t, checks.percentile(90), 3*entryTime+8*h.sync)
 			}
 		})
 	}

@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"math"
 	"time"
 
 	"github.com/oncelog/oncelog/raftfsm"
@@ -13,8 +14,10 @@ const (
 	restShare = 4
 	// maxRest limits the rest after an entry that is very large.
 	maxRest = 50 * time.Millisecond
-	// idleShare is the part of an entry's work for which the state machine may have to wait for that entry.
-	idleShare = 3
+	// neededRate is the part of its rate that bulk must reach with the entries in flight.
+	neededRate = 0.75
+	// overlapRounds is for how many times an entry's time the entries may overlap, before one is measured alone again.
+	overlapRounds = 16
 )
 
 // pacing spaces out large entries, because nothing can overtake an entry that is in the log. The state machine gets one
@@ -27,12 +30,20 @@ const (
 //	2 ms     40 ms    50 ms, which is 8 ms after the end of this one
 //	16 ms    8 ms     10 ms, so that two or three entries are in flight, but only one is being applied
 //
+// If a disk or a link is the bottleneck, entries would pile up at that pace. So the time of an entry that is alone in
+// flight decides how many may overlap.
+//
 // The track's mu guards it.
 type pacing struct {
 	// nextAt is when the next entry may start.
 	nextAt time.Time
-	// overlaps means that entries wait so long that the next one must start before the last one ends.
-	overlaps bool
+	// needed is how many entries must be in flight, according to the last two that were alone. It counts until
+	// neededUntil.
+	needed      [2]int
+	neededUntil time.Time
+	// inFlight counts the entries in flight. isAlone means that no other one has overlapped with the last.
+	inFlight int
+	isAlone  bool
 	// work and bytes are sums for the latest entries. Older entries have less weight.
 	work  time.Duration
 	bytes int
@@ -46,36 +57,54 @@ type moment struct {
 	busy time.Duration
 }
 
+// mostInFlight returns how many entries may be in flight.
+func (p *pacing) mostInFlight(now time.Time) int {
+	if now.After(p.neededUntil) {
+		return 1
+	}
+	// One entry may just have met a hiccup.
+	return max(min(p.needed[0], p.needed[1]), 1)
+}
+
 // entryBytes returns the size up to which commands are joined. Smaller entries delay a check less, but on a slow disk,
 // too few bytes would be in flight.
 func (p *pacing) entryBytes() int {
-	if p.overlaps {
+	if min(p.needed[0], p.needed[1]) > 2 {
 		return raftfsm.MaxCommandBytes
 	}
 	return raftfsm.MaxCommandBytes / 2
 }
 
+// wait returns how much longer the next entry must wait, unless one ends before that.
+func (p *pacing) wait(now time.Time) time.Duration {
+	if p.inFlight >= p.mostInFlight(now) {
+		return pacedTime
+	}
+	return p.nextAt.Sub(now)
+}
+
 // begin records the start of an entry.
 func (p *pacing) begin(bytes int, now time.Time) {
-	// An entry may take longer than estimated, so it's better to wait for its end, which sets the real time.
-	if !p.overlaps {
-		p.nextAt = now.Add(pacedTime)
-		return
-	}
-	estimate := time.Duration(float64(p.work) * float64(bytes) / float64(p.bytes))
+	p.isAlone = p.inFlight == 0
+	p.inFlight++
+	estimate := time.Duration(float64(p.work) * float64(bytes) / float64(max(p.bytes, bytes)))
 	p.nextAt = now.Add(estimate + estimate/restShare)
 }
 
-// end records the end of an entry. isLast means that no other one is in flight.
-func (p *pacing) end(bytes int, begun, now moment, isLast bool) {
+// end records the end of an entry.
+func (p *pacing) end(bytes int, begun, now moment) {
+	p.inFlight--
 	p.work += now.busy - max(begun.busy, p.counted) - p.work/8
 	p.bytes += bytes - p.bytes/8
 	p.counted = now.busy
-	if !isLast {
+	if p.inFlight > 0 {
 		return
 	}
-	work := now.busy - begun.busy
-	idle := max(now.at.Sub(begun.at)-work, 0)
-	p.overlaps = idle > work/idleShare
-	p.nextAt = now.at.Add(min(work/restShare-idle, maxRest))
+	// The real figures replace the estimate.
+	took, work := now.at.Sub(begun.at), now.busy-begun.busy
+	p.nextAt = now.at.Add(min(work+work/restShare-max(took, work), maxRest))
+	if p.isAlone && work > 0 {
+		p.needed = [2]int{p.needed[1], int(math.Ceil(neededRate * float64(took) / float64(work)))}
+		p.neededUntil = now.at.Add(overlapRounds * took)
+	}
 }

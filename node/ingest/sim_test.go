@@ -24,14 +24,21 @@ import (
 type hardware struct {
 	// sync is how long a small write to the log takes. A large one takes twice as long.
 	sync time.Duration
-	// applyRate is how many bytes the state machine applies per second.
-	applyRate int
+	// applyRate is how many bytes the state machine applies per second. writeRate, if set, limits the disk.
+	applyRate, writeRate int
 	// queueBytes is 64 MiB by default.
 	queueBytes int64
 }
 
 func (h hardware) timeToApply(bytes int) time.Duration {
 	return time.Duration(bytes) * time.Second / time.Duration(h.applyRate)
+}
+
+func (h hardware) timeToWrite(bytes int) time.Duration {
+	if h.writeRate == 0 {
+		return 0
+	}
+	return time.Duration(bytes) * time.Second / time.Duration(h.writeRate)
 }
 
 // simCluster has three real Proposers and a real Sequencer, on a virtual clock. Its log has two stages like Raft's: the
@@ -171,6 +178,7 @@ func (c *simCluster) write() {
 		if bytes > 64<<10 {
 			time.Sleep(c.sync)
 		}
+		time.Sleep(c.timeToWrite(bytes))
 		for _, entry := range group {
 			if entry.term.hasEnded() {
 				close(entry.results) // the next leader doesn't have it

@@ -144,7 +144,7 @@ func (t *track) ready() int {
 	}
 	most, wait := raftfsm.MaxCommandBytes, t.gathering.wait(bytesOf(t.queue))
 	if t.owner.paces(t) {
-		most, wait = t.pacing.entryBytes(), time.Until(t.pacing.nextAt)
+		most, wait = t.pacing.entryBytes(), t.pacing.wait(time.Now())
 	}
 	n, full := t.fit(most)
 	if !t.mayStart(n, full) {
@@ -227,7 +227,7 @@ func (t *track) end(entry []*submission, results []raftfsm.BatchResult, begun mo
 	t.inFlight--
 	t.carried -= len(entry)
 	now := t.owner.now()
-	t.pacing.end(bytesOf(entry), begun, now, t.inFlight == 0)
+	t.pacing.end(bytesOf(entry), begun, now)
 	// With other entries in flight, commits overlap instead of taking turns.
 	if t.inFlight == 0 {
 		c := lastCommit{took: now.at.Sub(begun.at), commands: len(entry) + len(t.queue), bytes: bytesOf(entry) + bytesOf(t.queue)}

@@ -224,6 +224,7 @@ func (ch *chaos) run(t *testing.T, length time.Duration) {
 		others.Go(func() { ch.reports.run(failing) })
 		others.Go(func() { ch.rates.run(failing) })
 		others.Go(func() { ch.shipper.run(failing) })
+		others.Go(func() { ch.traffic.loadInBursts(failing, ch.shipper.name+1) })
 		if ch.restores != nil {
 			others.Go(func() {
 				ch.restores.run(failing)

@@ -205,6 +205,14 @@ type MeterStatus struct {
 	RowsOutdated bool
 	// Thresholds is zero if the meter has none.
 	Thresholds Thresholds
+	// NewRules means that the meter is a balance whose thresholds have the new rules, see [MeterStatus.HasOldRules].
+	NewRules bool
+}
+
+// HasOldRules reports whether the meter is a balance whose thresholds have the rules of version 0.9.0. Those can repeat
+// or miss a notice when an allowance starts or expires.
+func (m *MeterStatus) HasOldRules() bool {
+	return m.IsBalance() && !m.Thresholds.IsZero() && !m.NewRules
 }
 
 // MeterQuery selects rows of a meter. The zero MeterQuery selects all.

@@ -42,6 +42,7 @@ type abilities interface {
 	forgetter
 	keepSetter
 	thresholdSetter
+	newRulesSetter
 	bookkeeper
 	slowReporter
 }
@@ -169,6 +170,13 @@ func (a *adapter) SetThresholds(ctx context.Context, name string, t oncelog.Thre
 		return meters.SetThresholds(ctx, name, t)
 	}
 	return oncelog.MeterStatus{}, fmt.Errorf("%w: a meter of this server can't have thresholds", oncelog.ErrRefused)
+}
+
+func (a *adapter) SetThresholdsWithNewRules(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {
+	if meters, ok := a.cfg.Meters.(newRulesSetter); ok {
+		return meters.SetThresholdsWithNewRules(ctx, name, t)
+	}
+	return oncelog.MeterStatus{}, fmt.Errorf("%w: this server doesn't have the new rules for thresholds", oncelog.ErrRefused)
 }
 
 func (a *adapter) RemoveThresholds(ctx context.Context, name string) error {

@@ -14,20 +14,34 @@ type thresholdSetter interface {
 	RemoveThresholds(ctx context.Context, name string) error
 }
 
+// newRulesSetter is [Meters] that can give a balance's thresholds the new rules.
+type newRulesSetter interface {
+	SetThresholdsWithNewRules(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error)
+}
+
 // setThresholds handles PUT /meters/{name}/thresholds.
 func (s *Server) setThresholds(w http.ResponseWriter, r *http.Request) error {
-	if _, err := newParams(r); err != nil {
+	p, err := newParams(r, "new_rules")
+	if err != nil {
 		return err
+	}
+	var newRules bool
+	if err := p.flag("new_rules", &newRules); err != nil {
+		return err
+	}
+	set := s.backend.SetThresholds
+	if newRules {
+		set = s.backend.SetThresholdsWithNewRules
 	}
 	t, err := readJSON(s, w, r, (*wire.Decoder).Thresholds)
 	if err != nil {
 		return err
 	}
 	return answerWith(s, w, r, func(ctx context.Context) (*oncelog.MeterStatus, error) {
-		m, err := s.backend.SetThresholds(ctx, r.PathValue("name"), t)
+		m, err := set(ctx, r.PathValue("name"), t)
 		if err == nil {
 			s.audit(r).Info("thresholds of a meter set", "meter", m.Name, "notices", t.Notices,
-				"percent", t.Percent, "total", t.Total, "balance", t.Balance, "of", t.Of)
+				"percent", t.Percent, "total", t.Total, "balance", t.Balance, "of", t.Of, "new_rules", m.NewRules)
 		}
 		return &m, asUnknown(err)
 	}, wire.AppendMeterStatus)

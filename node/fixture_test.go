@@ -139,6 +139,7 @@ var fixtureKinds = map[string]raftfsm.Kind{
 	"format-8":  raftfsm.KindFunctions,
 	"format-9":  raftfsm.KindEras,
 	"format-10": raftfsm.KindThresholds,
+	"format-11": raftfsm.KindNoticeRules,
 }
 
 // latestKindOf returns the latest kind of command that a node's state shows to be in use.

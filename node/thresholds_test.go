@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/raftfsm"
 )
 
 func TestThresholdsAreSetShownAndRemoved(t *testing.T) {
@@ -100,5 +101,29 @@ func TestAConditionOnTheGroupFindsACauseAndItsNotice(t *testing.T) {
 		found, err := c.n.Aggregate(t.Context(), oncelog.Aggregation{Query: oncelog.Query{Where: []string{condition}}}, oncelog.Linearizable)
 		require.NoError(t, err)
 		require.EqualValues(t, 2, found.Count, condition)
+	}
+}
+
+// The fixture has a balance whose thresholds were set by version 0.9.0.
+func TestThresholdsKeepTheOldRulesUntilTheyChange(t *testing.T) {
+	t.Parallel()
+	const same = `{"notices":"billing","percent":[80],"balance":[5,0]}`
+	for path, body := range map[string]string{
+		"PUT /meters/wallet/thresholds?new_rules=true": same,
+		"PUT /meters/wallet/thresholds":                `{"notices":"billing","balance":[5]}`,
+	} {
+		config := testNode(t, "format-10")
+		config.DataDir, _ = fixture(t, "format-10")
+		c := caller{t, start(t, config)}
+		awaitReady(t, c.n)
+		require.NotContains(t, c.want("PUT /meters/wallet/thresholds", same, 200), "new_rules")
+		require.NotContains(t, c.want("PUT /meters/tokens/thresholds?new_rules=true", `{"notices":"n","total":[1]}`, 200), "new_rules")
+		c.want("PUT /meters/wallet/thresholds?new_rules=true", `{"notices":"grant","balance":[5]}`, 422)
+		require.Equal(t, raftfsm.KindThresholds, latestKindOf(c.n))
+
+		c.want(path, body, 200, `"new_rules":true`)
+		c.want("PUT /meters/wallet/thresholds", body, 200, `"new_rules":true`)
+		c.want("GET /meters/wallet", "", 200, `"new_rules":true`)
+		require.Equal(t, raftfsm.KindNoticeRules, latestKindOf(c.n))
 	}
 }

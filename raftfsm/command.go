@@ -68,10 +68,12 @@ const (
 	KindEras Kind = 14
 	// KindThresholds is a KindEras that may also set the thresholds of a meter.
 	KindThresholds Kind = 15
+	// KindNoticeRules is a KindThresholds that may also give a balance thresholds with the new rules.
+	KindNoticeRules Kind = 16
 
 	// LatestKind is the latest kind that this program understands. Nodes exchange it, because a
 	// leader must not write a kind at which another node would stop.
-	LatestKind = KindThresholds
+	LatestKind = KindNoticeRules
 )
 
 // The layout of a command, in big endian:

@@ -235,7 +235,7 @@ func (f *FSM) decode(steps []store.Step, log *raft.Log) ([]store.Step, any, erro
 		default:
 			steps = append(steps, store.Step{
 				Index: log.Index, Records: b.Records, Limits: b.Limits, ProcessedAt: f.clock, Repeated: status.repeated,
-				IDs: status.ids, Outcomes: &result.Outcomes, Rule: keyRule,
+				IDs: status.ids, Outcomes: &result.Outcomes, Rule: keyRule, Stamp: f.stamp,
 			})
 		}
 	}

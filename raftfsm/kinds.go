@@ -106,9 +106,10 @@ var traces = map[Kind]func(*machine) bool{
 	KindStatements: func(m *machine) bool {
 		return slices.ContainsFunc(m.meters.All, func(m *meter.Meter) bool { return m.Statements })
 	},
-	KindFunctions:  func(m *machine) bool { return m.version >= version.Functions },
-	KindEras:       (*machine).usesEras,
-	KindThresholds: func(m *machine) bool { return countWatched(m.meters) > 0 },
+	KindFunctions:   func(m *machine) bool { return m.version >= version.Functions },
+	KindEras:        (*machine).usesEras,
+	KindThresholds:  func(m *machine) bool { return countWatched(m.meters) > 0 },
+	KindNoticeRules: func(m *machine) bool { return m.version >= version.NoticeRules },
 }
 
 // Uses reports whether the state shows that a kind of command is in use. A node that doesn't know

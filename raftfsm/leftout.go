@@ -96,7 +96,7 @@ func (l *LeftOut) follow(o *Operation) bool {
 		d.createMeter(o)
 		l.meters = d.meters
 		return d.result == 1
-	case SetThresholds:
+	case SetThresholds, SetNewRules:
 		d.setThresholds(o)
 		if d.err != nil {
 			return false

@@ -44,9 +44,9 @@ func (l *LeftOut) repeat(o *Operation, text string, batch []Operation) LeftOutCh
 		if m := l.meters.Numbered(o.Subject); m != nil {
 			c.Args = commandLine("meter keep", nil, m.Name, o.keepText())
 		}
-	case SetThresholds:
+	case SetThresholds, SetNewRules:
 		if m := l.meters.Numbered(o.Subject); m != nil {
-			c.Args = commandLine("meter thresholds", thresholdFlags(o.thresholds()), m.Name)
+			c.Args = commandLine("meter thresholds", thresholdFlags(o), m.Name)
 		}
 	case ForgetRows:
 		c.Args = forgetCommand(l.meters.Numbered(o.Subject), batch)
@@ -132,12 +132,17 @@ func meterCommand(m oncelog.Meter) []string {
 	return commandLine("meter create", flags, m.Name)
 }
 
-func thresholdFlags(t oncelog.Thresholds) []string {
+func thresholdFlags(o *Operation) []string {
+	t := o.thresholds()
 	if t.IsZero() {
 		return []string{"--off"}
 	}
-	return slices.Concat(flagFor("notices", t.Notices), flagFor("percent", t.Percent...), flagFor("total", t.Total...),
+	flags := slices.Concat(flagFor("notices", t.Notices), flagFor("percent", t.Percent...), flagFor("total", t.Total...),
 		flagFor("balance", t.Balance...), flagFor("of", t.Of))
+	if o.Code == SetNewRules { // the restored log may have the same values with the old rules
+		flags = append(flags, "--new-rules")
+	}
+	return flags
 }
 
 // forgetCommand needs the last batch of a request, which ends with a [NewScope] and a [NewErasureNote].

@@ -74,6 +74,8 @@ func (o *Operation) describe(meters meter.Set) (text string, position uint64) {
 			return "remove the thresholds of " + describeMeter(meters, o.Subject), 0
 		}
 		return "set the thresholds of " + describeMeter(meters, o.Subject), 0
+	case SetNewRules:
+		return "set the thresholds of " + describeMeter(meters, o.Subject) + ", with the new rules", 0
 	case ForgetRows:
 		return "forget rows of " + describeMeter(meters, o.Subject), 0
 	case DeleteConsumer:

@@ -126,3 +126,15 @@ func TestARestoreListsTheThresholdsThatItLeavesOut(t *testing.T) {
 		"meter thresholds rpm --notices grant --percent 80 --percent 95 --of quota", "meter thresholds rpm --off",
 	}, commands)
 }
+
+func TestARestoreListsTheNewRulesThatItLeavesOut(t *testing.T) {
+	t.Parallel()
+	w := newWallet(t, pinnedBalance)
+	w.operate(1, NewSetThresholds(1, walletThresholds))
+	leftOut := w.fsm.LeftOut()
+	w.operate(2, NewSetNewRules(1, walletThresholds))
+	changes := leftOut.Next(w.logs[len(w.logs)-1]).Changes
+	require.Len(t, changes, 1)
+	require.Contains(t, changes[0].Text, "with the new rules")
+	require.Equal(t, "meter thresholds wallet --notices billing --percent 80 --balance 5 --new-rules", strings.Join(changes[0].Args, " "))
+}

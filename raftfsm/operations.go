@@ -71,6 +71,8 @@ const (
 	ChangeEra OperationCode = 21
 	// SetThresholds sets or removes the thresholds of the meter Subject, see [NewSetThresholds].
 	SetThresholds OperationCode = 22
+	// SetNewRules is SetThresholds for a balance that gets the new rules, see [NewSetNewRules].
+	SetNewRules OperationCode = 23
 )
 
 // declaration contains everything that the codec and the state machine know about an operation.
@@ -109,6 +111,7 @@ var declarations = map[OperationCode]declaration{
 	RemoveRows:     {KindFunctions, hasLength(1, MaxCommandBytes), (*draft).removeRows, false},
 	ChangeEra:      {KindEras, checkEraChange, (*draft).changeEra, false},
 	SetThresholds:  {KindThresholds, checkThresholds, (*draft).setThresholds, false},
+	SetNewRules:    {KindNoticeRules, checkThresholds, (*draft).setThresholds, false},
 }
 
 // timeCheckpointDeclaration declares an operation without a code of its own, see [timeSubject].

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/notice"
@@ -26,6 +27,11 @@ var (
 // [meter.NormalizeThresholds]. The zero Thresholds removes them.
 func NewSetThresholds(number uint32, t oncelog.Thresholds) Operation {
 	return Operation{Code: SetThresholds, Subject: number, Argument: notice.Encode(t)}
+}
+
+// NewSetNewRules is [NewSetThresholds] for a balance, whose thresholds get the new rules. They must not be zero.
+func NewSetNewRules(number uint32, t oncelog.Thresholds) Operation {
+	return Operation{Code: SetNewRules, Subject: number, Argument: notice.Encode(t)}
 }
 
 func checkThresholds(o *Operation) error {
@@ -76,14 +82,26 @@ func (d *draft) setThresholds(o *Operation) {
 		return
 	}
 	before := d.meters.Numbered(o.Subject)
-	after, err := before.WithThresholds(o.Argument)
-	if err != nil {
+	stored := o.Argument
+	if o.Code == SetNewRules {
+		stored = notice.WithSince(stored, d.newRulesSince(before))
+	}
+	after, err := before.WithThresholds(stored)
+	if err != nil || o.Code == SetNewRules && !after.IsBalance() {
 		d.reject(errBadThresholds)
 		return
 	}
-	d.raiseTo(version.Thresholds)
+	d.raiseTo(version.ForThresholds(after))
 	d.useEras() // that version includes them
 	d.meters.All = slices.Clone(d.meters.All)
 	d.meters.All[slices.Index(d.meters.All, before)] = after
 	d.step.Meters = append(d.step.Meters, store.MeterChange{SetThresholds: after})
+}
+
+// newRulesSince keeps the time of earlier thresholds, so that a change loses no expiry that is still to be reported.
+func (d *draft) newRulesSince(m *meter.Meter) time.Time {
+	if m.Thresholds.HasNewRules() {
+		return m.Thresholds.Since
+	}
+	return time.Unix(0, d.stamp)
 }

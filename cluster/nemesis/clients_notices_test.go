@@ -17,15 +17,17 @@ import (
 // setThresholds gives thresholds to the meters of the allowances and the wallets, before their first events.
 func (ch *chaos) setThresholds(t *testing.T) {
 	t.Helper()
+	hasNewRules := false // a mixed cluster has the old ones
 	for name, thresholds := range map[string]oncelog.Thresholds{
 		rig.UsageMeter.Name: history.UsageThresholds, history.WalletMeter.Name: history.WalletThresholds,
 	} {
 		require.NoError(t, ch.cluster.Await(t.Context(), "the thresholds of "+name, func(ctx context.Context) error {
-			_, err := ch.cluster.Nodes()[0].Client().SetThresholds(ctx, name, thresholds)
+			m, err := ch.cluster.Nodes()[0].Client().SetThresholds(ctx, name, thresholds)
+			hasNewRules = hasNewRules || m.NewRules
 			return err
 		}))
 	}
-	ch.notices = history.NewNotices(rig.UsageMeter.Name)
+	ch.notices = history.NewNotices(rig.UsageMeter.Name, hasNewRules)
 }
 
 // requireNotices compares the log's notices with a replay of its other events, and then adds them to the history.

@@ -112,7 +112,7 @@ func requireRefusedUnchanged(t *testing.T, c *cluster.Cluster, program string) {
 		"--http-addr", n.Addresses().HTTP, "--raft-addr", n.Addresses().Raft, "--gossip-addr", n.Addresses().Gossip).CombinedOutput()
 	t.Logf("%s", said)
 	require.Error(t, err)
-	require.Contains(t, string(said), "version 12; this program knows 3 to 10")
+	require.Contains(t, string(said), "version 13; this program knows 3 to 10")
 	require.Equal(t, before, hashesOfFiles(t, n.Dir()))
 }
 

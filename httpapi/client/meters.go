@@ -69,8 +69,20 @@ func (c *Client) SetMeterKeep(ctx context.Context, name, keep string) (oncelog.M
 // SetThresholds replaces the thresholds of a meter. They apply to the events after this call. The error is an
 // [oncelog.ErrInvalid] if the meter can't have them, and an [oncelog.ErrNotReady] until the meter is ready, and all
 // nodes support thresholds.
+//
+// A balance whose thresholds change gets the new rules if all nodes know them, which prevents a downgrade to 0.9.0.
 func (c *Client) SetThresholds(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {
-	r, err := meterRequest(http.MethodPut, name, "/thresholds", nil)
+	return c.putThresholds(ctx, name, t, nil)
+}
+
+// SetThresholdsWithNewRules is like [Client.SetThresholds], but a balance gets the new rules even if its thresholds stay
+// the same, see [oncelog.MeterStatus.HasOldRules]. The error is an [oncelog.ErrNotReady] until all nodes know these rules.
+func (c *Client) SetThresholdsWithNewRules(ctx context.Context, name string, t oncelog.Thresholds) (oncelog.MeterStatus, error) {
+	return c.putThresholds(ctx, name, t, url.Values{"new_rules": {"true"}})
+}
+
+func (c *Client) putThresholds(ctx context.Context, name string, t oncelog.Thresholds, p url.Values) (oncelog.MeterStatus, error) {
+	r, err := meterRequest(http.MethodPut, name, "/thresholds", p)
 	if err != nil {
 		return oncelog.MeterStatus{}, err
 	}

@@ -84,6 +84,8 @@ func asOutdated(t *target, r request, answer error) error {
 		return &outdatedError{t, "show a partial history", answer}
 	case p.Status == http.StatusBadRequest && p.Detail == `unknown parameter "reason"`:
 		return &outdatedError{t, "keep a reason for forgetting rows", answer}
+	case p.Status == http.StatusBadRequest && p.Detail == `unknown parameter "new_rules"`:
+		return &outdatedError{t, "give thresholds the new rules", answer}
 	case hasFault(p, "/keep", unknownField), lacksMeterPath(keepPath, r, p):
 		return &outdatedError{t, "let a meter's rows expire", answer}
 	case hasFault(p, "/window", "must be hour, day, week, month or year"):

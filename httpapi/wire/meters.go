@@ -68,13 +68,14 @@ type meterDocument struct {
 	Paused       bool               `json:"paused,omitzero"`
 	RowsOutdated bool               `json:"rows_outdated,omitzero"`
 	Thresholds   oncelog.Thresholds `json:"thresholds,omitzero"`
+	NewRules     bool               `json:"new_rules,omitzero"`
 }
 
 func newMeterDocument(m *oncelog.MeterStatus) meterDocument {
 	doc := meterDocument{
 		m.Name, newDefinitionDocument(&m.Meter), functionsDocument(m.Also), m.Ready, m.Earlier, m.Examined, m.Rows,
 		m.Refused, m.RefusedHolds, m.Skipped, m.Removed, m.Erased, nil, m.Failure, m.Warning, m.Horizon, m.Paused,
-		m.RowsOutdated, m.Thresholds,
+		m.RowsOutdated, m.Thresholds, m.NewRules,
 	}
 	if m.IsBalance() {
 		doc.After = &m.CountsAfter
@@ -88,7 +89,7 @@ func (d *meterDocument) status() oncelog.MeterStatus {
 		Meter: d.meter(d.Also), Ready: d.Ready, Earlier: d.Earlier, Examined: d.Examined,
 		Rows: d.Rows, Refused: d.Refused, RefusedHolds: d.RefusedHolds, Removed: d.Removed, Erased: d.Erased,
 		Statements: d.Statements != nil && *d.Statements, Failure: d.Failure, Warning: d.Warning,
-		Horizon: d.Horizon, Paused: d.Paused, RowsOutdated: d.RowsOutdated, Thresholds: d.Thresholds,
+		Horizon: d.Horizon, Paused: d.Paused, RowsOutdated: d.RowsOutdated, Thresholds: d.Thresholds, NewRules: d.NewRules,
 	}
 	m.Name = d.Name
 	m.Skipped = append(m.Skipped, d.Skipped...)

@@ -19,7 +19,12 @@ type StoredBalance struct {
 	// Invariant: an allowance is archived exactly if it expires at or before Horizon. So usage from Horizon
 	// on needs no archived allowance.
 	Horizon time.Time
+	// Judged is the time at which thresholds with the new rules have last seen the balance, or the zero time.
+	Judged time.Time
 }
+
+// hasJudged is added to the number of all allowances if Judged follows it. No group has that many.
+const hasJudged = 1 << 10
 
 // IsArchived reports whether an allowance with this period has a key of its own.
 func (b *StoredBalance) IsArchived(p Period) bool { return !p.Expires.After(b.Horizon) }
@@ -55,7 +60,8 @@ func (b *StoredBalance) Split() (archived, current []Allowance) {
 //
 //	amount   credit
 //	time     horizon
-//	uvarint  the number of all allowances
+//	uvarint  the number of all allowances, plus 1024 if the next line is present
+//	time     judged, unless it's the zero time
 //	uvarint  the number of current allowances, each of which follows:
 //	         time starts, time expires, amount granted, amount used, amount overage
 //
@@ -64,7 +70,12 @@ func (b *StoredBalance) Split() (archived, current []Allowance) {
 func (b *StoredBalance) AppendValue(dst []byte) []byte {
 	_, current := b.Split()
 	dst = appendTime(b.Credit.AppendWithLength(dst), b.Horizon)
-	dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(b.Kept)), uint64(len(current)))
+	if b.Judged.IsZero() {
+		dst = binary.AppendUvarint(dst, uint64(b.Kept))
+	} else {
+		dst = appendTime(binary.AppendUvarint(dst, uint64(b.Kept+hasJudged)), b.Judged)
+	}
+	dst = binary.AppendUvarint(dst, uint64(len(current)))
 	for i := range current {
 		a := &current[i]
 		dst = a.AppendValue(appendTime(appendTime(dst, a.Starts), a.Expires))
@@ -79,6 +90,11 @@ func (b *StoredBalance) ParseValue(value []byte) (rest []byte, err error) {
 	b.Credit = d.amount()
 	b.Horizon = d.time()
 	b.Kept = int(d.uvarint())
+	b.Judged = time.Time{}
+	if b.Kept >= hasJudged {
+		b.Kept -= hasJudged
+		b.Judged = d.time()
+	}
 	b.Allowances = b.Allowances[:0]
 	for n := d.uvarint(); n > 0 && d.err == nil; n-- {
 		b.Allowances = append(b.Allowances, Allowance{Period{d.time(), d.time()}, d.amount(), d.amount(), d.amount()})

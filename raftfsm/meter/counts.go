@@ -197,6 +197,7 @@ func (s *State) Status() oncelog.MeterStatus {
 		status.Keep = eval.DurationText(s.Retention.Keep)
 	}
 	status.Thresholds = s.Thresholds.Status()
+	status.NewRules = s.Thresholds.HasNewRules()
 	status.Paused = s.Retention.IsPaused
 	if s.Retention.HasHorizon {
 		status.Horizon = s.Plan.WindowStart(s.Retention.Horizon).UTC()

@@ -27,6 +27,14 @@ func (r *archiveReader) fetchValid(b *openBalance, row []byte, at time.Time) err
 	})
 }
 
+// fetchUnexpired adds the archived allowances that expire after a time.
+func (r *archiveReader) fetchUnexpired(b *openBalance, row []byte, at time.Time) error {
+	if !at.Before(b.Horizon) {
+		return nil
+	}
+	return r.fetch(b, row, meter.Period{Expires: at}, oncelog.MaxAllowances, anyPeriod)
+}
+
 // fetchForGrant adds what [meter.Balance.Grant] and [meter.Account.AddGrant] need.
 func (r *archiveReader) fetchForGrant(b *openBalance, row []byte, g *meter.Grant) error {
 	if g.IsCredit() {

@@ -17,7 +17,10 @@ type notices struct {
 	queued []stagedEvent
 	// slots has the index of each slot that was added for a notice.
 	slots map[dedup.Key]uint32
-	// payload and record are buffers.
+	// stamp is the [Step.Stamp] of the current batch.
+	stamp int64
+	// figures, payload and record are buffers.
+	figures         []notice.Figures
 	payload, record []byte
 }
 

@@ -27,7 +27,7 @@ func (s *Step) noticeTopics() (topics []string) {
 
 // setThresholds replaces an existing meter with a copy that has other thresholds.
 func (t *txn) setThresholds(m *meter.Meter) error {
-	t.applied.raiseTo(version.Thresholds)
+	t.applied.raiseTo(version.ForThresholds(m))
 	live := t.meters.find(m.Number)
 	if err := t.deleteThresholds(live.Meter); err != nil {
 		return err
@@ -75,29 +75,77 @@ func (t *txn) enterAndWatch(m *liveMeter, id uint64, e stagedEvent, processedAt 
 		t.err = err
 		return
 	}
-	now, skipped := time.Unix(0, processedAt), m.SkippedGrants
-	var before, after notice.Figures
-	if m.IsBalance() {
-		before = row.balance.FiguresBefore(time.Unix(0, t.meters.event.Timestamp), now)
-		t.enter(m, id, processedAt)
-		after = row.balance.FiguresAt(now)
-	} else {
-		// Both have this event's quota, so changing a quota crosses nothing.
-		before = notice.Figures{Used: row.Total, Of: m.noticeReader.Quota(&t.meters.event)}
-		t.enter(m, id, processedAt)
-		after = notice.Figures{Used: row.Total, Of: before.Of}
+	var reached oncelog.Reached
+	var after notice.Figures
+	skipped := m.SkippedGrants
+	switch {
+	case m.Thresholds.HasNewRules():
+		reached, after = t.enterBalance(m, row, id, processedAt)
+	case m.IsBalance():
+		reached, after = t.enterBalanceByOldRules(m, row, id, processedAt)
+	default:
+		reached, after = t.enterTotal(m, row, id, processedAt)
 	}
-	reached := m.Thresholds.Crossed(&before, &after)
-	// A skipped grant archives nothing, so the group's next event will report an expiry.
+	// A skipped grant changes nothing, so the group's next event will report an expiry.
 	if reached == (oncelog.Reached{}) || m.SkippedGrants != skipped {
 		return
 	}
+	now := time.Unix(0, processedAt)
 	key := t.holdKey(e)
 	c := notice.Crossing{Event: &t.meters.event, Reached: reached, Figures: after, Cause: id, Key: key[:], ProcessedAt: now}
 	if m.Window != "" {
 		c.Window = m.Plan.WindowStart(m.reading.Window)
 	}
 	t.queueNotice(m.noticeReader, &c)
+}
+
+// enterTotal enters the current event into a plain meter. It returns what the event has crossed, and the row's new figures.
+func (t *txn) enterTotal(m *liveMeter, row *openRow, id uint64, processedAt int64) (oncelog.Reached, notice.Figures) {
+	// Both have this event's quota, so changing a quota crosses nothing.
+	before := notice.Figures{Used: row.Total, Of: m.noticeReader.Quota(&t.meters.event)}
+	t.enter(m, id, processedAt)
+	after := notice.Figures{Used: row.Total, Of: before.Of}
+	return m.Thresholds.Crossed(&before, &after), after
+}
+
+// enterBalance is enterTotal for a balance. It also reports what was crossed since the group's previous event.
+func (t *txn) enterBalance(m *liveMeter, row *openRow, id uint64, processedAt int64) (oncelog.Reached, notice.Figures) {
+	b, skipped := row.balance, m.SkippedGrants
+	clocks := notice.Clocks{
+		Timestamp: time.Unix(0, t.meters.event.Timestamp), Stamp: time.Unix(0, t.notices.stamp), ProcessedAt: time.Unix(0, processedAt),
+	}
+	last, now := clocks.Interval(b.Judged, m.Thresholds.Since)
+	for _, at := range [...]time.Time{last, now} { // either can be the earlier one
+		if err := t.meters.archive.fetchUnexpired(b, row.key, at); err != nil {
+			t.err = err
+		}
+	}
+	before := b.AppendFigures(t.notices.figures[:0], last, now)
+	t.notices.figures = before
+	t.enter(m, id, processedAt)
+	after := b.FiguresAt(now)
+	// A skipped grant must leave the row alone: whether it's written depends on the transaction's other events.
+	if m.SkippedGrants != skipped {
+		return oncelog.Reached{}, after
+	}
+	// A leader that is far ahead would tell every customer that their allowance is gone. So the unconfirmed time is left to
+	// the group's next event, unless that event would no longer see what the figures were short of.
+	confirmed := clocks.Confirmed(last, now)
+	if confirmed.Before(now) && m.Thresholds.AreShortOfSame(append(before, after), b.AppendFigures(nil, confirmed, now)) {
+		b.Judged = confirmed
+		return oncelog.Reached{}, after
+	}
+	b.Judged = now
+	return m.Thresholds.CrossedFromAny(before, &after), after
+}
+
+// enterBalanceByOldRules is enterBalance for thresholds with the rules of version 0.9.0.
+func (t *txn) enterBalanceByOldRules(m *liveMeter, row *openRow, id uint64, processedAt int64) (oncelog.Reached, notice.Figures) {
+	now := time.Unix(0, processedAt)
+	before := row.balance.FiguresBefore(time.Unix(0, t.meters.event.Timestamp), now)
+	t.enter(m, id, processedAt)
+	after := row.balance.FiguresAt(now)
+	return m.Thresholds.Crossed(&before, &after), after
 }
 
 // watchedRow returns the row where the current event could cross a meter's thresholds, or nil.

@@ -3,8 +3,8 @@ package history
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
-	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cluster"
@@ -24,26 +24,22 @@ var (
 type Notices struct {
 	// Causes has the key of each notice's cause, by the notice's key.
 	Causes map[oncelog.Key]oncelog.Key
-	// Total, Percent and Balance count the notices with each kind of threshold. Expiries counts those that only an
-	// expired allowance explains.
-	Total, Percent, Balance, Expiries int
+	// Total, Percent and Balance count the notices with each kind of threshold.
+	Total, Percent, Balance int
 
-	plainMeter string
-	totals     map[string]int
-	wallets    map[string]*watchedAccount
+	hasNewRules bool
+	plainMeter  string
+	totals      map[string]int
+	wallets     map[string]*watchedAccount
 	// due has the notices that the log must still show, in order.
 	due []dueNotice
 }
 
-type watchedAccount struct {
-	account
-	// reported is the latest expiry that an event has had the chance to report.
-	reported string
-}
-
 type dueNotice struct {
-	cause   oncelog.Record
-	payload noticePayload
+	cause oncelog.Record
+	// payloads has only one element, and isOptional is false, unless the result depends on the leader's clock.
+	payloads   []noticePayload
+	isOptional bool
 }
 
 type noticePayload struct {
@@ -52,10 +48,11 @@ type noticePayload struct {
 	Notice   oncelog.Notice `json:"notice"`
 }
 
-// NewNotices starts a replay. Both meters must have had their thresholds before their first event.
-func NewNotices(plainMeter string) *Notices {
+// NewNotices starts a replay. Both meters must have had their thresholds before their first event. hasNewRules is
+// the balance's [oncelog.MeterStatus.NewRules].
+func NewNotices(plainMeter string, hasNewRules bool) *Notices {
 	return &Notices{
-		Causes: make(map[oncelog.Key]oncelog.Key), plainMeter: plainMeter,
+		Causes: make(map[oncelog.Key]oncelog.Key), plainMeter: plainMeter, hasNewRules: hasNewRules,
 		totals: make(map[string]int), wallets: make(map[string]*watchedAccount),
 	}
 }
@@ -75,8 +72,9 @@ func (n *Notices) Check(log []oncelog.Record) (err error) {
 			return fmt.Errorf("notices %w: event %d, %s: %w", cluster.ErrBroken, r.ID, r.Payload, err)
 		}
 	}
+	n.skipOptional(0)
 	if len(n.due) > 0 {
-		return fmt.Errorf("notices %w: the log lacks %+v", cluster.ErrBroken, n.due[0].payload)
+		return fmt.Errorf("notices %w: the log lacks %+v", cluster.ErrBroken, n.due[0].payloads)
 	}
 	return nil
 }
@@ -86,15 +84,22 @@ func (n *Notices) match(r oncelog.Record) error {
 	if err := json.Unmarshal(r.Payload, &got); err != nil {
 		return err
 	}
+	n.skipOptional(got.Notice.Cause)
 	if len(n.due) == 0 {
 		return fmt.Errorf("event %d needs no further notice", got.Notice.Cause)
 	}
 	want := n.due[0]
-	if got != want.payload || !r.ProcessedAt.Equal(want.cause.ProcessedAt) {
-		return fmt.Errorf("the next notice must be %+v, processed at %s", want.payload, want.cause.ProcessedAt)
+	if !slices.Contains(want.payloads, got) || !r.ProcessedAt.Equal(want.cause.ProcessedAt) {
+		return fmt.Errorf("the next notice must be one of %+v, processed at %s", want.payloads, want.cause.ProcessedAt)
 	}
 	n.due = n.due[1:]
 	n.Causes[r.Key()] = want.cause.Key()
+	if got.Notice.Reached.Percent != "" {
+		n.Percent++
+	}
+	if got.Notice.Reached.Balance != "" {
+		n.Balance++
+	}
 	return nil
 }
 
@@ -114,77 +119,43 @@ func (n *Notices) count(r oncelog.Record) error {
 	notice.Reached.Total = furthest(UsageThresholds.Total, func(total int) bool { return before < total && total <= after })
 	if notice.Reached.Total != "" {
 		n.Total++
-		n.due = append(n.due, dueNotice{r, noticePayload{Row: usage.Row, Notice: notice}})
+		n.due = append(n.due, dueNotice{cause: r, payloads: []noticePayload{{Row: usage.Row, Notice: notice}}})
 	}
 	return nil
 }
 
 // book replays an event of the balance.
 func (n *Notices) book(r oncelog.Record) {
-	b, now := BookingOf(&r.Event), r.ProcessedAt.UTC().Format(time.RFC3339)
+	b := BookingOf(&r.Event)
 	if n.wallets[b.Customer] == nil {
 		n.wallets[b.Customer] = new(watchedAccount)
 	}
-	a := n.wallets[b.Customer]
-	before := a.figures(now)
-	expired, _ := a.unreported(min(now, b.at()))
-	if !a.book(b) {
-		return
+	var allowed []oncelog.Notice
+	if a := n.wallets[b.Customer]; n.hasNewRules {
+		allowed = a.bookByNewRules(b, r.ProcessedAt)
+	} else {
+		allowed = append(allowed, a.bookByOldRules(b, r.ProcessedAt))
 	}
-	_, a.reported = a.unreported(min(now, b.at()))
-	after := a.figures(now)
-
-	balanceFrom := func(earlier int) string {
-		return furthest(WalletThresholds.Balance, func(low int) bool { return after.balance <= low && low < earlier })
-	}
-	reached := oncelog.Reached{
-		Percent: furthest(WalletThresholds.Percent, func(p int) bool { return after.reaches(p) && !before.reaches(p) }),
-		Balance: balanceFrom(before.balance + expired),
-	}
-	if reached == (oncelog.Reached{}) {
-		return
-	}
-	if reached.Percent != "" {
-		n.Percent++
-	}
-	if reached.Balance != "" {
-		n.Balance++
-	}
-	// An allowance from before the run has expired on arrival.
-	if reached.Balance != balanceFrom(before.balance) && !b.At.IsZero() {
-		n.Expiries++
-	}
-	n.due = append(n.due, dueNotice{r, noticePayload{Customer: b.Customer, Notice: oncelog.Notice{
-		Meter: WalletMeter.Name, Reached: reached, Cause: r.ID,
-		Used: strconv.Itoa(after.used), Of: strconv.Itoa(after.granted), Balance: strconv.Itoa(after.balance),
-	}}})
-}
-
-// unreported returns what was left of the allowances that have newly expired by some time, and the latest expiry.
-func (a *watchedAccount) unreported(by string) (left int, latest string) {
-	latest = a.reported
-	for _, p := range a.periods {
-		if a.reported < p.expires && p.expires <= by {
-			left += max(0, p.granted-p.used)
-			latest = p.expires
+	due := dueNotice{cause: r}
+	for _, notice := range allowed {
+		if notice == (oncelog.Notice{}) {
+			due.isOptional = true
+			continue
 		}
+		notice.Meter, notice.Cause = WalletMeter.Name, r.ID
+		due.payloads = append(due.payloads, noticePayload{Customer: b.Customer, Notice: notice})
 	}
-	return left, latest
+	if len(due.payloads) > 0 {
+		n.due = append(n.due, due)
+	}
 }
 
-// figures is what thresholds see of an account.
-type figures struct{ granted, used, balance int }
-
-func (a *account) figures(at string) figures {
-	f := figures{balance: a.room(at, 0)}
-	for _, p := range a.valid(at) {
-		f.granted += p.granted
-		f.used += min(p.used, p.granted)
+// skipOptional removes the next due notices that the log may lack, up to the one with a cause.
+func (n *Notices) skipOptional(cause uint64) {
+	for len(n.due) > 0 && n.due[0].isOptional && n.due[0].cause.ID != cause {
+		n.due = n.due[1:]
 	}
-	return f
 }
-
-func (f figures) reaches(percent int) bool { return f.granted > 0 && 100*f.used >= percent*f.granted }
 
 // furthest returns the last threshold that was crossed, or "".
 func furthest(thresholds []string, isCrossed func(int) bool) (last string) {
@@ -198,6 +169,6 @@ func furthest(thresholds []string, isCrossed func(int) bool) (last string) {
 
 // String describes what was checked.
 func (n *Notices) String() string {
-	return fmt.Sprintf("notices: %d, exactly those of the replay: %d for a total, %d for a percentage, and %d for a balance, "+
-		"%d of them after an expiry during the run", len(n.Causes), n.Total, n.Percent, n.Balance, n.Expiries)
+	return fmt.Sprintf("notices: %d, as in the replay: %d for a total, %d for a percentage, and %d for a balance",
+		len(n.Causes), n.Total, n.Percent, n.Balance)
 }

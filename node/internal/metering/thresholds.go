@@ -10,8 +10,10 @@ import (
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
-// SetThresholds replaces the thresholds of a meter.
-func (s *Service) SetThresholds(ctx context.Context, name string, t oncelog.Thresholds) (status oncelog.MeterStatus, err error) {
+// SetThresholds replaces the thresholds of a meter. needsNewRules means that a balance must have the new rules afterwards.
+func (s *Service) SetThresholds(
+	ctx context.Context, name string, t oncelog.Thresholds, needsNewRules bool,
+) (status oncelog.MeterStatus, err error) {
 	m, err := s.meter(ctx, name, oncelog.Linearizable)
 	if err != nil {
 		return status, err
@@ -28,12 +30,30 @@ func (s *Service) SetThresholds(ctx context.Context, name string, t oncelog.Thre
 	if err := checkReady(m); err != nil {
 		return status, err
 	}
-	if err := s.changeThresholds(ctx, m, t); err != nil {
+	newRules, err := s.getsNewRules(ctx, m, t, needsNewRules)
+	if err != nil {
+		return status, err
+	}
+	if err := s.changeThresholds(ctx, m, t, newRules); err != nil {
 		return status, explainThresholds(err)
 	}
 	status = s.status(ctx, m)
 	status.Thresholds = t
+	status.NewRules = newRules
 	return status, nil
+}
+
+// getsNewRules reports whether a meter is to have the new rules with these thresholds.
+func (s *Service) getsNewRules(ctx context.Context, m *meter.State, t oncelog.Thresholds, isNeeded bool) (bool, error) {
+	// Services repeat their thresholds at each start, which must not prevent a downgrade.
+	if !m.IsBalance() || !isNeeded && t.Equal(m.Thresholds.Status()) {
+		return m.Thresholds.HasNewRules(), nil
+	}
+	err := s.Cluster.Knows(ctx, raftfsm.KindNoticeRules)
+	if errors.Is(err, oncelog.ErrNotReady) && !isNeeded {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // RemoveThresholds removes a meter's thresholds, if it has any.
@@ -42,12 +62,12 @@ func (s *Service) RemoveThresholds(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return s.changeThresholds(ctx, m, oncelog.Thresholds{})
+	return s.changeThresholds(ctx, m, oncelog.Thresholds{}, false)
 }
 
 // changeThresholds only proposes what will have an effect, because even a rejected entry prevents a downgrade.
-func (s *Service) changeThresholds(ctx context.Context, m *meter.State, t oncelog.Thresholds) error {
-	if t.Equal(m.Thresholds.Status()) {
+func (s *Service) changeThresholds(ctx context.Context, m *meter.State, t oncelog.Thresholds, newRules bool) error {
+	if t.Equal(m.Thresholds.Status()) && newRules == m.Thresholds.HasNewRules() {
 		return nil
 	}
 	err := raftfsm.CheckNewThresholds(m.Number, t, s.Store.MeterSet())
@@ -56,6 +76,9 @@ func (s *Service) changeThresholds(ctx context.Context, m *meter.State, t oncelo
 	}
 	if err != nil {
 		return err
+	}
+	if newRules {
+		return s.propose(ctx, m.Name, raftfsm.NewSetNewRules(m.Number, t))
 	}
 	if err := s.Cluster.Knows(ctx, raftfsm.KindThresholds); err != nil {
 		return err

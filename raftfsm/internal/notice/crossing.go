@@ -1,6 +1,9 @@
 package notice
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
 )
@@ -48,6 +51,36 @@ func (t *Thresholds) Crossed(before, after *Figures) (r oncelog.Reached) {
 		}
 	}
 	return r
+}
+
+// CrossedFromAny is Crossed for a row that has had several figures since its previous event.
+func (t *Thresholds) CrossedFromAny(before []Figures, after *Figures) (r oncelog.Reached) {
+	for i := range before {
+		// Whatever is short of one threshold is short of the further ones too, so these results never disagree.
+		crossed := t.Crossed(&before[i], after)
+		r.Percent = cmp.Or(r.Percent, crossed.Percent)
+		r.Balance = cmp.Or(r.Balance, crossed.Balance)
+	}
+	return r
+}
+
+// AreShortOfSame reports whether each threshold of a balance that some figures in a are short of is also one that some in b
+// are short of, and the other way around. Any later event then crosses the same thresholds from both.
+func (t *Thresholds) AreShortOfSame(a, b []Figures) bool {
+	agree := func(isShort func(Figures) bool) bool {
+		return slices.ContainsFunc(a, isShort) == slices.ContainsFunc(b, isShort)
+	}
+	for _, points := range t.basisPoints {
+		if !agree(func(f Figures) bool { return !f.reaches(points) }) {
+			return false
+		}
+	}
+	for _, balance := range t.balance {
+		if !agree(func(f Figures) bool { return f.Balance.Exceeds(balance.Amount) }) {
+			return false
+		}
+	}
+	return true
 }
 
 // Reader finds what thresholds need in events. It isn't safe for concurrent use.

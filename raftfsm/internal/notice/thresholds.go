@@ -1,10 +1,12 @@
 package notice
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/eval"
@@ -14,6 +16,8 @@ import (
 type Thresholds struct {
 	// Topic is the topic of the notices.
 	Topic string
+	// Since is when the balance got thresholds with the new rules. It's the zero time for the old rules.
+	Since time.Time
 
 	meter     string
 	isBalance bool
@@ -137,6 +141,9 @@ func (t *Thresholds) Status() oncelog.Thresholds {
 	}
 }
 
+// HasNewRules reports whether the new rules for balances apply. t may be nil.
+func (t *Thresholds) HasNewRules() bool { return t != nil && !t.Since.IsZero() }
+
 func textsOf(numbers []number) (texts []string) {
 	for _, n := range numbers {
 		texts = append(texts, n.text)
@@ -159,4 +166,28 @@ func Decode(data []byte) (t oncelog.Thresholds, err error) {
 		err = json.Unmarshal(data, &t)
 	}
 	return t, err
+}
+
+// The store keeps thresholds with the new rules behind a header, which JSON can't begin with:
+//
+//	0  u8   always 2
+//	1  i64  [Thresholds.Since] in nanoseconds since 1970, in big endian
+//	9       the result of [Encode]
+const (
+	newRulesTag    = 2
+	newRulesHeader = 9
+)
+
+// WithSince adds the header of the new rules to the result of [Encode].
+func WithSince(data []byte, since time.Time) []byte {
+	header := binary.BigEndian.AppendUint64([]byte{newRulesTag}, uint64(since.UnixNano()))
+	return append(header, data...)
+}
+
+// CutSince reverses [WithSince]. Without a header, since is the zero time.
+func CutSince(stored []byte) (data []byte, since time.Time) {
+	if len(stored) < newRulesHeader || stored[0] != newRulesTag {
+		return stored, since
+	}
+	return stored[newRulesHeader:], time.Unix(0, int64(binary.BigEndian.Uint64(stored[1:])))
 }

@@ -1,6 +1,7 @@
 package acceptance
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -38,6 +39,7 @@ func TestMeterThresholdsSaysWhatItHasUnderstood(t *testing.T) {
 		"wallet --notices n --total 5":          "wallet is a balance; use --balance or --percent",
 		"wallet --notices usage --balance 1":    "--notices is a topic that the meter wallet counts",
 		"wallet --off --percent 80":             "--off removes all thresholds",
+		"wallet --off --new-rules":              "leave out --new-rules",
 		"calls --notices n --balance 1":         "use --total or --percent",
 		"calls --notices n --percent 80":        "--of is required with --percent",
 		"calls --notices n --total 1 --of plan": "--of has no effect without --percent",
@@ -50,7 +52,16 @@ func TestMeterThresholdsSaysWhatItHasUnderstood(t *testing.T) {
 	require.Equal(t, before, run("thresholds wallet -o json"))
 	require.Contains(t, do(t, "", args("thresholds absent --off")...).err, `there is no meter "absent"`)
 
-	for _, line := range []string{"wallet --off", "wallet --off", "wallet"} {
+	require.Contains(t, before, `"new_rules":true`)
+	require.Equal(t, before, run("thresholds wallet --new-rules -o json"))
+
+	// The commands that a removal prints bring the thresholds back too.
+	for _, command := range regexp.MustCompile(`(?m)^  oncelog meter (.*)`).FindAllStringSubmatch(do(t, "", args("remove wallet")...).err, -1) {
+		require.Equal(t, cli.ExitGood, do(t, "", args(command[1])...).status, command[0])
+	}
+	require.Equal(t, before, run("thresholds wallet -o json"))
+
+	for _, line := range []string{"wallet --off", "wallet --off", "wallet", "wallet --new-rules"} {
 		require.Equal(t, "the meter wallet has no thresholds\n", run("thresholds "+line))
 	}
 }

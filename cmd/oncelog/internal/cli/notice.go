@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/shellwords"
 )
 
 // MeterOfNotice returns the meter that has stored an event. Anyone may use the notices' source, so that isn't enough.
@@ -13,4 +15,36 @@ func MeterOfNotice(e *oncelog.Event) (meter string, isNotice bool) {
 	}
 	n, err := oncelog.ParseNotice(e.Payload)
 	return n.Meter, err == nil && strings.HasPrefix(e.EventID, n.Meter+"/")
+}
+
+// OldRules describes the rules of [oncelog.MeterStatus.HasOldRules], and leads to a [NewRulesCommand].
+const OldRules = "the rules of version 0.9.0, which can repeat or miss a notice. " +
+	"Once all nodes are upgraded, this switches to the new rules, and prevents a downgrade:"
+
+// NewRulesCommand returns the command that gives a balance's thresholds the new rules.
+func NewRulesCommand(meter string) string { return thresholdsCommand(meter, "--new-rules") }
+
+// ThresholdsCommand returns the command that gives a meter thresholds.
+func ThresholdsCommand(meter string, t oncelog.Thresholds) string {
+	flags := []string{"--notices", t.Notices}
+	add := func(flag string, values ...string) {
+		for _, value := range values {
+			flags = append(flags, flag, value)
+		}
+	}
+	add("--percent", t.Percent...)
+	add("--total", t.Total...)
+	add("--balance", t.Balance...)
+	if t.Of != "" {
+		add("--of", t.Of)
+	}
+	return thresholdsCommand(meter, flags...)
+}
+
+func thresholdsCommand(meter string, flags ...string) string {
+	command := []string{"oncelog", "meter", "thresholds"}
+	if strings.HasPrefix(meter, "-") {
+		return shellwords.Join(slices.Concat(command, flags, []string{"--", meter}))
+	}
+	return shellwords.Join(slices.Concat(command, []string{meter}, flags))
 }

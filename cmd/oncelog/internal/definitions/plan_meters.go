@@ -168,6 +168,7 @@ func (p *Plan) listOmitted() {
 		}
 		if !has.Thresholds.IsZero() && m.values[thresholdsKey] == nil {
 			p.add(m.table, Step{Action: Leave, Detail: "its thresholds aren't in the file"})
+			p.mentionOldRules(m.table)
 		}
 	}
 }

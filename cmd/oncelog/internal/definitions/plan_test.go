@@ -143,6 +143,27 @@ func TestPlans(t *testing.T) {
 		})
 	}
 	require.Equal(t, raftfsm.MaxRules, maxRules)
+	require.EqualValues(t, raftfsm.KindNoticeRules, newRulesKind)
+}
+
+func TestAPlanMentionsOldRulesWithoutDiffering(t *testing.T) {
+	t.Parallel()
+	const balance = "[meter.m] | topic = 'a' | sum = 'n' | grants = 'g' | "
+	const watched = balance + "thresholds = {notices = 'n', balance = 5}"
+	s := stateOf(fileOf(t, watched))
+	for _, text := range []string{watched, balance} {
+		p := compare(fileOf(t, text), s)
+		require.False(t, p.Differs())
+		require.Regexp(t, "rules of version 0.9.0.* oncelog meter thresholds m --new-rules$", p.Warnings.Error())
+	}
+	changed := fileOf(t, strings.Replace(watched, "5", "6", 1))
+	require.Equal(t, "change m balance [5] to [6], with the new rules, which prevents a downgrade to 0.9.0", outline(compare(changed, s)))
+	s.nodes = []oncelog.Member{{Clock: time.Now(), Vitals: oncelog.Vitals{LatestKind: int(raftfsm.KindThresholds)}}}
+	require.Contains(t, outline(compare(changed, s)), "with the rules of 0.9.0")
+
+	s.nodes, s.meters[0].NewRules = nil, true
+	require.Empty(t, compare(fileOf(t, watched), s).Warnings)
+	require.Equal(t, "change m balance [5] to [6]", outline(compare(changed, s)))
 }
 
 // After each step, every topic follows its old rule or its final one, only a loss has lowered one of its limits, and a

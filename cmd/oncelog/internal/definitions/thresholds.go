@@ -1,9 +1,11 @@
 package definitions
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/raftfsm/meter"
 )
 
@@ -47,6 +49,7 @@ func (p *Plan) planThresholds() {
 	for _, t := range p.file.thresholds {
 		has := watched[t.name]
 		if has.Equal(t.want) {
+			p.mentionOldRules(t.table)
 			continue
 		}
 		watched[t.name] = t.want
@@ -54,6 +57,7 @@ func (p *Plan) planThresholds() {
 		if has.IsZero() {
 			step.Action = Create
 		}
+		step.Detail += p.noteOnRules(t.name)
 		p.add(t.table, step)
 
 		p.needAdmin(t.table, "")
@@ -70,3 +74,32 @@ func (p *Plan) planThresholds() {
 		}
 	}
 }
+
+// mentionOldRules warns if a balance keeps thresholds with the old rules. The file can't say which rules it wants, so they
+// are no difference.
+func (p *Plan) mentionOldRules(t table) {
+	if has := p.state.meter(t.name); has != nil && has.HasOldRules() {
+		p.warn(t, "", "its notices follow %s %s", cli.OldRules, cli.NewRulesCommand(t.name))
+	}
+}
+
+// noteOnRules says which rules the new or changed thresholds of a meter get, unless it has no choice.
+func (p *Plan) noteOnRules(name string) string {
+	m := find(p.plannedMeters(), func(m oncelog.Meter) bool { return m.Name == name })
+	has := p.state.meter(name)
+	switch {
+	case m == nil || !m.IsBalance() || has != nil && has.NewRules:
+		return ""
+	case slices.ContainsFunc(p.state.nodes, lacksNewRules):
+		return ", with the rules of 0.9.0, because not all nodes are upgraded"
+	case has != nil && has.HasOldRules():
+		return ", with the new rules, which prevents a downgrade to 0.9.0"
+	}
+	return ""
+}
+
+// lacksNewRules reports whether a node has responded, and doesn't know the new rules.
+func lacksNewRules(n oncelog.Member) bool { return !n.Clock.IsZero() && n.LatestKind < newRulesKind }
+
+// newRulesKind is raftfsm.KindNoticeRules, which clients can't import.
+const newRulesKind = 16

@@ -95,6 +95,7 @@ func showMeters(c *console.Console, output string, all []oncelog.MeterStatus) er
 		if !all[i].Thresholds.IsZero() {
 			c.Say("%s", c.Wrap(all[i].Name+" stores "+thresholdsText(all[i].Thresholds)))
 		}
+		sayOldRules(c, &all[i])
 		sayWhatABalanceLacks(c, &all[i])
 		sayMeterWarning(c, &all[i])
 		if all[i].RowsOutdated {
@@ -130,6 +131,7 @@ func sayWhatABalanceLacks(c *console.Console, m *oncelog.MeterStatus) {
 		c.Say("%s", c.Wrap(m.Name+" has the refund rule of version 0.5.0, and no statements. "+
 			"Once all nodes are upgraded, this builds a balance to replace it:"))
 		c.Say("  %s", shellwords.RebuildBalance(m, m.Name+"2"))
+		sayHowToSetThresholds(c, m.Name+"2", m.Thresholds)
 	}
 }
 

@@ -49,6 +49,7 @@ usage or grants, only a backup can bring it back.`,
 			c.Say("all its balances are gone; while its events are stored, this builds them again:")
 			c.Say("  %s", shellwords.RebuildBalance(&m, name))
 		}
+		sayHowToSetThresholds(c, name, m.Thresholds)
 		return nil
 	})
 	cmd.Flags().BoolVar(&asking.Yes, "yes", false, "don't ask for confirmation")

@@ -20,8 +20,9 @@ import (
 // thresholdOptions are the flags of meter thresholds.
 type thresholdOptions struct {
 	cli.ClientOptions
-	wanted oncelog.Thresholds
-	off    bool
+	wanted   oncelog.Thresholds
+	off      bool
+	newRules bool
 }
 
 func newThresholds(c *console.Console) *cobra.Command {
@@ -33,7 +34,10 @@ func newThresholds(c *console.Console) *cobra.Command {
 A notice is an ordinary event, so "oncelog consume" can deliver it.
 
 The flags replace all thresholds of the meter, and apply to new events. Without
-flags, the command shows the current thresholds.`,
+flags, the command shows the current thresholds.
+
+A balance's thresholds from version 0.9.0 keep its rules until you change them,
+or use --new-rules. The new rules prevent a downgrade to 0.9.0.`,
 		Example: `  oncelog meter thresholds wallet --notices billing --percent 80,95 --balance 2
   oncelog meter thresholds tokens --notices billing --percent 80 --of quota
   oncelog meter thresholds tokens --off`,
@@ -42,6 +46,7 @@ flags, the command shows the current thresholds.`,
 		if err != nil {
 			return err
 		}
+		defer sayOldRules(c, &m)
 		if o.Output == cli.OutputJSON {
 			return c.PrintJSON(wire.AppendMeterStatus(nil, &m))
 		}
@@ -59,6 +64,7 @@ flags, the command shows the current thresholds.`,
 	flags.Var((*numbersFlag)(&o.wanted.Balance), "balance", "`amounts` that a balance falls to")
 	flags.StringVar(&o.wanted.Of, "of", "", "for --percent on a plain meter: the payload's `field` with the limit")
 	flags.BoolVar(&o.off, "off", false, "remove the meter's thresholds")
+	flags.BoolVar(&o.newRules, "new-rules", false, "give a balance the new rules, even if its thresholds stay the same")
 	return cmd
 }
 
@@ -67,18 +73,48 @@ func (o *thresholdOptions) change(ctx context.Context, log *client.Client, name 
 	switch {
 	case o.off && !o.wanted.IsZero():
 		return m, cli.Usagef("--off removes all thresholds; to keep some, leave it out, and list those")
+	case o.off && o.newRules:
+		return m, cli.Usagef("--off removes all thresholds, so leave out --new-rules")
 	case o.off:
 		if err := log.RemoveThresholds(ctx, name); err != nil {
 			return m, err
 		}
-	case !o.wanted.IsZero():
-		if _, err := readyMeter(ctx, log, name, oncelog.Linearizable); err != nil {
-			return m, err
-		}
-		m, err = log.SetThresholds(ctx, name, o.wanted)
+	case !o.wanted.IsZero() || o.newRules:
+		m, err = o.set(ctx, log, name)
 		return m, withFlagNames(err)
 	}
 	return log.Meter(ctx, name, oncelog.Linearizable)
+}
+
+// set sets the wanted thresholds. With --new-rules alone, those are the current ones.
+func (o *thresholdOptions) set(ctx context.Context, log *client.Client, name string) (oncelog.MeterStatus, error) {
+	m, err := readyMeter(ctx, log, name, oncelog.Linearizable)
+	switch {
+	case err != nil:
+		return m, err
+	case !o.newRules:
+		return log.SetThresholds(ctx, name, o.wanted)
+	case !o.wanted.IsZero():
+		return log.SetThresholdsWithNewRules(ctx, name, o.wanted)
+	case m.Thresholds.IsZero():
+		return m, nil
+	}
+	return log.SetThresholdsWithNewRules(ctx, name, m.Thresholds)
+}
+
+func sayOldRules(c *console.Console, m *oncelog.MeterStatus) {
+	if m.HasOldRules() {
+		c.Say("%s", c.Wrap("the thresholds of "+m.Name+" have "+cli.OldRules))
+		c.Say("  %s", cli.NewRulesCommand(m.Name))
+	}
+}
+
+// sayHowToSetThresholds prints the command that gives a new meter the thresholds of the one that it replaces, if any.
+func sayHowToSetThresholds(c *console.Console, name string, t oncelog.Thresholds) {
+	if !t.IsZero() {
+		c.Say("a new meter has no thresholds; once it's ready, this sets the same ones:")
+		c.Say("  %s", cli.ThresholdsCommand(name, t))
+	}
 }
 
 // asFlags names the flags where a node's advice names the fields of a request.

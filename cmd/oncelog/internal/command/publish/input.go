@@ -15,7 +15,6 @@ import (
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/console"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/eventfile"
-	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/wire"
 	"github.com/oncelog/oncelog/node/shellwords"
 )
@@ -91,9 +90,13 @@ type publication struct {
 	// last is the line on which the last published event begins.
 	last int
 	// noticeTopics has each meter's topic for notices. It's nil until the input has a notice. leftOut counts the notices
-	// that weren't published.
+	// that weren't published, and awaited has the first [maxAwaited] of them.
 	noticeTopics map[string]string
 	leftOut      console.Number
+	awaited      []savedNotice
+	// missing has those that the meters haven't stored again, and unchecked why some weren't looked up.
+	missing   []savedNotice
+	unchecked error
 }
 
 // say overrides the method of the console, to clear the progress line first.
@@ -105,6 +108,7 @@ func (p *publication) say(format string, args ...any) {
 type batchPublisher interface {
 	PublishBatch(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error)
 	Meters(ctx context.Context, c oncelog.Consistency) ([]oncelog.MeterStatus, error)
+	EventByKey(ctx context.Context, key oncelog.Key) (oncelog.Record, error)
 	Close()
 }
 
@@ -117,9 +121,7 @@ func (p *publication) run(ctx, reading context.Context, events *eventfile.Batche
 	err := p.publishAll(ctx, reading, events)
 	p.progress.Clear()
 	p.rows.Flush()
-	if p.leftOut > 0 {
-		p.say("left out %s, because this cluster's meters store their own", english.Count(p.leftOut, "saved notice"))
-	}
+	p.sayLeftOut()
 	switch {
 	case p.total() > 0 || p.skipped > 0 || p.leftOut > 0:
 		p.say("%s", &p.tally)
@@ -142,6 +144,7 @@ func (p *publication) publishAll(ctx, reading context.Context, events *eventfile
 		}
 		switch {
 		case errors.Is(err, io.EOF):
+			p.findMissingNotices(ctx)
 			return nil
 		case err != nil && reading.Err() != nil:
 			return p.stopped()

@@ -30,6 +30,13 @@ type testLog struct {
 
 	meters    []oncelog.MeterStatus
 	metersErr error
+	// lookupErr is the result of looking for any key.
+	lookupErr error
+}
+
+// EventByKey implements batchPublisher.
+func (l *testLog) EventByKey(context.Context, oncelog.Key) (oncelog.Record, error) {
+	return oncelog.Record{}, l.lookupErr
 }
 
 // Meters implements batchPublisher.

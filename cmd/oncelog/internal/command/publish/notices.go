@@ -5,11 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/eventfile"
+	"github.com/oncelog/oncelog/httpapi/english"
 )
+
+// maxAwaited limits the memory for saved notices, and the requests that look for them.
+const maxAwaited = 10_000
+
+// savedNotice is a notice in the input.
+type savedNotice struct {
+	oncelog.Key
+	line int
+}
 
 // withoutNotices leaves out the saved notices of meters that have thresholds in this cluster. Such a meter stores a new
 // notice when the cause arrives. The saved one has the same key, but the old log's position and figures.
@@ -26,7 +37,7 @@ func (p *publication) withoutNotices(ctx context.Context, b eventfile.Batch) (ev
 				return b, err
 			}
 			if topic == e.Topic {
-				p.leftOut++
+				p.leaveOut(e, b.Lines[i])
 				continue
 			}
 		}
@@ -56,4 +67,52 @@ func (p *publication) noticeTopic(ctx context.Context, meter string) (string, er
 		p.noticeTopics[meters[i].Name] = meters[i].Thresholds.Notices
 	}
 	return p.noticeTopics[meter], nil
+}
+
+func (p *publication) leaveOut(e *oncelog.Event, line int) {
+	p.leftOut++
+	if len(p.awaited) == maxAwaited {
+		p.unchecked = fmt.Errorf("only the first %s are checked", english.Number(uint64(maxAwaited)))
+		return
+	}
+	// The event's strings may share their memory with its whole batch.
+	key := oncelog.Key{Topic: strings.Clone(e.Topic), EventID: strings.Clone(e.EventID)}
+	p.awaited = append(p.awaited, savedNotice{key, line})
+}
+
+// findMissingNotices looks for the notices that were left out. A cause that is stored again may cross nothing, for example
+// because its allowance has expired since. It must run after the last batch, because a cause can follow its saved notice.
+func (p *publication) findMissingNotices(ctx context.Context) {
+	for _, n := range p.awaited {
+		attempt, cancel := context.WithTimeout(ctx, p.Timeout)
+		_, err := p.log.EventByKey(attempt, n.Key)
+		cancel()
+		switch {
+		case err == nil, errors.Is(err, oncelog.ErrTrimmed):
+		case errors.Is(err, oncelog.ErrNotFound):
+			p.missing = append(p.missing, n)
+		default:
+			p.unchecked = err
+			return
+		}
+	}
+}
+
+// sayLeftOut reports the saved notices that weren't published, and names those that didn't come back.
+func (p *publication) sayLeftOut() {
+	if p.leftOut == 0 {
+		return
+	}
+	p.say("left out %s, because this cluster's meters store their own", english.Count(p.leftOut, "saved notice"))
+	if p.unchecked != nil {
+		p.say("warning: some of them may not have come back, but they couldn't all be looked up: %v", p.unchecked)
+	}
+	if len(p.missing) == 0 {
+		return
+	}
+	p.say("warning: %s didn't come back, for example because an allowance has expired since. "+
+		"Unless your receiver already got them, tell these customers yourself:", english.Count(len(p.missing), "saved notice"))
+	for _, n := range p.missing {
+		p.say("  line %d: %s", n.line, n.EventID)
+	}
 }

@@ -31,6 +31,8 @@ func TestPublishOnlyLeavesOutNoticesThatTheClusterStoresItself(t *testing.T) {
 		{testLog{meters: watched}, similar, `^stored 5, .*\n$`},
 		{testLog{meters: watched}, notice + similar, `^left out 1 saved notice, .*\nstored 5, `},
 		{testLog{meters: watched}, notice, `^left out 1 saved notice, .*\nstored 0, `},
+		{testLog{meters: watched, lookupErr: oncelog.ErrNotFound}, similar + notice, `\nwarning: 1 saved notice didn't come back.*\n  line 6: wallet/1\nstored 5, `},
+		{testLog{meters: watched, lookupErr: oncelog.ErrForbidden}, notice, `\nwarning: .* couldn't all be looked up: .*\nstored 0, `},
 		{testLog{meters: plain}, notice + similar, `^stored 6, .*\n$`},
 		{testLog{metersErr: oncelog.ErrForbidden}, notice + similar, `^warning: the token .*\nstored 6, `},
 		{testLog{metersErr: oncelog.ErrUnavailable}, notice, `^nothing from line 1 on is published`},

@@ -27,6 +27,17 @@ func (m *Meter) ReadGrant(gauge *eval.Gauge, e *eval.Event, r *eval.Reading) (Gr
 	return Grant{Period: period, Amount: r.Amount}, err
 }
 
+// GrantChecker returns a function that says why the meter couldn't read an event as a grant. That function isn't safe for
+// concurrent use.
+func (m *Meter) GrantChecker() func(*oncelog.Record) error {
+	gauge := m.GrantPlan.NewGauge()
+	var r eval.Reading
+	return func(record *oncelog.Record) error {
+		_, err := m.ReadGrant(gauge, new(eventOf(record)), &r)
+		return err
+	}
+}
+
 // Lack describes why [IsMeasured] is false for a reading, or returns "".
 func (m *Meter) Lack(r *eval.Reading) string {
 	switch {

@@ -148,3 +148,12 @@ func TestCommandsSayWhatRetentionCostsABalance(t *testing.T) {
 	require.NotContains(t, removal, "meter create")
 	require.Contains(t, said(createWallet+" --after 0"), "backup")
 }
+
+func TestMeterCreateWarnsOfTheGrantsThatABalanceLacks(t *testing.T) {
+	t.Parallel()
+	address, _ := startNode(t)
+	good(t, "", "publish", "--topic", "grant", `{"usd":5}`, "--targets", address)
+	r := do(t, "", strings.Fields("meter create wallet -t usage --sum usd --grants grant --after 1 --targets "+address)...)
+	require.Equal(t, cli.ExitGood, r.status)
+	require.Regexp(t, `(?s)leaves out 1 grant up to position 1.*may now reject new grants`, r.err)
+}

@@ -6,11 +6,13 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -165,8 +167,8 @@ func TestThePreviewConsidersTheWholeFileAndALossStopsEverything(t *testing.T) {
 		retention.a.forever = true`
 	p := planOf(t, log, text)
 	require.Equal(t, "create a accepts 10 recent events; "+
-		"LOSS * rejects 10 of 10 recent events, such as event 20: /payload/usd is required; "+
-		"create m counts 10 stored events; create a keeps all events; LOSS * max-events 3, removes about 7 events now", outline(p))
+		"LOSS * rejects 10 of 10 recent events, such as event 20 in b: /payload/usd is required; "+
+		"create m counts 10 stored events; create a keeps all events; LOSS * max-events 3, removes about 7 events now: 7 of b", outline(p))
 	require.EqualError(t, p.Apply(t.Context(), silent(), log, false), "--allow-loss is needed for 2 changes")
 	require.Equal(t, outline(p), outline(planOf(t, log, text)))
 }
@@ -213,4 +215,57 @@ func TestAPlanWarnsOfAMisspelledFieldAndOfAFractionAsPercent(t *testing.T) {
 	require.NoError(t, p.Check(false))
 	require.Regexp(t, "f:3: meter m: .*tokns", p.Warnings.Error())
 	require.Regexp(t, "f:4: .* less than 1%", p.Warnings.Error())
+}
+
+func TestAPlanShowsWhatAMisspelledRuleLeavesUnprotected(t *testing.T) {
+	t.Parallel()
+	log := startNode(t)
+	const exceptions = "retention.invoices.forever = true | retention.'log*'.max-events = 20 | "
+	require.Empty(t, planOf(t, log, exceptions).Warnings, "a new cluster has no topics yet")
+	publish(t, log, "click", "invoice", "logs")
+	p := planOf(t, log, exceptions+"retention.'*'.max-events = 3")
+	assert.Contains(t, outline(p), "removes about 14 events now: 7 of click, 7 of invoice")
+	assert.Equal(t, "f:1: retention invoices: it matches no topic; did you mean invoice?", p.Warnings.Error())
+
+	require.NoError(t, apply(t.Context(), log, fileOf(t, exceptions), true))
+	require.Empty(t, planOf(t, log, exceptions).Warnings)
+	require.Len(t, planOf(t, log, exceptions+"retention.'*'.max-events = 3").Warnings, 1)
+}
+
+func TestAPlanTriesANewBalanceOnTheStoredGrants(t *testing.T) {
+	t.Parallel()
+	log := startNode(t)
+	publish(t, log, "payment")
+	for i := range 3 {
+		_, err := log.Publish(t.Context(), oncelog.Event{
+			Topic: "grant", EventID: fmt.Sprint(i), Timestamp: time.Now(), Source: "test", Payload: []byte(`{"n":1,"expires":"never"}`),
+		})
+		require.NoError(t, err)
+	}
+	const balance = "[meter.m] | topic = 'a' | sum = 'n' | "
+	p := planOf(t, log, balance+"grants = 'payment' | after = 0")
+	assert.Regexp(t, `^LOSS m .*, rejects 10 of 10 recent grants, such as event 10: it needs the field "expires"`, outline(p))
+
+	p = planOf(t, log, balance+"grants = 'grant' | after = 12")
+	assert.Contains(t, p.Warnings.Error(), "f:5: meter m: the balance leaves out 2 grants up to position 12")
+	require.NoError(t, p.Check(false))
+
+	p = planOf(t, log, balance+"grants = 'grant' | after = 10")
+	require.Empty(t, p.Warnings)
+	require.NoError(t, p.Apply(t.Context(), silent(), log, false))
+
+	// The older balance still decides which grants are rejected.
+	p = planOf(t, log, "[meter.next] | topic = 'a' | sum = 'usd' | grants = 'grant' | after = 0")
+	assert.Contains(t, p.Warnings.Error(), "it would skip 3 of 3 recent grants")
+	require.NoError(t, p.Check(false))
+}
+
+func TestASchemaForAPrefixIsTriedOnEachTopic(t *testing.T) {
+	t.Parallel()
+	log := startNode(t)
+	_, err := log.Publish(t.Context(), oncelog.Event{Topic: "order.rare", EventID: "1", Timestamp: time.Now(), Source: "test", Payload: []byte(`{}`)})
+	require.NoError(t, err)
+	publish(t, log, slices.Repeat([]string{"order.busy"}, 101)...)
+	require.Equal(t, "LOSS order.* rejects 1 of 1,001 recent events, such as event 1 in order.rare: /payload/n is required",
+		outline(planOf(t, log, `schema."order.*".json = '{"required": ["n"]}'`)))
 }

@@ -24,7 +24,7 @@ const (
 	Change Action = "change"
 	// Wait is for an existing meter that is still counting.
 	Wait Action = "wait"
-	// Leave is for an object, a keep or thresholds that the file doesn't list.
+	// Leave is for an object, a keep, thresholds or a consumer's setting that the file doesn't list.
 	Leave Action = "leave"
 )
 
@@ -64,6 +64,9 @@ func NewPlan(ctx context.Context, log *client.Client, f *File) (*Plan, error) {
 	if err := p.trySchemas(ctx, log); err != nil {
 		return nil, err
 	}
+	if err := p.tryBalances(ctx, log); err != nil {
+		return nil, err
+	}
 	p.tryMeters(ctx, log)
 	p.tryRules(ctx, log)
 	return p, nil
@@ -86,11 +89,13 @@ func compare(f *File, s *state) *Plan {
 	for _, r := range mostSpecificFirst(f.rules) {
 		p.planRule(r)
 	}
+	p.doubtRuleNames()
 	takeStock(p, kindSchema, oncelog.MaxSchemas, f.schemas, s.schemas, func(s oncelog.Schema) string { return s.Topic })
 	takeStock(p, kindMeter, oncelog.MaxMeters, f.meters, s.meters, func(m oncelog.MeterStatus) string { return m.Name })
 	takeStock(p, kindConsumer, oncelog.MaxConsumers, f.consumers, s.consumers, func(c oncelog.Consumer) string { return c.Name })
 	takeStock(p, kindRule, maxRules, f.rules, s.rules, ruleName)
 	p.listOmitted()
+	p.listOmittedSettings()
 	p.Problems.sort()
 	return p
 }
@@ -159,9 +164,9 @@ func (p *Plan) needUpgrade(t table, key string) {
 	}
 }
 
-func (p *Plan) needPosition(t table, after uint64) {
+func (p *Plan) needPosition(t table, after uint64, remedy string) {
 	if last := p.state.stats.Unique; after > last {
-		p.refuse(t, "after", "after is beyond this log's last position, %d; write after = 0 for all events", last)
+		p.refuse(t, "after", "after is beyond this log's last position, %d; %s", last, remedy)
 	}
 }
 

@@ -70,11 +70,28 @@ func (p *Plan) planNewConsumer(c listed[oncelog.ConsumerSettings]) {
 	case c.want.After == oncelog.Newest:
 		step.Detail = "only gets new events"
 	case c.want.After > 0:
-		p.needPosition(c.table, c.want.After)
+		p.needPosition(c.table, c.want.After, "write after = 0 for all events")
 	case p.state.stats.Retained > 0:
 		step.Detail = "starts with the oldest event"
 	}
 	p.add(c.table, step)
+}
+
+// listOmittedSettings lists what someone has changed from its default in the file's consumers, unless the file has it.
+func (p *Plan) listOmittedSettings() {
+	for _, c := range p.file.consumers {
+		has := find(p.state.consumers, func(has oncelog.Consumer) bool { return has.Name == c.name })
+		if has == nil {
+			continue
+		}
+		defaults := oncelog.ConsumerSettings{Lease: oncelog.DefaultLease, MaxAttempts: oncelog.NoLimit}
+		set := oncelog.ConsumerSettings{Lease: cmp.Or(has.Lease, defaults.Lease), MaxAttempts: cmp.Or(has.MaxAttempts, defaults.MaxAttempts)}
+		for _, d := range differences(consumerKeys, defaults, set) {
+			if c.values[d.key] == nil {
+				p.add(c.table, Step{Action: Leave, Detail: d.key + " " + d.to + " isn't in the file"})
+			}
+		}
+	}
 }
 
 // completed returns the settings that a consumer should have, in one spelling. The selection counts as a whole, and the

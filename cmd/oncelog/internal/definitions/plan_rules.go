@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -49,8 +50,9 @@ func (p *Plan) planRule(r listed[oncelog.RetentionRule]) {
 	if strings.Contains(strings.TrimSuffix(r.name, "*"), "*") {
 		p.warn(r.table, "", "a * only stands for other text at the end, so this rule is for a single topic")
 	}
+	p.doubtMinutes(r.table, "max-age", step.Loss)
+	p.doubtMinutes(r.table, "keep-keys", false)
 	if step.Loss {
-		p.doubtMinutes(r.table, "max-age")
 		p.warnOfMeters(r)
 	}
 }
@@ -60,9 +62,33 @@ func keepsLess(from, to oncelog.RetentionRule) bool {
 		isTighter(from.MaxBytes, to.MaxBytes) || isTighter(from.KeepKeys, to.KeepKeys)
 }
 
-func (p *Plan) doubtMinutes(t table, key string) {
-	if text, _ := t.values[key].(string); strings.TrimLeft(text, "0123456789") == "m" {
+var (
+	onlyMinutes = regexp.MustCompile(`^[0-9.]+m$`)
+	// minutesAsMonths matches an m where a date has its months, as in 1y6m or 6m15d.
+	minutesAsMonths = regexp.MustCompile(`y[0-9.]+m($|[^s])|m[0-9.]+[wd]`)
+)
+
+// doubtMinutes warns of an m that probably stands for months. On its own, an m is only doubtful if expectsLong is set.
+func (p *Plan) doubtMinutes(t table, key string, expectsLong bool) {
+	if text, _ := t.values[key].(string); minutesAsMonths.MatchString(text) || expectsLong && onlyMinutes.MatchString(text) {
 		p.warn(t, key, "in %s, m means minutes; for months, write a number of days, such as 90d", text)
+	}
+}
+
+// doubtRuleNames warns of the file's rules that match no topic, because a misspelled name leaves its topic to a more general
+// rule. It's silent for a cluster without topics, and for an existing rule unless another rule gets tighter.
+func (p *Plan) doubtRuleNames() {
+	topics := cli.NamesOf(p.state.stats.Topics, func(t oncelog.TopicStats) string { return t.Topic })
+	for _, r := range p.file.rules {
+		matters := func(s Step) bool { return s.Kind == kindRule && s.sets != nil && (s.Loss || s.Name == r.name) }
+		if len(topics) == 0 || p.count(matters) == 0 || slices.ContainsFunc(topics, oncelog.TopicPatterns{r.name}.Match) {
+			continue
+		}
+		advice := "check its name, unless the topic comes later"
+		if similar := cli.Similar(r.name, topics); len(similar) > 0 {
+			advice = "did you mean " + strings.Join(similar, " or ") + "?"
+		}
+		p.warn(r.table, "", "it matches no topic; %s", advice)
 	}
 }
 
@@ -96,8 +122,8 @@ func (p *Plan) finalRules() func(topic string) oncelog.RetentionRule {
 	return retention.Finder(slices.Collect(maps.Values(byTopic)))
 }
 
-// tryRules adds how many events each tighter rule removes now. No decision depends on the number, and a rule may be
-// urgent, so counting has a time limit and may fail.
+// tryRules adds how many events of each topic a tighter rule removes now.
+// No decision depends on the number, and a rule may be urgent, so counting has a time limit and may fail.
 func (p *Plan) tryRules(ctx context.Context, log *client.Client) {
 	ctx, cancel := context.WithTimeout(ctx, cli.MaxCounting)
 	defer cancel()
@@ -117,9 +143,25 @@ func (p *Plan) tryRules(ctx context.Context, log *client.Client) {
 		case err != nil:
 			step.Detail += fmt.Sprintf(", may remove events now (counting them has failed: %v)", err)
 		case events > 0:
-			step.Detail += ", removes about " + english.Count(events, "event") + " now"
+			step.Detail += ", removes about " + english.Count(events, "event") + " now" + listTopics(rule, topics)
 		default:
 			step.Detail += ", removes no events now"
 		}
 	}
+}
+
+// listTopics names the topics that lose events, unless the rule's own name says it all.
+func listTopics(rule oncelog.RetentionRule, topics []preview.Excess) string {
+	const most = 50
+	if len(topics) == 1 && topics[0].Topic == rule.Topic {
+		return ""
+	}
+	var parts []string
+	for _, t := range topics[:min(len(topics), most)] {
+		parts = append(parts, english.Number(t.Events)+" of "+t.Topic)
+	}
+	if len(topics) > most {
+		parts = append(parts, "and some of "+english.Count(len(topics)-most, "other topic"))
+	}
+	return ": " + strings.Join(parts, ", ")
 }

@@ -73,7 +73,11 @@ func (p *Plan) trySchemas(ctx context.Context, log *client.Client) error {
 		}
 		var rejected []string
 		checked, err := preview.Schema(ctx, log, s.Topic, compiled, all, func(r *oncelog.Record, problem string) {
-			rejected = append(rejected, fmt.Sprintf("event %d: %s", r.ID, problem))
+			event := fmt.Sprint("event ", r.ID)
+			if r.Topic != s.Topic {
+				event += " in " + r.Topic
+			}
+			rejected = append(rejected, event+": "+problem)
 		})
 		switch recent := english.Count(checked, "recent event"); {
 		case err != nil:

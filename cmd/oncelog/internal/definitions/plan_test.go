@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
@@ -76,6 +77,9 @@ func TestPlans(t *testing.T) {
 	asDefiner := func(s *state) { s.rights = []access.Right{access.Define} }
 	paused := func(s *state) { s.rules[0].Resting = true }
 	trimmed := func(s *state) { s.removed = map[string]uint64{"m": 7} }
+	lostUsage := func(s *state) {
+		s.stats.Topics = []oncelog.TopicStats{{Topic: "a", Count: 2, Retained: 1}, {Topic: "g"}}
+	}
 	for name, c := range map[string]struct {
 		has, file, want string
 		prepare         func(*state)
@@ -95,12 +99,14 @@ func TestPlans(t *testing.T) {
 		"counting meter":  {kept, kept, "wait m", func(s *state) { s.meters[0].Ready = false }},
 		"too many meters": {"", kept, "f:1: .* can have 16", func(s *state) { s.meters = make([]oncelog.MeterStatus, 16) }},
 
-		"shared grants":   {"", "[meter.m]" + balance + "after = 0 | [meter.n]" + balance, "create n; create m", nil},
-		"taken grants":    {"", "[meter.m]" + balance + "[meter.n]" + balance, "f:8: .* add after = 0", nil},
-		"stored grants":   {"", "[meter.m]" + balance, "f:4: .* add after = 0", func(s *state) { s.stats.Topics = []oncelog.TopicStats{{Topic: "g"}} }},
-		"removed grants":  {"", "[meter.m]" + balance + "after = 0", "f:5: .* has removed", trimmed},
-		"later positions": {"[meter.m]" + balance + consumer, "[meter.m]" + balance + "after = 9 | " + consumer + "after = 9", "$", nil},
-		"beyond the log":  {"", consumer + "after = 9", "f:2: .* last position", nil},
+		"shared grants":     {"", "[meter.m]" + balance + "after = 0 | [meter.n]" + balance, "create n; create m", nil},
+		"taken grants":      {"", "[meter.m]" + balance + "[meter.n]" + balance, "f:8: .* add after = 0", nil},
+		"stored grants":     {"", "[meter.m]" + balance, "f:4: .* add after = 0", func(s *state) { s.stats.Topics = []oncelog.TopicStats{{Topic: "g"}} }},
+		"removed grants":    {"", "[meter.m]" + balance + "after = 0", "f:5: .* has removed", trimmed},
+		"no rebuild":        {"", "[meter.m]" + balance, "f:4: .* choose a new topic; the balance can't count all events", lostUsage},
+		"no rebuild from 0": {"", "[meter.m]" + balance + "after = 9", "f:5: .* but not 0", lostUsage},
+		"later positions":   {"[meter.m]" + balance + consumer, "[meter.m]" + balance + "after = 9 | " + consumer + "after = 9", "$", nil},
+		"beyond the log":    {"", consumer + "after = 9", "f:2: .* last position", nil},
 
 		"omitted thresholds":    {watched("a"), "meter.a.topic = 'a'", "leave a its thresholds aren't in the file$", nil},
 		"thresholds as definer": {"", watched("a"), "f:1: .* admin", asDefiner},
@@ -109,7 +115,9 @@ func TestPlans(t *testing.T) {
 		"notices as grants":     {watched("a"), "[meter.m]" + balance, "f:4: .* its notices", nil},
 		"grants as notices":     {"", watched("a") + "[meter.m]" + balance, "f:1: .* a balance's grants", nil},
 
-		"omitted settings":     {consumer + "lease = '5s' | lanes = 2 | attempts = 3 | topic = '*'", consumer, "$", nil},
+		"omitted settings":     {consumer + "lease = '5s' | lanes = 2 | attempts = 3 | topic = '*'", consumer, "leave c lease 5s isn't in the file; leave c attempts 3 isn't in the file$", nil},
+		"omitted defaults":     {consumer + "lease = '30s' | attempts = 0", consumer, "$", nil},
+		"listed settings":      {consumer + "lease = '5s' | attempts = 3", consumer + "lease = '5s' | attempts = 3", "$", nil},
 		"omitted conditions":   {consumer + "where = 'a=1'", consumer, "LOSS c where", nil},
 		"omitted source":       {consumer + "source = 'a'", consumer, `f:1: .* write source = "a"`, nil},
 		"fixed lanes":          {consumer + "lanes = 2", consumer + "lanes = 3", "f:2: .* second consumer", nil},
@@ -144,6 +152,25 @@ func TestPlans(t *testing.T) {
 	}
 	require.Equal(t, raftfsm.MaxRules, maxRules)
 	require.EqualValues(t, raftfsm.KindNoticeRules, newRulesKind)
+}
+
+func TestAPlanDoubtsMinutesWhereMonthsAreLikely(t *testing.T) {
+	t.Parallel()
+	for text, isDoubtful := range map[string]bool{
+		"retention.a.max-age = '6m'":       true,
+		"retention.a.max-age = '1y6m'":     true,
+		"retention.a.max-age = '6m15d'":    true,
+		"retention.old.max-age = '1y6m'":   true,
+		"retention.a.max-age = '1h30m'":    false,
+		"retention.a.max-age = '1y2000ms'": false,
+
+		"retention.a = {max-age = '1y', keep-keys = '1y6m'}":      true,
+		"meter.m = {topic = 'a', window = 'hour', keep = '1y6m'}": true,
+		"meter.m = {topic = 'a', window = 'hour', keep = '90m'}":  false,
+	} {
+		p := compare(fileOf(t, text), stateOf(fileOf(t, "retention.old.max-age = '1y'")))
+		assert.Equal(t, isDoubtful, strings.Contains(p.Warnings.Error(), "m means minutes"), text)
+	}
 }
 
 func TestAPlanMentionsOldRulesWithoutDiffering(t *testing.T) {

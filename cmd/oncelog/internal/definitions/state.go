@@ -106,6 +106,11 @@ func (s *state) meter(name string) *oncelog.MeterStatus {
 	return find(s.meters, func(m oncelog.MeterStatus) bool { return m.Name == name })
 }
 
+// hasRemovedFrom reports whether retention has removed any event of some topics.
+func (s *state) hasRemovedFrom(topics oncelog.TopicPatterns) bool {
+	return slices.ContainsFunc(s.stats.Topics, func(t oncelog.TopicStats) bool { return topics.Match(t.Topic) && t.Retained < t.Count })
+}
+
 // isPaused reports whether a restore has paused a rule or a meter's keep.
 func (s *state) isPaused() bool {
 	return slices.ContainsFunc(s.rules, func(r oncelog.RetentionRule) bool { return r.Resting }) ||

@@ -121,7 +121,7 @@ func newSchemaSet(c *console.Console) *cobra.Command {
 		Long: `Set the schema of a topic, or of all topics with a prefix, such as 'order.*'.
 FILE contains a JSON Schema. With -, the command reads standard input.
 
-The command first checks the newest 1,000 events. If some don't match, it shows
+The command first checks each topic's newest events. If some don't match, it shows
 them, and asks. Without a terminal, it then needs --yes. Stored events stay as
 they are. The command warns about parts of the schema that check nothing, such
 as a misspelled keyword.`,

@@ -325,6 +325,22 @@ func mayHaveEventsAfter(ctx context.Context, log *client.Client, position uint64
 	return err != nil || stats.Unique > position
 }
 
+// warnOfGrants warns of the stored grants that a balance with a position doesn't count. The balance exists, so an error
+// only costs the warning.
+func warnOfGrants(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.Meter) {
+	stats, err := log.Stats(ctx, oncelog.Linearizable)
+	if err != nil {
+		return
+	}
+	grants, _ := preview.Grants(ctx, log, m, stats.Topics)
+	if grants.LeftOut != "" {
+		c.Say("%s", c.Wrap("warning: "+grants.LeftOut))
+	}
+	if grants.Faulty != "" {
+		c.Say("%s", c.Wrap("warning: nodes may now reject new grants, because the balance can't count "+grants.Faulty))
+	}
+}
+
 func createMeter(ctx context.Context, c *console.Console, log *client.Client, m *oncelog.Meter, output string) error {
 	status, err := log.CreateMeter(ctx, *m)
 	if err != nil {
@@ -336,6 +352,9 @@ func createMeter(ctx context.Context, c *console.Console, log *client.Client, m 
 		c.Say("%s", c.Wrap("warning: if this replaces a balance, forgotten groups whose events remain come back, "+
 			"erased events don't count, and credit from wrong refunds of version 0.5.0 goes away; "+
 			"compare both balances before you switch"))
+	}
+	if m.After != nil {
+		warnOfGrants(ctx, c, log, m)
 	}
 	if !status.Ready {
 		told := time.Now()

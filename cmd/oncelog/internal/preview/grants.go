@@ -1,0 +1,85 @@
+package preview
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
+	"github.com/oncelog/oncelog/raftfsm/meter"
+)
+
+// GrantFindings describes the stored grants that a new balance wouldn't count. Each text is "" if there are none.
+type GrantFindings struct {
+	// LeftOut is a warning about the grants up to the balance's position.
+	LeftOut string
+	// Faulty describes the recent events that aren't valid grants, as in "2 of 10 recent grants, such as ...".
+	Faulty string
+}
+
+// Grants compares a valid balance that has a position with the events of its topic of grants.
+func Grants(ctx context.Context, log *client.Client, m *oncelog.Meter, topics []oncelog.TopicStats) (f GrantFindings, err error) {
+	i := slices.IndexFunc(topics, func(t oncelog.TopicStats) bool { return t.Topic == m.Grants })
+	if i < 0 {
+		return f, nil
+	}
+	f.LeftOut = describeLeftOut(ctx, log, topics[i], *m.After)
+	f.Faulty, err = describeFaulty(ctx, log, m)
+	return f, err
+}
+
+func describeLeftOut(ctx context.Context, log *client.Client, topic oncelog.TopicStats, after uint64) string {
+	// No balance can be built if retention has removed a grant after its position.
+	leftOut := topic.Count - topic.Retained
+	var err error
+	if topic.Retained > 0 && topic.FirstID <= after {
+		ctx, cancel := context.WithTimeout(ctx, cli.MaxCounting)
+		defer cancel()
+		var totals oncelog.Totals
+		q := oncelog.Query{Topics: []string{topic.Topic}, Before: after + 1}
+		totals, err = log.Aggregate(ctx, oncelog.Aggregation{Query: q}, oncelog.Linearizable)
+		leftOut += totals.Count
+	}
+	grants := english.Count(leftOut, "grant")
+	switch {
+	case err != nil: // the warning matters more than its number
+		grants = "the grants"
+	case leftOut == 0:
+		return ""
+	}
+	return fmt.Sprintf("the balance leaves out %s up to position %d; customers lack those amounts unless you grant them again", grants, after)
+}
+
+func describeFaulty(ctx context.Context, log *client.Client, m *oncelog.Meter) (string, error) {
+	definition, err := meter.Define(m)
+	if err != nil {
+		return "", err
+	}
+	balance, err := meter.Decode(0, definition)
+	if err != nil {
+		return "", err
+	}
+	check := balance.GrantChecker()
+	var checked, faulty uint64
+	var example string
+	q := oncelog.Query{Topics: []string{m.Grants}, Order: oncelog.ByIDDescending, Limit: triedEvents}
+	err = cli.EachEvent(log.Events(ctx, q, oncelog.Linearizable), func(r *oncelog.Record) error {
+		checked++
+		fault := check(r)
+		if fault == nil {
+			return nil
+		}
+		if faulty == 0 {
+			example = fmt.Sprintf("event %d: %v", r.ID, fault)
+		}
+		faulty++
+		return nil
+	})
+	if faulty == 0 {
+		return "", err
+	}
+	return fmt.Sprintf("%s of %s, such as %s", english.Number(faulty), english.Count(checked, "recent grant"), example), err
+}

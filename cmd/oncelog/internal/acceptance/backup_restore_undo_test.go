@@ -145,6 +145,9 @@ func TestAfterAnUndoANoticeKeepsItsWebhookID(t *testing.T) {
 	require.Contains(t, second, `"cause":1`)
 	require.Equal(t, captured(t, `"event_id":"(.*?)"`, first), captured(t, `"event_id":"(.*?)"`, second))
 	require.Equal(t, firstID, secondID)
+
+	lost := `{"topic":"billing","event_id":"calls/lost","source":"oncelog","timestamp":"2026-12-01T00:00:00Z","payload":{"notice":{"meter":"calls"}}}`
+	require.Regexp(t, "didn't come back.*\n  line 1: calls/lost\n", do(t, lost, "publish", "-", "--targets", undone.url).err)
 }
 
 // deliverNotice sends a node's first notice to a webhook, and returns what the receiver got.

@@ -87,9 +87,10 @@ func (p *publication) findMissingNotices(ctx context.Context) {
 		attempt, cancel := context.WithTimeout(ctx, p.Timeout)
 		_, err := p.log.EventByKey(attempt, n.Key)
 		cancel()
+		trimmed, isTrimmed := errors.AsType[*oncelog.TrimmedError](err)
 		switch {
-		case err == nil, errors.Is(err, oncelog.ErrTrimmed):
-		case errors.Is(err, oncelog.ErrNotFound):
+		case err == nil, isTrimmed && trimmed.KeyHorizon.IsZero(): // it came back, even if retention has removed it since
+		case errors.Is(err, oncelog.ErrNotFound), isTrimmed:
 			p.missing = append(p.missing, n)
 		default:
 			p.unchecked = err

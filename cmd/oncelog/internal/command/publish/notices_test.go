@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -33,6 +34,8 @@ func TestPublishOnlyLeavesOutNoticesThatTheClusterStoresItself(t *testing.T) {
 		{testLog{meters: watched}, notice, `^left out 1 saved notice, .*\nstored 0, `},
 		{testLog{meters: watched, lookupErr: oncelog.ErrNotFound}, similar + notice, `\nwarning: 1 saved notice didn't come back.*\n  line 6: wallet/1\nstored 5, `},
 		{testLog{meters: watched, lookupErr: oncelog.ErrForbidden}, notice, `\nwarning: .* couldn't all be looked up: .*\nstored 0, `},
+		{testLog{meters: watched, lookupErr: &oncelog.TrimmedError{}}, notice, `^left out .*\nstored 0, `},
+		{testLog{meters: watched, lookupErr: &oncelog.TrimmedError{KeyHorizon: time.Unix(1, 0)}}, notice, `didn't come back`},
 		{testLog{meters: plain}, notice + similar, `^stored 6, .*\n$`},
 		{testLog{metersErr: oncelog.ErrForbidden}, notice + similar, `^warning: the token .*\nstored 6, `},
 		{testLog{metersErr: oncelog.ErrUnavailable}, notice, `^nothing from line 1 on is published`},

@@ -148,7 +148,7 @@ func (s *shop) complain(c *customer, l *line, what string) {
 const (
 	// maxLag is the most seconds that a leader is behind.
 	maxLag = 2
-	// veryLate is the age in seconds from which usage may leave a crossing to the next event, as the manual says.
+	// veryLate is an age in seconds. Older usage may leave a crossing to the next event, as the manual says.
 	veryLate = 10 * 60
 )
 

@@ -22,7 +22,7 @@ type Clocks struct {
 // Interval returns the time at which the new rules judge an event, and the time of the figures that its row was last
 // judged by. judged is the row's previous now, or the zero time. since is [Thresholds.Since].
 //
-// The row hasn't changed in between, so its figures at any time in this interval are those that a customer could read.
+// The row hasn't changed in between, so its figures at any time in this interval are what a customer could read.
 // last is only after now if a clock was wrong.
 func (c Clocks) Interval(judged, since time.Time) (last, now time.Time) {
 	now = c.now()

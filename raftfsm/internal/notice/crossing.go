@@ -64,8 +64,8 @@ func (t *Thresholds) CrossedFromAny(before []Figures, after *Figures) (r oncelog
 	return r
 }
 
-// AreShortOfSame reports whether each threshold of a balance that some figures in a are short of is also one that some in b
-// are short of, and the other way around. Any later event then crosses the same thresholds from both.
+// AreShortOfSame reports whether two lists of a balance's figures are short of the same thresholds. A list is short of a
+// threshold if any of its elements is. A later event then crosses the same thresholds from both.
 func (t *Thresholds) AreShortOfSame(a, b []Figures) bool {
 	agree := func(isShort func(Figures) bool) bool {
 		return slices.ContainsFunc(a, isShort) == slices.ContainsFunc(b, isShort)

@@ -75,15 +75,15 @@ func (p *Plan) planThresholds() {
 	}
 }
 
-// mentionOldRules warns if a balance keeps thresholds with the old rules. The file can't say which rules it wants, so they
-// are no difference.
+// mentionOldRules warns if a balance keeps thresholds with the old rules. That isn't a difference, because a file
+// can't choose the rules.
 func (p *Plan) mentionOldRules(t table) {
 	if has := p.state.meter(t.name); has != nil && has.HasOldRules() {
 		p.warn(t, "", "its notices follow %s %s", cli.OldRules, cli.NewRulesCommand(t.name))
 	}
 }
 
-// noteOnRules says which rules the new or changed thresholds of a meter get, unless it has no choice.
+// noteOnRules describes the rules that a balance's new or changed thresholds get, if that could be a surprise.
 func (p *Plan) noteOnRules(name string) string {
 	m := find(p.plannedMeters(), func(m oncelog.Meter) bool { return m.Name == name })
 	has := p.state.meter(name)

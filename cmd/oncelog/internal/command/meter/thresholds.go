@@ -109,7 +109,7 @@ func sayOldRules(c *console.Console, m *oncelog.MeterStatus) {
 	}
 }
 
-// sayHowToSetThresholds prints the command that gives a new meter the thresholds of the one that it replaces, if any.
+// sayHowToSetThresholds prints the command that gives a new meter its predecessor's thresholds, if there are any.
 func sayHowToSetThresholds(c *console.Console, name string, t oncelog.Thresholds) {
 	if !t.IsZero() {
 		c.Say("a new meter has no thresholds; once it's ready, this sets the same ones:")

@@ -99,7 +99,7 @@ func (p *publication) findMissingNotices(ctx context.Context) {
 	}
 }
 
-// sayLeftOut reports the saved notices that weren't published, and names those that didn't come back.
+// sayLeftOut counts the saved notices that weren't published, and names the missing ones.
 func (p *publication) sayLeftOut() {
 	if p.leftOut == 0 {
 		return

@@ -90,8 +90,8 @@ type Config struct {
 	// MaxBufferedBytes limits the memory of all request bodies. When it is used up, requests of
 	// more than 8 KiB get a 429, and streams wait. It should be at least twice
 	// oncelog.MaxBodyBytes, or the server always rejects the largest batches. Webhooks can use
-	// another quarter of this size, and so can pages that clients read slowly. The default is 128
-	// MiB.
+	// another quarter of this size, and so can pages that clients read slowly. Requests with up to
+	// 128 KiB of events have a 64th in reserve. The default is 128 MiB.
 	MaxBufferedBytes int64
 	// TempDir is where the results of lines wait for their clients, in unnamed files of up to 1 GiB in total. The
 	// default is the system's directory for temporary files.

@@ -117,6 +117,39 @@ func TestBodyMemoryIsReleasedBeforeTheWait(t *testing.T) {
 	require.Equal(t, "200 OK", <-done)
 }
 
+// Requests that wait for the log keep their memory. Large ones get as much as they can, and small ones get more.
+func TestSmallBodiesHaveAReserve(t *testing.T) {
+	t.Parallel()
+	const budget, free = 6_400_000, 16 << 10
+	waits, goOn := make(chan struct{}), make(chan struct{})
+	log := &fakeLog{publishErr: func(context.Context, []oncelog.Event) error {
+		waits <- struct{}{}
+		<-goOn
+		return nil
+	}}
+	url := serve(t, log, func(c *httpapi.Config) { c.MaxBufferedBytes = budget })
+	defer close(goOn)
+	used := 0
+	fill := func(body string) {
+		for {
+			done := make(chan string, 1)
+			go func() { done <- statusOf(t.Context(), url+"/publish", body) }()
+			select {
+			case <-waits:
+				used += len(body) - free
+			case status := <-done:
+				require.Equal(t, "429 Too Many Requests", status)
+				return
+			}
+		}
+	}
+	fill(withPayload(1_000_000))
+	fill(withPayload(140_000))
+	require.Less(t, used, budget)
+	fill(withPayload(25_000))
+	require.Greater(t, used, budget)
+}
+
 // statusOf publishes a text and returns the status or the error. Goroutines can call it.
 func statusOf(ctx context.Context, url, body string) string {
 	r, err := http.NewRequestWithContext(ctx, "POST", url, strings.NewReader(body))

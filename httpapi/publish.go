@@ -160,6 +160,9 @@ const smallBodyBytes = 128 << 10
 func (s *Server) readAdmitted(
 	w http.ResponseWriter, r *http.Request, in *requestBuffer, memory *reservation, timeout time.Duration,
 ) error {
+	if r.ContentLength > 0 && r.ContentLength <= smallBodyBytes {
+		memory.spare = s.smallBodies
+	}
 	var rejection error
 	if n := r.ContentLength; n < 0 || n > freeBytes && n <= oncelog.MaxBodyBytes {
 		rejection = s.cfg.Log.Admit(max(n, 0), timeout)

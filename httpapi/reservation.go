@@ -13,6 +13,8 @@ import (
 type reservation struct {
 	budget *semaphore.Weighted
 	bytes  int64
+	// spare, if set, replaces the budget once that has no room.
+	spare *semaphore.Weighted
 }
 
 // freeBytes is the memory that each request, and each block of a stream, may use without a
@@ -27,11 +29,21 @@ func (r *reservation) grow(n int) error {
 	if more <= 0 {
 		return nil
 	}
-	if !r.budget.TryAcquire(more) {
+	if !r.budget.TryAcquire(more) && !r.moveToSpare(more) {
 		return fmt.Errorf("other requests use all memory for request bodies: %w", oncelog.ErrQueueFull)
 	}
 	r.bytes += more
 	return nil
+}
+
+// moveToSpare takes the reserved bytes, and some more, from the spare budget instead. It reports whether they fit.
+func (r *reservation) moveToSpare(more int64) bool {
+	if r.spare == nil || !r.spare.TryAcquire(r.bytes+more) {
+		return false
+	}
+	r.budget.Release(r.bytes)
+	r.budget, r.spare = r.spare, nil
+	return true
 }
 
 // shrink makes the reservation cover at most n bytes.

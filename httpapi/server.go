@@ -30,6 +30,8 @@ type Server struct {
 	scanner Scanner
 	// memory limits all request bodies, and windows the part of it that zstd decoders use.
 	memory, windows *semaphore.Weighted
+	// smallBodies is a reserve for small requests with events, in case large uploads have used up memory.
+	smallBodies *semaphore.Weighted
 	// pages limits the memory for pages that wait for their clients to read them.
 	pages *semaphore.Weighted
 	// spool limits the files and the memory for the results of lines that wait for their clients.
@@ -100,8 +102,9 @@ func newServer(cfg Config, b abilities, scanner Scanner) (*Server, error) {
 	s := &Server{
 		cfg: cfg, backend: b, scanner: scanner,
 		memory: semaphore.NewWeighted(cfg.MaxBufferedBytes), windows: semaphore.NewWeighted(cfg.MaxBufferedBytes / 2),
-		webhooks: semaphore.NewWeighted(cfg.MaxBufferedBytes / 4),
-		pages:    semaphore.NewWeighted(cfg.MaxBufferedBytes / 4), inboxes: make(map[string]*Inbox),
+		smallBodies: semaphore.NewWeighted(cfg.MaxBufferedBytes / 64),
+		webhooks:    semaphore.NewWeighted(cfg.MaxBufferedBytes / 4),
+		pages:       semaphore.NewWeighted(cfg.MaxBufferedBytes / 4), inboxes: make(map[string]*Inbox),
 		conns: newConnections(cfg.MaxConnections), requests: newRequestCounter(), local: pipes.Listen(),
 		spool: spool.NewSpace(spool.Limits{
 			Dir: cfg.TempDir, Room: cfg.TempRoom, Files: int64(max(cfg.MaxConnections/8, 1)), FileBytes: maxSpoolBytes,

@@ -105,8 +105,9 @@ func WithConcurrency(n int) Option { return func(s *settings) { s.concurrency = 
 
 // WithTimeout limits each call, with all its retries. For [Client.Events], it limits the wait for
 // the next event. [Client.Follow], [Client.Watch] and workers wait for new events as long as their
-// context lasts. For [Client.Aggregate], [Client.Backup], queries with Where or Search, and queries
-// with Since or Until that sort by id, it limits the wait for a sign of life from the node.
+// context lasts. For [Client.Aggregate], [Client.Backup], [Client.MeterTotals] without Where,
+// queries with Where or Search, and queries with Since or Until that sort by id, it limits the wait for a sign
+// of life from the node.
 //
 // The deadline of a context can end a call earlier. Without this option, only that deadline
 // applies, or a minute if the context has none.

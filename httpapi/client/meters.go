@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -141,8 +142,9 @@ func (c *Client) Meter(ctx context.Context, name string, consistency oncelog.Con
 	return ask(ctx, c, r, wire.DecodeMeterStatus)
 }
 
-// MeterTotals returns rows of a meter, in the form of [Client.Aggregate] but without a permalink. It may also take any
-// time as long as the node stays responsive. The rows only have the values of [oncelog.Meter.Also] if q.Also is set.
+// MeterTotals returns rows of a meter, in the form of [Client.Aggregate] but without a permalink. Without q.Where, it may
+// also take any time as long as the node stays responsive.
+// The rows only have the values of [oncelog.Meter.Also] if q.Also is set.
 // Skipped, Removed and Erased are those of the whole meter. The error is an [oncelog.ErrNotFound], an
 // [oncelog.ErrInvalidQuery], an [oncelog.ErrNotReady], an [oncelog.ErrExpired], an [oncelog.ErrTooManyGroups] or
 // that of any read.
@@ -153,7 +155,13 @@ func (c *Client) MeterTotals(
 	if err != nil {
 		return oncelog.Totals{}, err
 	}
-	return scan(ctx, c, r.path, consistency, wire.ReadMeterTotals)
+	if len(q.Where) == 0 {
+		return scan(ctx, c, r.path, consistency, wire.ReadMeterTotals)
+	}
+	// This usually reads one customer's rows, so another node is better than waiting.
+	return ask(ctx, c, r, func(text []byte) (oncelog.Totals, error) {
+		return wire.ReadMeterTotals(bytes.NewReader(text))
+	})
 }
 
 // Forget removes rows of a meter. The nodes then purge the rows' texts from their files, as after

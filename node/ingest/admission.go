@@ -18,6 +18,8 @@ const (
 	pacedWaitShare = 2 * waitShare
 	// checkMemory is how long a check counts for that. It exceeds pacedTime, because other nodes get checks too.
 	checkMemory = 10 * time.Second
+	// claimTime is how long a claim lasts if its request doesn't return.
+	claimTime = 2 * maxRetryAfter
 	// reservedShare is the part of the memory for events that small requests get on top of it.
 	reservedShare = 64
 	// lightLoadBytes is how many bytes can be ahead of a request before the estimated wait matters, so a
@@ -48,54 +50,89 @@ const (
 func (p *Proposer) CheckCapacity(size int64, deadline time.Time) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// Such a body may turn out to be small, because JSON is longer than records. If it isn't, Reserve decides again.
-	if size > 0 && size < 2*checkBytes {
-		return p.checkCapacity(&p.small, min(size, checkBytes), time.Now(), deadline)
+	now := time.Now()
+	// JSON is longer than records, so such a body may turn out to be small. Reserve then decides again.
+	mayBeSmall := size > 0 && size < 2*checkBytes
+	if mayBeSmall && p.queueInTheWay(&p.small, min(size, checkBytes), now, deadline) == nil {
+		return p.checkOpen(now)
 	}
-	return p.checkCapacity(&p.large, size, time.Now(), deadline)
+	return p.checkCapacity(&p.large, size, now, deadline)
 }
 
 // checkCapacity is like CheckCapacity, for any queue. The caller must hold mu.
 func (p *Proposer) checkCapacity(q *queue, size int64, now, deadline time.Time) error {
-	left := deadline.Sub(now)
-	permitted := left / waitShare
-	if q == &p.large && now.Sub(p.checkedAt) < checkMemory {
-		permitted = left / pacedWaitShare
+	if err := p.checkOpen(now); err != nil {
+		return err
 	}
+	full := p.queueInTheWay(q, size, now, deadline)
+	if full == nil {
+		return nil
+	}
+	if q == &p.large && !p.fits(q, size, now) && size >= p.claim.bytesAt(now) {
+		p.claim = claim{bytes: size, until: now.Add(claimTime)}
+	}
+	return full.admission.reject(now, full.pending, size, p.permittedWait(q, now, deadline))
+}
+
+// checkOpen returns an error unless the Proposer accepts requests. The caller must hold mu.
+func (p *Proposer) checkOpen(now time.Time) error {
 	switch {
 	case p.closed:
 		return fmt.Errorf("%w: the node is shutting down", oncelog.ErrNotApplied)
 	case now.Before(p.pausedUntil):
 		return fmt.Errorf("%w: the node is about to leave its cluster", oncelog.ErrNotApplied)
-	case !p.fits(q, size, now):
-		if q == &p.large {
-			p.claimedUntil = now.Add(2 * maxRetryAfter)
-		}
-		return q.admission.reject(now, q.pending, size, permitted)
-	// On a slow disk, a request that fits could still time out in the queue, and its retry would add to the load.
-	case q.takesLongerThan(permitted):
-		return q.admission.reject(now, q.pending, size, permitted)
-	// The large queue is often as long as it may get, so with the same share, it would reject small requests too.
-	case len(q.promises) > 0 && p.large.takesLongerThan(2*permitted):
-		return p.large.admission.reject(now, p.large.pending, size, permitted)
 	}
 	return nil
+}
+
+// queueInTheWay returns the queue that is too full for a new request of q, or nil. The caller must hold mu.
+func (p *Proposer) queueInTheWay(q *queue, size int64, now, deadline time.Time) *queue {
+	switch {
+	// The first condition bounds memory. The second bounds the wait: on a slow disk, a request that fits
+	// could still time out in the queue, and its retry would add to the load.
+	case !p.fits(q, size, now), q.takesLongerThan(p.permittedWait(q, now, deadline)):
+		return q
+	// The request would time out before the promises that it must wait for are kept.
+	case len(q.promises) > 0 && p.large.pending > lightLoadBytes && p.promisedBy.After(deadline):
+		return &p.large
+	}
+	return nil
+}
+
+// permittedWait returns how long a new request may have to wait in a queue. The caller must hold mu.
+func (p *Proposer) permittedWait(q *queue, now, deadline time.Time) time.Duration {
+	if q == &p.large && now.Sub(p.checkedAt) < checkMemory {
+		return deadline.Sub(now) / pacedWaitShare
+	}
+	return deadline.Sub(now) / waitShare
 }
 
 // fits reports whether there is memory for another request. The caller must hold mu.
 //
 // Invariant: both queues of events together have at most small.limit. So large requests always leave the reserve.
 func (p *Proposer) fits(q *queue, size int64, now time.Time) bool {
-	switch {
-	case q.pending+size > q.limit:
-		return false
-	case q == &p.operations:
-		return true
-	// Otherwise, small requests could take each byte that becomes free, and a large one would never fit.
-	case q == &p.small && now.Before(p.claimedUntil) && q.pending+size > p.small.limit-p.large.limit:
-		return false
+	if q == &p.operations {
+		return q.pending+size <= q.limit
 	}
-	return p.small.pending+p.large.pending+size <= p.small.limit
+	free, reserve := p.small.limit-p.small.pending-p.large.pending, p.small.limit-p.large.limit
+	if q == &p.small && q.pending+size > reserve {
+		free -= p.claim.bytesAt(now)
+	}
+	return size <= free && q.pending+size <= q.limit
+}
+
+// claim is the memory that small requests must leave for the retry of a large request that didn't fit. Otherwise, they
+// could take each byte that becomes free.
+type claim struct {
+	bytes int64
+	until time.Time
+}
+
+func (c claim) bytesAt(now time.Time) int64 {
+	if now.After(c.until) {
+		return 0
+	}
+	return c.bytes
 }
 
 // takesLongerThan reports whether storing the pending pieces will probably take longer than a duration.

@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,10 +10,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/testenv"
+	"github.com/oncelog/oncelog/raftfsm"
 )
 
 const (
@@ -121,14 +124,40 @@ func TestChecksDoNotWaitBehindBulkAndCostItAtMostAThird(t *testing.T) {
 // slowApply is a small machine with many meters.
 var slowApply = hardware{sync: time.Millisecond / 2, applyRate: 3 << 20}
 
-// Hundreds of checks overtake each large batch, and must not run out of numbers for their own batches.
-func TestManyChecksDoNotWaitBehindBulk(t *testing.T) {
+// Hundreds of batches overtake each large one, and must not run out of numbers.
+func TestManyChecksAndOperationsDoNotWaitBehindBulk(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t)
-	h := hardware{sync: 8 * time.Millisecond, applyRate: 4 << 20}
-	large, checks := mix{publishers: 24, large: bulk, small: check, perSecond: 1000, length: 5 * time.Second}.run(t, h)
-	require.Zero(t, checks.rejected+checks.failed+large.failed)
-	require.Less(t, checks.percentile(99), 4*h.timeToApply(bulk.events*bulk.eventBytes))
+	synctest.Test(t, func(t *testing.T) {
+		c := startSim(t, slowApply)
+		defer c.stop()
+		var clients sync.WaitGroup
+		var checks, operations tally
+		end := time.Now().Add(5 * time.Second)
+		for i := range 18 {
+			clients.Go(func() {
+				for time.Sleep(warmUp); time.Now().Before(end); {
+					c.publish(c.nodes[i%3], bulk, new(tally), end)
+				}
+			})
+		}
+		clients.Go(func() {
+			for begun := time.Now(); begun.Before(end); begun = time.Now() {
+				ctx, cancel := context.WithTimeout(t.Context(), requestTimeout)
+				assert.NoError(t, operate(ctx, c.nodes[0], raftfsm.Operation{Code: raftfsm.RemoveToken, Subject: 1}))
+				cancel()
+				operations.waits = append(operations.waits, time.Since(begun))
+			}
+		})
+		for ; time.Now().Before(end); time.Sleep(time.Millisecond) {
+			clients.Go(func() { c.publish(c.nodes[0], check, &checks, end) })
+		}
+		clients.Wait()
+		require.Zero(t, checks.rejected+checks.failed)
+		most := 3 * slowApply.timeToApply(bulk.events*bulk.eventBytes)
+		require.Less(t, checks.percentile(99), most)
+		require.Less(t, slices.Max(operations.waits), most)
+	})
 }
 
 func TestExcessBulkIsRejectedAndDoesNotTimeOut(t *testing.T) {
@@ -206,7 +235,27 @@ func TestNeitherKindTakesAllMemoryFromTheOther(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 			fill(c, single)
 		}
+		require.Greater(t, c.nodes[0].PendingBytes(), h.queueBytes/2, "the flood only leaves what the large request needs")
+		require.NoError(t, c.nodes[0].CheckCapacity(100<<10, time.Now().Add(requestTimeout)))
 		require.NoError(t, try(c, bulk), "the flood has left room for the retry")
+	})
+}
+
+func TestASmallRequestIsOnlyRejectedIfAPromiseWouldOutlastIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := startSim(t, slowApply)
+		defer c.stop()
+		try := func(timeout time.Duration) error {
+			pieces, _ := c.newRequest(check, timeout)
+			_, err := send(c.nodes[0], pieces)
+			return err
+		}
+		promised, _ := c.newRequest(maximal, requestTimeout)
+		require.NoError(t, c.nodes[0].Promise(promised))
+		require.ErrorIs(t, try(time.Second), oncelog.ErrQueueFull)
+		require.NoError(t, try(requestTimeout))
+		require.Zero(t, c.nodes[0].PendingBytes())
 	})
 }
 

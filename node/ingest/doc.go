@@ -20,6 +20,7 @@
 //   - A batch is one or more pieces that a node sends together. Its session and number identify it.
 //   - A command is the encoded form of batches. A [Proposer] submits one command for each batch.
 //   - An entry of the Raft log contains one command, which the [Sequencer] joins from the submitted ones.
+//   - A request is promised if its publisher got 202, and doesn't wait for the result.
 //   - Pieces and batches are in flight from their first attempt until they have a result.
 //
 // These rules decide how large an entry gets, and when the Sequencer sends it:
@@ -41,13 +42,16 @@
 //   - A request is small if it's one piece below 8 KiB, or below 64 KiB with limits or holds. A small request
 //     with limits or holds is a check. A node marks its commands with their class (class.go).
 //   - In a Proposer, small and large requests have separate queues, each with its own batches in flight and
-//     its own estimate of the wait. Small requests have a reserve of memory. After a large request was
-//     rejected for lack of memory, they only get that reserve until a large one is accepted (admission.go).
-//   - A small request only waits for the earlier large requests that its node has promised to store.
-//   - For a second after each check, the Sequencer gives small commands a track of their own. Each track
-//     follows the rules above. But unless the followers are far away, the state machine then gets large
-//     entries one at a time, and rests after each (pacing.go). So a check waits for about one large entry.
-//   - That costs bulk about a fifth of its rate. So a node that gets checks accepts a shorter queue of it.
+//     its own estimate of the wait. Small requests have a reserve of memory. Beyond that, they must leave room
+//     for the retry of a large request that didn't fit (admission.go).
+//   - A small request only waits for the large promised requests that its node has accepted earlier. If it
+//     would time out behind them, it's rejected.
+//   - All queues share the numbers of their batches. If many batches overtake a large one, they pause for a
+//     moment, so that the numbers last.
+//   - For a second after each check, the Sequencer gives small commands a track of their own, which follows the
+//     rules above. Large commands are then paced instead, unless the followers are far away: the state machine
+//     gets one entry at a time, and rests after each (pacing.go). So a check waits for about one large entry.
+//   - Pacing costs bulk about a fifth of its rate, so a node that gets checks rejects excess bulk sooner.
 //
 // Guarantees:
 //   - The positions of a request's events follow their order in the request. If only a part of a request

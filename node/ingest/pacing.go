@@ -16,7 +16,7 @@ const (
 	maxRest = 50 * time.Millisecond
 	// neededRate is the part of its rate that bulk must reach with the entries in flight.
 	neededRate = 0.75
-	// overlapRounds is for how many times an entry's time the entries may overlap, before one is measured alone again.
+	// After an entry was alone in flight, others may overlap for overlapRounds times as long as it took.
 	overlapRounds = 16
 )
 

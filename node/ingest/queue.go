@@ -50,8 +50,11 @@ type queue struct {
 	isNear  bool
 	// admission uses each finished batch to measure how fast pieces are stored.
 	admission admission
-	// changed is signaled when nextBatch may be able to continue.
+	// begunAt is when the last batch left the queue.
+	begunAt time.Time
+	// changed is signaled when nextBatch may be able to continue. alarm does that after a pause.
 	changed sync.Cond
+	alarm   *time.Timer
 }
 
 // mayStart reports whether another batch can be sent. Waiting makes batches larger, and so cheaper, but delays

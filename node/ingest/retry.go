@@ -170,11 +170,8 @@ func (p *Proposer) markRetried(b *batch, cause error) {
 	q := p.queueOf(b.pieces[0])
 	q.carried -= b.carried
 	b.carried = 0
-	if q == &p.large && b.pieces[0].promised {
-		p.diskFull = nil
-		if errors.Is(cause, oncelog.ErrDiskFull) {
-			p.diskFull = cause
-		}
+	if q == &p.large && notApplied(cause) {
+		p.obstacle = cause
 	}
 	p.wake()
 }

@@ -166,6 +166,20 @@ func TestAFollowerUsesNoMeterThatWasRemovedASecondAgo(t *testing.T) {
 	}
 }
 
+func TestOnlyOneCheckWaitsForALeaderThatIsTooSlow(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		f.delay = 2 * maxStaleness
+		for range 3 {
+			f.requireNumber(1)
+			time.Sleep(2 * maxStaleness)
+		}
+		require.EqualValues(t, 1, f.asked.Load())
+		require.EqualValues(t, 3, f.caughtUp.Load())
+	})
+}
+
 func TestAFollowerThatIsCutOffChecksForLessThanASecond(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

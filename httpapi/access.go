@@ -139,7 +139,7 @@ func (s *Server) lookUp(r *http.Request) (*access.Grant, error) {
 		return g, nil
 	}
 	if g := s.backend.Expired(token); g != nil {
-		return g, endedError(g)
+		return g, s.expiryError(g)
 	}
 	return nil, errUnknownToken
 }

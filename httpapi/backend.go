@@ -45,6 +45,7 @@ type abilities interface {
 	newRulesSetter
 	bookkeeper
 	slowReporter
+	timekeeper
 }
 
 // adapter implements [abilities] for another program's backend. Each method calls the backend if it has the
@@ -61,6 +62,13 @@ func (a *adapter) IsLeader() bool {
 func (a *adapter) IsSlow() bool {
 	log, ok := a.cfg.Log.(slowReporter)
 	return ok && log.IsSlow()
+}
+
+func (a *adapter) Now() (now time.Time, isSure bool) {
+	if log, ok := a.cfg.Log.(timekeeper); ok {
+		return log.Now()
+	}
+	return time.Now(), true
 }
 
 func (a *adapter) PublishWebhook(ctx context.Context, events []oncelog.Event) ([]oncelog.Receipt, error) {

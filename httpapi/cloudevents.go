@@ -38,7 +38,7 @@ func (s *Server) publishCloudEvent(w http.ResponseWriter, r *http.Request) error
 	defer s.putScratch(sc)
 	defer memory.release()
 	timeout, err := s.receive(w, r, &memory, func(in *requestBuffer) error {
-		event, err := decodeCloudEvent(r.Header, in)
+		event, err := decodeCloudEvent(r.Header, in, s.now())
 		sc.events = append(sc.events[:0], event)
 		return err
 	})
@@ -126,15 +126,15 @@ func locationOf(r *http.Request, id uint64) string {
 }
 
 // decodeCloudEvent decodes the CloudEvent in a request.
-func decodeCloudEvent(h http.Header, in *requestBuffer) (oncelog.Event, error) {
+func decodeCloudEvent(h http.Header, in *requestBuffer, now time.Time) (oncelog.Event, error) {
 	if !isBinaryCloudEvent(h) {
-		return in.decoder.CloudEvent(in.body, time.Now())
+		return in.decoder.CloudEvent(in.body, now)
 	}
 	attributes, err := attributesOf(h)
 	if err != nil {
 		return oncelog.Event{}, err
 	}
-	return in.decoder.BinaryCloudEvent(attributes, in.body, time.Now())
+	return in.decoder.BinaryCloudEvent(attributes, in.body, now)
 }
 
 // attributesOf returns the attributes of a CloudEvent in binary mode.

@@ -77,7 +77,7 @@ func (s *Server) publishBatch(w http.ResponseWriter, r *http.Request) error {
 	defer memory.release()
 	timeout, err := s.receive(w, r, &memory, func(in *requestBuffer) (err error) {
 		if media == mediaCloudEvents {
-			sc.events, err = in.decoder.CloudEvents(sc.events[:0], in.body, time.Now())
+			sc.events, err = in.decoder.CloudEvents(sc.events[:0], in.body, s.now())
 			return err
 		}
 		sc.events, err = in.decoder.Batch(sc.events[:0], in.body)

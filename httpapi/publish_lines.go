@@ -322,7 +322,7 @@ func (s *Server) streamError(r *http.Request, err error) error {
 	case errors.Is(err, io.EOF):
 		return nil
 	case g != nil && g.Denied():
-		return endedError(g)
+		return s.expiryError(g)
 	case s.stopping.Err() != nil:
 		return errStopping
 	}

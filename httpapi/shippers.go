@@ -143,7 +143,7 @@ func (s *Server) ship(w http.ResponseWriter, r *http.Request, source string,
 	}}
 	var sh *shipment.Shipment
 	timeout, err := s.receiveWithin(w, r, shipperTimeout, &memory, func(in *requestBuffer) (_ int, err error) {
-		options.Now = time.Now().UTC()
+		options.Now = s.now().UTC()
 		if sh, err = shipment.Read(options, in.body, decode); err != nil {
 			return 0, err
 		}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/httpapi/inbox"
@@ -46,8 +45,12 @@ func (s *Server) storeWebhook(w http.ResponseWriter, r *http.Request) error {
 	defer s.putScratch(sc)
 	defer memory.release()
 	timeout, err := s.receive(w, r, &memory, func(in *requestBuffer) error {
-		event, err := box.Event(r.Header, in.body, time.Now())
+		now, isSure := s.backend.Now()
+		event, err := box.Event(r.Header, in.body, now)
 		sc.events = append(sc.events[:0], event)
+		if errors.Is(err, inbox.ErrSigningTime) && !isSure {
+			return clockProblem(err)
+		}
 		if errors.Is(err, inbox.ErrSignature) {
 			return newProblem(http.StatusUnauthorized, codeSignature, "%v", err)
 		}

@@ -53,6 +53,17 @@ type caller struct {
 // request after the first is a header.
 func (c caller) want(request, body string, status int, parts ...string) string {
 	c.t.Helper()
+	got, text := c.send(request, body)
+	require.Equal(c.t, status, got, "%s: %s", request, text)
+	for _, part := range parts {
+		require.Contains(c.t, text, part, request)
+	}
+	return text
+}
+
+// send is want without the checks.
+func (c caller) send(request, body string) (status int, _ string) {
+	c.t.Helper()
 	lines := strings.Split(request, "\n")
 	method, path, _ := strings.Cut(lines[0], " ")
 	r, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+c.n.Addr()+path, strings.NewReader(body))
@@ -68,11 +79,7 @@ func (c caller) want(request, body string, status int, parts ...string) string {
 	text, err := io.ReadAll(response.Body)
 	require.NoError(c.t, err)
 	require.NoError(c.t, response.Body.Close())
-	require.Equal(c.t, status, response.StatusCode, "%s: %s", request, text)
-	for _, part := range parts {
-		require.Contains(c.t, string(text), part, request)
-	}
-	return string(text)
+	return response.StatusCode, string(text)
 }
 
 func awaitMeter(t *testing.T, n *Node, name string) {

@@ -37,6 +37,8 @@ func (n *Node) scrapeNode(s metrics.Scrape) {
 	s.Truth("oncelog_raft_is_leader", "1 while this node leads and accepts events, else 0.", err == nil)
 	s.Truth("oncelog_node_slow", "1 while this node is much slower than another voter, or can't reach one that runs, "+
 		"else 0. A steady delay doesn't count.", n.pace.HasFault())
+	s.Gauge("oncelog_node_clock_offset_seconds", "How far this node's clock is ahead of most voters' clocks, "+
+		"or behind if it's negative; 0 until it knows them.", n.clock.Estimate().Offset().Seconds())
 	const refusing = "1 while this node's log accepts no events because it has yielded to a related log (fenced), " +
 		"or is still looking for such a log (starting), else 0."
 	fenced := n.guard.IsFenced()

@@ -73,7 +73,7 @@ func (n *Node) checkPayloads(ctx context.Context, events []oncelog.Event) error 
 	if err := n.checkSchemas(ctx, events); err != nil {
 		return err
 	}
-	return n.meters.CheckGrants(ctx, events, n.config.Clock())
+	return n.checkGrants(ctx, events)
 }
 
 // storeEvents is publish without checkPayloads. Once the events are queued, it clears the

@@ -42,6 +42,7 @@ func publisherOnly(t *testing.T) *Node {
 		disk:   new(membership.DiskGuard), guard: new(membership.Guard), metrics: metrics.New(),
 		topics: &ingest.TopicLimit{Max: 10, Store: db}, meters: &metering.Service{Store: db},
 	}
+	n.clock.Own = time.Now
 	n.keys.FSM, err = raftfsm.New(db, func(err error) { t.Error(err) })
 	require.NoError(t, err)
 	return n

@@ -35,6 +35,9 @@ const (
 // ErrSignature means that the signature of a webhook is missing or wrong, or too old or too new.
 var ErrSignature = errors.New("not signed by the sender")
 
+// ErrSigningTime is the [ErrSignature] for a signature that is right, but too old or too new.
+var ErrSigningTime = fmt.Errorf("%w", ErrSignature)
+
 // tolerance is how far the time of a signature may differ from the node's time. Beyond that,
 // someone may be replaying a recorded webhook.
 const tolerance = 5 * time.Minute
@@ -183,7 +186,7 @@ func (s *scheme) verify(keys [][]byte, h http.Header, body []byte, now time.Time
 	seconds, err := strconv.ParseInt(signed.seconds, 10, 64)
 	if s.timed && (err != nil || now.Sub(time.Unix(seconds, 0)).Abs() > tolerance) {
 		return fmt.Errorf("%w: it was signed at %s, which is more than %s from this node's time, %d",
-			ErrSignature, signed.seconds, tolerance, now.Unix())
+			ErrSigningTime, signed.seconds, tolerance, now.Unix())
 	}
 	return nil
 }

@@ -244,6 +244,14 @@ groups:
           summary: "{{ $labels.instance }} is slow, or can't reach another node"
           do: '"oncelog status" shows whether the cause is its disk, its CPU or the network. Fix it before another node fails.'
           runbook: troubleshooting.md#the-cluster-is-slow
+      - alert: OncelogClockWrong
+        expr: abs(oncelog_node_clock_offset_seconds) > 10
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from the other nodes' by {{ $value | humanizeDuration }}"
+          do: Run NTP on it. While it leads, a clock that is ahead moves processed_at, and can close a month early.
+          runbook: troubleshooting.md#a-clock-is-wrong
       - alert: OncelogConsumerBehind
         expr: >
           time() - max by (job, consumer) (oncelog_consumer_oldest_timestamp_seconds and on (job, instance) oncelog_raft_is_leader == 1) > 600

@@ -106,6 +106,22 @@ tests:
               summary: n2 is slow, or can't reach another node
               do: '"oncelog status" shows whether the cause is its disk, its CPU or the network. Fix it before another node fails.'
               runbook: troubleshooting.md#the-cluster-is-slow
+  # One clock is right, one is wrong for a moment, and one stays three days behind.
+  - interval: 1m
+    input_series:
+      - { series: 'oncelog_node_clock_offset_seconds{job="o",instance="n1"}', values: '0.3x10' }
+      - { series: 'oncelog_node_clock_offset_seconds{job="o",instance="n2"}', values: '0 60 60 0x7' }
+      - { series: 'oncelog_node_clock_offset_seconds{job="o",instance="n3"}', values: '0 -259200x9' }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: OncelogClockWrong }
+      - eval_time: 7m
+        alertname: OncelogClockWrong
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: o, instance: n3 }
+            exp_annotations:
+              summary: The clock of n3 differs from the other nodes' by 3d 0h 0m 0s
+              do: Run NTP on it. While it leads, a clock that is ahead moves processed_at, and can close a month early.
+              runbook: troubleshooting.md#a-clock-is-wrong
   # A node that hangs behind, a full queue, a log that differs, an election every two minutes.
   - interval: 15s
     input_series:

@@ -3,6 +3,7 @@ package keys
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/oncelog/oncelog"
@@ -15,6 +16,9 @@ const (
 	tooFarAhead = "is more than a day ahead, which would keep this topic's keys from expiring; check the sender's clock"
 )
 
+var errClocksInDoubt = fmt.Errorf("%w: an event's timestamp seems too old or too far ahead, "+
+	`but a node's clock may be wrong; retry, and see "oncelog status"`, oncelog.ErrNotApplied)
+
 // suspect is an event that is rejected if it's new.
 type suspect struct {
 	index int
@@ -23,8 +27,8 @@ type suspect struct {
 }
 
 // Check returns an [*oncelog.ValidationError] that names every event with an unknown key whose timestamp is at or before
-// its topic's horizon, or too far ahead. If there is no majority to confirm that a key is unknown, the error is an
-// [oncelog.ErrNotApplied].
+// its topic's horizon, or too far ahead. If there is no majority to confirm that a key is unknown, or to confirm the
+// time, the error is an [oncelog.ErrNotApplied].
 //
 // The state machine checks the horizon again, because it can move in the meantime.
 func (s *Service) Check(ctx context.Context, events []oncelog.Event) error {
@@ -45,30 +49,58 @@ func (s *Service) check(ctx context.Context, events, holds []oncelog.Event) erro
 		return fmt.Errorf("%w: an event's timestamp is too old or too far ahead, and only a majority knows whether it's a retry: %s",
 			oncelog.ErrNotApplied, err.Error())
 	}
+	// The rule may have changed while this node caught up.
+	unknown, err := s.unknownSuspects(events, holds)
+	if err != nil || len(unknown) == 0 {
+		return err
+	}
+	// If this machine was paused, even its memory of the other clocks is behind.
+	if slices.ContainsFunc(unknown, suspect.isAhead) {
+		s.CompareClocks(ctx)
+	}
+	return s.reject(events, unknown)
+}
+
+// unknownSuspects returns the suspects that are neither retries nor renewals.
+func (s *Service) unknownSuspects(events, holds []oncelog.Event) (unknown []suspect, err error) {
 	// The holds come first: if one is settled in the meantime, the lookup below finds its event.
 	isRenewal, err := s.held(holds)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var faults []oncelog.FieldError
-	for _, each := range s.suspects(events) { // the rule may have changed while this node caught up
+	for _, each := range s.suspects(events) {
 		e := &events[each.index]
 		_, isKnown, err := s.Store.Lookup(e)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if !isKnown && !isRenewal[e.Key()] {
+			unknown = append(unknown, each)
+		}
+	}
+	return unknown, nil
+}
+
+// reject returns the error for new events that are suspects. It only blames those that no wrong clock explains.
+func (s *Service) reject(events []oncelog.Event, unknown []suspect) error {
+	latest := s.Clock.Estimate().Latest.Add(raftfsm.MaxLead)
+	var faults []oncelog.FieldError
+	for _, each := range unknown {
+		timestamp := events[each.index].Timestamp
+		mayBeInTime := each.isAhead() && !timestamp.After(latest)
+		// This node may have given the event its timestamp, and then a retry gets another.
+		if !mayBeInTime && !s.Clock.MayBeGuess(timestamp) {
 			faults = append(faults, each.fault())
 		}
 	}
 	if faults == nil {
-		return nil
+		return errClocksInDoubt
 	}
 	return &oncelog.ValidationError{Fields: faults}
 }
 
 func (s *Service) suspects(events []oncelog.Event) (all []suspect) {
-	latest := s.Clock().Add(raftfsm.MaxLead)
+	latest := s.Clock.Estimate().Time().Add(raftfsm.MaxLead)
 	var horizon time.Time
 	for i := range events {
 		e := &events[i]
@@ -100,9 +132,11 @@ func (s *Service) held(events []oncelog.Event) (map[oncelog.Key]bool, error) {
 	return isHeld, err
 }
 
+func (s suspect) isAhead() bool { return s.horizon.IsZero() }
+
 func (s suspect) fault() oncelog.FieldError {
 	fault := oncelog.FieldError{Pointer: fmt.Sprintf("/%d/timestamp", s.index), Detail: tooFarAhead}
-	if !s.horizon.IsZero() {
+	if !s.isAhead() {
 		fault.Detail = fmt.Sprintf(tooOld, s.horizon.Format(time.RFC3339Nano))
 	}
 	return fault

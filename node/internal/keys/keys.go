@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncelog/oncelog/httpapi/english"
 	"github.com/oncelog/oncelog/httpapi/sleep"
+	"github.com/oncelog/oncelog/node/internal/leaderclock"
 	"github.com/oncelog/oncelog/node/internal/part"
 	"github.com/oncelog/oncelog/raftfsm"
 	"github.com/oncelog/oncelog/raftfsm/store"
@@ -27,8 +28,9 @@ type Service struct {
 	FSM     *raftfsm.FSM
 	Store   *store.Store
 	Logger  *slog.Logger
-	// Clock is this node's clock.
-	Clock func() time.Time
+	// Clock knows the nodes' times, and CompareClocks updates it.
+	Clock         *leaderclock.Clock
+	CompareClocks func(context.Context)
 	// Tick returns the log's own time in milliseconds, if the node leads.
 	Tick func() (tick uint64, leads bool)
 	// Ago returns a time that is at least keep in the past, even if a clock has just jumped.

@@ -1,9 +1,10 @@
 // Package leaderclock compares a node's clock with the clocks of a quorum, so that one wrong clock
-// neither makes new events look old nor lets retention remove events early. It has nothing to do
-// with the log's own time, which package consensus counts.
+// doesn't make new events look old, get events rejected, or let retention remove them early. It has
+// nothing to do with the log's own time, which package consensus counts.
 package leaderclock
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -22,9 +23,16 @@ const tolerance = time.Second
 // clock, unless that clock is behind the clocks of a quorum.
 type Clock struct {
 	// Own returns the time of the node's own clock.
-	Own     func() time.Time
+	Own func() time.Time
+	// Self is the node's id.
+	Self    uuid.UUID
 	reached atomic.Pointer[reading]
+	// guessed is the last result of Stamp that wasn't sure, or nil.
+	guessed atomic.Pointer[sighting]
 }
+
+// sighting is what a clock has shown. at is the same moment on the process's monotonic clock.
+type sighting struct{ time, at time.Time }
 
 // reading is a time that the clocks of a quorum have reached, or the reason why it isn't known. at
 // is when the node learned this. It uses the process's monotonic clock, which is unaffected when
@@ -32,12 +40,26 @@ type Clock struct {
 type reading struct {
 	time, at time.Time
 	err      error
+	// clocks has the last time of each voter that has ever responded, and quorum is a majority of all voters.
+	clocks map[uuid.UUID]sighting
+	quorum int
 }
 
 // Learn updates the clock with the times that the nodes have just reported.
 func (c *Clock) Learn(voters []uuid.UUID, answers map[uuid.UUID]membership.Status) {
-	reached, err := QuorumTime(voters, answers)
-	c.reached.Store(&reading{time: reached, at: time.Now(), err: err})
+	next := &reading{at: time.Now(), clocks: make(map[uuid.UUID]sighting), quorum: len(voters)/2 + 1}
+	next.time, next.err = QuorumTime(voters, answers)
+	last := cmp.Or(c.reached.Load(), new(reading))
+	for _, id := range voters {
+		// A node that is down still settles which of the other two clocks is wrong.
+		if heard, ok := last.clocks[id]; ok {
+			next.clocks[id] = heard
+		}
+		if s, ok := answers[id]; ok {
+			next.clocks[id] = sighting{time: s.Clock.Round(0), at: next.at}
+		}
+	}
+	c.reached.Store(next)
 }
 
 var errNoClocks = fmt.Errorf("%w: the time on the other nodes' clocks isn't known yet", oncelog.ErrUnavailable)

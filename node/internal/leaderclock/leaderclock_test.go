@@ -45,3 +45,41 @@ func TestALeaderWhoseClockIsBehindAsksTheOthers(t *testing.T) {
 		})
 	}
 }
+
+func TestAnEstimateFollowsMostClocks(t *testing.T) {
+	t.Parallel()
+	const hour = time.Hour
+	for name, c := range map[string]struct {
+		clocks       []time.Duration // how far each node that responds is ahead, this one first
+		want, offset time.Duration
+		isSure       bool
+	}{
+		"slightly behind":       {[]time.Duration{-time.Second, 0, 0}, -time.Second, -time.Second, true},
+		"behind":                {[]time.Duration{-hour, 0, 0}, 0, -hour, true},
+		"ahead":                 {[]time.Duration{hour, 0, 0}, 0, hour, true},
+		"another one is ahead":  {[]time.Duration{0, hour, 0}, 0, 0, true},
+		"two respond and agree": {[]time.Duration{0, 0}, 0, 0, true},
+		"two respond":           {[]time.Duration{-hour, 0}, -hour, -hour, false},
+		"no quorum responds":    {[]time.Duration{hour}, hour, 0, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			voters, answers := []uuid.UUID{{1}, {2}, {3}}, make(map[uuid.UUID]membership.Status)
+			for i, ahead := range c.clocks {
+				answers[voters[i]] = membership.Status{Clock: time.Now().Add(ahead)}
+			}
+			clock := Clock{Self: voters[0], Own: func() time.Time { return time.Now().Add(c.clocks[0]) }}
+			clock.Learn(voters, answers)
+			time.Sleep(hour)
+			clock.Learn(voters, nil) // it remembers the nodes that are down
+			e := clock.Estimate()
+			require.Equal(t, c.want, time.Until(e.Time()), name)
+			require.Equal(t, c.offset, e.Offset(), name)
+			stamp, isSure := clock.Stamp()
+			require.Equal(t, c.isSure, isSure, name)
+			require.Equal(t, !isSure, clock.MayBeGuess(stamp), name)
+			require.False(t, clock.MayBeGuess(stamp.Add(-hour)), name)
+			time.Sleep(guessLifetime)
+			require.False(t, clock.MayBeGuess(stamp), name)
+		})
+	}
+}

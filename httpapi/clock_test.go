@@ -1,0 +1,43 @@
+package httpapi_test
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncelog/oncelog/httpapi"
+	"github.com/oncelog/oncelog/httpapi/access"
+)
+
+// timedLog is a log whose other nodes have another time than this machine.
+type timedLog struct {
+	*fakeLog
+	now    time.Time
+	isSure bool
+}
+
+func (l timedLog) Now() (now time.Time, isSure bool) { return l.now, l.isSure }
+
+// Shippers drop their records after a 401.
+func TestAClockThatIsAheadEndsNoToken(t *testing.T) {
+	t.Parallel()
+	expires := time.Now().Add(-24 * time.Hour)
+	before := expires.Add(-time.Hour)
+	id, value, token, err := access.New(access.Settings{Name: "shop", Can: []access.Right{access.Publish}, Expires: expires}, before)
+	require.NoError(t, err)
+	for log, want := range map[timedLog]int{
+		{new(fakeLog), time.Now(), true}:  http.StatusUnauthorized,
+		{new(fakeLog), time.Now(), false}: http.StatusServiceUnavailable,
+		{new(fakeLog), before, true}:      http.StatusServiceUnavailable,
+	} {
+		addr, _, trusted := secured(t, log, func(c *httpapi.Config) {
+			_, err := c.Access.Tokens.Put(t.Context(), id, value)
+			require.NoError(t, err)
+		})
+		res, text := request(t, trusted, "POST", "https://"+addr+"/publish", token, "")
+		require.Equal(t, want, res.StatusCode, text)
+		require.Contains(t, text, "expired on")
+	}
+}

@@ -1,0 +1,30 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/oncelog/oncelog"
+)
+
+// Now tells the API the time. See httpapi/clock.go.
+func (s service) Now() (now time.Time, isSure bool) { return s.clock.Stamp() }
+
+// compareClocks asks the other nodes for their times. Requests share such a round, and don't wait for a node that hangs.
+func (n *Node) compareClocks(ctx context.Context) { _, _ = n.monitor.View(ctx) }
+
+// checkGrants returns an error if a balance couldn't count new grants. That can depend on which allowances have expired.
+func (n *Node) checkGrants(ctx context.Context, events []oncelog.Event) error {
+	now := n.clock.Estimate()
+	err := n.meters.CheckGrants(ctx, events, now.Time())
+	if !errors.Is(err, oncelog.ErrInvalid) || now.IsSure() {
+		return err
+	}
+	if err := n.meters.CheckGrants(ctx, events, now.Latest); err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: a grant only fits if an allowance has expired, and the nodes don't agree on the time",
+		oncelog.ErrNotApplied)
+}

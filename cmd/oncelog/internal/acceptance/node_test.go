@@ -11,7 +11,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -283,12 +282,7 @@ func TestPublishNamesTheLineAtFault(t *testing.T) {
 
 func TestSignalStopsInOrder(t *testing.T) {
 	t.Parallel()
-	// If the tests run under nohup, they ignore SIGHUP, and the nodes would inherit that. A signal
-	// that is caught here has its default effect in a new process.
-	hangup := make(chan os.Signal, 1)
-	signal.Notify(hangup, syscall.SIGHUP)
-	t.Cleanup(func() { signal.Stop(hangup) })
-	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
+	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
 		t.Run(sig.String(), func(t *testing.T) {
 			t.Parallel()
 			require.NoError(t, runAndSignal(t, sig, "", os.Args[0], serveArgs(t.TempDir())...), "exit status 0")

@@ -227,6 +227,9 @@ func serve(ctx context.Context, c *console.Console, o Options) error {
 	c.Log = newLogWriter(console.ForTerminal(c.Err), o.logFormat)
 	c.Err = c.Log
 	o.node.Logger = newLogger(c.Err, o.logLevel, o.logFormat)
+	if !o.node.Temporary {
+		defer surviveHangups(o.node.Logger)()
+	}
 	if o.pprofAddr != "" {
 		p, err := serveProfiles(ctx, o.pprofAddr)
 		if err != nil {
@@ -263,6 +266,8 @@ func serve(ctx context.Context, c *console.Console, o Options) error {
 	} else {
 		printWelcome(c, o, url, founds)
 	}
+	ctx, stop := announceStop(ctx, o.node.Logger)
+	defer stop()
 	return n.Run(ctx)
 }
 

@@ -1,0 +1,50 @@
+package serve
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"os/signal"
+	"syscall"
+)
+
+// surviveHangups logs SIGHUP instead of stopping, until the caller calls stop. That is only for a service: there,
+// the signal comes from a hook that expects a reload, and its supervisor wouldn't restart a node that stops cleanly.
+func surviveHangups(logger *slog.Logger) (stop func()) {
+	if signal.Ignored(syscall.SIGHUP) || hasTerminal() {
+		return func() {}
+	}
+	hangups, ended := make(chan os.Signal, 1), make(chan struct{})
+	signal.Ignore(syscall.SIGHUP) // so that it no longer ends the command's context
+	signal.Notify(hangups, syscall.SIGHUP)
+	go func() {
+		defer close(ended)
+		for range hangups {
+			logger.Info("SIGHUP is ignored; a node reads its secret and its certificate again when their files change")
+		}
+	}()
+	return func() {
+		signal.Stop(hangups)
+		close(hangups)
+		<-ended
+	}
+}
+
+// hasTerminal reports whether this process has a controlling terminal, wherever its output goes.
+func hasTerminal() bool {
+	tty, err := os.OpenFile("/dev/tty", os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return false
+	}
+	_ = tty.Close()
+	return true
+}
+
+// announceStop returns a context that ends after the logger has said why ctx has ended, such as by which signal.
+func announceStop(ctx context.Context, logger *slog.Logger) (_ context.Context, stop func() bool) {
+	announced, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	return announced, context.AfterFunc(ctx, func() {
+		logger.Info("stopping", "reason", context.Cause(ctx).Error())
+		cancel(context.Cause(ctx))
+	})
+}

@@ -2,9 +2,11 @@ package gossip
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -16,7 +18,7 @@ type Config struct {
 	// The default is 127.0.0.1:7946.
 	BindAddr string
 	// AdvertiseAddr is the host:port at which other nodes reach this node, if it is not BindAddr.
-	// Port 0 means the port of BindAddr.
+	// Port 0 means the port of BindAddr. If the host is a name, the node follows its changes.
 	AdvertiseAddr string
 	// Join lists gossip addresses (host:port) of other nodes. It may contain this node's own.
 	Join []string
@@ -39,6 +41,8 @@ type Config struct {
 
 	// tune changes memberlist's configuration in tests.
 	tune func(*memberlist.Config)
+	// lookUp replaces DNS in tests.
+	lookUp func(ctx context.Context, host string) ([]netip.Addr, error)
 }
 
 // Timings are settings of memberlist. Zero fields take their defaults, with which a small cluster
@@ -65,21 +69,45 @@ func resolve(addr string) (*net.TCPAddr, error) {
 	return a, nil
 }
 
+// locator returns nil if the node advertises the address that it listens on.
+func (c Config) locator(t *transport) *locator {
+	host, _, _ := net.SplitHostPort(c.AdvertiseAddr)
+	if host == "" {
+		return nil
+	}
+	l := &locator{host: host, bound: t.bound.AddrPort().Addr().Unmap(), lookUp: lookUp, sourceFor: sourceFor}
+	if c.lookUp != nil {
+		l.lookUp = c.lookUp
+	}
+	return l
+}
+
 // memberlist returns the configuration for memberlist, without delegates.
 func (c Config) memberlist(t *transport) (*memberlist.Config, error) {
 	m := memberlist.DefaultLANConfig()
 	m.Name = c.Meta.ID
-	m.Transport = t
+	m.Transport = sharedTransport{t}
 	m.BindAddr = t.bound.IP.String()
 	m.BindPort = t.bound.Port
 	m.AdvertisePort = t.bound.Port
 	if c.AdvertiseAddr != "" {
-		a, err := resolve(c.AdvertiseAddr)
+		_, port, err := net.SplitHostPort(c.AdvertiseAddr)
+		if err != nil {
+			return nil, fmt.Errorf("gossip: %w", err)
+		}
+		a, err := resolve(":" + port)
 		if err != nil {
 			return nil, err
 		}
 		m.AdvertiseAddr = a.IP.String()
 		m.AdvertisePort = cmp.Or(a.Port, t.bound.Port)
+	}
+	if l := c.locator(t); l != nil {
+		ip, err := l.locate(context.Background(), netip.Addr{}, c.Join)
+		if err != nil {
+			return nil, err
+		}
+		m.AdvertiseAddr = ip.String()
 	}
 	if len(c.Keys) > 0 {
 		ring, err := memberlist.NewKeyring(c.Keys, c.Keys[0])

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"github.com/hashicorp/memberlist"
 
@@ -20,6 +21,8 @@ type delegate struct {
 	dir     *directory
 	limit   *logLimit
 	changed chan struct{}
+	// isRetired is set once another instance keeps the directory. memberlist's timers outlive its shutdown.
+	isRetired atomic.Bool
 }
 
 // NodeMeta implements [memberlist.Delegate].
@@ -69,7 +72,7 @@ func (d *delegate) NotifyMerge(peers []*memberlist.Node) error {
 // NotifyJoin implements [memberlist.EventDelegate]. It copies the state of a peer into the
 // directory, if the peer can be a member.
 func (d *delegate) NotifyJoin(n *memberlist.Node) {
-	if m, err := d.checkPeer(n); err == nil {
+	if m, err := d.checkPeer(n); err == nil && !d.isRetired.Load() {
 		d.dir.put(m)
 		notify(d.changed)
 	}
@@ -80,6 +83,9 @@ func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.NotifyJoin(n) }
 
 // NotifyLeave implements [memberlist.EventDelegate]. memberlist also calls it when a node fails.
 func (d *delegate) NotifyLeave(n *memberlist.Node) {
+	if d.isRetired.Load() {
+		return
+	}
 	d.dir.markGone(n.Name)
 	notify(d.changed)
 }

@@ -8,6 +8,7 @@ import (
 	"log"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -26,7 +27,13 @@ var ErrClosed = errors.New("gossip: closed")
 
 // Gossip is a running node. Its methods are safe for concurrent use.
 type Gossip struct {
-	list    *memberlist.Memberlist
+	// list is only replaced by the joiner's goroutine, while it holds mu. conf is what list was started with.
+	list      atomic.Pointer[instance]
+	conf      memberlist.Config
+	transport *transport
+	// locator is nil if the node advertises the address that it listens on.
+	locator *locator
+	limit   *logLimit
 	keys    *memberlist.Keyring
 	dir     *directory
 	addr    string
@@ -37,7 +44,7 @@ type Gossip struct {
 	stop    context.CancelFunc
 	joining sync.WaitGroup
 
-	// mu serializes SetMeta, Leave and Close. memberlist does not allow concurrent updates, nor a
+	// mu serializes SetMeta, Leave, Close and moves. memberlist does not allow concurrent updates, nor a
 	// leave after its shutdown.
 	mu sync.Mutex
 	// left and closed report whether Leave and Close were called. mu guards them.
@@ -71,32 +78,26 @@ func create(cfg Config, t *transport, limit *logLimit) (*Gossip, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir := &directory{self: cfg.Meta}
-	d := &delegate{dir: dir, limit: limit, changed: make(chan struct{}, 1)}
 	conf.Logger = log.New(limit, "", 0)
-	conf.Delegate = d
-	conf.Events = d
-	conf.Alive = d
-	conf.Merge = d
-	conf.Conflict = d
-	list, err := memberlist.Create(conf)
-	if err != nil {
-		return nil, fmt.Errorf("gossip: %w", err)
+	g := &Gossip{
+		transport: t, locator: cfg.locator(t), limit: limit, keys: conf.Keyring, dir: &directory{self: cfg.Meta},
+		addr: t.bound.String(), changed: make(chan struct{}, 1),
 	}
-	j := &joiner{
-		list:      list,
+	if err := g.startInstance(*conf); err != nil {
+		return nil, err
+	}
+	g.joiner = &joiner{
+		list:      &g.list,
 		seeds:     cfg.Join,
-		self:      list.LocalNode().Address(),
+		move:      g.followHost,
 		interval:  cmp.Or(cfg.RejoinInterval, rejoinInterval),
-		dir:       dir,
+		dir:       g.dir,
 		log:       cfg.Logger,
 		contacted: make(chan struct{}),
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	g := &Gossip{
-		list: list, keys: conf.Keyring, dir: dir, addr: t.bound.String(), changed: d.changed, joiner: j, stop: stop,
-	}
-	g.joining.Go(func() { j.run(ctx) })
+	g.stop = stop
+	g.joining.Go(func() { g.joiner.run(ctx) })
 	return g, nil
 }
 
@@ -104,7 +105,7 @@ func create(cfg Config, t *transport, limit *logLimit) (*Gossip, error) {
 func (g *Gossip) Addr() string { return g.addr }
 
 // AdvertisedAddr returns the host:port at which the other nodes reach this one.
-func (g *Gossip) AdvertisedAddr() string { return g.joiner.self }
+func (g *Gossip) AdvertisedAddr() string { return g.list.Load().addr }
 
 // Introduce makes the node contact another one at addr, which the caller has learned elsewhere. It
 // doesn't wait.
@@ -190,7 +191,7 @@ func (g *Gossip) announce(isCurrent func(own Member) bool) {
 	for range maxAnnouncements {
 		// The only possible error is a timeout. By then the update is queued, and each full exchange
 		// includes it anyway.
-		_ = g.list.UpdateNode(time.Nanosecond)
+		_ = g.list.Load().UpdateNode(time.Nanosecond)
 		if own, _ := g.dir.lookup(g.dir.local().ID); isCurrent(own) {
 			return
 		}
@@ -218,7 +219,7 @@ func (g *Gossip) Leave(ctx context.Context) error {
 	g.dir.setLeaving()
 	g.announce(func(own Member) bool { return own.Status == oncelog.Left })
 	// Unlike announce, this update waits until it was sent.
-	err := errors.Join(g.list.UpdateNode(timeout/2), g.list.Leave(timeout/2))
+	err := errors.Join(g.list.Load().UpdateNode(timeout/2), g.list.Load().Leave(timeout/2))
 	if err != nil {
 		return fmt.Errorf("gossip: leave: %w", err)
 	}
@@ -229,6 +230,7 @@ func (g *Gossip) Leave(ctx context.Context) error {
 // the other nodes consider it failed. When Close returns, the node's own goroutines have ended;
 // memberlist's end within 3 s.
 func (g *Gossip) Close() error {
+	defer g.joining.Wait() // without mu, which the joiner needs for a move
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed {
@@ -237,7 +239,5 @@ func (g *Gossip) Close() error {
 	g.closed = true
 	g.stop()
 	// Shutdown also ends an exchange that the joiner is waiting for.
-	err := g.list.Shutdown()
-	g.joining.Wait()
-	return err
+	return errors.Join(g.transport.Shutdown(), g.list.Load().Shutdown())
 }

@@ -7,9 +7,8 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
-
-	"github.com/hashicorp/memberlist"
 
 	"github.com/oncelog/oncelog"
 )
@@ -24,9 +23,10 @@ const (
 // joiner keeps contacting the seeds and the failed members. A node that lost its data only knows
 // the seeds. And after a partition, neither side would contact the other without a joiner.
 type joiner struct {
-	list     *memberlist.Memberlist
-	seeds    []string
-	self     string
+	list  *atomic.Pointer[instance]
+	seeds []string
+	// move may replace the instance in list, and reports whether it did.
+	move     func(context.Context) bool
 	interval time.Duration
 	dir      *directory
 	log      *slog.Logger
@@ -70,6 +70,9 @@ func (j *joiner) run(ctx context.Context) {
 		case <-time.After(min(wait, j.interval)):
 		}
 		wait = min(2*wait, j.interval)
+		if j.move(ctx) {
+			wait = firstRetry
+		}
 	}
 }
 
@@ -80,7 +83,7 @@ func (j *joiner) round(ctx context.Context) (allAnswered bool) {
 	errs := make([]error, len(targets))
 	var joining sync.WaitGroup
 	for i, addr := range targets {
-		joining.Go(func() { _, errs[i] = j.list.Join([]string{addr}) })
+		joining.Go(func() { _, errs[i] = j.list.Load().Join([]string{addr}) })
 	}
 	joining.Wait()
 	silent := make(map[string]bool)
@@ -115,5 +118,5 @@ func (j *joiner) targets() []string {
 	}
 	slices.Sort(targets)
 	targets = slices.Compact(targets)
-	return slices.DeleteFunc(targets, func(addr string) bool { return addr == j.self })
+	return slices.DeleteFunc(targets, func(addr string) bool { return addr == j.list.Load().addr })
 }

@@ -1,9 +1,16 @@
 package memory
 
 import (
+	"context"
+	"fmt"
+	"os"
 	"runtime"
 	"runtime/debug"
+	"sync/atomic"
 	"testing"
+	"testing/fstest"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -40,4 +47,75 @@ func TestTheProgramKeepsItsOwnLimit(t *testing.T) {
 	require.EqualValues(t, 2, after(4<<30))
 	require.EqualValues(t, 1, after(1<<30))
 	require.EqualValues(t, 2, after(0))
+}
+
+// machineWith returns the files of a process that has 20 MiB in use, and a memory.high.
+func machineWith(high string) fstest.MapFS {
+	return fstest.MapFS{
+		"proc/self/cgroup":               {Data: []byte("0::/node\n")},
+		"proc/self/statm":                {Data: fmt.Appendf(nil, "0 %d 0", 20<<20/os.Getpagesize())},
+		"sys/fs/cgroup/node/memory.high": {Data: []byte(high)},
+	}
+}
+
+// watching calls check while a container watches a machine, whose limit check can change.
+func watching(t *testing.T, machine fstest.MapFS, check func(c *Container, setLimit func(bytes uint64))) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		var c Container
+		var limit atomic.Uint64
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go c.watch(ctx, machine, func() (uint64, error) { return limit.Load(), nil })
+		synctest.Wait()
+		check(&c, func(bytes uint64) {
+			limit.Store(bytes)
+			time.Sleep(2 * time.Second)
+		})
+	})
+}
+
+func TestALimitCanComeAndGo(t *testing.T) {
+	chosen := debug.SetMemoryLimit(-1)
+	watching(t, machineWith("max"), func(c *Container, setLimit func(uint64)) {
+		require.True(t, c.HasRoom(500<<20))
+		setLimit(400 << 20)
+		require.False(t, c.HasRoom(500<<20))
+		require.Less(t, debug.SetMemoryLimit(-1), chosen)
+		setLimit(0)
+		require.True(t, c.HasRoom(500<<20))
+		require.Equal(t, chosen, debug.SetMemoryLimit(-1))
+	})
+}
+
+func TestMemoryHighIsALimit(t *testing.T) {
+	watching(t, machineWith(fmt.Sprint(400<<20)), func(c *Container, _ func(uint64)) {
+		require.True(t, c.HasRoom(100<<20))
+		require.False(t, c.HasRoom(500<<20))
+	})
+}
+
+func TestUntouchedMemoryTakesNoRoom(t *testing.T) {
+	defer debug.FreeOSMemory()
+	reserved := make([]byte, 1<<30)
+	runtime.GC()
+	watching(t, machineWith("max"), func(c *Container, setLimit func(uint64)) {
+		setLimit(400 << 20)
+		require.True(t, c.HasRoom(300<<20))
+		require.False(t, c.HasRoom(600<<20))
+		require.Greater(t, debug.SetMemoryLimit(-1), int64(1<<30+300<<20), "the room for garbage")
+	})
+	runtime.KeepAlive(reserved)
+}
+
+func TestOnlyLastingReservationsCount(t *testing.T) {
+	t.Parallel()
+	var r reservation
+	require.Zero(t, r.update(300<<20, 100<<20, 200<<20), "swapped pages were touched")
+	for range 9 {
+		require.Zero(t, r.update(300<<20, 100<<20, 0))
+	}
+	require.EqualValues(t, 200<<20, r.update(300<<20, 100<<20, 0))
+	require.EqualValues(t, 50<<20, r.update(300<<20, 250<<20, 0))
+	require.Zero(t, r.update(300<<20, 0, 0))
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
@@ -116,7 +117,11 @@ func TestOnlyARenewalPassesTheKeyHorizon(t *testing.T) {
 	_, err := a.n.Hold(t.Context(), hold)
 	require.NoError(t, err)
 	a.fillEra("usage", "e")
-	a.pass(20 * time.Minute)
+	for range 2 { // the keys wait for the hold for a day
+		a.pass(13 * time.Hour)
+		_, err = a.n.Hold(t.Context(), hold)
+		require.NoError(t, err)
+	}
 
 	_, err = a.n.Hold(t.Context(), hold)
 	require.NoError(t, err)
@@ -125,6 +130,47 @@ func TestOnlyARenewalPassesTheKeyHorizon(t *testing.T) {
 	a.want("POST /publish", dated(usageJSON("job", `{}`, ""), a.clock.now().AddDate(1, 0, 0)), 422, "ahead")
 	require.NoError(t, a.n.Release(t.Context(), hold.Key(), hold.Holder))
 	require.Zero(t, a.n.group.Store.Holds().Open())
+}
+
+func TestKeysWaitForAnOpenHold(t *testing.T) {
+	t.Parallel()
+	a := newAger(t)
+	a.want("PUT /meters/tokens", `{"topics":["usage"],"sum":"tokens","by":["customer"]}`, 201)
+	a.keepKeys("usage", time.Minute)
+	place := func(id string) oncelog.Event {
+		hold := usageHold(id, "acme", 1, "100")
+		hold.Timestamp, hold.TTL = a.clock.now(), oncelog.MaxHoldTTL
+		_, err := a.n.Hold(t.Context(), hold)
+		require.NoError(t, err)
+		return usageAt(hold.Timestamp, id, "acme", 1)
+	}
+	early := place("early")
+	a.fillEra("usage", "e")
+	place("late")
+	a.pass(20 * time.Minute)
+	assert.Contains(t, a.n.status().KeyWarning, "an open hold")
+	_, err := a.n.Publish(t.Context(), early)
+	require.NoError(t, err)
+
+	a.pass(time.Minute)
+	require.Equal(t, early.Timestamp, a.n.group.Store.KeyHorizon("usage"), "a later hold is no reason to wait")
+}
+
+func TestAGaugeShowsOverdueKeys(t *testing.T) {
+	t.Parallel()
+	a := newAger(t)
+	overdue := func() float64 { return metric(t, a.n, "oncelog_keys_overdue_seconds", "") }
+	a.fillEra("usage", "old")
+	a.keepKeys("usage", time.Hour)
+	a.pass(time.Minute)
+	a.pass(5 * time.Hour)
+	require.Zero(t, overdue(), "keys from before the rule always stay for another day")
+	a.want("POST /publish", dated(usageJSON("ahead", `{}`, ""), a.clock.now().Add(9*time.Hour)), 200)
+	a.fillEra("usage", "new")
+	a.pass(5 * time.Hour)
+	require.InDelta(t, (4 * time.Hour).Seconds(), overdue(), 1800)
+	a.pass(6 * time.Hour)
+	require.Zero(t, overdue())
 }
 
 func TestEarlierKeysExpireUnlessADateOrABalanceKeepsThem(t *testing.T) {

@@ -61,6 +61,9 @@ func (n *Node) scrapeNode(s metrics.Scrape) {
 		n.eraser.IsPending())
 	s.Counter("oncelog_store_snapshots_received_total",
 		"Full copies of the store that this node has received from a leader.", n.group.FSM.Restored())
+	s.Gauge("oncelog_keys_overdue_seconds",
+		"How long the most overdue keys have outlived keep-keys; 0 if none are overdue, or if this node doesn't lead.",
+		n.keys.Delay().Seconds())
 	n.scrapeColumns(s)
 	n.scrapeConflicts(s)
 	n.scrapeCopy(s)

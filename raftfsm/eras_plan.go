@@ -3,6 +3,8 @@ package raftfsm
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
@@ -17,6 +19,8 @@ type EraPlan struct {
 	Operations []Operation
 	// Overdue has a sentence for each topic whose keys outlive its rule.
 	Overdue []string
+	// Delay is the longest time by which any keys have outlived their rule, or 0 if that is no longer than usual.
+	Delay time.Duration
 }
 
 // PlanEras finds the eras of keys to end or to drop. tick is the log's own time, and ago returns a time that is at
@@ -31,6 +35,7 @@ func (f *FSM) PlanEras(
 	}
 	ruleOf := m.keyRule()
 	limits := make(map[time.Duration]time.Time)
+	earliestHolds := sync.OnceValues(f.store.EarliestHolds)
 	var changes []era.Change
 	for _, t := range f.store.Eras() {
 		rule := ruleOf(t.Name)
@@ -44,6 +49,17 @@ func (f *FSM) PlanEras(
 			}
 		}
 		t.Tick = tick
+		// Visiting all holds is only worth it before a drop.
+		if slices.ContainsFunc(t.Plan(keep, limits[keep]), isDrop) {
+			earliestIn, err := earliestHolds()
+			if err != nil {
+				return EraPlan{}, err
+			}
+			if timestamp, isOpen := earliestIn(t.Name); isOpen {
+				t.EarliestHold = time.Unix(0, timestamp)
+			}
+		}
+		plan.Delay = max(plan.Delay, t.Delay(keep))
 		if reason := t.Overdue(keep, limits[keep]); reason != "" {
 			plan.Overdue = append(plan.Overdue, fmt.Sprintf("in the topic %q, %s", t.Name, reason))
 		}
@@ -60,6 +76,8 @@ func (f *FSM) PlanEras(
 	plan.Operations, err = f.completeEraChanges(ctx, changes)
 	return plan, err
 }
+
+func isDrop(c era.Change) bool { return c.Action == era.Drop }
 
 // completeEraChanges does the surveys among the changes, and returns the operations for all of them.
 func (f *FSM) completeEraChanges(ctx context.Context, changes []era.Change) (operations []Operation, err error) {

@@ -50,6 +50,8 @@ type Request struct {
 	Holder   Holder
 	Deadline uint64
 	Wants    []Want
+	// Timestamp is the event's, for [Ledger.Earliest].
+	Timestamp int64
 }
 
 // Want is a share that a request asks for.

@@ -49,6 +49,9 @@ type Ledger struct {
 type openHold struct {
 	deadline uint64
 	value    string
+	// timestamp is the earliest of its requests, in nanoseconds since 1970. It isn't part of the state, so it's 0 from a
+	// restart until the hold is renewed.
+	timestamp int64
 }
 
 // expiry is a hold's place in the order of expiry.
@@ -110,6 +113,10 @@ func (l *Ledger) Place(key HoldKey, r *Request, exists func(meter uint32) bool) 
 		}
 		next.Shares = append(next.Shares, w.Share)
 	}
+	earliest := r.Timestamp
+	if known := l.open[key].timestamp; known != 0 { // the settlement may have any request's timestamp
+		earliest = min(earliest, known)
+	}
 	switch {
 	case isOpen:
 		l.remove(key, &old)
@@ -119,7 +126,23 @@ func (l *Ledger) Place(key HoldKey, r *Request, exists func(meter uint32) bool) 
 		l.Granted++
 	}
 	l.add(key, &next)
+	placed := l.open[key]
+	placed.timestamp = earliest
+	l.open[key] = placed
 	return 0, 0
+}
+
+// Earliest returns the earliest timestamp of each topic's open holds, by the topic's part of a [HoldKey]. A hold whose
+// timestamp is unknown counts as 1970. The result can differ between nodes, so it must not affect the state.
+func (l *Ledger) Earliest() map[[8]byte]int64 {
+	earliest := make(map[[8]byte]int64)
+	for key, h := range l.open {
+		topic := [8]byte(key[:])
+		if other, ok := earliest[topic]; !ok || h.timestamp < other {
+			earliest[topic] = h.timestamp
+		}
+	}
+	return earliest
 }
 
 // Release ends a hold if it's this holder's.
@@ -176,7 +199,8 @@ func (l *Ledger) Forget(rows Prefix) {
 			}
 			value = appendCounted(appendCounted(value, row), text)
 		}
-		next := openHold{at.deadline, string(value)}
+		next := l.open[at.key]
+		next.value = string(value)
 		l.open[at.key] = next
 		l.changedHolds = append(l.changedHolds,
 			HoldChange{at: at, Value: old, Removed: true}, HoldChange{at: at, Value: next.value})
@@ -200,7 +224,7 @@ func (l *Ledger) insert(at expiry, value string) {
 		l.open = make(map[HoldKey]openHold)
 		l.byDeadline = btree.NewG(16, expiry.isBefore)
 	}
-	l.open[at.key] = openHold{at.deadline, value}
+	l.open[at.key] = openHold{deadline: at.deadline, value: value}
 	l.filter.add(&at.key)
 	l.byDeadline.ReplaceOrInsert(at)
 }

@@ -92,6 +92,27 @@ func (s *Store) Settles(events []oncelog.Event) ([]bool, error) {
 	return settles, nil
 }
 
+// EarliestHolds returns a function that finds the earliest timestamp of a topic's open holds, see
+// [meter.Ledger.Earliest]. It delays the state machine while it visits all holds.
+func (s *Store) EarliestHolds() (func(topic string) (timestamp int64, isOpen bool), error) {
+	gen, err := s.borrow()
+	if err != nil {
+		return nil, err
+	}
+	defer s.genMu.RUnlock()
+	s.meteringMu.Lock()
+	defer s.meteringMu.Unlock()
+	if err := s.loadMetering(gen); err != nil {
+		return nil, err
+	}
+	earliest := s.metering.holds.Earliest()
+	return func(topic string) (int64, bool) {
+		hash := sha256.Sum256([]byte(topic))
+		timestamp, isOpen := earliest[[8]byte(hash[:])]
+		return timestamp, isOpen
+	}, nil
+}
+
 // decideHolds places or releases the hold of each record of a batch, in order.
 func (t *txn) decideHolds(events []stagedEvent, step *Step) []Outcome {
 	t.applied.raiseTo(version.Holds)
@@ -118,7 +139,7 @@ func (t *txn) decideHolds(events []stagedEvent, step *Step) []Outcome {
 // place asks the ledger for a hold on an event whose key is new.
 func (t *txn) place(e stagedEvent, limits []meter.Limit, holder meter.Holder, now, ttl uint64) (o Outcome) {
 	t.measure(e.record)
-	request := meter.Request{Holder: holder, Deadline: now + ttl}
+	request := meter.Request{Holder: holder, Deadline: now + ttl, Timestamp: e.record.Timestamp()}
 	for _, limit := range limits {
 		m := t.meters.find(limit.Meter)
 		// The node that received the hold has checked this, but the meter may be gone since.

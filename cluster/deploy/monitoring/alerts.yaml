@@ -252,6 +252,14 @@ groups:
           summary: "The clock of {{ $labels.instance }} differs from the other nodes' by {{ $value | humanizeDuration }}"
           do: Run NTP on it. While it leads, a clock that is ahead moves processed_at, and can close a month early.
           runbook: troubleshooting.md#a-clock-is-wrong
+      - alert: OncelogKeysOverdue
+        expr: max by (job) (oncelog_keys_overdue_seconds) > 0
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "Keys have outlived keep-keys by {{ $value | humanizeDuration }}"
+          do: '"oncelog status" names the topic and the cause, such as a sender whose clock is ahead. Overdue keys take memory and disk space.'
+          runbook: keys.md#when-keys-expire
       - alert: OncelogConsumerBehind
         expr: >
           time() - max by (job, consumer) (oncelog_consumer_oldest_timestamp_seconds and on (job, instance) oncelog_raft_is_leader == 1) > 600

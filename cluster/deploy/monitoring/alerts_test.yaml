@@ -122,6 +122,21 @@ tests:
               summary: The clock of n3 differs from the other nodes' by 3d 0h 0m 0s
               do: Run NTP on it. While it leads, a clock that is ahead moves processed_at, and can close a month early.
               runbook: troubleshooting.md#a-clock-is-wrong
+  # Keys are overdue for a moment, and then by nine hours, under two leaders.
+  - interval: 5m
+    input_series:
+      - { series: 'oncelog_keys_overdue_seconds{job="o",instance="n1"}', values: '600 0 32400x5 0x9' }
+      - { series: 'oncelog_keys_overdue_seconds{job="o",instance="n2"}', values: '0x7 32400x9' }
+    alert_rule_test:
+      - { eval_time: 65m, alertname: OncelogKeysOverdue }
+      - eval_time: 75m
+        alertname: OncelogKeysOverdue
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: o }
+            exp_annotations:
+              summary: Keys have outlived keep-keys by 9h 0m 0s
+              do: '"oncelog status" names the topic and the cause, such as a sender whose clock is ahead. Overdue keys take memory and disk space.'
+              runbook: keys.md#when-keys-expire
   # A node that hangs behind, a full queue, a log that differs, an election every two minutes.
   - interval: 15s
     input_series:

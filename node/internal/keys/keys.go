@@ -36,8 +36,8 @@ type Service struct {
 	// Ago returns a time that is at least keep in the past, even if a clock has just jumped.
 	Ago func(ctx context.Context, keep time.Duration) (time.Time, error)
 
-	// overdue is [raftfsm.EraPlan.Overdue] of the last plan, or nil.
-	overdue atomic.Pointer[[]string]
+	// plan is the last plan while this node leads, or nil.
+	plan atomic.Pointer[raftfsm.EraPlan]
 }
 
 // Run calls Work regularly, until ctx ends.
@@ -53,7 +53,7 @@ func (s *Service) Run(ctx context.Context) {
 func (s *Service) Work(ctx context.Context) error {
 	tick, leads := s.Tick()
 	if !leads {
-		s.overdue.Store(nil)
+		s.plan.Store(nil)
 		return nil
 	}
 	ago := func(keep time.Duration) (time.Time, error) { return s.Ago(ctx, keep) }
@@ -61,7 +61,7 @@ func (s *Service) Work(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.overdue.Store(&plan.Overdue)
+	s.plan.Store(&plan)
 	if len(plan.Operations) == 0 {
 		return nil
 	}
@@ -82,13 +82,21 @@ func (s *Service) withProgress(ctx context.Context) context.Context {
 
 // Warning returns [oncelog.Vitals.KeyWarning].
 func (s *Service) Warning() string {
-	overdue := s.overdue.Load()
-	if overdue == nil || len(*overdue) == 0 {
+	plan := s.plan.Load()
+	if plan == nil || len(plan.Overdue) == 0 {
 		return ""
 	}
-	first, others := (*overdue)[0], len(*overdue)-1
+	first, others := plan.Overdue[0], len(plan.Overdue)-1
 	if others == 0 {
 		return first
 	}
 	return fmt.Sprintf("%s (keys are also overdue in %s)", first, english.Count(others, "other topic"))
+}
+
+// Delay returns [raftfsm.EraPlan.Delay] if this node leads, or else 0.
+func (s *Service) Delay() time.Duration {
+	if plan := s.plan.Load(); plan != nil {
+		return plan.Delay
+	}
+	return 0
 }

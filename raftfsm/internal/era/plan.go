@@ -16,6 +16,8 @@ const (
 	maxEras   = 16
 	// minGrace is more than retention needs to remove an event that has just become too old.
 	minGrace = 5 * time.Minute
+	// maxWait is how long a drop waits for holds. They can be renewed forever.
+	maxWait = 24 * time.Hour
 )
 
 // Topic is a topic as the leader sees it when it plans.
@@ -24,6 +26,8 @@ type Topic struct {
 	Name string
 	*History
 	Moment
+	// EarliestHold is the earliest timestamp of the topic's open holds, or zero if it has none.
+	EarliestHold time.Time
 }
 
 // Plan returns the changes that are due. limit is the time that was keep ago, and the horizon won't pass it. The caller
@@ -40,6 +44,7 @@ func (t *Topic) Plan(keep time.Duration, limit time.Time) (changes []Change) {
 		case !t.hasPassed(keep, e.Ended), e.hasEvents(t.FirstKept):
 		case e.latest().After(limit):
 			pinned++
+		case t.waitsForHold(&e, keep, limit):
 		default:
 			add(Drop, e.Number)
 		}
@@ -52,13 +57,38 @@ func (t *Topic) Plan(keep time.Duration, limit time.Time) (changes []Change) {
 	return changes
 }
 
+// waitsForHold reports whether an era could be dropped, except that an open hold's settlement would then be too old.
+func (t *Topic) waitsForHold(e *Era, keep time.Duration, limit time.Time) bool {
+	isDue := t.hasPassed(keep, e.Ended) && !e.hasEvents(t.FirstKept) && !e.latest().After(limit)
+	hasWaited := t.hasPassed(keep+maxWait, e.Ended) && !e.latest().After(limit.Add(-maxWait))
+	return isDue && !hasWaited && !t.EarliestHold.IsZero() && !t.EarliestHold.After(e.latest())
+}
+
+// grace returns how long an era may outlive its keep. Retention measures an age to within a 32nd.
+func grace(keep time.Duration) time.Duration { return minGrace + keep/16 }
+
+// Delay returns how long the topic's keys have outlived their keep, or 0 if that is no longer than usual.
+func (t *Topic) Delay(keep time.Duration) (longest time.Duration) {
+	for _, e := range t.Closed {
+		usual := grace(keep)
+		if e.Number < FirstNumber { // see Adopt
+			usual += MaxLead
+		}
+		if t.hasPassed(keep+usual, e.Ended) {
+			longest = max(longest, time.Duration(t.Tick-e.Ended)*time.Millisecond-keep)
+		}
+	}
+	return longest
+}
+
 // Overdue explains why the oldest overdue era is still there. It returns "" if there is none. Its arguments are Plan's.
 func (t *Topic) Overdue(keep time.Duration, limit time.Time) string {
-	// Retention measures an age to within a 32nd.
-	grace := minGrace + keep/16
 	for _, e := range t.Closed {
-		if !t.hasPassed(keep, e.Ended+uint64(grace.Milliseconds())) {
-			break
+		if t.waitsForHold(&e, keep, limit) {
+			return "an open hold may be too old to be settled once they expire, so they wait for it, for up to 24 hours"
+		}
+		if !t.hasPassed(keep+grace(keep), e.Ended) {
+			continue
 		}
 		latest := e.latest().Format(time.RFC3339)
 		switch {

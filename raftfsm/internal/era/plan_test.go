@@ -101,3 +101,13 @@ func TestADamagedHistoryIsRejected(t *testing.T) {
 		require.Error(t, err, end)
 	}
 }
+
+func TestADropWaitsADayForAHold(t *testing.T) {
+	l := newLeader()
+	l.EarliestHold = l.now
+	l.run(keep+maxWait, 1000, 0)
+	require.False(t, l.HasHorizon())
+	require.Contains(t, l.overdue(), "an open hold")
+	l.run(keep/2, 1000, 0)
+	require.True(t, l.HasHorizon())
+}

@@ -32,6 +32,7 @@ func TestPublishATableWithoutIDs(t *testing.T) {
 
 	save("customer,usd\nacme,0.10\nacme,0.10\nglobex,3\nacme,0.10\nacme\n")
 	want(publish+" --rows", cli.ExitFailed, "stored 1, duplicates 3, conflicts 0", `line 6: 1 field for 2 columns`)
+	want(publish+" --rows --keep-going", cli.ExitFailed, "line 6: ", "can't skip this row")
 	save("customer,usd\nacme,0.10\nacme,0.10\nglobex,3\nacme,0.10\nacme,1\n")
 	want(publish+" --rows", cli.ExitGood, "stored 1, duplicates 4, conflicts 0")
 
@@ -40,7 +41,7 @@ func TestPublishATableWithoutIDs(t *testing.T) {
 	require.NoError(t, err)
 	want(publish+" --rows --source "+machine, cli.ExitGood, "stored 5, duplicates 0")
 
-	for _, flag := range []string{"--keep-going", "--lines", "--event-id-from=customer", "--event-id=1"} {
+	for _, flag := range []string{"--lines", "--event-id-from=customer", "--event-id=1"} {
 		want(publish+" --rows "+flag, cli.ExitUsage, "--rows")
 	}
 	want("publish --rows "+file, cli.ExitUsage, "--rows needs --topic")

@@ -29,7 +29,8 @@ func publishInput(
 	}
 	p := &publication{Console: c, publishOptions: o, rows: newReceiptRows(c, o.Output)}
 	p.progress = console.NewProgressLine(c, o.Output == cli.OutputJSON)
-	how := eventfile.Options{Payloads: payloads, KeepGoing: o.keepGoing, DateOrder: eventfile.DateOrder(o.dateOrder)}
+	how := eventfile.Options{Payloads: payloads, DateOrder: eventfile.DateOrder(o.dateOrder)}
+	how.KeepGoing = o.keepGoing && o.maySkipInvalid()
 	if len(args) == 1 && args[0] != "-" {
 		f, err := os.Open(args[0])
 		if err != nil && strings.HasPrefix(args[0], "{") {
@@ -123,12 +124,12 @@ func (p *publication) run(ctx, reading context.Context, events *eventfile.Batche
 	p.rows.Flush()
 	p.sayLeftOut()
 	switch {
-	case p.total() > 0 || p.skipped > 0 || p.leftOut > 0:
+	case p.total() > 0 || p.skipped+p.tooOld > 0 || p.leftOut > 0:
 		p.say("%s", &p.tally)
 	case err == nil:
 		p.say("the input is empty: nothing was published")
 	}
-	return errors.Join(err, p.skippedError(p.lines), p.conflictError(p.Targets), p.refusalError())
+	return errors.Join(err, p.skippedError(p.lines), p.tooOldError(), p.conflictError(p.Targets), p.refusalError())
 }
 
 func (p *publication) publishAll(ctx, reading context.Context, events *eventfile.Batches) error {
@@ -193,7 +194,9 @@ func (p *publication) publish(ctx context.Context, b eventfile.Batch) (err error
 			case rejected[i] == nil:
 				rest.Events = append(rest.Events, b.Events[i])
 				rest.Lines = append(rest.Lines, b.Lines[i])
-			case p.keepGoing:
+			case p.keepGoing && errors.As(rejected[i], new(tooOldError)):
+				p.addTooOld(rejected[i].Line)
+			case p.keepGoing && p.maySkipInvalid():
 				p.skip(rejected[i])
 			default:
 				return unpublished(b, p.withKeepGoing(rejected[i]))
@@ -238,8 +241,20 @@ func (p *publication) rejection(e *oncelog.Event, faults []oncelog.FieldError) e
 	if advice := eventfile.TypeAdvice(e, faults); p.isTable && advice != "" {
 		texts = append(texts, advice)
 	}
-	return errors.New("the node rejects " + strings.Join(texts, "; "))
+	err := errors.New("the node rejects " + strings.Join(texts, "; "))
+	// The nodes have no code for this fault, but all versions use these words.
+	if faults[0].Pointer == "/timestamp" && strings.HasPrefix(faults[0].Detail, "is too old to check for duplicates") {
+		return tooOldError{err}
+	}
+	return err
 }
+
+// tooOldError is the rejection of an event from before its topic's key horizon.
+type tooOldError struct{ error }
+
+// maySkipInvalid is false if correcting a skipped row would store all later rows again. A row that is only too old
+// needs no correction.
+func (o *publishOptions) maySkipInvalid() bool { return !o.chainsRows || o.anyOrder }
 
 // skip reports an invalid line that --keep-going passes over.
 func (p *publication) skip(invalid *eventfile.LineError) {
@@ -249,8 +264,13 @@ func (p *publication) skip(invalid *eventfile.LineError) {
 
 // withKeepGoing names --keep-going in an error, if the flag would get past it.
 func (p *publication) withKeepGoing(err error) error {
-	if invalid, ok := errors.AsType[*eventfile.LineError](err); ok && invalid.Skippable && (!p.chainsRows || p.anyOrder) {
+	invalid, ok := errors.AsType[*eventfile.LineError](err)
+	switch {
+	case !ok || !invalid.Skippable:
+	case p.maySkipInvalid() || errors.As(err, new(tooOldError)):
 		return fmt.Errorf("%w; to skip such lines, add --keep-going", err)
+	case p.keepGoing:
+		return fmt.Errorf("%w; --rows can't skip this row, because correcting it would store all later rows again", err)
 	}
 	return err
 }

@@ -18,9 +18,6 @@ func publishPayloads(ctx context.Context, c *console.Console, o publishOptions, 
 	switch {
 	case o.chainsRows && (o.lines || len(o.eventIDFrom) > 0):
 		return cli.Usagef("--rows is for a table without ids: leave it out, or leave out --event-id-from and --lines")
-	case o.chainsRows && o.keepGoing && !o.anyOrder:
-		return cli.Usagef("--rows can't skip a row, because correcting it would store all later rows again; " +
-			"leave out --keep-going")
 	case o.event.Topic == "":
 		return cli.Usagef("%s needs --topic, because the input contains only payloads", flag)
 	case o.event.EventID != "":

@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -20,6 +21,9 @@ type tally struct {
 	stored, duplicates, conflicts, refused console.Number
 	// skipped counts the invalid lines with --keep-going.
 	skipped console.Number
+	// tooOld counts the other lines that it has passed over, which are from firstTooOld to lastTooOld.
+	tooOld                  console.Number
+	firstTooOld, lastTooOld int
 	// conflict is the first conflict. line is where its event starts in the input, or 0 without an
 	// input.
 	conflict oncelog.Receipt
@@ -57,10 +61,29 @@ func (t *tally) String() string {
 	if t.refused > 0 {
 		text += fmt.Sprintf(", refused %s", t.refused)
 	}
-	if t.skipped > 0 {
-		text += fmt.Sprintf(", skipped %s", t.skipped)
+	if skipped := t.skipped + t.tooOld; skipped > 0 {
+		text += fmt.Sprintf(", skipped %s", skipped)
 	}
 	return text
+}
+
+func (t *tally) addTooOld(line int) {
+	t.tooOld++
+	t.firstTooOld = min(cmp.Or(t.firstTooOld, line), line)
+	t.lastTooOld = max(t.lastTooOld, line)
+}
+
+// tooOldError returns one error for all events that were too old, because a growing file has more of them in each run.
+func (t *tally) tooOldError() error {
+	const reason = "too old to check for duplicates"
+	switch t.tooOld {
+	case 0:
+		return nil
+	case 1:
+		return fmt.Errorf("skipped line %d, which is %s; it may have been stored before its key expired", t.firstTooOld, reason)
+	}
+	return fmt.Errorf("skipped %s events from line %d to %d that are %s; they may have been stored before their keys expired",
+		t.tooOld, t.firstTooOld, t.lastTooOld, reason)
 }
 
 // skippedError returns an error if lines were skipped.

@@ -38,6 +38,7 @@ type abilities interface {
 	fieldFinder
 	expiryFinder
 	cutoffFinder
+	keyExpirer
 	consumerDefiner
 	forgetter
 	keepSetter
@@ -147,6 +148,22 @@ func (a *adapter) RetentionCutoff(ctx context.Context, age time.Duration) (uint6
 		return log.RetentionCutoff(ctx, age)
 	}
 	return 0, fmt.Errorf("%w: this log can't predict what a rule removes", oncelog.ErrNotFound)
+}
+
+var errNoExpiry = fmt.Errorf("%w: this log can't tell when keys expire", oncelog.ErrNotFound)
+
+func (a *adapter) KeepKeys(ctx context.Context, topic string) (time.Duration, error) {
+	if log, ok := a.cfg.Log.(keyExpirer); ok {
+		return log.KeepKeys(ctx, topic)
+	}
+	return 0, errNoExpiry
+}
+
+func (a *adapter) FutureDates(ctx context.Context, topics oncelog.TopicPatterns) (map[string]time.Time, error) {
+	if log, ok := a.cfg.Log.(keyExpirer); ok {
+		return log.FutureDates(ctx, topics)
+	}
+	return nil, errNoExpiry
 }
 
 func (a *adapter) DefineConsumer(

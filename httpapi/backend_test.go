@@ -29,6 +29,8 @@ func TestABackendMayLackTheNewerAbilities(t *testing.T) {
 		{"GET", "/events", "", http.StatusOK, "postman"},
 		{"PUT", "/schemas?topic=order", "{}", http.StatusOK, "order"},
 		{"DELETE", "/meters/m/totals?where=customer=acme", "", http.StatusOK, "forgotten"},
+		{"GET", "/retention/keys?topic=a", "", http.StatusNotFound, "when keys expire"},
+		{"GET", "/retention/future?topic=a", "", http.StatusNotFound, "when keys expire"},
 		{"GET", "/aggregate", "", http.StatusNotFound, "can't aggregate"},
 		{"GET", "/meters/m/statement", "", http.StatusNotFound, "has no statement"},
 		{"GET", "/meters/m/history", "", http.StatusNotFound, "has no history"},

@@ -38,6 +38,7 @@ const (
 		GET PUT /schemas
 		GET /retention
 		GET /retention/cutoff
+		GET /retention/future
 		GET /consumers
 		PUT /consumers/{name}`
 	forbiddenForDefine = `
@@ -45,6 +46,7 @@ const (
 		POST /publish/batch
 		POST DELETE /holds
 		POST /holds/batch
+		GET /retention/keys
 		POST /v1/logs
 		POST PUT /_bulk
 		GET /elasticsearch

@@ -60,6 +60,7 @@ Operations
   POST /cluster/dismiss, /backup/reports, /export/reports
   GET, PUT, DELETE /retention           rules that remove old events
   GET /retention/cutoff                 the first event that an age would keep
+  GET /retention/keys, /retention/future  when a topic's keys can expire
   GET, PUT, DELETE /schemas             which payloads a topic accepts
   GET, POST /erasures                   erase events from the files of all nodes
   GET  /erasures/position               the position of an erased event

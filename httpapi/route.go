@@ -110,6 +110,8 @@ func (s *Server) newRoutes() []route {
 			"GET": s.retention, "PUT": s.setRetention, "DELETE": s.removeRetention,
 		}},
 		{"/retention/cutoff", admin.except(rights{"GET": {access.Define}}), methods{"GET": s.retentionCutoff}},
+		{"/retention/future", admin.except(rights{"GET": {access.Define}}), methods{"GET": s.futureDates}},
+		{"/retention/keys", publish, methods{"GET": s.keepKeys}},
 		{"/tokens", tokens, methods{"GET": s.listTokens, "POST": s.createToken}},
 		{"/tokens/{id}", tokens, methods{"DELETE": s.revokeToken}},
 	}

@@ -158,6 +158,7 @@ func TestPathsNeedARight(t *testing.T) {
 		"/cluster/dismiss": "admin",
 		"/meters":          "read", "/meters/{name}": "read", "/meters/{name}/totals": "read", "/schemas": "admin", "/erasures": "admin",
 		"/erasures/position": "admin", "/retention/cutoff": "admin", "/meters/{name}/keep": "admin",
+		"/retention/future": "admin", "/retention/keys": "publish",
 		"/meters/{name}/thresholds": "admin",
 		"/meters/{name}/statement":  "read", "/meters/{name}/history": "read",
 		"/consumers": "consume", "/consumers/{name}": "consume", "/consumers/{name}/claim": "consume", "/consumers/{name}/ack": "consume",

@@ -111,6 +111,21 @@ func (c *Client) RetentionCutoff(ctx context.Context, age time.Duration) (uint64
 	return ask(ctx, c, request{method: http.MethodGet, path: path}, wire.DecodeCutoff)
 }
 
+// KeepKeys returns after how long a topic's keys can expire, or 0 if they are permanent. It only needs the right to
+// publish to the topic. A node of an earlier version returns an [oncelog.ErrNotFound].
+func (c *Client) KeepKeys(ctx context.Context, topic string) (time.Duration, error) {
+	path := "/retention/keys?topic=" + url.QueryEscape(topic)
+	return ask(ctx, c, request{method: http.MethodGet, path: path}, wire.DecodeKeepKeys)
+}
+
+// FutureDates returns the greatest timestamp of each topic that matches a name or a prefix, has never had
+// [oncelog.RetentionRule.KeepKeys], and has had an event dated more than a day ahead. Such a rule wouldn't let the topic's
+// existing keys expire before that time. A node of an earlier version returns an [oncelog.ErrNotFound].
+func (c *Client) FutureDates(ctx context.Context, topic string) (map[string]time.Time, error) {
+	path := "/retention/future?topic=" + url.QueryEscape(topic)
+	return ask(ctx, c, request{method: http.MethodGet, path: path}, wire.DecodeFutureDates)
+}
+
 // SetRetention sets or replaces the retention rule of a topic or a prefix. Without a topic, it sets
 // the default rule, for all other topics. Within seconds, the nodes permanently remove the events
 // that exceed the rule.

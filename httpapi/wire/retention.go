@@ -63,3 +63,33 @@ func DecodeCutoff(text []byte) (uint64, error) {
 	doc, err := decode[cutoffDocument](text)
 	return doc.FirstID, err
 }
+
+type keepKeysDocument struct {
+	KeepKeys time.Duration `json:"keep_keys_seconds,omitzero"`
+}
+
+// AppendKeepKeys appends after how long a topic's keys can expire.
+func AppendKeepKeys(dst []byte, keep time.Duration) ([]byte, error) {
+	return appendDocument(dst, keepKeysDocument{keep})
+}
+
+// DecodeKeepKeys decodes the text written by AppendKeepKeys.
+func DecodeKeepKeys(text []byte) (time.Duration, error) {
+	doc, err := decode[keepKeysDocument](text)
+	return doc.KeepKeys, err
+}
+
+type futureDocument struct {
+	Topics map[string]time.Time `json:"topics"`
+}
+
+// AppendFutureDates appends the greatest timestamps of some topics.
+func AppendFutureDates(dst []byte, dates map[string]time.Time) ([]byte, error) {
+	return appendDocument(dst, futureDocument{dates})
+}
+
+// DecodeFutureDates decodes the text written by AppendFutureDates.
+func DecodeFutureDates(text []byte) (map[string]time.Time, error) {
+	doc, err := decode[futureDocument](text)
+	return doc.Topics, err
+}

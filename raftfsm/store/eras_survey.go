@@ -2,9 +2,11 @@ package store
 
 import (
 	"context"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/raftfsm/internal/era"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/dedup"
 	"github.com/oncelog/oncelog/raftfsm/store/internal/layout"
@@ -41,6 +43,35 @@ func (s *Store) SurveyFirstEra(ctx context.Context, topic uint32) (tally era.Tal
 		return nil
 	})
 	return tally, err
+}
+
+// DatesAfter returns the greatest timestamp that a survey would find, for each of some topics that has no eras yet and has
+// had an event dated after a time.
+func (s *Store) DatesAfter(ctx context.Context, topics oncelog.TopicPatterns, after time.Time) (map[string]time.Time, error) {
+	gen, err := s.retain()
+	if err != nil {
+		return nil, err
+	}
+	defer s.drop(gen)
+	matching := make(map[uint32]layout.Topic)
+	s.stateMu.RLock()
+	for id := range s.topics {
+		if t := &s.topics[id]; t.Eras == nil && topics.Match(t.Name) {
+			matching[uint32(id)] = *t
+		}
+	}
+	s.stateMu.RUnlock()
+	dates := make(map[string]time.Time)
+	for id, t := range matching {
+		greatest, err := gen.greatestTimestamp(ctx, id, &t)
+		if err != nil {
+			return nil, err
+		}
+		if greatest.Time().After(after) {
+			dates[t.Name] = greatest.Time().UTC()
+		}
+	}
+	return dates, nil
 }
 
 // greatestTimestamp returns the greatest timestamp that this node knows among a topic's kept and removed events.

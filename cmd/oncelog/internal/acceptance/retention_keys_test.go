@@ -1,13 +1,17 @@
 package acceptance
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/clitest"
+	"github.com/oncelog/oncelog/node/testenv"
 )
 
 func TestKeepKeysNamesItsRisksAndNeedsConsent(t *testing.T) {
@@ -45,6 +49,44 @@ func TestKeepKeysNamesItsRisksAndNeedsConsent(t *testing.T) {
 	} {
 		require.Contains(t, said(cli.ExitUsage, "retention set --yes "+flags), want)
 	}
+}
+
+func TestARuleNamesTheDateThatPinsItsKeys(t *testing.T) {
+	t.Parallel()
+	address, _ := startNode(t)
+	said := func(line string) string {
+		r := do(t, "", strings.Fields(line+" --targets="+address)...)
+		require.Equal(t, cli.ExitGood, r.status, r.err)
+		return strings.Join(strings.Fields(r.err+r.out), " ")
+	}
+	said("publish -t logs.web --timestamp 2099-01-01T00:00:00Z {}")
+	said("publish -t logs.app {}")
+	said("erase --topic logs.web --reason test --yes")
+	const warning = `"logs.web" has had an event dated 2099-01-01, so its existing keys won't expire before then`
+	file := saveDefinitions(t, "[retention.'logs.*']\nmax-age = '2d'\nkeep-keys = '7d'\n")
+	assert.Contains(t, said("apply --dry-run --allow-loss "+file), warning)
+	assert.NotContains(t, said("retention set logs.app --max-age 2d --keep-keys 7d --yes"), "has had an event")
+	assert.Contains(t, said("retention set logs.* --max-age 2d --keep-keys 7d --yes"), warning)
+}
+
+// False refusals would hide real ones, because the audit log only shows one every few seconds.
+func TestAPublishersTokenLearnsOfKeysWithoutARefusal(t *testing.T) {
+	dir := t.TempDir()
+	secret, token := filepath.Join(dir, "secret"), filepath.Join(dir, "token")
+	good(t, "", "secret", "new", secret)
+	t.Setenv(cli.SecretFileVariable, secret)
+	node := startCommand(t, append(serveArgs(filepath.Join(dir, "n1")), "--cluster-secret-file", secret)...)
+	t.Setenv(cli.TargetsVariable, node.err.Find(t, `n1 serves (https://[0-9.:]+);`))
+	good(t, "", strings.Fields("token create shop --can publish --topic order --out "+token)...)
+	good(t, "", strings.Fields("retention set order --max-age 2d --keep-keys 7d --yes")...)
+
+	publish := strings.Fields("publish -t order --event-id 1 {} --token-file " + token)
+	// The command doesn't wait long for the rule.
+	testenv.Eventually(t, func() bool {
+		said := do(t, "", publish...).err
+		require.NotContains(t, node.err.String(), "msg=refused")
+		return strings.Contains(said, "keys expire after 7 days")
+	}, time.Minute, 10*time.Millisecond)
 }
 
 func TestStatusSaysWhyKeysAreOverdue(t *testing.T) {

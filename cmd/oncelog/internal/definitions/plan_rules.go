@@ -148,6 +148,20 @@ func (p *Plan) tryRules(ctx context.Context, log *client.Client) {
 			step.Detail += ", removes no events now"
 		}
 	}
+	p.warnOfPinnedKeys(ctx, log)
+}
+
+// warnOfPinnedKeys names the dates that will keep the new rules from letting existing keys expire.
+func (p *Plan) warnOfPinnedKeys(ctx context.Context, log *client.Client) {
+	ruleOf := p.finalRules()
+	for _, r := range p.file.rules {
+		if !slices.ContainsFunc(p.Steps, func(s Step) bool { return s.sets == r.want }) {
+			continue
+		}
+		if warning := preview.PinnedKeys(ctx, log, r.want, ruleOf); warning != "" {
+			p.warn(r.table, "keep-keys", "%s", warning)
+		}
+	}
 }
 
 // listTopics names the topics that lose events, unless the rule's own name says it all.

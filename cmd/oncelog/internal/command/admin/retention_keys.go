@@ -50,6 +50,11 @@ func describeKeys(ctx context.Context, c *console.Console, log *client.Client, r
 		return
 	}
 	ruleOf := finderWith(rules, rule)
+	counting, cancel := context.WithTimeout(ctx, cli.MaxCounting)
+	defer cancel()
+	if warning := preview.PinnedKeys(counting, log, rule, ruleOf); warning != "" {
+		say("warning: %s.", warning)
+	}
 	var affected []string
 	for _, m := range meters {
 		if preview.Reaches(rule, ruleOf, m.Topics) {

@@ -2,9 +2,11 @@ package publish
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
 	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/node/retention"
@@ -14,7 +16,7 @@ import (
 const ruleTimeout = time.Second
 
 // restampWarning returns a warning if a later run would repeat the keys with new timestamps, although these keys can
-// expire. Otherwise, or if the token can't read the rules, it returns "".
+// expire. Otherwise, or if it can't tell, it returns "".
 func (o *publishOptions) restampWarning(ctx context.Context, log *client.Client) string {
 	isFile := len(o.eventIDFrom) > 0 || o.chainsRows || o.lines
 	if o.timestamp != "" || o.timestampFrom != "" || !isFile && o.event.EventID == "" {
@@ -22,8 +24,7 @@ func (o *publishOptions) restampWarning(ctx context.Context, log *client.Client)
 	}
 	ctx, cancel := context.WithTimeout(ctx, ruleTimeout)
 	defer cancel()
-	rules, _ := log.Retention(ctx)
-	keep := retention.Finder(rules)(o.event.Topic).KeepKeys
+	keep := keepKeysOf(ctx, log, o.event.Topic)
 	if keep == 0 {
 		return ""
 	}
@@ -33,4 +34,15 @@ func (o *publishOptions) restampWarning(ctx context.Context, log *client.Client)
 	}
 	return fmt.Sprintf("warning: this topic's keys expire after %s, so a later run would store the same events again; "+
 		"to prevent that, add %s", cli.AgeInWords(keep), remedy)
+}
+
+// keepKeysOf returns after how long a topic's keys can expire, or 0.
+func keepKeysOf(ctx context.Context, log *client.Client, topic string) time.Duration {
+	keep, err := log.KeepKeys(ctx, topic)
+	if !errors.Is(err, oncelog.ErrNotFound) {
+		return keep
+	}
+	// An earlier version only has the rules. It logs a refusal if the token may not read them.
+	rules, _ := log.Retention(ctx)
+	return retention.Finder(rules)(topic).KeepKeys
 }

@@ -1,0 +1,40 @@
+package preview
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/client"
+	"github.com/oncelog/oncelog/httpapi/english"
+)
+
+// PinnedKeys returns a warning if a date in the future will keep a new rule from letting the existing keys expire, or "".
+// ruleOf is as in [Rule].
+func PinnedKeys(
+	ctx context.Context, log *client.Client, rule oncelog.RetentionRule, ruleOf func(string) oncelog.RetentionRule,
+) string {
+	if rule.KeepKeys == 0 {
+		return ""
+	}
+	dates, err := log.FutureDates(ctx, rule.Topic)
+	if err != nil && !errors.Is(err, oncelog.ErrNotFound) { // an earlier version can't tell
+		return fmt.Sprintf("an event that is dated in the future would keep the existing keys, but looking for one has failed (%v)", err)
+	}
+	maps.DeleteFunc(dates, func(topic string, _ time.Time) bool { return ruleOf(topic) != rule })
+	if len(dates) == 0 {
+		return ""
+	}
+	worst := slices.MaxFunc(slices.Sorted(maps.Keys(dates)), func(a, b string) int { return dates[a].Compare(dates[b]) })
+	warning := fmt.Sprintf("the topic %q has had an event dated %s, so its existing keys won't expire before then, "+
+		"even if that event is erased; later keys expire as usual, so leave room for the existing ones, "+
+		"or copy the events without it to a new cluster", worst, dates[worst].Format(time.DateOnly))
+	if len(dates) > 1 {
+		warning += fmt.Sprintf(" (the same applies to %s)", english.Count(len(dates)-1, "other topic"))
+	}
+	return warning
+}

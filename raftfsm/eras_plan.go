@@ -19,7 +19,7 @@ type EraPlan struct {
 	Operations []Operation
 	// Overdue has a sentence for each topic whose keys outlive its rule.
 	Overdue []string
-	// Delay is the longest time by which any keys have outlived their rule, or 0 if that is no longer than usual.
+	// Delay is how long the most overdue keys have outlived their rule. A usual delay counts as 0.
 	Delay time.Duration
 }
 

@@ -75,37 +75,41 @@ func (s *Store) Settles(events []oncelog.Event) ([]bool, error) {
 		topic := sha256.Sum256([]byte(e.Topic))
 		first[newHoldKey([8]byte(topic[:]), dedup.NewKey(noTopic, []byte(e.EventID)))] = i
 	}
-	gen, err := s.borrow()
+	settles := make([]bool, len(events))
+	err := s.readHolds(func(ledger *meter.Ledger) {
+		for key, i := range first {
+			settles[i] = ledger.Deadline(key) != 0
+		}
+	})
 	if err != nil {
 		return nil, err
+	}
+	return settles, nil
+}
+
+// readHolds calls read with the ledger. The state machine waits until it returns.
+func (s *Store) readHolds(read func(*meter.Ledger)) error {
+	gen, err := s.borrow()
+	if err != nil {
+		return err
 	}
 	defer s.genMu.RUnlock()
 	s.meteringMu.Lock()
 	defer s.meteringMu.Unlock()
 	if err := s.loadMetering(gen); err != nil {
-		return nil, err
+		return err
 	}
-	settles := make([]bool, len(events))
-	for key, i := range first {
-		settles[i] = s.metering.holds.Deadline(key) != 0
-	}
-	return settles, nil
+	read(&s.metering.holds)
+	return nil
 }
 
 // EarliestHolds returns a function that finds the earliest timestamp of a topic's open holds, see
 // [meter.Ledger.Earliest]. It delays the state machine while it visits all holds.
 func (s *Store) EarliestHolds() (func(topic string) (timestamp int64, isOpen bool), error) {
-	gen, err := s.borrow()
-	if err != nil {
+	var earliest map[[8]byte]int64
+	if err := s.readHolds(func(ledger *meter.Ledger) { earliest = ledger.Earliest() }); err != nil {
 		return nil, err
 	}
-	defer s.genMu.RUnlock()
-	s.meteringMu.Lock()
-	defer s.meteringMu.Unlock()
-	if err := s.loadMetering(gen); err != nil {
-		return nil, err
-	}
-	earliest := s.metering.holds.Earliest()
 	return func(topic string) (int64, bool) {
 		hash := sha256.Sum256([]byte(topic))
 		timestamp, isOpen := earliest[[8]byte(hash[:])]

@@ -81,7 +81,7 @@ func (s *Service) unknownSuspects(events, holds []oncelog.Event) (unknown []susp
 	return unknown, nil
 }
 
-// reject returns the error for new events that are suspects. It only blames those that no wrong clock explains.
+// reject returns the error for new suspects. It only blames an event if no wrong clock could be the cause.
 func (s *Service) reject(events []oncelog.Event, unknown []suspect) error {
 	latest := s.Clock.Estimate().Latest.Add(raftfsm.MaxLead)
 	var faults []oncelog.FieldError

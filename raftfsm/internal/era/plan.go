@@ -67,7 +67,7 @@ func (t *Topic) waitsForHold(e *Era, keep time.Duration, limit time.Time) bool {
 // grace returns how long an era may outlive its keep. Retention measures an age to within a 32nd.
 func grace(keep time.Duration) time.Duration { return minGrace + keep/16 }
 
-// Delay returns how long the topic's keys have outlived their keep, or 0 if that is no longer than usual.
+// Delay returns how long the topic's keys have outlived their keep. A usual delay counts as 0.
 func (t *Topic) Delay(keep time.Duration) (longest time.Duration) {
 	for _, e := range t.Closed {
 		usual := grace(keep)

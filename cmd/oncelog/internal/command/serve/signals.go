@@ -40,7 +40,7 @@ func hasTerminal() bool {
 	return true
 }
 
-// announceStop returns a context that ends after the logger has said why ctx has ended, such as by which signal.
+// announceStop logs why ctx ends, which names the signal. The context that it returns ends after that line.
 func announceStop(ctx context.Context, logger *slog.Logger) (_ context.Context, stop func() bool) {
 	announced, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	return announced, context.AfterFunc(ctx, func() {

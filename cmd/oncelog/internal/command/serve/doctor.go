@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 
@@ -89,6 +90,7 @@ func (d *doctor) examine(ctx context.Context) []Finding {
 		findings = append(findings, d.checkBackups(ctx))
 	}
 	findings = append(findings, d.checkPorts(ctx, running)...)
+	findings = append(findings, d.checkListenNames(ctx, net.DefaultResolver.LookupNetIP)...)
 	secrets, err := d.targets.Secrets()
 	if err != nil {
 		return findings // checkSecurity reports it

@@ -37,7 +37,9 @@ func TestOnlyTheNewRulesOfNoticesPreventGoingBack(t *testing.T) {
 		require.NoError(t, err, "%s", said)
 		return string(said)
 	}
-	thresholds := func(flags ...string) string { return run(append([]string{"meter", "thresholds", "wallet"}, flags...)...) }
+	thresholds := func(flags ...string) string {
+		return run(append([]string{"meter", "thresholds", "wallet"}, flags...)...)
+	}
 	askForNewRules := func(ctx context.Context) error {
 		_, err := first.Client().SetThresholdsWithNewRules(ctx, "wallet", oncelog.Thresholds{Notices: "billing", Balance: []string{"6"}})
 		return err

@@ -36,8 +36,6 @@ type FSM struct {
 
 	// restored counts the snapshots that have replaced the state.
 	restored atomic.Uint64
-	// busy is the time spent in ApplyBatch, in nanoseconds.
-	busy atomic.Int64
 
 	// shown is the machine at the applied index, for all other goroutines. They can read it without
 	// waiting for mu, which is held while the store writes to the disk.
@@ -81,8 +79,6 @@ func New(s *store.Store, fail func(error)) (*FSM, error) {
 func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	begun := time.Now()
-	defer func() { f.busy.Add(int64(time.Since(begun))) }()
 	responses := make([]any, len(logs))
 	if f.err == nil {
 		if err := f.apply(logs, responses); err != nil {
@@ -102,9 +98,6 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	f.tellConsumers()
 	return responses
 }
-
-// Busy returns the total time that this node has spent applying entries since its start. It isn't part of the state.
-func (f *FSM) Busy() time.Duration { return time.Duration(f.busy.Load()) }
 
 // Apply applies one entry, like ApplyBatch.
 func (f *FSM) Apply(log *raft.Log) any { return f.ApplyBatch([]*raft.Log{log})[0] }

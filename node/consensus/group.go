@@ -90,6 +90,8 @@ type Group struct {
 	heardTick  atomic.Uint64
 	leadership leadership
 	proposals  proposals
+	// busy is what Busy returns, in nanoseconds.
+	busy atomic.Int64
 	// votes passes the durations of votes to followLeader.
 	votes chan time.Duration
 
@@ -203,7 +205,7 @@ func (g *Group) newRaft(c *raft.Config) (r *raft.Raft, err error) {
 	g.Truncation.Log = g.recent
 	fsm := watchedFSM{
 		FSM: g.FSM, store: g.Store, path: g.StorePath, fail: g.Fail,
-		advance: g.advance,
+		advance: g.advance, busy: &g.busy,
 	}
 	snapshots := raftfsm.NewSnapshots(g.Store)
 	snapshots.Hold = func(index uint64) func() {
@@ -270,6 +272,9 @@ func (g *Group) Propose(command []byte) (any, error) {
 	}
 	return future.Response(), nil
 }
+
+// Busy returns the total time that this node's state machine has spent applying entries.
+func (g *Group) Busy() time.Duration { return time.Duration(g.busy.Load()) }
 
 // Tick returns the log's own time in milliseconds, for an entry that this node proposes as leader.
 func (g *Group) Tick() uint64 {
@@ -375,6 +380,7 @@ type watchedFSM struct {
 	fail  func(error)
 	// advance is called after the store's applied index may have changed.
 	advance func()
+	busy    *atomic.Int64
 }
 
 // ApplyBatch implements raft.BatchingFSM. It usually takes milliseconds, but work that grows with the
@@ -386,7 +392,10 @@ func (f watchedFSM) ApplyBatch(logs []*raft.Log) []any {
 	})
 	defer stop()
 	defer f.advance()
-	return f.FSM.ApplyBatch(logs)
+	begun := time.Now()
+	responses := f.FSM.ApplyBatch(logs)
+	f.busy.Add(int64(time.Since(begun)))
+	return responses
 }
 
 // Restore implements raft.FSM.

@@ -56,3 +56,17 @@ func TestSchemaCommands(t *testing.T) {
 	good(t, "", "schema", "remove", "usage", target)
 	require.Contains(t, do(t, "", "schema", "show", "usage", target).err, `there is no schema for "usage"`)
 }
+
+// Version 0.9.0 didn't look at such an event, so a script that worked with it must not get a question.
+func TestAnOldMismatchInAQuietTopicOnlyCausesAWarning(t *testing.T) {
+	t.Parallel()
+	url, _ := startNode(t)
+	target := "--targets=" + url
+	good(t, "", "publish", "--topic=order.rare", "{}", target)
+	good(t, strings.Repeat(`{"n":1}`+"\n", 1000), "publish", "--topic=order.busy", "--lines", target)
+	r := do(t, `{"properties":{"n":false},"required":["n"]}`, "schema", "set", "order.*", "-", target)
+	require.Equal(t, cli.ExitUsage, r.status)
+	r = do(t, `{"minProperties":1}`, "schema", "set", "order.*", "-", target)
+	require.Zero(t, r.status, r.err)
+	require.Contains(t, r.err, "warning: the schema would have rejected 1 older event of quiet topics")
+}

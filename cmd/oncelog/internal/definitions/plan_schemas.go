@@ -72,12 +72,12 @@ func (p *Plan) trySchemas(ctx context.Context, log *client.Client) error {
 			return err
 		}
 		var rejected []string
-		checked, err := preview.Schema(ctx, log, s.Topic, compiled, all, func(r *oncelog.Record, problem string) {
+		checked, err := preview.Schema(ctx, log, s.Topic, compiled, all, func(r preview.Mismatch) {
 			event := fmt.Sprint("event ", r.ID)
 			if r.Topic != s.Topic {
 				event += " in " + r.Topic
 			}
-			rejected = append(rejected, event+": "+problem)
+			rejected = append(rejected, event+": "+r.Problem)
 		})
 		switch recent := english.Count(checked, "recent event"); {
 		case err != nil:

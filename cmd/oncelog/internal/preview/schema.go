@@ -13,81 +13,103 @@ import (
 )
 
 const (
-	// triedEvents is how many of a topic's newest events are checked.
+	// triedEvents is how many of the newest events are checked.
 	triedEvents = 1000
-	// triedTopics and triedInAll limit the work for a prefix. Its topics share triedInAll equally.
+	// triedTopics and triedInAll limit the further work for a prefix. Its topics share triedInAll equally.
 	triedTopics = 1000
 	triedInAll  = 20 * triedEvents
-	// searchFactor limits how many more events are read, because notices don't count.
+	// searchFactor limits how many more events are read. Notices don't count, and a prefix also selects topics that have
+	// a schema of their own.
 	searchFactor = 100
 )
 
-// Schema checks the newest events of each topic that the schema of a topic or a prefix would apply to, next to the other
-// schemas. It calls reject for each event that doesn't match.
-func Schema(
-	ctx context.Context, log *client.Client, name string, compiled *schema.Schema, others []oncelog.Schema,
-	reject func(r *oncelog.Record, problem string),
-) (checked int, err error) {
-	topics, err := topicsOfSchema(ctx, log, name, others)
-	if err != nil {
-		return 0, err
-	}
-	for _, topic := range topics {
-		n, err := tryTopic(ctx, log, topic, min(triedEvents, triedInAll/len(topics)), compiled, reject)
-		if err != nil {
-			return 0, err
-		}
-		checked += n
-	}
-	return checked, nil
+// Mismatch is a stored event that a schema would reject.
+type Mismatch struct {
+	*oncelog.Record
+	Problem string
+	// IsOlder means that the event is among the newest of its own topic, but not of all that a prefix selects.
+	IsOlder bool
 }
 
-// topicsOfSchema returns up to triedTopics that a schema would apply to, the most recently used first.
-func topicsOfSchema(ctx context.Context, log *client.Client, name string, others []oncelog.Schema) ([]string, error) {
-	if !strings.HasSuffix(name, "*") {
-		return []string{name}, nil
-	}
+// Schema checks the newest events that the schema of a topic or a prefix would apply to, next to the other schemas. For a
+// prefix, it then checks those of each quiet topic. It calls reject for each event that doesn't match.
+func Schema(
+	ctx context.Context, log *client.Client, name string, compiled *schema.Schema, others []oncelog.Schema, reject func(Mismatch),
+) (checked int, err error) {
 	isNew := map[string]bool{name: true}
 	for _, other := range others {
 		isNew[other.Topic] = other.Topic == name
 	}
-	applies := schema.NewTable(isNew)
-	stats, err := log.Stats(ctx, oncelog.Linearizable)
-	if err != nil {
-		return nil, err
+	t := trial{log: log, compiled: compiled, applies: schema.NewTable(isNew).Find, reject: reject, byTopic: make(map[string]int)}
+	if err := t.check(ctx, oncelog.Query{Allowed: oncelog.TopicPatterns{name}}, triedEvents); err != nil {
+		return 0, err
 	}
-	all := slices.DeleteFunc(stats.Topics, func(t oncelog.TopicStats) bool { return t.Retained == 0 || !applies.Find(t.Topic) })
-	slices.SortFunc(all, func(a, b oncelog.TopicStats) int { return cmp.Compare(b.LastID, a.LastID) })
-	var topics []string
-	for _, t := range all[:min(len(all), triedTopics)] {
-		topics = append(topics, t.Topic)
+	if !strings.HasSuffix(name, "*") {
+		return t.checked, nil
 	}
-	return topics, nil
+	err = t.checkEachTopic(ctx)
+	return t.checked, err
 }
 
-func tryTopic(
-	ctx context.Context, log *client.Client, topic string, most int, compiled *schema.Schema, reject func(*oncelog.Record, string),
-) (checked int, err error) {
-	q := oncelog.Query{Topics: []string{topic}, Order: oncelog.ByIDDescending, Limit: searchFactor * most}
-	for r, err := range log.Events(ctx, q, oncelog.Linearizable) {
-		if err != nil {
-			return 0, err
-		}
-		// A schema never rejects a notice.
-		if _, isNotice := cli.MeterOfNotice(&r.Event); isNotice {
+// trial checks stored events against a schema.
+type trial struct {
+	log      *client.Client
+	compiled *schema.Schema
+	applies  func(topic string) bool
+	reject   func(Mismatch)
+	// checked counts all checked events, and byTopic those of each topic. last is the position of the last one.
+	checked int
+	byTopic map[string]int
+	last    uint64
+}
+
+// checkEachTopic continues with earlier events, until each topic has had its share.
+func (t *trial) checkEachTopic(ctx context.Context) error {
+	stats, err := t.log.Stats(ctx, oncelog.Linearizable)
+	if err != nil {
+		return err
+	}
+	topics := slices.DeleteFunc(stats.Topics, func(s oncelog.TopicStats) bool { return s.Retained == 0 || !t.applies(s.Topic) })
+	slices.SortFunc(topics, func(a, b oncelog.TopicStats) int { return cmp.Compare(b.LastID, a.LastID) })
+	topics = topics[:min(len(topics), triedTopics)]
+	before := t.last
+	for _, s := range topics {
+		missing := min(triedEvents, triedInAll/len(topics), int(s.Retained)) - t.byTopic[s.Topic]
+		if missing <= 0 {
 			continue
 		}
-		faults, err := compiled.Check(ctx, r.Payload, schema.NewBudget(1, len(r.Payload)))
+		if err := t.check(ctx, oncelog.Query{Topics: []string{s.Topic}, Before: before}, missing); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// check checks up to most of a query's newest events.
+func (t *trial) check(ctx context.Context, q oncelog.Query, most int) error {
+	q.Order, q.Limit = oncelog.ByIDDescending, searchFactor*most
+	end := t.checked + most
+	for r, err := range t.log.Events(ctx, q, oncelog.Linearizable) {
 		if err != nil {
-			return 0, err
+			return err
+		}
+		// A schema never rejects a notice.
+		if _, isNotice := cli.MeterOfNotice(&r.Event); isNotice || !t.applies(r.Topic) {
+			continue
+		}
+		faults, err := t.compiled.Check(ctx, r.Payload, schema.NewBudget(1, len(r.Payload)))
+		if err != nil {
+			return err
 		}
 		if len(faults) > 0 {
-			reject(&r, faults[0].Pointer+" "+faults[0].Detail)
+			t.reject(Mismatch{Record: &r, Problem: faults[0].Pointer + " " + faults[0].Detail, IsOlder: len(q.Topics) > 0})
 		}
-		checked++
-		if checked == most {
+		t.checked++
+		t.byTopic[r.Topic]++
+		t.last = r.ID
+		if t.checked == end {
 			break
 		}
 	}
-	return checked, nil
+	return nil
 }

@@ -121,10 +121,10 @@ func newSchemaSet(c *console.Console) *cobra.Command {
 		Long: `Set the schema of a topic, or of all topics with a prefix, such as 'order.*'.
 FILE contains a JSON Schema. With -, the command reads standard input.
 
-The command first checks each topic's newest events. If some don't match, it shows
+The command first checks the newest 1,000 events. If some don't match, it shows
 them, and asks. Without a terminal, it then needs --yes. Stored events stay as
-they are. The command warns about parts of the schema that check nothing, such
-as a misspelled keyword.`,
+they are. The command warns about older events of a prefix's quiet topics, and
+about parts of the schema that check nothing, such as a misspelled keyword.`,
 		Example: `  oncelog schema set usage usage.schema.json
   oncelog schema set 'order.*' order.schema.json --dry-run
   echo false | oncelog schema set '*' -      reject topics without a schema`,
@@ -177,7 +177,7 @@ func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *cli
 	for _, w := range warnings {
 		c.Say("warning: %s", w)
 	}
-	checked, mismatches, err := trySchema(ctx, cli.ForPreview(c, o.Output), log, s)
+	checked, mismatches, older, err := trySchema(ctx, cli.ForPreview(c, o.Output), log, s)
 	if err != nil {
 		return err
 	}
@@ -190,10 +190,14 @@ func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *cli
 	case o.DryRun:
 		c.Print("%s", result)
 		return nil
-	case mismatches > 0:
+	case mismatches > older:
 		if err := o.Confirm(ctx, c, result); err != nil {
 			return err
 		}
+	// A quiet topic's events may be years old, so they must not stop a script.
+	case mismatches > 0:
+		c.Say("warning: the schema would have rejected %s of quiet topics; check that their publishers have changed",
+			english.Count(older, "older event"))
 	}
 	pending, err := log.SetSchema(ctx, s)
 	if err != nil {
@@ -209,25 +213,28 @@ func (o *schemaSetOptions) set(ctx context.Context, c *console.Console, log *cli
 }
 
 // trySchema checks the newest events that a schema would apply to, and shows the first that don't
-// match.
+// match. older counts those of the mismatches that are [preview.Mismatch.IsOlder].
 func trySchema(
 	ctx context.Context, c *console.Console, log *client.Client, s oncelog.Schema,
-) (checked, mismatches int, err error) {
+) (checked, mismatches, older int, err error) {
 	compiled, err := validator.Compile(s.Document)
 	if err != nil {
-		return 0, 0, err
+		return 0, 0, 0, err
 	}
 	others, err := log.Schemas(ctx)
 	if err != nil {
-		return 0, 0, err
+		return 0, 0, 0, err
 	}
 	out := cli.NewRows(c, cli.OutputTable, "id", "topic", "problem")
 	defer out.Flush()
-	checked, err = preview.Schema(ctx, log, s.Topic, compiled, others, func(r *oncelog.Record, problem string) {
+	checked, err = preview.Schema(ctx, log, s.Topic, compiled, others, func(r preview.Mismatch) {
 		mismatches++
+		if r.IsOlder {
+			older++
+		}
 		if mismatches <= cli.Screenful {
-			out.AddRow(r.ID, r.Topic, problem)
+			out.AddRow(r.ID, r.Topic, r.Problem)
 		}
 	})
-	return checked, mismatches, err
+	return checked, mismatches, older, err
 }

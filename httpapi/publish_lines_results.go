@@ -120,9 +120,10 @@ func (r *lineResults) sendAll() bool {
 
 func (r *lineResults) finish(err error) error {
 	st := r.stream
-	// A proxy may have cut the body off because the response had begun. The status is gone by then, so only a
+	isPartialFile := err != nil && st.lines.sized && !st.lines.complete.Load()
+	// A proxy may also have cut the body off because the response had begun. The status is gone by then, so only a
 	// broken response keeps a client such as curl from reporting success.
-	isCutOff := r.begun && st.brokeOff
+	isCutOff := r.begun && (st.brokeOff || isPartialFile)
 	if err != nil {
 		_, lacksRoom := errors.AsType[*spoolError](err)
 		if !r.begun && (!st.accepted || lacksRoom) {
@@ -130,6 +131,11 @@ func (r *lineResults) finish(err error) error {
 			return err
 		}
 		p := st.server.report(st.request, err)
+		// A status is safer than a broken response, which Caddy turns into a whole one. The receipts still follow. There
+		// is no Retry-After, because another node can take the retry immediately.
+		if isPartialFile && !r.begun {
+			r.out.status = p.Status
+		}
 		r.queue.Put(append(wire.AppendErrorLine(nil, st.answered+1, &p), '\n'))
 		st.lines.discard()
 	}

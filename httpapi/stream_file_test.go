@@ -78,6 +78,8 @@ func TestAFileThatTheNodeCannotFinish(t *testing.T) {
 		return res, int(log.received)
 	}
 	res, handled := post(asLines)
+	require.Equal(t, 507, res.StatusCode)
+	require.Empty(t, res.Header.Get("Retry-After"))
 	require.Equal(t, handled, strings.Count(res.text, `"event_id"`))
 	require.Contains(t, res.text, fmt.Sprintf(`{"status":"error","line":%d,`, handled+1))
 

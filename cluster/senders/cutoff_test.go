@@ -19,7 +19,7 @@ func TestAnUploadThatIsCutOffFails(t *testing.T) {
 		t.Run(s.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				log := new(countingLog)
-				conn, token := serve(t, log, 0)
+				conn, token := s.serve(t, log)
 				o := s.post(t, modelOf(t, s.via, conn), "http://localhost", token, "t")
 				require.Less(t, o.confirmed, s.body.lines)
 				require.EqualValues(t, log.stored.Load(), o.confirmed)

@@ -3,6 +3,7 @@
 package senders
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -29,27 +31,35 @@ var realProxies = map[route]proxies.Proxy{
 // ONCELOG_SENDERS=0.6.0, or a later version, shows which needs that release has met.
 func TestRealSendersGetWhatTheyNeed(t *testing.T) {
 	selection := os.Getenv("ONCELOG_SENDERS")
-	c := proxies.StartNodes(t, programFor(t, selection), cluster.Options{Nodes: 1})
+	program := programFor(t, selection)
+	shared := proxies.StartNodes(t, program, cluster.Options{Nodes: 1})
 	for i, s := range table {
 		if selection == "" && s.name != "file" {
 			continue
 		}
 		t.Run(s.String(), func(t *testing.T) {
 			t.Parallel()
+			c := shared
+			if s.stopAfter > 0 {
+				c = proxies.StartNodes(t, program, cluster.Options{Nodes: 1})
+			}
 			topic, admin := fmt.Sprint("row", i), c.Nodes()[0].Client()
 			token, err := admin.CreateToken(t.Context(), access.Settings{Name: topic, Can: []access.Right{access.Publish}, Rate: s.rate})
 			require.NoError(t, err)
 			conn, api := connect(t, c, s.via)
-			o := s.post(t, conn, api, token.Text, topic)
-
-			stats, err := admin.Stats(t.Context(), oncelog.Linearizable)
-			require.NoError(t, err)
-			stored := 0
-			for _, counted := range stats.Topics {
-				if counted.Topic == topic {
-					stored = int(counted.Count)
-				}
+			stopped := make(chan error, 1)
+			if s.stopAfter > 0 {
+				go func() { stopped <- stopAfter(t.Context(), c.Nodes()[0], topic, s.stopAfter) }()
 			}
+			o := s.post(t, conn, api, token.Text, topic)
+			if s.stopAfter > 0 {
+				require.NoError(t, <-stopped)
+				require.NoError(t, c.Nodes()[0].Start())
+				require.NoError(t, c.WaitReady(t.Context()))
+			}
+
+			stored, err := storedIn(t.Context(), c.Nodes()[0], topic)
+			require.NoError(t, err)
 			// Without request_buffers, Caddy now and then drops any server's response that closely follows the
 			// body. A node can only make sure that the body arrives. The virtual clock's test checks the results.
 			if s.via == plainCaddy {
@@ -59,6 +69,30 @@ func TestRealSendersGetWhatTheyNeed(t *testing.T) {
 			s.requireNeeds(t, o, stored)
 		})
 	}
+}
+
+func storedIn(ctx context.Context, n *cluster.Node, topic string) (int, error) {
+	stats, err := n.Client().Stats(ctx, oncelog.Linearizable)
+	for _, counted := range stats.Topics {
+		if counted.Topic == topic {
+			return int(counted.Count), err
+		}
+	}
+	return 0, err
+}
+
+// stopAfter stops a node once a topic has that many events.
+func stopAfter(ctx context.Context, n *cluster.Node, topic string, events int) error {
+	for range time.Tick(10 * time.Millisecond) {
+		stored, err := storedIn(ctx, n, topic)
+		if err != nil {
+			return err
+		}
+		if stored >= events {
+			break
+		}
+	}
+	return n.Stop(ctx)
 }
 
 func programFor(t *testing.T, selection string) string {

@@ -176,6 +176,10 @@ func (s sender) requireNeeds(t *testing.T, o outcome, stored int) {
 	t.Helper()
 	t.Logf("status %d, %d stored and %d confirmed of %d, first receipt after %s, error %v",
 		o.status, stored, o.confirmed, s.body.lines, o.firstReceipt.Round(time.Millisecond), o.err)
+	if s.stopAfter > 0 {
+		s.requireNoticesStop(t, o, stored)
+		return
+	}
 	require.Equal(t, s.body.lines, stored, "events in the log")
 	require.Equal(t, s.body.lines, o.confirmed, "events that the sender knows are stored")
 	require.Equal(t, http.StatusOK, o.status)
@@ -183,6 +187,22 @@ func (s sender) requireNeeds(t *testing.T, o outcome, stored int) {
 	if s.receiptWithin > 0 {
 		require.True(t, o.whileOpen, "no receipt while the stream was live")
 	}
+}
+
+// requireNoticesStop checks the needs of a sender whose node has stopped.
+func (s sender) requireNoticesStop(t *testing.T, o outcome, stored int) {
+	t.Helper()
+	require.GreaterOrEqual(t, stored, s.stopAfter, "events in the log")
+	require.Less(t, stored, s.body.lines, "events in the log")
+	if s.via != nginx { // it tries its next node instead, and sends a 502 if there is none
+		require.Equal(t, stored, o.confirmed, "events that the sender knows are stored")
+		require.Contains(t, o.lastResult, `"code":"shutting_down"`)
+	}
+	if s.via != direct {
+		require.GreaterOrEqual(t, o.status, http.StatusInternalServerError, "a proxy may hide an aborted response")
+	}
+	looksGood := o.status == http.StatusOK && o.err == nil
+	require.Equal(t, !s.length, looksGood, "a file must fail, and a live stream must end cleanly")
 }
 
 func (s sender) String() string { return fmt.Sprintf("%s/%s", s.via, s.name) }

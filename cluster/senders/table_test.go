@@ -33,9 +33,12 @@ type sender struct {
 	// readsLast is set if the sender reads nothing until it has sent everything.
 	readsLast bool
 	summary   bool
+	// stopAfter is how many lines the node stores before it's told to stop, or 0. The sender then needs to learn
+	// that the others are missing.
+	stopAfter int
 
 	// receiptWithin is how soon a live sender needs its first receipt, while its body is still open. It's 0 for a
-	// sender that can wait. Every sender needs each of its lines stored and confirmed.
+	// sender that can wait. Unless the node stops, every sender needs each of its lines stored and confirmed.
 	receiptWithin time.Duration
 }
 
@@ -53,7 +56,8 @@ var (
 	// A slow network pauses anywhere, and so nearly always within a line. fewLines take 8 s.
 	slowNetwork = pace{bytes: 12_501, pause: 200 * time.Millisecond}
 	// An export pauses between the pages of its query.
-	pages = pace{bytes: 10_000 * 350, pause: 1500 * time.Millisecond}
+	pages      = pace{bytes: 10_000 * 350, pause: 1500 * time.Millisecond}
+	shortPages = pace{bytes: 500 * 250, pause: 3 * time.Second}
 
 	waitsForEach  = pace{bytes: 250, pause: time.Minute}
 	waitsMidLine  = pace{bytes: 251, pause: 9 * time.Second}
@@ -108,6 +112,17 @@ var table = []sender{
 	{name: "backlog with a rate", via: direct, body: longLines, pace: backlogBursts, rate: 500, receiptWithin: 6 * time.Second},
 	{name: "steady lines", via: haproxy, body: fewLines, pace: steady, receiptWithin: time.Second},
 	{name: "buffered lines", via: haproxy, body: fewLines, pace: buffered, receiptWithin: 5 * time.Second},
+
+	// The node stops before it has read the body. A rate keeps a fast upload open for that long.
+	{name: "stopped file", via: direct, body: longLines, pace: fast, length: true, rate: 500, stopAfter: 1},
+	{name: "stopped file, reads last", via: direct, body: longLines, pace: fast, length: true, readsLast: true, rate: 500, stopAfter: 1},
+	{name: "stopped slow file", via: direct, body: fewLines, pace: slowNetwork, length: true, stopAfter: 1},
+	{name: "stopped after the first receipts", via: direct, body: fewLines, pace: shortPages, length: true, stopAfter: 501},
+	{name: "stopped file", via: nginx, body: longLines, pace: fast, length: true, rate: 500, stopAfter: 1},
+	{name: "stopped file", via: haproxy, body: longLines, pace: fast, length: true, rate: 500, stopAfter: 1},
+	{name: "stopped file", via: caddy, body: longLines, pace: fast, length: true, rate: 500, stopAfter: 1},
+	{name: "stopped summary", via: direct, body: longLines, pace: fast, length: true, rate: 500, summary: true, stopAfter: 1},
+	{name: "stopped steady lines", via: direct, body: fewLines, pace: steady, stopAfter: 100},
 
 	// These would like earlier receipts. But they look like a file behind a proxy, or their proxy holds the body back.
 	{name: "file with a rate", via: direct, body: longLines, pace: fast, length: true, rate: 500},

@@ -28,7 +28,7 @@ func TestEachSenderGetsWhatItNeeds(t *testing.T) {
 		t.Run(s.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				log := new(countingLog)
-				conn, token := serve(t, log, s.rate)
+				conn, token := s.serve(t, log)
 				o := s.post(t, modelOf(t, s.via, conn), "http://localhost", token, "t")
 				s.requireNeeds(t, o, int(log.stored.Load()))
 				if s.receiptWithin > 0 {
@@ -46,6 +46,8 @@ const commitTime = time.Millisecond
 type countingLog struct {
 	httpapi.Log
 	stored atomic.Uint64
+	// onStored gets the number of all events after each commit.
+	onStored func(int)
 }
 
 func (l *countingLog) Publish(_ context.Context, events []oncelog.Event) (receipts []oncelog.Receipt, _ error) {
@@ -53,6 +55,7 @@ func (l *countingLog) Publish(_ context.Context, events []oncelog.Event) (receip
 	for i := range events {
 		receipts = append(receipts, oncelog.Receipt{Key: events[i].Key(), Status: oncelog.Stored, ID: l.stored.Add(1)})
 	}
+	l.onStored(int(l.stored.Load()))
 	return receipts, nil
 }
 
@@ -64,10 +67,10 @@ type knownTokens struct {
 
 func (k *knownTokens) Grant(text string) *access.Grant { return k.known.Grant(text) }
 
-// serve returns a connection to a new server, and a token with a rate.
-func serve(t *testing.T, log httpapi.Log, rate int) (_ net.Conn, token string) {
+// serve returns a connection to a new server, and a token with the sender's rate.
+func (s sender) serve(t *testing.T, log *countingLog) (_ net.Conn, token string) {
 	t.Helper()
-	settings := access.Settings{Name: "t", Can: []access.Right{access.Publish}, Rate: rate, Expires: time.Now().Add(time.Hour)}
+	settings := access.Settings{Name: "t", Can: []access.Right{access.Publish}, Rate: s.rate, Expires: time.Now().Add(time.Hour)}
 	id, value, token, err := access.New(settings, time.Now())
 	require.NoError(t, err)
 	tokens := new(knownTokens)
@@ -77,7 +80,15 @@ func serve(t *testing.T, log httpapi.Log, rate int) (_ net.Conn, token string) {
 		Access: httpapi.Access{IsRoot: func(string) bool { return false }, Tokens: tokens},
 	})
 	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, server.Shutdown(context.WithoutCancel(t.Context()))) })
+	running, stop := context.WithCancel(t.Context())
+	stopped := make(chan error)
+	context.AfterFunc(running, func() { stopped <- server.Shutdown(context.WithoutCancel(running)) })
+	t.Cleanup(func() { require.NoError(t, <-stopped) })
+	log.onStored = func(stored int) {
+		if s.stopAfter > 0 && stored >= s.stopAfter {
+			stop()
+		}
+	}
 	conn, err := server.DialLocal(t.Context(), "", "")
 	require.NoError(t, err)
 	return conn, token

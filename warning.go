@@ -60,4 +60,7 @@ const (
 	WarnSkipped WarningCode = "skipped"
 	// WarnExpired means that a read of a meter leaves out the windows before the time in Value; see [Meter.Keep].
 	WarnExpired WarningCode = "expired"
+	// WarnNarrowed means that a request has changed a consumer so that it may skip events that it used to get. They
+	// all come after the position in Value.
+	WarnNarrowed WarningCode = "narrowed"
 )

@@ -96,9 +96,13 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 	}
 	var c oncelog.Consumer
 	var before oncelog.ConsumerSettings
+	var narrowed *narrowing
 	created, status := false, http.StatusOK
 	err = s.withTimeout(r, func(ctx context.Context) (err error) {
 		before, err = s.cfg.Consumers.ConsumerSettings(ctx, name)
+		if err == nil {
+			narrowed, err = s.findNarrowing(ctx, name, &before, &settings)
+		}
 		if err != nil && !errors.Is(err, oncelog.ErrNotFound) {
 			return err
 		}
@@ -117,10 +121,16 @@ func (s *Server) putConsumer(w http.ResponseWriter, r *http.Request) error {
 			"topics", c.Topics, "topics_before", before.Topics, "source", c.Source, "source_before", before.Source,
 			"conditions", len(c.Where), "conditions_before", len(before.Where))
 	}
+	var warnings []oncelog.Warning
+	if narrowed != nil && !created {
+		s.logNarrowing(r, narrowed)
+		warnings = append(warnings, narrowed.warning())
+	}
 	if len(settings.Where) > 0 {
 		selected := oncelog.Query{Allowed: c.Topics, Source: c.Source, Where: c.Where}
-		wire.SetWarnings(w.Header(), s.review(r.Context(), oncelog.Aggregation{Query: selected}))
+		warnings = append(warnings, s.review(r.Context(), oncelog.Aggregation{Query: selected})...)
 	}
+	wire.SetWarnings(w.Header(), warnings)
 	return answer(s, w, status, &c, wire.AppendConsumer)
 }
 

@@ -404,3 +404,41 @@ func TestOtherTopicsOfAConsumerAreLogged(t *testing.T) {
 	put(`{"topics":["invoice"]}`)
 	require.Contains(t, out.String(), "topics=[invoice] topics_before=[order]")
 }
+
+// A worker that restarts with yesterday's topics makes its consumer skip the events of today's.
+func TestNarrowingAConsumerWarns(t *testing.T) {
+	t.Parallel()
+	var out bytes.Buffer
+	s := newServer(t, new(fakeLog).fill(5, `{}`), func(c *httpapi.Config) { c.Logger = slog.New(slog.NewTextHandler(&out, nil)) })
+	for _, step := range []struct{ body, dropped string }{
+		{`{"topics":["order"],"after":3}`, ""},
+		{`{"topics":["order","refund"]}`, ""},
+		{`{}`, ""},
+		{`{"topics":["refund","order"]}`, ""},
+		{`{"topics":["order"]}`, "the topic refund"},
+		{`{"topics":["ord*"]}`, ""},
+		{`{"source":"shop"}`, "all sources"},
+		{`{"where":["email=ann@example.com"]}`, "its topics that don't meet the new conditions"},
+	} {
+		out.Reset()
+		r := httptest.NewRequestWithContext(t.Context(), "PUT", "/consumers/mailer", strings.NewReader(step.body))
+		r.Header.Set("Content-Type", "application/json")
+		w := httptest.NewRecorder()
+		s.Handler().ServeHTTP(w, r)
+		require.Less(t, w.Code, 300, w.Body.String())
+		warnings := wire.WarningsOf(w.Header())
+		if step.dropped == "" {
+			require.Empty(t, warnings, step.body)
+			require.NotContains(t, out.String(), "WARN", step.body)
+			continue
+		}
+		require.NotEmpty(t, warnings, step.body)
+		require.EqualValues(t, "narrowed", warnings[0].Code)
+		require.Equal(t, "3", warnings[0].Value)
+		require.Contains(t, warnings[0].Detail, step.dropped)
+		require.Contains(t, warnings[0].Detail, "oncelog consumers seek mailer 3")
+		require.Regexp(t, `level=WARN .*dropped_topics=.*oncelog consumers seek mailer 3`, out.String())
+		require.Equal(t, step.dropped == "the topic refund", strings.Contains(out.String(), "dropped_topics=[refund]"))
+		require.NotContains(t, out.String(), "ann@")
+	}
+}

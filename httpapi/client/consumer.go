@@ -32,6 +32,9 @@ type Delivery = oncelog.Delivery
 // Consumer returns the consumer with the given name, and creates it if it doesn't exist. If it
 // exists, the call changes its settings and keeps its position. The key and the number of lanes
 // can't change: the error is then an [oncelog.ErrFixed].
+//
+// If the consumer may now skip events that it used to get, the call logs a warning like a worker,
+// or passes it to [OnWarning]. To keep the consumer as it is, pass empty settings.
 func (c *Client) Consumer(ctx context.Context, name string, s oncelog.ConsumerSettings) (*Consumer, error) {
 	if err := s.Validate(); err != nil {
 		return nil, err
@@ -41,7 +44,7 @@ func (c *Client) Consumer(ctx context.Context, name string, s oncelog.ConsumerSe
 		return nil, err
 	}
 	r := request{method: http.MethodPut, body: body, reviewed: true}
-	state, err := askConsumer(ctx, c, name, r, wire.DecodeConsumer)
+	state, err := askConsumer(c.loggingNarrowing(ctx), c, name, r, wire.DecodeConsumer)
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"log/slog"
 	"net/http"
 
 	"github.com/oncelog/oncelog"
@@ -12,7 +14,7 @@ type warningKey struct{}
 
 // OnWarning returns a context that makes [Client.Events] and [Client.Follow] call warn once for each
 // warning about their query. They call it before they yield the first event, in the goroutine that
-// iterates. [Client.Consumer] does the same for a consumer's conditions. The warnings of
+// iterates. [Client.Consumer] does the same for a consumer's settings. The warnings of
 // [Client.Aggregate] are in its result.
 func OnWarning(ctx context.Context, warn func(oncelog.Warning)) context.Context {
 	return context.WithValue(ctx, warningKey{}, warn)
@@ -32,4 +34,16 @@ func reportWarnings(ctx context.Context, h http.Header) {
 			warn(w)
 		}
 	}
+}
+
+// loggingNarrowing returns a context that logs an [oncelog.WarnNarrowed], unless the caller takes the warnings.
+func (c *Client) loggingNarrowing(ctx context.Context) context.Context {
+	if ctx.Value(warningKey{}) != nil {
+		return ctx
+	}
+	return OnWarning(ctx, func(w oncelog.Warning) {
+		if w.Code == oncelog.WarnNarrowed {
+			cmp.Or(c.logger, slog.Default()).WarnContext(ctx, "a consumer gets fewer events", "detail", w.Detail)
+		}
+	})
 }

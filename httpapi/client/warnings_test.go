@@ -1,8 +1,10 @@
 package client_test
 
 import (
+	"bytes"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
 	"testing"
 	"testing/synctest"
@@ -10,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/httpapi/client"
 	"github.com/oncelog/oncelog/httpapi/wire"
 )
 
@@ -39,5 +42,27 @@ func TestNodeWithoutListsNeverMisreadsThem(t *testing.T) {
 				require.Equal(t, []oncelog.Warning{oncelog.RemovedWarning(3)}, totals.Warnings)
 			}
 		}
+	})
+}
+
+func TestANarrowedConsumerIsLoggedUnlessTheCallerListens(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		narrows := func(w http.ResponseWriter, _ *http.Request) {
+			wire.SetWarnings(w.Header(), []oncelog.Warning{{Code: "narrowed", Detail: "it skips refund"}})
+			_, _ = io.WriteString(w, `{"name":"mailer"}`)
+		}
+		var out bytes.Buffer
+		c := newClient(t, []string{newNode(t, narrows).URL}, client.WithLogger(slog.New(slog.NewTextHandler(&out, nil))))
+		var heard []oncelog.Warning
+		ctx := client.OnWarning(t.Context(), func(w oncelog.Warning) { heard = append(heard, w) })
+		_, err := c.Consumer(ctx, "mailer", oncelog.ConsumerSettings{})
+		require.NoError(t, err)
+		require.Len(t, heard, 1)
+		require.Empty(t, out.String())
+
+		_, err = c.Consumer(t.Context(), "mailer", oncelog.ConsumerSettings{})
+		require.NoError(t, err)
+		require.Regexp(t, `level=WARN .*it skips refund`, out.String())
 	})
 }

@@ -41,6 +41,14 @@ class Blocking(Customer, unittest.TestCase):
         self.assertEqual(log.aggregate(topics=self.name, sum="tokens").skipped,
                          [{"field": "tokens", "count": 1, "first_id": receipt.id}])
 
+    def test_a_worker_that_drops_a_topic_warns(self):
+        stop = threading.Event()
+        stop.set()
+        log.consume(self.name, print, stop=stop, topics=["order", "refund"])
+        with self.assertLogs("oncelog", "WARNING") as logged:
+            log.consume(self.name, print, stop=stop, topics=["order"])
+        self.assertRegex(logged.output[0], f"the topic refund.*consumers seek {self.name} ")
+
     def test_a_percentile_is_a_decimal(self):
         log.publish(self.name, {"ms": "0.10"})
         self.assertEqual(log.aggregate(topics=self.name, p95="ms").rows[0]["p95"], {"ms": Decimal("0.1")})

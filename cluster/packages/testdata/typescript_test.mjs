@@ -39,6 +39,15 @@ test("a signal only ends its own call, and its hold is released", { timeout: 120
   while ((await row()).held.tokens !== "2");
 });
 
+test("a worker that drops a topic warns", async (t) => {
+  const [name, signal] = [randomUUID(), AbortSignal.abort()];
+  const warn = t.mock.method(console, "warn", () => {});
+  await log.consume(name, () => {}, { signal, topics: ["order", "refund"] });
+  await log.consume(name, () => {}, { signal, topics: ["order"] });
+  assert.equal(warn.mock.calls.length, 1);
+  assert.match(warn.mock.calls[0].arguments[0], new RegExp(`the topic refund.*consumers seek ${name} `));
+});
+
 test("no connection is used again after a freeze", async (t) => {
   const ports = [];
   const server = createServer((request, response) => response.end(`{"rows":[${request.socket.remotePort}]}`));

@@ -51,7 +51,7 @@ class Worker:
 
     async def run(self, settings: dict[str, Any]) -> None:
         call = Request(self._nodes, "PUT", self._path, encode(settings))
-        self._lease = await call.run(lambda response: int(loads(response.content)["lease_seconds"]))
+        self._lease = await call.run(self._read_consumer)
         self._nodes.runtime.spawn(self._keep_lease())
         try:
             limit = 1
@@ -67,6 +67,13 @@ class Worker:
             if self._claim:
                 report = self._report(self._claim, {**self._claim.ack(), "release": True})
                 await self._nodes.runtime.shield(report, f"{self._name}: the last events will be redelivered")
+
+    def _read_consumer(self, response: httpx.Response) -> int:
+        """Return the lease, and warn if this worker's settings have narrowed the consumer."""
+        for warning in loads(response.headers.get("Oncelog-Warnings", "[]").encode()):
+            if warning["code"] == "narrowed":
+                logger.warning("%s", warning["detail"])
+        return int(loads(response.content)["lease_seconds"])
 
     def _stopping(self) -> bool:
         return self._stop is not None and self._stop.is_set()

@@ -107,7 +107,12 @@ export class Worker {
   #send(method: string, action: string, body: object, options = {}): Promise<any> {
     const path = `/consumers/${encodeURIComponent(this.name)}${action}`;
     const request = { method, path, body: stringify(body), ...options };
-    return new Exchange(this.cluster, request).run(({ text }) => parse(text));
+    return new Exchange(this.cluster, request).run(({ headers, text }) => {
+      for (const { code, detail } of JSON.parse(String(headers["oncelog-warnings"] ?? "[]"))) {
+        if (code === "narrowed") console.warn(`oncelog: ${detail}`);
+      }
+      return parse(text);
+    });
   }
 
   #warn(what: string, error: unknown): void {

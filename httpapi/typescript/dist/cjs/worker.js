@@ -112,7 +112,13 @@ class Worker {
     #send(method, action, body, options = {}) {
         const path = `/consumers/${encodeURIComponent(this.name)}${action}`;
         const request = { method, path, body: (0, json_js_1.stringify)(body), ...options };
-        return new exchange_js_1.Exchange(this.cluster, request).run(({ text }) => (0, json_js_1.parse)(text));
+        return new exchange_js_1.Exchange(this.cluster, request).run(({ headers, text }) => {
+            for (const { code, detail } of JSON.parse(String(headers["oncelog-warnings"] ?? "[]"))) {
+                if (code === "narrowed")
+                    console.warn(`oncelog: ${detail}`);
+            }
+            return (0, json_js_1.parse)(text);
+        });
     }
     #warn(what, error) {
         console.warn(`oncelog: ${this.name}: ${what}: ${error}`);

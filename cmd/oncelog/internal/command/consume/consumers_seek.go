@@ -92,3 +92,11 @@ func positionBefore(ctx context.Context, log *client.Client, name string, since 
 	})
 	return after, err
 }
+
+// patternsOf returns the topics of a consumer.
+func patternsOf(c *oncelog.Consumer) oncelog.TopicPatterns {
+	if len(c.Topics) == 0 {
+		return oncelog.TopicPatterns{"*"}
+	}
+	return c.Topics
+}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/cmd/oncelog/internal/cli"
@@ -47,33 +46,11 @@ func (o *consumeOptions) join(
 // checkTakeover returns an error if the settings would take events from a running worker, or skip
 // events that stopped workers have left.
 func checkTakeover(c *oncelog.Consumer, s *oncelog.ConsumerSettings) error {
-	var lost []string
-	if s.Topics != nil {
-		gone := slices.DeleteFunc(patternsOf(c), func(p string) bool {
-			return slices.Contains(oncelog.TopicPatterns{p}.And(s.Topics), p)
-		})
-		switch {
-		case slices.Contains(gone, "*"):
-			lost = append(lost, "all topics")
-		case len(gone) == 1:
-			lost = append(lost, "the topic "+gone[0])
-		case len(gone) > 1:
-			lost = append(lost, "the topics "+strings.Join(gone, ", "))
-		}
-	}
-	if s.Source != "" && c.Source == "" {
-		lost = append(lost, "all sources")
-	} else if s.Source != "" && c.Source != s.Source {
-		lost = append(lost, "the source "+c.Source)
-	}
-	// Even one condition less can select fewer events, because several "=" for a field mean "one of these".
-	if len(s.Where) > 0 && !slices.Equal(inOrder(s.Where), inOrder(c.Where)) {
-		lost = append(lost, conditionsText(c.Where))
-	}
+	lost := query.DroppedEvents(&c.ConsumerSettings, s)
 	// A node counts the lag for only a second, so it may not reach the first event that meets the conditions.
 	isDone := c.Lag == 0 && len(c.Where) == 0
 	switch {
-	case len(lost) == 0 || c.Asked.IsZero() && isDone:
+	case lost == "" || c.Asked.IsZero() && isDone:
 		return nil
 	case c.Asked.IsZero():
 		left := "still has " + lagEvents(c.Lag)
@@ -83,32 +60,13 @@ func checkTakeover(c *oncelog.Consumer, s *oncelog.ConsumerSettings) error {
 		return fmt.Errorf("the consumer %s %s to do, and would skip those of %s. "+
 			"If it belongs to another service, choose another name for this consumer. "+
 			"To skip the events, add --change-topics",
-			c.Name, left, strings.Join(lost, " and "))
+			c.Name, left, lost)
 	}
 	return fmt.Errorf("another worker uses the consumer %s: "+
 		"it asked for events %s ago, and would no longer get those of %s. "+
 		"If it belongs to another service, choose another name for this consumer. "+
 		"To change the events of all workers, add --change-topics",
-		c.Name, waitText(c.Asked), strings.Join(lost, " and "))
-}
-
-// inOrder returns conditions in their usual spelling, and sorted.
-func inOrder(where []string) []string { return slices.Sorted(slices.Values(query.Canonical(where))) }
-
-// conditionsText names the conditions of a consumer in the messages of checkTakeover.
-func conditionsText(where []string) string {
-	if len(where) == 0 {
-		return "its topics that don't meet the new conditions"
-	}
-	return "its current conditions (" + strings.Join(where, ", ") + ") that don't meet the new ones"
-}
-
-// patternsOf returns the topics of a consumer.
-func patternsOf(c *oncelog.Consumer) oncelog.TopicPatterns {
-	if len(c.Topics) == 0 {
-		return oncelog.TopicPatterns{"*"}
-	}
-	return slices.Clone(c.Topics)
+		c.Name, waitText(c.Asked), lost)
 }
 
 // confirmTaking asks on a terminal whether events that are only shown may be marked as done.

@@ -29,8 +29,14 @@ import (
 // Invariant: the id of a row never changes. Otherwise, an upgrade would store tables again.
 type rowChain struct {
 	hash rowHash
-	// equal is only set with AnyOrder. It maps the hash of each distinct row to that of its last repetition.
-	equal map[rowHash]rowHash
+	// equal is only set with AnyOrder. It maps the hash of each distinct row to its last repetition.
+	equal map[rowHash]repetition
+}
+
+// repetition is a row among equal ones. part is the number of repeated headers before it.
+type repetition struct {
+	hash rowHash
+	part uint32
 }
 
 type rowHash [sha256.Size]byte
@@ -39,24 +45,25 @@ func newRowChain(p *Payloads, columns []string) *rowChain {
 	seed := rowHash(sha256.Sum256([]byte(p.Seed)))
 	c := &rowChain{hash: seed.extend(columns, columns)}
 	if p.AnyOrder {
-		c.equal = make(map[rowHash]rowHash)
+		c.equal = make(map[rowHash]repetition)
 	}
 	return c
 }
 
-// next returns the id of the next row.
-func (c *rowChain) next(columns, cells []string) string {
-	hash := c.hash.extend(columns, cells)
+// next returns the id of the next row. With AnyOrder, it also reports whether the row repeats one from an earlier part.
+func (c *rowChain) next(r row) (id string, overlaps bool) {
+	hash := c.hash.extend(r.columns, r.fields)
 	if c.equal == nil {
 		c.hash = hash
-		return hash.id()
+		return hash.id(), false
 	}
 	first := hash
-	if previous, ok := c.equal[first]; ok {
-		hash = previous.extend(columns, cells)
+	previous, isRepeated := c.equal[first]
+	if isRepeated {
+		hash = previous.hash.extend(r.columns, r.fields)
 	}
-	c.equal[first] = hash
-	return hash.id()
+	c.equal[first] = repetition{hash, r.part}
+	return hash.id(), isRepeated && previous.part != r.part
 }
 
 func (h rowHash) extend(columns, cells []string) rowHash {

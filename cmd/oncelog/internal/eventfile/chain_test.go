@@ -121,3 +121,30 @@ func TestATableWithoutIDsNeedsAClearHeader(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{`{"Price, EUR":1.50,"2026":"x"}`}, payloads)
 }
+
+func TestJoinedDownloadsThatOverlapWarn(t *testing.T) {
+	t.Parallel()
+	const header = "call,usd\n"
+	for text, want := range map[string]string{
+		"a,1\nb,2\n" + header + "c,3\nb,2\na,1\n":     "line 6 repeats a row",
+		"a,1\n" + header + "b,2\n" + header + "a,1\n": "line 6 repeats a row",
+		"a,1\na,1\n" + header + "b,2\nb,2\n":          "",
+	} {
+		p := Payloads{Topic: "usage", Source: "machine", Rows: true, AnyOrder: true}
+		b := NewBatches(strings.NewReader(header+text), Options{Payloads: &p})
+		var all Batch
+		for v, err := b.value(); !errors.Is(err, io.EOF); v, err = b.value() {
+			require.NoError(t, err)
+			all.add(v)
+		}
+		for i, id := range chainedIDs(t, p, header+strings.ReplaceAll(text, header, "")) {
+			require.Equal(t, id, all.Events[i].EventID, "a header changes no id")
+		}
+		if want == "" {
+			require.Empty(t, all.Warnings)
+			continue
+		}
+		require.Len(t, all.Warnings, 1, text)
+		require.Regexp(t, want+".*load each download on its own", all.Warnings[0])
+	}
+}

@@ -45,6 +45,8 @@ type row struct {
 	columns, fields []string
 	separator       string
 	line            int
+	// part is the number of repeated headers before the row, as in files that were joined.
+	part uint32
 }
 
 // found returns how many of the required columns are among these.

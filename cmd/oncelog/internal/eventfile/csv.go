@@ -25,6 +25,8 @@ type csvReader struct {
 	key string
 	// hasTitle is set if lines above the header were ignored.
 	hasTitle bool
+	// part is the number of repeated headers so far.
+	part uint32
 }
 
 // noHeaderError is the error of a first line that names none of the required columns.
@@ -180,6 +182,7 @@ func (c *csvReader) read() (Batch, error) {
 				const advice = "another table begins here, with other columns; publish each table separately"
 				return Batch{}, c.invalid(errors.New(advice), false)
 			}
+			c.part++
 			continue
 		}
 		if len(fields) != len(c.columns) {
@@ -194,7 +197,7 @@ func (c *csvReader) read() (Batch, error) {
 				return Batch{}, c.invalid(fmt.Errorf("%.40q is in a column without a name", field), true)
 			}
 		}
-		event, err := c.schema.event(row{c.columns, fields, c.rows.separator, t.line})
+		event, err := c.schema.event(row{c.columns, fields, c.rows.separator, t.line, c.part})
 		if err != nil {
 			return Batch{}, c.invalid(err, true)
 		}

@@ -123,7 +123,11 @@ func (t *table) chainedEventInRow(r row) (oncelog.Event, error) {
 	for i, cell := range r.fields {
 		r.fields[i] = withPlainBreaks(cell)
 	}
-	id := t.chain.next(r.columns, r.fields)
+	id, overlaps := t.chain.next(r)
+	if overlaps {
+		t.warnings.add("--any-order", "line %d repeats a row from before a repeated header, and such rows count twice; "+
+			"if this file joins downloads that overlap, load each download on its own", r.line)
+	}
 	payload, err := t.payloadOf(r)
 	if err != nil {
 		return oncelog.Event{}, err

@@ -19,8 +19,17 @@ func TestWhichTimesDescend(t *testing.T) {
 		"2026-11-02|2026-11-01|2026-11-03":                       false,
 		"10/30/2026|10/31/2026|11/01/2026|11/02/2026":            false,
 		"1990-05-01|1971-02-03|1984-07-07|1960-01-01|1955-01-01": false,
-		"300|20|1":    false,
-		"globex|acme": false,
+		"20260314|20260313|20260228":                             true,
+		"20260228|20260313":                                      false,
+		"20260314150500|20260314090500":                          true,
+		"Mar 14, 2026, 03:05 PM|Mar 14, 2026, 09:05 AM":          true,
+		"Mar 14, 2026, 09:05 AM|Mar 14, 2026, 03:05 PM":          false,
+		"March 14, 2026 at 3:05\u202fpm|February 28, 2026":       true,
+		"14 Mar 2026 15:05:09 UTC|14 Mar 2026 15:05:08 UTC":      true,
+		"01-APR-2026|31-MAR-2026":                                true,
+		"99999999|88888888":                                      false,
+		"300|20|1":                                               false,
+		"globex|acme":                                            false,
 	} {
 		seen := newTrends([]string{"at"}, nil)
 		for cell := range strings.SplitSeq(cells, "|") {

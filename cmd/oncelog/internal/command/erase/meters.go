@@ -80,7 +80,7 @@ func (o *eraseOptions) previewMeters(
 	if err != nil && o.meters { // without --meters, an erasure doesn't depend on them
 		return err
 	}
-	var withRows []string
+	var counting, withRows []string
 	for _, m := range all {
 		switch selected := o.selectsRowsOf(&m.Meter); {
 		case selected && o.meters && !o.selectsAllTopicsOf(&m.Meter):
@@ -93,24 +93,37 @@ func (o *eraseOptions) previewMeters(
 			}
 		case !slices.ContainsFunc(slices.Collect(maps.Keys(topics)), m.AllTopics().Match):
 		case selected && o.selectsAllTopicsOf(&m.Meter):
+			counting = append(counting, m.Name)
 			withRows = append(withRows, m.Name)
-		case len(m.By) == 0:
-			c.Say("the meter %s counts these events, and an erasure doesn't lower it", m.Name)
 		default:
-			forget := shellwords.Join([]string{"oncelog", "meter", "forget", m.Name, "--where", m.By[0] + "=VALUE"})
-			c.Say("the meter %s keeps its totals, with the texts of %s; to remove them, run:\n  %s",
-				m.Name, strings.Join(m.By, ", "), forget)
+			counting = append(counting, m.Name)
+			sayWhatStays(c, &m.Meter)
 		}
+	}
+	if len(counting) > 0 {
+		c.Say("warning: erasing refunds nothing, so these meters still count the events: %s; to cancel the events, "+
+			"publish the opposite amounts first, while you can still read them", strings.Join(counting, ", "))
 	}
 	if len(o.rows) > 0 {
 		c.Say("--meters will %s", meter.WhatForgettingResets(o.Query.Where))
 	}
 	if where := strings.Join(o.Query.Where, " and "); len(withRows) > 0 {
 		c.Say("these meters keep their rows for %s, unless you add --meters: %s", where, strings.Join(withRows, ", "))
+		c.Say("--meters would %s", meter.WhatForgettingResets(o.Query.Where))
 	} else if o.meters && len(o.rows) == 0 {
 		c.Say("no meter has rows that %s selects; each condition must be FIELD=VALUE for a field of its --by", where)
 	}
 	return nil
+}
+
+// sayWhatStays explains how to remove the texts that a meter keeps of erased events.
+func sayWhatStays(c *console.Console, m *oncelog.Meter) {
+	if len(m.By) == 0 {
+		return
+	}
+	forget := shellwords.Join([]string{"oncelog", "meter", "forget", m.Name, "--where", m.By[0] + "=VALUE"})
+	c.Say("the meter %s keeps its totals, with the texts of %s; to remove a whole group, "+
+		"including all usage and paid credit, run:\n  %s", m.Name, strings.Join(m.By, ", "), forget)
 }
 
 func (o *eraseOptions) previewRows(

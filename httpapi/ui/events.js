@@ -15,7 +15,7 @@ import { offerMeter } from './offer.js';
 import { allTime, openingSince } from './opening.js';
 import { measureOf, pin, selectionOf } from './query.js';
 import { may } from './session.js';
-import { defaultTop, moreGroups, showTable } from './table.js';
+import { defaultTop, moreGroups, rankingNote, showTable } from './table.js';
 import { Totals } from './totals.js';
 import { barsIn, lengths, maxBars, spanOf, windowFor, windowName } from './windows.js';
 
@@ -163,7 +163,8 @@ function notesOn({ skipped, removed, erased, otherGroups, missingColumns, top, m
     removed > 0 && `Retention has removed ${several(removed, 'event')} from these topics. They might have matched.`,
     erased > 0 && `${several(erased, 'erased event')} might have matched.`,
     otherGroups > 0 &&
-      [`The table has no row of its own for ${several(otherGroups, 'smaller group')}. `, moreGroups(top)],
+      [`The table has no row of its own for ${several(otherGroups, 'smaller group')}. `,
+        rankingNote(measure.kind === 'sum' && measure.field), moreGroups(top)],
     missingColumns && [
       "This total was slow. To speed it up, add these fields to each node's setting: ",
       h('code', {}, `columns = [${missingColumns.map(settingItem).join(', ')}]`),

@@ -13,7 +13,7 @@ import { notesOnStatement, readStatement, statementTable, summaryOf } from './fi
 import { calendar, several, whole } from './format.js';
 import { measureOf } from './query.js';
 import { debtFigures, debtorTable, historyOf, monthsOf } from './statements.js';
-import { defaultTop, moreGroups, showTable } from './table.js';
+import { defaultTop, moreGroups, rankingNote, showTable } from './table.js';
 import { Totals } from './totals.js';
 import { lengthOf, lengths, maxBars, nameOf } from './windows.js';
 
@@ -360,7 +360,7 @@ function drawBalances(meter, rows, where, notes) {
 }
 
 // notesOn explains what the totals leave out, so that none is silently incomplete.
-function notesOn({ name, by = [], window, grants, statements, horizon }, totals) {
+function notesOn({ name, sum, by = [], window, grants, statements, horizon }, totals) {
   const { series, skipped, removed, erased, otherGroups, top, hasHolds, isAdditive, starts, warnings = [] } = totals;
   // A late event belongs to an expired window, so it's only worth a note if the selection reaches back to those.
   const isLate = (field) => horizon && field === 'keep';
@@ -378,7 +378,8 @@ function notesOn({ name, by = [], window, grants, statements, horizon }, totals)
     grants && !statements && ['This balance has the refund rule of version 0.5.0, and no months or history. ',
       h('code', {}, `oncelog meter statement ${name}`), ' prints how to rebuild it.'],
     hasHolds && 'Held is reserved for work in progress. It counts against limits, but isn\'t part of the totals.',
-    otherGroups > 0 && [`The table has no row of its own for ${several(otherGroups, 'smaller group')}. `, moreGroups(top)],
+    otherGroups > 0 && [`The table has no row of its own for ${several(otherGroups, 'smaller group')}. `,
+      rankingNote(sum), moreGroups(top)],
     !isAdditive && starts.length > 1 && `The windows' ${totals.measure.label} can't be added up, so the groups have no total.`,
     ...warnings.filter(({ code }) => code === 'skipped').map(({ value, detail }) => `For distinct(${value}), ${detail}.`),
     ...warnings.filter(({ code }) => code === 'expired').map(({ value }) => `The windows before ${nameOf(value, window)} have expired.`),

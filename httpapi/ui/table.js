@@ -46,6 +46,11 @@ function cell(text) {
   return h('td', {}, first, rest && h('small', {}, rest));
 }
 
+// rankingNote explains which groups a table with top rows has: those with the greatest sum of a field, or else count.
+export function rankingNote(sum) {
+  return `Groups are ranked by ${sum ? `the sum of ${sum}` : 'their number of events'}. `;
+}
+
 // moreGroups ends a note on the groups that a table with top rows lacks.
 export function moreGroups(top) {
   if (top >= maxTop) return 'The CSV file has all groups.';

@@ -68,7 +68,7 @@ func TestAggregateAndFilters(t *testing.T) {
 	require.Equal(t, result{out: `hour                     c    count       sum(t)
 2026-10-25 02:00 +02:00  a,b      1  1,234,567.5
 2026-10-25 02:00 +01:00  a,b      1       -1,000
-`, err: skipped + "--top left out 1 group\n"},
+`, err: skipped + "--top ranks by the sum of t, and left out 1 group\n"},
 		do(t, "", "aggregate", target, "usage", "--sum=t", "--by=c", "--top=1", "--window=hour", "--zone=Europe/Berlin"))
 	require.Equal(t, result{out: "c,count,min(t)\n'=x,1,\n\"a,b\",2,-1000\n", err: skipped}, do(t, "", "aggregate", target, "--min=t", "--by=c", "-o", "csv"))
 	var percentiles struct{ Permalink string }

@@ -173,7 +173,7 @@ func sayMeterNotes(c *console.Console, m *oncelog.Meter, t *oncelog.Totals) {
 		c.Say(format, english.Count(s.Count, "event"), s.Field, s.FirstID)
 	}
 	if t.OtherGroups > 0 {
-		c.Say("--top left out %s", english.Count(t.OtherGroups, "group"))
+		c.Say("%s", cli.TopNote(m.Sum, t.OtherGroups))
 	}
 	if t.Removed > 0 {
 		c.Say("in the whole meter, retention had removed %s before the count", english.Count(t.Removed, "event"))

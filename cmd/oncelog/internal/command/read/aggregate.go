@@ -248,11 +248,21 @@ func notesOn(a *oncelog.Aggregation, t *oncelog.Totals) (notes []string) {
 			english.Count(s.Count, "event"), lacking, s.Field, s.FirstID))
 	}
 	if t.OtherGroups > 0 {
-		notes = append(notes, "--top left out "+english.Count(t.OtherGroups, "group"))
+		notes = append(notes, cli.TopNote(firstSum(a), t.OtherGroups))
 	}
 	if t.Erased > 0 {
 		// Their payloads are gone, so they may as well have been another customer's.
 		notes = append(notes, english.Count(t.Erased, "erased event")+" might have matched")
 	}
 	return notes
+}
+
+// firstSum returns the field that --top ranks by, or "".
+func firstSum(a *oncelog.Aggregation) string {
+	for _, f := range a.Functions {
+		if f.Kind == oncelog.Sum {
+			return f.Field
+		}
+	}
+	return ""
 }

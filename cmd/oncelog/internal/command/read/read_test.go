@@ -69,3 +69,12 @@ func TestTheStatisticsFitATerminal(t *testing.T) {
 	require.NoError(t, showStats(&console.Console{Out: &text, Width: 80}, cli.OutputTable, &oncelog.Stats{Digest: "sha256:" + digest}))
 	require.Contains(t, text.String(), "digest         "+digest+"\n")
 }
+
+func TestTopSaysWhatItRanksBy(t *testing.T) {
+	t.Parallel()
+	a := oncelog.Aggregation{By: []string{"m"}, Top: 1, Functions: []oncelog.Function{oncelog.P95.Of("ms")}}
+	totals := oncelog.Totals{Count: 9, OtherGroups: 2}
+	require.Equal(t, []string{"--top ranks by the number of events, and left out 2 groups"}, notesOn(&a, &totals))
+	a.Functions = append(a.Functions, oncelog.Sum.Of("usd"), oncelog.Sum.Of("ms"))
+	require.Equal(t, []string{"--top ranks by the sum of usd, and left out 2 groups"}, notesOn(&a, &totals))
+}

@@ -351,7 +351,8 @@ type Change struct {
 	To   string
 	Why  ChangeReason
 	Term uint64
-	// Gap is how long publishers had to wait without any acknowledgment, or 0 if none had to.
+	// Gap is the longest time that one node's publishers had to wait without any acknowledgment, and Name is
+	// that node. Gap is 0 if nobody had to wait at the nodes that responded.
 	Gap time.Duration
 
 	// Name is set for [NodeAway], [NodeBack] and [NodeLevel]: it's the node's name. Behind is how

@@ -159,7 +159,7 @@ function drawChanges() {
   const row = (c) => h('li', {},
     h('time', { datetime: new Date(c.at).toISOString(), title: new Date(c.at).toISOString() }, clock(c.at)),
     h('span', {}, changeText(c)),
-    c.gap_ms != null && h('b', {}, `${whole(c.gap_ms)} ms`));
+    c.gap_ms != null && h('b', {}, `${whole(c.gap_ms)} ms at ${c.name}`));
   update($('changes'), changes.slice(-8).reverse().map(row),
     !changes.length && h('li', { class: 'none' }, 'No changes in the last 15 minutes.'));
 }

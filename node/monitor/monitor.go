@@ -228,11 +228,19 @@ func (m *Monitor) tell(changes []oncelog.Change) {
 	for _, c := range changes {
 		if c.What == oncelog.LeaderChanged {
 			m.OnNewLeader(c.Gap)
-			m.Logger.Info("leader changed",
-				"from", c.From, "to", c.To, "term", c.Term,
-				"gap", c.Gap.Round(time.Millisecond).String(), "why", string(c.Why))
+			m.Logger.Info("leader changed", attributesOf(&c)...)
 		}
 	}
+}
+
+// attributesOf describes a change of leader. Without a measured gap, clients may still be waiting at a node
+// that doesn't respond, so it doesn't claim a gap of 0.
+func attributesOf(c *oncelog.Change) []any {
+	all := []any{"from", c.From, "to", c.To, "term", c.Term}
+	if c.Gap == 0 {
+		return append(all, "why", string(c.Why))
+	}
+	return append(all, "gap", c.Gap.Round(time.Millisecond).String(), "why", string(c.Why), "gap_at", c.Name)
 }
 
 func (m *Monitor) publish(
@@ -404,7 +412,7 @@ func (w *leaderWatch) look(
 		w.name, w.term = leader, cluster.Term
 	}
 	isReady := func(c *oncelog.Change) bool {
-		return complete(c, answers[leaderID(cluster)], answers) || at.Sub(c.At) >= gapTime
+		return complete(c, cluster, answers) || at.Sub(c.At) >= gapTime
 	}
 	if w.pending != nil && isReady(w.pending) {
 		changes = append(changes, *w.pending)
@@ -416,20 +424,32 @@ func (w *leaderWatch) look(
 // complete adds the nodes' information to a change of leader: the new leader knows why it stood for
 // election, and each node knows how long its clients have waited. complete reports whether all of
 // this information is available.
-func complete(c *oncelog.Change, leader membership.Status, answers map[uuid.UUID]membership.Status) bool {
+func complete(c *oncelog.Change, cluster *oncelog.Cluster, answers map[uuid.UUID]membership.Status) bool {
+	leader := answers[leaderID(cluster)]
 	if leader.Candidacy.Term == c.Term {
 		c.Why = leader.Candidacy.Why
 	}
 	waiting := false
-	for _, a := range answers {
+	for id, a := range answers {
 		// A node that hasn't heard of the election doesn't know yet that its clients are waiting for it.
 		isEarly := a.Cluster == leader.Cluster && a.Voting != 0 && a.Voting < c.Term
 		waiting = waiting || a.Publishing.Waiting || isEarly
-		if a.Publishing.GapTerm == c.Term {
-			c.Gap = max(c.Gap, a.Publishing.Gap)
+		if a.Publishing.GapTerm == c.Term && a.Publishing.Gap > c.Gap {
+			c.Gap = a.Publishing.Gap
+			c.Name = nameOf(cluster, id)
 		}
 	}
 	return leader.Cluster != uuid.Nil && !waiting
+}
+
+// nameOf returns the name of a node, or its id if the cluster doesn't list it.
+func nameOf(cluster *oncelog.Cluster, id uuid.UUID) string {
+	for i := range cluster.Nodes {
+		if cluster.Nodes[i].ID == id.String() {
+			return cluster.Nodes[i].Name
+		}
+	}
+	return id.String()
 }
 
 // agreement compares the digests of the nodes.

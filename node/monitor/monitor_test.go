@@ -194,10 +194,22 @@ func TestALeaderThatEndsIsToldOnceWithReasonAndGap(t *testing.T) {
 		changes[0].At = time.Time{}
 		require.Equal(t, oncelog.Change{
 			What: oncelog.LeaderChanged, From: "n2", To: "n3", Why: oncelog.LeaderEnded,
-			Term: 8, Gap: 21 * time.Millisecond,
+			Term: 8, Gap: 21 * time.Millisecond, Name: "n1",
 		}, changes[0])
 		require.Equal(t, 1, strings.Count(w.log.String(),
-			`msg="leader changed" from=n2 to=n3 term=8 gap=21ms why=ended`), w.log.String())
+			`msg="leader changed" from=n2 to=n3 term=8 gap=21ms why=ended gap_at=n1`), w.log.String())
+	})
+}
+
+// Clients that wait at a node that is cut off can't be seen, so "gap=0s" would claim too much.
+func TestAGapThatNobodyHasMeasuredIsNotLogged(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := watchWorld(t)
+		w.change(func() { w.leader, w.term, w.silent["n2"] = "n3", 8, true })
+		pass(time.Minute)
+		require.Contains(t, w.log.String(), `msg="leader changed" from=n2 to=n3 term=8`)
+		require.NotContains(t, w.log.String(), "gap")
 	})
 }
 

@@ -116,7 +116,7 @@ func TestASessionOutlivesMistakesAndAllNodes(t *testing.T) {
 	good(t, someEvents, "publish", "--timeout=1m", targets)
 	p.enter("load", "publishing")
 	good(t, someEvents, "publish", "--timeout=1m", targets) // duplicates that the load didn't send
-	p.enter("freeze leader", `is frozen\n(?s:.*)leads instead of`)
+	p.enter("freeze leader", `is frozen\n(?s:.*)leads instead of n\d; the whole cluster paused for [\d,]+ ms`)
 	p.enter("check", `from 2 of 3 nodes\n.*\nGOOD`)
 	p.enter("start leader", "is running")
 	p.enter("cut n3", "n3 is cut off")
@@ -125,7 +125,7 @@ func TestASessionOutlivesMistakesAndAllNodes(t *testing.T) {
 	p.enter("kill n2", "n2 was killed.*\nthere is no majority")
 	p.enter("kill n3", "n3 was killed.*\nthere is no majority")
 	p.enter("check", "there is no majority")
-	p.enter("heal", `up to date\n.*after a pause`)
+	p.enter("heal", `up to date\n.*the whole cluster paused`)
 	p.enter("load", "the load is off")
 	p.enter("check", `from 3 of 3 nodes\n.*\nGOOD`)
 	require.Equal(t, cli.ExitFailed, p.quit())

@@ -93,7 +93,7 @@ func leaderChange(from, to string, pause time.Duration) string {
 	}
 	milliseconds := console.Number(pause.Milliseconds())
 	if from == to {
-		return fmt.Sprintf("%s leads again, after a pause of %s ms", to, milliseconds)
+		return fmt.Sprintf("%s leads again; the whole cluster paused for %s ms", to, milliseconds)
 	}
-	return fmt.Sprintf("%s leads instead of %s, after a pause of %s ms", to, from, milliseconds)
+	return fmt.Sprintf("%s leads instead of %s; the whole cluster paused for %s ms", to, from, milliseconds)
 }

@@ -481,6 +481,7 @@ func adviceForConsumer(c *Consumer) string {
 			`"oncelog consumers dead %[1]s" lists them.`, c.Name)
 	}
 	waiting := "no other event waits for it"
+	others := c.Lag - min(c.Lag, uint64(c.Failing))
 	switch {
 	case c.Waiting == 1:
 		waiting = "1 event is held up"
@@ -488,6 +489,10 @@ func adviceForConsumer(c *Consumer) string {
 		waiting = "at least " + english.Number(c.Waiting) + " events are held up"
 	case c.Waiting > 1:
 		waiting = english.Number(c.Waiting) + " events are held up"
+	case others == 1:
+		waiting = "1 other event is waiting for a worker"
+	case others > 1:
+		waiting = english.Number(others) + " other events are waiting for a worker"
 	}
 	return fmt.Sprintf(`Event %d has been failing for minutes, and %s: "oncelog consumers show %s" shows why.`,
 		c.Stuck, waiting, c.Name)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncelog/oncelog"
+	"github.com/oncelog/oncelog/node/datadir"
 	"github.com/oncelog/oncelog/node/internal/journal"
 	"github.com/oncelog/oncelog/node/raftlog"
 	"github.com/oncelog/oncelog/node/testenv"
@@ -208,8 +209,15 @@ func TestAnotherClustersStoreLeavesTheLogAlone(t *testing.T) {
 	c, other := testNode(t, "alone"), unplug(t, false, true)
 	crashWithJournal(t, c)
 	putOlder(t, filepath.Join(c.DataDir, "store"), filepath.Join(other.image(), "store"))
-	_, err := startOrKeep(t, c)
-	require.ErrorIs(t, err, ErrForeignDirectory)
+	// A node can acknowledge events, and crash, before it has recorded that it's a member.
+	for _, memberAt := range []uint64{3, 0} {
+		dir, err := datadir.Open(c.DataDir, c.Name)
+		require.NoError(t, err)
+		require.NoError(t, dir.Update(func(s *datadir.Identity) { s.MemberAt = memberAt }))
+		require.NoError(t, dir.Close())
+		_, err = startOrKeep(t, c)
+		require.ErrorIs(t, err, ErrForeignDirectory, "member at %d", memberAt)
+	}
 }
 
 func TestTheAdviceForADamagedJournalLosesNothing(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/google/uuid"
+	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/consensus"
@@ -130,7 +131,15 @@ func openStores(c Config, own datadir.Identity, m *metrics.Metrics, log raftlog.
 		return g, err
 	}
 	applied := g.Store.Applied().Index
-	if cluster := g.FSM.Cluster(); !own.Owns(cluster, applied) {
+	cluster := g.FSM.Cluster()
+	// A node can acknowledge events before it has recorded that it's a member. Its log then shows where the
+	// store must have switched to its cluster.
+	if own.MemberAt == 0 && cluster != uuid.Nil && cluster != own.ClusterID {
+		if own.MemberAt, err = firstOpening(g.Log, own.ClusterID); err != nil {
+			return g, err
+		}
+	}
+	if !own.Owns(cluster, applied) {
 		return g, fmt.Errorf("%w: its store belongs to cluster %s and its %s says %s; %s",
 			ErrForeignDirectory, cluster, datadir.IdentityFile, own.ClusterID, replaceDirectory)
 	}
@@ -144,4 +153,27 @@ func openStores(c Config, own datadir.Identity, m *metrics.Metrics, log raftlog.
 		return g, err
 	}
 	return g, g.Truncation.Seed(g.Log, applied)
+}
+
+// firstOpening returns the index of the log's first command that opens a term of a cluster, or 0.
+func firstOpening(log raft.LogStore, cluster uuid.UUID) (uint64, error) {
+	first, err := log.FirstIndex()
+	if err != nil {
+		return 0, err
+	}
+	last, err := log.LastIndex()
+	if err != nil {
+		return 0, err
+	}
+	for index := max(first, 1); index <= last; index++ {
+		var entry raft.Log
+		if err := log.GetLog(index, &entry); err != nil {
+			return 0, err
+		}
+		c, err := raftfsm.Decode(entry.Data) // Raft's own entries aren't commands
+		if err == nil && c.Kind == raftfsm.KindOpen && c.Cluster == cluster {
+			return index, nil
+		}
+	}
+	return 0, nil
 }

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/hashicorp/raft"
 
 	"github.com/oncelog/oncelog"
 	"github.com/oncelog/oncelog/node/consensus"
@@ -217,12 +219,21 @@ func (n *Node) shutdown(ctx context.Context) error {
 			"no majority has confirmed them before the stop", "events", lost)
 	}
 	uncopied := n.copyTheRest()
-	// Don't use ctx here: the requests may have used up its time.
-	terr := n.cluster.TransferTo(context.Background(), uuid.Nil)
-	if terr != nil && !errors.Is(terr, consensus.ErrNotLeader) {
-		n.config.Logger.Info("stopping as leader", "reason", terr)
-	}
+	n.handOverBeforeStop()
 	return errors.Join(uncopied, n.stopParts(ctx))
+}
+
+// handOverBeforeStop passes leadership to another voter, if there is one. It takes no context, because the last
+// requests may have used up the stop's time.
+func (n *Node) handOverBeforeStop() {
+	isOtherVoter := func(s raft.Server) bool { return s.Suffrage == raft.Voter && string(s.ID) != n.group.Self.String() }
+	if !slices.ContainsFunc(n.group.FSM.Configuration().Servers, isOtherVoter) {
+		return
+	}
+	err := n.cluster.TransferTo(context.Background(), uuid.Nil)
+	if err != nil && !errors.Is(err, consensus.ErrNotLeader) {
+		n.config.Logger.Info("stopping as leader", "reason", err)
+	}
 }
 
 // stopParts ends the background work, and closes everything that New opened.

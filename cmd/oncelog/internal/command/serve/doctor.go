@@ -97,7 +97,7 @@ func (d *doctor) examine(ctx context.Context) []Finding {
 	}
 	findings = append(findings, checkClocks(ctx, d.targets, secrets)...)
 	for _, addr := range d.node.Join {
-		if addr == d.node.GossipAddr && !running {
+		if !running && d.isOwnGossip(ctx, addr) {
 			continue
 		}
 		findings = append(findings, checkGossip(ctx, secrets, addr))

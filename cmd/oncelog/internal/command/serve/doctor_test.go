@@ -83,3 +83,25 @@ func TestDoctorJudgesTheFreeSpace(t *testing.T) {
 		require.Equal(t, want.text, text)
 	}
 }
+
+// All nodes usually get the same list to join, and a node that hasn't started can't respond to itself.
+func TestDoctorSkipsItsOwnNameBeforeTheStart(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		listens, advertises, joins string
+		isOwn                      bool
+	}{
+		{"127.0.0.1:7946", "", "127.0.0.1:7946", true},
+		{"127.0.0.1:7946", "", "localhost:7946", true},
+		{"0.0.0.0:7946", "", "localhost:7946", true},
+		{":7946", "n1..example", "N1..example:7946", true},
+		{":7946", "n1..example", "n1..example:7947", false},
+		{":7946", "n1..example", "n2..example:7946", false},
+		{"127.0.0.1:7946", "", "127.0.0.2:7946", false},
+		{"0.0.0.0:7946", "", "192.0.2.1:7946", false},
+	} {
+		var d doctor
+		d.node.GossipAddr, d.node.AdvertiseHost = c.listens, c.advertises
+		require.Equal(t, c.isOwn, d.isOwnGossip(t.Context(), c.joins), "%+v", c)
+	}
+}

@@ -89,7 +89,7 @@ def rate_limit_headers(outcome: Union[oncelog.AsyncHold, oncelog.OverLimit]) -> 
         unit = {"rpm": "Requests", "tpm": "Tokens"}[meter]
         headers[f"X-RateLimit-Limit-{unit}"] = str(LIMITS[meter])
         headers[f"X-RateLimit-Remaining-{unit}"] = str(max(0, int(outcome.left[meter])))
-        headers[f"X-RateLimit-Reset-{unit}"] = seconds_until(end)
+        headers[f"X-RateLimit-Reset-{unit}"] = seconds_until(end) + "s"  # a duration, as in OpenAI's API
     return headers
 
 

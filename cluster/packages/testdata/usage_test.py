@@ -53,7 +53,7 @@ class PerMinute(unittest.IsolatedAsyncioTestCase):
         await self.ask(2000)
         await self.ask(1999, 429, "40")
         headers = await self.ask(1990)
-        for unit, want in (("Requests", ["3", "1", "40"]), ("Tokens", ["2000", "8", "40"])):
+        for unit, want in (("Requests", ["3", "1", "40s"]), ("Tokens", ["2000", "8", "40s"])):
             self.assertEqual([headers[f"X-RateLimit-{name}-{unit}"] for name in ("Limit", "Remaining", "Reset")], want)
 
     async def test_no_retry_after_if_waiting_cannot_help(self):

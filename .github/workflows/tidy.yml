@@ -25,7 +25,8 @@ jobs:
       - name: Push the result, and check it
         env:
           GH_TOKEN: ${{ github.token }}
-        # A workflow's push starts no other workflow. The tag in the message lets Dependabot rebase over the commit.
+        # The pull request only gets checks for this push after a maintainer has acted, as CONTRIBUTING.md describes.
+        # The tag in the message lets Dependabot rebase over the commit.
         run: |
           if git diff --quiet; then exit; fi
           git config user.name 'github-actions[bot]'

@@ -37,8 +37,15 @@ func TestKeepKeysNamesItsRisksAndNeedsConsent(t *testing.T) {
 	for flags, warns := range map[string]bool{
 		"logs.a --event-id-from n": true, "logs.b --lines": true, "logs.c --event-id 1": true,
 		"logs.d --event-id-from n --timestamp-from at": false, "logs.e": false, "logs.audit --event-id 1": false,
+		"logs.f --lines --timestamp-from at": false, "logs.g --event-id 1 --timestamp 2026-01-01": false,
+		"logs.h --event-id 1 --timestamp now": true, "logs.i --lines --timestamp 1h": true,
 	} {
 		require.Equal(t, warns, strings.Contains(said(cli.ExitGood, "publish - --topic "+flags), "keys expire after 7 days"), flags)
+	}
+	const mixed = `{"at":"2026-01-01T00:00:00Z"}` + "\npanic: no time\nnor here\n"
+	for topic, want := range map[string]int{"logs.j": 1, "logs.audit": 0} {
+		r := do(t, mixed, "publish", "-", "--lines", "--timestamp-from=at", "--topic="+topic, "--targets="+address)
+		require.Equal(t, want, strings.Count(r.err, "keys expire"), r.err)
 	}
 	for flags, want := range map[string]string{
 		"--max-age 1d --keep-keys 7d":    "name a topic",

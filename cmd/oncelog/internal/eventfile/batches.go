@@ -21,6 +21,8 @@ type Batch struct {
 	// Warnings describe events that are valid, but probably not what their author meant. Each kind of
 	// warning appears once per input. A batch that comes with an error can have warnings too.
 	Warnings []string
+	// LacksTime is set if a line of a log file has no usable [Payloads.Time], and so has the current time.
+	LacksTime bool
 	// whole is set if the events are an array, which is published as a whole or not at all.
 	whole bool
 }
@@ -36,6 +38,7 @@ func (b *Batch) add(other Batch) {
 	b.Lines = append(b.Lines, other.Lines...)
 	b.Skipped = append(b.Skipped, other.Skipped...)
 	b.Warnings = append(b.Warnings, other.Warnings...)
+	b.LacksTime = b.LacksTime || other.LacksTime
 }
 
 // takeFirst removes the first event and returns it.

@@ -66,11 +66,14 @@ func (r *lineReader) read() (Batch, error) {
 		if len(bytes.TrimSpace(line)) == 0 {
 			continue
 		}
+		untimed := r.times.unused
 		event, err := r.event(bytes.TrimRight(line, "\r\n"))
 		if err != nil {
 			return Batch{}, &LineError{Line: number, Err: err, Skippable: true}
 		}
-		return single(event, number), nil
+		b := single(event, number)
+		b.LacksTime = r.times.unused > untimed
+		return b, nil
 	}
 }
 

@@ -88,6 +88,8 @@ type publication struct {
 	typed bool
 	// isTable is set if the input is a table of payloads.
 	isTable bool
+	// restamp is the warning about keys that expire, until it has been printed.
+	restamp string
 	// last is the line on which the last published event begins.
 	last int
 	// noticeTopics has each meter's topic for notices. It's nil until the input has a notice. leftOut counts the notices
@@ -175,6 +177,7 @@ func (p *publication) publish(ctx context.Context, b eventfile.Batch) (err error
 			return err
 		}
 	}
+	p.warnOfRestamping(&b)
 	b, err = p.withoutNotices(ctx, b)
 	if err != nil {
 		return unpublished(b, err)
@@ -286,9 +289,7 @@ func (p *publication) connect(ctx context.Context) (batchPublisher, error) {
 	if err != nil {
 		return nil, err
 	}
-	if warning := p.restampWarning(ctx, log); warning != "" {
-		p.say("%s", warning)
-	}
+	p.restamp = p.restampWarning(ctx, log)
 	return log, nil
 }
 

@@ -111,7 +111,7 @@ var (
 		}),
 		onJournal("truncate", truncate), onJournal("delete", remove), putBackJournal,
 	}
-	// logHarms leave a valid Raft log that lacks its newest entries.
+	// logHarms leave a valid Raft log that lacks its newest entries. continueWithout needs flipNewestMeta first.
 	logHarms = []harm{flipNewestMeta, putBackLog, journalHarms[0]}
 	allHarms = append([]harm{flipAnyBit, flipAnyBit, truncateAnyFile, deleteAnyFile, putBackAnyFile}, logHarms...)
 )
@@ -327,10 +327,19 @@ func (m *nemesis) continueWithout(ctx context.Context, random *rand.Rand, lost, 
 		return err
 	}
 	// After a write without the lost node, an intact survivor has everything that was acknowledged.
-	if err := errors.Join(m.requireWrites(ctx, resumeTime, survivors), poll.Each(survivors, (*cluster.Node).Kill)); err != nil {
+	if err := m.requireWrites(ctx, resumeTime, survivors); err != nil {
 		return err
 	}
-	what, err := logHarms[random.IntN(len(logHarms))](random, damaged.Dir(), earlier)
+	which := random.IntN(len(logHarms))
+	// A transaction that a kill interrupts may have overwritten the pages of the older meta page. If the newer one is
+	// damaged too, no valid log is left, and the node rightly refuses to start.
+	if isMeta := which == 0; isMeta {
+		err = errors.Join(poll.Each(m.startedBut(lost, damaged), (*cluster.Node).Kill), awaitIdleLog(ctx, damaged))
+	}
+	if err := errors.Join(err, poll.Each(survivors, (*cluster.Node).Kill)); err != nil {
+		return err
+	}
+	what, err := logHarms[which](random, damaged.Dir(), earlier)
 	m.note("lose %s, damage %s: %s", lost, damaged, what)
 	if err == nil && random.IntN(2) == 0 { // the operator first tries a restart
 		err = poll.Each(survivors, (*cluster.Node).Start)
@@ -348,4 +357,16 @@ func (m *nemesis) continueWithout(ctx context.Context, random *rand.Rand, lost, 
 		return err
 	}
 	return m.comeBack(ctx, saysGivenUp, lost)
+}
+
+// awaitIdleLog waits until a node hasn't written to its raft.db for a second.
+func awaitIdleLog(ctx context.Context, n *cluster.Node) error {
+	var last time.Time
+	for ; ; sleep.For(ctx, time.Second) {
+		info, err := os.Stat(filepath.Join(n.Dir(), raftlog.File))
+		if err != nil || info.ModTime().Equal(last) {
+			return err
+		}
+		last = info.ModTime()
+	}
 }

@@ -11,11 +11,15 @@ const (
 	// pacedTime is how long large commands are paced after a check.
 	pacedTime = time.Second
 	// restShare is the part of an entry's work for which the state machine then rests.
-	restShare = 4
+	restShare = 3
+	// gapShare is the part of an entry's time for which the log stays free afterwards, even if the state machine has
+	// already rested while it waited for that entry.
+	gapShare = 12
 	// maxRest limits the rest after an entry that is very large.
 	maxRest = 50 * time.Millisecond
-	// neededRate is the part of its rate that bulk must reach with the entries in flight.
-	neededRate = 0.75
+	// neededRate is the part of its rate that bulk must reach with the entries in flight. After the gap, that
+	// leaves two thirds.
+	neededRate = 0.72
 	// After an entry was alone in flight, others may overlap for overlapRounds times as long as it took.
 	overlapRounds = 16
 )
@@ -24,11 +28,11 @@ const (
 // at a time, and then rests, so that the checks that have piled up behind that entry get their turn.
 //
 // An entry first waits for disks and the network. Then comes its work: the state machine applies it. The next entry
-// starts 5/4 of that work after this one, so bulk keeps four fifths of its rate:
+// starts 4/3 of that work after this one, so bulk keeps three quarters of its rate:
 //
 //	wait     work     the next entry starts after
-//	2 ms     40 ms    50 ms, which is 8 ms after the end of this one
-//	16 ms    8 ms     10 ms, so that two or three entries are in flight, but only one is being applied
+//	2 ms     30 ms    40 ms, which is 8 ms after the end of this one
+//	16 ms    6 ms     8 ms, so that three entries are in flight, but only one is being applied
 //
 // If a disk or a link is the bottleneck, entries would pile up at that pace. So the time of an entry that is alone in
 // flight decides how many may overlap.
@@ -37,9 +41,9 @@ const (
 type pacing struct {
 	// nextAt is when the next entry may start.
 	nextAt time.Time
-	// needed is how many entries must be in flight, according to the last two that were alone. It counts until
-	// neededUntil.
-	needed      [2]int
+	// needed is how many entries must be in flight, according to each of the last ones that were alone, the newest
+	// first. It counts until neededUntil.
+	needed      [8]int
 	neededUntil time.Time
 	// inFlight counts the entries in flight. isAlone means that no other one has overlapped with the last.
 	inFlight int
@@ -62,14 +66,25 @@ func (p *pacing) mostInFlight(now time.Time) int {
 	if now.After(p.neededUntil) {
 		return 1
 	}
-	// One entry may just have met a hiccup.
-	return max(min(p.needed[0], p.needed[1]), 1)
+	return p.leastNeeded()
+}
+
+// leastNeeded goes by the best case. A slow disk delays every entry, but a busy CPU only some, and overlapping doesn't
+// help against that.
+func (p *pacing) leastNeeded() int {
+	least := max(p.needed[0], 1)
+	for _, n := range p.needed {
+		if n > 0 { // or else there haven't been that many entries
+			least = min(least, n)
+		}
+	}
+	return least
 }
 
 // entryBytes returns the size up to which commands are joined. Smaller entries delay a check less, but on a slow disk,
 // too few bytes would be in flight.
 func (p *pacing) entryBytes() int {
-	if min(p.needed[0], p.needed[1]) > 2 {
+	if p.leastNeeded() > 2 {
 		return raftfsm.MaxCommandBytes
 	}
 	return raftfsm.MaxCommandBytes / 2
@@ -102,9 +117,14 @@ func (p *pacing) end(bytes int, begun, now moment) {
 	}
 	// The real figures replace the estimate.
 	took, work := now.at.Sub(begun.at), now.busy-begun.busy
-	p.nextAt = now.at.Add(min(work+work/restShare-max(took, work), maxRest))
+	rest := work + work/restShare - max(took, work)
+	if p.leastNeeded() == 1 {
+		rest = max(rest, took/gapShare)
+	}
+	p.nextAt = now.at.Add(min(rest, maxRest))
 	if p.isAlone && work > 0 {
-		p.needed = [2]int{p.needed[1], int(math.Ceil(neededRate * float64(took) / float64(work)))}
+		copy(p.needed[1:], p.needed[:])
+		p.needed[0] = int(math.Ceil(neededRate * float64(took) / float64(work)))
 		p.neededUntil = now.at.Add(overlapRounds * took)
 	}
 }

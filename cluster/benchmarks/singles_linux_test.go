@@ -214,9 +214,11 @@ func (s *subject) discard(b *testing.B) {
 	}
 }
 
-// withSlowDisk returns a script that runs the program with syncDelay added to each sync. Without strace, it
+func withSlowDisk(b *testing.B, program string) string { return withSyncDelay(b, program, syncDelay) }
+
+// withSyncDelay returns a script that runs the program with a delay added to each sync. Without strace, it
 // skips the benchmark.
-func withSlowDisk(b *testing.B, program string) string {
+func withSyncDelay(b *testing.B, program string, delay time.Duration) string {
 	strace, err := exec.LookPath("strace")
 	if err != nil {
 		b.Skip(err)
@@ -227,7 +229,7 @@ func withSlowDisk(b *testing.B, program string) string {
 	// one. Tracing sigaltstack ends that immediately, because each of Go's threads calls it when it starts.
 	command := shellwords.Join([]string{
 		strace, "-D", "-f", "--seccomp-bpf", "-qq", "-o", os.DevNull, "-e", "trace=fdatasync,fsync,sigaltstack",
-		"-e", fmt.Sprintf("inject=fdatasync,fsync:delay_enter=%d", syncDelay.Microseconds()), program,
+		"-e", fmt.Sprintf("inject=fdatasync,fsync:delay_enter=%d", delay.Microseconds()), program,
 	})
 	script := filepath.Join(b.TempDir(), "slow-disk")
 	nodetest.WriteScript(b, script, "exec "+command+` "$@"`)

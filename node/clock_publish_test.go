@@ -66,7 +66,7 @@ func (s *skewed) mislead(wrong *restartable, off time.Duration) {
 			view, err := n.Cluster(s.t.Context())
 			require.NoError(s.t, err)
 			isStale := func(m oncelog.Member) bool { return m.Clock.Sub(s.clocks[m.Name].now()).Abs() > time.Hour }
-			return !slices.ContainsFunc(view.Nodes, isStale) &&
+			return !slices.ContainsFunc(view.Nodes, isStale) && n.clock.Estimate().IsSure() &&
 				strings.Contains(view.Health.Advice, "The clock of "+wrong.c.Name+" is wrong by")
 		}, time.Minute, 10*time.Millisecond, n.c.Name+" names the wrong clock")
 	}

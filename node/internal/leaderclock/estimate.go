@@ -21,8 +21,9 @@ var endOfTime = time.Date(10_000, 1, 1, 0, 0, 0, 0, time.UTC)
 type Estimate struct {
 	// Own is the time of the node's own clock.
 	Own time.Time
-	// While most clocks are right, the time is between Earliest and Latest. They are equal if the clocks of all three
-	// nodes are known, and include all times if fewer than a quorum's are.
+	// While most clocks are right, the time is between Earliest and Latest. They are about equal if the clocks of all three
+	// nodes are known, and include all times if fewer than a quorum's are. If Own has jumped since the other nodes last
+	// responded, they are as far apart as that jump.
 	Earliest, Latest time.Time
 }
 
@@ -33,22 +34,32 @@ func (c *Clock) Estimate() Estimate {
 	if r == nil {
 		return e
 	}
-	times := make([]time.Time, 0, 8)
+	lows, highs := make([]time.Time, 0, 8), make([]time.Time, 0, 8)
 	for id, heard := range r.clocks {
-		// Someone may have set the node's own clock since the last round.
-		if id == c.Self {
-			times = append(times, e.Own)
-			continue
+		low, high := e.Own, e.Own
+		if id != c.Self {
+			low, high = heard.bounds(e.Own)
 		}
-		times = append(times, heard.time.Add(time.Since(heard.at)))
+		lows, highs = append(lows, low), append(highs, high)
 	}
-	if len(times) < r.quorum {
+	if len(lows) < r.quorum {
 		return e
 	}
 	// Each quorum has a clock that is right.
-	slices.SortFunc(times, time.Time.Compare)
-	e.Earliest, e.Latest = times[len(times)-r.quorum], times[r.quorum-1]
+	slices.SortFunc(lows, time.Time.Compare)
+	slices.SortFunc(highs, time.Time.Compare)
+	e.Earliest, e.Latest = lows[len(lows)-r.quorum], highs[r.quorum-1]
 	return e
+}
+
+// bounds returns the times between which another node's clock is now. Two clocks measure the time since the sighting,
+// and either may be wrong: the monotonic clock stops while the machine is suspended, and someone may have set the own one.
+func (s sighting) bounds(own time.Time) (low, high time.Time) {
+	byMonotonic, byOwn := s.time.Add(time.Since(s.at)), own.Add(s.lead)
+	if byOwn.Before(byMonotonic) {
+		return byOwn, byMonotonic
+	}
+	return byMonotonic, byOwn
 }
 
 // Time returns Own, unless the other clocks show that it's wrong.

@@ -32,7 +32,11 @@ type Clock struct {
 }
 
 // sighting is what a clock has shown. at is the same moment on the process's monotonic clock.
-type sighting struct{ time, at time.Time }
+type sighting struct {
+	time, at time.Time
+	// lead is how far another node's clock was ahead of this node's own.
+	lead time.Duration
+}
 
 // reading is a time that the clocks of a quorum have reached, or the reason why it isn't known. at
 // is when the node learned this. It uses the process's monotonic clock, which is unaffected when
@@ -49,14 +53,14 @@ type reading struct {
 func (c *Clock) Learn(voters []uuid.UUID, answers map[uuid.UUID]membership.Status) {
 	next := &reading{at: time.Now(), clocks: make(map[uuid.UUID]sighting), quorum: len(voters)/2 + 1}
 	next.time, next.err = QuorumTime(voters, answers)
-	last := cmp.Or(c.reached.Load(), new(reading))
+	last, own := cmp.Or(c.reached.Load(), new(reading)), c.Own().Round(0)
 	for _, id := range voters {
 		// A node that is down still settles which of the other two clocks is wrong.
 		if heard, ok := last.clocks[id]; ok {
 			next.clocks[id] = heard
 		}
 		if s, ok := answers[id]; ok {
-			next.clocks[id] = sighting{time: s.Clock.Round(0), at: next.at}
+			next.clocks[id] = sighting{time: s.Clock.Round(0), at: next.at, lead: s.Clock.Sub(own)}
 		}
 	}
 	c.reached.Store(next)

@@ -83,3 +83,45 @@ func TestAnEstimateFollowsMostClocks(t *testing.T) {
 		})
 	}
 }
+
+// A suspend stops the monotonic clock, so it looks just like someone setting the node's own clock.
+func TestAJumpOfTheOwnClockLeavesTheTimeInDoubt(t *testing.T) {
+	t.Parallel()
+	const hour = time.Hour
+	for name, c := range map[string]struct {
+		own, others  time.Duration // how far the clocks jump
+		responding   int           // how many nodes respond afterwards, this one first
+		want         time.Duration
+		isSureAtLast bool
+	}{
+		"a suspend":                    {hour, hour, 3, hour, true},
+		"a suspend, and one is down":   {hour, hour, 2, hour, true},
+		"a suspend, and both are down": {hour, hour, 1, hour, false},
+		"set ahead":                    {hour, 0, 3, 0, true},
+		"set back":                     {-hour, 0, 3, 0, true},
+		"set back, and one is down":    {-hour, 0, 2, -hour, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			voters, ahead := []uuid.UUID{{1}, {2}, {3}}, make([]time.Duration, 3)
+			clock := Clock{Self: voters[0], Own: func() time.Time { return time.Now().Add(ahead[0]) }}
+			ask := func(nodes int) {
+				answers := make(map[uuid.UUID]membership.Status)
+				for i, id := range voters[:nodes] {
+					answers[id] = membership.Status{Clock: time.Now().Add(ahead[i])}
+				}
+				clock.Learn(voters, answers)
+			}
+			ask(3)
+			ahead = []time.Duration{c.own, c.others, c.others}
+			e := clock.Estimate()
+			require.False(t, e.IsSure(), name)
+			require.Equal(t, e.Own, e.Time(), name)
+			require.WithinRange(t, time.Now().Add(c.others), e.Earliest, e.Latest, name)
+
+			ask(c.responding)
+			e = clock.Estimate()
+			require.Equal(t, c.isSureAtLast, e.IsSure(), name)
+			require.Equal(t, c.want, time.Until(e.Time()), name)
+		})
+	}
+}

@@ -3,12 +3,15 @@ package gossip
 import (
 	"context"
 	"errors"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/hashicorp/memberlist"
 	"github.com/stretchr/testify/require"
 )
 
@@ -76,4 +79,41 @@ func TestANodeFollowsItsName(t *testing.T) {
 	require.Equal(t, b.Addr(), b.AdvertisedAddr())
 	require.NoError(t, a.Close())
 	awaitStatuses(t, b, "a=failed b=alive")
+}
+
+func TestANodeOnlyMovesOnceProbesStop(t *testing.T) {
+	t.Parallel()
+	// Only the test probes, so the old address never seems dead.
+	neverProbing := func(m *memberlist.Config) {
+		quick(m)
+		m.ProbeInterval, m.ProbeTimeout = time.Hour, time.Minute
+	}
+	var record atomic.Value
+	record.Store("127.0.0.1")
+	cfg := testConfig("a")
+	cfg.tune = neverProbing
+	a := startNode(t, cfg)
+	cfg = testConfig("b", a.Addr())
+	cfg.tune, cfg.AdvertiseAddr = neverProbing, "b.test:0"
+	cfg.lookUp = func(context.Context, string) ([]netip.Addr, error) {
+		return []netip.Addr{netip.MustParseAddr(record.Load().(string))}, nil
+	}
+	b := startNode(t, cfg)
+	awaitStatuses(t, a, "a=alive b=alive")
+	awaitStatuses(t, b, "a=alive b=alive")
+	probed, longAgo := &b.list.Load().delegate.probed, time.Now().Add(-missedProbes*time.Hour)
+
+	probed.Store(&longAgo)
+	_, err := a.list.Load().Ping("b", net.UDPAddrFromAddrPort(netip.MustParseAddrPort(b.Addr())))
+	require.NoError(t, err)
+	record.Store("127.0.0.2")
+	require.False(t, b.followHost(t.Context()))
+	require.Equal(t, b.Addr(), b.AdvertisedAddr())
+
+	probed.Store(&longAgo)
+	await(t, a, "the new address", func(members []Member) bool {
+		return slices.ContainsFunc(members, func(m Member) bool {
+			return strings.HasPrefix(m.GossipAddr, "127.0.0.2:") && m.Status == Alive
+		})
+	})
 }

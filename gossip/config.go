@@ -18,7 +18,8 @@ type Config struct {
 	// The default is 127.0.0.1:7946.
 	BindAddr string
 	// AdvertiseAddr is the host:port at which other nodes reach this node, if it is not BindAddr.
-	// Port 0 means the port of BindAddr. If the host is a name, the node follows its changes.
+	// Port 0 means the port of BindAddr. If the host is a name, the node follows its changes once
+	// the others no longer reach the old address.
 	AdvertiseAddr string
 	// Join lists gossip addresses (host:port) of other nodes. It may contain this node's own.
 	Join []string

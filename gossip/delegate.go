@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 
@@ -23,7 +24,18 @@ type delegate struct {
 	changed chan struct{}
 	// isRetired is set once another instance keeps the directory. memberlist's timers outlive its shutdown.
 	isRetired atomic.Bool
+	// probed is when another node last reached the advertised address, or else when the instance started.
+	probed atomic.Pointer[time.Time]
 }
+
+// AckPayload implements [memberlist.PingDelegate]. memberlist calls it for each probe of this node.
+func (d *delegate) AckPayload() []byte {
+	d.probed.Store(new(time.Now()))
+	return nil
+}
+
+// NotifyPingComplete implements [memberlist.PingDelegate].
+func (d *delegate) NotifyPingComplete(*memberlist.Node, time.Duration, []byte) {}
 
 // NodeMeta implements [memberlist.Delegate].
 func (d *delegate) NodeMeta(int) []byte { return d.dir.encodedLocal() }

@@ -5,11 +5,15 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 
 	"github.com/oncelog/oncelog"
 )
+
+// missedProbes is how many probe intervals must pass without a probe before a node's address counts as unreachable.
+const missedProbes = 10
 
 // instance is a memberlist, whose address never changes. To move, a node replaces it with another on the same ports.
 // For the other nodes, that is like a restart at a new address.
@@ -23,7 +27,9 @@ type instance struct {
 // startInstance starts a memberlist from a copy of conf, and makes it the current one.
 func (g *Gossip) startInstance(conf memberlist.Config) error {
 	d := &delegate{dir: g.dir, limit: g.limit, changed: g.changed}
+	d.probed.Store(new(time.Now()))
 	conf.Delegate = d
+	conf.Ping = d
 	conf.Events = d
 	conf.Alive = d
 	conf.Merge = d
@@ -37,9 +43,13 @@ func (g *Gossip) startInstance(conf memberlist.Config) error {
 	return nil
 }
 
-// followHost moves the node if its advertised host has another address now, and reports whether it did.
+// followHost moves the node if nobody reaches it and its advertised host has another address now. It reports whether it did.
 func (g *Gossip) followHost(ctx context.Context) (hasMoved bool) {
 	if g.locator == nil {
+		return false
+	}
+	// A move makes the node seem to fail for a moment, and some names have another address at each lookup.
+	if probed := g.list.Load().delegate.probed.Load(); time.Since(*probed) < missedProbes*g.conf.ProbeInterval {
 		return false
 	}
 	peers := slices.Clone(g.joiner.seeds)
@@ -71,6 +81,9 @@ func (g *Gossip) moveTo(ip netip.Addr) error {
 	}
 	old := g.list.Load()
 	old.delegate.isRetired.Store(true)
+	// The others reject a new address while the old one is alive, and the new instance would respond to probes at both.
+	// The only possible error is a timeout, which is normal for a node that is cut off.
+	_ = old.Leave(leaveTimeout / 2)
 	// The new instance knows nobody, so it would never report a failure. The joiner contacts all failed members next.
 	for _, m := range g.dir.list() {
 		if m.ID != g.conf.Name && m.Status == oncelog.Alive {

@@ -139,7 +139,7 @@ func (s *Server) lookUp(r *http.Request) (*access.Grant, error) {
 		return g, nil
 	}
 	if g := s.backend.Expired(token); g != nil {
-		return g, s.expiryError(g)
+		return g, expiryError(s.backend, g)
 	}
 	return nil, errUnknownToken
 }
@@ -159,11 +159,6 @@ func (a *Access) withoutToken(r *http.Request) (*access.Grant, error) {
 		return access.NewRoot(context.Background()), nil
 	}
 	return a.session(r)
-}
-
-// endedError returns the error for the sender of a request whose token is no longer valid.
-func endedError(g *access.Grant) error {
-	return newProblem(http.StatusUnauthorized, codeUnauthenticated, "%v", g.EndError())
 }
 
 const (

@@ -26,11 +26,12 @@ func clockProblem(rejection error) error {
 		"%v, but most nodes don't confirm this node's clock; retry, or use another node", rejection)
 }
 
-// expiryError is [endedError], unless the token may have only expired by this machine's clock.
-func (s *Server) expiryError(g *access.Grant) error {
+// expiryError returns the error for the sender of a request whose token is no longer valid. The sender may retry if the
+// token may have only expired by this machine's clock.
+func expiryError(clock timekeeper, g *access.Grant) error {
 	hasExpiredHere := !g.IsRoot() && !time.Now().Before(g.Expires)
-	if now, isSure := s.backend.Now(); hasExpiredHere && (!isSure || now.Before(g.Expires)) {
+	if now, isSure := clock.Now(); hasExpiredHere && (!isSure || now.Before(g.Expires)) {
 		return clockProblem(g.EndError())
 	}
-	return endedError(g)
+	return newProblem(http.StatusUnauthorized, codeUnauthenticated, "%v", g.EndError())
 }

@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"io"
 	"net/http"
 	"testing"
 	"time"
@@ -39,5 +40,33 @@ func TestAClockThatIsAheadEndsNoToken(t *testing.T) {
 		res, text := request(t, trusted, "POST", "https://"+addr+"/publish", token, "")
 		require.Equal(t, want, res.StatusCode, text)
 		require.Contains(t, text, "expired on")
+	}
+}
+
+func TestAClockThatIsAheadEndsNoTokenDuringARequest(t *testing.T) {
+	t.Parallel()
+	for path, text := range map[string]string{"/publish": good, "/tokens": `{"name":"x","can":["read"]}`} {
+		t.Run(path, func(t *testing.T) {
+			t.Parallel()
+			right, expires := time.Now().Add(-time.Hour), time.Now().Add(2*time.Second).Truncate(time.Second)
+			id, value, token, err := access.New(access.Settings{Name: "shop", Can: []access.Right{access.Admin}, Expires: expires}, right)
+			require.NoError(t, err)
+			addr, lines, trusted := secured(t, timedLog{new(fakeLog), right, true}, func(c *httpapi.Config) {
+				_, err := c.Access.Tokens.Put(t.Context(), id, value)
+				require.NoError(t, err)
+			})
+			body, client := io.Pipe()
+			r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+addr+path, body)
+			require.NoError(t, err)
+			go func() {
+				_, _ = io.WriteString(client, "  ")
+				time.Sleep(time.Until(expires))
+				_, _ = io.WriteString(client, text)
+				_ = client.Close()
+			}()
+			res := (&tokenServer{T: t, lines: lines, trusted: trusted}).sendAs(r, token, "application/json")
+			defer func() { _ = res.Body.Close() }()
+			require.Equal(t, http.StatusServiceUnavailable, res.StatusCode)
+		})
 	}
 }

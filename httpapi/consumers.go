@@ -219,7 +219,7 @@ func (s *Server) claim(w http.ResponseWriter, r *http.Request) error {
 	}
 	if g := grantOf(r.Context()); g != nil {
 		if g.Denied() {
-			return endedError(g)
+			return expiryError(s.backend, g)
 		}
 		// The consumer may have been given more topics since they were checked.
 		if slices.ContainsFunc(claimed.Events, func(e oncelog.Delivery) bool { return !g.MayUse(e.Topic) }) {

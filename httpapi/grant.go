@@ -33,6 +33,7 @@ func grantOf(ctx context.Context) *access.Grant {
 type grantedLog struct {
 	Log
 	settlements settlementFinder
+	clock       timekeeper
 }
 
 // Publish implements [Publisher].
@@ -96,13 +97,13 @@ func asLaterPart(ctx context.Context) context.Context {
 }
 
 // admitted calls publish if the sender may publish all of the events now.
-func admitted(ctx context.Context, events []oncelog.Event, publish func() error) error {
+func admitted(ctx context.Context, clock timekeeper, events []oncelog.Event, publish func() error) error {
 	g := grantOf(ctx)
 	if g == nil {
 		return publish()
 	}
 	if g.Denied() {
-		return endedError(g)
+		return expiryError(clock, g)
 	}
 	if err := checkTopics(g, events); err != nil {
 		return err

@@ -36,7 +36,7 @@ func readJSON[T any](
 		return doc, err
 	}
 	if g := grantOf(r.Context()); g != nil && g.Denied() {
-		return doc, endedError(g) // a body may take an hour to arrive
+		return doc, expiryError(s.backend, g) // a body may take an hour to arrive
 	}
 	return decode(&in.decoder, in.body)
 }

@@ -111,7 +111,7 @@ func (s *Server) placeHolds(
 	}
 	ctx, cancel := startWork(r, timeout)
 	defer cancel()
-	err = admitted(ctx, wire.EventsOf(holds), func() error {
+	err = admitted(ctx, s.backend, wire.EventsOf(holds), func() error {
 		results, err = s.cfg.Holds.PlaceHolds(ctx, holds)
 		return asUnknown(err)
 	})

@@ -322,7 +322,7 @@ func (s *Server) streamError(r *http.Request, err error) error {
 	case errors.Is(err, io.EOF):
 		return nil
 	case g != nil && g.Denied():
-		return s.expiryError(g)
+		return expiryError(s.backend, g)
 	case s.stopping.Err() != nil:
 		return errStopping
 	}

@@ -84,7 +84,7 @@ func isSettlement(r oncelog.Receipt) bool {
 func (l grantedLog) publishWithinRate(
 	ctx context.Context, events []oncelog.Event, publish publishFunc,
 ) ([]oncelog.Receipt, error) {
-	receipts, err := publishAdmitted(ctx, events, publish)
+	receipts, err := l.publishAdmitted(ctx, events, publish)
 	limited, isLimited := errors.AsType[*rateError](err)
 	if !isLimited {
 		return receipts, err
@@ -107,11 +107,11 @@ func (l grantedLog) publishWithinRate(
 		}
 		return nil, limited
 	}
-	return publishSettlements(ctx, events, found, publish)
+	return l.publishSettlements(ctx, events, found, publish)
 }
 
 // publishSettlements publishes the settlements that aren't stored yet, and completes their receipts in found.
-func publishSettlements(
+func (l grantedLog) publishSettlements(
 	ctx context.Context, events []oncelog.Event, found []oncelog.Receipt, publish publishFunc,
 ) ([]oncelog.Receipt, error) {
 	var open []oncelog.Event
@@ -125,7 +125,7 @@ func publishSettlements(
 	if len(open) == 0 {
 		return found, nil
 	}
-	receipts, err := publishAdmitted(asLaterPart(ctx), open, publish)
+	receipts, err := l.publishAdmitted(asLaterPart(ctx), open, publish)
 	if invalid, ok := errors.AsType[*oncelog.ValidationError](err); ok {
 		invalid.Fields = renumbered(invalid.Fields, places)
 	}
@@ -155,10 +155,10 @@ func renumbered(faults []oncelog.FieldError, places []int) (moved []oncelog.Fiel
 }
 
 // publishAdmitted is [admitted] for a function with receipts.
-func publishAdmitted(
+func (l grantedLog) publishAdmitted(
 	ctx context.Context, events []oncelog.Event, publish publishFunc,
 ) (receipts []oncelog.Receipt, err error) {
-	err = admitted(ctx, events, func() error {
+	err = admitted(ctx, l.clock, events, func() error {
 		receipts, err = publish(ctx, events)
 		return err
 	})

@@ -98,7 +98,7 @@ func newServer(cfg Config, b abilities, scanner Scanner) (*Server, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	cfg.Log = grantedLog{cfg.Log, b}
+	cfg.Log = grantedLog{Log: cfg.Log, settlements: b, clock: b}
 	s := &Server{
 		cfg: cfg, backend: b, scanner: scanner,
 		memory: semaphore.NewWeighted(cfg.MaxBufferedBytes), windows: semaphore.NewWeighted(cfg.MaxBufferedBytes / 2),
